@@ -61,6 +61,28 @@ func TestMachinesPassFramesOn(t *testing.T) {
 		fmt.Fprintf(&code, "instruction %d of a program\n", i*i)
 	}
 	files := map[string][]byte{"code": []byte(code.String())}
+	d, cache := pushFrames(t, r, files)
+	first := r.machine("m1")
+	r.leader.setGoal(goal(1, d))
+	if b := first.await(1, starling.MachineHealthy).Bytes; b.CacheOut == 0 || b.CacheOut > b.Artifact/2 || b.Local != 0 {
+		t.Errorf("from the cache came %+v", b)
+	}
+	if n, _ := framesKept(t, first); n != 1 {
+		t.Errorf("%d files with frames", n)
+	}
+	cache.Alive = false
+	r.roster.set(cache)
+	second := r.machine("m2", func(c *Config) { c.restAfter = time.Second })
+	if b := second.await(1, starling.MachineHealthy).Bytes; b.Peer == 0 || b.Peer > b.Artifact/2 || b.CacheOut != 0 {
+		t.Errorf("from the other machine came %+v", b)
+	}
+	checkTree(t, second, files)
+	awaitNoFrames(t, second)
+}
+
+// pushFrames has a cache that keeps frames serve an artifact.
+func pushFrames(t *testing.T, r *region, files map[string][]byte) (starling.Digest, starling.Node) {
+	t.Helper()
 	d := r.push(files)
 	store, err := blobcache.OpenStore(t.TempDir(), 1<<30, slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -88,33 +110,52 @@ func TestMachinesPassFramesOn(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, cache := r.serveBlobs(starling.Node{Name: "cache-1", Region: "here", Roles: []starling.Role{starling.RoleCache}, Alive: true}, store)
-	first := r.machine("m1")
-	r.leader.setGoal(goal(1, d))
-	if b := first.await(1, starling.MachineHealthy).Bytes; b.CacheOut == 0 || b.CacheOut > b.Artifact/2 || b.Local != 0 {
-		t.Errorf("from the cache came %+v", b)
+	return d, cache
+}
+
+// framesKept returns the length of a machine's files with frames, which have no names.
+func framesKept(t *testing.T, by *machine) (files int, size int64) {
+	t.Helper()
+	fds, err := filepath.Glob("/proc/self/fd/*")
+	if err != nil {
+		t.Fatal(err)
 	}
-	kept := func(by *machine) (n int) {
-		fds, _ := filepath.Glob("/proc/self/fd/*")
-		for _, fd := range fds {
-			if to, err := os.Readlink(fd); err == nil && strings.HasPrefix(to, by.dir) && strings.Contains(to, "frames-") {
-				n++
+	for _, fd := range fds {
+		if to, err := os.Readlink(fd); err == nil && strings.HasPrefix(to, by.dir) && strings.Contains(to, "frames-") {
+			if info, err := os.Stat(fd); err == nil { // else it has just been closed
+				files, size = files+1, size+info.Size()
 			}
 		}
-		return n
 	}
-	if n := kept(first); n != 1 {
-		t.Errorf("%d files with frames", n)
-	}
-	cache.Alive = false
-	r.roster.set(cache)
-	second := r.machine("m2", func(c *Config) { c.restAfter = time.Second })
-	if b := second.await(1, starling.MachineHealthy).Bytes; b.Peer == 0 || b.Peer > b.Artifact/2 || b.CacheOut != 0 {
-		t.Errorf("from the other machine came %+v", b)
-	}
-	checkTree(t, second, files)
-	for end := time.Now().Add(30 * time.Second); kept(second) > 0; time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("a machine at rest keeps frames")
+	return files, size
+}
+
+func awaitNoFrames(t *testing.T, m *machine) {
+	t.Helper()
+	for end := time.Now().Add(30 * time.Second); ; time.Sleep(50 * time.Millisecond) {
+		if n, size := framesKept(t, m); n == 0 {
+			return
+		} else if time.Now().After(end) {
+			t.Fatalf("%d bytes of frames are still kept", size)
 		}
 	}
+}
+
+// Frames only grow until they are dropped, so the peak is when a release is whole.
+func TestFramesTakeHalfAReleaseUntilTheNext(t *testing.T) {
+	t.Parallel()
+	r := newRegion(t)
+	data := noise(1, 9<<20)
+	for at := 0; at < len(data); at += 4096 { // shrinks to three quarters
+		clear(data[at:][:1024])
+	}
+	d, _ := pushFrames(t, r, map[string][]byte{"data": data})
+	m := r.machine("m1", func(c *Config) { c.restAfter = time.Hour })
+	r.leader.setGoal(goal(1, d))
+	b := m.await(1, starling.MachineHealthy).Bytes
+	if _, size := framesKept(t, m); size == 0 || size > b.Artifact/2 || b.CacheOut <= b.Artifact/2 {
+		t.Errorf("%d bytes of frames are kept of %+v", size, b)
+	}
+	r.leader.setGoal(goal(2, r.push(map[string][]byte{"data": []byte("next")})))
+	awaitNoFrames(t, m)
 }

@@ -30,11 +30,16 @@ func (f *swarmRunner) rest(now time.Time) {
 			f.step(swarm.Members{Artifact: artifact})
 		case now.Sub(p.whole) >= f.restAfter:
 			p.resting = true
-			if err := p.rel.frames.drop(); err != nil {
-				f.log.Warn("compressed chunks were not let go of well", "artifact", artifact.Short(), "error", err)
-			}
+			f.dropFrames(p.rel)
 			f.step(swarm.End{Artifact: artifact})
 		}
+	}
+}
+
+// dropFrames gives back the space that a release takes beside its files.
+func (f *swarmRunner) dropFrames(r *release) {
+	if err := r.frames.drop(); err != nil {
+		f.log.Warn("compressed chunks were not let go of well", "artifact", r.artifact.Short(), "error", err)
 	}
 }
 

@@ -175,6 +175,7 @@ func (f *swarmRunner) taking(artifact starling.Digest) bool { return f.parts[art
 // end has the brain forget an artifact.
 func (f *swarmRunner) end(artifact starling.Digest) {
 	if f.taking(artifact) {
+		f.dropFrames(f.parts[artifact].rel) // it stays for a rollback, and never comes to rest
 		delete(f.parts, artifact)
 		f.step(swarm.End{Artifact: artifact})
 	}
