@@ -63,6 +63,72 @@ func TestCompress(t *testing.T) {
 	}
 }
 
+// Two samples decide: the rest of a chunk, which here would shrink to nothing, is not looked at.
+func TestNoiseIsToldBySamples(t *testing.T) {
+	_, data := chunkOf(t, 1, 1<<20)
+	clear(data[sampleBytes : len(data)/2])
+	clear(data[len(data)/2+sampleBytes:])
+	frame, done := compress(data)
+	defer done()
+	if frame != nil {
+		t.Error("all of the chunk was compressed")
+	}
+}
+
+func BenchmarkCompressNoise(b *testing.B) {
+	_, data := chunkOf(b, 1, 1<<20)
+	b.SetBytes(int64(len(data)))
+	for b.Loop() {
+		_, done := compress(data)
+		done()
+	}
+}
+
+// A chunk travels as the shortest of patch, frame and itself; a frame as it came, whatever the encoder here would make.
+func TestTheShortestFormTravels(t *testing.T) {
+	w := newNetwork(t, false)
+	s := openStore(t, t.TempDir(), 64<<20)
+	defer func() {
+		if err := s.Close(); err != nil {
+			t.Error(err)
+		}
+	}()
+	defer w.serve("c", NewServer(ServerConfig{Region: "eu", Source: s, Store: s, Logger: quiet()}))()
+	client, ctx := w.client(identity("eu", "m", starling.RoleMachine)), within(t, time.Minute)
+	fetch := func(data []byte, bases ...starling.Digest) Patch {
+		t.Helper()
+		d := starling.DigestOf(data)
+		if err := s.Put(ctx, d, data); err != nil {
+			t.Fatal(err)
+		}
+		p, err := client.FetchPatch(ctx, "c", Fetch{Digest: d}, bases, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return p
+	}
+	unrelated, noise := chunkOf(t, 1, 200_000)
+	if p := fetch(noise); p.Frame || !bytes.Equal(p.Data, noise) {
+		t.Errorf("%d random bytes travel as %d", len(noise), len(p.Data))
+	}
+	base, prose := proseOf(1, 200_000)
+	foreign := must(zstd.NewWriter(nil, zstd.WithEncoderCRC(true))).EncodeAll(prose, nil)
+	if err := s.PutFrame(ctx, base, foreign); err != nil {
+		t.Fatal(err)
+	}
+	if p := fetch(prose, unrelated); len(p.Bases) > 0 || !bytes.Equal(p.Data, foreign) {
+		t.Errorf("a frame of %d bytes travels as %d", len(foreign), len(p.Data))
+	}
+	changed := slices.Concat(prose[:90_000], []byte("a change"), prose[90_000:])
+	if p, whole := fetch(changed, base), fetch(changed); len(p.Bases) != 1 || !whole.Frame || len(p.Data) > len(whole.Data)/10 {
+		t.Errorf("a small change travels as %d bytes, the chunk as %d", len(p.Data), len(whole.Data))
+	}
+	_, alike := proseOf(2, 200_000) // shares a part of every line
+	if p, whole := fetch(alike, base), fetch(alike); len(p.Data) > len(whole.Data) {
+		t.Errorf("a patch of %d bytes in place of a frame of %d", len(p.Data), len(whole.Data))
+	}
+}
+
 // A frame of a few bytes that holds far more than a chunk takes no memory.
 func TestHostileFrames(t *testing.T) {
 	e, err := zstd.NewWriter(nil)
