@@ -21,6 +21,7 @@ import (
 type cacheState struct {
 	rpc.BuildCache
 	ColdMS  int64               `json:"cold_ms,omitempty"` // see buildcache.Index
+	Begun   uint64              `json:"begun,omitempty"`   // likewise
 	listing *buildcache.Listing // nil: no copy is known
 }
 
@@ -88,7 +89,13 @@ func (s *cacheStates) read(app string) (cacheState, error) {
 	if err = errors.Join(err, rest.Close()); err != nil || len(listing) == 0 {
 		return state, err
 	}
-	state.listing, err = buildcache.Decode(listing)
+	info, err := os.Stat(filepath.Join(s.dir, app))
+	if err != nil {
+		return state, err
+	}
+	if state.listing, err = buildcache.Decode(listing); err == nil && !state.Index.IsZero() { // written right after a save or a restore
+		state.listing.TrueAt = info.ModTime().UnixNano()
+	}
 	return state, err
 }
 

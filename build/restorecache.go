@@ -50,8 +50,8 @@ func (w *Worker) warmUp(ctx context.Context, job *rpc.Job, ws workspace, out *bu
 	var had *buildcache.Listing
 	if !cold {
 		state, err := w.states.read(job.App.Name)
-		if err != nil || state.listing == nil {
-			return false // nobody knows what is there
+		if err != nil {
+			w.log.Debug("it is not known what a build cache holds", "app", job.App.Name, "err", err)
 		}
 		had = state.listing
 	}
@@ -74,6 +74,10 @@ func (w *Worker) warmUp(ctx context.Context, job *rpc.Job, ws workspace, out *bu
 	return cold
 }
 
+// spare is where a cache is laid out, and where the one before it waits for the build's end. It lies beside the workspace,
+// since two caches may take all of a build's disk allowance.
+func (w workspace) spare() string { return w.dir + ".cache" }
+
 // errSlowRestore ends a restore that has taken as long as it could save.
 var errSlowRestore = errors.New("restoring the saved one took longer than it is worth")
 
@@ -81,8 +85,8 @@ var errSlowRestore = errors.New("restoring the saved one took longer than it is 
 // others have changed is as fast.
 const outdatedShare = 1. / 8
 
-// restoreCache puts the saved cache in the place of the worker's own, of which had tells; nil: that is empty. It returns
-// 0 if it has left that as it was.
+// restoreCache puts the saved cache in the place of the worker's own, of which had tells; nil: that is empty, or was never
+// saved. It returns 0 if it has left that as it was.
 func (w *Worker) restoreCache(ctx context.Context, job *rpc.Job, ws workspace, had *buildcache.Listing) (bytes int64, err error) {
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
@@ -99,18 +103,21 @@ func (w *Worker) restoreCache(ctx context.Context, job *rpc.Job, ws workspace, h
 	if err != nil {
 		return 0, preferCause(ctx, err)
 	}
-	if had != nil && float64(listing.Lacks(had)) < outdatedShare*float64(x.Bytes) {
+	if had != nil && w.states.lease(job.App.Name) >= x.Begun && float64(listing.Lacks(had)) < outdatedShare*float64(x.Bytes) {
 		return 0, nil
 	}
-	fresh := filepath.Join(ws.dir, "cache")
+	if err := os.Mkdir(ws.spare(), 0o700); err != nil {
+		return 0, err
+	}
+	fresh := filepath.Join(ws.spare(), "new")
 	err = buildcache.Restore(ctx, fresh, listing, w.cfg.Artifacts)
-	if err == nil {
-		err = errors.Join(removeTree(ws.cache), os.Rename(fresh, ws.cache))
+	if err == nil { // no crash leaves half a cache, and the build does not wait until the old one is removed
+		err = errors.Join(w.states.forget(job.App.Name), os.Rename(ws.cache, filepath.Join(ws.spare(), "old")), os.Rename(fresh, ws.cache))
 	}
 	if err != nil {
 		return 0, errors.Join(preferCause(ctx, err), removeTree(fresh), os.MkdirAll(ws.cache, 0o700))
 	}
-	state := cacheState{BuildCache: job.Cache, ColdMS: x.ColdMS, listing: listing}
+	state := cacheState{BuildCache: job.Cache, ColdMS: x.ColdMS, Begun: x.Begun, listing: listing}
 	if err := w.states.write(&state); err != nil {
 		w.log.Warn("all of a build cache will be saved anew", "app", job.App.Name, "err", err)
 	}

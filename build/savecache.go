@@ -152,6 +152,9 @@ func (w *Worker) saveCache(ctx context.Context, c builtCache) (*buildcache.Saved
 		return nil, err
 	}
 	state.listing = saved.Listing
+	if saved.Anew {
+		state.Begun = c.Lease
+	}
 	if state.Index, err = w.storeIndex(ctx, &state, store); err != nil {
 		return nil, err
 	}
@@ -170,7 +173,7 @@ func (w *Worker) saveCache(ctx context.Context, c builtCache) (*buildcache.Saved
 func (w *Worker) savesCaches() bool { return w.box.sandboxed() && w.cfg.SignCache != nil }
 
 func (w *Worker) storeIndex(ctx context.Context, state *cacheState, store cacheStore) (d starling.Digest, err error) {
-	x := buildcache.Index{App: state.App, Bytes: state.listing.Bytes(), ColdMS: state.ColdMS}
+	x := buildcache.Index{App: state.App, Bytes: state.listing.Bytes(), ColdMS: state.ColdMS, Begun: state.Begun}
 	if x.Listing, err = buildcache.StoreListing(ctx, state.listing, store); err != nil {
 		return d, err
 	}

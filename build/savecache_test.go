@@ -288,4 +288,60 @@ func TestADeletedAppsCacheIsGone(t *testing.T) {
 	}
 }
 
+// again has a rig's worker run another script for a job's app, and returns what it has saved. The script fails where
+// the cache is not as it should be.
+func (r *rig) again(t *testing.T, job *rpc.Job, cache rpc.BuildCache, script string) rpc.BuildCache {
+	t.Helper()
+	again, build := next(job, cache), *job.App.Build
+	again.Lease = max(job.Lease, cache.Lease) + 1
+	again.Deployment = fmt.Sprint("d-", again.Lease)
+	build.Command = []string{"/bin/sh", "-exc", "mkdir out; echo 1 >out/f; cd /cache; " + script}
+	again.App.Build = &build
+	r.leader = newTestLeader(again)
+	r.cfg.Leader = r.leader
+	r.open(t)
+	stop := r.start(t)
+	defer stop()
+	r.wait(t)
+	r.mustComplete(t)
+	return r.savedOf(t, again)
+}
+
+func TestWhatOtherWorkersFindInTheCache(t *testing.T) {
+	const large = "head -c 2000000 /dev/zero >/cache/large; touch -d @1000 /cache/large; "
+	two := func(t *testing.T) (job *rpc.Job, first, second *rig, saved rpc.BuildCache) {
+		t.Helper()
+		job, first, saved = firstBuild(t, large+tool)
+		return job, first, newRig(t, SandboxRequire).sharing(t, first.blobs), saved
+	}
+	t.Run("new content of the old length and time", func(t *testing.T) {
+		job, first, second, saved := two(t)
+		saved = first.again(t, job, saved, "yes | head -c 2000000 >large; touch -d @1000 large")
+		second.again(t, job, saved, "grep -q y large")
+	})
+	t.Run("nothing from before it was emptied", func(t *testing.T) {
+		job, first, second, saved := two(t)
+		saved = second.again(t, job, saved, "rm -rf /cache/*; sleep 0.02; "+large) // a tick of the file system's clock
+		saved = second.again(t, job, saved, "true")
+		first.again(t, job, saved, "test -e large; test ! -e tool")
+	})
+	t.Run("the saved one in place of a folder that never was", func(t *testing.T) {
+		job, _, second, saved := two(t)
+		if err := os.MkdirAll(filepath.Join(second.cfg.DataDir, "cache/hello/of-a-failed-build"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		second.again(t, job, saved, "test -e large")
+		if left, err := os.ReadDir(filepath.Join(second.cfg.DataDir, "work")); err != nil || len(left) > 0 {
+			t.Errorf("left behind: %v, %v", left, err)
+		}
+	})
+	t.Run("nothing of another app", func(t *testing.T) {
+		job, first, _, saved := two(t)
+		other := *job
+		other.App.Name = "other"
+		first.again(t, &other, saved, "test ! -e large; test ! -e ../hello; test ! -e "+first.cfg.DataDir+"/cache/hello; touch foreign")
+		first.again(t, job, saved, "test -e large; test ! -e foreign")
+	})
+}
+
 var _ buildcache.Store = cacheStore{}

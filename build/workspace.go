@@ -83,7 +83,7 @@ func (w workspace) disown(at time.Time) error {
 func (w workspace) remove(maxCacheBytes int64) error {
 	var err error
 	if w.dir != "" {
-		err = removeTree(w.dir)
+		err = errors.Join(removeTree(w.dir), removeTree(w.spare()))
 	}
 	used, uerr := diskUsage(w.cache)
 	if uerr != nil {

@@ -20,6 +20,8 @@ type Index struct {
 	Bytes   int64            `json:"bytes"` // of all files
 	// ColdMS is how long the command took when it last began with an empty cache: a restore is not worth more. 0: not known.
 	ColdMS int64 `json:"cold_ms,omitempty"`
+	// Begun is the lease of the build that last began the cache anew: folders from before are not to be used. 0: not known.
+	Begun uint64 `json:"begun,omitempty"`
 }
 
 // DecodeIndex reads the index of an app's cache, whose signature is checked. ErrForbidden: it is of another app.

@@ -16,6 +16,7 @@ const (
 	MaxFiles        = 400_000  // and directories and links
 	MaxListingBytes = 64 << 20 // encoded
 	maxPacks        = 64 << 10
+	maxPathsBytes   = 128 << 20 // of all paths and targets of links, as they are in memory
 	maxIdle         = math.MaxUint8
 )
 
@@ -37,6 +38,9 @@ const sharedBytes = starling.MaxChunkBytes / 4
 type Listing struct {
 	Packs []starling.Chunk
 	Files []File
+	// TrueAt is when a folder was last known to be as listed, by the clock of its file system, in ns since 1970; 0: not known.
+	// It is of one worker, and not encoded. Save reads what has been touched since: a tool may give new content the old time.
+	TrueAt int64
 }
 
 const listingMagic = "SBC1"
@@ -135,10 +139,13 @@ func Decode(b []byte) (*Listing, error) {
 	}
 	l.Files = make([]File, r.number(min(MaxFiles, uint64(len(b)/4))))
 	dirs := map[string]bool{".": true}
-	before := ""
+	before, paths := "", 0
 	for i := range l.Files {
 		f := &l.Files[i]
 		r.file(f, before)
+		if paths += len(f.Path) + len(f.Link); paths > maxPathsBytes {
+			r.fail("the paths are too long")
+		}
 		if r.bad == "" {
 			r.bad = l.problem(f, before, dirs)
 		}

@@ -17,7 +17,7 @@ const keptIdle = 5
 var forgiving = [...]string{"go-build/", "npm/_cacache/", "ccache/", "pip/"}
 
 // match takes over from the listing before what has not changed. Both are in order. same decides about files of the same length that
-// have another time of change. It tells for each entry whether its content lies in packs of old.
+// have been touched. It tells for each entry whether its content lies in packs of old.
 func match(old *Listing, now []seen, same func(now, old *File) (bool, error)) (held []bool, err error) {
 	held = make([]bool, len(now))
 	at := 0
@@ -33,7 +33,7 @@ func match(old *Listing, now []seen, same func(now, old *File) (bool, error)) (h
 		if was.Path != f.Path || !f.stored() || !was.stored() || was.Size != f.Size {
 			continue
 		}
-		if held[i] = was.Modified == f.Modified; !held[i] {
+		if held[i] = was.Modified == f.Modified && f.touched < old.TrueAt; !held[i] {
 			if held[i], err = same(&f.File, was); err != nil {
 				return nil, err
 			}
@@ -116,7 +116,7 @@ func kept(place []int, f *File) bool {
 	return true
 }
 
-// Lacks returns how many bytes of l are in files that old does not list with the same path and length.
+// Lacks returns how many bytes of l are in files that old does not list with the same path and content.
 func (l *Listing) Lacks(old *Listing) (bytes int64) {
 	at := 0
 	for i := range l.Files {
@@ -124,7 +124,7 @@ func (l *Listing) Lacks(old *Listing) (bytes int64) {
 		for at < len(old.Files) && old.Files[at].Path < f.Path {
 			at++
 		}
-		if at == len(old.Files) || old.Files[at].Path != f.Path || old.Files[at].Size != f.Size {
+		if at == len(old.Files) || old.Files[at].Path != f.Path || old.Files[at].Size != f.Size || old.Files[at].Sum != f.Sum {
 			bytes += f.Size
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
@@ -34,6 +35,7 @@ type Store interface {
 type Saved struct {
 	Listing  *Listing
 	NewBytes int64 // packed: new, changed, or moved to better packs
+	Anew     bool  // nothing is left as it was: the folder is new, or a build has emptied it
 }
 
 // Save brings the folder dir, in which nothing may run, into a store: what has changed since old, a listing of it from before, and all
@@ -64,7 +66,7 @@ func Save(ctx context.Context, dir string, old *Listing, to Store) (*Saved, erro
 		return nil, fmt.Errorf("save cache: %w", err)
 	}
 	l, fresh := settle(old, now, held, lost)
-	s := &Saved{Listing: l}
+	s := &Saved{Listing: l, Anew: !slices.ContainsFunc(now, func(s seen) bool { return s.touched <= old.TrueAt })}
 	if s.NewBytes, err = pack(ctx, dir, l, fresh, to); err != nil {
 		return nil, fmt.Errorf("save cache: %w", err)
 	}
@@ -99,7 +101,7 @@ func lostPacks(ctx context.Context, l *Listing, at Store) (map[starling.Digest]b
 	return lost, nil
 }
 
-// sameContent reads a file whose time of change has moved: Go, for one, touches what it uses.
+// sameContent reads a file that has been touched: Go, for one, touches what it uses.
 func sameContent(ctx context.Context, dir string, now, old *File) (same bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return false, err

@@ -10,6 +10,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -19,13 +20,14 @@ import (
 // seen is an entry of a folder as it stands on disk.
 type seen struct {
 	File
-	used bool // written or read since it was marked as unused, see markUnused
+	used    bool  // written or read since it was marked as unused, see markUnused
+	touched int64 // when its inode last changed, which no tool can set; ns since 1970
 }
 
 // scan lists a folder in the order of a Listing. Sockets, pipes and devices are left out: they mean nothing elsewhere.
 func scan(ctx context.Context, dir string) ([]seen, error) {
 	var all []seen
-	dirs := []string{"."}
+	dirs, paths := []string{"."}, 0
 	for len(dirs) > 0 {
 		in := dirs[len(dirs)-1]
 		dirs = dirs[:len(dirs)-1]
@@ -38,6 +40,7 @@ func scan(ctx context.Context, dir string) ([]seen, error) {
 		}
 		for _, e := range entries {
 			s, ok, err := look(dir, path.Join(in, e.Name()))
+			paths += len(s.Path) + len(s.Link)
 			switch {
 			case err != nil:
 				return nil, err
@@ -45,6 +48,8 @@ func scan(ctx context.Context, dir string) ([]seen, error) {
 				continue
 			case len(all) == MaxFiles:
 				return nil, fmt.Errorf("more than %d files", MaxFiles)
+			case paths > maxPathsBytes:
+				return nil, fmt.Errorf("more than %d bytes of paths", maxPathsBytes)
 			case s.kind() == unix.S_IFDIR:
 				dirs = append(dirs, s.Path)
 			}
@@ -66,6 +71,7 @@ func look(dir, name string) (s seen, ok bool, err error) {
 		return s, false, err
 	}
 	s.File = File{Path: name, Mode: st.Mode & (unix.S_IFMT | 0o777), Modified: st.Mtim.Nano()}
+	s.touched = st.Ctim.Nano()
 	switch s.kind() {
 	case unix.S_IFDIR:
 	case unix.S_IFREG:
@@ -101,11 +107,17 @@ func markUnused(dir string, f *File) error {
 
 // TellsUse reports whether reads show on the file system of dir: it may be mounted without times of access.
 func TellsUse(dir string) (tells bool, err error) {
+	before, err := os.Stat(dir) // its time stays: that tells when a build last used it
+	if err != nil {
+		return false, err
+	}
 	f, err := os.CreateTemp(dir, "atime-*")
 	if err != nil {
 		return false, err
 	}
-	defer func() { err = errors.Join(err, f.Close(), os.Remove(f.Name())) }()
+	defer func() {
+		err = errors.Join(err, f.Close(), os.Remove(f.Name()), os.Chtimes(dir, time.Time{}, before.ModTime()))
+	}()
 	if _, err := f.WriteString("x"); err != nil {
 		return false, err
 	}
