@@ -1,0 +1,241 @@
+package bench
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/bench/trial"
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/retry"
+	"github.com/starlingdeploy/starling/world"
+)
+
+// BuildConfig measures builds of an app's next commit, which changes the file VERSION: on the worker that built the one
+// before, and on one that has neither the repository nor the app's cache.
+type BuildConfig struct {
+	Bin, Dir        string // the starling binary; where the data goes
+	Source          string // folder with the app's files
+	Command, Output string
+	Network         bool
+	Bytes           int64 // of random data in the repository, as data/catalog.bin
+	Rounds          int
+	Tell            trial.Progress
+}
+
+// BuildResult is its result.
+type BuildResult struct {
+	NewToWarm float64   `json:"new_to_warm"`
+	NewS      float64   `json:"new_s"`
+	WarmS     float64   `json:"warm_s"`
+	ColdS     float64   `json:"cold_s"`
+	RestoreS  float64   `json:"restore_s"`
+	CacheMB   int       `json:"cache_mb"`
+	EachNewS  []float64 `json:"each_new_s"`
+	EachWarmS []float64 `json:"each_warm_s"`
+}
+
+// Bounds of a measurement of builds.
+const (
+	maxBuildRounds    = 100
+	maxBuildDataBytes = 1 << 30
+	cacheSavedWithin  = 10 * time.Minute
+)
+
+// Check refuses what cannot be measured.
+func (c *BuildConfig) Check() error {
+	if c.Rounds < 1 || c.Rounds > maxBuildRounds {
+		return starling.Invalidf("--rounds", "%d is not within 1 and %d", c.Rounds, maxBuildRounds)
+	}
+	if c.Bytes < 0 || c.Bytes > maxBuildDataBytes {
+		return starling.Invalidf("--bytes", "%d is not within 0 and %d", c.Bytes, maxBuildDataBytes)
+	}
+	return nil
+}
+
+// Run starts a region with one worker, which loses its disk before every other build.
+func (c *BuildConfig) Run(ctx context.Context) (*BuildResult, error) {
+	if err := c.Check(); err != nil {
+		return nil, err
+	}
+	res := &BuildResult{}
+	size := world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1}
+	err := inWorld(ctx, c.Bin, c.Dir, size, c.Tell, func(w *world.World, api *client.Client) error {
+		b := &builds{BuildConfig: c, w: w, api: api, worker: w.WithRole(starling.RoleWorker)[0], repo: filepath.Join(w.Dir, "repo")}
+		if err := b.makeApp(ctx); err != nil {
+			return err
+		}
+		return b.measure(ctx, res)
+	})
+	return res, err
+}
+
+// builds is a measurement under way.
+type builds struct {
+	*BuildConfig
+	w      *world.World
+	api    *client.Client
+	worker *world.Proc
+	repo   string
+	done   int
+}
+
+const builtApp = "built"
+
+var restoredLine = regexp.MustCompile(`restored the build cache, (\d+) MB, in (\S+)`)
+
+func (b *builds) measure(ctx context.Context, res *BuildResult) (err error) {
+	if res.ColdS, _, err = b.next(ctx); err != nil {
+		return err
+	}
+	var restores []float64
+	for range b.Rounds {
+		warm, _, err := b.next(ctx)
+		if err != nil {
+			return err
+		}
+		if err := b.replaceWorker(ctx); err != nil {
+			return err
+		}
+		fresh, log, err := b.next(ctx)
+		if err != nil {
+			return err
+		}
+		said := restoredLine.FindStringSubmatch(log)
+		if said == nil {
+			return fmt.Errorf("the new worker has restored no cache:\n%s", log)
+		}
+		if res.CacheMB, err = strconv.Atoi(said[1]); err != nil {
+			return err
+		}
+		took, err := time.ParseDuration(said[2])
+		if err != nil {
+			return err
+		}
+		res.EachWarmS, res.EachNewS, restores = append(res.EachWarmS, warm), append(res.EachNewS, fresh), append(restores, took.Seconds())
+	}
+	res.WarmS, res.NewS, res.RestoreS = median(res.EachWarmS), median(res.EachNewS), median(restores)
+	res.NewToWarm = res.NewS / res.WarmS
+	return nil
+}
+
+func (b *builds) git(ctx context.Context, args ...string) (string, error) {
+	out, err := exec.CommandContext(ctx, "git", append([]string{"-C", b.repo, "-c", "user.name=Bench", "-c", "user.email=bench@starling.example"}, args...)...).CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("git %s: %w: %s", args[0], err, out)
+	}
+	return strings.TrimSpace(string(out)), nil
+}
+
+func (b *builds) makeApp(ctx context.Context) error {
+	if err := os.CopyFS(b.repo, os.DirFS(b.Source)); err != nil {
+		return fmt.Errorf("--source %s: %w", b.Source, err)
+	}
+	// That of a work tree leads to its repository, which must get no commits.
+	if err := os.RemoveAll(filepath.Join(b.repo, ".git")); err != nil {
+		return err
+	}
+	if b.Bytes > 0 {
+		data, dir := make([]byte, b.Bytes), filepath.Join(b.repo, "data")
+		_, err := rand.NewChaCha8([32]byte{}).Read(data)
+		if err := errors.Join(err, os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, "catalog.bin"), data, 0o644)); err != nil {
+			return err
+		}
+	}
+	// A git host keeps its objects packed, and does not compress them anew for each who asks.
+	for _, args := range [][]string{{"init", "--initial-branch=main"}, {"add", "--all", "--force"}, {"commit", "--message=files"}, {"repack", "-ad"}} {
+		if _, err := b.git(ctx, args...); err != nil {
+			return err
+		}
+	}
+	app := starling.App{
+		Name: builtApp, Source: starling.SourceSpec{Git: b.repo},
+		Build: &starling.BuildSpec{Command: []string{"sh", "-c", b.Command}, Output: b.Output, Network: b.Network},
+	}
+	app.SetDefaults()
+	_, err := b.api.ApplyApp(ctx, app, nil)
+	return err
+}
+
+// commit makes the next version.
+func (b *builds) commit(ctx context.Context) (sha string, err error) {
+	if err := os.WriteFile(filepath.Join(b.repo, "VERSION"), fmt.Appendf(nil, "build-%d\n", b.done), 0o644); err != nil {
+		return "", err
+	}
+	for _, args := range [][]string{{"add", "--force", "VERSION"}, {"commit", "--message=next"}} {
+		if _, err := b.git(ctx, args...); err != nil {
+			return "", err
+		}
+	}
+	return b.git(ctx, "rev-parse", "HEAD")
+}
+
+// next deploys a new commit, and returns its build's time and log once the region is idle again.
+func (b *builds) next(ctx context.Context) (seconds float64, log string, err error) {
+	b.Tell.Tell("building", float64(b.done), float64(1+2*b.Rounds), "builds")
+	sha, err := b.commit(ctx)
+	if err != nil {
+		return 0, "", err
+	}
+	d, err := b.api.Submit(ctx, starling.Submission{App: builtApp, SHA: sha})
+	if err == nil {
+		d, err = b.api.Wait(ctx, d.ID, 200*time.Millisecond, func(*starling.Deployment) {})
+	}
+	switch {
+	case err != nil:
+		return 0, "", err
+	case d.Phase != starling.PhaseSucceeded:
+		return 0, "", fmt.Errorf("deployment %s: %s", d.Phase, d.Reason)
+	case !d.Sandboxed:
+		return 0, "", errors.New("workers share build caches only if builds have a sandbox: apt-get install bubblewrap")
+	}
+	var text strings.Builder
+	if _, err := b.api.BuildLog(ctx, d.ID, 0, false, &text); err != nil {
+		return 0, "", err
+	}
+	b.done++
+	return float64(d.Timings.BuildMS) / 1000, text.String(), b.awaitSave(ctx)
+}
+
+// awaitSave waits until the worker has saved the cache of every build.
+func (b *builds) awaitSave(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, cacheSavedWithin)
+	defer cancel()
+	for {
+		log, err := os.ReadFile(b.worker.Log)
+		if err != nil || bytes.Count(log, []byte("build cache saved")) >= b.done {
+			return err
+		}
+		if bytes.Contains(log, []byte("cache could not be saved")) || retry.Sleep(ctx, 50*time.Millisecond) != nil {
+			return errors.Join(ctx.Err(), fmt.Errorf("the worker has not saved its cache:\n%s", b.worker.Tail()))
+		}
+	}
+}
+
+// replaceWorker starts the worker again without its data. That is set aside, not removed: ext4 is slow to make files where many
+// have just been removed, which a new worker would not suffer.
+func (b *builds) replaceWorker(ctx context.Context) error {
+	if err := b.worker.Signal(syscall.SIGTERM, 20*time.Second); err != nil {
+		return err
+	}
+	data := filepath.Join(filepath.Dir(b.worker.Config), "data", "build")
+	if err := os.Rename(data, fmt.Sprint(data, "-", b.done)); err != nil {
+		return err
+	}
+	if err := b.w.StartOne(b.worker); err != nil {
+		return err
+	}
+	_, err := b.w.Ready(ctx)
+	return err
+}
