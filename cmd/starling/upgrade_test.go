@@ -323,3 +323,72 @@ func TestOldAgentsAreNamed(t *testing.T) {
 		}
 	}
 }
+
+// Caches and machines of the version before know no frames. Each of them gets a release that compresses well from one of today as
+// its only source, and gives it to one.
+func TestOldAndNewShareASwarm(t *testing.T) {
+	t.Parallel()
+	old := previousBinary(t)
+	c := asProcesses(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 3}, old)
+	api, caches, machines := c.apis["r1"], c.w.WithRole(starling.RoleCache), c.w.WithRole(starling.RoleMachine)
+	cache, farCache, young, elder := caches[0], caches[1], machines[0], machines[2] // the second machine is far, and old
+	stop := func(procs ...*world.Proc) {
+		t.Helper()
+		var stopping errgroup.Group
+		for _, p := range procs {
+			stopping.Go(func() error { return p.Signal(syscall.SIGTERM, 20*time.Second) })
+		}
+		if err := stopping.Wait(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var content strings.Builder
+	deploy := func(word string) starling.Bytes {
+		t.Helper()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if _, err := c.w.Ready(ctx); err != nil {
+			t.Fatal(err)
+		}
+		content.Reset()
+		for i := range 100_000 {
+			fmt.Fprintf(&content, "%s %d of a program;", word, i*i)
+		}
+		d := c.submit(api, c.staged(api, content.String(), starling.Strategy{}))
+		c.succeeds(api, d, 3)
+		return c.wait(api, d).Bytes
+	}
+	refetch := func(p *world.Proc, from string) { // which is stopped
+		t.Helper()
+		app := filepath.Join(filepath.Dir(p.Config), "data", "machine", "apps", "files")
+		if err := os.RemoveAll(app); err != nil {
+			t.Fatal(err)
+		}
+		c.again(p)
+		c.eventually(time.Minute, func() error {
+			if got, err := os.ReadFile(filepath.Join(app, "current", "version")); err != nil || string(got) != content.String()+"\n" {
+				return errors.Join(fmt.Errorf("%s has %d bytes from %s", p.Name, len(got), from), err)
+			}
+			return nil
+		})
+		t.Logf("%s has the release from %s", p.Name, from)
+	}
+
+	c.exchange("", append(c.w.WithRole(starling.RoleServer), farCache, young)...)
+	t.Logf("old cache to new cache to old machine: %+v", deploy("instruction"))
+	stop(young, elder)
+	refetch(young, "an old cache")
+
+	stop(cache, farCache)
+	cache.Bin, farCache.Bin = "", old
+	for _, p := range []*world.Proc{cache, farCache, elder} {
+		c.again(p)
+	}
+	t.Logf("new cache to old cache: %+v", deploy("statement"))
+	stop(young, elder)
+	refetch(young, "a new cache, as frames")
+	stop(cache)
+	refetch(elder, "a new machine")
+	stop(young)
+	refetch(young, "an old machine")
+}

@@ -18,6 +18,7 @@ func TestAnotherWorkerIsWarm(t *testing.T) {
 	c.apply(api, r.app("hello", func(a *starling.App) {
 		a.Build.Command = []string{"sh", "-c", `cp -R src out; made="$XDG_CACHE_HOME/made"; if [ -e "$made" ]; then echo it is WARM; else echo it is COLD; echo 1 >"$made"; fi`}
 	}))
+	builds := map[string]int{} // by worker
 	build := func(version string) (worker, log string) {
 		t.Helper()
 		d := c.deploy(api, "hello", r.commit(release(version, true)), starling.PhaseSucceeded)
@@ -29,6 +30,13 @@ func TestAnotherWorkerIsWarm(t *testing.T) {
 			t.Skip("workers share build caches only if builds have a sandbox: apt-get install bubblewrap")
 		}
 		worker, _, _ = strings.Cut(d.Worker, "/")
+		builds[worker]++
+		c.eventually(time.Minute, func() error { // the next build would end the save, or find the worker still tidying up
+			if n := c.count(c.w.Named(worker), "build cache saved"); n < builds[worker] {
+				return fmt.Errorf("%d caches are saved", n)
+			}
+			return nil
+		})
 		return worker, out.String()
 	}
 	first, log := build("v1")
@@ -40,18 +48,7 @@ func TestAnotherWorkerIsWarm(t *testing.T) {
 			t.Errorf("built by %s, before by %s:\n%s", again, first, log)
 		}
 	}
-	for _, p := range c.w.WithRole(starling.RoleWorker) {
-		if p.Name != first {
-			continue
-		}
-		c.eventually(20*time.Second, func() error {
-			if n := c.count(p, "build cache saved"); n < 3 {
-				return fmt.Errorf("%d caches are saved", n)
-			}
-			return nil
-		})
-		c.end(first)
-	}
+	c.end(first)
 	if other, log := build("v4"); other == first || !strings.Contains(log, "restored the build cache") || !strings.Contains(log, "it is WARM") {
 		t.Errorf("built by %s, before by %s:\n%s", other, first, log)
 	}
