@@ -113,6 +113,7 @@ type Deployment struct {
 	Logs []LogSection `json:"logs,omitempty"`
 
 	Timings  Timings       `json:"timings"`
+	AppTime  AppTime       `json:"app_time,omitzero"`
 	Times    []RegionTimes `json:"times,omitempty"` // sorted by region
 	Machines Counts        `json:"machines"`        // checkpoint; live counts are in the leader's memory
 	// Fleet is from the regions' last reports, while the deployment is under way; never recorded.

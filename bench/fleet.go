@@ -93,6 +93,9 @@ type FleetUse struct {
 // FleetDeployment is a deployment that only places, with an approval before it goes live.
 type FleetDeployment struct {
 	StagedS float64 `json:"staged_s"` // from the submission until the servers say that all machines hold it
+	// OverheadS is from submission to success, less the wait for the approval, of another deployment for which machines
+	// need no time: what comes on top of the bytes and the app's start.
+	OverheadS float64 `json:"overhead_s"`
 	// ToldMS is from just before the approval was asked for until a machine had the goal that follows from it.
 	ToldMS Quantile `json:"told_ms"`
 	Told   int      `json:"told"`
@@ -129,6 +132,8 @@ type FleetKill struct {
 
 // fleet is a run.
 type fleet struct {
+	instant atomic.Bool // machines stage and activate in no time
+
 	cfg     FleetConfig
 	ctx     context.Context
 	work    sync.WaitGroup // calls and cells

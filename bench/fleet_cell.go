@@ -371,6 +371,9 @@ func (c *fleetCell) accepted(r *robot, e cell.Accepted) {
 }
 
 func (c *fleetCell) reach(r *robot, g *starling.Goal, state starling.MachineState, d time.Duration) {
+	if c.f.instant.Load() {
+		d = 0
+	}
 	report := starling.MachineReport{
 		Node: r.node.Name, App: g.App, Generation: g.Generation, State: state, ChunksDone: 1, ChunksTotal: 1, FetchMS: max(1, d.Milliseconds()),
 	}

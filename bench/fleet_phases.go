@@ -239,6 +239,26 @@ func (f *fleet) deployOnce(ctx context.Context, api *client.Client) error {
 	out.HealthyS, out.RaftEntries, out.Posts = took.Seconds(), after.index-before.index, f.posts.Load()-posts
 	out.Direct = f.direct.Load() - direct
 	out.CPUS, _ = after.cpuSince(&before)
+	return f.deployInstantly(ctx, api)
+}
+
+// deployInstantly measures a deployment that is all overhead.
+func (f *fleet) deployInstantly(ctx context.Context, api *client.Client) error {
+	const seed = 1 << 32 // of no other deployment
+	f.instant.Store(true)
+	defer f.instant.Store(false)
+	d, err := f.submit(ctx, api, seed)
+	if err != nil {
+		return err
+	}
+	if _, err := api.Act(ctx, d.ID, starling.ActionApprove); err != nil {
+		return err
+	}
+	if d, err = f.until(ctx, api, d.ID, func(d *starling.Deployment) bool { return d.Phase == starling.PhaseSucceeded }); err != nil {
+		return err
+	}
+	t := &d.Timings // not Overhead, which servers of older programs do not tell
+	f.res.Deployment.OverheadS = float64(t.QueuedMS+t.ReplicateMS+t.StageMS+t.RolloutMS) / 1000
 	return nil
 }
 

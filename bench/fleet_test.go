@@ -33,7 +33,7 @@ func TestFleet(t *testing.T) {
 	if s := res.Steady; s.Connections < 1 || s.Connections > 4*res.Cells || s.RaftEntries > 20 {
 		t.Errorf("steady state %+v with %d cells", s, res.Cells)
 	}
-	if d := res.Deployment; d.Told != machines || d.RaftEntries == 0 || d.RaftEntries > 50 || d.Posts > 6*machines {
+	if d := res.Deployment; d.Told != machines || d.OverheadS <= 0 || d.RaftEntries == 0 || d.RaftEntries > 50 || d.Posts > 6*machines {
 		t.Errorf("deployment %+v", d)
 	}
 	if ch := res.Churn; ch.Machines != machines/20 || ch.WholeS <= 0 {

@@ -36,6 +36,7 @@ used is its own.`
 		lower("steady.connections", "connections", "of relays that wait at the server with most"),
 		lower("deployment.staged_s", "s", "from the submission until all machines held it"),
 		lower("deployment.healthy_s", "s", "from the approval until it had succeeded"),
+		lower("deployment.overhead_s", "s", "from submission to success where machines need no time, less the wait for the approval"),
 		lower("deployment.late_ms", "ms", "that a machine waited at most for the process that plays them"),
 		lower("deployment.direct", "polls", "of servers by machines that are no relays"),
 		lower("deployment.raft_entries", "entries", "of the Raft log for the deployment"),

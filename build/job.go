@@ -141,6 +141,7 @@ func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *dr
 	if err != nil {
 		return nil, tidyUp, err
 	}
+	ran := time.Since(began)
 	left := builtCache{BuildCache: rpc.BuildCache{App: job.App.Name, Deployment: job.Deployment, Lease: job.Lease}}
 	if cold {
 		left.cold = time.Since(began)
@@ -153,6 +154,7 @@ func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *dr
 		return nil, tidyUp, preferCause(ctx, err)
 	}
 	p.sha, p.commits, p.cache = got.id, commits, left
+	p.ran = ran
 	return p, tidyUp, nil
 }
 

@@ -78,6 +78,7 @@ type packed struct {
 	digest   starling.Digest
 	manifest *starling.Manifest
 	newBytes int64
+	ran      time.Duration // the build command, with the start and end of its sandbox
 	commits  *starling.CommitLog
 	cache    builtCache
 }

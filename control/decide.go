@@ -183,9 +183,11 @@ func (c *Deciding) report(region string) (Report, bool) {
 }
 
 func (c *Deciding) advance(to starling.Phase, t tally) {
-	c.propose(raftfsm.TypeAdvance, raftfsm.Advance{
-		ID: c.Dep.ID, From: c.Dep.Phase, To: to, Counts: t.counts, Bytes: t.bytes, Times: c.times(),
-	})
+	a := raftfsm.Advance{ID: c.Dep.ID, From: c.Dep.Phase, To: to, Counts: t.counts, Bytes: t.bytes, Times: c.times()}
+	if to == starling.PhaseSucceeded {
+		a.Windows = c.windows(t.counts.Healthy, 0)
+	}
+	c.propose(raftfsm.TypeAdvance, a)
 }
 
 func (c *Deciding) finish(reason string) { c.finishCounts(reason, c.tally()) }

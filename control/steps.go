@@ -75,7 +75,7 @@ func (c *Deciding) rollingOut() {
 	case settled && last && t.stragglers == 0:
 		c.advance(starling.PhaseSucceeded, t)
 	case settled && !last && baked && !early && c.frozen() == "":
-		c.propose(raftfsm.TypeWave, raftfsm.Wave{ID: c.Dep.ID, Wave: next.Index})
+		c.propose(raftfsm.TypeWave, raftfsm.Wave{ID: c.Dep.ID, Wave: next.Index, Windows: c.windows(t.counts.Healthy, c.Dep.Spec.Deploy.Strategy.Bake.D())})
 	default:
 		c.checkpoint(t)
 	}

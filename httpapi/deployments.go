@@ -20,20 +20,24 @@ type deploymentDoc struct {
 	Reason   string             `json:"reason"`
 	Regions  []starling.Placing `json:"regions"`
 	// Timeline is what has happened so far, in order of time.
-	Timeline []starling.Moment `json:"timeline"`
+	Timeline []starling.Moment  `json:"timeline"`
+	Overhead *starling.Overhead `json:"overhead,omitempty"`
 }
 
 // Schema implements huma.SchemaProvider.
 func (deploymentDoc) Schema(r huma.Registry) *huma.Schema {
 	return &huma.Schema{AllOf: []*huma.Schema{
 		r.Schema(reflect.TypeFor[starling.Deployment](), true, ""),
-		{Type: huma.TypeObject, Properties: map[string]*huma.Schema{"timeline": r.Schema(reflect.TypeFor[[]starling.Moment](), true, "")}},
+		{Type: huma.TypeObject, Properties: map[string]*huma.Schema{
+			"timeline": r.Schema(reflect.TypeFor[[]starling.Moment](), true, ""),
+			"overhead": r.Schema(reflect.TypeFor[starling.Overhead](), true, ""),
+		}},
 	}}
 }
 
 func document(d *starling.Deployment) deploymentDoc {
 	d = d.Masked()
-	return deploymentDoc{d, d.SHA, d.Artifact, d.Reason, list(d.Regions), d.Timeline()}
+	return deploymentDoc{d, d.SHA, d.Artifact, d.Reason, list(d.Regions), d.Timeline(), d.Overhead()}
 }
 
 type (

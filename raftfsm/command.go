@@ -208,19 +208,21 @@ type Placed struct {
 // unless From is the current phase, To the one that the strategy puts after it, and
 // while paused. Of Bytes, Artifact and New are the state's own and not taken over.
 type Advance struct {
-	ID     string                 `json:"id"`
-	From   starling.Phase         `json:"from"`
-	To     starling.Phase         `json:"to"`
-	Counts starling.Counts        `json:"counts"`
-	Bytes  starling.Bytes         `json:"bytes"`
-	Times  []starling.RegionTimes `json:"times,omitempty"` // none: as they were
+	ID      string                 `json:"id"`
+	From    starling.Phase         `json:"from"`
+	To      starling.Phase         `json:"to"`
+	Counts  starling.Counts        `json:"counts"`
+	Bytes   starling.Bytes         `json:"bytes"`
+	Times   []starling.RegionTimes `json:"times,omitempty"`  // none: as they were
+	Windows starling.Windows       `json:"windows,omitzero"` // of the whole roll-out, at its end
 }
 
 // Wave begins the given step, which must be the one after the current. The current one
 // again is the last rise where no region of the steps to come takes part any more.
 type Wave struct {
-	ID   string `json:"id"`
-	Wave int    `json:"wave"` // the step's index
+	ID      string           `json:"id"`
+	Wave    int              `json:"wave"`             // the step's index
+	Windows starling.Windows `json:"windows,omitzero"` // of the steps before; zero: as they were
 }
 
 // Promote ends the step under way, From, without waiting for its machines or its bake: the
@@ -313,7 +315,8 @@ type JobComplete struct {
 	SHA       string              `json:"sha,omitempty"`
 	Artifact  starling.Artifact   `json:"artifact"`
 	NewBytes  int64               `json:"new_bytes"`
-	UploadMS  int64               `json:"upload_ms,omitempty"` // since the first chunk was uploaded
+	UploadMS  int64               `json:"upload_ms,omitempty"`  // since the first chunk was uploaded
+	CommandMS int64               `json:"command_ms,omitempty"` // that the build command ran
 	Log       starling.Digest     `json:"log,omitzero"`
 	Sandboxed bool                `json:"sandboxed"`
 	Commits   *starling.CommitLog `json:"commits,omitempty"` // kept, cut to its bounds

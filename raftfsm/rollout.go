@@ -65,6 +65,7 @@ func (t *tx) advance(p *Advance) (Result, error) {
 	case starling.PhaseRollingOut:
 		err = t.firstWave(&d, g)
 	case starling.PhaseSucceeded:
+		d.AppTime.Windows = p.Windows
 		if d.Order == starling.OrderDelete {
 			t.bury(&d)
 		} else {

@@ -70,6 +70,9 @@ func (t *tx) wave(p *Wave) (Result, error) {
 	if p.Wave != want || !more && g.rec.Cutoff == starling.CutoffAll {
 		return Result{}, fmt.Errorf("%w: deployment %s is in %s: wave %d is not the next", starling.ErrConflict, d.ID, d.StepText(), p.Wave+1)
 	}
+	if p.Windows != (starling.Windows{}) {
+		d.AppTime.Windows = p.Windows
+	}
 	if err := t.begin(&d, g, want); err != nil {
 		return Result{}, err
 	}

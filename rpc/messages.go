@@ -144,6 +144,7 @@ type LogResponse struct {
 // CompleteRequest ends a job well.
 type CompleteRequest struct {
 	Lease     uint64              `json:"lease"`
+	CommandMS int64               `json:"command_ms,omitempty"` // that the build command ran
 	Artifact  starling.Artifact   `json:"artifact"`
 	NewBytes  int64               `json:"new_bytes"`
 	UploadMS  int64               `json:"upload_ms,omitempty"` // since the first chunk reached the caches

@@ -186,6 +186,9 @@ func printSummary(w io.Writer, d *starling.Deployment) error {
 		machinesText(&d.Machines), humanBytes(d.Bytes.Artifact), humanBytes(d.Bytes.New),
 		humanBytes(d.Bytes.WAN), humanBytes(d.Bytes.CacheOut), humanBytes(d.Bytes.Peer), humanBytes(d.Bytes.Local))
 	if err == nil {
+		_, err = io.WriteString(w, overheadLine(d))
+	}
+	if err == nil {
 		err = printHooks(w, d)
 	}
 	if err == nil && d.Reason != "" {

@@ -114,3 +114,16 @@ func overlapText(b *strings.Builder, d *starling.Deployment, spans []span) {
 	last := slices.MaxFunc(moving, func(a, b span) int { return cmp.Compare(a.to, b.to) }).to
 	fmt.Fprintf(b, "  bytes moved for %s; the longest upload, replication and staging one after the other: %s\n", ms(last-first), ms(sum))
 }
+
+// overheadLine says how much of a deployment's time its app has not asked for; nothing if that is not known.
+func overheadLine(d *starling.Deployment) string {
+	o := d.Overhead()
+	if o == nil {
+		return ""
+	}
+	line := fmt.Sprintf("  overhead: %s, beside build command %s, health windows %s", ms(o.OverheadMS), ms(o.CommandMS), ms(o.WindowsMS))
+	if o.ApprovalMS > 0 {
+		line += ", approval " + ms(o.ApprovalMS)
+	}
+	return line + "\n"
+}

@@ -55,3 +55,14 @@ func TestTimelineBars(t *testing.T) {
 		t.Errorf("before anything moved: %q, %v", b.String(), err)
 	}
 }
+
+func TestSummaryTellsTheOverhead(t *testing.T) {
+	d := &starling.Deployment{
+		Phase: starling.PhaseSucceeded, Attempt: 1, Timings: starling.Timings{BuildMS: 4400, RolloutMS: 2300, TotalMS: 6700},
+		AppTime: starling.AppTime{CommandMS: 4000, Windows: starling.Windows{WindowsMS: 2000, Healthy: 8}},
+	}
+	var b strings.Builder
+	if err := printSummary(&b, d); err != nil || !strings.Contains(b.String(), "  overhead: 700ms, beside build command 4s, health windows 2s\n") {
+		t.Errorf("%q, %v", b.String(), err)
+	}
+}

@@ -360,12 +360,17 @@ func get(ctx context.Context, url string) string {
 
 func (t *tour) summary() error {
 	fmt.Fprintf(t.out, "\n")
-	err := printTable(t.out, "DEPLOYMENT\tEND\tQUEUED\tBUILD\tREPLICATE\tSTAGE\tROLL-OUT\tTOTAL\tARTIFACT\tNEW\tWAN\tCACHES\tPEERS\tREUSED", func(row func(...any)) {
+	err := printTable(t.out, "DEPLOYMENT\tEND\tQUEUED\tBUILD\tREPLICATE\tSTAGE\tROLL-OUT\tTOTAL\tCOMMAND\tHEALTH\tOVERHEAD\tARTIFACT\tNEW\tWAN\tCACHES\tPEERS\tREUSED", func(row func(...any)) {
 		for _, r := range t.rows {
 			d := r.d
 			name, _, _ := strings.Cut(r.what, ":")
 			name, _, _ = strings.Cut(name, " without")
+			command, health, overhead := "-", "-", "-"
+			if o := d.Overhead(); o != nil {
+				command, health, overhead = ms(o.CommandMS), ms(o.WindowsMS), ms(o.OverheadMS)
+			}
 			row(name, d.Phase, ms(d.Timings.QueuedMS), ms(d.Timings.BuildMS), ms(d.Timings.ReplicateMS), ms(d.Timings.StageMS), ms(d.Timings.RolloutMS), ms(d.Timings.TotalMS),
+				command, health, overhead,
 				humanBytes(d.Bytes.Artifact), humanBytes(d.Bytes.New), humanBytes(d.Bytes.WAN), humanBytes(d.Bytes.CacheOut), humanBytes(d.Bytes.Peer), humanBytes(d.Bytes.Local))
 		}
 	})

@@ -66,6 +66,7 @@ export interface Deployment {
   regions: Placing[]; timings: Timings; times?: RegionTimes[]; machines: Counts; bytes: Bytes
   fleet?: { region: string; progress: number[]; fetch_ms?: Quantiles }[]
   timeline: Moment[]
+  overhead?: { overhead_ms: number; command_ms: number; windows_ms: number; approval_ms: number } // once it has succeeded
   ends_at?: string // when it will have ended, as its progress estimates
 }
 

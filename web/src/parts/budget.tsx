@@ -46,6 +46,11 @@ export function BudgetBar({ d, now, large = false }: { d: Deployment; now: numbe
           {all.map((p, i) => (
             <li key={i}><i class={`fill-${p.phase}`} />{words(p.phase)} <b>{span(p.ms)}</b></li>
           ))}
+          {d.overhead && (
+            <li class="budget-overhead" title={`All but the build command (${span(d.overhead.command_ms)}), health windows (${span(d.overhead.windows_ms)}) and the wait for an approval`}>
+              of all that, overhead <b>{span(d.overhead.overhead_ms)}</b>
+            </li>
+          )}
           {!done && toGo > 0 && <li>about {span(toGo)} to go</li>}
         </ul>
       )}
