@@ -105,7 +105,7 @@ func (h *handover) turnBack() {
 func (p *process) drain(ctx context.Context, ports []uint16, within time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, max(within, drainLeast))
 	defer cancel()
-	if wait(ctx, drainLeast) != nil {
+	if wait(ctx, hangUpPause) != nil || deserted(ports) || wait(ctx, drainLeast-hangUpPause) != nil {
 		return
 	}
 	for wait(ctx, drainPause) == nil {
@@ -113,6 +113,16 @@ func (p *process) drain(ctx context.Context, ports []uint16, within time.Duratio
 			return
 		}
 	}
+}
+
+// deserted reports whether some ports surely have no connection, not even one whose handshake is under way. Then none
+// is on its way to a release that gets no new ones.
+func deserted(ports []uint16) bool {
+	const inUse = 1<<1 | 1<<3 | 1<<4 | 1<<5 | 1<<8 | 1<<9 // as in connected, and SYN_RECV
+	return !slices.ContainsFunc(ports, func(port uint16) bool {
+		all, err := askSockets(inUse, port, 0)
+		return err != nil || len(all) > 0
+	})
 }
 
 // end has the kernel choose by itself again. Sockets that are gone need nothing.

@@ -24,6 +24,9 @@ import (
 // settleTime is how long a release without a health check must run to count as healthy.
 const settleTime = time.Second
 
+// firstCheckPause follows the first check of a release that does not answer yet. Pauses grow from there to the interval.
+const firstCheckPause = 10 * time.Millisecond
+
 // Bounds of the answer of a failing HTTP check.
 const (
 	maxHealthBodyBytes = 64 << 10 // that are read
@@ -58,11 +61,11 @@ func awaitHealthy(ctx context.Context, spec starling.Health, probe func(context.
 	deadline := time.Now().Add(spec.Deadline.D())
 	ctx, cancel := context.WithDeadlineCause(ctx, deadline, errHealthDeadline)
 	defer cancel()
-	tick := time.NewTicker(max(spec.Interval.D(), time.Millisecond))
-	defer tick.Stop()
-	var since time.Time // of the first pass in a row
+	began, starting := time.Now(), spec.HTTP != "" || spec.TCP != "" // a command costs too much to be hurried
+	var since time.Time                                              // of the first pass in a row
 	var last error
 	for {
+		asked := time.Now()
 		err := probe(ctx)
 		switch now := time.Now(); {
 		case ctx.Err() != nil, !now.Before(deadline): // it was cut short, and may not say what is wrong
@@ -70,13 +73,20 @@ func awaitHealthy(ctx context.Context, spec starling.Health, probe func(context.
 		case err != nil:
 			since, last = time.Time{}, err
 		case since.IsZero():
-			since = now
+			since, starting = now, false
 		}
 		if !since.IsZero() && time.Since(since) >= spec.HealthyAfter.D() && ctx.Err() == nil {
 			return nil
 		}
+		pause := max(spec.Interval.D(), time.Millisecond) - time.Since(asked)
+		switch {
+		case starting: // the window begins when the release answers, not an interval later
+			pause = min(pause, max(firstCheckPause, time.Since(began)/2))
+		case !since.IsZero(): // and its last check is at its end
+			pause = min(pause, spec.HealthyAfter.D()-time.Since(since))
+		}
 		select {
-		case <-tick.C:
+		case <-time.After(pause):
 		case <-ctx.Done():
 			if errors.Is(context.Cause(ctx), errHealthDeadline) {
 				return fmt.Errorf("not healthy within %s: %w", spec.Deadline, cmp.Or(last, errTooShort))

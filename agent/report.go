@@ -16,6 +16,7 @@ import (
 // Cadence of reports.
 const (
 	reportCoalesce   = 100 * time.Millisecond // after a change of state
+	reportOutcome    = 2 * time.Millisecond   // after one that a deployment waits for
 	reportProgress   = time.Second            // while only numbers change
 	reportRefresh    = 15 * time.Second       // of everything, in case a leader lost it
 	reportTimeout    = 10 * time.Second
@@ -39,7 +40,8 @@ type reported struct {
 	latest starling.MachineReport
 	fresh  bool      // differs from what was sent last
 	urgent bool      // in more than numbers
-	since  time.Time // when it became urgent
+	due    time.Time // if urgent
+	told   time.Time // when an outcome was last hurried
 }
 
 func newReporter(leader Leader, log *slog.Logger) *reporter {
@@ -56,7 +58,10 @@ func (r *reporter) put(m starling.MachineReport) {
 		r.apps[m.App] = e
 	}
 	if !e.urgent && !sameState(&e.latest, &m) {
-		e.urgent, e.since = true, time.Now()
+		e.urgent, e.due = true, time.Now().Add(reportCoalesce)
+	}
+	if now := time.Now(); isOutcome(&e.latest, &m) && now.Sub(e.told) >= reportCoalesce { // an app that flaps gains nothing
+		e.due, e.told = now.Add(reportOutcome), now
 	}
 	e.fresh = e.fresh || e.urgent || e.latest.ChunksDone != m.ChunksDone || e.latest.Bytes != m.Bytes
 	e.latest = m
@@ -73,6 +78,11 @@ func (r *reporter) drop(app string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.apps, app)
+}
+
+// isOutcome reports whether a machine has come to a state that a deployment waits for.
+func isOutcome(was, is *starling.MachineReport) bool {
+	return (was.State != is.State || was.Generation != is.Generation) && is.State != starling.MachineFetching && is.State != starling.MachineActivating
 }
 
 func sameState(a, b *starling.MachineReport) bool {
@@ -101,7 +111,7 @@ func (r *reporter) giveBack(reports []starling.MachineReport) {
 	for _, m := range reports {
 		if e := r.apps[m.App]; e != nil {
 			if !e.urgent {
-				e.urgent, e.since = true, time.Now()
+				e.urgent, e.due = true, time.Now().Add(reportCoalesce)
 			}
 			e.fresh = true
 		}
@@ -120,7 +130,7 @@ func (r *reporter) next(last, refreshed time.Time, backoff time.Duration) time.T
 		due := at
 		switch {
 		case e.urgent:
-			due = e.since.Add(reportCoalesce)
+			due = e.due
 		case e.fresh:
 			due = last.Add(reportProgress)
 		}

@@ -74,7 +74,7 @@ func TestChangesOfStateAreReportedAtOnceAndTogether(t *testing.T) {
 		r.put(other)
 		time.Sleep(5 * time.Second)
 		posts, at, _ := s.take()
-		if len(posts) != 1 || len(posts[0]) != 2 || posts[0][0].State != starling.MachineStaged || at[0].Sub(began) != reportCoalesce {
+		if len(posts) != 1 || len(posts[0]) != 2 || posts[0][0].State != starling.MachineStaged || at[0].Sub(began) != 40*time.Millisecond+reportOutcome {
 			t.Errorf("posts %+v at %v", posts, at)
 		}
 	})
