@@ -266,6 +266,13 @@ func (c *fleetCell) perform(r *robot, e cell.Effect) {
 		c.accepted(r, e)
 	case cell.Announce:
 		c.announce(r, e.Index)
+	case cell.Offer:
+		c.f.asks.Add(1)
+		c.after(rand.N(hopWithin), func() {
+			if to := c.robots[e.To.Name]; to != nil {
+				c.step(to, cell.Offered{By: r.node.Name, Index: e.Have.Index})
+			}
+		})
 	case cell.Say:
 		c.after(gossipSaid, func() { c.words[r.node.Name] = e.Word; c.stale = true })
 	case cell.Moved:

@@ -64,6 +64,8 @@ func (b *Brain) Step(now time.Time, ev Event) []Effect {
 		b.look(ev.View)
 	case Heard:
 		b.hint(ev.Index)
+	case Offered:
+		b.offered(ev)
 	case Reported:
 		b.ownReports(ev.Reports)
 	case ServerSaid:
@@ -86,6 +88,7 @@ func (b *Brain) Step(now time.Time, ev Event) []Effect {
 // act does what is due.
 func (b *Brain) act() {
 	b.poll()
+	b.takeOffer()
 	b.ask()
 	b.speak()
 	b.report()
@@ -185,7 +188,7 @@ func (b *Brain) accept(feed *rpc.Feed, signed json.RawMessage) bool {
 		if newReign && o.spoken { // who leads now knows nothing
 			o.base, o.fails, o.at = 0, 0, b.now.Add(b.within(stateWithin))
 		}
-		b.speakWithin(stateWithin)
+		b.speakWithin(b.bySize(stateWithin))
 	}
 	b.do(Accepted{feed, signed})
 	return true

@@ -15,13 +15,14 @@
 //   - brain.go, step.go: Step, its events and effects.
 //   - view.go: the election of relays and speaker.
 //   - hear.go: news through other members. upstream.go: a relay's way to the servers.
+//   - offer.go: news ahead of the gossip.
 //   - own.go: what a member reports. speaker.go: how the speaker sums that up.
 //   - tally.go, leaving.go, merge.go: counting, in a cell and at the leader.
 //   - feed.go: what servers sign. secrets.go: how secrets travel. serving.go: who serves an app.
 //   - member.go, serve.go, dial.go: the shell. member_test.go shows what may go wrong.
 //
 // Member.Run owns the brain. Calls are goroutines of their own: of each kind, to servers, to members
-// and to the speaker, one at a time.
+// and to the speaker, one at a time, and maxOffers offers.
 package cell
 
 import "time"
@@ -49,6 +50,9 @@ const (
 
 // Bounds.
 const (
+	maxOffers        = 32      // members of a cell in which relays offer news to all
+	fewMembers       = 30      // below which fetchSpread and stateWithin get no shorter
+	manyMembers      = 1000    // from which they hold in full
 	muteFailures     = 4       // attempts in a row, at servers in turn, before a relay stands back
 	maxMuted         = 6       // members that stand back; with more it is the servers that are not there
 	peerTries        = 3       // members asked for news in a round

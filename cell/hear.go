@@ -12,10 +12,11 @@ import (
 type hearing struct {
 	at     time.Time // when the next one is asked
 	asking bool
-	tries  int    // members asked in vain since the last success
-	fails  int    // rounds of members, or of members and a server, in vain
-	talks  bool   // a member answered in this round
-	moves  uint64 // roster in which members were missing, that was looked into
+	tries  int     // members asked in vain since the last success
+	fails  int     // rounds of members, or of members and a server, in vain
+	talks  bool    // a member answered in this round
+	moves  uint64  // roster in which members were missing, that was looked into
+	offer  Offered // not taken yet
 }
 
 // hint takes in that goals of an index are to be had.
@@ -24,7 +25,7 @@ func (b *Brain) hint(index uint64) {
 		return
 	}
 	b.heard = index
-	b.askWithin(fetchSpread)
+	b.askWithin(b.bySize(fetchSpread))
 }
 
 // askWithin has news asked for at a random time within spread.

@@ -89,6 +89,8 @@ type Member struct {
 	changed chan struct{} // closed at the next feed
 	word    *Word         // to be said
 	saying  bool
+
+	offering map[string]bool // members to which an offer is under way
 }
 
 // New returns a member without a cell. It goes on with the feed of an earlier life if
@@ -98,6 +100,7 @@ func New(conf Config) *Member {
 		conf.Logger = slog.New(slog.DiscardHandler)
 	}
 	m := &Member{conf: conf, log: conf.Logger, wake: make(chan struct{}, 1), asking: make(chan struct{}, maxSecretAsks), changed: make(chan struct{})}
+	m.offering = map[string]bool{}
 	if conf.Last != nil {
 		feed, err := conf.Verify(conf.Last)
 		if err == nil {
@@ -274,6 +277,8 @@ func (m *Member) perform(e Effect) {
 		m.changed = make(chan struct{})
 	case Announce:
 		m.gossip.Announce(e.Index)
+	case Offer:
+		m.offer(e.To, e.Have)
 	case Say:
 		m.word = &e.Word
 		m.say()

@@ -71,9 +71,7 @@ func (m *Member) serveFeed(r *http.Request, caller starling.Identity) (any, erro
 	if err != nil {
 		return nil, err
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.brain.Answer(caller.Name, have), nil
+	return m.answer(caller.Name, have), nil
 }
 
 func (m *Member) serveReports(r *http.Request, caller starling.Identity) (any, error) {

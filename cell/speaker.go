@@ -117,7 +117,7 @@ func (b *Brain) Take(now time.Time, caller string, reports []starling.MachineRep
 		}
 		switch change {
 		case State:
-			b.speakWithin(stateWithin)
+			b.speakWithin(b.bySize(stateWithin))
 		case Numbers:
 			b.speakWithin(max(stateWithin, o.postedAt.Add(rpc.CellReportEvery).Sub(now)))
 		}

@@ -21,6 +21,11 @@ type (
 	Viewed struct{ View *View }
 	// Heard: a member has announced that goals of an index are to be had.
 	Heard struct{ Index uint64 }
+	// Offered: a member has shown that it has goals of an index.
+	Offered struct {
+		By    string
+		Index uint64
+	}
 	// Reported: this machine has something to report.
 	Reported struct{ Reports []starling.MachineReport }
 	// ServerSaid ends a PollServer. Feed is what Signed holds, verified; nil without news.
@@ -99,6 +104,11 @@ type (
 	}
 	// Announce tells the pool that goals of an index are to be had.
 	Announce struct{ Index uint64 }
+	// Offer shows a member what this one has. No event ends it.
+	Offer struct {
+		To   starling.Node
+		Have rpc.FeedCursor
+	}
 	// Say changes what the member says of itself in the pool.
 	Say struct{ Word Word }
 	// Join joins a part of the cell that does not see this one.
@@ -115,6 +125,7 @@ type (
 func (Placed) event()       {}
 func (Viewed) event()       {}
 func (Heard) event()        {}
+func (Offered) event()      {}
 func (Reported) event()     {}
 func (ServerSaid) event()   {}
 func (PeerSaid) event()     {}
@@ -129,6 +140,7 @@ func (SendReports) effect() {}
 func (SendCell) effect()    {}
 func (Accepted) effect()    {}
 func (Announce) effect()    {}
+func (Offer) effect()       {}
 func (Say) effect()         {}
 func (Join) effect()        {}
 func (RotateKey) effect()   {}

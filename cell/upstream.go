@@ -61,7 +61,11 @@ func (b *Brain) serverSaid(ev ServerSaid) {
 		return
 	}
 	u.fails, u.since, b.word.Muted = 0, time.Time{}, false
+	had := b.index()
 	news := b.accept(ev.Feed, ev.Signed)
+	if had > 0 && b.index() > had {
+		b.offer()
+	}
 	if ev.Cell.Name == b.place.Cell {
 		news = b.learnRoster(&ev.Cell) || news
 	}

@@ -361,9 +361,7 @@ func (c caller) Feed(ctx context.Context, to starling.Node, have rpc.FeedCursor)
 	if m.forge != nil {
 		return rpc.CellFeedResponse{Signed: m.forge}, nil
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.brain.Answer(c.name, have), nil
+	return m.answer(c.name, have), nil
 }
 
 func (c caller) Report(ctx context.Context, to starling.Node, reports []starling.MachineReport) (rpc.CellReportsResponse, error) {

@@ -1,0 +1,65 @@
+package cell
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/rpc"
+)
+
+func TestASmallCellWaitsForNoGossip(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		defer w.close()
+		all := w.add("c1", 8)
+		w.tell(11, "s1/1", goalOf("web", 1))
+		time.Sleep(10 * time.Second)
+		g := goalOf("web", 2)
+		w.tell(12, "s1/1", g)
+		time.Sleep(time.Millisecond)
+		if !knows(all, 12) {
+			t.Fatal("some wait for the gossip")
+		}
+		say(g, starling.MachineHealthy, all...)
+		time.Sleep(5 * time.Millisecond)
+		if sum, _ := w.picture("web"); sum.Counts.Healthy != len(all) {
+			t.Errorf("the leader knows %+v", sum.Counts)
+		}
+	})
+}
+
+func TestOffersCostALargeCellLittle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		defer w.close()
+		all := w.add("c1", 2*maxOffers)
+		w.tell(11, "s1/1", goalOf("web", 1))
+		time.Sleep(10 * time.Second)
+		asksOf := func(do func()) int {
+			w.mu.Lock()
+			w.count.asks = 0
+			w.mu.Unlock()
+			do()
+			time.Sleep(gossipAfter / 2)
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			return w.count.asks
+		}
+		plain := all[slices.IndexFunc(all, func(m *machine) bool {
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			return m.brain.rank < 0
+		})]
+		for by, want := range map[string]int{"stranger": 0, w.speaker("c1").conf.Node.Name: 1} {
+			if n := asksOf(func() { plain.answer(by, rpc.FeedCursor{Index: 1 << 60}) }); n != want {
+				t.Errorf("a wrong offer of %s costs %d questions, want %d", by, n, want)
+			}
+		}
+		if n := asksOf(func() { w.tell(12, "s1/1", goalOf("web", 2)) }); n > rpc.CellRelays*rpc.CellRelays {
+			t.Errorf("%d calls ahead of the gossip", n)
+		}
+	})
+}
