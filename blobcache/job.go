@@ -12,6 +12,8 @@ import (
 // job is one wanted artifact at one cache, or the draft of a build, which may become an
 // artifact. The Replicator's loop owns it.
 type job struct {
+	told bool // the last report called it complete
+
 	artifact starling.Digest // of a draft: a name for it that no artifact has
 	build    string          // deployment whose draft it is; empty: an artifact
 	draft    rpc.Draft       // how far to read; of a draft

@@ -205,6 +205,9 @@ func (r *Replicator) loop(ctx context.Context, g *errgroup.Group) {
 			r.report(ctx, g)
 		}
 		r.start(ctx, g)
+		if r.completed() {
+			r.report(ctx, g)
+		}
 	}
 }
 

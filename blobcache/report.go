@@ -23,12 +23,26 @@ func (r *Replicator) report(ctx context.Context, g *errgroup.Group) {
 		return
 	}
 	r.reporting = true
+	for _, j := range r.jobs {
+		j.told = j.build == "" && j.hold().Complete
+	}
 	g.Go(func() error {
 		ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 		defer cancel()
 		r.sent <- sent{report, r.cfg.Control.ReportCache(ctx, report)}
 		return nil
 	})
+}
+
+// completed reports whether an artifact has become complete since the last report. A deployment waits for that, so it
+// does not wait for the tick.
+func (r *Replicator) completed() bool {
+	for _, j := range r.jobs {
+		if !j.told && j.build == "" && j.hold().Complete {
+			return true
+		}
+	}
+	return false
 }
 
 func (r *Replicator) delivered(s sent) {

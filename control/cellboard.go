@@ -70,6 +70,7 @@ type regionTally struct {
 	revision   uint64
 	change     uint64
 	countedAt  time.Time
+	through    bool      // every cell was, then
 	until      time.Time // as cellCount's, the earliest
 	merged     rpc.CellApp
 }

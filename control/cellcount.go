@@ -19,18 +19,18 @@ const (
 )
 
 // Count returns the merged state of the machines in cells that a goal selects. With many
-// machines it may be up to recountLargeAfter old.
+// machines it may be up to recountLargeAfter old, but not once the last cell is through.
 func (b *CellBoard) Count(g *starling.Goal, now time.Time) rpc.CellApp {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	t := b.tallies[g.App]
 	if t != nil && t.generation == g.Generation && t.revision == g.Revision {
 		due := t.change != b.change || !t.until.IsZero() && !now.Before(t.until)
-		if !due || len(b.cells) > 1 && now.Sub(t.countedAt) < recountLargeAfter && !b.small() {
+		if !due || len(b.cells) > 1 && now.Sub(t.countedAt) < recountLargeAfter && !b.small() && (t.through || !b.through(g)) {
 			return t.merged
 		}
 	}
-	t = &regionTally{generation: g.Generation, revision: g.Revision, change: b.change, countedAt: now}
+	t = &regionTally{generation: g.Generation, revision: g.Revision, change: b.change, countedAt: now, through: b.through(g)}
 	sel, err := starling.StoredSelector(g.Deploy.Targets)
 	if err != nil { // no program ever accepted it; machines leave what runs alone
 		return rpc.CellApp{}
@@ -44,6 +44,20 @@ func (b *CellBoard) Count(g *starling.Goal, now time.Time) rpc.CellApp {
 	}
 	b.tallies[g.App] = t
 	return t.merged
+}
+
+// through reports whether every cell says that it has done all that a goal asks for so far. It merges nothing, and
+// ends at the first that has not.
+func (b *CellBoard) through(g *starling.Goal) bool {
+	for _, c := range b.cells {
+		for _, e := range c.accepted {
+			a := e.on(g)
+			if a == nil || a.Revision < g.Revision || a.Counts.Staged+a.Counts.Failed < a.Counts.Target || !a.Counts.Settled() {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // small reports whether counting all again costs nothing.

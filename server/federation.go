@@ -23,6 +23,7 @@ const (
 	statusWithin       = 2 * time.Second  // one attempt to ask a server who leads
 	reportRetryMax     = time.Second      // between two tries to report to a region that may be electing
 	regionCallWithin   = 10 * time.Second // a call of another region: all attempts, a mirror batch's transfer included
+	reportRestFactor   = 100              // so reports to one region take a hundredth of a core
 )
 
 // federate keeps, for each other region, a loop that pulls its records and one that
@@ -140,22 +141,30 @@ func (t *term) measure(ctx context.Context, region string, client *rpc.Client) b
 }
 
 // report tells a home how this region stands with the goals homed there that are not
-// settled: soon after a change, and regularly for the case that it was lost.
+// settled: soon after a change, and regularly for the case that it was lost. It follows the looks of the
+// decide loop, and rests the longer the more its own look has cost, decideEvery at most.
 func (t *term) report(ctx context.Context, home string, client *rpc.Client) error {
-	ticker := time.NewTicker(decideEvery)
-	defer ticker.Stop()
 	var (
-		last  []starling.RegionReport
-		sent  time.Time
-		pause = retry.Backoff{Min: retryMin, Max: reportRetryMax}
+		looked = t.looked.next()
+		cost   time.Duration
+		last   []starling.RegionReport
+		sent   time.Time
+		pause  = retry.Backoff{Min: retryMin, Max: reportRetryMax}
 	)
 	for {
+		if err := retry.Sleep(ctx, min(max(reportRestFactor*cost, decideRestMin), decideEvery)); err != nil {
+			return err
+		}
 		select {
-		case <-ticker.C:
+		case <-looked:
+		case <-time.After(reportRetryMax): // the decide loop waits for a commit
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		reports := t.state.ReportsFor(t.s.cfg.FSM.View(), home, t.now())
+		looked = t.looked.next()
+		begin := t.now()
+		reports := t.state.ReportsFor(t.s.cfg.FSM.View(), home, begin)
+		cost = t.now().Sub(begin)
 		if len(reports) == 0 || !control.WorthSending(reports, last, t.now().Sub(sent)) {
 			continue
 		}

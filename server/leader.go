@@ -31,6 +31,8 @@ type term struct {
 	kick  chan struct{}             // asks the decide loop for another look
 	named namedOnce                 // sources that the log has called distrusted
 
+	looked signal // after each look of the decide loop
+
 	tellers tellers
 
 	unsandboxed unsandboxed
@@ -168,6 +170,7 @@ func (t *term) decideLoop(ctx context.Context) error {
 		v := t.s.cfg.FSM.View()
 		decisions := t.state.Decide(v, begin)
 		cost := t.now().Sub(begin)
+		t.looked.raise()
 		if err := t.proposeAll(ctx, decisions); err != nil && ctx.Err() == nil {
 			t.s.cfg.Logger.Warn("cannot commit decisions", "err", err)
 			if err := retry.Sleep(ctx, decideEvery); err != nil {
