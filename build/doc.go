@@ -18,7 +18,7 @@
 //
 //   - worker.go, lease.go, job.go: slots that ask for jobs, heartbeats, and one build. hook.go: the
 //     same for hooks that run once.
-//   - mirror.go, ref.go, late.go, commits.go: repositories, which commit a branch names, whether a
+//   - mirror.go, loose.go, ref.go, late.go, commits.go: repositories, which commit a branch names, whether a
 //     newer push has overtaken it, and what it brings.
 //   - checkout.go, submodule.go, lfs.go, dotgit.go: a commit's files.
 //   - sandbox.go, bwrap.go, toolchains.go, task.go, limits.go, priority.go: the command.

@@ -125,6 +125,9 @@ func (e *missingError) Unwrap() error { return e.said }
 // far side allows it, else with all branches. One ref per first byte of an id keeps what was
 // fetched by itself known to the next negotiation, 256 at most.
 func (m *mirrors) fetch(ctx context.Context, path, repo, id string) (string, error) {
+	if err := m.copyLoose(ctx, path, repo, id); err != nil {
+		return "", err
+	}
 	oneErr := m.fetchRefs(ctx, path, repo, fmt.Sprintf("+%s:refs/starling/%s", id, id[:2]), allTags)
 	commit := m.commitOf(ctx, path, id)
 	if commit == "" && oneErr != nil && ctx.Err() == nil {

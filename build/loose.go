@@ -1,0 +1,90 @@
+package build
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// maxLooseObjects are copied for one commit; more are better off in a pack.
+const maxLooseObjects = 500
+
+// copyLoose copies into a mirror what it lacks of a commit in a repository on this disk, if all of that lies there in
+// files of its own, as it does after git commit. The fetch that follows then only sets refs. It would else inflate each
+// changed file, look for a delta and hash the result, which takes seconds for a large one.
+func (m *mirrors) copyLoose(ctx context.Context, mirror, repo, id string) error {
+	dir := strings.TrimPrefix(repo, "file://")
+	if !m.git.fileRepos || !filepath.IsAbs(dir) {
+		return nil
+	}
+	from := filepath.Join(dir, ".git", "objects")
+	if !isLoose(from, id) {
+		if from = filepath.Join(dir, "objects"); !isLoose(from, id) {
+			return nil
+		}
+	}
+	// Commits come last, parents first: a mirror that has a commit has all of it, wherever this is interrupted.
+	for _, object := range slices.Backward(m.looseOf(ctx, mirror, from, id)) {
+		if err := copyObject(from, filepath.Join(mirror, "objects"), object); errors.Is(err, os.ErrNotExist) {
+			return nil // packed meanwhile
+		} else if err != nil {
+			return fmt.Errorf("mirror: %w", err)
+		}
+	}
+	return nil
+}
+
+// looseOf lists the objects of a commit that a mirror lacks, the newest commit first; none unless all are loose in from.
+func (m *mirrors) looseOf(ctx context.Context, mirror, from, id string) []string {
+	list := shortText{mostBytes: maxLooseObjects * (len(id) + 1)}
+	call := gitCall{repo: mirror, env: []string{"GIT_ALTERNATE_OBJECT_DIRECTORIES=" + strconv.Quote(from)}, output: &list}
+	if _, err := m.git.call(ctx, call, "rev-list", "--objects", "--no-object-names", "--topo-order", id, "--not", "--all"); err != nil {
+		return nil // too many, or a shallow history: the fetch copes, or says what is wrong
+	}
+	objects := strings.Fields(string(list.text))
+	if slices.ContainsFunc(objects, func(object string) bool { return !isLoose(from, object) }) {
+		return nil
+	}
+	return objects
+}
+
+func loosePath(objects, id string) string { return filepath.Join(objects, id[:2], id[2:]) }
+
+func isLoose(objects, id string) bool {
+	info, err := os.Lstat(loosePath(objects, id))
+	return err == nil && info.Mode().IsRegular()
+}
+
+// copyObject copies a loose object, whole or not at all.
+func copyObject(from, to, id string) error {
+	target, temp := loosePath(to, id), filepath.Join(to, "tmp_loose")
+	if err := errors.Join(os.MkdirAll(filepath.Dir(target), 0o755), os.RemoveAll(temp)); err != nil {
+		return err
+	}
+	if err := copyFile(loosePath(from, id), temp); err != nil {
+		return err
+	}
+	if err := os.Chmod(temp, 0o444); err != nil {
+		return err
+	}
+	return os.Rename(temp, target)
+}
+
+// shortText is a writer that fails beyond a length.
+type shortText struct {
+	text      []byte
+	mostBytes int
+}
+
+func (w *shortText) Write(p []byte) (int, error) {
+	if len(w.text)+len(p) > w.mostBytes {
+		return 0, fmt.Errorf("more than %d bytes", w.mostBytes)
+	}
+	w.text = append(w.text, p...)
+	return len(p), nil
+}
