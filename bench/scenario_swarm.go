@@ -23,6 +23,7 @@ func swarmScenario(env Env) *trial.Scenario {
 	p.StringVar(&c.Tree, "tree", "", "a `folder` to distribute in place of random bytes; other programs move it as a .tar.zst and unpack that")
 	p.IntVar(&c.RateMbit, "rate", 0, "`Mbit/s` of each link; 0: unshaped")
 	p.IntVar(&c.CapMbit, "cap", 0, "`Mbit/s` that caches and machines are told not to exceed; 0: none")
+	p.IntVar(&c.Cores, "cores", 0, "that each machine's agent is given; 0: its default, one")
 	p.IntVar(&c.Caches, "caches", 1, "caches that hold the artifact at first")
 	p.IntVar(&c.CellSize, "cell-size", 0, "machines of a cell at most, in a region of several; then watches the idle agents, too; 0: one cell")
 	p.DurationVar(&c.Rest, "rest", 10*time.Second, "`time` that machines are given to come to rest, with --cell-size; they close what they do not use within four minutes")

@@ -25,9 +25,10 @@ type SwarmConfig struct {
 	Caches   int // which hold the artifact at first; 0: 1
 	Bytes    int64
 	Tree     string // folder to distribute in place of so many random bytes; "": none
-	RateMbit int // of each cache's and machine's link, in each direction; 0: unshaped
-	CapMbit  int // upload and download limit that caches and machines are told to keep; 0: none
-	Rounds   int // of each system, in turns; 0: 1
+	RateMbit int    // of each cache's and machine's link, in each direction; 0: unshaped
+	CapMbit  int    // upload and download limit that caches and machines are told to keep; 0: none
+	Cores    int    // that each machine's agent is given; 0: the default
+	Rounds   int    // of each system, in turns; 0: 1
 	Seed     uint64
 	Dir      string        // where the data goes; "": where temporary files go
 	Compare  []string      // other programs to measure beside it, see Rivals
@@ -91,6 +92,8 @@ func (c SwarmConfig) Check() error {
 	switch {
 	case c.RateMbit < 0:
 		return starling.Invalidf("--rate", "must not be negative")
+	case c.Cores < 0:
+		return starling.Invalidf("--cores", "must not be negative")
 	case c.CapMbit < 0:
 		return starling.Invalidf("--cap", "must not be negative")
 	case c.CellSize != 0 && (c.CellSize < 3 || c.CellSize > starling.MaxCellMachines):
@@ -245,7 +248,7 @@ func (c SwarmConfig) round(ctx context.Context, s *stand, seed uint64) (*Round, 
 			hosts = append(hosts, world.Host{IP: h.IP, Prefix: h.Prefix(), Dial: h.Dial})
 		}
 	}
-	size := world.Size{Regions: 1, Servers: 1, Caches: c.Caches, Machines: c.Machines, CapMbit: c.CapMbit}
+	size := world.Size{Regions: 1, Servers: 1, Caches: c.Caches, Machines: c.Machines, CapMbit: c.CapMbit, Cores: c.Cores}
 	if c.CellSize > 0 {
 		size.CellMax, size.CellQuiet = c.CellSize, benchQuiet
 	}

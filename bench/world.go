@@ -135,9 +135,15 @@ func (a *account) bury(p *world.Proc) error {
 }
 
 func (a *account) usage() (usage, error) {
-	u, err := usageOf(pidsOf(slices.DeleteFunc(slices.Clone(a.procs), func(p *world.Proc) bool { return a.buried[p] })))
+	living := slices.DeleteFunc(slices.Clone(a.procs), func(p *world.Proc) bool { return a.buried[p] })
+	u, err := usageOf(pidsOf(living))
+	if err != nil {
+		return u, err
+	}
+	// The server's peak is that of packing the artifact, before anything is measured.
+	movers, err := usageOf(pidsOf(slices.DeleteFunc(living, func(p *world.Proc) bool { return p.Role == starling.RoleServer })))
 	u.cpuS += a.lost.cpuS
-	u.rssMaxMB = max(u.rssMaxMB, a.lost.rssMaxMB)
+	u.rssMaxMB = max(movers.rssMaxMB, a.lost.rssMaxMB)
 	return u, err
 }
 

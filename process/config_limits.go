@@ -1,7 +1,9 @@
 package process
 
 import (
+	"cmp"
 	"os"
+	"runtime"
 	"time"
 
 	"github.com/starlingdeploy/starling"
@@ -54,12 +56,20 @@ const bulkCoalesce = 2 * time.Millisecond
 // left the caches instead of 1.00.
 const swarmWindowBytes = 128 << 10
 
+// swarmPace returns the stream window and the pause between reads of a machine that is given so many cores; 0: as
+// GOMAXPROCS says. A window for each pause bounds what a peer can send, so with those of one core more would idle.
+// Who gives more has fast links, whose queues a larger window does not fill.
+func swarmPace(cores int) (windowBytes int, coalesce time.Duration) {
+	cores = cmp.Or(cores, runtime.GOMAXPROCS(0))
+	return swarmWindowBytes * min(cores*cores, 32), bulkCoalesce / time.Duration(cores)
+}
+
 func (c *Config) readTuning(s *settings) (err error) {
 	if s.server == nil {
 		s.receiveCoalesce = bulkCoalesce
 	}
 	if s.onlyMachine {
-		s.streamWindowBytes = swarmWindowBytes
+		s.streamWindowBytes, s.receiveCoalesce = swarmPace(s.cores)
 	}
 	if c.Tuning == nil {
 		return nil

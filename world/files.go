@@ -182,8 +182,15 @@ func (w *World) configFor(p *Proc, gossipKey string, size Size) []byte {
 		}
 		line("machine {\n  enabled = true\n  tags = { role = \"web\" }\n  env = { PORT = \"%d\" }\n%s}", p.AppPort, ports)
 	}
+	limits := ""
 	if size.CapMbit > 0 && (p.Role == starling.RoleCache || p.Role == starling.RoleMachine) {
-		line("limits {\n  upload = \"%dMbit\"\n  download = \"%dMbit\"\n}", size.CapMbit, size.CapMbit)
+		limits = fmt.Sprintf("  upload = \"%dMbit\"\n  download = \"%dMbit\"\n", size.CapMbit, size.CapMbit)
+	}
+	if size.Cores > 0 && p.Role == starling.RoleMachine {
+		limits += fmt.Sprintf("  cores = %d\n", size.Cores)
+	}
+	if limits != "" {
+		line("limits {\n%s}", limits)
 	}
 	return b.Bytes()
 }

@@ -61,6 +61,7 @@ type Size struct {
 	Regions, Servers, Caches, Workers, Machines int
 
 	Together bool // every server is a cache as well
+	Cores    int  // that each machine's agent is given; 0: the default
 	CapMbit  int  // upload and download limit of each cache and machine; 0: none
 
 	TakeoverAfter string // of each server; empty: off
