@@ -39,7 +39,16 @@ HISTORY ?= 10m
 histories:
 	go test ./process ./cmd/starling -run TestHistories -v -timeout 0 -history.for=$(HISTORY) -history.seed=$(SEED)
 
-bench: build
+# The README's figures, then the main ones of docs/performance.md. It needs root.
+bench: demo
+	@packaging/need.sh ip:iproute2 zstd aria2c:aria2 opentracker
+	@/usr/bin/python3 -c 'import libtorrent' 2>/dev/null || packaging/need.sh python3-libtorrent
+	bin/starling-bench build --json
+	bin/starling-bench swarm --json --compare aria2,libtorrent --rate 200
+	bin/starling-bench run bench/scenarios/world.hcl
+	bin/starling-bench serve --json
+	bin/starling-bench fleet --json --machines 100000
+	go test ./artifact -run - -bench ManySmallFiles -benchtime 2x
 	bin/starling-bench chunk --json
 	bin/starling-bench submit --json
 	bin/starling-bench swarm --json --compare aria2,libtorrent
