@@ -17,8 +17,12 @@ import (
 // transition reads: servers of the version before pass over them.
 //
 //	1, 2  the first release: see FirstLevel
-//	3     what says so itself, by Command.Level or LevelOf
-const Level = 3
+//	3, 4  what says so itself, by Command.Level or LevelOf
+const Level = 4
+
+// LevelUpkeep is what a program must speak to rotate authorities and secrets, reset tokens, keep quotas, delete an
+// artifact and move an app.
+const LevelUpkeep = 4
 
 // FirstLevel is what the first release speaks. No server speaks less, so nothing of this level is ever refused.
 const FirstLevel = 2
