@@ -131,6 +131,7 @@ func TestCheckoutOfSHA256Repository(t *testing.T) {
 func TestBrokenMirrorIsMadeAnew(t *testing.T) {
 	repo := newRepo(t)
 	sha := repo.commit("f", "x")
+	repo.git("repack", "-adq") // or the mirror has no pack to damage
 	r := newRig(t, SandboxOff)
 	if _, err := checkoutOf(t, r, repo.dir, sha); err != nil {
 		t.Fatal(err)
