@@ -6,27 +6,34 @@ import (
 	"testing"
 )
 
-// manual is one section of docs/operate.md, whose commands a test executes.
+// manual is one section of a document, whose commands a test executes.
 type manual struct {
 	t        *testing.T
+	file     string
 	section  string
 	commands map[string]bool // false: not executed yet
 }
 
-// readManual finds a section. Every command line in it must have been executed when the
-// test ends, so that the text cannot promise what does not work.
+// readManual finds a section of docs/operate.md.
 func readManual(t *testing.T, section string) *manual {
 	t.Helper()
-	b, err := os.ReadFile("../../docs/operate.md")
+	return readManualOf(t, "operate.md", section)
+}
+
+// readManualOf finds a section of a file in docs. Every command line in it must have been executed when the
+// test ends, so that the text cannot promise what does not work.
+func readManualOf(t *testing.T, file, section string) *manual {
+	t.Helper()
+	b, err := os.ReadFile("../../docs/" + file)
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, text, ok := strings.Cut(string(b), "\n## "+section+"\n")
 	if !ok {
-		t.Fatalf("docs/operate.md has no section %q", section)
+		t.Fatalf("docs/%s has no section %q", file, section)
 	}
 	text, _, _ = strings.Cut(text, "\n## ")
-	m := &manual{t: t, section: section, commands: map[string]bool{}}
+	m := &manual{t: t, file: file, section: section, commands: map[string]bool{}}
 	for line := range strings.Lines(text) {
 		if command := strings.TrimSpace(line); strings.HasPrefix(line, "    ") && strings.HasPrefix(command, "starling ") {
 			m.commands[command] = false
@@ -35,7 +42,7 @@ func readManual(t *testing.T, section string) *manual {
 	t.Cleanup(func() {
 		for command, executed := range m.commands {
 			if !executed && !t.Failed() {
-				t.Errorf("docs/operate.md, %q: nobody has tried %q", section, command)
+				t.Errorf("docs/%s, %q: nobody has tried %q", file, section, command)
 			}
 		}
 	})
@@ -56,7 +63,7 @@ func (m *manual) run(command string, with ...string) string {
 func (m *manual) try(command string, with ...string) (out, errs string, code int) {
 	m.t.Helper()
 	if _, ok := m.commands[command]; !ok {
-		m.t.Fatalf("docs/operate.md, %q, does not say %q", m.section, command)
+		m.t.Fatalf("docs/%s, %q, does not say %q", m.file, m.section, command)
 	}
 	m.commands[command] = true
 	return cli(m.t, strings.Fields(strings.NewReplacer(with...).Replace(command))[1:]...)
