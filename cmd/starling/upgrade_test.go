@@ -96,7 +96,7 @@ func (c *cluster) submitAll(apps []string, shas []string) *traffic {
 			}
 			tr.mu.Unlock()
 			select {
-			case <-time.After(150 * time.Millisecond):
+			case <-time.After(max(150*time.Millisecond, time.Duration(i)*10*time.Millisecond)): // ever slower, so that it lasts on a busy computer
 			case <-ctx.Done():
 			}
 		}
@@ -236,6 +236,7 @@ func stateAt(ctx context.Context, api *client.Client) (map[string]string, error)
 	}
 	for _, d := range ds {
 		d.Machines.AbsentSamples, d.Machines.Leaving, d.Machines.Joining = nil, starling.Leaving{}, 0 // which the version before passes over, as no transition reads them
+		d.AppTime = starling.AppTime{}                                                                // likewise
 		if d.Phase.Terminal() {
 			err = errors.Join(err, add(d.ID, d))
 		}
@@ -266,7 +267,7 @@ func levelInUse(t *testing.T, p *world.Proc) string {
 }
 
 // The program of the version before and this one run mixed over the same data, first on
-// the way up, one process at a time, then back down, with deployments going on: nothing
+// the way up, in the manual's order, then back down, with deployments going on: an app stays up, nothing
 // acknowledged is lost, all of it ends well, and at every step all servers come to the
 // same state.
 func TestRollingUpgradeAndBack(t *testing.T) {
@@ -274,7 +275,7 @@ func TestRollingUpgradeAndBack(t *testing.T) {
 		t.Skip("a world of processes, each exchanged twice")
 	}
 	old := previousBinary(t)
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 3, Caches: 1, Workers: 1, Machines: 2}, old)
+	c := asProcesses(t, world.Size{Regions: 1, Servers: 3, Caches: 2, Workers: 1, Machines: 2}, old)
 	r := newRepo(t)
 	apps := []string{"a1", "a2", "a3"}
 	api := c.client(c.w.WithRole(starling.RoleServer)[0])
@@ -285,22 +286,20 @@ func TestRollingUpgradeAndBack(t *testing.T) {
 	for i := range 5 {
 		shas = append(shas, r.commit(release(fmt.Sprint(i), true)))
 	}
+	c.runs("steady", hello(t), "./hello")
+	served := c.keepAsking()
 	tr := c.submitAll(apps, shas)
-	servers, rest := c.w.WithRole(starling.RoleServer), c.w.Procs[3:]
 
-	mixed := rest[:3] // cache, worker and a machine: the other one stays old
-	for _, procs := range [][]*world.Proc{servers[:1], servers[1:2], mixed, servers[2:]} {
-		c.exchange("", procs...)
-		c.more(tr)
-	}
-	for _, p := range servers { // what they do by themselves must leave the way back open
+	c.upgradeAsDocumented("Forward", "", tr)
+	for _, p := range c.w.WithRole(starling.RoleServer) { // what they do by themselves must leave the way back open
 		if in := levelInUse(t, p); in != "2" {
 			t.Fatalf("level %s is in use at %s, though nobody asked for anything new", in, p.Name)
 		}
 	}
-	for _, procs := range [][]*world.Proc{servers[:1], mixed, servers[1:2], servers[2:]} {
-		c.exchange(old, procs...)
-		c.more(tr)
+	c.upgradeAsDocumented("Back", old, tr)
+	served()
+	if pid := keeperOf(t, "steady"); pid != 0 {
+		t.Errorf("keeper %d is left, which no agent of before can stop", pid)
 	}
 	n := c.ended(tr)
 	c.sameState()
