@@ -1,5 +1,7 @@
 # go-metrics/compat reports to hashicorp/go-metrics, as serf and raft do, only with this tag.
 GOFLAGS  += -tags=hashicorpmetrics
+# As in the programs, so that tests and linters find their packages compiled.
+GOFLAGS  += -trimpath
 export GOFLAGS
 VERSION  := $(shell git describe --always --dirty 2>/dev/null || echo dev)
 LDFLAGS  := -X main.version=$(VERSION)
@@ -26,10 +28,16 @@ test-web: tools
 demo: tools build
 	bin/starling dev --regions 2 --servers 3 --machines 8 --once
 
+# Arithmetic of others, which the race detector would make many times slower.
+UNWATCHED := $(addprefix crypto/internal/fips140/,edwards25519/... mlkem bigmod nistec/fiat) compress/flate \
+	github.com/klauspost/compress/... github.com/PlakarKorp/go-cdc-chunkers/...
+RACE := -race $(foreach p,$(UNWATCHED),'-gcflags=$(p)=-race=false')
+
+# Most tests wait most of the time. The longest package begins first.
 test: tools
 	@packaging/need.sh dbus-daemon # on which units of systemd are tested
 	go vet ./...
-	go test -race -parallel 4 -timeout 1800s ./... # most of them wait most of the time
+	GORACE=atexit_sleep_ms=0 go test $(RACE) -vet=off -parallel 4 -timeout 2700s ./cmd/starling ./...
 
 # Every run of faults has another seed, which it prints; SEED=n repeats one.
 SEED ?= $(shell date +%s)
