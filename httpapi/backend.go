@@ -116,6 +116,8 @@ type Backend interface {
 	RegionStatuses() []starling.RegionStatus
 	// Ailments lists the apps that are not well in any region though their deployments went well.
 	Ailments() []starling.Ailment
+	// Warnings lists what an operator should see to.
+	Warnings() []starling.Warning
 	Region(name string) (*starling.RegionDetail, bool)
 	// TakeOver makes this region the home of another's apps. Without force it is refused
 	// while any region hears that one or has seen more of it than this one.

@@ -402,6 +402,8 @@ func (b *backend) TakeOver(_ context.Context, actor, region string, force bool) 
 	return r.Takeover, err
 }
 
+func (b *backend) Warnings() []starling.Warning { return nil }
+
 func (b *backend) Ailments() []starling.Ailment {
 	return []starling.Ailment{{App: "web", Region: b.region, Machines: 1, Targets: 3}}
 }

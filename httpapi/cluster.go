@@ -63,6 +63,16 @@ func (a *api) registerCluster() {
 		return &answer[*starling.Takeover]{a.Backend.Leader().Index, tk}, nil
 	})
 	register(a, route{
+		method: http.MethodGet, path: "/v1/warnings", id: "list-warnings", summary: "List what an operator should see to",
+		role: starling.ACLViewer, place: atLeader,
+	}, func(ctx context.Context, in *listRead) (*answer[[]starling.Warning], error) {
+		index, err := a.block(ctx, in.Blocking)
+		if err != nil {
+			return nil, err
+		}
+		return &answer[[]starling.Warning]{index, list(a.Backend.Warnings())}, nil
+	})
+	register(a, route{
 		method: http.MethodGet, path: "/v1/events", id: "watch-events", summary: "Watch this region's events (server-sent events)",
 		role: starling.ACLViewer,
 	}, a.events)

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/blobcache"
@@ -40,6 +42,7 @@ type Process struct {
 	blobs       *blobcache.Client // any cache or machine
 	Caches      *blobcache.Region // the caches of this region as one
 
+	metrics  *prometheus.Registry                  // every role registers here
 	apps     *http.ServeMux                        // what servers ask about apps where they run
 	public   net.Listener                          // the HTTP API's; servers only
 	releases blobcache.Source                      // what the machine role holds, for the cache role to serve
@@ -49,7 +52,7 @@ type Process struct {
 // New opens the ports, HTTP first so that the gossip can tell its address. Config.Finish comes before it.
 func New(conf *Config, log *slog.Logger) (_ *Process, err error) {
 	cfg := conf.settings
-	p := &Process{cfg: cfg, log: log, revoked: pki.NewRevocations(cfg.region), apps: http.NewServeMux()}
+	p := &Process{cfg: cfg, log: log, revoked: pki.NewRevocations(cfg.region), apps: http.NewServeMux(), metrics: prometheus.NewRegistry()}
 	if p.Credentials, err = p.loadIdentity(); err != nil {
 		return nil, err
 	}

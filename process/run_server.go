@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"golang.org/x/sync/errgroup"
 
@@ -56,8 +55,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	if err != nil {
 		return err
 	}
-	metrics := prometheus.NewRegistry()
-	if err := metrics.Register(raft.Metrics()); err != nil {
+	if err := p.metrics.Register(raft.Metrics()); err != nil {
 		return errors.Join(err, raft.Close())
 	}
 	enrolment, err := p.enrolment()
@@ -75,14 +73,14 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 		History: cfg.history, Replicas: p.cfg.replicas, TakeoverAfter: cfg.takeoverAfter,
 		CellMax: cfg.cellMax, CellQuiet: cfg.cellQuiet, CellKey: p.cellKey, DialCell: p.dialCell, DialApp: p.dialApp, SignFeed: p.signFeed,
 		SealKeys: p.sealKeys, Confidant: confidant{p}, NotifyLocal: cfg.notifyLocal,
-		Enrolment: enrolment, Revoked: p.revoke, Metrics: metrics, Logger: p.log.With("part", "control"),
+		Enrolment: enrolment, Revoked: p.revoke, Metrics: p.metrics, Logger: p.log.With("part", "control"),
 	})
 	if err != nil {
 		return errors.Join(err, raft.Close())
 	}
 	api := httpapi.New(httpapi.Config{
 		Backend: server, ACLEnabled: !p.cfg.withoutACL, Version: Version, Ready: raft.Ready, Page: web.Page(),
-		Metrics: promhttp.HandlerFor(metrics, promhttp.HandlerOpts{}), Logger: p.log.With("part", "http"),
+		Metrics: promhttp.HandlerFor(p.metrics, promhttp.HandlerOpts{}), Logger: p.log.With("part", "http"),
 	})
 	g.Go(func() error {
 		err := server.Run(ctx)
