@@ -40,6 +40,7 @@ const (
 	porchBacklog = 4096             // connections, or what the machine allows
 	porchFor     = 30 * time.Second // a release that is not there by then is away: who asks is to hear so
 	lastArrival  = 50 * time.Millisecond
+	aloneWithin  = time.Second
 )
 
 // open has connections wait when a release, which listens now, ends.
@@ -61,8 +62,28 @@ func (w *porch) open(p *process) {
 	}
 }
 
+// awaitAlone waits until no socket but a door's listens at its address. One of the release before may live on in a child of the agent
+// between fork and exec. If it closed later, a hall would take its place, and get all connections for good.
+func (d door) awaitAlone() error {
+	for began := time.Now(); ; time.Sleep(drainPause) {
+		all, err := listeners(d.at.Port())
+		if err != nil {
+			return err
+		}
+		if len(slices.DeleteFunc(all, func(l listener) bool { return l.at != d.at || l.v6 != d.v6 })) <= d.sockets {
+			return nil
+		}
+		if time.Since(began) > aloneWithin {
+			return errors.New("another program listens there, too")
+		}
+	}
+}
+
 // hall makes a socket that listens behind those of a door.
 func (d door) hall() (hall, error) {
+	if err := d.awaitAlone(); err != nil {
+		return hall{}, err
+	}
 	if err := d.steer(anyOf(0, d.sockets)); err != nil {
 		return hall{}, err
 	}
@@ -160,7 +181,8 @@ func (w *porch) close() {
 
 func (w *porch) shut() {
 	for _, h := range w.halls {
-		_ = h.ln.Close() // nothing is written to it
+		_ = unix.Shutdown(h.fd, unix.SHUT_RD) // now, though a child between fork and exec has a copy; or it listens no more
+		_ = h.ln.Close()                      // nothing is written to it
 		closeDoors([]door{h.door})
 	}
 	w.halls = nil

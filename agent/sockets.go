@@ -32,9 +32,19 @@ type listener struct {
 func listeners(port uint16) ([]listener, error) {
 	out, err := askSockets(1<<tcpListen, port, 0)
 	if err == nil {
-		return out, nil
+		return distinct(out), nil
 	}
 	return readListeners(port) // a container or a sandbox may have no sock_diag
+}
+
+// distinct leaves each socket in once: the kernel lists in pieces, and repeats itself when sockets come and go between them.
+func distinct(all []listener) []listener {
+	seen := map[uint64]bool{}
+	return slices.DeleteFunc(all, func(l listener) bool {
+		again := seen[l.inode]
+		seen[l.inode] = true
+		return again
+	})
 }
 
 // Parts of sock_diag(7), whose structures golang.org/x/sys lacks.
@@ -139,7 +149,7 @@ func readListeners(port uint16) ([]listener, error) {
 	if errors.Is(err, fs.ErrNotExist) { // a kernel without IPv6
 		err = nil
 	}
-	return append(four, six...), err
+	return distinct(append(four, six...)), err
 }
 
 // listenersIn reads one of the tables, which has those first that listen.
