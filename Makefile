@@ -6,13 +6,24 @@ export GOFLAGS
 VERSION  := $(shell git describe --always --dirty 2>/dev/null || echo dev)
 LDFLAGS  := -X main.version=$(VERSION)
 
-.PHONY: histories build web test-web test demo bench chaos chaos-short lint fuzz model soak clean tools
+.PHONY: histories build release test-package web test-web test demo bench chaos chaos-short lint fuzz model soak clean tools
 
 build:
 	@packaging/page.sh
 	go build -trimpath -ldflags "$(LDFLAGS)" -o bin/ ./cmd/...
 
-# The web page, which servers show under /ui; `make build` makes it too where npm is.
+# Programs, .deb, .rpm and checksums in bin/release. ARCHS=amd64 makes fewer; VERSION=1.2.0 stands in for a tag.
+release:
+	packaging/release.sh
+
+# docs/install.md on fresh Debian hosts with systemd, and `go install`. It needs root.
+DEBIAN_ROOT ?= bin/_debian
+test-package:
+	@packaging/need.sh git debootstrap systemd-nspawn:systemd-container ip:iproute2
+	packaging/debian-root.sh $(DEBIAN_ROOT)
+	STARLING_DEBIAN_ROOT=$(abspath $(DEBIAN_ROOT)) go test ./packaging -v -count=1 -timeout 30m
+
+# The web page, which servers show under /ui; `make build` makes it too where npm is. Commit web/dist with its sources.
 web:
 	@packaging/need.sh npm
 	@packaging/page.sh --must
@@ -73,8 +84,7 @@ chaos-short: tools build
 # vet, staticcheck and the page's type checker look at everything, packaging/lint-new.sh at what is new.
 lint:
 	@packaging/need.sh npm
-	@packaging/page.sh --must
-	npm --prefix web run --silent check
+	@packaging/page.sh --check
 	go vet ./...
 	go -C tools build -o ../bin/ tool
 	bin/staticcheck ./...

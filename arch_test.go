@@ -43,6 +43,7 @@ var floors = map[string]int{
 	"httpapi":    3,
 	"server":     4,
 	"process":    5,
+	"packaging":  6,
 
 	"bench/faults":  1,
 	"bench/lab":     2,

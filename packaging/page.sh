@@ -1,11 +1,12 @@
 #!/bin/sh
-# page.sh [--must]: builds the web page into web/dist, from where the Go build embeds it. Without npm, or where the
-# packages cannot be had, it says so and leaves the placeholder, unless it must.
+# page.sh [--must | --check]: builds the web page into web/dist, from where the Go build embeds it. Without npm, or where the
+# packages cannot be had, it says so and leaves the committed page, unless it must. --check also fails
+# unless git has the same bytes.
 set -eu
 cd "$(dirname "$0")/../web"
 without() {
-	echo "$1: servers are built without the web page" >&2
-	[ "${must:-}" != --must ] || exit 1
+	echo "$1: servers get the web page as it is in web/dist" >&2
+	[ -z "$must" ] || exit 1
 	exit 0
 }
 must=${1:-}
@@ -13,6 +14,10 @@ command -v npm >/dev/null 2>&1 || without "npm is not here"
 if [ ! -e node_modules/.package-lock.json ] || [ package-lock.json -nt node_modules/.package-lock.json ]; then
 	npm ci --silent || without "npm ci failed"
 fi
-if [ ! -e dist/index.html ] || [ -n "$(find src public index.html package-lock.json vite.config.js tsconfig.json -newer dist/index.html)" ]; then
+if [ -n "$must" ] || [ ! -e dist/index.html ] || [ -n "$(find src public index.html package-lock.json vite.config.js tsconfig.json -newer dist/index.html)" ]; then
 	npm run --silent build
+fi
+if [ "$must" = --check ] && [ -n "$(git ls-files --modified --others dist)" ]; then
+	echo "git has another web/dist than web/src gives: make web && git add web/dist" >&2
+	exit 1
 fi

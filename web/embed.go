@@ -12,7 +12,7 @@ import (
 	"io/fs"
 )
 
-// dist is what `make web` made. Without it there is only a file that keeps the folder.
+// dist is what `make web` made. It is committed, since `go install` runs no npm.
 //
 //go:embed all:dist
 var dist embed.FS

@@ -198,6 +198,9 @@ with their old files: erase their data_dir/raft first.`,
 }
 
 func recoverServer(cmd *cobra.Command, cfg *process.Config, yes bool) error {
+	if err := becomeOwner(filepath.Join(cfg.DataDir, "raft")); err != nil {
+		return err
+	}
 	unlock, err := process.LockDataDir(cfg.DataDir)
 	if err != nil {
 		return err

@@ -22,9 +22,6 @@ import (
 	"github.com/starlingdeploy/starling/process"
 )
 
-// version is set by the linker.
-var version = "dev"
-
 // Exit codes of the CLI.
 const (
 	exitFailed    = 1
@@ -60,7 +57,7 @@ type usageError struct{ error }
 func (e usageError) Unwrap() error { return e.error }
 
 func main() {
-	process.Version = version
+	process.Version = programVersion()
 	if code, done := runBelow(); done {
 		os.Exit(code)
 	}
@@ -142,7 +139,7 @@ func newRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "starling",
 		Short:         "Takes a commit, builds it, and has it running on the whole fleet",
-		Version:       version,
+		Version:       programVersion(),
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
@@ -150,7 +147,7 @@ func newRoot() *cobra.Command {
 		return &exitError{exitUsage, err.Error()}
 	})
 	root.AddCommand(
-		agentCommand(), devCommand(),
+		agentCommand(), devCommand(), manCommand(),
 		appCommand(), deployCommand(), statusCommand(), whyCommand(), logsCommand(), runCommand(), rollbackCommand(),
 		actionCommand(starling.ActionCancel, "End a deployment under way; its tokens are fenced when this returns"),
 		planCommand(), approveCommand(), historyCommand(),

@@ -1,0 +1,29 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"syscall"
+)
+
+// becomeOwner has root go on as the owner of a data directory: a server of another user could not read what root writes there.
+func becomeOwner(dir string) error {
+	if os.Geteuid() != 0 {
+		return nil
+	}
+	var st syscall.Stat_t
+	if err := syscall.Stat(dir, &st); err != nil {
+		return fmt.Errorf("data_dir: %s: %w", dir, err)
+	}
+	if st.Uid == 0 {
+		return nil
+	}
+	err := syscall.Setgid(int(st.Gid))
+	if err == nil {
+		err = syscall.Setuid(int(st.Uid))
+	}
+	if err != nil {
+		return fmt.Errorf("become user %d, who owns %s: %w: run the command as that user", st.Uid, dir, err)
+	}
+	return nil
+}

@@ -1,0 +1,13 @@
+#!/bin/sh
+# After a removal or an upgrade. Only dpkg's "purge" takes settings, keys, data and the user away.
+set -e
+if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
+[ "$1" = purge ] || exit 0
+if [ -e /usr/local/bin/starling ]; then
+	echo "starling: /etc/starling, /var/lib/starling and the user stay, for /usr/local/bin/starling" >&2
+	exit 0
+fi
+rm -rf --one-file-system /etc/starling /var/lib/starling || echo "starling: remove what is left yourself" >&2
+if getent passwd starling >/dev/null; then
+	userdel starling || echo "starling: remove the user starling yourself" >&2
+fi
