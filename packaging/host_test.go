@@ -66,7 +66,8 @@ echo $$ >"$cgroup/cgroup.procs"
 mount --bind "$(findmnt -fnt cgroup2 -o TARGET)" /sys/fs/cgroup
 mount -t tmpfs tmpfs /run
 exec systemd-nspawn --boot --directory "$dir/root" --machine "$name" --bind "$shared" \
-	--register=no --keep-unit --private-network --link-journal=no --console=read-only
+	--register=no --keep-unit --private-network --link-journal=no --console=read-only \
+	--system-call-filter=pidfd_getfd # with which agents switch releases at one port
 `
 
 // boot starts a host, which is shut down when the test ends. The first one has no hub, and is that of the others.

@@ -18,6 +18,7 @@ const (
 
 const (
 	healthy = "healthy: true; 1 more may fail"
+	ready   = "curl -fsS --cacert ca/ca.pem https://10.0.0.2:7470/readyz"
 	// runningVersion asks the program that runs, which need not be the one on disk.
 	runningVersion = "/proc/$(pgrep -of '^[a-z/]*starling agent')/exe --version"
 )
@@ -53,7 +54,8 @@ func TestFromNothingToRemoval(t *testing.T) {
 	r.deploy()
 	r.changeOverToPackage()
 	r.upgrade()
-	r.operate()
+	r.recoverQuorum()
+	r.restore()
 	r.remove()
 	r.doc.wantAllUsed()
 }
@@ -68,11 +70,12 @@ func (r *region) showLogsOfFailure() {
 	}
 }
 
-// build makes two releases, and has `go install` fetch the present commit by git, from this repository.
+// build makes two releases and the same bytes once more, and has `go install` fetch the present commit by git, from this repository.
 func (r *region) build(shared string) {
 	for _, version := range []string{firstVersion, nextVersion} {
 		sh(r.t, `make release ARCHS=$1 VERSION=$2 OUT="$3/$2"`, runtime.GOARCH, version, shared)
 	}
+	sh(r.t, `make release ARCHS=$1 VERSION=$2 OUT="$3"; diff "$3/SHA256SUMS" "$4/$2"`, runtime.GOARCH, nextVersion, r.t.TempDir(), shared)
 	program, err := elf.Open(filepath.Join(shared, nextVersion, "starling_"+nextVersion+"_linux_"+runtime.GOARCH))
 	if err != nil {
 		r.t.Fatal(err)
@@ -131,7 +134,7 @@ func (r *region) startServers() {
 	for _, h := range []*host{r.s1, r.s2, r.s3} {
 		h.run(r.doc.block("s1/*", "s1", h.name))
 	}
-	r.own.await("curl -fsS --cacert ca/ca.pem https://10.0.0.2:7470/readyz")
+	r.own.await(ready)
 	bootstrap, rest, _ := strings.Cut(r.doc.block("acl bootstrap"), "export STARLING_TOKEN=…")
 	r.own.run("export STARLING_TOKEN=" + lastWord(r.own.run(bootstrap)))
 	r.own.await("starling operator autopilot health", healthy)
@@ -186,7 +189,7 @@ func (r *region) changeOverToPackage() {
 	r.s3.says(runningVersion, firstVersion)
 }
 
-// upgrade installs the next version everywhere, while the app is asked all the time.
+// upgrade installs the next version everywhere and deploys with it, while the app is asked all the time.
 func (r *region) upgrade() {
 	app := r.m1.run("pgrep -ox busybox")
 	r.own.run(`systemd-run --unit ask sh -c 'while sleep 0.05; do busybox wget -qO- http://10.0.0.5:8080/ || echo failed; done >/root/answers'`)
@@ -199,16 +202,16 @@ func (r *region) upgrade() {
 		}
 	}
 	r.own.await("starling run site --node m1 -- /bin/cat index.html", "first page") // the new agent has taken the app over
-	answers := r.own.run("systemctl stop ask; sort /root/answers | uniq -c")
-	r.t.Logf("answers during the upgrade: %s", answers)
-	if !strings.Contains(answers, "first page") || strings.Contains(answers, "failed") {
-		r.t.Error("the app did not always answer")
-	}
 	if now := r.m1.run("pgrep -ox busybox"); now != app {
 		r.t.Errorf("the app was process %s, and is %s", app, now)
 	}
 	r.commitPage("second page")
 	r.own.says(r.doc.block("starling deploy"), "second page")
+	answers := r.own.run("systemctl stop ask; sort /root/answers | uniq -c")
+	r.t.Logf("answers during the upgrade: %s", answers)
+	if !strings.Contains(answers, "first page") || strings.Contains(answers, "failed") {
+		r.t.Error("the app did not always answer")
+	}
 
 	// From here on the app has a secret, which a removal must not leave.
 	r.own.run(`echo open-sesame | starling secret set site KEY; sed -i '/targets/a secrets = ["KEY"]' site.hcl`)
@@ -216,8 +219,8 @@ func (r *region) upgrade() {
 	r.m1.run("grep -rq open-sesame /dev/shm")
 }
 
-// operate tries those procedures of docs/operate.md in which root and the server's user meet.
-func (r *region) operate() {
+// recoverQuorum has root work on the files of the server's user.
+func (r *region) recoverQuorum() {
 	doc := readManual(r.t, "operate.md")
 	for _, h := range []*host{r.s3, r.s2, r.s1} {
 		h.run("systemctl stop starling")
@@ -233,6 +236,32 @@ func (r *region) operate() {
 		h.run("rm -r /var/lib/starling/raft; sed -i 's/bootstrap_expect = 3/bootstrap_expect = 0/' /etc/starling/agent.hcl; systemctl start starling")
 	}
 	r.own.await(doc.block("raft list-peers"), healthy)
+}
+
+// restore gives a snapshot to servers that have lost everything, and so know no token.
+func (r *region) restore() {
+	doc := readManual(r.t, "operate.md")
+	r.own.run(doc.block("snapshot save"))
+	servers := []*host{r.s1, r.s2, r.s3}
+	for _, h := range servers {
+		h.run("systemctl stop starling; rm -r /var/lib/starling; sed -i 's/bootstrap_expect = 0/bootstrap_expect = 3/' /etc/starling/agent.hcl")
+	}
+	for _, h := range servers {
+		h.run("systemctl start starling")
+	}
+	r.own.await(ready)
+	withNewToken := "STARLING_TOKEN=" + lastWord(r.own.run("starling acl bootstrap")) + " "
+	r.own.run(withNewToken + doc.block("snapshot restore"))
+	r.own.await("starling app show site")
+	if _, err := r.own.try(withNewToken + "starling app show site"); err == nil {
+		r.t.Error("the token for the restore outlasts it")
+	}
+	for _, h := range []*host{r.c1, r.w1, r.m1} {
+		h.run("systemctl try-restart starling starling-machine")
+	}
+	r.commitPage("third page")
+	r.own.await("starling run site --node m1 -- /bin/true")
+	r.own.says(r.doc.block("starling deploy"), "third page")
 }
 
 func (r *region) remove() {

@@ -14,7 +14,7 @@ advertise = "10.0.0.2"
 join = ["10.0.0.2:7472", "10.0.0.3:7472", "10.0.0.4:7472"]
 
 # Some servers of every other region.
-# regions = { "eu-west" = ["10.1.0.2:7471"] }
+# regions = { "eu-west" = ["10.1.0.2:7471"], "ap-south" = ["10.2.0.2:7471"] }
 
 server {
   enabled = true
