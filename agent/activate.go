@@ -32,6 +32,7 @@ type operator struct {
 	vault     *vault
 	log       *slog.Logger
 	notify    func() // a service's status has changed
+	crashed   func() // a kept release has ended by itself
 	ending    func() // what runs is about to be stopped
 	mender    *mender
 	repairing sync.Mutex // held while a release is made sure of before it starts again
@@ -355,7 +356,7 @@ func (o *operator) startRelease(goal *starling.Goal, parts []runPart, how startO
 	p := &parts[0]
 	log := o.logOf(p)
 	if unit := goal.Deploy.SystemdUnit; unit != "" {
-		return startUnit(o.bus, unit, o.checkerOf(p), log, how.kept, how.adopt, o.notify), nil
+		return startUnit(o.bus, unit, o.checkerOf(p), log, how.kept, how.adopt, o.notify, o.crashed), nil
 	}
 	return nil, nil
 }
@@ -401,6 +402,7 @@ func (o *operator) startPart(p runPart, how startOptions, waiting *porch) (*memb
 		log:     log,
 		kept:    how.kept,
 		changed: o.notify,
+		crashed: o.crashed,
 		deploy:  &goal.Deploy,
 		ready: func(ctx context.Context) error {
 			o.repairing.Lock() // several parts may start again at once

@@ -40,6 +40,8 @@ type Agent struct {
 	ports     *portBook
 	users     *userBook // nil: apps run as this agent's user
 	appRoutes *appRoutes
+	crashes   sums[string]              // by app
+	fetched   sums[starling.SourceKind] // bytes
 
 	runsApps string // as whom, where their files do not say so; see starling.MachineReport
 }
@@ -87,6 +89,7 @@ func New(conf Config) (*Agent, error) {
 	}
 	a := &Agent{conf: conf, log: conf.Logger, apps: map[string]*app{}, catalog: &catalog{}, ports: &portBook{},
 		meter: newMeter(conf.DownloadBytesPerSecond), runsApps: userName(os.Geteuid())}
+	a.reports = newReporter(conf.Leader, a.log)
 	a.appRoutes = newAppRoutes(a)
 	switch {
 	case conf.AppUsers && os.Geteuid() == 0:
@@ -159,7 +162,6 @@ func (a *Agent) cleanUp() {
 func (a *Agent) setUp(ctx context.Context) *blobcache.Client {
 	a.events = make(chan event, maxEventQueueEvents)
 	a.run = &runner{ctx: ctx, events: a.events}
-	a.reports = newReporter(a.conf.Leader, a.log)
 	client := blobcache.NewClient(a.meter.dial(blobcache.NewLimit(a.conf.DownloadBytesPerSecond).Reads(blobcache.Dial(a.conf.DialBlob))))
 	client.Role = starling.RoleMachine
 	a.swarm = newSwarmRunner(a, client)
@@ -235,12 +237,13 @@ func (a *Agent) app(name string) *app {
 	}
 	p.ops = operator{
 		dir: p.dir, root: a.conf.Root, node: &a.conf.Node, env: a.conf.Env, keeper: a.conf.Keeper, keeperEnv: a.conf.KeeperEnv, ports: a.ports, users: a.users, log: p.log,
-		out:    newLogFile(p.dir.join(outputName), starling.DefaultLogMB<<20, starling.DefaultLogFiles, p.log),
-		bus:    systemd{a.conf.SystemBus},
-		vault:  &vault{dir: vaultDir(a.conf.DataDir, name), owner: a.conf.DataDir, ask: a.conf.Secrets, app: name, log: p.log},
-		notify: func() { a.run.post(serviceChanged{p: p}) },
-		ending: func() { a.run.post(endsServing{p: p}) },
-		gone:   func(rel *release, d starling.Digest) { a.run.post(releaseGone{p: p, rel: rel, artifact: d}) },
+		out:     newLogFile(p.dir.join(outputName), starling.DefaultLogMB<<20, starling.DefaultLogFiles, p.log),
+		bus:     systemd{a.conf.SystemBus},
+		vault:   &vault{dir: vaultDir(a.conf.DataDir, name), owner: a.conf.DataDir, ask: a.conf.Secrets, app: name, log: p.log},
+		notify:  func() { a.run.post(serviceChanged{p: p}) },
+		crashed: func() { a.crashes.add(name, 1) },
+		ending:  func() { a.run.post(endsServing{p: p}) },
+		gone:    func(rel *release, d starling.Digest) { a.run.post(releaseGone{p: p, rel: rel, artifact: d}) },
 		mender: &mender{node: &a.conf.Node, members: a.conf.Members, blobs: a.swarm.blobs, catalog: a.catalog,
 			mended: func(r *release) { a.run.post(releaseMended{a: a, rel: r}) }},
 	}

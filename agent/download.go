@@ -195,6 +195,7 @@ func (e downloadPrepared) apply() {
 	if e.err == nil {
 		d.rel, d.older = e.rel, e.older
 		d.bytes.Local += e.local
+		d.f.fetched.add(starling.SourceLocal, e.local)
 		d.f.catalog.add(d.rel)
 		d.stats.prepared(d.rel, e.local)
 	}

@@ -174,6 +174,8 @@ func (e chunkFetched) apply() {
 	d.fetching--
 	if e.err == nil {
 		d.bytes = d.bytes.From(e.c.kind, e.moved).From(starling.SourceLocal, e.reused)
+		f.fetched.add(e.c.kind, e.moved)
+		f.fetched.add(starling.SourceLocal, e.reused)
 		d.stats.got(e.c.source, q.Chunk, int(e.moved), e.spent)
 		d.stats.reused(e.reused)
 		if e.unkept != nil {

@@ -32,6 +32,7 @@ const (
 // board holds a release's condition for those who ask and those who wait.
 type board struct {
 	changed func() // called at each change, by whom sets it
+	crashed func() // called at each fall; nil: nobody counts
 
 	mu     sync.Mutex
 	now    condition
@@ -144,6 +145,9 @@ func join(a, b string) string {
 // fall notes that a kept release has ended by itself after a while. It returns how often that has happened of
 // late, for people; empty if it is the first time.
 func (b *board) fall(now time.Time, ran time.Duration, how error) string {
+	if b.crashed != nil {
+		b.crashed()
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.falls.add(now, ran, how)

@@ -73,6 +73,17 @@ func (r *reporter) put(m starling.MachineReport) {
 	}
 }
 
+// latest returns the report of each app.
+func (r *reporter) latest() []starling.MachineReport {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	out := make([]starling.MachineReport, 0, len(r.apps))
+	for _, e := range r.apps {
+		out = append(out, e.latest)
+	}
+	return out
+}
+
 // drop forgets an app.
 func (r *reporter) drop(app string) {
 	r.mu.Lock()

@@ -57,6 +57,7 @@ type serviceConfig struct {
 	check   *checker
 	log     *slog.Logger
 	changed func()
+	crashed func()               // see board
 	kept    bool                 // past its trial from the start
 	deploy  *starling.DeploySpec // says how it is started again and stopped
 	// ready makes sure before each start but that of a trial that the release is what was built; nil: nobody does.
@@ -76,6 +77,7 @@ func startService(c serviceConfig) (*service, error) {
 		well: make(chan struct{}), fell: make(chan struct{}), cancel: cancel, done: make(chan struct{}), restart: c.deploy.RestartOrDefault()}
 	s.taking.Store(c.taking)
 	s.cmd.ask, s.cmd.grace = stopOf(c.deploy)
+	s.crashed = c.crashed
 	s.falls.steady = s.restart.Interval.D()
 	if c.kept {
 		s.keepUp()

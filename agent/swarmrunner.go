@@ -22,6 +22,7 @@ type swarmRunner struct {
 	blobs   blobs
 	buffers *buffers
 	patcher *blobcache.Patcher
+	fetched *sums[starling.SourceKind]
 
 	newBrain func() *swarm.Peer
 	brain    *swarm.Peer
@@ -214,7 +215,8 @@ func sortedKeys[V any](m map[string]V) []string {
 
 func newSwarmRunner(a *Agent, from blobs) *swarmRunner {
 	f := &swarmRunner{
-		node: &a.conf.Node, log: a.log, run: a.run, dial: a.conf.DialSwarm, blobs: from, catalog: a.catalog, buffers: &buffers{}, patcher: blobcache.NewPatcher(),
+		fetched: &a.fetched,
+		node:    &a.conf.Node, log: a.log, run: a.run, dial: a.conf.DialSwarm, blobs: from, catalog: a.catalog, buffers: &buffers{}, patcher: blobcache.NewPatcher(),
 		trace: a.conf.Trace, begun: time.Now(), wake: time.NewTimer(time.Hour), barred: map[starling.Digest]error{},
 		newBrain: func() *swarm.Peer {
 			return swarm.New(swarm.Config{Self: a.conf.Node.Name, MaxInFlightBytes: a.conf.maxInFlightBytes()})

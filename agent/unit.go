@@ -50,10 +50,11 @@ type unitService struct {
 }
 
 // startUnit has systemd start a release. With adopt one that is active already is left alone.
-func startUnit(bus systemd, unit string, check *checker, log *slog.Logger, kept, adopt bool, changed func()) *unitService {
+func startUnit(bus systemd, unit string, check *checker, log *slog.Logger, kept, adopt bool, changed, crashed func()) *unitService {
 	ctx, cancel := context.WithCancel(context.Background()) // ended by stop or leave, which every owner calls
 	u := &unitService{bus: bus, unit: unit, check: check, log: log.With("unit", unit), kept: kept, board: newBoard(changed),
 		started: make(chan struct{}), well: make(chan struct{}), cancel: cancel, done: make(chan struct{})}
+	u.crashed = crashed
 	u.falls.steady = starling.DefaultRestartInterval
 	if check != nil {
 		check.witness = &witness{pids: u.pids, activated: func() bool { return u.sockets }, env: check.env}

@@ -43,6 +43,7 @@ type DiskStore struct {
 	barrier *barrier
 	lock    *os.File
 	root    *os.File // dir, for flushing
+	refused refusals
 
 	// placing is held while a file and its record in the index change together.
 	placing sync.Mutex
@@ -103,9 +104,6 @@ func (s *DiskStore) Wait(ctx context.Context, d starling.Digest) error { return 
 func (s *DiskStore) Pin(artifact starling.Digest, chunks []starling.Digest) {
 	s.index.pin(artifact, chunks)
 }
-
-// Usage implements Store.
-func (s *DiskStore) Usage() Usage { return s.index.usage() }
 
 // Manifest implements Source.
 func (s *DiskStore) Manifest(_ context.Context, artifact starling.Digest) ([]byte, error) {
@@ -191,7 +189,8 @@ func (s *DiskStore) PutManifest(_ context.Context, artifact starling.Digest, env
 }
 
 // place writes a blob so that a crash leaves all of it or nothing.
-func (s *DiskStore) place(b blob, data []byte) error {
+func (s *DiskStore) place(b blob, data []byte) (err error) {
+	defer func() { s.refused.note(err) }()
 	if err := s.reserve(int64(len(data))); err != nil {
 		return err
 	}
@@ -273,7 +272,7 @@ func (s *DiskStore) path(b blob) string {
 
 // diskError tells a full disk from other failures.
 func diskError(err error) error {
-	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
+	if noSpace(err) {
 		return fmt.Errorf("%w: the disk has no space left: lower cache.max_bytes or free some: %w", ErrFull, err)
 	}
 	return err

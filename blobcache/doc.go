@@ -22,6 +22,7 @@
 //     draft.go: the same for builds under way, ahead of their manifest.
 //   - region.go: which caches are responsible for which chunk.
 //   - diskstore.go, diskchunk.go, diskload.go, index.go, barrier.go: blobs on disk. memstore.go: in memory.
+//   - room.go: when a cache is full. metrics.go: what Prometheus is told.
 //
 // Long-lived goroutines: Serve has one for each stream; a Replicator has its loop, which owns the
 // jobs, one that waits for the servers' wants, and at most 16 pulls from far and 16 from near.

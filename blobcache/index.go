@@ -36,6 +36,7 @@ type index struct {
 	blobs         map[key]*blob
 	lru           list.List // unpinned blobs, last used first
 	usedBytes     int64
+	pinnedBytes   int64 // of those used
 	reservedBytes int64 // of puts under way
 	lost          uint64
 	pinned        map[key]int // how many artifacts pin it
@@ -121,6 +122,8 @@ func (x *index) insert(b blob) {
 	n := &b
 	if x.pinned[b.key] == 0 {
 		n.elem = x.lru.PushFront(n)
+	} else {
+		x.pinnedBytes += b.bytes
 	}
 	x.blobs[b.key] = n
 	x.usedBytes += b.bytes
@@ -144,6 +147,8 @@ func (x *index) drop(b *blob) {
 	if b.elem != nil {
 		x.lru.Remove(b.elem)
 		b.elem = nil
+	} else {
+		x.pinnedBytes -= b.bytes
 	}
 	delete(x.blobs, b.key)
 	x.usedBytes -= b.bytes
@@ -176,6 +181,7 @@ func (x *index) pinKey(k key) {
 	if b := x.blobs[k]; b != nil && b.elem != nil {
 		x.lru.Remove(b.elem)
 		b.elem = nil
+		x.pinnedBytes += b.bytes
 	}
 }
 
@@ -186,6 +192,7 @@ func (x *index) unpinKey(k key) {
 	delete(x.pinned, k)
 	if b := x.blobs[k]; b != nil {
 		b.elem = x.lru.PushFront(b)
+		x.pinnedBytes -= b.bytes
 	}
 }
 
@@ -221,5 +228,5 @@ func (x *index) wait(ctx context.Context, d starling.Digest) error {
 func (x *index) usage() Usage {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return Usage{UsedBytes: x.usedBytes, MaxBytes: x.maxBytes, Blobs: len(x.blobs), Lost: x.lost}
+	return Usage{UsedBytes: x.usedBytes, PinnedBytes: x.pinnedBytes, MaxBytes: x.maxBytes, Blobs: len(x.blobs), Lost: x.lost}
 }

@@ -65,9 +65,12 @@ type Store interface {
 
 // Usage says what a store holds.
 type Usage struct {
-	UsedBytes int64
-	MaxBytes  int64
-	Blobs     int
+	UsedBytes   int64
+	MaxBytes    int64
+	PinnedBytes int64 // of those used
+	Blobs       int
+	Refused     uint64 // blobs for which a store on disk had no room
+	Disk        Disk
 	// Lost counts blobs found damaged, or deleted behind the store's back. When it
 	// changes, a pinned blob that was held may be gone.
 	Lost uint64

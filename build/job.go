@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/metric"
 	"github.com/starlingdeploy/starling/rpc"
 )
 
@@ -87,10 +88,13 @@ func (w *Worker) build(ctx context.Context, job *rpc.Job) {
 	}
 	switch {
 	case cause != nil || err != nil && isLost(err):
+		metric.Since(w.took, began, buildGivenUp)
 		log.Info("build given up", "reason", cmp.Or(cause, err))
 	case err != nil:
+		metric.Since(w.took, began, buildFailed)
 		log.Info("build failed", "reason", err, "took", time.Since(began))
 	default:
+		metric.Since(w.took, began, buildDone)
 		log.Info("build done", "artifact", done.digest, "bytes", done.manifest.Bytes(), "new_bytes", done.newBytes, "took", time.Since(began))
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling/fsutil"
@@ -29,6 +30,7 @@ type Worker struct {
 	caches      *locks // one per app
 	states      *cacheStates
 	saver       *cacheSaver
+	took        *prometheus.HistogramVec
 	controllers []string // of cgroups, if CgroupDir is set
 	markPrefix  string   // of the marks of all builds below DataDir
 
@@ -76,6 +78,7 @@ func New(ctx context.Context, cfg Config) (*Worker, error) {
 		caches:         newLocks(),
 		states:         states,
 		saver:          newCacheSaver(),
+		took:           newBuildDurations(),
 		markPrefix:     fmt.Sprintf("%x-", sum[:8]),
 		heartbeatEvery: rpc.HeartbeatEvery,
 		logPostEvery:   logPostEvery,

@@ -270,6 +270,7 @@ func placingOf(region string, placed bool, h holding, artifact *starling.Artifac
 type cacheWord struct {
 	used, most int64
 	at         time.Time
+	short      *rpc.Shortage
 }
 
 // Tell adds what a cache last reported.
@@ -296,5 +297,5 @@ func (b *CacheBoard) Tell(c *starling.CacheStatus, now time.Time) {
 }
 
 func wordOf(r *rpc.CacheReport, at time.Time) cacheWord {
-	return cacheWord{max(0, r.UsedBytes), max(0, r.MaxBytes), at}
+	return cacheWord{max(0, r.UsedBytes), max(0, r.MaxBytes), at, r.Short}
 }

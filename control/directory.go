@@ -57,6 +57,7 @@ func (d *Directories) Learn(b rpc.MirrorBatch, at time.Time) {
 		d.version++
 	}
 	n.directory.Ailments = boundAilments(dir.Ailments, dir.Region)
+	n.directory.Warnings = BoundWarnings(dir.Warnings, dir.Region)
 	if n.learnDrafts(b.Drafts, at) {
 		d.version++
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/forward"
+	"github.com/starlingdeploy/starling/metric"
 )
 
 // Bounds.
@@ -56,9 +57,10 @@ const (
 // Config says what the API stands on.
 type Config struct {
 	Backend    Backend
-	ACLEnabled bool         // false: everybody may do everything, as "anonymous"
-	Metrics    http.Handler // GET /v1/metrics; nil: not found
-	Ready      func() error // why this server cannot take its full part; nil: it always can
+	ACLEnabled bool             // false: everybody may do everything, as "anonymous"
+	Metrics    http.Handler     // GET /v1/metrics; nil: not found
+	Requests   *metric.Requests // nil: they are not measured
+	Ready      func() error     // why this server cannot take its full part; nil: it always can
 	Version    string
 	Page       fs.FS        // shown under /ui, index.html at its root; nil: there is none
 	Logger     *slog.Logger // nil: discard
@@ -113,7 +115,7 @@ func New(conf Config) http.Handler {
 			Hint: "use a client that is no browser",
 		})
 	}))
-	return guard.Handler(a.mux)
+	return guard.Handler(conf.Requests.Measure(a.mux))
 }
 
 func (a *api) humaConfig() huma.Config {

@@ -24,9 +24,11 @@ func newMux() *mux {
 		switch {
 		case first == "chunks":
 			r.SetPathValue("digest", second)
+			r.Pattern = "GET " + pathChunk
 			m.chunk(w, r)
 		case second == "manifest":
 			r.SetPathValue("digest", first)
+			r.Pattern = "GET " + pathManifest
 			m.manifest(w, r)
 		default:
 			notFound(w, r)

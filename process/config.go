@@ -38,6 +38,7 @@ type Config struct {
 	Worker  *WorkerBlock  `hcl:"worker,block"`
 	Machine *MachineBlock `hcl:"machine,block"`
 	HTTP    *HTTPBlock    `hcl:"http,block"`
+	Metrics *MetricsBlock `hcl:"metrics,block"`
 	TLS     *TLSBlock     `hcl:"tls,block"`
 	Gossip  *GossipBlock  `hcl:"gossip,block"`
 	Limits  *LimitsBlock  `hcl:"limits,block"`

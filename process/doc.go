@@ -11,5 +11,5 @@
 //   - enrol.go: a new machine's certificate. place.go, ticket.go: its cell, also after a restart
 //     without servers. peers.go: the members that it knows.
 //   - servers.go: the way to any server of the region. secrets.go: keys of what servers seal.
-//   - heap.go: when a server collects garbage.
+//   - heap.go: when a server collects garbage. metrics.go: what all roles tell Prometheus, and where.
 package process

@@ -55,5 +55,5 @@ func (p *Process) runCache(ctx context.Context, g *errgroup.Group) error {
 		parts.Go(func() error { return replicator.Run(ctx) })
 		return errors.Join(parts.Wait(), store.Close())
 	})
-	return nil
+	return p.metrics.Register(blobcache.Metrics(store, server))
 }

@@ -60,7 +60,7 @@ func (p *Process) runMachine(ctx context.Context, g *errgroup.Group) error {
 		g.Go(func() error { p.peers.follow(ctx, p.pool); return nil })
 	}
 	g.Go(func() error { return a.Run(ctx) })
-	return nil
+	return p.metrics.Register(a.Metrics())
 }
 
 const (

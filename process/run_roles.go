@@ -31,7 +31,7 @@ func (p *Process) runWorker(ctx context.Context, g *errgroup.Group) error {
 		return err
 	}
 	g.Go(func() error { return worker.Run(ctx) })
-	return nil
+	return p.metrics.Register(worker.Metrics())
 }
 
 func (p *Process) verify(envelope []byte, want starling.Digest) (*starling.Manifest, []byte, error) {

@@ -13,13 +13,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/cell"
 	"github.com/starlingdeploy/starling/httpapi"
 	"github.com/starlingdeploy/starling/membership"
+	"github.com/starlingdeploy/starling/metric"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/raftnode"
@@ -55,7 +55,8 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	if err != nil {
 		return err
 	}
-	if err := p.metrics.Register(raft.Metrics()); err != nil {
+	requests := metric.NewRequests()
+	if err := errors.Join(p.metrics.Register(raft.Metrics()), p.metrics.Register(requests)); err != nil {
 		return errors.Join(err, raft.Close())
 	}
 	enrolment, err := p.enrolment()
@@ -68,6 +69,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	server, err := server.New(server.Config{
 		Region: p.cfg.region, Name: p.cfg.name,
 		Raft: raft, FSM: fsm, Members: p.pool, Blobs: p.Caches,
+		Left:    func(member string) bool { return p.pool.State(member) == membership.StateLeft },
 		Regions: p.cfg.regions, DialControl: p.dialControl, Sign: p.sign, SignedBy: p.signedBy, Account: p.blobs.GetAccount, Stop: p.stop,
 		CA:      pki.Fingerprint(p.Credentials.Root()),
 		History: cfg.history, Replicas: p.cfg.replicas, TakeoverAfter: cfg.takeoverAfter,
@@ -80,14 +82,14 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	}
 	api := httpapi.New(httpapi.Config{
 		Backend: server, ACLEnabled: !p.cfg.withoutACL, Version: Version, Ready: raft.Ready, Page: web.Page(),
-		Metrics: promhttp.HandlerFor(p.metrics, promhttp.HandlerOpts{}), Logger: p.log.With("part", "http"),
+		Metrics: p.metricsHandler(), Requests: requests, Logger: p.log.With("part", "http"),
 	})
 	g.Go(func() error {
 		err := server.Run(ctx)
 		return errors.Join(err, raft.Close())
 	})
 	g.Go(func() error {
-		return serveHTTP(ctx, p.endpoint.Listener(transport.KindControl), internalHandler(server.RPC(), api), p.log)
+		return serveHTTP(ctx, p.endpoint.Listener(transport.KindControl), internalHandler(requests.Measure(server.RPC()), api), p.log)
 	})
 	if enrolment != nil {
 		g.Go(func() error {

@@ -21,6 +21,7 @@ type settings struct {
 
 	// Where it listens, host:port.
 	httpAddr, quicAddr string
+	metricsAddr        string // empty: nowhere
 	gossipAddr         string // in the region's pool
 	cellPort           int    // of gossip in this machine's cell; 0: any
 

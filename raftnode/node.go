@@ -30,6 +30,7 @@ type Node struct {
 	notify   chan bool             // Raft blocks when this is not read
 	observed chan raft.Observation // of leaders
 	observer *raft.Observer
+	took     latencies
 
 	proposals chan *proposal
 	queued    atomic.Int64           // bytes in proposals
@@ -79,7 +80,10 @@ func Open(conf Config) (*Node, error) {
 	if err := checkLevel(st); err != nil {
 		return nil, errors.Join(fmt.Errorf("start raft on %s: %w", conf.DataDir, err), st.disk.Close())
 	}
+	took := newLatencies()
+	st.disk.files = timedFiles{st.disk.files, took.write}
 	n := &Node{
+		took:      took,
 		conf:      conf,
 		logger:    conf.Logger,
 		stores:    st,
@@ -136,8 +140,8 @@ func (n *Node) newRaft(log *hlog) (r *raft.Raft, err error) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		r, err = raft.NewRaft(n.raftConfig(log), n.conf.FSM, n.stores.logs, n.stores.stable, n.stores.snaps,
-			&electoral{n.transport, n.mayLead})
+		r, err = raft.NewRaft(n.raftConfig(log), timedFSM{n.conf.FSM, n.took.apply}, n.stores.logs, n.stores.stable, n.stores.snaps,
+			timedTransport{&electoral{n.transport, n.mayLead}, n.took.heartbeat})
 	}()
 	<-done
 	if failure := n.stores.disk.failure(); r == nil && failure != nil {

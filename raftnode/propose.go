@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"strconv"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/metric"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
@@ -203,6 +205,7 @@ func (n *Node) apply(batch []*proposal) {
 		deliver(batch, nil, fmt.Errorf("propose: the server is shutting down: %w", starling.ErrUnavailable))
 		return
 	}
+	began := time.Now()
 	future := n.raft.Apply(encodeEntry(batch), maxEnqueueWait)
 	go func() { // at most maxInFlightEntries; Close waits for them
 		defer n.waiting.Done()
@@ -211,6 +214,7 @@ func (n *Node) apply(batch []*proposal) {
 			deliver(batch, nil, proposeError(err))
 			return
 		}
+		metric.Since(n.took.commit, began)
 		switch res := future.Response().(type) {
 		case results:
 			deliver(batch, res, nil)

@@ -328,7 +328,7 @@ func TestLogFileStaysBounded(t *testing.T) {
 	}
 	registry := prometheus.NewPedanticRegistry()
 	registry.MustRegister(s.Metrics())
-	if got, err := registry.Gather(); err != nil || len(got) != 4 {
+	if got, err := registry.Gather(); err != nil || len(got) != 13 {
 		t.Errorf("metrics: %v, %v", got, err)
 	}
 }

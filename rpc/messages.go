@@ -215,6 +215,13 @@ type CacheReport struct {
 	Drafts    []DraftHold `json:"drafts,omitempty"`
 	UsedBytes int64       `json:"used_bytes"`
 	MaxBytes  int64       `json:"max_bytes"`
+	Short     *Shortage   `json:"short,omitempty"` // nil: it has room, or is of a version that does not tell
+}
+
+// Shortage says that a cache has little room.
+type Shortage struct {
+	Full bool `json:"full,omitempty"` // too little for a large chunk
+	Disk bool `json:"disk,omitempty"` // on its disk; else within its bound
 }
 
 // CacheHold is the state of one wanted artifact at one cache.
@@ -285,4 +292,6 @@ type Directory struct {
 	Machines int `json:"machines,omitempty"`
 	// Ailments are apps that are not well on its machines, wherever they are homed; not all if there are many.
 	Ailments []starling.Ailment `json:"ailments,omitempty"`
+	// Warnings are its own; not all if there are many.
+	Warnings []starling.Warning `json:"warnings,omitempty"`
 }

@@ -26,6 +26,7 @@ type Config struct {
 	Raft    Raft
 	FSM     *raftfsm.FSM
 	Members Members
+	Left    func(member string) bool // it has said goodbye, so nobody misses it; nil: none has
 	Blobs   Blobs
 
 	// Regions holds the QUIC addresses of the other regions' servers, by region.

@@ -15,6 +15,7 @@
 //     for all. secretserve.go: secrets, which they ask for. drill.go, nodeask.go: asking their cells.
 //   - federation.go, neighbour.go, takeover.go: other regions.
 //   - seal.go, reseal.go: what only servers may read. history.go: the archive.
+//   - warnings.go, troubles.go: what an operator should see to. metrics.go, outcomes.go: what Prometheus is told.
 //   - output.go, appmachines.go, run.go: what apps print, and commands beside them.
 //
 // Long-lived goroutines, which Run waits for. On every server: feedGoals signs what machines are

@@ -36,6 +36,7 @@ type term struct {
 	tellers tellers
 
 	unsandboxed unsandboxed
+	warnings    toldWarnings
 	serving     servingBoard
 	spots       spotBoard
 }

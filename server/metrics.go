@@ -30,11 +30,17 @@ type metrics struct {
 	reports              *prometheus.Desc
 	silence              *prometheus.Desc
 	ailing               *prometheus.Desc
+	absent, seen         *prometheus.Desc
+	outcomes             outcomes
 }
 
 func newMetrics(s *Server, registry prometheus.Registerer) (*metrics, error) {
 	m := &metrics{
-		s: s, registry: registry,
+		s: s, registry: registry, outcomes: newOutcomes(),
+		absent: prometheus.NewDesc("starling_machines_absent",
+			"Machines that are missing, and neither drained nor just arriving; from the leader only.", nil, nil),
+		seen: prometheus.NewDesc("starling_region_seen",
+			"1 if another region answers, of those that were not taken over; from the leader only.", []string{"peer_region"}, nil),
 		ended: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "starling_deployments_ended_total",
 			Help: "Deployments that this server, as the leader, saw end, by terminal phase.",
@@ -91,6 +97,7 @@ func (m *metrics) close() {
 func (m *metrics) committed(c *raftfsm.Command, r *raftfsm.Result) {
 	if r.Err == nil && r.Deployment != nil && r.Deployment.Phase.Terminal() && c.Type != raftfsm.TypeSubmit {
 		m.ended.WithLabelValues(string(r.Deployment.Phase)).Inc()
+		m.outcomes.add(r.Deployment)
 	}
 }
 
@@ -129,6 +136,10 @@ func (m *metrics) Describe(out chan<- *prometheus.Desc) {
 	out <- m.reports
 	out <- m.silence
 	out <- m.ailing
+	out <- m.absent
+	out <- m.seen
+	m.outcomes.took.Describe(out)
+	m.outcomes.moved.Describe(out)
 }
 
 // Collect implements prometheus.Collector.
@@ -136,6 +147,8 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	m.ended.Collect(out)
 	m.enrolments.Collect(out)
 	m.renewals.Collect(out)
+	m.outcomes.took.Collect(out)
+	m.outcomes.moved.Collect(out)
 	counts := map[starling.Phase]int{
 		starling.PhaseQueued: 0, starling.PhaseBuilding: 0, starling.PhaseReplicating: 0,
 		starling.PhaseStaging: 0, starling.PhaseAwaitingApproval: 0, starling.PhaseRollingOut: 0,
@@ -164,6 +177,7 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	if t != nil {
 		leads = 1
 		m.collectCells(out, t.state.Cells.Sums(now))
+		m.collectAbsent(out, t, v)
 		for _, a := range t.state.OwnAilments(v, now) {
 			out <- prometheus.MustNewConstMetric(m.ailing, prometheus.GaugeValue, float64(a.Machines), a.App)
 		}
@@ -184,4 +198,20 @@ func (m *metrics) collectCells(out chan<- prometheus.Metric, s control.CellSums)
 	gauge(m.machines, float64(s.Machines-s.Alive), "missing")
 	gauge(m.silence, s.Oldest.Seconds())
 	out <- prometheus.MustNewConstMetric(m.reports, prometheus.CounterValue, float64(s.Heard))
+}
+
+// collectAbsent tells which machines and regions a leader does not hear.
+func (m *metrics) collectAbsent(out chan<- prometheus.Metric, t *term, v raftfsm.View) {
+	if names, known := t.state.Cells.Absent(t.now()); known {
+		out <- prometheus.MustNewConstMetric(m.absent, prometheus.GaugeValue, float64(len(names)))
+	}
+	for _, name := range m.s.otherRegions(v) {
+		seen := 0.0
+		if st, _ := t.state.Dirs.Status(name, t.now()); st.Seen {
+			seen = 1
+		}
+		if !v.Lost(name) {
+			out <- prometheus.MustNewConstMetric(m.seen, prometheus.GaugeValue, seen, name)
+		}
+	}
 }

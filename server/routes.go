@@ -290,6 +290,7 @@ func (s *Server) serveMirror(w http.ResponseWriter, r *http.Request, c *caller) 
 	}
 	batch.Drafts, _ = c.term.state.Drafts.All()
 	batch.Directory.Ailments = c.term.state.ToldAilments(s.cfg.FSM.View(), c.term.now())
+	batch.Directory.Warnings = c.term.tellWarnings()
 	batch.Standing = c.term.state.Election.Standing(s.cfg.FSM.View(), c.term.now())
 	return answer(w, batch)
 }

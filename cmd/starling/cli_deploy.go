@@ -229,7 +229,7 @@ func commitOf(d *starling.Deployment) string {
 func statusCommand() *cobra.Command {
 	var app string
 	var all, timeline bool
-	c := apiCommand("status [ID]", "Show one deployment, or those under way and the apps that are not well", cobra.MaximumNArgs(1),
+	c := apiCommand("status [ID]", "Show one deployment, or those under way and all that is not well", cobra.MaximumNArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			if len(args) == 1 {
 				d, err := c.Deployment(cmd.Context(), args[0])
@@ -268,7 +268,7 @@ func statusCommand() *cobra.Command {
 			if err != nil || a.json {
 				return err
 			}
-			return showAilments(cmd, c, func(x *starling.Ailment) bool { return app == "" || x.App == app })
+			return errors.Join(showAilments(cmd, c, func(x *starling.Ailment) bool { return app == "" || x.App == app }), listWarnings(cmd, c))
 		})
 	c.Flags().StringVar(&app, "app", "", "only this app's")
 	c.Flags().BoolVar(&all, "all", false, "also those that have ended")

@@ -1,7 +1,7 @@
 import { computed, signal } from '@preact/signals'
 import { get, needsToken, Problem, token } from './api/http'
 import { follow, position } from './live'
-import { terminal, type Ailment, type Change, type Deployment, type Progress, type Region, type Self } from './api/types'
+import { terminal, type Ailment, type Change, type Deployment, type Progress, type Region, type Self, type Warning } from './api/types'
 
 /** What is shown of the feed of events: a change, or a mark where some were lost. */
 export type FeedItem = { key: string; change: Change } | { key: string; gap: true; at: string }
@@ -16,6 +16,8 @@ export const regions = signal<Region[]>([])
 export const deployments = signal<ReadonlyMap<string, Deployment>>(new Map())
 /** What is not well now though its deployment went well; newer servers tell. */
 export const ailments = signal<Ailment[]>([])
+/** What an operator should see to. */
+export const warnings = signal<Warning[]>([])
 export const feed = signal<FeedItem[]>([])
 export const gaps = signal(0)
 export const now = signal(Date.now())
@@ -62,6 +64,7 @@ function forget(): void {
   deployments.value = new Map()
   regions.value = []
   ailments.value = []
+  warnings.value = []
   feed.value = []
   gaps.value = 0
 }
@@ -77,16 +80,17 @@ async function tick(signal: AbortSignal): Promise<void> {
       if (!self.value && !needsToken.value) self.value = await get<Self>('/v1/acl/self', signal)
       if (n % 5 === 0) {
         regions.value = await get<Region[]>('/v1/regions', signal)
-        await readAilments(signal)
+        await readTroubles(signal)
       }
       measure()
     } catch { /* the stream tells that the server is away */ }
   }
 }
 
-async function readAilments(signal: AbortSignal): Promise<void> {
+async function readTroubles(signal: AbortSignal): Promise<void> {
   try {
     ailments.value = await get<Ailment[]>('/v1/ailments', signal)
+    warnings.value = await get<Warning[]>('/v1/warnings', signal)
   } catch (err) {
     if (!(err instanceof Problem && err.status === 404)) throw err // a server of before has none to tell
   }

@@ -112,3 +112,5 @@ export interface Progress {
 }
 
 export const terminal = (p: Phase): boolean => p === 'succeeded' || p === 'failed' || p === 'cancelled'
+
+export interface Warning { kind: string; region: string; subject: string; text: string; hint: string }

@@ -4,6 +4,7 @@ import { bytes, clock, count, percent, span } from '../format'
 import { may } from '../parts/actions'
 import { Empty, Panel } from '../parts/panel'
 import { RegionStrip } from '../parts/strip'
+import { Warnings } from '../parts/warnings'
 import { Link } from '../route'
 import { active, now, regions } from '../store'
 import { useRead } from '../use'
@@ -137,6 +138,7 @@ export function ClusterPage() {
   return (
     <div class="page cluster">
       <h1>Cluster{here && <span class="dim h1-aside"> as region {here.name} sees it</span>}</h1>
+      <Warnings />
       <RegionStrip regions={regions.value} active={active.value} />
       <div class="half">
         <Servers nodes={nodes.value ?? []} leader={here?.leader ?? ''} />

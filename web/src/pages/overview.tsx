@@ -10,6 +10,7 @@ import { PhaseBadge } from '../parts/phase'
 import { Spark } from '../parts/spark'
 import { RegionStrip } from '../parts/strip'
 import { VirtualList } from '../parts/virtual'
+import { Warnings } from '../parts/warnings'
 import { Link, navigate } from '../route'
 import { active, ailments, list, loaded, now, rate, rates, regions } from '../store'
 
@@ -120,6 +121,7 @@ export function Overview() {
     <div class="page overview">
       <h1 class="hidden">Overview</h1>
       <Numbers />
+      <Warnings />
       <Ailing of={ailments.value} />
       <Panel title="Regions" class="panel-bare">{regions.value.length > 0 ? <RegionStrip regions={regions.value} active={active.value} /> : <Empty>Loading…</Empty>}</Panel>
       <div class="two">

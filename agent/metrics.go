@@ -1,0 +1,51 @@
+package agent
+
+import (
+	"maps"
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/metric"
+)
+
+// sums are counters by a name, which any goroutine may use.
+type sums[K comparable] struct {
+	mu sync.Mutex
+	of map[K]int64
+}
+
+func (s *sums[K]) add(name K, n int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.of == nil {
+		s.of = map[K]int64{}
+	}
+	s.of[name] += n
+}
+
+func (s *sums[K]) all() map[K]int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.of)
+}
+
+// Metrics returns a collector of how this machine's apps do. It never waits for the loop.
+func (a *Agent) Metrics() prometheus.Collector {
+	return metric.Readings(func(out metric.Out) {
+		crashes := a.crashes.all()
+		for _, m := range a.reports.latest() {
+			if m.Leaving || m.State == starling.MachineHealthy && m.Running.IsZero() {
+				continue // it is not to run here
+			}
+			out.Flag("starling_app_healthy", "1 if this machine runs the release that it should, and that is well.", m.State == starling.MachineHealthy, "app", m.App)
+			out.Gauge("starling_app_state", "1 for where this machine stands with an app: fetching, staged, activating, healthy, failed.", 1, "app", m.App, "state", string(m.State))
+			out.Counter("starling_app_crashes_total", "Times that a release ended by itself after it had been well.", float64(crashes[m.App]), "app", m.App)
+		}
+		fetched := a.fetched.all()
+		for _, source := range []starling.SourceKind{starling.SourceCache, starling.SourceRack, starling.SourceZone, starling.SourceRegion, starling.SourceLocal} {
+			out.Counter("starling_machine_fetched_bytes_total", "Bytes of artifacts that this machine got, by source.", float64(fetched[source]), "source", string(source))
+		}
+	})
+}

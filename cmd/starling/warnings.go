@@ -1,0 +1,30 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/client"
+)
+
+// listWarnings shows what an operator should see to, each with what to do; nothing if all is well.
+func listWarnings(cmd *cobra.Command, c *client.Client) error {
+	all, err := c.Warnings(cmd.Context())
+	switch {
+	case errors.Is(err, starling.ErrNotFound), err == nil && len(all) == 0: // a server of the first release has none
+		return nil
+	case err != nil:
+		_, err = fmt.Fprintf(cmd.ErrOrStderr(), "whether there are warnings is not known: %v\n", err)
+		return err
+	}
+	var text strings.Builder
+	for _, w := range all {
+		fmt.Fprintf(&text, "%s: %s\n    %s\n", w.Region, oneLine(w.Text), oneLine(w.Hint))
+	}
+	_, err = fmt.Fprint(cmd.OutOrStdout(), "\nWarnings:\n", text.String())
+	return err
+}

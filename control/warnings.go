@@ -1,0 +1,105 @@
+package control
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// MaxToldWarnings bounds the warnings of each kind that a region tells others; maxToldKinds, the kinds.
+const (
+	MaxToldWarnings = 8
+	maxToldKinds    = 16
+)
+
+// Absent names the machines that should be there and that no cell sees, in the order of cells and slots. Drained ones
+// may be away. False: the term is too young to tell.
+func (b *CellBoard) Absent(now time.Time) (names []string, known bool) {
+	if !b.Known(now) {
+		return nil, false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, name := range SortedKeys(b.cells) {
+		c := b.cells[name]
+		for slot, m := range c.machines {
+			if m != nil && !c.alive.Has(slot) && m.Standing == starling.StandingActive && !now.Before(c.awaitedUntil(slot)) {
+				names = append(names, m.Name)
+			}
+		}
+	}
+	return names, true
+}
+
+// Warnings has one for all machines that are absent, however many they are.
+func (b *CellBoard) Warnings(now time.Time) []starling.Warning {
+	w := starling.Warning{Kind: starling.WarningMachineAbsent}
+	switch names, _ := b.Absent(now); len(names) {
+	case 0:
+		return nil
+	case 1:
+		w.Subject, w.Text = names[0], fmt.Sprintf("machine %s is absent", names[0])
+		w.Hint = "start its agent, and it catches up; if it is gone for good: `starling node remove " + names[0] + "`"
+	default:
+		w.Subject, w.Text = "machines", fmt.Sprintf("%s are absent: %s", CountMachines(len(names)), Named(names, ""))
+		w.Hint = "`starling node list` has all. Start their agents, and they catch up; if one is gone for good: `starling node remove NAME`"
+	}
+	return []starling.Warning{w}
+}
+
+// Warnings lists the live caches that are short of room, by name.
+func (b *CacheBoard) Warnings() []starling.Warning {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var out []starling.Warning
+	for _, name := range b.live {
+		short := b.words[name].short
+		if short == nil {
+			continue
+		}
+		how := "almost full"
+		if short.Full {
+			how = "full"
+		}
+		w := starling.Warning{
+			Kind: starling.WarningCacheFull, Subject: name,
+			Text: fmt.Sprintf("cache %s is %s of artifacts that are in use", name, how), Hint: "raise its `cache.max_bytes`, or add a cache",
+		}
+		if short.Disk {
+			w.Text, w.Hint = fmt.Sprintf("the disk of cache %s is %s", name, how), "free some of it, or lower `cache.max_bytes` so that the cache evicts in time"
+		}
+		out = append(out, w)
+	}
+	return out
+}
+
+// BoundWarnings bounds what a region tells others, on both sides. Many of one kind crowd out none of another.
+func BoundWarnings(all []starling.Warning, region string) []starling.Warning {
+	var out []starling.Warning
+	told := map[starling.WarningKind]int{}
+	for _, w := range all {
+		if n := told[w.Kind]; n == MaxToldWarnings || n == 0 && len(told) == maxToldKinds {
+			continue
+		}
+		told[w.Kind]++
+		out = append(out, starling.Warning{
+			Kind: starling.WarningKind(starling.Clip(string(w.Kind), 63)), Region: region, Subject: starling.Clip(w.Subject, MaxToldReasonBytes),
+			Text: starling.Clip(w.Text, 2*MaxToldReasonBytes), Hint: starling.Clip(w.Hint, 2*MaxToldReasonBytes),
+		})
+	}
+	return out
+}
+
+// Warnings lists those of the other regions that were heard of late, by region.
+func (d *Directories) Warnings(now time.Time) []starling.Warning {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var out []starling.Warning
+	for _, name := range SortedKeys(d.regions) {
+		if n := d.regions[name]; now.Sub(n.seen) < RegionSeenWithin {
+			out = append(out, n.directory.Warnings...)
+		}
+	}
+	return out
+}

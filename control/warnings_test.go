@@ -1,0 +1,25 @@
+package control
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/rpc"
+)
+
+func TestWarningsOfOtherRegionsAreBoundedAndForgotten(t *testing.T) {
+	many := slices.Repeat([]starling.Warning{{Kind: starling.WarningExpiry, Region: "other", Text: strings.Repeat("x", 9999)}}, 1000)
+	many = append(many, starling.Warning{Kind: starling.WarningCacheFull})
+	d, now := NewDirectories(), time.Unix(1e9, 0)
+	d.Learn(rpc.MirrorBatch{Directory: rpc.Directory{Region: "eu", Warnings: many}}, now)
+	got := d.Warnings(now)
+	if len(got) != MaxToldWarnings+1 || got[MaxToldWarnings].Kind != starling.WarningCacheFull || got[0].Region != "eu" || len(got[0].Text) > 500 {
+		t.Errorf("%.500v", got)
+	}
+	if got := d.Warnings(now.Add(RegionSeenWithin)); len(got) > 0 {
+		t.Errorf("%d of a region that is silent", len(got))
+	}
+}

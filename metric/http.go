@@ -1,0 +1,71 @@
+package metric
+
+import (
+	"cmp"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// Requests counts and times HTTP requests by the pattern of their route, so that no caller can make up a label.
+type Requests struct {
+	Readings
+	count *prometheus.CounterVec
+	took  *prometheus.HistogramVec
+}
+
+// NewRequests returns a collector that has seen no request.
+func NewRequests() *Requests {
+	q := &Requests{
+		count: Counts("starling_http_requests_total", "Requests that have ended, by route and status.", "route", "code"),
+		took:  Latencies("starling_http_request_duration_seconds", "Time until an answer began, by route; long polls include their wait.", "route"),
+	}
+	q.Readings = func(out Out) { out.All(q.count, q.took) }
+	return q
+}
+
+// Measure wraps a handler that notes the pattern in the request, as http.ServeMux does. A nil q measures nothing.
+func (q *Requests) Measure(mux http.Handler) http.Handler {
+	if q == nil {
+		return mux
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		a := &answer{ResponseWriter: w, asked: time.Now()}
+		defer func() { // also of a stream that is aborted
+			a.begin(http.StatusOK)
+			route := cmp.Or(r.Pattern, "/")
+			q.count.WithLabelValues(route, strconv.Itoa(a.status)).Inc()
+			q.took.WithLabelValues(route).Observe(a.took.Seconds())
+		}()
+		mux.ServeHTTP(a, r)
+	})
+}
+
+// answer notes how and when an answer began. Unlike promhttp's wrapper it hides no error of a flush from a stream.
+type answer struct {
+	http.ResponseWriter
+	asked  time.Time
+	status int
+	took   time.Duration
+}
+
+func (a *answer) begin(status int) {
+	if a.status == 0 && status >= http.StatusOK {
+		a.status, a.took = status, time.Since(a.asked)
+	}
+}
+
+func (a *answer) WriteHeader(status int) {
+	a.begin(status)
+	a.ResponseWriter.WriteHeader(status)
+}
+
+func (a *answer) Write(b []byte) (int, error) {
+	a.begin(http.StatusOK)
+	return a.ResponseWriter.Write(b)
+}
+
+// Unwrap is for http.ResponseController.
+func (a *answer) Unwrap() http.ResponseWriter { return a.ResponseWriter }

@@ -1,0 +1,82 @@
+// Package metric is what all roles measure with, on top of Prometheus' client: readings that are taken at a scrape
+// (metric.go), and HTTP requests by route (http.go). docs/monitor.md lists every metric.
+package metric
+
+import (
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// Readings is a collector that is called at each scrape, also by several at once. It leaves out what it does not know.
+type Readings func(Out)
+
+// Describe implements prometheus.Collector. It promises nothing: what there is depends on the moment.
+func (Readings) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements prometheus.Collector.
+func (r Readings) Collect(out chan<- prometheus.Metric) { r(out) }
+
+// Out takes readings. Labels are given as name, value, name, value.
+type Out chan<- prometheus.Metric
+
+// Gauge tells a value that goes up and down.
+func (o Out) Gauge(name, help string, v float64, labels ...string) {
+	o.tell(prometheus.GaugeValue, name, help, v, labels)
+}
+
+// Counter tells a sum since the process began.
+func (o Out) Counter(name, help string, v float64, labels ...string) {
+	o.tell(prometheus.CounterValue, name, help, v, labels)
+}
+
+// Flag tells a gauge that is 1 or 0.
+func (o Out) Flag(name, help string, set bool, labels ...string) {
+	v := 0.0
+	if set {
+		v = 1
+	}
+	o.Gauge(name, help, v, labels...)
+}
+
+// All tells what other collectors hold.
+func (o Out) All(collectors ...prometheus.Collector) {
+	for _, c := range collectors {
+		c.Collect(o)
+	}
+}
+
+func (o Out) tell(kind prometheus.ValueType, name, help string, v float64, pairs []string) {
+	labels := prometheus.Labels{}
+	for i := 0; i+1 < len(pairs); i += 2 {
+		labels[pairs[i]] = pairs[i+1]
+	}
+	desc := prometheus.NewDesc(name, help, nil, labels)
+	m, err := prometheus.NewConstMetric(desc, kind, v)
+	if err != nil {
+		m = prometheus.NewInvalidMetric(desc, err) // whoever gathers gets the error
+	}
+	o <- m
+}
+
+// Counts returns a counter with labels.
+func Counts(name, help string, labels ...string) *prometheus.CounterVec {
+	return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
+}
+
+// Latencies returns a histogram of seconds, for what takes from half a millisecond to a minute.
+func Latencies(name, help string, labels ...string) *prometheus.HistogramVec {
+	buckets := []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 10, 60}
+	return prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets}, labels)
+}
+
+// Durations returns a histogram of seconds, for what takes up to an hour.
+func Durations(name, help string, labels ...string) *prometheus.HistogramVec {
+	buckets := []float64{.1, .25, .5, 1, 2.5, 5, 10, 30, 60, 120, 300, 600, 900, 1800, 3600}
+	return prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets}, labels)
+}
+
+// Since adds the time since began to a histogram.
+func Since(h *prometheus.HistogramVec, began time.Time, labelValues ...string) {
+	h.WithLabelValues(labelValues...).Observe(time.Since(began).Seconds())
+}

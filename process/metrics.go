@@ -1,0 +1,84 @@
+package process
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"runtime"
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/metric"
+)
+
+// maxScrapes are served at one time on each port.
+const maxScrapes = 8
+
+// MetricsBlock is a listener for Prometheus, which serves nothing else, by plain HTTP and without a token.
+type MetricsBlock struct {
+	Listen string `hcl:"listen,optional"` // IP address and port; empty: there is none
+}
+
+func (c *Config) readMetrics(s *settings) error {
+	if c.Metrics == nil || c.Metrics.Listen == "" {
+		return nil
+	}
+	if at, err := netip.ParseAddrPort(c.Metrics.Listen); err != nil || at.Port() == 0 {
+		return starling.Invalidf("metrics.listen", "%q: want an IP address and a port, as 127.0.0.1:7474, or 0.0.0.0:7474 for all who can reach this host", c.Metrics.Listen)
+	}
+	s.metricsAddr = c.Metrics.Listen
+	return nil
+}
+
+// runMetrics registers what every role has, and opens the port for metrics if there is to be one.
+func (p *Process) runMetrics(ctx context.Context, g *errgroup.Group) error {
+	err := errors.Join(
+		p.metrics.Register(collectors.NewGoCollector()),
+		p.metrics.Register(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})),
+		p.metrics.Register(metric.Readings(p.readings)),
+	)
+	if err != nil || p.cfg.metricsAddr == "" {
+		return err
+	}
+	l, err := net.Listen("tcp", p.cfg.metricsAddr)
+	if err != nil {
+		return fmt.Errorf("metrics.listen: %w: name another address, or stop what uses it", err)
+	}
+	mux, h := http.NewServeMux(), p.metricsHandler()
+	mux.Handle("GET /metrics", h)
+	mux.Handle("GET /v1/metrics", h)
+	g.Go(func() error { return serveHTTP(ctx, l, mux, p.log) })
+	return nil
+}
+
+// metricsHandler logs a metric that cannot be told, and serves the others.
+func (p *Process) metricsHandler() http.Handler {
+	return promhttp.HandlerFor(p.metrics, promhttp.HandlerOpts{
+		ErrorLog: slog.NewLogLogger(p.log.Handler(), slog.LevelError), ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: maxScrapes,
+	})
+}
+
+func (p *Process) readings(out metric.Out) {
+	var roles []string
+	for _, r := range p.cfg.roles {
+		roles = append(roles, string(r))
+	}
+	out.Gauge("starling_build_info", "1, with the program's version and this process's name and roles.", 1,
+		"version", Version, "goversion", runtime.Version(), "node", p.cfg.name, "roles", strings.Join(roles, ","))
+	s := p.endpoint.Stats()
+	out.Gauge("starling_quic_connections", "Open connections to other processes.", float64(s.Connections))
+	out.Gauge("starling_quic_streams", "Open streams in them.", float64(s.Streams))
+	out.Counter("starling_quic_received_bytes_total", "Bytes read from streams.", float64(s.BytesIn))
+	out.Counter("starling_quic_sent_bytes_total", "Bytes written to streams.", float64(s.BytesOut))
+	for reason, n := range map[string]uint64{"refused": s.Refused, "busy": s.Busy, "dial": s.FailedDials, "path": s.LostPaths} {
+		out.Counter("starling_quic_failures_total", "Connections and streams that failed, by reason: refused for their certificate, busy, dial, path lost.", float64(n), "reason", reason)
+	}
+}

@@ -1,0 +1,39 @@
+package server
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/metric"
+)
+
+// outcomes sums up what deployments took.
+type outcomes struct {
+	took  *prometheus.HistogramVec
+	moved *prometheus.CounterVec
+}
+
+func newOutcomes() outcomes {
+	o := outcomes{
+		took:  metric.Durations("starling_deployment_stage_duration_seconds", "Time that deployments which succeeded under this leader spent in each stage, and in total.", "stage"),
+		moved: metric.Counts("starling_deployment_bytes_total", "Bytes that moved for deployments which ended under this leader, by way: upload, wan, cache, peer, local.", "way"),
+	}
+	o.add(&starling.Deployment{}) // a rate needs the zeros
+	return o
+}
+
+// add takes a deployment that has ended. A stage that it did not need is left out.
+func (o outcomes) add(d *starling.Deployment) {
+	t, b := &d.Timings, &d.Bytes
+	for stage, ms := range map[starling.Phase]int64{
+		starling.PhaseQueued: t.QueuedMS, starling.PhaseBuilding: t.BuildMS, starling.PhaseReplicating: t.ReplicateMS,
+		starling.PhaseStaging: t.StageMS, starling.PhaseRollingOut: t.RolloutMS, "total": t.TotalMS,
+	} {
+		if h := o.took.WithLabelValues(string(stage)); ms > 0 && d.Phase == starling.PhaseSucceeded {
+			h.Observe(float64(ms) / 1000)
+		}
+	}
+	for way, n := range map[string]int64{"upload": b.New, "wan": b.WAN, "cache": b.CacheOut, "peer": b.Peer, "local": b.Local} {
+		o.moved.WithLabelValues(way).Add(float64(max(0, n)))
+	}
+}
