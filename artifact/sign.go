@@ -126,7 +126,7 @@ func verify(env []byte, want starling.Digest, c *pki.Credentials) (*starling.Man
 	if starling.DigestOf(e.Payload) != want {
 		return nil, nil, nil, fmt.Errorf("verify manifest %s: %w: the envelope holds another one", want.Short(), starling.ErrCorrupt)
 	}
-	s, err := e.checkSignature(c)
+	s, err := e.checkSignature(c.WithPast()) // releases outlive CAs, and it is want that says what runs
 	if err != nil {
 		return nil, nil, nil, fmt.Errorf("verify manifest %s: %w", want.Short(), err)
 	}

@@ -183,7 +183,7 @@ func (d *Directories) Status(region string, now time.Time) (starling.RegionStatu
 func sameNodes(a, b []starling.Node) bool {
 	return slices.EqualFunc(a, b, func(x, y starling.Node) bool {
 		return x.Name == y.Name && x.Addr == y.Addr && x.HTTP == y.HTTP && x.Alive == y.Alive &&
-			x.Zone == y.Zone && x.Rack == y.Rack && slices.Equal(x.Roles, y.Roles)
+			x.Zone == y.Zone && x.Rack == y.Rack && slices.Equal(x.Roles, y.Roles) && x.Tags[rpc.TagCertificates] == y.Tags[rpc.TagCertificates]
 	})
 }
 

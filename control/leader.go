@@ -78,6 +78,8 @@ type LeaderState struct {
 	placing     placingSeen
 	Refusals    map[string]time.Time // decisions not to repeat before a time
 
+	certificates certificateBoard
+
 	mu      sync.Mutex
 	members []starling.Node // sorted by name
 }

@@ -84,7 +84,7 @@ func (r *LeaderState) regionUpserts(v raftfsm.View) []Decision {
 		out = append(out, Decision{raftfsm.TypeRegionUpsert, raftfsm.RegionUpsert{Region: raftfsm.Region{Name: name, Servers: servers, Nodes: nodes}}})
 	}
 	own, nodes := r.ownRecord()
-	upsert(r.Conf.Region, own, nodes)
+	upsert(r.Conf.Region, own, r.certificates.stamp(nodes, known[r.Conf.Region].Nodes))
 	for _, name := range r.otherRegions(v) {
 		servers := r.Dirs.Servers(name)
 		if _, ok := known[name]; !ok && len(servers) == 0 {

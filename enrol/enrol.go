@@ -28,6 +28,7 @@ type Config struct {
 	Dial    Dial
 	Now     func() time.Time // nil: time.Now
 	Logger  *slog.Logger
+	Early   <-chan struct{} // has Renew renew at once; may be nil
 }
 
 func (c *Config) now() time.Time {
@@ -46,7 +47,9 @@ func (c *Config) Credentials(ctx context.Context) (*pki.Credentials, error) {
 		return nil, err
 	}
 	have, err := kept.Credentials(c.Dir)
-	if err != nil {
+	if errors.Is(err, starling.ErrForbidden) { // power was lost between a new ca.pem and the certificate that came with it
+		c.Logger.Warn("the certificate does not fit " + CAFile + ": this machine enrols again with its key")
+	} else if err != nil {
 		return nil, err
 	}
 	if have != nil {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/pki"
-	"github.com/starlingdeploy/starling/retry"
 	"github.com/starlingdeploy/starling/rpc"
 )
 
@@ -23,8 +22,11 @@ func (c *Config) Renew(ctx context.Context, have *pki.Credentials, client *rpc.C
 	var pause backoff
 	wait := untilRenewal(have, c.now())
 	for told := false; ; {
-		if err := retry.Sleep(ctx, wait); err != nil {
-			return err
+		select {
+		case <-time.After(wait):
+		case <-c.Early:
+		case <-ctx.Done():
+			return context.Cause(ctx)
 		}
 		next, err := c.renew(ctx, have, client)
 		if err == nil {
@@ -42,20 +44,16 @@ func (c *Config) Renew(ctx context.Context, have *pki.Credentials, client *rpc.C
 			told = true
 		}
 		// So that some tries fit into what is left of a short life.
-		wait = min(pause.after(err), max(pauseMin, life(have)/20))
+		wait = min(pause.after(err), max(pauseMin, pki.Life(have.Leaf)/20))
 		if verdict(err) {
 			wait = pauseMax/2 + rand.N(pauseMax)
 		}
 	}
 }
 
-func life(c *pki.Credentials) time.Duration {
-	return c.Leaf.NotAfter.Sub(c.Leaf.NotBefore.Add(pki.ClockSlack))
-}
-
 // untilRenewal is a moment near two thirds of a certificate's life, another for each machine.
 func untilRenewal(c *pki.Credentials, now time.Time) time.Duration {
-	all := life(c)
+	all := pki.Life(c.Leaf)
 	if all <= 0 {
 		return 0
 	}
@@ -72,17 +70,7 @@ func (c *Config) renew(ctx context.Context, have *pki.Credentials, client *rpc.C
 		return nil, fmt.Errorf("%s is gone from %s", KeyFile, c.Dir)
 	}
 	if have.Valid(c.now()) != nil {
-		again := *c
-		again.Token = "" // its key is known; a token may have been used up since
-		r, err := again.request(kept.Key, kept.CA)
-		if err != nil {
-			return nil, err
-		}
-		res, err := again.round(ctx, r, new(backoff))
-		if err != nil {
-			return nil, err
-		}
-		return c.take(kept, res.CA, res.Cert)
+		return c.enrolAgain(ctx, kept)
 	}
 	csr, err := pki.NewCSR(kept.Key)
 	if err != nil {
@@ -91,10 +79,29 @@ func (c *Config) renew(ctx context.Context, have *pki.Credentials, client *rpc.C
 	ctx, cancel := context.WithTimeout(ctx, renewWithin)
 	defer cancel()
 	res, err := client.Renew(ctx, rpc.RenewRequest{CSR: csr})
+	switch {
+	case errors.Is(err, starling.ErrForbidden): // the CA or the authority may have been replaced while it was away
+		return c.enrolAgain(ctx, kept)
+	case err != nil:
+		return nil, err
+	case len(res.CA) == 0:
+		res.CA = kept.CA
+	}
+	return c.take(kept, res.CA, res.Cert)
+}
+
+// enrolAgain is for a machine whose certificate counts no more.
+func (c *Config) enrolAgain(ctx context.Context, kept *Kept) (*pki.Credentials, error) {
+	r, err := c.request(kept.Key, kept.CA)
 	if err != nil {
 		return nil, err
 	}
-	return c.take(kept, kept.CA, res.Cert)
+	r.Token = "" // its key is known, unless an operator has removed it; the token only tells of a CA
+	res, err := c.round(ctx, r, new(backoff))
+	if err != nil {
+		return nil, err
+	}
+	return c.take(kept, res.CA, res.Cert)
 }
 
 // take keeps a new certificate, once it has been found to be one of this machine's.

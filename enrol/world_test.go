@@ -165,7 +165,7 @@ func (w *world) start(s *regionServer, with shape, enrolCert, enrolKey []byte) {
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		cfg.Enrolment = &server.Enrolment{Sign: e.Sign, CA: w.ca.CertPEM(), TTL: with.ttl}
+		cfg.Enrolment = &server.Enrolment{Sign: e.Sign, CA: w.ca.CertPEM, TTL: with.ttl}
 	}
 	if s.Server, err = server.New(cfg); err != nil {
 		w.t.Fatal(err)

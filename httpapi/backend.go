@@ -34,6 +34,9 @@ type Backend interface {
 	SetSecret(ctx context.Context, actor, app, name string, value []byte) (*starling.SecretStatus, error)
 	DeleteSecret(ctx context.Context, actor, app, name string) error
 
+	// Certificates tells who holds which in this region; the leader knows.
+	Certificates() (*starling.CertificateStatus, error)
+
 	// Apps on their machines.
 
 	// AppOutput finds the machines of an app. What it returns calls tell, one call at a time, with what they print, and now

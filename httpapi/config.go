@@ -94,6 +94,7 @@ func New(conf Config) http.Handler {
 	a.registerHistory()
 	a.registerArtifacts()
 	a.registerCluster()
+	a.registerCertificates()
 	a.registerNodes()
 	a.registerCells()
 	a.registerJoining()

@@ -41,6 +41,7 @@ type CA struct {
 	cluster string
 	cert    *x509.Certificate
 	key     *ecdsa.PrivateKey
+	trust   Trust
 }
 
 // Request describes a certificate to issue.
@@ -79,19 +80,16 @@ func NewCA(cluster string, now time.Time) (*CA, error) {
 	if err != nil {
 		return nil, fmt.Errorf("sign the CA's certificate: %w", err)
 	}
-	return &CA{cluster: cluster, cert: cert, key: key}, nil
+	return &CA{cluster: cluster, cert: cert, key: key, trust: Trust{cas: []*x509.Certificate{cert}}}, nil
 }
 
 // LoadCA reads a CA from its certificate and key.
 func LoadCA(certPEM, keyPEM []byte) (*CA, error) {
-	certs, err := parseCertificates("CA certificate", certPEM)
+	trust, err := ParseTrust(certPEM)
 	if err != nil {
 		return nil, err
 	}
-	cert := certs[0]
-	if !cert.IsCA {
-		return nil, fmt.Errorf("CA certificate: %s is a node's certificate, not a CA's", cert.Subject.CommonName)
-	}
+	cert := trust.cas[0]
 	cluster, ok := clusterOf(cert)
 	if !ok {
 		return nil, errors.New("CA certificate: it names no cluster: make one with `starling tls ca create`")
@@ -107,7 +105,7 @@ func LoadCA(certPEM, keyPEM []byte) (*CA, error) {
 	if !key.PublicKey.Equal(cert.PublicKey) {
 		return nil, errors.New("CA key: it does not belong to the CA certificate")
 	}
-	return &CA{cluster: cluster, cert: cert, key: key}, nil
+	return &CA{cluster: cluster, cert: cert, key: key, trust: *trust}, nil
 }
 
 // Cluster returns the name of the cluster.
@@ -115,6 +113,9 @@ func (ca *CA) Cluster() string { return ca.cluster }
 
 // CertPEM returns the CA's certificate, which every node of the cluster needs.
 func (ca *CA) CertPEM() []byte { return encode(pemCertificate, ca.cert.Raw) }
+
+// Trust returns all of the ca.pem that the CA is the newest in.
+func (ca *CA) Trust() *Trust { return &ca.trust }
 
 // KeyPEM returns the CA's private key. It is needed only where certificates are issued.
 func (ca *CA) KeyPEM() ([]byte, error) { return encodeKey(ca.key) }

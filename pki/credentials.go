@@ -31,24 +31,24 @@ type Credentials struct {
 	Leaf        *x509.Certificate
 	Identity    starling.Identity
 
-	key     ed25519.PrivateKey
-	root    *x509.Certificate // the CA below which Certificate is
-	revoked *Revocations      // may be nil
+	key          ed25519.PrivateKey
+	root         *x509.Certificate // the CA below which Certificate is
+	issuer       *x509.Certificate
+	trust        Trust
+	introduction [][]byte     // follows the chain for callers without a certificate
+	revoked      *Revocations // may be nil
 }
 
 // Load reads credentials. caPEM may hold several CAs, while one takes over from
 // another. The key must belong to the certificate, and the certificate to one of the
 // CAs; whether it is valid at a given time is for Valid to say.
 func Load(caPEM, certPEM, keyPEM []byte) (*Credentials, error) {
-	roots, err := parseCertificates("CA certificate", caPEM)
+	trust, err := ParseTrust(caPEM)
 	if err != nil {
 		return nil, err
 	}
-	c := &Credentials{Roots: x509.NewCertPool()}
-	for _, root := range roots {
-		if !root.IsCA {
-			return nil, fmt.Errorf("CA certificate: %s is a node's certificate, not a CA's", root.Subject.CommonName)
-		}
+	c := &Credentials{Roots: x509.NewCertPool(), trust: *trust}
+	for _, root := range trust.cas {
 		c.Roots.AddCert(root)
 	}
 	chain, err := parseCertificates("certificate", certPEM)
@@ -80,7 +80,8 @@ func Load(caPEM, certPEM, keyPEM []byte) (*Credentials, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the certificate does not fit the CA: %w", err)
 	}
-	c.root = verified[len(verified)-1]
+	c.issuer, c.root = verified[1], verified[len(verified)-1]
+	c.introduction = trust.introduce(c.root)
 	return c, nil
 }
 
@@ -88,7 +89,7 @@ func Load(caPEM, certPEM, keyPEM []byte) (*Credentials, error) {
 func LoadFiles(ca, cert, key string) (*Credentials, error) {
 	var pems [3][]byte
 	for i, file := range []string{ca, cert, key} {
-		b, err := readFile(file)
+		b, err := ReadFile(file)
 		if err != nil {
 			return nil, fmt.Errorf("read credentials: %w", err)
 		}
@@ -104,7 +105,8 @@ func LoadFiles(ca, cert, key string) (*Credentials, error) {
 	return c, nil
 }
 
-func readFile(name string) ([]byte, error) {
+// ReadFile reads a file of certificates or a key, of 1 MiB at most.
+func ReadFile(name string) ([]byte, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, err
@@ -142,7 +144,7 @@ func (c *Credentials) Root() []byte { return c.root.Raw }
 
 // Verify judges a chain of DER certificates, leaf first, as presented by a peer or kept with a
 // signature. The leaf must be a node's Ed25519 certificate, valid at the given time,
-// signed by one of c's CAs, or below one by an Enroller that may, name c's own cluster, and not be
+// signed by one of c's CAs, or below one by an Enroller or Renewer that may, name c's own cluster, and not be
 // revoked.
 func (c *Credentials) Verify(chain [][]byte, at time.Time) (starling.Identity, error) {
 	_, id, err := c.verify(chain, at)
@@ -191,12 +193,18 @@ func (c *Credentials) verify(chain [][]byte, at time.Time) (verified []*x509.Cer
 	if err != nil {
 		var unknown x509.UnknownAuthorityError
 		if errors.As(err, &unknown) {
+			if ca := signerAmong(c.trust.retired, certs[len(certs)-1]); ca != nil {
+				return nil, none, refusedf("%s/%s was signed under CA %s, which is retired: it needs a certificate of the new one", id.Region, id.Name, ID(ca))
+			}
 			return nil, none, refusedf("%s/%s claims to be of cluster %s, but was signed by another CA: it is of another cluster of that name, or the CA was made anew",
 				id.Region, id.Name, id.Cluster)
 		}
 		return nil, none, refusedf("%s/%s: %w", id.Region, id.Name, err)
 	}
 	for _, chain := range chains {
+		if slices.ContainsFunc(chain[1:], c.trust.hasRevoked) {
+			return nil, none, refusedf("%s/%s was signed by an authority that is revoked", id.Region, id.Name)
+		}
 		if err = checkIssuers(chain, id); err == nil {
 			return chain, id, nil
 		}
@@ -219,12 +227,14 @@ func checkTime(leaf *x509.Certificate, id starling.Identity, at time.Time) error
 
 func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
-func parseChain(chain [][]byte) ([]*x509.Certificate, error) {
+func parseChain(chain [][]byte) ([]*x509.Certificate, error) { return parseUpTo(maxChainCerts, chain) }
+
+func parseUpTo(most int, chain [][]byte) ([]*x509.Certificate, error) {
 	if len(chain) == 0 {
 		return nil, refusedf("none was presented")
 	}
-	if len(chain) > maxChainCerts {
-		return nil, refusedf("a chain of %d, want %d at most", len(chain), maxChainCerts)
+	if len(chain) > most {
+		return nil, refusedf("a chain of %d, want %d at most", len(chain), most)
 	}
 	certs := make([]*x509.Certificate, len(chain))
 	for i, der := range chain {
@@ -241,8 +251,12 @@ func parseChain(chain [][]byte) ([]*x509.Certificate, error) {
 }
 
 func parseCertificates(what string, b []byte) ([]*x509.Certificate, error) {
+	blocks, err := decodePEM(what, b)
+	if err != nil {
+		return nil, err
+	}
 	var certs []*x509.Certificate
-	for block, rest := pem.Decode(b); block != nil; block, rest = pem.Decode(rest) {
+	for _, block := range blocks {
 		if block.Type != pemCertificate {
 			return nil, fmt.Errorf("%s: there is a PEM block %.40q in it, want only %s", what, block.Type, pemCertificate)
 		}

@@ -12,7 +12,8 @@
 // under the certificates of IssueHTTP, do not verify Ed25519.
 //
 // Below the CA may stand one Enroller for each region, whose key servers hold: it signs the machines
-// that enrol there, and nothing else that it might sign is believed.
+// that enrol there, and nothing else that it might sign is believed. Beside it may stand a Renewer, for the
+// region's servers, caches and workers. Trust is what a ca.pem says: the CAs in force, and those before them.
 //
 // Every refusal of a certificate wraps starling.ErrForbidden.
 package pki

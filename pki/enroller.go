@@ -78,9 +78,8 @@ func LoadEnroller(c *Credentials, certPEM, keyPEM []byte) (*Enroller, error) {
 	if !ok {
 		return nil, fmt.Errorf("enrolment certificate: %.80q is not one: make it with `starling tls ca enrol`", cert.Subject.CommonName)
 	}
-	if cluster != c.Identity.Cluster || region != c.Identity.Region {
-		return nil, fmt.Errorf("enrolment certificate: it is for region %s of cluster %s, this is region %s of cluster %s",
-			region, cluster, c.Identity.Region, c.Identity.Cluster)
+	if err := c.checkAuthority(cert, cluster, region); err != nil {
+		return nil, fmt.Errorf("enrolment certificate: %w", err)
 	}
 	parsed, err := parseKey("enrolment key", keyPEM)
 	if err != nil {
@@ -90,21 +89,16 @@ func LoadEnroller(c *Credentials, certPEM, keyPEM []byte) (*Enroller, error) {
 	if !ok || !key.Public().(ed25519.PublicKey).Equal(cert.PublicKey) {
 		return nil, fmt.Errorf("enrolment key: it does not belong to the enrolment certificate")
 	}
-	if _, err := cert.Verify(x509.VerifyOptions{
-		Roots: c.Roots, CurrentTime: cert.NotBefore, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
-	}); err != nil {
-		return nil, fmt.Errorf("enrolment certificate: no CA of this process signed it: %w", err)
-	}
 	return &Enroller{cluster: cluster, region: region, cert: cert, key: key}, nil
 }
 
 // LoadEnrollerFiles is LoadEnroller from files.
 func LoadEnrollerFiles(c *Credentials, cert, key string) (*Enroller, error) {
-	certPEM, err := readFile(cert)
+	certPEM, err := ReadFile(cert)
 	if err != nil {
 		return nil, fmt.Errorf("read the enrolment certificate: %w", err)
 	}
-	keyPEM, err := readFile(key)
+	keyPEM, err := ReadFile(key)
 	if err != nil {
 		return nil, fmt.Errorf("read the enrolment key: %w", err)
 	}
@@ -114,6 +108,9 @@ func LoadEnrollerFiles(c *Credentials, cert, key string) (*Enroller, error) {
 	}
 	return e, nil
 }
+
+// Certificate returns the Enroller's own.
+func (e *Enroller) Certificate() *x509.Certificate { return e.cert }
 
 // Expires is when the Enroller's own certificate does, and with it all that it signed.
 func (e *Enroller) Expires() time.Time { return e.cert.NotAfter }
@@ -193,6 +190,12 @@ func KeyDigest(key ed25519.PublicKey) starling.Digest {
 // first.
 func checkIssuers(chain []*x509.Certificate, id starling.Identity) error {
 	for i, issuer := range chain[1:] {
+		if _, _, ok := regionOf(issuer, renewURI); ok {
+			if err := checkRenewed(issuer, id); err != nil {
+				return err
+			}
+			continue
+		}
 		cluster, region, ok := enrolRegionOf(issuer)
 		if !ok {
 			if i+2 < len(chain) {
@@ -216,28 +219,30 @@ func Fingerprint(der []byte) starling.Digest { return sha256.Sum256(der) }
 
 // Fingerprints returns those of the certificates in a PEM file of CAs.
 func Fingerprints(caPEM []byte) ([]starling.Digest, error) {
-	certs, err := parseCertificates("CA certificate", caPEM)
+	trust, err := ParseTrust(caPEM)
 	if err != nil {
 		return nil, err
 	}
-	out := make([]starling.Digest, len(certs))
-	for i, cert := range certs {
+	out := make([]starling.Digest, len(trust.cas))
+	for i, cert := range trust.cas {
 		out[i] = Fingerprint(cert.Raw)
 	}
 	return out, nil
 }
 
 // VerifyServer judges the chain of a server of a cluster that the caller knows by the fingerprints
-// of its CA, or CAs, only. One of them must be in the chain. What is wrong with the time also
+// of its CA, or CAs, only. One of them must be in the chain, and be its CA or be followed by it (Trust.Rotate).
+// What is wrong with the time also
 // wraps starling.ErrClock.
 func VerifyServer(chain [][]byte, cas []starling.Digest, at time.Time) (starling.Identity, error) {
 	var none starling.Identity
-	certs, err := parseChain(chain)
+	certs, err := parseUpTo(maxChainCerts+2*maxSuccessions, chain)
 	if err != nil {
 		return none, err
 	}
+	known := func(ca *x509.Certificate) bool { return slices.Contains(cas, Fingerprint(ca.Raw)) }
 	for _, root := range certs[1:] {
-		if !slices.Contains(cas, Fingerprint(root.Raw)) {
+		if before, _ := lineage(root, certs); !known(root) && !slices.ContainsFunc(before, known) {
 			continue
 		}
 		cluster, ok := clusterOf(root)
@@ -247,7 +252,7 @@ func VerifyServer(chain [][]byte, cas []starling.Digest, at time.Time) (starling
 		c := &Credentials{Roots: x509.NewCertPool(), Identity: starling.Identity{Cluster: cluster}}
 		c.Roots.AddCert(root)
 		// What is signed by the CA is so at any time, and then the time may be wrong.
-		id, err := c.Verify(chain, certs[0].NotBefore)
+		id, err := c.Verify(chain[:min(len(chain), maxChainCerts)], certs[0].NotBefore)
 		if err != nil {
 			return none, err
 		}

@@ -31,12 +31,17 @@ func enrolURI(cluster, region string) *url.URL {
 
 // enrolRegionOf returns the cluster and region of an enrolment authority's certificate.
 func enrolRegionOf(cert *x509.Certificate) (cluster, region string, ok bool) {
+	return regionOf(cert, enrolURI)
+}
+
+// regionOf returns the cluster and region of an authority whose URI has that form.
+func regionOf(cert *x509.Certificate, form func(cluster, region string) *url.URL) (cluster, region string, ok bool) {
 	if !cert.IsCA || len(cert.URIs) != 1 {
 		return "", "", false
 	}
 	u := cert.URIs[0]
 	part := strings.Split(u.Path, "/")
-	if len(part) != 4 || u.String() != enrolURI(u.Host, part[2]).String() ||
+	if len(part) != 4 || u.String() != form(u.Host, part[2]).String() ||
 		starling.CheckName("cluster", u.Host) != nil || starling.CheckName("region", part[2]) != nil {
 		return "", "", false
 	}

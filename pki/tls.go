@@ -78,12 +78,12 @@ func (t TLS) config(refused func(error)) *tls.Config {
 }
 
 // enrolment is the accepting side's configuration for a caller without a certificate. The chain
-// includes the CA's certificate, of which the caller knows the fingerprint only.
+// includes the CA's certificate, of which the caller knows the fingerprint only, or that of a CA before it.
 func (t TLS) enrolment() *tls.Config {
 	c := t.Current()
 	own := tls.Certificate{
 		PrivateKey: c.Certificate.PrivateKey, Leaf: c.Leaf,
-		Certificate: append(slices.Clone(c.Certificate.Certificate), c.Root()),
+		Certificate: append(slices.Clone(c.Certificate.Certificate), c.introduction...),
 	}
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,

@@ -127,6 +127,11 @@ type TLSBlock struct {
 	EnrolCert  string `hcl:"enrol_cert,optional"`
 	EnrolKey   string `hcl:"enrol_key,optional"`
 	MachineTTL string `hcl:"machine_ttl,optional"` // of a machine's certificate, e.g. 168h
+
+	// Servers that renew the certificates of servers, caches and workers have another authority for that.
+	RenewCert string `hcl:"renew_cert,optional"`
+	RenewKey  string `hcl:"renew_key,optional"`
+	NodeTTL   string `hcl:"node_ttl,optional"` // of a renewed certificate, e.g. 2160h
 }
 
 // GossipBlock holds the region's gossip key, or the file it is in.
@@ -187,7 +192,7 @@ func (c *Config) resolvePaths(dir string) {
 		}
 	}
 	if c.TLS != nil {
-		for _, p := range []*string{&c.TLS.CA, &c.TLS.Cert, &c.TLS.Key, &c.TLS.HTTPCert, &c.TLS.HTTPKey, &c.TLS.EnrolCert, &c.TLS.EnrolKey} {
+		for _, p := range []*string{&c.TLS.CA, &c.TLS.Cert, &c.TLS.Key, &c.TLS.HTTPCert, &c.TLS.HTTPKey, &c.TLS.EnrolCert, &c.TLS.EnrolKey, &c.TLS.RenewCert, &c.TLS.RenewKey} {
 			abs(p)
 		}
 	}

@@ -10,6 +10,7 @@
 //   - config*.go: the agent file. settings.go: what it comes to, which all others read.
 //   - enrol.go: a new machine's certificate. place.go, ticket.go: its cell, also after a restart
 //     without servers. peers.go: the members that it knows.
+//   - certificates*.go: what the process holds, and the loops that read it again, renew it and tell the leader.
 //   - servers.go: the way to any server of the region. secrets.go: keys of what servers seal.
 //   - heap.go: when a server collects garbage. metrics.go: what all roles tell Prometheus, and where.
 package process

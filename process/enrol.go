@@ -2,6 +2,7 @@ package process
 
 import (
 	"context"
+	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -142,15 +143,18 @@ func refusal(err error) error {
 	return fmt.Errorf("enrol: %w", err)
 }
 
-// renewCertificate keeps the endpoint's certificate fresh. What was made with the one at the start goes on
-// with it: it judges others as well as the new one does.
+// renewCertificate keeps the certificate and the ca.pem of a machine that enrolled fresh.
 func (p *Process) renewCertificate(ctx context.Context, e *enrol.Config) error {
 	have, err := e.Credentials(ctx)
 	if err != nil {
 		return refusal(err)
 	}
-	e.Servers = p.ownServers
-	return e.Renew(ctx, have, p.Servers, func(c *pki.Credentials) { p.endpoint.SetCredentials(c.WithRevocations(p.revoked)) })
+	e.Servers, e.Early = p.ownServers, p.wallet.renew
+	return e.Renew(ctx, have, p.Servers, func(next *pki.Credentials) {
+		p.wallet.mu.Lock()
+		defer p.wallet.mu.Unlock()
+		p.holdLocked(certificates{identity: identity{node: next}})
+	})
 }
 
 // revoke makes this process refuse machines, those that are connected as well.
@@ -160,18 +164,15 @@ func (p *Process) revoke(names []string) {
 }
 
 // enrolment is with what a server lets machines in; nil: it does not.
-func (p *Process) enrolment() (*server.Enrolment, error) {
-	cfg := p.cfg.server
-	if cfg.enrolCertFile == "" {
-		return nil, nil
+func (p *Process) enrolment() *server.Enrolment {
+	if p.cfg.server.enrolCertFile == "" {
+		return nil
 	}
-	e, err := pki.LoadEnrollerFiles(p.Credentials, cfg.enrolCertFile, cfg.enrolKeyFile)
-	if err != nil {
-		return nil, fmt.Errorf("tls.enrol_cert: %w", err)
+	return &server.Enrolment{
+		Sign: func(name string, key ed25519.PublicKey, ttl time.Duration, now time.Time) ([]byte, error) {
+			return p.wallet.held.Load().enroller.Sign(name, key, ttl, now)
+		},
+		CA:  func() []byte { return p.Credentials().Trust().PEM() },
+		TTL: p.cfg.server.machineTTL,
 	}
-	ca, err := os.ReadFile(p.cfg.caFile)
-	if err != nil {
-		return nil, fmt.Errorf("tls.ca: %w", err)
-	}
-	return &server.Enrolment{Sign: e.Sign, CA: ca, TTL: cfg.machineTTL}, nil
 }

@@ -194,7 +194,7 @@ func (pl *place) openCell(t rpc.Ticket, fresh bool) (*membership.Pool, error) {
 	}
 	dir := cellDir(p.cfg.dataDir, t.Cell)
 	pool, err := membership.Start(membership.Config{
-		Cluster: p.Credentials.Identity.Cluster, Cell: t.Cell, Node: pl.node,
+		Cluster: p.Credentials().Identity.Cluster, Cell: t.Cell, Node: pl.node,
 		Bind: net.JoinHostPort(p.cfg.bind, pl.port), Advertise: p.cfg.advertise,
 		Key: t.Key, Plaintext: len(t.Key) == 0, KeyringFile: filepath.Join(dir, "keyring.json"), Join: t.Seeds,
 		PeersFile: filepath.Join(dir, "peers.json"), Logger: p.log.With("part", "gossip", "cell", t.Cell),

@@ -27,20 +27,20 @@ var Version = "dev"
 // Process holds what all roles of one process share: its identity, its QUIC endpoint,
 // its place in the gossip, and its ways to servers and caches.
 type Process struct {
-	cfg         *settings
-	log         *slog.Logger
-	Credentials *pki.Credentials // those at the start; the endpoint may have newer ones
-	revoked     *pki.Revocations // of this region
-	endpoint    *transport.Endpoint
-	gossipKey   []byte            // the region's; nil where pool is
-	pool        *membership.Pool  // the region's; nil: a machine that is in its cell's only
-	peers       *peers            // of a machine; nil: it is none
-	members     pool              // whom this process knows: pool or peers
-	Servers     *rpc.Client       // the servers of this region
-	toServers   *anyServer        // and the way to them
-	stop        func()            // ends the process in good order; Run sets it
-	blobs       *blobcache.Client // any cache or machine
-	Caches      *blobcache.Region // the caches of this region as one
+	cfg       *settings
+	log       *slog.Logger
+	wallet    wallet
+	revoked   *pki.Revocations // of this region
+	endpoint  *transport.Endpoint
+	gossipKey []byte            // the region's; nil where pool is
+	pool      *membership.Pool  // the region's; nil: a machine that is in its cell's only
+	peers     *peers            // of a machine; nil: it is none
+	members   pool              // whom this process knows: pool or peers
+	Servers   *rpc.Client       // the servers of this region
+	toServers *anyServer        // and the way to them
+	stop      func()            // ends the process in good order; Run sets it
+	blobs     *blobcache.Client // any cache or machine
+	Caches    *blobcache.Region // the caches of this region as one
 
 	metrics  *prometheus.Registry                  // every role registers here
 	apps     *http.ServeMux                        // what servers ask about apps where they run
@@ -53,10 +53,9 @@ type Process struct {
 func New(conf *Config, log *slog.Logger) (_ *Process, err error) {
 	cfg := conf.settings
 	p := &Process{cfg: cfg, log: log, revoked: pki.NewRevocations(cfg.region), apps: http.NewServeMux(), metrics: prometheus.NewRegistry()}
-	if p.Credentials, err = p.loadIdentity(); err != nil {
+	if err := p.openWallet(); err != nil {
 		return nil, err
 	}
-	p.Credentials = p.Credentials.WithRevocations(p.revoked)
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, p.Close())
@@ -95,24 +94,6 @@ func New(conf *Config, log *slog.Logger) (_ *Process, err error) {
 	return p, nil
 }
 
-// loadIdentity reads the certificate and sees that it is for this process.
-func (p *Process) loadIdentity() (*pki.Credentials, error) {
-	c, err := pki.LoadFiles(p.cfg.caFile, p.cfg.certFile, p.cfg.keyFile)
-	if err != nil {
-		return nil, err
-	}
-	id := c.Identity
-	if id.Name != p.cfg.name || id.Region != p.cfg.region {
-		return nil, starling.Invalidf("tls.cert", "is for %s in region %s, but this process is %s in %s", id.Name, id.Region, p.cfg.name, p.cfg.region)
-	}
-	for _, r := range p.cfg.roles {
-		if !id.Has(r) {
-			return nil, starling.Invalidf("tls.cert", "lacks the role %s: make one with `starling tls cert create --role %s`", r, r)
-		}
-	}
-	return c, nil
-}
-
 // ownRoles are the roles that this process announces in the region's pool: machines are in their cells'.
 func (p *Process) ownRoles() []starling.Role {
 	return slices.DeleteFunc(slices.Clone(p.cfg.roles), func(r starling.Role) bool { return r == starling.RoleMachine })
@@ -121,7 +102,7 @@ func (p *Process) ownRoles() []starling.Role {
 // openRegion begins to take part in the region's gossip.
 func (p *Process) openRegion(key []byte, roles ...starling.Role) (*membership.Pool, error) {
 	return membership.Start(membership.Config{
-		Cluster: p.Credentials.Identity.Cluster, Node: p.node(roles...), Bind: p.cfg.gossipAddr, Advertise: p.cfg.advertise,
+		Cluster: p.Credentials().Identity.Cluster, Node: p.node(roles...), Bind: p.cfg.gossipAddr, Advertise: p.cfg.advertise,
 		Key: key, KeyringFile: filepath.Join(p.cfg.dataDir, "keyring.json"), Join: p.cfg.join,
 		PeersFile: filepath.Join(p.cfg.dataDir, "peers.json"), Logger: p.log.With("part", "gossip"),
 	})
@@ -146,7 +127,7 @@ func (p *Process) node(roles ...starling.Role) starling.Node {
 // listenQUIC opens the one UDP port of this process.
 func (p *Process) listenQUIC() (*transport.Endpoint, error) {
 	conf := transport.Config{
-		Bind: p.cfg.quicAddr, Advertise: p.cfg.advertise, Credentials: p.Credentials,
+		Bind: p.cfg.quicAddr, Advertise: p.cfg.advertise, Credentials: p.Credentials(),
 		DisableGRO: p.cfg.disableGRO, ReceiveCoalesce: p.cfg.receiveCoalesce, MaxStreamWindowBytes: p.cfg.streamWindowBytes,
 		Logger: p.log.With("part", "transport"),
 	}
@@ -196,9 +177,9 @@ func (p *Process) accept(kind transport.Kind) func(context.Context) (net.Conn, s
 }
 
 func (p *Process) signedBy(envelope []byte, want starling.Digest) (*starling.Signature, error) {
-	return artifact.SignedBy(envelope, want, p.Credentials)
+	return artifact.SignedBy(envelope, want, p.Credentials())
 }
 
 func (p *Process) sign(manifest []byte) ([]byte, error) {
-	return artifact.Sign(manifest, p.Credentials)
+	return artifact.Sign(manifest, p.Credentials())
 }

@@ -86,7 +86,9 @@ func (p *Process) newMember(node starling.Node, moved func()) (*cell.Member, err
 		}),
 		Peers: cell.PeerClients(p.peer),
 		Verify: func(signed json.RawMessage) (*rpc.Feed, error) {
-			return cell.OpenFeed(signed, p.cfg.region, p.Credentials, time.Now())
+			feed, err := cell.OpenFeed(signed, p.cfg.region, p.Credentials(), time.Now())
+			p.noteRefusal(err)
+			return feed, err
 		},
 		Last: last,
 		Keep: func(signed json.RawMessage) {
@@ -119,11 +121,13 @@ func (p *Process) peer(to starling.Node) *rpc.Client {
 // certificates are void.
 func (p *Process) followFeed(ctx context.Context, m *cell.Member) {
 	var revoked []string
+	var servers string
 	for {
 		feed, changed := m.Feed()
 		if feed != nil {
 			if p.cfg.onlyMachine { // others see it in the region's gossip
 				p.peers.tell(slices.Concat(feed.Servers, feed.Caches))
+				servers = p.noteServers(feed, servers)
 			}
 			if !slices.Equal(revoked, feed.Revoked) && p.cfg.server == nil { // a server has the roster
 				revoked = feed.Revoked

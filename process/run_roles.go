@@ -23,8 +23,8 @@ func (p *Process) runWorker(ctx context.Context, g *errgroup.Group) error {
 		Sandbox: build.SandboxMode(p.cfg.worker.Sandbox),
 		Leader:  p.Servers, Blobs: p.Caches, Sign: p.sign,
 		Hooks: p.Servers, Artifacts: p.Caches, Verify: p.verify,
-		SignCache: func(index []byte) ([]byte, error) { return artifact.SignCache(index, p.Credentials) },
-		OpenCache: func(envelope []byte) ([]byte, error) { return artifact.OpenCache(envelope, p.Credentials) },
+		SignCache: func(index []byte) ([]byte, error) { return artifact.SignCache(index, p.Credentials()) },
+		OpenCache: func(envelope []byte) ([]byte, error) { return artifact.OpenCache(envelope, p.Credentials()) },
 		Logger:    p.log.With("part", "build"),
 	})
 	if err != nil {
@@ -35,7 +35,7 @@ func (p *Process) runWorker(ctx context.Context, g *errgroup.Group) error {
 }
 
 func (p *Process) verify(envelope []byte, want starling.Digest) (*starling.Manifest, []byte, error) {
-	return artifact.Verify(envelope, want, p.Credentials)
+	return artifact.Verify(envelope, want, p.Credentials())
 }
 
 func (p *Process) dialSwarm(ctx context.Context, addr string) (net.Conn, starling.Identity, error) {

@@ -59,10 +59,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	if err := errors.Join(p.metrics.Register(raft.Metrics()), p.metrics.Register(requests)); err != nil {
 		return errors.Join(err, raft.Close())
 	}
-	enrolment, err := p.enrolment()
-	if err != nil {
-		return errors.Join(err, raft.Close())
-	}
+	enrolment := p.enrolment()
 	if _, err := p.sealKeys(p.cfg.region); err != nil {
 		return errors.Join(err, raft.Close())
 	}
@@ -71,17 +68,20 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 		Raft: raft, FSM: fsm, Members: p.pool, Blobs: p.Caches,
 		Left:    func(member string) bool { return p.pool.State(member) == membership.StateLeft },
 		Regions: p.cfg.regions, DialControl: p.dialControl, Sign: p.sign, SignedBy: p.signedBy, Account: p.blobs.GetAccount, Stop: p.stop,
-		CA:      pki.Fingerprint(p.Credentials.Root()),
+		CA: func() starling.Digest { return pki.Fingerprint(p.Credentials().Root()) }, Renew: p.signMember, Expiries: p.knownExpiries,
 		History: cfg.history, Replicas: p.cfg.replicas, TakeoverAfter: cfg.takeoverAfter,
 		CellMax: cfg.cellMax, CellQuiet: cfg.cellQuiet, CellKey: p.cellKey, DialCell: p.dialCell, DialApp: p.dialApp, SignFeed: p.signFeed,
 		SealKeys: p.sealKeys, Confidant: confidant{p}, NotifyLocal: cfg.notifyLocal,
 		Enrolment: enrolment, Revoked: p.revoke, Metrics: p.metrics, Logger: p.log.With("part", "control"),
 	})
+	if err == nil {
+		err = p.metrics.Register(newExpiryGauge(server.Expiries))
+	}
 	if err != nil {
 		return errors.Join(err, raft.Close())
 	}
 	api := httpapi.New(httpapi.Config{
-		Backend: server, ACLEnabled: !p.cfg.withoutACL, Version: Version, Ready: raft.Ready, Page: web.Page(),
+		Backend: server, ACLEnabled: !p.cfg.withoutACL, Version: Version, Ready: p.readyWith(raft.Ready), Page: web.Page(),
 		Metrics: p.metricsHandler(), Requests: requests, Logger: p.log.With("part", "http"),
 	})
 	g.Go(func() error {
@@ -166,7 +166,7 @@ func (p *Process) dialApp(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 func (p *Process) signFeed(feed *rpc.Feed) (json.RawMessage, error) {
-	return cell.SignFeed(feed, p.Credentials)
+	return cell.SignFeed(feed, p.Credentials())
 }
 
 // cellKey derives the gossip key of one of the region's cells from the one in the configuration.
@@ -187,14 +187,10 @@ func (p *Process) listenHTTP() (net.Listener, error) {
 	if p.cfg.plainHTTP {
 		return l, nil
 	}
-	pair, err := tls.LoadX509KeyPair(p.cfg.server.httpCertFile, p.cfg.server.httpKeyFile)
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("tls.http_cert: %w", err), l.Close())
-	}
 	return tls.NewListener(l, &tls.Config{
-		Certificates: []tls.Certificate{pair},
-		MinVersion:   tls.VersionTLS12,
-		NextProtos:   []string{"http/1.1"},
+		GetCertificate: p.httpCertificate,
+		MinVersion:     tls.VersionTLS12,
+		NextProtos:     []string{"http/1.1"},
 	}), nil
 }
 

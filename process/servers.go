@@ -48,6 +48,7 @@ func (p *Process) newAnyServer() *anyServer {
 				defer cancel()
 				c, err := p.endpoint.Dial(ctx, addr, transport.KindControl)
 				if err != nil {
+					p.noteRefusal(err)
 					return nil, errors.Join(errUndelivered, err)
 				}
 				return c, nil

@@ -66,6 +66,8 @@ type serverSettings struct {
 
 	httpCertFile, httpKeyFile   string
 	enrolCertFile, enrolKeyFile string        // empty: it lets no machines enrol
+	renewCertFile, renewKeyFile string        // empty: it renews no certificates but those of machines
+	nodeTTL                     time.Duration // 0: the default
 	enrolPerSecond              int           // 0: transport's default
 	machineTTL                  time.Duration // 0: the default
 }

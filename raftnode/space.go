@@ -76,11 +76,11 @@ func (c *Config) hasRoom() error {
 	return nil
 }
 
-// heir returns an alive voter with enough room on its disk.
+// heir returns an alive voter with enough room on its disk, and a certificate that lasts.
 func heir(servers []raft.Server, peers []Peer, self string) (raft.Server, bool) {
 	for _, s := range servers {
 		if s.Suffrage == raft.Voter && slices.ContainsFunc(peers, func(p Peer) bool {
-			return p.Name != self && raft.ServerID(p.Name) == s.ID && p.State == PeerAlive && p.Tags[tagDisk] == ""
+			return p.Name != self && raft.ServerID(p.Name) == s.ID && p.State == PeerAlive && p.Tags[tagDisk] == "" && !ending(p)
 		}) {
 			return s, true
 		}
@@ -135,7 +135,7 @@ func (n *Node) watchDisk(ctx context.Context) {
 	close(n.failed)
 }
 
-// keepRoom bounds what the log takes up, and hands leadership over when the disk fills.
+// keepRoom bounds what the log takes up, and hands leadership over when the disk fills or the certificate ends.
 func (n *Node) keepRoom(ctx context.Context) {
 	ticker := time.NewTicker(n.conf.Timing.Reconcile)
 	defer ticker.Stop()
@@ -143,8 +143,9 @@ func (n *Node) keepRoom(ctx context.Context) {
 	for {
 		n.measure()
 		if n.IsLeader() && room(n.room.Load()) != roomEnough {
-			n.handOver(ctx)
+			n.handOver(ctx, "the disk is filling up")
 		}
+		n.leaveBeforeEnd(ctx)
 		if err := n.boundLog(); err != nil {
 			n.logger.Error("cannot bound the raft log", "error", err)
 		}
@@ -194,7 +195,7 @@ func (n *Node) measure() {
 	}
 }
 
-func (n *Node) handOver(ctx context.Context) {
+func (n *Node) handOver(ctx context.Context, why string) {
 	to, ok := heir(n.servers(), n.directory.peers(), n.conf.Name)
 	if !ok {
 		return
@@ -204,10 +205,10 @@ func (n *Node) handOver(ctx context.Context) {
 		err = n.await(ctx, "transfer leadership", func() raft.Future { return n.raft.LeadershipTransferToServer(to.ID, addr) })
 	}
 	if err != nil {
-		n.logger.Warn("cannot hand leadership to a server with room on its disk yet", "to", string(to.ID), "error", err)
+		n.logger.Warn("cannot hand leadership over yet, though "+why, "to", string(to.ID), "error", err)
 		return
 	}
-	n.logger.Warn("handed leadership over: the disk is filling up", "to", string(to.ID))
+	n.logger.Warn("handed leadership over: "+why, "to", string(to.ID))
 }
 
 // boundLog has Raft keep no more bytes of entries behind a snapshot than it should.

@@ -80,7 +80,8 @@ type RenewRequest struct {
 
 // RenewResponse is its answer.
 type RenewResponse struct {
-	Cert []byte `json:"cert"` // as in EnrolResponse
+	Cert []byte `json:"cert"`         // as in EnrolResponse
+	CA   []byte `json:"ca,omitempty"` // likewise, for machines; empty: as before
 }
 
 // RegisterRequest tells where a machine is, and asks which cell it belongs to.
@@ -118,6 +119,8 @@ type Feed struct {
 	Revoked []string         `json:"revoked,omitempty"` // machines whose certificates are void, sorted
 	// Draining are machines that are to run nothing and are no goal's target, sorted.
 	Draining []string `json:"draining,omitempty"`
+	// Machines is how many the region has: they spread what all of them must tell the servers.
+	Machines int `json:"machines,omitempty"`
 }
 
 // SignedFeed is a Feed that any peer may pass on: signed by a server of the region.

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"crypto/ed25519"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -64,8 +65,12 @@ type Config struct {
 	Stop func()
 
 	// CA is the SHA-256 of the cluster's CA certificate in DER, by which machines that enrol
-	// know a server. Zero: no join tokens can be made.
-	CA starling.Digest
+	// know a server. Nil: no join tokens can be made.
+	CA func() starling.Digest
+	// Renew signs the next certificate of a cache or worker. Nil: none is renewed here.
+	Renew func(id starling.Identity, key ed25519.PublicKey) (chainPEM []byte, err error)
+	// Expiries lists those that this process knows of without being the leader. Nil: none.
+	Expiries func() []starling.Expiry
 
 	// Replicas is how many caches hold each chunk; default 2.
 	Replicas int

@@ -14,7 +14,7 @@
 //   - enrol.go, register.go: machines that come. feed.go, goals.go: what they are told, signed once
 //     for all. secretserve.go: secrets, which they ask for. drill.go, nodeask.go: asking their cells.
 //   - federation.go, neighbour.go, takeover.go: other regions.
-//   - seal.go, reseal.go: what only servers may read. history.go: the archive.
+//   - seal.go, reseal.go: what only servers may read. history.go: the archive. certificates.go: who holds which, and what expires.
 //   - warnings.go, troubles.go: what an operator should see to. metrics.go, outcomes.go: what Prometheus is told.
 //   - output.go, appmachines.go, run.go: what apps print, and commands beside them.
 //

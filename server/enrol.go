@@ -30,7 +30,7 @@ const (
 type Enrolment struct {
 	// Sign makes a machine's certificate; *pki.Enroller has the method.
 	Sign func(name string, key ed25519.PublicKey, ttl time.Duration, now time.Time) (chainPEM []byte, err error)
-	CA   []byte        // the cluster's CA certificates in PEM, for the machines
+	CA   func() []byte // the cluster's CA certificates in PEM, for the machines
 	TTL  time.Duration // of a machine's certificate; 0: pki.DefaultMachineTTL
 }
 
@@ -38,7 +38,7 @@ func (e *Enrolment) setDefaults() error {
 	if e == nil {
 		return nil
 	}
-	if e.Sign == nil || len(e.CA) == 0 {
+	if e.Sign == nil || e.CA == nil {
 		return errors.New("Enrolment needs Sign and CA")
 	}
 	if e.TTL == 0 {
@@ -106,7 +106,7 @@ func (s *Server) enrol(r *http.Request) (*rpc.EnrolResponse, error) {
 	if err != nil {
 		return nil, fmt.Errorf("enrol %s: %w", req.Name, err)
 	}
-	return &rpc.EnrolResponse{CA: s.cfg.Enrolment.CA, Cert: cert, Now: now, Ticket: ticket}, nil
+	return &rpc.EnrolResponse{CA: s.cfg.Enrolment.CA(), Cert: cert, Now: now, Ticket: ticket}, nil
 }
 
 // admission checks what this server can by itself.
@@ -235,7 +235,7 @@ func (s *Server) renew(req *rpc.RenewRequest, c *caller) (*rpc.RenewResponse, er
 	if err != nil {
 		return nil, fmt.Errorf("renew %s: %w", c.Name, err)
 	}
-	return &rpc.RenewResponse{Cert: cert}, nil
+	return &rpc.RenewResponse{Cert: cert, CA: s.cfg.Enrolment.CA()}, nil
 }
 
 // watchRevoked tells whoever refuses connections which machines are revoked, as soon as this

@@ -101,7 +101,7 @@ func (s *Server) signFeed(index uint64, leader string, t *feedContent) (rpc.Edit
 		Index: index, Region: s.cfg.Region, Reign: leader, At: s.cfg.Now().UTC(),
 		Goals:   slices.Concat([]*starling.Goal{}, starling.GoalsIn(t.goals, s.cfg.Region)),
 		Servers: []starling.Node{}, Caches: []starling.Node{},
-		Draining: namesOf(t.draining), Revoked: namesOf(t.revoked),
+		Draining: namesOf(t.draining), Revoked: namesOf(t.revoked), Machines: s.cfg.FSM.View().CountMachines(),
 	}
 	if t.directory != nil {
 		for _, n := range t.directory.Nodes {

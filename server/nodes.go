@@ -168,7 +168,7 @@ func (s *Server) RotateCells(ctx context.Context, actor, cell string, all bool) 
 }
 
 func (s *Server) CreateJoinToken(ctx context.Context, actor string, n starling.NewJoinToken) (*starling.IssuedJoinToken, error) {
-	if s.cfg.Enrolment == nil || s.cfg.CA.IsZero() {
+	if s.cfg.Enrolment == nil || s.cfg.CA == nil {
 		return nil, fmt.Errorf("server %s has no enrolment authority, so that no machine could use a join token: make one with starling tls ca enrol and name it in tls { enrol_cert, enrol_key }: %w",
 			s.cfg.Name, starling.ErrConflict)
 	}
@@ -182,7 +182,7 @@ func (s *Server) CreateJoinToken(ctx context.Context, actor string, n starling.N
 	if err != nil {
 		return nil, err
 	}
-	text := starling.JoinTokenText{ID: id, CA: s.cfg.CA}
+	text := starling.JoinTokenText{ID: id, CA: s.cfg.CA()}
 	if _, err := io.ReadFull(s.cfg.Rand, text.Secret[:]); err != nil {
 		return nil, fmt.Errorf("make a secret: %w", err)
 	}

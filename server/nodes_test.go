@@ -116,8 +116,8 @@ func TestDrainRevokeRemove(t *testing.T) {
 
 func TestJoinTokensAreShownOnce(t *testing.T) {
 	b := newBench(t, "us", func(c *Config) {
-		c.CA = starling.DigestOf([]byte("ca"))
-		c.Enrolment = &Enrolment{CA: []byte("ca"), Sign: func(string, ed25519.PublicKey, time.Duration, time.Time) ([]byte, error) {
+		c.CA = func() starling.Digest { return starling.DigestOf([]byte("ca")) }
+		c.Enrolment = &Enrolment{CA: func() []byte { return []byte("ca") }, Sign: func(string, ed25519.PublicKey, time.Duration, time.Time) ([]byte, error) {
 			return nil, errors.New("nobody enrols in this test")
 		}}
 	})

@@ -60,6 +60,8 @@ func (s *Server) routes() http.Handler {
 		rpc.RouteSecretValues:  {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveSecretValues},
 		rpc.RouteAdmit:         {role: starling.RoleServer, atLeader: true, serve: s.serveAdmit},
 		rpc.RouteRenew:         {role: starling.RoleMachine, serve: s.serveRenew},
+		rpc.RouteRenewMember:   {serve: s.serveRenewMember},
+		rpc.RouteCertificates:  {atLeader: true, serve: s.serveCertificates},
 		rpc.RouteWants:         {role: starling.RoleCache, atLeader: true, serve: s.serveWants},
 		rpc.RouteCacheReport:   {role: starling.RoleCache, atLeader: true, serve: s.serveCacheReport},
 		rpc.RouteMirror:        {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveMirror},

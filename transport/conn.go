@@ -46,6 +46,9 @@ func newConn(stream *quic.Stream, l *link, k Kind, dialled bool, counter *counte
 	if r, ok := k.rule(); ok {
 		stream.SetPriority(r.urgency, true)
 	}
+	if k == KindRaft {
+		l.raft.Store(true)
+	}
 	counter.streams.Add(1)
 	return &Conn{stream: stream, link: l, kind: k, dialled: dialled, counter: counter}
 }

@@ -169,9 +169,9 @@ func (e *Endpoint) Credentials() *pki.Credentials { return e.credentials.Load() 
 
 // SetCredentials replaces the credentials for connections made from now on. Dialled
 // connections take no new streams and close when their streams have ended; accepted ones
-// stay until the far side ends them or one of the two certificates expires.
+// stay until the far side ends them or one of the two certificates expires. See expelOutdated for those that end at once.
 func (e *Endpoint) SetCredentials(c *pki.Credentials) {
-	e.credentials.Store(c)
+	defer e.expelOutdated(e.credentials.Swap(c), c)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for key, s := range e.slots {
@@ -305,6 +305,7 @@ func (e *Endpoint) sweep() {
 		case <-e.ctx.Done():
 			return
 		case now := <-tick.C:
+			e.expelExpired()
 			for _, l := range e.unused(now) {
 				l.close(codeIdle, "unused")
 			}

@@ -24,6 +24,7 @@ type link struct {
 	streams   atomic.Int64 // in use, of those this process has opened or accepted
 	idleSince atomic.Int64 // Unix nanoseconds; when streams last became zero
 	retired   atomic.Bool  // no new streams: the credentials have changed
+	raft      atomic.Bool  // it has carried a stream of Raft
 	path      path
 }
 

@@ -38,6 +38,9 @@ func membersCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return showNodes(cmd, a, nodes)
+		if err := showNodes(cmd, a, nodes); err != nil || a.json {
+			return err
+		}
+		return warnOfExpiries(cmd, c)
 	})
 }

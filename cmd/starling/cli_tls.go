@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,12 +28,15 @@ const (
 
 	enrolFile    = "enrol.pem"
 	enrolKeyFile = "enrol-key.pem"
+	renewFile    = "renew.pem"
+	renewKeyFile = "renew-key.pem"
 )
 
 func tlsCommand() *cobra.Command {
-	return group("tls", "Make the cluster's certificates",
-		group("ca", "The cluster's own authority", caCreateCommand(), caEnrolCommand()),
-		group("cert", "Certificates of processes", certCreateCommand()))
+	return group("tls", "Make, watch and rotate the cluster's certificates",
+		group("ca", "The cluster's own authority", caCreateCommand(), caEnrolCommand(), caRenewalCommand(), caRotateCommand(), caRetireCommand(), caRevokeCommand()),
+		group("cert", "Certificates of processes", certCreateCommand()),
+		tlsStatusCommand(), tlsWaitCommand())
 }
 
 func caCreateCommand() *cobra.Command {
@@ -66,36 +70,49 @@ func caCreateCommand() *cobra.Command {
 }
 
 func caEnrolCommand() *cobra.Command {
+	c := authorityCommand(enrolFile, enrolKeyFile, pki.DefaultTTL, (*pki.CA).IssueEnroller)
+	c.Use, c.Short = "enrol", "Make a region's enrolment authority, with which its servers sign the machines that enrol"
+	c.Long = "Writes " + enrolFile + " and " + enrolKeyFile + " for all servers of the region (tls { enrol_cert, enrol_key }).\n" +
+		"They can make machines of that region and nothing else; the authority's own key stays offline."
+	return c
+}
+
+func caRenewalCommand() *cobra.Command {
+	c := authorityCommand(renewFile, renewKeyFile, pki.DefaultRenewerTTL, (*pki.CA).IssueRenewer)
+	c.Use, c.Short = "renewal", "Make a region's renewal authority, with which servers, caches and workers renew their certificates"
+	c.Long = "Writes " + renewFile + " and " + renewKeyFile + " for all servers of the region (tls { renew_cert, renew_key }).\n" +
+		"Every process of the cluster must run a version that has this command: others refuse what it signs."
+	return c
+}
+
+// authorityCommand writes the two files of one of a region's authorities.
+func authorityCommand(certName, keyName string, life time.Duration, sign func(*pki.CA, string, time.Duration, time.Time) (cert, key []byte, err error)) *cobra.Command {
 	var dir, caDir, region string
 	var ttl time.Duration
 	c := &cobra.Command{
-		Use:   "enrol",
-		Short: "Make a region's enrolment authority, with which its servers sign the machines that enrol",
-		Long: "Writes " + enrolFile + " and " + enrolKeyFile + " for all servers of the region (tls { enrol_cert, enrol_key }).\n" +
-			"They can make machines of that region and nothing else; the authority's own key stays offline.",
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ca, err := loadCA(caDir)
 			if err != nil {
 				return err
 			}
-			certPEM, keyPEM, err := ca.IssueEnroller(region, ttl, time.Now())
+			certPEM, keyPEM, err := sign(ca, region, ttl, time.Now())
 			if err != nil {
 				return err
 			}
-			if err := writeNew(dir, map[string][]byte{enrolFile: certPEM, enrolKeyFile: keyPEM}); err != nil {
+			if err := writeNew(dir, map[string][]byte{certName: certPEM, keyName: keyPEM}); err != nil {
 				return err
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "wrote %s and %s for the servers of %s, valid for %s\n",
-				filepath.Join(dir, enrolFile), filepath.Join(dir, enrolKeyFile), region, ttl)
+				filepath.Join(dir, certName), filepath.Join(dir, keyName), region, ttl)
 			return nil
 		},
 	}
 	f := c.Flags()
 	f.StringVar(&dir, "dir", ".", "folder to write to")
 	f.StringVar(&caDir, "ca-dir", ".", "folder with "+caFile+" and "+caKeyFile)
-	f.StringVar(&region, "region", "", "region whose machines it signs")
-	f.DurationVar(&ttl, "ttl", pki.DefaultTTL, "how long it is valid; no certificate that it signs is valid for longer")
+	f.StringVar(&region, "region", "", "region for which it signs")
+	f.DurationVar(&ttl, "ttl", life, "how long it is valid; no certificate that it signs is valid for longer")
 	return c
 }
 
@@ -106,8 +123,8 @@ func certCreateCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "create",
 		Short: "Make the certificate of one process, with its roles and region",
-		Long: "Writes " + certFile + " and " + keyFile + " (Ed25519, for QUIC and signatures), and for servers\n" +
-			httpFile + " and " + httpKeyFile + " (ECDSA P-256, for the HTTP API and browsers).",
+		Long: "Writes " + caFile + ", " + certFile + " and " + keyFile + " (Ed25519, for QUIC and signatures), and for servers\n" +
+			httpFile + " and " + httpKeyFile + " (ECDSA P-256, for the HTTP API and browsers; also good for localhost).",
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ca, err := loadCA(caDir)
@@ -117,6 +134,13 @@ func certCreateCommand() *cobra.Command {
 			req := pki.Request{Name: name, Region: region, TTL: ttl}
 			for _, r := range roles {
 				req.Roles = append(req.Roles, starling.Role(r))
+			}
+			if slices.Contains(req.Roles, starling.RoleServer) {
+				for _, h := range []string{"localhost", "127.0.0.1", "::1"} {
+					if !slices.Contains(hosts, h) {
+						hosts = append(hosts, h)
+					}
+				}
 			}
 			for _, h := range hosts {
 				if ip := net.ParseIP(h); ip != nil {
@@ -128,6 +152,10 @@ func certCreateCommand() *cobra.Command {
 			files, err := issue(ca, req)
 			if err != nil {
 				return err
+			}
+			// The folder may be the CA's own, or have its ca.pem already.
+			if there, err := loadTrust(filepath.Join(dir, caFile)); err != nil || !slices.ContainsFunc(there.CAs(), ca.Trust().CAs()[0].Equal) {
+				files[caFile] = ca.Trust().PEM()
 			}
 			if err := writeNew(dir, files); err != nil {
 				return err
@@ -174,7 +202,11 @@ func loadCA(dir string) (*pki.CA, error) {
 	if err != nil {
 		return nil, err
 	}
-	return pki.LoadCA(cert, key)
+	ca, err := pki.LoadCA(cert, key)
+	if err != nil {
+		return nil, fmt.Errorf("%s, %s: %w", filepath.Join(dir, caFile), caKeyFile, err)
+	}
+	return ca, nil
 }
 
 // writeNew writes files that must not exist yet; keys are readable by the owner only.

@@ -119,7 +119,7 @@ func pretend(ctx context.Context, p *process.Process, job *rpc.Job) (starling.Di
 	if err != nil {
 		return starling.Digest{}, err
 	}
-	envelope, err := artifact.Sign(b, p.Credentials)
+	envelope, err := artifact.Sign(b, p.Credentials())
 	if err != nil {
 		return starling.Digest{}, err
 	}

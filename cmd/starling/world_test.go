@@ -62,6 +62,22 @@ type cluster struct {
 // inProcess runs a world within the test, on real sockets, and waits until it is ready.
 func inProcess(t *testing.T, size world.Size) *cluster {
 	t.Helper()
+	c := planInProcess(t, size)
+	for _, p := range c.w.Procs {
+		c.run(p)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	var err error
+	if c.apis, err = c.w.Ready(ctx); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// planInProcess writes the files of such a world, and runs nothing yet.
+func planInProcess(t *testing.T, size world.Size) *cluster {
+	t.Helper()
 	size.AppPorts = true
 	w, err := world.New("", t.TempDir(), size)
 	if err != nil {
@@ -81,14 +97,6 @@ func inProcess(t *testing.T, size world.Size) *cluster {
 			t.Error(err)
 		}
 	})
-	for _, p := range w.Procs {
-		c.run(p)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	if c.apis, err = w.Ready(ctx); err != nil {
-		t.Fatal(err)
-	}
 	return c
 }
 

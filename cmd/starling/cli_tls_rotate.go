@@ -1,0 +1,126 @@
+package main
+
+import (
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/google/renameio/v2"
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling/pki"
+)
+
+func caRotateCommand() *cobra.Command {
+	var dir, caDir string
+	var lostKey bool
+	c := &cobra.Command{
+		Use:   "rotate",
+		Short: "Make the cluster's next CA, and a " + caFile + " that trusts both",
+		Long: "The old CA signs that the new one follows it, so join tokens stay good, and machines that are away find back.\n" +
+			"Nothing changes in the cluster until its processes get the new " + caFile + ".",
+		Args: exactArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			trust, err := loadTrust(filepath.Join(caDir, caFile))
+			if err != nil {
+				return err
+			}
+			var old *pki.CA
+			if !lostKey {
+				if old, err = loadCA(caDir); err != nil {
+					return fmt.Errorf("%w (if the key is gone for good, say --lost-key)", err)
+				}
+			}
+			next, err := trust.Rotate(old, time.Now())
+			if err != nil {
+				return err
+			}
+			keyPEM, err := next.KeyPEM()
+			if err != nil {
+				return err
+			}
+			if err := writeNew(dir, map[string][]byte{caFile: next.Trust().PEM(), caKeyFile: keyPEM}); err != nil {
+				return err
+			}
+			fmt.Fprintf(cmd.OutOrStdout(), "wrote CA %s to %s: keep %s offline\n", pki.ID(next.Trust().CAs()[0]), dir, caKeyFile)
+			tellHandOut(cmd, dir)
+			return nil
+		},
+	}
+	c.Flags().StringVar(&dir, "dir", ".", "folder to write to")
+	c.Flags().StringVar(&caDir, "ca-dir", ".", "folder with the present "+caFile+" and "+caKeyFile)
+	c.Flags().BoolVar(&lostKey, "lost-key", false, "do without the old key: join tokens end, and machines that are away need a new one")
+	return c
+}
+
+func caRetireCommand() *cobra.Command {
+	var caDir string
+	c := &cobra.Command{
+		Use:   "retire",
+		Short: "End a rotation: in " + caFile + ", older CAs count only for the releases that were signed under them",
+		Args:  exactArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ca, err := loadCA(caDir)
+			if err != nil {
+				return err
+			}
+			trust, err := ca.Retire()
+			if err != nil {
+				return err
+			}
+			return rewriteTrust(cmd, caDir, trust)
+		},
+	}
+	c.Flags().StringVar(&caDir, "ca-dir", ".", "folder of the new CA")
+	return c
+}
+
+func caRevokeCommand() *cobra.Command {
+	var caDir string
+	c := &cobra.Command{
+		Use:   "revoke FILE",
+		Short: "Make an enrolment or renewal authority void in " + caFile + ", with all certificates that it signed",
+		Args:  exactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			trust, err := loadTrust(filepath.Join(caDir, caFile))
+			if err != nil {
+				return err
+			}
+			authority, err := pki.ReadFile(args[0])
+			if err != nil {
+				return err
+			}
+			if trust, err = trust.Revoke(authority); err != nil {
+				return &exitError{exitUsage, fmt.Sprintf("%s: %v (want an %s or a %s)", args[0], err, enrolFile, renewFile)}
+			}
+			return rewriteTrust(cmd, caDir, trust)
+		},
+	}
+	c.Flags().StringVar(&caDir, "ca-dir", ".", "folder with "+caFile)
+	return c
+}
+
+func loadTrust(file string) (*pki.Trust, error) {
+	b, err := pki.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	trust, err := pki.ParseTrust(b)
+	if err != nil {
+		return nil, &exitError{exitUsage, fmt.Sprintf("%s: %v", file, err)}
+	}
+	return trust, nil
+}
+
+func rewriteTrust(cmd *cobra.Command, dir string, trust *pki.Trust) error {
+	if err := renameio.WriteFile(filepath.Join(dir, caFile), trust.PEM(), 0o644); err != nil {
+		return err
+	}
+	tellHandOut(cmd, dir)
+	return nil
+}
+
+func tellHandOut(cmd *cobra.Command, dir string) {
+	fmt.Fprintf(cmd.OutOrStdout(), "give the new %[1]s to every process that has a tls block, and to clients; then, in each region:\n  starling tls wait trusted %[1]s\n",
+		filepath.Join(dir, caFile))
+}

@@ -1,0 +1,22 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/starlingdeploy/starling"
+)
+
+func (a *api) registerCertificates() {
+	register(a, route{
+		method: http.MethodGet, path: "/v1/operator/certificates", id: "get-certificates",
+		summary: "Show whom this region's processes trust, who signed for them, and what expires when",
+		role:    starling.ACLOperator, place: atLeader,
+	}, func(context.Context, *none) (*answer[*starling.CertificateStatus], error) {
+		status, err := a.Backend.Certificates()
+		if err != nil {
+			return nil, err
+		}
+		return &answer[*starling.CertificateStatus]{a.Backend.Leader().Index, status}, nil
+	})
+}

@@ -1,0 +1,215 @@
+package process
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pki"
+	"github.com/starlingdeploy/starling/rpc"
+)
+
+// Certificates that a process has renewed, in data_dir: the operator's folder may be read-only. They are for the keys in the
+// operator's files, so another key there ends them.
+const (
+	renewedNodeFile = "renewed-node.pem"
+	renewedHTTPFile = "renewed-http.pem"
+)
+
+// certificates is all that a process holds at one time. It is replaced, never changed.
+type certificates struct {
+	identity
+	https
+}
+
+// identity is what must fit one ca.pem.
+type identity struct {
+	node     *pki.Credentials
+	nodeKey  []byte        // PEM
+	enroller *pki.Enroller // nil: none
+	renewer  *pki.Renewer  // nil: none
+}
+
+// https is the API's certificate; zero: it has none of its own.
+type https struct {
+	http    *tls.Certificate
+	httpTop *x509.Certificate // the last of its chain
+	httpKey []byte            // PEM
+}
+
+// readPair reads a certificate and its key; the fields are tls.PREFIXcert and tls.PREFIXkey.
+func readPair(prefix, certFile, keyFile string) (cert, key []byte, err error) {
+	if cert, err = pki.ReadFile(certFile); err != nil {
+		return nil, nil, fmt.Errorf("tls.%scert: %w", prefix, err)
+	}
+	if key, err = pki.ReadFile(keyFile); err != nil {
+		return nil, nil, fmt.Errorf("tls.%skey: %w", prefix, err)
+	}
+	return cert, key, nil
+}
+
+// readRenewed returns nothing where nothing was renewed.
+func (s *settings) readRenewed(file string) ([]byte, error) {
+	b, err := pki.ReadFile(filepath.Join(s.dataDir, file))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("data_dir: %w", err)
+	}
+	return b, nil
+}
+
+// loadCertificates reads all files, and refuses those that the process cannot start with. A server that renews can with an
+// expired certificate.
+func (s *settings) loadCertificates(now time.Time) (c certificates, err error) {
+	if c.identity, err = s.loadIdentity(); err != nil {
+		return c, err
+	}
+	if err := c.node.Valid(now); err != nil && (c.renewer == nil || now.Before(c.node.Leaf.NotAfter)) {
+		return c, fmt.Errorf("tls.cert: %s: %w", s.certFile, err)
+	}
+	c.https, err = s.loadHTTPS()
+	return c, err
+}
+
+func (s *settings) loadIdentity() (id identity, err error) {
+	ca, err := pki.ReadFile(s.caFile)
+	if err != nil {
+		return id, fmt.Errorf("tls.ca: %w", err)
+	}
+	cert, key, err := readPair("", s.certFile, s.keyFile)
+	if err != nil {
+		return id, err
+	}
+	kept, err := s.readRenewed(renewedNodeFile)
+	if err != nil {
+		return id, err
+	}
+	id.nodeKey = key
+	id.node, err = pki.Load(ca, cert, key)
+	// The operator's certificate may be of a CA that was retired since.
+	if renewed, unfit := pki.Load(ca, kept, key); unfit == nil &&
+		(errors.Is(err, starling.ErrForbidden) || err == nil && !renewed.Leaf.NotBefore.Before(id.node.Leaf.NotBefore)) {
+		id.node, err = renewed, nil
+	}
+	if err != nil {
+		return id, fmt.Errorf("credentials %s, %s, %s: %w", s.caFile, s.certFile, s.keyFile, err)
+	}
+	if err := s.checkIdentity(id.node.Identity); err != nil || s.server == nil {
+		return id, err
+	}
+	if s.server.enrolCertFile != "" {
+		if id.enroller, err = pki.LoadEnrollerFiles(id.node, s.server.enrolCertFile, s.server.enrolKeyFile); err != nil {
+			return id, fmt.Errorf("tls.enrol_cert: %w", err)
+		}
+	}
+	if s.server.renewCertFile != "" {
+		if cert, key, err = readPair("renew_", s.server.renewCertFile, s.server.renewKeyFile); err != nil {
+			return id, err
+		}
+		if id.renewer, err = pki.LoadRenewer(id.node, cert, key); err != nil {
+			return id, fmt.Errorf("tls.renew_cert: %s, %s: %w", s.server.renewCertFile, s.server.renewKeyFile, err)
+		}
+	}
+	return id, nil
+}
+
+// checkIdentity sees that a certificate is for this process.
+func (s *settings) checkIdentity(id starling.Identity) error {
+	if id.Name != s.name || id.Region != s.region {
+		return starling.Invalidf("tls.cert", "is for %s in region %s, but this process is %s in %s", id.Name, id.Region, s.name, s.region)
+	}
+	for _, r := range s.roles {
+		if !id.Has(r) {
+			return starling.Invalidf("tls.cert", "lacks the role %s: make one with `starling tls cert create --role %s`", r, r)
+		}
+	}
+	return nil
+}
+
+func (s *settings) loadHTTPS() (h https, err error) {
+	if s.server == nil || s.plainHTTP || s.server.httpCertFile == s.certFile {
+		return h, nil
+	}
+	cert, key, err := readPair("http_", s.server.httpCertFile, s.server.httpKeyFile)
+	if err != nil {
+		return h, err
+	}
+	h.httpKey = key
+	if h.http, h.httpTop, err = pki.LoadHTTP(cert, key); err != nil {
+		return h, fmt.Errorf("tls.http_cert: %s, %s: %w", s.server.httpCertFile, s.server.httpKeyFile, err)
+	}
+	kept, err := s.readRenewed(renewedHTTPFile)
+	if renewed, top, unfit := pki.LoadHTTP(kept, key); unfit == nil && !renewed.Leaf.NotBefore.Before(h.http.Leaf.NotBefore) {
+		h.http, h.httpTop = renewed, top
+	}
+	return h, err
+}
+
+// authorities returns those that a server signs with, by kind.
+func (id *identity) authorities() map[starling.ExpiryKind]*x509.Certificate {
+	out := map[starling.ExpiryKind]*x509.Certificate{}
+	if id.enroller != nil {
+		out[starling.ExpiryEnrolment] = id.enroller.Certificate()
+	}
+	if id.renewer != nil {
+		out[starling.ExpiryRenewal] = id.renewer.Certificate()
+	}
+	return out
+}
+
+// holding says whom the process trusts and who vouches for it.
+func (c *certificates) holding() starling.Holding {
+	trust := c.node.Trust()
+	h := starling.Holding{Trust: trust.ID(), Issuer: pki.ID(c.node.Issuer())}
+	var needed []*x509.Certificate
+	if c.enroller != nil {
+		h.Enrolment, needed = pki.ID(c.enroller.Certificate()), append(needed, trust.SignerOf(c.enroller.Certificate()))
+	}
+	if c.renewer != nil {
+		h.Renewal, needed = pki.ID(c.renewer.Certificate()), append(needed, trust.SignerOf(c.renewer.Certificate()))
+	}
+	if c.http != nil {
+		needed = append(needed, trust.SignerOf(c.httpTop))
+	}
+	for _, ca := range trust.CAs() {
+		if bytes.Equal(ca.Raw, c.node.Root()) || slices.Contains(needed, ca) {
+			h.CA = pki.ID(ca)
+		}
+	}
+	return h
+}
+
+// expiries lists all that the process holds. What is renewed at two thirds of its life is not warned of before three quarters.
+func (c *certificates) expiries(enrolled bool) []starling.Expiry {
+	var out []starling.Expiry
+	add := func(kind starling.ExpiryKind, name string, cert *x509.Certificate, renews bool) {
+		notice := starling.ExpiryNotice
+		if renews {
+			notice = min(notice, pki.Life(cert)/4)
+		}
+		out = append(out, starling.Expiry{Kind: kind, Name: name, At: cert.NotAfter, WarnAt: cert.NotAfter.Add(-notice)})
+	}
+	kind := starling.ExpiryNode
+	if enrolled {
+		kind = starling.ExpiryMachine
+	}
+	add(kind, c.node.Identity.Name, c.node.Leaf, !bytes.Equal(c.node.Issuer().Raw, c.node.Root()))
+	if c.http != nil {
+		add(starling.ExpiryHTTP, c.node.Identity.Name, c.http.Leaf, c.renewer != nil && c.httpTop.Equal(c.renewer.Certificate()))
+	}
+	for _, kind := range []starling.ExpiryKind{starling.ExpiryEnrolment, starling.ExpiryRenewal} {
+		if cert := c.authorities()[kind]; cert != nil {
+			add(kind, pki.ID(cert), cert, false)
+		}
+	}
+	for _, ca := range c.node.Trust().CAs() {
+		add(starling.ExpiryCA, pki.ID(ca), ca, false)
+	}
+	return out[:min(len(out), rpc.MaxExpiries)]
+}

@@ -1,0 +1,176 @@
+package process
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/google/renameio/v2"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pki"
+	"github.com/starlingdeploy/starling/retry"
+	"github.com/starlingdeploy/starling/rpc"
+)
+
+const (
+	lookAtLifeEvery = time.Second // no timer for months: clocks are set, and computers sleep
+	renewWithin     = 20 * time.Second
+	renewPauseMax   = 10 * time.Minute
+	minNodeTTL      = 10 * time.Second
+)
+
+var errNoRenewal = fmt.Errorf("%w: the server has no renewal authority: make one with `starling tls ca renewal`, and name it in tls { renew_cert, renew_key }", starling.ErrUnavailable)
+
+// readRenewal reads with what a server renews certificates.
+func (c *Config) readRenewal(s *settings) (err error) {
+	t := c.TLS
+	switch {
+	case t == nil:
+		return nil
+	case (t.RenewCert == "") != (t.RenewKey == ""):
+		return starling.Invalidf("tls.renew_cert", "goes with renew_key: `starling tls ca renewal` makes both")
+	case s.server == nil && t.RenewCert != "":
+		return starling.Invalidf("tls.renew_cert", "is for servers only, which renew the certificates of others: leave it out, and take its key off this computer")
+	case s.server == nil:
+		return nil
+	}
+	s.server.renewCertFile, s.server.renewKeyFile = t.RenewCert, t.RenewKey
+	if t.NodeTTL != "" {
+		if s.server.nodeTTL, err = time.ParseDuration(t.NodeTTL); err != nil || s.server.nodeTTL < minNodeTTL {
+			return starling.Invalidf("tls.node_ttl", "%q: want a time like 2160h, %s at least", t.NodeTTL, minNodeTTL)
+		}
+	}
+	return nil
+}
+
+// due reports whether two thirds of a certificate's life are over.
+func due(cert *x509.Certificate, now time.Time) bool {
+	return cert.NotAfter.Sub(now) <= pki.Life(cert)/3
+}
+
+// httpDue reports whether the server should renew its HTTPS certificate: it is the cluster's own, and old, or from an earlier
+// authority or CA.
+func (c *certificates) httpDue(now time.Time) bool {
+	if c.http == nil || c.renewer == nil {
+		return false
+	}
+	trust, own := c.node.Trust(), c.renewer.Certificate()
+	if c.httpTop.Equal(own) {
+		return due(c.http.Leaf, now) && own.NotAfter.After(c.http.Leaf.NotAfter)
+	}
+	ca := trust.SignerOf(c.httpTop)
+	if ca == nil {
+		return false
+	}
+	ofAuthority := c.httpTop.IsCA && !c.httpTop.Equal(ca)
+	return due(c.http.Leaf, now) || ofAuthority || ca != trust.SignerOf(own) && ca != trust.CAs()[0]
+}
+
+// renewCertificates keeps those of a server, cache or worker fresh.
+func (p *Process) renewCertificates(ctx context.Context) error {
+	for failures, wait := 0, time.Duration(0); ; {
+		asked := false
+		select {
+		case <-time.After(wait):
+		case <-p.wallet.renew:
+			asked = true
+		case <-ctx.Done():
+			return nil
+		}
+		var err error
+		c := p.wallet.held.Load()
+		if asked || due(c.node.Leaf, time.Now()) {
+			err = p.renewNode(ctx)
+		}
+		if c.httpDue(time.Now()) {
+			err = errors.Join(err, p.replaceCertificates(p.renewHTTP))
+		}
+		if wait = lookAtLifeEvery; err == nil || ctx.Err() != nil {
+			failures = 0
+			continue
+		}
+		if failures == 0 {
+			p.log.Warn("cannot renew the certificate yet, and goes on trying", "until", c.node.Leaf.NotAfter, "error", err)
+		}
+		wait = retry.Pause(failures, wait, max(wait, min(renewPauseMax, pki.Life(c.node.Leaf)/30)))
+		failures++
+	}
+}
+
+// renewNode gets the next certificate for the same key, keeps it and uses it.
+func (p *Process) renewNode(ctx context.Context) error {
+	chain, err := p.nextCertificate(ctx)
+	if err != nil {
+		return err
+	}
+	return p.replaceCertificates(func(c *certificates) error {
+		next, err := pki.Load(c.node.Trust().PEM(), chain, c.nodeKey)
+		if err == nil {
+			err = errors.Join(next.Valid(time.Now()), p.cfg.checkIdentity(next.Identity))
+		}
+		if err != nil {
+			return fmt.Errorf("the new certificate: %w", err)
+		}
+		if by := next.Issuer(); by.Equal(c.node.Issuer()) && !by.NotAfter.After(c.node.Leaf.NotAfter) {
+			return errors.New("the renewal authority ends when the certificate does: give the servers another from `starling tls ca renewal`")
+		}
+		c.node = next
+		return p.keepRenewed(renewedNodeFile, chain, next.Leaf)
+	})
+}
+
+// nextCertificate asks a server. A server signs its own, so that it needs neither a leader nor another that still accepts it.
+func (p *Process) nextCertificate(ctx context.Context) (chainPEM []byte, err error) {
+	c := p.wallet.held.Load()
+	if c.renewer != nil {
+		return c.renewer.Extend(c.node.Leaf, p.cfg.server.nodeTTL, time.Now())
+	}
+	if p.cfg.server != nil {
+		return nil, errNoRenewal
+	}
+	csr, err := pki.NewCSR(c.nodeKey)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, renewWithin)
+	defer cancel()
+	res, err := p.Servers.RenewMember(ctx, rpc.RenewRequest{CSR: csr})
+	return res.Cert, err
+}
+
+func (p *Process) renewHTTP(c *certificates) error {
+	if !c.httpDue(time.Now()) { // the files have been read again meanwhile
+		return nil
+	}
+	chain, err := c.renewer.Extend(c.http.Leaf, p.cfg.server.nodeTTL, time.Now())
+	if err == nil {
+		c.http, c.httpTop, err = pki.LoadHTTP(chain, c.httpKey)
+	}
+	if err != nil {
+		return fmt.Errorf("for HTTPS: %w", err)
+	}
+	return p.keepRenewed(renewedHTTPFile, chain, c.http.Leaf)
+}
+
+func (p *Process) keepRenewed(file string, chainPEM []byte, leaf *x509.Certificate) error {
+	file = filepath.Join(p.cfg.dataDir, file)
+	if err := renameio.WriteFile(file, chainPEM, 0o600); err != nil {
+		return fmt.Errorf("keep the new certificate: %w", err)
+	}
+	p.log.Info("certificate renewed", "file", file, "until", leaf.NotAfter)
+	return nil
+}
+
+// signMember is server.Config.Renew.
+func (p *Process) signMember(id starling.Identity, key ed25519.PublicKey) ([]byte, error) {
+	r := p.wallet.held.Load().renewer
+	if r == nil {
+		return nil, errNoRenewal
+	}
+	return r.Sign(id, key, p.cfg.server.nodeTTL, time.Now())
+}

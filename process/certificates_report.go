@@ -1,0 +1,139 @@
+package process
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/retry"
+	"github.com/starlingdeploy/starling/rpc"
+)
+
+const (
+	memberReportEvery       = 3 * time.Second
+	machineReportsPerSecond = 100 // of a whole region: each costs a server a handshake
+	reportWithin            = 10 * time.Second
+	reportPauseMin          = 500 * time.Millisecond
+	reportPauseMax          = time.Minute
+)
+
+// keepCertificates starts the loops that read, renew and report them.
+func (p *Process) keepCertificates(ctx context.Context, g *errgroup.Group) error {
+	g.Go(func() error { return p.reportCertificates(ctx) })
+	if !p.cfg.enrols {
+		g.Go(func() error { return p.watchCertificates(ctx) })
+	}
+	if !p.cfg.onlyMachine {
+		p.wallet.report.ring()
+		g.Go(func() error { return p.renewCertificates(ctx) })
+	}
+	if p.cfg.server != nil { // its gauge has more
+		return nil
+	}
+	return p.metrics.Register(newExpiryGauge(p.expiries))
+}
+
+// reportCertificates tells the leader what this process holds. Members do so all the time. Machines are too many for that: they
+// do when their certificates, the servers' or the leader have changed, and when they meet with a refusal.
+func (p *Process) reportCertificates(ctx context.Context) error {
+	var next <-chan time.Time
+	var spread time.Duration
+	for tries := 0; ; {
+		select {
+		case spread = <-p.wallet.reportIn:
+			if next == nil || tries > 0 {
+				next, tries = time.After(rand.N(spread+1)), 0
+			}
+			continue
+		case <-p.wallet.report:
+		case <-next:
+		case <-ctx.Done():
+			return nil
+		}
+		rest := reportPauseMin
+		switch done := p.reportOnce(ctx); {
+		case done && p.cfg.onlyMachine:
+			next, tries = nil, 0
+		case done:
+			next = time.After(memberReportEvery)
+		case p.cfg.onlyMachine:
+			rest = retry.Pause(tries, reportPauseMin, reportPauseMax)
+			next, tries = time.After(rand.N(spread+1)), tries+1
+		default:
+			next = time.After(reportPauseMin)
+		}
+		if err := retry.Sleep(ctx, rest); err != nil {
+			return err
+		}
+	}
+}
+
+// reportOnce reports whether there is nothing more to tell.
+func (p *Process) reportOnce(ctx context.Context) (done bool) {
+	ctx, cancel := context.WithTimeout(ctx, reportWithin)
+	defer cancel()
+	c := p.wallet.held.Load()
+	advice, err := p.Servers.ReportCertificates(ctx, rpc.CertificateReport{Holding: c.holding(), Expiries: c.expiries(p.cfg.enrols)})
+	if advice.Renew || p.cfg.enrols && errors.Is(err, starling.ErrForbidden) {
+		if c == p.wallet.held.Load() {
+			p.wallet.renew.ring()
+		}
+		return false
+	}
+	if err != nil {
+		p.log.Debug("cannot tell the leader of the certificates", "error", err)
+	}
+	return err == nil || errors.Is(err, starling.ErrOldProgram) || errors.Is(err, starling.ErrNotFound)
+}
+
+// noteRefusal has a machine that may have missed a rotation find out whether it has.
+func (p *Process) noteRefusal(err error) {
+	if p.cfg.enrols && errors.Is(err, starling.ErrForbidden) {
+		p.wallet.report.ring()
+	}
+}
+
+// noteServers has a machine report if a feed names another leader or other certificates than the last one, and returns what to
+// compare the next with.
+func (p *Process) noteServers(feed *rpc.Feed, last string) string {
+	if feed.Reign == "" || !slices.ContainsFunc(feed.Servers, func(n starling.Node) bool { return n.Tags[rpc.TagCertificates] != "" }) {
+		return last
+	}
+	now := fmt.Sprint(feed.Reign, feed.Servers)
+	if now != last {
+		select {
+		case p.wallet.reportIn <- time.Duration(max(0, feed.Machines)) * time.Second / machineReportsPerSecond:
+		default: // it is about to
+		}
+	}
+	return now
+}
+
+// expiryGauge is a prometheus.Collector of a list of expiries.
+type expiryGauge struct {
+	desc *prometheus.Desc
+	list func() []starling.Expiry
+}
+
+func newExpiryGauge(list func() []starling.Expiry) expiryGauge {
+	return expiryGauge{prometheus.NewDesc("starling_expiry_timestamp_seconds",
+		"When a certificate, an authority or a token expires. Each process has its own, a leader the soonest of its region.",
+		[]string{"kind", "name"}, nil), list}
+}
+
+// Describe implements prometheus.Collector.
+func (g expiryGauge) Describe(to chan<- *prometheus.Desc) { to <- g.desc }
+
+// Collect implements prometheus.Collector.
+func (g expiryGauge) Collect(to chan<- prometheus.Metric) {
+	for _, e := range g.list() {
+		to <- prometheus.MustNewConstMetric(g.desc, prometheus.GaugeValue, float64(e.At.Unix()), string(e.Kind), e.Name)
+	}
+}

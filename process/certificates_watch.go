@@ -1,0 +1,240 @@
+package process
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pki"
+	"github.com/starlingdeploy/starling/raftnode"
+	"github.com/starlingdeploy/starling/retry"
+)
+
+const (
+	lookAtFilesEvery = time.Second
+	warnAgainAfter   = 6 * time.Hour  // in the log, of the same expiry
+	endingBefore     = 24 * time.Hour // or a sixth of a shorter life: a leader hands over
+)
+
+// wallet has the certificates of the moment, and joins the loops that keep them.
+type wallet struct {
+	mu   sync.Mutex // of whoever replaces them
+	held atomic.Pointer[certificates]
+
+	report   bell               // the leader should hear of them now
+	renew    bell               // before their time
+	reportIn chan time.Duration // all machines are to report, within that time
+}
+
+// bell wakes one goroutine; rings that it has not heard yet count as one.
+type bell chan struct{}
+
+func (b bell) ring() {
+	select {
+	case b <- struct{}{}:
+	default:
+	}
+}
+
+// Credentials returns those in force. Ask for each use: they are renewed, and read again.
+func (p *Process) Credentials() *pki.Credentials { return p.wallet.held.Load().node }
+
+// openWallet reads the certificates at the start.
+func (p *Process) openWallet() error {
+	p.wallet.report, p.wallet.renew, p.wallet.reportIn = make(bell, 1), make(bell, 1), make(chan time.Duration, 1)
+	c, err := p.cfg.loadCertificates(time.Now())
+	if err != nil {
+		return err
+	}
+	c.node = c.node.WithRevocations(p.revoked)
+	p.wallet.held.Store(&c)
+	if expired := c.node.Valid(time.Now()); expired != nil {
+		if err := p.renewNode(context.Background()); err != nil { // with its own authority: it asks nobody
+			return errors.Join(expired, err)
+		}
+	}
+	return nil
+}
+
+// replaceCertificates puts into force what change makes of a copy, unless that fails.
+func (p *Process) replaceCertificates(change func(*certificates) error) error {
+	p.wallet.mu.Lock()
+	defer p.wallet.mu.Unlock()
+	next := *p.wallet.held.Load()
+	if err := change(&next); err != nil {
+		return err
+	}
+	p.holdLocked(next)
+	return nil
+}
+
+func (p *Process) holdLocked(next certificates) {
+	next.node = next.node.WithRevocations(p.revoked)
+	old := p.wallet.held.Swap(&next)
+	if p.endpoint != nil && (!next.node.Leaf.Equal(old.node.Leaf) || next.node.Trust().ID() != old.node.Trust().ID()) {
+		p.endpoint.SetCredentials(next.node)
+	}
+	if !next.node.Leaf.Equal(old.node.Leaf) || next.holding() != old.holding() {
+		p.wallet.report.ring()
+	}
+}
+
+// ReloadCertificates reads the files of the tls block again. The HTTPS certificate is taken or refused by itself, all others
+// together; in place of what is refused the process keeps what it has. A machine that enrolled has no such files.
+func (p *Process) ReloadCertificates() error {
+	if p.cfg.enrols {
+		return nil
+	}
+	return errors.Join(p.replaceCertificates(p.reloadIdentity), p.replaceCertificates(p.reloadHTTPS))
+}
+
+func (p *Process) reloadIdentity(c *certificates) error {
+	next, err := p.cfg.loadIdentity()
+	if err != nil {
+		return err
+	}
+	if was, is := c.node.Identity.Cluster, next.node.Identity.Cluster; was != is {
+		return starling.Invalidf("tls.cert", "%s is of cluster %s, and this process of %s", p.cfg.certFile, is, was)
+	}
+	if err := next.node.Valid(time.Now()); err != nil && !next.node.Leaf.Equal(c.node.Leaf) {
+		return fmt.Errorf("tls.cert: %s: %w", p.cfg.certFile, err)
+	}
+	for kind, cert := range next.authorities() {
+		if time.Now().After(cert.NotAfter) && !cert.Equal(c.authorities()[kind]) {
+			e := starling.Expiry{Kind: kind, Name: pki.ID(cert), At: cert.NotAfter}
+			return starling.Invalidf("tls", "%s: %s", e.Describe(time.Now()), e.Remedy())
+		}
+	}
+	c.identity = next
+	return nil
+}
+
+func (p *Process) reloadHTTPS(c *certificates) error {
+	next, err := p.cfg.loadHTTPS()
+	if err != nil || next.http == nil {
+		return err
+	}
+	if leaf, now := next.http.Leaf, time.Now(); (now.After(leaf.NotAfter) || now.Before(leaf.NotBefore)) && !leaf.Equal(c.http.Leaf) {
+		return starling.Invalidf("tls.http_cert", "%s is valid from %s to %s: replace it, or set the clock",
+			p.cfg.server.httpCertFile, leaf.NotBefore.Format(time.RFC3339), leaf.NotAfter.Format(time.RFC3339))
+	}
+	c.https = next
+	return nil
+}
+
+// httpCertificate is tls.Config.GetCertificate of the API.
+func (p *Process) httpCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+	c := p.wallet.held.Load()
+	if c.http == nil {
+		return &c.node.Certificate, nil
+	}
+	return c.http, nil
+}
+
+// tlsFiles returns a digest of what the files hold. Their times say too little: links are swapped, and copies keep them.
+func (s *settings) tlsFiles() starling.Digest {
+	files := []string{s.caFile, s.certFile, s.keyFile}
+	if v := s.server; v != nil {
+		files = append(files, v.httpCertFile, v.httpKeyFile, v.enrolCertFile, v.enrolKeyFile, v.renewCertFile, v.renewKeyFile)
+	}
+	var all []byte
+	for _, file := range files {
+		if file != "" {
+			b, err := pki.ReadFile(file)
+			all = fmt.Append(append(all, b...), err)
+		}
+	}
+	return starling.DigestOf(all)
+}
+
+// watchCertificates takes files that have changed and then stayed the same for one look, and tells of what expires. Refused files
+// are tried again: a renewal, or the time, may make them fit.
+func (p *Process) watchCertificates(ctx context.Context) error {
+	var taken, refused starling.Digest
+	seen := p.cfg.tlsFiles()
+	first := seen
+	warned := map[starling.Expiry]time.Time{}
+	for {
+		p.tellExpiries(warned, time.Now())
+		if err := retry.Sleep(ctx, lookAtFilesEvery); err != nil {
+			return err
+		}
+		last := seen
+		if seen = p.cfg.tlsFiles(); seen != last || seen == taken {
+			continue
+		}
+		if err := p.ReloadCertificates(); err != nil {
+			if seen != refused {
+				p.log.Error("cannot take the changed certificates, and keeps the ones it has", "error", err)
+			}
+			taken, refused, first = starling.Digest{}, seen, starling.Digest{}
+			continue
+		}
+		if seen != first {
+			p.log.Info("certificates read again", "trust", p.Credentials().Trust().ID(), "until", p.Credentials().Leaf.NotAfter)
+		}
+		taken, refused, first = seen, starling.Digest{}, starling.Digest{}
+	}
+}
+
+// tellExpiries warns in the log, and in gossip, which needs no certificate. warned holds until when each is not mentioned again.
+func (p *Process) tellExpiries(warned map[starling.Expiry]time.Time, now time.Time) {
+	for e, until := range warned {
+		if now.After(until) {
+			delete(warned, e)
+		}
+	}
+	for _, e := range p.expiries() {
+		if _, said := warned[e]; said || now.Before(e.WarnAt) {
+			continue
+		}
+		if now.After(e.At) {
+			p.log.Error(e.Describe(now), "remedy", e.Remedy())
+			warned[e] = now.Add(warnAgainAfter)
+		} else {
+			p.log.Warn(e.Describe(now), "remedy", e.Remedy())
+			warned[e] = now.Add(min(warnAgainAfter, e.At.Sub(now)))
+		}
+	}
+	if p.pool == nil {
+		return
+	}
+	tag := ""
+	if leaf := p.Credentials().Leaf; leaf.NotAfter.Sub(now) < min(endingBefore, pki.Life(leaf)/6) {
+		tag = strconv.FormatInt(leaf.NotAfter.Unix(), 10)
+	}
+	if err := p.pool.SetTag(raftnode.TagEnding, tag); err != nil {
+		p.log.Error("cannot announce that the certificate is about to expire", "error", err)
+	}
+}
+
+// expiries lists what this process holds.
+func (p *Process) expiries() []starling.Expiry { return p.wallet.held.Load().expiries(p.cfg.enrols) }
+
+// knownExpiries adds those that live members announce: one whose certificate has expired cannot report.
+func (p *Process) knownExpiries() []starling.Expiry {
+	out, tags := p.expiries(), p.pool.Reserved()
+	for _, n := range p.pool.Members() {
+		if seconds, err := strconv.ParseInt(tags[n.Name][raftnode.TagEnding], 10, 64); err == nil && n.Alive {
+			at := time.Unix(seconds, 0).UTC()
+			out = append(out, starling.Expiry{Kind: starling.ExpiryNode, Name: n.Name, At: at, WarnAt: at.Add(-endingBefore)})
+		}
+	}
+	return out
+}
+
+// readyWith is a server's readiness: without a valid certificate it reaches no cache and no other server.
+func (p *Process) readyWith(others func() error) func() error {
+	return func() error {
+		if err := p.Credentials().Valid(time.Now()); err != nil {
+			return fmt.Errorf("%w: %s", starling.ErrUnavailable, err.Error()) // it is not the caller who is forbidden
+		}
+		return others()
+	}
+}

@@ -1,0 +1,37 @@
+package raftnode
+
+import (
+	"context"
+	"errors"
+	"net"
+	"slices"
+
+	"github.com/hashicorp/raft"
+)
+
+// TagEnding is the reserved tag of a process whose certificate is about to expire, or has: when, in Unix seconds. Such a server
+// leads only while no other can.
+const TagEnding = "ending"
+
+func ending(p Peer) bool { return p.Tags[TagEnding] != "" }
+
+// leaveBeforeEnd hands leadership over while the others still accept this server.
+func (n *Node) leaveBeforeEnd(ctx context.Context) {
+	peers := n.directory.peers()
+	if n.IsLeader() && slices.ContainsFunc(peers, func(p Peer) bool { return p.Name == n.conf.Name && ending(p) }) {
+		n.handOver(ctx, "this server's certificate is about to expire")
+	}
+}
+
+// AppendEntries implements raft.Transport. When a certificate is replaced, the streams in Raft's pool are closed. Finding that out
+// by one heartbeat each would take most of the leader's lease.
+func (t *electoral) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) (err error) {
+	for range poolConnsPerPeer + 1 {
+		err = t.NetworkTransport.AppendEntries(id, to, q, a)
+		var closed *net.OpError
+		if !errors.As(err, &closed) || closed.Op != "write" || closed.Timeout() {
+			break
+		}
+	}
+	return err
+}

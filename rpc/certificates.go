@@ -1,0 +1,46 @@
+package rpc
+
+import (
+	"context"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// Routes about certificates.
+const (
+	RouteCertificates = "POST /rpc/v1/certificates"       // leader; callers: any of the region
+	RouteRenewMember  = "POST /rpc/v1/certificates/renew" // any server; callers: cache, worker
+)
+
+// TagCertificates is the tag of a server in a Feed that changes with its certificates. So every change makes a new edition,
+// signed with certificates in force, and machines know when to report theirs.
+const TagCertificates = "certificates"
+
+// Bounds of a CertificateReport.
+const (
+	MaxExpiries               = 16
+	MaxCertificateReportBytes = 4 << 10
+)
+
+// CertificateReport tells the leader what the caller holds.
+type CertificateReport struct {
+	starling.Holding
+	Expiries []starling.Expiry `json:"expiries,omitempty"`
+}
+
+// CertificateAdvice is its answer.
+type CertificateAdvice struct {
+	Renew bool `json:"renew,omitempty"` // now: the servers have another authority, or another ca.pem
+}
+
+// ReportCertificates delivers the report.
+func (c *Client) ReportCertificates(ctx context.Context, r CertificateReport) (CertificateAdvice, error) {
+	var out CertificateAdvice
+	return out, c.call(ctx, RouteCertificates, "", nil, r, &out)
+}
+
+// RenewMember asks for a new certificate with the caller's name, region and roles.
+func (c *Client) RenewMember(ctx context.Context, req RenewRequest) (RenewResponse, error) {
+	var out RenewResponse
+	return out, c.call(ctx, RouteRenewMember, "", nil, req, &out)
+}

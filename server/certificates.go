@@ -1,0 +1,166 @@
+package server
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/control"
+	"github.com/starlingdeploy/starling/pki"
+	"github.com/starlingdeploy/starling/rpc"
+)
+
+const (
+	maxExpiriesOfKind = 32             // the soonest
+	maxHolderNames    = 5              // of those who hold the same
+	expiredTokenFor   = 24 * time.Hour // that one is still listed
+)
+
+func (s *Server) serveCertificates(w http.ResponseWriter, r *http.Request, c *caller) error {
+	var report rpc.CertificateReport
+	r.Body = http.MaxBytesReader(w, r.Body, rpc.MaxCertificateReportBytes)
+	if err := decode(r, &report); err != nil {
+		return err
+	}
+	if len(report.Expiries) > rpc.MaxExpiries {
+		return starling.Invalidf("expiries", "%d, more than %d", len(report.Expiries), rpc.MaxExpiries)
+	}
+	report.Expiries = slices.DeleteFunc(report.Expiries, func(e starling.Expiry) bool {
+		switch e.Kind { // what the caller can hold, and no more
+		case starling.ExpiryNode, starling.ExpiryHTTP:
+			return e.Name != c.Name
+		case starling.ExpiryCA, starling.ExpiryEnrolment, starling.ExpiryRenewal:
+			return !c.Has(starling.RoleServer)
+		default:
+			return true
+		}
+	})
+	return answer(w, rpc.CertificateAdvice{Renew: c.term.state.CertificateReport(s.cfg.FSM.View(), c.Identity, report)})
+}
+
+// serveRenewMember signs the next certificate of a cache or worker, with the name, region and roles of the one that it has shown.
+// It must be in the region's gossip: the files of a computer that was taken out of service do not last for ever.
+func (s *Server) serveRenewMember(w http.ResponseWriter, r *http.Request, c *caller) error {
+	var req rpc.RenewRequest
+	if err := decode(r, &req); err != nil {
+		return err
+	}
+	switch {
+	case s.cfg.Renew == nil:
+		return fmt.Errorf("server %s has no renewal authority: %w", s.cfg.Name, starling.ErrUnavailable)
+	case control.HolderKind(s.cfg.FSM.View(), c.Name, c.Roles) != starling.HolderMember:
+		return fmt.Errorf("%w: only the certificates of caches and workers are renewed here, and %s has roles %v", starling.ErrForbidden, c.Name, c.Roles)
+	case !slices.ContainsFunc(s.cfg.Members.Members(), func(n starling.Node) bool { return n.Name == c.Name && n.Alive }):
+		return fmt.Errorf("%w: %s is no live member of region %s", starling.ErrForbidden, c.Name, s.cfg.Region)
+	}
+	key, err := pki.ParseCSR(req.CSR)
+	if err != nil {
+		return err
+	}
+	cert, err := s.cfg.Renew(c.Identity, key)
+	if err != nil {
+		return fmt.Errorf("renew %s: %w", c.Name, err)
+	}
+	s.cfg.Logger.Info("renewed a certificate", "of", c.Name, "roles", c.Roles)
+	return answer(w, rpc.RenewResponse{Cert: cert})
+}
+
+// Certificates implements httpapi.Backend.
+func (s *Server) Certificates() (*starling.CertificateStatus, error) {
+	t := s.leaderTerm()
+	if t == nil {
+		return nil, fmt.Errorf("certificates: %w", starling.ErrNotLeader)
+	}
+	if now := t.now(); now.Before(t.state.Conf.Settled) || !t.state.Cells.Known(now) { // or all would seem to be away
+		return nil, fmt.Errorf("%w: the leader is new, and does not know yet who is there", starling.ErrUnavailable)
+	}
+	type alike struct {
+		starling.Holding
+		kind starling.HolderKind
+		away bool
+	}
+	out := &starling.CertificateStatus{Region: s.cfg.Region, Holders: []starling.Holders{}, Expiries: s.Expiries()}
+	v, places := s.cfg.FSM.View(), map[alike]int{}
+	for n := range s.allNodes("") {
+		if n.Standing == starling.StandingRevoked {
+			continue
+		}
+		key := alike{t.state.Holding(n.Name), control.HolderKind(v, n.Name, n.Roles), !n.Alive}
+		if _, ok := places[key]; !ok {
+			places[key] = len(out.Holders)
+			out.Holders = append(out.Holders, starling.Holders{Holding: key.Holding, Kind: key.kind, Away: key.away})
+		}
+		h := &out.Holders[places[key]]
+		if h.Count++; h.Count <= maxHolderNames {
+			h.Names = append(h.Names, n.Name)
+		}
+	}
+	return out, nil
+}
+
+// Expiries lists the soonest of each kind, each once, the soonest first: this server's, and at a leader the region's.
+func (s *Server) Expiries() []starling.Expiry {
+	var all []starling.Expiry
+	if s.cfg.Expiries != nil {
+		all = s.cfg.Expiries()
+	}
+	if t := s.leaderTerm(); t != nil {
+		all = slices.Concat(all, t.state.Expiries(s.cfg.FSM.View()), s.tokenExpiries())
+	}
+	slices.SortFunc(all, func(a, b starling.Expiry) int {
+		return cmp.Or(a.At.Compare(b.At), a.WarnAt.Compare(b.WarnAt), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
+	})
+	out, listed := []starling.Expiry{}, map[starling.ExpiryKind][]string{}
+	for _, e := range all {
+		if names := listed[e.Kind]; len(names) < maxExpiriesOfKind && !slices.Contains(names, e.Name) {
+			out, listed[e.Kind] = append(out, e), append(names, e.Name)
+		}
+	}
+	return out
+}
+
+// tokenExpiries lists this region's tokens that are of use. One that was made for less than the notice is meant to end: it is
+// warned of in its last quarter, and forgotten at once.
+func (s *Server) tokenExpiries() []starling.Expiry {
+	var out []starling.Expiry
+	add := func(kind starling.ExpiryKind, id string, from, until time.Time) {
+		notice, after := starling.ExpiryNotice, expiredTokenFor
+		if life := until.Sub(from); life <= notice {
+			notice, after = life/4, 0
+		}
+		if !until.IsZero() && s.cfg.Now().Before(until.Add(after)) {
+			out = append(out, starling.Expiry{Kind: kind, Name: id, At: until, WarnAt: until.Add(-notice)})
+		}
+	}
+	v := s.cfg.FSM.View()
+	for _, k := range v.Tokens() {
+		if !k.Revoked && k.Region == s.cfg.Region {
+			add(starling.ExpiryToken, k.ID, k.CreatedAt, k.ExpiresAt)
+		}
+	}
+	for _, k := range v.JoinTokens() {
+		if !k.Revoked && k.Uses < k.MaxUses {
+			add(starling.ExpiryJoinToken, k.ID, k.CreatedAt, k.ExpiresAt)
+		}
+	}
+	return out
+}
+
+func (s *Server) expiryWarnings() []starling.Warning {
+	var out []starling.Warning
+	now := s.cfg.Now()
+	for _, e := range s.Expiries() {
+		if now.Before(e.WarnAt) {
+			continue
+		}
+		subject := e.Name
+		if k, ok := s.cfg.FSM.View().Token(e.Name); ok && e.Kind == starling.ExpiryToken {
+			e.Name = fmt.Sprintf("%s (%s)", k.ID, k.Name)
+		}
+		out = append(out, starling.Warning{Kind: starling.WarningExpiry, Subject: subject, Text: e.Describe(now), Hint: e.Remedy()})
+	}
+	return out
+}
