@@ -25,7 +25,7 @@ type standing struct {
 type operator struct {
 	dir       appDir
 	root      string // see Config.Root
-	node      *starling.Node
+	node      func() *starling.Node
 	env       map[string]string
 	out       *logFile
 	bus       systemd

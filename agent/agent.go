@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -42,6 +43,11 @@ type Agent struct {
 	appRoutes *appRoutes
 	crashes   sums[string]              // by app
 	fetched   sums[starling.SourceKind] // bytes
+
+	upload, download *blobcache.Limit
+	tagged           atomic.Pointer[starling.Node] // see node
+	retagged         chan struct{}                 // room for one
+	learned          *goalsLearned                 // the last; nil: none yet
 
 	runsApps string // as whom, where their files do not say so; see starling.MachineReport
 }
@@ -90,6 +96,8 @@ func New(conf Config) (*Agent, error) {
 	a := &Agent{conf: conf, log: conf.Logger, apps: map[string]*app{}, catalog: &catalog{}, ports: &portBook{},
 		meter: newMeter(conf.DownloadBytesPerSecond), runsApps: userName(os.Geteuid())}
 	a.reports = newReporter(conf.Leader, a.log)
+	a.upload, a.download = blobcache.NewAdjustableLimit(conf.UploadBytesPerSecond), blobcache.NewAdjustableLimit(conf.DownloadBytesPerSecond)
+	a.retagged = make(chan struct{}, 1)
 	a.appRoutes = newAppRoutes(a)
 	switch {
 	case conf.AppUsers && os.Geteuid() == 0:
@@ -162,7 +170,7 @@ func (a *Agent) cleanUp() {
 func (a *Agent) setUp(ctx context.Context) *blobcache.Client {
 	a.events = make(chan event, maxEventQueueEvents)
 	a.run = &runner{ctx: ctx, events: a.events}
-	client := blobcache.NewClient(a.meter.dial(blobcache.NewLimit(a.conf.DownloadBytesPerSecond).Reads(blobcache.Dial(a.conf.DialBlob))))
+	client := blobcache.NewClient(a.meter.dial(a.download.Reads(blobcache.Dial(a.conf.DialBlob))))
 	client.Role = starling.RoleMachine
 	a.swarm = newSwarmRunner(a, client)
 	return client
@@ -188,6 +196,8 @@ func (a *Agent) loop(ctx context.Context) {
 			a.of(ev.owner(), ev.apply)
 		case <-a.swarm.wake.C:
 			a.of(nil, func() { a.swarm.step(swarm.Tick{}) })
+		case <-a.retagged:
+			a.chooseAgain()
 		case <-changed:
 			changed = nil
 			members.Reset(memberPause)
@@ -236,7 +246,7 @@ func (a *Agent) app(name string) *app {
 		rec: &record{Version: recordVersion}, releases: map[starling.Digest]*release{}, removing: map[starling.Digest]bool{},
 	}
 	p.ops = operator{
-		dir: p.dir, root: a.conf.Root, node: &a.conf.Node, env: a.conf.Env, keeper: a.conf.Keeper, keeperEnv: a.conf.KeeperEnv, ports: a.ports, users: a.users, log: p.log,
+		dir: p.dir, root: a.conf.Root, node: a.node, env: a.conf.Env, keeper: a.conf.Keeper, keeperEnv: a.conf.KeeperEnv, ports: a.ports, users: a.users, log: p.log,
 		out:     newLogFile(p.dir.join(outputName), starling.DefaultLogMB<<20, starling.DefaultLogFiles, p.log),
 		bus:     systemd{a.conf.SystemBus},
 		vault:   &vault{dir: vaultDir(a.conf.DataDir, name), owner: a.conf.DataDir, ask: a.conf.Secrets, app: name, log: p.log},

@@ -110,7 +110,7 @@ func (p *app) choose() {
 		return
 	}
 	sel, err := starling.StoredSelector(p.rec.Goal.Deploy.Targets)
-	p.chosen = err == nil && sel.Matches(&p.a.conf.Node) || err != nil && p.rec.Running != nil
+	p.chosen = err == nil && sel.Matches(p.a.node()) || err != nil && p.rec.Running != nil
 }
 
 // wanted returns the artifact that this machine is to run; zero: none.

@@ -135,9 +135,9 @@ func (c *Config) check() error {
 // Under a cap it is about what may come in a second: what is asked for beyond that
 // would take up slots of others that could send to somebody else, and be ahead of
 // what is more urgent.
-func (c *Config) maxInFlightBytes() int64 {
-	if c.DownloadBytesPerSecond == 0 {
+func maxInFlightBytes(downloadBytesPerSecond int64) int64 {
+	if downloadBytesPerSecond == 0 {
 		return 0
 	}
-	return min(max(c.DownloadBytesPerSecond, minCappedInFlightBytes), swarm.DefaultInFlightBytes)
+	return min(max(downloadBytesPerSecond, minCappedInFlightBytes), swarm.DefaultInFlightBytes)
 }

@@ -226,7 +226,7 @@ func (b *downloadStats) landed(source int, now time.Time, t spent, diskError boo
 	}
 	s.waited += t.wait()
 	o := observed{origin: s.origin, diskError: diskError, took: t.took(), write: t.write(),
-		limit: float64(b.meter.limit), sources: b.givers(source, t.from.at)}
+		limit: float64(b.meter.limit.Load()), sources: b.givers(source, t.from.at)}
 	o.rate, o.cpu = b.meter.over(t.from, t.to)
 	o.best = float64(b.meter.best.Load())
 	bound := slices.Index(starling.Bounds[:], boundOf(o))
@@ -304,7 +304,7 @@ func (b *downloadStats) snapshot() *starling.Account {
 	a := &starling.Account{
 		Node: b.node.Name, Region: b.node.Region, Zone: b.node.Zone, Rack: b.node.Rack, Artifact: b.artifact,
 		Chunks: b.chunks, StartedAt: b.started.UTC(), EndedAt: b.ended.UTC(), Bytes: b.bytes, HeldBytes: b.held,
-		BestBytesPerSecond: b.meter.best.Load(), CapBytesPerSecond: b.meter.limit, Time: b.times(now),
+		BestBytesPerSecond: b.meter.best.Load(), CapBytesPerSecond: b.meter.limit.Load(), Time: b.times(now),
 		Sources: make([]starling.SourceAccount, len(b.sources)),
 		Trace: starling.ChunkTrace{Chunk: column(b.trace.Chunk), Source: column(b.trace.Source),
 			TookMS: column(b.trace.TookMS), Bound: column(b.trace.Bound), Omitted: b.trace.Omitted},

@@ -161,7 +161,7 @@ func (p *app) reportFailed(g *starling.Goal, err error) {
 	chosen := true
 	_ = caught(func() { // the targets may be what it is about
 		sel, err := starling.StoredSelector(g.Deploy.Targets)
-		chosen = err != nil || sel.Matches(&p.a.conf.Node)
+		chosen = err != nil || sel.Matches(p.a.node())
 	})
 	if !chosen {
 		p.a.reports.drop(p.name)

@@ -64,6 +64,7 @@ type goalsLearned struct {
 }
 
 func (e goalsLearned) apply() {
+	e.a.learned = &e
 	if e.drained {
 		e.drain()
 	} else {
@@ -77,7 +78,7 @@ func (e goalsLearned) apply() {
 		p := e.a.apps[g.App]
 		if p == nil {
 			sel, err := starling.StoredSelector(g.Deploy.Targets)
-			if err != nil || e.drained || !sel.Matches(&e.a.conf.Node) {
+			if err != nil || e.drained || !sel.Matches(e.a.node()) {
 				continue // not for this machine, and never was
 			}
 			p = e.a.app(g.App)

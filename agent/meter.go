@@ -23,8 +23,8 @@ const (
 // meter measures what comes in over blob streams, and what CPU time the process uses.
 // Its counters may be read by any goroutine; tick is the loop's.
 type meter struct {
-	limit    int64 // bytes per second, the download cap; 0: none
-	procs    int   // GOMAXPROCS
+	limit    atomic.Int64 // bytes per second, the download cap; 0: none
+	procs    int          // GOMAXPROCS
 	received atomic.Int64
 	best     atomic.Int64 // bytes per second, the best that was sustained so far
 
@@ -39,7 +39,8 @@ type reading struct {
 }
 
 func newMeter(limit int64) *meter {
-	m := &meter{limit: limit, procs: runtime.GOMAXPROCS(0)}
+	m := &meter{procs: runtime.GOMAXPROCS(0)}
+	m.limit.Store(limit)
 	m.last = m.read()
 	return m
 }

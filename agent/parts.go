@@ -49,7 +49,7 @@ func (o *operator) partsWith(goal *starling.Goal, base map[string]string, ports 
 	for _, p := range goal.Deploy.Parts() {
 		own := *goal
 		own.Deploy = p.Deploy
-		env, err := environmentOf(ofProcess(base, &p), o.node, &own, o.dir, ports.of(&p))
+		env, err := environmentOf(ofProcess(base, &p), o.node(), &own, o.dir, ports.of(&p))
 		if err != nil && first == nil {
 			first = ofPart(p.Name(), err)
 		}

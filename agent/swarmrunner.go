@@ -219,7 +219,7 @@ func newSwarmRunner(a *Agent, from blobs) *swarmRunner {
 		node:    &a.conf.Node, log: a.log, run: a.run, dial: a.conf.DialSwarm, blobs: from, catalog: a.catalog, buffers: &buffers{}, patcher: blobcache.NewPatcher(),
 		trace: a.conf.Trace, begun: time.Now(), wake: time.NewTimer(time.Hour), barred: map[starling.Digest]error{},
 		newBrain: func() *swarm.Peer {
-			return swarm.New(swarm.Config{Self: a.conf.Node.Name, MaxInFlightBytes: a.conf.maxInFlightBytes()})
+			return swarm.New(swarm.Config{Self: a.conf.Node.Name, MaxInFlightBytes: maxInFlightBytes(a.download.Cap())})
 		},
 		machines: map[string]starling.Node{}, caches: map[string]starling.Node{}, parts: map[starling.Digest]*part{},
 		links: map[string]*link{}, dials: map[string]*dialing{}, fetches: map[swarm.Request]*chunkFetch{},

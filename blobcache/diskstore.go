@@ -52,8 +52,8 @@ type DiskStore struct {
 // OpenStore opens the store in dir, which it makes if needed, for maxBytes of blobs.
 // It fails with ErrConflict if another process has it open.
 func OpenStore(dir string, maxBytes int64, logger *slog.Logger) (*DiskStore, error) {
-	if maxBytes < starling.MaxChunkBytes {
-		return nil, starling.Invalidf("cache.max_bytes", "%d: want %d at least", maxBytes, starling.MaxChunkBytes)
+	if err := CheckMaxBytes(maxBytes); err != nil {
+		return nil, err
 	}
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return nil, fmt.Errorf("open cache: %w", err)

@@ -1,6 +1,9 @@
 package blobcache
 
-import "math"
+import (
+	"math"
+	"sync"
+)
 
 // unknownCaches is among how many a cache divides the egress before the region's servers have
 // told it anything: it may see nobody yet, and hold what the whole region asks for.
@@ -11,26 +14,38 @@ const unknownCaches = 16
 // as they come and go; until gossip has told all of a change, the sum may be off by one
 // cache's part.
 type Egress struct {
+	limit *Limit
+
+	mu         sync.Mutex
+	caches     int   // that share the total
 	total, own int64 // bytes a second on the wire; 0: no cap
-	limit      *Limit
 }
 
 // NewEgress returns a cache's part of total, and of own, its cap whatever the others do;
 // 0: none.
 func NewEgress(total, own int64) *Egress {
-	e := &Egress{total: total, own: own}
-	e.limit = NewLimit(e.part(unknownCaches))
+	e := &Egress{total: total, own: own, caches: unknownCaches}
+	e.limit = NewAdjustableLimit(e.part(unknownCaches))
 	return e
 }
 
-// Limit is what the cache may send; nil: anything.
+// Limit is what the cache may send.
 func (e *Egress) Limit() *Limit { return e.limit }
 
 // live notes how many live caches the region has, this one included.
 func (e *Egress) live(caches int) {
-	if e.total > 0 {
-		e.limit.Set(e.part(max(caches, 1)))
-	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.caches = max(caches, 1)
+	e.limit.Adjust(e.part(e.caches))
+}
+
+// Set changes what NewEgress was given.
+func (e *Egress) Set(total, own int64) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.total, e.own = total, own
+	e.limit.Adjust(e.part(e.caches))
 }
 
 // part is one cache's part; 0: no cap.

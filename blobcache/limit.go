@@ -28,6 +28,7 @@ const (
 type Limit struct {
 	bucket     *rate.Limiter
 	pieceBytes atomic.Int64
+	wire       atomic.Int64 // see Cap
 }
 
 // NewLimit returns a cap in bytes a second on the wire, nil for 0. It begins without
@@ -39,6 +40,30 @@ func NewLimit(bytesPerSecond int64) *Limit {
 	l := &Limit{bucket: rate.NewLimiter(0, 0)}
 	l.bucket.AllowN(time.Now(), l.set(bytesPerSecond))
 	return l
+}
+
+// NewAdjustableLimit is NewLimit for a cap that may come and go: it is never nil.
+func NewAdjustableLimit(bytesPerSecond int64) *Limit {
+	l := NewLimit(max(bytesPerSecond, 1))
+	l.Adjust(bytesPerSecond)
+	return l
+}
+
+// Adjust is Set, but 0 lifts the cap.
+func (l *Limit) Adjust(bytesPerSecond int64) {
+	if bytesPerSecond > 0 {
+		l.set(bytesPerSecond)
+	} else {
+		l.wire.Store(0)
+	}
+}
+
+// Cap returns the cap in bytes a second on the wire; 0: none.
+func (l *Limit) Cap() int64 {
+	if l == nil {
+		return 0
+	}
+	return l.wire.Load()
 }
 
 // Set changes the cap, to 1 byte a second at least. What waits within it goes on at the new one.
@@ -57,12 +82,13 @@ func (l *Limit) set(bytesPerSecond int64) (burst int) {
 		l.bucket.SetBurst(burst)
 	}
 	l.bucket.SetLimit(rate.Limit(r))
+	l.wire.Store(bytesPerSecond)
 	return burst
 }
 
 // bytesPerSecond returns the cap in bytes of chunks; 0: none.
 func (l *Limit) bytesPerSecond() float64 {
-	if l == nil {
+	if l.Cap() == 0 {
 		return 0
 	}
 	return float64(l.bucket.Limit())
@@ -71,7 +97,7 @@ func (l *Limit) bytesPerSecond() float64 {
 // wait waits until n bytes may pass, a burst at a time: the cap may have fallen since they
 // were cut.
 func (l *Limit) wait(ctx context.Context, n int) error {
-	for n > 0 {
+	for n > 0 && l.Cap() > 0 {
 		part := min(n, l.bucket.Burst())
 		if err := l.bucket.WaitN(ctx, part); err == nil {
 			n -= part
@@ -84,7 +110,7 @@ func (l *Limit) wait(ctx context.Context, n int) error {
 
 // write writes b to w within the limit.
 func (l *Limit) write(ctx context.Context, w net.Conn, b []byte) error {
-	if l == nil {
+	if l.Cap() == 0 {
 		_, err := w.Write(b)
 		return err
 	}
@@ -128,6 +154,9 @@ type limitedReads struct {
 
 // Read implements net.Conn.
 func (c *limitedReads) Read(b []byte) (int, error) {
+	if c.limit.Cap() == 0 {
+		return c.Conn.Read(b)
+	}
 	n, err := c.Conn.Read(b[:min(len(b), int(c.limit.pieceBytes.Load()))])
 	if n > 0 && c.limit.wait(c.closed, n) != nil {
 		return n, net.ErrClosed

@@ -1,6 +1,7 @@
 package build
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -137,17 +138,29 @@ func (c *Config) validate() error {
 		return errors.New("build: Leader, Blobs, Sign and Logger must be set")
 	case c.DataDir == "" || !filepath.IsAbs(c.DataDir):
 		return fmt.Errorf("build: data directory %q is not an absolute path", c.DataDir)
-	case c.Slots < 1 || c.Slots > MaxSlots:
-		return starling.Invalidf("worker.slots", "%d is not within 1 and %d", c.Slots, MaxSlots)
-	case c.Sandbox != SandboxAuto && c.Sandbox != SandboxRequire && c.Sandbox != SandboxOff:
-		return starling.Invalidf("worker.sandbox", "%q: use auto, require or off", c.Sandbox)
 	}
-	if c.GitConfigFile != "" { // git itself passes over a file that is not there
-		if _, err := os.Stat(c.GitConfigFile); err != nil {
+	return cmp.Or(CheckSettings(c.Slots, c.Sandbox), CheckPaths(c.GitConfigFile, c.ReadOnlyPaths))
+}
+
+// CheckSettings refuses a Config.Slots or Sandbox that New would refuse.
+func CheckSettings(slots int, sandbox SandboxMode) error {
+	switch {
+	case slots < 1 || slots > MaxSlots:
+		return starling.Invalidf("worker.slots", "%d is not within 1 and %d", slots, MaxSlots)
+	case sandbox != "" && sandbox != SandboxAuto && sandbox != SandboxRequire && sandbox != SandboxOff:
+		return starling.Invalidf("worker.sandbox", "%q: use auto, require or off", sandbox)
+	}
+	return nil
+}
+
+// CheckPaths refuses a Config.GitConfigFile or ReadOnlyPaths that New would refuse.
+func CheckPaths(gitConfigFile string, readOnly []string) error {
+	if gitConfigFile != "" { // git itself passes over a file that is not there
+		if _, err := os.Stat(gitConfigFile); err != nil {
 			return starling.Invalidf("worker.git_config", "%v", err)
 		}
 	}
-	for _, p := range c.ReadOnlyPaths {
+	for _, p := range readOnly {
 		if !filepath.IsAbs(p) || filepath.Clean(p) == "/" {
 			return starling.Invalidf("worker.read_only_paths", "%q: want an absolute path, not /", p)
 		}

@@ -25,9 +25,9 @@ func newBuildDurations() *prometheus.HistogramVec {
 func (w *Worker) Metrics() prometheus.Collector {
 	return metric.Readings(func(out metric.Out) {
 		w.mu.Lock()
-		busy := len(w.holding)
+		busy, slots := len(w.holding), w.slots
 		w.mu.Unlock()
-		for state, n := range map[string]int{"busy": busy, "idle": max(0, w.cfg.Slots-busy)} {
+		for state, n := range map[string]int{"busy": busy, "idle": max(0, slots-busy)} {
 			out.Gauge("starling_worker_slots", "This worker's slots, by state: busy, idle.", float64(n), "state", state)
 		}
 		out.Flag("starling_worker_sandboxed", "1 if this worker's builds run in a sandbox.", w.box.sandboxed())

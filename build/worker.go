@@ -43,6 +43,9 @@ type Worker struct {
 	leasing chan struct{} // one token: leases are asked for one at a time, see lease
 	mu      sync.Mutex
 	holding map[string]struct{} // deployments being built
+
+	slots        int // in use, see SetSlots; mu guards both
+	slotsChanged chan struct{}
 }
 
 // New checks the configuration, makes the data directory and tries the sandbox, for
@@ -86,6 +89,8 @@ func New(ctx context.Context, cfg Config) (*Worker, error) {
 		draftEvery:     draftEvery,
 		leasing:        make(chan struct{}, 1),
 		holding:        make(map[string]struct{}),
+		slots:          cfg.Slots,
+		slotsChanged:   make(chan struct{}),
 	}
 	w.leasing <- struct{}{}
 	if cfg.CgroupDir != "" {
@@ -124,7 +129,7 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 		w.log.Warn("prlimit is not installed: the size of single files is not limited, only that of all")
 	}
 	var g errgroup.Group
-	for slot := range w.cfg.Slots {
+	for slot := range MaxSlots {
 		g.Go(func() error { w.slot(ctx, slot); return nil })
 	}
 	if w.cfg.runsHooks() {
@@ -177,10 +182,13 @@ func (w *Worker) sweep() error {
 
 // slot leases and builds, one job after the other, until ctx ends.
 func (w *Worker) slot(ctx context.Context, slot int) {
-	for ctx.Err() == nil {
+	for w.awaitUse(ctx, slot) {
 		job, err := w.lease(ctx, slot)
 		if err != nil {
 			return // ctx ended
+		}
+		if job == nil {
+			continue
 		}
 		w.build(ctx, job)
 		w.release(job.Deployment)
@@ -189,7 +197,7 @@ func (w *Worker) slot(ctx context.Context, slot int) {
 
 // lease waits for a job. Only one slot asks at a time: a leader takes back every job
 // that a worker holds but does not list, so no list may be on its way while another
-// answer brings a job.
+// answer brings a job. Nil: the slot is no longer in use.
 func (w *Worker) lease(ctx context.Context, slot int) (*rpc.Job, error) {
 	select {
 	case <-w.leasing:
@@ -200,6 +208,9 @@ func (w *Worker) lease(ctx context.Context, slot int) (*rpc.Job, error) {
 	b := retry.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}
 	quiet := false // told already that something is wrong
 	for {
+		if used, _ := w.inUse(slot); !used {
+			return nil, nil
+		}
 		began := time.Now()
 		job, err := w.askForJob(ctx, slot)
 		switch {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/starlingdeploy/starling"
@@ -82,6 +83,8 @@ type LeaderState struct {
 
 	mu      sync.Mutex
 	members []starling.Node // sorted by name
+
+	newRegions atomic.Pointer[map[string][]string] // see SetRegions
 }
 
 // LeaderConfig says for whom a leader decides.

@@ -88,7 +88,7 @@ func (r *LeaderState) regionUpserts(v raftfsm.View) []Decision {
 	for _, name := range r.otherRegions(v) {
 		servers := r.Dirs.Servers(name)
 		if _, ok := known[name]; !ok && len(servers) == 0 {
-			servers = slices.Clone(r.Conf.Regions[name])
+			servers = slices.Clone(r.configuredRegions()[name])
 		}
 		upsert(name, servers, nil)
 	}
@@ -123,7 +123,14 @@ func toldNodes(d rpc.Directory) []starling.Node {
 }
 
 func (r *LeaderState) otherRegions(v raftfsm.View) []string {
-	return OtherRegions(v, r.Conf.Region, r.Conf.Regions)
+	return OtherRegions(v, r.Conf.Region, r.configuredRegions())
+}
+
+// SetRegions replaces LeaderConfig.Regions, and keeps the map.
+func (r *LeaderState) SetRegions(regions map[string][]string) { r.newRegions.Store(&regions) }
+
+func (r *LeaderState) configuredRegions() map[string][]string {
+	return *cmp.Or(r.newRegions.Load(), &r.Conf.Regions)
 }
 
 // OtherRegions lists the regions known by configuration or by the committed state,

@@ -18,16 +18,36 @@ func (p *Pool) Join(addrs []string) (int, error) {
 	if len(addrs) == 0 || len(addrs) > maxJoinAddrs {
 		return 0, starling.Invalidf("join", "want 1 to %d addresses, not %d", maxJoinAddrs, len(addrs))
 	}
-	for _, a := range addrs {
-		if _, _, err := splitAddr("join", a, DefaultPort); err != nil {
-			return 0, err
-		}
+	if err := CheckJoin(addrs); err != nil {
+		return 0, err
 	}
 	n, err := p.join(context.Background(), addrs)
 	if err != nil {
 		return n, fmt.Errorf("join %v: %w", addrs, err)
 	}
 	return n, nil
+}
+
+// CheckJoin refuses addresses that nobody can join by.
+func CheckJoin(addrs []string) error {
+	if len(addrs) > maxJoinAddrs {
+		return starling.Invalidf("join", "%d addresses, more than %d", len(addrs), maxJoinAddrs)
+	}
+	for _, a := range addrs {
+		if _, _, err := splitAddr("join", a, DefaultPort); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// SetJoin replaces Config.Join, and has those that are no live members tried at once.
+func (p *Pool) SetJoin(addrs []string) {
+	p.Seed(addrs)
+	select {
+	case p.reseeded <- struct{}{}:
+	default:
+	}
 }
 
 // Joined returns a channel that is closed once another member has been reached.
@@ -108,10 +128,6 @@ const (
 // another's a few times after it has come.
 func (p *Pool) keepJoined(ctx context.Context, remembered []string) {
 	inCell := p.conf.Cell != ""
-	if !inCell && len(p.conf.Join)+len(remembered) == 0 {
-		p.awaitCompany(ctx)
-		return
-	}
 	delay := joinRetryMin
 	looks := 0           // since there is company
 	var targets []string // a cell has none: whom it joins by is anybody
@@ -186,7 +202,7 @@ func (p *Pool) joinSomebody(ctx context.Context, remembered []string, delay time
 
 // targets returns the configured addresses, without this process's own.
 func (p *Pool) targets(ctx context.Context) []string {
-	all, err := p.resolve(ctx, p.conf.Join)
+	all, err := p.resolve(ctx, p.seeded())
 	if err != nil {
 		p.logger.Debug("join address", "error", err)
 	}
@@ -239,22 +255,6 @@ func (p *Pool) compare() {
 	}
 }
 
-// awaitCompany closes joined for a pool that others join.
-func (p *Pool) awaitCompany(ctx context.Context) {
-	for {
-		changed := p.Changed()
-		if p.hasCompany() {
-			p.markJoined()
-			return
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
 func (p *Pool) markJoined() {
 	select {
 	case <-p.joined:
@@ -284,6 +284,8 @@ func (p *Pool) sleep(ctx context.Context, d time.Duration, targets []string) boo
 			return ctx.Err() == nil
 		}
 		select {
+		case <-p.reseeded:
+			return true
 		case <-timer.C:
 			return true
 		case <-changed:

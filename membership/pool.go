@@ -36,6 +36,8 @@ type Pool struct {
 	joined chan struct{}  // closed once another member was reached
 	peers  []string       // what PeersFile holds
 
+	reseeded chan struct{} // room for one: see SetJoin
+
 	mu      sync.Mutex
 	changed chan struct{}
 	seeds   []string // to join when alone
@@ -71,6 +73,7 @@ func open(conf Config, sc *serf.Config) (*Pool, error) {
 		reserved: make(map[string]string),
 		seeds:    conf.Join,
 		news:     news{next: make(chan struct{}), nudge: make(chan struct{}, 1)},
+		reseeded: make(chan struct{}, 1),
 		doubled:  make(chan struct{}, 1),
 		failed:   make(chan struct{}),
 	}
@@ -313,13 +316,27 @@ func (p *Pool) SetRoles(roles []starling.Role) error {
 	}
 	node := p.node
 	node.Roles = slices.Clone(roles)
+	return p.announceNode(node)
+}
+
+// SetNodeTags announces other free tags of this process. It returns a field error when they are too long.
+func (p *Pool) SetNodeTags(tags map[string]string) error {
+	p.tagMu.Lock()
+	defer p.tagMu.Unlock()
+	node := p.node
+	node.Tags = maps.Clone(tags)
+	return p.announceNode(node)
+}
+
+// announceNode wants tagMu held.
+func (p *Pool) announceNode(node starling.Node) error {
 	tags, err := encodeTags(p.conf.Cluster, p.conf.Cell, &node, p.reserved)
 	if err != nil {
 		return err
 	}
 	p.node = node
 	if err := p.serf.SetTags(tags); err != nil {
-		p.logger.Warn("announcing roles takes long", "error", err)
+		p.logger.Warn("announcing roles and tags takes long", "error", err)
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package process
 import (
 	"encoding/base64"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/gohcl"
 	"github.com/hashicorp/hcl/v2/hclparse"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
 
 	"github.com/starlingdeploy/starling"
 )
@@ -27,6 +29,7 @@ type Config struct {
 	Servers   []string            `hcl:"servers,optional"` // QUIC addresses of this region's servers; machines only
 	Regions   map[string][]string `hcl:"regions,optional"` // QUIC addresses of other regions' servers
 	LogLevel  string              `hcl:"log_level,optional"`
+	LogJSON   bool                `hcl:"log_json,optional"`
 
 	// A machine without tls enrols with a join token, or the file that one is in, when it first starts.
 	JoinToken     string `hcl:"join_token,optional"`
@@ -44,7 +47,10 @@ type Config struct {
 	Limits  *LimitsBlock  `hcl:"limits,block"`
 	Tuning  *TuningBlock  `hcl:"transport,block"`
 
-	settings *settings // what all this comes to; nil before Finish
+	reloads  *Reloads       // nil: the process keeps the settings of its start
+	source   *source        // nil: no file
+	level    *slog.LevelVar // of Logger
+	settings *settings      // what all this comes to; nil before Finish
 }
 
 // Ports holds the ports of a process; 0 takes a free one. A process that is nothing but a
@@ -167,7 +173,11 @@ func Load(paths []string) (*Config, error) {
 	parser := hclparse.NewParser()
 	var files []*hcl.File
 	for _, p := range paths {
-		f, diags := parser.ParseHCLFile(p)
+		text, err := os.ReadFile(p)
+		if err != nil {
+			return nil, fmt.Errorf("configuration: %w", err)
+		}
+		f, diags := parser.ParseHCL(text, p)
 		if diags.HasErrors() {
 			return nil, fmt.Errorf("configuration: %w", diags)
 		}
@@ -181,6 +191,10 @@ func Load(paths []string) (*Config, error) {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
 	cfg.resolvePaths(dir)
+	cfg.source = &source{files: strings.Join(paths, ", "), lines: map[string]string{}, said: cfg.fields()}
+	for _, f := range files {
+		cfg.source.note("", f.Body.(*hclsyntax.Body))
+	}
 	return cfg, nil
 }
 
@@ -201,6 +215,9 @@ func (c *Config) resolvePaths(dir string) {
 	}
 	if c.Worker != nil {
 		abs(&c.Worker.GitConfig)
+		for i := range c.Worker.ReadOnlyPaths {
+			abs(&c.Worker.ReadOnlyPaths[i])
+		}
 	}
 	if c.Server != nil {
 		abs(&c.Server.SealKeyFile)
@@ -235,21 +252,20 @@ func (c *Config) Roles() []starling.Role {
 // readKey reads the region's gossip key, which may be in a file of its own. It is read when the process first needs it: the
 // agent file is checked where there is no key, too.
 func (b *GossipBlock) readKey() ([]byte, error) {
-	text := b.Key
 	if b.KeyFile != "" {
 		file, err := os.ReadFile(b.KeyFile)
 		if err != nil {
 			return nil, fmt.Errorf("gossip.key_file: %w", err)
 		}
-		text = string(file)
+		return parseKey("gossip.key_file", string(file))
 	}
-	return parseKey("gossip.key", text)
+	return parseKey("gossip.key", b.Key)
 }
 
 func parseKey(field, text string) ([]byte, error) {
 	key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text))
 	if err != nil || len(key) != 16 && len(key) != 24 && len(key) != 32 {
-		return nil, starling.Invalidf(field, "is not base64 of 16, 24 or 32 bytes")
+		return nil, starling.WithHint(field, "starling operator gossip keyring generate makes a key", "is not base64 of 16, 24 or 32 bytes")
 	}
 	return key, nil
 }

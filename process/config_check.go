@@ -38,10 +38,10 @@ func (c *Config) Finish() error {
 		s.worker = &worker
 	}
 	for _, read := range []func(*settings) error{
-		c.checkNames, c.readServer, c.readCache, c.readAddresses, c.readIdentity, c.readRenewal, c.readDataDir, c.readLimits, c.readTuning, c.readMetrics,
+		c.checkNames, c.readLog, c.readServer, c.readCache, c.readAddresses, c.readIdentity, c.readRenewal, c.readDataDir, c.readLimits, c.readTuning, c.readMetrics,
 	} {
 		if err := read(s); err != nil {
-			return err
+			return c.located(err)
 		}
 	}
 	c.settings = s
@@ -153,6 +153,7 @@ func (c *Config) readDataDir(s *settings) (err error) {
 	if s.dataDir, err = filepath.Abs(c.DataDir); err != nil {
 		return fmt.Errorf("data_dir: %w", err)
 	}
+	c.DataDir = s.dataDir
 	if s.enrols {
 		s.caFile, s.certFile, s.keyFile = filepath.Join(s.dataDir, enrol.CAFile), filepath.Join(s.dataDir, enrol.CertFile), filepath.Join(s.dataDir, enrol.KeyFile)
 	}

@@ -8,6 +8,7 @@
 //   - run_server.go, run_cache.go, run_machine.go, run_roles.go: the roles, which read like a diagram of
 //     the packages. run_keeper.go: the small process that holds one running app.
 //   - config*.go: the agent file. settings.go: what it comes to, which all others read.
+//   - reload.go: other settings while it runs. reload_socket.go: how `starling agent reload` asks for that.
 //   - enrol.go: a new machine's certificate. place.go, ticket.go: its cell, also after a restart
 //     without servers. peers.go: the members that it knows.
 //   - certificates*.go: what the process holds, and the loops that read it again, renew it and tell the leader.

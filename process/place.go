@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"path/filepath"
@@ -28,6 +29,7 @@ const (
 	aloneRetry         = 30 * time.Second // of a machine that finds nobody of its cell
 	companyWithin      = 10 * time.Second // members of the cell before are kept for so long
 	maxPortTries       = 20               // for one that is free for TCP and UDP
+	offerTagsWithin    = 10 * time.Second // somebody waits for the reload
 	findServersWithin  = 5 * time.Second  // in the region's gossip
 )
 
@@ -39,10 +41,11 @@ type place struct {
 	port   string        // of its gossip in the cell
 	gossip string        // host:port of that, as registered
 	member *cell.Member
-	moved  chan struct{} // room for one: it is to register again
+	moved  chan struct{}           // room for one: it is to register again
+	retag  func(map[string]string) // tells the agent of other tags
 
 	ticket     rpc.Ticket       // no Cell: none yet
-	registered bool             // since the start
+	registered bool             // the last try went well
 	cell       *membership.Pool // nil: none yet
 	following  func()           // ends what follows the cell's pool, and waits for it
 }
@@ -122,13 +125,13 @@ func (pl *place) run(ctx context.Context) (err error) {
 		if ctx.Err() != nil {
 			return nil
 		}
-		t, err := pl.register(ctx)
+		t, err := pl.register(ctx, pl.p.live.Load().machine.Tags)
+		pl.registered = err == nil
 		switch {
 		case err == nil:
 			if err := pl.enter(ctx, t, true); err != nil {
 				return err
 			}
-			pl.registered = true
 			backoff, wait = 0, pl.nextLook()
 			continue
 		case ctx.Err() != nil:
@@ -177,13 +180,37 @@ func (pl *place) pause(ctx context.Context, wait time.Duration) error {
 // nextLook returns after which time to see whether this machine is alone.
 func (pl *place) nextLook() time.Duration { return aloneRetry/2 + rand.N(aloneRetry) }
 
-func (pl *place) register(ctx context.Context) (rpc.Ticket, error) {
+func (pl *place) register(ctx context.Context, tags map[string]string) (rpc.Ticket, error) {
 	ctx, cancel := context.WithTimeout(ctx, registerWithin)
 	defer cancel()
 	cfg := pl.p.cfg
 	return pl.p.Servers.Register(ctx, rpc.RegisterRequest{
-		Name: cfg.name, Zone: cfg.zone, Rack: cfg.rack, Tags: cfg.machine.Tags, Gossip: pl.gossip,
+		Name: cfg.name, Zone: cfg.zone, Rack: cfg.rack, Tags: tags, Gossip: pl.gossip,
 	})
+}
+
+// offerTags asks the servers to record other tags; any goroutine may. A field error says that they refuse.
+func (pl *place) offerTags(ctx context.Context, tags map[string]string) error {
+	ctx, cancel := context.WithTimeout(ctx, offerTagsWithin)
+	defer cancel()
+	_, err := pl.register(ctx, tags)
+	if errors.Is(err, starling.ErrForbidden) || errors.Is(err, starling.ErrConflict) {
+		return starling.Invalidf("machine.tags", "the servers refuse them: %v", err)
+	}
+	return err
+}
+
+// takeTags goes by the tags that the servers have recorded: the file's, and the join token's.
+func (pl *place) takeTags(tags map[string]string) {
+	if maps.Equal(pl.node.Tags, tags) {
+		return
+	}
+	if err := pl.cell.SetNodeTags(tags); err != nil {
+		pl.log.Error("this machine keeps the tags that it had", "error", err)
+		return
+	}
+	pl.node.Tags = tags
+	pl.retag(tags)
 }
 
 // openCell starts gossip in the cell of a ticket.
@@ -266,6 +293,7 @@ func (pl *place) renew(t rpc.Ticket) error {
 
 func (pl *place) keep(t rpc.Ticket) error {
 	pl.ticket = t
+	pl.takeTags(t.Tags)
 	return writeTicket(pl.p.cfg.dataDir, t)
 }
 
@@ -302,7 +330,7 @@ func (pl *place) leave(silently bool) []starling.Node {
 
 // findServers looks up the servers in the region's gossip, and leaves it again: the cell gossips on the same port.
 func (pl *place) findServers(ctx context.Context) error {
-	key, err := pl.p.cfg.gossip.readKey()
+	key, err := pl.p.live.Load().gossip.readKey()
 	if err != nil {
 		return fmt.Errorf("look for servers in the region's gossip: %w", err)
 	}

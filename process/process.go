@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -47,12 +48,18 @@ type Process struct {
 	public   net.Listener                          // the HTTP API's; servers only
 	releases blobcache.Source                      // what the machine role holds, for the cache role to serve
 	account  func(starling.Digest) ([]byte, error) // and how it came here
+
+	live      atomic.Pointer[settings] // as last reloaded, where cfg is as at the start; good for the fields of isLive only
+	followers []follower               // of reloads
+	download  *blobcache.Limit         // of blobs
+	place     *place                   // of a machine; nil: it is none
 }
 
 // New opens the ports, HTTP first so that the gossip can tell its address. Config.Finish comes before it.
 func New(conf *Config, log *slog.Logger) (_ *Process, err error) {
 	cfg := conf.settings
 	p := &Process{cfg: cfg, log: log, revoked: pki.NewRevocations(cfg.region), apps: http.NewServeMux(), metrics: prometheus.NewRegistry()}
+	p.live.Store(cfg)
 	if err := p.openWallet(); err != nil {
 		return nil, err
 	}
@@ -88,7 +95,8 @@ func New(conf *Config, log *slog.Logger) (_ *Process, err error) {
 	}
 	p.toServers = p.newAnyServer()
 	p.Servers = &rpc.Client{HTTP: &http.Client{Transport: p.toServers}}
-	p.blobs = blobcache.NewClient(blobcache.NewLimit(cfg.downloadBytesPerSecond).Reads(p.dialBlob))
+	p.download = blobcache.NewAdjustableLimit(cfg.downloadBytesPerSecond)
+	p.blobs = blobcache.NewClient(p.download.Reads(p.dialBlob))
 	p.blobs.Role = cfg.roles[0]
 	p.Caches = blobcache.NewRegion(p.blobs, p.members.Members, cfg.replicas)
 	return p, nil
@@ -103,7 +111,7 @@ func (p *Process) ownRoles() []starling.Role {
 func (p *Process) openRegion(key []byte, roles ...starling.Role) (*membership.Pool, error) {
 	return membership.Start(membership.Config{
 		Cluster: p.Credentials().Identity.Cluster, Node: p.node(roles...), Bind: p.cfg.gossipAddr, Advertise: p.cfg.advertise,
-		Key: key, KeyringFile: filepath.Join(p.cfg.dataDir, "keyring.json"), Join: p.cfg.join,
+		Key: key, KeyringFile: filepath.Join(p.cfg.dataDir, "keyring.json"), Join: p.live.Load().join,
 		PeersFile: filepath.Join(p.cfg.dataDir, "peers.json"), Logger: p.log.With("part", "gossip"),
 	})
 }

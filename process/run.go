@@ -51,6 +51,9 @@ func Run(ctx context.Context, conf *Config, log *slog.Logger, ready func(*Proces
 		g.Go(func() error { return p.renewCertificate(ctx, enrolment) })
 	}
 	if starting == nil {
+		if conf.reloads != nil {
+			p.startReloads(ctx, g, conf)
+		}
 		log.Info("running", "roles", cfg.roles, "quic", p.endpoint.Addr(), "version", Version)
 		if ready != nil {
 			ready(p)

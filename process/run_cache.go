@@ -30,6 +30,11 @@ func (p *Process) runCache(ctx context.Context, g *errgroup.Group) error {
 		return slices.DeleteFunc(p.members.Members(), func(n starling.Node) bool { return n.Name == p.cfg.name })
 	}, p.cfg.replicas)
 	egress := blobcache.NewEgress(p.cfg.cache.egressBytesPerSecond, p.cfg.uploadBytesPerSecond)
+	p.onReload(func(s *settings) error { return store.Resize(s.cache.maxBytes) }, "cache.max_bytes")
+	p.onReload(func(s *settings) error {
+		egress.Set(s.cache.egressBytesPerSecond, s.uploadBytesPerSecond)
+		return nil
+	}, "cache.egress", "limits.upload")
 	var replicator *blobcache.Replicator
 	server := blobcache.NewServer(blobcache.ServerConfig{
 		Region: p.cfg.region, Source: source, Store: store, Account: p.account, Logger: log,

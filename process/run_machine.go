@@ -49,6 +49,12 @@ func (p *Process) runMachine(ctx context.Context, g *errgroup.Group) error {
 		return err
 	}
 	p.releases, p.account = a.Source(), a.Account
+	p.place, place.retag = place, a.SetTags
+	p.onReload(func(*settings) error { place.move(); return nil }, "machine.tags", "servers", "join")
+	p.onReload(func(s *settings) error {
+		a.SetLimits(s.uploadBytesPerSecond, s.downloadBytesPerSecond)
+		return nil
+	}, "limits.upload", "limits.download")
 	p.apps.Handle("/", a.AppHandler())
 	g.Go(func() error { return place.member.Run(ctx) })
 	g.Go(func() error { return place.run(ctx) })

@@ -30,6 +30,7 @@ func (p *Process) runWorker(ctx context.Context, g *errgroup.Group) error {
 	if err != nil {
 		return err
 	}
+	p.onReload(func(s *settings) error { worker.SetSlots(s.worker.Slots); return nil }, "worker.slots")
 	g.Go(func() error { return worker.Run(ctx) })
 	return p.metrics.Register(worker.Metrics())
 }

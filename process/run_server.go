@@ -80,6 +80,8 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	if err != nil {
 		return errors.Join(err, raft.Close())
 	}
+	p.onReload(func(s *settings) error { server.SetRegions(s.regions); return nil }, "regions")
+	p.onReload(func(s *settings) error { return server.SetHistory(s.server.history) }, "server.history.keep", "server.history.max_age")
 	api := httpapi.New(httpapi.Config{
 		Backend: server, ACLEnabled: !p.cfg.withoutACL, Version: Version, Ready: p.readyWith(raft.Ready), Page: web.Page(),
 		Metrics: p.metricsHandler(), Requests: requests, Logger: p.log.With("part", "http"),

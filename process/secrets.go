@@ -46,29 +46,38 @@ const maxSealKeys = 16
 // sealKeys returns what a region's secrets are sealed with, the newest first, and the gossip key last, which may be all there
 // is: so nobody has to hand out another secret. The file is read each time: a new key needs no restart.
 func (p *Process) sealKeys(region string) ([][]byte, error) {
-	var keys [][]byte
-	if file := p.cfg.server.sealKeyFile; file != "" {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			return nil, fmt.Errorf("server.seal_key_file: %w", err)
-		}
-		for n, line := range strings.Fields(string(text)) {
-			key, err := parseKey(fmt.Sprintf("server.seal_key_file, key %d", n+1), line)
-			if err != nil {
-				return nil, err
-			}
-			keys = append(keys, key)
-		}
-		if len(keys) == 0 || len(keys) > maxSealKeys {
-			return nil, starling.Invalidf("server.seal_key_file", "%s holds %d keys: want 1 to %d", file, len(keys), maxSealKeys)
-		}
+	keys, err := readSealKeys(p.live.Load().server.sealKeyFile)
+	if err != nil {
+		return nil, err
 	}
 	keys = append(keys, p.gossipKey)
 	for i := range keys {
-		var err error
 		if keys[i], err = secretKey(keys[i], region); err != nil {
 			return nil, fmt.Errorf("server.seal_key_file: %w", err)
 		}
+	}
+	return keys, nil
+}
+
+// readSealKeys returns the keys of a seal_key_file; none if there is no such file named.
+func readSealKeys(file string) ([][]byte, error) {
+	if file == "" {
+		return nil, nil
+	}
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, fmt.Errorf("server.seal_key_file: %w", err)
+	}
+	var keys [][]byte
+	for n, line := range strings.Fields(string(text)) {
+		key, err := parseKey(fmt.Sprintf("server.seal_key_file, key %d", n+1), line)
+		if err != nil {
+			return nil, err
+		}
+		keys = append(keys, key)
+	}
+	if len(keys) == 0 || len(keys) > maxSealKeys {
+		return nil, starling.Invalidf("server.seal_key_file", "%s holds %d keys: want 1 to %d", file, len(keys), maxSealKeys)
 	}
 	return keys, nil
 }

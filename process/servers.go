@@ -74,7 +74,7 @@ func (p *Process) ownServers() []string {
 	if p.cfg.machine == nil {
 		return addrs
 	}
-	for _, a := range p.turned(p.cfg.servers) {
+	for _, a := range p.turned(p.live.Load().servers) {
 		if !slices.Contains(addrs, a) {
 			addrs = append(addrs, a)
 		}

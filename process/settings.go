@@ -1,6 +1,7 @@
 package process
 
 import (
+	"log/slog"
 	"time"
 
 	"github.com/starlingdeploy/starling"
@@ -15,6 +16,7 @@ type settings struct {
 	roles                    []starling.Role
 	onlyMachine              bool // no other role
 	dataDir                  string
+	logLevel                 slog.Level
 
 	bind, advertise string // IP addresses
 	advertisedQUIC  string // host:port that others reach this process at

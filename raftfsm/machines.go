@@ -324,8 +324,11 @@ func checkFacts(f *MachineFacts, most int) error {
 			return err
 		}
 	}
-	return checkTags("machine.tags", f.Tags)
+	return CheckMachineTags(f.Tags)
 }
+
+// CheckMachineTags refuses tags that no machine may register with.
+func CheckMachineTags(tags map[string]string) error { return checkTags("machine.tags", tags) }
 
 func checkTags(field string, tags map[string]string) error {
 	if len(tags) > starling.MaxMachineTags {

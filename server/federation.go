@@ -205,12 +205,12 @@ func (s *Server) serversOf(region string, dirs *control.Directories) []string {
 			add(r.Servers)
 		}
 	}
-	add(s.cfg.Regions[region])
+	add(s.configuredRegions()[region])
 	return out
 }
 
 func (s *Server) otherRegions(v raftfsm.View) []string {
-	return control.OtherRegions(v, s.cfg.Region, s.cfg.Regions)
+	return control.OtherRegions(v, s.cfg.Region, s.configuredRegions())
 }
 
 // partaking lists the regions that would take part in a deployment now, this one among

@@ -93,7 +93,7 @@ func (t *term) keepHistory(ctx context.Context) error {
 
 // archiveNext makes one step and reports whether there was one to make.
 func (t *term) archiveNext(ctx context.Context) (bool, error) {
-	typ, payload, err := t.s.cfg.History.next(t.s.cfg.FSM.View(), t.s.cfg.Region, t.now())
+	typ, payload, err := t.s.configuredHistory().next(t.s.cfg.FSM.View(), t.s.cfg.Region, t.now())
 	if err != nil || payload == nil {
 		return false, err
 	}

@@ -46,6 +46,10 @@ type Server struct {
 
 	started atomic.Pointer[time.Time] // when Run began, by cfg.Now with its monotonic reading; nil: not yet
 
+	// In place of those in cfg, once they were set.
+	newRegions atomic.Pointer[map[string][]string]
+	newHistory atomic.Pointer[History]
+
 	mu      sync.Mutex
 	term    *term         // nil while this server does not lead
 	changed chan struct{} // closed when term changes
@@ -139,6 +143,9 @@ func (s *Server) setTerm(t *term) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.term = t
+	if t != nil {
+		t.state.SetRegions(s.configuredRegions())
+	}
 	close(s.changed)
 	s.changed = make(chan struct{})
 }

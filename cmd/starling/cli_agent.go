@@ -2,8 +2,11 @@ package main
 
 import (
 	"log/slog"
+	"os"
+	"os/signal"
 	"runtime"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -20,24 +23,18 @@ func agentCommand() *cobra.Command {
 		Short: "Run one process of Starling: server, cache, worker, machine, or several of them",
 		Args:  exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg, err := process.Load(files)
-			if err != nil {
-				return &exitError{exitUsage, err.Error()}
-			}
-			if err := flags.apply(cmd, cfg); err != nil {
-				return err
-			}
-			if dev {
-				if err := devConfig(cfg); err != nil {
-					return err
-				}
-			}
-			if err := cfg.Finish(); err != nil {
-				return err
-			}
-			log, err := newLogger(cmd, cfg)
+			hangups := make(chan os.Signal, 1) // one that comes during the start waits here
+			signal.Notify(hangups, syscall.SIGHUP)
+			defer signal.Stop(hangups)
+			read := func() (*process.Config, error) { return flags.read(cmd, files, dev) }
+			cfg, err := read()
 			if err != nil {
 				return err
+			}
+			cfg.ReloadBy(process.Reloads{Read: read, Signals: hangups})
+			log := cfg.Logger(cmd.ErrOrStderr())
+			if cfg.LogJSON {
+				slog.SetDefault(log) // libraries that print by package log
 			}
 			if n := cfg.Cores(); n > 0 {
 				runtime.GOMAXPROCS(n)
@@ -45,18 +42,25 @@ func agentCommand() *cobra.Command {
 			if err := cfg.LoosenTimers(); err != nil {
 				log.Debug("the process wakes up more often than it need", "error", err)
 			}
-			return process.Run(cmd.Context(), cfg, log, nil)
+			err = process.Run(cmd.Context(), cfg, log, nil)
+			if err != nil && cfg.LogJSON {
+				log.Error("the agent ends", "error", err)
+				return &exitError{code: exitCode(err)}
+			}
+			return err
 		},
 	}
 	c.Flags().StringArrayVar(&files, "config", nil, "agent file (HCL); may be given several times")
 	c.Flags().BoolVar(&dev, "dev", false, "all roles in one process on loopback, with certificates of its own; for trying out")
 	flags.register(c)
+	c.AddCommand(agentValidateCommand(), agentReloadCommand())
 	return c
 }
 
 // agentFlags are the flags that stand beside an agent file.
 type agentFlags struct {
 	server, cache, worker, machine bool
+	logJSON                        bool
 	bootstrapExpect                int
 	join, servers, tags            []string
 	text                           map[string]*string
@@ -84,6 +88,7 @@ func (f *agentFlags) register(c *cobra.Command) {
 	fs.BoolVar(&f.cache, "cache", false, "play the cache role")
 	fs.BoolVar(&f.worker, "worker", false, "play the worker role")
 	fs.BoolVar(&f.machine, "machine", false, "play the machine role")
+	fs.BoolVar(&f.logJSON, "log-json", false, "log one JSON object a line")
 	fs.IntVar(&f.bootstrapExpect, "bootstrap-expect", 0, "servers that begin a new cluster: 1, 3 or 5")
 	fs.StringSliceVar(&f.join, "join", nil, "gossip addresses of members of this region")
 	fs.StringSliceVar(&f.servers, "servers", nil, "QUIC addresses of this region's servers, for machines")
@@ -94,12 +99,32 @@ func (f *agentFlags) register(c *cobra.Command) {
 	}
 }
 
+// read returns what files and flags come to.
+func (f *agentFlags) read(cmd *cobra.Command, files []string, dev bool) (*process.Config, error) {
+	cfg, err := process.Load(files)
+	if err != nil {
+		return nil, &exitError{exitUsage, err.Error()}
+	}
+	if err := f.apply(cmd, cfg); err != nil {
+		return nil, err
+	}
+	if dev {
+		if err := devConfig(cfg); err != nil {
+			return nil, err
+		}
+	}
+	return cfg, cfg.Finish()
+}
+
 // apply sets what was given on the command line over the files.
 func (f *agentFlags) apply(cmd *cobra.Command, c *process.Config) error {
 	for _, t := range textFlags {
 		if cmd.Flags().Changed(t.name) {
 			*t.field(c) = *f.text[t.name]
 		}
+	}
+	if cmd.Flags().Changed("log-json") {
+		c.LogJSON = f.logJSON
 	}
 	if f.server || f.bootstrapExpect > 0 {
 		if c.Server == nil {
@@ -146,15 +171,4 @@ func (f *agentFlags) apply(cmd *cobra.Command, c *process.Config) error {
 // joins reports whether a join token alone says what this process is to be.
 func (f *agentFlags) joins(cmd *cobra.Command, c *process.Config) bool {
 	return cmd.Flags().Changed("join-token") && len(c.Roles()) == 0
-}
-
-func newLogger(cmd *cobra.Command, cfg *process.Config) (*slog.Logger, error) {
-	level := slog.LevelInfo
-	if cfg.LogLevel != "" {
-		if err := level.UnmarshalText([]byte(cfg.LogLevel)); err != nil {
-			return nil, starling.Invalidf("log_level", "%q: use debug, info, warn or error", cfg.LogLevel)
-		}
-	}
-	h := slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{Level: level})
-	return slog.New(h).With("node", cfg.Name, "region", cfg.Region), nil
 }

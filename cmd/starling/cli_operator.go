@@ -206,10 +206,7 @@ func recoverServer(cmd *cobra.Command, cfg *process.Config, yes bool) error {
 		return err
 	}
 	defer unlock()
-	log, err := newLogger(cmd, cfg)
-	if err != nil {
-		return err
-	}
+	log := cfg.Logger(cmd.ErrOrStderr())
 	r := raftnode.Recovery{
 		Name: cfg.Name, Region: cfg.Region, DataDir: filepath.Join(cfg.DataDir, "raft"),
 		Addr: cfg.AdvertisedQUIC(), Actor: "operator:recover", Logger: log,

@@ -136,7 +136,7 @@ func TestAgentsComeAndGoUnderTheirApps(t *testing.T) {
 	if out, err := exec.Command("cp", bin, upgraded).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	for _, end := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGKILL} {
+	for _, end := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM, syscall.SIGINT, syscall.SIGKILL} {
 		if err := m.Signal(end, 20*time.Second); err != nil {
 			t.Fatal(err)
 		}

@@ -1,0 +1,35 @@
+package build
+
+import "context"
+
+// SetSlots changes how many builds run at once, 1 to MaxSlots. A slot that is one too many finishes its build, or the
+// one that it has asked for already.
+func (w *Worker) SetSlots(n int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.slots = n
+	close(w.slotsChanged)
+	w.slotsChanged = make(chan struct{})
+}
+
+// inUse reports whether a slot may ask for jobs; the channel is closed when that may have changed.
+func (w *Worker) inUse(slot int) (bool, <-chan struct{}) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slot < w.slots, w.slotsChanged
+}
+
+// awaitUse waits until a slot may ask for jobs; false: ctx has ended.
+func (w *Worker) awaitUse(ctx context.Context, slot int) bool {
+	for ctx.Err() == nil {
+		used, changed := w.inUse(slot)
+		if used {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+	return false
+}

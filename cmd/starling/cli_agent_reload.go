@@ -1,0 +1,102 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling/process"
+)
+
+// usualAgentFile is where packages put the agent file.
+const usualAgentFile = "/etc/starling/agent.hcl"
+
+func agentValidateCommand() *cobra.Command {
+	var flags agentFlags
+	var alone bool
+	c := &cobra.Command{
+		Use:   "validate FILE...",
+		Short: "Check an agent file, and the certificates and keys that it names",
+		Long: `Checks agent files as one, with the flags that the agent is to be given beside them. It
+opens no port and writes nothing, so the agent may be running. Exit 2: something is wrong.`,
+		RunE: func(cmd *cobra.Command, files []string) error {
+			if len(files) == 0 {
+				return &exitError{exitUsage, "name the file: starling agent validate " + usualAgentFile}
+			}
+			cfg, err := flags.read(cmd, files, false)
+			if err != nil {
+				return err
+			}
+			if err := cfg.Validate(!alone); err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: valid for %s in region %s, as %v\n", strings.Join(files, ", "), cfg.Name, cfg.Region, cfg.Roles())
+			return err
+		},
+	}
+	c.Flags().BoolVar(&alone, "no-files", false, "do not look for the files that it names, as on another host")
+	flags.register(c)
+	return c
+}
+
+func agentReloadCommand() *cobra.Command {
+	var files []string
+	var dataDir string
+	var asJSON bool
+	c := &cobra.Command{
+		Use:   "reload",
+		Short: "Have the agent on this host read its files again, and say what it took",
+		Long: `Has the agent read again the files that it was started with, as SIGHUP does, and lists what it
+took and what needs a restart. Nothing is interrupted. Run it as the agent's user or as root.
+Exit 2: a file is wrong, and nothing has changed.`,
+		Args: exactArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if dataDir == "" {
+				cfg, err := process.Load(files)
+				if err != nil {
+					return &exitError{exitUsage, "nothing has changed: " + err.Error()}
+				}
+				if dataDir = cfg.DataDir; dataDir == "" {
+					return &exitError{exitUsage, files[0] + " has no data_dir: name the agent's with --data-dir"}
+				}
+			}
+			r, err := process.Reload(cmd.Context(), dataDir)
+			if err != nil {
+				return err
+			}
+			if asJSON {
+				err = printJSON(cmd.OutOrStdout(), r)
+			} else if r.Refused == "" {
+				printReloaded(cmd.OutOrStdout(), r)
+			}
+			switch {
+			case r.Refused != "":
+				return &exitError{exitUsage, "nothing has changed: " + r.Refused}
+			case len(r.Failed) > 0:
+				return &exitError{exitFailed, "not taken: " + strings.Join(r.Failed, "; ")}
+			}
+			return err
+		},
+	}
+	c.Flags().StringArrayVar(&files, "config", []string{usualAgentFile}, "agent file, by whose data_dir the agent is found; may be given several times")
+	c.Flags().StringVar(&dataDir, "data-dir", "", "the agent's data directory, in place of --config")
+	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return c
+}
+
+func printReloaded(w io.Writer, r *process.Reloaded) {
+	if len(r.Taken) > 0 {
+		fmt.Fprintln(w, "taken:", strings.Join(r.Taken, ", "))
+	}
+	if len(r.Restart) > 0 {
+		fmt.Fprintln(w, "needs a restart:", strings.Join(r.Restart, ", "))
+	}
+	if len(r.Taken)+len(r.Restart)+len(r.Failed) == 0 {
+		fmt.Fprintln(w, "reloaded: no setting has changed")
+	}
+	for _, warning := range r.Warnings {
+		fmt.Fprintln(w, "warning:", warning)
+	}
+}

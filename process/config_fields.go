@@ -1,0 +1,70 @@
+package process
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// fields holds what a Config says by the names of its fields, such as server.history.keep, in a form that is good for comparing
+// only. What is not set is not in it. Some values are secrets.
+type fields map[string]string
+
+func (c *Config) fields() fields {
+	f := fields{}
+	f.add("", reflect.ValueOf(c).Elem())
+	return f
+}
+
+func (f fields) add(block string, v reflect.Value) {
+	for field, value := range v.Fields() {
+		name, kind, _ := strings.Cut(field.Tag.Get("hcl"), ",")
+		switch {
+		case name == "", value.IsZero():
+		case kind == "block" && value.Kind() == reflect.Pointer:
+			f.add(block+name+".", value.Elem())
+		default:
+			f[block+name] = fmt.Sprintf("%#v", reflect.Indirect(value))
+		}
+	}
+}
+
+// source is where the fields of a Config were written.
+type source struct {
+	files string
+	lines map[string]string // file:line, by the name of a field or a block
+	said  fields            // before flags
+}
+
+func (s *source) note(block string, body *hclsyntax.Body) {
+	for name, a := range body.Attributes {
+		s.lines[block+name] = fmt.Sprintf("%s:%d", a.NameRange.Filename, a.NameRange.Start.Line)
+	}
+	for _, b := range body.Blocks {
+		s.lines[block+b.Type] = fmt.Sprintf("%s:%d", b.TypeRange.Filename, b.TypeRange.Start.Line)
+		s.note(block+b.Type+".", b.Body)
+	}
+}
+
+// located puts the file and the line before an error about a field, or those of its block if it is left out.
+func (c *Config) located(err error) error {
+	bad, ok := errors.AsType[*starling.FieldError](err)
+	if !ok || c.source == nil {
+		return err
+	}
+	name, _, _ := strings.Cut(bad.Field, ",")
+	if c.source.said[name] != c.fields()[name] {
+		return err // a flag or a default has set it
+	}
+	for ; name != ""; name = name[:max(0, strings.LastIndexByte(name, '.'))] {
+		if line, ok := c.source.lines[name]; ok {
+			return fmt.Errorf("%s: %w", line, err)
+		}
+	}
+	return fmt.Errorf("%s: %w", c.source.files, err)
+}

@@ -1,0 +1,131 @@
+package process
+
+import (
+	"fmt"
+	"maps"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent"
+	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/build"
+	"github.com/starlingdeploy/starling/membership"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/transport"
+)
+
+// Validate refuses, after Finish, what the parts of a process would refuse only as they start, or could make no use of. With
+// files it also reads the certificates and keys that c names. It opens no port and writes nothing.
+func (c *Config) Validate(files bool) error {
+	s := c.settings
+	checks := []func() error{c.checkPorts, s.checkPeers, s.checkRoles}
+	if files {
+		checks = append(checks, s.checkKeysAndPaths, s.checkCertificates)
+	}
+	for _, check := range checks {
+		if err := check(); err != nil {
+			return c.located(err)
+		}
+	}
+	return nil
+}
+
+func (c *Config) checkPorts() error {
+	if c.Ports == nil {
+		return nil
+	}
+	ports := map[string]*int{"http": c.Ports.HTTP, "quic": c.Ports.QUIC, "gossip": c.Ports.Gossip, "cell": c.Ports.Cell}
+	for _, name := range slices.Sorted(maps.Keys(ports)) {
+		if port := orPort(ports[name], 0); port < 0 || port > 65535 {
+			return starling.Invalidf("ports."+name, "%d is not within 0 and 65535", port)
+		}
+	}
+	if s := c.settings; s.quicAddr == s.gossipAddr && orPort(c.Ports.QUIC, defaultQUICPort) != 0 {
+		return starling.Invalidf("ports.gossip", "is the same as ports.quic: give each its own")
+	}
+	return nil
+}
+
+func (s *settings) checkPeers() error {
+	for _, region := range slices.Sorted(maps.Keys(s.regions)) {
+		if err := starling.CheckName("regions", region); err != nil {
+			return err
+		}
+		for _, a := range s.regions[region] {
+			if _, port, err := net.SplitHostPort(a); err != nil || port == "" {
+				return starling.Invalidf("regions", "%q: want host:port of a server's QUIC, e.g. 10.1.0.2:%d", a, defaultQUICPort)
+			}
+		}
+	}
+	if err := transport.CheckTuning(s.receiveCoalesce, s.streamWindowBytes); err != nil {
+		return err
+	}
+	return membership.CheckJoin(s.join)
+}
+
+func (s *settings) checkRoles() error {
+	if s.replicas < 1 {
+		return starling.Invalidf("server.replicas", "%d is less than 1", s.replicas)
+	}
+	if s.cache != nil {
+		if err := blobcache.CheckMaxBytes(s.cache.maxBytes); err != nil {
+			return err
+		}
+	}
+	if s.worker != nil {
+		if err := build.CheckSettings(s.worker.Slots, build.SandboxMode(s.worker.Sandbox)); err != nil {
+			return err
+		}
+	}
+	if s.machine == nil {
+		return nil
+	}
+	if err := agent.CheckPorts(s.machine.Ports); err != nil {
+		return err
+	}
+	return raftfsm.CheckMachineTags(s.machine.Tags)
+}
+
+func (s *settings) checkKeysAndPaths() error {
+	if info, err := os.Stat(s.dataDir); err == nil && !info.IsDir() {
+		return starling.Invalidf("data_dir", "%s is a file: name a folder", s.dataDir)
+	}
+	if !s.onlyMachine || s.seeksServers {
+		if _, err := s.gossip.readKey(); err != nil {
+			return ofField("gossip.key_file", err)
+		}
+	}
+	if s.server != nil {
+		if _, err := readSealKeys(s.server.sealKeyFile); err != nil {
+			return ofField("server.seal_key_file", err)
+		}
+	}
+	if s.worker != nil {
+		return build.CheckPaths(s.worker.GitConfig, s.worker.ReadOnlyPaths)
+	}
+	return nil
+}
+
+func (s *settings) checkCertificates() error {
+	if s.enrols {
+		_, err := s.readJoinToken()
+		return ofField("join_token_file", err)
+	}
+	_, err := s.loadCertificates(time.Now())
+	if field, _, _ := strings.Cut(fmt.Sprint(err), ": "); strings.HasPrefix(field, "tls.") {
+		return ofField(field, err)
+	}
+	return ofField("tls", err)
+}
+
+// ofField makes the failure to read a file an error of the field that names it.
+func ofField(field string, err error) error {
+	if err == nil || starling.IsInvalid(err) {
+		return err
+	}
+	return starling.WithHint(field, "see that the file is the right one, and readable for the agent's user", "%s", strings.TrimPrefix(err.Error(), field+": "))
+}

@@ -1,0 +1,105 @@
+package process
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"net/http"
+	"os"
+	"syscall"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+)
+
+const (
+	socketFile       = "agent.sock" // in data_dir, for the agent's user and root
+	reloadWithin     = time.Minute
+	maxReloadedBytes = 1 << 20
+)
+
+// socketIn names the socket by way of its open folder, whose own name may be longer than the 107 bytes of a socket's.
+func socketIn(dir *os.File) string { return fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), socketFile) }
+
+// localListener keeps the folder open until the socket is removed from it.
+type localListener struct {
+	net.Listener
+	dir *os.File
+}
+
+func (l localListener) Close() error { return errors.Join(l.Listener.Close(), l.dir.Close()) }
+
+// listenLocally opens the socket of a data directory whose lock the caller holds.
+func listenLocally(dataDir string) (net.Listener, error) {
+	dir, err := os.Open(dataDir)
+	if err != nil {
+		return nil, err
+	}
+	name := socketIn(dir)
+	if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) { // of a process that was killed
+		return nil, errors.Join(err, dir.Close())
+	}
+	l, err := net.Listen("unix", name)
+	if err != nil {
+		return nil, errors.Join(err, dir.Close())
+	}
+	local := localListener{l, dir}
+	if err := os.Chmod(name, 0o600); err != nil {
+		return nil, errors.Join(err, local.Close())
+	}
+	return local, nil
+}
+
+// handler reloads within ctx, the process's: a caller who goes away does not leave it half done.
+func (r *reloader) handler(ctx context.Context) http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("POST /reload", func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode(r.reload(ctx)) // the caller is gone, and the log has it
+	})
+	return mux
+}
+
+// Reload has the agent that runs in a data directory read its files again, and returns what became of that.
+func Reload(ctx context.Context, dataDir string) (*Reloaded, error) {
+	out, err := askToReload(ctx, dataDir)
+	switch {
+	case errors.Is(err, fs.ErrPermission):
+		return nil, starling.Advise(fmt.Errorf("this user may not reach the agent in %s", dataDir), "run this as the agent's user, or as root")
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED):
+		return nil, starling.Advise(fmt.Errorf("no agent answers in %s", dataDir),
+			"start it, or wait until it has started; if it runs with another data_dir, name that with --data-dir")
+	case err != nil:
+		return nil, fmt.Errorf("ask the agent in %s: %w", dataDir, err)
+	}
+	return out, nil
+}
+
+func askToReload(ctx context.Context, dataDir string) (*Reloaded, error) {
+	dir, err := os.Open(dataDir)
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close() // only read
+	name := socketIn(dir)
+	c := http.Client{Timeout: reloadWithin, Transport: &http.Transport{
+		DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "unix", name)
+		},
+	}}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://agent/reload", nil)
+	if err != nil {
+		return nil, err
+	}
+	res, err := c.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer res.Body.Close()
+	out := &Reloaded{}
+	return out, json.NewDecoder(io.LimitReader(res.Body, maxReloadedBytes)).Decode(out)
+}
