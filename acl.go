@@ -37,3 +37,14 @@ type Token struct {
 	ExpiresAt time.Time `json:"expires_at,omitzero"` // zero: never
 	Revoked   bool      `json:"revoked"`
 }
+
+// LastOperator reports whether the token with an ID is the only one of tokens with which an operator can act at a time.
+func LastOperator(tokens []*Token, id string, now time.Time) bool {
+	live := slices.DeleteFunc(slices.Clone(tokens), func(t *Token) bool {
+		return t.Role != ACLOperator || t.Revoked || !t.ExpiresAt.IsZero() && !now.Before(t.ExpiresAt)
+	})
+	return len(live) == 1 && live[0].ID == id
+}
+
+// ResetFile is the file in a server's data_dir that holds the digest of a proof, for which that server gives an operator's token.
+const ResetFile = "acl-reset"

@@ -44,6 +44,7 @@ type App struct {
 	Source    SourceSpec `json:"source"`
 	Build     *BuildSpec `json:"build,omitempty"` // nil: prebuilt artifacts only
 	Deploy    DeploySpec `json:"deploy"`
+	Upkeep    Upkeep     `json:"upkeep,omitzero"`
 }
 
 // SourceSpec says where the code is.

@@ -54,6 +54,10 @@ const (
 	EventWebhookDeleted     = "webhook.deleted"     // Detail: its name
 	EventSinkCreated        = "sink.created"        // Detail: its name
 	EventSinkDeleted        = "sink.deleted"        // Detail: its name
+	EventAppMoving          = "app.moving"          // Detail: to which region
+	EventAppMoved           = "app.moved"           // Detail: from which region
+	EventAppQuota           = "app.quota_set"       // the app has the new one
+	EventArtifactDeleted    = "artifact.deleted"    // Detail: the digest
 	EventAppRan             = "app.ran"             // Detail: the program, without its arguments, and where
 	EventSecretSet          = "app.secret_set"      // Detail: its name
 	EventSecretDeleted      = "app.secret_deleted"  // Detail: its name

@@ -29,6 +29,12 @@ func (g Generation) IsZero() bool { return g == Generation{} }
 
 func (g Generation) String() string { return fmt.Sprintf("%d.%d", g.Epoch, g.Sequence) }
 
+// Number is what people call a release: the lower half of Sequence. The upper half grows when a region is restored, and fences.
+func (g Generation) Number() uint64 { return g.Sequence % (1 << 32) }
+
+// Label is String for people: with the Number.
+func (g Generation) Label() string { return fmt.Sprintf("%d.%d", g.Epoch, g.Number()) }
+
 // Cutoff is a share of the machines, in 1/CutoffAll parts.
 type Cutoff uint32
 

@@ -43,6 +43,7 @@ func hints() map[string]string {
 		"epoch":         "leave it out: the regions give it",
 		"line":          "leave it out: the regions give it",
 		"deleted":       "leave it out: POST /v1/apps/APP/delete deletes an app",
+		"upkeep":        "leave it out: starling app quota and starling app move change it",
 		"deleted_at":    "leave it out: the regions give it",
 		"revision":      "leave it out: send the revision that you have seen as If-Match",
 		"source":        "where the code is: git, and the branch that webhooks deploy",

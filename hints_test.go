@@ -24,7 +24,7 @@ func TestEveryFieldHasAHint(t *testing.T) {
 			if f.Kind() == reflect.Pointer || f.Kind() == reflect.Slice {
 				f = f.Elem()
 			}
-			if f.Kind() == reflect.Struct && f.PkgPath() == typ.PkgPath() {
+			if f.Kind() == reflect.Struct && f.PkgPath() == typ.PkgPath() && f != reflect.TypeFor[Upkeep]() { // nobody writes into that
 				walk(f, prefix+name+".")
 			}
 		}

@@ -31,6 +31,7 @@ type Mirror struct {
 	Tokens      []*Token      `json:"tokens,omitempty"`
 	Takeovers   []*Takeover   `json:"takeovers,omitempty"`
 	Secrets     []*Secret     `json:"secrets,omitempty"` // sealed
+	Discards    []*Discard    `json:"discards,omitempty"`
 	// Floor is the index at which Home was last restored: what had not ended before it has
 	// ended, or is forgotten. 0: never, or known already.
 	Floor uint64 `json:"floor,omitempty"`

@@ -156,7 +156,7 @@ func (p *Plan) Hash() Digest {
 // spec returns what people write of an app, as JSON: neither where it lives nor its revision.
 func (a *App) spec() []byte {
 	s := *a
-	s.Home, s.Epoch, s.Line, s.Revision, s.DeletedAt = "", 0, "", 0, time.Time{}
+	s.Home, s.Epoch, s.Line, s.Revision, s.DeletedAt, s.Upkeep = "", 0, "", 0, time.Time{}, Upkeep{}
 	b, err := json.Marshal(&s)
 	if err != nil {
 		panic("starling: a spec cannot be marshalled: " + err.Error()) // plain data: unreachable

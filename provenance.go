@@ -124,6 +124,7 @@ type HistoryEntry struct {
 	Ref        string        `json:"ref,omitempty"`
 	Artifact   Digest        `json:"artifact,omitzero"`
 	Generation Generation    `json:"generation"`
+	Release    uint64        `json:"release,omitempty"` // Generation.Number
 	RollbackOf string        `json:"rollback_of,omitempty"`
 	Order      Order         `json:"order,omitempty"`
 	Revision   uint64        `json:"revision"` // of the app's spec
@@ -148,6 +149,7 @@ type DeploymentDiff struct {
 // ReleaseStatus is a release with what a rollback to it would take, where that was asked for.
 type ReleaseStatus struct {
 	Release
+	Number    uint64     `json:"number"` // Generation.Number
 	Readiness *Readiness `json:"readiness,omitempty"`
 }
 

@@ -20,7 +20,7 @@
 //   - patch.go, patcher.go: chunks as patches of older ones (package delta). upload.go: the same on the way to a cache.
 //   - replicator.go, plan.go, pull.go, job.go, report.go: what this cache is to hold, and getting it.
 //     draft.go: the same for builds under way, ahead of their manifest.
-//   - region.go: which caches are responsible for which chunk.
+//   - region.go: which caches are responsible for which chunk. drop.go: deleting from all of them.
 //   - diskstore.go, diskchunk.go, diskload.go, index.go, barrier.go: blobs on disk. memstore.go: in memory.
 //   - room.go: when a cache is full. metrics.go: what Prometheus is told.
 //

@@ -24,6 +24,7 @@ type blob struct {
 	sum      uint32        // CRC-32C, which costs a tenth of the digest
 	durable  bool          // survives a crash
 	touched  time.Time     // last use as noted on disk
+	promised time.Time     // when an uploader last sent it, or was told that it is here
 	elem     *list.Element // in lru; nil while pinned
 }
 

@@ -177,7 +177,9 @@ func (s *Server) serveRequest(ctx context.Context, conn net.Conn, peer starling.
 	case opPutPatch:
 		return s.putPatch(ctx, conn, q)
 	case opHas:
-		return s.has(ctx, conn, q)
+		return s.has(conn, peer, q)
+	case opDrop:
+		return s.drop(conn, q)
 	case opGetManifest:
 		return s.getManifest(ctx, conn, q)
 	case opPutManifest:
@@ -211,6 +213,10 @@ func (s *Server) authorize(q request, peer starling.Identity) error {
 			return fmt.Errorf("%w: only workers, servers and caches may upload", starling.ErrForbidden)
 		case s.cfg.Store == nil:
 			return fmt.Errorf("%w: this node serves only", starling.ErrForbidden)
+		}
+	case opDrop:
+		if !peer.Has(starling.RoleServer) || peer.Region != s.cfg.Region || s.cfg.Store == nil {
+			return fmt.Errorf("%w: only a cache's own servers have it drop something", starling.ErrForbidden)
 		}
 	case opGetAccount:
 		if !peer.Has(starling.RoleServer) {
@@ -341,9 +347,9 @@ func (s *Server) put(ctx context.Context, conn net.Conn, q request) error {
 		return fmt.Errorf("upload of %s was cut off: %w", q.digest.Short(), err)
 	}
 	if q.op == opPutFrame {
-		return s.answerPut(ctx, conn, s.cfg.Store.PutFrame(ctx, q.digest, *buf))
+		return s.answerPut(ctx, conn, q, s.cfg.Store.PutFrame(ctx, q.digest, *buf))
 	}
-	return s.answerPut(ctx, conn, s.cfg.Store.Put(ctx, q.digest, *buf))
+	return s.answerPut(ctx, conn, q, s.cfg.Store.Put(ctx, q.digest, *buf))
 }
 
 func (s *Server) putManifest(ctx context.Context, conn net.Conn, peer starling.Identity, q request) error {
@@ -361,17 +367,18 @@ func (s *Server) putManifest(ctx context.Context, conn net.Conn, peer starling.I
 	if s.cfg.VerifyManifest != nil {
 		if err := s.cfg.VerifyManifest(envelope, q.digest); err != nil {
 			s.cfg.Logger.Warn("refused a manifest", "peer", peer.String(), "artifact", q.digest.String(), "error", err)
-			return s.answerPut(ctx, conn, errors.Join(starling.ErrCorrupt, err))
+			return s.answerPut(ctx, conn, q, errors.Join(starling.ErrCorrupt, err))
 		}
 	}
-	return s.answerPut(ctx, conn, s.cfg.Store.PutManifest(ctx, q.digest, envelope))
+	return s.answerPut(ctx, conn, q, s.cfg.Store.PutManifest(ctx, q.digest, envelope))
 }
 
-func (s *Server) answerPut(ctx context.Context, conn net.Conn, putErr error) error {
+func (s *Server) answerPut(ctx context.Context, conn net.Conn, q request, putErr error) error {
 	if err := s.deadline(ctx, conn, transferTimeout); err != nil {
 		return err
 	}
 	if putErr == nil {
+		s.cfg.Store.Promise(q.digest)
 		return respond(conn, statusOK, nil)
 	}
 	if !errors.Is(putErr, starling.ErrCorrupt) { // that is the peer's fault, and it is told
@@ -380,13 +387,14 @@ func (s *Server) answerPut(ctx context.Context, conn net.Conn, putErr error) err
 	return respondError(conn, putErr)
 }
 
-func (s *Server) has(ctx context.Context, conn net.Conn, q request) error {
+func (s *Server) has(conn net.Conn, peer starling.Identity, q request) error {
 	digests := make([]byte, q.bodyBytes())
 	if _, err := io.ReadFull(conn, digests); err != nil {
 		return err
 	}
 	bitmap := make([]byte, (q.arg+7)/8)
 	for i := range int(q.arg) {
+		s.promise(peer, starling.Digest(digests[i*digestBytes:]))
 		if _, ok := s.cfg.Source.Stat(starling.Digest(digests[i*digestBytes:])); ok {
 			bitmap[i/8] |= 1 << (i % 8)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/artifact"
@@ -60,6 +61,10 @@ type Store interface {
 	// not they are held yet, in place of those pinned for it before. Nil unpins them
 	// and the envelope. The store keeps the slice. Pins do not survive a restart.
 	Pin(artifact starling.Digest, chunks []starling.Digest)
+	// Promise notes that an upload counts on the chunk or envelope of a digest. Promises do not survive a restart.
+	Promise(d starling.Digest)
+	// Drop deletes the chunk or envelope of a digest. It fails if that is pinned, or was promised after since.
+	Drop(d starling.Digest, since time.Time) error
 	Usage() Usage
 }
 

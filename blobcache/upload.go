@@ -142,7 +142,7 @@ func (s *Server) putPatch(ctx context.Context, conn net.Conn, q request) error {
 	p.Frame = head[0] == 1
 	size := binary.BigEndian.Uint32(head[1:])
 	if size == 0 || size > starling.MaxChunkBytes || head[0] > 1 {
-		return s.answerPut(ctx, conn, fmt.Errorf("patch for %s: %w: of a form or for a size that there is not", q.digest.Short(), starling.ErrCorrupt))
+		return s.answerPut(ctx, conn, q, fmt.Errorf("patch for %s: %w: of a form or for a size that there is not", q.digest.Short(), starling.ErrCorrupt))
 	}
 	chunk := between.get(int(size))
 	defer between.put(chunk)
@@ -161,7 +161,7 @@ func (s *Server) putPatch(ctx context.Context, conn net.Conn, q request) error {
 	if err == nil { // for those who ask by the same older chunks
 		s.cfg.Patcher.Remember(q.digest, p)
 	}
-	return s.answerPut(ctx, conn, err)
+	return s.answerPut(ctx, conn, q, err)
 }
 
 // keep stores a chunk, which the store checks, as whoever cut it would have sent it.

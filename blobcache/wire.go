@@ -39,6 +39,7 @@ import (
 //	      patch                     1 byte as in getz; the
 //	                              size of the chunk (4);
 //	                              the patch
+//	drop  n, 0..4096      zero      idle ms (4); n digests  -
 //
 // Other statuses are followed by a text for people, maxTextBytes at most. The role
 // says as what the caller acts, when its certificate allows several (0: any of
@@ -46,7 +47,7 @@ import (
 // sent when it is its turn. The digests of a getp or getz are chunks that the caller holds: those used, in this order, are
 // the patch's base. Those of a putp are its base, and whoever is asked may lack them: then it says missing.
 //
-// Commit 2effe5a knows neither getz, putz nor putp, and closes the stream without an answer: see elders.
+// Commit 2effe5a knows neither getz, putz, putp nor drop, and closes the stream without an answer: see elders.
 const (
 	wireVersion = 1
 
@@ -54,6 +55,7 @@ const (
 	responseBytes = 8
 	digestBytes   = 32
 
+	idleBytes      = 4 // of a drop: before the digests
 	patchFormBytes = 5 // of a putp: between the digests and the patch
 
 	maxHasDigests = 4096
@@ -74,6 +76,7 @@ const (
 	opGetFrame
 	opPutFrame
 	opPutPatch
+	opDrop
 )
 
 type status byte
@@ -139,7 +142,7 @@ func decodeRequest(b [requestBytes]byte) (request, error) {
 		limit = maxWaitMS
 	case opPut, opPutFrame, opPutPatch:
 		limit = starling.MaxChunkBytes
-	case opHas:
+	case opHas, opDrop:
 		limit = maxHasDigests
 	case opGetManifest, opGetAccount:
 	case opPutManifest:
@@ -167,6 +170,8 @@ func (q request) bodyBytes() int64 {
 	switch q.op {
 	case opPut, opPutFrame, opPutManifest:
 		return int64(q.arg)
+	case opDrop:
+		return idleBytes + int64(q.arg)*digestBytes
 	case opHas:
 		return int64(q.arg) * digestBytes
 	case opGetPatch, opGetFrame:

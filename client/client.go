@@ -266,14 +266,14 @@ func (c *Client) Tokens(ctx context.Context) ([]*starling.Token, error) {
 	return fetch[[]*starling.Token](ctx, c, http.MethodGet, "/v1/acl/tokens", nil, nil)
 }
 
-// RevokeToken ends a token at once.
+// RevokeToken ends a token at once. ErrConflict: it is the last of an operator.
 func (c *Client) RevokeToken(ctx context.Context, id string) error {
 	return c.do(ctx, http.MethodDelete, "/v1/acl/tokens/"+url.PathEscape(id), nil, nil, nil)
 }
 
 // RaftPeers returns the Raft configuration of the server's region.
 func (c *Client) RaftPeers(ctx context.Context) ([]starling.RaftPeer, error) {
-	return fetch[[]starling.RaftPeer](ctx, c, http.MethodGet, "/v1/operator/raft", nil, nil)
+	return fetch[[]starling.RaftPeer](ctx, c, http.MethodGet, c.staleIfAsked("/v1/operator/raft"), nil, nil)
 }
 
 // RemovePeer takes a server out of the Raft configuration.
@@ -309,7 +309,7 @@ func (c *Client) LeaveServer(ctx context.Context) error {
 
 // ServerHealth returns how the servers of the region are, as their leader sees them.
 func (c *Client) ServerHealth(ctx context.Context) (starling.RaftHealth, error) {
-	return fetch[starling.RaftHealth](ctx, c, http.MethodGet, "/v1/operator/autopilot/health", nil, nil)
+	return fetch[starling.RaftHealth](ctx, c, http.MethodGet, c.staleIfAsked("/v1/operator/autopilot/health"), nil, nil)
 }
 
 // SaveSnapshot copies the region's state to w. Whether it is whole shows its last line,

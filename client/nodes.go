@@ -22,7 +22,7 @@ func (c *Client) FindNodes(ctx context.Context, f starling.NodeFilter) ([]starli
 	}
 	all := []starling.NodeStatus{}
 	for {
-		page, err := fetch[[]starling.NodeStatus](ctx, c, http.MethodGet, "/v1/nodes"+nodeQuery(f), nil, nil)
+		page, err := fetch[[]starling.NodeStatus](ctx, c, http.MethodGet, c.staleIfAsked("/v1/nodes"+nodeQuery(f)), nil, nil)
 		if err != nil {
 			return nil, err
 		}

@@ -40,7 +40,7 @@ type appClaims struct {
 	origin             string
 	keep               int
 	newest             *starling.Release
-	vague              bool // an origin was not known
+	vague              bool // to be looked at again: an origin was not known, say
 	look               uint64
 	all                []claim
 }
@@ -49,6 +49,11 @@ type appClaims struct {
 func (c *Claims) Take(v raftfsm.View) bool {
 	changed := false
 	if e := v.Edition(); e != c.edition || c.apps == nil {
+		if !e.SameDiscards(c.edition) { // releases may be gone that were not the newest
+			for _, a := range c.apps {
+				a.vague = true
+			}
+		}
 		changed = c.takeGoals(v, c.apps != nil && e.SameReleases(c.edition))
 		c.edition = e
 	}

@@ -44,6 +44,15 @@ type tokenID struct {
 	ID string `path:"id"`
 }
 
+type revocation struct {
+	ID    string `path:"id"`
+	Force bool   `query:"force" doc:"true: even if it is the last operator token"`
+}
+
+type resetBody struct {
+	Proof string `json:"proof" doc:"Text whose digest is in the file acl-reset of this server's data_dir"`
+}
+
 func (a *api) registerACL() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/acl/bootstrap", id: "bootstrap-acl", summary: "Make the first token, an operator's; once",
@@ -99,8 +108,22 @@ func (a *api) registerACL() {
 	register(a, route{
 		method: http.MethodDelete, path: "/v1/acl/tokens/{id}", id: "revoke-token", summary: "Revoke a token",
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
-	}, func(ctx context.Context, in *tokenID) (*none, error) {
+	}, func(ctx context.Context, in *revocation) (*none, error) {
+		if a.ACLEnabled && !in.Force && starling.LastOperator(a.Backend.Tokens(), in.ID, time.Now()) {
+			return nil, starling.Advise(fmt.Errorf("%w: %s is the last operator token", starling.ErrConflict, in.ID),
+				"make another first, or send force=true: then only starling acl reset on a server makes one")
+		}
 		return nothing(a.Backend.RevokeToken(ctx, callOf(ctx).actor, in.ID))
+	})
+	register(a, route{
+		method: http.MethodPost, path: "/v1/acl/reset", id: "reset-acl", summary: "Make an operator's token for who can write to this very server's disk",
+		body: resetBody{}, status: http.StatusCreated,
+	}, func(ctx context.Context, _ *none) (*secret[issuedDoc], error) {
+		var body resetBody
+		if err := decode(callOf(ctx).body, &body); err != nil {
+			return nil, err
+		}
+		return issued(a.Backend.ResetToken(ctx, body.Proof))
 	})
 }
 

@@ -73,7 +73,7 @@ type (
 )
 
 type rollbackBody struct {
-	To uint64 `json:"to,omitempty" doc:"Sequence of the release's generation; 0: the one before the present"`
+	To uint64 `json:"to,omitempty" doc:"Number of the release, or sequence of its generation; 0: the one before the present"`
 }
 
 func (a *api) registerApps() {
@@ -177,7 +177,7 @@ func (a *api) listReleases(ctx context.Context, in *releasesRead) (*answer[[]sta
 	}
 	all := []starling.ReleaseStatus{}
 	for _, r := range a.Backend.Releases(in.App) {
-		all = append(all, starling.ReleaseStatus{Release: *r})
+		all = append(all, starling.ReleaseStatus{Release: *r, Number: r.Generation.Number()})
 	}
 	return &answer[[]starling.ReleaseStatus]{index, all}, nil
 }

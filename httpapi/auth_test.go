@@ -47,6 +47,7 @@ func operations() []operation {
 		{"GET", "/v1/apps/{app}/secrets", viewer}, {"PUT", "/v1/apps/{app}/secrets/{name}", deployer}, {"DELETE", "/v1/apps/{app}/secrets/{name}", deployer},
 		{"GET", "/v1/sinks", operator}, {"POST", "/v1/sinks", operator}, {"DELETE", "/v1/sinks/{name}", operator}, {"POST", "/v1/sinks/{name}/test", operator},
 		{"GET", "/v1/events", viewer}, {"GET", "/v1/metrics", viewer},
+		{"POST", "/v1/acl/reset", ""}, {"DELETE", "/v1/artifacts/{digest}", operator}, {"GET", "/v1/apps/{app}/quota", viewer}, {"PUT", "/v1/apps/{app}/quota", operator}, {"POST", "/v1/apps/{app}/move", operator},
 		{"POST", "/v1/hooks/{name}", ""}, {"POST", "/v1/acl/bootstrap", ""}, {"GET", "/v1/acl/self", viewer}, {"GET", "/v1/acl/tokens", operator}, {"POST", "/v1/acl/tokens", operator}, {"DELETE", "/v1/acl/tokens/{id}", operator},
 		{"GET", "/v1/operator/raft", operator}, {"DELETE", "/v1/operator/raft/{name}", operator},
 		{"POST", "/v1/operator/raft/transfer-leadership", operator}, {"POST", "/v1/operator/join", operator}, {"POST", "/v1/operator/force-leave", operator}, {"POST", "/v1/operator/reseal", operator},

@@ -112,6 +112,16 @@ type Backend interface {
 	Chunk(ctx context.Context, d starling.Digest) ([]byte, error)
 	Caches() []starling.CacheStatus // by name
 
+	// Room.
+
+	// DeleteArtifact refuses what machines need, and without force what a rollback could return to.
+	DeleteArtifact(ctx context.Context, actor string, d starling.Digest, force bool) error
+	// Retention tells what a quota deletes of an app; nil: its own.
+	Retention(app string, q *starling.Quota) (*starling.Retention, error)
+	SetQuota(ctx context.Context, actor, app string, q starling.Quota) error
+	// MoveApp gives an app up for another region, which takes it by itself.
+	MoveApp(ctx context.Context, actor, app, to string) error
+
 	// Regions and their members.
 
 	Leader() starling.LeaderStatus
@@ -182,6 +192,8 @@ type Backend interface {
 	Authenticate(secret string) (*starling.Token, error)
 	// BootstrapToken makes the first operator token, once.
 	BootstrapToken(ctx context.Context) (*starling.IssuedToken, error)
+	// ResetToken makes an operator token for who has put the digest of proof on this server's disk; else ErrForbidden.
+	ResetToken(ctx context.Context, proof string) (*starling.IssuedToken, error)
 	CreateToken(ctx context.Context, actor string, t starling.NewToken) (*starling.IssuedToken, error)
 	Tokens() []*starling.Token
 	RevokeToken(ctx context.Context, actor, id string) error
@@ -202,9 +214,10 @@ type Backend interface {
 
 	RaftPeers() ([]starling.RaftPeer, error)
 	Health() (starling.RaftHealth, error)
+	StaleHealth(ctx context.Context) (starling.RaftHealth, error) // as this server finds it, without a leader
 	RemovePeer(ctx context.Context, actor, name string) error
-	TransferLeadership(ctx context.Context, actor string) error
-	JoinServers(ctx context.Context, addrs []string) (int, error) // gossip addresses
+	TransferLeadership(ctx context.Context, actor, to string) error // "": to any other
+	JoinServers(ctx context.Context, addrs []string) (int, error)   // gossip addresses
 	ForceLeave(ctx context.Context, name string) error
 	// Reseal seals with the servers' newest key what is sealed with another one.
 	Reseal(ctx context.Context, actor string) (*starling.Resealed, error)

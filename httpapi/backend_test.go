@@ -454,7 +454,7 @@ func (b *backend) RemovePeer(_ context.Context, _, name string) error {
 	return nil
 }
 
-func (b *backend) TransferLeadership(context.Context, string) error {
+func (b *backend) TransferLeadership(context.Context, string, string) error {
 	return fmt.Errorf("there is no other server: %w", starling.ErrConflict)
 }
 

@@ -93,6 +93,7 @@ func New(conf Config) http.Handler {
 	a.registerPlans()
 	a.registerHistory()
 	a.registerArtifacts()
+	a.registerRoom()
 	a.registerCluster()
 	a.registerCertificates()
 	a.registerNodes()

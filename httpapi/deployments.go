@@ -22,6 +22,7 @@ type deploymentDoc struct {
 	// Timeline is what has happened so far, in order of time.
 	Timeline []starling.Moment  `json:"timeline"`
 	Overhead *starling.Overhead `json:"overhead,omitempty"`
+	Release  uint64             `json:"release,omitempty"` // the number of its generation
 }
 
 // Schema implements huma.SchemaProvider.
@@ -30,6 +31,7 @@ func (deploymentDoc) Schema(r huma.Registry) *huma.Schema {
 		r.Schema(reflect.TypeFor[starling.Deployment](), true, ""),
 		{Type: huma.TypeObject, Properties: map[string]*huma.Schema{
 			"timeline": r.Schema(reflect.TypeFor[[]starling.Moment](), true, ""),
+			"release":  {Type: huma.TypeInteger},
 			"overhead": r.Schema(reflect.TypeFor[starling.Overhead](), true, ""),
 		}},
 	}}
@@ -37,7 +39,7 @@ func (deploymentDoc) Schema(r huma.Registry) *huma.Schema {
 
 func document(d *starling.Deployment) deploymentDoc {
 	d = d.Masked()
-	return deploymentDoc{d, d.SHA, d.Artifact, d.Reason, list(d.Regions), d.Timeline(), d.Overhead()}
+	return deploymentDoc{d, d.SHA, d.Artifact, d.Reason, list(d.Regions), d.Timeline(), d.Overhead(), d.Generation.Number()}
 }
 
 type (

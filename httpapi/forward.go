@@ -103,6 +103,8 @@ func (a *api) leaderFor(ctx context.Context, r route, req *http.Request, body []
 		if _, ok := a.Backend.App(app); !ok {
 			return a.Backend.Route(ctx, "", "")
 		}
+	case atArtifact:
+		return a.Backend.Route(ctx, a.ownerOf(req.PathValue("digest")), "")
 	case atDeployment:
 		deployment = req.PathValue("id")
 	}

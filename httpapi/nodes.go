@@ -11,6 +11,7 @@ import (
 type (
 	nodeList struct {
 		Blocking
+		Stale
 		Role  string `query:"role" doc:"server, cache, worker or machine"`
 		Cell  string `query:"cell" doc:"Machines of this cell only"`
 		Zone  string `query:"zone" doc:"Of this zone only"`

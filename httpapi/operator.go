@@ -13,6 +13,10 @@ type peerName struct {
 	Name string `path:"name"`
 }
 
+type transferTo struct {
+	To string `query:"to" doc:"Name of the server; the one that is furthest along unless given"`
+}
+
 type joinBody struct {
 	Addrs []string `json:"addrs" doc:"Gossip addresses, host or host:port; 64 at most"`
 }
@@ -29,7 +33,7 @@ func (a *api) registerOperator() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/operator/raft", id: "list-raft-peers", summary: "List the servers of this region's Raft",
 		role: starling.ACLOperator, place: atLeader,
-	}, func(context.Context, *none) (*answer[[]starling.RaftPeer], error) {
+	}, func(context.Context, *Stale) (*answer[[]starling.RaftPeer], error) {
 		peers, err := a.Backend.RaftPeers()
 		if err != nil {
 			return nil, err
@@ -45,8 +49,8 @@ func (a *api) registerOperator() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/operator/raft/transfer-leadership", id: "transfer-leadership", summary: "Make another server the leader",
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
-	}, func(ctx context.Context, _ *none) (*none, error) {
-		return nothing(a.Backend.TransferLeadership(ctx, callOf(ctx).actor))
+	}, func(ctx context.Context, in *transferTo) (*none, error) {
+		return nothing(a.Backend.TransferLeadership(ctx, callOf(ctx).actor, in.To))
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/operator/join", id: "join-servers", summary: "Join gossip addresses",
@@ -102,8 +106,11 @@ func (a *api) registerRepair() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/operator/autopilot/health", id: "get-server-health", summary: "Show how the servers are, as the leader sees them",
 		role: starling.ACLOperator, place: atLeader,
-	}, func(context.Context, *none) (*answer[starling.RaftHealth], error) {
+	}, func(ctx context.Context, _ *Stale) (*answer[starling.RaftHealth], error) {
 		h, err := a.Backend.Health()
+		if err != nil && callOf(ctx).stale {
+			h, err = a.Backend.StaleHealth(ctx)
+		}
 		if err != nil {
 			return nil, err
 		}

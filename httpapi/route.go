@@ -26,6 +26,7 @@ const (
 	atLeader                  // the leader of this region
 	atApp                     // the leader of the home of the app in the path
 	atDeployment              // the leader of the home of the deployment in the path
+	atArtifact                // as atApp for the app of the artifact in the path; without one, as atLeader
 	atSubmitted               // the leader of the home of the app in the body
 	atApplied                 // as atApp, but an app that is new begins in this region
 )
@@ -58,6 +59,7 @@ type call struct {
 	token   *starling.Token // nil: this server runs without tokens, or the route needs none
 	header  http.Header
 	body    []byte
+	stale   bool // ?stale was asked
 	attempt *attempt
 	stream  io.Reader // of a route with a stream
 }
@@ -139,7 +141,7 @@ func (a *api) admit(r route, hctx huma.Context, next func(huma.Context)) {
 		req.Header.Set(headerKey, autoKey+rand.Text()) // so that servers may try again while the leader changes
 	}
 	c, err := a.authorize(r, req)
-	c.header = req.Header
+	c.header, c.stale = req.Header, asked(req, "stale")
 	if c.from = originOf(req); c.token != nil {
 		c.from.Token = c.token.ID
 	}

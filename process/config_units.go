@@ -9,6 +9,9 @@ import (
 	"github.com/starlingdeploy/starling"
 )
 
+// ParseBytes reads a size as agent files have it; its error names field.
+func ParseBytes(field, s string) (int64, error) { return parseBytes(field, s) }
+
 // parseBytes reads "500GiB", "10GB" or "1048576" as bytes.
 func parseBytes(field, s string) (int64, error) {
 	n, err := parseUnits(s, []unit{

@@ -70,6 +70,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 		Regions: p.cfg.regions, DialControl: p.dialControl, Sign: p.sign, SignedBy: p.signedBy, Account: p.blobs.GetAccount, Stop: p.stop,
 		CA: func() starling.Digest { return pki.Fingerprint(p.Credentials().Root()) }, Renew: p.signMember, Expiries: p.knownExpiries,
 		History: cfg.history, Replicas: p.cfg.replicas, TakeoverAfter: cfg.takeoverAfter,
+		Drop: p.Caches.Drop, ResetFile: filepath.Join(p.cfg.dataDir, starling.ResetFile),
 		CellMax: cfg.cellMax, CellQuiet: cfg.cellQuiet, CellKey: p.cellKey, DialCell: p.dialCell, DialApp: p.dialApp, SignFeed: p.signFeed,
 		SealKeys: p.sealKeys, Confidant: confidant{p}, NotifyLocal: cfg.notifyLocal,
 		Enrolment: enrolment, Revoked: p.revoke, Metrics: p.metrics, Logger: p.log.With("part", "control"),

@@ -10,7 +10,7 @@ import (
 
 func (t *tx) appApply(p *AppApply) (Result, error) {
 	a := p.App
-	a.DeletedAt, a.Deleted = time.Time{}, false
+	a.DeletedAt, a.Deleted, a.Upkeep = time.Time{}, false, starling.Upkeep{}
 	a.Deploy.SecretVersions = nil // deployments'
 	a.SetDefaults()
 	if a.Home == "" {
@@ -21,6 +21,8 @@ func (t *tx) appApply(p *AppApply) (Result, error) {
 	}
 	old := get[starling.App](t.reader, tableApps, byID, strKey(a.Name))
 	switch {
+	case old != nil && old.rec.Moving():
+		return Result{}, errMoving(old.rec)
 	case a.Home != t.region:
 		return Result{}, fmt.Errorf("%w: the home of app %s is %s, not %s: apply it there", starling.ErrConflict, a.Name, a.Home, t.region)
 	case old != nil && old.rec.Home != t.region && old.rec.Deleted:
@@ -47,7 +49,7 @@ func (t *tx) appApply(p *AppApply) (Result, error) {
 	}
 	a.Epoch, a.Line = 0, ""
 	if old != nil {
-		a.Epoch, a.Line, a.DeletedAt = old.rec.Epoch, old.rec.Line, old.rec.DeletedAt
+		a.Epoch, a.Line, a.DeletedAt, a.Upkeep = old.rec.Epoch, old.rec.Line, old.rec.DeletedAt, old.rec.Upkeep
 	}
 	a.Revision = t.index
 	put(t, tableApps, old, &row[starling.App]{rec: &a, mod: t.index})
@@ -97,6 +99,8 @@ func (t *tx) app(name string) (*starling.App, error) {
 	switch {
 	case r == nil || r.rec.Deleted:
 		return nil, fmt.Errorf("%w: there is no app %.80q", starling.ErrNotFound, name)
+	case r.rec.Moving():
+		return nil, errMoving(r.rec)
 	case r.mod == 0:
 		return nil, fmt.Errorf("%w: the home of app %s is %s, not %s", starling.ErrConflict, name, r.rec.Home, t.region)
 	}

@@ -12,6 +12,9 @@ func (t *tx) artifactRegister(p *ArtifactRegister) (Result, error) {
 	if a.Actor == "" {
 		a.Actor = t.actor
 	}
+	if why := t.overQuota(a.App, &a); why != "" {
+		return Result{}, fmt.Errorf("%w: %s", starling.ErrConflict, why)
+	}
 	known := get[starling.Artifact](t.reader, tableArtifacts, byID, digKey(a.Digest)) != nil
 	kept, err := t.register(a)
 	if err != nil {
@@ -41,6 +44,7 @@ func (t *tx) putArtifact(old *row[starling.Artifact], a *starling.Artifact) *row
 	if old != nil {
 		now.seq = old.seq
 	} else {
+		t.undiscard(a.Digest)
 		now.seq = t.nextSeq()
 		t.count(a.Region, func(h *home) { h.Artifacts++ })
 	}
@@ -73,18 +77,23 @@ func (t *tx) pruneArtifacts(region string, keep starling.Digest) {
 		if d == keep || t.inUse(d) {
 			continue
 		}
-		drop(t, tableArtifacts, r)
-		for b := range scan[build](t.reader, tableBuilds, byArtifact, digKey(d)) {
-			drop(t, tableBuilds, b)
-		}
-		if pl := get[placed](t.reader, tablePlaced, byID, digKey(d)); pl != nil {
-			drop(t, tablePlaced, pl)
-		}
-		t.count(region, func(h *home) { h.Artifacts-- })
+		t.dropArtifact(r)
 		if excess--; excess == 0 {
 			return
 		}
 	}
+}
+
+func (t *tx) dropArtifact(r *row[starling.Artifact]) {
+	d := r.rec.Digest
+	drop(t, tableArtifacts, r)
+	for b := range scan[build](t.reader, tableBuilds, byArtifact, digKey(d)) {
+		drop(t, tableBuilds, b)
+	}
+	if pl := get[placed](t.reader, tablePlaced, byID, digKey(d)); pl != nil {
+		drop(t, tablePlaced, pl)
+	}
+	t.count(r.rec.Region, func(h *home) { h.Artifacts-- })
 }
 
 // inUse reports whether a goal, a kept release or a deployment under way names d.

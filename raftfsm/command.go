@@ -117,6 +117,9 @@ func NewCommand(t Type, at time.Time, actor string, payload any) (Command, error
 		if slices.ContainsFunc(p.Batch.Apps, newSurroundings) || len(p.Batch.Secrets) > 0 {
 			c.Level = LevelSurroundings
 		}
+		if len(p.Batch.Discards) > 0 || slices.ContainsFunc(p.Batch.Apps, func(a *starling.App) bool { return a != nil && a.Upkeep != starling.Upkeep{} }) {
+			c.Level = LevelUpkeep
+		}
 	case Submit:
 		if p.Ref != "" {
 			c.Level = LevelRefs

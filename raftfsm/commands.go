@@ -64,6 +64,13 @@ var commands = map[Type]struct {
 	TypeHookEnd:          {FirstLevel, on((*tx).hookEnd)},
 	TypeLogStored:        {FirstLevel, on((*tx).logStored)},
 	TypeAppRan:           {LevelRan, on((*tx).appRan)},
+	TypeArtifactDelete:   {LevelUpkeep, on((*tx).artifactDelete)},
+	TypeSwept:            {LevelUpkeep, on((*tx).swept)},
+	TypeQuotaSet:         {LevelUpkeep, on((*tx).quotaSet)},
+	TypePrune:            {LevelUpkeep, on((*tx).prune)},
+	TypeAppLeave:         {LevelUpkeep, on((*tx).appLeave)},
+	TypeHistoryImport:    {LevelUpkeep, on((*tx).historyImport)},
+	TypeAppArrive:        {LevelUpkeep, on((*tx).appArrive)},
 }
 
 // handler is one command's transition.

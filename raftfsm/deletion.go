@@ -56,6 +56,7 @@ func (t *tx) bury(d *starling.Deployment) {
 	old := get[starling.App](t.reader, tableApps, byID, strKey(d.App))
 	put(t, tableApps, old, &row[starling.App]{mod: t.index, rec: &starling.App{
 		Name: d.App, Home: t.region, Epoch: old.rec.Epoch, Line: old.rec.Line, Revision: t.index, DeletedAt: t.now, Deleted: true,
+		Upkeep: old.rec.Upkeep, // or who may delete an app could shed its quota
 	}})
 	if g := get[starling.Goal](t.reader, tableGoals, byID, strKey(d.App)); g != nil {
 		put(t, tableGoals, g, &row[starling.Goal]{mod: t.index, rec: &starling.Goal{

@@ -47,6 +47,7 @@ func (t *tx) submit(p *Submit) (Result, error) {
 		Deadline: t.at.Add(app.Deploy.Deadline.D()),
 		Regions:  regions, AllowEmpty: p.AllowEmpty,
 	}
+	d.Spec.Upkeep = starling.Upkeep{}
 	if from := p.From.Plain(); from != (starling.Origin{}) {
 		d.From = &from
 	}
@@ -177,6 +178,9 @@ func (t *tx) submitArtifact(d *starling.Deployment, digest starling.Digest) erro
 	a := get[starling.Artifact](t.reader, tableArtifacts, byID, digKey(digest))
 	if a == nil {
 		return fmt.Errorf("%w: there is no artifact %s: push it first", starling.ErrNotFound, digest)
+	}
+	if why := t.overQuota(d.App, a.rec); why != "" {
+		return fmt.Errorf("%w: %s", starling.ErrConflict, why)
 	}
 	d.Artifact, d.SHA, d.Sandboxed = digest, a.rec.SHA, a.rec.Sandboxed
 	return nil

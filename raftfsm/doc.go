@@ -29,6 +29,7 @@
 //     home moves, for the new one, the others and those who vote; takeover_model_test.go tries
 //     all that can happen.
 //   - history.go, keys.go: the archive of ended deployments and their idempotency keys.
+//   - quotas.go, discards.go: what is kept of an app, and what was deleted. move.go: one app gets another home.
 //   - restore.go: the state with which a restored region goes on.
 //
 // What a command does to the state reads as a story in testdata/*.txt.

@@ -84,6 +84,9 @@ func (t *tx) leave(old *row[starling.App], to string) {
 	if tk := t.takeoverOf(old.rec.Home); tk != nil {
 		epoch = tk.Epoch
 	}
+	if old.rec.Upkeep.Move.To == to {
+		seen = math.MaxUint64
+	}
 	if old.mod > seen {
 		what := fmt.Sprintf("its spec of revision %d: apply it again", old.rec.Revision)
 		if old.rec.Deleted {

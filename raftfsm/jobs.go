@@ -127,6 +127,12 @@ func (t *tx) jobComplete(p *JobComplete) (Result, error) {
 	if err := found(&d, p.SHA); err != nil {
 		return Result{}, err
 	}
+	if why := t.overQuota(d.App, &a); why != "" {
+		if get[starling.Artifact](t.reader, tableArtifacts, byID, digKey(a.Digest)) == nil {
+			t.putDiscard(&starling.Discard{Digest: a.Digest, Made: t.now, At: t.now}, 0)
+		}
+		return t.jobFail(&JobFail{ID: p.ID, Lease: p.Lease, Log: p.Log, Sandboxed: p.Sandboxed, Reason: why})
+	}
 	a.App, a.SHA, a.BuildKey = d.App, d.SHA, d.Spec.BuildKey(d.SHA)
 	a.Sandboxed = p.Sandboxed
 	if a.Actor = t.actor; a.Actor == "" {

@@ -20,7 +20,7 @@ func (t *tx) mirror(p *Mirror) (Result, error) {
 	if b.Home == t.region {
 		return Result{}, starling.Invalidf("batch.home", "%s is this region", b.Home)
 	}
-	n := len(b.Apps) + len(b.Deployments) + len(b.Goals) + len(b.Artifacts) + len(b.Releases) + len(b.Tokens) + len(b.Takeovers) + len(b.Secrets)
+	n := len(b.Apps) + len(b.Deployments) + len(b.Goals) + len(b.Artifacts) + len(b.Releases) + len(b.Tokens) + len(b.Takeovers) + len(b.Secrets) + len(b.Discards)
 	if n > MaxMirrorRecordsApplied {
 		return Result{}, starling.Invalidf("batch", "%d records, more than %d", n, MaxMirrorRecordsApplied)
 	}
@@ -41,6 +41,8 @@ func (t *tx) mirror(p *Mirror) (Result, error) {
 	each(b.Releases, b.Home, t.mirrorRelease)
 	each(b.Tokens, b.Home, t.mirrorToken)
 	each(b.Secrets, b.Home, t.mirrorSecret)
+	each(b.Discards, b.Home, t.mirrorDiscard)
+	each(b.Apps, b.Home, t.mirrorPruned)
 	each(b.Takeovers, b.Home, t.mirrorTaken)
 	t.pruneEnded(b.Home)
 	return Result{}, nil
@@ -88,9 +90,16 @@ func (t *tx) mirrorApp(from string, a *starling.App) {
 	}
 }
 
+// mirrorPruned forgets what an app's home has forgotten.
+func (t *tx) mirrorPruned(from string, a *starling.App) {
+	if !t.foreign(from, a.Name) {
+		t.pruneHistory(a)
+	}
+}
+
 func (t *tx) mirrorArtifact(from string, a *starling.Artifact) {
 	old := get[starling.Artifact](t.reader, tableArtifacts, byID, digKey(a.Digest))
-	if a.Region != from || checkArtifact(a) != nil || old != nil && old.rec.Region != from {
+	if a.Region != from || checkArtifact(a) != nil || t.discarded(a) || old != nil && old.rec.Region != from {
 		return
 	}
 	t.putArtifact(old, a)
@@ -104,7 +113,11 @@ func (t *tx) mirrorDeployment(from string, d *starling.Deployment) {
 	}
 	t.noteReplaced(old, d)
 	if old == nil && d.Phase.Terminal() {
-		if _, ok := t.archivedOf(strKey(d.Home), d.ID); ok {
+		of := strKey(d.Home)
+		if t.meta.Level >= LevelUpkeep { // it may have moved with its app
+			of = nil
+		}
+		if _, ok := t.archivedOf(of, d.ID); ok {
 			return
 		}
 	}
@@ -232,6 +245,7 @@ func (v View) ChangedSince(home string, index uint64) starling.Mirror {
 		changes(v, tableReleases, index, func(r *starling.Release) { m.Releases = append(m.Releases, r) }),
 		changes(v, tableTokens, index, func(r *starling.Token) { m.Tokens = append(m.Tokens, r) }),
 		changes(v, tableTakeovers, index, func(r *starling.Takeover) { m.Takeovers = append(m.Takeovers, r) }),
+		changes(v, tableDiscards, index, func(r *starling.Discard) { m.Discards = append(m.Discards, r) }),
 		changes(v, tableSecrets, index, func(r *starling.Secret) { m.Secrets = append(m.Secrets, r) }),
 	}
 	defer func() {

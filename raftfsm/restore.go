@@ -43,7 +43,7 @@ func (v View) Summary() (starling.SnapshotInfo, error) {
 // Restored reads a snapshot of v's region and returns the state with which the region may
 // go on at time at, in place of v. It is what the snapshot says, but for this:
 //
-//   - its index is IndexStep above both, so that what others remember is older;
+//   - its index is at least IndexStep above both, so that what others remember is older;
 //   - deployments under way end as failed, since nobody knows what became of them;
 //   - each goal gets a generation above all that machines may have seen, so that they
 //     turn to what it names, and so will the goals of apps that the snapshot lacks;
@@ -81,7 +81,7 @@ func (v View) goOn(rd io.Reader, at time.Time, actor string, recoveries int) (Vi
 		t.meta.Clock = t.at
 	}
 	t.now, t.actor, t.meta.Recovered = t.meta.Clock, actor, recoveries
-	if err := t.resume(m.Clock); err != nil {
+	if err := t.resume(m.Clock, v); err != nil {
 		return View{}, fmt.Errorf("restore: %w", err)
 	}
 	if err := t.commit(); err != nil {
@@ -90,8 +90,9 @@ func (v View) goOn(rd io.Reader, at time.Time, actor string, recoveries int) (Vi
 	return View{reader: reader{txn: db.read(), region: v.region}, meta: t.meta}, nil
 }
 
-// resume makes a state of the past, as of taken, one to go on with.
-func (t *tx) resume(taken time.Time) error {
+// resume makes a state of the past, as of taken, one to go on with in place of another.
+func (t *tx) resume(taken time.Time, replaced View) error {
+	floor := roundAbove(t.index)
 	reason := fmt.Sprintf("the region went on from its state of %s: submit again what is still wanted", taken.UTC().Format(time.RFC3339))
 	for _, d := range collect(scan[starling.Deployment](t.reader, tableDeployments, byActive, newKey().byte(place(1)))) {
 		t.step()
@@ -103,7 +104,12 @@ func (t *tx) resume(taken time.Time) error {
 	}
 	for _, g := range own[starling.Goal](t, tableGoals) {
 		next := *g.rec
-		next.Generation.Sequence, next.Revision = max(t.step(), g.rec.Generation.Sequence+1), 1
+		number := next.Generation.Number()
+		if later, ok := replaced.Goal(next.App); ok && later.Generation.Number() > number {
+			number = later.Generation.Number() + 1 // what people have seen names nothing else
+		}
+		next.Generation.Sequence, next.Revision = max(floor, roundAbove(next.Generation.Sequence))+number, 1
+		t.step()
 		put(t, tableGoals, g, &row[starling.Goal]{rec: &next, mod: t.index, seq: g.seq})
 	}
 	for _, a := range own[starling.App](t, tableApps) {
@@ -116,9 +122,13 @@ func (t *tx) resume(taken time.Time) error {
 		put(t, tableSecrets, s, &row[starling.Secret]{rec: s.rec, mod: t.step()})
 	}
 	t.renewCells()
-	t.meta.Floor = t.step()
+	t.index = max(t.step(), floor) // new apps count from it
+	t.meta.Floor = t.index
 	return t.err
 }
+
+// roundAbove returns the first multiple of IndexStep above n. Sequences that go on from there keep their Generation.Number.
+func roundAbove(n uint64) uint64 { return (n/IndexStep + 1) * IndexStep }
 
 // step goes on to the next index and returns it. Each record gets its own, so that
 // other regions can take them in batches.

@@ -90,6 +90,7 @@ type meta struct {
 	Archived  int64  `json:"archived,omitempty"` // bytes of the archive's segments
 	Cells     uint64 `json:"cells,omitempty"`    // that there ever were: their names are never used again
 	Machines  int    `json:"machines,omitempty"`
+	Discards  int    `json:"discards,omitempty"`
 }
 
 // position is the place of an event in the order of all events.
@@ -215,6 +216,7 @@ func schema() map[string]*tableSchema {
 	table(s, tableArtifacts, func(r *row[starling.Artifact]) []byte { return digKey(r.rec.Digest) },
 		map[string]index[starling.Artifact]{
 			byMod: modKey[starling.Artifact],
+			byApp: func(r *row[starling.Artifact]) []byte { return strKey(r.rec.App) },
 			byRegion: func(r *row[starling.Artifact]) []byte {
 				return newKey().str(r.rec.Region).time(r.rec.CreatedAt).uint(r.seq)
 			},
@@ -246,6 +248,7 @@ func schema() map[string]*tableSchema {
 	rosterTables(s)
 	integrationTables(s)
 	secretTables(s)
+	discardTables(s)
 	return s
 }
 

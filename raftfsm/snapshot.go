@@ -53,7 +53,7 @@ type line struct {
 func stored() []string {
 	return []string{tableMeta, tableHomes, tableRegions, tableApps, tableArtifacts, tableBuilds, tablePlaced,
 		tableDeployments, tableGoals, tableReleases, tableTokens, tableEvents,
-		tableTakeovers, tableBallots, tableUnseen, tableHistory, tableCells, tableJoinTokens, tableMachines, tableWebhooks, tableSinks, tableSecrets}
+		tableTakeovers, tableBallots, tableUnseen, tableHistory, tableCells, tableJoinTokens, tableMachines, tableWebhooks, tableSinks, tableSecrets, tableDiscards}
 }
 
 // snapshot is a state on its way to disk.
@@ -327,6 +327,8 @@ func insert(x *txn, l *line) error {
 		return insertLine[starling.Webhook](x, l)
 	case tableSinks:
 		return insertLine[starling.Sink](x, l)
+	case tableDiscards:
+		return insertLine[starling.Discard](x, l)
 	case tableSecrets:
 		return insertLine[starling.Secret](x, l)
 	}

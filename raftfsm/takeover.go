@@ -89,6 +89,9 @@ func (r reader) newestEpoch(region string) uint64 {
 		if a.rec.Home == region || a.rec.CurrentLine() == region {
 			epoch = max(epoch, a.rec.CurrentEpoch())
 		}
+		if m := a.rec.Upkeep.Move; m.To == region {
+			epoch = max(epoch, m.Epoch)
+		}
 	}
 	return epoch
 }
@@ -110,7 +113,11 @@ func (r reader) floor(region string) uint64 {
 // apps and that only the region by can use: as ballots in Paxos, epochs are dealt out by
 // place among the regions, so that two never share one, not even by two operators' orders.
 func (r reader) nextEpoch(region, by string) uint64 {
-	least := max(r.floor(region), r.newestEpoch(region)) + 1
+	return r.epochFrom(max(r.floor(region), r.newestEpoch(region))+1, by)
+}
+
+// epochFrom returns the first epoch from least on that is a region's.
+func (r reader) epochFrom(least uint64, by string) uint64 {
 	own := uint64(max(0, slices.Index(r.knownRegions(), by)))
 	return least + (own+MaxRegions-least%MaxRegions)%MaxRegions
 }
@@ -165,6 +172,9 @@ func (t *tx) adopt(tk *starling.Takeover) bool {
 		if len(tk.Votes) == 0 {
 			mine = a.rec.Home == tk.From // whoever orders means all that the region does
 		}
+		if m := a.rec.Upkeep.Move; a.rec.Moving() { // see TypeAppLeave
+			mine = len(tk.Votes) == 0 && m.To == tk.From && m.Epoch < tk.Epoch
+		}
 		if !mine || a.rec.CurrentEpoch() >= tk.Epoch || tk.Epoch < newest {
 			continue // or another region has overtaken this takeover
 		}
@@ -199,6 +209,7 @@ func (t *tx) adopt(tk *starling.Takeover) bool {
 func (t *tx) adoptApp(tk *starling.Takeover, old *row[starling.App], active []*row[starling.Deployment]) int {
 	a := *old.rec
 	a.Home, a.Line, a.Epoch, a.Revision = t.region, tk.From, tk.Epoch, t.index
+	a.Upkeep.Move = starling.Move{}
 	if a.Line == a.Home {
 		a.Line = ""
 	}
@@ -209,6 +220,9 @@ func (t *tx) adoptApp(tk *starling.Takeover, old *row[starling.App], active []*r
 		next := *g.rec
 		next.Home, next.Revision = t.region, 1
 		next.Generation = starling.Generation{Epoch: tk.Epoch, Sequence: max(g.rec.Generation.Sequence, t.meta.Floor) + 1}
+		if t.meta.Level >= LevelUpkeep && g.rec.Generation.Sequence < t.meta.Floor { // servers of before let its number begin anew
+			next.Generation.Sequence = roundAbove(t.meta.Floor-1) + g.rec.Generation.Number() + 1
+		}
 		put(t, tableGoals, g, &row[starling.Goal]{rec: &next, mod: t.index})
 		before, after = g.rec, &next
 		n++

@@ -21,15 +21,18 @@ type View struct {
 
 // Edition tells views apart by some of their tables: while it is equal, none of the records
 // there has changed. It keeps those of its view in memory.
-type Edition struct{ goals, releases, artifacts *tree }
+type Edition struct{ goals, releases, artifacts, discards *tree }
 
 // Edition returns the edition of the goals, releases and artifacts.
 func (v View) Edition() Edition {
-	return Edition{v.table(tableGoals), v.table(tableReleases), v.table(tableArtifacts)}
+	return Edition{v.table(tableGoals), v.table(tableReleases), v.table(tableArtifacts), v.table(tableDiscards)}
 }
 
 // SameReleases reports whether the releases are the same in both.
 func (e Edition) SameReleases(o Edition) bool { return e.releases == o.releases }
+
+// SameDiscards reports whether nothing was deleted between the two.
+func (e Edition) SameDiscards(o Edition) bool { return e.discards == o.discards }
 
 // PlacedEdition returns the edition of what PlacedAll returns.
 func (v View) PlacedEdition() Edition { return Edition{artifacts: v.table(tablePlaced)} }

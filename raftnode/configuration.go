@@ -343,3 +343,21 @@ func (n *Node) TransferLeadership(ctx context.Context) error {
 	}
 	return n.await(ctx, "transfer leadership", n.raft.LeadershipTransfer)
 }
+
+// TransferLeadershipTo hands leadership to a server, unless that is this one. ErrNotFound: it is no server of the cluster.
+// ErrConflict: it has no vote, or gossip does not see it alive.
+func (n *Node) TransferLeadershipTo(ctx context.Context, name string) error {
+	servers := n.servers()
+	i := slices.IndexFunc(servers, func(s raft.Server) bool { return string(s.ID) == name })
+	switch {
+	case i < 0:
+		return fmt.Errorf("server %.63q: %w in the raft configuration: list-peers has the names", name, starling.ErrNotFound)
+	case name == n.conf.Name && n.IsLeader():
+		return nil
+	case servers[i].Suffrage != raft.Voter:
+		return fmt.Errorf("%w: server %s has no vote yet: wait for it, or name another", starling.ErrConflict, name)
+	case !slices.ContainsFunc(n.conf.Peers(), func(p Peer) bool { return p.Name == name && p.State == PeerAlive }):
+		return fmt.Errorf("%w: server %s is not alive: start it, or name another", starling.ErrConflict, name)
+	}
+	return n.await(ctx, "transfer leadership", func() raft.Future { return n.raft.LeadershipTransferToServer(servers[i].ID, servers[i].Address) })
+}

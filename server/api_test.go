@@ -296,7 +296,7 @@ func TestOperator(t *testing.T) {
 	if err := b.server.ForceLeave(ctx, "../m7"); !starling.IsInvalid(err) {
 		t.Error(err)
 	}
-	if err := b.server.TransferLeadership(ctx, "ann"); err != nil || b.raft.IsLeader() {
+	if err := b.server.TransferLeadership(ctx, "ann", ""); err != nil || b.raft.IsLeader() {
 		t.Error(err)
 	}
 }

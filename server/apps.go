@@ -101,6 +101,12 @@ func (s *Server) Rollback(ctx context.Context, actor, app string, to uint64, key
 	if err := starling.CheckIdempotencyKey("idempotency_key", key); err != nil {
 		return nil, false, err
 	}
+	for _, r := range s.Releases(app) { // the state knows a release by its sequence
+		if to != 0 && r.Generation.Number() == to {
+			to = r.Generation.Sequence
+			break
+		}
+	}
 	sub := raftfsm.Submit{App: app, Rollback: true, RollbackTo: to, Stepwise: true, IdempotencyKey: key, From: from}
 	d, created, err := s.ask(ctx, actor, sub)
 	if errors.Is(err, raftnode.ErrServerTooOld) {

@@ -84,6 +84,10 @@ type Config struct {
 	TakeoverAfter time.Duration
 	// History says how much of the past is kept.
 	History History
+	// Drop deletes blobs from the region's caches, as blobcache.Region.Drop does. Nil: they stay until they are evicted.
+	Drop func(ctx context.Context, ds []starling.Digest, idle time.Duration) error
+	// ResetFile is the path of this server's starling.ResetFile. Empty: there is no reset here.
+	ResetFile string
 
 	// SealKeys are for what apps, webhooks and sinks must keep secret. Nil: there are none.
 	SealKeys SealKeys
@@ -137,8 +141,10 @@ type Leading interface {
 type Peering interface {
 	Peers() ([]starling.RaftPeer, error)
 	Health() (starling.RaftHealth, error)
+	StaleHealth(ctx context.Context) (starling.RaftHealth, error)
 	RemovePeer(ctx context.Context, name string) error
 	TransferLeadership(ctx context.Context) error
+	TransferLeadershipTo(ctx context.Context, name string) error
 }
 
 // Members is the region's membership; *membership.Pool is one.

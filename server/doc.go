@@ -16,6 +16,7 @@
 //   - federation.go, neighbour.go, takeover.go: other regions.
 //   - seal.go, reseal.go: what only servers may read. history.go: the archive. certificates.go: who holds which, and what expires.
 //   - warnings.go, troubles.go: what an operator should see to. metrics.go, outcomes.go: what Prometheus is told.
+//   - quotas.go, sweep.go: deleting. moveout.go, movein.go: an app changes its home. reset.go: a token by the disk.
 //   - output.go, appmachines.go, run.go: what apps print, and commands beside them.
 //
 // Long-lived goroutines, which Run waits for. On every server: feedGoals signs what machines are
@@ -25,6 +26,7 @@
 //   - watchMembers follows gossip, and pulse notices when the process stood still;
 //   - federate pulls from and reports to each other region, succeed campaigns for lost ones;
 //   - keepHistory archives, keepLogs stores what lost workers had printed;
+//   - keepQuotas deletes what exceeds them, sweep frees the caches, welcome takes apps that move here;
 //   - notify tells each sink.
 //
 // A reader of apps' output has one for each machine that it follows; they end with it.

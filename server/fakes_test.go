@@ -160,6 +160,10 @@ func (r *soloRaft) RemovePeer(_ context.Context, name string) error {
 	return nil
 }
 
+func (r *soloRaft) StaleHealth(context.Context) (starling.RaftHealth, error) { return r.Health() }
+
+func (r *soloRaft) TransferLeadershipTo(context.Context, string) error { return starling.ErrNotFound }
+
 func (r *soloRaft) TransferLeadership(context.Context) error { r.lead(false); return nil }
 
 func (r *soloRaft) written(t raftfsm.Type) int {

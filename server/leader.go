@@ -111,6 +111,11 @@ func (s *Server) runTerm(ctx context.Context, changed <-chan struct{}) error {
 	g.Go(func() error { return t.federate(ctx) })
 	g.Go(func() error { return t.succeed(ctx) })
 	g.Go(func() error { return t.keepHistory(ctx) })
+	g.Go(func() error { return t.chore(ctx, "cannot delete what exceeds a quota; retrying", t.keepQuotas) })
+	g.Go(func() error {
+		return t.chore(ctx, "the caches still hold something that was deleted; retrying", t.sweep)
+	})
+	g.Go(func() error { return t.chore(ctx, "an app cannot move here yet; retrying", t.welcome) })
 	g.Go(func() error { return t.keepLogs(ctx) })
 	g.Go(func() error { return t.notify(ctx) })
 	g.Go(func() error {

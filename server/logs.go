@@ -43,6 +43,9 @@ func (s *Server) pieces(id string) (v raftfsm.View, d *starling.Deployment, all 
 	if !ok {
 		return v, nil, nil, nil, fmt.Errorf("deployment %.80q: %w", id, starling.ErrNotFound)
 	}
+	if v.LogDeleted(d) {
+		return v, nil, nil, nil, fmt.Errorf("%w: the log of deployment %s was deleted by the quota of app %s", starling.ErrNotFound, id, d.App)
+	}
 	var live []control.LiveCopy
 	if t, _ := s.leading(); t != nil && d.Home == s.cfg.Region {
 		live, more = t.state.Logs.Read(id)

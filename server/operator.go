@@ -28,8 +28,11 @@ func (s *Server) RemovePeer(ctx context.Context, actor, name string) error {
 	return nil
 }
 
-func (s *Server) TransferLeadership(ctx context.Context, actor string) error {
-	s.cfg.Logger.Warn("handing the lead over", "actor", actor)
+func (s *Server) TransferLeadership(ctx context.Context, actor, to string) error {
+	s.cfg.Logger.Warn("handing the lead over", "actor", actor, "to", to)
+	if to != "" {
+		return s.cfg.Raft.TransferLeadershipTo(ctx, to)
+	}
 	if err := s.cfg.Raft.TransferLeadership(ctx); err != nil {
 		return fmt.Errorf("transfer leadership: %w", err)
 	}
@@ -139,6 +142,10 @@ func (s *Server) handOver(ctx context.Context) error {
 }
 
 func (s *Server) Health() (starling.RaftHealth, error) { return s.cfg.Raft.Health() }
+
+func (s *Server) StaleHealth(ctx context.Context) (starling.RaftHealth, error) {
+	return s.cfg.Raft.StaleHealth(ctx)
+}
 
 // SaveSnapshot implements httpapi.Backend: what was committed before the call is in it.
 func (s *Server) SaveSnapshot(ctx context.Context) (func(io.Writer) error, error) {

@@ -29,7 +29,7 @@ func (s *Server) History(f starling.DeploymentFilter) ([]starling.HistoryEntry, 
 	for i, d := range ds[:min(len(ds), limit)] {
 		e := starling.HistoryEntry{
 			ID: d.ID, Actor: d.Actor, From: d.From, CreatedAt: d.CreatedAt, EndedAt: d.EndedAt, Phase: d.Phase, Reason: d.Reason,
-			SHA: d.SHA, Ref: d.Ref, Artifact: d.Artifact, Generation: d.Generation, RollbackOf: d.RollbackOf, Order: d.Order, Revision: d.Spec.Revision,
+			SHA: d.SHA, Ref: d.Ref, Artifact: d.Artifact, Generation: d.Generation, Release: d.Generation.Number(), RollbackOf: d.RollbackOf, Order: d.Order, Revision: d.Spec.Revision,
 			Approval: d.Approval, Commits: d.Commits, Changes: []starling.FieldChange{},
 		}
 		if i+1 < len(ds) {
@@ -168,7 +168,7 @@ func (s *Server) Readiness(ctx context.Context, app string) ([]starling.ReleaseS
 		}
 		one.Share = share(one.Held, one.Machines)
 		one.RollbackMS, one.Basis = before.Rollback(one)
-		out = append(out, starling.ReleaseStatus{Release: *r, Readiness: one})
+		out = append(out, starling.ReleaseStatus{Release: *r, Number: r.Generation.Number(), Readiness: one})
 	}
 	return out, nil
 }

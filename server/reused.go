@@ -42,7 +42,7 @@ func (s *Server) reused(v raftfsm.View, d *starling.Deployment, sub *raftfsm.Sub
 		if sub.RollbackTo == 0 || !ok || before.Generation.Sequence == sub.RollbackTo {
 			return nil
 		}
-		e.Had, e.Asked = fmt.Sprintf("a rollback to release %d", before.Generation.Sequence), fmt.Sprintf("one to release %d", sub.RollbackTo)
+		e.Had, e.Asked = fmt.Sprintf("a rollback to release %d", before.Generation.Number()), fmt.Sprintf("one to release %d", starling.Generation{Sequence: sub.RollbackTo}.Number())
 	case sub.SHA != "" && sub.SHA != d.SHA && sub.SHA != d.Ref, sub.Ref != "" && sub.Ref != d.Ref, !sub.Artifact.IsZero() && sub.Artifact != d.Artifact:
 		e.Had, e.Asked = "of "+broughtBy(d), askedFor(sub)
 	case sub.IgnoreFreeze && d.IgnoreFreeze == nil:

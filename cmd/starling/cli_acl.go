@@ -34,10 +34,8 @@ func aclCommand() *cobra.Command {
 						}
 					})
 				}),
-			apiCommand("revoke ID", "End a token at once", exactArgs(1),
-				func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
-					return c.RevokeToken(cmd.Context(), args[0])
-				})))
+			tokenRevokeCommand()),
+		aclResetCommand())
 }
 
 func tokenCreateCommand() *cobra.Command {

@@ -17,7 +17,7 @@ import (
 )
 
 func appCommand() *cobra.Command {
-	return group("app", "What is deployed", appApplyCommand(), appReleasesCommand(), appEndpointsCommand(),
+	return group("app", "What is deployed", appApplyCommand(), appReleasesCommand(), appEndpointsCommand(), appQuotaCommand(), appMoveCommand(),
 		orderCommand(starling.OrderRestart, "Start an app's release anew on all its machines, in waves"),
 		orderCommand(starling.OrderStop, "Take an app away from all its machines, in waves, until it is started or deployed"),
 		orderCommand(starling.OrderStart, "Run a stopped app again where it ran, in waves"),
@@ -30,7 +30,7 @@ func appCommand() *cobra.Command {
 				}
 				return a.show(cmd, apps, "APP\tHOME\tREVISION\tTARGETS", func(row func(...any)) {
 					for _, app := range apps {
-						row(app.Name, app.Home, app.Revision, app.Deploy.Targets)
+						row(app.Name, homeText(app), app.Revision, app.Deploy.Targets)
 					}
 				})
 			}),
@@ -52,7 +52,7 @@ func appCommand() *cobra.Command {
 				}
 				return printTable(cmd.OutOrStdout(), "RELEASE\tARTIFACT\tSHA\tDEPLOYMENT\tSINCE", func(row func(...any)) {
 					for _, r := range releases {
-						row(r.Generation.Sequence, r.Artifact.Short(), shortSHA(r.SHA), r.Deployment, r.At.Format("2006-01-02 15:04:05"))
+						row(r.Generation.Number(), r.Artifact.Short(), shortSHA(r.SHA), r.Deployment, r.At.Format("2006-01-02 15:04:05"))
 					}
 				})
 			}))
@@ -180,7 +180,7 @@ func appReleasesCommand() *cobra.Command {
 			return a.show(cmd, all, "RELEASE\tARTIFACT\tSHA\tSINCE\tHELD BY\tSHARE\tBY REGION\tROLLBACK", func(row func(...any)) {
 				for i := range all {
 					r := &all[i]
-					name := fmt.Sprint(r.Generation.Sequence)
+					name := fmt.Sprint(r.Generation.Number())
 					back := "about " + ms(r.Readiness.RollbackMS)
 					switch {
 					case r.Readiness.Current:

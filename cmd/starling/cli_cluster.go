@@ -33,7 +33,7 @@ func serverCommand() *cobra.Command {
 
 // membersCommand lists the servers alone: machines may be many.
 func membersCommand() *cobra.Command {
-	return apiCommand("members", "List the servers", exactArgs(0), func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
+	return staleCommand("members", "List the servers", exactArgs(0), func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
 		nodes, err := c.FindNodes(cmd.Context(), starling.NodeFilter{Role: starling.RoleServer})
 		if err != nil {
 			return err

@@ -210,7 +210,7 @@ func fenceText(f *starling.Fence) string {
 		s += fmt.Sprintf("; the worker's lease %d is void", f.Lease)
 	}
 	if !f.Goal.IsZero() {
-		s += fmt.Sprintf("; the goal went from generation %s to %s", f.Generation, f.Goal)
+		s += fmt.Sprintf("; the goal went from generation %s to %s", f.Generation.Label(), f.Goal.Label())
 	}
 	return s
 }
@@ -262,7 +262,7 @@ func statusCommand() *cobra.Command {
 					if d.Machines.Absent > 0 {
 						healthy += fmt.Sprintf(" (%d absent)", d.Machines.Absent)
 					}
-					row(d.ID, d.App, d.Phase, commitOf(d), d.Generation.Sequence, healthy, d.Actor, d.CreatedAt.Local().Format("15:04:05"))
+					row(d.ID, d.App, d.Phase, commitOf(d), d.Generation.Number(), healthy, d.Actor, d.CreatedAt.Local().Format("15:04:05"))
 				}
 			})
 			if err != nil || a.json {
@@ -328,7 +328,7 @@ func printActed(w io.Writer, d *starling.Deployment) error {
 func holdText(h *starling.Hold) string {
 	s := fmt.Sprintf("held at log index %d", h.Index)
 	if !h.Generation.IsZero() {
-		s += fmt.Sprintf(": goal %s stays at revision %d", h.Generation, h.Revision)
+		s += fmt.Sprintf(": goal %s stays at revision %d", h.Generation.Label(), h.Revision)
 	}
 	return s
 }

@@ -123,7 +123,7 @@ func showNode(cmd *cobra.Command, a *apiFlags, d *starling.NodeDetail) error {
 			if r.Leaving && r.State == starling.MachineHealthy {
 				state = "stopped"
 			}
-			row(r.App, r.Generation, state, r.Running.Short(), fmt.Sprintf("%d of %d", r.ChunksDone, r.ChunksTotal), r.Reason)
+			row(r.App, r.Generation.Label(), state, r.Running.Short(), fmt.Sprintf("%d of %d", r.ChunksDone, r.ChunksTotal), r.Reason)
 		}
 	})
 }

@@ -31,17 +31,14 @@ func operatorCommand() *cobra.Command {
 	}
 	return group("operator", "Raft and gossip, for operators",
 		group("raft", "The Raft configuration",
-			apiCommand("list-peers", "List the servers of the Raft configuration", exactArgs(0), listPeers),
+			staleCommand("list-peers", "List the servers of the Raft configuration", exactArgs(0), listPeers),
 			apiCommand("remove-peer NAME", "Take a server out of the configuration", exactArgs(1),
 				func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
 					return c.RemovePeer(cmd.Context(), args[0])
 				}),
-			apiCommand("transfer-leadership", "Make another server lead", exactArgs(0),
-				func(cmd *cobra.Command, c *client.Client, _ *apiFlags, _ []string) error {
-					return c.TransferLeadership(cmd.Context())
-				}),
+			apiCommand("transfer-leadership [NAME]", "Make another server lead, or the named one", atMostOneArg, transferLeadership),
 			recoverCommand()),
-		group("autopilot", "The servers' health", apiCommand("health", "Show how the servers are, as the leader sees them", exactArgs(0), serverHealth)),
+		group("autopilot", "The servers' health", staleCommand("health", "Show how the servers are, as the leader sees them", exactArgs(0), serverHealth)),
 		group("snapshot", "Saved states of a region",
 			apiCommand("save FILE", "Save the region's state", exactArgs(1), saveSnapshot),
 			apiCommand("restore FILE", "Put a saved state in place of the region's", exactArgs(1), restoreSnapshot),
@@ -78,7 +75,11 @@ func serverHealth(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string)
 			if s.LastContactMS >= 0 {
 				contact = (time.Duration(s.LastContactMS) * time.Millisecond).String()
 			}
-			row(s.Name, s.Addr, s.Status, s.Voter, s.Leader, s.Healthy, contact, s.LastTerm, s.LastIndex, s.StableSince.Format(time.RFC3339))
+			since := "-" // only a leader knows
+			if !s.StableSince.IsZero() {
+				since = s.StableSince.Format(time.RFC3339)
+			}
+			row(s.Name, s.Addr, s.Status, s.Voter, s.Leader, s.Healthy, contact, s.LastTerm, s.LastIndex, since)
 		}
 	})
 }

@@ -107,7 +107,7 @@ func printPlan(w io.Writer, p *starling.Plan) error {
 	}
 	follows := "; nothing runs yet"
 	if !p.Previous.Artifact.IsZero() {
-		follows = fmt.Sprintf("; after release %d, artifact %s", p.Previous.Generation.Sequence, p.Previous.Artifact.Short())
+		follows = fmt.Sprintf("; after release %d, artifact %s", p.Previous.Generation.Number(), p.Previous.Artifact.Short())
 	}
 	fmt.Fprintf(w, "%s: %s%s\n", p.App, what, follows)
 	if !p.Change {

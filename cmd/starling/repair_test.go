@@ -112,6 +112,13 @@ func TestRegionIsRestoredOntoNewMachines(t *testing.T) {
 		}
 		return nil
 	})
+	if out := mustCLI(t, "app", "releases", "hello"); !strings.Contains(out, "\n2 * ") || !strings.Contains(out, "\n1 ") {
+		t.Errorf("the releases are not 1 and 2:\n%s", out)
+	}
+	mustCLI(t, "rollback", "hello", "--to", "2", "--json")
+	if out := mustCLI(t, "app", "releases", "hello", "--json"); !strings.Contains(out, `"number": 3`) {
+		t.Errorf("the API has no release 3:\n%s", out)
+	}
 }
 
 // refuseSnapshots offers files that must not be restored.

@@ -53,3 +53,8 @@ export function what(d: { sha?: string; rollback_of?: string }): string {
 export function who(actor: string): string {
   return actor.replace(/^token:/, '')
 }
+
+/** What people call a release: the upper half of its sequence grows with each restore, and only fences. */
+export function release(generation: { sequence: number }): number {
+  return generation.sequence % 2 ** 32
+}

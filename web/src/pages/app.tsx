@@ -1,6 +1,6 @@
 import { useEffect, useState } from 'preact/hooks'
 import { terminal, type AppSpec, type Release } from '../api/types'
-import { ago, count, day, digest, percent, sha, span, what, who } from '../format'
+import { ago, count, day, digest, percent, release, sha, span, what, who } from '../format'
 import { may, RollBack } from '../parts/actions'
 import { Ailing } from '../parts/ailing'
 import { Life } from '../parts/life'
@@ -52,12 +52,12 @@ function Releases({ app, goal }: { app: string; goal: Goal | null }) {
             const here = r === present
             return (
               <tr key={`${r.generation.epoch}.${r.generation.sequence}`} class={here ? 'present' : ''}>
-                <td class="num"><Link to={`/deployments/${r.deployment}`}>{r.generation.epoch}.{r.generation.sequence}</Link>{here && <span class="pill good">runs now</span>}</td>
+                <td class="num"><Link to={`/deployments/${r.deployment}`}>{r.generation.epoch}.{release(r.generation)}</Link>{here && <span class="pill good">runs now</span>}</td>
                 <td class="mono">{r.sha ? sha(r.sha) : '–'}</td>
                 <td class="mono dim">{digest(r.artifact)}</td>
                 <td class="held"><Held r={r.readiness} /></td>
                 <td class="num dim" title={day(r.at)}>{ago(r.at, now.value)}</td>
-                <td>{!here && may('deployer') && <button type="button" class="button quiet" aria-label={`Roll back to release ${r.generation.sequence}`} onClick={() => setBack(r)}>Roll back…</button>}</td>
+                <td>{!here && may('deployer') && <button type="button" class="button quiet" aria-label={`Roll back to release ${release(r.generation)}`} onClick={() => setBack(r)}>Roll back…</button>}</td>
               </tr>
             )
           })}

@@ -1,7 +1,7 @@
 import { useEffect, useState } from 'preact/hooks'
 import { get, Problem } from '../api/http'
 import { terminal, type CellProgress, type CurvePoint, type Deployment, type Moment, type Why } from '../api/types'
-import { count, day, digest, sha, span, what, who, words } from '../format'
+import { count, day, digest, release, sha, span, what, who, words } from '../format'
 import { Actions } from '../parts/actions'
 import { Ailing } from '../parts/ailing'
 import { BudgetBar } from '../parts/budget'
@@ -91,7 +91,7 @@ function Facts({ d }: { d: Deployment }) {
     <dl class="facts facts-wide">
       <div><dt>Commit</dt><dd class="mono">{d.sha ? sha(d.sha) : '–'}</dd></div>
       <div><dt>Artifact</dt><dd class="mono">{d.artifact ? digest(d.artifact) : '–'}</dd></div>
-      <div><dt>Release</dt><dd class="num">{d.generation.sequence ? `${d.generation.epoch}.${d.generation.sequence}` : '–'}</dd></div>
+      <div><dt>Release</dt><dd class="num">{d.generation.sequence ? `${d.generation.epoch}.${release(d.generation)}` : '–'}</dd></div>
       <div><dt>By</dt><dd>{who(d.actor)}</dd></div>
       <div><dt>Submitted</dt><dd class="num">{day(d.created_at)}</dd></div>
       <div><dt>Home</dt><dd>{d.home}</dd></div>

@@ -2,7 +2,7 @@ import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { get, post } from '../api/http'
 import { terminal, type Deployment, type Role } from '../api/types'
-import { bytes, count, digest, span } from '../format'
+import { bytes, count, digest, release, span } from '../format'
 import { navigate } from '../route'
 import { put, self } from '../store'
 import { Confirm } from './dialog'
@@ -88,7 +88,7 @@ export function RollBack({ app, to, children, close }: { app: string; to?: numbe
         put([d])
         navigate(`/deployments/${d.id}`)
       }}>
-      <p>{to ? <>Release <b class="num">{to}</b> of <b>{app}</b> is deployed again.</> : <>The release of <b>{app}</b> before the present one is deployed again.</>} Machines that still hold it move no bytes.</p>
+      <p>{to ? <>Release <b class="num">{release({ sequence: to })}</b> of <b>{app}</b> is deployed again.</> : <>The release of <b>{app}</b> before the present one is deployed again.</>} Machines that still hold it move no bytes.</p>
       {children}
     </Confirm>
   )

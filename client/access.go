@@ -1,0 +1,36 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// RevokeLastToken is RevokeToken even for the last token of an operator.
+func (c *Client) RevokeLastToken(ctx context.Context, id string) error {
+	return c.do(ctx, http.MethodDelete, "/v1/acl/tokens/"+url.PathEscape(id)+"?force=true", nil, nil, nil)
+}
+
+// ResetToken returns a new operator's token, if the called server's starling.ResetFile holds the digest of proof.
+func (c *Client) ResetToken(ctx context.Context, proof string) (*starling.IssuedToken, error) {
+	return fetch[*starling.IssuedToken](ctx, c, http.MethodPost, "/v1/acl/reset", nil, map[string]string{"proof": proof})
+}
+
+// TransferLeadershipTo asks the named server to take the lead; "": any other. Leader tells whether it has.
+func (c *Client) TransferLeadershipTo(ctx context.Context, name string) error {
+	return c.do(ctx, http.MethodPost, "/v1/operator/raft/transfer-leadership?to="+url.QueryEscape(name), nil, nil, nil)
+}
+
+// staleIfAsked completes the path of a read that has a stale form and no consistent one.
+func (c *Client) staleIfAsked(path string) string {
+	switch {
+	case !c.stale:
+		return path
+	case strings.Contains(path, "?"):
+		return path + "&stale"
+	}
+	return path + "?stale"
+}

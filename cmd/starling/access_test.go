@@ -1,0 +1,152 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/world"
+)
+
+// refuses expects a command to have failed with some words.
+func refuses(t *testing.T, words string) func(out, errs string, code int) {
+	return func(out, errs string, code int) {
+		t.Helper()
+		if code == 0 || !strings.Contains(errs, words) {
+			t.Errorf("exit %d, want a refusal with %q: %s%s", code, words, out, errs)
+		}
+	}
+}
+
+func TestManualNeverLockedOut(t *testing.T) {
+	c := inProcess(t, world.Size{Regions: 1, Servers: 3})
+	servers := c.w.WithRole(starling.RoleServer)
+	for _, p := range servers {
+		c.end(p.Name)
+	}
+	for _, p := range servers {
+		b, err := os.ReadFile(p.Config)
+		if err := errors.Join(err, os.WriteFile(p.Config, bytes.ReplaceAll(b, []byte("acl = false"), []byte("acl = true")), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		c.run(p)
+	}
+	leader, _ := c.leader()
+	follower := servers[slices.IndexFunc(servers, func(p *world.Proc) bool { return p != leader })]
+	c.use(follower)
+	soon := func(ok bool, args ...string) {
+		t.Helper()
+		c.eventually(time.Minute, func() error {
+			if _, errs, code := cli(t, args...); (code == 0) != ok {
+				return fmt.Errorf("%v: exit %d: %s", args, code, errs)
+			}
+			return nil
+		})
+	}
+	use := func(printed string) (id string) {
+		words := strings.Fields(printed)
+		t.Setenv("STARLING_TOKEN", words[len(words)-1])
+		for _, p := range servers {
+			soon(true, "acl", "token", "list", "--addr", "http://"+p.HTTP)
+		}
+		return words[1]
+	}
+
+	m := readManualOf(t, "access.md", "The last operator token")
+	first := use(mustCLI(t, "acl", "bootstrap"))
+	last := use(mustCLI(t, "acl", "token", "create", "--role", "operator", "--name", "ann"))
+	m.run("starling acl token revoke ID", "ID", first)
+	api, err := client.New(client.FromEnv())
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantError(t, api.RevokeToken(t.Context(), last), starling.ErrConflict, "last operator token")
+	refuses(t, "last operator token")(m.try("starling acl token revoke ID", "ID", last))
+	m.run("starling acl token revoke ID --yes", "ID", last)
+	soon(false, "acl", "token", "list")
+	refuses(t, "operator token already")(cli(t, "acl", "bootstrap"))
+
+	m = readManualOf(t, "access.md", "Reset")
+	const reset = "starling acl reset /var/lib/starling --addr https://localhost:7470"
+	data := filepath.Join(filepath.Dir(follower.Config), "data")
+	refuses(t, "name the data_dir")(m.try(reset, "/var/lib/starling", t.TempDir(), "https://localhost:7470", "http://"+follower.HTTP))
+	refuses(t, "does not hold this proof")(m.try(reset, "/var/lib/starling", data, "https://localhost:7470", "http://"+leader.HTTP))
+	use(m.run(reset, "/var/lib/starling", data, "https://localhost:7470", "http://"+follower.HTTP))
+	proofsAreGoodOnce(t, api, filepath.Join(data, starling.ResetFile))
+
+	m = readManualOf(t, "access.md", "Another leader")
+	refuses(t, "list-peers has the names")(m.try("starling operator raft transfer-leadership s2"))
+	for range 2 {
+		if out := m.run("starling operator raft transfer-leadership s2", "s2", follower.Name); !strings.HasPrefix(out, follower.Name+" leads") {
+			t.Errorf("to %s: %s", follower.Name, out)
+		}
+	}
+	m.run("starling operator raft transfer-leadership")
+
+	m = readManualOf(t, "access.md", "Without a leader")
+	health := func(want string) {
+		t.Helper()
+		c.eventually(time.Minute, func() error {
+			if out := m.run("starling operator autopilot health --stale"); !strings.Contains(out, want) || strings.Count(out, "r1-server-") != 3 {
+				return errors.New(out)
+			}
+			return nil
+		})
+	}
+	health("healthy: true; 1 more may fail")
+	for _, p := range servers {
+		if p != follower {
+			c.end(p.Name)
+		}
+	}
+	health("healthy: false; 0 more may fail")
+	for _, command := range []string{"starling server members --stale", "starling operator raft list-peers --stale"} {
+		if out := m.run(command); !strings.Contains(out, follower.Name) || !strings.Contains(out, leader.Name) {
+			t.Errorf("%s: %s", command, out)
+		}
+	}
+}
+
+func proofsAreGoodOnce(t *testing.T, api *client.Client, file string) {
+	t.Helper()
+	digest := starling.DigestOf([]byte("proof")).String()
+	try := func(proof string, want error) {
+		t.Helper()
+		if _, err := api.ResetToken(t.Context(), proof); !errors.Is(err, want) {
+			t.Errorf("%q: %v, want %v", proof, err, want)
+		}
+	}
+	put := func(age time.Duration) {
+		if err := errors.Join(os.WriteFile(file, []byte(digest), 0o600), os.Chtimes(file, time.Time{}, time.Now().Add(-age))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	put(time.Hour)
+	try("proof", starling.ErrForbidden)
+	put(0)
+	try(digest, starling.ErrForbidden)
+	try("proof", nil)
+	try("proof", starling.ErrForbidden)
+}
+
+func TestAskFirst(t *testing.T) {
+	for answer, yes := range map[string]bool{"yes\n": true, "Y": true, "no\n": false, "\n": false, "": false} {
+		cmd := &cobra.Command{}
+		cmd.SetIn(strings.NewReader(answer))
+		cmd.SetErr(io.Discard)
+		if err := askFirst(cmd, "Sure?"); (err == nil) != yes {
+			t.Errorf("%q: %v", answer, err)
+		}
+	}
+}

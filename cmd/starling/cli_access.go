@@ -1,0 +1,132 @@
+package main
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/google/renameio/v2"
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/retry"
+)
+
+const (
+	transferWithin = 30 * time.Second // that another server leads
+	lookAgainAfter = 100 * time.Millisecond
+)
+
+// askFirst wants a yes from whoever sits at the terminal. Scripts say --yes.
+func askFirst(cmd *cobra.Command, question string) error {
+	refused := &exitError{exitFailed, "nothing was changed: answer yes, or say --yes"}
+	if _, err := fmt.Fprintf(cmd.ErrOrStderr(), "%s [yes/no]\n", question); err != nil {
+		return err
+	}
+	if f, ok := cmd.InOrStdin().(*os.File); ok && !isTerminal(f) {
+		return refused
+	}
+	line, err := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	if word := strings.ToLower(strings.TrimSpace(line)); word != "yes" && word != "y" {
+		return refused
+	}
+	return nil
+}
+
+func tokenRevokeCommand() *cobra.Command {
+	var yes bool
+	c := apiCommand("revoke ID", "End a token at once", exactArgs(1), func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
+		if !yes {
+			tokens, err := c.Tokens(cmd.Context())
+			if err != nil {
+				return err
+			}
+			if !starling.LastOperator(tokens, args[0], time.Now()) {
+				return c.RevokeToken(cmd.Context(), args[0])
+			}
+			if err := askFirst(cmd, args[0]+" is the last operator token. Without it, only starling acl reset on a server makes another. Revoke it?"); err != nil {
+				return err
+			}
+		}
+		return c.RevokeLastToken(cmd.Context(), args[0])
+	})
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask, even if it is the last operator token")
+	return c
+}
+
+func aclResetCommand() *cobra.Command {
+	return apiCommand("reset DATA_DIR", "Make an operator token without having one, on the running server that --addr names", exactArgs(1),
+		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) (err error) {
+			proof, file := rand.Text(), filepath.Join(args[0], starling.ResetFile)
+			if _, err = os.Stat(filepath.Join(args[0], "raft")); err == nil { // readable by the server's user, if root writes it
+				err = renameio.WriteFile(file, []byte(starling.DigestOf([]byte(proof)).String()), 0o644, renameio.IgnoreUmask())
+			}
+			if err != nil {
+				return &exitError{exitUsage, fmt.Sprintf("%v: name the data_dir of a server, and run this as its user or as root", err)}
+			}
+			t, err := c.ResetToken(cmd.Context(), proof)
+			err = showToken(cmd, a, t, err)
+			if left := os.Remove(file); !errors.Is(left, fs.ErrNotExist) {
+				err = errors.Join(err, left)
+			}
+			return err
+		})
+}
+
+// staleCommand is a question that the called server can answer by itself.
+func staleCommand(use, short string, args cobra.PositionalArgs, run func(*cobra.Command, *client.Client, *apiFlags, []string) error) *cobra.Command {
+	var stale bool
+	c := apiCommand(use, short, args, func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
+		if stale {
+			return run(cmd, c.Stale(), a, args)
+		}
+		err := run(cmd, c, a, args)
+		if e, ok := errors.AsType[*client.Error](err); ok && errors.Is(e, starling.ErrUnavailable) {
+			return fmt.Errorf("%w; --stale tells what the called server knows", err)
+		}
+		return err
+	})
+	c.Flags().BoolVar(&stale, "stale", false, "as the called server knows it: needs no leader")
+	return c
+}
+
+// transferLeadership judges by who leads afterwards: the answer of a leader that hands over may get lost with its lead.
+func transferLeadership(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
+	before, err := c.Leader(cmd.Context())
+	if err != nil {
+		return err
+	}
+	to := strings.Join(args, "")
+	asked := c.TransferLeadershipTo(cmd.Context(), to)
+	if asked != nil && !errors.Is(asked, starling.ErrUnavailable) {
+		return asked
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), transferWithin)
+	defer cancel()
+	for {
+		now, err := c.Leader(ctx)
+		if err == nil && now.Name != "" && (now.Name == to || to == "" && now.Name != before.Name) {
+			if a.json {
+				return printJSON(cmd.OutOrStdout(), now)
+			}
+			_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s leads region %s\n", now.Name, now.Region)
+			return err
+		}
+		if retry.Sleep(ctx, lookAgainAfter) != nil {
+			return errors.Join(fmt.Errorf("%s does not lead after %s: see starling operator autopilot health --stale", cmp.Or(to, "another server"), transferWithin), asked)
+		}
+	}
+}

@@ -1,0 +1,177 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/process"
+	"github.com/starlingdeploy/starling/retry"
+)
+
+func artifactDeleteCommand() *cobra.Command {
+	var force bool
+	c := apiCommand("delete DIGEST", "Delete an artifact that nothing runs, from all regions and their caches", exactArgs(1),
+		func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
+			d, err := starling.ParseDigest(args[0])
+			if err != nil || d.IsZero() {
+				return &exitError{exitUsage, fmt.Sprintf("%q is no digest: starling artifact list has them", args[0])}
+			}
+			return c.DeleteArtifact(cmd.Context(), d, force)
+		})
+	c.Flags().BoolVar(&force, "force", false, "even if a rollback could return to it: those releases go too")
+	return c
+}
+
+func appQuotaCommand() *cobra.Command {
+	return group("quota", "How much is kept of an app", quotaSetCommand(),
+		apiCommand("show APP", "Show an app's quota, what it uses, and what is about to be deleted", exactArgs(1),
+			func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
+				r, err := c.Quota(cmd.Context(), args[0])
+				if err != nil {
+					return err
+				}
+				return showRetention(cmd, a, r)
+			}))
+}
+
+// quotaFlags are the bounds of a quota as they are typed.
+type quotaFlags struct {
+	size                     string
+	artifacts, logs, history int
+	maxAge                   time.Duration
+}
+
+// over returns q with those bounds that were given.
+func (f *quotaFlags) over(cmd *cobra.Command, q starling.Quota) (_ starling.Quota, err error) {
+	given := cmd.Flags().Changed
+	if given("artifacts") {
+		q.Artifacts = f.artifacts
+	}
+	if given("logs") {
+		q.Logs = f.logs
+	}
+	if given("history") {
+		q.History = f.history
+	}
+	if given("max-age") {
+		q.MaxAge = starling.Duration(f.maxAge)
+	}
+	if f.size == "0" {
+		q.ArtifactBytes = 0
+	} else if given("artifact-bytes") {
+		q.ArtifactBytes, err = process.ParseBytes("--artifact-bytes", f.size)
+	}
+	return q, cmp.Or(err, q.Check())
+}
+
+func quotaSetCommand() *cobra.Command {
+	var flags quotaFlags
+	var dryRun, yes bool
+	c := apiCommand("set APP", "Change the given bounds of an app's quota; shows what that deletes, and asks first", exactArgs(1),
+		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
+			r, err := c.Quota(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			q, err := flags.over(cmd, r.Quota)
+			if err != nil {
+				return err
+			}
+			if r, err = c.SetQuota(cmd.Context(), args[0], q, true); err != nil {
+				return err
+			}
+			if err := showRetention(cmd, a, r); err != nil || dryRun {
+				return err
+			}
+			if !yes && r.Excess != (starling.Room{}) {
+				if err := askFirst(cmd, "Set this quota, and delete these for good?"); err != nil {
+					return err
+				}
+			}
+			_, err = c.SetQuota(cmd.Context(), args[0], q, false)
+			return err
+		})
+	f := c.Flags()
+	f.StringVar(&flags.size, "artifact-bytes", "", "sum of the sizes of its artifacts, e.g. 50GB (0: no bound)")
+	f.IntVar(&flags.artifacts, "artifacts", 0, "how many artifacts are kept (0: no bound)")
+	f.IntVar(&flags.logs, "logs", 0, "how many ended deployments keep the logs of their builds and hooks (0: no bound)")
+	f.IntVar(&flags.history, "history", 0, "how many ended deployments are kept (0: no bound)")
+	f.DurationVar(&flags.maxAge, "max-age", 0, "how long any of these is kept, e.g. 2160h (0: no bound)")
+	f.BoolVar(&dryRun, "dry-run", false, "only show what it would delete")
+	f.BoolVar(&yes, "yes", false, "do not ask")
+	return c
+}
+
+func showRetention(cmd *cobra.Command, a *apiFlags, r *starling.Retention) error {
+	bound := func(set bool, v any) any {
+		if !set {
+			return "none"
+		}
+		return v
+	}
+	q := r.Quota
+	err := a.show(cmd, r, "WHAT\tUSED\tQUOTA\tTO DELETE", func(row func(...any)) {
+		row("artifact-bytes", humanBytes(r.Used.ArtifactBytes), bound(q.ArtifactBytes > 0, humanBytes(q.ArtifactBytes)), humanBytes(r.Excess.ArtifactBytes))
+		row("artifacts", r.Used.Artifacts, bound(q.Artifacts > 0, q.Artifacts), r.Excess.Artifacts)
+		row("logs", r.Used.Logs, bound(q.Logs > 0, q.Logs), r.Excess.Logs)
+		row("history", r.Used.History, bound(q.History > 0, q.History), r.Excess.History)
+		row("max-age", "-", bound(q.MaxAge > 0, q.MaxAge), "-")
+	})
+	if err != nil || a.json || r.Excess == (starling.Room{}) {
+		return err
+	}
+	return printTable(cmd.OutOrStdout(), "\nTO DELETE\tWHICH", func(row func(...any)) {
+		for _, x := range r.Artifacts {
+			row("artifact", fmt.Sprintf("%s, %s of %s", x.Digest, humanBytes(x.Bytes), x.CreatedAt.Local().Format(time.DateTime)))
+		}
+		for _, id := range r.Logs {
+			row("log of", id)
+		}
+		for _, id := range r.History {
+			row("deployment", id)
+		}
+		if more := r.Excess.Artifacts + r.Excess.Logs + r.Excess.History - len(r.Artifacts) - len(r.Logs) - len(r.History); more > 0 {
+			row("and", fmt.Sprintf("%d more", more))
+		}
+	})
+}
+
+func appMoveCommand() *cobra.Command {
+	var within time.Duration
+	c := apiCommand("move APP REGION", "Make another region an app's home, with its secrets, webhooks and history", exactArgs(2),
+		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
+			name, to := args[0], args[1]
+			if err := c.MoveApp(cmd.Context(), name, to); err != nil {
+				return err
+			}
+			ctx, cancel := context.WithTimeout(cmd.Context(), within)
+			defer cancel()
+			for {
+				switch app, err := c.App(ctx, name); {
+				case err == nil && app.Home == to && !app.Moving():
+					return printApplied(cmd.OutOrStdout(), a, app, nil)
+				case err != nil && !errors.Is(err, starling.ErrUnavailable) && ctx.Err() == nil:
+					return err
+				case retry.Sleep(ctx, lookAgainAfter) != nil:
+					return fmt.Errorf("app %s is not in region %s yet. The move goes on; the log of that region's leader says what it waits for", name, to)
+				}
+			}
+		})
+	c.Flags().DurationVar(&within, "timeout", 5*time.Minute, "how long to wait for it")
+	return c
+}
+
+// homeText says where an app is at home, and where it is going.
+func homeText(a *starling.App) string {
+	if a.Moving() {
+		return a.Home + ", moving to " + a.Upkeep.Move.To
+	}
+	return a.Home
+}

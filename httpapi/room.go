@@ -1,0 +1,82 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/starlingdeploy/starling"
+)
+
+type (
+	artifactRemoval struct {
+		Digest starling.Digest `path:"digest"`
+		Force  bool            `query:"force" doc:"true: even if a rollback could return to it; those releases go too"`
+	}
+	quotaChange struct {
+		App    string `path:"app"`
+		DryRun bool   `query:"dry_run" doc:"true: only tell what it would delete"`
+	}
+	roomOf struct {
+		App string `path:"app"`
+	}
+	moveBody struct {
+		To string `json:"to" doc:"The region that is to be its home"`
+	}
+)
+
+// registerRoom adds what makes room: in the caches, in the state, in a region.
+func (a *api) registerRoom() {
+	register(a, route{
+		method: http.MethodDelete, path: "/v1/artifacts/{digest}", id: "delete-artifact", summary: "Delete an artifact from all regions and their caches",
+		role: starling.ACLOperator, place: atArtifact, status: http.StatusNoContent,
+	}, func(ctx context.Context, in *artifactRemoval) (*none, error) {
+		return nothing(a.Backend.DeleteArtifact(ctx, callOf(ctx).actor, in.Digest, in.Force))
+	})
+	register(a, route{
+		method: http.MethodGet, path: "/v1/apps/{app}/quota", id: "get-quota", summary: "Show an app's quota, what it uses, and what is about to be deleted",
+		role: starling.ACLViewer, place: atApp,
+	}, func(_ context.Context, in *roomOf) (*answer[*starling.Retention], error) {
+		r, err := a.Backend.Retention(in.App, nil)
+		return &answer[*starling.Retention]{a.Backend.Leader().Index, r}, err
+	})
+	register(a, route{
+		method: http.MethodPut, path: "/v1/apps/{app}/quota", id: "set-quota", summary: "Replace an app's quota, and tell what that deletes",
+		role: starling.ACLOperator, place: atApp, body: starling.Quota{}, keyed: true,
+	}, a.setQuota)
+	register(a, route{
+		method: http.MethodPost, path: "/v1/apps/{app}/move", id: "move-app", summary: "Begin to make another region an app's home",
+		role: starling.ACLOperator, place: atApp, body: moveBody{}, status: http.StatusAccepted, keyed: true,
+	}, func(ctx context.Context, in *roomOf) (*none, error) {
+		var body moveBody
+		if err := decode(callOf(ctx).body, &body); err != nil {
+			return nil, err
+		}
+		return nothing(a.Backend.MoveApp(ctx, callOf(ctx).actor, in.App, body.To))
+	})
+}
+
+func (a *api) setQuota(ctx context.Context, in *quotaChange) (*answer[*starling.Retention], error) {
+	var q starling.Quota
+	if err := decode(callOf(ctx).body, &q); err != nil {
+		return nil, err
+	}
+	if err := q.Check(); err != nil {
+		return nil, err
+	}
+	r, err := a.Backend.Retention(in.App, &q)
+	if err == nil && !in.DryRun {
+		err = a.Backend.SetQuota(ctx, callOf(ctx).actor, in.App, q)
+	}
+	return &answer[*starling.Retention]{a.Backend.Leader().Index, r}, err
+}
+
+// ownerOf returns the app of the artifact with a digest, whose home knows best whether it is needed; "": it has none.
+func (a *api) ownerOf(digest string) string {
+	d, err := starling.ParseDigest(digest)
+	if art, ok := a.Backend.Artifact(d); err == nil && ok {
+		if _, ok := a.Backend.App(art.App); ok {
+			return art.App
+		}
+	}
+	return ""
+}

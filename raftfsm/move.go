@@ -1,0 +1,110 @@
+package raftfsm
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// The commands by which one app gets another home. The old one gives it up for good before the new one takes it, so there
+// are never two. In between, no takeover of the old home takes the app along, and the new one waits until every
+// region knows that. If the new one is lost meanwhile, an operator's takeover of it brings the app.
+const (
+	TypeAppLeave      Type = "app.leave"
+	TypeHistoryImport Type = "history.import"
+	TypeAppArrive     Type = "app.arrive"
+)
+
+// MaxImported bounds the deployments of one HistoryImport.
+const MaxImported = 256
+
+// AppLeave gives up an app that is homed here and has no deployment that has not ended. Result: App.
+type AppLeave struct {
+	App string `json:"app"`
+	To  string `json:"to"`
+}
+
+// HistoryImport makes ended deployments of an app that is on its way here this region's own. Again it changes nothing.
+type HistoryImport struct {
+	App         string                 `json:"app"`
+	Epoch       uint64                 `json:"epoch"` // of the move
+	Deployments []*starling.Deployment `json:"deployments"`
+}
+
+// AppArrive makes this region the home of an app that is on its way here.
+type AppArrive struct {
+	App     string   `json:"app"`
+	Epoch   uint64   `json:"epoch"`             // of the move
+	Secrets []Reseal `json:"secrets,omitempty"` // under this region's key
+}
+
+func errMoving(a *starling.App) error {
+	return fmt.Errorf("%w: app %s is moving from region %s to %s: try again when it is there", starling.ErrUnavailable, a.Name, a.Home, a.Upkeep.Move.To)
+}
+
+func (t *tx) appLeave(p *AppLeave) (Result, error) {
+	a, err := t.app(p.App)
+	if err != nil {
+		return Result{}, err
+	}
+	if p.To == t.region || !slices.Contains(t.knownRegions(), p.To) || t.lost(p.To) {
+		return Result{}, starling.Invalidf("to", "%.80q is no other region that takes part", p.To)
+	}
+	for r := range scan[starling.Deployment](t.reader, tableDeployments, byActive, nil) {
+		if r.rec.App == p.App {
+			return Result{}, fmt.Errorf("%w: deployment %s of app %s is %s: await its end, or cancel it", starling.ErrConflict, r.rec.ID, p.App, r.rec.Phase)
+		}
+	}
+	t.adoptSecrets(p.App) // told again, for a region that was too old when they were set
+	t.emit(starling.Event{Type: starling.EventAppMoving, App: p.App, Detail: p.To})
+	move := starling.Move{To: p.To, Epoch: t.epochFrom(a.CurrentEpoch()+1, p.To)}
+	return Result{App: t.changeUpkeep(p.App, func(u *starling.Upkeep) { u.Move = move })}, nil
+}
+
+// arriving returns an app that is on its way here.
+func (t *tx) arriving(name string, epoch uint64) (*row[starling.App], error) {
+	a := get[starling.App](t.reader, tableApps, byID, strKey(name))
+	if a == nil || a.rec.Upkeep.Move != (starling.Move{To: t.region, Epoch: epoch}) {
+		return nil, fmt.Errorf("%w: app %.80q is not on its way to %s at epoch %d", starling.ErrConflict, name, t.region, epoch)
+	}
+	return a, nil
+}
+
+func (t *tx) historyImport(p *HistoryImport) (Result, error) {
+	if _, err := t.arriving(p.App, p.Epoch); err != nil {
+		return Result{}, err
+	}
+	if len(p.Deployments) > MaxImported {
+		return Result{}, starling.Invalidf("deployments", "%d, more than %d", len(p.Deployments), MaxImported)
+	}
+	taken := map[string]bool{}
+	for _, d := range slices.Backward(p.Deployments) {
+		if d == nil || d.App != p.App || !d.Phase.Terminal() || checkDeployment(d) != nil {
+			return Result{}, starling.Invalidf("deployments", "not all are ended ones of app %s", p.App)
+		}
+		old := t.deployment(d.ID)
+		if _, own := t.archivedOf(strKey(t.region), d.ID); own || old != nil && old.mod != 0 {
+			continue
+		}
+		d.Home, taken[d.ID] = t.region, true
+		t.putDeployment(old, d)
+	}
+	t.unarchive(func(h Head) bool { return h.App == p.App && taken[h.ID] })
+	return Result{}, nil
+}
+
+func (t *tx) appArrive(p *AppArrive) (Result, error) {
+	a, err := t.arriving(p.App, p.Epoch)
+	if err != nil {
+		return Result{}, err
+	}
+	t.adoptApp(&starling.Takeover{From: t.region, To: t.region, Epoch: p.Epoch}, a, nil) // into this region's own line
+	for i := range p.Secrets {
+		if _, err := t.reseal(&p.Secrets[i]); err != nil {
+			return Result{}, err
+		}
+	}
+	t.emit(starling.Event{Type: starling.EventAppMoved, App: p.App, Detail: a.rec.Home})
+	return Result{}, nil
+}

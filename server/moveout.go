@@ -1,0 +1,155 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/rpc"
+)
+
+// maxMovedBytes bounds a page of history, rounded up to a whole deployment.
+const maxMovedBytes = 1 << 20
+
+// MoveApp implements httpapi.Backend. Giving an app up cannot be taken back, so all that could hold the move up is tried first.
+func (s *Server) MoveApp(ctx context.Context, actor, name, to string) error {
+	v := s.cfg.FSM.View()
+	a, ok := v.App(name)
+	switch regions := s.partaking(v); {
+	case !ok:
+		return fmt.Errorf("app %.80q: %w", name, starling.ErrNotFound)
+	case cmp.Or(a.Upkeep.Move.To, a.Home) == to:
+		return nil
+	case a.Moving():
+		return fmt.Errorf("%w: app %s is moving to %s: await that", starling.ErrConflict, name, a.Upkeep.Move.To)
+	case !slices.Contains(regions, to):
+		return starling.WithHint("to", "name one of "+strings.Join(regions, ", "), "%.80q is no region that takes part", to)
+	}
+	if err := s.mayMove(ctx, v, name, to); err != nil {
+		return fmt.Errorf("%w: app %s stays in region %s: %v", starling.ErrConflict, name, a.Home, err)
+	}
+	_, err := s.propose(ctx, actor, raftfsm.TypeAppLeave, raftfsm.AppLeave{App: name, To: to})
+	return err
+}
+
+func (s *Server) mayMove(ctx context.Context, v raftfsm.View, app, to string) error {
+	if err := s.checkSealed(v, app); err != nil {
+		return err
+	}
+	if _, err := s.openWebhooks(app); err != nil {
+		return err
+	}
+	for _, region := range slices.DeleteFunc(s.otherRegions(v), v.Lost) {
+		switch w, err := askOfMove(ctx, s, region, (*rpc.Client).Whereabouts, rpc.MoveAsk{App: app}); {
+		case err != nil:
+			return fmt.Errorf("every region must answer and be upgraded, or have been taken over: region %s: %w", region, err)
+		case w.Old != "":
+			return fmt.Errorf("upgrade server %s of region %s first", w.Old, region)
+		case region == to && !w.Sealer && len(v.Secrets(app)) > 0:
+			return fmt.Errorf("region %s has no key to seal its secrets with: give its servers a seal_key_file", to)
+		}
+	}
+	return nil
+}
+
+// askOfMove is askLeader for one of the client's methods.
+func askOfMove[T any](ctx context.Context, s *Server, region string, f func(*rpc.Client, context.Context, rpc.MoveAsk) (T, error), q rpc.MoveAsk) (T, error) {
+	return askLeader(ctx, s, region, func(ctx context.Context, c *rpc.Client) (T, error) { return f(c, ctx, q) })
+}
+
+func (s *Server) serveWhereabouts(w http.ResponseWriter, r *http.Request, _ *caller) error {
+	var q rpc.MoveAsk
+	if err := decode(r, &q); err != nil {
+		return err
+	}
+	keys, err := s.sealKeys(s.cfg.Region)
+	if err != nil {
+		return err
+	}
+	peers, err := s.cfg.Raft.Peers()
+	if err != nil {
+		return err
+	}
+	out := rpc.Whereabouts{Sealer: len(keys) > 0}
+	for _, p := range peers {
+		if p.Level < raftfsm.LevelUpkeep {
+			out.Old = p.Name
+		}
+	}
+	if a, ok := s.App(q.App); ok {
+		out.Move = a.Upkeep.Move
+	}
+	return answer(w, out)
+}
+
+// toHeir is a route that answers only the region to which the app is moving.
+func toHeir[T any](s *Server, f func(context.Context, rpc.MoveAsk) (T, error)) route {
+	return route{role: starling.RoleServer, foreign: true, atLeader: true, serve: func(w http.ResponseWriter, r *http.Request, c *caller) error {
+		var q rpc.MoveAsk
+		if err := decode(r, &q); err != nil {
+			return err
+		}
+		if a, ok := s.App(q.App); !ok || a.Home != s.cfg.Region || a.Upkeep.Move.To != c.Region {
+			return fmt.Errorf("%w: app %.80q is not moving from %s to %s", starling.ErrConflict, q.App, s.cfg.Region, c.Region)
+		}
+		out, err := f(r.Context(), q)
+		if err != nil {
+			return err
+		}
+		return answer(w, out)
+	}}
+}
+
+func (s *Server) movedHistory(_ context.Context, q rpc.MoveAsk) (page []json.RawMessage, _ error) {
+	size := 0
+	for _, d := range s.Deployments(starling.DeploymentFilter{App: q.App, Before: q.Before, Limit: raftfsm.MaxImported}) {
+		b, err := json.Marshal(d)
+		if err != nil {
+			return nil, fmt.Errorf("deployment %s: %w", d.ID, err)
+		}
+		page = append(page, b)
+		if size += len(b); size >= maxMovedBytes {
+			break
+		}
+	}
+	return page, nil
+}
+
+func (s *Server) movedLog(ctx context.Context, q rpc.MoveAsk) ([]byte, error) {
+	return s.Chunk(ctx, q.Log)
+}
+
+// movedSecret opens a value. ErrNotFound: it is of no use here either, since it is gone or its key is.
+func (s *Server) movedSecret(_ context.Context, q rpc.MoveAsk) ([]byte, error) {
+	values, err := s.openSecrets(&rpc.SecretVersions{App: q.App, Versions: map[string]uint64{q.Secret: q.Version}})
+	if errors.Is(err, starling.ErrConflict) || errors.Is(err, errOtherKey) {
+		return nil, fmt.Errorf("%w: %v", starling.ErrNotFound, err)
+	}
+	return values[q.Secret], err
+}
+
+func (s *Server) movedHooks(_ context.Context, q rpc.MoveAsk) ([]rpc.OpenWebhook, error) {
+	return s.openWebhooks(q.App)
+}
+
+// openWebhooks returns the webhooks that name an app.
+func (s *Server) openWebhooks(app string) (out []rpc.OpenWebhook, _ error) {
+	for _, w := range s.Webhooks() {
+		if !slices.Contains(w.Apps, app) {
+			continue
+		}
+		open := rpc.OpenWebhook{Webhook: *w}
+		if err := s.open("webhook "+w.Name, w.Sealed, &open.Secrets); err != nil {
+			return nil, err
+		}
+		out = append(out, open)
+	}
+	return out, nil
+}

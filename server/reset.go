@@ -1,0 +1,63 @@
+package server
+
+import (
+	"context"
+	"crypto/subtle"
+	"fmt"
+	"net/http"
+	"os"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/rpc"
+)
+
+// resetWithin is how long the proof of a reset is good.
+const resetWithin = 5 * time.Minute
+
+// ResetToken implements httpapi.Backend. The file holds a digest only, so who can read it but not write it gains nothing.
+func (s *Server) ResetToken(ctx context.Context, proof string) (*starling.IssuedToken, error) {
+	if err := s.spendProof(proof); err != nil {
+		s.cfg.Logger.Debug("refused a reset of tokens", "err", err)
+		return nil, starling.Advise(fmt.Errorf("the data_dir of server %s does not hold this proof: %w", s.cfg.Name, starling.ErrForbidden),
+			"run starling acl reset on a server, with its data_dir and its own address as --addr")
+	}
+	s.cfg.Logger.Warn("making an operator token for somebody who has written to this server's disk")
+	if t, _ := s.leading(); t != nil {
+		return s.resetBy(ctx, s.cfg.Name)
+	}
+	leader := rpc.Client{HTTP: &http.Client{Transport: toLeader{s, s.cfg.Region}}}
+	return leader.ResetToken(ctx)
+}
+
+// spendProof accepts a proof once: of several at a time, only one removes the file.
+func (s *Server) spendProof(proof string) error {
+	info, err := os.Stat(s.cfg.ResetFile)
+	if err != nil {
+		return err
+	}
+	want := starling.DigestOf([]byte(proof)).String()
+	if info.Size() != int64(len(want)) || s.cfg.Now().Sub(info.ModTime()) > resetWithin {
+		return fmt.Errorf("%s is no digest, or older than %s", s.cfg.ResetFile, resetWithin)
+	}
+	have, err := os.ReadFile(s.cfg.ResetFile)
+	if err != nil {
+		return err
+	}
+	if subtle.ConstantTimeCompare(have, []byte(want)) != 1 {
+		return fmt.Errorf("%s is of another proof", s.cfg.ResetFile)
+	}
+	return os.Remove(s.cfg.ResetFile)
+}
+
+func (s *Server) resetBy(ctx context.Context, server string) (*starling.IssuedToken, error) {
+	return s.CreateToken(ctx, "reset:"+server, starling.NewToken{Name: "reset", Role: starling.ACLOperator})
+}
+
+func (s *Server) serveReset(w http.ResponseWriter, r *http.Request, c *caller) error {
+	t, err := s.resetBy(r.Context(), c.Name)
+	if err != nil {
+		return err
+	}
+	return answer(w, t)
+}

@@ -1,0 +1,114 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/retry"
+)
+
+// Bounds of a sweep.
+const (
+	sweepFor       = 24 * time.Hour // after a deletion; what a cache has kept until then it evicts when it needs room
+	maxSweptChunks = 1 << 18        // at a time, rounded up to all of an artifact
+	sweepRest      = 10             // times as long as it took to read the manifests of what stays
+)
+
+func (s *Server) DeleteArtifact(ctx context.Context, actor string, d starling.Digest, force bool) error {
+	_, err := s.propose(ctx, actor, raftfsm.TypeArtifactDelete, raftfsm.ArtifactDelete{Artifact: d, Force: force})
+	return err
+}
+
+// sweep has the region's caches drop what was deleted, but for chunks that something else has too. A manifest goes after
+// its chunks, so that the next leader can go on.
+func (t *term) sweep(ctx context.Context) (failed error) {
+	v := t.s.cfg.FSM.View()
+	var done, due []*starling.Discard
+	chunks, unshared := map[*starling.Discard][]starling.Digest{}, map[starling.Digest]bool{}
+	for _, x := range slices.Backward(v.Unswept()) {
+		switch {
+		case len(done)+len(due) >= raftfsm.MaxSwept || len(unshared) >= maxSweptChunks:
+			continue
+		case t.s.cfg.Drop == nil || t.now().Sub(x.At) > sweepFor:
+			done = append(done, x)
+			continue
+		case v.InUse(x.Digest): // by a copy that lags
+			continue
+		case !x.Log:
+			var err error
+			if chunks[x], err = t.s.chunksOf(ctx, x.Digest); err != nil {
+				return err
+			}
+		}
+		due, unshared[x.Digest] = append(due, x), true
+		for _, d := range chunks[x] {
+			unshared[d] = true
+		}
+	}
+	begin := t.now()
+	if err := t.s.spareShared(ctx, v, unshared); err != nil {
+		return err
+	}
+	cost := t.now().Sub(begin)
+	drop := func(x *starling.Discard, ds ...starling.Digest) error {
+		return t.s.cfg.Drop(ctx, slices.DeleteFunc(ds, func(d starling.Digest) bool { return !unshared[d] }), t.now().Sub(x.Made))
+	}
+	for _, x := range due {
+		err := drop(x, chunks[x]...)
+		if err == nil {
+			err = drop(x, x.Digest)
+		}
+		if err != nil {
+			failed = fmt.Errorf("%s: %w", x.Digest.Short(), err)
+			continue
+		}
+		done = append(done, x)
+	}
+	if len(done) > 0 {
+		if _, err := t.s.propose(ctx, t.actor(), raftfsm.TypeSwept, raftfsm.Swept{Discards: done}); err != nil {
+			return err
+		}
+	}
+	return errors.Join(failed, retry.Sleep(ctx, sweepRest*cost))
+}
+
+// spareShared takes out of a set of chunks those of all artifacts and logs that stay.
+func (s *Server) spareShared(ctx context.Context, v raftfsm.View, set map[starling.Digest]bool) error {
+	if len(set) == 0 {
+		return nil
+	}
+	for _, d := range v.LogsKept() {
+		delete(set, d)
+	}
+	for _, a := range v.Artifacts() {
+		chunks, err := s.chunksOf(ctx, a.Digest)
+		if err != nil {
+			return err
+		}
+		for _, d := range chunks {
+			delete(set, d)
+		}
+	}
+	return nil
+}
+
+// chunksOf returns the chunks of an artifact; none if the region's caches lack its manifest.
+func (s *Server) chunksOf(ctx context.Context, artifact starling.Digest) ([]starling.Digest, error) {
+	b, err := s.Manifest(ctx, artifact)
+	if errors.Is(err, starling.ErrNotFound) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	m, err := starling.DecodeManifest(b)
+	if err != nil {
+		return nil, fmt.Errorf("manifest %s: %w", artifact, err)
+	}
+	return chunkDigests(m), nil
+}
