@@ -29,6 +29,7 @@ var floors = map[string]int{
 	"client":     1,
 	"web":        1,
 	"forward":    1,
+	"tracing":    1,
 	"webhook":    1,
 	"transport":  2,
 	"membership": 2,

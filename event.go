@@ -52,6 +52,8 @@ const (
 	EventJoinTokenRevoked   = "jointoken.revoked"   // Detail: the token's ID
 	EventWebhookCreated     = "webhook.created"     // Detail: its name
 	EventWebhookDeleted     = "webhook.deleted"     // Detail: its name
+	EventWebhookRotated     = "webhook.rotated"     // Detail: its name
+	EventSinkRotated        = "sink.rotated"        // Detail: its name
 	EventSinkCreated        = "sink.created"        // Detail: its name
 	EventSinkDeleted        = "sink.deleted"        // Detail: its name
 	EventAppMoving          = "app.moving"          // Detail: to which region

@@ -48,8 +48,9 @@ type Sink struct {
 	Apps      []string     `json:"apps,omitempty"` // only these; empty: all
 	CreatedAt time.Time    `json:"created_at"`
 	Actor     string       `json:"actor,omitempty"`
-	Made      uint64       `json:"made"`             // Raft index at which it was made
-	Sealed    []byte       `json:"sealed,omitempty"` // its URL and secret, for the region's servers only
+	Made      uint64       `json:"made"`               // Raft index at which it was made
+	Sealed    []byte       `json:"sealed,omitempty"`   // its URL and secret, for the region's servers only
+	OldUntil  time.Time    `json:"old_until,omitzero"` // until when the secret before the last rotation counts
 	Progress  SinkProgress `json:"progress"`
 }
 

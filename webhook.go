@@ -34,7 +34,8 @@ type Webhook struct {
 	Apps      []string    `json:"apps,omitempty"` // only these; empty: all that are homed in the region
 	CreatedAt time.Time   `json:"created_at"`
 	Actor     string      `json:"actor,omitempty"`
-	Sealed    []byte      `json:"sealed,omitempty"` // its secret, for the region's servers only
+	Sealed    []byte      `json:"sealed,omitempty"`   // its secret, for the region's servers only
+	OldUntil  time.Time   `json:"old_until,omitzero"` // until when the secret before the last rotation counts
 }
 
 // NewWebhook is what an operator asks for.

@@ -41,6 +41,8 @@ type app struct {
 	stats    *downloadStats               // of the goal's download; nil: none yet
 	problem  string                       // with the record, for people
 	broken   *breakdown                   // nil: it works
+
+	trace goalTrace
 }
 
 // operation is a change of what runs, by one worker.
@@ -75,6 +77,9 @@ func (p *app) accept(g *starling.Goal) {
 	p.rec.Goal = withDefaults(g)
 	p.choose()
 	p.noteLeaving(old == nil || g.Generation != old.Generation, was)
+	if old == nil || g.Generation != old.Generation {
+		p.beginTrace()
+	}
 	p.changedRecord()
 }
 

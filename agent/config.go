@@ -11,6 +11,7 @@ import (
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/rpc"
 	"github.com/starlingdeploy/starling/swarm"
+	"github.com/starlingdeploy/starling/tracing"
 )
 
 // Leader is whom a machine asks for goals and tells how it stands; *cell.Member is one.
@@ -87,6 +88,8 @@ type Config struct {
 	Trace  func(swarm.Record) // nil: none; called by the loop with every step of the swarm's brain
 
 	restAfter time.Duration // tests'; 0: defaultRestAfter
+
+	Tracer *tracing.Tracer // nil: no spans
 }
 
 // minCappedInFlightBytes lets a capped machine ask for two chunks of any size at once.

@@ -47,6 +47,7 @@ func (p *app) publish() {
 	if p.stats != nil {
 		m.FetchMS, m.Bound = p.stats.summary()
 	}
+	p.trace.note(&m)
 	p.a.reports.put(m)
 }
 

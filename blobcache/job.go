@@ -7,6 +7,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/tracing"
 )
 
 // job is one wanted artifact at one cache, or the draft of a build, which may become an
@@ -46,6 +47,9 @@ type job struct {
 
 	followCtx context.Context // of pulls inside the region; ends at the next plan
 	unfollowF context.CancelFunc
+
+	deployment string        // under way, that wants the artifact
+	span       *tracing.Span // in its trace; nil: none, or ended
 }
 
 // pull is one chunk to get.

@@ -15,6 +15,7 @@ import (
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/retry"
 	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/tracing"
 )
 
 // Control is what a Replicator needs of its region's servers; *rpc.Client satisfies it.
@@ -64,6 +65,8 @@ type ReplicatorConfig struct {
 	// FollowPatience is how long a cache that is second in line for a chunk waits for
 	// signs of life of the first before it pulls from another region itself; 0: 20 s.
 	FollowPatience time.Duration
+
+	Tracer *tracing.Tracer // nil: no spans
 }
 
 // Replicator brings to one cache its share of what the region's servers want.
@@ -205,6 +208,7 @@ func (r *Replicator) loop(ctx context.Context, g *errgroup.Group) {
 			r.report(ctx, g)
 		}
 		r.start(ctx, g)
+		r.endSpans()
 		if r.completed() {
 			r.report(ctx, g)
 		}
@@ -226,6 +230,7 @@ func (r *Replicator) want(w rpc.Wants) {
 			j = r.built(one)
 		}
 		j.sources, j.urgency, j.base = one.Sources, Urgency{one.Priority, one.Deadline}, one.Base
+		r.traceFor(j, one.Deployment)
 		r.urgency.Store(one.Artifact, j.urgency)
 	}
 	for _, one := range w.Drafts[:min(len(w.Drafts), rpc.MaxDrafts)] {
@@ -233,6 +238,7 @@ func (r *Replicator) want(w rpc.Wants) {
 	}
 	for artifact, j := range r.jobs {
 		if !wanted[artifact] {
+			j.endSpan()
 			j.unfollow()
 			r.cfg.Store.Pin(artifact, nil)
 			delete(r.jobs, artifact)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/tracing"
 )
 
 // Bounds of a worker.
@@ -118,6 +119,8 @@ type Config struct {
 	// MinFreeBytes of disk stay free; 0: DefaultMinFreeBytes.
 	MinFreeBytes int64
 	Logger       *slog.Logger
+
+	Tracer *tracing.Tracer // nil: no spans
 }
 
 func (c *Config) setDefaults() {

@@ -19,6 +19,7 @@ import (
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/retry"
 	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/tracing"
 )
 
 // Bounds of hooks.
@@ -155,7 +156,9 @@ func (w *Worker) hookHeartbeats(ctx context.Context, id string, call rpc.HookCal
 }
 
 // doHook lays the artifact out and runs the hook in it. Its errors are fit for people.
-func (w *Worker) doHook(ctx context.Context, job *rpc.HookJob, out *buildLog) error {
+func (w *Worker) doHook(ctx context.Context, job *rpc.HookJob, out *buildLog) (failure error) {
+	span := w.cfg.Tracer.Begin(job.Deployment, "hook")
+	defer func() { span.End(tracing.Failed(failure)) }()
 	hooks, argv := job.Run.Of(&job.App.Deploy.Hooks), job.Run.Command(&job.App.Deploy.Hooks)
 	if hooks == nil || len(argv) == 0 {
 		return starling.Invalidf("hook", "app %s has no hook %s", job.App.Name, job.Run.Name())

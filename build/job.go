@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
@@ -17,6 +18,7 @@ import (
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/metric"
 	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/tracing"
 )
 
 const (
@@ -55,7 +57,9 @@ func (w *Worker) build(ctx context.Context, job *rpc.Job) {
 	beside.Go(func() { w.heartbeats(jobCtx, job, list, cancel) })
 	streamed, stopStream := w.streamBeside(jobCtx, w.logOf(job), out, cancel)
 
-	done, tidyUp, err := w.make(jobCtx, job, out, list)
+	span := w.cfg.Tracer.Begin(job.Deployment, "build")
+	done, tidyUp, err := w.make(tracing.With(jobCtx, span), job, out, list)
+	span.End(tracing.Failed(err), slog.Int("attempt", job.Attempt))
 	if err != nil {
 		first, _, _ := strings.Cut(err.Error(), "\n") // the rest is from this log
 		out.printf("%s", first)
@@ -135,13 +139,17 @@ func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *dr
 	ctx, unwatch := guard.beside(ctx)
 	defer unwatch()
 
+	step := tracing.Step(ctx, "checkout")
 	got, cold, err := w.prepare(ctx, job, ws, out)
+	step.End(tracing.Failed(err))
 	if err != nil {
 		return nil, tidyUp, preferCause(ctx, err)
 	}
 	commits := w.mirrors.since(ctx, job.App.Source.Git, job.Since, got.id)
 	began := time.Now()
+	step = tracing.Step(ctx, "command")
 	epoch, err := w.runBuild(ctx, job, ws, guard, got, out)
+	step.End(tracing.Failed(err))
 	if err != nil {
 		return nil, tidyUp, err
 	}
@@ -153,7 +161,9 @@ func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *dr
 	if err := w.relocate(ctx, ws, spec.Output, out); err != nil {
 		return nil, tidyUp, preferCause(ctx, err)
 	}
+	step = tracing.Step(ctx, "upload")
 	p, err := w.pack(ctx, job, ws, epoch, list, out)
+	step.End(tracing.Failed(err))
 	if err != nil {
 		return nil, tidyUp, preferCause(ctx, err)
 	}

@@ -29,6 +29,7 @@ type Sink struct {
 	Attempt     int               `json:"attempt,omitempty"` // how often it has failed
 	NextTry     time.Time         `json:"next_try,omitzero"`
 	Unsealed    string            `json:"unsealed,omitempty"` // why its secret cannot be read
+	OldUntil    time.Time         `json:"old_until,omitzero"` // until when the secret before the last rotation counts
 	Secret      string            `json:"secret,omitempty"`   // in the answer to CreateSink only, if the server made one
 }
 

@@ -21,6 +21,7 @@ type claim struct {
 	deadline time.Time       // of the deployment; zero: none
 	base     starling.Digest // the release that it follows; zero: none
 	build    string          // deployment that built it
+	neededBy string          // deployment under way
 }
 
 // Claims is why the region's caches hold what they hold: deployments under way or queued,
@@ -129,7 +130,7 @@ func activeClaims(v raftfsm.View) []claim {
 		if d.Artifact.IsZero() {
 			continue
 		}
-		x := claim{artifact: d.Artifact, origin: originOf(v, d.Artifact), priority: WantUnderWay + d.Priority, deadline: d.Deadline}
+		x := claim{artifact: d.Artifact, origin: originOf(v, d.Artifact), priority: WantUnderWay + d.Priority, deadline: d.Deadline, neededBy: d.ID}
 		if g, ok := v.Goal(d.App); ok {
 			x.base = g.Artifact
 		}
@@ -157,7 +158,7 @@ func (c *Claims) Wants(dirs *Directories, self string) []rpc.Want {
 		if !ok || x.priority > n.priority || x.priority == n.priority && sooner(x.deadline, n.deadline) {
 			n.priority, n.deadline = x.priority, x.deadline
 		}
-		n.artifact = x.artifact
+		n.artifact, n.neededBy = x.artifact, cmp.Or(x.neededBy, n.neededBy)
 		n.origin, n.build = cmp.Or(n.origin, x.origin), cmp.Or(n.build, x.build)
 		if n.base.IsZero() && x.base != x.artifact {
 			n.base = x.base
@@ -175,7 +176,7 @@ func (c *Claims) Wants(dirs *Directories, self string) []rpc.Want {
 	out := make([]rpc.Want, 0, len(needs))
 	for d, n := range needs {
 		out = append(out, rpc.Want{
-			Artifact: d, Sources: dirs.sources(d, n.origin, self), Priority: n.priority, Deadline: n.deadline, Base: n.base, Build: n.build,
+			Artifact: d, Sources: dirs.sources(d, n.origin, self), Priority: n.priority, Deadline: n.deadline, Base: n.base, Build: n.build, Deployment: n.neededBy,
 		})
 	}
 	slices.SortFunc(out, func(a, b rpc.Want) int {

@@ -45,6 +45,8 @@ func operations() []operation {
 		{"GET", "/v1/join-tokens", operator}, {"POST", "/v1/join-tokens", operator}, {"DELETE", "/v1/join-tokens/{id}", operator},
 		{"GET", "/v1/webhooks", operator}, {"POST", "/v1/webhooks", operator}, {"DELETE", "/v1/webhooks/{name}", operator},
 		{"GET", "/v1/apps/{app}/secrets", viewer}, {"PUT", "/v1/apps/{app}/secrets/{name}", deployer}, {"DELETE", "/v1/apps/{app}/secrets/{name}", deployer},
+		{"GET", "/v1/operator/gossip/keyring", operator}, {"POST", "/v1/operator/gossip/keyring", operator},
+		{"POST", "/v1/webhooks/{name}/rotate", operator}, {"POST", "/v1/sinks/{name}/rotate", operator},
 		{"GET", "/v1/sinks", operator}, {"POST", "/v1/sinks", operator}, {"DELETE", "/v1/sinks/{name}", operator}, {"POST", "/v1/sinks/{name}/test", operator},
 		{"GET", "/v1/events", viewer}, {"GET", "/v1/metrics", viewer},
 		{"POST", "/v1/acl/reset", ""}, {"DELETE", "/v1/artifacts/{digest}", operator}, {"GET", "/v1/apps/{app}/quota", viewer}, {"PUT", "/v1/apps/{app}/quota", operator}, {"POST", "/v1/apps/{app}/move", operator},

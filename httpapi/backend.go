@@ -186,6 +186,13 @@ type Backend interface {
 	DeleteSink(ctx context.Context, actor, name string) error
 	TrySink(ctx context.Context, name string) (*starling.SinkTrial, error)
 
+	// Keys and secrets that change.
+
+	Keyring() (*starling.Keyring, error)
+	ChangeKeyring(ctx context.Context, actor string, c starling.KeyringChange) (*starling.Keyring, error)
+	RotateWebhook(ctx context.Context, actor, name string, r starling.SecretRotation) (*starling.RotatedSecret, error)
+	RotateSink(ctx context.Context, actor, name string, r starling.SecretRotation) (*starling.RotatedSecret, error)
+
 	// Callers and their tokens.
 
 	// Authenticate returns the live token with this secret, or ErrForbidden.

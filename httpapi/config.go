@@ -103,6 +103,7 @@ func New(conf Config) http.Handler {
 	a.registerOperator()
 	a.registerWebhooks()
 	a.registerSinks()
+	a.registerKeys()
 	a.registerSecrets()
 	a.registerRunning()
 	a.registerOpen()

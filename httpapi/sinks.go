@@ -28,6 +28,7 @@ type sinkDoc struct {
 	Attempt     int               `json:"attempt,omitempty" doc:"How often it has failed"`
 	NextTry     time.Time         `json:"next_try,omitzero"`
 	Unsealed    string            `json:"unsealed,omitempty" doc:"Why its secret cannot be read"`
+	OldUntil    time.Time         `json:"old_until,omitzero" doc:"Until when the secret before the last rotation counts"`
 }
 
 // issuedSinkDoc shows a sink's secret, this once.
@@ -40,7 +41,7 @@ func documentSink(s *starling.SinkStatus) sinkDoc {
 	p := s.Progress
 	return sinkDoc{
 		s.Name, s.Kind, s.To, s.Template, list(s.Notices), list(s.Apps), s.CreatedAt, s.Actor,
-		p.Delivered, p.Dropped, s.Pending, p.LastSuccess, p.LastError, p.LastErrorAt, s.Waiting, s.Attempt, s.NextTry, s.Unsealed,
+		p.Delivered, p.Dropped, s.Pending, p.LastSuccess, p.LastError, p.LastErrorAt, s.Waiting, s.Attempt, s.NextTry, s.Unsealed, s.OldUntil,
 	}
 }
 

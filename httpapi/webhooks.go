@@ -101,7 +101,7 @@ func notBelieved(err error) error {
 	}
 	return &Problem{
 		Status: http.StatusForbidden, Kind: "forbidden", Detail: err.Error(),
-		Hint: "give the sender the secret that starling webhook create has shown; if nobody has it any more, delete the webhook and create it again",
+		Hint: "give the sender the secret that starling webhook create has shown; if nobody has it any more, starling webhook rotate makes another",
 	}
 }
 
@@ -112,6 +112,7 @@ type webhookDoc struct {
 	Apps      []string             `json:"apps"`
 	CreatedAt time.Time            `json:"created_at"`
 	Actor     string               `json:"actor,omitempty"`
+	OldUntil  time.Time            `json:"old_until,omitzero" doc:"Until when the secret before the last rotation counts"`
 }
 
 // issuedWebhookDoc shows a webhook's secret, this once.
@@ -122,7 +123,7 @@ type issuedWebhookDoc struct {
 }
 
 func documentWebhook(w *starling.Webhook) webhookDoc {
-	return webhookDoc{w.Name, w.Kind, list(w.Apps), w.CreatedAt, w.Actor}
+	return webhookDoc{w.Name, w.Kind, list(w.Apps), w.CreatedAt, w.Actor, w.OldUntil}
 }
 
 type webhookName struct {

@@ -78,7 +78,10 @@ func open(conf Config, sc *serf.Config) (*Pool, error) {
 		failed:   make(chan struct{}),
 	}
 	p.node.Tags = maps.Clone(conf.Node.Tags)
-	tags, err := encodeTags(conf.Cluster, conf.Cell, &p.node, nil)
+	if conf.Cell == "" && conf.KeyringFile != "" && len(conf.Key) > 0 {
+		p.reserved[tagConfigured] = starling.GossipKeyID(conf.Key)
+	}
+	tags, err := encodeTags(conf.Cluster, conf.Cell, &p.node, p.reserved)
 	if err != nil {
 		return nil, err
 	}

@@ -79,6 +79,12 @@ func encodeTags(cluster, cell string, n *starling.Node, reserved map[string]stri
 	return tags, nil
 }
 
+// CheckMachine refuses a machine whose announcement would be too long for the gossip of a cell.
+func CheckMachine(cluster string, n *starling.Node) error {
+	_, err := encodeTags(cluster, "c10000", n, nil)
+	return err
+}
+
 // encodedTagBytes is the size of tags as Serf sends them: one magic byte and a msgpack map.
 func encodedTagBytes(tags map[string]string) (int, error) {
 	var buf bytes.Buffer

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/webhook"
@@ -16,6 +17,9 @@ type Target struct {
 	URL      string            `json:"url"`
 	Template string            `json:"template,omitempty"` // a template; see starling.NewSink
 	Secret   string            `json:"secret,omitempty"`
+	// Old signs beside Secret until OldUntil.
+	Old      string    `json:"old,omitempty"`
+	OldUntil time.Time `json:"old_until,omitzero"`
 }
 
 // maxStatusBytes is how long GitHub lets a status' description be.

@@ -81,7 +81,7 @@ func TestForms(t *testing.T) {
 		t.Helper()
 		n.Name, n.Secret = "x", "a token"
 		n.SetDefaults()
-		target := Target{n.Kind, n.URL, n.Template, n.Secret}
+		target := Target{Kind: n.Kind, URL: n.URL, Template: n.Template, Secret: n.Secret}
 		if err := target.Check(); err != nil {
 			t.Fatal(err)
 		}

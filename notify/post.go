@@ -124,7 +124,11 @@ func (p *Poster) Post(ctx context.Context, t *Target, m *Message, now time.Time)
 	}
 	if t.Kind == starling.SinkWebhook {
 		h.Set(webhook.HeaderTimestamp, strconv.FormatInt(now.Unix(), 10))
-		h.Set(webhook.HeaderSignature, webhook.Sign(t.Secret, m.ID, now, body))
+		signatures := webhook.Sign(t.Secret, m.ID, now, body)
+		if now.Before(t.OldUntil) {
+			signatures += " " + webhook.Sign(t.Old, m.ID, now, body)
+		}
+		h.Set(webhook.HeaderSignature, signatures)
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, to, bytes.NewReader(body))
 	if err != nil {

@@ -46,6 +46,7 @@ type Config struct {
 	Gossip  *GossipBlock  `hcl:"gossip,block"`
 	Limits  *LimitsBlock  `hcl:"limits,block"`
 	Tuning  *TuningBlock  `hcl:"transport,block"`
+	Traces  *TracesBlock  `hcl:"traces,block"`
 
 	reloads  *Reloads       // nil: the process keeps the settings of its start
 	source   *source        // nil: no file
@@ -221,6 +222,9 @@ func (c *Config) resolvePaths(dir string) {
 	}
 	if c.Server != nil {
 		abs(&c.Server.SealKeyFile)
+	}
+	if c.Traces != nil {
+		abs(&c.Traces.CA)
 	}
 	abs(&c.DataDir)
 	abs(&c.JoinTokenFile)

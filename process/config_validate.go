@@ -94,6 +94,9 @@ func (s *settings) checkKeysAndPaths() error {
 	if info, err := os.Stat(s.dataDir); err == nil && !info.IsDir() {
 		return starling.Invalidf("data_dir", "%s is a file: name a folder", s.dataDir)
 	}
+	if _, err := s.collector(); err != nil {
+		return err
+	}
 	if !s.onlyMachine || s.seeksServers {
 		if _, err := s.gossip.readKey(); err != nil {
 			return ofField("gossip.key_file", err)

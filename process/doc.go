@@ -13,5 +13,6 @@
 //     without servers. peers.go: the members that it knows.
 //   - certificates*.go: what the process holds, and the loops that read it again, renew it and tell the leader.
 //   - servers.go: the way to any server of the region. secrets.go: keys of what servers seal.
+//   - gossipkey.go: the agent file's key beside the keyring.
 //   - heap.go: when a server collects garbage. metrics.go: what all roles tell Prometheus, and where.
 package process

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -191,6 +192,11 @@ func (pl *place) register(ctx context.Context, tags map[string]string) (rpc.Tick
 
 // offerTags asks the servers to record other tags; any goroutine may. A field error says that they refuse.
 func (pl *place) offerTags(ctx context.Context, tags map[string]string) error {
+	node := pl.p.node(starling.RoleMachine)
+	node.Tags = tags
+	if err := membership.CheckMachine(pl.p.Credentials().Identity.Cluster, &node); err != nil {
+		return starling.Invalidf("machine.tags", "%s", strings.TrimPrefix(err.Error(), "tags: "))
+	}
 	ctx, cancel := context.WithTimeout(ctx, offerTagsWithin)
 	defer cancel()
 	_, err := pl.register(ctx, tags)

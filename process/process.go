@@ -19,6 +19,7 @@ import (
 	"github.com/starlingdeploy/starling/membership"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/tracing"
 	"github.com/starlingdeploy/starling/transport"
 )
 
@@ -33,7 +34,6 @@ type Process struct {
 	wallet    wallet
 	revoked   *pki.Revocations // of this region
 	endpoint  *transport.Endpoint
-	gossipKey []byte            // the region's; nil where pool is
 	pool      *membership.Pool  // the region's; nil: a machine that is in its cell's only
 	peers     *peers            // of a machine; nil: it is none
 	members   pool              // whom this process knows: pool or peers
@@ -49,10 +49,12 @@ type Process struct {
 	releases blobcache.Source                      // what the machine role holds, for the cache role to serve
 	account  func(starling.Digest) ([]byte, error) // and how it came here
 
-	live      atomic.Pointer[settings] // as last reloaded, where cfg is as at the start; good for the fields of isLive only
-	followers []follower               // of reloads
-	download  *blobcache.Limit         // of blobs
-	place     *place                   // of a machine; nil: it is none
+	live          atomic.Pointer[settings] // as last reloaded, where cfg is as at the start; good for the fields of isLive only
+	configuredKey atomic.Pointer[[]byte]   // the gossip key that the agent file names; nil where pool is
+	tracer        *tracing.Tracer
+	followers     []follower       // of reloads
+	download      *blobcache.Limit // of blobs
+	place         *place           // of a machine; nil: it is none
 }
 
 // New opens the ports, HTTP first so that the gossip can tell its address. Config.Finish comes before it.
@@ -60,6 +62,9 @@ func New(conf *Config, log *slog.Logger) (_ *Process, err error) {
 	cfg := conf.settings
 	p := &Process{cfg: cfg, log: log, revoked: pki.NewRevocations(cfg.region), apps: http.NewServeMux(), metrics: prometheus.NewRegistry()}
 	p.live.Store(cfg)
+	if err := p.newTracer(); err != nil {
+		return nil, err
+	}
 	if err := p.openWallet(); err != nil {
 		return nil, err
 	}
@@ -81,10 +86,7 @@ func New(conf *Config, log *slog.Logger) (_ *Process, err error) {
 		p.members = p.peers
 	}
 	if !cfg.onlyMachine {
-		if p.gossipKey, err = cfg.gossip.readKey(); err != nil {
-			return nil, err
-		}
-		if p.pool, err = p.openRegion(p.gossipKey, p.ownRoles()...); err != nil {
+		if err := p.joinRegion(); err != nil {
 			return nil, err
 		}
 		if p.peers == nil {
@@ -111,7 +113,7 @@ func (p *Process) ownRoles() []starling.Role {
 func (p *Process) openRegion(key []byte, roles ...starling.Role) (*membership.Pool, error) {
 	return membership.Start(membership.Config{
 		Cluster: p.Credentials().Identity.Cluster, Node: p.node(roles...), Bind: p.cfg.gossipAddr, Advertise: p.cfg.advertise,
-		Key: key, KeyringFile: filepath.Join(p.cfg.dataDir, "keyring.json"), Join: p.live.Load().join,
+		Key: key, KeyringFile: p.cfg.keyringFile(), Join: p.live.Load().join,
 		PeersFile: filepath.Join(p.cfg.dataDir, "peers.json"), Logger: p.log.With("part", "gossip"),
 	})
 }

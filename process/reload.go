@@ -36,7 +36,8 @@ type Reloaded struct {
 func isLive(field string) bool {
 	switch field {
 	case "log_level", "join", "servers", "regions", "limits.upload", "limits.download", "gossip.key", "gossip.key_file",
-		"server.history.keep", "server.history.max_age", "server.seal_key_file", "cache.max_bytes", "cache.egress", "worker.slots", "machine.tags":
+		"server.history.keep", "server.history.max_age", "server.seal_key_file", "cache.max_bytes", "cache.egress", "worker.slots", "machine.tags",
+		"traces.endpoint", "traces.headers", "traces.ca", "traces.machines_per_cell":
 		return true
 	}
 	return false
@@ -149,6 +150,9 @@ func (r *reloader) take(ctx context.Context, out *Reloaded) error {
 	}
 	if err := r.p.ReloadCertificates(); err != nil {
 		out.Failed = append(out.Failed, err.Error())
+	}
+	if r.p.pool != nil {
+		r.p.rereadGossipKey(out)
 	}
 	out.Restart = append(out.Restart, restart...)
 	return nil

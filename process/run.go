@@ -46,6 +46,7 @@ func Run(ctx context.Context, conf *Config, log *slog.Logger, ready func(*Proces
 	defer cancel()
 	p.stop = cancel
 	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { p.tracer.Run(ctx); return nil })
 	starting := p.startRoles(ctx, g)
 	if enrolment != nil {
 		g.Go(func() error { return p.renewCertificate(ctx, enrolment) })

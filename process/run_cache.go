@@ -52,7 +52,7 @@ func (p *Process) runCache(ctx context.Context, g *errgroup.Group) error {
 			m, _, err := p.verify(envelope, artifact)
 			return m, err
 		},
-		OutBytes: server.OutBytes, Egress: egress, Patcher: patcher, ReadBase: others.Chunk, Logger: log,
+		OutBytes: server.OutBytes, Egress: egress, Tracer: p.tracer, Patcher: patcher, ReadBase: others.Chunk, Logger: log,
 	})
 	g.Go(func() error {
 		parts, ctx := errgroup.WithContext(ctx)

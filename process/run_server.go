@@ -72,7 +72,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 		History: cfg.history, Replicas: p.cfg.replicas, TakeoverAfter: cfg.takeoverAfter,
 		Drop: p.Caches.Drop, ResetFile: filepath.Join(p.cfg.dataDir, starling.ResetFile),
 		CellMax: cfg.cellMax, CellQuiet: cfg.cellQuiet, CellKey: p.cellKey, DialCell: p.dialCell, DialApp: p.dialApp, SignFeed: p.signFeed,
-		SealKeys: p.sealKeys, Confidant: confidant{p}, NotifyLocal: cfg.notifyLocal,
+		Keys: p.pool, Tracer: p.tracer, SealKeys: p.sealKeys, Confidant: confidant{p}, NotifyLocal: cfg.notifyLocal,
 		Enrolment: enrolment, Revoked: p.revoke, Metrics: p.metrics, Logger: p.log.With("part", "control"),
 	})
 	if err == nil {
@@ -172,9 +172,9 @@ func (p *Process) signFeed(feed *rpc.Feed) (json.RawMessage, error) {
 	return cell.SignFeed(feed, p.Credentials())
 }
 
-// cellKey derives the gossip key of one of the region's cells from the one in the configuration.
+// cellKey derives the gossip key of one of the region's cells from the one that the region uses.
 func (p *Process) cellKey(cell string, epoch uint64) ([]byte, error) {
-	return cellKey(p.gossipKey, p.cfg.region, cell, epoch)
+	return cellKey(p.pool.OwnKeys()[0], p.cfg.region, cell, epoch)
 }
 
 func (p *Process) dialControl(ctx context.Context, addr string) (net.Conn, error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -43,14 +44,14 @@ func (p *Process) secretsVia(m *cell.Member) func(context.Context, string, map[s
 // maxSealKeys bounds the keys of a seal_key_file: each is tried on whatever another one has sealed.
 const maxSealKeys = 16
 
-// sealKeys returns what a region's secrets are sealed with, the newest first, and the gossip key last, which may be all there
+// sealKeys returns what a region's secrets are sealed with, the newest first, and the gossip keys last, which may be all there
 // is: so nobody has to hand out another secret. The file is read each time: a new key needs no restart.
 func (p *Process) sealKeys(region string) ([][]byte, error) {
 	keys, err := readSealKeys(p.live.Load().server.sealKeyFile)
 	if err != nil {
 		return nil, err
 	}
-	keys = append(keys, p.gossipKey)
+	keys = slices.Concat(keys, p.pool.OwnKeys(), [][]byte{*p.configuredKey.Load()})
 	for i := range keys {
 		if keys[i], err = secretKey(keys[i], region); err != nil {
 			return nil, fmt.Errorf("server.seal_key_file: %w", err)

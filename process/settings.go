@@ -7,6 +7,7 @@ import (
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/raftnode"
 	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/tracing"
 )
 
 // settings is what an agent file comes to: every text in it is read, and every default in its place. Config.Finish makes
@@ -47,6 +48,9 @@ type settings struct {
 	disableGRO        bool
 	receiveCoalesce   time.Duration
 	streamWindowBytes int // 0: transport's default
+
+	traces       *tracing.Collector // without its Transport; nil: off
+	tracesCAFile string
 
 	// Nil: the process does not have the role.
 	server  *serverSettings

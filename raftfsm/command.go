@@ -79,6 +79,8 @@ const (
 	TypeJoinTokenRevoke  Type = "jointoken.revoke"
 	TypeWebhookCreate    Type = "webhook.create"
 	TypeWebhookDelete    Type = "webhook.delete"
+	TypeWebhookRotate    Type = "webhook.rotate"
+	TypeSinkRotate       Type = "sink.rotate"
 	TypeSinkCreate       Type = "sink.create"
 	TypeSinkDelete       Type = "sink.delete"
 	TypeSinkProgress     Type = "sink.progress"

@@ -52,6 +52,8 @@ var commands = map[Type]struct {
 	TypeJoinTokenRevoke:  {FirstLevel, on((*tx).joinTokenRevoke)},
 	TypeWebhookCreate:    {FirstLevel, on((*tx).webhookCreate)},
 	TypeWebhookDelete:    {FirstLevel, on((*tx).webhookDelete)},
+	TypeWebhookRotate:    {LevelUpkeep, on((*tx).webhookRotate)},
+	TypeSinkRotate:       {LevelUpkeep, on((*tx).sinkRotate)},
 	TypeSinkCreate:       {FirstLevel, on((*tx).sinkCreate)},
 	TypeSinkDelete:       {FirstLevel, on((*tx).sinkDelete)},
 	TypeSinkProgress:     {FirstLevel, on((*tx).sinkProgress)},

@@ -188,6 +188,8 @@ type Want struct {
 	// from its chunks crosses between regions as patches.
 	Base  starling.Digest `json:"base,omitzero"`
 	Build string          `json:"build,omitempty"` // deployment whose draft became this artifact
+	// Deployment is one under way that needs it, for traces.
+	Deployment string `json:"deployment,omitempty"`
 }
 
 // WantDraft is a build under way elsewhere whose chunks may be fetched ahead of their

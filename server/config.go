@@ -17,6 +17,7 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/raftnode"
 	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/tracing"
 )
 
 // Config is what a server needs of the others. Fields without a default are required.
@@ -91,6 +92,10 @@ type Config struct {
 
 	// SealKeys are for what apps, webhooks and sinks must keep secret. Nil: there are none.
 	SealKeys SealKeys
+	// Keys is the keyring of the gossip. Nil: it cannot be changed here.
+	Keys Keys
+	// Tracer gets the spans of deployments. Nil: nobody does.
+	Tracer *tracing.Tracer
 	// Confidant speaks with machines about secrets. Nil: they get none here.
 	Confidant Confidant
 	// NotifyLocal lets notifications go to this host, and by plain HTTP: for tests.

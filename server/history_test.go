@@ -255,7 +255,11 @@ func TestARetryOfWhatIsArchived(t *testing.T) {
 	if _, _, err := submit("east-two", "east-0"); !reusedKeyOf(err, "east-0") {
 		t.Errorf("the same key for another app: %v", err)
 	}
-	lead.s.cfg.History.Keep = 200
+	less := lead.s.cfg.History
+	less.Keep = 200
+	if err := lead.s.SetHistory(less); err != nil {
+		t.Fatal(err)
+	}
 	b.tidy(lead)
 	if _, ok := b.server.Deployment("east-0"); ok {
 		t.Fatal("the oldest is still there")

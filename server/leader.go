@@ -97,7 +97,7 @@ func (s *Server) runTerm(ctx context.Context, changed <-chan struct{}) error {
 	if err != nil {
 		return fmt.Errorf("barrier: %w", err)
 	}
-	t := newTerm(ctx, s)
+	t, first := newTerm(ctx, s), s.cfg.FSM.View().Index()
 	s.setTerm(t)
 	defer s.setTerm(nil)
 	s.cfg.Logger.Info("leading", "region", s.cfg.Region, "name", s.cfg.Name)
@@ -118,6 +118,7 @@ func (s *Server) runTerm(ctx context.Context, changed <-chan struct{}) error {
 	g.Go(func() error { return t.chore(ctx, "an app cannot move here yet; retrying", t.welcome) })
 	g.Go(func() error { return t.keepLogs(ctx) })
 	g.Go(func() error { return t.notify(ctx) })
+	g.Go(func() error { return t.trace(ctx, first) })
 	g.Go(func() error {
 		defer cancel()
 		for {

@@ -36,10 +36,9 @@ func defaultNotifyPace() notifyPace {
 
 // teller tells one sink, in the order of events, each until it is taken or given up.
 type teller struct {
-	t      *term
-	sink   *starling.Sink
-	target notify.Target
-	stop   context.CancelFunc
+	t    *term
+	sink *starling.Sink
+	stop context.CancelFunc
 
 	mu      sync.Mutex
 	at      starling.SinkProgress
@@ -113,7 +112,7 @@ func (t *term) setTellers(ctx context.Context, sinks []*starling.Sink, running *
 			continue
 		}
 		tl := &teller{t: t, sink: k, at: k.Progress}
-		if err := t.s.open("sink "+k.Name, k.Sealed, &tl.target); err != nil {
+		if err := t.s.open("sink "+k.Name, k.Sealed, new(notify.Target)); err != nil {
 			continue // Sinks says so
 		}
 		tctx, stop := context.WithCancel(ctx)
@@ -205,7 +204,7 @@ func (tl *teller) pass(e *starling.Event) {
 func (tl *teller) tell(ctx context.Context, m *notify.Message) bool {
 	pace := tl.t.s.pace
 	for failures := 0; ; failures++ {
-		err := tl.t.s.poster.Post(ctx, &tl.target, m, tl.t.now())
+		err := tl.post(ctx, m)
 		if ctx.Err() != nil {
 			return false
 		}

@@ -340,7 +340,7 @@ func TestSealed(t *testing.T) {
 	}
 	one, other, none := newBench(t, "us", key("a")).server, newBench(t, "us", key("b")).server, newBench(t, "us", nil).server
 	abroad := newBench(t, "eu", key("a")).server
-	sealed, err := one.seal("webhook x", hookSecrets{"a secret"})
+	sealed, err := one.seal("webhook x", hookSecrets{Secret: "a secret"})
 	if err != nil || strings.Contains(string(sealed), "a secret") {
 		t.Fatalf("%q, %v", sealed, err)
 	}
@@ -361,7 +361,7 @@ func TestSealed(t *testing.T) {
 			t.Errorf("%s: it opened", name)
 		}
 	}
-	if _, err := none.seal("webhook x", hookSecrets{"a secret"}); err != nil {
+	if _, err := none.seal("webhook x", hookSecrets{Secret: "a secret"}); err != nil {
 		t.Error(err)
 	}
 }

@@ -40,6 +40,7 @@ type Server struct {
 	confirms  confirmations
 	rpc       http.Handler
 	enrolling chan struct{} // holds a token for each enrolment under way
+	rekeying  sync.Mutex    // held while the keyring changes
 	poster    *notify.Poster
 	pace      notifyPace
 	told      toldEndpoints

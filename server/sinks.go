@@ -2,15 +2,12 @@ package server
 
 import (
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
-	"io"
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/notify"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/webhook"
 )
 
 func (s *Server) CreateSink(ctx context.Context, actor string, n starling.NewSink) (*starling.IssuedSink, error) {
@@ -20,11 +17,10 @@ func (s *Server) CreateSink(ctx context.Context, actor string, n starling.NewSin
 	}
 	made := ""
 	if n.Kind == starling.SinkWebhook && n.Secret == "" {
-		key := make([]byte, hookSecretBytes)
-		if _, err := io.ReadFull(s.cfg.Rand, key); err != nil {
-			return nil, fmt.Errorf("make a secret: %w", err)
+		var err error
+		if made, err = s.newSigningSecret(); err != nil {
+			return nil, err
 		}
-		made = webhook.SecretPrefix + base64.StdEncoding.EncodeToString(key)
 		n.Secret = made
 	}
 	target := notify.Target{Kind: n.Kind, URL: n.URL, Template: n.Template, Secret: n.Secret}

@@ -19,6 +19,7 @@ const hookSecretBytes = 32
 // hookSecrets is what a webhook keeps sealed.
 type hookSecrets struct {
 	Secret string `json:"secret"`
+	Old    string `json:"old,omitempty"` // counts until the webhook's OldUntil
 }
 
 func (s *Server) Webhooks() []*starling.Webhook { return s.cfg.FSM.View().Webhooks() }
@@ -35,7 +36,7 @@ func (s *Server) CreateWebhook(ctx context.Context, actor string, n starling.New
 		}
 		secret = text
 	}
-	sealed, err := s.seal("webhook "+n.Name, hookSecrets{secret})
+	sealed, err := s.seal("webhook "+n.Name, hookSecrets{Secret: secret})
 	if err != nil {
 		return nil, err
 	}
@@ -61,11 +62,11 @@ func (s *Server) ReceivePush(ctx context.Context, name string, h http.Header, bo
 	if !ok {
 		return nil, fmt.Errorf("webhook %.80q: %w in region %s", name, starling.ErrNotFound, s.cfg.Region)
 	}
-	var secrets hookSecrets
-	if err := s.open("webhook "+hook.Name, hook.Sealed, &secrets); err != nil {
-		return nil, err
-	}
-	id, err := webhook.Verify(hook.Kind, secrets.Secret, h, body, s.cfg.Now())
+	var id string
+	err := s.believe(hook, func(secret string) (err error) {
+		id, err = webhook.Verify(hook.Kind, secret, h, body, s.cfg.Now())
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -110,11 +111,7 @@ func (s *Server) PlausiblePush(name string, h http.Header) error {
 	if !ok {
 		return nil // made a moment ago, it may not be known here yet: ReceivePush says so if there is none
 	}
-	var secrets hookSecrets
-	if err := s.open("webhook "+hook.Name, hook.Sealed, &secrets); err != nil {
-		return err
-	}
-	return webhook.Plausible(hook.Kind, secrets.Secret, h, s.cfg.Now())
+	return s.believe(hook, func(secret string) error { return webhook.Plausible(hook.Kind, secret, h, s.cfg.Now()) })
 }
 
 // pushTo submits a verified push at the home of an app.

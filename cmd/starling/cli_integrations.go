@@ -38,15 +38,16 @@ func webhookCommand() *cobra.Command {
 	create.Long = "Lets pushes deploy the apps whose source.git and source.branch are what was pushed to. With " + envSecret +
 		" in the environment, such as a signing token that GitLab has made, that is the secret."
 	return group("webhook", "Pushes to repositories that deploy", create,
+		rotateSecretCommand("Give a webhook another secret; the old one is believed for a while", (*client.Client).RotateWebhook),
 		apiCommand("list", "List webhooks, without their secrets", exactArgs(0),
 			func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
 				hooks, err := c.Webhooks(cmd.Context())
 				if err != nil {
 					return err
 				}
-				return a.show(cmd, hooks, "WEBHOOK\tKIND\tAPPS\tPATH\tSINCE", func(row func(...any)) {
+				return a.show(cmd, hooks, "WEBHOOK\tKIND\tAPPS\tPATH\tSINCE\tOLD SECRET", func(row func(...any)) {
 					for _, w := range hooks {
-						row(w.Name, w.Kind, orAll(w.Apps), "/v1/hooks/"+w.Name, w.CreatedAt.Format(time.DateTime))
+						row(w.Name, w.Kind, orAll(w.Apps), "/v1/hooks/"+w.Name, w.CreatedAt.Format(time.DateTime), oldSecretText(w.OldUntil))
 					}
 				})
 			}),
@@ -84,6 +85,7 @@ func notifyCommand() *cobra.Command {
 	create.Long = "Tells a webhook, Slack, GitHub or GitLab what becomes of deployments. A token of GitHub or GitLab is taken from " + envSecret +
 		" in the environment; what signs a webhook is made and printed, or taken from there too."
 	return group("notify", "Who is told of deployments", create,
+		rotateSecretCommand("Give a sink another secret; the old one signs beside it for a while", (*client.Client).RotateSink),
 		apiCommand("list", "Show who is told, and how far they have been told", exactArgs(0), listSinks),
 		apiCommand("test NAME", "Send somebody one message now, and say what became of it", exactArgs(1), trySink),
 		apiCommand("delete NAME", "Tell somebody no more", exactArgs(1),
@@ -113,7 +115,7 @@ func listSinks(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) er
 	if err != nil {
 		return err
 	}
-	return a.show(cmd, sinks, "SINK\tKIND\tTO\tAPPS\tDELIVERED\tPENDING\tDROPPED\tLAST SUCCESS\tTROUBLE", func(row func(...any)) {
+	return a.show(cmd, sinks, "SINK\tKIND\tTO\tAPPS\tDELIVERED\tPENDING\tDROPPED\tLAST SUCCESS\tTROUBLE\tOLD SECRET", func(row func(...any)) {
 		for _, k := range sinks {
 			last, trouble := "never", "none"
 			if !k.LastSuccess.IsZero() {
@@ -127,7 +129,7 @@ func listSinks(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) er
 			case k.LastError != "":
 				trouble = fmt.Sprintf("at %s: %s", k.LastErrorAt.Format(time.DateTime), k.LastError)
 			}
-			row(k.Name, k.Kind, k.To, orAll(k.Apps), k.Delivered, k.Pending, k.Dropped, last, trouble)
+			row(k.Name, k.Kind, k.To, orAll(k.Apps), k.Delivered, k.Pending, k.Dropped, last, trouble, oldSecretText(k.OldUntil))
 		}
 	})
 }

@@ -43,7 +43,7 @@ func operatorCommand() *cobra.Command {
 			apiCommand("save FILE", "Save the region's state", exactArgs(1), saveSnapshot),
 			apiCommand("restore FILE", "Put a saved state in place of the region's", exactArgs(1), restoreSnapshot),
 			inspectCommand()),
-		group("gossip", "The gossip's encryption", group("keyring", "Its keys", generate), rotateCellCommand()),
+		group("gossip", "The gossip's encryption", keyringCommand(generate), rotateCellCommand()),
 		apiCommand("reseal", "Seal the region's secrets with the first key of the servers' seal_key_file", exactArgs(0), reseal))
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -101,6 +102,7 @@ func TestReloadOnEveryRole(t *testing.T) {
 	c.cells(api, func(sizes []int) bool { return sum(sizes) == 1 })
 	reload := func(p *world.Proc, want string, fromTo ...string) {
 		t.Helper()
+		c.awaitLog(p, "running")
 		editAgentFile(t, p, fromTo...)
 		doc.run("starling agent validate "+usualAgentFile, usualAgentFile, p.Config)
 		if out := doc.run(reloadLine, usualAgentFile, p.Config); out != want {
@@ -194,6 +196,34 @@ func TestReloadOnEveryRole(t *testing.T) {
 		return nil
 	})
 	c.deploy(api, "reloaded", r.commit(release("v2", true)), starling.PhaseSucceeded)
+}
+
+func TestReloadAddsARegion(t *testing.T) {
+	t.Parallel()
+	w, err := world.New("/proc/self/exe", t.TempDir(), world.Size{Regions: 2, Servers: 1, Together: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Close()
+	c := &cluster{t: t, w: w}
+	var undo []func()
+	for _, p := range w.Procs {
+		undo = append(undo, editAgentFile(t, p, "regions = {\n", "regions = {\n#"))
+	}
+	if err := w.Start(); err != nil {
+		t.Fatal(err)
+	}
+	for i, p := range w.Procs {
+		c.awaitLog(p, "msg=running")
+		c.awaitLog(p, "msg=leading")
+		undo[i]()
+		wantLines(t, mustCLI(t, "agent", "reload", "--config", p.Config), "taken: regions")
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if _, err := w.Ready(ctx); err != nil { // each sees the other
+		t.Fatal(err)
+	}
 }
 
 // startRelative runs a process anew from the world's folder, with a relative --config and the --data-dir elsewhere.

@@ -1,0 +1,35 @@
+package blobcache
+
+import "log/slog"
+
+// traceFor begins a job's span when a deployment comes to want its artifact, and ends that of the one before.
+func (r *Replicator) traceFor(j *job, deployment string) {
+	if j.deployment != deployment {
+		j.endSpan()
+		j.deployment, j.span = deployment, r.cfg.Tracer.Begin(deployment, "replicate")
+	}
+}
+
+// endSpans ends the spans of jobs whose share is here.
+func (r *Replicator) endSpans() {
+	if !r.cfg.Tracer.On() {
+		return
+	}
+	for _, j := range r.jobs {
+		if j.span != nil && j.hold().Complete {
+			j.endSpan()
+		}
+	}
+}
+
+func (j *job) endSpan() {
+	if j.span == nil {
+		return
+	}
+	complete, failure := j.hold().Complete, ""
+	if !complete {
+		failure = j.problem
+	}
+	j.span.End(failure, slog.Bool("complete", complete), slog.Int("chunks", max(j.total, 0)), slog.Int64("bytes.wan", j.wanBytes))
+	j.span = nil
+}

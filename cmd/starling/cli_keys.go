@@ -1,0 +1,118 @@
+package main
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/client"
+)
+
+const maxKeyFileBytes = 1 << 10
+
+func keyringCommand(generate *cobra.Command) *cobra.Command {
+	return group("keyring", "Its keys", generate,
+		apiCommand("list", "Show which keys the region's servers, caches and workers have", exactArgs(0),
+			func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
+				ring, err := c.Keyring(cmd.Context())
+				if err != nil {
+					return err
+				}
+				return showKeyring(cmd, a, ring)
+			}),
+		keyStepCommand(starling.KeyInstall, "Give all members a further key to decrypt with"),
+		keyStepCommand(starling.KeyUse, "Have all members encrypt with an installed key; cells and sealed secrets follow"),
+		keyStepCommand(starling.KeyRemove, "Take a key from all members; keep it with the backups of its time"))
+}
+
+func keyStepCommand(step starling.KeyStep, short string) *cobra.Command {
+	c := apiCommand(string(step)+" KEY", short, exactArgs(1), func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
+		key, err := readKeyArgument(cmd.InOrStdin(), args[0])
+		if err != nil {
+			return usageError{err}
+		}
+		ring, err := c.ChangeKeyring(cmd.Context(), starling.KeyringChange{Step: step, Key: key})
+		if err != nil {
+			return err
+		}
+		return showKeyring(cmd, a, ring)
+	})
+	c.Long = short + ".\nKEY is a file with the key, - for standard input, the key itself, or the ID that list shows."
+	return c
+}
+
+// readKeyArgument returns the key or the ID that an argument is, or names the file of.
+func readKeyArgument(in io.Reader, arg string) (string, error) {
+	if arg != "-" {
+		f, err := os.Open(arg)
+		if _, notKey := base64.StdEncoding.DecodeString(arg); errors.Is(err, fs.ErrNotExist) && notKey == nil { // an ID is base64 too
+			return arg, nil
+		}
+		if err != nil {
+			return "", err
+		}
+		defer f.Close() // only read
+		in = f
+	}
+	text, err := io.ReadAll(io.LimitReader(in, maxKeyFileBytes))
+	return string(text), err
+}
+
+func showKeyring(cmd *cobra.Command, a *apiFlags, ring *starling.Keyring) error {
+	of := func(n int) string { return fmt.Sprintf("%d/%d", n, ring.Members) }
+	err := a.show(cmd, ring, "KEY\tINSTALLED\tIN USE\tIN AGENT FILES", func(row func(...any)) {
+		for _, k := range ring.Keys {
+			row(k.ID, of(k.Installed), of(k.InUse), of(k.Configured))
+		}
+	})
+	for _, w := range ring.Warnings {
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
+	}
+	return err
+}
+
+// rotateSecretCommand is the rotate of webhooks and of sinks.
+func rotateSecretCommand(short string, rotate func(*client.Client, context.Context, string, starling.SecretRotation) (*starling.RotatedSecret, error)) *cobra.Command {
+	var r starling.SecretRotation
+	c := apiCommand("rotate NAME", short, exactArgs(1), func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
+		if !r.Finish {
+			r.Secret = os.Getenv(envSecret)
+		}
+		out, err := rotate(c, cmd.Context(), args[0], r)
+		if err != nil {
+			return err
+		}
+		if a.json {
+			return printJSON(cmd.OutOrStdout(), out)
+		}
+		text := "the old secret no longer counts"
+		if !out.OldUntil.IsZero() {
+			text = "the old secret counts until " + out.OldUntil.Format(time.DateTime+" MST")
+		}
+		if out.Secret != "" {
+			text += "\nsecret, shown only now: " + out.Secret
+		}
+		_, err = fmt.Fprintln(cmd.OutOrStdout(), text)
+		return err
+	})
+	c.Long = short + ".\nThe new secret is taken from " + envSecret + " in the environment, or else made and printed once."
+	c.Flags().StringVar(&r.Overlap, "overlap", "", "for how long the old secret counts too, 0s to 720h (default 24h)")
+	c.Flags().BoolVar(&r.Finish, "finish", false, "end the overlap now, and keep the secret")
+	return c
+}
+
+// oldSecretText is until when an old secret counts, for a table.
+func oldSecretText(until time.Time) string {
+	if time.Now().After(until) {
+		return "none"
+	}
+	return "until " + until.Format(time.DateTime)
+}

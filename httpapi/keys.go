@@ -1,0 +1,54 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/starlingdeploy/starling"
+)
+
+func (a *api) registerKeys() {
+	register(a, route{
+		method: http.MethodGet, path: "/v1/operator/gossip/keyring", id: "list-gossip-keys", summary: "Ask the region's servers, caches and workers for the IDs of their gossip keys",
+		role: starling.ACLOperator,
+	}, func(context.Context, *none) (*answer[*starling.Keyring], error) {
+		ring, err := a.Backend.Keyring()
+		return &answer[*starling.Keyring]{a.Backend.Leader().Index, ring}, err
+	})
+	register(a, route{
+		method: http.MethodPost, path: "/v1/operator/gossip/keyring", id: "change-gossip-keys", summary: "Install, use or remove a gossip key in the whole region",
+		role: starling.ACLOperator, place: atLeader, body: starling.KeyringChange{}, keyed: true,
+	}, func(ctx context.Context, _ *none) (*answer[*starling.Keyring], error) {
+		c := callOf(ctx)
+		var change starling.KeyringChange
+		if err := decode(c.body, &change); err != nil {
+			return nil, err
+		}
+		ring, err := a.Backend.ChangeKeyring(ctx, c.actor, change)
+		return &answer[*starling.Keyring]{a.Backend.Leader().Index, ring}, err
+	})
+	register(a, route{
+		method: http.MethodPost, path: "/v1/webhooks/{name}/rotate", id: "rotate-webhook", summary: "Give a webhook another secret; the old one is believed for a while",
+		role: starling.ACLOperator, place: atLeader, body: starling.SecretRotation{},
+	}, func(ctx context.Context, in *webhookName) (*secret[*starling.RotatedSecret], error) {
+		return rotateSecret(ctx, in.Name, a.Backend.RotateWebhook)
+	})
+	register(a, route{
+		method: http.MethodPost, path: "/v1/sinks/{name}/rotate", id: "rotate-sink", summary: "Give a sink another secret; the old one signs beside it for a while",
+		role: starling.ACLOperator, place: atLeader, body: starling.SecretRotation{},
+	}, func(ctx context.Context, in *sinkName) (*secret[*starling.RotatedSecret], error) {
+		return rotateSecret(ctx, in.Name, a.Backend.RotateSink)
+	})
+}
+
+type secretRotator func(ctx context.Context, actor, name string, r starling.SecretRotation) (*starling.RotatedSecret, error)
+
+func rotateSecret(ctx context.Context, name string, rotate secretRotator) (*secret[*starling.RotatedSecret], error) {
+	c := callOf(ctx)
+	var r starling.SecretRotation
+	if err := decode(c.body, &r); err != nil {
+		return nil, err
+	}
+	out, err := rotate(ctx, c.actor, name, r)
+	return &secret[*starling.RotatedSecret]{"no-store", out}, err
+}

@@ -1,0 +1,162 @@
+package membership
+
+import (
+	"cmp"
+	"encoding/base64"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/memberlist"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// tagConfigured is the reserved tag with the ID of the key in a member's agent file. Servers without it are of a version
+// that derives other keys from that one, whichever is in use.
+const tagConfigured = "key"
+
+// OwnKeys returns this member's keys, the one in use first.
+func (p *Pool) OwnKeys() [][]byte {
+	if p.ring == nil {
+		return nil
+	}
+	return slices.Clone(p.ring.GetKeys())
+}
+
+// SetConfigured tells the others which key stands in the place of Config.Key now. The keyring stays as it is.
+func (p *Pool) SetConfigured(key []byte) error {
+	return p.SetTag(tagConfigured, starling.GossipKeyID(key))
+}
+
+// Keyring asks all members for their keys. That some do not answer is a warning.
+func (p *Pool) Keyring() (*starling.Keyring, error) {
+	r, err := p.Keys()
+	if err != nil && r.Answered == 0 {
+		return nil, err
+	}
+	out := &starling.Keyring{Members: r.Members, Warnings: []string{}}
+	if err != nil {
+		out.Warnings = append(out.Warnings, r.explain(err).Error())
+	}
+	keys := map[string]starling.GossipKey{}
+	for text, n := range r.Keys {
+		key, err := base64.StdEncoding.DecodeString(text)
+		if err != nil {
+			return nil, fmt.Errorf("a member lists a key that is no base64: %w", starling.ErrCorrupt)
+		}
+		id := starling.GossipKeyID(key)
+		keys[id] = starling.GossipKey{ID: id, Installed: n, InUse: r.Primary[text]}
+	}
+	var stale, away []string
+	for _, m := range p.serf.Members() {
+		switch n, id := decodeNode(&m), m.Tags[prefixOwned+tagConfigured]; {
+		case n.Has(starling.RoleMachine): // it has only looked for servers
+		case !n.Alive:
+			away = append(away, m.Name)
+		case id != "":
+			k := keys[id]
+			k.ID, k.Configured = id, k.Configured+1
+			if keys[id] = k; k.InUse == 0 {
+				stale = append(stale, m.Name)
+			}
+		}
+	}
+	if len(stale) > 0 {
+		out.Warnings = append(out.Warnings, "the key in use is not the one in the agent files of "+named(stale)+": put it there, and reload")
+	}
+	if len(away) > 0 {
+		out.Warnings = append(out.Warnings, "away, and not told of changes: "+named(away))
+	}
+	out.Keys = slices.SortedFunc(maps.Values(keys), func(a, b starling.GossipKey) int {
+		return cmp.Or(b.InUse-a.InUse, strings.Compare(a.ID, b.ID))
+	})
+	return out, nil
+}
+
+func named(names []string) string {
+	slices.Sort(names)
+	return starling.Clip(strings.Join(names, ", "), starling.MaxReasonBytes)
+}
+
+// explain adds to the error of an operation what members have said.
+func (r *KeyReport) explain(err error) error {
+	var said []string
+	for name, problem := range r.Problems {
+		said = append(said, name+": "+problem)
+	}
+	return fmt.Errorf("%w (%s)", err, cmp.Or(named(said), "the others are silent"))
+}
+
+// ChangeKeyring takes one step of a rotation at all members, and calls before just ahead of it. ErrConflict: the step would cut
+// somebody off, or not all have taken it.
+func (p *Pool) ChangeKeyring(c starling.KeyringChange, before func() error) error {
+	step, ok := map[starling.KeyStep]func([]byte) (KeyReport, error){
+		starling.KeyInstall: p.InstallKey, starling.KeyUse: p.UseKey, starling.KeyRemove: p.RemoveKey,
+	}[c.Step]
+	if !ok {
+		return starling.WithHint("step", "use install, use or remove", "%.20q is no step", c.Step)
+	}
+	r, err := p.Keys()
+	if err != nil {
+		return fmt.Errorf("%w: nothing has changed: try again when all members answer: %w", starling.ErrConflict, r.explain(err))
+	}
+	key, err := r.find(strings.TrimSpace(c.Key))
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(r.allows(c.Step, key), p.serversFollow()); err != nil {
+		return err
+	}
+	if err := before(); err != nil {
+		return err
+	}
+	if r, err := step(key); err != nil {
+		return fmt.Errorf("%w: not all members took the step: repeat the command: %w", starling.ErrConflict, r.explain(err))
+	}
+	return nil
+}
+
+// find returns the key that text is, or whose ID it is.
+func (r *KeyReport) find(text string) ([]byte, error) {
+	if key, err := base64.StdEncoding.DecodeString(text); err == nil && memberlist.ValidateKey(key) == nil {
+		return key, nil
+	}
+	for held := range r.Keys {
+		if key, err := base64.StdEncoding.DecodeString(held); err == nil && starling.GossipKeyID(key) == text {
+			return key, nil
+		}
+	}
+	return nil, starling.WithHint("key", "starling operator gossip keyring generate makes a key, and list shows the IDs",
+		"is neither base64 of 16, 24 or 32 bytes nor the ID of an installed key")
+}
+
+// allows refuses a step out of its turn.
+func (r *KeyReport) allows(step starling.KeyStep, key []byte) error {
+	id, held, used := starling.GossipKeyID(key), r.Keys[encodeKey(key)], r.Primary[encodeKey(key)]
+	switch {
+	case step == starling.KeyInstall && held == 0 && len(r.Keys) >= starling.MaxGossipKeys:
+		return fmt.Errorf("%w: the keyring has %d keys: remove one first", starling.ErrConflict, len(r.Keys))
+	case step == starling.KeyUse && held < r.Members:
+		return fmt.Errorf("%w: %d of %d members hold key %s: install it first", starling.ErrConflict, held, r.Members, id)
+	case step == starling.KeyRemove && used > 0:
+		return fmt.Errorf("%w: %d of %d members encrypt with key %s: use another first", starling.ErrConflict, used, r.Members, id)
+	}
+	return nil
+}
+
+// serversFollow refuses while there is a server that would go on with the old key, and so give machines other keys for their
+// cells than the rest.
+func (p *Pool) serversFollow() error {
+	for _, n := range p.Members() {
+		switch {
+		case !n.Has(starling.RoleServer):
+		case p.State(n.Name) == StateFailed:
+			return fmt.Errorf("%w: server %s is away: start it, or: starling server force-leave %[2]s", starling.ErrConflict, n.Name)
+		case n.Alive && p.Tag(n.Name, tagConfigured) == "":
+			return fmt.Errorf("%w: server %s is of a version that cannot follow: upgrade it first", starling.ErrConflict, n.Name)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,93 @@
+package process
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"log/slog"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+
+	"golang.org/x/net/http/httpguts"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/tracing"
+)
+
+// TracesBlock names the OpenTelemetry collector that gets the spans of deployments.
+type TracesBlock struct {
+	Endpoint        string            `hcl:"endpoint,optional"` // of OTLP/HTTP; empty: off
+	Headers         map[string]string `hcl:"headers,optional"`
+	CA              string            `hcl:"ca,optional"` // default: the system's
+	MachinesPerCell *int              `hcl:"machines_per_cell,optional"`
+}
+
+const defaultTracedMachines = 3
+
+func (c *Config) readTraces(s *settings) error {
+	b := c.Traces
+	if b == nil || b.Endpoint == "" {
+		return nil
+	}
+	u, err := url.Parse(b.Endpoint)
+	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || u.User != nil {
+		return starling.Invalidf("traces.endpoint", "want the URL of OTLP/HTTP, like http://collector:4318; credentials go into traces.headers")
+	}
+	if u.Path == "" || u.Path == "/" {
+		u.Path = "/v1/traces"
+	}
+	for name, value := range b.Headers {
+		if !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
+			return starling.Invalidf("traces.headers", "%.40q: want the name of an HTTP header, and a value of one line", name)
+		}
+	}
+	machines := *cmp.Or(b.MachinesPerCell, new(defaultTracedMachines))
+	if machines < 0 || machines > starling.MaxCellMachines {
+		return starling.Invalidf("traces.machines_per_cell", "%d is not within 0 and %d", machines, starling.MaxCellMachines)
+	}
+	s.traces, s.tracesCAFile = &tracing.Collector{URL: u.String(), Headers: b.Headers, MachinesPerCell: machines}, b.CA
+	return nil
+}
+
+// collector returns where spans go, and the way there; nil: nowhere.
+func (s *settings) collector() (*tracing.Collector, error) {
+	if s.traces == nil {
+		return nil, nil
+	}
+	trust := &tls.Config{MinVersion: tls.VersionTLS12}
+	if s.tracesCAFile != "" {
+		text, err := os.ReadFile(s.tracesCAFile)
+		if err != nil {
+			return nil, ofField("traces.ca", err)
+		}
+		if trust.RootCAs = x509.NewCertPool(); !trust.RootCAs.AppendCertsFromPEM(text) {
+			return nil, starling.Invalidf("traces.ca", "%s holds no certificate in PEM", s.tracesCAFile)
+		}
+	}
+	c := *s.traces
+	// A fleet's idle connections would be the collector's greatest load.
+	c.Transport = &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: trust, DisableKeepAlives: true}
+	return &c, nil
+}
+
+// newTracer gives the process its tracer, which follows reloads.
+func (p *Process) newTracer() error {
+	service := []string{"starling"}
+	for _, role := range p.cfg.roles {
+		service = append(service, string(role))
+	}
+	p.tracer = tracing.New(p.log.With("part", "traces"),
+		slog.String("service.name", strings.Join(service, "-")), slog.String("service.version", Version), slog.String("service.instance.id", p.cfg.name),
+		slog.String("cloud.region", p.cfg.region), slog.String("cloud.availability_zone", p.cfg.zone))
+	take := func(s *settings) error {
+		c, err := s.collector()
+		if err == nil {
+			p.tracer.SendTo(c)
+		}
+		return err
+	}
+	p.onReload(take, "traces.endpoint", "traces.headers", "traces.ca", "traces.machines_per_cell")
+	return take(p.cfg)
+}

@@ -1,0 +1,59 @@
+package process
+
+import (
+	"bytes"
+	"fmt"
+	"path/filepath"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// keyringFile keeps the region's gossip keys. A machine has none: it only looks in, and would miss each rotation.
+func (s *settings) keyringFile() string {
+	if s.onlyMachine {
+		return ""
+	}
+	return filepath.Join(s.dataDir, "keyring.json")
+}
+
+// joinRegion opens the region's pool.
+func (p *Process) joinRegion() error {
+	key, err := p.cfg.gossip.readKey()
+	if err != nil {
+		return err
+	}
+	if p.pool, err = p.openRegion(key, p.ownRoles()...); err != nil {
+		return err
+	}
+	p.configuredKey.Store(&key)
+	if warning := p.keyWarning(); warning != "" {
+		p.log.Warn(warning)
+	}
+	return nil
+}
+
+// rereadGossipKey notes which key the agent file names now; its own file may have changed though the agent file has not.
+func (p *Process) rereadGossipKey(out *Reloaded) {
+	key, err := p.live.Load().gossip.readKey()
+	if err == nil {
+		p.configuredKey.Store(&key)
+		err = p.pool.SetConfigured(key)
+	}
+	if err != nil {
+		out.Failed = append(out.Failed, err.Error())
+	} else if warning := p.keyWarning(); warning != "" {
+		out.Warnings = append(out.Warnings, warning)
+	}
+}
+
+// keyWarning says so if the agent file names another key than the one in use. A member cannot change its key by itself: the
+// others would no longer understand it.
+func (p *Process) keyWarning() string {
+	configured, inUse := *p.configuredKey.Load(), p.pool.OwnKeys()[0]
+	if bytes.Equal(configured, inUse) {
+		return ""
+	}
+	return fmt.Sprintf("the agent file names gossip key %s, but key %s is in use: put that one in the file, or change the region's with "+
+		"`starling operator gossip keyring install` and `use`; if the region changed it while this process was away, delete %s and restart",
+		starling.GossipKeyID(configured), starling.GossipKeyID(inUse), p.cfg.keyringFile())
+}

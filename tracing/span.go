@@ -1,0 +1,91 @@
+package tracing
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"log/slog"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// Span is a stretch of work for a deployment. It is sent when it ends. A nil Span, which is what a Tracer gives that is off,
+// does nothing. Begin, BeginAt and Step are safe for concurrent use.
+type Span struct {
+	tracer            *Tracer
+	trace, id, parent string // in hex
+	name              string
+	began             time.Time
+}
+
+// TraceID is the ID of a deployment's trace: the first half of the SHA-256 of its own.
+func TraceID(deployment string) string {
+	sum := sha256.Sum256([]byte(deployment))
+	return hex.EncodeToString(sum[:16])
+}
+
+// Root returns the span of a whole deployment. Only the leader of its home ends it.
+func (t *Tracer) Root(deployment, name string, began time.Time) *Span {
+	if !t.On() || deployment == "" {
+		return nil
+	}
+	trace := TraceID(deployment)
+	return &Span{tracer: t, trace: trace, id: trace[:16], name: name, began: began}
+}
+
+// Begin begins a span below a deployment's root.
+func (t *Tracer) Begin(deployment, name string) *Span {
+	return t.Root(deployment, "", time.Time{}).Begin(name)
+}
+
+// Begin begins a span below s.
+func (s *Span) Begin(name string) *Span { return s.BeginAt(name, time.Now()) }
+
+// BeginAt is Begin for what began at another time than now.
+func (s *Span) BeginAt(name string, at time.Time) *Span {
+	if s == nil {
+		return nil
+	}
+	var id [8]byte
+	_, _ = rand.Read(id[:]) // it never fails
+	return &Span{tracer: s.tracer, trace: s.trace, id: hex.EncodeToString(id[:]), parent: s.id, name: name, began: at}
+}
+
+// End sends s, without waiting. failure says why the work failed; empty: it did not. Keys of attributes get "starling." before them.
+func (s *Span) End(failure string, attrs ...slog.Attr) { s.EndAt(time.Now(), failure, attrs...) }
+
+// EndAt is End for what ended at another time than now.
+func (s *Span) EndAt(at time.Time, failure string, attrs ...slog.Attr) {
+	if s == nil {
+		return
+	}
+	out := wireSpan{
+		TraceID: s.trace, SpanID: s.id, ParentSpanID: s.parent, Name: s.name, Kind: kindInternal,
+		Start: s.began.UnixNano(), End: s.began.Add(max(0, at.Sub(s.began))).UnixNano(), Attributes: wireAttrs("starling.", attrs),
+	}
+	if failure != "" {
+		out.Status = wireStatus{Code: statusError, Message: starling.Clip(failure, maxTextBytes)}
+	}
+	s.tracer.add(out)
+}
+
+// Failed is the failure of work whose error may quote what an app has printed, which is not for collectors.
+func Failed(err error) string {
+	if err == nil {
+		return ""
+	}
+	return "failed: see starling logs"
+}
+
+type spanKey struct{}
+
+// With returns a context whose steps are below s.
+func With(ctx context.Context, s *Span) context.Context { return context.WithValue(ctx, spanKey{}, s) }
+
+// Step begins a span below the one of ctx.
+func Step(ctx context.Context, name string) *Span {
+	s, _ := ctx.Value(spanKey{}).(*Span)
+	return s.Begin(name)
+}
