@@ -30,11 +30,19 @@ func refuses(t *testing.T, words string) func(out, errs string, code int) {
 }
 
 func TestManualNeverLockedOut(t *testing.T) {
-	c := inProcess(t, world.Size{Regions: 1, Servers: 3})
-	servers := c.w.WithRole(starling.RoleServer)
-	for _, p := range servers {
-		c.end(p.Name)
+	w, err := world.New("", t.TempDir(), world.Size{Regions: 1, Servers: 3})
+	if err != nil {
+		t.Fatal(err)
 	}
+	c, servers := &cluster{t: t, w: w, stop: map[string]func(){}}, w.Procs
+	defer func() {
+		for _, p := range servers {
+			c.end(p.Name)
+		}
+		if err := w.Close(); err != nil {
+			t.Error(err)
+		}
+	}()
 	for _, p := range servers {
 		b, err := os.ReadFile(p.Config)
 		if err := errors.Join(err, os.WriteFile(p.Config, bytes.ReplaceAll(b, []byte("acl = false"), []byte("acl = true")), 0o600)); err != nil {

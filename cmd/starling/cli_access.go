@@ -25,6 +25,7 @@ import (
 const (
 	transferWithin = 30 * time.Second // that another server leads
 	lookAgainAfter = 100 * time.Millisecond
+	looksPerAsk    = 50
 )
 
 // askFirst wants a yes from whoever sits at the terminal. Scripts say --yes.
@@ -110,13 +111,15 @@ func transferLeadership(cmd *cobra.Command, c *client.Client, a *apiFlags, args 
 		return err
 	}
 	to := strings.Join(args, "")
-	asked := c.TransferLeadershipTo(cmd.Context(), to)
-	if asked != nil && !errors.Is(asked, starling.ErrUnavailable) {
-		return asked
-	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), transferWithin)
 	defer cancel()
-	for {
+	var asked error
+	for look := 0; ; look++ {
+		if look%looksPerAsk == 0 { // an election may go to another one
+			if asked = c.TransferLeadershipTo(ctx, to); asked != nil && !errors.Is(asked, starling.ErrUnavailable) {
+				return asked
+			}
+		}
 		now, err := c.Leader(ctx)
 		if err == nil && now.Name != "" && (now.Name == to || to == "" && now.Name != before.Name) {
 			if a.json {
