@@ -47,8 +47,14 @@ RACE := -race $(foreach p,$(UNWATCHED),'-gcflags=$(p)=-race=false')
 # Most tests wait most of the time. The longest package begins first.
 test: tools
 	@packaging/need.sh dbus-daemon # on which units of systemd are tested
+	@packaging/need.sh --unpack promtool:prometheus
 	go vet ./...
 	GORACE=atexit_sleep_ms=0 go test $(RACE) -vet=off -parallel 4 -timeout 2700s ./cmd/starling ./...
+
+# The series on which alerts are tested, from real faults.
+.PHONY: recordings
+recordings: tools build
+	go test ./cmd/starling -run TestRecordFaults -parallel 20 -count=1 -faults.record
 
 # Every run of faults has another seed, which it prints; SEED=n repeats one.
 SEED ?= $(shell date +%s)

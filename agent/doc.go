@@ -13,6 +13,7 @@
 //   - disk.go, record.go, release.go: what stands on disk, and in which order it is written.
 //     verify.go: whether it is still what was built.
 //   - catalog.go, blobs.go, frames.go: what is served to other machines.
+//   - metrics.go: what Prometheus is told.
 //   - activate.go, health.go, witness.go, falls.go: hooks, the current link, health checks, what
 //     fails after a success, and the way back.
 //   - keeper.go: what keeps a release running. service.go, crew.go: programs, each held by a process

@@ -1,7 +1,25 @@
 #!/bin/sh
 # need.sh COMMAND[:PACKAGE]…: sees that each command is there; on Debian as root it
 # installs the package that has it, else it says how.
+# need.sh --unpack COMMAND:PACKAGE: puts only that command into bin/, for a package that would start a service.
 set -eu
+if [ "${1:-}" = --unpack ]; then
+	name=${2%%:*} package=${2##*:} bin=$(dirname "$0")/../bin
+	if command -v "$name" >/dev/null 2>&1 || [ -x "$bin/$name" ]; then exit 0; fi
+	tmp=$(mktemp -d)
+	trap 'rm -rf "$tmp"' EXIT
+	# Newer releases of Debian may have a package of the command alone.
+	download() (cd "$tmp" && { apt-get download -qq "$name" || apt-get download -qq "$package"; } 2>log)
+	if [ "$(id -u)" -eq 0 ]; then sudo=; else sudo=sudo; fi
+	if ! download && ! { command -v apt-get >/dev/null 2>&1 && $sudo apt-get update -qq && download; }; then
+		cat "$tmp/log" >&2
+		echo "Please install $name, which comes with $package" >&2
+		exit 1
+	fi
+	dpkg-deb --extract "$tmp"/*.deb "$tmp/files"
+	install -D "$tmp/files/usr/bin/$name" "$bin/$name"
+	exit 0
+fi
 missing=
 for want in "$@"; do
 	command -v "${want%%:*}" >/dev/null 2>&1 || missing="$missing ${want##*:}"

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling"
@@ -114,26 +113,4 @@ func (p *Process) noteServers(feed *rpc.Feed, last string) string {
 		}
 	}
 	return now
-}
-
-// expiryGauge is a prometheus.Collector of a list of expiries.
-type expiryGauge struct {
-	desc *prometheus.Desc
-	list func() []starling.Expiry
-}
-
-func newExpiryGauge(list func() []starling.Expiry) expiryGauge {
-	return expiryGauge{prometheus.NewDesc("starling_expiry_timestamp_seconds",
-		"When a certificate, an authority or a token expires. Each process has its own, a leader the soonest of its region.",
-		[]string{"kind", "name"}, nil), list}
-}
-
-// Describe implements prometheus.Collector.
-func (g expiryGauge) Describe(to chan<- *prometheus.Desc) { to <- g.desc }
-
-// Collect implements prometheus.Collector.
-func (g expiryGauge) Collect(to chan<- prometheus.Metric) {
-	for _, e := range g.list() {
-		to <- prometheus.MustNewConstMetric(g.desc, prometheus.GaugeValue, float64(e.At.Unix()), string(e.Kind), e.Name)
-	}
 }

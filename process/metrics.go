@@ -82,3 +82,15 @@ func (p *Process) readings(out metric.Out) {
 		out.Counter("starling_quic_failures_total", "Connections and streams that failed, by reason: refused for their certificate, busy, dial, path lost.", float64(n), "reason", reason)
 	}
 }
+
+// newExpiryGauge tells of a list of expiries. How early is too late differs from one to the next, so alerts are told that too.
+func newExpiryGauge(list func() []starling.Expiry) metric.Readings {
+	return func(out metric.Out) {
+		for _, e := range list() {
+			labels := []string{"kind", string(e.Kind), "name", e.Name}
+			out.Gauge("starling_expiry_timestamp_seconds",
+				"When a certificate, an authority or a token expires. Each process has its own, a leader the soonest of its region.", float64(e.At.Unix()), labels...)
+			out.Gauge("starling_expiry_warning_timestamp_seconds", "From when somebody should act on an expiry.", float64(e.WarnAt.Unix()), labels...)
+		}
+	}
+}

@@ -38,3 +38,4 @@ contents:
   - { src: docs/*.md, dst: /usr/share/doc/starling/ }
   - { dst: /usr/share/starling, type: dir }
   - { src: packaging/apparmor, dst: /usr/share/starling/apparmor, type: tree }
+  - { src: packaging/monitoring, dst: /usr/share/starling/monitoring, type: tree }

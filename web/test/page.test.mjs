@@ -5,7 +5,7 @@ import { get } from 'node:http'
 import path from 'node:path'
 import { after, before, test } from 'node:test'
 import { launch, live, open, problems, quiet, shoot, stayedHome } from './browser.mjs'
-import { api, end, Repo, restart, startWorld, until } from './world.mjs'
+import { api, end, Repo, restart, restartOnFullDisk, startWorld, until } from './world.mjs'
 
 const maxScript = 150 * 1024 // bytes of JavaScript on the wire
 const maxInteractiveMS = 1000
@@ -374,5 +374,28 @@ test('the leader that serves the page is killed: it says so, and goes on exactly
   assert.equal(expected.filter((t) => /search deployment queued/.test(t.replace(/\s+/g, ' '))).length, 2, 'no event is missing and none told twice')
   assert.equal(await page.locator('[data-gap]').count(), 0)
   stayedHome(seen, proc.http)
+  await context.close()
+})
+
+test('a full cache disk, an app that crashes again and again and an absent machine are on the first page', { timeout: 240_000 }, async () => {
+  const { context, page, seen } = await open(browser)
+  const d = await submit('checkout', 'v10')
+  await until('it runs', async () => (await api(addr, 'GET', `/v1/deployments/${d.id}`)).phase === 'succeeded')
+  await page.goto(`${addr}/ui/`)
+  await live(page)
+  const [cache, machine] = ['r2-cache-1', 'r1-machine-3'].map((name) => world.procs.find((p) => p.name === name))
+  for (const p of [cache, machine]) process.kill(p.pid, 'SIGKILL')
+  again.push(restartOnFullDisk(cache))
+  writeFileSync(`${repo.sick('v10')}.crash`, '')
+  const told = (text) => page.locator('.warnings li').filter({ hasText: text })
+  await told('r2: the disk of cache r2-cache-1 is full').waitFor()
+  await told('r1: machine r1-machine-3 is absent').waitFor()
+  await page.locator('.ailing li').filter({ hasText: /checkout[^]*10 minutes[^]*out of memory/ }).first().waitFor()
+  await shoot(page, 'warnings-light')
+  await page.getByRole('link', { name: /^Cluster/ }).click()
+  await page.locator('.cluster .warnings code').filter({ hasText: 'starling node remove r1-machine-3' }).waitFor()
+  await api(addr, 'DELETE', `/v1/nodes/${machine.name}`)
+  await told('r1-machine-3').waitFor({ state: 'detached' })
+  stayedHome(seen, addr)
   await context.close()
 })

@@ -69,6 +69,12 @@ export function restart(proc) {
   return run(['agent', `--config=${path.join(proc.dir, 'agent.hcl')}`], proc.dir, proc.log)
 }
 
+/** restartOnFullDisk is restart on a file system of its own, which has no room for a chunk. */
+export function restartOnFullDisk(proc) {
+  const out = openSync(proc.log, 'a')
+  return spawn('unshare', ['-rm', 'sh', '-c', 'mount -t tmpfs -o size=4k full data/blobs && exec "$0" agent --config=agent.hcl', starling], { cwd: proc.dir, stdio: ['ignore', out, out] })
+}
+
 export async function end(child, dir) {
   if (child.exitCode === null && child.signalCode === null) {
     const gone = new Promise((done) => child.once('exit', done))
@@ -87,14 +93,14 @@ export class Repo {
     mkdirSync(dir)
     this.git('init', '--quiet', '--initial-branch=main')
     writeFileSync(path.join(dir, 'build.sh'), '#!/bin/sh\nset -e\nfor step in fetch compile link; do echo "$step $(cat VERSION)"; sleep 0.3; done\nmkdir -p out\ncp run.sh check.sh VERSION out/\nhead -c 3000000 data.bin > out/data.bin\necho "built $(cat VERSION)"\n', { mode: 0o755 })
-    writeFileSync(path.join(dir, 'run.sh'), '#!/bin/sh\necho "serving $(cat VERSION)"\nwhile :; do sleep 1; done\n', { mode: 0o755 })
+    writeFileSync(path.join(dir, 'run.sh'), '#!/bin/sh\necho "serving $(cat VERSION)"\nuntil [ -e "' + this.sick('$(cat VERSION)') + '.crash" ]; do sleep 1; done\necho "out of memory"\nexit 1\n', { mode: 0o755 })
     writeFileSync(path.join(dir, 'check.sh'), '#!/bin/sh\ngrep -q broken VERSION && { echo "this release is broken" >&2; exit 1; }\n[ -e "' + this.sick('$(cat VERSION)') + '" ] || exit 0\necho "its database is away" >&2\nexit 1\n', { mode: 0o755 })
     const data = Buffer.alloc(3_000_000)
     for (let i = 0, x = 12345; i < data.length; i++) { x = (x * 1103515245 + 12345) & 0x7fffffff; data[i] = x >> 16 }
     writeFileSync(path.join(dir, 'data.bin'), data)
   }
 
-  /** sick is a file that makes the check of a running release fail. */
+  /** sick is a file that makes the check of a running release fail. With .crash behind its name, the release crashes. */
   sick(version) { return path.join(this.dir, '..', `sick-${version}`) }
 
   git(...args) {

@@ -1,0 +1,117 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+const monitoringDir = "../../packaging/monitoring/"
+
+// A recording has a sample of each series every scrapeEvery: quietScrapes, and then faultScrapes after the fault began.
+const (
+	scrapeEvery  = 15 * time.Second
+	quietScrapes = 3
+	faultScrapes = 13
+)
+
+func recordingOf(fault string) string { return filepath.Join("testdata", "faults", fault+".txt") }
+
+// On what was scraped during each fault, no alert is even pending before it, and at the end its own fire and no others.
+func TestAlertsFireInTheirFaults(t *testing.T) {
+	t.Parallel()
+	promtool(t, "", "check", "config", monitoringDir+"prometheus.yml")
+	tried := map[string]bool{}
+	for _, f := range recordedFaults() {
+		var test promTest
+		for line := range strings.Lines(textOf(t, recordingOf(f.name))) {
+			if series, values, ok := strings.Cut(strings.TrimSpace(line), "\t"); ok {
+				test.Series = append(test.Series, promSeries{series, values})
+			}
+		}
+		for i := range quietScrapes {
+			test.wantNone("ALERTS", i)
+		}
+		firing := promQuery{Expr: `group by (alertname) (ALERTS{alertstate="firing"})`, At: scrapeTime(quietScrapes + faultScrapes - 1)}
+		for alert := range strings.FieldsSeq(f.alerts) {
+			tried[alert] = true
+			firing.Want = append(firing.Want, promSample{fmt.Sprintf(`{alertname="Starling%s"}`, alert), 1})
+		}
+		test.Queries = append(test.Queries, firing)
+		t.Run(f.name, test.run)
+	}
+	page := textOf(t, "../../docs/monitor.md")
+	for _, m := range regexp.MustCompile(`alert: Starling(\w+)`).FindAllStringSubmatch(textOf(t, monitoringDir+"alerts.yml"), -1) {
+		if !tried[m[1]] || !strings.Contains(page, "`Starling"+m[1]+"`") {
+			t.Errorf("%s needs a fault in recordedFaults, and a line in docs/monitor.md", m[0])
+		}
+	}
+}
+
+// metricsIn finds the names of metrics in rules or a dashboard.
+func metricsIn(text string) []string {
+	return regexp.MustCompile(`\b(starling|go|process)_\w+`).FindAllString(text, -1)
+}
+
+// The parts of a file for `promtool test rules`.
+type (
+	promTest struct {
+		Interval string       `json:"interval"`
+		Series   []promSeries `json:"input_series"`
+		Queries  []promQuery  `json:"promql_expr_test"`
+	}
+	promSeries struct {
+		Series string `json:"series"`
+		Values string `json:"values"`
+	}
+	promQuery struct {
+		Expr string       `json:"expr"`
+		At   string       `json:"eval_time"`
+		Want []promSample `json:"exp_samples"`
+	}
+	promSample struct {
+		Labels string  `json:"labels"`
+		Value  float64 `json:"value"`
+	}
+)
+
+func scrapeTime(n int) string { return (time.Duration(n) * scrapeEvery).String() }
+
+func (p *promTest) wantNone(expr string, scrape int) {
+	p.Queries = append(p.Queries, promQuery{Expr: expr, At: scrapeTime(scrape)})
+}
+
+func (p *promTest) run(t *testing.T) {
+	rules, err := filepath.Abs(monitoringDir + "alerts.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.Interval = scrapeTime(1)
+	b, err := json.Marshal(map[string]any{"rule_files": []string{rules}, "evaluation_interval": p.Interval, "tests": []*promTest{p}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	promtool(t, string(b), "test", "rules", "/dev/stdin")
+}
+
+func promtool(t *testing.T, input string, args ...string) {
+	t.Helper()
+	program, err := exec.LookPath("promtool")
+	if err != nil {
+		program = "../../bin/promtool"
+		if _, err := os.Stat(program); err != nil {
+			t.Skip("no promtool here: make test gets it")
+		}
+	}
+	cmd := exec.CommandContext(t.Context(), program, args...)
+	cmd.Stdin = strings.NewReader(input)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("promtool %v: %v\n%s", args, err, out)
+	}
+}

@@ -1,0 +1,154 @@
+# Alerts for Prometheus; see docs/monitor.md. Each is tested on a recording of its fault.
+groups:
+  - name: starling
+    rules:
+      - alert: StarlingProcessDown
+        expr: up{job=~"starling.*", job!="starling-machines"} == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} in {{ $labels.region }} does not answer.'
+          description: 'Start it, and read why it ended in its log.'
+
+      - alert: StarlingNoLeader
+        expr: >-
+          max by (region) (starling_leader) == 0
+          or max by (region) (last_over_time(starling_leader[1h])) unless max by (region) (starling_leader)
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Nobody leads {{ $labels.region }}, so nothing is deployed there. Apps run on.'
+          description: 'Bring most of its servers back. If they are gone for good, see "Quorum is lost" in docs/operate.md.'
+
+      - alert: StarlingNoSpareServer
+        expr: min by (region) (starling_server_failure_tolerance and starling_raft_voters > 1) == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The next server that fails stops {{ $labels.region }}.'
+          description: 'Start or replace the server that `starling operator autopilot health` names.'
+
+      - alert: StarlingLeaderFlaps
+        expr: max by (region) (changes(starling_raft_term[10m])) > 5
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.region }} has had {{ $value }} elections in 10 minutes.'
+          description: 'Look at the latencies of Raft, and at the disks, network and load of the servers.'
+
+      - alert: StarlingServerDiskLow
+        expr: starling_disk_free_bytes < 2 * starling_disk_reserve_bytes
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Server {{ $labels.instance }} has {{ $value | humanize1024 }}B of disk left.'
+          description: 'Free some. Below server.disk_reserve it stops leading, and then writing.'
+
+      - alert: StarlingServerDiskSlow
+        expr: histogram_quantile(0.9, rate(starling_raft_write_duration_seconds_bucket[2m])) > 0.25
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Server {{ $labels.instance }} takes {{ $value | humanizeDuration }} to write to its log.'
+          description: 'Give its data_dir a faster disk, or one of its own.'
+
+      - alert: StarlingRegionSilent
+        expr: min by (region, peer_region) (starling_region_seen) == 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.region }} does not hear {{ $labels.peer_region }}.'
+          description: 'Bring it or the link back, or see "A region is lost" in docs/operate.md.'
+
+      - alert: StarlingCacheAlmostFull
+        expr: starling_cache_fill_ratio >= 0.9 < 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Cache {{ $labels.instance }} is {{ $value | humanizePercentage }} full.'
+          description: 'Give it room. `starling status` tells whether its disk or cache.max_bytes is too small.'
+
+      - alert: StarlingCacheFull
+        expr: starling_cache_fill_ratio >= 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Cache {{ $labels.instance }} is full, so deployments to {{ $labels.region }} may fail.'
+          description: 'Give it room. `starling status` tells whether its disk or cache.max_bytes is too small.'
+
+      - alert: StarlingMachinesAbsent
+        expr: max by (region) (starling_machines_absent) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $value }} of the machines in {{ $labels.region }} are absent.'
+          description: 'Start, drain or remove those that `starling status` names.'
+
+      - alert: StarlingCellSilent
+        expr: max by (region) (starling_cells{state="silent"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $value }} of the cells in {{ $labels.region }} do not report.'
+          description: 'Find them with `starling cell list`, and check the network between their machines and the servers.'
+
+      - alert: StarlingAppAiling
+        expr: max by (region, app) (starling_ailing_machines) > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.app }} crashes or fails its check on {{ $value }} of the machines in {{ $labels.region }}.'
+          description: 'Read the reason in `starling why {{ $labels.app }}`. Nothing is rolled back by itself.'
+
+      - alert: StarlingAppCrashLooping
+        expr: count by (region, app) (increase(starling_app_crashes_total[10m]) > 3)
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.app }} crashes again and again on {{ $value }} of the machines in {{ $labels.region }}.'
+          description: 'Read its last words in `starling why {{ $labels.app }}`.'
+
+      - alert: StarlingDeploymentsFail
+        expr: >-
+          sum by (region) (increase(starling_deployments_ended_total{phase="failed"}[30m])) >= 5
+          > sum by (region) (increase(starling_deployments_ended_total{phase="succeeded"}[30m]))
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Most deployments in {{ $labels.region }} fail.'
+          description: 'Look for a common cause with `starling status --all` and `starling why ID`.'
+
+      - alert: StarlingExpiresSoon
+        expr: >-
+          min by (region, kind, name) (starling_expiry_timestamp_seconds - time()
+          and starling_expiry_warning_timestamp_seconds < time()) / 86400
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.kind }} {{ $labels.name }} in {{ $labels.region }} has {{ $value | printf "%.1f" }} days left.'
+          description: 'Replace it as `starling status` says; see docs/certificates.md.'
+
+      - alert: StarlingExpiresToday
+        expr: >-
+          min by (region, kind, name) (starling_expiry_timestamp_seconds{kind!~"machine|token|join_token"} - time()
+          and starling_expiry_warning_timestamp_seconds < time()) / 3600 < 24
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The certificate of {{ $labels.kind }} {{ $labels.name }} in {{ $labels.region }} has {{ $value | printf "%.1f" }} hours left.'
+          description: 'Replace it now, as `starling status` says; see docs/certificates.md.'
