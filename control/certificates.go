@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 	"unique"
 
 	"github.com/starlingdeploy/starling"
@@ -11,8 +12,10 @@ import (
 	"github.com/starlingdeploy/starling/rpc"
 )
 
-// certificateSlack is how many reports of processes that are gone may be kept.
-const certificateSlack = 1024
+const (
+	certificateSlack    = 1024        // reports of processes that are gone that may be kept
+	serversReportWithin = time.Minute // to a new leader
+)
 
 // certificateBoard is what processes have told this leader of their certificates, by name.
 type certificateBoard struct {
@@ -36,7 +39,7 @@ func HolderKind(v raftfsm.View, name string, roles []starling.Role) starling.Hol
 
 // CertificateReport takes a process's report, and says whether it should renew before its time. It should only once all live
 // servers would give it the same, and a member only once all members have the ca.pem by which they accept that.
-func (r *LeaderState) CertificateReport(v raftfsm.View, from starling.Identity, report rpc.CertificateReport) (renew bool) {
+func (r *LeaderState) CertificateReport(v raftfsm.View, from starling.Identity, report rpc.CertificateReport, now time.Time) (advice rpc.CertificateAdvice) {
 	kind, members, b := HolderKind(v, from.Name, from.Roles), r.nodes(), &r.certificates
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -60,13 +63,16 @@ func (r *LeaderState) CertificateReport(v raftfsm.View, from starling.Identity, 
 	}
 	servers, agreed := b.ofServers(members)
 	switch {
-	case !agreed, kind == starling.HolderByHand:
-		return false
+	case kind == starling.HolderByHand:
+	case !agreed: // later, a machine hears of their agreeing by the feed
+		advice.Again = kind == starling.HolderEnrolled && now.Sub(r.Since) < serversReportWithin
 	case kind == starling.HolderEnrolled:
-		return servers.Enrolment != "" && (report.Trust != servers.Trust || report.Issuer != servers.Enrolment)
+		advice.Renew = servers.Enrolment != "" && (report.Trust != servers.Trust || report.Issuer != servers.Enrolment)
+	default:
+		advice.Renew = servers.Renewal != "" && report.Issuer != servers.Renewal &&
+			!slices.ContainsFunc(members, func(n starling.Node) bool { return n.Alive && b.of(n.Name).Trust != servers.Trust })
 	}
-	return servers.Renewal != "" && report.Issuer != servers.Renewal &&
-		!slices.ContainsFunc(members, func(n starling.Node) bool { return n.Alive && b.of(n.Name).Trust != servers.Trust })
+	return advice
 }
 
 // presentIn tells whether a name is that of a live member, or of a machine of the region.

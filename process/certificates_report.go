@@ -89,7 +89,7 @@ func (p *Process) reportOnce(ctx context.Context) (done bool) {
 	if err != nil {
 		p.log.Debug("cannot tell the leader of the certificates", "error", err)
 	}
-	return err == nil || errors.Is(err, starling.ErrOldProgram) || errors.Is(err, starling.ErrNotFound)
+	return err == nil && !advice.Again || errors.Is(err, starling.ErrOldProgram) || errors.Is(err, starling.ErrNotFound)
 }
 
 // noteRefusal has a machine that may have missed a rotation find out whether it has.

@@ -31,6 +31,7 @@ type CertificateReport struct {
 // CertificateAdvice is its answer.
 type CertificateAdvice struct {
 	Renew bool `json:"renew,omitempty"` // now: the servers have another authority, or another ca.pem
+	Again bool `json:"again,omitempty"` // report once more: the leader is new, and cannot tell yet
 }
 
 // ReportCertificates delivers the report.

@@ -38,7 +38,7 @@ func (s *Server) serveCertificates(w http.ResponseWriter, r *http.Request, c *ca
 			return true
 		}
 	})
-	return answer(w, rpc.CertificateAdvice{Renew: c.term.state.CertificateReport(s.cfg.FSM.View(), c.Identity, report)})
+	return answer(w, c.term.state.CertificateReport(s.cfg.FSM.View(), c.Identity, report, c.term.now()))
 }
 
 // serveRenewMember signs the next certificate of a cache or worker, with the name, region and roles of the one that it has shown.

@@ -116,12 +116,14 @@ func signedStep(file []byte) (rotationStep, error) {
 }
 
 // behind lists who holds a step up, and who is away and will have missed it.
-func (step rotationStep) behind(status *starling.CertificateStatus) (waiting, away string) {
+func (step rotationStep) behind(status *starling.CertificateStatus, skipAway bool) (waiting, away string) {
 	for _, h := range status.Holders {
 		switch lacks := step(h); {
 		case lacks == "":
 		case h.Away && h.Kind == starling.HolderEnrolled:
 			away += "\n  " + holderNames(h) + ": will follow on return"
+		case h.Away && !skipAway:
+			waiting += "\n  " + holderNames(h) + ": would be cut off; start it, or say --skip-away"
 		case h.Away:
 			away += "\n  " + holderNames(h) + ": will need the new " + caFile + " and a new certificate"
 		case h.Trust == "":
@@ -135,6 +137,7 @@ func (step rotationStep) behind(status *starling.CertificateStatus) (waiting, aw
 
 func waitStepCommand(use, short string, read func(file []byte) (rotationStep, error)) *cobra.Command {
 	var timeout time.Duration
+	var skipAway bool
 	c := apiCommand(use, short, exactArgs(1), func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 		file, err := pki.ReadFile(args[0])
 		if err != nil {
@@ -149,7 +152,7 @@ func waitStepCommand(use, short string, read func(file []byte) (rotationStep, er
 			status, err := c.Certificates(cmd.Context())
 			switch {
 			case err == nil:
-				waiting, away = step.behind(status)
+				waiting, away = step.behind(status, skipAway)
 			case errors.Is(err, starling.ErrUnavailable):
 				waiting = "\n  " + err.Error()
 			default:
@@ -174,5 +177,6 @@ func waitStepCommand(use, short string, read func(file []byte) (rotationStep, er
 		}
 	})
 	c.Flags().DurationVar(&timeout, "timeout", time.Hour, "exit 1 after this time; 0 looks once")
+	c.Flags().BoolVar(&skipAway, "skip-away", false, "do not wait for processes that are away and cannot follow by themselves")
 	return c
 }
