@@ -117,6 +117,9 @@ func (c *cellState) behind(alive starling.Slots, part *rpc.CellApp, g *starling.
 		}
 	}
 	n := &out.Counts
+	if gone := n.Target - all.Target; gone > 0 { // since the report; they may be the very ones that had got furthest
+		n.Staged, n.Healthy = max(0, n.Staged-gone), max(0, n.Healthy-gone)
+	}
 	n.Target, n.Leaving.Target, n.Joining = all.Target, all.Leaving.Target, all.Joining
 	n.Due = all.Due + n.Failed // which of them were due is not known: more is awaited than need be, for a moment
 	n.Leaving.Due = all.Leaving.Due + n.Leaving.Failed
