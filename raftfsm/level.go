@@ -20,7 +20,7 @@ import (
 //	3, 4  what says so itself, by Command.Level or LevelOf
 const Level = 4
 
-// LevelUpkeep is what a program must speak to rotate authorities and secrets, reset tokens, keep quotas, delete an
+// LevelUpkeep is what a program must speak to rotate the secrets of webhooks and sinks, keep quotas, delete an
 // artifact and move an app.
 const LevelUpkeep = 4
 
