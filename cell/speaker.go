@@ -38,6 +38,7 @@ type speakerState struct {
 
 	rotating bool
 	rotateAt time.Time
+	keyOf    uint64 // the version of the cell that key and epoch are of
 }
 
 // becomeSpeaker begins a new term, to which all members send a full report: a new speaker starts with none.
@@ -68,8 +69,8 @@ func (b *Brain) learnRoster(news *rpc.CellNews) bool {
 	if o == nil {
 		return false
 	}
-	if news.KeyEpoch > o.epoch {
-		o.key, o.epoch = news.Key, news.KeyEpoch
+	if news.Version >= o.keyOf {
+		o.key, o.epoch, o.keyOf = news.Key, news.KeyEpoch, news.Version
 	}
 	if news.Roster == nil || news.Version <= o.version {
 		return false
@@ -283,7 +284,12 @@ func (b *Brain) rotate() {
 
 func (b *Brain) rotateAt() time.Time {
 	o := b.speaker
-	if o == nil || !o.speaking || o.rotating || o.epoch <= b.place.KeyEpoch {
+	if o == nil || !o.speaking || o.rotating || o.epoch == b.place.KeyEpoch {
+		return time.Time{}
+	}
+	// A lower epoch is old news, unless the cell's version is newer: the region was restored from before a rotation then, and
+	// gives newcomers that epoch's key.
+	if o.epoch < b.place.KeyEpoch && o.keyOf <= b.place.Version {
 		return time.Time{}
 	}
 	return later(o.rotateAt, b.now)
@@ -303,7 +309,7 @@ func (b *Brain) rotated(ev Rotated) {
 		o.rotateAt = b.now.Add(rotateAgain)
 	}
 	if ev.Err == nil {
-		b.place.KeyEpoch = max(b.place.KeyEpoch, ev.Epoch)
+		b.place.KeyEpoch = ev.Epoch
 	}
 }
 

@@ -1,6 +1,7 @@
 package process
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -127,12 +128,13 @@ func (pl *place) run(ctx context.Context) (err error) {
 			return nil
 		}
 		t, err := pl.register(ctx, pl.p.live.Load().machine.Tags)
-		pl.registered = err == nil
+		pl.registered = pl.registered && err == nil
 		switch {
 		case err == nil:
 			if err := pl.enter(ctx, t, true); err != nil {
 				return err
 			}
+			pl.registered = true
 			backoff, wait = 0, pl.nextLook()
 			continue
 		case ctx.Err() != nil:
@@ -288,12 +290,17 @@ func (pl *place) as(t rpc.Ticket) cell.Place {
 // renew takes a ticket of the cell that this machine is in.
 func (pl *place) renew(t rpc.Ticket) error {
 	pl.cell.Seed(t.Seeds)
-	if t.KeyEpoch != pl.ticket.KeyEpoch && len(t.Key) > 0 && pl.alone() {
+	place := pl.as(t)
+	switch own := pl.cell.OwnKeys(); {
+	case len(t.Key) == 0 || len(own) > 0 && bytes.Equal(own[0], t.Key):
+	case pl.alone() && (pl.registered || t.KeyEpoch != pl.ticket.KeyEpoch): // at a start it may only not have found the others yet
 		if err := pl.cell.SetKey(t.Key); err != nil {
 			return err
 		}
+	default:
+		place.KeyEpoch = 0 // the cell has yet to change its key, and this machine may be the one to do it
 	}
-	pl.member.Enter(pl.as(t), pl.cell)
+	pl.member.Enter(place, pl.cell)
 	return pl.keep(t)
 }
 

@@ -54,6 +54,9 @@ func traceDeployment(tracer *tracing.Tracer, d *starling.Deployment) {
 	span(string(starling.PhaseBuilding), took.QueuedMS, built)
 	span(string(starling.PhaseReplicating), built, placed)
 	span(string(starling.PhaseStaging), placed, placed+took.StageMS)
+	if d.Approval != nil {
+		span(string(starling.PhaseAwaitingApproval), placed+took.StageMS, took.TotalMS-took.RolloutMS)
+	}
 	span(string(starling.PhaseRollingOut), took.TotalMS-took.RolloutMS, took.TotalMS)
 	for _, r := range d.Times {
 		span("region", cmp.Or(r.FirstByteMS, built), max(r.PlacedMS, r.AllStagedMS), slog.String("region", r.Region))

@@ -12,7 +12,7 @@ import (
 )
 
 // Span is a stretch of work for a deployment. It is sent when it ends. A nil Span, which is what a Tracer gives that is off,
-// does nothing. Begin, BeginAt and Step are safe for concurrent use.
+// does nothing. Safe for concurrent use.
 type Span struct {
 	tracer            *Tracer
 	trace, id, parent string // in hex

@@ -9,7 +9,6 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -32,6 +31,23 @@ func cellKeysOf(p *world.Proc) (keys []string) {
 		}
 	}
 	return keys
+}
+
+// oneCellKeyBut waits until machines have one key, another than old.
+func (c *cluster) oneCellKeyBut(old string, machines ...*world.Proc) (key string) {
+	c.t.Helper()
+	c.eventually(2*time.Minute, func() error {
+		key = ""
+		for _, p := range machines {
+			keys := cellKeysOf(p)
+			if len(keys) != 1 || keys[0] == old || key != "" && keys[0] != key {
+				return fmt.Errorf("%s has not the cell's new key alone", p.Name)
+			}
+			key = keys[0]
+		}
+		return nil
+	})
+	return key
 }
 
 func TestRegionsGossipKeyRotates(t *testing.T) {
@@ -70,6 +86,9 @@ func TestRegionsGossipKeyRotates(t *testing.T) {
 		})
 	}
 
+	backup, addr := filepath.Join(t.TempDir(), "backup"), "--addr=http://"+server.HTTP
+	mustCLI(t, "operator", "snapshot", "save", backup, addr)
+
 	editAgentFile(t, cache, oldKey, newKey)
 	wantLines(t, doc.run(reloadLine, usualAgentFile, cache.Config), "warning: the agent file names gossip key", "keyring install")
 	step("list", 0, "agent files of "+cache.Name+":")
@@ -99,16 +118,20 @@ func TestRegionsGossipKeyRotates(t *testing.T) {
 	}
 	c.again(worker)
 	step("list", 0, "3/3 3/3 3/3")
-	c.eventually(2*time.Minute, func() error {
-		all := slices.Concat(cellKeysOf(first), cellKeysOf(second), cellKeysOf(third))
-		if len(all) != 3 || all[0] == oldCellKey || all[1] != all[0] || all[2] != all[0] {
-			return errors.New("the machines have not one new key")
-		}
-		return nil
-	})
+	rotated := c.oneCellKeyBut(oldCellKey, first, second, third)
 	c.cells(api, func(sizes []int) bool { return sum(sizes) == 3 })
 	c.succeeds(api, c.submit(api, shop), 3)
 	c.sees("correct-horse", "battery-staple", "first", "second", "third")
+
+	// A backup from before has the secrets under the old key, and the cell at an earlier epoch of its own.
+	mustCLI(t, "operator", "snapshot", "restore", backup, addr)
+	c.oneCellKeyBut(rotated, first, second)
+	if _, errs, code := cli(t, "operator", "reseal", addr); code == 0 || !strings.Contains(errs, "DB_PASSWORD") {
+		t.Errorf("exit %d: %s", code, errs)
+	}
+	with[1] = oldKey
+	step("install new.key", 0, "3/3 0/3 0/3")
+	wantLines(t, mustCLI(t, "operator", "reseal", addr), "2 sealed anew")
 	for _, p := range c.w.Procs {
 		if c.count(p, newKey)+c.count(p, oldKey) > 0 {
 			t.Errorf("%s has logged a key", p.Name)
