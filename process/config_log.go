@@ -2,9 +2,11 @@ package process
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 
 	"github.com/starlingdeploy/starling"
 )
@@ -23,6 +25,7 @@ func (c *Config) Logger(w io.Writer) *slog.Logger {
 	var h slog.Handler = slog.NewTextHandler(w, &slog.HandlerOptions{Level: c.level})
 	if c.LogJSON {
 		h = slog.NewJSONHandler(w, &slog.HandlerOptions{Level: c.level, ReplaceAttr: asInText})
+		h = uniqueKeys{h, []string{slog.TimeKey, slog.LevelKey, slog.MessageKey}}
 	}
 	return slog.New(h).With("node", c.Name, "region", c.Region)
 }
@@ -33,4 +36,37 @@ func asInText(_ []string, a slog.Attr) slog.Attr {
 		a.Value = slog.StringValue(fmt.Sprint(s)) // which a nil pointer does not upset
 	}
 	return a
+}
+
+// uniqueKeys puts _ behind a key that a line has already, as when a server tells of another region. Readers of JSON would
+// refuse the line, or keep one of the two values.
+type uniqueKeys struct {
+	slog.Handler
+	taken []string
+}
+
+// add is for a copy of the handler.
+func (h *uniqueKeys) add(a slog.Attr) slog.Attr {
+	for slices.Contains(h.taken, a.Key) {
+		a.Key += "_"
+	}
+	h.taken = append(slices.Clip(h.taken), a.Key)
+	return a
+}
+
+// WithAttrs implements slog.Handler.
+func (h uniqueKeys) WithAttrs(attrs []slog.Attr) slog.Handler {
+	for i := range attrs {
+		attrs[i] = h.add(attrs[i])
+	}
+	return uniqueKeys{h.Handler.WithAttrs(attrs), h.taken}
+}
+
+// Handle implements slog.Handler.
+func (h uniqueKeys) Handle(ctx context.Context, r slog.Record) error {
+	out := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
+	for a := range r.Attrs {
+		out.AddAttrs(h.add(a))
+	}
+	return h.Handler.Handle(ctx, out)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestManualNamesWhatAReloadTakes(t *testing.T) {
@@ -29,5 +30,18 @@ func TestRoleThatGoesKeepsItsSettings(t *testing.T) {
 	live, restart := before.fields().changes(after.fields())
 	if !slices.Equal(live, []string{"log_level"}) || !slices.Equal(restart, []string{"machine.enabled", "machine.tags", "ports.quic"}) {
 		t.Errorf("live %v, restart %v", live, restart)
+	}
+}
+
+func TestJSONLogHasEachKeyOnce(t *testing.T) {
+	c := Config{Name: "s1", Region: "us", LogJSON: true}
+	if err := c.readLog(&settings{}); err != nil {
+		t.Fatal(err)
+	}
+	var line strings.Builder
+	c.Logger(&line).With("region", "eu").Info("heard", "level", 4, "after", time.Second, "error", os.ErrClosed)
+	const want = `"level":"INFO","msg":"heard","node":"s1","region":"us","region_":"eu","level_":4,"after":"1s","error":"file already closed"}`
+	if !strings.Contains(line.String(), want) {
+		t.Error(&line)
 	}
 }
