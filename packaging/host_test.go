@@ -61,6 +61,7 @@ mount -t tmpfs tmpfs "$dir"
 mkdir "$dir"/{changes,work,root}
 mount -t overlay overlay -o "lowerdir=$root,upperdir=$dir/changes,workdir=$dir/work" "$dir/root"
 echo "$name" >"$dir/root/etc/hostname"
+echo "127.0.0.1 localhost" >"$dir/root/etc/hosts"
 rm -f "$dir/root/etc/resolv.conf"
 echo $$ >"$cgroup/cgroup.procs"
 mount --bind "$(findmnt -fnt cgroup2 -o TARGET)" /sys/fs/cgroup

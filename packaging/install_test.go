@@ -54,6 +54,8 @@ func TestFromNothingToRemoval(t *testing.T) {
 	r.deploy()
 	r.changeOverToPackage()
 	r.upgrade()
+	r.reload()
+	r.resetAccess()
 	r.recoverQuorum()
 	r.restore()
 	r.remove()
@@ -109,6 +111,7 @@ func (r *region) install() {
 	for _, h := range []*host{r.own, r.c1} {
 		h.says("starling --version", firstVersion)
 		h.says("systemctl show --property ActiveState,UnitFileState starling", "=inactive", "=disabled")
+		h.says("ls /usr/share/starling/monitoring", "alerts.yml", "dashboard.json")
 		h.says("man starling-deploy", "--artifact")
 		h.says("/lib/systemd/systemd-sysctl --cat-config", "net.core.rmem_max = 7500000")
 		h.says(`bash -c '. /usr/share/bash-completion/bash_completion; _completion_loader starling
@@ -158,6 +161,7 @@ func (r *region) startOthers() {
 	r.m1.run(r.doc.block("machine.hcl", "sjt1.…", token))
 	r.own.run("systemd-run --unit by-flags " + r.doc.block("--join-token", "sjt1.…", token, "=m1", "=by-flags", "10.0.0.5", r.own.addr))
 	r.own.await("starling node status", "c1", "w1", "m1", "by-flags")
+	r.own.run("starling tls wait signed us-east/renew.pem")
 }
 
 // commitPage changes the app's repository.
@@ -217,6 +221,25 @@ func (r *region) upgrade() {
 	r.own.run(`echo open-sesame | starling secret set site KEY; sed -i '/targets/a secrets = ["KEY"]' site.hcl`)
 	r.own.run(r.doc.block("starling deploy"))
 	r.m1.run("grep -rq open-sesame /dev/shm")
+}
+
+// reload fails for a bad file, takes a good one, and restarts nothing.
+func (r *region) reload() {
+	for h, unit := range map[*host]string{r.s1: "starling", r.m1: "starling-machine"} {
+		agent := h.run("systemctl show --property MainPID " + unit)
+		h.run(`echo 'log_levle = "debug"' >>/etc/starling/agent.hcl`)
+		if _, err := h.try("systemctl reload " + unit); err == nil {
+			r.t.Errorf("%s takes a bad file", h.name)
+		}
+		h.run("sed -i s/levle/level/ /etc/starling/agent.hcl; systemctl reload " + unit)
+		h.await("journalctl --unit "+unit, "log_levle", "taken: log_level")
+		h.says("systemctl show --property MainPID "+unit, agent)
+	}
+}
+
+// resetAccess has root leave a proof that the server's user must read.
+func (r *region) resetAccess() {
+	r.s1.says("STARLING_CACERT=/etc/starling/ca.pem "+readManual(r.t, "access.md").block("acl reset"), "operator")
 }
 
 // recoverQuorum has root work on the files of the server's user.

@@ -8,7 +8,7 @@ bind      = "0.0.0.0"
 advertise = "10.0.0.5"
 servers   = ["10.0.0.2:7471", "10.0.0.3:7471", "10.0.0.4:7471"]
 
-# The output of `starling node token create`, readable by the service's user only.
+# The output of `starling node token create`, readable by root only.
 join_token_file = "/etc/starling/join-token"
 
 machine {

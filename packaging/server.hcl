@@ -36,6 +36,10 @@ tls {
   # From `starling tls ca enrol`: it signs the machines that enrol.
   enrol_cert = "enrol.pem"
   enrol_key  = "enrol-key.pem"
+
+  # From `starling tls ca renewal`: it renews the certificates of servers, caches and workers.
+  renew_cert = "renew.pem"
+  renew_key  = "renew-key.pem"
 }
 
 # The same in the whole region.
