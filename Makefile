@@ -39,17 +39,12 @@ test-web: tools
 demo: tools build
 	bin/starling dev --regions 2 --servers 3 --machines 8 --once
 
-# Arithmetic of others, which the race detector would make many times slower.
-UNWATCHED := $(addprefix crypto/internal/fips140/,edwards25519/... mlkem bigmod nistec/fiat) compress/flate \
-	github.com/klauspost/compress/... github.com/PlakarKorp/go-cdc-chunkers/...
-RACE := -race $(foreach p,$(UNWATCHED),'-gcflags=$(p)=-race=false')
-
 # Most tests wait most of the time. The longest package begins first.
 test: tools
 	@packaging/need.sh dbus-daemon # on which units of systemd are tested
 	@packaging/need.sh --unpack promtool:prometheus
 	go vet ./...
-	GORACE=atexit_sleep_ms=0 go test $(RACE) -vet=off -parallel 4 -timeout 2700s ./cmd/starling ./...
+	GORACE=atexit_sleep_ms=0 go test -race -vet=off -parallel 4 -timeout 2700s ./cmd/starling ./...
 
 # The series on which alerts are tested, from real faults.
 .PHONY: recordings
