@@ -36,6 +36,14 @@ type Token struct {
 	CreatedAt time.Time `json:"created_at"`
 	ExpiresAt time.Time `json:"expires_at,omitzero"` // zero: never
 	Revoked   bool      `json:"revoked"`
+
+	Person *Person `json:"person,omitempty"` // of a session; nil: it is none
+}
+
+// Person is somebody, or a job of CI, for whom an identity provider has vouched.
+type Person struct {
+	Name   string   `json:"name"` // the same in each session, and nobody else's
+	Groups []string `json:"groups,omitempty"`
 }
 
 // LastOperator reports whether the token with an ID is the only one of tokens with which an operator can act at a time.

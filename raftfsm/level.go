@@ -24,6 +24,9 @@ const Level = 4
 // artifact and move an app.
 const LevelUpkeep = 4
 
+// LevelAccess is what a program must speak to keep rules of access, sessions, approvals by several, and the audit trail.
+const LevelAccess = 4
+
 // FirstLevel is what the first release speaks. No server speaks less, so nothing of this level is ever refused.
 const FirstLevel = 2
 
