@@ -54,6 +54,8 @@ type ReplicatorConfig struct {
 	Verify func(envelope []byte, artifact starling.Digest) (*starling.Manifest, error)
 	// OutBytes tells the bytes sent to machines for an artifact, for reports.
 	OutBytes func(artifact starling.Digest) int64
+	// Revoked is told which machines the leader has revoked, at each change; nil: nobody is.
+	Revoked func(names []string)
 	// Egress is told how many caches share it; nil: there is none.
 	Egress *Egress
 	// Patcher applies patches from other regions, and gives them to the Server that
@@ -160,6 +162,7 @@ func (r *Replicator) Run(ctx context.Context) error {
 // watchWants keeps a blocking query for the region's wants open.
 func (r *Replicator) watchWants(ctx context.Context) {
 	var index uint64
+	var revoked []string
 	failures := 0
 	for ctx.Err() == nil {
 		w, err := r.cfg.Control.Wants(ctx, index, rpc.MaxWait)
@@ -172,6 +175,10 @@ func (r *Replicator) watchWants(ctx context.Context) {
 			continue
 		}
 		failures, index = 0, w.Index
+		if r.cfg.Revoked != nil && w.Revoked != nil && !slices.Equal(revoked, w.Revoked) {
+			revoked = w.Revoked
+			r.cfg.Revoked(revoked)
+		}
 		select {
 		case r.wants <- w:
 		case <-ctx.Done():

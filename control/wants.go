@@ -2,6 +2,7 @@ package control
 
 import (
 	"reflect"
+	"slices"
 	"sync"
 	"time"
 
@@ -51,18 +52,22 @@ func (w *WantList) Update(v raftfsm.View, dirs *Directories, self string, replic
 	}
 	same := !w.claims.Take(v) && w.made && w.dirs == version
 	w.fsm, w.dirs = v.Index(), version
-	drafts := dirs.DraftsOf(v)
-	if same && w.wants.Replicas == replicas && reflect.DeepEqual(drafts, w.wants.Drafts) {
+	drafts, revoked := dirs.DraftsOf(v), []string{}
+	for _, m := range v.MachinesIn(starling.StandingRevoked) {
+		revoked = append(revoked, m.Name)
+	}
+	sameRest := w.wants.Replicas == replicas && reflect.DeepEqual(drafts, w.wants.Drafts) && slices.Equal(revoked, w.wants.Revoked)
+	if same && sameRest {
 		return
 	}
 	wants := w.claims.Wants(dirs, self)
-	if w.made && w.wants.Replicas == replicas && reflect.DeepEqual(drafts, w.wants.Drafts) && reflect.DeepEqual(wants, w.wants.Wants) {
+	if w.made && sameRest && reflect.DeepEqual(wants, w.wants.Wants) {
 		return
 	}
 	w.made = true
 	w.wants.Replicas = replicas
 	w.wants.Index++
-	w.wants.Wants, w.wants.Drafts = wants, drafts
+	w.wants.Wants, w.wants.Drafts, w.wants.Revoked = wants, drafts, revoked
 	w.set = make(map[starling.Digest]bool, len(wants))
 	for _, x := range wants {
 		w.set[x.Artifact] = true

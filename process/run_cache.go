@@ -45,8 +45,12 @@ func (p *Process) runCache(ctx context.Context, g *errgroup.Group) error {
 		Patcher: patcher, ReadBase: others.Chunk, Upload: egress.Limit(),
 		Urgency: func(artifact starling.Digest) (blobcache.Urgency, bool) { return replicator.Urgency(artifact) },
 	})
+	var revoked func([]string)
+	if p.cfg.server == nil && p.cfg.machine == nil { // those have the roster, or the feed
+		revoked = p.revoke
+	}
 	replicator = blobcache.NewReplicator(blobcache.ReplicatorConfig{
-		Name: p.cfg.name, Store: store, Client: p.blobs, Control: p.Servers,
+		Name: p.cfg.name, Store: store, Client: p.blobs, Control: p.Servers, Revoked: revoked,
 		Members: p.members.Members, Changed: p.members.Changed,
 		Verify: func(envelope []byte, artifact starling.Digest) (*starling.Manifest, error) {
 			m, _, err := p.verify(envelope, artifact)

@@ -208,6 +208,8 @@ type Wants struct {
 	Wants    []Want      `json:"wants"`
 	Drafts   []WantDraft `json:"drafts,omitempty"`
 	Reign    string      `json:"reign,omitempty"` // another: a new leader, which is to be told all
+
+	Revoked []string `json:"revoked,omitzero"` // machines that are to be refused; nil: the leader does not say
 }
 
 // CacheReport is a cache's word on what it was asked to hold.

@@ -1,0 +1,121 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/pki"
+	"github.com/starlingdeploy/starling/transport"
+	"github.com/starlingdeploy/starling/world"
+)
+
+func TestGuardsOfARunningRegion(t *testing.T) {
+	t.Parallel()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	// The machine never runs: its app's port, which the world holds, serves for metrics.
+	c := planInProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
+	server, cache := c.w.Named("r1-server-1"), c.w.Named("r1-cache-1")
+	metrics := fmt.Sprint("127.0.0.1:", c.w.WithRole(starling.RoleMachine)[0].AppPort)
+	file, err := os.ReadFile(server.Config)
+	must(err)
+	must(os.WriteFile(server.Config, fmt.Appendf(file, "metrics {\n  listen = %q\n}\n", metrics), 0o600))
+	c.run(server)
+	c.run(cache)
+	api, addrs := c.client(server), map[string]string{}
+	c.eventually(time.Minute, func() error {
+		nodes, err := api.Nodes(t.Context())
+		for _, n := range nodes {
+			addrs[n.Name] = n.Addr
+		}
+		if len(addrs) < 2 {
+			return errors.Join(err, fmt.Errorf("members: %v", addrs))
+		}
+		return nil
+	})
+
+	credentials, err := c.w.Issue(pki.Request{Name: "lost", Region: "r1", Roles: []starling.Role{starling.RoleMachine}})
+	must(err)
+	machine, err := transport.Listen(transport.Config{Bind: "127.0.0.1:0", Credentials: credentials})
+	must(err)
+	defer machine.Close()
+	plain := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	asMachine := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
+		return machine.Dial(ctx, addr, transport.KindControl)
+	}}}
+	for _, ask := range []struct {
+		by   *http.Client
+		url  string
+		want int
+	}{
+		{plain, metrics + "/metrics", http.StatusOK},
+		{plain, metrics + "/v1/apps", http.StatusNotFound},
+		{plain, metrics + "/debug/pprof/", http.StatusNotFound},
+		{plain, server.HTTP + "/rpc/v1/status", http.StatusNotFound},
+		{asMachine, addrs[server.Name] + "/rpc/v1/status", http.StatusOK},
+		{asMachine, addrs[server.Name] + "/v1/apps", http.StatusForbidden},
+	} {
+		c.eventually(time.Minute, func() error {
+			res, err := ask.by.Get("http://" + ask.url)
+			if err != nil {
+				return err
+			}
+			if res.StatusCode != ask.want {
+				t.Errorf("%s: %s, want %d", ask.url, res.Status, ask.want)
+			}
+			return res.Body.Close()
+		})
+	}
+
+	for _, p := range []*world.Proc{server, cache} {
+		var keys []string
+		ring, err := os.ReadFile(filepath.Join(filepath.Dir(p.Config), "data", "keyring.json"))
+		must(errors.Join(err, json.Unmarshal(ring, &keys)))
+		if len(keys) != 1 || !bytes.Contains(file, []byte(keys[0])) {
+			t.Errorf("the data_dir of %s does not hold the gossip key", p.Name)
+		}
+	}
+
+	blobs := blobcache.NewClient(func(ctx context.Context, addr string) (net.Conn, error) {
+		return machine.Dial(ctx, addr, transport.KindBlob)
+	})
+	defer blobs.Close()
+	askCache := func() error {
+		_, err := blobs.Has(t.Context(), addrs[cache.Name], []starling.Digest{{1}})
+		return err
+	}
+	revoke := func(flag string) {
+		c.eventually(time.Minute, func() error {
+			if _, errs, code := cli(t, "node", "revoke", "lost", flag, "--addr", "http://"+server.HTTP); code != 0 {
+				return errors.New(errs)
+			}
+			return nil
+		})
+	}
+	c.eventually(time.Minute, askCache)
+	revoke("--unknown")
+	c.eventually(time.Minute, func() error {
+		if err := askCache(); !strings.Contains(fmt.Sprint(err), "refused this node's certificate") {
+			return errors.Join(errors.New("the cache does not refuse a revoked machine"), err)
+		}
+		return nil
+	})
+	revoke("--off")
+	c.eventually(time.Minute, askCache)
+}
