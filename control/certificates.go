@@ -41,6 +41,9 @@ func HolderKind(v raftfsm.View, name string, roles []starling.Role) starling.Hol
 // servers would give it the same, and a member only once all members have the ca.pem by which they accept that.
 func (r *LeaderState) CertificateReport(v raftfsm.View, from starling.Identity, report rpc.CertificateReport, now time.Time) (advice rpc.CertificateAdvice) {
 	kind, members, b := HolderKind(v, from.Name, from.Roles), r.nodes(), &r.certificates
+	if slices.ContainsFunc(members, func(n starling.Node) bool { return isNamesake(from, n) }) {
+		return advice
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.holdings == nil {
@@ -73,6 +76,11 @@ func (r *LeaderState) CertificateReport(v raftfsm.View, from starling.Identity, 
 			!slices.ContainsFunc(members, func(n starling.Node) bool { return n.Alive && b.of(n.Name).Trust != servers.Trust })
 	}
 	return advice
+}
+
+// isNamesake reports whether the caller has a live member's name without its roles: a machine that enrols chooses its name.
+func isNamesake(from starling.Identity, n starling.Node) bool {
+	return n.Alive && n.Name == from.Name && slices.ContainsFunc(n.Roles, func(r starling.Role) bool { return r != starling.RoleMachine && !from.Has(r) })
 }
 
 // presentIn tells whether a name is that of a live member, or of a machine of the region.

@@ -35,9 +35,8 @@ type caller struct {
 	term *term // nil on routes that any server answers
 }
 
-func (s *Server) routes() http.Handler {
-	mux := http.NewServeMux()
-	for pattern, rt := range map[string]route{
+func (s *Server) routeTable() map[string]route {
+	return map[string]route{
 		rpc.RouteStatus:        {foreign: true, serve: s.serveStatus},
 		rpc.RouteFeed:          {role: starling.RoleMachine, serve: s.serveFeed},
 		rpc.RouteRegister:      {role: starling.RoleMachine, atLeader: true, serve: s.serveRegister},
@@ -78,7 +77,12 @@ func (s *Server) routes() http.Handler {
 		rpc.RouteAccount:       {role: starling.RoleServer, foreign: true, serve: s.serveAccount},
 		rpc.RouteProgress:      {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveProgress},
 		rpc.RouteRegionReports: {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveRegionReports},
-	} {
+	}
+}
+
+func (s *Server) routes() http.Handler {
+	mux := http.NewServeMux()
+	for pattern, rt := range s.routeTable() {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			if err := s.serveRoute(w, r, rt); err != nil {
 				if rpc.ProblemOf(err).Status == http.StatusInternalServerError {

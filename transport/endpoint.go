@@ -48,8 +48,12 @@ type Endpoint struct {
 	peers map[peerKey]int    // open connections, by far side
 }
 
-// peerKey names a node of the cluster.
-type peerKey struct{ region, name string }
+// peerKey names a node of the cluster. A machine that enrols chooses its name, and must not use up the connections of a
+// server that has the same.
+type peerKey struct {
+	region, name string
+	onlyMachine  bool
+}
 
 // counters are the sums behind Stats.
 type counters struct {
@@ -273,7 +277,7 @@ func (e *Endpoint) join(l *link) code {
 	if e.ended {
 		return codeShutdown
 	}
-	peer := peerKey{l.peer.Region, l.peer.Name}
+	peer := peerKey{l.peer.Region, l.peer.Name, !hasAny(l.peer, beyondMachine())}
 	if len(e.links) >= e.cfg.MaxConnections || e.peers[peer] >= maxConnectionsPerPeer {
 		return codeBusy
 	}

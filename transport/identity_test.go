@@ -230,11 +230,12 @@ func TestOneNodeCannotTakeAllConnections(t *testing.T) {
 	w := newWorld(t, "c")
 	b := w.listen(t, "r", "b", starling.RoleMachine)
 	b.mu.Lock()
-	b.peers[peerKey{"r", "greedy"}] = maxConnectionsPerPeer
+	b.peers[peerKey{"r", "greedy", true}] = maxConnectionsPerPeer
 	b.mu.Unlock()
 	greedy, modest := w.listen(t, "r", "greedy", starling.RoleMachine), w.listen(t, "r", "modest", starling.RoleMachine)
 	if _, err := greedy.Dial(testContext(t), b.Addr(), KindSwarm); !errors.Is(err, starling.ErrUnavailable) {
 		t.Errorf("got %v", err)
 	}
 	pair(t, modest, b, KindSwarm)
+	pair(t, w.listen(t, "r", "greedy", starling.RoleServer), b, KindCell) // a namesake
 }
