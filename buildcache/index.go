@@ -96,5 +96,9 @@ func FetchListing(ctx context.Context, x *Index, from Source) (*Listing, error) 
 	if err := g.Wait(); err != nil {
 		return nil, fmt.Errorf("saved cache: %w", err)
 	}
-	return Decode(all)
+	l, err := Decode(all)
+	if err == nil && l.Bytes() > x.Bytes { // by which the caller has judged that it fits
+		return nil, fmt.Errorf("saved cache: %w: its files have %d bytes, and its index says %d", starling.ErrCorrupt, l.Bytes(), x.Bytes)
+	}
+	return l, err
 }
