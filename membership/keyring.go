@@ -152,7 +152,7 @@ func (p *Pool) SetKey(key []byte) error {
 	if err := p.ring.UseKey(key); err != nil {
 		return fmt.Errorf("gossip keyring: %w", err)
 	}
-	for _, old := range p.ring.GetKeys() {
+	for _, old := range p.OwnKeys() {
 		if bytes.Equal(old, key) {
 			continue
 		}
@@ -180,7 +180,7 @@ func (p *Pool) Rotate(ctx context.Context, key []byte) error {
 	if err := p.rotateStep(ctx, "use", p.UseKey, key); err != nil {
 		return err
 	}
-	for _, old := range p.ring.GetKeys() {
+	for _, old := range p.OwnKeys() {
 		if bytes.Equal(old, key) {
 			continue
 		}

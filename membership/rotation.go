@@ -17,7 +17,7 @@ import (
 // that derives other keys from that one, whichever is in use.
 const tagConfigured = "key"
 
-// OwnKeys returns this member's keys, the one in use first.
+// OwnKeys returns this member's keys, the one in use first. It is a copy: the keyring shifts its own list when a key is removed.
 func (p *Pool) OwnKeys() [][]byte {
 	if p.ring == nil {
 		return nil
