@@ -37,6 +37,10 @@ type Token struct {
 	ExpiresAt time.Time `json:"expires_at,omitzero"` // zero: never
 	Revoked   bool      `json:"revoked"`
 
+	Grant *Grant `json:"grant,omitempty"` // all that it may do, if its role is ACLNarrowed
+	// FourEyes: it does not approve what it has submitted, unless the app allows that. Tokens of the first release lack it.
+	FourEyes bool `json:"four_eyes,omitempty"`
+
 	Person *Person `json:"person,omitempty"` // of a session; nil: it is none
 }
 
@@ -44,6 +48,14 @@ type Token struct {
 type Person struct {
 	Name   string   `json:"name"` // the same in each session, and nobody else's
 	Groups []string `json:"groups,omitempty"`
+}
+
+// Actor names t's holder in records. Tokens of one name, and sessions of one person, are one actor.
+func (t *Token) Actor() string {
+	if t.Person != nil {
+		return "person:" + t.Person.Name
+	}
+	return "token:" + t.Name
 }
 
 // LastOperator reports whether the token with an ID is the only one of tokens with which an operator can act at a time.

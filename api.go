@@ -195,7 +195,9 @@ type NodeStatus struct {
 type NewToken struct {
 	Name string   `json:"name"`
 	Role ACLRole  `json:"role"`
-	TTL  Duration `json:"ttl"` // 0: never expires
+	TTL  Duration `json:"ttl"` // 0: never expires, or with a Grant after DefaultTokenTTL
+	// Grant narrows the role, and has none of its own.
+	Grant *Grant `json:"grant,omitempty"`
 }
 
 // IssuedToken is the only time that a token's secret is shown.

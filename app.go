@@ -45,6 +45,8 @@ type App struct {
 	Build     *BuildSpec `json:"build,omitempty"` // nil: prebuilt artifacts only
 	Deploy    DeploySpec `json:"deploy"`
 	Upkeep    Upkeep     `json:"upkeep,omitzero"`
+
+	Labels map[string]string `json:"labels,omitempty"` // by which rules and tokens choose apps
 }
 
 // SourceSpec says where the code is.
@@ -176,6 +178,9 @@ func (a *App) SetDefaults() {
 		p.Health.setDefaults()
 	}
 	s := &d.Strategy
+	if s.Approvers != nil && s.Approvers.Count == 0 {
+		s.Approvers.Count = 1
+	}
 	if s.Gate == "" {
 		s.Gate = GateAllRegions
 	}
@@ -213,6 +218,9 @@ func (a *App) Validate() error {
 		if err := CheckName("home", a.Home); err != nil {
 			return err
 		}
+	}
+	if err := checkLabels("labels", a.Labels); err != nil {
+		return err
 	}
 	if strings.HasPrefix(a.Source.Git, "-") || strings.HasPrefix(a.Source.Branch, "-") {
 		return Invalidf("source.git", "must not begin with a dash")

@@ -97,6 +97,8 @@ type Deployment struct {
 	Approval *Approval  `json:"approval,omitempty"` // who let it roll out
 	From     *Origin    `json:"from,omitempty"`     // where the submission came from
 	Commits  *CommitLog `json:"commits,omitempty"`  // what its build's commit brought
+	// Approvals are those that count towards its spec's Approvers, all of one plan.
+	Approvals []Approval `json:"approvals,omitempty"`
 
 	Wave         int       `json:"wave"` // index of the step under way; see Steps
 	WaveAt       time.Time `json:"wave_at,omitzero"`

@@ -105,6 +105,8 @@ func hints() map[string]string {
 		"deploy.strategy.auto_revert":   "true or false",
 		"deploy.strategy.approval":      "true or false",
 		"deploy.strategy.approval_plan": "true or false: whether an approval must name the plan that was shown",
+		"deploy.strategy.approvers":     "who must approve: count, groups, submitter",
+		"labels":                        "names with values, by which rules choose apps, e.g. team = shop",
 
 		"deploy.systemd_unit":                "the name of a unit of the machine that runs the release, e.g. hello.service; leave it out for a child of the agent",
 		"deploy.restart":                     "when a child that has ended is started again: mode, attempts, interval, delay, max_delay; leave it out for the defaults",

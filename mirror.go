@@ -35,6 +35,8 @@ type Mirror struct {
 	// Floor is the index at which Home was last restored: what had not ended before it has
 	// ended, or is forgotten. 0: never, or known already.
 	Floor uint64 `json:"floor,omitempty"`
+	// Rules are no record of Home's: the leader that pulls adopts them apart from the batch.
+	Rules *RulesOffer `json:"rules,omitempty"`
 }
 
 // Moves reports whether the batch tells of apps that have another home than before.

@@ -125,6 +125,8 @@ type Approval struct {
 	By   string    `json:"by"`
 	At   time.Time `json:"at"`
 	Plan Digest    `json:"plan,omitzero"` // its Hash; zero: none was named
+	// Emergency is why By has let it roll out without the approvals that it needs.
+	Emergency string `json:"emergency,omitempty"`
 }
 
 // planHashVersion begins what is hashed, so that another form gives other hashes.

@@ -129,7 +129,8 @@ type HistoryEntry struct {
 	Order      Order         `json:"order,omitempty"`
 	Revision   uint64        `json:"revision"` // of the app's spec
 	Approval   *Approval     `json:"approval,omitempty"`
-	Changes    []FieldChange `json:"changes"` // of the spec since the deployment before
+	ApprovedBy []string      `json:"approved_by,omitempty"` // where the app names approvers
+	Changes    []FieldChange `json:"changes"`               // of the spec since the deployment before
 	Commits    *CommitLog    `json:"commits,omitempty"`
 }
 

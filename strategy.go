@@ -50,7 +50,8 @@ type Strategy struct {
 	Approval         bool     `json:"approval"`
 	// ApprovalPlan: an approval must name the hash of the plan that was shown. Without it,
 	// one that names none counts as long as nothing has changed since the submission.
-	ApprovalPlan bool `json:"approval_plan,omitempty"`
+	ApprovalPlan bool       `json:"approval_plan,omitempty"`
+	Approvers    *Approvers `json:"approvers,omitempty"` // nil: one who may approve
 }
 
 // Bounds of a strategy.
@@ -100,6 +101,9 @@ func (s *Strategy) validate() error {
 	}
 	if s.ApprovalPlan && !s.Approval {
 		return Invalidf("deploy.strategy.approval_plan", "says how to approve: set approval, too")
+	}
+	if err := s.checkApprovers(); err != nil {
+		return err
 	}
 	if s.Bake < 0 {
 		return Invalidf("deploy.strategy.bake", "is negative")

@@ -41,6 +41,10 @@ func (c *Deciding) answer(s *AnswerInput) []string {
 		out = append(out, c.whyReplicating(s)...)
 	case starling.PhaseAwaitingApproval:
 		how := "`starling approve " + c.Dep.ID + "`"
+		if missing := c.Dep.MissingApprovals(); missing != "" {
+			say("It waits for approvals for %s: %s. Each says %s.", c.ago(c.Dep.PhaseAt), missing, how)
+			break
+		}
 		if c.Dep.Spec.Deploy.Strategy.ApprovalPlan {
 			how += " with the hash of the plan that was shown"
 		}

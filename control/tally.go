@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -152,7 +153,7 @@ func (c *Deciding) missing() []string {
 	case starling.PhaseBuilding:
 		return []string{fmt.Sprintf("attempt %d was running on worker %s", c.Dep.Attempt, c.Dep.Worker)}
 	case starling.PhaseAwaitingApproval:
-		out := []string{"nobody approved it"}
+		out := []string{cmp.Or(c.Dep.MissingApprovals(), "nobody approved it")}
 		if s := c.frozen(); s != "" {
 			out = append(out, s)
 		}

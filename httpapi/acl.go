@@ -1,12 +1,14 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/rights"
 )
 
 // tokenDoc is a token's record without the hash of its secret.
@@ -15,6 +17,7 @@ type tokenDoc struct {
 	Name      string           `json:"name"`
 	Role      starling.ACLRole `json:"role"`
 	Region    string           `json:"region"`
+	Grant     *starling.Grant  `json:"grant,omitempty" doc:"All that it may do, if its role is narrowed"`
 	CreatedAt time.Time        `json:"created_at"`
 	ExpiresAt time.Time        `json:"expires_at,omitzero"`
 	Revoked   bool             `json:"revoked"`
@@ -27,7 +30,7 @@ type issuedDoc struct {
 }
 
 func documentToken(t *starling.Token) tokenDoc {
-	return tokenDoc{t.ID, t.Name, t.Role, t.Region, t.CreatedAt, t.ExpiresAt, t.Revoked}
+	return tokenDoc{t.ID, t.Name, t.Role, t.Region, t.Grant, t.CreatedAt, t.ExpiresAt, t.Revoked}
 }
 
 // selfDoc is what a caller may know of itself.
@@ -65,12 +68,12 @@ func (a *api) registerACL() {
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/acl/self", id: "get-self", summary: "Show who asks, and what their role is",
-		role: starling.ACLViewer,
+		role: starling.ACLViewer, own: true,
 	}, func(ctx context.Context, _ *none) (*answer[selfDoc], error) {
 		l := a.Backend.Leader()
 		self := selfDoc{Name: "anonymous", Role: starling.ACLOperator, Region: l.Region, Version: a.Version}
 		if t := callOf(ctx).token; t != nil {
-			self.Name, self.Role, self.Tokens, self.ExpiresAt = t.Name, t.Role, true, t.ExpiresAt
+			self.Name, self.Role, self.Tokens, self.ExpiresAt = t.Name, cmp.Or(rights.Role(a.Backend.Rules().Rules, t), starling.ACLNarrowed), true, t.ExpiresAt
 		}
 		return &answer[selfDoc]{l.Index, self}, nil
 	})

@@ -239,7 +239,7 @@ func (a *api) apply(ctx context.Context, name, ifMatch, ifRevision string) (*tag
 		return nil, err
 	}
 	app.Deploy.Targets = starling.CommonTargets(app.Deploy.Targets) // other regions' servers may be older
-	applied, err := a.Backend.ApplyApp(ctx, c.actor, app, revision)
+	applied, err := a.applyJudged(ctx, app, revision)
 	if err != nil {
 		return nil, err
 	}

@@ -67,6 +67,13 @@ type Backend interface {
 	// Approve lets a deployment roll out. plan is the hash of the plan that was shown; zero:
 	// none is named. *starling.StaleError: it is another by now.
 	Approve(ctx context.Context, actor, id string, plan starling.Digest) (*starling.Deployment, error)
+	// Emergency does so without the approvals that it waits for.
+	Emergency(ctx context.Context, actor, id string, plan starling.Digest, reason string) (*starling.Deployment, error)
+
+	// Who may do what.
+
+	Rules() *starling.RuleSet // never nil
+	ApplyRules(ctx context.Context, actor string, rules []starling.Rule, ifRevision *uint64) error
 
 	// What builds and hooks have printed. Both wait a while for more if there is none yet.
 

@@ -76,6 +76,8 @@ type api struct {
 	streams chan struct{} // a place for each open stream
 	pushes  *turnstile    // of webhooks' requests
 	fanout  *fanout
+
+	routes []route
 }
 
 // New returns the handler of everything that a server's HTTP port answers.
@@ -91,6 +93,7 @@ func New(conf Config) http.Handler {
 	a.registerApps()
 	a.registerDeployments()
 	a.registerPlans()
+	a.registerRights()
 	a.registerHistory()
 	a.registerArtifacts()
 	a.registerRoom()

@@ -45,6 +45,7 @@ type route struct {
 	status       int                                           // of success, 0: 200
 	consistent   bool                                          // a read that takes ?consistent
 	reads        bool                                          // changes nothing, though it is no GET
+	own          bool                                          // about the caller's own token: it takes one, but no right
 	anywhere     bool                                          // where its place cannot be reached, any server tells what it knows
 	keyed        bool                                          // a change that is harmless twice, by an idempotency key or by itself
 	media        string                                        // of a raw body; "": bytes
@@ -62,6 +63,8 @@ type call struct {
 	stale   bool // ?stale was asked
 	attempt *attempt
 	stream  io.Reader // of a route with a stream
+	app, id string    // in the path
+	judged  *uint64   // revision of the app with which a new spec was compared
 }
 
 type callKey struct{}
@@ -75,6 +78,7 @@ func callOf(ctx context.Context) call {
 // those that another server must serve passed on, before h is called.
 func register[I, O any](a *api, r route, h func(context.Context, *I) (*O, error)) {
 	r.params = paramsOf(reflect.TypeFor[I]())
+	a.routes, h = append(a.routes, r), judged(a, r, h)
 	op := huma.Operation{
 		Method: r.method, Path: r.path, OperationID: r.id, Summary: r.summary,
 		DefaultStatus: r.status,
@@ -175,7 +179,7 @@ func (a *api) admit(r route, hctx huma.Context, next func(huma.Context)) {
 	}
 }
 
-// authorize finds out who calls, and refuses those whose role does not suffice.
+// authorize finds out who calls, and refuses those who may not use the route for anything.
 func (a *api) authorize(r route, req *http.Request) (call, error) {
 	if r.role == "" || !a.ACLEnabled {
 		return call{actor: "anonymous"}, nil
@@ -204,14 +208,8 @@ func (a *api) authorize(r route, req *http.Request) (call, error) {
 		}
 	case err != nil:
 		return call{}, err
-	case !token.Role.Allows(r.role):
-		return call{}, &Problem{
-			Status: http.StatusForbidden, Kind: "forbidden",
-			Detail: fmt.Sprintf("token %s has the role %s; this needs %s", token.Name, token.Role, r.role),
-			Hint:   "use a token of that role, or one above it: viewer, deployer, approver, operator",
-		}
 	}
-	return call{actor: "token:" + token.Name, token: token}, nil
+	return call{actor: token.Actor(), token: token, app: req.PathValue("app"), id: req.PathValue("id")}, a.mayAsk(r, token)
 }
 
 // readBody reads a bounded body in bounded time and leaves a copy for passing on.

@@ -54,6 +54,9 @@ func (t *tx) appApply(p *AppApply) (Result, error) {
 	a.Revision = t.index
 	put(t, tableApps, old, &row[starling.App]{rec: &a, mod: t.index})
 	t.emit(starling.Event{Type: starling.EventAppApplied, App: a.Name})
+	if !isNew {
+		t.respecified(old.rec, &a)
+	}
 	return Result{App: &a, Created: isNew}, nil
 }
 

@@ -144,6 +144,9 @@ func NewCommand(t Type, at time.Time, actor string, payload any) (Command, error
 			c.Level = LevelRefs
 		}
 	}
+	if newRights(payload) {
+		c.Level = LevelAccess
+	}
 	return c, nil
 }
 
@@ -277,6 +280,8 @@ type Approve struct {
 	Plan     starling.Digest     `json:"plan,omitzero"`
 	Revision uint64              `json:"revision,omitempty"` // of the app
 	Previous starling.Generation `json:"previous,omitzero"`  // of its newest release
+	// Emergency is why it shall not wait for approvers; without one it moves with the last of them.
+	Emergency string `json:"emergency,omitempty"`
 }
 
 // Pause stops advances, waves, promotion and approval but not the deadline or a build under

@@ -36,6 +36,8 @@ var commands = map[Type]struct {
 	TypeTokenBootstrap:   {1, on((*tx).tokenBootstrap)},
 	TypeTokenCreate:      {1, on((*tx).tokenCreate)},
 	TypeTokenRevoke:      {1, on((*tx).tokenRevoke)},
+	TypeRulesApply:       {LevelAccess, on((*tx).rulesApply)},
+	TypeRulesAdopt:       {LevelAccess, on((*tx).rulesAdopt)},
 	TypeHistoryArchive:   {FirstLevel, on((*tx).historyArchive)},
 	TypeHistoryDrop:      {FirstLevel, on((*tx).historyDrop)},
 	TypeVote:             {FirstLevel, on((*tx).vote)},

@@ -233,7 +233,7 @@ func (t *tx) mirrorToken(from string, k *starling.Token) {
 // index if there is nothing. Only this region is asked for its own: for another home
 // the batch is empty.
 func (v View) ChangedSince(home string, index uint64) starling.Mirror {
-	m := starling.Mirror{Home: home, Index: index, Floor: v.meta.Floor}
+	m := starling.Mirror{Home: home, Index: index, Floor: v.meta.Floor, Rules: v.offerRules(index)}
 	if home != v.region || index >= v.meta.Index {
 		return m
 	}

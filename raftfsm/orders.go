@@ -14,7 +14,7 @@ const LevelOrders = 3
 func (t *tx) submitOrder(d *starling.Deployment, p *Submit) error {
 	d.Order, d.AllowEmpty = p.Order, takesAway(p.Order)
 	s := &d.Spec.Deploy.Strategy
-	s.Approval, s.Freeze = false, nil
+	s.Approval, s.Approvers, s.Freeze = false, nil, nil
 	if p.AtOnce {
 		s.Waves, s.Regions, s.Bake, s.MinHealthyTime = []string{"100%"}, nil, 0, 0
 	}

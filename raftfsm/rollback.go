@@ -20,13 +20,14 @@ func (t *tx) submitRollback(d *starling.Deployment, p *Submit) error {
 		d.Sandboxed = a.rec.Sandboxed
 	}
 	d.Priority = starling.MaxPriority
+	approvers := d.Spec.Deploy.Strategy.Approvers // today's, who may never have seen that release
 	d.Spec.Deploy = rel.Deploy
 	if p.Stepwise {
 		t.keepTargets(d)
 	}
 	s := &d.Spec.Deploy.Strategy
-	s.Waves, s.Regions, s.Bake, s.Approval = []string{"100%"}, nil, 0, false
-	s.Freeze, s.MinHealthyTime = nil, 0 // nothing holds up the way back
+	s.Waves, s.Regions, s.Bake, s.Approval, s.Approvers = []string{"100%"}, nil, 0, approvers != nil, approvers
+	s.Freeze, s.MinHealthyTime = nil, 0 // nothing else holds up the way back
 	return nil
 }
 

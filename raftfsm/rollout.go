@@ -137,11 +137,18 @@ func (t *tx) approve(p *Approve) (Result, error) {
 		return Result{}, errPaused(&d)
 	}
 	detail := ""
-	if !p.Plan.IsZero() {
+	if !p.Plan.IsZero() || d.Spec.Deploy.Strategy.Approvers != nil && p.Emergency == "" {
 		if err := t.samePlan(p, &d); err != nil {
 			return Result{}, err
 		}
 		detail = "approved by plan " + p.Plan.String()
+	}
+	if p.Emergency = clip(p.Emergency, starling.MaxReasonBytes); p.Emergency != "" {
+		detail = "EMERGENCY by " + t.actor + ": " + p.Emergency
+	}
+	if !t.countApproval(&d, p) {
+		t.putDeployment(r, &d)
+		return Result{Deployment: &d}, nil
 	}
 	g, err := t.goalOf(&d)
 	if err != nil {
@@ -150,7 +157,7 @@ func (t *tx) approve(p *Approve) (Result, error) {
 	if err := t.firstWave(&d, g); err != nil {
 		return Result{}, err
 	}
-	d.Approval = &starling.Approval{By: t.actor, At: t.now, Plan: p.Plan}
+	d.Approval = &starling.Approval{By: t.actor, At: t.now, Plan: p.Plan, Emergency: p.Emergency}
 	if err := t.become(&d, starling.PhaseRollingOut, detail); err != nil {
 		return Result{}, err
 	}

@@ -198,6 +198,7 @@ func optional(have bool, k key) []byte {
 func schema() map[string]*tableSchema {
 	s := map[string]*tableSchema{}
 	table(s, tableMeta, func(*row[meta]) []byte { return strKey(tableMeta) }, nil)
+	table(s, tableRules, func(*row[starling.RuleSet]) []byte { return strKey(tableRules) }, nil)
 	table(s, tableHomes, func(r *row[home]) []byte { return strKey(r.rec.Name) }, nil)
 	table(s, tableRegions, func(r *row[Region]) []byte { return strKey(r.rec.Name) }, nil)
 	table(s, tableApps, func(r *row[starling.App]) []byte { return strKey(r.rec.Name) },

@@ -51,7 +51,7 @@ type line struct {
 
 // stored is what a snapshot keeps of each table, in this order.
 func stored() []string {
-	return []string{tableMeta, tableHomes, tableRegions, tableApps, tableArtifacts, tableBuilds, tablePlaced,
+	return []string{tableMeta, tableHomes, tableRegions, tableRules, tableApps, tableArtifacts, tableBuilds, tablePlaced,
 		tableDeployments, tableGoals, tableReleases, tableTokens, tableEvents,
 		tableTakeovers, tableBallots, tableUnseen, tableHistory, tableCells, tableJoinTokens, tableMachines, tableWebhooks, tableSinks, tableSecrets, tableDiscards}
 }
@@ -291,6 +291,8 @@ func insert(x *txn, l *line) error {
 		return insertLine[home](x, l)
 	case tableRegions:
 		return insertLine[Region](x, l)
+	case tableRules:
+		return insertLine[starling.RuleSet](x, l)
 	case tableApps:
 		return insertLine[starling.App](x, l)
 	case tableArtifacts:

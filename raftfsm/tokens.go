@@ -44,8 +44,10 @@ func checkToken(k *starling.Token) error {
 		return err
 	}
 	switch {
-	case !k.Role.Valid():
+	case !k.Role.Valid() && k.Grant == nil:
 		return starling.Invalidf("token.role", "%.40q: use viewer, deployer, approver or operator", k.Role)
+	case k.Grant != nil && (k.Role != starling.ACLNarrowed || k.Grant.Check("") != nil):
+		return starling.Invalidf("token.grant", "must be valid, and the role %s", starling.ACLNarrowed)
 	case k.Hash.IsZero():
 		return starling.Invalidf("token.hash", "is missing")
 	}

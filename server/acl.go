@@ -33,7 +33,7 @@ func (s *Server) Authenticate(secret string) (*starling.Token, error) {
 		return nil, fmt.Errorf("token %s was revoked: %w", t.ID, starling.ErrForbidden)
 	case !t.ExpiresAt.IsZero() && !s.cfg.Now().Before(t.ExpiresAt):
 		return nil, fmt.Errorf("token %s has expired: %w", t.ID, starling.ErrForbidden)
-	case !t.Role.Valid():
+	case !t.Role.Valid() && t.Grant == nil:
 		return nil, fmt.Errorf("token %s has no known role: %w", t.ID, starling.ErrForbidden)
 	}
 	return t, nil
@@ -90,6 +90,18 @@ func (s *Server) newToken(n starling.NewToken) (*starling.IssuedToken, error) {
 		ID: id, Name: n.Name, Role: n.Role, Region: s.cfg.Region,
 		Hash: starling.DigestOf([]byte(secret)), CreatedAt: s.cfg.Now().UTC(),
 	}}
+	t.FourEyes = true
+	if n.Grant != nil {
+		g := *n.Grant
+		if g.Role != "" || g.Whole() {
+			return nil, starling.Invalidf("grant", "narrows the token's role: name acts, apps, labels or regions, and no role")
+		}
+		g.Role = n.Role
+		if err := g.Check("grant."); err != nil {
+			return nil, err
+		}
+		t.Role, t.Grant, t.ExpiresAt = starling.ACLNarrowed, &g, t.CreatedAt.Add(starling.DefaultTokenTTL)
+	}
 	if n.TTL > 0 {
 		t.ExpiresAt = t.CreatedAt.Add(n.TTL.D())
 	}

@@ -106,6 +106,10 @@ func (t *term) pullOnce(ctx context.Context, region string, client *rpc.Client, 
 	if news {
 		t.poke()
 	}
+	if err := t.adoptRules(call, region, client, batch.Mirror.Rules); err != nil {
+		return 0, err
+	}
+	batch.Mirror.Rules = nil
 	if !worth {
 		return max(cursor, batch.Mirror.Index), nil
 	}

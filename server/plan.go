@@ -89,14 +89,24 @@ func (s *Server) DeploymentPlan(ctx context.Context, id string) (*starling.Plan,
 // Approve implements httpapi.Backend. Without a plan's hash it counts only as long as the
 // spec is that of the submission, so that nobody lets through what they cannot have seen.
 func (s *Server) Approve(ctx context.Context, actor, id string, plan starling.Digest) (*starling.Deployment, error) {
-	v := s.cfg.FSM.View()
-	approve := raftfsm.Approve{ID: id, Plan: plan}
+	return s.approve(ctx, actor, raftfsm.Approve{ID: id, Plan: plan})
+}
+
+func (s *Server) Emergency(ctx context.Context, actor, id string, plan starling.Digest, reason string) (*starling.Deployment, error) {
+	return s.approve(ctx, actor, raftfsm.Approve{ID: id, Plan: plan, Emergency: reason})
+}
+
+func (s *Server) approve(ctx context.Context, actor string, approve raftfsm.Approve) (*starling.Deployment, error) {
+	v, id := s.cfg.FSM.View(), approve.ID
 	if d, ok := v.Deployment(id); ok && d.Phase == starling.PhaseAwaitingApproval && d.Home == s.cfg.Region {
 		now := decidedOf(v, d)
-		if err := mayApprove(d, now, plan); err != nil {
+		if approve.Emergency != "" {
+			approve.Plan = cmp.Or(approve.Plan, now.ID)
+		}
+		if err := mayApprove(d, now, approve.Plan); err != nil {
 			return nil, err
 		}
-		if !plan.IsZero() {
+		if !approve.Plan.IsZero() {
 			approve.Revision, approve.Previous = now.Revision, now.Previous.Generation
 		}
 		if err := s.unfrozen(id); err != nil {
@@ -117,7 +127,7 @@ func mayApprove(d *starling.Deployment, now *starling.Plan, plan starling.Digest
 		return nil
 	case !plan.IsZero():
 		stale.Detail = fmt.Sprintf("the plan of deployment %s is another than the one that was shown, %s: %s", d.ID, plan, whatChanged(d, now))
-	case d.Spec.Deploy.Strategy.ApprovalPlan:
+	case d.Spec.Deploy.Strategy.ApprovalPlan, d.Spec.Deploy.Strategy.Approvers != nil:
 		stale.Detail = fmt.Sprintf("an approval of app %s must name the hash of the plan that was shown", d.App)
 	case !now.ChangedTo.IsZero():
 		stale.Detail = fmt.Sprintf("the plan of deployment %s has changed since it was submitted: %s", d.ID, whatChanged(d, now))

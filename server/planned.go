@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -190,7 +191,7 @@ func (s *Server) waits(v raftfsm.View, d *starling.Deployment, p *starling.Plan)
 		add(starling.WaitGate, "the gate %s: %s must come to hold the artifact (%s)", st.Gate, strings.Join(without, ", "), gateWords(st.Gate))
 	}
 	if st.Approval && (before || d.Phase == starling.PhaseStaging || d.Phase == starling.PhaseAwaitingApproval) {
-		add(starling.WaitApproval, "somebody with the role approver must approve it")
+		add(starling.WaitApproval, "%s", cmp.Or(d.MissingApprovals(), "somebody with the role approver must approve it"))
 	}
 	if t, _ := s.leading(); t != nil {
 		if why := t.state.Frozen(v, d, t.now()); why != "" {

@@ -1,0 +1,92 @@
+package starling
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+)
+
+// The events of rights and approvals.
+const (
+	EventRulesApplied         = "rules.applied"         // Detail: which, by whom, where
+	EventAppApproval          = "app.approval_changed"  // Detail: from what to what
+	EventDeploymentApproved   = "deployment.approved"   // Detail: how many of how many, and the plan
+	EventDeploymentUnapproved = "deployment.unapproved" // its plan has changed
+	EventDeploymentEmergency  = "deployment.emergency"  // Detail: the reason
+)
+
+// MaxApprovers bounds Approvers.Count.
+const MaxApprovers = 10
+
+// Approvers says who must approve a deployment. All must name the same plan.
+type Approvers struct {
+	Count     int      `json:"count"`
+	Groups    []string `json:"groups,omitempty"`    // each is in one of them; empty: whoever may approve
+	Submitter bool     `json:"submitter,omitempty"` // who submitted may be one of them
+}
+
+func (s *Strategy) checkApprovers() error {
+	const field = "deploy.strategy.approvers"
+	switch a := s.Approvers; {
+	case a == nil:
+		return nil
+	case !s.Approval:
+		return Invalidf(field, "says who approves: set approval, too")
+	case a.Count < 1 || a.Count > MaxApprovers:
+		return Invalidf(field+".count", "%d is not within 1 and %d", a.Count, MaxApprovers)
+	}
+	return checkItems(field+".groups", s.Approvers.Groups, checkSubject)
+}
+
+// ApprovalText says what s demands, for people.
+func (s *Strategy) ApprovalText() string {
+	text := "one approval"
+	switch a := s.Approvers; {
+	case !s.Approval:
+		return "no approval"
+	case a != nil && a.Submitter:
+		return fmt.Sprintf("approval by %d%s, the submitter included", a.Count, a.from())
+	case a != nil:
+		return fmt.Sprintf("approval by %d%s", a.Count, a.from())
+	case s.ApprovalPlan:
+		text += " that names its plan"
+	}
+	return text
+}
+
+func (a *Approvers) from() string {
+	if len(a.Groups) == 0 {
+		return ""
+	}
+	return " of group " + strings.Join(a.Groups, " or ")
+}
+
+// ApprovedBy names those whose approvals are counted towards Approvers.
+func (d *Deployment) ApprovedBy() []string {
+	var names []string
+	for _, a := range d.Approvals {
+		names = append(names, a.By)
+	}
+	return names
+}
+
+// MissingApprovals says who has approved and who still must; "" if the app names no approvers.
+func (d *Deployment) MissingApprovals() string {
+	a := d.Spec.Deploy.Strategy.Approvers
+	if a == nil {
+		return ""
+	}
+	text := fmt.Sprintf("%d%s must approve", a.Count, a.from())
+	if n := len(d.Approvals); n > 0 {
+		text = fmt.Sprintf("approved by %s; %d more%s must approve", strings.Join(d.ApprovedBy(), ", "), a.Count-n, a.from())
+	}
+	if !a.Submitter && d.Actor != "" {
+		text += ", but not " + d.Actor + ", who submitted it"
+	}
+	return text
+}
+
+// SameApproval reports whether two strategies demand the same approvals.
+func (s *Strategy) SameApproval(o *Strategy) bool {
+	return s.Approval == o.Approval && s.ApprovalPlan == o.ApprovalPlan && reflect.DeepEqual(s.Approvers, o.Approvers)
+}

@@ -1,0 +1,38 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// Rules returns the rules that give rights to groups and people.
+func (c *Client) Rules(ctx context.Context) (*starling.RuleSet, error) {
+	return fetch[*starling.RuleSet](ctx, c, http.MethodGet, "/v1/acl/rules", nil, nil)
+}
+
+// ApplyRules replaces all rules. With ifRevision it is an ErrConflict if they are at another.
+func (c *Client) ApplyRules(ctx context.Context, rules []starling.Rule, ifRevision *uint64) (*starling.RuleSet, error) {
+	q := url.Values{}
+	if ifRevision != nil {
+		q.Set("if_revision", strconv.FormatUint(*ifRevision, 10))
+	}
+	return fetch[*starling.RuleSet](ctx, c, http.MethodPut, "/v1/acl/rules", q, map[string]any{"rules": append([]starling.Rule{}, rules...)})
+}
+
+// CheckRights tells who may do an act, and why.
+func (c *Client) CheckRights(ctx context.Context, q starling.RightsQuery) (*starling.RightsAnswer, error) {
+	return fetch[*starling.RightsAnswer](ctx, c, http.MethodPost, "/v1/acl/check", nil, q)
+}
+
+// Emergency lets a deployment roll out without the approvals that it waits for. plan is as for Approve.
+func (c *Client) Emergency(ctx context.Context, id string, plan starling.Digest, reason string) (*starling.Deployment, error) {
+	body := struct {
+		Plan   starling.Digest `json:"plan,omitzero"`
+		Reason string          `json:"reason"`
+	}{plan, reason}
+	return fetch[*starling.Deployment](ctx, c, http.MethodPost, "/v1/deployments/"+url.PathEscape(id)+"/emergency", nil, body)
+}

@@ -1,0 +1,158 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/client"
+)
+
+func rulesCommand() *cobra.Command {
+	return group("rules", "Rights of groups and people", rulesApplyCommand(),
+		apiCommand("list", "List the rules in force", exactArgs(0),
+			func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
+				set, err := c.Rules(cmd.Context())
+				if err != nil {
+					return err
+				}
+				return a.show(cmd, set, "RULE\tFOR\tALLOWS", func(row func(...any)) {
+					for _, r := range set.Rules {
+						row(r.Name, subjectsOf(r), r.String())
+					}
+				})
+			}))
+}
+
+func subjectsOf(r starling.Rule) string {
+	var all []string
+	for _, g := range r.Groups {
+		all = append(all, "group "+g)
+	}
+	return strings.Join(append(all, r.People...), ", ")
+}
+
+func rulesApplyCommand() *cobra.Command {
+	var dry, none bool
+	c := apiCommand("apply FILE", "Replace all rules by those of a file, in all regions", exactArgs(1),
+		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
+			src, err := os.ReadFile(args[0])
+			if err != nil {
+				return err
+			}
+			rules, err := parseRulesFile(args[0], src)
+			if err != nil {
+				return &exitError{exitUsage, err.Error()}
+			}
+			if len(rules) == 0 && !none {
+				return &exitError{exitUsage, args[0] + ": has no rule block: to end all rules, say --allow-empty"}
+			}
+			set, err := c.Rules(cmd.Context())
+			if err != nil {
+				return err
+			}
+			changes := append(rulesNotIn("-", set.Rules, rules), rulesNotIn("+", rules, set.Rules)...)
+			applied, end := !dry && len(changes) > 0, "nothing was changed"
+			if applied {
+				if set, err = c.ApplyRules(cmd.Context(), rules, &set.Revision); err != nil {
+					return err
+				}
+				end = "applied"
+			}
+			if a.json {
+				return printJSON(cmd.OutOrStdout(), map[string]any{"changes": changes, "applied": applied, "revision": set.Revision})
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: revision %d\n", strings.Join(append(changes, end), "\n"), set.Revision)
+			return err
+		})
+	c.Flags().BoolVar(&dry, "dry-run", false, "only show what would change")
+	c.Flags().BoolVar(&none, "allow-empty", false, "accept a file without rules, which ends all")
+	return c
+}
+
+func rulesNotIn(sign string, rules, others []starling.Rule) []string {
+	lines := []string{}
+	for _, r := range rules {
+		if !slices.ContainsFunc(others, func(o starling.Rule) bool { return o.Name == r.Name && reflect.DeepEqual(o, r) }) {
+			lines = append(lines, fmt.Sprintf("%s %s: %s: %s", sign, r.Name, subjectsOf(r), r.String()))
+		}
+	}
+	return lines
+}
+
+func aclCheckCommand() *cobra.Command {
+	var q starling.RightsQuery
+	var p starling.Person
+	oneOrTwo := func(cmd *cobra.Command, args []string) error { return exactArgs(min(2, max(1, len(args))))(cmd, args) }
+	c := apiCommand("check ACT [APP]", "Tell who may do something, and why; exits with 1 if you, or whom you name, may not", oneOrTwo,
+		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
+			if q.Act = starling.Act(args[0]); len(args) > 1 {
+				q.App = args[1]
+			}
+			if p.Name != "" || len(p.Groups) > 0 {
+				q.Person = &starling.Person{Name: cmp.Or(p.Name, "(anybody)"), Groups: p.Groups}
+			}
+			answer, err := c.CheckRights(cmd.Context(), q)
+			if err != nil {
+				return err
+			}
+			err = a.show(cmd, answer, "WHO MAY\tWHY", func(row func(...any)) {
+				for _, h := range answer.Holders {
+					row(h.Who, h.Why)
+				}
+			})
+			switch {
+			case err != nil:
+			case !answer.Allowed:
+				err = &exitError{exitFailed, answer.Who + " may not: " + answer.Why}
+			case !a.json:
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "\n%s may: %s\n", answer.Who, answer.Why)
+			}
+			return err
+		})
+	f := c.Flags()
+	f.StringVar(&q.Deployment, "deployment", "", "ask about a deployment in place of an app")
+	f.StringVar(&q.Region, "region", "", "ask about a region's machines and servers in place of an app")
+	f.StringVar(&p.Name, "person", "", "judge this person in place of you")
+	f.StringArrayVar(&p.Groups, "group", nil, "judge somebody of this group; may be repeated")
+	f.StringVar(&q.Token, "token-id", "", "judge this token")
+	return c
+}
+
+// grantFlags adds the flags that narrow a token, and returns what reads them: nil if none is given.
+func grantFlags(c *cobra.Command) func() *starling.Grant {
+	var g starling.Grant
+	var acts []string
+	f := c.Flags()
+	// Arrays, not slices: an empty value, as of a variable that is not set, is kept and refused.
+	f.StringArrayVar(&acts, "act", nil, "only this act of its role, e.g. deploy; may be repeated")
+	f.StringArrayVar(&g.Apps, "app", nil, "only this app, with * for any text; may be repeated")
+	f.StringToStringVar(&g.Labels, "label", nil, "only apps with this label, as team=shop")
+	f.StringArrayVar(&g.Regions, "region", nil, "only in this region; may be repeated")
+	return func() *starling.Grant {
+		for _, act := range acts {
+			g.Acts = append(g.Acts, starling.Act(act))
+		}
+		if g.Whole() {
+			return nil
+		}
+		return &g
+	}
+}
+
+// approvalLines tells of approvals that are missing, or were done without.
+func approvalLines(d *starling.Deployment) string {
+	switch missing := d.MissingApprovals(); {
+	case d.Approval != nil && d.Approval.Emergency != "":
+		return fmt.Sprintf("  EMERGENCY by %s: %s\n", d.Approval.By, d.Approval.Emergency)
+	case d.Phase == starling.PhaseAwaitingApproval && missing != "":
+		return "  " + missing + "\n"
+	}
+	return ""
+}

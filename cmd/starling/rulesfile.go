@@ -1,0 +1,59 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/gohcl"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+
+	"github.com/starlingdeploy/starling"
+)
+
+type ruleBlock struct {
+	Name    string            `hcl:"name,label"`
+	Groups  []string          `hcl:"groups,optional"`
+	People  []string          `hcl:"people,optional"`
+	Role    starling.ACLRole  `hcl:"role,optional"`
+	Acts    []starling.Act    `hcl:"acts,optional"`
+	Apps    []string          `hcl:"apps,optional"`
+	Labels  map[string]string `hcl:"labels,optional"`
+	Regions []string          `hcl:"regions,optional"`
+}
+
+// parseRulesFile reads rules; name is for messages, which carry the line.
+func parseRulesFile(name string, src []byte) ([]starling.Rule, error) {
+	var file struct {
+		Rules []ruleBlock `hcl:"rule,block"`
+	}
+	parsed, diags := hclsyntax.ParseConfig(src, name, hcl.InitialPos)
+	if !diags.HasErrors() {
+		diags = gohcl.DecodeBody(parsed.Body, nil, &file)
+	}
+	if diags.HasErrors() {
+		return nil, diags
+	}
+	var rules []starling.Rule
+	for _, b := range file.Rules {
+		rules = append(rules, starling.Rule{
+			Name: b.Name, Groups: b.Groups, People: b.People,
+			Grant: starling.Grant{Role: b.Role, Acts: b.Acts, Apps: b.Apps, Labels: b.Labels, Regions: b.Regions},
+		})
+	}
+	wrong, ok := errors.AsType[*starling.FieldError](starling.CheckRules(rules))
+	if !ok {
+		return rules, nil
+	}
+	for i, b := range parsed.Body.(*hclsyntax.Body).Blocks {
+		if field, ok := strings.CutPrefix(wrong.Field, fmt.Sprintf("rules[%d].", i)); ok {
+			line := b.TypeRange.Start.Line
+			if attr := b.Body.Attributes[field]; attr != nil {
+				line = attr.SrcRange.Start.Line
+			}
+			return nil, fmt.Errorf("%s:%d: rule %q: %s: %s", name, line, rules[i].Name, field, wrong.Problem)
+		}
+	}
+	return nil, fmt.Errorf("%s: %w", name, wrong)
+}

@@ -1,0 +1,233 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/rights"
+)
+
+// demand is what an operation takes.
+type demand struct {
+	acts  []starling.Act // without one of them, on anything, its body is not read
+	needs needsOf        // nil: that is all
+}
+
+type needsOf func(*api, *call, starling.Act) ([]rights.Need, error)
+
+// demandOf names the acts of operations. One that is not here takes its role, which nothing may narrow; but whoever has any
+// right reads what a viewer does.
+func demandOf(r route) demand {
+	one := func(act starling.Act, needs needsOf) demand { return demand{[]starling.Act{act}, needs} }
+	switch r.id {
+	case "create-app", "put-app", "apply-app":
+		return demand{[]starling.Act{starling.ActChangeSpec, starling.ActChangeTargets}, (*api).toApply}
+	case "set-secret", "delete-secret":
+		return one(starling.ActChangeSpec, (*api).onApp)
+	case "list-secrets":
+		return one(starling.ActListSecrets, (*api).onApp)
+	case "submit", "register-artifact":
+		return one(starling.ActDeploy, (*api).onAppInBody)
+	case "missing-chunks", "put-chunk":
+		return one(starling.ActDeploy, nil)
+	case "restart-app", "stop-app", "start-app":
+		return one(starling.ActDeploy, (*api).onApp)
+	case "rollback-app":
+		return one(starling.ActDeploy, byApp(rights.App.ToRollBack))
+	case "run-beside-app":
+		return one(starling.ActRun, byApp(rights.App.ToRun))
+	case "delete-app":
+		return one(starling.ActOperate, byApp(rights.App.ToDelete))
+	case "cancel-deployment", "abort-deployment":
+		return one(starling.ActDeploy, (*api).onDeployment)
+	case "pause-deployment", "resume-deployment", "promote-deployment":
+		return one(starling.ActApprove, (*api).onDeployment)
+	case "approve-deployment":
+		return one(starling.ActApprove, (*api).toApprove)
+	case "emergency-deployment":
+		return one(starling.ActEmergency, (*api).onDeployment)
+	case "set-quota":
+		return one(starling.ActOperate, (*api).onApp)
+	case "move-app":
+		return one(starling.ActOperate, (*api).toMove)
+	case "drain-node", "rotate-cell", "list-raft-peers", "transfer-leadership", "get-server-health", "force-leave":
+		return one(starling.ActOperate, (*api).onRegion)
+	}
+	if r.role == starling.ACLViewer {
+		return one(starling.ActRead, nil)
+	}
+	return one("", nil)
+}
+
+// decide is the one place where a caller is refused for lack of a right.
+func (a *api) decide(t *starling.Token, needs ...rights.Need) error {
+	v := rights.Decide(a.Backend.Rules().Rules, t, needs...)
+	if v.Allowed {
+		return nil
+	}
+	return &Problem{
+		Status: http.StatusForbidden, Kind: "forbidden", Detail: v.Why,
+		Hint: "starling acl check ACT APP tells who may; an operator gives rights by a rule or a token",
+	}
+}
+
+// mayAsk refuses at the first server those who may not use a route for anything.
+func (a *api) mayAsk(r route, t *starling.Token) (err error) {
+	if r.own {
+		return nil
+	}
+	for _, act := range demandOf(r).acts {
+		if err = a.decide(t, rights.Need{Act: act, Role: r.role}); err == nil {
+			break
+		}
+	}
+	return err
+}
+
+// mayDo judges a request at the server that serves it: the copy of an app elsewhere may be out of date.
+func (a *api) mayDo(r route, c *call) error {
+	d := demandOf(r)
+	if c.token == nil || d.needs == nil {
+		return nil
+	}
+	needs, err := d.needs(a, c, d.acts[0])
+	if err != nil {
+		return err
+	}
+	return a.decide(c.token, needs...)
+}
+
+// errOvertaken says that an app was changed between the judgement of a change and its commit.
+var errOvertaken = &starling.BusyError{What: "others keep changing the app"}
+
+const maxJudgements = 100 // of one request
+
+// judged has h called for those who may.
+func judged[I, O any](a *api, r route, h func(context.Context, *I) (*O, error)) func(context.Context, *I) (*O, error) {
+	return func(ctx context.Context, in *I) (*O, error) {
+		for range maxJudgements {
+			c := callOf(ctx)
+			if err := a.mayDo(r, &c); err != nil {
+				return nil, err
+			}
+			if out, err := h(context.WithValue(ctx, callKey{}, c), in); !errors.Is(err, errOvertaken) {
+				return out, err
+			}
+		}
+		return nil, errOvertaken
+	}
+}
+
+// applyJudged applies a spec in place of the very revision with which it was compared.
+func (a *api) applyJudged(ctx context.Context, app starling.App, ifRevision *uint64) (*starling.App, error) {
+	c := callOf(ctx)
+	if ifRevision != nil && c.judged != nil && *ifRevision > *c.judged {
+		return nil, &starling.StaleError{Field: "If-Match", Detail: "app " + app.Name + " has no such revision", Hint: "read the app again, and send its revision"}
+	}
+	applied, err := a.Backend.ApplyApp(ctx, c.actor, app, cmp.Or(ifRevision, c.judged))
+	if _, stale := errors.AsType[*starling.StaleError](err); stale && ifRevision == nil {
+		return nil, errOvertaken
+	}
+	return applied, err
+}
+
+// subject returns an app as rights see it. One that is unknown has no labels, may be anywhere, and is at revision 0.
+func (a *api) subject(name string) rights.App {
+	spec, ok := a.Backend.App(name)
+	if !ok {
+		return rights.App{Spec: &starling.App{Name: starling.Clip(name, 80)}}
+	}
+	app := rights.App{Spec: spec}
+	if app.To(starling.ActRead).On.Regions == nil {
+		return app // everywhere already
+	}
+	if g, ok := a.Backend.Goal(name); ok && !g.Artifact.IsZero() {
+		app.Targets = append(app.Targets, g.Deploy.Targets)
+	}
+	for _, r := range a.Backend.Releases(name) {
+		if r.Deploy.Targets != starling.StoppedTargets {
+			app.Targets = append(app.Targets, r.Deploy.Targets)
+			break
+		}
+	}
+	for _, d := range a.Backend.Deployments(starling.DeploymentFilter{App: name, Active: true, Limit: maxDeploymentsList}) {
+		app.Targets = append(app.Targets, d.Spec.Deploy.Targets)
+	}
+	return app
+}
+
+func byApp(needs func(rights.App) []rights.Need) needsOf {
+	return func(a *api, c *call, _ starling.Act) ([]rights.Need, error) { return needs(a.subject(c.app)), nil }
+}
+
+func (a *api) onApp(c *call, act starling.Act) ([]rights.Need, error) {
+	return []rights.Need{a.subject(c.app).To(act)}, nil
+}
+
+// onAppInBody reads the name by the rules by which the handler will, whatever its case and however often it is there.
+func (a *api) onAppInBody(c *call, act starling.Act) ([]rights.Need, error) {
+	var body struct {
+		App string `json:"app"`
+	}
+	if json.Unmarshal(c.body, &body) != nil || body.App == "" {
+		return nil, nil // an artifact for any app, or what the handler refuses
+	}
+	return []rights.Need{a.subject(body.App).To(act)}, nil
+}
+
+func (a *api) onDeployment(c *call, act starling.Act) ([]rights.Need, error) {
+	needs, err := a.toApprove(c, act)
+	if err == nil {
+		needs[0].Approving = nil
+	}
+	return needs, err
+}
+
+func (a *api) toApprove(c *call, act starling.Act) ([]rights.Need, error) {
+	d, ok := a.Backend.Deployment(c.id)
+	if !ok {
+		return nil, noDeployment(c.id)
+	}
+	app := a.subject(d.App)
+	app.Targets = append(app.Targets, d.Spec.Deploy.Targets)
+	n := app.To(act)
+	n.Approving = d
+	return []rights.Need{n}, nil
+}
+
+func (a *api) onRegion(_ *call, act starling.Act) ([]rights.Need, error) {
+	return []rights.Need{{Act: act, On: &rights.Object{Regions: []string{a.Backend.Leader().Region}}}}, nil
+}
+
+// toMove wants the right in the new home too, whose workers will run the app's builds and hooks.
+func (a *api) toMove(c *call, act starling.Act) ([]rights.Need, error) {
+	var body moveBody
+	err := decode(c.body, &body)
+	n := a.subject(c.app).To(act)
+	if n.On.Regions != nil {
+		n.On.Regions = append(n.On.Regions, starling.Clip(body.To, 80))
+	}
+	return []rights.Need{n}, err
+}
+
+func (a *api) toApply(c *call, _ starling.Act) ([]rights.Need, error) {
+	var next starling.App
+	if err := decode(c.body, &next); err != nil {
+		return nil, err
+	}
+	next.Name = cmp.Or(c.app, next.Name)
+	old := a.subject(next.Name)
+	if err := a.unmask(&next); err != nil {
+		return nil, err
+	}
+	next.SetDefaults()
+	next.Deploy.Targets = starling.CommonTargets(next.Deploy.Targets)
+	if c.judged = &old.Spec.Revision; old.Spec.Home == "" {
+		return rights.App{Spec: &next}.ToCreate(), nil
+	}
+	return old.ToChange(&next), nil
+}

@@ -1,0 +1,190 @@
+package httpapi
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/rights"
+)
+
+type (
+	rulesBody struct {
+		Rules []starling.Rule `json:"rules" doc:"All of them: those that are left out end"`
+	}
+	rulesWrite struct {
+		IfMatch    string `header:"If-Match" doc:"The present revision of the rules"`
+		IfRevision string `query:"if_revision" doc:"The same as If-Match"`
+	}
+	allowedRead struct {
+		App        string `query:"app" doc:"The app that the operations are for"`
+		Deployment string `query:"deployment" doc:"Or the deployment"`
+	}
+	emergencyBody struct {
+		Reason string          `json:"reason" doc:"Why it cannot wait; it stays in the record"`
+		Plan   starling.Digest `json:"plan,omitzero" doc:"Hash of the plan that was shown"`
+	}
+)
+
+func (a *api) registerRights() {
+	register(a, route{
+		method: http.MethodGet, path: "/v1/acl/rules", id: "get-rules", summary: "Show the rules that give rights to groups and people",
+		role: starling.ACLOperator, place: atLeader,
+	}, func(context.Context, *none) (*answer[*starling.RuleSet], error) {
+		return &answer[*starling.RuleSet]{a.Backend.Leader().Index, a.Backend.Rules()}, nil
+	})
+	register(a, route{
+		method: http.MethodPut, path: "/v1/acl/rules", id: "apply-rules", summary: "Replace the rules, in all regions",
+		role: starling.ACLOperator, place: atLeader, body: rulesBody{},
+	}, a.applyRules)
+	register(a, route{
+		method: http.MethodPost, path: "/v1/acl/check", id: "check-rights", summary: "Tell who may do an act, and why; nothing changes",
+		role: starling.ACLViewer, place: atLeader, body: starling.RightsQuery{}, reads: true,
+	}, a.checkRights)
+	register(a, route{
+		method: http.MethodGet, path: "/v1/acl/allowed", id: "list-allowed", summary: "List the operations that the caller may POST to an app or a deployment",
+		role: starling.ACLViewer,
+	}, a.listAllowed)
+	register(a, route{
+		method: http.MethodPost, path: "/v1/deployments/{id}/emergency", id: "emergency-deployment",
+		summary: "Let a deployment roll out without the approvals that it waits for",
+		role:    starling.ACLOperator, place: atDeployment, body: emergencyBody{},
+	}, a.emergency)
+}
+
+func (a *api) applyRules(ctx context.Context, in *rulesWrite) (*answer[*starling.RuleSet], error) {
+	c := callOf(ctx)
+	var body rulesBody
+	if err := decode(c.body, &body); err != nil {
+		return nil, err
+	}
+	if body.Rules == nil {
+		return nil, starling.Invalidf("rules", "is missing: to end all rules, send an empty list")
+	}
+	revision, err := parseRevision(in.IfMatch, in.IfRevision)
+	if err == nil {
+		err = starling.CheckRules(body.Rules)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if c.token != nil && rights.Role(body.Rules, c.token) != starling.ACLOperator {
+		return nil, starling.Advise(fmt.Errorf("%w: by these rules %s would be no operator", starling.ErrConflict, c.actor),
+			"have somebody apply them who stays one, or use an operator's token")
+	}
+	err = a.Backend.ApplyRules(ctx, c.actor, body.Rules, revision)
+	return &answer[*starling.RuleSet]{a.Backend.Leader().Index, a.Backend.Rules()}, err
+}
+
+func (a *api) checkRights(ctx context.Context, _ *none) (*answer[starling.RightsAnswer], error) {
+	c := callOf(ctx)
+	var q starling.RightsQuery
+	if err := decode(c.body, &q); err != nil {
+		return nil, err
+	}
+	needs, err := a.queried(&q)
+	if err != nil {
+		return nil, err
+	}
+	var tokens []*starling.Token
+	if c.token != nil {
+		err = a.decide(c.token, rights.Need{Role: starling.ACLOperator, For: "to ask about a token"})
+	}
+	if err == nil {
+		tokens = slices.DeleteFunc(a.Backend.Tokens(), func(t *starling.Token) bool {
+			return t.Person != nil || t.Revoked || !t.ExpiresAt.IsZero() && !time.Now().Before(t.ExpiresAt)
+		})
+	}
+	who := c.token
+	switch i := slices.IndexFunc(tokens, func(t *starling.Token) bool { return t.ID == q.Token }); {
+	case q.Person != nil && q.Token != "":
+		return nil, starling.Invalidf("token", "a person is named too: name one of the two")
+	case q.Person != nil:
+		who = &starling.Token{Person: q.Person}
+	case q.Token == "":
+	case err != nil:
+		return nil, err
+	case i < 0:
+		return nil, starling.Advise(fmt.Errorf("a live token %.80q: %w", q.Token, starling.ErrNotFound), "starling acl token list shows the IDs")
+	default:
+		who = tokens[i]
+	}
+	rules := a.Backend.Rules().Rules
+	v := starling.Verdict{Who: c.actor, Allowed: true, Why: "this server runs without tokens"}
+	if who != nil {
+		v = rights.Decide(rules, who, needs...)
+	}
+	return &answer[starling.RightsAnswer]{a.Backend.Leader().Index, starling.RightsAnswer{Verdict: v, Holders: rights.Holders(rules, tokens, needs...)}}, nil
+}
+
+// queried returns what a request would need that does what q asks about.
+func (a *api) queried(q *starling.RightsQuery) ([]rights.Need, error) {
+	if err := q.Act.Check("act"); err != nil {
+		return nil, err
+	}
+	c := &call{app: q.App, id: q.Deployment}
+	switch _, known := a.Backend.App(q.App); {
+	case q.App != "" && q.Deployment != "", q.Region != "" && q.App+q.Deployment != "":
+		return nil, starling.Invalidf("app", "name one of an app, a deployment and a region: an app's regions are those of its targets")
+	case q.Deployment != "" && q.Act == starling.ActApprove:
+		return a.toApprove(c, q.Act)
+	case q.Deployment != "":
+		return a.onDeployment(c, q.Act)
+	case q.App == "":
+		return []rights.Need{{Act: q.Act, On: &rights.Object{Regions: strings.Fields(starling.Clip(q.Region, 80))}}}, nil
+	case !known:
+		return nil, noApp(q.App)
+	}
+	app := a.subject(q.App)
+	n := app.To(q.Act)
+	switch q.Act {
+	case starling.ActRun:
+		return app.ToRun(), nil
+	case starling.ActApprove:
+		n.Approving = &starling.Deployment{App: q.App, Spec: *app.Spec}
+	}
+	return []rights.Need{n}, nil
+}
+
+func (a *api) listAllowed(ctx context.Context, in *allowedRead) (*answer[[]string], error) {
+	c := callOf(ctx)
+	c.app, c.id = in.App, in.Deployment
+	if (c.app == "") == (c.id == "") {
+		return nil, starling.Invalidf("app", "name either an app or a deployment")
+	}
+	under := "/v1/apps/{app}/"
+	if c.id != "" {
+		under = "/v1/deployments/{id}/"
+	}
+	names := []string{}
+	for _, r := range a.routes {
+		name, ok := strings.CutPrefix(r.path, under)
+		if ok && r.method == http.MethodPost && (c.token == nil || a.mayAsk(r, c.token) == nil && a.mayDo(r, &c) == nil) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return &answer[[]string]{a.Backend.Leader().Index, names}, nil
+}
+
+func (a *api) emergency(ctx context.Context, in *planRead) (*answer[deploymentDoc], error) {
+	c := callOf(ctx)
+	var body emergencyBody
+	if err := decode(c.body, &body); err != nil {
+		return nil, err
+	}
+	if strings.TrimSpace(body.Reason) == "" || len(body.Reason) > starling.MaxReasonBytes || strings.ContainsFunc(body.Reason, unicode.IsControl) {
+		return nil, starling.Invalidf("reason", "say why it cannot wait, in one line of %d bytes at most", starling.MaxReasonBytes)
+	}
+	d, err := a.Backend.Emergency(ctx, c.actor, in.ID, body.Plan, body.Reason)
+	if err != nil {
+		return nil, err
+	}
+	a.Logger.Warn("emergency: a deployment rolls out without its approvals", "deployment", d.ID, "app", d.App, "actor", c.actor, "reason", body.Reason)
+	return &answer[deploymentDoc]{a.Backend.Leader().Index, document(d)}, nil
+}

@@ -1,0 +1,194 @@
+package rights
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// Need is one thing that a request takes: an act on an object or, without an act, a role that nothing narrows.
+type Need struct {
+	Act starling.Act
+	On  *Object // nil: on anything at all
+	// Role is what is needed where there is no act. Beside an act it is what suffices for a token that is not narrowed.
+	Role      starling.ACLRole
+	For       string               // what it is needed for, where that is not plain
+	Approving *starling.Deployment // the caller must be one of its approvers, too
+}
+
+func (n Need) String() string {
+	text := cmp.Or(string(n.Act), string(n.Role))
+	if n.On != nil {
+		text += n.On.String()
+	}
+	return strings.TrimSpace(text + " " + n.For)
+}
+
+// held is a grant and where it comes from: a rule by a group or a name, or without a rule the token itself.
+type held struct {
+	*starling.Grant
+	rule, to string
+}
+
+func (h held) String() string {
+	if h.rule == "" {
+		return fmt.Sprintf("token %s has %s", h.to, h.Grant)
+	}
+	return fmt.Sprintf("rule %s gives %s %s", h.rule, h.to, h.Grant)
+}
+
+func grantsOf(rules []starling.Rule, t *starling.Token) []held {
+	if t.Person == nil {
+		return []held{{Grant: cmp.Or(t.Grant, &starling.Grant{Role: t.Role}), to: t.Name}}
+	}
+	var all []held
+	for i := range rules {
+		r := &rules[i]
+		if group := among(t, r.Groups); group != "" {
+			all = append(all, held{&r.Grant, r.Name, "group " + group})
+		} else if slices.Contains(r.People, t.Person.Name) {
+			all = append(all, held{&r.Grant, r.Name, t.Person.Name})
+		}
+	}
+	return all
+}
+
+// among returns the first of groups that t's person is in, or "".
+func among(t *starling.Token, groups []string) string {
+	for _, g := range groups {
+		if t.Person != nil && slices.Contains(t.Person.Groups, g) {
+			return g
+		}
+	}
+	return ""
+}
+
+// Role returns the highest role that a caller has without any narrowing; "" if none.
+func Role(rules []starling.Rule, t *starling.Token) starling.ACLRole {
+	var best starling.ACLRole
+	for _, h := range grantsOf(rules, t) {
+		if h.Whole() && !best.Allows(h.Role) {
+			best = h.Role
+		}
+	}
+	return best
+}
+
+// Decide tells whether the holder of a live token has all that is needed. Each region may be allowed by another rule.
+func Decide(rules []starling.Rule, t *starling.Token, needs ...Need) starling.Verdict {
+	v := starling.Verdict{Who: t.Actor()}
+	grants := grantsOf(rules, t)
+	var reasons []string
+	for _, n := range needs {
+		regions := []string{everywhere}
+		if n.On != nil && len(n.On.Regions) > 0 {
+			regions = n.On.Regions
+		}
+		for _, region := range regions {
+			i := slices.IndexFunc(grants, func(h held) bool { return h.allows(n, region) })
+			if i < 0 {
+				v.Why = fmt.Sprintf("%s; this needs %s", holdings(t, grants), n)
+				return v
+			}
+			if why := grants[i].String(); !slices.Contains(reasons, why) {
+				reasons = append(reasons, why)
+			}
+		}
+		if v.Why = noApprover(t, n.Approving); v.Why != "" {
+			return v
+		}
+	}
+	v.Allowed, v.Why = true, strings.Join(reasons, "; ")
+	return v
+}
+
+func (h held) allows(n Need, region string) bool {
+	switch {
+	case h.Whole() && h.Role.Allows(n.Role) && (n.Act == "" || h.rule == ""):
+		return true
+	case n.Act == starling.ActRead:
+		return h.Role.Valid() || len(h.Acts) > 0
+	case len(h.Acts) > 0 && !slices.Contains(h.Acts, n.Act), len(h.Acts) == 0 && !h.Role.Allows(n.Act.Role()):
+		return false
+	case n.On == nil:
+		return true
+	case len(h.Regions) > 0 && !slices.Contains(h.Regions, region):
+		return false
+	}
+	for k, v := range h.Labels {
+		if n.On.Labels[k] != v {
+			return false
+		}
+	}
+	return len(h.Apps) == 0 || n.On.App != "" && slices.ContainsFunc(h.Apps, func(pattern string) bool {
+		ok, err := path.Match(pattern, n.On.App)
+		return ok && err == nil
+	})
+}
+
+const maxGrantsTold = 5
+
+func holdings(t *starling.Token, grants []held) string {
+	if len(grants) == 0 {
+		return "no rule names " + t.Actor() + " or a group of theirs"
+	}
+	var texts []string
+	for i, h := range grants {
+		if i == maxGrantsTold {
+			texts = append(texts, fmt.Sprintf("%d more rules give other rights", len(grants)-i))
+			break
+		}
+		texts = append(texts, h.String())
+	}
+	return strings.Join(texts, "; ")
+}
+
+// noApprover says why t's approval of d does not count; "" if it does, or d is nil.
+func noApprover(t *starling.Token, d *starling.Deployment) string {
+	if d == nil || !d.Spec.Deploy.Strategy.Approval {
+		return ""
+	}
+	a := cmp.Or(d.Spec.Deploy.Strategy.Approvers, &starling.Approvers{Submitter: t.Person == nil && !t.FourEyes})
+	switch {
+	case !a.Submitter && d.Actor == t.Actor():
+		return fmt.Sprintf("%s has submitted deployment %s: somebody else must approve it", d.Actor, d.ID)
+	case len(a.Groups) > 0 && among(t, a.Groups) == "":
+		return fmt.Sprintf("app %s is approved by people of group %s, and %s is none of them", d.App, strings.Join(a.Groups, " or "), t.Actor())
+	}
+	return ""
+}
+
+// Holders lists the groups and people of the rules, and those of tokens, who by themselves have what is needed.
+func Holders(rules []starling.Rule, tokens []*starling.Token, needs ...Need) []starling.Verdict {
+	groups, people := map[string][]starling.Rule{}, map[string][]starling.Rule{}
+	for _, r := range rules {
+		for _, g := range r.Groups {
+			groups[g] = append(groups[g], r)
+		}
+		for _, p := range r.People {
+			people[p] = append(people[p], r)
+		}
+	}
+	all := []starling.Verdict{}
+	try := func(who string, theirs []starling.Rule, t *starling.Token) {
+		if v := Decide(theirs, t, needs...); v.Allowed {
+			v.Who = who
+			all = append(all, v)
+		}
+	}
+	for g, theirs := range groups {
+		try("group "+g, theirs, &starling.Token{Person: &starling.Person{Groups: []string{g}}})
+	}
+	for p, theirs := range people {
+		try("person "+p, theirs, &starling.Token{Person: &starling.Person{Name: p}})
+	}
+	for _, t := range tokens {
+		try("token "+t.ID, rules, t)
+	}
+	slices.SortFunc(all, func(a, b starling.Verdict) int { return cmp.Compare(a.Who, b.Who) })
+	return all
+}

@@ -1,0 +1,118 @@
+package rights
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// everywhere is no region's name, so only a grant that names no regions allows it.
+const everywhere = "*"
+
+// Object is what an act is done to: an app or, without one, the machines and servers of regions.
+type Object struct {
+	App     string
+	Labels  map[string]string
+	Regions []string // empty: all
+}
+
+func (o *Object) String() string {
+	text := " in every region"
+	if len(o.Regions) > 0 {
+		text = " in " + strings.Join(o.Regions, ", ")
+	}
+	if o.App != "" {
+		text = " on app " + o.App + text
+	}
+	return text
+}
+
+// App is an app as rights see it. Its home does not count, so a move or a takeover changes nobody's rights.
+type App struct {
+	Spec *starling.App
+	// Targets are those beside the spec's: where it runs, ran before it was stopped, and is about to run.
+	Targets []string
+}
+
+// To returns what an act on a needs.
+func (a App) To(act starling.Act) Need {
+	n := Need{Act: act, On: &Object{App: a.Spec.Name, Labels: a.Spec.Labels}}
+	var all []string
+	for _, text := range append([]string{a.Spec.Deploy.Targets}, a.Targets...) {
+		if text == starling.StoppedTargets {
+			continue
+		}
+		sel, err := starling.StoredSelector(text)
+		regions, bounded := sel.Regions()
+		if err != nil || !bounded {
+			return n
+		}
+		all = append(all, regions...)
+	}
+	slices.Sort(all)
+	n.On.Regions = slices.Compact(all)
+	return n
+}
+
+// guarded is an act that a deployer's token does without, until the app names approvers.
+func (a App) guarded(act starling.Act, purpose string) Need {
+	n := a.To(act)
+	if n.For = purpose; a.Spec.Deploy.Strategy.Approvers == nil {
+		n.Role = starling.ACLDeployer
+	}
+	return n
+}
+
+// ToCreate returns what it needs to create a.
+func (a App) ToCreate() []Need {
+	return []Need{a.To(starling.ActChangeSpec), a.To(starling.ActChangeTargets), a.To(starling.ActDeploy)}
+}
+
+// ToChange returns what it needs to give a another spec, whose defaults are set.
+func (a App) ToChange(next *starling.App) []Need {
+	var needs []Need
+	rest := *next
+	rest.Deploy.Targets = a.Spec.Deploy.Targets
+	if next.Deploy.Targets != a.Spec.Deploy.Targets {
+		a.Targets = append(slices.Clone(a.Targets), next.Deploy.Targets)
+		needs = append(needs, a.To(starling.ActChangeTargets))
+	}
+	if rest.SpecDigest() != a.Spec.SpecDigest() || len(needs) == 0 {
+		needs = append(needs, a.To(starling.ActChangeSpec))
+	}
+	if next.Source != a.Spec.Source || a.Spec.Build == nil && next.Build != nil {
+		n := a.To(starling.ActDeploy)
+		n.For = "to change its source, whose pushes may deploy"
+		needs = append(needs, n)
+	}
+	if !maps.Equal(next.Labels, a.Spec.Labels) {
+		needs = append(needs, Need{Role: starling.ACLOperator, For: "to change an app's labels, by which rights are given"})
+	}
+	if was := &a.Spec.Deploy.Strategy; was.Approval && !was.SameApproval(&next.Deploy.Strategy) {
+		needs = append(needs, a.guarded(starling.ActOperate, "to change how it is approved"))
+	}
+	return needs
+}
+
+// ToDelete returns what it needs to delete a: whoever creates it again chooses its labels and approvers.
+func (a App) ToDelete() []Need { return []Need{a.guarded(starling.ActOperate, "to delete it")} }
+
+// ToRun returns what it needs to run a command beside a.
+func (a App) ToRun() []Need {
+	needs := []Need{a.To(starling.ActRun)}
+	if a.Spec.Deploy.Strategy.Approval {
+		needs = append(needs, a.guarded(starling.ActEmergency, "to run what nobody has approved"))
+	}
+	return needs
+}
+
+// ToRollBack returns what it needs to bring back a release of a. Where a names approvers, the rollback waits for them.
+func (a App) ToRollBack() []Need {
+	needs := []Need{a.To(starling.ActDeploy)}
+	if s := &a.Spec.Deploy.Strategy; s.Approval && s.Approvers == nil {
+		needs = append(needs, a.guarded(starling.ActApprove, "to roll back, which waits for no approval"))
+	}
+	return needs
+}

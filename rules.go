@@ -1,0 +1,242 @@
+package starling
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Act is something that a rule or a token may allow.
+type Act string
+
+// The acts.
+const (
+	ActRead          Act = "read" // comes with every rule and token, and is of the whole cluster
+	ActListSecrets   Act = "list-secrets"
+	ActDeploy        Act = "deploy"
+	ActChangeSpec    Act = "change-spec"
+	ActChangeTargets Act = "change-targets"
+	ActRun           Act = "run"
+	ActApprove       Act = "approve"
+	ActOperate       Act = "operate"
+	ActEmergency     Act = "emergency"
+)
+
+// Role returns the least role that includes a; "" if a is no act.
+func (a Act) Role() ACLRole {
+	switch a {
+	case ActRead, ActListSecrets:
+		return ACLViewer
+	case ActDeploy, ActChangeSpec, ActChangeTargets, ActRun:
+		return ACLDeployer
+	case ActApprove:
+		return ACLApprover
+	case ActOperate, ActEmergency:
+		return ACLOperator
+	}
+	return ""
+}
+
+// Check refuses what is no act.
+func (a Act) Check(field string) error {
+	if a.Role() == "" {
+		return Invalidf(field, "%.40q: use read, list-secrets, deploy, change-spec, change-targets, run, approve, operate or emergency", a)
+	}
+	return nil
+}
+
+// ACLNarrowed stands in place of the role of a token that has a Grant. It is no valid role, so a program that knows
+// no grants refuses the token.
+const ACLNarrowed ACLRole = "narrowed"
+
+// Bounds of rules and labels, and the life of a token of which nobody has said another.
+const (
+	MaxRules        = 2000
+	MaxRuleItems    = 100 // of each list
+	MaxLabels       = 32
+	maxSubjectBytes = 256
+	DefaultTokenTTL = 90 * 24 * time.Hour
+)
+
+// Grant allows acts on apps in regions. What is left out does not narrow it.
+type Grant struct {
+	Role    ACLRole           `json:"role,omitempty" doc:"Stands for all its acts, unless acts are named"`
+	Acts    []Act             `json:"acts,omitempty"`
+	Apps    []string          `json:"apps,omitempty" doc:"Names, in which * stands for any text"`
+	Labels  map[string]string `json:"labels,omitempty" doc:"An app must have all of them"`
+	Regions []string          `json:"regions,omitempty" doc:"An app's targets must keep it within them"`
+}
+
+// Whole reports whether g is a role that nothing narrows.
+func (g *Grant) Whole() bool { return len(g.Acts)+len(g.Apps)+len(g.Labels)+len(g.Regions) == 0 }
+
+func (g *Grant) String() string {
+	text := "the role " + string(g.Role)
+	if len(g.Acts) > 0 {
+		text = strings.ReplaceAll(strings.Trim(fmt.Sprint(g.Acts), "[]"), " ", ", ")
+	}
+	if len(g.Apps)+len(g.Labels) > 0 {
+		text += " on " + cmp.Or(strings.Join(g.Apps, ", "), "apps")
+	}
+	for _, k := range slices.Sorted(maps.Keys(g.Labels)) {
+		text += " with " + k + "=" + g.Labels[k]
+	}
+	if len(g.Regions) > 0 {
+		text += " in " + strings.Join(g.Regions, ", ")
+	}
+	return text
+}
+
+// Check refuses a grant that makes no sense; at goes before the names of its fields.
+func (g *Grant) Check(at string) error {
+	switch {
+	case g.Role == "" && len(g.Acts) == 0:
+		return Invalidf(at+"acts", "is missing: name acts, or a role")
+	case g.Role != "" && !g.Role.Valid():
+		return Invalidf(at+"role", "%.40q: use viewer, deployer, approver or operator", g.Role)
+	case g.Labels != nil && len(g.Labels) == 0:
+		return Invalidf(at+"labels", "is empty: name some, or leave it out")
+	}
+	return cmp.Or(
+		checkItems(at+"acts", g.Acts, func(field string, a Act) error {
+			if err := a.Check(field); err != nil || g.Role == "" || g.Role.Allows(a.Role()) {
+				return err
+			}
+			return Invalidf(field, "%s is beyond the role %s: take %s", a, g.Role, a.Role())
+		}),
+		checkItems(at+"apps", g.Apps, func(field, s string) error {
+			if !nameRE.MatchString(strings.ReplaceAll(s, "*", "x")) {
+				return Invalidf(field, "%.80q: want the name of an app, with * for any text", s)
+			}
+			return nil
+		}),
+		checkLabels(at+"labels", g.Labels),
+		checkItems(at+"regions", g.Regions, CheckName))
+}
+
+// checkItems refuses an empty list too: who writes one means none, and would get all.
+func checkItems[T any](field string, items []T, check func(string, T) error) error {
+	if items != nil && len(items) == 0 || len(items) > MaxRuleItems {
+		return Invalidf(field, "has %d entries: name 1 to %d, or leave it out", len(items), MaxRuleItems)
+	}
+	for _, item := range items {
+		if err := check(field, item); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func checkSubject(field, s string) error {
+	if s == "" || textWithin(s, maxSubjectBytes) != s {
+		return Invalidf(field, "%.80q: want 1 to %d bytes of plain text", s, maxSubjectBytes)
+	}
+	return nil
+}
+
+var appLabelRE = regexp.MustCompile(`^[A-Za-z0-9_./-]{1,63}$`)
+
+func checkLabels(field string, labels map[string]string) error {
+	if len(labels) > MaxLabels {
+		return Invalidf(field, "%d labels, more than %d", len(labels), MaxLabels)
+	}
+	for _, k := range slices.Sorted(maps.Keys(labels)) {
+		if !appLabelRE.MatchString(k) || !appLabelRE.MatchString(labels[k]) {
+			return Invalidf(field, "%.80q = %.80q: use 1 to 63 letters, digits and _./- for each", k, labels[k])
+		}
+	}
+	return nil
+}
+
+// Rule gives a grant to persons, by their names or groups as they are spelt.
+type Rule struct {
+	Name   string   `json:"name"`
+	Groups []string `json:"groups,omitempty"`
+	People []string `json:"people,omitempty"`
+	Grant
+}
+
+// CheckRules returns the first mistake, whose field begins with rules[N].
+func CheckRules(rules []Rule) error {
+	if len(rules) > MaxRules {
+		return Invalidf("rules", "%d rules, more than %d: choose apps by label", len(rules), MaxRules)
+	}
+	seen := map[string]bool{}
+	for i, r := range rules {
+		at := fmt.Sprintf("rules[%d].", i)
+		switch {
+		case seen[r.Name]:
+			return Invalidf(at+"name", "there is a rule %s already: choose another name", r.Name)
+		case len(r.Groups)+len(r.People) == 0:
+			return Invalidf(at+"groups", "is missing: name groups or people")
+		}
+		seen[r.Name] = true
+		if err := cmp.Or(CheckName(at+"name", r.Name), checkItems(at+"groups", r.Groups, checkSubject), checkItems(at+"people", r.People, checkSubject), r.Check(at)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// RuleSet is all rules of a cluster. Each region keeps the latest that it has heard of.
+type RuleSet struct {
+	RulesStamp
+	Revision uint64 `json:"revision"` // 0: none were ever applied
+	By       string `json:"by,omitempty"`
+	Rules    []Rule `json:"rules"`
+}
+
+// RulesStamp says when and where rules were applied: always later than those that they replaced.
+type RulesStamp struct {
+	At     time.Time `json:"at,omitzero"`
+	Region string    `json:"region,omitempty"`
+}
+
+// After reports whether s replaces o.
+func (s RulesStamp) After(o RulesStamp) bool {
+	return cmp.Or(s.At.Compare(o.At), cmp.Compare(s.Region, o.Region)) > 0
+}
+
+// RulesOffer tells another region which rules a region has.
+type RulesOffer struct {
+	RulesStamp
+	Index uint64   `json:"index"`         // since which it has them
+	Set   *RuleSet `json:"set,omitempty"` // for who asks from the index before; Index is 1 at least
+}
+
+// Verdict says whether somebody may do something, and why.
+type Verdict struct {
+	Who     string `json:"who"`
+	Allowed bool   `json:"allowed"`
+	Why     string `json:"why"`
+}
+
+// RightsQuery asks who may do an act.
+type RightsQuery struct {
+	Act        Act     `json:"act"`
+	App        string  `json:"app,omitempty"`
+	Deployment string  `json:"deployment,omitempty" doc:"In place of an app"`
+	Region     string  `json:"region,omitempty" doc:"Whose machines and servers are meant, in place of an app"`
+	Person     *Person `json:"person,omitempty" doc:"Whom to judge in place of the caller"`
+	Token      string  `json:"token,omitempty" doc:"Likewise, by its ID; for operators"`
+}
+
+// RightsAnswer is the verdict on whom a RightsQuery is about, and everybody who may.
+type RightsAnswer struct {
+	Verdict
+	Holders []Verdict `json:"holders" doc:"Groups and people; for operators, tokens too"`
+}
+
+// Regions returns the regions outside which s chooses no machine; false if it names none.
+func (s Selector) Regions() ([]string, bool) {
+	for _, t := range s.terms {
+		if t.key == "region" && !t.negate {
+			return slices.Clone(t.values), true
+		}
+	}
+	return nil, false
+}
