@@ -105,8 +105,13 @@ func hints() map[string]string {
 		"deploy.strategy.auto_revert":   "true or false",
 		"deploy.strategy.approval":      "true or false",
 		"deploy.strategy.approval_plan": "true or false: whether an approval must name the plan that was shown",
-		"deploy.strategy.approvers":     "who must approve: count, groups, submitter",
-		"labels":                        "names with values, by which rules choose apps, e.g. team = shop",
+
+		"deploy.strategy.approvers.count":     "how many must approve, 1 to 10",
+		"deploy.strategy.approvers.groups":    "a list of groups, in one of which each approver must be",
+		"deploy.strategy.approvers.submitter": "true or false: whether who submitted may approve",
+
+		"deploy.strategy.approvers": "who must approve: count, groups, submitter",
+		"labels":                    "names with values, by which rules choose apps, e.g. team = shop",
 
 		"deploy.systemd_unit":                "the name of a unit of the machine that runs the release, e.g. hello.service; leave it out for a child of the agent",
 		"deploy.restart":                     "when a child that has ended is started again: mode, attempts, interval, delay, max_delay; leave it out for the defaults",

@@ -16,11 +16,11 @@ func (c *Client) Rules(ctx context.Context) (*starling.RuleSet, error) {
 
 // ApplyRules replaces all rules. With ifRevision it is an ErrConflict if they are at another.
 func (c *Client) ApplyRules(ctx context.Context, rules []starling.Rule, ifRevision *uint64) (*starling.RuleSet, error) {
-	q := url.Values{}
+	h := http.Header{}
 	if ifRevision != nil {
-		q.Set("if_revision", strconv.FormatUint(*ifRevision, 10))
+		h.Set("If-Match", strconv.FormatUint(*ifRevision, 10))
 	}
-	return fetch[*starling.RuleSet](ctx, c, http.MethodPut, "/v1/acl/rules", q, map[string]any{"rules": append([]starling.Rule{}, rules...)})
+	return fetch[*starling.RuleSet](ctx, c, http.MethodPut, "/v1/acl/rules", h, map[string]any{"rules": append([]starling.Rule{}, rules...)})
 }
 
 // CheckRights tells who may do an act, and why.

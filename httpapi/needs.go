@@ -208,7 +208,7 @@ func (a *api) toMove(c *call, act starling.Act) ([]rights.Need, error) {
 	var body moveBody
 	err := decode(c.body, &body)
 	n := a.subject(c.app).To(act)
-	if n.On.Regions != nil {
+	if n.On.Regions != nil && body.To != "" {
 		n.On.Regions = append(n.On.Regions, starling.Clip(body.To, 80))
 	}
 	return []rights.Need{n}, err

@@ -47,7 +47,7 @@ func (a *api) registerRights() {
 		role: starling.ACLViewer, place: atLeader, body: starling.RightsQuery{}, reads: true,
 	}, a.checkRights)
 	register(a, route{
-		method: http.MethodGet, path: "/v1/acl/allowed", id: "list-allowed", summary: "List the operations that the caller may POST to an app or a deployment",
+		method: http.MethodGet, path: "/v1/acl/allowed", id: "list-allowed", summary: "List the IDs of the operations that the caller may do with an app or a deployment",
 		role: starling.ACLViewer,
 	}, a.listAllowed)
 	register(a, route{
@@ -163,9 +163,8 @@ func (a *api) listAllowed(ctx context.Context, in *allowedRead) (*answer[[]strin
 	}
 	names := []string{}
 	for _, r := range a.routes {
-		name, ok := strings.CutPrefix(r.path, under)
-		if ok && r.method == http.MethodPost && (c.token == nil || a.mayAsk(r, c.token) == nil && a.mayDo(r, &c) == nil) {
-			names = append(names, name)
+		if strings.HasPrefix(r.path, under) && (c.token == nil || a.mayAsk(r, c.token) == nil && a.mayDo(r, &c) == nil) {
+			names = append(names, r.id)
 		}
 	}
 	slices.Sort(names)

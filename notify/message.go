@@ -33,6 +33,7 @@ type Data struct {
 	Reason     string          `json:"reason,omitempty"` // why it failed or was cancelled
 	RevertedTo starling.Digest `json:"reverted_to,omitzero"`
 	RollbackOf string          `json:"rollback_of,omitempty"`
+	Emergency  string          `json:"emergency,omitempty"` // who has let it roll out without approvals, and why
 }
 
 // NoticeOf returns what an event tells, empty if nothing that sinks could be told.
@@ -110,6 +111,9 @@ func (m *Message) about(d *starling.Deployment, p starling.Phase) {
 	m.Data.App, m.Data.Deployment, m.Data.Phase, m.Data.SHA, m.Data.Artifact = d.App, d.ID, p, d.SHA, d.Artifact
 	m.Data.By, m.Data.RollbackOf = d.Actor, d.RollbackOf
 	m.git, m.phase = d.Spec.Source.Git, p
+	if a := d.Approval; a != nil && a.Emergency != "" {
+		m.Data.Emergency = a.By + ": " + a.Emergency
+	}
 	if p.Terminal() {
 		m.Data.Reason, m.Data.RevertedTo = d.Reason, d.RevertedTo
 	}
@@ -136,6 +140,9 @@ func (m *Message) sentence(notice starling.Notice) string {
 	}
 	if m.Data.RollbackOf != "" {
 		text += " (rollback)"
+	}
+	if m.Data.Emergency != "" {
+		text += " (EMERGENCY by " + starling.Clip(m.Data.Emergency, maxReasonBytes) + ")"
 	}
 	text += " " + what
 	if !m.Data.RevertedTo.IsZero() {

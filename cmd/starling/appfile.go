@@ -21,6 +21,8 @@ type appBlock struct {
 	Source *sourceBlock `hcl:"source,block"`
 	Build  *buildBlock  `hcl:"build,block"`
 	Deploy *deployBlock `hcl:"deploy,block"`
+
+	Labels map[string]string `hcl:"labels,optional"`
 }
 
 type sourceBlock struct {
@@ -94,6 +96,14 @@ type strategyBlock struct {
 	AutoRevert       *bool         `hcl:"auto_revert,optional"`
 	Approval         bool          `hcl:"approval,optional"`
 	ApprovalPlan     bool          `hcl:"approval_plan,optional"`
+
+	Approvers *approversBlock `hcl:"approvers,block"`
+}
+
+type approversBlock struct {
+	Count     int      `hcl:"count,optional"`
+	Groups    []string `hcl:"groups,optional"`
+	Submitter bool     `hcl:"submitter,optional"`
 }
 
 type freezeBlock struct {
@@ -141,7 +151,7 @@ func (d *durations) read(field, text string) starling.Duration {
 
 func (b *appBlock) app() (starling.App, error) {
 	var d durations
-	app := starling.App{Name: b.Name, Home: b.Home}
+	app := starling.App{Name: b.Name, Home: b.Home, Labels: b.Labels}
 	if s := b.Source; s != nil {
 		app.Source = starling.SourceSpec{Git: s.Git, Branch: s.Branch}
 	}
@@ -194,6 +204,7 @@ func (s *strategyBlock) strategy(d *durations) starling.Strategy {
 		MinHealthyTime:   d.read("deploy.strategy.min_healthy_time", s.MinHealthyTime),
 		ProgressDeadline: d.read("deploy.strategy.progress_deadline", s.ProgressDeadline),
 		Queue:            starling.Queue(cmp.Or(s.Queue, string(starling.QueueLatest))), AutoRevert: s.AutoRevert == nil || *s.AutoRevert, Approval: s.Approval, ApprovalPlan: s.ApprovalPlan,
+		Approvers: (*starling.Approvers)(s.Approvers),
 	}
 	for _, f := range s.Freeze {
 		out.Freeze = append(out.Freeze, starling.Freeze(f))

@@ -24,37 +24,49 @@ func aclCommand() *cobra.Command {
 					if err != nil {
 						return err
 					}
-					return a.show(cmd, tokens, "ID\tNAME\tROLE\tREGION\tEXPIRES\tREVOKED", func(row func(...any)) {
+					return a.show(cmd, tokens, "ID\tNAME\tROLE\tREGION\tEXPIRES\tREVOKED\tNARROWED TO", func(row func(...any)) {
 						for _, t := range tokens {
 							expires := "never"
 							if !t.ExpiresAt.IsZero() {
 								expires = t.ExpiresAt.Format(time.RFC3339)
 							}
-							row(t.ID, t.Name, t.Role, t.Region, expires, t.Revoked)
+							grant := "-"
+							if t.Grant != nil {
+								grant = t.Grant.String()
+							}
+							row(t.ID, t.Name, t.Role, t.Region, expires, t.Revoked, grant)
 						}
 					})
 				}),
 			tokenRevokeCommand()),
-		aclResetCommand())
+		rulesCommand(), aclCheckCommand(), aclResetCommand())
 }
 
 func tokenCreateCommand() *cobra.Command {
 	var t starling.NewToken
 	var role string
 	var ttl time.Duration
+	var grant func() *starling.Grant
 	c := apiCommand("create", "Make a token; its secret is printed once", exactArgs(0),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
 			t.Role, t.TTL = starling.ACLRole(role), starling.Duration(ttl)
 			if !t.Role.Valid() {
 				return starling.Invalidf("--role", "%q: use viewer, deployer, approver or operator", role)
 			}
+			if t.Grant = grant(); t.Grant != nil && ttl == 0 {
+				return starling.Invalidf("--ttl", "a narrowed token has an end: name one, 87600h at most")
+			}
 			issued, err := c.CreateToken(cmd.Context(), t)
+			if err == nil && !cmd.Flags().Changed("ttl") {
+				fmt.Fprintf(cmd.ErrOrStderr(), "it ends on %s; --ttl chooses another end\n", issued.ExpiresAt.Format(time.DateOnly))
+			}
 			return showToken(cmd, a, issued, err)
 		})
 	f := c.Flags()
 	f.StringVar(&role, "role", "", "viewer, deployer, approver or operator")
 	f.StringVar(&t.Name, "name", "", "whom it is for; stands in the history of every change made with it")
-	f.DurationVar(&ttl, "ttl", 0, "how long it is valid (default: until revoked)")
+	f.DurationVar(&ttl, "ttl", starling.DefaultTokenTTL, "how long it is valid; 0: until revoked")
+	grant = grantFlags(c)
 	return c
 }
 

@@ -317,6 +317,7 @@ func printActed(w io.Writer, d *starling.Deployment) error {
 	if d.Hold != nil {
 		text += "  " + holdText(d.Hold) + "\n"
 	}
+	text += approvalLines(d)
 	if d.IgnoreFreeze != nil {
 		text += "  freezes are ignored: " + d.IgnoreFreeze.By + "\n"
 	}

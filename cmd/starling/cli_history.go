@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -77,8 +79,10 @@ func printHistory(w io.Writer, all []starling.HistoryEntry) error {
 		if e.Reason != "" {
 			fmt.Fprintf(w, "  reason: %s\n", e.Reason)
 		}
-		if e.Approval != nil {
-			fmt.Fprintf(w, "  approved by %s, %s, plan %s\n", e.Approval.By, e.Approval.At.Local().Format(time.DateTime), e.Approval.Plan.Short())
+		if e.Approval != nil && e.Approval.Emergency != "" {
+			fmt.Fprintf(w, "  EMERGENCY by %s, %s: %s\n", e.Approval.By, e.Approval.At.Local().Format(time.DateTime), e.Approval.Emergency)
+		} else if e.Approval != nil {
+			fmt.Fprintf(w, "  approved by %s, %s, plan %s\n", cmp.Or(strings.Join(e.ApprovedBy, " and "), e.Approval.By), e.Approval.At.Local().Format(time.DateTime), e.Approval.Plan.Short())
 		}
 		if err := printChanges(w, e.Changes); err != nil {
 			return err

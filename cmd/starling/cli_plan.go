@@ -203,7 +203,7 @@ func printChanges(w io.Writer, changes []starling.FieldChange) error {
 }
 
 func approveCommand() *cobra.Command {
-	var hash string
+	var hash, reason string
 	c := apiCommand("approve ID", "Let a deployment that awaits approval roll out; on a terminal, shows its plan and asks", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			plan, err := starling.ParseDigest(hash)
@@ -220,17 +220,23 @@ func approveCommand() *cobra.Command {
 				}
 				plan = p.ID
 			}
-			d, err := c.Approve(cmd.Context(), args[0], plan)
+			var d *starling.Deployment
+			if cmd.Flags().Changed("emergency") {
+				d, err = c.Emergency(cmd.Context(), args[0], plan, reason)
+			} else {
+				d, err = c.Approve(cmd.Context(), args[0], plan)
+			}
 			if err != nil {
 				return err
 			}
 			if a.json {
 				return printJSON(cmd.OutOrStdout(), d)
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is %s\n", d.ID, d.Phase)
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is %s\n%s", d.ID, d.Phase, approvalLines(d))
 			return err
 		})
 	c.Flags().StringVar(&hash, "plan", "", "hash of the plan that you have seen; refused if the plan is another by now")
+	c.Flags().StringVar(&reason, "emergency", "", "roll out without the approvals that are missing, for this `reason`, which stays in the record")
 	return c
 }
 
