@@ -42,6 +42,7 @@ demo: tools build
 # Most tests wait most of the time. The longest package begins first.
 test: tools
 	@packaging/need.sh dbus-daemon # on which units of systemd are tested
+	@packaging/need.sh openssl # which verifies provenance
 	@packaging/need.sh --unpack promtool:prometheus
 	go vet ./...
 	GORACE=atexit_sleep_ms=0 go test -race -vet=off -parallel 4 -timeout 2700s ./cmd/starling ./...

@@ -103,6 +103,10 @@ type DeploySpec struct {
 	User   string  `json:"user,omitempty"` // of the machine, that processes, hooks and checks run as; empty: as the machine says
 	Limits *Limits `json:"limits,omitempty"`
 
+	Provenance *ProvenanceDemand `json:"provenance,omitempty"` // nil: any artifact of the cluster may run
+	// Attestation is the signed statement by which a deployment meets that demand. In an app's spec there is none.
+	Attestation string `json:"attestation,omitempty"`
+
 	Deadline Duration `json:"deadline"` // from submission to terminal phase
 	Keep     int      `json:"keep"`     // releases kept on a machine for rollback
 	Health   *Health  `json:"health,omitempty"`
@@ -256,6 +260,9 @@ func (d *DeploySpec) validate() error {
 		return Invalidf("deploy.keep", "%d is not within 1 and 20", d.Keep)
 	}
 	if err := d.validatePart(); err != nil {
+		return err
+	}
+	if err := d.Provenance.validate(); err != nil {
 		return err
 	}
 	if err := d.validateProcesses(); err != nil {

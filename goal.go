@@ -135,10 +135,14 @@ func GoalsIn(goals []*Goal, region string) []*Goal {
 			told.Deploy.Targets = common
 			out[i] = &told
 		}
-		if d := &g.Deploy; d.Surrounded() || d.User != "" {
+		if d := &g.Deploy; d.Surrounded() || d.User != "" || d.Provenance != nil {
+			needs := needsNewAgent
+			if d.Provenance != nil {
+				needs = needsProvenance
+			}
 			told := *out[i]
-			told.Deploy.Hooks.Pre = append([]string{needsNewAgent}, d.Hooks.Pre...)
-			told.Deploy.Run = append([]string{needsNewAgent}, d.Run...) // else what runs may be taken for it
+			told.Deploy.Hooks.Pre = append([]string{needs}, d.Hooks.Pre...)
+			told.Deploy.Run = append([]string{needs}, d.Run...) // else what runs may be taken for it
 			out[i] = &told
 		}
 	}
@@ -150,10 +154,13 @@ func GoalsIn(goals []*Goal, region string) []*Goal {
 // A release that has only limits, drain, alone or listen_fds they run, without these.
 const needsNewAgent = "this machine's agent is too old for variables, secrets, users and processes of apps: upgrade it, and deploy again"
 
+// needsProvenance is the same for a demand that they would ignore.
+const needsProvenance = "this machine's agent is too old to check the provenance that the app demands: upgrade it, and deploy again"
+
 // Understood returns a machine's goal without what GoalsIn has added for programs that do not understand it.
 func (g Goal) Understood() Goal {
 	for _, argv := range []*[]string{&g.Deploy.Hooks.Pre, &g.Deploy.Run} {
-		if len(*argv) > 0 && (*argv)[0] == needsNewAgent {
+		if len(*argv) > 0 && ((*argv)[0] == needsNewAgent || (*argv)[0] == needsProvenance) {
 			*argv = (*argv)[1:]
 		}
 	}

@@ -107,6 +107,8 @@ type Provenance struct {
 	Cached     bool       `json:"cached"`             // it was built for an earlier deployment, or pushed
 	Command    []string   `json:"command,omitempty"`  // that built it
 	Signature  *Signature `json:"signature,omitempty"`
+	// Attestation is the statement of the build; nil: there is none.
+	Attestation *Attestation `json:"attestation,omitempty"`
 	// Problem says why there is no signature: the manifest is gone, say, or is not what was signed.
 	Problem string `json:"problem,omitempty"`
 }

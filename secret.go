@@ -75,9 +75,9 @@ func (a *App) WorkerSecretNames() []string {
 }
 
 // NeedsNewWorker reports whether a worker of the version before could not build it: such a one knows commits only, and
-// would build without the secrets.
+// would build without the secrets, and sign no provenance.
 func (d *Deployment) NeedsNewWorker() bool {
-	return d.Ref != "" || d.Spec.Build != nil && len(d.Spec.Build.Secrets) > 0
+	return d.Ref != "" || d.Spec.Deploy.Provenance != nil || d.Spec.Build != nil && len(d.Spec.Build.Secrets) > 0
 }
 
 // NamesSecret reports whether an app's spec names a secret for anything.

@@ -43,6 +43,8 @@ type app struct {
 	broken   *breakdown                   // nil: it works
 
 	trace goalTrace
+
+	attested starling.Generation // whose provenance was found good
 }
 
 // operation is a change of what runs, by one worker.
@@ -147,6 +149,7 @@ func (p *app) reconcile() {
 	if p.rec.Goal == nil || p.broken != nil || p.cleared {
 		return
 	}
+	p.enforceProvenance()
 	p.steerDownload()
 	p.steerRun()
 	p.tidy()

@@ -63,6 +63,9 @@ type Config struct {
 
 	Secrets SecretsFunc // nil: releases that name secrets are refused
 
+	// VerifyAttestation verifies the statement of a build. Nil: releases that demand provenance are refused.
+	VerifyAttestation func(attestation []byte, artifact starling.Digest) (*starling.Attestation, error)
+
 	UploadBytesPerSecond   int64 // on the wire, for chunks to other machines; 0: no cap
 	DownloadBytesPerSecond int64 // on the wire, for chunks from caches and machines; 0: no cap
 

@@ -11,7 +11,7 @@
 //     (package swarm); wire.go: the frames of a link between two machines; rest.go: links that
 //     nobody needs; older.go: the release against which patches are asked for.
 //   - disk.go, record.go, release.go: what stands on disk, and in which order it is written.
-//     verify.go: whether it is still what was built.
+//     verify.go: whether it is still what was built. provenance.go: whether the app accepts who built it.
 //   - catalog.go, blobs.go, frames.go: what is served to other machines.
 //   - metrics.go: what Prometheus is told.
 //   - activate.go, health.go, witness.go, falls.go: hooks, the current link, health checks, what

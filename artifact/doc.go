@@ -9,5 +9,6 @@
 // (check.go, mend.go) compare it later with what was built, and repair it.
 //
 // The parts: walk.go, content.go, cut.go and pack.go on the way in, loss.go for what a manifest cannot carry, sign.go
-// for envelopes, draft.go for lists of chunks ahead of a manifest, and tree*.go for releases on disk.
+// for envelopes, statement.go and attest.go for the provenance of builds,
+// draft.go for lists of chunks ahead of a manifest, and tree*.go for releases on disk.
 package artifact

@@ -36,6 +36,8 @@ type envelope struct {
 	PayloadType string      `json:"payloadType"`
 	Payload     []byte      `json:"payload"`
 	Signatures  []signature `json:"signatures"`
+	// Attestations of a manifest are envelopes themselves, each signed apart. Readers that do not know them pass them on.
+	Attestations []json.RawMessage `json:"attestations,omitempty"`
 }
 
 type signature struct {
@@ -62,22 +64,27 @@ func SignCache(index []byte, c *pki.Credentials) ([]byte, error) {
 	return seal(CachePayloadType, index, c)
 }
 
-func seal(payloadType string, payload []byte, c *pki.Credentials) ([]byte, error) {
+func seal(payloadType string, payload []byte, c *pki.Credentials, attestations ...json.RawMessage) ([]byte, error) {
 	now := time.Now().UTC().Truncate(time.Second)
 	if err := c.Valid(now); err != nil {
 		return nil, fmt.Errorf("sign: %w", err)
 	}
 	key := c.Signer()
 	id := sha256.Sum256(key.Public().(ed25519.PublicKey))
+	keyID := hex.EncodeToString(id[:])
+	if payloadType == StatementPayloadType {
+		keyID = "" // other tools pass over a signature whose key they would name otherwise
+	}
 	b, err := json.Marshal(envelope{
 		PayloadType: payloadType,
 		Payload:     payload,
 		Signatures: []signature{{
-			KeyID:    hex.EncodeToString(id[:]),
+			KeyID:    keyID,
 			Sig:      ed25519.Sign(key, dsse.PAE(payloadType, payload)),
 			Chain:    c.Chain(),
 			SignedAt: now,
 		}},
+		Attestations: attestations,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("sign: %w", err)

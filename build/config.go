@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/rpc"
 	"github.com/starlingdeploy/starling/tracing"
 )
@@ -82,6 +83,8 @@ type Config struct {
 	Blobs  Blobs
 	// Sign wraps an encoded manifest in a signed envelope.
 	Sign func(manifest []byte) (envelope []byte, err error)
+	// SignBuild is used in its place, and signs the build's provenance too. Nil, or without Artifacts: builds have none.
+	SignBuild func(manifest []byte, b *artifact.Build) (envelope, attestation []byte, err error)
 
 	// Hooks, Artifacts and Verify are for hooks that run once. Any of them nil: this worker
 	// runs none.

@@ -22,6 +22,7 @@
 //     newer push has overtaken it, and what it brings.
 //   - checkout.go, submodule.go, lfs.go, dotgit.go: a commit's files.
 //   - sandbox.go, bwrap.go, toolchains.go, task.go, limits.go, priority.go: the command.
+//   - attest.go: the signed statement of a build.
 //   - output.go, relocate.go, upload.go, older.go, pace.go, draft.go: what it leaves, into the caches, and told to other
 //     regions while it is under way.
 //   - savecache.go, restorecache.go, cachestate.go: tool caches that all workers share (package buildcache).

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/metric"
 	"github.com/starlingdeploy/starling/rpc"
 	"github.com/starlingdeploy/starling/tracing"
@@ -139,6 +140,7 @@ func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *dr
 	ctx, unwatch := guard.beside(ctx)
 	defer unwatch()
 
+	facts := &artifact.Build{Deployment: job.Deployment, App: &job.App, Ref: cmp.Or(job.Ref, job.SHA), Sandboxed: w.box.sandboxed(), StartedAt: time.Now()}
 	step := tracing.Step(ctx, "checkout")
 	got, cold, err := w.prepare(ctx, job, ws, out)
 	step.End(tracing.Failed(err))
@@ -162,7 +164,8 @@ func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *dr
 		return nil, tidyUp, preferCause(ctx, err)
 	}
 	step = tracing.Step(ctx, "upload")
-	p, err := w.pack(ctx, job, ws, epoch, list, out)
+	facts.SHA = got.id
+	p, err := w.pack(ctx, job, facts, ws, epoch, list, out)
 	step.End(tracing.Failed(err))
 	if err != nil {
 		return nil, tidyUp, preferCause(ctx, err)

@@ -81,6 +81,8 @@ type packed struct {
 	ran      time.Duration // the build command, with the start and end of its sandbox
 	commits  *starling.CommitLog
 	cache    builtCache
+
+	attestation []byte // the signed statement of the build
 }
 
 // runningWithin bounds the look at the release that runs: at worst it is started again for nothing.
@@ -89,7 +91,7 @@ const runningWithin = 5 * time.Second
 // pack cuts the output into chunks, uploads those that the caches lack while cutting, and at
 // last the signed manifest, in which every file is of epoch, in seconds since 1970. list
 // learns what is up. An *uploadError is about the caches, any other error about the output.
-func (w *Worker) pack(ctx context.Context, job *rpc.Job, ws workspace, epoch int64, list *draft, out *buildLog) (_ *packed, err error) {
+func (w *Worker) pack(ctx context.Context, job *rpc.Job, facts *artifact.Build, ws workspace, epoch int64, list *draft, out *buildLog) (_ *packed, err error) {
 	output := job.App.Build.Output
 	root, err := openOutput(ws, output)
 	if err != nil {
@@ -123,11 +125,11 @@ func (w *Worker) pack(ctx context.Context, job *rpc.Job, ws workspace, epoch int
 	if len(encoded) > starling.MaxManifestBytes {
 		return nil, fmt.Errorf("the manifest of %s is %d bytes long, more than %d: put fewer or shorter names in it", output, len(encoded), starling.MaxManifestBytes)
 	}
-	envelope, err := w.cfg.Sign(encoded)
+	envelope, attestation, err := w.sign(ctx, encoded, facts)
 	if err != nil {
 		return nil, fmt.Errorf("signing the manifest: %w", err)
 	}
-	p := &packed{digest: starling.DigestOf(encoded), manifest: m, newBytes: up.newBytes.Load()}
+	p := &packed{digest: starling.DigestOf(encoded), manifest: m, newBytes: up.newBytes.Load(), attestation: attestation}
 	return p, up.call("store the manifest", func(ctx context.Context) error {
 		return w.cfg.Blobs.PutManifest(ctx, p.digest, envelope)
 	})

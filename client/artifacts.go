@@ -50,3 +50,8 @@ func (c *Client) Manifest(ctx context.Context, d starling.Digest) ([]byte, error
 func (c *Client) Chunk(ctx context.Context, d starling.Digest) ([]byte, error) {
 	return fetch[[]byte](ctx, c, http.MethodGet, "/v1/artifacts/chunks/"+url.PathEscape(d.String()), nil, nil)
 }
+
+// Attestations returns the signed statements of the builds that gave an artifact, newest first; none if it was pushed.
+func (c *Client) Attestations(ctx context.Context, d starling.Digest) ([]*starling.Attestation, error) {
+	return fetch[[]*starling.Attestation](ctx, c, http.MethodGet, "/v1/artifacts/"+url.PathEscape(d.String())+"/provenance", nil, nil)
+}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
+	"time"
 
 	"github.com/starlingdeploy/starling"
 )
@@ -19,6 +21,8 @@ type Error struct {
 	In      string `json:"in,omitempty"`      // where that is: body, query, path or header
 	Pointer string `json:"pointer,omitempty"` // in a JSON body: as a JSON pointer, e.g. #/deploy/keep (RFC 6901)
 	Hint    string `json:"hint,omitempty"`    // what to do
+
+	RetryAfter time.Duration `json:"-"` // that the server asks to wait; 0: it does not say
 }
 
 func (e *Error) Error() string {
@@ -44,7 +48,7 @@ func (e *Error) Unwrap() error {
 		return starling.ErrConflict
 	case http.StatusUnauthorized, http.StatusForbidden:
 		return starling.ErrForbidden
-	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout, http.StatusTooManyRequests:
 		return starling.ErrUnavailable
 	case http.StatusBadRequest, http.StatusUnprocessableEntity:
 		return &starling.FieldError{Field: e.Field, Problem: e.Detail, Hint: e.Hint}
@@ -65,5 +69,8 @@ func decodeError(res *http.Response) error {
 		e.Detail = fmt.Sprintf("the server answered %s: %q", res.Status, starling.Clip(string(b), maxShownBytes))
 	}
 	e.Status = res.StatusCode
+	if seconds, err := strconv.ParseUint(res.Header.Get("Retry-After"), 10, 31); err == nil {
+		e.RetryAfter = time.Duration(seconds) * time.Second
+	}
 	return e
 }

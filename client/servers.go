@@ -60,10 +60,10 @@ func (s *servers) use() (*url.URL, int64) {
 // leave turns to the next server, unless another call has done so.
 func (s *servers) leave(at int64) { s.at.CompareAndSwap(at, at+1) }
 
-// request sends one request; the caller closes the body of an answer without error. If
+// requestOnce sends one request; the caller closes the body of an answer without error. If
 // the server in use cannot be reached it tries the next ones, each once, where that does no
 // harm: nothing was sent, or it only reads, or it carries an idempotency key.
-func (c *Client) request(ctx context.Context, method, path string, h http.Header, body io.Reader) (*http.Response, error) {
+func (c *Client) requestOnce(ctx context.Context, method, path string, h http.Header, body io.Reader) (*http.Response, error) {
 	ref, err := url.Parse(path)
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", method, path, err)
@@ -84,7 +84,7 @@ func (c *Client) request(ctx context.Context, method, path string, h http.Header
 			}
 			defer res.Body.Close()
 			err := decodeError(res)
-			if errors.Is(err, starling.ErrUnavailable) {
+			if errors.Is(err, starling.ErrUnavailable) && res.StatusCode != http.StatusTooManyRequests {
 				c.servers.leave(at) // the next one may see more of its region
 			}
 			return nil, err

@@ -103,6 +103,8 @@ func (c *Deciding) whyQueued() []string {
 	var out []string
 	if c.Obs.Workers == 0 {
 		out = append(out, fmt.Sprintf("Nobody can build it: region %s has no live worker (an agent with the role worker, `--worker`).", c.Dep.Home))
+	} else if p := c.Dep.Spec.Deploy.Provenance; p.NamesSigners() {
+		out = append(out, fmt.Sprintf("Only the app's signers may build it, and none has a free slot in region %s: %s.", c.Dep.Home, Named(p.Signers, "")))
 	} else {
 		var busy []string
 		for _, o := range c.View.Active() {

@@ -106,7 +106,12 @@ func (d *LeaseQueue) Take(v raftfsm.View) []*LeaseWaiter {
 		refs, plain = refsAmong(v.Buildable())
 		plain -= d.UnderWay
 	}
-	batch := d.takeWarm(v, picks, free)
+	var batch []*LeaseWaiter
+	if free > 0 && waitsForSigner(v) {
+		batch, free = d.takeMatched(v, free), 0
+	} else {
+		batch = d.takeWarm(v, picks, free)
+	}
 	for _, a := range batch {
 		free--
 		if !refs[a.Pick] {

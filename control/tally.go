@@ -149,6 +149,9 @@ func (c *Deciding) missing() []string {
 		if c.Dep.Artifact.IsZero() && c.Obs.Workers == 0 {
 			return []string{"no worker was there to build it"}
 		}
+		if c.Dep.Spec.Deploy.Provenance.NamesSigners() {
+			return []string{"no worker of deploy.provenance.signers had a free slot"}
+		}
 		return []string{"no worker had a free slot"}
 	case starling.PhaseBuilding:
 		return []string{fmt.Sprintf("attempt %d was running on worker %s", c.Dep.Attempt, c.Dep.Worker)}

@@ -69,6 +69,16 @@ func (a *api) registerArtifacts() {
 		return immutable("application/json", b, err)
 	})
 	register(a, route{
+		method: http.MethodGet, path: pathProvenance, id: "get-attestations", summary: "Read the signed SLSA provenance of an artifact's builds, newest first",
+		role: starling.ACLViewer, place: atArtifact,
+	}, func(ctx context.Context, in *artifactRead) (*answer[[]*starling.Attestation], error) {
+		all, err := a.Backend.Attestations(ctx, in.Digest)
+		if err != nil {
+			return nil, err
+		}
+		return &answer[[]*starling.Attestation]{a.Backend.Leader().Index, list(all)}, nil
+	})
+	register(a, route{
 		method: http.MethodPost, path: "/v1/artifacts/missing", id: "missing-chunks", summary: "Ask which chunks the caches lack",
 		role: starling.ACLDeployer, body: missingBody{},
 	}, a.missingChunks)

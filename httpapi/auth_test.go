@@ -36,7 +36,7 @@ func operations() []operation {
 		{"POST", "/v1/deployments/{id}/pause", approver}, {"POST", "/v1/deployments/{id}/resume", approver},
 		{"GET", "/v1/artifacts", viewer}, {"POST", "/v1/artifacts", deployer},
 		{"GET", "/v1/artifacts/{digest}", viewer}, {"GET", "/v1/artifacts/{digest}/manifest", viewer},
-		{"POST", "/v1/artifacts/missing", deployer},
+		{"POST", "/v1/artifacts/missing", deployer}, {"GET", "/v1/artifacts/{digest}/provenance", viewer},
 		{"PUT", "/v1/artifacts/chunks/{digest}", deployer}, {"GET", "/v1/artifacts/chunks/{digest}", viewer},
 		{"GET", "/v1/regions", viewer}, {"GET", "/v1/regions/{region}", viewer}, {"POST", "/v1/regions/{region}/takeover", operator},
 		{"GET", "/v1/nodes", viewer}, {"GET", "/v1/nodes/{name}", viewer}, {"DELETE", "/v1/nodes/{name}", operator},

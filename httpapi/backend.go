@@ -109,6 +109,8 @@ type Backend interface {
 
 	Artifact(d starling.Digest) (*starling.Artifact, bool)
 	Artifacts() []*starling.Artifact // newest first
+	// Attestations returns the verified statements of the builds that gave an artifact, newest first.
+	Attestations(ctx context.Context, d starling.Digest) ([]*starling.Attestation, error)
 	// MissingChunks returns those of the digests that the caches lack.
 	MissingChunks(ctx context.Context, ds []starling.Digest) ([]starling.Digest, error)
 	// PutChunk stores a chunk; ErrCorrupt if the data does not match.

@@ -289,6 +289,11 @@ func (b *backend) Artifact(d starling.Digest) (*starling.Artifact, bool) {
 }
 func (b *backend) Artifacts() []*starling.Artifact { return b.fsm.View().Artifacts() }
 
+func (b *backend) Attestations(ctx context.Context, d starling.Digest) ([]*starling.Attestation, error) {
+	_, err := b.Manifest(ctx, d)
+	return nil, err
+}
+
 func (b *backend) MissingChunks(_ context.Context, ds []starling.Digest) ([]starling.Digest, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -60,6 +61,7 @@ type Config struct {
 	ACLEnabled bool             // false: everybody may do everything, as "anonymous"
 	Metrics    http.Handler     // GET /v1/metrics; nil: not found
 	Requests   *metric.Requests // nil: they are not measured
+	Limiter    *Limiter         // nil: callers may ask as much as they like
 	Ready      func() error     // why this server cannot take its full part; nil: it always can
 	Version    string
 	Page       fs.FS        // shown under /ui, index.html at its root; nil: there is none
@@ -75,6 +77,7 @@ type api struct {
 	huma    huma.API
 	streams chan struct{} // a place for each open stream
 	pushes  *turnstile    // of webhooks' requests
+	held    atomic.Int64  // refusals that wait
 	fanout  *fanout
 
 	routes []route

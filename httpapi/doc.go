@@ -9,6 +9,7 @@
 //   - decode.go, misfit.go, locate.go, problem.go: what is wrong with a request, and where in it.
 //     problem_test.go asks that of all routes.
 //   - blocking.go: reads that wait for a change.
+//   - throttle.go: who asks too much, and what they are told. rates.go: the counting.
 //   - events.go, fanout.go: the stream of all changes, encoded once for all who watch.
 //   - stream.go: answers that go on. ui.go: the web page's files.
 //

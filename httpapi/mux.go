@@ -9,12 +9,13 @@ import (
 // /artifacts/{digest}/manifest: one pattern takes both and looks at the words.
 type mux struct {
 	*http.ServeMux
-	chunk, manifest http.HandlerFunc
+	chunk, manifest, provenance http.HandlerFunc
 }
 
 const (
-	pathChunk    = "/v1/artifacts/chunks/{digest}"
-	pathManifest = "/v1/artifacts/{digest}/manifest"
+	pathChunk      = "/v1/artifacts/chunks/{digest}"
+	pathManifest   = "/v1/artifacts/{digest}/manifest"
+	pathProvenance = "/v1/artifacts/{digest}/provenance"
 )
 
 func newMux() *mux {
@@ -30,6 +31,10 @@ func newMux() *mux {
 			r.SetPathValue("digest", first)
 			r.Pattern = "GET " + pathManifest
 			m.manifest(w, r)
+		case second == "provenance":
+			r.SetPathValue("digest", first)
+			r.Pattern = "GET " + pathProvenance
+			m.provenance(w, r)
 		default:
 			notFound(w, r)
 		}
@@ -44,6 +49,8 @@ func (m *mux) HandleFunc(pattern string, h func(http.ResponseWriter, *http.Reque
 		m.chunk = h
 	case "GET " + pathManifest:
 		m.manifest = h
+	case "GET " + pathProvenance:
+		m.provenance = h
 	default:
 		m.ServeMux.HandleFunc(pattern, h)
 	}

@@ -17,7 +17,7 @@ type Problem struct {
 	Title  string `json:"title" doc:"What kind of problem this is"`
 	Status int    `json:"status" doc:"HTTP status code"`
 	Detail string `json:"detail" doc:"What is wrong this time"`
-	Kind   string `json:"kind" enum:"invalid,not_found,conflict,fenced,unauthorized,forbidden,corrupt,not_leader,unavailable,too_large,method,internal" doc:"For programs"`
+	Kind   string `json:"kind" enum:"invalid,not_found,conflict,fenced,unauthorized,forbidden,corrupt,not_leader,unavailable,too_large,rate_limited,method,internal" doc:"For programs"`
 	Field  string `json:"field,omitempty" doc:"Part of the input that is wrong: a parameter's name, or a dotted path in the body"`
 	In     string `json:"in,omitempty" enum:"body,query,path,header" doc:"Where that field is"`
 	// Pointer is "#" for the body as a whole.

@@ -141,6 +141,11 @@ func (a *api) describeBody(r route) {
 // admit authorizes a request, reads its body, and has it answered.
 func (a *api) admit(r route, hctx huma.Context, next func(huma.Context)) {
 	req, w := humago.Unwrap(hctx)
+	done, ok := a.throttle(r, w, req)
+	if !ok {
+		return
+	}
+	defer done()
 	if r.keyed && req.Header.Get(headerKey) == "" {
 		req.Header.Set(headerKey, autoKey+rand.Text()) // so that servers may try again while the leader changes
 	}

@@ -79,6 +79,8 @@ type ServerBlock struct {
 	// NotifyLocal lets notifications go to this host and by plain HTTP, for tests.
 	NotifyLocal bool `hcl:"notify_local,optional"`
 
+	RateLimits *RateLimitsBlock `hcl:"rate_limits,block"`
+
 	Autopilot *AutopilotBlock `hcl:"autopilot,block"`
 	History   *HistoryBlock   `hcl:"history,block"`
 	Cells     *CellsBlock     `hcl:"cells,block"`

@@ -32,6 +32,9 @@ func (c *Config) readServer(s *settings) (err error) {
 	if to.autopilot, err = b.Autopilot.read(); err != nil {
 		return err
 	}
+	if to.rates, err = b.RateLimits.read(c.HTTP != nil && c.HTTP.ACL != nil && !*c.HTTP.ACL); err != nil {
+		return err
+	}
 	if b.DiskReserve != "" {
 		n, err := parseBytes("server.disk_reserve", b.DiskReserve)
 		if err != nil {

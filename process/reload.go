@@ -40,7 +40,7 @@ func isLive(field string) bool {
 		"traces.endpoint", "traces.headers", "traces.ca", "traces.machines_per_cell":
 		return true
 	}
-	return false
+	return slices.Contains(rateFields(), field)
 }
 
 // follower is a part of the process that is told when one of some fields changes.

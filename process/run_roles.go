@@ -24,6 +24,9 @@ func (p *Process) runWorker(ctx context.Context, g *errgroup.Group) error {
 		Leader:  p.Servers, Blobs: p.Caches, Sign: p.sign,
 		Hooks: p.Servers, Artifacts: p.Caches, Verify: p.verify, Tracer: p.tracer,
 		SignCache: func(index []byte) ([]byte, error) { return artifact.SignCache(index, p.Credentials()) },
+		SignBuild: func(manifest []byte, b *artifact.Build) ([]byte, []byte, error) {
+			return artifact.SignBuild(manifest, b, p.Credentials())
+		},
 		OpenCache: func(envelope []byte) ([]byte, error) { return artifact.OpenCache(envelope, p.Credentials()) },
 		Logger:    p.log.With("part", "build"),
 	})
@@ -37,6 +40,10 @@ func (p *Process) runWorker(ctx context.Context, g *errgroup.Group) error {
 
 func (p *Process) verify(envelope []byte, want starling.Digest) (*starling.Manifest, []byte, error) {
 	return artifact.Verify(envelope, want, p.Credentials())
+}
+
+func (p *Process) verifyAttestation(attestation []byte, want starling.Digest) (*starling.Attestation, error) {
+	return artifact.VerifyAttestation(attestation, want, p.Credentials())
 }
 
 func (p *Process) dialSwarm(ctx context.Context, addr string) (net.Conn, starling.Identity, error) {

@@ -70,7 +70,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 		Regions: p.cfg.regions, DialControl: p.dialControl, Sign: p.sign, SignedBy: p.signedBy, Account: p.blobs.GetAccount, Stop: p.stop,
 		CA: func() starling.Digest { return pki.Fingerprint(p.Credentials().Root()) }, Renew: p.signMember, Expiries: p.knownExpiries,
 		History: cfg.history, Replicas: p.cfg.replicas, TakeoverAfter: cfg.takeoverAfter,
-		Drop: p.Caches.Drop, ResetFile: filepath.Join(p.cfg.dataDir, starling.ResetFile),
+		Drop: p.Caches.Drop, VerifyAttestation: p.verifyAttestation, ResetFile: filepath.Join(p.cfg.dataDir, starling.ResetFile),
 		CellMax: cfg.cellMax, CellQuiet: cfg.cellQuiet, CellKey: p.cellKey, DialCell: p.dialCell, DialApp: p.dialApp, SignFeed: p.signFeed,
 		Keys: p.pool, Tracer: p.tracer, SealKeys: p.sealKeys, Confidant: confidant{p}, NotifyLocal: cfg.notifyLocal,
 		Enrolment: enrolment, Revoked: p.revoke, Metrics: p.metrics, Logger: p.log.With("part", "control"),
@@ -83,9 +83,11 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	}
 	p.onReload(func(s *settings) error { server.SetRegions(s.regions); return nil }, "regions")
 	p.onReload(func(s *settings) error { return server.SetHistory(s.server.history) }, "server.history.keep", "server.history.max_age")
+	limiter := httpapi.NewLimiter(cfg.rates)
+	p.onReload(func(s *settings) error { limiter.Set(s.server.rates); return nil }, rateFields()...)
 	api := httpapi.New(httpapi.Config{
 		Backend: server, ACLEnabled: !p.cfg.withoutACL, Version: Version, Ready: p.readyWith(raft.Ready), Page: web.Page(),
-		Metrics: p.metricsHandler(), Requests: requests, Logger: p.log.With("part", "http"),
+		Metrics: p.metricsHandler(), Requests: requests, Limiter: limiter, Logger: p.log.With("part", "http"),
 	})
 	g.Go(func() error {
 		err := server.Run(ctx)

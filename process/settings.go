@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/httpapi"
 	"github.com/starlingdeploy/starling/raftnode"
 	"github.com/starlingdeploy/starling/server"
 	"github.com/starlingdeploy/starling/tracing"
@@ -64,6 +65,7 @@ type serverSettings struct {
 	diskReserveBytes uint64 // 0: raftnode's default
 	autopilot        raftnode.Autopilot
 	history          server.History
+	rates            httpapi.Rates
 	takeoverAfter    time.Duration // 0: never
 	cellMax          int
 	cellQuiet        time.Duration // 0: the default

@@ -11,7 +11,7 @@ import (
 func (t *tx) appApply(p *AppApply) (Result, error) {
 	a := p.App
 	a.DeletedAt, a.Deleted, a.Upkeep = time.Time{}, false, starling.Upkeep{}
-	a.Deploy.SecretVersions = nil // deployments'
+	a.Deploy.SecretVersions, a.Deploy.Attestation = nil, "" // deployments'
 	a.SetDefaults()
 	if a.Home == "" {
 		a.Home = t.region

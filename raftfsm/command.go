@@ -144,7 +144,7 @@ func NewCommand(t Type, at time.Time, actor string, payload any) (Command, error
 			c.Level = LevelRefs
 		}
 	}
-	if newRights(payload) {
+	if newRights(payload) || demandsProvenance(payload) {
 		c.Level = LevelAccess
 	}
 	return c, nil
@@ -195,6 +195,10 @@ type Submit struct {
 	AtOnce         bool            `json:"at_once,omitempty"`       // an order in one wave
 	Force          bool            `json:"force,omitempty"`         // delete the app whatever is under way
 	Wipe           bool            `json:"wipe,omitempty"`          // and its data
+
+	// Attestation meets the app's demand for provenance, if the submission comes to artifact Attested.
+	Attested    starling.Digest `json:"attested,omitzero"`
+	Attestation string          `json:"attestation,omitempty"`
 }
 
 // Start moves a queued deployment that has its artifact to replicating. Refused
@@ -330,6 +334,8 @@ type JobComplete struct {
 	Log       starling.Digest     `json:"log,omitzero"`
 	Sandboxed bool                `json:"sandboxed"`
 	Commits   *starling.CommitLog `json:"commits,omitempty"` // kept, cut to its bounds
+
+	Attestation string `json:"attestation,omitempty"` // where the app demands provenance
 }
 
 // JobFail ends the deployment as failed.

@@ -64,7 +64,9 @@ func (t *tx) submit(p *Submit) (Result, error) {
 		err = t.submitArtifact(d, p.Artifact)
 	}
 	if err == nil && d.Order == "" { // an order's are those of its release
-		err = t.giveSecrets(d)
+		if err = t.giveSecrets(d); err == nil {
+			err = attest(d, app, p)
+		}
 	}
 	if err != nil {
 		return Result{}, err

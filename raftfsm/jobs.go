@@ -150,6 +150,7 @@ func (t *tx) jobComplete(p *JobComplete) (Result, error) {
 	d.Artifact, d.BuildLog, d.Sandboxed = a.Digest, p.Log, p.Sandboxed
 	d.Bytes.Artifact, d.Bytes.New = kept.Bytes, p.NewBytes
 	d.AppTime.CommandMS = max(0, p.CommandMS)
+	d.Spec.Deploy.Attestation = p.Attestation
 	if err := t.replicate(&d); err != nil {
 		return Result{}, err
 	}

@@ -16,9 +16,10 @@ func (t *tx) submitRef(d *starling.Deployment, sha, ref string) error {
 	return nil
 }
 
-// beyond reports whether a worker cannot build a deployment, since its program is too old.
+// beyond reports whether a worker cannot build a deployment, since its program is too old or it is none of the app's signers.
 func (t *tx) beyond(p *JobLease, id string) bool {
-	return p.NoRefs && t.deployment(id).rec.NeedsNewWorker()
+	d := t.deployment(id).rec
+	return p.NoRefs && d.NeedsNewWorker() || !d.MayBeBuiltBy(p.Worker)
 }
 
 // found gives d the commit that its worker has found.

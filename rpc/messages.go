@@ -151,6 +151,8 @@ type CompleteRequest struct {
 	Log       starling.Digest     `json:"log,omitzero"`
 	Sandboxed bool                `json:"sandboxed"`
 	Commits   *starling.CommitLog `json:"commits,omitempty"` // since the job's Since
+
+	Attestation string `json:"attestation,omitempty"` // the signed statement of the build
 }
 
 // FailRequest ends a job badly.

@@ -137,6 +137,9 @@ func (s *Server) submit(ctx context.Context, actor string, sub raftfsm.Submit) (
 	}
 	v := s.cfg.FSM.View()
 	if _, again := v.Submitted(sub.App, sub.IdempotencyKey); sub.Order == "" && !sub.Rollback && (!again || sub.IdempotencyKey == "") {
+		if err := s.findAttestation(ctx, v, &sub); err != nil {
+			return nil, false, err
+		}
 		if err := s.checkSealed(v, sub.App); err != nil {
 			return nil, false, err
 		}

@@ -73,7 +73,7 @@ func (s *Server) RegisterArtifact(ctx context.Context, actor, app string, manife
 		return nil, starling.Invalidf("manifest.chunks", "the caches lack %d of %d chunks, %s among them: push them first",
 			len(missing), len(m.Chunks), missing[0])
 	}
-	envelope, err := s.cfg.Sign(manifest)
+	envelope, err := s.signPushed(ctx, digest, manifest)
 	if err != nil {
 		return nil, fmt.Errorf("sign artifact %s: %w", digest, err)
 	}

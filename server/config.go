@@ -45,6 +45,8 @@ type Config struct {
 	// SignedBy verifies the signature in an artifact's envelope and says whose it is. Nil:
 	// nobody can tell.
 	SignedBy func(envelope []byte, artifact starling.Digest) (*starling.Signature, error)
+	// VerifyAttestation verifies the statement of a build. It is needed where workers sign any.
+	VerifyAttestation func(attestation []byte, artifact starling.Digest) (*starling.Attestation, error)
 
 	// CellMax is how many machines a cell may have before it is split; default
 	// starling.MaxCellMachines, which is the most.

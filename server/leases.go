@@ -207,6 +207,9 @@ func (s *Server) serveComplete(w http.ResponseWriter, r *http.Request, c *caller
 		return err
 	}
 	if inForce {
+		if err := s.takeAttestation(&done, req.Attestation); err != nil {
+			return err
+		}
 		if err := s.checkBuilt(r.Context(), req.Artifact.Digest); err != nil {
 			return err
 		}

@@ -125,6 +125,10 @@ func (s *Server) Provenance(ctx context.Context, id string) (*starling.Provenanc
 	if err == nil && s.cfg.SignedBy != nil {
 		p.Signature, err = s.cfg.SignedBy(envelope, d.Artifact)
 	}
+	attestation, unproven := s.attestationOf(d, envelope)
+	if p.Attestation = attestation; err == nil {
+		err = unproven
+	}
 	switch {
 	case err != nil:
 		p.Problem = starling.Clip(err.Error(), starling.MaxReasonBytes)

@@ -62,6 +62,8 @@ type deployBlock struct {
 	Secrets     []string `hcl:"secrets,optional"`
 	SecretFiles []string `hcl:"secret_files,optional"`
 
+	Provenance *provenanceBlock `hcl:"provenance,block"`
+
 	SystemdUnit string        `hcl:"systemd_unit,optional"`
 	StopSignal  string        `hcl:"stop_signal,optional"`
 	StopTimeout string        `hcl:"stop_timeout,optional"`
@@ -71,6 +73,11 @@ type deployBlock struct {
 	Health   *healthBlock   `hcl:"health,block"`
 	Hooks    *hooksBlock    `hcl:"hooks,block"`
 	Strategy *strategyBlock `hcl:"strategy,block"`
+}
+
+type provenanceBlock struct {
+	Signers  []string `hcl:"signers,optional"`
+	BuiltFor []string `hcl:"built_for,optional"`
 }
 
 type healthBlock struct {
@@ -178,6 +185,9 @@ func (b *deployBlock) spec(d *durations) starling.DeploySpec {
 	b.surroundings(&out, d)
 	out.Health = b.Health.health("deploy.health", d)
 	out.Processes = processesOf(b.Processes, d)
+	if p := b.Provenance; p != nil {
+		out.Provenance = &starling.ProvenanceDemand{Required: true, Signers: p.Signers, BuiltFor: p.BuiltFor}
+	}
 	if h := b.Hooks; h != nil {
 		out.Hooks = h.hooks(d)
 	}

@@ -24,7 +24,7 @@ import (
 )
 
 func artifactCommand() *cobra.Command {
-	return group("artifact", "Built trees of files", artifactPushCommand(), artifactPullCommand(), artifactDeleteCommand(),
+	return group("artifact", "Built trees of files", artifactPushCommand(), artifactPullCommand(), artifactDeleteCommand(), artifactProvenanceCommand(),
 		apiCommand("list", "List artifacts, newest first", exactArgs(0),
 			func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
 				list, err := c.Artifacts(cmd.Context())

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { mkdtempSync } from 'node:fs'
+import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
@@ -14,7 +14,7 @@ import { api, starling, startAgent, until } from './world.mjs'
 const deployments = 1000
 const maxRows = 80 // in the page at any time
 
-let agent, browser, addr
+let agent, browser, addr, dir
 
 const config = (http, quic, gossip) => `name = "s1"
 region = "r1"
@@ -56,7 +56,7 @@ async function freePort() {
 }
 
 before(async () => {
-  const dir = mkdtempSync(path.join(tmpdir(), 'starling-list-'))
+  dir = mkdtempSync(path.join(tmpdir(), 'starling-list-'))
   execFileSync(starling, ['tls', 'ca', 'create', '--cluster', 'list'], { cwd: dir })
   execFileSync(starling, ['tls', 'cert', 'create', '--name', 's1', '--region', 'r1', '--role', 'server,cache', '--host', '127.0.0.1'], { cwd: dir })
   const [http, quic, gossip] = [await freePort(), await freePort(), await freePort()]
@@ -187,4 +187,24 @@ test('a hundred thousand machines in ten regions fit on the page', { timeout: 18
     stayedHome(seen, addr)
     await context.close()
   }
+})
+
+// The last one: it leaves the server with a low limit.
+test('over its rate the page waits and goes on', { timeout: 180_000 }, async () => {
+  const file = path.join(dir, 'agent.hcl')
+  writeFileSync(file, readFileSync(file, 'utf8').replace('server {', 'server {\n  rate_limits {\n    reads = 4\n    burst = 2\n  }'))
+  execFileSync(starling, ['agent', 'reload', `--config=${file}`])
+  const { context, page, seen } = await open(browser)
+  let refused = 0
+  page.on('response', (r) => { if (r.status() === 429) refused++ })
+  await page.addInitScript((secret) => sessionStorage.setItem('starling.token', secret), tokens.viewer)
+  await until('a load of the page is refused in part, and ends well', async () => {
+    await page.goto(`${addr}/ui/`)
+    await live(page)
+    await page.locator('.grid-row').first().waitFor()
+    return refused > 0
+  })
+  assert.equal(await page.getByText('reads a second').count(), 0)
+  stayedHome(seen, addr)
+  await context.close()
 })

@@ -1,4 +1,5 @@
 import { signal } from '@preact/signals'
+import { patientFetch } from './patient'
 
 const tokenKey = 'starling.token'
 
@@ -36,7 +37,7 @@ export async function open(path: string, init: RequestInit = {}): Promise<Respon
   if (token.value) headers.set('Authorization', `Bearer ${token.value}`)
   let res: Response
   try {
-    res = await fetch(path, { ...init, headers, cache: 'no-store' })
+    res = await patientFetch(path, { ...init, headers, cache: 'no-store' })
   } catch (err) {
     if (init.signal?.aborted) throw err
     throw new Problem(0, 'this server cannot be reached', 'is it running? the page goes on by itself')

@@ -1,0 +1,87 @@
+package artifact
+
+import (
+	"time"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// What a statement says that it is.
+const (
+	StatementPayloadType = "application/vnd.in-toto+json"
+	statementType        = "https://in-toto.io/Statement/v1"
+	predicateType        = "https://slsa.dev/provenance/v1"
+	buildType            = "https://github.com/starlingdeploy/starling/blob/main/docs/provenance.md#build-type-v1"
+)
+
+// Build is what a worker knows of a build that it has done.
+type Build struct {
+	Artifact           starling.Digest
+	Deployment         string
+	App                *starling.App
+	SHA                string // the commit that was built
+	Ref                string // the commit, branch or tag that was asked for
+	Sandboxed          bool
+	StartedAt, EndedAt time.Time
+}
+
+// statement is an in-toto Statement v1 whose predicate is SLSA Provenance v1.
+type statement struct {
+	Type          string     `json:"_type"`
+	Subject       []resource `json:"subject"`
+	PredicateType string     `json:"predicateType"`
+	Predicate     struct {
+		Definition definition `json:"buildDefinition"`
+		Run        runDetails `json:"runDetails"`
+	} `json:"predicate"`
+}
+
+type resource struct {
+	Name   string            `json:"name,omitempty"`
+	URI    string            `json:"uri,omitempty"`
+	Digest map[string]string `json:"digest"`
+}
+
+type definition struct {
+	Type     string     `json:"buildType"`
+	External parameters `json:"externalParameters"`
+	Internal struct {
+		Sandboxed bool `json:"sandboxed"`
+	} `json:"internalParameters"`
+	Resolved []resource `json:"resolvedDependencies"`
+}
+
+type parameters struct {
+	App        string              `json:"app"`
+	Repository string              `json:"repository"`
+	Ref        string              `json:"ref"`
+	Build      *starling.BuildSpec `json:"build"`
+}
+
+type runDetails struct {
+	Builder struct {
+		ID string `json:"id"`
+	} `json:"builder"`
+	Metadata invocation `json:"metadata"`
+}
+
+type invocation struct {
+	ID         string    `json:"invocationId"`
+	StartedOn  time.Time `json:"startedOn"`
+	FinishedOn time.Time `json:"finishedOn"`
+}
+
+func (b *Build) statement(builder string) *statement {
+	s := &statement{
+		Type: statementType, PredicateType: predicateType,
+		Subject: []resource{{Name: "manifest.json", Digest: map[string]string{"sha256": b.Artifact.Hex()}}},
+	}
+	repo := starling.MaskURLs(b.App.Source.Git)
+	def, run := &s.Predicate.Definition, &s.Predicate.Run
+	def.Type, def.Internal.Sandboxed = buildType, b.Sandboxed
+	def.External = parameters{App: b.App.Name, Repository: repo, Ref: b.Ref, Build: b.App.Build}
+	def.Resolved = []resource{{URI: "git+" + repo + "@" + b.Ref, Digest: map[string]string{"gitCommit": b.SHA}}}
+	run.Builder.ID = builder
+	run.Metadata = invocation{b.Deployment, b.StartedAt.UTC().Truncate(time.Second), b.EndedAt.UTC().Truncate(time.Second)}
+	return s
+}

@@ -1,0 +1,88 @@
+package starling
+
+import (
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Bounds of provenance.
+const (
+	MaxAttestationBytes = 128 << 10 // of a signed statement, and of all that are kept with one artifact
+	MaxDemandNames      = 64        // in each list of a ProvenanceDemand
+)
+
+// Attestation is a worker's signed statement of one build, with what was read from it when it was verified.
+type Attestation struct {
+	Envelope   string    `json:"envelope"` // DSSE, around an in-toto statement with SLSA provenance v1
+	Artifact   Digest    `json:"artifact"`
+	App        string    `json:"app"`
+	SHA        string    `json:"sha"`
+	Deployment string    `json:"deployment"`
+	Signer     string    `json:"signer"` // region/name
+	SignedAt   time.Time `json:"signed_at"`
+	// Past says that the signer's CA is retired by now, or its authority revoked.
+	Past bool `json:"past,omitempty"`
+}
+
+// ProvenanceDemand says that machines run only what a worker has built and signed a statement of.
+type ProvenanceDemand struct {
+	Required bool     `json:"required"`            // always true, so that plans show a demand without lists
+	Signers  []string `json:"signers,omitempty"`   // workers as region/name, in which * is any text; empty: all
+	BuiltFor []string `json:"built_for,omitempty"` // other apps whose builds count as well
+}
+
+var signerRE = regexp.MustCompile(`^[a-z0-9*-]{1,63}/[a-z0-9*-]{1,63}$`)
+
+func (p *ProvenanceDemand) validate() error {
+	switch {
+	case p == nil:
+		return nil
+	case !p.Required:
+		return Invalidf("deploy.provenance.required", "is not true: say so, or leave all of provenance out")
+	case len(p.Signers) > MaxDemandNames || len(p.BuiltFor) > MaxDemandNames:
+		return Invalidf("deploy.provenance", "a list has more than %d names: a * stands for many signers", MaxDemandNames)
+	}
+	for _, s := range p.Signers {
+		if !signerRE.MatchString(s) {
+			return Invalidf("deploy.provenance.signers", "%.80q: want a worker's region and name, as us-east/builder-1 or */builder-*", s)
+		}
+	}
+	for _, app := range p.BuiltFor {
+		if err := CheckName("deploy.provenance.built_for", app); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// NamesSigners reports whether only some workers count. p may be nil.
+func (p *ProvenanceDemand) NamesSigners() bool { return p != nil && len(p.Signers) > 0 }
+
+// Accepts reports whether the statements of a worker, given as region/name, count. p may be nil.
+func (p *ProvenanceDemand) Accepts(signer string) bool {
+	return !p.NamesSigners() || slices.ContainsFunc(p.Signers, func(pattern string) bool {
+		ok, err := path.Match(pattern, signer)
+		return ok && err == nil
+	})
+}
+
+// Check says why a verified statement does not meet the demand of an app.
+func (p *ProvenanceDemand) Check(app string, a *Attestation) error {
+	switch {
+	case a.App != app && !slices.Contains(p.BuiltFor, a.App):
+		return fmt.Errorf("it was built for app %s, which deploy.provenance.built_for does not name", a.App)
+	case !p.Accepts(a.Signer):
+		return fmt.Errorf("it was signed by %s, and deploy.provenance.signers are %s", a.Signer, strings.Join(p.Signers, ", "))
+	}
+	return nil
+}
+
+// MayBeBuiltBy reports whether the app accepts what a worker of its home builds. slot is the worker's name, a slash and a number.
+func (d *Deployment) MayBeBuiltBy(slot string) bool {
+	name, _, _ := strings.Cut(slot, "/")
+	return d.Spec.Deploy.Provenance.Accepts(d.Home + "/" + name)
+}

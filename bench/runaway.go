@@ -1,0 +1,266 @@
+package bench
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/bench/trial"
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/retry"
+	"github.com/starlingdeploy/starling/world"
+)
+
+// The usual load: the busiest hour of 5,000 deployments a day, and 1,000 engineers who each read three times a minute.
+const (
+	usualSubmissionsPerSecond = 495.0 / 3600
+	usualReadsPerSecond       = 50
+
+	runawayEngineers = 50   // tokens and apps that the load is spread over
+	runawayMaxOpen   = 1024 // of their requests of a kind; more wait, and that counts
+)
+
+// RunawayConfig measures what one script that asks without a pause does to everybody else.
+type RunawayConfig struct {
+	Bin   string        // the starling binary
+	Load  int           // times the usual
+	Loops int           // of the script at once: half submit, half list deployments
+	Phase time.Duration // of each of five
+	Tell  trial.Progress
+}
+
+// RunawayResult is its result, with the default limits and with none.
+type RunawayResult struct {
+	OnQuiet    RunawayPhase `json:"on_quiet"`
+	OnBurst    RunawayPhase `json:"on_burst"` // the script begins, and uses up its burst
+	OnRunaway  RunawayPhase `json:"on_runaway"`
+	OffQuiet   RunawayPhase `json:"off_quiet"`
+	OffRunaway RunawayPhase `json:"off_runaway"`
+}
+
+// RunawayPhase is how long the others waited, from when each request was due, and how much the script got.
+type RunawayPhase struct {
+	ReadMS     Quantile `json:"read_ms"`
+	SubmitMS   Quantile `json:"submit_ms"`
+	ScriptPerS float64  `json:"script_per_s"`
+}
+
+// Check refuses what cannot be measured.
+func (c *RunawayConfig) Check() error {
+	switch {
+	case c.Load < 1 || c.Load > 100:
+		return starling.Invalidf("--load", "%d is not within 1 and 100", c.Load)
+	case c.Loops < 2 || c.Loops > 1024:
+		return starling.Invalidf("--loops", "%d is not within 2 and 1024", c.Loops)
+	case c.Phase < time.Second || c.Phase > 10*time.Minute:
+		return starling.Invalidf("--phase", "%s is not within 1s and 10m", c.Phase)
+	}
+	return nil
+}
+
+// Run starts three servers with tokens, measures, and stops them. A request of the others that is refused ends it.
+func (c RunawayConfig) Run(ctx context.Context) (_ *RunawayResult, err error) {
+	if err := c.Check(); err != nil {
+		return nil, err
+	}
+	dir, err := os.MkdirTemp("", "starling-bench-")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	w, err := world.New(c.Bin, dir, world.Size{Regions: 1, Servers: 3})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, w.Close()) }()
+	o := &office{w: w, http: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 2 * runawayMaxOpen}}}
+	defer o.http.CloseIdleConnections()
+	if err := o.open(ctx); err != nil {
+		return nil, err
+	}
+	res := &RunawayResult{}
+	phases := []struct {
+		to    *RunawayPhase
+		loops int
+	}{{&res.OnQuiet, 0}, {&res.OnBurst, c.Loops}, {&res.OnRunaway, c.Loops}, {&res.OffQuiet, 0}, {&res.OffRunaway, c.Loops}}
+	for i, p := range phases {
+		c.Tell.Tell("measuring", float64(i), float64(len(phases)), "phases")
+		if p.to == &res.OffQuiet {
+			if err := o.liftLimits(ctx, c.Bin); err != nil {
+				return nil, err
+			}
+		}
+		if *p.to, err = c.measure(ctx, o, p.loops); err != nil {
+			return nil, err
+		}
+	}
+	return res, nil
+}
+
+func (c RunawayConfig) measure(ctx context.Context, o *office, loops int) (p RunawayPhase, err error) {
+	g, ctx := errgroup.WithContext(ctx)
+	began := time.Now()
+	var served atomic.Int64
+	for i := range loops {
+		g.Go(func() error {
+			for time.Since(began) < c.Phase {
+				if err := o.ask(ctx, runawayEngineers, i%2 == 0); err == nil {
+					served.Add(1)
+				} else if !errors.Is(err, errLimited) { // of which it takes no notice
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	g.Go(func() (err error) {
+		p.ReadMS, err = o.work(ctx, c.Phase, float64(c.Load)*usualReadsPerSecond, false)
+		return err
+	})
+	g.Go(func() (err error) {
+		p.SubmitMS, err = o.work(ctx, c.Phase, float64(c.Load)*usualSubmissionsPerSecond, true)
+		return err
+	})
+	err = g.Wait()
+	p.ScriptPerS = float64(served.Load()) / c.Phase.Seconds()
+	return p, err
+}
+
+// office is engineers at one address, each with a token, an app and a server to call. The last one has the script.
+type office struct {
+	w       *world.World
+	http    *http.Client
+	tokens  []string
+	commits atomic.Int64
+}
+
+var errLimited = errors.New("refused for its rate")
+
+func (o *office) editFiles(from, to string) error {
+	for _, p := range o.w.Procs {
+		b, err := os.ReadFile(p.Config)
+		if err != nil {
+			return err
+		}
+		if err := os.WriteFile(p.Config, bytes.Replace(b, []byte(from), []byte(to), 1), 0o600); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (o *office) open(ctx context.Context) error {
+	if err := o.editFiles("acl = false", "acl = true"); err != nil {
+		return err
+	}
+	if err := o.w.Start(); err != nil {
+		return err
+	}
+	var first *starling.IssuedToken
+	err := retry.For(ctx, time.Minute, func(ctx context.Context) error {
+		leader, _, err := leaderAndFollower(ctx, o.w)
+		if err == nil {
+			first, err = leader.BootstrapToken(ctx)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	api, err := client.New(client.Config{Addr: "http://" + o.w.Procs[0].HTTP, Token: first.Secret, HTTP: o.http})
+	if err != nil {
+		return err
+	}
+	for i := range runawayEngineers + 1 {
+		app := starling.App{Name: fmt.Sprint("app-", i), Source: starling.SourceSpec{Git: "/nowhere"}, Build: &starling.BuildSpec{Command: []string{"true"}}}
+		app.Deploy.Strategy.Queue = starling.QueueLatest
+		token, err := api.CreateToken(ctx, starling.NewToken{Name: fmt.Sprint("engineer-", i), Role: starling.ACLDeployer})
+		if err != nil {
+			return err
+		}
+		o.tokens = append(o.tokens, token.Secret)
+		if _, err := api.ApplyApp(ctx, app, nil); err != nil {
+			return err
+		}
+	}
+	for i := range o.tokens { // so that there is something to read, and every server knows them
+		if err := retry.For(ctx, time.Minute, func(ctx context.Context) error { return o.ask(ctx, i, true) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (o *office) liftLimits(ctx context.Context, bin string) error {
+	if err := o.editFiles("server {", "server {\n  rate_limits {\n    reads = 0\n    changes = 0\n    open = 0\n  }"); err != nil {
+		return err
+	}
+	for _, p := range o.w.Procs {
+		if out, err := exec.CommandContext(ctx, bin, "agent", "reload", "--config", p.Config).CombinedOutput(); err != nil {
+			return fmt.Errorf("reload %s: %w: %s", p.Name, err, out)
+		}
+	}
+	return nil
+}
+
+// work has the engineers ask in turn, at a rate that does not depend on the answers.
+func (o *office) work(ctx context.Context, span time.Duration, perSecond float64, submit bool) (Quantile, error) {
+	var mu sync.Mutex
+	h, began := newLatencies(), time.Now()
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(runawayMaxOpen)
+	for i := range max(1, int(span.Seconds()*perSecond)) {
+		due := began.Add(time.Duration(float64(i) / perSecond * float64(time.Second)))
+		if err := retry.Sleep(ctx, time.Until(due)); err != nil {
+			return Quantile{}, errors.Join(g.Wait(), err)
+		}
+		g.Go(func() error {
+			if err := o.ask(ctx, i%runawayEngineers, submit); err != nil {
+				return err
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			return record(h, time.Since(due))
+		})
+	}
+	err := g.Wait()
+	return quantileMS(h), err
+}
+
+// ask submits a commit of an engineer's app, or lists its deployments. Package client would hide a refusal by waiting.
+func (o *office) ask(ctx context.Context, engineer int, submit bool) error {
+	method, query, body := http.MethodGet, fmt.Sprintf("?app=app-%d&limit=20", engineer), ""
+	if submit {
+		method, query, body = http.MethodPost, "", fmt.Sprintf(`{"app":"app-%d","sha":"%040x"}`, engineer, o.commits.Add(1))
+	}
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+o.w.Procs[engineer%len(o.w.Procs)].HTTP+"/v1/deployments"+query, strings.NewReader(body))
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Authorization", "Bearer "+o.tokens[engineer])
+	res, err := o.http.Do(req)
+	if err != nil {
+		return err
+	}
+	defer res.Body.Close()
+	_, err = io.Copy(io.Discard, res.Body)
+	switch {
+	case res.StatusCode == http.StatusTooManyRequests:
+		return fmt.Errorf("engineer %d: %w", engineer, errLimited)
+	case res.StatusCode >= http.StatusMultipleChoices:
+		return fmt.Errorf("engineer %d: %s /v1/deployments: %s", engineer, method, res.Status)
+	}
+	return err
+}

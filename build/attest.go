@@ -1,0 +1,34 @@
+package build
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/artifact"
+)
+
+// sign returns the envelope of a manifest, which holds the statements of this build and of earlier ones that gave the same, and
+// the statement of this one.
+func (w *Worker) sign(ctx context.Context, manifest []byte, b *artifact.Build) (envelope, attestation []byte, err error) {
+	if w.cfg.SignBuild == nil || w.cfg.Artifacts == nil {
+		envelope, err = w.cfg.Sign(manifest)
+		return envelope, nil, err
+	}
+	b.Artifact, b.EndedAt = starling.DigestOf(manifest), time.Now()
+	if envelope, attestation, err = w.cfg.SignBuild(manifest, b); err != nil {
+		return nil, nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, runningWithin)
+	defer cancel()
+	old, err := w.cfg.Artifacts.Manifest(ctx, b.Artifact)
+	if err != nil && !errors.Is(err, starling.ErrNotFound) { // builds go on while a cache is away
+		w.log.Warn("cannot look for the provenance of earlier builds", "artifact", b.Artifact, "err", err)
+	}
+	if envelope, err = artifact.Inherit(envelope, old); err != nil {
+		return nil, nil, fmt.Errorf("keeping earlier provenance: %w", err)
+	}
+	return envelope, attestation, nil
+}

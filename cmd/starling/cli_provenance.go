@@ -1,0 +1,101 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/client"
+)
+
+const whyNoProvenance = "it was pushed, or built by a worker of an earlier version"
+
+func artifactProvenanceCommand() *cobra.Command {
+	var dir string
+	var list bool
+	c := apiCommand("provenance DIGEST|DEPLOYMENT", "Print the signed SLSA provenance of a build, as a DSSE envelope", exactArgs(1),
+		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
+			if list && dir != "" {
+				return &exitError{exitUsage, "--list writes no files: leave it or --dir out"}
+			}
+			all, err := fetchAttestations(cmd.Context(), c, args[0])
+			if err != nil {
+				return err
+			}
+			if dir != "" {
+				all = all[:1]
+				if err := exportAttestation(cmd.Context(), c, all[0], dir); err != nil {
+					return err
+				}
+			} else if !list {
+				_, err := fmt.Fprintln(cmd.OutOrStdout(), all[0].Envelope)
+				return err
+			}
+			return a.show(cmd, all, "DEPLOYMENT\tAPP\tSHA\tSIGNER\tAUTHORITY", func(row func(...any)) {
+				for _, x := range all {
+					authority := "in force"
+					if x.Past {
+						authority = "retired or revoked"
+					}
+					row(x.Deployment, x.App, shortSHA(x.SHA), x.Signer, authority)
+				}
+			})
+		})
+	c.Flags().StringVar(&dir, "dir", "", "write it to this folder, with the manifest and the signer's certificates")
+	c.Flags().BoolVar(&list, "list", false, "list the builds that gave the artifact, newest first")
+	return c
+}
+
+// fetchAttestations returns the statement of a deployment, or those of an artifact: one at least.
+func fetchAttestations(ctx context.Context, c *client.Client, of string) ([]*starling.Attestation, error) {
+	if strings.HasPrefix(of, "d-") {
+		p, err := c.Provenance(ctx, of)
+		if err != nil {
+			return nil, err
+		}
+		if p.Attestation == nil {
+			return nil, fmt.Errorf("deployment %s has no provenance: %s", of, cmp.Or(p.Problem, whyNoProvenance))
+		}
+		return []*starling.Attestation{p.Attestation}, nil
+	}
+	d, err := starling.ParseDigest(of)
+	if err != nil || d.IsZero() {
+		return nil, &exitError{exitUsage, fmt.Sprintf("%q is neither a digest nor a deployment: see starling artifact list", of)}
+	}
+	all, err := c.Attestations(ctx, d)
+	if err == nil && len(all) == 0 {
+		err = fmt.Errorf("artifact %s has no provenance: %s", d.Short(), whyNoProvenance)
+	}
+	return all, err
+}
+
+// exportAttestation writes what other tools need to verify a statement, but for the CA: that is not for the server to tell.
+func exportAttestation(ctx context.Context, c *client.Client, a *starling.Attestation, dir string) error {
+	statement, sig, chain, err := artifact.SplitAttestation([]byte(a.Envelope))
+	if err != nil {
+		return err
+	}
+	manifest, err := c.Manifest(ctx, a.Artifact)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	for name, content := range map[string][]byte{
+		"provenance.json": []byte(a.Envelope), "statement.json": statement, "signature.bin": sig, "signer.pem": chain,
+		"signed-at": fmt.Appendln(nil, a.SignedAt.Unix()), "manifest.json": manifest,
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), content, 0o644); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,169 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/world"
+)
+
+// The cache and one of two machines are of the version before.
+func TestProvenance(t *testing.T) {
+	t.Parallel()
+	before := previousBinary(t)
+	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 2, Machines: 2})
+	api, server, machine := c.apis["r1"], c.w.Named("r1-server-1"), c.w.Named("r1-machine-1")
+	c.exchange(before, c.w.Named("r1-cache-1"), c.w.Named("r1-machine-2"))
+	if _, err := c.w.Ready(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	at, r := "--addr=http://"+server.HTTP, newRepo(t)
+	apply := func(name, targets string, demand *starling.ProvenanceDemand) {
+		c.apply(api, r.app(name, func(a *starling.App) {
+			a.Deploy.Run, a.Deploy.Health, a.Deploy.Targets, a.Deploy.Provenance = nil, nil, targets, demand
+		}))
+	}
+	signers := func(names ...string) *starling.ProvenanceDemand {
+		return &starling.ProvenanceDemand{Required: true, Signers: names}
+	}
+	ends := func(d *starling.Deployment, phase starling.Phase, why string) {
+		t.Helper()
+		if d = c.wait(api, d); d.Phase != phase || !strings.Contains(d.Reason, why) {
+			t.Fatalf("%s: %s; want %s: %s", d.Phase, d.Reason, phase, why)
+		}
+	}
+
+	// Two builds give one artifact, and so does a push: each build keeps its statement.
+	apply("shop", "", nil)
+	one := c.deploy(api, "shop", r.commit(release("v1", true)), starling.PhaseSucceeded)
+	two := c.deploy(api, "shop", r.commit(map[string]string{"README": "no part of it"}), starling.PhaseSucceeded)
+	c.everywhere("shop", "v1")
+	manifest, err := api.Manifest(t.Context(), one.Artifact)
+	if err == nil {
+		_, err = api.RegisterArtifact(t.Context(), "shop", manifest)
+	}
+	if err != nil || one.Artifact != two.Artifact || levelInUse(t, server) != "2" {
+		t.Fatalf("artifacts %s and %s, level %s: %v", one.Artifact, two.Artifact, levelInUse(t, server), err)
+	}
+	m, dir := readManualOf(t, "provenance.md", "Export"), t.TempDir()
+	names := []string{"DIGEST", one.Artifact.String() + " " + at, "DEPLOYMENT", one.ID + " " + at, "proof", filepath.Join(dir, "proof")}
+	if newest := m.run("starling artifact provenance DIGEST", names...); newest != mustCLI(t, "artifact", "provenance", two.ID, at) {
+		t.Errorf("not the newest: %s", newest)
+	}
+	if out := m.run("starling artifact provenance DIGEST --list", names...); !strings.Contains(out, one.ID) || !strings.Contains(out, two.ID) {
+		t.Errorf("not both builds:\n%s", out)
+	}
+	m.run("starling artifact provenance DEPLOYMENT --dir proof", names...)
+	verifyAsDocumented(t, dir, filepath.Join(filepath.Dir(server.Config), "ca.pem"), one.SHA)
+
+	// The old machine does not take a demand for met, though it runs that very artifact.
+	apply("shop", "", signers())
+	ends(c.submit(api, starling.Submission{App: "shop", SHA: one.SHA}), starling.PhaseFailed, "too old to check the provenance")
+	if level := levelInUse(t, server); level != "4" {
+		t.Errorf("level %s", level)
+	}
+	_, err = api.Rollback(t.Context(), "shop", one.Generation.Number(), "")
+	wantError(t, err, starling.ErrConflict, "from before that")
+
+	const onNew = "rack == k1"
+	apply("bank", onNew, signers())
+	pushed := strings.Fields(mustCLI(t, "artifact", "push", filepath.Join(dir, "proof"), at))[0]
+	refuses(t, "it was pushed")(cli(t, "artifact", "provenance", pushed, at))
+	refuses(t, "no worker has signed")(cli(t, "deploy", "bank", "--artifact", pushed, at))
+	refuses(t, "built for app shop")(cli(t, "deploy", "bank", "--artifact", one.Artifact.String(), at))
+	apply("bank", onNew, &starling.ProvenanceDemand{Required: true, BuiltFor: []string{"shop"}})
+	ends(c.submit(api, starling.Submission{App: "bank", Artifact: one.Artifact}), starling.PhaseSucceeded, "")
+
+	// A job without a signer waits, and holds nobody up. The others go to theirs, though another has built the commit.
+	apply("lonely", onNew, signers("r1/nobody"))
+	lonely := c.submit(api, starling.Submission{App: "lonely", SHA: one.SHA})
+	sha := r.commit(release("v2", true))
+	var built []*starling.Deployment
+	for _, worker := range []string{"r1-worker-1", "r1-worker-2"} {
+		apply("bank", onNew, signers("*/"+worker))
+		d := c.deploy(api, "bank", sha, starling.PhaseSucceeded)
+		if d.CacheHit || !strings.Contains(mustCLI(t, "artifact", "provenance", d.ID, "--list", at), "r1/"+worker) {
+			t.Errorf("built by %q, want %s", d.Worker, worker)
+		}
+		built = append(built, d)
+	}
+	c.eventually(time.Minute, func() error {
+		if out := mustCLI(t, "why", lonely.ID, at); !strings.Contains(out, "r1/nobody") {
+			return fmt.Errorf("why does not name the signers:\n%s", out)
+		}
+		return nil
+	})
+
+	// No server looks at the signer of a rollback: it is the machine that refuses, though it holds the files.
+	c.deploy(api, "bank", r.commit(release("v3", true)), starling.PhaseSucceeded)
+	for i, want := range []struct {
+		phase        starling.Phase
+		why, version string
+	}{{starling.PhaseFailed, "this machine refuses the provenance", "v3"}, {starling.PhaseSucceeded, "", "v2"}} {
+		back, err := api.Rollback(t.Context(), "bank", built[i].Generation.Number(), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if ends(back, want.phase, want.why); current(machine, "bank") != want.version {
+			t.Errorf("it runs %s, want %s", current(machine, "bank"), want.version)
+		}
+	}
+}
+
+// verifyAsDocumented has the tools of docs/provenance.md accept the export in dir, and refuse one that was changed.
+func verifyAsDocumented(t *testing.T, dir, ca, sha string) {
+	t.Helper()
+	_, text, _ := strings.Cut(textOf(t, "../../docs/provenance.md"), "\n## Verify\n")
+	text, _, _ = strings.Cut(text, "\n## ")
+	scripts := map[string]string{}
+	for line := range strings.Lines(text) {
+		if strings.HasPrefix(line, "    cosign") {
+			scripts["cosign"] += line
+		} else if strings.HasPrefix(line, "    ") {
+			scripts["openssl"] += line
+		}
+	}
+	if err := os.Symlink(ca, filepath.Join(dir, "ca.pem")); err != nil {
+		t.Fatal(err)
+	}
+	for _, tool := range []struct{ name, forge string }{
+		{"openssl", "sed -i s/" + sha + "/0/ proof/statement.json"},
+		{"cosign", `sed -i "s|$(base64 -w0 proof/statement.json)|$(sed s/` + sha + `/0/ proof/statement.json | base64 -w0)|" proof/provenance.json`},
+	} {
+		if _, err := exec.LookPath(tool.name); err != nil {
+			t.Logf("NOT TESTED with %s: %v", tool.name, err)
+			return
+		}
+		if out, code := sh(t, `set -e; cd "$DIR"`+"\n"+scripts[tool.name], "DIR="+dir); code != 0 || !strings.Contains(out, "Verified") {
+			t.Fatalf("%s: exit %d: %s", tool.name, code, out)
+		}
+		for _, change := range []string{tool.forge, "echo >>proof/manifest.json"} {
+			out, code := sh(t, `set -e; cd "$COPY"; cp -R "$DIR"/. .; `+change+"; echo changed\n"+scripts[tool.name], "DIR="+dir, "COPY="+t.TempDir())
+			if code == 0 || !strings.HasPrefix(out, "changed") {
+				t.Errorf("%s after %s: exit %d: %s", tool.name, change, code, out)
+			}
+		}
+	}
+}
+
+func TestManualsDemandForProvenance(t *testing.T) {
+	_, text, _ := strings.Cut(textOf(t, "../../docs/provenance.md"), "```hcl\n")
+	text, _, _ = strings.Cut(text, "```")
+	file := "app \"shop\" {\n" + text + "}\n"
+	apps, err := parseAppFile("shop.hcl", []byte(file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if p := apps[0].Deploy.Provenance; p.Check("shop", &starling.Attestation{App: "shop-staging", Signer: "us-east/trusted-7"}) != nil || p.Accepts("eu/trusted-7") {
+		t.Errorf("read %+v", p)
+	}
+	if _, err := parseAppFile("shop.hcl", []byte(strings.Replace(file, "us-east/", "", 1))); err == nil || !strings.Contains(err.Error(), "region and name") {
+		t.Errorf("a signer without a region: %v", err)
+	}
+}

@@ -1,0 +1,42 @@
+package control
+
+import (
+	"slices"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// waitsForSigner reports whether a job waits that only some workers may build.
+func waitsForSigner(v raftfsm.View) bool {
+	return v.Level() >= raftfsm.LevelAccess &&
+		slices.ContainsFunc(v.Buildable(), func(j *starling.Deployment) bool { return j.Spec.Deploy.Provenance.NamesSigners() })
+}
+
+// takeMatched gives each job in turn, free of them at most, to the warmest slot that may build it. To count jobs is not enough
+// here: a slot that may build none of them would cost one log entry after the other.
+func (d *LeaseQueue) takeMatched(v raftfsm.View, free int) (batch []*LeaseWaiter) {
+	for _, id := range d.Line.Order(v) {
+		if len(batch) == min(free, len(d.Waiting), raftfsm.MaxEntryCommands) {
+			break
+		}
+		j, ok := v.Deployment(id)
+		if !ok {
+			continue
+		}
+		var best *LeaseWaiter
+		for _, a := range d.Waiting {
+			if !d.Busy[a.Worker] && !a.taken.Load() && (best == nil || a.Warm[j.App] > best.Warm[j.App]) &&
+				(a.Refs || !j.NeedsNewWorker()) && j.MayBeBuiltBy(a.Worker) {
+				best = a
+			}
+		}
+		if best != nil && best.taken.CompareAndSwap(false, true) { // else its caller has gone
+			best.Pick, best.noRefs = id, !best.Refs
+			d.Line.picked[id], d.Busy[best.Worker] = true, true
+			batch = append(batch, best)
+		}
+	}
+	d.Waiting = slices.DeleteFunc(d.Waiting, func(a *LeaseWaiter) bool { return a.Pick != "" })
+	return batch
+}

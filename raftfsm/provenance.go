@@ -1,0 +1,39 @@
+package raftfsm
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// demandsProvenance reports whether a command carries an app's demand for provenance, which programs before LevelAccess forget.
+func demandsProvenance(payload any) bool {
+	switch p := payload.(type) {
+	case AppApply:
+		return p.App.Deploy.Provenance != nil
+	case Mirror:
+		return slices.ContainsFunc(p.Batch.Apps, func(a *starling.App) bool { return a != nil && a.Deploy.Provenance != nil }) ||
+			slices.ContainsFunc(p.Batch.Goals, func(g *starling.Goal) bool { return g != nil && g.Deploy.Provenance != nil })
+	}
+	return false
+}
+
+// attest holds a submission to what its app demands now. The leader has looked for a statement, and machines verify it.
+func attest(d *starling.Deployment, app *starling.App, p *Submit) error {
+	spec := &d.Spec.Deploy
+	spec.Provenance = app.Deploy.Provenance
+	switch {
+	case spec.Provenance == nil:
+		spec.Attestation = ""
+	case d.Artifact.IsZero(), spec.Attestation != "": // its build will bring one, or its release has
+	case p.Attested == d.Artifact:
+		spec.Attestation = p.Attestation
+	case d.CacheHit:
+		d.Artifact, d.CacheHit, d.Sandboxed = starling.Digest{}, false, false // it is built again
+	default:
+		return starling.Advise(fmt.Errorf("%w: app %s demands provenance, and this release is from before that", starling.ErrConflict, d.App),
+			"deploy its commit, or: starling deploy %s --artifact %s", d.App, d.Artifact)
+	}
+	return nil
+}

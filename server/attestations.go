@@ -1,0 +1,131 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// Attestations returns the statements of the builds that gave an artifact, newest first, but for those that cannot be verified.
+func (s *Server) Attestations(ctx context.Context, d starling.Digest) ([]*starling.Attestation, error) {
+	ctx, cancel := context.WithTimeout(ctx, manifestWithin)
+	defer cancel()
+	envelope, err := s.cfg.Blobs.Manifest(ctx, d)
+	if err != nil {
+		return nil, fmt.Errorf("provenance of %s: %w", d, err)
+	}
+	return s.attestationsIn(envelope, d)
+}
+
+func (s *Server) attestationsIn(envelope []byte, d starling.Digest) (out []*starling.Attestation, err error) {
+	all, err := artifact.Attestations(envelope)
+	if err != nil {
+		return nil, fmt.Errorf("provenance of %s: %w", d, err)
+	}
+	for _, raw := range all {
+		a, err := s.cfg.VerifyAttestation(raw, d)
+		if err != nil {
+			s.cfg.Logger.Warn("ignoring a statement of provenance", "artifact", d, "err", err)
+			continue
+		}
+		out = append(out, a)
+	}
+	return out, nil
+}
+
+// attestationOf returns the statement that a deployment's machines were shown or else, from its artifact's envelope, that of its
+// own build or the newest of its commit; nil: there is none.
+func (s *Server) attestationOf(d *starling.Deployment, envelope []byte) (*starling.Attestation, error) {
+	if shown := d.Spec.Deploy.Attestation; shown != "" {
+		return s.cfg.VerifyAttestation([]byte(shown), d.Artifact)
+	}
+	if envelope == nil || s.cfg.VerifyAttestation == nil {
+		return nil, nil
+	}
+	all, err := s.attestationsIn(envelope, d.Artifact)
+	i := slices.IndexFunc(all, func(a *starling.Attestation) bool { return a.Deployment == d.ID })
+	if i < 0 {
+		i = slices.IndexFunc(all, func(a *starling.Attestation) bool { return a.SHA == d.SHA })
+	}
+	if i < 0 {
+		return nil, err
+	}
+	return all[i], nil
+}
+
+// meets says why a statement is not enough for a new release of an app that demands provenance.
+func meets(app *starling.App, a *starling.Attestation) error {
+	if a.Past {
+		return fmt.Errorf("%s signed it under a CA that is retired, or an authority that is revoked", a.Signer)
+	}
+	return app.Deploy.Provenance.Check(app.Name, a)
+}
+
+// findAttestation gives the submission of something that is built already the statement that its app demands. Without one a
+// commit is built again, and an artifact refused.
+func (s *Server) findAttestation(ctx context.Context, v raftfsm.View, sub *raftfsm.Submit) error {
+	app, ok := v.App(sub.App)
+	if !ok || app.Deploy.Provenance == nil || sub.Ref != "" {
+		return nil
+	}
+	built, ok := v.Artifact(sub.Artifact)
+	if sub.SHA != "" {
+		built, ok = v.ArtifactByBuildKey(app.BuildKey(sub.SHA))
+	}
+	if !ok {
+		return nil
+	}
+	all, err := s.Attestations(ctx, built.Digest)
+	if err != nil && (sub.SHA == "" || !errors.Is(err, starling.ErrNotFound)) {
+		return err
+	}
+	why := errors.New("no worker has signed that it built it")
+	for _, a := range all {
+		if why = meets(app, a); why == nil && (sub.SHA == "" || a.SHA == sub.SHA) {
+			sub.Attested, sub.Attestation = built.Digest, a.Envelope
+			return nil
+		}
+	}
+	if sub.SHA != "" {
+		return nil
+	}
+	return starling.Advise(fmt.Errorf("%w: app %s demands provenance of artifact %s: %w", starling.ErrConflict, app.Name, built.Digest.Short(), why),
+		"deploy a commit, or change deploy.provenance in the app's file")
+}
+
+// takeAttestation puts a worker's statement into the end of its build, if the app demands one and this one is enough.
+func (s *Server) takeAttestation(done *raftfsm.JobComplete, attestation string) error {
+	d, ok := s.cfg.FSM.View().Deployment(done.ID)
+	if !ok || d.Spec.Deploy.Provenance == nil {
+		return nil
+	}
+	a, err := s.cfg.VerifyAttestation([]byte(attestation), done.Artifact.Digest)
+	if err == nil {
+		err = meets(&d.Spec, a)
+	}
+	if err != nil {
+		return starling.Invalidf("attestation", "app %s demands provenance: %v", d.App, err)
+	}
+	done.Attestation = attestation
+	return nil
+}
+
+// signPushed signs the manifest of a pushed artifact. If workers have built the same, their statements stay.
+func (s *Server) signPushed(ctx context.Context, d starling.Digest, manifest []byte) ([]byte, error) {
+	envelope, err := s.cfg.Sign(manifest)
+	if _, known := s.Artifact(d); err != nil || !known {
+		return envelope, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, manifestWithin)
+	defer cancel()
+	old, err := s.cfg.Blobs.Manifest(ctx, d)
+	if err != nil && !errors.Is(err, starling.ErrNotFound) { // a push is how a lost artifact comes back
+		s.cfg.Logger.Warn("cannot look for the provenance of earlier builds", "artifact", d, "err", err)
+	}
+	return artifact.Inherit(envelope, old)
+}
