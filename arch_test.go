@@ -38,6 +38,7 @@ var floors = map[string]int{
 	"blobcache":  2,
 	"notify":     2,
 	"enrol":      2,
+	"signin":     2,
 	"cell":       2,
 	"world":      2,
 	"control":    3,
@@ -47,6 +48,10 @@ var floors = map[string]int{
 	"server":     4,
 	"process":    5,
 	"packaging":  6,
+
+	// Above the programs, which must not link a provider.
+	"signin/signintest":          7,
+	"signin/signintest/provider": 8,
 
 	"bench/faults":  1,
 	"bench/lab":     2,

@@ -29,6 +29,7 @@ type Mirror struct {
 	Artifacts   []*Artifact   `json:"artifacts,omitempty"`
 	Releases    []*Release    `json:"releases,omitempty"`
 	Tokens      []*Token      `json:"tokens,omitempty"`
+	SignOuts    []*SignOut    `json:"sign_outs,omitempty"`
 	Takeovers   []*Takeover   `json:"takeovers,omitempty"`
 	Secrets     []*Secret     `json:"secrets,omitempty"` // sealed
 	Discards    []*Discard    `json:"discards,omitempty"`

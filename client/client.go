@@ -57,6 +57,7 @@ func FromEnv() Config {
 type Client struct {
 	servers *servers
 	token   string
+	source  TokenSource // nil: token
 	http    *http.Client
 
 	consistent, stale bool

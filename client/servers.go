@@ -68,6 +68,12 @@ func (c *Client) requestOnce(ctx context.Context, method, path string, h http.He
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", method, path, err)
 	}
+	token := c.token
+	if c.source != nil {
+		if token, err = c.source.Token(ctx); err != nil {
+			return nil, err
+		}
+	}
 	small, replayable := body.(*bytes.Reader)
 	replayable = replayable || body == nil
 	harmless := method == http.MethodGet || h.Get("Idempotency-Key") != ""
@@ -77,7 +83,7 @@ func (c *Client) requestOnce(ctx context.Context, method, path string, h http.He
 			body = &fresh
 		}
 		base, at := c.servers.use()
-		res, err := c.send(ctx, method, base.ResolveReference(ref).String(), h, body)
+		res, err := c.send(ctx, method, base.ResolveReference(ref).String(), token, h, body)
 		if err == nil {
 			if res.StatusCode < 300 {
 				return res, nil
@@ -98,7 +104,7 @@ func (c *Client) requestOnce(ctx context.Context, method, path string, h http.He
 	}
 }
 
-func (c *Client) send(ctx context.Context, method, to string, h http.Header, body io.Reader) (*http.Response, error) {
+func (c *Client) send(ctx context.Context, method, to, token string, h http.Header, body io.Reader) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, method, to, body)
 	if err != nil {
 		return nil, err
@@ -106,8 +112,8 @@ func (c *Client) send(ctx context.Context, method, to string, h http.Header, bod
 	for k, v := range h {
 		req.Header[k] = v
 	}
-	if c.token != "" {
-		req.Header.Set("Authorization", "Bearer "+c.token)
+	if token != "" {
+		req.Header.Set("Authorization", "Bearer "+token)
 	}
 	return c.http.Do(req)
 }

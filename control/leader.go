@@ -23,7 +23,7 @@ const (
 )
 
 func EmptyMirror(m *starling.Mirror) bool {
-	return len(m.Apps)+len(m.Deployments)+len(m.Goals)+len(m.Artifacts)+len(m.Releases)+len(m.Tokens)+len(m.Takeovers)+len(m.Secrets)+len(m.Discards) == 0
+	return len(m.Apps)+len(m.Deployments)+len(m.Goals)+len(m.Artifacts)+len(m.Releases)+len(m.Tokens)+len(m.SignOuts)+len(m.Takeovers)+len(m.Secrets)+len(m.Discards) == 0
 }
 
 // WorthSending tells whether reports should go out now: at once when the home can act

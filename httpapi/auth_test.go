@@ -43,6 +43,8 @@ func operations() []operation {
 		{"POST", "/v1/nodes/{name}/drain", operator}, {"POST", "/v1/nodes/{name}/revoke", operator},
 		{"GET", "/v1/cells", viewer}, {"GET", "/v1/ailments", viewer}, {"GET", "/v1/warnings", viewer}, {"POST", "/v1/operator/gossip/rotate-cell", operator},
 		{"GET", "/v1/operator/certificates", operator},
+		{"GET", "/v1/sign-in", ""}, {"POST", "/v1/sign-in/browser", ""}, {"POST", "/v1/sign-in/device", ""},
+		{"POST", "/v1/sessions", ""}, {"POST", "/v1/sessions/end", ""}, {"POST", "/v1/acl/sessions/revoke", operator},
 		{"GET", "/v1/join-tokens", operator}, {"POST", "/v1/join-tokens", operator}, {"DELETE", "/v1/join-tokens/{id}", operator},
 		{"GET", "/v1/webhooks", operator}, {"POST", "/v1/webhooks", operator}, {"DELETE", "/v1/webhooks/{name}", operator},
 		{"GET", "/v1/apps/{app}/secrets", viewer}, {"PUT", "/v1/apps/{app}/secrets/{name}", deployer}, {"DELETE", "/v1/apps/{app}/secrets/{name}", deployer},

@@ -206,6 +206,8 @@ type Backend interface {
 
 	// Authenticate returns the live token with this secret, or ErrForbidden.
 	Authenticate(secret string) (*starling.Token, error)
+	// EndSessions ends them in all regions.
+	EndSessions(ctx context.Context, actor string, c starling.SessionChoice) error
 	// BootstrapToken makes the first operator token, once.
 	BootstrapToken(ctx context.Context) (*starling.IssuedToken, error)
 	// ResetToken makes an operator token for who has put the digest of proof on this server's disk; else ErrForbidden.

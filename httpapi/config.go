@@ -15,6 +15,7 @@ import (
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/forward"
 	"github.com/starlingdeploy/starling/metric"
+	"github.com/starlingdeploy/starling/signin"
 )
 
 // Bounds.
@@ -59,6 +60,7 @@ const (
 type Config struct {
 	Backend    Backend
 	ACLEnabled bool             // false: everybody may do everything, as "anonymous"
+	Sessions   *signin.Sessions // nil: nobody can sign in
 	Metrics    http.Handler     // GET /v1/metrics; nil: not found
 	Requests   *metric.Requests // nil: they are not measured
 	Limiter    *Limiter         // nil: callers may ask as much as they like
@@ -105,6 +107,7 @@ func New(conf Config) http.Handler {
 	a.registerNodes()
 	a.registerCells()
 	a.registerJoining()
+	a.registerSessions()
 	a.registerACL()
 	a.registerOperator()
 	a.registerWebhooks()

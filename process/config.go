@@ -82,6 +82,7 @@ type ServerBlock struct {
 	RateLimits *RateLimitsBlock `hcl:"rate_limits,block"`
 
 	Autopilot *AutopilotBlock `hcl:"autopilot,block"`
+	SignIn    *SignInBlock    `hcl:"sign_in,block"`
 	History   *HistoryBlock   `hcl:"history,block"`
 	Cells     *CellsBlock     `hcl:"cells,block"`
 }
@@ -224,6 +225,10 @@ func (c *Config) resolvePaths(dir string) {
 	}
 	if c.Server != nil {
 		abs(&c.Server.SealKeyFile)
+	}
+	if c.Server != nil && c.Server.SignIn != nil {
+		abs(&c.Server.SignIn.ClientSecretFile)
+		abs(&c.Server.SignIn.CA)
 	}
 	if c.Traces != nil {
 		abs(&c.Traces.CA)

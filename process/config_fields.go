@@ -46,8 +46,9 @@ func (s *source) note(block string, body *hclsyntax.Body) {
 		s.lines[block+name] = fmt.Sprintf("%s:%d", a.NameRange.Filename, a.NameRange.Start.Line)
 	}
 	for _, b := range body.Blocks {
-		s.lines[block+b.Type] = fmt.Sprintf("%s:%d", b.TypeRange.Filename, b.TypeRange.Start.Line)
-		s.note(block+b.Type+".", b.Body)
+		name := block + strings.Join(append([]string{b.Type}, b.Labels...), ".")
+		s.lines[name] = fmt.Sprintf("%s:%d", b.TypeRange.Filename, b.TypeRange.Start.Line)
+		s.note(name+".", b.Body)
 	}
 }
 

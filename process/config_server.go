@@ -35,6 +35,9 @@ func (c *Config) readServer(s *settings) (err error) {
 	if to.rates, err = b.RateLimits.read(c.HTTP != nil && c.HTTP.ACL != nil && !*c.HTTP.ACL); err != nil {
 		return err
 	}
+	if to.signIn, err = b.SignIn.read(); err != nil {
+		return err
+	}
 	if b.DiskReserve != "" {
 		n, err := parseBytes("server.disk_reserve", b.DiskReserve)
 		if err != nil {

@@ -103,6 +103,9 @@ func (s *settings) checkKeysAndPaths() error {
 		}
 	}
 	if s.server != nil {
+		if _, err := s.server.signIn.load(); err != nil {
+			return err
+		}
 		if _, err := readSealKeys(s.server.sealKeyFile); err != nil {
 			return ofField("server.seal_key_file", err)
 		}

@@ -40,7 +40,7 @@ func isLive(field string) bool {
 		"traces.endpoint", "traces.headers", "traces.ca", "traces.machines_per_cell":
 		return true
 	}
-	return slices.Contains(rateFields(), field)
+	return slices.Contains(rateFields(), field) || strings.HasPrefix(field, signInBlock+".")
 }
 
 // follower is a part of the process that is told when one of some fields changes.

@@ -18,6 +18,9 @@ func TestManualNamesWhatAReloadTakes(t *testing.T) {
 	table, _, _ = strings.Cut(table, "\n\n")
 	for _, name := range fieldsOf("", reflect.TypeFor[Config]()) {
 		block, _, _ := strings.Cut(name, ".")
+		if strings.HasPrefix(name, signInBlock) {
+			block = signInBlock
+		}
 		if told := strings.Contains(table, "`"+name+"`") || strings.Contains(table, "all of `"+block+"`"); told != isLive(name) {
 			t.Errorf("%s: in the table %v, taken %v", name, told, isLive(name))
 		}

@@ -42,6 +42,10 @@ const (
 func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	fsm := raftfsm.New(p.cfg.region)
 	cfg := p.cfg.server
+	sessions, err := p.sessions(fsm)
+	if err != nil {
+		return err
+	}
 	raft, err := raftnode.Open(raftnode.Config{
 		Name: p.cfg.name, Region: p.cfg.region,
 		DataDir: filepath.Join(p.cfg.dataDir, "raft"),
@@ -65,7 +69,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	}
 	server, err := server.New(server.Config{
 		Region: p.cfg.region, Name: p.cfg.name,
-		Raft: raft, FSM: fsm, Members: p.pool, Blobs: p.Caches,
+		Raft: raft, FSM: fsm, Members: p.pool, Blobs: p.Caches, Session: sessions.Authenticate,
 		Left:    func(member string) bool { return p.pool.State(member) == membership.StateLeft },
 		Regions: p.cfg.regions, DialControl: p.dialControl, Sign: p.sign, SignedBy: p.signedBy, Account: p.blobs.GetAccount, Stop: p.stop,
 		CA: func() starling.Digest { return pki.Fingerprint(p.Credentials().Root()) }, Renew: p.signMember, Expiries: p.knownExpiries,
@@ -86,7 +90,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	limiter := httpapi.NewLimiter(cfg.rates)
 	p.onReload(func(s *settings) error { limiter.Set(s.server.rates); return nil }, rateFields()...)
 	api := httpapi.New(httpapi.Config{
-		Backend: server, ACLEnabled: !p.cfg.withoutACL, Version: Version, Ready: p.readyWith(raft.Ready), Page: web.Page(),
+		Backend: server, Sessions: sessions, ACLEnabled: !p.cfg.withoutACL, Version: Version, Ready: p.readyWith(raft.Ready), Page: web.Page(),
 		Metrics: p.metricsHandler(), Requests: requests, Limiter: limiter, Logger: p.log.With("part", "http"),
 	})
 	g.Go(func() error {

@@ -64,6 +64,7 @@ type serverSettings struct {
 	bootstrapExpect  int
 	diskReserveBytes uint64 // 0: raftnode's default
 	autopilot        raftnode.Autopilot
+	signIn           signInSettings
 	history          server.History
 	rates            httpapi.Rates
 	takeoverAfter    time.Duration // 0: never

@@ -122,6 +122,9 @@ func NewCommand(t Type, at time.Time, actor string, payload any) (Command, error
 		if len(p.Batch.Discards) > 0 || slices.ContainsFunc(p.Batch.Apps, func(a *starling.App) bool { return a != nil && a.Upkeep != starling.Upkeep{} }) {
 			c.Level = LevelUpkeep
 		}
+		if len(p.Batch.SignOuts) > 0 {
+			c.Level = LevelAccess
+		}
 	case Submit:
 		if p.Ref != "" {
 			c.Level = LevelRefs

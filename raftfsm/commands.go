@@ -38,6 +38,7 @@ var commands = map[Type]struct {
 	TypeTokenRevoke:      {1, on((*tx).tokenRevoke)},
 	TypeRulesApply:       {LevelAccess, on((*tx).rulesApply)},
 	TypeRulesAdopt:       {LevelAccess, on((*tx).rulesAdopt)},
+	TypeSignOut:          {LevelAccess, on((*tx).signOut)},
 	TypeHistoryArchive:   {FirstLevel, on((*tx).historyArchive)},
 	TypeHistoryDrop:      {FirstLevel, on((*tx).historyDrop)},
 	TypeVote:             {FirstLevel, on((*tx).vote)},

@@ -24,6 +24,7 @@
 //   - goals.go: what machines are to run, and the releases that they may return to.
 //   - provenance.go: what an app demands of its artifacts.
 //   - secrets.go, secretcopies.go: sealed values, and those of other regions.
+//   - signouts.go: sessions that were ended.
 //   - roster.go, machines.go, cells.go, jointokens.go: who the region's machines are, and in
 //     which cell.
 //   - mirror.go: copies of what is homed in other regions. takeover.go, fence.go, votes.go: how a

@@ -20,7 +20,7 @@ func (t *tx) mirror(p *Mirror) (Result, error) {
 	if b.Home == t.region {
 		return Result{}, starling.Invalidf("batch.home", "%s is this region", b.Home)
 	}
-	n := len(b.Apps) + len(b.Deployments) + len(b.Goals) + len(b.Artifacts) + len(b.Releases) + len(b.Tokens) + len(b.Takeovers) + len(b.Secrets) + len(b.Discards)
+	n := len(b.Apps) + len(b.Deployments) + len(b.Goals) + len(b.Artifacts) + len(b.Releases) + len(b.Tokens) + len(b.SignOuts) + len(b.Takeovers) + len(b.Secrets) + len(b.Discards)
 	if n > MaxMirrorRecordsApplied {
 		return Result{}, starling.Invalidf("batch", "%d records, more than %d", n, MaxMirrorRecordsApplied)
 	}
@@ -39,6 +39,7 @@ func (t *tx) mirror(p *Mirror) (Result, error) {
 	each(b.Deployments, b.Home, t.mirrorDeployment)
 	each(b.Goals, b.Home, t.mirrorGoal)
 	each(b.Releases, b.Home, t.mirrorRelease)
+	t.mirrorSignOuts(b.Home, b.SignOuts)
 	each(b.Tokens, b.Home, t.mirrorToken)
 	each(b.Secrets, b.Home, t.mirrorSecret)
 	each(b.Discards, b.Home, t.mirrorDiscard)
@@ -243,6 +244,7 @@ func (v View) ChangedSince(home string, index uint64) starling.Mirror {
 		changes(v, tableDeployments, index, func(r *starling.Deployment) { m.Deployments = append(m.Deployments, r) }),
 		changes(v, tableGoals, index, func(r *starling.Goal) { m.Goals = append(m.Goals, r) }),
 		changes(v, tableReleases, index, func(r *starling.Release) { m.Releases = append(m.Releases, r) }),
+		changes(v, tableSignOuts, index, func(r *starling.SignOut) { m.SignOuts = append(m.SignOuts, r) }),
 		changes(v, tableTokens, index, func(r *starling.Token) { m.Tokens = append(m.Tokens, r) }),
 		changes(v, tableTakeovers, index, func(r *starling.Takeover) { m.Takeovers = append(m.Takeovers, r) }),
 		changes(v, tableDiscards, index, func(r *starling.Discard) { m.Discards = append(m.Discards, r) }),

@@ -115,6 +115,9 @@ func (t *tx) resume(taken time.Time, replaced View) error {
 	for _, a := range own[starling.App](t, tableApps) {
 		put(t, tableApps, a, &row[starling.App]{rec: a.rec, mod: t.step(), seq: a.seq})
 	}
+	for _, o := range own[starling.SignOut](t, tableSignOuts) {
+		put(t, tableSignOuts, o, &row[starling.SignOut]{rec: o.rec, mod: t.step()})
+	}
 	for _, k := range own[starling.Token](t, tableTokens) {
 		put(t, tableTokens, k, &row[starling.Token]{rec: k.rec, mod: t.step(), seq: k.seq})
 	}

@@ -250,6 +250,7 @@ func schema() map[string]*tableSchema {
 	integrationTables(s)
 	secretTables(s)
 	discardTables(s)
+	signOutTables(s)
 	return s
 }
 

@@ -52,7 +52,7 @@ type line struct {
 // stored is what a snapshot keeps of each table, in this order.
 func stored() []string {
 	return []string{tableMeta, tableHomes, tableRegions, tableRules, tableApps, tableArtifacts, tableBuilds, tablePlaced,
-		tableDeployments, tableGoals, tableReleases, tableTokens, tableEvents,
+		tableDeployments, tableGoals, tableReleases, tableTokens, tableSignOuts, tableEvents,
 		tableTakeovers, tableBallots, tableUnseen, tableHistory, tableCells, tableJoinTokens, tableMachines, tableWebhooks, tableSinks, tableSecrets, tableDiscards}
 }
 
@@ -307,6 +307,8 @@ func insert(x *txn, l *line) error {
 		return insertLine[starling.Goal](x, l)
 	case tableReleases:
 		return insertLine[starling.Release](x, l)
+	case tableSignOuts:
+		return insertLine[starling.SignOut](x, l)
 	case tableTokens:
 		return insertLine[starling.Token](x, l)
 	case tableEvents:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/subtle"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling"
@@ -21,6 +22,9 @@ const (
 // Authenticate implements httpapi.Backend. A token is found by the SHA-256 of its secret,
 // so that how long the search takes says nothing about any secret.
 func (s *Server) Authenticate(secret string) (*starling.Token, error) {
+	if s.cfg.Session != nil && strings.HasPrefix(secret, starling.SessionSecretPrefix) {
+		return s.cfg.Session(secret)
+	}
 	if len(secret) > maxSecret {
 		secret = secret[:maxSecret]
 	}

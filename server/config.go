@@ -92,6 +92,9 @@ type Config struct {
 	// ResetFile is the path of this server's starling.ResetFile. Empty: there is no reset here.
 	ResetFile string
 
+	// Session returns the token of a live session by its secret. Nil: there are none.
+	Session func(secret string) (*starling.Token, error)
+
 	// SealKeys are for what apps, webhooks and sinks must keep secret. Nil: there are none.
 	SealKeys SealKeys
 	// Keys is the keyring of the gossip. Nil: it cannot be changed here.

@@ -33,6 +33,9 @@ func (a *apiFlags) client() (*client.Client, error) {
 	if err != nil {
 		return nil, &exitError{exitUsage, err.Error()}
 	}
+	if a.cfg.Token == "" {
+		c = withSession(c)
+	}
 	return c, nil
 }
 

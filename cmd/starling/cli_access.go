@@ -78,7 +78,7 @@ func aclResetCommand() *cobra.Command {
 			if err != nil {
 				return &exitError{exitUsage, fmt.Sprintf("%v: name the data_dir of a server, and run this as its user or as root", err)}
 			}
-			t, err := c.ResetToken(cmd.Context(), proof)
+			t, err := c.WithTokens(nil).ResetToken(cmd.Context(), proof)
 			err = showToken(cmd, a, t, err)
 			if left := os.Remove(file); !errors.Is(left, fs.ErrNotExist) {
 				err = errors.Join(err, left)

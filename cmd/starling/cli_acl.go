@@ -14,9 +14,10 @@ func aclCommand() *cobra.Command {
 	return group("acl", "Who may do what",
 		apiCommand("bootstrap", "Make the first operator token, once per cluster", exactArgs(0),
 			func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
-				t, err := c.BootstrapToken(cmd.Context())
+				t, err := c.WithTokens(nil).BootstrapToken(cmd.Context())
 				return showToken(cmd, a, t, err)
 			}),
+		sessionCommand(),
 		group("token", "Bearer tokens", tokenCreateCommand(),
 			apiCommand("list", "List tokens, without their secrets", exactArgs(0),
 				func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {

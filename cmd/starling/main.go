@@ -147,7 +147,7 @@ func newRoot() *cobra.Command {
 		return &exitError{exitUsage, err.Error()}
 	})
 	root.AddCommand(
-		agentCommand(), devCommand(), manCommand(),
+		agentCommand(), devCommand(), manCommand(), loginCommand(), logoutCommand(),
 		appCommand(), deployCommand(), statusCommand(), whyCommand(), logsCommand(), runCommand(), rollbackCommand(),
 		actionCommand(starling.ActionCancel, "End a deployment under way; its tokens are fenced when this returns"),
 		planCommand(), approveCommand(), historyCommand(),

@@ -51,7 +51,7 @@ export function what(d: { sha?: string; rollback_of?: string }): string {
 
 // who names an actor: a token by its name alone.
 export function who(actor: string): string {
-  return actor.replace(/^token:/, '')
+  return actor.replace(/^(token|person):/, '')
 }
 
 /** What people call a release: the upper half of its sequence grows with each restore, and only fences. */

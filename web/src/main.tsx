@@ -2,8 +2,11 @@ import { render } from 'preact'
 import './style/base.css'
 import './style/parts.css'
 import './style/pages.css'
+import { comeBack } from './api/signin'
 import { Shell } from './shell'
 import { begin } from './store'
 
-render(<Shell />, document.getElementById('app')!)
-void begin()
+void comeBack().then(() => {
+  render(<Shell />, document.getElementById('app')!)
+  return begin()
+})

@@ -1,5 +1,6 @@
 import { useEffect } from 'preact/hooks'
-import { needsToken, setToken } from './api/http'
+import { needsToken } from './api/http'
+import { signOut } from './api/signin'
 import { position, retryAt, standing } from './live'
 import { AppPage } from './pages/app'
 import { ClusterPage } from './pages/cluster'
@@ -36,8 +37,8 @@ function Who() {
   if (!me) return null
   return (
     <span class="who">
-      <span title={me.tokens ? `token ${me.name}` : 'this server runs without tokens'}>{me.name} <span class="role">{me.role}</span></span>
-      {me.tokens && <button type="button" class="button quiet" onClick={() => setToken('')}>Sign out</button>}
+      <span title={me.tokens ? `signed in as ${me.name}` : 'this server runs without tokens'}>{me.name} <span class="role">{me.role}</span></span>
+      {me.tokens && <button type="button" class="button quiet" onClick={() => void signOut()}>Sign out</button>}
     </span>
   )
 }

@@ -46,7 +46,8 @@ export async function begin(): Promise<void> {
   try {
     self.value = await get<Self>('/v1/acl/self', mine.signal)
   } catch (err) {
-    if (err instanceof Problem && (err.status === 401 || mine.signal.aborted)) {
+    if (mine.signal.aborted) return
+    if (err instanceof Problem && err.status === 401) {
       self.value = null
       return
     } // else the stream below tries until a server answers

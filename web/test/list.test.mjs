@@ -3,13 +3,12 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { after, before, test } from 'node:test'
 import { launch, live, open, problems, quiet, shoot, shooting, stayedHome } from './browser.mjs'
 import { serveFleet } from './fleet.mjs'
-import { api, starling, startAgent, until } from './world.mjs'
+import { api, freePort, starling, startAgent, until } from './world.mjs'
 
 const deployments = 1000
 const maxRows = 80 // in the page at any time
@@ -46,14 +45,6 @@ cache {
 }
 `
 const tokens = {}
-
-async function freePort() {
-  const s = createServer()
-  await new Promise((done) => s.listen(0, '127.0.0.1', done))
-  const { port } = s.address()
-  await new Promise((done) => s.close(done))
-  return port
-}
 
 before(async () => {
   dir = mkdtempSync(path.join(tmpdir(), 'starling-list-'))

@@ -1,6 +1,7 @@
 // A real world for the page's tests: `starling dev`, a git repository, and the API.
 import { execFileSync, spawn } from 'node:child_process'
 import { mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -125,4 +126,12 @@ export class Repo {
       },
     }
   }
+}
+
+export async function freePort() {
+  const s = createServer()
+  await new Promise((done) => s.listen(0, '127.0.0.1', done))
+  const { port } = s.address()
+  await new Promise((done) => s.close(done))
+  return port
 }

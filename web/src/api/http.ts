@@ -1,5 +1,6 @@
 import { signal } from '@preact/signals'
 import { patientFetch } from './patient'
+import { fresh, keep, notice, session, type Session } from './session'
 
 const tokenKey = 'starling.token'
 
@@ -7,6 +8,7 @@ const tokenKey = 'starling.token'
 export const token = signal(sessionStorage.getItem(tokenKey) ?? '')
 
 export function setToken(secret: string): void {
+  if (secret !== session()?.secret) keep(null)
   token.value = secret
   if (secret) sessionStorage.setItem(tokenKey, secret)
   else sessionStorage.removeItem(tokenKey)
@@ -33,19 +35,52 @@ async function problemOf(res: Response): Promise<Problem> {
 
 /** open sends a request and returns the answer once its head is here; it throws a Problem. */
 export async function open(path: string, init: RequestInit = {}): Promise<Response> {
+  await fresh(renew)
   const headers = new Headers(init.headers)
-  if (token.value) headers.set('Authorization', `Bearer ${token.value}`)
+  const secret = session()?.secret ?? token.value
+  if (secret) headers.set('Authorization', `Bearer ${secret}`)
+  try {
+    return await send(path, { ...init, headers })
+  } catch (err) {
+    if (err instanceof Problem && err.status === 401) {
+      if (secret === session()?.secret) endSession(err)
+      needsToken.value = true
+    }
+    throw err
+  }
+}
+
+async function renew(renewal: string): Promise<Session> {
+  try {
+    return await exchange<Session>('/v1/sessions', { renewal })
+  } catch (err) {
+    if (err instanceof Problem && err.status === 403 && session()) endSession(err)
+    throw err
+  }
+}
+
+function endSession(why: Problem): void {
+  notice.value = `You were signed out: ${why.message}`
+  setToken('')
+}
+
+/** exchange posts without a token. */
+export async function exchange<T>(path: string, body: unknown): Promise<T> {
+  const res = await send(path, { method: 'POST', body: JSON.stringify(body), headers: { 'Content-Type': 'application/json' } })
+  return res.status === 204 ? (undefined as T) : res.json()
+}
+
+/** send is open without the token in use. */
+export async function send(path: string, init: RequestInit): Promise<Response> {
   let res: Response
   try {
-    res = await patientFetch(path, { ...init, headers, cache: 'no-store' })
+    res = await patientFetch(path, { ...init, cache: 'no-store' })
   } catch (err) {
     if (init.signal?.aborted) throw err
     throw new Problem(0, 'this server cannot be reached', 'is it running? the page goes on by itself')
   }
   if (res.ok) return res
-  const problem = await problemOf(res)
-  if (res.status === 401) needsToken.value = true
-  throw problem
+  throw await problemOf(res)
 }
 
 export async function get<T>(path: string, signal?: AbortSignal): Promise<T> {

@@ -1,0 +1,183 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/google/renameio/v2"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/fsutil"
+)
+
+const (
+	renewWithin     = 30 * time.Second
+	renewAgainAfter = 15 * time.Second // while the provider is away and the secret still good
+)
+
+// credential is a session as its holder keeps it. Times are by the holder's clock.
+type credential struct {
+	Origins   []string  `json:"origins"` // the only servers that get to see it
+	Person    string    `json:"person"`
+	Secret    string    `json:"secret"`
+	Renewal   string    `json:"renewal,omitempty"`
+	RenewAt   time.Time `json:"renew_at"`
+	ExpiresAt time.Time `json:"expires_at"`
+}
+
+func (c *credential) take(s *starling.Session) {
+	now, life := time.Now().Round(0), s.ExpiresIn.D() // the wall clock goes on while a laptop sleeps
+	c.Person, c.Secret, c.Renewal, c.RenewAt, c.ExpiresAt = s.Person.Name, s.Secret, s.Renewal, now.Add(life*2/3), now.Add(life)
+}
+
+// renew replaces the secret if that is due. One that is still good outlasts any failure but a refusal.
+func (c *credential) renew(ctx context.Context, open func(context.Context) (*starling.Session, error)) error {
+	if now := time.Now(); now.Before(c.RenewAt) && now.Before(c.ExpiresAt) {
+		return nil
+	}
+	// Not to be interrupted: the provider may have replaced the refresh token already.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), renewWithin)
+	defer cancel()
+	switch s, err := open(ctx); {
+	case err == nil:
+		c.take(s)
+	case errors.Is(err, starling.ErrForbidden) || !time.Now().Before(c.ExpiresAt):
+		return err
+	default:
+		c.RenewAt = time.Now().Add(renewAgainAfter)
+	}
+	return nil
+}
+
+// credentials is the content of the credentials file.
+type credentials struct {
+	Sessions []credential `json:"sessions"`
+}
+
+// of returns the session that was begun for all of a client's servers, or nil.
+func (f *credentials) of(api *client.Client) *credential {
+	for i, c := range f.Sessions {
+		if !slices.ContainsFunc(api.Origins(), func(o string) bool { return !slices.Contains(c.Origins, o) }) {
+			return &f.Sessions[i]
+		}
+	}
+	return nil
+}
+
+func (f *credentials) forget(c *credential) {
+	secret := c.Secret
+	f.Sessions = slices.DeleteFunc(f.Sessions, func(o credential) bool { return o.Secret == secret })
+}
+
+func credentialsFile() (string, error) {
+	if name := os.Getenv("STARLING_CREDENTIALS"); name != "" {
+		return name, nil
+	}
+	dir, err := os.UserConfigDir()
+	if err != nil {
+		return "", fmt.Errorf("%w: name a file for sessions in STARLING_CREDENTIALS", err)
+	}
+	return filepath.Join(dir, "starling", "credentials.json"), nil
+}
+
+func readCredentials(name string) (*credentials, error) {
+	f := &credentials{}
+	switch info, err := os.Stat(name); {
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.ENOTDIR): // HOME may be another user's, or /dev/null
+		return f, nil
+	case err != nil:
+		return nil, err
+	case info.Mode().Perm()&0o077 != 0:
+		return nil, starling.Advise(fmt.Errorf("%s is open to other users", name), "chmod 600 it; if anybody may have read it, run starling logout then")
+	}
+	b, err := os.ReadFile(name)
+	if err != nil {
+		return nil, err
+	}
+	if err := json.Unmarshal(b, f); err != nil {
+		return nil, starling.Advise(fmt.Errorf("%s: %w", name, err), "delete it and run starling login")
+	}
+	return f, nil
+}
+
+// changeCredentials lets one process at a time change the file: a provider may take each refresh token only once.
+func changeCredentials(name string, change func(*credentials) error) (err error) {
+	if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
+		return err
+	}
+	lock, err := fsutil.Lock(name+".lock", 2*renewWithin)
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	defer func() { err = errors.Join(err, fsutil.Unlock(lock)) }()
+	f, err := readCredentials(name)
+	if err != nil {
+		return err
+	}
+	if err := change(f); err != nil {
+		return err
+	}
+	b, err := json.MarshalIndent(f, "", "  ")
+	if err != nil {
+		return err
+	}
+	return renameio.WriteFile(name, b, 0o600)
+}
+
+// savedSession is the session that starling login has left for a client's servers, if any.
+type savedSession struct {
+	api  *client.Client
+	file string
+	mu   sync.Mutex
+}
+
+// Token implements client.TokenSource.
+func (s *savedSession) Token(ctx context.Context) (secret string, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f, err := readCredentials(s.file)
+	if err != nil {
+		return "", err
+	}
+	switch c, now := f.of(s.api), time.Now(); {
+	case c == nil:
+		return "", nil
+	case c.Renewal == "" || now.Before(c.RenewAt) && now.Before(c.ExpiresAt):
+		return c.Secret, nil
+	}
+	err = changeCredentials(s.file, func(f *credentials) error {
+		c := f.of(s.api)
+		if c == nil { // signed out meanwhile
+			return nil
+		}
+		if err := c.renew(ctx, func(ctx context.Context) (*starling.Session, error) {
+			return s.api.OpenSession(ctx, starling.SessionProof{Renewal: c.Renewal})
+		}); err != nil {
+			return fmt.Errorf("renew the session of %s: %w", c.Person, err)
+		}
+		secret = c.Secret
+		return nil
+	})
+	return secret, err
+}
+
+// withSession returns a client for who has no STARLING_TOKEN: it calls as the job of CI that this is, or else as who has signed in.
+func withSession(api *client.Client) *client.Client {
+	if os.Getenv(envIDToken) != "" || os.Getenv(envAudience) != "" {
+		return api.WithTokens(&jobSession{api: api})
+	}
+	if file, err := credentialsFile(); err == nil { // without a home nobody has signed in
+		return api.WithTokens(&savedSession{api: api, file: file})
+	}
+	return api
+}

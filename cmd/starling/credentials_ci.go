@@ -1,0 +1,83 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"sync"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/client"
+)
+
+const (
+	envIDToken = "STARLING_ID_TOKEN"
+	// The job names the audience. If the server did, it could get itself a token for another service.
+	envAudience = "STARLING_AUDIENCE"
+
+	maxIDTokenBytes = 64 << 10
+)
+
+// jobSession is the session of a job of CI. It is never on disk.
+type jobSession struct {
+	api *client.Client
+
+	mu   sync.Mutex
+	held credential
+}
+
+// Token implements client.TokenSource.
+func (j *jobSession) Token(ctx context.Context) (string, error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if err := j.held.renew(ctx, j.open); err != nil {
+		return "", fmt.Errorf("sign in as a job of CI: %w", err)
+	}
+	return j.held.Secret, nil
+}
+
+func (j *jobSession) open(ctx context.Context) (_ *starling.Session, err error) {
+	token := os.Getenv(envIDToken)
+	if token == "" {
+		if token, err = actionsToken(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return j.api.OpenSession(ctx, starling.SessionProof{IDToken: token})
+}
+
+// actionsToken asks the runner of GitHub Actions for a new ID token.
+func actionsToken(ctx context.Context) (string, error) {
+	at, err := url.Parse(os.Getenv("ACTIONS_ID_TOKEN_REQUEST_URL"))
+	if err != nil || at.Host == "" {
+		return "", starling.Advise(errors.New(envAudience+" is set, but GitHub Actions offers no ID token"), "give the job the permission id-token: write")
+	}
+	q := at.Query()
+	q.Set("audience", os.Getenv(envAudience))
+	at.RawQuery = q.Encode()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, at.String(), nil)
+	if err != nil {
+		return "", err
+	}
+	req.Header.Set("Authorization", "Bearer "+os.Getenv("ACTIONS_ID_TOKEN_REQUEST_TOKEN"))
+	res, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return "", fmt.Errorf("ask GitHub Actions for an ID token: %w: %w", starling.ErrUnavailable, err)
+	}
+	defer res.Body.Close()
+	if res.StatusCode != http.StatusOK {
+		return "", fmt.Errorf("ask GitHub Actions for an ID token: it answered %s", res.Status)
+	}
+	var answer struct {
+		Value string `json:"value"`
+	}
+	if err := json.NewDecoder(io.LimitReader(res.Body, maxIDTokenBytes)).Decode(&answer); err != nil {
+		return "", fmt.Errorf("ask GitHub Actions for an ID token: %w", err)
+	}
+	return answer.Value, nil
+}

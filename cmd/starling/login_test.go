@@ -1,0 +1,284 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/process"
+	"github.com/starlingdeploy/starling/signin/signintest"
+	"github.com/starlingdeploy/starling/world"
+)
+
+// company is two regions of one server. Only the first knows the issuers, by the block of docs/sign-in.md; the second is the app's home.
+type company struct {
+	*cluster
+	provider    *signintest.Provider
+	ci          *signintest.CI
+	near, far   *world.Proc
+	file, token string // of credentials; of an operator
+}
+
+func (c *company) ok(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *company) at(p *world.Proc, token string) *client.Client {
+	api, err := client.New(client.Config{Addr: "http://" + p.HTTP, Token: token})
+	c.ok(err)
+	return api
+}
+
+func (c *company) edit(p *world.Proc, pairs ...string) {
+	b, err := os.ReadFile(p.Config)
+	c.ok(errors.Join(err, os.WriteFile(p.Config, []byte(strings.NewReplacer(pairs...).Replace(string(b))), 0o600)))
+}
+
+func planCompany(t *testing.T) *company {
+	c := &company{cluster: planInProcess(t, world.Size{Regions: 2, Servers: 1}), file: filepath.Join(t.TempDir(), "starling", "credentials.json")}
+	c.near, c.far = c.w.Procs[0], c.w.Procs[1]
+	page, err := os.ReadFile("../../docs/sign-in.md")
+	c.ok(err)
+	c.provider, err = signintest.NewProvider()
+	c.ok(err)
+	t.Cleanup(c.provider.Close)
+	c.ci, err = signintest.NewCI()
+	c.ok(err)
+	t.Cleanup(c.ci.Close)
+	_, block, _ := strings.Cut(string(page), "```hcl\n")
+	block, _, _ = strings.Cut(block, "```")
+	block = strings.NewReplacer("https://login.example.com", c.provider.URL, `"starling"`, `"`+signintest.SecretClient+`"`,
+		"audience ", fmt.Sprintf("issuer = %q\naudience ", c.ci.URL)).Replace(block)
+	c.ok(os.WriteFile(filepath.Join(filepath.Dir(c.near.Config), "client-secret"), []byte(signintest.ClientSecret+"\n"), 0o600))
+	c.edit(c.near, "acl = false", "acl = true", "server {\n", "server {\n"+block)
+	c.edit(c.far, "acl = false", "acl = true")
+	c.use(c.near)
+	t.Setenv("STARLING_CREDENTIALS", c.file)
+	t.Setenv("STARLING_TOKEN", "")
+	t.Setenv("BROWSER", "true")
+	return c
+}
+
+func (c *company) bootstrap() {
+	c.eventually(time.Minute, func() error {
+		k, err := c.client(c.near).BootstrapToken(c.t.Context())
+		if err == nil {
+			c.token = k.Secret
+		}
+		return err
+	})
+	c.soon(c.far, c.token, nil)
+}
+
+// soon waits until a server answers a secret in some way.
+func (c *company) soon(p *world.Proc, secret string, want error) {
+	c.t.Helper()
+	api := c.at(p, secret)
+	c.eventually(time.Minute, func() error {
+		_, err := api.Apps(c.t.Context())
+		if errors.Is(err, want) {
+			return nil
+		}
+		return errors.Join(fmt.Errorf("%s does not answer as it should", p.Name), err)
+	})
+}
+
+// login runs a command line while a user goes where it says. It returns the session's ID.
+func (c *company) login(user, command string) string {
+	c.t.Helper()
+	var out bytes.Buffer
+	said, say := io.Pipe()
+	root, done := newRoot(), make(chan error, 1)
+	root.SetOut(&out)
+	root.SetErr(say)
+	root.SetArgs(append(strings.Fields(command)[1:], "--port=0"))
+	go func() { done <- errors.Join(root.ExecuteContext(c.t.Context()), say.Close()) }()
+	line, err := bufio.NewReader(said).ReadString('\n')
+	if c.ok(said.Close()); err != nil {
+		c.t.Fatal(err, <-done)
+	}
+	back, err := c.provider.Visit(regexp.MustCompile(`http://\S+`).FindString(line), user)
+	if c.ok(err); back.Host != "" {
+		for _, to := range []string{"http://" + back.Host + "/callback?state=another&code=another", back.String()} {
+			res, err := http.Get(to)
+			c.ok(err)
+			c.ok(res.Body.Close())
+		}
+	}
+	c.ok(<-done)
+	return regexp.MustCompile(`s-[0-9a-f]+`).FindString(out.String())
+}
+
+func (c *company) secret() string {
+	f, err := readCredentials(c.file)
+	c.ok(err)
+	return f.Sessions[0].Secret
+}
+
+func (c *company) renewalIsDue() {
+	c.ok(changeCredentials(c.file, func(f *credentials) error { f.Sessions[0].RenewAt = time.Time{}; return nil }))
+}
+
+// submits expects a deployment at the other region's leader in somebody's name.
+func (c *company) submits(name string) {
+	c.t.Helper()
+	d, err := withSession(c.client(c.near)).Submit(c.t.Context(), starling.Submission{App: "shop", SHA: strings.Repeat("a", 40)})
+	if c.ok(err); d.Actor != "person:"+name || d.Home != c.far.Region {
+		c.t.Errorf("submitted by %s in %s", d.Actor, d.Home)
+	}
+}
+
+func TestManualSignIn(t *testing.T) {
+	c := planCompany(t)
+	c.run(c.near)
+	c.run(c.far)
+	c.bootstrap()
+	people, revoke := readManualOf(t, "sign-in.md", "People"), readManualOf(t, "sign-in.md", "Revoke")
+	people.commands["starling login"], people.commands["starling login --device"] = true, true // by c.login
+
+	c.login("ada", "starling login")
+	refuses(t, "ada@example.com")(cli(t, "app", "list"))
+	c.apply(c.at(c.far, c.token), starling.App{Name: "shop", Source: starling.SourceSpec{Git: "https://git.example/shop.git"}, Build: &starling.BuildSpec{Command: []string{"true"}}})
+	c.eventually(time.Minute, func() error {
+		_, err := c.at(c.far, c.token).ApplyRules(t.Context(), []starling.Rule{{
+			Name: "shop", Groups: []string{"engineers", "ci:gitlab:acme/shop"}, People: []string{"ci:github:acme/shop:main"}, Grant: starling.Grant{Role: starling.ACLDeployer},
+		}}, nil)
+		return err
+	})
+	first := c.secret()
+	c.eventually(time.Minute, func() error { _, err := c.at(c.near, first).Stale().App(t.Context(), "shop"); return err })
+	c.submits("ada@example.com")
+	refuses(t, "needs operator")(cli(t, "acl", "session", "revoke", "--person", "bob@example.com"))
+	c.fileIsPrivate()
+	c.renews()
+	people.run("starling logout")
+	refuses(t, "needs a token")(cli(t, "app", "list"))
+	c.soon(c.far, first, starling.ErrForbidden)
+
+	for login, command := range map[string]string{
+		"starling login --device": "starling acl session revoke ID", "starling login": "starling acl session revoke --person ada@example.com",
+	} {
+		id := c.login("ada", login)
+		c.submits("ada@example.com")
+		c.use(c.far)
+		t.Setenv("STARLING_TOKEN", c.token)
+		revoke.run(command, "ID", id)
+		t.Setenv("STARLING_TOKEN", "")
+		c.use(c.near)
+		c.soon(c.near, c.secret(), starling.ErrForbidden)
+		c.renewalIsDue()
+		refuses(t, "was ended")(cli(t, "app", "list"))
+	}
+
+	c.login("bob", "starling login")
+	c.provider.Lock("bob")
+	c.renewalIsDue()
+	refuses(t, "invalid_grant")(cli(t, "app", "list"))
+	c.jobsDeploy()
+
+	tokens, err := c.at(c.near, c.token).Tokens(t.Context())
+	if c.ok(err); len(tokens) != 1 {
+		t.Errorf("%d tokens: sessions take their room", len(tokens))
+	}
+	log, err := os.ReadFile(c.near.Log)
+	if c.ok(err); regexp.MustCompile(`st[sr]_ey|eyJ|`+signintest.ClientSecret).Match(log) || !bytes.Contains(log, []byte("signed in")) {
+		t.Error("the log has a secret, or no sign-in")
+	}
+}
+
+func (c *company) fileIsPrivate() {
+	refuses(c.t, "needs a token")(cli(c.t, "app", "list", "--addr", "http://"+c.far.HTTP))
+	refuses(c.t, "needs a token")(cli(c.t, "app", "list", "--addr", "http://"+c.near.HTTP+",http://"+c.far.HTTP))
+	c.ok(os.Chmod(c.file, 0o640))
+	refuses(c.t, "open to other users")(cli(c.t, "app", "list"))
+	c.ok(os.Chmod(c.file, 0o600))
+}
+
+func (c *company) renews() {
+	before := c.secret()
+	c.provider.Down.Store(true)
+	c.renewalIsDue()
+	mustCLI(c.t, "app", "list")
+	c.provider.Down.Store(false)
+	c.renewalIsDue()
+	var all sync.WaitGroup
+	for range 4 { // the provider takes a refresh token once
+		api := withSession(c.client(c.near))
+		all.Go(func() {
+			if _, err := api.Apps(c.t.Context()); err != nil {
+				c.t.Error(err)
+			}
+		})
+	}
+	if all.Wait(); c.secret() == before {
+		c.t.Error("not renewed")
+	}
+}
+
+func (c *company) jobsDeploy() {
+	t := c.t
+	t.Setenv("ACTIONS_ID_TOKEN_REQUEST_URL", "")
+	t.Setenv("STARLING_AUDIENCE", "another-service")
+	refuses(t, "id-token: write")(cli(t, "app", "list"))
+	t.Setenv("ACTIONS_ID_TOKEN_REQUEST_URL", c.ci.URL+"/runner?api-version=2.0")
+	t.Setenv("ACTIONS_ID_TOKEN_REQUEST_TOKEN", signintest.RunnerToken)
+	refuses(t, "audience")(cli(t, "app", "list"))
+	t.Setenv("STARLING_AUDIENCE", signintest.Audience)
+	c.submits("ci:github:acme/shop:main")
+	token, err := c.ci.GitLab(nil)
+	c.ok(err)
+	t.Setenv("STARLING_ID_TOKEN", token)
+	c.submits("ci:gitlab:acme/shop:main")
+}
+
+func TestVersionBeforeRefusesSessions(t *testing.T) {
+	bin := previousBinary(t)
+	c := planCompany(t)
+	c.far.Bin = bin
+	c.ok(c.w.StartOne(c.far))
+	c.run(c.near)
+	c.bootstrap()
+	c.login("ada", "starling login")
+	_, err := c.at(c.far, c.secret()).Apps(t.Context())
+	wantError(t, err, starling.ErrForbidden, "the token is not known")
+}
+
+func TestSignInBlockIsChecked(t *testing.T) {
+	c := planCompany(t)
+	good, err := os.ReadFile(c.near.Config)
+	c.ok(err)
+	for _, bad := range [][3]string{
+		{c.provider.URL + `"`, `http://login.example.com"`, "issuer"},
+		{`"client-secret"`, `"none"`, "client_secret_file"},
+		{"client_id ", "ttl = \"2h\"\nclient_id ", "ttl"},
+		{`"acme/*"`, `"*/shop"`, "ci.github.repositories"},
+		{`"release/*"`, `"release/["`, "ci.github.branches"},
+		{`["main"]`, `[]`, "ci.gitlab.branches"},
+		{`"gitlab"`, `"jenkins"`, "ci.jenkins.kind"},
+		{`"gitlab"`, `"github"`, "ci.github"},
+	} {
+		before, after, _ := strings.Cut(string(good), bad[0])
+		c.ok(os.WriteFile(c.near.Config, []byte(before+bad[1]+after), 0o600))
+		cfg, err := process.Load([]string{c.near.Config})
+		c.ok(err)
+		if err = cfg.Finish(); err == nil {
+			err = cfg.Validate(true)
+		}
+		wantError(t, err, nil, fmt.Sprintf("%s:%d: server.sign_in.%s:", c.near.Config, strings.Count(before, "\n")+1, bad[2]))
+	}
+}

@@ -1,0 +1,110 @@
+package httpapi
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+
+	"github.com/starlingdeploy/starling"
+)
+
+const maxProofBytes = 64 << 10
+
+type browserBody struct {
+	RedirectURI string `json:"redirect_uri" doc:"Where the provider sends the browser back to; it must know that address"`
+}
+
+type signOutBody struct {
+	Secret string `json:"secret" doc:"The session's renewal, or its secret if it has none"`
+}
+
+func (a *api) registerSessions() {
+	register(a, route{
+		method: http.MethodGet, path: "/v1/sign-in", id: "get-sign-in", summary: "Show with which identity provider people sign in",
+	}, func(context.Context, *none) (*secret[starling.SignInOffer], error) {
+		if a.Sessions == nil {
+			return unstored(starling.SignInOffer{}, nil)
+		}
+		return unstored(a.Sessions.Offer(), nil)
+	})
+	register(a, route{
+		method: http.MethodPost, path: "/v1/sign-in/browser", id: "sign-in-by-browser", summary: "Begin a sign-in with a browser",
+		body: browserBody{}, maxBytes: maxProofBytes, reads: true,
+	}, func(ctx context.Context, _ *none) (*secret[*starling.BrowserSignIn], error) {
+		var body browserBody
+		if err := a.signingIn(ctx, &body); err != nil {
+			return nil, err
+		}
+		return unstored(a.Sessions.Browser(ctx, body.RedirectURI))
+	})
+	register(a, route{
+		method: http.MethodPost, path: "/v1/sign-in/device", id: "sign-in-by-device", summary: "Begin a sign-in with a device code", reads: true,
+	}, func(ctx context.Context, _ *none) (*secret[*starling.DeviceSignIn], error) {
+		if err := a.signingIn(ctx, nil); err != nil {
+			return nil, err
+		}
+		return unstored(a.Sessions.Device(ctx))
+	})
+	register(a, route{
+		method: http.MethodPost, path: "/v1/sessions", id: "open-session", summary: "Finish a sign-in, renew a session, or begin one for a job of CI",
+		body: starling.SessionProof{}, maxBytes: maxProofBytes, reads: true,
+	}, a.openSession)
+	register(a, route{
+		method: http.MethodPost, path: "/v1/sessions/end", id: "end-session", summary: "Sign out",
+		place: atLeader, body: signOutBody{}, maxBytes: maxProofBytes, status: http.StatusNoContent,
+	}, func(ctx context.Context, _ *none) (*none, error) {
+		var body signOutBody
+		if err := a.signingIn(ctx, &body); err != nil {
+			return nil, err
+		}
+		return nothing(a.Sessions.Close(ctx, body.Secret, func(t *starling.Token) error {
+			return a.Backend.EndSessions(ctx, t.Actor(), starling.SessionChoice{ID: t.ID})
+		}))
+	})
+	register(a, route{
+		method: http.MethodPost, path: "/v1/acl/sessions/revoke", id: "revoke-sessions", summary: "End a session, or all of a person",
+		role: starling.ACLOperator, place: atLeader, body: starling.SessionChoice{}, status: http.StatusNoContent,
+	}, func(ctx context.Context, _ *none) (*none, error) {
+		c := callOf(ctx)
+		var choice starling.SessionChoice
+		if err := decode(c.body, &choice); err != nil {
+			return nil, err
+		}
+		if err := choice.Check(); err != nil {
+			return nil, err
+		}
+		return nothing(a.Backend.EndSessions(ctx, c.actor, choice))
+	})
+}
+
+func (a *api) openSession(ctx context.Context, _ *none) (*secret[*starling.Session], error) {
+	var proof starling.SessionProof
+	if err := a.signingIn(ctx, &proof); err != nil {
+		return nil, err
+	}
+	s, err := a.Sessions.Open(ctx, proof)
+	if err == nil && !s.Pending && proof.Renewal == "" {
+		a.Logger.Info("signed in", "person", s.Person.Name, "session", s.ID, "from", callOf(ctx).from.Addr)
+	}
+	return unstored(s, err)
+}
+
+// signingIn decodes the body, if one is wanted, of a request that needs sessions.
+func (a *api) signingIn(ctx context.Context, body any) error {
+	if body != nil {
+		if err := decode(callOf(ctx).body, body); err != nil {
+			return err
+		}
+	}
+	if a.Sessions == nil || !a.ACLEnabled {
+		return starling.Advise(fmt.Errorf("%w: this server runs without sessions", starling.ErrConflict), "go on without signing in")
+	}
+	return nil
+}
+
+func unstored[T any](body T, err error) (*secret[T], error) {
+	if err != nil {
+		return nil, err
+	}
+	return &secret[T]{"no-store", body}, nil
+}

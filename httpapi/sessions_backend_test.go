@@ -1,0 +1,9 @@
+package httpapi
+
+import (
+	"context"
+
+	"github.com/starlingdeploy/starling"
+)
+
+func (b *backend) EndSessions(context.Context, string, starling.SessionChoice) error { return nil }

@@ -1,0 +1,142 @@
+package process
+
+import (
+	"crypto/x509"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/signin"
+)
+
+const signInBlock = "server.sign_in"
+
+// SignInBlock says whom a server gives sessions.
+type SignInBlock struct {
+	Issuer           string   `hcl:"issuer,optional"`
+	ClientID         string   `hcl:"client_id,optional"`
+	ClientSecretFile string   `hcl:"client_secret_file,optional"`
+	Scopes           []string `hcl:"scopes,optional"`
+	NameClaim        string   `hcl:"name_claim,optional"`
+	GroupsClaim      string   `hcl:"groups_claim,optional"`
+	CA               string   `hcl:"ca,optional"`
+	TTL              string   `hcl:"ttl,optional"`
+	MaxAge           string   `hcl:"max_age,optional"`
+
+	CI []CIBlock `hcl:"ci,block"`
+}
+
+// CIBlock is a signin.CI.
+type CIBlock struct {
+	Name         string   `hcl:"name,label"`
+	Kind         string   `hcl:"kind,optional"`
+	Issuer       string   `hcl:"issuer,optional"`
+	Audience     string   `hcl:"audience"`
+	OwnerID      string   `hcl:"owner_id,optional"`
+	Repositories []string `hcl:"repositories"`
+	Branches     []string `hcl:"branches"`
+}
+
+// signInFields can all change while a server runs.
+func signInFields() []string {
+	names := []string{"issuer", "client_id", "client_secret_file", "scopes", "name_claim", "groups_claim", "ca", "ttl", "max_age", "ci"}
+	for i := range names {
+		names[i] = signInBlock + "." + names[i]
+	}
+	return names
+}
+
+type signInSettings struct {
+	trust              signin.Trust // without what is in files
+	secretFile, caFile string
+}
+
+func (b *SignInBlock) read() (s signInSettings, err error) {
+	if b == nil {
+		return s, nil
+	}
+	s.secretFile, s.caFile = b.ClientSecretFile, b.CA
+	t := &s.trust
+	if t.TTL, err = sessionTime("ttl", b.TTL, signin.DefaultTTL, time.Second, signin.MaxTTL); err != nil {
+		return s, err
+	}
+	if t.MaxAge, err = sessionTime("max_age", b.MaxAge, signin.DefaultMaxAge, t.TTL, starling.MaxSessionAge); err != nil {
+		return s, err
+	}
+	if b.Issuer+b.ClientID+b.ClientSecretFile != "" || len(b.CI) == 0 {
+		t.Provider = &signin.Provider{Issuer: b.Issuer, ClientID: b.ClientID, Scopes: b.Scopes, NameClaim: b.NameClaim, GroupsClaim: b.GroupsClaim}
+		if err := t.Provider.Finish(signInBlock); err != nil {
+			return s, err
+		}
+	}
+	for _, block := range b.CI {
+		ci, field := signin.CI(block), signInBlock+".ci."+block.Name
+		if slices.ContainsFunc(t.CI, func(o signin.CI) bool { return o.Name == ci.Name }) {
+			return s, starling.Invalidf(field, "is there twice: give one another name, and a kind")
+		}
+		if err := ci.Finish(field); err != nil {
+			return s, err
+		}
+		t.CI = append(t.CI, ci)
+	}
+	return s, nil
+}
+
+func sessionTime(field, text string, usual, least, most time.Duration) (time.Duration, error) {
+	if text == "" {
+		return usual, nil
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil || d < least || d > most {
+		return 0, starling.Invalidf(signInBlock+"."+field, "%q: want a time within %s and %s", text, least, most)
+	}
+	return d, nil
+}
+
+// load completes the trust by its files.
+func (s *signInSettings) load() (signin.Trust, error) {
+	t := s.trust
+	if s.secretFile != "" {
+		b, err := os.ReadFile(s.secretFile)
+		if err != nil {
+			return t, ofField(signInBlock+".client_secret_file", err)
+		}
+		t.Provider = new(*t.Provider)
+		if t.Provider.ClientSecret = strings.TrimSpace(string(b)); t.Provider.ClientSecret == "" {
+			return t, starling.Invalidf(signInBlock+".client_secret_file", "%s is empty: put the secret into it, or name no file", s.secretFile)
+		}
+	}
+	if s.caFile != "" {
+		b, err := os.ReadFile(s.caFile)
+		if err == nil {
+			t.Roots, err = x509.SystemCertPool()
+		}
+		if err != nil {
+			return t, ofField(signInBlock+".ca", err)
+		}
+		if !t.Roots.AppendCertsFromPEM(b) {
+			return t, starling.Invalidf(signInBlock+".ca", "%s holds no certificate: want PEM", s.caFile)
+		}
+	}
+	return t, nil
+}
+
+// sessions returns this server's, which follow its agent file.
+func (p *Process) sessions(fsm *raftfsm.FSM) (*signin.Sessions, error) {
+	sessions := signin.New(signin.Config{
+		Credentials: p.Credentials, Now: time.Now, Logger: p.log.With("part", "sign-in"),
+		Ended: func(t *starling.Token) bool { return fsm.View().SignedOut(t) },
+	})
+	take := func(s *settings) error {
+		t, err := s.server.signIn.load()
+		if err == nil {
+			sessions.Believe(t)
+		}
+		return err
+	}
+	p.onReload(take, signInFields()...)
+	return sessions, take(p.cfg)
+}

@@ -1,0 +1,92 @@
+package raftfsm
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// TypeSignOut ends the sessions that its starling.SessionChoice names.
+const TypeSignOut Type = "session.end"
+
+// MaxSignOutsPerRegion bounds those of single sessions, and apart from them those of persons: however many sign themselves
+// out, an operator can still end somebody's sessions.
+const MaxSignOutsPerRegion = 20_000
+
+const (
+	tableSignOuts = "sign_outs"
+	signOutKept   = starling.MaxSessionAge + time.Hour // by then no clock takes its sessions for valid
+)
+
+func signOutTables(s map[string]*tableSchema) {
+	table(s, tableSignOuts, func(r *row[starling.SignOut]) []byte { return signOutKey(r.rec) },
+		map[string]index[starling.SignOut]{byMod: modKey[starling.SignOut]})
+}
+
+func choiceKey(c starling.SessionChoice) []byte {
+	return digKey(starling.DigestOf([]byte(c.ID + " " + c.Person)))
+}
+
+func signOutKey(o *starling.SignOut) []byte {
+	return append(choiceKey(o.SessionChoice), strKey(o.Region)...)
+}
+
+// SignedOut reports whether any region is known to have ended a session.
+func (v View) SignedOut(session *starling.Token) bool {
+	for range scan[starling.SignOut](v.reader, tableSignOuts, byID, choiceKey(starling.SessionChoice{ID: session.ID})) {
+		return true
+	}
+	for r := range scan[starling.SignOut](v.reader, tableSignOuts, byID, choiceKey(starling.SessionChoice{Person: session.Person.Name})) {
+		if !session.CreatedAt.After(r.rec.At) {
+			return true
+		}
+	}
+	return false
+}
+
+func (t *tx) signOut(c *starling.SessionChoice) (Result, error) {
+	if err := c.Check(); err != nil {
+		return Result{}, err
+	}
+	t.pruneSignOuts()
+	alike := 0
+	for r := range scan[starling.SignOut](t.reader, tableSignOuts, byID, nil) {
+		if r.rec.Region == t.region && (r.rec.ID == "") == (c.ID == "") && r.rec.SessionChoice != *c {
+			alike++
+		}
+	}
+	if alike >= MaxSignOutsPerRegion {
+		return Result{}, fmt.Errorf("%w: %d were ended within a week: end all sessions of the person, or ask another region", starling.ErrConflict, alike)
+	}
+	t.putSignOut(&starling.SignOut{SessionChoice: *c, Region: t.region, At: t.now})
+	t.emit(starling.Event{Type: starling.EventTokenRevoked, Detail: c.ID + c.Person})
+	return Result{}, nil
+}
+
+func (t *tx) putSignOut(o *starling.SignOut) {
+	old := get[starling.SignOut](t.reader, tableSignOuts, byID, signOutKey(o))
+	if old == nil || !o.At.Before(old.rec.At) { // a region that was restored takes nothing back
+		put(t, tableSignOuts, old, &row[starling.SignOut]{rec: o, mod: t.modOf(o.Region)})
+	}
+}
+
+func (t *tx) pruneSignOuts() {
+	for _, r := range collect(scan[starling.SignOut](t.reader, tableSignOuts, byID, nil)) {
+		if t.now.Sub(r.rec.At) > signOutKept {
+			drop(t, tableSignOuts, r)
+		}
+	}
+}
+
+func (t *tx) mirrorSignOuts(from string, all []*starling.SignOut) {
+	if len(all) == 0 {
+		return
+	}
+	for _, o := range all {
+		if o != nil && o.Region == from && o.Check() == nil {
+			t.putSignOut(o)
+		}
+	}
+	t.pruneSignOuts()
+}

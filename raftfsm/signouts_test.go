@@ -1,0 +1,47 @@
+package raftfsm
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+)
+
+func TestSignOuts(t *testing.T) {
+	east, west, _ := released(t, 0)
+	began := east.fsm.View().meta.Clock
+	out := func(f *FSM, id, name string, later time.Duration) bool {
+		return f.View().SignedOut(&starling.Token{ID: id, Person: &starling.Person{Name: name}, CreatedAt: began.Add(later)})
+	}
+	east.must(east.cmd(TypeSignOut, starling.SessionChoice{ID: "s-1"}))
+	east.must(east.cmd(TypeSignOut, starling.SessionChoice{Person: "bob"}))
+	exchange(east, west)
+	for i, f := range []*FSM{east.fsm, west.fsm, restored(t, west.fsm)} {
+		if !out(f, "s-1", "ada", 0) || out(f, "s-12", "ada", 0) || !out(f, "s-2", "bob", 0) || out(f, "s-2", "bob", time.Minute) || out(f, "s-2", "s-1", 0) {
+			t.Errorf("state %d ends other sessions than were named", i)
+		}
+		if f.View().Level() != LevelAccess {
+			t.Errorf("state %d is of level %d: an older program would forget them", i, f.View().Level())
+		}
+	}
+
+	x := begin(east.fsm.View().txn.db, "east", east.fsm.limits, east.index+1)
+	defer x.txn.abort()
+	x.now = began
+	for i := range MaxSignOutsPerRegion {
+		x.putSignOut(&starling.SignOut{SessionChoice: starling.SessionChoice{ID: fmt.Sprint("s-", i)}, Region: "east", At: began})
+	}
+	try := func(c starling.SessionChoice, want error) {
+		t.Helper()
+		if _, err := x.signOut(&c); !errors.Is(err, want) {
+			t.Errorf("%+v: %v, want %v", c, err, want)
+		}
+	}
+	x.now = began.Add(starling.MaxSessionAge)
+	try(starling.SessionChoice{ID: "s-more"}, starling.ErrConflict)
+	try(starling.SessionChoice{Person: "eve"}, nil)
+	x.now = x.now.Add(2 * time.Hour)
+	try(starling.SessionChoice{ID: "s-more"}, nil)
+}

@@ -1,0 +1,121 @@
+package signin
+
+import (
+	"cmp"
+	"crypto/x509"
+	"log/slog"
+	"net"
+	"net/url"
+	"path"
+	"strings"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pki"
+)
+
+// Bounds and defaults.
+const (
+	DefaultTTL    = 15 * time.Minute
+	MaxTTL        = time.Hour
+	DefaultMaxAge = 12 * time.Hour
+
+	maxSkew         = time.Minute // between an issuer's clock and a server's
+	askWithin       = 10 * time.Second
+	rediscoverEvery = time.Hour // so long a key counts that its issuer has withdrawn
+	maxIssuerConns  = 16
+	maxAnswerBytes  = 1 << 20 // of an issuer
+	maxPassBytes    = 32 << 10
+)
+
+// Config is what Sessions stands on.
+type Config struct {
+	Credentials func() *pki.Credentials    // of this server, as they are now
+	Ended       func(*starling.Token) bool // whether a session was signed out or revoked
+	Now         func() time.Time
+	Logger      *slog.Logger
+}
+
+// Trust says whom a server believes.
+type Trust struct {
+	Provider *Provider // nil: people cannot sign in
+	CI       []CI
+	Roots    *x509.CertPool // behind the issuers' certificates; nil: the system's
+	TTL      time.Duration  // of a session's secret
+	MaxAge   time.Duration  // of a session
+}
+
+// Provider is the company's identity provider.
+type Provider struct {
+	Issuer                 string
+	ClientID, ClientSecret string   // no secret: a public client
+	Scopes                 []string // beside openid
+	NameClaim, GroupsClaim string
+}
+
+// Finish fills in defaults and checks the rest. Errors name fields below block.
+func (p *Provider) Finish(block string) error {
+	p.NameClaim, p.GroupsClaim = cmp.Or(p.NameClaim, "email"), cmp.Or(p.GroupsClaim, "groups")
+	if p.Scopes == nil {
+		p.Scopes = []string{"email", "profile", "offline_access"}
+	}
+	if p.ClientID == "" {
+		return starling.WithHint(block+".client_id", "register Starling with the provider, which then shows it", "is missing")
+	}
+	return checkURL(block+".issuer", p.Issuer)
+}
+
+// CI says which jobs of one CI system are believed.
+type CI struct {
+	Name                   string
+	Kind                   string // github or gitlab; empty: Name
+	Issuer, Audience       string
+	OwnerID                string   // empty: any that has the repository's name
+	Repositories, Branches []string // patterns of path.Match
+}
+
+// Finish fills in defaults and checks the rest. Errors name fields below block.
+func (c *CI) Finish(block string) error {
+	if err := starling.CheckName(block, c.Name); err != nil {
+		return err
+	}
+	switch c.Kind = cmp.Or(c.Kind, c.Name); c.Kind {
+	case kindGitHub:
+		c.Issuer = cmp.Or(c.Issuer, "https://token.actions.githubusercontent.com")
+	case kindGitLab:
+		c.Issuer = cmp.Or(c.Issuer, "https://gitlab.com")
+	default:
+		return starling.Invalidf(block+".kind", "%q: use github or gitlab", c.Kind)
+	}
+	if c.Audience == "" {
+		return starling.WithHint(block+".audience", "take a text that no other service uses, such as this cluster's address", "is empty")
+	}
+	for _, r := range c.Repositories {
+		if owner, _, ok := strings.Cut(r, "/"); !ok || strings.ContainsAny(owner, `*?[\`) {
+			return starling.WithHint(block+".repositories", "write the owner out, as in acme/*: anybody can make a repository", "%q names no owner", r)
+		}
+	}
+	return cmp.Or(checkPatterns(block+".repositories", c.Repositories), checkPatterns(block+".branches", c.Branches), checkURL(block+".issuer", c.Issuer))
+}
+
+func checkPatterns(field string, patterns []string) error {
+	if len(patterns) == 0 {
+		return starling.Invalidf(field, "is empty: name one at least")
+	}
+	for _, p := range patterns {
+		if _, err := path.Match(p, ""); err != nil {
+			return starling.Invalidf(field, "%q: want a name, in which * stands for anything but a slash", p)
+		}
+	}
+	return nil
+}
+
+// checkURL refuses an address on the way to which others could read or change something.
+func checkURL(field, text string) error {
+	u, err := url.Parse(text)
+	if err == nil && u.Host != "" && u.User == nil &&
+		(u.Scheme == "https" || u.Scheme == "http" && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback())) {
+		return nil
+	}
+	return starling.WithHint(field, "begin it with https://; plain HTTP is for loopback only", "%.200q is no secure address", text)
+}

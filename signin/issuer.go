@@ -1,0 +1,115 @@
+package signin
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/coreos/go-oidc/v3/oidc"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// issuer signs ID tokens. It is first asked when somebody signs in: a server starts without it.
+type issuer struct {
+	url   string
+	http  *http.Client
+	now   func() time.Time
+	known atomic.Pointer[discovered]
+}
+
+// discovered is what an issuer has said of itself.
+type discovered struct {
+	provider *oidc.Provider
+	at       time.Time
+
+	Revocation  string   `json:"revocation_endpoint"`
+	AuthMethods []string `json:"token_endpoint_auth_methods_supported"`
+}
+
+// guarded sends nothing in the clear and bounds what comes back.
+type guarded struct{ next http.RoundTripper }
+
+// RoundTrip implements http.RoundTripper.
+func (g guarded) RoundTrip(req *http.Request) (*http.Response, error) {
+	if err := checkURL("endpoint", req.URL.String()); err != nil {
+		return nil, err
+	}
+	res, err := g.next.RoundTrip(req)
+	if err == nil {
+		res.Body = http.MaxBytesReader(nil, res.Body, maxAnswerBytes)
+	}
+	return res, err
+}
+
+func newHTTP(roots *x509.CertPool) *http.Client {
+	return &http.Client{Timeout: askWithin, Transport: guarded{&http.Transport{
+		Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
+		MaxConnsPerHost: maxIssuerConns, DisableKeepAlives: true, // a question in a second at most, and nothing to close
+	}}}
+}
+
+func (i *issuer) discover(ctx context.Context) (*discovered, error) {
+	if d := i.known.Load(); d != nil && i.now().Sub(d.at) < rediscoverEvery {
+		return d, nil
+	}
+	p, err := oidc.NewProvider(oidc.ClientContext(ctx, i.http), i.url)
+	if err != nil {
+		return nil, i.away(err)
+	}
+	d := &discovered{provider: p, at: i.now()}
+	if err := p.Claims(d); err != nil {
+		return nil, i.away(err)
+	}
+	i.known.Store(d)
+	return d, nil
+}
+
+// away is the error of an issuer that has said neither yes nor no.
+func (i *issuer) away(err error) error {
+	return starling.Advise(fmt.Errorf("%w: the identity provider %s: %.300s", starling.ErrUnavailable, i.url, err.Error()),
+		"try again; if it lasts, an operator should check server.sign_in, and that the servers reach the provider")
+}
+
+// verify checks an ID token's signature, issuer, audience and times.
+func (i *issuer) verify(ctx context.Context, raw, audience string) (*oidc.IDToken, error) {
+	d, err := i.discover(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// The library allows no skew at a token's end and five minutes at its beginning.
+	t, err := d.provider.Verifier(&oidc.Config{ClientID: audience, SkipExpiryCheck: true}).Verify(ctx, raw)
+	if err != nil {
+		if strings.HasPrefix(err.Error(), "failed to verify signature: fetching keys") { // it has no type
+			return nil, i.away(err)
+		}
+		return nil, refusedf("the ID token is not believed: %.300s", err)
+	}
+	var more struct {
+		NotBefore float64 `json:"nbf"`
+	}
+	if err := t.Claims(&more); err != nil {
+		return nil, refusedf("the ID token is not believed: %.300s", err)
+	}
+	switch now := i.now(); {
+	case t.Subject == "":
+		return nil, refusedf("the ID token has no subject")
+	case !now.Before(t.Expiry.Add(maxSkew)):
+		return nil, refusedf("the ID token expired at %s, and this server's clock says %s", stamp(t.Expiry), stamp(now))
+	case t.IssuedAt.After(now.Add(maxSkew)), more.NotBefore > float64(now.Add(maxSkew).Unix()):
+		return nil, refusedf("the ID token is not valid yet: it was issued at %s, and this server's clock says %s", stamp(t.IssuedAt), stamp(now))
+	}
+	return t, nil
+}
+
+func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+func refusedf(format string, args ...any) error {
+	return starling.Advise(fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), starling.ErrForbidden),
+		"people sign in again with starling login; whom the servers believe stands in their server.sign_in")
+}

@@ -1,0 +1,118 @@
+package signin
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/starlingdeploy/starling"
+)
+
+const (
+	kindGitHub = "github"
+	kindGitLab = "gitlab"
+
+	jobPrefix = "ci:" // begins the names and groups of jobs, and of nobody else
+)
+
+// jobClaims is what a CI system says of a job.
+type jobClaims struct {
+	Issuer  string `json:"iss"`
+	Ref     string `json:"ref"`
+	RefType string `json:"ref_type"`
+
+	// GitHub Actions.
+	Repository string `json:"repository"`
+	OwnerID    string `json:"repository_owner_id"`
+	Event      string `json:"event_name"`
+
+	// GitLab CI.
+	Project     string `json:"project_path"`
+	NamespaceID string `json:"namespace_id"`
+	RefPath     string `json:"ref_path"`
+	Source      string `json:"pipeline_source"`
+}
+
+// claimedIssuer reads who a token says has signed it. That only chooses among the issuers that are configured.
+func claimedIssuer(raw string) string {
+	_, rest, _ := strings.Cut(raw, ".")
+	payload, _, _ := strings.Cut(rest, ".")
+	var c jobClaims
+	if b, err := base64.RawURLEncoding.DecodeString(payload); err != nil || json.Unmarshal(b, &c) != nil {
+		return ""
+	}
+	return c.Issuer
+}
+
+// job returns the session of a job's ID token, by the first CI that believes it.
+func (t *trusted) job(ctx context.Context, raw string) (*pass, error) {
+	claimed := claimedIssuer(raw)
+	var refusals []error
+	for _, ci := range t.CI {
+		if ci.Issuer != claimed {
+			continue
+		}
+		p, err := ci.session(ctx, t.issuers[ci.Issuer], raw)
+		if !errors.Is(err, starling.ErrForbidden) {
+			return p, err
+		}
+		refusals = append(refusals, err)
+	}
+	if len(refusals) == 0 {
+		return nil, refusedf("no CI with the issuer %.200q is believed", claimed)
+	}
+	return nil, errors.Join(refusals...)
+}
+
+// session gives the same token the same session, so that one that was revoked cannot be had again.
+func (ci *CI) session(ctx context.Context, i *issuer, raw string) (*pass, error) {
+	id, err := i.verify(ctx, raw, ci.Audience)
+	if err != nil {
+		return nil, err
+	}
+	var signed json.RawMessage
+	var claims jobClaims
+	if err := errors.Join(id.Claims(&signed), id.Claims(&claims)); err != nil {
+		return nil, refusedf("the ID token is not one of %s: %.200s", ci.Kind, err)
+	}
+	who, err := ci.person(&claims)
+	if err != nil {
+		return nil, err
+	}
+	return &pass{ID: sessionID(string(signed)), Person: who, Began: id.IssuedAt.UTC(), Expires: id.Expiry.Add(maxSkew)}, nil
+}
+
+// person names a job that runs for a branch. The events are listed because others, such as pull_request_target, name a
+// branch although a stranger has caused them.
+func (ci *CI) person(c *jobClaims) (who starling.Person, err error) {
+	repo, owner, ref, event, events := c.Repository, c.OwnerID, c.Ref, c.Event, []string{"push", "workflow_dispatch", "schedule"}
+	if ci.Kind == kindGitLab {
+		repo, owner, ref, event, events = c.Project, c.NamespaceID, c.RefPath, c.Source, []string{"push", "web", "schedule", "api"}
+	}
+	branch, isBranch := strings.CutPrefix(ref, "refs/heads/")
+	switch {
+	case !matches(ci.Repositories, repo) || strings.Contains(repo, ":"):
+		return who, refusedf("ci %s does not believe the repository %.200q", ci.Name, repo)
+	case ci.OwnerID != "" && owner != ci.OwnerID:
+		return who, refusedf("ci %s does not believe the owner with the ID %.40q", ci.Name, owner)
+	case !isBranch || c.RefType != "branch":
+		return who, refusedf("%.200q is no branch", ref)
+	case !slices.Contains(events, event):
+		return who, refusedf("a job for %.40q is not one of a branch: those are for %s", event, strings.Join(events, ", "))
+	case !matches(ci.Branches, branch):
+		return who, refusedf("ci %s does not believe the branch %.200q", ci.Name, branch)
+	}
+	system := jobPrefix + ci.Name
+	return starling.Person{Name: system + ":" + repo + ":" + branch, Groups: []string{system, system + ":" + repo}}, nil
+}
+
+func matches(patterns []string, name string) bool {
+	return slices.ContainsFunc(patterns, func(p string) bool {
+		ok, err := path.Match(p, name)
+		return ok && err == nil
+	})
+}

@@ -1,0 +1,85 @@
+package signin
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// renewalPrefix begins what renews a session. The prefix is signed, so that neither kind passes for the other.
+const renewalPrefix = "str_"
+
+const passContext = "starling/1 session "
+
+// pass is what a server says of a session. Its text is a prefix, then in base64 and apart by dots its JSON, the signature, and
+// the server's certificates.
+type pass struct {
+	ID      string          `json:"id"`
+	Person  starling.Person `json:"person"`
+	Began   time.Time       `json:"began"`
+	Expires time.Time       `json:"expires"`
+
+	// Of a renewal.
+	Issuer  string `json:"issuer,omitempty"`
+	Subject string `json:"subject,omitempty"`
+	Refresh string `json:"refresh,omitempty"`
+
+	region string // of the signer
+}
+
+func (p *pass) token() *starling.Token {
+	return &starling.Token{ID: p.ID, Name: p.Person.Name, Region: p.region, CreatedAt: p.Began, ExpiresAt: p.Expires, Person: &p.Person}
+}
+
+func (s *Sessions) write(prefix string, p *pass) (string, error) {
+	text, err := json.Marshal(p)
+	if err != nil {
+		return "", fmt.Errorf("sign a session: %w", err)
+	}
+	creds := s.cfg.Credentials()
+	var parts []string
+	for _, b := range append([][]byte{text, creds.SignText(passContext+prefix, text)}, creds.Chain()...) {
+		parts = append(parts, base64.RawURLEncoding.EncodeToString(b))
+	}
+	out := prefix + strings.Join(parts, ".")
+	if len(out) > maxPassBytes {
+		return "", refusedf("a session with %d groups is longer than %d bytes: have the provider name only those that rules use", len(p.Person.Groups), maxPassBytes)
+	}
+	return out, nil
+}
+
+// read returns what a server of this cluster has signed, if it still holds.
+func (s *Sessions) read(prefix, text string) (*pass, error) {
+	rest, ok := strings.CutPrefix(text, prefix)
+	if !ok || len(text) > maxPassBytes || strings.Count(rest, ".") < 2 {
+		return nil, refusedf("this is no session")
+	}
+	var parts [][]byte
+	for part := range strings.SplitSeq(rest, ".") {
+		b, err := base64.RawURLEncoding.DecodeString(part)
+		if err != nil {
+			return nil, refusedf("this is no session")
+		}
+		parts = append(parts, b)
+	}
+	now := s.cfg.Now()
+	signer, err := s.cfg.Credentials().VerifyText(passContext+prefix, parts[0], parts[1], parts[2:], now)
+	p := &pass{region: signer.Region}
+	switch {
+	case err != nil:
+		return nil, refusedf("no server of this cluster has signed the session (%.200s)", err)
+	case !signer.Has(starling.RoleServer):
+		return nil, refusedf("%s has signed the session, and is no server", signer.Name)
+	case json.Unmarshal(parts[0], p) != nil:
+		return nil, refusedf("this is no session")
+	case !now.Before(p.Expires):
+		return nil, refusedf("session %s has expired", p.ID)
+	case s.cfg.Ended(p.token()):
+		return nil, refusedf("session %s was ended", p.ID)
+	}
+	return p, nil
+}

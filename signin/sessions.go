@@ -1,0 +1,156 @@
+package signin
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+	"unicode"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// Sessions begins, renews and recognizes sessions. Refusals wrap starling.ErrForbidden, an issuer's silence
+// starling.ErrUnavailable. Safe for concurrent use.
+type Sessions struct {
+	cfg   Config
+	trust atomic.Pointer[trusted]
+}
+
+type trusted struct {
+	Trust
+	issuers map[string]*issuer // by URL
+}
+
+// New returns Sessions that recognize those of other servers, and begin none before Believe.
+func New(cfg Config) *Sessions {
+	s := &Sessions{cfg: cfg}
+	s.Believe(Trust{})
+	return s
+}
+
+// Believe puts t, whose parts are finished, in force for all sign-ins and renewals to come.
+func (s *Sessions) Believe(t Trust) {
+	issuers, client := map[string]*issuer{}, newHTTP(t.Roots)
+	add := func(url string) { issuers[url] = &issuer{url: url, http: client, now: s.cfg.Now} }
+	if t.Provider != nil {
+		add(t.Provider.Issuer)
+	}
+	for _, c := range t.CI {
+		add(c.Issuer)
+	}
+	s.trust.Store(&trusted{t, issuers})
+}
+
+// Offer says how people sign in.
+func (s *Sessions) Offer() starling.SignInOffer {
+	if p := s.trust.Load().Provider; p != nil {
+		return starling.SignInOffer{Issuer: p.Issuer}
+	}
+	return starling.SignInOffer{}
+}
+
+// Authenticate returns the token of a live session: it has a Person and no role. It asks nobody.
+func (s *Sessions) Authenticate(secret string) (*starling.Token, error) {
+	p, err := s.read(starling.SessionSecretPrefix, secret)
+	if err != nil {
+		return nil, err
+	}
+	return p.token(), nil
+}
+
+// Open begins or renews a session.
+func (s *Sessions) Open(ctx context.Context, proof starling.SessionProof) (*starling.Session, error) {
+	given := slices.DeleteFunc([]string{proof.Code, proof.DeviceCode, proof.Renewal, proof.IDToken}, func(p string) bool { return p == "" })
+	if len(given) != 1 {
+		return nil, starling.WithHint("body", "send exactly one of code, device_code, renewal and id_token", "has %d proofs", len(given))
+	}
+	t := s.trust.Load()
+	if proof.IDToken != "" {
+		p, err := t.job(ctx, proof.IDToken)
+		if err != nil {
+			return nil, err
+		}
+		return s.issue(t, p)
+	}
+	c, err := t.client(ctx)
+	if err != nil {
+		return nil, err
+	}
+	now := s.cfg.Now().UTC()
+	p := &pass{ID: sessionID(rand.Text()), Began: now, Expires: now.Add(t.MaxAge)}
+	switch {
+	case proof.Code != "":
+		err = c.redeemCode(ctx, proof, p)
+	case proof.DeviceCode != "":
+		var pending *starling.Session
+		if pending, err = c.redeemDevice(ctx, proof.DeviceCode, p); pending != nil {
+			return pending, nil
+		}
+	default:
+		if p, err = s.read(renewalPrefix, proof.Renewal); err == nil {
+			err = c.renew(ctx, p)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s.issue(t, p)
+}
+
+// issue signs a session that lasts until p.Expires at most.
+func (s *Sessions) issue(t *trusted, p *pass) (*starling.Session, error) {
+	now, name := s.cfg.Now(), p.Person.Name
+	left := min(t.TTL, p.Expires.Sub(now), p.Began.Add(t.MaxAge).Sub(now)).Truncate(time.Millisecond)
+	switch {
+	case len(name) > starling.MaxPersonNameBytes || strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) }):
+		return nil, refusedf("the name %.80q is not of %d printable bytes at most", name, starling.MaxPersonNameBytes)
+	case left <= 0:
+		return nil, refusedf("session %s has expired", p.ID)
+	case s.cfg.Ended(p.token()):
+		return nil, refusedf("session %s was ended", p.ID)
+	}
+	secret, err := s.write(starling.SessionSecretPrefix, &pass{ID: p.ID, Person: p.Person, Began: p.Began, Expires: now.Add(left).UTC()})
+	if err != nil {
+		return nil, err
+	}
+	out := &starling.Session{ID: p.ID, Person: p.Person, Secret: secret, ExpiresIn: starling.Duration(left)}
+	if p.Refresh != "" {
+		p.Person.Groups = nil // the provider is asked for them anew
+		if out.Renewal, err = s.write(renewalPrefix, p); err != nil {
+			return nil, err
+		}
+	}
+	return out, nil
+}
+
+// Close has end record the end of the session whose secret or renewal is shown. Then it hands the refresh token back to the provider.
+func (s *Sessions) Close(ctx context.Context, shown string, end func(*starling.Token) error) error {
+	prefix := starling.SessionSecretPrefix
+	if strings.HasPrefix(shown, renewalPrefix) {
+		prefix = renewalPrefix
+	}
+	p, err := s.read(prefix, shown)
+	if err != nil {
+		return err
+	}
+	if err := end(p.token()); err != nil || p.Refresh == "" {
+		return err
+	}
+	c, err := s.trust.Load().client(ctx)
+	if err == nil {
+		err = c.revoke(ctx, p)
+	}
+	if err != nil {
+		s.cfg.Logger.Warn("a session has ended, but its refresh token was not revoked at the provider", "session", p.ID, "error", err)
+	}
+	return nil
+}
+
+func sessionID(unique string) string {
+	d := starling.DigestOf([]byte(unique))
+	return fmt.Sprintf("%s%x", starling.SessionIDPrefix, d[:10])
+}

@@ -1,0 +1,92 @@
+package signintest
+
+import (
+	"crypto/rand"
+	"crypto/rsa"
+	"encoding/json"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+)
+
+// What jobs have, unless a test says otherwise.
+const (
+	Audience    = "https://starling.example"
+	RunnerToken = "the-runners-token" // for /runner, which answers as ACTIONS_ID_TOKEN_REQUEST_URL does
+)
+
+// CI is an issuer whose tokens have the claims of GitHub Actions or GitLab CI.
+type CI struct {
+	*httptest.Server
+	key *rsa.PrivateKey
+}
+
+// NewCI starts one; the caller closes it.
+func NewCI() (*CI, error) {
+	key, err := rsa.GenerateKey(rand.Reader, 2048)
+	if err != nil {
+		return nil, err
+	}
+	c := &CI{key: key}
+	c.Server = httptest.NewUnstartedServer(http.HandlerFunc(c.serve))
+	c.Start()
+	return c, nil
+}
+
+func (c *CI) serve(w http.ResponseWriter, r *http.Request) {
+	var answer any = map[string]string{"issuer": c.URL, "jwks_uri": c.URL + "/keys"}
+	switch r.URL.Path {
+	case "/keys":
+		answer = jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: c.key.Public(), KeyID: "ci", Algorithm: "RS256", Use: "sig"}}}
+	case "/runner":
+		token, err := c.GitHub(map[string]any{"aud": r.FormValue("audience")})
+		if err != nil || r.Header.Get("Authorization") != "Bearer "+RunnerToken {
+			http.Error(w, "no token", http.StatusForbidden)
+			return
+		}
+		answer = map[string]string{"value": token}
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(answer) // the caller is gone: nobody is left to tell
+}
+
+// GitHub returns the token of a push to main of acme/shop, but for some claims.
+func (c *CI) GitHub(but map[string]any) (string, error) {
+	return c.token(but, map[string]any{
+		"sub": "repo:acme/shop:ref:refs/heads/main", "repository": "acme/shop", "repository_owner_id": "4711", "ref": "refs/heads/main", "event_name": "push",
+	})
+}
+
+// GitLab is GitHub for GitLab CI.
+func (c *CI) GitLab(but map[string]any) (string, error) {
+	return c.token(but, map[string]any{
+		"sub": "project_path:acme/shop:ref_type:branch:ref:main", "project_path": "acme/shop", "namespace_id": "4711",
+		"ref": "main", "ref_path": "refs/heads/main", "pipeline_source": "push",
+	})
+}
+
+func (c *CI) token(but, claims map[string]any) (string, error) {
+	now := time.Now().Unix()
+	maps.Copy(claims, map[string]any{"iss": c.URL, "aud": Audience, "iat": now, "nbf": now, "exp": now + 300, "jti": rand.Text(), "ref_type": "branch"})
+	maps.Copy(claims, but)
+	return sign(c.key, "ci", claims)
+}
+
+func sign(key any, id string, claims map[string]any) (string, error) {
+	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.RS256, Key: jose.JSONWebKey{Key: key, KeyID: id}}, nil)
+	if err != nil {
+		return "", err
+	}
+	payload, err := json.Marshal(claims)
+	if err != nil {
+		return "", err
+	}
+	signed, err := signer.Sign(payload)
+	if err != nil {
+		return "", err
+	}
+	return signed.CompactSerialize()
+}

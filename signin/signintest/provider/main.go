@@ -1,0 +1,27 @@
+// Command provider runs the identity provider for the web page's tests. It prints its issuer, locks each user whose name it
+// reads, and ends with its input.
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"log"
+	"os"
+
+	"github.com/starlingdeploy/starling/signin/signintest"
+)
+
+func main() {
+	p, err := signintest.NewProvider()
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(p.URL)
+	in := bufio.NewScanner(os.Stdin)
+	for in.Scan() {
+		p.Lock(in.Text())
+	}
+	if err := in.Err(); err != nil {
+		log.Fatal(err)
+	}
+}
