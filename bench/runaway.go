@@ -30,6 +30,8 @@ const (
 
 	runawayEngineers = 50   // tokens and apps that the load is spread over
 	runawayMaxOpen   = 1024 // of their requests of a kind; more wait, and that counts
+
+	runawayBurst = 25 * time.Second // in which the script uses up the default burst
 )
 
 // RunawayConfig measures what one script that asks without a pause does to everybody else.
@@ -37,7 +39,7 @@ type RunawayConfig struct {
 	Bin   string        // the starling binary
 	Load  int           // times the usual
 	Loops int           // of the script at once: half submit, half list deployments
-	Phase time.Duration // of each of five
+	Phase time.Duration // of each but the burst
 	Tell  trial.Progress
 }
 
@@ -94,7 +96,11 @@ func (c RunawayConfig) Run(ctx context.Context) (_ *RunawayResult, err error) {
 	phases := []struct {
 		to    *RunawayPhase
 		loops int
-	}{{&res.OnQuiet, 0}, {&res.OnBurst, c.Loops}, {&res.OnRunaway, c.Loops}, {&res.OffQuiet, 0}, {&res.OffRunaway, c.Loops}}
+		span  time.Duration
+	}{
+		{&res.OnQuiet, 0, c.Phase}, {&res.OnBurst, c.Loops, runawayBurst}, {&res.OnRunaway, c.Loops, c.Phase},
+		{&res.OffQuiet, 0, c.Phase}, {&res.OffRunaway, c.Loops, c.Phase},
+	}
 	for i, p := range phases {
 		c.Tell.Tell("measuring", float64(i), float64(len(phases)), "phases")
 		if p.to == &res.OffQuiet {
@@ -102,20 +108,20 @@ func (c RunawayConfig) Run(ctx context.Context) (_ *RunawayResult, err error) {
 				return nil, err
 			}
 		}
-		if *p.to, err = c.measure(ctx, o, p.loops); err != nil {
+		if *p.to, err = c.measure(ctx, o, p.loops, p.span); err != nil {
 			return nil, err
 		}
 	}
 	return res, nil
 }
 
-func (c RunawayConfig) measure(ctx context.Context, o *office, loops int) (p RunawayPhase, err error) {
+func (c RunawayConfig) measure(ctx context.Context, o *office, loops int, span time.Duration) (p RunawayPhase, err error) {
 	g, ctx := errgroup.WithContext(ctx)
 	began := time.Now()
 	var served atomic.Int64
 	for i := range loops {
 		g.Go(func() error {
-			for time.Since(began) < c.Phase {
+			for time.Since(began) < span {
 				if err := o.ask(ctx, runawayEngineers, i%2 == 0); err == nil {
 					served.Add(1)
 				} else if !errors.Is(err, errLimited) { // of which it takes no notice
@@ -126,15 +132,15 @@ func (c RunawayConfig) measure(ctx context.Context, o *office, loops int) (p Run
 		})
 	}
 	g.Go(func() (err error) {
-		p.ReadMS, err = o.work(ctx, c.Phase, float64(c.Load)*usualReadsPerSecond, false)
+		p.ReadMS, err = o.work(ctx, span, float64(c.Load)*usualReadsPerSecond, false)
 		return err
 	})
 	g.Go(func() (err error) {
-		p.SubmitMS, err = o.work(ctx, c.Phase, float64(c.Load)*usualSubmissionsPerSecond, true)
+		p.SubmitMS, err = o.work(ctx, span, float64(c.Load)*usualSubmissionsPerSecond, true)
 		return err
 	})
 	err = g.Wait()
-	p.ScriptPerS = float64(served.Load()) / c.Phase.Seconds()
+	p.ScriptPerS = float64(served.Load()) / span.Seconds()
 	return p, err
 }
 

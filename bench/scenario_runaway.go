@@ -13,7 +13,7 @@ func runawayScenario(env Env) *trial.Scenario {
 	s := trial.New("runaway", "What one runaway script costs other callers, with rate limits and without")
 	s.Params.IntVar(&c.Load, "load", 10, "of the others, in times the usual: 50 reads a second and 495 submissions an hour")
 	s.Params.IntVar(&c.Loops, "loops", 64, "requests that the script has under way")
-	s.Params.DurationVar(&c.Phase, "phase", 10*time.Second, "length of each of the five phases")
+	s.Params.DurationVar(&c.Phase, "phase", 10*time.Second, "length of each phase but that of the script's burst")
 	starlingBinary(s, &c.Bin, env)
 	for _, p := range []struct{ name, when string }{
 		{"on_quiet", "with limits, no script"}, {"on_burst", "with limits, as the script begins"}, {"on_runaway", "with limits, as it goes on"},

@@ -9,6 +9,12 @@ import (
 // maxCallers is how many callers a server remembers. Beyond half of that it may forget those who have been silent longest.
 const maxCallers = 1 << 16
 
+// A burst is spread out: served as fast as it comes, it would hold others up for as long as it lasts.
+const (
+	unpacedRequests  = 100
+	minPacePerSecond = 100 // or twice the rate
+)
+
 // Rates are what one server takes. A rate is in requests a second; 0 is no limit.
 type Rates struct {
 	Reads, Changes               float64 // of one caller
@@ -39,9 +45,10 @@ type usage struct {
 
 // bucket is a leaky bucket. It holds no rate, so that a reload counts for all at once.
 type bucket struct {
-	level     float64 // requests
-	at        time.Time
-	toldUntil time.Time // the caller was told to wait
+	level      float64 // requests
+	at         time.Time
+	toldUntil  time.Time // the caller was told to wait
+	pacedUntil time.Time // when all that were let in would have begun, at the pace
 }
 
 // wait lets the bucket leak, and returns how long it takes until one more request fits.
@@ -52,6 +59,23 @@ func (b *bucket) wait(now time.Time, perSecond float64, burst int) time.Duration
 	}
 	b.level, b.at = max(0, min(b.level, float64(burst))-now.Sub(b.at).Seconds()*perSecond), now
 	return time.Duration(max(0, b.level+1-float64(burst)) / perSecond * float64(time.Second))
+}
+
+// pace returns how long a request that was let in waits for its turn.
+func (b *bucket) pace(now time.Time, perSecond float64) time.Duration {
+	if perSecond == 0 {
+		return 0
+	}
+	each := time.Duration(float64(time.Second) / max(2*perSecond, minPacePerSecond))
+	ahead := max(0, b.pacedUntil.Sub(now)) + each
+	b.pacedUntil = now.Add(ahead)
+	return max(0, ahead-unpacedRequests*each)
+}
+
+// pass lets a request begin after a delay. It calls leave at its end.
+type pass struct {
+	delay time.Duration
+	leave func()
 }
 
 // excess says why a request is one too many.
@@ -87,9 +111,9 @@ func (l *Limiter) usageOf(who counted) *usage {
 	return u
 }
 
-// enter counts a request, which calls leave at its end. One that is refused counts for nothing, so nobody uses up more of an
+// enter counts a request. One that is refused counts for nothing, so nobody uses up more of an
 // address than their own rate.
-func (l *Limiter) enter(who counted, addr string, change bool) (leave func(), refused *excess) {
+func (l *Limiter) enter(who counted, addr string, change bool) (pass, *excess) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now, r := time.Now(), l.rates
@@ -111,15 +135,15 @@ func (l *Limiter) enter(who counted, addr string, change bool) (leave func(), re
 		own.level++
 		shared.level++
 		u.open++
-		return func() {
+		return pass{own.pace(now, ownRate), func() {
 			l.mu.Lock()
 			defer l.mu.Unlock()
 			u.open--
-		}, nil
+		}}, nil
 	}
 	e := &excess{detail: detail, wait: max(ownWait, sharedWait, time.Second), again: now.Before(own.toldUntil), first: now.Sub(own.toldUntil) > time.Minute}
 	own.toldUntil = now.Add(e.wait)
-	return nil, e
+	return pass{}, e
 }
 
 // addressBurst is as many times a caller's burst as the rate is: else one caller could take all of it.

@@ -34,9 +34,14 @@ func (a *api) throttle(r route, w http.ResponseWriter, req *http.Request) (leave
 		return func() {}, true
 	}
 	addr := networkOf(originOf(req).Addr)
-	leave, e := a.Limiter.enter(a.countedAs(r, req, addr), addr, r.method != http.MethodGet && !r.reads)
+	p, e := a.Limiter.enter(a.countedAs(r, req, addr), addr, r.method != http.MethodGet && !r.reads)
 	if e == nil {
-		return leave, true
+		if p.delay > 0 && retry.Sleep(req.Context(), p.delay) != nil {
+			p.leave()
+			writeProblem(w, a.problem(r, req.Context().Err()))
+			return nil, false
+		}
+		return p.leave, true
 	}
 	if e.first {
 		a.Logger.Warn("limiting a caller", "reason", e.detail, "addr", addr, "request", r.id)

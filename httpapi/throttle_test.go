@@ -96,6 +96,17 @@ func TestRatesAreEachCallersOwn(t *testing.T) {
 	})
 }
 
+func TestRatesSpreadABurst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, began := limitedTo(t, DefaultRates()), time.Now()
+		l.gets("script", "GET /v1/apps", unpacedRequests+200, "")
+		l.gets("other", "GET /v1/apps", unpacedRequests, "")
+		if took := time.Since(began); took != time.Second {
+			t.Errorf("took %s, want a second for 200 at twice the rate", took)
+		}
+	})
+}
+
 func TestRatesAreWaitedForByTheClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := client.New(client.Config{Token: "script", HTTP: &http.Client{Transport: limitedTo(t, Rates{Reads: 0.001, Changes: 0.1, Burst: 1})}})
@@ -120,9 +131,9 @@ func TestRatesAreWaitedForByTheClient(t *testing.T) {
 
 func TestRatesBoundStreamsAndMemory(t *testing.T) {
 	l, script := NewLimiter(DefaultRates()), counted{"token", "script"}
-	var leave func()
+	var last pass
 	for i := range DefaultRates().Open {
-		if leave, _ = l.enter(script, "", false); leave == nil {
+		if last, _ = l.enter(script, "", false); last.leave == nil {
 			t.Fatalf("stream %d is refused", i)
 		}
 	}
@@ -136,7 +147,7 @@ func TestRatesBoundStreamsAndMemory(t *testing.T) {
 			}
 		}
 	}
-	leave()
+	last.leave()
 	if _, e := l.enter(script, "", false); e != nil || len(l.recent)+len(l.older) > maxCallers {
 		t.Errorf("%d callers are remembered; refused: %v", len(l.recent)+len(l.older), e)
 	}
