@@ -135,18 +135,27 @@ func GoalsIn(goals []*Goal, region string) []*Goal {
 			told.Deploy.Targets = common
 			out[i] = &told
 		}
-		if d := &g.Deploy; d.Surrounded() || d.User != "" || d.Provenance != nil {
-			needs := needsNewAgent
-			if d.Provenance != nil {
-				needs = needsProvenance
-			}
-			told := *out[i]
-			told.Deploy.Hooks.Pre = append([]string{needs}, d.Hooks.Pre...)
-			told.Deploy.Run = append([]string{needs}, d.Run...) // else what runs may be taken for it
-			out[i] = &told
+		if d := &g.Deploy; d.Provenance != nil {
+			out[i] = out[i].Guarded()
+		} else if d.Surrounded() || d.User != "" {
+			out[i] = out[i].needing(needsNewAgent)
 		}
 	}
 	return out
+}
+
+// Guarded returns the goal in a form that fails on machines if they, or servers on the way, forget its demand for provenance.
+func (g *Goal) Guarded() *Goal {
+	if g.Deploy.Provenance == nil {
+		return g
+	}
+	return g.needing(needsProvenance)
+}
+
+func (g Goal) needing(command string) *Goal {
+	g.Deploy.Hooks.Pre = append([]string{command}, g.Deploy.Hooks.Pre...)
+	g.Deploy.Run = append([]string{command}, g.Deploy.Run...) // else what runs may be taken for it
+	return &g
 }
 
 // needsNewAgent is a command that no machine has. Agents of the version before would run a release without its variables, secrets
@@ -155,12 +164,12 @@ func GoalsIn(goals []*Goal, region string) []*Goal {
 const needsNewAgent = "this machine's agent is too old for variables, secrets, users and processes of apps: upgrade it, and deploy again"
 
 // needsProvenance is the same for a demand that they would ignore.
-const needsProvenance = "this machine's agent is too old to check the provenance that the app demands: upgrade it, and deploy again"
+const needsProvenance = "this machine's agent, or a server of its region, is too old to check the provenance that the app demands: upgrade it, and deploy again"
 
 // Understood returns a machine's goal without what GoalsIn has added for programs that do not understand it.
 func (g Goal) Understood() Goal {
 	for _, argv := range []*[]string{&g.Deploy.Hooks.Pre, &g.Deploy.Run} {
-		if len(*argv) > 0 && ((*argv)[0] == needsNewAgent || (*argv)[0] == needsProvenance) {
+		if len(*argv) > 0 && ((*argv)[0] == needsNewAgent || (*argv)[0] == needsProvenance && g.Deploy.Provenance != nil) {
 			*argv = (*argv)[1:]
 		}
 	}

@@ -180,6 +180,9 @@ func (t *tx) mirrorGoal(from string, g *starling.Goal) {
 		old != nil && (!g.Supersedes(old.rec) || old.rec.Home != from && g.Generation.Epoch == old.rec.Generation.Epoch) {
 		return
 	}
+	if g.Deploy.Provenance != nil {
+		g = new(g.Understood())
+	}
 	put(t, tableGoals, old, &row[starling.Goal]{rec: g})
 }
 
@@ -242,7 +245,7 @@ func (v View) ChangedSince(home string, index uint64) starling.Mirror {
 		changes(v, tableApps, index, func(r *starling.App) { m.Apps = append(m.Apps, r) }),
 		changes(v, tableArtifacts, index, func(r *starling.Artifact) { m.Artifacts = append(m.Artifacts, r) }),
 		changes(v, tableDeployments, index, func(r *starling.Deployment) { m.Deployments = append(m.Deployments, r) }),
-		changes(v, tableGoals, index, func(r *starling.Goal) { m.Goals = append(m.Goals, r) }),
+		changes(v, tableGoals, index, func(r *starling.Goal) { m.Goals = append(m.Goals, r.Guarded()) }),
 		changes(v, tableReleases, index, func(r *starling.Release) { m.Releases = append(m.Releases, r) }),
 		changes(v, tableSignOuts, index, func(r *starling.SignOut) { m.SignOuts = append(m.SignOuts, r) }),
 		changes(v, tableTokens, index, func(r *starling.Token) { m.Tokens = append(m.Tokens, r) }),

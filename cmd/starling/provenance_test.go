@@ -13,16 +13,47 @@ import (
 	"github.com/starlingdeploy/starling/world"
 )
 
+// previousFor returns a program that is the version before for agents whose files match a pattern of the shell, and else this one.
+func previousFor(t *testing.T, pattern string) string {
+	t.Helper()
+	today, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	script := fmt.Sprintf("#!/bin/sh\ncase \"$*\" in %s) exec %q \"$@\";; esac\nexec %q \"$@\"\n", pattern, previousBinary(t), today)
+	file := filepath.Join(t.TempDir(), "starling")
+	// By another process: a file that this one has open while it forks cannot be executed.
+	if out, code := sh(t, `printf %s "$SCRIPT" >"$FILE" && chmod +x "$FILE"`, "SCRIPT="+script, "FILE="+file); code != 0 {
+		t.Fatal(out)
+	}
+	return file
+}
+
+// A demand reaches the machines of another region, and one whose server forgets it runs nothing.
+func TestProvenanceInOtherRegions(t *testing.T) {
+	t.Parallel()
+	c := asProcesses(t, world.Size{Regions: 3, Servers: 1, Together: true, Workers: 1, Machines: 3}, previousFor(t, "*/r3-server-1/*"))
+	api, r := c.apis["r1"], newRepo(t)
+	sha := r.commit(release("v1", true))
+	submit := func(region string) *starling.Deployment {
+		c.apply(api, r.app(region, func(a *starling.App) {
+			a.Deploy.Run, a.Deploy.Health, a.Deploy.Targets = nil, nil, "region == "+region
+			a.Deploy.Provenance = &starling.ProvenanceDemand{Required: true}
+		}))
+		return c.submit(api, starling.Submission{App: region, SHA: sha})
+	}
+	today, before := submit("r2"), submit("r3")
+	c.succeeds(api, today, 1)
+	if d := c.wait(api, before); !strings.Contains(d.Reason, "too old to check the provenance") || current(c.w.Named("r3-machine-1"), "r3") != "" {
+		t.Errorf("%s: %s", d.Phase, d.Reason)
+	}
+}
+
 // The cache and one of two machines are of the version before.
 func TestProvenance(t *testing.T) {
 	t.Parallel()
-	before := previousBinary(t)
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 2, Machines: 2})
+	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 2, Machines: 2}, previousFor(t, "*/r1-cache-1/*|*/r1-machine-2/*"))
 	api, server, machine := c.apis["r1"], c.w.Named("r1-server-1"), c.w.Named("r1-machine-1")
-	c.exchange(before, c.w.Named("r1-cache-1"), c.w.Named("r1-machine-2"))
-	if _, err := c.w.Ready(t.Context()); err != nil {
-		t.Fatal(err)
-	}
 	at, r := "--addr=http://"+server.HTTP, newRepo(t)
 	apply := func(name, targets string, demand *starling.ProvenanceDemand) {
 		c.apply(api, r.app(name, func(a *starling.App) {
