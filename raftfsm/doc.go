@@ -22,6 +22,7 @@
 //     submission to its end. rollback.go, orders.go (stop, start, restart), deletion.go: those
 //     that build nothing.
 //   - goals.go: what machines are to run, and the releases that they may return to.
+//   - approvals.go: how they are counted. rules.go: who may do what, the same in all regions.
 //   - provenance.go: what an app demands of its artifacts.
 //   - secrets.go, secretcopies.go: sealed values, and those of other regions.
 //   - signouts.go: sessions that were ended.

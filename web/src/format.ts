@@ -49,7 +49,7 @@ export function what(d: { sha?: string; rollback_of?: string }): string {
   return d.sha ? sha(d.sha) : d.rollback_of ? 'rollback' : 'artifact'
 }
 
-// who names an actor: a token by its name alone.
+// who names an actor: a token or a person by the name alone.
 export function who(actor: string): string {
   return actor.replace(/^(token|person):/, '')
 }

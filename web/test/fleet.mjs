@@ -83,6 +83,7 @@ export function fleet(now) {
   }
   const answers = {
     '/v1/acl/self': { name: 'ada', role: 'approver', tokens: true, region: 'us-east', version: 'v1' },
+    '/v1/acl/allowed': ['approve', 'pause', 'resume', 'promote', 'abort', 'cancel'].map((name) => `${name}-deployment`),
     '/v1/regions': regions.map(([name, n], i) => ({ name, local: name === 'us-east', leader: `${name}-server-${1 + (i % 3)}`, servers: Array.from({ length: i % 4 === 2 ? 5 : 3 }, (_, k) => `10.${i}.0.${k + 2}:7471`), servers_alive: i === 6 ? 4 : i % 4 === 2 ? 5 : 3, caches: 4 + (i % 3) * 2, workers: i === 2 ? 24 : 3, machines: n, seen: true })),
     '/v1/deployments': [...flying, ...ended],
   }

@@ -130,7 +130,8 @@ test('buttons are those of the role that signs in', { timeout: 120_000 }, async 
   const { context, page, seen } = await open(browser)
   await signIn(page, 'st_wrong')
   await page.getByRole('alert').filter({ hasText: 'not known' }).waitFor()
-  const want = { viewer: [], deployer: ['cancel'], operator: ['pause', 'cancel'] }
+  for (const [name, app] of [['mine', d.app], ['theirs', 'another']]) tokens[name] = (await api(addr, 'POST', '/v1/acl/tokens', { name, role: 'approver', grant: { acts: ['approve'], apps: [app] } }, auth)).secret
+  const want = { mine: ['pause'], theirs: [], viewer: [], deployer: ['cancel'], operator: ['pause', 'cancel'] }
   for (const [role, names] of Object.entries(want)) {
     await signIn(page, tokens[role])
     await page.locator('.who').filter({ hasText: role }).waitFor()
@@ -138,9 +139,9 @@ test('buttons are those of the role that signs in', { timeout: 120_000 }, async 
     await page.locator('#filter').fill(d.id)
     await page.locator(`[id="row-${d.id}"] a`).click()
     await page.locator(`.deployment[data-deployment="${d.id}"] .matrix`).waitFor({ state: 'attached' })
+    await page.locator('.actions[aria-busy=false]').waitFor({ state: 'attached' })
     const shown = await page.locator('.actions [data-action]').evaluateAll((all) => all.map((b) => b.dataset.action))
-    assert.deepEqual(shown.filter((n) => names.includes(n)).sort(), [...names].sort(), role)
-    if (role === 'viewer') assert.deepEqual(shown, [])
+    assert.deepEqual(shown.sort(), [...names].sort(), role)
     assert.deepEqual(await page.evaluate(() => [localStorage.length, document.cookie]), [0, ''], 'the token is kept nowhere else')
     await page.getByRole('button', { name: 'Sign out' }).click()
     await page.getByLabel('Token').waitFor()

@@ -141,6 +141,27 @@ test('a release whose health check fails is seen to fail and to be reverted', { 
   await context.close()
 })
 
+test('who has approved is shown, and an emergency with its reason', { timeout: 180_000 }, async () => {
+  const { context, page, seen } = await open(browser)
+  await api(addr, 'PUT', '/v1/apps/vault', repo.app('vault', { approval: true, waves: ['100%'], approvers: { count: 2, submitter: true } }))
+  const d = await submit('vault', 'v2-vault')
+  await page.goto(`${addr}/ui/deployments/${d.id}`)
+  await page.locator('[data-action=approve]').click()
+  await page.locator('dialog .plan').waitFor()
+  await page.getByRole('dialog').getByRole('button', { name: 'Approve' }).click()
+  await page.locator('.approvals').filter({ hasText: '✓ anonymous, 1 missing' }).waitFor()
+  await page.locator('.waits').filter({ hasText: '1 more must approve' }).waitFor()
+  await page.locator('[data-action=emergency]').click()
+  await page.getByLabel('Reason').fill('INC-4711')
+  await page.getByRole('dialog').getByRole('button', { name: 'Emergency' }).click()
+  await page.locator('.emergency').filter({ hasText: 'INC-4711' }).waitFor()
+  await phase(page, 'succeeded')
+  assert.deepEqual(await problems(page), [])
+  await shoot(page, 'emergency')
+  stayedHome(seen, addr)
+  await context.close()
+})
+
 test('an approval is given by keyboard, after a question that Escape takes back; a promotion ends the bake', { timeout: 180_000 }, async () => {
   const { context, page, seen } = await open(browser)
   const d = await submit('ledger', 'v3')

@@ -4,7 +4,7 @@ export type Phase =
   | 'queued' | 'building' | 'replicating' | 'staging' | 'awaiting_approval' | 'rolling_out'
   | 'succeeded' | 'failed' | 'cancelled'
 
-export type Role = 'viewer' | 'deployer' | 'approver' | 'operator'
+export type Role = 'narrowed' | 'viewer' | 'deployer' | 'approver' | 'operator'
 
 export interface Self { name: string; role: Role; tokens: boolean; expires_at?: string; region: string; version: string }
 
@@ -47,7 +47,9 @@ export interface Generation { epoch: number; sequence: number }
 
 export interface Strategy {
   gate: string; waves: string[]; regions?: string[][]; bake: string; max_failed: string; auto_revert: boolean; approval: boolean
+  approvers?: { count: number; groups?: string[] }
 }
+export interface Approval { by: string; at: string; emergency?: string }
 export interface AppSpec {
   name: string; home: string; revision: number
   source: { git?: string; branch?: string }
@@ -63,6 +65,7 @@ export interface Deployment {
   fence?: { index: number; lease?: number }
   wave: number; wave_at?: string; paused: boolean; superseded_by?: string
   hold?: { index: number; by?: string; at: string }; ignore_freeze?: { by: string; at: string }
+  approval?: Approval; approvals?: Approval[]
   regions: Placing[]; timings: Timings; times?: RegionTimes[]; machines: Counts; bytes: Bytes
   fleet?: { region: string; progress: number[]; fetch_ms?: Quantiles }[]
   timeline: Moment[]

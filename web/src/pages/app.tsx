@@ -1,7 +1,8 @@
 import { useEffect, useState } from 'preact/hooks'
-import { terminal, type AppSpec, type Release } from '../api/types'
+import { useAllowed } from '../allowed'
+import { terminal, type Approval, type AppSpec, type Release } from '../api/types'
 import { ago, count, day, digest, percent, release, sha, span, what, who } from '../format'
-import { may, RollBack } from '../parts/actions'
+import { RollBack } from '../parts/actions'
 import { Ailing } from '../parts/ailing'
 import { Life } from '../parts/life'
 import { Secrets } from '../parts/secrets'
@@ -25,6 +26,11 @@ const stoppedTargets = 'name == -stopped-' // of a goal of an app that is stoppe
 interface Readiness { current?: boolean; held?: number; machines?: number; rollback_ms?: number; basis?: string }
 type ReadyRelease = Release & { readiness?: Readiness }
 
+function approvedBy({ approval, approved_by }: { approval?: Approval; approved_by?: string[] }): string {
+  const last = approval?.by ?? ''
+  return approval?.emergency ? `emergency by ${who(last)}` : `✓ ${(approved_by ?? [last]).map(who).join(', ')}`
+}
+
 function Held({ r }: { r: Readiness | undefined }) {
   if (!r || r.machines === undefined || r.held === undefined) return <span class="dim">–</span>
   const share = percent(r.held, r.machines)
@@ -38,6 +44,7 @@ function Held({ r }: { r: Readiness | undefined }) {
 
 function Releases({ app, goal }: { app: string; goal: Goal | null }) {
   const [back, setBack] = useState<ReadyRelease | null>(null)
+  const allowed = useAllowed('app', app)
   const n = touched.value.app === app ? touched.value.n : 0
   const { value } = useRead<ReadyRelease[]>(`/v1/apps/${app}/releases?readiness=true`, readinessMS, n)
   if (!value) return <Empty>Loading…</Empty>
@@ -57,7 +64,7 @@ function Releases({ app, goal }: { app: string; goal: Goal | null }) {
                 <td class="mono dim">{digest(r.artifact)}</td>
                 <td class="held"><Held r={r.readiness} /></td>
                 <td class="num dim" title={day(r.at)}>{ago(r.at, now.value)}</td>
-                <td>{!here && may('deployer') && <button type="button" class="button quiet" aria-label={`Roll back to release ${release(r.generation)}`} onClick={() => setBack(r)}>Roll back…</button>}</td>
+                <td>{!here && allowed?.includes('rollback-app') && <button type="button" class="button quiet" aria-label={`Roll back to release ${release(r.generation)}`} onClick={() => setBack(r)}>Roll back…</button>}</td>
               </tr>
             )
           })}
@@ -74,7 +81,7 @@ function Releases({ app, goal }: { app: string; goal: Goal | null }) {
 
 /** What a deployment changed, and from where it was submitted; newer servers tell. */
 interface Entry {
-  id: string; from?: { addr?: string; agent?: string }; approval?: { by: string }
+  id: string; from?: { addr?: string; agent?: string }; approval?: Approval; approved_by?: string[]
   changes?: { field: string; old?: string; new?: string }[]; commits?: { commits?: { sha: string; author: string; subject: string }[]; omitted?: number }
 }
 
@@ -111,7 +118,7 @@ function History({ app }: { app: string }) {
               <td class="mono"><Link to={`/deployments/${d.id}`}>{what(d)}</Link><News e={entries.get(d.id)} /></td>
               <td class="held"><MachineBar c={d.machines} /></td>
               <td class="history-budget">{terminal(d.phase) ? <span class="num">{span(d.timings.total_ms)}</span> : <BudgetBar d={d} now={now.value} />}</td>
-              <td class="dim" title={[entries.get(d.id)?.from?.addr, entries.get(d.id)?.from?.agent].filter(Boolean).join(', ')}>{who(d.actor)}{entries.get(d.id)?.approval && <div class="small">✓ {who(entries.get(d.id)!.approval!.by)}</div>}</td>
+              <td class="dim" title={[entries.get(d.id)?.from?.addr, entries.get(d.id)?.from?.agent].filter(Boolean).join(', ')}>{who(d.actor)}{entries.get(d.id)?.approval && <div class="small">{approvedBy(entries.get(d.id)!)}</div>}</td>
               <td class="num dim" title={day(d.created_at)}>{ago(d.created_at, now.value)}</td>
             </tr>
           ))}

@@ -4,6 +4,7 @@ import { terminal, type CellProgress, type CurvePoint, type Deployment, type Mom
 import { count, day, digest, release, sha, span, what, who, words } from '../format'
 import { Actions } from '../parts/actions'
 import { Ailing } from '../parts/ailing'
+import { Approvals, Emergency } from '../parts/approvals'
 import { BudgetBar } from '../parts/budget'
 import { Curve } from '../parts/curve'
 import { Feed } from '../parts/feed'
@@ -18,7 +19,6 @@ import { Waves } from '../parts/waves'
 import { Link } from '../route'
 import { ailments, deployments, now, put, touched } from '../store'
 import { useRead } from '../use'
-import { useActions } from './offered'
 
 const liveMS = 1000 // between two looks at what the stream of events does not tell
 const afterEndMS = 1500
@@ -94,6 +94,7 @@ function Facts({ d }: { d: Deployment }) {
       <div><dt>Release</dt><dd class="num">{d.generation.sequence ? `${d.generation.epoch}.${release(d.generation)}` : '–'}</dd></div>
       <div><dt>By</dt><dd>{who(d.actor)}</dd></div>
       <div><dt>Submitted</dt><dd class="num">{day(d.created_at)}</dd></div>
+      <Approvals d={d} />
       <div><dt>Home</dt><dd>{d.home}</dd></div>
       {d.worker && <div><dt>Worker</dt><dd class="mono">{d.worker}{d.attempt > 1 ? `, attempt ${d.attempt}` : ''}</dd></div>}
       {d.superseded_by && <div><dt>Superseded by</dt><dd><Link to={`/deployments/${d.superseded_by}`} class="mono">{d.superseded_by}</Link></dd></div>}
@@ -162,7 +163,6 @@ export function DeploymentPage({ id }: { id: string }) {
   const { d, problem } = useDeployment(id)
   const under = d ? !terminal(d.phase) : true
   const why = useRead<Why>(`/v1/deployments/${id}/why`, under ? liveMS : 0, d?.phase)
-  const offered = useActions()
   useEffect(() => { document.title = d ? `${d.app}: ${words(d.phase)} – Starling` : 'Starling' }, [d?.app, d?.phase])
   if (!d) return problem ? <p class="problem page" role="alert"><b>{problem.message}</b><span>{problem.hint}</span></p> : <Empty>Loading…</Empty>
   return (
@@ -173,13 +173,14 @@ export function DeploymentPage({ id }: { id: string }) {
           <h1>{d.app} <span class="mono title-sha">{what(d)}</span></h1>
         </div>
         <div class="title-right" aria-live="polite"><PhaseBadge phase={d.phase} paused={d.paused} large /></div>
-        <Actions d={d} offered={offered} />
+        <Actions d={d} />
       </header>
       <Ailing of={ailments.value.filter((a) => a.deployment === id)} />
       <section class="panel padded" aria-label="Time">
         <BudgetBar d={d} now={now.value} large />
         <Waits why={why.value} d={d} />
         <Ending d={d} />
+        <Emergency d={d} />
         <Others c={d.machines} />
         <Facts d={d} />
       </section>

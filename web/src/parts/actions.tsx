@@ -1,5 +1,6 @@
 import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
+import { useAllowed } from '../allowed'
 import { get, post } from '../api/http'
 import { terminal, type Deployment, type Role } from '../api/types'
 import { bytes, count, digest, release, span } from '../format'
@@ -13,23 +14,25 @@ const order: Role[] = ['viewer', 'deployer', 'approver', 'operator']
 /** may reports whether the token in use has a role, or one above it. */
 export const may = (role: Role): boolean => self.value !== null && order.indexOf(self.value.role) >= order.indexOf(role)
 
-interface Action { name: string; role: Role; fits(d: Deployment): boolean; danger?: boolean; primary?: boolean; title: string; text(d: Deployment): ComponentChildren }
+interface Action { name: string; fits(d: Deployment): boolean; danger?: boolean; primary?: boolean; title: string; text(d: Deployment): ComponentChildren }
 
 const rolling = (d: Deployment): boolean => d.phase === 'rolling_out'
 
 /** bodyOf says how an action is meant: an approval names its plan, a promotion the step that it ends, so that a retry cannot skip two. */
-function bodyOf(name: string, d: Deployment, plan: Plan | null): unknown {
+function bodyOf(name: string, d: Deployment, plan: Plan | null, reason: string): unknown {
+  if (name === 'emergency') return { plan: plan?.hash, reason }
   if (name === 'approve') return plan ? { plan: plan.hash } : {}
   return name === 'promote' ? { wave: d.wave } : {}
 }
 
 const actions: Action[] = [
-  { name: 'approve', role: 'approver', primary: true, fits: (d) => d.phase === 'awaiting_approval', title: 'Approve this roll-out?', text: (d) => <p>All regions hold the artifact, and {d.machines.staged} of {d.machines.target} machines have it on disk. After your word the first wave begins: <b>{(d.spec.deploy.strategy.waves ?? [])[0] ?? '100%'}</b>.</p> },
-  { name: 'resume', role: 'approver', primary: true, fits: (d) => d.paused && !terminal(d.phase), title: 'Resume the roll-out?', text: () => <p>It goes on where it stands.</p> },
-  { name: 'pause', role: 'approver', fits: (d) => !d.paused && !terminal(d.phase), title: 'Pause this deployment?', text: () => <p>No further machine will activate until somebody resumes it. Its deadline still holds.</p> },
-  { name: 'promote', role: 'approver', fits: (d) => rolling(d) && nextStep(d) !== undefined, title: 'Promote to the next wave now?', text: (d) => <p>The wave under way need not settle or bake any longer: next are <b>{nextStep(d)?.share}</b> of the machines{nextStep(d)?.regions ? ` in ${nextStep(d)!.regions}` : ''}.</p> },
-  { name: 'abort', role: 'deployer', danger: true, fits: (d) => rolling(d), title: 'Abort the roll-out?', text: (d) => <p>It fails now, {d.spec.deploy.strategy.auto_revert ? 'and the machines go back to the release before' : 'and the machines stay as they are, as its app says'}.</p> },
-  { name: 'cancel', role: 'deployer', danger: true, fits: (d) => !terminal(d.phase), title: 'Cancel this deployment?', text: () => <p>It ends as cancelled. What has been activated goes back to the release before; whatever still runs in its name is refused from then on.</p> },
+  { name: 'approve', primary: true, fits: (d) => d.phase === 'awaiting_approval', title: 'Approve this roll-out?', text: (d) => <p>All regions hold the artifact, and {d.machines.staged} of {d.machines.target} machines have it on disk. After {(d.spec.deploy.strategy.approvers?.count ?? 1) > 1 ? 'the last approval' : 'your word'} the first wave begins: <b>{(d.spec.deploy.strategy.waves ?? [])[0] ?? '100%'}</b>.</p> },
+  { name: 'resume', primary: true, fits: (d) => d.paused && !terminal(d.phase), title: 'Resume the roll-out?', text: () => <p>It goes on where it stands.</p> },
+  { name: 'pause', fits: (d) => !d.paused && !terminal(d.phase), title: 'Pause this deployment?', text: () => <p>No further machine will activate until somebody resumes it. Its deadline still holds.</p> },
+  { name: 'promote', fits: (d) => rolling(d) && nextStep(d) !== undefined, title: 'Promote to the next wave now?', text: (d) => <p>The wave under way need not settle or bake any longer: next are <b>{nextStep(d)?.share}</b> of the machines{nextStep(d)?.regions ? ` in ${nextStep(d)!.regions}` : ''}.</p> },
+  { name: 'emergency', danger: true, fits: (d) => d.phase === 'awaiting_approval', title: 'Roll out without approvals?', text: () => <p>The first wave begins now. Your name and your reason stay in its record, and go to all who are notified.</p> },
+  { name: 'abort', danger: true, fits: (d) => rolling(d), title: 'Abort the roll-out?', text: (d) => <p>It fails now, {d.spec.deploy.strategy.auto_revert ? 'and the machines go back to the release before' : 'and the machines stay as they are, as its app says'}.</p> },
+  { name: 'cancel', danger: true, fits: (d) => !terminal(d.phase), title: 'Cancel this deployment?', text: () => <p>It ends as cancelled. What has been activated goes back to the release before; whatever still runs in its name is refused from then on.</p> },
 ]
 
 /** What a deployment is about to do, as its server planned it: an approval names the hash of what was shown. */
@@ -49,29 +52,33 @@ function ShownPlan({ id, shown }: { id: string; shown(p: Plan): void }) {
   return (
     <div class="plan">
       <ul>{plan.regions.map((r) => <li key={r.name}><b>{r.name}</b> <span class="num">{r.machines < 0 ? 'does not answer' : `${count(r.machines)} machines, ${count(r.held)} hold it${r.leaving ? `, ${count(r.leaving)} others would stop it` : ''}`}</span></li>)}</ul>
-      {plan.changes.length > 0 && <ul class="mono">{plan.changes.slice(0, 8).map((c) => <li key={c.field}>{c.field}: <del>{c.old || '–'}</del> <ins>{c.new || '–'}</ins></li>)}</ul>}
+      {plan.changes.length > 0 && <ul class="mono">{plan.changes.map((c) => <li key={c.field}>{c.field}: <del>{c.old || '–'}</del> <ins>{c.new || '–'}</ins></li>)}</ul>}
       {(plan.warnings ?? []).map((w) => <p key={w} class="problem">{w}</p>)}
       <p class="num">{bytes(plan.bytes.artifact)}, new {bytes(plan.bytes.new)}{plan.total_ms > 0 && <>, about {span(plan.total_ms)} in all</>}. Plan <span class="mono">{digest(plan.hash)}</span>: the approval is for this one alone.</p>
     </div>
   )
 }
 
-/** What may be done with a deployment by the role of the token in use; everything asks first. */
-export function Actions({ d, offered }: { d: Deployment; offered: ReadonlySet<string> }) {
+/** What may be done with a deployment by the caller's rights; everything asks first. */
+export function Actions({ d }: { d: Deployment }) {
   const [asked, setAsked] = useState<Action | null>(null)
   const [back, setBack] = useState(false)
   const [plan, setPlan] = useState<Plan | null>(null)
-  const able = actions.filter((a) => offered.has(a.name) && may(a.role) && a.fits(d))
+  const [reason, setReason] = useState('')
+  const allowed = useAllowed('deployment', d.id, d.phase)
+  const ofApp = useAllowed('app', d.app)
+  const able = actions.filter((a) => allowed?.includes(`${a.name}-deployment`) && a.fits(d))
   return (
-    <div class="actions" role="group" aria-label="Actions">
+    <div class="actions" role="group" aria-label="Actions" aria-busy={allowed === null}>
       {able.map((a) => <button key={a.name} type="button" class={`button ${a.primary ? 'primary' : a.danger ? 'danger-quiet' : ''}`} data-action={a.name} onClick={() => setAsked(a)}>{a.name[0]!.toUpperCase() + a.name.slice(1)}</button>)}
-      {terminal(d.phase) && may('deployer') && <button type="button" class="button" data-action="rollback" onClick={() => setBack(true)}>Roll back…</button>}
+      {terminal(d.phase) && ofApp?.includes('rollback-app') && <button type="button" class="button" data-action="rollback" onClick={() => setBack(true)}>Roll back…</button>}
       {asked && (
         <Confirm title={asked.title} confirm={asked.name[0]!.toUpperCase() + asked.name.slice(1)} danger={asked.danger ?? false} close={() => setAsked(null)}
-          act={async () => { put([await post<Deployment>(`/v1/deployments/${d.id}/${asked.name}`, bodyOf(asked.name, d, plan))]) }}>
+          act={async () => { put([await post<Deployment>(`/v1/deployments/${d.id}/${asked.name}`, bodyOf(asked.name, d, plan, reason))]) }}>
           <p><b>{d.app}</b> <span class="mono">{d.id}</span></p>
           {asked.text(d)}
-          {asked.name === 'approve' && <ShownPlan id={d.id} shown={setPlan} />}
+          {asked.name === 'emergency' && <label class="field">Reason<input required value={reason} autocomplete="off" onInput={(e) => setReason(e.currentTarget.value)} /></label>}
+          {['approve', 'emergency'].includes(asked.name) && <ShownPlan id={d.id} shown={setPlan} />}
         </Confirm>
       )}
       {back && <RollBack app={d.app} close={() => setBack(false)} />}

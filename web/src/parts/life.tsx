@@ -1,10 +1,10 @@
 import type { ComponentChildren, VNode } from 'preact'
 import { useState } from 'preact/hooks'
+import { useAllowed } from '../allowed'
 import { post } from '../api/http'
 import type { Deployment } from '../api/types'
 import { navigate } from '../route'
 import { put } from '../store'
-import { may } from './actions'
 import { Confirm } from './dialog'
 
 interface Order { name: 'start' | 'restart' | 'stop' | 'delete'; danger?: boolean; title(app: string): string; text: ComponentChildren }
@@ -19,8 +19,9 @@ const orders: Record<Order['name'], Order> = {
 /** What can be done with a running or a stopped app without a release of its own. Each is a deployment, and asks first. */
 export function Life({ app, stopped }: { app: string; stopped: boolean }): VNode | null {
   const [asked, setAsked] = useState<Order | null>(null)
-  if (!may('deployer')) return null
-  const able = stopped ? [orders.start, orders.delete] : [orders.restart, orders.stop]
+  const allowed = useAllowed('app', app)
+  const able = (stopped ? [orders.start, orders.delete] : [orders.restart, orders.stop]).filter((o) => allowed?.includes(`${o.name}-app`))
+  if (able.length === 0) return null
   return (
     <div class="actions" role="group" aria-label="Actions">
       {able.map((o) => <button key={o.name} type="button" class={`button ${o.danger ? 'danger-quiet' : ''}`} data-action={o.name} onClick={() => setAsked(o)}>{o.name[0]!.toUpperCase() + o.name.slice(1)}…</button>)}

@@ -1,10 +1,10 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
+import { useAllowed } from '../allowed'
 import { open } from '../api/http'
 import { ago, day, who } from '../format'
 import { now } from '../store'
 import { useRead } from '../use'
-import { may } from './actions'
 import { Confirm } from './dialog'
 import { Empty, Panel } from './panel'
 
@@ -16,8 +16,8 @@ export function Secrets({ app }: { app: string }): VNode | null {
   const [given, setGiven] = useState<{ name: string } | null>(null)
   const [gone, setGone] = useState<Secret | null>(null)
   const { value, problem } = useRead<Secret[]>(`/v1/apps/${app}/secrets`, 0, changes)
+  const able = useAllowed('app', app)?.includes('set-secret')
   if (problem?.status === 404) return null // an older server
-  const able = may('deployer')
   return (
     <Panel title="Secrets" aside={able && <button type="button" class="button quiet" onClick={() => setGiven({ name: '' })}>Set a secret…</button>}>
       {!value?.length ? <Empty>{problem?.message ?? (value ? 'None. An app names those that it needs in its file: secrets = ["NAME"].' : 'Loading…')}</Empty> : (
