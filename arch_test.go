@@ -42,6 +42,7 @@ var floors = map[string]int{
 	"cell":       2,
 	"world":      2,
 	"control":    3,
+	"audit":      3,
 	"build":      3,
 	"agent":      3,
 	"httpapi":    3,

@@ -9,6 +9,7 @@ const (
 	WarningCacheFull     WarningKind = "cache_full"     // a cache cannot store what it is given, or soon will not
 	WarningMachineAbsent WarningKind = "machine_absent" // machines that are expected are not heard
 	WarningMemberAbsent  WarningKind = "member_absent"  // the same of a server, a cache or a worker
+	WarningAudit         WarningKind = "audit"          // a stream, a copy or the chain of the audit trail is held up
 )
 
 // Warning is something that an operator should see to. None is stored: it is listed for as long as its cause lasts.

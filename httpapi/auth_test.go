@@ -51,6 +51,8 @@ func operations() []operation {
 		{"GET", "/v1/operator/gossip/keyring", operator}, {"POST", "/v1/operator/gossip/keyring", operator},
 		{"POST", "/v1/webhooks/{name}/rotate", operator}, {"POST", "/v1/sinks/{name}/rotate", operator},
 		{"GET", "/v1/sinks", operator}, {"POST", "/v1/sinks", operator}, {"DELETE", "/v1/sinks/{name}", operator}, {"POST", "/v1/sinks/{name}/test", operator},
+		{"GET", "/v1/audit", operator}, {"PUT", "/v1/audit", operator}, {"GET", "/v1/audit/entries", operator}, {"GET", "/v1/audit/export", operator},
+		{"POST", "/v1/audit/streams", operator}, {"DELETE", "/v1/audit/streams/{name}", operator},
 		{"GET", "/v1/events", viewer}, {"GET", "/v1/metrics", viewer},
 		{"POST", "/v1/acl/reset", ""}, {"DELETE", "/v1/artifacts/{digest}", operator}, {"GET", "/v1/apps/{app}/quota", viewer}, {"PUT", "/v1/apps/{app}/quota", operator}, {"POST", "/v1/apps/{app}/move", operator},
 		{"POST", "/v1/hooks/{name}", ""}, {"POST", "/v1/acl/bootstrap", ""}, {"GET", "/v1/acl/self", viewer}, {"GET", "/v1/acl/tokens", operator}, {"POST", "/v1/acl/tokens", operator}, {"DELETE", "/v1/acl/tokens/{id}", operator},

@@ -13,6 +13,8 @@ import (
 // satisfies it. Every change runs at the leader of the region concerned: the
 // handlers ask Route first and pass the request on when the place is elsewhere.
 type Backend interface {
+	Auditor
+
 	// Apps, as they are written.
 
 	App(name string) (*starling.App, bool)

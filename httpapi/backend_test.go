@@ -20,6 +20,8 @@ import (
 // backend is a server of one, on the real state machine: what it proposes is applied at
 // once. Blobs and logs are maps.
 type backend struct {
+	fakeAuditor
+
 	region string
 	fsm    *raftfsm.FSM
 

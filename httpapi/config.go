@@ -112,6 +112,7 @@ func New(conf Config) http.Handler {
 	a.registerOperator()
 	a.registerWebhooks()
 	a.registerSinks()
+	a.registerAudit()
 	a.registerKeys()
 	a.registerSecrets()
 	a.registerRunning()
@@ -127,7 +128,7 @@ func New(conf Config) http.Handler {
 			Hint: "use a client that is no browser",
 		})
 	}))
-	return guard.Handler(conf.Requests.Measure(a.mux))
+	return a.witnessed(guard.Handler(conf.Requests.Measure(a.mux)))
 }
 
 func (a *api) humaConfig() huma.Config {

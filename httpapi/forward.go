@@ -43,6 +43,7 @@ func (a *api) serve(r route, hctx huma.Context, next func(huma.Context), c *call
 	begun := time.Now()
 	handle := func() error {
 		c.attempt = &attempt{}
+		a.handling(req)
 		next(plainContext{huma.WithValue(hctx, callKey{}, *c), c.attempt})
 		if c.attempt.lost == nil && r.method != http.MethodGet && !r.reads {
 			a.Logger.Info("change", "request", r.id, "path", req.URL.Path, "actor", c.actor,
@@ -140,6 +141,10 @@ func (a *api) passOn(w http.ResponseWriter, req *http.Request, via http.RoundTri
 		Transport:     via,
 		FlushInterval: -1, // logs are streams
 		ErrorLog:      slog.NewLogLogger(a.Logger.Handler(), slog.LevelDebug),
+		ModifyResponse: func(*http.Response) error {
+			witnessOf(req).passedOn = true
+			return nil
+		},
 		ErrorHandler: func(_ http.ResponseWriter, req *http.Request, err error) {
 			failed = fmt.Errorf("pass on %s: %w: %w", req.URL.Path, starling.ErrUnavailable, err)
 		},

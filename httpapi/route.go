@@ -141,6 +141,8 @@ func (a *api) describeBody(r route) {
 // admit authorizes a request, reads its body, and has it answered.
 func (a *api) admit(r route, hctx huma.Context, next func(huma.Context)) {
 	req, w := humago.Unwrap(hctx)
+	var c call
+	admitting(r, req, &c)
 	done, ok := a.throttle(r, w, req)
 	if !ok {
 		return

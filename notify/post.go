@@ -62,16 +62,20 @@ type Poster struct {
 // NewPoster returns a Poster. local lets it speak plain HTTP, and to its own host.
 func NewPoster(local bool) *Poster {
 	p := &Poster{local: local}
-	dialer := &net.Dialer{Timeout: dialWithin, ControlContext: p.checkAddr}
 	p.client = &http.Client{
 		Timeout: postWithin,
 		Transport: &http.Transport{
-			DialContext: dialer.DialContext, ForceAttemptHTTP2: true, TLSHandshakeTimeout: dialWithin,
+			DialContext: p.Dialer().DialContext, ForceAttemptHTTP2: true, TLSHandshakeTimeout: dialWithin,
 			MaxIdleConnsPerHost: maxIdlePerHost, IdleConnTimeout: idleFor, MaxResponseHeaderBytes: maxHeaderBytes,
 		},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	return p
+}
+
+// Dialer returns one that goes only where messages may.
+func (p *Poster) Dialer() *net.Dialer {
+	return &net.Dialer{Timeout: dialWithin, ControlContext: p.checkAddr}
 }
 
 // Close ends idle connections.
@@ -119,14 +123,25 @@ func (p *Poster) Post(ctx context.Context, t *Target, m *Message, now time.Time)
 	if err != nil {
 		return fmt.Errorf("write %s: %w", m.ID, err)
 	}
+	return p.post(ctx, t, m.ID, to, body, h, now)
+}
+
+// PostLines is Post for lines of JSON to a webhook.
+func (p *Poster) PostLines(ctx context.Context, t *Target, id string, lines []byte, now time.Time) error {
+	h := http.Header{"Content-Type": {"application/x-ndjson"}, "User-Agent": {"Starling"}}
+	h.Set(webhook.HeaderID, id)
+	return p.post(ctx, t, id, t.URL, lines, h, now)
+}
+
+func (p *Poster) post(ctx context.Context, t *Target, id, to string, body []byte, h http.Header, now time.Time) error {
 	if err := p.CheckURL(to); err != nil {
 		return err
 	}
 	if t.Kind == starling.SinkWebhook {
 		h.Set(webhook.HeaderTimestamp, strconv.FormatInt(now.Unix(), 10))
-		signatures := webhook.Sign(t.Secret, m.ID, now, body)
+		signatures := webhook.Sign(t.Secret, id, now, body)
 		if now.Before(t.OldUntil) {
-			signatures += " " + webhook.Sign(t.Old, m.ID, now, body)
+			signatures += " " + webhook.Sign(t.Old, id, now, body)
 		}
 		h.Set(webhook.HeaderSignature, signatures)
 	}

@@ -169,7 +169,7 @@ func (s *rigServer) open() (err error) {
 			return r.net.dial(s.name, addr, func() (net.Conn, error) { return endpoint.Dial(ctx, addr, transport.KindControl) })
 		},
 		Sign: r.blobs.sign, SignFeed: func(feed *rpc.Feed) (json.RawMessage, error) { return json.Marshal(feed) },
-		Settle: -1, Metrics: metrics,
+		Settle: -1, Metrics: metrics, Credentials: func() *pki.Credentials { return s.credentials },
 	})
 	if err != nil {
 		return errors.Join(err, raft.Close(), endpoint.Close())

@@ -32,6 +32,8 @@ type Command struct {
 	At    time.Time       `json:"at"`              // the proposer's clock; never goes backwards in the state
 	Actor string          `json:"actor,omitempty"` // who asked
 	Data  json.RawMessage `json:"data"`
+
+	By *starling.AuditCaller `json:"by,omitempty"` // not nil: it leaves an entry in the audit trail
 }
 
 // Type names a command, noun.verb.

@@ -13,6 +13,14 @@ var commands = map[Type]struct {
 	level int
 	apply handler
 }{
+	TypeAuditEnable:       {LevelAccess, on((*tx).auditEnable)},
+	TypeAuditNote:         {LevelAccess, on((*tx).auditNote)},
+	TypeAuditAppend:       {LevelAccess, on((*tx).auditAppend)},
+	TypeAuditPrune:        {LevelAccess, on((*tx).auditPrune)},
+	TypeAuditStreamCreate: {LevelAccess, on((*tx).auditStreamCreate)},
+	TypeAuditStreamDelete: {LevelAccess, on((*tx).auditStreamDelete)},
+	TypeAuditStreamSent:   {LevelAccess, on((*tx).auditStreamSent)},
+
 	TypeAppApply:         {1, on((*tx).appApply)},
 	TypeSubmit:           {1, on((*tx).submit)},
 	TypeStart:            {1, on((*tx).start)},

@@ -31,6 +31,7 @@
 //   - mirror.go: copies of what is homed in other regions. takeover.go, fence.go, votes.go: how a
 //     home moves, for the new one, the others and those who vote; takeover_model_test.go tries
 //     all that can happen.
+//   - audit.go: the audit trail. auditentry.go: what a command leaves in it. auditblock.go: its chains, and their retention.
 //   - history.go, keys.go: the archive of ended deployments and their idempotency keys.
 //   - quotas.go, discards.go: what is kept of an app, and what was deleted. move.go: one app gets another home.
 //   - restore.go: the state with which a restored region goes on.

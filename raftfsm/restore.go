@@ -63,7 +63,11 @@ func (v View) Recovered(at time.Time, actor string) (View, error) {
 	if err := v.WriteSnapshot(&b); err != nil {
 		return View{}, fmt.Errorf("recover: %w", err)
 	}
-	return v.goOn(&b, at, actor, v.meta.Recovered+1)
+	next, err := v.goOn(&b, at, actor, v.meta.Recovered+1)
+	if err != nil {
+		return View{}, err
+	}
+	return next.WithTrailOf(New(v.region).View(), starling.AuditEntry{At: at, Action: "region.recover", Actor: actor})
 }
 
 // Recoveries counts how often the region went on without most of its servers. Servers

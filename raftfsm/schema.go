@@ -247,6 +247,7 @@ func schema() map[string]*tableSchema {
 			},
 		})
 	rosterTables(s)
+	auditTables(s)
 	integrationTables(s)
 	secretTables(s)
 	discardTables(s)

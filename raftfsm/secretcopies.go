@@ -21,6 +21,7 @@ type Reseal struct {
 
 	Webhook string `json:"webhook,omitempty"`
 	Sink    string `json:"sink,omitempty"`
+	Stream  string `json:"stream,omitempty"` // of the audit trail
 
 	Was    starling.Digest `json:"was"` // of what is sealed now
 	Sealed []byte          `json:"sealed"`
@@ -40,6 +41,11 @@ func (t *tx) reseal(p *Reseal) (Result, error) {
 		s := *r.rec
 		s.Region, s.Sealed = t.region, p.Sealed
 		put(t, tableSecrets, r, &row[starling.Secret]{rec: &s, mod: t.index})
+	}
+	if r := get[AuditStream](t.reader, tableAuditStreams, byID, strKey(p.Stream)); r != nil && same(r.rec.Sealed) {
+		k := *r.rec
+		k.Sealed = p.Sealed
+		put(t, tableAuditStreams, r, &row[AuditStream]{rec: &k})
 	}
 	if r := get[starling.Webhook](t.reader, tableWebhooks, byID, strKey(p.Webhook)); r != nil && same(r.rec.Sealed) {
 		w := *r.rec

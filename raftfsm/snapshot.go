@@ -52,6 +52,7 @@ type line struct {
 // stored is what a snapshot keeps of each table, in this order.
 func stored() []string {
 	return []string{tableMeta, tableHomes, tableRegions, tableRules, tableApps, tableArtifacts, tableBuilds, tablePlaced,
+		tableAudit, tableAuditChains, tableAuditBlocks, tableAuditWaiting, tableAuditStreams,
 		tableDeployments, tableGoals, tableReleases, tableTokens, tableSignOuts, tableEvents,
 		tableTakeovers, tableBallots, tableUnseen, tableHistory, tableCells, tableJoinTokens, tableMachines, tableWebhooks, tableSinks, tableSecrets, tableDiscards}
 }
@@ -287,6 +288,16 @@ func insert(x *txn, l *line) error {
 	switch l.Table {
 	case tableMeta:
 		return insertLine[meta](x, l)
+	case tableAudit:
+		return insertLine[AuditTrail](x, l)
+	case tableAuditChains:
+		return insertChain(x, l)
+	case tableAuditBlocks:
+		return insertLine[AuditBlock](x, l)
+	case tableAuditWaiting:
+		return insertLine[starling.AuditEntry](x, l)
+	case tableAuditStreams:
+		return insertLine[AuditStream](x, l)
 	case tableHomes:
 		return insertLine[home](x, l)
 	case tableRegions:

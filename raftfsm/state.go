@@ -139,7 +139,9 @@ func (t *tx) run(c *Command) (res Result, err error) {
 	t.now, t.actor = t.meta.Clock, c.Actor
 	t.undo, t.err = t.undo[:0], nil
 	saved, n := t.meta, t.n
-	res, err = h(t, c)
+	if res, err = h(t, c); err == nil {
+		t.audit(c, &res)
+	}
 	if err != nil || t.err != nil {
 		t.rollback()
 		t.meta, t.n = saved, n

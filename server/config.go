@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/raftnode"
 	"github.com/starlingdeploy/starling/rpc"
@@ -91,6 +92,10 @@ type Config struct {
 	Drop func(ctx context.Context, ds []starling.Digest, idle time.Duration) error
 	// ResetFile is the path of this server's starling.ResetFile. Empty: there is no reset here.
 	ResetFile string
+	// Credentials sign the audit trail. Nil: none can be kept.
+	Credentials func() *pki.Credentials
+	// AuditDir is where streams of the audit trail write their files.
+	AuditDir string
 
 	// Session returns the token of a live session by its secret. Nil: there are none.
 	Session func(secret string) (*starling.Token, error)

@@ -65,6 +65,7 @@ func (s *Server) EnrolHandler() http.Handler {
 			if rpc.ProblemOf(err).Status == http.StatusInternalServerError {
 				s.cfg.Logger.Error("enrolment failed", "err", err)
 			}
+			s.notePeer(r, err)
 			rpc.WriteProblem(w, err)
 		}
 	})

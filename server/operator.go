@@ -166,7 +166,7 @@ func (s *Server) RestoreSnapshot(ctx context.Context, actor string, rd io.Reader
 		return nil, err
 	}
 	s.cfg.Logger.Warn("restoring a snapshot in place of the region's state", "actor", actor, "index", view.Index())
-	if err := s.cfg.Raft.Restore(ctx, view.Index(), view.WriteSnapshot); err != nil {
+	if view, err = s.restoreAudited(ctx, actor, view); err != nil {
 		return nil, err
 	}
 	info, err := view.Summary()

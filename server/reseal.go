@@ -58,6 +58,14 @@ func (s *Server) resealAll(v raftfsm.View, one func(what, region, name string, s
 			return err
 		}
 	}
+	for _, k := range v.AuditStreams() {
+		if len(k.Sealed) == 0 {
+			continue
+		}
+		if err := one("audit stream "+k.Name, s.cfg.Region, streamSubject(k), k.Sealed, raftfsm.Reseal{Stream: k.Name}); err != nil {
+			return err
+		}
+	}
 	for _, w := range v.Webhooks() {
 		if err := one("webhook "+w.Name, s.cfg.Region, "webhook "+w.Name, w.Sealed, raftfsm.Reseal{Webhook: w.Name}); err != nil {
 			return err

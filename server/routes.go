@@ -70,6 +70,8 @@ func (s *Server) routeTable() map[string]route {
 		rpc.RouteMovedLog:      toHeir(s, s.movedLog),
 		rpc.RouteMovedSecret:   toHeir(s, s.movedSecret),
 		rpc.RouteMovedHooks:    toHeir(s, s.movedHooks),
+		rpc.RouteAuditNotes:    {role: starling.RoleServer, atLeader: true, serve: s.serveAuditNotes},
+		rpc.RouteAuditBlocks:   {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveAuditBlocks},
 		rpc.RouteVote:          {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveVote},
 		rpc.RouteReadiness:     {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveReadiness},
 		rpc.RouteAppMachines:   {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveAppMachines},
@@ -88,6 +90,7 @@ func (s *Server) routes() http.Handler {
 				if rpc.ProblemOf(err).Status == http.StatusInternalServerError {
 					s.cfg.Logger.Error("request failed", "route", pattern, "err", err)
 				}
+				s.notePeer(r, err)
 				rpc.WriteProblem(w, err)
 			}
 		})

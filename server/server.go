@@ -33,6 +33,7 @@ type Server struct {
 	toApps    *http.Transport // to machines, about their apps, and to those of other regions by way of servers; nil: likewise
 	feed      machineFeed
 	borrowed  borrowed
+	audit     auditing
 	hints     leaderHints
 	suspects  suspects
 	doubted   chan struct{} // a token for each machine that may be a copy of another
@@ -110,6 +111,7 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.feedGoals(ctx) })
+	g.Go(func() error { return s.keepAudit(ctx) })
 	g.Go(func() error { return s.lead(ctx) })
 	if s.cfg.Revoked != nil {
 		g.Go(func() error { return s.watchRevoked(ctx) })
@@ -185,7 +187,7 @@ func (s *Server) propose(ctx context.Context, actor string, t raftfsm.Type, payl
 func (s *Server) commit(ctx context.Context, cmds ...raftfsm.Command) ([]raftfsm.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, proposeWithin)
 	defer cancel()
-	results, err := s.cfg.Raft.Propose(ctx, cmds...)
+	results, err := s.proposeAudited(ctx, cmds)
 	if err != nil {
 		if ctx.Err() != nil && !errors.Is(err, starling.ErrUnavailable) {
 			err = fmt.Errorf("%w: no answer within %s: %w", starling.ErrUnavailable, proposeWithin, err)

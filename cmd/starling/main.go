@@ -150,7 +150,7 @@ func newRoot() *cobra.Command {
 		agentCommand(), devCommand(), manCommand(), loginCommand(), logoutCommand(),
 		appCommand(), deployCommand(), statusCommand(), whyCommand(), logsCommand(), runCommand(), rollbackCommand(),
 		actionCommand(starling.ActionCancel, "End a deployment under way; its tokens are fenced when this returns"),
-		planCommand(), approveCommand(), historyCommand(),
+		planCommand(), approveCommand(), historyCommand(), auditCommand(),
 		actionCommand(starling.ActionPause, "Stop a roll-out at its present wave"),
 		actionCommand(starling.ActionResume, "Let a paused roll-out go on"),
 		actionCommand(starling.ActionPromote, "Begin the next wave now, without waiting for machines or the bake"),

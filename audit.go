@@ -1,0 +1,159 @@
+package starling
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+// AuditOutcome says what became of something that was asked for.
+type AuditOutcome string
+
+// The outcomes.
+const (
+	AuditDone    AuditOutcome = "done"
+	AuditRefused AuditOutcome = "refused"
+	AuditFailed  AuditOutcome = "failed" // by the server's fault; if it took effect all the same, another entry says so
+	AuditBegun   AuditOutcome = "begun"  // written ahead of what may take effect outside the replicated log
+)
+
+// AuditCaller says who asked for something, and from where.
+type AuditCaller struct {
+	Person  string `json:"person,omitempty"`
+	Token   string `json:"token,omitempty"` // its ID
+	Addr    string `json:"addr,omitempty"`
+	Agent   string `json:"agent,omitempty"`
+	Request string `json:"request,omitempty"` // method and path
+}
+
+// AuditEntry is one change or refusal.
+type AuditEntry struct {
+	Chain   string       `json:"chain,omitempty"`
+	Seq     uint64       `json:"seq,omitempty"` // in its chain, from 1
+	At      time.Time    `json:"at"`
+	Action  string       `json:"action"` // a command of the log, or an operation of the API
+	Outcome AuditOutcome `json:"outcome"`
+	Actor   string       `json:"actor,omitempty"`
+	AuditCaller
+	App     string            `json:"app,omitempty"`
+	Asked   map[string]string `json:"asked,omitempty"`  // those parameters that are never secret
+	Server  string            `json:"server,omitempty"` // that answered
+	Status  int               `json:"status,omitempty"`
+	Reason  string            `json:"reason,omitempty"`
+	Count   int               `json:"count,omitempty"` // it stands for so many requests of a flood, from At on
+	Events  []string          `json:"events,omitempty"`
+	Changes []AuditChange     `json:"changes,omitempty"`
+	Omitted int               `json:"omitted,omitempty"` // changes and events for which there was no room
+	Follows []AuditMark       `json:"follows,omitempty"` // of a takeover or restore: what was known of other chains
+}
+
+// AuditChange holds the fields of a record that differ. A new record has no Before, a deleted one no After.
+type AuditChange struct {
+	Kind   string          `json:"kind"`
+	Name   string          `json:"name,omitempty"`
+	Before json.RawMessage `json:"before,omitempty"`
+	After  json.RawMessage `json:"after,omitempty"`
+}
+
+// AuditMark says how far a chain goes. A region begins one with its trail, and another when it has lost the end of that.
+type AuditMark struct {
+	Chain string `json:"chain"`           // the region, a dot, and when it began
+	First uint64 `json:"first,omitempty"` // the oldest entry that is kept
+	Last  uint64 `json:"last"`
+	Hash  Digest `json:"hash"` // of entry Last
+}
+
+// Region returns whose chain it is.
+func (m AuditMark) Region() string {
+	region, _, _ := strings.Cut(m.Chain, ".")
+	return region
+}
+
+// AuditRetention says how much of the trail servers keep.
+type AuditRetention struct {
+	MaxAge   Duration `json:"max_age,omitempty" doc:"a day at least; leave it out for what it is, at first 9600h"`
+	MaxBytes int64    `json:"max_bytes,omitempty" doc:"compressed, 1 MB to 8 GB; leave it out for what it is, at first 256 MB"`
+}
+
+// NewAuditStream is where an operator wants the trail to go.
+type NewAuditStream struct {
+	Name string `json:"name" doc:"lower-case letters, digits and dashes, 63 at most"`
+	Kind string `json:"kind" doc:"file, syslog or webhook"`
+	URL  string `json:"url,omitempty" doc:"tls://HOST:PORT or tcp://HOST:PORT for syslog, an https URL for a webhook"`
+}
+
+// AuditStreamStatus is a stream as one server sees it.
+type AuditStreamStatus struct {
+	Name    string `json:"name"`
+	Kind    string `json:"kind"`
+	To      string `json:"to"`
+	Pending uint64 `json:"pending"`
+	Error   string `json:"error,omitempty"`
+	Secret  string `json:"secret,omitempty" doc:"What signs the messages of a webhook; shown when it is made"`
+}
+
+// AuditStatus tells of a region's trail.
+type AuditStatus struct {
+	Region    string              `json:"region"`
+	Chain     string              `json:"chain" doc:"That new entries join; empty: the trail is off"`
+	Retention AuditRetention      `json:"retention"`
+	Bytes     int64               `json:"bytes"`
+	Chains    []AuditMark         `json:"chains,omitempty" doc:"Copies from other regions too"`
+	Streams   []AuditStreamStatus `json:"streams,omitempty"`
+}
+
+// AuditFilter picks entries. What is empty picks all.
+type AuditFilter struct {
+	App     string
+	Who     string // a person, an actor, or a token's name or ID
+	Refused bool
+	Since   time.Time
+	Limit   int
+}
+
+// Match reports whether f picks e.
+func (f AuditFilter) Match(e *AuditEntry) bool {
+	return (f.App == "" || f.App == e.App) && (!f.Refused || e.Outcome == AuditRefused) && !e.At.Before(f.Since) &&
+		(f.Who == "" || slices.Contains([]string{e.Person, e.Token, e.Actor, strings.TrimPrefix(e.Actor, "token:")}, f.Who))
+}
+
+// AuditCall goes with a request to whatever commits for it.
+type AuditCall struct {
+	AuditCaller
+	Recorded atomic.Bool // a change was committed with its entry
+}
+
+type auditCallKey struct{}
+
+// WithAuditCall returns a context in which changes are recorded as those of c.
+func WithAuditCall(ctx context.Context, c *AuditCall) context.Context {
+	return context.WithValue(ctx, auditCallKey{}, c)
+}
+
+// AuditCallFrom returns the call of a context; an empty one if the cluster acts by itself.
+func AuditCallFrom(ctx context.Context) *AuditCall {
+	if c, ok := ctx.Value(auditCallKey{}).(*AuditCall); ok {
+		return c
+	}
+	return &AuditCall{}
+}
+
+const maxAuditTextBytes = 512
+
+var tokenRE = regexp.MustCompile(`\b(s[a-z]{1,2}_|sjt1\.|whsec_|eyJ)[\w.+=-]{24,}`)
+
+// MaskTokens hides in a text what looks like a token's secret, and what MaskURLs does.
+func MaskTokens(s string) string { return tokenRE.ReplaceAllLiteralString(MaskURLs(s), Mask) }
+
+// AuditText returns what a caller has said as an entry may hold it: short, printable, and without tokens.
+func AuditText(s string) string {
+	return textWithin(MaskTokens(s[:min(len(s), 4*maxAuditTextBytes)]), maxAuditTextBytes)
+}
+
+// ErrNoAudit says that a region keeps no audit trail.
+var ErrNoAudit = Advise(fmt.Errorf("%w: this region keeps no audit trail", ErrConflict), "begin one: starling audit enable")

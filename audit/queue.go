@@ -1,0 +1,94 @@
+package audit
+
+import (
+	"crypto/rand"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// Bounds of one server's queue.
+const (
+	maxQueued  = 4096
+	maxCallers = 1024 // with an allowance of their own
+	noteBurst  = 200
+	noteEvery  = 5 * time.Second // of one token, and of all strangers together
+	maxCounts  = 16              // told apart, of strangers and as many of tokens
+	countFor   = time.Minute
+)
+
+// Queue holds entries until they are in the log. What a caller causes beyond an allowance is counted instead, so that a
+// flood neither fills the log nor hides what others do. The zero Queue is ready, and safe for concurrent use.
+type Queue struct {
+	mu      sync.Mutex
+	allowed map[string]*rate.Limiter // by token
+	entries []starling.AuditEntry
+	counts  []starling.AuditEntry
+	batch   *raftfsm.AuditNotes
+}
+
+// Add takes an entry, at its time.
+func (q *Queue) Add(e starling.AuditEntry) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	granted := e.Token != "" && (e.Outcome == starling.AuditDone || e.Outcome == starling.AuditBegun)
+	if len(q.entries) < maxQueued && (granted || q.allow(e.Token, e.At)) {
+		q.entries = append(q.entries, e)
+		return
+	}
+	count := starling.AuditEntry{
+		At: e.At, Action: "audit.flood", Outcome: e.Outcome, Actor: e.Actor, Server: e.Server, Status: e.Status,
+		AuditCaller: starling.AuditCaller{Person: e.Person, Token: e.Token, Addr: e.Addr},
+	}
+	same := func(c starling.AuditEntry) bool {
+		return c.AuditCaller == count.AuditCaller && c.Status == count.Status && c.Outcome == count.Outcome
+	}
+	if full := len(q.counts) >= 2*maxCounts || e.Token == "" && len(q.counts) >= maxCounts; full && !slices.ContainsFunc(q.counts, same) {
+		count.Actor, count.Status, count.AuditCaller = "", 0, starling.AuditCaller{}
+	}
+	i := slices.IndexFunc(q.counts, same)
+	if i < 0 {
+		i, q.counts = len(q.counts), append(q.counts, count)
+	}
+	q.counts[i].Count++
+}
+
+func (q *Queue) allow(token string, now time.Time) bool {
+	if q.allowed[token] == nil {
+		if q.allowed == nil || len(q.allowed) >= maxCallers {
+			q.allowed = map[string]*rate.Limiter{}
+		}
+		q.allowed[token] = rate.NewLimiter(rate.Every(noteEvery), noteBurst)
+	}
+	return q.allowed[token].AllowN(now, 1)
+}
+
+// Next returns what to commit, the same until it is Done; nil if there is nothing. Counts go on for a minute, unless all is wanted.
+func (q *Queue) Next(now time.Time, all bool) *raftfsm.AuditNotes {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.batch != nil {
+		return q.batch
+	}
+	if len(q.counts) > 0 && (all || now.Sub(q.counts[0].At).Abs() >= countFor) {
+		q.entries, q.counts = append(q.entries, q.counts...), nil
+	}
+	if n := min(len(q.entries), raftfsm.MaxAuditNotes); n > 0 {
+		q.batch, q.entries = &raftfsm.AuditNotes{ID: rand.Text(), Entries: q.entries[:n:n]}, q.entries[n:]
+	}
+	return q.batch
+}
+
+// Done says that a batch is in the log.
+func (q *Queue) Done(batch *raftfsm.AuditNotes) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.batch == batch {
+		q.batch = nil
+	}
+}

@@ -1,0 +1,114 @@
+package audit
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/url"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// The kinds of streams.
+const (
+	KindFile    = "file"
+	KindSyslog  = "syslog"
+	KindWebhook = "webhook"
+)
+
+const (
+	syslogWithin   = 30 * time.Second
+	syslogPriority = 13*8 + 6 // facility "log audit", severity "informational"
+)
+
+// CheckStream refuses what is no stream, and returns where it goes without what may be secret.
+func CheckStream(n starling.NewAuditStream) (to string, err error) {
+	if err := starling.CheckName("name", n.Name); err != nil {
+		return "", err
+	}
+	u, err := url.Parse(n.URL)
+	sound := err == nil && u.Hostname() != "" && u.User == nil && len(n.URL) <= starling.MaxSinkURLBytes
+	switch n.Kind {
+	case KindFile:
+		if n.URL != "" {
+			return "", starling.WithHint("url", "leave it out: each server writes to audit/NAME in its data_dir", "a file has none")
+		}
+		return "audit/" + n.Name, nil
+	case KindSyslog:
+		if !sound || u.Scheme != "tcp" && u.Scheme != "tls" || u.Port() == "" {
+			return "", starling.WithHint("url", "give tls://HOST:PORT or tcp://HOST:PORT; UDP would lose entries", "is no address of syslog")
+		}
+	case KindWebhook:
+		if !sound || u.Scheme != "https" && u.Scheme != "http" {
+			return "", starling.WithHint("url", "give https://HOST/PATH, without user and password", "is no URL of a webhook")
+		}
+	default:
+		return "", starling.WithHint("kind", "use file, syslog or webhook", "%.40q is no kind of stream", n.Kind)
+	}
+	return u.Scheme + "://" + u.Host, nil
+}
+
+// Syslog sends lines as messages of RFC 5424, each after its length (RFC 5425, 6587).
+type Syslog struct {
+	URL    string
+	Host   string // that sends
+	Dialer *net.Dialer
+	TLS    *tls.Config // nil: this host's authorities
+}
+
+// Send uses a connection of its own. Syslog acknowledges nothing, but a receiver that closes in good order after the sender has read all.
+func (s Syslog) Send(ctx context.Context, lines []byte, now time.Time) error {
+	u, err := url.Parse(s.URL)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, syslogWithin)
+	defer cancel()
+	dial := s.Dialer.DialContext
+	if u.Scheme == "tls" {
+		dial = (&tls.Dialer{NetDialer: s.Dialer, Config: s.TLS}).DialContext
+	}
+	conn, err := dial(ctx, "tcp", u.Host)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	var out []byte
+	header := fmt.Sprintf("<%d>1 %s %s starling - audit - ", syslogPriority, now.UTC().Format("2006-01-02T15:04:05.000Z"), s.Host)
+	for line := range bytes.Lines(lines) {
+		out = fmt.Appendf(out, "%d %s%s", len(header)+len(line)-1, header, line[:len(line)-1])
+	}
+	if _, err := conn.Write(out); err != nil {
+		return err
+	}
+	if err := stillOpen(conn); err != nil {
+		return err
+	}
+	if err := conn.(interface{ CloseWrite() error }).CloseWrite(); err != nil {
+		return err
+	}
+	if _, err := io.Copy(io.Discard, conn); err != nil {
+		return fmt.Errorf("the receiver may not have read all: %w", errors.Join(ctx.Err(), err))
+	}
+	return nil
+}
+
+// hangUpWithin is how soon a receiver closes that takes connections but no messages, as a proxy with nobody behind it.
+const hangUpWithin = 250 * time.Millisecond
+
+func stillOpen(conn net.Conn) error {
+	if err := conn.SetReadDeadline(time.Now().Add(hangUpWithin)); err != nil {
+		return err
+	}
+	_, err := conn.Read(make([]byte, 1))
+	if late, ok := errors.AsType[net.Error](err); !ok || !late.Timeout() {
+		return errors.Join(errors.New("the receiver hung up or answered, as syslog does not"), err)
+	}
+	return conn.SetReadDeadline(time.Time{})
+}

@@ -1,0 +1,103 @@
+package httpapi
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// Auditor is the part of a Backend that keeps the audit trail.
+type Auditor interface {
+	// NoteAudit records a request that no command has. It waits only for the outcome "begun", and not for long.
+	NoteAudit(ctx context.Context, e starling.AuditEntry)
+	EnableAudit(ctx context.Context, actor string, r starling.AuditRetention) error
+	AuditStatus() starling.AuditStatus
+	AuditEntries(ctx context.Context, f starling.AuditFilter) ([]starling.AuditEntry, error)
+	ExportAudit(ctx context.Context, headOnly bool) (write func(io.Writer) error, err error)
+	CreateAuditStream(ctx context.Context, actor string, n starling.NewAuditStream) (*starling.AuditStreamStatus, error)
+	DeleteAuditStream(ctx context.Context, actor, name string) error
+}
+
+type auditQuery struct {
+	Stale
+	App     string    `query:"app" doc:"Only those of this app"`
+	Who     string    `query:"who" doc:"A person, or the name or ID of a token"`
+	Refused bool      `query:"refused" doc:"Only refusals"`
+	Since   time.Time `query:"since" doc:"A time as in RFC 3339"`
+	Limit   int       `query:"limit" default:"50" minimum:"1" maximum:"1000" doc:"1 to 1000; an export has all"`
+}
+
+type auditExport struct {
+	Stale
+	Head bool `query:"head" doc:"Only a signed line that says how far this region's chains go"`
+}
+
+type auditStreamName struct {
+	Name string `path:"name" doc:"The name of a stream: starling audit status shows them"`
+}
+
+func (a *api) registerAudit() {
+	register(a, route{
+		method: http.MethodGet, path: "/v1/audit", id: "get-audit", summary: "Show this region's audit trail: retention, chains, streams",
+		role: starling.ACLOperator, place: atLeader,
+	}, func(context.Context, *Stale) (*answer[starling.AuditStatus], error) {
+		return &answer[starling.AuditStatus]{a.Backend.Leader().Index, a.Backend.AuditStatus()}, nil
+	})
+	register(a, route{
+		method: http.MethodPut, path: "/v1/audit", id: "enable-audit", summary: "Begin this region's audit trail, for good, or change its retention",
+		role: starling.ACLOperator, place: atLeader, body: starling.AuditRetention{}, keyed: true,
+	}, func(ctx context.Context, _ *none) (*answer[starling.AuditStatus], error) {
+		var r starling.AuditRetention
+		if err := decode(callOf(ctx).body, &r); err != nil {
+			return nil, err
+		}
+		err := a.Backend.EnableAudit(ctx, callOf(ctx).actor, r)
+		return &answer[starling.AuditStatus]{a.Backend.Leader().Index, a.Backend.AuditStatus()}, err
+	})
+	register(a, route{
+		method: http.MethodGet, path: "/v1/audit/entries", id: "list-audit", summary: "List changes and refusals, newest first",
+		role: starling.ACLOperator, place: atLeader,
+	}, func(ctx context.Context, in *auditQuery) (*answer[[]starling.AuditEntry], error) {
+		all, err := a.Backend.AuditEntries(ctx, starling.AuditFilter{App: in.App, Who: in.Who, Refused: in.Refused, Since: in.Since, Limit: in.Limit})
+		return &answer[[]starling.AuditEntry]{a.Backend.Leader().Index, list(all)}, err
+	})
+	register(a, route{
+		method: http.MethodGet, path: "/v1/audit/export", id: "export-audit", summary: "Export the audit trail as lines of JSON, chained and signed",
+		role: starling.ACLOperator, place: atLeader,
+	}, a.exportAudit)
+	register(a, route{
+		method: http.MethodPost, path: "/v1/audit/streams", id: "create-audit-stream", summary: "Send this region's audit trail to files, syslog or a webhook",
+		role: starling.ACLOperator, place: atLeader, body: starling.NewAuditStream{}, status: http.StatusCreated,
+	}, func(ctx context.Context, _ *none) (*secret[*starling.AuditStreamStatus], error) {
+		var n starling.NewAuditStream
+		if err := decode(callOf(ctx).body, &n); err != nil {
+			return nil, err
+		}
+		made, err := a.Backend.CreateAuditStream(ctx, callOf(ctx).actor, n)
+		return &secret[*starling.AuditStreamStatus]{"no-store", made}, err
+	})
+	register(a, route{
+		method: http.MethodDelete, path: "/v1/audit/streams/{name}", id: "delete-audit-stream", summary: "End a stream of the audit trail",
+		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
+	}, func(ctx context.Context, in *auditStreamName) (*none, error) {
+		return nothing(a.Backend.DeleteAuditStream(ctx, callOf(ctx).actor, in.Name))
+	})
+}
+
+func (a *api) exportAudit(ctx context.Context, in *auditExport) (*huma.StreamResponse, error) {
+	write, err := a.Backend.ExportAudit(ctx, in.Head)
+	if err != nil {
+		return nil, err
+	}
+	return a.streamed("application/x-ndjson", func(s *stream) {
+		if err := write(s); err != nil {
+			a.Logger.Warn("an export of the audit trail was cut off", "error", err)
+			panic(http.ErrAbortHandler) // so that the caller sees it too
+		}
+	})
+}

@@ -1,0 +1,203 @@
+package raftfsm
+
+import (
+	"cmp"
+	"encoding"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// Bounds of an entry.
+const (
+	maxAuditChanges     = 256 // and events
+	maxAuditChangeBytes = 512 << 10
+)
+
+// Audited reports whether commands of a type leave an entry. All do but those by which servers keep their books.
+func Audited(t Type) bool {
+	return !slices.Contains([]Type{
+		TypeCheckpoint, TypePlaced, TypeArtifactPlaced, TypeJobLease, TypeHookLease, TypeLogStored, TypeSwept, TypeSinkProgress,
+		TypeMirror, TypeRegionUpsert, TypeHistoryArchive, TypeHistoryImport, TypeAuditNote, TypeAuditAppend, TypeAuditStreamSent,
+	}, t)
+}
+
+// told reports whether entries tell of changes to a table.
+func told(table string) bool {
+	switch table {
+	case tableHomes, tableHistory, tableBuilds, tablePlaced, tableAuditBlocks:
+		return false
+	}
+	return slices.Contains(stored(), table)
+}
+
+// recorded is a row of any table.
+type recorded interface{ record() any }
+
+func (r *row[T]) record() any { return r.rec }
+
+// audit writes the entry of a command that was just applied. It reads what would undo it, so no transition has to do anything for it.
+func (t *tx) audit(c *Command, res *Result) {
+	if c.By == nil || t.auditTrail() == nil {
+		return
+	}
+	e := &starling.AuditEntry{At: t.now, Action: string(c.Type), Outcome: starling.AuditDone, Actor: c.Actor, AuditCaller: *c.By}
+	apps, room := map[string]bool{}, maxAuditChangeBytes
+	if res.Deployment != nil {
+		apps[res.Deployment.App] = true
+	}
+	for _, u := range t.undo {
+		event, _ := u.now.(*row[starling.Event])
+		switch {
+		case !told(u.table), u.table == tableEvents && event == nil:
+		case len(e.Changes)+len(e.Events) >= maxAuditChanges:
+			e.Omitted++
+		case event != nil:
+			apps[event.rec.App] = true
+			e.Events = append(e.Events, starling.AuditText(words(event.rec.Type, event.rec.Deployment, event.rec.Detail)))
+		default:
+			ch, app, err := u.told()
+			apps[app] = true
+			if size := len(ch.Before) + len(ch.After); err != nil || size > room {
+				e.Changes = append(e.Changes, starling.AuditChange{Kind: ch.Kind, Name: ch.Name})
+				e.Omitted++
+			} else if size > 0 {
+				e.Changes, room = append(e.Changes, ch), room-size
+			}
+		}
+	}
+	if delete(apps, ""); len(apps) == 1 {
+		e.App = slices.Collect(maps.Keys(apps))[0]
+	}
+	if c.Type == TypeTakeover && res.Takeover != nil {
+		e.Follows = t.auditMarks(res.Takeover.From)
+	}
+	t.write(e)
+}
+
+func words(all ...string) string {
+	return strings.Join(slices.DeleteFunc(all, func(s string) bool { return s == "" }), " ")
+}
+
+// told describes a write, and says of which app the record is.
+func (u change) told() (ch starling.AuditChange, app string, err error) {
+	var sides [2]fields
+	var whole fields
+	for i, r := range []any{u.before, u.now} {
+		if r != nil {
+			sides[i], _ = shown(reflect.ValueOf(r.(recorded).record()), "").(fields)
+			whole = sides[i]
+		}
+	}
+	field := func(name string) string {
+		s, _ := whole[name].(maskedText)
+		return string(s)
+	}
+	ch.Kind, ch.Name = u.table, cmp.Or(field("id"), field("name"), field("digest"), field("chain"), field("app"))
+	if app = field("app"); u.table == tableApps {
+		app = ch.Name
+	}
+	if dropCommon(sides[0], sides[1]); len(sides[0])+len(sides[1]) == 0 {
+		return ch, app, nil
+	}
+	if sides[0] != nil {
+		ch.Before, err = json.Marshal(sides[0])
+	}
+	if sides[1] != nil && err == nil {
+		ch.After, err = json.Marshal(sides[1])
+	}
+	return ch, app, err
+}
+
+// Values are compared as they are and masked when they are written, so an entry shows that a secret has changed.
+type (
+	fields     map[string]any
+	maskedText string
+	hidden     struct{ value any }
+)
+
+func (s maskedText) MarshalText() ([]byte, error) { return []byte(starling.MaskTokens(string(s))), nil }
+func (hidden) MarshalText() ([]byte, error)       { return []byte(starling.Mask), nil }
+
+func dropCommon(a, b fields) {
+	for name, value := range a {
+		x, _ := value.(fields)
+		y, _ := b[name].(fields)
+		if reflect.DeepEqual(value, b[name]) {
+			delete(a, name)
+			delete(b, name)
+		} else if x != nil && y != nil {
+			dropCommon(x, y)
+		}
+	}
+}
+
+// shown returns the value of a field as entries tell it. Bytes are hidden, and so are digests unless they are known to be of
+// something public: a record that somebody adds is safe before anybody has thought of the trail.
+func shown(v reflect.Value, name string) any {
+	kind := v.Kind()
+	if kind == reflect.Pointer || kind == reflect.Interface {
+		if v.IsNil() {
+			return nil
+		}
+		return shown(v.Elem(), name)
+	}
+	list := kind == reflect.Slice || kind == reflect.Array
+	switch {
+	case v.Type() == reflect.TypeFor[starling.Digest]() && slices.Contains([]string{"artifact", "digest", "previous", "plan", "log"}, name):
+		return maskedText(v.Interface().(starling.Digest).String())
+	case list && v.Type().Elem().Kind() == reflect.Uint8, kind == reflect.String && secretName(name):
+		return hidden{v.Interface()}
+	case kind == reflect.String:
+		return maskedText(v.String())
+	case v.Type().Implements(reflect.TypeFor[encoding.TextMarshaler]()):
+	case list:
+		out := make([]any, v.Len())
+		for i := range out {
+			out[i] = shown(v.Index(i), name)
+		}
+		return out
+	case kind == reflect.Map:
+		out := fields{}
+		for k, value := range v.Seq2() {
+			key := fmt.Sprint(k)
+			out[key] = shown(value, strings.ToLower(key))
+		}
+		return out
+	case kind == reflect.Struct:
+		return shownFields(v, fields{})
+	}
+	return v.Interface()
+}
+
+// shownFields adds a struct's fields to out by their names in JSON. It leaves out all that is empty, in whichever way:
+// a snapshot does not keep the ways apart.
+func shownFields(v reflect.Value, out fields) fields {
+	for i := range v.NumField() {
+		value := v.Field(i)
+		if k := value.Kind(); value.IsZero() || (k == reflect.Slice || k == reflect.Map) && value.Len() == 0 {
+			continue
+		}
+		f := v.Type().Field(i)
+		switch name, _, _ := strings.Cut(f.Tag.Get("json"), ","); {
+		case !f.IsExported() || name == "-":
+		case f.Anonymous && name == "" && value.Kind() == reflect.Struct:
+			shownFields(value, out)
+		default:
+			x := shown(value, name)
+			if inner, ok := x.(fields); !ok || len(inner) > 0 || value.Kind() == reflect.Pointer {
+				out[cmp.Or(name, f.Name)] = x
+			}
+		}
+	}
+	return out
+}
+
+func secretName(name string) bool {
+	return slices.ContainsFunc([]string{"secret", "password", "hash", "_token", "api_key"}, func(end string) bool { return strings.HasSuffix(name, end) })
+}

@@ -1,0 +1,139 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/audit"
+	"github.com/starlingdeploy/starling/notify"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+func streamSubject(k *raftfsm.AuditStream) string { return "stream " + k.Name }
+
+// CreateAuditStream implements httpapi.Auditor.
+func (s *Server) CreateAuditStream(ctx context.Context, actor string, n starling.NewAuditStream) (*starling.AuditStreamStatus, error) {
+	to, err := audit.CheckStream(n)
+	if err != nil {
+		return nil, err
+	}
+	if !s.audits() {
+		return nil, starling.ErrNoAudit
+	}
+	k, out := &raftfsm.AuditStream{Name: n.Name, Kind: n.Kind, To: to}, &starling.AuditStreamStatus{Name: n.Name, Kind: n.Kind, To: to}
+	if n.Kind == audit.KindWebhook {
+		if err := s.poster.CheckURL(n.URL); err != nil {
+			return nil, err
+		}
+		if out.Secret, err = s.newSigningSecret(); err != nil {
+			return nil, err
+		}
+		if k.Sealed, err = s.seal(streamSubject(k), notify.Target{Kind: starling.SinkWebhook, URL: n.URL, Secret: out.Secret}); err != nil {
+			return nil, err
+		}
+	}
+	if _, err := s.propose(ctx, actor, raftfsm.TypeAuditStreamCreate, k); err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// DeleteAuditStream implements httpapi.Auditor.
+func (s *Server) DeleteAuditStream(ctx context.Context, actor, name string) error {
+	if !s.audits() {
+		return starling.ErrNoAudit // a command that is refused would raise the level in use all the same
+	}
+	_, err := s.propose(ctx, actor, raftfsm.TypeAuditStreamDelete, raftfsm.AuditStream{Name: name})
+	return err
+}
+
+// AuditStatus implements httpapi.Auditor.
+func (s *Server) AuditStatus() starling.AuditStatus {
+	v := s.cfg.FSM.View()
+	out := starling.AuditStatus{Region: s.cfg.Region, Chains: v.AuditMarks("")}
+	if trail, ok := v.AuditTrail(); ok {
+		out.Chain, out.Retention = trail.Chain, trail.AuditRetention
+	}
+	for _, m := range out.Chains {
+		out.Bytes += v.AuditChain(m.Chain).Bytes
+	}
+	for _, k := range v.AuditStreams() {
+		st := starling.AuditStreamStatus{Name: k.Name, Kind: k.Kind, To: k.To}
+		for _, m := range v.AuditMarks(s.cfg.Region) {
+			st.Pending += m.Last - max(k.Sent[m.Chain], m.First-1)
+		}
+		if why, ok := s.audit.failures.Load(streamSubject(k)); ok {
+			st.Error = why.(string)
+		}
+		out.Streams = append(out.Streams, st)
+	}
+	return out
+}
+
+// streamer returns what brings a stream up to date.
+func (s *Server) streamer(of *raftfsm.AuditStream) func(context.Context) error {
+	files := &audit.Files{Dir: filepath.Join(s.cfg.AuditDir, of.Name)}
+	return func(ctx context.Context) error {
+		if err := starling.CheckName("name", of.Name); err != nil { // a snapshot may say anything
+			return err
+		}
+		v := s.cfg.FSM.View()
+		for _, k := range v.AuditStreams() {
+			if k.Name != of.Name || k.Made != of.Made {
+				continue
+			}
+			for _, m := range v.AuditMarks(s.cfg.Region) {
+				if err := s.streamChain(ctx, v, k, m.Chain, files); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	}
+}
+
+// streamChain sends what a stream lacks of a chain. A leader commits how far it got, and the next goes on from there.
+func (s *Server) streamChain(ctx context.Context, v raftfsm.View, k *raftfsm.AuditStream, chain string, files *audit.Files) (err error) {
+	seq := k.Sent[chain]
+	if k.Kind == audit.KindFile {
+		if seq, err = files.Last(chain); err != nil {
+			return err
+		}
+	}
+	for ctx.Err() == nil {
+		if t := s.leaderTerm(); t != nil && min(seq, v.AuditChain(chain).Last) > k.Sent[chain] {
+			sent := raftfsm.AuditStream{Name: k.Name, Made: k.Made, Sent: map[string]uint64{chain: seq}}
+			if _, err := s.propose(ctx, t.actor(), raftfsm.TypeAuditStreamSent, sent); err != nil {
+				return err
+			}
+		}
+		b, err := audit.NextBatch(v, chain, seq)
+		if b == nil || err != nil {
+			return err
+		}
+		if err := s.sendAudit(ctx, k, b, files); err != nil {
+			return err
+		}
+		if seq > 0 && b.First > seq+1 {
+			s.cfg.Logger.Error("the retention dropped audit entries before a stream took them", "stream", k.Name, "chain", chain, "first", seq+1, "last", b.First-1)
+		}
+		seq = b.Last
+	}
+	return ctx.Err()
+}
+
+func (s *Server) sendAudit(ctx context.Context, k *raftfsm.AuditStream, b *audit.Batch, files *audit.Files) error {
+	switch k.Kind {
+	case audit.KindFile:
+		return files.Append(b)
+	case audit.KindSyslog:
+		return audit.Syslog{URL: k.To, Host: s.cfg.Name, Dialer: s.poster.Dialer()}.Send(ctx, b.Lines, s.cfg.Now())
+	}
+	var target notify.Target
+	if err := s.open(streamSubject(k), k.Sealed, &target); err != nil {
+		return err
+	}
+	return s.poster.PostLines(ctx, &target, fmt.Sprintf("audit-%d-%s", b.First, b.Hash.Hex()), b.Lines, s.cfg.Now())
+}
