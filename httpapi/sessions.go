@@ -58,6 +58,7 @@ func (a *api) registerSessions() {
 			return nil, err
 		}
 		return nothing(a.Sessions.Close(ctx, body.Secret, func(t *starling.Token) error {
+			ofSession(ctx, t)
 			return a.Backend.EndSessions(ctx, t.Actor(), starling.SessionChoice{ID: t.ID})
 		}))
 	})
@@ -84,6 +85,7 @@ func (a *api) openSession(ctx context.Context, _ *none) (*secret[*starling.Sessi
 	}
 	s, err := a.Sessions.Open(ctx, proof)
 	if err == nil && !s.Pending && proof.Renewal == "" {
+		ofSession(ctx, &starling.Token{ID: s.ID, Person: &s.Person})
 		a.Logger.Info("signed in", "person", s.Person.Name, "session", s.ID, "from", callOf(ctx).from.Addr)
 	}
 	return unstored(s, err)

@@ -21,6 +21,7 @@ type witness struct {
 	req      *http.Request // as its route got it
 	call     *call
 	passedOn bool
+	session  bool // it begins or ends one
 	status   int
 	problem  []byte
 }
@@ -57,6 +58,12 @@ func (a *api) handling(req *http.Request) {
 	}
 }
 
+// ofSession has a request recorded as one of the session that it begins or ends, which no header names.
+func ofSession(ctx context.Context, t *starling.Token) {
+	w := ctx.Value(witnessKey{}).(*witness)
+	w.session, w.call, w.AuditCaller = true, &call{actor: t.Actor(), token: t}, callerOf(w.req, t)
+}
+
 // audited reports whether a route is recorded whatever becomes of it.
 func (r route) audited() bool {
 	return r.id == "save-snapshot" || r.id != "" && r.method != http.MethodGet && !r.reads
@@ -69,7 +76,7 @@ func (w *witness) outcome() starling.AuditOutcome {
 		return ""
 	case w.status == http.StatusUnauthorized, w.status == http.StatusForbidden, w.status == http.StatusTooManyRequests:
 		return starling.AuditRefused
-	case !w.route.audited():
+	case !w.route.audited() && !w.session:
 		return ""
 	case w.status >= http.StatusInternalServerError:
 		return starling.AuditFailed

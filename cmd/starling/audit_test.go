@@ -245,3 +245,30 @@ func TestAuditAcrossTakeoverAndRestore(t *testing.T) {
 		t.Error(out)
 	}
 }
+
+// A person signs in at one region and acts at another.
+func TestAuditNamesThePerson(t *testing.T) {
+	c := planCompany(t)
+	c.run(c.near)
+	c.run(c.far)
+	c.bootstrap()
+	near, far := c.at(c.near, c.token), c.at(c.far, c.token)
+	for _, api := range []*client.Client{near, far} {
+		c.eventually(time.Minute, func() error { _, err := api.EnableAudit(t.Context(), starling.AuditRetention{}); return err })
+	}
+	ada := `"actor":"person:ada@example.com","person":"ada@example.com","token":"` + c.login("ada", "starling login") + `","addr":"127.0.0.1"`
+	refuses(t, "ada@example.com")(cli(t, "app", "list"))
+	c.apply(far, starling.App{Name: "shop", Source: starling.SourceSpec{Git: "https://me:hush@git.example/shop.git"}, Build: &starling.BuildSpec{Command: []string{"true"}}})
+	c.eventually(time.Minute, func() error {
+		_, err := far.ApplyRules(t.Context(), []starling.Rule{{Name: "shop", Groups: []string{"engineers"}, Grant: starling.Grant{Role: starling.ACLDeployer}}}, nil)
+		return err
+	})
+	c.eventually(time.Minute, func() error { _, err := c.at(c.near, c.secret()).Stale().App(t.Context(), "shop"); return err })
+	c.submits("ada@example.com")
+	mustCLI(t, "logout")
+	c.recorded(far, ada, `"action":"open-session"`)
+	c.recorded(far, ada, `"status":403`)
+	c.recorded(far, `"kind":"rules"`, `"groups":["engineers"]`)
+	c.recorded(far, ada, "deployment.submit", `"app":"shop"`, "https://***@git.example")
+	c.recorded(far, ada, "/v1/sessions/end", `"changes"`)
+}
