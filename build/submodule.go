@@ -122,7 +122,7 @@ func (c *checkout) urlsOf(parent, written string) ([]string, error) {
 		written = relativeURL(parent, written)
 	}
 	var out []string
-	if own := overAccessOf(parent, written); own != "" && own != written {
+	if own := overAccessOf(parent, written); own != written && checkRepoURL(own, false) == nil {
 		out = append(out, own)
 	}
 	if err := checkRepoURL(written, c.git.fileRepos); err == nil {
