@@ -3,6 +3,7 @@ package pki
 import (
 	"crypto"
 	"crypto/ed25519"
+	"crypto/rsa"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -21,6 +22,7 @@ const (
 	maxPEMBytes         = 1 << 20
 	maxChainCerts       = 4
 	maxCertificateBytes = 16 << 10
+	maxRSABits          = 8192 // as in crypto/tls, past which chains come with signed texts: the cost of a check grows with the square
 )
 
 // Credentials are what one node holds: its identity, the key that proves it, and the
@@ -244,6 +246,9 @@ func parseUpTo(most int, chain [][]byte) ([]*x509.Certificate, error) {
 		cert, err := x509.ParseCertificate(der)
 		if err != nil {
 			return nil, refusedf("%w", err)
+		}
+		if key, ok := cert.PublicKey.(*rsa.PublicKey); ok && key.N.BitLen() > maxRSABits {
+			return nil, refusedf("an RSA key of %d bits, want %d at most", key.N.BitLen(), maxRSABits)
 		}
 		certs[i] = cert
 	}

@@ -1,7 +1,9 @@
 package pki_test
 
 import (
+	"crypto/rsa"
 	"crypto/x509"
+	"math/big"
 	"testing"
 	"time"
 
@@ -26,4 +28,12 @@ func TestARenewalKeyVouchesForAnyHost(t *testing.T) {
 			t.Errorf("%s: %v", when, err)
 		}
 	}
+}
+
+func TestHugeKeysAreRefusedBeforeTheyAreUsed(t *testing.T) {
+	ca := newCA(t, "prod", epoch)
+	c := load(t, ca, server("s1"), epoch)
+	huge := forge(t, ca, func(*x509.Certificate) {}, &rsa.PublicKey{N: new(big.Int).SetBit(big.NewInt(1), 60_000, 1), E: 65537})
+	_, err := c.Verify([][]byte{c.Leaf.Raw, huge.Raw}, epoch)
+	refusedFor(t, err, "an RSA key of 60001 bits")
 }
