@@ -1,0 +1,78 @@
+package server
+
+import (
+	"context"
+	"crypto/ed25519"
+	"errors"
+	"maps"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/rpc"
+)
+
+// FuzzEveryRoute sends a query and a body to each internal route, and to that of enrolment, at a fresh leader.
+func FuzzEveryRoute(f *testing.F) {
+	f.Add(`index=1&wait=1s&app=web&name=m0&machine=m0&deployment=d1&cell=c1&echo={"floors":{}}`, `{"name":"m0","app":"web","deployment":"d1","lease":3}`)
+	f.Add("", `{"name":"m0","zone":"a","tags":{"role":"web"},"csr":"AA==","token":"a.b.c.d","expiries":[{"kind":"node","name":"m0"}]}`)
+	f.Add("", `{"app":"web","versions":{"A":1},"secret":"A","version":1,"before":"d1","payload":"e30=","hook":"pre.deployment","worker":"w1"}`)
+	f.Fuzz(func(t *testing.T, query, body string) {
+		synctest.Test(t, func(t *testing.T) {
+			b := newBench(t, "us", func(c *Config) {
+				withCells(4)(c)
+				nowhere := func(context.Context, string) (net.Conn, error) { return nil, starling.ErrUnavailable }
+				c.DialControl, c.DialCell, c.DialApp = nowhere, nowhere, nowhere
+				c.Enrolment = &Enrolment{CA: func() []byte { return nil }, Sign: func(string, ed25519.PublicKey, time.Duration, time.Time) ([]byte, error) { return nil, nil }}
+			})
+			b.app("web", nil)
+			b.submit("d1", "web", starling.Digest{})
+			term := b.elect()
+			ctx := starling.WithIdentity(t.Context(), starling.Identity{Cluster: "test", Region: "us", Name: "m0", Roles: starling.Roles})
+			send := func(h http.Handler, route string) {
+				method, path, _ := strings.Cut(route, " ")
+				req, res := httptest.NewRequestWithContext(ctx, method, strings.Replace(path, "{id}", "d1", 1), strings.NewReader(body)), httptest.NewRecorder()
+				req.URL.RawQuery = query
+				if h.ServeHTTP(res, req); res.Code == http.StatusInternalServerError {
+					t.Errorf("%s: %s", route, res.Body)
+				}
+			}
+			send(b.server.EnrolHandler(), rpc.RouteEnrol)
+			for _, route := range slices.Sorted(maps.Keys(b.server.routeTable())) {
+				send(b.server.RPC(), route)
+			}
+			b.look(term)
+		})
+	})
+}
+
+// FuzzPacked is what is opened only after it has come with another region's state, or with a backup.
+func FuzzPacked(f *testing.F) {
+	s := newBench(f, "us", func(c *Config) { c.SealKeys = sealedWith("k") }).server
+	sealed, err := s.seal("x", "value")
+	if err != nil {
+		f.Fatal(err)
+	}
+	segment, err := pack("us", []*starling.Deployment{{ID: "d1"}})
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add(sealed)
+	f.Add(segment.Data)
+	f.Fuzz(func(t *testing.T, b []byte) {
+		var value string
+		if s.open("x", b, &value) == nil && b[0] == sealedAES && value != "value" {
+			t.Errorf("%q was never sealed", value)
+		}
+		if got, err := unpack(&raftfsm.Segment{Data: b}, map[int]bool{0: true}); got[0] == nil && !errors.Is(err, starling.ErrCorrupt) {
+			t.Errorf("no deployment, and %v", err)
+		}
+	})
+}
