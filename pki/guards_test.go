@@ -37,3 +37,13 @@ func TestHugeKeysAreRefusedBeforeTheyAreUsed(t *testing.T) {
 	_, err := c.Verify([][]byte{c.Leaf.Raw, huge.Raw}, epoch)
 	refusedFor(t, err, "an RSA key of 60001 bits")
 }
+
+func TestAnHTTPSCertificateIsNoProcess(t *testing.T) {
+	ca := newCA(t, "prod", epoch)
+	cert, _, err := ca.IssueHTTP(pki.Request{Name: "s1", Hosts: []string{"s1.example"}}, epoch)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = load(t, ca, server("s2"), epoch).Verify(chainOf(cert), epoch)
+	refusedFor(t, err, "names no node")
+}

@@ -89,13 +89,28 @@ func TestWhatABackupTells(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hook, err := b.server.CreateWebhook(t.Context(), "ann", starling.NewWebhook{Name: "git", Kind: starling.WebhookGeneric})
+	hook, err := b.server.CreateWebhook(t.Context(), token.Actor(), starling.NewWebhook{Name: "git", Kind: starling.WebhookGeneric})
 	if err != nil {
 		t.Fatal(err)
 	}
 	var backup bytes.Buffer
 	if err := b.fsm.View().WriteSnapshot(&backup); err != nil {
 		t.Fatal(err)
+	}
+	made, err := b.server.CreateToken(t.Context(), token.Actor(), starling.NewToken{Name: "spare", Role: starling.ACLOperator})
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.must(raftfsm.TypeTokenRevoke, raftfsm.TokenRevoke{ID: token.ID})
+	if _, err := b.server.Authenticate(made.Secret); err != nil || len(b.server.Webhooks()) != 1 {
+		t.Fatalf("what a revoked token has made: %v", err)
+	}
+	restored, err := b.fsm.View().Restored(bytes.NewReader(backup.Bytes()), b.clock.Now(), "ann")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if k, ok := restored.Token(token.ID); !ok || k.Revoked {
+		t.Errorf("a token that was revoked after the backup: %+v", k)
 	}
 	backup.Write(b.server.Webhooks()[0].Sealed) // there in base64
 	for text, told := range map[string]bool{"for all to see": true, token.Hash.String(): true, token.Secret: false, hook.Secret: false} {

@@ -3,6 +3,10 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/hkdf"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -83,15 +87,6 @@ func TestGuardsOfARunningRegion(t *testing.T) {
 		})
 	}
 
-	for _, p := range []*world.Proc{server, cache} {
-		var keys []string
-		ring, err := os.ReadFile(filepath.Join(filepath.Dir(p.Config), "data", "keyring.json"))
-		must(errors.Join(err, json.Unmarshal(ring, &keys)))
-		if len(keys) != 1 || !bytes.Contains(file, []byte(keys[0])) {
-			t.Errorf("the data_dir of %s does not hold the gossip key", p.Name)
-		}
-	}
-
 	blobs := blobcache.NewClient(func(ctx context.Context, addr string) (net.Conn, error) {
 		return machine.Dial(ctx, addr, transport.KindBlob)
 	})
@@ -118,4 +113,28 @@ func TestGuardsOfARunningRegion(t *testing.T) {
 	})
 	revoke("--off")
 	c.eventually(time.Minute, askCache)
+
+	hook, err := api.CreateWebhook(t.Context(), starling.NewWebhook{Name: "git", Kind: starling.WebhookGeneric})
+	must(err)
+	saved := filepath.Join(t.TempDir(), "r1.snapshot")
+	mustCLI(t, "operator", "snapshot", "save", saved, "--addr", "http://"+server.HTTP)
+	backup, err := os.ReadFile(saved)
+	must(err)
+	var sealed []byte
+	_, rest, _ := bytes.Cut(backup, []byte(`"sealed":`))
+	must(json.NewDecoder(bytes.NewReader(rest)).Decode(&sealed))
+	for _, p := range []*world.Proc{server, cache} {
+		var keys [][]byte
+		ring, err := os.ReadFile(filepath.Join(filepath.Dir(p.Config), "data", "keyring.json"))
+		must(errors.Join(err, json.Unmarshal(ring, &keys)))
+		key, err := hkdf.Key(sha256.New, keys[0], nil, "starling/1 secrets of r1", 32)
+		must(err)
+		block, err := aes.NewCipher(key)
+		must(err)
+		gcm, err := cipher.NewGCMWithRandomNonce(block)
+		must(err)
+		if text, err := gcm.Open(nil, nil, sealed[1:], []byte("r1 webhook git")); !bytes.Contains(text, []byte(hook.Secret)) {
+			t.Errorf("the key in the data_dir of %s does not open the backup: %v", p.Name, err)
+		}
+	}
 }

@@ -1,0 +1,20 @@
+package agent
+
+import (
+	"os"
+	"testing"
+
+	"github.com/starlingdeploy/starling"
+)
+
+func TestASpecMayTakeTheAgentsUser(t *testing.T) {
+	o := &operator{users: &userBook{}} // as with machine.app_users
+	named := starling.DeploySpec{Run: []string{"./app"}, User: userName(os.Geteuid())}
+	var hooked starling.DeploySpec
+	hooked.Hooks.Post = []string{"./install"}
+	for _, spec := range []*starling.DeploySpec{&named, &hooked} {
+		if other, err := lookUpUser(o.userOf(spec)); other != nil || err != nil {
+			t.Errorf("user %q runs as %+v, %v", spec.User, other, err)
+		}
+	}
+}
