@@ -196,7 +196,7 @@ func (a *api) authorize(r route, req *http.Request) (call, error) {
 	if !strings.EqualFold(scheme, "Bearer") || secret == "" {
 		return call{}, &Problem{
 			Status: http.StatusUnauthorized, Kind: "unauthorized", Detail: "this needs a token",
-			Hint: "send the header Authorization: Bearer SECRET; the command line takes it from STARLING_TOKEN",
+			Hint: "send the header Authorization: Bearer SECRET; the command line takes it from STARLING_TOKEN, or from starling login",
 		}
 	}
 	token, err := a.Backend.Authenticate(secret)
@@ -211,7 +211,7 @@ func (a *api) authorize(r route, req *http.Request) (call, error) {
 	case errors.Is(err, starling.ErrForbidden):
 		return call{}, &Problem{
 			Status: http.StatusUnauthorized, Kind: "unauthorized", Detail: err.Error(),
-			Hint: "ask an operator for a token: starling acl token create",
+			Hint: "sign in with starling login, or ask an operator for a token: starling acl token create",
 		}
 	case err != nil:
 		return call{}, err

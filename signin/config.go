@@ -26,6 +26,8 @@ const (
 	maxIssuerConns  = 16
 	maxAnswerBytes  = 1 << 20 // of an issuer
 	maxPassBytes    = 32 << 10
+	maxVerified     = 4096
+	verifiedFor     = 10 * time.Second // so long a signer counts whose CA was retired
 )
 
 // Config is what Sessions stands on.

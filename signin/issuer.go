@@ -50,7 +50,7 @@ func (g guarded) RoundTrip(req *http.Request) (*http.Response, error) {
 func newHTTP(roots *x509.CertPool) *http.Client {
 	return &http.Client{Timeout: askWithin, Transport: guarded{&http.Transport{
 		Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
-		MaxConnsPerHost: maxIssuerConns, DisableKeepAlives: true, // a question in a second at most, and nothing to close
+		MaxConnsPerHost: maxIssuerConns, DisableKeepAlives: true, // questions are few, and so there is nothing to close
 	}}}
 }
 

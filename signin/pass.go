@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/starlingdeploy/starling"
@@ -53,33 +54,74 @@ func (s *Sessions) write(prefix string, p *pass) (string, error) {
 }
 
 // read returns what a server of this cluster has signed, if it still holds.
-func (s *Sessions) read(prefix, text string) (*pass, error) {
+func (s *Sessions) read(prefix, text string) (_ *pass, err error) {
 	rest, ok := strings.CutPrefix(text, prefix)
-	if !ok || len(text) > maxPassBytes || strings.Count(rest, ".") < 2 {
+	if !ok || len(text) > maxPassBytes {
 		return nil, refusedf("this is no session")
 	}
-	var parts [][]byte
-	for part := range strings.SplitSeq(rest, ".") {
-		b, err := base64.RawURLEncoding.DecodeString(part)
-		if err != nil {
-			return nil, refusedf("this is no session")
+	now, key := s.cfg.Now(), starling.DigestOf([]byte(text))
+	p, ok := s.verified.get(key, now)
+	if !ok {
+		if p, err = s.verify(prefix, rest, now); err != nil {
+			return nil, err
 		}
-		parts = append(parts, b)
+		s.verified.put(key, p)
 	}
-	now := s.cfg.Now()
-	signer, err := s.cfg.Credentials().VerifyText(passContext+prefix, parts[0], parts[1], parts[2:], now)
-	p := &pass{region: signer.Region}
 	switch {
-	case err != nil:
-		return nil, refusedf("no server of this cluster has signed the session (%.200s)", err)
-	case !signer.Has(starling.RoleServer):
-		return nil, refusedf("%s has signed the session, and is no server", signer.Name)
-	case json.Unmarshal(parts[0], p) != nil:
-		return nil, refusedf("this is no session")
 	case !now.Before(p.Expires):
 		return nil, refusedf("session %s has expired", p.ID)
 	case s.cfg.Ended(p.token()):
 		return nil, refusedf("session %s was ended", p.ID)
 	}
+	return &p, nil
+}
+
+func (s *Sessions) verify(prefix, rest string, now time.Time) (p pass, err error) {
+	var parts [][]byte
+	for part := range strings.SplitSeq(rest, ".") {
+		b, err := base64.RawURLEncoding.DecodeString(part)
+		if err != nil {
+			return p, refusedf("this is no session")
+		}
+		parts = append(parts, b)
+	}
+	if len(parts) < 3 {
+		return p, refusedf("this is no session")
+	}
+	signer, err := s.cfg.Credentials().VerifyText(passContext+prefix, parts[0], parts[1], parts[2:], now)
+	switch {
+	case err != nil:
+		return p, refusedf("no server of this cluster has signed the session (%.200s)", err)
+	case !signer.Has(starling.RoleServer):
+		return p, refusedf("%s has signed the session, and is no server", signer.Name)
+	case json.Unmarshal(parts[0], &p) != nil:
+		return p, refusedf("this is no session")
+	}
+	p.region = signer.Region
 	return p, nil
+}
+
+// verified remembers passes for a moment, since their signatures cost more than most requests.
+type verified struct {
+	mu     sync.Mutex
+	since  time.Time
+	passes map[starling.Digest]pass
+}
+
+func (v *verified) get(key starling.Digest, now time.Time) (pass, bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if now.Sub(v.since) > verifiedFor {
+		v.since, v.passes = now, map[starling.Digest]pass{}
+	}
+	p, ok := v.passes[key]
+	return p, ok
+}
+
+func (v *verified) put(key starling.Digest, p pass) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if len(v.passes) < maxVerified {
+		v.passes[key] = p
+	}
 }

@@ -53,7 +53,7 @@ func withProvider(t *testing.T) *rig {
 	r := newRig(t)
 	r.provider = must(signintest.NewProvider())
 	t.Cleanup(r.provider.Close)
-	t.Parallel() // not before: providers share their default endpoints
+	t.Parallel()
 	r.as(signintest.PublicClient, "")
 	return r
 }

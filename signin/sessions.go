@@ -16,8 +16,9 @@ import (
 // Sessions begins, renews and recognizes sessions. Refusals wrap starling.ErrForbidden, an issuer's silence
 // starling.ErrUnavailable. Safe for concurrent use.
 type Sessions struct {
-	cfg   Config
-	trust atomic.Pointer[trusted]
+	cfg      Config
+	trust    atomic.Pointer[trusted]
+	verified verified
 }
 
 type trusted struct {

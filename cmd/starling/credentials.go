@@ -162,7 +162,7 @@ func (s *savedSession) Token(ctx context.Context) (secret string, err error) {
 		}
 		if err := c.renew(ctx, func(ctx context.Context) (*starling.Session, error) {
 			return s.api.OpenSession(ctx, starling.SessionProof{Renewal: c.Renewal})
-		}); err != nil {
+		}); err != nil && !errors.Is(err, starling.ErrConflict) { // a server that no longer signs in may need no token
 			return fmt.Errorf("renew the session of %s: %w", c.Person, err)
 		}
 		secret = c.Secret
