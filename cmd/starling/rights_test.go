@@ -137,7 +137,7 @@ func TestManualRights(t *testing.T) {
 	refuses(t, "would be no operator")(cli(t, "acl", "rules", "apply", s.write(""), "--allow-empty"))
 	mustCLI(t, "app", "apply", s.write(s.app), "--addr", "http://"+s.far.HTTP)
 
-	words := strings.Fields(readManualOf(t, "rights.md", "Tokens for machines").run("starling acl token create --name ci --role deployer --act deploy --app shop-*"))
+	words := strings.Fields(readManualOf(t, "rights.md", "Tokens for machines").run("starling acl token create --name ci --role deployer --act deploy --app 'shop-*'", "'", ""))
 	s.secrets["ci"] = words[len(words)-1]
 	refuses(t, "grant.apps")(cli(t, "acl", "token", "create", "--name=x", "--role=deployer", "--app="))
 	mustCLI(t, "acl", "token", "create", "--name=plain", "--role=viewer")
