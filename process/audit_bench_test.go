@@ -8,10 +8,11 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
-	"golang.org/x/sync/errgroup"
+	"github.com/hashicorp/raft"
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/audit"
@@ -20,10 +21,10 @@ import (
 	"github.com/starlingdeploy/starling/raftnode"
 )
 
-// TestAuditCost gives two regions of three servers, one with a trail, the same 100,000 changes by 1,000 people, and compares them.
+// TestAuditCost compares two regions of three servers, of which one has a trail of 100,000 entries.
 func TestAuditCost(t *testing.T) {
 	if os.Getenv("STARLING_MEASURE") == "" {
-		t.Skip("takes minutes: set STARLING_MEASURE=1")
+		t.Skip("takes a minute: set STARLING_MEASURE=1")
 	}
 	ok := func(err error) {
 		t.Helper()
@@ -42,15 +43,15 @@ func TestAuditCost(t *testing.T) {
 		r.leader()
 		r.apply(apps...)
 		if i == 1 {
-			_, err := r.leader().api().EnableAudit(t.Context(), starling.AuditRetention{})
-			ok(err)
+			giveTrail(t, r.leader(), apps, ok)
 		}
-		ok(changeOften(t, r.leader(), apps))
 		leaders[i], apis[i] = r.leader(), r.leader().api()
 	}
 	begun := time.Now()
-	lines, err := apis[1].ExportAudit(t.Context(), false)
+	export, err := leaders[1].control.ExportAudit(t.Context(), false)
 	ok(err)
+	lines, w := io.Pipe()
+	go func() { w.CloseWithError(export(w)) }()
 	defer lines.Close()
 	v := audit.Verifier{Trust: leaders[1].credentials.Trust()}
 	ok(v.Read("export", lines))
@@ -59,7 +60,7 @@ func TestAuditCost(t *testing.T) {
 	t.Logf("%d entries in %d bytes, exported and verified in %s", spans[0].Last, leaders[1].control.AuditStatus().Bytes, time.Since(begun))
 
 	var submit, save, size, heap [2][]float64
-	for n := range 2000 { // in turns, so that both meet the same machine
+	for n := range 1000 { // in turns, so that both meet the same machine
 		begun := time.Now()
 		_, err := apis[n%2].Submit(t.Context(), starling.Submission{App: apps[n/2%len(apps)], SHA: someCommit()})
 		ok(err)
@@ -97,24 +98,40 @@ func liveMB() float64 {
 	return float64(m.HeapAlloc) / 1e6
 }
 
-// changeOften submits 10,000 deployments, and does nine things to each.
-func changeOften(t *testing.T, leader *rigServer, apps []string) error {
-	var g errgroup.Group
-	g.SetLimit(64)
-	for n := range 10_000 {
-		g.Go(func() error {
-			who := fmt.Sprintf("person%d@example.com", n%1000)
-			ctx := starling.WithAuditCall(t.Context(), &starling.AuditCall{AuditCaller: starling.AuditCaller{
-				Person: who, Token: "t-" + rand.Text()[:16], Addr: fmt.Sprintf("10.0.%d.%d", n%4, n%250), Agent: "starling", Request: "POST /v1/deployments",
-			}})
-			d, _, err := leader.control.Submit(ctx, who, starling.Submission{App: apps[n%len(apps)], SHA: someCommit(), IdempotencyKey: rand.Text()})
-			for _, act := range append(slices.Repeat([]starling.Action{starling.ActionPause, starling.ActionResume}, 4), starling.ActionCancel) {
-				if err == nil {
-					_, err = leader.control.Act(ctx, who, d.ID, act, starling.ActionOptions{})
-				}
-			}
-			return err
-		})
+// giveTrail gives a region the trail of 10,000 deployments by 1,000 people, with nine more changes to each, and nothing else of them.
+func giveTrail(t *testing.T, leader *rigServer, apps []string, ok func(error)) {
+	var before bytes.Buffer
+	fsm := raftfsm.New(leader.credentials.Identity.Region)
+	ok(leader.fsm.View().WriteSnapshot(&before))
+	ok(fsm.Restore(io.NopCloser(bytes.NewReader(before.Bytes()))))
+	apply := func(by *starling.AuditCaller, kind raftfsm.Type, payload any) {
+		c, err := raftfsm.NewCommand(kind, time.Now(), "", payload)
+		if ok(err); by != nil {
+			c.By, c.Actor = by, "person:"+by.Person
+		}
+		data, err := raftfsm.Encode([]raftfsm.Command{c})
+		ok(err)
+		ok(fsm.Apply(&raft.Log{Index: fsm.View().Index() + 1, Data: data}).([]raftfsm.Result)[0].Err)
 	}
-	return g.Wait()
+	apply(nil, raftfsm.TypeAuditEnable, starling.AuditRetention{})
+	for n := range 10_000 {
+		id, by := "d-"+strings.ToLower(rand.Text()[:12]), &starling.AuditCaller{
+			Person: fmt.Sprintf("p%d@example.com", n%1000), Token: "s-" + someCommit()[:16], Addr: fmt.Sprintf("10.0.%d.%d", n%4, n%250), Agent: "starling", Request: "POST /v1/deployments",
+		}
+		apply(by, raftfsm.TypeSubmit, raftfsm.Submit{ID: id, App: apps[n%len(apps)], SHA: someCommit(), IdempotencyKey: rand.Text()})
+		for i := range 8 {
+			apply(by, raftfsm.TypePause, raftfsm.Pause{ID: id, Paused: i%2 == 0})
+		}
+		apply(by, raftfsm.TypeFinish, raftfsm.Finish{ID: id, Phase: starling.PhaseCancelled, Reason: "cancelled by " + by.Person})
+		if n%25 == 24 {
+			b, err := audit.NextBlock(fsm.View(), leader.credentials, time.Now())
+			ok(err)
+			apply(nil, raftfsm.TypeAuditAppend, b)
+		}
+	}
+	v, err := leader.fsm.View().Restored(&before, time.Now(), "")
+	ok(err)
+	v, err = v.WithTrailOf(fsm.View(), starling.AuditEntry{})
+	ok(err)
+	ok(leader.rig.leader().node().Restore(t.Context(), v.Index(), v.WriteSnapshot))
 }

@@ -246,16 +246,22 @@ func TestAuditAcrossTakeoverAndRestore(t *testing.T) {
 	}
 }
 
+// audited begins the trail in both regions, and returns who can read it.
+func (c *company) audited() *client.Client {
+	near, far := c.at(c.near, c.token), c.at(c.far, c.token)
+	for _, api := range []*client.Client{near, far} {
+		c.eventually(time.Minute, func() error { _, err := api.EnableAudit(c.t.Context(), starling.AuditRetention{}); return err })
+	}
+	return far
+}
+
 // A person signs in at one region and acts at another.
 func TestAuditNamesThePerson(t *testing.T) {
 	c := planCompany(t)
 	c.run(c.near)
 	c.run(c.far)
 	c.bootstrap()
-	near, far := c.at(c.near, c.token), c.at(c.far, c.token)
-	for _, api := range []*client.Client{near, far} {
-		c.eventually(time.Minute, func() error { _, err := api.EnableAudit(t.Context(), starling.AuditRetention{}); return err })
-	}
+	far := c.audited()
 	ada := `"actor":"person:ada@example.com","person":"ada@example.com","token":"` + c.login("ada", "starling login") + `","addr":"127.0.0.1"`
 	refuses(t, "ada@example.com")(cli(t, "app", "list"))
 	c.apply(far, starling.App{Name: "shop", Source: starling.SourceSpec{Git: "https://me:hush@git.example/shop.git"}, Build: &starling.BuildSpec{Command: []string{"true"}}})

@@ -119,6 +119,7 @@ func newShopTeam(t *testing.T) *shopTeam {
 
 func TestManualRights(t *testing.T) {
 	s := newShopTeam(t)
+	auditor := s.audited()
 	page, err := os.ReadFile("../../docs/rights.md")
 	s.ok(err)
 	blocks := strings.Split(strings.ReplaceAll(string(page), "```hcl", "```"), "```")
@@ -159,6 +160,8 @@ func TestManualRights(t *testing.T) {
 
 	s.approve(d)
 	s.emergency()
+	s.recorded(auditor, `"action":"deployment.approve"`, `"person":"cem@example.com"`)
+	s.recorded(auditor, "deployment.emergency", `"person":"olga@example.com"`, `"emergency":"INC-4711"`)
 
 	// Rules from the other region end the rights of a session under way.
 	_, err = s.at(s.far, s.token).ApplyRules(t.Context(), nil, nil)
