@@ -47,8 +47,9 @@ type usage struct {
 type bucket struct {
 	level      float64 // requests
 	at         time.Time
-	toldUntil  time.Time // the caller was told to wait
-	pacedUntil time.Time // when all that were let in would have begun, at the pace
+	toldUntil  time.Time     // the caller was told to wait
+	pacedUntil time.Time     // when all that were let in would have begun, at the pace
+	turn       chan struct{} // held by the request of a burst that is being served
 }
 
 // wait lets the bucket leak, and returns how long it takes until one more request fits.
@@ -72,10 +73,22 @@ func (b *bucket) pace(now time.Time, perSecond float64) time.Duration {
 	return max(0, ahead-unpacedRequests*each)
 }
 
+// inTurn returns the turn of a caller that is far into its burst, else nil. A pace alone spares nobody where a server is slower.
+func (b *bucket) inTurn() chan struct{} {
+	if b.level <= unpacedRequests {
+		return nil
+	}
+	if b.turn == nil {
+		b.turn = make(chan struct{}, 1)
+	}
+	return b.turn
+}
+
 // pass lets a request begin after a delay. It calls leave at its end.
 type pass struct {
 	delay time.Duration
 	leave func()
+	turn  chan struct{} // to be taken first; nil: none
 }
 
 // excess says why a request is one too many.
@@ -135,7 +148,7 @@ func (l *Limiter) enter(who counted, addr string, change bool) (pass, *excess) {
 		own.level++
 		shared.level++
 		u.open++
-		return pass{own.pace(now, ownRate), func() {
+		return pass{delay: own.pace(now, ownRate), turn: own.inTurn(), leave: func() {
 			l.mu.Lock()
 			defer l.mu.Unlock()
 			u.open--

@@ -41,7 +41,7 @@ func (a *api) throttle(r route, w http.ResponseWriter, req *http.Request) (leave
 			writeProblem(w, a.problem(r, req.Context().Err()))
 			return nil, false
 		}
-		return p.leave, true
+		return a.awaitTurn(r, req, p), true
 	}
 	if e.first {
 		a.Logger.Warn("limiting a caller", "reason", e.detail, "addr", addr, "request", r.id)
@@ -58,6 +58,23 @@ func (a *api) throttle(r route, w http.ResponseWriter, req *http.Request) (leave
 		Hint: "nothing was done: wait as Retry-After says and send it again; operators set the rates in server.rate_limits",
 	})
 	return nil, false
+}
+
+// awaitTurn has the requests of a burst served one at a time, but for those that stay open. None waits longer than for a leader.
+func (a *api) awaitTurn(r route, req *http.Request, p pass) (leave func()) {
+	if p.turn == nil || r.stream || r.path == "/v1/events" || asked(req, "follow") || asked(req, "index") {
+		return p.leave
+	}
+	select {
+	case p.turn <- struct{}{}:
+		return func() {
+			<-p.turn
+			p.leave()
+		}
+	case <-time.After(a.Patience):
+	case <-req.Context().Done():
+	}
+	return p.leave
 }
 
 // countedAs says whose request it is. Open routes count apart, so that a script whose token has expired keeps nobody at its

@@ -107,6 +107,23 @@ func TestRatesSpreadABurst(t *testing.T) {
 	})
 }
 
+func TestRatesServeABurstInTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := &api{Config: Config{Limiter: NewLimiter(DefaultRates()), Patience: time.Minute}}
+		began := time.Now()
+		for range unpacedRequests + 3 { // each takes a second
+			leave, ok := a.throttle(route{method: http.MethodPost}, httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", nil))
+			if !ok {
+				t.Fatal("refused")
+			}
+			time.AfterFunc(time.Second, leave)
+		}
+		if took := time.Since(began); took < time.Second || took > 3*time.Second {
+			t.Errorf("the last began after %s", took)
+		}
+	})
+}
+
 func TestRatesAreWaitedForByTheClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := client.New(client.Config{Token: "script", HTTP: &http.Client{Transport: limitedTo(t, Rates{Reads: 0.001, Changes: 0.1, Burst: 1})}})
