@@ -73,6 +73,11 @@ func TestEveryRouteWithEveryRoleAndAct(t *testing.T) {
 	}
 	b := &ruled{backend: newBackend("r1")}
 	d := fixture(t, b.backend)
+	app := d.Spec
+	app.Deploy.Run = []string{"x"} // to run beside no process takes more
+	if _, err := b.ApplyApp(t.Context(), "test", app, nil); err != nil {
+		t.Fatal(err)
+	}
 	b.fail = starling.ErrConflict // nothing changes
 	h := New(Config{Backend: b, ACLEnabled: true})
 	var doc struct {
@@ -82,7 +87,7 @@ func TestEveryRouteWithEveryRoleAndAct(t *testing.T) {
 		t.Fatal(err)
 	}
 	fill := strings.NewReplacer("{app}", "hello", "{id}", d.ID, "{digest}", starling.DigestOf(nil).String(), "{", "", "}", "")
-	spec, named := toJSON(t, d.Spec), `{"app":"hello"}`
+	spec, named := toJSON(t, app), `{"app":"hello"}`
 	bodies := map[string]string{"create-app": spec, "put-app": spec, "apply-app": spec, "submit": named, "register-artifact": named}
 	roleRE, routes, asked := regexp.MustCompile(`role (\w+)`), 0, 0
 	for path, item := range doc.Paths {
@@ -148,8 +153,16 @@ func TestNoRightLeadsToAnother(t *testing.T) {
 	try(team, "PUT", path, but("== r1", "in (r1, r2)"), "in r1, r2")
 	try(team, "PUT", path, but("== r1", "!= r2"), "in every region")
 	try(team, "PUT", path, but("true", "false"), "how it is approved")
+	for _, root := range []string{`"run":["x"],"user":"root"`, `"systemd_unit":"ssh.service"`, `"hooks":{"pre":["x"]}`, `"health":{"exec":["x"]}`} {
+		try(team, "PUT", path, but(`"keep":3`, root), "as whom")
+		try(team, "PUT", "/v1/apps/another", but(`"keep":3`, root), "as whom")
+		try(deployer, "PUT", path, but(`"keep":3`, root), "")
+		try(team, "PUT", path, but(`"keep":3`, `"keep":4,`+root), "")
+		try(team, "PUT", path, spec, "")
+	}
 	try(team, "POST", path+"/delete", "", "needs operate")
 	try(team, "POST", path+"/run", "", "needs emergency")
+	try(personWith(`{"acts":["run"]}`), "POST", "/v1/apps/hello/run", "", "as whom")
 	try(team, "POST", path+"/rollback", "", "needs approve")
 	try(team, "POST", "/v1/deployments", `{"app":"shop","APP":"hello","sha":"`+sha+`"}`, "on app hello")
 	try(team, "POST", "/v1/deployments", order, "")

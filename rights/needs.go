@@ -67,7 +67,8 @@ func (a App) guarded(act starling.Act, purpose string) Need {
 
 // ToCreate returns what it needs to create a.
 func (a App) ToCreate() []Need {
-	return []Need{a.To(starling.ActChangeSpec), a.To(starling.ActChangeTargets), a.To(starling.ActDeploy)}
+	needs := []Need{a.To(starling.ActChangeSpec), a.To(starling.ActChangeTargets), a.To(starling.ActDeploy)}
+	return append(needs, a.toReach(reach{}, reachOf(&a.Spec.Deploy))...)
 }
 
 // ToChange returns what it needs to give a another spec, whose defaults are set.
@@ -93,7 +94,7 @@ func (a App) ToChange(next *starling.App) []Need {
 	if was := &a.Spec.Deploy.Strategy; was.Approval && !was.SameApproval(&next.Deploy.Strategy) {
 		needs = append(needs, a.guarded(starling.ActOperate, "to change how it is approved"))
 	}
-	return needs
+	return append(needs, a.toReach(reachOf(&a.Spec.Deploy), reachOf(&next.Deploy))...)
 }
 
 // ToDelete returns what it needs to delete a: whoever creates it again chooses its labels and approvers.
@@ -105,7 +106,7 @@ func (a App) ToRun() []Need {
 	if a.Spec.Deploy.Strategy.Approval {
 		needs = append(needs, a.guarded(starling.ActEmergency, "to run what nobody has approved"))
 	}
-	return needs
+	return append(needs, a.toReach(reach{}, reach{asAgent: runsAsAgent(&a.Spec.Deploy)})...)
 }
 
 // ToRollBack returns what it needs to bring back a release of a. Where a names approvers, the rollback waits for them.
