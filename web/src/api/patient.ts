@@ -2,7 +2,7 @@ const maxWaitMS = 120_000 // of one request, in all
 
 function pause(ms: number, signal?: AbortSignal | null): Promise<void> {
   return new Promise((resolve) => {
-    const end = () => {
+    const end = (): void => {
       clearTimeout(timer)
       signal?.removeEventListener('abort', end)
       resolve()
