@@ -243,6 +243,7 @@ func TestFloodIsCounted(t *testing.T) {
 		q.Add(starling.AuditEntry{At: now, Outcome: starling.AuditRefused, AuditCaller: starling.AuditCaller{Addr: fmt.Sprint(i % 1000)}})
 	}
 	q.Add(starling.AuditEntry{At: now, Outcome: starling.AuditRefused, Reason: "hers", AuditCaller: starling.AuditCaller{Token: "t-1"}})
+	q.Add(starling.AuditEntry{At: now, Outcome: starling.AuditRefused, Action: ActionPeer})
 	var all []starling.AuditEntry
 	for now = now.Add(countFor); q.Next(now, false) != nil; q.Done(q.Next(now, false)) {
 		all = append(all, q.Next(now, false).Entries...)
@@ -251,7 +252,7 @@ func TestFloodIsCounted(t *testing.T) {
 	for _, e := range all {
 		sum += max(1, e.Count)
 	}
-	if sum != 20_001 || len(all) != noteBurst+maxCounts+2 || all[noteBurst].Reason != "hers" {
+	if sum != 20_002 || len(all) != noteBurst+maxCounts+3 || all[noteBurst+1].Action != ActionPeer || all[noteBurst].Reason != "hers" {
 		t.Errorf("%d entries for %d requests", len(all), sum)
 	}
 }

@@ -37,7 +37,7 @@ func (q *Queue) Add(e starling.AuditEntry) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	granted := e.Token != "" && (e.Outcome == starling.AuditDone || e.Outcome == starling.AuditBegun)
-	if len(q.entries) < maxQueued && (granted || q.allow(e.Token, e.At)) {
+	if len(q.entries) < maxQueued && (granted || q.allow(allowanceOf(&e), e.At)) {
 		q.entries = append(q.entries, e)
 		return
 	}
@@ -56,6 +56,17 @@ func (q *Queue) Add(e starling.AuditEntry) {
 		i, q.counts = len(q.counts), append(q.counts, count)
 	}
 	q.counts[i].Count++
+}
+
+// ActionPeer is the action of an entry about another process of the cluster.
+const ActionPeer = "peer"
+
+// allowanceOf says whose allowance an entry takes from. Processes share one, which strangers cannot use up.
+func allowanceOf(e *starling.AuditEntry) string {
+	if e.Action == ActionPeer {
+		return ActionPeer
+	}
+	return e.Token
 }
 
 func (q *Queue) allow(token string, now time.Time) bool {

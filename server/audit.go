@@ -102,7 +102,7 @@ func (s *Server) notePeer(r *http.Request, err error) {
 	if status != http.StatusForbidden {
 		return
 	}
-	e := starling.AuditEntry{Action: "peer", Outcome: starling.AuditRefused, Status: status, Reason: starling.AuditText(err.Error())}
+	e := starling.AuditEntry{Action: audit.ActionPeer, Outcome: starling.AuditRefused, Status: status, Reason: starling.AuditText(err.Error())}
 	e.Request = starling.AuditText(r.Method + " " + r.URL.Path)
 	if host, _, err := net.SplitHostPort(r.RemoteAddr); err == nil {
 		e.Addr = host
