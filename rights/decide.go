@@ -92,6 +92,9 @@ func Decide(rules []starling.Rule, t *starling.Token, needs ...Need) starling.Ve
 			i := slices.IndexFunc(grants, func(h held) bool { return h.allows(n, region) })
 			if i < 0 {
 				v.Why = fmt.Sprintf("%s; this needs %s", holdings(t, grants), n)
+				if t.Person == nil && t.Grant == nil && n.Act != "" { // its holder knows roles, not acts
+					v.Why += fmt.Sprintf(" (role %s)", cmp.Or(n.Role, n.Act.Role()))
+				}
 				return v
 			}
 			if why := grants[i].String(); !slices.Contains(reasons, why) {
