@@ -201,7 +201,7 @@ func looksBroken(err error) bool {
 			continue // about its own disk, or about a password that nobody gave
 		}
 		for _, sign := range []string{".lock': File exists", "not a git repository", "corrupt", "bad object",
-			"loose object", "unable to read", "missing blob", "missing tree", "bad tree", "invalid sha1 pointer", "index file"} {
+			"loose object", "unable to read", "missing blob", "missing tree", "bad tree", "invalid sha1 pointer", "index file", "does not match index"} {
 			if strings.Contains(line, sign) {
 				return true
 			}
