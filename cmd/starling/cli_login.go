@@ -192,7 +192,7 @@ func logoutCommand() *cobra.Command {
 				return nil
 			}
 			if err := api.WithTokens(nil).SignOut(cmd.Context(), cmp.Or(c.Renewal, c.Secret)); err != nil && !errors.Is(err, starling.ErrForbidden) {
-				return starling.Advise(fmt.Errorf("the session has not ended: %w", err), "try again; to forget it without ending it, delete "+file)
+				return starling.Advise(fmt.Errorf("the session has not ended: %w", err), "try again; to forget it without ending it, delete %s", file)
 			}
 			person = c.Person
 			f.forget(c)
