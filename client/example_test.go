@@ -175,6 +175,8 @@ type stage struct {
 	index           uint64
 }
 
+func (b *stage) NoteAudit(context.Context, starling.AuditEntry) {}
+
 func (b *stage) do(actor string, t raftfsm.Type, payload any) (raftfsm.Result, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
