@@ -287,9 +287,8 @@ func (b *Brain) rotateAt() time.Time {
 	if o == nil || !o.speaking || o.rotating || o.epoch == b.place.KeyEpoch {
 		return time.Time{}
 	}
-	// A lower epoch is old news, unless the cell's version is newer: the region was restored from before a rotation then, and
-	// gives newcomers that epoch's key.
-	if o.epoch < b.place.KeyEpoch && o.keyOf <= b.place.Version {
+	// The cell's version tells old news, not the epoch: a region that was restored from before a rotation has a lower one.
+	if o.keyOf == 0 || o.keyOf < b.place.Version {
 		return time.Time{}
 	}
 	return later(o.rotateAt, b.now)
