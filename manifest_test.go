@@ -1,6 +1,7 @@
 package starling_test
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -109,6 +110,7 @@ func FuzzDecodeManifest(f *testing.F) {
 	b, _ := manifest([]starling.File{{Path: "a", Kind: starling.KindFile, Size: 3}}, chunk("abc")).Encode()
 	f.Add(b)
 	f.Add([]byte(`{"version":1,"files":[{"path":"../x","kind":"file"}]}`))
+	f.Add([]byte(`{"version":1,"files":[{"path":"..x","kind":"file"}]}`)) // a name like any other
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := starling.DecodeManifest(b)
 		if err != nil {
@@ -119,7 +121,7 @@ func FuzzDecodeManifest(f *testing.F) {
 			layout.Extents(nil, i)
 		}
 		for _, file := range m.Files {
-			if strings.HasPrefix(file.Path, "/") || strings.HasPrefix(file.Path, "..") {
+			if !filepath.IsLocal(file.Path) {
 				t.Fatalf("accepted path %q", file.Path)
 			}
 		}
