@@ -20,7 +20,8 @@ const testStoreBytes = 16 << 20
 // replicator, and the servers' part played by the test.
 type world struct {
 	*network
-	regions map[string]*testRegion
+	regions  map[string]*testRegion
+	patience time.Duration // FollowPatience; with a short one, chunks cross twice on a busy computer
 }
 
 type testRegion struct {
@@ -126,7 +127,7 @@ func (r *testRegion) add(name string) *testCache {
 	stopServer := r.world.serve(name, server)
 	replicator := NewReplicator(ReplicatorConfig{
 		Name: name, Store: store, Client: client, Control: r, Members: r.members, Changed: r.membersChanged,
-		Verify: decodeUnsigned, OutBytes: server.OutBytes, ReadBase: others.Chunk, Logger: quiet(), FollowPatience: time.Second,
+		Verify: decodeUnsigned, OutBytes: server.OutBytes, ReadBase: others.Chunk, Logger: quiet(), FollowPatience: r.world.patience,
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -335,6 +336,7 @@ func TestReplicationFollowsMembership(t *testing.T) {
 
 func TestReplicationGoesOnWithoutTheFirstInLine(t *testing.T) {
 	w := newWorld(t, false)
+	w.patience = time.Second
 	home, away := w.region("eu", 2), w.region("us", 3)
 	artifact, m := home.release(t, 0, 40, nil)
 	away.caches["us-0"].stop() // gossip does not know yet
