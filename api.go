@@ -10,6 +10,9 @@ type Submission struct {
 	Ref      string `json:"ref,omitempty"` // a tag, a branch or a short id in place of SHA: the worker resolves it, the record has both
 	Artifact Digest `json:"artifact,omitzero"`
 	Priority int    `json:"priority,omitempty"`
+	// PromoteFrom is another environment of the app's family, whose proven release is deployed. SHA and Artifact are then
+	// conditions: it must be that one.
+	PromoteFrom string `json:"promote_from,omitempty"`
 	// IgnoreFreeze lets it roll out in spite of freezes; the record says by whom.
 	IgnoreFreeze bool `json:"ignore_freeze,omitempty"`
 	// AllowEmpty lets a change of targets take the app away from all machines that run it.
@@ -44,6 +47,10 @@ func (s *Submission) Validate() error {
 		return err
 	}
 	switch {
+	case s.PromoteFrom != "":
+		if err := CheckPromotion(s.PromoteFrom, s.Ref); err != nil {
+			return err
+		}
 	case s.SHA == "" && s.Ref == "" && s.Artifact.IsZero():
 		return Invalidf("sha", "is missing: name the commit to build, a ref, or an artifact")
 	case s.SHA != "" && s.Ref != "":

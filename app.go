@@ -47,6 +47,8 @@ type App struct {
 	Upkeep    Upkeep     `json:"upkeep,omitzero"`
 
 	Labels map[string]string `json:"labels,omitempty"` // by which rules and tokens choose apps
+
+	Environment *Environment `json:"environment,omitempty"` // nil: it is of no family
 }
 
 // SourceSpec says where the code is.
@@ -222,6 +224,9 @@ func (a *App) Validate() error {
 		if err := CheckName("home", a.Home); err != nil {
 			return err
 		}
+	}
+	if err := a.validateEnvironment(); err != nil {
+		return err
 	}
 	if err := checkLabels("labels", a.Labels); err != nil {
 		return err

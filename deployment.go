@@ -94,6 +94,9 @@ type Deployment struct {
 	// SupersededBy is the newer deployment of the app for which this one was given up in the queue.
 	SupersededBy string `json:"superseded_by,omitempty"`
 
+	// Promotion says where its artifact was proven, also if a rollback or an order repeats the release.
+	Promotion *Promotion `json:"promotion,omitempty"`
+
 	Approval *Approval  `json:"approval,omitempty"` // who let it roll out
 	From     *Origin    `json:"from,omitempty"`     // where the submission came from
 	Commits  *CommitLog `json:"commits,omitempty"`  // what its build's commit brought

@@ -50,6 +50,13 @@ func hints() map[string]string {
 		"source.git":    "a repository's URL, e.g. https://git.example/hello.git or ssh://git@git.example/hello.git",
 		"source.branch": "a branch's name, e.g. main",
 
+		"environment":              "family, name and order, e.g. shop, staging and 1 for the app shop-staging",
+		"environment.family":       "the name that the environments share, e.g. shop",
+		"environment.name":         "lower-case letters, digits and dashes, e.g. staging",
+		"environment.order":        "1 for the first environment, 16 at most",
+		"environment.promote_from": "an environment before this one, e.g. staging",
+		"promote_from":             "an environment before the app's own: starling app environments APP shows them",
+
 		"build":           "leave it out for an app that is only given prebuilt artifacts",
 		"build.command":   `a program and its arguments, e.g. ["go", "build", "-o", "out/hello", "."]`,
 		"build.output":    "a directory or file that the command leaves, relative to the checkout, e.g. out",

@@ -16,6 +16,8 @@ type Release struct {
 	// Restores is the generation of the release that a rollback brought back; zero: it is no rollback,
 	// or one that programs of level 2 have made.
 	Restores Generation `json:"restores,omitzero"`
+
+	Promotion *Promotion `json:"promotion,omitempty"` // where its artifact was proven
 }
 
 // Mirror is a batch of records that another region keeps as read-only copies: all

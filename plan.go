@@ -46,6 +46,8 @@ type Plan struct {
 	// Leaving counts the live machines that run the app and would stop it, since they are no targets any more.
 	Leaving  int      `json:"leaving,omitempty"`
 	Warnings []string `json:"warnings,omitempty"` // of what is probably not meant, as misspelt targets
+
+	Promotion *Promotion `json:"promotion,omitempty"`
 }
 
 // PlanRelease is the release that a plan's would follow; zero: there is none.
@@ -256,4 +258,6 @@ type PlanRequest struct {
 	Artifact Digest `json:"artifact,omitzero"`
 	Priority int    `json:"priority,omitempty"`
 	Spec     *App   `json:"spec,omitempty"` // as if it had been applied before; nil: the app as it is
+
+	PromoteFrom string `json:"promote_from,omitempty"` // as in a Submission
 }

@@ -134,6 +134,7 @@ type HistoryEntry struct {
 	ApprovedBy []string      `json:"approved_by,omitempty"` // where the app names approvers
 	Changes    []FieldChange `json:"changes"`               // of the spec since the deployment before
 	Commits    *CommitLog    `json:"commits,omitempty"`
+	Promotion  *Promotion    `json:"promotion,omitempty"`
 }
 
 // DeploymentDiff is what lies between two deployments of an app.

@@ -1,0 +1,143 @@
+package starling
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// MaxEnvironments bounds the environments of a family.
+const MaxEnvironments = 16
+
+// Environment makes an app one of a family: the same code on other machines, with other settings. The app is named
+// FAMILY-NAME, or FAMILY. Rights go by names, so nobody joins a family under a name of their own.
+type Environment struct {
+	Family string `json:"family"`
+	Name   string `json:"name"`
+	Order  int    `json:"order"` // from 1; releases are promoted to higher ones
+	// PromoteFrom is the environment whose promotions are the only way in for new code; empty: anything may be deployed.
+	PromoteFrom string `json:"promote_from,omitempty"`
+}
+
+// PromotionsOnly reports whether new code comes by promotion alone. e may be nil.
+func (e *Environment) PromotionsOnly() bool { return e != nil && e.PromoteFrom != "" }
+
+func (a *App) validateEnvironment() error {
+	e := a.Environment
+	if e == nil {
+		return nil
+	}
+	switch err := cmp.Or(CheckName("environment.family", e.Family), CheckName("environment.name", e.Name)); {
+	case err != nil:
+		return err
+	case a.Name != e.Family && a.Name != e.Family+"-"+e.Name:
+		return Invalidf("environment", "the app of this environment is named %s-%s or %s, not %s", e.Family, e.Name, e.Family, a.Name)
+	case e.Order < 1 || e.Order > MaxEnvironments:
+		return Invalidf("environment.order", "%d is not within 1 and %d", e.Order, MaxEnvironments)
+	case e.PromoteFrom == "":
+		return nil
+	case e.PromoteFrom == e.Name:
+		return Invalidf("environment.promote_from", "is the environment itself")
+	case a.Source.Branch != "":
+		return WithHint("environment.promote_from", "leave out the branch, or promote_from", "lets in promotions only, but pushes to branch %.80q would deploy here", a.Source.Branch)
+	}
+	return CheckName("environment.promote_from", e.PromoteFrom)
+}
+
+// Family is the apps of environments that belong together, in their order.
+type Family []*App
+
+// FamilyOf picks a family from apps, by its name.
+func FamilyOf(apps []*App, name string) Family {
+	var f Family
+	for _, a := range apps {
+		if a.Environment != nil && a.Environment.Family == name {
+			f = append(f, a)
+		}
+	}
+	slices.SortFunc(f, func(a, b *App) int {
+		return cmp.Or(cmp.Compare(a.Environment.Order, b.Environment.Order), cmp.Compare(a.Name, b.Name))
+	})
+	return f
+}
+
+// Names lists the environments, for people.
+func (f Family) Names() string {
+	names := make([]string, len(f))
+	for i, a := range f {
+		names[i] = a.Environment.Name
+	}
+	return strings.Join(names, ", ")
+}
+
+// In returns the app of an environment, or an ErrNotFound that names those there are.
+func (f Family) In(environment string) (*App, error) {
+	if i := slices.IndexFunc(f, func(a *App) bool { return a.Environment.Name == environment }); i >= 0 {
+		return f[i], nil
+	}
+	err := fmt.Errorf("environment %.80q: %w", environment, ErrNotFound)
+	if len(f) == 0 {
+		return nil, Advise(err, "no app of this name has environments: starling app list shows those that have")
+	}
+	return nil, Advise(err, "%s has %s", f[0].Environment.Family, f.Names())
+}
+
+// Promotion says where a deployment's artifact was proven.
+type Promotion struct {
+	Environment string `json:"environment"`
+	App         string `json:"app"`
+	Deployment  string `json:"deployment"`
+	Release     uint64 `json:"release"`
+}
+
+// Relation is how an environment stands to the one from which it is promoted.
+type Relation string
+
+// The relations.
+const (
+	RelationSame   Relation = "same"   // both run one artifact of one commit
+	RelationBehind Relation = "behind" // the other has something newer
+	RelationAhead  Relation = "ahead"  // a promotion would bring something older
+	RelationApart  Relation = "apart"  // neither is known to follow from the other
+)
+
+// EnvironmentStatus is what an environment runs, and how that stands to the one before it.
+type EnvironmentStatus struct {
+	Environment
+	App     string              `json:"app"`
+	Home    string              `json:"home"`
+	Release *EnvironmentRelease `json:"release,omitempty"` // the newest that succeeded; nil: none has
+	// Unproven says why nothing can be promoted from here now; empty: Release can.
+	Unproven string `json:"unproven,omitempty"`
+	// Pending is the deployment that is under way, or else the next.
+	Pending      string `json:"pending,omitempty"`
+	PendingPhase Phase  `json:"pending_phase,omitempty"`
+
+	Follows  string     `json:"follows,omitempty"`  // PromoteFrom, or the environment before it
+	Relation Relation   `json:"relation,omitempty"` // to that; empty: that has no release
+	Commits  *CommitLog `json:"commits,omitempty"`  // by which it is behind or ahead; nil: not known
+}
+
+// EnvironmentRelease is a release in short.
+type EnvironmentRelease struct {
+	Number     uint64     `json:"number"`
+	Deployment string     `json:"deployment"`
+	SHA        string     `json:"sha,omitempty"`
+	Commit     *Commit    `json:"commit,omitempty"` // nil: not known
+	Artifact   Digest     `json:"artifact"`
+	At         time.Time  `json:"at"`
+	Promotion  *Promotion `json:"promotion,omitempty"`
+}
+
+// CheckPromotion checks the form of a request that may be for a promotion. A commit or an artifact beside it is a condition.
+func CheckPromotion(from, ref string) error {
+	switch {
+	case from == "":
+		return nil
+	case ref != "":
+		return Invalidf("ref", "a promotion builds nothing: name the commit that you expect by its full SHA, or none")
+	}
+	return CheckName("promote_from", from)
+}
