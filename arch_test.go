@@ -17,6 +17,7 @@ const module = "github.com/starlingdeploy/starling"
 var floors = map[string]int{
 	"":           0,
 	"fsutil":     0,
+	"input":      0,
 	"metric":     0,
 	"retry":      0,
 	"raftfsm":    1,
@@ -32,6 +33,7 @@ var floors = map[string]int{
 	"tracing":    1,
 	"webhook":    1,
 	"rights":     1,
+	"hclfile":    1,
 	"transport":  2,
 	"membership": 2,
 	"raftnode":   2,

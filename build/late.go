@@ -33,7 +33,7 @@ func (c *checkout) inTime(ctx context.Context, job *rpc.Job) error {
 	ctx, cancel := limitGit(ctx)
 	defer cancel()
 	branch := "HEAD"
-	if b := job.App.Source.Branch; b != "" {
+	if b := job.App.Source.BranchName(); b != "" {
 		branch = "refs/heads/" + b
 	}
 	newer := ""

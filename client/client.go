@@ -29,6 +29,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/input"
 )
 
 // MaxBodyBytes bounds an answer that the client reads into memory.
@@ -96,7 +97,7 @@ func read[T any](ctx context.Context, c *Client, path string, q url.Values) (T, 
 
 // New returns a client; it does not connect yet.
 func New(cfg Config) (*Client, error) {
-	servers, err := parseServers(cfg.Addr)
+	servers, err := parseServers(input.Word(cfg.Addr))
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +108,7 @@ func New(cfg Config) (*Client, error) {
 			transport.DialContext = (&net.Dialer{Timeout: dialWithin, KeepAlive: dialKeepAlive}).DialContext
 		}
 		if cfg.CACert != "" {
-			pem, err := os.ReadFile(cfg.CACert)
+			pem, err := input.ReadFile(cfg.CACert)
 			if err != nil {
 				return nil, fmt.Errorf("authority: %w (STARLING_CACERT)", err)
 			}
@@ -119,7 +120,7 @@ func New(cfg Config) (*Client, error) {
 		}
 		hc = &http.Client{Transport: transport}
 	}
-	return &Client{servers: servers, token: cfg.Token, http: hc}, nil
+	return &Client{servers: servers, token: input.Word(cfg.Token), http: hc}, nil
 }
 
 // ApplyApp creates or changes an app. With ifRevision, only if the app is at that

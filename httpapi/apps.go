@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -235,7 +234,7 @@ func (a *api) apply(ctx context.Context, name, ifMatch, ifRevision string) (*tag
 	}
 	app.Revision = 0 // the state machine's to give
 	app.SetDefaults()
-	if err := cmp.Or(app.Validate(), app.Deploy.CheckAddresses()); err != nil {
+	if err := app.Admit(); err != nil {
 		return nil, err
 	}
 	app.Deploy.Targets = starling.CommonTargets(app.Deploy.Targets) // other regions' servers may be older

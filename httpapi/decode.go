@@ -8,9 +8,27 @@ import (
 	"reflect"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/input"
 )
 
 const hintJSON = "send one JSON value (RFC 8259), as in -d '{\"app\": \"hello\"}'"
+
+// plainJSON returns a body as UTF-8, and refuses one that has more than one reading.
+func plainJSON(body []byte) ([]byte, error) {
+	body, err := input.JSON(body)
+	if wrong, ok := errors.AsType[*input.Error](err); ok {
+		return nil, starling.WithHint("body", wrong.Hint, "line %d, column %d: %s", wrong.Line, wrong.Column, wrong.Problem)
+	}
+	return body, err
+}
+
+// commitOf returns a request's sha and ref as git writes them. In a name, case counts.
+func commitOf(sha, ref string) (string, string) {
+	if starling.IsSHA(input.SHA(ref)) {
+		return input.SHA(sha), input.SHA(ref)
+	}
+	return input.SHA(sha), input.Word(ref)
+}
 
 // decode reads a JSON body into v. It refuses fields that v lacks and what follows the
 // value, and names what is wrong, where. An empty body leaves v as it is.

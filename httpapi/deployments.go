@@ -186,6 +186,7 @@ func (a *api) submit(ctx context.Context, in *submitWrite) (*created[deploymentD
 		return nil, err
 	}
 	s.IdempotencyKey, s.From = in.Key, c.from
+	s.SHA, s.Ref = commitOf(s.SHA, s.Ref)
 	if err := checkKey(in.Key); err != nil {
 		return nil, err
 	}

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 
@@ -44,6 +43,7 @@ func (a *api) plan(ctx context.Context, in *planAsk) (*answer[*starling.Plan], e
 		return nil, err
 	}
 	req.App = in.App
+	req.SHA, req.Ref = commitOf(req.SHA, req.Ref)
 	if err := checkPlanRequest(in.App, &req); err != nil {
 		return nil, err
 	}
@@ -92,7 +92,7 @@ func checkPlanRequest(app string, req *starling.PlanRequest) error {
 	}
 	req.Spec.SetDefaults()
 	req.Spec.Deploy.Targets = starling.CommonTargets(req.Spec.Deploy.Targets) // as it would be applied
-	return cmp.Or(req.Spec.Validate(), req.Spec.Deploy.CheckAddresses())
+	return req.Spec.Admit()
 }
 
 func (a *api) deploymentPlan(ctx context.Context, in *planRead) (*answer[*starling.Plan], error) {

@@ -252,6 +252,11 @@ func readBody(w http.ResponseWriter, req *http.Request, r route) ([]byte, error)
 	case err != nil:
 		return nil, starling.WithHint("body", "send it again, all of it: the connection broke, or it took too long", "ended before its time: %v", err)
 	}
+	if !r.raw { // here, so that rights, the audit trail, the handler and the leader all read the same
+		if b, err = plainJSON(b); err != nil {
+			return nil, err
+		}
+	}
 	req.Body = io.NopCloser(bytes.NewReader(b))
 	req.ContentLength = int64(len(b))
 	req.TransferEncoding = nil

@@ -9,12 +9,11 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/input"
 )
 
 // Bounds on what is read from files and from peers.
@@ -107,14 +106,9 @@ func LoadFiles(ca, cert, key string) (*Credentials, error) {
 	return c, nil
 }
 
-// ReadFile reads a file of certificates or a key, of 1 MiB at most.
+// ReadFile reads a file of certificates or a key, of 1 MiB at most, also one that was saved with a byte-order mark or as UTF-16.
 func ReadFile(name string) ([]byte, error) {
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxPEMBytes+1))
+	b, err := input.ReadFile(name)
 	if err == nil && len(b) > maxPEMBytes {
 		err = fmt.Errorf("%s: longer than %d bytes", name, maxPEMBytes)
 	}

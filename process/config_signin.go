@@ -2,12 +2,12 @@ package process
 
 import (
 	"crypto/x509"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/input"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/signin"
 )
@@ -100,7 +100,7 @@ func sessionTime(field, text string, usual, least, most time.Duration) (time.Dur
 func (s *signInSettings) load() (signin.Trust, error) {
 	t := s.trust
 	if s.secretFile != "" {
-		b, err := os.ReadFile(s.secretFile)
+		b, err := input.ReadFile(s.secretFile)
 		if err != nil {
 			return t, ofField(signInBlock+".client_secret_file", err)
 		}
@@ -110,7 +110,7 @@ func (s *signInSettings) load() (signin.Trust, error) {
 		}
 	}
 	if s.caFile != "" {
-		b, err := os.ReadFile(s.caFile)
+		b, err := input.ReadFile(s.caFile)
 		if err == nil {
 			t.Roots, err = x509.SystemCertPool()
 		}

@@ -7,12 +7,12 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/input"
 	"github.com/starlingdeploy/starling/tracing"
 )
 
@@ -58,7 +58,7 @@ func (s *settings) collector() (*tracing.Collector, error) {
 	}
 	trust := &tls.Config{MinVersion: tls.VersionTLS12}
 	if s.tracesCAFile != "" {
-		text, err := os.ReadFile(s.tracesCAFile)
+		text, err := input.ReadFile(s.tracesCAFile)
 		if err != nil {
 			return nil, ofField("traces.ca", err)
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/enrol"
+	"github.com/starlingdeploy/starling/input"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/rpc"
 	"github.com/starlingdeploy/starling/server"
@@ -63,9 +64,9 @@ func (c *Config) readEnrolment(s *settings) error {
 // readJoinToken returns the token to enrol with; empty: there is none, or none any more.
 func (s *settings) readJoinToken() (string, error) {
 	if s.joinTokenFile == "" {
-		return s.joinToken, nil
+		return input.Word(s.joinToken), nil
 	}
-	b, err := os.ReadFile(s.joinTokenFile)
+	b, err := input.ReadFile(s.joinTokenFile)
 	if errors.Is(err, os.ErrNotExist) {
 		return "", nil // it is of use for the first start only
 	}

@@ -3,13 +3,13 @@ package process
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/cell"
+	"github.com/starlingdeploy/starling/input"
 	"github.com/starlingdeploy/starling/rpc"
 )
 
@@ -65,7 +65,7 @@ func readSealKeys(file string) ([][]byte, error) {
 	if file == "" {
 		return nil, nil
 	}
-	text, err := os.ReadFile(file)
+	text, err := input.ReadFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("server.seal_key_file: %w", err)
 	}

@@ -107,7 +107,7 @@ func otherEvent(kind starling.WebhookKind, h http.Header) string {
 // Concerns reports whether an app is to run what was pushed. One without a branch follows
 // the repository's default branch, where the sender tells it.
 func (p *Push) Concerns(app *starling.App) bool {
-	branch := app.Source.Branch
+	branch := app.Source.BranchName()
 	if branch == "" {
 		branch = p.Default
 	}

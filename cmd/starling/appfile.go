@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-
-	"github.com/hashicorp/hcl/v2/hclsimple"
+	"slices"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/hclfile"
 )
 
 // appFile is an app file as HCL spells it. Durations and percentages are text there.
@@ -125,21 +125,36 @@ type freezeBlock struct {
 // parseAppFile reads the apps of an app file; name is for messages, which carry line and column.
 func parseAppFile(name string, src []byte) ([]starling.App, error) {
 	var file appFile
-	if err := hclsimple.Decode(name, src, nil, &file); err != nil {
+	parsed, err := hclfile.Decode(name, src, &file)
+	if err != nil {
 		return nil, err
 	}
 	if len(file.Apps) == 0 {
 		return nil, fmt.Errorf("%s: has no app block", name)
 	}
+	for i, b := range file.Apps {
+		if slices.ContainsFunc(file.Apps[:i], func(o appBlock) bool { return o.Name == b.Name }) {
+			return nil, fmt.Errorf("%s: app %q is given twice: take one out, or give it another name", placeInApp(parsed, i, nil), b.Name)
+		}
+	}
 	var apps []starling.App
 	for i := range file.Apps {
 		app, err := file.Apps[i].app()
 		if err != nil {
-			return nil, fmt.Errorf("%s: app %q: %w", name, file.Apps[i].Name, err)
+			return nil, fmt.Errorf("%s: app %q: %w", placeInApp(parsed, i, err), file.Apps[i].Name, err)
 		}
 		apps = append(apps, app)
 	}
 	return apps, nil
+}
+
+// placeInApp returns FILE:LINE of the field that err is about, or else of the file's app number i.
+func placeInApp(f *hclfile.File, i int, err error) string {
+	path := fmt.Sprintf("app[%d]", i)
+	if wrong, ok := errors.AsType[*starling.FieldError](err); ok {
+		path += "." + wrong.Field
+	}
+	return f.Place(path)
 }
 
 // durations collects the errors of several texts, so that the first one is told.
@@ -174,7 +189,8 @@ func (b *appBlock) app() (starling.App, error) {
 	}
 	app.SetDefaults()
 	app.Deploy.Targets = starling.CommonTargets(app.Deploy.Targets) // as servers keep it
-	return app, cmp.Or(app.Validate(), app.Deploy.CheckAddresses())
+	err := app.Admit()
+	return app, err
 }
 
 func (b *deployBlock) spec(d *durations) starling.DeploySpec {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/input"
 )
 
 const maxKeyFileBytes = 1 << 10
@@ -62,7 +63,7 @@ func readKeyArgument(in io.Reader, arg string) (string, error) {
 		defer f.Close() // only read
 		in = f
 	}
-	text, err := io.ReadAll(io.LimitReader(in, maxKeyFileBytes))
+	text, err := input.Read(arg, io.LimitReader(in, maxKeyFileBytes))
 	return string(text), err
 }
 

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/input"
 )
 
 func rulesCommand() *cobra.Command {
@@ -42,7 +42,7 @@ func rulesApplyCommand() *cobra.Command {
 	var dry, none bool
 	c := apiCommand("apply FILE", "Replace all rules by those of a file, in all regions", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
-			src, err := os.ReadFile(args[0])
+			src, err := input.ReadFile(args[0])
 			if err != nil {
 				return err
 			}

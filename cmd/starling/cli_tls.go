@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/input"
 	"github.com/starlingdeploy/starling/pki"
 )
 
@@ -194,11 +195,11 @@ func issue(ca *pki.CA, req pki.Request) (map[string][]byte, error) {
 }
 
 func loadCA(dir string) (*pki.CA, error) {
-	cert, err := os.ReadFile(filepath.Join(dir, caFile))
+	cert, err := input.ReadFile(filepath.Join(dir, caFile))
 	if err != nil {
 		return nil, fmt.Errorf("%w (make one with `starling tls ca create`)", err)
 	}
-	key, err := os.ReadFile(filepath.Join(dir, caKeyFile))
+	key, err := input.ReadFile(filepath.Join(dir, caKeyFile))
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/input"
 )
 
 const (
@@ -42,7 +43,7 @@ func (j *jobSession) Token(ctx context.Context) (string, error) {
 }
 
 func (j *jobSession) open(ctx context.Context) (_ *starling.Session, err error) {
-	token := os.Getenv(envIDToken)
+	token := input.Word(os.Getenv(envIDToken))
 	if token == "" {
 		if token, err = actionsToken(ctx); err != nil {
 			return nil, err

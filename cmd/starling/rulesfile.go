@@ -5,11 +5,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/hashicorp/hcl/v2"
-	"github.com/hashicorp/hcl/v2/gohcl"
-	"github.com/hashicorp/hcl/v2/hclsyntax"
-
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/hclfile"
 )
 
 type ruleBlock struct {
@@ -28,12 +25,9 @@ func parseRulesFile(name string, src []byte) ([]starling.Rule, error) {
 	var file struct {
 		Rules []ruleBlock `hcl:"rule,block"`
 	}
-	parsed, diags := hclsyntax.ParseConfig(src, name, hcl.InitialPos)
-	if !diags.HasErrors() {
-		diags = gohcl.DecodeBody(parsed.Body, nil, &file)
-	}
-	if diags.HasErrors() {
-		return nil, diags
+	parsed, err := hclfile.Decode(name, src, &file)
+	if err != nil {
+		return nil, err
 	}
 	var rules []starling.Rule
 	for _, b := range file.Rules {
@@ -46,13 +40,9 @@ func parseRulesFile(name string, src []byte) ([]starling.Rule, error) {
 	if !ok {
 		return rules, nil
 	}
-	for i, b := range parsed.Body.(*hclsyntax.Body).Blocks {
+	for i := range rules {
 		if field, ok := strings.CutPrefix(wrong.Field, fmt.Sprintf("rules[%d].", i)); ok {
-			line := b.TypeRange.Start.Line
-			if attr := b.Body.Attributes[field]; attr != nil {
-				line = attr.SrcRange.Start.Line
-			}
-			return nil, fmt.Errorf("%s:%d: rule %q: %s: %s", name, line, rules[i].Name, field, wrong.Problem)
+			return nil, fmt.Errorf("%s: rule %q: %s: %s", parsed.Place(fmt.Sprintf("rule[%d].%s", i, field)), rules[i].Name, field, wrong.Problem)
 		}
 	}
 	return nil, fmt.Errorf("%s: %w", name, wrong)

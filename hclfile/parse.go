@@ -1,0 +1,171 @@
+// Package hclfile parses the HCL that people write: app files, agent files, rules and scenarios. It refuses what
+// would cost the parser minutes (parse.go), finds what HCL would misread in silence (values.go), and knows the line
+// of a field (place.go).
+package hclfile
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/gohcl"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	hcljson "github.com/hashicorp/hcl/v2/json"
+
+	"github.com/starlingdeploy/starling/input"
+)
+
+// maxOperators bounds those of a file: they nest without brackets.
+const maxOperators = 1000
+
+// File is a file that has been parsed. Its Bytes are UTF-8.
+type File struct {
+	*hcl.File
+	name string
+}
+
+// Decode reads HCL or its JSON syntax, whichever src is, into a struct with the tags of gohcl. A number that becomes
+// text stays as it is written, and a key that is given twice is an error. Errors begin with name and the place.
+func Decode(name string, src []byte, into any) (*File, error) {
+	text, err := input.Read(name, bytes.NewReader(src))
+	if err != nil {
+		return nil, err
+	}
+	parse := parseExactly
+	if isJSON(text) {
+		parse = parseJSON
+	}
+	f, err := parse(name, text)
+	if err != nil {
+		return nil, err
+	}
+	if diags := gohcl.DecodeBody(f.Body, nil, into); diags.HasErrors() {
+		return nil, diags
+	}
+	return f, nil
+}
+
+// Parse reads HCL's own syntax, and leaves values as HCL reads them. The file's Body is a *hclsyntax.Body.
+func Parse(name string, src []byte) (*File, error) {
+	text, err := input.Read(name, bytes.NewReader(src))
+	if err != nil {
+		return nil, err
+	}
+	if isJSON(text) {
+		return nil, fmt.Errorf("%s:1: begins as JSON does: write this file in HCL, as name = \"value\"", name)
+	}
+	return parseNative(name, text)
+}
+
+func isJSON(text []byte) bool {
+	text = bytes.TrimSpace(text)
+	return len(text) > 0 && (text[0] == '{' || text[0] == '[')
+}
+
+func parseExactly(name string, text []byte) (*File, error) {
+	f, err := parseNative(name, text)
+	if err != nil {
+		return nil, err
+	}
+	if doubts := f.KeepNumbers(func(string) bool { return true }); len(doubts) > 0 {
+		return nil, errors.Join(doubts...)
+	}
+	return f, nil
+}
+
+func parseNative(name string, text []byte) (*File, error) {
+	if err := checkTokens(text); err != nil {
+		return nil, fmt.Errorf("%s:%w", name, err)
+	}
+	f, diags := hclsyntax.ParseConfig(text, name, hcl.InitialPos)
+	if diags.HasErrors() {
+		return nil, diags
+	}
+	return &File{f, name}, nil
+}
+
+func checkTokens(text []byte) error {
+	closers := map[hclsyntax.TokenType]hclsyntax.TokenType{
+		hclsyntax.TokenOBrace: hclsyntax.TokenCBrace, hclsyntax.TokenOBrack: hclsyntax.TokenCBrack, hclsyntax.TokenOParen: hclsyntax.TokenCParen,
+		hclsyntax.TokenTemplateInterp: hclsyntax.TokenTemplateSeqEnd, hclsyntax.TokenTemplateControl: hclsyntax.TokenTemplateSeqEnd,
+	}
+	tokens, _ := hclsyntax.LexConfig(text, "", hcl.InitialPos) // the parser tells the same
+	var open []hclsyntax.TokenType
+	operators, checked := 0, 0
+	for _, t := range tokens {
+		at := t.Range.Start.Byte
+		switch t.Type {
+		case hclsyntax.TokenComment:
+			if err := input.CheckUTF8(text, checked, at); err != nil {
+				return err
+			}
+			checked = t.Range.End.Byte
+		case hclsyntax.TokenInvalid:
+			if r, _ := utf8.DecodeRune(t.Bytes); unicode.In(r, unicode.Zs, unicode.Cf, unicode.Cc) {
+				return input.At(text, at, fmt.Sprintf("has the invisible character %U", r), "delete it, or type a space in its place")
+			}
+		case hclsyntax.TokenMinus, hclsyntax.TokenPlus, hclsyntax.TokenStar, hclsyntax.TokenSlash, hclsyntax.TokenPercent,
+			hclsyntax.TokenBang, hclsyntax.TokenAnd, hclsyntax.TokenOr, hclsyntax.TokenQuestion, hclsyntax.TokenTemplateControl,
+			hclsyntax.TokenEqualOp, hclsyntax.TokenNotEqual, hclsyntax.TokenLessThan, hclsyntax.TokenLessThanEq,
+			hclsyntax.TokenGreaterThan, hclsyntax.TokenGreaterThanEq:
+			if operators++; operators > maxOperators {
+				return input.At(text, at, fmt.Sprintf("has more than %d operators", maxOperators), "write the values out")
+			}
+		}
+		if closer, ok := closers[t.Type]; ok {
+			if open = append(open, closer); len(open) > input.MaxDepth {
+				return input.TooDeep(text, at)
+			}
+		} else if len(open) > 0 && open[len(open)-1] == t.Type {
+			open = open[:len(open)-1]
+		}
+	}
+	return input.CheckUTF8(text, checked, len(text))
+}
+
+// parseJSON leaves keys that come twice to HCL, which takes them for blocks and refuses them for values.
+func parseJSON(name string, text []byte) (*File, error) {
+	text, err := quoteNumbers(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s:%w", name, err)
+	}
+	f, diags := hcljson.Parse(text, name)
+	if diags.HasErrors() {
+		return nil, diags
+	}
+	return &File{f, name}, nil
+}
+
+// quoteNumbers checks JSON, and makes strings of the numbers that HCL would write otherwise.
+func quoteNumbers(text []byte) ([]byte, error) {
+	if err := input.CheckUTF8(text, 0, len(text)); err != nil {
+		return nil, err
+	}
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.UseNumber()
+	var out []byte
+	depth, copied := 0, 0
+	for t, err := d.Token(); err == nil; t, err = d.Token() {
+		end := int(d.InputOffset())
+		switch t {
+		case json.Delim('{'), json.Delim('['):
+			if depth++; depth > input.MaxDepth {
+				return nil, input.TooDeep(text, end-1)
+			}
+		case json.Delim('}'), json.Delim(']'):
+			depth--
+		}
+		if n, ok := t.(json.Number); ok && !plainNumber.MatchString(string(n)) {
+			out, copied = fmt.Appendf(out, "%s%q", text[copied:end-len(n)], n), end
+		}
+	}
+	// Of the error that has ended the tokens, only Unmarshal tells the offset in the whole text.
+	if wrong, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(json.RawMessage))); ok {
+		return nil, input.At(text, max(0, int(wrong.Offset)-1), wrong.Error(), "JSON has no comments, no comma at an end and no numbers like 010; text stands in double quotes")
+	}
+	return append(out, text[copied:]...), nil
+}

@@ -1,0 +1,144 @@
+// Package input reads text as people's editors and shells save it. What has one reading is read that way: byte-order
+// marks, UTF-16, the line ends of any system (text.go). What has several is refused with its place: 8-bit code pages,
+// a key that is given twice (json.go).
+package input
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// Bounds of what people write.
+const (
+	MaxFileBytes = 4 << 20
+	MaxDepth     = 32 // levels of lists, objects and blocks
+)
+
+const (
+	mark       = "\uFEFF"
+	saveAsUTF8 = "save it as UTF-8"
+)
+
+// Error is a mistake at a place of a text. It quotes no value: that may be a secret.
+type Error struct {
+	Line, Column  int // from 1; columns in characters
+	Problem, Hint string
+}
+
+// Error is made to follow a file's name and a colon.
+func (e *Error) Error() string {
+	return fmt.Sprintf("%d,%d: %s: %s", e.Line, e.Column, e.Problem, e.Hint)
+}
+
+// At returns an *Error about the byte at offset.
+func At(text []byte, offset int, problem, hint string) error {
+	before := text[:offset]
+	return &Error{lineOf(before), 1 + utf8.RuneCount(before[bytes.LastIndexByte(before, '\n')+1:]), problem, hint}
+}
+
+func lineOf(before []byte) int { return 1 + bytes.Count(before, []byte("\n")) }
+
+// TooDeep returns the *Error about what opens a level beyond MaxDepth.
+func TooDeep(text []byte, offset int) error {
+	return At(text, offset, fmt.Sprintf("is nested more than %d levels deep", MaxDepth), "no field takes that; look for brackets that are not closed")
+}
+
+// ReadFile is Read for a file.
+func ReadFile(name string) ([]byte, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close() // only read
+	return Read(name, f)
+}
+
+// Read returns the text of MaxFileBytes at most as Decode does, with \n for every line end. name is for errors.
+func Read(name string, r io.Reader) ([]byte, error) {
+	b, err := io.ReadAll(io.LimitReader(r, MaxFileBytes+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(b) > MaxFileBytes {
+		return nil, fmt.Errorf("%s: is longer than %d bytes: is it the right file?", name, MaxFileBytes)
+	}
+	if b, err = Decode(b); err != nil {
+		return nil, fmt.Errorf("%s:%w", name, err)
+	}
+	b = bytes.ReplaceAll(b, []byte("\r\r\n"), []byte("\n")) // converted twice
+	b = bytes.ReplaceAll(b, []byte("\r\n"), []byte("\n"))
+	b = bytes.ReplaceAll(b, []byte("\r"), []byte("\n"))
+	b = bytes.TrimSuffix(b, []byte("\x1a"))                          // what Windows' copy puts behind files that it joins
+	return bytes.ReplaceAll(b, []byte("\n"+mark), []byte("\n")), nil // of files that were joined
+}
+
+// Decode drops byte-order marks from the beginning, and turns UTF-16 into UTF-8. Without a mark, UTF-16 is known by
+// a first character of ASCII. Other bytes stay as they are: in a comment they do no harm, and for the rest there is
+// CheckUTF8. The error is an *Error.
+func Decode(b []byte) (_ []byte, err error) {
+	begins := func(s string) bool { return bytes.HasPrefix(b, []byte(s)) }
+	ascii := func(low, high byte) bool { return high == 0 && low != 0 && low < utf8.RuneSelf }
+	switch {
+	case len(b) < 2:
+	case begins("\xff\xfe\x00\x00"), begins("\x00\x00\xfe\xff"):
+		err = At(b, 0, "is UTF-32", saveAsUTF8)
+	case begins("\xff\xfe"), ascii(b[0], b[1]):
+		b, err = fromUTF16(b, binary.LittleEndian)
+	case begins("\xfe\xff"), ascii(b[1], b[0]):
+		b, err = fromUTF16(b, binary.BigEndian)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return bytes.TrimLeft(b, mark), nil
+}
+
+func fromUTF16(b []byte, order binary.ByteOrder) ([]byte, error) {
+	out := make([]byte, 0, len(b)/2)
+	for ; len(b) >= 2; b = b[2:] {
+		r := rune(order.Uint16(b))
+		if utf16.IsSurrogate(r) {
+			if len(b) < 4 {
+				break
+			}
+			if r = utf16.DecodeRune(r, rune(order.Uint16(b[2:]))); r == utf8.RuneError {
+				break
+			}
+			b = b[2:]
+		}
+		out = utf8.AppendRune(out, r)
+	}
+	if len(b) > 0 {
+		return nil, At(out, len(out), "begins as UTF-16, and is cut off or damaged here", saveAsUTF8)
+	}
+	return out, nil
+}
+
+// CheckUTF8 returns an *Error about the first byte of text[from:to] that is not UTF-8. No code page is guessed: 0xE4
+// is ä in Windows-1252 and д in Windows-1251.
+func CheckUTF8(text []byte, from, to int) error {
+	for from < to {
+		r, n := utf8.DecodeRune(text[from:])
+		if r == utf8.RuneError && n == 1 {
+			return At(text, from, "is not UTF-8, but in a code page such as Windows-1252 (\"ANSI\")", saveAsUTF8)
+		}
+		from += n
+	}
+	return nil
+}
+
+// Word returns a token, an address or an ID without what $(cat FILE) and pasting leave around it.
+func Word(s string) string {
+	s = strings.TrimPrefix(s, "\xff\xfe") // of UTF-16 a shell drops only the zeros
+	return strings.TrimFunc(s, func(r rune) bool { return unicode.IsSpace(r) || r == '\uFEFF' || r == '\u200B' })
+}
+
+// SHA returns a commit's ID as git writes it.
+func SHA(s string) string { return strings.ToLower(Word(s)) }
