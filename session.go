@@ -79,5 +79,6 @@ func (c SessionChoice) Check() error {
 type SignOut struct {
 	SessionChoice
 	Region string    `json:"region"` // that was told
+	By     string    `json:"by,omitempty"`
 	At     time.Time `json:"at"`
 }

@@ -15,6 +15,8 @@ const TypeSignOut Type = "session.end"
 const MaxSignOutsPerRegion = 20_000
 
 const (
+	maxSignOutsPerActor = 500 // of single sessions: nobody takes the room of all others
+
 	tableSignOuts = "sign_outs"
 	signOutKept   = starling.MaxSessionAge + time.Hour // by then no clock takes its sessions for valid
 )
@@ -50,16 +52,22 @@ func (t *tx) signOut(c *starling.SessionChoice) (Result, error) {
 		return Result{}, err
 	}
 	t.pruneSignOuts()
-	alike := 0
+	alike, own := 0, 0
 	for r := range scan[starling.SignOut](t.reader, tableSignOuts, byID, nil) {
 		if r.rec.Region == t.region && (r.rec.ID == "") == (c.ID == "") && r.rec.SessionChoice != *c {
 			alike++
+			if c.ID != "" && r.rec.By == t.actor {
+				own++
+			}
 		}
+	}
+	if own >= maxSignOutsPerActor {
+		return Result{}, fmt.Errorf("%w: %s has ended %d within a week: an operator can end all sessions of the person", starling.ErrConflict, t.actor, own)
 	}
 	if alike >= MaxSignOutsPerRegion {
 		return Result{}, fmt.Errorf("%w: %d were ended within a week: end all sessions of the person, or ask another region", starling.ErrConflict, alike)
 	}
-	t.putSignOut(&starling.SignOut{SessionChoice: *c, Region: t.region, At: t.now})
+	t.putSignOut(&starling.SignOut{SessionChoice: *c, Region: t.region, By: t.actor, At: t.now})
 	t.emit(starling.Event{Type: starling.EventTokenRevoked, Detail: c.ID + c.Person})
 	return Result{}, nil
 }

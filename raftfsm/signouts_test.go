@@ -29,7 +29,7 @@ func TestSignOuts(t *testing.T) {
 
 	x := begin(east.fsm.View().txn.db, "east", east.fsm.limits, east.index+1)
 	defer x.txn.abort()
-	x.now = began
+	x.now, x.actor = began, "person:eve"
 	for i := range MaxSignOutsPerRegion {
 		x.putSignOut(&starling.SignOut{SessionChoice: starling.SessionChoice{ID: fmt.Sprint("s-", i)}, Region: "east", At: began})
 	}
@@ -44,4 +44,10 @@ func TestSignOuts(t *testing.T) {
 	try(starling.SessionChoice{Person: "eve"}, nil)
 	x.now = x.now.Add(2 * time.Hour)
 	try(starling.SessionChoice{ID: "s-more"}, nil)
+	for i := range maxSignOutsPerActor - 1 {
+		try(starling.SessionChoice{ID: fmt.Sprint("s-", i)}, nil)
+	}
+	try(starling.SessionChoice{ID: "s-last"}, starling.ErrConflict)
+	x.actor = "person:ada"
+	try(starling.SessionChoice{ID: "s-last"}, nil)
 }
