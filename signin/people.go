@@ -23,9 +23,10 @@ import (
 // taken from a caller.
 type client struct {
 	*Provider
-	issuer *issuer
-	known  *discovered
-	oauth  oauth2.Config
+	issuer    *issuer
+	strangers *http.Client
+	known     *discovered
+	oauth     oauth2.Config
 }
 
 func (t *trusted) client(ctx context.Context) (*client, error) {
@@ -44,7 +45,7 @@ func (t *trusted) client(ctx context.Context) (*client, error) {
 	if p.ClientSecret == "" || len(d.AuthMethods) > 0 && !slices.Contains(d.AuthMethods, "client_secret_basic") {
 		at.AuthStyle = oauth2.AuthStyleInParams
 	}
-	return &client{p, i, d, oauth2.Config{
+	return &client{p, i, t.strangers, d, oauth2.Config{
 		ClientID: p.ClientID, ClientSecret: p.ClientSecret, Endpoint: at, Scopes: append([]string{oidc.ScopeOpenID}, p.Scopes...),
 	}}, nil
 }
@@ -87,7 +88,7 @@ func (c *client) redeemCode(ctx context.Context, proof starling.SessionProof, p 
 		return starling.WithHint("verifier", "send the one that came with the sign-in's URL", "is missing")
 	}
 	c.oauth.RedirectURL = proof.RedirectURI
-	t, err := c.oauth.Exchange(c.via(ctx), proof.Code, oauth2.VerifierOption(proof.Verifier))
+	t, err := c.oauth.Exchange(oidc.ClientContext(ctx, c.strangers), proof.Code, oauth2.VerifierOption(proof.Verifier))
 	if err != nil {
 		return c.failed(err)
 	}
@@ -107,7 +108,7 @@ func (s *Sessions) Device(ctx context.Context) (*starling.DeviceSignIn, error) {
 	if c.ClientSecret != "" {
 		secret = append(secret, oauth2.SetAuthURLParam("client_secret", c.ClientSecret))
 	}
-	d, err := c.oauth.DeviceAuth(c.via(ctx), secret...)
+	d, err := c.oauth.DeviceAuth(oidc.ClientContext(ctx, c.strangers), secret...)
 	if err != nil {
 		return nil, c.failed(err)
 	}
@@ -124,7 +125,7 @@ func (c *client) redeemDevice(ctx context.Context, code string, p *pass) (pendin
 		ClientID: c.ClientID, ClientSecret: c.ClientSecret, TokenURL: c.oauth.Endpoint.TokenURL, AuthStyle: c.oauth.Endpoint.AuthStyle,
 		EndpointParams: url.Values{"grant_type": {"urn:ietf:params:oauth:grant-type:device_code"}, "device_code": {code}},
 	}
-	t, err := grant.Token(c.via(ctx))
+	t, err := grant.Token(oidc.ClientContext(ctx, c.strangers))
 	if no, ok := errors.AsType[*oauth2.RetrieveError](err); ok && (no.ErrorCode == "authorization_pending" || no.ErrorCode == "slow_down") {
 		return &starling.Session{Pending: true, SlowDown: no.ErrorCode == "slow_down"}, nil
 	}

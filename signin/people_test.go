@@ -3,11 +3,15 @@ package signin
 import (
 	"errors"
 	"maps"
+	"net/http"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
+
+	"golang.org/x/oauth2"
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/signin/signintest"
@@ -118,6 +122,42 @@ func TestRenewal(t *testing.T) {
 	r.ahead = 50 * time.Minute
 	r.knows(s.Secret, "expired")
 	r.judges(renewal(s), "expired")
+}
+
+func TestStrangersHoldUpNoRenewal(t *testing.T) {
+	r := withProvider(t)
+	s := r.open(r.code("ada"))
+	var asking, held sync.WaitGroup
+	held.Add(maxIssuerConns)
+	renewed := make(chan struct{})
+	defer asking.Wait()
+	defer close(renewed)
+	r.provider.Before.Store(new(func(req *http.Request) {
+		if req.PostFormValue("code") == "guess" {
+			held.Done()
+			<-renewed
+		}
+	}))
+	for range maxIssuerConns {
+		asking.Go(func() {
+			r.judges(starling.SessionProof{Code: "guess", Verifier: "v", RedirectURI: redirect}, "invalid_grant")
+		})
+	}
+	held.Wait()
+	r.open(renewal(s))
+}
+
+// What the client's secret gets from the provider is an ID token at best.
+func TestStolenClientSecret(t *testing.T) {
+	r := withProvider(t)
+	r.as(signintest.SecretClient, signintest.ClientSecret)
+	thief := must(r.trust.Load().client(t.Context())).oauth
+	thief.RedirectURL = redirect
+	proof := r.code("ada")
+	got := must(thief.Exchange(t.Context(), proof.Code, oauth2.VerifierOption(proof.Verifier)))
+	r.judges(starling.SessionProof{IDToken: got.Extra("id_token").(string)}, "no CI")
+	r.judges(starling.SessionProof{Renewal: got.RefreshToken}, "no session")
+	r.knows(got.AccessToken, "no session")
 }
 
 func TestSignOut(t *testing.T) {

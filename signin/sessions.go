@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -24,6 +25,8 @@ type Sessions struct {
 type trusted struct {
 	Trust
 	issuers map[string]*issuer // by URL
+	// strangers asks the provider for callers who have proven nothing yet: however many they are, renewals do not wait behind them.
+	strangers *http.Client
 }
 
 // New returns Sessions that recognize those of other servers, and begin none before Believe.
@@ -43,7 +46,7 @@ func (s *Sessions) Believe(t Trust) {
 	for _, c := range t.CI {
 		add(c.Issuer)
 	}
-	s.trust.Store(&trusted{t, issuers})
+	s.trust.Store(&trusted{t, issuers, newHTTP(t.Roots)})
 }
 
 // Offer says how people sign in.

@@ -32,6 +32,7 @@ const (
 type Provider struct {
 	*httptest.Server
 	Down    atomic.Bool                         // it answers 503
+	Before  atomic.Pointer[func(*http.Request)] // sees each request first, and may hold it up
 	Rewrite atomic.Pointer[func(string) string] // changes the answers of its token endpoint
 	store   *store
 }
@@ -120,6 +121,9 @@ func NewProvider() (*Provider, error) {
 	}
 	var one sync.Mutex // the example's storage is not for two requests at a time
 	p.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if before := p.Before.Load(); before != nil {
+			(*before)(r)
+		}
 		one.Lock()
 		defer one.Unlock()
 		switch rewrite := p.Rewrite.Load(); {
