@@ -1,6 +1,8 @@
 package build
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -22,6 +24,36 @@ func FuzzSubmoduleURL(f *testing.F) {
 					t.Errorf("%q takes the password to %s", written, u)
 				}
 			}
+		}
+	})
+}
+
+// FuzzPointer holds that no committed file names a place outside the mirror's objects.
+func FuzzPointer(f *testing.F) {
+	f.Add([]byte("version https://git-lfs.github.com/spec/v1\noid sha256:" + strings.Repeat("ab", 32) + "\nsize 12\n"))
+	root, err := os.OpenRoot(f.TempDir())
+	if err != nil {
+		f.Fatal(err)
+	}
+	defer root.Close()
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if err := root.WriteFile("large", b, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if p, ok := readPointer(root, "large"); ok {
+			if inside, err := filepath.Match("/m/lfs/objects/??/??/*", p.stored("/m")); err != nil || !inside || p.size < 0 {
+				t.Errorf("%+v, %v", p, err)
+			}
+		}
+	})
+}
+
+func FuzzGitsWords(f *testing.F) {
+	f.Add("remote: Counting 1%\rremote: done\r\nfatal: no such ref\n")
+	f.Add(strings.Repeat("ä", maxSaidBytes))
+	f.Fuzz(func(t *testing.T, said string) {
+		if got := tidy(said); len(got) > maxSaidBytes || strings.ContainsAny(got, "\r\n") {
+			t.Errorf("%q is no short line", got)
 		}
 	})
 }
