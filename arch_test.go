@@ -22,6 +22,7 @@ var floors = map[string]int{
 	"retry":      0,
 	"raftfsm":    1,
 	"swarm":      1,
+	"units":      1,
 	"artifact":   1,
 	"buildcache": 1,
 	"delta":      1,
@@ -66,6 +67,7 @@ var floors = map[string]int{
 	"bench/chaos":   4,
 	"bench":         5,
 
+	"cmd/cmdline":        5,
 	"cmd/starling":       6,
 	"cmd/starling-bench": 6,
 }

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"os"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // ErrLocked says that another process holds a lock.
@@ -26,15 +24,15 @@ func Lock(name string, patience time.Duration) (*os.File, error) {
 		return nil, fmt.Errorf("lock: %w", err)
 	}
 	for end := time.Now().Add(patience); ; time.Sleep(lockEvery) {
-		err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-		if !errors.Is(err, unix.EWOULDBLOCK) || !time.Now().Before(end) {
+		err = tryLock(f)
+		if !errors.Is(err, errHeld) || !time.Now().Before(end) {
 			break
 		}
 	}
 	switch {
 	case err == nil:
 		return f, nil
-	case errors.Is(err, unix.EWOULDBLOCK):
+	case errors.Is(err, errHeld):
 		err = ErrLocked
 	default:
 		err = &os.PathError{Op: "lock", Path: name, Err: err}
@@ -44,7 +42,7 @@ func Lock(name string, patience time.Duration) (*os.File, error) {
 
 // Unlock gives a lock up at once. To close the file alone would leave it to a process that is just being started.
 func Unlock(f *os.File) error {
-	if err := errors.Join(unix.Flock(int(f.Fd()), unix.LOCK_UN), f.Close()); err != nil {
+	if err := errors.Join(unlock(f), f.Close()); err != nil {
 		return fmt.Errorf("unlock %s: %w", f.Name(), err)
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/enrol"
+	"github.com/starlingdeploy/starling/units"
 )
 
 // Finish fills defaults, refuses what cannot work, and reads each text into the settings that the process runs with. What is
@@ -65,11 +66,11 @@ func (c *Config) readCache(s *settings) error {
 	if c.Cache == nil {
 		return nil
 	}
-	egress, err := parseRate("cache.egress", c.Cache.Egress)
+	egress, err := units.ParseRate("cache.egress", c.Cache.Egress)
 	if err != nil || !c.Cache.Enabled {
 		return err
 	}
-	maxBytes, err := parseBytes("cache.max_bytes", cmp.Or(c.Cache.MaxBytes, "100GiB"))
+	maxBytes, err := units.ParseBytes("cache.max_bytes", cmp.Or(c.Cache.MaxBytes, "100GiB"))
 	s.cache = &cacheSettings{maxBytes: maxBytes, egressBytesPerSecond: egress}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/units"
 )
 
 // LimitsBlock caps the chunks that a machine and a cache move, each role by itself, in
@@ -38,10 +39,10 @@ func (c *Config) readLimits(s *settings) (err error) {
 	if c.Limits.Cores > 0 {
 		s.cores = c.Limits.Cores
 	}
-	if s.uploadBytesPerSecond, err = parseRate("limits.upload", c.Limits.Upload); err != nil {
+	if s.uploadBytesPerSecond, err = units.ParseRate("limits.upload", c.Limits.Upload); err != nil {
 		return err
 	}
-	s.downloadBytesPerSecond, err = parseRate("limits.download", c.Limits.Download)
+	s.downloadBytesPerSecond, err = units.ParseRate("limits.download", c.Limits.Download)
 	return err
 }
 
@@ -81,7 +82,7 @@ func (c *Config) readTuning(s *settings) (err error) {
 		}
 	}
 	if text := c.Tuning.StreamWindow; text != "" {
-		n, err := parseBytes("transport.stream_window", text)
+		n, err := units.ParseBytes("transport.stream_window", text)
 		if err != nil {
 			return err
 		}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/units"
 )
 
 // defaultReplicas is how many caches of a region hold each chunk.
@@ -39,7 +40,7 @@ func (c *Config) readServer(s *settings) (err error) {
 		return err
 	}
 	if b.DiskReserve != "" {
-		n, err := parseBytes("server.disk_reserve", b.DiskReserve)
+		n, err := units.ParseBytes("server.disk_reserve", b.DiskReserve)
 		if err != nil {
 			return err
 		}

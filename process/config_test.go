@@ -9,6 +9,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/raftnode"
+	"github.com/starlingdeploy/starling/units"
 )
 
 const agentHCL = `
@@ -119,16 +120,16 @@ func TestAgentFileErrorsSayWhereAndWhat(t *testing.T) {
 
 func TestQuantities(t *testing.T) {
 	for text, want := range map[string]int64{"1024": 1024, "1KiB": 1024, "1.5 GB": 1_500_000_000, "10b": 10} {
-		if got, err := parseBytes("x", text); err != nil || got != want {
+		if got, err := units.ParseBytes("x", text); err != nil || got != want {
 			t.Errorf("%q: %d, %v", text, got, err)
 		}
 	}
 	for _, text := range []string{"", "x", "-1GB", "1XB", "1e400", "NaNGB"} {
-		if _, err := parseBytes("x", text); err == nil {
+		if _, err := units.ParseBytes("x", text); err == nil {
 			t.Errorf("%q was accepted", text)
 		}
 	}
-	if _, err := parseRate("x", "10"); err == nil {
+	if _, err := units.ParseRate("x", "10"); err == nil {
 		t.Error("a rate without a unit was accepted")
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"os"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
@@ -83,12 +82,6 @@ func printTable(w io.Writer, header string, fill func(row func(cells ...any))) e
 		fmt.Fprintln(tw)
 	})
 	return tw.Flush()
-}
-
-// isTerminal reports whether f is a terminal, where progress bars make sense.
-func isTerminal(f *os.File) bool {
-	info, err := f.Stat()
-	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
 // humanBytes writes n bytes for people, e.g. 33.6 MB.

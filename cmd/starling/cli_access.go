@@ -14,7 +14,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/google/renameio/v2"
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling"
@@ -37,7 +36,7 @@ func askFirst(cmd *cobra.Command, question string) error {
 	if f, ok := cmd.InOrStdin().(*os.File); ok && !isTerminal(f) {
 		return refused
 	}
-	line, err := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
+	line, err := bufio.NewReader(stdinOf(cmd)).ReadString('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
@@ -73,7 +72,7 @@ func aclResetCommand() *cobra.Command {
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) (err error) {
 			proof, file := rand.Text(), filepath.Join(args[0], starling.ResetFile)
 			if _, err = os.Stat(filepath.Join(args[0], "raft")); err == nil { // readable by the server's user, if root writes it
-				err = renameio.WriteFile(file, []byte(starling.DigestOf([]byte(proof)).String()), 0o644, renameio.IgnoreUmask())
+				err = replaceFile(file, 0o644, copyFrom(strings.NewReader(starling.DigestOf([]byte(proof)).String())))
 			}
 			if err != nil {
 				return &exitError{exitUsage, fmt.Sprintf("%v: name the data_dir of a server, and run this as its user or as root", err)}

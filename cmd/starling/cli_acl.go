@@ -55,7 +55,7 @@ func tokenCreateCommand() *cobra.Command {
 				return starling.Invalidf("--role", "%q: use viewer, deployer, approver or operator", role)
 			}
 			if t.Grant = grant(); t.Grant != nil && ttl == 0 {
-				return starling.Invalidf("--ttl", "a narrowed token has an end: name one, 87600h at most")
+				return starling.Invalidf("--ttl", "a narrowed token has an end: name one, 3650d at most")
 			}
 			issued, err := c.CreateToken(cmd.Context(), t)
 			if err == nil && !cmd.Flags().Changed("ttl") {

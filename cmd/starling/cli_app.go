@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
@@ -97,11 +96,11 @@ func appApplyCommand() *cobra.Command {
 	var revision uint64
 	var force bool
 	var c *cobra.Command
-	c = apiCommand("apply FILE.hcl", "Create or change the apps of a file (- for standard input)", exactArgs(1),
+	c = apiCommand("apply FILE", "Create or change the apps of a file (- for standard input)", exactArgs(1),
 		func(cmd *cobra.Command, api *client.Client, a *apiFlags, args []string) error {
-			src, err := readInput(cmd.InOrStdin(), args[0])
+			src, err := readInput(stdinOf(cmd), args[0])
 			if err != nil {
-				return &exitError{exitUsage, err.Error()}
+				return usageError{err}
 			}
 			apps, err := parseAppFile(args[0], src)
 			if err != nil {
@@ -161,13 +160,6 @@ func printApplied(w io.Writer, a *apiFlags, app *starling.App, changes []starlin
 		return err
 	}
 	return printChanges(w, changes)
-}
-
-func readInput(stdin io.Reader, path string) ([]byte, error) {
-	if path == "-" {
-		return io.ReadAll(stdin)
-	}
-	return os.ReadFile(path)
 }
 
 func appReleasesCommand() *cobra.Command {

@@ -2,22 +2,16 @@ package main
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
-	"github.com/google/renameio/v2"
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/audit"
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/pki"
-	"github.com/starlingdeploy/starling/process"
+	"github.com/starlingdeploy/starling/units"
 )
 
 func auditCommand() *cobra.Command {
@@ -66,7 +60,7 @@ func auditEnableCommand() *cobra.Command {
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) (err error) {
 			r := starling.AuditRetention{MaxAge: starling.Duration(age)}
 			if size != "" {
-				if r.MaxBytes, err = process.ParseBytes("--max-bytes", size); err != nil {
+				if r.MaxBytes, err = units.ParseBytes("--max-bytes", size); err != nil {
 					return usageError{err}
 				}
 			}
@@ -76,7 +70,7 @@ func auditEnableCommand() *cobra.Command {
 			}
 			return showAudit(cmd.OutOrStdout(), a, st)
 		})
-	c.Flags().DurationVar(&age, "max-age", 0, "how long entries are kept (at first 9600h, which is 400 days)")
+	c.Flags().DurationVar(&age, "max-age", 0, "how long entries are kept (at first 400d)")
 	c.Flags().StringVar(&size, "max-bytes", "", "what they may take of each server's memory (at first 256MB)")
 	return c
 }
@@ -113,102 +107,21 @@ func auditListCommand() *cobra.Command {
 }
 
 func auditExportCommand(use, short string, headOnly bool) *cobra.Command {
-	return apiCommand(use, short, exactArgs(1), func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) (err error) {
+	return apiCommand(use, short, exactArgs(1), func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
 		lines, err := c.ExportAudit(cmd.Context(), headOnly)
 		if err != nil {
 			return err
 		}
 		defer lines.Close()
-		file, err := renameio.TempFile(filepath.Dir(args[0]), args[0])
-		if err != nil {
-			return err
-		}
-		defer func() { err = errors.Join(err, file.Cleanup()) }()
-		if _, err := io.Copy(file, lines); err != nil {
+		if err := writeOutput(cmd.OutOrStdout(), args[0], copyFrom(lines)); err != nil {
 			return fmt.Errorf("save %s: %w", args[0], err)
 		}
-		return file.CloseAtomicallyReplace()
+		return nil
 	})
 }
 
-func auditVerifyCommand() *cobra.Command {
-	var v audit.Verifier
-	var ca string
-	c := apiCommand("verify [FILE|DIR ...]", "Find lines that were changed, dropped or inserted: in files, without a server, or else in the servers' trail", cobra.ArbitraryArgs,
-		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
-			if ca = cmp.Or(ca, a.cfg.CACert); ca == "" {
-				return &exitError{exitUsage, "signatures need the cluster's CA: give --ca ca.pem, or set STARLING_CACERT"}
-			}
-			pem, err := pki.ReadFile(ca)
-			if err != nil {
-				return usageError{err}
-			}
-			if v.Trust, err = pki.ParseTrust(pem); err != nil {
-				return usageError{fmt.Errorf("%s: %w", ca, err)}
-			}
-			if len(args) == 0 {
-				lines, err := c.ExportAudit(cmd.Context(), false)
-				if err != nil {
-					return err
-				}
-				if err := errors.Join(v.Read("export", lines), lines.Close()); err != nil {
-					return err
-				}
-			}
-			if err := readTrails(&v, args); err != nil {
-				return err
-			}
-			spans, err := v.Finish()
-			if err != nil {
-				return err
-			}
-			return a.show(cmd, spans, "CHAIN\tFIRST\tLAST\tHASH\tFOUND", func(row func(...any)) {
-				for _, s := range spans {
-					row(s.Chain, s.First, s.Last, s.Hash.Short(), spanText(s))
-				}
-			})
-		})
-	c.Flags().StringVar(&ca, "ca", "", "the cluster's ca.pem (default: that of --ca-cert)")
-	c.Flags().BoolVar(&v.Repeats, "repeats", false, "let the same entry come again, as it may to syslog or a webhook")
-	c.Flags().BoolVar(&v.Open, "open", false, "do not ask where the trail begins and ends")
-	return c
-}
-
-func spanText(s audit.Span) string {
-	text := "intact, as far as it goes"
-	if !s.CompleteAt.IsZero() {
-		text = "intact, and all that was kept at " + s.CompleteAt.Local().Format(time.DateTime)
-	}
-	if s.Known > 0 {
-		text += fmt.Sprintf("; another copy goes on to %d", s.Known)
-	}
-	if s.Retired {
-		text += "; signed under an authority that is retired or revoked"
-	}
-	return text
-}
-
-// readTrails reads files, and of a directory those that a stream has written.
-func readTrails(v *audit.Verifier, paths []string) error {
-	for _, path := range paths {
-		names, err := filepath.Glob(filepath.Join(path, "*.jsonl"))
-		if err != nil || len(names) == 0 {
-			names = []string{path}
-		}
-		for _, name := range names {
-			file, err := os.Open(name)
-			if err != nil {
-				return usageError{err}
-			}
-			if err := errors.Join(v.Read(name, file), file.Close()); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
 func auditStreamCommand() *cobra.Command {
+	const fileKind = "file"
 	var n starling.NewAuditStream
 	create := apiCommand("create NAME", "Send the region's trail somewhere, from its oldest entry on", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
@@ -221,7 +134,7 @@ func auditStreamCommand() *cobra.Command {
 				return printJSON(cmd.OutOrStdout(), k)
 			}
 			text := fmt.Sprintf("stream %s goes to %s", k.Name, k.To)
-			if k.Kind == audit.KindFile {
+			if k.Kind == fileKind {
 				text += " in each server's data_dir"
 			} else if k.Secret != "" {
 				text += "\nsecret, shown only now: " + k.Secret
@@ -229,7 +142,7 @@ func auditStreamCommand() *cobra.Command {
 			_, err = fmt.Fprintln(cmd.OutOrStdout(), text)
 			return err
 		})
-	create.Flags().StringVar(&n.Kind, "kind", audit.KindFile, "file, syslog or webhook")
+	create.Flags().StringVar(&n.Kind, "kind", fileKind, "file, syslog or webhook")
 	create.Flags().StringVar(&n.URL, "url", "", "tls://HOST:PORT or tcp://HOST:PORT for syslog, an https URL for a webhook")
 	return group("stream", "Where the trail is sent", create,
 		apiCommand("delete NAME", "End a stream; what it has written stays", exactArgs(1),

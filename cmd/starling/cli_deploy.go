@@ -154,7 +154,7 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 		return err
 	}
 	f := &follower{client: c, id: d.ID, after: after, story: newStory(d), screen: &lineScreen{cmd.ErrOrStderr()}}
-	if isTerminal(os.Stderr) && !a.json {
+	if canDraw(os.Stderr) && !a.json {
 		f.screen = newLiveScreen(os.Stderr)
 	}
 	end, err := f.run(cmd.Context(), d)
@@ -229,7 +229,7 @@ func commitOf(d *starling.Deployment) string {
 func statusCommand() *cobra.Command {
 	var app string
 	var all, timeline bool
-	c := apiCommand("status [ID]", "Show one deployment, or those under way and all that is not well", cobra.MaximumNArgs(1),
+	c := apiCommand("status [ID]", "Show one deployment, or those under way and all that is not well", atMostOneArg,
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			if len(args) == 1 {
 				d, err := c.Deployment(cmd.Context(), args[0])

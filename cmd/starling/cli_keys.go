@@ -36,7 +36,7 @@ func keyringCommand(generate *cobra.Command) *cobra.Command {
 
 func keyStepCommand(step starling.KeyStep, short string) *cobra.Command {
 	c := apiCommand(string(step)+" KEY", short, exactArgs(1), func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
-		key, err := readKeyArgument(cmd.InOrStdin(), args[0])
+		key, err := readKeyArgument(stdinOf(cmd), args[0])
 		if err != nil {
 			return usageError{err}
 		}

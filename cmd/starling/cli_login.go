@@ -73,6 +73,9 @@ func loginCommand() *cobra.Command {
 	return c
 }
 
+// windowsOpener takes an address as it is, where the start of cmd.exe would split it at each &.
+const windowsOpener = "rundll32"
+
 // browser returns the program that opens an address; empty: there is none.
 func browser() string {
 	switch {
@@ -80,6 +83,8 @@ func browser() string {
 		return os.Getenv("BROWSER")
 	case runtime.GOOS == "darwin" && os.Getenv("SSH_CONNECTION") == "":
 		return "open"
+	case runtime.GOOS == "windows" && os.Getenv("SSH_CONNECTION") == "":
+		return windowsOpener
 	case os.Getenv("DISPLAY")+os.Getenv("WAYLAND_DISPLAY") != "":
 		return "xdg-open"
 	}
@@ -91,6 +96,9 @@ func openBrowser(address string) error {
 		return errors.New("that is no address of a web page")
 	}
 	cmd := exec.Command(cmp.Or(browser(), "xdg-open"), address)
+	if browser() == windowsOpener {
+		cmd = exec.Command(windowsOpener, "url.dll,FileProtocolHandler", address)
+	}
 	if err := cmd.Start(); err != nil {
 		return err
 	}

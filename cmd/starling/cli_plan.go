@@ -51,7 +51,7 @@ func plan(cmd *cobra.Command, c *client.Client, a *apiFlags, req *starling.PlanR
 		return false, fmt.Errorf("--artifact: %w", err)
 	}
 	if file != "" {
-		if req.Spec, err = appIn(cmd.InOrStdin(), file, req.App); err != nil {
+		if req.Spec, err = appIn(stdinOf(cmd), file, req.App); err != nil {
 			return false, err
 		}
 	}
@@ -215,7 +215,7 @@ func approveCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if err := confirmPlan(cmd.ErrOrStderr(), cmd.InOrStdin(), p); err != nil {
+				if err := confirmPlan(cmd.ErrOrStderr(), stdinOf(cmd), p); err != nil {
 					return err
 				}
 				plan = p.ID

@@ -4,14 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/client"
 )
 
@@ -74,28 +71,4 @@ func fetchAttestations(ctx context.Context, c *client.Client, of string) ([]*sta
 		err = fmt.Errorf("artifact %s has no provenance: %s", d.Short(), whyNoProvenance)
 	}
 	return all, err
-}
-
-// exportAttestation writes what other tools need to verify a statement, but for the CA: that is not for the server to tell.
-func exportAttestation(ctx context.Context, c *client.Client, a *starling.Attestation, dir string) error {
-	statement, sig, chain, err := artifact.SplitAttestation([]byte(a.Envelope))
-	if err != nil {
-		return err
-	}
-	manifest, err := c.Manifest(ctx, a.Artifact)
-	if err != nil {
-		return err
-	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
-	for name, content := range map[string][]byte{
-		"provenance.json": []byte(a.Envelope), "statement.json": statement, "signature.bin": sig, "signer.pem": chain,
-		"signed-at": fmt.Appendln(nil, a.SignedAt.Unix()), "manifest.json": manifest,
-	} {
-		if err := os.WriteFile(filepath.Join(dir, name), content, 0o644); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/input"
 )
 
 func rulesCommand() *cobra.Command {
@@ -42,7 +41,7 @@ func rulesApplyCommand() *cobra.Command {
 	var dry, none bool
 	c := apiCommand("apply FILE", "Replace all rules by those of a file, in all regions", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
-			src, err := input.ReadFile(args[0])
+			src, err := readInput(stdinOf(cmd), args[0])
 			if err != nil {
 				return err
 			}
@@ -51,7 +50,7 @@ func rulesApplyCommand() *cobra.Command {
 				return &exitError{exitUsage, err.Error()}
 			}
 			if len(rules) == 0 && !none {
-				return &exitError{exitUsage, args[0] + ": has no rule block: to end all rules, say --allow-empty"}
+				return &exitError{exitUsage, inputName(args[0]) + ": has no rule block: to end all rules, say --allow-empty"}
 			}
 			set, err := c.Rules(cmd.Context())
 			if err != nil {

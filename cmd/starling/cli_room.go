@@ -11,8 +11,8 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/process"
 	"github.com/starlingdeploy/starling/retry"
+	"github.com/starlingdeploy/starling/units"
 )
 
 func artifactDeleteCommand() *cobra.Command {
@@ -66,7 +66,7 @@ func (f *quotaFlags) over(cmd *cobra.Command, q starling.Quota) (_ starling.Quot
 	if f.size == "0" {
 		q.ArtifactBytes = 0
 	} else if given("artifact-bytes") {
-		q.ArtifactBytes, err = process.ParseBytes("--artifact-bytes", f.size)
+		q.ArtifactBytes, err = units.ParseBytes("--artifact-bytes", f.size)
 	}
 	return q, cmp.Or(err, q.Check())
 }
@@ -103,7 +103,7 @@ func quotaSetCommand() *cobra.Command {
 	f.IntVar(&flags.artifacts, "artifacts", 0, "how many artifacts are kept (0: no bound)")
 	f.IntVar(&flags.logs, "logs", 0, "how many ended deployments keep the logs of their builds and hooks (0: no bound)")
 	f.IntVar(&flags.history, "history", 0, "how many ended deployments are kept (0: no bound)")
-	f.DurationVar(&flags.maxAge, "max-age", 0, "how long any of these is kept, e.g. 2160h (0: no bound)")
+	f.DurationVar(&flags.maxAge, "max-age", 0, "how long any of these is kept, e.g. 90d (0: no bound)")
 	f.BoolVar(&dryRun, "dry-run", false, "only show what it would delete")
 	f.BoolVar(&yes, "yes", false, "do not ask")
 	return c

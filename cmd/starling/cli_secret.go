@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
@@ -18,8 +17,8 @@ func secretCommand() *cobra.Command {
 	var file string
 	set := apiCommand("set APP NAME", "Give a secret of an app a value, from standard input or a file", exactArgs(2),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
-			in := cmd.InOrStdin()
-			if tty := terminalOf(in); tty != nil && file == "" {
+			in := stdinOf(cmd)
+			if tty := terminalOf(cmd.InOrStdin()); tty != nil && file == "" {
 				line, err := readUnseen(cmd.Context(), tty, cmd.ErrOrStderr(), "Value of "+args[1]+", which is not shown: ")
 				if err != nil {
 					return err
@@ -88,7 +87,7 @@ func reseal(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error
 // readSecret returns the content of a file, or of in without the newline at its end.
 func readSecret(in io.Reader, file string) ([]byte, error) {
 	if file != "" {
-		f, err := os.Open(file)
+		f, err := openInput(in, file)
 		if err != nil {
 			return nil, err
 		}

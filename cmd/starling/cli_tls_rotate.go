@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/google/renameio/v2"
+	"github.com/google/renameio/v2/maybe"
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/pki"
@@ -86,12 +86,12 @@ func caRevokeCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			authority, err := pki.ReadFile(args[0])
+			authority, err := readInput(stdinOf(cmd), args[0])
 			if err != nil {
 				return err
 			}
 			if trust, err = trust.Revoke(authority); err != nil {
-				return &exitError{exitUsage, fmt.Sprintf("%s: %v (want an %s or a %s)", args[0], err, enrolFile, renewFile)}
+				return &exitError{exitUsage, fmt.Sprintf("%s: %v (want an %s or a %s)", inputName(args[0]), err, enrolFile, renewFile)}
 			}
 			return rewriteTrust(cmd, caDir, trust)
 		},
@@ -113,7 +113,7 @@ func loadTrust(file string) (*pki.Trust, error) {
 }
 
 func rewriteTrust(cmd *cobra.Command, dir string, trust *pki.Trust) error {
-	if err := renameio.WriteFile(filepath.Join(dir, caFile), trust.PEM(), 0o644); err != nil {
+	if err := maybe.WriteFile(filepath.Join(dir, caFile), trust.PEM(), 0o644); err != nil {
 		return err
 	}
 	tellHandOut(cmd, dir)

@@ -139,13 +139,13 @@ func waitStepCommand(use, short string, read func(file []byte) (rotationStep, er
 	var timeout time.Duration
 	var skipAway bool
 	c := apiCommand(use, short, exactArgs(1), func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
-		file, err := pki.ReadFile(args[0])
+		file, err := readInput(stdinOf(cmd), args[0])
 		if err != nil {
 			return err
 		}
 		step, err := read(file)
 		if err != nil {
-			return &exitError{exitUsage, fmt.Sprintf("%s: %v", args[0], err)}
+			return &exitError{exitUsage, fmt.Sprintf("%s: %v", inputName(args[0]), err)}
 		}
 		for began, said := time.Now(), ""; ; {
 			var waiting, away string

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,12 +9,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync"
 	"syscall"
 	"time"
-
-	"github.com/google/renameio/v2"
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
@@ -97,7 +97,7 @@ func readCredentials(name string) (*credentials, error) {
 		return f, nil
 	case err != nil:
 		return nil, err
-	case info.Mode().Perm()&0o077 != 0:
+	case info.Mode().Perm()&0o077 != 0 && runtime.GOOS != "windows": // which has no such bits: there the profile's folder keeps others out
 		return nil, starling.Advise(fmt.Errorf("%s is open to other users", name), "chmod 600 it; if anybody may have read it, run starling logout then")
 	}
 	b, err := os.ReadFile(name)
@@ -131,7 +131,7 @@ func changeCredentials(name string, change func(*credentials) error) (err error)
 	if err != nil {
 		return err
 	}
-	return renameio.WriteFile(name, b, 0o600)
+	return replaceFile(name, 0o600, copyFrom(bytes.NewReader(b)))
 }
 
 // savedSession is the session that starling login has left for a client's servers, if any.

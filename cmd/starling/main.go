@@ -3,6 +3,9 @@
 // Commands are in cli_*.go, by their first word; appfile*.go read app files. What `starling deploy`
 // shows of a deployment comes from follow.go (what it hears), story.go (lines) and frame.go (bars).
 // tour.go is the demo.
+//
+// On macOS and Windows it is the client alone: files that import a part of the agent are built for Linux only, and
+// main_other.go says so in place of their commands.
 package main
 
 import (
@@ -10,16 +13,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/signal"
 	"strings"
-	"syscall"
 	_ "time/tzdata" // freezes name time zones, and the computer may have none
 
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/process"
+	"github.com/starlingdeploy/starling/cmd/cmdline"
 )
 
 // Exit codes of the CLI.
@@ -56,24 +57,12 @@ type usageError struct{ error }
 
 func (e usageError) Unwrap() error { return e.error }
 
-func main() {
-	process.Version = programVersion()
-	if code, done := runBelow(); done {
-		os.Exit(code)
-	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if len(os.Args) > 1 && os.Args[1] == process.KeeperCommand {
-		os.Exit(exitCode(process.KeepRelease(ctx, os.Args[2:])))
-	}
-	os.Exit(run(ctx, os.Args[1:]))
-}
-
 // run executes one command line and returns the exit code.
 func run(ctx context.Context, args []string) int {
-	root := newRoot()
-	root.SetArgs(args)
-	err := root.ExecuteContext(ctx)
+	err := cmdline.Execute(ctx, newRoot(), args)
+	if ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx))) {
+		err = &codeError{err, exitInterrupted}
+	}
 	if err != nil && err.Error() != "" {
 		fmt.Fprint(os.Stderr, told(err))
 	}
@@ -107,7 +96,7 @@ func exitCode(err error) int {
 	var exit *exitError
 	var coded *codeError
 	var usage usageError
-	var out *process.NotLetIn
+	var misused cmdline.UsageError
 	switch {
 	case err == nil:
 		return 0
@@ -115,23 +104,12 @@ func exitCode(err error) int {
 		return coded.code
 	case errors.As(err, &exit):
 		return exit.code
-	case errors.As(err, &out):
-		return notLetInCode(out)
-	case errors.As(err, &usage), starling.IsInvalid(err):
+	case notLetInCode(err) != 0:
+		return notLetInCode(err)
+	case errors.As(err, &usage), errors.As(err, &misused), starling.IsInvalid(err):
 		return exitUsage
 	default:
 		return exitFailed
-	}
-}
-
-func notLetInCode(err *process.NotLetIn) int {
-	switch {
-	case errors.Is(err, starling.ErrClock):
-		return exitClock
-	case errors.Is(err, starling.ErrConflict):
-		return exitTaken
-	default:
-		return exitRefused
 	}
 }
 
@@ -143,11 +121,11 @@ func newRoot() *cobra.Command {
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
-	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
-		return &exitError{exitUsage, err.Error()}
+	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		return starling.Advise(usageError{err}, "%s --help lists the flags", cmd.CommandPath())
 	})
 	root.AddCommand(
-		agentCommand(), devCommand(), manCommand(), loginCommand(), logoutCommand(),
+		agentCommand(), devCommand(), manCommand(), versionCommand(), loginCommand(), logoutCommand(),
 		appCommand(), deployCommand(), statusCommand(), whyCommand(), logsCommand(), runCommand(), rollbackCommand(),
 		actionCommand(starling.ActionCancel, "End a deployment under way; its tokens are fenced when this returns"),
 		planCommand(), approveCommand(), historyCommand(), auditCommand(),

@@ -9,7 +9,7 @@ import (
 
 	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/decor"
-	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 
 	"github.com/starlingdeploy/starling"
 )
@@ -58,11 +58,11 @@ func newLiveScreen(f *os.File) *liveScreen {
 
 // columnsOf returns how wide a terminal is; 80 if it does not tell.
 func columnsOf(f *os.File) int {
-	size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)
-	if err != nil || size.Col == 0 {
+	columns, _, err := term.GetSize(int(f.Fd()))
+	if err != nil || columns == 0 {
 		return 80
 	}
-	return int(size.Col)
+	return columns
 }
 
 func (s *liveScreen) lines(all []string) {

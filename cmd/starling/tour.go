@@ -1,3 +1,5 @@
+//go:build linux
+
 package main
 
 import (
@@ -194,7 +196,7 @@ func (t *tour) deploy(ctx context.Context, what, version string, seed uint64) (*
 
 func (t *tour) follow(ctx context.Context, what string, d *starling.Deployment) (*starling.Deployment, error) {
 	f := &follower{client: t.api, id: d.ID, story: newStory(d), screen: &lineScreen{t.out}}
-	if file, ok := t.out.(*os.File); ok && isTerminal(file) {
+	if file, ok := t.out.(*os.File); ok && canDraw(file) {
 		f.screen = newLiveScreen(file)
 	}
 	end, err := f.run(ctx, d)

@@ -1,19 +1,19 @@
-package process
+// Package units reads sizes, rates and durations as people write them in agent files and flags.
+package units
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/starlingdeploy/starling"
 )
 
-// ParseBytes reads a size as agent files have it; its error names field.
-func ParseBytes(field, s string) (int64, error) { return parseBytes(field, s) }
-
-// parseBytes reads "500GiB", "10GB" or "1048576" as bytes.
-func parseBytes(field, s string) (int64, error) {
+// ParseBytes reads "500GiB", "10GB" or "1048576" as bytes.
+func ParseBytes(field, s string) (int64, error) {
 	n, err := parseUnits(s, []unit{
 		{"kib", 1 << 10}, {"mib", 1 << 20}, {"gib", 1 << 30}, {"tib", 1 << 40},
 		{"kb", 1e3}, {"mb", 1e6}, {"gb", 1e9}, {"tb", 1e12}, {"b", 1}, {"", 1},
@@ -24,8 +24,8 @@ func parseBytes(field, s string) (int64, error) {
 	return n, nil
 }
 
-// parseRate reads "1Gbit" as bytes per second; the empty string is no limit, 0.
-func parseRate(field, s string) (int64, error) {
+// ParseRate reads "1Gbit" as bytes per second; the empty string is no limit, 0.
+func ParseRate(field, s string) (int64, error) {
 	if s == "" {
 		return 0, nil
 	}
@@ -34,6 +34,29 @@ func parseRate(field, s string) (int64, error) {
 		return 0, starling.Invalidf(field, "%q: want a rate like 100Mbit or 1Gbit (per second)", s)
 	}
 	return n, nil
+}
+
+// Day is 24 hours, whatever a calendar says.
+const Day = 24 * time.Hour
+
+// ParseDuration reads what time.ParseDuration reads, and days in front of it: "30d", "1.5d", "1d12h".
+func ParseDuration(s string) (time.Duration, error) {
+	wrong := errors.New("want a time like 90s, 15m, 12h or 30d, 292 years at most")
+	days, rest, ok := strings.Cut(s, "d")
+	if !ok {
+		days, rest = "0", s
+	} else if rest == "" {
+		rest = "0"
+	}
+	if strings.Trim(days, "0123456789.") != "" || ok && strings.ContainsAny(rest, "+-") {
+		return 0, wrong
+	}
+	asHours, errDays := time.ParseDuration(days + "h")
+	d, err := time.ParseDuration(rest)
+	if errDays != nil || err != nil || asHours > (math.MaxInt64-max(d, 0))/24 {
+		return 0, wrong
+	}
+	return 24*asHours + d, nil
 }
 
 type unit struct {

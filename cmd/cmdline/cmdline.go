@@ -1,0 +1,102 @@
+// Package cmdline has what the command lines of starling and starling-bench do otherwise than cobra would: a word
+// that is no command is an error at every depth, and every duration may be given in days.
+package cmdline
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/units"
+)
+
+// UsageError is a command line that cannot be run as it stands.
+type UsageError struct{ error }
+
+func (e UsageError) Unwrap() error { return e.error }
+
+// Walk visits a command and all below it.
+func Walk(c *cobra.Command, visit func(*cobra.Command)) {
+	visit(c)
+	for _, sub := range c.Commands() {
+		Walk(sub, visit)
+	}
+}
+
+// Execute runs one command line, once for a tree. Wrong commands and arguments end it with a UsageError.
+func Execute(ctx context.Context, root *cobra.Command, args []string) error {
+	root.InitDefaultHelpCmd()
+	root.InitDefaultCompletionCmd()
+	if err := checkCommand(root, args); err != nil {
+		return UsageError{err}
+	}
+	Walk(root, func(c *cobra.Command) {
+		c.Flags().VisitAll(takeDays)
+		if check := c.Args; check != nil {
+			c.Args = func(c *cobra.Command, args []string) error {
+				if err := check(c, args); err != nil {
+					return UsageError{err}
+				}
+				return nil
+			}
+		}
+	})
+	root.SetArgs(append([]string{}, args...)) // nil would stand for os.Args
+	return root.ExecuteContext(ctx)
+}
+
+// checkCommand refuses a word where a command must stand. Below the root, cobra would print the help and succeed.
+func checkCommand(root *cobra.Command, args []string) error {
+	if len(args) > 0 {
+		switch args[0] {
+		case cobra.ShellCompRequestCmd, cobra.ShellCompNoDescRequestCmd:
+			return nil
+		case "help":
+			args = args[1:]
+		}
+	}
+	args = slices.DeleteFunc(slices.Clone(args), func(word string) bool { return word == "-h" || word == "--help" })
+	c, rest, err := root.Find(args)
+	if len(rest) > 0 && rest[0] == "--" {
+		rest = rest[1:]
+	}
+	if !c.HasSubCommands() || len(rest) == 0 || len(rest[0]) > 1 && rest[0][0] == '-' || c.Runnable() && c.ValidateArgs(rest[:1]) == nil {
+		return err
+	}
+	hint := c.CommandPath() + " --help lists the commands"
+	c.SuggestionsMinimumDistance = 2
+	if alike := c.SuggestionsFor(rest[0]); len(alike) > 0 && rest[0] != "" {
+		hint = fmt.Sprintf("did you mean %s? %s", strings.Join(alike, " or "), hint)
+	}
+	return starling.Advise(fmt.Errorf("unknown command %q for %q", rest[0], c.CommandPath()), "%s", hint)
+}
+
+// withDays is a flag of a duration that also takes "30d".
+type withDays struct{ pflag.Value }
+
+func (v withDays) Set(text string) error {
+	d, err := units.ParseDuration(text)
+	if err != nil {
+		return err
+	}
+	return v.Value.Set(d.String())
+}
+
+func takeDays(f *pflag.Flag) {
+	d, err := time.ParseDuration(f.DefValue)
+	if f.Value.Type() != "duration" || err != nil {
+		return
+	}
+	f.Value = withDays{f.Value}
+	if d == 0 {
+		f.DefValue = "0" // which the help leaves out, also for a type that it does not know
+	} else if d%units.Day == 0 {
+		f.DefValue = fmt.Sprintf("%dd", d/units.Day)
+	}
+}

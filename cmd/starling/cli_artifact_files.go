@@ -1,0 +1,246 @@
+//go:build linux
+
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/client"
+)
+
+// Bounds of a push and a pull: chunks asked about at once, transfers under way.
+const (
+	pushBatch     = 32
+	pushUploads   = 4
+	pullDownloads = 8
+)
+
+func artifactPushCommand() *cobra.Command {
+	var app string
+	c := apiCommand("push PATH", "Store a folder as an artifact; only what the caches lack is sent", exactArgs(1),
+		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
+			record, sent, lost, err := push(cmd.Context(), c, app, args[0])
+			if err != nil {
+				return err
+			}
+			for _, l := range lost {
+				if _, err := fmt.Fprintf(cmd.ErrOrStderr(), "machines get the files without %s\n", l); err != nil {
+					return err
+				}
+			}
+			if a.json {
+				return printJSON(cmd.OutOrStdout(), record)
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s\n%d files, %s in %d chunks, %s sent\n",
+				record.Digest, record.Files, humanBytes(record.Bytes), record.Chunks, humanBytes(sent))
+			return err
+		})
+	c.Flags().StringVar(&app, "app", "", "the app it belongs to, for the list")
+	return c
+}
+
+// push packs the folder at path, uploads the chunks that the caches lack and registers the
+// artifact. lost is what the folder had and the artifact does not carry.
+func push(ctx context.Context, c *client.Client, app, path string) (record *starling.Artifact, sent int64, lost []artifact.Loss, err error) {
+	root, err := os.OpenRoot(path)
+	if err != nil {
+		return nil, 0, nil, &exitError{exitUsage, "artifact: " + err.Error()}
+	}
+	defer root.Close()
+	p := &pusher{api: c, batch: map[starling.Digest][]byte{}}
+	var packing artifact.Packing
+	m, err := packing.Pack(ctx, root, func(piece artifact.Piece) error { return p.add(ctx, piece) })
+	if err == nil {
+		err = p.flush(ctx, p.batch)
+	}
+	if err == nil {
+		err = date(ctx, c, m, packing.Newest)
+	}
+	if err != nil {
+		return nil, p.sent.Load(), nil, err
+	}
+	encoded, err := m.Encode()
+	if err != nil {
+		return nil, p.sent.Load(), nil, err
+	}
+	record, err = c.RegisterArtifact(ctx, app, encoded)
+	return record, p.sent.Load(), packing.Lost, err
+}
+
+// maxAlike is how many artifacts are compared with a folder that is pushed.
+const maxAlike = 3
+
+// date gives a folder's files one time: that of SOURCE_DATE_EPOCH (reproducible-builds.org)
+// or that of the newest. A folder that was pushed before with the same content keeps its
+// time and so its digest, since another digest would start its app again.
+func date(ctx context.Context, c *client.Client, m *starling.Manifest, newest time.Time) error {
+	if text := os.Getenv("SOURCE_DATE_EPOCH"); text != "" {
+		seconds, err := strconv.ParseInt(text, 10, 64)
+		if err != nil || seconds < 0 || seconds > starling.MaxManifestTime {
+			return &exitError{exitUsage, fmt.Sprintf("SOURCE_DATE_EPOCH is %.40q: want seconds since 1970", text)}
+		}
+		m.Time = seconds
+		return nil
+	}
+	m.Time = min(max(newest.Unix(), 0), starling.MaxManifestTime)
+	known, err := c.Artifacts(ctx)
+	if err != nil {
+		return err
+	}
+	size := m.Bytes()
+	alike := slices.DeleteFunc(known, func(a *starling.Artifact) bool { return a.Bytes != size || a.Chunks != len(m.Chunks) })
+	for _, a := range alike[:min(len(alike), maxAlike)] {
+		_, before, err := fetchManifest(ctx, c, a.Digest.String())
+		if err != nil || before.Time == 0 {
+			continue // it is gone meanwhile, or of a program that gave files no time
+		}
+		again := *m
+		again.Time = before.Time
+		if encoded, err := again.Encode(); err == nil && starling.DigestOf(encoded) == a.Digest {
+			m.Time = before.Time
+			return nil
+		}
+	}
+	return nil
+}
+
+// pusher gathers chunks into batches and uploads those that the caches lack.
+type pusher struct {
+	api  *client.Client
+	sent atomic.Int64 // bytes
+
+	mu    sync.Mutex
+	batch map[starling.Digest][]byte
+}
+
+// add takes a piece; whoever fills the batch uploads it.
+func (p *pusher) add(ctx context.Context, piece artifact.Piece) error {
+	p.mu.Lock()
+	p.batch[piece.Digest] = bytes.Clone(piece.Data)
+	if len(p.batch) < pushBatch {
+		p.mu.Unlock()
+		return nil
+	}
+	full := p.batch
+	p.batch = map[starling.Digest][]byte{}
+	p.mu.Unlock()
+	return p.flush(ctx, full)
+}
+
+func (p *pusher) flush(ctx context.Context, batch map[starling.Digest][]byte) error {
+	if len(batch) == 0 {
+		return nil
+	}
+	missing, err := p.api.MissingChunks(ctx, slices.Collect(maps.Keys(batch)))
+	if err != nil {
+		return err
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(pushUploads)
+	for _, d := range missing {
+		data, ok := batch[d]
+		if !ok {
+			return fmt.Errorf("the server asks for %s, which it was not told of", d)
+		}
+		g.Go(func() error {
+			p.sent.Add(int64(len(data)))
+			return p.api.PutChunk(ctx, d, data)
+		})
+	}
+	return g.Wait()
+}
+
+func artifactPullCommand() *cobra.Command {
+	return apiCommand("pull DIGEST DIR", "Write an artifact's files to a new folder", exactArgs(2),
+		func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
+			d, m, err := fetchManifest(cmd.Context(), c, args[0])
+			if err != nil {
+				return err
+			}
+			if err := pull(cmd.Context(), c, d, m, args[1]); err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: %s in %s\n", d, m, args[1])
+			return err
+		})
+}
+
+// pull lays the artifact out beside dir and moves it there when it is whole.
+func pull(ctx context.Context, c *client.Client, d starling.Digest, m *starling.Manifest, dir string) (err error) {
+	if _, err := os.Lstat(dir); err == nil {
+		return &exitError{exitUsage, dir + " exists: name a new folder"}
+	}
+	partial := dir + ".partial"
+	if err := os.Mkdir(partial, 0o755); err != nil {
+		return &exitError{exitUsage, err.Error()}
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(partial)) }()
+	root, err := os.OpenRoot(partial)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	tree, err := artifact.CreateTree(root, d, m)
+	if err != nil {
+		return err
+	}
+	defer tree.Close()
+	g, gctx := errgroup.WithContext(ctx)
+	g.SetLimit(pullDownloads)
+	for i, chunk := range m.Chunks {
+		g.Go(func() error {
+			data, err := c.Chunk(gctx, chunk.Digest)
+			if err != nil {
+				return err
+			}
+			return tree.WriteChunk(i, data)
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	if err := tree.Finish(ctx); err != nil {
+		return err
+	}
+	return os.Rename(filepath.Join(partial, artifact.FilesDir), dir)
+}
+
+// exportAttestation writes what other tools need to verify a statement, but for the CA: that is not for the server to tell.
+func exportAttestation(ctx context.Context, c *client.Client, a *starling.Attestation, dir string) error {
+	statement, sig, chain, err := artifact.SplitAttestation([]byte(a.Envelope))
+	if err != nil {
+		return err
+	}
+	manifest, err := c.Manifest(ctx, a.Artifact)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	for name, content := range map[string][]byte{
+		"provenance.json": []byte(a.Envelope), "statement.json": statement, "signature.bin": sig, "signer.pem": chain,
+		"signed-at": fmt.Appendln(nil, a.SignedAt.Unix()), "manifest.json": manifest,
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), content, 0o644); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,95 @@
+//go:build linux
+
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling/audit"
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/pki"
+)
+
+func auditVerifyCommand() *cobra.Command {
+	var v audit.Verifier
+	var ca string
+	c := apiCommand("verify [FILE|DIR ...]", "Find lines that were changed, dropped or inserted: in files, without a server, or else in the servers' trail", cobra.ArbitraryArgs,
+		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
+			if ca = cmp.Or(ca, a.cfg.CACert); ca == "" {
+				return &exitError{exitUsage, "signatures need the cluster's CA: give --ca ca.pem, or set STARLING_CACERT"}
+			}
+			pem, err := readInput(stdinOf(cmd), ca)
+			if err != nil {
+				return usageError{err}
+			}
+			if v.Trust, err = pki.ParseTrust(pem); err != nil {
+				return usageError{fmt.Errorf("%s: %w", ca, err)}
+			}
+			if len(args) == 0 {
+				lines, err := c.ExportAudit(cmd.Context(), false)
+				if err != nil {
+					return err
+				}
+				if err := errors.Join(v.Read("export", lines), lines.Close()); err != nil {
+					return err
+				}
+			}
+			if err := readTrails(&v, stdinOf(cmd), args); err != nil {
+				return err
+			}
+			spans, err := v.Finish()
+			if err != nil {
+				return err
+			}
+			return a.show(cmd, spans, "CHAIN\tFIRST\tLAST\tHASH\tFOUND", func(row func(...any)) {
+				for _, s := range spans {
+					row(s.Chain, s.First, s.Last, s.Hash.Short(), spanText(s))
+				}
+			})
+		})
+	c.Flags().StringVar(&ca, "ca", "", "the cluster's ca.pem (default: that of --ca-cert)")
+	c.Flags().BoolVar(&v.Repeats, "repeats", false, "let the same entry come again, as it may to syslog or a webhook")
+	c.Flags().BoolVar(&v.Open, "open", false, "do not ask where the trail begins and ends")
+	return c
+}
+
+func spanText(s audit.Span) string {
+	text := "intact, as far as it goes"
+	if !s.CompleteAt.IsZero() {
+		text = "intact, and all that was kept at " + s.CompleteAt.Local().Format(time.DateTime)
+	}
+	if s.Known > 0 {
+		text += fmt.Sprintf("; another copy goes on to %d", s.Known)
+	}
+	if s.Retired {
+		text += "; signed under an authority that is retired or revoked"
+	}
+	return text
+}
+
+// readTrails reads files, and of a directory those that a stream has written.
+func readTrails(v *audit.Verifier, stdin io.Reader, paths []string) error {
+	for _, path := range paths {
+		names, err := filepath.Glob(filepath.Join(path, "*.jsonl"))
+		if err != nil || len(names) == 0 {
+			names = []string{path}
+		}
+		for _, name := range names {
+			file, err := openInput(stdin, name)
+			if err != nil {
+				return usageError{err}
+			}
+			if err := errors.Join(v.Read(inputName(name), file), file.Close()); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,50 @@
+//go:build !linux
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/signal"
+	"runtime"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/client"
+)
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	os.Exit(run(ctx, os.Args[1:]))
+}
+
+func notLetInCode(error) int { return 0 }
+
+func agentCommand() *cobra.Command        { return linuxCommand("agent") }
+func devCommand() *cobra.Command          { return linuxCommand("dev") }
+func recoverCommand() *cobra.Command      { return linuxCommand("recover") }
+func snapshotCommand() *cobra.Command     { return linuxCommand("snapshot") }
+func auditVerifyCommand() *cobra.Command  { return linuxCommand("verify") }
+func artifactPushCommand() *cobra.Command { return linuxCommand("push") }
+func artifactPullCommand() *cobra.Command { return linuxCommand("pull") }
+
+func exportAttestation(context.Context, *client.Client, *starling.Attestation, string) error {
+	return needsLinux("--dir")
+}
+
+// linuxCommand stands where the client lacks a command, so that who follows the manual learns why.
+func linuxCommand(name string) *cobra.Command {
+	return &cobra.Command{
+		Use: name, Short: "(on Linux only)", DisableFlagParsing: true,
+		RunE: func(cmd *cobra.Command, _ []string) error { return needsLinux(cmd.CommandPath()) },
+	}
+}
+
+func needsLinux(what string) error {
+	return starling.Advise(usageError{fmt.Errorf("%s needs Linux: this is the client for %s", what, runtime.GOOS)},
+		"run it on a Linux host, in a virtual machine or in WSL 2")
+}

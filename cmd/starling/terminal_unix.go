@@ -1,0 +1,23 @@
+//go:build unix
+
+package main
+
+import (
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// hideTyping turns a terminal's echo off until show is called.
+func hideTyping(tty *os.File) (show func() error, err error) {
+	fd := int(tty.Fd())
+	was, err := unix.IoctlGetTermios(fd, getTermios)
+	if err != nil {
+		return nil, err
+	}
+	unseen := *was
+	unseen.Lflag &^= unix.ECHO
+	return func() error { return unix.IoctlSetTermios(fd, setTermios, was) }, unix.IoctlSetTermios(fd, setTermios, &unseen)
+}
+
+func enableEscapes(*os.File) bool { return true }
