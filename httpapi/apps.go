@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strconv"
-	"strings"
 
 	"github.com/starlingdeploy/starling"
 )
@@ -18,15 +16,20 @@ type answer[T any] struct {
 	Body  T
 }
 
-// tagged is an app with its revision as its entity tag, to be sent as If-Match.
-type tagged struct {
-	Index uint64 `header:"X-Starling-Index"`
-	ETag  string `header:"ETag"`
-	Body  *starling.App
+// tagged is an answer with an entity tag, to be sent as If-Match or If-None-Match.
+type tagged[T any] struct {
+	Status int
+	Index  uint64 `header:"X-Starling-Index"`
+	ETag   string `header:"ETag"`
+	Body   *T
 }
 
-func tag(index uint64, app *starling.App) *tagged {
-	return &tagged{index, fmt.Sprintf("%q", strconv.FormatUint(app.Revision, 10)), app.Masked()}
+func appVersion(app *starling.App) version {
+	return versionOf("app "+app.Name, app.Revision, app.Upkeep)
+}
+
+func tag(status int, index uint64, app *starling.App) *tagged[starling.App] {
+	return &tagged[starling.App]{status, index, appVersion(app).etag(), app.Masked()}
 }
 
 // created is an answer whose status tells new from known.
@@ -49,6 +52,13 @@ type (
 		Stale
 		Consistent
 	}
+	specRead struct {
+		App string `path:"app"`
+		Blocking
+		Stale
+		Consistent
+		Conditional
+	}
 	listRead struct {
 		Blocking
 	}
@@ -57,13 +67,13 @@ type (
 		Consistent
 	}
 	appWrite struct {
-		App        string `path:"app"`
-		IfMatch    string `header:"If-Match" doc:"The app's present revision; 0: it must not exist"`
-		IfRevision string `query:"if_revision" doc:"The same as If-Match"`
+		App string `path:"app"`
+		Conditional
+		IfRevision string `query:"if_revision" doc:"In place of If-Match: the app's present revision; 0: it must not exist"`
 	}
 	newAppWrite struct {
-		IfMatch    string `header:"If-Match" doc:"The app's present revision; 0: it must not exist"`
-		IfRevision string `query:"if_revision" doc:"The same as If-Match"`
+		Conditional
+		IfRevision string `query:"if_revision" doc:"In place of If-Match: the app's present revision; 0: it must not exist"`
 	}
 	appOrder struct {
 		App string `path:"app"`
@@ -148,7 +158,7 @@ func (a *api) listApps(ctx context.Context, in *appList) (*answer[[]*starling.Ap
 	return &answer[[]*starling.App]{index, all}, nil
 }
 
-func (a *api) getApp(ctx context.Context, in *appRead) (*tagged, error) {
+func (a *api) getApp(ctx context.Context, in *specRead) (*tagged[starling.App], error) {
 	index, err := a.block(ctx, in.Blocking)
 	if err != nil {
 		return nil, err
@@ -157,7 +167,8 @@ func (a *api) getApp(ctx context.Context, in *appRead) (*tagged, error) {
 	if !ok {
 		return nil, noApp(in.App)
 	}
-	return tag(index, app), nil
+	status, err := callOf(ctx).conditions.toRead(appVersion(app))
+	return tag(status, index, app), err
 }
 
 func noApp(name string) error { return fmt.Errorf("app %.80q: %w", name, starling.ErrNotFound) }
@@ -194,12 +205,12 @@ func (a *api) getGoal(ctx context.Context, in *appRead) (*answer[*starling.Goal]
 	return &answer[*starling.Goal]{index, goal}, nil
 }
 
-func (a *api) createApp(ctx context.Context, in *newAppWrite) (*tagged, error) {
-	return a.apply(ctx, "", in.IfMatch, in.IfRevision)
+func (a *api) createApp(ctx context.Context, in *newAppWrite) (*tagged[starling.App], error) {
+	return a.apply(ctx, "", in.IfRevision)
 }
 
-func (a *api) applyApp(ctx context.Context, in *appWrite) (*tagged, error) {
-	return a.apply(ctx, in.App, in.IfMatch, in.IfRevision)
+func (a *api) applyApp(ctx context.Context, in *appWrite) (*tagged[starling.App], error) {
+	return a.apply(ctx, in.App, in.IfRevision)
 }
 
 // unmask puts back what was masked when the spec was shown, for callers that change and return it.
@@ -213,10 +224,10 @@ func (a *api) unmask(app *starling.App) (err error) {
 }
 
 // apply reads, completes and checks an app. name, when set, is the one in the path.
-func (a *api) apply(ctx context.Context, name, ifMatch, ifRevision string) (*tagged, error) {
+func (a *api) apply(ctx context.Context, name, ifRevision string) (*tagged[starling.App], error) {
 	c := callOf(ctx)
 	var app starling.App
-	if err := errors.Join(a.checkReplacement(c.body, name, ifMatch+ifRevision != ""), decode(c.body, &app)); err != nil {
+	if err := errors.Join(a.checkReplacement(c.body, name, c.conditions.given() || ifRevision != ""), decode(c.body, &app)); err != nil {
 		return nil, err
 	}
 	switch {
@@ -225,7 +236,7 @@ func (a *api) apply(ctx context.Context, name, ifMatch, ifRevision string) (*tag
 	case name != "" && name != app.Name:
 		return nil, starling.Invalidf("name", "is %.80q, but the path says %.80q", app.Name, name)
 	}
-	revision, err := parseRevision(ifMatch, ifRevision)
+	conditions, err := c.conditions.orRevision(ifRevision)
 	if err == nil {
 		err = a.unmask(&app)
 	}
@@ -238,11 +249,15 @@ func (a *api) apply(ctx context.Context, name, ifMatch, ifRevision string) (*tag
 		return nil, err
 	}
 	app.Deploy.Targets = starling.CommonTargets(app.Deploy.Targets) // other regions' servers may be older
-	applied, err := a.applyJudged(ctx, app, revision)
+	applied, err := a.applyJudged(ctx, app, conditions)
 	if err != nil {
 		return nil, err
 	}
-	return tag(a.Backend.Leader().Index, applied), nil
+	status := http.StatusOK // also for a new one, as callers without this condition rely on
+	if conditions.noneMatch != nil && conditions.noneMatch.star {
+		status = http.StatusCreated
+	}
+	return tag(status, a.Backend.Leader().Index, applied), nil
 }
 
 // checkReplacement refuses a body that says nothing, as the failed half of a pipe sends it: it would
@@ -258,22 +273,6 @@ func (a *api) checkReplacement(body []byte, name string, conditional bool) error
 		}
 	}
 	return nil
-}
-
-// parseRevision reads a condition, with or without the quotes of an entity tag.
-func parseRevision(ifMatch, ifRevision string) (*uint64, error) {
-	field, text := "If-Match", strings.Trim(ifMatch, `"`)
-	if text == "" {
-		field, text = "if_revision", ifRevision
-	}
-	if text == "" {
-		return nil, nil
-	}
-	n, err := strconv.ParseUint(text, 10, 64)
-	if err != nil {
-		return nil, starling.Invalidf(field, "%.40q is not a revision, a number", text)
-	}
-	return &n, nil
 }
 
 func (a *api) rollback(ctx context.Context, in *appOrder) (*created[deploymentDoc], error) {

@@ -12,6 +12,10 @@ type (
 	artifactRead struct {
 		Digest starling.Digest `path:"digest"`
 	}
+	chunkWrite struct {
+		Digest starling.Digest `path:"digest"`
+		Conditional
+	}
 	none struct{}
 	// bytesAnswer is content that never changes, named by its digest.
 	bytesAnswer struct {
@@ -85,9 +89,7 @@ func (a *api) registerArtifacts() {
 	register(a, route{
 		method: http.MethodPut, path: pathChunk, id: "put-chunk", summary: "Store a chunk",
 		role: starling.ACLDeployer, raw: true, maxBytes: starling.MaxChunkBytes, status: http.StatusNoContent,
-	}, func(ctx context.Context, in *artifactRead) (*none, error) {
-		return nothing(a.Backend.PutChunk(ctx, in.Digest, callOf(ctx).body))
-	})
+	}, a.putChunk)
 	register(a, route{
 		method: http.MethodGet, path: pathChunk, id: "get-chunk", summary: "Read a chunk",
 		role: starling.ACLViewer,
@@ -116,6 +118,21 @@ func (a *api) registerArtifact(ctx context.Context, _ *none) (*answer[*starling.
 		return nil, err
 	}
 	return &answer[*starling.Artifact]{a.Backend.Leader().Index, art}, nil
+}
+
+// putChunk needs no lock around its condition: whoever comes between stores the same bytes.
+func (a *api) putChunk(ctx context.Context, in *chunkWrite) (*none, error) {
+	c := callOf(ctx)
+	if c.conditions.given() {
+		missing, err := a.Backend.MissingChunks(ctx, []starling.Digest{in.Digest})
+		if err == nil {
+			err = c.conditions.toChange(version{what: "chunk " + in.Digest.Short(), exists: len(missing) == 0})
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return nothing(a.Backend.PutChunk(ctx, in.Digest, c.body))
 }
 
 func (a *api) missingChunks(ctx context.Context, _ *none) (*answer[missingAnswer], error) {

@@ -34,6 +34,7 @@ type Backend interface {
 
 	Secrets(app string) []starling.SecretStatus // by name
 	SetSecret(ctx context.Context, actor, app, name string, value []byte) (*starling.SecretStatus, error)
+	SetSecretIf(ctx context.Context, actor, app, name string, value []byte, exists bool) (*starling.SecretStatus, error)
 	DeleteSecret(ctx context.Context, actor, app, name string) error
 
 	// Certificates tells who holds which in this region; the leader knows.

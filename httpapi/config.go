@@ -1,8 +1,6 @@
 package httpapi
 
 import (
-	"encoding/json"
-	"fmt"
 	"io/fs"
 	"log/slog"
 	"net/http"
@@ -77,6 +75,7 @@ type api struct {
 	Config
 	mux     *mux
 	huma    huma.API
+	schemas schemas
 	streams chan struct{} // a place for each open stream
 	pushes  *turnstile    // of webhooks' requests
 	held    atomic.Int64  // refusals that wait
@@ -94,6 +93,7 @@ func New(conf Config) http.Handler {
 		conf.Patience = forward.Timeout
 	}
 	a := &api{Config: conf, mux: newMux(), streams: make(chan struct{}, maxStreams), pushes: newTurnstile(), fanout: newFanout(conf.Backend, conf.Logger)}
+	a.schemas = newSchemas()
 	a.huma = humago.New(a.mux, a.humaConfig())
 	a.registerApps()
 	a.registerDeployments()
@@ -140,26 +140,12 @@ func (a *api) humaConfig() huma.Config {
 				Description: "A commit goes in; it runs on the whole fleet, or everybody knows why not.",
 			},
 			Components: &huma.Components{
-				Schemas:         huma.NewMapRegistry("#/components/schemas/", huma.DefaultSchemaNamer),
+				Schemas:         a.schemas,
 				SecuritySchemes: map[string]*huma.SecurityScheme{"token": {Type: "http", Scheme: "bearer"}},
 			},
 		},
 		Formats:       map[string]huma.Format{"application/json": huma.DefaultJSONFormat, "json": huma.DefaultJSONFormat},
 		DefaultFormat: "application/json",
-		Transformers:  []huma.Transformer{plainProblem},
+		Transformers:  []huma.Transformer{plainProblem, emptyList},
 	}
-}
-
-// serveOpenAPI serves the description of what has been registered so far.
-func (a *api) serveOpenAPI() {
-	doc := a.huma.OpenAPI()
-	delete(doc.Components.Schemas.Map(), "ErrorModel") // every error is a Problem
-	b, err := json.Marshal(doc)
-	if err != nil {
-		panic(fmt.Sprintf("httpapi: describe the API: %v", err)) // plain data: unreachable
-	}
-	a.mux.HandleFunc("GET /openapi.json", func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/openapi+json")
-		_, _ = w.Write(b) // the caller is gone: nobody is left to tell
-	})
 }

@@ -4,9 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"reflect"
-
-	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/starlingdeploy/starling"
 )
@@ -18,23 +15,11 @@ type deploymentDoc struct {
 	SHA      string             `json:"sha"`
 	Artifact starling.Digest    `json:"artifact"`
 	Reason   string             `json:"reason"`
-	Regions  []starling.Placing `json:"regions"`
+	Regions  []starling.Placing `json:"regions" nullable:"false"`
 	// Timeline is what has happened so far, in order of time.
-	Timeline []starling.Moment  `json:"timeline"`
+	Timeline []starling.Moment  `json:"timeline" nullable:"false"`
 	Overhead *starling.Overhead `json:"overhead,omitempty"`
 	Release  uint64             `json:"release,omitempty"` // the number of its generation
-}
-
-// Schema implements huma.SchemaProvider.
-func (deploymentDoc) Schema(r huma.Registry) *huma.Schema {
-	return &huma.Schema{AllOf: []*huma.Schema{
-		r.Schema(reflect.TypeFor[starling.Deployment](), true, ""),
-		{Type: huma.TypeObject, Properties: map[string]*huma.Schema{
-			"timeline": r.Schema(reflect.TypeFor[[]starling.Moment](), true, ""),
-			"release":  {Type: huma.TypeInteger},
-			"overhead": r.Schema(reflect.TypeFor[starling.Overhead](), true, ""),
-		}},
-	}}
 }
 
 func document(d *starling.Deployment) deploymentDoc {

@@ -8,7 +8,8 @@
 //   - needs.go: which rights each operation takes, and the one place that refuses for lack of them.
 //   - decode.go, misfit.go, locate.go, problem.go: what is wrong with a request, and where in it.
 //     problem_test.go asks that of all routes.
-//   - blocking.go: reads that wait for a change.
+//   - blocking.go: reads that wait for a change. conditions.go: If-Match and If-None-Match.
+//   - openapi.go, schemas.go: the description. The tests in conformance hold real servers to it.
 //   - throttle.go: who asks too much, and what they are told. rates.go: the counting.
 //   - events.go, fanout.go: the stream of all changes, encoded once for all who watch.
 //   - stream.go: answers that go on. ui.go: the web page's files.

@@ -101,8 +101,8 @@ func (a *api) mayDo(r route, c *call) error {
 	return a.decide(c.token, needs...)
 }
 
-// errOvertaken says that an app was changed between the judgement of a change and its commit.
-var errOvertaken = &starling.BusyError{What: "others keep changing the app"}
+// errOvertaken says that an app or the rules were changed between the judgement of a change and its commit.
+var errOvertaken = &starling.BusyError{What: "others keep changing it"}
 
 const maxJudgements = 100 // of one request
 
@@ -123,16 +123,30 @@ func judged[I, O any](a *api, r route, h func(context.Context, *I) (*O, error)) 
 }
 
 // applyJudged applies a spec in place of the very revision with which it was compared.
-func (a *api) applyJudged(ctx context.Context, app starling.App, ifRevision *uint64) (*starling.App, error) {
+func (a *api) applyJudged(ctx context.Context, app starling.App, want conditions) (*starling.App, error) {
 	c := callOf(ctx)
-	if ifRevision != nil && c.judged != nil && *ifRevision > *c.judged {
-		return nil, &starling.StaleError{Field: "If-Match", Detail: "app " + app.Name + " has no such revision", Hint: "read the app again, and send its revision"}
-	}
-	applied, err := a.Backend.ApplyApp(ctx, c.actor, app, cmp.Or(ifRevision, c.judged))
-	if _, stale := errors.AsType[*starling.StaleError](err); stale && ifRevision == nil {
+	pinned, err := a.pin(ctx, want, func() version {
+		if now, ok := a.Backend.App(app.Name); ok {
+			return appVersion(now)
+		}
+		return version{what: "app " + app.Name, tag: "0"}
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case pinned != nil && c.judged != nil && *pinned != *c.judged:
 		return nil, errOvertaken
 	}
-	return applied, err
+	applied, err := a.Backend.ApplyApp(ctx, c.actor, app, cmp.Or(pinned, c.judged))
+	return applied, overtaken(err)
+}
+
+// overtaken has a change judged again whose revision the state machine has refused.
+func overtaken(err error) error {
+	if _, stale := errors.AsType[*starling.StaleError](err); stale {
+		return errOvertaken
+	}
+	return err
 }
 
 // subject returns an app as rights see it. One that is unknown has no labels, may be anywhere, and is at revision 0.

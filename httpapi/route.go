@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -65,6 +66,8 @@ type call struct {
 	stream  io.Reader // of a route with a stream
 	app, id string    // in the path
 	judged  *uint64   // revision of the app with which a new spec was compared
+
+	conditions conditions // of a route that takes Conditional
 }
 
 type callKey struct{}
@@ -78,18 +81,13 @@ func callOf(ctx context.Context) call {
 // those that another server must serve passed on, before h is called.
 func register[I, O any](a *api, r route, h func(context.Context, *I) (*O, error)) {
 	r.params = paramsOf(reflect.TypeFor[I]())
-	a.routes, h = append(a.routes, r), judged(a, r, h)
+	a.routes, h = append(a.routes, r), judged(a, r, conditioned(a, r, h))
 	op := huma.Operation{
 		Method: r.method, Path: r.path, OperationID: r.id, Summary: r.summary,
 		DefaultStatus: r.status,
 		Tags:          []string{tagOf(r.path)},
-		Responses: map[string]*huma.Response{"default": {
-			Description: "A problem",
-			Content: map[string]*huma.MediaType{"application/problem+json": {
-				Schema: a.huma.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[Problem](), true, ""),
-			}},
-		}},
-		Middlewares: huma.Middlewares{func(ctx huma.Context, next func(huma.Context)) { a.admit(r, ctx, next) }},
+		Responses:     map[string]*huma.Response{"default": a.problemAnswer()},
+		Middlewares:   huma.Middlewares{func(ctx huma.Context, next func(huma.Context)) { a.admit(r, ctx, next) }},
 	}
 	if r.role != "" {
 		op.Security = []map[string][]string{{"token": {}}}
@@ -109,33 +107,12 @@ func register[I, O any](a *api, r route, h func(context.Context, *I) (*O, error)
 		t.refused = p.Status
 		return nil, p
 	})
-	if r.body != nil || r.raw || r.stream {
-		a.describeBody(r)
-	}
+	a.describe(r)
 }
 
 func tagOf(path string) string {
 	tag, _, _ := strings.Cut(strings.TrimPrefix(path, "/v1/"), "/")
-	return strings.Trim(tag, "/")
-}
-
-// describeBody adds the body to the description; the handlers decode it themselves, so
-// that mistakes are named precisely.
-func (a *api) describeBody(r route) {
-	media, schema := "application/octet-stream", &huma.Schema{Type: "string", Format: "binary"}
-	switch {
-	case r.media != "":
-		media = r.media
-	case !r.raw && !r.stream:
-		media = "application/json"
-		schema = a.huma.OpenAPI().Components.Schemas.Schema(reflect.TypeOf(r.body), true, r.id)
-	}
-	item := a.huma.OpenAPI().Paths[r.path]
-	op := item.Post
-	if r.method == http.MethodPut {
-		op = item.Put
-	}
-	op.RequestBody = &huma.RequestBody{Content: map[string]*huma.MediaType{media: {Schema: schema}}}
+	return cmp.Or(tag, "status") // /healthz and /readyz
 }
 
 // admit authorizes a request, reads its body, and has it answered.

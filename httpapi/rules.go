@@ -18,8 +18,8 @@ type (
 		Rules []starling.Rule `json:"rules" doc:"All of them: those that are left out end"`
 	}
 	rulesWrite struct {
-		IfMatch    string `header:"If-Match" doc:"The present revision of the rules"`
-		IfRevision string `query:"if_revision" doc:"The same as If-Match"`
+		Conditional
+		IfRevision string `query:"if_revision" doc:"In place of If-Match: the present revision of the rules"`
 	}
 	allowedRead struct {
 		App        string `query:"app" doc:"The app that the operations are for"`
@@ -35,8 +35,10 @@ func (a *api) registerRights() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/acl/rules", id: "get-rules", summary: "Show the rules that give rights to groups and people",
 		role: starling.ACLOperator, place: atLeader,
-	}, func(context.Context, *none) (*answer[*starling.RuleSet], error) {
-		return &answer[*starling.RuleSet]{a.Backend.Leader().Index, a.Backend.Rules()}, nil
+	}, func(ctx context.Context, _ *Conditional) (out *tagged[starling.RuleSet], err error) {
+		out = a.taggedRules()
+		out.Status, err = callOf(ctx).conditions.toRead(rulesVersion(out.Body))
+		return out, err
 	})
 	register(a, route{
 		method: http.MethodPut, path: "/v1/acl/rules", id: "apply-rules", summary: "Replace the rules, in all regions",
@@ -57,7 +59,17 @@ func (a *api) registerRights() {
 	}, a.emergency)
 }
 
-func (a *api) applyRules(ctx context.Context, in *rulesWrite) (*answer[*starling.RuleSet], error) {
+// rulesVersion takes the stamp in, since two regions may give out one revision.
+func rulesVersion(set *starling.RuleSet) version {
+	return versionOf("the set of rules", set.Revision, set.RulesStamp)
+}
+
+func (a *api) taggedRules() *tagged[starling.RuleSet] {
+	index, set := a.Backend.Leader().Index, a.Backend.Rules()
+	return &tagged[starling.RuleSet]{http.StatusOK, index, rulesVersion(set).etag(), set}
+}
+
+func (a *api) applyRules(ctx context.Context, in *rulesWrite) (*tagged[starling.RuleSet], error) {
 	c := callOf(ctx)
 	var body rulesBody
 	if err := decode(c.body, &body); err != nil {
@@ -66,7 +78,7 @@ func (a *api) applyRules(ctx context.Context, in *rulesWrite) (*answer[*starling
 	if body.Rules == nil {
 		return nil, starling.Invalidf("rules", "is missing: to end all rules, send an empty list")
 	}
-	revision, err := parseRevision(in.IfMatch, in.IfRevision)
+	conditions, err := c.conditions.orRevision(in.IfRevision)
 	if err == nil {
 		err = starling.CheckRules(body.Rules)
 	}
@@ -77,8 +89,11 @@ func (a *api) applyRules(ctx context.Context, in *rulesWrite) (*answer[*starling
 		return nil, starling.Advise(fmt.Errorf("%w: by these rules %s would be no operator", starling.ErrConflict, c.actor),
 			"have somebody apply them who stays one, or use an operator's token")
 	}
-	err = a.Backend.ApplyRules(ctx, c.actor, body.Rules, revision)
-	return &answer[*starling.RuleSet]{a.Backend.Leader().Index, a.Backend.Rules()}, err
+	revision, err := a.pin(ctx, conditions, func() version { return rulesVersion(a.Backend.Rules()) })
+	if err == nil {
+		err = overtaken(a.Backend.ApplyRules(ctx, c.actor, body.Rules, revision))
+	}
+	return a.taggedRules(), err
 }
 
 func (a *api) checkRights(ctx context.Context, _ *none) (*answer[starling.RightsAnswer], error) {

@@ -12,6 +12,11 @@ type (
 		App string `path:"app"`
 		Blocking
 	}
+	secretValue struct {
+		App  string `path:"app"`
+		Name string `path:"name" doc:"Letters, digits, _, - and dots"`
+		Conditional
+	}
 	secretWrite struct {
 		App  string `path:"app"`
 		Name string `path:"name" doc:"Letters, digits, _, - and dots"`
@@ -36,9 +41,8 @@ func (a *api) registerSecrets() {
 		method: http.MethodPut, path: "/v1/apps/{app}/secrets/{name}", id: "set-secret",
 		summary: "Give a secret of an app the value that is the body; deployments from now on run with it, and no answer ever tells it",
 		role:    starling.ACLDeployer, place: atApp, raw: true, maxBytes: starling.MaxSecretBytes,
-	}, func(ctx context.Context, in *secretWrite) (*answer[*starling.SecretStatus], error) {
-		c := callOf(ctx)
-		s, err := a.Backend.SetSecret(ctx, c.actor, in.App, in.Name, c.body)
+	}, func(ctx context.Context, in *secretValue) (*answer[*starling.SecretStatus], error) {
+		s, err := a.setSecret(ctx, in.App, in.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -50,4 +54,17 @@ func (a *api) registerSecrets() {
 	}, func(ctx context.Context, in *secretWrite) (*none, error) {
 		return nothing(a.Backend.DeleteSecret(ctx, callOf(ctx).actor, in.App, in.Name))
 	})
+}
+
+// setSecret leaves it to the state machine whether the secret exists, which is all that conditions can ask of one.
+func (a *api) setSecret(ctx context.Context, app, name string) (*starling.SecretStatus, error) {
+	c := callOf(ctx)
+	ifKnown, ifNew := c.conditions.toChange(version{what: "the secret", exists: true}), c.conditions.toChange(version{what: "the secret"})
+	switch {
+	case ifKnown == nil && ifNew == nil:
+		return a.Backend.SetSecret(ctx, c.actor, app, name, c.body)
+	case ifKnown != nil && ifNew != nil:
+		return nil, ifKnown
+	}
+	return a.Backend.SetSecretIf(ctx, c.actor, app, name, c.body, ifKnown == nil)
 }

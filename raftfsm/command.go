@@ -106,6 +106,10 @@ func NewCommand(t Type, at time.Time, actor string, payload any) (Command, error
 		if newSurroundings(&p.App) {
 			c.Level = LevelSurroundings
 		}
+	case SecretSet:
+		if p.IfExists != nil {
+			c.Level = LevelConditions
+		}
 	case Mirror:
 		if slices.ContainsFunc(p.Batch.Deployments, func(d *starling.Deployment) bool { return d != nil && d.Ref != "" }) {
 			c.Level = LevelRefs

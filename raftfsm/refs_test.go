@@ -71,7 +71,7 @@ func TestAnOldWorkerGetsWhatItKnows(t *testing.T) {
 	c := buildable("c")
 	c.Build.Secrets = []string{"TOKEN"}
 	d.must(d.cmd(TypeAppApply, AppApply{App: c}))
-	d.must(d.cmd(TypeSecretSet, SecretSet{"c", "TOKEN", []byte("x")}))
+	d.must(d.cmd(TypeSecretSet, SecretSet{"c", "TOKEN", []byte("x"), nil}))
 	d.must(d.cmd(TypeSubmit, Submit{ID: "secret", App: "c", SHA: strings.Repeat("c", 40)}))
 	old := JobLease{Worker: "w/0", NoRefs: true}
 	if r := d.must(d.cmd(TypeJobLease, old))[0]; r.Deployment != nil {

@@ -17,7 +17,7 @@ func TestSecretsMoveWithTheirApp(t *testing.T) {
 	app := starling.App{Name: "shop", Deploy: starling.DeploySpec{Run: []string{"./shop"}, Secrets: []string{"A"}}}
 	east.must(east.cmd(TypeAppApply, AppApply{App: app}))
 	set := func(d *driver, name, value string) *starling.Secret {
-		return d.must(d.cmd(TypeSecretSet, SecretSet{"shop", name, []byte(value)}))[0].Secret
+		return d.must(d.cmd(TypeSecretSet, SecretSet{"shop", name, []byte(value), nil}))[0].Secret
 	}
 	first := set(east, "A", "a1")
 	east.release("shop", "d1", starling.PhaseSucceeded)

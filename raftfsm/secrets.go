@@ -17,7 +17,12 @@ type SecretSet struct {
 	App    string `json:"app"`
 	Name   string `json:"name"`
 	Sealed []byte `json:"sealed"`
+	// IfExists, when not nil, says whether the secret must exist or must not. It takes LevelConditions.
+	IfExists *bool `json:"if_exists,omitempty"`
 }
+
+// LevelConditions is what a program must speak to set a secret on a condition: one of before would set it anyway.
+const LevelConditions = 4
 
 // SecretDelete forgets a secret with all its values. Refused while the app's spec, its goal or a deployment under
 // way names it. Result: Secret, its newest value.
@@ -113,6 +118,13 @@ func (t *tx) secretSet(p *SecretSet) (Result, error) {
 	}
 	all := t.secrets(p.App)
 	known := slices.ContainsFunc(all, func(old *starling.Secret) bool { return old.Name == p.Name })
+	switch {
+	case p.IfExists == nil || *p.IfExists == known:
+	case known:
+		return Result{}, &starling.StaleError{Field: "If-None-Match", Detail: "secret " + p.Name + " exists already", Hint: "leave the condition out to replace its value"}
+	default:
+		return Result{}, &starling.StaleError{Field: "If-Match", Detail: "there is no secret " + p.Name, Hint: "leave the condition out to create it"}
+	}
 	if !known && len(all) >= starling.MaxSecretsPerApp {
 		return Result{}, fmt.Errorf("%w: app %s has %d secrets: delete some", starling.ErrConflict, p.App, len(all))
 	}

@@ -24,7 +24,7 @@ func TestSecretsRollOutLikeVariables(t *testing.T) {
 	}
 	set := func(value string) uint64 {
 		t.Helper()
-		res := d.try(d.cmd(TypeSecretSet, SecretSet{"shop", "DB_PASSWORD", []byte(value)}))[0]
+		res := d.try(d.cmd(TypeSecretSet, SecretSet{"shop", "DB_PASSWORD", []byte(value), nil}))[0]
 		if res.Err != nil {
 			t.Fatal(res.Err)
 		}
@@ -73,7 +73,7 @@ func TestSecretsRollOutLikeVariables(t *testing.T) {
 		t.Errorf("deleted twice: %v", err)
 	}
 	for i := range starling.MaxSecretsPerApp + 1 {
-		err := d.try(d.cmd(TypeSecretSet, SecretSet{"shop", fmt.Sprintf("S%d", i), []byte("x")}))[0].Err
+		err := d.try(d.cmd(TypeSecretSet, SecretSet{"shop", fmt.Sprintf("S%d", i), []byte("x"), nil}))[0].Err
 		if want := i == starling.MaxSecretsPerApp; want != errors.Is(err, starling.ErrConflict) {
 			t.Errorf("secret %d: %v", i, err)
 		}
@@ -85,7 +85,7 @@ func TestOrdersNeedTheSecretsOfTheirRelease(t *testing.T) {
 	d := regionsOf(t, "east")["east"]
 	app := starling.App{Name: "shop", Deploy: starling.DeploySpec{Run: []string{"./shop"}, Secrets: []string{"KEY"}}}
 	d.must(d.cmd(TypeAppApply, AppApply{App: app}))
-	d.must(d.cmd(TypeSecretSet, SecretSet{"shop", "KEY", []byte("sealed")}))
+	d.must(d.cmd(TypeSecretSet, SecretSet{"shop", "KEY", []byte("sealed"), nil}))
 	d.release("shop", "d1", starling.PhaseSucceeded)
 	lost := begin(d.fsm.db.Load(), "east", d.fsm.limits, d.index+1)
 	lost.forgetSecrets("shop")

@@ -29,6 +29,15 @@ func statusOfSecret(v raftfsm.View, s *starling.Secret) starling.SecretStatus {
 }
 
 func (s *Server) SetSecret(ctx context.Context, actor, app, name string, value []byte) (*starling.SecretStatus, error) {
+	return s.setSecret(ctx, actor, app, name, value, nil)
+}
+
+// SetSecretIf sets a secret only if it exists, or only if it does not.
+func (s *Server) SetSecretIf(ctx context.Context, actor, app, name string, value []byte, exists bool) (*starling.SecretStatus, error) {
+	return s.setSecret(ctx, actor, app, name, value, &exists)
+}
+
+func (s *Server) setSecret(ctx context.Context, actor, app, name string, value []byte, ifExists *bool) (*starling.SecretStatus, error) {
 	switch {
 	case len(value) == 0:
 		return nil, starling.WithHint("value", "to have none, starling secret delete", "is empty: the secret was not changed")
@@ -50,7 +59,7 @@ func (s *Server) SetSecret(ctx context.Context, actor, app, name string, value [
 	if err != nil {
 		return nil, err
 	}
-	res, err := s.propose(ctx, actor, raftfsm.TypeSecretSet, raftfsm.SecretSet{App: app, Name: name, Sealed: sealed})
+	res, err := s.propose(ctx, actor, raftfsm.TypeSecretSet, raftfsm.SecretSet{App: app, Name: name, Sealed: sealed, IfExists: ifExists})
 	if errors.Is(err, raftnode.ErrServerTooOld) {
 		return nil, fmt.Errorf("secrets can be set once every server is upgraded: %w", err)
 	}

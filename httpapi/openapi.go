@@ -1,0 +1,222 @@
+package httpapi
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"reflect"
+	"slices"
+	"sync"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/starlingdeploy/starling"
+)
+
+const (
+	mediaJSON   = "application/json"
+	mediaBytes  = "application/octet-stream"
+	mediaLines  = "application/x-ndjson"
+	mediaText   = "text/plain"
+	mediaEvents = "text/event-stream"
+)
+
+type content = map[string]*huma.MediaType
+
+func ofBytes() *huma.MediaType {
+	return &huma.MediaType{Schema: &huma.Schema{Type: huma.TypeString, Format: "binary"}}
+}
+
+func ofText() *huma.MediaType { return &huma.MediaType{Schema: &huma.Schema{Type: huma.TypeString}} }
+
+// describe adds to an operation's description what huma cannot see in the types of its handler.
+func (a *api) describe(r route) {
+	item := a.huma.OpenAPI().Paths[r.path]
+	op := map[string]*huma.Operation{http.MethodGet: item.Get, http.MethodPost: item.Post, http.MethodPut: item.Put, http.MethodDelete: item.Delete}[r.method]
+	op.RequestBody = a.requestBody(r)
+	describeParameters(r, op)
+	ok := op.Responses[fmt.Sprint(op.DefaultStatus)]
+	if c := a.answerContent(r); c != nil {
+		ok.Content = c
+	}
+	delete(ok.Headers, "Content-Type") // the content says it
+	for name, h := range ok.Headers {
+		h.Required = name == HeaderIndex || name == "ETag" || name == "Location"
+	}
+	switch {
+	case ok.Headers["Location"] != nil:
+		op.Responses["201"] = &huma.Response{Description: "It is new", Headers: ok.Headers, Content: ok.Content}
+		ok.Description = "An earlier request has made it"
+	case ok.Headers["ETag"] == nil:
+	case r.method == http.MethodGet:
+		op.Responses["304"] = &huma.Response{Description: "It is still what If-None-Match names", Headers: ok.Headers}
+	case r.place == atApplied:
+		op.Responses["201"] = &huma.Response{Description: "It is new, as If-None-Match asked", Headers: ok.Headers, Content: ok.Content}
+	}
+}
+
+// problemAnswer describes how every operation fails.
+func (a *api) problemAnswer() *huma.Response {
+	return &huma.Response{
+		Description: "A problem",
+		Content:     content{"application/problem+json": {Schema: a.schemas.ofAnswer(Problem{})}},
+		Headers: map[string]*huma.Header{
+			"Retry-After":      {Description: "With 429 and 503: seconds to wait", Schema: &huma.Schema{Type: huma.TypeInteger}},
+			"WWW-Authenticate": {Description: "With 401", Schema: &huma.Schema{Type: huma.TypeString}},
+		},
+	}
+}
+
+// requestBody is nil for a route that reads none. Handlers decode bodies themselves, so that mistakes are named precisely.
+func (a *api) requestBody(r route) *huma.RequestBody {
+	switch {
+	case r.media != "":
+		return &huma.RequestBody{Required: true, Content: content{r.media: {Schema: &huma.Schema{Type: huma.TypeObject, AdditionalProperties: true}}}}
+	case r.raw || r.stream:
+		return &huma.RequestBody{Required: true, Content: content{mediaBytes: ofBytes()}}
+	case r.body == nil:
+		return nil
+	}
+	required := neededIn(r.body) != nil
+	switch r.body.(type) {
+	case starling.App, starling.SessionProof, starling.SessionChoice, rotateBody: // they need some field, but no certain one
+		required = true
+	}
+	return &huma.RequestBody{Required: required, Content: content{mediaJSON: {Schema: a.schemas.ofRequest(r.body)}}}
+}
+
+func describeParameters(r route, op *huma.Operation) {
+	add := func(in, name, description string) {
+		if _, ok := r.params[name]; !ok {
+			op.Parameters = append(op.Parameters, &huma.Param{In: in, Name: name, Description: description, Schema: &huma.Schema{Type: huma.TypeString}})
+		}
+	}
+	switch {
+	case r.method == http.MethodGet && r.place != here:
+		add("query", "stale", paramsOf(reflect.TypeFor[Stale]())["stale"].doc)
+	case r.id == "receive-push":
+		for _, name := range []string{"Webhook-Id", "Webhook-Timestamp", "Webhook-Signature"} {
+			add("header", name, "Of a generic webhook, as Standard Webhooks says. GitHub and GitLab send their own")
+		}
+	}
+	for _, p := range op.Parameters {
+		p.AllowEmptyValue = p.Name == "stale" || p.Name == "consistent"
+		p.Required = p.Required || r.id == "diff-deployments" && (p.Name == "from" || p.Name == "to")
+	}
+}
+
+// The data of events that are written as text.
+type (
+	noData struct{}
+	logEnd struct {
+		Whole bool `json:"whole" doc:"Nothing will be added to the log any more"`
+	}
+)
+
+// answerContent is nil for a route that answers with its handler's type as JSON.
+func (a *api) answerContent(r route) content {
+	switch r.id {
+	case "healthz", "readyz", "get-metrics":
+		return content{mediaText: ofText()}
+	case "get-chunk":
+		return content{mediaBytes: ofBytes()}
+	case "export-audit", "save-snapshot":
+		return content{mediaLines: ofBytes()}
+	case "get-manifest":
+		return content{mediaJSON: {Schema: a.schemas.ofAnswer(starling.Manifest{})}}
+	case "list-endpoints":
+		return content{mediaJSON: {Schema: &huma.Schema{Type: huma.TypeArray, Items: &huma.Schema{
+			AnyOf: []*huma.Schema{a.schemas.ofAnswer(starling.Endpoint{}), a.schemas.ofAnswer(targetGroup{})},
+		}}}}
+	case "watch-events":
+		return content{mediaEvents: a.ofEvents(map[string]any{"message": starling.Event{}, "progress": starling.DeploymentProgress{}, "gap": noData{}})}
+	case "get-build-log":
+		return content{mediaText: ofText(), mediaEvents: a.ofEvents(map[string]any{"chunk": logEvent{}, "lost": logEvent{}, "end": logEnd{}})}
+	case "read-app-output":
+		o := starling.Output{}
+		return content{mediaText: ofText(), mediaEvents: a.ofEvents(map[string]any{"machines": o, "text": o, "note": o, "end": noData{}})}
+	case "run-beside-app":
+		return content{mediaEvents: a.ofEvents(map[string]any{"began": starling.RunBegan{}, "stdout": printed{}, "stderr": printed{}, "ended": starling.RunEnded{}})}
+	}
+	return nil
+}
+
+// ofEvents describes server-sent events, for which OpenAPI 3.1 has no words. The schema is that of one event's data, as
+// generators take it, and x-events has it for each name.
+func (a *api) ofEvents(data map[string]any) *huma.MediaType {
+	one, named := &huma.Schema{Description: "The data of one event"}, map[string]*huma.Schema{}
+	for _, name := range slices.Sorted(maps.Keys(data)) {
+		s := a.schemas.ofAnswer(data[name])
+		if named[name] = s; !slices.ContainsFunc(one.AnyOf, func(o *huma.Schema) bool { return o.Ref == s.Ref }) {
+			one.AnyOf = append(one.AnyOf, s)
+		}
+	}
+	return &huma.MediaType{Schema: one, Extensions: map[string]any{"x-events": named}}
+}
+
+// emptyList is a huma.Transformer: an answer that is a list is never null.
+func emptyList(_ huma.Context, _ string, v any) (any, error) {
+	if l := reflect.ValueOf(v); l.Kind() == reflect.Slice && l.IsNil() {
+		return []any{}, nil
+	}
+	return v, nil
+}
+
+// serveOpenAPI serves the description of what has been registered so far, also for generators that know only OpenAPI 3.0.
+func (a *api) serveOpenAPI() {
+	doc := a.huma.OpenAPI()
+	delete(a.schemas.Map(), "ErrorModel") // every error is a Problem
+	delete(a.schemas.Map(), "ErrorDetail")
+	a.schemas.explainApp()
+	for path, encode := range map[string]func() ([]byte, error){
+		"/openapi.json":     sync.OnceValues(doc.MarshalJSON),
+		"/openapi-3.0.json": sync.OnceValues(func() ([]byte, error) { return downgrade(doc) }),
+	} {
+		a.mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) {
+			b, err := encode()
+			if err != nil {
+				writeProblem(w, a.problem(route{id: path}, err))
+				return
+			}
+			w.Header().Set("Content-Type", "application/openapi+json")
+			_, _ = w.Write(b) // the caller is gone: nobody is left to tell
+		})
+	}
+}
+
+func downgrade(doc *huma.OpenAPI) ([]byte, error) {
+	b, err := doc.Downgrade()
+	var tree any
+	if err == nil {
+		err = json.Unmarshal(b, &tree)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("describe the API in OpenAPI 3.0: %w", err)
+	}
+	simplify(tree)
+	return json.Marshal(tree)
+}
+
+// simplify does what huma's downgrade leaves: in 3.0 nothing stands beside a reference and null is no type, and its
+// generators know neither events nor alternatives.
+func simplify(tree any) {
+	node, _ := tree.(map[string]any) // lists hold nothing of all that
+	if events, ok := node[mediaEvents].(map[string]any); ok {
+		events["schema"] = map[string]any{"type": huma.TypeString}
+	}
+	if node["$ref"] != nil {
+		delete(node, "description")
+	}
+	if either, ok := node["anyOf"].([]any); ok {
+		delete(node, "anyOf")
+		if reflect.DeepEqual(either[1:], []any{map[string]any{"type": "null"}}) {
+			node["allOf"], node["nullable"] = either[:1], true
+		} else {
+			node["type"] = huma.TypeObject
+		}
+	}
+	for _, child := range node {
+		simplify(child)
+	}
+}

@@ -1,0 +1,201 @@
+package httpapi
+
+import (
+	"cmp"
+	"encoding"
+	"encoding/json"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/starlingdeploy/starling"
+)
+
+const schemaPrefix = "#/components/schemas/"
+
+// schemas describes types as encoding/json treats them, which differs by direction. An answer has every field that is
+// not omitempty, and may get more with the next version. A request needs few, and is refused for one that is unknown.
+// So a type that goes both ways has two schemas: App and AppInput.
+type schemas struct {
+	huma.Registry // holds them
+	types         map[string]reflect.Type
+	input         bool
+}
+
+func newSchemas() schemas {
+	return schemas{Registry: huma.NewMapRegistry(schemaPrefix, huma.DefaultSchemaNamer), types: map[string]reflect.Type{}}
+}
+
+// ofAnswer describes the type of v as servers write it.
+func (r schemas) ofAnswer(v any) *huma.Schema { return r.Schema(reflect.TypeOf(v), true, "") }
+
+// ofRequest describes the type of v as servers read it.
+func (r schemas) ofRequest(v any) *huma.Schema {
+	r.input = true
+	return r.Schema(reflect.TypeOf(v), true, "")
+}
+
+// MarshalJSON implements json.Marshaler.
+func (r schemas) MarshalJSON() ([]byte, error) { return json.Marshal(r.Map()) }
+
+// Schema implements huma.Registry.
+func (r schemas) Schema(t reflect.Type, _ bool, hint string) *huma.Schema {
+	for t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if t.Kind() != reflect.Struct || t.Implements(reflect.TypeFor[encoding.TextMarshaler]()) {
+		return r.plain(t)
+	}
+	name := r.nameOf(t, hint)
+	for r.types[name] != nil && r.types[name] != t {
+		name += "_" // a test asks for a better one
+	}
+	if r.types[name] == nil {
+		r.types[name], r.Map()[name] = t, &huma.Schema{} // for a type that holds itself
+		r.Map()[name] = r.object(t, name)
+	}
+	return &huma.Schema{Ref: schemaPrefix + name}
+}
+
+// nameOf returns what generated clients call a type.
+func (r schemas) nameOf(t reflect.Type, hint string) string {
+	name := huma.DefaultSchemaNamer(t, hint)
+	name = cmp.Or(map[string]string{
+		"SelfDoc": "Caller", "IssuedDoc": "IssuedToken", "IssuedJoinDoc": "IssuedJoinToken",
+		"MissingAnswer": "MissingChunks", "MissingBody": "MissingChunks", "JoinAnswer": "Joined",
+		"MoveBody": "MoveApp", "RegisterBody": "Artifact", "RotateBody": "CellRotation", "BrowserBody": "BrowserSignIn",
+		// Python or JavaScript has these names itself.
+		"Warning": "ClusterWarning", "Event": "ClusterEvent", "File": "ManifestFile", "Bytes": "ByteCounts",
+	}[name], name)
+	for _, suffix := range []string{"Doc", "Body", "Request"} {
+		name = strings.TrimSuffix(name, suffix)
+	}
+	if r.input {
+		return strings.TrimPrefix(name, "New") + "Input"
+	}
+	return name
+}
+
+// plain describes what is no object with fields.
+func (r schemas) plain(t reflect.Type) *huma.Schema {
+	s := huma.SchemaFromType(r, t)
+	s.Nullable = false // only a field can say
+	switch {
+	case t == reflect.TypeFor[starling.Duration]():
+		s.Description = "A duration, as in 90s or 1h30m"
+	case t == reflect.TypeFor[starling.Digest]():
+		s.Description = "sha256: and 64 hex digits"
+	case t == reflect.TypeFor[starling.Phase]():
+		s.Enum = []any{
+			string(starling.PhaseQueued), string(starling.PhaseBuilding), string(starling.PhaseReplicating), string(starling.PhaseStaging),
+			string(starling.PhaseAwaitingApproval), string(starling.PhaseRollingOut),
+			string(starling.PhaseSucceeded), string(starling.PhaseFailed), string(starling.PhaseCancelled),
+		}
+	case t.Kind() == reflect.Uint32:
+		s.Format = "int64" // int32 has a sign
+	case t.Kind() == reflect.Map && (t.Elem().Kind() == reflect.Slice || t.Elem().Kind() == reflect.Map):
+		s.AdditionalProperties = orNull(r.plain(t.Elem()))
+	}
+	return s
+}
+
+func (r schemas) object(t reflect.Type, name string) *huma.Schema {
+	s := &huma.Schema{Type: huma.TypeObject, Properties: map[string]*huma.Schema{}}
+	fields := fieldsOf(t)
+	for _, key := range slices.Sorted(maps.Keys(fields)) {
+		f := fields[key]
+		s.Properties[key] = huma.SchemaFromField(r, f, name+f.Name)
+		if strings.Contains(f.Tag.Get("json"), ",omit") {
+			continue
+		}
+		s.Required = append(s.Required, key)
+		if k := f.Type.Kind(); (k == reflect.Pointer || k == reflect.Slice || k == reflect.Map) && f.Tag.Get("nullable") != "false" {
+			s.Properties[key] = orNull(s.Properties[key])
+		}
+	}
+	if r.input {
+		s.Required, s.AdditionalProperties = neededIn(reflect.Zero(t).Interface()), false
+	}
+	return s
+}
+
+func orNull(s *huma.Schema) *huma.Schema {
+	if s.Ref != "" {
+		return &huma.Schema{Description: s.Description, AnyOf: []*huma.Schema{{Ref: s.Ref}, {Type: "null"}}}
+	}
+	s.Nullable = s.Type != ""
+	return s
+}
+
+// neededIn names the fields without which a request is always refused.
+func neededIn(v any) []string {
+	switch v.(type) {
+	case starling.Submission:
+		return []string{"app"}
+	case starling.BuildSpec:
+		return []string{"command"}
+	case starling.Process:
+		return []string{"run"}
+	case starling.Freeze:
+		return []string{"name", "from"}
+	case starling.NewToken:
+		return []string{"name", "role"}
+	case starling.NewSink, starling.NewWebhook, starling.NewAuditStream:
+		return []string{"name", "kind"}
+	case starling.KeyringChange:
+		return []string{"step", "key"}
+	case starling.RightsQuery:
+		return []string{"act"}
+	case starling.Rule, leaveBody:
+		return []string{"name"}
+	case rulesBody:
+		return []string{"rules"}
+	case emergencyBody:
+		return []string{"reason"}
+	case registerBody:
+		return []string{"manifest"}
+	case missingBody:
+		return []string{"chunks"}
+	case moveBody:
+		return []string{"to"}
+	case joinBody:
+		return []string{"addrs"}
+	case resetBody:
+		return []string{"proof"}
+	case browserBody:
+		return []string{"redirect_uri"}
+	case signOutBody:
+		return []string{"secret"}
+	}
+	return nil
+}
+
+// explainApp gives the fields of an app in a request the defaults that servers fill in, and the hints of their refusals.
+func (r schemas) explainApp() {
+	app := starling.App{Build: &starling.BuildSpec{}, Deploy: starling.DeploySpec{
+		Health:   &starling.Health{},
+		Hooks:    starling.Hooks{Deployment: &starling.OnceHooks{}},
+		Strategy: starling.Strategy{Approvers: &starling.Approvers{}},
+	}}
+	app.SetDefaults()
+	r.explain(r.ofRequest(app), reflect.ValueOf(app), "")
+}
+
+func (r schemas) explain(ref *huma.Schema, defaults reflect.Value, path string) {
+	for key, f := range fieldsOf(defaults.Type()) {
+		s, field := r.SchemaFromRef(ref.Ref).Properties[key], under(path, key)
+		// A field without a hint has that of its block, and some hints speak the language of app files.
+		if hint := starling.HintOf(field); hint != starling.HintOf(path) && !strings.Contains(hint, " = ") {
+			s.Description = hint
+		}
+		switch v := defaults.FieldByIndex(f.Index); {
+		case s.Ref != "" && reflect.Indirect(v).IsValid():
+			r.explain(s, reflect.Indirect(v), field)
+		case !v.IsZero():
+			s.Default = v.Interface()
+		}
+	}
+}
