@@ -21,6 +21,7 @@
 //   - cellreport.go, cellboard.go, cellcount.go: the region's machines, as their cells report
 //     them. cells.go: when a cell is split or merged.
 //   - regional.go, homereports.go, directory.go: what regions tell each other.
+//   - proof.go: whether a release may be promoted. ancestry.go: which environment is ahead of which.
 //   - ailments.go, warnings.go: apps, caches and machines that are not well.
 //   - election.go: which region may act as a home, and when another is to take over.
 package control

@@ -28,6 +28,10 @@ func (r *LeaderState) Readiness(v raftfsm.View, q *rpc.ReadinessRequest, now tim
 	if ok {
 		fleet := r.Cells.Count(g, now)
 		out.Users = fleet.Users
+		out.Health = rpc.GoalHealth{Generation: g.Generation, Targets: fleet.Counts.Target, Healthy: fleet.Counts.Healthy, Unwell: fleet.Counts.Failed}
+		if fleet.Ailing != nil {
+			out.Health.Unwell += fleet.Ailing.Machines
+		}
 		for _, a := range q.Artifacts {
 			if a == g.Artifact {
 				out.Held[a.String()] = fleet.Counts.Staged

@@ -114,6 +114,7 @@ func (a *api) registerApps() {
 		role: starling.ACLViewer, place: atApp, consistent: true,
 	}, a.getGoal)
 	a.registerEndpoints()
+	a.registerEnvironments()
 	register(a, route{
 		method: http.MethodPost, path: "/v1/apps/{app}/rollback", id: "rollback-app", summary: "Deploy an earlier release again",
 		role: starling.ACLDeployer, place: atApp, body: rollbackBody{}, keyed: true,
@@ -223,32 +224,42 @@ func (a *api) unmask(app *starling.App) (err error) {
 	return err
 }
 
-// apply reads, completes and checks an app. name, when set, is the one in the path.
-func (a *api) apply(ctx context.Context, name, ifRevision string) (*tagged[starling.App], error) {
-	c := callOf(ctx)
-	var app starling.App
-	if err := errors.Join(a.checkReplacement(c.body, name, c.conditions.given() || ifRevision != ""), decode(c.body, &app)); err != nil {
-		return nil, err
+// readApp reads, completes and checks an app. name, when set, is the one in the path.
+func (a *api) readApp(body []byte, name string) (app starling.App, err error) {
+	if err := decode(body, &app); err != nil {
+		return app, err
 	}
 	switch {
 	case app.Name == "":
 		app.Name = name
 	case name != "" && name != app.Name:
-		return nil, starling.Invalidf("name", "is %.80q, but the path says %.80q", app.Name, name)
+		return app, starling.Invalidf("name", "is %.80q, but the path says %.80q", app.Name, name)
 	}
-	conditions, err := c.conditions.orRevision(ifRevision)
-	if err == nil {
-		err = a.unmask(&app)
-	}
-	if err != nil {
-		return nil, err
+	if err := a.unmask(&app); err != nil {
+		return app, err
 	}
 	app.Revision = 0 // the state machine's to give
 	app.SetDefaults()
 	if err := app.Admit(); err != nil {
-		return nil, err
+		return app, err
 	}
 	app.Deploy.Targets = starling.CommonTargets(app.Deploy.Targets) // other regions' servers may be older
+	return app, nil
+}
+
+func (a *api) apply(ctx context.Context, name, ifRevision string) (*tagged[starling.App], error) {
+	c := callOf(ctx)
+	if err := a.checkReplacement(c.body, name, c.conditions.given() || ifRevision != ""); err != nil {
+		return nil, err
+	}
+	app, err := a.readApp(c.body, name)
+	if err != nil {
+		return nil, err
+	}
+	conditions, err := c.conditions.orRevision(ifRevision)
+	if err != nil {
+		return nil, err
+	}
 	applied, err := a.applyJudged(ctx, app, conditions)
 	if err != nil {
 		return nil, err

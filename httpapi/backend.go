@@ -14,6 +14,7 @@ import (
 // handlers ask Route first and pass the request on when the place is elsewhere.
 type Backend interface {
 	Auditor
+	Families
 
 	// Apps, as they are written.
 

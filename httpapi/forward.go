@@ -102,6 +102,9 @@ func (a *api) leaderFor(ctx context.Context, r route, req *http.Request, body []
 			app = nameIn(body, "name")
 		}
 		if _, ok := a.Backend.App(app); !ok {
+			if home := environmentHome(body); home != "" {
+				return a.Backend.RouteTo(ctx, home)
+			}
 			return a.Backend.Route(ctx, "", "")
 		}
 	case atArtifact:

@@ -24,7 +24,7 @@ type needsOf func(*api, *call, starling.Act) ([]rights.Need, error)
 func demandOf(r route) demand {
 	one := func(act starling.Act, needs needsOf) demand { return demand{[]starling.Act{act}, needs} }
 	switch r.id {
-	case "create-app", "put-app", "apply-app":
+	case "create-app", "put-app", "apply-app", "check-app":
 		return demand{[]starling.Act{starling.ActChangeSpec, starling.ActChangeTargets}, (*api).toApply}
 	case "set-secret", "delete-secret":
 		return one(starling.ActChangeSpec, (*api).onApp)

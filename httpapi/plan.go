@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 
@@ -60,13 +61,13 @@ func (a *api) plan(ctx context.Context, in *planAsk) (*answer[*starling.Plan], e
 }
 
 func checkPlanRequest(app string, req *starling.PlanRequest) error {
-	if err := starling.CheckName("app", app); err != nil {
+	if err := cmp.Or(starling.CheckName("app", app), starling.CheckPromotion(req.PromoteFrom, req.Ref)); err != nil {
 		return err
 	}
 	switch {
 	case req.SHA != "" && req.Ref != "":
 		return starling.Invalidf("ref", "a commit is named too: name one of the two, or neither")
-	case (req.SHA != "" || req.Ref != "") && !req.Artifact.IsZero():
+	case (req.SHA != "" || req.Ref != "") && !req.Artifact.IsZero() && req.PromoteFrom == "":
 		return starling.Invalidf("artifact", "a commit is named too: name one of the two, or neither")
 	case req.Priority < 0 || req.Priority > starling.MaxPriority:
 		return starling.Invalidf("priority", "%d is not within 0 and %d", req.Priority, starling.MaxPriority)

@@ -178,6 +178,9 @@ func (a *api) listAllowed(ctx context.Context, in *allowedRead) (*answer[[]strin
 	}
 	names := []string{}
 	for _, r := range a.routes {
+		if r.id == "check-app" { // what it takes depends on the spec
+			continue
+		}
 		if strings.HasPrefix(r.path, under) && (c.token == nil || a.mayAsk(r, c.token) == nil && a.mayDo(r, &c) == nil) {
 			names = append(names, r.id)
 		}

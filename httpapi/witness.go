@@ -133,7 +133,7 @@ func (w *witness) asked() map[string]string {
 		body = nil
 	}
 	out, query := map[string]string{}, w.req.URL.Query()
-	for _, name := range []string{"app", "name", "sha", "ref", "artifact", "role", "step", "to", "addrs", "force", "dry_run"} {
+	for _, name := range []string{"app", "name", "sha", "ref", "artifact", "promote_from", "role", "step", "to", "addrs", "force", "dry_run"} {
 		if value := body[name]; value != nil && value != "" {
 			out[name] = starling.AuditText(fmt.Sprint(value))
 		} else if query.Has(name) {

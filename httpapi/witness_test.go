@@ -74,7 +74,7 @@ func TestEveryRouteIsWitnessed(t *testing.T) {
 		}
 		callers = append(callers, k)
 	}
-	onlyReads, parameter := map[string]bool{"plan-app": true, "check-rights": true, "sign-in-by-browser": true, "sign-in-by-device": true, "open-session": true}, regexp.MustCompile(`\{\w+\}`)
+	onlyReads, parameter := map[string]bool{"plan-app": true, "check-app": true, "check-rights": true, "sign-in-by-browser": true, "sign-in-by-device": true, "open-session": true}, regexp.MustCompile(`\{\w+\}`)
 	for pattern, ops := range doc.Paths {
 		for method, op := range ops {
 			method, path := strings.ToUpper(method), parameter.ReplaceAllString(pattern, "none")

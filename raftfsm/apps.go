@@ -8,33 +8,47 @@ import (
 	"github.com/starlingdeploy/starling"
 )
 
-func (t *tx) appApply(p *AppApply) (Result, error) {
-	a := p.App
+// MayApply returns the error with which an app would be refused, whatever its revision.
+func (v View) MayApply(app starling.App) error {
+	t := tx{reader: v.reader, meta: v.meta}
+	t.meta.Level = Level // as the command would raise it
+	_, err := t.admitApp(&app)
+	return err
+}
+
+// admitApp completes and checks an app, and returns the record that it replaces. It writes nothing.
+func (t *tx) admitApp(a *starling.App) (*row[starling.App], error) {
 	a.DeletedAt, a.Deleted, a.Upkeep = time.Time{}, false, starling.Upkeep{}
 	a.Deploy.SecretVersions, a.Deploy.Attestation = nil, "" // deployments'
 	a.SetDefaults()
 	if a.Home == "" {
 		a.Home = t.region
 	}
-	if err := t.checkApp(&a); err != nil {
-		return Result{}, err
+	if err := t.checkApp(a); err != nil {
+		return nil, err
 	}
 	old := get[starling.App](t.reader, tableApps, byID, strKey(a.Name))
 	switch {
 	case old != nil && old.rec.Moving():
-		return Result{}, errMoving(old.rec)
+		return nil, errMoving(old.rec)
 	case a.Home != t.region:
-		return Result{}, fmt.Errorf("%w: the home of app %s is %s, not %s: apply it there", starling.ErrConflict, a.Name, a.Home, t.region)
+		return nil, fmt.Errorf("%w: the home of app %s is %s, not %s: apply it there", starling.ErrConflict, a.Name, a.Home, t.region)
 	case old != nil && old.rec.Home != t.region && old.rec.Deleted:
-		return Result{}, fmt.Errorf("%w: region %s was the home of an app named %s, which was deleted: apply it there, or choose another name", starling.ErrConflict, old.rec.Home, a.Name)
+		return nil, fmt.Errorf("%w: region %s was the home of an app named %s, which was deleted: apply it there, or choose another name", starling.ErrConflict, old.rec.Home, a.Name)
 	case old != nil && old.rec.Home != t.region:
-		return Result{}, fmt.Errorf("%w: region %s is the home of an app named %s: choose another name", starling.ErrConflict, old.rec.Home, a.Name)
+		return nil, fmt.Errorf("%w: region %s is the home of an app named %s: choose another name", starling.ErrConflict, old.rec.Home, a.Name)
 	}
 	// A goal may be mirrored before its app is: the app may have changed since.
 	if g := get[starling.Goal](t.reader, tableGoals, byID, strKey(a.Name)); g != nil && g.mod == 0 {
-		return Result{}, fmt.Errorf("%w: region %s is the home of an app named %s: choose another name", starling.ErrConflict, g.rec.Home, a.Name)
+		return nil, fmt.Errorf("%w: region %s is the home of an app named %s: choose another name", starling.ErrConflict, g.rec.Home, a.Name)
 	}
-	if err := t.notGoing(a.Name); err != nil {
+	return old, t.notGoing(a.Name)
+}
+
+func (t *tx) appApply(p *AppApply) (Result, error) {
+	a := p.App
+	old, err := t.admitApp(&a)
+	if err != nil {
 		return Result{}, err
 	}
 	isNew := old == nil || old.rec.Deleted

@@ -153,6 +153,9 @@ func NewCommand(t Type, at time.Time, actor string, payload any) (Command, error
 			c.Level = LevelRefs
 		}
 	}
+	if usesEnvironments(payload) {
+		c.Level = LevelEnvironments
+	}
 	if newRights(payload) || demandsProvenance(payload) {
 		c.Level = LevelAccess
 	}
@@ -208,6 +211,9 @@ type Submit struct {
 	// Attestation meets the app's demand for provenance, if the submission comes to artifact Attested.
 	Attested    starling.Digest `json:"attested,omitzero"`
 	Attestation string          `json:"attestation,omitempty"`
+
+	Carried     *Carried `json:"carried,omitempty"` // with Artifact
+	PromoteFrom string   `json:"-"`                 // as it was asked for: the leader makes Artifact and Carried of it
 }
 
 // Start moves a queued deployment that has its artifact to replicating. Refused

@@ -62,6 +62,7 @@ func (t *tx) submit(p *Submit) (Result, error) {
 		err = t.submitCommit(d, p.SHA)
 	default:
 		err = t.submitArtifact(d, p.Artifact)
+		p.Carried.Into(d)
 	}
 	if err == nil && d.Order == "" { // an order's are those of its release
 		if err = t.giveSecrets(d); err == nil {

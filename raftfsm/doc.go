@@ -23,7 +23,7 @@
 //     that build nothing.
 //   - goals.go: what machines are to run, and the releases that they may return to.
 //   - approvals.go: how they are counted. rules.go: who may do what, the same in all regions.
-//   - provenance.go: what an app demands of its artifacts.
+//   - provenance.go: what an app demands of its artifacts. environments.go: what a promotion carries.
 //   - secrets.go, secretcopies.go: sealed values, and those of other regions.
 //   - signouts.go: sessions that were ended.
 //   - roster.go, machines.go, cells.go, jointokens.go: who the region's machines are, and in

@@ -114,7 +114,7 @@ func (t *tx) addRelease(d *starling.Deployment, g *starling.Goal) {
 	}
 	rel := &starling.Release{
 		App: d.App, Home: t.region, Generation: d.Generation, Deployment: d.ID, SHA: d.SHA,
-		Artifact: d.Artifact, Origin: g.Origin, Deploy: d.Spec.Deploy, At: t.now,
+		Artifact: d.Artifact, Origin: g.Origin, Deploy: d.Spec.Deploy, At: t.now, Promotion: d.Promotion,
 	}
 	if (d.RollbackOf != "" || d.Order != "") && t.meta.Level >= LevelStepwise {
 		rel.Restores = t.placeOf(d)

@@ -41,7 +41,7 @@ func (t *tx) takeOrdered(d *starling.Deployment) error {
 	if err != nil {
 		return err
 	}
-	d.SHA, d.Artifact, d.Repeats = rel.SHA, rel.Artifact, rel.Deployment
+	d.SHA, d.Artifact, d.Repeats, d.Promotion = rel.SHA, rel.Artifact, rel.Deployment, rel.Promotion
 	if a := get[starling.Artifact](t.reader, tableArtifacts, byID, digKey(rel.Artifact)); a != nil {
 		d.Sandboxed = a.rec.Sandboxed
 	}

@@ -15,7 +15,7 @@ func (t *tx) submitRollback(d *starling.Deployment, p *Submit) error {
 	if err != nil {
 		return err
 	}
-	d.SHA, d.Artifact, d.RollbackOf = rel.SHA, rel.Artifact, rel.Deployment
+	d.SHA, d.Artifact, d.RollbackOf, d.Promotion = rel.SHA, rel.Artifact, rel.Deployment, rel.Promotion
 	if a := get[starling.Artifact](t.reader, tableArtifacts, byID, digKey(rel.Artifact)); a != nil {
 		d.Sandboxed = a.rec.Sandboxed
 	}

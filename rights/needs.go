@@ -94,6 +94,9 @@ func (a App) ToChange(next *starling.App) []Need {
 	if was := &a.Spec.Deploy.Strategy; was.Approval && !was.SameApproval(&next.Deploy.Strategy) {
 		needs = append(needs, a.guarded(starling.ActOperate, "to change how it is approved"))
 	}
+	if was, is := a.Spec.Environment, next.Environment; was.PromotionsOnly() && (is == nil || is.Family != was.Family || is.PromoteFrom != was.PromoteFrom) {
+		needs = append(needs, a.guarded(starling.ActOperate, "to change from where it takes promotions"))
+	}
 	return append(needs, a.toReach(reachOf(&a.Spec.Deploy), reachOf(&next.Deploy))...)
 }
 

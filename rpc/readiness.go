@@ -45,6 +45,7 @@ type Readiness struct {
 	Census  starling.Census `json:"census"` // by the keys of Targets
 	Taken   []PortTaken     `json:"taken,omitempty"`
 	Users   map[string]int  `json:"users,omitempty"` // of the goal in force; see CellApp
+	Health  GoalHealth      `json:"health,omitzero"`
 }
 
 // Readiness asks the called region what its machines hold.

@@ -34,7 +34,7 @@ func (s *Server) ApplyApp(ctx context.Context, actor string, app starling.App, i
 			app.Home = old.Home
 		}
 	}
-	if err := control.CheckZones(app.Deploy.Strategy.Freeze); err != nil {
+	if err := s.checkSpec(&app); err != nil {
 		return nil, err
 	}
 	res, err := s.propose(ctx, actor, raftfsm.TypeAppApply, raftfsm.AppApply{App: app, IfRevision: ifRevision})
@@ -44,6 +44,21 @@ func (s *Server) ApplyApp(ctx context.Context, actor string, app starling.App, i
 	return res.App, nil
 }
 
+func (s *Server) CheckApp(app starling.App) error {
+	if err := s.checkSpec(&app); err != nil {
+		return err
+	}
+	return s.cfg.FSM.View().MayApply(app)
+}
+
+// checkSpec refuses what the state machine does not look at.
+func (s *Server) checkSpec(app *starling.App) error {
+	if err := control.CheckZones(app.Deploy.Strategy.Freeze); err != nil {
+		return err
+	}
+	return checkFamily(s.cfg.FSM.View(), app)
+}
+
 func (s *Server) Submit(ctx context.Context, actor string, sub starling.Submission) (*starling.Deployment, bool, error) {
 	if starling.IsSHA(sub.Ref) && sub.SHA == "" {
 		sub.SHA, sub.Ref = sub.Ref, "" // which every server understands
@@ -51,7 +66,7 @@ func (s *Server) Submit(ctx context.Context, actor string, sub starling.Submissi
 	if err := sub.Validate(); err != nil {
 		return nil, false, err
 	}
-	if !sub.Artifact.IsZero() {
+	if !sub.Artifact.IsZero() && sub.PromoteFrom == "" {
 		// Pushed in another region a moment ago, its record may still be on its way.
 		s.waitView(ctx, artifactWait, func(v raftfsm.View) bool {
 			_, ok := v.Artifact(sub.Artifact)
@@ -63,7 +78,7 @@ func (s *Server) Submit(ctx context.Context, actor string, sub starling.Submissi
 		return nil, false, err
 	}
 	d, isNew, err := s.ask(ctx, actor, raftfsm.Submit{
-		App: sub.App, SHA: sub.SHA, Ref: sub.Ref, Artifact: sub.Artifact, AllowEmpty: sub.AllowEmpty,
+		App: sub.App, SHA: sub.SHA, Ref: sub.Ref, Artifact: sub.Artifact, AllowEmpty: sub.AllowEmpty, PromoteFrom: sub.PromoteFrom,
 		Priority: sub.Priority, IdempotencyKey: sub.IdempotencyKey, IgnoreFreeze: sub.IgnoreFreeze, From: sub.From,
 	})
 	if err == nil && isNew && len(warnings) > 0 {
@@ -136,7 +151,19 @@ func (s *Server) submit(ctx context.Context, actor string, sub raftfsm.Submit) (
 		return nil, false, err
 	}
 	v := s.cfg.FSM.View()
-	if _, again := v.Submitted(sub.App, sub.IdempotencyKey); sub.Order == "" && !sub.Rollback && (!again || sub.IdempotencyKey == "") {
+	first, again := v.Submitted(sub.App, sub.IdempotencyKey)
+	if again = again && sub.IdempotencyKey != ""; again && sub.PromoteFrom != "" { // whatever is proven by now
+		d, err := submittedLongAgo(first, sub.IdempotencyKey)
+		return d, false, err
+	}
+	if sub.Order == "" && !sub.Rollback && !again {
+		if app, ok := v.App(sub.App); ok {
+			if err := s.carry(ctx, v, app, &sub); err != nil {
+				return nil, false, err
+			}
+		} else if sub.PromoteFrom != "" {
+			return nil, false, fmt.Errorf("app %s: %w", sub.App, starling.ErrNotFound)
+		}
 		if err := s.findAttestation(ctx, v, &sub); err != nil {
 			return nil, false, err
 		}

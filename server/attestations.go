@@ -70,7 +70,7 @@ func meets(app *starling.App, a *starling.Attestation) error {
 // commit is built again, and an artifact refused.
 func (s *Server) findAttestation(ctx context.Context, v raftfsm.View, sub *raftfsm.Submit) error {
 	app, ok := v.App(sub.App)
-	if !ok || app.Deploy.Provenance == nil || sub.Ref != "" {
+	if !ok || app.Deploy.Provenance == nil || sub.Ref != "" || sub.Carried != nil {
 		return nil
 	}
 	built, ok := v.Artifact(sub.Artifact)

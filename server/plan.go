@@ -28,6 +28,11 @@ func (s *Server) Plan(ctx context.Context, req starling.PlanRequest) (*starling.
 	case !known:
 		return nil, fmt.Errorf("app %.80q: %w", req.App, starling.ErrNotFound)
 	}
+	carried, err := s.planCarried(ctx, v, app, &req)
+	if err != nil {
+		return nil, err
+	}
+	v = s.cfg.FSM.View() // with the artifact that a promotion has waited for
 	if err := checkPlanned(v, app, &req); err != nil {
 		return nil, err
 	}
@@ -35,6 +40,7 @@ func (s *Server) Plan(ctx context.Context, req starling.PlanRequest) (*starling.
 		App: app.Name, Home: app.Home, SHA: req.SHA, Ref: req.Ref, Artifact: req.Artifact, Priority: req.Priority, Spec: *app,
 		Phase: starling.PhaseQueued,
 	}
+	carried.Into(d)
 	if d.Home == "" {
 		d.Home = s.cfg.Region
 	}
@@ -48,7 +54,6 @@ func (s *Server) Plan(ctx context.Context, req starling.PlanRequest) (*starling.
 		d.SHA, d.Artifact = rel.SHA, rel.Artifact
 	}
 	if app.Home == "" || app.Home == s.cfg.Region {
-		var err error
 		if d.Spec.Deploy.SecretVersions, err = v.SecretVersions(&d.Spec); err != nil {
 			return nil, err
 		}
@@ -157,6 +162,7 @@ func decidedOf(v raftfsm.View, d *starling.Deployment) *starling.Plan {
 	p := &starling.Plan{
 		App: d.App, SHA: d.SHA, Ref: d.Ref, Artifact: d.Artifact, Spec: d.Spec.SpecDigest(),
 		Deployment: d.ID, Home: d.Home, Strategy: d.Spec.Deploy.Strategy, Revision: d.Spec.Revision, User: d.Spec.Deploy.User,
+		Promotion: d.Promotion,
 	}
 	if app, ok := v.App(d.App); ok && d.ID != "" {
 		p.Revision = app.Revision

@@ -44,6 +44,7 @@ func (s *Server) fillPlan(ctx context.Context, v raftfsm.View, d *starling.Deplo
 	if text := clash(names, said); text != "" && !d.Phase.Terminal() {
 		p.Warnings = append(p.Warnings, text+": "+clashHint)
 	}
+	p.Warnings = append(p.Warnings, withdrawn(v, d)...)
 	before := control.PastOf(v, d.App)
 	p.Stages, p.TotalMS = before.Stages(d)
 	p.Bytes = s.plannedBytes(ctx, v, d, p, &before)

@@ -30,7 +30,7 @@ func (s *Server) History(f starling.DeploymentFilter) ([]starling.HistoryEntry, 
 		e := starling.HistoryEntry{
 			ID: d.ID, Actor: d.Actor, From: d.From, CreatedAt: d.CreatedAt, EndedAt: d.EndedAt, Phase: d.Phase, Reason: d.Reason,
 			SHA: d.SHA, Ref: d.Ref, Artifact: d.Artifact, Generation: d.Generation, Release: d.Generation.Number(), RollbackOf: d.RollbackOf, Order: d.Order, Revision: d.Spec.Revision,
-			Approval: d.Approval, ApprovedBy: d.ApprovedBy(), Commits: d.Commits, Changes: []starling.FieldChange{},
+			Approval: d.Approval, ApprovedBy: d.ApprovedBy(), Commits: d.Commits, Promotion: d.Promotion, Changes: []starling.FieldChange{},
 		}
 		if i+1 < len(ds) {
 			e.Changes = starling.DiffSpecs(&ds[i+1].Spec, &d.Spec)

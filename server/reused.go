@@ -43,6 +43,8 @@ func (s *Server) reused(v raftfsm.View, d *starling.Deployment, sub *raftfsm.Sub
 			return nil
 		}
 		e.Had, e.Asked = fmt.Sprintf("a rollback to release %d", before.Generation.Number()), fmt.Sprintf("one to release %d", starling.Generation{Sequence: sub.RollbackTo}.Number())
+	case sub.PromoteFrom != "" && (d.Promotion == nil || d.Promotion.Environment != sub.PromoteFrom):
+		e.Had, e.Asked = "of "+broughtBy(d), "a promotion from "+sub.PromoteFrom
 	case sub.SHA != "" && sub.SHA != d.SHA && sub.SHA != d.Ref, sub.Ref != "" && sub.Ref != d.Ref, !sub.Artifact.IsZero() && sub.Artifact != d.Artifact:
 		e.Had, e.Asked = "of "+broughtBy(d), askedFor(sub)
 	case sub.IgnoreFreeze && d.IgnoreFreeze == nil:
@@ -78,6 +80,8 @@ func askedFor(sub *raftfsm.Submit) string {
 		return "one of " + sub.Ref
 	case sub.SHA != "":
 		return "one of commit " + sub.SHA
+	case sub.PromoteFrom != "" && sub.Artifact.IsZero():
+		return "a promotion from " + sub.PromoteFrom
 	}
 	return "one of artifact " + sub.Artifact.String()
 }

@@ -74,6 +74,7 @@ func (s *Server) routeTable() map[string]route {
 		rpc.RouteAuditBlocks:   {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveAuditBlocks},
 		rpc.RouteVote:          {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveVote},
 		rpc.RouteReadiness:     {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveReadiness},
+		rpc.RouteProof:         {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveProof},
 		rpc.RouteAppMachines:   {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveAppMachines},
 		rpc.RouteEndpoints:     {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveEndpoints},
 		rpc.RouteAccount:       {role: starling.RoleServer, foreign: true, serve: s.serveAccount},

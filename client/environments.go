@@ -1,0 +1,20 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// Environments tells what each environment of a family runs, in their order. name is the family's, or that of one of its
+// apps. To promote, Submit with PromoteFrom.
+func (c *Client) Environments(ctx context.Context, name string) ([]starling.EnvironmentStatus, error) {
+	return fetch[[]starling.EnvironmentStatus](ctx, c, http.MethodGet, "/v1/apps/"+url.PathEscape(name)+"/environments", nil, nil)
+}
+
+// CheckApp returns the error with which ApplyApp would be refused now; nothing changes.
+func (c *Client) CheckApp(ctx context.Context, app starling.App) error {
+	return c.do(ctx, http.MethodPost, "/v1/apps/"+url.PathEscape(app.Name)+"/check", nil, app, nil)
+}

@@ -1,0 +1,51 @@
+package control
+
+import (
+	"fmt"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/rpc"
+)
+
+// Unproven says why an app's newest release may not be promoted; "": it may. said is what regions have told of the app.
+func Unproven(v raftfsm.View, app string, said map[string]rpc.Readiness) string {
+	rel, released := v.Release(app)
+	g, ok := v.Goal(app)
+	switch {
+	case !released || !ok:
+		return "no deployment has succeeded there yet"
+	case g.Stopped():
+		return "it is stopped"
+	}
+	for _, d := range v.Deployments(starling.DeploymentFilter{App: app, Active: true}) {
+		switch {
+		case d.RollbackOf != "":
+			return fmt.Sprintf("deployment %s rolls it back", d.ID)
+		case d.ID == g.Deployment: // machines report on that one
+			return fmt.Sprintf("deployment %s is under way", d.ID)
+		}
+	}
+	if restarted := g.Anew != ""; g.Artifact != rel.Artifact || g.Deployment != rel.Deployment && !restarted {
+		return fmt.Sprintf("deployment %s has failed and was left as it is", g.Deployment)
+	}
+	return unwell(g, said)
+}
+
+// unwell wants machines to say that they are healthy: a leader that has just begun knows of no ailment either.
+func unwell(g *starling.Goal, said map[string]rpc.Readiness) string {
+	var all rpc.GoalHealth
+	for _, r := range said {
+		if h := r.Health; h.Generation == g.Generation {
+			all.Targets, all.Healthy, all.Unwell = all.Targets+h.Targets, all.Healthy+h.Healthy, all.Unwell+h.Unwell
+		}
+	}
+	allowed, err := starling.ParseAllowance(g.Deploy.Strategy.MaxFailed)
+	switch {
+	case all.Unwell > 0 && (err != nil || all.Unwell >= all.Targets || allowed.Exceeded(all.Unwell, all.Targets)):
+		return fmt.Sprintf("it is not well on %d of %s", all.Unwell, CountMachines(all.Targets))
+	case all.Healthy == 0:
+		return "no machine reports it healthy now"
+	}
+	return ""
+}

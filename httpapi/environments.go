@@ -1,0 +1,61 @@
+package httpapi
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// Families is what the handlers need for apps with environments.
+type Families interface {
+	// Environments tells what the environments of a family run, by its name or that of one of its apps.
+	Environments(ctx context.Context, name string) ([]starling.EnvironmentStatus, error)
+	// CheckApp returns the error with which ApplyApp would refuse an app.
+	CheckApp(app starling.App) error
+	// RouteTo is Route for the leader of a region.
+	RouteTo(ctx context.Context, region string) (http.RoundTripper, error)
+}
+
+type familyRead struct {
+	App string `path:"app" doc:"The family, or one of its apps"`
+	Stale
+}
+
+type appNamed struct {
+	App string `path:"app"`
+}
+
+func (a *api) registerEnvironments() {
+	register(a, route{
+		method: http.MethodGet, path: "/v1/apps/{app}/environments", id: "list-environments",
+		summary: "Show what each environment of an app's family runs, and what is ahead of what",
+		role:    starling.ACLViewer, place: atLeader, anywhere: true,
+	}, func(ctx context.Context, in *familyRead) (*answer[[]starling.EnvironmentStatus], error) {
+		all, err := a.Backend.Environments(ctx, in.App)
+		return &answer[[]starling.EnvironmentStatus]{a.Backend.Leader().Index, list(all)}, err
+	})
+	register(a, route{
+		method: http.MethodPost, path: "/v1/apps/{app}/check", id: "check-app", summary: "Refuse an app as PUT would; nothing changes",
+		role: starling.ACLDeployer, place: atApplied, body: starling.App{}, reads: true, status: http.StatusNoContent,
+	}, func(ctx context.Context, in *appNamed) (*struct{}, error) {
+		app, err := a.readApp(callOf(ctx).body, in.App)
+		if err != nil {
+			return nil, err
+		}
+		return &struct{}{}, a.Backend.CheckApp(app)
+	})
+}
+
+// environmentHome returns the home that an environment's app in a body names: one file may have several.
+func environmentHome(body []byte) string {
+	var app struct {
+		Home        string    `json:"home"`
+		Environment *struct{} `json:"environment"`
+	}
+	if json.Unmarshal(body, &app) != nil || app.Environment == nil {
+		return ""
+	}
+	return app.Home
+}

@@ -1,0 +1,97 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/control"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/rpc"
+)
+
+// Environments implements httpapi.Backend, from this region's copies: a promotion asks the homes.
+func (s *Server) Environments(ctx context.Context, name string) ([]starling.EnvironmentStatus, error) {
+	v := s.cfg.FSM.View()
+	app, known := v.App(name)
+	if known && app.Environment != nil {
+		name = app.Environment.Family
+	}
+	family := v.Family(name)
+	if !known && len(family) == 0 {
+		return nil, fmt.Errorf("app %.80q: %w", name, starling.ErrNotFound)
+	}
+	out, ancestry := make([]starling.EnvironmentStatus, len(family)), control.AncestryOf(v, family)
+	var wg sync.WaitGroup
+	for i, a := range family {
+		e := &out[i]
+		*e = starling.EnvironmentStatus{Environment: *a.Environment, App: a.Name, Home: a.Home}
+		if rel, ok := v.Release(a.Name); ok {
+			e.Release = new(inShort(rel))
+			e.Release.Commit = ancestry.Commit(rel.SHA)
+		}
+		d, ok := v.UnderWay(a.Name)
+		if !ok {
+			d, ok = v.NextForApp(a.Name)
+		}
+		if ok {
+			e.Pending, e.PendingPhase = d.ID, d.Phase
+		}
+		if i > 0 {
+			if from, err := family.In(cmp.Or(e.PromoteFrom, family[i-1].Environment.Name)); err == nil { // or it was deleted
+				e.Follows = from.Environment.Name
+				e.Relation, e.Commits = ancestry.Relate(v, a.Name, from.Name)
+			}
+		}
+		wg.Go(func() { e.Unproven = control.Unproven(v, a.Name, s.healthOf(ctx, v, a.Name)) })
+	}
+	wg.Wait()
+	return out, nil
+}
+
+func inShort(r *starling.Release) starling.EnvironmentRelease {
+	return starling.EnvironmentRelease{Number: r.Generation.Number(), Deployment: r.Deployment, SHA: r.SHA, Artifact: r.Artifact, At: r.At, Promotion: r.Promotion}
+}
+
+// healthOf asks the regions in which an app may run.
+func (s *Server) healthOf(ctx context.Context, v raftfsm.View, app string) map[string]rpc.Readiness {
+	g, ok := v.Goal(app)
+	if !ok {
+		return nil
+	}
+	regions := s.partaking(v)
+	if sel, err := starling.StoredSelector(g.Deploy.Targets); err == nil {
+		if only, bounded := sel.Regions(); bounded {
+			regions = slices.DeleteFunc(regions, func(r string) bool { return !slices.Contains(only, r) })
+		}
+	}
+	return s.readinessOf(ctx, regions, &rpc.ReadinessRequest{App: app, Targets: g.Deploy.Targets})
+}
+
+// checkFamily refuses a second app for one environment, and a family beyond its bound.
+func checkFamily(v raftfsm.View, app *starling.App) error {
+	e := app.Environment
+	if e == nil {
+		return nil
+	}
+	others := slices.DeleteFunc(v.Family(e.Family), func(a *starling.App) bool { return a.Name == app.Name })
+	if twin, err := others.In(e.Name); err == nil {
+		return starling.Advise(fmt.Errorf("%w: environment %s of %s is app %s already", starling.ErrConflict, e.Name, e.Family, twin.Name),
+			"leave keep_name as it was, or first: starling app delete %s", twin.Name)
+	}
+	if len(others) >= starling.MaxEnvironments {
+		return fmt.Errorf("%w: %s has %d environments: delete one", starling.ErrConflict, e.Family, len(others))
+	}
+	return nil
+}
+
+func (s *Server) RouteTo(ctx context.Context, region string) (http.RoundTripper, error) {
+	if !slices.Contains(s.partaking(s.cfg.FSM.View()), region) {
+		return nil, starling.Invalidf("home", "there is no region %.80q, or it is lost", region)
+	}
+	return s.wayTo(ctx, region)
+}

@@ -1,0 +1,201 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/control"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/rpc"
+)
+
+// carry turns a submission for an environment into one of a release that exists, where it is one: a promotion from another
+// environment, or what runs already, with the present spec. It refuses all else where only promotions are taken.
+func (s *Server) carry(ctx context.Context, v raftfsm.View, app *starling.App, sub *raftfsm.Submit) error {
+	if sub.PromoteFrom != "" {
+		return s.promote(ctx, v, app, sub)
+	}
+	e := app.Environment
+	rel, ok := v.Release(app.Name)
+	switch {
+	case e == nil:
+	case ok && (sub.Artifact == rel.Artifact || e.PromotionsOnly() && sub.SHA != "" && sub.SHA == rel.SHA):
+		sub.SHA, sub.Artifact, sub.Carried = "", rel.Artifact, &raftfsm.Carried{SHA: rel.SHA, Promotion: rel.Promotion}
+		if app.Deploy.Provenance == nil {
+			return nil
+		}
+		envelopes, err := s.statementsOf(ctx, rel)
+		if err != nil {
+			return err
+		}
+		return s.attestCarried(app, sub, envelopes)
+	case e.PromotionsOnly():
+		return promotionsOnly(e)
+	}
+	return nil
+}
+
+func promotionsOnly(e *starling.Environment) error {
+	return starling.Advise(fmt.Errorf("%w: %s of %s takes only promotions from %s", starling.ErrConflict, e.Name, e.Family, e.PromoteFrom),
+		"deploy to %s, then: starling promote %s %s %s", e.PromoteFrom, e.Family, e.PromoteFrom, e.Name)
+}
+
+// promote gives a submission the release that is proven in the environment which it names.
+func (s *Server) promote(ctx context.Context, v raftfsm.View, app *starling.App, sub *raftfsm.Submit) error {
+	from, err := s.sourceOf(ctx, app, sub.PromoteFrom)
+	if err != nil {
+		return err
+	}
+	q := rpc.ProofRequest{App: from.Name, Attest: app.Deploy.Provenance != nil}
+	if rel, ok := v.Release(app.Name); ok {
+		q.Since = rel.SHA
+	}
+	var proof rpc.Proof
+	if from.Home == s.cfg.Region {
+		proof, err = s.proof(ctx, q)
+	} else { // the copy here may lack a rollback
+		proof, err = askLeader(ctx, s, from.Home, func(ctx context.Context, home *rpc.Client) (rpc.Proof, error) { return home.Proof(ctx, q) })
+	}
+	rel := proof.Release
+	switch {
+	case err != nil:
+		return fmt.Errorf("ask %s, the home of %s, what is proven: %w", from.Home, from.Name, err)
+	case proof.Unproven != "":
+		return starling.Advise(fmt.Errorf("%w: nothing is proven in %s: %s", starling.ErrConflict, sub.PromoteFrom, proof.Unproven),
+			"promote when it runs well there; starling status --all --app %s tells more", from.Name)
+	case sub.SHA != "" && sub.SHA != rel.SHA, !sub.Artifact.IsZero() && sub.Artifact != rel.Artifact:
+		return starling.Advise(fmt.Errorf("%w: %s runs another release than you expect: artifact %s, commit %.12s",
+			starling.ErrConflict, sub.PromoteFrom, rel.Artifact.Short(), cmp.Or(rel.SHA, "none")), "promote that, or deploy yours to %s first", sub.PromoteFrom)
+	}
+	mirrored := s.waitView(ctx, artifactWait, func(v raftfsm.View) bool {
+		_, ok := v.Artifact(rel.Artifact)
+		return ok
+	})
+	if !mirrored {
+		return fmt.Errorf("region %s has not heard of artifact %s yet: %w", s.cfg.Region, rel.Artifact.Short(), starling.ErrUnavailable)
+	}
+	sub.SHA, sub.Artifact, sub.Carried = "", rel.Artifact, &raftfsm.Carried{
+		SHA: rel.SHA, Commits: proof.Commits,
+		Promotion: &starling.Promotion{Environment: sub.PromoteFrom, App: from.Name, Deployment: rel.Deployment, Release: rel.Number},
+	}
+	if !q.Attest {
+		return nil
+	}
+	return s.attestCarried(app, sub, proof.Attestations)
+}
+
+// sourceOf returns the app of an environment from which app may be promoted.
+func (s *Server) sourceOf(ctx context.Context, app *starling.App, environment string) (from *starling.App, err error) {
+	e := app.Environment
+	if e == nil {
+		return nil, starling.WithHint("promote_from", "give it environment blocks in its file", "app %s has no environments", app.Name)
+	}
+	s.waitView(ctx, mirrorWait, func(v raftfsm.View) bool {
+		from, err = v.Family(e.Family).In(environment)
+		return err == nil
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case from.Environment.Order >= e.Order:
+		return nil, starling.WithHint("promote_from", "releases go in the order of the app's file: name first where it was proven", "%s does not come before %s", environment, e.Name)
+	case e.PromotionsOnly() && e.PromoteFrom != environment:
+		return nil, promotionsOnly(e)
+	}
+	return from, nil
+}
+
+// attestCarried gives a submission the statement of its own commit's build that meets the app's demand.
+func (s *Server) attestCarried(app *starling.App, sub *raftfsm.Submit, envelopes []string) error {
+	why := errors.New("no worker has signed that it built it from this commit")
+	for _, envelope := range envelopes {
+		a, err := s.cfg.VerifyAttestation([]byte(envelope), sub.Artifact)
+		if err != nil {
+			why = err
+		} else if a.SHA == sub.Carried.SHA {
+			if why = meets(app, a); why == nil {
+				sub.Attested, sub.Attestation = sub.Artifact, envelope
+				return nil
+			}
+		}
+	}
+	return starling.Advise(fmt.Errorf("%w: app %s demands provenance of artifact %s: %w", starling.ErrConflict, app.Name, sub.Artifact.Short(), why),
+		"demand the same in the environment that builds, and deploy the commit there again")
+}
+
+// statementsOf returns the envelopes of provenance that this region has of a release, its own first.
+func (s *Server) statementsOf(ctx context.Context, rel *starling.Release) (envelopes []string, err error) {
+	all, err := s.Attestations(ctx, rel.Artifact)
+	if own := rel.Deploy.Attestation; own != "" {
+		envelopes, err = []string{own}, nil // which needs no cache
+	}
+	for _, a := range all {
+		envelopes = append(envelopes, a.Envelope)
+	}
+	return envelopes, err
+}
+
+// proof tells what may be promoted from an app that is homed here, after all that was acknowledged before.
+func (s *Server) proof(ctx context.Context, q rpc.ProofRequest) (out rpc.Proof, err error) {
+	said := s.healthOf(ctx, s.cfg.FSM.View(), q.App)
+	if err := s.Confirm(ctx); err != nil {
+		return out, err
+	}
+	v := s.cfg.FSM.View()
+	app, ok := v.App(q.App)
+	switch {
+	case !ok || app.Environment == nil:
+		return out, fmt.Errorf("environment of app %.80q: %w", q.App, starling.ErrNotFound)
+	case app.Home != s.cfg.Region || app.Moving():
+		return out, fmt.Errorf("the home of app %s is changing: %w", q.App, starling.ErrUnavailable)
+	}
+	if out.Unproven = control.Unproven(v, q.App, said); out.Unproven != "" {
+		return out, nil
+	}
+	rel, _ := v.Release(q.App)
+	out.Release, out.Commits = inShort(rel), control.AncestryOf(v, v.Family(app.Environment.Family)).Between(q.Since, rel.SHA)
+	if q.Attest {
+		out.Attestations, err = s.statementsOf(ctx, rel)
+	}
+	return out, err
+}
+
+func (s *Server) serveProof(w http.ResponseWriter, r *http.Request, _ *caller) error {
+	var q rpc.ProofRequest
+	if err := decode(r, &q); err != nil {
+		return err
+	}
+	out, err := s.proof(r.Context(), q)
+	if err != nil {
+		return err
+	}
+	return answer(w, out)
+}
+
+// planCarried does for a plan what carry does for a submission.
+func (s *Server) planCarried(ctx context.Context, v raftfsm.View, app *starling.App, req *starling.PlanRequest) (*raftfsm.Carried, error) {
+	if req.PromoteFrom == "" && req.SHA == "" && req.Ref == "" && req.Artifact.IsZero() {
+		return nil, nil
+	}
+	sub := raftfsm.Submit{SHA: req.SHA, Ref: req.Ref, Artifact: req.Artifact, PromoteFrom: req.PromoteFrom}
+	err := s.carry(ctx, v, app, &sub)
+	req.SHA, req.Artifact = sub.SHA, sub.Artifact
+	return sub.Carried, err
+}
+
+// withdrawn warns whoever is to approve a promotion that its source has gone back meanwhile.
+func withdrawn(v raftfsm.View, d *starling.Deployment) []string {
+	p := d.Promotion
+	if p == nil || d.Phase.Terminal() {
+		return nil
+	}
+	rel, ok := v.Release(p.App)
+	if !ok || rel.Artifact == d.Artifact || rel.Generation.Number() < p.Release || rel.Restores.IsZero() || rel.Restores.Number() >= p.Release {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s was rolled back from this release since it was promoted, by deployment %s", p.Environment, rel.Deployment)}
+}
