@@ -147,6 +147,8 @@ type LeaderStatus struct {
 	HTTP   string `json:"http,omitempty"`
 	Self   bool   `json:"self"`
 	Index  uint64 `json:"index"` // last applied
+	// SilentMS is how long ago a server without a leader last heard one; 0 if it has not since it started.
+	SilentMS int64 `json:"silent_ms,omitempty"`
 }
 
 // RaftPeer is one server of the Raft configuration.

@@ -41,6 +41,9 @@ const DefaultAddr = "http://127.0.0.1:7470"
 // MaxAddrs bounds the servers that a client knows.
 const MaxAddrs = 16
 
+// pingAfter so long a silence, HTTP/2 finds out whether a connection is dead: retries would use it again.
+const pingAfter = 15 * time.Second
+
 // Config says how to reach a server.
 type Config struct {
 	Addr   string // base URL, or host:port; several of one region separated by commas, MaxAddrs at most; default DefaultAddr
@@ -104,6 +107,7 @@ func New(cfg Config) (*Client, error) {
 	hc := cfg.HTTP
 	if hc == nil {
 		transport := http.DefaultTransport.(*http.Transport).Clone()
+		transport.HTTP2 = &http.HTTP2Config{SendPingTimeout: pingAfter}
 		if len(servers.urls) > 1 {
 			transport.DialContext = (&net.Dialer{Timeout: dialWithin, KeepAlive: dialKeepAlive}).DialContext
 		}

@@ -108,6 +108,7 @@ func (c *Client) Run(ctx context.Context, app string, ask starling.RunRequest, s
 		return nil, err
 	}
 	defer res.Body.Close()
+	defer cancel() // first: over HTTP/2, Close would wait for the end of stdin
 	close(began)
 	stream := readMessages(res.Body)
 	for m, ok := stream.next(); ok; m, ok = stream.next() {

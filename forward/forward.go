@@ -41,7 +41,7 @@ type Route struct {
 // last error. Servers that the request passes share one timeout; an answer itself may take longer. What was sent, and
 // may have arrived, is only sent again if that is harmless.
 func Do(req *http.Request, timeout time.Duration, r Route) error {
-	if left, err := time.ParseDuration(req.Header.Get(headerTimeout)); err == nil {
+	if left, ok := Left(req); ok {
 		timeout = min(timeout, left)
 	}
 	end := time.Now().Add(timeout)
@@ -68,6 +68,12 @@ func Do(req *http.Request, timeout time.Duration, r Route) error {
 			return err
 		}
 	}
+}
+
+// Left returns how long a request's sender would wait for a leader, if it says so.
+func Left(req *http.Request) (time.Duration, bool) {
+	left, err := time.ParseDuration(req.Header.Get(headerTimeout))
+	return left, err == nil
 }
 
 // Harmless reports whether a request may arrive twice: it only reads, or it carries an idempotency key.

@@ -36,6 +36,7 @@ const (
 	keepAliveEvery  = 15 * time.Second // comment on an idle event stream
 	writeWithin     = 15 * time.Second // one write to a stream
 	catchUpWithin   = 2 * time.Second  // of this server with the events that a watcher has seen
+	leaderEvery     = time.Second      // between two looks at who leads, for a watcher that asks
 	tokenLag        = 250 * time.Millisecond
 	maxPushes       = 16 // requests of webhooks being read or served at once, by one server
 	maxLargePushes  = 2  // of them, whose body is longer than maxSmallPush

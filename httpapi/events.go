@@ -3,6 +3,7 @@ package httpapi
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"math"
 	"strconv"
@@ -20,6 +21,7 @@ type eventsRead struct {
 	App         string `query:"app" doc:"Only what is about this app"`
 	Deployment  string `query:"deployment" doc:"Only what is about this deployment"`
 	Progress    bool   `query:"progress" doc:"Also how deployments under way stand: events named progress, at most two a second for each; with deployment also by region"`
+	Leader      bool   `query:"leader" doc:"Also who leads this region, at first and when that changes: events named leader, as /v1/status/leader answers"`
 }
 
 // position is a place in a region's order of events. The region is empty in what watchers
@@ -86,11 +88,15 @@ type watching struct {
 	out *stream
 	at  position // told up to here
 	buf bytes.Buffer
+	led *string // the leader that was told last; nil: nothing was
 }
 
 func (w *watching) run(ctx context.Context) error {
 	w.buf.WriteString("retry: 1000\n\n")
 	w.begin(ctx)
+	if err := w.takeLeader(); err != nil {
+		return err
+	}
 	for ctx.Err() == nil {
 		seen, err := w.catchUp(ctx)
 		if err == nil {
@@ -144,6 +150,10 @@ func (w *watching) catchUp(ctx context.Context) (seen uint64, err error) {
 func (w *watching) follow(ctx context.Context, seen uint64) error {
 	quiet := time.NewTicker(keepAliveEvery)
 	defer quiet.Stop()
+	var look <-chan time.Time // no entry of the log says that a leader is lost
+	if w.in.Leader {
+		look = time.Tick(leaderEvery)
+	}
 	for ctx.Err() == nil {
 		frames, newest, changed, behind := w.fanout.after(seen)
 		if behind {
@@ -163,6 +173,10 @@ func (w *watching) follow(ctx context.Context, seen uint64) error {
 		}
 		select {
 		case <-changed:
+		case <-look:
+			if err := w.takeLeader(); err != nil {
+				return err
+			}
 		case <-quiet.C:
 			w.buf.WriteString(": still here\n")
 			w.mark()
@@ -173,6 +187,24 @@ func (w *watching) follow(ctx context.Context, seen uint64) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// takeLeader writes down who leads, if that is asked for and news.
+func (w *watching) takeLeader() error {
+	if !w.in.Leader {
+		return nil
+	}
+	now := w.Backend.Leader()
+	if w.led != nil && *w.led == now.Name {
+		return nil
+	}
+	data, err := json.Marshal(now)
+	if err != nil {
+		return fmt.Errorf("encode who leads: %w", err)
+	}
+	w.led = &now.Name
+	fmt.Fprintf(&w.buf, "event: leader\ndata: %s\n\n", data)
+	return nil
 }
 
 // take writes down what of a frame is for this watcher and not yet told.

@@ -40,6 +40,11 @@ func (r route) repeatable(err error) bool {
 // means that nothing was answered.
 func (a *api) serve(r route, hctx huma.Context, next func(huma.Context), c *call) error {
 	req, w := humago.Unwrap(hctx)
+	if left, ok := forward.Left(req); ok && c.stale && r.method == http.MethodGet { // some handlers ask leaders for a part
+		ctx, cancel := context.WithTimeout(hctx.Context(), left)
+		defer cancel()
+		hctx = huma.WithContext(hctx, ctx)
+	}
 	begun := time.Now()
 	handle := func() error {
 		c.attempt = &attempt{}

@@ -146,7 +146,7 @@ func (a *api) admit(r route, hctx huma.Context, next func(huma.Context)) {
 	case r.stream:
 		req.Body = http.MaxBytesReader(w, req.Body, r.maxBytes)
 		if r.duplex {
-			req.Body, err = talkative(w, req.Body)
+			req.Body, err = talkative(w, req)
 		}
 		defer req.Body.Close()
 		c.stream = req.Body

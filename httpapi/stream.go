@@ -37,7 +37,11 @@ func (s *stream) write(b []byte) error {
 	if _, err := s.w.Write(b); err != nil {
 		return err
 	}
-	return s.rc.Flush()
+	if err := s.rc.Flush(); err != nil {
+		return err
+	}
+	s.end()
+	return nil
 }
 
 // Write implements io.Writer.
@@ -48,7 +52,8 @@ func (s *stream) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// end lifts the deadline, for the next request on the connection.
+// end lifts the deadline, for the next request on the connection, and since HTTP/2 would
+// reset the stream at that time even if nothing is being written.
 func (s *stream) end() {
 	_ = s.rc.SetWriteDeadline(time.Time{}) // a connection that is gone needs none
 }
@@ -60,13 +65,15 @@ type duplexBody struct {
 }
 
 // talkative lets an answer begin before the body has ended.
-func talkative(w http.ResponseWriter, body io.ReadCloser) (io.ReadCloser, error) {
+func talkative(w http.ResponseWriter, req *http.Request) (io.ReadCloser, error) {
 	rc := http.NewResponseController(w)
 	if err := rc.EnableFullDuplex(); err != nil && !errors.Is(err, http.ErrNotSupported) {
-		return body, fmt.Errorf("answer while the body comes: %w", err)
+		return req.Body, fmt.Errorf("answer while the body comes: %w", err)
 	}
-	w.Header().Set("Connection", "close") // nobody waits for the rest
-	return &duplexBody{body, rc}, nil
+	if req.ProtoMajor == 1 {
+		w.Header().Set("Connection", "close") // nobody waits for the rest
+	}
+	return &duplexBody{req.Body, rc}, nil
 }
 
 // Close ends a read that is under way, which would hold it up.

@@ -35,6 +35,12 @@ const (
 	maxHeaderBytes   = 64 << 10
 	idleHTTPConnLife = 2 * time.Minute
 	drainHTTPWithin  = 3 * time.Second
+
+	// Of HTTP/2, where all requests of a caller share a connection.
+	pingHTTPAfter     = 30 * time.Second // of silence
+	writeHTTPWithin   = 30 * time.Second // that a connection takes no byte
+	connWindowBytes   = 4<<20 - 1        // uploaded in one round trip; net/http takes no more
+	streamWindowBytes = 2 << 20          // less, so that a body that nobody reads does not hold up the others
 )
 
 // runServer is the server role: Raft over QUIC, the control loops above it, the
@@ -200,7 +206,7 @@ func (p *Process) listenHTTP() (net.Listener, error) {
 	return tls.NewListener(l, &tls.Config{
 		GetCertificate: p.httpCertificate,
 		MinVersion:     tls.VersionTLS12,
-		NextProtos:     []string{"http/1.1"},
+		NextProtos:     []string{"h2", "http/1.1"},
 	}), nil
 }
 
@@ -219,6 +225,10 @@ func serveHTTP(ctx context.Context, l net.Listener, h http.Handler, log *slog.Lo
 				return starling.WithIdentity(ctx, q.Peer())
 			}
 			return ctx
+		},
+		HTTP2: &http.HTTP2Config{
+			SendPingTimeout: pingHTTPAfter, WriteByteTimeout: writeHTTPWithin,
+			MaxReceiveBufferPerConnection: connWindowBytes, MaxReceiveBufferPerStream: streamWindowBytes,
 		},
 	}
 	stopped := make(chan struct{})

@@ -10,6 +10,7 @@ func (s *Server) Leader() starling.LeaderStatus {
 	st := starling.LeaderStatus{Region: s.cfg.Region, Index: s.cfg.FSM.View().Index()}
 	p, ok := s.cfg.Raft.Leader()
 	if !ok {
+		st.SilentMS = max(0, s.cfg.Raft.PeerStats().LastContact.Milliseconds())
 		return st
 	}
 	st.Name, st.Addr = p.Name, p.Addr
