@@ -130,7 +130,7 @@ func (a *api) answerContent(r route) content {
 			AnyOf: []*huma.Schema{a.schemas.ofAnswer(starling.Endpoint{}), a.schemas.ofAnswer(targetGroup{})},
 		}}}}
 	case "watch-events":
-		return content{mediaEvents: a.ofEvents(map[string]any{"message": starling.Event{}, "progress": starling.DeploymentProgress{}, "gap": noData{}})}
+		return content{mediaEvents: a.ofEvents(map[string]any{"message": starling.Event{}, "progress": starling.DeploymentProgress{}, "leader": starling.LeaderStatus{}, "gap": noData{}})}
 	case "get-build-log":
 		return content{mediaText: ofText(), mediaEvents: a.ofEvents(map[string]any{"chunk": logEvent{}, "lost": logEvent{}, "end": logEnd{}})}
 	case "read-app-output":

@@ -1,7 +1,11 @@
 import { signal } from '@preact/signals'
 import type { Change, Leader, Progress } from './api/types'
-import { get, open, Problem } from './api/http'
-import { EventParser, type ServerEvent } from './api/sse'
+import { get, Problem, token } from './api/http'
+import { leaderless, leaderlessOf, type Leaderless } from './api/outage'
+import { pause } from './api/patient'
+import type { ServerEvent } from './api/sse'
+import { readStream } from './api/stream'
+import { share } from './api/tabs'
 
 export type Standing = 'connecting' | 'live' | 'broken'
 
@@ -12,7 +16,6 @@ export const position = signal('')
 /** When the stream will be tried again, in milliseconds since 1970; 0: it is not waiting. */
 export const retryAt = signal(0)
 
-const silentMS = 40_000 // a stream that says nothing for so long is dead: servers speak every 15 s
 const firstRetryMS = 250
 const lastRetryMS = 5_000
 
@@ -23,62 +26,73 @@ export interface Listener {
   opened(resumed: boolean): void
 }
 
-/** follow keeps one stream of events open until the signal says otherwise, resuming it exactly where it broke. */
-export async function follow(listener: Listener, stop: AbortSignal): Promise<void> {
-  let wait = firstRetryMS
-  while (!stop.aborted) {
+/** What the tab that holds the stream tells all: how it stands, and the events between two positions. */
+interface News { standing: Standing; retryAt: number; leaderless: Leaderless | null; from: string; to: string; events: ServerEvent[] }
+
+const present = (): News => ({ standing: standing.value, retryAt: retryAt.value, leaderless: leaderless.value, from: position.value, to: position.value, events: [] })
+
+// before compares two positions, INDEX.N@REGION.
+function before(a: string, b: string): boolean {
+  const [x, y] = [a, b].map((p) => p.split(/[.@]/, 2).map(Number))
+  return (x[0] - y[0] || x[1] - y[1]) < 0
+}
+
+/** follow tells of each event once, until the signal says otherwise. All tabs with the same token share one stream. */
+export function follow(listener: Listener, stop: AbortSignal): void {
+  const refused = new AbortController()
+  let told = '0.0' // the last change: a tab that takes the stream over may be behind this one
+  let resumed = false
+  const take = (e: ServerEvent): void => {
+    if (e.name === 'progress') listener.progress(JSON.parse(e.data) as Progress)
+    else if (e.name === 'gap') {
+      told = '0.0'
+      listener.gap()
+    } else if (e.name === 'message' && before(told, e.id)) {
+      told = e.id
+      listener.change(JSON.parse(e.data) as Change)
+    }
+  }
+  const hear = (news: News): boolean => {
+    if (news.standing === 'connecting') return true
+    if (position.value && news.from && before(position.value, news.from)) return false
+    const opened = news.standing === 'live' && standing.value !== 'live'
+    standing.value = news.standing
+    retryAt.value = news.retryAt
+    if (news.leaderless?.since !== leaderless.value?.since) leaderless.value = news.leaderless
+    if (opened) listener.opened(resumed)
+    resumed ||= opened
+    news.events.forEach(take)
+    position.value = news.to || position.value
+    return true
+  }
+  standing.value = 'connecting'
+  const run = async (tell: (news: News) => void, until: AbortSignal): Promise<void> => {
+    await hold(tell, until)
+    if (!until.aborted) refused.abort() // so that the other tabs find it out too
+  }
+  // Channels cannot be listed: only who has the token finds this one. The number changes with News.
+  share(`starling.events.1 ${token.value}`, { run, hear, standing: present }, AbortSignal.any([stop, refused.signal]))
+}
+
+// hold keeps the stream open, resuming it exactly where it broke, until the signal or until the token is refused.
+async function hold(tell: (news: News) => void, stop: AbortSignal): Promise<void> {
+  for (let wait = firstRetryMS; !stop.aborted; wait = Math.min(wait * 2, lastRetryMS)) {
     const began = Date.now()
     try {
-      await once(listener, stop)
+      await readStream({
+        kind: 'events', path: '/v1/events?progress=true&leader=true',
+        after: position.value || `${(await get<Leader>('/v1/status/leader', stop)).index}.0`,
+        take: (events, to) => {
+          const leader = events.findLast((e) => e.name === 'leader')
+          tell({ ...present(), standing: 'live', retryAt: 0, from: position.value || to, to, events, ...(leader && { leaderless: leaderlessOf(JSON.parse(leader.data) as Leader) }) })
+        },
+      }, stop)
     } catch (err) {
-      if (stop.aborted) return
-      if (err instanceof Problem && err.status === 401) return // a token is asked for; signing in begins anew
+      if (stop.aborted || (err instanceof Problem && err.status === 401)) return
     }
-    standing.value = 'broken'
     if (Date.now() - began > 10_000) wait = firstRetryMS
-    const pause = wait * (0.75 + Math.random() / 2)
-    retryAt.value = Date.now() + pause
-    await sleep(pause, stop)
-    retryAt.value = 0
-    wait = Math.min(wait * 2, lastRetryMS)
+    const ms = wait * (0.75 + Math.random() / 2)
+    tell({ ...present(), standing: 'broken', retryAt: Date.now() + ms })
+    await pause(ms, stop)
   }
-}
-
-async function once(listener: Listener, stop: AbortSignal): Promise<void> {
-  const resumed = position.value !== ''
-  if (!resumed) position.value = `${(await get<Leader>('/v1/status/leader', stop)).index}.0`
-  const dead = new AbortController()
-  const either = AbortSignal.any([stop, dead.signal])
-  let watchdog = setTimeout(() => dead.abort(), silentMS)
-  try {
-    const res = await open('/v1/events?progress=true', { headers: { 'Last-Event-ID': position.value }, signal: either })
-    const reader = res.body!.pipeThrough(new TextDecoderStream()).getReader()
-    const parser = new EventParser()
-    standing.value = 'live'
-    listener.opened(resumed)
-    for (;;) {
-      const { value, done } = await reader.read()
-      if (done) return
-      clearTimeout(watchdog)
-      watchdog = setTimeout(() => dead.abort(), silentMS)
-      for (const e of parser.push(value)) take(e, listener)
-      if (parser.last) position.value = parser.last // only once all before it is taken in
-    }
-  } finally {
-    clearTimeout(watchdog)
-    dead.abort()
-  }
-}
-
-function take(e: ServerEvent, listener: Listener): void {
-  if (e.name === 'gap') listener.gap()
-  else if (e.name === 'message') listener.change(JSON.parse(e.data) as Change)
-  else if (e.name === 'progress') listener.progress(JSON.parse(e.data) as Progress)
-}
-
-function sleep(ms: number, stop: AbortSignal): Promise<void> {
-  return new Promise((done) => {
-    const timer = setTimeout(done, ms)
-    stop.addEventListener('abort', () => { clearTimeout(timer); done() }, { once: true })
-  })
 }

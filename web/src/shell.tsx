@@ -1,11 +1,14 @@
 import { useEffect } from 'preact/hooks'
 import { needsToken } from './api/http'
+import { awayFor } from './api/outage'
 import { signOut } from './api/signin'
+import { onKey } from './keys'
 import { position, retryAt, standing } from './live'
 import { AppPage } from './pages/app'
 import { ClusterPage } from './pages/cluster'
 import { DeploymentPage } from './pages/deployment'
 import { Overview } from './pages/overview'
+import { Old } from './parts/old'
 import { SignIn } from './parts/signin'
 import { Link, path } from './route'
 import { active, gaps, now, regions, self } from './store'
@@ -20,9 +23,9 @@ function Logo() {
 
 /** Whether what is shown is live, in shape, colour and words. */
 function LiveMark() {
-  const s = standing.value
+  const s = standing.value === 'live' && awayFor(path.value) ? 'old' : standing.value
   const waits = retryAt.value > 0 ? Math.max(0, Math.ceil((retryAt.value - now.value) / 1000)) : 0
-  const text = s === 'live' ? 'live' : s === 'connecting' ? 'connecting' : waits > 0 ? `reconnecting in ${waits} s` : 'reconnecting'
+  const text = s === 'live' ? 'live' : s === 'old' ? 'old: no leader' : s === 'connecting' ? 'connecting' : waits > 0 ? `reconnecting in ${waits} s` : 'reconnecting'
   return (
     <span class={`live live-${s}`} role="status" data-standing={s} title={`events up to ${position.value || 'none yet'}`}>
       <i aria-hidden="true" />
@@ -54,19 +57,10 @@ function Page() {
   return <p class="empty">There is no page {p}. <Link to="/">Go to the overview</Link>.</p>
 }
 
-const lookWithin = '#filter'
-
 export function Shell() {
   useEffect(() => {
-    const key = (e: KeyboardEvent): void => {
-      if (e.ctrlKey || e.metaKey || e.altKey || (e.target as HTMLElement).closest('input, textarea, select, dialog')) return
-      if (e.key === '/') {
-        const field = document.querySelector<HTMLInputElement>(lookWithin)
-        if (field) { field.focus(); e.preventDefault() }
-      }
-    }
-    addEventListener('keydown', key)
-    return () => removeEventListener('keydown', key)
+    addEventListener('keydown', onKey)
+    return () => removeEventListener('keydown', onKey)
   }, [])
   const p = path.value
   const here = regions.value.find((r) => r.local)?.name ?? self.value?.region ?? ''
@@ -84,7 +78,7 @@ export function Shell() {
           <Who />
         </div>
       </header>
-      {standing.value === 'broken' && <p class="broken" role="status">The server that this page comes from does not answer. What you see is as it was; the page goes on by itself where it stopped.</p>}
+      <Old />
       <main id="main" tabIndex={-1}><Page /></main>
     </>
   )

@@ -1,7 +1,8 @@
 import { computed, signal } from '@preact/signals'
 import { get, needsToken, Problem, token } from './api/http'
+import { leaderless, leaderlessOf, orphans, outage } from './api/outage'
 import { follow, position } from './live'
-import { terminal, type Ailment, type Change, type Deployment, type Progress, type Region, type Self, type Warning } from './api/types'
+import { terminal, type Ailment, type AppSpec, type Change, type Deployment, type Leader, type Progress, type Region, type Self, type Warning } from './api/types'
 
 /** What is shown of the feed of events: a change, or a mark where some were lost. */
 export type FeedItem = { key: string; change: Change } | { key: string; gap: true; at: string }
@@ -44,7 +45,9 @@ export async function begin(): Promise<void> {
   const mine = stop
   forget()
   try {
-    self.value = await get<Self>('/v1/acl/self', mine.signal)
+    const [me, leader] = await Promise.all([get<Self>('/v1/acl/self', mine.signal), get<Leader>('/v1/status/leader', mine.signal)])
+    self.value = me
+    leaderless.value = leaderlessOf(leader)
   } catch (err) {
     if (mine.signal.aborted) return
     if (err instanceof Problem && err.status === 401) {
@@ -52,7 +55,7 @@ export async function begin(): Promise<void> {
       return
     } // else the stream below tries until a server answers
   }
-  void follow({ change, gap, progress, opened: (resumed) => { if (!resumed || !loaded.value) void reload(); else refresh.value++ } }, mine.signal)
+  follow({ change, gap, progress, opened: (resumed) => { if (!resumed || !loaded.value) void reload(); else refresh.value++ } }, mine.signal)
   void tick(mine.signal)
 }
 
@@ -63,6 +66,8 @@ function forget(): void {
   self.value = null
   loaded.value = false
   deployments.value = new Map()
+  leaderless.value = null
+  orphans.value = new Map()
   regions.value = []
   ailments.value = []
   warnings.value = []
@@ -72,15 +77,18 @@ function forget(): void {
 
 token.subscribe((() => { let first = true; return () => { if (!first) void begin(); first = false } })())
 
+outage.subscribe(() => { if (loaded.peek()) void reload() })
+document.addEventListener('visibilitychange', () => { if (!document.hidden) refresh.value++ })
+setInterval(() => { now.value = Date.now() }, tickMS)
+
 async function tick(signal: AbortSignal): Promise<void> {
   for (let n = 0; !signal.aborted; n++) {
     await new Promise((r) => setTimeout(r, tickMS))
-    now.value = Date.now()
     if (document.hidden && n % 10 > 0) continue
     try {
       if (!self.value && !needsToken.value) self.value = await get<Self>('/v1/acl/self', signal)
       if (n % 5 === 0) {
-        regions.value = await get<Region[]>('/v1/regions', signal)
+        await takeRegions(await get<Region[]>('/v1/regions', signal), signal)
         await readTroubles(signal)
       }
       measure()
@@ -88,26 +96,50 @@ async function tick(signal: AbortSignal): Promise<void> {
   }
 }
 
+// takeRegions shows the regions, and finds what is at home in those that are not heard.
+async function takeRegions(all: Region[], signal: AbortSignal): Promise<void> {
+  if (leaderless.value) { // only a leader counts machines and hears other regions
+    regions.value = all.map((r) => {
+      const known = regions.value.find((k) => k.name === r.name)
+      return r.local ? { ...r, machines: known?.machines ?? -1 } : { ...(known ?? r), seen: false }
+    })
+    return
+  }
+  regions.value = all
+  const away = all.filter((r) => !r.local && !r.seen).map((r) => r.name)
+  const apps = away.length > 0 ? await get<AppSpec[]>('/v1/apps', signal) : []
+  const found = new Map(apps.filter((a) => away.includes(a.home)).map((a) => [`apps/${a.name}`, a.home]))
+  for (const d of deployments.value.values()) {
+    const home = found.get(`apps/${d.app}`)
+    if (home) found.set(`deployments/${d.id}`, home)
+  }
+  if (found.size + orphans.value.size > 0) orphans.value = found
+}
+
 async function readTroubles(signal: AbortSignal): Promise<void> {
   try {
-    ailments.value = await get<Ailment[]>('/v1/ailments', signal)
-    warnings.value = await get<Warning[]>('/v1/warnings', signal)
+    const [ill, warned] = await Promise.all([get<Ailment[]>('/v1/ailments', signal), get<Warning[]>('/v1/warnings', signal)])
+    if (!leaderless.value) ailments.value = ill // other servers know of none
+    if (!leaderless.value || warnings.value.length === 0) warnings.value = warned
   } catch (err) {
     if (!(err instanceof Problem && err.status === 404)) throw err // a server of before has none to tell
   }
 }
+
+let reloading = 0 // the timer of the next attempt
 
 export async function reload(): Promise<void> {
   try {
     const [ds, rs] = await Promise.all([get<Deployment[]>(`/v1/deployments?limit=${listLimit}`, stop.signal), get<Region[]>('/v1/regions', stop.signal)])
     const next = new Map(ds.map((d) => [d.id, d]))
     deployments.value = next
-    regions.value = rs
     loaded.value = true
     refresh.value++
+    await takeRegions(rs, stop.signal)
   } catch (err) {
     if (!(err instanceof Problem) || err.status === 401) return
-    setTimeout(() => { if (!loaded.value) void reload() }, 1000)
+    clearTimeout(reloading)
+    reloading = setTimeout(() => void reload(), tickMS)
   }
 }
 

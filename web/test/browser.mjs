@@ -13,9 +13,9 @@ export const patienceMS = 60_000
 /** quiet reports whether this computer has time to spare: only then do absolute times say anything about the page. */
 export const quiet = () => loadavg()[0] < cpus().length / 2
 
-export async function launch() {
+export async function launch(...args) {
   const executablePath = execFileSync('sh', ['-c', 'command -v chromium || command -v chromium-browser || command -v google-chrome'], { encoding: 'utf8' }).trim()
-  return chromium.launch({ executablePath, args: ['--headless', '--no-sandbox', '--disable-gpu', '--disable-background-networking', '--disable-component-update', '--no-first-run'] })
+  return chromium.launch({ executablePath, args: ['--headless', '--no-sandbox', '--disable-gpu', '--disable-background-networking', '--disable-component-update', '--no-first-run', ...args] })
 }
 
 /** open gives a page of a context of its own that notes whatever goes wrong in it. */

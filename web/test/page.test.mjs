@@ -181,6 +181,7 @@ test('an approval is given by keyboard, after a question that Escape takes back;
   await page.keyboard.press('Enter')
   await page.getByRole('dialog').getByRole('button', { name: 'Approve' }).waitFor()
   await page.locator('dialog .plan').waitFor()
+  await page.keyboard.press('Tab')
   await page.keyboard.press('Enter')
   await phase(page, 'rolling_out')
   await page.locator('.waits').filter({ hasText: 'it bakes for 5m' }).waitFor()

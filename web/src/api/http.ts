@@ -1,8 +1,10 @@
-import { signal } from '@preact/signals'
+import { effect, signal } from '@preact/signals'
+import { awayFor } from './outage'
 import { patientFetch } from './patient'
 import { fresh, keep, notice, session, type Session } from './session'
 
 const tokenKey = 'starling.token'
+const staleWithin = '300ms' // that a server without a leader may ask others for their part
 
 /** The bearer token in use; it lives as long as this tab. */
 export const token = signal(sessionStorage.getItem(tokenKey) ?? '')
@@ -40,13 +42,36 @@ export async function open(path: string, init: RequestInit = {}): Promise<Respon
   const secret = session()?.secret ?? token.value
   if (secret) headers.set('Authorization', `Bearer ${secret}`)
   try {
-    return await send(path, { ...init, headers })
+    const reads = (init.method ?? 'GET') === 'GET' && headers.get('Accept') !== 'text/event-stream'
+    return await (reads ? read : send)(path, { ...init, headers })
   } catch (err) {
     if (err instanceof Problem && err.status === 401) {
       if (secret === session()?.secret) endSession(err)
       needsToken.value = true
     }
     throw err
+  }
+}
+
+// read asks the leader, and as soon as it is known that there is none, for the server's own copy.
+async function read(path: string, init: RequestInit): Promise<Response> {
+  const inVain = new AbortController()
+  const unwatch = effect(() => { if (awayFor(path)) inVain.abort() })
+  try {
+    return await send(path, { ...init, signal: init.signal ? AbortSignal.any([init.signal, inVain.signal]) : inVain.signal })
+  } catch (err) {
+    if (!inVain.signal.aborted) throw err
+  } finally {
+    unwatch()
+  }
+  const url = new URL(path, location.origin)
+  url.searchParams.set('stale', 'true')
+  const headers = new Headers(init.headers)
+  headers.set('X-Starling-Timeout', staleWithin)
+  try {
+    return await send(url.href, { ...init, headers })
+  } catch (err) {
+    throw err instanceof Problem && err.status === 503 ? new Problem(503, 'Not known without a leader.', '', err.kind) : err
   }
 }
 

@@ -1,6 +1,7 @@
 const maxWaitMS = 120_000 // of one request, in all
 
-function pause(ms: number, signal?: AbortSignal | null): Promise<void> {
+/** pause waits so long, or until the signal. */
+export function pause(ms: number, signal?: AbortSignal | null): Promise<void> {
   return new Promise((resolve) => {
     const end = (): void => {
       clearTimeout(timer)

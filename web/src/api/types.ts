@@ -8,7 +8,7 @@ export type Role = 'narrowed' | 'viewer' | 'deployer' | 'approver' | 'operator'
 
 export interface Self { name: string; role: Role; tokens: boolean; expires_at?: string; region: string; version: string }
 
-export interface Leader { region: string; name?: string; self: boolean; index: number }
+export interface Leader { region: string; name?: string; self: boolean; index: number; silent_ms?: number }
 
 export interface Region {
   name: string; local: boolean; leader?: string; servers: string[]; servers_alive?: number

@@ -1,16 +1,27 @@
 import type { ComponentChildren } from 'preact'
-import { useEffect, useId, useRef, useState } from 'preact/hooks'
+import { useEffect, useId, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { Problem } from '../api/http'
 
 interface Props { title: string; children: ComponentChildren; confirm: string; danger?: boolean; act(): Promise<void>; close(): void }
 
-/** A question that must be answered before anything happens. Escape answers no. */
+/**
+ * A question that must be answered before anything happens. Escape answers no. Only its own button answers yes, which
+ * never has the focus at first: the Enter or the click that opened the question may come twice.
+ */
 export function Confirm({ title, children, confirm, danger = false, act, close }: Props) {
   const box = useRef<HTMLDialogElement>(null)
   const [busy, setBusy] = useState(false)
   const [problem, setProblem] = useState<Problem | null>(null)
   const id = useId()
-  useEffect(() => { box.current!.showModal() }, [])
+  const no = useRef<HTMLButtonElement>(null)
+  useLayoutEffect(() => {
+    const dialog = box.current!
+    dialog.showModal()
+    const first = dialog.querySelector<HTMLElement>(':is(input, textarea, select):enabled') ?? no.current
+    first?.focus()
+    return () => dialog.close() // gives the focus back
+  }, [])
+  useEffect(() => { if (problem) no.current?.focus() }, [problem]) // buttons lose it while they are disabled
   const go = async (): Promise<void> => {
     setBusy(true)
     setProblem(null)
@@ -23,14 +34,14 @@ export function Confirm({ title, children, confirm, danger = false, act, close }
     }
   }
   return (
-    <dialog ref={box} aria-labelledby={id} onClose={close} onCancel={(e) => { if (busy) e.preventDefault() }}>
-      <form method="dialog" onSubmit={(e) => { e.preventDefault(); void go() }}>
+    <dialog ref={box} aria-labelledby={id} onClose={() => { if (box.current) close() }} onCancel={(e) => { if (busy) e.preventDefault() }}>
+      <form method="dialog" onSubmit={(e) => { e.preventDefault(); void go() }} onKeyDown={(e) => { if (e.key === 'Enter' && (e.target as HTMLElement).matches('input, select')) e.preventDefault() }}>
         <h2 id={id}>{title}</h2>
         <div class="dialog-text">{children}</div>
         {problem && <p class="problem" role="alert"><b>{problem.message}</b>{problem.hint && <span>{problem.hint}</span>}</p>}
         <div class="dialog-buttons">
-          <button type="button" class="button" onClick={close} disabled={busy}>Keep it as it is</button>
-          <button type="submit" class={`button ${danger ? 'danger' : 'primary'}`} disabled={busy} autofocus>{confirm}</button>
+          <button ref={no} type="button" class="button" onClick={close} disabled={busy}>Keep it as it is</button>
+          <button type="submit" class={`button ${danger ? 'danger' : 'primary'}`} disabled={busy} onClick={(e) => { if (e.detail > 1) e.preventDefault() }}>{confirm}</button>
         </div>
       </form>
     </dialog>

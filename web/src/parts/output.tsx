@@ -1,7 +1,7 @@
 import type { VNode } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { open, Problem } from '../api/http'
-import { EventParser } from '../api/sse'
+import { Problem } from '../api/http'
+import { readStream } from '../api/stream'
 import { keepBytes, LogText } from './log'
 import { Panel } from './panel'
 
@@ -31,8 +31,12 @@ function Followed({ app, machine }: { app: string; machine: string }): VNode {
     let last = '' // where to go on after a break
     let several = false
     let partial = '' // the machine whose line has not ended
+    const noted = new Map<string, string | undefined>() // a stream that is resumed repeats its notes
     const add = (p: Piece): void => {
       if (p.machines) { several = p.machines > 1; return }
+      const about = p.machine ?? p.note ?? ''
+      if (p.note && noted.get(about) === p.note) return
+      noted.set(about, p.note)
       let more = p.note ? `— ${p.machine ? `${p.machine}: ` : ''}${p.note}\n` : p.text ?? ''
       const begun = partial !== '' && partial !== p.machine
       if (several && p.text) more = more.replace(/^(?=[^])/gm, `${p.machine} | `).slice(partial === p.machine ? p.machine!.length + 3 : 0)
@@ -42,18 +46,14 @@ function Followed({ app, machine }: { app: string; machine: string }): VNode {
     const follow = async (): Promise<void> => {
       while (!stop.signal.aborted) {
         try {
-          const headers: Record<string, string> = { Accept: 'text/event-stream' }
-          if (last) headers['Last-Event-ID'] = last
-          const res = await open(`/v1/apps/${app}/logs?follow=true&tail=100${machine ? `&machine=${encodeURIComponent(machine)}` : ''}`, { headers, signal: stop.signal })
-          const reader = res.body!.pipeThrough(new TextDecoderStream()).getReader()
-          const parser = new EventParser()
-          setProblem('')
-          for (;;) {
-            const { value, done } = await reader.read()
-            if (done) break
-            for (const e of parser.push(value)) if (e.name !== 'end') add(JSON.parse(e.data) as Piece)
-            last = parser.last || last
-          }
+          await readStream({
+            kind: 'output', path: `/v1/apps/${app}/logs?follow=true&tail=100${machine ? `&machine=${encodeURIComponent(machine)}` : ''}`, after: last,
+            take: (events, id) => {
+              setProblem('')
+              for (const e of events) if (e.name !== 'end') add(JSON.parse(e.data) as Piece)
+              last = id
+            },
+          }, stop.signal)
         } catch (err) {
           if (stop.signal.aborted) return
           setProblem(err instanceof Problem ? err.message : String(err))

@@ -68,7 +68,7 @@ export function VirtualList<T>({ items, rowHeight, label, keyOf, open, row }: Pr
     const moves: Record<string, number> = { ArrowDown: index + 1, j: index + 1, ArrowUp: Math.max(0, index - 1), k: Math.max(0, index - 1), PageDown: index + page, PageUp: index - page, Home: 0, End: items.length - 1 }
     if (e.ctrlKey || e.metaKey || e.altKey) return
     if (e.key in moves) go(moves[e.key]!)
-    else if (e.key === 'Enter' && index >= 0) open(items[index]!)
+    else if (e.key === 'Enter' && index >= 0 && !e.repeat && !(e.target as HTMLElement).closest('a')) open(items[index]!)
     else return
     e.preventDefault()
   }
