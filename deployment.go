@@ -190,6 +190,8 @@ type Timings struct {
 	StageMS     int64 `json:"stage_ms"`
 	RolloutMS   int64 `json:"rollout_ms"`
 	TotalMS     int64 `json:"total_ms"`
+	// ApprovalMS lies between StageMS and RolloutMS. It is never recorded: see Deployment.Took.
+	ApprovalMS int64 `json:"approval_ms,omitempty"`
 }
 
 // Bytes says what moved.

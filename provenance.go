@@ -30,7 +30,7 @@ func (o Origin) Plain() Origin {
 
 // CommitLog lists what a build's commit brings on top of the release that ran when it began.
 type CommitLog struct {
-	Since   string   `json:"since"` // that release's commit
+	Since   string   `json:"since"` // that release's commit; empty: there was none, and only the build's own is listed
 	Commits []Commit `json:"commits,omitempty"`
 	// Omitted are older ones, beyond the bounds.
 	Omitted int `json:"omitted,omitempty"`
@@ -42,7 +42,7 @@ type CommitLog struct {
 
 // Commit is one commit of a list, newest first.
 type Commit struct {
-	SHA     string    `json:"sha"` // CommitShortBytes of it
+	SHA     string    `json:"sha"` // in a CommitLog, CommitShortBytes of it
 	Author  string    `json:"author"`
 	At      time.Time `json:"at"`
 	Subject string    `json:"subject"`

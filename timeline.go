@@ -102,6 +102,19 @@ const (
 	MomentEnded        = "ended"
 )
 
+// roundingMS is the most by which the times of all phases, each in whole milliseconds, fall short of their sum.
+const roundingMS = 2*MaxBuildAttempts + 4
+
+// Took returns d's Timings with the wait for an approval, once that is over: it is the time that no other phase has.
+func (d *Deployment) Took() Timings {
+	t := d.Timings
+	rest := d.PhaseAt.Sub(d.CreatedAt).Milliseconds() - t.QueuedMS - t.BuildMS - t.ReplicateMS - t.StageMS - t.RolloutMS
+	if rest > roundingMS && (d.Approval != nil || d.Spec.Deploy.Strategy.Approval) {
+		t.ApprovalMS = rest
+	}
+	return t
+}
+
 // Timeline lists what has happened so far, in order of time. After a build was
 // repeated, the times of its attempts count together.
 func (d *Deployment) Timeline() []Moment {

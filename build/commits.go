@@ -15,6 +15,9 @@ import (
 // commitsWithin bounds the look at what a commit brings; a build never fails for it.
 const commitsWithin = 10 * time.Second
 
+// lastSecond ends the year 9999. A commit may claim a later time, which JSON cannot carry.
+const lastSecond = 253402300799
+
 // Fields of a line of git's log: unlikely in a name, and not printable.
 const (
 	fieldMark    = "\x1f"
@@ -22,9 +25,9 @@ const (
 )
 
 // since lists the commits of sha that are not in an earlier one, from the mirror that the
-// checkout has brought up to date; nil if there is no earlier one.
+// checkout has brought up to date. Without an earlier one it lists sha alone.
 func (m *mirrors) since(ctx context.Context, repo, earlier, sha string) *starling.CommitLog {
-	if earlier == "" || starling.CheckSHA(earlier) != nil {
+	if earlier != "" && starling.CheckSHA(earlier) != nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, commitsWithin, fmt.Errorf("git took longer than %s", commitsWithin))
@@ -45,6 +48,10 @@ func (m *mirrors) list(ctx context.Context, repo, earlier, sha string, l *starli
 	}
 	defer unlock()
 	path := filepath.Join(m.dir, name)
+	if earlier == "" {
+		l.Commits, err = m.commits(ctx, path, "--no-walk", sha)
+		return err
+	}
 	if !m.has(ctx, path, earlier) {
 		return fmt.Errorf("commit %.12s, which runs now, is not in the repository any more", earlier)
 	}
@@ -65,6 +72,14 @@ func (m *mirrors) list(ctx context.Context, repo, earlier, sha string, l *starli
 	if len(out) >= maxGitOutputBytes { // it may begin in the middle of a line
 		_, out, _ = strings.Cut(out, "\n")
 	}
+	l.Commits = parseCommits(out)
+	slices.Reverse(l.Commits)
+	l.Omitted = total - len(l.Commits)
+	return nil
+}
+
+// parseCommits reads lines of commitFormat.
+func parseCommits(out string) (all []starling.Commit) {
 	for line := range strings.Lines(out) {
 		f := strings.SplitN(strings.TrimSuffix(line, "\n"), fieldMark, 4)
 		if len(f) < 4 {
@@ -74,9 +89,7 @@ func (m *mirrors) list(ctx context.Context, repo, earlier, sha string, l *starli
 		if err != nil {
 			continue
 		}
-		l.Commits = append(l.Commits, starling.Commit{SHA: f[0], Author: f[1], At: time.Unix(seconds, 0).UTC(), Subject: f[3]})
+		all = append(all, starling.Commit{SHA: f[0], Author: f[1], At: time.Unix(min(max(seconds, 0), lastSecond), 0).UTC(), Subject: f[3]})
 	}
-	slices.Reverse(l.Commits)
-	l.Omitted = total - len(l.Commits)
-	return nil
+	return all
 }

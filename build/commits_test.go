@@ -43,7 +43,7 @@ func TestCommitsSinceTheReleaseThatRuns(t *testing.T) {
 	if l := since(strings.Repeat("0", 40), third); !strings.Contains(l.Problem, "not in the repository") {
 		t.Errorf("since nothing: %+v", l)
 	}
-	if l := since("", third); l != nil {
+	if l := since("", third); len(l.Commits) != 1 || l.Find(third) == nil {
 		t.Errorf("of the first release: %+v", l)
 	}
 	var script strings.Builder // of git fast-import: quicker than 150 commits

@@ -93,6 +93,8 @@ type Config struct {
 	// Verify checks the signature of a manifest's envelope and that the manifest's digest is want.
 	Verify func(envelope []byte, want starling.Digest) (m *starling.Manifest, payload []byte, err error)
 
+	Looks LookLeader // nil: this worker answers no questions about repositories
+
 	// SignCache wraps the index of a build cache in a signed envelope; OpenCache checks one and returns the index. Nil, or
 	// without Artifacts: every worker has caches of its own only.
 	SignCache func(index []byte) (envelope []byte, err error)

@@ -20,6 +20,7 @@
 //     same for hooks that run once.
 //   - mirror.go, loose.go, ref.go, late.go, commits.go: repositories, which commit a branch names, whether a
 //     newer push has overtaken it, and what it brings.
+//   - look.go: branches and commits, for people who choose one.
 //   - checkout.go, submodule.go, lfs.go, dotgit.go: a commit's files.
 //   - sandbox.go, bwrap.go, toolchains.go, task.go, limits.go, priority.go: the command.
 //   - attest.go: the signed statement of a build.
@@ -28,7 +29,7 @@
 //   - savecache.go, restorecache.go, cachestate.go: tool caches that all workers share (package buildcache).
 //   - log.go: the log. janitor.go: old mirrors and caches.
 //
-// Long-lived goroutines, which Run waits for: one for each slot, one for hooks, one that saves
+// Long-lived goroutines, which Run waits for: one for each slot, one for hooks, one for looks, one that saves
 // tool caches, and the janitor; with each build and hook one for its heartbeats and one for its log.
 //
 // # Sandbox

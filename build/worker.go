@@ -135,6 +135,9 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	if w.cfg.runsHooks() {
 		g.Go(func() error { w.hooks(ctx); return nil })
 	}
+	if w.cfg.Looks != nil {
+		g.Go(func() error { w.looks(ctx); return nil })
+	}
 	g.Go(func() error { w.saveCaches(ctx); return nil })
 	g.Go(func() error { w.janitor(ctx); return nil })
 	return g.Wait()

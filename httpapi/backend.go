@@ -31,6 +31,13 @@ type Backend interface {
 	// after wait.
 	Endpoints(ctx context.Context, app, region string, index uint64, wait time.Duration) (starling.EndpointList, error)
 
+	// AppStatuses tells how all apps stand, or one.
+	AppStatuses(ctx context.Context, app string) (*starling.AppStatusList, error)
+	// Repository has a worker list what there is to deploy; ref "": the app's branch.
+	Repository(ctx context.Context, app, ref string) (*starling.Repository, error)
+	// Commits returns those of the deployments' commits that a build has recorded or a worker finds.
+	Commits(ctx context.Context, deployments []string) []starling.Commit
+
 	// What apps need and nobody is told.
 
 	Secrets(app string) []starling.SecretStatus // by name

@@ -101,6 +101,7 @@ func New(conf Config) http.Handler {
 	a.registerPlans()
 	a.registerRights()
 	a.registerHistory()
+	a.registerAppStatus()
 	a.registerArtifacts()
 	a.registerRoom()
 	a.registerCluster()

@@ -23,7 +23,8 @@ type deploymentDoc struct {
 }
 
 func document(d *starling.Deployment) deploymentDoc {
-	d = d.Masked()
+	d = new(*d.Masked())
+	d.Timings = d.Took()
 	return deploymentDoc{d, d.SHA, d.Artifact, d.Reason, list(d.Regions), d.Timeline(), d.Overhead(), d.Generation.Number()}
 }
 

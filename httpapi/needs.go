@@ -34,7 +34,7 @@ func demandOf(r route) demand {
 		return one(starling.ActDeploy, (*api).onAppInBody)
 	case "missing-chunks", "put-chunk":
 		return one(starling.ActDeploy, nil)
-	case "restart-app", "stop-app", "start-app":
+	case "restart-app", "stop-app", "start-app", "get-repository":
 		return one(starling.ActDeploy, (*api).onApp)
 	case "rollback-app":
 		return one(starling.ActDeploy, byApp(rights.App.ToRollBack))

@@ -31,7 +31,7 @@ func TestEachCertificateReachesItsRoutesOnly(t *testing.T) {
 		&usCache:   {rpc.RouteStatus, rpc.RouteCertificates, rpc.RouteRenewMember, rpc.RouteWants, rpc.RouteCacheReport},
 		&usWorker: {
 			rpc.RouteStatus, rpc.RouteCertificates, rpc.RouteRenewMember, rpc.RouteLease, rpc.RouteHeartbeat, rpc.RouteJobLog, rpc.RouteComplete,
-			rpc.RouteBuildCache, rpc.RouteFail, rpc.RouteHookLease, rpc.RouteHookHeartbeat, rpc.RouteHookLog, rpc.RouteHookEnd,
+			rpc.RouteBuildCache, rpc.RouteFail, rpc.RouteHookLease, rpc.RouteHookHeartbeat, rpc.RouteHookLog, rpc.RouteHookEnd, rpc.RouteLookLease, rpc.RouteLookEnd,
 		},
 	} {
 		body := "{}"

@@ -39,6 +39,8 @@ type term struct {
 	warnings    toldWarnings
 	serving     servingBoard
 	spots       spotBoard
+	looks       lookBoard
+	subjects    subjectBook
 }
 
 func newTerm(ctx context.Context, s *Server) *term {

@@ -90,7 +90,7 @@ func addCommits(out *starling.DeploymentDiff, d *starling.Deployment, seen map[s
 		}
 		return
 	}
-	if l.Problem != "" || l.Omitted > 0 {
+	if l.Problem != "" || l.Omitted > 0 || l.Since == "" {
 		out.Gaps = append(out.Gaps, d.ID)
 	}
 	for _, c := range l.Commits {

@@ -45,6 +45,7 @@ type Server struct {
 	poster    *notify.Poster
 	pace      notifyPace
 	told      toldEndpoints
+	appBoard  appBoard
 
 	started atomic.Pointer[time.Time] // when Run began, by cfg.Now with its monotonic reading; nil: not yet
 

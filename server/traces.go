@@ -47,14 +47,14 @@ func traceDeployment(tracer *tracing.Tracer, d *starling.Deployment) {
 			root.BeginAt(name, at(fromMS)).EndAt(at(toMS), "", attrs...)
 		}
 	}
-	took := d.Timings
+	took := d.Took()
 	built := took.QueuedMS + took.BuildMS
 	placed := built + took.ReplicateMS
 	span(string(starling.PhaseQueued), 0, took.QueuedMS)
 	span(string(starling.PhaseBuilding), took.QueuedMS, built)
 	span(string(starling.PhaseReplicating), built, placed)
 	span(string(starling.PhaseStaging), placed, placed+took.StageMS)
-	if d.Approval != nil {
+	if d.Approval != nil || took.ApprovalMS > 0 {
 		span(string(starling.PhaseAwaitingApproval), placed+took.StageMS, took.TotalMS-took.RolloutMS)
 	}
 	span(string(starling.PhaseRollingOut), took.TotalMS-took.RolloutMS, took.TotalMS)

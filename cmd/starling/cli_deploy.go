@@ -180,9 +180,9 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 }
 
 func printSummary(w io.Writer, d *starling.Deployment) error {
-	_, err := fmt.Fprintf(w, "%s %s in %s: queued %s, build %s, replicate %s, stage %s, roll-out %s\n"+
+	_, err := fmt.Fprintf(w, "%s %s in %s: %s\n"+
 		"  machines: %s; bytes: artifact %s, new %s, between regions %s, from caches %s, between machines %s, reused on disk %s\n",
-		d.ID, d.Phase, ms(d.Timings.TotalMS), ms(d.Timings.QueuedMS), ms(d.Timings.BuildMS), ms(d.Timings.ReplicateMS), ms(d.Timings.StageMS), ms(d.Timings.RolloutMS),
+		d.ID, d.Phase, ms(d.Timings.TotalMS), stagesOf(d.Took()),
 		machinesText(&d.Machines), humanBytes(d.Bytes.Artifact), humanBytes(d.Bytes.New),
 		humanBytes(d.Bytes.WAN), humanBytes(d.Bytes.CacheOut), humanBytes(d.Bytes.Peer), humanBytes(d.Bytes.Local))
 	if err == nil {

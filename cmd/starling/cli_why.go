@@ -133,7 +133,11 @@ func printWhy(out io.Writer, y *starling.Why) error {
 }
 
 func stagesOf(t starling.Timings) string {
-	return fmt.Sprintf("queued %s, build %s, replicate %s, stage %s, roll-out %s", ms(t.QueuedMS), ms(t.BuildMS), ms(t.ReplicateMS), ms(t.StageMS), ms(t.RolloutMS))
+	approval := ""
+	if t.ApprovalMS > 0 {
+		approval = ", approval " + ms(t.ApprovalMS)
+	}
+	return fmt.Sprintf("queued %s, build %s, replicate %s, stage %s%s, roll-out %s", ms(t.QueuedMS), ms(t.BuildMS), ms(t.ReplicateMS), ms(t.StageMS), approval, ms(t.RolloutMS))
 }
 
 // printNamed shows the machines that counts name.

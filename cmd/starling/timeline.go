@@ -47,6 +47,12 @@ func spansOf(d *starling.Deployment, now int64) []span {
 		add(p.Name+": replicate", p.Name, starling.MomentFirstByte, starling.MomentPlaced)
 		add(p.Name+": stage", p.Name, starling.MomentFirstFetch, starling.MomentAllStaged)
 	}
+	t := d.Took()
+	if staged := t.QueuedMS + t.BuildMS + t.ReplicateMS + t.StageMS; d.Phase == starling.PhaseAwaitingApproval {
+		out = append(out, span{name: "approval", from: staged, to: max(now, staged), open: true})
+	} else if t.ApprovalMS > 0 {
+		out = append(out, span{name: "approval", from: staged, to: staged + t.ApprovalMS})
+	}
 	add("roll out", d.Home, starling.MomentRolloutBegan, starling.MomentEnded)
 	return out
 }

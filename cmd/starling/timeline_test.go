@@ -66,3 +66,17 @@ func TestSummaryTellsTheOverhead(t *testing.T) {
 		t.Errorf("%q, %v", b.String(), err)
 	}
 }
+
+func TestTheWaitForAnApprovalIsAPhaseOfItsOwn(t *testing.T) {
+	created := time.Unix(1_700_000_000, 0)
+	for _, phase := range []starling.Phase{starling.PhaseRollingOut, starling.PhaseCancelled} {
+		d := &starling.Deployment{Phase: phase, CreatedAt: created, PhaseAt: created.Add(18 * time.Minute), Timings: starling.Timings{BuildMS: 50_000, StageMS: 10_000}}
+		d.Spec.Deploy.Strategy.Approval = true
+		if got := stagesOf(d.Took()); !strings.Contains(got, "stage 10s, approval 17m0s, roll-out 0s") {
+			t.Errorf("%s: %s", phase, got)
+		}
+		if got := spansOf(d, 19*60_000)[0]; got != (span{name: "approval", from: 60_000, to: 18 * 60_000}) {
+			t.Errorf("%s: %+v", phase, got)
+		}
+	}
+}

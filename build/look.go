@@ -1,0 +1,195 @@
+package build
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/retry"
+	"github.com/starlingdeploy/starling/rpc"
+)
+
+// Bounds of looks at repositories.
+const (
+	looksAtOnce    = 4
+	lookTurnWithin = 10 * time.Second // that one waits for another at the same repository
+	listWithin     = 15 * time.Second // for the names of branches and tags
+	maxListBytes   = 8 << 20          // kept of a list that git prints
+	maxLookFetches = 3                // of commits that the mirror lacks; each brings those before it
+)
+
+// LookLeader is what a worker needs of the leader of its region to answer questions about repositories; *rpc.Client
+// satisfies it.
+type LookLeader interface {
+	LookLease(ctx context.Context, wait time.Duration) (*rpc.Look, error)
+	LookEnd(ctx context.Context, id string, r rpc.LookResult) error
+}
+
+// looks answers questions about repositories until ctx ends: beside the builds, since somebody waits at a screen.
+func (w *Worker) looks(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	room := make(chan struct{}, looksAtOnce)
+	b := retry.Backoff{Min: 100 * time.Millisecond, Max: hookLeasePause}
+	for ctx.Err() == nil {
+		room <- struct{}{}
+		began := time.Now()
+		poll, cancel := context.WithTimeout(ctx, leaseWait+callTimeout)
+		q, err := w.cfg.Looks.LookLease(poll, leaseWait)
+		cancel()
+		if err == nil && q != nil {
+			b.Reset()
+			running.Go(func() { w.answerLook(ctx, q); <-room })
+			continue
+		}
+		<-room
+		if err != nil {
+			w.log.Debug("cannot lease looks at repositories", "err", err) // that of builds says so louder
+		}
+		if time.Since(began) >= time.Second {
+			b.Reset()
+		}
+		if b.Wait(ctx) != nil {
+			return
+		}
+	}
+}
+
+func (w *Worker) answerLook(ctx context.Context, q *rpc.Look) {
+	found, err := w.look(ctx, q)
+	result := rpc.LookResult{Repository: found.Plain()}
+	if err != nil {
+		result.Problem = err.Error()
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if err := w.cfg.Looks.LookEnd(ctx, q.ID, result); err != nil {
+		w.log.Debug("cannot tell what a repository has", "err", err)
+	}
+}
+
+func (w *Worker) look(ctx context.Context, q *rpc.Look) (found starling.Repository, err error) {
+	if err := checkRepoURL(q.Git, w.cfg.AllowFileRepos); err != nil {
+		return found, err
+	}
+	turn, done := context.WithTimeoutCause(ctx, lookTurnWithin, errors.New("the worker is still fetching from the repository: ask again"))
+	defer done()
+	unlock, err := w.mirrors.locks.lock(turn, "look at "+q.Git) // one slow repository must not take all the room
+	if err != nil {
+		return found, err
+	}
+	defer unlock()
+	ctx, cancel := limitGit(ctx)
+	defer cancel()
+	if len(q.SHAs) == 0 {
+		return w.mirrors.browse(ctx, q.Git, q.Ref)
+	}
+	found.Commits, err = w.mirrors.subjects(ctx, q.Git, q.SHAs)
+	return found, err
+}
+
+// browse lists a repository's branches and tags as they are now, and the newest commits of a ref.
+func (m *mirrors) browse(ctx context.Context, repo, ref string) (starling.Repository, error) {
+	found, err := m.refs(ctx, repo)
+	if err != nil {
+		return found, err
+	}
+	found.Ref = cmp.Or(ref, found.Ref, "HEAD")
+	id, err := m.resolve(ctx, repo, found.Ref, newBuildLog())
+	if err != nil {
+		return found, err
+	}
+	err = m.use(ctx, repo, id, func(mirror string) (err error) {
+		if !m.has(ctx, mirror, id) {
+			if _, err := m.fetch(ctx, mirror, repo, id); err != nil {
+				return err
+			}
+		}
+		found.Commits, err = m.commits(ctx, mirror, "--first-parent", "--max-count="+strconv.Itoa(starling.MaxListedCommits), id)
+		return err
+	})
+	return found, err
+}
+
+// refs asks for the branches and tags, and the default branch as Ref.
+func (m *mirrors) refs(ctx context.Context, repo string) (found starling.Repository, err error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, listWithin, fmt.Errorf("no answer within %s", listWithin))
+	defer cancel()
+	var said firstBytes
+	call := gitCall{dir: m.dir, url: repo, env: []string{"GIT_CEILING_DIRECTORIES=" + m.dir}, output: &said}
+	if _, err := m.git.call(ctx, call, "ls-remote", "--quiet", "--symref", "--sort=version:refname", "--end-of-options", repo, "HEAD", "refs/heads/*", "refs/tags/*"); err != nil {
+		return found, fmt.Errorf("cannot ask repository %s for its branches: %w%s", starling.MaskURLs(repo), err, accessHint(err))
+	}
+	for line := range strings.Lines(said.lines()) {
+		id, name, _ := strings.Cut(strings.TrimSpace(line), "\t")
+		if target, symbolic := strings.CutPrefix(id, "ref: "); symbolic {
+			if name == "HEAD" {
+				found.Ref = target
+			}
+		} else if branch, ok := strings.CutPrefix(name, "refs/heads/"); ok {
+			found.Branches = append(found.Branches, branch)
+		} else if tag, ok := strings.CutPrefix(name, "refs/tags/"); ok && !strings.HasSuffix(tag, "^{}") {
+			found.Tags = append(found.Tags, tag)
+		}
+	}
+	slices.Reverse(found.Tags)
+	return found, nil
+}
+
+// subjects returns those of the commits that the repository has. It fails only if it finds none.
+func (m *mirrors) subjects(ctx context.Context, repo string, shas []string) (found []starling.Commit, err error) {
+	for _, sha := range shas {
+		if err := starling.CheckSHA(sha); err != nil {
+			return nil, err
+		}
+	}
+	err = m.use(ctx, repo, shas[0], func(mirror string) (err error) {
+		var failed error
+		missing := slices.Clone(shas)
+		for fetches := 0; ; fetches++ {
+			if found, err = m.commits(ctx, mirror, append([]string{"--no-walk", "--ignore-missing"}, shas...)...); err != nil {
+				return err
+			}
+			for _, c := range found {
+				missing = slices.DeleteFunc(missing, func(sha string) bool { return sha == c.SHA })
+			}
+			if len(missing) == 0 || fetches == maxLookFetches {
+				return failed
+			}
+			_, failed = m.fetch(ctx, mirror, repo, missing[0])
+			missing = missing[1:]
+		}
+	})
+	if len(found) > 0 {
+		return found, nil
+	}
+	return nil, err
+}
+
+// commits lists the commits that args choose, with their full ids.
+func (m *mirrors) commits(ctx context.Context, mirror string, args ...string) ([]starling.Commit, error) {
+	var said firstBytes
+	_, err := m.git.call(ctx, gitCall{repo: mirror, output: &said}, slices.Concat([]string{"log", "--no-color", "--no-abbrev", commitFormat}, args, []string{"--"})...)
+	return parseCommits(said.lines()), err
+}
+
+// firstBytes is a writer that keeps the first maxListBytes.
+type firstBytes struct{ b strings.Builder }
+
+func (w *firstBytes) Write(p []byte) (int, error) {
+	w.b.Write(p[:min(len(p), maxListBytes-w.b.Len())])
+	return len(p), nil
+}
+
+// lines returns the lines that are whole.
+func (w *firstBytes) lines() string {
+	s := w.b.String()
+	return s[:strings.LastIndexByte(s, '\n')+1]
+}

@@ -1,0 +1,58 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+	"strings"
+
+	"github.com/starlingdeploy/starling"
+)
+
+type (
+	appStatusRead struct {
+		App string `query:"app" doc:"Of this app only"`
+	}
+	repositoryRead struct {
+		App string `path:"app"`
+		Ref string `query:"ref" doc:"A branch, a tag or a commit's id; the app's branch unless given"`
+	}
+	commitsRead struct {
+		Deployments string `query:"deployments" doc:"IDs with commas between them, 100 at most"`
+	}
+)
+
+func (a *api) registerAppStatus() {
+	register(a, route{
+		method: http.MethodGet, path: "/v1/status/apps", id: "list-app-statuses", role: starling.ACLViewer,
+		summary: "Tell of each app what runs where, how well, since when, by whom, and what waits",
+	}, func(ctx context.Context, in *appStatusRead) (*answer[*starling.AppStatusList], error) {
+		all, err := a.Backend.AppStatuses(ctx, in.App)
+		return &answer[*starling.AppStatusList]{a.Backend.Leader().Index, all}, err
+	})
+	register(a, route{
+		method: http.MethodGet, path: "/v1/apps/{app}/repository", id: "get-repository", role: starling.ACLDeployer, place: atApp,
+		summary: "List the branches, tags and newest commits that there are to deploy",
+	}, a.repository)
+	register(a, route{
+		method: http.MethodGet, path: "/v1/commits", id: "list-commits", role: starling.ACLViewer,
+		summary: "Tell subject and author of deployments' commits; those that cannot be found now are left out",
+	}, a.commits)
+}
+
+func (a *api) repository(ctx context.Context, in *repositoryRead) (*answer[*starling.Repository], error) {
+	if in.Ref != "" {
+		if err := starling.CheckRef(in.Ref); err != nil {
+			return nil, err
+		}
+	}
+	found, err := a.Backend.Repository(ctx, in.App, in.Ref)
+	return &answer[*starling.Repository]{a.Backend.Leader().Index, found}, err
+}
+
+func (a *api) commits(ctx context.Context, in *commitsRead) (*answer[[]starling.Commit], error) {
+	ids := strings.Split(in.Deployments, ",")
+	if len(ids) > starling.MaxAskedCommits {
+		return nil, starling.Invalidf("deployments", "%d, more than %d", len(ids), starling.MaxAskedCommits)
+	}
+	return &answer[[]starling.Commit]{a.Backend.Leader().Index, list(a.Backend.Commits(ctx, ids))}, nil
+}

@@ -1,0 +1,52 @@
+package starling
+
+import (
+	"slices"
+	"strings"
+)
+
+// Bounds of a look at a repository.
+const (
+	MaxListedRefs    = 1000 // branches, and as many tags
+	MaxListedCommits = 30
+	MaxAskedCommits  = 100 // whose subjects are asked for at a time
+)
+
+// Repository is what there is to deploy of an app, as a worker has just found it.
+type Repository struct {
+	Ref      string   `json:"ref"`      // that Commits lead to
+	Branches []string `json:"branches"` // by name
+	Tags     []string `json:"tags"`     // the highest version first
+	Commits  []Commit `json:"commits"`  // newest first, with their full ids; of a merge the first parent follows
+}
+
+// Plain returns r within its bounds, in text that is safe to print.
+func (r Repository) Plain() Repository {
+	names := func(all []string) []string {
+		return slices.DeleteFunc(append([]string{}, all[:min(len(all), MaxListedRefs)]...), func(name string) bool {
+			return CheckRef(name) != nil || textWithin(name, MaxRefBytes) != name
+		})
+	}
+	out := Repository{textWithin(r.Ref, MaxRefBytes), names(r.Branches), names(r.Tags), []Commit{}}
+	for _, c := range r.Commits[:min(len(r.Commits), MaxAskedCommits)] {
+		if IsSHA(c.SHA) {
+			c.Author, c.Subject = textWithin(c.Author, MaxCommitBytes), textWithin(c.Subject, MaxCommitBytes)
+			out.Commits = append(out.Commits, c)
+		}
+	}
+	return out
+}
+
+// Find returns the commit with a full id; nil if l is nil or does not list it.
+func (l *CommitLog) Find(sha string) *Commit {
+	if l == nil {
+		return nil
+	}
+	for _, c := range l.Commits {
+		if c.SHA != "" && strings.HasPrefix(sha, c.SHA) {
+			c.SHA = sha
+			return &c
+		}
+	}
+	return nil
+}

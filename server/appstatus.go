@@ -1,0 +1,202 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/control"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/rpc"
+)
+
+// countsFor is how long the regions' counts serve all who ask this server.
+const countsFor = time.Second
+
+// appBoard is what a server remembers between questions about how apps stand.
+type appBoard struct {
+	mu       sync.Mutex // held while the regions are asked, for readinessWithin at most
+	at       time.Time
+	regions  []regionCounts
+	archived map[string]*starling.DeploymentBrief // of the newest releases, by ID: unpacking takes long
+}
+
+type regionCounts struct {
+	name string
+	apps map[string]rpc.AppCount // nil: it did not answer
+}
+
+// AppStatuses implements httpapi.Backend. It asks each region once, however many apps there are.
+func (s *Server) AppStatuses(ctx context.Context, app string) (*starling.AppStatusList, error) {
+	b := &s.appBoard
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if s.cfg.Now().Sub(b.at).Abs() >= countsFor {
+		b.regions = s.countEverywhere(context.WithoutCancel(ctx)) // others wait for it too
+		b.at = s.cfg.Now()
+	}
+	v := s.cfg.FSM.View()
+	apps := v.Apps()
+	b.archived = s.archivedReleases(v, apps, b.archived)
+	if app != "" {
+		a, ok := v.App(app)
+		if !ok {
+			return nil, fmt.Errorf("app %.80q: %w", app, starling.ErrNotFound)
+		}
+		apps = []*starling.App{a}
+	}
+	out := &starling.AppStatusList{Apps: make([]starling.AppStatus, len(apps)), Unheard: []string{}}
+	for _, r := range b.regions {
+		if r.apps == nil {
+			out.Unheard = append(out.Unheard, r.name)
+		}
+	}
+	active := activeByApp(v, app)
+	for i, a := range apps {
+		out.Apps[i] = b.status(v, a, active[a.Name])
+		out.Apps[i].Condition = control.ConditionOf(v, &out.Apps[i], len(out.Unheard) == 0)
+	}
+	return out, nil
+}
+
+// status is all but an app's condition; active are its deployments that have not ended, newest first.
+func (b *appBoard) status(v raftfsm.View, a *starling.App, active []*starling.Deployment) starling.AppStatus {
+	st := starling.AppStatus{Name: a.Name, Home: a.Home, Regions: []starling.AppRegion{}}
+	if rel, ok := v.Release(a.Name); ok {
+		st.Release = b.archived[rel.Deployment]
+		if d, ok := v.Deployment(rel.Deployment); ok {
+			st.Release = briefOf(v, d)
+		}
+	}
+	if len(active) > 0 {
+		st.Next, st.Behind = briefOf(v, firstOf(active)), len(active)-1
+	}
+	if last := v.Deployments(starling.DeploymentFilter{App: a.Name, Limit: 1}); len(last) == 1 && last[0].Phase == starling.PhaseFailed {
+		st.Failed = briefOf(v, last[0])
+	}
+	for _, r := range b.regions {
+		n := r.apps[a.Name]
+		if n.Machines+n.Absent > 0 {
+			st.Regions = append(st.Regions, n.AppRegion)
+		}
+		if !n.AilingSince.IsZero() && (st.AilingSince.IsZero() || n.AilingSince.Before(st.AilingSince)) {
+			st.AilingSince = n.AilingSince
+		}
+		if st.Next != nil && r.name == a.Home {
+			st.Next.Frozen = n.Frozen
+		}
+	}
+	return st
+}
+
+// firstOf returns the deployment that is under way, or whose turn is next, of those of an app, newest first.
+func firstOf(active []*starling.Deployment) *starling.Deployment {
+	first := active[0]
+	for _, d := range active {
+		switch {
+		case d.Phase != starling.PhaseQueued:
+			return d
+		case first.Paused && !d.Paused, first.Paused == d.Paused && d.Priority >= first.Priority:
+			first = d
+		}
+	}
+	return first
+}
+
+func activeByApp(v raftfsm.View, app string) map[string][]*starling.Deployment {
+	out := map[string][]*starling.Deployment{}
+	for f := (starling.DeploymentFilter{App: app, Active: true}); ; {
+		page := v.Deployments(f)
+		for _, d := range page {
+			out[d.App], f.Before = append(out[d.App], d), d.ID
+		}
+		if len(page) < raftfsm.MaxListed {
+			return out
+		}
+	}
+}
+
+func briefOf(v raftfsm.View, d *starling.Deployment) *starling.DeploymentBrief {
+	return &starling.DeploymentBrief{
+		ID: d.ID, Phase: d.Phase, PhaseAt: d.PhaseAt, Paused: d.Paused, Actor: d.Actor,
+		SHA: d.SHA, Ref: d.Ref, Commit: recordedCommit(v, d), Artifact: d.Artifact, RollbackOf: d.RollbackOf, Order: d.Order,
+	}
+}
+
+// archivedReleases describes those of the apps' newest releases whose deployments are no records any more.
+func (s *Server) archivedReleases(v raftfsm.View, apps []*starling.App, known map[string]*starling.DeploymentBrief) map[string]*starling.DeploymentBrief {
+	out := map[string]*starling.DeploymentBrief{}
+	for _, a := range apps {
+		rel, ok := v.Release(a.Name)
+		if !ok {
+			continue
+		}
+		id := rel.Deployment
+		if _, ok := v.Deployment(id); ok {
+			continue
+		}
+		if out[id] = known[id]; out[id] != nil {
+			continue
+		}
+		d, ok := s.deployment(v, id)
+		if !ok {
+			d = &starling.Deployment{ID: id, Phase: starling.PhaseSucceeded, PhaseAt: rel.At, SHA: rel.SHA, Artifact: rel.Artifact}
+		}
+		out[id] = briefOf(v, d)
+	}
+	return out
+}
+
+func (s *Server) countEverywhere(ctx context.Context) []regionCounts {
+	ctx, cancel := context.WithTimeout(ctx, readinessWithin)
+	defer cancel()
+	names := append(s.otherRegions(s.cfg.FSM.View()), s.cfg.Region)
+	slices.Sort(names)
+	out := make([]regionCounts, len(names))
+	var wg sync.WaitGroup
+	for i, name := range names {
+		wg.Go(func() {
+			apps, err := s.countIn(ctx, name)
+			if err != nil {
+				s.cfg.Logger.Debug("cannot query how a region's apps do", "other", name, "err", err)
+				apps = nil
+			}
+			out[i] = regionCounts{name, apps}
+		})
+	}
+	wg.Wait()
+	return out
+}
+
+func (s *Server) countIn(ctx context.Context, region string) (map[string]rpc.AppCount, error) {
+	if t := s.leaderTerm(); t != nil && region == s.cfg.Region {
+		return t.state.AppCounts(s.cfg.FSM.View(), t.now())
+	}
+	return askAnyLeader(ctx, s, region, func(ctx context.Context, leader *rpc.Client) (map[string]rpc.AppCount, error) {
+		return leader.AppCounts(ctx)
+	})
+}
+
+// askAnyLeader is askLeader for this region too, whose leader Raft names.
+func askAnyLeader[T any](ctx context.Context, s *Server, region string, f func(context.Context, *rpc.Client) (T, error)) (out T, err error) {
+	if region != s.cfg.Region {
+		return askLeader(ctx, s, region, f)
+	}
+	leader, ok := s.cfg.Raft.Leader()
+	if !ok {
+		return out, fmt.Errorf("region %s has no leader: %w", region, starling.ErrUnavailable)
+	}
+	return f(ctx, &rpc.Client{HTTP: &http.Client{Transport: s.at(leader.Addr)}})
+}
+
+func (s *Server) serveAppCounts(w http.ResponseWriter, _ *http.Request, c *caller) error {
+	out, err := c.term.state.AppCounts(s.cfg.FSM.View(), c.term.now())
+	if err != nil {
+		return err
+	}
+	return answer(w, out)
+}
