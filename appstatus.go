@@ -25,11 +25,12 @@ type AppStatusList struct {
 
 // AppStatus tells what runs of an app, where, how well, and what comes next.
 type AppStatus struct {
-	Name        string      `json:"name"`
-	Home        string      `json:"home"`
-	Condition   Condition   `json:"condition"`
-	AilingSince time.Time   `json:"ailing_since,omitzero"`
-	Regions     []AppRegion `json:"regions"` // in which it has machines, by name
+	Name        string       `json:"name"`
+	Home        string       `json:"home"`
+	Environment *Environment `json:"environment,omitempty"`
+	Condition   Condition    `json:"condition"`
+	AilingSince time.Time    `json:"ailing_since,omitzero"`
+	Regions     []AppRegion  `json:"regions"` // in which it has machines, by name
 
 	Release *DeploymentBrief `json:"release,omitempty"` // that brought the newest release
 	Next    *DeploymentBrief `json:"next,omitempty"`    // under way, or first in the queue

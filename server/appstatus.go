@@ -65,7 +65,7 @@ func (s *Server) AppStatuses(ctx context.Context, app string) (*starling.AppStat
 
 // status is all but an app's condition; active are its deployments that have not ended, newest first.
 func (b *appBoard) status(v raftfsm.View, a *starling.App, active []*starling.Deployment) starling.AppStatus {
-	st := starling.AppStatus{Name: a.Name, Home: a.Home, Regions: []starling.AppRegion{}}
+	st := starling.AppStatus{Name: a.Name, Home: a.Home, Environment: a.Environment, Regions: []starling.AppRegion{}}
 	if rel, ok := v.Release(a.Name); ok {
 		st.Release = b.archived[rel.Deployment]
 		if d, ok := v.Deployment(rel.Deployment); ok {

@@ -44,11 +44,6 @@ export const digest = (s: string): string => s.replace('sha256:', '').slice(0, 1
 export const percent = (part: number, all: number): number => (all > 0 ? (100 * part) / all : 0)
 export const words = (s: string): string => s.replaceAll('_', ' ')
 
-// what names what a deployment brings: its commit, or how else it came about.
-export function what(d: { sha?: string; rollback_of?: string }): string {
-  return d.sha ? sha(d.sha) : d.rollback_of ? 'rollback' : 'artifact'
-}
-
 // who names an actor: a token or a person by the name alone.
 export function who(actor: string): string {
   return actor.replace(/^(token|person):/, '')

@@ -5,6 +5,7 @@ import { signOut } from './api/signin'
 import { onKey } from './keys'
 import { position, retryAt, standing } from './live'
 import { AppPage } from './pages/app'
+import { AppsPage } from './pages/apps'
 import { ClusterPage } from './pages/cluster'
 import { DeploymentPage } from './pages/deployment'
 import { Overview } from './pages/overview'
@@ -52,6 +53,7 @@ function Page() {
   const [, kind, name] = p.split('/')
   if (kind === 'deployments' && name) return <DeploymentPage id={decodeURIComponent(name)} key={name} />
   if (kind === 'apps' && name) return <AppPage name={decodeURIComponent(name)} key={name} />
+  if (kind === 'apps') return <AppsPage />
   if (kind === 'cluster') return <ClusterPage />
   if (!kind) return <Overview />
   return <p class="empty">There is no page {p}. <Link to="/">Go to the overview</Link>.</p>
@@ -71,6 +73,7 @@ export function Shell() {
         <Link to="/" class="brand"><Logo /><span>Starling</span></Link>
         <nav aria-label="Pages">
           <Link to="/" current={p === '/'}>Overview{active.value.length > 0 && <span class="pill num">{active.value.length}</span>}</Link>
+          <Link to="/apps" current={p === '/apps'}>Apps</Link>
           <Link to="/cluster" current={p === '/cluster'}>Cluster{here && <span class="pill">{here}</span>}</Link>
         </nav>
         <div class="top-right">

@@ -1,4 +1,5 @@
 // What the API would say of a fleet of 100,000 machines: for the looks of the page at that size. Nothing here is measured.
+import { createHash } from 'node:crypto'
 
 const regions = [['us-west', 12_400], ['us-central', 9_800], ['us-east', 16_200], ['sa-east', 6_100], ['eu-west', 14_900], ['eu-central', 12_300], ['me-central', 4_200], ['ap-south', 9_100], ['ap-southeast', 7_400], ['ap-northeast', 7_600]]
 const machines = regions.reduce((n, [, m]) => n + m, 0)
@@ -26,6 +27,15 @@ function spread(n, m) {
 
 const strategy = { gate: 'all_regions', waves: ['1%', '10%', '100%'], bake: '2m0s', max_failed: '0.5%', auto_revert: true, approval: false }
 
+const subjects = ['Retry a declined card once', 'Cache prices for a minute', 'Drop the old session cookie', 'Round taxes per line, not per order', 'Time out slow upstreams after 2 s', 'Upgrade to Go 1.26', 'Log the region of each request']
+const authors = ['Ada Okafor', 'Björn Lind', 'Chen Wei', 'Dana Levi', 'Emre Kaya']
+
+/** commit makes up the commit of a deployment. */
+function commit(id) {
+  const n = parseInt(id.slice(2), 16)
+  return { sha: createHash('sha1').update(id).digest('hex'), subject: subjects[n % subjects.length], author: authors[n % authors.length] }
+}
+
 function deployment(id, app, phase, now, ageMS, over = {}) {
   const staged = { queued: 0, building: 0, replicating: 0, staging: 0.62, awaiting_approval: 1, rolling_out: 0.998, succeeded: 1, failed: 0.98, cancelled: 0.2 }[phase]
   const healthy = { rolling_out: 0.1, succeeded: 0.9997, failed: 0 }[phase] ?? 0
@@ -40,7 +50,7 @@ function deployment(id, app, phase, now, ageMS, over = {}) {
   const before = fields.reduce((n, f) => n + took[f], 0)
   const size = 3.4 * gigabyte
   return {
-    id, app, home: 'us-east', sha: id.slice(2).padEnd(8, '0').replace(/[^0-9a-f]/g, 'c') + '0'.repeat(32), artifact: 'sha256:' + '9f'.repeat(32), priority: 0, actor: 'token:ci',
+    id, app, home: 'us-east', sha: commit(id).sha, commits: { commits: [id, `${id}1`, `${id}2`].map(commit) }, artifact: 'sha256:' + '9f'.repeat(32), priority: 0, actor: 'token:ci',
     spec: { name: app, home: 'us-east', revision: 7, source: {}, deploy: { targets: 'role == web', deadline: '30m0s', keep: 3, strategy } }, generation: { epoch: 1, sequence: 41 },
     phase, reason: '', created_at: iso(created), deadline: iso(created + 1_800_000), phase_at: iso(Math.min(now, created + before)), ...(ended ? { ended_at: iso(created + 845_000) } : {}),
     attempt: 1, worker: 'us-east-worker-17/1', cache_hit: false, sandboxed: true, wave: phase === 'rolling_out' ? 1 : 0, wave_at: iso(now - 74_000), paused: false,
@@ -59,8 +69,10 @@ function deployment(id, app, phase, now, ageMS, over = {}) {
 export function fleet(now) {
   const draw = random(20261124)
   const apps = ['checkout', 'search', 'ledger', 'gateway', 'profile', 'media-proxy', 'pricing', 'mailer', 'fraud', 'catalog']
+  const approved = deployment('d-77a01b', 'gateway', 'rolling_out', now, 1_685_000, { phase_at: iso(now - 130_000), deadline: iso(now + 1_915_000) })
+  approved.timings.approval_ms = 17 * 60_000
   const flying = [
-    deployment('d-5f3c2a', 'checkout', 'staging', now, 452_000), deployment('d-77a01b', 'gateway', 'rolling_out', now, 830_000), deployment('d-0be4d9', 'media-proxy', 'replicating', now, 371_000),
+    deployment('d-5f3c2a', 'checkout', 'staging', now, 452_000), approved, deployment('d-0be4d9', 'media-proxy', 'replicating', now, 371_000),
     deployment('d-9c1e55', 'pricing', 'building', now, 143_000, { artifact: '' }), deployment('d-a2d8f0', 'search', 'awaiting_approval', now, 1_130_000), deployment('d-e60c3d', 'mailer', 'queued', now, 9_000, { artifact: '' }),
   ]
   const ended = Array.from({ length: 994 }, (_, i) => deployment(`d-${(0xabc000 + i).toString(16)}`, apps[Math.floor(draw() * apps.length)], draw() < 0.955 ? 'succeeded' : draw() < 0.7 ? 'failed' : 'cancelled', now, 900_000 + i * 86_000 * draw() * 2))
@@ -81,7 +93,16 @@ export function fleet(now) {
     const answer = told.map((r) => `${r.staged} of ${r.target} machines staged in ${r.name}.${slow[r.name] ?? ''}`)
     return { phase_ms: 98_000, waits_for: [], answer, regions: told }
   }
+  const status = (name, i) => {
+    const next = flying.find((d) => d.app === name)
+    const ailing = name === 'fraud' ? 37 : 0
+    return {
+      name, condition: ailing ? 'ailing' : next?.phase === 'rolling_out' ? 'updating' : 'healthy', ...(ailing && { ailing_since: iso(now - 260_000) }), next, release: ended[i * 9 % ended.length],
+      regions: regions.slice(0, next ? 10 : 1 + (i % 3)).map(([region, n], r) => ({ name: region, machines: n, healthy: r ? n : n - ailing, ailing: r ? 0 : ailing })),
+    }
+  }
   const answers = {
+    '/v1/status/apps': { apps: ['', '-cron', '-worker'].flatMap((part) => apps.map((a) => a + part)).sort().map(status), unheard: [] },
     '/v1/acl/self': { name: 'ada', role: 'approver', tokens: true, region: 'us-east', version: 'v1' },
     '/v1/acl/allowed': ['approve', 'pause', 'resume', 'promote', 'abort', 'cancel'].map((name) => `${name}-deployment`),
     '/v1/regions': regions.map(([name, n], i) => ({ name, local: name === 'us-east', leader: `${name}-server-${1 + (i % 3)}`, servers: Array.from({ length: i % 4 === 2 ? 5 : 3 }, (_, k) => `10.${i}.0.${k + 2}:7471`), servers_alive: i === 6 ? 4 : i % 4 === 2 ? 5 : 3, caches: 4 + (i % 3) * 2, workers: i === 2 ? 24 : 3, machines: n, seen: true })),

@@ -138,7 +138,7 @@ test('buttons are those of the role that signs in', { timeout: 120_000 }, async 
     await live(page)
     await page.locator('#filter').fill(d.id)
     await page.locator(`[id="row-${d.id}"] a`).click()
-    await page.locator(`.deployment[data-deployment="${d.id}"] .matrix`).waitFor({ state: 'attached' })
+    await page.locator(`.deployment[data-deployment="${d.id}"] .next`).waitFor({ state: 'attached' })
     await page.locator('.actions[aria-busy=false]').waitFor({ state: 'attached' })
     const shown = await page.locator('.actions [data-action]').evaluateAll((all) => all.map((b) => b.dataset.action))
     assert.deepEqual(shown.sort(), [...names].sort(), role)
@@ -176,9 +176,44 @@ test('a hundred thousand machines in ten regions fit on the page', { timeout: 18
     assert.ok(await page.locator('.heat-cell').count() > 80)
     assert.deepEqual(await problems(page), [], `deployment, ${scheme}`)
     await shoot(page, `fleet-deployment-${scheme}`)
+    await page.goto(`${addr}/ui/deployments/d-77a01b`)
+    await page.locator('[data-step=awaiting_approval]').filter({ hasText: '17:00' }).waitFor()
+    assert.match(await page.locator('[data-step=rolling_out] b').innerText(), /^[2-5]:\d\d$/, 'the wait for the approval is no part of the roll-out')
+    assert.match(await page.locator('main').textContent(), /3 machines failed: wave 2 of 3.*What is failing.*What comes next/)
+    await page.goto(`${addr}/ui/apps`)
+    await page.locator('[aria-rowindex="1"] [data-condition=ailing]').waitFor()
+    assert.deepEqual(await problems(page), [], `apps, ${scheme}`)
+    await shoot(page, `fleet-apps-${scheme}`)
     stayedHome(seen, addr)
     await context.close()
   }
+})
+
+test('a thousand apps come in one answer', { timeout: 180_000 }, async (t) => {
+  const auth = { Authorization: `Bearer ${tokens.operator}` }
+  let next = 20
+  await Promise.all(Array.from({ length: 16 }, async () => {
+    for (let i = next++; i < 1000; i = next++) await api(addr, 'PUT', `/v1/apps/app-${i}`, { name: `app-${i}`, deploy: {} }, auth)
+  }))
+  const { context, page, seen } = await open(browser)
+  await page.addInitScript((secret) => sessionStorage.setItem('starling.token', secret), tokens.viewer)
+  const began = Date.now()
+  await page.goto(`${addr}/ui/apps`)
+  await page.locator('.grid[aria-rowcount="1000"]').focus()
+  t.diagnostic(`shown after ${Date.now() - began} ms`)
+  await page.keyboard.press('End')
+  await page.locator('[id="row-app-999"][aria-selected=true]').waitFor()
+  assert.ok(await page.locator('.grid-row').count() < maxRows)
+  await page.getByRole('button', { name: 'deploying 20' }).click()
+  await page.locator('#filter').fill('app-7')
+  await page.locator('.grid[aria-rowcount="1"]').filter({ hasText: '49 more queued' }).waitFor()
+  assert.deepEqual(seen.requests.filter((url) => /app-\d|\/deployments\//.test(url)), [], 'requests about single apps')
+  await page.getByRole('link', { name: 'app-7' }).click()
+  await page.locator('.history').waitFor()
+  assert.equal(await page.locator('[data-action=deploy]').count(), 0, 'for a viewer')
+  await assert.rejects(api(addr, 'GET', '/v1/apps/app-7/repository', undefined, auth), /409.*no live worker/)
+  stayedHome(seen, addr)
+  await context.close()
 })
 
 // The last one: it leaves the server with a low limit.

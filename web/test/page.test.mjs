@@ -43,6 +43,8 @@ async function watch(at, n) {
   return all
 }
 
+const panels = (page) => page.locator('main .panel-head h2').allTextContents()
+const appRow = (page, app) => page.locator(`.apps [id="row-${app}"]`)
 const phase = (page, want) => page.locator(`.deployment[data-phase=${want}]`).waitFor()
 
 test('the page is small, strict, and there within a second', { timeout: 120_000 }, async (t) => {
@@ -86,6 +88,8 @@ test('a submission is seen live, from the queue to its success', { timeout: 180_
   const text = await page.locator('.deployment').innerText()
   assert.match(text, /8\s*\/\s*8/)
   assert.match(text, /placed/)
+  assert.match(text, /checkout: v1\s+\w{8} by Ada[^]*It went well/, 'a first release has its subject too')
+  assert.deepEqual((await panels(page)).filter((p) => /fail|next/i.test(p)), [])
   assert.equal(await page.locator('.matrix tbody tr').count(), 2)
   await until('the whole timeline', async () => /roll-out began[^]*ended/.test(await page.locator('.timeline').innerText()))
   await page.locator('.curve canvas').waitFor()
@@ -114,8 +118,13 @@ test('an app that falls ill after its success is seen on every page that tells o
   await page.locator('.deployment .ailing').waitFor()
   await page.getByRole('link', { name: 'checkout', exact: true }).first().click()
   await page.locator('.app-page .ailing').waitFor()
+  const apps = await context.newPage()
+  await apps.goto(`${addr}/ui/apps`)
+  await appRow(apps, 'checkout').filter({ hasText: /not well for \d+ \w+.*0 of 8 healthy/ }).waitFor()
   rmSync(repo.sick('v1'))
   await page.locator('.ailing').waitFor({ state: 'detached' })
+  await appRow(apps, 'checkout').filter({ hasText: /healthy8 of 8 healthyr1, r2v1\w{8} Ada\d+ \w+ agoby anonymous$/ }).waitFor()
+  await appRow(apps, 'search').locator('[data-condition=undeployed]').waitFor()
   stayedHome(seen, addr)
   await context.close()
 })
@@ -129,12 +138,15 @@ test('a release whose health check fails is seen to fail and to be reverted', { 
   await page.locator('.ending').filter({ hasText: 'Machines went back to' }).waitFor()
   await page.locator('.samples li').filter({ hasText: /machine-\d[^]*this release is broken/ }).first().waitFor()
   assert.match(await page.locator('.ending').innerText(), /more than the 0% allowed/)
+  assert.match(await page.locator('.verdict').innerText(), /^It failed while rolling out: machines were sent back/)
+  assert.equal((await panels(page))[0], 'What failed')
+  await page.locator('.went-back').filter({ hasText: /v1.*Ada/ }).waitFor()
   await shoot(page, 'failed-dark')
   await page.getByRole('link', { name: 'checkout' }).first().click()
   await page.locator('.app-page tr.present').filter({ hasText: 'runs now' }).waitFor()
   await page.locator('.app-page tr.present .held').filter({ hasText: '100 %' }).waitFor()
   const entry = page.locator('.history tbody tr', { has: page.locator(`a[href$="/deployments/${d.id}"]`) })
-  await entry.locator('.news li', { hasText: 'v2 broken' }).filter({ hasText: 'Ada' }).waitFor()
+  await entry.locator('.commit', { hasText: 'v2 broken' }).filter({ hasText: 'Ada' }).waitFor()
   const change = entry.locator('.news li', { hasText: 'deploy.strategy.waves' })
   assert.deepEqual([await change.locator('del').innerText(), await change.locator('ins').innerText()], ['["25%","100%"]', '["50%","100%"]'], 'what the spec was and is')
   stayedHome(seen, addr)
@@ -170,6 +182,7 @@ test('an approval is given by keyboard, after a question that Escape takes back;
   await page.locator('.waits').filter({ hasText: 'somebody with a token of role approver or operator' }).waitFor()
   assert.equal(await page.locator('.waits code').innerText(), `starling approve ${d.id}`)
   await page.locator('.heat-cell').first().waitFor()
+  const waitsSince = (await api(addr, 'GET', `/v1/deployments/${d.id}`)).phase_at
   const approve = page.locator('[data-action=approve]')
   await approve.focus()
   await page.keyboard.press('Enter')
@@ -185,6 +198,9 @@ test('an approval is given by keyboard, after a question that Escape takes back;
   await page.keyboard.press('Enter')
   await phase(page, 'rolling_out')
   await page.locator('.waits').filter({ hasText: 'it bakes for 5m' }).waitFor()
+  const rolling = await api(addr, 'GET', `/v1/deployments/${d.id}`)
+  assert.ok(Math.abs(rolling.timings.approval_ms - (Date.parse(rolling.phase_at) - Date.parse(waitsSince))) <= 10, 'the wait is a phase of its own')
+  assert.equal(await page.locator('.then').innerText(), 'Then 100% of the machines switch.')
   await page.locator('[data-action=promote]').click()
   await page.getByRole('dialog').getByRole('button', { name: 'Promote' }).click()
   await phase(page, 'succeeded')
@@ -225,12 +241,59 @@ test('a change is on the screen a moment after it was made, with 500 watchers mo
   await context.close()
 })
 
+test('a commit is chosen, planned and deployed through another region, and has its subject even if its build fails', { timeout: 180_000 }, async () => {
+  const far = world.servers.find((s) => s.region === 'r2').http
+  const subject = 'Escape <img src=x> & "quotes" in Größen'
+  repo.git('checkout', '--quiet', '-b', 'fix/cart')
+  const good = repo.commit(subject)
+  writeFileSync(path.join(repo.dir, 'build.sh'), '#!/bin/sh\necho "cart.c:7: no such function"\nexit 1\n')
+  repo.commit('Begin to rewrite the cart')
+  const { context, page, seen } = await open(browser)
+  await page.goto(`${far}/ui/apps`)
+  await appRow(page, 'checkout').filter({ hasText: /failed.*v2 broken/ }).getByRole('link', { name: 'checkout' }).click()
+  await page.getByRole('button', { name: 'Deploy…' }).click()
+  const dialog = page.getByRole('dialog')
+  const deploy = dialog.getByRole('button', { name: 'Deploy', exact: true })
+  await dialog.getByRole('radio', { name: /^v1 .*runs now/ }).waitFor()
+  await dialog.getByLabel('Branch or tag').selectOption({ label: 'by name or hash…' })
+  await dialog.getByRole('textbox').fill('fix/kart')
+  await dialog.getByRole('alert').filter({ hasText: 'no branch or tag named fix/kart' }).waitFor()
+  assert.ok(await deploy.isDisabled(), 'nothing is deployed without a plan')
+  await dialog.getByLabel('Branch or tag').selectOption({ label: 'fix/cart' })
+  await dialog.getByRole('radio', { name: subject }).check()
+  await dialog.locator('.plan').filter({ hasText: /Replacesv1.*CommitsEscape.*4 in r1, 4 in r2.*50% → 100%/ }).waitFor()
+  assert.deepEqual(await problems(page), [])
+  await shoot(page, 'deploy-light')
+  await api(addr, 'PUT', '/v1/apps/checkout', repo.app('checkout', { waves: ['100%'] }))
+  await deploy.click()
+  await dialog.getByRole('alert').filter({ hasText: 'The plan has changed' }).waitFor()
+  await dialog.locator('.plan').filter({ hasText: 'Waves100%' }).waitFor()
+  await deploy.click()
+  await page.locator('h1').filter({ hasText: subject }).waitFor()
+  assert.equal(await page.locator('main img').count(), 0)
+  await phase(page, 'succeeded')
+  assert.equal((await api(addr, 'GET', '/v1/apps/checkout/releases'))[0].sha, good)
+  await until('the log, once', async () => (await page.getByRole('log').innerText()).split('built Escape').length === 2)
+
+  const bad = await submit('search', 'Go on with the cart')
+  repo.git('checkout', '--quiet', 'main')
+  await page.goto(`${far}/ui/deployments/${bad.id}`)
+  await page.locator('.verdict').filter({ hasText: 'It failed while building: no machine was switched' }).waitFor()
+  await page.locator('h1').filter({ hasText: 'Go on with the cart' }).waitFor()
+  assert.deepEqual((await panels(page)).filter((p) => p !== 'Events'), ['What failed', 'Log', 'Details'])
+  await shoot(page, 'build-failed-light')
+  await page.getByRole('navigation').getByRole('link', { name: 'Apps' }).click()
+  await appRow(page, 'checkout').filter({ hasText: subject }).locator('[data-condition=healthy]').waitFor()
+  stayedHome(seen, far)
+  await context.close()
+})
+
 test('every page can be used without mouse, without eyes, and on a phone', { timeout: 180_000 }, async () => {
   const ds = await api(addr, 'GET', '/v1/deployments')
   const waiting = await submit('ledger', 'v5')
   await until('it waits for approval', async () => (await api(addr, 'GET', `/v1/deployments/${waiting.id}`)).phase === 'awaiting_approval')
-  const pages = { overview: '/', deployment: `/deployments/${waiting.id}`, failure: `/deployments/${ds.find((d) => d.phase === 'failed').id}`, app: '/apps/checkout', cluster: '/cluster' }
-  const ready = { overview: '.grid-row', deployment: '.matrix', failure: '.samples li', app: '.history', cluster: '[data-cache] .meter' }
+  const pages = { overview: '/', apps: '/apps', deployment: `/deployments/${waiting.id}`, failure: `/deployments/${ds.find((d) => d.phase === 'failed' && d.machines.failed > 0).id}`, app: '/apps/checkout', cluster: '/cluster' }
+  const ready = { overview: '.grid-row', apps: '.a-next [data-phase=awaiting_approval]', deployment: '.matrix', failure: '.samples li', app: '.history', cluster: '[data-cache] .meter' }
   for (const [kind, options] of Object.entries({ light: {}, dark: { colorScheme: 'dark' }, phone: { viewport: { width: 360, height: 740 }, colorScheme: 'dark', hasTouch: true, isMobile: true } })) {
     const { context, page, seen } = await open(browser, options)
     for (const [name, url] of Object.entries(pages)) {
@@ -339,6 +402,8 @@ test('a secret is set and never shown; an app is heard, restarted and stopped', 
     await phase(page, 'succeeded')
     await page.getByRole('link', { name: 'search', exact: true }).first().click()
     await page.getByRole('button', { name: `${next}…`, exact: true }).waitFor()
+    await page.locator(`[data-condition=${order === 'Stop' ? 'stopped' : 'healthy'}]`).waitFor()
+    await page.locator('.running').filter({ hasText: /v9.*Ada/ }).waitFor()
   }
   stayedHome(seen, addr)
   await context.close()
@@ -356,7 +421,7 @@ test('where events are lost the page says so, and reads everything anew', { time
     streams++
     const told = route.request().headers()['last-event-id']
     if (streams === 1) return route.fulfill({ contentType: 'text/event-stream', body: `id: ${told}\n\n` }) // and it breaks
-    await page.locator('.page').filter({ hasText: 'Nothing is under way' }).waitFor()
+    await page.locator('.page').filter({ hasText: 'Nothing was deployed yet' }).waitFor()
     assert.equal(lists.length, 1)
     return route.continue({ headers: { ...route.request().headers(), 'last-event-id': streams === 2 ? '7.0@r2' : told } }) // as if it had been at a server of another region
   })

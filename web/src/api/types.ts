@@ -37,7 +37,7 @@ export interface Counts {
 
 export interface Placing { name: string; placed: boolean; chunks_done: number; chunks_total: number }
 export interface Moment { at_ms: number; region: string; event: string }
-export interface Timings { queued_ms: number; build_ms: number; replicate_ms: number; stage_ms: number; rollout_ms: number; total_ms: number }
+export interface Timings { queued_ms: number; build_ms: number; replicate_ms: number; stage_ms: number; approval_ms?: number; rollout_ms: number; total_ms: number }
 export interface RegionTimes {
   region: string; upload_ms?: number; first_byte_ms?: number; placed_ms?: number
   fetch_ms?: number; staged_ms?: number; all_staged_ms?: number
@@ -57,12 +57,19 @@ export interface AppSpec {
   deploy: { targets: string; run?: string[]; deadline: string; keep: number; strategy: Strategy }
 }
 
-export interface Deployment {
+export interface Commit { sha: string; author: string; subject: string; at: string }
+export interface CommitLog { commits?: Commit[]; omitted?: number; removed?: number }
+export interface FieldChange { field: string; old?: string; new?: string }
+
+/** What a deployment brings. */
+export interface Brought { id: string; sha?: string; ref?: string; artifact?: string; rollback_of?: string; order?: string; commit?: Commit; commits?: CommitLog }
+
+export interface Deployment extends Brought {
   id: string; app: string; home: string; sha: string; artifact: string; rollback_of?: string
   priority: number; actor: string; spec: AppSpec; generation: Generation
   phase: Phase; reason: string; created_at: string; deadline: string; ended_at?: string; phase_at: string
   attempt: number; worker?: string; cache_hit: boolean; sandboxed: boolean; reverted_to?: string
-  fence?: { index: number; lease?: number }
+  fence?: { index: number; lease?: number; goal?: Generation }; hooks?: { state: string }[]
   wave: number; wave_at?: string; paused: boolean; superseded_by?: string
   hold?: { index: number; by?: string; at: string }; ignore_freeze?: { by: string; at: string }
   approval?: Approval; approvals?: Approval[]

@@ -1,14 +1,17 @@
+import type { VNode } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { useAllowed } from '../allowed'
-import { terminal, type Approval, type AppSpec, type Release } from '../api/types'
-import { ago, count, day, digest, percent, release, sha, span, what, who } from '../format'
+import { terminal, type Approval, type AppSpec, type Brought, type FieldChange, type Phase, type Release } from '../api/types'
+import { ago, count, day, digest, percent, release, span, who } from '../format'
 import { RollBack } from '../parts/actions'
 import { Ailing } from '../parts/ailing'
 import { Life } from '../parts/life'
 import { Secrets } from '../parts/secrets'
 import { Serving } from '../parts/serving'
-import { BudgetBar } from '../parts/budget'
-import { MachineBar } from '../parts/machines'
+import { CommitOf, News } from '../parts/commit'
+import { Condition, machinesText, statusEveryMS, Unheard, type AppStatus, type AppStatusList } from '../parts/condition'
+import { Deploy } from '../parts/deploy'
+import { Flight } from '../parts/flight'
 import { Output } from '../parts/output'
 import { Empty, Panel } from '../parts/panel'
 import { PhaseBadge } from '../parts/phase'
@@ -17,6 +20,7 @@ import { ailments, list, now, touched } from '../store'
 import { useRead } from '../use'
 
 const readinessMS = 5000
+const maxFlights = 5
 
 interface Goal { generation: { epoch: number; sequence: number }; artifact: string; deployment: string; stage: string; deploy: { targets?: string } }
 
@@ -47,21 +51,19 @@ function Releases({ app, goal }: { app: string; goal: Goal | null }) {
   const allowed = useAllowed('app', app)
   const n = touched.value.app === app ? touched.value.n : 0
   const { value } = useRead<ReadyRelease[]>(`/v1/apps/${app}/releases?readiness=true`, readinessMS, n)
-  if (!value) return <Empty>Loading…</Empty>
-  if (value.length === 0) return <Empty>No release has run everywhere yet.</Empty>
+  if (!value?.length) return null
   const present = value.find((r) => r.readiness?.current) ?? value.find((r) => r.artifact === goal?.artifact) // after a revert the goal is newer than the release that it went back to
   return (
-    <div class="scroll">
-      <table class="plain">
-        <thead><tr><th scope="col">Release</th><th scope="col">Commit</th><th scope="col">Artifact</th><th scope="col">Held by machines</th><th scope="col">Since</th><th scope="col"><span class="hidden">Roll back</span></th></tr></thead>
+    <Panel title="Releases">
+      <table class="plain cards">
+        <thead><tr><th scope="col">Release</th><th scope="col">Commit</th><th scope="col">Held by machines</th><th scope="col">Since</th><th scope="col"><span class="hidden">Roll back</span></th></tr></thead>
         <tbody>
           {value.map((r) => {
             const here = r === present
             return (
               <tr key={`${r.generation.epoch}.${r.generation.sequence}`} class={here ? 'present' : ''}>
-                <td class="num"><Link to={`/deployments/${r.deployment}`}>{r.generation.epoch}.{release(r.generation)}</Link>{here && <span class="pill good">runs now</span>}</td>
-                <td class="mono">{r.sha ? sha(r.sha) : '–'}</td>
-                <td class="mono dim">{digest(r.artifact)}</td>
+                <td class="num" title={`artifact ${digest(r.artifact)}`}><Link to={`/deployments/${r.deployment}`}>{r.generation.epoch}.{release(r.generation)}</Link>{here && <span class="pill good">runs now</span>}</td>
+                <td class="what"><CommitOf d={{ ...r, id: r.deployment }} stacked /></td>
                 <td class="held"><Held r={r.readiness} /></td>
                 <td class="num dim" title={day(r.at)}>{ago(r.at, now.value)}</td>
                 <td>{!here && allowed?.includes('rollback-app') && <button type="button" class="button quiet" aria-label={`Roll back to release ${release(r.generation)}`} onClick={() => setBack(r)}>Roll back…</button>}</td>
@@ -72,59 +74,56 @@ function Releases({ app, goal }: { app: string; goal: Goal | null }) {
       </table>
       {back && (
         <RollBack app={app} to={back.generation.sequence} close={() => setBack(null)}>
+          <CommitOf d={{ ...back, id: back.deployment }} />
           {back.readiness?.machines ? <p>{count(back.readiness.held ?? 0)} of {count(back.readiness.machines)} machines hold it{back.readiness.rollback_ms ? `; it would take about ${span(back.readiness.rollback_ms)}` : ''}.</p> : null}
         </RollBack>
       )}
-    </div>
+    </Panel>
   )
 }
 
 /** What a deployment changed, and from where it was submitted; newer servers tell. */
-interface Entry {
-  id: string; from?: { addr?: string; agent?: string }; approval?: Approval; approved_by?: string[]
-  changes?: { field: string; old?: string; new?: string }[]; commits?: { commits?: { sha: string; author: string; subject: string }[]; omitted?: number }
+interface Entry extends Brought {
+  phase: Phase; actor: string; created_at: string; ended_at?: string
+  from?: { addr?: string; agent?: string }; approval?: Approval; approved_by?: string[]; changes?: FieldChange[]
 }
 
 const maxNews = 3 // commits and changes of one deployment that are shown
-
-function News({ e }: { e: Entry | undefined }) {
-  const commits = e?.commits?.commits ?? []
-  const changes = e?.changes ?? []
-  if (!e || commits.length + changes.length === 0) return null
-  const more = commits.length + (e.commits?.omitted ?? 0) - maxNews
-  return (
-    <ul class="news">
-      {commits.slice(0, maxNews).map((c) => <li key={c.sha}><span class="mono dim">{sha(c.sha)}</span> {c.subject} <span class="dim">{c.author}</span></li>)}
-      {more > 0 && <li class="dim">and {more} commits more</li>}
-      {changes.slice(0, maxNews).map((c) => <li key={c.field} class="mono">{c.field}: <del>{c.old || '–'}</del> <ins>{c.new || '–'}</ins></li>)}
-    </ul>
-  )
-}
+const maxHistory = 50
 
 function History({ app }: { app: string }) {
   const n = touched.value.app === app ? touched.value.n : 0
-  const told = useRead<Entry[]>(`/v1/apps/${app}/history`, 0, n)
-  const entries = new Map((told.value ?? []).map((e) => [e.id, e]))
-  const mine = list.value.filter((d) => d.app === app)
-  if (mine.length === 0) return <Empty>It was not deployed yet: <code>starling deploy {app} --sha …</code></Empty>
+  const { value, problem } = useRead<Entry[]>(`/v1/apps/${app}/history?limit=${maxHistory}`, 0, n)
+  if (!value) return <Empty>{problem?.message ?? 'Loading…'}</Empty>
+  if (value.length === 0) return <Empty>It was not deployed yet: <code>starling deploy {app}</code></Empty>
   return (
-    <div class="scroll">
-      <table class="plain history">
-        <thead><tr><th scope="col">Phase</th><th scope="col">Commit</th><th scope="col">Machines</th><th scope="col">Time</th><th scope="col">By</th><th scope="col">When</th></tr></thead>
-        <tbody>
-          {mine.slice(0, 50).map((d) => (
-            <tr key={d.id}>
-              <td><PhaseBadge phase={d.phase} paused={d.paused} /></td>
-              <td class="mono"><Link to={`/deployments/${d.id}`}>{what(d)}</Link><News e={entries.get(d.id)} /></td>
-              <td class="held"><MachineBar c={d.machines} /></td>
-              <td class="history-budget">{terminal(d.phase) ? <span class="num">{span(d.timings.total_ms)}</span> : <BudgetBar d={d} now={now.value} />}</td>
-              <td class="dim" title={[entries.get(d.id)?.from?.addr, entries.get(d.id)?.from?.agent].filter(Boolean).join(', ')}>{who(d.actor)}{entries.get(d.id)?.approval && <div class="small">{approvedBy(entries.get(d.id)!)}</div>}</td>
-              <td class="num dim" title={day(d.created_at)}>{ago(d.created_at, now.value)}</td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
-    </div>
+    <table class="plain cards history">
+      <thead><tr><th scope="col">Phase</th><th scope="col">Commit</th><th scope="col">Took</th><th scope="col">By</th><th scope="col">When</th></tr></thead>
+      <tbody>
+        {value.map((e) => (
+          <tr key={e.id}>
+            <td><PhaseBadge phase={e.phase} /></td>
+            <td class="what"><CommitOf d={e} link stacked /><News log={{ ...e.commits, commits: e.commits?.commits?.filter((c) => !e.sha?.startsWith(c.sha)) ?? [] }} changes={e.changes} most={maxNews} /></td>
+            <td class="num">{e.ended_at && span(Date.parse(e.ended_at) - Date.parse(e.created_at))}</td>
+            <td class="dim actor" title={[e.from?.addr, e.from?.agent].filter(Boolean).join(', ')}>{who(e.actor)}{e.approval && <div class="small">{approvedBy(e)}</div>}</td>
+            <td class="num dim" title={day(e.created_at)}>{ago(e.created_at, now.value)}</td>
+          </tr>
+        ))}
+      </tbody>
+    </table>
+  )
+}
+
+function Running({ a }: { a: AppStatus }): VNode | null {
+  if (!a.release) return null
+  return (
+    <section class="panel padded" aria-label="What runs">
+      <dl class="running">
+        <div><dt>{a.condition === 'stopped' ? 'Ran' : 'Runs'}</dt><dd><CommitOf d={a.release} link stacked /></dd></div>
+        <div><dt>Since</dt><dd title={day(a.release.phase_at)}>{ago(a.release.phase_at, now.value)}{a.release.actor && <div class="sub">by {who(a.release.actor)}</div>}</dd></div>
+        {a.regions.length > 0 && <div><dt>Machines</dt><dd><ul>{a.regions.map((r) => <li key={r.name} class={r.ailing ? 'bad' : ''}><b>{r.name}</b> <span class="num">{machinesText([r])}</span></li>)}</ul></dd></div>}
+      </dl>
+    </section>
   )
 }
 
@@ -148,39 +147,38 @@ export function AppPage({ name }: { name: string }) {
   const n = touched.value.app === name ? touched.value.n : 0
   const app = useRead<AppSpec>(`/v1/apps/${name}`, 0, n)
   const goal = useRead<Goal>(`/v1/apps/${name}/goal`, 0, n)
+  const status = useRead<AppStatusList>(`/v1/status/apps?app=${name}`, statusEveryMS, n).value
   useEffect(() => { document.title = `${name} – Starling` }, [name])
   if (!app.value) return app.problem ? <p class="problem page" role="alert"><b>{app.problem.message}</b><span>{app.problem.hint}</span></p> : <Empty>Loading…</Empty>
-  const flying = list.value.find((d) => d.app === name && !terminal(d.phase))
+  const flying = list.value.filter((d) => d.app === name && !terminal(d.phase)).reverse().slice(0, maxFlights)
+  const standing = status?.apps[0]
   return (
     <div class="page app-page" data-app={name}>
       <header class="title">
         <div>
-          <p class="crumbs"><Link to="/">Overview</Link> / app</p>
+          <p class="crumbs"><Link to="/apps">Apps</Link> /</p>
           <h1>{name}</h1>
+        </div>
+        {standing && <Condition a={standing} large />}
+        <div class="actions">
+          <Deploy app={app.value} running={standing?.release?.sha} />
           {goal.value && <Life app={name} stopped={!goal.value.artifact || goal.value.deploy.targets === stoppedTargets} />}
         </div>
-        <dl class="facts title-facts">
-          <div><dt>Home</dt><dd>{app.value.home}</dd></div>
-          <div><dt>Targets</dt><dd class="mono">{app.value.deploy.targets || 'every machine'}</dd></div>
-          <div><dt>Revision</dt><dd class="num">{app.value.revision}</dd></div>
-        </dl>
       </header>
+      <Unheard regions={status?.unheard ?? []} />
+      {standing && <Running a={standing} />}
       <Ailing of={ailments.value.filter((a) => a.app === name)} />
-      {flying && (
-        <section class="panel padded" aria-label="Under way">
-          <div class="flight flight-one"><div class="flight-what"><Link to={`/deployments/${flying.id}`} class="flight-app">{flying.sha ? sha(flying.sha) : 'rollback'}</Link><span /><PhaseBadge phase={flying.phase} paused={flying.paused} /></div><BudgetBar d={flying} now={now.value} /><MachineBar c={flying.machines} /></div>
-        </section>
-      )}
+      {flying.length > 0 && <Panel title="Under way"><ul class="flights">{flying.map((d) => <Flight key={d.id} d={d} />)}</ul></Panel>}
       <div class="two">
         <div class="stack">
-          <Panel title="Releases"><Releases app={name} goal={goal.value} /></Panel>
-          <Output app={name} />
+          <Releases app={name} goal={goal.value} />
           <Panel title="History"><History app={name} /></Panel>
+          {goal.value?.artifact && <Output app={name} />}
         </div>
         <div class="stack">
           <Serving app={name} />
           <Secrets app={name} />
-          <Panel title="Spec"><Spec app={app.value} /></Panel>
+          <Panel title="Spec" aside={<span class="dim num">revision {app.value.revision}</span>}><Spec app={app.value} /></Panel>
         </div>
       </div>
     </div>

@@ -1,27 +1,33 @@
+import type { VNode } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { get, Problem } from '../api/http'
 import { terminal, type CellProgress, type CurvePoint, type Deployment, type Moment, type Why } from '../api/types'
-import { count, day, digest, release, sha, span, what, who, words } from '../format'
+import { useCommit } from '../commits'
+import { ago, count, day, digest, release, sha, span, who, words } from '../format'
 import { Actions } from '../parts/actions'
 import { Ailing } from '../parts/ailing'
 import { Approvals, Emergency } from '../parts/approvals'
-import { BudgetBar } from '../parts/budget'
+import { Phases } from '../parts/budget'
+import { CommitOf, Kind, News, refName, titleOf } from '../parts/commit'
 import { Curve } from '../parts/curve'
 import { Feed } from '../parts/feed'
 import { HeatStrip } from '../parts/heat'
 import { Log } from '../parts/log'
-import { MachineBar, Others } from '../parts/machines'
+import { Others } from '../parts/machines'
 import { Matrix } from '../parts/matrix'
 import { Empty, Panel } from '../parts/panel'
 import { PhaseBadge } from '../parts/phase'
 import { Sources } from '../parts/sources'
+import { nextOf, Verdict } from '../parts/verdict'
 import { Waves } from '../parts/waves'
 import { Link } from '../route'
-import { ailments, deployments, now, put, touched } from '../store'
+import { ailments, deployments, feed, list, now, put, touched } from '../store'
 import { useRead } from '../use'
 
 const liveMS = 1000 // between two looks at what the stream of events does not tell
 const afterEndMS = 1500
+const maxCommits = 10
+const slowMS = 5000 // a machine that fetched sooner held nobody up
 const maxReasons = 4 // of why it waits
 
 function useDeployment(id: string): { d: Deployment | undefined; problem: Problem | null } {
@@ -56,7 +62,6 @@ const moments: Record<string, string> = {
 }
 
 function Timeline({ list, home }: { list: Moment[]; home: string }) {
-  if (list.length === 0) return <Empty>Nothing yet: it waits for a worker.</Empty>
   return (
     <ol class="timeline">
       {list.map((m, i) => (
@@ -88,11 +93,9 @@ function Waits({ why, d }: { why: Why | null; d: Deployment }) {
 
 function Facts({ d }: { d: Deployment }) {
   return (
-    <dl class="facts facts-wide">
-      <div><dt>Commit</dt><dd class="mono">{d.sha ? sha(d.sha) : '–'}</dd></div>
-      <div><dt>Artifact</dt><dd class="mono">{d.artifact ? digest(d.artifact) : '–'}</dd></div>
-      <div><dt>Release</dt><dd class="num">{d.generation.sequence ? `${d.generation.epoch}.${release(d.generation)}` : '–'}</dd></div>
-      <div><dt>By</dt><dd>{who(d.actor)}</dd></div>
+    <dl class="pairs">
+      {d.generation.sequence > 0 && <div><dt>Release</dt><dd class="num">{d.generation.epoch}.{release(d.generation)}</dd></div>}
+      {d.artifact && <div><dt>Artifact</dt><dd class="mono">{digest(d.artifact)}</dd></div>}
       <div><dt>Submitted</dt><dd class="num">{day(d.created_at)}</dd></div>
       <Approvals d={d} />
       <div><dt>Home</dt><dd>{d.home}</dd></div>
@@ -100,40 +103,68 @@ function Facts({ d }: { d: Deployment }) {
       {d.superseded_by && <div><dt>Superseded by</dt><dd><Link to={`/deployments/${d.superseded_by}`} class="mono">{d.superseded_by}</Link></dd></div>}
       {d.hold && <div><dt>Held</dt><dd>since log entry <span class="num">{d.hold.index}</span>{d.hold.by ? ` by ${who(d.hold.by)}` : ''}</dd></div>}
       {d.ignore_freeze && <div><dt>Freezes</dt><dd>passed over by {who(d.ignore_freeze.by)}</dd></div>}
+      {d.fence && <div><dt>Fenced</dt><dd>what still runs in its name is refused since log entry {d.fence.index}</dd></div>}
       {d.cache_hit && <div><dt>Build</dt><dd>reused</dd></div>}
       {d.rollback_of && <div><dt>Rolls back to</dt><dd><Link to={`/deployments/${d.rollback_of}`} class="mono">{d.rollback_of}</Link></dd></div>}
     </dl>
   )
 }
 
-function Ending({ d }: { d: Deployment }) {
-  if (d.phase !== 'failed' && d.phase !== 'cancelled') return null
+function Heading({ d }: { d: Deployment }): VNode {
+  const c = useCommit(d)
   return (
-    <div class={`ending ${d.phase === 'failed' ? 'problem' : ''}`} role="status">
-      <b>{d.reason || `It was ${d.phase}.`}</b>
-      <span>{d.reverted_to ? <>Machines went back to <code>{digest(d.reverted_to)}</code>. </> : null}{d.fence ? `Whatever still runs in its name is refused since log entry ${d.fence.index}.` : ''}</span>
+    <div>
+      <p class="crumbs"><Link to="/apps">Apps</Link> / <Link to={`/apps/${d.app}`}>{d.app}</Link> / <span class="mono">{d.id}</span></p>
+      <h1><Kind d={d} /><span class="dim">{d.app}:</span> <bdi>{titleOf(d, c)}</bdi></h1>
+      <p class="byline">
+        {c && <><span class="mono" title={d.sha}>{sha(d.sha)}</span>{d.ref && ` (${refName(d.ref)})`} by <bdi>{c.author}</bdi> · </>}
+        submitted by <bdi>{who(d.actor)}</bdi> {ago(d.created_at, now.value)}
+      </p>
     </div>
   )
 }
 
-function Failures({ d }: { d: Deployment }) {
-  const samples = d.machines.samples ?? []
-  const slow = d.machines.slowest ?? []
+function Ending({ d }: { d: Deployment }): VNode {
+  const first = d.machines.samples?.[0]
+  const reason = first ? d.reason.split(`: ${first.region}/${first.node}: `)[0] : d.reason // the machines are listed below it
+  const back = list.value.find((o) => o.app === d.app && o.artifact === d.reverted_to && o.phase === 'succeeded' && o.created_at < d.created_at)
   return (
-    <>
-      <Panel title={`Failures${d.machines.failed ? ` (${count(d.machines.failed)})` : ''}`}>
-        {samples.length === 0 ? <Empty>No machine has failed.</Empty> : (
-          <ul class="samples">{samples.map((s) => <li key={s.region + s.node}><b class="mono"><span class="bad">✕</span> {s.region}/{s.node}</b><pre tabIndex={0}>{s.reason}</pre></li>)}</ul>
-        )}
-      </Panel>
-      {slow.length > 0 && (
-        <Panel title="Slowest to fetch">
-          <table class="plain"><thead><tr><th scope="col">Machine</th><th scope="col">Took</th><th scope="col">Bounded by</th></tr></thead>
-            <tbody>{slow.map((s) => <tr key={s.region + s.node}><td class="mono">{s.region}/{s.node}</td><td class="num">{span(s.fetch_ms)}</td><td>{words(s.bound)}</td></tr>)}</tbody>
-          </table>
-        </Panel>
+    <div class="ending" role="status">
+      <b>{reason || `It was ${d.phase}.`}</b>
+      {d.reverted_to && d.timings.rollout_ms > 0 && <span class="went-back">Machines went back to {back ? <CommitOf d={back} link /> : <code>{digest(d.reverted_to)}</code>}</span>}
+    </div>
+  )
+}
+
+/** Why it has failed, and which machines have: those with the same reason together. */
+function Failing({ d }: { d: Deployment }): VNode | null {
+  const samples = d.machines.samples ?? []
+  if (d.phase !== 'failed' && samples.length === 0) return null
+  const more = d.machines.failed - samples.length
+  return (
+    <Panel title={terminal(d.phase) ? 'What failed' : 'What is failing'} class="failing">
+      {d.phase === 'failed' && <Ending d={d} />}
+      {samples.length > 0 && (
+        <ul class="samples">
+          {[...new Set(samples.map((s) => s.reason))].map((reason) => (
+            <li key={reason}><b class="mono"><span class="bad">✕</span> {samples.filter((s) => s.reason === reason).map((s) => `${s.region}/${s.node}`).join(', ')}</b><pre tabIndex={0}>{reason}</pre></li>
+          ))}
+          {more > 0 && <li class="dim">and {count(more)} more</li>}
+        </ul>
       )}
-    </>
+    </Panel>
+  )
+}
+
+function Slowest({ d }: { d: Deployment }): VNode | null {
+  const slow = (d.machines.slowest ?? []).filter((s) => s.fetch_ms >= slowMS)
+  if (slow.length === 0) return null
+  return (
+    <Panel title="Slowest to fetch">
+      <table class="plain"><thead><tr><th scope="col">Machine</th><th scope="col">Took</th><th scope="col">Bounded by</th></tr></thead>
+        <tbody>{slow.map((s) => <tr key={s.region + s.node}><td class="mono">{s.region}/{s.node}</td><td class="num">{span(s.fetch_ms)}</td><td>{words(s.bound)}</td></tr>)}</tbody>
+      </table>
+    </Panel>
   )
 }
 
@@ -151,10 +182,11 @@ function Swarm({ d }: { d: Deployment }) {
   const [kept, keep] = useState<CellProgress[]>([])
   useEffect(() => { if (cells.value && cells.value.length > 0) keep(cells.value) }, [cells.value])
   const points = curve.value ?? []
+  if (kept.length === 0 && points.length < 2) return null
   return (
-    <Panel title="Swarm" aside={<span class="machines-aside"><MachineBar c={d.machines} /></span>}>
-      {kept.length > 0 ? <HeatStrip cells={kept} /> : <Empty>{under ? 'No cell of machines has reported yet.' : 'Cells tell of what is under way only.'}</Empty>}
-      {points.length > 1 ? <Curve points={points} target={d.machines.target} /> : !under && <Empty>How the artifact spread is remembered by the leader of its time, for a while.</Empty>}
+    <Panel title="How the artifact spreads">
+      {kept.length > 0 && <HeatStrip cells={kept} />}
+      {points.length > 1 && <Curve points={points} target={d.machines.target} />}
     </Panel>
   )
 }
@@ -165,37 +197,40 @@ export function DeploymentPage({ id }: { id: string }) {
   const why = useRead<Why>(`/v1/deployments/${id}/why`, under ? liveMS : 0, d?.phase)
   useEffect(() => { document.title = d ? `${d.app}: ${words(d.phase)} – Starling` : 'Starling' }, [d?.app, d?.phase])
   if (!d) return problem ? <p class="problem page" role="alert"><b>{problem.message}</b><span>{problem.hint}</span></p> : <Empty>Loading…</Empty>
+  const ailing = ailments.value.filter((a) => a.deployment === id)
+  const spreads = d.generation.sequence > 0
+  const log = (d.attempt > 0 || Boolean(d.hooks?.length)) && <Panel title="Log"><Log id={id} growing={under} /></Panel>
   return (
     <div class="page deployment" data-deployment={d.id} data-phase={d.phase}>
       <header class="title">
-        <div>
-          <p class="crumbs"><Link to="/">Overview</Link> / <Link to={`/apps/${d.app}`}>{d.app}</Link> / <span class="mono">{d.id}</span></p>
-          <h1>{d.app} <span class="mono title-sha">{what(d)}</span></h1>
-        </div>
+        <Heading d={d} />
         <div class="title-right" aria-live="polite"><PhaseBadge phase={d.phase} paused={d.paused} large /></div>
         <Actions d={d} />
       </header>
-      <Ailing of={ailments.value.filter((a) => a.deployment === id)} />
-      <section class="panel padded" aria-label="Time">
-        <BudgetBar d={d} now={now.value} large />
-        <Waits why={why.value} d={d} />
-        <Ending d={d} />
+      <section class="panel padded" aria-label="How it is going">
+        <Verdict d={d} why={why.value} ailing={ailing} />
+        <Phases d={d} now={now.value} />
+        {d.phase === 'cancelled' && <Ending d={d} />}
         <Emergency d={d} />
         <Others c={d.machines} />
-        <Facts d={d} />
       </section>
+      <Ailing of={ailing} />
+      <Failing d={d} />
       <div class="two">
         <div class="stack">
-          <Panel title="Regions and stages"><Matrix d={d} why={why.value?.regions ?? []} /></Panel>
-          <Swarm d={d} />
-          <Panel title="Log">{d.attempt > 0 || d.sha ? <Log id={id} growing={!terminal(d.phase)} /> : <Empty>Nothing was built: the artifact was there.</Empty>}</Panel>
+          {under && <Panel title="What comes next" class="next"><Waits why={why.value} d={d} /><p class="then">Then {nextOf(d)}.</p><Waves d={d} now={now.value} /></Panel>}
+          {!under && d.timings.rollout_ms > 0 && <Panel title="Waves"><Waves d={d} now={now.value} /></Panel>}
+          {spreads && <Panel title="Regions and stages"><Matrix d={d} why={why.value?.regions ?? []} /></Panel>}
+          {log}
+          {spreads && <Swarm d={d} />}
         </div>
         <div class="stack">
-          <Panel title="Waves"><Waves d={d} now={now.value} /></Panel>
-          <Panel title="Bytes by source"><Sources b={d.bytes} /></Panel>
-          <Failures d={d} />
-          <Panel title="Timeline"><Timeline list={d.timeline ?? []} home={d.home} /></Panel>
-          <Panel title="Events"><Feed only={(i) => !('change' in i) || i.change.deployment === id} /></Panel>
+          {(d.commits?.commits?.length ?? 0) > 1 || d.commits?.removed ? <Panel title="Commits"><News log={d.commits} most={maxCommits} /></Panel> : null}
+          <Panel title="Details"><Facts d={d} /></Panel>
+          {d.bytes.local + d.bytes.peer + d.bytes.cache_out > 0 && <Panel title="Bytes by source"><Sources b={d.bytes} /></Panel>}
+          <Slowest d={d} />
+          {spreads && <Panel title="Timeline"><Timeline list={d.timeline ?? []} home={d.home} /></Panel>}
+          {feed.value.some((i) => 'change' in i && i.change.deployment === id) && <Panel title="Events"><Feed only={(i) => !('change' in i) || i.change.deployment === id} /></Panel>}
         </div>
       </div>
     </div>

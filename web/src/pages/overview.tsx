@@ -1,9 +1,12 @@
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import { terminal, type Deployment } from '../api/types'
-import { ago, bytes, clock, count, span, what, who } from '../format'
+import { textOf } from '../commits'
+import { ago, bytes, clock, count, span, who } from '../format'
+import { narrow } from '../narrow'
 import { Ailing } from '../parts/ailing'
-import { BudgetBar } from '../parts/budget'
+import { CommitOf } from '../parts/commit'
 import { Feed } from '../parts/feed'
+import { Flight } from '../parts/flight'
 import { MachineBar } from '../parts/machines'
 import { Empty, Panel } from '../parts/panel'
 import { PhaseBadge } from '../parts/phase'
@@ -12,7 +15,7 @@ import { RegionStrip } from '../parts/strip'
 import { VirtualList } from '../parts/virtual'
 import { Warnings } from '../parts/warnings'
 import { Link, navigate } from '../route'
-import { active, ailments, list, loaded, now, rate, rates, regions } from '../store'
+import { active, ailments, feed, list, loaded, now, rate, rates, regions } from '../store'
 
 const maxInFlight = 12 // shown with large bars
 
@@ -39,20 +42,9 @@ function Numbers() {
 
 function InFlight() {
   const flying = active.value
-  if (flying.length === 0) return <Empty>{loaded.value ? 'Nothing is under way: every deployment has ended.' : 'Loading…'}</Empty>
   return (
     <ul class="flights">
-      {flying.slice(0, maxInFlight).map((d) => (
-        <li key={d.id} class="flight" data-deployment={d.id}>
-          <div class="flight-what">
-            <Link to={`/deployments/${d.id}`} class="flight-app">{d.app}</Link>
-            <span class="mono dim">{what(d)}</span>
-            <PhaseBadge phase={d.phase} paused={d.paused} />
-          </div>
-          <BudgetBar d={d} now={now.value} />
-          <MachineBar c={d.machines} />
-        </li>
-      ))}
+      {flying.slice(0, maxInFlight).map((d) => <Flight key={d.id} d={d} />)}
       {flying.length > maxInFlight && <li class="dim">and {count(flying.length - maxInFlight)} more, in the list below</li>}
     </ul>
   )
@@ -61,29 +53,17 @@ function InFlight() {
 const filters = { all: () => true, active: (d: Deployment) => !terminal(d.phase), succeeded: (d: Deployment) => d.phase === 'succeeded', failed: (d: Deployment) => d.phase === 'failed', cancelled: (d: Deployment) => d.phase === 'cancelled' }
 type Filter = keyof typeof filters
 
-function useNarrow(): boolean {
-  const query = useMemo(() => matchMedia('(max-width: 720px)'), [])
-  const [narrow, set] = useState(query.matches)
-  useEffect(() => {
-    const look = (): void => set(query.matches)
-    query.addEventListener('change', look)
-    return () => query.removeEventListener('change', look)
-  }, [query])
-  return narrow
-}
-
 function Row({ d }: { d: Deployment }) {
   const total = Math.max(0, (d.ended_at ? Date.parse(d.ended_at) : now.value) - Date.parse(d.created_at)) // the page's clock ticks each second
   return (
     <>
       <span role="gridcell" class="c-phase"><PhaseBadge phase={d.phase} paused={d.paused} /></span>
       <span role="gridcell" class="c-app"><Link to={`/deployments/${d.id}`}>{d.app}</Link></span>
-      <span role="gridcell" class="c-sha mono dim">{what(d)}</span>
+      <span role="gridcell" class="c-sha"><CommitOf d={d} /></span>
       <span role="gridcell" class="c-machines"><MachineBar c={d.machines} /></span>
       <span role="gridcell" class="c-took num">{total < 60_000 ? span(total) : clock(total)}</span>
       <span role="gridcell" class="c-actor dim">{who(d.actor)}</span>
       <span role="gridcell" class="c-when num dim">{ago(d.created_at, now.value)}</span>
-      <span role="gridcell" class="c-id mono dim">{d.id}</span>
     </>
   )
 }
@@ -91,10 +71,9 @@ function Row({ d }: { d: Deployment }) {
 function List() {
   const [text, setText] = useState('')
   const [filter, setFilter] = useState<Filter>('all')
-  const narrow = useNarrow()
   const want = text.trim().toLowerCase()
   const all = list.value
-  const items = useMemo(() => all.filter((d) => filters[filter](d) && (want === '' || `${d.id} ${d.app} ${d.sha} ${d.actor} ${d.phase}`.toLowerCase().includes(want))), [all, filter, want])
+  const items = useMemo(() => all.filter((d) => filters[filter](d) && (want === '' || `${d.id} ${d.app} ${textOf(d)} ${d.actor} ${d.phase}`.toLowerCase().includes(want))), [all, filter, want])
   return (
     <Panel
       title="Deployments"
@@ -109,7 +88,7 @@ function List() {
       }
     >
       {items.length === 0 ? <Empty>{!loaded.value ? 'Loading…' : all.length === 0 ? <>Nothing was deployed yet. Begin with <code>starling app apply</code> and <code>starling deploy</code>.</> : 'No deployment is like that.'}</Empty> : (
-        <VirtualList items={items} rowHeight={narrow ? 62 : 34} label="Deployments" keyOf={(d) => d.id} open={(d) => navigate(`/deployments/${d.id}`)} row={(d) => <Row d={d} />} />
+        <VirtualList items={items} rowHeight={narrow.value ? 82 : 36} label="Deployments" keyOf={(d) => d.id} open={(d) => navigate(`/deployments/${d.id}`)} row={(d) => <Row d={d} />} />
       )}
     </Panel>
   )
@@ -124,10 +103,12 @@ export function Overview() {
       <Warnings />
       <Ailing of={ailments.value} />
       <Panel title="Regions" class="panel-bare">{regions.value.length > 0 ? <RegionStrip regions={regions.value} active={active.value} /> : <Empty>Loading…</Empty>}</Panel>
-      <div class="two">
-        <Panel title="In flight"><InFlight /></Panel>
-        <Panel title="Events"><Feed /></Panel>
-      </div>
+      {active.value.length + feed.value.length > 0 && (
+        <div class="two">
+          <div class="stack">{active.value.length > 0 && <Panel title="In flight"><InFlight /></Panel>}</div>
+          <div class="stack">{feed.value.length > 0 && <Panel title="Events"><Feed /></Panel>}</div>
+        </div>
+      )}
       <List />
     </div>
   )

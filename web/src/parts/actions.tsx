@@ -3,10 +3,12 @@ import { useEffect, useState } from 'preact/hooks'
 import { useAllowed } from '../allowed'
 import { get, post } from '../api/http'
 import { terminal, type Deployment, type Role } from '../api/types'
-import { bytes, count, digest, release, span } from '../format'
+import { digest, release } from '../format'
 import { navigate } from '../route'
 import { put, self } from '../store'
+import { CommitOf } from './commit'
 import { Confirm } from './dialog'
+import { PlanFacts, type Plan } from './plan'
 import { nextStep } from './waves'
 
 const order: Role[] = ['viewer', 'deployer', 'approver', 'operator']
@@ -35,13 +37,8 @@ const actions: Action[] = [
   { name: 'cancel', danger: true, fits: (d) => !terminal(d.phase), title: 'Cancel this deployment?', text: () => <p>It ends as cancelled. What has been activated goes back to the release before; whatever still runs in its name is refused from then on.</p> },
 ]
 
-/** What a deployment is about to do, as its server planned it: an approval names the hash of what was shown. */
-interface Plan {
-  hash: string; regions: { name: string; machines: number; held: number; leaving?: number }[]; warnings?: string[]; total_ms: number
-  bytes: { artifact: number; new: number; basis: string }; changes: { field: string; old?: string; new?: string }[]
-}
-
-function ShownPlan({ id, shown }: { id: string; shown(p: Plan): void }) {
+/** An approval names the hash of the plan that was shown. */
+function ShownPlan({ d: { id, commits }, shown }: { d: Deployment; shown(p: Plan): void }) {
   const [plan, set] = useState<Plan | null>(null)
   useEffect(() => {
     const stop = new AbortController()
@@ -50,12 +47,10 @@ function ShownPlan({ id, shown }: { id: string; shown(p: Plan): void }) {
   }, [id])
   if (!plan) return null
   return (
-    <div class="plan">
-      <ul>{plan.regions.map((r) => <li key={r.name}><b>{r.name}</b> <span class="num">{r.machines < 0 ? 'does not answer' : `${count(r.machines)} machines, ${count(r.held)} hold it${r.leaving ? `, ${count(r.leaving)} others would stop it` : ''}`}</span></li>)}</ul>
-      {plan.changes.length > 0 && <ul class="mono">{plan.changes.map((c) => <li key={c.field}>{c.field}: <del>{c.old || '–'}</del> <ins>{c.new || '–'}</ins></li>)}</ul>}
-      {(plan.warnings ?? []).map((w) => <p key={w} class="problem">{w}</p>)}
-      <p class="num">{bytes(plan.bytes.artifact)}, new {bytes(plan.bytes.new)}{plan.total_ms > 0 && <>, about {span(plan.total_ms)} in all</>}. Plan <span class="mono">{digest(plan.hash)}</span>: the approval is for this one alone.</p>
-    </div>
+    <>
+      <PlanFacts plan={{ ...plan, waits_for: plan.waits_for.filter((w) => w.kind !== 'approval') }} log={commits} />
+      <p class="small">Plan <span class="mono">{digest(plan.hash)}</span>: the approval is for this one alone.</p>
+    </>
   )
 }
 
@@ -76,9 +71,10 @@ export function Actions({ d }: { d: Deployment }) {
         <Confirm title={asked.title} confirm={asked.name[0]!.toUpperCase() + asked.name.slice(1)} danger={asked.danger ?? false} close={() => setAsked(null)}
           act={async () => { put([await post<Deployment>(`/v1/deployments/${d.id}/${asked.name}`, bodyOf(asked.name, d, plan, reason))]) }}>
           <p><b>{d.app}</b> <span class="mono">{d.id}</span></p>
+          <CommitOf d={d} />
           {asked.text(d)}
           {asked.name === 'emergency' && <label class="field">Reason<input required value={reason} autocomplete="off" onInput={(e) => setReason(e.currentTarget.value)} /></label>}
-          {['approve', 'emergency'].includes(asked.name) && <ShownPlan id={d.id} shown={setPlan} />}
+          {['approve', 'emergency'].includes(asked.name) && <ShownPlan d={d} shown={setPlan} />}
         </Confirm>
       )}
       {back && <RollBack app={d.app} close={() => setBack(false)} />}

@@ -2,13 +2,13 @@ import type { ComponentChildren } from 'preact'
 import { useEffect, useId, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { Problem } from '../api/http'
 
-interface Props { title: string; children: ComponentChildren; confirm: string; danger?: boolean; act(): Promise<void>; close(): void }
+interface Props { title: string; children: ComponentChildren; confirm: string; danger?: boolean; ready?: boolean; act(): Promise<void>; close(): void }
 
 /**
  * A question that must be answered before anything happens. Escape answers no. Only its own button answers yes, which
  * never has the focus at first: the Enter or the click that opened the question may come twice.
  */
-export function Confirm({ title, children, confirm, danger = false, act, close }: Props) {
+export function Confirm({ title, children, confirm, danger = false, ready = true, act, close }: Props) {
   const box = useRef<HTMLDialogElement>(null)
   const [busy, setBusy] = useState(false)
   const [problem, setProblem] = useState<Problem | null>(null)
@@ -41,7 +41,7 @@ export function Confirm({ title, children, confirm, danger = false, act, close }
         {problem && <p class="problem" role="alert"><b>{problem.message}</b>{problem.hint && <span>{problem.hint}</span>}</p>}
         <div class="dialog-buttons">
           <button ref={no} type="button" class="button" onClick={close} disabled={busy}>Keep it as it is</button>
-          <button type="submit" class={`button ${danger ? 'danger' : 'primary'}`} disabled={busy} onClick={(e) => { if (e.detail > 1) e.preventDefault() }}>{confirm}</button>
+          <button type="submit" class={`button ${danger ? 'danger' : 'primary'}`} disabled={busy || !ready} onClick={(e) => { if (e.detail > 1) e.preventDefault() }}>{confirm}</button>
         </div>
       </form>
     </dialog>

@@ -40,7 +40,8 @@ export function Log({ id, growing }: { id: string; growing: boolean }) {
           if (part.length > 0) {
             offset += part.length
             const piece = decoder.decode(part, { stream: true })
-            setText((t) => { const all = t + piece; if (all.length > keepBytes) setCut(true); return all.slice(-keepBytes) })
+            const anew = offset === part.length
+            setText((t) => { const all = anew ? piece : t + piece; if (all.length > keepBytes) setCut(true); return all.slice(-keepBytes) })
           } else if (last) return
         } catch (err) {
           if (stop.signal.aborted) return

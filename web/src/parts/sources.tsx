@@ -22,7 +22,7 @@ export function Sources({ b }: { b: Bytes }) {
       </div>
       <table>
         <tbody>
-          {all.map(([key, what, v]) => <tr key={key}><td><i class={`swatch src-${key}`} /></td><th scope="row">{what}</th><td class="num">{bytes(v)}</td><td class="num dim">{total > 0 ? `${percent(v, total).toFixed(0)} %` : ''}</td></tr>)}
+          {all.map(([key, what, v]) => v > 0 && <tr key={key}><td><i class={`swatch src-${key}`} /></td><th scope="row">{what}</th><td class="num">{bytes(v)}</td><td class="num dim">{total > 0 ? `${percent(v, total).toFixed(0)} %` : ''}</td></tr>)}
         </tbody>
       </table>
       <dl class="facts">

@@ -26,15 +26,15 @@ export function Waves({ d, now }: { d: Deployment; now: number }) {
       <ol class="waves">
         {steps(d).map((step) => {
           const i = step.index
-          const done = d.phase === 'succeeded' || (rolling && i < d.wave)
+          const done = d.phase === 'succeeded' || i < d.wave
           const here = rolling && i === d.wave
-          const broke = d.phase === 'failed' && i === d.wave && d.timings.rollout_ms > 0
+          const broke = terminal(d.phase) && i === d.wave && d.timings.rollout_ms > 0
           const c = d.machines
           return (
             <li key={i} class={done ? 'wave-done' : here ? 'wave-here' : broke ? 'wave-bad' : ''} aria-current={here ? 'step' : undefined}>
               <b class="num">{step.share}</b>
               {step.regions && <span class="wave-regions">{step.regions}</span>}
-              <span>{done ? '✓ healthy' : here ? `${count(c.healthy)} of ${count(c.due)} healthy` : broke ? `✕ ${count(c.failed)} failed` : terminal(d.phase) ? 'not begun' : 'to come'}</span>
+              <span>{done ? '✓ healthy' : here ? `${count(c.healthy)} of ${count(c.due)} healthy` : broke ? (c.failed ? `✕ ${count(c.failed)} failed` : '✕ ended here') : terminal(d.phase) ? 'not begun' : 'to come'}</span>
               {here && bake > 0 && <span class="dim num">for {clock(bake)}</span>}
             </li>
           )

@@ -1,0 +1,95 @@
+import type { VNode } from 'preact'
+import { useEffect, useState } from 'preact/hooks'
+import { textOf } from '../commits'
+import { age, ago, count, day, who } from '../format'
+import { narrow } from '../narrow'
+import { CommitOf } from '../parts/commit'
+import { Condition, machinesText, statusEveryMS, Unheard, unwell, type AppStatus, type AppStatusList } from '../parts/condition'
+import { Empty } from '../parts/panel'
+import { PhaseBadge } from '../parts/phase'
+import { VirtualList } from '../parts/virtual'
+import { Link, navigate } from '../route'
+import { now } from '../store'
+import { useRead } from '../use'
+
+const maxRegions = 3 // that a row names
+
+const held = ({ next }: AppStatus): boolean => Boolean(next && (next.phase === 'awaiting_approval' || next.paused || next.frozen))
+
+const filters: Record<string, (a: AppStatus) => boolean> = {
+  all: () => true, 'not well': unwell, waiting: held, deploying: (a) => a.next !== undefined && !held(a), failed: (a) => a.failed !== undefined,
+}
+
+/** What needs somebody stands first. */
+const rank = (a: AppStatus): number => (unwell(a) ? 0 : held(a) ? 1 : a.next ? 2 : 3)
+
+function Where({ a }: { a: AppStatus }): VNode {
+  const ill = a.regions.filter((r) => r.ailing || r.machines === 0).map((r) => r.name)
+  const names = a.regions.length > maxRegions ? `${a.regions.length} regions` : a.regions.map((r) => r.name).join(', ')
+  return (
+    <span role="gridcell" class="a-where" title={a.regions.map((r) => `${r.name}: ${machinesText([r])}`).join('\n')}>
+      {a.regions.length > 0 && <>
+        <span class="num">{machinesText(a.regions)}</span>
+        <span class="sub">{names}{ill.length > 0 && ill.length < a.regions.length && <span class="bad"> ✕ {ill.join(', ')}</span>}</span>
+      </>}
+    </span>
+  )
+}
+
+function Row({ a }: { a: AppStatus }): VNode {
+  const { release } = a
+  const next = a.next ?? a.failed
+  return (
+    <>
+      <span role="gridcell" class="a-name"><Link to={`/apps/${a.name}`} title={a.name}>{a.name}</Link>{a.environment && <span class="sub">{a.environment.name}</span>}</span>
+      <span role="gridcell" class="a-condition"><Condition a={a} /></span>
+      <Where a={a} />
+      <span role="gridcell" class="a-runs">{release && <CommitOf d={release} stacked={!narrow.value} />}</span>
+      <span role="gridcell" class="a-since">{release && <><span class="num" title={day(release.phase_at)}>{ago(release.phase_at, now.value)}</span>{release.actor && <span class="sub">by {who(release.actor)}</span>}</>}</span>
+      <span role="gridcell" class="a-next">
+        {next && (
+          <Link to={`/deployments/${next.id}`}>
+            <span>
+              <PhaseBadge phase={next.phase} paused={next.paused ?? false} />{next.frozen && <span class="paused" title={next.frozen}>frozen</span>}
+              <span class="sub num"> {(a.next ? age : ago)(next.phase_at, now.value)}{a.behind ? `, ${count(a.behind)} more queued` : ''}</span>
+            </span>
+            <CommitOf d={next} />
+          </Link>
+        )}
+      </span>
+    </>
+  )
+}
+
+export function AppsPage(): VNode {
+  const { value, problem } = useRead<AppStatusList>('/v1/status/apps', statusEveryMS)
+  const [text, setText] = useState('')
+  const [filter, setFilter] = useState('all')
+  useEffect(() => { document.title = 'Apps – Starling' }, [])
+  const want = text.trim().toLowerCase()
+  const all = value?.apps ?? []
+  const found = all.filter((a) => !want || [a.name, a.environment?.name, textOf(a.release), textOf(a.next), a.release?.actor, ...a.regions.map((r) => r.name)].join(' ').toLowerCase().includes(want))
+  const items = found.filter(filters[filter]!).sort((a, b) => rank(a) - rank(b))
+  return (
+    <div class="page apps">
+      <header class="title">
+        <h1>Apps</h1>
+        <div class="panel-aside">
+          <div class="tabs" role="group" aria-label="Show">
+            {Object.entries(filters).map(([name, fits]) => <button key={name} type="button" aria-pressed={name === filter} onClick={() => setFilter(name)}>{name} <b class="num">{count(found.filter(fits).length)}</b></button>)}
+          </div>
+          <input id="filter" type="search" aria-label="Filter by app, commit, person or region" placeholder="filter  /" value={text} onInput={(e) => setText(e.currentTarget.value)} />
+        </div>
+      </header>
+      <Unheard regions={value?.unheard ?? []} />
+      {!value && problem ? <p class="problem" role="alert"><b>{problem.message}</b><span>{problem.hint}</span></p> : (
+        <div class="panel">
+          {items.length === 0 ? <Empty>{!value ? 'Loading…' : all.length === 0 ? <>There is no app yet. Begin with <code>starling app apply</code>.</> : 'No app is like that.'}</Empty> : <>
+            <div class="grid-head" aria-hidden="true"><span>App</span><span>Now</span><span>Machines</span><span>Runs</span><span>Deployed</span><span>Next</span></div>
+            <VirtualList items={items} rowHeight={narrow.value ? 116 : 56} label="Apps" keyOf={(a) => a.name} open={(a) => navigate(`/apps/${a.name}`)} row={(a) => <Row a={a} />} />
+          </>}
+        </div>
+      )}
+    </div>
+  )
+}

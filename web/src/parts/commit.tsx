@@ -1,0 +1,47 @@
+import type { VNode } from 'preact'
+import type { Brought, Commit, CommitLog, FieldChange } from '../api/types'
+import { useCommit } from '../commits'
+import { count, digest, sha } from '../format'
+import { Link } from '../route'
+
+export const refName = (ref: string): string => ref.replace(/^refs\/(heads|tags)\//, '')
+
+/** titleOf names what a deployment brings, as well as that is known. */
+export function titleOf(d: Brought, c: Commit | undefined): string {
+  if (c) return c.subject || '(no subject)'
+  return d.sha ? sha(d.sha) : d.ref ? refName(d.ref) : d.artifact ? `artifact ${digest(d.artifact)}` : 'no release'
+}
+
+/** Marks a deployment that brings nothing new. */
+export function Kind({ d }: { d: Brought }): VNode | null {
+  const kind = d.order ?? (d.rollback_of ? 'rollback' : '')
+  return kind ? <span class="pill commit-kind">{kind}</span> : null
+}
+
+/** A deployment's commit by subject, hash and author. Subjects and names are anybody's text: bdi keeps their direction to them. */
+export function CommitOf({ d, link = false, stacked = false }: { d: Brought; link?: boolean; stacked?: boolean }): VNode {
+  const c = useCommit(d)
+  const title = <bdi class={c ? '' : 'mono'}>{titleOf(d, c)}</bdi>
+  return (
+    <span class={`commit${stacked ? ' commit-stacked' : ''}`} title={[c?.subject, c?.author, d.sha].filter(Boolean).join('\n')}>
+      <span class="commit-subject"><Kind d={d} />{link ? <Link to={`/deployments/${d.id}`}>{title}</Link> : title}</span>
+      {c && <span class="commit-by"><span class="mono">{sha(c.sha)}</span> <bdi>{c.author}</bdi></span>}
+    </span>
+  )
+}
+
+/** Commits and changed settings, most of each at most. */
+export function News({ log, changes = [], most }: { log?: CommitLog | undefined; changes?: FieldChange[] | undefined; most: number }): VNode | null {
+  const commits = log?.commits ?? []
+  if (commits.length + changes.length === 0 && !log?.removed) return null
+  const more = Math.max(0, commits.length - most) + (log?.omitted ?? 0)
+  return (
+    <ul class="news">
+      {commits.slice(0, most).map((c) => <li key={c.sha}><CommitOf d={{ id: '', sha: c.sha, commit: c }} /></li>)}
+      {more > 0 && <li class="dim">and {count(more)} more</li>}
+      {log?.removed ? <li class="warn">Takes back {count(log.removed)} commit{log.removed > 1 && 's'} of the release before.</li> : null}
+      {changes.slice(0, most).map((c) => <li key={c.field} class="mono">{c.field}: <del>{c.old || '–'}</del> <ins>{c.new || '–'}</ins></li>)}
+      {changes.length > most && <li class="dim">and {changes.length - most} more</li>}
+    </ul>
+  )
+}

@@ -1,0 +1,42 @@
+import type { VNode } from 'preact'
+import type { Brought, Phase } from '../api/types'
+import { age, count } from '../format'
+import { now } from '../store'
+import { PhaseIcon } from './phase'
+
+/** The conditions of apps, each with the shape and colour of a phase. */
+const looks = {
+  down: ['failed', 'no machines'], ailing: ['failed', 'not well'], mixed: ['awaiting_approval', 'half rolled out'], unknown: ['queued', 'not known'],
+  updating: ['rolling_out', 'updating'], healthy: ['succeeded', 'healthy'], stopped: ['cancelled', 'stopped'], undeployed: ['queued', 'not deployed'],
+} satisfies Record<string, [Phase, string]>
+
+export interface Brief extends Brought { phase: Phase; phase_at: string; paused?: boolean; frozen?: string; actor?: string }
+export interface AppRegion { name: string; machines: number; healthy: number; ailing?: number; absent?: number }
+export interface AppStatus {
+  name: string; environment?: { name: string }; condition: keyof typeof looks; ailing_since?: string; regions: AppRegion[]
+  release?: Brief; next?: Brief; behind?: number; failed?: Brief
+}
+export interface AppStatusList { apps: AppStatus[]; unheard: string[] }
+
+export const statusEveryMS = 3000
+
+export const unwell = (a: AppStatus): boolean => ['down', 'ailing', 'mixed'].includes(a.condition)
+
+export function Condition({ a, large = false }: { a: AppStatus; large?: boolean }): VNode {
+  const [like, word] = looks[a.condition] ?? looks.unknown
+  return (
+    <span class={`phase phase-${like}${large ? ' phase-large' : ''}`} data-condition={a.condition}>
+      <PhaseIcon phase={like} />{word}{a.ailing_since && ` for ${age(a.ailing_since, now.value)}`}
+    </span>
+  )
+}
+
+/** machinesText says how many machines of some regions are healthy. */
+export function machinesText(regions: AppRegion[]): string {
+  const sum = (of: 'machines' | 'healthy' | 'absent'): number => regions.reduce((n, r) => n + (r[of] ?? 0), 0)
+  return `${count(sum('healthy'))} of ${count(sum('machines'))} healthy${sum('absent') ? `, ${count(sum('absent'))} absent` : ''}`
+}
+
+export function Unheard({ regions }: { regions: string[] }): VNode | null {
+  return regions.length > 0 ? <p class="unheard" role="status"><b>No answer from {regions.join(', ')}.</b> Machines there are not counted, and may be unwell.</p> : null
+}

@@ -1,0 +1,41 @@
+import type { VNode } from 'preact'
+import type { CommitLog, FieldChange, Strategy } from '../api/types'
+import { bytes, count, span } from '../format'
+import { CommitOf, News } from './commit'
+
+/** What a submission would do, or a deployment is about to. */
+export interface Plan {
+  hash: string; change: boolean; previous: { sha?: string; artifact?: string; deployment?: string }
+  regions: { name: string; machines: number; held: number; leaving?: number }[]; strategy: Strategy
+  bytes: { artifact: number; new: number; cached: boolean; estimated: boolean }; total_ms: number
+  changes: FieldChange[]; waits_for: { kind: string; text: string }[]; warnings?: string[]
+}
+
+const maxCommits = 5
+
+function machinesOf(r: Plan['regions'][number]): string {
+  if (r.machines < 0) return `${r.name} does not answer`
+  const notes = [r.held > 0 && `${count(r.held)} hold it`, r.leaving && `${count(r.leaving)} others would stop it`].filter(Boolean).join(', ')
+  return `${count(r.machines)} in ${r.name}${notes && ` (${notes})`}`
+}
+
+export function PlanFacts({ plan, log }: { plan: Plan; log: CommitLog | undefined }): VNode {
+  const { previous, strategy, bytes: b } = plan
+  const waits = plan.waits_for.filter((w) => w.kind !== 'gate')
+  return (
+    <div class="plan">
+      {!plan.change && <p><b>This is what runs already: nothing would change.</b></p>}
+      {(plan.warnings ?? []).map((w) => <p key={w} class="problem">{w}</p>)}
+      <dl class="pairs">
+        <div><dt>Replaces</dt><dd>{previous.deployment ? <CommitOf d={{ ...previous, id: previous.deployment }} /> : 'nothing: it is the first release'}</dd></div>
+        {log?.commits?.length || log?.removed ? <div><dt>Commits</dt><dd><News log={log} most={maxCommits} /></dd></div> : null}
+        {previous.deployment && plan.changes.length > 0 && <div><dt>Settings</dt><dd><News changes={plan.changes} most={Infinity} /></dd></div>}
+        <div><dt>Machines</dt><dd>{plan.regions.map(machinesOf).join(', ')}</dd></div>
+        <div><dt>Waves</dt><dd>{(strategy.waves ?? ['100%']).join(' → ')}; after a failure machines {strategy.auto_revert ? 'go back' : 'stay as they are'}</dd></div>
+        <div><dt>Artifact</dt><dd>{b.cached ? 'is built' : 'is to be built'}{b.artifact > 0 && `: ${b.estimated ? 'about ' : ''}${bytes(b.artifact)}, ${bytes(b.new)} of it new`}</dd></div>
+        {plan.total_ms > 0 && <div><dt>Takes</dt><dd>about {span(plan.total_ms)}</dd></div>}
+        {waits.length > 0 && <div><dt>Waits</dt><dd>{waits.map((w) => <p key={w.text}>{w.text}</p>)}</dd></div>}
+      </dl>
+    </div>
+  )
+}

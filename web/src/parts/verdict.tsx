@@ -1,0 +1,70 @@
+import type { VNode } from 'preact'
+import { terminal, type Ailment, type Deployment, type Why } from '../api/types'
+import { count, words } from '../format'
+import { parts } from './budget'
+import { MachineBar } from './machines'
+import { nextStep, steps, type Step } from './waves'
+
+const silentMS = 10_000
+
+const machines = (n: number): string => `${count(n)} machine${n === 1 ? '' : 's'}`
+
+function doing(d: Deployment): string {
+  const c = d.machines
+  const all = steps(d)
+  switch (d.phase) {
+    case 'building': return d.attempt > 1 ? `it is being built, attempt ${d.attempt}` : 'it is being built'
+    case 'replicating': return `${d.regions.filter((r) => r.placed).length} of ${d.regions.length} regions hold the artifact`
+    case 'rolling_out': return `wave ${all.findIndex((s) => s.index === d.wave) + 1} of ${all.length}, ${count(c.healthy)} of ${machines(c.target)} run it`
+    case 'queued': return 'it has not begun'
+    default: return `${count(c.staged)} of ${machines(c.target)} hold the artifact`
+  }
+}
+
+function judge(d: Deployment, why: Why | null, ailing: Ailment[]): [tone: string, word: string, rest: string] {
+  const c = d.machines
+  const ill = ailing.reduce((n, a) => n + a.machines, 0)
+  const failed = c.failed + (c.leaving?.failed ?? 0)
+  if (d.phase === 'succeeded') {
+    if (ill > 0) return ['bad', 'Not well now', `it succeeded, and has fallen ill on ${machines(ill)} since`]
+    if (d.order === 'stop' || d.order === 'delete') return ['good', 'It went well', 'the app was taken from its machines']
+    return [failed ? 'warn' : 'good', failed ? `It succeeded but for ${machines(failed)}` : 'It went well', `${count(c.healthy)} of ${machines(c.target)} became healthy`]
+  }
+  if (terminal(d.phase)) {
+    const during = parts(d, 0).find((p) => p.state === 'ended')!.phase
+    const left = during !== 'rolling_out' ? 'no machine was switched' : d.reverted_to ? 'machines were sent back to the release before' : d.fence?.goal ? 'there is no release to go back to, so machines stop it' : 'machines stay as they are'
+    return [d.phase === 'failed' ? 'bad' : '', `${d.phase === 'failed' ? 'It failed' : 'It was cancelled'} while ${words(during)}`, left]
+  }
+  const silent = (why?.regions ?? []).filter((r) => (r.heard ? r.silent_ms : d.generation.sequence ? why!.phase_ms : 0) > silentMS).map((r) => r.name)
+  if (failed > 0) return ['bad', `${machines(failed)} failed`, doing(d)]
+  if (ill > 0) return ['bad', `Not well on ${machines(ill)}`, doing(d)]
+  if (d.paused) return ['warn', 'Paused', doing(d)]
+  if (silent.length > 0) return ['warn', `No word from ${silent.join(', ')}`, doing(d)]
+  if (d.phase === 'awaiting_approval') return ['warn', 'Ready, waits for approval', doing(d)]
+  if (why?.answer?.some((s) => s.includes('--ignore-freeze'))) return ['warn', 'Held by a freeze', doing(d)]
+  return d.phase === 'queued' ? ['', 'Waits for its turn', doing(d)] : ['good', 'Going well', doing(d)]
+}
+
+/** Whether a deployment is going well, in one sentence. */
+export function Verdict({ d, why, ailing }: { d: Deployment; why: Why | null; ailing: Ailment[] }): VNode {
+  const [tone, word, rest] = judge(d, why, ailing)
+  return (
+    <div class="verdict">
+      <p><b class={tone} aria-live="polite">{word}:</b> {rest}.</p>
+      {d.machines.target > 0 && <MachineBar c={d.machines} />}
+    </div>
+  )
+}
+
+/** nextOf says what follows the present phase or wave of a deployment under way. */
+export function nextOf(d: Deployment): string {
+  const wave = (s: Step | undefined): string => (s ? `${s.share.endsWith('%') ? `${s.share} of the machines` : machines(+s.share)}${s.regions && ` in ${s.regions}`} switch` : 'it has succeeded')
+  switch (parts(d, 0).find((p) => p.state === 'ahead')?.phase) {
+    case 'building': return 'a worker builds it'
+    case 'replicating': return 'the regions copy the artifact'
+    case 'staging': return 'machines fetch the artifact'
+    case 'awaiting_approval': return 'it needs an approval'
+    case 'rolling_out': return wave(steps(d)[0])
+    default: return wave(nextStep(d))
+  }
+}
