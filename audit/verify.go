@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/input"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -68,6 +69,8 @@ func (v *Verifier) Read(name string, r io.Reader) error {
 		var err error
 		line, where := in.Bytes(), fmt.Sprintf("%s:%d", name, n)
 		switch {
+		case n == 1 && input.Marked(line):
+			err = errors.New("it was saved anew, as UTF-16 or with a byte-order mark: convert it to plain UTF-8")
 		case ended:
 			err = errors.New("a line was inserted after the end of the export")
 		case bytes.HasPrefix(line, []byte(headPrefix)):

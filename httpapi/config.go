@@ -44,6 +44,7 @@ const (
 	largePushWithin = 5 * time.Second // that a large one waits for its place: GitHub gives up after 10
 	pushesPerSecond = 20              // that one server takes
 	maxPushBurst    = 100
+	pushWithin      = 4 * time.Second        // that any waits for its turn, here and again at the leader
 	logPeek         = 100 * time.Millisecond // for more of a log that is not followed
 )
 

@@ -32,16 +32,18 @@ func tooManyPushes() error {
 	return &starling.BusyError{What: "too many webhooks at this server", After: time.Second}
 }
 
-// enter takes a place; the caller gives it back. It does not wait: who sends webhooks sends
-// them again, or lets people do so.
-func (t *turnstile) enter() (leave func(), err error) {
-	if !t.rate.Allow() {
+// enter takes a place; the caller gives it back. It waits, for a push of many branches is as many requests at once,
+// and GitHub repeats none. The rate bounds how many wait: whose turn would come too late is refused at once.
+func (t *turnstile) enter(ctx context.Context) (leave func(), err error) {
+	ctx, cancel := context.WithTimeout(ctx, pushWithin)
+	defer cancel()
+	if t.rate.Wait(ctx) != nil {
 		return nil, tooManyPushes()
 	}
 	select {
 	case t.places <- struct{}{}:
 		return func() { <-t.places }, nil
-	default:
+	case <-ctx.Done():
 		return nil, tooManyPushes()
 	}
 }
@@ -81,7 +83,7 @@ func (b *largeBody) leave() {
 
 // guardPush lets a webhook's request in whose headers may be those of somebody with its secret.
 func (a *api) guardPush(req *http.Request) (func(), error) {
-	leave, err := a.pushes.enter()
+	leave, err := a.pushes.enter(req.Context())
 	if err != nil {
 		return nil, err
 	}

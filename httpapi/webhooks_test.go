@@ -5,8 +5,11 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/starlingdeploy/starling"
 )
@@ -60,26 +63,28 @@ func TestWebhooks(t *testing.T) {
 }
 
 // Strangers are turned away before their bodies are read.
-func TestTooManyPushes(t *testing.T) {
+func TestTooManyPushes(t *testing.T) { synctest.Test(t, tooManyPushesAreRefused) }
+
+func tooManyPushesAreRefused(t *testing.T) {
 	ts := newTurnstile()
 	var leave []func()
 	for i := range maxPushes {
-		l, err := ts.enter()
+		l, err := ts.enter(t.Context())
 		if err != nil {
 			t.Fatalf("%d: %v", i, err)
 		}
 		leave = append(leave, l)
 	}
-	if _, err := ts.enter(); !errors.Is(err, starling.ErrUnavailable) {
+	if _, err := ts.enter(t.Context()); !errors.Is(err, starling.ErrUnavailable) {
 		t.Errorf("one more: %v", err)
 	}
 	leave[0]()
-	if _, err := ts.enter(); err != nil {
+	if _, err := ts.enter(t.Context()); err != nil {
 		t.Errorf("after one has left: %v", err)
 	}
 	refused := 0
 	for range 2 * maxPushBurst {
-		l, err := ts.enter()
+		l, err := ts.enter(t.Context())
 		if err == nil {
 			l()
 		} else {
@@ -89,6 +94,36 @@ func TestTooManyPushes(t *testing.T) {
 	if refused == 0 {
 		t.Error("a flood was let in")
 	}
+}
+
+// A push of many branches is a request for each, all at once, and none comes again.
+func TestPushOfManyBranches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		taken := func(branches int) int32 {
+			ts, began := newTurnstile(), time.Now()
+			var all sync.WaitGroup
+			var n atomic.Int32
+			for range branches {
+				all.Go(func() {
+					if leave, err := ts.enter(t.Context()); err == nil {
+						time.Sleep(100 * time.Millisecond)
+						n.Add(1)
+						leave()
+					}
+				})
+			}
+			if all.Wait(); time.Since(began) >= 5*time.Second {
+				t.Errorf("%d branches were answered in %s", branches, time.Since(began))
+			}
+			return n.Load()
+		}
+		if n := taken(175); n != 175 {
+			t.Errorf("%d of 175 were taken", n)
+		}
+		if n := taken(1000); n > 180 {
+			t.Errorf("%d of a flood were taken", n)
+		}
+	})
 }
 
 // GitHub sends up to 25 MB, to whichever server; the memory that this may take is bounded.

@@ -39,7 +39,7 @@ func (e *Error) Error() string {
 
 // At returns an *Error about the byte at offset.
 func At(text []byte, offset int, problem, hint string) error {
-	before := text[:offset]
+	before := bytes.TrimLeft(text[:offset], mark)
 	return &Error{lineOf(before), 1 + utf8.RuneCount(before[bytes.LastIndexByte(before, '\n')+1:]), problem, hint}
 }
 
@@ -98,6 +98,11 @@ func Decode(b []byte) (_ []byte, err error) {
 		return nil, err
 	}
 	return bytes.TrimLeft(b, mark), nil
+}
+
+// Marked reports whether b begins with a byte-order mark, for who must take bytes as they are.
+func Marked(b []byte) bool {
+	return bytes.HasPrefix(b, []byte(mark)) || bytes.HasPrefix(b, []byte("\xff\xfe")) || bytes.HasPrefix(b, []byte("\xfe\xff"))
 }
 
 func fromUTF16(b []byte, order binary.ByteOrder) ([]byte, error) {

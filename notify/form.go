@@ -71,7 +71,7 @@ func (m *Message) words(kind starling.SinkKind) map[string]string {
 	}
 	return map[string]string{
 		"app": m.Data.App, "deployment": m.Data.Deployment, "sha": m.Data.SHA, "phase": string(m.phase),
-		"text": starling.Clip(m.Text, maxStatusBytes), "state": stateOf(kind, m.phase),
+		"text": statusText(m.Text), "state": stateOf(kind, m.phase),
 		"owner": owner, "repo": repo, "project": project,
 	}
 }
@@ -118,7 +118,12 @@ func jsonText(s string) string {
 type slackText struct {
 	Type string `json:"type"`
 	Text string `json:"text"`
+	// Verbatim keeps Slack from making mentions of @channel and the like, which any build or check may print.
+	Verbatim bool `json:"verbatim"`
 }
+
+// maxSlackBytes is how long Slack lets a block's text be.
+const maxSlackBytes = 3000
 
 type slackBlock struct {
 	Type     string      `json:"type"`
@@ -127,7 +132,7 @@ type slackBlock struct {
 }
 
 type slackMessage struct {
-	Text   string       `json:"text"` // for clients that show no blocks
+	Text   string       `json:"text"` // for clients that show no blocks; without link_names Slack looks for no mentions in it
 	Blocks []slackBlock `json:"blocks"`
 }
 
@@ -144,8 +149,8 @@ func slackOf(m *Message) slackMessage {
 	return slackMessage{
 		Text: escape(m.Text),
 		Blocks: []slackBlock{
-			{Type: "section", Text: &slackText{"mrkdwn", sign + escape(m.Text)}},
-			{Type: "context", Elements: []slackText{{"mrkdwn", about}}},
+			{Type: "section", Text: &slackText{"mrkdwn", starling.Clip(sign+escape(m.Text), maxSlackBytes), true}},
+			{Type: "context", Elements: []slackText{{"mrkdwn", about, true}}},
 		},
 	}
 }

@@ -22,12 +22,11 @@ import (
 const (
 	postWithin        = 10 * time.Second
 	dialWithin        = 5 * time.Second
-	maxAnswerBytes    = 4 << 10
+	maxAnswerBytes    = 64 << 10 // GitLab's about a project is the longest that is read
 	maxHeaderBytes    = 16 << 10
 	maxIdlePerHost    = 2
 	idleFor           = 30 * time.Second
-	maxRetryAfter     = 10 * time.Minute // that a receiver may ask for
-	maxAnswerInErrors = 120              // bytes of an answer
+	maxAnswerInErrors = 120 // bytes of an answer
 )
 
 // Refusal is an answer other than 2xx.
@@ -35,6 +34,8 @@ type Refusal struct {
 	Status int
 	Text   string        // the beginning of the answer
 	After  time.Duration // that the receiver wants to be left alone for; 0: it does not say
+
+	passing bool // from this receiver, the status is about the time
 }
 
 func (r *Refusal) Error() string {
@@ -48,10 +49,10 @@ func (r *Refusal) Final() bool {
 	case http.StatusUnauthorized, http.StatusForbidden, http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusTooEarly:
 		return false // a token may be mended, a receiver rest
 	}
-	return r.Status >= 300 && r.Status < 500
+	return r.Status >= 300 && r.Status < 500 && !r.passing
 }
 
-// Poster posts messages. It never follows a redirect, and goes neither to its own host nor
+// Poster posts messages. It follows redirects only within a git host, and goes neither to its own host nor
 // to link-local addresses, where clouds keep what they tell to nobody else, however a name
 // resolves. Safe for concurrent use.
 type Poster struct {
@@ -137,7 +138,10 @@ func (p *Poster) post(ctx context.Context, t *Target, id, to string, body []byte
 	if err := p.CheckURL(to); err != nil {
 		return err
 	}
-	if t.Kind == starling.SinkWebhook {
+	switch t.Kind {
+	case starling.SinkGitHub, starling.SinkGitLab:
+		return p.postStatus(ctx, t.Kind, to, body, h, now)
+	case starling.SinkWebhook:
 		h.Set(webhook.HeaderTimestamp, strconv.FormatInt(now.Unix(), 10))
 		signatures := webhook.Sign(t.Secret, id, now, body)
 		if now.Before(t.OldUntil) {
@@ -145,24 +149,42 @@ func (p *Poster) post(ctx context.Context, t *Target, id, to string, body []byte
 		}
 		h.Set(webhook.HeaderSignature, signatures)
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, to, bytes.NewReader(body))
+	a, err := p.ask(ctx, http.MethodPost, to, body, h)
+	if err != nil || a.taken() {
+		return err
+	}
+	return a.refusal(now)
+}
+
+// answer is a receiver's, with the beginning of its body.
+type answer struct {
+	status int
+	header http.Header
+	body   []byte
+}
+
+func (a *answer) taken() bool { return a.status < 300 }
+
+func (a *answer) refusal(now time.Time) *Refusal {
+	return &Refusal{Status: a.status, Text: strconv.QuoteToASCII(starling.Clip(string(a.body), maxAnswerInErrors)), After: waitOf(a.header, now)}
+}
+
+func (p *Poster) ask(ctx context.Context, method, to string, body []byte, h http.Header) (*answer, error) {
+	req, err := http.NewRequestWithContext(ctx, method, to, bytes.NewReader(body))
 	if err != nil {
-		return fmt.Errorf("post: %w", withoutURL(err))
+		return nil, fmt.Errorf("post: %w", withoutURL(err))
 	}
 	req.Header = h
 	res, err := p.client.Do(req)
 	if err != nil {
-		return fmt.Errorf("post to %s: %w", req.URL.Host, withoutURL(err))
+		return nil, fmt.Errorf("post to %s: %w", req.URL.Host, withoutURL(err))
 	}
 	defer res.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(res.Body, maxAnswerBytes))
-	if res.StatusCode < 300 {
-		return nil // it was taken; how the answer goes on is of no interest
+	a := &answer{status: res.StatusCode, header: res.Header}
+	if a.body, err = io.ReadAll(io.LimitReader(res.Body, maxAnswerBytes)); err != nil {
+		a.body = nil // the status has said whether it was taken
 	}
-	if err != nil {
-		answer = nil
-	}
-	return &Refusal{Status: res.StatusCode, Text: strconv.QuoteToASCII(starling.Clip(string(answer), maxAnswerInErrors)), After: retryAfter(res.Header)}
+	return a, nil
 }
 
 // withoutURL takes the URL out of an error of net/http: Slack's is a secret.
@@ -172,13 +194,4 @@ func withoutURL(err error) error {
 		return u.Err
 	}
 	return err
-}
-
-// retryAfter reads Retry-After in seconds (RFC 9110, section 10.2.3).
-func retryAfter(h http.Header) time.Duration {
-	n, err := strconv.Atoi(h.Get("Retry-After"))
-	if err != nil || n < 0 {
-		return 0
-	}
-	return min(time.Duration(n)*time.Second, maxRetryAfter)
 }

@@ -4,16 +4,17 @@ import (
 	"encoding/base64"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/gohcl"
-	"github.com/hashicorp/hcl/v2/hclparse"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/hclfile"
+	"github.com/starlingdeploy/starling/input"
 )
 
 // Config is what an agent file says, field by field; flags set the same fields. Finish makes it ready for use.
@@ -174,18 +175,23 @@ func Load(paths []string) (*Config, error) {
 	if len(paths) == 0 {
 		return cfg, nil
 	}
-	parser := hclparse.NewParser()
+	var warnings []string
 	var files []*hcl.File
 	for _, p := range paths {
-		text, err := os.ReadFile(p)
+		text, err := input.ReadFile(p)
 		if err != nil {
 			return nil, fmt.Errorf("configuration: %w", err)
 		}
-		f, diags := parser.ParseHCL(text, p)
-		if diags.HasErrors() {
-			return nil, fmt.Errorf("configuration: %w", diags)
+		f, err := hclfile.Parse(p, text)
+		if err != nil {
+			return nil, fmt.Errorf("configuration: %w", err)
 		}
-		files = append(files, f)
+		// Only warnings, and what targets choose by stays as HCL reads it: after an upgrade a machine must start, and run the same apps.
+		chosenBy := []string{"name", "region", "zone", "rack", "machine.tags"}
+		for _, doubt := range f.KeepNumbers(func(field string) bool { return !slices.Contains(chosenBy, field) }) {
+			warnings = append(warnings, doubt.Error())
+		}
+		files = append(files, f.File)
 	}
 	if diags := gohcl.DecodeBody(hcl.MergeFiles(files), nil, cfg); diags.HasErrors() {
 		return nil, fmt.Errorf("configuration: %w", diags)
@@ -195,11 +201,19 @@ func Load(paths []string) (*Config, error) {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
 	cfg.resolvePaths(dir)
-	cfg.source = &source{files: strings.Join(paths, ", "), lines: map[string]string{}, said: cfg.fields()}
+	cfg.source = &source{files: strings.Join(paths, ", "), lines: map[string]string{}, said: cfg.fields(), warnings: warnings}
 	for _, f := range files {
 		cfg.source.note("", f.Body.(*hclsyntax.Body))
 	}
 	return cfg, nil
+}
+
+// Warnings returns where the files may not be read as they are meant.
+func (c *Config) Warnings() []string {
+	if c.source == nil {
+		return nil
+	}
+	return c.source.warnings
 }
 
 // resolvePaths makes file names relative to the folder of the first file.
@@ -264,7 +278,7 @@ func (c *Config) Roles() []starling.Role {
 // agent file is checked where there is no key, too.
 func (b *GossipBlock) readKey() ([]byte, error) {
 	if b.KeyFile != "" {
-		file, err := os.ReadFile(b.KeyFile)
+		file, err := input.ReadFile(b.KeyFile)
 		if err != nil {
 			return nil, fmt.Errorf("gossip.key_file: %w", err)
 		}

@@ -39,6 +39,8 @@ type source struct {
 	files string
 	lines map[string]string // file:line, by the name of a field or a block
 	said  fields            // before flags
+
+	warnings []string
 }
 
 func (s *source) note(block string, body *hclsyntax.Body) {

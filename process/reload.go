@@ -121,6 +121,7 @@ func (r *reloader) take(ctx context.Context, out *Reloaded) error {
 	if err := conf.Validate(true); err != nil {
 		return err
 	}
+	out.Warnings = append(out.Warnings, conf.Warnings()...)
 	said := conf.fields()
 	live, restart := r.inForce.changes(said)
 	next := conf.settings.withRolesOf(r.p.live.Load())

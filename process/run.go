@@ -27,6 +27,9 @@ const stopWithin = 20 * time.Second
 // machine its place in a cell and what it is told of others (runMachine).
 func Run(ctx context.Context, conf *Config, log *slog.Logger, ready func(*Process)) (err error) {
 	cfg := conf.settings
+	for _, warning := range conf.Warnings() {
+		log.Warn(warning)
+	}
 	unlock, err := LockDataDir(cfg.dataDir)
 	if err != nil {
 		return err

@@ -28,7 +28,7 @@ func (s *Server) RotateWebhook(ctx context.Context, actor, name string, r starli
 	if err := s.open("webhook "+name, hook.Sealed, &secrets); err != nil {
 		return nil, err
 	}
-	out, err := s.turn(&secrets, hook.OldUntil, r, func() (string, error) { return s.random(hookSecretBytes) })
+	out, err := s.turn(&secrets, hook.OldUntil, r, func() (string, error) { return s.newHookSecret(hook.Kind) })
 	if err != nil {
 		return nil, err
 	}

@@ -30,7 +30,7 @@ func (s *Server) CreateWebhook(ctx context.Context, actor string, n starling.New
 	}
 	secret := n.Secret
 	if secret == "" {
-		text, err := s.random(hookSecretBytes)
+		text, err := s.newHookSecret(n.Kind)
 		if err != nil {
 			return nil, err
 		}
@@ -47,6 +47,15 @@ func (s *Server) CreateWebhook(ctx context.Context, actor string, n starling.New
 		return nil, err
 	}
 	return &starling.IssuedWebhook{Webhook: *res.Webhook, Path: "/v1/hooks/" + n.Name, Secret: secret}, nil
+}
+
+// newHookSecret makes a secret in the form that a kind's senders take. For GitLab, that of Standard Webhooks would
+// be a signing token, which only GitLab makes.
+func (s *Server) newHookSecret(kind starling.WebhookKind) (string, error) {
+	if kind == starling.WebhookGeneric {
+		return s.newSigningSecret()
+	}
+	return s.random(hookSecretBytes)
 }
 
 func (s *Server) DeleteWebhook(ctx context.Context, actor, name string) error {

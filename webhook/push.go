@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/input"
 )
 
 // Push is a branch's new head.
@@ -52,13 +53,18 @@ func ParsePush(kind starling.WebhookKind, h http.Header, body []byte) (push *Pus
 	if ignored = otherEvent(kind, h); ignored != "" {
 		return nil, ignored, nil
 	}
+	if kind == starling.WebhookGeneric { // written by somebody's script; hosts pass on commits' messages in any encoding
+		if body, err = input.JSON(body); err != nil {
+			return nil, "", starling.WithHint("body", "send one JSON object in UTF-8", "at %v", err)
+		}
+	}
 	var p payload
 	if err := json.Unmarshal(body, &p); err != nil {
 		return nil, "", starling.WithHint("body", "set the webhook's content type to application/json", "is no push as JSON: %v", err)
 	}
 	push = &Push{SHA: p.After, By: p.Pusher.Name}
-	if starling.IsSHA(p.Before) {
-		push.Before = p.Before
+	if before := input.SHA(p.Before); starling.IsSHA(before) {
+		push.Before = before
 	}
 	switch kind {
 	case starling.WebhookGitHub:
@@ -74,9 +80,9 @@ func ParsePush(kind starling.WebhookKind, h http.Header, body []byte) (push *Pus
 		if err := json.Unmarshal(p.Repository, &repo); err != nil {
 			return nil, "", starling.WithHint("repository", "the repository's URL, as in the app's source.git", "is missing, or no string")
 		}
-		push.Repos, push.SHA = []string{repo}, p.SHA
+		push.Repos, push.SHA = []string{repo}, input.SHA(p.SHA)
 	}
-	branch, isBranch := strings.CutPrefix(p.Ref, "refs/heads/")
+	branch, isBranch := strings.CutPrefix(input.Word(p.Ref), "refs/heads/")
 	switch {
 	case strings.HasPrefix(p.Ref, "refs/tags/"):
 		return nil, fmt.Sprintf("%.200q is a tag: only branches are deployed", p.Ref), nil

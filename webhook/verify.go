@@ -99,11 +99,13 @@ func verifySigned(secret string, h http.Header, body []byte, now time.Time) (str
 	if err != nil {
 		return "", err
 	}
-	want, ok := signature(secret, id, h.Get(HeaderTimestamp), body), false
-	given := strings.Fields(h.Get(HeaderSignature))
-	for _, text := range given[:min(len(given), maxSignatures)] {
-		sum, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(text, "v1,"))
-		ok = err == nil && hmac.Equal(sum, want) || ok
+	given, ok := strings.Fields(h.Get(HeaderSignature)), false
+	for _, key := range keysOf(secret) {
+		want := signature(key, id, h.Get(HeaderTimestamp), body)
+		for _, text := range given[:min(len(given), maxSignatures)] {
+			sum, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(text, "v1,"))
+			ok = err == nil && hmac.Equal(sum, want) || ok
+		}
 	}
 	if !ok {
 		return "", refused(HeaderSignature)

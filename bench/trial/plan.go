@@ -2,8 +2,8 @@ package trial
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -14,6 +14,8 @@ import (
 	"github.com/zclconf/go-cty/cty/convert"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/hclfile"
+	"github.com/starlingdeploy/starling/input"
 )
 
 // maxPlanBytes bounds a scenario file.
@@ -34,7 +36,7 @@ const maxPlanBytes = 1 << 20
 // A scenario's fields are its parameters. The label may be left out; two scenarios of one
 // name need different ones. Every mistake is named with its place.
 func ReadPlan(file string, scenarios Registry) (*Plan, error) {
-	text, err := os.ReadFile(file)
+	text, err := input.ReadFile(file)
 	if err != nil {
 		return nil, starling.Invalidf(file, "%s", err)
 	}
@@ -46,15 +48,17 @@ func ParsePlan(text []byte, file string, scenarios Registry) (*Plan, error) {
 	if len(text) > maxPlanBytes {
 		return nil, starling.Invalidf(file, "is larger than %d bytes", maxPlanBytes)
 	}
-	parsed, diags := hclsyntax.ParseConfig(text, file, hcl.InitialPos)
-	if diags.HasErrors() {
+	parsed, err := hclfile.Parse(file, text)
+	if diags, ok := errors.AsType[hcl.Diagnostics](err); ok {
 		return nil, mistakes(diags)
+	} else if err != nil {
+		return nil, starling.Invalidf("scenario file", "%v", err)
 	}
 	body, ok := parsed.Body.(*hclsyntax.Body)
 	if !ok {
 		return nil, starling.Invalidf(file, "is not HCL's own syntax")
 	}
-	r := &reader{scenarios: scenarios, plan: &Plan{Text: string(text)}}
+	r := &reader{scenarios: scenarios, plan: &Plan{Text: string(parsed.Bytes)}}
 	base := &Planned{Repeat: 1}
 	for _, a := range inOrder(body.Attributes) {
 		r.general(a, base)

@@ -31,6 +31,9 @@ opens no port and writes nothing, so the agent may be running. Exit 2: something
 			if err != nil {
 				return err
 			}
+			for _, warning := range cfg.Warnings() {
+				fmt.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
+			}
 			if err := cfg.Validate(!alone); err != nil {
 				return err
 			}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/input"
+	"github.com/starlingdeploy/starling/webhook"
 )
 
 // envSecret gives a secret to create commands: a flag would show in process lists.
@@ -21,7 +23,7 @@ func webhookCommand() *cobra.Command {
 	var kind string
 	create := apiCommand("create NAME", "Let pushes to repositories deploy apps; the secret is printed once", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
-			n.Name, n.Kind, n.Secret = args[0], starling.WebhookKind(kind), os.Getenv(envSecret)
+			n.Name, n.Kind, n.Secret = args[0], starling.WebhookKind(kind), input.Word(os.Getenv(envSecret))
 			w, err := c.CreateWebhook(cmd.Context(), n)
 			if err != nil {
 				return err
@@ -62,10 +64,13 @@ func notifyCommand() *cobra.Command {
 	var kind string
 	create := apiCommand("create NAME", "Tell somebody of the region's deployments from now on", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
-			n.Name, n.Kind, n.Secret = args[0], starling.SinkKind(kind), os.Getenv(envSecret)
+			n.Name, n.Kind, n.Secret = args[0], starling.SinkKind(kind), input.Word(os.Getenv(envSecret))
 			k, err := c.CreateSink(cmd.Context(), n)
 			if err != nil {
 				return err
+			}
+			if n.Kind == starling.SinkWebhook && n.Secret != "" && !strings.HasPrefix(n.Secret, webhook.SecretPrefix) {
+				fmt.Fprintln(cmd.ErrOrStderr(), "note: the text of "+envSecret+" is the key: give a library of Standard Webhooks "+webhook.SecretPrefix+" and that text in base64")
 			}
 			if a.json {
 				return printJSON(cmd.OutOrStdout(), k)

@@ -85,7 +85,7 @@ func rotateSecretCommand(short string, rotate func(*client.Client, context.Conte
 	var r starling.SecretRotation
 	c := apiCommand("rotate NAME", short, exactArgs(1), func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 		if !r.Finish {
-			r.Secret = os.Getenv(envSecret)
+			r.Secret = input.Word(os.Getenv(envSecret))
 		}
 		out, err := rotate(c, cmd.Context(), args[0], r)
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/input"
 )
 
 func secretCommand() *cobra.Command {
@@ -28,6 +29,9 @@ func secretCommand() *cobra.Command {
 			value, err := readSecret(in, file)
 			if err != nil {
 				return err
+			}
+			if input.Marked(value) {
+				fmt.Fprintln(cmd.ErrOrStderr(), "warning: the value begins with a byte-order mark, and the app gets it so: if it is text, save it as plain UTF-8 and set it again")
 			}
 			s, err := c.SetSecret(cmd.Context(), args[0], args[1], value)
 			if err != nil {

@@ -136,7 +136,7 @@ func TestIntegrationsAsDocumented(t *testing.T) {
 	if d := c.wait(api, first); d.Phase != starling.PhaseSucceeded {
 		t.Fatalf("%s: %s", d.Phase, d.Reason)
 	}
-	if out, code := sh(t, push, "REPOSITORY=file://"+r.dir, "SHA="+good, "SECRET=another secret of any length"); code == 0 || !strings.Contains(out, `"hint"`) {
+	if out, code := sh(t, push, "REPOSITORY=file://"+r.dir, "SHA="+good, "SECRET=whsec_YW5vdGhlciBzZWNyZXQgb2YgYW55IGxlbmd0aA=="); code == 0 || !strings.Contains(out, `"hint"`) {
 		t.Errorf("another secret: exit %d: %s", code, out)
 	}
 

@@ -4,7 +4,11 @@ name: deploy
 on:
   push:
     branches: [main]
-concurrency: deploy # one after the other; Starling queues them anyway
+# One run deploys and at most one waits. A third cancels the one that waits, whose commit is never deployed.
+# To deploy every commit, add "queue: max", with which up to 100 runs wait.
+concurrency:
+  group: deploy-hello # one for each app: workflows that share a group cancel each other's waiting runs
+  cancel-in-progress: false # true would end the run, but not its deployment
 jobs:
   deploy:
     runs-on: ubuntu-latest

@@ -1,0 +1,92 @@
+package notify
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+)
+
+const maxRedirects = 3
+
+var (
+	// GitLab refuses to say again that a commit is under way. Ends may be repeated.
+	underWay    = regexp.MustCompile(`Cannot transition status via :(enqueue|run) from :(pending|running)`)
+	projectPath = regexp.MustCompile(`^([^?]*/api/v4/projects/)([^/?]+)(/.*)$`)
+)
+
+// postStatus gives a commit its status at GitHub or GitLab.
+func (p *Poster) postStatus(ctx context.Context, kind starling.SinkKind, to string, body []byte, h http.Header, now time.Time) error {
+	a, err := p.follow(ctx, http.MethodPost, to, body, h)
+	if err == nil && kind == starling.SinkGitLab && a.status == http.StatusMethodNotAllowed && a.says("moved projects") && projectPath.MatchString(to) {
+		a, err = p.postToMoved(ctx, to, body, h)
+	}
+	switch {
+	case err != nil:
+		return err
+	case a.taken(), kind == starling.SinkGitLab && a.status == http.StatusBadRequest && underWay.Match(a.body):
+		return nil
+	}
+	r := a.refusal(now)
+	r.passing = kind == starling.SinkGitLab && a.status == http.StatusConflict // somebody else gives the commit a status just now
+	if kind == starling.SinkGitHub && r.After == 0 && (a.status == http.StatusTooManyRequests || a.status == http.StatusForbidden && a.says("rate limit")) {
+		r.After = secondaryWait
+	}
+	return r
+}
+
+func (a *answer) says(words string) bool { return bytes.Contains(a.body, []byte(words)) }
+
+// follow repeats a request where a redirect points, as for a repository that was renamed. The token stays with its
+// scheme, host and port. net/http would make a GET of it after 301, which succeeds and sets nothing.
+func (p *Poster) follow(ctx context.Context, method, to string, body []byte, h http.Header) (*answer, error) {
+	from, err := url.Parse(to)
+	if err != nil {
+		return nil, fmt.Errorf("post: %w", withoutURL(err))
+	}
+	redirects := []int{http.StatusMovedPermanently, http.StatusFound, http.StatusTemporaryRedirect, http.StatusPermanentRedirect}
+	for hops := 0; ; hops++ {
+		a, err := p.ask(ctx, method, from.String(), body, h)
+		if err != nil || hops == maxRedirects || !slices.Contains(redirects, a.status) || a.header.Get("Location") == "" {
+			return a, err
+		}
+		next, err := from.Parse(a.header.Get("Location"))
+		if err != nil || next.Scheme != from.Scheme || !strings.EqualFold(next.Host, from.Host) {
+			a.body = []byte("points to another host, where the token does not go: create the sink with that --url")
+			return a, nil
+		}
+		from = next
+	}
+}
+
+// postToMoved posts to a project of GitLab by its ID, which only a GET of its old name tells.
+func (p *Poster) postToMoved(ctx context.Context, to string, body []byte, h http.Header) (*answer, error) {
+	parts := projectPath.FindStringSubmatch(to)
+	a, err := p.follow(ctx, http.MethodGet, parts[1]+parts[2], nil, h)
+	if err != nil || !a.taken() {
+		return a, err
+	}
+	var project struct{ ID uint64 }
+	if json.Unmarshal(a.body, &project) != nil || project.ID == 0 {
+		return &answer{status: http.StatusMethodNotAllowed, body: []byte("the project has moved: give the app its new source.git")}, nil
+	}
+	return p.follow(ctx, http.MethodPost, fmt.Sprintf("%s%d%s", parts[1], project.ID, parts[3]), body, h)
+}
+
+// statusText is a text as GitHub takes it for a status: short, and without characters beyond U+FFFF, as most emoji are.
+func statusText(text string) string {
+	return starling.Clip(strings.Map(func(r rune) rune {
+		if r > 0xFFFF {
+			return -1
+		}
+		return r
+	}, text), maxStatusBytes)
+}
