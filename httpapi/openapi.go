@@ -88,7 +88,7 @@ func (a *api) requestBody(r route) *huma.RequestBody {
 
 func describeParameters(r route, op *huma.Operation) {
 	add := func(in, name, description string) {
-		if _, ok := r.params[name]; !ok {
+		if !slices.ContainsFunc(op.Parameters, func(p *huma.Param) bool { return p.Name == name }) {
 			op.Parameters = append(op.Parameters, &huma.Param{In: in, Name: name, Description: description, Schema: &huma.Schema{Type: huma.TypeString}})
 		}
 	}
