@@ -12,9 +12,16 @@ build:
 	@packaging/page.sh
 	go build -trimpath -ldflags "$(LDFLAGS)" -o bin/ ./cmd/...
 
-# Programs, .deb, .rpm and checksums in bin/release. ARCHS=amd64 makes fewer; VERSION=1.2.0 stands in for a tag.
+# Programs, clients, .deb, .rpm and checksums in bin/release. ARCHS=amd64 makes fewer; VERSION=1.2.0 stands in for a tag.
 release:
 	packaging/release.sh
+
+# Whether the program compiles and links for the other systems of a release; not optimised, which takes less time.
+.PHONY: cross
+cross:
+	for to in darwin/arm64 windows/amd64 linux/arm64; do \
+		CGO_ENABLED=0 GOOS=$${to%/*} GOARCH=$${to#*/} GOGC=400 go build -gcflags='all=-N -l -dwarf=false' -ldflags '-s -w' -o bin/cross/$$to/ ./cmd/starling || exit; \
+	done
 
 # docs/install.md on fresh Debian hosts with systemd, and `go install`. It needs root.
 DEBIAN_ROOT ?= bin/_debian
@@ -42,6 +49,7 @@ demo: tools build
 # Most tests wait most of the time. The longest package begins first.
 test: tools
 	@packaging/need.sh dbus-daemon # on which units of systemd are tested
+	@packaging/need.sh zsh /usr/share/bash-completion/bash_completion:bash-completion # in which completion is tested
 	@packaging/need.sh openssl # which verifies provenance
 	@packaging/need.sh --unpack promtool:prometheus
 	go vet ./...

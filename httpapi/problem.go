@@ -62,7 +62,7 @@ type kind struct {
 // kinds maps the domain's sentinel errors; the first that fits counts.
 func kinds() []kind {
 	return []kind{
-		{starling.ErrNotFound, http.StatusNotFound, "not_found", "the lists at /v1/apps, /v1/deployments and /v1/artifacts show what there is"},
+		{starling.ErrNotFound, http.StatusNotFound, "not_found", "look at its name, and at the region that was asked"},
 		{starling.ErrFenced, http.StatusGone, "fenced", "it was overtaken by something newer: look again"},
 		{starling.ErrConflict, http.StatusConflict, "conflict", "it is not possible in the present state: look at it and decide again"},
 		{starling.ErrForbidden, http.StatusForbidden, "forbidden", "ask somebody whose role allows it, or an operator for such a token: starling acl token create"},
@@ -97,6 +97,8 @@ func problemOf(err error) (*Problem, bool) {
 		if errors.Is(err, k.err) {
 			if advised, ok := errors.AsType[*starling.Advised](err); ok {
 				k.hint = advised.Hint
+			} else if k.status == http.StatusNotFound {
+				k.hint = firstOf(hintOfMissing(err.Error()), k.hint)
 			}
 			return &Problem{Status: k.status, Kind: k.name, Detail: err.Error(), Hint: k.hint}, true
 		}

@@ -1,5 +1,5 @@
 #!/bin/sh
-# need.sh COMMAND[:PACKAGE]…: sees that each command is there; on Debian as root it
+# need.sh COMMAND[:PACKAGE]…: sees that each command, or file by its whole path, is there; on Debian as root it
 # installs the package that has it, else it says how.
 # need.sh --unpack COMMAND:PACKAGE: puts only that command into bin/, for a package that would start a service.
 set -eu
@@ -22,7 +22,7 @@ if [ "${1:-}" = --unpack ]; then
 fi
 missing=
 for want in "$@"; do
-	command -v "${want%%:*}" >/dev/null 2>&1 || missing="$missing ${want##*:}"
+	command -v "${want%%:*}" >/dev/null 2>&1 || [ -f "/${want%%:*}" ] || missing="$missing ${want##*:}"
 done
 [ -n "$missing" ] || exit 0
 if ! command -v apt-get >/dev/null 2>&1; then

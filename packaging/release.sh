@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# release.sh: makes programs, packages and their checksums in OUT, for each of ARCHS. The same commit gives the same bytes.
+# release.sh: makes programs, clients for macOS and Windows, packages and their checksums in OUT, for each of ARCHS. The same commit gives the same bytes.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 umask 022
@@ -56,6 +56,10 @@ done
 for arch in $archs; do
 	build linux "$arch"
 	cp "$stage/linux-$arch" "$stage/out/starling_${version}_linux_$arch"
+	build darwin "$arch"
+	cp "$stage/darwin-$arch" "$stage/out/starling_${version}_darwin_$arch"
+	build windows "$arch"
+	cp "$stage/windows-$arch" "$stage/out/starling_${version}_windows_$arch.exe"
 	for format in deb rpm; do # to both, 1.2.0~rc1 comes before 1.2.0
 		STAGE=$stage ARCH=$arch VERSION=${version//-/\~} nfpm package --config packaging/package/nfpm.yaml --packager $format --target "$stage/out" >/dev/null
 	done

@@ -1,5 +1,5 @@
 // Package cmdline has what the command lines of starling and starling-bench do otherwise than cobra would: a word
-// that is no command is an error at every depth, and every duration may be given in days.
+// that is no command is an error at every depth, every duration may be given in days, and Ctrl-C ends a wait for input.
 package cmdline
 
 import (

@@ -16,7 +16,7 @@ func newCompare() *cobra.Command {
 	var force, asJSON bool
 	least := "1%"
 	cmd := &cobra.Command{
-		Use: "compare OLD.json[#LABEL] NEW.json[#LABEL]", Short: "Compare two result files, with a verdict", Args: exactly(2), GroupID: "results",
+		Use: "compare OLD.json[#LABEL] NEW.json[#LABEL]", Short: "Compare two result files, with a verdict", Args: exactly(2), GroupID: "results", PreRunE: fromStdin,
 		Long: `Compares the runs of one scenario and label in both files, figure by figure: better, worse, no
 difference shown, or not comparable. With #LABEL, runs of other labels, or of one file.
 
@@ -63,7 +63,7 @@ Exit code: 0 the same or better, 1 worse, 2 wrong usage, also if the two should 
 func newReport() *cobra.Command {
 	html := ""
 	cmd := &cobra.Command{
-		Use: "report RESULT.json --html FILE", Short: "Draw a result file as one HTML page", Args: exactly(1), GroupID: "results",
+		Use: "report RESULT.json --html FILE", Short: "Draw a result file as one HTML page", Args: exactly(1), GroupID: "results", PreRunE: fromStdin,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if html == "" {
 				return starling.Invalidf("--html", "is missing: name the file to write")

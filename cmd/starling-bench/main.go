@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -18,6 +20,7 @@ import (
 	"github.com/starlingdeploy/starling/bench/chaos"
 	"github.com/starlingdeploy/starling/bench/faults"
 	"github.com/starlingdeploy/starling/bench/trial"
+	"github.com/starlingdeploy/starling/cmd/cmdline"
 )
 
 // version is set by the linker.
@@ -27,16 +30,21 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	meter := newMeter(os.Stderr)
-	err := newRoot(meter).ExecuteContext(ctx)
+	err := cmdline.Execute(ctx, newRoot(meter), os.Args[1:])
 	meter.close()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "starling-bench: "+err.Error())
-		if starling.IsInvalid(err) {
+		if advised, ok := errors.AsType[*starling.Advised](err); ok {
+			fmt.Fprintln(os.Stderr, "hint: "+advised.Hint)
+		}
+		if isUsage(err) {
 			os.Exit(2)
 		}
 		os.Exit(1)
 	}
 }
+
+func isUsage(err error) bool { return starling.IsInvalid(err) || errors.As(err, &cmdline.UsageError{}) }
 
 func newRoot(m *meter) *cobra.Command {
 	root := &cobra.Command{
@@ -125,8 +133,39 @@ func memoryDir() string {
 	return os.TempDir()
 }
 
-// writeFile writes a file by way of f.
+// maxStdinBytes bounds a file that comes by standard input.
+const maxStdinBytes = 256 << 20
+
+// fromStdin puts the name of a copy of standard input for each - and -#LABEL. The copy becomes standard input, because
+// the program may run itself again, see lab.Isolate.
+func fromStdin(cmd *cobra.Command, names []string) error {
+	var kept *os.File
+	for i, name := range names {
+		if name != "-" && !strings.HasPrefix(name, "-#") {
+			continue
+		}
+		if kept == nil {
+			var err error
+			if kept, err = os.CreateTemp("", "starling-bench-"); err != nil {
+				return err
+			}
+			_, errCopy := io.Copy(kept, http.MaxBytesReader(nil, io.NopCloser(cmdline.Stdin(cmd)), maxStdinBytes))
+			_, errSeek := kept.Seek(0, io.SeekStart)
+			if err := errors.Join(errCopy, errSeek, os.Remove(kept.Name())); err != nil {
+				return fmt.Errorf("standard input: %w", errors.Join(err, kept.Close()))
+			}
+			os.Stdin = kept
+		}
+		names[i] = fmt.Sprintf("/dev/fd/%d%s", kept.Fd(), name[1:])
+	}
+	return nil
+}
+
+// writeFile writes a file by way of f; - is standard output.
 func writeFile(name string, f func(*os.File) error) error {
+	if name == "-" {
+		return f(os.Stdout)
+	}
 	out, err := os.Create(name)
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/bench/trial"
+	"github.com/starlingdeploy/starling/cmd/cmdline"
 )
 
 // do runs the program, without drawing.
@@ -24,10 +25,9 @@ func do(t *testing.T, args ...string) (string, error) {
 	defer m.close()
 	root := newRoot(m)
 	var out bytes.Buffer
-	root.SetArgs(args)
 	root.SetOut(&out)
 	root.SetErr(quiet)
-	err = root.ExecuteContext(t.Context())
+	err = cmdline.Execute(t.Context(), root, args)
 	return out.String(), err
 }
 

@@ -39,7 +39,7 @@ type meter struct {
 
 func newMeter(out *os.File) *meter {
 	_, err := unix.IoctlGetTermios(int(out.Fd()), unix.TCGETS)
-	return &meter{out: out, terminal: err == nil}
+	return &meter{out: out, terminal: err == nil && os.Getenv("TERM") != "dumb"}
 }
 
 func (m *meter) watch() trial.Watch {

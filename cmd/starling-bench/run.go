@@ -27,6 +27,14 @@ func (o *output) flags(cmd *cobra.Command) {
 	f.StringVar(&o.html, "html", "", "write a report to this `file`")
 }
 
+// summary is where the figures are printed: not into a file that goes to standard output.
+func (o *output) summary(cmd *cobra.Command) io.Writer {
+	if o.out == "-" || o.html == "-" {
+		return cmd.ErrOrStderr()
+	}
+	return cmd.OutOrStdout()
+}
+
 // newScenario is the command of a scenario: one run, with its parameters as flags.
 func newScenario(s *trial.Scenario, m *meter) *cobra.Command {
 	var o output
@@ -38,7 +46,7 @@ func newScenario(s *trial.Scenario, m *meter) *cobra.Command {
 				return failed
 			}
 			one := file.Runs[0].Repeats[0]
-			if err := errors.Join(m.notes(one.Notes), printJSON(cmd.OutOrStdout(), one.Result, o.json), o.write(file)); err != nil {
+			if err := errors.Join(m.notes(one.Notes), printJSON(o.summary(cmd), one.Result, o.json), o.write(file)); err != nil {
 				return err
 			}
 			return broken(file)
@@ -67,7 +75,7 @@ const planExample = `  repeat     = 6      # of each scenario, at most 100; a sc
 func newRun(scenarios trial.Registry, m *meter) *cobra.Command {
 	var o output
 	cmd := &cobra.Command{
-		Use: "run FILE.hcl", Short: "Measure what a scenario file says, with repeats", Args: exactly(1), GroupID: "results",
+		Use: "run FILE.hcl", Short: "Measure what a scenario file says, with repeats", Args: exactly(1), GroupID: "results", PreRunE: fromStdin,
 		Long: `Measures the scenarios of a file, each as often as it says, and prints medians with intervals.
 --out keeps every figure of every repeat. If it is stopped, what was measured until then is kept.
 
@@ -87,9 +95,9 @@ An interval of 95 % takes six repeats. Files to begin with: bench/scenarios.`,
 				return failed
 			}
 			if o.json {
-				err = printJSON(cmd.OutOrStdout(), file, true)
+				err = printJSON(o.summary(cmd), file, true)
 			} else {
-				err = trial.WriteSummary(cmd.OutOrStdout(), file)
+				err = trial.WriteSummary(o.summary(cmd), file)
 			}
 			return errors.Join(failed, err, o.write(file), broken(file))
 		},

@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -67,6 +69,12 @@ func whyOf(ctx context.Context, c *client.Client, name, machine, region string) 
 	}
 	newest, derr := c.Deployments(ctx, starling.DeploymentFilter{App: name, Limit: 1})
 	if derr != nil || len(newest) == 0 {
+		if !strings.HasPrefix(name, "d-") { // an app was meant
+			if _, appErr := c.App(ctx, name); appErr != nil || derr != nil {
+				return nil, cmp.Or(appErr, derr)
+			}
+			return nil, starling.Advise(fmt.Errorf("app %s has no deployment", name), "starling deploy %s makes one", name)
+		}
 		return nil, err
 	}
 	return c.Why(ctx, newest[0].ID, machine, region)

@@ -48,7 +48,7 @@ func apiCommand(use, short string, args cobra.PositionalArgs, run func(cmd *cobr
 			if err != nil {
 				return err
 			}
-			return run(cmd, c, &a, args)
+			return a.explain(cmd.Context(), run(cmd, c, &a, args))
 		},
 	})
 }
@@ -71,13 +71,14 @@ func (a *apiFlags) show(cmd *cobra.Command, v any, header string, fill func(row 
 // printTable prints tab-separated cells as aligned columns.
 func printTable(w io.Writer, header string, fill func(row func(cells ...any))) error {
 	tw := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-	fmt.Fprintln(tw, header)
+	colours := paletteOf(w)
+	fmt.Fprintln(tw, colours.header(header))
 	fill(func(cells ...any) {
 		for i, c := range cells {
 			if i > 0 {
 				fmt.Fprint(tw, "\t")
 			}
-			fmt.Fprint(tw, oneLine(fmt.Sprint(c))) // reasons have many lines
+			fmt.Fprint(tw, colours.value(c))
 		}
 		fmt.Fprintln(tw)
 	})

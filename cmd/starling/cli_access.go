@@ -18,6 +18,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/retry"
 )
 
@@ -36,7 +37,7 @@ func askFirst(cmd *cobra.Command, question string) error {
 	if f, ok := cmd.InOrStdin().(*os.File); ok && !isTerminal(f) {
 		return refused
 	}
-	line, err := bufio.NewReader(stdinOf(cmd)).ReadString('\n')
+	line, err := bufio.NewReader(cmdline.Stdin(cmd)).ReadString('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cmdline"
 )
 
 func appCommand() *cobra.Command {
@@ -65,7 +66,7 @@ func orderCommand(order starling.Order, short string) *cobra.Command {
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			key := rand.Text()
 			after := eventsUntilNow(cmd.Context(), c)
-			d, err := submitWithRetry(cmd.Context(), func(ctx context.Context) (*starling.Deployment, error) {
+			d, err := submitWithRetry(cmd, a, func(ctx context.Context) (*starling.Deployment, error) {
 				return c.Order(ctx, args[0], order, o, key)
 			})
 			if err != nil {
@@ -98,11 +99,11 @@ func appApplyCommand() *cobra.Command {
 	var c *cobra.Command
 	c = apiCommand("apply FILE", "Create or change the apps of a file (- for standard input)", exactArgs(1),
 		func(cmd *cobra.Command, api *client.Client, a *apiFlags, args []string) error {
-			src, err := readInput(stdinOf(cmd), args[0])
+			src, err := readInput(cmdline.Stdin(cmd), args[0])
 			if err != nil {
 				return usageError{err}
 			}
-			apps, err := parseAppFile(args[0], src)
+			apps, err := parseAppFile(inputName(args[0]), src)
 			if err != nil {
 				return usageError{err}
 			}

@@ -33,6 +33,7 @@ const (
 
 func artifactPushCommand() *cobra.Command {
 	var app string
+	var quiet bool
 	c := apiCommand("push PATH", "Store a folder as an artifact; only what the caches lack is sent", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			record, sent, lost, err := push(cmd.Context(), c, app, args[0])
@@ -47,11 +48,16 @@ func artifactPushCommand() *cobra.Command {
 			if a.json {
 				return printJSON(cmd.OutOrStdout(), record)
 			}
+			if quiet {
+				_, err = fmt.Fprintln(cmd.OutOrStdout(), record.Digest)
+				return err
+			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s\n%d files, %s in %d chunks, %s sent\n",
 				record.Digest, record.Files, humanBytes(record.Bytes), record.Chunks, humanBytes(sent))
 			return err
 		})
 	c.Flags().StringVar(&app, "app", "", "the app it belongs to, for the list")
+	c.Flags().BoolVarP(&quiet, "quiet", "q", false, "print the digest only, for deploy --artifact")
 	return c
 }
 

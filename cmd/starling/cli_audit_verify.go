@@ -14,6 +14,7 @@ import (
 
 	"github.com/starlingdeploy/starling/audit"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/pki"
 )
 
@@ -25,7 +26,7 @@ func auditVerifyCommand() *cobra.Command {
 			if ca = cmp.Or(ca, a.cfg.CACert); ca == "" {
 				return &exitError{exitUsage, "signatures need the cluster's CA: give --ca ca.pem, or set STARLING_CACERT"}
 			}
-			pem, err := readInput(stdinOf(cmd), ca)
+			pem, err := readInput(cmdline.Stdin(cmd), ca)
 			if err != nil {
 				return usageError{err}
 			}
@@ -41,7 +42,7 @@ func auditVerifyCommand() *cobra.Command {
 					return err
 				}
 			}
-			if err := readTrails(&v, stdinOf(cmd), args); err != nil {
+			if err := readTrails(&v, cmdline.Stdin(cmd), args); err != nil {
 				return err
 			}
 			spans, err := v.Finish()

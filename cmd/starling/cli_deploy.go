@@ -50,7 +50,7 @@ func deployCommand() *cobra.Command {
 				sub.IdempotencyKey = rand.Text() // so that our own retries never deploy twice
 			}
 			after := eventsUntilNow(cmd.Context(), c)
-			d, err := submitWithRetry(cmd.Context(), func(ctx context.Context) (*starling.Deployment, error) { return c.Submit(ctx, sub) })
+			d, err := submitWithRetry(cmd, a, func(ctx context.Context) (*starling.Deployment, error) { return c.Submit(ctx, sub) })
 			if err != nil {
 				return err
 			}
@@ -97,7 +97,7 @@ func rollbackCommand() *cobra.Command {
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			key := rand.Text()
 			after := eventsUntilNow(cmd.Context(), c)
-			d, err := submitWithRetry(cmd.Context(), func(ctx context.Context) (*starling.Deployment, error) {
+			d, err := submitWithRetry(cmd, a, func(ctx context.Context) (*starling.Deployment, error) {
 				return c.Rollback(ctx, args[0], to, key)
 			})
 			if err != nil {
@@ -110,18 +110,37 @@ func rollbackCommand() *cobra.Command {
 	return c
 }
 
-// submitTimeout is how long a submission is repeated while no server answers.
-const submitTimeout = 30 * time.Second
+const (
+	submitTimeout = 30 * time.Second // how long a submission is repeated while no server answers
+	submitGrace   = 3 * time.Second  // how long its answer is waited for after Ctrl-C: it has the deployment's ID
+)
 
 // submitWithRetry repeats a submission while no server answers. The idempotency key in the request makes that safe.
-func submitWithRetry(ctx context.Context, submit func(context.Context) (*starling.Deployment, error)) (*starling.Deployment, error) {
+func submitWithRetry(cmd *cobra.Command, a *apiFlags, submit func(context.Context) (*starling.Deployment, error)) (*starling.Deployment, error) {
+	ctx := cmd.Context()
+	if ctx.Err() != nil {
+		return nil, &exitError{exitInterrupted, "interrupted: nothing was submitted"}
+	}
+	asking, giveUp := context.WithCancel(context.WithoutCancel(ctx))
+	defer giveUp()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(submitGrace, giveUp) })()
 	pausing, cancel := context.WithTimeout(ctx, submitTimeout) // an attempt that is under way may take longer
 	defer cancel()
 	pause := retry.Backoff{Min: 100 * time.Millisecond, Max: 2 * time.Second}
-	for {
-		d, err := submit(ctx)
-		if err == nil || !errors.Is(err, starling.ErrUnavailable) || pause.Wait(pausing) != nil {
+	for said := false; ; {
+		d, err := submit(asking)
+		if err == nil || !errors.Is(err, starling.ErrUnavailable) && asking.Err() == nil {
 			return d, err
+		}
+		if hint := a.unreachedHint(err); hint != "" && !said && ctx.Err() == nil {
+			said = true
+			fmt.Fprintf(cmd.ErrOrStderr(), "no server answers; trying for %s\nhint: %s\n", submitTimeout, hint)
+		}
+		if late := pause.Wait(pausing); ctx.Err() != nil {
+			return nil, starling.Advise(&exitError{exitInterrupted, "interrupted before a server answered: the deployment may have been submitted"},
+				"starling status%s shows it if so", serverFlags(cmd))
+		} else if late != nil {
+			return nil, err
 		}
 	}
 }
@@ -159,6 +178,9 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 	}
 	end, err := f.run(cmd.Context(), d)
 	f.screen.close()
+	if err != nil && cmd.Context().Err() != nil {
+		return goesOn(cmd, d.ID)
+	}
 	if err != nil {
 		return err
 	}
@@ -182,7 +204,7 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 func printSummary(w io.Writer, d *starling.Deployment) error {
 	_, err := fmt.Fprintf(w, "%s %s in %s: %s\n"+
 		"  machines: %s; bytes: artifact %s, new %s, between regions %s, from caches %s, between machines %s, reused on disk %s\n",
-		d.ID, d.Phase, ms(d.Timings.TotalMS), stagesOf(d.Took()),
+		d.ID, paletteOf(w).value(d.Phase), ms(d.Timings.TotalMS), stagesOf(d.Took()),
 		machinesText(&d.Machines), humanBytes(d.Bytes.Artifact), humanBytes(d.Bytes.New),
 		humanBytes(d.Bytes.WAN), humanBytes(d.Bytes.CacheOut), humanBytes(d.Bytes.Peer), humanBytes(d.Bytes.Local))
 	if err == nil {

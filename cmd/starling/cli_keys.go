@@ -14,6 +14,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/input"
 )
 
@@ -36,7 +37,7 @@ func keyringCommand(generate *cobra.Command) *cobra.Command {
 
 func keyStepCommand(step starling.KeyStep, short string) *cobra.Command {
 	c := apiCommand(string(step)+" KEY", short, exactArgs(1), func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
-		key, err := readKeyArgument(stdinOf(cmd), args[0])
+		key, err := readKeyArgument(cmdline.Stdin(cmd), args[0])
 		if err != nil {
 			return usageError{err}
 		}
@@ -83,7 +84,11 @@ func showKeyring(cmd *cobra.Command, a *apiFlags, ring *starling.Keyring) error 
 // rotateSecretCommand is the rotate of webhooks and of sinks.
 func rotateSecretCommand(short string, rotate func(*client.Client, context.Context, string, starling.SecretRotation) (*starling.RotatedSecret, error)) *cobra.Command {
 	var r starling.SecretRotation
+	var overlap time.Duration
 	c := apiCommand("rotate NAME", short, exactArgs(1), func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
+		if cmd.Flags().Changed("overlap") {
+			r.Overlap = overlap.String()
+		}
 		if !r.Finish {
 			r.Secret = input.Word(os.Getenv(envSecret))
 		}
@@ -105,7 +110,7 @@ func rotateSecretCommand(short string, rotate func(*client.Client, context.Conte
 		return err
 	})
 	c.Long = short + ".\nThe new secret is taken from " + envSecret + " in the environment, or else made and printed once."
-	c.Flags().StringVar(&r.Overlap, "overlap", "", "for how long the old secret counts too, 0s to 720h (default 24h)")
+	c.Flags().DurationVar(&overlap, "overlap", starling.DefaultSecretOverlap, "for how long the old secret counts too, 0s to 30d")
 	c.Flags().BoolVar(&r.Finish, "finish", false, "end the overlap now, and keep the secret")
 	return c
 }

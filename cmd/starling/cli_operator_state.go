@@ -19,6 +19,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/process"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/raftnode"
@@ -97,7 +98,7 @@ func spool(write func(io.Writer) error) (*os.File, error) {
 func restoreSnapshot(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) (err error) {
 	var file *os.File
 	if args[0] == stdio {
-		file, err = spool(copyFrom(stdinOf(cmd)))
+		file, err = spool(copyFrom(cmdline.Stdin(cmd)))
 	} else {
 		file, err = os.Open(args[0])
 	}
@@ -123,7 +124,7 @@ func inspectCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "inspect FILE", Short: "Check a saved state and show what is in it", Args: exactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			file, err := openInput(stdinOf(cmd), args[0])
+			file, err := openInput(cmdline.Stdin(cmd), args[0])
 			if err != nil {
 				return fmt.Errorf("inspect: %w", err)
 			}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cmdline"
 )
 
 // Exit codes of plan: what it found, as terraform's and nomad's plan tell it.
@@ -51,7 +52,7 @@ func plan(cmd *cobra.Command, c *client.Client, a *apiFlags, req *starling.PlanR
 		return false, fmt.Errorf("--artifact: %w", err)
 	}
 	if file != "" {
-		if req.Spec, err = appIn(stdinOf(cmd), file, req.App); err != nil {
+		if req.Spec, err = appIn(cmdline.Stdin(cmd), file, req.App); err != nil {
 			return false, err
 		}
 	}
@@ -70,7 +71,7 @@ func plan(cmd *cobra.Command, c *client.Client, a *apiFlags, req *starling.PlanR
 	if err := printPlan(cmd.OutOrStdout(), p); err != nil || file == "" {
 		return p.Change, err
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "\nto apply the file as long as nobody else changes the app:\n  starling app apply --check-revision %d %s\n", p.Revision, file)
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "\nto apply the file as long as nobody else changes the app:\n  starling app apply --check-revision %d %s\n", p.Revision, shellWord(file))
 	return p.Change, err
 }
 
@@ -80,7 +81,7 @@ func appIn(stdin io.Reader, file, name string) (*starling.App, error) {
 	if err != nil {
 		return nil, err
 	}
-	apps, err := parseAppFile(file, src)
+	apps, err := parseAppFile(inputName(file), src)
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +90,7 @@ func appIn(stdin io.Reader, file, name string) (*starling.App, error) {
 			return &apps[i], nil
 		}
 	}
-	return nil, fmt.Errorf("%s: has no app %q", file, name)
+	return nil, fmt.Errorf("%s: has no app %q", inputName(file), name)
 }
 
 // printPlan shows a plan.
@@ -194,8 +195,9 @@ func printChanges(w io.Writer, changes []starling.FieldChange) error {
 		}
 		return starling.Clip(s, shownChange)
 	}
+	colours := paletteOf(w)
 	for _, c := range changes {
-		if _, err := fmt.Fprintf(w, "  %s: %s → %s\n", c.Field, side(c.Old), side(c.New)); err != nil {
+		if _, err := fmt.Fprintf(w, "  %s: %s → %s\n", c.Field, colours.paint(red, side(c.Old)), colours.paint(green, side(c.New))); err != nil {
 			return err
 		}
 	}
@@ -215,7 +217,7 @@ func approveCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if err := confirmPlan(cmd.ErrOrStderr(), stdinOf(cmd), p); err != nil {
+				if err := confirmPlan(cmd.ErrOrStderr(), cmdline.Stdin(cmd), p); err != nil {
 					return err
 				}
 				plan = p.ID

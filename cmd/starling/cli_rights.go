@@ -11,6 +11,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cmdline"
 )
 
 func rulesCommand() *cobra.Command {
@@ -41,11 +42,11 @@ func rulesApplyCommand() *cobra.Command {
 	var dry, none bool
 	c := apiCommand("apply FILE", "Replace all rules by those of a file, in all regions", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
-			src, err := readInput(stdinOf(cmd), args[0])
+			src, err := readInput(cmdline.Stdin(cmd), args[0])
 			if err != nil {
 				return err
 			}
-			rules, err := parseRulesFile(args[0], src)
+			rules, err := parseRulesFile(inputName(args[0]), src)
 			if err != nil {
 				return &exitError{exitUsage, err.Error()}
 			}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/input"
 )
 
@@ -18,7 +19,7 @@ func secretCommand() *cobra.Command {
 	var file string
 	set := apiCommand("set APP NAME", "Give a secret of an app a value, from standard input or a file", exactArgs(2),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
-			in := stdinOf(cmd)
+			in := cmdline.Stdin(cmd)
 			if tty := terminalOf(cmd.InOrStdin()); tty != nil && file == "" {
 				line, err := readUnseen(cmd.Context(), tty, cmd.ErrOrStderr(), "Value of "+args[1]+", which is not shown: ")
 				if err != nil {

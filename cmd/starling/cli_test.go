@@ -14,6 +14,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent"
+	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/process"
 )
 
@@ -24,8 +25,7 @@ func cli(t *testing.T, args ...string) (stdout, stderr string, code int) {
 	var out, errs bytes.Buffer
 	root.SetOut(&out)
 	root.SetErr(&errs)
-	root.SetArgs(args)
-	err := root.ExecuteContext(t.Context())
+	err := cmdline.Execute(t.Context(), root, args)
 	if err != nil {
 		errs.WriteString(told(err))
 	}

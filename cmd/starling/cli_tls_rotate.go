@@ -8,6 +8,7 @@ import (
 	"github.com/google/renameio/v2/maybe"
 	"github.com/spf13/cobra"
 
+	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/pki"
 )
 
@@ -86,7 +87,7 @@ func caRevokeCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			authority, err := readInput(stdinOf(cmd), args[0])
+			authority, err := readInput(cmdline.Stdin(cmd), args[0])
 			if err != nil {
 				return err
 			}

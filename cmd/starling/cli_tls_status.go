@@ -12,6 +12,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/retry"
 )
@@ -139,7 +140,7 @@ func waitStepCommand(use, short string, read func(file []byte) (rotationStep, er
 	var timeout time.Duration
 	var skipAway bool
 	c := apiCommand(use, short, exactArgs(1), func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
-		file, err := readInput(stdinOf(cmd), args[0])
+		file, err := readInput(cmdline.Stdin(cmd), args[0])
 		if err != nil {
 			return err
 		}

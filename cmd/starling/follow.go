@@ -117,6 +117,9 @@ func (f *follower) loop(ctx context.Context) (*starling.Deployment, error) {
 		case <-late:
 			return f.end(end), nil
 		case <-ctx.Done():
+			if end != nil {
+				return f.end(end), nil
+			}
 			return nil, ctx.Err()
 		}
 	}

@@ -2,7 +2,7 @@
 //
 // Commands are in cli_*.go, by their first word; appfile*.go read app files. What `starling deploy`
 // shows of a deployment comes from follow.go (what it hears), story.go (lines) and frame.go (bars).
-// tour.go is the demo.
+// dev_example.go is the app that `starling dev` begins with, tour.go the demo.
 //
 // On macOS and Windows it is the client alone: files that import a part of the agent are built for Linux only, and
 // main_other.go says so in place of their commands.
@@ -59,19 +59,21 @@ func (e usageError) Unwrap() error { return e.error }
 
 // run executes one command line and returns the exit code.
 func run(ctx context.Context, args []string) int {
-	err := cmdline.Execute(ctx, newRoot(), args)
+	root := newRoot()
+	cmdline.Walk(root, addCompletion)
+	err := cmdline.Execute(ctx, root, args)
 	if ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx))) {
 		err = &codeError{err, exitInterrupted}
 	}
 	if err != nil && err.Error() != "" {
-		fmt.Fprint(os.Stderr, told(err))
+		fmt.Fprint(os.Stderr, paletteOf(os.Stderr).failure(told(err)))
 	}
 	return exitCode(err)
 }
 
 // told is an error for people: what is wrong, and on a line of its own what to do about it.
 func told(err error) string {
-	text, hint := err.Error(), ""
+	text, hint := strings.Replace(err.Error(), ": unavailable\n", ": unavailable: ", 1), "" // client joins it with its cause
 	var problem *client.Error
 	var field *starling.FieldError
 	var advised *starling.Advised

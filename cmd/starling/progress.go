@@ -39,6 +39,7 @@ const screenEvery = 200 * time.Millisecond // the frame is drawn anew
 type liveScreen struct {
 	pool    *mpb.Progress
 	columns func() int
+	colours palette
 	now     atomic.Pointer[standNow]
 	rows    []*mpb.Bar // there are never fewer than before
 }
@@ -53,6 +54,7 @@ func newLiveScreen(f *os.File) *liveScreen {
 	return &liveScreen{
 		pool:    mpb.New(mpb.WithOutput(f), mpb.WithWidth(80), mpb.WithRefreshRate(screenEvery)),
 		columns: func() int { return columnsOf(f) },
+		colours: paletteOf(f),
 	}
 }
 
@@ -67,7 +69,7 @@ func columnsOf(f *os.File) int {
 
 func (s *liveScreen) lines(all []string) {
 	for _, l := range all {
-		fmt.Fprintln(s.pool, fit(l, 2*s.columns())) // a long one may fill two rows
+		fmt.Fprintln(s.pool, s.colours.storyLine(fit(l, 2*s.columns()))) // a long one may fill two rows
 	}
 }
 

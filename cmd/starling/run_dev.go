@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
@@ -19,12 +20,13 @@ import (
 func devCommand() *cobra.Command {
 	size := world.Size{AppPorts: true}
 	var dir, example string
-	var once bool
+	var once, empty bool
 	c := &cobra.Command{
 		Use:   "dev",
 		Short: "Run a whole world on this computer: regions, servers, caches, workers, machines",
 		Long: "Each part is a real `starling agent` process with its own data directory and log, so that one\n" +
-			"can be ended with kill -9 and watched. With --once, runs a scripted tour and exits.",
+			"can be ended with kill -9 and watched. It makes an example app, and prints the commands that deploy it,\n" +
+			"change it and roll it back. With --once, runs a scripted tour and exits.",
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if err := size.Check(); err != nil {
@@ -35,6 +37,13 @@ func devCommand() *cobra.Command {
 				return err
 			}
 			size.UsualAddr = !once
+			if _, err := exec.LookPath("git"); err != nil && size.Workers > 0 {
+				if once || cmd.Flags().Changed("workers") {
+					return starling.Advise(fmt.Errorf("workers need git: %w", err), "install it, or leave out --once and --workers")
+				}
+				size.Workers = 0
+				fmt.Fprintln(cmd.ErrOrStderr(), "git is not installed, so there are no workers: folders can be deployed, commits cannot")
+			}
 			root, remove, err := devDir(dir, once)
 			if err != nil {
 				return err
@@ -56,7 +65,16 @@ func devCommand() *cobra.Command {
 			if once {
 				return runTour(cmd.Context(), out, w, example)
 			}
-			return watchWorld(cmd.Context(), out, w)
+			fmt.Fprintf(cmd.ErrOrStderr(), "starting %d processes in %s\n", len(w.Procs), root)
+			var first *devExample
+			if !empty && size.Machines > 0 && size.Caches > 0 {
+				first = &devExample{dir: filepath.Join(root, exampleName), program: bin, built: size.Workers > 0}
+			}
+			if err := introduceWorld(cmd.Context(), out, w, first); err != nil && cmd.Context().Err() == nil {
+				return err
+			}
+			watchWorld(cmd.Context(), out, w)
+			return nil
 		},
 	}
 	f := c.Flags()
@@ -66,8 +84,10 @@ func devCommand() *cobra.Command {
 	f.IntVar(&size.Workers, "workers", 1, "build workers in each region")
 	f.IntVar(&size.Machines, "machines", 6, "machines, dealt to the regions in turn")
 	f.BoolVar(&once, "once", false, "run the tour and exit")
-	f.StringVar(&dir, "dir", "", "where the world is kept (default: .starling/dev; a temporary folder with --once)")
+	f.BoolVar(&empty, "empty", false, "make no example app")
+	f.StringVar(&dir, "dir", "", "where the world is kept (default: .starling/dev, then dev-2 and so on; a temporary folder with --once)")
 	f.StringVar(&example, "example", "examples/hello", "the app that the tour deploys")
+	c.AddCommand(devServeCommand())
 	return c
 }
 
@@ -79,22 +99,43 @@ func devDir(dir string, once bool) (root string, remove bool, err error) {
 	}
 	if dir == "" {
 		dir = filepath.Join(".starling", "dev")
+		for n := 2; holdsFiles(dir); n++ { // an earlier world may hold somebody's work
+			dir = filepath.Join(".starling", fmt.Sprintf("dev-%d", n))
+		}
 	}
 	if root, err = filepath.Abs(dir); err != nil {
 		return "", false, err
 	}
-	entries, err := os.ReadDir(root)
-	if err == nil && len(entries) > 0 {
+	if holdsFiles(root) {
 		return "", false, &exitError{exitUsage, root + " holds an earlier world: remove it, or name another folder with --dir"}
 	}
-	return root, false, os.MkdirAll(root, 0o755)
+	if err = os.MkdirAll(root, 0o755); err == nil { // it may lie in a repository, and it has keys
+		err = os.WriteFile(filepath.Join(root, ".gitignore"), []byte("*\n"), 0o644)
+	}
+	if err != nil {
+		return "", false, starling.Advise(err, "run it in a folder of your own, or name one with --dir")
+	}
+	return root, false, nil
 }
 
-// watchWorld waits for the world to be ready, says what is where, and reports what
-// ends until ctx does.
-func watchWorld(ctx context.Context, out io.Writer, w *world.World) error {
-	if _, err := w.Ready(ctx); err != nil {
+func holdsFiles(dir string) bool {
+	entries, err := os.ReadDir(dir)
+	return err == nil && len(entries) > 0
+}
+
+// introduceWorld waits for the world to be ready, applies the example if there is one, and says what is where.
+func introduceWorld(ctx context.Context, out io.Writer, w *world.World, example *devExample) error {
+	apis, err := w.Ready(ctx)
+	if err != nil {
 		return err
+	}
+	server := w.WithRole(starling.RoleServer)[0]
+	addr, next := "http://"+server.HTTP, "starling app apply FILE; starling deploy APP; starling node status\n"
+	if example != nil {
+		if err := example.create(ctx, apis[server.Region]); err != nil {
+			return starling.Advise(fmt.Errorf("the example app: %w", err), "--empty starts without it")
+		}
+		next = example.guide(paletteOf(out), addr)
 	}
 	if err := printTable(out, "PROCESS\tREGION\tPID\tHTTP\tLOG", func(row func(...any)) {
 		for _, p := range w.Procs {
@@ -107,9 +148,13 @@ func watchWorld(ctx context.Context, out io.Writer, w *world.World) error {
 	}); err != nil {
 		return err
 	}
-	addr := "http://" + w.WithRole(starling.RoleServer)[0].HTTP
-	fmt.Fprintf(out, "\nweb page: %s/ui\nexport STARLING_ADDR=%s\n", addr, addr) // also where that is the default: scripts wait for it
-	fmt.Fprintln(out, "starling app apply FILE.hcl; starling deploy APP; starling node status\nCtrl-C ends it all.")
+	// STARLING_ADDR also where that is the default: scripts wait for it.
+	_, err = fmt.Fprintf(out, "\nweb page: %s/ui\nexport STARLING_ADDR=%s\n\n%sCtrl-C ends it all.\n", addr, addr, next)
+	return err
+}
+
+// watchWorld reports processes that end, until ctx does.
+func watchWorld(ctx context.Context, out io.Writer, w *world.World) {
 	ended := make(chan *world.Proc)
 	for _, p := range w.Procs {
 		go func() {
@@ -123,7 +168,7 @@ func watchWorld(ctx context.Context, out io.Writer, w *world.World) error {
 	for {
 		select {
 		case <-ctx.Done():
-			return nil
+			return
 		case p := <-ended:
 			fmt.Fprintf(out, "%s has ended. Start it again with: (cd %s && %s agent --config=%s)\n", p.Name, filepath.Dir(p.Config), os.Args[0], p.Config)
 		}

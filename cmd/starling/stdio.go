@@ -1,22 +1,17 @@
 package main
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 
-	"github.com/spf13/cobra"
+	"github.com/starlingdeploy/starling/input"
 )
 
 // stdio is the name of a file that stands for standard input or output.
 const stdio = "-"
-
-// maxInputBytes bounds a file that is read whole.
-const maxInputBytes = 16 << 20
 
 // inputName is what messages call a file.
 func inputName(name string) string {
@@ -24,30 +19,6 @@ func inputName(name string) string {
 		return "<stdin>"
 	}
 	return name
-}
-
-// stdinOf returns standard input such that Ctrl-C ends a wait for it.
-func stdinOf(cmd *cobra.Command) io.Reader { return interruptible{cmd.Context(), cmd.InOrStdin()} }
-
-type interruptible struct {
-	ctx context.Context
-	in  io.Reader
-}
-
-func (r interruptible) Read(p []byte) (int, error) {
-	var n int
-	buf, done := make([]byte, len(p)), make(chan error, 1)
-	go func() { // ends with the read, or with the process
-		var err error
-		n, err = r.in.Read(buf)
-		done <- err
-	}()
-	select {
-	case err := <-done:
-		return copy(p, buf[:n]), err
-	case <-r.ctx.Done():
-		return 0, context.Cause(r.ctx)
-	}
 }
 
 // openInput opens a file that the command line names.
@@ -58,18 +29,14 @@ func openInput(stdin io.Reader, name string) (io.ReadCloser, error) {
 	return os.Open(name)
 }
 
-// readInput returns the content of a file that the command line names.
+// readInput returns the text of a file that the command line names.
 func readInput(stdin io.Reader, name string) ([]byte, error) {
 	f, err := openInput(stdin, name)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close() // only read
-	b, err := io.ReadAll(io.LimitReader(f, maxInputBytes+1))
-	if err == nil && len(b) > maxInputBytes {
-		return nil, fmt.Errorf("%s is longer than %d MiB: is it the right file?", inputName(name), maxInputBytes>>20)
-	}
-	return b, err
+	return input.Read(inputName(name), f)
 }
 
 // writeOutput writes a file that the command line names, for its owner's eyes only.

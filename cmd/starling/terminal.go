@@ -11,6 +11,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/cmd/cmdline"
 )
 
 // maxTypedBytes is what a terminal passes on of a line. Whatever is beyond it drops without a word.
@@ -45,7 +46,7 @@ func readUnseen(ctx context.Context, tty *os.File, ask io.Writer, question strin
 	if _, err := fmt.Fprint(ask, question); err != nil {
 		return nil, err
 	}
-	line, err = bufio.NewReader(interruptible{ctx, tty}).ReadBytes('\n')
+	line, err = bufio.NewReader(cmdline.Interruptible(ctx, tty)).ReadBytes('\n')
 	switch {
 	case err != nil && !errors.Is(err, io.EOF):
 		return nil, err

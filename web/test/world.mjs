@@ -41,7 +41,7 @@ function run(args, dir, log) {
 export async function startWorld(args) {
   const dir = mkdtempSync(path.join(tmpdir(), 'starling-web-'))
   const log = path.join(dir, 'dev.log')
-  const child = run(['dev', ...args, '--dir', path.join(dir, 'world')], dir, log)
+  const child = run(['dev', '--empty', ...args, '--dir', path.join(dir, 'world')], dir, log)
   const stop = () => end(child, dir)
   try {
     await until('the world starts', () => {

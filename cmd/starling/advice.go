@@ -1,0 +1,81 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"regexp"
+	"runtime"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/client"
+)
+
+// explain adds what to do to an error that says that no server was reached.
+func (a *apiFlags) explain(ctx context.Context, err error) error {
+	_, advised := errors.AsType[*starling.Advised](err)
+	if hint := a.unreachedHint(err); hint != "" && !advised && ctx.Err() == nil {
+		return starling.Advise(err, "%s", hint)
+	}
+	return err
+}
+
+// unreachedHint names the setting to look at when no server was reached; empty for other errors.
+func (a *apiFlags) unreachedHint(err error) string {
+	if _, ok := errors.AsType[*url.Error](err); !ok || !errors.Is(err, starling.ErrUnavailable) {
+		return ""
+	}
+	setting := "--addr"
+	if a.cfg.Addr == client.FromEnv().Addr {
+		setting = "STARLING_ADDR"
+	}
+	switch _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); {
+	case a.cfg.Addr == "":
+		return "STARLING_ADDR is not set, so " + client.DefaultAddr + " was asked: set it or --addr to a server, as in https://starling.example:7470, or run starling dev"
+	case errors.As(err, &x509.HostnameError{}):
+		return setting + " must name the server as its certificate does"
+	case untrusted:
+		return "STARLING_CACERT or --ca-cert must name the cluster's present ca.pem, and this computer's clock must be right"
+	case errors.Is(err, http.ErrSchemeMismatch):
+		return "this server speaks no TLS: begin " + setting + " with http://"
+	}
+	return "is the server that " + setting + " names running, and can this computer reach it?"
+}
+
+// goesOn is the end of a command that was interrupted while it followed a deployment.
+func goesOn(cmd *cobra.Command, id string) error {
+	return &exitError{exitInterrupted, fmt.Sprintf("interrupted, but deployment %[1]s goes on\n"+
+		"  to see it:    starling status %[1]s%[2]s\n"+
+		"  to cancel it: starling cancel %[1]s%[2]s", id, serverFlags(cmd))}
+}
+
+// serverFlags returns the flags with which another command asks the same server as this one.
+func serverFlags(cmd *cobra.Command) string {
+	var words strings.Builder
+	for _, name := range []string{"addr", "ca-cert"} {
+		if cmd.Flags().Changed(name) {
+			fmt.Fprintf(&words, " --%s %s", name, shellWord(cmd.Flag(name).Value.String()))
+		}
+	}
+	return words.String()
+}
+
+var plainWordRE = regexp.MustCompile(`^[\w@+:,./-]+$`)
+
+// shellWord writes a word such that it can be pasted into a shell.
+func shellWord(word string) string {
+	switch {
+	case plainWordRE.MatchString(word):
+		return word
+	case runtime.GOOS == "windows":
+		return `"` + word + `"`
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}

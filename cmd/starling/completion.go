@@ -1,0 +1,152 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/client"
+)
+
+const (
+	completeWithin = 5 * time.Second // how long a shell waits for a server
+	maxCompletions = 200             // of deployments and of machines
+)
+
+// lister returns names, each with what a shell may show beside it; at least those that begin with prefix.
+type lister func(ctx context.Context, c *client.Client, prefix string) ([]cobra.Completion, error)
+
+// addCompletion lets shells complete a command's arguments, by the words of its usage line, and its flags, by their names.
+func addCompletion(c *cobra.Command) {
+	if c.HasSubCommands() {
+		return
+	}
+	if c.ValidArgsFunction == nil {
+		c.ValidArgsFunction = completeArgument
+	}
+	for name, list := range map[string]lister{"app": appNames, "node": machineNames, "machine": machineNames, "region": regionNames, "artifact": artifactDigests} {
+		if c.Flags().Lookup("addr") != nil && c.Flags().Lookup(name) != nil {
+			// It fails only for a flag that has a completion of its own, which then stays.
+			_ = c.RegisterFlagCompletionFunc(name, func(cmd *cobra.Command, _ []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
+				return askForNames(cmd, prefix, list)
+			})
+		}
+	}
+}
+
+// placeholders returns what a usage line lets stand as argument number n: APP and ID for the first of "logs APP|ID".
+func placeholders(use string, n int) []string {
+	_, forms, _ := strings.Cut(strings.NewReplacer("[", "", "]", "", "...", "").Replace(use), " ")
+	var all []string
+	for form := range strings.SplitSeq(forms, " | ") {
+		if words := strings.Fields(form); n < len(words) || strings.Contains(use, "...") {
+			all = append(all, strings.Split(words[min(n, len(words)-1)], "|")...)
+		}
+	}
+	return all
+}
+
+func completeArgument(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	var lists []lister
+	for _, word := range placeholders(cmd.Use, len(args)) {
+		switch {
+		case word == "FILE", word == "KEY":
+			return nil, cobra.ShellCompDirectiveDefault
+		case word == "DIR", word == "DATA_DIR", word == "PATH":
+			return nil, cobra.ShellCompDirectiveFilterDirs
+		case word == "APP":
+			lists = append(lists, appNames)
+		case word == "REGION":
+			lists = append(lists, regionNames)
+		case word == "DIGEST":
+			lists = append(lists, artifactDigests)
+		case word == "NAME" && cmd.Parent().Name() == "node":
+			lists = append(lists, machineNames)
+		case cmd.Name() == "history":
+			lists = append(lists, deploymentIDs(starling.DeploymentFilter{App: args[0]}))
+		case word == "DEPLOYMENT", word == "ID" && cmd.Parent() == cmd.Root():
+			reads := slices.Contains([]string{"status", "logs", "why", "provenance"}, cmd.Name()) // the others act on what is under way
+			lists = append(lists, deploymentIDs(starling.DeploymentFilter{Active: !reads}))
+		}
+	}
+	return askForNames(cmd, prefix, lists...)
+}
+
+// askForNames asks the server that the command would ask. A prompt is no place for errors: they go to cobra's debug file.
+func askForNames(cmd *cobra.Command, prefix string, lists ...lister) ([]cobra.Completion, cobra.ShellCompDirective) {
+	if cmd.Flag("addr") == nil {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	a := apiFlags{cfg: client.FromEnv()}
+	a.cfg.Addr, a.cfg.CACert = cmd.Flag("addr").Value.String(), cmd.Flag("ca-cert").Value.String()
+	ctx, cancel := context.WithTimeout(cmd.Context(), completeWithin)
+	defer cancel()
+	var all []cobra.Completion
+	c, err := a.client()
+	for i := 0; i < len(lists) && err == nil; i++ {
+		var names []cobra.Completion
+		names, err = lists[i](ctx, c, prefix)
+		all = append(all, names...)
+	}
+	if err != nil {
+		cobra.CompDebugln(err.Error(), false)
+	}
+	return slices.DeleteFunc(all, func(name string) bool { return !strings.HasPrefix(name, prefix) }),
+		cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveKeepOrder
+}
+
+func appNames(ctx context.Context, c *client.Client, _ string) (names []cobra.Completion, err error) {
+	apps, err := c.Apps(ctx)
+	for _, a := range apps {
+		names = append(names, a.Name)
+	}
+	return names, err
+}
+
+func regionNames(ctx context.Context, c *client.Client, _ string) (names []cobra.Completion, err error) {
+	regions, err := c.Regions(ctx)
+	for _, r := range regions {
+		names = append(names, r.Name)
+	}
+	return names, err
+}
+
+func artifactDigests(ctx context.Context, c *client.Client, _ string) (names []cobra.Completion, err error) {
+	all, err := c.Artifacts(ctx)
+	for _, a := range all {
+		names = append(names, cobra.CompletionWithDesc(a.Digest.String(), a.App+" "+shortSHA(a.SHA)))
+	}
+	return names, err
+}
+
+func deploymentIDs(f starling.DeploymentFilter) lister {
+	f.Limit = maxCompletions
+	return func(ctx context.Context, c *client.Client, _ string) (names []cobra.Completion, err error) {
+		all, err := c.Deployments(ctx, f)
+		for _, d := range all {
+			names = append(names, cobra.CompletionWithDesc(d.ID, fmt.Sprintf("%s %s %s", d.App, d.Phase, shortSHA(d.SHA))))
+		}
+		return names, err
+	}
+}
+
+// machineNames reads one page of the region's machines, from just before the prefix on.
+func machineNames(ctx context.Context, c *client.Client, prefix string) (names []cobra.Completion, err error) {
+	f := starling.NodeFilter{Role: starling.RoleMachine, Limit: maxCompletions}
+	if last := len(prefix) - 1; last >= 0 {
+		f.After = prefix[:last] + string(rune(prefix[last]-1)) + "~"
+	}
+	nodes, err := c.FindNodes(ctx, f)
+	for _, n := range nodes {
+		names = append(names, n.Name)
+	}
+	if len(names) == maxCompletions && strings.HasPrefix(names[len(names)-1], prefix) {
+		names = append(names, prefix+"...") // or the shell would fill in what only this page has in common
+	}
+	return names, err
+}

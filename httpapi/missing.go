@@ -1,0 +1,48 @@
+package httpapi
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// whereListed says, for each kind of thing that may be missing, where to see those that there are.
+var whereListed = map[string]string{
+	"app":        "starling app list (GET /v1/apps) shows the apps; starling app apply makes one",
+	"artifact":   "starling artifact list (GET /v1/artifacts) shows the artifacts",
+	"cell":       "starling cell list shows the cells of the region that is asked",
+	"deployment": "starling status --all (GET /v1/deployments) shows the deployments",
+	"goal":       "an app has a goal once it is deployed: starling history APP shows whether it was",
+	"hook":       "starling status ID shows a deployment's hooks",
+	"join token": "starling node token list shows the join tokens",
+	"log":        "starling app quota show APP says how many logs are kept",
+	"machine":    "starling node list (GET /v1/nodes) shows the machines of the region that is asked",
+	"member":     "starling node list (GET /v1/nodes) shows the members of the region that is asked",
+	"node":       "starling node list (GET /v1/nodes) shows the nodes of the region that is asked",
+	"region":     "starling region list (GET /v1/regions) shows the regions",
+	"release":    "starling app releases APP shows the releases that are kept",
+	"secret":     "starling secret list APP shows an app's secrets",
+	"server":     "starling operator raft list-peers shows the servers",
+	"sink":       "starling notify list shows the sinks of the region that is asked",
+	"token":      "starling acl token list shows the tokens",
+	"webhook":    "starling webhook list shows the webhooks of the region that is asked",
+}
+
+var (
+	quotedNameRE = regexp.MustCompile(`"(\\.|[^"\\])*"`)
+	thingRE      = regexp.MustCompile(`\b(no )?(` + strings.Join(slices.Sorted(maps.Keys(whereListed)), "|") + `)\b`)
+)
+
+// hintOfMissing returns the hint for what an ErrNotFound is about: the thing of which its text says "no", or else the
+// first that it names. The route would not tell: one about a deployment may miss a machine. And of an error that comes
+// from another process only the text is left.
+func hintOfMissing(text string) string {
+	hint := ""
+	for _, m := range thingRE.FindAllStringSubmatch(quotedNameRE.ReplaceAllString(text, ""), -1) {
+		if hint == "" || m[1] != "" {
+			hint = whereListed[m[2]]
+		}
+	}
+	return hint
+}
