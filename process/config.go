@@ -170,7 +170,10 @@ const (
 
 // Load reads agent files as one. An argument that stands in two files is an
 // error, so that no file silently overrules another.
-func Load(paths []string) (*Config, error) {
+func Load(paths []string) (*Config, error) { return LoadBy(input.ReadFile, paths) }
+
+// LoadBy is Load of files that read reads.
+func LoadBy(read func(path string) ([]byte, error), paths []string) (*Config, error) {
 	cfg := &Config{}
 	if len(paths) == 0 {
 		return cfg, nil
@@ -178,7 +181,7 @@ func Load(paths []string) (*Config, error) {
 	var warnings []string
 	var files []*hcl.File
 	for _, p := range paths {
-		text, err := input.ReadFile(p)
+		text, err := read(p)
 		if err != nil {
 			return nil, fmt.Errorf("configuration: %w", err)
 		}

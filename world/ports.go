@@ -50,7 +50,7 @@ func (p *ports) hold() error {
 	for ; p.block < portBlocks; p.block++ {
 		name := filepath.Join(os.TempDir(), fmt.Sprintf("starling-ports-%d.lock", p.block))
 		f, err := fsutil.Lock(name, 0)
-		if errors.Is(err, fsutil.ErrLocked) {
+		if errors.Is(err, fsutil.ErrLocked) || errors.Is(err, os.ErrPermission) { // the file stays the first user's
 			continue
 		}
 		if err != nil {
@@ -61,7 +61,7 @@ func (p *ports) hold() error {
 		p.block++
 		return nil
 	}
-	return errors.New("free ports: other worlds on this computer have them all: stop some")
+	return fmt.Errorf("free ports: other worlds on this computer have them all, or %s cannot be written to: stop some, or set TMPDIR", os.TempDir())
 }
 
 // takeThis takes a certain port, unless somebody uses it, or another world that is just starting is about to.

@@ -7,12 +7,14 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/process"
 )
 
@@ -25,6 +27,9 @@ func agentCommand() *cobra.Command {
 		Short: "Run one process of Starling: server, cache, worker, machine, or several of them",
 		Args:  exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if slices.Contains(files, stdio) {
+				return &exitError{exitUsage, "--config is read again at each reload, which standard input cannot be: name a file"}
+			}
 			hangups := make(chan os.Signal, 1) // one that comes during the start waits here
 			signal.Notify(hangups, syscall.SIGHUP)
 			defer signal.Stop(hangups)
@@ -103,7 +108,13 @@ func (f *agentFlags) register(c *cobra.Command) {
 
 // read returns what files and flags come to.
 func (f *agentFlags) read(cmd *cobra.Command, files []string, dev bool) (*process.Config, error) {
-	cfg, err := process.Load(files)
+	names := make([]string, len(files))
+	for i, file := range files {
+		names[i] = inputName(file)
+	}
+	cfg, err := process.LoadBy(func(name string) ([]byte, error) {
+		return readInput(cmdline.Stdin(cmd), files[slices.Index(names, name)])
+	}, names)
 	if err != nil {
 		return nil, &exitError{exitUsage, err.Error()}
 	}

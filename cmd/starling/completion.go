@@ -41,14 +41,11 @@ func addCompletion(c *cobra.Command) {
 
 // placeholders returns what a usage line lets stand as argument number n: APP and ID for the first of "logs APP|ID".
 func placeholders(use string, n int) []string {
-	_, forms, _ := strings.Cut(strings.NewReplacer("[", "", "]", "", "...", "").Replace(use), " ")
-	var all []string
-	for form := range strings.SplitSeq(forms, " | ") {
-		if words := strings.Fields(form); n < len(words) || strings.Contains(use, "...") {
-			all = append(all, strings.Split(words[min(n, len(words)-1)], "|")...)
-		}
+	words := strings.Fields(strings.NewReplacer("[", "", "]", "", "...", "").Replace(use))[1:]
+	if n >= len(words) && !strings.Contains(use, "...") {
+		return nil
 	}
-	return all
+	return strings.Split(words[min(n, len(words)-1)], "|")
 }
 
 func completeArgument(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {

@@ -23,7 +23,7 @@ import (
 	"github.com/starlingdeploy/starling/client"
 )
 
-const newcomerPatience = 3 * time.Minute
+const newcomerPatience = 90 * time.Second
 
 // newcomer is an ordinary user who has the program and an empty folder.
 type newcomer struct {
@@ -175,11 +175,11 @@ func (n *newcomer) begin(program string) {
 		n.run(commands[i], 0, "succeeded")
 		(&cluster{t: t}).eventually(newcomerPatience, func() error {
 			out := n.run(commands[3], 0, "")
-			at := regexp.MustCompile(`127\.0\.0\.1:\d+`).FindString(out)
+			at := regexp.MustCompile(`127\.0\.0\.1 +\d+`).FindString(out)
 			if at == "" {
 				return errors.New(out)
 			}
-			if got := get(t.Context(), "http://"+at); got != want {
+			if got := get(t.Context(), "http://"+strings.Join(strings.Fields(at), ":")); got != want {
 				return fmt.Errorf("after %s it answers %q", commands[i], got)
 			}
 			return nil
