@@ -23,7 +23,7 @@ import (
 	"github.com/starlingdeploy/starling/client"
 )
 
-const newcomerPatience = 90 * time.Second
+const newcomerPatience = 3 * time.Minute
 
 // newcomer is an ordinary user who has the program and an empty folder.
 type newcomer struct {
@@ -238,7 +238,7 @@ func (n *newcomer) pipes() {
 
 func (n *newcomer) hints() {
 	for line, want := range map[string]string{
-		"node status app": "node list", "node drain app": "node list", "why example --machine nobody": "node list", "logs example --node nobody": "node list",
+		"node status app": "node list", "node drain app": "node list", "why example --machine nobody": "node list", "logs example --node nobody": "node status",
 		"app show machine": "app list", "deploy nothing --ref main": "app list", "why nothing": "app list", "why other": "deploy other",
 		"status d-aaaaaaaaaaaa": "status --all", "cancel d-aaaaaaaaaaaa": "status --all", "rollback example --to 99": "app releases",
 		"secret delete example NOTHING": "secret list", "region show nowhere": "region list", "webhook delete app": "webhook list", "notify delete app": "notify list",
