@@ -153,6 +153,7 @@ func TestAskFirst(t *testing.T) {
 		cmd := &cobra.Command{}
 		cmd.SetIn(strings.NewReader(answer))
 		cmd.SetErr(io.Discard)
+		cmd.SetContext(t.Context())
 		if err := askFirst(cmd, "Sure?"); (err == nil) != yes {
 			t.Errorf("%q: %v", answer, err)
 		}
