@@ -52,6 +52,7 @@ test: tools
 	@packaging/need.sh zsh /usr/share/bash-completion/bash_completion:bash-completion # in which completion is tested
 	@packaging/need.sh openssl # which verifies provenance
 	@packaging/need.sh --unpack promtool:prometheus
+	@packaging/need.sh --unpack prometheus:prometheus # which judges waves
 	go vet ./...
 	GORACE=atexit_sleep_ms=0 go test -race -vet=off -parallel 4 -timeout 2700s ./cmd/starling ./...
 

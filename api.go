@@ -95,6 +95,8 @@ type ActionOptions struct {
 	Wave         *int   `json:"wave,omitempty"`
 	IgnoreFreeze bool   `json:"ignore_freeze,omitempty"` // promote, resume: in spite of freezes, from now on
 	Reason       string `json:"reason,omitempty"`        // cancel, abort: for the record, MaxReasonBytes at most
+	// IgnoreMetrics, with resume, is why no metric is to judge it from now on.
+	IgnoreMetrics string `json:"ignore_metrics,omitempty"`
 }
 
 // DeploymentFilter chooses deployments for a list, newest first.

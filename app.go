@@ -187,6 +187,7 @@ func (a *App) SetDefaults() {
 	if s.Approvers != nil && s.Approvers.Count == 0 {
 		s.Approvers.Count = 1
 	}
+	s.setMetricDefaults()
 	if s.Gate == "" {
 		s.Gate = GateAllRegions
 	}
@@ -277,6 +278,9 @@ func (d *DeploySpec) validate() error {
 		return err
 	}
 	if err := d.Strategy.validate(); err != nil {
+		return err
+	}
+	if err := d.checkMetrics(); err != nil {
 		return err
 	}
 	return d.checkTrial()

@@ -32,6 +32,7 @@ var floors = map[string]int{
 	"web":        1,
 	"forward":    1,
 	"tracing":    1,
+	"promquery":  1,
 	"webhook":    1,
 	"rights":     1,
 	"hclfile":    1,

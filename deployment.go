@@ -116,6 +116,9 @@ type Deployment struct {
 	// Logs are the sections of the log that nothing else names, in the order in which they
 	// were stored.
 	Logs []LogSection `json:"logs,omitempty"`
+	// Verdicts are those of its strategy's metrics, oldest first; of very many steps, the last.
+	Verdicts      []MetricVerdict `json:"verdicts,omitempty"`
+	IgnoreMetrics *Waiver         `json:"ignore_metrics,omitempty"`
 
 	Timings  Timings       `json:"timings"`
 	AppTime  AppTime       `json:"app_time,omitzero"`

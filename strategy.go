@@ -52,6 +52,8 @@ type Strategy struct {
 	// one that names none counts as long as nothing has changed since the submission.
 	ApprovalPlan bool       `json:"approval_plan,omitempty"`
 	Approvers    *Approvers `json:"approvers,omitempty"` // nil: one who may approve
+
+	Metrics map[string]Metric `json:"metric,omitempty"` // by name; each step must pass them all
 }
 
 // Bounds of a strategy.
@@ -312,6 +314,7 @@ func (d *DeploySpec) checkTrial() error {
 // ForMachines returns d as machines get it: a health check that asks for as long as the
 // strategy's min_healthy_time does, so that programs that do not know that keep to it too.
 func (d DeploySpec) ForMachines() DeploySpec {
+	d.Strategy.Metrics = nil // only servers ask
 	d.Health = d.Health.askedFor(d.Strategy.MinHealthyTime)
 	d.mapProcesses(func(p Process) Process {
 		p.Health = p.Health.askedFor(d.Strategy.MinHealthyTime)

@@ -222,10 +222,12 @@ func (c *Deciding) whyMachines(s *AnswerInput) []string {
 		}
 		out = append(out, text+"."+slowest(r.Counts.Slowest)+failed(r.Counts.Samples))
 	}
-	if _, more := c.Dep.NextStep(); len(out) == 0 && c.Dep.Phase == starling.PhaseRollingOut && more {
+	metrics := c.whyMetrics()
+	bakes := len(metrics) == 0 || c.Dep.Spec.Deploy.Strategy.Bake > 0
+	if _, more := c.Dep.NextStep(); len(out) == 0 && c.Dep.Phase == starling.PhaseRollingOut && more && bakes {
 		out = append(out, fmt.Sprintf("The machines of %s are well; it bakes for %s before the next.", c.Dep.StepText(), Brief(c.Dep.Spec.Deploy.Strategy.Bake.D())))
 	}
-	return out
+	return append(out, metrics...)
 }
 
 func boundText(b starling.Bound) string {

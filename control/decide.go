@@ -48,6 +48,8 @@ type Decider struct {
 	advanced map[string]progress
 	Kept     map[string]time.Time // last checkpoint proposed, by deployment
 	empty    map[string]time.Time // since when its targets choose no machine, by deployment
+
+	questions []Question // of the last Decide
 }
 
 // bake is the time for which a step has been complete.
@@ -66,6 +68,7 @@ func NewDecider() *Decider {
 func (d *Decider) Decide(v raftfsm.View, o Observations) []Decision {
 	active := v.Active()
 	d.forget(active)
+	d.questions = nil
 	var out []Decision
 	for _, dep := range active {
 		c := &Deciding{decider: d, View: v, Obs: &o, Dep: dep, goal: goalOf(v, dep)}

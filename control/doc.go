@@ -15,6 +15,7 @@
 //   - decide.go, steps.go, tally.go, vacant.go, freeze.go: when a deployment takes its next step.
 //     answer.go, explain.go: what it waits for, in words. progress.go, estimate.go, marks.go,
 //     curve.go: how far it is, when it will have ended, and its timeline.
+//   - questions.go: when Prometheus is asked about a wave, and what. verdict.go: what its answer means.
 //   - leasequeue.go, jobline.go, signers.go: which worker gets which job. jobs.go, hookboard.go, joblog.go:
 //     heartbeats and logs of builds and hooks.
 //   - claims.go, wants.go, drafts.go, caches.go: what caches are to hold, and do.

@@ -138,9 +138,10 @@ func Built(d *starling.Deployment) bool { return d.Attempt > 0 }
 // steps counts the steps of a roll-out, one at least.
 func steps(d *starling.Deployment) int64 { return int64(max(1, len(d.Steps()))) }
 
-// bakesMS is how long a deployment bakes in all.
+// bakesMS is how long a deployment bakes and is measured in all.
 func bakesMS(d *starling.Deployment) int64 {
-	return (steps(d) - 1) * d.Spec.Deploy.Strategy.Bake.D().Milliseconds()
+	s := &d.Spec.Deploy.Strategy
+	return (steps(d)-1)*max(s.Bake.D(), s.MetricsTake()).Milliseconds() + s.MetricsTake().Milliseconds()
 }
 
 // waveMS is how long the machines of one step took to activate and become healthy.

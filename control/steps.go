@@ -59,6 +59,8 @@ func (c *Deciding) rollingOut() {
 	}
 	// The next group of regions waits for those of this one that still lack the artifact.
 	early := more && next.Group != c.Dep.Step().Group && t.behind > 0
+	complete := settled && !early && (!last || t.stragglers == 0)
+	failure := c.measure(complete, complete && (last || baked))
 	switch {
 	case c.Dep.Paused:
 		c.checkpoint(t)
@@ -68,8 +70,12 @@ func (c *Deciding) rollingOut() {
 		c.finishCounts(c.vacantReason(), t)
 	case settled && last && t.counts.Healthy == 0 && t.counts.Target > 0: // max_failed lets all of them fail
 		c.finishCounts(t.failedReason(), t)
-	case c.stuck(&t, hooks || settled && !early && !(last && t.stragglers > 0)):
+	case failure != "":
+		c.finishCounts(failure, t)
+	case c.stuck(&t, hooks || complete):
 		c.finishCounts(c.stuckReason(), t)
+	case len(c.Dep.OpenMetrics()) > 0:
+		c.checkpoint(t)
 	case settled && last && t.stragglers == 0 && raftfsm.HooksToCome(c.Dep):
 		c.propose(raftfsm.TypeHookBegin, raftfsm.HookBegin{ID: c.Dep.ID})
 	case settled && last && t.stragglers == 0:

@@ -187,6 +187,7 @@ func (c *Deciding) perRegion(missing func(p starling.Placing, r Report) string) 
 			}
 		}
 	}
+	out = append(out, c.missingMetrics()...)
 	if _, more := c.Dep.NextStep(); len(out) == 0 && c.Dep.Phase == starling.PhaseRollingOut && more {
 		out = append(out, c.Dep.StepText()+" was baking")
 	}

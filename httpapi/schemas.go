@@ -139,6 +139,8 @@ func neededIn(v any) []string {
 		return []string{"command"}
 	case starling.Process:
 		return []string{"run"}
+	case starling.Metric:
+		return []string{"query"}
 	case starling.Freeze:
 		return []string{"name", "from"}
 	case starling.NewToken:

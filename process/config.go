@@ -80,7 +80,8 @@ type ServerBlock struct {
 	// NotifyLocal lets notifications go to this host and by plain HTTP, for tests.
 	NotifyLocal bool `hcl:"notify_local,optional"`
 
-	RateLimits *RateLimitsBlock `hcl:"rate_limits,block"`
+	RateLimits *RateLimitsBlock  `hcl:"rate_limits,block"`
+	Prometheus []PrometheusBlock `hcl:"prometheus,block"`
 
 	Autopilot *AutopilotBlock `hcl:"autopilot,block"`
 	SignIn    *SignInBlock    `hcl:"sign_in,block"`
@@ -242,6 +243,10 @@ func (c *Config) resolvePaths(dir string) {
 	}
 	if c.Server != nil {
 		abs(&c.Server.SealKeyFile)
+		for i := range c.Server.Prometheus {
+			abs(&c.Server.Prometheus[i].TokenFile)
+			abs(&c.Server.Prometheus[i].CA)
+		}
 	}
 	if c.Server != nil && c.Server.SignIn != nil {
 		abs(&c.Server.SignIn.ClientSecretFile)

@@ -39,6 +39,9 @@ func (c *Config) readServer(s *settings) (err error) {
 	if to.signIn, err = b.SignIn.read(); err != nil {
 		return err
 	}
+	if to.prometheus, err = readPrometheus(b.Prometheus); err != nil {
+		return err
+	}
 	if b.DiskReserve != "" {
 		n, err := units.ParseBytes("server.disk_reserve", b.DiskReserve)
 		if err != nil {

@@ -2,17 +2,11 @@ package process
 
 import (
 	"cmp"
-	"crypto/tls"
-	"crypto/x509"
 	"log/slog"
-	"net/http"
 	"net/url"
 	"strings"
 
-	"golang.org/x/net/http/httpguts"
-
 	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/input"
 	"github.com/starlingdeploy/starling/tracing"
 )
 
@@ -38,10 +32,8 @@ func (c *Config) readTraces(s *settings) error {
 	if u.Path == "" || u.Path == "/" {
 		u.Path = "/v1/traces"
 	}
-	for name, value := range b.Headers {
-		if !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
-			return starling.Invalidf("traces.headers", "%.40q: want the name of an HTTP header, and a value of one line", name)
-		}
+	if err := checkHeaders("traces.headers", b.Headers); err != nil {
+		return err
 	}
 	machines := *cmp.Or(b.MachinesPerCell, new(defaultTracedMachines))
 	if machines < 0 || machines > starling.MaxCellMachines {
@@ -56,19 +48,12 @@ func (s *settings) collector() (*tracing.Collector, error) {
 	if s.traces == nil {
 		return nil, nil
 	}
-	trust := &tls.Config{MinVersion: tls.VersionTLS12}
-	if s.tracesCAFile != "" {
-		text, err := input.ReadFile(s.tracesCAFile)
-		if err != nil {
-			return nil, ofField("traces.ca", err)
-		}
-		if trust.RootCAs = x509.NewCertPool(); !trust.RootCAs.AppendCertsFromPEM(text) {
-			return nil, starling.Invalidf("traces.ca", "%s holds no certificate in PEM", s.tracesCAFile)
-		}
+	transport, err := transportTrusting("traces.ca", s.tracesCAFile)
+	if err != nil {
+		return nil, err
 	}
 	c := *s.traces
-	// A fleet's idle connections would be the collector's greatest load.
-	c.Transport = &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: trust, DisableKeepAlives: true}
+	c.Transport = transport
 	return &c, nil
 }
 

@@ -106,6 +106,9 @@ func (s *settings) checkKeysAndPaths() error {
 		if _, err := s.server.signIn.load(); err != nil {
 			return err
 		}
+		if _, err := s.server.sources(); err != nil {
+			return err
+		}
 		if _, err := readSealKeys(s.server.sealKeyFile); err != nil {
 			return ofField("server.seal_key_file", err)
 		}

@@ -37,7 +37,7 @@ func isLive(field string) bool {
 	switch field {
 	case "log_level", "join", "servers", "regions", "limits.upload", "limits.download", "gossip.key", "gossip.key_file",
 		"server.history.keep", "server.history.max_age", "server.seal_key_file", "cache.max_bytes", "cache.egress", "worker.slots", "machine.tags",
-		"traces.endpoint", "traces.headers", "traces.ca", "traces.machines_per_cell":
+		"traces.endpoint", "traces.headers", "traces.ca", "traces.machines_per_cell", prometheusBlock:
 		return true
 	}
 	return slices.Contains(rateFields(), field) || strings.HasPrefix(field, signInBlock+".")

@@ -87,7 +87,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 		Enrolment: enrolment, Revoked: p.revoke, Metrics: p.metrics, Logger: p.log.With("part", "control"),
 	})
 	if err == nil {
-		err = p.metrics.Register(newExpiryGauge(server.Expiries))
+		err = errors.Join(p.metrics.Register(newExpiryGauge(server.Expiries)), p.followPrometheus(server))
 	}
 	if err != nil {
 		return errors.Join(err, raft.Close())

@@ -65,6 +65,7 @@ type serverSettings struct {
 	diskReserveBytes uint64 // 0: raftnode's default
 	autopilot        raftnode.Autopilot
 	signIn           signInSettings
+	prometheus       []prometheusSettings
 	history          server.History
 	rates            httpapi.Rates
 	takeoverAfter    time.Duration // 0: never

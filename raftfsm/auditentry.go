@@ -22,7 +22,7 @@ const (
 // Audited reports whether commands of a type leave an entry. All do but those by which servers keep their books.
 func Audited(t Type) bool {
 	return !slices.Contains([]Type{
-		TypeCheckpoint, TypePlaced, TypeArtifactPlaced, TypeJobLease, TypeHookLease, TypeLogStored, TypeSwept, TypeSinkProgress,
+		TypeCheckpoint, TypeJudge, TypePlaced, TypeArtifactPlaced, TypeJobLease, TypeHookLease, TypeLogStored, TypeSwept, TypeSinkProgress,
 		TypeMirror, TypeRegionUpsert, TypeHistoryArchive, TypeHistoryImport, TypeAuditNote, TypeAuditAppend, TypeAuditStreamSent,
 	}, t)
 }

@@ -156,6 +156,9 @@ func NewCommand(t Type, at time.Time, actor string, payload any) (Command, error
 	if usesEnvironments(payload) {
 		c.Level = LevelEnvironments
 	}
+	if carriesMetrics(payload) {
+		c.Level = LevelMetrics
+	}
 	if newRights(payload) || demandsProvenance(payload) {
 		c.Level = LevelAccess
 	}

@@ -33,6 +33,8 @@ var commands = map[Type]struct {
 	TypePause:            {1, on((*tx).pause)},
 	TypePromote:          {FirstLevel, on((*tx).promote)},
 	TypeIgnoreFreeze:     {FirstLevel, on((*tx).ignoreFreeze)},
+	TypeJudge:            {LevelMetrics, on((*tx).judge)},
+	TypeIgnoreMetrics:    {LevelMetrics, on((*tx).ignoreMetrics)},
 	TypeJobLease:         {1, on((*tx).jobLease)},
 	TypeJobRequeue:       {1, on((*tx).jobRequeue)},
 	TypeJobComplete:      {1, on((*tx).jobComplete)},

@@ -22,6 +22,7 @@
 //     submission to its end. rollback.go, orders.go (stop, start, restart), deletion.go: those
 //     that build nothing.
 //   - goals.go: what machines are to run, and the releases that they may return to.
+//   - verdicts.go: what metrics say of a wave, and who overrules them.
 //   - approvals.go: how they are counted. rules.go: who may do what, the same in all regions.
 //   - provenance.go: what an app demands of its artifacts. environments.go: what a promotion carries.
 //   - secrets.go, secretcopies.go: sealed values, and those of other regions.

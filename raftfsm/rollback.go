@@ -27,7 +27,7 @@ func (t *tx) submitRollback(d *starling.Deployment, p *Submit) error {
 	}
 	s := &d.Spec.Deploy.Strategy
 	s.Waves, s.Regions, s.Bake, s.Approval, s.Approvers = []string{"100%"}, nil, 0, approvers != nil, approvers
-	s.Freeze, s.MinHealthyTime = nil, 0 // nothing else holds up the way back
+	s.Freeze, s.Metrics, s.MinHealthyTime = nil, nil, 0 // nothing else holds up the way back
 	return nil
 }
 

@@ -105,7 +105,7 @@ func (t *tx) nextPhase(d *starling.Deployment, g *starling.Goal) (starling.Phase
 		if HooksPending(d) || HooksToCome(d) {
 			return "", fmt.Errorf("%w: deployment %s: not all of its hooks have ended", starling.ErrConflict, d.ID)
 		}
-		return starling.PhaseSucceeded, nil
+		return starling.PhaseSucceeded, judged(d)
 	}
 	return "", fmt.Errorf("%w: deployment %s is %s: a worker or a start moves it on", starling.ErrConflict, d.ID, d.Phase)
 }

@@ -70,6 +70,9 @@ func (t *tx) wave(p *Wave) (Result, error) {
 	if p.Wave != want || !more && g.rec.Cutoff == starling.CutoffAll {
 		return Result{}, fmt.Errorf("%w: deployment %s is in %s: wave %d is not the next", starling.ErrConflict, d.ID, d.StepText(), p.Wave+1)
 	}
+	if err := judged(&d); err != nil {
+		return Result{}, err
+	}
 	if p.Windows != (starling.Windows{}) {
 		d.AppTime.Windows = p.Windows
 	}
@@ -98,6 +101,7 @@ func (t *tx) promote(p *Promote) (Result, error) {
 		next = steps[len(steps)-1]
 	}
 	was := d.StepText()
+	t.overrule(&d, "promoted")
 	if err := t.begin(&d, g, next.Index); err != nil {
 		return Result{}, err
 	}

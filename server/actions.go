@@ -19,6 +19,9 @@ func (s *Server) Act(ctx context.Context, actor, id string, a starling.Action, o
 			return nil, err
 		}
 	}
+	if err := s.ignoreMetrics(ctx, actor, id, a, o.IgnoreMetrics); err != nil {
+		return nil, err
+	}
 	var (
 		t       raftfsm.Type
 		payload any
@@ -44,6 +47,8 @@ func (s *Server) Act(ctx context.Context, actor, id string, a starling.Action, o
 	if errors.Is(err, starling.ErrConflict) {
 		if d, ok := s.deployment(s.cfg.FSM.View(), id); ok && endedBy(d, a, actor) {
 			return d, nil // a retry whose first try was done: its proof is in the record
+		} else if ok && o.IgnoreMetrics != "" && d.Phase == starling.PhaseSucceeded {
+			return d, nil // only its metrics had held it
 		}
 	}
 	if err != nil {

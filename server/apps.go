@@ -37,6 +37,9 @@ func (s *Server) ApplyApp(ctx context.Context, actor string, app starling.App, i
 	if err := s.checkSpec(&app); err != nil {
 		return nil, err
 	}
+	if err := s.checkMetrics(ctx, app); err != nil {
+		return nil, err
+	}
 	res, err := s.propose(ctx, actor, raftfsm.TypeAppApply, raftfsm.AppApply{App: app, IfRevision: ifRevision})
 	if err != nil {
 		return nil, err

@@ -10,6 +10,7 @@
 //   - apps.go, actions.go, plan.go, record.go, why.go: deployments, for people. removal.go: targets
 //     that would leave an app on no machine. lastknown.go: what is said without a quorum.
 //     webhooks.go, pushes.go, notify.go, sinks.go: for other programs.
+//   - judge.go: asking Prometheus about waves. judged.go: what apply, plan and resume do about metrics.
 //   - leases.go, hooks.go, logkeep.go: workers. attestations.go: the provenance of what they build.
 //   - environments.go: families of apps. promotion.go: a release from one of them to the next.
 //   - appstatus.go: how all apps stand. looks.go, subjects.go: what workers find in repositories.
@@ -26,6 +27,7 @@
 // told, watchRevoked says whom to refuse, and lead runs this server's terms. In a term:
 //
 //   - decideLoop proposes what is decided, grantLoop leases, up to 4 entries at once;
+//   - judge asks Prometheus, with one more for each look;
 //   - watchMembers follows gossip, and pulse notices when the process stood still;
 //   - federate pulls from and reports to each other region, succeed campaigns for lost ones;
 //   - keepHistory archives, keepLogs stores what lost workers had printed;

@@ -33,6 +33,8 @@ type term struct {
 
 	looked signal // after each look of the decide loop
 
+	questions chan []control.Question // from the decide loop to judge
+
 	tellers tellers
 
 	unsandboxed unsandboxed
@@ -54,6 +56,8 @@ func newTerm(ctx context.Context, s *Server) *term {
 		s: s, ctx: ctx,
 		asks: make(chan *control.LeaseWaiter, maxGrantEntries*raftfsm.MaxEntryCommands),
 		kick: make(chan struct{}, 1),
+
+		questions: make(chan []control.Question),
 
 		tellers: tellers{all: map[string]*teller{}},
 		serving: servingBoard{apps: map[string]*appServing{}},
@@ -109,6 +113,7 @@ func (s *Server) runTerm(ctx context.Context, changed <-chan struct{}) error {
 	g.Go(func() error { return t.pulse(ctx) })
 	g.Go(func() error { return t.decideLoop(ctx) })
 	g.Go(func() error { return t.grantLoop(ctx) })
+	g.Go(func() error { return t.judge(ctx) })
 	g.Go(func() error { return t.watchMembers(ctx) })
 	g.Go(func() error { return t.federate(ctx) })
 	g.Go(func() error { return t.succeed(ctx) })
@@ -180,6 +185,7 @@ func (t *term) decideLoop(ctx context.Context) error {
 		decisions := t.state.Decide(v, begin)
 		cost := t.now().Sub(begin)
 		t.looked.raise()
+		t.offerQuestions()
 		if err := t.proposeAll(ctx, decisions); err != nil && ctx.Err() == nil {
 			t.s.cfg.Logger.Warn("cannot commit decisions", "err", err)
 			if err := retry.Sleep(ctx, decideEvery); err != nil {

@@ -49,6 +49,7 @@ func (s *Server) fillPlan(ctx context.Context, v raftfsm.View, d *starling.Deplo
 	p.Stages, p.TotalMS = before.Stages(d)
 	p.Bytes = s.plannedBytes(ctx, v, d, p, &before)
 	p.WaitsFor = s.waits(v, d, p)
+	s.planMetrics(ctx, v, d, p)
 }
 
 // runningSpec returns the spec of the release that a plan's would follow, nil if there is

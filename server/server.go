@@ -15,6 +15,7 @@ import (
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/control"
 	"github.com/starlingdeploy/starling/notify"
+	"github.com/starlingdeploy/starling/promquery"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
@@ -39,6 +40,7 @@ type Server struct {
 	doubted   chan struct{} // a token for each machine that may be a copy of another
 	metrics   *metrics
 	confirms  confirmations
+	sources   atomic.Pointer[map[string]*promquery.Source] // see SetPrometheus
 	rpc       http.Handler
 	enrolling chan struct{} // holds a token for each enrolment under way
 	rekeying  sync.Mutex    // held while the keyring changes

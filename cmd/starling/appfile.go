@@ -105,6 +105,7 @@ type strategyBlock struct {
 	ApprovalPlan     bool          `hcl:"approval_plan,optional"`
 
 	Approvers *approversBlock `hcl:"approvers,block"`
+	Metrics   []metricBlock   `hcl:"metric,block"`
 }
 
 type approversBlock struct {
@@ -232,6 +233,7 @@ func (s *strategyBlock) strategy(d *durations) starling.Strategy {
 		Queue:            starling.Queue(cmp.Or(s.Queue, string(starling.QueueLatest))), AutoRevert: s.AutoRevert == nil || *s.AutoRevert, Approval: s.Approval, ApprovalPlan: s.ApprovalPlan,
 		Approvers: (*starling.Approvers)(s.Approvers),
 	}
+	out.Metrics = metricsOfBlocks(s.Metrics, d)
 	for _, f := range s.Freeze {
 		out.Freeze = append(out.Freeze, starling.Freeze(f))
 	}

@@ -208,7 +208,7 @@ func printSummary(w io.Writer, d *starling.Deployment) error {
 		machinesText(&d.Machines), humanBytes(d.Bytes.Artifact), humanBytes(d.Bytes.New),
 		humanBytes(d.Bytes.WAN), humanBytes(d.Bytes.CacheOut), humanBytes(d.Bytes.Peer), humanBytes(d.Bytes.Local))
 	if err == nil {
-		_, err = io.WriteString(w, overheadLine(d))
+		_, err = io.WriteString(w, overheadLine(d)+verdictLines(d))
 	}
 	if err == nil {
 		err = printHooks(w, d)
@@ -312,6 +312,9 @@ func actionCommand(action starling.Action, short string) *cobra.Command {
 			return printActed(cmd.OutOrStdout(), d)
 		})
 	f := c.Flags()
+	if action == starling.ActionResume {
+		f.StringVar(&o.IgnoreMetrics, "ignore-metrics", "", "let it go on without its metrics, for this `reason`, which stays in the record")
+	}
 	switch action {
 	case starling.ActionPromote:
 		f.BoolVar(&o.All, "all", false, "all machines of all regions at once")
@@ -339,7 +342,7 @@ func printActed(w io.Writer, d *starling.Deployment) error {
 	if d.Hold != nil {
 		text += "  " + holdText(d.Hold) + "\n"
 	}
-	text += approvalLines(d)
+	text += approvalLines(d) + verdictLines(d)
 	if d.IgnoreFreeze != nil {
 		text += "  freezes are ignored: " + d.IgnoreFreeze.By + "\n"
 	}

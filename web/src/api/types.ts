@@ -45,9 +45,13 @@ export interface RegionTimes {
 export interface Quantiles { p50: number; p90: number; p99: number }
 export interface Generation { epoch: number; sequence: number }
 
+export interface Metric { query: string; window: string; min?: number; max?: number; min_ratio?: number; max_ratio?: number; margin?: number }
+export interface MetricVerdict { metric: string; wave: number; reason: string; state: 'measuring' | 'good' | 'breached' | 'unknown' | 'passed' | 'failed' | 'skipped' }
+
 export interface Strategy {
   gate: string; waves: string[]; regions?: string[][]; bake: string; max_failed: string; auto_revert: boolean; approval: boolean
   approvers?: { count: number; groups?: string[] }
+  metric?: Record<string, Metric>
 }
 export interface Approval { by: string; at: string; emergency?: string }
 export interface AppSpec {
@@ -67,6 +71,7 @@ export interface Brought { id: string; sha?: string; ref?: string; artifact?: st
 export interface Deployment extends Brought {
   id: string; app: string; home: string; sha: string; artifact: string; rollback_of?: string
   priority: number; actor: string; spec: AppSpec; generation: Generation
+  verdicts?: MetricVerdict[]; ignore_metrics?: { by: string; reason: string }
   phase: Phase; reason: string; created_at: string; deadline: string; ended_at?: string; phase_at: string
   attempt: number; worker?: string; cache_hit: boolean; sandboxed: boolean; reverted_to?: string
   fence?: { index: number; lease?: number; goal?: Generation }; hooks?: { state: string }[]

@@ -15,6 +15,7 @@ import { HeatStrip } from '../parts/heat'
 import { Log } from '../parts/log'
 import { Others } from '../parts/machines'
 import { Matrix } from '../parts/matrix'
+import { Metrics } from '../parts/metrics'
 import { Empty, Panel } from '../parts/panel'
 import { PhaseBadge } from '../parts/phase'
 import { Sources } from '../parts/sources'
@@ -220,6 +221,7 @@ export function DeploymentPage({ id }: { id: string }) {
         <div class="stack">
           {under && <Panel title="What comes next" class="next"><Waits why={why.value} d={d} /><p class="then">Then {nextOf(d)}.</p><Waves d={d} now={now.value} /></Panel>}
           {!under && d.timings.rollout_ms > 0 && <Panel title="Waves"><Waves d={d} now={now.value} /></Panel>}
+          <Metrics d={d} />
           {spreads && <Panel title="Regions and stages"><Matrix d={d} why={why.value?.regions ?? []} /></Panel>}
           {log}
           {spreads && <Swarm d={d} />}

@@ -3,6 +3,7 @@ import { terminal, type Ailment, type Deployment, type Why } from '../api/types'
 import { count, words } from '../format'
 import { parts } from './budget'
 import { MachineBar } from './machines'
+import { metricTrouble } from './metrics'
 import { nextStep, steps, type Step } from './waves'
 
 const silentMS = 10_000
@@ -39,6 +40,8 @@ function judge(d: Deployment, why: Why | null, ailing: Ailment[]): [tone: string
   if (failed > 0) return ['bad', `${machines(failed)} failed`, doing(d)]
   if (ill > 0) return ['bad', `Not well on ${machines(ill)}`, doing(d)]
   if (d.paused) return ['warn', 'Paused', doing(d)]
+  const trouble = metricTrouble(d)
+  if (trouble) return [...trouble, doing(d)]
   if (silent.length > 0) return ['warn', `No word from ${silent.join(', ')}`, doing(d)]
   if (d.phase === 'awaiting_approval') return ['warn', 'Ready, waits for approval', doing(d)]
   if (why?.answer?.some((s) => s.includes('--ignore-freeze'))) return ['warn', 'Held by a freeze', doing(d)]

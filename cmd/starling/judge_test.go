@@ -1,0 +1,252 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/world"
+)
+
+// judgeExample returns the example of docs/judge.md that begins with some words.
+func judgeExample(t *testing.T, begin string, fromTo ...string) string {
+	t.Helper()
+	page, err := os.ReadFile("../../docs/judge.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := string(regexp.MustCompile(`(?s) {8}` + begin + `.*?\n\n`).Find(page))
+	for i := 0; i < len(fromTo); i += 2 {
+		if !strings.Contains(text, fromTo[i]) {
+			t.Fatalf("docs/judge.md has no %q in %q", fromTo[i], text)
+		}
+	}
+	return strings.NewReplacer(fromTo...).Replace(text)
+}
+
+// judgedShop is an app on two machines, and a real Prometheus that finds them by asking Starling.
+type judgedShop struct {
+	*company
+	api             *client.Client
+	dir, prometheus string
+}
+
+func (s *judgedShop) addr() string { return "--addr=http://" + s.near.HTTP }
+
+func (s *judgedShop) startPrometheus(program string) (stop func()) {
+	config := writeFile(s.t, "prometheus.yml", judgeExample(s.t, "scrape_configs:", "15s", "500ms", "10s", "500ms",
+		"https://starling.example:7470", "http://"+s.near.HTTP, "/etc/prometheus/starling.token", writeFile(s.t, "token", "none")))
+	var log bytes.Buffer
+	cmd := exec.Command(program, "--config.file="+config, "--storage.tsdb.path="+s.dir+"/data", "--web.listen-address="+s.prometheus, "--log.level=warn")
+	cmd.Stderr = &log
+	s.ok(cmd.Start())
+	stop = sync.OnceFunc(func() {
+		_ = cmd.Process.Signal(syscall.SIGTERM) // Wait tells if it has ended before
+		if err := cmd.Wait(); err != nil || s.t.Failed() {
+			s.t.Logf("prometheus: %v\n%s", err, &log)
+		}
+	})
+	s.t.Cleanup(stop)
+	s.eventually(2*time.Minute, func() error {
+		res, err := http.Get("http://" + s.prometheus + "/-/ready")
+		if err != nil {
+			return err
+		}
+		defer res.Body.Close()
+		if res.StatusCode != http.StatusOK {
+			return fmt.Errorf("prometheus: %s", res.Status)
+		}
+		return nil
+	})
+	return stop
+}
+
+// file writes the app with the document's metric. That looks further back than its window, so that scrapes which a busy
+// computer misses do no harm.
+func (s *judgedShop) file(strategy string, fromTo ...string) string {
+	metric := judgeExample(s.t, `metric "errors"`, append(fromTo, `"2m"`, "\"1s\"\ndelay = \"0s\"", "$window", "20m")...)
+	return writeFile(s.t, "shop.hcl", fmt.Sprintf(`app "shop" {
+	  deploy {
+	    run   = ["%[1]s/metered", "%[1]s"]
+	    drain = "100ms"
+	    health {
+	      tcp           = "127.0.0.1:$PORT"
+	      interval      = "100ms"
+	      timeout       = "20s"
+	      healthy_after = "100ms"
+	    }
+	    strategy {
+	      %s
+	      %s
+	    }
+	  }
+	}`, s.dir, strategy, metric))
+}
+
+func (s *judgedShop) push(version string) string {
+	return strings.Fields(mustCLI(s.t, "artifact", "push", filepath.Dir(writeFile(s.t, "version", version)), "--app=shop", s.addr()))[0]
+}
+
+// canary submits a version until chance puts one of the two machines into the first wave.
+func (s *judgedShop) canary(version string) string {
+	for artifact, machines := s.push(version), s.w.WithRole(starling.RoleMachine); ; {
+		id := strings.TrimSpace(mustCLI(s.t, "deploy", "shop", "--artifact="+artifact, "--detach", s.addr()))
+		if half := starling.CutoffAll / 2; half.Selects(machines[0].Name, id) != half.Selects(machines[1].Name, id) {
+			s.until(s.api, id, starling.PhaseAwaitingApproval)
+			mustCLI(s.t, "approve", id, s.addr())
+			return id
+		}
+		mustCLI(s.t, "cancel", id, s.addr())
+	}
+}
+
+// told waits until a command says something.
+func (s *judgedShop) told(text string, args ...string) (out string) {
+	s.t.Helper()
+	s.eventually(2*time.Minute, func() error {
+		var errs string
+		if out, errs, _ = cli(s.t, append(args, s.addr())...); !strings.Contains(out+errs, text) {
+			return fmt.Errorf("no %q in %s%s", text, out, errs)
+		}
+		return nil
+	})
+	return out
+}
+
+func TestPrometheusJudgesWaves(t *testing.T) {
+	t.Parallel()
+	program, err := exec.LookPath("prometheus")
+	if err != nil {
+		if program, err = exec.LookPath("../../bin/prometheus"); err != nil {
+			t.Skip("NOT TESTED: no prometheus here: make test gets it")
+		}
+	}
+	doc := readManualOf(t, "judge.md", "Overrule it")
+	s := &judgedShop{company: &company{cluster: planInProcess(t, world.Size{Regions: 1, Servers: 3, Caches: 1, Machines: 2})}, dir: t.TempDir()}
+	if out, err := exec.Command("go", "build", "-ldflags=-s", "-o", s.dir, "./testdata/metered").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	s.prometheus = fmt.Sprintf("127.0.0.90:%d", freePort(t)) // an address at which no other test takes the port meanwhile
+	servers := s.w.WithRole(starling.RoleServer)
+	for _, p := range servers {
+		editAgentFile(t, p, "server {\n", "server {\n"+judgeExample(t, `prometheus "default"`, "prometheus.example:9090", s.prometheus))
+	}
+	for _, p := range s.w.Procs {
+		s.run(p)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	_, err = s.w.Ready(ctx)
+	s.ok(err)
+	leader, _ := s.leader()
+	if s.near = servers[0]; s.near == leader {
+		s.near = servers[1]
+	}
+	s.api = s.client(s.near)
+	stop := s.startPrometheus(program)
+
+	// The first deployment has nothing to compare with.
+	mustCLI(t, "app", "apply", s.addr(), s.file("metric \"up\" {\nquery = \"max_over_time(up{$machines}[$window]) > 0\"\nmin = 1\nwindow = \"2s\"\ndelay = \"0s\"\n}"))
+	out, story, _ := cli(t, "deploy", "shop", "--artifact="+s.push("v1"), s.addr())
+	wantLines(t, story, "metric errors, wave 1 of 1, measuring")
+	wantLines(t, out, "succeeded", "metric up, wave 1 of 1, passed", "is within bounds; there is no old release to compare with")
+
+	// Mistakes show before anything is deployed.
+	s.told("parse error", "app", "apply", s.file("", "/ sum", "/ ) sum"))
+	s.told(`no block prometheus "other"; it has default`, "app", "apply", s.file("", "margin ", "source = \"other\"\nmargin "))
+	mustCLI(t, "app", "apply", s.addr(), s.file("", "http_requests_total", "misspelt_total"))
+	wantLines(t, s.told("metric errors has no data of the release that runs", "plan", "shop", "--artifact="+s.push("v2")),
+		"waits for: metric errors, 1s in each wave: at most 0.05, at most 2 × old + 0.001")
+
+	// It waits while Prometheus is away, loses its leader, and goes on.
+	const waves = "approval = true\nwaves = [\"50%\", \"100%\"]\n"
+	stop()
+	mustCLI(t, "app", "apply", s.addr(), s.file(waves))
+	id := s.canary("v2")
+	wantLines(t, s.told(`wave 1 of 2, unknown: Prometheus "default": no answer`, "why", id), "--ignore-metrics", `starling_release="`+id)
+	s.end(leader.Name)
+	stop = s.startPrometheus(program)
+	wantLines(t, s.told("succeeded", "status", id), "wave 1 of 2, passed", "the old release has 0.01", "wave 2 of 2, passed", "had 0.01 before the roll-out")
+	s.everywhere("shop", "v2")
+
+	// A healthy release that does worse than the machine beside it is taken back.
+	mustCLI(t, "app", "apply", s.addr(), s.file(waves+`bake = "10m"`))
+	id = s.canary("v3")
+	s.told("wave 1 of 2, good", "status", id)
+	s.ok(os.WriteFile(filepath.Join(s.dir, id), nil, 0o600))
+	wantLines(t, s.told("reverted to the release before", "status", id), "reason: metric errors, wave 1 of 2, failed", "is above 0.021; the old release has 0.01")
+	s.everywhere("shop", "v2")
+
+	// Without Prometheus, people decide, and the way back is open.
+	stop()
+	id = s.canary("v4")
+	doc.run("starling promote ID", "ID", id+" "+s.addr())
+	s.told("wave 2 of 2, unknown", "status", id)
+	doc.run("starling resume ID --ignore-metrics INC-4711", "ID", id+" "+s.addr())
+	wantLines(t, s.told("succeeded", "status", id), "wave 1 of 2, skipped: promoted by", "wave 2 of 2, skipped: ignored by", "INC-4711")
+	mustCLI(t, "rollback", "shop", s.addr())
+	s.everywhere("shop", "v2")
+}
+
+// A region of the first release would take an app over without its metrics.
+func TestMetricsBesideTheFirstRelease(t *testing.T) {
+	t.Parallel()
+	old := previousBinary(t)
+	s := &judgedShop{company: &company{cluster: planInProcess(t, world.Size{Regions: 2, Servers: 1})}}
+	s.near, s.far = s.w.Procs[0], s.w.Procs[1]
+	silent := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(silent.Close)
+	editAgentFile(t, s.near, "server {\n", "server {\n"+judgeExample(t, `prometheus "default"`, "http://prometheus.example:9090", silent.URL))
+	s.far.Bin = old
+	s.run(s.near)
+	s.again(s.far)
+	copied := func(name string, metrics int, file string) {
+		s.eventually(2*time.Minute, func() error {
+			_, errs, _ := cli(t, "app", "apply", file, s.addr())
+			if a, err := s.client(s.far).App(t.Context(), name); err != nil || len(a.Deploy.Strategy.Metrics) != metrics {
+				return fmt.Errorf("%s: the copy is %+v: %w", errs, a, err)
+			}
+			return nil
+		})
+	}
+	copied("plain", 0, writeFile(t, "plain.hcl", `app "plain" {}`))
+	file := writeFile(t, "shop.hcl", "app \"shop\" {\ndeploy {\nstrategy {\n"+judgeExample(t, `metric "errors"`)+"}\n}\n}")
+	s.told("region r2 knows no metrics", "app", "apply", file)
+	if _, errs, code := cli(t, "app", "apply", file, "--addr=http://"+s.far.HTTP); code == 0 || !strings.Contains(errs, "metric") {
+		t.Errorf("at the old server: exit %d: %s", code, errs)
+	}
+	s.ok(s.far.Signal(syscall.SIGTERM, time.Minute))
+	s.run(s.far)
+	copied("shop", 1, file)
+}
+
+func TestMistakesInMetrics(t *testing.T) {
+	const up = "query = \"up\"\n"
+	for _, c := range [][2]string{
+		{up, "has no bound"},
+		{up + "max_ratio = 2", "put $machines among its labels"},
+		{"query = \"up{$machine}\"\nmax = 0", `"$machine" is not known`},
+		{up + "min = 2\nmax = 1", "nothing would pass"},
+		{up + "max = 1\nmargin = 1", "widens a ratio"},
+		{up + "max = 1\nwindow = \"1h\"", "deploy.deadline is 30m"},
+		{up + "max = 1\ndelay = \"-1s\"", "delay: -1s is not within"},
+		{up + "max = 1\nsource = \"http://prometheus.example\"", "metric.m.source"},
+		{up + "max = 1\n}\nmetric \"m\" {\n" + up, "twice"},
+	} {
+		_, err := parseAppFile("a.hcl", []byte("app \"a\" {\ndeploy {\nstrategy {\nmetric \"m\" {\n"+c[0]+"\n}\n}\n}\n}"))
+		wantError(t, err, nil, c[1])
+	}
+}

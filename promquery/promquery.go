@@ -1,0 +1,155 @@
+// Package promquery asks instant queries of Prometheus, and of whatever speaks its HTTP API. Answers are bounded,
+// redirects are not followed, and errors carry no credentials: whoever may read a deployment reads them.
+package promquery
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/input"
+)
+
+// Bounds of an answer.
+const (
+	maxAnswerBytes = 1 << 20
+	maxSeries      = 1000
+)
+
+// ErrQuery says that the query is at fault, not who was asked.
+var ErrQuery = errors.New("the query cannot be used")
+
+var errTooMany = fmt.Errorf("the answer has more than %d series or %d KiB: aggregate, as with sum or max", maxSeries, maxAnswerBytes>>10)
+
+// Source is one Prometheus.
+type Source struct {
+	URL       *url.URL // below which /api/v1 is
+	Headers   map[string]string
+	TokenFile string // holds a bearer token, and is read for each query; empty: none
+	Transport http.RoundTripper
+}
+
+// Query evaluates PromQL at a time; zero: now, by the source's own clock.
+func (s *Source) Query(ctx context.Context, query string, at time.Time) ([]starling.Sample, error) {
+	req, err := s.request(ctx, query, at)
+	if err != nil {
+		return nil, err
+	}
+	res, err := s.Transport.RoundTrip(req)
+	if err != nil {
+		return nil, unanswered(err)
+	}
+	defer res.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(res.Body, maxAnswerBytes+1))
+	switch {
+	case err != nil:
+		return nil, unanswered(err)
+	case len(body) > maxAnswerBytes:
+		return nil, errTooMany
+	}
+	return decode(res.StatusCode, body)
+}
+
+func unanswered(err error) error {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return errors.New("no answer in time")
+	}
+	return fmt.Errorf("no answer: %w", err)
+}
+
+func (s *Source) request(ctx context.Context, query string, at time.Time) (*http.Request, error) {
+	form := url.Values{"query": {query}}
+	if !at.IsZero() {
+		form.Set("time", at.UTC().Format(time.RFC3339Nano))
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, s.URL.JoinPath("api/v1/query").String(), strings.NewReader(form.Encode()))
+	if err != nil {
+		return nil, err
+	}
+	for name, value := range s.Headers {
+		req.Header.Set(name, value)
+	}
+	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	if s.TokenFile != "" {
+		token, err := ReadToken(s.TokenFile)
+		if err != nil {
+			return nil, err
+		}
+		req.Header.Set("Authorization", "Bearer "+token)
+	}
+	return req, nil
+}
+
+// ReadToken returns the one word that a file holds.
+func ReadToken(file string) (string, error) {
+	text, err := input.ReadFile(file)
+	if err != nil {
+		return "", fmt.Errorf("read the token: %w", err)
+	}
+	words := strings.Fields(string(text))
+	if len(words) != 1 {
+		return "", fmt.Errorf("%s must hold a token and nothing else", file)
+	}
+	return words[0], nil
+}
+
+func decode(status int, body []byte) ([]starling.Sample, error) {
+	var a struct {
+		Status, ErrorType, Error string
+		Warnings                 []string
+		Data                     struct {
+			ResultType string
+			Result     json.RawMessage
+		}
+	}
+	switch err := json.Unmarshal(body, &a); {
+	case err != nil || a.Status == "":
+		return nil, fmt.Errorf("%d %s, and no answer of its API: check its url and credentials in the agent file", status, http.StatusText(status))
+	case a.ErrorType == "bad_data":
+		return nil, fmt.Errorf("%w: %.300s", ErrQuery, a.Error)
+	case a.Status != "success" || status != http.StatusOK:
+		return nil, fmt.Errorf("%d %s: %.300s", status, http.StatusText(status), a.Error)
+	}
+	for _, w := range a.Warnings { // as when one of several stores is away, perhaps that with the errors
+		if !strings.HasPrefix(w, "PromQL info:") {
+			return nil, fmt.Errorf("the answer may be incomplete: %.300s", w)
+		}
+	}
+	return samples(a.Data.ResultType, a.Data.Result)
+}
+
+func samples(kind string, result json.RawMessage) ([]starling.Sample, error) {
+	all := make([]struct {
+		Metric map[string]string
+		Value  [2]any // a time, and a number as text
+	}, 1)
+	var into any = &all
+	if kind == "scalar" {
+		into = &all[0].Value
+	} else if kind != "vector" {
+		return nil, fmt.Errorf("%w: it gives a %.20s: want one number for each series, as rate and avg_over_time give", ErrQuery, kind)
+	}
+	if err := json.Unmarshal(result, into); err != nil {
+		return nil, fmt.Errorf("read the answer: %w", err)
+	}
+	if len(all) > maxSeries {
+		return nil, errTooMany
+	}
+	out := make([]starling.Sample, len(all))
+	for i, s := range all {
+		value, err := strconv.ParseFloat(fmt.Sprint(s.Value[1]), 64)
+		if err != nil {
+			return nil, fmt.Errorf("%w: it gives no number: of a histogram, take histogram_quantile", ErrQuery)
+		}
+		out[i] = starling.Sample{Labels: s.Metric, Value: value}
+	}
+	return out, nil
+}

@@ -1,0 +1,121 @@
+package raftfsm
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// LevelMetrics is what a program must speak to judge waves by metrics: one of before would forget them, and roll on.
+const LevelMetrics = 4
+
+// The commands about metrics.
+const (
+	TypeJudge         Type = "deployment.judge"
+	TypeIgnoreMetrics Type = "deployment.ignore_metrics"
+)
+
+// Bounds of a deployment's verdicts.
+const (
+	maxVerdicts     = 8 * starling.MaxMetrics // the oldest give way
+	maxVerdictBytes = 512                     // of a reason
+)
+
+// Judge records a verdict on the step under way. It counts only as the look after the one recorded, so that an
+// answer that comes late or twice changes nothing. Result: Deployment.
+type Judge struct {
+	ID      string                 `json:"id"`
+	Verdict starling.MetricVerdict `json:"verdict"`
+}
+
+// IgnoreMetrics lets a deployment go on without its metrics. Result: Deployment.
+type IgnoreMetrics struct {
+	ID     string `json:"id"`
+	Reason string `json:"reason"`
+}
+
+// carriesMetrics reports whether a command has a spec with metrics.
+func carriesMetrics(payload any) bool {
+	has := func(d *starling.DeploySpec) bool { return len(d.Strategy.Metrics) > 0 }
+	switch p := payload.(type) {
+	case AppApply:
+		return has(&p.App.Deploy)
+	case Mirror:
+		return slices.ContainsFunc(p.Batch.Apps, func(a *starling.App) bool { return a != nil && has(&a.Deploy) }) ||
+			slices.ContainsFunc(p.Batch.Deployments, func(d *starling.Deployment) bool { return d != nil && has(&d.Spec.Deploy) }) ||
+			slices.ContainsFunc(p.Batch.Releases, func(r *starling.Release) bool { return r != nil && has(&r.Deploy) }) ||
+			slices.ContainsFunc(p.Batch.Goals, func(g *starling.Goal) bool { return g != nil && has(&g.Deploy) })
+	}
+	return false
+}
+
+func (t *tx) judge(p *Judge) (Result, error) {
+	r, _, err := t.rolling(p.ID)
+	if err != nil {
+		return Result{}, err
+	}
+	d, v := *r.rec, p.Verdict
+	was, begun := d.Verdict(v.Metric)
+	if v.Wave != d.Wave || !slices.Contains(d.OpenMetrics(), v.Metric) || was.State.Final() || begun && v.Looks != was.Looks+1 {
+		return Result{}, fmt.Errorf("%w: deployment %s does not wait for this look at metric %.80q", starling.ErrConflict, d.ID, v.Metric)
+	}
+	t.setVerdict(&d, v)
+	t.putDeployment(r, &d)
+	return Result{Deployment: &d}, nil
+}
+
+// setVerdict replaces a verdict of the step under way. The caller puts d.
+func (t *tx) setVerdict(d *starling.Deployment, v starling.MetricVerdict) {
+	v.At, v.Reason = t.now, clip(v.Reason, maxVerdictBytes)
+	was, begun := d.Verdict(v.Metric)
+	if begun {
+		d.Verdicts = slices.Clone(d.Verdicts)
+		d.Verdicts[slices.Index(d.Verdicts, was)] = v
+	} else {
+		d.Verdicts = append(slices.Clone(d.Verdicts[max(0, len(d.Verdicts)+1-maxVerdicts):]), v)
+	}
+	if v.State != was.State {
+		t.emitFor(starling.EventDeploymentMetric, d, d.VerdictText(v))
+	}
+}
+
+// overrule notes that a person ends the step under way before its metrics have passed. The caller puts d.
+func (t *tx) overrule(d *starling.Deployment, how string) {
+	for _, name := range d.OpenMetrics() {
+		v, begun := d.Verdict(name)
+		reason := how + " by " + t.actor
+		if begun && v.State != starling.VerdictMeasuring {
+			reason += fmt.Sprintf("; it was %s: %s", v.State, v.Reason)
+		}
+		v.State, v.Reason = starling.VerdictSkipped, reason
+		t.setVerdict(d, v)
+	}
+}
+
+// judged refuses to end a step whose metrics have not passed.
+func judged(d *starling.Deployment) error {
+	if open := d.OpenMetrics(); len(open) > 0 {
+		return fmt.Errorf("%w: deployment %s: %s has not passed metric %s", starling.ErrConflict, d.ID, d.StepText(), strings.Join(open, ", "))
+	}
+	return nil
+}
+
+func (t *tx) ignoreMetrics(p *IgnoreMetrics) (Result, error) {
+	r, err := t.running(p.ID)
+	if err != nil {
+		return Result{}, err
+	}
+	if r.rec.IgnoreMetrics != nil {
+		return Result{Deployment: r.rec}, nil
+	}
+	d := *r.rec
+	if d.Phase == starling.PhaseRollingOut {
+		t.overrule(&d, "ignored")
+	}
+	d.IgnoreMetrics = &starling.Waiver{By: t.actor, At: t.now, Reason: clip(p.Reason, starling.MaxReasonBytes)}
+	t.putDeployment(r, &d)
+	t.emitFor(starling.EventDeploymentUnjudged, &d, "by "+t.actor+": "+d.IgnoreMetrics.Reason)
+	return Result{Deployment: &d}, nil
+}

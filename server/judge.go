@@ -1,0 +1,113 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/control"
+	"github.com/starlingdeploy/starling/promquery"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/retry"
+)
+
+// maxLooksPerSource bounds the looks under way at one Prometheus: one that hangs holds up no app that asks another.
+const maxLooksPerSource = 16
+
+// SetPrometheus replaces the sources that metrics may name, and keeps the map.
+func (s *Server) SetPrometheus(sources map[string]*promquery.Source) { s.sources.Store(&sources) }
+
+func (s *Server) source(name string) (*promquery.Source, error) {
+	var all map[string]*promquery.Source
+	if p := s.sources.Load(); p != nil {
+		all = *p
+	}
+	if all[name] == nil {
+		return nil, fmt.Errorf("the agent file of server %s has no block prometheus %q; it has %s", s.cfg.Name, name, control.Named(slices.Sorted(maps.Keys(all)), "none"))
+	}
+	return all[name], nil
+}
+
+// offerQuestions passes on what the decide loop wants asked, without waiting: what is not taken comes again.
+func (t *term) offerQuestions() {
+	if due := t.state.Questions(); len(due) > 0 {
+		select {
+		case t.questions <- due:
+		default:
+		}
+	}
+}
+
+// judge owns a goroutine for each look at a metric.
+func (t *term) judge(ctx context.Context) error {
+	type look struct{ deployment, metric, source string }
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	open, load, done := map[look]bool{}, map[string]int{}, make(chan look)
+	for {
+		select {
+		case due := <-t.questions:
+			slices.SortStableFunc(due, func(a, b control.Question) int { return a.Last.At.Compare(b.Last.At) }) // so that none starves
+			for _, q := range due {
+				l := look{q.Deployment, q.Last.Metric, q.Metric.Source}
+				if open[l] || load[l.source] >= maxLooksPerSource {
+					continue
+				}
+				open[l] = true
+				load[l.source]++
+				wg.Go(func() {
+					t.judgeOnce(ctx, &q)
+					select {
+					case done <- l:
+					case <-ctx.Done():
+					}
+				})
+			}
+		case l := <-done:
+			delete(open, l)
+			load[l.source]--
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// judgeOnce asks Prometheus and commits the verdict.
+func (t *term) judgeOnce(ctx context.Context, q *control.Question) {
+	reading := t.s.readMetric(ctx, q)
+	if ctx.Err() != nil {
+		return // the end of a term is not Prometheus' silence
+	}
+	_, err := t.s.propose(ctx, t.actor(), raftfsm.TypeJudge, raftfsm.Judge{ID: q.Deployment, Verdict: q.Judge(reading, t.now())})
+	if err == nil {
+		return
+	}
+	if !errors.Is(err, starling.ErrConflict) && ctx.Err() == nil { // a conflict: the deployment has moved on meanwhile
+		t.s.cfg.Logger.Warn("cannot commit a verdict; retrying", "deployment", q.Deployment, "metric", q.Last.Metric, "err", err)
+	}
+	_ = retry.Sleep(ctx, control.RefusedRetryAfter) // cut short with the term
+}
+
+func (s *Server) readMetric(ctx context.Context, q *control.Question) *control.Reading {
+	source, err := s.source(q.Metric.Source)
+	if err != nil {
+		return &control.Reading{Err: err}
+	}
+	ctx, cancel := context.WithTimeout(ctx, control.AnswerWithin)
+	defer cancel()
+	var r control.Reading
+	r.New, r.Err = source.Query(ctx, q.New, time.Time{})
+	for _, at := range q.OldAt {
+		if r.Err != nil || r.Compared() {
+			break
+		}
+		old, err := source.Query(ctx, q.Old, at)
+		r.Old, r.Err = append(r.Old, old), err
+	}
+	return &r
+}

@@ -1,0 +1,123 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/control"
+	"github.com/starlingdeploy/starling/promquery"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/rpc"
+)
+
+// tryMetricsWithin is how long apply and plan wait for Prometheus.
+const tryMetricsWithin = 2 * time.Second
+
+// tryMetrics asks some metrics of an app about all its machines.
+func (s *Server) tryMetrics(ctx context.Context, app *starling.App, names []string) []*control.Reading {
+	ctx, cancel := context.WithTimeout(ctx, tryMetricsWithin)
+	defer cancel()
+	out := make([]*control.Reading, len(names))
+	var wg sync.WaitGroup
+	for i, name := range names {
+		m := app.Deploy.Strategy.Metrics[name]
+		wg.Go(func() {
+			out[i] = s.readMetric(ctx, &control.Question{Metric: m, New: m.PromQL(control.OfApp(app.Name))})
+		})
+	}
+	wg.Wait()
+	return out
+}
+
+// checkMetrics refuses metrics that could not judge. A Prometheus that is away refuses nothing.
+func (s *Server) checkMetrics(ctx context.Context, app starling.App) error {
+	names := app.Deploy.Strategy.MetricNames()
+	if len(names) == 0 {
+		return nil
+	}
+	app.SetDefaults()
+	if err := app.ValidateStored(); err != nil {
+		return err
+	}
+	for i, r := range s.tryMetrics(ctx, &app, names) {
+		field := "deploy.strategy.metric." + names[i]
+		if _, err := s.source(app.Deploy.Strategy.Metrics[names[i]].Source); err != nil {
+			return starling.WithHint(field+".source", "name one that it has, or have an operator add this one to every server", "%v", err)
+		}
+		if errors.Is(r.Err, promquery.ErrQuery) {
+			return starling.WithHint(field+".query", "try it in Prometheus, with "+control.OfApp(app.Name)+" for $machines", "%v", r.Err)
+		}
+	}
+	if old, ok := s.App(app.Name); ok && len(old.Deploy.Strategy.Metrics) > 0 {
+		return nil // their copies keep the other regions from going back
+	}
+	return s.regionsKeepMetrics(ctx, app.Name)
+}
+
+// regionsKeepMetrics refuses while some region would keep its copy of an app without the metrics, and roll out unjudged after a takeover.
+func (s *Server) regionsKeepMetrics(ctx context.Context, app string) error {
+	v := s.cfg.FSM.View()
+	for _, region := range slices.DeleteFunc(s.otherRegions(v), v.Lost) {
+		switch w, err := askOfMove(ctx, s, region, (*rpc.Client).Whereabouts, rpc.MoveAsk{App: app}); {
+		case errors.Is(err, starling.ErrNotFound): // the route
+			return fmt.Errorf("%w: region %s knows no metrics: upgrade its servers first", starling.ErrConflict, region)
+		case err != nil:
+			return fmt.Errorf("%w: before an app gets its first metric, every region must say that it is upgraded: region %s: %v", starling.ErrConflict, region, err)
+		case w.Old != "":
+			return fmt.Errorf("%w: server %s of region %s knows no metrics: upgrade it first", starling.ErrConflict, w.Old, region)
+		}
+	}
+	return nil
+}
+
+// planMetrics adds what will judge a deployment, and warns of what gives no answer now.
+func (s *Server) planMetrics(ctx context.Context, v raftfsm.View, d *starling.Deployment, p *starling.Plan) {
+	if d.Phase.Terminal() || d.IgnoreMetrics != nil {
+		return
+	}
+	app, known := v.App(d.App)
+	var applied []string // who may only plan has no query of their own asked
+	for _, name := range d.Spec.Deploy.Strategy.MetricNames() {
+		m := d.Spec.Deploy.Strategy.Metrics[name]
+		p.WaitsFor = append(p.WaitsFor, starling.PlanWait{
+			Kind: starling.WaitMetric, Text: fmt.Sprintf("metric %s, %s in each wave: %s", name, control.Brief(m.Takes()), m.BoundsText()),
+		})
+		if _, err := s.source(m.Source); err != nil {
+			p.Warnings = append(p.Warnings, fmt.Sprintf("metric %s: %v", name, err))
+		} else if known && app.Deploy.Strategy.Metrics[name].Query == m.Query {
+			applied = append(applied, name)
+		}
+	}
+	_, runs := control.Running(v, d.App)
+	for i, r := range s.tryMetrics(ctx, app, applied) {
+		switch {
+		case r.Err != nil:
+			p.Warnings = append(p.Warnings, fmt.Sprintf("metric %s: Prometheus: %v", applied[i], r.Err))
+		case runs && !slices.ContainsFunc(r.New, func(s starling.Sample) bool { return !math.IsNaN(s.Value) }):
+			p.Warnings = append(p.Warnings, fmt.Sprintf("metric %s has no data of the release that runs: is there traffic, and are there series with %s?", applied[i], control.OfApp(d.App)))
+		}
+	}
+}
+
+// ignoreMetrics commits a person's override, if an action has one.
+func (s *Server) ignoreMetrics(ctx context.Context, actor, id string, a starling.Action, reason string) error {
+	switch d, ok := s.cfg.FSM.View().Deployment(id); {
+	case reason == "":
+		return nil
+	case a != starling.ActionResume: // others take a lesser right
+		return starling.Invalidf("ignore_metrics", "goes with resume only")
+	case strings.TrimSpace(reason) == "" || len(reason) > starling.MaxReasonBytes:
+		return starling.Invalidf("ignore_metrics", "want a reason of 1 to %d bytes", starling.MaxReasonBytes)
+	case !ok || len(d.Spec.Deploy.Strategy.Metrics) == 0:
+		return fmt.Errorf("%w: no metric judges deployment %.80q", starling.ErrConflict, id)
+	}
+	_, err := s.propose(ctx, actor, raftfsm.TypeIgnoreMetrics, raftfsm.IgnoreMetrics{ID: id, Reason: reason})
+	return err
+}
