@@ -103,6 +103,8 @@ scenario "speed" {
 func TestParsePlanNamesEveryMistake(t *testing.T) {
 	for text, want := range map[string]string{
 		``:                                      `x.hcl:1,1-1: no scenario.`,
+		"\xff\xfex\x00=\x001\x00":               `x.hcl:1,1-2: unknown field x`,
+		"seed = " + strings.Repeat("[", 40):     `x.hcl:1,40: is nested more than 32`,
 		`scenario "speed" {`:                    `x.hcl:1,`,
 		`scenario "sped" {}`:                    `x.hcl:1,10-16: unknown scenario sped. There are speed and other.`,
 		`scenario {}`:                           `a scenario has a name and a label`,
