@@ -22,8 +22,9 @@ func TestValuesStayAsWritten(t *testing.T) {
 		"env = { A = 1.10, B = 010, C = -0.50, D = 1234e56, E = 2026-01-31, 01 = 7, 1 = true }": "{map[01:7 1:true A:1.10 B:010 C:-0.50 D:1234e56 E:2026-01-31] [] 0 0 []}",
 		`run = [(1.0), "v${1.10}", "${010}", true ? 1.10 : 2, 2.0 * 3, "1.10", 1e999999999]`:    "{map[] [1.0 v1.10 010 1.10 6 1.10 1e999999999] 0 0 []}",
 		"cpu = 1.50\nport = 08080 # gr\xfcn\npart \"a\" { run = [0755] }":                       "{map[] [] 1.5 8080 [{a [0755]}]}",
-		"run = [<<E\r\necho\r\nE\r\n]\r\n":                                                      "{map[] [echo\n] 0 0 []}",
-		"\uFEFF" + ` {"env": {"A": 1.10, "B": -1E3}, "cpu": 1.50, "port": 8e1}`:                 "{map[A:1.10 B:-1E3] [] 1.5 80 []}",
+		"# [a] {b}\nport = 1":              "{map[] [] 0 1 []}",
+		"run = [<<E\r\necho\r\nE\r\n]\r\n": "{map[] [echo\n] 0 0 []}",
+		"\uFEFF" + ` {"env": {"A": 1.10, "B": -1E3}, "cpu": 1.50, "port": 8e1}`: "{map[A:1.10 B:-1E3] [] 1.5 80 []}",
 	} {
 		var got sample
 		if _, err := Decode("f", []byte(text), &got); err != nil || fmt.Sprint(got) != want {
@@ -36,6 +37,8 @@ func TestCausesAreNamed(t *testing.T) {
 	many := func(s string) string { return strings.Repeat(s, 10_000) }
 	for text, want := range map[string]string{
 		"env = {\n  A = 1\n  \"A\" = 2\n}":       `f:3,3: key "A" is given twice, first in line 2`,
+		"run = [<<E \na\nE\n]":                   "f:1,8: spaces follow",
+		"// ours\n{}":                            "JSON has no comments",
 		"port = 1\nport = 2":                     "f:2,1-5: Attribute redefined",
 		`{"env": {"A": 1, "A": 2}}`:              "Duplicate object attribute",
 		`{"port": 1, "port": 2}`:                 "Duplicate argument",

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"unicode"
 	"unicode/utf8"
 
@@ -21,6 +22,11 @@ import (
 
 // maxOperators bounds those of a file: they nest without brackets.
 const maxOperators = 1000
+
+var (
+	jsonStart    = regexp.MustCompile(`^(\s|(//|#).*\n)*[{\[]`) // also after comments, so that they are named as the mistake
+	looseHeredoc = regexp.MustCompile(`^<<-?[\w-]+[ \t]+\n`)
+)
 
 // File is a file that has been parsed. Its Bytes are UTF-8.
 type File struct {
@@ -36,7 +42,7 @@ func Decode(name string, src []byte, into any) (*File, error) {
 		return nil, err
 	}
 	parse := parseExactly
-	if isJSON(text) {
+	if jsonStart.Match(text) {
 		parse = parseJSON
 	}
 	f, err := parse(name, text)
@@ -55,15 +61,10 @@ func Parse(name string, src []byte) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if isJSON(text) {
+	if jsonStart.Match(text) {
 		return nil, fmt.Errorf("%s:1: begins as JSON does: write this file in HCL, as name = \"value\"", name)
 	}
 	return parseNative(name, text)
-}
-
-func isJSON(text []byte) bool {
-	text = bytes.TrimSpace(text)
-	return len(text) > 0 && (text[0] == '{' || text[0] == '[')
 }
 
 func parseExactly(name string, text []byte) (*File, error) {
@@ -98,6 +99,9 @@ func checkTokens(text []byte) error {
 	operators, checked := 0, 0
 	for _, t := range tokens {
 		at := t.Range.Start.Byte
+		if t.Type == hclsyntax.TokenLessThan && looseHeredoc.Match(text[at:]) {
+			return input.At(text, at, "spaces follow the name of the heredoc", "delete them")
+		}
 		switch t.Type {
 		case hclsyntax.TokenComment:
 			if err := input.CheckUTF8(text, checked, at); err != nil {
