@@ -18,12 +18,14 @@ export const retryAt = signal(0)
 
 const firstRetryMS = 250
 const lastRetryMS = 5_000
+const maxRefusals = 6 // of the token in a row: a server that replays its log knows it only after a while
 
 export interface Listener {
   change(e: Change): void
   progress(p: Progress): void
   gap(): void // some changes were lost: read everything anew
   opened(resumed: boolean): void
+  refused(): void // the token is no good any more
 }
 
 /** What the tab that holds the stream tells all: how it stands, and the events between two positions. */
@@ -39,7 +41,6 @@ function before(a: string, b: string): boolean {
 
 /** follow tells of each event once, until the signal says otherwise. All tabs with the same token share one stream. */
 export function follow(listener: Listener, stop: AbortSignal): void {
-  const refused = new AbortController()
   let told = '0.0' // the last change: a tab that takes the stream over may be behind this one
   let resumed = false
   const take = (e: ServerEvent): void => {
@@ -68,14 +69,15 @@ export function follow(listener: Listener, stop: AbortSignal): void {
   standing.value = 'connecting'
   const run = async (tell: (news: News) => void, until: AbortSignal): Promise<void> => {
     await hold(tell, until)
-    if (!until.aborted) refused.abort() // so that the other tabs find it out too
+    if (!until.aborted) listener.refused()
   }
   // Channels cannot be listed: only who has the token finds this one. The number changes with News.
-  share(`starling.events.1 ${token.value}`, { run, hear, standing: present }, AbortSignal.any([stop, refused.signal]))
+  share(`starling.events.1 ${token.value}`, { run, hear, standing: present }, stop)
 }
 
 // hold keeps the stream open, resuming it exactly where it broke, until the signal or until the token is refused.
 async function hold(tell: (news: News) => void, stop: AbortSignal): Promise<void> {
+  let refusals = 0
   for (let wait = firstRetryMS; !stop.aborted; wait = Math.min(wait * 2, lastRetryMS)) {
     const began = Date.now()
     try {
@@ -83,12 +85,13 @@ async function hold(tell: (news: News) => void, stop: AbortSignal): Promise<void
         kind: 'events', path: '/v1/events?progress=true&leader=true',
         after: position.value || `${(await get<Leader>('/v1/status/leader', stop)).index}.0`,
         take: (events, to) => {
+          refusals = 0
           const leader = events.findLast((e) => e.name === 'leader')
           tell({ ...present(), standing: 'live', retryAt: 0, from: position.value || to, to, events, ...(leader && { leaderless: leaderlessOf(JSON.parse(leader.data) as Leader) }) })
         },
       }, stop)
     } catch (err) {
-      if (stop.aborted || (err instanceof Problem && err.status === 401)) return
+      if (stop.aborted || (err instanceof Problem && err.status === 401 && ++refusals >= maxRefusals)) return
     }
     if (Date.now() - began > 10_000) wait = firstRetryMS
     const ms = wait * (0.75 + Math.random() / 2)

@@ -56,7 +56,7 @@ function Page() {
   if (kind === 'apps') return <AppsPage />
   if (kind === 'cluster') return <ClusterPage />
   if (!kind) return <Overview />
-  return <p class="empty">There is no page {p}. <Link to="/">Go to the overview</Link>.</p>
+  return <div class="page"><h1>There is no page {p}</h1><p><Link to="/">Go to the overview</Link></p></div>
 }
 
 export function Shell() {

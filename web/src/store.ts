@@ -55,7 +55,7 @@ export async function begin(): Promise<void> {
       return
     } // else the stream below tries until a server answers
   }
-  follow({ change, gap, progress, opened: (resumed) => { if (!resumed || !loaded.value) void reload(); else refresh.value++ } }, mine.signal)
+  follow({ change, gap, progress, refused: () => void begin(), opened: (resumed) => { if (!resumed || !loaded.value) void reload(); else refresh.value++ } }, mine.signal)
   void tick(mine.signal)
 }
 
@@ -101,7 +101,7 @@ async function takeRegions(all: Region[], signal: AbortSignal): Promise<void> {
   if (leaderless.value) { // only a leader counts machines and hears other regions
     regions.value = all.map((r) => {
       const known = regions.value.find((k) => k.name === r.name)
-      return r.local ? { ...r, machines: known?.machines ?? -1 } : { ...(known ?? r), seen: false }
+      return r.local ? { ...r, machines: known?.machines ?? -1 } : known ?? r
     })
     return
   }
@@ -120,7 +120,7 @@ async function readTroubles(signal: AbortSignal): Promise<void> {
   try {
     const [ill, warned] = await Promise.all([get<Ailment[]>('/v1/ailments', signal), get<Warning[]>('/v1/warnings', signal)])
     if (!leaderless.value) ailments.value = ill // other servers know of none
-    if (!leaderless.value || warnings.value.length === 0) warnings.value = warned
+    warnings.value = warned
   } catch (err) {
     if (!(err instanceof Problem && err.status === 404)) throw err // a server of before has none to tell
   }

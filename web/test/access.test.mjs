@@ -103,9 +103,9 @@ void test('each key does what the manual says', { timeout: 300_000 }, async () =
   }
   const places = {
     'any page, at first': () => visit(page, '/ui/cluster'),
-    'the overview': () => visit(page, '/ui/'),
-    'its filter': async () => { await overview(); await filter.fill('checkout'); await page.locator('[aria-rowcount="2"]').waitFor() },
-    'its list': async () => { await overview(); for (const key of ['Home', 'ArrowDown', 'ArrowDown']) await list.press(key); await row(3).waitFor() },
+    'overview, apps': () => visit(page, '/ui/'),
+    'the filter': async () => { await overview(); await filter.fill('checkout'); await page.locator('[aria-rowcount="2"]').waitFor() },
+    'the list': async () => { await overview(); for (const key of ['Home', 'ArrowDown', 'ArrowDown']) await list.press(key); await row(3).waitFor() },
     'a question': question,
     'a question without fields': question,
   }

@@ -14,7 +14,7 @@ export async function findings(page) {
       const here = await page.evaluate(async (rules) => {
         scrollTo(0, 0)
         await new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn)))
-        const { violations } = await globalThis.axe.run({ ...rules, resultTypes: ['violations'], preload: false })
+        const { violations } = await globalThis.axe.run(document.querySelector('dialog') ?? document, { ...rules, resultTypes: ['violations'], preload: false })
         const wide = [document.documentElement, ...document.querySelectorAll('dialog')].filter((el) => el.scrollWidth > el.clientWidth)
         return [...violations.flatMap((v) => v.nodes.map((n) => `${v.id}: ${n.target}: ${n.failureSummary.split('\n')[1].trim()}`)), ...wide.map((el) => `${el.localName} scrolls sideways`)]
       }, rules)

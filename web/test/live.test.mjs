@@ -132,11 +132,20 @@ void test('ten tabs', { timeout: 900_000 }, async (t) => {
     await holder(tabs)
   })
 
-  await t.test('all follow a deployment, the cluster, and what an app prints', async () => {
+  await t.test('go on after a restart of their server, which knows no token at first', async () => {
+    reconfigure((config) => config)
+    await until('it is back', () => change('restarted'))
+    await told('restarted')
+    await each(live)
+  })
+
+  await t.test('all follow a deployment, the apps, the cluster, and what an app prints', async () => {
     await each((tab) => go(tab, `/deployments/${waiting}`))
     await call('POST', `/v1/deployments/${waiting}/pause`, {})
     await each(async (tab) => {
       await tab.locator('[data-action=resume]').waitFor()
+      await go(tab, '/apps')
+      await tab.locator('[data-condition]').first().waitFor()
       await go(tab, '/cluster')
       await tab.locator('[data-cache]').first().waitFor()
     })
@@ -208,11 +217,12 @@ void test('without a leader pages show the last known state as old, and recover 
   assert.ok(await held.isVisible(), 'what only the leader knew stays')
   await shoot(page, 'old-light')
   const fresh = await context.newPage()
-  const shown = { '/': '.grid-row', '/apps/checkout': 'tr.present', [`/deployments/${id}`]: '.deployment[data-phase=succeeded]', '/cluster': '[data-server]' }
+  const shown = { '/': '.grid-row', '/apps': '.apps:has(.unheard) .grid-row', '/apps/checkout': 'tr.present', [`/deployments/${id}`]: '.deployment[data-phase=succeeded]', '/cluster': '[data-server]' }
   for (const [url, what] of Object.entries(shown)) {
     await fresh.goto(`${addr}/ui${url}`)
     await old(fresh, what)
   }
+  await fresh.locator('[data-region=r2]').filter({ hasText: 'not known' }).waitFor()
   const abroad = await open(browser)
   await abroad.page.goto(`${far}/ui/apps/checkout`)
   await old(abroad.page, 'tr.present')

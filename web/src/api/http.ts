@@ -2,6 +2,7 @@ import { effect, signal } from '@preact/signals'
 import { awayFor } from './outage'
 import { patientFetch } from './patient'
 import { fresh, keep, notice, session, type Session } from './session'
+import type { Leader } from './types'
 
 const tokenKey = 'starling.token'
 const staleWithin = '300ms' // that a server without a leader may ask others for their part
@@ -46,11 +47,18 @@ export async function open(path: string, init: RequestInit = {}): Promise<Respon
     return await (reads ? read : send)(path, { ...init, headers })
   } catch (err) {
     if (err instanceof Problem && err.status === 401) {
+      if (secret && await starting()) throw new Problem(0, 'this server has just started and waits for a leader', 'the page goes on by itself')
       if (secret === session()?.secret) endSession(err)
       needsToken.value = true
     }
     throw err
   }
+}
+
+// starting reports whether the server has never heard a leader: until then it may not know a good token.
+async function starting(): Promise<boolean> {
+  const leader: Leader = await (await send('/v1/status/leader', {})).json()
+  return !leader.name && !leader.silent_ms
 }
 
 // read asks the leader, and as soon as it is known that there is none, for the server's own copy.

@@ -13,6 +13,7 @@ import { Condition, machinesText, statusEveryMS, Unheard, type AppStatus, type A
 import { Deploy } from '../parts/deploy'
 import { Flight } from '../parts/flight'
 import { Output } from '../parts/output'
+import { Missing } from '../parts/missing'
 import { Empty, Panel } from '../parts/panel'
 import { PhaseBadge } from '../parts/phase'
 import { Link } from '../route'
@@ -149,7 +150,7 @@ export function AppPage({ name }: { name: string }) {
   const goal = useRead<Goal>(`/v1/apps/${name}/goal`, 0, n)
   const status = useRead<AppStatusList>(`/v1/status/apps?app=${name}`, statusEveryMS, n).value
   useEffect(() => { document.title = `${name} – Starling` }, [name])
-  if (!app.value) return app.problem ? <p class="problem page" role="alert"><b>{app.problem.message}</b><span>{app.problem.hint}</span></p> : <Empty>Loading…</Empty>
+  if (!app.value) return <Missing name={name} problem={app.problem} />
   const flying = list.value.filter((d) => d.app === name && !terminal(d.phase)).reverse().slice(0, maxFlights)
   const standing = status?.apps[0]
   return (

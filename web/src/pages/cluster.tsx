@@ -24,7 +24,7 @@ function Servers({ nodes, leader }: { nodes: Node[]; leader: string }) {
   const most = Math.max(0, ...(h?.servers ?? []).map((s) => s.last_index))
   return (
     <Panel title="Servers and Raft" aside={h ? <span class={h.failure_tolerance > 0 ? 'good' : 'warn'}>{h.failure_tolerance > 0 ? `${h.failure_tolerance} may fail` : 'none may fail'}</span> : !able ? <span class="dim">Raft's state is shown to operators</span> : undefined}>
-      <div class="scroll">
+      <div class="scroll" tabIndex={0}>
         <table class="plain">
           <thead><tr><th scope="col">Server</th><th scope="col">Part</th><th scope="col">In gossip</th>{h && <><th scope="col">Log</th><th scope="col">Term</th><th scope="col">Heard leader</th></>}</tr></thead>
           <tbody>
@@ -52,7 +52,7 @@ function Caches() {
   return (
     <Panel title="Caches">
       {!value ? <Empty>Loading…</Empty> : value.length === 0 ? <Empty>This region has no cache: nothing can be built or deployed here.</Empty> : (
-        <div class="scroll"><table class="plain">
+        <div class="scroll" tabIndex={0}><table class="plain">
           <thead><tr><th scope="col">Cache</th><th scope="col">Disk</th><th scope="col">Artifacts</th><th scope="col">Sent</th></tr></thead>
           <tbody>
             {value.map((c) => {
@@ -100,11 +100,11 @@ function Workers({ nodes }: { nodes: Node[] }) {
 function Cells() {
   const { value } = useRead<Cell[]>('/v1/cells', everyMS)
   return (
-    <Panel title="Cells" aside={value ? <span class="num dim">{count(value.reduce((n, c) => n + c.alive, 0))} of {count(value.reduce((n, c) => n + c.machines, 0))} machines alive</span> : undefined}>
+    <Panel title="Cells" aside={value?.every((c) => c.silent_ms >= 0) ? <span class="num dim">{count(value.reduce((n, c) => n + c.alive, 0))} of {count(value.reduce((n, c) => n + c.machines, 0))} machines alive</span> : undefined}>
       {!value ? <Empty>Loading…</Empty> : value.length === 0 ? <Empty>No machine has enrolled yet: <code>starling node token create</code></Empty> : (
-        <div class="scroll"><table class="plain">
+        <div class="scroll" tabIndex={0}><table class="plain">
           <thead><tr><th scope="col">Cell</th><th scope="col">Zone</th><th scope="col">Alive</th><th scope="col">Speaks for it</th><th scope="col">Heard</th></tr></thead>
-          <tbody>{value.map((c) => <tr key={c.name}><td class="mono strong">{c.name}</td><td>{c.zone || '–'}</td><td class="num"><span class={c.alive < c.machines ? 'warn' : ''}>{count(c.alive)}</span><span class="dim"> / {count(c.machines)}</span></td><td class="mono dim">{(c.speakers ?? []).join(', ') || '–'}</td><td class="num dim">{c.silent_ms < 0 ? 'not yet' : `${span(c.silent_ms)} ago`}</td></tr>)}</tbody>
+          <tbody>{value.map((c) => <tr key={c.name}><td class="mono strong">{c.name}</td><td>{c.zone || '–'}</td><td class="num"><span class={c.alive < c.machines ? 'warn' : ''}>{c.silent_ms < 0 ? '?' : count(c.alive)}</span><span class="dim"> / {count(c.machines)}</span></td><td class="mono dim">{(c.speakers ?? []).join(', ') || '–'}</td><td class="num dim">{c.silent_ms < 0 ? 'not yet' : `${span(c.silent_ms)} ago`}</td></tr>)}</tbody>
         </table></div>
       )}
     </Panel>
@@ -139,6 +139,7 @@ export function ClusterPage() {
     <div class="page cluster">
       <h1>Cluster{here && <span class="dim h1-aside"> as region {here.name} sees it</span>}</h1>
       <Warnings />
+      <h2 class="hidden">Regions</h2>
       <RegionStrip regions={regions.value} active={active.value} />
       <div class="half">
         <Servers nodes={nodes.value ?? []} leader={here?.leader ?? ''} />

@@ -1,6 +1,7 @@
 import type { VNode } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { get, Problem } from '../api/http'
+import { outage } from '../api/outage'
 import { terminal, type CellProgress, type CurvePoint, type Deployment, type Moment, type Why } from '../api/types'
 import { useCommit } from '../commits'
 import { ago, count, day, digest, release, sha, span, who, words } from '../format'
@@ -16,7 +17,8 @@ import { Log } from '../parts/log'
 import { Others } from '../parts/machines'
 import { Matrix } from '../parts/matrix'
 import { Metrics } from '../parts/metrics'
-import { Empty, Panel } from '../parts/panel'
+import { Missing } from '../parts/missing'
+import { Panel } from '../parts/panel'
 import { PhaseBadge } from '../parts/phase'
 import { Sources } from '../parts/sources'
 import { nextOf, Verdict } from '../parts/verdict'
@@ -53,7 +55,7 @@ function useDeployment(id: string): { d: Deployment | undefined; problem: Proble
     }
     void read()
     return () => stop.abort()
-  }, [id, under, changes])
+  }, [id, under, changes, outage.value])
   return { d, problem }
 }
 
@@ -197,7 +199,7 @@ export function DeploymentPage({ id }: { id: string }) {
   const under = d ? !terminal(d.phase) : true
   const why = useRead<Why>(`/v1/deployments/${id}/why`, under ? liveMS : 0, d?.phase)
   useEffect(() => { document.title = d ? `${d.app}: ${words(d.phase)} – Starling` : 'Starling' }, [d?.app, d?.phase])
-  if (!d) return problem ? <p class="problem page" role="alert"><b>{problem.message}</b><span>{problem.hint}</span></p> : <Empty>Loading…</Empty>
+  if (!d) return <Missing name={id} problem={problem} />
   const ailing = ailments.value.filter((a) => a.deployment === id)
   const spreads = d.generation.sequence > 0
   const log = (d.attempt > 0 || Boolean(d.hooks?.length)) && <Panel title="Log"><Log id={id} growing={under} /></Panel>

@@ -1,5 +1,6 @@
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { open, Problem } from '../api/http'
+import { outage } from '../api/outage'
 
 export const keepBytes = 512 * 1024 // of a log's end
 const pollMS = 700
@@ -53,7 +54,7 @@ export function Log({ id, growing }: { id: string; growing: boolean }) {
     }
     void read()
     return () => stop.abort()
-  }, [id, growing])
+  }, [id, growing, outage.value])
   return (
     <>
       {cut && <p class="empty">Only the end of the log is shown; all of it: <code>starling logs {id}</code></p>}

@@ -20,7 +20,7 @@ const ratio = (a: number, b: number): number => (b > 0 ? a / b : 0)
 export function Matrix({ d, why }: { d: Deployment; why: RegionWhy[] }) {
   const over = d.phase === 'succeeded'
   return (
-    <div class="scroll">
+    <div class="scroll" tabIndex={0}>
       <table class="matrix">
         <caption class="hidden">How far each region is with each stage</caption>
         <thead><tr><th scope="col">Region</th><th scope="col">Replicated</th><th scope="col">Staged</th><th scope="col">Healthy</th></tr></thead>

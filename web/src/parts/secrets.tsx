@@ -21,7 +21,7 @@ export function Secrets({ app }: { app: string }): VNode | null {
   return (
     <Panel title="Secrets" aside={able && <button type="button" class="button quiet" onClick={() => setGiven({ name: '' })}>Set a secret…</button>}>
       {!value?.length ? <Empty>{problem?.message ?? (value ? 'None. An app names those that it needs in its file: secrets = ["NAME"].' : 'Loading…')}</Empty> : (
-        <div class="scroll">
+        <div class="scroll" tabIndex={0}>
           <table class="plain">
             <thead><tr><th scope="col">Name</th><th scope="col">Set</th><th scope="col">By</th><th scope="col"><span class="hidden">Change</span></th></tr></thead>
             <tbody>

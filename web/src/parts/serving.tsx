@@ -18,7 +18,7 @@ export function Serving({ app }: { app: string }): VNode | null {
   const mixed = new Set(value.map((e) => e.release)).size > 1 // while they are switched
   return (
     <Panel title="Serves at" aside={<span class="num dim">{count(value.length)}{ill.length > 0 && `, ${count(ill.length)} not well`}</span>}>
-      <div class="scroll">
+      <div class="scroll" tabIndex={0}>
         <table class="plain">
           <thead><tr><th scope="col">Machine</th><th scope="col">Address</th><th scope="col">Zone</th><th scope="col">Health</th>{mixed && <th scope="col">Release</th>}</tr></thead>
           <tbody>

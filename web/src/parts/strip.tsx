@@ -1,3 +1,4 @@
+import { leaderless } from '../api/outage'
 import type { Deployment, Region } from '../api/types'
 import { terminal } from '../api/types'
 import { count } from '../format'
@@ -27,6 +28,7 @@ function Squares({ n, alive, shape }: { n: number; alive: number; shape: string 
 function standingOf(r: Region): { word: string; kind: string } {
   const alive = r.servers_alive ?? r.servers.length
   if (r.lost) return { word: 'lost: taken over', kind: 'bad' }
+  if (!r.local && leaderless.value) return { word: 'not known here', kind: 'warn' }
   if (!r.seen) return { word: r.local ? 'no leader' : 'not heard', kind: 'bad' }
   if (alive <= r.servers.length / 2) return { word: 'no quorum', kind: 'bad' }
   if (alive < r.servers.length) return { word: 'degraded', kind: 'warn' }
@@ -64,13 +66,13 @@ export function RegionStrip({ regions, active }: { regions: Region[]; active: De
               <h3>{r.name}{r.local && <span class="pill">here</span>}</h3>
               <p class={`region-word ${s.kind}`}>{s.word}</p>
               <p class="region-machines"><b class="num">{r.machines < 0 ? '–' : count(r.machines)}</b> machine{r.machines === 1 ? '' : 's'}</p>
-              <dl>
+              {(r.local || r.leader || !leaderless.value) && <dl>
                 <div><dt>Leader</dt><dd class="mono" title={r.leader}>{r.leader ? r.leader.replace(`${r.name}-`, '') : 'none'}</dd></div>
                 <div><dt>Servers</dt><dd><Squares n={r.servers.length} alive={alive} shape="sq" /><span class="num">{alive}/{r.servers.length}</span></dd></div>
                 <div><dt>Caches</dt><dd class="num">{r.caches}</dd></div>
                 <div><dt>Workers</dt><dd class="num">{r.workers}</dd></div>
                 <div><dt>In flight</dt><dd class="num">{flying}</dd></div>
-              </dl>
+              </dl>}
             </li>
           )
         })}

@@ -74,8 +74,8 @@ export function VirtualList<T>({ items, rowHeight, label, keyOf, open, row }: Pr
   }
   return (
     <div class="grid" role="grid" aria-label={label} aria-rowcount={items.length} tabIndex={0} onKeyDown={key} aria-activedescendant={index >= first && index < last ? `row-${at}` : undefined}>
-      <div class="grid-box" ref={box} onScroll={look} tabIndex={-1} style={{ maxHeight: `max(${rowHeight * 6}px, var(--list-height, 62vh))` }}>
-        <div role="rowgroup" style={{ height: `${items.length * rowHeight}px`, position: 'relative' }}>
+      <div class="grid-box" role="rowgroup" ref={box} onScroll={look} tabIndex={-1} style={{ maxHeight: `max(${rowHeight * 6}px, var(--list-height, 62vh))` }}>
+        <div style={{ height: `${items.length * rowHeight}px`, position: 'relative' }}>
           {items.slice(first, last).map((item, i) => {
             const k = keyOf(item)
             return <Row key={k} id={k} at={first + i} height={rowHeight} selected={k === at} item={item} open={open} row={row} />
