@@ -42,6 +42,14 @@ test-web: tools
 	go build -trimpath -ldflags "$(LDFLAGS)" -o bin/ ./cmd/starling
 	node --test --test-reporter=spec web/test/*.test.mjs
 
+# Clients for TypeScript and Python, generated as docs/api.md says, against a real `starling dev`.
+.PHONY: test-clients
+test-clients: tools
+	@packaging/need.sh node:nodejs npm curl java:default-jre-headless
+	@/usr/bin/python3 -c 'import urllib3, six, certifi, dateutil' 2>/dev/null || packaging/need.sh python3-urllib3 python3-six python3-certifi python3-dateutil
+	go build -trimpath -ldflags "$(LDFLAGS)" -o bin/ ./cmd/starling
+	node --test --test-reporter=spec examples/clients/clients.test.mjs
+
 # The main job, end to end, on this computer.
 demo: tools build
 	bin/starling dev --regions 2 --servers 3 --machines 8 --once

@@ -57,6 +57,7 @@ var floors = map[string]int{
 	// Above the programs, which must not link a provider.
 	"signin/signintest":          7,
 	"signin/signintest/provider": 8,
+	"httpapi/conformance":        8,
 
 	"bench/faults":  1,
 	"bench/lab":     2,

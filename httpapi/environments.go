@@ -40,6 +40,9 @@ func (a *api) registerEnvironments() {
 		method: http.MethodPost, path: "/v1/apps/{app}/check", id: "check-app", summary: "Refuse an app as PUT would; nothing changes",
 		role: starling.ACLDeployer, place: atApplied, body: starling.App{}, reads: true, status: http.StatusNoContent,
 	}, func(ctx context.Context, in *appNamed) (*struct{}, error) {
+		if err := a.checkReplacement(callOf(ctx).body, in.App, false); err != nil {
+			return nil, err
+		}
 		app, err := a.readApp(callOf(ctx).body, in.App)
 		if err != nil {
 			return nil, err

@@ -51,6 +51,9 @@ func (a *api) registerRoom() {
 		if err := decode(callOf(ctx).body, &body); err != nil {
 			return nil, err
 		}
+		if body.To == "" {
+			return nil, starling.Invalidf("to", "is missing")
+		}
 		return nothing(a.Backend.MoveApp(ctx, callOf(ctx).actor, in.App, body.To))
 	})
 }

@@ -141,6 +141,8 @@ func neededIn(v any) []string {
 		return []string{"run"}
 	case starling.Metric:
 		return []string{"query"}
+	case starling.Environment:
+		return []string{"family", "name", "order"}
 	case starling.Freeze:
 		return []string{"name", "from"}
 	case starling.NewToken:
@@ -196,7 +198,7 @@ func (r schemas) explain(ref *huma.Schema, defaults reflect.Value, path string) 
 		switch v := defaults.FieldByIndex(f.Index); {
 		case s.Ref != "" && reflect.Indirect(v).IsValid():
 			r.explain(s, reflect.Indirect(v), field)
-		case !v.IsZero():
+		case !v.IsZero(), field == "deploy.strategy.auto_revert": // which app files turn on
 			s.Default = v.Interface()
 		}
 	}
