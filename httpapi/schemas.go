@@ -182,7 +182,7 @@ func (r schemas) explainApp() {
 	app := starling.App{Build: &starling.BuildSpec{}, Deploy: starling.DeploySpec{
 		Health:   &starling.Health{},
 		Hooks:    starling.Hooks{Deployment: &starling.OnceHooks{}},
-		Strategy: starling.Strategy{Approvers: &starling.Approvers{}},
+		Strategy: starling.Strategy{Approvers: &starling.Approvers{}, Metrics: map[string]starling.Metric{"any": {}}},
 	}}
 	app.SetDefaults()
 	r.explain(r.ofRequest(app), reflect.ValueOf(app), "")
@@ -198,6 +198,10 @@ func (r schemas) explain(ref *huma.Schema, defaults reflect.Value, path string) 
 		switch v := defaults.FieldByIndex(f.Index); {
 		case s.Ref != "" && reflect.Indirect(v).IsValid():
 			r.explain(s, reflect.Indirect(v), field)
+		case v.Kind() == reflect.Map: // of blocks by name
+			for name, block := range v.Seq2() {
+				r.explain(r.ofRequest(block.Interface()), block, under(field, name.String()))
+			}
 		case !v.IsZero(), field == "deploy.strategy.auto_revert": // which app files turn on
 			s.Default = v.Interface()
 		}

@@ -42,8 +42,21 @@ func TestEveryOperationIsAsDescribed(t *testing.T) {
 	must(t, err)
 	t.Cleanup(provider.Close)
 	r := &tour{provider: provider, repo: t.TempDir()}
-	r.cluster = start(t, world.Size{Regions: 2, Servers: 1, Together: true, Workers: 1, Machines: 1, Enrol: true, AppPorts: true}, "acl = false", "acl = true",
-		"server {\n", fmt.Sprintf("server {\nrate_limits {\nreads = 0\nchanges = 0\n}\nsign_in {\nissuer = %q\nclient_id = %q\n}\n", provider.URL, signintest.PublicClient))
+	prometheus := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"status":"success","data":{"resultType":"vector","result":[{"metric":{},"value":[0,"1"]}]}}`)
+	}))
+	t.Cleanup(prometheus.Close)
+	r.cluster = start(t, world.Size{Regions: 2, Servers: 1, Together: true, Workers: 1, Machines: 1, Enrol: true, AppPorts: true},
+		"acl = false", "acl = true", "server {", fmt.Sprintf(`server {
+			prometheus "default" { url = %q }
+			rate_limits {
+				reads   = 0
+				changes = 0
+			}
+			sign_in {
+				issuer    = %q
+				client_id = %q
+			}`, prometheus.URL, provider.URL, signintest.PublicClient))
 	r.caller = caller{t: t, addr: r.Procs[0].HTTP}
 	r.description = describe(r.caller)
 
@@ -127,7 +140,8 @@ func (r *tour) apps() {
 	full := r.do(201, "PUT /v1/apps/full", fmt.Sprintf(`{"labels":{"team":"a"},"source":{"git":%q,"branch":"other"},"build":{"command":["true"]},"deploy":{
 		"process":{"web":{"run":["./web"],"ports":{"admin":0},"health":{"exec":["true"]},"restart":{},"limits":{"cpu":0.5}}},
 		"env_for":[{"targets":"zone == a","env":{"A":"b"}}],"logs":{},"hooks":{"region":{"pre":["true"]}},"provenance":{"required":true},
-		"strategy":{"regions":[["r1"]],"approval":true,"approvers":{},"freeze":[{"name":"night","from":"22:00","to":"06:00"}]}}}`, r.repo), ifNew)
+		"strategy":{"regions":[["r1"]],"metric":{"up":{"query":"up","min":1}},
+			"approval":true,"approvers":{},"freeze":[{"name":"night","from":"22:00","to":"06:00"}]}}}`, r.repo), ifNew)
 	tag := full.header.Get("ETag")
 	r.do(304, "GET /v1/apps/full?consistent", "", "If-None-Match: W/"+tag)
 	r.do(200, "PUT /v1/apps/full/quota", `{"artifacts":5}`)
@@ -222,7 +236,11 @@ func (r *tour) deploy(version, phase string) exchange {
 func (r *tour) deployments() {
 	failed := r.deploy("bad", "failed").field("id")
 	r.readAll("/v1/deployments/", "", failed)
+	r.shop(`"metric":{"up":{"query":"up{$machines}","min":1,"window":"1s","delay":"0s"}}`)
 	r.last = r.deploy("good 2", "succeeded")
+	if r.last.field("verdicts") == "" {
+		r.t.Errorf("no verdicts in %s", r.last.body)
+	}
 	r.await("GET /v1/apps/shop/endpoints?format=http_sd", "", "targets")
 	r.readAll("/", "shop", r.last.field("id"))
 	r.do(200, "GET /v1/deployments/"+r.last.field("id")+"/why?machine=r1-machine-1", "")
