@@ -20,6 +20,7 @@ import (
 const (
 	looksAtOnce    = 4
 	lookTurnWithin = 10 * time.Second // that one waits for another at the same repository
+	lookWithin     = 2 * time.Minute  // builds of the repository wait meanwhile
 	listWithin     = 15 * time.Second // for the names of branches and tags
 	maxListBytes   = 8 << 20          // kept of a list that git prints
 	maxLookFetches = 3                // of commits that the mirror lacks; each brings those before it
@@ -86,7 +87,7 @@ func (w *Worker) look(ctx context.Context, q *rpc.Look) (found starling.Reposito
 		return found, err
 	}
 	defer unlock()
-	ctx, cancel := limitGit(ctx)
+	ctx, cancel := context.WithTimeoutCause(ctx, lookWithin, fmt.Errorf("git took longer than %s", lookWithin))
 	defer cancel()
 	if len(q.SHAs) == 0 {
 		return w.mirrors.browse(ctx, q.Git, q.Ref)

@@ -51,7 +51,7 @@ function deployment(id, app, phase, now, ageMS, over = {}) {
   const size = 3.4 * gigabyte
   return {
     id, app, home: 'us-east', sha: commit(id).sha, commits: { commits: [id, `${id}1`, `${id}2`].map(commit) }, artifact: 'sha256:' + '9f'.repeat(32), priority: 0, actor: 'token:ci',
-    spec: { name: app, home: 'us-east', revision: 7, source: {}, deploy: { targets: 'role == web', deadline: '30m0s', keep: 3, strategy } }, generation: { epoch: 1, sequence: 41 },
+    spec: { name: app, home: 'us-east', revision: 7, source: { git: `git@github.com:example/${app}.git` }, deploy: { targets: 'role == web', deadline: '30m0s', keep: 3, strategy } }, generation: { epoch: 1, sequence: 41 },
     phase, reason: '', created_at: iso(created), deadline: iso(created + 1_800_000), phase_at: iso(Math.min(now, created + before)), ...(ended ? { ended_at: iso(created + 845_000) } : {}),
     attempt: 1, worker: 'us-east-worker-17/1', cache_hit: false, sandboxed: true, wave: phase === 'rolling_out' ? 1 : 0, wave_at: iso(now - 74_000), paused: false,
     regions: regions.map(([name], i) => ({ name, placed: at > 2 || ended, chunks_done: phase === 'replicating' ? 300 + 90 * i : 1312, chunks_total: at > 1 || ended ? 1312 : 0 })),

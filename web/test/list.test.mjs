@@ -179,6 +179,7 @@ test('a hundred thousand machines in ten regions fit on the page', { timeout: 18
     await page.goto(`${addr}/ui/deployments/d-77a01b`)
     await page.locator('[data-step=awaiting_approval]').filter({ hasText: '17:00' }).waitFor()
     assert.match(await page.locator('[data-step=rolling_out] b').innerText(), /^[2-5]:\d\d$/, 'the wait for the approval is no part of the roll-out')
+    assert.match(await page.locator('.byline a').getAttribute('href'), /^https:\/\/github.com\/example\/gateway\/commit\/\w{40}$/)
     assert.match(await page.locator('main').textContent(), /3 machines failed: wave 2 of 3.*What is failing.*What comes next/)
     await page.goto(`${addr}/ui/apps`)
     await page.locator('[aria-rowindex="1"] [data-condition=ailing]').waitFor()
@@ -189,7 +190,7 @@ test('a hundred thousand machines in ten regions fit on the page', { timeout: 18
   }
 })
 
-test('a thousand apps come in one answer', { timeout: 180_000 }, async (t) => {
+void test('a thousand apps come in one answer', { timeout: 180_000 }, async (t) => {
   const auth = { Authorization: `Bearer ${tokens.operator}` }
   let next = 20
   await Promise.all(Array.from({ length: 16 }, async () => {

@@ -141,6 +141,7 @@ test('a release whose health check fails is seen to fail and to be reverted', { 
   assert.match(await page.locator('.verdict').innerText(), /^It failed while rolling out: machines were sent back/)
   assert.equal((await panels(page))[0], 'What failed')
   await page.locator('.went-back').filter({ hasText: /v1.*Ada/ }).waitFor()
+  assert.equal(await page.locator('[data-action=rollback]').count(), 0, 'it would take the good release back')
   await shoot(page, 'failed-dark')
   await page.getByRole('link', { name: 'checkout' }).first().click()
   await page.locator('.app-page tr.present').filter({ hasText: 'runs now' }).waitFor()
@@ -241,9 +242,9 @@ test('a change is on the screen a moment after it was made, with 500 watchers mo
   await context.close()
 })
 
-test('a commit is chosen, planned and deployed through another region, and has its subject even if its build fails', { timeout: 180_000 }, async () => {
+void test('a commit is chosen, planned and deployed through another region, and has its subject even if its build fails', { timeout: 180_000 }, async () => {
   const far = world.servers.find((s) => s.region === 'r2').http
-  const subject = 'Escape <img src=x> & "quotes" in Größen'
+  const subject = 'Escape <img> & "quotes" in the café’s cart'
   repo.git('checkout', '--quiet', '-b', 'fix/cart')
   const good = repo.commit(subject)
   writeFileSync(path.join(repo.dir, 'build.sh'), '#!/bin/sh\necho "cart.c:7: no such function"\nexit 1\n')
@@ -281,7 +282,6 @@ test('a commit is chosen, planned and deployed through another region, and has i
   await page.locator('.verdict').filter({ hasText: 'It failed while building: no machine was switched' }).waitFor()
   await page.locator('h1').filter({ hasText: 'Go on with the cart' }).waitFor()
   assert.deepEqual((await panels(page)).filter((p) => p !== 'Events'), ['What failed', 'Log', 'Details'])
-  await shoot(page, 'build-failed-light')
   await page.getByRole('navigation').getByRole('link', { name: 'Apps' }).click()
   await appRow(page, 'checkout').filter({ hasText: subject }).locator('[data-condition=healthy]').waitFor()
   stayedHome(seen, far)

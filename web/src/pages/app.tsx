@@ -42,7 +42,7 @@ function Held({ r }: { r: Readiness | undefined }) {
   return (
     <span class="machines" title={`${count(r.held)} of ${count(r.machines)} machines hold it${r.basis ? `; ${r.basis}` : ''}`}>
       <span class="machines-track" aria-hidden="true"><i class="bar-healthy" style={{ width: `${share}%` }} /></span>
-      <span class="num">{share === 100 ? '100 %' : `${share.toFixed(1)} %`}{r.rollback_ms ? <span class="dim"> ≈ {span(r.rollback_ms)}</span> : null}</span>
+      <span class="num">{share === 100 ? '100 %' : `${share.toFixed(1)} %`}{r.rollback_ms && !r.current ? <span class="dim"> back in {span(r.rollback_ms)}</span> : null}</span>
     </span>
   )
 }
@@ -173,8 +173,8 @@ export function AppPage({ name }: { name: string }) {
       <div class="two">
         <div class="stack">
           <Releases app={name} goal={goal.value} />
-          <Panel title="History"><History app={name} /></Panel>
           {goal.value?.artifact && <Output app={name} />}
+          <Panel title="History"><History app={name} /></Panel>
         </div>
         <div class="stack">
           <Serving app={name} />

@@ -1,5 +1,6 @@
+import { signal } from '@preact/signals'
 import type { VNode } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
+import { useEffect } from 'preact/hooks'
 import { textOf } from '../commits'
 import { age, ago, count, day, who } from '../format'
 import { narrow } from '../narrow'
@@ -61,10 +62,12 @@ function Row({ a }: { a: AppStatus }): VNode {
   )
 }
 
+/** It stays while one looks at an app and comes back. */
+const chosen = signal({ text: '', filter: 'all' })
+
 export function AppsPage(): VNode {
   const { value, problem } = useRead<AppStatusList>('/v1/status/apps', statusEveryMS)
-  const [text, setText] = useState('')
-  const [filter, setFilter] = useState('all')
+  const { text, filter } = chosen.value
   useEffect(() => { document.title = 'Apps – Starling' }, [])
   const want = text.trim().toLowerCase()
   const all = value?.apps ?? []
@@ -76,9 +79,9 @@ export function AppsPage(): VNode {
         <h1>Apps</h1>
         <div class="panel-aside">
           <div class="tabs" role="group" aria-label="Show">
-            {Object.entries(filters).map(([name, fits]) => <button key={name} type="button" aria-pressed={name === filter} onClick={() => setFilter(name)}>{name} <b class="num">{count(found.filter(fits).length)}</b></button>)}
+            {Object.entries(filters).map(([name, fits]) => <button key={name} type="button" aria-pressed={name === filter} onClick={() => { chosen.value = { text, filter: name } }}>{name} <b class="num">{count(found.filter(fits).length)}</b></button>)}
           </div>
-          <input id="filter" type="search" aria-label="Filter by app, commit, person or region" placeholder="filter  /" value={text} onInput={(e) => setText(e.currentTarget.value)} />
+          <input id="filter" type="search" aria-label="Filter by app, commit, person or region" placeholder="filter  /" value={text} onInput={(e) => { chosen.value = { text: e.currentTarget.value, filter } }} />
         </div>
       </header>
       <Unheard regions={value?.unheard ?? []} />
@@ -86,7 +89,7 @@ export function AppsPage(): VNode {
         <div class="panel">
           {items.length === 0 ? <Empty>{!value ? 'Loading…' : all.length === 0 ? <>There is no app yet. Begin with <code>starling app apply</code>.</> : 'No app is like that.'}</Empty> : <>
             <div class="grid-head" aria-hidden="true"><span>App</span><span>Now</span><span>Machines</span><span>Runs</span><span>Deployed</span><span>Next</span></div>
-            <VirtualList items={items} rowHeight={narrow.value ? 116 : 56} label="Apps" keyOf={(a) => a.name} open={(a) => navigate(`/apps/${a.name}`)} row={(a) => <Row a={a} />} />
+            <VirtualList items={items} rowHeight={narrow.value ? 104 : 56} label="Apps" keyOf={(a) => a.name} open={(a) => navigate(`/apps/${a.name}`)} row={(a) => <Row a={a} />} />
           </>}
         </div>
       )}

@@ -4,12 +4,12 @@ import { get, Problem } from '../api/http'
 import { outage } from '../api/outage'
 import { terminal, type CellProgress, type CurvePoint, type Deployment, type Moment, type Why } from '../api/types'
 import { useCommit } from '../commits'
-import { ago, count, day, digest, release, sha, span, who, words } from '../format'
+import { ago, count, day, digest, release, span, who, words } from '../format'
 import { Actions } from '../parts/actions'
 import { Ailing } from '../parts/ailing'
 import { Approvals, Emergency } from '../parts/approvals'
 import { Phases } from '../parts/budget'
-import { CommitOf, Kind, News, refName, titleOf } from '../parts/commit'
+import { CommitOf, Hash, Kind, News, refName, titleOf } from '../parts/commit'
 import { Curve } from '../parts/curve'
 import { Feed } from '../parts/feed'
 import { HeatStrip } from '../parts/heat'
@@ -120,7 +120,7 @@ function Heading({ d }: { d: Deployment }): VNode {
       <p class="crumbs"><Link to="/apps">Apps</Link> / <Link to={`/apps/${d.app}`}>{d.app}</Link> / <span class="mono">{d.id}</span></p>
       <h1><Kind d={d} /><span class="dim">{d.app}:</span> <bdi>{titleOf(d, c)}</bdi></h1>
       <p class="byline">
-        {c && <><span class="mono" title={d.sha}>{sha(d.sha)}</span>{d.ref && ` (${refName(d.ref)})`} by <bdi>{c.author}</bdi> · </>}
+        {c && <><Hash of={d.sha} git={d.spec.source.git} />{d.ref && ` (${refName(d.ref)})`} by <bdi>{c.author}</bdi> · </>}
         submitted by <bdi>{who(d.actor)}</bdi> {ago(d.created_at, now.value)}
       </p>
     </div>
@@ -129,11 +129,12 @@ function Heading({ d }: { d: Deployment }): VNode {
 
 function Ending({ d }: { d: Deployment }): VNode {
   const first = d.machines.samples?.[0]
-  const reason = first ? d.reason.split(`: ${first.region}/${first.node}: `)[0] : d.reason // the machines are listed below it
+  const [reason, ...output] = (first ? d.reason.split(`: ${first.region}/${first.node}: `)[0]! : d.reason).split('\n') // the machines are listed below it
   const back = list.value.find((o) => o.app === d.app && o.artifact === d.reverted_to && o.phase === 'succeeded' && o.created_at < d.created_at)
   return (
     <div class="ending" role="status">
       <b>{reason || `It was ${d.phase}.`}</b>
+      {output.length > 0 && <code>{output.join('\n')}</code>}
       {d.reverted_to && d.timings.rollout_ms > 0 && <span class="went-back">Machines went back to {back ? <CommitOf d={back} link /> : <code>{digest(d.reverted_to)}</code>}</span>}
     </div>
   )
@@ -202,7 +203,6 @@ export function DeploymentPage({ id }: { id: string }) {
   if (!d) return <Missing name={id} problem={problem} />
   const ailing = ailments.value.filter((a) => a.deployment === id)
   const spreads = d.generation.sequence > 0
-  const log = (d.attempt > 0 || Boolean(d.hooks?.length)) && <Panel title="Log"><Log id={id} growing={under} /></Panel>
   return (
     <div class="page deployment" data-deployment={d.id} data-phase={d.phase}>
       <header class="title">
@@ -225,8 +225,8 @@ export function DeploymentPage({ id }: { id: string }) {
           {!under && d.timings.rollout_ms > 0 && <Panel title="Waves"><Waves d={d} now={now.value} /></Panel>}
           <Metrics d={d} />
           {spreads && <Panel title="Regions and stages"><Matrix d={d} why={why.value?.regions ?? []} /></Panel>}
-          {log}
           {spreads && <Swarm d={d} />}
+          {(d.attempt > 0 || Boolean(d.hooks?.length)) && <Panel title="Log"><Log id={id} growing={under} /></Panel>}
         </div>
         <div class="stack">
           {(d.commits?.commits?.length ?? 0) > 1 || d.commits?.removed ? <Panel title="Commits"><News log={d.commits} most={maxCommits} /></Panel> : null}

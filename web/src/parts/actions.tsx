@@ -1,11 +1,11 @@
-import type { ComponentChildren } from 'preact'
+import type { ComponentChildren, VNode } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { useAllowed } from '../allowed'
 import { get, post } from '../api/http'
 import { terminal, type Deployment, type Role } from '../api/types'
 import { digest, release } from '../format'
 import { navigate } from '../route'
-import { put, self } from '../store'
+import { list, put, self } from '../store'
 import { CommitOf } from './commit'
 import { Confirm } from './dialog'
 import { PlanFacts, type Plan } from './plan'
@@ -19,6 +19,11 @@ export const may = (role: Role): boolean => self.value !== null && order.indexOf
 interface Action { name: string; fits(d: Deployment): boolean; danger?: boolean; primary?: boolean; title: string; text(d: Deployment): ComponentChildren }
 
 const rolling = (d: Deployment): boolean => d.phase === 'rolling_out'
+
+/** inForce reports whether machines run what d has left. From any other, a rollback would take back something else than is shown. */
+function inForce(d: Deployment): boolean {
+  return list.value.find((o) => o.app === d.app && (o.phase === 'succeeded' || (o.phase === 'failed' && o.timings.rollout_ms > 0 && !o.fence?.goal)))?.id === d.id
+}
 
 /** bodyOf says how an action is meant: an approval names its plan, a promotion the step that it ends, so that a retry cannot skip two. */
 function bodyOf(name: string, d: Deployment, plan: Plan | null, reason: string): unknown {
@@ -38,7 +43,7 @@ const actions: Action[] = [
 ]
 
 /** An approval names the hash of the plan that was shown. */
-function ShownPlan({ d: { id, commits }, shown }: { d: Deployment; shown(p: Plan): void }) {
+function ShownPlan({ d: { id, commits }, shown }: { d: Deployment; shown(p: Plan): void }): VNode | null {
   const [plan, set] = useState<Plan | null>(null)
   useEffect(() => {
     const stop = new AbortController()
@@ -66,7 +71,7 @@ export function Actions({ d }: { d: Deployment }) {
   return (
     <div class="actions" role="group" aria-label="Actions" aria-busy={allowed === null}>
       {able.map((a) => <button key={a.name} type="button" class={`button ${a.primary ? 'primary' : a.danger ? 'danger-quiet' : ''}`} data-action={a.name} onClick={() => setAsked(a)}>{a.name[0]!.toUpperCase() + a.name.slice(1)}</button>)}
-      {terminal(d.phase) && ofApp?.includes('rollback-app') && <button type="button" class="button" data-action="rollback" onClick={() => setBack(true)}>Roll back…</button>}
+      {inForce(d) && ofApp?.includes('rollback-app') && <button type="button" class="button" data-action="rollback" onClick={() => setBack(true)}>Roll back…</button>}
       {asked && (
         <Confirm title={asked.title} confirm={asked.name[0]!.toUpperCase() + asked.name.slice(1)} danger={asked.danger ?? false} close={() => setAsked(null)}
           act={async () => { put([await post<Deployment>(`/v1/deployments/${d.id}/${asked.name}`, bodyOf(asked.name, d, plan, reason))]) }}>

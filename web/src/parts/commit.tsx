@@ -12,6 +12,15 @@ export function titleOf(d: Brought, c: Commit | undefined): string {
   return d.sha ? sha(d.sha) : d.ref ? refName(d.ref) : d.artifact ? `artifact ${digest(d.artifact)}` : 'no release'
 }
 
+const gitHost = /^(?:https:\/\/|ssh:\/\/)?(?:[^@/]+@)?(github\.com|gitlab\.com|codeberg\.org|bitbucket\.org)[:/]([\w./-]+?)(?:\.git)?\/?$/
+
+/** A commit's hash, which leads to its diff where the git host is a well-known one. */
+export function Hash({ of, git = '' }: { of: string; git: string | undefined }): VNode {
+  const [, host, repo] = gitHost.exec(git) ?? []
+  if (!host) return <span class="mono" title={of}>{sha(of)}</span>
+  return <a class="mono" title={of} rel="noreferrer" href={`https://${host}/${repo}/${host === 'bitbucket.org' ? 'commits' : 'commit'}/${of}`}>{sha(of)}</a>
+}
+
 /** Marks a deployment that brings nothing new. */
 export function Kind({ d }: { d: Brought }): VNode | null {
   const kind = d.order ?? (d.rollback_of ? 'rollback' : '')
