@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/starlingdeploy/starling"
 )
@@ -101,5 +102,14 @@ func TestOrdersNeedTheSecretsOfTheirRelease(t *testing.T) {
 	}
 	if err := order("d3", starling.OrderStop); err != nil {
 		t.Errorf("stopped: %v", err)
+	}
+}
+
+func TestOnlyASecretOnAConditionTakesItsLevel(t *testing.T) {
+	for condition, want := range map[*bool]bool{nil: false, new(false): true, new(true): true} {
+		c, err := NewCommand(TypeSecretSet, time.Time{}, "ann", SecretSet{IfExists: condition})
+		if err != nil || (c.Level == LevelConditions) != want {
+			t.Errorf("with a condition: %v: level %d, %v", want, c.Level, err)
+		}
 	}
 }

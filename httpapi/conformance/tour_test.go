@@ -63,7 +63,10 @@ func TestEveryOperationIsAsDescribed(t *testing.T) {
 	var beside sync.WaitGroup
 	defer beside.Wait()
 	beside.Go(func() { t.Run("three servers", func(t *testing.T) { threeServers(t, r.description) }) })
-	for _, part := range []func(){r.tokens, r.sessions, r.apps, r.integrations, r.deployments, r.environments, r.streams, r.steering, r.orders, r.artifacts, r.machines, r.regions} {
+	for _, part := range []func(){
+		r.tokens, r.sessions, r.apps, r.integrations, r.deployments, r.forgeries,
+		r.environments, r.streams, r.steering, r.orders, r.artifacts, r.machines, r.regions,
+	} {
 		part()
 	}
 	beside.Wait()
@@ -249,6 +252,21 @@ func (r *tour) deployments() {
 	r.do(200, "POST /v1/apps/shop/plan", "")
 	r.do(200, "POST /v1/apps/shop/plan", `{"spec":{"deploy":{"targets":"zone == b"}}}`)
 	r.do(200, "POST /v1/apps/full/plan", `{"ref":"main"}`)
+}
+
+// forgeries shows that the check bites.
+func (r *tour) forgeries() {
+	for was, is := range map[string]string{
+		`"timeline":[{`: `"timeline":[{"more":1,`, `"phase":"succeeded"`: `"phase":"done"`, `"priority":0,`: "", `"keep":3`: `"keep":null`,
+	} {
+		forged := r.last
+		forged.body = strings.Replace(forged.body, was, is, 1)
+		for _, edition := range r.editions {
+			if r.checkAnswer(r.input(edition, forged), forged) == nil {
+				r.t.Errorf("an answer passes with %q for %s", is, was)
+			}
+		}
+	}
 }
 
 func (r *tour) environments() {
