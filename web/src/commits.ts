@@ -48,7 +48,7 @@ export function useCommit(d: Brought): Commit | undefined {
   const id = d.sha && !commit ? d.id : ''
   useEffect(() => {
     if (!id) return
-    const want = { id, dueAt: 0, pauseMS: firstRetryMS }
+    const want = { id, dueAt: Date.now() + gatherMS, pauseMS: firstRetryMS }
     wanted.add(want)
     if (!asking) void ask()
     return () => { wanted.delete(want) }

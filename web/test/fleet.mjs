@@ -75,6 +75,7 @@ export function fleet(now) {
     deployment('d-5f3c2a', 'checkout', 'staging', now, 452_000), approved, deployment('d-0be4d9', 'media-proxy', 'replicating', now, 371_000),
     deployment('d-9c1e55', 'pricing', 'building', now, 143_000, { artifact: '' }), deployment('d-a2d8f0', 'search', 'awaiting_approval', now, 1_130_000), deployment('d-e60c3d', 'mailer', 'queued', now, 9_000, { artifact: '' }),
   ]
+  Object.assign(flying[0].machines, { failed: 2, samples: ['web-05120', 'web-05133'].map((node) => ({ node, region: 'eu-west', reason: 'no space left on device' })) })
   const ended = Array.from({ length: 994 }, (_, i) => deployment(`d-${(0xabc000 + i).toString(16)}`, apps[Math.floor(draw() * apps.length)], draw() < 0.955 ? 'succeeded' : draw() < 0.7 ? 'failed' : 'cancelled', now, 900_000 + i * 86_000 * draw() * 2))
   const cells = regions.flatMap(([region, n], r) => Array.from({ length: Math.ceil(n / cellMachines) }, (_, i) => {
     const size = Math.round(n / Math.ceil(n / cellMachines))

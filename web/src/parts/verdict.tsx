@@ -43,6 +43,7 @@ function judge(d: Deployment, why: Why | null, ailing: Ailment[]): [tone: string
   const trouble = metricTrouble(d)
   if (trouble) return [...trouble, doing(d)]
   if (silent.length > 0) return ['warn', `No word from ${silent.join(', ')}`, doing(d)]
+  if (c.target === 0 && c.absent > 0) return ['warn', 'Waits for its machines', 'all are absent']
   if (d.phase === 'awaiting_approval') return ['warn', 'Ready, waits for approval', doing(d)]
   if (why?.answer?.some((s) => s.includes('--ignore-freeze'))) return ['warn', 'Held by a freeze', doing(d)]
   return d.phase === 'queued' ? ['', 'Waits for its turn', doing(d)] : ['good', 'Going well', doing(d)]
