@@ -79,7 +79,7 @@ func (f Family) In(environment string) (*App, error) {
 	}
 	err := fmt.Errorf("environment %.80q: %w", environment, ErrNotFound)
 	if len(f) == 0 {
-		return nil, Advise(err, "no app of this name has environments: starling app list shows those that have")
+		return nil, Advise(err, "name the app as its block does, without the environment; starling app apply makes those of its file")
 	}
 	return nil, Advise(err, "%s has %s", f[0].Environment.Family, f.Names())
 }

@@ -1,6 +1,6 @@
 // Package hclfile parses the HCL that people write: app files, agent files, rules and scenarios. It refuses what
 // would cost the parser minutes (parse.go), finds what HCL would misread in silence (values.go), and knows the line
-// of a field (place.go).
+// of a field (place.go). overlay.go lays one block over another.
 package hclfile
 
 import (

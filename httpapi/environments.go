@@ -13,7 +13,7 @@ type Families interface {
 	// Environments tells what the environments of a family run, by its name or that of one of its apps.
 	Environments(ctx context.Context, name string) ([]starling.EnvironmentStatus, error)
 	// CheckApp returns the error with which ApplyApp would refuse an app.
-	CheckApp(app starling.App) error
+	CheckApp(ctx context.Context, app starling.App) error
 	// RouteTo is Route for the leader of a region.
 	RouteTo(ctx context.Context, region string) (http.RoundTripper, error)
 }
@@ -47,7 +47,7 @@ func (a *api) registerEnvironments() {
 		if err != nil {
 			return nil, err
 		}
-		return &struct{}{}, a.Backend.CheckApp(app)
+		return &struct{}{}, a.Backend.CheckApp(ctx, app)
 	})
 }
 

@@ -14,7 +14,7 @@ func (b *backend) Environments(_ context.Context, name string) (out []starling.E
 	return out, nil
 }
 
-func (b *backend) CheckApp(app starling.App) error {
+func (b *backend) CheckApp(_ context.Context, app starling.App) error {
 	return b.fsm.View().MayApply(app)
 }
 

@@ -34,10 +34,7 @@ func (s *Server) ApplyApp(ctx context.Context, actor string, app starling.App, i
 			app.Home = old.Home
 		}
 	}
-	if err := s.checkSpec(&app); err != nil {
-		return nil, err
-	}
-	if err := s.checkMetrics(ctx, app); err != nil {
+	if err := s.checkSpec(ctx, &app); err != nil {
 		return nil, err
 	}
 	res, err := s.propose(ctx, actor, raftfsm.TypeAppApply, raftfsm.AppApply{App: app, IfRevision: ifRevision})
@@ -47,19 +44,22 @@ func (s *Server) ApplyApp(ctx context.Context, actor string, app starling.App, i
 	return res.App, nil
 }
 
-func (s *Server) CheckApp(app starling.App) error {
-	if err := s.checkSpec(&app); err != nil {
+func (s *Server) CheckApp(ctx context.Context, app starling.App) error {
+	if err := s.checkSpec(ctx, &app); err != nil {
 		return err
 	}
 	return s.cfg.FSM.View().MayApply(app)
 }
 
 // checkSpec refuses what the state machine does not look at.
-func (s *Server) checkSpec(app *starling.App) error {
+func (s *Server) checkSpec(ctx context.Context, app *starling.App) error {
 	if err := control.CheckZones(app.Deploy.Strategy.Freeze); err != nil {
 		return err
 	}
-	return checkFamily(s.cfg.FSM.View(), app)
+	if err := checkFamily(s.cfg.FSM.View(), app); err != nil {
+		return err
+	}
+	return s.checkMetrics(ctx, *app)
 }
 
 func (s *Server) Submit(ctx context.Context, actor string, sub starling.Submission) (*starling.Deployment, bool, error) {

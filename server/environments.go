@@ -72,11 +72,14 @@ func (s *Server) healthOf(ctx context.Context, v raftfsm.View, app string) map[s
 	return s.readinessOf(ctx, regions, &rpc.ReadinessRequest{App: app, Targets: g.Deploy.Targets})
 }
 
-// checkFamily refuses a second app for one environment, and a family beyond its bound.
+// checkFamily refuses one app in two families, two apps for one environment, and a family beyond its bound.
 func checkFamily(v raftfsm.View, app *starling.App) error {
 	e := app.Environment
 	if e == nil {
 		return nil
+	}
+	if old, ok := v.App(app.Name); ok && old.Environment != nil && old.Environment.Family != e.Family { // a-b and c, or a and b-c
+		return fmt.Errorf("%w: app %s is environment %s of %s: choose another name", starling.ErrConflict, app.Name, old.Environment.Name, old.Environment.Family)
 	}
 	others := slices.DeleteFunc(v.Family(e.Family), func(a *starling.App) bool { return a.Name == app.Name })
 	if twin, err := others.In(e.Name); err == nil {

@@ -147,16 +147,18 @@ func (s *Server) proof(ctx context.Context, q rpc.ProofRequest) (out rpc.Proof, 
 	}
 	v := s.cfg.FSM.View()
 	app, ok := v.App(q.App)
+	rel, released := v.Release(q.App)
 	switch {
 	case !ok || app.Environment == nil:
 		return out, fmt.Errorf("environment of app %.80q: %w", q.App, starling.ErrNotFound)
 	case app.Home != s.cfg.Region || app.Moving():
 		return out, fmt.Errorf("the home of app %s is changing: %w", q.App, starling.ErrUnavailable)
+	case released && len(said) == 0: // as just after an election
+		return out, fmt.Errorf("no region tells how the machines of app %s are: %w", q.App, starling.ErrUnavailable)
 	}
 	if out.Unproven = control.Unproven(v, q.App, said); out.Unproven != "" {
 		return out, nil
 	}
-	rel, _ := v.Release(q.App)
 	out.Release, out.Commits = inShort(rel), control.AncestryOf(v, v.Family(app.Environment.Family)).Between(q.Since, rel.SHA)
 	if q.Attest {
 		out.Attestations, err = s.statementsOf(ctx, rel)

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/hashicorp/hcl/v2"
+
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/hclfile"
 )
@@ -23,6 +25,8 @@ type appBlock struct {
 	Deploy *deployBlock `hcl:"deploy,block"`
 
 	Labels map[string]string `hcl:"labels,optional"`
+
+	Environments []environmentBlock `hcl:"environment,block"`
 }
 
 type sourceBlock struct {
@@ -73,6 +77,8 @@ type deployBlock struct {
 	Health   *healthBlock   `hcl:"health,block"`
 	Hooks    *hooksBlock    `hcl:"hooks,block"`
 	Strategy *strategyBlock `hcl:"strategy,block"`
+
+	Body hcl.Body `hcl:",body"` // for environments to lay theirs over
 }
 
 type provenanceBlock struct {
@@ -140,11 +146,14 @@ func parseAppFile(name string, src []byte) ([]starling.App, error) {
 	}
 	var apps []starling.App
 	for i := range file.Apps {
-		app, err := file.Apps[i].app()
+		own, err := file.Apps[i].apps(parsed, i)
 		if err != nil {
-			return nil, fmt.Errorf("%s: app %q: %w", placeInApp(parsed, i, err), file.Apps[i].Name, err)
+			return nil, err
 		}
-		apps = append(apps, app)
+		if j := slices.IndexFunc(own, func(a starling.App) bool { return hasApp(apps, a.Name) }); j >= 0 {
+			return nil, fmt.Errorf("%s: app %q is given twice, since an environment's app is APP-NAME: give one another name", placeInApp(parsed, i, nil), own[j].Name)
+		}
+		apps = append(apps, own...)
 	}
 	return apps, nil
 }

@@ -24,7 +24,7 @@ func fieldsOfAppFile() map[string]bool {
 		seen[b.kind] = true
 		for _, f := range reflect.VisibleFields(b.kind) {
 			name, what, _ := strings.Cut(f.Tag.Get("hcl"), ",")
-			if what == "label" {
+			if what == "label" || name == "" {
 				continue
 			}
 			path := b.path + name

@@ -48,7 +48,7 @@ func apiCommand(use, short string, args cobra.PositionalArgs, run func(cmd *cobr
 			if err != nil {
 				return err
 			}
-			return a.explain(cmd.Context(), run(cmd, c, &a, args))
+			return a.explain(cmd.Context(), inEnvironment(cmd, c, args, func() error { return run(cmd, c, &a, args) }))
 		},
 	})
 }

@@ -17,7 +17,7 @@ import (
 )
 
 func appCommand() *cobra.Command {
-	return group("app", "What is deployed", appApplyCommand(), appReleasesCommand(), appEndpointsCommand(), appQuotaCommand(), appMoveCommand(),
+	return group("app", "What is deployed", appApplyCommand(), appReleasesCommand(), appEnvironmentsCommand(), appEndpointsCommand(), appQuotaCommand(), appMoveCommand(),
 		orderCommand(starling.OrderRestart, "Start an app's release anew on all its machines, in waves"),
 		orderCommand(starling.OrderStop, "Take an app away from all its machines, in waves, until it is started or deployed"),
 		orderCommand(starling.OrderStart, "Run a stopped app again where it ran, in waves"),
@@ -111,6 +111,9 @@ func appApplyCommand() *cobra.Command {
 			if given && force {
 				return &exitError{exitUsage, "--force and --check-revision contradict each other"}
 			}
+			if apps, err = appsToApply(cmd, api, inputName(args[0]), apps); err != nil {
+				return err
+			}
 			for _, app := range apps {
 				condition := &revision
 				var changes []starling.FieldChange
@@ -136,6 +139,7 @@ func appApplyCommand() *cobra.Command {
 			return nil
 		})
 	c.Flags().Uint64Var(&revision, "check-revision", 0, "only if the app is at this revision, as plan and show print it (0: does not exist yet)")
+	c.Flags().Var(new(environmentFlag), "env", "only this environment of the file")
 	c.Flags().BoolVar(&force, "force", false, "even if somebody else changes the app at the same moment")
 	return c
 }

@@ -84,7 +84,7 @@ func running(ctx context.Context, c *client.Client, app string) (sha string, art
 		return "", goal.Artifact, nil
 	case err != nil:
 		return "", artifact, fmt.Errorf("--current: %w", err)
-	case d.SHA == "":
+	case d.SHA == "", d.Promotion != nil:
 		return "", goal.Artifact, nil
 	}
 	return d.SHA, artifact, nil
@@ -302,29 +302,30 @@ func actionCommand(action starling.Action, short string) *cobra.Command {
 	var o starling.ActionOptions
 	c := apiCommand(string(action)+" ID", short, exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
-			d, err := c.ActWith(cmd.Context(), args[0], action, o)
-			if err != nil {
-				return err
-			}
-			if a.json {
-				return printJSON(cmd.OutOrStdout(), d)
-			}
-			return printActed(cmd.OutOrStdout(), d)
+			return act(cmd, c, a, args[0], action, o)
 		})
 	f := c.Flags()
 	if action == starling.ActionResume {
 		f.StringVar(&o.IgnoreMetrics, "ignore-metrics", "", "let it go on without its metrics, for this `reason`, which stays in the record")
 	}
 	switch action {
-	case starling.ActionPromote:
-		f.BoolVar(&o.All, "all", false, "all machines of all regions at once")
-		fallthrough
 	case starling.ActionResume:
 		f.BoolVar(&o.IgnoreFreeze, "ignore-freeze", false, "let it go on in spite of freeze windows; the record says by whom")
 	case starling.ActionCancel, starling.ActionAbort:
 		f.StringVar(&o.Reason, "reason", "", "why, for the record")
 	}
 	return c
+}
+
+func act(cmd *cobra.Command, c *client.Client, a *apiFlags, id string, action starling.Action, o starling.ActionOptions) error {
+	d, err := c.ActWith(cmd.Context(), id, action, o)
+	if err != nil {
+		return err
+	}
+	if a.json {
+		return printJSON(cmd.OutOrStdout(), d)
+	}
+	return printActed(cmd.OutOrStdout(), d)
 }
 
 // printActed says where a deployment stands after an action, and what can no longer move it.

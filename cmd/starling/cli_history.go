@@ -69,6 +69,7 @@ func printHistory(w io.Writer, all []starling.HistoryEntry) error {
 		} else if e.Ref != "" {
 			what = e.Ref
 		}
+		what += promotionText(e.Promotion)
 		if e.RollbackOf != "" {
 			what = "back to " + e.RollbackOf + ", " + what
 		}

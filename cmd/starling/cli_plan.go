@@ -43,6 +43,7 @@ func planCommand() *cobra.Command {
 	f.StringVar(&req.Ref, "ref", "", "tag, branch or short id to build in place of a full SHA")
 	f.StringVar(&artifact, "artifact", "", "digest of an artifact to deploy as it is")
 	f.StringVar(&file, "file", "", "app file, as if it had been applied before (- for standard input)")
+	f.StringVar(&req.PromoteFrom, "from", "", "a promotion from this environment")
 	f.IntVar(&req.Priority, "priority", 0, "0 to 100; higher goes first")
 	return c
 }
@@ -51,17 +52,39 @@ func plan(cmd *cobra.Command, c *client.Client, a *apiFlags, req *starling.PlanR
 	if req.Artifact, err = starling.ParseDigest(artifact); err != nil {
 		return false, fmt.Errorf("--artifact: %w", err)
 	}
-	if file != "" {
-		if req.Spec, err = appIn(cmdline.Stdin(cmd), file, req.App); err != nil {
-			return false, err
-		}
+	apps, err := appsToPlan(cmd, c, file, req.App)
+	if err != nil {
+		return false, err
 	}
-	if req.SHA == "" && req.Ref == "" && req.Artifact.IsZero() {
+	if len(apps) > 1 && req.PromoteFrom != "" {
+		return false, errors.New("--from is for one environment: name it with --env")
+	}
+	var errs []error
+	for i := range apps {
+		own := *req
+		if len(apps) > 1 && apps[i].Environment.PromotionsOnly() { // the commit is for the others
+			own.SHA, own.Ref, own.Artifact = "", "", starling.Digest{}
+		}
+		if i > 0 && !a.json {
+			fmt.Fprintln(cmd.OutOrStdout())
+		}
+		changes, err := planApp(cmd, c, a, own, &apps[i], file)
+		change, errs = change || changes, append(errs, err)
+	}
+	return change, errors.Join(errs...)
+}
+
+// planApp prints the plan of an app, which is a file's if there is one.
+func planApp(cmd *cobra.Command, c *client.Client, a *apiFlags, req starling.PlanRequest, app *starling.App, file string) (change bool, err error) {
+	if req.App = app.Name; file != "" {
+		req.Spec = app
+	}
+	if req.SHA == "" && req.Ref == "" && req.Artifact.IsZero() && req.PromoteFrom == "" && !app.Environment.PromotionsOnly() {
 		if sha, err := headSHA(cmd.Context()); err == nil {
 			req.SHA = sha
 		}
 	}
-	p, err := c.Plan(cmd.Context(), *req)
+	p, err := c.Plan(cmd.Context(), req)
 	if err != nil {
 		return false, err
 	}
@@ -71,26 +94,12 @@ func plan(cmd *cobra.Command, c *client.Client, a *apiFlags, req *starling.PlanR
 	if err := printPlan(cmd.OutOrStdout(), p); err != nil || file == "" {
 		return p.Change, err
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "\nto apply the file as long as nobody else changes the app:\n  starling app apply --check-revision %d %s\n", p.Revision, shellWord(file))
+	file = shellWord(file)
+	if e := app.Environment; e != nil {
+		file += " --env " + e.Name
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "\nto apply the file as long as nobody else changes the app:\n  starling app apply --check-revision %d %s\n", p.Revision, file)
 	return p.Change, err
-}
-
-// appIn returns one app of a file.
-func appIn(stdin io.Reader, file, name string) (*starling.App, error) {
-	src, err := readInput(stdin, file)
-	if err != nil {
-		return nil, err
-	}
-	apps, err := parseAppFile(inputName(file), src)
-	if err != nil {
-		return nil, err
-	}
-	for i := range apps {
-		if apps[i].Name == name {
-			return &apps[i], nil
-		}
-	}
-	return nil, fmt.Errorf("%s: has no app %q", inputName(file), name)
 }
 
 // printPlan shows a plan.
@@ -110,7 +119,7 @@ func printPlan(w io.Writer, p *starling.Plan) error {
 	if !p.Previous.Artifact.IsZero() {
 		follows = fmt.Sprintf("; after release %d, artifact %s", p.Previous.Generation.Number(), p.Previous.Artifact.Short())
 	}
-	fmt.Fprintf(w, "%s: %s%s\n", p.App, what, follows)
+	fmt.Fprintf(w, "%s: %s%s\n", p.App, what+promotionText(p.Promotion), follows)
 	if !p.Change {
 		fmt.Fprintln(w, "  nothing would change")
 	}

@@ -29,7 +29,7 @@ func addCompletion(c *cobra.Command) {
 	if c.ValidArgsFunction == nil {
 		c.ValidArgsFunction = completeArgument
 	}
-	for name, list := range map[string]lister{"app": appNames, "node": machineNames, "machine": machineNames, "region": regionNames, "artifact": artifactDigests} {
+	for name, list := range map[string]lister{"app": appNames, "env": environmentNames(""), "node": machineNames, "machine": machineNames, "region": regionNames, "artifact": artifactDigests} {
 		if c.Flags().Lookup("addr") != nil && c.Flags().Lookup(name) != nil {
 			// It fails only for a flag that has a completion of its own, which then stays.
 			_ = c.RegisterFlagCompletionFunc(name, func(cmd *cobra.Command, _ []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
@@ -64,6 +64,8 @@ func completeArgument(cmd *cobra.Command, args []string, prefix string) ([]cobra
 			lists = append(lists, artifactDigests)
 		case word == "NAME" && cmd.Parent().Name() == "node":
 			lists = append(lists, machineNames)
+		case cmd.Name() == "promote" && len(args) > 0:
+			lists = append(lists, environmentNames(args[0]))
 		case cmd.Name() == "history":
 			lists = append(lists, deploymentIDs(starling.DeploymentFilter{App: args[0]}))
 		case word == "DEPLOYMENT", word == "ID" && cmd.Parent() == cmd.Root():
@@ -101,6 +103,9 @@ func appNames(ctx context.Context, c *client.Client, _ string) (names []cobra.Co
 	apps, err := c.Apps(ctx)
 	for _, a := range apps {
 		names = append(names, a.Name)
+		if family := blockOf(a); family != a.Name && !slices.Contains(names, family) {
+			names = append(names, family)
+		}
 	}
 	return names, err
 }

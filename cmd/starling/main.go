@@ -133,11 +133,12 @@ func newRoot() *cobra.Command {
 		planCommand(), approveCommand(), historyCommand(), auditCommand(),
 		actionCommand(starling.ActionPause, "Stop a roll-out at its present wave"),
 		actionCommand(starling.ActionResume, "Let a paused roll-out go on"),
-		actionCommand(starling.ActionPromote, "Begin the next wave now, without waiting for machines or the bake"),
+		promoteCommand(),
 		actionCommand(starling.ActionAbort, "Fail a deployment now: back to the release before, or stay, as its strategy says"),
 		artifactCommand(), serverCommand(), nodeCommand(), cellCommand(), regionCommand(), operatorCommand(),
 		tlsCommand(), aclCommand(), secretCommand(), webhookCommand(), notifyCommand(),
 	)
+	cmdline.Walk(root, takeEnvironment)
 	return root
 }
 

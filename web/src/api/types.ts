@@ -55,6 +55,7 @@ export interface Strategy {
 }
 export interface Approval { by: string; at: string; emergency?: string }
 export interface AppSpec {
+  environment?: { family: string; name: string; promote_from?: string }
   name: string; home: string; revision: number
   source: { git?: string; branch?: string }
   build?: { command: string[]; output: string; timeout: string } | null
@@ -69,6 +70,7 @@ export interface FieldChange { field: string; old?: string; new?: string }
 export interface Brought { id: string; sha?: string; ref?: string; artifact?: string; rollback_of?: string; order?: string; commit?: Commit; commits?: CommitLog }
 
 export interface Deployment extends Brought {
+  promotion?: Promotion
   id: string; app: string; home: string; sha: string; artifact: string; rollback_of?: string
   priority: number; actor: string; spec: AppSpec; generation: Generation
   verdicts?: MetricVerdict[]; ignore_metrics?: { by: string; reason: string }
@@ -129,3 +131,6 @@ export interface Progress {
 export const terminal = (p: Phase): boolean => p === 'succeeded' || p === 'failed' || p === 'cancelled'
 
 export interface Warning { kind: string; region: string; subject: string; text: string; hint: string }
+
+/** Where an artifact was proven. */
+export interface Promotion { environment: string; deployment: string }

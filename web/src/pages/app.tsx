@@ -11,6 +11,7 @@ import { Serving } from '../parts/serving'
 import { CommitOf, News } from '../parts/commit'
 import { Condition, machinesText, statusEveryMS, Unheard, type AppStatus, type AppStatusList } from '../parts/condition'
 import { Deploy } from '../parts/deploy'
+import { Environments } from '../parts/environments'
 import { Flight } from '../parts/flight'
 import { Output } from '../parts/output'
 import { Missing } from '../parts/missing'
@@ -169,6 +170,7 @@ export function AppPage({ name }: { name: string }) {
       <Unheard regions={status?.unheard ?? []} />
       {standing && <Running a={standing} />}
       <Ailing of={ailments.value.filter((a) => a.app === name)} />
+      {app.value.environment && <Environments app={name} family={app.value.environment.family} changes={n} />}
       {flying.length > 0 && <Panel title="Under way"><ul class="flights">{flying.map((d) => <Flight key={d.id} d={d} />)}</ul></Panel>}
       <div class="two">
         <div class="stack">

@@ -121,6 +121,7 @@ function Heading({ d }: { d: Deployment }): VNode {
       <h1><Kind d={d} /><span class="dim">{d.app}:</span> <bdi>{titleOf(d, c)}</bdi></h1>
       <p class="byline">
         {c && <><Hash of={d.sha} git={d.spec.source.git} />{d.ref && ` (${refName(d.ref)})`} by <bdi>{c.author}</bdi> · </>}
+        {d.promotion && <><Link to={`/deployments/${d.promotion.deployment}`} class="proven-in">proven in {d.promotion.environment}</Link> · </>}
         submitted by <bdi>{who(d.actor)}</bdi> {ago(d.created_at, now.value)}
       </p>
     </div>

@@ -18,7 +18,7 @@ const other = ':other' // no ref has a colon
 const json = { 'Content-Type': 'application/json' }
 
 /** useAnswer asks once for each question and try. Unlike useRead it never reads again by itself: a choice must not move under the hand. */
-function useAnswer<T>(path: string, body: string, tries: number): { value?: T; problem?: Problem } {
+export function useAnswer<T>(path: string, body: string, tries: number): { value?: T; problem?: Problem } {
   const question = `${path} ${body} ${tries}`
   const [state, set] = useState<{ question: string; value?: T; problem?: Problem }>({ question })
   useEffect(() => {
@@ -40,7 +40,7 @@ function between(commits: Commit[], running: string | undefined, chosen: string 
   return from < 0 || to < 0 ? undefined : { commits: commits.slice(to, from), removed: Math.max(0, to - from) }
 }
 
-function Refused({ problem, again }: { problem: Problem; again(): void }): VNode {
+export function Refused({ problem, again }: { problem: Problem; again(): void }): VNode {
   return <p class="problem" role="alert"><b>{problem.message}</b><span>{problem.hint} <button type="button" class="button" onClick={again}>Try again</button></span></p>
 }
 
@@ -127,7 +127,7 @@ function Choose({ app, running, close }: { app: string; running: string | undefi
 export function Deploy({ app, running }: { app: AppSpec; running: string | undefined }): VNode | null {
   const [asked, setAsked] = useState(false)
   const allowed = useAllowed('app', app.name)
-  if (!app.build || !allowed?.includes('get-repository')) return null
+  if (!app.build || app.environment?.promote_from || !allowed?.includes('get-repository')) return null
   return (
     <>
       <button type="button" class="button primary" data-action="deploy" onClick={() => setAsked(true)}>Deploy…</button>

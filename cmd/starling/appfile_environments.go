@@ -1,0 +1,132 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/gohcl"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/hclfile"
+)
+
+// environmentBlock says in what one environment differs from its app block. It has no build: all run one artifact.
+type environmentBlock struct {
+	Name        string            `hcl:"name,label"`
+	PromoteFrom string            `hcl:"promote_from,optional"`
+	KeepName    bool              `hcl:"keep_name,optional"`
+	Branch      *string           `hcl:"branch,optional"`
+	Home        string            `hcl:"home,optional"`
+	Labels      map[string]string `hcl:"labels,optional"`
+	Deploy      *partialBlock     `hcl:"deploy,block"`
+}
+
+// partialBlock is decoded once it is laid over another.
+type partialBlock struct {
+	Body hcl.Body `hcl:",remain"`
+}
+
+// apps returns the apps of block number i of a file: one for each environment, or itself.
+func (b *appBlock) apps(f *hclfile.File, i int) ([]starling.App, error) {
+	alone, shared := b.app()
+	if len(b.Environments) == 0 {
+		if shared != nil {
+			return nil, fmt.Errorf("%s: app %q: %w", placeInApp(f, i, shared), b.Name, shared)
+		}
+		return []starling.App{alone}, nil
+	}
+	var apps []starling.App
+	for j, e := range b.Environments {
+		own, err := e.over(*b, j == 0)
+		if err != nil {
+			return nil, err
+		}
+		app, err := e.app(b.Name, own, apps)
+		if err != nil {
+			place := placeInEnvironment(f, i, j, err)
+			if shared != nil && shared.Error() == err.Error() {
+				place = placeInApp(f, i, err)
+			}
+			return nil, fmt.Errorf("%s: app %q, environment %q: %w", place, b.Name, e.Name, err)
+		}
+		apps = append(apps, app)
+	}
+	return apps, nil
+}
+
+func placeInEnvironment(f *hclfile.File, app, environment int, err error) string {
+	path := fmt.Sprintf("app[%d].environment[%d]", app, environment)
+	if wrong, ok := errors.AsType[*starling.FieldError](err); ok {
+		path += "." + strings.TrimPrefix(strings.TrimPrefix(wrong.Field, "environment."), "source.")
+	}
+	return f.Place(path)
+}
+
+// over returns the app block as this environment has it.
+func (e *environmentBlock) over(b appBlock, first bool) (*appBlock, error) {
+	if !e.KeepName {
+		b.Name += "-" + e.Name
+	}
+	b.Home = cmp.Or(e.Home, b.Home)
+	if len(e.Labels) > 0 {
+		b.Labels = maps.Collect(maps.All(b.Labels))
+		maps.Copy(b.Labels, e.Labels)
+	}
+	b.Source = new(*cmp.Or(b.Source, &sourceBlock{}))
+	if e.Branch != nil {
+		b.Source.Branch = *e.Branch
+	} else if !first { // or one push would deploy everywhere
+		b.Source.Branch = ""
+	}
+	if e.PromoteFrom != "" && b.Build != nil { // it never builds, but its hooks have the build's limits
+		b.Build = new(*b.Build)
+		b.Build.Secrets = nil
+	}
+	if e.Deploy != nil {
+		base := hcl.EmptyBody()
+		if b.Deploy != nil {
+			base = b.Deploy.Body
+		}
+		b.Deploy = &deployBlock{}
+		if diags := gohcl.DecodeBody(hclfile.Overlay(base, e.Deploy.Body), nil, b.Deploy); diags.HasErrors() {
+			return nil, diags
+		}
+	}
+	return &b, nil
+}
+
+// app makes the environment's app of its block, after those before it.
+func (e *environmentBlock) app(family string, b *appBlock, before []starling.App) (app starling.App, err error) {
+	earlier := func(name string) bool {
+		return slices.ContainsFunc(before, func(a starling.App) bool { return a.Environment.Name == name })
+	}
+	switch {
+	case len(before) == starling.MaxEnvironments:
+		return app, fmt.Errorf("an app has %d environments at most: make two apps of it", len(before))
+	case earlier(e.Name):
+		return app, errors.New("is given twice: take one out, or give it another name")
+	case e.KeepName && hasApp(before, family):
+		return app, starling.WithHint("environment.keep_name", "leave it in the environment that runs under this name", "another environment keeps the name already")
+	case e.PromoteFrom != "" && !earlier(e.PromoteFrom):
+		return app, starling.Invalidf("environment.promote_from", "%.80q is no environment above this one", e.PromoteFrom)
+	}
+	if app, err = b.app(); err != nil {
+		return app, err
+	}
+	app.Environment = &starling.Environment{Family: family, Name: e.Name, Order: len(before) + 1, PromoteFrom: e.PromoteFrom}
+	for i := range before { // statements name the app that built
+		if p := app.Deploy.Provenance; p != nil && !slices.Contains(p.BuiltFor, before[i].Name) {
+			p.BuiltFor = append(slices.Clip(p.BuiltFor), before[i].Name)
+		}
+	}
+	return app, app.Validate()
+}
+
+func hasApp(apps []starling.App, name string) bool {
+	return slices.ContainsFunc(apps, func(a starling.App) bool { return a.Name == name })
+}

@@ -1,0 +1,182 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/client"
+)
+
+// environmentFlag is --env. It refuses an empty name: an unset variable must not mean the app that has kept the family's.
+type environmentFlag string
+
+func (e *environmentFlag) String() string { return string(*e) }
+
+func (*environmentFlag) Type() string { return "name" }
+
+func (e *environmentFlag) Set(name string) error {
+	*e = environmentFlag(name)
+	return starling.CheckName("environment", name)
+}
+
+// environmentOf returns what --env says, if the command has it.
+func environmentOf(cmd *cobra.Command) string {
+	if f := cmd.Flags().Lookup("env"); f != nil {
+		return f.Value.String()
+	}
+	return ""
+}
+
+// appArgument returns which argument of a command is an app; -1: none.
+func appArgument(cmd *cobra.Command) int {
+	return slices.IndexFunc(strings.Fields(cmd.Use)[1:], func(word string) bool { return strings.Contains(word, "APP") })
+}
+
+// takeEnvironment gives --env to a command that names one app, by an argument or by --app.
+func takeEnvironment(cmd *cobra.Command) {
+	flag := cmd.Flags().Lookup("app")
+	named := appArgument(cmd) >= 0 || flag != nil && flag.Value.Type() == "string"
+	if named && cmd.Name() != "promote" && cmd.Name() != "environments" {
+		cmd.Flags().Var(new(environmentFlag), "env", "environment of the app, as staging")
+	}
+}
+
+// inEnvironment calls run with the environment's app in place of the family's name.
+func inEnvironment(cmd *cobra.Command, c *client.Client, args []string, run func() error) error {
+	if cmd.Flags().Lookup("env") == nil || cmd.Name() == "apply" || cmd.Name() == "plan" { // these may name one that is to come
+		return run()
+	}
+	name, set := "", func(app string) error { return cmd.Flags().Set("app", app) }
+	if i := appArgument(cmd); i < 0 {
+		name = cmd.Flag("app").Value.String()
+	} else if i < len(args) {
+		name, set = args[i], func(app string) error { args[i] = app; return nil }
+	}
+	environment := environmentOf(cmd)
+	switch {
+	case environment == "":
+		return whichEnvironment(cmd.Context(), c, name, run())
+	case name == "":
+		return usageError{errors.New("--env is an environment of an app: name the app, too")}
+	}
+	app, err := appOfEnvironment(cmd.Context(), c, name, environment)
+	if err == nil {
+		err = set(app)
+	}
+	if err != nil {
+		return err
+	}
+	return run()
+}
+
+// appOfEnvironment finds an environment's app. It asks first for the copies at hand, which need no leader.
+func appOfEnvironment(ctx context.Context, c *client.Client, family, environment string) (string, error) {
+	own := family + "-" + environment
+	for _, try := range []struct {
+		c    *client.Client
+		name string
+	}{{c.Stale(), own}, {c.Stale(), family}, {c, own}} {
+		app, err := try.c.App(ctx, try.name)
+		if errors.Is(err, starling.ErrNotFound) {
+			continue
+		} else if err != nil {
+			return "", err
+		}
+		if e := app.Environment; e != nil && e.Family == family && e.Name == environment {
+			return app.Name, nil
+		}
+	}
+	f, err := familyNamed(ctx, c, family)
+	if err != nil {
+		return "", err
+	}
+	app, err := f.In(environment)
+	if err != nil {
+		return "", fmt.Errorf("app %s: %w", family, err)
+	}
+	return app.Name, nil
+}
+
+// familyNamed returns the names and environments of a family's apps; none if there is no such family.
+func familyNamed(ctx context.Context, c *client.Client, name string) (starling.Family, error) {
+	all, err := c.Environments(ctx, name)
+	if errors.Is(err, starling.ErrNotFound) {
+		return nil, nil
+	}
+	var apps []*starling.App
+	for i := range all {
+		apps = append(apps, &starling.App{Name: all[i].App, Environment: &all[i].Environment})
+	}
+	return starling.FamilyOf(apps, name), err
+}
+
+// whichEnvironment returns err, unless that is because a family was named where an app must be.
+func whichEnvironment(ctx context.Context, c *client.Client, name string, err error) error {
+	if name == "" || !errors.Is(err, starling.ErrNotFound) {
+		return err
+	}
+	f, unknown := familyNamed(ctx, c, name)
+	if unknown != nil || len(f) == 0 || slices.ContainsFunc(f, func(a *starling.App) bool { return a.Name == name }) {
+		return err
+	}
+	return starling.Advise(usageError{fmt.Errorf("%s has environments: %s", name, f.Names())}, "name one, as --env %s", f[0].Environment.Name)
+}
+
+// environmentNames completes the environments of a family; "": of all.
+func environmentNames(family string) lister {
+	return func(ctx context.Context, c *client.Client, _ string) (names []cobra.Completion, err error) {
+		apps, err := c.Apps(ctx)
+		for _, a := range apps {
+			if e := a.Environment; e != nil && (family == "" || e.Family == family) && !slices.Contains(names, e.Name) {
+				names = append(names, e.Name)
+			}
+		}
+		return names, err
+	}
+}
+
+func appEnvironmentsCommand() *cobra.Command {
+	return apiCommand("environments APP", "Show what each environment runs, and what is ahead of what", exactArgs(1),
+		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
+			all, err := c.Environments(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			return a.show(cmd, all, "ENVIRONMENT\tAPP\tRELEASE\tSHA\tARTIFACT\tSTANDS\tPROVEN", func(row func(...any)) {
+				for i := range all {
+					e := &all[i]
+					number, sha, artifact, proven := "-", "-", "-", "yes"
+					if r := e.Release; r != nil {
+						number, sha, artifact = fmt.Sprint(r.Number), cmp.Or(shortSHA(r.SHA), "-"), r.Artifact.Short()
+					}
+					if e.Unproven != "" {
+						proven = "no: " + e.Unproven
+					}
+					row(e.Name, e.App, number, sha, artifact, relationText(e), proven)
+				}
+			})
+		})
+}
+
+func relationText(e *starling.EnvironmentStatus) string {
+	words := map[starling.Relation]string{
+		starling.RelationSame: "same as ", starling.RelationBehind: "behind ", starling.RelationAhead: "ahead of ", starling.RelationApart: "apart from ",
+	}
+	switch l := e.Commits; {
+	case e.Relation == "":
+		return "-"
+	case l == nil:
+		return words[e.Relation] + e.Follows
+	case len(l.Commits)+l.Omitted == 1:
+		return "1 commit " + words[e.Relation] + e.Follows
+	default:
+		return fmt.Sprintf("%d commits %s%s", len(l.Commits)+l.Omitted, words[e.Relation], e.Follows)
+	}
+}

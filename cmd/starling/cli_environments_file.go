@@ -1,0 +1,133 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cmdline"
+)
+
+// blockOf returns the name of the app block that an app of a file comes from.
+func blockOf(a *starling.App) string {
+	if a.Environment != nil {
+		return a.Environment.Family
+	}
+	return a.Name
+}
+
+func inFamily(a starling.App) bool { return a.Environment != nil }
+
+// checkNoneLeft refuses a file whose block would leave an app running that no file describes any more.
+func checkNoneLeft(ctx context.Context, c *client.Client, file string, apps []starling.App, block string) error {
+	all, err := c.Environments(ctx, block)
+	switch {
+	case errors.Is(err, starling.ErrNotFound):
+		return nil
+	case err != nil:
+		return fmt.Errorf("app %s: %w", block, err)
+	case len(all) == 0 && !hasApp(apps, block):
+		return starling.Advise(fmt.Errorf("%s: app %s exists, and none of its environments would go on with it", file, block),
+			"write keep_name = true in the environment that it is; it goes on running")
+	}
+	for _, e := range all {
+		if e.Family == block && !hasApp(apps, e.App) {
+			return starling.Advise(fmt.Errorf("%s: leaves out app %s, which is environment %s of %s", file, e.App, e.Name, block),
+				"put its block back as it was, or first: starling app delete %s", e.App)
+		}
+	}
+	return nil
+}
+
+// ofEnvironment returns those of a file's apps that --env chooses.
+func ofEnvironment(cmd *cobra.Command, file string, apps []starling.App) ([]starling.App, error) {
+	name := environmentOf(cmd)
+	if name == "" {
+		return apps, nil
+	}
+	apps = slices.DeleteFunc(slices.Clone(apps), func(a starling.App) bool { return a.Environment == nil || a.Environment.Name != name })
+	if len(apps) == 0 {
+		return nil, usageError{fmt.Errorf("%s: has no environment %q: add its block, or leave out --env", file, name)}
+	}
+	return apps, nil
+}
+
+// appsToApply returns what is to be applied of a file. Of one with environments, the home of each app has agreed by then.
+func appsToApply(cmd *cobra.Command, c *client.Client, file string, all []starling.App) ([]starling.App, error) {
+	ctx := cmd.Context()
+	apps, err := ofEnvironment(cmd, file, all)
+	if err != nil {
+		return nil, err
+	}
+	for i := range apps {
+		if block := blockOf(&apps[i]); i == 0 || block != blockOf(&apps[i-1]) {
+			if err := checkNoneLeft(ctx, c, file, all, block); err != nil {
+				return nil, err
+			}
+		}
+	}
+	if !slices.ContainsFunc(apps, inFamily) {
+		return apps, nil
+	}
+	if len(apps) > 1 && cmd.Flags().Changed("check-revision") {
+		return nil, usageError{errors.New("each environment has its own revision: name one with --env")}
+	}
+	var out []starling.App
+	for _, app := range apps {
+		switch err := c.CheckApp(ctx, app); {
+		case err == nil:
+			out = append(out, app)
+		case errors.Is(err, starling.ErrForbidden) && unchanged(ctx, c, &app):
+			fmt.Fprintf(cmd.ErrOrStderr(), "app %s: unchanged, and not yours to change\n", app.Name)
+		case errors.Is(err, starling.ErrNotFound):
+			return nil, starling.Advise(fmt.Errorf("the server knows no environments: %w", starling.ErrOldProgram), "upgrade the servers")
+		default:
+			return nil, fmt.Errorf("%s: nothing was applied: app %s: %w", file, app.Name, err)
+		}
+	}
+	return out, nil
+}
+
+func unchanged(ctx context.Context, c *client.Client, app *starling.App) bool {
+	now, err := c.App(ctx, app.Name)
+	return err == nil && len(starling.DiffSpecs(now, app)) == 0
+}
+
+// appsToPlan returns the apps that plan is asked about: one, or from a file each environment of a family.
+func appsToPlan(cmd *cobra.Command, c *client.Client, file, name string) ([]starling.App, error) {
+	if file == "" {
+		var err error
+		if environment := environmentOf(cmd); environment != "" {
+			if name, err = appOfEnvironment(cmd.Context(), c, name, environment); err != nil {
+				return nil, err
+			}
+		}
+		app, err := c.App(cmd.Context(), name)
+		if err != nil {
+			return nil, whichEnvironment(cmd.Context(), c, name, err)
+		}
+		return []starling.App{*app}, nil
+	}
+	src, err := readInput(cmdline.Stdin(cmd), file)
+	if err != nil {
+		return nil, err
+	}
+	file = inputName(file)
+	all, err := parseAppFile(file, src)
+	if err != nil {
+		return nil, err
+	}
+	apps := slices.DeleteFunc(slices.Clone(all), func(a starling.App) bool { return a.Name != name && blockOf(&a) != name })
+	if len(apps) == 0 {
+		return nil, fmt.Errorf("%s: has no app %q", file, name)
+	}
+	if err := checkNoneLeft(cmd.Context(), c, file, all, blockOf(&apps[0])); err != nil {
+		return nil, err
+	}
+	return ofEnvironment(cmd, file, apps)
+}

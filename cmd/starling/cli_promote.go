@@ -1,0 +1,84 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/client"
+)
+
+// promoteCommand moves something on: a release to the next environment, or a deployment to its next wave.
+func promoteCommand() *cobra.Command {
+	var sub starling.Submission
+	var artifact string
+	var detach, all bool
+	c := apiCommand("promote APP FROM TO | ID", "Deploy to an environment what is proven in another; of a deployment: begin its next wave now", promoteArgs,
+		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) (err error) {
+			ctx := cmd.Context()
+			if len(args) == 1 {
+				return act(cmd, c, a, args[0], starling.ActionPromote, starling.ActionOptions{All: all, IgnoreFreeze: sub.IgnoreFreeze})
+			}
+			if sub.Artifact, err = starling.ParseDigest(artifact); err != nil {
+				return usageError{fmt.Errorf("--artifact: %w", err)}
+			}
+			if sub.App, err = appOfEnvironment(ctx, c, args[0], args[2]); err != nil {
+				return err
+			}
+			sub.PromoteFrom, sub.IdempotencyKey = args[1], cmp.Or(sub.IdempotencyKey, rand.Text())
+			after := eventsUntilNow(ctx, c)
+			d, err := submitWithRetry(cmd, a, func(ctx context.Context) (*starling.Deployment, error) { return c.Submit(ctx, sub) })
+			if err != nil {
+				return err
+			}
+			fmt.Fprintf(cmd.ErrOrStderr(), "%s: commit %s, artifact %s%s\n", d.App, cmp.Or(shortSHA(d.SHA), "none"), d.Artifact.Short(), promotionText(d.Promotion))
+			if err := printWarnings(cmd.ErrOrStderr(), d.Warnings); err != nil {
+				return err
+			}
+			return follow(cmd, c, a, d, after, detach)
+		})
+	c.Example = "  starling promote shop staging production\n  starling promote d-k3xq7wzm2abc --all"
+	f := c.Flags()
+	f.BoolVar(&all, "all", false, "of a deployment: all machines of all regions at once")
+	f.BoolVar(&sub.IgnoreFreeze, "ignore-freeze", false, "let it go on in spite of freeze windows; the record says by whom")
+	f.StringVar(&sub.SHA, "sha", "", "only if FROM runs this commit")
+	f.StringVar(&artifact, "artifact", "", "only if FROM runs this artifact")
+	f.IntVar(&sub.Priority, "priority", 0, "0 to 100; higher goes first")
+	f.StringVar(&sub.IdempotencyKey, "idempotency-key", "", "makes a retry of this command safe")
+	f.BoolVar(&detach, "detach", false, "do not wait for the end")
+	return c
+}
+
+func promoteArgs(cmd *cobra.Command, args []string) error {
+	const forms = "starling promote APP FROM TO for a release, starling promote ID for a deployment's next wave"
+	others := map[int][]string{1: {"sha", "artifact", "priority", "idempotency-key", "detach"}, 3: {"all"}}[len(args)]
+	if others == nil {
+		return &exitError{exitUsage, fmt.Sprintf("want 1 or 3 arguments, got %d: %s", len(args), forms)}
+	}
+	for _, name := range others {
+		if cmd.Flags().Changed(name) {
+			return &exitError{exitUsage, fmt.Sprintf("--%s goes with the other form: %s", name, forms)}
+		}
+	}
+	if len(args) == 1 {
+		return nil
+	}
+	for _, name := range []string{"sha", "artifact"} { // an unset variable must not lift the condition
+		if f := cmd.Flag(name); f.Changed && f.Value.String() == "" {
+			return &exitError{exitUsage, fmt.Sprintf("--%s is empty: name what you expect, or leave it out", name)}
+		}
+	}
+	return cmp.Or(starling.CheckName("FROM", args[1]), starling.CheckName("TO", args[2]))
+}
+
+// promotionText follows the name of a release. p may be nil.
+func promotionText(p *starling.Promotion) string {
+	if p == nil {
+		return ""
+	}
+	return fmt.Sprintf(", proven in %s as release %d", p.Environment, p.Release)
+}

@@ -1,0 +1,94 @@
+package hclfile
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/hashicorp/hcl/v2"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// Overlay returns a body that says what over says, and for the rest what base does. Blocks of the same type and labels are laid
+// over each other likewise, and so are maps, key by key. A null takes a field or a key away.
+func Overlay(base, over hcl.Body) hcl.Body { return overlay{base, over} }
+
+type overlay struct{ base, over hcl.Body }
+
+func (o overlay) MissingItemRange() hcl.Range { return o.over.MissingItemRange() }
+
+func (o overlay) JustAttributes() (hcl.Attributes, hcl.Diagnostics) {
+	base, diags := o.base.JustAttributes()
+	over, more := o.over.JustAttributes()
+	return layAttributes(base, over), diags.Extend(more)
+}
+
+func (o overlay) Content(schema *hcl.BodySchema) (*hcl.BodyContent, hcl.Diagnostics) {
+	base, diags := o.base.Content(optional(schema))
+	over, more := o.over.Content(optional(schema))
+	return lay(schema, base, over, diags.Extend(more))
+}
+
+func (o overlay) PartialContent(schema *hcl.BodySchema) (*hcl.BodyContent, hcl.Body, hcl.Diagnostics) {
+	base, restOfBase, diags := o.base.PartialContent(optional(schema))
+	over, restOfOver, more := o.over.PartialContent(optional(schema))
+	out, diags := lay(schema, base, over, diags.Extend(more))
+	return out, overlay{restOfBase, restOfOver}, diags
+}
+
+// optional returns a schema for one of two bodies: the other may have what is required.
+func optional(schema *hcl.BodySchema) *hcl.BodySchema {
+	out := &hcl.BodySchema{Blocks: schema.Blocks}
+	for _, a := range schema.Attributes {
+		out.Attributes = append(out.Attributes, hcl.AttributeSchema{Name: a.Name})
+	}
+	return out
+}
+
+func lay(schema *hcl.BodySchema, base, over *hcl.BodyContent, diags hcl.Diagnostics) (*hcl.BodyContent, hcl.Diagnostics) {
+	out := &hcl.BodyContent{Attributes: layAttributes(base.Attributes, over.Attributes), MissingItemRange: over.MissingItemRange}
+	rest := slices.Clone(over.Blocks)
+	for _, b := range base.Blocks {
+		if i := slices.IndexFunc(rest, func(o *hcl.Block) bool { return o.Type == b.Type && slices.Equal(o.Labels, b.Labels) }); i >= 0 {
+			both := *rest[i]
+			both.Body = overlay{b.Body, both.Body}
+			b, rest = &both, slices.Delete(rest, i, i+1)
+		}
+		out.Blocks = append(out.Blocks, b)
+	}
+	out.Blocks = append(out.Blocks, rest...)
+	for _, a := range schema.Attributes {
+		if a.Required && out.Attributes[a.Name] == nil {
+			diags = diags.Append(&hcl.Diagnostic{
+				Severity: hcl.DiagError, Subject: &out.MissingItemRange, Summary: "Missing argument", Detail: fmt.Sprintf("%s is needed: give it a value.", a.Name),
+			})
+		}
+	}
+	return out, diags
+}
+
+func layAttributes(base, over hcl.Attributes) hcl.Attributes {
+	out := hcl.Attributes{}
+	maps.Copy(out, base)
+	for name, a := range over {
+		out[name] = a
+		switch v, diags := a.Expr.Value(nil); {
+		case diags.HasErrors(): // decoding tells
+		case v.IsNull():
+			delete(out, name)
+		case v.Type().IsObjectType():
+			all := map[string]cty.Value{}
+			if b := base[name]; b != nil {
+				if under, diags := b.Expr.Value(nil); !diags.HasErrors() && under.Type().IsObjectType() && !under.IsNull() {
+					maps.Copy(all, under.AsValueMap())
+				}
+			}
+			maps.Copy(all, v.AsValueMap())
+			maps.DeleteFunc(all, func(_ string, v cty.Value) bool { return v.IsNull() })
+			both := *a
+			both.Expr = hcl.StaticExpr(cty.ObjectVal(all), a.Expr.Range())
+			out[name] = &both
+		}
+	}
+	return out
+}
