@@ -24,6 +24,13 @@ type Environment struct {
 // PromotionsOnly reports whether new code comes by promotion alone. e may be nil.
 func (e *Environment) PromotionsOnly() bool { return e != nil && e.PromoteFrom != "" }
 
+// TakesPushes reports whether any push may deploy an app. Without a branch, only a family's first environment follows the
+// repository's default one.
+func (a *App) TakesPushes() bool {
+	e := a.Environment
+	return e == nil || a.Source.Branch != "" || e.Order == 1 && !e.PromotionsOnly()
+}
+
 func (a *App) validateEnvironment() error {
 	e := a.Environment
 	if e == nil {

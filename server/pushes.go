@@ -31,6 +31,10 @@ func (s *Server) deployPush(ctx context.Context, actor string, req rpc.PushReque
 		return out, err
 	}
 	v := s.cfg.FSM.View()
+	if app, ok := v.App(req.App); ok && !app.TakesPushes() { // the webhook's region may have an older copy
+		out.Ignored = fmt.Sprintf("app %s is an environment without a branch", req.App)
+		return out, nil
+	}
 	key, had, err := pushTry(v, &req)
 	switch {
 	case err != nil:

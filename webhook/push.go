@@ -117,7 +117,7 @@ func (p *Push) Concerns(app *starling.App) bool {
 	if branch == "" {
 		branch = p.Default
 	}
-	return branch != "" && branch == p.Branch &&
+	return app.TakesPushes() && branch != "" && branch == p.Branch &&
 		slices.ContainsFunc(p.Repos, func(url string) bool { return SameRepo(url, app.Source.Git) })
 }
 

@@ -14,7 +14,6 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/webhook"
 	"github.com/starlingdeploy/starling/world"
 )
 
@@ -115,12 +114,12 @@ func (f *familyRig) documented() string {
 }
 
 func (f *familyRig) push(sha string) []starling.PushDeployment {
-	hook, err := f.api.CreateWebhook(f.t.Context(), starling.NewWebhook{Name: f.name, Kind: starling.WebhookGeneric})
+	hook, err := f.api.CreateWebhook(f.t.Context(), starling.NewWebhook{Name: f.name, Kind: starling.WebhookGitLab})
 	f.must(err)
-	body, now := fmt.Appendf(nil, `{"repository":%q,"ref":"refs/heads/main","sha":%q}`, f.repo.dir, sha), time.Now()
+	body := fmt.Appendf(nil, `{"object_kind":"push","project":{"git_http_url":%q,"default_branch":"main"},"ref":"refs/heads/main","after":%q}`, f.repo.dir, sha)
 	req, err := http.NewRequestWithContext(f.t.Context(), http.MethodPost, strings.TrimPrefix(f.at, "--addr=")+hook.Path, bytes.NewReader(body))
 	f.must(err)
-	req.Header = http.Header{webhook.HeaderID: {"1"}, webhook.HeaderTimestamp: {fmt.Sprint(now.Unix())}, webhook.HeaderSignature: {webhook.Sign(hook.Secret, "1", now, body)}}
+	req.Header = http.Header{"X-Gitlab-Event": {"Push Hook"}, "X-Gitlab-Token": {hook.Secret}}
 	res, err := http.DefaultClient.Do(req)
 	f.must(err)
 	defer res.Body.Close()

@@ -3,10 +3,11 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
-import { launch, open, problems, shoot, stayedHome } from './browser.mjs'
+import { findings } from './axe.mjs'
+import { launch, open, shoot, stayedHome } from './browser.mjs'
 import { api, Repo, startWorld, until } from './world.mjs'
 
-test('the page shows what is ahead of what, and promotes what it has shown or nothing', { timeout: 300_000 }, async (t) => {
+void test('the page shows what is ahead of what, and promotes what it has shown or nothing', { timeout: 300_000 }, async (t) => {
   const world = await startWorld(['--regions', '1', '--servers', '1', '--machines', '1'])
   t.after(world.stop)
   const browser = await launch()
@@ -38,17 +39,16 @@ test('the page shows what is ahead of what, and promotes what it has shown or no
   await promote.waitFor()
   assert.match(await production.innerText(), /Show prices with tax.*Offer delivery on Saturdays.*Keep the basket/s)
   assert.equal(await page.locator('[data-action=deploy]').count(), 0, 'it takes promotions only')
-  assert.deepEqual(await problems(page), [])
   await shoot(page, 'environments')
+  assert.deepEqual(await findings(page), [])
 
   await page.setViewportSize({ width: 360, height: 900 })
   await page.emulateMedia({ colorScheme: 'dark' })
-  assert.deepEqual(await problems(page), [])
   assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 360)
   await promote.click()
   await dialog.getByText('Replaces').waitFor()
-  assert.deepEqual(await problems(page), [])
   await shoot(page, 'promote-phone')
+  assert.deepEqual(await findings(page), [])
 
   const newest = await stage('Round the total once')
   await production.getByText('3 commits behind staging').waitFor()
