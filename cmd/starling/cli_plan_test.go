@@ -24,6 +24,8 @@ func planServer(t *testing.T, change bool) (addr string, asked func() (starling.
 				t.Error(err)
 			}
 			_ = json.NewEncoder(w).Encode(starling.Plan{App: "web", Change: change, Revision: 7})
+		case strings.HasSuffix(r.URL.Path, "/environments"):
+			_, _ = io.WriteString(w, "[]")
 		case r.Method == http.MethodPut:
 			if ifMatch = r.Header.Get("If-Match"); ifMatch != "7" {
 				w.WriteHeader(http.StatusPreconditionFailed)

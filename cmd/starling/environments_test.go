@@ -283,6 +283,13 @@ func promotesOnlyWhatIsProven(f *familyRig) {
 	refused("it is stopped")
 }
 
+func TestEnvironmentsAtServersOfTheVersionBefore(t *testing.T) {
+	t.Parallel()
+	f := newFamilyRig(t, asProcesses(t, world.Size{Regions: 1, Servers: 1}, previousBinary(t)), "shop")
+	f.says("app apply "+f.write("plain.hcl", `app "shop" {}`), 0)
+	f.says("app apply "+f.write("shop.hcl", f.documented()), exitFailed, "upgrade the servers")
+}
+
 // Who may change only staging applies the whole file, as long as that leaves production as it is.
 func TestEnvironmentsOfOthersArePassedOver(t *testing.T) {
 	t.Parallel()
