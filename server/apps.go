@@ -56,7 +56,7 @@ func (s *Server) checkSpec(ctx context.Context, app *starling.App) error {
 	if err := control.CheckZones(app.Deploy.Strategy.Freeze); err != nil {
 		return err
 	}
-	if err := checkFamily(s.cfg.FSM.View(), app); err != nil {
+	if err := s.checkFamily(ctx, app); err != nil {
 		return err
 	}
 	return s.checkMetrics(ctx, *app)

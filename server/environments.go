@@ -73,15 +73,19 @@ func (s *Server) healthOf(ctx context.Context, v raftfsm.View, app string) map[s
 }
 
 // checkFamily refuses one app in two families, two apps for one environment, and a family beyond its bound.
-func checkFamily(v raftfsm.View, app *starling.App) error {
-	e := app.Environment
+func (s *Server) checkFamily(ctx context.Context, app *starling.App) error {
+	v, e := s.cfg.FSM.View(), app.Environment
 	if e == nil {
 		return nil
 	}
 	if old, ok := v.App(app.Name); ok && old.Environment != nil && old.Environment.Family != e.Family { // a-b and c, or a and b-c
 		return fmt.Errorf("%w: app %s is environment %s of %s: choose another name", starling.ErrConflict, app.Name, old.Environment.Name, old.Environment.Family)
 	}
-	others := slices.DeleteFunc(v.Family(e.Family), func(a *starling.App) bool { return a.Name == app.Name })
+	family := v.Family(e.Family)
+	if len(family) == 0 {
+		return s.regionsKeep(ctx, app.Name, "environment")
+	}
+	others := slices.DeleteFunc(family, func(a *starling.App) bool { return a.Name == app.Name })
 	if twin, err := others.In(e.Name); err == nil {
 		return starling.Advise(fmt.Errorf("%w: environment %s of %s is app %s already", starling.ErrConflict, e.Name, e.Family, twin.Name),
 			"leave keep_name as it was, or first: starling app delete %s", twin.Name)

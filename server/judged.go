@@ -58,20 +58,20 @@ func (s *Server) checkMetrics(ctx context.Context, app starling.App) error {
 	if old, ok := s.App(app.Name); ok && len(old.Deploy.Strategy.Metrics) > 0 {
 		return nil // their copies keep the other regions from going back
 	}
-	return s.regionsKeepMetrics(ctx, app.Name)
+	return s.regionsKeep(ctx, app.Name, "metric")
 }
 
-// regionsKeepMetrics refuses while some region would keep its copy of an app without the metrics, and roll out unjudged after a takeover.
-func (s *Server) regionsKeepMetrics(ctx context.Context, app string) error {
+// regionsKeep refuses while some region would keep its copy of an app without a kind of block, and go by that after a takeover.
+func (s *Server) regionsKeep(ctx context.Context, app, block string) error {
 	v := s.cfg.FSM.View()
 	for _, region := range slices.DeleteFunc(s.otherRegions(v), v.Lost) {
 		switch w, err := askOfMove(ctx, s, region, (*rpc.Client).Whereabouts, rpc.MoveAsk{App: app}); {
 		case errors.Is(err, starling.ErrNotFound): // the route
-			return fmt.Errorf("%w: region %s knows no metrics: upgrade its servers first", starling.ErrConflict, region)
+			return fmt.Errorf("%w: region %s knows no %ss: upgrade its servers first", starling.ErrConflict, region, block)
 		case err != nil:
-			return fmt.Errorf("%w: before an app gets its first metric, every region must say that it is upgraded: region %s: %v", starling.ErrConflict, region, err)
+			return fmt.Errorf("%w: before an app gets its first %s, every region must say that it is upgraded: region %s: %v", starling.ErrConflict, block, region, err)
 		case w.Old != "":
-			return fmt.Errorf("%w: server %s of region %s knows no metrics: upgrade it first", starling.ErrConflict, w.Old, region)
+			return fmt.Errorf("%w: server %s of region %s knows no %ss: upgrade it first", starling.ErrConflict, w.Old, region, block)
 		}
 	}
 	return nil

@@ -285,9 +285,11 @@ func promotesOnlyWhatIsProven(f *familyRig) {
 
 func TestEnvironmentsAtServersOfTheVersionBefore(t *testing.T) {
 	t.Parallel()
-	f := newFamilyRig(t, asProcesses(t, world.Size{Regions: 1, Servers: 1}, previousBinary(t)), "shop")
+	f := newFamilyRig(t, asProcesses(t, world.Size{Regions: 2, Servers: 1}, previousFor(t, "*/r1-server-1/*")), "shop")
 	f.says("app apply "+f.write("plain.hcl", `app "shop" {}`), 0)
 	f.says("app apply "+f.write("shop.hcl", f.documented()), exitFailed, "upgrade the servers")
+	f.name, f.at = "blog", "--addr=http://"+f.w.Named("r2-server-1").HTTP
+	f.says("app apply "+f.write("blog.hcl", f.documented()), exitFailed, "region r1 knows no environments")
 }
 
 // Who may change only staging applies the whole file, as long as that leaves production as it is.
