@@ -193,6 +193,8 @@ func (b *stage) do(actor string, t raftfsm.Type, payload any) (raftfsm.Result, e
 	return r, r.Err
 }
 
+func (b *stage) Confirm(context.Context) error { return nil }
+
 func (b *stage) Route(context.Context, string, string) (http.RoundTripper, error) { return nil, nil }
 func (b *stage) App(name string) (*starling.App, bool)                            { return b.fsm.View().App(name) }
 
