@@ -118,7 +118,6 @@ func appsToPlan(cmd *cobra.Command, c *client.Client, file, name string) ([]star
 		return nil, err
 	}
 	file = inputName(file)
-	file = inputName(file)
 	all, err := parseAppFile(file, src)
 	if err != nil {
 		return nil, err
