@@ -106,7 +106,7 @@ func (r *tour) tokens() {
 	r.do(409, "POST /v1/acl/bootstrap", "")
 	r.await("GET /v1/nodes?role=machine&state=alive", "", "r1-machine-1")
 	r.await("GET /v1/regions/r2", "", "")
-	r.readAll("/", "none", "none")
+	r.readAll("/", "no.such", "no.such") // for what could be a name, a server waits to hear from other regions
 	r.do(200, "PUT /v1/audit", "")
 
 	viewer, made := r.caller, r.do(201, "POST /v1/acl/tokens", `{"name":"ann","role":"viewer"}`)
