@@ -94,8 +94,8 @@ const maxNews = 3 // commits and changes of one deployment that are shown
 const maxHistory = 50
 
 function History({ app }: { app: string }) {
-  const n = touched.value.app === app ? touched.value.n : 0
-  const { value, problem } = useRead<Entry[]>(`/v1/apps/${app}/history?limit=${maxHistory}`, 0, n)
+  const phases = list.value.filter((d) => d.app === app).map((d) => d.id + d.phase).join()
+  const { value, problem } = useRead<Entry[]>(`/v1/apps/${app}/history?limit=${maxHistory}`, 0, phases)
   if (!value) return <Empty>{problem?.message ?? 'Loading…'}</Empty>
   if (value.length === 0) return <Empty>It was not deployed yet: <code>starling deploy {app}</code></Empty>
   return (
