@@ -147,7 +147,7 @@ function Spec({ app }: { app: AppSpec }) {
 
 export function AppPage({ name }: { name: string }) {
   const n = touched.value.app === name ? touched.value.n : 0
-  const app = useRead<AppSpec>(`/v1/apps/${name}`, 0, n)
+  const app = useRead<AppSpec>(`/v1/apps/${name}`, statusEveryMS, n) // only its home has an event for a change of it
   const goal = useRead<Goal>(`/v1/apps/${name}/goal`, 0, n)
   const status = useRead<AppStatusList>(`/v1/status/apps?app=${name}`, statusEveryMS, n).value
   useEffect(() => { document.title = `${name} – Starling` }, [name])
