@@ -5,6 +5,7 @@ import axe from 'axe-core'
 export async function findings(page) {
   if (await page.evaluate(() => !globalThis.axe)) await page.evaluate(axe.source)
   const found = []
+  const own = page.viewportSize()
   for (const viewport of [{ width: 360, height: 740 }, { width: 1440, height: 900 }]) {
     await page.setViewportSize(viewport)
     for (const colorScheme of ['dark', 'light']) {
@@ -21,5 +22,6 @@ export async function findings(page) {
       found.push(...here.map((f) => `${viewport.width} px, ${colorScheme}: ${f}`))
     }
   }
+  await page.setViewportSize(own)
   return found
 }

@@ -6,6 +6,7 @@ import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { after, before, test } from 'node:test'
+import { findings } from './axe.mjs'
 import { launch, live, open, problems, quiet, shoot, shooting, stayedHome } from './browser.mjs'
 import { serveFleet } from './fleet.mjs'
 import { api, freePort, starling, startAgent, until } from './world.mjs'
@@ -168,6 +169,7 @@ test('a hundred thousand machines in ten regions fit on the page', { timeout: 18
     if (shooting) await until('a curve of the throughput', async () => (await page.locator('.spark-line').getAttribute('points')).split(' ').length > 14)
     assert.deepEqual(await problems(page), [], `overview, ${scheme}`)
     await shoot(page, `fleet-overview-${scheme}`)
+    if (scheme === 'light') assert.deepEqual(await findings(page), [])
     await page.goto(`${addr}/ui/deployments/d-5f3c2a`)
     await page.locator('.curve canvas').waitFor()
     await page.locator('.heat-bad').waitFor()
@@ -176,6 +178,7 @@ test('a hundred thousand machines in ten regions fit on the page', { timeout: 18
     assert.ok(await page.locator('.heat-cell').count() > 80)
     assert.deepEqual(await problems(page), [], `deployment, ${scheme}`)
     await shoot(page, `fleet-deployment-${scheme}`)
+    if (scheme === 'light') assert.deepEqual(await findings(page), [])
     await page.goto(`${addr}/ui/deployments/d-77a01b`)
     await page.locator('[data-step=awaiting_approval]').filter({ hasText: '17:00' }).waitFor()
     assert.match(await page.locator('[data-step=rolling_out] b').innerText(), /^[2-5]:\d\d$/, 'the wait for the approval is no part of the roll-out')
@@ -185,6 +188,7 @@ test('a hundred thousand machines in ten regions fit on the page', { timeout: 18
     await page.locator('[aria-rowindex="1"] [data-condition=ailing]').waitFor()
     assert.deepEqual(await problems(page), [], `apps, ${scheme}`)
     await shoot(page, `fleet-apps-${scheme}`)
+    if (scheme === 'light') assert.deepEqual(await findings(page), [])
     stayedHome(seen, addr)
     await context.close()
   }

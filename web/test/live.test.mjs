@@ -5,7 +5,7 @@ import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { after, before, test } from 'node:test'
 import { findings } from './axe.mjs'
-import { launch, live, open, shoot, stayedHome } from './browser.mjs'
+import { launch, live, open, patienceMS, shoot, stayedHome } from './browser.mjs'
 import { api, end, Repo, restart, starling, startWorld, until } from './world.mjs'
 
 const host = 'starling.test' // loopback, under a name that makes no secure context
@@ -67,6 +67,7 @@ void test('ten tabs', { timeout: 900_000 }, async (t) => {
 
   const { context, page } = await open(browser, { ignoreHTTPSErrors: true, viewport: { width: 800, height: 400 } })
   t.after(() => context.close())
+  context.setDefaultTimeout(3 * patienceMS) // ten tabs work at once
   const errors = []
   context.on('weberror', (e) => errors.push(`${e.error()}`))
   await context.addInitScript(noteStreams)

@@ -4,6 +4,7 @@ import { rmSync, writeFileSync } from 'node:fs'
 import { get } from 'node:http'
 import path from 'node:path'
 import { after, before, test } from 'node:test'
+import { findings } from './axe.mjs'
 import { launch, live, open, problems, quiet, shoot, stayedHome } from './browser.mjs'
 import { api, end, Repo, restart, restartOnFullDisk, startWorld, until } from './world.mjs'
 
@@ -479,6 +480,7 @@ test('a full cache disk, an app that crashes again and again and an absent machi
   await told('r1: machine r1-machine-3 is absent').waitFor()
   await page.locator('.ailing li').filter({ hasText: /checkout[^]*10 minutes[^]*out of memory/ }).first().waitFor()
   await shoot(page, 'warnings-light')
+  assert.deepEqual(await findings(page), [])
   await page.getByRole('link', { name: /^Cluster/ }).click()
   await page.locator('.cluster .warnings code').filter({ hasText: 'starling node remove r1-machine-3' }).waitFor()
   await api(addr, 'DELETE', `/v1/nodes/${machine.name}`)

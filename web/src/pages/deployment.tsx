@@ -66,7 +66,7 @@ const moments: Record<string, string> = {
 
 function Timeline({ list, home }: { list: Moment[]; home: string }) {
   return (
-    <ol class="timeline">
+    <ol class="timeline" tabIndex={0}>
       {list.map((m, i) => (
         <li key={i} class={m.region === home ? 'at-home' : ''}>
           <span class="num">{span(m.at_ms)}</span><i aria-hidden="true" /><span>{moments[m.event] ?? words(m.event)} <span class="dim">{m.region}</span></span>

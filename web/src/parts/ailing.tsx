@@ -12,7 +12,7 @@ export function Ailing({ of }: { of: Ailment[] }): VNode | null {
   if (of.length === 0) return null
   return (
     <Panel title="Not well now" class="ailing">
-      <ul class="samples" role="status">
+      <ul class="samples" aria-live="polite">
         {of.slice(0, shown).map((a) => (
           <li key={`${a.app} ${a.region} ${a.deployment}`}>
             <b><span class="bad">✕</span> <Link to={`/apps/${a.app}`}>{a.app}</Link></b> on {count(a.machines)} of {count(a.targets)} machines in {a.region} for <span class="num">{age(a.since, now.value)}</span>: <Link to={`/deployments/${a.deployment}`}>release {release(a.generation)}</Link>

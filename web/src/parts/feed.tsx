@@ -26,5 +26,5 @@ function Item({ item }: { item: FeedItem }) {
 /** What has happened since the page was opened, newest first. */
 export function Feed({ only }: { only?: (item: FeedItem) => boolean }) {
   const items = (only ? feed.value.filter(only) : feed.value).slice(0, shownItems)
-  return <ol class="feed" aria-label="Events">{items.map((i) => <Item key={i.key} item={i} />)}</ol>
+  return <ol class="feed" aria-label="Events" tabIndex={0}>{items.map((i) => <Item key={i.key} item={i} />)}</ol>
 }
