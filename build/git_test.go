@@ -369,9 +369,12 @@ func FuzzRepoURL(f *testing.F) {
 	f.Add("https://user:secret@host/path")
 	f.Add("ssh://a@b@c/d")
 	f.Add("git@host:path")
+	f.Add("host:a::b")
+	f.Add("ext::sh ://")
 	f.Fuzz(func(t *testing.T, u string) {
 		if err := checkRepoURL(u, false); err == nil {
-			if strings.HasPrefix(u, "-") || strings.Contains(u, "::") && !strings.Contains(u, "://") {
+			_, rest, _ := strings.Cut(u, ":")
+			if strings.HasPrefix(u, "-") || strings.HasPrefix(rest, ":") { // an option, or a remote helper as in ext::sh
 				t.Errorf("%q was allowed", u)
 			}
 		}
