@@ -281,7 +281,7 @@ func (n *newcomer) interrupts() {
 	n.completes(id)
 	asked := n.sit("exec starling approve " + id)
 	asked.await(`roll out\? \[y/N\]`)
-	asked.press(ctrlC).end(exitInterrupted)
+	asked.press(ctrlC).end(exitFailed)
 	n.run(cancel, 0, id+" is cancelled")
 
 	id, _ = interrupted("dumb")

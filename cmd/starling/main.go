@@ -62,9 +62,6 @@ func run(ctx context.Context, args []string) int {
 	root := newRoot()
 	cmdline.Walk(root, addCompletion)
 	err := cmdline.Execute(ctx, root, args)
-	if ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx))) {
-		err = &codeError{err, exitInterrupted}
-	}
 	if err != nil && err.Error() != "" {
 		fmt.Fprint(os.Stderr, paletteOf(os.Stderr).failure(told(err)))
 	}
