@@ -102,7 +102,7 @@ chaos-short: tools build
 
 # vet, staticcheck and the page's type checker look at everything, packaging/lint-new.sh at what is new.
 lint:
-	@packaging/need.sh npm
+	@packaging/need.sh npm /usr/bin/pyflakes3:pyflakes3 /usr/bin/mypy:mypy
 	@packaging/page.sh --check
 	go vet ./...
 	go -C tools build -o ../bin/ tool

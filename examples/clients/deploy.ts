@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto'
 import { applyApp, getBuildLog, getDeployment, submit } from './typescript'
 import { client } from './typescript/client.gen'
 
-async function main(app: string, git: string) {
+async function main(app: string, git: string): Promise<void> {
   client.setConfig({ baseUrl: process.env.STARLING_ADDR, auth: process.env.STARLING_TOKEN })
 
   await applyApp({
