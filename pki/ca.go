@@ -41,7 +41,7 @@ type CA struct {
 	cluster string
 	cert    *x509.Certificate
 	key     *ecdsa.PrivateKey
-	trust   Trust
+	trust   *Trust
 }
 
 // Request describes a certificate to issue.
@@ -80,7 +80,7 @@ func NewCA(cluster string, now time.Time) (*CA, error) {
 	if err != nil {
 		return nil, fmt.Errorf("sign the CA's certificate: %w", err)
 	}
-	return &CA{cluster: cluster, cert: cert, key: key, trust: Trust{cas: []*x509.Certificate{cert}}}, nil
+	return &CA{cluster: cluster, cert: cert, key: key, trust: &Trust{cas: []*x509.Certificate{cert}}}, nil
 }
 
 // LoadCA reads a CA from its certificate and key.
@@ -105,7 +105,7 @@ func LoadCA(certPEM, keyPEM []byte) (*CA, error) {
 	if !key.PublicKey.Equal(cert.PublicKey) {
 		return nil, errors.New("CA key: it does not belong to the CA certificate")
 	}
-	return &CA{cluster: cluster, cert: cert, key: key, trust: *trust}, nil
+	return &CA{cluster: cluster, cert: cert, key: key, trust: trust}, nil
 }
 
 // Cluster returns the name of the cluster.
@@ -115,7 +115,7 @@ func (ca *CA) Cluster() string { return ca.cluster }
 func (ca *CA) CertPEM() []byte { return encode(pemCertificate, ca.cert.Raw) }
 
 // Trust returns all of the ca.pem that the CA is the newest in.
-func (ca *CA) Trust() *Trust { return &ca.trust }
+func (ca *CA) Trust() *Trust { return ca.trust }
 
 // KeyPEM returns the CA's private key. It is needed only where certificates are issued.
 func (ca *CA) KeyPEM() ([]byte, error) { return encodeKey(ca.key) }

@@ -504,3 +504,5 @@ func TestIssueHTTP(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+var _ map[pki.CA]bool // it was released as a comparable type

@@ -141,7 +141,7 @@ func (t *Trust) Rotate(old *CA, now time.Time) (*CA, error) {
 	if err != nil {
 		return nil, err
 	}
-	next.trust = *t
+	next.trust = new(*t)
 	next.trust.cas = append([]*x509.Certificate{next.cert}, t.cas...)
 	if old == nil {
 		return next, nil
@@ -161,7 +161,7 @@ func (t *Trust) Rotate(old *CA, now time.Time) (*CA, error) {
 
 // Retire returns the trust in which no CA but this one is in force.
 func (ca *CA) Retire() (*Trust, error) {
-	t := ca.trust
+	t := *ca.trust
 	if len(t.cas) == 1 {
 		return nil, fmt.Errorf("%w: CA %s is the only one in force: name the folder that `starling tls ca rotate` has written", starling.ErrConflict, ID(ca.cert))
 	}
