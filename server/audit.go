@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/audit"
+	"github.com/starlingdeploy/starling/notify"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/retry"
 	"github.com/starlingdeploy/starling/rpc"
@@ -214,6 +216,9 @@ func (s *Server) repeatAudit(ctx context.Context, subject string, do func(contex
 				continue
 			}
 			pause = min(pause+auditEvery, auditRetryMax)
+			if refusal, ok := errors.AsType[*notify.Refusal](err); ok {
+				pause = max(pause, refusal.After)
+			}
 			if _, known := s.audit.failures.Swap(subject, starling.AuditText(err.Error())); !known {
 				s.cfg.Logger.Warn("a part of the audit trail is held up; retrying", "subject", subject, "err", err)
 			}

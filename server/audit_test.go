@@ -1,0 +1,26 @@
+package server
+
+import (
+	"context"
+	"net/http"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/starlingdeploy/starling/notify"
+)
+
+func TestAuditStreamWaitsAsItsReceiverAsks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tries := 0
+		stop := newBench(t, "us", nil).server.repeatAudit(t.Context(), "stream", func(context.Context) error {
+			tries++
+			return &notify.Refusal{Status: http.StatusTooManyRequests, After: 10 * time.Minute}
+		})
+		time.Sleep(15 * time.Minute)
+		stop()
+		if tries != 2 {
+			t.Errorf("%d tries, want 2", tries)
+		}
+	})
+}
