@@ -18,11 +18,12 @@ import (
 
 // Of a keeper's life.
 const (
-	keeperFD        = 3              // its socket
-	keeperPatience  = 24 * time.Hour // for an agent to hear how a release that is not started again has ended
-	keeperHeapBytes = 8 << 20        // above which garbage is collected at any cost
-	keeperTrimAfter = time.Second    // without anything to do
-	maxKeeperEvents = 16             // that wait for the loop
+	keeperFD        = 3                // its socket
+	keeperPatience  = 24 * time.Hour   // for an agent to hear how a release that is not started again has ended
+	keeperHeapBytes = 8 << 20          // above which garbage is collected at any cost
+	keeperTrimAfter = time.Second      // without anything to do
+	keeperTrimEvery = 10 * time.Second // from then on: each garbage collection brings pages of the program back
+	maxKeeperEvents = 16               // that wait for the loop
 )
 
 // releaseKeeper runs one release for an agent that may come and go: it holds the first process, its output and its
@@ -102,16 +103,23 @@ func (k *releaseKeeper) run(ctx context.Context) {
 	k.start()
 	idle := time.NewTimer(keeperTrimAfter)
 	defer idle.Stop()
+	var trimmed [][2]uintptr // nil: there was work since
 	for !k.over {
 		select {
 		case do := <-k.todo:
 			do()
+			trimmed = nil
 			idle.Reset(keeperTrimAfter)
 		case <-ctx.Done(): // the machine goes down
 			ctx = context.Background()
 			k.stop(k.cmd.ask, k.cmd.grace)
 		case <-idle.C:
-			trimMemory()
+			if trimmed == nil {
+				trimmed = trimMemory()
+			} else {
+				dropPages(trimmed)
+			}
+			idle.Reset(keeperTrimEvery)
 		}
 	}
 }

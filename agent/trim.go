@@ -11,13 +11,17 @@ import (
 
 // trimMemory gives back what this process can do without: its free heap, and the pages of the program itself, most of
 // which it needed once, at its start. Those that it needs again come from the page cache, where all keepers share them.
-func trimMemory() {
+// It returns the pages, for dropPages.
+func trimMemory() [][2]uintptr {
+	maps, _ := os.ReadFile("/proc/self/smaps") // without, it runs as well with more
+	pages := programPages(string(maps))
 	debug.FreeOSMemory()
-	maps, err := os.ReadFile("/proc/self/smaps")
-	if err != nil {
-		return // it runs as well with more
-	}
-	for _, m := range programPages(string(maps)) {
+	dropPages(pages)
+	return pages
+}
+
+func dropPages(pages [][2]uintptr) {
+	for _, m := range pages {
 		_, _, _ = unix.Syscall(unix.SYS_MADVISE, m[0], m[1], unix.MADV_DONTNEED) // a hint
 	}
 }
