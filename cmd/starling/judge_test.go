@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -96,6 +97,17 @@ func (s *judgedShop) file(strategy string, fromTo ...string) string {
 	}`, s.dir, strategy, metric))
 }
 
+// apply tries again during an election, as the hint says.
+func (s *judgedShop) apply(file string) {
+	s.t.Helper()
+	s.eventually(time.Minute, func() error {
+		if _, errs, code := cli(s.t, "app", "apply", s.addr(), file); code != 0 {
+			return fmt.Errorf("exit %d: %s", code, errs)
+		}
+		return nil
+	})
+}
+
 func (s *judgedShop) push(version string) string {
 	return strings.Fields(mustCLI(s.t, "artifact", "push", filepath.Dir(writeFile(s.t, "version", version)), "--app=shop", s.addr()))[0]
 }
@@ -144,8 +156,15 @@ func TestPrometheusJudgesWaves(t *testing.T) {
 	for _, p := range servers {
 		editAgentFile(t, p, "server {\n", "server {\n"+judgeExample(t, `prometheus "default"`, "prometheus.example:9090", s.prometheus))
 	}
+	self, err := os.Executable()
+	s.ok(err)
 	for _, p := range s.w.Procs {
-		s.run(p)
+		if !slices.Contains(servers, p) {
+			s.run(p)
+			continue
+		}
+		p.Bin = self // in this process their heartbeats would wait behind the goroutines of other tests
+		s.again(p)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
@@ -159,7 +178,7 @@ func TestPrometheusJudgesWaves(t *testing.T) {
 	stop := s.startPrometheus(program)
 
 	// The first deployment has nothing to compare with.
-	mustCLI(t, "app", "apply", s.addr(), s.file("metric \"up\" {\nquery = \"max_over_time(up{$machines}[$window]) > 0\"\nmin = 1\nwindow = \"2s\"\ndelay = \"0s\"\n}"))
+	s.apply(s.file("metric \"up\" {\nquery = \"max_over_time(up{$machines}[$window]) > 0\"\nmin = 1\nwindow = \"2s\"\ndelay = \"0s\"\n}"))
 	out, story, _ := cli(t, "deploy", "shop", "--artifact="+s.push("v1"), s.addr())
 	wantLines(t, story, "metric errors, wave 1 of 1, measuring")
 	wantLines(t, out, "succeeded", "metric up, wave 1 of 1, passed", "is within bounds; there is no old release to compare with")
@@ -167,23 +186,23 @@ func TestPrometheusJudgesWaves(t *testing.T) {
 	// Mistakes show before anything is deployed.
 	s.told("parse error", "app", "apply", s.file("", "/ sum", "/ ) sum"))
 	s.told(`no block prometheus "other"; it has default`, "app", "apply", s.file("", "margin ", "source = \"other\"\nmargin "))
-	mustCLI(t, "app", "apply", s.addr(), s.file("", "http_requests_total", "misspelt_total"))
+	s.apply(s.file("", "http_requests_total", "misspelt_total"))
 	wantLines(t, s.told("metric errors has no data of the release that runs", "plan", "shop", "--artifact="+s.push("v2")),
 		"waits for: metric errors, 1s in each wave: at most 0.05, at most 2 × old + 0.001")
 
 	// It waits while Prometheus is away, loses its leader, and goes on.
 	const waves = "approval = true\nwaves = [\"50%\", \"100%\"]\n"
 	stop()
-	mustCLI(t, "app", "apply", s.addr(), s.file(waves))
+	s.apply(s.file(waves))
 	id := s.canary("v2")
 	wantLines(t, s.told(`wave 1 of 2, unknown: Prometheus "default": no answer`, "why", id), "--ignore-metrics", `starling_release="`+id)
-	s.end(leader.Name)
+	s.kill(leader)
 	stop = s.startPrometheus(program)
 	wantLines(t, s.told("succeeded", "status", id), "wave 1 of 2, passed", "the old release has 0.01", "wave 2 of 2, passed", "had 0.01 before the roll-out")
 	s.everywhere("shop", "v2")
 
 	// A healthy release that does worse than the machine beside it is taken back.
-	mustCLI(t, "app", "apply", s.addr(), s.file(waves+`bake = "10m"`))
+	s.apply(s.file(waves+`bake = "10m"`))
 	id = s.canary("v3")
 	s.told("wave 1 of 2, good", "status", id)
 	s.ok(os.WriteFile(filepath.Join(s.dir, id), nil, 0o600))
