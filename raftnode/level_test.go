@@ -85,7 +85,15 @@ func TestAServerThatSpeaksTooLittleIsNotAdded(t *testing.T) {
 	conf.Level = func() int { return raftfsm.Level }
 	s := open(t, conf)
 	leader(t, s)
-	late := start(t, g, "s2", t.TempDir(), 0)
+	old := testConfig(t, g, "s2", t.TempDir(), 0)
+	announce := old.SetTag
+	old.SetTag = func(k, v string) error {
+		if k == tagLevel { // the test says what it speaks
+			return nil
+		}
+		return announce(k, v)
+	}
+	late := open(t, old)
 	g.speaks("s2", strconv.Itoa(raftfsm.FirstLevel))
 	eventually(t, "the leader knows", func() bool { return s.levelOf("s2") == raftfsm.FirstLevel })
 	if err := s.add(t.Context(), "s3", late.directory.addr, ""); !errors.Is(err, starling.ErrConflict) || !strings.Contains(err.Error(), "upgrade it first") {
