@@ -202,7 +202,7 @@ func TestPrometheusJudgesWaves(t *testing.T) {
 	s.everywhere("shop", "v2")
 
 	// A healthy release that does worse than the machine beside it is taken back.
-	s.apply(s.file(waves+`bake = "10m"`))
+	s.apply(s.file(waves + `bake = "10m"`))
 	id = s.canary("v3")
 	s.told("wave 1 of 2, good", "status", id)
 	s.ok(os.WriteFile(filepath.Join(s.dir, id), nil, 0o600))
