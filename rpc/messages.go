@@ -222,6 +222,19 @@ type CacheReport struct {
 	UsedBytes int64       `json:"used_bytes"`
 	MaxBytes  int64       `json:"max_bytes"`
 	Short     *Shortage   `json:"short,omitempty"` // nil: it has room, or is of a version that does not tell
+	Links     []CacheLink `json:"links,omitempty"`
+}
+
+// CacheLink describes what one cache receives from one other region. The rates
+// of a region's caches add up, and a region may fetch from several at once.
+type CacheLink struct {
+	From           string        `json:"from"`             // the source region
+	RTT            time.Duration `json:"rtt"`              // 0: not measured yet
+	Loss           float64       `json:"loss"`             // fraction of packets, 0 to 1
+	BytesPerSecond int64         `json:"bytes_per_second"` // of the current or most recent sustained transfer; 0: not measured yet
+	Bytes          int64         `json:"bytes"`            // received since the cache started
+	Connections    int           `json:"connections"`
+	Active         bool          `json:"active"` // a transfer is in progress
 }
 
 // Shortage says that a cache has little room.
