@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling"
@@ -22,6 +23,7 @@ type claim struct {
 	base     starling.Digest // the release that it follows; zero: none
 	build    string          // deployment that built it
 	neededBy string          // deployment under way
+	fetchers string          // regions that fetch it for neededBy, joined by spaces to keep claims comparable
 }
 
 // Claims is why the region's caches hold what they hold: deployments under way or queued,
@@ -131,6 +133,7 @@ func activeClaims(v raftfsm.View) []claim {
 			continue
 		}
 		x := claim{artifact: d.Artifact, origin: originOf(v, d.Artifact), priority: WantUnderWay + d.Priority, deadline: d.Deadline, neededBy: d.ID}
+		x.fetchers = strings.Join(fetchersOf(d), " ")
 		if g, ok := v.Goal(d.App); ok {
 			x.base = g.Artifact
 		}
@@ -138,6 +141,15 @@ func activeClaims(v raftfsm.View) []claim {
 			x.build = d.ID
 		}
 		out = append(out, x)
+	}
+	return out
+}
+
+// fetchersOf lists the regions whose caches fetch the artifact of a deployment.
+func fetchersOf(d *starling.Deployment) []string {
+	var out []string
+	for _, p := range d.Regions {
+		out = append(out, p.Name)
 	}
 	return out
 }
@@ -160,6 +172,9 @@ func (c *Claims) Wants(dirs *Directories, self string) []rpc.Want {
 		}
 		n.artifact, n.neededBy = x.artifact, cmp.Or(x.neededBy, n.neededBy)
 		n.origin, n.build = cmp.Or(n.origin, x.origin), cmp.Or(n.build, x.build)
+		if x.fetchers != "" {
+			n.fetchers += " " + x.fetchers
+		}
 		if n.base.IsZero() && x.base != x.artifact {
 			n.base = x.base
 		}
@@ -176,7 +191,8 @@ func (c *Claims) Wants(dirs *Directories, self string) []rpc.Want {
 	out := make([]rpc.Want, 0, len(needs))
 	for d, n := range needs {
 		out = append(out, rpc.Want{
-			Artifact: d, Sources: dirs.sources(d, n.origin, self), Priority: n.priority, Deadline: n.deadline, Base: n.base, Build: n.build, Deployment: n.neededBy,
+			Artifact: d, Sources: dirs.sources(d, n.origin, self, strings.Fields(n.fetchers)),
+			Priority: n.priority, Deadline: n.deadline, Base: n.base, Build: n.build, Deployment: n.neededBy,
 		})
 	}
 	slices.SortFunc(out, func(a, b rpc.Want) int {

@@ -113,39 +113,37 @@ func (d *Directories) Servers(region string) []string {
 	return append(live, dead...)
 }
 
-// sources returns the regions from which an artifact can be had, without self:
-// those that hold all of it nearest first, and its origin, which may be the only one that
-// holds any of it yet.
-func (d *Directories) sources(artifact starling.Digest, origin, self string) []rpc.Source {
+// sources lists the other regions that can serve an artifact: its origin, then those that hold all
+// of it, then the remaining fetchers, each group nearest first. It omits regions without a live cache.
+func (d *Directories) sources(artifact starling.Digest, origin, self string, fetchers []string) []rpc.Source {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	type candidate struct {
-		rpc.Source
-		whole bool
-		rtt   time.Duration
-	}
-	var all []candidate
+	return d.sourcesLocked(artifact, origin, self, fetchers)
+}
+
+func (d *Directories) sourcesLocked(artifact starling.Digest, origin, self string, fetchers []string) []rpc.Source {
+	out := []rpc.Source{}
 	for name, n := range d.regions {
-		if name == self || (name != origin && !n.placed[artifact]) {
+		holds := name == origin || n.placed[artifact]
+		if name == self || !holds && !slices.Contains(fetchers, name) {
 			continue
 		}
 		if live := liveCaches(n); len(live) > 0 {
-			all = append(all, candidate{rpc.Source{Region: name, Caches: live}, n.placed[artifact], n.rtt})
+			out = append(out, rpc.Source{Region: name, Caches: live, Origin: name == origin, Fetching: !holds})
 		}
 	}
-	slices.SortFunc(all, func(a, b candidate) int {
-		if a.whole != b.whole {
-			if a.whole {
-				return -1
-			}
-			return 1
+	group := func(s rpc.Source) int {
+		switch {
+		case s.Origin:
+			return 0
+		case s.Fetching:
+			return 2
 		}
-		return cmp.Or(cmp.Compare(a.rtt, b.rtt), cmp.Compare(a.Region, b.Region))
+		return 1
+	}
+	slices.SortFunc(out, func(a, b rpc.Source) int {
+		return cmp.Or(cmp.Compare(group(a), group(b)), cmp.Compare(d.regions[a.Region].rtt, d.regions[b.Region].rtt), cmp.Compare(a.Region, b.Region))
 	})
-	out := make([]rpc.Source, len(all))
-	for i := range all {
-		out[i] = all[i].Source
-	}
 	return out
 }
 

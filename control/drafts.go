@@ -151,9 +151,9 @@ func (d *Directories) DraftsOf(v raftfsm.View) []rpc.WantDraft {
 			if !ok || dep.Home != region || dep.Phase != starling.PhaseBuilding || dep.Lease != h.Lease {
 				continue
 			}
-			if live := liveCaches(n); len(live) > 0 {
+			if sources := d.sourcesLocked(h.Head, region, v.Region(), fetchersOf(dep)); len(sources) > 0 && sources[0].Origin {
 				out = append(out, rpc.WantDraft{
-					Deployment: id, Draft: h.Draft, Source: rpc.Source{Region: region, Caches: live}, Priority: WantDraft + dep.Priority,
+					Deployment: id, Draft: h.Draft, Source: sources[0], Sources: sources, Priority: WantDraft + dep.Priority,
 				})
 			}
 		}

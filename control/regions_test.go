@@ -1,6 +1,7 @@
 package control
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -27,12 +28,16 @@ func TestSources(t *testing.T) {
 	learn("none", 5*time.Millisecond, false, true)
 	learn("origin", 90*time.Millisecond, false, true)
 	learn("self", 0, true, true)
+	learn("fetching", time.Millisecond, false, true)
 	var got []string
-	for _, s := range d.sources(art, "origin", "self") {
+	for _, s := range d.sources(art, "origin", "self", []string{"far", "fetching", "origin", "self"}) {
 		got = append(got, s.Region)
+		if s.Origin != (s.Region == "origin") || s.Fetching != (s.Region == "fetching") {
+			t.Errorf("wrong flags: %+v", s)
+		}
 	}
-	if len(got) != 3 || got[0] != "near" || got[1] != "far" || got[2] != "origin" {
-		t.Errorf("sources %v, want near, far, origin", got)
+	if want := []string{"origin", "near", "far", "fetching"}; !slices.Equal(got, want) {
+		t.Errorf("sources %v, want %v", got, want)
 	}
 	v := d.At()
 	learn("near", 20*time.Millisecond, true, true)

@@ -176,12 +176,16 @@ type Goals struct {
 type Source struct {
 	Region string          `json:"region"`
 	Caches []starling.Node `json:"caches"`
+	// Origin marks the region that built or received the artifact.
+	Origin bool `json:"origin,omitempty"`
+	// Fetching marks a region that is still fetching the artifact and may lack any chunk.
+	Fetching bool `json:"fetching,omitempty"`
 }
 
 // Want is one artifact that the region's caches are to hold.
 type Want struct {
 	Artifact starling.Digest `json:"artifact"`
-	Sources  []Source        `json:"sources"` // other regions, nearest first; the own region is implied
+	Sources  []Source        `json:"sources"` // other regions: the origin, those that hold it, those that fetch it
 	Priority int             `json:"priority"`
 	// Deadline of the deployment that the priority is of: of equal priorities the nearer goes
 	// first. Zero: none, the latest of all.
@@ -199,8 +203,9 @@ type Want struct {
 type WantDraft struct {
 	Deployment string `json:"deployment"`
 	Draft
-	Source   Source `json:"source"` // the build's region
-	Priority int    `json:"priority"`
+	Source   Source   `json:"source"`            // the build's region
+	Sources  []Source `json:"sources,omitempty"` // Source, then the other regions that fetch the draft; older servers omit it
+	Priority int      `json:"priority"`
 }
 
 // Wants are all artifacts that the caches must hold and never evict.
