@@ -22,7 +22,7 @@ type LimitsBlock struct {
 type TuningBlock struct {
 	DisableGRO      bool   `hcl:"disable_gro,optional"`
 	ReceiveCoalesce string `hcl:"receive_coalesce,optional"` // e.g. 500us: fewer wake-ups on slow links
-	StreamWindow    string `hcl:"stream_window,optional"`    // e.g. 1MiB: for machines far from their peers
+	StreamWindow    string `hcl:"stream_window,optional"`    // e.g. 1MiB: a fixed limit instead of the adaptive window
 }
 
 func (c *Config) readLimits(s *settings) (err error) {
@@ -50,7 +50,7 @@ func (c *Config) readLimits(s *settings) (err error) {
 // gather: fewer wake-ups for the same bytes.
 const bulkCoalesce = 2 * time.Millisecond
 
-// swarmWindowBytes is how much of one chunk may be under way to a machine. It fetches from
+// swarmWindowBytes is a machine's initial receive window for each source. It fetches from
 // several peers of its own region at once, whose queues should stay short: 32 MB/s from
 // each at a round trip of 4 ms. QUIC's megabytes would fill the links' queues and only delay
 // requests and news: at 200 Mbit/s a distribution took 4 % longer with them, and 1.06 copies
@@ -71,6 +71,7 @@ func (c *Config) readTuning(s *settings) (err error) {
 	}
 	if s.onlyMachine {
 		s.streamWindowBytes, s.receiveCoalesce = swarmPace(s.cores)
+		s.adaptiveWindow = true
 	}
 	if c.Tuning == nil {
 		return nil
@@ -86,7 +87,7 @@ func (c *Config) readTuning(s *settings) (err error) {
 		if err != nil {
 			return err
 		}
-		s.streamWindowBytes = int(n)
+		s.streamWindowBytes, s.adaptiveWindow = int(n), false
 	}
 	return nil
 }

@@ -22,3 +22,15 @@ func TestMoreCoresAreGivenMoreToDo(t *testing.T) {
 		}
 	}
 }
+
+func TestExplicitStreamWindowIsFixed(t *testing.T) {
+	for text, wantBytes := range map[string]int{"": 128 << 10, "1MiB": 1 << 20} {
+		c, s := Config{Tuning: &TuningBlock{StreamWindow: text}}, settings{onlyMachine: true, cores: 1}
+		if err := c.readTuning(&s); err != nil {
+			t.Fatal(err)
+		}
+		if s.streamWindowBytes != wantBytes || s.adaptiveWindow != (text == "") {
+			t.Errorf("stream_window %q: %d bytes, adaptive %t", text, s.streamWindowBytes, s.adaptiveWindow)
+		}
+	}
+}

@@ -49,6 +49,7 @@ type settings struct {
 	disableGRO        bool
 	receiveCoalesce   time.Duration
 	streamWindowBytes int // 0: transport's default
+	adaptiveWindow    bool
 
 	traces       *tracing.Collector // without its Transport; nil: off
 	tracesCAFile string

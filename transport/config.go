@@ -42,6 +42,9 @@ type Config struct {
 	// default of 16 MiB. A few streams with small windows fill a near link as well as large ones do, with
 	// less waiting in its queues; a stream is no faster than its window per round trip.
 	MaxStreamWindowBytes int
+	// AdaptiveWindow makes MaxStreamWindowBytes only the initial window of a dialled blob connection, shared by its
+	// streams. It then grows with the path's bandwidth-delay product, up to 16 MiB.
+	AdaptiveWindow bool
 
 	idleTimeout time.Duration    // tests shorten it
 	kindTimeout time.Duration    // tests shorten it

@@ -64,6 +64,7 @@ func (c *Conn) Kind() Kind { return c.kind }
 func (c *Conn) Read(p []byte) (int, error) {
 	n, err := c.stream.Read(p)
 	c.counter.bytesIn.Add(uint64(n))
+	c.link.window.received(c.link.quic, n)
 	return n, c.fault("read", err)
 }
 

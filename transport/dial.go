@@ -193,7 +193,7 @@ func (e *Endpoint) drop(key slotKey, l *link) {
 func (e *Endpoint) try(key slotKey, s *slot, a *attempt) {
 	ctx, cancel := context.WithTimeout(e.ctx, dialTimeout)
 	defer cancel()
-	a.link, a.err = e.dialAddress(ctx, key.addr)
+	a.link, a.err = e.dialAddress(ctx, key.addr, key.lane)
 	if a.err != nil {
 		e.counters.failedDials.Add(1)
 	}
@@ -215,7 +215,7 @@ func (e *Endpoint) try(key slotKey, s *slot, a *attempt) {
 }
 
 // dialAddress tries the addresses of a host one after the other.
-func (e *Endpoint) dialAddress(ctx context.Context, addr string) (*link, error) {
+func (e *Endpoint) dialAddress(ctx context.Context, addr string, lane int) (*link, error) {
 	self := e.credentials.Load()
 	if err := self.Valid(e.cfg.now()); err != nil {
 		return nil, fmt.Errorf("this node's own certificate: %w", err)
@@ -226,13 +226,15 @@ func (e *Endpoint) dialAddress(ctx context.Context, addr string) (*link, error) 
 	}
 	var failed error
 	for _, remote := range remotes {
-		q, err := e.transport.Dial(ctx, net.UDPAddrFromAddrPort(remote), e.tls.Client(), e.diallingCfg)
+		cfg, window := e.windowConfig(lane)
+		q, err := e.transport.Dial(ctx, net.UDPAddrFromAddrPort(remote), e.tls.Client(), cfg)
 		if err != nil {
 			failed = both(failed, e.attemptError(err))
 			continue
 		}
 		l, err := newLink(q, self, true)
 		if err == nil {
+			e.attachWindow(l, window)
 			err = e.welcomed(ctx, l)
 		}
 		if err == nil {

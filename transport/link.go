@@ -21,6 +21,8 @@ type link struct {
 	dialled bool
 	asks    bool // the other side answers what path.go asks
 
+	window *adaptiveWindow // nil: quic-go sizes the windows
+
 	streams   atomic.Int64 // in use, of those this process has opened or accepted
 	idleSince atomic.Int64 // Unix nanoseconds; when streams last became zero
 	retired   atomic.Bool  // no new streams: the credentials have changed

@@ -1,0 +1,101 @@
+package transport
+
+import (
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quic-go/quic-go/testutils/simnet"
+
+	"github.com/starlingdeploy/starling"
+)
+
+func TestAdaptiveWindow(t *testing.T) {
+	for _, c := range []struct {
+		rtt                time.Duration
+		mbit               float64
+		adaptive           bool
+		minShare, maxShare float64 // of the link's rate
+		maxWindowBytes     uint64
+	}{
+		{200 * time.Microsecond, 200, true, 0.9, 1, 128 << 10},
+		{2 * time.Millisecond, 1000, true, 0.9, 1, 1 << 20},
+		{30 * time.Millisecond, 300, true, 0.9, 1, 4 << 20},
+		{30 * time.Millisecond, 300, false, 0.05, 0.15, 0},
+	} {
+		t.Run(fmt.Sprintf("%s at %v Mbit, adaptive %t", c.rtt, c.mbit, c.adaptive), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				rate := c.mbit * 1e6 / 8
+				ends := machinesApart(t, c.rtt, rate, c.adaptive)
+				receiver, sender := pair(t, ends[0], ends[1], KindBlob)
+				const phaseBytes = 8 << 20
+				var sending sync.WaitGroup
+				defer sending.Wait()
+				sending.Go(func() {
+					if _, err := sender.Write(make([]byte, 2*phaseBytes)); err != nil {
+						t.Error(err)
+					}
+				})
+				var share float64
+				for range 2 { // the first phase includes slow start
+					start := time.Now()
+					if _, err := io.CopyN(io.Discard, receiver, phaseBytes); err != nil {
+						t.Fatal(err)
+					}
+					share = phaseBytes / time.Since(start).Seconds() / rate
+				}
+				t.Logf("%.0f Mbit/s", share*c.mbit)
+				if share < c.minShare || share > c.maxShare {
+					t.Errorf("used %.2f of the link, want %.2f to %.2f", share, c.minShare, c.maxShare)
+				}
+				if w := receiver.link.window; w != nil && w.sizeBytes.Load() > c.maxWindowBytes {
+					t.Errorf("window grew to %d bytes, want at most %d", w.sizeBytes.Load(), c.maxWindowBytes)
+				}
+			})
+		})
+	}
+}
+
+// machinesApart returns two machines with a window of 128 KiB on a simulated link.
+func machinesApart(t *testing.T, rtt time.Duration, bytesPerSecond float64, adaptive bool) (ends [2]*Endpoint) {
+	t.Helper()
+	w := &wire{pace: bytesPerSecond, free: map[string]time.Time{}, chance: rand.New(rand.NewPCG(1, 2))}
+	w.net.Router = w
+	var ports [2]simPort
+	for i := range ports {
+		addr := netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)}), 7471)
+		ports[i] = simPort{w.net.NewEndpoint(net.UDPAddrFromAddrPort(addr), simnet.NodeBiDiLinkSettings{
+			Latency: rtt / 2, Uplink: simnet.LinkSettings{MTU: 1500}, Downlink: simnet.LinkSettings{MTU: 1500},
+		}), addr}
+	}
+	closeLater := func(c io.Closer) {
+		t.Cleanup(func() {
+			if err := c.Close(); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	closeLater(&w.net)
+	nodes := newWorld(t, "c")
+	for i := range ends {
+		cfg := Config{
+			Credentials:          nodes.credentials(t, "eu", fmt.Sprint("m", i), starling.RoleMachine),
+			MaxStreamWindowBytes: 128 << 10, AdaptiveWindow: adaptive,
+		}
+		err := cfg.setDefaults()
+		if err == nil {
+			ends[i], err = listen(cfg, ports[i])
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		closeLater(ends[i])
+	}
+	return ends
+}
