@@ -86,6 +86,7 @@ type Member struct {
 	entered *Placed // for Run to take up
 	feed    *rpc.Feed
 	signed  json.RawMessage
+	feedLog rpc.FeedLog   // of signed
 	changed chan struct{} // closed at the next feed
 	word    *Word         // to be said
 	saying  bool
@@ -105,6 +106,7 @@ func New(conf Config) *Member {
 		feed, err := conf.Verify(conf.Last)
 		if err == nil {
 			m.feed, m.signed = feed, conf.Last
+			m.feedLog = m.feedLog.Next(feed.Index, conf.Last)
 		} else {
 			m.log.Warn("the kept goals are of no use; the cell has them", "error", err)
 		}
@@ -273,6 +275,7 @@ func (m *Member) perform(e Effect) {
 	switch e := e.(type) {
 	case Accepted:
 		m.feed, m.signed = e.Feed, e.Signed
+		m.feedLog = m.feedLog.Next(e.Feed.Index, e.Signed)
 		close(m.changed)
 		m.changed = make(chan struct{})
 	case Announce:
@@ -288,9 +291,11 @@ func (m *Member) perform(e Effect) {
 			m.owned.Go(m.conf.Moved)
 		}
 	case PollServer:
-		m.call(pollWithin, func(ctx context.Context) Event { return m.pollServer(ctx, e) })
+		base := m.feedLog
+		m.call(pollWithin, func(ctx context.Context) Event { return m.pollServer(ctx, e, base) })
 	case AskPeer:
-		m.call(callWithin, func(ctx context.Context) Event { return m.askPeer(ctx, e) })
+		base := m.feedLog
+		m.call(callWithin, func(ctx context.Context) Event { return m.askPeer(ctx, e, base) })
 	case SendReports:
 		m.call(callWithin, func(ctx context.Context) Event {
 			r, err := m.conf.Peers.Report(ctx, e.To, e.Reports)
@@ -324,28 +329,6 @@ func (m *Member) call(within time.Duration, do func(ctx context.Context) Event) 
 			m.step(ev)
 		}
 	})
-}
-
-func (m *Member) pollServer(ctx context.Context, e PollServer) Event {
-	wait := time.Duration(0)
-	if e.Wait {
-		wait = rpc.MaxWait
-	}
-	r, err := m.conf.Servers.Feed(ctx, e.Server, e.Have, wait)
-	ev := ServerSaid{Signed: r.Signed, Cell: r.Cell, Err: err}
-	if err == nil && r.Signed != nil {
-		ev.Feed, ev.Err = m.verified(r.Signed, e.Server)
-	}
-	return ev
-}
-
-func (m *Member) askPeer(ctx context.Context, e AskPeer) Event {
-	r, err := m.conf.Peers.Feed(ctx, e.Peer, e.Have)
-	ev := PeerSaid{Response: r, Err: err}
-	if err == nil && r.Signed != nil {
-		ev.Feed, ev.Err = m.verified(r.Signed, e.Peer.Name)
-	}
-	return ev
 }
 
 func (m *Member) verified(signed json.RawMessage, from string) (*rpc.Feed, error) {

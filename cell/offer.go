@@ -58,6 +58,7 @@ func (m *Member) offer(to starling.Node, have rpc.FeedCursor) {
 		return
 	}
 	m.offering[to.Name] = true
+	have.Changes = true // keeps the unused response small if the member is ahead
 	m.call(callWithin, func(ctx context.Context) Event {
 		if _, err := m.conf.Peers.Feed(ctx, to, have); err != nil {
 			m.log.Debug("cannot offer new goals; gossip announces them", "to", to.Name, "error", err)
@@ -73,7 +74,13 @@ func (m *Member) offer(to starling.Node, have rpc.FeedCursor) {
 func (m *Member) answer(caller string, have rpc.FeedCursor) rpc.CellFeedResponse {
 	m.mu.Lock()
 	r, ahead := m.brain.Answer(caller, have), have.Index > m.brain.index()
+	log := m.feedLog
 	m.mu.Unlock()
+	if r.Signed != nil {
+		if r.Changes = log.Since(have); r.Changes != nil {
+			r.Signed = nil
+		}
+	}
 	if ahead {
 		m.step(Offered{caller, have.Index})
 	}

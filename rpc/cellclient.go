@@ -22,6 +22,7 @@ type FeedCursor struct {
 	Reign   string // that its feed names
 	Cell    string
 	Version uint64 // of its roster of the cell; 0: none
+	Changes bool   // it accepts FeedChanges
 }
 
 func (f FeedCursor) query(wait time.Duration) url.Values {
@@ -29,6 +30,9 @@ func (f FeedCursor) query(wait time.Duration) url.Values {
 	q.Set("reign", f.Reign)
 	q.Set("cell", f.Cell)
 	q.Set("version", strconv.FormatUint(f.Version, 10))
+	if f.Changes {
+		q.Set("changes", "1")
+	}
 	return q
 }
 

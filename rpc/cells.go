@@ -132,8 +132,9 @@ type SignedFeed struct {
 
 // FeedResponse answers a relay. Signed is missing if the relay's is the newest.
 type FeedResponse struct {
-	Signed json.RawMessage `json:"signed,omitempty"` // a SignedFeed
-	Cell   CellNews        `json:"cell"`
+	Signed  json.RawMessage `json:"signed,omitempty"`  // a SignedFeed
+	Changes *FeedChanges    `json:"changes,omitempty"` // in place of Signed, if the cursor allows
+	Cell    CellNews        `json:"cell"`
 }
 
 // CellNews is what a cell's relays are told of the cell.
@@ -150,8 +151,9 @@ type Roster []string
 
 // CellFeedResponse answers a member of the cell.
 type CellFeedResponse struct {
-	Signed json.RawMessage `json:"signed,omitempty"` // a SignedFeed; missing if the caller's is as new
-	Moved  bool            `json:"moved,omitempty"`  // the caller is not of this cell any more: it registers again
+	Signed  json.RawMessage `json:"signed,omitempty"`  // a SignedFeed; missing if the caller's is as new
+	Changes *FeedChanges    `json:"changes,omitempty"` // in place of Signed, if the cursor allows
+	Moved   bool            `json:"moved,omitempty"`   // the caller is not of this cell any more: it registers again
 	// Speaker and Term say to whom members report. What another term was told is forgotten.
 	Speaker string `json:"speaker,omitempty"`
 	Term    uint64 `json:"term,omitempty"`

@@ -18,8 +18,15 @@ import (
 
 // Client calls the servers of one region. HTTP's transport chooses a server and
 // dials it; Client adds no retries: its callers loop and know best when to give up.
+//
+// Wants, ReportCache and Mirror take and return whole lists, but transfer only what changed since
+// the Client's previous call. Slices inside their items are shared and must not be modified.
 type Client struct {
 	HTTP *http.Client
+
+	wants  lastList[Want]
+	holds  lastList[CacheHold]
+	placed lastList[starling.Digest]
 }
 
 // Status asks a server for its state.
@@ -59,28 +66,42 @@ func (c *Client) Fail(ctx context.Context, id string, req FailRequest) error {
 
 // Wants returns what the caches are to hold as soon as it is newer than index, or after wait.
 func (c *Client) Wants(ctx context.Context, index uint64, wait time.Duration) (Wants, error) {
-	var out Wants
-	return out, c.call(ctx, RouteWants, "", blocking(index, wait), nil, &out)
+	var out WantsResponse
+	query := blocking(index, wait)
+	err := c.wants.fetch(query, &out.ListUpdate, &out.Wants.Wants, func() error { return c.call(ctx, RouteWants, "", query, nil, &out) })
+	return out.Wants, err
 }
 
 // ReportCache delivers a cache's report.
 func (c *Client) ReportCache(ctx context.Context, r CacheReport) error {
-	return c.call(ctx, RouteCacheReport, "", nil, r, nil)
+	var out CacheReportResponse
+	defer func() { c.holds.set(out.Tag, r.Holds) }() // after a failure there is no tag, so the next report is whole
+	if base := c.holds.get(); base.tag != "" {
+		changes := CacheChanges{CacheReport: r, Patch: *base.diff(r.Holds, func(h CacheHold) starling.Digest { return h.Artifact })}
+		changes.Holds = nil
+		err := c.call(ctx, RouteCacheChanges, "", nil, changes, &out)
+		if err == nil || errors.Is(err, starling.ErrUnavailable) {
+			return err
+		}
+		// The leader lacks the base, or a server lacks the route.
+	}
+	return c.call(ctx, RouteCacheReport, "", nil, r, &out)
 }
 
 // Mirror returns the records homed at the called region that changed after index, or
 // after wait. echo may be nil.
 func (c *Client) Mirror(ctx context.Context, index uint64, wait time.Duration, echo *Echo) (MirrorBatch, error) {
-	var out MirrorBatch
+	var out MirrorResponse
 	query := blocking(index, wait)
 	if echo != nil {
 		b, err := json.Marshal(echo)
 		if err != nil {
-			return out, fmt.Errorf("%s: %w", RouteMirror, err)
+			return MirrorBatch{}, fmt.Errorf("%s: %w", RouteMirror, err)
 		}
 		query.Set("echo", string(b))
 	}
-	return out, c.call(ctx, RouteMirror, "", query, nil, &out)
+	err := c.placed.fetch(query, &out.ListUpdate, &out.Placed, func() error { return c.call(ctx, RouteMirror, "", query, nil, &out) })
+	return out.MirrorBatch, err
 }
 
 // Vote asks the called region for its vote; nil: it was given.
@@ -129,7 +150,7 @@ func (c *Client) call(ctx context.Context, route, id string, query url.Values, i
 		return fmt.Errorf("%s: %w", route, errors.Join(starling.ErrUnavailable, err))
 	case len(b) > MaxBodyBytes:
 		return fmt.Errorf("%s: the answer is longer than %d bytes", route, MaxBodyBytes)
-	case out == nil:
+	case out == nil, res.StatusCode == http.StatusNoContent:
 		return nil
 	}
 	if err := json.Unmarshal(b, out); err != nil {

@@ -9,7 +9,7 @@ import (
 )
 
 func TestFeedCursor(t *testing.T) {
-	have := FeedCursor{Index: 1 << 40, Reign: "s1/7", Cell: "us-1", Version: 9}
+	have := FeedCursor{Index: 1 << 40, Reign: "s1/7", Cell: "us-1", Version: 9, Changes: true}
 	got, err := ParseFeedCursor(have.query(time.Second))
 	if err != nil || got != have {
 		t.Errorf("%+v, %v", got, err)

@@ -27,13 +27,14 @@ type machineFeed struct {
 	mu      sync.Mutex
 	edition rpc.Edition
 	signed  json.RawMessage // nil: nothing yet
+	log     rpc.FeedLog     // of signed
 	changed chan struct{}   // closed when the feed or any cell changes
 }
 
-func (f *machineFeed) set(e rpc.Edition, signed json.RawMessage) {
+func (f *machineFeed) set(e rpc.Edition, signed json.RawMessage, log rpc.FeedLog) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.edition, f.signed = e, signed
+	f.edition, f.signed, f.log = e, signed, log
 	f.wakeLocked()
 }
 
@@ -49,15 +50,18 @@ func (f *machineFeed) wakeLocked() {
 	f.changed = make(chan struct{})
 }
 
-// newer returns the feed if it is newer than the one that a relay has, and a channel that
+// newer returns the feed, or its changes, if it is newer than the one that a relay has, and a channel that
 // is closed when that may be otherwise.
-func (f *machineFeed) newer(have rpc.FeedCursor) (json.RawMessage, <-chan struct{}) {
+func (f *machineFeed) newer(have rpc.FeedCursor) (rpc.FeedResponse, <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.signed == nil || f.edition.Compare(have.Edition()) <= 0 {
-		return nil, f.changed
+		return rpc.FeedResponse{}, f.changed
 	}
-	return f.signed, f.changed
+	if changes := f.log.Since(have); changes != nil {
+		return rpc.FeedResponse{Changes: changes}, f.changed
+	}
+	return rpc.FeedResponse{Signed: f.signed}, f.changed
 }
 
 // feedContent is what of the state goes into the feed, and the cells whose relays get it. Records are never changed once
@@ -142,14 +146,13 @@ func (s *Server) awaitFeed(ctx context.Context, machine string, have rpc.FeedCur
 	defer rested.Stop()
 	waited, resting := false, have.Version > 0
 	for {
-		signed, changed := s.feed.newer(have)
+		out, changed := s.feed.newer(have)
 		v, cell, err := s.cellOf(ctx, machine, have.Cell)
 		if err != nil {
 			return rpc.FeedResponse{}, err
 		}
 		news := cell.Version > have.Version
-		if signed != nil || news && !resting || waited {
-			out := rpc.FeedResponse{Signed: signed}
+		if out.Signed != nil || out.Changes != nil || news && !resting || waited {
 			out.Cell, err = s.cellNews(v, cell, news)
 			return out, err
 		}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/starlingdeploy/starling/rpc"
 )
 
 // feedGoals signs a new feed whenever its content or the leader has changed. Its index is that of the state in which the
@@ -12,6 +14,7 @@ import (
 func (s *Server) feedGoals(ctx context.Context) error {
 	var last feedContent
 	var index uint64
+	var log rpc.FeedLog
 	lastLeader, first, unsigned := "", true, false
 	for {
 		elected := s.cfg.Raft.Leadership()
@@ -27,7 +30,8 @@ func (s *Server) feedGoals(ctx context.Context) error {
 			if unsigned = err != nil; unsigned {
 				s.cfg.Logger.Error("cannot publish new goals to machines; they keep their last ones", "err", err)
 			} else {
-				s.feed.set(edition, signed)
+				log = log.Next(index, signed)
+				s.feed.set(edition, signed, log)
 			}
 		}
 		if !slices.Equal(now.cells, last.cells) {

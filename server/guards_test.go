@@ -28,7 +28,7 @@ func TestEachCertificateReachesItsRoutesOnly(t *testing.T) {
 	for who, own := range map[*starling.Node][]string{
 		nil: nil, &euMachine: {rpc.RouteStatus}, &euWorker: {rpc.RouteStatus}, &euCache: {rpc.RouteStatus},
 		&usMachine: {rpc.RouteStatus, rpc.RouteCertificates, rpc.RouteFeed, rpc.RouteRegister, rpc.RouteCellReport, rpc.RouteSecrets, rpc.RouteRenew},
-		&usCache:   {rpc.RouteStatus, rpc.RouteCertificates, rpc.RouteRenewMember, rpc.RouteWants, rpc.RouteCacheReport},
+		&usCache:   {rpc.RouteStatus, rpc.RouteCertificates, rpc.RouteRenewMember, rpc.RouteWants, rpc.RouteCacheReport, rpc.RouteCacheChanges},
 		&usWorker: {
 			rpc.RouteStatus, rpc.RouteCertificates, rpc.RouteRenewMember, rpc.RouteLease, rpc.RouteHeartbeat, rpc.RouteJobLog, rpc.RouteComplete,
 			rpc.RouteBuildCache, rpc.RouteFail, rpc.RouteHookLease, rpc.RouteHookHeartbeat, rpc.RouteHookLog, rpc.RouteHookEnd, rpc.RouteLookLease, rpc.RouteLookEnd,

@@ -12,6 +12,7 @@ import (
 	"github.com/starlingdeploy/starling/control"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/retry"
+	"github.com/starlingdeploy/starling/rpc"
 )
 
 const (
@@ -43,6 +44,7 @@ type term struct {
 	spots       spotBoard
 	looks       lookBoard
 	subjects    subjectBook
+	lists       rpc.Lists
 }
 
 func newTerm(ctx context.Context, s *Server) *term {

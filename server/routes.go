@@ -67,6 +67,7 @@ func (s *Server) routeTable() map[string]route {
 		rpc.RouteCertificates:  {atLeader: true, serve: s.serveCertificates},
 		rpc.RouteWants:         {role: starling.RoleCache, atLeader: true, serve: s.serveWants},
 		rpc.RouteCacheReport:   {role: starling.RoleCache, atLeader: true, serve: s.serveCacheReport},
+		rpc.RouteCacheChanges:  {role: starling.RoleCache, atLeader: true, serve: s.serveCacheChanges},
 		rpc.RouteMirror:        {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveMirror},
 		rpc.RouteReset:         {role: starling.RoleServer, atLeader: true, serve: s.serveReset},
 		rpc.RouteWhereabouts:   {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveWhereabouts},
@@ -238,7 +239,7 @@ func (s *Server) serveWants(w http.ResponseWriter, r *http.Request, c *caller) e
 	}
 	ctx, cancel := s.whileLeading(r.Context(), c.term)
 	defer cancel()
-	return answer(w, c.term.awaitWants(ctx, index, wait))
+	return answer(w, c.term.lists.Wants(c.Name, r.URL.Query(), c.term.awaitWants(ctx, index, wait)))
 }
 
 func (s *Server) serveCacheReport(w http.ResponseWriter, r *http.Request, c *caller) error {
@@ -246,6 +247,22 @@ func (s *Server) serveCacheReport(w http.ResponseWriter, r *http.Request, c *cal
 	if err := decode(r, &report); err != nil {
 		return err
 	}
+	return recordCacheReport(w, c, report)
+}
+
+func (s *Server) serveCacheChanges(w http.ResponseWriter, r *http.Request, c *caller) error {
+	var changes rpc.CacheChanges
+	if err := decode(r, &changes); err != nil {
+		return err
+	}
+	report, err := c.term.lists.Report(c.Name, changes)
+	if err != nil {
+		return err
+	}
+	return recordCacheReport(w, c, report)
+}
+
+func recordCacheReport(w http.ResponseWriter, c *caller, report rpc.CacheReport) error {
 	if report.Name != c.Name {
 		return fmt.Errorf("%s cannot report for cache %.80q: %w", c, report.Name, starling.ErrForbidden)
 	}
@@ -253,7 +270,7 @@ func (s *Server) serveCacheReport(w http.ResponseWriter, r *http.Request, c *cal
 		return err
 	}
 	c.term.poke()
-	return answerNothing(w)
+	return answer(w, c.term.lists.Acknowledge(report))
 }
 
 // awaitWants returns what the caches are to hold as soon as that is another list than the one with index, or after wait.
@@ -312,7 +329,7 @@ func (s *Server) serveMirror(w http.ResponseWriter, r *http.Request, c *caller) 
 	batch.Directory.Ailments = c.term.state.ToldAilments(s.cfg.FSM.View(), c.term.now())
 	batch.Directory.Warnings = c.term.tellWarnings()
 	batch.Standing = c.term.state.Election.Standing(s.cfg.FSM.View(), c.term.now())
-	return answer(w, batch)
+	return answer(w, c.term.lists.Mirror(c.Region, r.URL.Query(), batch))
 }
 
 func (s *Server) serveRegionReports(w http.ResponseWriter, r *http.Request, c *caller) error {

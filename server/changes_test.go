@@ -1,0 +1,150 @@
+package server
+
+import (
+	"bytes"
+	"fmt"
+	"net/http"
+	"net/http/httputil"
+	"reflect"
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/rpc"
+)
+
+// countingTransport adds up the bodies of requests and whole responses, by path.
+type countingTransport struct {
+	next  http.RoundTripper
+	bytes map[string]int
+}
+
+func (c countingTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	res, err := c.next.RoundTrip(req)
+	if err != nil {
+		return nil, err
+	}
+	text, err := httputil.DumpResponse(res, true)
+	c.bytes[req.URL.Path] += int(req.ContentLength) + len(text)
+	return res, err
+}
+
+// deploymentBytes returns what a server exchanges with a relay, a cache and another region for one new goal.
+func deploymentBytes(t *testing.T, apps int) map[string]int {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	b := newBench(t, "us", withCells(4), usCache)
+	term, counted := b.elect(), map[string]int{}
+	client := func(n starling.Node) *rpc.Client {
+		return &rpc.Client{HTTP: &http.Client{Transport: countingTransport{direct{b.server.RPC(), identity(n)}, counted}}}
+	}
+	machine := node("us", "m0", starling.RoleMachine)
+	relay, cache, region := client(machine), client(usCache), client(euServer)
+	cell := b.enlist(1)[0].Cell
+	deploy := func(app string) {
+		b.app(app, nil)
+		b.submit("d-"+app, app, b.artifact(app))
+	}
+	exchangeLists := func(artifacts int) {
+		b.look(term)
+		wants, err := cache.Wants(t.Context(), 0, 0)
+		check(err)
+		whole, err := clientOf(b.server, node("us", "c2", starling.RoleCache)).Wants(t.Context(), 0, 0)
+		check(err)
+		if !reflect.DeepEqual(wants, whole) {
+			t.Fatal("the patched want list differs from the whole one")
+		}
+		report := rpc.CacheReport{Name: usCache.Name}
+		for _, w := range wants.Wants {
+			report.Holds = append(report.Holds, rpc.CacheHold{Artifact: w.Artifact, Complete: true, Caches: []string{usCache.Name}})
+		}
+		check(cache.ReportCache(t.Context(), report))
+		b.run(term, 20, 1, func() bool { return len(b.fsm.View().PlacedAll()) == artifacts })
+		batch, err := region.Mirror(t.Context(), b.fsm.View().Index(), 0, nil)
+		check(err)
+		if len(batch.Placed) != artifacts || !slices.Equal(batch.Placed, b.fsm.View().PlacedAll()) {
+			t.Fatalf("the other region knows of %d artifacts, want %d", len(batch.Placed), artifacts)
+		}
+	}
+	wholeFeed := func() rpc.FeedResponse {
+		synctest.Wait()
+		r, err := clientOf(b.server, machine).Feed(t.Context(), rpc.FeedCursor{Cell: cell}, 0)
+		check(err)
+		return r
+	}
+	for i := range apps {
+		deploy(fmt.Sprint("app-", i))
+	}
+	exchangeLists(apps)
+	b.run(term, 20, 1, func() bool { return len(b.look(term)) == 0 })
+	b.fed()
+	before := wholeFeed()
+	feed := feedOf(t, before)
+	if len(feed.Goals) != apps {
+		t.Fatalf("%d goals, want %d", len(feed.Goals), apps)
+	}
+
+	clear(counted)
+	deploy("app-1-new")
+	exchangeLists(apps + 1)
+	after := wholeFeed()
+	r, err := relay.Feed(t.Context(), rpc.FeedCursor{Cell: cell, Index: feed.Index, Changes: true}, 0)
+	if err != nil || r.Changes == nil {
+		t.Fatalf("no changes: %v", err)
+	}
+	if signed, err := (rpc.FeedLog{}).Next(feed.Index, before.Signed).Apply(r.Changes); err != nil || !bytes.Equal(signed, after.Signed) {
+		t.Fatalf("the changes do not give the signed feed: %v", err)
+	}
+	return counted
+}
+
+func TestServerTrafficDoesNotGrowWithApps(t *testing.T) {
+	var few, many map[string]int
+	synctest.Test(t, func(t *testing.T) { few = deploymentBytes(t, 1) })
+	synctest.Test(t, func(t *testing.T) { many = deploymentBytes(t, 2000) })
+	for path, n := range many {
+		t.Logf("%s: %d bytes beside one app, %d beside 2,000", path, few[path], n)
+		if n > 2*few[path] {
+			t.Errorf("%s: more than twice the bytes", path)
+		}
+	}
+}
+
+func TestCacheReportIsWholeAfterAChangeOfLeader(t *testing.T) {
+	b := newBench(t, "us", nil, usCache)
+	cache := clientOf(b.server, usCache)
+	report := rpc.CacheReport{Name: usCache.Name, Holds: []rpc.CacheHold{{Artifact: b.artifact("a")}}}
+	for range 2 {
+		term := b.elect()
+		b.look(term)
+		for range 2 {
+			err := cache.ReportCache(t.Context(), report)
+			var status starling.CacheStatus
+			status.Name = usCache.Name
+			if term.state.Caches.Tell(&status, term.now()); err != nil || status.Artifacts != 1 {
+				t.Fatalf("the leader knows of %d artifacts: %v", status.Artifacts, err)
+			}
+		}
+	}
+
+	earlierRelease, holds := http.NewServeMux(), 0
+	earlierRelease.HandleFunc(rpc.RouteCacheReport, func(w http.ResponseWriter, r *http.Request) {
+		var got rpc.CacheReport
+		if err := decode(r, &got); err != nil {
+			t.Error(err)
+		}
+		holds += len(got.Holds)
+		w.WriteHeader(http.StatusNoContent)
+	})
+	cache.HTTP.Transport = direct{h: earlierRelease}
+	for i := range 2 {
+		if err := cache.ReportCache(t.Context(), report); err != nil || holds != i+1 {
+			t.Fatalf("report %d to a leader of an earlier release: %d holds, %v", i, holds, err)
+		}
+	}
+}
