@@ -100,6 +100,15 @@ chaos: tools build
 chaos-short: tools build
 	bin/starling-bench chaos --seed $(SEED) --duration 60s --json
 
+# Replication over emulated long links: docs/performance.md. It needs root. The short run fails on wrong results, not on timing.
+.PHONY: wan wan-short
+wan: build
+	@packaging/need.sh ip:iproute2
+	bin/starling-bench run bench/scenarios/wan.hcl
+wan-short: tools build
+	@packaging/need.sh ip:iproute2
+	bin/starling-bench wan --build --regions 3 --bytes 60MB --rtt 20ms --loss 0.01% --rate 100 --cut 2s --tcp=false --duration 5m --json
+
 # vet, staticcheck and the page's type checker look at everything, packaging/lint-new.sh at what is new.
 lint:
 	@packaging/need.sh npm /usr/bin/pyflakes3:pyflakes3 /usr/bin/mypy:mypy

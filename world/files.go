@@ -192,6 +192,7 @@ func (w *World) configFor(p *Proc, gossipKey string, size Size) []byte {
 	if limits != "" {
 		line("limits {\n%s}", limits)
 	}
+	b.WriteString(p.ExtraConfig)
 	return b.Bytes()
 }
 

@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -46,6 +47,7 @@ type Proc struct {
 	AppPort      int    // PORT in the environment of a machine's releases
 	Config, Log  string // files
 	Bin          string // program of the next start; empty: the world's
+	ExtraConfig  string // blocks that Configure appends to the configuration
 
 	gossip, quic string
 	host         Host
@@ -183,13 +185,16 @@ func (w *World) Named(name string) *Proc {
 // usualPort is that of an API.
 const usualPort = 7470
 
-// settle puts each process on its host, with the usual ports.
+// settle puts each process on its host. The first on a host has the usual ports, each further one 10 higher.
 func (w *World) settle(hosts []Host) {
+	offsets := map[string]int{}
 	for i, p := range w.Procs {
-		p.host, p.AppPort = hosts[i], 8080
-		p.HTTP = loopback(usualPort)
-		p.quic = net.JoinHostPort(p.host.IP, "7471")
-		p.gossip = net.JoinHostPort(p.host.IP, "7472")
+		offset := offsets[hosts[i].IP]
+		offsets[hosts[i].IP] += 10
+		p.host, p.AppPort = hosts[i], 8080+offset
+		p.HTTP = loopback(usualPort + offset)
+		p.quic = net.JoinHostPort(p.host.IP, strconv.Itoa(usualPort+offset+1))
+		p.gossip = net.JoinHostPort(p.host.IP, strconv.Itoa(usualPort+offset+2))
 	}
 }
 
