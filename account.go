@@ -320,6 +320,8 @@ type Why struct {
 	Fence    *Fence      `json:"fence,omitempty"`    // once it has failed or was cancelled
 	Ailments []Ailment   `json:"ailments,omitempty"` // where the app is not well now, whichever deployment's release it runs
 	Account  *Account    `json:"account,omitempty"`  // of the machine that was asked for
+	// Links are the latest measurements of the links into Regions. They include the traffic of other deployments.
+	Links []RegionLink `json:"links,omitempty"`
 }
 
 // RegionWhy is one region's part in a deployment.

@@ -130,6 +130,8 @@ type RegionStatus struct {
 	// Lost: another region has taken over its apps, and it has not caught up yet.
 	Lost     bool      `json:"lost,omitempty"`
 	Takeover *Takeover `json:"takeover,omitempty"` // the newest of its apps
+	// Links are the links into this region, sorted by source. Only leaders know them, and only of regions that are Seen.
+	Links []RegionLink `json:"links,omitempty"`
 }
 
 // RegionDetail is all that a server knows of a region.

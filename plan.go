@@ -80,6 +80,7 @@ type PlanBytes struct {
 }
 
 // StageEstimate is the median time of a stage in deployments that succeeded.
+// With the Basis "links" it is computed from the throughput measured between regions instead.
 type StageEstimate struct {
 	Stage string `json:"stage"`
 	MS    int64  `json:"ms"`

@@ -16,6 +16,7 @@ type AnswerInput struct {
 	Nodes   []starling.Node                                 // of this region
 	heard   time.Time                                       // last heartbeat of its build
 	Regions func(name string) (starling.RegionStatus, bool) // of others
+	links   []starling.RegionLink                           // into its regions
 }
 
 // answer says in whole sentences what a deployment under way waits for, who or what can
@@ -153,7 +154,7 @@ func (c *Deciding) whyReplicating(s *AnswerInput) []string {
 		if ok {
 			text = fmt.Sprintf("Region %s holds %d of %d chunks after %s", p.Name, max(0, r.Placing.ChunksDone), max(0, r.Placing.ChunksTotal), c.ago(c.Dep.PhaseAt))
 		}
-		out = append(out, text+c.Ails(s, p.Name, r, ok)+".")
+		out = append(out, text+c.Ails(s, p.Name, r, ok)+"."+c.whyTransfer(s.links, p.Name, r.Placing))
 	}
 	if len(out) > 0 {
 		gate := "all regions must hold"

@@ -271,6 +271,7 @@ type cacheWord struct {
 	used, most int64
 	at         time.Time
 	short      *rpc.Shortage
+	links      []starling.RegionLink
 }
 
 // Tell adds what a cache last reported.
@@ -297,5 +298,5 @@ func (b *CacheBoard) Tell(c *starling.CacheStatus, now time.Time) {
 }
 
 func wordOf(r *rpc.CacheReport, at time.Time) cacheWord {
-	return cacheWord{max(0, r.UsedBytes), max(0, r.MaxBytes), at, r.Short}
+	return cacheWord{max(0, r.UsedBytes), max(0, r.MaxBytes), at, r.Short, cacheLinks(r.Links)}
 }

@@ -58,6 +58,7 @@ func (d *Directories) Learn(b rpc.MirrorBatch, at time.Time) {
 	}
 	n.directory.Ailments = boundAilments(dir.Ailments, dir.Region)
 	n.directory.Warnings = BoundWarnings(dir.Warnings, dir.Region)
+	n.directory.Links = boundLinks(dir.Links, dir.Region)
 	if n.learnDrafts(b.Drafts, at) {
 		d.version++
 	}
@@ -175,6 +176,9 @@ func (d *Directories) Status(region string, now time.Time) (starling.RegionStatu
 		s.Machines = n.directory.Machines
 	}
 	s.Seen = !n.seen.IsZero() && now.Sub(n.seen) < RegionSeenWithin
+	if s.Seen {
+		s.Links = n.directory.Links
+	}
 	return s, true
 }
 

@@ -8,11 +8,11 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// Explain adds what the leader of the home knows of a deployment under way.
+// Explain adds what the leader of the home knows of a deployment under way. It reads w.Links.
 func (r *LeaderState) Explain(v raftfsm.View, d *starling.Deployment, w *starling.Why, now time.Time) {
 	c := r.look(v, d, now)
 	w.WaitsFor = append(w.WaitsFor, c.waits()...)
-	w.Answer = c.answer(&AnswerInput{Nodes: r.nodes(), heard: r.Builds.of(d.ID, d.Lease), Regions: func(name string) (starling.RegionStatus, bool) {
+	w.Answer = c.answer(&AnswerInput{Nodes: r.nodes(), links: w.Links, heard: r.Builds.of(d.ID, d.Lease), Regions: func(name string) (starling.RegionStatus, bool) {
 		return r.Dirs.Status(name, c.Obs.Now)
 	}})
 	for i := range w.Regions {

@@ -318,4 +318,6 @@ type Directory struct {
 	Ailments []starling.Ailment `json:"ailments,omitempty"`
 	// Warnings are its own; not all if there are many.
 	Warnings []starling.Warning `json:"warnings,omitempty"`
+	// Links are what its caches receive from other regions.
+	Links []starling.RegionLink `json:"links,omitempty"`
 }

@@ -57,8 +57,11 @@ func (s *Server) RegionStatuses() []starling.RegionStatus {
 	}
 	own.Lost = v.Lost(own.Name)
 	own.Takeover, _ = v.Takeover(own.Name)
-	out := []starling.RegionStatus{own}
 	t, _ := s.leading()
+	if t != nil {
+		own.Links = t.state.Caches.Links(own.Name, t.now())
+	}
+	out := []starling.RegionStatus{own}
 	for _, name := range s.otherRegions(v) {
 		st := starling.RegionStatus{Name: name, Machines: -1}
 		if t != nil {

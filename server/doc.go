@@ -19,7 +19,7 @@
 //   - federation.go, neighbour.go, takeover.go: other regions.
 //   - seal.go, reseal.go: what only servers may read. history.go: the archive. certificates.go: who holds which, and what expires.
 //   - audit.go, auditstreams.go: the audit trail; keepAudit, on every server, owns a goroutine for each of its jobs.
-//   - warnings.go, troubles.go: what an operator should see to. metrics.go, outcomes.go: what Prometheus is told.
+//   - warnings.go, troubles.go: what an operator should see to. metrics.go, linkmetrics.go, outcomes.go: what Prometheus is told.
 //   - quotas.go, sweep.go: deleting. moveout.go, movein.go: an app changes its home. reset.go: a token by the disk.
 //   - output.go, appmachines.go, run.go: what apps print, and commands beside them.
 //

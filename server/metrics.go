@@ -32,11 +32,12 @@ type metrics struct {
 	ailing               *prometheus.Desc
 	absent, seen         *prometheus.Desc
 	outcomes             outcomes
+	links                linkMetrics
 }
 
 func newMetrics(s *Server, registry prometheus.Registerer) (*metrics, error) {
 	m := &metrics{
-		s: s, registry: registry, outcomes: newOutcomes(),
+		s: s, registry: registry, outcomes: newOutcomes(), links: newLinkMetrics(),
 		absent: prometheus.NewDesc("starling_machines_absent",
 			"Machines that are missing, and neither drained nor just arriving; from the leader only.", nil, nil),
 		seen: prometheus.NewDesc("starling_region_seen",
@@ -138,6 +139,7 @@ func (m *metrics) Describe(out chan<- *prometheus.Desc) {
 	out <- m.ailing
 	out <- m.absent
 	out <- m.seen
+	m.links.describe(out)
 	m.outcomes.took.Describe(out)
 	m.outcomes.moved.Describe(out)
 }
@@ -178,6 +180,7 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 		leads = 1
 		m.collectCells(out, t.state.Cells.Sums(now))
 		m.collectAbsent(out, t, v)
+		m.links.collect(out, t.state.Caches.Links(m.s.cfg.Region, now))
 		for _, a := range t.state.OwnAilments(v, now) {
 			out <- prometheus.MustNewConstMetric(m.ailing, prometheus.GaugeValue, float64(a.Machines), a.App)
 		}

@@ -24,6 +24,9 @@ func (s *Server) fillPlan(ctx context.Context, v raftfsm.View, d *starling.Deplo
 	q := &rpc.ReadinessRequest{App: d.App, Targets: d.Spec.Deploy.Targets, Ports: d.Spec.Deploy.FixedPorts()}
 	if !d.Artifact.IsZero() {
 		q.Artifacts = []starling.Digest{d.Artifact}
+		if previous := p.Previous.Artifact; !previous.IsZero() && previous != d.Artifact {
+			q.Artifacts = append(q.Artifacts, previous)
+		}
 	}
 	said := s.readinessOf(ctx, names, q)
 	for i := range p.Regions {
@@ -48,6 +51,7 @@ func (s *Server) fillPlan(ctx context.Context, v raftfsm.View, d *starling.Deplo
 	before := control.PastOf(v, d.App)
 	p.Stages, p.TotalMS = before.Stages(d)
 	p.Bytes = s.plannedBytes(ctx, v, d, p, &before)
+	s.planReplication(v, d, p, &before, said)
 	p.WaitsFor = s.waits(v, d, p)
 	s.planMetrics(ctx, v, d, p)
 }
@@ -188,7 +192,7 @@ func (s *Server) waits(v raftfsm.View, d *starling.Deployment, p *starling.Plan)
 		add(starling.WaitRegion, "%s: no answer within %s", strings.Join(silent, ", "), readinessWithin)
 	}
 	st := &d.Spec.Deploy.Strategy
-	before := d.Phase == starling.PhaseQueued || d.Phase == starling.PhaseBuilding || d.Phase == starling.PhaseReplicating
+	before := beforeGate(d.Phase)
 	if before && len(without) > 0 {
 		add(starling.WaitGate, "the gate %s: %s must come to hold the artifact (%s)", st.Gate, strings.Join(without, ", "), gateWords(st.Gate))
 	}

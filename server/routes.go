@@ -328,6 +328,7 @@ func (s *Server) serveMirror(w http.ResponseWriter, r *http.Request, c *caller) 
 	batch.Drafts, _ = c.term.state.Drafts.All()
 	batch.Directory.Ailments = c.term.state.ToldAilments(s.cfg.FSM.View(), c.term.now())
 	batch.Directory.Warnings = c.term.tellWarnings()
+	batch.Directory.Links = c.term.state.Caches.Links(s.cfg.Region, c.term.now())
 	batch.Standing = c.term.state.Election.Standing(s.cfg.FSM.View(), c.term.now())
 	return answer(w, c.term.lists.Mirror(c.Region, r.URL.Query(), batch))
 }

@@ -33,7 +33,11 @@ func (s *Server) Why(ctx context.Context, id, machine, region string) (*starling
 	for _, p := range d.Regions {
 		w.Regions = append(w.Regions, starling.RegionWhy{Placing: p})
 	}
-	switch t, _ := s.leading(); {
+	t := s.leaderTerm()
+	if t != nil {
+		w.Links = t.state.LinksInto(d.Regions, t.now())
+	}
+	switch {
 	case d.Phase.Terminal():
 	case t != nil && d.Home == s.cfg.Region:
 		t.state.Explain(s.cfg.FSM.View(), d, w, t.now())

@@ -180,7 +180,7 @@ func runsAs(p *starling.Plan) string {
 }
 
 func printStages(w io.Writer, p *starling.Plan) error {
-	words := map[string]string{"app": "the app's last %d", "all": "the last %d of all apps", "spec": "the spec", "none": "nothing to judge by"}
+	words := map[string]string{"app": "the app's last %d", "all": "the last %d of all apps", "spec": "the spec", "links": "measured throughput", "none": "nothing to judge by"}
 	return printTable(w, "STAGE\tABOUT\tFROM", func(row func(...any)) {
 		for _, s := range p.Stages {
 			from := words[s.Basis]

@@ -129,6 +129,9 @@ func printWhy(out io.Writer, y *starling.Why) error {
 	if err != nil {
 		return err
 	}
+	if err := printLinks(out, y.Links); err != nil {
+		return err
+	}
 	return printNamed(out, &y.Machines)
 }
 

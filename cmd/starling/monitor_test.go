@@ -51,7 +51,7 @@ func TestTroublesAreSeen(t *testing.T) {
 		`starling_deployment_stage_duration_seconds_sum{stage="building"`, `starling_deployment_bytes_total{way="upload"`,
 		`starling_http_requests_total{code="200",route="GET /v1/deployments/{id}"`, `starling_http_request_duration_seconds_sum{route="POST /rpc/v1/`,
 		"starling_raft_commit_duration_seconds_sum", "starling_raft_write_duration_seconds_sum", "starling_raft_apply_duration_seconds_sum",
-		"starling_raft_heartbeat_duration_seconds_sum", "starling_quic_sent_bytes_total", "starling_region_seen")
+		"starling_raft_heartbeat_duration_seconds_sum", "starling_quic_sent_bytes_total", "starling_region_seen", "starling_link_round_trip_seconds")
 	var texts []string
 	for _, name := range []string{"r1-server-1", "r1-server-2", "r1-server-3", "r1-cache-1", "r1-worker-1", "r1-machine-1"} {
 		text, err := scrapeText(t.Context(), c.w.Named(name))

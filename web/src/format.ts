@@ -7,6 +7,9 @@ export function bytes(n: number): string {
   return `${i === 0 ? Math.round(n) : n >= 100 ? n.toFixed(0) : n >= 10 ? n.toFixed(1) : n.toFixed(2)} ${units[i]}`
 }
 
+/** bitRate writes bytes per second as a network rate: 280 Mbit/s. */
+export const bitRate = (bytesPerSecond: number): string => bytes(8 * bytesPerSecond).replace('B', 'bit/s')
+
 /** span writes a duration in milliseconds: 340 ms, 12.4 s, 3:07, 1:02:45. */
 export function span(ms: number): string {
   if (ms < 0) return '−' + span(-ms)

@@ -12,7 +12,12 @@ export interface Leader { region: string; name?: string; self: boolean; index: n
 
 export interface Region {
   name: string; local: boolean; leader?: string; servers: string[]; servers_alive?: number
-  caches: number; workers: number; machines: number; seen: boolean; lost?: boolean
+  caches: number; workers: number; machines: number; seen: boolean; lost?: boolean; links?: RegionLink[]
+}
+
+/** What one region receives from another. A round trip or rate of 0 has not been measured. */
+export interface RegionLink {
+  from: string; to: string; rtt_ms: number; loss: number; bytes_per_second: number; bytes: number; connections: number; active: boolean
 }
 
 export interface Bytes {

@@ -2,6 +2,7 @@ import { useEffect } from 'preact/hooks'
 import type { Cache, Cell, Deployment, Node, RaftHealth } from '../api/types'
 import { bytes, clock, count, percent, span } from '../format'
 import { may } from '../parts/actions'
+import { Links } from '../parts/links'
 import { Empty, Panel } from '../parts/panel'
 import { RegionStrip } from '../parts/strip'
 import { Warnings } from '../parts/warnings'
@@ -147,6 +148,7 @@ export function ClusterPage() {
         <Caches />
         <Cells />
       </div>
+      <Links links={regions.value.flatMap((r) => r.links ?? [])} />
       <Machines />
     </div>
   )

@@ -1,0 +1,99 @@
+package server
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/rpc"
+)
+
+// A cache's measurement reaches its leader's metrics, and another region's API, plan and why.
+func TestLinkMeasurementsReachOperators(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		check := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		cache := node("eu", "c1", starling.RoleCache)
+		us := newBench(t, "us", func(c *Config) { c.Regions = map[string][]string{"eu": {"eu-s1"}} }, node("us", "c1", starling.RoleCache))
+		eu := newBench(t, "eu", nil, cache)
+		home := us.elect()
+		eu.look(eu.elect())
+		us.app("web", nil)
+		art := starling.DigestOf([]byte("large"))
+		us.must(raftfsm.TypeArtifactRegister, raftfsm.ArtifactRegister{Artifact: starling.Artifact{Digest: art, Bytes: 10e9, Files: 1, Chunks: 10_000}})
+		planAt := func(bytesPerSecond int64) *starling.Plan {
+			check(clientOf(eu.server, cache).ReportCache(t.Context(), rpc.CacheReport{Name: "c1", Links: []rpc.CacheLink{
+				{From: "us", RTT: 160 * time.Millisecond, Loss: 0.001, BytesPerSecond: bytesPerSecond, Connections: 32, Active: true},
+			}}))
+			_, err := home.pullOnce(t.Context(), "eu", clientOf(eu.server, node("us", "s1", starling.RoleServer)), 0)
+			check(err)
+			p, err := us.server.Plan(t.Context(), starling.PlanRequest{App: "web", Artifact: art})
+			check(err)
+			return p
+		}
+
+		writes := us.fsm.View().Index() + eu.fsm.View().Index()
+		fast, slow := planAt(40e6), planAt(500e3)
+		if us.fsm.View().Index()+eu.fsm.View().Index() != writes {
+			t.Error("a measurement was written to Raft")
+		}
+		if fast.TotalMS != 250_000 || len(fast.Warnings) > 0 || fast.ID != slow.ID {
+			t.Errorf("plan over a fast link: %+v", fast)
+		}
+		contains(t, strings.Join(slow.Warnings, "\n"), "deadline in 30m cannot be met", "region eu needs about 5h33m20s", "4.0 Mbit/s")
+
+		want := []starling.RegionLink{{From: "us", To: "eu", RTTMS: 160, Loss: 0.001, BytesPerSecond: 500e3, Connections: 32, Active: true}}
+		for _, b := range []*bench{us, eu} {
+			if r, ok := b.server.Region("eu"); !ok || !slices.Equal(r.Links, want) {
+				t.Errorf("region eu as %s sees it: %+v", b.server.cfg.Region, r)
+			}
+		}
+		wantLinkGauges(t, eu.server, map[string]float64{
+			"round_trip_seconds": 0.16, "loss_ratio": 0.001, "throughput_bytes_per_second": 500e3, "connections": 32, "active": 1,
+		})
+
+		us.submit("d1", "web", art, "eu")
+		us.look(home)
+		goal, _ := us.fsm.View().Goal("web")
+		check(clientOf(us.server, node("eu", "s1", starling.RoleServer)).ReportRegion(t.Context(), []starling.RegionReport{{
+			Region: "eu", App: "web", Generation: goal.Generation, Revision: goal.Revision,
+			Placing: starling.Placing{Name: "eu", ChunksDone: 8200, ChunksTotal: 10_000},
+		}}))
+		why, err := us.server.Why(t.Context(), "d1", "", "")
+		check(err)
+		if !slices.Equal(why.Links, want) {
+			t.Errorf("links in why: %+v", why.Links)
+		}
+		contains(t, strings.Join(why.Answer, "\n"), "4.0 Mbit/s from us (round trip 160.0 ms, loss 0.10 %)", "about 1h, but the deadline is in 30m")
+		contains(t, strings.Join(us.planOf("d1").Warnings, "\n"), "about 1h for 1800.0 MB")
+	})
+}
+
+func wantLinkGauges(t *testing.T, s *Server, want map[string]float64) {
+	t.Helper()
+	registry := prometheus.NewPedanticRegistry()
+	registry.MustRegister(s.metrics)
+	families, err := registry.Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := map[string]float64{}
+	for _, f := range families {
+		got[f.GetName()] = f.GetMetric()[0].GetGauge().GetValue()
+	}
+	for name, v := range want {
+		if name = "starling_link_" + name; got[name] != v {
+			t.Errorf("%s is %v, want %v", name, got[name], v)
+		}
+	}
+}
