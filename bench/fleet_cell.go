@@ -299,6 +299,8 @@ func (c *fleetCell) perform(r *robot, e cell.Effect) {
 		c.after(rand.N(hopWithin), func() { c.step(r, c.ask(r, e)) })
 	case cell.SendReports:
 		c.after(rand.N(hopWithin), func() { c.step(r, c.take(r, e)) })
+	case cell.PullReports:
+		c.after(rand.N(hopWithin), func() { c.step(r, c.pull(r, e)) })
 	case cell.RotateKey:
 		c.after(time.Second, func() { c.step(r, cell.Rotated{Epoch: e.Epoch}) })
 	case cell.Join: // all of a pool see each other
@@ -335,9 +337,20 @@ func (c *fleetCell) take(r *robot, e cell.SendReports) cell.Event {
 	if speaker == nil {
 		return cell.ReportsTaken{Sent: e, Err: errRobotGone}
 	}
-	term, err := speaker.brain.Take(time.Now(), r.node.Name, e.Reports)
+	res, err := speaker.brain.Take(time.Now(), r.node.Name, e.Seq, e.Reports)
 	c.step(speaker, cell.Tick{}) // it may be time to speak
-	return cell.ReportsTaken{Sent: e, Term: term, Err: err}
+	return cell.ReportsTaken{Sent: e, Response: res, Err: err}
+}
+
+// pull has a member answer the speaker's request for reports.
+func (c *fleetCell) pull(speaker *robot, e cell.PullReports) cell.Event {
+	c.f.posts.Add(1)
+	member := c.robots[e.From.Name]
+	if member == nil {
+		return cell.ReportsPulled{Sent: e, Err: errRobotGone}
+	}
+	res, err := member.brain.AnswerPull(time.Now(), speaker.node.Name, e.Apps)
+	return cell.ReportsPulled{Sent: e, Response: res, Err: err}
 }
 
 // aims returns the selectors of a feed's goals, which the cell's members ask for one after the other.

@@ -35,6 +35,10 @@ type Brain struct {
 	said    Word
 	moveAt  time.Time // when a new cell is asked for; zero: no need
 
+	// formerRelay has the roster from the member's last time as a relay. If it becomes one again while its long poll
+	// is still under way, that poll will not bring the roster again.
+	formerRelay *speakerState
+
 	now time.Time
 	out []Effect
 }
@@ -74,6 +78,8 @@ func (b *Brain) Step(now time.Time, ev Event) []Effect {
 		b.peerSaid(ev)
 	case ReportsTaken:
 		b.reportsTaken(ev)
+	case ReportsPulled:
+		b.reportsPulled(ev)
 	case CellTaken:
 		b.cellTaken(ev)
 	case Rotated:
@@ -91,6 +97,7 @@ func (b *Brain) act() {
 	b.takeOffer()
 	b.ask()
 	b.speak()
+	b.pull()
 	b.report()
 	b.rotate()
 	if !b.moveAt.IsZero() && !b.now.Before(b.moveAt) {
@@ -108,7 +115,7 @@ func (b *Brain) do(e Effect) { b.out = append(b.out, e) }
 // Next returns when a Tick is due; zero: not before another event.
 func (b *Brain) Next() time.Time {
 	var next time.Time
-	for _, at := range [...]time.Time{b.pollAt(), b.askAt(), b.reportAt(), b.speakAt(), b.rotateAt(), b.moveAt} {
+	for _, at := range [...]time.Time{b.pollAt(), b.askAt(), b.reportAt(), b.speakAt(), b.pullAt(), b.rotateAt(), b.moveAt} {
 		if !at.IsZero() && (next.IsZero() || at.Before(next)) {
 			next = at
 		}
@@ -124,7 +131,7 @@ func (b *Brain) enter(ev Placed) {
 	// What it knew may be of long ago, and all its servers gone; the next feed tells.
 	b.servers = boundServers(slices.Concat(b.servers, ev.Place.Servers))
 	if !same {
-		b.word, b.rank, b.speaker = Word{}, -1, nil
+		b.word, b.rank, b.speaker, b.formerRelay = Word{}, -1, nil, nil
 		b.hear = hearing{asking: b.hear.asking}
 		b.up = upstream{polling: b.up.polling, direct: b.up.direct, asked: b.up.asked}
 		b.own.speaker = ""
@@ -142,9 +149,15 @@ func (b *Brain) look(v *View) {
 	b.rank = slices.Index(v.relays, b.node.Name)
 	switch {
 	case b.rank < 0:
+		if o := b.speaker; o != nil {
+			b.formerRelay = &speakerState{version: o.version, slots: o.slots}
+		}
 		b.speaker, b.word.Term, b.word.Moves = nil, 0, 0
 	case b.speaker == nil:
 		b.speaker = &speakerState{}
+		if b.formerRelay != nil && b.up.polling {
+			b.speaker = b.formerRelay
+		}
 		b.up.at = time.Time{} // at once
 	}
 	if o := b.speaker; o != nil {

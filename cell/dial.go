@@ -31,8 +31,13 @@ func (f PeerClients) Feed(ctx context.Context, to starling.Node, have rpc.FeedCu
 }
 
 // Report implements Peers.
-func (f PeerClients) Report(ctx context.Context, to starling.Node, reports []starling.MachineReport) (rpc.CellReportsResponse, error) {
-	return f(to).ReportToCell(ctx, reports)
+func (f PeerClients) Report(ctx context.Context, to starling.Node, seq uint64, reports []starling.MachineReport) (rpc.CellReportsResponse, error) {
+	return f(to).ReportToCell(ctx, seq, reports)
+}
+
+// Pull implements Peers.
+func (f PeerClients) Pull(ctx context.Context, from starling.Node, apps []string) (rpc.PulledReports, error) {
+	return f(from).PullReports(ctx, apps)
 }
 
 // Secrets implements Servers.

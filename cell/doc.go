@@ -17,12 +17,13 @@
 //   - hear.go: news through other members. upstream.go: a relay's way to the servers.
 //   - offer.go: news ahead of the gossip.
 //   - own.go: what a member reports. speaker.go: how the speaker sums that up.
+//   - pull.go: the speaker asks for reports that are overdue.
 //   - tally.go, leaving.go, merge.go: counting, in a cell and at the leader.
 //   - feed.go: what servers sign. secrets.go: how secrets travel. serving.go: who serves an app.
 //   - member.go, serve.go, dial.go: the shell. member_test.go shows what may go wrong.
 //
 // Member.Run owns the brain. Calls are goroutines of their own: of each kind, to servers, to members
-// and to the speaker, one at a time, and maxOffers offers.
+// and to the speaker, one at a time, maxOffers offers, and maxPulls pulls in each pullEvery.
 package cell
 
 import "time"
@@ -42,7 +43,7 @@ const (
 	recallMost    = 16 * time.Minute
 	backoffMin    = 250 * time.Millisecond
 	backoffMax    = 15 * time.Second
-	reportBackoff = 5 * time.Second  // most, between two tries to report
+	reportBackoff = 2 * time.Second  // most, between two tries to report
 	muteAfter     = 10 * time.Second // that a relay reaches no server, until it stands back
 	probeEvery    = 30 * time.Second // that it tries again
 	rotateAgain   = 5 * time.Second
@@ -50,20 +51,21 @@ const (
 
 // Bounds.
 const (
-	maxOffers        = 32      // members of a cell in which relays offer news to all
-	fewMembers       = 30      // below which fetchSpread and stateWithin get no shorter
-	manyMembers      = 1000    // from which they hold in full
-	muteFailures     = 4       // attempts in a row, at servers in turn, before a relay stands back
-	maxMuted         = 6       // members that stand back; with more it is the servers that are not there
-	peerTries        = 3       // members asked for news in a round
-	patientRounds    = 8       // of members that answer and have none, before a server is asked: about 6 s
-	maxServers       = 32      // of a region, that are remembered
-	maxStrayApps     = 256     // without a goal that the speaker knows, of which it keeps reports
-	maxKeptPerApp    = 64      // releases in one machine's report
-	maxUserBytes     = 32      // of a user's name
-	maxHeldPerApp    = 16      // releases in a cell's report
-	maxMachineBytes  = 1 << 44 // that a machine may say it moved for one goal
-	maxAccusedPerApp = 256     // sources that machines distrust, counted one by one
-	recountMachines  = 2000    // whose counts may be recountAfter old
-	recountAfter     = 500 * time.Millisecond
+	maxOffers         = 32      // members of a cell in which relays offer news to all
+	fewMembers        = 30      // below which fetchSpread and stateWithin get no shorter
+	manyMembers       = 1000    // from which they hold in full
+	muteFailures      = 4       // attempts in a row, at servers in turn, before a relay stands back
+	maxMuted          = 6       // members that stand back; with more it is the servers that are not there
+	peerTries         = 3       // members asked for news in a round
+	patientRounds     = 8       // of members that answer and have none, before a server is asked: about 6 s
+	maxServers        = 32      // of a region, that are remembered
+	maxStrayApps      = 256     // without a goal that the speaker knows, of which it keeps reports
+	maxReportsPerPost = 256     // to the speaker; further ones follow in the next post
+	maxKeptPerApp     = 64      // releases in one machine's report
+	maxUserBytes      = 32      // of a user's name
+	maxHeldPerApp     = 16      // releases in a cell's report
+	maxMachineBytes   = 1 << 44 // that a machine may say it moved for one goal
+	maxAccusedPerApp  = 256     // sources that machines distrust, counted one by one
+	recountMachines   = 2000    // whose counts may be recountAfter old
+	recountAfter      = 500 * time.Millisecond
 )

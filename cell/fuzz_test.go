@@ -16,7 +16,7 @@ import (
 
 // FuzzHandler has a member say anything to its speaker, which then counts it and tells the leader.
 func FuzzHandler(f *testing.F) {
-	routes := []string{rpc.RouteCellReports, rpc.RouteCellFeed, rpc.RouteCellMachine, rpc.RouteCellServing}
+	routes := []string{rpc.RouteCellReports, rpc.RouteCellFeed, rpc.RouteCellMachine, rpc.RouteCellServing, rpc.RouteCellPull}
 	report, err := json.Marshal([]starling.MachineReport{{
 		Node: "SELF", App: "web", Generation: goalOf("web", 1).Generation, State: starling.MachineFailed, Reason: "x", ChunksTotal: 2, FetchMS: 9,
 		Distrusted: []starling.Distrust{{Node: "m1"}}, Serves: &starling.Serving{},

@@ -36,6 +36,7 @@ func (a *appTally) countLeavers(region string, now time.Time) {
 		} else if !heard {
 			a.until = end
 		}
+		a.await(m)
 		failed := heard && r.State == starling.MachineFailed
 		c.Leaving.Target++
 		if m.due || failed {

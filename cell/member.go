@@ -34,6 +34,7 @@ type Pool interface {
 // Gossip is a cell's pool; *membership.Pool is one. Nodes carry the tags that goals select by.
 type Gossip interface {
 	Pool
+	Left() []string                               // members that announced their shutdown
 	Announce(index uint64)                        // tells the pool; never waits
 	Heard() (index uint64, next <-chan struct{})  // the highest that was announced; next: it has risen
 	Join(addrs []string) (int, error)             // members of a part that this one does not see
@@ -50,7 +51,8 @@ type Servers interface {
 // Peers are the other members. Who answers must be the node asked for.
 type Peers interface {
 	Feed(ctx context.Context, to starling.Node, have rpc.FeedCursor) (rpc.CellFeedResponse, error)
-	Report(ctx context.Context, to starling.Node, reports []starling.MachineReport) (rpc.CellReportsResponse, error)
+	Report(ctx context.Context, to starling.Node, seq uint64, reports []starling.MachineReport) (rpc.CellReportsResponse, error)
+	Pull(ctx context.Context, from starling.Node, apps []string) (rpc.PulledReports, error)
 	Secrets(ctx context.Context, to starling.Node, ask rpc.SignedText) (rpc.SignedText, error)
 }
 
@@ -238,7 +240,9 @@ func look(cell string, g Gossip, revoked []string) *View {
 			words[name] = w
 		}
 	}
-	return NewView(cell, g.Members(), words, barring(revoked))
+	v := NewView(cell, g.Members(), words, barring(revoked))
+	v.left = g.Left()
+	return v
 }
 
 func barring(names []string) func(string) bool {
@@ -298,8 +302,13 @@ func (m *Member) perform(e Effect) {
 		m.call(callWithin, func(ctx context.Context) Event { return m.askPeer(ctx, e, base) })
 	case SendReports:
 		m.call(callWithin, func(ctx context.Context) Event {
-			r, err := m.conf.Peers.Report(ctx, e.To, e.Reports)
-			return ReportsTaken{e, r.Term, err}
+			r, err := m.conf.Peers.Report(ctx, e.To, e.Seq, e.Reports)
+			return ReportsTaken{e, r, err}
+		})
+	case PullReports:
+		m.call(pullWithin, func(ctx context.Context) Event {
+			r, err := m.conf.Peers.Pull(ctx, e.From, e.Apps)
+			return ReportsPulled{e, r, err}
 		})
 	case SendCell:
 		m.call(sendWithin, func(ctx context.Context) Event {

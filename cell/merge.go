@@ -68,6 +68,10 @@ func Whole(before *rpc.CellReport, r rpc.CellReport) (rpc.CellReport, bool) {
 	if before == nil || before.Seq != r.Base || before.Cell != r.Cell || before.Relay.Name != r.Relay.Name {
 		return r, false
 	}
+	if len(r.Apps)+len(r.Gone) == 0 {
+		r.Apps, r.Base = before.Apps, 0
+		return r, true
+	}
 	apps := make([]rpc.CellApp, 0, len(before.Apps)+len(r.Apps))
 	for _, a := range before.Apps {
 		_, again := slices.BinarySearchFunc(r.Apps, a, byApp)
@@ -77,7 +81,7 @@ func Whole(before *rpc.CellReport, r rpc.CellReport) (rpc.CellReport, bool) {
 	}
 	apps = append(apps, r.Apps...)
 	slices.SortFunc(apps, byApp)
-	r.Apps, r.Base, r.Gone = apps[:min(len(apps), rpc.MaxReports)], 0, nil
+	r.Apps, r.Base, r.Gone = apps[:min(len(apps), rpc.MaxCellApps)], 0, nil
 	return r, true
 }
 

@@ -16,6 +16,7 @@ type reporting struct {
 	speaker string
 	term    uint64    // of the speaker; 0: not known yet
 	at      time.Time // of the next post; zero: nothing to send
+	seq     uint64    // of the last post or answer to a pull
 	sending bool
 	fails   int
 }
@@ -32,8 +33,8 @@ func (b *Brain) ownReports(reports []starling.MachineReport) {
 		if old := b.own.apps[r.App]; old != nil && sameReport(&old.report, r) {
 			continue
 		}
-		if len(b.own.apps) >= rpc.MaxReports && b.own.apps[r.App] == nil {
-			continue // a machine runs a handful
+		if len(b.own.apps) >= rpc.MaxCellApps && b.own.apps[r.App] == nil {
+			continue
 		}
 		b.own.apps[r.App] = &ownReport{*r, true}
 		b.own.at = sooner(b.own.at, b.now)
@@ -43,7 +44,7 @@ func (b *Brain) ownReports(reports []starling.MachineReport) {
 func sameReport(a, b *starling.MachineReport) bool {
 	return a.Generation == b.Generation && a.State == b.State && a.Running == b.Running && a.ChunksDone == b.ChunksDone &&
 		a.ChunksTotal == b.ChunksTotal && a.Bytes == b.Bytes && a.Reason == b.Reason && a.Ailing == b.Ailing && a.FetchMS == b.FetchMS && a.Bound == b.Bound && a.Serves.Equal(b.Serves) &&
-		slices.Equal(a.Kept, b.Kept) && slices.Equal(a.Distrusted, b.Distrusted)
+		a.Leaving == b.Leaving && a.User == b.User && slices.Equal(a.Kept, b.Kept) && slices.Equal(a.Distrusted, b.Distrusted)
 }
 
 // forgetApps drops reports on apps that have no goal any more.
@@ -115,6 +116,10 @@ func (b *Brain) report() {
 	var fresh []starling.MachineReport
 	for _, app := range slices.Sorted(maps.Keys(w.apps)) {
 		if r := w.apps[app]; r.fresh {
+			if len(fresh) == maxReportsPerPost {
+				w.at = b.now
+				break
+			}
 			fresh = append(fresh, r.report)
 			r.fresh = false
 		}
@@ -122,8 +127,9 @@ func (b *Brain) report() {
 	if len(fresh) == 0 {
 		return
 	}
+	w.seq = nextSeq(w.seq, b.now)
 	if w.speaker == b.node.Name {
-		if _, err := b.Take(b.now, b.node.Name, fresh); err != nil {
+		if _, err := b.Take(b.now, b.node.Name, w.seq, fresh); err != nil {
 			b.sendAgain(fresh)
 		}
 		return
@@ -134,7 +140,12 @@ func (b *Brain) report() {
 		return
 	}
 	w.sending = true
-	b.do(SendReports{*to, fresh})
+	b.do(SendReports{*to, w.seq, fresh})
+}
+
+// nextSeq returns a sequence number above last. It follows the clock so that it also rises across a restart.
+func nextSeq(last uint64, now time.Time) uint64 {
+	return max(last+1, uint64(max(0, now.UnixMicro())))
 }
 
 func (b *Brain) sendAgain(reports []starling.MachineReport) {
@@ -155,8 +166,11 @@ func (b *Brain) reportsTaken(ev ReportsTaken) {
 	case ev.Sent.To.Name != w.speaker: // the new one is told everything
 	case ev.Err != nil:
 		b.sendAgain(ev.Sent.Reports)
+	case ev.Response.Newer != 0: // a pull overtook the post, or the clock was set back across a restart
+		w.seq = max(w.seq, min(ev.Response.Newer, 1<<62)) // leaves room to count on, whatever the speaker says
+		b.sendAgain(ev.Sent.Reports)
 	default:
 		w.fails = 0
-		b.heardTerm(ev.Term)
+		b.heardTerm(ev.Response.Term)
 	}
 }

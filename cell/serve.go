@@ -1,11 +1,13 @@
 package cell
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/starlingdeploy/starling"
@@ -25,6 +27,7 @@ func (m *Member) Handler() http.Handler {
 	}{
 		rpc.RouteCellFeed:    {starling.RoleMachine, m.serveFeed},
 		rpc.RouteCellReports: {starling.RoleMachine, m.serveReports},
+		rpc.RouteCellPull:    {starling.RoleMachine, m.servePull},
 		rpc.RouteCellSecrets: {starling.RoleMachine, m.serveSecrets},
 		rpc.RouteCellMachine: {starling.RoleServer, m.serveMachine},
 		rpc.RouteCellMembers: {starling.RoleServer, m.serveMembers},
@@ -90,15 +93,29 @@ func (m *Member) serveReports(r *http.Request, caller starling.Identity) (any, e
 	if len(reports) > rpc.MaxReports {
 		return nil, starling.Invalidf("reports", "%d, more than %d", len(reports), rpc.MaxReports)
 	}
-	return m.take(caller.Name, reports)
+	seq, err := strconv.ParseUint(cmp.Or(r.URL.Query().Get("seq"), "0"), 10, 63)
+	if err != nil {
+		return nil, starling.Invalidf("seq", "want a number from 0 to 2^63-1")
+	}
+	return m.take(caller.Name, seq, reports)
 }
 
-func (m *Member) take(caller string, reports []starling.MachineReport) (rpc.CellReportsResponse, error) {
+func (m *Member) servePull(r *http.Request, caller starling.Identity) (any, error) {
+	return m.ownReports(caller.Name, r.URL.Query()["app"])
+}
+
+func (m *Member) ownReports(caller string, apps []string) (rpc.PulledReports, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	term, err := m.brain.Take(time.Now(), caller, reports)
+	return m.brain.AnswerPull(time.Now(), caller, apps)
+}
+
+func (m *Member) take(caller string, seq uint64, reports []starling.MachineReport) (rpc.CellReportsResponse, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	res, err := m.brain.Take(time.Now(), caller, seq, reports)
 	m.nudge()
-	return rpc.CellReportsResponse{Term: term}, err
+	return res, err
 }
 
 func (m *Member) serveMachine(r *http.Request, _ starling.Identity) (any, error) {

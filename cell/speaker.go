@@ -2,9 +2,9 @@ package cell
 
 import (
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling"
@@ -19,17 +19,20 @@ type speakerState struct {
 	key     []byte
 	epoch   uint64 // of key
 
-	speaking bool
-	tally    *Tally
-	stale    bool // the tally's members and goals are not the present ones
-	alive    starling.Slots
-	recallAt time.Time // when members that have not reported are asked to
-	recalled time.Duration
+	speaking    bool
+	tally       *Tally
+	stale       bool // the tally's members and goals are not the present ones
+	alive       starling.Slots
+	countedView *View                // from which the tally has its members; nil: they must be set again
+	suspected   map[string]time.Time // when gossip declared a member dead, for rpc.SuspectGrace
+	pullAt      time.Time            // of the next round of pulls; zero: no report is awaited
+	recallAt    time.Time            // when members that have not reported are asked to
+	recalled    time.Duration
 
 	spoken   bool
 	base     uint64            // the last report that was taken; 0: none was
 	told     map[string]uint64 // stamp of each app in the report that was taken
-	telling  map[string]uint64 // in the one under way
+	telling  map[string]uint64 // the same once the report under way is taken
 	posting  bool
 	postedAt time.Time
 	at       time.Time // of the next report
@@ -46,6 +49,8 @@ func (b *Brain) becomeSpeaker() {
 	o := b.speaker
 	o.speaking, o.stale = true, true
 	o.tally = NewTally(b.node.Region)
+	o.countedView, o.suspected = nil, map[string]time.Time{}
+	o.posting = false // a report under way has the stamps of another tally: ignore its answer
 	o.spoken, o.base, o.told, o.fails = false, 0, nil, 0
 	o.at = b.now.Add(tellAfter)
 	o.recalled, o.recallAt = recallAfter, b.now.Add(recallAfter)
@@ -76,7 +81,7 @@ func (b *Brain) learnRoster(news *rpc.CellNews) bool {
 		return false
 	}
 	before := o.slots
-	o.version, o.stale = news.Version, true
+	o.version, o.stale, o.countedView = news.Version, true, nil
 	o.slots = make(map[string]int, len(news.Roster))
 	for slot, name := range news.Roster[:min(len(news.Roster), starling.MaxCellMachines)] {
 		if name != "" {
@@ -96,25 +101,30 @@ func (b *Brain) learnRoster(news *rpc.CellNews) bool {
 
 // Take takes a member's reports to the speaker and returns its term. ErrForbidden: they are
 // another's. ErrUnavailable: this member does not speak for the cell, or does not
-// know the caller yet; they are to be sent again.
-func (b *Brain) Take(now time.Time, caller string, reports []starling.MachineReport) (term uint64, err error) {
+// know the caller yet; they are to be sent again. A report never replaces one with a higher seq, because a post
+// that timed out may still arrive after its successor. Agents that do not number their posts have seq 0.
+func (b *Brain) Take(now time.Time, caller string, seq uint64, reports []starling.MachineReport) (res rpc.CellReportsResponse, err error) {
 	o := b.speaker
 	if o == nil || !o.speaking {
-		return 0, fmt.Errorf("%s does not speak for cell %.80q: %w", b.node.Name, b.place.Cell, starling.ErrUnavailable)
+		return res, fmt.Errorf("%s does not speak for cell %.80q: %w", b.node.Name, b.place.Cell, starling.ErrUnavailable)
 	}
 	b.now = now
 	b.recount()
 	for i := range reports {
 		r := &reports[i]
 		if r.Node != caller {
-			return 0, fmt.Errorf("%.80q cannot report for machine %.80q: %w", caller, r.Node, starling.ErrForbidden)
+			return res, fmt.Errorf("%.80q cannot report for machine %.80q: %w", caller, r.Node, starling.ErrForbidden)
 		}
 		if !o.tally.Knows(r.App) && o.tally.Apps() >= len(b.goals())+maxStrayApps {
 			continue
 		}
-		change, err := o.tally.Record(*r, now)
+		if held := o.tally.seq(r.App, caller); seq != 0 && seq < held {
+			res.Newer = max(res.Newer, held)
+			continue
+		}
+		change, err := o.tally.record(*r, seq, now)
 		if err != nil {
-			return 0, err
+			return res, err
 		}
 		switch change {
 		case State:
@@ -123,7 +133,8 @@ func (b *Brain) Take(now time.Time, caller string, reports []starling.MachineRep
 			b.speakWithin(max(stateWithin, o.postedAt.Add(rpc.CellReportEvery).Sub(now)))
 		}
 	}
-	return b.word.Term, nil
+	res.Term = b.word.Term
+	return res, nil
 }
 
 func (b *Brain) goals() []*starling.Goal {
@@ -140,7 +151,22 @@ func (b *Brain) recount() {
 	if !o.stale {
 		return
 	}
-	o.stale, o.alive = false, nil
+	o.stale = false
+	if o.countedView != b.view {
+		b.countMembers()
+	}
+	if b.feed != nil {
+		o.tally.SetDraining(b.feed.Draining)
+		o.tally.KeepApps(b.feed.Goals, b.now.Add(-pollEvery))
+	}
+	b.speakWithin(stateWithin)
+}
+
+// countMembers gives the tally those members of the pool that are in the roster.
+func (b *Brain) countMembers() {
+	o := b.speaker
+	wasAlive := o.alive
+	o.countedView, o.alive = b.view, nil
 	var nodes []starling.Node
 	for i := range b.view.nodes {
 		n := &b.view.nodes[i]
@@ -151,14 +177,23 @@ func (b *Brain) recount() {
 		nodes = append(nodes, *n)
 		if n.Alive {
 			o.alive.Set(slot)
+			delete(o.suspected, n.Name)
+		} else if wasAlive.Has(slot) {
+			o.suspected[n.Name] = b.now
 		}
 	}
+	o.tally.slots = o.slots
 	o.tally.SetMembers(nodes)
-	if b.feed != nil {
-		o.tally.SetDraining(b.feed.Draining)
-		o.tally.KeepApps(b.feed.Goals, b.now.Add(-pollEvery))
+}
+
+// slotsOf returns the slots of those names that are in the roster.
+func (o *speakerState) slotsOf(names iter.Seq[string]) (slots starling.Slots) {
+	for name := range names {
+		if slot, ok := o.slots[name]; ok {
+			slots.Set(slot)
+		}
 	}
-	b.speakWithin(stateWithin)
+	return slots
 }
 
 // speakWithin schedules the cell's report within d, but not before a new speaker has heard from its cell.
@@ -187,17 +222,42 @@ func (b *Brain) speak() {
 		return
 	}
 	b.recount()
-	apps, unheard := b.count()
 	if o.base == 0 {
 		o.told = nil
 	}
+	maps.DeleteFunc(o.suspected, func(_ string, at time.Time) bool { return b.now.Sub(at) >= rpc.SuspectGrace })
+	b.seq = nextSeq(b.seq, b.now)
 	r := rpc.CellReport{
 		Cell: b.place.Cell, Version: o.version, Relay: b.node, Gossip: b.place.Gossip, Alive: o.alive, Apps: []rpc.CellApp{},
-		Seq: b.seq + 1, Base: o.base,
+		Seq: b.seq, Base: o.base, Suspected: o.slotsOf(maps.Keys(o.suspected)), Left: o.slotsOf(slices.Values(b.view.left)),
 	}
-	for i := range apps {
-		if stamp, ok := o.told[apps[i].App]; !ok || stamp != o.telling[apps[i].App] {
-			r.Apps = append(r.Apps, apps[i])
+	unheard := b.addChanges(&r)
+	o.posting, o.spoken, o.postedAt = true, true, b.now
+	o.at = b.now.Add(rpc.CellRefreshEvery)
+	if len(r.Apps) == rpc.MaxReports { // more may be waiting
+		o.at = b.now
+	}
+	o.pullAt = later(o.pullAt, b.now)
+	b.recall(unheard)
+	b.do(SendCell{b.server(b.rank, o.shift), r})
+}
+
+// addChanges adds the apps whose counts differ from those that the leader has, rpc.MaxReports at most, and those that
+// are gone. It returns how many reports of members are missing.
+func (b *Brain) addChanges(r *rpc.CellReport) (unheard int) {
+	o := b.speaker
+	o.telling = make(map[string]uint64, len(b.feed.Goals))
+	for _, g := range b.feed.Goals {
+		if g == nil || g.Deleted || len(o.telling) >= rpc.MaxCellApps {
+			continue
+		}
+		a, stamp := o.tally.Count(g, b.now)
+		unheard += a.Unheard
+		o.telling[a.App] = o.told[a.App]
+		if stamp != o.told[a.App] && len(r.Apps) < rpc.MaxReports {
+			a.Counts.Absent = 0 // the leader's to say: it has the roster
+			r.Apps = append(r.Apps, a)
+			o.telling[a.App] = stamp
 		}
 	}
 	for app := range o.told {
@@ -206,33 +266,11 @@ func (b *Brain) speak() {
 		}
 	}
 	slices.Sort(r.Gone)
-	b.seq++
-	o.posting, o.spoken, o.postedAt = true, true, b.now
-	o.at = b.now.Add(rpc.CellRefreshEvery)
-	b.recall(unheard)
-	b.do(SendCell{b.server(b.rank, o.shift), r})
-}
-
-// count merges the reports on each goal, MaxReports at most, by name.
-func (b *Brain) count() (apps []rpc.CellApp, unheard int) {
-	o := b.speaker
-	o.telling = make(map[string]uint64, len(b.feed.Goals))
-	for _, g := range b.feed.Goals {
-		if g == nil || g.Deleted || len(apps) >= rpc.MaxReports {
-			continue
-		}
-		a, stamp := o.tally.Count(g, b.now)
-		a.Counts.Absent = 0 // the leader's to say: it has the roster
-		apps = append(apps, a)
-		o.telling[a.App] = stamp
-		unheard += a.Unheard
-	}
-	slices.SortFunc(apps, func(x, y rpc.CellApp) int { return strings.Compare(x.App, y.App) })
-	return apps, unheard
+	return unheard
 }
 
 // recall begins a new term, in which every member sends a full report, when some have been
-// silent for too long: their reports may have been lost.
+// silent for too long: their reports may have been lost, and older agents do not answer pulls.
 func (b *Brain) recall(unheard int) {
 	o := b.speaker
 	switch {

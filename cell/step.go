@@ -43,9 +43,9 @@ type (
 	}
 	// ReportsTaken ends a SendReports.
 	ReportsTaken struct {
-		Sent SendReports
-		Term uint64
-		Err  error
+		Sent     SendReports
+		Response rpc.CellReportsResponse
+		Err      error
 	}
 	// CellTaken ends a SendCell.
 	CellTaken struct {
@@ -90,6 +90,7 @@ type (
 	// SendReports tells the speaker.
 	SendReports struct {
 		To      starling.Node
+		Seq     uint64
 		Reports []starling.MachineReport
 	}
 	// SendCell tells the leader, through any server.

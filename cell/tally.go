@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 type Tally struct {
 	region string
 	nodes  []starling.Node // sorted by name
+	slots  map[string]int  // of the roster, for rpc.LastKnown
 	barred map[string]bool // machines that no goal targets
 	// version counts changes of who is there, stamp those of anything that is counted.
 	version, stamp uint64
@@ -32,6 +34,8 @@ type appTally struct {
 	leavers []target  // see leaving.go
 	since   time.Time // when this revision of the goal was first counted
 	until   time.Time // when silent leavers are given up; zero: none is awaited
+	dead    []*entry  // of targets that gossip considers dead
+	awaited []*entry  // of live machines that have not done what the goal asks so far
 	absent  int
 	joining int
 	missing []starling.MachineName
@@ -45,10 +49,13 @@ type appTally struct {
 
 // entry is a machine's last word on an app; State is empty before the first.
 type entry struct {
-	report starling.MachineReport
-	at     time.Time
-	aimed  *starling.Goal // that the machine was last counted for
-	serves uint64         // sum of what it serves; 0: it has not reported
+	node     string
+	seq      uint64 // of report
+	pulledAt time.Time
+	report   starling.MachineReport
+	at       time.Time
+	aimed    *starling.Goal // that the machine was last counted for
+	serves   uint64         // sum of what it serves; 0: it has not reported
 }
 
 // target is one live machine that a goal selects.
@@ -123,6 +130,18 @@ func (t *Tally) Apps() int { return len(t.apps) }
 // is kept for when that has come. A machine that is no member fails with ErrUnavailable:
 // the report is to be sent again.
 func (t *Tally) Record(r starling.MachineReport, at time.Time) (Change, error) {
+	return t.record(r, 0, at)
+}
+
+// seq returns the sequence number of a machine's report on an app, 0 if there is none.
+func (t *Tally) seq(app, node string) uint64 {
+	if a := t.apps[app]; a != nil && a.entries[node] != nil {
+		return a.entries[node].seq
+	}
+	return 0
+}
+
+func (t *Tally) record(r starling.MachineReport, seq uint64, at time.Time) (Change, error) {
 	clean(&r)
 	if _, ok := slices.BinarySearchFunc(t.nodes, r.Node, compareName); !ok {
 		return Same, fmt.Errorf("machine %.80q is not in gossip yet: %w", r.Node, starling.ErrUnavailable)
@@ -133,13 +152,13 @@ func (t *Tally) Record(r starling.MachineReport, at time.Time) (Change, error) {
 	old := &e.report
 	change := Same
 	switch {
-	case old.State != r.State || old.Generation != r.Generation || old.Ailing != r.Ailing || !old.Serves.Equal(r.Serves) || !slices.Equal(old.Distrusted, r.Distrusted):
+	case old.State != r.State || old.Generation != r.Generation || old.Leaving != r.Leaving || old.Ailing != r.Ailing || !old.Serves.Equal(r.Serves) || !slices.Equal(old.Distrusted, r.Distrusted):
 		change = State
-	case old.Reason != r.Reason || old.Bytes != r.Bytes || old.ChunksDone != r.ChunksDone || old.FetchMS != r.FetchMS || old.User != r.User || !slices.Equal(old.Kept, r.Kept):
+	case !sameReport(old, &r):
 		change = Numbers
 	}
 	a.serving -= e.serves // entries may come and go in any order
-	e.report, e.at, e.serves = r, at, r.Serves.Sum(r.Node)
+	e.report, e.seq, e.at, e.serves = r, seq, at, r.Serves.Sum(r.Node)
 	a.serving += e.serves
 	if change != Same {
 		a.fresh = false
@@ -186,31 +205,36 @@ func (t *Tally) app(name string) *appTally {
 func (a *appTally) entry(node string) *entry {
 	e := a.entries[node]
 	if e == nil {
-		e = &entry{}
+		e = &entry{node: node}
 		a.entries[node] = e
 	}
 	return e
 }
 
 // Count returns the merged state of the machines that goal selects, and a stamp that
-// grows when it may have changed. With thousands of machines it may be up to recountAfter old.
+// grows when it has changed. With thousands of machines it may be up to recountAfter old.
 func (t *Tally) Count(goal *starling.Goal, now time.Time) (merged rpc.CellApp, stamp uint64) {
 	a := t.app(goal.App)
 	g := a.goal
 	if g == nil || g.Generation != goal.Generation || g.Revision != goal.Revision {
 		a.since = now
 		t.aim(a, goal)
-	} else if a.version != t.version {
+	} else if a.version != t.version || g != goal {
 		t.aim(a, goal)
 	}
 	if !a.until.IsZero() && !now.Before(a.until) {
 		a.fresh = false
 	}
 	if !a.fresh && (a.countedAt.IsZero() || len(a.targets) < recountMachines || now.Sub(a.countedAt) >= recountAfter) {
+		before := a.merged
 		a.recount(t.region)
 		a.countLeavers(t.region, now)
-		t.stamp++
-		a.fresh, a.countedAt, a.stamp = true, now, t.stamp
+		a.merged.LastKnown = a.lastKnown(t.slots)
+		a.fresh, a.countedAt = true, now
+		if !reflect.DeepEqual(before, a.merged) {
+			t.stamp++
+			a.stamp = t.stamp
+		}
 	}
 	return a.merged, a.stamp
 }
@@ -219,7 +243,7 @@ func (t *Tally) Count(goal *starling.Goal, now time.Time) (merged rpc.CellApp, s
 func (t *Tally) aim(a *appTally, goal *starling.Goal) {
 	a.goal, a.version, a.fresh, a.countedAt = goal, t.version, false, time.Time{}
 	a.targets, a.leavers, a.absent, a.missing = a.targets[:0], a.leavers[:0], 0, nil
-	a.joining = 0
+	a.joining, a.dead = 0, nil
 	sel, err := starling.StoredSelector(goal.Deploy.Targets)
 	if err != nil { // no program ever accepted it; machines leave what runs alone
 		return
@@ -236,6 +260,7 @@ func (t *Tally) aim(a *appTally, goal *starling.Goal) {
 				a.leavers = append(a.leavers, a.aimAt(n, due(n)))
 			}
 		case !n.Alive:
+			a.dead = append(a.dead, a.entry(n.Name))
 			if a.absent++; len(a.missing) < starling.MaxAbsentSamples {
 				a.missing = append(a.missing, starling.MachineName{Node: n.Name, Region: t.region})
 			}
@@ -269,7 +294,9 @@ func (a *appTally) recount(region string) {
 	accused := map[starling.Distrust]*starling.Accused{}
 	held := map[starling.Digest]int{}
 	users := map[string]int{}
+	a.awaited = nil
 	for _, m := range a.targets {
+		a.await(m)
 		r := &m.entry.report
 		if m.due {
 			c.Due++
@@ -300,6 +327,25 @@ func (a *appTally) recount(region string) {
 	out.Held, out.Users, out.Serving = mostHeld(held), starling.AddUsers(nil, users), a.serving
 	out.Bytes.New, out.Bytes.WAN = 0, 0 // not a machine's to say
 	a.merged = out
+}
+
+// lastKnown returns how far the dead targets had got.
+func (a *appTally) lastKnown(slots map[string]int) (last rpc.LastKnown) {
+	for _, e := range a.dead {
+		slot, ok := slots[e.node]
+		if !ok || e.report.Generation != a.goal.Generation {
+			continue
+		}
+		switch e.report.State {
+		case starling.MachineStaged, starling.MachineActivating:
+			last.Staged.Set(slot)
+		case starling.MachineHealthy:
+			last.Healthy.Set(slot)
+		case starling.MachineFailed:
+			last.Failed.Set(slot)
+		}
+	}
+	return last
 }
 
 // count adds one machine's state.

@@ -45,6 +45,7 @@ type View struct {
 	nodes  []starling.Node // sorted by name
 	words  map[string]Word
 	relays []string // best first
+	left   []string // members that announced their shutdown
 	alive  int
 	moves  uint64
 	muted  int

@@ -281,6 +281,8 @@ func (h *handle) Members() []starling.Node {
 	return out
 }
 
+func (h *handle) Left() []string { return nil }
+
 func (h *handle) Reserved() map[string]map[string]string {
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
@@ -364,7 +366,7 @@ func (c caller) Feed(ctx context.Context, to starling.Node, have rpc.FeedCursor)
 	return m.answer(c.name, have), nil
 }
 
-func (c caller) Report(ctx context.Context, to starling.Node, reports []starling.MachineReport) (rpc.CellReportsResponse, error) {
+func (c caller) Report(ctx context.Context, to starling.Node, seq uint64, reports []starling.MachineReport) (rpc.CellReportsResponse, error) {
 	c.w.mu.Lock()
 	c.w.count.reports++
 	m, cut := c.w.members[to.Name], c.w.cutOff[to.Name] != c.w.cutOff[c.name]
@@ -372,7 +374,18 @@ func (c caller) Report(ctx context.Context, to starling.Node, reports []starling
 	if m == nil || cut {
 		return rpc.CellReportsResponse{}, errUnreached
 	}
-	return m.take(c.name, reports)
+	return m.take(c.name, seq, reports)
+}
+
+func (c caller) Pull(_ context.Context, from starling.Node, apps []string) (rpc.PulledReports, error) {
+	c.w.mu.Lock()
+	c.w.count.reports++
+	m, cut := c.w.members[from.Name], c.w.cutOff[from.Name] != c.w.cutOff[c.name]
+	c.w.mu.Unlock()
+	if m == nil || cut {
+		return rpc.PulledReports{}, errUnreached
+	}
+	return m.ownReports(c.name, apps)
 }
 
 func (c caller) Secrets(ctx context.Context, to starling.Node, ask rpc.SignedText) (rpc.SignedText, error) {

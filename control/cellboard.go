@@ -29,7 +29,7 @@ type CellBoard struct {
 	cells    map[string]*cellState
 	roster   uint64 // grows with the cells and their members
 	change   uint64 // grows with that, and with what is accepted
-	tallies  map[string]*regionTally
+	tallies  map[countKey]*regionTally
 	heard    int // reports taken in this term
 }
 
@@ -39,6 +39,8 @@ type cellState struct {
 	cell     *starling.Cell
 	machines []*starling.Machine // by slot; nil: there is none
 	came     []time.Time         // when each was first seen there; zero: at the beginning of the term
+	vacated  map[int]uint64      // by slot: the version of the roster by which its last machine had left it
+	lostAt   map[int]time.Time   // by slot: since when reports no longer show a machine that did not announce its shutdown
 
 	reports  map[string]*cellEntry // by relay; maxReportsPerCell at most
 	heardAt  time.Time             // of the last report; zero: none in this term
@@ -46,13 +48,21 @@ type cellState struct {
 	alive    starling.Slots        // of all that count
 	seen     starling.Slots        // the same when there were any last
 	change   uint64                // grows with all of this
-	counts   map[string]*cellCount // by app
+	counts   map[countKey]*cellCount
 }
 
 // cellEntry is the last report of one relay.
 type cellEntry struct {
 	rpc.CellReport
 	at time.Time
+	// outdated: the report counts machines that have since left the roster. Their slots are cleared in Alive.
+	outdated bool
+}
+
+// countKey names a cached count.
+type countKey struct {
+	app   string
+	grace time.Duration // for which suspected machines remain targets
 }
 
 // cellCount is what a cell adds to the state of a goal.
@@ -76,7 +86,7 @@ type regionTally struct {
 }
 
 func newCellBoard(region string, since time.Time) *CellBoard {
-	return &CellBoard{region: region, since: since, cells: map[string]*cellState{}, tallies: map[string]*regionTally{}}
+	return &CellBoard{region: region, since: since, cells: map[string]*cellState{}, tallies: map[countKey]*regionTally{}}
 }
 
 // look takes in who belongs to which cell, forgets what has fallen silent, and drops the
@@ -117,9 +127,9 @@ func (b *CellBoard) keepApps(goals []*starling.Goal) {
 		have[g.App] = true
 	}
 	gone := func(app string) bool { return !have[app] }
-	maps.DeleteFunc(b.tallies, func(app string, _ *regionTally) bool { return gone(app) })
+	maps.DeleteFunc(b.tallies, func(k countKey, _ *regionTally) bool { return gone(k.app) })
 	for _, c := range b.cells {
-		maps.DeleteFunc(c.counts, func(app string, _ *cellCount) bool { return gone(app) })
+		maps.DeleteFunc(c.counts, func(k countKey, _ *cellCount) bool { return gone(k.app) })
 	}
 }
 
@@ -152,7 +162,8 @@ func (b *CellBoard) restanding(v raftfsm.View) map[string]bool {
 func (b *CellBoard) refresh(v raftfsm.View, record *starling.Cell, now time.Time, stale bool) *cellState {
 	c := b.cells[record.Name]
 	if c == nil {
-		c = &cellState{region: b.region, reports: map[string]*cellEntry{}, counts: map[string]*cellCount{}}
+		c = &cellState{region: b.region, reports: map[string]*cellEntry{}, counts: map[countKey]*cellCount{}}
+		c.vacated, c.lostAt = map[int]uint64{}, map[int]time.Time{}
 		b.cells[record.Name] = c
 	} else if c.cell == record && !stale || c.cell.Version > record.Version { // who asks may have looked at the state a while ago
 		return c
@@ -177,6 +188,7 @@ func (b *CellBoard) refresh(v raftfsm.View, record *starling.Cell, now time.Time
 	if was == record && slices.Equal(old, c.machines) {
 		return c
 	}
+	c.noteDepartures(old)
 	c.change++
 	b.change++
 	b.roster++
@@ -192,6 +204,9 @@ func (b *CellBoard) stalled(now time.Time, took time.Duration) {
 		c.heardAt = moved(c.heardAt, now, took)
 		for i := range c.came {
 			c.came[i] = moved(c.came[i], now, took)
+		}
+		for slot, at := range c.lostAt {
+			c.lostAt[slot] = moved(at, now, took)
 		}
 		for _, e := range c.reports {
 			e.at = moved(e.at, now, took)
@@ -231,9 +246,11 @@ func (b *CellBoard) record(v raftfsm.View, r rpc.CellReport, now time.Time) (cel
 	if old == nil && len(c.reports) >= maxReportsPerCell {
 		c.forgetOldest()
 	}
-	c.reports[r.Relay.Name] = &cellEntry{r, now}
+	entry := &cellEntry{CellReport: r, at: now}
+	c.excludeDeparted(entry)
+	c.reports[r.Relay.Name] = entry
 	c.heardAt = now
-	out := cellHeard{news: old == nil || !sameCellReport(&old.CellReport, &r)}
+	out := cellHeard{news: old == nil || !sameCellReport(&old.CellReport, &entry.CellReport)}
 	b.accept(c, now, out.news)
 	for _, e := range c.reports {
 		apart := e.Relay.Name != r.Relay.Name && e.Gossip != "" && !r.Alive.Has(c.slotOf(e.Relay.Name))
@@ -278,6 +295,7 @@ func (b *CellBoard) accept(c *cellState, now time.Time, news bool) {
 		c.arrived()
 		return
 	}
+	wasAlive := c.alive
 	c.accepted, c.alive = accepted, nil
 	for _, e := range accepted {
 		c.alive = c.alive.Union(e.Alive)
@@ -285,6 +303,7 @@ func (b *CellBoard) accept(c *cellState, now time.Time, news bool) {
 	if len(accepted) > 0 {
 		c.seen = c.alive
 	}
+	c.noteSuspects(wasAlive, now)
 	c.arrived()
 	c.change++
 	b.change++

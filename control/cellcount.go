@@ -4,6 +4,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling"
@@ -21,9 +22,18 @@ const (
 // Count returns the merged state of the machines in cells that a goal selects. With many
 // machines it may be up to recountLargeAfter old, but not once the last cell is through.
 func (b *CellBoard) Count(g *starling.Goal, now time.Time) rpc.CellApp {
+	return b.count(g, 0, now)
+}
+
+// countForDeployment is Count, except that suspected machines remain targets for a grace period.
+func (b *CellBoard) countForDeployment(g *starling.Goal, now time.Time) rpc.CellApp {
+	return b.count(g, suspectGrace(g), now)
+}
+
+func (b *CellBoard) count(g *starling.Goal, grace time.Duration, now time.Time) rpc.CellApp {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	t := b.tallies[g.App]
+	t := b.tallies[countKey{g.App, grace}]
 	if t != nil && t.generation == g.Generation && t.revision == g.Revision {
 		due := t.change != b.change || !t.until.IsZero() && !now.Before(t.until)
 		if !due || len(b.cells) > 1 && now.Sub(t.countedAt) < recountLargeAfter && !b.small() && (t.through || !b.through(g)) {
@@ -36,13 +46,13 @@ func (b *CellBoard) Count(g *starling.Goal, now time.Time) rpc.CellApp {
 		return rpc.CellApp{}
 	}
 	for _, c := range b.cells {
-		n := c.count(g, sel, now)
+		n := c.count(g, sel, grace, now)
 		t.merged = cell.AddApps(t.merged, n.merged)
 		if !n.until.IsZero() && (t.until.IsZero() || n.until.Before(t.until)) {
 			t.until = n.until
 		}
 	}
-	b.tallies[g.App] = t
+	b.tallies[countKey{g.App, grace}] = t
 	return t.merged
 }
 
@@ -70,32 +80,31 @@ func (b *CellBoard) small() bool {
 }
 
 // count returns what the cell adds to the state of a goal.
-func (c *cellState) count(g *starling.Goal, sel starling.Selector, now time.Time) *cellCount {
-	n := c.counts[g.App]
+func (c *cellState) count(g *starling.Goal, sel starling.Selector, grace time.Duration, now time.Time) *cellCount {
+	n := c.counts[countKey{g.App, grace}]
 	if n != nil && n.generation == g.Generation && n.revision == g.Revision && n.change == c.change && (n.until.IsZero() || now.Before(n.until)) {
 		return n
 	}
 	n = &cellCount{generation: g.Generation, revision: g.Revision, change: c.change}
 	for _, e := range c.accepted {
 		part := e.on(g)
-		if part == nil || part.Revision < g.Revision {
+		if part == nil || part.Revision < g.Revision || e.outdated {
 			part = c.behind(e.Alive, part, g, sel)
 		}
 		said := *part
 		nameRegion(&said.Counts, c.region)
 		n.merged = cell.AddApps(n.merged, said)
 	}
-	c.missing(n, g, sel, now)
-	c.counts[g.App] = n
+	c.missing(n, g, sel, grace, now)
+	c.counts[countKey{g.App, grace}] = n
 	return n
 }
 
 // on returns the report on a goal's generation, nil if there is none.
 func (e *cellEntry) on(g *starling.Goal) *rpc.CellApp {
-	for i := range e.Apps {
-		if a := &e.Apps[i]; a.App == g.App && a.Generation == g.Generation {
-			return a
-		}
+	i, ok := slices.BinarySearchFunc(e.Apps, g.App, func(a rpc.CellApp, app string) int { return strings.Compare(a.App, app) })
+	if ok && e.Apps[i].Generation == g.Generation {
+		return &e.Apps[i]
 	}
 	return nil
 }
@@ -103,7 +112,7 @@ func (e *cellEntry) on(g *starling.Goal) *rpc.CellApp {
 // behind makes a report on a goal that a part of the cell has not heard of yet, or only in
 // an older revision: its machines are targets, and due as the goal says, and have got as
 // far as was reported. So a region's report is always on the goal's present revision, and a
-// cell that lags behind holds up nothing but itself.
+// cell that lags behind holds up nothing but itself. It also corrects a report that was counted by an older roster.
 func (c *cellState) behind(alive starling.Slots, part *rpc.CellApp, g *starling.Goal, sel starling.Selector) *rpc.CellApp {
 	out := rpc.CellApp{}
 	if part != nil {
@@ -118,7 +127,11 @@ func (c *cellState) behind(alive starling.Slots, part *rpc.CellApp, g *starling.
 	}
 	n := &out.Counts
 	if gone := n.Target - all.Target; gone > 0 { // since the report; they may be the very ones that had got furthest
+		n.Failed = max(0, n.Failed-max(0, gone-n.Staged))
 		n.Staged, n.Healthy = max(0, n.Staged-gone), max(0, n.Healthy-gone)
+	}
+	if gone := n.Leaving.Target - all.Leaving.Target; gone > 0 {
+		n.Leaving.Stopped = max(0, n.Leaving.Stopped-gone)
 	}
 	n.Target, n.Leaving.Target, n.Joining = all.Target, all.Leaving.Target, all.Joining
 	n.Due = all.Due + n.Failed // which of them were due is not known: more is awaited than need be, for a moment
@@ -146,7 +159,7 @@ func (c *cellState) expect(n *starling.Counts, m *starling.Machine, g *starling.
 }
 
 // missing adds the machines that no report shows. Some are awaited for a while, the others are absent.
-func (c *cellState) missing(n *cellCount, g *starling.Goal, sel starling.Selector, now time.Time) {
+func (c *cellState) missing(n *cellCount, g *starling.Goal, sel starling.Selector, grace time.Duration, now time.Time) {
 	former := g.FormerTargets()
 	var absent []starling.MachineName
 	for slot, m := range c.machines {
@@ -154,6 +167,10 @@ func (c *cellState) missing(n *cellCount, g *starling.Goal, sel starling.Selecto
 			continue
 		}
 		until := c.awaitedUntil(slot)
+		if end := c.lostAt[slot].Add(grace); grace > 0 && now.Before(end) {
+			until = end
+			c.addLastKnown(&n.merged.Counts, m, g)
+		}
 		if !now.Before(until) {
 			if c.targets(m, sel) {
 				n.merged.Counts.Absent++
@@ -216,7 +233,7 @@ func nameRegion(c *starling.Counts, region string) {
 
 // sameCellReport reports whether two reports lead to the same decisions and numbers.
 func sameCellReport(a, b *rpc.CellReport) bool {
-	return a.Version == b.Version && reflect.DeepEqual(a.Alive, b.Alive) && reflect.DeepEqual(a.Apps, b.Apps)
+	return a.Version == b.Version && slices.Equal(a.Alive, b.Alive) && slices.Equal(a.Left, b.Left) && reflect.DeepEqual(a.Apps, b.Apps)
 }
 
 // progress tells how each cell stands with a goal, by name.
@@ -231,7 +248,7 @@ func (b *CellBoard) progress(g *starling.Goal, now time.Time) []starling.CellPro
 	}
 	for _, name := range slices.Sorted(maps.Keys(b.cells)) {
 		c := b.cells[name]
-		n := &c.count(g, sel, now).merged
+		n := &c.count(g, sel, suspectGrace(g), now).merged
 		s := c.status(now)
 		out = append(out, starling.CellProgress{
 			Region: b.region, Cell: name, Zone: c.cell.Zone, Machines: c.cell.Machines, Alive: s.Alive, Speakers: s.Speakers, SilentMS: s.SilentMS,

@@ -29,10 +29,11 @@ func checkCellReport(r *rpc.CellReport, region string) error {
 	if len(r.Apps) > rpc.MaxReports {
 		return starling.Invalidf("apps", "%d, more than %d", len(r.Apps), rpc.MaxReports)
 	}
-	r.Alive = r.Alive[:min(len(r.Alive), (starling.MaxCellMachines+7)/8)]
+	boundSlots(&r.Alive, &r.Suspected, &r.Left)
 	r.Gossip = starling.Clip(r.Gossip, maxGossipAddrBytes)
 	for i := range r.Apps {
 		a := &r.Apps[i]
+		boundSlots(&a.LastKnown.Staged, &a.LastKnown.Healthy, &a.LastKnown.Failed)
 		if err := checkCounts(&a.Counts, region); err != nil {
 			return err
 		}
@@ -58,6 +59,13 @@ func checkCellReport(r *rpc.CellReport, region string) error {
 		}
 	}
 	return nil
+}
+
+// boundSlots cuts bitmaps to the size of a cell.
+func boundSlots(all ...*starling.Slots) {
+	for _, s := range all {
+		*s = (*s)[:min(len(*s), (starling.MaxCellMachines+7)/8)]
+	}
 }
 
 // sound reports whether counts by bucket may be what they say.

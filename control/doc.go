@@ -21,6 +21,7 @@
 //   - claims.go, wants.go, drafts.go, caches.go: what caches are to hold, and do.
 //   - cellreport.go, cellboard.go, cellcount.go: the region's machines, as their cells report
 //     them. cells.go: when a cell is split or merged.
+//   - cellroster.go: reports counted by an older roster. cellsuspects.go: the grace period of suspected machines.
 //   - regional.go, homereports.go, directory.go: what regions tell each other.
 //   - proof.go: whether a release may be promoted. ancestry.go: which environment is ahead of which.
 //   - ailments.go, warnings.go: apps, caches and machines that are not well.

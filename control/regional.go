@@ -162,7 +162,7 @@ func (r *LeaderState) ReportOn(v raftfsm.View, app string, now time.Time) (starl
 	g = g.In(r.Conf.Region)
 	placed := v.Placed(g.Artifact)
 	artifact, _ := v.Artifact(g.Artifact)
-	fleet := r.Cells.Count(g, now)
+	fleet := r.Cells.countForDeployment(g, now)
 	fleet.Bytes.WAN = r.Caches.wanBytes(g)
 	report := starling.RegionReport{
 		Region: r.Conf.Region, App: app, Generation: g.Generation, Revision: g.Revision,

@@ -262,6 +262,16 @@ func (p *Pool) State(node string) State {
 	return stateOf(m.Status)
 }
 
+// Left returns the members that announced their shutdown, as opposed to those that failed.
+func (p *Pool) Left() (names []string) {
+	for _, m := range p.serf.Members() {
+		if stateOf(m.Status) == StateLeft {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
 // Tag returns a reserved tag of a member, empty if it has none.
 func (p *Pool) Tag(node, key string) string {
 	m, _ := p.member(node)

@@ -21,7 +21,7 @@ const (
 // Routes that a machine serves within its cell, and to the servers of its region.
 const (
 	RouteCellFeed    = "GET /cell/v1/feed"     // any member; callers: machine; a FeedCursor, answered at once
-	RouteCellReports = "POST /cell/v1/reports" // the cell's speaker; callers: machine
+	RouteCellReports = "POST /cell/v1/reports" // the cell's speaker; callers: machine; ?seq= orders one member's posts
 	RouteCellMachine = "GET /cell/v1/machine"  // any relay; callers: server; ?name=: a member, and what it last reported
 	RouteCellMembers = "GET /cell/v1/members"  // any relay; callers: server; all members, and what they last reported
 )
@@ -162,6 +162,8 @@ type CellFeedResponse struct {
 // CellReportsResponse takes a member's reports.
 type CellReportsResponse struct {
 	Term uint64 `json:"term"` // of the speaker; if another was told, everything is reported again
+	// Newer is set if the speaker ignored a report because it holds one with this higher sequence number.
+	Newer uint64 `json:"newer,omitempty"`
 }
 
 // CellReport is a cell's word on itself, from the member that speaks for it. Two halves of
@@ -174,13 +176,16 @@ type CellReport struct {
 	Relay   starling.Node  `json:"relay"`   // the speaker
 	Gossip  string         `json:"gossip"`  // its gossip address, a seed for others
 	Alive   starling.Slots `json:"alive"`   // members that it sees, itself included
-	Apps    []CellApp      `json:"apps"`    // goals in force, MaxReports at most
+	Apps    []CellApp      `json:"apps"`    // goals in force, MaxReports at most; further ones follow in the next report
 	// A report may hold only those apps that have changed since an earlier one of the same
 	// relay. Seq counts its reports; Base is the Seq that this one builds on, 0: on none.
 	Seq  uint64 `json:"seq,omitempty"`
 	Base uint64 `json:"base,omitempty"`
 	// Gone are apps of the earlier report that have no goal any more.
 	Gone []string `json:"gone,omitempty"`
+	// Suspected are members that gossip declared dead within SuspectGrace. Left are those that announced their shutdown.
+	Suspected starling.Slots `json:"suspected,omitempty"`
+	Left      starling.Slots `json:"left,omitempty"`
 }
 
 // CellApp is the merged state of those machines of a cell that a goal targets.
@@ -201,6 +206,8 @@ type CellApp struct {
 	Ailing *starling.Ailing `json:"ailing,omitempty"`
 	// Serving changes when what machines serve does; 0: none has reported, or the speaker does not tell.
 	Serving uint64 `json:"serving,omitempty"`
+	// LastKnown covers targets that gossip considers dead, which Counts leaves out.
+	LastKnown LastKnown `json:"last_known,omitzero"`
 }
 
 // CellReportResponse tells a cell's speaker what it cannot know.

@@ -95,6 +95,14 @@ func TestCellsSplitAndMergeInMidDeployment(t *testing.T) {
 	c.everywhere("files", "v1")
 
 	d = c.submit(api, c.staged(api, "v2", bake))
+	// Stopping the machines may take longer than the bake, and a deployment that has ended rightly counts them.
+	act := func(a starling.Action) {
+		if _, err := api.Act(t.Context(), d.ID, a); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.until(api, d.ID, starling.PhaseRollingOut)
+	act(starling.ActionPause)
 	gone := 0
 	for _, s := range split { // one machine of each cell stays, and it cannot stay alone
 		nodes, err := api.FindNodes(t.Context(), starling.NodeFilter{Cell: s.Name})
@@ -110,6 +118,7 @@ func TestCellsSplitAndMergeInMidDeployment(t *testing.T) {
 			gone++
 		}
 	}
+	act(starling.ActionResume)
 	c.cells(api, func(sizes []int) bool { return len(sizes) < len(split) && sum(sizes) == 7-gone })
 	c.succeeds(api, d, 7-gone)
 	c.everywhere("files", "v2")

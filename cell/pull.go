@@ -1,0 +1,143 @@
+package cell
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/rpc"
+)
+
+// A member posts each change once, to the speaker that gossip shows it. If it missed the gossip about a new speaker or
+// term, it does not know that its report is missing. So the speaker also pulls the reports that a goal is waiting for
+// from members that are silent. A cell that has reached its goals pulls nothing.
+const (
+	pullAfter      = 3 * time.Second        // of silence, and between two pulls of one report
+	pullEvery      = 250 * time.Millisecond // between two rounds
+	pullWithin     = 2 * time.Second        // timeout of one pull
+	maxPulls       = 64                     // members in a round: a full cell takes 6 s
+	maxAppsPerPull = 128
+)
+
+// PullReports is the effect that asks a member for its reports on some apps.
+type PullReports struct {
+	From starling.Node
+	Apps []string
+}
+
+// ReportsPulled is the event that ends a PullReports.
+type ReportsPulled struct {
+	Sent     PullReports
+	Response rpc.PulledReports
+	Err      error
+}
+
+func (PullReports) effect()  {}
+func (ReportsPulled) event() {}
+
+// await lists a machine for pulls unless it has done all that the goal asks of it so far.
+func (a *appTally) await(m target) {
+	r := &m.entry.report
+	done := r.State == starling.MachineHealthy || r.State == starling.MachineFailed || r.State == starling.MachineStaged && !m.due
+	if !done || r.Generation != a.goal.Generation {
+		a.awaited = append(a.awaited, m.entry)
+	}
+}
+
+// overdueReport is an awaited report that has not been received or pulled for pullAfter.
+type overdueReport struct {
+	*entry
+	app   string
+	since time.Time
+}
+
+// overdue returns such reports, the oldest first, and whether any report is awaited at all.
+func (t *Tally) overdue(goals []*starling.Goal, now time.Time) (out []overdueReport, awaited bool) {
+	for _, g := range goals {
+		a := t.apps[g.App]
+		if a == nil || g.Deleted || g.Artifact.IsZero() {
+			continue
+		}
+		for _, e := range a.awaited {
+			awaited = true
+			if since := later(a.since, later(e.at, e.pulledAt)); now.Sub(since) >= pullAfter {
+				out = append(out, overdueReport{e, g.App, since})
+			}
+		}
+	}
+	slices.SortFunc(out, func(x, y overdueReport) int { return cmp.Or(x.since.Compare(y.since), cmp.Compare(x.node, y.node)) })
+	return out, awaited
+}
+
+func (b *Brain) pullAt() time.Time {
+	if o := b.speaker; o != nil && o.speaking {
+		return o.pullAt
+	}
+	return time.Time{}
+}
+
+// pull starts a round of pulls if one is due.
+func (b *Brain) pull() {
+	if at := b.pullAt(); at.IsZero() || b.now.Before(at) {
+		return
+	}
+	o := b.speaker
+	overdue, awaited := o.tally.overdue(b.goals(), b.now)
+	if !awaited {
+		o.pullAt = time.Time{}
+		return
+	}
+	o.pullAt = b.now.Add(pullEvery)
+	var members []*starling.Node
+	apps := map[string][]string{}
+	for _, r := range overdue {
+		if apps[r.node] == nil {
+			n := b.view.living(r.node)
+			if n == nil || len(members) == maxPulls {
+				continue
+			}
+			members = append(members, n)
+		}
+		if len(apps[r.node]) < maxAppsPerPull {
+			apps[r.node] = append(apps[r.node], r.app)
+			r.pulledAt = b.now
+		}
+	}
+	for _, n := range members {
+		ask := PullReports{*n, apps[n.Name]}
+		if n.Name != b.node.Name {
+			b.do(ask)
+			continue
+		}
+		res, err := b.AnswerPull(b.now, n.Name, ask.Apps)
+		b.reportsPulled(ReportsPulled{ask, res, err})
+	}
+}
+
+// AnswerPull returns this machine's reports on some apps. Any member of the cell may ask, since this one may be wrong
+// about who the speaker is. ErrForbidden: the caller is not a member.
+func (b *Brain) AnswerPull(now time.Time, caller string, apps []string) (rpc.PulledReports, error) {
+	if b.view.Node(caller) == nil {
+		return rpc.PulledReports{}, fmt.Errorf("machine %.80q is not in cell %.80q: %w", caller, b.place.Cell, starling.ErrForbidden)
+	}
+	if len(apps) > maxAppsPerPull {
+		return rpc.PulledReports{}, starling.Invalidf("app", "%d, more than %d", len(apps), maxAppsPerPull)
+	}
+	b.own.seq = nextSeq(b.own.seq, now)
+	out := rpc.PulledReports{Seq: b.own.seq}
+	for _, app := range apps {
+		if r := b.own.apps[app]; r != nil {
+			out.Reports = append(out.Reports, r.report)
+		}
+	}
+	return out, nil
+}
+
+// reportsPulled records an answer. After a failure the reports remain awaited, and are pulled again.
+func (b *Brain) reportsPulled(ev ReportsPulled) {
+	if ev.Err == nil && len(ev.Response.Reports) <= len(ev.Sent.Apps) {
+		_, _ = b.Take(b.now, ev.Sent.From.Name, ev.Response.Seq, ev.Response.Reports) // a refusal is such a failure
+	}
+}
