@@ -68,6 +68,15 @@ func (f *fleet) say(relay int, state starling.MachineState, machines ...int) rpc
 	return f.cellReport(f.term, fmt.Sprintf("m%d", relay), f.tickets[relay].Cell, f.slotsOf(machines...), app)
 }
 
+// repeatForGrace repeats a report of staged machines until the grace period of the others is over.
+func (f *fleet) repeatForGrace(relay int, machines ...int) {
+	f.t.Helper()
+	for range rpc.SuspectGrace / time.Second {
+		f.clock.advance(time.Second)
+		f.say(relay, starling.MachineStaged, machines...)
+	}
+}
+
 func (f *fleet) goal() *starling.Goal {
 	f.t.Helper()
 	g, ok := f.fsm.View().Goal("web")
@@ -113,6 +122,9 @@ func TestCellsAreCountedByTheirSpeakers(t *testing.T) {
 	}
 
 	f.say(0, starling.MachineStaged, 0, 1, 2)
+	f.want("one is suspected", starling.Counts{Target: 6, Staged: 3})
+	f.repeatForGrace(0, 0, 1, 2)
+	f.say(4, starling.MachineFetching, 4, 5)
 	f.want("one is gone", starling.Counts{Target: 5, Staged: 3, Absent: 1})
 	f.must(raftfsm.TypeMachineStanding, raftfsm.MachineStanding{Name: "m3", Standing: starling.StandingDraining})
 	f.want("and drained: it is nobody's target", starling.Counts{Target: 5, Staged: 3})
@@ -207,7 +219,7 @@ func TestASilentCellDoesNotEndADeployment(t *testing.T) {
 	if d := f.deployment("d1"); d.Phase != starling.PhaseStaging || d.Machines.Absent != 0 {
 		t.Fatalf("%s: %+v", d.Phase, d.Machines)
 	}
-	f.say(1, starling.MachineStaged, 1, 2, 3)
+	f.repeatForGrace(1, 1, 2, 3)
 	if !f.run(f.term, 5*time.Second, 100*time.Millisecond, func() bool { return f.goal().Stage == starling.StageActivate }) {
 		t.Fatalf("%+v", f.deployment("d1"))
 	}
@@ -234,7 +246,8 @@ func TestAMachineThatIsNewInItsCellIsAwaited(t *testing.T) {
 	f.say(0, starling.MachineStaged, 0, 1, 3)
 	f.want("it comes", starling.Counts{Target: 3, Staged: 3, Absent: 1})
 	f.say(0, starling.MachineStaged, 0, 1)
-	f.want("and dies: it is not awaited again", starling.Counts{Target: 2, Staged: 2, Absent: 2})
+	f.repeatForGrace(0, 0, 1)
+	f.want("and dies: it is awaited only for the grace period", starling.Counts{Target: 2, Staged: 2, Absent: 2})
 }
 
 // A cell that has not heard of the present wave is no reason to believe that it is done.

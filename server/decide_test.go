@@ -223,11 +223,16 @@ func TestDeadMachineDoesNotBlock(t *testing.T) {
 	b.look(term)
 	wantPhase(t, b.deployment("d1"), starling.PhaseStaging)
 	b.members.alive("m2", false)
-	b.look(term)
+	never := func() bool { return false }
+	b.run(term, rpc.SuspectGrace-second, second, never)
+	wantPhase(t, b.deployment("d1"), starling.PhaseStaging)
+	b.run(term, second, second, never)
 	wantPhase(t, b.deployment("d1"), starling.PhaseRollingOut)
 	b.members.alive("m1", false)
 	b.report(term, "web", starling.MachineHealthy, "m0")
-	b.look(term)
+	b.run(term, rpc.SuspectGrace-second, second, never)
+	wantPhase(t, b.deployment("d1"), starling.PhaseRollingOut)
+	b.run(term, second, second, never)
 	d := b.deployment("d1")
 	wantPhase(t, d, starling.PhaseSucceeded)
 	if d.Machines.Absent != 2 || d.Machines.Target != 1 {
