@@ -110,6 +110,11 @@ type Deployment struct {
 	IgnoreFreeze *Override `json:"ignore_freeze,omitempty"` // who lets it roll out in spite of freezes
 	AllowEmpty   bool      `json:"allow_empty,omitempty"`   // it may take the app away from all machines
 	Regions      []Placing `json:"regions"`                 // sorted by name
+	// LeavingRegions are excluded by the targets but may still run the app, by name. They get no
+	// artifact and run no hook. Their machines stop in waves, and are awaited only while the region answers.
+	LeavingRegions []string `json:"leaving_regions,omitempty"`
+	// ExcludedRegions are the other regions that the targets exclude, by name. Nothing waits for them.
+	ExcludedRegions []string `json:"excluded_regions,omitempty"`
 	// Hooks are those that workers run once, since they are due: before the machines from
 	// the first wave on, after them from the end of the last.
 	Hooks []HookRun `json:"hooks,omitempty"`

@@ -229,7 +229,19 @@ func (s *Strategy) Reach(index int, last bool) (all Cutoff, ahead map[string]Cut
 }
 
 // Steps returns the steps of d's roll-out in order.
-func (d *Deployment) Steps() []Step { return d.Spec.Deploy.Strategy.Steps(d.Regions) }
+func (d *Deployment) Steps() []Step { return d.Spec.Deploy.Strategy.Steps(d.AffectedRegions()) }
+
+// AffectedRegions returns the regions in which d starts or stops the app, by name: Regions and LeavingRegions.
+func (d *Deployment) AffectedRegions() []Placing {
+	out := slices.Clone(d.Regions)
+	for _, name := range d.LeavingRegions {
+		out = append(out, Placing{Name: name})
+	}
+	if len(d.LeavingRegions) > 0 {
+		slices.SortFunc(out, func(a, b Placing) int { return strings.Compare(a.Name, b.Name) })
+	}
+	return out
+}
 
 // NextStep returns the step after the present one; false: that is the last.
 func (d *Deployment) NextStep() (Step, bool) {
@@ -248,7 +260,7 @@ func (d *Deployment) Step() Step {
 		return Step{}
 	}
 	at := Step{Index: d.Wave, Group: d.Wave / len(s.Waves), Wave: d.Wave % len(s.Waves)}
-	at.Share, at.Regions = s.Waves[at.Wave], s.regionsOf(at.Group, d.Regions)
+	at.Share, at.Regions = s.Waves[at.Wave], s.regionsOf(at.Group, d.AffectedRegions())
 	return at
 }
 

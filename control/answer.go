@@ -2,6 +2,7 @@ package control
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -165,6 +166,9 @@ func (c *Deciding) whyReplicating(s *AnswerInput) []string {
 			gate = "one region must hold"
 		}
 		out = append(out, fmt.Sprintf("The gate: %s the artifact before machines may activate.", gate))
+		if omitted := slices.Concat(c.Dep.LeavingRegions, c.Dep.ExcludedRegions); len(omitted) > 0 {
+			out = append(out, fmt.Sprintf("It does not count %s, which the targets exclude.", Named(omitted, "")))
+		}
 	}
 	return out
 }
@@ -201,7 +205,7 @@ func (c *Deciding) Ails(s *AnswerInput, region string, r Report, heard bool) str
 // slow or failed, with what bounds them.
 func (c *Deciding) whyMachines(s *AnswerInput) []string {
 	var out []string
-	for _, p := range c.Dep.Regions {
+	for _, p := range c.countedRegions() {
 		if !c.awaits(p.Name) {
 			continue
 		}

@@ -39,13 +39,13 @@ type Claims struct {
 
 // appClaims is what one app's goal and releases claim.
 type appClaims struct {
-	artifact, previous starling.Digest
-	origin             string
-	keep               int
-	newest             *starling.Release
-	vague              bool // to be looked at again: an origin was not known, say
-	look               uint64
-	all                []claim
+	artifact, previous    starling.Digest
+	origin, home, targets string
+	keep                  int
+	newest                *starling.Release
+	vague                 bool // to be looked at again: an origin was not known, say
+	look                  uint64
+	all                   []claim
 }
 
 // Take brings the claims up to date and reports whether any has changed.
@@ -82,7 +82,7 @@ func (c *Claims) takeGoals(v raftfsm.View, sameReleases bool) (changed bool) {
 			newest, _ = v.Release(g.App)
 		}
 		if old != nil && !old.vague && old.artifact == g.Artifact && old.previous == g.Previous && old.origin == g.Origin &&
-			old.keep == g.Deploy.Keep && old.newest == newest {
+			old.home == g.Home && old.targets == g.Deploy.Targets && old.keep == g.Deploy.Keep && old.newest == newest {
 			old.look = c.looks
 			continue
 		}
@@ -102,7 +102,13 @@ func (c *Claims) takeGoals(v raftfsm.View, sameReleases bool) (changed bool) {
 
 // claimsOf lists what a goal and the releases of its app claim.
 func claimsOf(v raftfsm.View, g *starling.Goal, newest *starling.Release) *appClaims {
-	a := &appClaims{artifact: g.Artifact, previous: g.Previous, origin: g.Origin, keep: g.Deploy.Keep, newest: newest}
+	a := &appClaims{artifact: g.Artifact, previous: g.Previous, origin: g.Origin, home: g.Home, targets: g.Deploy.Targets, keep: g.Deploy.Keep, newest: newest}
+	self, releases := v.Region(), v.Releases(g.App)
+	keeps := keepsReleases(g, releases, self)
+	var fallback starling.Digest // what this region runs again if the goal is reverted
+	if newest != nil && newest.Deploy.Targets != starling.StoppedTargets && !newest.Deploy.ExcludesRegion(self) {
+		fallback = newest.Artifact
+	}
 	add := func(x claim, origin string) {
 		if x.artifact.IsZero() {
 			return
@@ -110,12 +116,14 @@ func claimsOf(v raftfsm.View, g *starling.Goal, newest *starling.Release) *appCl
 		if x.origin = cmp.Or(origin, originOf(v, x.artifact)); x.origin == "" {
 			a.vague = true
 		}
-		a.all = append(a.all, x)
+		if keeps || x.origin == self || x.artifact == fallback {
+			a.all = append(a.all, x)
+		}
 	}
 	add(claim{artifact: g.Artifact, priority: wantGoal, base: g.Previous}, g.Origin)
 	add(claim{artifact: g.Previous, priority: wantPrevious}, "")
 	kept := map[starling.Digest]bool{}
-	for _, r := range v.Releases(g.App) {
+	for _, r := range releases {
 		if len(kept) >= max(maxKeptReleases, g.Deploy.Keep) {
 			break
 		}
@@ -133,6 +141,9 @@ func activeClaims(v raftfsm.View) []claim {
 			continue
 		}
 		x := claim{artifact: d.Artifact, origin: originOf(v, d.Artifact), priority: WantUnderWay + d.Priority, deadline: d.Deadline, neededBy: d.ID}
+		if x.origin != v.Region() && !needsArtifact(d, v.Region()) { // the origin may have the only copy
+			continue
+		}
 		x.fetchers = strings.Join(fetchersOf(d), " ")
 		if g, ok := v.Goal(d.App); ok {
 			x.base = g.Artifact
@@ -141,15 +152,6 @@ func activeClaims(v raftfsm.View) []claim {
 			x.build = d.ID
 		}
 		out = append(out, x)
-	}
-	return out
-}
-
-// fetchersOf lists the regions whose caches fetch the artifact of a deployment.
-func fetchersOf(d *starling.Deployment) []string {
-	var out []string
-	for _, p := range d.Regions {
-		out = append(out, p.Name)
 	}
 	return out
 }

@@ -148,7 +148,7 @@ func (d *Directories) DraftsOf(v raftfsm.View) []rpc.WantDraft {
 	for region, n := range d.regions {
 		for id, h := range n.drafts {
 			dep, ok := v.Deployment(id)
-			if !ok || dep.Home != region || dep.Phase != starling.PhaseBuilding || dep.Lease != h.Lease {
+			if !ok || dep.Home != region || dep.Phase != starling.PhaseBuilding || dep.Lease != h.Lease || !needsArtifact(dep, v.Region()) {
 				continue
 			}
 			if sources := d.sourcesLocked(h.Head, region, v.Region(), fetchersOf(dep)); len(sources) > 0 && sources[0].Origin {

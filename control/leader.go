@@ -194,6 +194,7 @@ func (r *LeaderState) observe(v raftfsm.View, now time.Time) Observations {
 		Reports:   reports,
 		Workers:   r.LiveWorkers(),
 		Zone:      r.zones.find,
+		dirs:      r.Dirs,
 		stalls:    r.Stalls.all(),
 	}
 }
@@ -299,7 +300,7 @@ func (r *LeaderState) RegionReports(v raftfsm.View, reports []starling.RegionRep
 		if err := CheckReport(&report); err != nil {
 			return err
 		}
-		if d, ok := v.UnderWay(report.App); ok && TakesPart(d, report.Region) {
+		if d, ok := v.UnderWay(report.App); ok && (TakesPart(d, report.Region) || slices.Contains(d.LeavingRegions, report.Region)) {
 			r.HomeReports.Record(report, now)
 		}
 	}
@@ -313,7 +314,7 @@ func (r *LeaderState) ReportsFor(v raftfsm.View, home string, now time.Time) []s
 		if g.Home != home || len(out) == rpc.MaxReports {
 			continue
 		}
-		if d, ok := v.Deployment(g.Deployment); ok && d.Phase.Terminal() {
+		if d, ok := v.Deployment(g.Deployment); ok && (d.Phase.Terminal() || slices.Contains(d.ExcludedRegions, r.Conf.Region)) {
 			continue
 		}
 		if report, ok := r.ReportOn(v, g.App, now); ok {

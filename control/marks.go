@@ -72,15 +72,15 @@ func (b *markBoard) note(r *starling.RegionReport, ahead int64, aheadAt, now tim
 // of the regions; none if nothing is known.
 func (c *Deciding) times() []starling.RegionTimes {
 	var out []starling.RegionTimes
-	for _, p := range c.Dep.Regions {
-		t := starling.RegionTimes{Region: p.Name}
-		if i := slices.IndexFunc(c.Dep.Times, func(t starling.RegionTimes) bool { return t.Region == p.Name }); i >= 0 {
+	for _, name := range slices.Sorted(slices.Values(fetchersOf(c.Dep))) {
+		t := starling.RegionTimes{Region: name}
+		if i := slices.IndexFunc(c.Dep.Times, func(t starling.RegionTimes) bool { return t.Region == name }); i >= 0 {
 			t = c.Dep.Times[i]
 		}
-		if r, ok := c.report(p.Name); ok {
-			t = t.Merge(r.Marks.Times(p.Name, c.Dep.CreatedAt, r.At))
+		if r, ok := c.report(name); ok {
+			t = t.Merge(r.Marks.Times(name, c.Dep.CreatedAt, r.At))
 		}
-		if t != (starling.RegionTimes{Region: p.Name}) {
+		if t != (starling.RegionTimes{Region: name}) {
 			out = append(out, t)
 		}
 	}

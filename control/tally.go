@@ -24,6 +24,7 @@ type tally struct {
 	// them whose turn has come: the next group waits for them.
 	stragglers, behind int
 	chunks             int // that stragglers hold
+	silent             int // regions that neither hold the artifact nor answer, under gate each or quorum
 }
 
 // tally merges the reports of the regions that take part: all of them under gate
@@ -33,7 +34,7 @@ func (c *Deciding) tally() tally {
 	t.counts = starling.Counts{}
 	t.bytes = starling.Bytes{Artifact: c.Dep.Bytes.Artifact, New: c.Dep.Bytes.New}
 	everyone, group := takesAll(c.Dep), c.Dep.Step().Group
-	for _, p := range c.Dep.Regions {
+	for _, p := range c.countedRegions() {
 		r, ok := c.report(p.Name)
 		if ok {
 			t.known = true
@@ -46,6 +47,10 @@ func (c *Deciding) tally() tally {
 				if c.Dep.Spec.Deploy.Strategy.GroupOf(p.Name) <= group {
 					t.behind++
 				}
+			} else if !ok && c.Dep.Spec.Deploy.Targets == starling.StoppedTargets && c.expectsReport(p.Name) {
+				t.stragglers++ // otherwise a stop could succeed before a distant region has heard of it
+			} else {
+				t.silent++
 			}
 			continue
 		}
@@ -170,7 +175,7 @@ func (c *Deciding) missing() []string {
 
 func (c *Deciding) perRegion(missing func(p starling.Placing, r Report) string) []string {
 	var out []string
-	for _, p := range c.Dep.Regions {
+	for _, p := range c.countedRegions() {
 		r, ok := c.report(p.Name)
 		switch {
 		case !ok && c.Dep.Phase == starling.PhaseReplicating && p.Placed:

@@ -20,7 +20,7 @@ func TakesAllText(running int) string {
 // these, but not what pushes submit, nor what it could not ask.
 func (c *Deciding) takesAll() int {
 	var all starling.Counts
-	for _, p := range c.Dep.Regions {
+	for _, p := range c.countedRegions() {
 		r, ok := c.report(p.Name)
 		if !ok {
 			return 0
@@ -44,7 +44,8 @@ func (t *tally) manned() bool { return t.counts.Target > 0 || t.dep.AllowEmpty &
 // of them for a while. Absent ones may come back: they are awaited until a deadline.
 func (c *Deciding) vacant(t *tally) bool {
 	empty := t.all && t.current && t.stragglers == 0 && t.counts.Target == 0 && t.counts.Absent == 0
-	if !empty || c.Dep.AllowEmpty || c.Dep.Paused {
+	unknown := t.silent > 0 && !c.Dep.GateOpen() // the targets may all be in the regions that the gate waits for
+	if !empty || unknown || c.Dep.AllowEmpty || c.Dep.Paused {
 		delete(c.decider.empty, c.Dep.ID)
 		return false
 	}

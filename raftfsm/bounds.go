@@ -137,11 +137,11 @@ func checkBytes(b starling.Bytes) error {
 	return nil
 }
 
-// checkTimes wants one record at most for each region that takes part, in their order.
+// checkTimes wants one record at most for the home and each region that takes part, in their order.
 func checkTimes(d *starling.Deployment, times []starling.RegionTimes) error {
 	last := ""
 	for _, r := range times {
-		if !slices.ContainsFunc(d.Regions, func(p starling.Placing) bool { return p.Name == r.Region }) || r.Region <= last {
+		if r.Region != d.Home && !slices.ContainsFunc(d.Regions, func(p starling.Placing) bool { return p.Name == r.Region }) || r.Region <= last {
 			return starling.Invalidf("times", "region %.80q takes no part, or comes twice", r.Region)
 		}
 		last = r.Region

@@ -162,6 +162,9 @@ func NewCommand(t Type, at time.Time, actor string, payload any) (Command, error
 	if newRights(payload) || demandsProvenance(payload) {
 		c.Level = LevelAccess
 	}
+	if needsScope(payload) {
+		c.Level = LevelScope
+	}
 	return c, nil
 }
 
@@ -210,6 +213,7 @@ type Submit struct {
 	AtOnce         bool            `json:"at_once,omitempty"`       // an order in one wave
 	Force          bool            `json:"force,omitempty"`         // delete the app whatever is under way
 	Wipe           bool            `json:"wipe,omitempty"`          // and its data
+	Scoped         bool            `json:"scoped,omitempty"`        // raises the level to LevelScope
 
 	// Attestation meets the app's demand for provenance, if the submission comes to artifact Attested.
 	Attested    starling.Digest `json:"attested,omitzero"`

@@ -72,6 +72,9 @@ func (t *tx) submit(p *Submit) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	if t.meta.Level >= LevelScope {
+		t.scope(d)
+	}
 	if p.IgnoreFreeze {
 		d.IgnoreFreeze = &starling.Override{By: t.actor, At: t.now}
 	}
@@ -171,10 +174,15 @@ func (t *tx) submitCommit(d *starling.Deployment, sha string) error {
 		return starling.Invalidf("sha", "app %s has no build block: deploy an artifact, or add one", d.App)
 	}
 	d.SHA = sha
-	if a, ok := t.artifactByBuildKey(d.Spec.BuildKey(sha)); ok {
+	if a, ok := t.artifactByBuildKey(d.Spec.BuildKey(sha)); ok && !t.mayBeLost(a) {
 		d.Artifact, d.CacheHit, d.Sandboxed = a.Digest, true, a.Sandboxed
 	}
 	return nil
+}
+
+// mayBeLost reports whether an artifact's only copy may have been in a region that was taken over.
+func (t *tx) mayBeLost(a *starling.Artifact) bool {
+	return t.meta.Level >= LevelScope && t.lost(a.Region) && !(View{reader: t.reader}).Placed(a.Digest)
 }
 
 func (t *tx) submitArtifact(d *starling.Deployment, digest starling.Digest) error {

@@ -14,6 +14,9 @@ func (t *tx) replicate(d *starling.Deployment) error {
 	if old != nil && old.mod == 0 {
 		return fmt.Errorf("%w: the goal of app %s is region %s's", starling.ErrConflict, d.App, old.rec.Home)
 	}
+	if t.meta.Level >= LevelScope {
+		t.scope(d)
+	}
 	g := &starling.Goal{
 		App: d.App, Home: t.region, Generation: starling.Generation{Epoch: d.CurrentEpoch(), Sequence: max(t.meta.Floor, t.meta.Buried) + 1}, Revision: 1,
 		Deployment: d.ID, Artifact: d.Artifact, Origin: t.origin(d.Artifact),

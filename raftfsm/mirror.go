@@ -164,7 +164,7 @@ func checkDeployment(d *starling.Deployment) error {
 	default:
 		return starling.Invalidf("deployment.phase", "%.40q is not known", d.Phase)
 	}
-	if len(d.Reason) > starling.MaxReasonBytes || len(d.Regions) > MaxRegions {
+	if len(d.Reason) > starling.MaxReasonBytes || max(len(d.Regions), len(d.LeavingRegions), len(d.ExcludedRegions)) > MaxRegions {
 		return starling.Invalidf("deployment", "is too large")
 	}
 	if err := checkTimes(d, d.Times); err != nil {

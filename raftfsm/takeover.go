@@ -272,8 +272,12 @@ func (t *tx) adoptDeployment(tk *starling.Takeover, r *row[starling.Deployment],
 	if tk.From != t.region {
 		d.Regions = slices.DeleteFunc(slices.Clone(d.Regions), func(p starling.Placing) bool { return p.Name == tk.From })
 		d.Times = slices.DeleteFunc(slices.Clone(d.Times), func(x starling.RegionTimes) bool { return x.Region == tk.From })
+		dropOmitted(&d, tk.From)
 	}
-	if i, ok := slices.BinarySearchFunc(d.Regions, t.region, func(p starling.Placing, n string) int { return cmp.Compare(p.Name, n) }); !ok {
+	if len(d.Regions) == 0 {
+		dropOmitted(&d, t.region)
+	}
+	if i, ok := slices.BinarySearchFunc(d.Regions, t.region, func(p starling.Placing, n string) int { return cmp.Compare(p.Name, n) }); !ok && !omits(&d, t.region) {
 		d.Regions = slices.Insert(slices.Clone(d.Regions), i, starling.Placing{Name: t.region})
 	}
 	t.adoptHooks(&d, tk.From)

@@ -147,7 +147,7 @@ func (s *Server) Order(ctx context.Context, actor, app string, order starling.Or
 	return d, created, err
 }
 
-// submit queues a deployment in which every known region takes part.
+// submit queues a deployment for the known regions that its targets do not exclude.
 func (s *Server) submit(ctx context.Context, actor string, sub raftfsm.Submit) (*starling.Deployment, bool, error) {
 	id, err := s.newID("d-")
 	if err != nil {
@@ -177,7 +177,12 @@ func (s *Server) submit(ctx context.Context, actor string, sub raftfsm.Submit) (
 	sub.ID, sub.Supersede = id, sub.Order == "" && supersedes(v, sub.App) // an order brings nothing in place of what waits
 	sub.Regions = append(s.otherRegions(v), s.cfg.Region)
 	slices.Sort(sub.Regions)
+	sub.Scoped = v.ExcludesAny(sub.App, sub.Regions)
 	res, err := s.propose(ctx, actor, raftfsm.TypeSubmit, sub)
+	if sub.Scoped && errors.Is(err, raftnode.ErrServerTooOld) { // every region takes part until the home is upgraded
+		sub.Scoped = false
+		res, err = s.propose(ctx, actor, raftfsm.TypeSubmit, sub)
+	}
 	if err != nil {
 		return nil, false, err
 	}

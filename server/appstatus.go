@@ -58,7 +58,8 @@ func (s *Server) AppStatuses(ctx context.Context, app string) (*starling.AppStat
 	active := activeByApp(v, app)
 	for i, a := range apps {
 		out.Apps[i] = b.status(v, a, active[a.Name])
-		out.Apps[i].Condition = control.ConditionOf(v, &out.Apps[i], len(out.Unheard) == 0)
+		allHeard := !slices.ContainsFunc(out.Unheard, func(region string) bool { return !v.Excludes(a.Name, region) })
+		out.Apps[i].Condition = control.ConditionOf(v, &out.Apps[i], allHeard)
 	}
 	return out, nil
 }

@@ -63,12 +63,7 @@ func (s *Server) healthOf(ctx context.Context, v raftfsm.View, app string) map[s
 	if !ok {
 		return nil
 	}
-	regions := s.partaking(v)
-	if sel, err := starling.StoredSelector(g.Deploy.Targets); err == nil {
-		if only, bounded := sel.Regions(); bounded {
-			regions = slices.DeleteFunc(regions, func(r string) bool { return !slices.Contains(only, r) })
-		}
-	}
+	regions := s.targetedRegions(v, &g.Deploy)
 	return s.readinessOf(ctx, regions, &rpc.ReadinessRequest{App: app, Targets: g.Deploy.Targets})
 }
 

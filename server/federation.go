@@ -113,11 +113,10 @@ func (t *term) pullOnce(ctx context.Context, region string, client *rpc.Client, 
 	if !worth {
 		return max(cursor, batch.Mirror.Index), nil
 	}
-	cmd, err := raftfsm.NewCommand(raftfsm.TypeMirror, t.now(), t.actor(), raftfsm.Mirror{Batch: batch.Mirror})
-	if err != nil {
-		return 0, err
+	results, err := t.commitMirror(ctx, batch.Mirror)
+	if err == nil && errors.Is(results[0].Err, raftnode.ErrServerTooOld) && raftfsm.StripScopes(&batch.Mirror) {
+		results, err = t.commitMirror(ctx, batch.Mirror)
 	}
-	results, err := t.s.commit(ctx, cmd)
 	if err != nil {
 		return 0, err
 	}
@@ -128,6 +127,14 @@ func (t *term) pullOnce(ctx context.Context, region string, client *rpc.Client, 
 		return 0, fmt.Errorf("apply the mirror of %s: %w", region, err)
 	}
 	return max(cursor, batch.Mirror.Index), nil
+}
+
+func (t *term) commitMirror(ctx context.Context, m starling.Mirror) ([]raftfsm.Result, error) {
+	cmd, err := raftfsm.NewCommand(raftfsm.TypeMirror, t.now(), t.actor(), raftfsm.Mirror{Batch: m})
+	if err != nil {
+		return nil, err
+	}
+	return t.s.commit(ctx, cmd)
 }
 
 // measure notes how far a region is and who leads it, if anybody does. That it fails

@@ -58,9 +58,7 @@ func (s *Server) Plan(ctx context.Context, req starling.PlanRequest) (*starling.
 			return nil, err
 		}
 	}
-	for _, name := range s.partaking(v) {
-		d.Regions = append(d.Regions, starling.Placing{Name: name})
-	}
+	s.setRegions(v, d)
 	p := decidedOf(v, d)
 	s.fillPlan(ctx, v, d, p)
 	return p, nil
@@ -152,7 +150,7 @@ func whatChanged(d *starling.Deployment, now *starling.Plan) string {
 // inOrder lists the regions that take part as the strategy rolls them out.
 func inOrder(d *starling.Deployment) []starling.Placing {
 	s := &d.Spec.Deploy.Strategy
-	out := slices.Clone(d.Regions)
+	out := d.AffectedRegions()
 	slices.SortStableFunc(out, func(a, b starling.Placing) int { return cmp.Compare(s.GroupOf(a.Name), s.GroupOf(b.Name)) })
 	return out
 }

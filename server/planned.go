@@ -17,10 +17,7 @@ import (
 func (s *Server) fillPlan(ctx context.Context, v raftfsm.View, d *starling.Deployment, p *starling.Plan) {
 	p.Changes = starling.DiffSpecs(s.runningSpec(v, p), &d.Spec)
 	p.Change = d.Artifact.IsZero() || d.Artifact != p.Previous.Artifact || len(p.Changes) > 0
-	names := make([]string, len(p.Regions))
-	for i := range p.Regions {
-		names[i] = p.Regions[i].Name
-	}
+	names := s.surveyedRegions(v, d)
 	q := &rpc.ReadinessRequest{App: d.App, Targets: d.Spec.Deploy.Targets, Ports: d.Spec.Deploy.FixedPorts()}
 	if !d.Artifact.IsZero() {
 		q.Artifacts = []starling.Digest{d.Artifact}
@@ -181,6 +178,9 @@ func (s *Server) waits(v raftfsm.View, d *starling.Deployment, p *starling.Plan)
 	}
 	var silent, without []string
 	for _, r := range p.Regions {
+		if slices.Contains(d.LeavingRegions, r.Name) {
+			continue
+		}
 		if r.Machines < 0 {
 			silent = append(silent, r.Name)
 		}

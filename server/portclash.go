@@ -36,7 +36,7 @@ func (s *Server) checkPorts(ctx context.Context, v raftfsm.View, name string) er
 	if !ok || samePorts(v, app) {
 		return nil
 	}
-	regions := s.partaking(v)
+	regions := s.targetedRegions(v, &app.Deploy)
 	return refuseClash(regions, s.readinessOf(ctx, regions, &rpc.ReadinessRequest{App: name, Targets: app.Deploy.Targets, Ports: app.Deploy.FixedPorts()}))
 }
 

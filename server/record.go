@@ -155,7 +155,7 @@ func (s *Server) Readiness(ctx context.Context, app string) ([]starling.ReleaseS
 			q.Artifacts = append(q.Artifacts, r.Artifact)
 		}
 	}
-	names := s.partaking(v)
+	names := s.runningRegions(v, app)
 	said := s.readinessOf(ctx, names, q)
 	before := control.PastOf(v, app)
 	out := []starling.ReleaseStatus{}

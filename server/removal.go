@@ -80,7 +80,9 @@ func (s *Server) checkReach(ctx context.Context, sub *starling.Submission) (warn
 	if g, ok := v.Goal(sub.App); ok && !g.Artifact.IsZero() && g.Deploy.Targets == app.Deploy.Targets {
 		return nil, s.checkPorts(ctx, v, sub.App)
 	}
-	regions := s.partaking(v)
+	planned := &starling.Deployment{App: app.Name, Home: app.Home, Spec: *app}
+	s.setRegions(v, planned)
+	regions := s.surveyedRegions(v, planned)
 	said := s.readinessOf(ctx, regions, &rpc.ReadinessRequest{App: sub.App, Targets: app.Deploy.Targets, Ports: app.Deploy.FixedPorts()})
 	if err := refuseClash(regions, said); err != nil {
 		return nil, err

@@ -1,0 +1,70 @@
+package server
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+)
+
+func TestDeploymentSurvivesACutInEachPhase(t *testing.T) {
+	for _, phase := range []starling.Phase{
+		starling.PhaseQueued, starling.PhaseBuilding, starling.PhaseReplicating,
+		starling.PhaseStaging, starling.PhaseAwaitingApproval, starling.PhaseRollingOut,
+	} {
+		t.Run(string(phase), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newFarWorld(t)
+				approval := phase == starling.PhaseAwaitingApproval
+				w.apply("", starling.Strategy{Approval: approval})
+				w.hold.Store(phase == starling.PhaseStaging)
+				id := w.deploy('1')
+				for d, _ := w.server("us").Deployment(id); d.Phase != phase; d, _ = w.server("us").Deployment(id) {
+					if d.Phase.Terminal() {
+						t.Fatalf("%s without passing through %s", d.Phase, phase)
+					}
+					time.Sleep(time.Millisecond)
+				}
+				w.isolated.Store("eu")
+				w.hold.Store(false)
+				if approval {
+					w.home(func(s *Server) error { _, err := s.Approve(w.ctx, "bob", id, starling.Digest{}); return err })
+				}
+				time.Sleep(30 * time.Second)
+				if d, _ := w.server("us").Deployment(id); d.Phase.Terminal() {
+					t.Fatalf("%s during the cut: %s", d.Phase, d.Reason)
+				}
+				w.isolated.Store("")
+				healed := time.Now()
+				d := w.await(id, starling.PhaseSucceeded)
+				took := time.Since(healed)
+				t.Logf("succeeded %s after the cut", took)
+				if d.Machines.Healthy != 3 || took > 2*silentWithin {
+					t.Errorf("%d machines healthy, %s after the cut", d.Machines.Healthy, took)
+				}
+			})
+		})
+	}
+}
+
+// One round trip opens the gate and one confirms the wave. Commits and the wait for the next poll add to that.
+func TestRoundTripsOfADeployment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFarWorld(t)
+		w.apply("", starling.Strategy{})
+		const commits = "0123456789abcdef"
+		var total time.Duration
+		for _, digit := range []byte(commits) {
+			time.Sleep(1370 * time.Millisecond)
+			d := w.await(w.deploy(digit), starling.PhaseSucceeded)
+			total += d.EndedAt.Sub(d.CreatedAt)
+			t.Logf("%+v", d.Timings)
+		}
+		mean := total / time.Duration(len(commits))
+		t.Logf("mean %s", mean)
+		if mean > 4*farRoundTrip {
+			t.Errorf("a deployment takes %s at a round trip of %s", mean, farRoundTrip)
+		}
+	})
+}
