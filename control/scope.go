@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
 )
 
 // fetchersOf lists the regions whose caches hold the artifact of a deployment. The home is always
@@ -72,4 +73,15 @@ func (c *Deciding) expectsReport(region string) bool {
 		reachable = st.Seen
 	}
 	return reachable && c.Obs.since(c.Dep.PhaseAt) < RegionSeenWithin
+}
+
+// HomesOfExcludingApps lists the homes of the apps whose releases this region does not hold.
+func HomesOfExcludingApps(v raftfsm.View) []string {
+	var out []string
+	for _, g := range v.Goals() {
+		if !g.Artifact.IsZero() && !slices.Contains(out, g.Home) && !keepsReleases(g, v.Releases(g.App), v.Region()) {
+			out = append(out, g.Home)
+		}
+	}
+	return out
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/rpc"
 )
 
 const missingBatchDigests = 8192
@@ -110,7 +111,11 @@ func chunkDigests(m *starling.Manifest) []starling.Digest {
 }
 
 func (s *Server) Manifest(ctx context.Context, artifact starling.Digest) ([]byte, error) {
-	envelope, err := s.cfg.Blobs.Manifest(ctx, artifact)
+	return readManifest(ctx, artifact, s.readBlob)
+}
+
+func readManifest(ctx context.Context, artifact starling.Digest, read func(context.Context, rpc.BlobRequest) ([]byte, error)) ([]byte, error) {
+	envelope, err := read(ctx, rpc.BlobRequest{Digest: artifact, Manifest: true})
 	if err != nil {
 		return nil, fmt.Errorf("manifest %s: %w", artifact, err)
 	}
@@ -126,7 +131,7 @@ func (s *Server) Manifest(ctx context.Context, artifact starling.Digest) ([]byte
 }
 
 func (s *Server) Chunk(ctx context.Context, d starling.Digest) ([]byte, error) {
-	data, err := s.cfg.Blobs.Get(ctx, d)
+	data, err := s.readBlob(ctx, rpc.BlobRequest{Digest: d})
 	if err != nil {
 		return nil, fmt.Errorf("chunk %s: %w", d, err)
 	}

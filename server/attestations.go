@@ -9,13 +9,14 @@ import (
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/rpc"
 )
 
 // Attestations returns the statements of the builds that gave an artifact, newest first, but for those that cannot be verified.
 func (s *Server) Attestations(ctx context.Context, d starling.Digest) ([]*starling.Attestation, error) {
 	ctx, cancel := context.WithTimeout(ctx, manifestWithin)
 	defer cancel()
-	envelope, err := s.cfg.Blobs.Manifest(ctx, d)
+	envelope, err := s.readBlob(ctx, rpc.BlobRequest{Digest: d, Manifest: true})
 	if err != nil {
 		return nil, fmt.Errorf("provenance of %s: %w", d, err)
 	}

@@ -48,7 +48,7 @@ func TestDeploymentSurvivesACutInEachPhase(t *testing.T) {
 	}
 }
 
-// One round trip opens the gate and one confirms the wave. Commits and the wait for the next poll add to that.
+// One round trip opens the gate and one confirms the wave. A third passes while the previous report is in flight.
 func TestRoundTripsOfADeployment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFarWorld(t)
@@ -59,7 +59,6 @@ func TestRoundTripsOfADeployment(t *testing.T) {
 			time.Sleep(1370 * time.Millisecond)
 			d := w.await(w.deploy(digit), starling.PhaseSucceeded)
 			total += d.EndedAt.Sub(d.CreatedAt)
-			t.Logf("%+v", d.Timings)
 		}
 		mean := total / time.Duration(len(commits))
 		t.Logf("mean %s", mean)

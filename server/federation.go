@@ -22,11 +22,12 @@ const (
 	mirrorAnswerWithin = time.Second      // so that directories are at most this old
 	statusWithin       = 2 * time.Second  // one attempt to ask a server who leads
 	reportRetryMax     = time.Second      // between two tries to report to a region that may be electing
+	pullRetryMax       = time.Second      // so that a deployment continues soon after a link is restored
 	regionCallWithin   = 10 * time.Second // a call of another region: all attempts, a mirror batch's transfer included
 	reportRestFactor   = 100              // so reports to one region take a hundredth of a core
 )
 
-// federate keeps, for each other region, a loop that pulls its records and one that
+// federate keeps, for each other region, a loop that pulls its records, one that measures it and one that
 // reports to it. Regions learned later get theirs within a second.
 func (t *term) federate(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
@@ -40,6 +41,7 @@ func (t *term) federate(ctx context.Context) error {
 				running[region] = true
 				client := &rpc.Client{HTTP: &http.Client{Transport: &regionTransport{s: t.s, region: region, dirs: t.state.Dirs}}}
 				g.Go(func() error { return t.pull(ctx, region, client) })
+				g.Go(func() error { return t.measureLoop(ctx, region, client) })
 				g.Go(func() error { return t.report(ctx, region, client) })
 			}
 			if err := retry.Sleep(ctx, time.Second); err != nil {
@@ -56,17 +58,11 @@ func (t *term) federate(ctx context.Context) error {
 // have no common order.
 func (t *term) pull(ctx context.Context, region string, client *rpc.Client) error {
 	var (
-		pause  = retry.Backoff{Min: retryMin, Max: retryMax}
+		pause  = retry.Backoff{Min: retryMin, Max: pullRetryMax}
 		cursor uint64 // what this term has seen; an empty batch is not worth a log entry
 		up     = true
-		known  bool      // who leads it
-		asked  time.Time // when
 	)
 	for {
-		if !known || t.now().Sub(asked) > control.RegionSeenWithin {
-			known = t.measure(ctx, region, client)
-			asked = t.now()
-		}
 		next, err := t.pullOnce(ctx, region, client, cursor)
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -137,8 +133,21 @@ func (t *term) commitMirror(ctx context.Context, m starling.Mirror) ([]raftfsm.R
 	return t.s.commit(ctx, cmd)
 }
 
+// measureLoop runs beside pull, so that no record waits for a measurement's round trip.
+func (t *term) measureLoop(ctx context.Context, region string, client *rpc.Client) error {
+	for {
+		pause := pullRetryMax
+		if t.measure(ctx, region, client) {
+			pause = control.RegionSeenWithin
+		}
+		if err := retry.Sleep(ctx, pause); err != nil {
+			return err
+		}
+	}
+}
+
 // measure notes how far a region is and who leads it, if anybody does. That it fails
-// shows in the pull that follows.
+// shows in pull.
 func (t *term) measure(ctx context.Context, region string, client *rpc.Client) bool {
 	ctx, cancel := context.WithTimeout(ctx, statusWithin)
 	defer cancel()

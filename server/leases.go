@@ -231,7 +231,7 @@ func (s *Server) serveComplete(w http.ResponseWriter, r *http.Request, c *caller
 func (s *Server) checkBuilt(ctx context.Context, artifact starling.Digest) error {
 	ctx, cancel := context.WithTimeout(ctx, manifestWithin)
 	defer cancel()
-	_, err := s.Manifest(ctx, artifact)
+	_, err := readManifest(ctx, artifact, s.readLocalBlob)
 	switch {
 	case errors.Is(err, starling.ErrNotFound):
 		return starling.Invalidf("artifact.digest", "the region's caches lack the manifest of %s", artifact)

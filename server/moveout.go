@@ -123,7 +123,7 @@ func (s *Server) movedHistory(_ context.Context, q rpc.MoveAsk) (page []json.Raw
 }
 
 func (s *Server) movedLog(ctx context.Context, q rpc.MoveAsk) ([]byte, error) {
-	return s.Chunk(ctx, q.Log)
+	return s.cfg.Blobs.Get(ctx, q.Log)
 }
 
 // movedSecret opens a value. ErrNotFound: it is of no use here either, since it is gone or its key is.

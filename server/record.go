@@ -121,7 +121,7 @@ func (s *Server) Provenance(ctx context.Context, id string) (*starling.Provenanc
 	}
 	ctx, cancel := context.WithTimeout(ctx, manifestWithin)
 	defer cancel()
-	envelope, err := s.cfg.Blobs.Manifest(ctx, d.Artifact)
+	envelope, err := s.readBlob(ctx, rpc.BlobRequest{Digest: d.Artifact, Manifest: true})
 	if err == nil && s.cfg.SignedBy != nil {
 		p.Signature, err = s.cfg.SignedBy(envelope, d.Artifact)
 	}

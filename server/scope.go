@@ -22,7 +22,13 @@ func (s *Server) setRegions(v raftfsm.View, d *starling.Deployment) {
 	for _, name := range s.partaking(v) {
 		d.Regions = append(d.Regions, starling.Placing{Name: name})
 	}
-	v.Scope(d)
+	peers, err := s.cfg.Raft.Peers()
+	if err != nil {
+		s.cfg.Logger.Debug("cannot read the servers' levels; assuming that all are upgraded", "err", err)
+	}
+	if !slices.ContainsFunc(peers, func(p starling.RaftPeer) bool { return p.Level > 0 && p.Level < raftfsm.LevelScope }) {
+		v.Scope(d)
+	}
 }
 
 // surveyedRegions lists the regions to ask what a deployment does to their machines. Targets that

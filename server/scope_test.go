@@ -1,13 +1,16 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/control"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/rpc"
 )
 
 // wantScope compares a deployment's own, leaving and excluded regions.
@@ -175,4 +178,92 @@ func TestRegionsAreChosenAgainWhenADeploymentStarts(t *testing.T) {
 	b.must(raftfsm.TypeFinish, raftfsm.Finish{ID: "d2", Phase: starling.PhaseFailed, Reason: "test"})
 	wantScope(t, b.must(raftfsm.TypeStart, raftfsm.Start{ID: "d1"}).Deployment, "[ap] [eu] [us]")
 	wantScope(t, submit("d3", "region == misspelt", 0), "[us] [ap] [eu]")
+}
+
+func TestExcludedRegionServesFilesFromTheHome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFarWorld(t)
+		w.apply("region == us", starling.Strategy{})
+		d := w.await(w.deploy('1'), starling.PhaseSucceeded)
+		time.Sleep(time.Second)
+		ap := w.server("ap")
+		if b, err := ap.Manifest(w.ctx, d.Artifact); err != nil || starling.DigestOf(b) != d.Artifact {
+			t.Errorf("manifest %q: %v", b, err)
+		}
+		if b, err := ap.Chunk(w.ctx, d.BuildLog); err != nil || starling.DigestOf(b) != d.BuildLog {
+			t.Errorf("chunk %q: %v", b, err)
+		}
+		if _, err := ap.Chunk(w.ctx, starling.Digest{1}); !errors.Is(err, starling.ErrNotFound) {
+			t.Errorf("unknown chunk: %v", err)
+		}
+	})
+}
+
+func TestTakeoverByAnExcludedRegion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFarWorld(t)
+		w.apply("region != ap", starling.Strategy{})
+		w.hold.Store(true)
+		id := w.deploy('1')
+		time.Sleep(2 * time.Second)
+		w.isolated.Store("us")
+		time.Sleep(15 * time.Second)
+		if _, err := w.server("ap").TakeOver(w.ctx, "ann", "us", true); err != nil {
+			t.Fatal(err)
+		}
+		w.hold.Store(false)
+		time.Sleep(5 * time.Second)
+		d, _ := w.server("ap").Deployment(id)
+		wantPhase(t, d, starling.PhaseSucceeded)
+		wantScope(t, d, "[eu] [] [ap]")
+		if !w.wants("ap", d.Artifact) {
+			t.Error("the new home does not hold the artifact")
+		}
+	})
+}
+
+func TestCommitIsRebuiltWhenItsOnlyRegionIsLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFarWorld(t)
+		w.apply("region == us", starling.Strategy{})
+		first := w.await(w.deploy('1'), starling.PhaseSucceeded)
+		time.Sleep(time.Second)
+		w.isolated.Store("us")
+		w.regions["ap"].members.alive("c1", false) // the test's cache would claim to hold anything
+		time.Sleep(15 * time.Second)
+		if _, err := w.server("ap").TakeOver(w.ctx, "ann", "us", true); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		d, _, err := w.server("ap").Submit(w.ctx, "ann", starling.Submission{App: "web", SHA: first.SHA})
+		if err != nil || d.CacheHit {
+			t.Errorf("%+v, %v", d, err)
+		}
+	})
+}
+
+func TestDraftsGoOnlyToTargetedRegions(t *testing.T) {
+	d := &starling.Deployment{
+		ID: "d1", App: "web", Home: "us", Phase: starling.PhaseBuilding, Lease: 7,
+		Regions: []starling.Placing{{Name: "eu"}, {Name: "sa"}}, ExcludedRegions: []string{"ap", "us"},
+	}
+	d.Spec.Deploy.Targets = "region in (eu, sa)"
+	draft := rpc.BuildDraft{Deployment: "d1", Lease: 7, Draft: rpc.Draft{Head: starling.Digest{1}, Pages: 1}}
+	for self, want := range map[string]string{"eu": "[us sa]", "ap": "[]"} {
+		b, dirs := newBench(t, self, nil), control.NewDirectories()
+		b.must(raftfsm.TypeMirror, raftfsm.Mirror{Batch: starling.Mirror{Home: "us", Index: 1, Deployments: []*starling.Deployment{d}}})
+		for region, drafts := range map[string][]rpc.BuildDraft{"ap": nil, "eu": nil, "sa": nil, "us": {draft}} {
+			caches := []starling.Node{node(region, "c1", starling.RoleCache)}
+			dirs.Learn(rpc.MirrorBatch{Directory: rpc.Directory{Region: region, Caches: caches}, Drafts: drafts}, b.clock.Now())
+		}
+		var got []string
+		for _, w := range dirs.DraftsOf(b.fsm.View()) {
+			for _, s := range w.Sources {
+				got = append(got, s.Region)
+			}
+		}
+		if fmt.Sprint(got) != want {
+			t.Errorf("%s fetches the draft from %v, want %s", self, got, want)
+		}
+	}
 }

@@ -36,6 +36,9 @@ type Server struct {
 	borrowed  borrowed
 	audit     auditing
 	hints     leaderHints
+
+	lastBlobRegion atomic.Pointer[string] // see blobRegions
+
 	suspects  suspects
 	doubted   chan struct{} // a token for each machine that may be a copy of another
 	metrics   *metrics

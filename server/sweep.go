@@ -99,7 +99,7 @@ func (s *Server) spareShared(ctx context.Context, v raftfsm.View, set map[starli
 
 // chunksOf returns the chunks of an artifact; none if the region's caches lack its manifest.
 func (s *Server) chunksOf(ctx context.Context, artifact starling.Digest) ([]starling.Digest, error) {
-	b, err := s.Manifest(ctx, artifact)
+	b, err := readManifest(ctx, artifact, s.readLocalBlob)
 	if errors.Is(err, starling.ErrNotFound) {
 		return nil, nil
 	}

@@ -1,0 +1,81 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/control"
+	"github.com/starlingdeploy/starling/rpc"
+)
+
+const remoteBlobWithin = time.Minute // for one blob, over all regions that are tried
+
+// readBlob reads from this region's caches or, failing that, from the homes of the apps that exclude
+// this region. Every server can therefore serve the files of every release.
+func (s *Server) readBlob(ctx context.Context, q rpc.BlobRequest) ([]byte, error) {
+	data, failure := s.readLocalBlob(ctx, q)
+	if !errors.Is(failure, starling.ErrNotFound) {
+		return data, failure
+	}
+	ctx, cancel := context.WithTimeout(ctx, remoteBlobWithin)
+	defer cancel()
+	for _, region := range s.blobRegions(q) {
+		client := &rpc.Client{HTTP: &http.Client{Transport: &regionTransport{s: s, region: region}}}
+		switch data, err := client.ReadBlob(ctx, q); {
+		case errors.Is(err, starling.ErrNotFound):
+		case err != nil: // still "not found" for callers that can do without it
+			failure = fmt.Errorf("%w; region %s may have it but did not answer: %v", failure, region, err)
+		case !q.Manifest && starling.DigestOf(data) != q.Digest:
+			return nil, fmt.Errorf("region %s sent different content: %w", region, starling.ErrCorrupt)
+		default:
+			s.lastBlobRegion.Store(&region)
+			return data, nil
+		}
+	}
+	return nil, failure
+}
+
+// blobRegions lists the regions to ask for a blob, the likeliest first: for a manifest its origin,
+// for a chunk the region that had the previous blob.
+func (s *Server) blobRegions(q rpc.BlobRequest) []string {
+	v := s.cfg.FSM.View()
+	var likeliest string
+	if q.Manifest {
+		a, ok := v.Artifact(q.Digest)
+		if !ok {
+			return nil
+		}
+		likeliest = a.Region
+	} else if last := s.lastBlobRegion.Load(); last != nil {
+		likeliest = *last
+	}
+	regions := control.HomesOfExcludingApps(v)
+	if i := slices.Index(regions, likeliest); i > 0 {
+		regions[0], regions[i] = regions[i], regions[0]
+	}
+	return regions
+}
+
+func (s *Server) readLocalBlob(ctx context.Context, q rpc.BlobRequest) ([]byte, error) {
+	if q.Manifest {
+		return s.cfg.Blobs.Manifest(ctx, q.Digest)
+	}
+	return s.cfg.Blobs.Get(ctx, q.Digest)
+}
+
+func (s *Server) serveReadBlob(w http.ResponseWriter, r *http.Request, _ *caller) error {
+	var q rpc.BlobRequest
+	if err := decode(r, &q); err != nil {
+		return err
+	}
+	data, err := s.readLocalBlob(r.Context(), q)
+	if err != nil {
+		return err
+	}
+	return answer(w, data)
+}
