@@ -17,6 +17,7 @@
 //   - enrol.go, register.go: machines that come. feed.go, goals.go: what they are told, signed once
 //     for all. secretserve.go: secrets, which they ask for. drill.go, nodeask.go: asking their cells.
 //   - federation.go, neighbour.go, takeover.go: other regions.
+//   - scope.go: which regions are asked about an app. remoteblobs.go: files of apps that exclude this region.
 //   - seal.go, reseal.go: what only servers may read. history.go: the archive. certificates.go: who holds which, and what expires.
 //   - audit.go, auditstreams.go: the audit trail; keepAudit, on every server, owns a goroutine for each of its jobs.
 //   - warnings.go, troubles.go: what an operator should see to. metrics.go, linkmetrics.go, outcomes.go: what Prometheus is told.
@@ -29,7 +30,7 @@
 //   - decideLoop proposes what is decided, grantLoop leases, up to 4 entries at once;
 //   - judge asks Prometheus, with one more for each look;
 //   - watchMembers follows gossip, and pulse notices when the process stood still;
-//   - federate pulls from and reports to each other region, succeed campaigns for lost ones;
+//   - federate pulls from, measures and reports to each other region, succeed campaigns for lost ones;
 //   - keepHistory archives, keepLogs stores what lost workers had printed;
 //   - keepQuotas deletes what exceeds them, sweep frees the caches, welcome takes apps that move here;
 //   - notify tells each sink.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/control"
+	"github.com/starlingdeploy/starling/retry"
 	"github.com/starlingdeploy/starling/rpc"
 )
 
@@ -79,6 +80,7 @@ func (s *Server) routeTable() map[string]route {
 		rpc.RouteAuditBlocks:   {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveAuditBlocks},
 		rpc.RouteVote:          {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveVote},
 		rpc.RouteReadiness:     {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveReadiness},
+		rpc.RouteReadBlob:      {role: starling.RoleServer, foreign: true, serve: s.serveReadBlob},
 		rpc.RouteProof:         {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveProof},
 		rpc.RouteAppMachines:   {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveAppMachines},
 		rpc.RouteEndpoints:     {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveEndpoints},
@@ -317,6 +319,7 @@ func (s *Server) serveMirror(w http.ResponseWriter, r *http.Request, c *caller) 
 		}
 		select {
 		case <-s.cfg.FSM.Changed(v.Index()):
+			waiting = retry.Sleep(ctx, c.term.state.Dirs.BatchDelay(c.Region)) == nil
 		case <-grown:
 			grown, over = nil, time.After(min(wait, draftNewsEvery)) // what else grows meanwhile comes along
 		case <-over:
