@@ -59,6 +59,8 @@ var floors = map[string]int{
 	"signin/signintest/provider": 8,
 	"httpapi/conformance":        8,
 
+	"transport/stripe": 0,
+
 	"bench/faults":  1,
 	"bench/lab":     2,
 	"bench/history": 2,

@@ -36,6 +36,7 @@ func (e *Endpoint) serve(q *quic.Conn) {
 		_ = q.CloseWithError(quic.ApplicationErrorCode(codeAbort), "no identity") // never fails
 		return
 	}
+	e.enableStriping(l)
 	switch e.join(l) {
 	case codeShutdown:
 		l.close(codeShutdown, "the process is ending")
@@ -83,7 +84,7 @@ func welcome(q *quic.Conn) error {
 	if err != nil {
 		return err
 	}
-	if _, err := stream.Write([]byte{protocolVersion}); err != nil {
+	if _, err := stream.Write([]byte{protocolVersion, featureStriping}); err != nil {
 		return err
 	}
 	return stream.Close()
@@ -97,6 +98,14 @@ func (e *Endpoint) admit(l *link, stream *quic.Stream) {
 		cancel(stream, codeSilent)
 		return
 	}
+	first := k
+	if l.group != nil {
+		if first == kindSubflow {
+			e.serveSubflow(l, stream)
+			return
+		}
+		k &^= stripedBit
+	}
 	if why := k.refuse(l.peer, l.self); why != codeNone {
 		e.counters.refused.Add(1)
 		e.warn("refused a stream", slog.Any("remote", l.quic.RemoteAddr()), slog.Any("error", explain(why, k, l.peer, l.self)))
@@ -104,7 +113,7 @@ func (e *Endpoint) admit(l *link, stream *quic.Stream) {
 		return
 	}
 	l.enter()
-	c := newConn(stream, l, k, false, &e.counters)
+	c := newConn(stream, l, first, false, &e.counters)
 	select {
 	case e.queues[k] <- c:
 		e.counters.accepted.Add(1)

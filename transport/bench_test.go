@@ -30,9 +30,8 @@ func benchmarkBulk(b *testing.B, gro bool, streams int) {
 	var ends [2]*Endpoint
 	for i := range ends {
 		ends[i] = listenWith(b, Config{
-			Credentials:     w.credentials(b, "r", fmt.Sprintf("n%d", i), starling.RoleMachine),
-			DisableGRO:      !gro,
-			BlobConnections: min(streams, 2),
+			Credentials: w.credentials(b, "r", fmt.Sprintf("n%d", i), starling.RoleMachine),
+			DisableGRO:  !gro,
 		})
 	}
 	var near, far []*Conn

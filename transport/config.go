@@ -21,7 +21,6 @@ type Config struct {
 	Credentials *pki.Credentials
 	Logger      *slog.Logger
 
-	BlobConnections         int   // per address, for KindBlob; several help on long paths
 	MaxConnections          int   // dialled and accepted together
 	MaxStreamsPerConnection int   // that a far side may have open at a time
 	AcceptQueueStreams      int   // per kind, waiting for Accept
@@ -46,14 +45,14 @@ type Config struct {
 	// streams. It then grows with the path's bandwidth-delay product, up to 16 MiB.
 	AdaptiveWindow bool
 
-	idleTimeout time.Duration    // tests shorten it
-	kindTimeout time.Duration    // tests shorten it
-	now         func() time.Time // tests move it
+	alwaysStripe bool             // tests stripe on loopback
+	idleTimeout  time.Duration    // tests shorten it
+	kindTimeout  time.Duration    // tests shorten it
+	now          func() time.Time // tests move it
 }
 
 // Defaults of Config.
 const (
-	DefaultBlobConnections         = 1
 	DefaultMaxConnections          = 16384
 	DefaultMaxStreamsPerConnection = 512
 	DefaultAcceptQueueStreams      = 256
@@ -82,7 +81,6 @@ const (
 	maxWelcomeBytes         = 64
 	maxAddresses            = 4   // of one host name, tried one after the other
 	maxUnverifiedPerSecond  = 500 // handshakes; above, a client must first prove its address
-	maxBlobConnections      = 16
 	maxReceiveCoalesce      = 5 * time.Millisecond
 	connectionIDBytes       = 8
 	// initialPacketBytes is the least that QUIC works with, and what fits a path with IPv6's least MTU of 1,280, as
@@ -109,7 +107,6 @@ func (c *Config) setDefaults() error {
 		value        *int
 		def, highest int
 	}{
-		{"BlobConnections", &c.BlobConnections, DefaultBlobConnections, maxBlobConnections},
 		{"MaxConnections", &c.MaxConnections, DefaultMaxConnections, 1 << 20},
 		{"MaxStreamsPerConnection", &c.MaxStreamsPerConnection, DefaultMaxStreamsPerConnection, 1 << 16},
 		{"AcceptQueueStreams", &c.AcceptQueueStreams, DefaultAcceptQueueStreams, 1 << 16},

@@ -23,7 +23,7 @@ const copyBufferBytes = 256 << 10
 // Conn is one stream, as a net.Conn. As with any net.Conn, Close may be called at any time and
 // ends blocked calls; one Read and one Write may run at the same time.
 type Conn struct {
-	stream  *quic.Stream
+	stream  byteStream
 	link    *link
 	kind    Kind
 	dialled bool
@@ -42,7 +42,8 @@ var (
 )
 
 // newConn takes a stream into the link's count; Close takes it out again.
-func newConn(stream *quic.Stream, l *link, k Kind, dialled bool, counter *counters) *Conn {
+func newConn(stream *quic.Stream, l *link, first Kind, dialled bool, counter *counters) *Conn {
+	k := first &^ stripedBit
 	if r, ok := k.rule(); ok {
 		stream.SetPriority(r.urgency, true)
 	}
@@ -50,7 +51,11 @@ func newConn(stream *quic.Stream, l *link, k Kind, dialled bool, counter *counte
 		l.raft.Store(true)
 	}
 	counter.streams.Add(1)
-	return &Conn{stream: stream, link: l, kind: k, dialled: dialled, counter: counter}
+	c := &Conn{stream: stream, link: l, kind: k, dialled: dialled, counter: counter}
+	if first != k && l.group != nil {
+		c.stream = l.group.Wrap(stream)
+	}
+	return c
 }
 
 // Peer returns the verified identity of the far side.
@@ -137,7 +142,7 @@ func (c *Conn) refuse(why code) {
 	c.link.leave()
 }
 
-func cancel(s *quic.Stream, why code) {
+func cancel(s byteStream, why code) {
 	s.CancelWrite(quic.StreamErrorCode(why))
 	s.CancelRead(quic.StreamErrorCode(why))
 }

@@ -28,10 +28,10 @@ const (
 	laneRaft = iota
 	laneSmall
 	laneApp
-	laneBlob // and those after it
+	laneBlob
 )
 
-// lane chooses the connection for a stream. Blob streams take turns on theirs.
+// lane chooses the connection for a stream.
 func (e *Endpoint) lane(k Kind) int {
 	switch k {
 	case KindRaft:
@@ -39,7 +39,7 @@ func (e *Endpoint) lane(k Kind) int {
 	case KindApp: // people read there, at their own pace
 		return laneApp
 	case KindBlob:
-		return laneBlob + int(e.blobTurn.Add(1)%uint32(e.cfg.BlobConnections))
+		return laneBlob
 	}
 	return laneSmall
 }
@@ -91,9 +91,10 @@ func (e *Endpoint) dial(ctx context.Context, addr string, k Kind) (*Conn, error)
 			l.leave()
 			return nil, explain(why, k, l.self, l.peer)
 		}
-		stream, err := openStream(ctx, l, k)
+		first := e.firstByte(l, k)
+		stream, err := openStream(ctx, l, first)
 		if err == nil {
-			return newConn(stream, l, k, true, &e.counters), nil
+			return newConn(stream, l, first, true, &e.counters), nil
 		}
 		l.leave()
 		if ctx.Err() != nil {
@@ -267,8 +268,12 @@ func (e *Endpoint) attemptError(err error) error {
 
 // welcomed waits for the word that the far side has verified this side and has room for it.
 func (e *Endpoint) welcomed(ctx context.Context, l *link) error {
-	if err := awaitWelcome(ctx, l.quic); err != nil {
+	features, err := awaitWelcome(ctx, l.quic)
+	if err != nil {
 		return err
+	}
+	if features&featureStriping != 0 {
+		e.enableStriping(l)
 	}
 	switch e.join(l) {
 	case codeNone:
@@ -281,22 +286,25 @@ func (e *Endpoint) welcomed(ctx context.Context, l *link) error {
 	}
 }
 
-func awaitWelcome(ctx context.Context, q *quic.Conn) error {
+func awaitWelcome(ctx context.Context, q *quic.Conn) (features byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, welcomeTimeout)
 	defer cancel()
 	stream, err := q.AcceptUniStream(ctx)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	if err := stream.SetReadDeadline(time.Now().Add(welcomeTimeout)); err != nil {
-		return err
+		return 0, err
 	}
 	// To its end: to cancel it would cross with the far side's closing it.
 	word, err := io.ReadAll(io.LimitReader(stream, maxWelcomeBytes))
 	if err != nil {
-		return err
+		return 0, err
 	}
-	return checkWelcome(word)
+	if len(word) > 1 {
+		features = word[1]
+	}
+	return features, checkWelcome(word)
 }
 
 // checkWelcome reads the version of the protocol. Later versions may say more after it.

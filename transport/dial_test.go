@@ -39,7 +39,7 @@ func TestListenErrors(t *testing.T) {
 		"wildcard":             {Config{Bind: "0.0.0.0:0", Credentials: creds}, "set the address to advertise"},
 		"advertised wildcard":  {Config{Bind: "0.0.0.0:0", Advertise: "[::]:1", Credentials: creds}, "nobody can dial"},
 		"advertised bad port":  {Config{Bind: "127.0.0.1:0", Advertise: "h:http", Credentials: creds}, "is no port"},
-		"too many connections": {Config{Bind: "127.0.0.1:0", BlobConnections: 17, Credentials: creds}, "BlobConnections is 17, want 1 to 16"},
+		"too many connections": {Config{Bind: "127.0.0.1:0", MaxConnections: 1<<20 + 1, Credentials: creds}, "MaxConnections is 1048577, want 1 to 1048576"},
 		"no window":            {Config{Bind: "127.0.0.1:0", MaxStreamWindowBytes: 1 << 10, Credentials: creds}, "MaxStreamWindowBytes"},
 		"slow coalescing":      {Config{Bind: "127.0.0.1:0", ReceiveCoalesce: time.Second, Credentials: creds}, "ReceiveCoalesce"},
 	} {
@@ -226,18 +226,6 @@ func TestWindowBudget(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestBlobConnections(t *testing.T) {
-	w := newWorld(t, "c")
-	a := listenWith(t, Config{Credentials: w.credentials(t, "r", "a", starling.RoleMachine), BlobConnections: 3})
-	b := w.listen(t, "r", "b", starling.RoleMachine)
-	for range 6 {
-		pair(t, a, b, KindBlob)
-	}
-	if n := b.Stats().Connections; n != 3 {
-		t.Errorf("%d connections", n)
-	}
 }
 
 // The far side ends in good order and comes back on the same port.

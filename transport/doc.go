@@ -7,18 +7,19 @@
 // net.Conn, so hashicorp/raft, net/http and the blob protocol need know nothing of QUIC.
 //
 // The dialling side keeps one connection per address for Raft, one for control and
-// swarm, and one or more for blobs, each made when first needed: a reader that falls behind
+// swarm, and one for blobs, each made when first needed: a reader that falls behind
 // fills the flow-control window of its connection, and must not stop Raft's heartbeats
 // with it. Raft needs no socket of its own: gigabytes served beside it caused no election.
 // Accepted connections carry only the streams of the far side.
 //
 // On a new connection the accepting side, once it has verified the certificate and
-// found room, opens a unidirectional stream with one byte, its version of this
-// protocol. The dialling side waits for it: so a refusal is an error of Dial, with the reason, and
+// found room, opens a unidirectional stream with two bytes, its version of this
+// protocol and its features. The dialling side waits for it: so a refusal is an error of Dial, with the reason, and
 // not of some later Read.
 //
 // The parts: endpoint.go and config.go; dial.go, accept.go, link.go and conn.go for connections and their
 // streams; enrol.go for machines without a certificate; path.go for paths that lose large packets;
+// striping.go for long paths, where streams use many connections (package stripe);
 // socket.go and gro.go for reading many packets at once.
 //
 // Long-lived goroutines, all ended by Endpoint.Close: one that accepts connections; one

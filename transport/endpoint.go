@@ -16,6 +16,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/starlingdeploy/starling/pki"
+	"github.com/starlingdeploy/starling/transport/stripe"
 )
 
 // Endpoint is a process's one UDP port.
@@ -39,7 +40,7 @@ type Endpoint struct {
 	end  context.CancelFunc
 	work sync.WaitGroup // every goroutine
 
-	blobTurn atomic.Uint32 // spreads blob streams over their connections
+	stripes stripe.Pool
 
 	mu    sync.Mutex
 	ended bool
@@ -277,7 +278,7 @@ func (e *Endpoint) join(l *link) code {
 	if e.ended {
 		return codeShutdown
 	}
-	peer := peerKey{l.peer.Region, l.peer.Name, !hasAny(l.peer, beyondMachine())}
+	peer := l.peerKey()
 	if len(e.links) >= e.cfg.MaxConnections || e.peers[peer] >= maxConnectionsPerPeer {
 		return codeBusy
 	}
@@ -291,13 +292,21 @@ func (e *Endpoint) join(l *link) code {
 		defer e.work.Done()
 		e.mu.Lock()
 		delete(e.links, l)
-		if e.peers[peer]--; e.peers[peer] == 0 {
-			delete(e.peers, peer)
+		if !l.subflow {
+			e.uncount(l)
 		}
 		e.mu.Unlock()
 		e.budget.release(l.quic)
 	})
 	return codeNone
+}
+
+// uncount removes a connection from its peer's count. The caller holds mu.
+func (e *Endpoint) uncount(l *link) {
+	peer := l.peerKey()
+	if e.peers[peer]--; e.peers[peer] == 0 {
+		delete(e.peers, peer)
+	}
 }
 
 // sweep closes dialled connections that nobody uses, and forgets addresses that failed long ago.

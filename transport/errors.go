@@ -31,7 +31,7 @@ const (
 	codeAbort       code = 10
 	codeEnrolBusy   code = 11 // a bound on enrolment was reached; the reason says when to try again
 	codeRevoked     code = 12 // the far side's certificate is void
-	codePath        code = 13 // large packets no longer come through
+	codePath        code = 13 // large packets no longer come through, or a subflow failed
 )
 
 // cryptoErrors is the range of QUIC error codes that carry a TLS alert (RFC 9001, section 4.8).

@@ -10,6 +10,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/pki"
+	"github.com/starlingdeploy/starling/transport/stripe"
 )
 
 // link is one QUIC connection between two verified nodes.
@@ -22,6 +23,10 @@ type link struct {
 	asks    bool // the other side answers what path.go asks
 
 	window *adaptiveWindow // nil: quic-go sizes the windows
+
+	group   *stripe.Group // nil: streams cannot be striped
+	groupID groupID
+	subflow bool // it belongs to another connection's group; guarded by Endpoint.mu
 
 	streams   atomic.Int64 // in use, of those this process has opened or accepted
 	idleSince atomic.Int64 // Unix nanoseconds; when streams last became zero
@@ -46,6 +51,10 @@ func newLink(q *quic.Conn, self *pki.Credentials, dialled bool) (*link, error) {
 	}
 	l.idleSince.Store(time.Now().UnixNano())
 	return l, nil
+}
+
+func (l *link) peerKey() peerKey {
+	return peerKey{l.peer.Region, l.peer.Name, !hasAny(l.peer, beyondMachine())}
 }
 
 func (l *link) enter() { l.streams.Add(1) }
