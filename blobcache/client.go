@@ -18,7 +18,7 @@ type Dial func(ctx context.Context, addr string) (net.Conn, error)
 
 // Bounds of a Client.
 const (
-	maxStreamsPerAddr = 64               // requests under way to one address; others wait
+	maxStreamsPerAddr = 96               // requests under way to one address; others wait
 	maxIdlePerAddr    = 16               // streams kept for later
 	clientIdle        = 20 * time.Second // how long; less than the server's patience
 	exchangeTimeout   = 60 * time.Second // one request with its response, besides any wait asked for
@@ -162,10 +162,7 @@ func (c *Client) exchange(ctx context.Context, addr string, q request, body []by
 		}
 		return unavailable(err)
 	}
-	answered, err := c.exchangeOn(ctx, conn, addr, q, body, receive)
-	if err != nil && !answered && ctx.Err() == nil && !errors.Is(err, os.ErrDeadlineExceeded) {
-		err = fmt.Errorf("%w: %w", err, errUnanswered)
-	}
+	_, err = c.exchangeOn(ctx, conn, addr, q, body, receive)
 	return err
 }
 
@@ -195,6 +192,8 @@ func (c *Client) exchangeOn(ctx context.Context, conn net.Conn, addr string, q r
 		return answered, ctx.Err()
 	case errors.Is(err, errProtocol):
 		return answered, err
+	case !answered && !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, starling.ErrUnavailable): // the stream ended, not its connection
+		return false, fmt.Errorf("%w: %w", unavailable(err), errUnanswered)
 	default:
 		return answered, unavailable(err)
 	}

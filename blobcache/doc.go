@@ -20,10 +20,12 @@
 //   - patch.go, patcher.go: chunks as patches of older ones (package delta). upload.go: the same on the way to a cache.
 //   - replicator.go, plan.go, pull.go, job.go, report.go: what this cache is to hold, and getting it.
 //     draft.go: the same for builds under way, ahead of their manifest.
+//     wan.go: which other region is asked for a chunk. offers.go: what regions that are still fetching hold.
+//     remote.go: measurements and the request window of each path. destinations.go: a send queue for each region.
 //   - region.go: which caches are responsible for which chunk. drop.go: deleting from all of them.
 //   - diskstore.go, diskchunk.go, diskload.go, index.go, barrier.go: blobs on disk. memstore.go: in memory.
 //   - room.go: when a cache is full. metrics.go: what Prometheus is told.
 //
 // Long-lived goroutines: Serve has one for each stream; a Replicator has its loop, which owns the
-// jobs, one that waits for the servers' wants, and at most 16 pulls from far and 16 from near.
+// jobs, one that waits for the servers' wants, and one for each pull and poll in flight.
 package blobcache

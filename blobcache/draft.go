@@ -25,6 +25,9 @@ func (r *Replicator) wantDraft(w rpc.WantDraft, wanted map[starling.Digest]bool)
 		r.jobs[key] = j
 	}
 	j.sources, j.urgency = []rpc.Source{w.Source}, Urgency{Priority: w.Priority}
+	if len(w.Sources) > 0 {
+		j.sources = w.Sources
+	}
 	if j.draft != w.Draft {
 		j.draft, j.due = w.Draft, true
 	}

@@ -19,12 +19,15 @@ type Egress struct {
 	mu         sync.Mutex
 	caches     int   // that share the total
 	total, own int64 // bytes a second on the wire; 0: no cap
+
+	regionCaps   map[string]int64 // like total, by destination region
+	regionLimits map[string]*Limit
 }
 
 // NewEgress returns a cache's part of total, and of own, its cap whatever the others do;
 // 0: none.
 func NewEgress(total, own int64) *Egress {
-	e := &Egress{total: total, own: own, caches: unknownCaches}
+	e := &Egress{total: total, own: own, caches: unknownCaches, regionLimits: map[string]*Limit{}}
 	e.limit = NewAdjustableLimit(e.part(unknownCaches))
 	return e
 }
@@ -38,6 +41,34 @@ func (e *Egress) live(caches int) {
 	defer e.mu.Unlock()
 	e.caches = max(caches, 1)
 	e.limit.Adjust(e.part(e.caches))
+	e.adjustRegions()
+}
+
+// SetRegions sets what all caches of the region may send to each other region, in bytes per second on the wire.
+func (e *Egress) SetRegions(caps map[string]int64) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.regionCaps = caps
+	for region := range caps {
+		if e.regionLimits[region] == nil {
+			e.regionLimits[region] = NewAdjustableLimit(0)
+		}
+	}
+	e.adjustRegions()
+}
+
+// LimitTo returns this cache's part of the cap for a region, or nil. It fits ServerConfig.UploadTo.
+func (e *Egress) LimitTo(region string) *Limit {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.regionLimits[region]
+}
+
+func (e *Egress) adjustRegions() {
+	caches := int64(e.caches)
+	for region, limit := range e.regionLimits {
+		limit.Adjust((e.regionCaps[region] + caches - 1) / caches)
+	}
 }
 
 // Set changes what NewEgress was given.

@@ -29,11 +29,14 @@ type job struct {
 
 	missing  map[starling.Digest]pull // of the share
 	lanQueue []starling.Digest        // missing ones to get inside the region
-	wanQueue []starling.Digest        // missing ones to get from other regions
-	inFlight int
-	wan      int  // of inFlight, from other regions
-	dry      bool // the last pull from another region did not find its chunk at once
+	wanQueue []starling.Digest        // missing ones to get from regions that hold the whole artifact
+	lan      int                      // pulls in flight inside the region
+	requests []*wanRequest            // in flight to other regions, oldest first
+	dry      bool                     // the last pull from another region did not find its chunk at once
 	wanBytes int64
+
+	remoteChunks []starling.Digest // to get from other regions, in manifest order
+	offers       map[string]*offer // by source region
 
 	due       bool // to be planned
 	planning  bool
@@ -60,22 +63,25 @@ type pull struct {
 	bases   []starling.Digest // chunks held here that it may be patched from
 }
 
+// local reports whether the chunk is to come from a cache of this region.
+func (p pull) local() bool { return len(p.holders)+len(p.leaders) > 0 }
+
 // busy reports whether there is something to start.
 func (j *job) busy() bool {
-	return j.due || j.failed || len(j.lanQueue) > 0 || len(j.wanQueue) > 0
+	return j.due || j.failed || len(j.lanQueue) > 0 || len(j.wanQueue) > 0 || len(j.remoteChunks) > 0
 }
 
 // pulling is how many of its pulls are in flight.
 func (j *job) pulling(lan bool) int {
 	if lan {
-		return j.inFlight - j.wan
+		return j.lan
 	}
-	return j.wan
+	return len(j.requests)
 }
 
 // drained reports whether everything that the plan began has ended.
 func (j *job) drained() bool {
-	return j.inFlight == 0 && len(j.lanQueue) == 0 && len(j.wanQueue) == 0
+	return j.lan == 0 && len(j.requests) == 0 && len(j.lanQueue) == 0 && len(j.wanQueue) == 0
 }
 
 // replan has the job planned anew at once.
@@ -102,13 +108,11 @@ func (j *job) adopt(p plan) {
 	}
 	j.caches, j.total, j.planned = p.caches, p.total, true
 	j.missing = make(map[starling.Digest]pull, len(p.pulls))
-	j.lanQueue, j.wanQueue = nil, nil
+	j.lanQueue, j.wanQueue, j.remoteChunks = nil, p.originOrder, p.remoteChunks
 	for _, one := range p.pulls {
 		j.missing[one.chunk.Digest] = one
-		if len(one.holders) > 0 || len(one.leaders) > 0 {
+		if one.local() {
 			j.lanQueue = append(j.lanQueue, one.chunk.Digest)
-		} else {
-			j.wanQueue = append(j.wanQueue, one.chunk.Digest)
 		}
 	}
 	j.settle()
@@ -118,16 +122,17 @@ func (j *job) adopt(p plan) {
 func (j *job) settle() {
 	if j.planned && len(j.missing) == 0 {
 		j.failed, j.failures, j.problem = false, 0, ""
+		j.clearQueues()
 	}
+}
+
+func (j *job) clearQueues() {
+	j.lanQueue, j.wanQueue, j.remoteChunks, j.offers = nil, nil, nil, nil
 }
 
 // next takes the first chunk of a queue that is still missing and not in flight.
 // Those in flight, for another artifact or by an earlier plan, go to the end.
-func (j *job) next(lan bool, active map[starling.Digest]bool) (pull, bool) {
-	queue := &j.wanQueue
-	if lan {
-		queue = &j.lanQueue
-	}
+func (j *job) next(queue *[]starling.Digest, active map[starling.Digest]bool) (pull, bool) {
 	for n := len(*queue); n > 0; n-- {
 		d := (*queue)[0]
 		*queue = (*queue)[1:]

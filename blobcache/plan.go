@@ -40,6 +40,9 @@ type plan struct {
 	total    int
 	pulls    []pull // in manifest order
 	err      error
+
+	remoteChunks []starling.Digest // of pulls, those to get from other regions
+	originOrder  []starling.Digest
 }
 
 func (r *Replicator) planTask(j *job) planTask {
@@ -85,6 +88,12 @@ func (t planTask) run(ctx context.Context) plan {
 	})
 	t.findHolders(ctx, near, p.pulls)
 	t.findBases(ctx, p.pulls)
+	for _, one := range p.pulls {
+		if !one.local() {
+			p.remoteChunks = append(p.remoteChunks, one.chunk.Digest)
+		}
+	}
+	p.originOrder = originOrder(p.remoteChunks, t.cfg.Region, t.sources, t.build != "")
 	p.err = ctx.Err()
 	return p
 }
@@ -92,7 +101,7 @@ func (t planTask) run(ctx context.Context) plan {
 // findBases notes which chunks of the release before stand where the missing ones do.
 // Without them the transfers are longer, no more: what fails here is not tried again.
 func (t planTask) findBases(ctx context.Context, pulls []pull) {
-	far := slices.ContainsFunc(pulls, func(one pull) bool { return len(one.holders)+len(one.leaders) == 0 })
+	far := slices.ContainsFunc(pulls, func(one pull) bool { return !one.local() })
 	if t.base.IsZero() || !far {
 		return
 	}

@@ -27,16 +27,20 @@ type pullTask struct {
 	sources  []rpc.Source
 	replicas int
 	pull     pull
+	request  *wanRequest // nil inside the region; not touched
 }
 
 // pulled is the result.
 type pulled struct {
 	job      *job
 	digest   starling.Digest
-	lan      bool
-	stalled  bool  // nobody in the region has it, nor seems to get it: pull it from afar
-	dry      bool  // the sources did not have it at once
-	wanBytes int64 // that crossed from another region
+	request  *wanRequest   // nil inside the region
+	region   string        // that was asked last
+	addr     string        // of its cache
+	stalled  bool          // nobody in the region has it, nor seems to get it: pull it from afar
+	dry      bool          // the sources did not have it at once
+	wanBytes int64         // that crossed from another region
+	busy     time.Duration // a source at its cap asked to wait this long
 	err      error
 }
 
@@ -49,35 +53,29 @@ func (r *Replicator) pullTask(j *job, p pull) pullTask {
 	return t
 }
 
-func (t pullTask) run(ctx context.Context, lan bool) pulled {
-	out := pulled{job: t.job, digest: t.pull.chunk.Digest, lan: lan}
-	buf, err := t.buffers.take(ctx, t.pull.chunk.Size)
-	if err != nil {
-		out.err = err
-		return out
-	}
-	defer t.buffers.give(buf)
-	if lan {
-		out.stalled, out.err = t.near(ctx, *buf)
+func (t pullTask) run(ctx context.Context) pulled {
+	out := pulled{job: t.job, digest: t.pull.chunk.Digest, request: t.request}
+	if t.request == nil {
+		out.stalled, out.err = t.near(ctx)
 	} else {
-		out.wanBytes, out.dry, out.err = t.far(ctx, *buf)
+		out.err = t.far(ctx, &out)
 	}
 	return out
 }
 
 // near gets the chunk from a cache of the region: from one that holds it, or from
 // the ones before this cache in line as soon as they hold it.
-func (t pullTask) near(ctx context.Context, buf []byte) (stalled bool, err error) {
+func (t pullTask) near(ctx context.Context) (stalled bool, err error) {
 	addrs := cachesOf(t.cfg.Members()).addrs
 	for _, name := range t.pull.holders {
-		if _, err := t.from(ctx, addrs[name], 0, nil, buf); err == nil || !t.elsewhere(ctx, err) {
+		if _, err := t.from(ctx, addrs[name], 0, nil); err == nil || !t.elsewhere(ctx, err) {
 			return false, err
 		}
 	}
 	for _, name := range t.pull.leaders {
 		begun := time.Now()
 		for failures := 0; time.Since(t.follow.last(name, begun)) < t.cfg.FollowPatience; {
-			_, err := t.from(ctx, addrs[name], min(followWait, t.cfg.FollowPatience), nil, buf)
+			_, err := t.from(ctx, addrs[name], min(followWait, t.cfg.FollowPatience), nil)
 			switch {
 			case err == nil:
 				t.follow.note(name)
@@ -93,14 +91,15 @@ func (t pullTask) near(ctx context.Context, buf []byte) (stalled bool, err error
 	return true, nil
 }
 
-// far gets the chunk from another region: the nearest that has it now, or else one
+// far gets the chunk from another region: the first source that has it now, or else one
 // that is getting it.
-func (t pullTask) far(ctx context.Context, buf []byte) (wanBytes int64, dry bool, err error) {
+func (t pullTask) far(ctx context.Context, out *pulled) (err error) {
 	last := fmt.Errorf("chunk %s: %w in any region that should have it", t.pull.chunk.Digest.Short(), starling.ErrNotFound)
-	try := func(addr string, wait time.Duration) (done bool) {
+	try := func(source int, addr string, wait time.Duration) (done bool) {
 		var moved int
-		moved, err = t.from(ctx, addr, wait, t.pull.bases, buf)
-		wanBytes += int64(moved)
+		moved, err = t.from(ctx, addr, wait, t.pull.bases)
+		out.wanBytes += int64(moved)
+		out.region, out.addr = t.sources[source].Region, addr
 		if err == nil {
 			return true
 		}
@@ -119,14 +118,18 @@ func (t pullTask) far(ctx context.Context, buf []byte) (wanBytes int64, dry bool
 			lines[i] = append(lines[i], c.addrs[name])
 		}
 	}
-	for _, line := range lines {
+	for source, line := range lines {
 		for _, addr := range line[:min(t.replicas, len(line))] {
-			if try(addr, 0) {
-				return wanBytes, false, err
+			if try(source, addr, 0) {
+				return err
 			}
 		}
 	}
-	for _, line := range lines {
+	if out.busy = AskAgainAfter(last); out.busy > 0 {
+		return last
+	}
+	out.dry = true
+	for source, line := range lines {
 		for i, addr := range line {
 			wait := time.Duration(0)
 			if i == 0 {
@@ -134,22 +137,30 @@ func (t pullTask) far(ctx context.Context, buf []byte) (wanBytes int64, dry bool
 			} else if i < t.replicas {
 				continue // asked above
 			}
-			if try(addr, wait) {
-				return wanBytes, true, err
+			if try(source, addr, wait) {
+				return err
 			}
 		}
 	}
-	return wanBytes, true, last
+	return last
 }
 
 // from gets the chunk from one cache, perhaps as a patch against bases, and stores it.
 // It returns how many bytes came.
-func (t pullTask) from(ctx context.Context, addr string, wait time.Duration, bases []starling.Digest, buf []byte) (moved int, err error) {
+func (t pullTask) from(ctx context.Context, addr string, wait time.Duration, bases []starling.Digest) (moved int, err error) {
 	if addr == "" {
 		return 0, fmt.Errorf("%w: the cache has left", starling.ErrUnavailable)
 	}
 	c := t.pull.chunk
-	p, err := t.cfg.Client.FetchPatch(ctx, addr, Fetch{Digest: c.Digest, Artifact: t.artifact, Wait: wait}, bases, buf)
+	var buf *[]byte // taken when the answer arrives, so that waiting requests need no memory
+	memory := func(n int) []byte {
+		buf = t.buffers.pools.get(n)
+		return *buf
+	}
+	p, err := t.cfg.Client.FetchPatch(ctx, addr, Fetch{Digest: c.Digest, Artifact: t.artifact, Wait: wait, Memory: memory}, bases, nil)
+	if buf != nil {
+		defer t.buffers.pools.put(buf)
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -169,7 +180,7 @@ func (t pullTask) from(ctx context.Context, addr string, wait time.Duration, bas
 	data, sound, err := t.cfg.Patcher.Apply(ctx, read, c, p, *whole)
 	switch {
 	case err != nil && !sound: // a base is gone
-		moved, err = t.from(ctx, addr, wait, nil, buf)
+		moved, err = t.from(ctx, addr, wait, nil)
 		return len(p.Data) + moved, err
 	case err != nil:
 		t.cfg.Logger.Warn("a cache sent a bad patch", "peer", addr, "error", err)

@@ -26,23 +26,22 @@ type Control interface {
 
 // Bounds of a Replicator.
 const (
-	wanInFlight     = 16 // chunks on their way from other regions
-	lanInFlight     = 16 // chunks on their way, or waited for, from caches of the region
-	nearestInFlight = 12 // of either, for the nearest deadline while others of its priority want some
-	dryInFlight     = 4  // of wanInFlight, for an artifact whose sources lack chunks
-	maxMisses       = 16 // failures in a row, of one artifact's chunks, before it pauses
-	plansInFlight   = 2
-	reportEvery     = 250 * time.Millisecond // when something changed
-	reportIdle      = 5 * time.Second        // when nothing did
-	reportTimeout   = 10 * time.Second
-	minBackoff      = 250 * time.Millisecond
-	maxBackoff      = 15 * time.Second
-	defaultPatience = 20 * time.Second
+	lanInFlight      = 16       // chunks on their way, or waited for, from caches of the region
+	maxMisses        = 16       // failures in a row, of one artifact's chunks, before it pauses
+	patchBufferBytes = 32 << 20 // for chunks being rebuilt from patches
+	plansInFlight    = 2
+	reportEvery      = 250 * time.Millisecond // when something changed
+	reportIdle       = 5 * time.Second        // when nothing did
+	reportTimeout    = 10 * time.Second
+	minBackoff       = 250 * time.Millisecond
+	maxBackoff       = 15 * time.Second
+	defaultPatience  = 20 * time.Second
 )
 
 // ReplicatorConfig says what a Replicator works with.
 type ReplicatorConfig struct {
 	Name    string // of this cache
+	Region  string
 	Store   Store
 	Client  *Client
 	Control Control
@@ -54,6 +53,8 @@ type ReplicatorConfig struct {
 	Verify func(envelope []byte, artifact starling.Digest) (*starling.Manifest, error)
 	// OutBytes tells the bytes sent to machines for an artifact, for reports.
 	OutBytes func(artifact starling.Digest) int64
+	// Path measures the connection to a cache of another region; nil: it is not measured.
+	Path func(addr string) (rtt time.Duration, loss float64, connections int)
 	// Revoked is told which machines the leader has revoked, at each change; nil: nobody is.
 	Revoked func(names []string)
 	// Egress is told how many caches share it; nil: there is none.
@@ -89,6 +90,9 @@ type Replicator struct {
 	jobs     map[starling.Digest]*job
 	active   map[starling.Digest]bool // chunks in flight, for whichever artifact
 	wan, lan int                      // slots in use
+	wanBytes int64                    // of chunks requested from other regions
+	remotes  map[string]*remote       // by region
+	polls    int
 	plans    int
 	lost     uint64 // Usage().Lost when last looked at
 
@@ -104,6 +108,7 @@ type Replicator struct {
 	wants   chan rpc.Wants
 	planned chan plan
 	pulled  chan pulled
+	polled  chan polled
 	sent    chan sent
 }
 
@@ -123,13 +128,15 @@ func NewReplicator(cfg ReplicatorConfig) *Replicator {
 	}
 	return &Replicator{
 		cfg:     cfg,
-		buffers: newBuffers((2*wanInFlight+lanInFlight)*starling.MaxChunkBytes, exchangeTimeout),
+		buffers: newBuffers(patchBufferBytes, exchangeTimeout),
 		follow:  progress{at: map[string]time.Time{}},
 		jobs:    map[starling.Digest]*job{},
 		active:  map[starling.Digest]bool{},
 		wants:   make(chan rpc.Wants),
 		planned: make(chan plan, plansInFlight), // results never block
 		pulled:  make(chan pulled, wanInFlight+lanInFlight),
+		polled:  make(chan polled, pollsInFlight),
+		remotes: map[string]*remote{},
 		sent:    make(chan sent, 1),
 	}
 }
@@ -205,6 +212,8 @@ func (r *Replicator) loop(ctx context.Context, g *errgroup.Group) {
 			r.install(p)
 		case p := <-r.pulled:
 			r.finish(p)
+		case p := <-r.polled:
+			r.finishPoll(p)
 		case s := <-r.sent:
 			r.delivered(s)
 		case <-tick.C:
@@ -309,10 +318,11 @@ func (r *Replicator) install(p plan) {
 // finish takes the result of one pull.
 func (r *Replicator) finish(p pulled) {
 	delete(r.active, p.digest)
-	if p.lan {
+	if p.request == nil {
 		r.lan--
+		p.job.lan--
 	} else {
-		r.wan--
+		r.finishWAN(p)
 	}
 	if p.err == nil && !p.stalled {
 		r.got(p.digest)
@@ -321,14 +331,8 @@ func (r *Replicator) finish(p pulled) {
 	if r.jobs[j.artifact] != j {
 		return
 	}
-	j.inFlight--
-	j.wanBytes += p.wanBytes
-	if !p.lan {
-		j.wan--
-		j.dry = p.dry
-	}
 	switch {
-	case p.stalled: // nobody near has it: fetch it from afar
+	case p.stalled, p.busy > 0: // to be requested from another region
 		j.wanQueue = append(j.wanQueue, p.digest)
 	case errors.Is(p.err, context.Canceled): // let go for another plan
 	case p.err != nil:
@@ -360,7 +364,7 @@ func (r *Replicator) fail(j *job, err error) {
 	j.again = max(j.again, AskAgainAfter(err))
 	var own *storeError
 	if j.misses++; j.misses >= maxMisses || errors.As(err, &own) {
-		j.lanQueue, j.wanQueue = nil, nil
+		j.clearQueues()
 	}
 }
 
@@ -380,6 +384,7 @@ func (r *Replicator) start(ctx context.Context, g *errgroup.Group) {
 	})
 	now := time.Now()
 	for _, j := range jobs {
+		r.startPolls(ctx, g, j, now)
 		if j.failed && !j.due && !j.planning && j.drained() {
 			j.due, j.notBefore = true, now.Add(max(retry.Pause(j.failures, minBackoff, maxBackoff), j.again))
 			j.again = 0
@@ -407,51 +412,57 @@ func (r *Replicator) start(ctx context.Context, g *errgroup.Group) {
 }
 
 // startPulls shares the free slots among jobs of one priority, the nearest deadline first: it
-// gets nearestInFlight as long as the others have something to pull, who get the rest in
+// gets three quarters as long as the others have something to pull, who get the rest in
 // turn, so that each of them moves.
 func (r *Replicator) startPulls(ctx context.Context, g *errgroup.Group, jobs []*job, lan bool) {
 	start := func(j *job) bool {
 		if lan {
-			return r.lan < lanInFlight && r.startPull(ctx, g, j, true)
+			return r.lan < lanInFlight && r.startLAN(ctx, g, j)
 		}
-		return r.wan < wanInFlight && (!j.dry || j.wan < dryInFlight) && r.startPull(ctx, g, j, false)
+		return r.startWAN(ctx, g, j)
 	}
-	first, rest := jobs[0], jobs[1:]
-	for first.pulling(lan) < nearestInFlight && start(first) {
+	first, rest := jobs[0], slices.Clone(jobs[1:])
+	slices.SortStableFunc(rest, func(a, b *job) int { return cmp.Compare(a.pulling(lan), b.pulling(lan)) })
+	others := 0
+	for _, j := range rest {
+		others += j.pulling(lan)
 	}
-	for more := true; more; {
-		more = false
-		for _, j := range rest {
-			more = start(j) || more
+	for len(rest) > 0 {
+		for first.pulling(lan) < 3*(others+1) && start(first) {
+		}
+		j := rest[0]
+		if rest = rest[1:]; start(j) {
+			others++
+			rest = append(rest, j)
 		}
 	}
 	for start(first) {
 	}
 }
 
-// startPull begins the next pull of one of a job's queues; false: there is none.
-func (r *Replicator) startPull(ctx context.Context, g *errgroup.Group, j *job, lan bool) bool {
-	p, ok := j.next(lan, r.active)
-	if !ok {
-		return false
-	}
-	if _, held := r.cfg.Store.Stat(p.chunk.Digest); held { // it came while the plan was made
-		r.got(p.chunk.Digest)
-		return true
+// startLAN begins a job's next pull inside the region; false: there is none.
+func (r *Replicator) startLAN(ctx context.Context, g *errgroup.Group, j *job) bool {
+	p, ok := j.next(&j.lanQueue, r.active)
+	if !ok || r.alreadyHeld(p) {
+		return ok
 	}
 	r.active[p.chunk.Digest] = true
-	j.inFlight++
-	if lan {
-		r.lan++
-		ctx = j.following(ctx)
-	} else {
-		r.wan++
-		j.wan++
-	}
+	j.lan++
+	r.lan++
+	ctx = j.following(ctx)
 	task := r.pullTask(j, p)
 	g.Go(func() error {
-		r.pulled <- task.run(ctx, lan)
+		r.pulled <- task.run(ctx)
 		return nil
 	})
 	return true
+}
+
+// alreadyHeld reports, and records, that a chunk arrived after it was planned.
+func (r *Replicator) alreadyHeld(p pull) bool {
+	_, held := r.cfg.Store.Stat(p.chunk.Digest)
+	if held {
+		r.got(p.chunk.Digest)
+	}
+	return held
 }

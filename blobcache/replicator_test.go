@@ -126,7 +126,7 @@ func (r *testRegion) add(name string) *testCache {
 	server := NewServer(ServerConfig{Region: r.name, Source: store, Store: store, Logger: quiet(), ReadBase: others.Chunk})
 	stopServer := r.world.serve(name, server)
 	replicator := NewReplicator(ReplicatorConfig{
-		Name: name, Store: store, Client: client, Control: r, Members: r.members, Changed: r.membersChanged,
+		Name: name, Region: r.name, Store: store, Client: client, Control: r, Members: r.members, Changed: r.membersChanged,
 		Verify: decodeUnsigned, OutBytes: server.OutBytes, ReadBase: others.Chunk, Logger: quiet(), FollowPatience: r.world.patience,
 	})
 	ctx, cancel := context.WithCancel(context.Background())

@@ -55,6 +55,8 @@ type ServerConfig struct {
 	MaxUploads       int    // chunks sent at once, the others waiting in line; 0: 8
 	MaxUploadsQueued int    // in line, before peers are told busy; 0: MaxStreams
 	Upload           *Limit // of all chunks sent; nil: no cap
+	// UploadTo returns the cap on chunks sent to another region; nil: no caps.
+	UploadTo func(region string) *Limit
 	// Urgency tells how urgent an artifact is that a peer says it gets a chunk for, and
 	// false for one that is not known here: all those share one place in line. Nil: all
 	// artifacts are equal. It goes by this node's own goals or wants, not by the request, so that
@@ -73,6 +75,8 @@ type Server struct {
 	turns   *turns
 	streams chan struct{}
 	traffic *traffic
+
+	destinations destinations
 }
 
 // NewServer returns a server; Serve runs it.
@@ -98,6 +102,8 @@ func NewServer(cfg ServerConfig) *Server {
 		buffers: newBuffers(cfg.MaxBufferBytes, bufferPatience),
 		streams: make(chan struct{}, cfg.MaxStreams),
 		traffic: newTraffic(),
+
+		destinations: destinations{queues: map[string]*turns{}},
 	}
 }
 
@@ -238,7 +244,7 @@ func (s *Server) get(ctx context.Context, conn net.Conn, peer starling.Identity,
 	if !ok {
 		return respond(conn, statusMissing, nil)
 	}
-	t, err := s.turn(ctx, q.artifact, size) // before the chunk takes memory
+	t, err := s.turn(ctx, peer.Region, q.artifact, size) // before the chunk takes memory
 	if err != nil {
 		return s.answer(ctx, conn, err)
 	}
@@ -247,7 +253,7 @@ func (s *Server) get(ctx context.Context, conn net.Conn, peer starling.Identity,
 }
 
 // turn waits until it is the turn of a chunk to be sent.
-func (s *Server) turn(ctx context.Context, artifact starling.Digest, size int) (*turn, error) {
+func (s *Server) turn(ctx context.Context, region string, artifact starling.Digest, size int) (*turn, error) {
 	var u Urgency
 	if s.cfg.Urgency != nil {
 		var known bool
@@ -255,7 +261,7 @@ func (s *Server) turn(ctx context.Context, artifact starling.Digest, size int) (
 			artifact = starling.Digest{}
 		}
 	}
-	return s.turns.enter(ctx, artifact, u, size)
+	return s.queueFor(region).enter(ctx, artifact, u, size)
 }
 
 // send reads a chunk and answers a get with it.
@@ -289,7 +295,11 @@ func (s *Server) withChunk(ctx context.Context, conn net.Conn, q request, size i
 
 // transmit sends the body of an answer to a get, within the cap on uploads.
 func (s *Server) transmit(ctx context.Context, conn net.Conn, peer starling.Identity, q request, t *turn, data []byte) error {
+	regional := s.limitTo(peer.Region)
 	for piece := range slices.Chunk(data, sendPieceBytes) {
+		if err := regional.wait(ctx, len(piece)); err != nil {
+			return err
+		}
 		if err := s.cfg.Upload.write(ctx, conn, piece); err != nil {
 			return err
 		}

@@ -96,6 +96,8 @@ type CacheBlock struct {
 	// Egress is what all caches of the region may send together, in bits a second on the
 	// wire, e.g. 40Gbit; empty: no cap. The same in the files of all of them.
 	Egress string `hcl:"egress,optional"`
+	// EgressTo is like Egress, for each destination region.
+	EgressTo map[string]string `hcl:"egress_to,optional"`
 }
 
 // WorkerBlock is the worker role.

@@ -67,12 +67,30 @@ func (c *Config) readCache(s *settings) error {
 		return nil
 	}
 	egress, err := units.ParseRate("cache.egress", c.Cache.Egress)
+	if err != nil {
+		return err
+	}
+	egressTo, err := regionRates("cache.egress_to", c.Cache.EgressTo)
 	if err != nil || !c.Cache.Enabled {
 		return err
 	}
 	maxBytes, err := units.ParseBytes("cache.max_bytes", cmp.Or(c.Cache.MaxBytes, "100GiB"))
-	s.cache = &cacheSettings{maxBytes: maxBytes, egressBytesPerSecond: egress}
+	s.cache = &cacheSettings{maxBytes: maxBytes, egressBytesPerSecond: egress, egressTo: egressTo}
 	return err
+}
+
+// regionRates parses rates by region name into bytes per second.
+func regionRates(field string, texts map[string]string) (rates map[string]int64, err error) {
+	rates = map[string]int64{}
+	for region, text := range texts {
+		if err := starling.CheckName(field, region); err != nil {
+			return nil, err
+		}
+		if rates[region], err = units.ParseRate(field+"."+region, text); err != nil {
+			return nil, err
+		}
+	}
+	return rates, nil
 }
 
 func (c *Config) readAddresses(s *settings) error {

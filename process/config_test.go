@@ -33,6 +33,7 @@ cache {
   enabled   = true
   max_bytes = "500GiB"
   egress    = "40Gbit"
+  egress_to = { ap = "80Mbit" }
 }
 worker {
   enabled = true
@@ -80,7 +81,7 @@ func TestAgentFile(t *testing.T) {
 		s.regions["eu-west"][0] != "10.1.0.2:7471" || s.replicas != defaultReplicas || s.cores != 0 {
 		t.Errorf("%+v", s)
 	}
-	if s.cache.maxBytes != 500<<30 || s.cache.egressBytesPerSecond != 5_000_000_000 ||
+	if s.cache.maxBytes != 500<<30 || s.cache.egressBytesPerSecond != 5_000_000_000 || s.cache.egressTo["ap"] != 10_000_000 ||
 		s.uploadBytesPerSecond != 125_000_000 || s.downloadBytesPerSecond != 250_000_000 {
 		t.Errorf("%+v, upload %d, download %d", s.cache, s.uploadBytesPerSecond, s.downloadBytesPerSecond)
 	}

@@ -36,7 +36,7 @@ type Reloaded struct {
 func isLive(field string) bool {
 	switch field {
 	case "log_level", "join", "servers", "regions", "limits.upload", "limits.download", "gossip.key", "gossip.key_file",
-		"server.history.keep", "server.history.max_age", "server.seal_key_file", "cache.max_bytes", "cache.egress", "worker.slots", "machine.tags",
+		"server.history.keep", "server.history.max_age", "server.seal_key_file", "cache.max_bytes", "cache.egress", "cache.egress_to", "worker.slots", "machine.tags",
 		"traces.endpoint", "traces.headers", "traces.ca", "traces.machines_per_cell", prometheusBlock:
 		return true
 	}

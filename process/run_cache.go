@@ -30,11 +30,13 @@ func (p *Process) runCache(ctx context.Context, g *errgroup.Group) error {
 		return slices.DeleteFunc(p.members.Members(), func(n starling.Node) bool { return n.Name == p.cfg.name })
 	}, p.cfg.replicas)
 	egress := blobcache.NewEgress(p.cfg.cache.egressBytesPerSecond, p.cfg.uploadBytesPerSecond)
+	egress.SetRegions(p.cfg.cache.egressTo)
 	p.onReload(func(s *settings) error { return store.Resize(s.cache.maxBytes) }, "cache.max_bytes")
 	p.onReload(func(s *settings) error {
 		egress.Set(s.cache.egressBytesPerSecond, s.uploadBytesPerSecond)
+		egress.SetRegions(s.cache.egressTo)
 		return nil
-	}, "cache.egress", "limits.upload")
+	}, "cache.egress", "cache.egress_to", "limits.upload")
 	var replicator *blobcache.Replicator
 	server := blobcache.NewServer(blobcache.ServerConfig{
 		Region: p.cfg.region, Source: source, Store: store, Account: p.account, Logger: log,
@@ -42,7 +44,7 @@ func (p *Process) runCache(ctx context.Context, g *errgroup.Group) error {
 			_, _, err := p.verify(envelope, artifact)
 			return err
 		},
-		Patcher: patcher, ReadBase: others.Chunk, Upload: egress.Limit(),
+		Patcher: patcher, ReadBase: others.Chunk, Upload: egress.Limit(), UploadTo: egress.LimitTo,
 		Urgency: func(artifact starling.Digest) (blobcache.Urgency, bool) { return replicator.Urgency(artifact) },
 	})
 	var revoked func([]string)
@@ -50,7 +52,7 @@ func (p *Process) runCache(ctx context.Context, g *errgroup.Group) error {
 		revoked = p.revoke
 	}
 	replicator = blobcache.NewReplicator(blobcache.ReplicatorConfig{
-		Name: p.cfg.name, Store: store, Client: p.blobs, Control: p.Servers, Revoked: revoked,
+		Name: p.cfg.name, Region: p.cfg.region, Path: p.endpoint.BlobPath, Store: store, Client: p.blobs, Control: p.Servers, Revoked: revoked,
 		Members: p.members.Members, Changed: p.members.Changed,
 		Verify: func(envelope []byte, artifact starling.Digest) (*starling.Manifest, error) {
 			m, _, err := p.verify(envelope, artifact)

@@ -85,5 +85,6 @@ type serverSettings struct {
 
 type cacheSettings struct {
 	maxBytes             int64
-	egressBytesPerSecond int64 // of all caches of the region
+	egressBytesPerSecond int64            // of all caches of the region
+	egressTo             map[string]int64 // the same, by destination region
 }
