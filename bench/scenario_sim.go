@@ -11,9 +11,9 @@ import (
 
 func simScenario(Env) *trial.Scenario {
 	var c SimConfig
-	var slow, dying string
+	var slow, dying, loss string
 	s := trial.New("sim", "One artifact to very many machines, simulated")
-	s.About = `Regions whose caches are filled from the home over links of their own, cells of machines that
+	s.About = `Regions whose caches are filled from the home and from each other, cells of machines that
 are fed by their region's caches. The brains and the placement are the real ones; the clock and
 the links are not. All but wall_s, cpu_s and rss_mb is the same for the same parameters and seed.
 
@@ -27,8 +27,13 @@ the links are not. All but wall_s, cpu_s and rss_mb is the same for the same par
 	p.IntVar(&c.Caches, "caches", simDefaultCache, "caches in each region")
 	p.IntVar(&c.RateMbit, "rate", simDefaultMbit, "`Mbit/s` of each machine's link")
 	p.IntVar(&c.CacheMbit, "cache-rate", 0, "`Mbit/s` of each cache's link; 0: ten times a machine's")
-	p.IntVar(&c.WANMbit, "wan-rate", 0, "`Mbit/s` of each region's link to the home; 0: twice a machine's")
+	p.IntVar(&c.WANMbit, "wan-rate", 0, "`Mbit/s` of each region's link to the others; 0: twice a machine's")
 	p.DurationVar(&c.WANLatency, "wan-latency", 80*time.Millisecond, "one way, of the farthest region; the nearest has a quarter")
+	p.StringVar(&loss, "wan-loss", "0%", "`share` of packets lost between regions")
+	p.IntVar(&c.UplinkMbit, "uplink", 0, "`Mbit/s` that the home can send to all regions together; 0: no limit")
+	p.Float64Var(&c.CPUPerGB, "cpu-per-gb", 0, "CPU `seconds` to receive a GB and send it on, as the swarm scenario measures; 0: no CPU limit")
+	p.IntVar(&c.Cores, "cores", 1, "cores of each machine's agent, with --cpu-per-gb")
+	p.IntVar(&c.CacheCores, "cache-cores", 8, "cores of each cache, with --cpu-per-gb")
 	p.IntVar(&c.RackSize, "rack-size", 40, "machines in a rack")
 	p.IntVar(&c.RackMbit, "rack-rate", 0, "`Mbit/s` of a rack's link; 0: no bottleneck")
 	p.StringVar(&slow, "slow", "0%", "`share` of machines with a tenth of the rate")
@@ -46,6 +51,9 @@ the links are not. All but wall_s, cpu_s and rss_mb is the same for the same par
 		if c.Faults.Vanish, err = starling.ParsePercent(dying); err != nil {
 			return starling.Invalidf("--dying", "%s", err)
 		}
+		if c.WANLoss, err = starling.ParsePercent(loss); err != nil {
+			return starling.Invalidf("--wan-loss", "%s", err)
+		}
 		c.Faults.SlowFactor = 0.1
 		return c.Check()
 	}
@@ -56,6 +64,7 @@ the links are not. All but wall_s, cpu_s and rss_mb is the same for the same par
 		{Name: "last_over_bound", Unit: "× bound", Better: trial.Lower, Exact: true, Help: "of the worst region"},
 		{Name: "slow_last_s", Unit: "s", Better: trial.Lower, Exact: true, Help: "until the last slow machine does"},
 		{Name: "wan_copies", Unit: "copies", Better: trial.Lower, Exact: true, Help: "of the artifact that crossed to a region, at most"},
+		{Name: "home_copies", Unit: "copies", Better: trial.Lower, Exact: true, Help: "that left the home for other regions"},
 		{Name: "cache_copies", Unit: "copies", Better: trial.Lower, Exact: true, Help: "that left a region's caches, per cell, at most"},
 		{Name: "unfinished", Unit: "machines", Better: trial.Lower, Exact: true, Help: "that could finish and did not"},
 		{Name: "steps", Unit: "steps", Exact: true, Help: "of all brains"},

@@ -45,6 +45,8 @@ Needs root, iproute2 and /dev/net/tun; --build also needs git and bubblewrap.`
 		{Name: "tcp.sustained_mbit", Unit: "Mbit/s", Help: "one TCP stream with BBR, from 20% to 90%"},
 		{Name: "tcp.overall_mbit", Unit: "Mbit/s", Help: "the same stream, from connecting to the last byte"},
 		{Name: "tcp_ratio", Unit: "× TCP", Better: trial.Higher, Help: "of the sustained rates"},
+		{Name: "simulated.sustained_mbit", Unit: "Mbit/s", Exact: true, Help: "the simulator's prediction; not with --build or --cut"},
+		{Name: "simulated.overall_mbit", Unit: "Mbit/s", Exact: true, Help: "likewise"},
 		{Name: "home_copies", Unit: "copies", Better: trial.Lower, Help: "of the stored artifact that left the home, with packet headers"},
 		{Name: "cache_rss_mb", Unit: "MB", Better: trial.Lower, Help: "peak resident memory of the largest cache"},
 		{Name: "healthy_s", Unit: "s", Better: trial.Lower, Help: "from the build's end, or the submission, until all machines are healthy"},

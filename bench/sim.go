@@ -15,24 +15,28 @@ import (
 // SimConfig simulates how one artifact reaches the machines of several regions, in cells:
 // the brains are the real ones, the clock and the links are not (see sim.Fleet).
 type SimConfig struct {
-	Machines    int           // of all regions; dealt out evenly, rounded up
-	Regions     int           // 0: 1
-	CellSize    int           // machines in a cell, at most; 0: 1,250
-	Caches      int           // in each region; 0: 8
-	Bytes       int64         // of the artifact
-	ChunkBytes  int64         // 0: 1 MiB, and up to 6 where that would be more than simMaxArrivals
-	RateMbit    int           // of each machine's link, each way; 0: 1,000
-	CacheMbit   int           // of each cache's; 0: ten times RateMbit
-	WANMbit     int           // of each region's link to the home; 0: twice RateMbit
-	WANLatency  time.Duration // of the farthest region, one way; 0: 80 ms
-	RackSize    int           // machines in a rack; 0: 40
-	RackMbit    int           // of a rack's link, each way; 0: not a bottleneck
-	Together    bool          // see sim.Fleet
-	Sample      int           // likewise; 0: all cells
-	Parallelism int           // worlds simulated at once; 0: 1
-	Seed        uint64
-	Faults      sim.Faults
-	Tell        trial.Progress
+	Machines          int           // of all regions; dealt out evenly, rounded up
+	Regions           int           // 0: 1
+	CellSize          int           // machines in a cell, at most; 0: 1,250
+	Caches            int           // in each region; 0: 8
+	Bytes             int64         // of the artifact
+	ChunkBytes        int64         // 0: 1 MiB, and up to 6 where that would be more than simMaxArrivals
+	RateMbit          int           // of each machine's link, each way; 0: 1,000
+	CacheMbit         int           // of each cache's; 0: ten times RateMbit
+	WANMbit           int           // of each region's link to the others; 0: twice RateMbit
+	WANLatency        time.Duration // of the farthest region, one way; 0: 80 ms
+	WANLoss           float64       // probability for each packet between regions
+	UplinkMbit        int           // that the home can send to all regions together; 0: no limit
+	CPUPerGB          float64       // CPU seconds to receive a GB and send it on; 0: no CPU limit
+	Cores, CacheCores int           // of a machine's agent, and of a cache; 0: 1 and 8
+	RackSize          int           // machines in a rack; 0: 40
+	RackMbit          int           // of a rack's link, each way; 0: not a bottleneck
+	Together          bool          // see sim.Fleet
+	Sample            int           // likewise; 0: all cells
+	Parallelism       int           // worlds simulated at once; 0: 1
+	Seed              uint64
+	Faults            sim.Faults
+	Tell              trial.Progress
 }
 
 // SimResult is its result. But for WallS, CPUS and RSSMB it is the same for the same
@@ -52,6 +56,7 @@ type SimResult struct {
 	LastOver    float64 `json:"last_over_bound"` // the worst region's
 	SlowLastS   float64 `json:"slow_last_s"`     // the last slow machine; 0: there is none
 	WANCopies   float64 `json:"wan_copies"`      // that crossed to a region, at most
+	HomeCopies  float64 `json:"home_copies"`     // that left the home for other regions
 	CacheCopies float64 `json:"cache_copies"`    // that left a region's caches for machines, per cell, at most
 	Unfinished  int     `json:"unfinished"`      // machines that could finish and did not
 	Accused     int     `json:"accused"`         // machines that others distrust
@@ -134,6 +139,14 @@ func (c SimConfig) Check() error {
 		return starling.Invalidf("chunk", "%d: want 16 to %d, and no more than %d chunks", c.ChunkBytes, simLargest, starling.MaxChunks)
 	case c.RateMbit < 0 || c.CacheMbit < 0 || c.WANMbit < 0 || c.RackMbit < 0 || c.WANLatency < 0:
 		return starling.Invalidf("rate", "rates and latencies must not be negative")
+	case c.UplinkMbit < 0:
+		return starling.Invalidf("uplink", "%d is negative", c.UplinkMbit)
+	case c.WANLoss < 0 || c.WANLoss > sim.MaxLoss:
+		return starling.Invalidf("wan-loss", "%g%% is not between 0%% and %g%%", 100*c.WANLoss, 100*sim.MaxLoss)
+	case !(c.CPUPerGB >= 0 && c.CPUPerGB <= 1000):
+		return starling.Invalidf("cpu-per-gb", "%g is not between 0 and 1000", c.CPUPerGB)
+	case c.Cores < 0 || c.CacheCores < 0:
+		return starling.Invalidf("cores", "must not be negative")
 	}
 	if f := c.fleet(); c.Sample < 0 || c.Sample > f.Cells || c.Together && c.Sample > 0 {
 		return starling.Invalidf("sample", "%d of %d cells; and not together", c.Sample, f.Cells)
@@ -151,6 +164,7 @@ func (c *SimConfig) fleet() sim.Fleet {
 		RackMachines: c.RackSize, Caches: c.Caches, Chunks: int(chunks), ChunkBytes: int(max(16, c.Bytes/chunks)),
 		MachineRate: int64(c.RateMbit) * bytesPerMbit, CacheRate: int64(c.CacheMbit) * bytesPerMbit,
 		RackRate: int64(c.RackMbit) * bytesPerMbit, WANRate: int64(c.WANMbit) * bytesPerMbit, WANLatency: c.WANLatency,
+		WANLoss: c.WANLoss, HomeRate: int64(c.UplinkMbit) * bytesPerMbit, CPUPerGB: c.CPUPerGB, Cores: c.Cores, CacheCores: c.CacheCores,
 		Faults: c.Faults, Parallel: c.Parallelism, Together: c.Together, Sample: c.Sample,
 		Progress: func(done, total float64) { c.Tell.Tell("simulating", done, total, "chunks") },
 	}
@@ -184,7 +198,7 @@ func (c SimConfig) Run(ctx context.Context) (*SimResult, error) {
 		Machines: r.Machines, Bytes: r.Bytes, ChunkBytes: c.ChunkBytes, Cells: f.Cells, Sample: c.Sample, CellSize: f.CellMachines,
 		RateMbit: c.RateMbit, WANMbit: c.WANMbit,
 		BoundS: r.Bound.Seconds(), LastS: r.Last.Seconds(), MedianS: r.Median.Seconds(), LastOver: r.Over, SlowLastS: r.SlowLast.Seconds(),
-		WANCopies: r.WANCopies, CacheCopies: r.Copies, Unfinished: r.Unfinished, Accused: r.Accused, Steps: r.Steps,
+		WANCopies: r.WANCopies, HomeCopies: r.HomeCopies, CacheCopies: r.Copies, Unfinished: r.Unfinished, Accused: r.Accused, Steps: r.Steps,
 		WallS: time.Since(began).Seconds(), CPUS: (after.cpu - before.cpu).Seconds(), RSSMB: after.rssMB,
 	}
 	for _, g := range r.Regions {

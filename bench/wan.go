@@ -11,6 +11,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/bench/lab"
+	"github.com/starlingdeploy/starling/bench/sim"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/world"
@@ -181,7 +182,13 @@ func (r *wanRun) measure(ctx context.Context, res *WANResult) error {
 	if err := t.run(ctx, submission); err != nil {
 		return err
 	}
-	if err := t.summarize(res); err != nil || r.CachesOnly {
+	if err := t.summarize(res); err != nil {
+		return err
+	}
+	if !r.Build && r.Cut == 0 && r.Loss <= sim.MaxLoss { // what the simulator models
+		res.Simulated, err = r.predict(ctx, res.Goodput)
+	}
+	if err != nil || r.CachesOnly {
 		return err
 	}
 	return r.verify(ctx)

@@ -31,6 +31,7 @@ type WANResult struct {
 	BuildS      float64            `json:"build_s,omitempty"`
 	HealthyS    float64            `json:"healthy_s,omitempty"`
 	CutAtS      float64            `json:"cut_at_s,omitempty"` // after the build's end; negative: before it
+	Simulated   *WANPrediction     `json:"simulated,omitempty"`
 	Urgent      *UrgentResult      `json:"urgent,omitempty"`
 	Bytes       int64              `json:"bytes"`
 	StoredBytes int64              `json:"stored_bytes"` // one compressed copy

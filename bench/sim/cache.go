@@ -11,36 +11,19 @@ import (
 // maxCaches bounds those of a region, so that their names tell them apart in a fleet.
 const maxCaches = 1000
 
-// What caches send is counted by where it goes.
-const (
-	toMachines = iota
-	toCaches   // of the same region
-	toRegions
-	hauls
-)
-
 // site is a region's place in a fleet.
 type site struct {
 	number  int    // of the region; 0: the home, or a world of its own
 	first   int32  // the number in the first machine's name
 	content uint64 // the artifact's seed
-	// arrivals tells when each chunk comes from the home to the first cache of its line;
+	// arrivals tells when each chunk comes from another region to the first cache of its line;
 	// nil: the caches hold their shares from the beginning.
 	arrivals []time.Duration
 	// stocked tells when each chunk comes to each cache of its line, the first's times before
 	// the second's, and so on; nil: as above.
 	stocked  []time.Duration
-	away     []away // the regions that get the artifact from here, from number 1
-	wanRate  int64  // of the link to each of them, bytes a second; 0: not a bottleneck
-	pulling  int    // chunks that a cache asks of the home, or of a cache, at once
+	pulling  int // chunks that a cache asks of the others at once
 	progress func(chunks int64)
-}
-
-// away is another region, as the home sees it: its caches.
-type away struct {
-	latency  time.Duration // one way
-	arrivals []time.Duration
-	bytes    int64 // that were sent to it
 }
 
 // store is what one cache holds of the first artifact.
@@ -78,11 +61,11 @@ func cacheNames(region, n int) []string {
 	return out
 }
 
-// stock places the caches: those of this region, then those of the others that pull here.
+// stock places the region's caches.
 func (w *world) stock() {
 	cfg := &w.cfg
 	w.origins = cacheNames(w.site.number, cfg.Caches)
-	w.addCaches(0)
+	w.addCaches()
 	if cfg.Replicas == 0 {
 		return
 	}
@@ -108,34 +91,15 @@ func (w *world) stock() {
 			}
 		}
 	}
-	w.wan = trunks(len(w.site.away), w.site.wanRate)
-	for r := range w.site.away {
-		w.serve(r+1, lines)
-	}
 }
 
-func (w *world) addCaches(region int) {
+func (w *world) addCaches() {
 	for i := range w.cfg.Caches {
 		w.ports = append(w.ports, port{
 			up: w.cfg.CacheRate, down: w.cfg.CacheRate, zone: int32(i % w.cfg.Zones), rack: int32(-1 - i),
-			region: int32(region), slots: w.cfg.CacheSlots,
+			slots: w.cfg.CacheSlots,
 		})
 	}
-}
-
-// serve has the caches of another region pull from here: the first of each chunk's line
-// there from the first of its line here.
-func (w *world) serve(region int, lines [][]int32) {
-	first := len(w.pullers)
-	for i := range w.cfg.Caches {
-		w.pullers = append(w.pullers, puller{port: int32(len(w.ports) + i)})
-	}
-	w.addCaches(region)
-	for c, line := range w.lines(cacheNames(region, w.cfg.Caches)) {
-		p := &w.pullers[first+int(line[0])]
-		p.chunks = append(p.chunks, haul{int32(c), int32(w.cfg.Machines) + lines[c][0]})
-	}
-	w.pulls += w.cfg.Chunks
 }
 
 // lines returns, by chunk, the caches that are to hold it, first to last: the placement
@@ -203,12 +167,7 @@ func (w *world) pull(i int) {
 func (w *world) pulled(f *fetch) {
 	i := int(f.m - w.pullers[0].port)
 	w.pullers[i].flying--
-	if region := w.ports[f.m].region; region > 0 {
-		w.site.away[region-1].arrivals[f.chunk] = w.clock.now
-		w.pulls--
-	} else {
-		w.stocked(f.m, f.chunk)
-	}
+	w.stocked(f.m, f.chunk)
 	w.pull(i)
 }
 
@@ -251,18 +210,5 @@ func (w *world) askCache(i int32) {
 		if f.wait != forever {
 			w.clock.after(f.wait, event{kind: waited, a: i, life: f.gen})
 		}
-	}
-}
-
-// haul notes what a cache sent of a fetch.
-func (w *world) haul(f *fetch, n int64) {
-	switch {
-	case int(f.m) < w.cfg.Machines:
-		w.hauled[toMachines] += n
-	case w.ports[f.m].region == 0:
-		w.hauled[toCaches] += n
-	default:
-		w.hauled[toRegions] += n
-		w.site.away[w.ports[f.m].region-1].bytes += n
 	}
 }

@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"time"
 )
 
 // Fleet is one artifact on its way to the machines of several regions, in cells, by the
 // regions' caches. The home region's caches hold it at first. Each other region's caches
-// get it over a link of the region's own to the home, each chunk once, by the cache that
+// get it as Replication describes, each chunk once, by the cache that
 // its digest puts first; the cache that is second gets it from the first. Machines fetch
 // from the beginning: what their caches lack still, they wait for.
 //
@@ -19,9 +20,7 @@ import (
 // much. So the result is the same however many are simulated at once. Zero fields take the
 // defaults given.
 //
-// Two simplifications make it slower than production: every region pulls from the home, not
-// from a nearer region that has a chunk, and chunks may be larger than cutting makes them,
-// which lengthens the start and the end.
+// Chunks may be larger than cutting makes them, which lengthens the start and the end.
 type Fleet struct {
 	Seed         uint64
 	Regions      int // 1..MaxRegions; default 1
@@ -37,11 +36,20 @@ type Fleet struct {
 	MachineRate int64 // each way; default 125 MB/s (1 Gbit/s)
 	CacheRate   int64 // each way; default 1.25 GB/s
 	RackRate    int64 // of a rack's link, each way; 0: not a bottleneck
-	WANRate     int64 // of each region's link to the home; default 250 MB/s
+	WANRate     int64 // of each region's link to the others, each way; default 250 MB/s
+	HomeRate    int64 // of the home's uplink, which all regions share; 0: not a bottleneck
+
+	// CPUPerGB is the CPU seconds that an agent needs to receive a GB and send it on. With the number of cores
+	// it limits the agent's rate in each direction. 0: no limit.
+	CPUPerGB   float64
+	Cores      int // of a machine's agent; default 1
+	CacheCores int // default 8
 
 	// WANLatency is the farthest region's from the home, one way; the others' lie evenly
-	// between a quarter of it and the whole. Default 80 ms.
+	// between a quarter of it and the whole. Default 80 ms. Two other regions are as far apart
+	// as the farther of them is from the home.
 	WANLatency time.Duration
+	WANLoss    float64 // probability for each packet, up to MaxLoss
 
 	Faults   Faults
 	Limit    time.Duration // of virtual time; default 24 h
@@ -81,6 +89,8 @@ func (f *Fleet) setDefaults() {
 	def(&f.CacheRate, 1_250_000_000)
 	def(&f.WANRate, 250_000_000)
 	def(&f.WANLatency, 80*time.Millisecond)
+	def(&f.Cores, 1)
+	def(&f.CacheCores, 8)
 	def(&f.Limit, 24*time.Hour)
 	def(&f.Parallel, 1)
 	def(&f.Sample, f.Cells)
@@ -96,8 +106,10 @@ func (f *Fleet) validate() error {
 		return errors.New("sim: a region without a cache, or a chunk that none holds")
 	case f.Sample < 1 || f.Sample > f.Cells || f.Together && f.Sample < f.Cells:
 		return fmt.Errorf("sim: a sample of %d cells of %d, which is not for cells together", f.Sample, f.Cells)
-	case f.WANRate < 0 || f.WANLatency < 0:
+	case f.WANRate < 0 || f.HomeRate < 0 || f.WANLatency < 0:
 		return errors.New("sim: a rate or latency between regions is negative")
+	case !(f.CPUPerGB >= 0) || f.Cores < 1 || f.CacheCores < 1:
+		return errors.New("sim: a CPU cost or a number of cores is negative")
 	case f.Parallel < 1:
 		return errors.New("sim: want at least one world simulated at a time")
 	}
@@ -107,16 +119,46 @@ func (f *Fleet) validate() error {
 
 // world is the configuration of so many cells.
 func (f *Fleet) world(seed uint64, cells int) Config {
+	machine := f.cpuLimited(f.MachineRate, f.Cores)
 	cfg := Config{
 		Seed:     seed,
 		Machines: cells * f.CellMachines, Cells: cells, RackMachines: f.RackMachines,
 		Chunks: f.Chunks, ChunkBytes: f.ChunkBytes, VarySizes: true,
-		UpRate: f.MachineRate, DownRate: f.MachineRate, Caches: f.Caches, CacheRate: f.CacheRate, RackRate: f.RackRate,
+		UpRate: machine, DownRate: machine, Caches: f.Caches, CacheRate: f.cpuLimited(f.CacheRate, f.CacheCores), RackRate: f.RackRate,
 		Replicas: f.Replicas, CacheSlots: fleetCacheSlots, CacheQueue: fleetCacheQueue,
 		QuantumBytes: max(quantumLeast, f.ChunkBytes/quanta), Faults: f.Faults, Limit: f.Limit,
 	}
 	cfg.setDefaults()
 	return cfg
+}
+
+// cpuLimited is the part of a link's rate that an agent with so many cores can use.
+func (f *Fleet) cpuLimited(rate int64, cores int) int64 {
+	if f.CPUPerGB == 0 {
+		return rate
+	}
+	return int64(min(float64(rate), float64(cores)*1e9/f.CPUPerGB))
+}
+
+// replication is the traffic between regions. It gets its part of the caches' links, beside the cells'.
+func (f *Fleet) replication() Replication {
+	w := world{cfg: f.world(f.Seed, 1), site: site{content: f.Seed}}
+	part := func(copies int) int64 {
+		return max(1, w.cfg.CacheRate*int64(f.Caches*copies)/int64(copies+f.Cells))
+	}
+	r := Replication{
+		Regions: f.Regions, Caches: f.Caches, HomeRate: part(f.Regions - 1), RegionRate: min(f.WANRate, part(1)),
+		Path: func(from, to int) Path {
+			return Path{RTT: 2 * f.latency(max(from, to)), Loss: f.WANLoss, Rate: f.WANRate}
+		},
+	}
+	if f.HomeRate > 0 {
+		r.HomeRate = min(r.HomeRate, f.HomeRate)
+	}
+	for _, c := range w.newJob(0, Job{Chunks: f.Chunks, ChunkBytes: f.ChunkBytes}).chunks {
+		r.Chunks = append(r.Chunks, c.Size)
+	}
+	return r
 }
 
 // latency is a region's from the home.
@@ -133,8 +175,12 @@ func (f Fleet) Run(ctx context.Context) (FleetResult, error) {
 	if err := f.validate(); err != nil {
 		return FleetResult{}, err
 	}
+	wan, err := f.replication().Run(ctx)
+	if err != nil {
+		return FleetResult{}, err
+	}
 	r := fleetRun{
-		Fleet: f, free: make(chan struct{}, f.Parallel),
+		Fleet: f, wan: wan, free: make(chan struct{}, f.Parallel),
 		meter: meter{told: f.Progress, total: float64(f.Regions * f.Sample * f.CellMachines * f.Chunks)},
 	}
 	if f.Together {
@@ -153,7 +199,7 @@ type fleetRun struct {
 	Fleet
 	free  chan struct{} // a place for each world that may run
 	meter meter
-	home  site
+	wan   ReplicationResult
 	parts [][]part // by region
 }
 
@@ -161,37 +207,30 @@ type fleetRun struct {
 func (r *fleetRun) site(number, cell int) site {
 	at := site{
 		number: number, first: int32((number*r.Cells + cell) * r.CellMachines), content: r.Seed,
-		wanRate: r.WANRate, pulling: max(1, fleetPulling<<20/r.ChunkBytes), progress: r.meter.add,
+		pulling: max(1, fleetPulling<<20/r.ChunkBytes), progress: r.meter.add,
+	}
+	if number > 0 {
+		at.arrivals = r.wan.Arrivals[number]
 	}
 	return at
 }
 
-// begin makes the home's site and the places of what comes out.
+// begin makes the places of what comes out.
 func (r *fleetRun) begin(partsEach int) {
-	r.home = r.site(0, 0)
-	for n := range r.Regions {
+	for range r.Regions {
 		r.parts = append(r.parts, make([]part, partsEach))
-		if n > 0 {
-			r.home.away = append(r.home.away, away{latency: r.latency(n), arrivals: make([]time.Duration, r.Chunks)})
-		}
 	}
 }
 
-// together simulates the home, with the pulls of the others' caches in it, then the others.
+// together simulates each region as one world.
 func (r *fleetRun) together(ctx context.Context) {
 	r.begin(1)
-	region := func(n int, at site) {
-		w := newWorld(r.world(draw(r.Seed, uint64(n)), r.Cells), at)
-		w.run(ctx)
-		r.parts[n][0] = w.part()
-	}
-	region(0, r.home)
 	var wg sync.WaitGroup
-	for n := 1; n < r.Regions; n++ {
+	for n := range r.Regions {
 		r.spawn(ctx, &wg, func() {
-			at := r.site(n, 0)
-			at.arrivals = r.home.away[n-1].arrivals
-			region(n, at)
+			w := newWorld(r.world(draw(r.Seed, uint64(n)), r.Cells), r.site(n, 0))
+			w.run(ctx)
+			r.parts[n][0] = w.part()
 		})
 	}
 	wg.Wait()
@@ -200,12 +239,11 @@ func (r *fleetRun) together(ctx context.Context) {
 // apart simulates the caches of all regions, then every cell.
 func (r *fleetRun) apart(ctx context.Context) {
 	r.begin(r.Sample)
-	r.caches(ctx, r.home, r.Regions-1, r.Cells)
 	var wg sync.WaitGroup
 	for n := range r.Regions {
-		at, others := r.site(n, 0), r.Regions-1
+		at, others := r.site(n, 0), int(math.Round(float64(r.wan.Sent[n])/float64(r.Chunks*r.ChunkBytes)))
 		if n > 0 {
-			at.arrivals, others = r.home.away[n-1].arrivals, r.Replicas-1
+			others += r.Replicas - 1
 			w := r.caches(ctx, at, others, r.Cells)
 			at.stocked, at.arrivals = w.stockedAt(), nil
 		}
@@ -214,7 +252,7 @@ func (r *fleetRun) apart(ctx context.Context) {
 				at := at
 				at.first = r.site(n, c).first
 				cfg := r.world(draw(r.Seed, uint64(n), uint64(c)), 1)
-				cfg.CacheRate = max(1, r.CacheRate/int64(r.Cells+others))
+				cfg.CacheRate = max(1, cfg.CacheRate/int64(r.Cells+others))
 				w := newWorld(cfg, at)
 				w.run(ctx)
 				r.parts[n][c] = w.part()
@@ -229,7 +267,7 @@ func (r *fleetRun) apart(ctx context.Context) {
 func (r *fleetRun) caches(ctx context.Context, at site, others, cells int) *world {
 	cfg := r.world(r.Seed, 1)
 	cfg.Machines = 0
-	cfg.CacheRate = max(1, r.CacheRate*int64(max(others, 1))/int64(max(others, 1)+cells))
+	cfg.CacheRate = max(1, cfg.CacheRate*int64(max(others, 1))/int64(max(others, 1)+cells))
 	w := newWorld(cfg, at)
 	w.run(ctx)
 	return w

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -18,6 +19,7 @@ type FleetResult struct {
 	Unfinished int           // machines that can finish and have not
 	Accused    int           // machines that others distrust
 	WANCopies  float64       // the most that crossed to a region
+	HomeCopies float64       // that left the home for other regions
 	Copies     float64       // the most that left a region's caches for machines, per cell
 	Steps      int64
 	Hash       uint64 // of all regions', in order
@@ -57,7 +59,7 @@ type part struct {
 func (w *world) part() part {
 	p := part{
 		unfinished: w.left, machines: len(w.machines), placed: w.placed, fresh: w.jobs[0].fresh,
-		toMachines: w.hauled[toMachines], waste: w.wasted, hash: w.hash,
+		toMachines: w.served, waste: w.wasted, hash: w.hash,
 	}
 	p.upRate, p.takers = w.capacity()
 	for i := range w.machines {
@@ -95,16 +97,15 @@ func (r *fleetRun) region(n int) RegionResult {
 		out.Last, out.Median = done[len(done)-1], done[len(done)/2]
 	}
 	bytes := r.parts[n][0].fresh
-	cacheUp := r.CacheRate * int64(r.Caches)
-	out.Bound = max(span(bytes, r.MachineRate), span(bytes*int64(r.Cells), cacheUp),
+	cacheUp := r.cpuLimited(r.CacheRate, r.CacheCores) * int64(r.Caches)
+	out.Bound = max(span(bytes, r.cpuLimited(r.MachineRate, r.Cores)), span(bytes*int64(r.Cells), cacheUp),
 		span(bytes*takers, upRate+cacheUp*int64(r.Sample)/int64(r.Cells)))
 	if r.RackRate > 0 {
 		out.Bound = max(out.Bound, span(bytes, r.RackRate))
 	}
 	if n > 0 {
-		from := &r.home.away[n-1]
-		out.Latency, out.WANCopies = from.latency, float64(from.bytes)/float64(bytes)
-		out.Bound = max(out.Bound, span(bytes, r.WANRate)+from.latency)
+		out.Latency, out.WANCopies = r.latency(n), float64(r.wan.Received[n])/float64(bytes)
+		out.Bound = max(out.Bound, span(bytes, min(r.WANRate, cmp.Or(r.HomeRate, r.WANRate)))+out.Latency)
 	}
 	out.Copies = float64(toMachines) / float64(bytes) / float64(r.Sample)
 	out.Wasted = float64(waste) / float64(bytes) / float64(r.Sample*r.CellMachines)
@@ -113,8 +114,8 @@ func (r *fleetRun) region(n int) RegionResult {
 
 func (r *fleetRun) result() FleetResult {
 	bytes := r.parts[0][0].fresh
-	out := FleetResult{Machines: r.Regions * r.Sample * r.CellMachines, Bytes: bytes}
-	out.Bound = span(bytes*int64(r.Cells+r.Regions-1), r.CacheRate*int64(r.Caches))
+	out := FleetResult{Machines: r.Regions * r.Sample * r.CellMachines, Bytes: bytes, HomeCopies: float64(r.wan.Sent[0]) / float64(bytes)}
+	out.Bound = span(bytes*int64(r.Cells+min(1, r.Regions-1)), r.CacheRate*int64(r.Caches))
 	var medians []time.Duration
 	for n := range r.parts {
 		g := r.region(n)

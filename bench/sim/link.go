@@ -13,7 +13,6 @@ type port struct {
 	up, down int64 // bytes a second
 	zone     int32
 	rack     int32 // of all racks of the world; negative: a cache's own
-	region   int32 // 0: this one
 	slots    int
 	dead     bool
 	frozen   bool // sends nothing, though it seems alive
@@ -82,8 +81,6 @@ func span(n, rate int64) time.Duration {
 func (w *world) latency(a, b int32) time.Duration {
 	p, q := &w.ports[a], &w.ports[b]
 	switch {
-	case p.region != q.region:
-		return w.site.away[max(p.region, q.region)-1].latency
 	case p.zone != q.zone:
 		return w.cfg.CellLatency
 	case p.rack != q.rack:
@@ -115,11 +112,7 @@ func (w *world) enqueue(i int32) {
 	f := &w.fetches[i]
 	p := &w.ports[f.from]
 	rtt := 2 * w.latency(f.from, f.m)
-	rate := p.up
-	if r := w.ports[f.m].region; r != p.region && w.site.wanRate > 0 { // a fair part of the link
-		rate = w.site.wanRate / int64(w.cfg.Caches*w.site.pulling)
-	}
-	f.window = 2*int64(w.cfg.QuantumBytes) + int64(1.5*rtt.Seconds()*float64(rate))
+	f.window = 2*int64(w.cfg.QuantumBytes) + int64(1.5*rtt.Seconds()*float64(p.up))
 	at := len(p.queue)
 	if w.cfg.UrgentFirst {
 		for at > 0 && w.jobs[w.fetches[p.queue[at-1]].job].priority < w.jobs[f.job].priority {
@@ -244,8 +237,8 @@ func (w *world) sent(at int32) {
 	p.sending = false
 	p.sent += n
 	f := &w.fetches[i]
-	if int(at) >= w.cfg.Machines {
-		w.haul(f, n)
+	if int(at) >= w.cfg.Machines && int(f.m) < w.cfg.Machines {
+		w.served += n
 	}
 	switch {
 	case f.gen != p.nowGen: // cancelled meanwhile
@@ -268,9 +261,7 @@ func (w *world) sent(at int32) {
 func (w *world) carry(from, to int32, n int64) time.Duration {
 	p, q := &w.ports[from], &w.ports[to]
 	in := w.clock.now + w.latency(from, to)
-	if p.region != q.region {
-		in = w.wan[q.region-1].pass(in, n)
-	} else if p.rack != q.rack || p.zone != q.zone {
+	if p.rack != q.rack || p.zone != q.zone {
 		if p.rack >= 0 {
 			in = w.rackUp[p.rack].pass(in, n)
 		}

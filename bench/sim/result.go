@@ -111,7 +111,7 @@ func (w *world) result() Result {
 	}
 	r.Last, r.Median = r.Jobs[0].Last, r.Jobs[0].Median
 	if all > 0 {
-		r.OriginCopies = float64(w.hauled[toMachines]) / float64(all)
+		r.OriginCopies = float64(w.served) / float64(all)
 	}
 	return r
 }

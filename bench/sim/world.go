@@ -33,8 +33,7 @@ type world struct {
 	stores  []store // of the caches; nil: they hold everything
 	pullers []puller
 	site    site
-	wan     []trunk       // to the other regions, by number less 1
-	hauled  [hauls]int64  // bytes that caches sent
+	served  int64         // bytes that caches sent to machines
 	arrived int64         // chunks at machines
 	placed  time.Duration // when the caches held all that they are to
 	pulls   int           // chunks that caches have still to get

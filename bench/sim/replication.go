@@ -1,0 +1,228 @@
+package sim
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// These follow package blobcache.
+const (
+	maxRequestedBytes = 96 << 20 // by one cache, from all regions
+	minRequestedBytes = 4 << 20  // by one cache, from one region
+	setupRounds       = 4        // round trips before the first request: goal, handshake, manifest, subflows
+)
+
+// Path is the network from one region to another.
+type Path struct {
+	RTT  time.Duration
+	Loss float64 // probability for each packet
+	Rate int64   // bytes a second, with headers
+}
+
+// Replication is one artifact on its way from the caches of the home, region 0, to those of all other regions.
+// Each region fetches its own share of the chunks from the home first, and the rest from any region that has them.
+//
+// Unlike the swarm, this is a model of the production code: requests are whole chunks, and bytes flow at rates
+// that are recomputed in small time steps. `starling-bench wan` prints it beside real runs.
+type Replication struct {
+	Regions int
+	Caches  int   // in each region
+	Chunks  []int // their sizes
+	Path    func(from, to int) Path
+
+	// In bytes a second, with headers; 0: no limit.
+	HomeRate   int64 // all that the home sends
+	RegionRate int64 // all that another region sends, and all that it receives
+}
+
+// ReplicationResult is indexed by region.
+type ReplicationResult struct {
+	Arrivals       [][]time.Duration // of each chunk
+	Sent, Received []int64           // bytes of chunks
+}
+
+// route carries chunks from one region to another.
+type route struct {
+	Path
+	from, to   int
+	congestion congestion // of each pair of caches
+	offered    []int      // chunks that the sender holds, in the order in which they are requested
+	requests   []request
+	requested  int     // bytes in requests
+	sent       float64 // bytes of the first request
+	allowed    float64 // bytes in this step
+	measured   float64 // bytes a second, smoothed
+}
+
+type request struct {
+	chunk int
+	due   time.Duration // the earliest that its first byte can arrive
+}
+
+type replicationRun struct {
+	Replication
+	ReplicationResult
+	now, step time.Duration
+	out, in   [][]*route // by region
+	claimed   [][]bool   // by region and chunk: requested or held
+	requested []int      // bytes, by region
+	missing   int
+}
+
+// Run simulates until every region holds every chunk, or ctx ends.
+func (c Replication) Run(ctx context.Context) (ReplicationResult, error) {
+	if c.Regions < 1 || c.Regions > MaxRegions || c.Caches < 1 || c.HomeRate < 0 || c.RegionRate < 0 {
+		return ReplicationResult{}, errors.New("sim: a count or a rate of the replication is out of range")
+	}
+	r := &replicationRun{
+		Replication: c, ReplicationResult: ReplicationResult{Sent: make([]int64, c.Regions), Received: make([]int64, c.Regions)},
+		out: make([][]*route, c.Regions), in: make([][]*route, c.Regions), requested: make([]int, c.Regions),
+		missing: (c.Regions - 1) * len(c.Chunks),
+	}
+	for from := range c.Regions {
+		r.Arrivals = append(r.Arrivals, make([]time.Duration, len(c.Chunks)))
+		r.claimed = append(r.claimed, make([]bool, len(c.Chunks)))
+		for to := 1; to < c.Regions; to++ {
+			if err := r.connect(from, to); err != nil {
+				return ReplicationResult{}, err
+			}
+		}
+	}
+	for r.missing > 0 && ctx.Err() == nil {
+		r.advance()
+	}
+	return r.ReplicationResult, ctx.Err()
+}
+
+func (r *replicationRun) connect(from, to int) error {
+	if from == to {
+		return nil
+	}
+	p := r.Path(from, to)
+	if p.Rate < 1 || p.RTT < 0 || !(p.Loss >= 0 && p.Loss <= MaxLoss) {
+		return fmt.Errorf("sim: invalid path from region %d to %d: %+v", from, to, p)
+	}
+	p.RTT = max(p.RTT, time.Millisecond)
+	rt := &route{Path: p, from: from, to: to, congestion: newCongestion(p.Loss, (2*r.Regions-3)*r.Caches)}
+	if from == 0 {
+		var rest []int
+		for chunk := range r.Chunks {
+			if owner := 1 + int(draw(0, uint64(chunk))%uint64(r.Regions-1)); owner == to {
+				rt.offered = append(rt.offered, chunk)
+			} else {
+				rest = append(rest, chunk)
+			}
+		}
+		slices.Reverse(rest) // their owners get to these last
+		rt.offered = append(rt.offered, rest...)
+	}
+	r.out[from], r.in[to] = append(r.out[from], rt), append(r.in[to], rt)
+	return nil
+}
+
+// advance simulates one step. Steps lengthen with time, which bounds their number on slow links.
+func (r *replicationRun) advance() {
+	r.step = max(time.Millisecond, r.now/5000)
+	r.now += r.step
+	for from, routes := range r.out {
+		for _, rt := range routes {
+			r.request(rt)
+			rt.allowed = min(r.backlog(rt), r.windowBytes(rt), r.payload(rt.Rate))
+		}
+		if from == 0 {
+			shareFairly(routes, r.payload(r.HomeRate))
+		} else {
+			shareFairly(routes, r.payload(r.RegionRate))
+		}
+	}
+	for _, routes := range r.in {
+		shareFairly(routes, r.payload(r.RegionRate))
+		for _, rt := range routes {
+			r.deliver(rt)
+		}
+	}
+}
+
+// payload is what a link carries in this step.
+func (r *replicationRun) payload(rate int64) float64 {
+	return float64(rate) * payloadShare * r.step.Seconds()
+}
+
+// windowBytes is what congestion control lets a route carry in this step.
+func (r *replicationRun) windowBytes(rt *route) float64 {
+	pairs := min(r.Caches*r.Caches, len(rt.requests))
+	return float64(pairs) * rt.congestion.rate(rt.RTT) * r.step.Seconds()
+}
+
+// request keeps a few round trips' worth of chunks requested.
+func (r *replicationRun) request(rt *route) {
+	if r.now < setupRounds*rt.RTT {
+		return
+	}
+	ahead := r.Caches*minRequestedBytes + int(3*rt.measured*(rt.RTT+r.step).Seconds())
+	for len(rt.offered) > 0 && rt.requested < ahead && r.requested[rt.to] < r.Caches*maxRequestedBytes {
+		chunk := rt.offered[0]
+		rt.offered = rt.offered[1:]
+		if !r.claimed[rt.to][chunk] {
+			r.claimed[rt.to][chunk] = true
+			rt.requests = append(rt.requests, request{chunk, r.now + rt.RTT})
+			rt.requested += r.Chunks[chunk]
+			r.requested[rt.to] += r.Chunks[chunk]
+		}
+	}
+}
+
+// backlog is the requested bytes that could arrive now.
+func (r *replicationRun) backlog(rt *route) float64 {
+	bytes := rt.requested
+	for _, q := range slices.Backward(rt.requests) {
+		if q.due <= r.now {
+			break
+		}
+		bytes -= r.Chunks[q.chunk]
+	}
+	return float64(bytes) - rt.sent
+}
+
+// shareFairly lowers what routes may carry to their max-min fair shares of a capacity; 0: no limit.
+func shareFairly(routes []*route, capacity float64) {
+	if capacity == 0 {
+		return
+	}
+	slices.SortStableFunc(routes, func(a, b *route) int { return cmp.Compare(a.allowed, b.allowed) })
+	for i, rt := range routes {
+		rt.allowed = min(rt.allowed, capacity/float64(len(routes)-i))
+		capacity -= rt.allowed
+	}
+}
+
+func (r *replicationRun) deliver(rt *route) {
+	rounds := min(1, r.step.Seconds()/rt.RTT.Seconds())
+	if rt.allowed > 0 && rt.allowed >= r.windowBytes(rt) {
+		rt.congestion.grow(rounds)
+	}
+	rt.measured += rounds * (rt.allowed/r.step.Seconds() - rt.measured)
+	for rt.sent += rt.allowed; len(rt.requests) > 0; rt.requests = rt.requests[1:] {
+		chunk := rt.requests[0].chunk
+		size := r.Chunks[chunk]
+		if rt.sent < float64(size) {
+			return
+		}
+		rt.sent -= float64(size)
+		rt.requested -= size
+		r.requested[rt.to] -= size
+		r.Sent[rt.from] += int64(size)
+		r.Received[rt.to] += int64(size)
+		r.Arrivals[rt.to][chunk] = r.now
+		r.missing--
+		for _, onward := range r.out[rt.to] {
+			if !r.claimed[onward.to][chunk] {
+				onward.offered = append(onward.offered, chunk)
+			}
+		}
+	}
+}
