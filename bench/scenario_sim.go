@@ -44,6 +44,7 @@ the links are not. All but wall_s, cpu_s and rss_mb is the same for the same par
 	p.IntVar(&c.Parallelism, "parallel", runtime.GOMAXPROCS(0), "worlds simulated at once")
 	p.Uint64Var(&c.Seed, "seed", 1, "of all randomness")
 	trial.Place(p, "parallel") // changes no result
+	trial.Optional(p, "wan-loss", "uplink", "cpu-per-gb", "cores", "cache-cores")
 	s.Check = func() (err error) {
 		if c.Faults.Slow, err = starling.ParsePercent(slow); err != nil {
 			return starling.Invalidf("--slow", "%s", err)

@@ -17,7 +17,7 @@ const (
 	cacheSubflows      = 768 // of one cache with all others
 	dialsPerRound      = 24  // 48 at a time, two round trips each
 	initialWindowBytes = 512 << 10
-	windowGrowth       = 1.7 // per round trip
+	windowGrowth       = 1.6 // per round trip
 )
 
 // MaxLoss is the most random loss that is modelled. The real sender treats more as congestion.

@@ -5,15 +5,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 )
 
 // These follow package blobcache.
 const (
-	maxRequestedBytes = 96 << 20 // by one cache, from all regions
-	minRequestedBytes = 4 << 20  // by one cache, from one region
-	setupRounds       = 4        // round trips before the first request: goal, handshake, manifest, subflows
+	maxRequestedBytes     = 80 << 20 // by one cache, from all regions
+	initialRequestedBytes = 10 << 20 // divided among the regions
+	minRequestedBytes     = 2 << 20  // from one region
+	horizonRounds         = 5
+	horizonBase           = 200 * time.Millisecond
+	pollPause             = 100 * time.Millisecond
+	setupRounds           = 4 // round trips before the first request: goal, handshake, manifest, subflows
 )
 
 // Path is the network from one region to another.
@@ -27,7 +32,8 @@ type Path struct {
 // Each region fetches its own share of the chunks from the home first, and the rest from any region that has them.
 //
 // Unlike the swarm, this is a model of the production code: requests are whole chunks, and bytes flow at rates
-// that are recomputed in small time steps. `starling-bench wan` prints it beside real runs.
+// that are recomputed in small time steps. It leaves out hedged requests.
+// `starling-bench wan` prints it beside real runs.
 type Replication struct {
 	Regions int
 	Caches  int   // in each region
@@ -50,17 +56,17 @@ type route struct {
 	Path
 	from, to   int
 	congestion congestion // of each pair of caches
-	offered    []int      // chunks that the sender holds, in the order in which they are requested
+	offered    []request  // chunks that the sender holds, in the order in which they are requested
 	requests   []request
 	requested  int     // bytes in requests
 	sent       float64 // bytes of the first request
 	allowed    float64 // bytes in this step
-	measured   float64 // bytes a second, smoothed
+	recent     float64 // bytes delivered, decaying over a few round trips
 }
 
 type request struct {
 	chunk int
-	due   time.Duration // the earliest that its first byte can arrive
+	due   time.Duration // when the receiver learns of an offer, or a request's first byte can arrive
 }
 
 type replicationRun struct {
@@ -109,26 +115,35 @@ func (r *replicationRun) connect(from, to int) error {
 	p.RTT = max(p.RTT, time.Millisecond)
 	rt := &route{Path: p, from: from, to: to, congestion: newCongestion(p.Loss, (2*r.Regions-3)*r.Caches)}
 	if from == 0 {
-		var rest []int
-		for chunk := range r.Chunks {
-			if owner := 1 + int(draw(0, uint64(chunk))%uint64(r.Regions-1)); owner == to {
-				rt.offered = append(rt.offered, chunk)
-			} else {
-				rest = append(rest, chunk)
-			}
-		}
-		slices.Reverse(rest) // their owners get to these last
-		rt.offered = append(rt.offered, rest...)
+		rt.offered = r.homeOrder(to)
 	}
 	r.out[from], r.in[to] = append(r.out[from], rt), append(r.in[to], rt)
 	return nil
+}
+
+// homeOrder is a region's own share by rendezvous hashing, then the others' shares, each backwards.
+func (r *replicationRun) homeOrder(region int) []request {
+	byRank := make([][]request, r.Regions)
+	for chunk := range r.Chunks {
+		rank, own := 0, draw(uint64(chunk), 0, uint64(region))
+		for other := 1; other < r.Regions; other++ {
+			if draw(uint64(chunk), 0, uint64(other)) > own {
+				rank++
+			}
+		}
+		byRank[rank] = append(byRank[rank], request{chunk: chunk})
+	}
+	for _, share := range byRank[1:] {
+		slices.Reverse(share)
+	}
+	return slices.Concat(byRank...)
 }
 
 // advance simulates one step. Steps lengthen with time, which bounds their number on slow links.
 func (r *replicationRun) advance() {
 	r.step = max(time.Millisecond, r.now/5000)
 	r.now += r.step
-	for from, routes := range r.out {
+	for from, routes := range slices.Backward(r.out) { // the home is asked last
 		for _, rt := range routes {
 			r.request(rt)
 			rt.allowed = min(r.backlog(rt), r.windowBytes(rt), r.payload(rt.Rate))
@@ -163,9 +178,9 @@ func (r *replicationRun) request(rt *route) {
 	if r.now < setupRounds*rt.RTT {
 		return
 	}
-	ahead := r.Caches*minRequestedBytes + int(3*rt.measured*(rt.RTT+r.step).Seconds())
-	for len(rt.offered) > 0 && rt.requested < ahead && r.requested[rt.to] < r.Caches*maxRequestedBytes {
-		chunk := rt.offered[0]
+	ahead := r.Caches*max(minRequestedBytes, initialRequestedBytes/(r.Regions-1)) + int(rt.recent)
+	for len(rt.offered) > 0 && rt.offered[0].due <= r.now && rt.requested < ahead && r.requested[rt.to] < r.Caches*maxRequestedBytes {
+		chunk := rt.offered[0].chunk
 		rt.offered = rt.offered[1:]
 		if !r.claimed[rt.to][chunk] {
 			r.claimed[rt.to][chunk] = true
@@ -205,7 +220,7 @@ func (r *replicationRun) deliver(rt *route) {
 	if rt.allowed > 0 && rt.allowed >= r.windowBytes(rt) {
 		rt.congestion.grow(rounds)
 	}
-	rt.measured += rounds * (rt.allowed/r.step.Seconds() - rt.measured)
+	rt.recent = rt.allowed + rt.recent*math.Exp(-float64(r.step)/float64(horizonBase+horizonRounds*rt.RTT))
 	for rt.sent += rt.allowed; len(rt.requests) > 0; rt.requests = rt.requests[1:] {
 		chunk := rt.requests[0].chunk
 		size := r.Chunks[chunk]
@@ -221,7 +236,7 @@ func (r *replicationRun) deliver(rt *route) {
 		r.missing--
 		for _, onward := range r.out[rt.to] {
 			if !r.claimed[onward.to][chunk] {
-				onward.offered = append(onward.offered, chunk)
+				onward.offered = append(onward.offered, request{chunk, r.now + pollPause + onward.RTT})
 			}
 		}
 	}

@@ -16,9 +16,17 @@ const placeMark = "place"
 
 // Place marks parameters as saying where something is on this computer, not what is
 // measured: results compare whatever these are.
-func Place(params *pflag.FlagSet, names ...string) {
+func Place(params *pflag.FlagSet, names ...string) { annotate(params, placeMark, names) }
+
+const optionalMark = "optional"
+
+// Optional marks parameters that results record only if they differ from their defaults,
+// so that results from before they existed still compare.
+func Optional(params *pflag.FlagSet, names ...string) { annotate(params, optionalMark, names) }
+
+func annotate(params *pflag.FlagSet, mark string, names []string) {
 	for _, name := range names {
-		if err := params.SetAnnotation(name, placeMark, []string{}); err != nil {
+		if err := params.SetAnnotation(name, mark, []string{}); err != nil {
 			panic("trial: " + err.Error()) // the scenario names a parameter that it does not have
 		}
 	}
@@ -30,7 +38,8 @@ func isPlace(f *pflag.Flag) bool { _, ok := f.Annotations[placeMark]; return ok 
 func parameters(params *pflag.FlagSet) map[string]string {
 	out := map[string]string{}
 	params.VisitAll(func(f *pflag.Flag) {
-		if !isPlace(f) {
+		_, optional := f.Annotations[optionalMark]
+		if !isPlace(f) && (!optional || f.Value.String() != f.DefValue) {
 			out[f.Name] = f.Value.String()
 		}
 	})

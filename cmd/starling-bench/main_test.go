@@ -132,6 +132,7 @@ func TestWrongUsage(t *testing.T) {
 		{"run"}, {"run", "/nowhere.hcl"}, {"compare", "a"}, {"compare", "/nowhere", "/nowhere"}, {"compare", "a", "b", "--least", "x"}, {"report", "x"},
 		{"list", "nothing"}, {"sim", "--bytes", "many"}, {"sim", "--nothing"}, {"sim", "more"}, {"sim", "--machines", "0"}, {"queue", "--compare", "mysql"},
 		{"swarm", "--delta", "x"}, {"swarm", "--faults", "x"}, {"chaos", "--servers", "2"}, {"chunk", "--bytes", "-1"}, {"submit", "--count", "0"},
+		{"wan", "--regions", "1"}, {"wan", "--loss", "1"}, {"wan", "--rate", "0"}, {"sim", "--wan-loss", "50%"}, {"sim", "--cpu-per-gb", "NaN"},
 	} {
 		if _, err := do(t, args...); !starling.IsInvalid(err) {
 			t.Errorf("%q: %v", args, err)
