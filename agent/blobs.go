@@ -102,6 +102,9 @@ type releaseSpoiled struct {
 func (e releaseSpoiled) apply() {
 	f, r := e.a.swarm, e.rel
 	e.a.log.Warn("a chunk of a release on disk is damaged", "artifact", r.artifact.Short())
+	for _, d := range f.downloads {
+		d.withdrawOffer()
+	}
 	d := f.downloads[r.artifact]
 	switch {
 	case !f.taking(r.artifact) || f.parts[r.artifact].resting: // who asks for it will be told what is left

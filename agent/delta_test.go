@@ -130,7 +130,7 @@ func TestNewcomerIsServedByThoseWithTheOldRelease(t *testing.T) {
 		m.await(2, starling.MachineHealthy)
 		checkTree(t, m, files)
 	}
-	// The others announce what they share once they have laid it out; until then the
+	// The others announce what they share once they have the manifest; until then the
 	// newcomer asks the cache for its own share, which on a slow computer may be all of it.
 	b := newcomer.report().Bytes
 	if b.Local != 0 || b.CacheOut+b.Peer < b.Artifact || b.Peer < size/2 {

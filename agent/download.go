@@ -50,6 +50,8 @@ type download struct {
 	sealing  bool // Finish is under way
 	finished bool
 
+	offered []starling.Chunk // of the manifest, while an offer stands
+
 	verify   VerifyFunc
 	progress func() // something to report
 	complete func() // all is on disk, ready to run
@@ -63,7 +65,8 @@ func (d *download) start() {
 		rel, err := prepareRelease(ctx, d, sources)
 		var local int64
 		if err == nil {
-			if local, err = cloneChunks(ctx, rel, d.f.catalog, d.f.buffers); err != nil {
+			damaged := func() { d.f.run.post(offerDamaged{d: d}) }
+			if local, err = cloneChunks(ctx, rel, d.f.catalog, d.f.buffers, damaged); err != nil {
 				err = errors.Join(err, rel.close())
 				rel = nil
 			}
@@ -120,6 +123,7 @@ func (d *download) join() {
 		d.fail(err)
 		return
 	}
+	d.offered = nil
 	d.f.begin(d.rel, d.sel)
 	if complete {
 		d.seal()
@@ -133,6 +137,7 @@ func (d *download) end() {
 	}
 	d.ended = true
 	d.cancel()
+	d.withdrawOffer()
 	if d.workers == 0 {
 		d.closed()
 	}
@@ -203,6 +208,7 @@ func (e downloadPrepared) apply() {
 	case d.ended:
 		d.closed()
 	case e.err != nil:
+		d.withdrawOffer()
 		level := slog.LevelWarn
 		if errors.Is(e.err, starling.ErrNotFound) { // the region's caches may not have heard of it yet
 			level = slog.LevelInfo

@@ -314,6 +314,8 @@ func aboutOf(ev swarm.Event) starling.Digest {
 		return ev.Artifact
 	case swarm.PeerHas:
 		return ev.Artifact
+	case swarm.Answered:
+		return ev.Artifact
 	case swarm.Got:
 		return ev.Artifact
 	case swarm.Failed:

@@ -214,6 +214,7 @@ func (e chunkFetched) tell(current bool) {
 	}
 	d.problem = ""
 	d.unsynced = true
+	f.step(swarm.Answered{Request: q, After: e.spent.wait()})
 	f.step(swarm.Got{Request: q, Took: e.spent.took()})
 	if len(e.places) > 1 {
 		held := make([]uint32, len(e.places))

@@ -15,6 +15,7 @@ func prepareRelease(ctx context.Context, d *download, sources []starling.Node) (
 	rel, err := openRelease(d.dir, d.artifact)
 	switch {
 	case err == nil:
+		d.offer(rel.manifest)
 		buf := d.f.buffers.get(starling.MaxChunkBytes)
 		defer d.f.buffers.put(buf)
 		if err := rel.tree.Recover(ctx, buf); err != nil {
@@ -33,6 +34,7 @@ func prepareRelease(ctx context.Context, d *download, sources []starling.Node) (
 	for _, n := range sources {
 		m, payload, envelope, err := manifestFrom(ctx, d, n)
 		if err == nil {
+			d.offer(m)
 			return createRelease(d.dir, d.artifact, m, payload, envelope)
 		}
 		if ctx.Err() != nil {
@@ -79,8 +81,8 @@ func (f *swarmRunner) manifestSources(sel starling.Selector) []starling.Node {
 }
 
 // cloneChunks fills what other releases on this machine hold, and returns how many
-// bytes that was. A copy that turns out spoiled is left to the swarm.
-func cloneChunks(ctx context.Context, rel *release, c *catalog, pool *buffers) (int64, error) {
+// bytes that was. A copy that turns out spoiled is left to the swarm, and damaged is called.
+func cloneChunks(ctx context.Context, rel *release, c *catalog, pool *buffers, damaged func()) (int64, error) {
 	var local int64
 	others := c.all()
 	buf := pool.get(starling.MaxChunkBytes)
@@ -98,7 +100,9 @@ func cloneChunks(ctx context.Context, rel *release, c *catalog, pool *buffers) (
 				local += int64(chunk.Size)
 				break
 			}
-			if !errors.Is(err, starling.ErrNotFound) && !errors.Is(err, starling.ErrCorrupt) {
+			if errors.Is(err, starling.ErrCorrupt) {
+				damaged()
+			} else if !errors.Is(err, starling.ErrNotFound) {
 				return local, fmt.Errorf("clone chunk: %w", err)
 			}
 		}

@@ -22,6 +22,7 @@
 //   - source.go: what is known of one peer or cache: pace, depth, back-off.
 //   - have.go: what is held here and elsewhere, and telling of it.
 //   - fetch.go: filling the pipelines.
+//   - distance.go: extra requests to distant sources.
 //   - priority.go: which artifact goes first.
 //   - park.go: requests left standing at caches that are being filled.
 //   - cover.go: taking over the shares of members that lag behind.

@@ -85,6 +85,13 @@ type Got struct {
 	Took time.Duration
 }
 
+// Answered may precede a Got. It reports the time from the Fetch to the first byte of the answer,
+// so that distant sources get more requests at once.
+type Answered struct {
+	Request
+	After time.Duration
+}
+
 // Held says that a chunk came to hand without a Fetch: cloned from another release,
 // or a twin of a chunk that arrived.
 type Held struct {
@@ -151,6 +158,7 @@ func (PeerUp) event()   {}
 func (PeerDown) event() {}
 func (PeerHas) event()  {}
 func (Got) event()      {}
+func (Answered) event() {}
 func (Held) event()     {}
 func (Lost) event()     {}
 func (Failed) event()   {}

@@ -64,7 +64,8 @@ func (p *Peer) pressing(d *download) int64 {
 // with the bandwidth-delay product of the whole.
 func (p *Peer) window(d *download) int64 {
 	bdp := int64(windowGain * p.rate * p.base.Seconds())
-	return min(max(minWindowChunks*d.mean, bdp), p.cfg.MaxInFlightBytes)
+	chunks := minWindowChunks + p.extraBytes/max(d.mean, 1)
+	return min(max(chunks*d.mean, bdp), p.cfg.MaxInFlightBytes)
 }
 
 // fillCache asks a cache for one chunk that is ours to ask for.
@@ -122,7 +123,7 @@ func (p *Peer) cacheRoom(d *download) bool {
 // there: where they are many, one chunk each keeps it busy, and more would only make
 // everybody's wait longer.
 func (p *Peer) cacheFree(s *source, d *download) bool {
-	most := maxCacheChunks
+	most := maxCacheChunks + s.extraChunks(d)
 	if len(d.members) >= cacheCrowd*len(p.origins) {
 		most = 1
 	}

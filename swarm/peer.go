@@ -35,6 +35,7 @@ type Peer struct {
 	base          time.Duration // mean of the sources' least
 	cacheTook     time.Duration // mean over the caches; 0: nothing came yet
 	rate          float64       // bytes a second from peers, over the last spell
+	extraBytes    int64         // added to the window because the peers are distant
 	spellAt       time.Duration // when the spell began
 	spellBytes    int64
 	flushedAt     time.Duration
@@ -126,6 +127,12 @@ func (p *Peer) apply(ev Event) {
 	case PeerHas:
 		p.peerHas(ev)
 		return
+	case Answered:
+		if s := p.find(ev.Request); s != nil {
+			s.observeLatency(ev.After)
+		}
+		p.refill = false
+		return
 	case Got:
 		p.got(ev)
 		return
@@ -198,6 +205,9 @@ func (p *Peer) begin(ev Begin) {
 			}
 		}
 		p.downloads = append(p.downloads, d)
+	}
+	if d.seed && !ev.Seed { // time spent as a seed does not show that others lag behind
+		d.begunAt, d.newsAt = p.now, p.now
 	}
 	d.priority, d.seed = ev.Priority, ev.Seed
 	p.rank()
@@ -301,6 +311,7 @@ func (p *Peer) measure(s *source, f *fetch, took time.Duration) {
 	p.spellBytes += f.size
 	if spell := p.now - p.spellAt; spell >= max(minSpell, 2*p.took) {
 		p.rate = float64(p.spellBytes) / spell.Seconds()
+		p.extraBytes = int64(latencyGain * p.rate * p.nearestPeer().Seconds())
 		p.spellAt, p.spellBytes = p.now, 0
 	}
 }

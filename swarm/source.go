@@ -33,6 +33,7 @@ type source struct {
 	pace      float64
 	paceDev   float64
 	minTook   time.Duration // the shortest took: nearly the delay without a queue
+	latency   time.Duration // the shortest time to a first byte; 0: unknown
 	pausedTo  time.Duration
 	parkAgain time.Duration // no request is left standing before
 	strikes   int           // failures in a row; each doubles the pause

@@ -88,6 +88,8 @@ func decodeEvent(t tagged) (Event, error) {
 		return untag[PeerDown](t)
 	case "PeerHas":
 		return untag[PeerHas](t)
+	case "Answered":
+		return untag[Answered](t)
 	case "Got":
 		return untag[Got](t)
 	case "Held":

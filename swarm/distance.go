@@ -1,0 +1,34 @@
+package swarm
+
+import "time"
+
+// A request to a distant source moves no data for one round trip. Extra requests cover that time.
+const (
+	latencyGain = 2                      // extra bytes in flight, in bandwidth-delay products
+	maxLatency  = 100 * time.Millisecond // a longer wait within a region is queueing, not distance
+)
+
+// observeLatency records the time to the first byte of a chunk from s; 0: unknown.
+func (s *source) observeLatency(d time.Duration) {
+	if d > 0 && d <= maxLatency && (s.latency == 0 || d < s.latency) {
+		s.latency = d
+	}
+}
+
+// extraChunks returns how many more chunks of d to request from s because of its distance.
+func (s *source) extraChunks(d *download) int {
+	if s.pace <= 0 {
+		return 0
+	}
+	return int(latencyGain * s.latency.Seconds() / s.pace / float64(max(d.mean, 1)))
+}
+
+// nearestPeer returns the lowest latency of a linked peer; 0: unknown. The latency of others may include their queues.
+func (p *Peer) nearestPeer() (latency time.Duration) {
+	for _, s := range p.sources {
+		if s.up && s.latency > 0 && (latency == 0 || s.latency < latency) {
+			latency = s.latency
+		}
+	}
+	return latency
+}
