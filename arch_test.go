@@ -17,6 +17,7 @@ const module = "github.com/starlingdeploy/starling"
 var floors = map[string]int{
 	"":           0,
 	"fsutil":     0,
+	"inflight":   0,
 	"input":      0,
 	"metric":     0,
 	"retry":      0,

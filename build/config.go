@@ -21,21 +21,20 @@ const (
 	MaxSlots            = 64
 	DefaultMinFreeBytes = 2 << 30 // below this much free disk no job is leased and running builds are killed
 
-	maxProcesses   = 4096             // of one build
-	gitTimeout     = 10 * time.Minute // fetch and checkout together
-	leaseWait      = 20 * time.Second // long poll
-	callTimeout    = 10 * time.Second // one call to the leader, besides the long poll
-	flushTimeout   = 5 * time.Second  // to stream what is left of the log when a build has ended
-	killTimeout    = 10 * time.Second // to see the last process of a killed build gone
-	janitorEvery   = 10 * time.Minute
-	logPostEvery   = 200 * time.Millisecond // at most
-	unusedFor      = 30 * 24 * time.Hour    // after which mirrors and caches are removed
-	uploadFor      = time.Minute            // retries of one call to the caches
-	storeLogFor    = 15 * time.Second       // retries of storing the log
-	reportAtLeast  = 30 * time.Second       // to tell the leader the result, even past the deadline
-	uploadParallel = 2                      // chunks at once per window
-	windowPieces   = 32                     // pieces per question to the caches
-	windowBytes    = 8 << 20                // or bytes; see uploader for how many windows there are
+	maxProcesses  = 4096             // of one build
+	gitTimeout    = 10 * time.Minute // fetch and checkout together
+	leaseWait     = 20 * time.Second // long poll
+	callTimeout   = 10 * time.Second // one call to the leader, besides the long poll
+	flushTimeout  = 5 * time.Second  // to stream what is left of the log when a build has ended
+	killTimeout   = 10 * time.Second // to see the last process of a killed build gone
+	janitorEvery  = 10 * time.Minute
+	logPostEvery  = 200 * time.Millisecond // at most
+	unusedFor     = 30 * 24 * time.Hour    // after which mirrors and caches are removed
+	uploadFor     = time.Minute            // retries of one call to the caches
+	storeLogFor   = 15 * time.Second       // retries of storing the log
+	reportAtLeast = 30 * time.Second       // to tell the leader the result, even past the deadline
+	windowPieces  = 32                     // pieces per question to the caches
+	windowBytes   = 8 << 20                // or bytes; see uploader for how many windows there are
 )
 
 // Leader is what a worker needs of the leader of its region; *rpc.Client satisfies it.

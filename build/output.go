@@ -102,10 +102,7 @@ func (w *Worker) pack(ctx context.Context, job *rpc.Job, facts *artifact.Build, 
 	packing := artifact.Packing{Skip: func(name string) bool { return isLent(root, name) }}
 	up := &uploader{ctx: ctx, blobs: w.cfg.Blobs, span: w.uploadFor, draft: list, log: w.log,
 		older: newOlder(w.cfg.Artifacts, before, &packing), seen: make(map[starling.Digest]struct{})}
-	m, err := packing.Pack(ctx, root, up.add)
-	if err == nil {
-		err = up.flush()
-	}
+	m, err := up.pack(&packing, root)
 	switch {
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
@@ -130,7 +127,7 @@ func (w *Worker) pack(ctx context.Context, job *rpc.Job, facts *artifact.Build, 
 		return nil, fmt.Errorf("signing the manifest: %w", err)
 	}
 	p := &packed{digest: starling.DigestOf(encoded), manifest: m, newBytes: up.newBytes.Load(), attestation: attestation}
-	return p, up.call("store the manifest", func(ctx context.Context) error {
+	return p, up.call(ctx, "store the manifest", func(ctx context.Context) error {
 		return w.cfg.Blobs.PutManifest(ctx, p.digest, envelope)
 	})
 }

@@ -5,14 +5,14 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/inflight"
 	"github.com/starlingdeploy/starling/retry"
 )
 
@@ -29,8 +29,8 @@ func (e *uploadError) Error() string {
 func (e *uploadError) Unwrap() error { return e.err }
 
 // uploader brings chunks to the caches, only those that they lack. Pieces gather in a
-// window; who fills it asks the caches about it and uploads, while others fill the
-// next. Memory: one window for each caller of add, the one being filled, and what older holds.
+// window; who fills it asks the caches about it and starts the uploads, while others fill the
+// next. Memory: one window for each caller of add, the one being filled, the running uploads, and what older holds.
 type uploader struct {
 	ctx   context.Context // of the build
 	blobs Blobs
@@ -40,12 +40,23 @@ type uploader struct {
 	pace  pace
 	log   *slog.Logger
 
-	newBytes atomic.Int64 // uploaded
+	uploads  *inflight.Group // set by pack
+	newBytes atomic.Int64    // uploaded
 
 	mu    sync.Mutex
 	seen  map[starling.Digest]struct{}
 	gap   []artifact.Piece // the window being filled
 	bytes int
+}
+
+// pack packs the tree below root and returns when the caches hold all of its chunks.
+func (u *uploader) pack(packing *artifact.Packing, root *os.Root) (*starling.Manifest, error) {
+	u.uploads = inflight.New(u.ctx)
+	m, err := packing.Pack(u.ctx, root, u.add)
+	if err == nil {
+		err = u.flush()
+	}
+	return m, u.uploads.Wait(err)
 }
 
 // add takes a piece, whose data it copies. It is a sink for artifact.Pack.
@@ -91,45 +102,57 @@ func (u *uploader) send(window []artifact.Piece) error {
 		ask[i] = window[i].Digest
 	}
 	var missing []starling.Digest
-	err := u.call("say which chunks they hold", func(ctx context.Context) (err error) {
+	start := time.Now()
+	err := u.call(u.ctx, "say which chunks they hold", func(ctx context.Context) (err error) {
 		missing, err = u.blobs.Missing(ctx, ask)
 		return err
 	})
 	if err != nil {
 		return err
 	}
+	u.uploads.ObserveRTT(time.Since(start))
 	lacks := make(map[starling.Digest]bool, len(missing))
 	for _, d := range missing {
 		lacks[d] = true
 	}
-	var g errgroup.Group
-	g.SetLimit(uploadParallel)
+	var held []starling.Chunk
 	for _, p := range window {
+		chunk := starling.Chunk{Digest: p.Digest, Size: len(p.Data)}
 		if !lacks[p.Digest] {
+			held = append(held, chunk)
 			continue
 		}
-		g.Go(func() error { return u.upload(&p) })
+		err := u.uploads.Go(chunk.Size, func(ctx context.Context) error {
+			err := u.upload(ctx, &p)
+			if err == nil {
+				u.list(ctx, chunk)
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
 	}
-	if err := g.Wait(); err != nil {
-		return err
-	}
-	up := make([]starling.Chunk, len(window))
-	for i := range window {
-		up[i] = starling.Chunk{Digest: window[i].Digest, Size: len(window[i].Data)}
-	}
-	if err := u.draft.add(u.ctx, up); err != nil && u.ctx.Err() == nil {
-		u.log.Debug("other regions cannot be told ahead what is uploaded", "err", err)
+	if len(held) > 0 {
+		u.list(u.ctx, held...)
 	}
 	return nil
 }
 
+// list adds chunks that the caches hold to the draft.
+func (u *uploader) list(ctx context.Context, chunks ...starling.Chunk) {
+	if err := u.draft.add(ctx, chunks); err != nil && ctx.Err() == nil {
+		u.log.Debug("other regions cannot be told ahead what is uploaded", "err", err)
+	}
+}
+
 // upload brings one chunk to the caches, which lack it.
-func (u *uploader) upload(p *artifact.Piece) error {
+func (u *uploader) upload(ctx context.Context, p *artifact.Piece) error {
 	like := u.older.like(p)
 	if len(like) > 0 && !u.pace.patches(time.Now()) {
 		like = nil
 	}
-	return u.call("store a chunk", func(ctx context.Context) error {
+	return u.call(ctx, "store a chunk", func(ctx context.Context) error {
 		began := time.Now()
 		sent, err := u.blobs.Upload(ctx, p.Digest, p.Data, like, u.older.read)
 		if err == nil {
@@ -141,9 +164,9 @@ func (u *uploader) upload(p *artifact.Piece) error {
 }
 
 // call calls the caches, again and again for a while.
-func (u *uploader) call(what string, f func(context.Context) error) error {
-	err := retry.For(u.ctx, u.span, f)
-	if err == nil || u.ctx.Err() != nil {
+func (u *uploader) call(ctx context.Context, what string, f func(context.Context) error) error {
+	err := retry.For(ctx, u.span, f)
+	if err == nil || ctx.Err() != nil {
 		return err
 	}
 	return &uploadError{what, err}

@@ -100,10 +100,7 @@ func upload(t *testing.T, caches *blobcache.Region, dir string, before *starling
 	var packing artifact.Packing
 	up := &uploader{ctx: t.Context(), blobs: caches, span: time.Minute, draft: newDraft(caches, time.Hour), log: slog.New(slog.DiscardHandler),
 		older: newOlder(caches, before, &packing), seen: make(map[starling.Digest]struct{})}
-	m, err := packing.Pack(t.Context(), root, up.add)
-	if err == nil {
-		err = up.flush()
-	}
+	m, err := up.pack(&packing, root)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -28,6 +28,8 @@ func (c *Client) MissingChunks(ctx context.Context, ds []starling.Digest) ([]sta
 
 // PutChunk stores one chunk in the caches.
 func (c *Client) PutChunk(ctx context.Context, d starling.Digest, data []byte) error {
+	c, release := c.forChunk()
+	defer release()
 	return c.do(ctx, http.MethodPut, "/v1/artifacts/chunks/"+url.PathEscape(d.String()), nil, data, nil)
 }
 
@@ -48,6 +50,8 @@ func (c *Client) Manifest(ctx context.Context, d starling.Digest) ([]byte, error
 
 // Chunk returns one chunk's bytes, whose SHA-256 is d; the caller checks them.
 func (c *Client) Chunk(ctx context.Context, d starling.Digest) ([]byte, error) {
+	c, release := c.forChunk()
+	defer release()
 	return fetch[[]byte](ctx, c, http.MethodGet, "/v1/artifacts/chunks/"+url.PathEscape(d.String()), nil, nil)
 }
 

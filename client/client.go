@@ -63,6 +63,7 @@ type Client struct {
 	token   string
 	source  TokenSource // nil: token
 	http    *http.Client
+	bulk    *bulkPool // nil: the caller supplied http
 
 	consistent, stale bool
 }
@@ -105,6 +106,7 @@ func New(cfg Config) (*Client, error) {
 		return nil, err
 	}
 	hc := cfg.HTTP
+	var bulk *bulkPool
 	if hc == nil {
 		transport := http.DefaultTransport.(*http.Transport).Clone()
 		transport.HTTP2 = &http.HTTP2Config{SendPingTimeout: pingAfter}
@@ -122,9 +124,9 @@ func New(cfg Config) (*Client, error) {
 			}
 			transport.TLSClientConfig = &tls.Config{RootCAs: pool}
 		}
-		hc = &http.Client{Transport: transport}
+		hc, bulk = &http.Client{Transport: transport}, &bulkPool{template: transport}
 	}
-	return &Client{servers: servers, token: input.Word(cfg.Token), http: hc}, nil
+	return &Client{servers: servers, token: input.Word(cfg.Token), http: hc, bulk: bulk}, nil
 }
 
 // ApplyApp creates or changes an app. With ifRevision, only if the app is at that

@@ -17,19 +17,15 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/inflight"
 )
 
-// Bounds of a push and a pull: chunks asked about at once, transfers under way.
-const (
-	pushBatch     = 32
-	pushUploads   = 4
-	pullDownloads = 8
-)
+// pushBatch is how many chunks a push asks about at once.
+const pushBatch = 32
 
 func artifactPushCommand() *cobra.Command {
 	var app string
@@ -69,13 +65,13 @@ func push(ctx context.Context, c *client.Client, app, path string) (record *star
 		return nil, 0, nil, &exitError{exitUsage, "artifact: " + err.Error()}
 	}
 	defer root.Close()
-	p := &pusher{api: c, batch: map[starling.Digest][]byte{}}
+	p := &pusher{api: c, uploads: inflight.New(ctx), batch: map[starling.Digest][]byte{}}
 	var packing artifact.Packing
 	m, err := packing.Pack(ctx, root, func(piece artifact.Piece) error { return p.add(ctx, piece) })
 	if err == nil {
 		err = p.flush(ctx, p.batch)
 	}
-	if err == nil {
+	if err = p.uploads.Wait(err); err == nil {
 		err = date(ctx, c, m, packing.Newest)
 	}
 	if err != nil {
@@ -128,14 +124,15 @@ func date(ctx context.Context, c *client.Client, m *starling.Manifest, newest ti
 
 // pusher gathers chunks into batches and uploads those that the caches lack.
 type pusher struct {
-	api  *client.Client
-	sent atomic.Int64 // bytes
+	api     *client.Client
+	uploads *inflight.Group
+	sent    atomic.Int64 // bytes
 
 	mu    sync.Mutex
 	batch map[starling.Digest][]byte
 }
 
-// add takes a piece; whoever fills the batch uploads it.
+// add takes a piece; whoever fills the batch starts its uploads.
 func (p *pusher) add(ctx context.Context, piece artifact.Piece) error {
 	p.mu.Lock()
 	p.batch[piece.Digest] = bytes.Clone(piece.Data)
@@ -153,23 +150,26 @@ func (p *pusher) flush(ctx context.Context, batch map[starling.Digest][]byte) er
 	if len(batch) == 0 {
 		return nil
 	}
+	start := time.Now()
 	missing, err := p.api.MissingChunks(ctx, slices.Collect(maps.Keys(batch)))
 	if err != nil {
 		return err
 	}
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(pushUploads)
+	p.uploads.ObserveRTT(time.Since(start))
 	for _, d := range missing {
 		data, ok := batch[d]
 		if !ok {
 			return fmt.Errorf("the server asks for %s, which it was not told of", d)
 		}
-		g.Go(func() error {
+		err := p.uploads.Go(len(data), func(ctx context.Context) error {
 			p.sent.Add(int64(len(data)))
 			return p.api.PutChunk(ctx, d, data)
 		})
+		if err != nil {
+			return err
+		}
 	}
-	return g.Wait()
+	return nil
 }
 
 func artifactPullCommand() *cobra.Command {
@@ -207,18 +207,20 @@ func pull(ctx context.Context, c *client.Client, d starling.Digest, m *starling.
 		return err
 	}
 	defer tree.Close()
-	g, gctx := errgroup.WithContext(ctx)
-	g.SetLimit(pullDownloads)
+	g := inflight.New(ctx)
 	for i, chunk := range m.Chunks {
-		g.Go(func() error {
-			data, err := c.Chunk(gctx, chunk.Digest)
+		err = g.Go(chunk.Size, func(ctx context.Context) error {
+			data, err := c.Chunk(ctx, chunk.Digest)
 			if err != nil {
 				return err
 			}
 			return tree.WriteChunk(i, data)
 		})
+		if err != nil {
+			break
+		}
 	}
-	if err := g.Wait(); err != nil {
+	if err := g.Wait(err); err != nil {
 		return err
 	}
 	if err := tree.Finish(ctx); err != nil {
