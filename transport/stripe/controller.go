@@ -9,14 +9,17 @@ import (
 const (
 	initialSubflows    = 16
 	maxSubflows        = 256
-	initialWindowBytes = initialSubflows * segmentBytes
-	minWindowBytes     = segmentBytes / 4
+	initialWindowBytes = 512 << 10
+	initialRate        = 8 << 20 // bytes per second; limits the initial window on short paths
+	minWindowBytes     = 8 << 10
 	maxWindowBytes     = 96 << 20
 
 	// congestionLoss is the loss rate above which a queue is assumed to overflow. Less is taken as random loss.
 	congestionLoss = 0.02
 	recoveryRounds = 3
-	packetBytes    = 1400
+	// subflowBytes is the most for one subflow to keep in flight: a busy receiver queues only 256 packets per connection.
+	subflowBytes = 256 << 10
+	packetBytes  = 1400
 	// burstBytes is what quic-go sends without pacing, at the smallest packet size.
 	burstBytes = 11 << 10
 	// fairnessBytes is added to the window in each round, so that groups that share a bottleneck converge.
@@ -68,7 +71,9 @@ func (l *lossRate) add(r round) {
 func (l *lossRate) rate() float64 { return min(max(l.lost, 0)/max(l.sent, 1), 1) }
 
 func newController(baseRTT time.Duration) controller {
-	return controller{window: initialWindowBytes, previous: initialWindowBytes, subflows: initialSubflows, baseRTT: max(baseRTT, time.Millisecond), startup: true}
+	baseRTT = max(baseRTT, time.Millisecond)
+	window := min(initialWindowBytes, initialRate*baseRTT.Seconds())
+	return controller{window: window, previous: window, subflows: initialSubflows, baseRTT: baseRTT, startup: true}
 }
 
 // target is the queueing delay that the controller aims for.
@@ -101,7 +106,6 @@ func (c *controller) update(r round) {
 	delivered := float64(r.ackedBytes) * float64(c.baseRTT) / float64(r.duration)
 	corrected := c.window*(1+0.1*float64(c.target()-queue)/float64(r.rtt)) + fairnessBytes
 
-	starved := r.subflowWait > r.duration/20
 	c.recovery = max(c.recovery-1, 0)
 
 	next := c.window
@@ -118,7 +122,7 @@ func (c *controller) update(r round) {
 		next = min(c.window, corrected, max(delivered, 0.7*c.previous))
 	case queue > c.target():
 		next = corrected
-	case r.windowWait < r.duration/2, !c.startup && r.windowWait < r.duration*9/10, r.subflowWait > r.duration/4: // the window is not the limit
+	case r.windowWait < r.duration/2, !c.startup && r.windowWait < r.duration*8/10, r.subflowWait > r.duration/4: // the window is not the limit
 	case queue > c.target()/2:
 		next = corrected
 	case c.startup:
@@ -131,17 +135,24 @@ func (c *controller) update(r round) {
 		c.probes = 0
 	}
 	c.startup = c.startup && !overflow && queue <= c.target()
-	if !overflow && queue <= c.target()*3/2 && starved && r.subflows >= c.subflows*3/4 {
-		c.subflows = min(c.subflows*3/2, maxSubflows)
-	}
 	if !overflow && c.recovery == 0 {
 		c.randomLoss.add(r)
-		// A Reno connection keeps about 1/sqrt(loss) packets in flight (Mathis et al., 1997).
-		needed := min(next, delivered) / packetBytes * math.Sqrt(c.randomLoss.rate()) / 1.2
-		c.subflows = min(max(c.subflows, int(needed)), maxSubflows)
+		c.growSubflows(r, min(next, delivered))
 	}
 	c.trackBaseRTT(queue, overflow)
 	c.previous, c.window = c.window, min(max(next, minWindowBytes), maxWindowBytes)
+}
+
+// growSubflows asks for enough subflows to keep bytes in flight despite random loss, and for more if segments
+// still wait. A busy processor makes them wait too, and more subflows would not help there, so that increase is limited.
+func (c *controller) growSubflows(r round, bytes float64) {
+	// A Reno connection keeps about 1.2/sqrt(loss) packets in flight (Mathis et al., 1997).
+	needed := func(loss lossRate) int { return int(bytes / packetBytes * math.Sqrt(loss.rate()) / 1.2) }
+	wanted := max(needed(c.randomLoss), int(bytes/subflowBytes))
+	if r.subflowWait > r.duration/10 && r.subflows >= c.subflows {
+		wanted = max(wanted, min(c.subflows*3/2, 2*needed(c.loss)))
+	}
+	c.subflows = min(max(c.subflows, wanted), maxSubflows)
 }
 
 // trackBaseRTT accepts a higher base round trip if halving the window did not reduce the delay. The

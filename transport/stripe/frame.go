@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/bits"
 	"sync"
 )
 
@@ -13,10 +14,10 @@ import (
 //	 0  type
 //	 1  QUIC stream ID on the primary connection (8)
 //	 9  value (8)
-//	17  payload length (2)
-//	19  subflows that the sender wants (2)
-//	21  subflows that the sender accepts (2)
-//	23  the sender's packet loss, in units of 1/65535 (2)
+//	17  payload length (4)
+//	21  subflows that the sender wants (2)
+//	23  subflows that the sender accepts (2)
+//	25  the sender's packet loss, in units of 1/65535 (2)
 //
 //	type    sent on             value
 //	data    primary or subflow  stream offset of the payload
@@ -29,8 +30,8 @@ const (
 	frameFin
 	frameAck
 
-	headerBytes  = 25
-	segmentBytes = 32 << 10 // largest payload
+	headerBytes  = 27
+	segmentBytes = 64 << 10 // largest payload
 	// Smaller writes stay on the primary connection, where they do not wait behind bulk data.
 	minStripedBytes = 8 << 10
 	maxValue        = 1 << 62
@@ -51,39 +52,32 @@ type header struct {
 // frame owns its buffer until release.
 type frame struct {
 	header
-	buf []byte // room for the header, then the payload
+	buf    []byte  // room for the header, then the payload
+	pooled *[]byte // nil for small frames
 }
 
-// Buffers are pooled in two sizes.
-type (
-	halfBuffer [headerBytes + segmentBytes/2]byte
-	fullBuffer [headerBytes + segmentBytes]byte
-)
+// pools holds buffers by size class: class n has room for a payload of 2^n bytes.
+var pools [17]sync.Pool
 
-var (
-	halfBuffers = sync.Pool{New: func() any { return new(halfBuffer) }}
-	fullBuffers = sync.Pool{New: func() any { return new(fullBuffer) }}
-)
+func sizeClass(payloadBytes int) int { return bits.Len(uint(payloadBytes - 1)) }
 
 func newFrame(h header, payloadBytes int) frame {
-	switch size := headerBytes + payloadBytes; {
-	case payloadBytes < segmentBytes/8:
-		return frame{h, make([]byte, size)}
-	case size <= len(halfBuffer{}):
-		return frame{h, halfBuffers.Get().(*halfBuffer)[:size]}
-	default:
-		return frame{h, fullBuffers.Get().(*fullBuffer)[:size]}
+	if payloadBytes < minStripedBytes {
+		return frame{header: h, buf: make([]byte, headerBytes+payloadBytes)}
 	}
+	class := sizeClass(payloadBytes)
+	buf, ok := pools[class].Get().(*[]byte)
+	if !ok {
+		buf = new(make([]byte, headerBytes+1<<class))
+	}
+	return frame{h, (*buf)[:headerBytes+payloadBytes], buf}
 }
 
 func (f frame) payload() []byte { return f.buf[headerBytes:] }
 
 func (f frame) release() {
-	switch buf := f.buf[:cap(f.buf)]; len(buf) {
-	case len(halfBuffer{}):
-		halfBuffers.Put((*halfBuffer)(buf))
-	case len(fullBuffer{}):
-		fullBuffers.Put((*fullBuffer)(buf))
+	if f.pooled != nil {
+		pools[sizeClass(len(f.payload()))].Put(f.pooled)
 	}
 }
 
@@ -92,10 +86,10 @@ func (f frame) write(w io.Writer, st status) error {
 	f.buf[0] = f.kind
 	binary.BigEndian.PutUint64(f.buf[1:], uint64(f.stream))
 	binary.BigEndian.PutUint64(f.buf[9:], uint64(f.value))
-	binary.BigEndian.PutUint16(f.buf[17:], uint16(len(f.payload())))
-	binary.BigEndian.PutUint16(f.buf[19:], st.wanted)
-	binary.BigEndian.PutUint16(f.buf[21:], st.limit)
-	binary.BigEndian.PutUint16(f.buf[23:], st.loss)
+	binary.BigEndian.PutUint32(f.buf[17:], uint32(len(f.payload())))
+	binary.BigEndian.PutUint16(f.buf[21:], st.wanted)
+	binary.BigEndian.PutUint16(f.buf[23:], st.limit)
+	binary.BigEndian.PutUint16(f.buf[25:], st.loss)
 	if _, err := w.Write(f.buf); err != nil {
 		return err
 	}
@@ -110,12 +104,12 @@ func readFrame(r io.Reader) (frame, error) {
 		return frame{}, err
 	}
 	be := binary.BigEndian
-	h := header{b[0], int64(be.Uint64(b[1:])), int64(be.Uint64(b[9:])), status{be.Uint16(b[19:]), be.Uint16(b[21:]), be.Uint16(b[23:])}}
-	size := int(be.Uint16(b[17:]))
+	h := header{b[0], int64(be.Uint64(b[1:])), int64(be.Uint64(b[9:])), status{be.Uint16(b[21:]), be.Uint16(b[23:]), be.Uint16(b[25:])}}
+	size := be.Uint32(b[17:])
 	if h.kind < frameData || h.kind > frameAck || h.value < 0 || h.value > maxValue || size > segmentBytes || (size > 0) != (h.kind == frameData) {
 		return frame{}, fmt.Errorf("%w: header %x", errProtocol, b)
 	}
-	f := newFrame(h, size)
+	f := newFrame(h, int(size))
 	_, err := io.ReadFull(r, f.payload())
 	if err == io.EOF {
 		err = io.ErrUnexpectedEOF

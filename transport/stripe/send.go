@@ -6,13 +6,20 @@ const (
 	// A transfer gets subflows once it has sent minBulkBytes without a pause of bulkPause.
 	minBulkBytes = 64 << 10
 	bulkPause    = 2 * time.Second
-	// pacingSlack is how far sending may run ahead of the pacing rate, or catch up with it.
-	pacingSlack = 3 * time.Millisecond
+	// With this queueing delay the primary connection alone fills the path, and handshakes would only add to it.
+	saturatedQueue = 150 * time.Millisecond
+	// pacingSlack is how far sending may run ahead of the pacing rate.
+	pacingSlack = 2 * time.Millisecond
+	// pacingCatchUp is how much time is made up for after the sender was not scheduled.
+	pacingCatchUp = 15 * time.Millisecond
 )
 
 // wanted is the number of subflows that this side needs for sending. The caller holds mu.
 func (g *Group) wanted() int {
 	if g.bulkBytes <= minBulkBytes || time.Since(g.lastBulk) > bulkPause {
+		return 0
+	}
+	if stats := g.cfg.Primary.ConnectionStats(); g.subflows == 0 && stats.SmoothedRTT-stats.MinRTT > saturatedQueue {
 		return 0
 	}
 	return g.control.subflows
@@ -91,7 +98,7 @@ func (g *Group) account(began time.Time, forSubflow bool, bytes int64) {
 	if g.roundStart.IsZero() {
 		g.roundStart = now
 	}
-	if earliest := now.Add(-pacingSlack); g.sendAt.Before(earliest) {
+	if earliest := now.Add(-pacingCatchUp); g.sendAt.Before(earliest) {
 		g.sendAt = earliest
 	}
 	g.inFlight += bytes

@@ -70,7 +70,7 @@ func (s *Stream) id() int64 { return int64(s.primary.StreamID()) }
 // Write returns when all of p has been passed to connections.
 func (s *Stream) Write(p []byte) (n int, err error) {
 	bulk := len(p) >= minStripedBytes
-	for part := range slices.Chunk(p, 2*segmentBytes) {
+	for part := range slices.Chunk(p, segmentBytes) {
 		size := len(part)
 		if bulk {
 			size = s.group.demand(size)
