@@ -42,6 +42,16 @@ func keepHeapRoomy(ctx context.Context) error {
 	}
 }
 
+// keepHeapSmall collects garbage early in a cache. Its heap is mostly chunk buffers, which are large
+// and cheap to collect. GOGC in the environment is respected.
+func keepHeapSmall(ctx context.Context) error {
+	if os.Getenv("GOGC") == "" {
+		defer debug.SetGCPercent(debug.SetGCPercent(usualPercent / 2))
+		<-ctx.Done()
+	}
+	return nil
+}
+
 // gcPercent is the garbage to gather before a collection, in percent of the bytes in use.
 func gcPercent(live uint64) int {
 	return max(usualPercent, int(usualPercent*heapRoomBytes/max(live, leastLive)))

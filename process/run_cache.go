@@ -66,5 +66,8 @@ func (p *Process) runCache(ctx context.Context, g *errgroup.Group) error {
 		parts.Go(func() error { return replicator.Run(ctx) })
 		return errors.Join(parts.Wait(), store.Close())
 	})
+	if p.cfg.server == nil {
+		g.Go(func() error { return keepHeapSmall(ctx) })
+	}
 	return p.metrics.Register(blobcache.Metrics(store, server))
 }
