@@ -19,7 +19,8 @@ func (r *SimResult) pictures() trial.Pictures {
 	where := trial.Map{Title: "regions and their cells, shaded by when the region's last sound machine held all", Unit: "s"}
 	table := trial.Table{Title: "Regions", Columns: []string{"region", "last machine, s", "÷ bound", "median machine, s", "last slow machine, s",
 		"caches full, s", "latency of the WAN, ms", "copies over the WAN", "copies out of the caches, per cell", "sent in vain, %"}}
-	for i, x := range r.Regions {
+	for _, x := range r.Regions {
+		i := x.Number
 		bars.Bars = append(bars.Bars, trial.Bar{Name: name(i), Value: x.LastS})
 		row := trial.Row{Name: name(i)}
 		if x.PlacedS > 0 {

@@ -8,7 +8,7 @@ import (
 )
 
 func TestSimPictures(t *testing.T) {
-	res := &SimResult{Cells: 3, CellSize: 100, BoundS: 2, Regions: []SimRegion{{LastS: 2.5}, {LastS: 4, PlacedS: 3}, {LastS: 4, PlacedS: 5}}}
+	res := &SimResult{Cells: 3, CellSize: 100, BoundS: 2, Regions: []SimRegion{{LastS: 2.5}, {Number: 1, LastS: 4, PlacedS: 3}, {Number: 2, LastS: 4, PlacedS: 5}}}
 	p := res.pictures()
 	if len(p.Bars[0].Bars) != 3 || p.Bars[0].Bound != 2 || len(p.Tables[0].Rows) != 3 || len(p.Tables[0].Rows[0]) != len(p.Tables[0].Columns) {
 		t.Errorf("%+v, %+v", p.Bars, p.Tables)

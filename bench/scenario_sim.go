@@ -40,11 +40,12 @@ the links are not. All but wall_s, cpu_s and rss_mb is the same for the same par
 	p.StringVar(&dying, "dying", "0%", "`share` of machines that die in the middle")
 	trial.BytesVar(p, &c.ChunkBytes, "chunk", 0, "mean of the chunks; 0: 1 MiB, up to 6 where there are very many")
 	p.IntVar(&c.Sample, "sample", 0, "simulate so many cells of each region only, for a quick look; 0: all")
+	p.BoolVar(&c.SlowestRegion, "slowest-region", false, "simulate machines only in the region whose caches are filled last")
 	p.BoolVar(&c.Together, "together", false, "simulate cells of a region in one world: slower by far, and hardly different")
 	p.IntVar(&c.Parallelism, "parallel", runtime.GOMAXPROCS(0), "worlds simulated at once")
 	p.Uint64Var(&c.Seed, "seed", 1, "of all randomness")
 	trial.Place(p, "parallel") // changes no result
-	trial.Optional(p, "wan-loss", "uplink", "cpu-per-gb", "cores", "cache-cores")
+	trial.Optional(p, "wan-loss", "uplink", "cpu-per-gb", "cores", "cache-cores", "slowest-region")
 	s.Check = func() (err error) {
 		if c.Faults.Slow, err = starling.ParsePercent(slow); err != nil {
 			return starling.Invalidf("--slow", "%s", err)

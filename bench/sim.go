@@ -32,6 +32,7 @@ type SimConfig struct {
 	RackSize          int           // machines in a rack; 0: 40
 	RackMbit          int           // of a rack's link, each way; 0: not a bottleneck
 	Together          bool          // see sim.Fleet
+	SlowestRegion     bool          // likewise
 	Sample            int           // likewise; 0: all cells
 	Parallelism       int           // worlds simulated at once; 0: 1
 	Seed              uint64
@@ -68,8 +69,9 @@ type SimResult struct {
 	Regions []SimRegion `json:"regions"`
 }
 
-// SimRegion is one region's part; the first is the home.
+// SimRegion is one region's part.
 type SimRegion struct {
+	Number      int     `json:"number"` // 0: the home
 	BoundS      float64 `json:"bound_s"`
 	LastS       float64 `json:"last_s"`
 	MedianS     float64 `json:"median_s"`
@@ -165,7 +167,7 @@ func (c *SimConfig) fleet() sim.Fleet {
 		MachineRate: int64(c.RateMbit) * bytesPerMbit, CacheRate: int64(c.CacheMbit) * bytesPerMbit,
 		RackRate: int64(c.RackMbit) * bytesPerMbit, WANRate: int64(c.WANMbit) * bytesPerMbit, WANLatency: c.WANLatency,
 		WANLoss: c.WANLoss, HomeRate: int64(c.UplinkMbit) * bytesPerMbit, CPUPerGB: c.CPUPerGB, Cores: c.Cores, CacheCores: c.CacheCores,
-		Faults: c.Faults, Parallel: c.Parallelism, Together: c.Together, Sample: c.Sample,
+		Faults: c.Faults, Parallel: c.Parallelism, Together: c.Together, Sample: c.Sample, SlowestRegion: c.SlowestRegion,
 		Progress: func(done, total float64) { c.Tell.Tell("simulating", done, total, "chunks") },
 	}
 }
@@ -203,7 +205,7 @@ func (c SimConfig) Run(ctx context.Context) (*SimResult, error) {
 	}
 	for _, g := range r.Regions {
 		out.Regions = append(out.Regions, SimRegion{
-			BoundS: g.Bound.Seconds(), LastS: g.Last.Seconds(), MedianS: g.Median.Seconds(), LastOver: g.Last.Seconds() / g.Bound.Seconds(),
+			Number: g.Number, BoundS: g.Bound.Seconds(), LastS: g.Last.Seconds(), MedianS: g.Median.Seconds(), LastOver: g.Last.Seconds() / g.Bound.Seconds(),
 			SlowLastS: g.SlowLast.Seconds(), PlacedS: g.Placed.Seconds(), LatencyMS: g.Latency.Seconds() * 1000,
 			WANCopies: g.WANCopies, CacheCopies: g.Copies, Wasted: g.Wasted, Unfinished: g.Unfinished,
 		})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"time"
 )
@@ -60,6 +61,9 @@ type Fleet struct {
 	// Sample simulates only so many cells of each region, for a look in a part of the time: they
 	// have the part of the caches' links that is theirs among all. 0: all; not with Together.
 	Sample int
+	// SlowestRegion simulates machines only in the region whose caches are filled last.
+	// Replication still involves all regions.
+	SlowestRegion bool
 	// Progress, if not nil, is told how many of so many chunks have come to machines. It is
 	// called from one goroutine at a time.
 	Progress func(done, total float64)
@@ -179,9 +183,10 @@ func (f Fleet) Run(ctx context.Context) (FleetResult, error) {
 	if err != nil {
 		return FleetResult{}, err
 	}
+	regions := f.simulatedRegions(wan)
 	r := fleetRun{
-		Fleet: f, wan: wan, free: make(chan struct{}, f.Parallel),
-		meter: meter{told: f.Progress, total: float64(f.Regions * f.Sample * f.CellMachines * f.Chunks)},
+		Fleet: f, regions: regions, wan: wan, free: make(chan struct{}, f.Parallel),
+		meter: meter{told: f.Progress, total: float64(len(regions) * f.Sample * f.CellMachines * f.Chunks)},
 	}
 	if f.Together {
 		r.together(ctx)
@@ -194,13 +199,28 @@ func (f Fleet) Run(ctx context.Context) (FleetResult, error) {
 	return r.result(), nil
 }
 
+func (f *Fleet) simulatedRegions(wan ReplicationResult) []int {
+	all, slowest := make([]int, f.Regions), 0
+	for n := range all {
+		all[n] = n
+		if slices.Max(wan.Arrivals[n]) > slices.Max(wan.Arrivals[slowest]) {
+			slowest = n
+		}
+	}
+	if f.SlowestRegion {
+		return []int{slowest}
+	}
+	return all
+}
+
 // fleetRun is one run of a fleet.
 type fleetRun struct {
 	Fleet
-	free  chan struct{} // a place for each world that may run
-	meter meter
-	wan   ReplicationResult
-	parts [][]part // by region
+	free    chan struct{} // a place for each world that may run
+	meter   meter
+	regions []int // whose machines are simulated
+	wan     ReplicationResult
+	parts   [][]part // by region
 }
 
 // site returns a region's place.
@@ -226,7 +246,7 @@ func (r *fleetRun) begin(partsEach int) {
 func (r *fleetRun) together(ctx context.Context) {
 	r.begin(1)
 	var wg sync.WaitGroup
-	for n := range r.Regions {
+	for _, n := range r.regions {
 		r.spawn(ctx, &wg, func() {
 			w := newWorld(r.world(draw(r.Seed, uint64(n)), r.Cells), r.site(n, 0))
 			w.run(ctx)
@@ -240,7 +260,7 @@ func (r *fleetRun) together(ctx context.Context) {
 func (r *fleetRun) apart(ctx context.Context) {
 	r.begin(r.Sample)
 	var wg sync.WaitGroup
-	for n := range r.Regions {
+	for _, n := range r.regions {
 		at, others := r.site(n, 0), int(math.Round(float64(r.wan.Sent[n])/float64(r.Chunks*r.ChunkBytes)))
 		if n > 0 {
 			others += r.Replicas - 1

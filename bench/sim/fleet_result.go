@@ -28,6 +28,7 @@ type FleetResult struct {
 // RegionResult is one region's part. Times are counted from the moment at which the home
 // held the artifact and all machines were told of it.
 type RegionResult struct {
+	Number int // 0: the home
 	// Bound is the least possible, as in Result; and no less than the time of one copy over
 	// the link to the home, with its latency.
 	Bound        time.Duration
@@ -80,7 +81,7 @@ func (w *world) part() part {
 
 // region puts a region's parts together.
 func (r *fleetRun) region(n int) RegionResult {
-	var out RegionResult
+	out := RegionResult{Number: n}
 	var done []time.Duration
 	var toMachines, waste, upRate, takers int64
 	for _, p := range r.parts[n] {
@@ -113,11 +114,11 @@ func (r *fleetRun) region(n int) RegionResult {
 }
 
 func (r *fleetRun) result() FleetResult {
-	bytes := r.parts[0][0].fresh
-	out := FleetResult{Machines: r.Regions * r.Sample * r.CellMachines, Bytes: bytes, HomeCopies: float64(r.wan.Sent[0]) / float64(bytes)}
+	bytes := r.parts[r.regions[0]][0].fresh
+	out := FleetResult{Machines: len(r.regions) * r.Sample * r.CellMachines, Bytes: bytes, HomeCopies: float64(r.wan.Sent[0]) / float64(bytes)}
 	out.Bound = span(bytes*int64(r.Cells+min(1, r.Regions-1)), r.CacheRate*int64(r.Caches))
 	var medians []time.Duration
-	for n := range r.parts {
+	for _, n := range r.regions {
 		g := r.region(n)
 		out.Regions = append(out.Regions, g)
 		out.Bound = max(out.Bound, g.Bound)

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"slices"
 	"testing"
 	"time"
@@ -62,5 +63,16 @@ func TestFleetIsLimitedByCPUAndUplink(t *testing.T) {
 		if least := span(r.Bytes, 50*mbit); r.Bound < least || r.Last < least || r.Last > least*3/2 {
 			t.Errorf("%s: took %s with a bound of %s, want a little over %s", name, r.Last, r.Bound, least)
 		}
+	}
+}
+
+func TestSlowestRegionMatchesTheFullRun(t *testing.T) {
+	t.Parallel()
+	f := smallFleet()
+	f.Regions, f.Cells, f.CellMachines = 3, 1, 8
+	want := slices.MaxFunc(runFleet(t, f).Regions, func(a, b RegionResult) int { return cmp.Compare(a.Placed, b.Placed) })
+	f.SlowestRegion = true
+	if got := runFleet(t, f); got.Machines != 8 || !slices.Equal(got.Regions, []RegionResult{want}) {
+		t.Errorf("got %+v, want only %+v", got, want)
 	}
 }
