@@ -15,7 +15,7 @@
 //   - brain.go, step.go: Step, its events and effects.
 //   - view.go: the election of relays and speaker.
 //   - hear.go: news through other members. upstream.go: a relay's way to the servers.
-//   - offer.go: news ahead of the gossip.
+//   - offer.go: news ahead of the gossip. fetch.go: requests for changes of goals.
 //   - own.go: what a member reports. speaker.go: how the speaker sums that up.
 //   - pull.go: the speaker asks for reports that are overdue.
 //   - tally.go, leaving.go, merge.go: counting, in a cell and at the leader.

@@ -2,8 +2,10 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 
 	"github.com/starlingdeploy/starling"
 )
@@ -11,6 +13,18 @@ import (
 // Artifacts lists artifacts, newest first.
 func (c *Client) Artifacts(ctx context.Context) ([]*starling.Artifact, error) {
 	return fetch[[]*starling.Artifact](ctx, c, http.MethodGet, "/v1/artifacts", nil, nil)
+}
+
+// ArtifactsOfSize returns the newest artifacts that have exactly that many bytes and chunks, at most limit; 0: all.
+func (c *Client) ArtifactsOfSize(ctx context.Context, bytes int64, chunks, limit int) ([]*starling.Artifact, error) {
+	path := fmt.Sprintf("/v1/artifacts?bytes=%d&chunks=%d&newest=%d", bytes, chunks, limit)
+	found, err := fetch[[]*starling.Artifact](ctx, c, http.MethodGet, path, nil, nil)
+	// Servers of earlier releases ignore the query.
+	found = slices.DeleteFunc(found, func(a *starling.Artifact) bool { return a.Bytes != bytes || a.Chunks != chunks })
+	if limit > 0 && len(found) > limit {
+		found = found[:limit]
+	}
+	return found, err
 }
 
 // Artifact returns one artifact's record.

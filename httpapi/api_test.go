@@ -237,6 +237,9 @@ func TestClientSpeaksTheAPI(t *testing.T) {
 	if arts, err := c.Artifacts(ctx); err != nil || len(arts) != 1 {
 		t.Errorf("artifacts %v, %v", arts, err)
 	}
+	if arts, err := c.ArtifactsOfSize(ctx, 7, 1, 3); err != nil || len(arts) != 1 {
+		t.Errorf("artifacts of that size %v, %v", arts, err)
+	}
 	if man, err := c.Manifest(ctx, art.Digest); err != nil || !bytes.Equal(man, encoded) {
 		t.Errorf("manifest %q, %v", man, err)
 	}

@@ -39,16 +39,37 @@ type registerBody struct {
 	Manifest []byte `json:"manifest" doc:"The manifest's bytes, in base64; their SHA-256 is the artifact's digest"`
 }
 
+type artifactsRead struct {
+	Blocking
+	Bytes  int64 `query:"bytes" default:"-1" minimum:"-1" doc:"Only those of this size; -1: any"`
+	Chunks int   `query:"chunks" default:"-1" minimum:"-1" doc:"Only those with this many chunks; -1: any"`
+	Newest int   `query:"newest" minimum:"0" doc:"At most this many; 0: all"`
+}
+
+// filter returns the artifacts that the query selects.
+func (in *artifactsRead) filter(all []*starling.Artifact) []*starling.Artifact {
+	var out []*starling.Artifact
+	for _, a := range all {
+		if in.Bytes >= 0 && a.Bytes != in.Bytes || in.Chunks >= 0 && a.Chunks != in.Chunks {
+			continue
+		}
+		if out = append(out, a); len(out) == in.Newest {
+			break
+		}
+	}
+	return out
+}
+
 func (a *api) registerArtifacts() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/artifacts", id: "list-artifacts", summary: "List artifacts, newest first",
 		role: starling.ACLViewer,
-	}, func(ctx context.Context, in *listRead) (*answer[[]*starling.Artifact], error) {
+	}, func(ctx context.Context, in *artifactsRead) (*answer[[]*starling.Artifact], error) {
 		index, err := a.block(ctx, in.Blocking)
 		if err != nil {
 			return nil, err
 		}
-		return &answer[[]*starling.Artifact]{index, list(a.Backend.Artifacts())}, nil
+		return &answer[[]*starling.Artifact]{index, list(in.filter(a.Backend.Artifacts()))}, nil
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/artifacts", id: "register-artifact", summary: "Record an artifact whose chunks are all stored",

@@ -101,13 +101,11 @@ func date(ctx context.Context, c *client.Client, m *starling.Manifest, newest ti
 		return nil
 	}
 	m.Time = min(max(newest.Unix(), 0), starling.MaxManifestTime)
-	known, err := c.Artifacts(ctx)
+	alike, err := c.ArtifactsOfSize(ctx, m.Bytes(), len(m.Chunks), maxAlike)
 	if err != nil {
 		return err
 	}
-	size := m.Bytes()
-	alike := slices.DeleteFunc(known, func(a *starling.Artifact) bool { return a.Bytes != size || a.Chunks != len(m.Chunks) })
-	for _, a := range alike[:min(len(alike), maxAlike)] {
+	for _, a := range alike {
 		_, before, err := fetchManifest(ctx, c, a.Digest.String())
 		if err != nil || before.Time == 0 {
 			continue // it is gone meanwhile, or of a program that gave files no time
