@@ -83,7 +83,7 @@ bench: demo
 	@/usr/bin/python3 -c 'import libtorrent' 2>/dev/null || packaging/need.sh python3-libtorrent
 	bin/starling-bench build --json
 	bin/starling-bench swarm --json --compare aria2,libtorrent --rate 200
-	bin/starling-bench run bench/scenarios/world.hcl
+	bin/starling-bench run bench/scenarios/global.hcl
 	bin/starling-bench serve --json
 	bin/starling-bench fleet --json --machines 100000
 	go test ./artifact -run - -bench ManySmallFiles -benchtime 2x

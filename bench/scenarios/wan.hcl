@@ -1,17 +1,20 @@
-# Replication over three long links, each beside one TCP stream with BBR. About five minutes. Needs root.
-
-scenario "wan" "160 ms, 0.1% loss" {
-  bytes = "1GB"
-}
-
-scenario "wan" "300 ms, 0.01% loss" {
-  bytes = "1GB"
-  rtt   = "300ms"
-  loss  = "0.01%"
-}
+# Replication over three links of 300 Mbit/s, each beside one TCP stream with BBR and the simulator's
+# prediction. About three minutes. Needs root.
 
 scenario "wan" "20 ms, 0.5% loss" {
-  bytes = "1GB"
-  rtt   = "20ms"
-  loss  = "0.5%"
+  bytes       = "500MB"
+  rtt         = "20ms"
+  loss        = "0.5%"
+  caches-only = true
+}
+
+scenario "wan" "160 ms, 0.1% loss" {
+  bytes       = "700MB"
+  caches-only = true
+}
+
+scenario "wan" "300 ms, 0.1% loss" {
+  bytes       = "900MB"
+  rtt         = "300ms"
+  caches-only = true
 }
