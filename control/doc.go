@@ -23,6 +23,7 @@
 //     them. cells.go: when a cell is split or merged.
 //   - cellroster.go: reports counted by an older roster. cellsuspects.go: the grace period of suspected machines.
 //   - regional.go, homereports.go, directory.go: what regions tell each other.
+//   - links.go: round trip, loss and throughput between regions. replication.go: transfer times estimated from them.
 //   - scope.go: what a region that an app's targets exclude holds, and when it is awaited.
 //   - proof.go: whether a release may be promoted. ancestry.go: which environment is ahead of which.
 //   - ailments.go, warnings.go: apps, caches and machines that are not well.
