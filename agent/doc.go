@@ -8,7 +8,8 @@
 //   - goals.go, app.go: goals, and reconcile, which does the next thing that brings an
 //     app nearer to its goal. leaving.go, deletion.go: apps that this machine no longer runs.
 //   - swarmrunner.go, links.go, fetch.go, download.go, prepare.go, offer.go: the shell around the swarm's brain
-//     (package swarm); wire.go: the frames of a link between two machines; rest.go: links that
+//     (package swarm); wire.go: the frames of a link between two machines; swarmslots.go: how many
+//     swarms a machine is in; rest.go: links that
 //     nobody needs; older.go: the release against which patches are asked for.
 //   - disk.go, record.go, release.go: what stands on disk, and in which order it is written.
 //     verify.go: whether it is still what was built. provenance.go: whether the app accepts who built it.

@@ -299,6 +299,7 @@ func (f *swarmRunner) reset() {
 	}
 	clear(f.fetches)
 	clear(f.parts)
+	clear(f.slots)
 	f.brain = f.newBrain()
 	f.step(swarm.Origins{Names: sortedKeys(f.caches)})
 }

@@ -151,7 +151,7 @@ func (e linkOffered) apply() {
 
 // adopt makes a link stand and tells the brain.
 func (f *swarmRunner) adopt(l *link) {
-	f.rouse()
+	f.rouseAny()
 	l.upAt = time.Now()
 	l.out = make(chan []byte, maxLinkQueueFrames)
 	f.links[l.peer] = l
@@ -279,8 +279,8 @@ type linkHeard struct {
 
 func (e linkHeard) apply() {
 	if f := e.f; f.links[e.link.peer] == e.link {
-		if p := f.parts[e.has.Artifact]; p != nil && p.resting {
-			f.rouse()
+		if p := f.parts[e.has.Artifact]; p != nil && p.resting && lacksChunks(e.has, len(p.rel.manifest.Chunks)) {
+			f.rouse(p)
 		}
 		f.step(e.has)
 	}

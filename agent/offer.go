@@ -33,7 +33,7 @@ func (e chunksOffered) owner() *app { return e.d.app }
 
 func (e chunksOffered) apply() {
 	d, f := e.d, e.d.f
-	if d.ended || f.taking(d.artifact) || f.refuses(d.artifact) != nil {
+	if d.ended || f.taking(d.artifact) || f.refuses(d.artifact) != nil || !f.freeSlot(d.artifact) {
 		return
 	}
 	d.offered = e.chunks

@@ -16,6 +16,10 @@ const defaultRestAfter = time.Minute
 // dials it, which brings it back: see rouse.
 func (f *swarmRunner) rest(now time.Time) {
 	for artifact, p := range f.parts {
+		if p.queued {
+			f.begin(p.rel, p.sel)
+			continue
+		}
 		if p.resting {
 			continue
 		}
@@ -29,9 +33,7 @@ func (f *swarmRunner) rest(now time.Time) {
 			p.whole = now
 			f.step(swarm.Members{Artifact: artifact})
 		case now.Sub(p.whole) >= f.restAfter:
-			p.resting = true
-			f.dropFrames(p.rel)
-			f.step(swarm.End{Artifact: artifact})
+			f.leave(p)
 		}
 	}
 }
@@ -43,13 +45,31 @@ func (f *swarmRunner) dropFrames(r *release) {
 	}
 }
 
-// rouse takes part again in the swarms that this machine has left: somebody may need it.
-func (f *swarmRunner) rouse() {
-	for artifact, p := range f.parts {
-		if p.resting {
-			u, _ := f.catalog.urgency(artifact)
-			p.resting, p.whole = false, time.Now()
-			f.step(swarm.Begin{Artifact: artifact, Chunks: p.rel.manifest.Chunks, Have: haveOf(p.rel), Priority: u.Priority, Seed: !p.rel.tree.Complete()})
+// leave stops taking part in the swarm of a complete artifact until a peer asks for it.
+func (f *swarmRunner) leave(p *part) {
+	p.resting = true
+	f.dropFrames(p.rel)
+	f.step(swarm.End{Artifact: p.rel.artifact})
+}
+
+// rouse takes part again in a swarm that this machine has left: somebody may need it.
+func (f *swarmRunner) rouse(p *part) {
+	artifact := p.rel.artifact
+	if !p.resting || p.queued || !f.freeSlot(artifact) {
+		return
+	}
+	u, _ := f.catalog.urgency(artifact)
+	p.resting, p.whole = false, time.Now()
+	f.step(swarm.Begin{Artifact: artifact, Chunks: p.rel.manifest.Chunks, Have: haveOf(p.rel), Priority: u.Priority, Seed: !p.rel.tree.Complete()})
+}
+
+// rouseAny ensures that the machine is in some swarm, because unused links are closed on leaving one.
+// Others are rejoined when a peer names them, so a link's cost does not grow with the number of apps.
+func (f *swarmRunner) rouseAny() {
+	for _, p := range f.parts {
+		if len(f.slots) > 0 {
+			return
 		}
+		f.rouse(p)
 	}
 }

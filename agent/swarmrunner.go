@@ -40,6 +40,7 @@ type swarmRunner struct {
 	machines   map[string]starling.Node  // live machines of the region, by name
 	caches     map[string]starling.Node  // live caches
 	parts      map[starling.Digest]*part // artifacts whose swarm the brain takes part in
+	slots      map[starling.Digest]bool  // see trackSlots
 	links      map[string]*link
 	dials      map[string]*dialing
 	fetches    map[swarm.Request]*chunkFetch
@@ -58,6 +59,7 @@ func (f *swarmRunner) step(ev swarm.Event) {
 	if f.off != nil {
 		return
 	}
+	f.trackSlots(ev)
 	f.todo = append(f.todo, ev)
 	if f.busy {
 		return
@@ -143,6 +145,7 @@ type part struct {
 	members []swarm.Member
 	whole   time.Time // since when all is had, and nobody is dialled for it; zero: it is not
 	resting bool      // the brain does not take part just now
+	queued  bool      // resting until a slot is free
 }
 
 // tellMembers tells the brain who takes part, if that is news.
@@ -165,6 +168,10 @@ func (f *swarmRunner) begin(r *release, sel starling.Selector) {
 	u, _ := f.catalog.urgency(r.artifact)
 	p := &part{rel: r, sel: sel}
 	f.parts[r.artifact] = p
+	if !f.freeSlot(r.artifact) {
+		p.resting, p.queued = true, true
+		return
+	}
 	damaged := f.downloads[r.artifact] == nil && !r.tree.Complete() // nobody fetches what it lacks, so the brain must not ask for it
 	f.step(swarm.Begin{Artifact: r.artifact, Chunks: r.manifest.Chunks, Have: haveOf(r), Priority: u.Priority, Seed: damaged})
 	f.tellMembers(r.artifact, p)
@@ -223,7 +230,7 @@ func newSwarmRunner(a *Agent, from blobs) *swarmRunner {
 		},
 		machines: map[string]starling.Node{}, caches: map[string]starling.Node{}, parts: map[starling.Digest]*part{},
 		links: map[string]*link{}, dials: map[string]*dialing{}, fetches: map[swarm.Request]*chunkFetch{},
-		downloads: map[starling.Digest]*download{}, distrusted: map[string]bool{},
+		downloads: map[starling.Digest]*download{}, distrusted: map[string]bool{}, slots: map[starling.Digest]bool{},
 		accused: accused{}, ledger: &a.ledger, meter: a.meter, restAfter: cmp.Or(a.conf.restAfter, defaultRestAfter),
 	}
 	f.brain = f.newBrain()
