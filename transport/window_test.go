@@ -32,7 +32,7 @@ func TestAdaptiveWindow(t *testing.T) {
 		t.Run(fmt.Sprintf("%s at %v Mbit, adaptive %t", c.rtt, c.mbit, c.adaptive), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				rate := c.mbit * 1e6 / 8
-				ends := machinesApart(t, c.rtt, rate, c.adaptive)
+				ends := nodesApart(t, &wire{pace: rate}, c.rtt, starling.RoleMachine, Config{MaxStreamWindowBytes: 128 << 10, AdaptiveWindow: c.adaptive})
 				receiver, sender := pair(t, ends[0], ends[1], KindBlob)
 				const phaseBytes = 8 << 20
 				var sending sync.WaitGroup
@@ -62,10 +62,18 @@ func TestAdaptiveWindow(t *testing.T) {
 	}
 }
 
-// machinesApart returns two machines with a window of 128 KiB on a simulated link.
-func machinesApart(t *testing.T, rtt time.Duration, bytesPerSecond float64, adaptive bool) (ends [2]*Endpoint) {
+func closeAtEnd(t *testing.T, c io.Closer) {
+	t.Cleanup(func() {
+		if err := c.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// nodesApart returns two nodes of one region on w.
+func nodesApart(t *testing.T, w *wire, rtt time.Duration, role starling.Role, cfg Config) (ends [2]*Endpoint) {
 	t.Helper()
-	w := &wire{pace: bytesPerSecond, free: map[string]time.Time{}, chance: rand.New(rand.NewPCG(1, 2))}
+	w.free, w.chance = map[string]time.Time{}, rand.New(rand.NewPCG(1, 2))
 	w.net.Router = w
 	var ports [2]simPort
 	for i := range ports {
@@ -74,20 +82,10 @@ func machinesApart(t *testing.T, rtt time.Duration, bytesPerSecond float64, adap
 			Latency: rtt / 2, Uplink: simnet.LinkSettings{MTU: 1500}, Downlink: simnet.LinkSettings{MTU: 1500},
 		}), addr}
 	}
-	closeLater := func(c io.Closer) {
-		t.Cleanup(func() {
-			if err := c.Close(); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	closeLater(&w.net)
+	closeAtEnd(t, &w.net)
 	nodes := newWorld(t, "c")
 	for i := range ends {
-		cfg := Config{
-			Credentials:          nodes.credentials(t, "eu", fmt.Sprint("m", i), starling.RoleMachine),
-			MaxStreamWindowBytes: 128 << 10, AdaptiveWindow: adaptive,
-		}
+		cfg.Credentials = nodes.credentials(t, "eu", fmt.Sprint("n", i), role)
 		err := cfg.setDefaults()
 		if err == nil {
 			ends[i], err = listen(cfg, ports[i])
@@ -95,7 +93,7 @@ func machinesApart(t *testing.T, rtt time.Duration, bytesPerSecond float64, adap
 		if err != nil {
 			t.Fatal(err)
 		}
-		closeLater(ends[i])
+		closeAtEnd(t, ends[i])
 	}
 	return ends
 }
