@@ -19,6 +19,7 @@
 //
 // The parts: endpoint.go and config.go; dial.go, accept.go, link.go and conn.go for connections and their
 // streams; enrol.go for machines without a certificate; path.go for paths that lose large packets;
+// window.go for a machine's adaptive receive window;
 // striping.go for long paths, where streams use many connections (package stripe);
 // socket.go and gro.go for reading many packets at once.
 //
