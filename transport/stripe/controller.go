@@ -70,6 +70,12 @@ func (l *lossRate) add(r round) {
 
 func (l *lossRate) rate() float64 { return min(max(l.lost, 0)/max(l.sent, 1), 1) }
 
+// subflowsFor returns how many Reno connections keep bytes in flight at this loss rate.
+// Each keeps about 1.2/sqrt(loss) packets (Mathis et al., 1997).
+func (l *lossRate) subflowsFor(bytes float64) int {
+	return int(bytes / packetBytes * math.Sqrt(l.rate()) / 1.2)
+}
+
 func newController(baseRTT time.Duration) controller {
 	baseRTT = max(baseRTT, time.Millisecond)
 	window := min(initialWindowBytes, initialRate*baseRTT.Seconds())
@@ -92,7 +98,7 @@ func (c *controller) pacingRate() float64 { return c.window / (c.baseRTT + c.que
 // segmentSize keeps segments well below a subflow's congestion window. A larger one would wait
 // inside its connection and leave later than the pacing rate says.
 func (c *controller) segmentSize() int {
-	return min(max(int(c.window)/max(c.subflows, 1)/4, burstBytes), segmentBytes)
+	return min(max(int(c.window)/max(c.randomLoss.subflowsFor(c.window), initialSubflows)/4, burstBytes), segmentBytes)
 }
 
 // maxInFlight leaves room for segments whose acknowledgement waits for a retransmission.
@@ -146,11 +152,9 @@ func (c *controller) update(r round) {
 // growSubflows asks for enough subflows to keep bytes in flight despite random loss, and for more if segments
 // still wait. A busy processor makes them wait too, and more subflows would not help there, so that increase is limited.
 func (c *controller) growSubflows(r round, bytes float64) {
-	// A Reno connection keeps about 1.2/sqrt(loss) packets in flight (Mathis et al., 1997).
-	needed := func(loss lossRate) int { return int(bytes / packetBytes * math.Sqrt(loss.rate()) / 1.2) }
-	wanted := max(needed(c.randomLoss), int(bytes/subflowBytes))
+	wanted := max(c.randomLoss.subflowsFor(bytes), int(bytes/subflowBytes))
 	if r.subflowWait > r.duration/10 && r.subflows >= c.subflows {
-		wanted = max(wanted, min(c.subflows*3/2, 2*needed(c.loss)))
+		wanted = max(wanted, min(c.subflows*3/2, max(2*wanted, c.loss.subflowsFor(bytes)/2)))
 	}
 	c.subflows = min(max(c.subflows, wanted), maxSubflows)
 }
