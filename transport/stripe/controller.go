@@ -57,7 +57,7 @@ type controller struct {
 	backoffQueue  time.Duration
 
 	loss       lossRate
-	randomLoss lossRate // of rounds without overflow
+	randomLoss lossRate // of rounds without a long queue or a burst of losses
 }
 
 // lossRate is a moving average over packets.
@@ -142,7 +142,9 @@ func (c *controller) update(r round) {
 	}
 	c.startup = c.startup && !overflow && queue <= c.target()
 	if !overflow && c.recovery == 0 {
-		c.randomLoss.add(r)
+		if queue <= c.target()*3/2 && r.lost <= r.sent/100+2 {
+			c.randomLoss.add(r)
+		}
 		c.growSubflows(r, min(next, delivered))
 	}
 	c.trackBaseRTT(queue, overflow)
