@@ -23,12 +23,13 @@ const (
 
 // offer is what one source has of the chunks that a job lacks.
 type offer struct {
-	held       map[starling.Digest]bool
-	queue      []starling.Digest // of held, not requested yet
-	polling    bool
-	pollAfter  time.Time
-	avoidUntil time.Time // other sources are preferred
-	busyUntil  time.Time // it is not asked at all
+	held        map[starling.Digest]bool
+	queue       []starling.Digest // of held, not requested yet
+	unreachable bool              // the last poll failed
+	polling     bool
+	pollAfter   time.Time
+	avoidUntil  time.Time // other sources are preferred
+	busyUntil   time.Time // it is not asked at all
 }
 
 // polled is the result of a poll.
@@ -36,6 +37,7 @@ type polled struct {
 	job   *job
 	offer *offer
 	held  map[starling.Digest]bool
+	err   error
 }
 
 func (j *job) offer(region string) *offer {
@@ -48,16 +50,22 @@ func (j *job) offer(region string) *offer {
 	return j.offers[region]
 }
 
-// originOrder returns the order in which a region requests chunks from the origin. Its own share by
-// rendezvous hashing comes first. The other regions' shares follow backwards, so that it takes over what a
-// slow region would fetch last. For a draft they are left out: the build has not ended, so there is time to wait for them.
-func originOrder(chunks []starling.Digest, self string, sources []rpc.Source, draft bool) []starling.Digest {
-	regions := []string{self}
-	for _, s := range sources[min(1, len(sources)):] {
-		if s.Fetching {
+// peers returns the reachable regions that are fetching the same artifact.
+func (j *job) peers() []string {
+	var regions []string
+	for _, s := range j.sources {
+		if s.Fetching && !j.offer(s.Region).unreachable {
 			regions = append(regions, s.Region)
 		}
 	}
+	return regions
+}
+
+// originOrder returns the order in which a region requests chunks from the origin. Its own share by
+// rendezvous hashing comes first. The other regions' shares follow backwards, so that it takes over what a
+// slow region would fetch last. For a draft they are left out: the build has not ended, so there is time to wait for them.
+func originOrder(chunks []starling.Digest, self string, peers []string, draft bool) []starling.Digest {
+	regions := append([]string{self}, peers...)
 	byRank := make([][]starling.Digest, len(regions))
 	for _, d := range chunks {
 		rank := slices.Index(starling.Rendezvous(d, regions, len(regions)), self)
@@ -90,7 +98,8 @@ func (r *Replicator) startPolls(ctx context.Context, g *errgroup.Group, j *job, 
 		r.polls++
 		chunks := slices.Clone(j.remoteChunks)
 		g.Go(func() error {
-			r.polled <- polled{j, o, poll(ctx, &r.cfg, source, chunks)}
+			held, err := poll(ctx, r.cfg.Client, source, chunks)
+			r.polled <- polled{j, o, held, err}
 			return nil
 		})
 	}
@@ -99,12 +108,15 @@ func (r *Replicator) startPolls(ctx context.Context, g *errgroup.Group, j *job, 
 func (r *Replicator) finishPoll(p polled) {
 	r.polls--
 	o, chunks := p.offer, p.job.remoteChunks
+	if o.unreachable = p.err != nil; o.unreachable {
+		r.cfg.Logger.Debug("cannot ask a region which chunks it holds", "error", p.err)
+	}
 	o.polling, o.pollAfter = false, time.Now().Add(pollPause+pollPausePerChunk*time.Duration(len(chunks)))
 	o.held, o.queue = p.held, slices.DeleteFunc(slices.Clone(chunks), func(d starling.Digest) bool { return !p.held[d] })
 }
 
 // poll asks each cache of a region about the chunks that it is the first to fetch.
-func poll(ctx context.Context, cfg *ReplicatorConfig, source rpc.Source, chunks []starling.Digest) map[starling.Digest]bool {
+func poll(ctx context.Context, client *Client, source rpc.Source, chunks []starling.Digest) (map[starling.Digest]bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	place := sourceCaches(source)
@@ -119,13 +131,11 @@ func poll(ctx context.Context, cfg *ReplicatorConfig, source rpc.Source, chunks 
 	g.SetLimit(maxAskedCaches)
 	for i, name := range place.names {
 		g.Go(func() (err error) {
-			answers[i], err = cfg.Client.Has(ctx, place.addrs[name], shares[name])
+			answers[i], err = client.Has(ctx, place.addrs[name], shares[name])
 			return err
 		})
 	}
-	if err := g.Wait(); err != nil {
-		cfg.Logger.Debug("cannot ask a region which chunks it holds", "region", source.Region, "error", err)
-	}
+	err := g.Wait()
 	held := map[starling.Digest]bool{}
 	for i, name := range place.names {
 		for k, has := range answers[i] {
@@ -134,5 +144,5 @@ func poll(ctx context.Context, cfg *ReplicatorConfig, source rpc.Source, chunks 
 			}
 		}
 	}
-	return held
+	return held, err
 }

@@ -23,6 +23,7 @@ type planTask struct {
 	artifact starling.Digest
 	base     starling.Digest
 	sources  []rpc.Source
+	peers    []string         // regions that fetch it too
 	chunks   []starling.Chunk // nil: get the manifest
 	replicas int
 
@@ -47,7 +48,7 @@ type plan struct {
 
 func (r *Replicator) planTask(j *job) planTask {
 	return planTask{cfg: &r.cfg, job: j, artifact: j.artifact, base: j.base, sources: j.sources, chunks: j.chunks, replicas: r.replicas,
-		build: j.build, draft: j.draft, read: j.read}
+		build: j.build, draft: j.draft, read: j.read, peers: j.peers()}
 }
 
 func (t planTask) run(ctx context.Context) plan {
@@ -93,7 +94,7 @@ func (t planTask) run(ctx context.Context) plan {
 			p.remoteChunks = append(p.remoteChunks, one.chunk.Digest)
 		}
 	}
-	p.originOrder = originOrder(p.remoteChunks, t.cfg.Region, t.sources, t.build != "")
+	p.originOrder = originOrder(p.remoteChunks, t.cfg.Region, t.peers, t.build != "")
 	p.err = ctx.Err()
 	return p
 }

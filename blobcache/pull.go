@@ -119,14 +119,17 @@ func (t pullTask) far(ctx context.Context, out *pulled) (err error) {
 		}
 	}
 	for source, line := range lines {
+		var busy time.Duration
 		for _, addr := range line[:min(t.replicas, len(line))] {
 			if try(source, addr, 0) {
 				return err
 			}
+			busy = max(busy, AskAgainAfter(err))
 		}
-	}
-	if out.busy = AskAgainAfter(last); out.busy > 0 {
-		return last
+		if source == 0 && busy > 0 { // the scheduler asks again, or asks another region
+			out.busy = busy
+			return last
+		}
 	}
 	out.dry = true
 	for source, line := range lines {

@@ -335,6 +335,7 @@ func (r *Replicator) finish(p pulled) {
 	case p.stalled, p.busy > 0: // to be requested from another region
 		j.wanQueue = append(j.wanQueue, p.digest)
 	case errors.Is(p.err, context.Canceled): // let go for another plan
+	case p.err != nil && r.active[p.digest]: // another region is still being asked
 	case p.err != nil:
 		r.fail(j, p.err)
 	default:

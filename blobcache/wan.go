@@ -72,7 +72,7 @@ func (r *Replicator) startWAN(ctx context.Context, g *errgroup.Group, j *job) bo
 		q := &wanRequest{from: from, began: now}
 		if p, ok := j.next(queue, r.active); ok {
 			q.pull = p
-		} else if slow := j.overdue(source, from, now); slow != nil {
+		} else if slow := j.overdue(source, from, now); slow != nil && !now.Before(j.offer(source.Region).avoidUntil) {
 			q.pull, q.twin, q.hedged = slow.pull, slow, true
 			slow.twin, slow.hedged = q, true
 		} else {
@@ -96,7 +96,7 @@ func (r *Replicator) request(ctx context.Context, g *errgroup.Group, j *job, sou
 	task := r.pullTask(j, q.pull)
 	task.request, task.sources = q, []rpc.Source{source}
 	for _, fallback := range j.sources {
-		if fallback.Region != source.Region {
+		if fallback.Region != source.Region && !q.hedged {
 			task.sources = append(task.sources, fallback)
 		}
 	}
@@ -117,7 +117,7 @@ func (r *Replicator) finishWAN(p pulled) {
 	j.wanBytes += p.wanBytes
 	j.dry = p.dry
 	if q.twin != nil {
-		q.twin.twin = nil
+		q.twin.twin, q.twin.hedged = nil, p.err == nil
 		r.active[p.digest] = true
 		if p.err == nil {
 			q.twin.cancel()
@@ -168,9 +168,11 @@ func (j *job) usableSources(now time.Time) []rpc.Source {
 	var usable []rpc.Source
 	var origin rpc.Source
 	if len(j.sources) > 0 {
-		origin = j.sources[0]
+		origin = j.sources[max(slices.IndexFunc(j.sources, func(s rpc.Source) bool { return s.Origin }), 0)]
 		origin.Fetching = false
-		usable = slices.DeleteFunc(slices.Clone(j.sources[1:]), func(s rpc.Source) bool { return now.Before(j.offer(s.Region).avoidUntil) })
+		usable = slices.DeleteFunc(slices.Clone(j.sources), func(s rpc.Source) bool {
+			return s.Region == origin.Region || now.Before(j.offer(s.Region).avoidUntil)
+		})
 	}
 	if now.Before(j.offer(origin.Region).avoidUntil) && slices.ContainsFunc(usable, func(s rpc.Source) bool { return !s.Fetching }) {
 		return usable

@@ -114,7 +114,7 @@ func (d *Directories) Servers(region string) []string {
 	return append(live, dead...)
 }
 
-// sources lists the other regions that can serve an artifact: its origin, then those that hold all
+// sources lists the other regions that can serve an artifact: its origin and those that hold all
 // of it, then the remaining fetchers, each group nearest first. It omits regions without a live cache.
 func (d *Directories) sources(artifact starling.Digest, origin, self string, fetchers []string) []rpc.Source {
 	d.mu.Lock()
@@ -134,13 +134,10 @@ func (d *Directories) sourcesLocked(artifact starling.Digest, origin, self strin
 		}
 	}
 	group := func(s rpc.Source) int {
-		switch {
-		case s.Origin:
-			return 0
-		case s.Fetching:
-			return 2
+		if s.Fetching {
+			return 1
 		}
-		return 1
+		return 0
 	}
 	slices.SortFunc(out, func(a, b rpc.Source) int {
 		return cmp.Or(cmp.Compare(group(a), group(b)), cmp.Compare(d.regions[a.Region].rtt, d.regions[b.Region].rtt), cmp.Compare(a.Region, b.Region))

@@ -151,9 +151,10 @@ func (d *Directories) DraftsOf(v raftfsm.View) []rpc.WantDraft {
 			if !ok || dep.Home != region || dep.Phase != starling.PhaseBuilding || dep.Lease != h.Lease || !needsArtifact(dep, v.Region()) {
 				continue
 			}
-			if sources := d.sourcesLocked(h.Head, region, v.Region(), fetchersOf(dep)); len(sources) > 0 && sources[0].Origin {
+			sources := d.sourcesLocked(h.Head, region, v.Region(), fetchersOf(dep))
+			if origin := slices.IndexFunc(sources, func(s rpc.Source) bool { return s.Origin }); origin >= 0 {
 				out = append(out, rpc.WantDraft{
-					Deployment: id, Draft: h.Draft, Source: sources[0], Sources: sources, Priority: WantDraft + dep.Priority,
+					Deployment: id, Draft: h.Draft, Source: sources[origin], Sources: sources, Priority: WantDraft + dep.Priority,
 				})
 			}
 		}

@@ -36,7 +36,7 @@ func TestSources(t *testing.T) {
 			t.Errorf("wrong flags: %+v", s)
 		}
 	}
-	if want := []string{"origin", "near", "far", "fetching"}; !slices.Equal(got, want) {
+	if want := []string{"near", "origin", "far", "fetching"}; !slices.Equal(got, want) {
 		t.Errorf("sources %v, want %v", got, want)
 	}
 	v := d.At()

@@ -10,10 +10,11 @@ import (
 
 // Bounds of the window, which is the sum of the sizes of running requests.
 const (
-	minWindowBytes  = 2 << 20
-	nearWindowBytes = 12 << 20 // initial size, and the limit at a round trip of zero
-	maxWindowBytes  = 48 << 20
-	minRequestBytes = maxWindowBytes / 64 // smaller requests count as this, which bounds their number
+	minWindowBytes     = 2 << 20
+	initialWindowBytes = 6 << 20
+	nearWindowBytes    = 12 << 20 // the limit at a round trip of zero
+	maxWindowBytes     = 48 << 20
+	minRequestBytes    = maxWindowBytes / 64 // smaller requests count as this, which bounds their number
 
 	// bytesPerRoundTripSecond raises the limit by three bandwidth-delay products of a 1 Gbit/s link.
 	bytesPerRoundTripSecond = 3 * 125e6
@@ -36,7 +37,7 @@ type Group struct {
 
 // New returns a group whose requests are cancelled when ctx ends or one of them fails. The caller must call Wait.
 func New(ctx context.Context) *Group {
-	g := &Group{windowBytes: nearWindowBytes, minRTT: slowRequest}
+	g := &Group{windowBytes: initialWindowBytes, minRTT: slowRequest}
 	g.ctx, g.cancel = context.WithCancelCause(ctx)
 	g.finished.L = &g.mu
 	return g

@@ -185,7 +185,7 @@ type Source struct {
 // Want is one artifact that the region's caches are to hold.
 type Want struct {
 	Artifact starling.Digest `json:"artifact"`
-	Sources  []Source        `json:"sources"` // other regions: the origin, those that hold it, those that fetch it
+	Sources  []Source        `json:"sources"` // other regions: those that hold it, nearest first, then those that fetch it
 	Priority int             `json:"priority"`
 	// Deadline of the deployment that the priority is of: of equal priorities the nearer goes
 	// first. Zero: none, the latest of all.

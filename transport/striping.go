@@ -51,7 +51,7 @@ func (e *Endpoint) enableStriping(l *link) {
 		e.warn("cannot stripe a connection", slog.Any("peer", l.peer), slog.Any("error", err))
 		return
 	}
-	cfg := stripe.Config{Primary: l.quic, Pool: &e.stripes, Fail: func(err error) {
+	cfg := stripe.Config{Primary: l.quic, Pool: &e.stripes, BusyCode: quic.StreamErrorCode(codeBusy), Fail: func(err error) {
 		l.close(codePath, fmt.Sprintf("a parallel connection failed: %.150v", err))
 	}}
 	if l.dialled {

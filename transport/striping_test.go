@@ -135,6 +135,23 @@ func TestSubflowsOpenOnDemandAndCloseWhenIdle(t *testing.T) {
 	})
 }
 
+func TestLossOfIdleSubflowsKeepsStreamsOpen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ends, _ := longPath(t, pathShape{100 * msec, 0, 100, 50 * msec})
+		near, far := pair(t, ends[0], ends[1], KindRaft)
+		from, to := pair(t, ends[0], ends[1], KindRaft)
+		sendAndClose(t, from, to, 2<<20)
+		time.Sleep(3 * time.Second)
+		for _, l := range ends[1].openLinks() {
+			if l != far.link {
+				l.close(codeAbort, "test")
+			}
+		}
+		time.Sleep(time.Second)
+		sendAndClose(t, near, far, 1<<20)
+	})
+}
+
 func TestUnreadStripedStreamIsBoundedAndBlocksNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ends, _ := longPath(t, pathShape{20 * msec, 0, 300, 50 * msec})

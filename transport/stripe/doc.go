@@ -8,7 +8,7 @@
 // A Stream is opened, authorized and closed on the primary connection, which also carries its small
 // writes. Large writes are cut into segments, and each segment goes to the next free subflow. Striping
 // segments rather than whole chunks keeps each chunk fast, so few chunks are in memory at a time.
-// Segments are not retransmitted here: if a subflow fails, the whole group fails, like a connection.
+// Segments are not retransmitted here: if a subflow fails with data in flight, the whole group fails.
 //
 // The parts: frame.go is the wire format; controller.go decides the window and the number of subflows,
 // without I/O; group.go, send.go and subflow.go move segments; stream.go and receive.go present them as

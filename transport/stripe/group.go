@@ -20,6 +20,8 @@ type Config struct {
 	Pool    *Pool
 	// Dial opens a subflow, which the peer passes to its Group.Serve. It is nil on the accepting side.
 	Dial func(context.Context) (Subflow, error)
+	// BusyCode resets a stream for which the pool has no memory.
+	BusyCode quic.StreamErrorCode
 	// Fail closes the primary connection.
 	Fail func(error)
 }

@@ -97,8 +97,8 @@ func (s *Stream) deliver(f frame) {
 	case in.err != nil:
 	case duplicate || f.value < in.read || f.value+int64(len(f.payload())) > in.read+streamWindowBytes:
 		s.failRead(fmt.Errorf("%w: unexpected segment at offset %d", errProtocol, f.value), 0)
-	case !s.group.cfg.Pool.reserve(f.cost()):
-		s.failRead(errMemory, 0)
+	case !s.group.cfg.Pool.reserve(f.cost(), len(in.frames) < reservedFrames):
+		s.failRead(errMemory, s.group.cfg.BusyCode)
 	default:
 		in.frames[f.value] = f
 		if f.value == in.next {

@@ -33,24 +33,29 @@ type subflow struct {
 // run serves an attached subflow. Either side may end it by closing its direction; both read to the end.
 func (g *Group) run(conn Subflow) {
 	s := &subflow{Subflow: conn, group: g, ackDue: newSignal(), readDone: make(chan struct{})}
-	stop := context.AfterFunc(g.ctx, func() { s.Release(false) })
+	ctx, abort := context.WithCancelCause(g.ctx)
+	defer abort(nil)
+	stop := context.AfterFunc(ctx, func() { s.Release(false) })
 	go func() {
 		defer close(s.readDone)
 		if err := s.read(); err != io.EOF {
-			g.cfg.Fail(err)
+			abort(err)
 		}
 	}()
 	err := s.write()
-	if err == nil {
+	closing := ctx.Err() == nil // the peer's last segments will not be acknowledged
+	if err == nil && closing {
 		err = s.Stream.Close()
 	}
 	if err != nil {
-		g.cfg.Fail(err)
+		abort(err)
 	}
 	<-s.readDone
 	g.settle(s.inFlight.Load())
-	if stop() {
-		s.Release(g.ctx.Err() == nil)
+	if ctx.Err() == nil && stop() {
+		s.Release(true)
+	} else if closing || s.inFlight.Load() > 0 {
+		g.cfg.Fail(context.Cause(ctx))
 	}
 }
 
