@@ -199,6 +199,7 @@ type NodeStatus struct {
 	Node
 	Cell     string            `json:"cell,omitempty"`     // of a machine
 	Standing Standing          `json:"standing,omitempty"` // of a machine that is enrolled
+	Cordoned bool              `json:"cordoned,omitempty"` // it is draining, but keeps its apps
 	Running  map[string]Digest `json:"running,omitempty"`  // by app
 	Problem  string            `json:"problem,omitempty"`
 	SeenAt   time.Time         `json:"seen_at,omitzero"`

@@ -101,6 +101,8 @@ type DeploySpec struct {
 	Alone bool `json:"alone,omitempty"`
 	// ListenFDs: the program is given sockets that listen at its ports, as sd_listen_fds(3) says.
 	ListenFDs bool `json:"listen_fds,omitempty"`
+	// DollarEscapes is set by servers: $$ in the spec's commands means one dollar. See MarkDollarEscapes.
+	DollarEscapes bool `json:"dollar_escapes,omitempty"`
 
 	User   string  `json:"user,omitempty"` // of the machine, that processes, hooks and checks run as; empty: as the machine says
 	Limits *Limits `json:"limits,omitempty"`

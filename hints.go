@@ -90,6 +90,7 @@ func hints() map[string]string {
 		"deploy.ports":                  "more ports by name, e.g. { admin = 9000 } for $PORT_ADMIN; 0 is one of the machine's range",
 		"deploy.drain":                  "what the release before has for connections under way, e.g. 10s",
 		"deploy.listen_fds":             "true if the program takes its listening sockets as sd_listen_fds(3) says",
+		"deploy.dollar_escapes":         "leave it out: servers set it",
 		"deploy.alone":                  "true if the release before must have ended when the next one starts",
 		"deploy.user":                   "the name of a user of the machines, e.g. web; leave it out for the one that the machine has for apps",
 		"deploy.limits":                 "what the release may take: memory_mb, cpu, open_files",

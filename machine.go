@@ -21,7 +21,7 @@ type Standing string
 // The standings. A machine that is removed is not known any more.
 const (
 	StandingActive   Standing = "active"
-	StandingDraining Standing = "draining" // runs nothing, and is no goal's target
+	StandingDraining Standing = "draining" // is no goal's target, and runs nothing unless it is cordoned
 	StandingRevoked  Standing = "revoked"  // its certificates are void
 )
 
@@ -41,6 +41,11 @@ type Machine struct {
 	Token      string            `json:"token,omitempty"`   // ID of the join token that it came with
 	Standing   Standing          `json:"standing"`
 	EnrolledAt time.Time         `json:"enrolled_at"`
+
+	// A draining machine is either Cordoned and keeps its apps, or Evicted and stops them.
+	// With neither, an earlier release drained it, and its agent keeps that release's behaviour.
+	Cordoned bool `json:"cordoned,omitempty"`
+	Evicted  bool `json:"evicted,omitempty"`
 }
 
 // Cell is a set of machines that gossip in one pool and swarm together, near each other

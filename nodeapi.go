@@ -61,6 +61,7 @@ type StandingChange struct {
 	To      Standing
 	From    Standing // that it must have, or To; empty: any
 	Unknown bool     // revoke it also if no machine of that name is known
+	Cordon  bool     // with StandingDraining: the machine keeps its apps
 }
 
 // NodeDetail is all that a region knows of one node.

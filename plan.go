@@ -162,7 +162,7 @@ func (p *Plan) Hash() Digest {
 func (a *App) spec() []byte {
 	s := *a
 	s.Home, s.Epoch, s.Line, s.Revision, s.DeletedAt, s.Upkeep = "", 0, "", 0, time.Time{}, Upkeep{}
-	s.Deploy.Attestation = ""
+	s.Deploy.Attestation, s.Deploy.DollarEscapes = "", false
 	b, err := json.Marshal(&s)
 	if err != nil {
 		panic("starling: a spec cannot be marshalled: " + err.Error()) // plain data: unreachable

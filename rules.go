@@ -53,7 +53,7 @@ func (a Act) Check(field string) error {
 // no grants refuses the token.
 const ACLNarrowed ACLRole = "narrowed"
 
-// Bounds of rules and labels, and the life of a token of which nobody has said another.
+// Bounds of rules and labels, and the default lifetime of a narrowed token.
 const (
 	MaxRules        = 2000
 	MaxRuleItems    = 100 // of each list

@@ -39,6 +39,7 @@ type operator struct {
 	keeper    []string   // the program that keeps run commands running without this agent; nil: they are its children
 	keeperEnv []string   // of those programs
 	ports     *portBook
+	literal   map[string]bool                 // see inherited.Literal
 	users     *userBook                       // nil: apps run as the agent's user
 	gone      func(*release, starling.Digest) // a release, which may have been open, is not on disk any more
 }
@@ -393,7 +394,7 @@ func (o *operator) startPart(p runPart, how startOptions, waiting *porch) (*memb
 		check.rival.Store(&how.rival)
 	}
 	bounds := goal.Deploy.LogsOrDefault()
-	argv, _ := p.env.argv(goal.Deploy.Run) // names that are not set were refused, or are meant so
+	argv, _ := p.env.argv(goal.Deploy.EscapeLiterals(goal.Deploy.Run, o.literal)) // names that are not set were refused, or are meant so
 	c := serviceConfig{
 		cmd: command{argv: argv, dir: o.dir.tree(goal.Artifact), env: p.env.list(), tree: how.tree, log: log,
 			user: o.userOf(&goal.Deploy), limits: goal.Deploy.LimitsOrNone()},
@@ -436,7 +437,9 @@ func (o *operator) startPart(p runPart, how startOptions, waiting *porch) (*memb
 }
 
 func (o *operator) checker(goal *starling.Goal, env environment) *checker {
-	return &checker{spec: *goal.Deploy.Health, dir: o.dir.tree(goal.Artifact), env: env, user: o.userOf(&goal.Deploy), keeper: o.keeper, witness: &witness{env: env}}
+	spec := *goal.Deploy.Health
+	spec.Exec = goal.Deploy.EscapeLiterals(spec.Exec, o.literal)
+	return &checker{spec: spec, dir: o.dir.tree(goal.Artifact), env: env, user: o.userOf(&goal.Deploy), keeper: o.keeper, witness: &witness{env: env}}
 }
 
 // hook runs argv in the directory of goal's release, in a process tree that is new if it is 0; an empty one is no hook.
@@ -444,7 +447,7 @@ func (o *operator) hook(ctx context.Context, what string, argv []string, goal *s
 	if len(argv) == 0 {
 		return nil
 	}
-	argv, _ = env.argv(argv) // as for the run command
+	argv, _ = env.argv(goal.Deploy.EscapeLiterals(argv, o.literal)) // as for the run command
 	ctx, cancel := context.WithTimeout(ctx, goal.Deploy.Hooks.Timeout.D())
 	defer cancel()
 	return runToEnd(ctx, what, command{argv: argv, dir: o.dir.tree(goal.Artifact), env: env.list(), tree: tree, log: o.log, user: o.userOf(&goal.Deploy)}, o.out)

@@ -243,7 +243,7 @@ func (a *Agent) app(name string) *app {
 	}
 	p := &app{
 		a: a, name: name, dir: appDir(filepath.Join(a.conf.DataDir, appsDir, name)), log: a.log.With("app", name),
-		rec: &record{Version: recordVersion}, releases: map[starling.Digest]*release{}, removing: map[starling.Digest]bool{},
+		rec: &record{Version: recordVersion, Inherited: &inherited{}}, releases: map[starling.Digest]*release{}, removing: map[starling.Digest]bool{},
 	}
 	p.ops = operator{
 		dir: p.dir, root: a.conf.Root, node: a.node, env: a.conf.Env, keeper: a.conf.Keeper, keeperEnv: a.conf.KeeperEnv, ports: a.ports, users: a.users, log: p.log,

@@ -22,7 +22,8 @@
 //     systemd.go: a unit of systemd, which the agent only starts and stops for an activation, since
 //     whoever wrote it wants its rules.
 //   - beside.go, handover.go, enter.go, porch.go, hangup.go: one release takes over from another
-//     at the same port, and no request is refused. ports.go: who may have which.
+//     at the same port, and no request is refused. ports.go, machineport.go: who may have which.
+//   - upgrade.go: the behaviour of earlier agents that apps keep.
 //   - environ.go, variables.go, vault.go, veil.go: variables and secrets, also in what apps print.
 //   - output.go, outputread.go, approutes.go, runonce.go: what apps print, and commands beside them.
 //   - report.go, status.go: reports. downloadstats.go, meter.go, account.go: where chunks came from, and

@@ -41,7 +41,8 @@ func (a *Agent) pollGoals(ctx context.Context) {
 		}
 		early := goals.Index == index && time.Since(asked) < goalsBackoffMin
 		index = goals.Index
-		a.run.post(goalsLearned{a: a, goals: goals.Goals, drained: slices.Contains(goals.Draining, a.conf.Node.Name)})
+		listed := func(names []string) bool { return slices.Contains(names, a.conf.Node.Name) }
+		a.run.post(goalsLearned{a: a, goals: goals.Goals, drained: listed(goals.Draining), evicted: listed(goals.Evicted), cordoned: listed(goals.Cordoned)})
 		if early { // the server does not wait for news: spare it
 			_ = retry.Sleep(ctx, goalsBackoffMin)
 		}
@@ -58,9 +59,11 @@ func (a *Agent) askGoals(ctx context.Context, index uint64) (rpc.Goals, error) {
 type goalsLearned struct {
 	light
 	common
-	a       *Agent
-	goals   []*starling.Goal
-	drained bool // this machine is to run nothing
+	a        *Agent
+	goals    []*starling.Goal
+	drained  bool // this machine is to run nothing
+	evicted  bool // that includes apps which survived a drain of the first release
+	cordoned bool // it keeps what it runs
 }
 
 func (e goalsLearned) apply() {
@@ -78,13 +81,27 @@ func (e goalsLearned) apply() {
 		p := e.a.apps[g.App]
 		if p == nil {
 			sel, err := starling.StoredSelector(g.Deploy.Targets)
-			if err != nil || e.drained || !sel.Matches(e.a.node()) {
+			if err != nil || e.drained || e.cordoned || !sel.Matches(e.a.node()) {
 				continue // not for this machine, and never was
 			}
 			p = e.a.app(g.App)
 		}
-		p.learn(g)
+		if !e.cordons(p) || g.Artifact.IsZero() { // an app is stopped or deleted here too
+			p.learn(g)
+		}
 	}
 }
 
-func (e goalsLearned) drain() { e.a.each(func(p *app) { p.drain(e.drained) }) }
+// cordons reports whether an app stays as it is on this machine.
+func (e goalsLearned) cordons(p *app) bool {
+	return e.cordoned || e.drained && !e.evicted && p.survivesDrain()
+}
+
+func (e goalsLearned) drain() {
+	e.a.each(func(p *app) {
+		if !e.cordons(p) {
+			p.endInheritedDrain()
+			p.drain(e.drained)
+		}
+	})
+}

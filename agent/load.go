@@ -67,6 +67,9 @@ func (p *app) load() error {
 			p.openComplete(e.Artifact)
 		}
 	}
+	if err := p.inherit(); err != nil {
+		p.log.Error("cannot save the state inherited from the previous agent", "error", err)
+	}
 	if err := p.sweep(known); err != nil {
 		p.log.Warn("leftovers cannot be looked for", "error", err)
 	}

@@ -49,6 +49,7 @@ func (o *operator) partsWith(goal *starling.Goal, base map[string]string, ports 
 	for _, p := range goal.Deploy.Parts() {
 		own := *goal
 		own.Deploy = p.Deploy
+		own.Deploy.DollarEscapes = goal.Deploy.ExpandsArguments() // a part's spec does not show that it is one of several
 		env, err := environmentOf(ofProcess(base, &p), o.node(), &own, o.dir, ports.of(&p))
 		if err != nil && first == nil {
 			first = ofPart(p.Name(), err)

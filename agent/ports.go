@@ -30,6 +30,9 @@ type portBook struct {
 
 	mu   sync.Mutex
 	apps map[string]bookedPorts
+
+	usesMu sync.Mutex
+	uses   map[string]portUse // by app; see machineport.go
 }
 
 // appPorts are an app's, by name; that of $PORT has none.
@@ -64,6 +67,7 @@ func (b *portBook) open(dir, ports string, env map[string]string, running []stri
 		return err
 	}
 	b.path, b.apps = filepath.Join(dir, portsName), map[string]bookedPorts{}
+	b.uses = map[string]portUse{}
 	b.machine, _ = strconv.Atoi(env["PORT"]) // what is no number is not shared out either
 	text, err := os.ReadFile(b.path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -121,6 +125,9 @@ func (p appPorts) of(part *starling.Part) appPorts {
 func (b *portBook) assign(app string, d *starling.DeploySpec) (appPorts, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if err := b.reclaim(app, d); err != nil {
+		return nil, err
+	}
 	taken := map[int]string{}
 	for _, other := range slices.Sorted(maps.Keys(b.apps)) {
 		if other != app {
@@ -168,9 +175,14 @@ func (b *portBook) choose(app, name string, taken map[int]string) (int, error) {
 	if ok && had == b.machine && name == "" && taken[had] != app { // from before ports were assigned
 		return had, nil
 	}
-	if name == "" && b.machine != 0 && taken[b.machine] == "" {
+	if name == "" && b.machine != 0 && taken[b.machine] == "" && !b.reservedForOther(app) {
 		return b.machine, nil
 	}
+	return b.fromRange(app, name, taken)
+}
+
+// fromRange returns a free port of the machine's range.
+func (b *portBook) fromRange(app, name string, taken map[int]string) (int, error) {
 	h := fnv.New32a()
 	fmt.Fprintf(h, "%s/%s", app, name) // the same on all machines, as a rule
 	n := b.to - b.from + 1

@@ -33,6 +33,8 @@ type record struct {
 	Drained bool `json:"drained,omitempty"`
 	// Stood is how the app stood when the machine was drained last; nil: it has been activated since.
 	Stood *stood `json:"stood,omitempty"`
+	// Inherited is nil in a record that an earlier release wrote.
+	Inherited *inherited `json:"inherited,omitempty"`
 	// Releases are those on disk, the last used first.
 	Releases []releaseRecord `json:"releases"`
 }

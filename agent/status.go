@@ -10,6 +10,7 @@ func (p *app) publish() {
 	if g == nil || p.broken != nil || p.cleared {
 		return
 	}
+	p.notePortUse()
 	if p.op != nil && p.op.goal == nil {
 		return // at a start: what ran before is mostly found running, and what was told of it holds
 	}

@@ -193,7 +193,7 @@ func (w *Worker) doHook(ctx context.Context, job *rpc.HookJob, out *buildLog) (f
 	if err != nil {
 		return err
 	}
-	argv, _ = starling.ExpandArgs(argv, func(name string) (string, bool) { v, ok := env[name]; return v, ok }) // as on machines
+	argv, _ = starling.ExpandArgs(job.App.Deploy.EscapeLiterals(argv, nil), func(name string) (string, bool) { v, ok := env[name]; return v, ok }) // as on machines
 	c := command{
 		argv: argv, ws: ws, env: env, mark: w.newMark(), network: !hooks.NoNetwork,
 		memoryBytes: limits.MemoryMB << 20, diskBytes: guard.limitBytes,

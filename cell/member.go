@@ -398,7 +398,7 @@ func (m *Member) Feed() (*rpc.Feed, <-chan struct{}) {
 
 // goalsOf returns what a feed tells of goals.
 func goalsOf(feed *rpc.Feed) rpc.Goals {
-	return rpc.Goals{Index: feed.Index, Goals: feed.Goals, Draining: feed.Draining}
+	return rpc.Goals{Index: feed.Index, Goals: feed.Goals, Draining: feed.Draining, Evicted: feed.Evicted, Cordoned: feed.Cordoned}
 }
 
 // Goals implements agent.Leader. ErrUnavailable: nothing is known yet.

@@ -156,7 +156,7 @@ func (b *Brain) recount() {
 		b.countMembers()
 	}
 	if b.feed != nil {
-		o.tally.SetDraining(b.feed.Draining)
+		o.tally.SetDraining(slices.Concat(b.feed.Draining, b.feed.Cordoned))
 		o.tally.KeepApps(b.feed.Goals, b.now.Add(-pollEvery))
 	}
 	b.speakWithin(stateWithin)

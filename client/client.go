@@ -269,6 +269,15 @@ func (c *Client) CreateToken(ctx context.Context, t starling.NewToken) (*starlin
 	return fetch[*starling.IssuedToken](ctx, c, http.MethodPost, "/v1/acl/tokens", nil, t)
 }
 
+// CreateTokenWithDefaultTTL is CreateToken with the server's default_token_ttl in place of t.TTL.
+func (c *Client) CreateTokenWithDefaultTTL(ctx context.Context, t starling.NewToken) (*starling.IssuedToken, error) {
+	body := struct {
+		starling.NewToken
+		TTL starling.Duration `json:"ttl,omitempty"` // hides the embedded field
+	}{NewToken: t}
+	return fetch[*starling.IssuedToken](ctx, c, http.MethodPost, "/v1/acl/tokens", nil, body)
+}
+
 // Tokens lists tokens without their secrets.
 func (c *Client) Tokens(ctx context.Context) ([]*starling.Token, error) {
 	return fetch[[]*starling.Token](ctx, c, http.MethodGet, "/v1/acl/tokens", nil, nil)

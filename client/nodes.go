@@ -71,6 +71,11 @@ func (c *Client) DrainNode(ctx context.Context, name string, back bool) (*starli
 	return fetch[*starling.Machine](ctx, c, http.MethodPost, nodePath(name)+"/drain", nil, standing{Off: back})
 }
 
+// CordonNode excludes a machine from deployments and leaves its apps running; back reverses that.
+func (c *Client) CordonNode(ctx context.Context, name string, back bool) (*starling.Machine, error) {
+	return fetch[*starling.Machine](ctx, c, http.MethodPost, nodePath(name)+"/cordon", nil, standing{Off: back})
+}
+
 // RevokeNode makes a machine's certificates void; with back they are good again.
 func (c *Client) RevokeNode(ctx context.Context, name string, back bool) (*starling.Machine, error) {
 	return fetch[*starling.Machine](ctx, c, http.MethodPost, nodePath(name)+"/revoke", nil, standing{Off: back})

@@ -96,7 +96,7 @@ func (a *api) registerACL() {
 		role: starling.ACLOperator, place: atLeader, body: starling.NewToken{}, status: http.StatusCreated,
 	}, func(ctx context.Context, _ *none) (*secret[issuedDoc], error) {
 		c := callOf(ctx)
-		var t starling.NewToken
+		t := starling.NewToken{TTL: starling.Duration(a.DefaultTokenTTL)}
 		if err := decode(c.body, &t); err != nil {
 			return nil, err
 		}

@@ -71,6 +71,8 @@ type Config struct {
 	// Patience is how long a request waits for a leader, all attempts together; default
 	// forward.Timeout.
 	Patience time.Duration
+	// DefaultTokenTTL is the lifetime of a token whose request has no ttl field; 0: it does not expire.
+	DefaultTokenTTL time.Duration
 }
 
 type api struct {

@@ -54,7 +54,7 @@ func demandOf(r route) demand {
 		return one(starling.ActOperate, (*api).onApp)
 	case "move-app":
 		return one(starling.ActOperate, (*api).toMove)
-	case "drain-node", "rotate-cell", "list-raft-peers", "transfer-leadership", "get-server-health", "force-leave":
+	case "drain-node", "cordon-node", "rotate-cell", "list-raft-peers", "transfer-leadership", "get-server-health", "force-leave":
 		return one(starling.ActOperate, (*api).onRegion)
 	}
 	if r.role == starling.ACLViewer {

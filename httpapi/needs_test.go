@@ -63,7 +63,7 @@ func (duplexRecorder) EnableFullDuplex() error { return nil }
 // The routes are those that the API says it has. What each act opens is written down here a second time.
 func TestEveryRouteWithEveryRoleAndAct(t *testing.T) {
 	t.Parallel()
-	const ofRegion = " drain-node rotate-cell list-raft-peers transfer-leadership get-server-health force-leave"
+	const ofRegion = " drain-node cordon-node rotate-cell list-raft-peers transfer-leadership get-server-health force-leave"
 	opens := map[string]string{
 		"read": "", "change-targets": "", "list-secrets": "list-secrets", "run": "run-beside-app", "emergency": "emergency-deployment",
 		"deploy":      "submit register-artifact missing-chunks put-chunk restart-app stop-app start-app get-repository rollback-app cancel-deployment abort-deployment",

@@ -101,6 +101,7 @@ func (a *api) registerNodes() {
 		return nothing(a.Backend.RemoveMachine(ctx, callOf(ctx).actor, in.Name, in.Force))
 	})
 	a.registerStanding("drain", "Stop all apps on a machine, and keep it empty until that is taken back", starling.StandingDraining)
+	a.registerStanding("cordon", "Exclude a machine from deployments and leave its apps running", starling.StandingDraining)
 	a.registerStanding("revoke", "Make a machine's certificates void", starling.StandingRevoked)
 }
 
@@ -119,7 +120,7 @@ func (a *api) registerStanding(verb, summary string, to starling.Standing) {
 		if body.Unknown && (to != starling.StandingRevoked || body.Off) {
 			return nil, starling.Invalidf("unknown", "goes with revoking only")
 		}
-		change := starling.StandingChange{Name: in.Name, To: to, Unknown: body.Unknown}
+		change := starling.StandingChange{Name: in.Name, To: to, Unknown: body.Unknown, Cordon: verb == "cordon"}
 		if body.Off {
 			change.To, change.From = starling.StandingActive, to
 		}

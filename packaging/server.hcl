@@ -21,6 +21,9 @@ server {
 
   # So many begin the region together: 3 or 5, 1 for a trial. 0 for one that is added later.
   bootstrap_expect = 3
+
+  # The lifetime of tokens that are created without --ttl.
+  default_token_ttl = "90d"
 }
 
 # From `starling tls cert create`. Names of files start at this file's folder.

@@ -77,6 +77,8 @@ type ServerBlock struct {
 	// SealKeyFile holds keys for secrets, in base64, one in a line: the first one seals, all open. Empty: the region's
 	// gossip key seals, which caches and workers have, too.
 	SealKeyFile string `hcl:"seal_key_file,optional"`
+	// DefaultTokenTTL is the lifetime of tokens created without one, e.g. 90d; empty: they do not expire.
+	DefaultTokenTTL string `hcl:"default_token_ttl,optional"`
 	// NotifyLocal lets notifications go to this host and by plain HTTP, for tests.
 	NotifyLocal bool `hcl:"notify_local,optional"`
 

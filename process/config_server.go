@@ -11,6 +11,8 @@ import (
 // defaultReplicas is how many caches of a region hold each chunk.
 const defaultReplicas = 2
 
+const maxDefaultTokenTTL = 3650 * 24 * time.Hour
+
 func (c *Config) readServer(s *settings) (err error) {
 	s.replicas = defaultReplicas
 	if !c.isServer() {
@@ -29,6 +31,11 @@ func (c *Config) readServer(s *settings) (err error) {
 	s.server = to
 	if to.takeoverAfter, err = c.takeoverAfter(); err != nil {
 		return err
+	}
+	if b.DefaultTokenTTL != "" {
+		if to.defaultTokenTTL, err = units.ParseDuration(b.DefaultTokenTTL); err != nil || to.defaultTokenTTL < 0 || to.defaultTokenTTL > maxDefaultTokenTTL {
+			return starling.Invalidf("server.default_token_ttl", "%.40q: want a duration such as 90d, 3650d at most", b.DefaultTokenTTL)
+		}
 	}
 	if to.autopilot, err = b.Autopilot.read(); err != nil {
 		return err

@@ -98,7 +98,8 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	p.onReload(func(s *settings) error { limiter.Set(s.server.rates); return nil }, rateFields()...)
 	api := httpapi.New(httpapi.Config{
 		Backend: server, Sessions: sessions, ACLEnabled: !p.cfg.withoutACL, Version: Version, Ready: p.readyWith(raft.Ready), Page: web.Page(),
-		Metrics: p.metricsHandler(), Requests: requests, Limiter: limiter, Logger: p.log.With("part", "http"),
+		DefaultTokenTTL: cfg.defaultTokenTTL,
+		Metrics:         p.metricsHandler(), Requests: requests, Limiter: limiter, Logger: p.log.With("part", "http"),
 	})
 	g.Go(func() error {
 		err := server.Run(ctx)

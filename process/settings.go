@@ -70,6 +70,7 @@ type serverSettings struct {
 	history          server.History
 	rates            httpapi.Rates
 	takeoverAfter    time.Duration // 0: never
+	defaultTokenTTL  time.Duration // 0: none
 	cellMax          int
 	cellQuiet        time.Duration // 0: the default
 	sealKeyFile      string

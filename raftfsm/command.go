@@ -106,6 +106,10 @@ func NewCommand(t Type, at time.Time, actor string, payload any) (Command, error
 		if newSurroundings(&p.App) {
 			c.Level = LevelSurroundings
 		}
+	case MachineStanding:
+		if p.Cordon {
+			c.Level = LevelCordon
+		}
 	case SecretSet:
 		if p.IfExists != nil {
 			c.Level = LevelConditions

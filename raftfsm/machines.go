@@ -232,23 +232,30 @@ func (t *tx) machineStanding(p *MachineStanding) (Result, error) {
 	default:
 		return Result{}, starling.Invalidf("standing", "%.40q: use active, draining or revoked", p.Standing)
 	}
-	if old.rec.Standing == p.Standing {
-		return Result{Machine: old.rec}, nil
+	m := *old.rec
+	m.Standing, m.Cordoned, m.Evicted = p.Standing, p.Cordon, p.Evict
+	if old.rec.Standing == p.Standing && old.rec.Cordoned == p.Cordon {
+		if old.rec.Evicted != p.Evict { // without an event, which older servers would not emit
+			put(t, tableMachines, old, &row[starling.Machine]{rec: &m})
+		}
+		return Result{Machine: &m}, nil
 	}
 	if p.From != "" && old.rec.Standing != p.From {
 		return Result{}, fmt.Errorf("%w: machine %s is %s, not %s", starling.ErrConflict, p.Name, old.rec.Standing, p.From)
 	}
-	if err := t.checkStandings(p.Standing, most); err != nil {
+	if err := t.checkStandings(p.Standing, most); err != nil && old.rec.Standing != p.Standing {
 		return Result{}, err
 	}
-	m := *old.rec
-	m.Standing = p.Standing
 	if p.Standing == starling.StandingRevoked {
 		t.move(old, &m, "")
 	} else {
 		put(t, tableMachines, old, &row[starling.Machine]{rec: &m})
 	}
-	t.emit(starling.Event{Type: starling.EventMachineStanding, Detail: fmt.Sprintf("%s is %s", m.Name, m.Standing)})
+	detail := fmt.Sprintf("%s is %s", m.Name, m.Standing)
+	if m.Cordoned {
+		detail = m.Name + " is cordoned"
+	}
+	t.emit(starling.Event{Type: starling.EventMachineStanding, Detail: detail})
 	return Result{Machine: &m}, nil
 }
 

@@ -133,7 +133,7 @@ func (r reader) placeOf(d *starling.Deployment) starling.Generation {
 // steps, or until when.
 func runsHow(s starling.DeploySpec) []byte {
 	s.Targets, s.Strategy, s.Deadline, s.Keep = "", starling.Strategy{}, 0, 0
-	s.Provenance, s.Attestation = nil, ""
+	s.Provenance, s.Attestation, s.DollarEscapes = nil, "", false
 	b, err := json.Marshal(s)
 	if err != nil { // cannot be: it came out of JSON
 		return nil

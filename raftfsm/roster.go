@@ -66,7 +66,12 @@ type MachineStanding struct {
 	Standing starling.Standing `json:"standing"`
 	From     starling.Standing `json:"from,omitempty"`
 	Unknown  bool              `json:"unknown,omitempty"`
+	Cordon   bool              `json:"cordon,omitempty"` // with StandingDraining; needs LevelCordon
+	Evict    bool              `json:"evict,omitempty"`  // with StandingDraining; no transition depends on it
 }
+
+// LevelCordon is the level from which a machine can be cordoned. Older servers would drain it.
+const LevelCordon = 5
 
 // MachineRemove forgets a machine. One that still runs, and whose certificate is good,
 // comes back when it registers. To forget a revoked one makes its certificates good again

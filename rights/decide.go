@@ -158,7 +158,7 @@ func noApprover(t *starling.Token, d *starling.Deployment) string {
 	a := cmp.Or(d.Spec.Deploy.Strategy.Approvers, &starling.Approvers{Submitter: t.Person == nil && !t.FourEyes})
 	switch {
 	case !a.Submitter && d.Actor == t.Actor():
-		return fmt.Sprintf("%s has submitted deployment %s: somebody else must approve it", d.Actor, d.ID)
+		return fmt.Sprintf("%s has submitted deployment %s: somebody else must approve it, unless the app sets deploy.strategy.approvers { submitter = true } before the submission", d.Actor, d.ID)
 	case len(a.Groups) > 0 && among(t, a.Groups) == "":
 		return fmt.Sprintf("app %s is approved by people of group %s, and %s is none of them", d.App, strings.Join(a.Groups, " or "), t.Actor())
 	}

@@ -119,6 +119,11 @@ type Feed struct {
 	Revoked []string         `json:"revoked,omitempty"` // machines whose certificates are void, sorted
 	// Draining are machines that are to run nothing and are no goal's target, sorted.
 	Draining []string `json:"draining,omitempty"`
+	// Evicted are those of Draining that also stop apps which an agent of the first release kept running, sorted.
+	Evicted []string `json:"evicted,omitempty"`
+	// Cordoned are machines that keep their apps and are no goal's target, sorted. They are not in Draining,
+	// because older agents would stop their apps.
+	Cordoned []string `json:"cordoned,omitempty"`
 	// Machines is how many the region has: they spread what all of them must tell the servers.
 	Machines int `json:"machines,omitempty"`
 }

@@ -170,6 +170,8 @@ type Goals struct {
 	Goals []*starling.Goal `json:"goals"`
 	// Draining are the machines that are to run nothing, as in Feed.
 	Draining []string `json:"draining,omitempty"`
+	Evicted  []string `json:"evicted,omitempty"`  // as in Feed
+	Cordoned []string `json:"cordoned,omitempty"` // as in Feed
 }
 
 // Source is a region from which an artifact can be had.

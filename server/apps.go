@@ -37,6 +37,11 @@ func (s *Server) ApplyApp(ctx context.Context, actor string, app starling.App, i
 	if err := s.checkSpec(ctx, &app); err != nil {
 		return nil, err
 	}
+	var stored *starling.DeploySpec
+	if old, ok := s.App(app.Name); ok {
+		stored = &old.Deploy
+	}
+	app.Deploy.MarkDollarEscapes(stored)
 	res, err := s.propose(ctx, actor, raftfsm.TypeAppApply, raftfsm.AppApply{App: app, IfRevision: ifRevision})
 	if err != nil {
 		return nil, err

@@ -105,7 +105,18 @@ func (s *Server) signFeed(index uint64, leader string, t *feedContent) (rpc.Edit
 		Index: index, Region: s.cfg.Region, Reign: leader, At: s.cfg.Now().UTC(),
 		Goals:   slices.Concat([]*starling.Goal{}, starling.GoalsIn(t.goals, s.cfg.Region)),
 		Servers: []starling.Node{}, Caches: []starling.Node{},
-		Draining: namesOf(t.draining), Revoked: namesOf(t.revoked), Machines: s.cfg.FSM.View().CountMachines(),
+		Revoked: namesOf(t.revoked), Machines: s.cfg.FSM.View().CountMachines(),
+	}
+	for _, m := range t.draining {
+		switch {
+		case m.Cordoned:
+			feed.Cordoned = append(feed.Cordoned, m.Name)
+		case m.Evicted:
+			feed.Evicted = append(feed.Evicted, m.Name)
+			fallthrough
+		default:
+			feed.Draining = append(feed.Draining, m.Name)
+		}
 	}
 	if t.directory != nil {
 		for _, n := range t.directory.Nodes {

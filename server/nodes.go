@@ -69,7 +69,7 @@ func (s *Server) allNodes(after string) iter.Seq[starling.NodeStatus] {
 
 // both is a member of the region's pool that is a machine of its roster too.
 func both(member, machine starling.NodeStatus) starling.NodeStatus {
-	member.Cell, member.Standing = machine.Cell, machine.Standing
+	member.Cell, member.Standing, member.Cordoned = machine.Cell, machine.Standing, machine.Cordoned
 	if !member.Has(starling.RoleMachine) {
 		member.Roles = append(slices.Clone(member.Roles), starling.RoleMachine)
 	}
@@ -100,7 +100,7 @@ func (s *Server) machineStatus(t *term, m *starling.Machine) starling.NodeStatus
 			Name: m.Name, Region: s.cfg.Region, Zone: m.Zone, Rack: m.Rack, Tags: m.Tags,
 			Roles: []starling.Role{starling.RoleMachine}, Alive: t != nil && t.state.Cells.Sees(m, t.now()),
 		},
-		Cell: m.Cell, Standing: m.Standing,
+		Cell: m.Cell, Standing: m.Standing, Cordoned: m.Cordoned,
 	}
 }
 
@@ -140,7 +140,11 @@ func (s *Server) Node(ctx context.Context, name string) (*starling.NodeDetail, e
 }
 
 func (s *Server) SetStanding(ctx context.Context, actor string, c starling.StandingChange) (*starling.Machine, error) {
-	res, err := s.propose(ctx, actor, raftfsm.TypeMachineStanding, raftfsm.MachineStanding{Name: c.Name, Standing: c.To, From: c.From, Unknown: c.Unknown})
+	change := raftfsm.MachineStanding{Name: c.Name, Standing: c.To, From: c.From, Unknown: c.Unknown}
+	if c.To == starling.StandingDraining {
+		change.Cordon, change.Evict = c.Cordon, !c.Cordon
+	}
+	res, err := s.propose(ctx, actor, raftfsm.TypeMachineStanding, change)
 	return res.Machine, err
 }
 

@@ -189,7 +189,7 @@ func (a *appServing) tell(v raftfsm.View, region string, cells map[string]contro
 			delete(a.machines, name)
 			continue
 		}
-		if m.Standing != starling.StandingActive || len(list) >= starling.MaxEndpoints {
+		if m.Standing != starling.StandingActive && !m.Cordoned || len(list) >= starling.MaxEndpoints {
 			continue // one that drains leaves the list before it stops anything
 		}
 		for _, e := range s.Endpoints() {

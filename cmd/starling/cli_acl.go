@@ -54,11 +54,20 @@ func tokenCreateCommand() *cobra.Command {
 			if !t.Role.Valid() {
 				return starling.Invalidf("--role", "%q: use viewer, deployer, approver or operator", role)
 			}
-			if t.Grant = grant(); t.Grant != nil && ttl == 0 {
+			given := cmd.Flags().Changed("ttl")
+			if t.Grant = grant(); t.Grant != nil && given && ttl == 0 {
 				return starling.Invalidf("--ttl", "a narrowed token has an end: name one, 3650d at most")
 			}
-			issued, err := c.CreateToken(cmd.Context(), t)
-			if err == nil && !cmd.Flags().Changed("ttl") {
+			create := c.CreateTokenWithDefaultTTL
+			if given {
+				create = c.CreateToken
+			}
+			issued, err := create(cmd.Context(), t)
+			switch {
+			case err != nil || given:
+			case issued.ExpiresAt.IsZero():
+				fmt.Fprintln(cmd.ErrOrStderr(), "warning: this token never expires; pass --ttl, or set server.default_token_ttl on the servers")
+			default:
 				fmt.Fprintf(cmd.ErrOrStderr(), "it ends on %s; --ttl chooses another end\n", issued.ExpiresAt.Format(time.DateOnly))
 			}
 			return showToken(cmd, a, issued, err)
@@ -66,7 +75,7 @@ func tokenCreateCommand() *cobra.Command {
 	f := c.Flags()
 	f.StringVar(&role, "role", "", "viewer, deployer, approver or operator")
 	f.StringVar(&t.Name, "name", "", "whom it is for; stands in the history of every change made with it")
-	f.DurationVar(&ttl, "ttl", starling.DefaultTokenTTL, "how long it is valid; 0: until revoked")
+	f.DurationVar(&ttl, "ttl", 0, "how long it is valid; 0: until revoked (default: server.default_token_ttl, if set)")
 	grant = grantFlags(c)
 	return c
 }

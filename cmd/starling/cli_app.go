@@ -132,6 +132,9 @@ func appApplyCommand() *cobra.Command {
 				if err := printApplied(cmd.OutOrStdout(), a, applied, changes); err != nil {
 					return err
 				}
+				if err := printWarnings(cmd.ErrOrStderr(), applied.Deploy.ArgumentWarnings()); err != nil {
+					return err
+				}
 				if err := warnOfTargets(cmd.Context(), cmd.ErrOrStderr(), api, applied); err != nil {
 					return err
 				}

@@ -29,6 +29,7 @@ func nodeCommand() *cobra.Command {
 				}
 				return showStanding(cmd, a, m)
 			}),
+		standingCommand("cordon", "Exclude a machine from deployments and leave its apps running", (*client.Client).CordonNode),
 		nodeRevokeCommand(),
 		nodeRemoveCommand(),
 		group("token", "Tokens with which machines enrol", joinTokenCreateCommand(),
@@ -69,7 +70,7 @@ func showNodes(cmd *cobra.Command, a *apiFlags, nodes []starling.NodeStatus) err
 			for _, app := range slices.Sorted(maps.Keys(n.Running)) {
 				runs = append(runs, app+"@"+n.Running[app].Short())
 			}
-			row(n.Name, n.Region, n.Zone, n.Rack, strings.Join(roles, ","), n.Addr, n.Alive, n.Cell, n.Standing, strings.Join(runs, " "), n.Problem)
+			row(n.Name, n.Region, n.Zone, n.Rack, strings.Join(roles, ","), n.Addr, n.Alive, n.Cell, shownStanding(n.Standing, n.Cordoned), strings.Join(runs, " "), n.Problem)
 		}
 	})
 }
@@ -150,11 +151,18 @@ func standingCommand(verb, short string, set func(*client.Client, context.Contex
 	return c
 }
 
+func shownStanding(s starling.Standing, cordoned bool) starling.Standing {
+	if cordoned {
+		return "cordoned"
+	}
+	return s
+}
+
 func showStanding(cmd *cobra.Command, a *apiFlags, m *starling.Machine) error {
 	if a.json {
 		return printJSON(cmd.OutOrStdout(), m)
 	}
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), "machine %s is %s\n", m.Name, m.Standing)
+	_, err := fmt.Fprintf(cmd.OutOrStdout(), "machine %s is %s\n", m.Name, shownStanding(m.Standing, m.Cordoned))
 	return err
 }
 

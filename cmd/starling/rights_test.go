@@ -145,7 +145,7 @@ func TestManualRights(t *testing.T) {
 	tokens, err := s.as("olga").Tokens(t.Context())
 	s.ok(err)
 	for _, k := range tokens {
-		if k.Name != "bootstrap" && k.ExpiresAt.Sub(k.CreatedAt).Round(time.Hour) != starling.DefaultTokenTTL {
+		if narrowed := k.Grant != nil; narrowed == k.ExpiresAt.IsZero() || narrowed && k.ExpiresAt.Sub(k.CreatedAt).Round(time.Hour) != starling.DefaultTokenTTL {
 			t.Errorf("token %s ends at %s", k.Name, k.ExpiresAt)
 		}
 	}

@@ -344,6 +344,7 @@ func (r *tour) machines() {
 	r.await("GET /v1/operator/gossip/keyring", "", "")
 	r.do(200, "POST /v1/operator/reseal", "")
 	r.do(204, "POST /v1/operator/gossip/rotate-cell", `{"all":true}`)
+	r.do(200, "POST /v1/nodes/r1-machine-1/cordon", "")
 	r.do(200, "POST /v1/nodes/r1-machine-1/drain", "")
 	r.stop["r1-machine-1"]()
 	r.do(200, "POST /v1/nodes/r1-machine-1/revoke", "")

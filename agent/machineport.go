@@ -1,0 +1,111 @@
+package agent
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// portUse is what is known about an app's need for the machine's env.PORT.
+type portUse struct {
+	named bool // its spec refers to the port
+	up    bool // it has finished starting, so it would be listening by now
+}
+
+var portReferenceRE = regexp.MustCompile(`\$\{?PORT\b`)
+
+// namesPort reports whether the main process takes an assigned $PORT, and its spec refers to that.
+func namesPort(d *starling.DeploySpec) bool {
+	for _, p := range d.Parts() {
+		if d := &p.Deploy; nameOf(&p, "") == "" && d.Supervised() && d.Port == 0 {
+			texts := slices.AppendSeq(slices.Clone(d.Run), maps.Values(d.Env))
+			if h := d.Health; h != nil {
+				texts = append(append(texts, h.HTTP, h.TCP), h.Exec...)
+			}
+			return d.ListenFDs || slices.ContainsFunc(texts, portReferenceRE.MatchString)
+		}
+	}
+	return false
+}
+
+// notePortUse tells the port book how the app uses $PORT.
+func (p *app) notePortUse() {
+	if p.a.ports.machine == 0 {
+		return
+	}
+	use := portUse{named: !p.wanted().IsZero() && !p.failed() && namesPort(&p.rec.Goal.Deploy)}
+	if p.now.svc != nil {
+		now, _ := p.now.svc.status()
+		use.up = now == up && !namesPort(&p.now.goal.Deploy)
+	}
+	p.a.ports.note(p.name, use)
+}
+
+// note does not take b.mu, which is held during disk writes.
+func (b *portBook) note(app string, use portUse) {
+	b.usesMu.Lock()
+	defer b.usesMu.Unlock()
+	if use == (portUse{}) {
+		delete(b.uses, app)
+	} else {
+		b.uses[app] = use
+	}
+}
+
+func (b *portBook) currentUses() map[string]portUse {
+	b.usesMu.Lock()
+	defer b.usesMu.Unlock()
+	return maps.Clone(b.uses)
+}
+
+// reservedForOther reports whether app does not name $PORT, while another app that has no port yet does.
+func (b *portBook) reservedForOther(app string) bool {
+	uses := b.currentUses()
+	for other, use := range uses {
+		if use.named && b.apps[other].Given[""] == 0 {
+			return !uses[app].named
+		}
+	}
+	return false
+}
+
+// reclaim frees the machine's port for an app that needs one, if its holders run without naming it or listening on it.
+// They get another port from their next activation on.
+func (b *portBook) reclaim(app string, d *starling.DeploySpec) error {
+	port, hasMain := wantedPorts(d)[""]
+	needs := hasMain && port == 0 && b.apps[app].Given[""] == 0 || slices.Contains(d.FixedPorts(), b.machine)
+	if b.machine == 0 || !needs || heard(strconv.Itoa(b.machine)) {
+		return nil
+	}
+	var holders []string
+	uses, taken := b.currentUses(), map[int]string{}
+	for other, booked := range b.apps {
+		for _, port := range booked.all() {
+			taken[port] = other
+		}
+		if other == app || !slices.Contains(booked.all(), b.machine) {
+			continue
+		}
+		if use := uses[other]; use.named || !use.up || slices.Contains(booked.Asked, b.machine) || booked.Given[""] != b.machine {
+			return nil
+		}
+		holders = append(holders, other)
+	}
+	if len(holders) == 0 {
+		return nil
+	}
+	all := maps.Clone(b.apps)
+	for _, other := range holders {
+		port, err := b.fromRange(other, "", taken)
+		if err != nil {
+			return err
+		}
+		given := maps.Clone(all[other].Given)
+		given[""], taken[port] = port, other
+		all[other] = bookedPorts{Given: given, Asked: all[other].Asked}
+	}
+	return b.save(all)
+}
