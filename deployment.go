@@ -94,6 +94,9 @@ type Deployment struct {
 	// SupersededBy is the newer deployment of the app for which this one was given up in the queue.
 	SupersededBy string `json:"superseded_by,omitempty"`
 
+	// Rollback is set on rollbacks, except those submitted while the home had a server of an earlier release.
+	Rollback *RollbackSummary `json:"rollback,omitempty"`
+
 	// Promotion says where its artifact was proven, also if a rollback or an order repeats the release.
 	Promotion *Promotion `json:"promotion,omitempty"`
 
@@ -115,6 +118,8 @@ type Deployment struct {
 	LeavingRegions []string `json:"leaving_regions,omitempty"`
 	// ExcludedRegions are the other regions that the targets exclude, by name. Nothing waits for them.
 	ExcludedRegions []string `json:"excluded_regions,omitempty"`
+	// UnreachableRegions were not answering when it ended, or are not now. They get the app's goal when they return.
+	UnreachableRegions []string `json:"unreachable_regions,omitempty"`
 	// Hooks are those that workers run once, since they are due: before the machines from
 	// the first wave on, after them from the end of the last.
 	Hooks []HookRun `json:"hooks,omitempty"`

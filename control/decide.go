@@ -75,7 +75,7 @@ func (d *Decider) Decide(v raftfsm.View, o Observations) []Decision {
 		c := &Deciding{decider: d, View: v, Obs: &o, Dep: dep, goal: goalOf(v, dep)}
 		if !o.Now.Before(dep.Deadline) {
 			c.finish(c.deadlineReason())
-		} else {
+		} else if !c.yieldToStop() {
 			c.step()
 		}
 		out = append(out, c.out...)
@@ -154,6 +154,7 @@ func (c *Deciding) step() {
 		c.checkpoint(c.tally())
 	case starling.PhaseRollingOut:
 		c.commitPlaced()
+		c.dropUnreachableHooks()
 		c.rollingOut()
 	}
 }
@@ -189,17 +190,19 @@ func (c *Deciding) report(region string) (Report, bool) {
 func (c *Deciding) advance(to starling.Phase, t tally) {
 	a := raftfsm.Advance{ID: c.Dep.ID, From: c.Dep.Phase, To: to, Counts: t.counts, Bytes: t.bytes, Times: c.times()}
 	if to == starling.PhaseSucceeded {
-		a.Windows = c.windows(t.counts.Healthy, 0)
+		a.Windows, a.Unreachable = c.windows(t.counts.Healthy, 0), c.unreachableRegions()
 	}
 	c.propose(raftfsm.TypeAdvance, a)
 }
 
 func (c *Deciding) finish(reason string) { c.finishCounts(reason, c.tally()) }
 
-func (c *Deciding) finishCounts(reason string, t tally) {
+func (c *Deciding) finishCounts(reason string, t tally) { c.end(starling.PhaseFailed, reason, t) }
+
+func (c *Deciding) end(phase starling.Phase, reason string, t tally) {
 	c.propose(raftfsm.TypeFinish, raftfsm.Finish{
-		ID: c.Dep.ID, Phase: starling.PhaseFailed, Reason: starling.Clip(reason, starling.MaxReasonBytes),
-		Counts: t.counts, Bytes: t.bytes, Times: c.times(),
+		ID: c.Dep.ID, Phase: phase, Reason: starling.Clip(reason, starling.MaxReasonBytes),
+		Counts: t.counts, Bytes: t.bytes, Times: c.times(), Unreachable: c.unreachableRegions(),
 	})
 }
 

@@ -49,7 +49,7 @@ func (r *LeaderState) Live(v raftfsm.View, d *starling.Deployment, now time.Time
 	if sum.known {
 		out.Machines, out.Bytes = sum.counts, sum.bytes
 	}
-	out.WaitsFor = c.waits()
+	out.WaitsFor, out.UnreachableRegions = c.waits(), c.unreachableRegions()
 	out.Times = c.times()
 	if d.Phase == starling.PhaseBuilding {
 		out.Times = withUpload(out.Times, d, r.Drafts.uploadAt(d))

@@ -42,10 +42,13 @@ func keepsReleases(g *starling.Goal, releases []*starling.Release, region string
 	return region == g.Home || !spec.ExcludesRegion(region)
 }
 
-// countedRegions lists the regions whose machines count: those that take part, and the leaving ones
+// countedRegions lists the regions whose machines count: those that take part and are not skipped, and the leaving ones
 // while they answer. A leaving region needs no artifact, so it is returned as placed.
 func (c *Deciding) countedRegions() []starling.Placing {
 	out := slices.Clip(c.Dep.Regions)
+	if slices.ContainsFunc(out, c.skips) {
+		out = slices.DeleteFunc(slices.Clone(out), c.skips)
+	}
 	for _, name := range c.Dep.LeavingRegions {
 		if c.answers(name) {
 			out = append(out, starling.Placing{Name: name, Placed: true})

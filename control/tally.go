@@ -25,6 +25,8 @@ type tally struct {
 	stragglers, behind int
 	chunks             int // that stragglers hold
 	silent             int // regions that neither hold the artifact nor answer, under gate each or quorum
+	// skipped: the deployment goes on without an unreachable region. pending: a reachable one has not reported.
+	skipped, pending bool
 }
 
 // tally merges the reports of the regions that take part: all of them under gate
@@ -33,7 +35,8 @@ func (c *Deciding) tally() tally {
 	t := tally{dep: c.Dep, known: false, all: true, current: c.goal != nil}
 	t.counts = starling.Counts{}
 	t.bytes = starling.Bytes{Artifact: c.Dep.Bytes.Artifact, New: c.Dep.Bytes.New}
-	everyone, group := takesAll(c.Dep), c.Dep.Step().Group
+	everyone, group := takesAll(c.Dep) || rollingBack(c.Dep), c.Dep.Step().Group
+	t.skipped = slices.ContainsFunc(c.Dep.Regions, c.skips)
 	for _, p := range c.countedRegions() {
 		r, ok := c.report(p.Name)
 		if ok {
@@ -55,7 +58,7 @@ func (c *Deciding) tally() tally {
 			continue
 		}
 		if !ok {
-			t.all = false
+			t.all, t.pending = false, t.pending || !c.unreachable(p.Name)
 			t.current = t.current && !c.awaits(p.Name)
 			continue
 		}
@@ -64,7 +67,7 @@ func (c *Deciding) tally() tally {
 			t.current = false
 		}
 	}
-	if !t.known { // nothing better than the last checkpoint
+	if !t.known && !t.skipped { // nothing better than the last checkpoint
 		t.counts = c.Dep.Machines
 	}
 	t.counts.Distrusted = starling.KeepAccused(t.counts.Distrusted, c.Dep.Machines.Distrusted)
@@ -87,7 +90,7 @@ func takesAll(dep *starling.Deployment) bool {
 	return g != starling.GateEach && g != starling.GateQuorum
 }
 
-// tooManyFailed judges a share of the machines once every region has spoken: it means
+// tooManyFailed judges a share of the machines once every reachable region has spoken: it means
 // nothing before. A number of machines, none among them, is judged at once.
 func (t *tally) tooManyFailed() bool {
 	failed, all := t.failed()
@@ -98,7 +101,10 @@ func (t *tally) tooManyFailed() bool {
 	if err != nil { // validated at submission
 		allowed = starling.Allowance{}
 	}
-	return (t.all || allowed.Machines >= 0 || allowed.Share == 0) && allowed.Exceeded(failed, all)
+	if !t.all { // the last checkpoint includes the machines of unreachable regions
+		all = max(all, t.dep.Machines.Target+t.dep.Machines.Leaving.Target)
+	}
+	return (!t.pending || allowed.Machines >= 0 || allowed.Share == 0) && allowed.Exceeded(failed, all)
 }
 
 // failed counts the machines that failed, by whatever they were to do, and all that have to do with

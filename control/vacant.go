@@ -38,14 +38,17 @@ func (c *Deciding) takesAll() int {
 const VacantWithin = 10 * time.Second
 
 // manned reports whether a machine is there to run the deployment's release, or none is wanted.
-func (t *tally) manned() bool { return t.counts.Target > 0 || t.dep.AllowEmpty && t.counts.Absent == 0 }
+// The machines may all be in a skipped region.
+func (t *tally) manned() bool {
+	return t.counts.Target > 0 || t.skipped || t.dep.AllowEmpty && t.counts.Absent == 0
+}
 
 // vacant reports whether the machines of all regions are known, and the targets have chosen none
 // of them for a while. Absent ones may come back: they are awaited until a deadline.
 func (c *Deciding) vacant(t *tally) bool {
 	empty := t.all && t.current && t.stragglers == 0 && t.counts.Target == 0 && t.counts.Absent == 0
 	unknown := t.silent > 0 && !c.Dep.GateOpen() // the targets may all be in the regions that the gate waits for
-	if !empty || unknown || c.Dep.AllowEmpty || c.Dep.Paused {
+	if !empty || unknown || t.skipped || c.Dep.AllowEmpty || c.Dep.Paused {
 		delete(c.decider.empty, c.Dep.ID)
 		return false
 	}

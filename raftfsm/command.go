@@ -166,6 +166,9 @@ func NewCommand(t Type, at time.Time, actor string, payload any) (Command, error
 	if newRights(payload) || demandsProvenance(payload) {
 		c.Level = LevelAccess
 	}
+	if p, ok := payload.(Submit); ok && p.Preempt {
+		c.Level = LevelPreempt
+	}
 	if needsScope(payload) {
 		c.Level = LevelScope
 	}
@@ -206,6 +209,7 @@ type Submit struct {
 	Rollback       bool            `json:"rollback,omitempty"`
 	RollbackTo     uint64          `json:"rollback_to,omitempty"` // generation sequence; 0: the previous release
 	Stepwise       bool            `json:"stepwise,omitempty"`    // a rollback by the rules of rollback.go
+	Preempt bool `json:"preempt,omitempty"` // a rollback that starts at once; see preempt.go
 	Priority       int             `json:"priority,omitempty"`
 	IdempotencyKey string          `json:"idempotency_key,omitempty"`
 	Regions        []string        `json:"regions"`
@@ -253,6 +257,8 @@ type Advance struct {
 	Bytes   starling.Bytes         `json:"bytes"`
 	Times   []starling.RegionTimes `json:"times,omitempty"`  // none: as they were
 	Windows starling.Windows       `json:"windows,omitzero"` // of the whole roll-out, at its end
+
+	Unreachable []string `json:"unreachable,omitempty"` // regions; recorded only
 }
 
 // Wave begins the given step, which must be the one after the current. The current one
@@ -300,6 +306,8 @@ type Finish struct {
 	Counts starling.Counts        `json:"counts"`
 	Bytes  starling.Bytes         `json:"bytes"`
 	Times  []starling.RegionTimes `json:"times,omitempty"` // none: as they were
+
+	Unreachable []string `json:"unreachable,omitempty"` // regions; recorded only
 }
 
 // Approve moves awaiting_approval to rolling_out. Plan, when not zero, is the hash of the

@@ -32,7 +32,7 @@ func (t *tx) submit(p *Submit) (Result, error) {
 	if r := t.deployment(p.ID); r != nil {
 		return Result{}, fmt.Errorf("%w: deployment %s exists already", starling.ErrConflict, p.ID)
 	}
-	if h, _ := t.home(t.region); h.Active >= MaxActiveDeployments {
+	if h, _ := t.home(t.region); h.Active >= MaxActiveDeployments && !p.Preempt { // at most one more for each app
 		return Result{}, fmt.Errorf("%w: the queue is full: %d deployments have not ended", starling.ErrUnavailable, h.Active)
 	}
 	regions, err := t.placings(p.Regions)
@@ -78,13 +78,18 @@ func (t *tx) submit(p *Submit) (Result, error) {
 	if p.IgnoreFreeze {
 		d.IgnoreFreeze = &starling.Override{By: t.actor, At: t.now}
 	}
-	if p.Supersede {
+	if p.Supersede && !p.Preempt {
 		if err := t.supersede(d); err != nil {
 			return Result{}, err
 		}
 	}
 	t.putDeployment(nil, d)
 	t.emitFor(starling.EventDeploymentQueued, d, "")
+	if p.Preempt {
+		if d, err = t.preempt(d); err != nil {
+			return Result{}, err
+		}
+	}
 	if d.Order == starling.OrderDelete && d.Artifact.IsZero() {
 		d = t.deleteAtOnce(d)
 	}
@@ -135,6 +140,9 @@ func (p *Submit) check() error {
 		if set {
 			given++
 		}
+	}
+	if p.Preempt && !p.Rollback {
+		return starling.Invalidf("preempt", "only a rollback can preempt")
 	}
 	if given != 1 {
 		return starling.Invalidf("sha", "give exactly one of a commit SHA, an artifact, a rollback and an order")

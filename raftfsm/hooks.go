@@ -130,6 +130,7 @@ func letGo(d *starling.Deployment, g *starling.Goal, all starling.Cutoff, ahead 
 		case h.Post || h.State == starling.HookDone:
 		case h.Scope == starling.HookDeployment:
 			return
+		case h.State == starling.HookDropped && g.Stage.AtLeast(starling.StageActivate) && !g.Holds(h.Region): // by HookDrop
 		default:
 			held = append(held, h.Region)
 		}

@@ -22,7 +22,9 @@ func (t *tx) submitRollback(d *starling.Deployment, p *Submit) error {
 	d.Priority = starling.MaxPriority
 	approvers := d.Spec.Deploy.Strategy.Approvers // today's, who may never have seen that release
 	d.Spec.Deploy = rel.Deploy
-	if p.Stepwise {
+	if p.Preempt {
+		t.planPreemption(d, rel)
+	} else if p.Stepwise {
 		t.keepTargets(d)
 	}
 	s := &d.Spec.Deploy.Strategy
@@ -35,8 +37,12 @@ func (t *tx) submitRollback(d *starling.Deployment, p *Submit) error {
 // newest with another artifact than the goal's.
 func (t *tx) rollbackTarget(app string, p *Submit) (*starling.Release, error) {
 	to := p.RollbackTo
-	if to == 0 && p.Stepwise {
-		return t.releaseBefore(app)
+	switch v := (View{reader: t.reader}); {
+	case to == 0 && p.Preempt:
+		return v.RollbackTarget(app)
+	case to == 0 && p.Stepwise:
+		g, _ := v.Goal(app)
+		return t.releaseBefore(app, g)
 	}
 	var current starling.Digest
 	if g := get[starling.Goal](t.reader, tableGoals, byID, strKey(app)); g != nil {
@@ -69,25 +75,24 @@ func (t *tx) keepTargets(d *starling.Deployment) {
 // releaseBefore returns the last release that was good before what the goal has machines run. What a
 // rollback has brought back stands where it stood at first, so that the next one goes further back. Releases
 // that run the same in the same way are no way back.
-func (t *tx) releaseBefore(app string) (*starling.Release, error) {
-	g := get[starling.Goal](t.reader, tableGoals, byID, strKey(app))
+func (r reader) releaseBefore(app string, g *starling.Goal) (*starling.Release, error) {
 	if g == nil {
 		return nil, fmt.Errorf("%w: app %s has no release to go back to", starling.ErrConflict, app)
 	}
-	place, how, same := g.rec.Generation, g.rec.Deploy, 0
-	if rel := t.releaseOf(app, g.rec.Deployment); rel != nil {
-		place, how = t.placeOfRelease(rel), rel.Deploy
-	} else if d := t.deployment(g.rec.Deployment); d != nil { // under way, or failed and left as it is
-		place, how = t.placeOf(d.rec), d.rec.Spec.Deploy
+	place, how, same := g.Generation, g.Deploy, 0
+	if rel := r.releaseOf(app, g.Deployment); rel != nil {
+		place, how = r.placeOfRelease(rel), rel.Deploy
+	} else if d := r.deployment(g.Deployment); d != nil { // under way, or failed and left as it is
+		place, how = r.placeOf(d.rec), d.rec.Spec.Deploy
 	}
 	now := runsHow(how)
-	for r := range scanBack[starling.Release](t.reader, tableReleases, byID, strKey(app)) {
+	for rel := range scanBack[starling.Release](r, tableReleases, byID, strKey(app)) {
 		switch {
-		case r.rec.Generation.Compare(place) >= 0:
-		case r.rec.Artifact == g.rec.Artifact && bytes.Equal(runsHow(r.rec.Deploy), now):
+		case rel.rec.Generation.Compare(place) >= 0:
+		case rel.rec.Artifact == g.Artifact && bytes.Equal(runsHow(rel.rec.Deploy), now):
 			same++
 		default:
-			return r.rec, nil
+			return rel.rec, nil
 		}
 	}
 	if same > 0 {

@@ -65,7 +65,7 @@ func (t *tx) advance(p *Advance) (Result, error) {
 	case starling.PhaseRollingOut:
 		err = t.firstWave(&d, g)
 	case starling.PhaseSucceeded:
-		d.AppTime.Windows = p.Windows
+		d.AppTime.Windows, d.UnreachableRegions = p.Windows, ownRegions(&d, p.Unreachable)
 		if d.Order == starling.OrderDelete {
 			t.bury(&d)
 		} else {
@@ -231,6 +231,7 @@ func (t *tx) finish(p *Finish) (Result, error) {
 	if err := check(&d, p.Counts, p.Bytes, p.Times); err != nil {
 		return Result{}, err
 	}
+	d.UnreachableRegions = ownRegions(&d, p.Unreachable)
 	if err := t.end(&d, p.Phase, p.Reason); err != nil {
 		return Result{}, err
 	}

@@ -88,7 +88,7 @@ func (s *Server) ending(actor, id string, a starling.Action, reason string) raft
 	}
 	f.Reason = starling.Clip(f.Reason, starling.MaxReasonBytes)
 	if d, ok := s.Deployment(id); ok {
-		f.Counts, f.Bytes, f.Times = d.Machines, d.Bytes, d.Times
+		f.Counts, f.Bytes, f.Times, f.Unreachable = d.Machines, d.Bytes, d.Times, d.UnreachableRegions
 	}
 	return f
 }

@@ -131,12 +131,7 @@ func (s *Server) Rollback(ctx context.Context, actor, app string, to uint64, key
 		}
 	}
 	sub := raftfsm.Submit{App: app, Rollback: true, RollbackTo: to, Stepwise: true, IdempotencyKey: key, From: from}
-	d, created, err := s.ask(ctx, actor, sub)
-	if errors.Is(err, raftnode.ErrServerTooOld) {
-		sub.Stepwise = false
-		d, created, err = s.ask(ctx, actor, sub)
-	}
-	return d, created, err
+	return s.submitRollback(ctx, actor, sub)
 }
 
 func (s *Server) Order(ctx context.Context, actor, app string, order starling.Order, o starling.OrderOptions, key string, from starling.Origin) (*starling.Deployment, bool, error) {

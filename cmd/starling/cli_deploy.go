@@ -103,6 +103,11 @@ func rollbackCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if !a.json {
+				if err := announceRollback(cmd.ErrOrStderr(), d); err != nil {
+					return err
+				}
+			}
 			return follow(cmd, c, a, d, after, detach)
 		})
 	c.Flags().Uint64Var(&to, "to", 0, "release number, as starling app show lists them (default: the one before the current)")
@@ -208,7 +213,7 @@ func printSummary(w io.Writer, d *starling.Deployment) error {
 		machinesText(&d.Machines), humanBytes(d.Bytes.Artifact), humanBytes(d.Bytes.New),
 		humanBytes(d.Bytes.WAN), humanBytes(d.Bytes.CacheOut), humanBytes(d.Bytes.Peer), humanBytes(d.Bytes.Local))
 	if err == nil {
-		_, err = io.WriteString(w, overheadLine(d)+verdictLines(d))
+		_, err = io.WriteString(w, overheadLine(d)+rollbackLines(d, "  ")+unreachableLine(d)+verdictLines(d))
 	}
 	if err == nil {
 		err = printHooks(w, d)
@@ -343,7 +348,7 @@ func printActed(w io.Writer, d *starling.Deployment) error {
 	if d.Hold != nil {
 		text += "  " + holdText(d.Hold) + "\n"
 	}
-	text += approvalLines(d) + verdictLines(d)
+	text += unreachableLine(d) + approvalLines(d) + verdictLines(d)
 	if d.IgnoreFreeze != nil {
 		text += "  freezes are ignored: " + d.IgnoreFreeze.By + "\n"
 	}

@@ -1,0 +1,205 @@
+package raftfsm
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// LevelPreempt is the level from which a rollback starts in the log entry that submits it.
+const LevelPreempt = 5
+
+// TypeHookDrop names the command HookDrop.
+const TypeHookDrop Type = "hook.drop"
+
+// HookDrop abandons a rollback's hook in an unreachable region, so that the rollback can end and
+// the region's machines switch when they return. Result: Deployment.
+type HookDrop struct {
+	ID   string `json:"id"`
+	Hook string `json:"hook"`
+}
+
+// preempt cancels the app's unfinished deployments and starts the rollback d, which is stored as
+// queued. It skips the gate and staging: each machine switches as soon as it holds the release.
+func (t *tx) preempt(d *starling.Deployment) (*starling.Deployment, error) {
+	next, summary := *d, *d.Rollback
+	next.Rollback = &summary
+	if a := get[starling.Artifact](t.reader, tableArtifacts, byID, digKey(d.Artifact)); a != nil {
+		next.Bytes.Artifact = a.rec.Bytes
+	}
+	if err := t.replicate(&next); err != nil {
+		return nil, err
+	}
+	for _, r := range t.unfinished(d.App) {
+		if r.rec.ID == d.ID {
+			continue
+		}
+		old := *r.rec
+		if err := t.become(&old, starling.PhaseCancelled, CancelledByRollback(d.ID)); err != nil {
+			return nil, err
+		}
+		if !old.Generation.IsZero() {
+			old.Fence.Generation, old.Fence.Goal = old.Generation, next.Generation
+		}
+		t.putDeployment(r, &old)
+		if len(summary.Cancelled) < starling.MaxCancelledListed {
+			summary.Cancelled = append(summary.Cancelled, old.ID)
+		}
+	}
+	if err := t.skipStaging(&next); err != nil {
+		return nil, err
+	}
+	t.putDeployment(t.deployment(d.ID), &next)
+	return &next, nil
+}
+
+// skipStaging moves a replicating deployment to its approval or its first wave.
+func (t *tx) skipStaging(d *starling.Deployment) error {
+	if err := t.become(d, starling.PhaseStaging, ""); err != nil {
+		return err
+	}
+	if d.Spec.Deploy.Strategy.Approval {
+		return t.become(d, starling.PhaseAwaitingApproval, "")
+	}
+	g, err := t.goalOf(d)
+	if err != nil {
+		return err
+	}
+	if err := t.firstWave(d, g); err != nil {
+		return err
+	}
+	return t.become(d, starling.PhaseRollingOut, "")
+}
+
+// CancelledByRollback is the reason recorded in the deployments that a rollback cancels.
+func CancelledByRollback(id string) string { return "cancelled by rollback " + id }
+
+func (r reader) unfinished(app string) []*row[starling.Deployment] {
+	return collect(scan[starling.Deployment](r, tableDeployments, byLane, newKey().str(app)))
+}
+
+// Unfinished lists the deployments of an app homed here that have not ended, the one in progress first.
+func (v View) Unfinished(app string) []*starling.Deployment {
+	var out []*starling.Deployment
+	for _, r := range v.unfinished(app) {
+		out = append(out, r.rec)
+	}
+	return out
+}
+
+// RollbackTarget returns the release that a rollback without a release number would restore now.
+func (v View) RollbackTarget(app string) (*starling.Release, error) {
+	return v.releaseBefore(app, v.activatedGoal(app))
+}
+
+// activatedGoal returns the last goal that let machines switch, nil if there is none. A goal that
+// has been replaced is rebuilt from its deployment or release, without its roll-out state.
+func (r reader) activatedGoal(app string) *starling.Goal {
+	g, ok := View{reader: r}.Goal(app)
+	if !ok {
+		return nil
+	}
+	if d := r.deployment(g.Deployment); g.Stage.AtLeast(starling.StageActivate) && (len(g.Held) == 0 || d == nil || activated(d.rec)) {
+		return g
+	}
+	bySequence := map[uint64]*starling.Deployment{}
+	for d := range scan[starling.Deployment](r, tableDeployments, byApp, newKey().str(app)) {
+		if !d.rec.Generation.IsZero() && !r.outlived(app, d.rec.CreatedAt) {
+			bySequence[d.rec.Generation.Sequence] = d.rec
+		}
+	}
+	// A generation without a deployment is a revert to the newest release.
+	for n := g.Generation.Sequence - 1; bySequence[n] != nil; n-- {
+		if d := bySequence[n]; activated(d) {
+			return &starling.Goal{Generation: d.Generation, Deployment: d.ID, Artifact: d.Artifact, Deploy: d.Spec.Deploy}
+		}
+	}
+	if rel := r.release(app); rel != nil {
+		return &starling.Goal{Generation: rel.Generation, Deployment: rel.Deployment, Artifact: rel.Artifact, Deploy: rel.Deploy}
+	}
+	return nil
+}
+
+// activated reports whether a deployment began its first wave and got past the worker hooks
+// before the machines of at least one region.
+func activated(d *starling.Deployment) bool {
+	if d.Phase == starling.PhaseSucceeded {
+		return true
+	}
+	blocked := false
+	for _, h := range d.Hooks {
+		switch {
+		case h.Post:
+		case h.State != starling.HookDone:
+			blocked = true
+		case h.Scope == starling.HookRegion:
+			return true
+		}
+	}
+	return !blocked && !d.WaveAt.IsZero()
+}
+
+// planPreemption sets the targets and the summary of a preempting rollback to rel. Targets that only
+// a cancelled deployment brought are dropped with it.
+func (t *tx) planPreemption(d *starling.Deployment, rel *starling.Release) {
+	d.Spec.Deploy.Targets = t.targetsBeforeStop(d.App)
+	d.Rollback = &starling.RollbackSummary{To: planRelease(rel)}
+	g := t.activatedGoal(d.App)
+	if g == nil {
+		return
+	}
+	if from := t.releaseOf(d.App, g.Deployment); from != nil {
+		d.Rollback.From = planRelease(from)
+		return
+	}
+	d.Rollback.From = starling.PlanRelease{Artifact: g.Artifact, Generation: g.Generation, Deployment: g.Deployment}
+	from := t.deployment(g.Deployment)
+	if from != nil {
+		d.Rollback.From.SHA = from.rec.SHA
+	}
+	if !g.Stopped() && (from == nil || from.rec.Phase == starling.PhaseFailed || from.rec.RollbackOf != "") {
+		d.Spec.Deploy.Targets = g.Deploy.Targets
+	}
+}
+
+func planRelease(r *starling.Release) starling.PlanRelease {
+	return starling.PlanRelease{Artifact: r.Artifact, Generation: r.Generation, SHA: r.SHA, Deployment: r.Deployment}
+}
+
+// HookDroppable reports whether HookDrop accepts a hook: a rollback's region hook whose turn has come.
+func HookDroppable(d *starling.Deployment, h *starling.HookRun) bool {
+	return d.RollbackOf != "" && !d.Paused && h.Scope == starling.HookRegion && (h.State == starling.HookRunning || HookReady(d, h))
+}
+
+func (t *tx) hookDrop(p *HookDrop) (Result, error) {
+	r, d, h, err := t.hook(p.ID, p.Hook)
+	if err != nil {
+		return Result{}, err
+	}
+	if !HookDroppable(d, h) {
+		return Result{}, fmt.Errorf("%w: hook %s of deployment %s is %s and cannot be dropped", starling.ErrConflict, p.Hook, d.ID, h.State)
+	}
+	g, err := t.goalOf(d)
+	if err != nil {
+		return Result{}, err
+	}
+	h.State, h.Lease = starling.HookDropped, 0
+	if i := slices.Index(g.rec.Held, h.Region); i >= 0 {
+		t.changeGoal(g, func(g *starling.Goal) { g.Held = slices.Concat(g.Held[:i], g.Held[i+1:]) })
+	}
+	t.putDeployment(r, d)
+	t.emitFor(starling.EventDeploymentHook, d, p.Hook+" dropped: its region is unreachable")
+	return Result{Deployment: d}, nil
+}
+
+// ownRegions returns those of names that d affects.
+func ownRegions(d *starling.Deployment, names []string) []string {
+	var out []string
+	for _, p := range d.AffectedRegions() {
+		if slices.Contains(names, p.Name) {
+			out = append(out, p.Name)
+		}
+	}
+	return out
+}

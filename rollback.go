@@ -1,0 +1,12 @@
+package starling
+
+// MaxCancelledListed bounds RollbackSummary.Cancelled.
+const MaxCancelledListed = 100
+
+// RollbackSummary describes what a rollback replaces.
+type RollbackSummary struct {
+	From PlanRelease `json:"from"` // what machines were last allowed to switch to
+	To   PlanRelease `json:"to"`
+	// Cancelled are the IDs of the unfinished deployments that it cancelled, the one in progress first.
+	Cancelled []string `json:"cancelled,omitempty"`
+}

@@ -1,0 +1,66 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/raftnode"
+)
+
+// submitRollback submits a rollback in the best form that all of the region's servers can apply.
+func (s *Server) submitRollback(ctx context.Context, actor string, sub raftfsm.Submit) (*starling.Deployment, bool, error) {
+	preempting := sub
+	preempting.Preempt = true
+	d, created, err := s.ask(ctx, actor, preempting)
+	if errors.Is(err, raftnode.ErrServerTooOld) {
+		d, created, err = s.queueRollback(ctx, actor, sub)
+	}
+	if _, advised := errors.AsType[*starling.Advised](err); errors.Is(err, starling.ErrConflict) && !advised {
+		if other, ok := s.cfg.FSM.View().UnderWay(sub.App); ok {
+			err = starling.Advise(err, "deployment %[1]s is still in progress: starling cancel %[1]s", other.ID)
+		}
+	}
+	return d, created, err
+}
+
+// queueRollback is the fallback for servers below raftfsm.LevelPreempt. It queues a rollback to the
+// same release and then cancels the earlier deployments one by one.
+func (s *Server) queueRollback(ctx context.Context, actor string, sub raftfsm.Submit) (*starling.Deployment, bool, error) {
+	v := s.cfg.FSM.View()
+	if _, retried := v.Submitted(sub.App, sub.IdempotencyKey); sub.RollbackTo == 0 && (!retried || sub.IdempotencyKey == "") {
+		rel, err := v.RollbackTarget(sub.App)
+		if err != nil {
+			return nil, false, err
+		}
+		sub.RollbackTo = rel.Generation.Sequence
+	}
+	d, created, err := s.ask(ctx, actor, sub)
+	if errors.Is(err, raftnode.ErrServerTooOld) {
+		sub.Stepwise = false
+		d, created, err = s.ask(ctx, actor, sub)
+	}
+	if err != nil || d.Phase.Terminal() {
+		return d, created, err
+	}
+	out := *d
+	out.Warnings = []string{"until every server of region " + d.Home + " is upgraded, a rollback waits for its gate and for staging"}
+	for _, old := range slices.Backward(v.Unfinished(sub.App)) { // the queue first, so that none of it starts
+		if old.ID == d.ID || old.CreatedAt.After(d.CreatedAt) {
+			continue
+		}
+		finish := s.ending(actor, old.ID, starling.ActionCancel, "")
+		finish.Reason = raftfsm.CancelledByRollback(d.ID)
+		switch _, err := s.propose(ctx, actor, raftfsm.TypeFinish, finish); {
+		case errors.Is(err, starling.ErrConflict): // it has ended meanwhile
+		case err != nil:
+			return nil, false, fmt.Errorf("rollback %s is queued, but cancelling %s failed: %w", d.ID, old.ID, err)
+		case len(out.Warnings) <= starling.MaxCancelledListed:
+			out.Warnings = append(out.Warnings, "cancelled deployment "+old.ID)
+		}
+	}
+	return &out, created, nil
+}
