@@ -10,3 +10,8 @@ type RollbackSummary struct {
 	// Cancelled are the IDs of the unfinished deployments that it cancelled, the one in progress first.
 	Cancelled []string `json:"cancelled,omitempty"`
 }
+
+// IsRevert reports whether a goal restores the newest release after a deployment failed or was cancelled.
+func (g *Goal) IsRevert() bool {
+	return g.Priority == MaxPriority && g.Deadline.IsZero() && g.Artifact == g.Previous
+}

@@ -89,7 +89,9 @@ func (o *operator) changeOver(life, ctx context.Context, goal *starling.Goal, wa
 	if err != nil || ctx.Err() != nil {
 		return outcome{now: was, err: errors.Join(err, ctx.Err()), broken: ctx.Err() != nil, moved: moved} // nothing was touched
 	}
-	svc, err := o.takeOver(life, ctx, goal, parts, was, before, users)
+	patient, cancel := untilRollback(life, ctx)
+	defer cancel()
+	svc, err := o.takeOver(patient, ctx, goal, parts, was, before, users)
 	switch {
 	case err == nil:
 		return outcome{now: standing{goal: goal, svc: svc}, moved: moved}
@@ -99,7 +101,7 @@ func (o *operator) changeOver(life, ctx context.Context, goal *starling.Goal, wa
 	if was.svc != nil {
 		o.ending()
 	}
-	waiting := stopForNext(life, was)
+	waiting := stopForNext(patient, was)
 	was.svc, err = nil, nil
 	if err := o.clear(was.goal, before); err != nil {
 		o.log.Error("the release before does not end", "error", err) // whether it is in the way, the new one finds out
@@ -122,7 +124,10 @@ func (o *operator) changeOver(life, ctx context.Context, goal *starling.Goal, wa
 	if life.Err() != nil {
 		return outcome{now: was, err: err, broken: true} // the next start puts the link back
 	}
-	now, backErr := o.goBack(life, was, broken, waiting)
+	now, backErr := o.goBack(life, was, waiting)
+	if backErr == nil && !broken && now.svc != nil {
+		backErr = now.svc.awaitUp(patient) // only to report it: the release is kept up in any case
+	}
 	if backErr != nil {
 		err = fmt.Errorf("%w; and the release before: %w", err, backErr)
 	}
@@ -217,17 +222,12 @@ func (o *operator) clearAll(how *starling.DeploySpec, spare ...uint64) error {
 	return err
 }
 
-// goBack restores what stood before a failed activation. Unless it is in a hurry
-// it waits for that to be healthy, to tell if it is not; it is kept up in any case.
-func (o *operator) goBack(ctx context.Context, was standing, hurry bool, waiting porches) (standing, error) {
+// goBack restores what stood before a failed activation.
+func (o *operator) goBack(ctx context.Context, was standing, waiting porches) (standing, error) {
 	if was.goal == nil {
 		return standing{}, o.dir.removeCurrent()
 	}
-	now, err := o.resume(ctx, was.goal, startOptions{kept: true, waiting: waiting})
-	if err != nil || hurry || now.svc == nil {
-		return now, err
-	}
-	return now, now.svc.awaitUp(ctx)
+	return o.resume(ctx, was.goal, startOptions{kept: true, waiting: waiting})
 }
 
 // resume makes goal's release current again and starts it, already past its trial. With
@@ -291,7 +291,7 @@ func (o *operator) withdraw(life context.Context, was standing) outcome {
 		how = &was.goal.Deploy
 	}
 	if err := errors.Join(o.clearAll(how), o.dir.removeCurrent(), o.ports.release(filepath.Base(string(o.dir))), o.vault.forget()); err != nil {
-		now, backErr := o.goBack(life, was, true, nil)
+		now, backErr := o.goBack(life, was, nil)
 		return outcome{now: now, err: errors.Join(err, backErr)}
 	}
 	return outcome{}

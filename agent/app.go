@@ -180,7 +180,9 @@ func (p *app) steerRun() {
 	switch {
 	case p.op != nil:
 		if p.op.goal != nil && p.op.goal.Generation != g.Generation {
-			p.op.cancel(errSuperseded)
+			if cause := p.interruption(); cause != nil {
+				p.op.cancel(cause)
+			}
 		} else if p.op.goal != nil && p.rec.Drained {
 			p.op.cancel(errDrained)
 		}

@@ -196,7 +196,7 @@ func (p *app) operated(restoring bool, was standing, do func() outcome) (out out
 			how = &was.goal.Deploy
 		}
 		err := p.ops.clearAll(how)
-		now, backErr := p.ops.goBack(p.a.run.ctx, was, true, nil)
+		now, backErr := p.ops.goBack(p.a.run.ctx, was, nil)
 		out = outcome{now: now, err: errors.Join(bug, err, backErr)}
 	})
 	if again != nil {

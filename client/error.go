@@ -21,6 +21,8 @@ type Error struct {
 	In      string `json:"in,omitempty"`      // where that is: body, query, path or header
 	Pointer string `json:"pointer,omitempty"` // in a JSON body: as a JSON pointer, e.g. #/deploy/keep (RFC 6901)
 	Hint    string `json:"hint,omitempty"`    // what to do
+	// UnreachableHome is the app's home region, if a rollback, stop, cancel or abort found no leader there.
+	UnreachableHome string `json:"unreachable_home,omitempty"`
 
 	RetryAfter time.Duration `json:"-"` // that the server asks to wait; 0: it does not say
 }

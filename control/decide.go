@@ -49,6 +49,7 @@ type Decider struct {
 	advanced map[string]progress
 	Kept     map[string]time.Time // last checkpoint proposed, by deployment
 	empty    map[string]time.Time // since when its targets choose no machine, by deployment
+	rolling  map[string]time.Time // when a roll-out was last seen, by app
 
 	questions []Question // of the last Decide
 }
@@ -61,7 +62,7 @@ type bake struct {
 
 // NewDecider returns a decider that remembers nothing.
 func NewDecider() *Decider {
-	return &Decider{Baked: map[string]bake{}, advanced: map[string]progress{}, Kept: map[string]time.Time{}, empty: map[string]time.Time{}}
+	return &Decider{Baked: map[string]bake{}, advanced: map[string]progress{}, Kept: map[string]time.Time{}, empty: map[string]time.Time{}, rolling: map[string]time.Time{}}
 }
 
 // Decide returns what should be proposed now, oldest deployment first. Decisions
@@ -69,6 +70,7 @@ func NewDecider() *Decider {
 func (d *Decider) Decide(v raftfsm.View, o Observations) []Decision {
 	active := v.Active()
 	d.forget(active)
+	d.noteRollouts(active, o.Now)
 	d.questions = nil
 	var out []Decision
 	for _, dep := range active {
@@ -83,7 +85,7 @@ func (d *Decider) Decide(v raftfsm.View, o Observations) []Decision {
 	// One that still needs a build waits for a worker, and those behind it wait too: an
 	// app's deployments overtake each other by priority only.
 	for _, dep := range v.Startable() {
-		if o.Now.Before(dep.Deadline) {
+		if o.Now.Before(dep.Deadline) && !d.hidesRevert(v, dep) {
 			out = append(out, Decision{raftfsm.TypeStart, raftfsm.Start{ID: dep.ID}})
 		}
 	}

@@ -121,6 +121,10 @@ func (a *api) leaderFor(ctx context.Context, r route, req *http.Request, body []
 	if r.place != atLeader && !nameRE.MatchString(app+deployment) {
 		return nil, nil
 	}
+	switch r.id {
+	case "rollback-app", "stop-app", "cancel-deployment", "abort-deployment":
+		ctx = forward.WithUrgency(ctx)
+	}
 	return a.Backend.Route(ctx, app, deployment)
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/forward"
 )
 
 // Problem is the answer to a request that failed (RFC 9457, "application/problem+json").
@@ -23,6 +24,8 @@ type Problem struct {
 	// Pointer is "#" for the body as a whole.
 	Pointer string `json:"pointer,omitempty" doc:"If it is in a JSON body: the field as a JSON pointer in URI fragment form (RFC 6901), e.g. #/deploy/strategy/waves/1"`
 	Hint    string `json:"hint" doc:"What to do about it"`
+
+	UnreachableHome string `json:"unreachable_home,omitempty" doc:"With 503 to a rollback, stop, cancel or abort: the app's home region, in which no leader answers"`
 }
 
 // Error implements error.
@@ -100,7 +103,11 @@ func problemOf(err error) (*Problem, bool) {
 			} else if k.status == http.StatusNotFound {
 				k.hint = firstOf(hintOfMissing(err.Error()), k.hint)
 			}
-			return &Problem{Status: k.status, Kind: k.name, Detail: err.Error(), Hint: k.hint}, true
+			p = &Problem{Status: k.status, Kind: k.name, Detail: err.Error(), Hint: k.hint}
+			if home, ok := errors.AsType[*forward.UnreachableError](err); ok {
+				p.UnreachableHome = home.Region
+			}
+			return p, true
 		}
 	}
 	return &Problem{

@@ -209,7 +209,7 @@ type Submit struct {
 	Rollback       bool            `json:"rollback,omitempty"`
 	RollbackTo     uint64          `json:"rollback_to,omitempty"` // generation sequence; 0: the previous release
 	Stepwise       bool            `json:"stepwise,omitempty"`    // a rollback by the rules of rollback.go
-	Preempt bool `json:"preempt,omitempty"` // a rollback that starts at once; see preempt.go
+	Preempt        bool            `json:"preempt,omitempty"`     // a rollback that starts at once; see preempt.go
 	Priority       int             `json:"priority,omitempty"`
 	IdempotencyKey string          `json:"idempotency_key,omitempty"`
 	Regions        []string        `json:"regions"`

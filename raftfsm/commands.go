@@ -76,6 +76,7 @@ var commands = map[Type]struct {
 	TypeHookBegin:        {FirstLevel, on((*tx).hookBegin)},
 	TypeHookLease:        {FirstLevel, on((*tx).hookLease)},
 	TypeHookRequeue:      {FirstLevel, on((*tx).hookRequeue)},
+	TypeHookDrop:         {LevelPreempt, on((*tx).hookDrop)},
 	TypeHookEnd:          {FirstLevel, on((*tx).hookEnd)},
 	TypeLogStored:        {FirstLevel, on((*tx).logStored)},
 	TypeAppRan:           {LevelRan, on((*tx).appRan)},

@@ -20,7 +20,8 @@
 //     to hashicorp/raft.
 //   - deployments.go, refs.go, jobs.go, rollout.go, steps.go, hooks.go: a deployment from its
 //     submission to its end. rollback.go, orders.go (stop, start, restart), deletion.go: those
-//     that build nothing. scope.go: which regions take part.
+//     that build nothing. preempt.go: how a rollback replaces unfinished deployments.
+//     scope.go: which regions take part.
 //   - goals.go: what machines are to run, and the releases that they may return to.
 //   - verdicts.go: what metrics say of a wave, and who overrules them.
 //   - approvals.go: how they are counted. rules.go: who may do what, the same in all regions.

@@ -19,7 +19,7 @@ const (
 
 // Timing of hooks' leases, which may reach from one region to another.
 const (
-	HookHeartbeatEvery = 5 * time.Second
+	HookHeartbeatEvery = time.Second      // a cancelled hook frees its worker for a rollback this soon
 	HookTTL            = 30 * time.Second // of silence, after which another worker gets it
 )
 

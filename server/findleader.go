@@ -24,6 +24,7 @@ import (
 const (
 	leaderTimeout = forward.Timeout // how long a request of this server waits for a leader
 	leaderHintFor = 2 * time.Second // how long another region's leader is remembered
+	urgentSilence = 3 * time.Second // after which an urgent request gives up on a region whose servers are all silent
 )
 
 // findLeader returns this server's term if it leads, or else the leader's address. It
@@ -94,7 +95,10 @@ func (s *Server) Route(ctx context.Context, app, deployment string) (http.RoundT
 func (s *Server) wayTo(ctx context.Context, region string) (http.RoundTripper, error) {
 	if region != s.cfg.Region {
 		addr, err := s.leaderOf(ctx, region)
-		if err != nil {
+		if err != nil && forward.Urgent(ctx) && !errors.Is(ctx.Err(), context.Canceled) {
+			return nil, starling.Advise(&forward.UnreachableError{Region: region, Err: err},
+				"if %[1]s is lost, make %[2]s the home of its apps and try again: starling region takeover %[1]s", region, s.cfg.Region)
+		} else if err != nil {
 			return nil, err
 		}
 		return toRemoteLeader{s, region, addr}, nil
@@ -174,14 +178,16 @@ func (h *leaderHints) put(region, addr string, until time.Time) {
 // knows or leaderTimeout has passed. A leader that was silent a moment ago is believed
 // only if it says so itself: the others notice its death later.
 func (s *Server) leaderOf(ctx context.Context, region string) (string, error) {
-	if addr, ok := s.hints.get(region, s.cfg.Now()); ok && !s.suspects.has(addr, s.cfg.Now()) {
+	if addr, ok := s.hints.get(region, s.cfg.Now()); ok && !s.suspects.has(addr, s.cfg.Now()) && !forward.Urgent(ctx) {
 		return addr, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	var (
-		pause = retry.Backoff{Min: retryMin, Max: retryMax}
-		last  error
+		pause    = retry.Backoff{Min: retryMin, Max: retryMax}
+		last     error
+		begun    = time.Now()
+		answered bool
 	)
 	for {
 		var dirs *control.Directories
@@ -196,6 +202,7 @@ func (s *Server) leaderOf(ctx context.Context, region string) (string, error) {
 				continue
 			}
 			s.suspects.clear(addr)
+			answered = true
 			switch {
 			case st.Region != region:
 				last = fmt.Errorf("server %s is of region %.80q", addr, st.Region)
@@ -208,7 +215,7 @@ func (s *Server) leaderOf(ctx context.Context, region string) (string, error) {
 				return st.Leader, nil
 			}
 		}
-		if err := pause.Wait(ctx); err != nil {
+		if forward.Urgent(ctx) && !answered && time.Since(begun) >= urgentSilence || pause.Wait(ctx) != nil {
 			if last == nil {
 				last = errors.New("no server of it is known")
 			}

@@ -26,7 +26,6 @@ const (
 // entry is one deployment. It is a value: states share nothing that changes.
 type entry struct {
 	key      string
-	urgent   bool // a rollback goes first
 	phase    phase
 	worker   string
 	token    uint64 // 0 while building: granted by a call whose answer was lost
@@ -99,9 +98,6 @@ func (s *state) underWay() int {
 func (s *state) next() int {
 	if s.underWay() >= 0 {
 		return -1
-	}
-	if i := slices.IndexFunc(s.log, func(e entry) bool { return e.phase == queued && e.urgent }); i >= 0 {
-		return i
 	}
 	return slices.IndexFunc(s.log, func(e entry) bool { return e.phase == queued })
 }

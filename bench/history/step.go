@@ -61,36 +61,63 @@ func (s *state) only(ok bool) []*state {
 
 // submitted judges a submission: the same key never makes a second deployment.
 func (s *state) submitted(i int, c Call, a Answer) []*state {
-	target := s.target(c)
 	switch {
 	case a.Verdict == Refused:
-		return s.only(i < 0 && c.Kind == Rollback && target == nil)
+		return s.only(i < 0 && c.Kind == Rollback && slices.Contains(s.targets(), nil))
 	case i >= 0:
 		return s.seen(i, a.Deployment)
-	case c.Kind == Rollback && target == nil:
-		return nil
 	}
-	next := s.add(c, target)
-	return next.seen(len(next.log)-1, a.Deployment)
+	var out []*state
+	for _, next := range s.add(c) {
+		out = append(out, next.seen(len(next.log)-1, a.Deployment)...)
+	}
+	return out
 }
 
-// target returns the release that a rollback restores: the one before what runs.
-func (s *state) target(c Call) *entry {
+// targets lists the releases that a rollback may restore, nil for none: the one before what runs.
+// The model does not know whether a moving deployment has let machines switch yet.
+func (s *state) targets() []*entry {
+	before := func(from *entry) *entry {
+		return s.release(func(e *entry) bool { return from != nil && e.gen < from.place() && e.artifact != from.artifact })
+	}
 	now := s.find(s.key)
-	if c.Kind != Rollback || now < 0 {
-		return nil
+	if now < 0 {
+		return []*entry{nil}
 	}
-	return s.release(func(e *entry) bool { return e.gen < s.log[now].place() && e.artifact != s.what })
+	e := &s.log[now]
+	if e.phase == moving && e.of == 0 {
+		return []*entry{before(e), before(s.release(func(*entry) bool { return true }))}
+	}
+	return []*entry{before(e)}
 }
 
-func (s *state) add(c Call, target *entry) *state {
-	e := entry{key: c.Key}
-	if target != nil {
-		e.urgent, e.artifact, e.of = true, target.artifact, target.place()
+// add lists the states after a new submission. A rollback cancels what is unfinished and begins at once.
+func (s *state) add(c Call) []*state {
+	added, last := *s, len(s.log)
+	added.log = append(slices.Clip(s.log), entry{key: c.Key})
+	if c.Kind != Rollback {
+		return []*state{&added}
 	}
-	next := *s
-	next.log = append(slices.Clip(s.log), e)
-	return &next
+	var out []*state
+	for _, target := range s.targets() {
+		if target == nil {
+			continue
+		}
+		out = append(out, added.with(last, func(s *state, e *entry) {
+			e.artifact, e.of = target.artifact, target.place()
+			begin(s, e)
+			for i := range last {
+				if old := &s.log[i]; old.phase < succeeded {
+					old.fence = starling.Fence{Lease: old.token}
+					if old.phase == moving {
+						old.fence.Generation, old.fence.Goal = generation(old.gen), generation(s.gen)
+					}
+					old.phase, old.token = cancelled, 0
+				}
+			}
+		}))
+	}
+	return out
 }
 
 // leased judges a lease. A worker that asks holds nothing: what it had is lost, of
@@ -179,11 +206,9 @@ func (s *state) perhaps(c Call) []*state {
 	i := s.find(c.Key)
 	switch c.Kind {
 	case Submit, Rollback:
-		target := s.target(c)
-		if i >= 0 || c.Kind == Rollback && target == nil {
-			return nil
+		if i < 0 {
+			return s.add(c)
 		}
-		return []*state{s.add(c, target)}
 	case Lease:
 		if granted := s.lost(c.Worker).grant(c.Worker, 0); granted != nil {
 			return []*state{granted}

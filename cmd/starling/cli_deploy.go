@@ -137,6 +137,9 @@ func submitWithRetry(cmd *cobra.Command, a *apiFlags, submit func(context.Contex
 		if err == nil || !errors.Is(err, starling.ErrUnavailable) && asking.Err() == nil {
 			return d, err
 		}
+		if e, ok := errors.AsType[*client.Error](err); ok && e.UnreachableHome != "" {
+			return nil, err
+		}
 		if hint := a.unreachedHint(err); hint != "" && !said && ctx.Err() == nil {
 			said = true
 			fmt.Fprintf(cmd.ErrOrStderr(), "no server answers; trying for %s\nhint: %s\n", submitTimeout, hint)
