@@ -63,7 +63,7 @@ func (c *Deciding) yieldToStop() bool {
 	if c.goal == nil || skipsUnreachable(c.Dep) || !slices.ContainsFunc(c.Dep.Regions, func(p starling.Placing) bool { return c.unreachable(p.Name) }) {
 		return false
 	}
-	queue := c.View.Unfinished(c.Dep.App)
+	queue := c.View.ActiveOf(c.Dep.App)
 	i := slices.IndexFunc(queue, func(d *starling.Deployment) bool { return d.Order == starling.OrderStop && !d.Paused })
 	if i < 0 {
 		return false

@@ -79,8 +79,8 @@ func (r reader) unfinished(app string) []*row[starling.Deployment] {
 	return collect(scan[starling.Deployment](r, tableDeployments, byLane, newKey().str(app)))
 }
 
-// Unfinished lists the deployments of an app homed here that have not ended, the one in progress first.
-func (v View) Unfinished(app string) []*starling.Deployment {
+// ActiveOf lists the deployments of an app homed here that have not ended, the one in progress first.
+func (v View) ActiveOf(app string) []*starling.Deployment {
 	var out []*starling.Deployment
 	for _, r := range v.unfinished(app) {
 		out = append(out, r.rec)

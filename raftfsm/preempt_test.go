@@ -26,7 +26,7 @@ func (w *wayBack) leave(word string) error {
 	case !unfinished:
 		return w.step(word)
 	case state == "hook":
-		w.apply(func(d *starling.DeploySpec) { d.Hooks.Region = &starling.WorkerHooks{Pre: []string{"migrate"}} })
+		w.apply(func(d *starling.DeploySpec) { d.Hooks.Region = &starling.OnceHooks{Pre: []string{"migrate"}} })
 	}
 	id, err := w.submit(Submit{Artifact: starling.DigestOf([]byte(name))})
 	switch state {
@@ -69,7 +69,7 @@ func TestRollbackPreemptsInOneEntry(t *testing.T) {
 		t.Run(c.story, func(t *testing.T) {
 			w := playUnfinished(t, c.story)
 			var earlier []string
-			for _, d := range w.fsm.View().Unfinished("web") {
+			for _, d := range w.fsm.View().ActiveOf("web") {
 				earlier = append(earlier, d.ID)
 			}
 			if err := w.leave("now"); err != nil {
@@ -79,7 +79,7 @@ func TestRollbackPreemptsInOneEntry(t *testing.T) {
 			if g, _ := v.Goal("web"); w.runs() != c.to || g.Stage != starling.StageActivate || g.Cutoff != starling.CutoffAll || len(g.Held) > 0 {
 				t.Errorf("machines run %s by %+v, want %s everywhere", w.runs(), g, c.to)
 			}
-			left := v.Unfinished("web")
+			left := v.ActiveOf("web")
 			if r := left[0].Rollback; len(left) != 1 || !slices.Equal(r.Cancelled, earlier) || r.From.Artifact != starling.DigestOf([]byte(c.from)) {
 				t.Errorf("%d unfinished, summary %+v; want from %s and %v cancelled", len(left), r, c.from, earlier)
 			}
@@ -89,7 +89,7 @@ func TestRollbackPreemptsInOneEntry(t *testing.T) {
 
 func TestRefusedRollbackCancelsNothing(t *testing.T) {
 	w := playUnfinished(t, "v1 v2:fetching")
-	if err := w.leave("now"); !errors.Is(err, starling.ErrConflict) || len(w.fsm.View().Unfinished("web")) != 1 {
+	if err := w.leave("now"); !errors.Is(err, starling.ErrConflict) || len(w.fsm.View().ActiveOf("web")) != 1 {
 		t.Errorf("got %v, want a conflict that leaves v2 in progress", err)
 	}
 }

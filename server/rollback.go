@@ -48,7 +48,7 @@ func (s *Server) queueRollback(ctx context.Context, actor string, sub raftfsm.Su
 	}
 	out := *d
 	out.Warnings = []string{"until every server of region " + d.Home + " is upgraded, a rollback waits for its gate and for staging"}
-	for _, old := range slices.Backward(v.Unfinished(sub.App)) { // the queue first, so that none of it starts
+	for _, old := range slices.Backward(v.ActiveOf(sub.App)) { // the queue first, so that none of it starts
 		if old.ID == d.ID || old.CreatedAt.After(d.CreatedAt) {
 			continue
 		}

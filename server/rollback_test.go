@@ -81,14 +81,16 @@ func TestRollbackSkipsAnUnreachableRegion(t *testing.T) {
 func (w *farWorld) addRegionHooks() {
 	stored, _ := w.server("us").App("web")
 	app := *stored
-	app.Deploy.Hooks.Region = &starling.WorkerHooks{Pre: []string{"pre"}, Post: []string{"post"}}
+	app.Deploy.Hooks.Region = &starling.OnceHooks{Pre: []string{"pre"}, Post: []string{"post"}}
 	app.SetDefaults()
 	w.home(func(s *Server) error {
 		_, err := s.ApplyApp(w.ctx, "ann", app, nil)
 		return err
 	})
+	runner := &hookRunner{pass: make(chan struct{})}
+	close(runner.pass)
 	for region := range w.regions {
-		w.join(node(region, "hooks", starling.RoleWorker), new(hookRunner).act)
+		w.join(node(region, "hooks", starling.RoleWorker), runner.act)
 	}
 }
 

@@ -1,0 +1,71 @@
+package agent
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// Each case would keep the machine busy with the bad release for an hour.
+func TestRollbackInterruptsTheBadRelease(t *testing.T) {
+	for _, step := range []string{"fetch", "hook", "health check", "drain"} {
+		t.Run(step, func(t *testing.T) {
+			r, m := sharing(t)
+			good, bad := r.push(versionFiles("v1", "ok")), r.push(versionFiles("v2", "ok"))
+			first, next := goal(1, good, running(t)), goal(2, bad, running(t))
+			first.Deploy.Drain = dur(time.Hour)
+			r.leader.setGoal(first)
+			m.await(1, starling.MachineHealthy)
+			state := starling.MachineActivating
+			switch step {
+			case "fetch":
+				next.Artifact, state = starling.DigestOf([]byte("in no cache")), starling.MachineFetching
+			case "hook":
+				next.Deploy.Hooks.Pre, next.Deploy.Hooks.Timeout = []string{"sleep", "3600"}, dur(time.Hour)
+			case "health check":
+				next.Deploy.Health.HealthyAfter, next.Deploy.Health.Deadline = dur(time.Hour), dur(2*time.Hour)
+			case "drain":
+				conn, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", m.port))
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer func() { _ = conn.Close() }()
+			}
+			r.leader.setGoal(next)
+			m.await(2, state)
+			if step == "drain" {
+				eventually(t, time.Minute, "v2 takes the connections", func() bool { return m.serves("v2") })
+			}
+			r.leader.setGoal(goal(3, good, running(t), func(g *starling.Goal) { g.Priority = starling.MaxPriority }))
+			m.await(3, starling.MachineHealthy)
+			if !m.serves("v1") {
+				t.Error("v1 does not answer")
+			}
+		})
+	}
+}
+
+func TestRevertFinishesWhileTheNextDeploymentWaits(t *testing.T) {
+	r, m := sharing(t)
+	good := r.push(versionFiles("v1", "ok"))
+	waiting := goal(3, r.push(versionFiles("v3", "ok")), running(t))
+	waiting.Stage, waiting.Cutoff, waiting.Previous = starling.StageFetch, 0, good
+	r.leader.setGoal(goal(1, r.push(versionFiles("v2", "ok")), running(t)))
+	m.await(1, starling.MachineHealthy)
+	started := filepath.Join(t.TempDir(), "started")
+	r.leader.setGoal(goal(2, good, running(t), func(g *starling.Goal) {
+		g.Priority, g.Previous = starling.MaxPriority, good
+		g.Deploy.Hooks.Pre = []string{"sh", "-c", "touch " + started + "; sleep 1"}
+	}))
+	eventually(t, time.Minute, "the revert starts", func() bool {
+		_, err := os.Stat(started)
+		return err == nil
+	})
+	r.leader.setGoal(waiting)
+	eventually(t, time.Minute, "v1 answers", func() bool { return m.serves("v1") })
+}
