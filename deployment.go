@@ -126,6 +126,10 @@ type Deployment struct {
 	// Logs are the sections of the log that nothing else names, in the order in which they
 	// were stored.
 	Logs []LogSection `json:"logs,omitempty"`
+	// ExactWaves says that the leader sizes each wave by the live targets. Otherwise a wave is a share of the hash space.
+	ExactWaves bool `json:"exact_waves,omitempty"`
+	// PassedWaves omits the last step, promoted steps and those without a healthy machine.
+	PassedWaves []PassedWave `json:"passed_waves,omitempty"`
 	// Verdicts are those of its strategy's metrics, oldest first; of very many steps, the last.
 	Verdicts      []MetricVerdict `json:"verdicts,omitempty"`
 	IgnoreMetrics *Waiver         `json:"ignore_metrics,omitempty"`

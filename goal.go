@@ -2,8 +2,6 @@ package starling
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/binary"
 	"fmt"
 	"slices"
 	"time"
@@ -44,12 +42,7 @@ const CutoffAll Cutoff = 1_000_000
 // Selects reports whether machine is among the share c for a deployment. The same
 // machine gets another place for each deployment, so that no machine is always first.
 func (c Cutoff) Selects(machine, deployment string) bool {
-	h := sha256.New()
-	h.Write([]byte(deployment))
-	h.Write([]byte{0})
-	h.Write([]byte(machine))
-	v := binary.BigEndian.Uint64(h.Sum(nil))
-	return v%uint64(CutoffAll) < uint64(c)
+	return RankOf(machine, deployment) < c.Limit()
 }
 
 // Stage says how far machines may go with a goal.
@@ -62,7 +55,7 @@ const (
 )
 
 // Goal is what machines should run for an app. Within a generation only Stage, Cutoff,
-// Ahead and Revision change, which only rise, and Held, which only shrinks.
+// Ahead, RankLimits and Revision change, which only rise, and Held, which only shrinks.
 type Goal struct {
 	App        string     `json:"app"`
 	Home       string     `json:"home"`
@@ -79,6 +72,9 @@ type Goal struct {
 	Deploy   DeploySpec        `json:"deploy"`
 	Priority int               `json:"priority,omitempty"` // the deployment's: whose chunks go first
 	Deadline time.Time         `json:"deadline,omitzero"`  // the deployment's: of equal priorities the nearer goes first; zero: none
+	// RankLimits select machines beyond the cutoff: those of a lower rank, by PoolKey. They are set only
+	// for regions whose servers and agents all know them.
+	RankLimits map[string]Rank `json:"rank_limits,omitempty"`
 	// Previous is the release that a machine keeps running above the cutoff; zero: none.
 	Previous Digest `json:"previous,omitzero"`
 	// Anew is the deployment that restarts the release: machines start it anew even if it runs already, unless that

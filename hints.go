@@ -112,7 +112,7 @@ func hints() map[string]string {
 		"deploy.hooks.timeout":          "a duration, e.g. 1m",
 		"deploy.strategy":               "how a release rolls out: gate, waves, regions, bake, max_failed, min_healthy_time, progress_deadline, freeze, queue, auto_revert, approval",
 		"deploy.strategy.gate":          "all_regions, quorum or each",
-		"deploy.strategy.waves":         `percentages that rise to 100%, e.g. ["1%", "10%", "100%"]`,
+		"deploy.strategy.waves":         `percentages that rise to 100%, e.g. ["1%", "10%", "100%"]; "1" is one machine`,
 		"deploy.strategy.bake":          "how long to look at a wave before the next, e.g. 30s",
 		"deploy.strategy.max_failed":    "a percentage of the machines, e.g. 1%, or a number of them, e.g. 12",
 		"deploy.strategy.auto_revert":   "true or false",

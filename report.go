@@ -37,6 +37,8 @@ type MachineReport struct {
 	// Leaving: the goal no longer targets this machine. State is staged until its turn has come
 	// to stop the app, activating while it does, and healthy once it has.
 	Leaving bool `json:"leaving,omitempty"`
+	// RankLimits says that the agent follows Goal.RankLimits.
+	RankLimits bool `json:"rank_limits,omitempty"`
 	// User is whom the machine runs the app as if its file does not say so: a name, or OwnUser. Empty: a program that does not tell.
 	User string `json:"user,omitempty"`
 	// Serves is what can be reached on the machine; nil: nothing, or a program that does not tell.
@@ -142,4 +144,5 @@ type RegionReport struct {
 	Progress   Progress    `json:"progress,omitempty"` // of the machines in cells
 	Fetch      Durations   `json:"fetch,omitempty"`    // of those that hold the artifact
 	Ailing     *Ailing     `json:"ailing,omitempty"`   // machines where a release was well and is not any more
+	Pools      []WavePool  `json:"pools,omitempty"`    // while a wave selects only some machines
 }

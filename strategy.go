@@ -31,7 +31,7 @@ const (
 // machines of one group of regions activate.
 type Strategy struct {
 	Gate  Gate     `json:"gate"`
-	Waves []string `json:"waves"` // rising percentages, the last 100%
+	Waves []string `json:"waves"` // rising percentages or numbers of machines, the last 100%
 	// Regions are groups in the order in which they roll out: a group's regions begin once
 	// the former group's last wave has settled and baked. Regions that no group names are
 	// the last group. Empty: all at once.
@@ -139,19 +139,29 @@ func (s *Strategy) checkRegions() error {
 	return nil
 }
 
-// Cutoffs returns the waves as rising cutoffs, the last CutoffAll.
+// Cutoffs returns the waves as rising cutoffs, the last CutoffAll. A wave that is a number of machines
+// repeats the cutoff before it: see WaveSize.
 func (s *Strategy) Cutoffs() ([]Cutoff, error) {
 	var out []Cutoff
+	var share Cutoff
+	count := 0
 	for _, w := range s.Waves {
+		if n, ok := waveCount(w); ok {
+			if n <= count || share == CutoffAll {
+				return nil, Invalidf("deploy.strategy.waves", "%q does not rise", w)
+			}
+			count, out = n, append(out, share)
+			continue
+		}
 		f, err := ParsePercent(w)
 		if err != nil {
-			return nil, Invalidf("deploy.strategy.waves", "%v", err)
+			return nil, Invalidf("deploy.strategy.waves", "%v or a number of machines", err)
 		}
 		c := Cutoff(f * float64(CutoffAll))
-		if c == 0 || (len(out) > 0 && c <= out[len(out)-1]) {
+		if c <= share {
 			return nil, Invalidf("deploy.strategy.waves", "%q does not rise", w)
 		}
-		out = append(out, c)
+		share, out = c, append(out, c)
 	}
 	if len(out) == 0 || len(out) > MaxWaves || out[len(out)-1] != CutoffAll {
 		return nil, Invalidf("deploy.strategy.waves", "want 1 to %d waves, the last 100%%", MaxWaves)

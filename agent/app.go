@@ -135,7 +135,7 @@ func (p *app) due() bool {
 	if p.rec.Drained {
 		return !p.failed() // no wave is waited for
 	}
-	return g.Stage.AtLeast(starling.StageActivate) && !g.Holds(node.Region) && g.Cutoff.Selects(node.Name, g.Deployment) && !p.failed()
+	return g.Stage.AtLeast(starling.StageActivate) && !g.Holds(node.Region) && g.Selects(node, !p.chosen) && !p.failed()
 }
 
 // failed reports whether the goal's generation has failed here.

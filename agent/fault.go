@@ -168,7 +168,7 @@ func (p *app) reportFailed(g *starling.Goal, err error) {
 		return
 	}
 	m := starling.MachineReport{Node: p.a.conf.Node.Name, App: p.name, Generation: g.Generation, State: starling.MachineFailed,
-		Reason: starling.Clip(err.Error(), starling.MaxReasonBytes), Kept: p.rec.kept()}
+		Reason: starling.Clip(err.Error(), starling.MaxReasonBytes), Kept: p.rec.kept(), RankLimits: true}
 	if p.rec.Running != nil {
 		m.Running = p.rec.Running.Artifact
 	}

@@ -28,7 +28,7 @@ func (p *app) publishLeaving() {
 	m := starling.MachineReport{
 		Node: p.a.conf.Node.Name, App: p.name, Generation: g.Generation, State: state, Leaving: true,
 		Reason: starling.Clip(reason, starling.MaxReasonBytes), Kept: p.rec.kept(),
-		Serves: p.serving(),
+		Serves: p.serving(), RankLimits: true,
 	}
 	if p.rec.Running != nil {
 		m.Running = p.rec.Running.Artifact

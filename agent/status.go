@@ -33,7 +33,7 @@ func (p *app) publish() {
 	m := starling.MachineReport{
 		Node: p.a.conf.Node.Name, App: p.name, Generation: g.Generation, State: state, Reason: starling.Clip(p.ops.vault.hide(reason), starling.MaxReasonBytes),
 		Bytes: p.bytes, Kept: p.rec.kept(), Distrusted: p.a.swarm.accused.list(),
-		Ailing: ailing, Serves: p.serving(), User: p.a.runsApps,
+		Ailing: ailing, Serves: p.serving(), User: p.a.runsApps, RankLimits: true,
 	}
 	if p.rec.Running != nil {
 		m.Running = p.rec.Running.Artifact

@@ -157,6 +157,9 @@ func (t *Tally) record(r starling.MachineReport, seq uint64, at time.Time) (Chan
 	case !sameReport(old, &r):
 		change = Numbers
 	}
+	if a.goal != nil && len(a.goal.RankLimits) > 0 && e.ignoresRankLimits() == r.RankLimits {
+		a.version = 0 // the machine was counted by the wrong rule
+	}
 	a.serving -= e.serves // entries may come and go in any order
 	e.report, e.seq, e.at, e.serves = r, seq, at, r.Serves.Sum(r.Node)
 	a.serving += e.serves
@@ -229,6 +232,7 @@ func (t *Tally) Count(goal *starling.Goal, now time.Time) (merged rpc.CellApp, s
 		before := a.merged
 		a.recount(t.region)
 		a.countLeavers(t.region, now)
+		a.noteWaveSupport(t.nodes)
 		a.merged.LastKnown = a.lastKnown(t.slots)
 		a.fresh, a.countedAt = true, now
 		if !reflect.DeepEqual(before, a.merged) {
@@ -249,7 +253,7 @@ func (t *Tally) aim(a *appTally, goal *starling.Goal) {
 		return
 	}
 	active := goal.Stage.AtLeast(starling.StageActivate) && !goal.Holds(t.region)
-	due := func(n *starling.Node) bool { return active && goal.Cutoff.Selects(n.Name, goal.Deployment) }
+	due := func(n *starling.Node, leaving bool) bool { return active && a.selects(t.region, n, leaving) }
 	former := goal.FormerTargets()
 	for i := range t.nodes {
 		n := &t.nodes[i]
@@ -257,7 +261,7 @@ func (t *Tally) aim(a *appTally, goal *starling.Goal) {
 		case t.barred[n.Name]:
 		case !sel.Matches(n):
 			if n.Alive && (former.Matches(n) || a.saysLeaving(n.Name)) {
-				a.leavers = append(a.leavers, a.aimAt(n, due(n)))
+				a.leavers = append(a.leavers, a.aimAt(n, due(n, true)))
 			}
 		case !n.Alive:
 			a.dead = append(a.dead, a.entry(n.Name))
@@ -265,7 +269,7 @@ func (t *Tally) aim(a *appTally, goal *starling.Goal) {
 				a.missing = append(a.missing, starling.MachineName{Node: n.Name, Region: t.region})
 			}
 		default:
-			a.targets = append(a.targets, a.aimAt(n, due(n)))
+			a.targets = append(a.targets, a.aimAt(n, due(n, false)))
 			if len(former) > 0 && !former.Matches(n) {
 				a.joining++
 			}

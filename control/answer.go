@@ -227,6 +227,9 @@ func (c *Deciding) whyMachines(s *AnswerInput) []string {
 		}
 		out = append(out, text+"."+slowest(r.Counts.Slowest)+failed(r.Counts.Samples))
 	}
+	if text := c.missingEvidence(); len(out) == 0 && text != "" {
+		out = append(out, capital(text)+".")
+	}
 	metrics := c.whyMetrics()
 	bakes := len(metrics) == 0 || c.Dep.Spec.Deploy.Strategy.Bake > 0
 	if _, more := c.Dep.NextStep(); len(out) == 0 && c.Dep.Phase == starling.PhaseRollingOut && more && bakes {

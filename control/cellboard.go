@@ -27,8 +27,10 @@ type CellBoard struct {
 	turn     int  // of the cells, whose members are read again
 	draining []*starling.Machine
 	cells    map[string]*cellState
-	roster   uint64 // grows with the cells and their members
-	change   uint64 // grows with that, and with what is accepted
+	roster   uint64               // grows with the cells and their members
+	change   uint64               // grows with that, and with what is accepted
+	liveness uint64               // grows when machines appear in reports or disappear
+	pools    map[string]poolCache // by app
 	tallies  map[countKey]*regionTally
 	heard    int // reports taken in this term
 }
@@ -86,7 +88,7 @@ type regionTally struct {
 }
 
 func newCellBoard(region string, since time.Time) *CellBoard {
-	return &CellBoard{region: region, since: since, cells: map[string]*cellState{}, tallies: map[countKey]*regionTally{}}
+	return &CellBoard{region: region, since: since, cells: map[string]*cellState{}, tallies: map[countKey]*regionTally{}, pools: map[string]poolCache{}}
 }
 
 // look takes in who belongs to which cell, forgets what has fallen silent, and drops the
@@ -127,6 +129,7 @@ func (b *CellBoard) keepApps(goals []*starling.Goal) {
 		have[g.App] = true
 	}
 	gone := func(app string) bool { return !have[app] }
+	maps.DeleteFunc(b.pools, func(app string, _ poolCache) bool { return gone(app) })
 	maps.DeleteFunc(b.tallies, func(k countKey, _ *regionTally) bool { return gone(k.app) })
 	for _, c := range b.cells {
 		maps.DeleteFunc(c.counts, func(k countKey, _ *cellCount) bool { return gone(k.app) })
@@ -302,6 +305,9 @@ func (b *CellBoard) accept(c *cellState, now time.Time, news bool) {
 	}
 	if len(accepted) > 0 {
 		c.seen = c.alive
+	}
+	if !slices.Equal(wasAlive, c.alive) {
+		b.liveness++
 	}
 	c.noteSuspects(wasAlive, now)
 	c.arrived()

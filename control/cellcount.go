@@ -141,12 +141,12 @@ func (c *cellState) behind(alive starling.Slots, part *rpc.CellApp, g *starling.
 
 // expect adds a machine of which nothing is known but that it is there.
 func (c *cellState) expect(n *starling.Counts, m *starling.Machine, g *starling.Goal, sel starling.Selector, former starling.AnyOf) {
-	due := 0
-	if dueNow(m, g) {
+	due, target := 0, c.targets(m, sel)
+	if c.due(m, g, !target) {
 		due = 1
 	}
 	switch {
-	case c.targets(m, sel):
+	case target:
 		n.Target++
 		n.Due += due
 		if len(former) > 0 && !c.targets(m, former) {
@@ -213,8 +213,8 @@ func (c *cellState) node(m *starling.Machine) starling.Node {
 	return starling.Node{Name: m.Name, Region: c.region, Zone: m.Zone, Rack: m.Rack, Tags: m.Tags}
 }
 
-func dueNow(m *starling.Machine, g *starling.Goal) bool {
-	return g.Stage.AtLeast(starling.StageActivate) && g.Cutoff.Selects(m.Name, g.Deployment)
+func (c *cellState) due(m *starling.Machine, g *starling.Goal, leaving bool) bool {
+	return g.Stage.AtLeast(starling.StageActivate) && g.Selects(new(c.node(m)), leaving)
 }
 
 // nameRegion says of all machines that counts name where they are.

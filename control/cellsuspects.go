@@ -50,10 +50,10 @@ func (c *cellState) addLastKnown(n *starling.Counts, m *starling.Machine, g *sta
 		switch last := &a.LastKnown; {
 		case last.Failed.Has(m.Slot):
 			n.Failed++
-			if !dueNow(m, g) {
+			if !c.due(m, g, false) {
 				n.Due++
 			}
-		case last.Healthy.Has(m.Slot) && dueNow(m, g):
+		case last.Healthy.Has(m.Slot) && c.due(m, g, false):
 			n.Staged++
 			n.Healthy++
 		case last.Healthy.Has(m.Slot), last.Staged.Has(m.Slot):

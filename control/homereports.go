@@ -82,6 +82,9 @@ func CheckReport(r *starling.RegionReport) error {
 	if !sound(r.Progress) || !sound(r.Fetch) {
 		return starling.Invalidf("reports", "a count by progress or duration makes no sense")
 	}
+	if err := checkPools(r.Pools); err != nil {
+		return err
+	}
 	if a := r.Ailing; a != nil {
 		r.Ailing = &starling.Ailing{Machines: max(0, a.Machines), Samples: boundSamples(a.Samples, r.Region, starling.MaxReasonBytes)}
 	}

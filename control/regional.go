@@ -169,6 +169,7 @@ func (r *LeaderState) ReportOn(v raftfsm.View, app string, now time.Time) (starl
 		Placing: placingOf(r.Conf.Region, placed, r.Caches.holding(g.Artifact), artifact),
 		Counts:  fleet.Counts, Bytes: fleet.Bytes, Progress: fleet.Progress, Fetch: fleet.Fetch, Ailing: fleet.Ailing,
 	}
+	report.Pools = r.Cells.wavePools(v, g, &fleet.Counts, now)
 	report.Marks = r.marks.note(&report, ahead, since, now)
 	return report, true
 }

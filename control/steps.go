@@ -41,7 +41,8 @@ func (c *Deciding) rollingOut() {
 	t := c.tally()
 	c.lostHooks()
 	hooks := raftfsm.HooksAwaited(c.Dep)
-	settled, baked := t.settled() && t.manned() && !hooks, false
+	wave := c.fillWave(&t)
+	settled, baked := t.settled() && t.manned() && !hooks && wave.ready(), false
 	mark, marked := c.decider.Baked[c.Dep.ID]
 	if !settled {
 		delete(c.decider.Baked, c.Dep.ID)
@@ -64,7 +65,7 @@ func (c *Deciding) rollingOut() {
 	switch {
 	case c.Dep.Paused:
 		c.checkpoint(t)
-	case t.tooManyFailed():
+	case t.tooManyFailed(), t.current && wave.allFailed():
 		c.finishCounts(t.failedReason(), t)
 	case c.vacant(&t):
 		c.finishCounts(c.vacantReason(), t)
@@ -81,7 +82,7 @@ func (c *Deciding) rollingOut() {
 	case settled && last && t.stragglers == 0:
 		c.advance(starling.PhaseSucceeded, t)
 	case settled && !last && baked && !early && c.frozen() == "":
-		c.propose(raftfsm.TypeWave, raftfsm.Wave{ID: c.Dep.ID, Wave: next.Index, Windows: c.windows(t.counts.Healthy, c.Dep.Spec.Deploy.Strategy.Bake.D())})
+		c.propose(raftfsm.TypeWave, raftfsm.Wave{ID: c.Dep.ID, Wave: next.Index, Healthy: wave.counts.Healthy, Windows: c.windows(t.counts.Healthy, c.Dep.Spec.Deploy.Strategy.Bake.D())})
 	default:
 		c.checkpoint(t)
 	}

@@ -78,6 +78,9 @@ func (c *Deciding) tally() tally {
 // awaits reports whether a region's machines must settle before the next step: in a
 // roll-out only those of groups whose turn has come.
 func (c *Deciding) awaits(region string) bool {
+	if c.Dep.ExactWaves && c.goal != nil && c.goal.Stage.AtLeast(starling.StageActivate) && c.Dep.Spec.Deploy.Strategy.GroupOf(region) <= c.Dep.Step().Group {
+		return true // even if the wave has no machine there
+	}
 	return c.Dep.Phase != starling.PhaseRollingOut || c.goal == nil || c.goal.In(region).Cutoff > 0
 }
 
@@ -200,7 +203,7 @@ func (c *Deciding) perRegion(missing func(p starling.Placing, r Report) string) 
 	}
 	out = append(out, c.missingMetrics()...)
 	if _, more := c.Dep.NextStep(); len(out) == 0 && c.Dep.Phase == starling.PhaseRollingOut && more {
-		out = append(out, c.Dep.StepText()+" was baking")
+		out = append(out, cmp.Or(c.missingEvidence(), c.Dep.StepText()+" was baking"))
 	}
 	if s := c.frozen(); s != "" {
 		out = append(out, s)

@@ -105,6 +105,7 @@ func decode(status int, body []byte) ([]starling.Sample, error) {
 	var a struct {
 		Status, ErrorType, Error string
 		Warnings                 []string
+		IsPartial                bool // VictoriaMetrics: a storage node did not answer
 		Data                     struct {
 			ResultType string
 			Result     json.RawMessage
@@ -117,6 +118,8 @@ func decode(status int, body []byte) ([]starling.Sample, error) {
 		return nil, fmt.Errorf("%w: %.300s", ErrQuery, a.Error)
 	case a.Status != "success" || status != http.StatusOK:
 		return nil, fmt.Errorf("%d %s: %.300s", status, http.StatusText(status), a.Error)
+	case a.IsPartial:
+		return nil, errors.New("the answer is incomplete (isPartial)")
 	}
 	for _, w := range a.Warnings { // as when one of several stores is away, perhaps that with the errors
 		if !strings.HasPrefix(w, "PromQL info:") {

@@ -49,6 +49,8 @@ func TestAnswers(t *testing.T) {
 		{answer("vector", "", ""), "[] <nil>"},
 		{answer("scalar", `1,"0.5"`, `"PromQL info: a hint"`), "[{map[] 0.5}] <nil>"},
 		{answer("scalar", `1,"0.5"`, `"a store is away"`), "may be incomplete: a store is away"},
+		{`{"status":"success","isPartial":true,"data":{"resultType":"scalar","result":[1,"0"]}}`, "incomplete (isPartial)"},
+		{`{"status":"success","isPartial":false,"data":{"resultType":"scalar","result":[1,"0"]}}`, "[{map[] 0}] <nil>"},
 		{answer("matrix", "", ""), "it gives a matrix"},
 		{answer("vector", `{"histogram":[]}`, ""), "it gives no number"},
 		{answer("vector", strings.Repeat("{},", maxSeries)+"{}", ""), "aggregate"},

@@ -97,6 +97,9 @@ func (t *tx) checkApp(a *starling.App) error {
 	if _, ok := starling.RuledSelector(a.Deploy.Targets); !ok && t.meta.Level < LevelQuotes {
 		return starling.Invalidf("deploy.targets", "cannot be read by servers of level 2: upgrade them, or do without commas and brackets in quotes")
 	}
+	if a.Deploy.Strategy.HasCounts() && t.meta.Level < LevelExactWaves { // as older servers decided this entry
+		return starling.Invalidf("deploy.strategy.waves", "numbers of machines need servers of level %d", LevelExactWaves)
+	}
 	if err := a.ValidateStored(); err != nil {
 		return err
 	}

@@ -169,6 +169,9 @@ func NewCommand(t Type, at time.Time, actor string, payload any) (Command, error
 	if p, ok := payload.(Submit); ok && p.Preempt {
 		c.Level = LevelPreempt
 	}
+	if needsExactWaves(payload) {
+		c.Level = LevelExactWaves
+	}
 	if needsScope(payload) {
 		c.Level = LevelScope
 	}
@@ -221,6 +224,7 @@ type Submit struct {
 	AtOnce         bool            `json:"at_once,omitempty"`       // an order in one wave
 	Force          bool            `json:"force,omitempty"`         // delete the app whatever is under way
 	Wipe           bool            `json:"wipe,omitempty"`          // and its data
+	ExactWaves     bool            `json:"exact_waves,omitempty"`   // raises the level to LevelExactWaves
 	Scoped         bool            `json:"scoped,omitempty"`        // raises the level to LevelScope
 
 	// Attestation meets the app's demand for provenance, if the submission comes to artifact Attested.
@@ -265,8 +269,9 @@ type Advance struct {
 // again is the last rise where no region of the steps to come takes part any more.
 type Wave struct {
 	ID      string           `json:"id"`
-	Wave    int              `json:"wave"`             // the step's index
-	Windows starling.Windows `json:"windows,omitzero"` // of the steps before; zero: as they were
+	Wave    int              `json:"wave"`              // the step's index
+	Windows starling.Windows `json:"windows,omitzero"`  // of the steps before; zero: as they were
+	Healthy int              `json:"healthy,omitempty"` // machines of the step that ends
 }
 
 // Promote ends the step under way, From, without waiting for its machines or its bake: the

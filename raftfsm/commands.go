@@ -27,6 +27,7 @@ var commands = map[Type]struct {
 	TypePlaced:           {1, on((*tx).placed)},
 	TypeAdvance:          {1, on((*tx).advance)},
 	TypeWave:             {1, on((*tx).wave)},
+	TypeWiden:            {LevelExactWaves, on((*tx).widen)},
 	TypeCheckpoint:       {1, on((*tx).checkpoint)},
 	TypeFinish:           {1, on((*tx).finish)},
 	TypeApprove:          {1, on((*tx).approve)},

@@ -75,6 +75,7 @@ func (t *tx) submit(p *Submit) (Result, error) {
 	if t.meta.Level >= LevelScope {
 		t.scope(d)
 	}
+	d.ExactWaves = p.ExactWaves && len(d.Spec.Deploy.Strategy.Waves) > 1 || d.Spec.Deploy.Strategy.HasCounts()
 	if p.IgnoreFreeze {
 		d.IgnoreFreeze = &starling.Override{By: t.actor, At: t.now}
 	}

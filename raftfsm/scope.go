@@ -101,7 +101,7 @@ func StripScopes(m *starling.Mirror) (stripped bool) {
 			d.LeavingRegions, d.ExcludedRegions, stripped = nil, nil, true
 		}
 	}
-	return stripped
+	return stripExactWaves(m) || stripped
 }
 
 // omits reports whether d lists a region as leaving or excluded.

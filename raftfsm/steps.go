@@ -2,6 +2,7 @@ package raftfsm
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/starlingdeploy/starling"
 )
@@ -29,14 +30,25 @@ func (t *tx) begin(d *starling.Deployment, g *row[starling.Goal], step int) erro
 	if err != nil {
 		return err
 	}
-	t.changeGoal(g, func(g *starling.Goal) { g.Stage, g.Cutoff, g.Ahead = starling.StageActivate, all, ahead })
+	t.changeGoal(g, func(g *starling.Goal) {
+		if all == starling.CutoffAll {
+			g.RankLimits = nil
+		} else if d.ExactWaves {
+			ahead = mergeMax(g.Ahead, ahead)
+		}
+		g.Stage, g.Cutoff, g.Ahead = starling.StageActivate, all, ahead
+	})
 	return nil
 }
 
 // reach returns the cutoffs of the step under way.
 func reach(d *starling.Deployment) (all starling.Cutoff, ahead map[string]starling.Cutoff, err error) {
 	_, more := d.NextStep()
-	return d.Spec.Deploy.Strategy.Reach(d.Wave, !more)
+	all, ahead, err = d.Spec.Deploy.Strategy.Reach(d.Wave, !more)
+	if d.ExactWaves {
+		all, ahead = completeRegions(all, ahead)
+	}
+	return all, ahead, err
 }
 
 // rolling returns a deployment that may go from one step to another, with its goal.
@@ -75,6 +87,9 @@ func (t *tx) wave(p *Wave) (Result, error) {
 	}
 	if p.Windows != (starling.Windows{}) {
 		d.AppTime.Windows = p.Windows
+	}
+	if p.Healthy > 0 {
+		d.PassedWaves = append(slices.Clone(d.PassedWaves), starling.PassedWave{Wave: d.Wave, Healthy: p.Healthy})
 	}
 	if err := t.begin(&d, g, want); err != nil {
 		return Result{}, err

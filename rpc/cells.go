@@ -211,6 +211,10 @@ type CellApp struct {
 	Ailing *starling.Ailing `json:"ailing,omitempty"`
 	// Serving changes when what machines serve does; 0: none has reported, or the speaker does not tell.
 	Serving uint64 `json:"serving,omitempty"`
+	// RankLimits says that the speaker and all counted machines follow Goal.RankLimits. Zoneless says that
+	// some member has no zone configured. Both are set only until the last wave.
+	RankLimits bool `json:"rank_limits,omitempty"`
+	Zoneless   bool `json:"zoneless,omitempty"`
 	// LastKnown covers targets that gossip considers dead, which Counts leaves out.
 	LastKnown LastKnown `json:"last_known,omitzero"`
 }

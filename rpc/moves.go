@@ -29,8 +29,9 @@ type MoveAsk struct {
 // Whereabouts is what a region knows of where an app is, and whether it could take part in a move.
 type Whereabouts struct {
 	Move   starling.Move `json:"move"`
-	Old    string        `json:"old,omitempty"` // a server of it that knows no moves
-	Sealer bool          `json:"sealer"`        // it has a key for secrets
+	Old    string        `json:"old,omitempty"`   // a server of it that knows no moves
+	Sealer bool          `json:"sealer"`          // it has a key for secrets
+	Level  int           `json:"level,omitempty"` // the lowest of its servers; 0 from servers below level 5
 }
 
 // OpenWebhook is a webhook with what it keeps sealed.

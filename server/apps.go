@@ -64,6 +64,9 @@ func (s *Server) checkSpec(ctx context.Context, app *starling.App) error {
 	if err := s.checkFamily(ctx, app); err != nil {
 		return err
 	}
+	if err := s.checkWaveCounts(ctx, app); err != nil {
+		return err
+	}
 	return s.checkMetrics(ctx, *app)
 }
 
@@ -178,9 +181,10 @@ func (s *Server) submit(ctx context.Context, actor string, sub raftfsm.Submit) (
 	sub.Regions = append(s.otherRegions(v), s.cfg.Region)
 	slices.Sort(sub.Regions)
 	sub.Scoped = v.ExcludesAny(sub.App, sub.Regions)
+	sub.ExactWaves = wantsExactWaves(v, &sub)
 	res, err := s.propose(ctx, actor, raftfsm.TypeSubmit, sub)
-	if sub.Scoped && errors.Is(err, raftnode.ErrServerTooOld) { // every region takes part until the home is upgraded
-		sub.Scoped = false
+	if (sub.Scoped || sub.ExactWaves) && errors.Is(err, raftnode.ErrServerTooOld) { // until the home is upgraded, every region takes part and waves are approximate
+		sub.Scoped, sub.ExactWaves = false, false
 		res, err = s.propose(ctx, actor, raftfsm.TypeSubmit, sub)
 	}
 	if err != nil {

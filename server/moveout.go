@@ -77,8 +77,9 @@ func (s *Server) serveWhereabouts(w http.ResponseWriter, r *http.Request, _ *cal
 	if err != nil {
 		return err
 	}
-	out := rpc.Whereabouts{Sealer: len(keys) > 0}
+	out := rpc.Whereabouts{Sealer: len(keys) > 0, Level: raftfsm.Level}
 	for _, p := range peers {
+		out.Level = min(out.Level, p.Level)
 		if p.Level < raftfsm.LevelUpkeep {
 			out.Old = p.Name
 		}

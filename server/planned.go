@@ -45,6 +45,9 @@ func (s *Server) fillPlan(ctx context.Context, v raftfsm.View, d *starling.Deplo
 		p.Warnings = append(p.Warnings, text+": "+clashHint)
 	}
 	p.Warnings = append(p.Warnings, withdrawn(v, d)...)
+	if text := d.DeadlineWarning(); text != "" && !d.Phase.Terminal() {
+		p.Warnings = append(p.Warnings, text)
+	}
 	before := control.PastOf(v, d.App)
 	p.Stages, p.TotalMS = before.Stages(d)
 	p.Bytes = s.plannedBytes(ctx, v, d, p, &before)

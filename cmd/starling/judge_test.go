@@ -112,17 +112,12 @@ func (s *judgedShop) push(version string) string {
 	return strings.Fields(mustCLI(s.t, "artifact", "push", filepath.Dir(writeFile(s.t, "version", version)), "--app=shop", s.addr()))[0]
 }
 
-// canary submits a version until chance puts one of the two machines into the first wave.
+// canary submits a version and approves its first wave, which is one of the two machines.
 func (s *judgedShop) canary(version string) string {
-	for artifact, machines := s.push(version), s.w.WithRole(starling.RoleMachine); ; {
-		id := strings.TrimSpace(mustCLI(s.t, "deploy", "shop", "--artifact="+artifact, "--detach", s.addr()))
-		if half := starling.CutoffAll / 2; half.Selects(machines[0].Name, id) != half.Selects(machines[1].Name, id) {
-			s.until(s.api, id, starling.PhaseAwaitingApproval)
-			mustCLI(s.t, "approve", id, s.addr())
-			return id
-		}
-		mustCLI(s.t, "cancel", id, s.addr())
-	}
+	id := strings.TrimSpace(mustCLI(s.t, "deploy", "shop", "--artifact="+s.push(version), "--detach", s.addr()))
+	s.until(s.api, id, starling.PhaseAwaitingApproval)
+	mustCLI(s.t, "approve", id, s.addr())
+	return id
 }
 
 // told waits until a command says something.

@@ -1,0 +1,115 @@
+package control
+
+import (
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// waveStatus is what the regions of the current step report about its wave.
+type waveStatus struct {
+	counts           starling.Counts
+	targets, leavers wavePools // only with ExactWaves
+	suspected        int       // selected targets that may be dead
+	outdated         bool      // a region has yet to report on the goal's revision
+	// addTargets and addLeavers are the machines that the wave lacks.
+	addTargets, addLeavers int
+	// unproven says that the step has targets, but none is known to be healthy on the release.
+	unproven bool
+}
+
+// ready reports whether the wave may bake and pass once its machines have settled.
+func (w *waveStatus) ready() bool {
+	return !w.outdated && !w.unproven && w.addTargets+w.addLeavers == 0
+}
+
+// allFailed reports whether no machine is left that could prove the release.
+func (w *waveStatus) allFailed() bool {
+	return w.unproven && !w.outdated && w.counts.Target > 0 && w.counts.Failed >= w.counts.Target
+}
+
+// waveStatus judges the current step. The last one is always ready: it selects every machine,
+// and rollingOut decides whether they suffice.
+func (c *Deciding) waveStatus() (w waveStatus) {
+	if c.Dep.Phase != starling.PhaseRollingOut || c.goal == nil || !c.goal.Stage.AtLeast(starling.StageActivate) || c.goal.Cutoff == starling.CutoffAll {
+		return w
+	}
+	step, strategy := c.Dep.Step(), &c.Dep.Spec.Deploy.Strategy
+	for _, p := range c.countedRegions() {
+		if strategy.GroupOf(p.Name) == step.Group && (p.Placed || takesAll(c.Dep)) {
+			c.addRegion(&w, p.Name)
+		}
+	}
+	n := &w.counts
+	// Without ExactWaves nothing can fill a wave whose cutoff selects no machine.
+	unfillable := !c.Dep.ExactWaves && n.Target > n.Due
+	w.unproven = n.Target+n.Absent > 0 && n.Healthy <= w.suspected && !unfillable
+	w.addTargets, w.addLeavers = w.targets.shortfall(strategy, step.Wave), w.leavers.shortfall(strategy, step.Wave)
+	if live, selected := w.targets.totals(); w.addTargets == 0 && n.Healthy == 0 && n.Settled() && n.Failed >= selected {
+		w.addTargets = min(selected, live-selected) // all have failed: double the wave, until max_failed ends it
+	}
+	return w
+}
+
+func (c *Deciding) addRegion(w *waveStatus, region string) {
+	r, ok := c.report(region)
+	switch {
+	case !c.Dep.ExactWaves:
+		if ok {
+			w.counts = w.counts.Add(r.Counts)
+		}
+	case !c.answers(region):
+		w.counts.Absent += r.Counts.Target
+	case !ok || r.Revision != c.goal.Revision:
+		w.outdated = true
+	default:
+		w.counts = w.counts.Add(r.Counts)
+		if len(r.Pools) == 0 {
+			r.Pools = []starling.WavePool{estimatePool(&r.Counts, c.goal.In(region).Cutoff)}
+			w.outdated = w.outdated || r.Pools[0].Live > 0 && c.goal.Holds(region) // a held region counts no machine as due
+		}
+		for _, p := range r.Pools {
+			if p.Leaving {
+				w.leavers = append(w.leavers, regionPool{WavePool: p, region: region})
+			} else {
+				w.targets = append(w.targets, regionPool{WavePool: p, region: region})
+				w.suspected += p.Suspected
+			}
+		}
+	}
+}
+
+// fillWave proposes the machines that the current wave lacks, at its start and after some have disappeared.
+func (c *Deciding) fillWave(t *tally) waveStatus {
+	w := c.waveStatus()
+	if w.outdated || w.addTargets+w.addLeavers == 0 || c.Dep.Paused || t.tooManyFailed() || c.metricFailed() {
+		return w
+	}
+	cmd := raftfsm.Widen{ID: c.Dep.ID, Revision: c.goal.Revision, Cutoffs: map[string]starling.Cutoff{}, RankLimits: map[string]starling.Rank{}}
+	w.targets.widen(&cmd, w.addTargets)
+	w.leavers.widen(&cmd, w.addLeavers)
+	if len(cmd.Cutoffs)+len(cmd.RankLimits) > 0 {
+		c.propose(raftfsm.TypeWiden, cmd)
+	}
+	return w
+}
+
+// metricFailed reports whether a metric has failed the current step.
+func (c *Deciding) metricFailed() bool {
+	for _, name := range c.Dep.OpenMetrics() {
+		if v, _ := c.Dep.Verdict(name); v.State == starling.VerdictFailed {
+			return true
+		}
+	}
+	return false
+}
+
+// missingEvidence says why a wave whose machines have settled is not baking. It is empty if it is.
+func (c *Deciding) missingEvidence() string {
+	switch w := c.waveStatus(); {
+	case w.ready():
+		return ""
+	case w.addTargets+w.addLeavers > 0:
+		return c.Dep.StepText() + " still needs " + CountMachines(w.addTargets+w.addLeavers)
+	}
+	return c.Dep.StepText() + " has no live, healthy machine"
+}
