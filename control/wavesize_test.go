@@ -1,0 +1,68 @@
+package control
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// fillFromRanks widens a wave until it is full, and returns its size and the log entries that took.
+func fillFromRanks(t *testing.T, zones [][]starling.Rank, s *starling.Strategy) (size, entries int) {
+	w := raftfsm.Widen{RankLimits: map[string]starling.Rank{}}
+	for ; ; entries++ {
+		var pools wavePools
+		for i, ranks := range zones {
+			p := regionPool{region: fmt.Sprint("r", i/3), WavePool: starling.WavePool{Zone: fmt.Sprint(i), Live: len(ranks)}}
+			p.Selected, _ = slices.BinarySearch(ranks, w.RankLimits[starling.PoolKey(p.region, p.Zone, false)])
+			p.Next = sampleRanks(ranks[p.Selected:])
+			if err := checkPools([]starling.WavePool{p.WavePool}); err != nil {
+				t.Fatal(err)
+			}
+			pools = append(pools, p)
+		}
+		missing := pools.shortfall(s, 0)
+		if _, size = pools.totals(); missing == 0 || entries > 10 {
+			return size, entries
+		}
+		pools.widen(&w, missing)
+	}
+}
+
+func TestWaveSizeAndLogEntries(t *testing.T) {
+	for _, n := range []int{1, 2, 3, 10, 100, 333, 999, 1000, 1001, 100_000} {
+		for _, zoneCount := range []int{1, 3, 30} {
+			zones := make([][]starling.Rank, zoneCount)
+			for i := range n {
+				zones[i%zoneCount] = append(zones[i%zoneCount], starling.RankOf(fmt.Sprint("m", i), "d1"))
+			}
+			for _, ranks := range zones {
+				slices.Sort(ranks)
+			}
+			for _, percent := range []int{1, 7, 10, 55, 99} {
+				want := (percent*n + 99) / 100
+				least, maxEntries := want, 3
+				if n > 1000 {
+					least, maxEntries = want-want/10, 1
+				}
+				size, entries := fillFromRanks(t, zones, &starling.Strategy{Waves: []string{fmt.Sprint(percent, "%")}})
+				if size < least || size > want || entries > maxEntries {
+					t.Errorf("%d%% of %d in %d zones: %d machines after %d entries, want %d", percent, n, zoneCount, size, entries, want)
+				}
+			}
+		}
+	}
+}
+
+func TestInvalidWavePoolsAreRefused(t *testing.T) {
+	for _, p := range []starling.WavePool{
+		{Live: -1}, {Live: 1, Selected: 2}, {Live: 1, Suspected: 1},
+		{Live: 2, Next: []starling.Rank{2, 1}}, {Live: 1, Next: []starling.Rank{starling.CutoffAll.Limit()}},
+	} {
+		if CheckReport(&starling.RegionReport{Pools: []starling.WavePool{p}}) == nil {
+			t.Errorf("accepted %+v", p)
+		}
+	}
+}

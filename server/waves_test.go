@@ -1,0 +1,229 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/rpc"
+)
+
+// waveFleet is two regions with machines in three zones, stepped by hand. The first is the home.
+type waveFleet struct {
+	*bench
+	regions []*bench
+	// oldAgents and oldLeader make the second region behave like the previous release.
+	oldAgents, oldLeader bool
+	outcome              starling.MachineState // of a machine that switches
+	switched             []starling.Node       // live machines, as of the last step
+}
+
+func newWaveFleet(t *testing.T, us, eu int, strategy starling.Strategy) *waveFleet {
+	f := &waveFleet{outcome: starling.MachineHealthy}
+	for i, region := range []string{"us", "eu"} {
+		nodes := machineNodes(region, []int{us, eu}[i])
+		for j := range nodes {
+			nodes[j].Name, nodes[j].Zone = region+nodes[j].Name, fmt.Sprint("z", j%3)
+		}
+		b := newBench(t, region, nil, append(nodes, node(region, "c1", starling.RoleCache))...)
+		b.look(b.elect())
+		f.regions = append(f.regions, b)
+	}
+	f.bench = f.regions[0]
+	strategy.Bake = starling.Duration(15 * second)
+	f.app("web", func(a *starling.App) { a.Deploy.Strategy = strategy })
+	f.must(raftfsm.TypeSubmit, raftfsm.Submit{ID: "d1", App: "web", Artifact: f.artifact("v1"), Regions: []string{"eu", "us"}, ExactWaves: true})
+	return f
+}
+
+// pass runs both regions for some seconds.
+func (f *waveFleet) pass(seconds int) {
+	eu := f.regions[1]
+	for range seconds {
+		f.switched = nil
+		if m := f.fsm.View().ChangedSince("us", eu.fsm.View().MirrorIndex("us")); len(m.Goals) > 0 {
+			eu.must(raftfsm.TypeMirror, raftfsm.Mirror{Batch: m})
+		}
+		f.step(eu, f.oldAgents)
+		reports := eu.server.leaderTerm().state.ReportsFor(eu.fsm.View(), "us", eu.clock.Now())
+		if f.oldLeader && len(reports) > 0 {
+			reports[0].Pools = nil
+		}
+		if err := f.server.leaderTerm().state.RegionReports(f.fsm.View(), reports, f.clock.Now()); err != nil {
+			f.t.Fatal(err)
+		}
+		f.step(f.bench, false)
+	}
+}
+
+func (f *waveFleet) step(b *bench, oldAgents bool) {
+	b.clock.advance(second)
+	term := b.server.leaderTerm()
+	for _, g := range starling.GoalsIn(b.fsm.View().Goals(), b.fsm.View().Region()) {
+		b.place(term, g.Artifact)
+		var reports []starling.MachineReport
+		for _, n := range b.members.Members() {
+			if !n.Alive || !n.Has(starling.RoleMachine) {
+				continue
+			}
+			r := starling.MachineReport{Node: n.Name, App: "web", State: starling.MachineStaged, RankLimits: !oldAgents, Leaving: g.Stopped()}
+			if g.Cutoff.Selects(n.Name, g.Deployment) || !oldAgents && g.Selects(&n, r.Leaving) {
+				r.State, f.switched = f.outcome, append(f.switched, n)
+			}
+			reports = append(reports, r)
+		}
+		b.say(term, reports...)
+	}
+	b.look(term)
+}
+
+func (f *waveFleet) want(wave, machines int) {
+	f.t.Helper()
+	if d := f.deployment("d1"); d.Phase != starling.PhaseRollingOut || d.Wave != wave || len(f.switched) != machines {
+		f.t.Fatalf("%s (%s) in step %d with %d machines, want step %d with %d", d.Phase, d.Reason, d.Wave, len(f.switched), wave, machines)
+	}
+}
+
+func (f *waveFleet) kill(machines []starling.Node) {
+	for _, n := range machines {
+		for _, b := range f.regions {
+			b.members.alive(n.Name, false)
+		}
+	}
+}
+
+func TestWaveSizesAcrossRegions(t *testing.T) {
+	for _, c := range []struct {
+		us, eu        int
+		waves         string
+		first, second int
+	}{{3, 0, "10% 50%", 1, 2}, {2, 1, "1 2", 1, 2}, {70, 30, "6 7%", 6, 7}, {9, 9, "5 10%", 5, 5}, {1, 1, "1% 9", 1, 2}} {
+		for _, oldAgents := range []bool{false, true} {
+			t.Run(fmt.Sprint(c, oldAgents), func(t *testing.T) {
+				f := newWaveFleet(t, c.us, c.eu, starling.Strategy{Waves: strings.Fields(c.waves + " 100%")})
+				f.oldAgents = oldAgents
+				f.pass(12)
+				f.want(0, c.first)
+				zones := map[string]bool{}
+				for _, n := range f.switched {
+					zones[n.Region+n.Zone] = true
+				}
+				if !oldAgents && len(zones) != c.first {
+					t.Errorf("%d machines share the zones %v", c.first, zones)
+				}
+				f.pass(18)
+				f.want(1, c.second)
+				f.pass(18)
+				d := f.deployment("d1")
+				wantPhase(t, d, starling.PhaseSucceeded)
+				if !slices.Equal(d.PassedWaves, []starling.PassedWave{{Wave: 0, Healthy: c.first}, {Wave: 1, Healthy: c.second}}) {
+					t.Errorf("passed waves: %v", d.PassedWaves)
+				}
+			})
+		}
+	}
+}
+
+func TestWaveIsFilledInARegionWithAnOldLeader(t *testing.T) {
+	f := newWaveFleet(t, 0, 3, starling.Strategy{Waves: []string{"0.1%", "100%"}})
+	f.oldAgents, f.oldLeader = true, true
+	f.pass(18)
+	if d := f.deployment("d1"); d.Wave != 0 || len(f.switched) == 0 {
+		t.Fatalf("step %d has %d machines", d.Wave, len(f.switched))
+	}
+	f.pass(20)
+	wantPhase(t, f.deployment("d1"), starling.PhaseSucceeded)
+}
+
+func TestWaveReplacesADeadCanary(t *testing.T) {
+	for _, machines := range []int{2, 9} { // alone in its cell, or not
+		f := newWaveFleet(t, machines, machines, starling.Strategy{Waves: []string{"1", "100%"}})
+		f.pass(12)
+		f.want(0, 1)
+		f.kill(f.switched)
+		f.pass(1)
+		f.depose()
+		f.elect()
+		for range 3 * int(rpc.SuspectGrace/second) {
+			if f.pass(1); len(f.switched) > 0 {
+				break
+			}
+		}
+		f.pass(13) // the replacement bakes in full
+		f.want(0, 1)
+		f.pass(10)
+		wantPhase(t, f.deployment("d1"), starling.PhaseSucceeded)
+	}
+}
+
+func TestWaveOfFailedMachinesDoesNotPass(t *testing.T) {
+	for _, allowed := range []string{"1", "100%"} {
+		f := newWaveFleet(t, 6, 6, starling.Strategy{Waves: []string{"1", "100%"}, Regions: [][]string{{"eu"}}, MaxFailed: allowed})
+		f.outcome = starling.MachineFailed
+		f.pass(30)
+		d := f.deployment("d1")
+		wantPhase(t, d, starling.PhaseFailed)
+		if want := map[string]int{"1": 2, "100%": 6}[allowed]; d.Wave != 0 || len(f.switched) != want {
+			t.Errorf("max_failed %s: ended in step %d on %d machines, want %d", allowed, d.Wave, len(f.switched), want)
+		}
+	}
+}
+
+func TestWaveWaitsWhileItsRegionHasNoLiveMachine(t *testing.T) {
+	f := newWaveFleet(t, 2, 2, starling.Strategy{Waves: []string{"1", "100%"}, Regions: [][]string{{"eu"}}})
+	f.kill([]starling.Node{{Name: "eum0"}, {Name: "eum1"}})
+	f.pass(90)
+	f.want(0, 0)
+	if d, _ := f.server.Deployment("d1"); !slices.Contains(d.WaitsFor, "wave 1 of 2 in eu has no live, healthy machine") {
+		t.Errorf("waits for %q", d.WaitsFor)
+	}
+	f.must(raftfsm.TypePause, raftfsm.Pause{ID: "d1", Paused: true})
+	f.regions[1].members.alive("eum1", true)
+	f.pass(4)
+	f.want(0, 0)
+	f.must(raftfsm.TypePause, raftfsm.Pause{ID: "d1"})
+	f.pass(4)
+	f.want(0, 1)
+}
+
+func TestWaveOfAStopHasItsSize(t *testing.T) {
+	f := newWaveFleet(t, 5, 5, starling.Strategy{Waves: []string{"30%", "100%"}})
+	f.pass(30)
+	f.must(raftfsm.TypeSubmit, raftfsm.Submit{ID: "d2", App: "web", Order: starling.OrderStop, Regions: []string{"eu", "us"}, ExactWaves: true})
+	if f.pass(12); len(f.switched) != 3 {
+		t.Errorf("stopped on %d of 10 machines", len(f.switched))
+	}
+	f.pass(18)
+	wantPhase(t, f.deployment("d2"), starling.PhaseSucceeded)
+}
+
+func TestWavesWithAServerOfThePreviousLevel(t *testing.T) {
+	for _, old := range []string{"us", "eu"} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newFarWorld(t)
+			r := w.rafts[old]
+			r.mu.Lock()
+			r.speaks = raftfsm.LevelExactWaves - 1
+			r.mu.Unlock()
+			w.apply("", starling.Strategy{Waves: []string{"50%", "100%"}})
+			id := w.deploy('1')
+			time.Sleep(20 * second)
+			d, _ := w.server("us").Deployment(id)
+			wantPhase(t, d, starling.PhaseSucceeded)
+			if d.ExactWaves != (old != "us") || w.server(old).cfg.FSM.View().Level() >= raftfsm.LevelExactWaves {
+				t.Errorf("old server in %s: exact waves %t at level %d", old, d.ExactWaves, w.server(old).cfg.FSM.View().Level())
+			}
+			app := d.Spec
+			app.Deploy.Strategy.Waves = []string{"1", "100%"}
+			if _, err := w.server("us").ApplyApp(t.Context(), "ann", app, nil); !errors.Is(err, starling.ErrConflict) {
+				t.Errorf("old server in %s: applying a count: %v", old, err)
+			}
+		})
+	}
+}
