@@ -192,6 +192,8 @@ type SnapshotInfo struct {
 	At      time.Time      `json:"at"`      // the state's clock
 	Records map[string]int `json:"records"` // by table
 	Active  int            `json:"active"`  // deployments homed in the region that had not ended
+
+	Changes []RestoreChange `json:"changes,omitempty"` // of a restore or its preview
 }
 
 // NodeStatus is a member of a region with what it last reported, for node status.

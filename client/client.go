@@ -345,8 +345,17 @@ func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer) error {
 
 // RestoreSnapshot puts a saved state in place of the region's, and returns what that is.
 func (c *Client) RestoreSnapshot(ctx context.Context, r io.Reader) (starling.SnapshotInfo, error) {
+	return c.putSnapshot(ctx, "/v1/operator/snapshot", r)
+}
+
+// PreviewRestore returns what RestoreSnapshot would, and changes nothing.
+func (c *Client) PreviewRestore(ctx context.Context, r io.Reader) (starling.SnapshotInfo, error) {
+	return c.putSnapshot(ctx, "/v1/operator/snapshot/preview", r)
+}
+
+func (c *Client) putSnapshot(ctx context.Context, path string, r io.Reader) (starling.SnapshotInfo, error) {
 	var info starling.SnapshotInfo
-	res, err := c.request(ctx, http.MethodPut, "/v1/operator/snapshot", http.Header{"Content-Type": {"application/x-ndjson"}}, r)
+	res, err := c.request(ctx, http.MethodPut, path, http.Header{"Content-Type": {"application/x-ndjson"}}, r)
 	if err != nil {
 		return info, err
 	}

@@ -61,7 +61,7 @@ func operations() []operation {
 		{"GET", "/v1/operator/raft", operator}, {"DELETE", "/v1/operator/raft/{name}", operator},
 		{"POST", "/v1/operator/raft/transfer-leadership", operator}, {"POST", "/v1/operator/join", operator}, {"POST", "/v1/operator/force-leave", operator}, {"POST", "/v1/operator/reseal", operator},
 		{"POST", "/v1/operator/leave", operator}, {"GET", "/v1/operator/autopilot/health", operator},
-		{"GET", "/v1/operator/snapshot", operator}, {"PUT", "/v1/operator/snapshot", operator},
+		{"GET", "/v1/operator/snapshot", operator}, {"PUT", "/v1/operator/snapshot", operator}, {"PUT", "/v1/operator/snapshot/preview", operator},
 		{"GET", "/v1/status/leader", ""}, {"GET", "/healthz", ""}, {"GET", "/readyz", ""},
 	}
 }

@@ -257,4 +257,6 @@ type Backend interface {
 	// RestoreSnapshot puts a saved state in place of the region's. ErrCorrupt: it is cut off
 	// or changed; ErrConflict: it is another region's; then nothing has changed.
 	RestoreSnapshot(ctx context.Context, actor string, r io.Reader) (*starling.SnapshotInfo, error)
+	// PreviewRestore returns what RestoreSnapshot would, and changes nothing.
+	PreviewRestore(ctx context.Context, actor string, r io.Reader) (*starling.SnapshotInfo, error)
 }

@@ -477,6 +477,11 @@ func (b *backend) SaveSnapshot(context.Context) (func(io.Writer) error, error) {
 	return b.fsm.View().WriteSnapshot, b.fail
 }
 
+func (b *backend) PreviewRestore(_ context.Context, _ string, r io.Reader) (*starling.SnapshotInfo, error) {
+	info, err := raftfsm.Inspect(r)
+	return &info, err
+}
+
 func (b *backend) RestoreSnapshot(_ context.Context, actor string, r io.Reader) (*starling.SnapshotInfo, error) {
 	v, err := b.fsm.View().Restored(r, time.Now(), actor)
 	if err != nil {

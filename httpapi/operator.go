@@ -131,6 +131,18 @@ func (a *api) registerRepair() {
 		}
 		return &answer[*starling.SnapshotInfo]{a.Backend.Leader().Index, info}, nil
 	})
+	// A route of its own: an older server would ignore a parameter, and restore.
+	register(a, route{
+		method: http.MethodPut, path: "/v1/operator/snapshot/preview", id: "preview-restore", summary: "List what restoring a saved state would lose, revert and keep",
+		role: starling.ACLOperator, place: atLeader, stream: true, reads: true, maxBytes: maxSnapshotBytes,
+	}, func(ctx context.Context, _ *none) (*answer[*starling.SnapshotInfo], error) {
+		c := callOf(ctx)
+		info, err := a.Backend.PreviewRestore(ctx, c.actor, c.stream)
+		if err != nil {
+			return nil, err
+		}
+		return &answer[*starling.SnapshotInfo]{a.Backend.Leader().Index, info}, nil
+	})
 }
 
 // saveSnapshot streams the state. An error after the first byte can only cut it off,

@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/starlingdeploy/starling"
@@ -46,6 +47,8 @@ type place struct {
 	moved  chan struct{}           // room for one: it is to register again
 	retag  func(map[string]string) // tells the agent of other tags
 
+	receipt atomic.Pointer[rpc.SignedText] // of ticket, for any goroutine
+
 	ticket     rpc.Ticket       // no Cell: none yet
 	registered bool             // the last try went well
 	cell       *membership.Pool // nil: none yet
@@ -71,6 +74,7 @@ func (p *Process) newPlace() (*place, error) {
 		pl.log.Warn("ignoring the saved cell assignment: it belongs to another region", "region", t.Region)
 	case err == nil:
 		pl.ticket = t
+		pl.receipt.Store(t.Receipt)
 		pl.node.Tags = t.Tags // its join token's too
 	case !errors.Is(err, fs.ErrNotExist):
 		pl.log.Warn("ignoring the saved cell assignment", "error", err)
@@ -188,7 +192,7 @@ func (pl *place) register(ctx context.Context, tags map[string]string) (rpc.Tick
 	defer cancel()
 	cfg := pl.p.cfg
 	return pl.p.Servers.Register(ctx, rpc.RegisterRequest{
-		Name: cfg.name, Zone: cfg.zone, Rack: cfg.rack, Tags: tags, Gossip: pl.gossip,
+		Name: cfg.name, Zone: cfg.zone, Rack: cfg.rack, Tags: tags, Gossip: pl.gossip, Receipt: pl.receipt.Load(),
 	})
 }
 
@@ -306,6 +310,7 @@ func (pl *place) renew(t rpc.Ticket) error {
 
 func (pl *place) keep(t rpc.Ticket) error {
 	pl.ticket = t
+	pl.receipt.Store(t.Receipt)
 	pl.takeTags(t.Tags)
 	return writeTicket(pl.p.cfg.dataDir, t)
 }

@@ -75,7 +75,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	}
 	server, err := server.New(server.Config{
 		Region: p.cfg.region, Name: p.cfg.name,
-		Raft: raft, FSM: fsm, Members: p.pool, Blobs: p.Caches, Session: sessions.Authenticate,
+		Raft: raft, CaughtUp: raft.CaughtUp, FSM: fsm, Members: p.pool, Blobs: p.Caches, Session: sessions.Authenticate,
 		Left:    func(member string) bool { return p.pool.State(member) == membership.StateLeft },
 		Regions: p.cfg.regions, DialControl: p.dialControl, Sign: p.sign, SignedBy: p.signedBy, Account: p.blobs.GetAccount, Stop: p.stop,
 		CA: func() starling.Digest { return pki.Fingerprint(p.Credentials().Root()) }, Renew: p.signMember, Expiries: p.knownExpiries,

@@ -110,6 +110,10 @@ func NewCommand(t Type, at time.Time, actor string, payload any) (Command, error
 		if p.Cordon {
 			c.Level = LevelCordon
 		}
+	case MachineRegister:
+		if p.Lost != nil {
+			c.Level = LevelLostEnrolment
+		}
 	case SecretSet:
 		if p.IfExists != nil {
 			c.Level = LevelConditions

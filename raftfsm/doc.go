@@ -36,7 +36,8 @@
 //   - audit.go: the audit trail. auditentry.go: what a command leaves in it. auditblock.go: its chains, and their retention.
 //   - history.go, keys.go: the archive of ended deployments and their idempotency keys.
 //   - quotas.go, discards.go: what is kept of an app, and what was deleted. move.go: one app gets another home.
-//   - restore.go: the state with which a restored region goes on.
+//   - restore.go: the state with which a restored region goes on. restoremerge.go, restorefeed.go: what it keeps
+//     of the present. restorechanges.go: the list of its effects. lostenrolment.go: machines that it missed.
 //
 // What a command does to the state reads as a story in testdata/*.txt.
 package raftfsm

@@ -121,6 +121,9 @@ func (t *tx) machineRegister(p *MachineRegister) (Result, error) {
 // keepGranted takes over what a machine says of itself, but for what it was granted: that
 // it may leave out, and must not say otherwise.
 func keepGranted(m *starling.Machine, p *MachineRegister) error {
+	if l := p.Lost; l != nil {
+		m.Key, m.Token, m.EnrolledAt, m.Granted, m.Tags, m.Zone = l.Key, l.Token, l.EnrolledAt, l.Granted, l.Tags, l.Zone
+	}
 	tags := make(map[string]string, len(p.Tags))
 	maps.Copy(tags, p.Tags)
 	zone := p.Zone

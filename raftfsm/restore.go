@@ -17,11 +17,23 @@ const IndexStep = 1 << 32
 // Inspect reads a snapshot to its end and tells what is in it. ErrCorrupt: it is cut
 // off, changed, or no snapshot.
 func Inspect(rd io.Reader) (starling.SnapshotInfo, error) {
-	db, m, region, err := readSnapshot(rd, "")
+	b, err := ReadBackup(rd, "")
 	if err != nil {
-		return starling.SnapshotInfo{}, fmt.Errorf("snapshot: %w", err)
+		return starling.SnapshotInfo{}, err
 	}
-	return View{reader: reader{txn: db.read(), region: region}, meta: m}.Summary()
+	return b.Summary()
+}
+
+// Backup is the state in a snapshot file. It can be restored once.
+type Backup struct{ View }
+
+// ReadBackup reads a snapshot of a region, or with "" of any. ErrCorrupt: it is damaged. ErrConflict: it is another region's.
+func ReadBackup(rd io.Reader, region string) (Backup, error) {
+	db, m, region, err := readSnapshot(rd, region)
+	if err != nil {
+		return Backup{}, fmt.Errorf("snapshot: %w", err)
+	}
+	return Backup{View{reader: reader{txn: db.read(), region: region}, meta: m}}, nil
 }
 
 // Summary tells what a snapshot of this state would hold.
@@ -43,6 +55,7 @@ func (v View) Summary() (starling.SnapshotInfo, error) {
 // Restored reads a snapshot of v's region and returns the state with which the region may
 // go on at time at, in place of v. It is what the snapshot says, but for this:
 //
+//   - v's machines and revocations stay, as do apps that the snapshot lacks or would stop;
 //   - its index is at least IndexStep above both, so that what others remember is older;
 //   - deployments under way end as failed, since nobody knows what became of them;
 //   - each goal gets a generation above all that machines may have seen, so that they
@@ -53,7 +66,33 @@ func (v View) Summary() (starling.SnapshotInfo, error) {
 // Epochs stay: they grow when a home moves, and only then. All this is in the snapshot before
 // Raft sees it, rather than in a command after it, so at no moment does a goal go backwards.
 func (v View) Restored(rd io.Reader, at time.Time, actor string) (View, error) {
-	return v.goOn(rd, at, actor, v.meta.Recovered)
+	b, err := ReadBackup(rd, v.region)
+	if err != nil {
+		return View{}, err
+	}
+	next, _, err := v.Restore(b, at, actor)
+	return next, err
+}
+
+// Restore is Restored for a snapshot that has been read. It also lists what is lost, reverted and kept.
+func (v View) Restore(b Backup, at time.Time, actor string) (View, []starling.RestoreChange, error) {
+	diff := restoreDiff{live: v, backup: b.View, inPlace: !v.beganAfter(b.meta.Clock)}
+	next, err := v.goOn(b, at, actor, func(t *tx) {
+		t.meta.Level = max(t.meta.Level, v.meta.Level) // kept records may need it
+		if diff.inPlace {
+			t.meta.Gap = v.meta.Gap
+		} else {
+			t.suspendStops()
+		}
+		t.keepMachines(b.View, v, diff.inPlace)
+		t.keepRevocations(v)
+		diff.keptApps = t.keepApps(v)
+	})
+	if err != nil {
+		return View{}, nil, err
+	}
+	diff.next = next
+	return next, diff.changes(), nil
 }
 
 // Recovered returns the state with which the region may go on when v is what is left of
@@ -63,7 +102,11 @@ func (v View) Recovered(at time.Time, actor string) (View, error) {
 	if err := v.WriteSnapshot(&b); err != nil {
 		return View{}, fmt.Errorf("recover: %w", err)
 	}
-	next, err := v.goOn(&b, at, actor, v.meta.Recovered+1)
+	backup, err := ReadBackup(&b, v.region)
+	if err != nil {
+		return View{}, fmt.Errorf("recover: %w", err)
+	}
+	next, err := v.goOn(backup, at, actor, func(t *tx) { t.meta.Recovered++ })
 	if err != nil {
 		return View{}, err
 	}
@@ -74,17 +117,20 @@ func (v View) Recovered(at time.Time, actor string) (View, error) {
 // that know of fewer were left behind.
 func (v View) Recoveries() int { return v.meta.Recovered }
 
-func (v View) goOn(rd io.Reader, at time.Time, actor string, recoveries int) (View, error) {
-	db, m, _, err := readSnapshot(rd, v.region)
-	if err != nil {
-		return View{}, fmt.Errorf("restore: %w", err)
-	}
+// goOn makes a backup the successor of v. adjust runs once the backup's unfinished deployments have ended.
+func (v View) goOn(b Backup, at time.Time, actor string, adjust func(*tx)) (View, error) {
+	db, m := b.txn.db, b.meta
 	t := begin(db, v.region, defaultLimits(), max(m.Index, v.meta.Index)+IndexStep)
 	defer t.txn.abort()
 	if t.at = at.UTC(); t.at.After(t.meta.Clock) {
 		t.meta.Clock = t.at
 	}
-	t.now, t.actor, t.meta.Recovered = t.meta.Clock, actor, recoveries
+	t.now, t.actor, t.meta.Recovered = t.meta.Clock, actor, v.meta.Recovered
+	t.meta.Gap = period{m.Clock, t.now}
+	if err := t.failActive(m.Clock); err != nil {
+		return View{}, fmt.Errorf("restore: %w", err)
+	}
+	adjust(t)
 	if err := t.resume(m.Clock, v); err != nil {
 		return View{}, fmt.Errorf("restore: %w", err)
 	}
@@ -97,14 +143,8 @@ func (v View) goOn(rd io.Reader, at time.Time, actor string, recoveries int) (Vi
 // resume makes a state of the past, as of taken, one to go on with in place of another.
 func (t *tx) resume(taken time.Time, replaced View) error {
 	floor := roundAbove(t.index)
-	reason := fmt.Sprintf("the region went on from its state of %s: submit again what is still wanted", taken.UTC().Format(time.RFC3339))
-	for _, d := range collect(scan[starling.Deployment](t.reader, tableDeployments, byActive, newKey().byte(place(1)))) {
-		t.step()
-		ended := *d.rec
-		if err := t.end(&ended, starling.PhaseFailed, reason); err != nil {
-			return err
-		}
-		t.putDeployment(d, &ended)
+	if err := t.failActive(taken); err != nil { // those of kept apps
+		return err
 	}
 	for _, g := range own[starling.Goal](t, tableGoals) {
 		next := *g.rec
@@ -132,6 +172,24 @@ func (t *tx) resume(taken time.Time, replaced View) error {
 	t.index = max(t.step(), floor) // new apps count from it
 	t.meta.Floor = t.index
 	return t.err
+}
+
+// failActive ends this region's unfinished deployments.
+func (t *tx) failActive(taken time.Time) error {
+	reason := fmt.Sprintf("the region went on from its state of %s: submit again what is still wanted", taken.UTC().Format(time.RFC3339))
+	for _, d := range collect(scan[starling.Deployment](t.reader, tableDeployments, byActive, newKey().byte(place(1)))) {
+		t.step()
+		ended := *d.rec
+		end := t.end
+		if t.revertStops(d.rec) {
+			end = t.become
+		}
+		if err := end(&ended, starling.PhaseFailed, reason); err != nil {
+			return err
+		}
+		t.putDeployment(d, &ended)
+	}
+	return nil
 }
 
 // roundAbove returns the first multiple of IndexStep above n. Sequences that go on from there keep their Generation.Number.

@@ -140,14 +140,14 @@ func TestRestoredStateGoesOn(t *testing.T) {
 				}
 			}
 			for _, id := range []string{"ghost", "i1"} {
-				if d, ok := west.fsm.View().Deployment(id); ok == (id == "ghost") || ok && d.Phase != starling.PhaseFailed {
+				if d, ok := west.fsm.View().Deployment(id); ok == (id == "ghost" && place != "in place") || ok && d.Phase != starling.PhaseFailed {
 					t.Errorf("the other region has %s: %+v", id, d)
 				}
 			}
 			if n := west.fsm.View().MirrorFloor("east"); n == 0 || n > v.Index() {
 				t.Errorf("the other region knows of a restore at %d", n)
 			}
-			if k, ok := west.fsm.View().Token("t1"); !ok || k.Revoked {
+			if k, ok := west.fsm.View().Token("t1"); !ok || k.Revoked != (place == "in place") {
 				t.Errorf("the other region's token %+v", k)
 			}
 			if _, ok := west.fsm.View().Deployment("a4"); !ok {

@@ -54,6 +54,8 @@ type MachineRegister struct {
 	MachineFacts
 	Key starling.Digest `json:"key,omitzero"` // of its certificate, if that is known
 	Max int             `json:"max"`
+	// Lost is the entry that the machine had before a restore: see View.LostEnrolment.
+	Lost *starling.Machine `json:"lost,omitempty"`
 }
 
 // MachineStanding changes what the region makes of a machine. A revoked one leaves its

@@ -82,6 +82,8 @@ type meta struct {
 	// Floor is the index at which this state was last restored: machines may have seen
 	// generations up to it. 0: never.
 	Floor uint64 `json:"floor,omitempty"`
+	// Gap is the time whose changes the last restore or recovery could not see. No transition reads it.
+	Gap period `json:"gap,omitzero"`
 	// Buried is the highest sequence of deleted apps of which nothing is kept: machines may remember it. Their epochs are not kept: a
 	// machine that was away for all of it may take a new app for an older one if another region had taken that over.
 	Buried uint64 `json:"buried,omitempty"`

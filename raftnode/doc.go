@@ -27,6 +27,7 @@
 //     left behind by a recovery, or is too old for the log.
 //   - store.go, disk.go: the files, and the first failure, which ends the server. seal.go,
 //     boltcheck.go, snapshots.go: what is checked at the start. space.go: full disks.
+//   - replay.go: the state at a start, before there is a leader.
 //   - restore.go, recover.go: another state. ending.go: certificates that end or change.
 //
 // Long-lived goroutines, which Close ends: propose gathers commands into entries, with up to

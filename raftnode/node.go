@@ -23,6 +23,8 @@ type Node struct {
 	transport *raft.NetworkTransport
 	layer     *layer
 	raft      *raft.Raft
+	fsm       *replayFSM
+	caughtUp  atomic.Bool
 	directory *directory
 	pilot     *pilot
 	autopilot *autopilot.Autopilot // runs while this server leads; the configuration loop starts and stops it
@@ -84,6 +86,7 @@ func Open(conf Config) (*Node, error) {
 	st.disk.files = timedFiles{st.disk.files, took.write}
 	n := &Node{
 		took:      took,
+		fsm:       &replayFSM{FSM: timedFSM{conf.FSM, took.apply}, log: conf.Logger},
 		conf:      conf,
 		logger:    conf.Logger,
 		stores:    st,
@@ -111,7 +114,7 @@ func Open(conf Config) (*Node, error) {
 	})
 	n.raft, err = n.newRaft(log)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("start raft on %s: %w", conf.DataDir, err), n.transport.Close(), st.disk.Close())
+		return nil, errors.Join(fmt.Errorf("start raft on %s: %w", conf.DataDir, err), n.transport.Close(), n.fsm.close(), st.disk.Close())
 	}
 	n.directory.raft.Store(n.raft)
 	n.pilot, n.autopilot = newPilot(n, log)
@@ -136,11 +139,14 @@ func Open(conf Config) (*Node, error) {
 
 // newRaft starts hashicorp/raft, on a goroutine that ends where the disk fails.
 func (n *Node) newRaft(log *hlog) (r *raft.Raft, err error) {
+	if err := n.fsm.replay(n.conf.DataDir, n.stores); err != nil {
+		return nil, err
+	}
 	n.stores.disk.running.Store(true)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		r, err = raft.NewRaft(n.raftConfig(log), timedFSM{n.conf.FSM, n.took.apply}, n.stores.logs, n.stores.stable, n.stores.snaps,
+		r, err = raft.NewRaft(n.raftConfig(log), n.fsm, n.stores.logs, n.stores.stable, n.stores.snaps,
 			timedTransport{&electoral{n.transport, n.mayLead}, n.took.heartbeat})
 	}()
 	<-done
@@ -159,6 +165,7 @@ func (n *Node) raftConfig(log *hlog) *raft.Config {
 	c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = t.SnapshotInterval, t.SnapshotThreshold, t.TrailingLogs
 	c.NotifyCh = n.notify
 	c.Logger = log
+	c.NoSnapshotRestoreOnStart = n.fsm.replayed > 0
 	c.NoLegacyTelemetry = true
 	c.ShutdownOnRemove = false // a removed server may be added again
 	return c
@@ -364,7 +371,7 @@ func (n *Node) close() error {
 	if err != nil {
 		err = fmt.Errorf("stop raft: %w", err)
 	}
-	if cerr := n.stores.disk.Close(); cerr != nil {
+	if cerr := errors.Join(n.fsm.close(), n.stores.disk.Close()); cerr != nil {
 		err = errors.Join(err, fmt.Errorf("close the raft log: %w", cerr))
 	}
 	return err

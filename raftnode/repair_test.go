@@ -112,7 +112,7 @@ func TestRestoreInPlace(t *testing.T) {
 	haveApps(t, "early late", servers...)
 
 	leader = lead(t, servers...)
-	view, err := leader.fsm.View().Restored(&taken, time.Now(), "op")
+	view, err := raftfsm.New("r1").View().Restored(&taken, time.Now(), "op")
 	if err != nil {
 		t.Fatal(err)
 	}

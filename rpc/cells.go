@@ -91,6 +91,8 @@ type RegisterRequest struct {
 	Rack   string            `json:"rack,omitempty"`
 	Tags   map[string]string `json:"tags,omitempty"`
 	Gossip string            `json:"gossip"` // host:port
+
+	Receipt *SignedText `json:"receipt,omitempty"` // of its last Ticket
 }
 
 // Ticket is a machine's place in its region. It holds a secret, the gossip key.
@@ -104,6 +106,8 @@ type Ticket struct {
 	KeyEpoch uint64            `json:"key_epoch"`
 	Seeds    []string          `json:"seeds,omitempty"` // gossip addresses of other members, MaxTicketSeeds at most
 	Servers  []string          `json:"servers"`         // QUIC addresses
+	// Receipt proves the enrolment to servers that were restored from an earlier snapshot.
+	Receipt *SignedText `json:"receipt,omitempty"`
 }
 
 // Feed is what the machines of a region are told. Its index is that of the state in

@@ -29,8 +29,11 @@ func (s *Server) Authenticate(secret string) (*starling.Token, error) {
 		secret = secret[:maxSecret]
 	}
 	hash := starling.DigestOf([]byte(secret))
+	starting := s.cfg.CaughtUp != nil && !s.cfg.CaughtUp() // before the lookup, which must not see an older state
 	t, ok := s.cfg.FSM.View().TokenByHash(hash)
 	switch {
+	case !ok && starting:
+		return nil, fmt.Errorf("server %s has not applied its log yet and cannot check the token: %w", s.cfg.Name, starling.ErrUnavailable)
 	case !ok || subtle.ConstantTimeCompare(t.Hash[:], hash[:]) != 1:
 		return nil, fmt.Errorf("the token is not known: %w", starling.ErrForbidden)
 	case t.Revoked:

@@ -43,6 +43,10 @@ func (s *Server) audits() bool {
 
 // proposeAudited is Raft's Propose, with each command that leaves an entry saying who asked for it.
 func (s *Server) proposeAudited(ctx context.Context, cmds []raftfsm.Command) ([]raftfsm.Result, error) {
+	if !s.audit.restoring.TryRLock() {
+		return nil, fmt.Errorf("a snapshot is being restored: %w", starling.ErrUnavailable)
+	}
+	defer s.audit.restoring.RUnlock()
 	if !s.audits() && !slices.ContainsFunc(cmds, func(c raftfsm.Command) bool { return c.Type == raftfsm.TypeAuditEnable }) {
 		return s.cfg.Raft.Propose(ctx, cmds...)
 	}
@@ -53,10 +57,6 @@ func (s *Server) proposeAudited(ctx context.Context, cmds []raftfsm.Command) ([]
 			cmds[i].By = &call.AuditCaller
 		}
 	}
-	if !s.audit.restoring.TryRLock() {
-		return nil, fmt.Errorf("a snapshot is being restored: %w", starling.ErrUnavailable)
-	}
-	defer s.audit.restoring.RUnlock()
 	results, err := s.cfg.Raft.Propose(ctx, cmds...)
 	for i := range min(len(results), len(cmds)) {
 		if cmds[i].By != nil && results[i].Err == nil {
@@ -67,12 +67,8 @@ func (s *Server) proposeAudited(ctx context.Context, cmds []raftfsm.Command) ([]
 }
 
 // restoreAudited puts a state in place of the region's, but for the audit trail, and returns what that makes of it.
+// The caller holds s.audit.restoring.
 func (s *Server) restoreAudited(ctx context.Context, actor string, view raftfsm.View) (raftfsm.View, error) {
-	s.audit.restoring.Lock()
-	defer s.audit.restoring.Unlock()
-	if err := s.cfg.Raft.Barrier(ctx); err != nil { // commits that nobody waits for any more
-		return view, fmt.Errorf("restore: %w", err)
-	}
 	call := starling.AuditCallFrom(ctx)
 	view, err := view.WithTrailOf(s.cfg.FSM.View(), starling.AuditEntry{At: s.cfg.Now(), Action: "region.restore", Actor: actor, AuditCaller: call.AuditCaller})
 	if err == nil {

@@ -97,6 +97,9 @@ type Config struct {
 	// AuditDir is where streams of the audit trail write their files.
 	AuditDir string
 
+	// CaughtUp reports whether this server has applied its log since it started. Nil: it has.
+	CaughtUp func() bool
+
 	// Session returns the token of a live session by its secret. Nil: there are none.
 	Session func(secret string) (*starling.Token, error)
 

@@ -181,7 +181,7 @@ func (s *Server) admit(ctx context.Context, t *term, a rpc.Admission) (rpc.Ticke
 	facts := raftfsm.MachineFacts{Name: a.Name, Zone: a.Zone, Rack: a.Rack, Tags: a.Tags, Gossip: a.Gossip}
 	v := s.cfg.FSM.View()
 	if m, ok := v.Machine(a.Name); ok && !a.Key.IsZero() && m.Key == a.Key {
-		return s.register(ctx, t, facts)
+		return s.register(ctx, t, facts, nil)
 	}
 	if a.Token == "" {
 		return rpc.Ticket{}, fmt.Errorf("%w: region %s has no machine %s with this key: it needs a join token", starling.ErrForbidden, s.cfg.Region, a.Name)

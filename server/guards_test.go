@@ -109,7 +109,7 @@ func TestWhatABackupTells(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if k, ok := restored.Token(token.ID); !ok || k.Revoked {
+	if k, ok := restored.Token(token.ID); !ok || !k.Revoked {
 		t.Errorf("a token that was revoked after the backup: %+v", k)
 	}
 	backup.Write(b.server.Webhooks()[0].Sealed) // there in base64

@@ -10,6 +10,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/control"
+	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/retry"
 )
 
@@ -161,7 +162,13 @@ func (s *Server) RestoreSnapshot(ctx context.Context, actor string, rd io.Reader
 	if !s.cfg.Raft.IsLeader() {
 		return nil, fmt.Errorf("restore: %w", starling.ErrNotLeader)
 	}
-	view, err := s.cfg.FSM.View().Restored(rd, s.cfg.Now(), actor)
+	backup, err := raftfsm.ReadBackup(rd, s.cfg.Region)
+	if err != nil {
+		return nil, err
+	}
+	s.audit.restoring.Lock()
+	defer s.audit.restoring.Unlock()
+	view, changes, err := s.planRestore(ctx, actor, backup)
 	if err != nil {
 		return nil, err
 	}
@@ -170,5 +177,32 @@ func (s *Server) RestoreSnapshot(ctx context.Context, actor string, rd io.Reader
 		return nil, err
 	}
 	info, err := view.Summary()
+	info.Changes = changes
 	return &info, err
+}
+
+// PreviewRestore implements httpapi.Backend.
+func (s *Server) PreviewRestore(ctx context.Context, actor string, rd io.Reader) (*starling.SnapshotInfo, error) {
+	if !s.cfg.Raft.IsLeader() {
+		return nil, fmt.Errorf("restore: %w", starling.ErrNotLeader)
+	}
+	backup, err := raftfsm.ReadBackup(rd, s.cfg.Region)
+	if err != nil {
+		return nil, err
+	}
+	view, changes, err := s.planRestore(ctx, actor, backup)
+	if err != nil {
+		return nil, err
+	}
+	info, err := view.Summary()
+	info.Changes = changes
+	return &info, err
+}
+
+// planRestore merges a backup with everything committed so far.
+func (s *Server) planRestore(ctx context.Context, actor string, b raftfsm.Backup) (raftfsm.View, []starling.RestoreChange, error) {
+	if err := s.cfg.Raft.Barrier(ctx); err != nil {
+		return raftfsm.View{}, nil, fmt.Errorf("restore: %w", err)
+	}
+	return s.cfg.FSM.View().Restore(b, s.cfg.Now(), actor)
 }

@@ -108,7 +108,7 @@ func TestSaveAndRestore(t *testing.T) {
 	if err != nil || info.Region != "us" || info.Index <= before {
 		t.Fatalf("%+v, %v", info, err)
 	}
-	if _, late := b.fsm.View().App("late"); late || b.fsm.View().Index() <= before {
+	if _, late := b.fsm.View().App("late"); !late || len(info.Changes) != 1 || b.fsm.View().Index() <= before {
 		t.Errorf("the state is not what was restored, at index %d", b.fsm.View().Index())
 	}
 	b.app("new", nil)

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -26,15 +27,22 @@ func (s *Server) serveRegister(w http.ResponseWriter, r *http.Request, c *caller
 		return fmt.Errorf("%s cannot register machine %.80q: %w", c, req.Name, starling.ErrForbidden)
 	}
 	facts := raftfsm.MachineFacts{Name: req.Name, Zone: req.Zone, Rack: req.Rack, Tags: req.Tags, Gossip: req.Gossip}
-	t, err := s.register(r.Context(), c.term, facts)
+	lost, err := s.lostEnrolment(c.Name, req.Receipt)
+	if err != nil {
+		s.cfg.Logger.Warn("ignoring an invalid enrolment receipt", "machine", c.Name, "err", err)
+	}
+	t, err := s.register(r.Context(), c.term, facts, lost)
+	if lost != nil && errors.Is(err, starling.ErrConflict) { // as from older servers; a conflict would end the agent
+		return fmt.Errorf("%w: cannot restore the enrolment of %s: %v", starling.ErrUnavailable, c.Name, err)
+	}
 	if err != nil {
 		return err
 	}
 	return answer(w, t)
 }
 
-func (s *Server) register(ctx context.Context, t *term, facts raftfsm.MachineFacts) (rpc.Ticket, error) {
-	command := raftfsm.MachineRegister{MachineFacts: facts, Max: s.cfg.CellMax}
+func (s *Server) register(ctx context.Context, t *term, facts raftfsm.MachineFacts, lost *starling.Machine) (rpc.Ticket, error) {
+	command := raftfsm.MachineRegister{MachineFacts: facts, Max: s.cfg.CellMax, Lost: lost}
 	v := s.cfg.FSM.View()
 	m, same := v.Registered(&command)
 	if same && m.Cell != "" {
@@ -89,6 +97,9 @@ func (s *Server) ticket(t *term, v raftfsm.View, m *starling.Machine) (rpc.Ticke
 	out := rpc.Ticket{
 		Region: s.cfg.Region, Cell: cell.Name, Slot: m.Slot, Version: cell.Version, Tags: m.Tags,
 		Key: key, KeyEpoch: cell.KeyEpoch, Servers: []string{},
+	}
+	if out.Receipt, err = s.signReceipt(m); err != nil {
+		return rpc.Ticket{}, err
 	}
 	if t != nil {
 		out.Seeds = t.state.Cells.Speakers(m)

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"io"
@@ -28,7 +27,7 @@ import (
 func snapshotCommand() *cobra.Command {
 	return group("snapshot", "Saved states of a region",
 		apiCommand("save FILE", "Save the region's state", exactArgs(1), saveSnapshot),
-		apiCommand("restore FILE", "Put a saved state in place of the region's", exactArgs(1), restoreSnapshot),
+		restoreCommand(),
 		inspectCommand())
 }
 
@@ -92,31 +91,6 @@ func spool(write func(io.Writer) error) (*os.File, error) {
 		return nil, errors.Join(err, f.Close())
 	}
 	return f, nil
-}
-
-// restoreSnapshot reads the file to its end before the region hears of it.
-func restoreSnapshot(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) (err error) {
-	var file *os.File
-	if args[0] == stdio {
-		file, err = spool(copyFrom(cmdline.Stdin(cmd)))
-	} else {
-		file, err = os.Open(args[0])
-	}
-	if err != nil {
-		return fmt.Errorf("restore a snapshot: %w", err)
-	}
-	defer file.Close()
-	if _, err := raftfsm.Inspect(bufio.NewReader(file)); err != nil {
-		return fmt.Errorf("%s cannot be restored: %w", inputName(args[0]), err)
-	}
-	if _, err := file.Seek(0, io.SeekStart); err != nil {
-		return fmt.Errorf("restore a snapshot: %w", err)
-	}
-	info, err := c.RestoreSnapshot(cmd.Context(), file)
-	if err != nil {
-		return err
-	}
-	return showSnapshot(cmd, a.json, info)
 }
 
 func inspectCommand() *cobra.Command {

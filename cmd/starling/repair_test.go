@@ -84,6 +84,9 @@ func TestRegionIsRestoredOntoNewMachines(t *testing.T) {
 	}
 	c.push("hello", "two")
 	c.everywhere("hello", "two")
+	if out := m.run("starling operator snapshot restore us-east.snapshot --dry-run", name...); !strings.Contains(out, "machines switch from") {
+		t.Errorf("a dry run prints %s", out)
+	}
 	refuseSnapshots(t, m, c, file, other)
 
 	c.lose(old)

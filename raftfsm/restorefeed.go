@@ -1,0 +1,69 @@
+package raftfsm
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// WithFeed returns a backup plus what a later feed of its region proves: which machines were revoked or undrained, and
+// the goals of apps that the backup would hide or stop. A feed has no sources, build settings or secret values.
+// The caller has verified the feed, and must not use b again.
+func (b Backup) WithFeed(goals []*starling.Goal, revoked, draining []string) (Backup, error) {
+	t := begin(b.txn.db, b.region, defaultLimits(), b.meta.Index)
+	defer t.txn.abort()
+	t.at, t.now = t.meta.Clock, t.meta.Clock
+	if err := t.failActive(b.meta.Clock); err != nil {
+		return Backup{}, err
+	}
+	for _, g := range goals {
+		if runs(g) && g.Home == t.region && t.mustKeep(g.App, g) {
+			if err := t.adoptGoal(new(g.Understood())); err != nil {
+				return Backup{}, err
+			}
+		}
+	}
+	var standings []MachineStanding
+	for _, m := range b.MachinesIn(starling.StandingDraining) {
+		if !slices.Contains(draining, m.Name) {
+			standings = append(standings, MachineStanding{Name: m.Name, Standing: starling.StandingActive})
+		}
+	}
+	for _, name := range revoked {
+		standings = append(standings, MachineStanding{Name: name, Standing: starling.StandingRevoked, Unknown: true})
+	}
+	for _, s := range standings {
+		t.step()
+		if _, err := t.machineStanding(&s); err != nil {
+			return Backup{}, err
+		}
+	}
+	if err := t.commit(); err != nil {
+		return Backup{}, err
+	}
+	return Backup{View{reader: reader{txn: b.txn.db.read(), region: b.region}, meta: t.meta}}, nil
+}
+
+// adoptGoal stores a goal with the least that orders need: an app, an artifact and a release.
+func (t *tx) adoptGoal(g *starling.Goal) error {
+	t.step()
+	app := &starling.App{Name: g.App, Home: t.region, Epoch: g.Generation.Epoch, Revision: t.index, Deploy: g.Deploy}
+	app.Deploy.SecretVersions, app.Deploy.Attestation = nil, ""
+	app.SetDefaults()
+	apply, err := NewCommand(TypeAppApply, t.now, "", AppApply{App: *app})
+	if err != nil {
+		return err
+	}
+	t.meta.Level = max(t.meta.Level, apply.Needs())
+	if old := get[starling.App](t.reader, tableApps, byID, strKey(g.App)); old == nil || old.rec.Deleted {
+		put(t, tableApps, old, &row[starling.App]{rec: app, mod: t.index})
+	}
+	put(t, tableGoals, nil, &row[starling.Goal]{rec: g, mod: t.index})
+	put(t, tableReleases, nil, &row[starling.Release]{mod: t.index, rec: &starling.Release{
+		App: g.App, Home: t.region, Generation: g.Generation, Deployment: g.Deployment,
+		Artifact: g.Artifact, Origin: cmp.Or(g.Origin, t.region), Deploy: g.Deploy, At: t.now,
+	}})
+	_, err = t.register(starling.Artifact{Digest: g.Artifact, App: g.App})
+	return err
+}

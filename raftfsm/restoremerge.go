@@ -1,0 +1,147 @@
+package raftfsm
+
+import (
+	"github.com/starlingdeploy/starling"
+)
+
+// keepMachines merges the rosters of the snapshot and the live state. The newer one supplies the cells. A machine
+// that only the other knows gets a cell when it next registers. A revocation in either one holds.
+func (t *tx) keepMachines(backup, live View, inPlace bool) {
+	other := live
+	if inPlace {
+		other = backup
+		replaceRows[starling.Machine](t, live, tableMachines, nil)
+		replaceRows[starling.Cell](t, live, tableCells, nil)
+		replaceRows[rackShare](t, live, tableRacks, nil)
+		replaceRows[slots](t, live, tableSlots, nil)
+		t.meta.Machines = live.meta.Machines
+	}
+	t.meta.Cells = max(t.meta.Cells, live.meta.Cells)
+	for o := range other.Machines("") {
+		m, have := *o, t.machine(o.Name)
+		switch {
+		case have == nil:
+			t.meta.Machines++
+		case o.Standing == starling.StandingRevoked && !reenrolled(have.rec, o):
+			m = *have.rec
+			m.Standing, m.Cordoned, m.Evicted = starling.StandingRevoked, false, false
+		case have.rec.Standing == starling.StandingRevoked || !reenrolled(o, have.rec):
+			continue
+		}
+		t.move(have, &m, "")
+	}
+}
+
+// reenrolled reports whether m took the name of an earlier machine, with a key of its own.
+func reenrolled(m, earlier *starling.Machine) bool {
+	return !m.Key.IsZero() && m.Key != earlier.Key && m.EnrolledAt.After(earlier.EnrolledAt)
+}
+
+// keepRevocations carries over revoked tokens, used join tokens and ended sessions. If that revokes an operator
+// token of the snapshot, newer operator tokens are kept too, or nobody might be able to operate the region.
+func (t *tx) keepRevocations(live View) {
+	rotated := false
+	for _, k := range live.Tokens() {
+		old := get[starling.Token](t.reader, tableTokens, byID, strKey(k.ID))
+		if k.Revoked && old != nil && !old.rec.Revoked {
+			rotated = rotated || k.Role == starling.ACLOperator
+			t.putToken(old, k)
+		}
+	}
+	for _, k := range live.Tokens() {
+		if (k.Revoked || rotated && k.Role == starling.ACLOperator) && get[starling.Token](t.reader, tableTokens, byID, strKey(k.ID)) == nil {
+			t.putToken(nil, k)
+		}
+	}
+	for _, k := range live.JoinTokens() {
+		if old := t.joinToken(k.ID); old != nil {
+			merged := *old.rec
+			merged.Uses, merged.Revoked = max(merged.Uses, k.Uses), merged.Revoked || k.Revoked
+			put(t, tableJoinTokens, old, &row[starling.JoinToken]{rec: &merged})
+		}
+	}
+	for o := range scan[starling.SignOut](live.reader, tableSignOuts, byID, nil) {
+		t.putSignOut(o.rec)
+	}
+}
+
+// runs reports whether a goal, which may be nil, has machines run anything.
+func runs(g *starling.Goal) bool { return g != nil && !g.Artifact.IsZero() && !g.Stopped() }
+
+// covers reports whether a selector is sure to match every machine that another matches.
+func covers(targets, other string) bool {
+	return targets == "" || starling.CommonTargets(targets) == starling.CommonTargets(other)
+}
+
+// mustKeep reports whether the state being restored would hide an app or stop it on some machine. now is the
+// app's present goal, or nil.
+func (t *tx) mustKeep(app string, now *starling.Goal) bool {
+	a, ok := find(get[starling.App](t.reader, tableApps, byID, strKey(app)))
+	if !ok || a.Deleted {
+		return true
+	}
+	then, _ := find(get[starling.Goal](t.reader, tableGoals, byID, strKey(app)))
+	return a.Home == t.region && runs(now) && (!runs(then) || !covers(then.Deploy.Targets, now.Deploy.Targets))
+}
+
+// keepApps copies the apps that mustKeep names from the live state, and returns their names.
+func (t *tx) keepApps(live View) map[string]bool {
+	kept := map[string]bool{}
+	for a := range scan[starling.App](live.reader, tableApps, byMod, nil) {
+		name := a.rec.Name
+		goal, _ := live.Goal(name)
+		keep := t.mustKeep(name, goal)
+		if _, busy := live.UnderWay(name); busy && live.release(name) != nil { // some machines still run the last release
+			rel := live.release(name)
+			keep = keep || t.mustKeep(name, &starling.Goal{Artifact: rel.Artifact, Deploy: rel.Deploy})
+		}
+		if a.rec.Deleted || !keep {
+			continue
+		}
+		kept[name] = true
+		replaceRows[starling.App](t, live, tableApps, strKey(name))
+		replaceRows[starling.Goal](t, live, tableGoals, strKey(name))
+		replaceRows[starling.Release](t, live, tableReleases, strKey(name))
+		replaceRows[starling.Secret](t, live, tableSecrets, strKey(name))
+		for d := range scan[starling.Deployment](live.reader, tableDeployments, byApp, strKey(name)) {
+			t.step()
+			t.putDeployment(t.deployment(d.rec.ID), d.rec)
+		}
+	}
+	for a := range scan[starling.Artifact](live.reader, tableArtifacts, byID, nil) {
+		id := digKey(a.rec.Digest)
+		if (kept[a.rec.App] || t.inUse(a.rec.Digest)) && get[starling.Artifact](t.reader, tableArtifacts, byID, id) == nil {
+			t.step()
+			t.putArtifact(nil, a.rec)
+			replaceRows[placed](t, live, tablePlaced, id)
+		}
+	}
+	return kept
+}
+
+// replaceRows replaces the rows whose ID has a prefix by those of another state.
+func replaceRows[T any](t *tx, from View, table string, prefix []byte) {
+	dropAll[T](t, table, prefix)
+	for r := range scan[T](from.reader, table, byID, prefix) {
+		put(t, table, nil, r)
+	}
+}
+
+// revertStops reports whether reverting a deployment could stop its app on a machine that has switched to it.
+func (t *tx) revertStops(d *starling.Deployment) bool {
+	g, err := t.goalOf(d)
+	if err != nil || !runs(g.rec) || !g.rec.Stage.AtLeast(starling.StageActivate) {
+		return false
+	}
+	rel := t.release(d.App)
+	return rel == nil || !covers(rel.Deploy.Targets, g.rec.Deploy.Targets)
+}
+
+// suspendStops keeps machines from acting on goals that run nothing: the app may have been started since the snapshot.
+func (t *tx) suspendStops() {
+	for _, g := range own[starling.Goal](t, tableGoals) {
+		if !runs(g.rec) {
+			t.changeGoal(g, func(g *starling.Goal) { g.Stage, g.Wipe = starling.StageFetch, false })
+		}
+	}
+}
