@@ -27,7 +27,7 @@
 //   - upgrade.go: the behaviour of earlier agents that apps keep.
 //   - environ.go, variables.go, vault.go, veil.go: variables and secrets, also in what apps print.
 //   - output.go, outputread.go, approutes.go, runonce.go: what apps print, and commands beside them.
-//   - report.go, status.go: reports. downloadstats.go, meter.go, account.go: where chunks came from, and
+//   - report.go, status.go, fulldisk.go: reports. downloadstats.go, meter.go, account.go: where chunks came from, and
 //     what limited their pace.
 //
 // Long-lived goroutines: the loop (the apps, the swarm runner), the goal poller, the reporter

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/starlingdeploy/starling"
@@ -312,7 +313,12 @@ func (pl *place) keep(t rpc.Ticket) error {
 	pl.ticket = t
 	pl.receipt.Store(t.Receipt)
 	pl.takeTags(t.Tags)
-	return writeTicket(pl.p.cfg.dataDir, t)
+	err := writeTicket(pl.p.cfg.dataDir, t)
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) { // the agent must stay to report it
+		pl.log.Warn("cannot save the cell assignment", "error", err)
+		return nil
+	}
+	return err
 }
 
 // alone reports whether no other member of the cell is known to live.

@@ -14,7 +14,7 @@
 //   - leases.go, hooks.go, logkeep.go: workers. attestations.go: the provenance of what they build.
 //   - environments.go: families of apps. promotion.go: a release from one of them to the next.
 //   - appstatus.go: how all apps stand. looks.go, subjects.go: what workers find in repositories.
-//   - enrol.go, register.go: machines that come. feed.go, goals.go: what they are told, signed once
+//   - enrol.go, register.go, receipt.go: machines that come. feed.go, goals.go: what they are told, signed once
 //     for all. secretserve.go: secrets, which they ask for. drill.go, nodeask.go: asking their cells.
 //   - federation.go, neighbour.go, takeover.go: other regions.
 //   - scope.go: which regions are asked about an app. remoteblobs.go: files of apps that exclude this region.

@@ -132,3 +132,13 @@ healthy        [=>                     ] 12345/100000 678 failed`
 		t.Errorf("the frame is\n%s\nwant\n%s", got, want)
 	}
 }
+
+func TestStoryNamesAnAilingMachineOnce(t *testing.T) {
+	s := newStory(&starling.Deployment{})
+	p := &starling.DeploymentProgress{Phase: starling.PhaseStaging, Ailments: []starling.Ailment{
+		{Samples: []starling.FailureSample{{Region: "r1", Node: "m1", Reason: "disk is full"}}},
+	}}
+	if got := append(s.progress(p), s.progress(p)...); len(got) != 1 || !strings.Contains(got[0], "r1/m1: disk is full") {
+		t.Errorf("%q", got)
+	}
+}

@@ -99,6 +99,13 @@ func (s *story) event(e *client.ServerEvent) []string {
 // progress tells of machines that failed, and now and then how far the phase is.
 func (s *story) progress(p *starling.DeploymentProgress) []string {
 	out := s.failures(p.At, p.Machines.Samples)
+	for _, a := range p.Ailments {
+		for _, f := range a.Samples {
+			if machine := f.Region + "/" + f.Node; !p.Phase.Terminal() {
+				out = append(out, s.once("ailing "+machine, p.At, "ailing", machine+": "+oneLine(f.Reason))...)
+			}
+		}
+	}
 	for _, r := range p.Regions {
 		if r.Placed && !p.Phase.Terminal() {
 			out = append(out, s.once("placed "+r.Name, p.At, "placed", r.Name)...)
