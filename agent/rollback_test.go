@@ -3,6 +3,7 @@ package agent
 import (
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"testing"
@@ -39,7 +40,10 @@ func TestRollbackInterruptsTheBadRelease(t *testing.T) {
 			r.leader.setGoal(next)
 			m.await(2, state)
 			if step == "drain" {
-				eventually(t, time.Minute, "v2 takes the connections", func() bool { return m.serves("v2") })
+				eventually(t, time.Minute, "v2 takes the connections", func() bool {
+					http.DefaultClient.CloseIdleConnections() // a kept one stays with v1
+					return m.serves("v2")
+				})
 			}
 			r.leader.setGoal(goal(3, good, running(t), func(g *starling.Goal) { g.Priority = starling.MaxPriority }))
 			m.await(3, starling.MachineHealthy)

@@ -26,7 +26,7 @@ func rollbackLines(d *starling.Deployment, indent string) string {
 	if r == nil {
 		return ""
 	}
-	text := fmt.Sprintf("%srollback of %s from %s to %s\n", indent, d.App, releaseLabel(r.From), releaseLabel(r.To))
+	text := fmt.Sprintf("%srollback %s of %s from %s to %s\n", indent, d.ID, d.App, releaseLabel(r.From), releaseLabel(r.To))
 	if len(r.Cancelled) > 0 {
 		text += indent + "cancelled: " + strings.Join(r.Cancelled, ", ") + "\n"
 	}

@@ -69,7 +69,7 @@ func (s *story) record(d *starling.Deployment) []string {
 	}
 	out = append(out, s.failures(s.since, d.Machines.Samples)...)
 	if d.Phase != s.phase {
-		s.phase = d.Phase
+		s.phase, s.stand = d.Phase, s.since
 		out = append(out, s.line(s.since, string(d.Phase), oneLine(d.Reason)))
 	}
 	return out
