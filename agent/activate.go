@@ -326,6 +326,7 @@ func (o *operator) restore(ctx context.Context, running *starling.Goal, since st
 		return outcome{err: err}
 	}
 	now, err = o.resume(ctx, running, startOptions{kept: true, adopt: true, held: held})
+	o.vault.scrubOutput()
 	if errors.Is(err, errRefused) && len(held) == 0 { // waiting changes nothing, and the goal may be another by now
 		o.log.Error("what ran before is not started again", "error", err)
 		return outcome{}
@@ -397,7 +398,7 @@ func (o *operator) startPart(p runPart, how startOptions, waiting *porch) (*memb
 	argv, _ := p.env.argv(goal.Deploy.EscapeLiterals(goal.Deploy.Run, o.literal)) // names that are not set were refused, or are meant so
 	c := serviceConfig{
 		cmd: command{argv: argv, dir: o.dir.tree(goal.Artifact), env: p.env.list(), tree: how.tree, log: log,
-			user: o.userOf(&goal.Deploy), limits: goal.Deploy.LimitsOrNone()},
+			user: o.userOf(&goal.Deploy), limits: goal.Deploy.LimitsOrNone(), secrets: o.vault.maskedLines()},
 		out:     labelled(p.name, o.out),
 		check:   check,
 		log:     log,
@@ -450,5 +451,6 @@ func (o *operator) hook(ctx context.Context, what string, argv []string, goal *s
 	argv, _ = env.argv(goal.Deploy.EscapeLiterals(argv, o.literal)) // as for the run command
 	ctx, cancel := context.WithTimeout(ctx, goal.Deploy.Hooks.Timeout.D())
 	defer cancel()
-	return runToEnd(ctx, what, command{argv: argv, dir: o.dir.tree(goal.Artifact), env: env.list(), tree: tree, log: o.log, user: o.userOf(&goal.Deploy)}, o.out)
+	return runToEnd(ctx, what, command{argv: argv, dir: o.dir.tree(goal.Artifact), env: env.list(), tree: tree, log: o.log,
+		user: o.userOf(&goal.Deploy), secrets: o.vault.maskedLines()}, o.out)
 }

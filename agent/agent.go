@@ -257,7 +257,7 @@ func (a *Agent) app(name string) *app {
 		mender: &mender{node: &a.conf.Node, members: a.conf.Members, blobs: a.swarm.blobs, catalog: a.catalog,
 			mended: func(r *release) { a.run.post(releaseMended{a: a, rel: r}) }},
 	}
-	p.ops.vault.user = p.ops.userOf
+	p.ops.vault.user, p.ops.vault.output = p.ops.userOf, p.ops.out
 	a.apps[name] = p
 	return p
 }

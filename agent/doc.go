@@ -25,7 +25,7 @@
 //   - beside.go, handover.go, enter.go, porch.go, hangup.go: one release takes over from another
 //     at the same port, and no request is refused. ports.go, machineport.go: who may have which.
 //   - upgrade.go: the behaviour of earlier agents that apps keep.
-//   - environ.go, variables.go, vault.go, veil.go: variables and secrets, also in what apps print.
+//   - environ.go, variables.go, vault.go, veil.go, outputmask.go: variables and secrets, also in what apps print.
 //   - output.go, outputread.go, approutes.go, runonce.go: what apps print, and commands beside them.
 //   - report.go, status.go, fulldisk.go: reports. downloadstats.go, meter.go, account.go: where chunks came from, and
 //     what limited their pace.

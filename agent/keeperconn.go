@@ -61,6 +61,7 @@ func tryKept(program []string, c command, order keeperOrder) (*process, error) {
 	app := valueOf(c.env, envAppDir)
 	order.Argv, order.Dir, order.Env, order.Ask, order.Grace = c.argv, c.dir, c.env, int(c.ask), c.grace
 	order.Ports, order.User, order.Limits = portsOf(c.env), c.user, c.limits
+	order.Secrets = c.secrets
 	if order.Tree = c.tree; order.Tree == 0 {
 		order.Tree = newTree(app)
 	}

@@ -72,7 +72,7 @@ func KeepRelease(ctx context.Context, args []string, in io.Reader) error {
 	k := &releaseKeeper{order: order, log: log, last: &tail{}, turns: restarts{policy: order.Restart}, todo: make(chan func(), maxKeeperEvents)}
 	k.cmd = command{
 		argv: order.Argv, dir: order.Dir, env: order.Env, tree: order.Tree, log: log, ask: unix.Signal(order.Ask), grace: order.Grace,
-		user: order.User, limits: order.Limits,
+		user: order.User, limits: order.Limits, secrets: order.Secrets,
 		out: io.MultiWriter(labelled(order.Release.Part, newLogFile(order.Log, order.LogMax, order.Logs, log)), k.last),
 	}
 	if len(order.Ports) > 0 {

@@ -16,7 +16,7 @@ import (
 
 // Bounds of what they say.
 const (
-	maxOrderBytes = 16 << 20 // an environment of the kernel's greatest size, as JSON
+	maxOrderBytes = 64 << 20 // an environment of the kernel's greatest size and the secrets of several releases, as JSON
 	maxWordBytes  = 64 << 10
 	wordWithin    = 5 * time.Second // for one line to be written, or an answer to come
 )
@@ -50,6 +50,7 @@ type keeperOrder struct {
 	Log       string           `json:"log"`
 	LogMax    int64            `json:"log_max_bytes"`
 	Logs      int              `json:"logs"`
+	Secrets   []byte           `json:"secrets,omitempty"` // lines to mask in the output
 }
 
 // keeperAsk is a line of an agent's.

@@ -42,6 +42,8 @@ type command struct {
 	user   string          // that it runs as; see lookUpUser
 	limits starling.Limits // of what it may take
 
+	secrets []byte // lines that are masked before they reach out
+
 	entrance *entrance // nil: none
 
 	// ask is the signal that asks what the first process leaves behind to end, which is killed after grace. Zero
@@ -113,7 +115,7 @@ func startOnce(c command) (*process, error) {
 		copied := make(chan struct{})
 		go func() {
 			defer close(copied)
-			if err := caught(func() { copyOutput(c.out, r) }); err != nil {
+			if err := caught(func() { copyOutput(c.out, r, c.secrets) }); err != nil {
 				c.met(err)
 				_, _ = io.Copy(io.Discard, r) // or the process would wait for ever; it ends as copyOutput does
 			}
@@ -299,9 +301,11 @@ func awaitExit(pid int) {
 	}
 }
 
-func copyOutput(to io.Writer, r *os.File) {
-	dst := newLines(to)
-	defer dst.close()
+func copyOutput(to io.Writer, r *os.File, secrets []byte) {
+	whole := newLines(to)
+	defer whole.close()
+	dst := newMaskWriter(whole, secrets)
+	defer dst.Close()
 	buf := make([]byte, outputBufSize)
 	for {
 		n, err := r.Read(buf)

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -46,6 +47,7 @@ type vault struct {
 	user func(*starling.DeploySpec) string
 	log  *slog.Logger
 
+	output *logFile                         // scrubbed before values are forgotten; nil: none
 	hidden atomic.Pointer[strings.Replacer] // of values in texts; nil: there are none
 }
 
@@ -241,8 +243,10 @@ func (v *vault) keep(goals ...*starling.Goal) {
 			needed[v.folder(&g.Deploy)] = true
 		}
 	}
+	scrub := sync.OnceFunc(v.scrubOutput)
 	for _, e := range all {
 		if dir := filepath.Join(v.dir, e.Name()); !needed[dir] {
+			scrub()
 			if err := os.RemoveAll(dir); err != nil {
 				v.log.Warn("secrets that are not needed any more stay in memory", "error", err)
 			}
@@ -252,6 +256,7 @@ func (v *vault) keep(goals ...*starling.Goal) {
 
 // forget removes all of the app's secrets.
 func (v *vault) forget() error {
+	v.scrubOutput()
 	v.hidden.Store(nil)
 	return os.RemoveAll(v.dir)
 }

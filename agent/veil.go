@@ -61,7 +61,28 @@ func (v *veil) hide(b []byte) []byte {
 }
 
 // whole returns how much of b comes before what may be the beginning of a secret that goes on after it.
+// It never cuts through a complete secret, whose end may look like the beginning of another.
 func (v *veil) whole(b []byte) int {
+	at := v.partial(b)
+	if at == len(b) {
+		return at
+	}
+	from := bytes.LastIndexByte(b[:at], '\n') + 1
+	line := string(b[from:])
+	present := slices.DeleteFunc(slices.Clone(v.lines), func(s string) bool { return !strings.Contains(line, s) })
+	for i := from; i < at && len(present) > 0; {
+		match := slices.IndexFunc(present, func(s string) bool { return strings.HasPrefix(line[i-from:], s) })
+		if match < 0 {
+			i++
+		} else if i += len(present[match]); i > at {
+			at = i + v.partial(b[i:])
+		}
+	}
+	return at
+}
+
+// partial returns the start of the longest ending of b that is a proper prefix of a secret, or len(b).
+func (v *veil) partial(b []byte) int {
 	at := len(b)
 	for _, value := range v.lines {
 		from := max(0, len(b)-len(value)+1)

@@ -30,6 +30,7 @@ func (s *Server) AppOutput(ctx context.Context, q starling.OutputQuery) (read fu
 	if err != nil {
 		return nil, err
 	}
+	mask := s.outputMask(ctx, q.App)
 	f := &outputs{s: s, q: q, pieces: make(chan starling.Output), sources: map[spot]*outputSource{}}
 	opened := make([]*outputSource, min(len(found), starling.MaxMachinesFollowed))
 	var wg sync.WaitGroup
@@ -47,10 +48,16 @@ func (s *Server) AppOutput(ctx context.Context, q starling.OutputQuery) (read fu
 	if len(silent) > 0 {
 		f.note("no answer from region %s: its machines are missing", strings.Join(silent, ", "))
 	}
+	stream := f.once
 	if q.Follow {
-		return func(tell func(starling.Output) error) error { return f.follow(ctx, opened, tell) }, nil
+		stream = f.follow
 	}
-	return func(tell func(starling.Output) error) error { return f.once(ctx, opened, tell) }, nil
+	return func(tell func(starling.Output) error) error {
+		return stream(ctx, opened, func(o starling.Output) error {
+			o.Text = mask.Replace(o.Text)
+			return tell(o)
+		})
+	}, nil
 }
 
 // noOutput says why nothing is to be had of any machine.
