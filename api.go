@@ -17,6 +17,8 @@ type Submission struct {
 	IgnoreFreeze bool `json:"ignore_freeze,omitempty"`
 	// AllowEmpty lets a change of targets take the app away from all machines that run it.
 	AllowEmpty bool `json:"allow_empty,omitempty"`
+	// Rebuild builds the commit even if an earlier build's artifact could be reused.
+	Rebuild bool `json:"rebuild,omitempty"`
 	// IdempotencyKey makes a retry safe; MaxIdempotencyKeyBytes at most. HTTP carries it in a header.
 	IdempotencyKey string `json:"-"`
 	From           Origin `json:"-"` // as the server that was called saw it
@@ -47,6 +49,8 @@ func (s *Submission) Validate() error {
 		return err
 	}
 	switch {
+	case s.Rebuild && (s.PromoteFrom != "" || !s.Artifact.IsZero()):
+		return Invalidf("rebuild", "needs a commit or a ref: artifacts and promotions are deployed as they are")
 	case s.PromoteFrom != "":
 		if err := CheckPromotion(s.PromoteFrom, s.Ref); err != nil {
 			return err

@@ -123,6 +123,8 @@ type Deployment struct {
 	// Hooks are those that workers run once, since they are due: before the machines from
 	// the first wave on, after them from the end of the last.
 	Hooks []HookRun `json:"hooks,omitempty"`
+	// SkippedHooks were removed from a rollback's spec, as in "pre" or "deployment.post".
+	SkippedHooks []string `json:"skipped_hooks,omitempty"`
 	// Logs are the sections of the log that nothing else names, in the order in which they
 	// were stored.
 	Logs []LogSection `json:"logs,omitempty"`

@@ -14,6 +14,8 @@ type Hooks struct {
 	Timeout    Duration   `json:"timeout"`
 	Region     *OnceHooks `json:"region,omitempty"`
 	Deployment *OnceHooks `json:"deployment,omitempty"`
+	// SkipOnRollback lists which of "pre" and "post" machines do not run in a rollback or a revert.
+	SkipOnRollback []string `json:"skip_on_rollback,omitempty"`
 }
 
 // OnceHooks are commands that a worker runs, under a lease, in the sandbox of builds with
@@ -27,7 +29,9 @@ type OnceHooks struct {
 	Timeout   Duration          `json:"timeout"` // of one run
 	NoNetwork bool              `json:"no_network,omitempty"`
 	Env       map[string]string `json:"env,omitempty"`
-	Secrets   []string          `json:"secrets,omitempty"` // as variables, by name: hooks get no others
+	Secrets   []string          `json:"secrets,omitempty"` // as variables, by name, besides those that variables and arguments refer to
+	// SkipOnRollback lists which of "pre" and "post" a rollback does not run.
+	SkipOnRollback []string `json:"skip_on_rollback,omitempty"`
 }
 
 // HookScope says how often a hook runs.
@@ -162,5 +166,5 @@ func (h *Hooks) validate(deadline Duration) error {
 			}
 		}
 	}
-	return nil
+	return h.validateSkips()
 }

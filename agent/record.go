@@ -149,7 +149,7 @@ func sameRunning(a, b *starling.DeploySpec) bool {
 	signalB, graceB := b.StopOrDefault()
 	return slices.Equal(a.Run, b.Run) && a.SystemdUnit == b.SystemdUnit && a.RestartOrDefault() == b.RestartOrDefault() &&
 		a.LogsOrDefault() == b.LogsOrDefault() && signalA == signalB && graceA == graceB &&
-		a.User == b.User && a.LimitsOrNone() == b.LimitsOrNone() &&
+		a.User == b.User && a.ListenFDs == b.ListenFDs && a.LimitsOrNone() == b.LimitsOrNone() &&
 		slices.Equal(a.Secrets, b.Secrets) && slices.Equal(a.SecretFiles, b.SecretFiles) && maps.Equal(a.SecretVersions, b.SecretVersions) &&
 		maps.Equal(a.Env, b.Env) && a.Port == b.Port && maps.Equal(a.Ports, b.Ports) &&
 		slices.EqualFunc(a.EnvFor, b.EnvFor, func(a, b starling.EnvFor) bool { return a.Targets == b.Targets && maps.Equal(a.Env, b.Env) })

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -237,9 +238,30 @@ func (w *Worker) hookEnv(job *rpc.HookJob, hooks *starling.OnceHooks) (map[strin
 	}
 	// What names a variable of machines alone is left as it stands: the release itself is refused where it is not set.
 	env, _ := job.App.Deploy.Variables(&starling.Node{Region: job.Run.Region}, base)
-	maps.Copy(env, hooks.Env)
+	maps.Copy(env, expandSecrets(hooks, env))
 	maps.Copy(env, told)
 	return w.envWith(env), nil
+}
+
+// expandSecrets returns a hook's own variables. Values that refer to one of its secrets are
+// expanded from env. All others are literal, which stored specs rely on.
+func expandSecrets(hooks *starling.OnceHooks, env map[string]string) map[string]string {
+	out := maps.Clone(hooks.Env)
+	for name, text := range hooks.Env {
+		usesSecret := false
+		expanded, _ := starling.Expand(text, func(ref string) (string, bool) {
+			usesSecret = usesSecret || slices.Contains(hooks.Secrets, ref)
+			if value, ok := hooks.Env[ref]; ok && ref != name {
+				return value, true
+			}
+			value, ok := env[ref]
+			return value, ok
+		})
+		if usesSecret {
+			out[name] = expanded
+		}
+	}
+	return out
 }
 
 // layOut fetches an artifact from the region's caches and puts its files where a build's

@@ -166,7 +166,12 @@ func (c *Client) Submit(ctx context.Context, s starling.Submission) (*starling.D
 
 // Rollback asks for the release with the given generation sequence; 0: the one before the current.
 func (c *Client) Rollback(ctx context.Context, app string, to uint64, key string) (*starling.Deployment, error) {
-	return fetch[*starling.Deployment](ctx, c, http.MethodPost, "/v1/apps/"+url.PathEscape(app)+"/rollback", idempotent(key), map[string]uint64{"to": to})
+	return c.RollbackWith(ctx, app, starling.RollbackOptions{To: to}, key)
+}
+
+// RollbackWith is Rollback with options.
+func (c *Client) RollbackWith(ctx context.Context, app string, o starling.RollbackOptions, key string) (*starling.Deployment, error) {
+	return fetch[*starling.Deployment](ctx, c, http.MethodPost, "/v1/apps/"+url.PathEscape(app)+"/rollback", idempotent(key), o)
 }
 
 // Order restarts, stops, starts or deletes an app.

@@ -29,7 +29,27 @@ func Unproven(v raftfsm.View, app string, said map[string]rpc.Readiness) string 
 	if restarted := g.Anew != ""; g.Artifact != rel.Artifact || g.Deployment != rel.Deployment && !restarted {
 		return fmt.Sprintf("deployment %s has failed and was left as it is", g.Deployment)
 	}
+	if id := failedRollback(v, rel); id != "" {
+		return fmt.Sprintf("rollback %s was to replace it and failed", id)
+	}
 	return unwell(g, said)
+}
+
+// maxProofLookBack bounds the deployments that failedRollback examines.
+const maxProofLookBack = 200
+
+// failedRollback returns the ID of a failed rollback away from the newest release, "" if there is
+// none. Deploying the release again clears it; restarting it does not.
+func failedRollback(v raftfsm.View, rel *starling.Release) string {
+	for _, d := range v.Deployments(starling.DeploymentFilter{App: rel.App, Limit: maxProofLookBack}) {
+		switch {
+		case d.Phase == starling.PhaseSucceeded && d.Order == "":
+			return ""
+		case d.Phase == starling.PhaseFailed && d.RollbackOf != "" && d.RollbackOf != rel.Deployment:
+			return d.ID
+		}
+	}
+	return ""
 }
 
 // unwell wants machines to say that they are healthy: a leader that has just begun knows of no ailment either.

@@ -82,7 +82,8 @@ type (
 )
 
 type rollbackBody struct {
-	To uint64 `json:"to,omitempty" doc:"Number of the release, or sequence of its generation; 0: the one before the present"`
+	To        uint64 `json:"to,omitempty" doc:"Number of the release, or sequence of its generation; 0: the one before the present"`
+	SkipHooks bool   `json:"skip_hooks,omitempty" doc:"Run none of that release's hooks, on workers or on machines"`
 }
 
 func (a *api) registerApps() {
@@ -292,7 +293,7 @@ func (a *api) rollback(ctx context.Context, in *appOrder) (*created[deploymentDo
 	if err := errors.Join(decode(c.body, &body), checkKey(in.Key)); err != nil {
 		return nil, err
 	}
-	d, isNew, err := a.Backend.Rollback(ctx, c.actor, in.App, body.To, in.Key, c.from)
+	d, isNew, err := a.Backend.Rollback(ctx, c.actor, in.App, starling.RollbackOptions(body), in.Key, c.from)
 	if err != nil {
 		return nil, err
 	}

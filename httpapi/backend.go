@@ -64,7 +64,7 @@ type Backend interface {
 	// Submit reports false if an earlier submission with the same key is the answer.
 	Submit(ctx context.Context, actor string, s starling.Submission) (*starling.Deployment, bool, error)
 	// Rollback submits the release with the given generation sequence; 0: the previous one.
-	Rollback(ctx context.Context, actor, app string, to uint64, key string, from starling.Origin) (*starling.Deployment, bool, error)
+	Rollback(ctx context.Context, actor, app string, o starling.RollbackOptions, key string, from starling.Origin) (*starling.Deployment, bool, error)
 	// Order submits that an app is restarted, stopped, started or deleted.
 	Order(ctx context.Context, actor, app string, order starling.Order, o starling.OrderOptions, key string, from starling.Origin) (*starling.Deployment, bool, error)
 	Act(ctx context.Context, actor, id string, a starling.Action, o starling.ActionOptions) (*starling.Deployment, error)

@@ -120,8 +120,8 @@ func (b *backend) Submit(_ context.Context, actor string, s starling.Submission)
 	return b.submit(actor, raftfsm.Submit{App: s.App, SHA: s.SHA, Artifact: s.Artifact, Priority: s.Priority, IdempotencyKey: s.IdempotencyKey, From: s.From})
 }
 
-func (b *backend) Rollback(_ context.Context, actor, app string, to uint64, key string, from starling.Origin) (*starling.Deployment, bool, error) {
-	return b.submit(actor, raftfsm.Submit{App: app, Rollback: true, RollbackTo: to, IdempotencyKey: key, From: from})
+func (b *backend) Rollback(_ context.Context, actor, app string, o starling.RollbackOptions, key string, from starling.Origin) (*starling.Deployment, bool, error) {
+	return b.submit(actor, raftfsm.Submit{App: app, Rollback: true, RollbackTo: o.To, SkipHooks: o.SkipHooks, IdempotencyKey: key, From: from})
 }
 
 func (b *backend) Order(_ context.Context, actor, app string, order starling.Order, o starling.OrderOptions, key string, from starling.Origin) (*starling.Deployment, bool, error) {

@@ -179,6 +179,9 @@ func NewCommand(t Type, at time.Time, actor string, payload any) (Command, error
 	if needsScope(payload) {
 		c.Level = LevelScope
 	}
+	if skipsHooks(payload) {
+		c.Level = LevelSkipHooks
+	}
 	return c, nil
 }
 
@@ -237,6 +240,9 @@ type Submit struct {
 
 	Carried     *Carried `json:"carried,omitempty"` // with Artifact
 	PromoteFrom string   `json:"-"`                 // as it was asked for: the leader makes Artifact and Carried of it
+
+	SkipHooks bool `json:"skip_hooks,omitempty"` // with Rollback
+	Rebuild   bool `json:"-"`                    // as requested: the leader sets Ref for it
 }
 
 // Start moves a queued deployment that has its artifact to replicating. Refused

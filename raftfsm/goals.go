@@ -95,6 +95,9 @@ func (t *tx) revert(d *starling.Deployment, old *row[starling.Goal]) starling.Ge
 		g.Deployment, g.Artifact, g.Origin, g.Deploy = rel.Deployment, rel.Artifact, rel.Origin, rel.Deploy
 		g.Previous = rel.Artifact
 		d.RevertedTo = rel.Artifact
+		if t.meta.Level >= LevelSkipHooks && d.RollbackOf == "" && old.rec.Stage.AtLeast(starling.StageActivate) {
+			g.Deploy.Hooks, _ = rel.Deploy.Hooks.ForRollback(&d.Spec.Deploy.Hooks, false)
+		}
 	}
 	g.Former = t.formerTargets(old, g)
 	put(t, tableGoals, old, &row[starling.Goal]{rec: g, mod: t.index})

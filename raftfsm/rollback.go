@@ -19,6 +19,7 @@ func (t *tx) submitRollback(d *starling.Deployment, p *Submit) error {
 	if a := get[starling.Artifact](t.reader, tableArtifacts, byID, digKey(rel.Artifact)); a != nil {
 		d.Sandboxed = a.rec.Sandboxed
 	}
+	current := d.Spec.Deploy.Hooks
 	d.Priority = starling.MaxPriority
 	approvers := d.Spec.Deploy.Strategy.Approvers // today's, who may never have seen that release
 	d.Spec.Deploy = rel.Deploy
@@ -27,6 +28,7 @@ func (t *tx) submitRollback(d *starling.Deployment, p *Submit) error {
 	} else if p.Stepwise {
 		t.keepTargets(d)
 	}
+	d.Spec.Deploy.Hooks, d.SkippedHooks = rel.Deploy.Hooks.ForRollback(&current, p.SkipHooks)
 	s := &d.Spec.Deploy.Strategy
 	s.Waves, s.Regions, s.Bake, s.Approval, s.Approvers = []string{"100%"}, nil, 0, approvers != nil, approvers
 	s.Freeze, s.Metrics, s.MinHealthyTime = nil, nil, 0 // nothing else holds up the way back

@@ -249,6 +249,9 @@ func (t *tx) end(d *starling.Deployment, to starling.Phase, reason string) error
 			goal = t.revert(d, g)
 		}
 	}
+	if to == starling.PhaseFailed && d.RollbackOf != "" && t.meta.Level >= LevelSkipHooks {
+		reason = t.failedRollbackReason(d, reason)
+	}
 	if err := t.become(d, to, reason); err != nil {
 		return err
 	}

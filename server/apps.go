@@ -90,7 +90,7 @@ func (s *Server) Submit(ctx context.Context, actor string, sub starling.Submissi
 	}
 	d, isNew, err := s.ask(ctx, actor, raftfsm.Submit{
 		App: sub.App, SHA: sub.SHA, Ref: sub.Ref, Artifact: sub.Artifact, AllowEmpty: sub.AllowEmpty, PromoteFrom: sub.PromoteFrom,
-		Priority: sub.Priority, IdempotencyKey: sub.IdempotencyKey, IgnoreFreeze: sub.IgnoreFreeze, From: sub.From,
+		Priority: sub.Priority, IdempotencyKey: sub.IdempotencyKey, IgnoreFreeze: sub.IgnoreFreeze, From: sub.From, Rebuild: sub.Rebuild,
 	})
 	if err == nil && isNew && len(warnings) > 0 {
 		warned := *d
@@ -109,6 +109,8 @@ func (s *Server) ask(ctx context.Context, actor string, sub raftfsm.Submit) (*st
 	switch {
 	case errors.Is(err, raftnode.ErrServerTooOld) && sub.Ref != "":
 		return nil, false, fmt.Errorf("a branch or a tag can be deployed once every server is upgraded; name the commit by its full SHA until then: %w", err)
+	case errors.Is(err, raftnode.ErrServerTooOld) && sub.SkipHooks:
+		return nil, false, fmt.Errorf("hooks can be skipped once every server is upgraded; until then remove them from the app file and deploy the earlier artifact: %w", err)
 	case errors.Is(err, raftnode.ErrServerTooOld) && sub.AllowEmpty:
 		return nil, false, fmt.Errorf("an app can be taken from all its machines once every server is upgraded: %w", err)
 	case err == nil && !created:
@@ -120,20 +122,21 @@ func (s *Server) ask(ctx context.Context, actor string, sub raftfsm.Submit) (*st
 	return d, created, nil
 }
 
-func (s *Server) Rollback(ctx context.Context, actor, app string, to uint64, key string, from starling.Origin) (*starling.Deployment, bool, error) {
+func (s *Server) Rollback(ctx context.Context, actor, app string, o starling.RollbackOptions, key string, from starling.Origin) (*starling.Deployment, bool, error) {
 	if err := starling.CheckName("app", app); err != nil {
 		return nil, false, err
 	}
 	if err := starling.CheckIdempotencyKey("idempotency_key", key); err != nil {
 		return nil, false, err
 	}
+	to := o.To
 	for _, r := range s.Releases(app) { // the state knows a release by its sequence
 		if to != 0 && r.Generation.Number() == to {
 			to = r.Generation.Sequence
 			break
 		}
 	}
-	sub := raftfsm.Submit{App: app, Rollback: true, RollbackTo: to, Stepwise: true, IdempotencyKey: key, From: from}
+	sub := raftfsm.Submit{App: app, Rollback: true, RollbackTo: to, SkipHooks: o.SkipHooks, Stepwise: true, IdempotencyKey: key, From: from}
 	return s.submitRollback(ctx, actor, sub)
 }
 
@@ -165,6 +168,9 @@ func (s *Server) submit(ctx context.Context, actor string, sub raftfsm.Submit) (
 	if sub.Order == "" && !sub.Rollback && !again {
 		if app, ok := v.App(sub.App); ok {
 			if err := s.carry(ctx, v, app, &sub); err != nil {
+				return nil, false, err
+			}
+			if err := forceBuild(v, app, &sub); err != nil {
 				return nil, false, err
 			}
 		} else if sub.PromoteFrom != "" {

@@ -244,7 +244,7 @@ func TestARetryOfWhatIsArchived(t *testing.T) {
 				t.Fatalf("%s: the retry of %s: %+v, created %v, %v", when, id, d, created, err)
 			}
 		}
-		if _, _, err := b.server.Rollback(t.Context(), "ann", "east-one", 0, "east-0", starling.Origin{}); !reusedKeyOf(err, "east-0") {
+		if _, _, err := b.server.Rollback(t.Context(), "ann", "east-one", starling.RollbackOptions{}, "east-0", starling.Origin{}); !reusedKeyOf(err, "east-0") {
 			t.Errorf("%s: a rollback with that key: %v", when, err)
 		}
 		var snap bytes.Buffer

@@ -65,7 +65,7 @@ func (s *Server) takeHook(ctx context.Context, c *caller, v raftfsm.View, secret
 	for _, waiting := range v.HooksWaiting(s.cfg.Region, c.Name+hookSlot) {
 		d, hook := waiting.Deployment, waiting.Run.Name()
 		key := control.HookKey(d.ID, hook)
-		if once := waiting.Run.Of(&d.Spec.Deploy.Hooks); !secrets && once != nil && len(once.Secrets) > 0 {
+		if _, needed := hookSpec(d.Spec, waiting.Run); !secrets && len(needed) > 0 {
 			continue
 		}
 		if !v.Placed(d.Artifact) || !c.term.state.Hooks.Claim(key) {
@@ -127,10 +127,9 @@ func (s *Server) grantHook(ctx context.Context, t *term, id, hook, region, worke
 		return nil, fmt.Errorf("hook %s of deployment %s: %w", hook, id, starling.ErrNotFound)
 	}
 	t.state.Hooks.Beat(control.HookKey(id, hook), h.Lease, t.now())
-	job := &rpc.HookJob{Deployment: d.ID, App: d.Spec, SHA: d.SHA, Artifact: d.Artifact, RollbackOf: d.RollbackOf, Run: *h, Deadline: d.Deadline}
-	if once := h.Of(&d.Spec.Deploy.Hooks); once != nil {
-		job.Secrets = s.newestSecrets(d.App, once.Secrets)
-	}
+	spec, secrets := hookSpec(d.Spec, h)
+	job := &rpc.HookJob{Deployment: d.ID, App: spec, SHA: d.SHA, Artifact: d.Artifact, RollbackOf: d.RollbackOf, Run: *h, Deadline: d.Deadline}
+	job.Secrets = s.newestSecrets(d.App, secrets)
 	return job, nil
 }
 

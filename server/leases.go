@@ -158,13 +158,16 @@ func jobOf(v raftfsm.View, d *starling.Deployment) *rpc.Job {
 	if rel, ok := v.Release(d.App); ok {
 		since, running = rel.SHA, rel.Artifact
 	}
-	sha, key := d.SHA, d.Spec.BuildKey(d.SHA)
-	if d.Ref != "" { // the worker finds out the commit
+	sha, ref, key := d.SHA, d.Ref, d.Spec.BuildKey(d.SHA)
+	if ref == sha { // see forceBuild
+		ref = ""
+	}
+	if ref != "" { // the worker finds out the commit
 		sha, key = "", ""
 	}
 	return &rpc.Job{
 		Since: since, Running: running,
-		Deployment: d.ID, App: d.Spec, SHA: sha, Ref: d.Ref, BuildKey: key, Told: toldBefore(v, d),
+		Deployment: d.ID, App: d.Spec, SHA: sha, Ref: ref, BuildKey: key, Told: toldBefore(v, d),
 		Attempt: d.Attempt, Lease: d.Lease, Deadline: d.Deadline,
 	}
 }

@@ -46,7 +46,7 @@ func (s *Server) Plan(ctx context.Context, req starling.PlanRequest) (*starling.
 	}
 	switch rel, ok := v.Release(app.Name); {
 	case req.SHA != "":
-		if a, ok := v.ArtifactByBuildKey(app.BuildKey(req.SHA)); ok {
+		if a, ok := v.ArtifactByBuildKey(app.BuildKey(req.SHA)); ok && !buildSecretChanged(v, app, req.SHA, a) {
 			d.Artifact = a.Digest
 		}
 	case req.Ref != "": // which commit that is a worker finds out

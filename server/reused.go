@@ -37,6 +37,10 @@ func (s *Server) reused(v raftfsm.View, d *starling.Deployment, sub *raftfsm.Sub
 		e.Had, e.Asked = "of "+broughtBy(d), "a rollback"
 	case !sub.Rollback && d.RollbackOf != "":
 		e.Had, e.Asked = "a rollback", askedFor(sub)
+	case sub.SkipHooks && (d.Spec.Deploy.Hooks.Once() || len(d.Spec.Deploy.Hooks.Pre)+len(d.Spec.Deploy.Hooks.Post) > 0):
+		e.Had, e.Asked = "a rollback with hooks", "one without"
+	case sub.Rebuild && d.CacheHit:
+		e.Had, e.Asked = "one that reused a build", "a rebuild"
 	case sub.Rollback:
 		before, ok := s.deployment(v, d.RollbackOf)
 		if sub.RollbackTo == 0 || !ok || before.Generation.Sequence == sub.RollbackTo {

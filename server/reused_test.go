@@ -54,7 +54,7 @@ func TestAnIdempotencyKeyStandsForItsContent(t *testing.T) {
 			t.Errorf("%s: %+v, created %v, %v", what, d, created, err)
 		}
 	}
-	if _, _, err := b.server.Rollback(t.Context(), "ann", "web", 0, "commit", starling.Origin{}); !reusedKeyOf(err, first["commit"].ID) {
+	if _, _, err := b.server.Rollback(t.Context(), "ann", "web", starling.RollbackOptions{}, "commit", starling.Origin{}); !reusedKeyOf(err, first["commit"].ID) {
 		t.Errorf("a rollback: %v", err)
 	}
 	if n := len(b.fsm.View().Deployments(starling.DeploymentFilter{Limit: 10})); n != 2 {
@@ -84,14 +84,14 @@ func TestAnIdempotencyKeyStandsForARollbacksTarget(t *testing.T) {
 		}
 		releases = append(releases, b.deployment(v).Generation.Sequence)
 	}
-	d, created, err := b.server.Rollback(t.Context(), "ann", "web", releases[0], "k", starling.Origin{})
+	d, created, err := b.server.Rollback(t.Context(), "ann", "web", starling.RollbackOptions{To: releases[0]}, "k", starling.Origin{})
 	if err != nil || !created || d.RollbackOf != "v1" {
 		t.Fatalf("%+v, %v", d, err)
 	}
-	if again, created, err := b.server.Rollback(t.Context(), "ann", "web", releases[0], "k", starling.Origin{}); err != nil || created || again.ID != d.ID {
+	if again, created, err := b.server.Rollback(t.Context(), "ann", "web", starling.RollbackOptions{To: releases[0]}, "k", starling.Origin{}); err != nil || created || again.ID != d.ID {
 		t.Errorf("the same again: %+v, created %v, %v", again, created, err)
 	}
-	if _, _, err := b.server.Rollback(t.Context(), "ann", "web", releases[1], "k", starling.Origin{}); !reusedKeyOf(err, d.ID) || !strings.Contains(err.Error(), "release") {
+	if _, _, err := b.server.Rollback(t.Context(), "ann", "web", starling.RollbackOptions{To: releases[1]}, "k", starling.Origin{}); !reusedKeyOf(err, d.ID) || !strings.Contains(err.Error(), "release") {
 		t.Errorf("another release: %v", err)
 	}
 	if _, _, err := b.server.Submit(t.Context(), "ann", starling.Submission{App: "web", Artifact: d.Artifact, IdempotencyKey: "k"}); !reusedKeyOf(err, d.ID) {

@@ -22,7 +22,7 @@ func (w *farWorld) twoReleases() starling.Digest {
 
 func (w *farWorld) rollBack() *starling.Deployment {
 	w.t.Helper()
-	d, _, err := w.server("us").Rollback(w.ctx, "ann", "web", 0, "", starling.Origin{})
+	d, _, err := w.server("us").Rollback(w.ctx, "ann", "web", starling.RollbackOptions{}, "", starling.Origin{})
 	if err != nil {
 		w.t.Fatal(err)
 	}

@@ -51,7 +51,7 @@ func TestExcludedRegionThatIsDownDelaysNothing(t *testing.T) {
 					t.Errorf("took %s, %d healthy, planned %+v", took, d.Machines.Healthy, p.Regions)
 				}
 				w.await(w.deploy('2'), starling.PhaseSucceeded)
-				back, _, err := home.Rollback(w.ctx, "ann", "web", 0, "", starling.Origin{})
+				back, _, err := home.Rollback(w.ctx, "ann", "web", starling.RollbackOptions{}, "", starling.Origin{})
 				if err != nil {
 					t.Fatal(err)
 				}

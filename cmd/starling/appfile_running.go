@@ -31,6 +31,8 @@ type hooksBlock struct {
 	Timeout    string          `hcl:"timeout,optional"`
 	Region     *onceHooksBlock `hcl:"region,block"`
 	Deployment *onceHooksBlock `hcl:"deployment,block"`
+
+	SkipOnRollback []string `hcl:"skip_on_rollback,optional"`
 }
 
 type onceHooksBlock struct {
@@ -40,6 +42,8 @@ type onceHooksBlock struct {
 	NoNetwork bool              `hcl:"no_network,optional"`
 	Env       map[string]string `hcl:"env,optional"`
 	Secrets   []string          `hcl:"secrets,optional"`
+
+	SkipOnRollback []string `hcl:"skip_on_rollback,optional"`
 }
 
 type envForBlock struct {
@@ -84,7 +88,7 @@ func (r *restartBlock) restart(field string, d *durations) *starling.Restart {
 
 func (b *hooksBlock) hooks(d *durations) starling.Hooks {
 	return starling.Hooks{
-		Pre: b.Pre, Post: b.Post, Timeout: d.read("deploy.hooks.timeout", b.Timeout),
+		Pre: b.Pre, Post: b.Post, Timeout: d.read("deploy.hooks.timeout", b.Timeout), SkipOnRollback: b.SkipOnRollback,
 		Region:     b.Region.once("deploy.hooks.region", d),
 		Deployment: b.Deployment.once("deploy.hooks.deployment", d),
 	}
@@ -94,5 +98,8 @@ func (b *onceHooksBlock) once(field string, d *durations) *starling.OnceHooks {
 	if b == nil {
 		return nil
 	}
-	return &starling.OnceHooks{Pre: b.Pre, Post: b.Post, Timeout: d.read(field+".timeout", b.Timeout), NoNetwork: b.NoNetwork, Env: b.Env, Secrets: b.Secrets}
+	return &starling.OnceHooks{
+		Pre: b.Pre, Post: b.Post, Timeout: d.read(field+".timeout", b.Timeout), NoNetwork: b.NoNetwork,
+		Env: b.Env, Secrets: b.Secrets, SkipOnRollback: b.SkipOnRollback,
+	}
 }

@@ -67,7 +67,8 @@ func deployCommand() *cobra.Command {
 	f.IntVar(&sub.Priority, "priority", 0, "0 to 100; higher goes first")
 	f.StringVar(&sub.IdempotencyKey, "idempotency-key", "", "makes a retry of this command safe")
 	f.BoolVar(&sub.IgnoreFreeze, "ignore-freeze", false, "a hotfix: roll out in spite of freeze windows; the record says by whom")
-	f.BoolVar(&current, "current", false, "the release that runs, with the app's present file and secrets; it is built again only if its build block has changed")
+	f.BoolVar(&current, "current", false, "the release that runs, with the app's present file and secrets; it is built again only if its build block or a build secret has changed")
+	f.BoolVar(&sub.Rebuild, "rebuild", false, "build the commit even if it was built before")
 	f.BoolVar(&detach, "detach", false, "do not wait for the end")
 	return c
 }
@@ -91,14 +92,14 @@ func running(ctx context.Context, c *client.Client, app string) (sha string, art
 }
 
 func rollbackCommand() *cobra.Command {
-	var to uint64
+	var o starling.RollbackOptions
 	var detach bool
 	c := apiCommand("rollback APP", "Bring back an earlier release", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			key := rand.Text()
 			after := eventsUntilNow(cmd.Context(), c)
 			d, err := submitWithRetry(cmd, a, func(ctx context.Context) (*starling.Deployment, error) {
-				return c.Rollback(ctx, args[0], to, key)
+				return c.RollbackWith(ctx, args[0], o, key)
 			})
 			if err != nil {
 				return err
@@ -110,7 +111,8 @@ func rollbackCommand() *cobra.Command {
 			}
 			return follow(cmd, c, a, d, after, detach)
 		})
-	c.Flags().Uint64Var(&to, "to", 0, "release number, as starling app show lists them (default: the one before the current)")
+	c.Flags().BoolVar(&o.SkipHooks, "skip-hooks", false, "run none of that release's hooks, on workers or on machines")
+	c.Flags().Uint64Var(&o.To, "to", 0, "release number, as starling app show lists them (default: the one before the current)")
 	c.Flags().BoolVar(&detach, "detach", false, "do not wait for the end")
 	return c
 }
@@ -227,7 +229,9 @@ func printSummary(w io.Writer, d *starling.Deployment) error {
 	if err == nil && d.Fence != nil {
 		_, err = fmt.Fprintln(w, "  "+fenceText(d.Fence))
 	}
-	if err == nil && !d.RevertedTo.IsZero() {
+	if err == nil && !d.RevertedTo.IsZero() && d.RollbackOf != "" {
+		_, err = fmt.Fprintln(w, "  machines keep or return to artifact "+d.RevertedTo.Short())
+	} else if err == nil && !d.RevertedTo.IsZero() {
 		_, err = fmt.Fprintln(w, "  reverted to the release before: "+d.RevertedTo.Short())
 	}
 	return err

@@ -11,6 +11,11 @@ import (
 
 // printHooks tells how the hooks that run once stand, one a line.
 func printHooks(w io.Writer, d *starling.Deployment) error {
+	for _, name := range d.SkippedHooks {
+		if _, err := fmt.Fprintln(w, "  hook "+name+" skipped"); err != nil {
+			return err
+		}
+	}
 	for i := range d.Hooks {
 		if _, err := fmt.Fprintln(w, "  hook "+hookText(&d.Hooks[i])); err != nil {
 			return err

@@ -1,0 +1,24 @@
+package starling
+
+import (
+	"slices"
+	"testing"
+)
+
+func TestHooksForRollback(t *testing.T) {
+	run := []string{"x"}
+	old := Hooks{Pre: run, Region: &OnceHooks{Pre: run, Post: run, SkipOnRollback: []string{"post"}}, Deployment: &OnceHooks{Pre: run}}
+	current := Hooks{Deployment: &OnceHooks{Pre: run, SkipOnRollback: []string{"pre"}}}
+	kept, skipped := old.ForRollback(&current, false)
+	if !slices.Equal(skipped, []string{"region.post", "deployment.pre"}) || kept.Pre == nil || kept.Region.Pre == nil || kept.Region.Post != nil || kept.Deployment != nil {
+		t.Errorf("kept %+v, skipped %v", kept, skipped)
+	}
+	if kept, skipped = old.ForRollback(&Hooks{}, true); len(skipped) != 4 || kept.Once() || kept.Pre != nil {
+		t.Errorf("all: kept %+v, skipped %v", kept, skipped)
+	}
+	for _, bad := range [][]string{{"before"}, {"pre", "pre"}} {
+		if err := (&Hooks{SkipOnRollback: bad}).validate(0); !IsInvalid(err) {
+			t.Errorf("%v: %v", bad, err)
+		}
+	}
+}

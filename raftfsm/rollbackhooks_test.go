@@ -1,0 +1,72 @@
+package raftfsm
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// hookedReleases deploys v1 and v2 with machine hooks, then applies skip_on_rollback.
+func hookedReleases(t *testing.T, skip ...string) *wayBack {
+	w := newWayBack(t)
+	w.apply(func(d *starling.DeploySpec) { d.Hooks.Pre, d.Hooks.Post = []string{"migrate"}, []string{"warm"} })
+	for _, v := range []string{"v1", "v2"} {
+		if err := w.step(v); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.apply(func(d *starling.DeploySpec) { d.Hooks.SkipOnRollback = skip })
+	return w
+}
+
+func TestRollbackSkipsHooks(t *testing.T) {
+	for want, c := range map[string]struct {
+		setting []string
+		flag    bool
+	}{"": {}, "pre": {setting: []string{"pre"}}, "pre post": {flag: true}} {
+		w := hookedReleases(t, c.setting...)
+		id, err := w.submit(Submit{Rollback: true, Stepwise: true, SkipHooks: c.flag})
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.rollOut(id)
+		v := w.fsm.View()
+		d, _ := v.Deployment(id)
+		g, _ := v.Goal("web")
+		if h := g.Deploy.Hooks; strings.Join(d.SkippedHooks, " ") != want || len(h.Pre)+len(h.Post)+len(d.SkippedHooks) != 2 {
+			t.Errorf("skipped %v, want %q; machines run %+v", d.SkippedHooks, want, h)
+		}
+		if (v.Level() == LevelSkipHooks) != (want != "") {
+			t.Errorf("skipping %q uses level %d", want, v.Level())
+		}
+	}
+}
+
+func TestRevertSkipsListedHooks(t *testing.T) {
+	w := hookedReleases(t, "pre")
+	if err := w.step("v3!"); err != nil {
+		t.Fatal(err)
+	}
+	if g, _ := w.fsm.View().Goal("web"); w.runs() != "v2" || len(g.Deploy.Hooks.Pre) != 0 || len(g.Deploy.Hooks.Post) != 1 {
+		t.Errorf("%s with %+v", w.runs(), g.Deploy.Hooks)
+	}
+}
+
+func TestFailedRollbackSaysWhatRuns(t *testing.T) {
+	for cause, advises := range map[string]bool{"pre-hook: exit status 1": true, "unhealthy": false} {
+		w := hookedReleases(t, "post")
+		id, err := w.submit(Submit{Rollback: true, Stepwise: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.rollOut(id)
+		w.must(w.cmd(TypeFinish, Finish{ID: id, Phase: starling.PhaseFailed, Reason: cause}))
+		d, _ := w.fsm.View().Deployment(id)
+		for text, want := range map[string]bool{"is still running": true, cause: true, "rollback web --to 1 --skip-hooks": advises, "skip_on_rollback": advises} {
+			if strings.Contains(d.Reason, text) != want {
+				t.Errorf("%q in %q: want %v", text, d.Reason, want)
+			}
+		}
+	}
+}

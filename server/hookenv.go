@@ -1,0 +1,48 @@
+package server
+
+import (
+	"slices"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// hookSpec returns the spec that a worker gets for a hook, and the hook's secrets: those that it
+// lists, and those of deploy.secrets that its variables or arguments refer to. The returned spec
+// lists them all, so workers of earlier releases resolve the references too.
+func hookSpec(app starling.App, run *starling.HookRun) (starling.App, []string) {
+	d := &app.Deploy
+	stored := run.Of(&d.Hooks)
+	if stored == nil {
+		return app, nil
+	}
+	hook := *stored
+	hook.Secrets = slices.Clone(hook.Secrets)
+	collect := func(name string) (string, bool) {
+		if slices.Contains(d.Secrets, name) {
+			hook.Secrets = append(hook.Secrets, name)
+		}
+		return "", true
+	}
+	starling.ExpandArgs(run.Command(&d.Hooks), collect)
+	for _, text := range hook.Env {
+		starling.Expand(text, collect)
+	}
+	for _, block := range append([]starling.EnvFor{{Env: d.Env}}, d.EnvFor...) {
+		if sel, err := starling.StoredSelector(block.Targets); err != nil || !sel.Matches(&starling.Node{Region: run.Region}) {
+			continue
+		}
+		for name, text := range block.Env {
+			if _, overridden := hook.Env[name]; !overridden {
+				starling.Expand(text, collect)
+			}
+		}
+	}
+	slices.Sort(hook.Secrets)
+	hook.Secrets = slices.Compact(hook.Secrets)
+	if run.Scope == starling.HookDeployment {
+		d.Hooks.Deployment = &hook
+	} else {
+		d.Hooks.Region = &hook
+	}
+	return app, hook.Secrets
+}
