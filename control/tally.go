@@ -224,7 +224,7 @@ func (c *Deciding) missingMachines(p starling.Placing, r Report) string {
 	if n.Failed > 0 {
 		failed = fmt.Sprintf(", %d failed", n.Failed)
 	}
-	if a := r.Ailing; a != nil && c.Dep.Phase == starling.PhaseRollingOut {
+	if a := r.Ailing; a != nil {
 		failed += fmt.Sprintf(", %d not well any more", a.Machines)
 		if len(a.Samples) > 0 {
 			failed += fmt.Sprintf(" (%s: %s)", a.Samples[0].Node, starling.Clip(strings.Join(strings.Fields(a.Samples[0].Reason), " "), 300))

@@ -366,7 +366,7 @@ func saved(t *testing.T, b *backend) string {
 	return out.String()
 }
 
-// What the API saves, it takes back, while apps made since are gone.
+// What the API saves, it takes back, while apps made since are kept.
 func TestSnapshotThereAndBack(t *testing.T) {
 	b := newBackend("r1")
 	srv := serve(t, Config{Backend: b})
@@ -379,10 +379,10 @@ func TestSnapshotThereAndBack(t *testing.T) {
 	before := b.fsm.View().Index()
 	res, answer := request(t, srv, "PUT", "/v1/operator/snapshot", body)
 	var info starling.SnapshotInfo
-	if err := json.Unmarshal([]byte(answer), &info); err != nil || res.StatusCode != 200 || info.Region != "r1" || info.Records["apps"] != 1 || info.Index <= before {
+	if err := json.Unmarshal([]byte(answer), &info); err != nil || res.StatusCode != 200 || info.Region != "r1" || info.Records["apps"] != 2 || info.Index <= before {
 		t.Errorf("%s: %s, %v", res.Status, answer, err)
 	}
-	if _, late := b.App("late"); late || len(b.Apps()) != 1 {
+	if _, late := b.App("late"); !late || len(b.Apps()) != 2 {
 		t.Errorf("after the restore: %v", b.Apps())
 	}
 }

@@ -134,7 +134,7 @@ func (a *api) registerRepair() {
 	// A route of its own: an older server would ignore a parameter, and restore.
 	register(a, route{
 		method: http.MethodPut, path: "/v1/operator/snapshot/preview", id: "preview-restore", summary: "List what restoring a saved state would lose, revert and keep",
-		role: starling.ACLOperator, place: atLeader, stream: true, reads: true, maxBytes: maxSnapshotBytes,
+		role: starling.ACLOperator, place: atLeader, stream: true, maxBytes: maxSnapshotBytes,
 	}, func(ctx context.Context, _ *none) (*answer[*starling.SnapshotInfo], error) {
 		c := callOf(ctx)
 		info, err := a.Backend.PreviewRestore(ctx, c.actor, c.stream)
