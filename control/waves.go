@@ -35,8 +35,15 @@ func (c *Deciding) waveStatus() (w waveStatus) {
 	}
 	step, strategy := c.Dep.Step(), &c.Dep.Spec.Deploy.Strategy
 	for _, p := range c.countedRegions() {
-		if strategy.GroupOf(p.Name) == step.Group && (p.Placed || takesAll(c.Dep)) {
+		switch r, ok := c.report(p.Name); {
+		case strategy.GroupOf(p.Name) != step.Group:
+		case p.Placed || takesAll(c.Dep):
 			c.addRegion(&w, p.Name)
+		case !c.Dep.ExactWaves || !c.answers(p.Name): // the gate lets the deployment go on without it
+		case ok:
+			w.counts.Absent += r.Counts.Target // they cannot switch until the region has the artifact
+		default:
+			w.counts.Absent++ // it may have targets
 		}
 	}
 	n := &w.counts

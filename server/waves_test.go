@@ -20,6 +20,7 @@ type waveFleet struct {
 	regions []*bench
 	// oldAgents and oldLeader make the second region behave like the previous release.
 	oldAgents, oldLeader bool
+	unplaced             *bench                // whose caches lack the artifact
 	outcome              starling.MachineState // of a machine that switches
 	switched             []starling.Node       // live machines, as of the last step
 }
@@ -66,7 +67,9 @@ func (f *waveFleet) step(b *bench, oldAgents bool) {
 	b.clock.advance(second)
 	term := b.server.leaderTerm()
 	for _, g := range starling.GoalsIn(b.fsm.View().Goals(), b.fsm.View().Region()) {
-		b.place(term, g.Artifact)
+		if b != f.unplaced {
+			b.place(term, g.Artifact)
+		}
 		var reports []starling.MachineReport
 		for _, n := range b.members.Members() {
 			if !n.Alive || !n.Has(starling.RoleMachine) {
@@ -142,7 +145,7 @@ func TestWaveIsFilledInARegionWithAnOldLeader(t *testing.T) {
 }
 
 func TestWaveReplacesADeadCanary(t *testing.T) {
-	for _, machines := range []int{2, 9} { // alone in its cell, or not
+	for _, machines := range []int{2, 9} {
 		f := newWaveFleet(t, machines, machines, starling.Strategy{Waves: []string{"1", "100%"}})
 		f.pass(12)
 		f.want(0, 1)
@@ -189,6 +192,16 @@ func TestWaveWaitsWhileItsRegionHasNoLiveMachine(t *testing.T) {
 	f.want(0, 0)
 	f.must(raftfsm.TypePause, raftfsm.Pause{ID: "d1"})
 	f.pass(4)
+	f.want(0, 1)
+}
+
+func TestWaveWaitsForTheArtifactInItsOnlyRegion(t *testing.T) {
+	f := newWaveFleet(t, 3, 3, starling.Strategy{Waves: []string{"1", "100%"}, Regions: [][]string{{"eu"}}, Gate: starling.GateEach})
+	f.unplaced = f.regions[1]
+	f.pass(40)
+	f.want(0, 0)
+	f.unplaced = nil
+	f.pass(8)
 	f.want(0, 1)
 }
 
