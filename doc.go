@@ -7,6 +7,6 @@
 // It imports the standard library only.
 //
 // Files are named after what they hold. deployment.go has the phases; app.go, running.go,
-// processes.go, strategy.go, freeze.go and hooks.go what an app file can say; goal.go, manifest.go and
+// processes.go, strategy.go, waves.go, freeze.go and hooks.go what an app file can say; goal.go, manifest.go and
 // report.go what servers and machines tell each other; hints.go what people are told of a wrong field.
 package starling

@@ -23,6 +23,7 @@
 //     that build nothing. preempt.go: how a rollback replaces unfinished deployments.
 //     scope.go: which regions take part.
 //   - goals.go: what machines are to run, and the releases that they may return to.
+//   - waves.go: adding machines to a wave until it has its size.
 //   - verdicts.go: what metrics say of a wave, and who overrules them.
 //   - approvals.go: how they are counted. rules.go: who may do what, the same in all regions.
 //   - provenance.go: what an app demands of its artifacts. environments.go: what a promotion carries.

@@ -183,6 +183,7 @@ test('a hundred thousand machines in ten regions fit on the page', { timeout: 18
     await page.locator('[data-step=awaiting_approval]').filter({ hasText: '17:00' }).waitFor()
     assert.match(await page.locator('[data-step=rolling_out] b').innerText(), /^[2-5]:\d\d$/, 'the wait for the approval is no part of the roll-out')
     assert.match(await page.locator('.byline a').getAttribute('href'), /^https:\/\/github.com\/example\/gateway\/commit\/\w{40}$/)
+    assert.match(await page.locator('.waves li').first().textContent(), /no health recorded/, 'a wave is healthy only by its record')
     assert.match(await page.locator('main').textContent(), /3 machines failed: wave 2 of 3.*What is failing.*What comes next/)
     await page.goto(`${addr}/ui/apps`)
     await page.locator('[aria-rowindex="1"] [data-condition=ailing]').waitFor()

@@ -82,7 +82,7 @@ export interface Deployment extends Brought {
   phase: Phase; reason: string; created_at: string; deadline: string; ended_at?: string; phase_at: string
   attempt: number; worker?: string; cache_hit: boolean; sandboxed: boolean; reverted_to?: string
   fence?: { index: number; lease?: number; goal?: Generation }; hooks?: { state: string }[]
-  wave: number; wave_at?: string; paused: boolean; superseded_by?: string
+  wave: number; wave_at?: string; passed_waves?: { wave: number; healthy: number }[]; paused: boolean; superseded_by?: string
   hold?: { index: number; by?: string; at: string }; ignore_freeze?: { by: string; at: string }
   approval?: Approval; approvals?: Approval[]
   regions: Placing[]; timings: Timings; times?: RegionTimes[]; machines: Counts; bytes: Bytes

@@ -16,6 +16,12 @@ export function steps(d: Deployment): Step[] {
 
 export const nextStep = (d: Deployment): Step | undefined => steps(d).find((s) => s.index > d.wave)
 
+/** healthyIn returns with how many healthy machines a step passed: 0 if it was promoted, had none, or has no record. */
+function healthyIn(d: Deployment, index: number): number {
+  const passed = d.passed_waves?.find((w) => w.wave === index)
+  return passed?.healthy ?? (d.phase === 'succeeded' && index === d.wave ? d.machines.healthy : 0)
+}
+
 /** The waves of the roll-out: which are over, which one is under way, and how it does. */
 export function Waves({ d, now }: { d: Deployment; now: number }) {
   const s = d.spec.deploy.strategy
@@ -27,14 +33,15 @@ export function Waves({ d, now }: { d: Deployment; now: number }) {
         {steps(d).map((step) => {
           const i = step.index
           const done = d.phase === 'succeeded' || i < d.wave
+          const proven = healthyIn(d, i) > 0
           const here = rolling && i === d.wave
           const broke = terminal(d.phase) && i === d.wave && d.timings.rollout_ms > 0
           const c = d.machines
           return (
-            <li key={i} class={done ? 'wave-done' : here ? 'wave-here' : broke ? 'wave-bad' : ''} aria-current={here ? 'step' : undefined}>
+            <li key={i} class={proven ? 'wave-done' : here ? 'wave-here' : broke ? 'wave-bad' : ''} aria-current={here ? 'step' : undefined}>
               <b class="num">{step.share}</b>
               {step.regions && <span class="wave-regions">{step.regions}</span>}
-              <span>{done ? '✓ healthy' : here ? `${count(c.healthy)} of ${count(c.due)} healthy` : broke ? (c.failed ? `✕ ${count(c.failed)} failed` : '✕ ended here') : terminal(d.phase) ? 'not begun' : 'to come'}</span>
+              <span>{proven ? '✓ healthy' : done ? 'ended, no health recorded' : here && c.due === 0 ? 'no machine runs it' : here ? `${count(c.healthy)} of ${count(c.due)} healthy` : broke ? (c.failed ? `✕ ${count(c.failed)} failed` : '✕ ended here') : terminal(d.phase) ? 'not begun' : 'to come'}</span>
               {here && bake > 0 && <span class="dim num">for {clock(bake)}</span>}
             </li>
           )
