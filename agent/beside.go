@@ -245,7 +245,7 @@ func (s *shift) next() *crew {
 func (s *shift) finish(life context.Context, tree uint64) *crew {
 	s.stays.each(func(m *member) {
 		if p := m.runs.Load(); p != nil && !p.ended() {
-			p.retire(life, m.ports(), &m.goal.Deploy, m.goal.Deploy.DrainOrDefault(), false)
+			p.retire(life, m.ports(), &m.goal.Deploy, drainOfPart(&s.was.Deploy, m.name), false)
 		}
 		m.stop()
 	})
@@ -354,4 +354,15 @@ func (p *process) ended() bool {
 	default:
 		return false
 	}
+}
+
+// drainOfPart reads a part's drain from the spec in force. A changed drain restarts nothing, so the
+// spec that the part was started with may be out of date.
+func drainOfPart(d *starling.DeploySpec, name string) time.Duration {
+	for _, p := range d.Parts() {
+		if p.Name() == name {
+			return p.Deploy.DrainOrDefault()
+		}
+	}
+	return d.DrainOrDefault()
 }

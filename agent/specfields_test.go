@@ -110,3 +110,10 @@ func fillSpec(v reflect.Value, path []string, set bool) {
 		v.Set(reflect.ValueOf(7).Convert(v.Type()))
 	}
 }
+
+func TestDrainOfPart(t *testing.T) {
+	d := &starling.DeploySpec{Drain: 3, Processes: map[string]starling.Process{"web": {Count: 2, Drain: 5}, "jobs": {}}}
+	if web, jobs := drainOfPart(d, "web.2"), drainOfPart(d, "jobs"); web != 5 || jobs != 3 {
+		t.Errorf("web.2 drains for %s, jobs for %s", web, jobs)
+	}
+}
