@@ -136,7 +136,7 @@ function Ending({ d }: { d: Deployment }): VNode {
     <div class="ending" role="status">
       <b>{reason || `It was ${d.phase}.`}</b>
       {output.length > 0 && <code>{output.join('\n')}</code>}
-      {d.reverted_to && d.timings.rollout_ms > 0 && <span class="went-back">Machines went back to {back ? <CommitOf d={back} link /> : <code>{digest(d.reverted_to)}</code>}</span>}
+      {d.reverted_to && d.timings.rollout_ms > 0 && <span class="went-back">{d.rollback_of ? 'Machines keep or return to' : 'Machines went back to'} {back ? <CommitOf d={back} link /> : <code>{digest(d.reverted_to)}</code>}</span>}
     </div>
   )
 }
