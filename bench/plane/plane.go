@@ -13,6 +13,9 @@
 // ledger.go holds the promises, draw.go and fault.go what goes wrong. Defects can be built in
 // (Break), to see that they are found. -moves says how homes may move: 0 not at all, 1 by orders,
 // 2 by votes.
+//
+// TestIncidents (incident_*_test.go) is a second, smaller simulation without consensus. It runs
+// random user commands and outages, and compares what machines run with incident_model_test.go.
 package plane
 
 import (

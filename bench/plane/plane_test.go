@@ -46,7 +46,7 @@ func TestPlane(t *testing.T) {
 	took := time.Since(begin)
 	t.Logf("%d schedules from seed %d in %s, %.0f a minute: %+v", played, first, took.Round(time.Millisecond), float64(played)/took.Minutes(), sum)
 	if failed != nil {
-		t.Fatalf("%s\nAgain: go test ./sim/plane -run TestPlane -seed %d -moves %d", Explain(config(failed.Seed)), failed.Seed, *moves)
+		t.Fatalf("%s\nAgain: go test ./bench/plane -run TestPlane -seed %d -moves %d", Explain(config(failed.Seed)), failed.Seed, *moves)
 	}
 	// Schedules in which nothing happens would prove nothing.
 	if sum.Succeeded < played/8 || sum.Cancels == 0 || sum.Requeues == 0 || sum.Restores == 0 || sum.Terms < 2*played || sum.Activations == 0 || sum.Takeovers == 0 || sum.Speakers < played || sum.Halves == 0 {
