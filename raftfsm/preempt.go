@@ -90,7 +90,25 @@ func (v View) ActiveOf(app string) []*starling.Deployment {
 
 // RollbackTarget returns the release that a rollback without a release number would restore now.
 func (v View) RollbackTarget(app string) (*starling.Release, error) {
-	return v.releaseBefore(app, v.activatedGoal(app))
+	g := v.activatedGoal(app)
+	if failed := v.failedRollback(g); failed != nil {
+		if rel := v.releaseOf(app, failed.RollbackOf); rel != nil {
+			return rel, nil
+		}
+	}
+	return v.releaseBefore(app, g)
+}
+
+// failedRollback returns the deployment of g if it is a rollback that failed without a revert. Machines
+// may still run what it was to replace, so the next rollback repeats it. g may be nil.
+func (r reader) failedRollback(g *starling.Goal) *starling.Deployment {
+	if g == nil {
+		return nil
+	}
+	if d := r.deployment(g.Deployment); d != nil && d.rec.RollbackOf != "" && d.rec.Phase == starling.PhaseFailed {
+		return d.rec
+	}
+	return nil
 }
 
 // activatedGoal returns the last goal that let machines switch, nil if there is none. A goal that
@@ -157,6 +175,9 @@ func (t *tx) planPreemption(d *starling.Deployment, rel *starling.Release) {
 	from := t.deployment(g.Deployment)
 	if from != nil {
 		d.Rollback.From.SHA = from.rec.SHA
+	}
+	if failed := t.failedRollback(g); failed != nil && failed.Rollback != nil {
+		d.Rollback.From = failed.Rollback.From
 	}
 	if !g.Stopped() && (from == nil || from.rec.Phase == starling.PhaseFailed || from.rec.RollbackOf != "") {
 		d.Spec.Deploy.Targets = g.Deploy.Targets

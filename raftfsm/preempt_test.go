@@ -10,7 +10,7 @@ import (
 )
 
 // leave extends step: "v3:queued", ":paused", ":fetching", ":hook" and ":canary" leave a deployment
-// unfinished, "now" is a preempting rollback, and "done" and "cancel" end the one in progress.
+// unfinished, "now" is a preempting rollback, and "done", "cancel" and "abort" end the one in progress.
 func (w *wayBack) leave(word string) error {
 	current, _ := w.fsm.View().UnderWay("web")
 	name, state, unfinished := strings.Cut(word, ":")
@@ -23,6 +23,11 @@ func (w *wayBack) leave(word string) error {
 		return nil
 	case word == "cancel":
 		return w.attempt(TypeFinish, Finish{ID: current.ID, Phase: starling.PhaseCancelled})
+	case word == "abort":
+		return w.attempt(TypeFinish, Finish{ID: current.ID, Phase: starling.PhaseFailed})
+	case word == "no-revert":
+		w.apply(func(d *starling.DeploySpec) { d.Strategy.AutoRevert = false })
+		return nil
 	case !unfinished:
 		return w.step(word)
 	case state == "hook":
@@ -60,6 +65,9 @@ func TestRollbackPreemptsInOneEntry(t *testing.T) {
 		{"v1 v2 v3:canary cancel v4:fetching", "v2", "v1"},
 		{"v1 v2 v3? v4:fetching", "v3", "v2"},
 		{"v1 v2 v3! v4:fetching", "v2", "v1"},
+		{"v1 v2 v3 now abort", "v3", "v2"},
+		{"v1 no-revert v2:canary done v3 now abort", "v3", "v2"},
+		{"no-revert v1:canary done v2 now abort now abort v3:fetching", "v2", "v1"},
 		{"v1 v2 v3 now", "v2", "v1"},
 		{"v1 v2 v3 now done v4:fetching", "v2", "v1"},
 		{"v1 v2 v3:canary now done", "v2", "v1"},
