@@ -34,7 +34,7 @@ func TestIncidents(t *testing.T) {
 		return
 	}
 	failed, reached := map[string][]uint64{}, map[string]int{}
-	seeds := []uint64{48, 317} // a failed rollback is repeated; a stop in waves follows a revert
+	seeds := []uint64{18, 48, 317} // a wave is promoted; a failed rollback is repeated; a stop in waves follows a revert
 	for seed := range *incidents {
 		seeds = append(seeds, seed+1)
 	}
