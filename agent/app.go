@@ -81,6 +81,7 @@ func (p *app) accept(g *starling.Goal) {
 	p.noteLeaving(old == nil || g.Generation != old.Generation, was)
 	if old == nil || g.Generation != old.Generation {
 		p.beginTrace()
+		p.endInheritedDrain()
 	}
 	p.changedRecord()
 }

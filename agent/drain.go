@@ -22,6 +22,7 @@ func (p *app) drain(drained bool) {
 	}
 	p.log.Info("draining", "drained", drained)
 	p.rec.Drained = drained
+	p.endInheritedDrain()
 	if drained {
 		p.rec.Stood, p.rec.Failed = &stood{p.rec.Running, p.rec.Failed}, nil // to stop is tried in any case
 	} else if p.rec.Stood != nil {

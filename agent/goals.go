@@ -100,7 +100,6 @@ func (e goalsLearned) cordons(p *app) bool {
 func (e goalsLearned) drain() {
 	e.a.each(func(p *app) {
 		if !e.cordons(p) {
-			p.endInheritedDrain()
 			p.drain(e.drained)
 		}
 	})

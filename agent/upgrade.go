@@ -15,7 +15,8 @@ import (
 type inherited struct {
 	// Literal tells for each expandable argument whether that agent passed it literally. It never changes.
 	Literal map[string]bool `json:"literal,omitempty"`
-	// SurvivesDrain: the first release kept apps running on a draining machine. It lasts until that drain ends or is repeated.
+	// SurvivesDrain: the first release kept apps running on a draining machine. It lasts until the app stops or takes a new goal.
+	// Absence from the list of draining machines does not end it: a restarted server may send an outdated list.
 	SurvivesDrain bool `json:"survives_drain,omitempty"`
 }
 
@@ -52,10 +53,9 @@ func inheritedFrom(running *starling.Goal, firstRelease bool) *inherited {
 
 func (p *app) survivesDrain() bool { return p.rec.Inherited != nil && p.rec.Inherited.SurvivesDrain }
 
-// endInheritedDrain makes the app stop at the next drain, like any other.
+// endInheritedDrain makes the app stop at the next drain, like any other. The caller saves the record.
 func (p *app) endInheritedDrain() {
 	if p.survivesDrain() {
 		p.rec.Inherited.SurvivesDrain = false
-		p.changedRecord()
 	}
 }
