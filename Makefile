@@ -50,6 +50,11 @@ test-clients: tools
 	go build -trimpath -ldflags "$(LDFLAGS)" -o bin/ ./cmd/starling
 	node --test --test-reporter=spec examples/clients/clients.test.mjs
 
+# The Go API, flags and OpenAPI document against those of each release in packaging/previous: docs/testing.md.
+.PHONY: compat
+compat: build
+	go test ./packaging/compat -count=1 -bin $(realpath .)/bin
+
 # The main job, end to end, on this computer.
 demo: tools build
 	bin/starling dev --regions 2 --servers 3 --machines 8 --once

@@ -62,6 +62,9 @@ var floors = map[string]int{
 
 	"transport/stripe": 0,
 
+	"packaging/released": 8, // for tests only
+	"packaging/compat":   9,
+
 	"bench/faults":  1,
 	"bench/lab":     2,
 	"bench/history": 2,

@@ -13,8 +13,8 @@
 //
 //   - command.go, commands.go, entry.go: the commands, what each does, and log entries made of them.
 //   - level.go: which commands a program of the version before cannot apply. Servers check
-//     that before the commit (package raftnode); upgrade_test.go runs the commit in
-//     packaging/previous, which moves on with each release.
+//     that before the commit (package raftnode); upgrade_test.go runs the releases in
+//     packaging/previous.
 //   - schema.go, store.go, state.go: the tables, the B-trees below them, and the transaction of
 //     one entry. view.go: what readers see. snapshot.go: the state as bytes. fsm.go: the adapter
 //     to hashicorp/raft.

@@ -8,15 +8,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
-)
 
-// previousLevel is what the version before speaks.
-const previousLevel = 2
+	releases "github.com/starlingdeploy/starling/packaging/released"
+)
 
 // previous is the state machine of the version before, as a process.
 type previous struct {
@@ -24,29 +22,10 @@ type previous struct {
 	out *json.Decoder
 }
 
-// startPrevious builds the raftfsm of the commit in packaging/previous around
-// testdata/replay and runs it.
-func startPrevious(t *testing.T) *previous {
+// startPrevious builds the raftfsm of a release around testdata/replay and runs it.
+func startPrevious(t *testing.T, r releases.Release) *previous {
 	t.Helper()
-	commit, err := os.ReadFile("../packaging/previous")
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir := t.TempDir()
-	run := func(name string, args ...string) {
-		t.Helper()
-		cmd := exec.Command(name, args...)
-		cmd.Dir = dir
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%s %v: %v\n%s", name, args, err, out)
-		}
-	}
-	archive := exec.Command("git", "archive", "-o", filepath.Join(dir, "source.tar"), strings.TrimSpace(string(commit)))
-	archive.Dir = ".."
-	if out, err := archive.CombinedOutput(); err != nil {
-		t.Skipf("NOT TESTED: whether the version before applies the same log to the same state: its source, commit %s, is not in this clone's history: %v: %s", commit, err, out)
-	}
-	run("tar", "-xf", "source.tar")
+	dir := r.Source(t)
 	replay, err := os.ReadFile("testdata/replay/main.go")
 	if err != nil {
 		t.Fatal(err)
@@ -57,7 +36,7 @@ func startPrevious(t *testing.T) *previous {
 	if err := os.WriteFile(filepath.Join(dir, "cmd/replay/main.go"), replay, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	run("go", "build", "-o", "replay", "./cmd/replay")
+	releases.Run(t, dir, "go", "build", "-o", "replay", "./cmd/replay")
 
 	cmd := exec.Command(filepath.Join(dir, "replay"))
 	cmd.Stderr = os.Stderr
@@ -144,7 +123,11 @@ func (p *previous) same(t failer, region string, entries int, theirs, ours []byt
 // state: whatever a command newly does needs a level of its own, but for what it leaves in
 // new fields of records that no transition reads.
 func TestTheVersionBeforeComesToTheSameState(t *testing.T) {
-	p := startPrevious(t)
+	releases.Each(t, comesToTheSameState)
+}
+
+func comesToTheSameState(t *testing.T, r releases.Release) {
+	p := startPrevious(t, r)
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil {
 		t.Fatal(err)
@@ -157,7 +140,7 @@ func TestTheVersionBeforeComesToTheSameState(t *testing.T) {
 		s := newStage()
 		s.play(string(b))
 		for region, log := range s.log {
-			p.compare(t, region, spoken(t, log, previousLevel))
+			p.compare(t, region, spoken(t, log, r.Level))
 		}
 	}
 	rapid.Check(t, func(rt *rapid.T) {
@@ -169,7 +152,7 @@ func TestTheVersionBeforeComesToTheSameState(t *testing.T) {
 			for i := range cmds {
 				cmds[i] = g.command(f.View())
 			}
-			cmds = slices.DeleteFunc(cmds, func(c Command) bool { return c.Needs() > previousLevel })
+			cmds = slices.DeleteFunc(cmds, func(c Command) bool { return c.Needs() > r.Level })
 			if len(cmds) == 0 {
 				continue
 			}

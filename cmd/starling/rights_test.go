@@ -189,7 +189,7 @@ func (s *shopTeam) approve(d *starling.Deployment) {
 		out, errs, _ := approve(name)
 		s.says(out+errs, want)
 	}
-	refuses(t, "somebody else must approve")(approve("ann"))
+	refuses(t, "somebody else must approve it, unless the app sets deploy.strategy.approvers { submitter = true }")(approve("ann"))
 	refuses(t, "people of group release")(approve("olga"))
 	refuses(t, "people of group release")(approve("root"))
 	refuses(t, "needs approve")(approve("ci"))

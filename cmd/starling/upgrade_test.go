@@ -6,11 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -21,48 +22,36 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/packaging/released"
 	"github.com/starlingdeploy/starling/world"
 )
 
 // previous is held while its program is built.
 var previous sync.Mutex
 
-// previousBinary builds the program of the commit in packaging/previous, once: it is kept
-// in bin/, as make build's are.
+// previousBinary returns the program of the first release, for tests of what that one lacks.
 func previousBinary(t *testing.T) string {
+	t.Helper()
+	return releasedBinary(t, released.All(t)[0])
+}
+
+// releasedBinary builds the program of a release once, and keeps it in bin/.
+func releasedBinary(t *testing.T, r released.Release) string {
 	t.Helper()
 	previous.Lock()
 	defer previous.Unlock()
-	b, err := os.ReadFile("../../packaging/previous")
-	if err != nil {
-		t.Fatal(err)
-	}
-	commit := strings.TrimSpace(string(b))
-	bin, err := filepath.Abs("../../bin/previous/starling-" + commit)
-	if err != nil {
-		t.Fatal(err)
-	}
+	bin := filepath.Join(released.Root(t), "bin", "previous", "starling-"+r.Commit)
 	if _, err := os.Stat(bin); err == nil {
 		return bin
 	}
-	dir := t.TempDir()
-	archive := exec.Command("git", "archive", "-o", filepath.Join(dir, "source.tar"), commit)
-	archive.Dir = "../.."
-	if out, err := archive.CombinedOutput(); err != nil {
-		t.Skipf("NOT TESTED: whether the version before and this one share a cluster: its source, commit %s, is not in this clone's history: %v: %s", commit, err, out)
-	}
+	dir := r.Source(t)
 	for _, words := range [][]string{
-		{"tar", "-xf", "source.tar"},
 		{"go", "build", "-ldflags=-X main.version=previous", "-o", "starling", "./cmd/starling"},
 		{"mkdir", "-p", filepath.Dir(bin)},
 		{"mv", "starling", bin + ".new"}, // perhaps from another file system
 		{"mv", bin + ".new", bin},
 	} {
-		cmd := exec.Command(words[0], words[1:]...)
-		cmd.Dir = dir
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v: %v\n%s", words, err, out)
-		}
+		released.Run(t, dir, words[0], words[1:]...)
 	}
 	return bin
 }
@@ -86,7 +75,7 @@ func (c *cluster) submitAll(apps []string, shas []string) *traffic {
 	servers := c.w.WithRole(starling.RoleServer)
 	tr.done.Go(func() {
 		for i := 0; i < maxTraffic && ctx.Err() == nil; i++ {
-			sub := starling.Submission{App: apps[i%len(apps)], SHA: shas[i%len(shas)], IdempotencyKey: fmt.Sprintf("key-%d", i)}
+			sub := starling.Submission{App: apps[i%len(apps)], SHA: shas[i%len(shas)], IdempotencyKey: fmt.Sprintf("key-%03d", i)}
 			id, err := submitUntilAcked(ctx, servers[i%len(servers):], sub)
 			tr.mu.Lock()
 			if err == nil {
@@ -152,7 +141,8 @@ func (c *cluster) ended(tr *traffic) int {
 		c.t.Fatal(tr.err)
 	}
 	api := c.client(c.w.WithRole(starling.RoleServer)[0])
-	for key, id := range tr.acked {
+	for _, key := range slices.Sorted(maps.Keys(tr.acked)) { // in order of submission, so that no wait covers the whole backlog
+		id := tr.acked[key]
 		c.eventually(time.Minute, func() error {
 			d, err := api.Deployment(c.t.Context(), id)
 			if err != nil {
@@ -274,7 +264,11 @@ func TestRollingUpgradeAndBack(t *testing.T) {
 	if testing.Short() {
 		t.Skip("a world of processes, each exchanged twice")
 	}
-	old := previousBinary(t)
+	released.Each(t, rollingUpgradeAndBack)
+}
+
+func rollingUpgradeAndBack(t *testing.T, from released.Release) {
+	old, steady := releasedBinary(t, from), "steady-"+from.Commit
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 3, Caches: 2, Workers: 1, Machines: 2}, old)
 	r := newRepo(t)
 	apps := []string{"a1", "a2", "a3"}
@@ -283,10 +277,10 @@ func TestRollingUpgradeAndBack(t *testing.T) {
 		c.apply(api, r.app(name, nil))
 	}
 	var shas []string
-	for i := range 5 {
+	for i := range 5 * len(apps) { // five for each app: the first release crashes when two apps fetch one artifact
 		shas = append(shas, r.commit(release(fmt.Sprint(i), true)))
 	}
-	c.runs("steady", hello(t), "./hello")
+	c.runs(steady, hello(t), "./hello")
 	served := c.keepAsking()
 	tr := c.submitAll(apps, shas)
 
@@ -298,8 +292,8 @@ func TestRollingUpgradeAndBack(t *testing.T) {
 	}
 	c.upgradeAsDocumented("Back", old, tr)
 	served()
-	if pid := keeperOf(t, "steady"); pid != 0 {
-		t.Errorf("keeper %d is left, which no agent of before can stop", pid)
+	if from == released.All(t)[0] && keeperOf(t, steady) != 0 {
+		t.Error("a keeper is left, which no agent of the first release can stop")
 	}
 	n := c.ended(tr)
 	c.sameState()
@@ -323,11 +317,15 @@ func TestOldAgentsAreNamed(t *testing.T) {
 	}
 }
 
-// Caches and machines of the version before know no frames. Each of them gets a release that compresses well from one of today as
+// Caches and machines of the first release know no frames. Each of them gets a release that compresses well from one of today as
 // its only source, and gives it to one.
 func TestOldAndNewShareASwarm(t *testing.T) {
 	t.Parallel()
-	old := previousBinary(t)
+	released.Each(t, oldAndNewShareASwarm)
+}
+
+func oldAndNewShareASwarm(t *testing.T, r released.Release) {
+	old := releasedBinary(t, r)
 	c := asProcesses(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 3}, old)
 	api, caches, machines := c.apis["r1"], c.w.WithRole(starling.RoleCache), c.w.WithRole(starling.RoleMachine)
 	cache, farCache, young, elder := caches[0], caches[1], machines[0], machines[2] // the second machine is far, and old

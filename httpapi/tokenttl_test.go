@@ -1,0 +1,40 @@
+package httpapi
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/client"
+)
+
+type ttlRecorder struct {
+	*backend
+	ttls chan time.Duration
+}
+
+func (b ttlRecorder) CreateToken(ctx context.Context, actor string, n starling.NewToken) (*starling.IssuedToken, error) {
+	b.ttls <- n.TTL.D()
+	return b.backend.CreateToken(ctx, actor, n)
+}
+
+func TestDefaultTokenTTLAppliesOnlyWithoutTTL(t *testing.T) {
+	for _, setting := range []time.Duration{0, time.Hour} {
+		b := ttlRecorder{newBackend("r1"), make(chan time.Duration, 2)}
+		c, err := client.New(client.Config{Addr: serve(t, Config{Backend: b, DefaultTokenTTL: setting}).URL})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.CreateTokenWithDefaultTTL(t.Context(), starling.NewToken{Name: "default", Role: starling.ACLViewer}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.CreateToken(t.Context(), starling.NewToken{Name: "forever", Role: starling.ACLViewer}); err != nil {
+			t.Fatal(err)
+		}
+		if got := []time.Duration{<-b.ttls, <-b.ttls}; !slices.Equal(got, []time.Duration{setting, 0}) {
+			t.Errorf("with default %s: %v", setting, got)
+		}
+	}
+}

@@ -1,0 +1,93 @@
+// Package released gives tests the releases that packaging/previous lists: one commit and its level on each line, oldest first.
+package released
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// Release is a version that this one must stay compatible with.
+type Release struct {
+	Commit string
+	Level  int // of its state machine
+}
+
+// Root returns the repository's directory.
+func Root(t *testing.T) string {
+	t.Helper()
+	return filepath.Dir(strings.TrimSpace(Run(t, ".", "go", "env", "GOMOD")))
+}
+
+// All returns the releases, oldest first.
+func All(t *testing.T) []Release {
+	t.Helper()
+	b, err := os.ReadFile(filepath.Join(Root(t), "packaging", "previous"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var all []Release
+	for line := range strings.Lines(string(b)) {
+		var r Release
+		if _, err := fmt.Sscan(line, &r.Commit, &r.Level); err != nil {
+			t.Fatalf("packaging/previous: %q: %v", line, err)
+		}
+		all = append(all, r)
+	}
+	return all
+}
+
+// Each runs a parallel subtest for each release.
+func Each(t *testing.T, test func(*testing.T, Release)) {
+	t.Helper()
+	for _, r := range All(t) {
+		t.Run(r.Commit, func(t *testing.T) {
+			t.Parallel()
+			test(t, r)
+		})
+	}
+}
+
+// Source unpacks the release into a temporary directory. It skips the test in a clone without that commit.
+func (r Release) Source(t *testing.T) string {
+	t.Helper()
+	dir := t.TempDir()
+	if out, err := exec.Command("git", "-C", Root(t), "archive", "-o", filepath.Join(dir, "source.tar"), r.Commit).CombinedOutput(); err != nil {
+		t.Skipf("NOT TESTED: compatibility with commit %s, which is not in this clone's history: %v: %s", r.Commit, err, out)
+	}
+	Run(t, dir, "tar", "-xf", "source.tar")
+	return dir
+}
+
+// Files returns the files below dir that match any pattern. It fails the test if there are none.
+func Files(t *testing.T, dir string, patterns ...string) []string {
+	t.Helper()
+	var all []string
+	for _, pattern := range patterns {
+		files, err := filepath.Glob(filepath.Join(dir, pattern))
+		if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, files...)
+	}
+	if len(all) == 0 {
+		t.Fatalf("no file matches %q", patterns)
+	}
+	return all
+}
+
+// Run runs a command in dir and returns its standard output.
+func Run(t *testing.T, dir, name string, args ...string) string {
+	t.Helper()
+	var stderr strings.Builder
+	cmd := exec.CommandContext(t.Context(), name, args...)
+	cmd.Dir, cmd.Stderr = dir, &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s %v: %v\n%s%s", name, args, err, out, &stderr)
+	}
+	return string(out)
+}
