@@ -16,7 +16,7 @@ type inherited struct {
 	// Literal tells for each expandable argument whether that agent passed it literally. It never changes.
 	Literal map[string]bool `json:"literal,omitempty"`
 	// SurvivesDrain: the first release kept apps running on a draining machine. It lasts until the app stops or takes a new goal.
-	// Absence from the list of draining machines does not end it: a restarted server may send an outdated list.
+	// Absence from the list of draining machines does not end it: the feed that the previous agent saved may be outdated.
 	SurvivesDrain bool `json:"survives_drain,omitempty"`
 }
 

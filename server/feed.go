@@ -80,7 +80,8 @@ type feedContent struct {
 func readFeedContent(v raftfsm.View, last *feedContent, now time.Time) (t feedContent, late bool) {
 	t = *last
 	t.goals, t.directory, t.cells = v.Goals(), v.Directory(), v.Cells()
-	if late = now.Sub(t.lookedAt) < standingsEvery; !late {
+	// A feed that is published anyway needs current lists: agents ignore a correction that has the same index.
+	if late = now.Sub(t.lookedAt) < standingsEvery && t.same(last); !late {
 		t.draining, t.revoked, t.lookedAt = v.MachinesIn(starling.StandingDraining), v.MachinesIn(starling.StandingRevoked), now
 	}
 	return t, late

@@ -143,6 +143,10 @@ func TestARelayIsToldWhatItDoesNotHave(t *testing.T) {
 	if r := next("draining", func() { b.must(raftfsm.TypeMachineStanding, drain) }); !slices.Equal(feedOf(t, r).Draining, []string{"m1"}) {
 		t.Errorf("draining: %+v", feedOf(t, r))
 	}
+	now := time.Now()
+	if replayed, _ := readFeedContent(b.fsm.View(), &feedContent{lookedAt: now}, now); len(replayed.draining) != 1 {
+		t.Error("a server that has just replayed its log publishes goals without the draining machine")
+	}
 	b.must(raftfsm.TypeMachineStanding, raftfsm.MachineStanding{Name: "m1", Standing: starling.StandingActive})
 	next("not any more", func() {})
 	if r := next("another leader", func() { b.raft.lead(true) }); feedOf(t, r).Reign == feed.Reign {
