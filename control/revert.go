@@ -19,6 +19,8 @@ func (d *Decider) noteRollouts(active []*starling.Deployment, now time.Time) {
 	for _, dep := range active {
 		if dep.Phase == starling.PhaseRollingOut {
 			d.rolling[dep.App] = now
+		} else if !dep.Generation.IsZero() { // reverting this one would change nothing on machines
+			delete(d.rolling, dep.App)
 		}
 	}
 }
