@@ -123,9 +123,12 @@ func TestRegionsGossipKeyRotates(t *testing.T) {
 	c.succeeds(api, c.submit(api, shop), 3)
 	c.sees("correct-horse", "battery-staple", "first", "second", "third")
 
-	// A backup from before has the secrets under the old key, and the cell at an earlier epoch of its own.
+	// A backup from before has the secrets under the old key. The cell keeps its key and its newer machine.
 	mustCLI(t, "operator", "snapshot", "restore", backup, addr)
-	c.oneCellKeyBut(rotated, first, second)
+	c.cells(api, func(sizes []int) bool { return sum(sizes) == 3 })
+	if c.oneCellKeyBut(oldCellKey, first, second, third) != rotated {
+		t.Error("the restore changed the cell's key")
+	}
 	if _, errs, code := cli(t, "operator", "reseal", addr); code == 0 || !strings.Contains(errs, "DB_PASSWORD") {
 		t.Errorf("exit %d: %s", code, errs)
 	}
