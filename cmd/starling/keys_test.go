@@ -87,6 +87,7 @@ func TestRegionsGossipKeyRotates(t *testing.T) {
 	}
 
 	backup, addr := filepath.Join(t.TempDir(), "backup"), "--addr=http://"+server.HTTP
+	c.succeeds(api, c.submit(api, shop), 2) // a restore would keep an app that first ran after the backup
 	mustCLI(t, "operator", "snapshot", "save", backup, addr)
 
 	editAgentFile(t, cache, oldKey, newKey)
