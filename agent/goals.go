@@ -86,7 +86,7 @@ func (e goalsLearned) apply() {
 			}
 			p = e.a.app(g.App)
 		}
-		if !e.cordons(p) || g.Artifact.IsZero() { // an app is stopped or deleted here too
+		if !e.cordons(p) || g.Artifact.IsZero() || g.Stopped() && g.Stage.AtLeast(starling.StageActivate) { // an app is stopped or deleted here too
 			p.learn(g)
 		}
 	}

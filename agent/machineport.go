@@ -5,14 +5,20 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
+	"time"
 
 	"github.com/starlingdeploy/starling"
 )
 
+// portIdleAfter is how long an app may take to bind the machine's port before any new app can have it.
+const portIdleAfter = 10 * time.Minute
+
 // portUse is what is known about an app's need for the machine's env.PORT.
 type portUse struct {
-	named bool // its spec refers to the port
-	up    bool // it has finished starting, so it would be listening by now
+	named bool      // its spec refers to the port
+	up    bool      // it has finished starting
+	since time.Time // when it came up; set by note
 }
 
 var portReferenceRE = regexp.MustCompile(`\$\{?PORT\b`)
@@ -48,6 +54,11 @@ func (p *app) notePortUse() {
 func (b *portBook) note(app string, use portUse) {
 	b.usesMu.Lock()
 	defer b.usesMu.Unlock()
+	if old := b.uses[app]; use.up && old.up {
+		use.since = old.since
+	} else if use.up {
+		use.since = time.Now()
+	}
 	if use == (portUse{}) {
 		delete(b.uses, app)
 	} else {
@@ -72,12 +83,33 @@ func (b *portBook) reservedForOther(app string) bool {
 	return false
 }
 
+// showsUse reports whether a spec refers to the machine's port, by name or by number.
+func (b *portBook) showsUse(d *starling.DeploySpec) bool {
+	suffix := ":" + strconv.Itoa(b.machine)
+	return namesPort(d) || slices.Contains(d.FixedPorts(), b.machine) ||
+		d.Health != nil && (strings.Contains(d.Health.HTTP+"/", suffix+"/") || strings.HasSuffix(d.Health.TCP, suffix))
+}
+
+// noteListener reports whether the machine's port has a listener, and remembers that of its holders.
+func (b *portBook) noteListener() bool {
+	maps.DeleteFunc(b.listened, func(app string, _ bool) bool { return b.apps[app].Given[""] != b.machine })
+	if !heard(strconv.Itoa(b.machine)) {
+		return false
+	}
+	for app, booked := range b.apps {
+		if booked.Given[""] == b.machine {
+			b.listened[app] = true
+		}
+	}
+	return true
+}
+
 // reclaim frees the machine's port for an app that needs one, if its holders run without naming it or listening on it.
 // They get another port from their next activation on.
 func (b *portBook) reclaim(app string, d *starling.DeploySpec) error {
 	port, hasMain := wantedPorts(d)[""]
 	needs := hasMain && port == 0 && b.apps[app].Given[""] == 0 || slices.Contains(d.FixedPorts(), b.machine)
-	if b.machine == 0 || !needs || heard(strconv.Itoa(b.machine)) {
+	if b.machine == 0 || b.noteListener() || !needs {
 		return nil
 	}
 	var holders []string
@@ -90,6 +122,9 @@ func (b *portBook) reclaim(app string, d *starling.DeploySpec) error {
 			continue
 		}
 		if use := uses[other]; use.named || !use.up || slices.Contains(booked.Asked, b.machine) || booked.Given[""] != b.machine {
+			return nil
+		}
+		if b.listened[other] || !b.showsUse(d) && time.Since(uses[other].since) < portIdleAfter {
 			return nil
 		}
 		holders = append(holders, other)

@@ -1,19 +1,23 @@
 package agent
 
 import (
+	"errors"
 	"net"
 	"testing"
+	"time"
 
 	"github.com/starlingdeploy/starling"
 )
 
 func TestMachinePortGoesToItsUser(t *testing.T) {
 	for name, c := range map[string]struct {
-		first, second portUse
-		listens       bool
-		want          string
+		first, second         portUse
+		listens, closes, idle bool
+		want                  string
 	}{
-		"the first runs without it": {first: portUse{up: true}, want: "second"},
+		"the first runs without it": {first: portUse{up: true}, idle: true, want: "second"},
+		"the first may bind it yet": {first: portUse{up: true}, want: "first"},
+		"the first listened before": {first: portUse{up: true}, idle: true, listens: true, closes: true, want: "first"},
 		"the first listens":         {first: portUse{up: true}, listens: true, want: "first"},
 		"the first is starting":     {want: "first"},
 		"both name it":              {first: portUse{named: true, up: true}, second: portUse{named: true}, want: "first"},
@@ -21,8 +25,10 @@ func TestMachinePortGoesToItsUser(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			port := 1 // nothing listens there
+			var ln net.Listener
 			if c.listens {
-				ln, err := net.Listen("tcp", "127.0.0.1:0")
+				var err error
+				ln, err = net.Listen("tcp", "127.0.0.1:0")
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -32,8 +38,17 @@ func TestMachinePortGoesToItsUser(t *testing.T) {
 			b := openBook(t, t.TempDir(), port)
 			b.note("first", c.first)
 			b.note("second", c.second)
+			if c.idle {
+				b.uses["first"] = portUse{up: true, since: time.Now().Add(-portIdleAfter)}
+			}
+			if c.closes {
+				b.apps["first"] = bookedPorts{Given: appPorts{"": port}}
+			}
 			for i, app := range []string{"first", "second", "first", "second"} {
 				got, err := b.assign(app, &starling.DeploySpec{})
+				if c.closes && i == 0 {
+					err = errors.Join(err, ln.Close())
+				}
 				if err != nil || i > 0 && (got[""] == port) != (app == c.want) {
 					t.Errorf("step %d: %s has %v, %v; the machine's port is %d", i, app, got, err, port)
 				}
@@ -46,6 +61,17 @@ func TestNamesPort(t *testing.T) {
 	for arg, want := range map[string]bool{"-p$PORT": true, "${PORT:-80}": true, "$PORT_ADMIN": false, "REPORT": false} {
 		if got := namesPort(&starling.DeploySpec{Run: []string{"x", arg}}); got != want {
 			t.Errorf("%s: %t", arg, got)
+		}
+	}
+}
+
+func TestMachinePortIsReclaimedAtOnceForItsUser(t *testing.T) {
+	for _, d := range []starling.DeploySpec{{Run: []string{"web", "$PORT"}}, {Port: 1}} {
+		b := openBook(t, t.TempDir(), 1)
+		b.apps["worker"] = bookedPorts{Given: appPorts{"": 1}}
+		b.note("worker", portUse{up: true})
+		if got, err := b.assign("web", &d); err != nil || got[""] != 1 {
+			t.Errorf("%+v has %v, %v", d, got, err)
 		}
 	}
 }

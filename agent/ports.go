@@ -28,8 +28,9 @@ type portBook struct {
 	from, to int
 	machine  int // that the machine's env sets for all; 0: none
 
-	mu   sync.Mutex
-	apps map[string]bookedPorts
+	mu       sync.Mutex
+	apps     map[string]bookedPorts
+	listened map[string]bool // apps that held the machine's port while it had a listener
 
 	usesMu sync.Mutex
 	uses   map[string]portUse // by app; see machineport.go
@@ -67,7 +68,7 @@ func (b *portBook) open(dir, ports string, env map[string]string, running []stri
 		return err
 	}
 	b.path, b.apps = filepath.Join(dir, portsName), map[string]bookedPorts{}
-	b.uses = map[string]portUse{}
+	b.uses, b.listened = map[string]portUse{}, map[string]bool{}
 	b.machine, _ = strconv.Atoi(env["PORT"]) // what is no number is not shared out either
 	text, err := os.ReadFile(b.path)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -31,6 +31,7 @@ type testLeader struct {
 	down     bool
 	index    uint64
 	draining []string
+	cordoned []string
 	goals    map[string]*starling.Goal
 	changed  chan struct{}
 	latest   map[[2]string]starling.MachineReport // by node and app
@@ -46,7 +47,7 @@ func (l *testLeader) Goals(ctx context.Context, index uint64, wait time.Duration
 	defer t.Stop()
 	for {
 		l.mu.Lock()
-		out := rpc.Goals{Index: l.index, Draining: l.draining}
+		out := rpc.Goals{Index: l.index, Draining: l.draining, Cordoned: l.cordoned}
 		for _, g := range l.goals {
 			c := *g
 			out.Goals = append(out.Goals, &c)
