@@ -186,7 +186,7 @@ func shownFields(v reflect.Value, out fields) fields {
 		f := v.Type().Field(i)
 		switch name, _, _ := strings.Cut(f.Tag.Get("json"), ","); {
 		case !f.IsExported() || name == "-":
-		case name == "evicted" || name == "dollar_escapes": // these need no level, and older servers must compute the same entry
+		case name == "evicted" || name == "dollar_escapes": // these can arrive without a level, and older servers must compute the same entry
 		case name == "unreachable_regions" || f.Type == reflect.TypeFor[*starling.RollbackSummary](): // likewise; the summary arrives in mirrors
 		case f.Anonymous && name == "" && value.Kind() == reflect.Struct:
 			shownFields(value, out)

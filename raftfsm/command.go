@@ -114,6 +114,10 @@ func NewCommand(t Type, at time.Time, actor string, payload any) (Command, error
 		if p.Lost != nil {
 			c.Level = LevelLostEnrolment
 		}
+	case MachineRemove:
+		if p.Remember {
+			c.Level = LevelLostEnrolment
+		}
 	case SecretSet:
 		if p.IfExists != nil {
 			c.Level = LevelConditions
@@ -172,6 +176,9 @@ func NewCommand(t Type, at time.Time, actor string, payload any) (Command, error
 	}
 	if p, ok := payload.(Submit); ok && p.Preempt {
 		c.Level = LevelPreempt
+	}
+	if p, ok := payload.(AppApply); ok && p.App.Deploy.DollarEscapes {
+		c.Level = LevelDollarEscapes
 	}
 	if needsExactWaves(payload) {
 		c.Level = LevelExactWaves

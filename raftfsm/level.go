@@ -47,6 +47,9 @@ func newSurroundings(a *starling.App) bool {
 	return a != nil && (a.Deploy.Surrounded() || a.Deploy.Drain != 0 || a.Deploy.Alone || a.Deploy.ListenFDs || a.Deploy.User != "" || a.Deploy.Limits != nil || len(a.WorkerSecretNames()) > 0)
 }
 
+// LevelDollarEscapes is the level needed to apply an app with DeploySpec.DollarEscapes, which older servers would drop.
+const LevelDollarEscapes = 5
+
 // LevelQuotes is what a program must speak to accept selectors with quoted values that
 // programs of before refuse.
 const LevelQuotes = 3

@@ -1,12 +1,13 @@
 package raftfsm
 
 import (
+	"slices"
 	"time"
 
 	"github.com/starlingdeploy/starling"
 )
 
-// LevelLostEnrolment is the level needed to apply MachineRegister.Lost.
+// LevelLostEnrolment is the level needed to apply MachineRegister.Lost and MachineRemove.Remember.
 const LevelLostEnrolment = 5
 
 // lostEnrolmentWithin is how long after a restore a machine may have its enrolment recorded again.
@@ -30,7 +31,39 @@ func (v View) LostEnrolment(m *starling.Machine, now time.Time) bool {
 	if have, ok := v.Machine(m.Name); ok && (have.Standing == starling.StandingRevoked || !have.Key.IsZero() && !reenrolled(m, have)) {
 		return false
 	}
+	return !v.removed(m) && v.enrolledUnseen(m, now)
+}
+
+func (v View) enrolledUnseen(m *starling.Machine, now time.Time) bool {
 	gap := v.meta.Gap
 	return v.beganAfter(m.EnrolledAt) ||
 		!m.EnrolledAt.Before(gap.From) && m.EnrolledAt.Before(gap.To) && now.Sub(gap.To) < lostEnrolmentWithin
+}
+
+// maxRemovals bounds meta.Removed.
+const maxRemovals = 1000
+
+// removal records when a machine was removed.
+type removal struct {
+	Name string    `json:"name"`
+	At   time.Time `json:"at"`
+}
+
+// MustRememberRemoval reports whether a machine is revoked, or its receipt could undo its removal.
+func (v View) MustRememberRemoval(name string, now time.Time) bool {
+	m, ok := v.Machine(name)
+	return ok && (m.Standing == starling.StandingRevoked || v.enrolledUnseen(m, now))
+}
+
+// removed reports whether m is known to have been removed after it enrolled.
+func (v View) removed(m *starling.Machine) bool {
+	return slices.ContainsFunc(v.meta.Removed, func(r removal) bool { return r.Name == m.Name && !m.EnrolledAt.After(r.At) })
+}
+
+func (t *tx) rememberRemovals(more ...removal) {
+	all := slices.Clone(t.meta.Removed)
+	for _, r := range more {
+		all = append(slices.DeleteFunc(all, func(o removal) bool { return o.Name == r.Name && !o.At.After(r.At) }), r)
+	}
+	t.meta.Removed = all[max(0, len(all)-maxRemovals):]
 }

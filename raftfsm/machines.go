@@ -316,6 +316,9 @@ func (t *tx) machineRemove(p *MachineRemove) (Result, error) {
 		drop(t, tableMachines, r)
 	}
 	t.meta.Machines--
+	if p.Remember {
+		t.rememberRemovals(removal{p.Name, t.now})
+	}
 	t.emit(starling.Event{Type: starling.EventMachineRemoved, Detail: p.Name})
 	return Result{Machine: old.rec}, nil
 }

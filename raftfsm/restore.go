@@ -81,12 +81,19 @@ func (v View) Restore(b Backup, at time.Time, actor string) (View, []starling.Re
 		t.meta.Level = max(t.meta.Level, v.meta.Level) // kept records may need it
 		if diff.inPlace {
 			t.meta.Gap = v.meta.Gap
-		} else {
-			t.suspendStops()
 		}
+		t.suspendStops(v)
+		t.rememberRemovals(v.meta.Removed...)
 		t.keepMachines(b.View, v, diff.inPlace)
 		t.keepRevocations(v)
+		if v.continues(b.View) {
+			t.revokePruned(b.View, v)
+		}
+		if b.meta.Clock.Before(v.meta.Gap.To) { // v's drains may come from an earlier restore
+			t.repeatUndrains()
+		}
 		diff.keptApps = t.keepApps(v)
+		t.meta.Feed = feedChanges{}
 	})
 	if err != nil {
 		return View{}, nil, err

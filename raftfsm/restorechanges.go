@@ -61,7 +61,7 @@ func (d *restoreDiff) apps() {
 		case a.Home != d.next.region:
 			continue
 		case d.keptApps[a.Name]:
-			d.add(starling.RestoreKept, "app", a.Name, "the snapshot lacks it or could stop it")
+			d.add(starling.RestoreKept, "app", a.Name, "the snapshot lacks it, could stop it or has its earlier home")
 		case !exists && d.inPlace:
 			d.add(starling.RestoreReverted, "app", a.Name, "it was deleted and exists again")
 		case exists && now.Revision != a.Revision:
@@ -72,7 +72,7 @@ func (d *restoreDiff) apps() {
 		switch {
 		case from != nil && runs(to) && (!runs(from) || from.Deployment != to.Deployment):
 			d.add(starling.RestoreReverted, "release", a.Name, fmt.Sprintf("machines switch from %s to %s", goalText(from), goalText(to)))
-		case deployed && !runs(to) && !d.inPlace:
+		case deployed && !runs(to) && !activatedStop(to):
 			d.add(starling.RestoreUnknown, "release", a.Name, "it ran nowhere then; machines that run it now continue")
 		}
 		for _, s := range d.live.Secrets(a.Name) {

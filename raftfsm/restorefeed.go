@@ -7,6 +7,13 @@ import (
 	"github.com/starlingdeploy/starling"
 )
 
+// feedChanges is what WithFeed changed in a backup. The restore weighs it against the live state.
+type feedChanges struct {
+	Goals     []string `json:"goals,omitempty"` // apps whose goal is the feed's
+	Stubs     []string `json:"stubs,omitempty"` // those whose spec was made from that goal
+	Undrained []string `json:"undrained,omitempty"`
+}
+
 // WithFeed returns a backup plus what a later feed of its region proves: which machines were revoked or undrained, and
 // the goals of apps that the backup would hide or stop. A feed has no sources, build settings or secret values.
 // The caller has verified the feed, and must not use b again.
@@ -27,6 +34,7 @@ func (b Backup) WithFeed(goals []*starling.Goal, revoked, draining []string) (Ba
 	var standings []MachineStanding
 	for _, m := range b.MachinesIn(starling.StandingDraining) {
 		if !slices.Contains(draining, m.Name) {
+			t.meta.Feed.Undrained = append(t.meta.Feed.Undrained, m.Name)
 			standings = append(standings, MachineStanding{Name: m.Name, Standing: starling.StandingActive})
 		}
 	}
@@ -58,7 +66,9 @@ func (t *tx) adoptGoal(g *starling.Goal) error {
 	t.meta.Level = max(t.meta.Level, apply.Needs())
 	if old := get[starling.App](t.reader, tableApps, byID, strKey(g.App)); old == nil || old.rec.Deleted {
 		put(t, tableApps, old, &row[starling.App]{rec: app, mod: t.index})
+		t.meta.Feed.Stubs = append(t.meta.Feed.Stubs, g.App)
 	}
+	t.meta.Feed.Goals = append(t.meta.Feed.Goals, g.App)
 	put(t, tableGoals, nil, &row[starling.Goal]{rec: g, mod: t.index})
 	put(t, tableReleases, nil, &row[starling.Release]{mod: t.index, rec: &starling.Release{
 		App: g.App, Home: t.region, Generation: g.Generation, Deployment: g.Deployment,
@@ -66,4 +76,31 @@ func (t *tx) adoptGoal(g *starling.Goal) error {
 	}})
 	_, err = t.register(starling.Artifact{Digest: g.Artifact, App: g.App})
 	return err
+}
+
+// repeatUndrains applies the feed's undrains to the merged roster.
+func (t *tx) repeatUndrains() {
+	for _, name := range t.meta.Feed.Undrained {
+		if old := t.machine(name); old != nil && old.rec.Standing == starling.StandingDraining {
+			m := *old.rec
+			m.Standing, m.Cordoned, m.Evicted = starling.StandingActive, false, false
+			put(t, tableMachines, old, &row[starling.Machine]{rec: &m})
+		}
+	}
+}
+
+// outranksFeed reports whether a live app with this goal, which may be nil, replaces what the feed added.
+func (t *tx) outranksFeed(now *starling.Goal) bool {
+	if now == nil || !slices.Contains(t.meta.Feed.Goals, now.App) {
+		return false
+	}
+	fed, ok := find(get[starling.Goal](t.reader, tableGoals, byID, strKey(now.App)))
+	return slices.Contains(t.meta.Feed.Stubs, now.App) || ok && runs(now) && covers(now.Deploy.Targets, fed.Deploy.Targets)
+}
+
+// replaceStub gives a stub the spec and secrets of a live app that has no goal. The feed's goal stays.
+func (t *tx) replaceStub(stub *row[starling.App], app starling.App, live View) {
+	app.Epoch = max(app.Epoch, stub.rec.Epoch)
+	put(t, tableApps, stub, &row[starling.App]{rec: &app, mod: t.index})
+	replaceRows[starling.Secret](t, live, tableSecrets, strKey(app.Name))
 }

@@ -1,6 +1,8 @@
 package raftfsm
 
 import (
+	"slices"
+
 	"github.com/starlingdeploy/starling"
 )
 
@@ -20,6 +22,8 @@ func (t *tx) keepMachines(backup, live View, inPlace bool) {
 	for o := range other.Machines("") {
 		m, have := *o, t.machine(o.Name)
 		switch {
+		case have == nil && inPlace && o.Standing != starling.StandingRevoked && live.removed(o):
+			continue
 		case have == nil:
 			t.meta.Machines++
 		case o.Standing == starling.StandingRevoked && !reenrolled(have.rec, o):
@@ -65,6 +69,44 @@ func (t *tx) keepRevocations(live View) {
 	}
 }
 
+// continues reports whether v grew out of a backup's state with no restore in between. A token of this region that
+// both know tells it from an unrelated cluster.
+func (v View) continues(backup View) bool {
+	if v.meta.Floor != backup.meta.Floor || v.meta.Index < backup.meta.Index {
+		return false
+	}
+	return slices.ContainsFunc(backup.Tokens(), func(k *starling.Token) bool {
+		_, ok := v.TokenByHash(k.Hash)
+		return ok && k.Region == v.region
+	}) || slices.ContainsFunc(backup.JoinTokens(), func(k *starling.JoinToken) bool {
+		have, ok := v.JoinToken(k.ID)
+		return ok && have.Hash == k.Hash
+	})
+}
+
+// revokePruned revokes the tokens and join tokens that a continuation of the backup lacks: only invalid ones are pruned.
+func (t *tx) revokePruned(backup, live View) {
+	for _, k := range backup.Tokens() {
+		if _, ok := live.Token(k.ID); !ok {
+			pruned := *k
+			pruned.Revoked = true
+			t.putToken(get[starling.Token](t.reader, tableTokens, byID, strKey(k.ID)), &pruned)
+		}
+	}
+	for _, k := range backup.JoinTokens() {
+		if _, ok := live.JoinToken(k.ID); !ok {
+			pruned := *k
+			pruned.Revoked = true
+			put(t, tableJoinTokens, t.joinToken(k.ID), &row[starling.JoinToken]{rec: &pruned})
+		}
+	}
+}
+
+// activatedStop reports whether a goal, which may be nil, tells machines to stop the app now.
+func activatedStop(g *starling.Goal) bool {
+	return g != nil && !runs(g) && g.Stage.AtLeast(starling.StageActivate)
+}
+
 // runs reports whether a goal, which may be nil, has machines run anything.
 func runs(g *starling.Goal) bool { return g != nil && !g.Artifact.IsZero() && !g.Stopped() }
 
@@ -84,13 +126,20 @@ func (t *tx) mustKeep(app string, now *starling.Goal) bool {
 	return a.Home == t.region && runs(now) && (!runs(then) || !covers(then.Deploy.Targets, now.Deploy.Targets))
 }
 
-// keepApps copies the apps that mustKeep names from the live state, and returns their names.
+// keepApps copies apps from the live state, and returns their names: those that mustKeep or outranksFeed names, and
+// those whose home moved here since the backup.
 func (t *tx) keepApps(live View) map[string]bool {
 	kept := map[string]bool{}
 	for a := range scan[starling.App](live.reader, tableApps, byMod, nil) {
 		name := a.rec.Name
 		goal, _ := live.Goal(name)
-		keep := t.mustKeep(name, goal)
+		then := get[starling.App](t.reader, tableApps, byID, strKey(name))
+		if then != nil && goal == nil && !a.rec.Deleted && slices.Contains(t.meta.Feed.Stubs, name) {
+			t.replaceStub(then, *a.rec, live)
+			kept[name] = true
+			continue
+		}
+		keep := t.mustKeep(name, goal) || t.outranksFeed(goal) || then != nil && a.rec.CurrentEpoch() > then.rec.CurrentEpoch()
 		if _, busy := live.UnderWay(name); busy && live.release(name) != nil { // some machines still run the last release
 			rel := live.release(name)
 			keep = keep || t.mustKeep(name, &starling.Goal{Artifact: rel.Artifact, Deploy: rel.Deploy})
@@ -116,6 +165,9 @@ func (t *tx) keepApps(live View) map[string]bool {
 			replaceRows[placed](t, live, tablePlaced, id)
 		}
 	}
+	for tk := range scan[starling.Takeover](live.reader, tableTakeovers, byMod, nil) { // they fence the earlier homes
+		put(t, tableTakeovers, nil, tk)
+	}
 	return kept
 }
 
@@ -138,9 +190,10 @@ func (t *tx) revertStops(d *starling.Deployment) bool {
 }
 
 // suspendStops keeps machines from acting on goals that run nothing: the app may have been started since the snapshot.
-func (t *tx) suspendStops() {
+// A stop that the live state has activated too stays in force.
+func (t *tx) suspendStops(live View) {
 	for _, g := range own[starling.Goal](t, tableGoals) {
-		if !runs(g.rec) {
+		if now, _ := live.Goal(g.rec.App); !runs(g.rec) && !activatedStop(now) {
 			t.changeGoal(g, func(g *starling.Goal) { g.Stage, g.Wipe = starling.StageFetch, false })
 		}
 	}

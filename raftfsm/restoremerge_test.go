@@ -95,7 +95,9 @@ func TestRestoreOntoNewServersSuspendsEmptyGoals(t *testing.T) {
 	d.applyTargets("a", "")
 	d.release("a", "a1", starling.PhaseQueued)
 	d.must(d.cmd(TypeStart, Start{ID: "a1"}))
-	d.restoreListing(t, snapshotOf(t, d.fsm), New("east").View(), "unknown release a")
+	snapshot := snapshotOf(t, d.fsm)
+	first := d.restoreListing(t, snapshot, New("east").View(), "unknown release a")
+	d.restoreListing(t, snapshot, first, "unknown release a")
 	if g := goalOf(t, d, "a"); g.Stage.AtLeast(starling.StageActivate) {
 		t.Errorf("machines would stop the app: %+v", g)
 	}
@@ -131,4 +133,95 @@ func TestRestoreKeepsMachinesAndRevocations(t *testing.T) {
 	if c := d.register("removed", "a", "r1", 10).Cell; c.Machines != 2 {
 		t.Errorf("the cell is %+v", c)
 	}
+}
+
+func withFeed(t *testing.T, snapshot []byte, goals []*starling.Goal) []byte {
+	t.Helper()
+	b, err := readBackup(t, snapshot).WithFeed(starling.GoalsIn(goals, "east"), nil, nil)
+	var merged bytes.Buffer
+	if err == nil {
+		err = b.WriteSnapshot(&merged)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return merged.Bytes()
+}
+
+func TestSecondRestoreAppliesUndrains(t *testing.T) {
+	d := newDriver(t)
+	d.register("m", "a", "r1", 10)
+	d.must(d.cmd(TypeMachineStanding, MachineStanding{Name: "m", Standing: starling.StandingDraining}))
+	snapshot := snapshotOf(t, d.fsm)
+	first := d.restoreListing(t, snapshot, New("east").View())
+	if m, _ := d.restoreListing(t, withFeed(t, snapshot, nil), first).Machine("m"); m.Standing != starling.StandingActive {
+		t.Errorf("the machine is %s", m.Standing)
+	}
+}
+
+func TestRestorePrefersLiveAppsToStubs(t *testing.T) {
+	d, fresh := newDriver(t), newDriver(t)
+	d.applyTargets("other", "")
+	snapshot := snapshotOf(t, d.fsm)
+	d.applyTargets("a", "")
+	d.release("a", "a1", starling.PhaseSucceeded)
+	snapshot = withFeed(t, snapshot, d.fsm.View().Goals())
+	for _, live := range []*driver{d, fresh} {
+		live.applyTargets("a", "role == web")
+		a, _ := live.restoreListing(t, snapshot, live.fsm.View(), "kept app a").App("a")
+		if g := goalOf(t, live, "a"); a.Deploy.Targets == "" || !runs(g) {
+			t.Errorf("app %+v, goal %+v", a, g)
+		}
+	}
+}
+
+func TestRestoreKeepsAppsTakenOver(t *testing.T) {
+	d, west := newDriver(t), newDriver(t)
+	west.fsm = New("west")
+	west.applyTargets("a", "")
+	mirror := Mirror{Batch: west.fsm.View().ChangedSince("west", 0)}
+	d.must(d.cmd(TypeMirror, mirror))
+	snapshot := snapshotOf(t, d.fsm)
+	d.must(d.cmd(TypeTakeover, Takeover{From: "west", Epoch: d.fsm.View().nextEpoch("west", "east")}))
+	d.release("a", "a1", starling.PhaseSucceeded)
+	v := d.restoreListing(t, snapshot, d.fsm.View(), "kept app a")
+	if a, _ := v.App("a"); a.Home != "east" || !v.lost("west") || !runs(goalOf(t, d, "a")) {
+		t.Errorf("app %+v, takeover %+v", a, v.takeoverOf("west"))
+	}
+}
+
+func TestRestoreReadmitsNothingPruned(t *testing.T) {
+	d := newDriver(t)
+	d.fsm.limits.tokens = 2
+	create := func(id string) {
+		d.must(d.cmd(TypeTokenCreate, TokenCreate{Token: starling.Token{ID: id, Name: id, Role: starling.ACLViewer, Hash: starling.DigestOf([]byte(id))}}))
+	}
+	join := func(id string) {
+		d.must(d.cmd(TypeJoinTokenCreate, JoinTokenCreate{starling.JoinToken{ID: id, Hash: starling.DigestOf([]byte(id)), MaxUses: 1, ExpiresAt: d.clock.Add(24 * time.Hour)}}))
+	}
+	create("first")
+	older := snapshotOf(t, d.fsm)
+	create("leaked")
+	join("leaked")
+	d.register("stolen", "a", "r1", 10)
+	snapshot := snapshotOf(t, d.fsm)
+	d.must(d.cmd(TypeTokenRevoke, TokenRevoke{ID: "leaked"}), d.cmd(TypeJoinTokenRevoke, JoinTokenRevoke{ID: "leaked"}),
+		d.cmd(TypeMachineStanding, MachineStanding{Name: "stolen", Standing: starling.StandingRevoked}))
+	d.must(d.cmd(TypeMachineRemove, MachineRemove{Name: "stolen", Force: true, Remember: d.fsm.View().MustRememberRemoval("stolen", d.clock)}))
+	create("next")
+	for i := range starling.MaxJoinTokens {
+		join(fmt.Sprint("j", i))
+	}
+	check := func(name string, live View, valid bool) {
+		v := d.restoreListing(t, snapshot, live)
+		k, _ := v.Token("leaked")
+		j, _ := v.JoinToken("leaked")
+		if _, listed := v.Machine("stolen"); listed != valid || k.Revoked == valid || j.Revoked == valid {
+			t.Errorf("%s: machine listed %t, token revoked %t, join token revoked %t", name, listed, k.Revoked, j.Revoked)
+		}
+	}
+	check("in place", d.fsm.View(), false)
+	check("again", d.fsm.View(), false)
+	check("new servers", New("east").View(), true)
+	check("after an older backup", d.restoreListing(t, older, New("east").View()), true)
 }

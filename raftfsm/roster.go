@@ -81,6 +81,8 @@ const LevelCordon = 5
 type MachineRemove struct {
 	Name  string `json:"name"`
 	Force bool   `json:"force,omitempty"`
+	// Remember records the removal: see View.MustRememberRemoval.
+	Remember bool `json:"remember,omitempty"`
 }
 
 // CellSplit moves about half of a cell's machines, in order of zone, rack and name, to a

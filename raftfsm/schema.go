@@ -84,6 +84,10 @@ type meta struct {
 	Floor uint64 `json:"floor,omitempty"`
 	// Gap is the time whose changes the last restore or recovery could not see. No transition reads it.
 	Gap period `json:"gap,omitzero"`
+	// Removed lists machines that no receipt or restore may bring back, oldest first. It is replaced, never changed in place.
+	Removed []removal `json:"removed,omitempty"`
+	// Feed is set only in a backup, between WithFeed and its restore.
+	Feed feedChanges `json:"feed,omitzero"`
 	// Buried is the highest sequence of deleted apps of which nothing is kept: machines may remember it. Their epochs are not kept: a
 	// machine that was away for all of it may take a new app for an older one if another region had taken that over.
 	Buried uint64 `json:"buried,omitempty"`

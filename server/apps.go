@@ -43,6 +43,10 @@ func (s *Server) ApplyApp(ctx context.Context, actor string, app starling.App, i
 	}
 	app.Deploy.MarkDollarEscapes(stored)
 	res, err := s.propose(ctx, actor, raftfsm.TypeAppApply, raftfsm.AppApply{App: app, IfRevision: ifRevision})
+	if app.Deploy.DollarEscapes && errors.Is(err, raftnode.ErrServerTooOld) { // ArgumentWarnings explains the unmarked spec
+		app.Deploy.DollarEscapes = false
+		res, err = s.propose(ctx, actor, raftfsm.TypeAppApply, raftfsm.AppApply{App: app, IfRevision: ifRevision})
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"iter"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/raftnode"
 )
 
 // Nodes implements httpapi.Backend: the members of the region's own pool and the machines
@@ -149,7 +151,12 @@ func (s *Server) SetStanding(ctx context.Context, actor string, c starling.Stand
 }
 
 func (s *Server) RemoveMachine(ctx context.Context, actor, name string, force bool) error {
-	_, err := s.propose(ctx, actor, raftfsm.TypeMachineRemove, raftfsm.MachineRemove{Name: name, Force: force})
+	remove := raftfsm.MachineRemove{Name: name, Force: force, Remember: s.cfg.FSM.View().MustRememberRemoval(name, s.cfg.Now())}
+	_, err := s.propose(ctx, actor, raftfsm.TypeMachineRemove, remove)
+	if remove.Remember && errors.Is(err, raftnode.ErrServerTooOld) {
+		remove.Remember = false
+		_, err = s.propose(ctx, actor, raftfsm.TypeMachineRemove, remove)
+	}
 	return err
 }
 

@@ -69,6 +69,8 @@ func TestReceiptRestoresALostEnrolment(t *testing.T) {
 	altered.Payload = bytes.Replace(altered.Payload, []byte("web"), []byte("db"), 1)
 	register(late, &altered, false)
 	register(late, ticket.Receipt, true)
+	check(late.server.RemoveMachine(t.Context(), "ann", usMachine.Name, false))
+	register(late, ticket.Receipt, false)
 
 	old.must(raftfsm.TypeMachineRemove, raftfsm.MachineRemove{Name: usMachine.Name})
 	register(old, ticket.Receipt, false)
