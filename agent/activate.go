@@ -57,9 +57,9 @@ var errSuperseded = errors.New("a newer goal has come")
 
 // activate is changeOver, after which only the secrets of the two releases stay in memory: the one before may still
 // be finishing what it has under way.
-func (o *operator) activate(life, ctx context.Context, goal *starling.Goal, was standing) outcome {
+func (o *operator) activate(life, ctx, rollbackDue context.Context, goal *starling.Goal, was standing) outcome {
 	before := was.goal
-	out := o.changeOver(life, ctx, goal, was)
+	out := o.changeOver(life, ctx, rollbackDue, goal, was)
 	out.err = o.vault.hideIn(out.err)
 	if out.err == nil && !out.broken {
 		o.vault.keep(goal, before)
@@ -70,7 +70,7 @@ func (o *operator) activate(life, ctx context.Context, goal *starling.Goal, was 
 // changeOver brings the machine from what stands to goal, whose release is on disk.
 // The order: verify, pre-hook, stop, switch, start, health, post-hook. Where one fails,
 // the release before comes back. life outlives ctx, which a newer goal ends.
-func (o *operator) changeOver(life, ctx context.Context, goal *starling.Goal, was standing) outcome {
+func (o *operator) changeOver(life, ctx, rollbackDue context.Context, goal *starling.Goal, was standing) outcome {
 	secrets, err := o.vault.fetch(ctx, goal)
 	if err != nil {
 		return outcome{now: was, err: err, broken: ctx.Err() != nil}
@@ -89,7 +89,7 @@ func (o *operator) changeOver(life, ctx context.Context, goal *starling.Goal, wa
 	if err != nil || ctx.Err() != nil {
 		return outcome{now: was, err: errors.Join(err, ctx.Err()), broken: ctx.Err() != nil, moved: moved} // nothing was touched
 	}
-	patient, cancel := untilRollback(life, ctx)
+	patient, cancel := untilRollback(life, rollbackDue)
 	defer cancel()
 	svc, err := o.takeOver(patient, ctx, goal, parts, was, before, users)
 	switch {

@@ -34,6 +34,7 @@ type app struct {
 	resumed  bool // what ran before the start of the agent runs again
 	pausing  bool // later is under way
 	op       *operation
+	revert   *replacedRevert
 	download *download
 	releases map[starling.Digest]*release // complete ones
 	removing map[starling.Digest]bool     // being removed from disk
@@ -51,6 +52,8 @@ type app struct {
 type operation struct {
 	goal   *starling.Goal // nil: the restoring at a start, which nothing interrupts
 	cancel context.CancelCauseFunc
+
+	signalRollback context.CancelFunc // shortens the waits of an activation; nil for other operations
 }
 
 // accept takes in a goal from the servers, if it is newer than what is known.
@@ -74,6 +77,7 @@ func (p *app) accept(g *starling.Goal) {
 			p.rec.use(g.Artifact, time.Now())
 		}
 		p.bytes, p.stats = starling.Bytes{}, nil
+		p.rememberRevert()
 	}
 	was := p.chosen
 	p.rec.Goal = withDefaults(g)
@@ -181,9 +185,7 @@ func (p *app) steerRun() {
 	switch {
 	case p.op != nil:
 		if p.op.goal != nil && p.op.goal.Generation != g.Generation {
-			if cause := p.interruption(); cause != nil {
-				p.op.cancel(cause)
-			}
+			p.interrupt()
 		} else if p.op.goal != nil && p.rec.Drained {
 			p.op.cancel(errDrained)
 		}
@@ -195,11 +197,11 @@ func (p *app) steerRun() {
 		p.rec.Running, p.rec.Stood, p.resumed = p.rec.Stood.Running, nil, false
 		p.changedRecord()
 		p.steerRun()
+	case p.revert != nil && p.revertApplies(p.revert.goal) && p.saved == p.version:
+		p.applyReplacedRevert()
 	case !p.due() || p.saved < p.version: // no step before the goal that asks for it is on disk
 	case want.IsZero():
-		if p.now.goal != nil {
-			p.operate(g, func(_ context.Context, was standing) outcome { return p.ops.withdraw(p.a.run.ctx, was) })
-		}
+		p.startWithdrawal(g)
 	case running != nil && running.Generation == g.Generation:
 	case p.rec.adoptable(g) && p.ails() == "":
 		p.log.Info("the goal's release runs already", "generation", g.Generation.String())
@@ -208,8 +210,22 @@ func (p *app) steerRun() {
 		}
 		p.changedRecord()
 	case p.rec.holds(want):
-		p.operate(g, func(ctx context.Context, was standing) outcome { return p.ops.activate(p.a.run.ctx, ctx, g, was) })
+		p.startActivation(g)
 	}
+}
+
+func (p *app) startWithdrawal(g *starling.Goal) {
+	if p.now.goal != nil {
+		p.operate(g, func(_ context.Context, was standing) outcome { return p.ops.withdraw(p.a.run.ctx, was) })
+	}
+}
+
+func (p *app) startActivation(g *starling.Goal) {
+	rollbackDue, signal := context.WithCancel(context.Background())
+	p.operate(g, func(ctx context.Context, was standing) outcome {
+		return p.ops.activate(p.a.run.ctx, ctx, rollbackDue, g, was)
+	})
+	p.op.signalRollback = signal
 }
 
 // operate has a worker change what runs. goal is nil for the restoring at a start.
@@ -240,6 +256,9 @@ func (e operationDone) apply() {
 	p, out := e.p, e.out
 	p.op, p.now = nil, out.now
 	p.bytes = p.bytes.Add(out.moved)
+	if p.revert != nil && e.goal != nil && e.goal.Generation.Compare(p.revert.goal.Generation) >= 0 {
+		p.revert = nil
+	}
 	switch {
 	case e.goal == nil:
 		p.resumed = out.err == nil
@@ -256,7 +275,9 @@ func (e operationDone) apply() {
 		p.log.Info("activation interrupted", "generation", e.goal.Generation.String(), "error", out.err)
 	case out.err != nil:
 		p.log.Error("activation failed", "generation", e.goal.Generation.String(), "artifact", e.goal.Artifact.Short(), "error", out.err)
-		p.rec.Failed = &failure{Generation: e.goal.Generation, Reason: starling.Clip(out.err.Error(), starling.MaxReasonBytes)}
+		if !p.failed() || e.goal.Generation == p.rec.Goal.Generation { // keep the failure of a newer goal
+			p.rec.Failed = &failure{Generation: e.goal.Generation, Reason: starling.Clip(out.err.Error(), starling.MaxReasonBytes)}
+		}
 	default:
 		p.rec.Since = starling.Generation{}
 		p.log.Info("goal reached", "generation", e.goal.Generation.String(), "artifact", e.goal.Artifact.Short())

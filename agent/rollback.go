@@ -2,8 +2,6 @@ package agent
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"time"
 
 	"github.com/starlingdeploy/starling"
@@ -12,26 +10,62 @@ import (
 // rollbackGrace is how long an operation may go on draining or waiting once a rollback is due.
 const rollbackGrace = time.Second
 
-var errRollbackDue = fmt.Errorf("%w: a rollback", errSuperseded)
-
-// interruption returns why the goal interrupts the operation for an older one, nil if that may finish.
-func (p *app) interruption() error {
-	g, old := p.rec.Goal, p.op.goal
-	switch {
-	case old.IsRevert() && old.Artifact == g.Previous && !p.due() && !p.rec.Drained:
-		return nil // otherwise the machine would return to the failed release until its next wave
-	case g.Priority == starling.MaxPriority && !g.IsRevert() && p.due() && p.rec.holds(p.wanted()):
-		return errRollbackDue
+// interrupt ends the operation for an older goal, unless it is a revert that must finish.
+func (p *app) interrupt() {
+	if p.revertApplies(p.op.goal) {
+		return
 	}
-	return errSuperseded
+	p.op.cancel(errSuperseded)
+	g := p.rec.Goal
+	if p.op.signalRollback != nil && g.Priority == starling.MaxPriority && !g.IsRevert() && p.due() && p.rec.holds(p.wanted()) {
+		p.op.signalRollback()
+	}
+}
+
+// revertApplies reports whether old is a revert that holds although a newer goal has replaced it.
+// Without it the machine would run the failed release until its next wave.
+func (p *app) revertApplies(old *starling.Goal) bool {
+	return old.IsRevert() && old.Artifact == p.rec.Goal.Previous && !p.due() && !p.rec.Drained
+}
+
+// replacedRevert is a revert that a newer goal replaced, possibly before it was applied.
+type replacedRevert struct {
+	goal *starling.Goal
+	want starling.Digest // zero: the machine is to run nothing
+}
+
+// rememberRevert keeps the goal if it is a revert. It is called before a new generation replaces it.
+func (p *app) rememberRevert() {
+	g := p.rec.Goal
+	if g == nil || !g.IsRevert() {
+		return
+	}
+	p.revert = nil
+	verified := g.Deploy.Provenance == nil || p.wanted().IsZero() || p.attested == g.Generation
+	if verified && !p.failed() && !p.rec.Drained {
+		p.revert = &replacedRevert{goal: g, want: p.wanted()}
+	}
+}
+
+// applyReplacedRevert starts the remembered revert, unless the machine is already at or past it.
+func (p *app) applyReplacedRevert() {
+	r, running := p.revert, p.rec.Running
+	p.revert = nil
+	switch {
+	case running != nil && running.Generation.Compare(r.goal.Generation) >= 0:
+	case r.want.IsZero():
+		p.startWithdrawal(r.goal)
+	case p.rec.holds(r.want) && !p.rec.adoptable(r.goal):
+		p.startActivation(r.goal)
+	}
 }
 
 // untilRollback returns a context for the waits that an ordinary new goal does not shorten. It ends
-// with life, or rollbackGrace after a rollback has interrupted op.
-func untilRollback(life, op context.Context) (context.Context, context.CancelFunc) {
+// with life, or rollbackGrace after rollbackDue.
+func untilRollback(life, rollbackDue context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(life)
-	stop := context.AfterFunc(op, func() {
-		if errors.Is(context.Cause(op), errRollbackDue) && wait(ctx, rollbackGrace) == nil {
+	stop := context.AfterFunc(rollbackDue, func() {
+		if wait(ctx, rollbackGrace) == nil {
 			cancel()
 		}
 	})

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,7 +15,7 @@ import (
 
 // Each case would keep the machine busy with the bad release for an hour.
 func TestRollbackInterruptsTheBadRelease(t *testing.T) {
-	for _, step := range []string{"fetch", "hook", "health check", "drain"} {
+	for _, step := range []string{"fetch", "hook", "health check", "drain", "superseded drain"} {
 		t.Run(step, func(t *testing.T) {
 			r, m := sharing(t)
 			good, bad := r.push(versionFiles("v1", "ok")), r.push(versionFiles("v2", "ok"))
@@ -30,7 +31,7 @@ func TestRollbackInterruptsTheBadRelease(t *testing.T) {
 				next.Deploy.Hooks.Pre, next.Deploy.Hooks.Timeout = []string{"sleep", "3600"}, dur(time.Hour)
 			case "health check":
 				next.Deploy.Health.HealthyAfter, next.Deploy.Health.Deadline = dur(time.Hour), dur(2*time.Hour)
-			case "drain":
+			case "drain", "superseded drain":
 				conn, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", m.port))
 				if err != nil {
 					t.Fatal(err)
@@ -39,14 +40,18 @@ func TestRollbackInterruptsTheBadRelease(t *testing.T) {
 			}
 			r.leader.setGoal(next)
 			m.await(2, state)
-			if step == "drain" {
+			if strings.HasSuffix(step, "drain") {
 				eventually(t, time.Minute, "v2 takes the connections", func() bool {
 					http.DefaultClient.CloseIdleConnections() // a kept one stays with v1
 					return m.serves("v2")
 				})
 			}
-			r.leader.setGoal(goal(3, good, running(t), func(g *starling.Goal) { g.Priority = starling.MaxPriority }))
-			m.await(3, starling.MachineHealthy)
+			if step == "superseded drain" {
+				r.leader.setGoal(goal(3, good, running(t), func(g *starling.Goal) { g.Stage, g.Cutoff = starling.StageFetch, 0 }))
+				m.await(3, starling.MachineStaged)
+			}
+			r.leader.setGoal(goal(4, good, running(t), func(g *starling.Goal) { g.Priority = starling.MaxPriority }))
+			m.await(4, starling.MachineHealthy)
 			if !m.serves("v1") {
 				t.Error("v1 does not answer")
 			}
@@ -72,4 +77,35 @@ func TestRevertFinishesWhileTheNextDeploymentWaits(t *testing.T) {
 	})
 	r.leader.setGoal(waiting)
 	eventually(t, time.Minute, "v1 answers", func() bool { return m.serves("v1") })
+}
+
+func TestRevertReplacedDuringADrainIsApplied(t *testing.T) {
+	r, m := sharing(t)
+	good := r.push(versionFiles("v1", "ok"))
+	serves := func(version string) {
+		eventually(t, time.Minute, version+" answers", func() bool {
+			http.DefaultClient.CloseIdleConnections()
+			return m.serves(version)
+		})
+	}
+	r.leader.setGoal(goal(1, good, running(t), func(g *starling.Goal) { g.Deploy.Drain = dur(time.Hour) }))
+	m.await(1, starling.MachineHealthy)
+	conn, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", m.port))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = conn.Close() }()
+	r.leader.setGoal(goal(2, r.push(versionFiles("v2", "ok")), running(t)))
+	serves("v2")
+	time.Sleep(time.Second) // for v2's health check to pass; the result must be the same if it has not
+	r.leader.setGoal(goal(3, good, running(t), func(g *starling.Goal) { g.Priority, g.Previous = starling.MaxPriority, good }))
+	eventually(t, time.Minute, "the agent has the revert", func() bool { return m.report().Generation.Sequence == 3 })
+	r.leader.setGoal(goal(4, r.push(versionFiles("v3", "ok")), running(t), func(g *starling.Goal) {
+		g.Stage, g.Cutoff, g.Previous = starling.StageFetch, 0, good
+	}))
+	m.await(4, starling.MachineStaged)
+	if err := conn.Close(); err != nil {
+		t.Fatal(err)
+	}
+	serves("v1")
 }
