@@ -188,6 +188,7 @@ func shownFields(v reflect.Value, out fields) fields {
 		case !f.IsExported() || name == "-":
 		case name == "evicted" || name == "dollar_escapes": // these can arrive without a level, and older servers must compute the same entry
 		case name == "unreachable_regions" || f.Type == reflect.TypeFor[*starling.RollbackSummary](): // likewise; the summary arrives in mirrors
+		case name == "passed_waves" || name == "skipped_hooks": // these arrive in mirrors at any level too
 		case f.Anonymous && name == "" && value.Kind() == reflect.Struct:
 			shownFields(value, out)
 		default:

@@ -95,7 +95,11 @@ func (t *tx) revert(d *starling.Deployment, old *row[starling.Goal]) starling.Ge
 		g.Deployment, g.Artifact, g.Origin, g.Deploy = rel.Deployment, rel.Artifact, rel.Origin, rel.Deploy
 		g.Previous = rel.Artifact
 		d.RevertedTo = rel.Artifact
-		if t.meta.Level >= LevelSkipHooks && d.RollbackOf == "" && old.rec.Stage.AtLeast(starling.StageActivate) {
+		switch {
+		case t.meta.Level < LevelSkipHooks:
+		case d.RollbackOf == rel.Deployment:
+			g.Deploy.Hooks = d.Spec.Deploy.Hooks
+		case d.RollbackOf == "" && old.rec.Stage.AtLeast(starling.StageActivate):
 			g.Deploy.Hooks, _ = rel.Deploy.Hooks.ForRollback(&d.Spec.Deploy.Hooks, false)
 		}
 	}

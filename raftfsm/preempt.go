@@ -96,7 +96,7 @@ func (v View) RollbackTarget(app string) (*starling.Release, error) {
 			return rel, nil
 		}
 	}
-	return v.releaseBefore(app, g)
+	return v.releaseBefore(app, g, true)
 }
 
 // failedRollback returns the deployment of g if it is a rollback that failed without a revert. Machines
@@ -121,19 +121,21 @@ func (r reader) activatedGoal(app string) *starling.Goal {
 	if d := r.deployment(g.Deployment); g.Stage.AtLeast(starling.StageActivate) && (len(g.Held) == 0 || d == nil || activated(d.rec)) {
 		return g
 	}
-	bySequence := map[uint64]*starling.Deployment{}
-	for d := range scan[starling.Deployment](r, tableDeployments, byApp, newKey().str(app)) {
-		if !d.rec.Generation.IsZero() && !r.outlived(app, d.rec.CreatedAt) {
-			bySequence[d.rec.Generation.Sequence] = d.rec
+	var last *starling.Deployment // the newest before g that switched machines or was reverted
+	for row := range scan[starling.Deployment](r, tableDeployments, byApp, newKey().str(app)) {
+		d := row.rec
+		if d.Generation.IsZero() || d.Generation.Compare(g.Generation) >= 0 || r.outlived(app, d.CreatedAt) {
+			continue
+		}
+		if (activated(d) || !d.RevertedTo.IsZero()) && (last == nil || d.Generation.Compare(last.Generation) > 0) {
+			last = d
 		}
 	}
-	// A generation without a deployment is a revert to the newest release.
-	for n := g.Generation.Sequence - 1; bySequence[n] != nil; n-- {
-		if d := bySequence[n]; activated(d) {
-			return &starling.Goal{Generation: d.Generation, Deployment: d.ID, Artifact: d.Artifact, Deploy: d.Spec.Deploy}
-		}
+	rel := r.release(app)
+	if last != nil && last.RevertedTo.IsZero() && (rel == nil || last.Generation.Compare(rel.Generation) >= 0) {
+		return &starling.Goal{Generation: last.Generation, Deployment: last.ID, Artifact: last.Artifact, Deploy: last.Spec.Deploy}
 	}
-	if rel := r.release(app); rel != nil {
+	if rel != nil {
 		return &starling.Goal{Generation: rel.Generation, Deployment: rel.Deployment, Artifact: rel.Artifact, Deploy: rel.Deploy}
 	}
 	return nil

@@ -18,6 +18,9 @@ func (w *wayBack) leave(word string) error {
 	case word == "now":
 		_, err := w.submit(Submit{Rollback: true, Stepwise: true, Preempt: true})
 		return err
+	case word == "skip-hooks":
+		_, err := w.submit(Submit{Rollback: true, Stepwise: true, Preempt: true, SkipHooks: true})
+		return err
 	case word == "done":
 		w.succeed(current.ID)
 		return nil
@@ -46,7 +49,10 @@ func (w *wayBack) leave(word string) error {
 }
 
 func playUnfinished(t *testing.T, story string) *wayBack {
-	w := newWayBack(t)
+	return newWayBack(t).play(t, story)
+}
+
+func (w *wayBack) play(t *testing.T, story string) *wayBack {
 	for word := range strings.FieldsSeq(story) {
 		if err := w.leave(word); err != nil {
 			t.Fatalf("%s: %v", word, err)
@@ -118,5 +124,18 @@ func TestRollbackWaitsOnlyForItsApprovers(t *testing.T) {
 	w.must(w.cmd(TypeApprove, Approve{ID: "d5", Emergency: "outage"}))
 	if g, _ := w.fsm.View().Goal("web"); g.Cutoff != starling.CutoffAll || w.runs() != "v2" {
 		t.Errorf("machines run %s by %+v", w.runs(), g)
+	}
+}
+
+func TestTakeoverIsNotReadAsARevert(t *testing.T) {
+	for story, want := range map[string]string{"v1 v2 v3?": "v2", "v1 v2 v3!": "v1"} {
+		east := playUnfinished(t, story)
+		west := &wayBack{driver: regionsOf(t, "east", "west")["west"], n: east.n}
+		west.follow("east", east.fsm.View())
+		west.must(west.cmd(TypeTakeover, Takeover{From: "east", Epoch: west.fsm.View().NextEpoch("east")}))
+		west.must(west.cmd(TypeArtifactRegister, ArtifactRegister{starling.Artifact{Digest: starling.DigestOf([]byte("v4"))}}))
+		if got := west.play(t, "v4:fetching now").runs(); got != want {
+			t.Errorf("%s: rolled back to %s, want %s", story, got, want)
+		}
 	}
 }

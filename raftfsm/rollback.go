@@ -23,12 +23,15 @@ func (t *tx) submitRollback(d *starling.Deployment, p *Submit) error {
 	d.Priority = starling.MaxPriority
 	approvers := d.Spec.Deploy.Strategy.Approvers // today's, who may never have seen that release
 	d.Spec.Deploy = rel.Deploy
+	if t.meta.Level >= LevelSkipHooks {
+		d.Spec.Deploy = t.withOriginalHooks(d.App, rel.Restores, rel.Deploy)
+	}
 	if p.Preempt {
 		t.planPreemption(d, rel)
 	} else if p.Stepwise {
 		t.keepTargets(d)
 	}
-	d.Spec.Deploy.Hooks, d.SkippedHooks = rel.Deploy.Hooks.ForRollback(&current, p.SkipHooks)
+	d.Spec.Deploy.Hooks, d.SkippedHooks = d.Spec.Deploy.Hooks.ForRollback(&current, p.SkipHooks)
 	s := &d.Spec.Deploy.Strategy
 	s.Waves, s.Regions, s.Bake, s.Approval, s.Approvers = []string{"100%"}, nil, 0, approvers != nil, approvers
 	s.Freeze, s.Metrics, s.MinHealthyTime = nil, nil, 0 // nothing else holds up the way back
@@ -44,7 +47,7 @@ func (t *tx) rollbackTarget(app string, p *Submit) (*starling.Release, error) {
 		return v.RollbackTarget(app)
 	case to == 0 && p.Stepwise:
 		g, _ := v.Goal(app)
-		return t.releaseBefore(app, g)
+		return t.releaseBefore(app, g, t.meta.Level >= LevelSkipHooks)
 	}
 	var current starling.Digest
 	if g := get[starling.Goal](t.reader, tableGoals, byID, strKey(app)); g != nil {
@@ -76,8 +79,8 @@ func (t *tx) keepTargets(d *starling.Deployment) {
 
 // releaseBefore returns the last release that was good before what the goal has machines run. What a
 // rollback has brought back stands where it stood at first, so that the next one goes further back. Releases
-// that run the same in the same way are no way back.
-func (r reader) releaseBefore(app string, g *starling.Goal) (*starling.Release, error) {
+// that run the same in the same way are no way back. With originalHooks, skipped hooks make no difference.
+func (r reader) releaseBefore(app string, g *starling.Goal, originalHooks bool) (*starling.Release, error) {
 	if g == nil {
 		return nil, fmt.Errorf("%w: app %s has no release to go back to", starling.ErrConflict, app)
 	}
@@ -87,11 +90,17 @@ func (r reader) releaseBefore(app string, g *starling.Goal) (*starling.Release, 
 	} else if d := r.deployment(g.Deployment); d != nil { // under way, or failed and left as it is
 		place, how = r.placeOf(d.rec), d.rec.Spec.Deploy
 	}
-	now := runsHow(how)
+	runs := func(original starling.Generation, s starling.DeploySpec) []byte {
+		if originalHooks {
+			s = r.withOriginalHooks(app, original, s)
+		}
+		return runsHow(s)
+	}
+	now := runs(place, how)
 	for rel := range scanBack[starling.Release](r, tableReleases, byID, strKey(app)) {
 		switch {
 		case rel.rec.Generation.Compare(place) >= 0:
-		case rel.rec.Artifact == g.Artifact && bytes.Equal(runsHow(rel.rec.Deploy), now):
+		case rel.rec.Artifact == g.Artifact && bytes.Equal(runs(rel.rec.Restores, rel.rec.Deploy), now):
 			same++
 		default:
 			return rel.rec, nil

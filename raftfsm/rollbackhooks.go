@@ -43,3 +43,15 @@ func (t *tx) failedRollbackReason(d *starling.Deployment, cause string) string {
 	}
 	return text + ". Cause: " + cause
 }
+
+// withOriginalHooks returns s with the hooks of the release that it restores, if that is still kept.
+// The release that a rollback makes lacks the hooks that it skipped.
+func (r reader) withOriginalHooks(app string, original starling.Generation, s starling.DeploySpec) starling.DeploySpec {
+	for rel := range scanBack[starling.Release](r, tableReleases, byID, strKey(app)) {
+		if rel.rec.Generation == original {
+			s.Hooks = rel.rec.Deploy.Hooks
+			break
+		}
+	}
+	return s
+}

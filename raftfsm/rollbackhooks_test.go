@@ -1,6 +1,7 @@
 package raftfsm
 
 import (
+	"reflect"
 	"strings"
 	"testing"
 
@@ -68,5 +69,31 @@ func TestFailedRollbackSaysWhatRuns(t *testing.T) {
 				t.Errorf("%q in %q: want %v", text, d.Reason, want)
 			}
 		}
+	}
+}
+
+func TestHooksAfterARollbackThatSkippedThem(t *testing.T) {
+	for _, c := range []struct {
+		story, skip, runs string
+		hooks             int
+	}{
+		{"v3:canary now abort", "pre", "v2", 1},
+		{"v3:canary skip-hooks cancel", "", "v2", 0},
+		{"skip-hooks done v3 now", "", "v1", 2},
+		{"v2 v3 skip-hooks done now", "", "v1", 2},
+		{"v3 skip-hooks done v3 skip-hooks done v4 now", "", "v2", 2},
+	} {
+		w := hookedReleases(t, strings.Fields(c.skip)...).play(t, c.story)
+		g, _ := w.fsm.View().Goal("web")
+		if h := g.Deploy.Hooks; w.runs() != c.runs || len(h.Pre)+len(h.Post) != c.hooks {
+			t.Errorf("%s: %s with %+v, want %s with %d hooks", c.story, w.runs(), h, c.runs, c.hooks)
+		}
+	}
+}
+
+func TestAuditOmitsFieldsThatOlderServersDrop(t *testing.T) {
+	d := starling.Deployment{SkippedHooks: []string{"pre"}, PassedWaves: []starling.PassedWave{{Healthy: 1}}}
+	if got := shownFields(reflect.ValueOf(d), fields{}); len(got) > 0 {
+		t.Errorf("the entry has %v", got)
 	}
 }
