@@ -28,7 +28,7 @@ func (d *Decider) noteRollouts(active []*starling.Deployment, now time.Time) {
 // hidesRevert reports whether starting dep now would replace a revert that machines may not have seen.
 func (d *Decider) hidesRevert(v raftfsm.View, dep *starling.Deployment) bool {
 	stopsAtOnce := dep.Spec.Deploy.Targets == starling.StoppedTargets && len(dep.Steps()) == 1
-	if _, recent := d.rolling[dep.App]; !recent || dep.RollbackOf != "" || stopsAtOnce {
+	if _, recent := d.rolling[dep.App]; !recent || stopsAtOnce {
 		return false
 	}
 	g, ok := v.Goal(dep.App)

@@ -27,6 +27,7 @@ type tally struct {
 	silent             int // regions that neither hold the artifact nor answer, under gate each or quorum
 	// skipped: the deployment goes on without an unreachable region. pending: a reachable one has not reported.
 	skipped, pending bool
+	fleet            int // with skipped: the last known number of machines in all regions
 }
 
 // tally merges the reports of the regions that take part: all of them under gate
@@ -37,6 +38,9 @@ func (c *Deciding) tally() tally {
 	t.bytes = starling.Bytes{Artifact: c.Dep.Bytes.Artifact, New: c.Dep.Bytes.New}
 	everyone, group := takesAll(c.Dep) || rollingBack(c.Dep), c.Dep.Step().Group
 	t.skipped = slices.ContainsFunc(c.Dep.Regions, c.skips)
+	if t.skipped {
+		t.fleet = c.lastKnownFleet()
+	}
 	for _, p := range c.countedRegions() {
 		r, ok := c.report(p.Name)
 		if ok {
@@ -75,6 +79,21 @@ func (c *Deciding) tally() tally {
 	return t
 }
 
+// lastKnownFleet returns the most machines that the deployment, or those that it restores or replaces, have counted.
+func (c *Deciding) lastKnownFleet() int {
+	n := c.Dep.Machines.Target + c.Dep.Machines.Leaving.Target
+	ids := []string{cmp.Or(c.Dep.RollbackOf, c.Dep.Repeats)}
+	if c.Dep.Rollback != nil {
+		ids = append(ids, c.Dep.Rollback.From.Deployment)
+	}
+	for _, id := range ids {
+		if d, ok := c.View.Deployment(id); ok {
+			n = max(n, d.Machines.Target)
+		}
+	}
+	return n
+}
+
 // awaits reports whether a region's machines must settle before the next step: in a
 // roll-out only those of groups whose turn has come.
 func (c *Deciding) awaits(region string) bool {
@@ -107,7 +126,7 @@ func (t *tally) tooManyFailed() bool {
 	if !t.all { // the last checkpoint includes the machines of unreachable regions
 		all = max(all, t.dep.Machines.Target+t.dep.Machines.Leaving.Target)
 	}
-	return (!t.pending || allowed.Machines >= 0 || allowed.Share == 0) && allowed.Exceeded(failed, all)
+	return (!t.pending || allowed.Machines >= 0 || allowed.Share == 0) && allowed.Exceeded(failed, max(all, t.fleet))
 }
 
 // failed counts the machines that failed, by whatever they were to do, and all that have to do with

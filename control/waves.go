@@ -1,6 +1,8 @@
 package control
 
 import (
+	"slices"
+
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -48,13 +50,22 @@ func (c *Deciding) waveStatus() (w waveStatus) {
 	}
 	n := &w.counts
 	// Without ExactWaves nothing can fill a wave whose cutoff selects no machine.
-	unfillable := !c.Dep.ExactWaves && n.Target > n.Due
+	unfillable := !c.Dep.ExactWaves && n.Target > n.Due && !c.belowReach()
 	w.unproven = n.Target+n.Absent > 0 && n.Healthy <= w.suspected && !unfillable
 	w.addTargets, w.addLeavers = w.targets.shortfall(strategy, step.Wave), w.leavers.shortfall(strategy, step.Wave)
 	if live, selected := w.targets.totals(); w.addTargets == 0 && n.Healthy == 0 && n.Settled() && n.Failed >= selected {
 		w.addTargets = min(selected, live-selected) // all have failed: double the wave, until max_failed ends it
 	}
 	return w
+}
+
+// belowReach reports whether the goal selects less than the step's cutoffs. That is so after a region
+// without ExactWaves has taken over a wave that was sized by rank.
+func (c *Deciding) belowReach() bool {
+	all, ahead, err := c.Dep.Spec.Deploy.Strategy.Reach(c.Dep.Wave, false)
+	return err != nil || slices.ContainsFunc(c.Dep.Regions, func(p starling.Placing) bool {
+		return c.goal.In(p.Name).Cutoff < max(all, ahead[p.Name])
+	})
 }
 
 func (c *Deciding) addRegion(w *waveStatus, region string) {

@@ -66,3 +66,16 @@ func TestInvalidWavePoolsAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptyWaveBelowItsCutoffDoesNotPass(t *testing.T) {
+	d := &starling.Deployment{App: "web", Phase: starling.PhaseRollingOut, Regions: []starling.Placing{{Name: "us", Placed: true}}}
+	d.Spec.Deploy.Strategy.Waves = []string{"50%", "100%"}
+	report := Report{RegionReport: starling.RegionReport{Counts: starling.Counts{Target: 2}}}
+	obs := &Observations{Reports: map[string]map[string]Report{"web": {"us": report}}}
+	for cutoff, want := range map[starling.Cutoff]bool{0: false, starling.CutoffAll / 2: true} {
+		c := Deciding{Dep: d, Obs: obs, goal: &starling.Goal{Stage: starling.StageActivate, Cutoff: cutoff}}
+		if w := c.waveStatus(); w.ready() != want {
+			t.Errorf("cutoff %d: ready is %v", cutoff, w.ready())
+		}
+	}
+}

@@ -168,3 +168,22 @@ func TestUnreachableHomeGivesTheTakeoverCommand(t *testing.T) {
 		}
 	})
 }
+
+func TestRollbackBesideOlderServersShowsTheRevert(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFarWorld(t)
+		raft := w.rafts["us"]
+		raft.mu.Lock()
+		raft.speaks = raftfsm.LevelPreempt - 1
+		raft.mu.Unlock()
+		w.apply("", starling.Strategy{})
+		good := w.await(w.deploy('1'), starling.PhaseSucceeded).Artifact
+		w.apply("", starling.Strategy{Regions: [][]string{{"eu"}}, Bake: starling.Duration(20 * time.Second)})
+		w.await(w.deploy('2'), starling.PhaseRollingOut)
+		w.isolated.Store("ap")
+		time.Sleep(time.Second)
+		w.rollBack()
+		time.Sleep(2 * time.Second)
+		w.switchesWithin(0, "eu", good)
+	})
+}
