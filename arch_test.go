@@ -61,6 +61,7 @@ var floors = map[string]int{
 	"httpapi/conformance":        8,
 
 	"transport/stripe": 0,
+	"internal/bubble":  0, // for tests only
 
 	"packaging/released": 8, // for tests only
 	"packaging/compat":   9,

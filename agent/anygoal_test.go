@@ -5,13 +5,13 @@ import (
 	"math"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/internal/bubble"
 )
 
 // drawDuration draws a duration that no server lets through, or that it does.
@@ -58,7 +58,7 @@ func TestAnyGoalStopsNoOtherApp(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		goals := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) starling.Goal { return drawGoal(t, artifacts) }), 1, 4).Draw(rt, "goals")
 		var err error
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			d := newSharingDay(t, store, parcels, nil)
 			set := func(i int, seq uint64, g starling.Goal) {
 				g.App, g.Home, g.Generation, g.Revision, g.Deployment = sharingApps[i], "here", starling.Generation{Epoch: 1, Sequence: seq}, 1, "d"

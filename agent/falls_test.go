@@ -5,10 +5,10 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 )
 
 // loop is the pulse of a release that crashes after each run, and of which a driver tells the board.
@@ -23,7 +23,7 @@ func (l loop) remark() string                    { return "" }
 // seem to be well again.
 func TestACrashLoopDoesNotFlicker(t *testing.T) {
 	for _, run := range []time.Duration{2 * time.Second, 20 * time.Second, 45 * time.Second, 4 * time.Minute} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			recovered := 0
 			var b *board
 			b = newBoard(func() {
@@ -59,7 +59,7 @@ func TestACrashLoopDoesNotFlicker(t *testing.T) {
 }
 
 func TestOneCrashIsSoonMended(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		b := newBoard(func() {})
 		b.falls.steady = 30 * time.Second
 		if often := b.fall(time.Now(), time.Second, errors.New("boom")); often != "" {

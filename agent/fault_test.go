@@ -11,11 +11,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/swarm"
 )
 
@@ -90,7 +90,7 @@ func TestFaultFailsOneAppAlone(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				armed.Store(false)
 				d := newSharingDay(t, store, parcels, edit)
 				defer func() {
@@ -138,7 +138,7 @@ func TestUnreadableAppStopsNoOther(t *testing.T) {
 	t.Parallel()
 	store := blobcache.NewMemStore(1 << 30)
 	parcels := []parcel{packParcel(t, store, map[string][]byte{"own": noise(1, 1<<20)})}
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		d := newSharingDay(t, store, parcels, nil)
 		for i, app := range sharingApps[:2] {
 			d.goals[i] = goal(1, parcels[0].digest, named(app))

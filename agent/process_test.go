@@ -13,12 +13,12 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 )
 
 func TestProcessTakesItsGroupAlong(t *testing.T) {
@@ -187,7 +187,7 @@ func TestHealthMustLast(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				began := time.Now()
 				err := awaitHealthy(t.Context(), spec, func(context.Context) error { return tt.probe(time.Since(began)) })
 				took := time.Since(began)
@@ -200,7 +200,7 @@ func TestHealthMustLast(t *testing.T) {
 			})
 		})
 	}
-	synctest.Test(t, func(t *testing.T) { // a probe that the deadline cuts short is the reason only if there is no other
+	bubble.Test(t, func(t *testing.T) { // a probe that the deadline cuts short is the reason only if there is no other
 		for _, first := range []error{sick, context.DeadlineExceeded} {
 			err := awaitHealthy(t.Context(), spec, func(ctx context.Context) error {
 				if at, _ := ctx.Deadline(); first == sick && time.Until(at) > 0 {
@@ -214,7 +214,7 @@ func TestHealthMustLast(t *testing.T) {
 			}
 		}
 	})
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		time.AfterFunc(5*time.Second, func() { cancel(errSuperseded) })
 		if err := awaitHealthy(ctx, spec, func(context.Context) error { return sick }); !errors.Is(err, errSuperseded) {

@@ -5,17 +5,17 @@ import (
 	"errors"
 	"net"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 )
 
 func TestTheHealthWindowWaitsForNoInterval(t *testing.T) {
 	const window = 2500 * time.Millisecond
 	spec := starling.Health{TCP: "app:80", Interval: dur(time.Second), HealthyAfter: dur(window), Deadline: dur(time.Minute)}
 	for _, starts := range []time.Duration{15 * time.Millisecond, 300 * time.Millisecond, 30 * time.Second} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			began, checks := time.Now(), 0
 			err := awaitHealthy(t.Context(), spec, func(context.Context) error {
 				if checks++; time.Since(began) < starts {

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/rpc"
 )
 
@@ -46,7 +46,7 @@ func (s *scribe) take() (posts [][]starling.MachineReport, at []time.Time, tries
 }
 
 func withReporter(t *testing.T, f func(r *reporter, s *scribe)) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s := &scribe{}
 		r := newReporter(s, newLog())
 		ctx, cancel := context.WithCancel(t.Context())

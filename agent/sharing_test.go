@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
@@ -19,6 +18,7 @@ import (
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/swarm"
 )
 
@@ -114,7 +114,7 @@ func TestAppsThatShareArtifacts(t *testing.T) {
 			moves[i] = drawMove(rt)
 		}
 		var err error
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			d := newSharingDay(t, store, parcels, nil)
 			err = errors.Join(d.live(moves), d.close())
 		})
@@ -140,7 +140,7 @@ func TestADamagedReleaseHoldsUpNoOther(t *testing.T) {
 		{What: "nothing", App: 1, Peer: 1}, {What: "nothing", Wait: time.Second}, {What: "fetch", App: 1, Peer: 2, Wait: 70 * time.Second},
 		{What: "run", App: 2, Artifact: 1, Wait: time.Second},
 	}
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		d := newSharingDay(t, store, parcels, nil)
 		if err := errors.Join(d.live(moves), d.close()); err != nil {
 			t.Error(err)

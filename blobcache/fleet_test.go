@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/retry"
 	"github.com/starlingdeploy/starling/rpc"
 )
@@ -137,7 +138,7 @@ func TestCacheFleetCopiesOnlyShares(t *testing.T) {
 
 // Of one priority the nearest deadline gets three turns of four, the others share the rest.
 func TestNearDeadlinesGoFirst(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		q := newTurns(1, 64, nil)
 		soon, later := time.Now().Add(time.Minute), time.Now().Add(time.Hour)
 		var mu sync.Mutex
@@ -184,7 +185,7 @@ func TestNearDeadlinesGoFirst(t *testing.T) {
 // What would wait for longer than the cap allows is told when to come again; what is more
 // urgent is not, and by then there is room.
 func TestBusyTellsWhenToAskAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const chunk = 1 << 20
 		perSecond := float64(chunk / 2) // five chunks may be sent in 10 s
 		limit := NewLimit(int64(perSecond*wireOverhead) + 100)
@@ -237,7 +238,7 @@ func TestBusyTellsWhenToAskAgain(t *testing.T) {
 
 // Four caches keep to one cap together, and three to all of it as soon as one has gone.
 func TestEgressIsSharedByTheCaches(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const total, chunk, span = 8 << 20, 256 << 10, 4 * time.Second
 		n := newNetwork(t, false)
 		var shares []*Egress

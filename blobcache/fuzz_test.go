@@ -6,10 +6,10 @@ import (
 	"errors"
 	"net"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 )
 
 // said is a stream whose other side has said all that it will, and does not listen.
@@ -48,7 +48,7 @@ func FuzzServe(f *testing.F) {
 		f.Add(append(head[:], body...))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			store := NewMemStore(1 << 20)
 			if err := store.Put(t.Context(), base, chunk[1:]); err != nil {
 				t.Fatal(err)

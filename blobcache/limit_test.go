@@ -6,8 +6,9 @@ import (
 	"net"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/bubble"
 )
 
 // A cap holds within 5 % over 3 s and more, with one stream and with many, from the
@@ -17,7 +18,7 @@ func TestLimitHolds(t *testing.T) {
 		for _, streams := range []int{1, 7} {
 			for _, reads := range []bool{true, false} {
 				t.Run(fmt.Sprintf("%d Mbit, %d streams, reads %v", mbit, streams, reads), func(t *testing.T) {
-					synctest.Test(t, func(t *testing.T) { limitHolds(t, mbit*1e6/8, streams, reads) })
+					bubble.Test(t, func(t *testing.T) { limitHolds(t, mbit*1e6/8, streams, reads) })
 				})
 			}
 		}
@@ -85,7 +86,7 @@ func limitHolds(t *testing.T, perSecond int64, streams int, reads bool) {
 }
 
 func TestLimitedStreamCloses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		defer near.Close()
 		conn, err := NewLimit(1000).Reads(func(context.Context, string) (net.Conn, error) { return far, nil })(t.Context(), "")

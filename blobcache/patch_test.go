@@ -14,6 +14,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/delta"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/rpc"
 )
 
@@ -220,7 +221,7 @@ func TestPatchWhenOneBaseIsNowhere(t *testing.T) {
 }
 
 func TestPatcherForgetsWhenIdle(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		p := NewPatcher()
 		p.Remember(starling.Digest{1}, Patch{Data: []byte("patch")})
 		time.Sleep(patchIdle - time.Second)

@@ -5,10 +5,10 @@ import (
 	"io"
 	"net"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 )
 
 func TestResizeKeepsWhatIsPinned(t *testing.T) {
@@ -36,7 +36,7 @@ func TestResizeKeepsWhatIsPinned(t *testing.T) {
 }
 
 func TestCapComesAndGoes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		defer near.Close()
 		go func() { _, _ = io.Copy(io.Discard, far) }()

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 )
 
 func openStore(t testing.TB, dir string, maxBytes int64) *DiskStore {
@@ -417,7 +418,7 @@ func TestFullDiskIsClear(t *testing.T) {
 }
 
 func TestBarrierSharesFlushes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		flushes := 0 // one runs at a time
 		hold := make(chan struct{})
 		b := newBarrier(func() error {

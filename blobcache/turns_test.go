@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/swarm"
 )
 
@@ -40,7 +41,7 @@ func line(t *testing.T, q *turns, wg *sync.WaitGroup, artifact starling.Digest, 
 }
 
 func TestTurnsAreFairAmongArtifacts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		q := newTurns(1, 64, nil)
 		var mu sync.Mutex
 		var order []starling.Digest
@@ -67,7 +68,7 @@ func TestTurnsAreFairAmongArtifacts(t *testing.T) {
 }
 
 func TestHotfixGoesBeforeBulk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		q := newTurns(2, 64, nil)
 		var mu sync.Mutex
 		var order []starling.Digest
@@ -88,7 +89,7 @@ func TestHotfixGoesBeforeBulk(t *testing.T) {
 }
 
 func TestFullLineMakesRoomForTheUrgent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		q := newTurns(1, 2, nil)
 		results := make(chan string, 8)
 		enter := func(name string, artifact starling.Digest, priority int) {
@@ -128,7 +129,7 @@ func TestFullLineMakesRoomForTheUrgent(t *testing.T) {
 
 // Those who do not read what they asked for do not stop the others.
 func TestSlowTransfersLendTheirSlots(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		q := newTurns(2, 64, nil)
 		var stuck []*turn
 		for range 2 {
@@ -156,7 +157,7 @@ func TestSlowTransfersLendTheirSlots(t *testing.T) {
 // Once it is known how long a chunk takes, those that fall behind are told soon, and those
 // that keep up are left alone.
 func TestSlowTransfersAreToldByTheirProgress(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const size, usual = 1 << 20, 400 * time.Millisecond
 		q := newTurns(1, 64, nil)
 		send := func(piece time.Duration) (waited time.Duration) { // the next, while one is sent in 16 pieces
@@ -199,7 +200,7 @@ func TestSlowTransfersAreToldByTheirProgress(t *testing.T) {
 }
 
 func TestTurnPatienceEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		q := newTurns(1, 64, nil)
 		ctx, cancel := context.WithCancel(context.Background())
 		hog := func() { // one after the other, each just within its lease
@@ -229,7 +230,7 @@ func TestTurnPatienceEnds(t *testing.T) {
 // A server with a slow uplink and two equal artifacts gives each half; a third one
 // that is urgent gets nearly all while it lasts.
 func TestServerSharesItsUplink(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const wire, perArtifact, chunk = 10 << 20, 24, 512 << 10
 		n := newNetwork(t, false)
 		urgent := map[starling.Digest]int{bulkA: 0, bulkB: 0, hotfix: 100}

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/rpc"
 )
 
@@ -130,7 +130,7 @@ func secondsAtTestRate(chunks int) float64 {
 }
 
 func TestRegionsShareTheOriginsUplink(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const chunks = 200
 		w := newWANWorld(t, 5)
 		w.egress[0].Set(0, wanTestRate)
@@ -149,7 +149,7 @@ func TestRegionsShareTheOriginsUplink(t *testing.T) {
 func TestSlowOrBrokenDirectPathIsBypassed(t *testing.T) {
 	for name, cut := range map[string]string{"slow": "", "broken": "r0 r2"} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				const chunks = 120
 				w := newWANWorld(t, 3)
 				w.cut.Store(cut)
@@ -163,7 +163,7 @@ func TestSlowOrBrokenDirectPathIsBypassed(t *testing.T) {
 }
 
 func TestRegionCapIsKeptAndMeasured(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const chunks = 120
 		w := newWANWorld(t, 2)
 		w.egress[0].SetRegions(map[string]int64{"r1": 2 * wanTestRate})
@@ -187,7 +187,7 @@ func TestRegionCapIsKeptAndMeasured(t *testing.T) {
 }
 
 func TestUrgentArtifactOvertakesBulkReplication(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newWANWorld(t, 2)
 		w.egress[0].SetRegions(map[string]int64{"r1": wanTestRate})
 		alone := w.await(t, w.publish(t, 12, 1))
@@ -200,7 +200,7 @@ func TestUrgentArtifactOvertakesBulkReplication(t *testing.T) {
 }
 
 func TestReplicationResumesSoonAfterACut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const chunks = 120
 		w := newWANWorld(t, 2)
 		w.egress[0].Set(0, wanTestRate)

@@ -7,10 +7,10 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/rpc"
 )
 
@@ -26,7 +26,7 @@ func FuzzHandler(f *testing.F) {
 	}
 	f.Add("index=12&version=1&cell=c1&reign=s1/1&name=m1&app=web", string(report))
 	f.Fuzz(func(t *testing.T, query, body string) {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			w := newWorld(t)
 			defer w.close()
 			all, _ := rollout(w, "c1", 2)

@@ -2,15 +2,15 @@ package cell
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/rpc"
 )
 
 func TestGoalsComeDownAndReportsGoUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
 		const n = 120
@@ -39,7 +39,7 @@ func TestGoalsComeDownAndReportsGoUp(t *testing.T) {
 }
 
 func TestCellOfOne(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
 		all := w.add("c1", 1)
@@ -67,7 +67,7 @@ func TestCellOfOne(t *testing.T) {
 // Two of three relays do not reach the servers for a moment: the others have news from each
 // other, and do not turn to the servers for what is on its way.
 func TestNewsThatIsOnItsWay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
 		const n = 400
@@ -116,7 +116,7 @@ func (w *world) healthy(n int) bool {
 }
 
 func TestSpeakersDeathIsHealedInSeconds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
 		const n = 60
@@ -152,7 +152,7 @@ func TestSpeakersDeathIsHealedInSeconds(t *testing.T) {
 }
 
 func TestTwoHalvesOfACellBothCount(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
 		const n = 60
@@ -203,7 +203,7 @@ func (w *world) parts(cell string) int {
 }
 
 func TestNewLeaderIsToldEverythingAtOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
 		rollout(w, "c1", 40)
@@ -215,7 +215,7 @@ func TestNewLeaderIsToldEverythingAtOnce(t *testing.T) {
 }
 
 func TestRelaysGoToAnotherServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
 		all, g := rollout(w, "c1", 40)
@@ -236,7 +236,7 @@ func TestRelaysGoToAnotherServer(t *testing.T) {
 }
 
 func TestRelayWithoutServersStandsBack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
 		all, g := rollout(w, "c1", 40)
@@ -276,7 +276,7 @@ func TestRelayWithoutServersStandsBack(t *testing.T) {
 
 // While no server answers nobody stands back in turn for ever.
 func TestWithoutServersFewStandBack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
 		all, _ := rollout(w, "c1", 40)
@@ -308,7 +308,7 @@ func TestWithoutServersFewStandBack(t *testing.T) {
 }
 
 func TestForgedAndOldFeedsAreRefused(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
 		all, g := rollout(w, "c1", 30)
@@ -339,7 +339,7 @@ func TestForgedAndOldFeedsAreRefused(t *testing.T) {
 }
 
 func TestNoGoalIsLostInAMoveToAnotherCell(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
 		const n = 60
@@ -398,7 +398,7 @@ func TestNoGoalIsLostInAMoveToAnotherCell(t *testing.T) {
 
 // A speaker that is started again before gossip finds it dead has forgotten everything.
 func TestSpeakersRestartIsNoticed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
 		const n = 40
@@ -425,7 +425,7 @@ func TestSpeakersRestartIsNoticed(t *testing.T) {
 }
 
 func TestKeyIsRotatedOnceByTheSpeaker(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
 		rollout(w, "c1", 30)
@@ -442,7 +442,7 @@ func TestKeyIsRotatedOnceByTheSpeaker(t *testing.T) {
 }
 
 func TestIdleTrafficIsBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
 		const n, minutes = 300, 10

@@ -3,15 +3,15 @@ package cell
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/rpc"
 )
 
 func TestASmallCellWaitsForNoGossip(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
 		all := w.add("c1", 8)
@@ -32,7 +32,7 @@ func TestASmallCellWaitsForNoGossip(t *testing.T) {
 }
 
 func TestOffersCostALargeCellLittle(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
 		all := w.add("c1", 2*maxOffers)

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"net/http"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/rpc"
 )
 
@@ -18,7 +18,7 @@ func peerClient(to *machine, name string) *rpc.Client {
 }
 
 func TestPostsAreOrderedBySequenceNumber(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
 		all, g := rollout(w, "c1", 2)
@@ -52,7 +52,7 @@ func TestPostsAreOrderedBySequenceNumber(t *testing.T) {
 }
 
 func TestOnlyMembersPullReports(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
 		all, _ := rollout(w, "c1", 2)

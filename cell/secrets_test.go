@@ -5,10 +5,10 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/rpc"
 )
@@ -99,7 +99,7 @@ func second(_ rpc.SecretValues, err error) error { return err }
 
 // Relays hold the connections to the servers: a fleet that asks for secrets opens no others.
 func TestRelaysPassQuestionsForSecretsOn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
 		all := w.add("c1", 20)

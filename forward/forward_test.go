@@ -6,8 +6,9 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/bubble"
 )
 
 var errLost = errors.New("the lead is lost")
@@ -43,7 +44,7 @@ func TestOneTimeoutForAllAttempts(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				began := time.Now()
 				err := Do(httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil), Timeout, Route{
 					Find: electedAfter(tt.elected, nil),
@@ -110,7 +111,7 @@ func TestOnlyHarmlessRequestsAreSentTwice(t *testing.T) {
 
 // A server that a request reaches late does not wait all over again.
 func TestServersShareATimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		began := time.Now()
 		next := roundTrip(func(req *http.Request) (*http.Response, error) {
 			return nil, Do(req, Timeout, Route{Find: electedAfter(time.Hour, nil)})

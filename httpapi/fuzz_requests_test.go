@@ -10,11 +10,11 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/bubble"
 )
 
 // FuzzRequests sends a query, headers and a body to an operation.
@@ -57,7 +57,7 @@ func FuzzAnswers(f *testing.F) {
 	f.Add("id: us/m1=a.1\nevent: text\ndata: {}\n\nevent: progress\ndata: {}\n\nevent: stdout\ndata: {\"base64\":\"AA==\"}\n\nevent: ended\ndata: {}\n\n")
 	f.Add(`{"status":200,"field":"a","detail":"b"}`)
 	f.Fuzz(func(t *testing.T, body string) {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			for _, status := range []int{http.StatusOK, http.StatusForbidden} {
 				c, err := client.New(client.Config{HTTP: &http.Client{Transport: canned{status, body}}})
 				if err != nil {

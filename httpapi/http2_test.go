@@ -9,11 +9,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
@@ -61,7 +61,7 @@ func (sleeper) RunBeside(context.Context, string, string, starling.RunRequest, i
 }
 
 func TestHTTP2CarriesSilentCommandsWithOpenInput(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		b := newBackend("us")
 		if _, err := b.propose("ann", raftfsm.TypeAppApply, raftfsm.AppApply{App: starling.App{Name: "web", Home: "us"}}); err != nil {
 			t.Fatal(err)
@@ -82,7 +82,7 @@ func TestHTTP2CarriesSilentCommandsWithOpenInput(t *testing.T) {
 }
 
 func TestEventsTellWhoLeads(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		b := newBackend("us")
 		lead := func(name string) {
 			b.mu.Lock()

@@ -7,11 +7,11 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/bubble"
 )
 
 // anyToken takes every secret but "expired" for a token's ID, and PERSON/N for a session.
@@ -68,7 +68,7 @@ func (l *limited) gets(token, what string, n int, retryAfter string) {
 }
 
 func TestRatesAreEachCallersOwn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const read, submit = "GET /v1/apps", "POST /v1/deployments"
 		l := limitedTo(t, Rates{Reads: 0.5, Changes: 0.1, AddressChanges: 0.2, Burst: 3})
 		l.gets("script", submit, 3, "10")
@@ -97,7 +97,7 @@ func TestRatesAreEachCallersOwn(t *testing.T) {
 }
 
 func TestRatesSpreadABurst(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		l, began := limitedTo(t, DefaultRates()), time.Now()
 		l.gets("script", "GET /v1/apps", unpacedRequests+200, "")
 		l.gets("other", "GET /v1/apps", unpacedRequests, "")
@@ -108,7 +108,7 @@ func TestRatesSpreadABurst(t *testing.T) {
 }
 
 func TestRatesServeABurstInTurn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		a := &api{Config: Config{Limiter: NewLimiter(DefaultRates()), Patience: time.Minute}}
 		began := time.Now()
 		for range unpacedRequests + 3 { // each takes a second
@@ -125,7 +125,7 @@ func TestRatesServeABurstInTurn(t *testing.T) {
 }
 
 func TestRatesAreWaitedForByTheClient(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c, err := client.New(client.Config{Token: "script", HTTP: &http.Client{Transport: limitedTo(t, Rates{Reads: 0.001, Changes: 0.1, Burst: 1})}})
 		if err != nil {
 			t.Fatal(err)

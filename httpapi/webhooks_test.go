@@ -8,10 +8,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 )
 
 func TestWebhooks(t *testing.T) {
@@ -63,7 +63,7 @@ func TestWebhooks(t *testing.T) {
 }
 
 // Strangers are turned away before their bodies are read.
-func TestTooManyPushes(t *testing.T) { synctest.Test(t, tooManyPushesAreRefused) }
+func TestTooManyPushes(t *testing.T) { bubble.Test(t, tooManyPushesAreRefused) }
 
 func tooManyPushesAreRefused(t *testing.T) {
 	ts := newTurnstile()
@@ -98,7 +98,7 @@ func tooManyPushesAreRefused(t *testing.T) {
 
 // A push of many branches is a request for each, all at once, and none comes again.
 func TestPushOfManyBranches(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		taken := func(branches int) int32 {
 			ts, began := newTurnstile(), time.Now()
 			var all sync.WaitGroup
@@ -141,7 +141,7 @@ func TestLargePushes(t *testing.T) {
 		t.Errorf("%s %s", res.Status, body)
 	}
 
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ts := newTurnstile()
 		body := func() *largeBody {
 			return &largeBody{ReadCloser: io.NopCloser(strings.NewReader(strings.Repeat("x", 2*maxSmallPush))), t: ts, ctx: t.Context()}

@@ -5,8 +5,9 @@ import (
 	"errors"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/bubble"
 )
 
 func TestWindowFollowsTheLink(t *testing.T) {
@@ -20,7 +21,7 @@ func TestWindowFollowsTheLink(t *testing.T) {
 		"far slow": {300 * time.Millisecond, 5, 16},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				const requests, size = 1000, 1 << 20
 				transmit := time.Duration(size * 8 / c.mbit * float64(time.Microsecond))
 				link := make(chan struct{}, 1)

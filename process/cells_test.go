@@ -12,6 +12,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/enrol"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/rpc"
 )
 
@@ -64,7 +65,7 @@ func TestPeersAreEachProcessOnce(t *testing.T) {
 }
 
 func TestPeersPassChangesOn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		s, p := newPeers(), &fixedPool{changed: make(chan struct{})}
 		ctx, cancel := context.WithCancel(t.Context())
 		go s.follow(ctx, p)

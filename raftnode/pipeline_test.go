@@ -4,10 +4,11 @@ import (
 	"errors"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/starlingdeploy/starling/internal/bubble"
 )
 
 // fullPipeline has no room until it is closed.
@@ -28,7 +29,7 @@ func (p *fullPipeline) Close() error {
 }
 
 func TestStuckPipelinesEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		began := time.Now()
 		p := boundedPipeline{&fullPipeline{closed: make(chan struct{})}}
 		if _, err := p.AppendEntries(nil, nil); !errors.Is(err, raft.ErrPipelineShutdown) || time.Since(began) != pipelineTimeout {

@@ -4,8 +4,9 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/bubble"
 )
 
 func TestPausesDoubleWithinBounds(t *testing.T) {
@@ -20,7 +21,7 @@ func TestPausesDoubleWithinBounds(t *testing.T) {
 }
 
 func TestBackoffBeginsAnew(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		b := Backoff{Min: time.Second, Max: time.Minute}
 		took := func() time.Duration {
 			began := time.Now()
@@ -43,7 +44,7 @@ func TestBackoffBeginsAnew(t *testing.T) {
 }
 
 func TestSleepEndsWithTheContext(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		because := errors.New("the lease is over")
 		ctx, cancel := context.WithCancelCause(t.Context())
 		time.AfterFunc(time.Second, func() { cancel(because) })
@@ -58,7 +59,7 @@ func TestSleepEndsWithTheContext(t *testing.T) {
 }
 
 func TestForGivesUpInTheEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		calls, away := 0, errors.New("away")
 		began := time.Now()
 		err := For(t.Context(), time.Minute, func(context.Context) error { calls++; return away })

@@ -8,17 +8,17 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/httpapi"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-func TestSubmit(t *testing.T) { synctest.Test(t, testSubmit) }
+func TestSubmit(t *testing.T) { bubble.Test(t, testSubmit) }
 
 func testSubmit(t *testing.T) {
 	b := newBench(t, "us", func(c *Config) { c.Regions = map[string][]string{"eu": {"eu1:7471"}, "us": {"self:1"}} })
@@ -75,7 +75,7 @@ func TestSubmitWaitsForTheArtifactOfAnotherRegion(t *testing.T) {
 
 // A submission waits for a leader, and again when its server has lost the lead meanwhile.
 func TestSubmitWaitsForALeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		b := newBench(t, "us", nil)
 		b.app("web", nil)
 		b.raft.lead(false)

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/rpc"
 )
@@ -92,7 +92,7 @@ func TestTheStatusOfAThousandApps(t *testing.T) {
 }
 
 func TestALookPassesOverASilentWorker(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var board lookBoard
 		app := &starling.App{Home: "us", Deploy: starling.DeploySpec{Provenance: &starling.ProvenanceDemand{Signers: []string{"us/w*"}}}}
 		ask := func() (rpc.LookResult, error) {

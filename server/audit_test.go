@@ -4,14 +4,14 @@ import (
 	"context"
 	"net/http"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/notify"
 )
 
 func TestAuditStreamWaitsAsItsReceiverAsks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		tries := 0
 		stop := newBench(t, "us", nil).server.repeatAudit(t.Context(), "stream", func(context.Context) error {
 			tries++

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/rpc"
 )
 
@@ -105,8 +106,8 @@ func deploymentBytes(t *testing.T, apps int) map[string]int {
 
 func TestServerTrafficDoesNotGrowWithApps(t *testing.T) {
 	var few, many map[string]int
-	synctest.Test(t, func(t *testing.T) { few = deploymentBytes(t, 1) })
-	synctest.Test(t, func(t *testing.T) { many = deploymentBytes(t, 2000) })
+	bubble.Test(t, func(t *testing.T) { few = deploymentBytes(t, 1) })
+	bubble.Test(t, func(t *testing.T) { many = deploymentBytes(t, 2000) })
 	for path, n := range many {
 		t.Logf("%s: %d bytes beside one app, %d beside 2,000", path, few[path], n)
 		if n > 2*few[path] {

@@ -2,10 +2,10 @@ package server
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 )
 
 func TestDeploymentSurvivesACutInEachPhase(t *testing.T) {
@@ -14,7 +14,7 @@ func TestDeploymentSurvivesACutInEachPhase(t *testing.T) {
 		starling.PhaseStaging, starling.PhaseAwaitingApproval, starling.PhaseRollingOut,
 	} {
 		t.Run(string(phase), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				w := newFarWorld(t)
 				approval := phase == starling.PhaseAwaitingApproval
 				w.apply("", starling.Strategy{Approval: approval})
@@ -50,7 +50,7 @@ func TestDeploymentSurvivesACutInEachPhase(t *testing.T) {
 
 // One round trip opens the gate and one confirms the wave. A third passes while the previous report is in flight.
 func TestRoundTripsOfADeployment(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newFarWorld(t)
 		w.apply("", starling.Strategy{})
 		const commits = "0123456789abcdef"

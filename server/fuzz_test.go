@@ -11,10 +11,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/rpc"
 )
@@ -25,7 +25,7 @@ func FuzzEveryRoute(f *testing.F) {
 	f.Add("", `{"name":"m0","zone":"a","tags":{"role":"web"},"csr":"AA==","token":"a.b.c.d","expiries":[{"kind":"node","name":"m0"}]}`)
 	f.Add("", `{"app":"web","versions":{"A":1},"secret":"A","version":1,"before":"d1","payload":"e30=","hook":"pre.deployment","worker":"w1"}`)
 	f.Fuzz(func(t *testing.T, query, body string) {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			b := newBench(t, "us", func(c *Config) {
 				withCells(4)(c)
 				nowhere := func(context.Context, string) (net.Conn, error) { return nil, starling.ErrUnavailable }

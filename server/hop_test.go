@@ -7,10 +7,10 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/raftnode"
 	"github.com/starlingdeploy/starling/rpc"
 )
@@ -104,7 +104,7 @@ func TestRouteWithoutALeaderGivesUp(t *testing.T) {
 // A follower leaves it to the leader to look for a name; the leader waits for mirrors.
 func TestTheLeaderLooksForUnknownNames(t *testing.T) {
 	for _, q := range [][2]string{{"web", ""}, {"", "d1"}} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			b := newBench(t, "us", func(c *Config) { c.Now = time.Now })
 			b.raft.follow(false, raftnode.Peer{Name: "s2", Addr: "s2:1"})
 			began := time.Now()

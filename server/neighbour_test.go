@@ -8,10 +8,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/rpc"
 )
 
@@ -47,7 +47,7 @@ func echoName(addr string) http.Handler {
 
 // A call goes on from a silent server to the next, which it then stays with.
 func TestSilentServersOfARegionAreLeftAlone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var leader atomic.Value
 		b, w := threeAbroad(t, &leader, echoName)
 		client := &rpc.Client{HTTP: &http.Client{Transport: &regionTransport{s: b.server, region: "eu"}}}
@@ -87,7 +87,7 @@ func TestSilentServersOfARegionAreLeftAlone(t *testing.T) {
 // A server that says "unavailable" is alive: the next call goes to another one, and
 // nobody is suspected.
 func TestUnavailableIsNoSilence(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var leader atomic.Value
 		b, _ := threeAbroad(t, &leader, func(addr string) http.Handler {
 			if addr == "eu3:1" {
@@ -119,7 +119,7 @@ func TestUnavailableIsNoSilence(t *testing.T) {
 // An answer that stops in the middle ends, and its server is suspected; a slow one that
 // goes on does not.
 func TestAnswersMustNotFallSilent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var leader atomic.Value
 		var stop atomic.Bool
 		b, _ := threeAbroad(t, &leader, func(string) http.Handler {
@@ -172,7 +172,7 @@ func TestRequestsSurviveASilentLeaderAbroad(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				var leader atomic.Value
 				b, w := threeAbroad(t, &leader, echoName)
 				if _, err := b.server.leaderOf(t.Context(), "eu"); err != nil {
@@ -220,7 +220,7 @@ func TestRequestsSurviveASilentLeaderAbroad(t *testing.T) {
 
 // A leader that takes long for an answer, but lives, is waited for.
 func TestSlowAnswersFromAbroadAreAwaited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var leader atomic.Value
 		b, _ := threeAbroad(t, &leader, func(addr string) http.Handler {
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

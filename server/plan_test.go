@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
@@ -201,7 +201,7 @@ func TestPlanOfASubmission(t *testing.T) {
 }
 
 func TestPlanTellsOfRegionOrderAndFreezes(t *testing.T) {
-	synctest.Test(t, testPlanTellsOfRegionOrderAndFreezes)
+	bubble.Test(t, testPlanTellsOfRegionOrderAndFreezes)
 }
 
 func testPlanTellsOfRegionOrderAndFreezes(t *testing.T) {

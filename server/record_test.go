@@ -4,9 +4,9 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/rpc"
 )
@@ -117,7 +117,7 @@ func TestReadinessIsTheShareThatHoldsARelease(t *testing.T) {
 }
 
 func TestReadinessOfARegionThatDoesNotAnswer(t *testing.T) {
-	synctest.Test(t, testReadinessOfARegionThatDoesNotAnswer)
+	bubble.Test(t, testReadinessOfARegionThatDoesNotAnswer)
 }
 
 func testReadinessOfARegionThatDoesNotAnswer(t *testing.T) {

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/forward"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
@@ -48,7 +48,7 @@ func wantUnreachableAP(t *testing.T, d *starling.Deployment) {
 func TestRollbackSkipsAnUnreachableRegion(t *testing.T) {
 	for _, name := range []string{"lost before", "lost during", "only target", "region hooks"} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				w := newFarWorld(t)
 				w.apply(map[string]string{"only target": "region == ap"}[name], starling.Strategy{})
 				if name == "region hooks" {
@@ -97,7 +97,7 @@ func (w *farWorld) addRegionHooks() {
 func TestRevertsSkipAnUnreachableRegion(t *testing.T) {
 	for _, action := range []starling.Action{starling.ActionCancel, starling.ActionAbort, "automatic"} {
 		t.Run(string(action), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				w := newFarWorld(t)
 				w.apply("", starling.Strategy{})
 				good := w.await(w.deploy('1'), starling.PhaseSucceeded).Artifact
@@ -121,7 +121,7 @@ func TestRevertsSkipAnUnreachableRegion(t *testing.T) {
 }
 
 func TestStopSkipsAnUnreachableRegion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newFarWorld(t)
 		w.apply("region == ap", starling.Strategy{})
 		w.await(w.deploy('1'), starling.PhaseSucceeded)
@@ -137,7 +137,7 @@ func TestStopSkipsAnUnreachableRegion(t *testing.T) {
 }
 
 func TestRollbackBesideOlderServers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newFarWorld(t)
 		raft := w.rafts["us"]
 		raft.mu.Lock()
@@ -155,7 +155,7 @@ func TestRollbackBesideOlderServers(t *testing.T) {
 }
 
 func TestUnreachableHomeGivesTheTakeoverCommand(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newFarWorld(t)
 		w.apply("", starling.Strategy{})
 		time.Sleep(time.Second)
@@ -170,7 +170,7 @@ func TestUnreachableHomeGivesTheTakeoverCommand(t *testing.T) {
 }
 
 func TestRollbackBesideOlderServersShowsTheRevert(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newFarWorld(t)
 		raft := w.rafts["us"]
 		raft.mu.Lock()

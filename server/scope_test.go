@@ -4,11 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/control"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/rpc"
 )
@@ -36,7 +36,7 @@ func TestExcludedRegionThatIsDownDelaysNothing(t *testing.T) {
 		{`region in (ap, eu) && region in ["eu", 'us']`, "[eu] [] [ap us]", starling.GateEach},
 	} {
 		t.Run(c.targets, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				w := newFarWorld(t)
 				w.isolated.Store("ap")
 				w.apply(c.targets, starling.Strategy{Gate: c.gate, Bake: starling.Duration(time.Minute), Regions: [][]string{{"ap"}}})
@@ -67,7 +67,7 @@ func TestExcludedRegionThatIsDownDelaysNothing(t *testing.T) {
 }
 
 func TestTargetsChangeWhileARegionIsDown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newFarWorld(t)
 		w.apply("region != eu", starling.Strategy{})
 		first := w.await(w.deploy('1'), starling.PhaseSucceeded)
@@ -92,7 +92,7 @@ func TestTargetsChangeWhileARegionIsDown(t *testing.T) {
 
 // The machines of a farWorld never report that they have stopped an app.
 func TestLeavingRegionIsAwaitedWhileItAnswers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newFarWorld(t)
 		w.apply("", starling.Strategy{})
 		first := w.await(w.deploy('1'), starling.PhaseSucceeded)
@@ -109,7 +109,7 @@ func TestLeavingRegionIsAwaitedWhileItAnswers(t *testing.T) {
 }
 
 func TestStopWaitsForADistantRegion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newFarWorld(t)
 		w.apply("region == eu", starling.Strategy{})
 		w.await(w.deploy('1'), starling.PhaseSucceeded)
@@ -128,7 +128,7 @@ func TestStopWaitsForADistantRegion(t *testing.T) {
 
 func TestOnlyTargetedRegionIsAwaitedUnderEveryGate(t *testing.T) {
 	for _, gate := range []starling.Gate{starling.GateAllRegions, starling.GateQuorum, starling.GateEach} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			w := newFarWorld(t)
 			w.apply("region == eu", starling.Strategy{Gate: gate})
 			w.isolated.Store("eu")
@@ -143,7 +143,7 @@ func TestOnlyTargetedRegionIsAwaitedUnderEveryGate(t *testing.T) {
 
 func TestScopeWithOlderServers(t *testing.T) {
 	for old, scope := range map[string]string{"us": "[ap eu us] [] []", "eu": "[eu] [] [ap us]"} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			w := newFarWorld(t)
 			r := w.rafts[old]
 			r.mu.Lock()
@@ -181,7 +181,7 @@ func TestRegionsAreChosenAgainWhenADeploymentStarts(t *testing.T) {
 }
 
 func TestExcludedRegionServesFilesFromTheHome(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newFarWorld(t)
 		w.apply("region == us", starling.Strategy{})
 		d := w.await(w.deploy('1'), starling.PhaseSucceeded)
@@ -200,7 +200,7 @@ func TestExcludedRegionServesFilesFromTheHome(t *testing.T) {
 }
 
 func TestTakeoverByAnExcludedRegion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newFarWorld(t)
 		w.apply("region != ap", starling.Strategy{})
 		w.hold.Store(true)
@@ -223,7 +223,7 @@ func TestTakeoverByAnExcludedRegion(t *testing.T) {
 }
 
 func TestCommitIsRebuiltWhenItsOnlyRegionIsLost(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := newFarWorld(t)
 		w.apply("region == us", starling.Strategy{})
 		first := w.await(w.deploy('1'), starling.PhaseSucceeded)

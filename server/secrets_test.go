@@ -6,9 +6,9 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/rpc"
 )
@@ -36,7 +36,7 @@ func (openly) Tell(_ string, _ *rpc.SecretsAsk, values rpc.SecretValues) (rpc.Si
 }
 
 func TestServersTellSecretsToTargetsOnly(t *testing.T) {
-	synctest.Test(t, testServersTellSecretsToTargetsOnly)
+	bubble.Test(t, testServersTellSecretsToTargetsOnly)
 }
 
 func testServersTellSecretsToTargetsOnly(t *testing.T) {

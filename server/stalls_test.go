@@ -12,6 +12,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/control"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/rpc"
 )
@@ -196,7 +197,7 @@ func TestAStalledLeaderGivesUpNoCell(t *testing.T) {
 // heard keeps its build for as long as that takes, also over an election, and one that falls
 // silent loses it a lease later.
 func TestABuildKeepsItsWorker(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		b := newBench(t, "us", func(c *Config) { c.Now = time.Now }, node("us", "c1", starling.RoleCache), node("us", "w1", starling.RoleWorker))
 		b.clock.advance(time.Since(b.clock.Now()))
 		ctx, cancel := context.WithCancel(t.Context())

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/rpc"
 )
@@ -218,7 +218,7 @@ func TestWaveOfAStopHasItsSize(t *testing.T) {
 
 func TestWavesWithAServerOfThePreviousLevel(t *testing.T) {
 	for _, old := range []string{"us", "eu"} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			w := newFarWorld(t)
 			r := w.rafts[old]
 			r.mu.Lock()

@@ -10,8 +10,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/bubble"
 )
 
 // answering is a collector that tells by a request's body which status to answer with.
@@ -65,7 +66,7 @@ func TestCollectorInTrouble(t *testing.T) {
 		"too many spans":   {maxQueueSpans + 7, 0, 0, time.Hour, maxQueueSpans, maxQueueSpans / maxBatchSpans, "spans=7"},
 		"the process ends": {10, 0, 0, time.Millisecond, 10, 1, ""},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			var log strings.Builder
 			taken, requests := 0, 0
 			tracer := New(slog.New(slog.NewTextHandler(&log, nil)))

@@ -11,12 +11,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/quic-go/quic-go"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/pki"
 )
 
@@ -254,7 +254,7 @@ func TestSilentEnrolment(t *testing.T) {
 
 // A crowd that is larger still is sent away before anything is computed for it.
 func TestKnock(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		a := newAdmission(Enrolment{PerSecond: 100})
 		in := 0
 		for range 1000 {
@@ -279,7 +279,7 @@ func TestKnock(t *testing.T) {
 
 // Whoever finds no room hears so at once, and when to come back: one after the other.
 func TestAdmission(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		a := newAdmission(Enrolment{MaxConnections: 10, PerSecond: 100})
 		for i := range 10 {
 			if after, ok := a.enter(time.Now()); !ok {

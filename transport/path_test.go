@@ -10,12 +10,12 @@ import (
 	"net/netip"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/quic-go/quic-go/testutils/simnet"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 )
 
 // wire is a network on virtual time.
@@ -76,7 +76,7 @@ func (p simPort) count(*Stats)          {}
 // onWire runs a test on virtual time with two endpoints that are 10 ms from each other.
 func onWire(t *testing.T, test func(t *testing.T, w *wire, a, b *Endpoint)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := &wire{free: map[string]time.Time{}, chance: rand.New(rand.NewPCG(1, 2))}
 		w.net.Router = w
 		nodes := newWorld(t, "c")

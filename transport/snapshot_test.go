@@ -5,18 +5,18 @@ import (
 	"io"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 )
 
 // A snapshot may take longer than the timeout of other Raft calls.
 func TestRaftSnapshotOutlastsTheCallTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		if took := sendSnapshot(t, 4<<20, 300*time.Millisecond, 2, 0.001); took < snapshotCallTimeout {
 			t.Errorf("took %s: the link is too fast to test the timeout", took)
 		}

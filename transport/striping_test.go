@@ -11,12 +11,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"golang.org/x/net/nettest"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 )
 
 var sweepPaths = flag.Bool("paths.sweep", false, "test striping on fast simulated paths too, which takes minutes")
@@ -64,7 +64,7 @@ func TestStripingFillsLongPaths(t *testing.T) {
 	}
 	for _, shape := range shapes {
 		t.Run(shape.String(), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				ends, from := longPath(t, shape)
 				measure := saturate(t, ends)
 				start := measure(30 * shape.rtt)
@@ -84,7 +84,7 @@ func TestStripingFillsLongPaths(t *testing.T) {
 }
 
 func TestStripingFollowsPathChanges(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ends, from := longPath(t, pathShape{80 * msec, 0, 30, time.Second})
 		measure := saturate(t, ends)
 		measure(3 * time.Second)
@@ -119,7 +119,7 @@ func sendAndClose(t *testing.T, from, to *Conn, size int64) {
 }
 
 func TestSubflowsOpenOnDemandAndCloseWhenIdle(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ends, _ := longPath(t, pathShape{100 * msec, 0.005, 100, 50 * msec})
 		for _, size := range []int64{50_000, 3_000_001, 3_000_002} {
 			near, far := pair(t, ends[0], ends[1], KindRaft)
@@ -136,7 +136,7 @@ func TestSubflowsOpenOnDemandAndCloseWhenIdle(t *testing.T) {
 }
 
 func TestLossOfIdleSubflowsKeepsStreamsOpen(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ends, _ := longPath(t, pathShape{100 * msec, 0, 100, 50 * msec})
 		near, far := pair(t, ends[0], ends[1], KindRaft)
 		from, to := pair(t, ends[0], ends[1], KindRaft)
@@ -153,7 +153,7 @@ func TestLossOfIdleSubflowsKeepsStreamsOpen(t *testing.T) {
 }
 
 func TestUnreadStripedStreamIsBoundedAndBlocksNoOther(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ends, _ := longPath(t, pathShape{20 * msec, 0, 300, 50 * msec})
 		stuck, _ := pair(t, ends[0], ends[1], KindBlob)
 		if err := stuck.SetWriteDeadline(time.Now().Add(5 * time.Second)); err != nil {
@@ -168,7 +168,7 @@ func TestUnreadStripedStreamIsBoundedAndBlocksNoOther(t *testing.T) {
 }
 
 func TestStripedStreamsFailOnACutAndRecover(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		shape := pathShape{100 * msec, 0, 10, 50 * msec}
 		ends, from := longPath(t, shape)
 		time.AfterFunc(2*time.Second, func() { from[1].reshape(pathShape{loss: 1}) })

@@ -8,12 +8,12 @@ import (
 	"net/netip"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/quic-go/quic-go/testutils/simnet"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
 )
 
 func TestAdaptiveWindow(t *testing.T) {
@@ -30,7 +30,7 @@ func TestAdaptiveWindow(t *testing.T) {
 		{30 * time.Millisecond, 300, false, 0.05, 0.15, 0},
 	} {
 		t.Run(fmt.Sprintf("%s at %v Mbit, adaptive %t", c.rtt, c.mbit, c.adaptive), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				rate := c.mbit * 1e6 / 8
 				ends := nodesApart(t, &wire{pace: rate}, c.rtt, starling.RoleMachine, Config{MaxStreamWindowBytes: 128 << 10, AdaptiveWindow: c.adaptive})
 				receiver, sender := pair(t, ends[0], ends[1], KindBlob)

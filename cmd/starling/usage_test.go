@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -22,6 +21,7 @@ import (
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/retry"
 )
 
@@ -144,7 +144,7 @@ func TestHintsNameTheSetting(t *testing.T) {
 // Ctrl-C waits a little for an answer that is on its way, and else says that nobody knows.
 func TestInterruptedSubmission(t *testing.T) {
 	for _, takes := range []time.Duration{submitGrace / 2, time.Hour} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			ctx, interrupt := context.WithCancel(t.Context())
 			cmd := deployCommand()
 			cmd.SetContext(ctx)
