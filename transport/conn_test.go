@@ -124,8 +124,16 @@ func TestManyStreams(t *testing.T) {
 		}
 	}
 	work.Wait()
-	if n := b.Stats().Connections; n != 3 { // one per lane, however many dialled at once
-		t.Errorf("%d connections", n)
+	primaries := 0 // on a busy host loopback measures like a long path, which adds subflows
+	b.mu.Lock()
+	for l := range b.links {
+		if !l.subflow {
+			primaries++
+		}
+	}
+	b.mu.Unlock()
+	if primaries != 3 { // one per lane, however many dialled at once
+		t.Errorf("%d connections", primaries)
 	}
 	eventually(t, "all streams are gone", func() bool { return a.Stats().Streams == 0 && b.Stats().Streams == 0 })
 }
