@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/retry"
 )
 
 // standing is what an app runs on this machine: a goal's release and, if it has a
@@ -281,7 +282,7 @@ func (o *operator) runs(ctx context.Context, unit string) bool {
 func (o *operator) withdraw(life context.Context, was standing) outcome {
 	if was.svc != nil {
 		if o.ending(); len(o.listens(was.goal)) > 0 {
-			_ = wait(life, leaveFirst) // cut short where the agent ends
+			_ = retry.Sleep(life, leaveFirst) // cut short where the agent ends
 		}
 		was.svc.stop()
 		was.svc = nil

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/retry"
 	"github.com/starlingdeploy/starling/rpc"
 )
 
@@ -178,7 +179,7 @@ func (d *appRoutes) output(w http.ResponseWriter, r *http.Request, g *glimpse) e
 	defer context.AfterFunc(d.a.run.ctx, cancel)()
 	out := rpc.WriteLines(w)
 	defer out.End()
-	if err := d.copyOutput(ctx, out, in, &veil{vault: g.app.ops.vault}, note, q.Get("follow") == "true"); err != nil && ctx.Err() == nil {
+	if err := d.copyOutput(ctx, out, in, &veil{dir: g.app.ops.vault.dir}, note, q.Get("follow") == "true"); err != nil && ctx.Err() == nil {
 		g.app.log.Warn("an output cannot be read on", "error", err)
 	}
 	return nil
@@ -226,7 +227,7 @@ func (d *appRoutes) copyOutput(ctx context.Context, out *rpc.LineWriter, in *out
 		case !follow:
 			return nil
 		}
-		if err := wait(ctx, outputPoll); err != nil {
+		if err := retry.Sleep(ctx, outputPoll); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/retry"
 )
 
 // errAlone says that a release cannot take over from the one before while that runs.
@@ -341,18 +342,9 @@ func (h *handover) turnOnceItListens(ctx context.Context, svc *service) error {
 		if p.ended() {
 			return svc.keep()
 		}
-		if err := wait(ctx, drainPause); err != nil {
+		if err := retry.Sleep(ctx, drainPause); err != nil {
 			return err
 		}
-	}
-}
-
-func (p *process) ended() bool {
-	select {
-	case <-p.exited:
-		return true
-	default:
-		return false
 	}
 }
 

@@ -9,12 +9,13 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/retry"
 )
 
 // loop is the pulse of a release that crashes after each run, and of which a driver tells the board.
 type loop struct{ *board }
 
-func (l loop) comesUp(ctx context.Context) error { return wait(ctx, settleTime) }
+func (l loop) comesUp(ctx context.Context) error { return retry.Sleep(ctx, settleTime) }
 func (l loop) beats(context.Context) error       { return nil }
 func (l loop) pause() time.Duration              { return checkAgainEvery }
 func (l loop) remark() string                    { return "" }

@@ -200,7 +200,7 @@ func TestFaultBesideAChild(t *testing.T) {
 // A bug in what takes a child's output neither ends the agent nor stops the child at its next line.
 func TestFaultInOutput(t *testing.T) {
 	t.Parallel()
-	p, err := startProcess(command{argv: []string{"/bin/sh", "-c", "yes | head -c 1000000"}, dir: t.TempDir(), out: &once{}, log: newLog()})
+	p, err := startProcess(command{argv: []string{"/bin/sh", "-c", "yes | head -c 1000000"}, dir: t.TempDir(), out: panicWriter{}, log: newLog()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -213,3 +213,7 @@ func TestFaultInOutput(t *testing.T) {
 		t.Error(p.err)
 	}
 }
+
+type panicWriter struct{}
+
+func (panicWriter) Write([]byte) (int, error) { panic("trapped") }

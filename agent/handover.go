@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/retry"
 )
 
 // A release takes over from the one before without a request refused: it starts beside it, listens at the same port
@@ -105,10 +107,10 @@ func (h *handover) turnBack() {
 func (p *process) drain(ctx context.Context, ports []uint16, within time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, max(within, drainLeast))
 	defer cancel()
-	if wait(ctx, hangUpPause) != nil || deserted(ports) || wait(ctx, drainLeast-hangUpPause) != nil {
+	if retry.Sleep(ctx, hangUpPause) != nil || deserted(ports) || retry.Sleep(ctx, drainLeast-hangUpPause) != nil {
 		return
 	}
-	for wait(ctx, drainPause) == nil {
+	for retry.Sleep(ctx, drainPause) == nil {
 		if busy, err := p.connected(ports); err != nil || !busy {
 			return
 		}

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/retry"
 )
 
 // Clients that keep their connections send requests to a release for as long as it is there, and many programs die in the middle of one
@@ -45,7 +46,7 @@ func (p *process) retire(ctx context.Context, ports []uint16, d *starling.Deploy
 	ctx, cancel := context.WithTimeout(ctx, grace)
 	defer cancel()
 	pause := hangUpPause
-	for looks := 0; looks < restlessFor && wait(ctx, pause) == nil; looks++ {
+	for looks := 0; looks < restlessFor && retry.Sleep(ctx, pause) == nil; looks++ {
 		pause = hangUpPause
 		switch most, err := p.hangUp(ports); {
 		case err != nil || most == gone:

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/retry"
 )
 
 // settleTime is how long a release without a health check must run to count as healthy.
@@ -114,7 +115,7 @@ func (c *checker) again(ctx context.Context) error {
 	if c == nil || c.once(ctx) == nil {
 		return nil
 	}
-	if err := wait(ctx, min(c.spec.Interval.D(), checkOnceMore)); err != nil {
+	if err := retry.Sleep(ctx, min(c.spec.Interval.D(), checkOnceMore)); err != nil {
 		return err
 	}
 	if err := c.once(ctx); err != nil {

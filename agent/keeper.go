@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/starlingdeploy/starling/retry"
 )
 
 // keeper keeps a release running: as a child of the agent (service), or by a unit of the
@@ -105,7 +107,7 @@ func (b *board) tend(ctx context.Context, p pulse) {
 	for ctx.Err() == nil {
 		var err error
 		if now, _ := b.status(); now == up {
-			if err = wait(ctx, p.pause()); err == nil {
+			if err = retry.Sleep(ctx, p.pause()); err == nil {
 				err = p.beats(ctx)
 			}
 		} else {
@@ -129,7 +131,7 @@ func (b *board) tend(ctx context.Context, p pulse) {
 		if err == nil {
 			pause = min(pause, rest)
 		}
-		if wait(ctx, pause) != nil {
+		if retry.Sleep(ctx, pause) != nil {
 			return
 		}
 	}
@@ -178,17 +180,5 @@ func untilWell(ctx context.Context, check *checker) error {
 	if check != nil {
 		return check.await(ctx)
 	}
-	return wait(ctx, settleTime)
-}
-
-// wait waits for d or the end of ctx, whose error it then returns.
-func wait(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return retry.Sleep(ctx, settleTime)
 }

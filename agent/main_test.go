@@ -23,10 +23,9 @@ import (
 // The test binary is also the program of the releases under test, and an agent of
 // its own for tests that kill it. The first argument chooses.
 func TestMain(m *testing.M) {
+	runHelper()
 	if len(os.Args) > 1 {
 		switch os.Args[1] {
-		case "helper-serve":
-			helperServe()
 		case "helper-agent":
 			helperAgent()
 		case "helper-keeper":
@@ -35,25 +34,36 @@ func TestMain(m *testing.M) {
 				os.Exit(1)
 			}
 			os.Exit(0)
-		case "helper-ask":
-			if err := getOK(http.DefaultClient, os.Args[2]); err != nil {
-				fmt.Fprintln(os.Stderr, err)
-				os.Exit(1)
-			}
-			os.Exit(0)
-		case "helper-hook":
-			helperHook(os.Args[2:])
-		case "helper-listen":
-			helperListen(os.Args[2:])
 		case "helper-witness":
 			helperWitness(os.Args[2:])
-		case "helper-family":
-			helperFamily()
-		case "helper-drain":
-			helperDrain()
 		}
 	}
 	goleak.VerifyTestMain(m)
+}
+
+// runHelper runs the program that the first argument names, if any, and then exits. TestMain calls it first.
+func runHelper() {
+	if len(os.Args) < 2 {
+		return
+	}
+	switch os.Args[1] {
+	case "helper-serve":
+		helperServe()
+	case "helper-ask":
+		if err := getOK(http.DefaultClient, os.Args[2]); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		os.Exit(0)
+	case "helper-hook":
+		helperHook(os.Args[2:])
+	case "helper-listen":
+		helperListen(os.Args[2:])
+	case "helper-family":
+		helperFamily()
+	case "helper-drain":
+		helperDrain()
+	}
 }
 
 // exe is the test binary.

@@ -283,17 +283,14 @@ func (l *logFile) Close() error {
 type tail struct {
 	mu   sync.Mutex
 	buf  []byte
-	kept *process // whose keeper has the last lines; nil: buf has
+	from func() string // returns the lines if another process has them; nil: buf does
 }
 
-// of has the tail be that of p.
-func (t *tail) of(p *process) {
+// readFrom makes lines return what source does; nil: what was written here.
+func (t *tail) readFrom(source func() string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.kept = nil
-	if p.keeper != nil {
-		t.kept = p
-	}
+	t.from = source
 }
 
 // Write implements io.Writer.
@@ -322,8 +319,8 @@ func (t *tail) clear() {
 func (t *tail) lines() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.kept != nil {
-		return t.kept.lastLines()
+	if t.from != nil {
+		return t.from()
 	}
 	all := bytes.Split(bytes.TrimSpace(t.buf), []byte("\n"))
 	all = all[max(0, len(all)-maxTailLines):]

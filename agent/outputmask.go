@@ -50,7 +50,7 @@ func (w *maskWriter) emit(n int) error {
 
 // maskedLines returns the lines of all values in the vault, separated by newlines.
 func (v *vault) maskedLines() []byte {
-	all := &veil{vault: v}
+	all := &veil{dir: v.dir}
 	all.look()
 	return []byte(strings.Join(all.lines, "\n"))
 }

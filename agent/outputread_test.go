@@ -126,7 +126,7 @@ func TestVeilHidesWhatIsCut(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	v := &veil{vault: &vault{dir: dir}}
+	v := &veil{dir: dir}
 	v.look()
 	for text, want := range map[string]int{"": 0, "plain\n": 6, "it is correct-": 6, "c": 0, "key: -----KEY\n": 14, "correct-horse": 13, "correct-horsecorrect": 13, "ccc": 2} {
 		if got := v.whole([]byte(text)); got != want {

@@ -337,3 +337,13 @@ func (p *process) pids() []int {
 	}
 	return all
 }
+
+// ended reports whether the first process has exited.
+func (p *process) ended() bool {
+	select {
+	case <-p.exited:
+		return true
+	default:
+		return false
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/retry"
 )
 
 // rollbackGrace is how long an operation may go on draining or waiting once a rollback is due.
@@ -65,7 +66,7 @@ func (p *app) applyReplacedRevert() {
 func untilRollback(life, rollbackDue context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(life)
 	stop := context.AfterFunc(rollbackDue, func() {
-		if wait(ctx, rollbackGrace) == nil {
+		if retry.Sleep(ctx, rollbackGrace) == nil {
 			cancel()
 		}
 	})

@@ -62,7 +62,7 @@ func (d *appRoutes) run(w http.ResponseWriter, r *http.Request, g *glimpse) erro
 	out := &runWriter{to: rpc.WriteLines(w), gone: gone}
 	defer out.to.End()
 	out.say(starling.RunEvent{Began: &starling.RunBegan{Region: d.a.conf.Node.Region, Machine: d.a.conf.Node.Name, Deployment: g.running.Deployment}})
-	t := &talk{command: c, out: out, veil: &veil{vault: g.app.ops.vault}}
+	t := &talk{command: c, out: out, veil: &veil{dir: g.app.ops.vault.dir}}
 	heard := false // until it ended; from then on the request's context may end with the reading
 	ended := t.hold(ctx, body, gone, func() {
 		heard = ctx.Err() == nil

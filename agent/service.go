@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/retry"
 )
 
 const (
@@ -182,7 +183,7 @@ func (s *service) becomesWell(ctx context.Context) error {
 			if err != nil || len(doors) > 0 {
 				break
 			}
-			if err := wait(ctx, drainPause); err != nil {
+			if err := retry.Sleep(ctx, drainPause); err != nil {
 				return err
 			}
 		}
@@ -231,7 +232,7 @@ func (s *service) run(ctx context.Context, p *process, err error) error {
 		}
 		s.log.Warn("the release has ended by itself; it will be started again", "error", err, "in", pause)
 		s.set(down, withOutput(fmt.Errorf("%w%s; started again after %s", err, often, pause), s.last).Error())
-		if wait(ctx, pause) != nil {
+		if retry.Sleep(ctx, pause) != nil {
 			return nil
 		}
 		p, err = s.begin(ctx)
@@ -251,7 +252,7 @@ func (s *service) begin(ctx context.Context) (*process, error) {
 		}
 		s.log.Error("the release cannot be started; trying again", "error", err, "in", pause)
 		s.set(down, fmt.Sprintf("%s; tried again after %s", err, pause))
-		if err := wait(ctx, pause); err != nil {
+		if err := retry.Sleep(ctx, pause); err != nil {
 			return nil, err
 		}
 	}
@@ -293,7 +294,9 @@ func (r *restarts) next(ran time.Duration) (pause time.Duration, again bool) {
 // told how the process does.
 func (s *service) oversee(ctx context.Context, p *process) error {
 	s.runs.Store(p)
-	s.last.of(p)
+	if p.keeper != nil {
+		s.last.readFrom(p.lastLines)
+	}
 	watching, cancel := context.WithCancel(ctx)
 	watched := make(chan struct{})
 	go func() {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/retry"
 )
 
 // Pace of looking after units.
@@ -85,7 +86,7 @@ func (u *unitService) run(ctx context.Context, adopt bool) {
 	}
 	for err, pause := u.err, unitRetryMin; err != nil; pause = min(2*pause, unitRetryMax) {
 		u.set(down, fmt.Sprintf("%s; tried again after %s", err, pause))
-		if wait(ctx, pause) != nil {
+		if retry.Sleep(ctx, pause) != nil {
 			return
 		}
 		err = u.start(ctx)

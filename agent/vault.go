@@ -130,7 +130,7 @@ func (v *vault) read(d *starling.DeploySpec) (map[string]string, error) {
 	if len(d.SecretFiles) > 0 {
 		env[starling.SecretsDirVariable] = filepath.Join(dir, "files")
 	}
-	all := &veil{vault: v} // those of another release, which may run just now, stay hidden
+	all := &veil{dir: v.dir} // those of another release, which may run just now, stay hidden
 	all.look()
 	v.hidden.Store(all.mask)
 	return env, nil

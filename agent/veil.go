@@ -13,7 +13,7 @@ import (
 // veil masks an app's secrets in what its processes print: all values that are in this machine's memory, those of the release
 // before among them.
 type veil struct {
-	vault *vault
+	dir   string   // of the app's secrets
 	seen  []string // folders of the vault that values are of
 	lines []string // of the values
 	mask  *strings.Replacer
@@ -21,7 +21,7 @@ type veil struct {
 
 // look takes in the secrets of a release that has come meanwhile: they are in memory before it runs.
 func (v *veil) look() {
-	entries, err := os.ReadDir(v.vault.dir)
+	entries, err := os.ReadDir(v.dir)
 	if err != nil {
 		return // there are none, and what there was may still be printed
 	}
@@ -38,7 +38,7 @@ func (v *veil) look() {
 		values = append(values, []byte(line))
 	}
 	for _, folder := range folders {
-		dir := filepath.Join(v.vault.dir, folder, "all")
+		dir := filepath.Join(v.dir, folder, "all")
 		files, err := os.ReadDir(dir)
 		if err != nil {
 			continue // it is just being made, or removed
