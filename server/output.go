@@ -30,7 +30,10 @@ func (s *Server) AppOutput(ctx context.Context, q starling.OutputQuery) (read fu
 	if err != nil {
 		return nil, err
 	}
-	mask := s.outputMask(ctx, q.App)
+	mask, err := s.outputMask(ctx, q.App)
+	if err != nil {
+		return nil, err
+	}
 	f := &outputs{s: s, q: q, pieces: make(chan starling.Output), sources: map[spot]*outputSource{}}
 	opened := make([]*outputSource, min(len(found), starling.MaxMachinesFollowed))
 	var wg sync.WaitGroup

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -12,35 +13,48 @@ import (
 	"github.com/starlingdeploy/starling/rpc"
 )
 
-// outputMaskWait bounds the wait for secrets that only the app's home can open, so that logs stay
-// readable while it is unreachable.
-const outputMaskWait = 2 * time.Second
+// outputMaskWait bounds the wait for secrets that only the app's home can open.
+const outputMaskWait = 5 * time.Second
 
 // outputMask replaces the stored secrets of an app in its output. It covers log files that agents of
-// earlier releases wrote unmasked, on machines that no longer have the values.
-func (s *Server) outputMask(ctx context.Context, app string) *strings.Replacer {
+// earlier releases wrote unmasked, on machines that no longer have the values. A server cannot tell
+// such files from others, so it fails with ErrUnavailable unless it can open every secret.
+func (s *Server) outputMask(ctx context.Context, app string) (*strings.Replacer, error) {
+	type result struct {
+		values rpc.SecretValues
+		err    error
+	}
 	sets := deployedSecrets(s.cfg.FSM.View(), app)
-	opened := make(chan rpc.SecretValues, len(sets))
+	opened := make(chan result, len(sets))
 	for _, versions := range sets {
 		go func() {
 			values, err := s.secretValues(ctx, &rpc.SecretVersions{App: app, Versions: versions})
-			if err != nil {
-				s.cfg.Logger.Warn("cannot open secrets to mask older log files", "app", app, "err", err)
-			}
-			opened <- values
+			opened <- result{values, err}
 		}()
 	}
-	waiting, cancel := context.WithTimeout(ctx, outputMaskWait)
-	defer cancel()
+	timeout := time.NewTimer(outputMaskWait)
+	defer timeout.Stop()
 	var all [][]byte
 	for range sets {
 		select {
-		case values := <-opened:
-			all = slices.AppendSeq(all, maps.Values(values))
-		case <-waiting.Done():
+		case r := <-opened:
+			if r.err != nil {
+				return nil, outputWithheld(app, r.err.Error())
+			}
+			all = slices.AppendSeq(all, maps.Values(r.values))
+		case <-timeout.C:
+			return nil, outputWithheld(app, fmt.Sprintf("they could not be opened within %s", outputMaskWait))
+		case <-ctx.Done():
+			return nil, ctx.Err()
 		}
 	}
-	return starling.MaskSecrets(all...)
+	return starling.MaskSecrets(all...), nil
+}
+
+// outputWithheld takes the cause as text, so that its kind does not decide the HTTP status.
+func outputWithheld(app, cause string) error {
+	err := fmt.Errorf("%w: the output of app %s is withheld because its secrets cannot be masked: %s", starling.ErrUnavailable, app, cause)
+	return starling.Advise(err, "try again, ask a server of the app's home region, or read output.log on the machine")
 }
 
 // deployedSecrets returns the distinct sets of still stored secret versions in an app's releases

@@ -1,0 +1,59 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/rpc"
+)
+
+func TestOutputIsWithheldWithoutTheSealKey(t *testing.T) {
+	b := appWorld(t, 1, func(w http.ResponseWriter, _ *http.Request) {
+		if err := rpc.WriteLines(w).Write(rpc.OutputPart{Text: "old-value\n", At: "a.1"}); err != nil {
+			t.Error(err)
+		}
+	})
+	b.server.cfg.SealKeys = sealedWith("k")
+	b.app("web", func(a *starling.App) { a.Deploy.Secrets = []string{"DB"} })
+	b.setWebSecret("DB", "old-value")
+	b.submit("d2", "web", b.artifact("v2"))
+	logs := func() (text string, err error) {
+		read, err := b.server.AppOutput(t.Context(), starling.OutputQuery{App: "web", Tail: 1})
+		if err == nil {
+			err = read(func(o starling.Output) error { text += o.Text; return nil })
+		}
+		return text, err
+	}
+
+	b.server.cfg.SealKeys = sealedWith("x")
+	if text, err := logs(); text != "" || !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "seal_key_file") {
+		t.Errorf("without the key: %q, %v", text, err)
+	}
+	b.server.cfg.SealKeys = sealedWith("x", "k")
+	if text, err := logs(); text != "***\n" || err != nil {
+		t.Errorf("with the key: %q, %v", text, err)
+	}
+}
+
+func TestOutputIsWithheldWhileSecretsAreSlow(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := newBench(t, "us", func(c *Config) { c.SealKeys = sealedWith("k") })
+		b.app("web", func(a *starling.App) { a.Deploy.Secrets = []string{"DB"} })
+		b.setWebSecret("DB", "old-value")
+		b.submit("d1", "web", b.artifact("v1"))
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		b.server.cfg.SealKeys = func(string) ([][]byte, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		if _, err := b.server.outputMask(ctx, "web"); !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "within 5s") {
+			t.Errorf("got %v, want a timeout", err)
+		}
+	})
+}
