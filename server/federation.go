@@ -125,7 +125,25 @@ func (t *term) pullOnce(ctx context.Context, region string, client *rpc.Client, 
 	return max(cursor, batch.Mirror.Index), nil
 }
 
+// keepRevoked returns a batch's tokens with the revocations that this region knows. A region that was
+// restored onto new servers sends its tokens as the snapshot had them.
+func keepRevoked(v raftfsm.View, tokens []*starling.Token) []*starling.Token {
+	tokens = slices.Clone(tokens)
+	for i, k := range tokens {
+		if k == nil {
+			continue
+		}
+		if known, ok := v.Token(k.ID); ok && known.Revoked && known.Hash == k.Hash {
+			revoked := *k
+			revoked.Revoked = true
+			tokens[i] = &revoked
+		}
+	}
+	return tokens
+}
+
 func (t *term) commitMirror(ctx context.Context, m starling.Mirror) ([]raftfsm.Result, error) {
+	m.Tokens = keepRevoked(t.s.cfg.FSM.View(), m.Tokens)
 	cmd, err := raftfsm.NewCommand(raftfsm.TypeMirror, t.now(), t.actor(), raftfsm.Mirror{Batch: m})
 	if err != nil {
 		return nil, err
