@@ -37,9 +37,7 @@ func (d *restoreDiff) changes() []starling.RestoreChange {
 	d.tokens()
 	d.settings()
 	if !d.inPlace {
-		since := "since " + d.backup.meta.Clock.Format(time.RFC3339)
-		d.add(starling.RestoreUnknown, "revocations", "", "these servers have no record of machines, tokens or sessions revoked "+since+": they are valid again unless you revoke them")
-		d.add(starling.RestoreUnknown, "apps", "", "without --feed, apps created "+since+" run on unlisted, and apps stop on machines that their targets of that time exclude")
+		d.newServerRisks()
 	}
 	var out []starling.RestoreChange
 	for _, g := range slices.SortedFunc(maps.Keys(d.groups), func(a, b changeGroup) int {
@@ -52,6 +50,28 @@ func (d *restoreDiff) changes() []starling.RestoreChange {
 		}
 	}
 	return out
+}
+
+// newServerRisks lists what may be readmitted or stopped because new servers have no record of the time since the backup.
+func (d *restoreDiff) newServerRisks() {
+	since := "since " + d.backup.meta.Clock.Format(time.RFC3339)
+	d.add(starling.RestoreUnknown, "revocations", "", "tokens, join tokens and sessions revoked "+since+" are valid again: revoke them after the restore")
+	if d.backup.meta.Feed.Applied {
+		return
+	}
+	const noFeed = "without a newer --feed, "
+	d.add(starling.RestoreUnknown, "revocations", "", noFeed+"machines revoked "+since+" are valid again")
+	d.add(starling.RestoreUnknown, "apps", "", noFeed+"apps created "+since+" keep running but are not listed")
+	for _, g := range d.next.Goals() {
+		if g.Home == d.next.region && runs(g) && g.Deploy.Targets != "" {
+			d.add(starling.RestoreUnknown, "targets", g.App, fmt.Sprintf("%sit stops on machines that do not match %q", noFeed, g.Deploy.Targets))
+		}
+	}
+	for _, m := range d.next.MachinesIn(starling.StandingDraining) {
+		if !m.Cordoned {
+			d.add(starling.RestoreUnknown, "drain", m.Name, noFeed+"its apps stop if it was undrained "+since)
+		}
+	}
 }
 
 func (d *restoreDiff) apps() {

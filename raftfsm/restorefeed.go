@@ -9,8 +9,9 @@ import (
 
 // feedChanges is what WithFeed changed in a backup. The restore weighs it against the live state.
 type feedChanges struct {
-	Goals     []string `json:"goals,omitempty"` // apps whose goal is the feed's
-	Stubs     []string `json:"stubs,omitempty"` // those whose spec was made from that goal
+	Applied   bool     `json:"applied,omitempty"` // set even if the feed changed nothing
+	Goals     []string `json:"goals,omitempty"`   // apps whose goal is the feed's
+	Stubs     []string `json:"stubs,omitempty"`   // those whose spec was made from that goal
 	Undrained []string `json:"undrained,omitempty"`
 }
 
@@ -21,6 +22,7 @@ func (b Backup) WithFeed(goals []*starling.Goal, revoked, draining []string) (Ba
 	t := begin(b.txn.db, b.region, defaultLimits(), b.meta.Index)
 	defer t.txn.abort()
 	t.at, t.now = t.meta.Clock, t.meta.Clock
+	t.meta.Feed.Applied = true
 	if err := t.failActive(b.meta.Clock); err != nil {
 		return Backup{}, err
 	}

@@ -225,3 +225,40 @@ func TestRestoreReadmitsNothingPruned(t *testing.T) {
 	check("new servers", New("east").View(), true)
 	check("after an older backup", d.restoreListing(t, older, New("east").View()), true)
 }
+
+func TestRestoreOntoNewServersNamesItsRisks(t *testing.T) {
+	d := newDriver(t)
+	for app, targets := range map[string]string{"narrow": "role == web", "everywhere": ""} {
+		d.applyTargets(app, targets)
+		d.release(app, app+"-1", starling.PhaseSucceeded)
+	}
+	d.register("drained", "a", "r1", 10)
+	d.register("cordoned", "a", "r1", 10)
+	d.must(d.cmd(TypeMachineStanding, MachineStanding{Name: "drained", Standing: starling.StandingDraining}),
+		d.cmd(TypeMachineStanding, MachineStanding{Name: "cordoned", Standing: starling.StandingDraining, Cordon: true}))
+	snapshot, live := snapshotOf(t, d.fsm), d.fsm.View()
+	for _, c := range []struct {
+		name     string
+		onto     View
+		snapshot []byte
+		want     []string
+	}{
+		{"in place", live, snapshot, nil},
+		{"with a feed", New("east").View(), withFeed(t, snapshot, live.Goals()), []string{"revocations "}},
+		{"without a feed", New("east").View(), snapshot, []string{"apps ", "drain drained", "revocations ", "revocations ", "targets narrow"}},
+	} {
+		_, changes, err := c.onto.Restore(readBackup(t, c.snapshot), d.clock, "op")
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got []string
+		for _, change := range changes {
+			if change.Effect == starling.RestoreUnknown {
+				got = append(got, change.Kind+" "+change.Name)
+			}
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}

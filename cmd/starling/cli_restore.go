@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
+	"net/http"
 	"os"
 	"slices"
 	"time"
@@ -19,9 +21,13 @@ import (
 	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/retry"
 )
 
 const maxFeedFileBytes = 64 << 20
+
+// restorePause is the time that an operator at a terminal gets to interrupt a restore with unknown effects.
+const restorePause = 10 * time.Second
 
 type restoreFlags struct {
 	dryRun   bool
@@ -62,25 +68,83 @@ func (f *restoreFlags) run(cmd *cobra.Command, c *client.Client, a *apiFlags, ar
 		}
 		defer file.Close()
 	}
-	if _, err := file.Seek(0, io.SeekStart); err != nil {
-		return fmt.Errorf("restore a snapshot: %w", err)
-	}
-	send := c.RestoreSnapshot
 	if f.dryRun {
-		send = c.PreviewRestore
+		return dryRunRestore(cmd, c, a, file)
 	}
-	info, err := send(cmd.Context(), file)
+	announced, err := announceRestore(cmd, c, file)
 	if err != nil {
 		return err
 	}
-	if f.dryRun && !a.json {
-		fmt.Fprintf(cmd.OutOrStdout(), "dry run: region %s is unchanged; differences from the snapshot: %d\n", info.Region, len(info.Changes))
-		return printRestoreChanges(cmd.OutOrStdout(), info.Changes)
+	info, err := c.RestoreSnapshot(cmd.Context(), fromStart(file))
+	if err != nil {
+		return err
 	}
 	if err := showSnapshot(cmd, a.json, info); err != nil || a.json {
 		return err
 	}
-	return printRestoreChanges(cmd.ErrOrStderr(), info.Changes)
+	return printRestoreChanges(cmd.ErrOrStderr(), slices.DeleteFunc(info.Changes, func(change starling.RestoreChange) bool {
+		return slices.Contains(announced, change)
+	}))
+}
+
+// fromStart returns an independent reader of a file, which an HTTP request cannot close.
+func fromStart(file *os.File) io.Reader { return io.NewSectionReader(file, 0, math.MaxInt64) }
+
+func dryRunRestore(cmd *cobra.Command, c *client.Client, a *apiFlags, file *os.File) error {
+	info, err := c.PreviewRestore(cmd.Context(), fromStart(file))
+	if err != nil {
+		return err
+	}
+	if a.json {
+		return showSnapshot(cmd, true, info)
+	}
+	fmt.Fprintf(cmd.OutOrStdout(), "dry run: region %s is unchanged; differences from the snapshot: %d\n", info.Region, len(info.Changes))
+	return printRestoreChanges(cmd.OutOrStdout(), info.Changes)
+}
+
+// announceRestore prints to standard error what a restore will change, and returns those changes.
+func announceRestore(cmd *cobra.Command, c *client.Client, file *os.File) ([]starling.RestoreChange, error) {
+	info, err := c.PreviewRestore(cmd.Context(), fromStart(file))
+	if err != nil {
+		if cmd.Context().Err() != nil || !previewUnavailable(err) {
+			return nil, err
+		}
+		return nil, warnBeforeRestore(cmd, fmt.Sprintf("cannot preview the restore (%v); it may stop apps and make revoked machines and tokens valid again", err))
+	}
+	if err := printRestoreChanges(cmd.ErrOrStderr(), info.Changes); err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(info.Changes, func(change starling.RestoreChange) bool { return change.Effect == starling.RestoreUnknown }) {
+		err = warnBeforeRestore(cmd, `the servers cannot rule out the effects listed as "unknown"; --dry-run lists them without restoring`)
+	}
+	return info.Changes, err
+}
+
+// previewUnavailable reports whether a restore may succeed although its preview failed. Older servers lack
+// the route, and may close the connection during the upload.
+func previewUnavailable(err error) bool {
+	if e, ok := errors.AsType[*client.Error](err); ok && (e.Status == http.StatusNotFound || e.Status == http.StatusMethodNotAllowed) {
+		return true
+	}
+	return errors.Is(err, starling.ErrUnavailable)
+}
+
+// warnBeforeRestore prints a warning and, at a terminal only, waits for restorePause.
+func warnBeforeRestore(cmd *cobra.Command, warning string) error {
+	out := cmd.ErrOrStderr()
+	if _, err := fmt.Fprintln(out, "warning:", warning); err != nil {
+		return err
+	}
+	if f, ok := out.(*os.File); !ok || !isTerminal(f) {
+		return nil
+	}
+	if _, err := fmt.Fprintf(out, "restoring in %s; Ctrl-C cancels\n", restorePause); err != nil {
+		return err
+	}
+	if retry.Sleep(cmd.Context(), restorePause) != nil {
+		return &exitError{exitInterrupted, "interrupted: nothing was restored"}
+	}
+	return nil
 }
 
 // addFeed verifies the feed and returns a temporary snapshot file that includes it.

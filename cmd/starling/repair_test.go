@@ -97,7 +97,10 @@ func TestRegionIsRestoredOntoNewMachines(t *testing.T) {
 	c.again(fresh)
 	c.serves(fresh)
 	c.use(fresh)
-	m.run("starling operator snapshot restore us-east.snapshot", name...)
+	if _, errs, code := m.try("starling operator snapshot restore us-east.snapshot", name...); code != 0 ||
+		!strings.Contains(errs, `it stops on machines that do not match "role == web"`) || !strings.Contains(errs, "warning: ") {
+		t.Fatalf("a restore onto new servers: exit %d: %s", code, errs)
+	}
 	c.restart(c.w.Named("r1-cache-1"), c.w.Named("r1-machine-1"), other)
 
 	c.everywhere("hello", "one")
