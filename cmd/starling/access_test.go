@@ -124,6 +124,22 @@ func TestManualNeverLockedOut(t *testing.T) {
 			t.Errorf("%s: %s", command, out)
 		}
 	}
+
+	// After a restart without a quorum, the server still knows the token and its peers.
+	c.end(follower.Name)
+	c.run(follower)
+	for command, want := range map[string]string{
+		"starling server members --stale":            follower.Name,
+		"starling operator raft list-peers --stale":  leader.Name,
+		"starling operator autopilot health --stale": "healthy: false",
+	} {
+		c.eventually(time.Minute, func() error {
+			if out, errs, code := m.try(command); code != 0 || !strings.Contains(out, want) {
+				return fmt.Errorf("%s after a restart: exit %d: %s%s", command, code, out, errs)
+			}
+			return nil
+		})
+	}
 }
 
 func proofsAreGoodOnce(t *testing.T, api *client.Client, file string) {

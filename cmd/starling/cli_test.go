@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -147,6 +148,11 @@ app "hello" {
   deploy {
     targets = "role == web"
     run     = ["./serve"]
+    hooks {
+      deployment {
+        pre = ["sh", "-c", "test -z \"$STARLING_ROLLBACK_OF\""]
+      }
+    }
     health {
       exec          = ["./check"]
       interval      = "50ms"
@@ -190,11 +196,14 @@ app "hello" {
 	if _, errs, code := cli(t, "deploy", "hello", "--sha", r.commit(release("v2", false))); code != exitFailed {
 		t.Errorf("a broken release: exit %d: %s", code, errs)
 	}
+	checkRollback(t, sha, r.commit(release("v3", true)))
+	checkRebuild(t, sha)
 	if _, _, code := cli(t, "operator", "raft", "list-peers"); code != exitFailed {
 		t.Errorf("a deployer saw the operator's part: exit %d", code)
 	}
 	t.Setenv("STARLING_TOKEN", operator.Secret)
 	mustCLI(t, "operator", "raft", "list-peers")
+	checkTokenExpiryWarning(t)
 	checkJoinTokens(t)
 	checkNodeMistakes(t)
 	checkEnrolling(t)
@@ -202,6 +211,61 @@ app "hello" {
 	t.Setenv("STARLING_TOKEN", deployer.Secret)
 	if _, _, code := cli(t, "app", "list"); code != exitFailed {
 		t.Error("a revoked token still works")
+	}
+}
+
+func deployHello(t *testing.T, flags ...string) (d starling.Deployment) {
+	t.Helper()
+	if err := json.Unmarshal([]byte(mustCLI(t, append([]string{"deploy", "hello", "--json"}, flags...)...)), &d); err != nil {
+		t.Fatal(err)
+	}
+	return d
+}
+
+// checkRollback deploys the commit next and returns to release 1, whose hook fails in a rollback.
+func checkRollback(t *testing.T, first, next string) {
+	t.Helper()
+	d := deployHello(t, "--sha", next)
+	releases := fmt.Sprintf("of hello from release %d (commit %s) to release 1 (commit %s)\n", d.Generation.Number(), shortSHA(next), shortSHA(first))
+	if out, errs, code := cli(t, "rollback", "hello"); code != exitFailed || !strings.Contains(errs, releases) || !strings.Contains(out+errs, "--skip-hooks") {
+		t.Errorf("a rollback with a failing hook: exit %d, want %q and advice:\n%s%s", code, releases, out, errs)
+	}
+	if out, errs, code := cli(t, "rollback", "hello", "--skip-hooks"); code != 0 || !strings.Contains(errs, releases) {
+		t.Errorf("a rollback without hooks: exit %d, want %q:\n%s%s", code, releases, out, errs)
+	}
+}
+
+// checkRebuild deploys a commit that was built before.
+func checkRebuild(t *testing.T, sha string) {
+	t.Helper()
+	if d := deployHello(t, "--sha", sha); !d.CacheHit {
+		t.Errorf("built again without --rebuild: %+v", d)
+	}
+	d := deployHello(t, "--sha", sha, "--rebuild")
+	if log := mustCLI(t, "logs", d.ID); d.CacheHit || !strings.Contains(log, "building "+sha) {
+		t.Errorf("with --rebuild: cache hit %t, log %q", d.CacheHit, log)
+	}
+}
+
+// checkTokenExpiryWarning needs a server without default_token_ttl.
+func checkTokenExpiryWarning(t *testing.T) {
+	t.Helper()
+	for _, c := range []struct {
+		flags          []string
+		warns, expires bool
+	}{
+		{warns: true},
+		{flags: []string{"--ttl", "0"}},
+		{flags: []string{"--ttl", "1h"}, expires: true},
+	} {
+		out, errs, code := cli(t, append([]string{"acl", "token", "create", "--role", "viewer", "--name", "ttl", "--json"}, c.flags...)...)
+		var token starling.IssuedToken
+		if err := json.Unmarshal([]byte(out), &token); err != nil || code != 0 {
+			t.Fatalf("%v: exit %d, %v: %s", c.flags, code, err, errs)
+		}
+		if strings.Contains(errs, "warning: this token never expires") != c.warns || token.ExpiresAt.IsZero() == c.expires {
+			t.Errorf("%v: expires at %s, standard error %q", c.flags, token.ExpiresAt, errs)
+		}
 	}
 }
 
