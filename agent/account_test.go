@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/swarm"
 )
@@ -246,7 +247,7 @@ func TestMachinesTellWhereChunksCameFrom(t *testing.T) {
 	// The account outlives the process; a damaged one is refused by whoever asks.
 	machines[0].stop()
 	machines[0].start()
-	eventually(t, 20*time.Second, "the account is back", func() bool {
+	testapp.Eventually(t, 20*time.Second, "the account is back", func() bool {
 		b, err := ask.GetAccount(t.Context(), machines[0].node.Addr, v2)
 		if err != nil {
 			return false

@@ -5,13 +5,45 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"sync"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/applog"
+	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/retry"
 )
+
+// EndApps ends all that keepers and releases of the agent of a data directory have running, which nobody may
+// use meanwhile. A machine that is given up wants that; an agent that ends leaves apps alone.
+func EndApps(dataDir string, log *slog.Logger) error {
+	dir, err := filepath.Abs(dataDir)
+	if err != nil {
+		return fmt.Errorf("end apps: %w", err)
+	}
+	entries, err := os.ReadDir(filepath.Join(dir, appsDir))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("end apps: %w", err)
+	}
+	all := make([]error, len(entries))
+	var ending sync.WaitGroup
+	for i, e := range entries {
+		ending.Go(func() {
+			app := appDir(filepath.Join(dir, appsDir, e.Name()))
+			how := &starling.DeploySpec{}
+			if rec, err := loadRecord(app); err == nil && rec.Running != nil {
+				how = &rec.Running.Deploy
+			}
+			o := &operator{dir: app, log: log}
+			all[i] = o.clearAll(how)
+		})
+	}
+	ending.Wait()
+	return errors.Join(append(all, os.RemoveAll(vaultOf(dir)))...)
+}
 
 // standing is what an app runs on this machine: a goal's release and, if it has a
 // run command or a unit, the keeper that keeps it up. It belongs to the loop, or to the
@@ -28,7 +60,7 @@ type operator struct {
 	root      string // see Config.Root
 	node      func() *starling.Node
 	env       map[string]string
-	out       *logFile
+	out       *applog.File
 	bus       systemd
 	vault     *vault
 	log       *slog.Logger
@@ -81,7 +113,7 @@ func (o *operator) changeOver(life, ctx, rollbackDue context.Context, goal *star
 		return outcome{now: was, err: err}
 	}
 	inUse := was.svc != nil && was.goal.Artifact == goal.Artifact // only another way to run it: no file may be replaced yet
-	before := newTree(string(o.dir))                              // of the pre-hook: what it leaves running is the new release's
+	before := proc.NewTree(string(o.dir))                         // of the pre-hook: what it leaves running is the new release's
 	users, err := o.makeRoom(goal, was)
 	if err != nil {
 		return outcome{now: was, err: err}
@@ -142,7 +174,7 @@ func (o *operator) prepare(ctx context.Context, goal *starling.Goal, parts []run
 		if !p.main {
 			d.Hooks = starling.Hooks{} // they run in the main part's environment
 		}
-		if err := checkVariables(&d, p.env, p.name != "" || goal.Deploy.Surrounded()); err != nil {
+		if err := proc.CheckVariables(&d, p.env, p.name != "" || goal.Deploy.Surrounded()); err != nil {
 			return moved, ofPart(p.name, err)
 		}
 	}
@@ -211,12 +243,12 @@ func (o *operator) clear(goal *starling.Goal, spare ...uint64) error {
 
 // clearAll ends all processes of the app but those of some trees.
 func (o *operator) clearAll(how *starling.DeploySpec, spare ...uint64) error {
-	if _, err := adoptKept(string(o.dir), nil, spare, how, o.log); err != nil {
+	if _, err := proc.AdoptKept(string(o.dir), nil, spare, how, o.log); err != nil {
 		return err
 	}
-	all := kin{app: string(o.dir), spare: spare}
-	n, err := all.end(stopOf(how))
-	all.leaveCgroups()
+	all := proc.Tree{App: string(o.dir), Spare: spare}
+	n, err := all.End(proc.StopOf(how))
+	all.LeaveCgroups()
 	if n > 0 {
 		o.log.Warn("processes that the app had left in the background were ended", "processes", n)
 	}
@@ -303,16 +335,16 @@ func (o *operator) restore(ctx context.Context, running *starling.Goal, since st
 	if running == nil {
 		return outcome{err: errors.Join(o.clearAll(&starling.DeploySpec{}), o.dir.removeCurrent())}
 	}
-	var wanted []keptRelease
+	var wanted []proc.KeptRelease
 	for _, p := range running.Deploy.Parts() {
-		wanted = append(wanted, keptRelease{running.Generation, running.Artifact, p.Name()}, keptRelease{since, running.Artifact, p.Name()})
+		wanted = append(wanted, proc.KeptRelease{Generation: running.Generation, Artifact: running.Artifact, Part: p.Name()}, proc.KeptRelease{Generation: since, Artifact: running.Artifact, Part: p.Name()})
 	}
 	var now standing
-	held, err := adoptKept(string(o.dir), wanted, nil, &running.Deploy, o.log)
+	held, err := proc.AdoptKept(string(o.dir), wanted, nil, &running.Deploy, o.log)
 	defer func() {
 		if now.svc == nil { // the next attempt finds them again
 			for _, p := range held {
-				p.leaveKept()
+				p.LeaveKept()
 			}
 		}
 	}()
@@ -321,7 +353,7 @@ func (o *operator) restore(ctx context.Context, running *starling.Goal, since st
 	}
 	var spare []uint64
 	for _, p := range held {
-		spare = append(spare, p.kin.tree)
+		spare = append(spare, p.Tree.TreeID)
 	}
 	if err := o.clear(running, spare...); err != nil {
 		return outcome{err: err}
@@ -337,13 +369,13 @@ func (o *operator) restore(ctx context.Context, running *starling.Goal, since st
 
 // startOptions say how a release is started.
 type startOptions struct {
-	kept    bool                // it is past its trial
-	adopt   bool                // a unit that runs it still is left alone
-	held    map[string]*process // that run its parts already
-	beside  bool                // the release before still runs
-	rival   pack                // of that, which listens at the same port; nil: none does
-	tree    uint64              // its processes'; 0: a new one
-	waiting porches             // where connections wait for it
+	kept    bool                     // it is past its trial
+	adopt   bool                     // a unit that runs it still is left alone
+	held    map[string]*proc.Process // that run its parts already
+	beside  bool                     // the release before still runs
+	rival   pack                     // of that, which listens at the same port; nil: none does
+	tree    uint64                   // its processes'; 0: a new one
+	waiting porches                  // where connections wait for it
 }
 
 // startRelease starts goal's unit or programs; without either it returns nil.
@@ -367,7 +399,7 @@ func (o *operator) startRelease(goal *starling.Goal, parts []runPart, how startO
 // boundOutput keeps as much of the output as a goal says.
 func (o *operator) boundOutput(goal *starling.Goal) {
 	bounds := goal.Deploy.LogsOrDefault()
-	o.out.bound(int64(bounds.MaxMB)<<20, bounds.Files)
+	o.out.Bound(int64(bounds.MaxMB)<<20, bounds.Files)
 }
 
 func (o *operator) logOf(p *runPart) *slog.Logger {
@@ -396,11 +428,11 @@ func (o *operator) startPart(p runPart, how startOptions, waiting *porch) (*memb
 		check.rival.Store(&how.rival)
 	}
 	bounds := goal.Deploy.LogsOrDefault()
-	argv, _ := p.env.argv(goal.Deploy.EscapeLiterals(goal.Deploy.Run, o.literal)) // names that are not set were refused, or are meant so
+	argv, _ := p.env.Argv(goal.Deploy.EscapeLiterals(goal.Deploy.Run, o.literal)) // names that are not set were refused, or are meant so
 	c := serviceConfig{
-		cmd: command{argv: argv, dir: o.dir.tree(goal.Artifact), env: p.env.list(), tree: how.tree, log: log,
-			user: o.userOf(&goal.Deploy), limits: goal.Deploy.LimitsOrNone(), secrets: o.vault.maskedLines()},
-		out:     labelled(p.name, o.out),
+		cmd: proc.Command{Argv: argv, Dir: o.dir.tree(goal.Artifact), Env: p.env.List(), TreeID: how.tree, Log: log,
+			User: o.userOf(&goal.Deploy), Limits: goal.Deploy.LimitsOrNone(), Secrets: o.vault.maskedLines()},
+		out:     applog.Labelled(p.name, o.out),
 		check:   check,
 		log:     log,
 		kept:    how.kept,
@@ -417,14 +449,14 @@ func (o *operator) startPart(p runPart, how startOptions, waiting *porch) (*memb
 	}
 	if o.keeper != nil {
 		c.porch = cmp.Or(waiting, &porch{log: log})
-		c.porch.ports, c.taking = portsOf(c.cmd.env), len(how.rival) > 0
+		c.porch.ports, c.taking = proc.PortsOf(c.cmd.Env), len(how.rival) > 0
 		if check != nil {
 			check.porch = c.porch
 		}
-		c.launch = func(cmd command) (*process, error) {
-			return startKept(o.keeper, cmd, keeperOrder{With: o.keeperEnv, Ours: c.porch.inodes(),
-				Beside: how.beside, ListenFDs: goal.Deploy.ListenFDs, Release: keptRelease{goal.Generation, goal.Artifact, p.name}, Restart: goal.Deploy.RestartOrDefault(),
-				Log: o.out.path, LogMax: int64(bounds.MaxMB) << 20, Logs: bounds.Files,
+		c.launch = func(cmd proc.Command) (*proc.Process, error) {
+			return proc.StartKept(o.keeper, cmd, proc.KeeperOrder{With: o.keeperEnv, Ours: c.porch.inodes(),
+				Beside: how.beside, ListenFDs: goal.Deploy.ListenFDs, Release: proc.KeptRelease{Generation: goal.Generation, Artifact: goal.Artifact, Part: p.name}, Restart: goal.Deploy.RestartOrDefault(),
+				Log: o.out.Path, LogMax: int64(bounds.MaxMB) << 20, Logs: bounds.Files,
 			})
 		}
 	}
@@ -433,25 +465,25 @@ func (o *operator) startPart(p runPart, how startOptions, waiting *porch) (*memb
 		return nil, ofPart(p.name, err)
 	}
 	if held := how.held[p.name]; held != nil {
-		svc.overlapped = held.keeper.beside
+		svc.overlapped = held.Keeper.Beside
 	}
 	return &member{p, svc}, nil
 }
 
-func (o *operator) checker(goal *starling.Goal, env environment) *checker {
+func (o *operator) checker(goal *starling.Goal, env proc.Env) *checker {
 	spec := *goal.Deploy.Health
 	spec.Exec = goal.Deploy.EscapeLiterals(spec.Exec, o.literal)
 	return &checker{spec: spec, dir: o.dir.tree(goal.Artifact), env: env, user: o.userOf(&goal.Deploy), keeper: o.keeper, witness: &witness{env: env}}
 }
 
 // hook runs argv in the directory of goal's release, in a process tree that is new if it is 0; an empty one is no hook.
-func (o *operator) hook(ctx context.Context, what string, argv []string, goal *starling.Goal, env environment, tree uint64) error {
+func (o *operator) hook(ctx context.Context, what string, argv []string, goal *starling.Goal, env proc.Env, tree uint64) error {
 	if len(argv) == 0 {
 		return nil
 	}
-	argv, _ = env.argv(goal.Deploy.EscapeLiterals(argv, o.literal)) // as for the run command
+	argv, _ = env.Argv(goal.Deploy.EscapeLiterals(argv, o.literal)) // as for the run command
 	ctx, cancel := context.WithTimeout(ctx, goal.Deploy.Hooks.Timeout.D())
 	defer cancel()
-	return runToEnd(ctx, what, command{argv: argv, dir: o.dir.tree(goal.Artifact), env: env.list(), tree: tree, log: o.log,
-		user: o.userOf(&goal.Deploy), secrets: o.vault.maskedLines()}, o.out)
+	return proc.RunToEnd(ctx, what, proc.Command{Argv: argv, Dir: o.dir.tree(goal.Artifact), Env: env.List(), TreeID: tree, Log: o.log,
+		User: o.userOf(&goal.Deploy), Secrets: o.vault.maskedLines()}, o.out)
 }

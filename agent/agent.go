@@ -15,6 +15,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/applog"
+	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/fsutil"
 	"github.com/starlingdeploy/starling/swarm"
@@ -94,7 +96,7 @@ func New(conf Config) (*Agent, error) {
 		return nil, err
 	}
 	a := &Agent{conf: conf, log: conf.Logger, apps: map[string]*app{}, catalog: &catalog{}, ports: &portBook{},
-		meter: newMeter(conf.DownloadBytesPerSecond), runsApps: userName(os.Geteuid())}
+		meter: newMeter(conf.DownloadBytesPerSecond), runsApps: proc.UserName(os.Geteuid())}
 	a.reports = newReporter(conf.Leader, a.log)
 	a.upload, a.download = blobcache.NewAdjustableLimit(conf.UploadBytesPerSecond), blobcache.NewAdjustableLimit(conf.DownloadBytesPerSecond)
 	a.retagged = make(chan struct{}, 1)
@@ -247,7 +249,7 @@ func (a *Agent) app(name string) *app {
 	}
 	p.ops = operator{
 		dir: p.dir, root: a.conf.Root, node: a.node, env: a.conf.Env, keeper: a.conf.Keeper, keeperEnv: a.conf.KeeperEnv, ports: a.ports, users: a.users, log: p.log,
-		out:     newLogFile(p.dir.join(outputName), starling.DefaultLogMB<<20, starling.DefaultLogFiles, p.log),
+		out:     applog.NewFile(p.dir.join(outputName), starling.DefaultLogMB<<20, starling.DefaultLogFiles, p.log),
 		bus:     systemd{a.conf.SystemBus},
 		vault:   &vault{dir: vaultDir(a.conf.DataDir, name), owner: a.conf.DataDir, ask: a.conf.Secrets, app: name, log: p.log},
 		notify:  func() { a.run.post(serviceChanged{p: p}) },

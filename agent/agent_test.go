@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
 )
 
 func TestReleaseIsFetchedActivatedAndReported(t *testing.T) {
@@ -85,14 +86,14 @@ func TestFailedActivationsGoBack(t *testing.T) {
 		reason     []string
 		touched    bool // the old child was stopped meanwhile
 	}{
-		{"the health check fails", "sick", func(g *starling.Goal, _ string) { g.Deploy.Health.Deadline = dur(2 * time.Second) },
+		{"the health check fails", "sick", func(g *starling.Goal, _ string) { g.Deploy.Health.Deadline = testapp.Dur(2 * time.Second) },
 			[]string{"not healthy within 2s", "500", "not well", "starting v2"}, true},
 		{"the process crashes", "crash", nil, []string{"exit status 3", "boom: the configuration is missing"}, true},
 		{"the program is not there", "ok", func(g *starling.Goal, _ string) { g.Deploy.Run = []string{"./nothing"} }, []string{"./nothing"}, true},
 		{"the pre-hook fails", "ok", hook("fail=migration 7 is broken"), []string{"pre-hook", "exit status 1", "migration 7 is broken"}, false},
 		{"the pre-hook hangs", "ok", func(g *starling.Goal, exe string) {
 			hook("hang")(g, exe)
-			g.Deploy.Hooks.Timeout = dur(150 * time.Millisecond)
+			g.Deploy.Hooks.Timeout = testapp.Dur(150 * time.Millisecond)
 		}, []string{"pre-hook", "has not ended in time"}, false},
 		{"the post-hook fails", "ok", func(g *starling.Goal, exe string) {
 			g.Deploy.Hooks.Post = []string{exe, "helper-hook", "fail=the load balancer says no"}
@@ -114,7 +115,7 @@ func TestFailedActivationsGoBack(t *testing.T) {
 			}
 			g := goal(2, v2, running(t))
 			if tt.edit != nil {
-				tt.edit(&g, exe(t))
+				tt.edit(&g, testapp.Exe(t))
 			}
 			r.leader.setGoal(g)
 			rep := m.await(2, starling.MachineFailed)
@@ -130,7 +131,7 @@ func TestFailedActivationsGoBack(t *testing.T) {
 			// It is not tried again, not even after a restart; and a newer goal is.
 			m.stop()
 			m.start()
-			eventually(t, 30*time.Second, "v1 answers after the restart", func() bool { return m.serves("v1") })
+			testapp.Eventually(t, 30*time.Second, "v1 answers after the restart", func() bool { return m.serves("v1") })
 			if got := m.await(2, starling.MachineFailed); !strings.Contains(got.Reason, tt.reason[0]) {
 				t.Errorf("after the restart the reason is %q", got.Reason)
 			}
@@ -162,12 +163,12 @@ func TestHooksRunInOrderInTheNewRelease(t *testing.T) {
 	m := r.machine("m1")
 	g := goal(1, r.push(versionFiles("v1", "ok")), running(t))
 	out := t.TempDir()
-	g.Deploy.Hooks.Pre = []string{exe(t), "helper-hook", "want=version", "touch=" + filepath.Join(out, "pre")}
-	g.Deploy.Hooks.Post = []string{exe(t), "helper-hook", "want=" + filepath.Join(out, "pre"), "touch=" + filepath.Join(out, "post")}
+	g.Deploy.Hooks.Pre = []string{testapp.Exe(t), "helper-hook", "want=version", "touch=" + filepath.Join(out, "pre")}
+	g.Deploy.Hooks.Post = []string{testapp.Exe(t), "helper-hook", "want=" + filepath.Join(out, "pre"), "touch=" + filepath.Join(out, "post")}
 	r.leader.setGoal(g)
 	m.await(1, starling.MachineHealthy)
 	for _, name := range []string{"pre", "post"} {
-		if got := readFileOr(filepath.Join(out, name), ""); got != "1.1" {
+		if got := testapp.ReadFileOr(filepath.Join(out, name), ""); got != "1.1" {
 			t.Errorf("%s-hook left %q", name, got)
 		}
 	}
@@ -214,7 +215,7 @@ func TestCutoffAndStageHoldTheMachineBack(t *testing.T) {
 	r.leader.setGoal(g)
 	g.Revision, g.Stage = 3, starling.StageActivate
 	r.leader.setGoal(g)
-	eventually(t, 30*time.Second, "the machine knows revision 3", func() bool {
+	testapp.Eventually(t, 30*time.Second, "the machine knows revision 3", func() bool {
 		rec, err := loadRecord(appDir(m.app()))
 		return err == nil && rec.Goal != nil && rec.Goal.Revision == 3
 	})
@@ -266,7 +267,7 @@ func TestOlderGenerationIsIgnoredAfterARestart(t *testing.T) {
 	other := goal(1, v1)
 	other.App = "other"
 	r.leader.setGoal(other)
-	eventually(t, 20*time.Second, "the other app is healthy", func() bool {
+	testapp.Eventually(t, 20*time.Second, "the other app is healthy", func() bool {
 		return r.leader.report("m1", "other").State == starling.MachineHealthy
 	})
 	if got := m.current("version"); got != "v2" {
@@ -293,7 +294,7 @@ func TestGoalsOfALaggingServerAreIgnored(t *testing.T) {
 		marker := goal(gen, v1) // in the same answer: the old one was seen by then
 		marker.App = "other"
 		r.leader.setGoal(marker)
-		eventually(t, 20*time.Second, "the other app has its goal", func() bool {
+		testapp.Eventually(t, 20*time.Second, "the other app has its goal", func() bool {
 			rep := r.leader.report("m1", "other")
 			return rep.State == starling.MachineHealthy && rep.Generation == marker.Generation
 		})
@@ -316,7 +317,7 @@ func TestRestartGoesOnWithoutAnyServer(t *testing.T) {
 	}
 	r.leader.setDown(true)
 	m.start()
-	eventually(t, 30*time.Second, "v1 answers without a server", func() bool { return m.serves("v1") })
+	testapp.Eventually(t, 30*time.Second, "v1 answers without a server", func() bool { return m.serves("v1") })
 }
 
 func TestCrashedReleaseIsStartedAgain(t *testing.T) {
@@ -335,7 +336,7 @@ func TestCrashedReleaseIsStartedAgain(t *testing.T) {
 	if !m.serves("v1") {
 		t.Error("v1 does not answer again")
 	}
-	if log := readFileOr(m.app("output.log"), ""); strings.Count(log, "starting v1") != 2 {
+	if log := testapp.ReadFileOr(m.app("output.log"), ""); strings.Count(log, "starting v1") != 2 {
 		t.Errorf("output.log: %q", log)
 	}
 }
@@ -349,7 +350,7 @@ func TestNewerGoalInterruptsAnActivation(t *testing.T) {
 	r.leader.setGoal(goal(1, v1, running(t)))
 	m.await(1, starling.MachineHealthy)
 	g := goal(2, v2, running(t))
-	g.Deploy.Health.Deadline = dur(time.Hour)
+	g.Deploy.Health.Deadline = testapp.Dur(time.Hour)
 	r.leader.setGoal(g)
 	m.await(2, starling.MachineActivating)
 	r.leader.setGoal(goal(3, v1, running(t)))
@@ -373,11 +374,11 @@ func TestOldReleasesAreRemoved(t *testing.T) {
 		r.leader.setGoal(g)
 		m.await(uint64(i+1), starling.MachineHealthy)
 	}
-	eventually(t, 30*time.Second, "two releases are left", func() bool {
+	testapp.Eventually(t, 30*time.Second, "two releases are left", func() bool {
 		entries, err := os.ReadDir(m.app("releases"))
 		return err == nil && len(entries) == 2
 	})
-	eventually(t, 30*time.Second, "the report says so", func() bool {
+	testapp.Eventually(t, 30*time.Second, "the report says so", func() bool {
 		return slices.Equal(m.report().Kept, []starling.Digest{all[4], all[3]})
 	})
 	m.stop()
@@ -387,7 +388,7 @@ func TestOldReleasesAreRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.start()
-	eventually(t, 30*time.Second, "the stray release is gone", func() bool { _, err := os.Stat(stray); return os.IsNotExist(err) })
+	testapp.Eventually(t, 30*time.Second, "the stray release is gone", func() bool { _, err := os.Stat(stray); return os.IsNotExist(err) })
 }
 
 func TestMachineThatIsNoLongerATargetStops(t *testing.T) {
@@ -401,7 +402,7 @@ func TestMachineThatIsNoLongerATargetStops(t *testing.T) {
 	g := goal(2, v1, running(t))
 	g.Deploy.Targets, g.Cutoff = "role == db", 0
 	r.leader.setGoal(g)
-	eventually(t, 30*time.Second, "it says that it is to stop the app", func() bool {
+	testapp.Eventually(t, 30*time.Second, "it says that it is to stop the app", func() bool {
 		now := m.report()
 		return now.Leaving && now.State == starling.MachineStaged && now.Running == v1
 	})
@@ -410,11 +411,11 @@ func TestMachineThatIsNoLongerATargetStops(t *testing.T) {
 	}
 	g.Revision, g.Cutoff = g.Revision+1, starling.CutoffAll
 	r.leader.setGoal(g)
-	eventually(t, 30*time.Second, "the app is gone", func() bool { _, err := os.Lstat(m.app("current")); return os.IsNotExist(err) })
+	testapp.Eventually(t, 30*time.Second, "the app is gone", func() bool { _, err := os.Lstat(m.app("current")); return os.IsNotExist(err) })
 	if m.serves("v1") {
 		t.Error("v1 still answers")
 	}
-	eventually(t, 30*time.Second, "it says that it has", func() bool {
+	testapp.Eventually(t, 30*time.Second, "it says that it has", func() bool {
 		now := m.report()
 		return now.Leaving && now.State == starling.MachineHealthy && now.Running.IsZero()
 	})
@@ -436,7 +437,7 @@ func TestDrainedMachineStaysEmpty(t *testing.T) {
 	r.leader.setGoal(goal(1, v1, running(t)))
 	m.await(1, starling.MachineHealthy)
 	r.leader.drain("m0", "m1")
-	eventually(t, 30*time.Second, "the machine is empty", m.empty)
+	testapp.Eventually(t, 30*time.Second, "the machine is empty", m.empty)
 	r.leader.setDown(true)
 	m.stop()
 	m.start()
@@ -446,7 +447,7 @@ func TestDrainedMachineStaysEmpty(t *testing.T) {
 	}
 	r.leader.setDown(false)
 	r.leader.setGoal(goal(2, v2, running(t)))
-	eventually(t, 30*time.Second, "it hears of the new release", func() bool {
+	testapp.Eventually(t, 30*time.Second, "it hears of the new release", func() bool {
 		rec, err := loadRecord(appDir(m.app("")))
 		return err == nil && rec.Goal.Generation.Sequence == 2
 	})
@@ -474,7 +475,7 @@ func TestUndrainedMachineRunsAsBefore(t *testing.T) {
 		t.Helper()
 		began := time.Now()
 		r.leader.drain("m1")
-		eventually(t, 30*time.Second, what+": the machine is empty", m.empty)
+		testapp.Eventually(t, 30*time.Second, what+": the machine is empty", m.empty)
 		if took := time.Since(began); took > 15*time.Second {
 			t.Errorf("%s: empty after %s", what, took)
 		}
@@ -483,19 +484,19 @@ func TestUndrainedMachineRunsAsBefore(t *testing.T) {
 		return goal(sequence, v2, running(t), func(g *starling.Goal) { g.Previous = v1; edit(g) })
 	}
 
-	r.leader.setGoal(next(2, func(g *starling.Goal) { g.Deploy.Health.Deadline = dur(time.Minute) }))
+	r.leader.setGoal(next(2, func(g *starling.Goal) { g.Deploy.Health.Deadline = testapp.Dur(time.Minute) }))
 	m.await(2, starling.MachineActivating)
 	cycle("while it activates")
 
 	r.leader.setGoal(next(3, func(g *starling.Goal) { g.Stage = starling.StageFetch }))
 	r.leader.drain()
-	eventually(t, 30*time.Second, "v1 runs before the next release is due", func() bool { return m.serves("v1") })
+	testapp.Eventually(t, 30*time.Second, "v1 runs before the next release is due", func() bool { return m.serves("v1") })
 
-	r.leader.setGoal(next(4, func(g *starling.Goal) { g.Deploy.Health.Deadline = dur(time.Second) }))
+	r.leader.setGoal(next(4, func(g *starling.Goal) { g.Deploy.Health.Deadline = testapp.Dur(time.Second) }))
 	m.await(4, starling.MachineFailed)
 	cycle("after a failure")
 	r.leader.drain()
-	eventually(t, 30*time.Second, "v1 runs where the next release has failed", func() bool { return m.serves("v1") })
+	testapp.Eventually(t, 30*time.Second, "v1 runs where the next release has failed", func() bool { return m.serves("v1") })
 	m.await(4, starling.MachineFailed)
 }
 
@@ -528,7 +529,7 @@ func TestDeletedAppLeavesItsData(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.leader.setGoal(deleted(2, false))
-	eventually(t, 30*time.Second, "only data is left", func() bool { return left() == "data" })
+	testapp.Eventually(t, 30*time.Second, "only data is left", func() bool { return left() == "data" })
 	if m.serves("v1") {
 		t.Error("it still runs")
 	}
@@ -540,7 +541,7 @@ func TestDeletedAppLeavesItsData(t *testing.T) {
 		t.Errorf("the data is gone: %v", err)
 	}
 	r.leader.setGoal(deleted(4, true))
-	eventually(t, 30*time.Second, "nothing is left", func() bool { return left() == "" })
+	testapp.Eventually(t, 30*time.Second, "nothing is left", func() bool { return left() == "" })
 	r.leader.setGoal(goal(5, v1, running(t)))
 	m.await(5, starling.MachineHealthy)
 }
@@ -562,7 +563,7 @@ func TestTargetsThatCannotBeRead(t *testing.T) {
 	r.leader.setGoal(second)
 	third := goal(3, r.push(versionFiles("other", "ok")), func(g *starling.Goal) { g.App = "other" })
 	r.leader.setGoal(third) // once it has this, it has seen the second
-	eventually(t, 30*time.Second, "the other app's goal is reached", func() bool { _, err := os.Lstat(filepath.Join(m.app(), "..", "other", "current")); return err == nil })
+	testapp.Eventually(t, 30*time.Second, "the other app's goal is reached", func() bool { _, err := os.Lstat(filepath.Join(m.app(), "..", "other", "current")); return err == nil })
 	if now := m.report(); !m.serves("v1") || now.Generation != first.Generation || now.State != starling.MachineHealthy {
 		t.Errorf("v1 must go on: %+v", now)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/retry"
 	"github.com/starlingdeploy/starling/rpc"
 )
@@ -154,11 +155,11 @@ func (d *appRoutes) output(w http.ResponseWriter, r *http.Request, g *glimpse) e
 	if err != nil || n < 0 || n > starling.MaxTailLines {
 		return starling.Invalidf("tail", "%.40q: want 0 to %d lines", q.Get("tail"), starling.MaxTailLines)
 	}
-	in := &outputReader{path: g.app.dir.join(outputName), only: q.Get("process")}
-	defer in.close()
+	in := &applog.Reader{Path: g.app.dir.join(outputName), Only: q.Get("process")}
+	defer in.Close()
 	note := ""
 	if after := q.Get("after"); after != "" {
-		found, err := in.resume(after)
+		found, err := in.Resume(after)
 		if err != nil {
 			return err
 		}
@@ -166,8 +167,8 @@ func (d *appRoutes) output(w http.ResponseWriter, r *http.Request, g *glimpse) e
 			note = "lines are missing here: the files that had them are gone"
 		}
 	}
-	if in.f == nil {
-		if err := in.tail(n); err != nil {
+	if in.F == nil {
+		if err := in.Tail(n); err != nil {
 			return err
 		}
 	}
@@ -179,28 +180,28 @@ func (d *appRoutes) output(w http.ResponseWriter, r *http.Request, g *glimpse) e
 	defer context.AfterFunc(d.a.run.ctx, cancel)()
 	out := rpc.WriteLines(w)
 	defer out.End()
-	if err := d.copyOutput(ctx, out, in, &veil{dir: g.app.ops.vault.dir}, note, q.Get("follow") == "true"); err != nil && ctx.Err() == nil {
+	if err := d.copyOutput(ctx, out, in, &applog.Masker{Dir: g.app.ops.vault.dir}, note, q.Get("follow") == "true"); err != nil && ctx.Err() == nil {
 		g.app.log.Warn("an output cannot be read on", "error", err)
 	}
 	return nil
 }
 
 // copyOutput sends what in reads from now on, to its end or, with follow, until ctx ends or the reader is gone.
-func (d *appRoutes) copyOutput(ctx context.Context, out *rpc.LineWriter, in *outputReader, veil *veil, note string, follow bool) error {
-	if err := out.Write(rpc.OutputPart{Note: note, At: in.place()}); err != nil { // that it has begun, at least
+func (d *appRoutes) copyOutput(ctx context.Context, out *rpc.LineWriter, in *applog.Reader, veil *applog.Masker, note string, follow bool) error {
+	if err := out.Write(rpc.OutputPart{Note: note, At: in.Place()}); err != nil { // that it has begun, at least
 		return err
 	}
 	said := time.Now()
-	for follow || in.left > 0 {
-		text, lost, err := in.next()
+	for follow || in.Left > 0 {
+		text, lost, err := in.Next()
 		if err != nil {
 			return err
 		}
 		if !follow {
-			text = text[:min(int64(len(text)), in.left)]
+			text = text[:min(int64(len(text)), in.Left)]
 		}
-		veil.look()
-		n := veil.whole(text) // of a line without an end the rest may show that it is a secret
+		veil.Look()
+		n := veil.Whole(text) // of a line without an end the rest may show that it is a secret
 		if n == 0 {
 			n = len(text)
 		}
@@ -211,9 +212,9 @@ func (d *appRoutes) copyOutput(ctx context.Context, out *rpc.LineWriter, in *out
 		}
 		part := rpc.OutputPart{}
 		if n > 0 {
-			part.Text = string(veil.hide(in.sift(text[:n])))
-			in.skip(n)
-			part.At = in.place()
+			part.Text = string(veil.Hide(in.Sift(text[:n])))
+			in.Skip(n)
+			part.At = in.Place()
 		}
 		if part.Text != "" || time.Since(said) >= rpc.StreamAliveEvery {
 			if err := out.Write(part); err != nil {
@@ -222,7 +223,7 @@ func (d *appRoutes) copyOutput(ctx context.Context, out *rpc.LineWriter, in *out
 			said = time.Now()
 		}
 		switch {
-		case n > 0 || !follow && in.half > 0:
+		case n > 0 || !follow && in.Half > 0:
 			continue
 		case !follow:
 			return nil

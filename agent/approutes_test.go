@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/rpc"
 )
 
@@ -104,7 +105,7 @@ func TestCommandRunsAsItsRelease(t *testing.T) {
 		g.Deploy.Limits = &starling.Limits{MemoryMB: 1024, OpenFiles: 200}
 	}))
 	m.await(1, starling.MachineHealthy)
-	who, err := lookUpUser("nobody")
+	who, err := proc.LookUpUser("nobody")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/retry"
 )
 
@@ -50,7 +51,7 @@ func (o *operator) beginShift(parts []runPart, was standing) (s *shift, beside, 
 		}
 	}
 	running := before.running()
-	if len(beside) == 0 || len(running) == 0 || slices.ContainsFunc(running, func(m *member) bool { return m.runs.Load().keeper == nil }) {
+	if len(beside) == 0 || len(running) == 0 || slices.ContainsFunc(running, func(m *member) bool { return m.runs.Load().Keeper == nil }) {
 		return nil, nil, nil
 	}
 	s = &shift{o: o, before: before, was: was.goal, turns: map[*member]*handover{}}
@@ -98,7 +99,7 @@ func (o *operator) takeOver(life, ctx context.Context, goal *starling.Goal, part
 	}
 	backErr := s.undo(life)
 	// Perhaps the release must not run twice, and the app file does not say so. Or it listens elsewhere, on purpose.
-	if (errors.Is(err, errEnded) && s.untried(err) || errors.Is(err, errElsewhere)) && ctx.Err() == nil {
+	if (errors.Is(err, proc.ErrExited) && s.untried(err) || errors.Is(err, errElsewhere)) && ctx.Err() == nil {
 		o.log.Info("the release does not come up beside the one before, and is tried without that", "error", err)
 		return nil, errAlone
 	}
@@ -187,7 +188,7 @@ func (s *shift) bringUp(life, ctx context.Context, goal *starling.Goal, beside, 
 		}
 		s.beside.each(func(m *member) {
 			if h := s.turns[m]; h != nil {
-				m.runs.Load().retire(ctx, h.ports, &m.goal.Deploy, m.goal.Deploy.DrainOrDefault(), false)
+				retireOf(m.runs.Load(), ctx, h.ports, &m.goal.Deploy, m.goal.Deploy.DrainOrDefault(), false)
 			}
 		})
 	}
@@ -245,8 +246,8 @@ func (s *shift) next() *crew {
 // finish ends the release before, once that has ended what it has under way.
 func (s *shift) finish(life context.Context, tree uint64) *crew {
 	s.stays.each(func(m *member) {
-		if p := m.runs.Load(); p != nil && !p.ended() {
-			p.retire(life, m.ports(), &m.goal.Deploy, drainOfPart(&s.was.Deploy, m.name), false)
+		if p := m.runs.Load(); p != nil && !p.Ended() {
+			retireOf(p, life, m.ports(), &m.goal.Deploy, drainOfPart(&s.was.Deploy, m.name), false)
 		}
 		m.stop()
 	})
@@ -339,7 +340,7 @@ func (h *handover) turnOnceItListens(ctx context.Context, svc *service) error {
 		if err == nil || time.Now().After(end) {
 			return err
 		}
-		if p.ended() {
+		if p.Ended() {
 			return svc.keep()
 		}
 		if err := retry.Sleep(ctx, drainPause); err != nil {

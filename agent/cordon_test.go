@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
 )
 
 func TestStopReachesACordonedMachine(t *testing.T) {
@@ -21,5 +22,5 @@ func TestStopReachesACordonedMachine(t *testing.T) {
 	stop := goal(2, v1, running(t))
 	stop.Deploy.Targets = starling.StoppedTargets
 	r.leader.setGoal(stop)
-	eventually(t, 30*time.Second, "the app has stopped", func() bool { return !m.serves("v1") })
+	testapp.Eventually(t, 30*time.Second, "the app has stopped", func() bool { return !m.serves("v1") })
 }

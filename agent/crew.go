@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/starlingdeploy/starling/agent/fault"
 )
 
 // crew keeps the parts of a release running, each by a service of its own. It is well if all of them are.
@@ -26,7 +28,7 @@ func (c *crew) all(ctx context.Context, do func(context.Context, *member) error)
 	var wg sync.WaitGroup
 	for _, m := range c.members {
 		wg.Go(func() {
-			if err := safely(func() error { return do(ctx, m) }); err != nil {
+			if err := fault.Safely(func() error { return do(ctx, m) }); err != nil {
 				once.Do(func() { first = ofPart(m.name, err) })
 				cancel()
 			}
@@ -81,7 +83,7 @@ func badness(c condition) int { return slices.Index([]condition{up, down, ended}
 func (c *crew) running() []*member {
 	return slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool {
 		p := m.runs.Load()
-		return p == nil || p.ended()
+		return p == nil || p.Ended()
 	})
 }
 
@@ -99,7 +101,7 @@ func (c *crew) trees() []uint64 {
 	var out []uint64
 	for _, p := range c.pack() {
 		if p != nil {
-			out = append(out, p.kin.tree)
+			out = append(out, p.Tree.TreeID)
 		}
 	}
 	return out
@@ -136,7 +138,7 @@ func (m *member) stopForNext(ctx context.Context, gently bool) *porch {
 		if d := m.goal.Deploy.Drain; d != 0 {
 			within = d.D()
 		}
-		p.retire(ctx, m.porch.ports, &m.goal.Deploy, within, true)
+		retireOf(p, ctx, m.porch.ports, &m.goal.Deploy, within, true)
 	}
 	return m.release()
 }

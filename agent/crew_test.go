@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/agent/proc"
 )
 
 // shop is an app of a server at the machine's port and a worker, which notes its number in the data folder and ends when the file
@@ -18,35 +20,35 @@ import (
 func shop(m *machine, edit ...func(web, worker *starling.Process)) func(*starling.Goal) {
 	return func(g *starling.Goal) {
 		running(m.r.t)(g)
-		web := starling.Process{Run: g.Deploy.Run, Health: g.Deploy.Health, Port: m.port, Drain: dur(time.Second)}
+		web := starling.Process{Run: g.Deploy.Run, Health: g.Deploy.Health, Port: m.port, Drain: testapp.Dur(time.Second)}
 		worker := starling.Process{Run: []string{"/bin/sh", "-c", `echo working on $(cat version); test "$(cat mode)" = crash && exit 4
 			echo $$ > $STARLING_DATA_DIR/worker.$STARLING_GENERATION; while ! test -e $STARLING_DATA_DIR/die; do sleep 0.05; done; exit 5`}}
 		for _, f := range edit {
 			f(&web, &worker)
 		}
 		g.Deploy.Run, g.Deploy.Health = nil, nil
-		g.Deploy.Restart = &starling.Restart{Delay: dur(300 * time.Millisecond)}
+		g.Deploy.Restart = &starling.Restart{Delay: testapp.Dur(300 * time.Millisecond)}
 		g.Deploy.Processes = map[string]starling.Process{"web": web, "worker": worker}
 	}
 }
 
 // worker returns the number of the process that a generation's worker has noted; 0: none.
 func (m *machine) worker(seq int) int {
-	n, _ := strconv.Atoi(strings.TrimSpace(readFileOr(m.app("data", "worker.1."+strconv.Itoa(seq)), "")))
+	n, _ := strconv.Atoi(strings.TrimSpace(testapp.ReadFileOr(m.app("data", "worker.1."+strconv.Itoa(seq)), "")))
 	return n
 }
 
 func TestSeveralProcessesOfARelease(t *testing.T) {
 	r, m := sharing(t)
 	v1, v2, bad := r.push(versionFiles("v1", "ok")), r.push(versionFiles("v2", "ok")), r.push(versionFiles("v3", "crash"))
-	r.leader.setGoal(goal(1, v1, running(t), func(g *starling.Goal) { g.Deploy.Drain = dur(time.Second) })) // one process
+	r.leader.setGoal(goal(1, v1, running(t), func(g *starling.Goal) { g.Deploy.Drain = testapp.Dur(time.Second) })) // one process
 	m.await(1, starling.MachineHealthy)
 	a := m.ask()
 	defer a.stop()
 	r.leader.setGoal(goal(2, v2, shop(m)))
 	m.await(2, starling.MachineHealthy)
 	first := m.worker(2)
-	if !m.serves("v2") || !alive(first) {
+	if !m.serves("v2") || !testapp.Alive(first) {
 		t.Errorf("after the change to two processes: worker %d", first)
 	}
 	r.leader.setGoal(goal(3, v1, shop(m, func(web, _ *starling.Process) { web.Ports = map[string]int{"admin": 0} }), func(g *starling.Goal) {
@@ -54,18 +56,18 @@ func TestSeveralProcessesOfARelease(t *testing.T) {
 	}))
 	m.await(3, starling.MachineHealthy)
 	second, web := m.worker(3), m.pid()
-	if !m.serves("v1") || !alive(second) || alive(first) {
+	if !m.serves("v1") || !testapp.Alive(second) || testapp.Alive(first) {
 		t.Errorf("after a switch: worker %d, the one before %d", second, first)
 	}
 	m.stop()
 	m.start()
-	eventually(t, 30*time.Second, "the agent speaks again", func() bool { return len(r.leader.states("m1", "hello", 3)) > 1 })
-	r.leader.setGoal(goal(4, bad, shop(m, func(web, _ *starling.Process) { web.Run = []string{exe(t), "helper-serve", "whole"} })))
+	testapp.Eventually(t, 30*time.Second, "the agent speaks again", func() bool { return len(r.leader.states("m1", "hello", 3)) > 1 })
+	r.leader.setGoal(goal(4, bad, shop(m, func(web, _ *starling.Process) { web.Run = []string{testapp.Exe(t), "helper-serve", "whole"} })))
 	rep := m.await(4, starling.MachineFailed)
 	if !strings.HasPrefix(rep.Reason, "process ") {
 		t.Errorf("reason: %s", rep.Reason)
 	}
-	if m.pid() != web || !alive(second) {
+	if m.pid() != web || !testapp.Alive(second) {
 		t.Error("a release that failed has touched the one before, or the agent's new start has")
 	}
 	a.check(t)
@@ -79,7 +81,7 @@ func TestSeveralProcessesOfARelease(t *testing.T) {
 	if err := os.WriteFile(m.app("data", "die"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, 20*time.Second, "the machine is not well for its worker's sake", func() bool {
+	testapp.Eventually(t, 20*time.Second, "the machine is not well for its worker's sake", func() bool {
 		rep := m.report()
 		return rep.State == starling.MachineActivating && rep.Ailing && strings.HasPrefix(rep.Reason, "process worker: the process has ended: exit status 5")
 	})
@@ -92,11 +94,11 @@ func TestSeveralProcessesOfARelease(t *testing.T) {
 	m.await(6, starling.MachineHealthy)
 	r.leader.setGoal(goal(7, v1, running(t), func(g *starling.Goal) { g.Deploy.Port = m.port }))
 	m.await(7, starling.MachineHealthy)
-	if !m.serves("v1") || alive(m.worker(5)) {
+	if !m.serves("v1") || testapp.Alive(m.worker(5)) {
 		t.Error("after the change back to one process")
 	}
 	a.check(t)
-	log := readFileOr(m.app(outputName), "")
+	log := testapp.ReadFileOr(m.app(outputName), "")
 	for _, line := range []string{"\nweb | starting v2 as hello", "worker | working on v2\n", "\nstarting v1 as hello"} {
 		if !strings.Contains("\n"+log, line) {
 			t.Errorf("the log lacks %q:\n%s", line, log)
@@ -112,7 +114,7 @@ func TestOneProcessOfSeveralRunsAlone(t *testing.T) {
 	alone := func(web, worker *starling.Process) {
 		worker.Alone = true
 		worker.Run[2] = "mkdir " + lock + " || exit 9; trap 'rmdir " + lock + "' EXIT; trap 'exit 0' TERM; " + worker.Run[2]
-		web.Run = []string{exe(t), "helper-serve"}
+		web.Run = []string{testapp.Exe(t), "helper-serve"}
 	}
 	v1, v2, bad := r.push(versionFiles("v1", "ok")), r.push(versionFiles("v2", "ok")), r.push(versionFiles("v3", "ok"))
 	r.leader.setGoal(goal(1, v1, shop(m, alone)))
@@ -121,7 +123,7 @@ func TestOneProcessOfSeveralRunsAlone(t *testing.T) {
 	defer a.stop()
 	r.leader.setGoal(goal(2, v2, shop(m, alone)))
 	m.await(2, starling.MachineHealthy)
-	if !m.serves("v2") || !alive(m.worker(2)) || alive(m.worker(1)) {
+	if !m.serves("v2") || !testapp.Alive(m.worker(2)) || testapp.Alive(m.worker(1)) {
 		t.Errorf("workers %d and %d", m.worker(1), m.worker(2))
 	}
 	web, before := m.pid(), m.worker(2)
@@ -133,7 +135,7 @@ func TestOneProcessOfSeveralRunsAlone(t *testing.T) {
 	if m.pid() != web {
 		t.Error("web was touched")
 	}
-	eventually(t, 20*time.Second, "the worker before runs again", func() bool { n := m.worker(2); return n != before && alive(n) })
+	testapp.Eventually(t, 20*time.Second, "the worker before runs again", func() bool { n := m.worker(2); return n != before && testapp.Alive(n) })
 	a.check(t)
 }
 
@@ -165,18 +167,18 @@ func TestCopiesOfAProcess(t *testing.T) {
 	}
 	m.port = ports[2]
 	_, _ = m.get("/die")
-	eventually(t, 20*time.Second, "the machine names the copy that has died", func() bool { return strings.HasPrefix(m.report().Reason, "process web") })
+	testapp.Eventually(t, 20*time.Second, "the machine names the copy that has died", func() bool { return strings.HasPrefix(m.report().Reason, "process web") })
 	m.port = first
 	m.await(1, starling.MachineHealthy)
 
 	// A process whose keeper has died while there was no agent is started again, and the others go on.
 	web, worker := m.pid(), m.worker(1)
 	m.stop()
-	if err := syscall.Kill(parentOf(worker), syscall.SIGKILL); err != nil {
+	if err := syscall.Kill(proc.ParentOf(worker), syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	m.start()
-	eventually(t, 20*time.Second, "the worker runs again", func() bool { n := m.worker(1); return n != worker && alive(n) })
+	testapp.Eventually(t, 20*time.Second, "the worker runs again", func() bool { n := m.worker(1); return n != worker && testapp.Alive(n) })
 	if m.pid() != web {
 		t.Error("web was started again, too")
 	}
@@ -186,12 +188,12 @@ func TestCopiesOfAProcess(t *testing.T) {
 	alone := func(g *starling.Goal) { g.Deploy.Alone = true }
 	r.leader.setGoal(goal(2, v2, shop(m, three), alone))
 	m.await(2, starling.MachineHealthy)
-	if !m.serves("v2") || alive(m.worker(1)) || !alive(m.worker(2)) {
+	if !m.serves("v2") || testapp.Alive(m.worker(1)) || !testapp.Alive(m.worker(2)) {
 		t.Errorf("workers %d and %d", m.worker(1), m.worker(2))
 	}
 	r.leader.setGoal(goal(3, v1, shop(m, three, func(_, worker *starling.Process) { worker.Run = []string{"./nowhere"} }), alone))
 	if rep := m.await(3, starling.MachineFailed); !strings.HasPrefix(rep.Reason, "process worker: ") || rep.Running != v2 {
 		t.Errorf("%s runs: %s", rep.Running.Short(), rep.Reason)
 	}
-	eventually(t, 20*time.Second, "all that ran before runs again", func() bool { return m.serves("v2") && alive(m.worker(2)) })
+	testapp.Eventually(t, 20*time.Second, "all that ran before runs again", func() bool { return m.serves("v2") && testapp.Alive(m.worker(2)) })
 }

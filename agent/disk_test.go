@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
 )
 
 func TestSwitchIsAtomic(t *testing.T) {
@@ -39,7 +40,7 @@ func TestSwitchIsAtomic(t *testing.T) {
 				return
 			default:
 			}
-			if id := readFileOr(dir.join(currentName, "id"), "nothing"); id != a.Short() && id != b.Short() {
+			if id := testapp.ReadFileOr(dir.join(currentName, "id"), "nothing"); id != a.Short() && id != b.Short() {
 				t.Errorf("current leads to %q", id)
 				return
 			}
@@ -136,7 +137,7 @@ func TestLostReleaseIsFetchedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.start()
-	eventually(t, 20*time.Second, "v1 answers again", func() bool { return m.serves("v1") })
+	testapp.Eventually(t, 20*time.Second, "v1 answers again", func() bool { return m.serves("v1") })
 }
 
 func TestSurplusReleases(t *testing.T) {

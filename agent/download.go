@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/fault"
 	"github.com/starlingdeploy/starling/retry"
 	"github.com/starlingdeploy/starling/swarm"
 )
@@ -83,7 +84,7 @@ func (d *download) start() {
 func (d *download) worker(do func(context.Context) event) {
 	d.workers++
 	d.f.run.work(func() {
-		ev, err := try(func() (event, error) { return do(d.ctx), nil })
+		ev, err := fault.Try(func() (event, error) { return do(d.ctx), nil })
 		if err != nil {
 			ev = downloadBroken{d: d, err: err}
 		}
@@ -105,7 +106,7 @@ func (e downloadBroken) apply() {
 
 // fail gives the download up after a fault, and with it the goal.
 func (d *download) fail(err error) {
-	logFault(d.log, err)
+	fault.Log(d.log, err)
 	if d.ended {
 		d.closed()
 		return

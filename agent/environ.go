@@ -7,26 +7,19 @@ import (
 	"maps"
 	"os"
 	"os/user"
-	"path/filepath"
 	"strings"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/fsutil"
 )
-
-// envAppDir names the directory of an app on this machine. Every process of a
-// release carries it, so that what an agent that was killed left behind is known.
-const envAppDir = "STARLING_APP_DIR"
-
-// usualPath is where programs are looked for if the agent itself was told of no place.
-const usualPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 // environmentOf returns what the processes of g's release see: the agent's PATH and its user's
 // HOME, then base, the app's ports, what Starling says of the machine and the goal, and the variables of the app's file. With an error, as where
 // one of those names another that is not set, comes all the rest.
-func environmentOf(base map[string]string, node *starling.Node, g *starling.Goal, dir appDir, ports appPorts) (environment, error) {
-	env := make(environment, len(base)+len(node.Tags)+12)
-	env["PATH"] = cmp.Or(os.Getenv("PATH"), usualPath)
+func environmentOf(base map[string]string, node *starling.Node, g *starling.Goal, dir appDir, ports appPorts) (proc.Env, error) {
+	env := make(proc.Env, len(base)+len(node.Tags)+12)
+	env["PATH"] = cmp.Or(os.Getenv("PATH"), proc.UsualPath)
 	env["HOME"] = homeOr(dir.data())
 	maps.Copy(env, base)
 	ports.variables(env)
@@ -41,7 +34,7 @@ func environmentOf(base map[string]string, node *starling.Node, g *starling.Goal
 	env["STARLING_RACK"] = node.Rack
 	env["STARLING_ARTIFACT"] = g.Artifact.String()
 	env["STARLING_GENERATION"] = g.Generation.String()
-	env[envAppDir] = string(dir)
+	env[proc.EnvAppDir] = string(dir)
 	env["STARLING_DATA_DIR"] = dir.data()
 	return g.Deploy.Variables(node, env)
 }
@@ -74,34 +67,6 @@ func (d appDir) makeData() error {
 		return fmt.Errorf("make the app's data folder: %w", err)
 	}
 	return fsutil.SyncDir(string(d))
-}
-
-// program returns the file that a command's name stands for: looked for where the command's own PATH says,
-// else where the agent's does. A name with a slash stands for itself.
-func program(name, dir string, env []string) string {
-	if strings.Contains(name, "/") {
-		return name
-	}
-	for _, place := range filepath.SplitList(valueOf(env, "PATH")) {
-		if !filepath.IsAbs(place) {
-			place = filepath.Join(dir, place)
-		}
-		file := filepath.Join(place, name)
-		if st, err := os.Stat(file); err == nil && !st.IsDir() && st.Mode()&0o111 != 0 {
-			return file
-		}
-	}
-	return name
-}
-
-// valueOf returns the value of a variable in a list of them; empty: it is not there.
-func valueOf(env []string, name string) string {
-	for _, e := range env {
-		if value, ok := strings.CutPrefix(e, name+"="); ok {
-			return value
-		}
-	}
-	return ""
 }
 
 // envName makes a tag's name fit for the name of a variable.

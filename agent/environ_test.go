@@ -8,6 +8,9 @@ import (
 	"testing"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/applog"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/agent/proc"
 )
 
 func TestEnvironmentHasWhatProgramsLookFor(t *testing.T) {
@@ -27,7 +30,7 @@ func TestEnvironmentHasWhatProgramsLookFor(t *testing.T) {
 	if env, err = environmentOf(nil, &n, &g, dir, nil); err != nil {
 		t.Fatal(err)
 	}
-	if env["PATH"] != usualPath || env["HOME"] != dir.join("data") {
+	if env["PATH"] != proc.UsualPath || env["HOME"] != dir.join("data") {
 		t.Errorf("%v", env)
 	}
 	if env, err = environmentOf(map[string]string{"PATH": "/machine/bin", "HOME": "/machine"}, &n, &g, dir, nil); err != nil {
@@ -45,10 +48,10 @@ func TestProgramsAreFoundByTheReleasesPath(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "greet"), []byte("#!/bin/sh\necho \"$0 $1\"\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	var out tail
-	err := runToEnd(t.Context(), "hook", command{argv: []string{"greet", "you"}, dir: "/", env: []string{"PATH=/nowhere:" + dir}}, &out)
-	if err != nil || !strings.HasSuffix(out.lines(), "/greet you") {
-		t.Errorf("%q, %v", out.lines(), err)
+	var out applog.Tail
+	err := proc.RunToEnd(t.Context(), "hook", proc.Command{Argv: []string{"greet", "you"}, Dir: "/", Env: []string{"PATH=/nowhere:" + dir}}, &out)
+	if err != nil || !strings.HasSuffix(out.Lines(), "/greet you") {
+		t.Errorf("%q, %v", out.Lines(), err)
 	}
 }
 
@@ -68,7 +71,7 @@ func TestDataOutlivesReleases(t *testing.T) {
 		r.leader.setGoal(goal(uint64(i+1), d, write))
 		m.await(uint64(i+1), "healthy")
 	}
-	if got := strings.Fields(readFileOr(m.app("data", "seen"), "")); !slices.Equal(got, []string{"1.1", "1.2", "1.3"}) {
+	if got := strings.Fields(testapp.ReadFileOr(m.app("data", "seen"), "")); !slices.Equal(got, []string{"1.1", "1.2", "1.3"}) {
 		t.Errorf("the data folder holds %q", got)
 	}
 	if st, err := os.Stat(m.app("data")); err != nil || st.Mode().Perm() != 0o700 {

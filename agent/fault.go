@@ -3,13 +3,10 @@ package agent
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
-	"runtime"
-	"runtime/debug"
-	"strings"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/fault"
 	"github.com/starlingdeploy/starling/swarm"
 )
 
@@ -25,80 +22,16 @@ import (
 
 const maxSwarmFaults = 5 // in an agent's life
 
-// fault is a bug that was met.
-type fault struct {
-	what  string
-	where string // file:line
-	stack []byte
-}
-
-// Error implements error.
-func (f *fault) Error() string {
-	return fmt.Sprintf("a bug in this machine's agent: %s, at %s (its log has the stack)", starling.Clip(f.what, 300), f.where)
-}
-
-// caught calls do and returns a panic in it as a *fault.
-func caught(do func()) (err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			err = &fault{what: fmt.Sprint(v), where: panicked(), stack: debug.Stack()}
-		}
-	}()
-	do()
-	return nil
-}
-
-// try is safely for what has a result.
-func try[T any](do func() (T, error)) (out T, err error) {
-	if bug := caught(func() { out, err = do() }); bug != nil {
-		var none T
-		return none, bug
-	}
-	return out, err
-}
-
-// safely is caught for what may fail as well.
-func safely(do func() error) error {
-	_, err := try(func() (struct{}, error) { return struct{}{}, do() })
-	return err
-}
-
-// panicked returns where this module's code has panicked, for a deferred function of caught.
-func panicked() string {
-	pcs := make([]uintptr, 64)
-	frames := runtime.CallersFrames(pcs[:runtime.Callers(1, pcs)])
-	for raised := false; ; {
-		f, more := frames.Next()
-		if raised && !strings.HasPrefix(f.Function, "runtime.") || !more {
-			parts := strings.Split(f.File, "/")
-			return fmt.Sprintf("%s:%d", strings.Join(parts[max(0, len(parts)-2):], "/"), f.Line)
-		}
-		raised = raised || f.Function == "runtime.gopanic"
-	}
-}
-
-func isFault(err error) bool {
-	var f *fault
-	return errors.As(err, &f)
-}
-
-// logFault writes what err has of a fault's stack; other errors are of no concern here.
-func logFault(log *slog.Logger, err error) {
-	if f, ok := errors.AsType[*fault](err); ok {
-		log.Error("a bug was met: please report it", "fault", f.what, "at", f.where, "stack", string(f.stack))
-	}
-}
-
 // of does something in the loop for an app, or for the swarm if p is nil.
 func (a *Agent) of(p *app, do func()) {
-	err := caught(do)
+	err := fault.Catch(do)
 	switch {
 	case err == nil:
 	case p == nil || a.swarm.busy: // an app may have asked for the step, it is the swarm that is broken
-		logFault(a.log, err)
+		fault.Log(a.log, err)
 		a.renewFlock(err)
 	default:
-		logFault(p.log, err)
+		fault.Log(p.log, err)
 		if p.broken == nil && p.rec.Goal != nil {
 			p.breakDown(p.rec.Goal, err)
 		}
@@ -141,8 +74,8 @@ func (p *app) learn(g *starling.Goal) {
 		}
 		p.broken = nil
 	}
-	if err := caught(func() { p.accept(g) }); err != nil {
-		logFault(p.log, err)
+	if err := fault.Catch(func() { p.accept(g) }); err != nil {
+		fault.Log(p.log, err)
 		p.breakDown(g, err)
 		return
 	}
@@ -159,7 +92,7 @@ func (p *app) fail(err error) {
 // reportFailed is publish for an app whose state is in doubt.
 func (p *app) reportFailed(g *starling.Goal, err error) {
 	chosen := true
-	_ = caught(func() { // the targets may be what it is about
+	_ = fault.Catch(func() { // the targets may be what it is about
 		sel, err := starling.StoredSelector(g.Deploy.Targets)
 		chosen = err != nil || sel.Matches(p.a.node())
 	})
@@ -178,15 +111,15 @@ func (p *app) reportFailed(g *starling.Goal, err error) {
 // operated carries out an operation on what runs. After a fault in it whatever it had started is ended, and
 // what stood comes back.
 func (p *app) operated(restoring bool, was standing, do func() outcome) (out outcome) {
-	bug := caught(func() { out = do() })
+	bug := fault.Catch(func() { out = do() })
 	if bug == nil {
 		return out
 	}
-	logFault(p.log, bug)
+	fault.Log(p.log, bug)
 	if restoring { // it is tried again
 		return outcome{err: bug}
 	}
-	again := caught(func() {
+	again := fault.Catch(func() {
 		if was.svc != nil {
 			was.svc.stop()
 			was.svc = nil
@@ -200,7 +133,7 @@ func (p *app) operated(restoring bool, was standing, do func() outcome) (out out
 		out = outcome{now: now, err: errors.Join(bug, err, backErr)}
 	})
 	if again != nil {
-		logFault(p.log, again)
+		fault.Log(p.log, again)
 		out = outcome{err: errors.Join(bug, again)}
 	}
 	return out
@@ -208,9 +141,9 @@ func (p *app) operated(restoring bool, was standing, do func() outcome) (out out
 
 // guard is safely for what looks after a release, time and again: only the first fault is logged.
 func (b *board) guard(log *slog.Logger, do func() error) error {
-	err := safely(do)
-	if isFault(err) {
-		b.bug.Do(func() { logFault(log, err) })
+	err := fault.Safely(do)
+	if fault.Is(err) {
+		b.bug.Do(func() { fault.Log(log, err) })
 	}
 	return err
 }
@@ -218,11 +151,11 @@ func (b *board) guard(log *slog.Logger, do func() error) error {
 // overseen runs a child's supervisor. After a fault in it the child is stopped, since nobody looks after it.
 func (s *service) overseen(ctx context.Context, run func() error) error {
 	err := s.guard(s.log, run)
-	if !isFault(err) {
+	if !fault.Is(err) {
 		return err
 	}
 	if p := s.runs.Load(); p != nil {
-		if stuck := safely(func() error { return p.stop(s.cmd.ask, s.cmd.grace) }); stuck != nil {
+		if stuck := fault.Safely(func() error { return p.Stop(s.cmd.Signal, s.cmd.Grace) }); stuck != nil {
 			s.log.Error("a release does not end", "error", stuck)
 		}
 	}
@@ -247,13 +180,6 @@ func (u *unitService) overseen(ctx context.Context, run func()) {
 		close(u.started)
 	}
 	<-ctx.Done()
-}
-
-// met logs a fault in what is done beside a process, which goes on.
-func (c *command) met(err error) {
-	if c.log != nil {
-		logFault(c.log, err)
-	}
 }
 
 // renewFlock has the swarm begin anew: nobody knows what a fault has left of it.
@@ -329,14 +255,24 @@ func aboutOf(ev swarm.Event) starling.Digest {
 	return starling.Digest{}
 }
 
-func (e operationDone) owner() *app    { return e.p }
-func (e recordSaved) owner() *app      { return e.p }
-func (e pauseOver) owner() *app        { return e.p }
-func (e serviceChanged) owner() *app   { return e.p }
-func (e releaseRemoved) owner() *app   { return e.p }
-func (e downloadBroken) owner() *app   { return e.d.app }
+func (e operationDone) owner() *app { return e.p }
+
+func (e recordSaved) owner() *app { return e.p }
+
+func (e pauseOver) owner() *app { return e.p }
+
+func (e serviceChanged) owner() *app { return e.p }
+
+func (e releaseRemoved) owner() *app { return e.p }
+
+func (e downloadBroken) owner() *app { return e.d.app }
+
 func (e downloadPrepared) owner() *app { return e.d.app }
-func (e downloadRetry) owner() *app    { return e.d.app }
-func (e downloadSealed) owner() *app   { return e.d.app }
-func (e downloadSynced) owner() *app   { return e.d.app }
-func (e chunkFetched) owner() *app     { return e.d.app }
+
+func (e downloadRetry) owner() *app { return e.d.app }
+
+func (e downloadSealed) owner() *app { return e.d.app }
+
+func (e downloadSynced) owner() *app { return e.d.app }
+
+func (e chunkFetched) owner() *app { return e.d.app }

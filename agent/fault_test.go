@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/swarm"
@@ -164,7 +166,7 @@ func TestUnreadableAppStopsNoOther(t *testing.T) {
 		if got := d.leader.report("m1", "a"); got.State != starling.MachineFailed || !strings.Contains(got.Reason, "version 1000") {
 			t.Errorf("the last report is %+v", got)
 		}
-		if got := readFileOr(record, ""); !strings.Contains(got, "1000") {
+		if got := testapp.ReadFileOr(record, ""); !strings.Contains(got, "1000") {
 			t.Errorf("the record was overwritten: %s", got)
 		}
 	})
@@ -185,35 +187,14 @@ func (o *once) Write(b []byte) (int, error) {
 func TestFaultBesideAChild(t *testing.T) {
 	t.Parallel()
 	var news once
-	s, err := startService(serviceConfig{cmd: command{argv: []string{"/bin/sh", "-c", "exit 1"}, dir: t.TempDir()}, out: io.Discard, log: newLog(),
+	s, err := startService(serviceConfig{cmd: proc.Command{Argv: []string{"/bin/sh", "-c", "exit 1"}, Dir: t.TempDir()}, out: io.Discard, log: testapp.NewLog(),
 		changed: news.spring, kept: true, deploy: &starling.DeploySpec{}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.stop()
-	eventually(t, 10*time.Second, "it is given up with the reason", func() bool {
+	testapp.Eventually(t, 10*time.Second, "it is given up with the reason", func() bool {
 		now, why := s.status()
 		return now == ended && strings.Contains(why, "trapped, at agent/fault_test.go:")
 	})
 }
-
-// A bug in what takes a child's output neither ends the agent nor stops the child at its next line.
-func TestFaultInOutput(t *testing.T) {
-	t.Parallel()
-	p, err := startProcess(command{argv: []string{"/bin/sh", "-c", "yes | head -c 1000000"}, dir: t.TempDir(), out: panicWriter{}, log: newLog()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	select {
-	case <-p.done:
-	case <-time.After(20 * time.Second):
-		t.Fatal("it waits for its output to be taken")
-	}
-	if p.err != nil {
-		t.Error(p.err)
-	}
-}
-
-type panicWriter struct{}
-
-func (panicWriter) Write([]byte) (int, error) { panic("trapped") }

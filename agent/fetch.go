@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/fault"
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/swarm"
 )
@@ -62,7 +63,7 @@ func (f *swarmRunner) fetch(e swarm.Fetch) {
 		defer cancel()
 		began, timed := f.meter.read(), &timedBlobs{blobs: f.blobs}
 		job.from = timed
-		got, err := try(func() (brought, error) { return job.bring(ctx, q.Chunk) })
+		got, err := fault.Try(func() (brought, error) { return job.bring(ctx, q.Chunk) })
 		took := spent{from: began, to: f.meter.read(), answered: timed.answered, received: timed.received}
 		f.run.post(chunkFetched{f: f, d: d, c: c, q: q, brought: got, err: err, spent: took})
 	})
@@ -188,7 +189,7 @@ func (e chunkFetched) apply() {
 		d.closed()
 		return
 	}
-	if isFault(e.err) {
+	if fault.Is(e.err) {
 		d.fail(e.err)
 		return
 	}

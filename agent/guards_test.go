@@ -5,15 +5,16 @@ import (
 	"testing"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/proc"
 )
 
 func TestASpecMayTakeTheAgentsUser(t *testing.T) {
 	o := &operator{users: &userBook{}} // as with machine.app_users
-	named := starling.DeploySpec{Run: []string{"./app"}, User: userName(os.Geteuid())}
+	named := starling.DeploySpec{Run: []string{"./app"}, User: proc.UserName(os.Geteuid())}
 	var hooked starling.DeploySpec
 	hooked.Hooks.Post = []string{"./install"}
 	for _, spec := range []*starling.DeploySpec{&named, &hooked} {
-		if other, err := lookUpUser(o.userOf(spec)); other != nil || err != nil {
+		if other, err := proc.LookUpUser(o.userOf(spec)); other != nil || err != nil {
 			t.Errorf("user %q runs as %+v, %v", spec.User, other, err)
 		}
 	}

@@ -10,6 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/agent/sockets"
 	"github.com/starlingdeploy/starling/retry"
 )
 
@@ -42,13 +44,13 @@ type door struct {
 }
 
 // pack are processes that belong together, each with all that it has started.
-type pack []*process
+type pack []*proc.Process
 
 func (p pack) pids() []int {
 	var out []int
 	for _, one := range p {
 		if one != nil { // it has not started yet
-			out = append(out, one.pids()...)
+			out = append(out, one.Pids()...)
 		}
 	}
 	return out
@@ -78,7 +80,7 @@ func beginHandover(before pack, ports []uint16) (*handover, error) {
 
 // turn gives all new connections to the release that a process is of. It fails if that does not listen wherever the one before
 // does.
-func (h *handover) turn(to *process) error {
+func (h *handover) turn(to *proc.Process) error {
 	now, err := doorsOf(pack{to}, h.ports)
 	if err != nil {
 		return err
@@ -104,14 +106,14 @@ func (h *handover) turnBack() {
 }
 
 // drain waits until a process has no connection left that came to some ports, within a limit.
-func (p *process) drain(ctx context.Context, ports []uint16, within time.Duration) {
+func drainOf(p *proc.Process, ctx context.Context, ports []uint16, within time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, max(within, drainLeast))
 	defer cancel()
 	if retry.Sleep(ctx, hangUpPause) != nil || deserted(ports) || retry.Sleep(ctx, drainLeast-hangUpPause) != nil {
 		return
 	}
 	for retry.Sleep(ctx, drainPause) == nil {
-		if busy, err := p.connected(ports); err != nil || !busy {
+		if busy, err := connectedOf(p, ports); err != nil || !busy {
 			return
 		}
 	}
@@ -122,7 +124,7 @@ func (p *process) drain(ctx context.Context, ports []uint16, within time.Duratio
 func deserted(ports []uint16) bool {
 	const inUse = 1<<1 | 1<<3 | 1<<4 | 1<<5 | 1<<8 | 1<<9 // as in connected, and SYN_RECV
 	return !slices.ContainsFunc(ports, func(port uint16) bool {
-		all, err := askSockets(inUse, port, 0)
+		all, err := sockets.Query(inUse, port, 0)
 		return err != nil || len(all) > 0
 	})
 }
@@ -157,16 +159,16 @@ func doorsOf(p pack, ports []uint16) (out []door, err error) {
 	}()
 	pids := p.pids()
 	for _, port := range ports {
-		all, err := listeners(port)
+		all, err := sockets.Listeners(port)
 		if err != nil {
 			return out, err
 		}
 		for _, l := range all {
-			path, _ := findSocket(pids, l.inode)
+			path, _ := sockets.Find(pids, l.Inode)
 			if path == "" {
 				continue
 			}
-			if i := slices.IndexFunc(out, func(d door) bool { return d.at == l.at && d.v6 == l.v6 }); i >= 0 {
+			if i := slices.IndexFunc(out, func(d door) bool { return d.at == l.At && d.v6 == l.V6 }); i >= 0 {
 				out[i].sockets++
 				continue
 			}
@@ -174,11 +176,11 @@ func doorsOf(p pack, ports []uint16) (out []door, err error) {
 			if _, err := fmt.Sscanf(path, "/proc/%d/fd/%d", &pid, &n); err != nil {
 				return out, fmt.Errorf("find the release's socket: %w", err)
 			}
-			fd, err := socketOf(pid, n)
+			fd, err := sockets.Duplicate(pid, n)
 			if err != nil {
 				return out, fmt.Errorf("find the release's socket: %w", err)
 			}
-			out = append(out, door{at: l.at, v6: l.v6, fd: fd, sockets: 1})
+			out = append(out, door{at: l.At, v6: l.V6, fd: fd, sockets: 1})
 			if shared, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEPORT); err != nil || shared == 0 {
 				return out, errors.Join(errAloneThere, err)
 			}
@@ -188,27 +190,27 @@ func doorsOf(p pack, ports []uint16) (out []door, err error) {
 }
 
 // connected reports whether any of a process's tree has a connection that came to some ports.
-func (p *process) connected(ports []uint16) (bool, error) {
+func connectedOf(p *proc.Process, ports []uint16) (bool, error) {
 	const standing = 1<<1 | 1<<4 | 1<<5 | 1<<8 | 1<<9 // ESTABLISHED, FIN_WAIT1 and 2, CLOSE_WAIT, LAST_ACK: a program still holds them
 	wanted := map[uint64]bool{}
 	for _, port := range ports {
-		taking, err := listeners(port)
+		taking, err := sockets.Listeners(port)
 		if err != nil {
 			return false, err
 		}
 		for _, l := range taking {
-			wanted[l.inode] = l.queue > 0
+			wanted[l.Inode] = l.Queue > 0
 		}
-		all, err := askSockets(standing, port, 0)
+		all, err := sockets.Query(standing, port, 0)
 		if err != nil {
 			return false, err
 		}
 		for _, s := range all {
-			wanted[s.inode] = s.inode != 0
+			wanted[s.Inode] = s.Inode != 0
 		}
 	}
-	for _, pid := range p.pids() {
-		if found, _ := eachSocket(pid, func(_ string, inode uint64) bool { return wanted[inode] }); found { // one that has ended has none
+	for _, pid := range p.Pids() {
+		if found, _ := sockets.Each(pid, func(_ string, inode uint64) bool { return wanted[inode] }); found { // one that has ended has none
 			return true, nil
 		}
 	}
@@ -216,9 +218,9 @@ func (p *process) connected(ports []uint16) (bool, error) {
 }
 
 // without leaves out the listeners of a pack.
-func (p pack) without(all []listener) []listener {
+func (p pack) without(all []sockets.Listener) []sockets.Listener {
 	pids := p.pids()
-	return slices.DeleteFunc(slices.Clone(all), func(l listener) bool { path, _ := findSocket(pids, l.inode); return path != "" })
+	return slices.DeleteFunc(slices.Clone(all), func(l sockets.Listener) bool { path, _ := sockets.Find(pids, l.Inode); return path != "" })
 }
 
 // steer has the kernel choose by a program among the sockets that listen at a door. A number that there is not leaves the choice

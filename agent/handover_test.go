@@ -3,7 +3,6 @@ package agent
 import (
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
 )
 
 // askers send requests to a machine's app without a pause until they are stopped, with new connections and
@@ -39,7 +39,7 @@ func (m *machine) ask() *askers {
 				default:
 				}
 				a.asked.Add(1)
-				if err := getOK(client, fmt.Sprintf("http://127.0.0.1:%d/healthz", m.port)); err != nil {
+				if err := testapp.GetOK(client, fmt.Sprintf("http://127.0.0.1:%d/healthz", m.port)); err != nil {
 					a.failed.Add(1)
 					if errors.Is(err, syscall.ECONNREFUSED) {
 						a.refused.Add(1)
@@ -51,18 +51,6 @@ func (m *machine) ask() *askers {
 	}
 	a.stop = sync.OnceFunc(func() { close(over); all.Wait() })
 	return a
-}
-
-func getOK(client *http.Client, url string) error {
-	res, err := client.Get(url)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(io.Discard, res.Body)
-	if res.StatusCode != http.StatusOK {
-		err = errors.New(res.Status)
-	}
-	return errors.Join(err, res.Body.Close())
 }
 
 func (a *askers) check(t *testing.T) {
@@ -125,7 +113,7 @@ func TestNoRequestFailsWhileReleasesSwitch(t *testing.T) {
 func TestAReleaseStaysWellBesideTheNext(t *testing.T) {
 	r, m := sharing(t)
 	slow := func(g *starling.Goal) {
-		g.Deploy.Health.HealthyAfter, g.Deploy.Health.Deadline = dur(time.Second), dur(checkAgainEvery+2*checkOnceMore)
+		g.Deploy.Health.HealthyAfter, g.Deploy.Health.Deadline = testapp.Dur(time.Second), testapp.Dur(checkAgainEvery+2*checkOnceMore)
 	}
 	r.leader.setGoal(goal(1, r.push(versionFiles("v1", "ok")), running(t), slow))
 	m.await(1, starling.MachineHealthy)
@@ -213,8 +201,8 @@ func TestHandoverByAProgramsWord(t *testing.T) {
 	by := func(g *starling.Goal) {
 		g.Deploy.Drain = starling.Duration(time.Second)
 		g.Deploy.Health.HTTP = ""
-		g.Deploy.Health.Exec = []string{exe(t), "helper-ask", "http://127.0.0.1:$PORT/healthz"}
-		g.Deploy.Health.Timeout, g.Deploy.Health.Deadline = dur(10*time.Second), dur(20*time.Second) // a large program is to start
+		g.Deploy.Health.Exec = []string{testapp.Exe(t), "helper-ask", "http://127.0.0.1:$PORT/healthz"}
+		g.Deploy.Health.Timeout, g.Deploy.Health.Deadline = testapp.Dur(10*time.Second), testapp.Dur(20*time.Second) // a large program is to start
 	}
 	v1, v2, sick := r.push(versionFiles("v1", "ok")), r.push(versionFiles("v2", "ok")), r.push(versionFiles("v3", "sick"))
 	r.leader.setGoal(goal(1, v1, running(t), by))
@@ -224,7 +212,7 @@ func TestHandoverByAProgramsWord(t *testing.T) {
 	r.leader.setGoal(goal(2, v2, running(t), by))
 	m.await(2, starling.MachineHealthy)
 	pid := m.pid()
-	r.leader.setGoal(goal(3, sick, running(t), by, func(g *starling.Goal) { g.Deploy.Health.Deadline = dur(3 * time.Second) }))
+	r.leader.setGoal(goal(3, sick, running(t), by, func(g *starling.Goal) { g.Deploy.Health.Deadline = testapp.Dur(3 * time.Second) }))
 	m.await(3, starling.MachineFailed)
 	if !m.serves("v2") || m.pid() != pid {
 		t.Error("the release that runs was touched")
@@ -256,7 +244,7 @@ func TestReleasesThatCannotOverlap(t *testing.T) {
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, 20*time.Second, "another process answers", func() bool { s, err := m.get("/pid"); return err == nil && s != fmt.Sprint(pid) })
+	testapp.Eventually(t, 20*time.Second, "another process answers", func() bool { s, err := m.get("/pid"); return err == nil && s != fmt.Sprint(pid) })
 	a.stop()
 	if n := a.refused.Load(); n > 0 || a.failed.Load() > 10 { // those that the release had taken when it was killed are lost
 		t.Errorf("%d of %d requests failed, %d were refused; the first: %v", a.failed.Load(), a.asked.Load(), n, *a.first.Load())

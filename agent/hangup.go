@@ -9,6 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/agent/sockets"
 	"github.com/starlingdeploy/starling/retry"
 )
 
@@ -37,9 +39,9 @@ const (
 
 // retire lets a release that gets no new connections end what it has under way, before it is stopped. Connections that are left after
 // within are ended as they come to rest, for which they have as long as the release has to stop; but not longer than within if others wait.
-func (p *process) retire(ctx context.Context, ports []uint16, d *starling.DeploySpec, within time.Duration, othersWait bool) {
-	p.drain(ctx, ports, within)
-	_, grace := stopOf(d)
+func retireOf(p *proc.Process, ctx context.Context, ports []uint16, d *starling.DeploySpec, within time.Duration, othersWait bool) {
+	drainOf(p, ctx, ports, within)
+	_, grace := proc.StopOf(d)
 	if othersWait {
 		grace = min(grace, within)
 	}
@@ -48,7 +50,7 @@ func (p *process) retire(ctx context.Context, ports []uint16, d *starling.Deploy
 	pause := hangUpPause
 	for looks := 0; looks < restlessFor && retry.Sleep(ctx, pause) == nil; looks++ {
 		pause = hangUpPause
-		switch most, err := p.hangUp(ports); {
+		switch most, err := hangUpOf(p, ports); {
 		case err != nil || most == gone:
 			return
 		case most == working:
@@ -58,26 +60,26 @@ func (p *process) retire(ctx context.Context, ports []uint16, d *starling.Deploy
 }
 
 // hangUp ends the connections to some ports that rest, and returns what the busiest of all does.
-func (p *process) hangUp(ports []uint16) (most rest, err error) {
+func hangUpOf(p *proc.Process, ports []uint16) (most rest, err error) {
 	const established = 1 << 1
 	standing := map[uint64]bool{}
 	for _, port := range ports {
-		all, err := askSockets(established, port, 0)
+		all, err := sockets.Query(established, port, 0)
 		if err != nil {
 			return 0, err
 		}
 		for _, s := range all[:min(len(all), maxHungUp)] {
-			standing[s.inode] = true
+			standing[s.Inode] = true
 		}
 	}
-	for _, pid := range p.pids() {
-		_, _ = eachSocket(pid, func(path string, inode uint64) bool { // of one that has ended there are none
+	for _, pid := range p.Pids() {
+		_, _ = sockets.Each(pid, func(path string, inode uint64) bool { // of one that has ended there are none
 			if !standing[inode] {
 				return false
 			}
 			delete(standing, inode)                                         // its children may have it, too
 			n, _ := strconv.Atoi(path[strings.LastIndexByte(path, '/')+1:]) // the kernel's number
-			fd, err := socketOf(pid, n)
+			fd, err := sockets.Duplicate(pid, n)
 			if err != nil {
 				return false // closed meanwhile
 			}

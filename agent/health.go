@@ -19,6 +19,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/agent/sockets"
 	"github.com/starlingdeploy/starling/retry"
 )
 
@@ -38,7 +40,7 @@ const (
 type checker struct {
 	spec    starling.Health
 	dir     string
-	env     environment
+	env     proc.Env
 	user    string   // that a command runs as
 	witness *witness // nil: whoever answers will do
 	note    string   // of the last check that passed: what is to be known though it is well
@@ -161,9 +163,9 @@ func (c *checker) once(ctx context.Context) error {
 	case len(c.spec.Exec) == 0:
 		return nil
 	default:
-		argv, _ := c.env.argv(c.spec.Exec) // names that are not set were refused, or are meant so
-		err := runToEnd(ctx, "health check", command{argv: argv, dir: c.dir, env: c.env.list(), user: c.user, entrance: c.marked()}, nil)
-		if err == nil && asksForPort(c.spec.Exec) {
+		argv, _ := c.env.Argv(c.spec.Exec) // names that are not set were refused, or are meant so
+		err := proc.RunToEnd(ctx, "health check", proc.Command{Argv: argv, Dir: c.dir, Env: c.env.List(), User: c.user, Entrance: c.marked()}, nil)
+		if err == nil && proc.AsksForPort(c.spec.Exec) {
 			err = c.checkPort()
 		}
 		return err
@@ -186,7 +188,7 @@ func (c *checker) checkPort() error {
 
 // ask runs a check of an address. Who has answered, well or ill, must be the release.
 func (c *checker) ask(address string, check func(string) (netip.AddrPort, error)) error {
-	full, err := c.env.expand(address)
+	full, err := c.env.Expand(address)
 	if err != nil {
 		return fmt.Errorf("health check: %w", err)
 	}
@@ -224,12 +226,12 @@ func (c *checker) amongOthers() bool {
 }
 
 // marked has what an exec check connects to be the release that the checker is about, where there are two.
-func (c *checker) marked() *entrance {
+func (c *checker) marked() *proc.Entrance {
 	if !c.amongOthers() {
 		return nil
 	}
-	return &entrance{keeper: c.keeper, call: unix.SYS_CONNECT, heard: func(n *seccompNotice) {
-		if fd, err := socketOf(int(n.pid), int(int32(n.args[0]))); err == nil {
+	return &proc.Entrance{Keeper: c.keeper, Call: unix.SYS_CONNECT, Heard: func(n *proc.SeccompNotice) {
+		if fd, err := sockets.Duplicate(int(n.Pid), int(int32(n.Args[0]))); err == nil {
 			_ = markChecks(fd) // of a socket that has no such thing; the check tells whom it has reached
 			_ = unix.Close(fd)
 		}
@@ -296,31 +298,4 @@ func checkHTTP(ctx context.Context, url string, d *net.Dialer) (peer netip.AddrP
 	}
 	body, _ := io.ReadAll(io.LimitReader(res.Body, maxHealthBodyBytes)) // only for the reason below
 	return peer, fmt.Errorf("%s answered %s: %q", url, res.Status, starling.Clip(string(body), maxHealthSaidBytes))
-}
-
-// runToEnd runs c until it exits or ctx ends, when its group is killed. Its output
-// also goes to out, if not nil.
-func runToEnd(ctx context.Context, what string, c command, out io.Writer) error {
-	var last tail
-	c.out = &last
-	if out != nil {
-		c.out = io.MultiWriter(out, &last)
-	}
-	p, err := startProcess(c)
-	if err != nil {
-		return fmt.Errorf("%s: %w", what, err)
-	}
-	select {
-	case <-p.done:
-	case <-ctx.Done():
-		p.stop(unix.SIGKILL, 0)
-		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			return withOutput(fmt.Errorf("%s: %q has not ended in time and was killed", what, c.argv), &last)
-		}
-		return fmt.Errorf("%s: %w", what, ctx.Err())
-	}
-	if p.err != nil {
-		return withOutput(fmt.Errorf("%s: %q: %w", what, c.argv, p.err), &last)
-	}
-	return nil
 }

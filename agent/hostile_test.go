@@ -14,6 +14,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/blobcache"
 )
 
@@ -52,7 +53,7 @@ func (h *hostile) start(t *testing.T, r *region, name string, artifact starling.
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	t.Cleanup(func() { cancel(); e.close(); wg.Wait() })
-	server := blobcache.NewServer(blobcache.ServerConfig{Region: "here", Source: h, Logger: newLog()})
+	server := blobcache.NewServer(blobcache.ServerConfig{Region: "here", Source: h, Logger: testapp.NewLog()})
 	accept := e.accept(testBlob)
 	chunks := chunksOf(t, r, artifact)
 	wg.Go(func() {
@@ -192,7 +193,7 @@ func TestHostilePeers(t *testing.T) {
 				return out
 			}
 			if c.named {
-				eventually(t, 30*time.Second, "it is named in a report", func() bool { return slices.Contains(names(), "z-bad") })
+				testapp.Eventually(t, 30*time.Second, "it is named in a report", func() bool { return slices.Contains(names(), "z-bad") })
 			}
 			for _, name := range names() {
 				if name != "z-bad" || !c.named {
@@ -241,7 +242,7 @@ func TestMachineThatIsNotHeard(t *testing.T) {
 	hello := len(appendHello(nil))
 	accept := m.endpoint.accept(testSwarm)
 	m.run(Config{
-		Node: m.node, DataDir: m.dir, Leader: r.leader, Members: r.roster, Verify: r.verify, Logger: newLog(),
+		Node: m.node, DataDir: m.dir, Leader: r.leader, Members: r.roster, Verify: r.verify, Logger: testapp.NewLog(),
 		DownloadBytesPerSecond: 12 << 20,
 		DialBlob:               m.endpoint.dialBlob, AcceptBlob: m.endpoint.accept(testBlob),
 		DialSwarm: func(ctx context.Context, addr string) (net.Conn, starling.Identity, error) {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/retry"
 )
 
@@ -78,7 +79,7 @@ func (b *board) await(ctx context.Context, limit time.Duration) error {
 		case up:
 			return nil
 		case ended:
-			return fmt.Errorf("%w: %s", errEnded, reason)
+			return fmt.Errorf("%w: %s", proc.ErrExited, reason)
 		}
 		select {
 		case <-b.news:

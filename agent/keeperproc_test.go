@@ -10,15 +10,17 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/agent/proc"
 )
 
 // kept has releases held by keepers, which are ended at last.
 func kept(t testing.TB) func(*Config) {
 	return func(c *Config) {
-		c.Keeper = []string{exe(t), "helper-keeper"}
+		c.Keeper = []string{testapp.Exe(t), "helper-keeper"}
 		dir := c.DataDir
 		t.Cleanup(func() {
-			if err := EndApps(dir, newLog()); err != nil {
+			if err := EndApps(dir, testapp.NewLog()); err != nil {
 				t.Error(err)
 			}
 		})
@@ -74,7 +76,7 @@ func TestAppsOutliveTheirAgent(t *testing.T) {
 	// One that crashes while there is no agent is started again.
 	m.stop()
 	_, _ = m.get("/die")
-	eventually(t, 10*time.Second, "it is started again without the agent", func() bool { s, err := m.get("/pid"); return err == nil && s != strconv.Itoa(pid) })
+	testapp.Eventually(t, 10*time.Second, "it is started again without the agent", func() bool { s, err := m.get("/pid"); return err == nil && s != strconv.Itoa(pid) })
 	m.start()
 	pid = m.pid()
 	r.leader.setGoal(goal(3, v2, running(t)))
@@ -88,10 +90,10 @@ func TestAppsOutliveTheirAgent(t *testing.T) {
 
 	// A keeper that dies takes the release with it, and both are replaced.
 	pid = m.pid()
-	if err := syscall.Kill(parentOf(pid), syscall.SIGKILL); err != nil {
+	if err := syscall.Kill(proc.ParentOf(pid), syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, 20*time.Second, "another process answers", func() bool { s, err := m.get("/pid"); return err == nil && s != strconv.Itoa(pid) })
+	testapp.Eventually(t, 20*time.Second, "another process answers", func() bool { s, err := m.get("/pid"); return err == nil && s != strconv.Itoa(pid) })
 	m.await(3, starling.MachineHealthy)
 
 	log, err := os.ReadFile(m.app(outputName))
@@ -105,7 +107,7 @@ func TestAppsOutliveTheirAgent(t *testing.T) {
 	}
 	r.leader.setGoal(goal(4, starling.Digest{}))
 	m.await(4, starling.MachineHealthy)
-	if left, err := filepath.Glob(m.app(keeperPrefix + "*")); err != nil || len(left) > 0 {
+	if left, err := filepath.Glob(m.app(proc.KeeperPrefix + "*")); err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
 }

@@ -23,12 +23,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/rpc"
 )
-
-func newLog() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 func damage(t *testing.T, path string) {
 	t.Helper()
@@ -66,16 +66,16 @@ type outside struct {
 func (r *region) outside(t *testing.T, name string, cap int64) *outside {
 	dir := t.TempDir()
 	n := machineNode(name)
-	n.Addr = fmt.Sprintf("127.0.0.1:%d", freePort(t))
-	o := &outside{Node: n, DataDir: filepath.Join(dir, "data"), Port: freePort(t), Members: append(r.roster.Members(), n),
+	n.Addr = fmt.Sprintf("127.0.0.1:%d", testapp.FreePort(t))
+	o := &outside{Node: n, DataDir: filepath.Join(dir, "data"), Port: testapp.FreePort(t), Members: append(r.roster.Members(), n),
 		Creds: r.dir, Goals: filepath.Join(dir, "goals"), Reports: filepath.Join(dir, "reports"), Cap: cap, t: t}
 	t.Cleanup(func() {
 		o.kill()
-		all := kin{app: o.app()}
-		if _, err := all.end(unix.SIGKILL, 0); err != nil {
+		all := proc.Tree{App: o.app()}
+		if _, err := all.End(unix.SIGKILL, 0); err != nil {
 			t.Error(err)
 		}
-		all.leaveCgroups()
+		all.LeaveCgroups()
 	})
 	return o
 }
@@ -87,7 +87,7 @@ func (o *outside) start() {
 		o.t.Fatal(err)
 	}
 	o.out.Reset()
-	o.cmd = exec.Command(exe(o.t), "helper-agent")
+	o.cmd = exec.Command(testapp.Exe(o.t), "helper-agent")
 	o.cmd.Stdin, o.cmd.Stdout, o.cmd.Stderr = bytes.NewReader(conf), &o.out, &o.out
 	if err := o.cmd.Start(); err != nil {
 		o.t.Fatal(err)
@@ -259,14 +259,14 @@ func TestKilledAtAnyInstant(t *testing.T) {
 				t.Fatalf("generation %d is never healthy; last report %+v", seq, o.last())
 			}
 		}
-		if got := readFileOr(o.app("current", "version"), ""); got != want {
+		if got := testapp.ReadFileOr(o.app("current", "version"), ""); got != want {
 			t.Fatalf("current is %q after generation %d was reported healthy", got, seq)
 		}
 	}
 	t.Logf("%d kills in %d rounds", kills, rounds)
 
 	// And nothing that was started survives.
-	eventually(t, 30*time.Second, "the killed agent's child is gone", func() bool {
+	testapp.Eventually(t, 30*time.Second, "the killed agent's child is gone", func() bool {
 		conn, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", o.Port))
 		if err == nil {
 			conn.Close()
@@ -290,12 +290,12 @@ func wholeRelease(t *testing.T, o *outside, trees map[string]map[string][]byte) 
 	if _, err := os.Lstat(o.app("current")); errors.Is(err, os.ErrNotExist) {
 		return // the first activation had not come so far
 	}
-	files := trees[readFileOr(o.app("current", "version"), "?")]
+	files := trees[testapp.ReadFileOr(o.app("current", "version"), "?")]
 	if files == nil {
 		t.Fatalf("current leads to no known version")
 	}
 	for name, want := range files {
-		if got := readFileOr(o.app("current", name), ""); got != string(want) {
+		if got := testapp.ReadFileOr(o.app("current", name), ""); got != string(want) {
 			t.Fatalf("%s of current is not whole", name)
 		}
 	}
@@ -330,7 +330,7 @@ func TestKilledFetchResumes(t *testing.T) {
 		}) {
 			t.Fatalf("not healthy: %+v", o.last())
 		}
-		if got := readFileOr(o.app("current", "big"), ""); got != string(files["big"]) {
+		if got := testapp.ReadFileOr(o.app("current", "big"), ""); got != string(files["big"]) {
 			t.Error("the file is not whole")
 		}
 		fetched := o.last().Bytes.CacheOut
@@ -355,7 +355,7 @@ func bytesOnDisk(t *testing.T, r *region, o *outside, artifact starling.Digest) 
 	}
 	var content []byte
 	for _, f := range m.Files {
-		content = append(content, readFileOr(o.app("releases", artifact.Hex()[:idDigits], treeName, f.Path), "")...)
+		content = append(content, testapp.ReadFileOr(o.app("releases", artifact.Hex()[:idDigits], treeName, f.Path), "")...)
 	}
 	n, at := int64(0), 0
 	for _, c := range m.Chunks {

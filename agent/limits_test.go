@@ -1,8 +1,6 @@
 package agent
 
 import (
-	"os"
-	"path/filepath"
 	"runtime"
 	"strings"
 	"testing"
@@ -10,6 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/agent/proc"
 )
 
 func TestReleasesHaveLimits(t *testing.T) {
@@ -21,7 +21,7 @@ func TestReleasesHaveLimits(t *testing.T) {
 	limits := func(l starling.Limits) func(*starling.Goal) {
 		return func(g *starling.Goal) {
 			g.Deploy.Limits = &l
-			g.Deploy.Restart = &starling.Restart{Delay: dur(5e9)}
+			g.Deploy.Restart = &starling.Restart{Delay: testapp.Dur(5e9)}
 		}
 	}
 	r.leader.setGoal(goal(1, v1, running(t), limits(starling.Limits{MemoryMB: 1024, OpenFiles: 100})))
@@ -36,13 +36,13 @@ func TestReleasesHaveLimits(t *testing.T) {
 		"cpu":        {CPU: float64(runtime.NumCPU() + 1)},
 		"open_files": {OpenFiles: starling.MaxOpenFiles},
 	} {
-		if err := checkLimits(l, m.app()); err == nil || !strings.Contains(err.Error(), "deploy.limits."+name+" is ") {
+		if err := proc.CheckLimits(l, m.app()); err == nil || !strings.Contains(err.Error(), "deploy.limits."+name+" is ") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 	seq := uint64(2)
 	r.leader.setGoal(goal(seq, v1, running(t), limits(starling.Limits{CPU: 0.5})))
-	if makeLimitedCgroup(m.app()) == "" {
+	if proc.MakeLimitedCgroup(m.app()) == "" {
 		if rep := m.await(seq, starling.MachineFailed); !strings.Contains(rep.Reason, "deploy.limits.cpu: this machine cannot limit it") {
 			t.Errorf("reason: %s", rep.Reason)
 		}
@@ -56,25 +56,7 @@ func TestReleasesHaveLimits(t *testing.T) {
 		m.await(seq, starling.MachineHealthy)
 	}
 	_, _ = m.get("/eat") // it ends while it answers
-	eventually(t, 20e9, "the machine says that the release ran out of memory", func() bool {
+	testapp.Eventually(t, 20e9, "the machine says that the release ran out of memory", func() bool {
 		return strings.Contains(m.report().Reason, "it ran out of memory: deploy.limits.memory_mb is 1024")
 	})
-}
-
-func TestLimitsOfCgroups(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	if err := limitCgroup(dir, starling.Limits{MemoryMB: 512, CPU: 1.5}); err != nil {
-		t.Fatal(err)
-	}
-	for name, want := range map[string]string{"memory.max": "536870912", "memory.oom.group": "1", "cpu.max": "150000 100000"} {
-		if b, err := os.ReadFile(filepath.Join(dir, name)); err != nil || string(b) != want {
-			t.Errorf("%s: %q, %v", name, b, err)
-		}
-	}
-	for text, want := range map[string]bool{"oom 2\noom_kill 0\noom_group_kill 0\n": false, "oom 2\noom_kill 12\n": true, "oom_group_kill 1\n": false} {
-		if killedRE.MatchString(text) != want {
-			t.Errorf("%q: want %t", text, want)
-		}
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/fault"
 	"github.com/starlingdeploy/starling/swarm"
 )
 
@@ -55,8 +56,8 @@ func (f *swarmRunner) connect(peer string) {
 	f.dials[peer] = d
 	f.run.work(func() {
 		defer cancel()
-		l, err := try(func() (*link, error) { return dialLink(ctx, f.dial, n) })
-		logFault(f.log, err)
+		l, err := fault.Try(func() (*link, error) { return dialLink(ctx, f.dial, n) })
+		fault.Log(f.log, err)
 		f.run.post(linkDialled{f: f, d: d, peer: peer, link: l, err: err})
 	})
 }
@@ -161,10 +162,10 @@ func (f *swarmRunner) adopt(l *link) {
 	stop := context.AfterFunc(f.run.ctx, func() { l.conn.Close() })
 	f.run.work(func() { l.write() })
 	f.run.work(func() {
-		err := safely(func() error {
+		err := fault.Safely(func() error {
 			return l.read(func(has swarm.PeerHas) { f.run.post(linkHeard{f: f, link: l, has: has}) })
 		})
-		logFault(f.log, err)
+		fault.Log(f.log, err)
 		stop()
 		f.run.post(linkDown{f: f, link: l, err: err})
 	})

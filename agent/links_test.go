@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/swarm"
 )
 
@@ -22,7 +23,7 @@ func newTestRunner(t *testing.T) *swarmRunner {
 	a := &Agent{conf: Config{Node: machineNode("m"), DialSwarm: func(ctx context.Context, _ string) (net.Conn, starling.Identity, error) {
 		<-ctx.Done()
 		return nil, starling.Identity{}, ctx.Err()
-	}}, log: newLog(), catalog: &catalog{}, run: &runner{ctx: ctx, events: events}}
+	}}, log: testapp.NewLog(), catalog: &catalog{}, run: &runner{ctx: ctx, events: events}}
 	f := newSwarmRunner(a, nil)
 	f.setMembers([]starling.Node{machineNode("a"), machineNode("m"), machineNode("z")})
 	t.Cleanup(func() {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/fault"
 )
 
 // load reads what earlier runs have left.
@@ -21,8 +22,8 @@ func (a *Agent) load() error {
 			continue
 		}
 		p := a.app(e.Name())
-		if err := safely(p.load); err != nil {
-			logFault(p.log, err)
+		if err := fault.Safely(p.load); err != nil {
+			fault.Log(p.log, err)
 			p.log.Error("what is on disk of the app cannot be read; nothing is done for it until the agent starts anew", "error", err)
 			p.broken = &breakdown{err: fmt.Errorf("load the app: %w", err), forever: true}
 		}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/proc"
 )
 
 // runPart is what an app runs with a keeper of its own: as a rule all of a release, else one of its processes, or a copy of one.
@@ -14,7 +15,7 @@ type runPart struct {
 	name    string // see starling.Part; empty: all of the release
 	process string // as name, whichever copy
 	goal    *starling.Goal
-	env     environment
+	env     proc.Env
 	main    bool // hooks and commands that run once have its environment
 	serves  bool // it is meant to be reached
 }
@@ -38,7 +39,7 @@ func (o *operator) baseOf(goal *starling.Goal, secrets map[string]string) map[st
 		base = map[string]string{}
 	}
 	if user := o.userOf(&goal.Deploy); user != "" && base["HOME"] == "" {
-		base["HOME"] = cmp.Or(homeOf(user), o.dir.data())
+		base["HOME"] = cmp.Or(proc.HomeOf(user), o.dir.data())
 	}
 	maps.Copy(base, secrets)
 	return base
@@ -76,7 +77,7 @@ func ofProcess(base map[string]string, p *starling.Part) map[string]string {
 }
 
 // ports lists those at which a part is told to listen.
-func (p *runPart) ports() []uint16 { return portsOf(p.env.list()) }
+func (p *runPart) ports() []uint16 { return proc.PortsOf(p.env.List()) }
 
 // mainOf returns the part in whose environment hooks run.
 func mainOf(parts []runPart) *runPart {

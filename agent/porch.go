@@ -13,6 +13,9 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/agent/sockets"
 )
 
 // porch is where connections wait while a release is being started again, or another one that must not run beside it. It
@@ -44,7 +47,7 @@ const (
 )
 
 // open has connections wait when a release, which listens now, ends.
-func (w *porch) open(p *process) {
+func (w *porch) open(p *proc.Process) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	doors, err := doorsOf(pack{p}, w.ports)
@@ -66,11 +69,11 @@ func (w *porch) open(p *process) {
 // between fork and exec. If it closed later, a hall would take its place, and get all connections for good.
 func (d door) awaitAlone() error {
 	for began := time.Now(); ; time.Sleep(drainPause) {
-		all, err := listeners(d.at.Port())
+		all, err := sockets.Listeners(d.at.Port())
 		if err != nil {
 			return err
 		}
-		if len(slices.DeleteFunc(all, func(l listener) bool { return l.at != d.at || l.v6 != d.v6 })) <= d.sockets {
+		if len(slices.DeleteFunc(all, func(l sockets.Listener) bool { return l.At != d.at || l.V6 != d.v6 })) <= d.sockets {
 			return nil
 		}
 		if time.Since(began) > aloneWithin {
@@ -193,7 +196,7 @@ func (w *porch) shut() {
 }
 
 // letIn gives a release that is well all connections, those that have waited too.
-func (w *porch) letIn(p *process) {
+func (w *porch) letIn(p *proc.Process) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.late == nil {
@@ -222,9 +225,9 @@ func (w *porch) letIn(p *process) {
 }
 
 // without leaves out the porch's own sockets.
-func (w *porch) without(all []listener) []listener {
+func (w *porch) without(all []sockets.Listener) []sockets.Listener {
 	own := w.inodes()
-	return slices.DeleteFunc(slices.Clone(all), func(l listener) bool { return slices.Contains(own, l.inode) })
+	return slices.DeleteFunc(slices.Clone(all), func(l sockets.Listener) bool { return slices.Contains(own, l.Inode) })
 }
 
 // inodes names the porch's sockets among those of the machine.

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
 )
 
 // sharedDoor listens as a release does, on a port of loopback; 0: on any.
@@ -62,7 +64,7 @@ func TestAPorchNeverGetsInFrontOfItsRelease(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	eventually(t, porchFor, "the connection comes to the release", func() bool {
+	testapp.Eventually(t, porchFor, "the connection comes to the release", func() bool {
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(next.fd), Events: unix.POLLIN}}, 0)
 		return err == nil && n == 1
 	})

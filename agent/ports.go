@@ -15,6 +15,8 @@ import (
 	"sync"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/agent/sockets"
 )
 
 // DefaultPorts is the range out of which apps get ports.
@@ -192,7 +194,7 @@ func (b *portBook) fromRange(app, name string, taken map[int]string) (int, error
 		if taken[port] != "" {
 			continue
 		}
-		if used, err := listeners(uint16(port)); err == nil && len(used) == 0 {
+		if used, err := sockets.Listeners(uint16(port)); err == nil && len(used) == 0 {
 			return port, nil
 		}
 	}
@@ -260,17 +262,17 @@ func (o *operator) checkPorts(d *starling.DeploySpec) error {
 		return nil
 	}
 	for _, port := range d.FixedPorts() {
-		all, err := listeners(uint16(port))
+		all, err := sockets.Listeners(uint16(port))
 		if err != nil || len(all) == 0 {
 			continue // the release finds out
 		}
-		own, err := (&kin{app: string(o.dir)}).look()
+		own, err := (&proc.Tree{App: string(o.dir)}).Look()
 		if err != nil {
 			return err
 		}
 		for _, l := range all {
-			if path, _ := findSocket(append(own, os.Getpid()), l.inode); path == "" { // this process has porches alone
-				path, _ = findSocket(allProcesses(), l.inode)
+			if path, _ := sockets.Find(append(own, os.Getpid()), l.Inode); path == "" { // this process has porches alone
+				path, _ = sockets.Find(sockets.AllProcesses(), l.Inode)
 				return fmt.Errorf("port %d is in use by %s", port, holderAt(path))
 			}
 		}

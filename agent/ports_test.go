@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/agent/proc"
 )
 
 func openBook(t *testing.T, dir string, machine int, running ...string) *portBook {
@@ -85,7 +87,7 @@ func TestAppsHavePortsOfTheirOwn(t *testing.T) {
 		r.leader.setGoal(goal(seq, v1, running(t), func(g *starling.Goal) { g.App = name; edit(&g.Deploy) }))
 	}
 	settled := func(name string, seq uint64) (rep starling.MachineReport) {
-		eventually(t, 30e9, name+" has settled", func() bool {
+		testapp.Eventually(t, 30e9, name+" has settled", func() bool {
 			rep = r.leader.report("m1", name)
 			return rep.Generation.Sequence == seq && (rep.State == starling.MachineHealthy || rep.State == starling.MachineFailed)
 		})
@@ -135,16 +137,16 @@ func TestAppsHavePortsOfTheirOwn(t *testing.T) {
 // wheres returns the variable WHERE of each process of an app's release.
 func wheres(t *testing.T, m *machine, app string) (out []string) {
 	t.Helper()
-	pids, err := (&kin{app: m.dir + "/apps/" + app}).look()
+	pids, err := (&proc.Tree{App: m.dir + "/apps/" + app}).Look()
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, pid := range pids {
-		b, err := os.ReadFile(procFile(pid, "environ"))
+		b, err := os.ReadFile(proc.File(pid, "environ"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if where := valueOf(strings.Split(string(b), "\x00"), "WHERE"); where != "" { // the keeper has none
+		if where := proc.ValueOf(strings.Split(string(b), "\x00"), "WHERE"); where != "" { // the keeper has none
 			out = append(out, where)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
 )
 
 // A hotfix that comes in the middle of a bulky fetch is complete long before it, on a
@@ -22,13 +23,13 @@ func TestHotfixOvertakesBulk(t *testing.T) {
 	})
 	chunks := chunksOf(t, r, bulk.Artifact)
 	r.leader.setGoal(bulk)
-	eventually(t, 20*time.Second, "the bulk is under way", func() bool {
+	testapp.Eventually(t, 20*time.Second, "the bulk is under way", func() bool {
 		return machines[0].report().ChunksDone > 4 && machines[1].report().ChunksDone > 4
 	})
 	began := time.Now()
 	r.leader.setGoal(hotfix)
 	for _, m := range machines {
-		eventually(t, 30*time.Second, "the hotfix is there", func() bool {
+		testapp.Eventually(t, 30*time.Second, "the hotfix is there", func() bool {
 			return r.leader.report(m.node.Name, "urgent").State == starling.MachineHealthy
 		})
 		took := time.Since(began)

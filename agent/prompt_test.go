@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/internal/bubble"
 )
 
 func TestTheHealthWindowWaitsForNoInterval(t *testing.T) {
 	const window = 2500 * time.Millisecond
-	spec := starling.Health{TCP: "app:80", Interval: dur(time.Second), HealthyAfter: dur(window), Deadline: dur(time.Minute)}
+	spec := starling.Health{TCP: "app:80", Interval: testapp.Dur(time.Second), HealthyAfter: testapp.Dur(window), Deadline: testapp.Dur(time.Minute)}
 	for _, starts := range []time.Duration{15 * time.Millisecond, 300 * time.Millisecond, 30 * time.Second} {
 		bubble.Test(t, func(t *testing.T) {
 			began, checks := time.Now(), 0

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/swarm"
@@ -31,7 +32,7 @@ func TestMachinesOverQUIC(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		e, err := transport.Listen(transport.Config{Bind: "127.0.0.1:0", Credentials: creds, Logger: newLog()})
+		e, err := transport.Listen(transport.Config{Bind: "127.0.0.1:0", Credentials: creds, Logger: testapp.NewLog()})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,7 +56,7 @@ func TestMachinesOverQUIC(t *testing.T) {
 	cacheNode := starling.Node{Name: "cache-1", Region: "here", Roles: []starling.Role{starling.RoleCache}, Alive: true}
 	e := listen(cacheNode)
 	cacheNode.Addr = e.Addr()
-	r.cache = blobcache.NewServer(blobcache.ServerConfig{Region: "here", Source: r.store, Logger: newLog()})
+	r.cache = blobcache.NewServer(blobcache.ServerConfig{Region: "here", Source: r.store, Logger: testapp.NewLog()})
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- r.cache.Serve(ctx, blobcache.Accept(accept(e, transport.KindBlob))) }()
@@ -79,7 +80,7 @@ func TestMachinesOverQUIC(t *testing.T) {
 			record = func(rec swarm.Record) { mu.Lock(); defer mu.Unlock(); trace = append(trace, rec) }
 		}
 		m.run(Config{
-			Trace: record, Node: m.node, DataDir: m.dir, Leader: r.leader, Members: r.roster, Verify: r.verify, Logger: newLog(),
+			Trace: record, Node: m.node, DataDir: m.dir, Leader: r.leader, Members: r.roster, Verify: r.verify, Logger: testapp.NewLog(),
 			DialBlob: func(ctx context.Context, addr string) (net.Conn, error) { return e.Dial(ctx, addr, transport.KindBlob) },
 			DialSwarm: func(ctx context.Context, addr string) (net.Conn, starling.Identity, error) {
 				c, err := e.Dial(ctx, addr, transport.KindSwarm)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/rpc"
 )
@@ -48,7 +49,7 @@ func (s *scribe) take() (posts [][]starling.MachineReport, at []time.Time, tries
 func withReporter(t *testing.T, f func(r *reporter, s *scribe)) {
 	bubble.Test(t, func(t *testing.T) {
 		s := &scribe{}
-		r := newReporter(s, newLog())
+		r := newReporter(s, testapp.NewLog())
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() { defer close(done); r.run(ctx) }()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
 )
 
 // Each case would keep the machine busy with the bad release for an hour.
@@ -20,7 +21,7 @@ func TestRollbackInterruptsTheBadRelease(t *testing.T) {
 			r, m := sharing(t)
 			good, bad := r.push(versionFiles("v1", "ok")), r.push(versionFiles("v2", "ok"))
 			first, next := goal(1, good, running(t)), goal(2, bad, running(t))
-			first.Deploy.Drain = dur(time.Hour)
+			first.Deploy.Drain = testapp.Dur(time.Hour)
 			r.leader.setGoal(first)
 			m.await(1, starling.MachineHealthy)
 			state := starling.MachineActivating
@@ -28,9 +29,9 @@ func TestRollbackInterruptsTheBadRelease(t *testing.T) {
 			case "fetch":
 				next.Artifact, state = starling.DigestOf([]byte("in no cache")), starling.MachineFetching
 			case "hook":
-				next.Deploy.Hooks.Pre, next.Deploy.Hooks.Timeout = []string{"sleep", "3600"}, dur(time.Hour)
+				next.Deploy.Hooks.Pre, next.Deploy.Hooks.Timeout = []string{"sleep", "3600"}, testapp.Dur(time.Hour)
 			case "health check":
-				next.Deploy.Health.HealthyAfter, next.Deploy.Health.Deadline = dur(time.Hour), dur(2*time.Hour)
+				next.Deploy.Health.HealthyAfter, next.Deploy.Health.Deadline = testapp.Dur(time.Hour), testapp.Dur(2*time.Hour)
 			case "drain", "superseded drain":
 				conn, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", m.port))
 				if err != nil {
@@ -41,7 +42,7 @@ func TestRollbackInterruptsTheBadRelease(t *testing.T) {
 			r.leader.setGoal(next)
 			m.await(2, state)
 			if strings.HasSuffix(step, "drain") {
-				eventually(t, time.Minute, "v2 takes the connections", func() bool {
+				testapp.Eventually(t, time.Minute, "v2 takes the connections", func() bool {
 					http.DefaultClient.CloseIdleConnections() // a kept one stays with v1
 					return m.serves("v2")
 				})
@@ -71,24 +72,24 @@ func TestRevertFinishesWhileTheNextDeploymentWaits(t *testing.T) {
 		g.Priority, g.Previous = starling.MaxPriority, good
 		g.Deploy.Hooks.Pre = []string{"sh", "-c", "touch " + started + "; sleep 1"}
 	}))
-	eventually(t, time.Minute, "the revert starts", func() bool {
+	testapp.Eventually(t, time.Minute, "the revert starts", func() bool {
 		_, err := os.Stat(started)
 		return err == nil
 	})
 	r.leader.setGoal(waiting)
-	eventually(t, time.Minute, "v1 answers", func() bool { return m.serves("v1") })
+	testapp.Eventually(t, time.Minute, "v1 answers", func() bool { return m.serves("v1") })
 }
 
 func TestRevertReplacedDuringADrainIsApplied(t *testing.T) {
 	r, m := sharing(t)
 	good := r.push(versionFiles("v1", "ok"))
 	serves := func(version string) {
-		eventually(t, time.Minute, version+" answers", func() bool {
+		testapp.Eventually(t, time.Minute, version+" answers", func() bool {
 			http.DefaultClient.CloseIdleConnections()
 			return m.serves(version)
 		})
 	}
-	r.leader.setGoal(goal(1, good, running(t), func(g *starling.Goal) { g.Deploy.Drain = dur(time.Hour) }))
+	r.leader.setGoal(goal(1, good, running(t), func(g *starling.Goal) { g.Deploy.Drain = testapp.Dur(time.Hour) }))
 	m.await(1, starling.MachineHealthy)
 	conn, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", m.port))
 	if err != nil {
@@ -99,7 +100,7 @@ func TestRevertReplacedDuringADrainIsApplied(t *testing.T) {
 	serves("v2")
 	time.Sleep(time.Second) // for v2's health check to pass; the result must be the same if it has not
 	r.leader.setGoal(goal(3, good, running(t), func(g *starling.Goal) { g.Priority, g.Previous = starling.MaxPriority, good }))
-	eventually(t, time.Minute, "the agent has the revert", func() bool { return m.report().Generation.Sequence == 3 })
+	testapp.Eventually(t, time.Minute, "the agent has the revert", func() bool { return m.report().Generation.Sequence == 3 })
 	r.leader.setGoal(goal(4, r.push(versionFiles("v3", "ok")), running(t), func(g *starling.Goal) {
 		g.Stage, g.Cutoff, g.Previous = starling.StageFetch, 0, good
 	}))

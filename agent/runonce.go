@@ -17,6 +17,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/applog"
+	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/rpc"
 )
 
@@ -26,9 +28,6 @@ const (
 	runPieceBytes = 32 << 10
 	runRest       = 50 * time.Millisecond // that the possible beginning of a secret waits for more
 )
-
-// stdio are the files of a command that talks to somebody.
-type stdio struct{ in, out, err *os.File }
 
 // run runs a command beside an app, with what its release has, for as long as somebody listens. It belongs to the app: what ends
 // the release, or puts another in its place, ends it.
@@ -62,7 +61,7 @@ func (d *appRoutes) run(w http.ResponseWriter, r *http.Request, g *glimpse) erro
 	out := &runWriter{to: rpc.WriteLines(w), gone: gone}
 	defer out.to.End()
 	out.say(starling.RunEvent{Began: &starling.RunBegan{Region: d.a.conf.Node.Region, Machine: d.a.conf.Node.Name, Deployment: g.running.Deployment}})
-	t := &talk{command: c, out: out, veil: &veil{dir: g.app.ops.vault.dir}}
+	t := &talk{command: c, out: out, veil: &applog.Masker{Dir: g.app.ops.vault.dir}}
 	heard := false // until it ended; from then on the request's context may end with the reading
 	ended := t.hold(ctx, body, gone, func() {
 		heard = ctx.Err() == nil
@@ -85,31 +84,31 @@ func timeoutOf(ask *starling.RunRequest) time.Duration {
 }
 
 // once returns a command with the environment of a release that runs, or of one of its processes.
-func (o *operator) once(ctx context.Context, goal *starling.Goal, ask *starling.RunRequest) (command, error) {
+func (o *operator) once(ctx context.Context, goal *starling.Goal, ask *starling.RunRequest) (proc.Command, error) {
 	secrets, err := o.vault.fetch(ctx, goal)
 	if err != nil {
-		return command{}, fmt.Errorf("%w: %w", starling.ErrUnavailable, err)
+		return proc.Command{}, fmt.Errorf("%w: %w", starling.ErrUnavailable, err)
 	}
 	parts, err := o.partsWith(goal, o.baseOf(goal, secrets), o.ports.of(goal.App, &goal.Deploy))
 	if err != nil {
-		return command{}, fmt.Errorf("%w: %w", starling.ErrConflict, err)
+		return proc.Command{}, fmt.Errorf("%w: %w", starling.ErrConflict, err)
 	}
 	beside := mainOf(parts)
 	if ask.Process != "" {
 		i := slices.IndexFunc(parts, func(p runPart) bool { return p.name == ask.Process })
 		if i < 0 {
-			return command{}, starling.Invalidf("process", "app %s runs no process %s", goal.App, ask.Process)
+			return proc.Command{}, starling.Invalidf("process", "app %s runs no process %s", goal.App, ask.Process)
 		}
 		beside = &parts[i]
 	}
-	var by *entrance
+	var by *proc.Entrance
 	if o.keeper != nil { // which takes its limits and its user itself: not every root may give limits to another user's process
-		by = &entrance{keeper: o.keeper, call: hearsNothing}
+		by = &proc.Entrance{Keeper: o.keeper, Call: proc.HearsNothing}
 	}
-	return command{
-		entrance: by,
-		argv:     ask.Command, dir: o.dir.tree(goal.Artifact), env: beside.env.list(), out: io.Discard, log: o.log,
-		user: o.userOf(&goal.Deploy), limits: beside.goal.Deploy.LimitsOrNone(), ask: unix.SIGTERM, grace: runGrace,
+	return proc.Command{
+		Entrance: by,
+		Argv:     ask.Command, Dir: o.dir.tree(goal.Artifact), Env: beside.env.List(), Out: io.Discard, Log: o.log,
+		User: o.userOf(&goal.Deploy), Limits: beside.goal.Deploy.LimitsOrNone(), Signal: unix.SIGTERM, Grace: runGrace,
 	}, nil
 }
 
@@ -131,9 +130,9 @@ func (w *runWriter) say(e starling.RunEvent) {
 
 // talk is a command under way with somebody who listens.
 type talk struct {
-	command command
+	command proc.Command
 	out     *runWriter
-	veil    *veil
+	veil    *applog.Masker
 }
 
 // hold runs the command until it ends or ctx does. stopReading ends a read of in that is under way.
@@ -150,18 +149,18 @@ func (t *talk) hold(ctx context.Context, in io.Reader, gone context.CancelCauseF
 		}
 	}
 	defer closeFiles(ours[:])
-	t.command.std = &stdio{theirs[0], theirs[1], theirs[2]}
-	t.veil.look()
-	p, err := startProcess(t.command)
+	t.command.Std = &proc.Stdio{In: theirs[0], Out: theirs[1], Err: theirs[2]}
+	t.veil.Look()
+	p, err := proc.Start(t.command)
 	closeFiles(theirs[:])
 	if err != nil {
-		return &starling.RunEnded{Status: statusUnrun(err), Reason: string(t.veil.hide([]byte(err.Error())))}
+		return &starling.RunEnded{Status: statusUnrun(err), Reason: string(t.veil.Hide([]byte(err.Error())))}
 	}
 	fed := make(chan struct{})
 	go func() {
 		defer close(fed)
 		defer ours[0].Close()
-		if _, err := io.Copy(ours[0], in); err != nil && !errors.Is(err, unix.EPIPE) && !p.ended() {
+		if _, err := io.Copy(ours[0], in); err != nil && !errors.Is(err, unix.EPIPE) && !p.Ended() {
 			gone(fmt.Errorf("standard input has broken off: %w", err))
 		}
 	}()
@@ -173,13 +172,13 @@ func (t *talk) hold(ctx context.Context, in io.Reader, gone context.CancelCauseF
 	var stuck, cause error
 	for over := false; !over; {
 		select {
-		case <-p.done:
+		case <-p.Done:
 			over = true
 		case <-alive.C:
 			t.out.say(starling.RunEvent{})
 		case <-ctx.Done():
 			cause = context.Cause(ctx)
-			stuck = p.stop(unix.SIGTERM, runGrace)
+			stuck = p.Stop(unix.SIGTERM, runGrace)
 			over = true
 		}
 	}
@@ -192,7 +191,7 @@ func (t *talk) hold(ctx context.Context, in io.Reader, gone context.CancelCauseF
 	if stuck != nil {
 		return &starling.RunEnded{Status: 128 + int(unix.SIGKILL), Reason: stuck.Error()}
 	}
-	return endedAs(p.err, cause)
+	return endedAs(p.Err, cause)
 }
 
 func closeFiles(all ...[]*os.File) {
@@ -217,12 +216,12 @@ func (t *talk) tell(from *os.File, say func([]byte)) {
 			more, err = from.Read(buf[n:])
 			n += more
 		}
-		whole := t.veil.whole(buf[:n])
+		whole := t.veil.Whole(buf[:n])
 		if err != nil || n == len(buf) && whole == 0 {
 			whole = n
 		}
 		if whole > 0 {
-			say(t.veil.hide(buf[:whole]))
+			say(t.veil.Hide(buf[:whole]))
 			n = copy(buf, buf[whole:n])
 		}
 		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {

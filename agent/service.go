@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -10,9 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/applog"
+	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/agent/sockets"
 	"github.com/starlingdeploy/starling/retry"
 )
 
@@ -26,25 +26,25 @@ const (
 // exit ends it; once kept, it is started again with back-off. One goroutine, run,
 // owns the process.
 type service struct {
-	cmd     command
+	cmd     proc.Command
 	check   *checker // nil: it need only run for settleTime
 	log     *slog.Logger
-	last    *tail
+	last    *applog.Tail
 	restart starling.Restart
 	ready   func(context.Context) error // nil: always
-	launch  func(command) (*process, error)
+	launch  func(proc.Command) (*proc.Process, error)
 	*board
 
 	mu         sync.Mutex
-	kept       bool                    // past its trial: restart from now on
-	failed     bool                    // the trial has ended by itself
-	well       chan struct{}           // closed with kept
-	fell       chan struct{}           // closed with failed; what the release has left behind may still be ending
-	runs       atomic.Pointer[process] // the present process; nil before the first
-	porch      *porch                  // nil: none
-	taking     atomic.Bool             // it takes over from the release before, which still runs
-	overlapped bool                    // it has run beside the release before
-	leaves     atomic.Bool             // what a keeper holds goes on without this agent
+	kept       bool                         // past its trial: restart from now on
+	failed     bool                         // the trial has ended by itself
+	well       chan struct{}                // closed with kept
+	fell       chan struct{}                // closed with failed; what the release has left behind may still be ending
+	runs       atomic.Pointer[proc.Process] // the present process; nil before the first
+	porch      *porch                       // nil: none
+	taking     atomic.Bool                  // it takes over from the release before, which still runs
+	overlapped bool                         // it has run beside the release before
+	leaves     atomic.Bool                  // what a keeper holds goes on without this agent
 
 	cancel context.CancelFunc
 	done   chan struct{} // closed when the process is gone for good
@@ -53,7 +53,7 @@ type service struct {
 
 // serviceConfig is what a service runs and whom it tells.
 type serviceConfig struct {
-	cmd     command
+	cmd     proc.Command
 	out     io.Writer
 	check   *checker
 	log     *slog.Logger
@@ -64,20 +64,20 @@ type serviceConfig struct {
 	// ready makes sure before each start but that of a trial that the release is what was built; nil: nobody does.
 	ready func(context.Context) error
 	// launch starts the command; nil: as a child of this process, which ends with it.
-	launch func(command) (*process, error)
-	held   *process // runs already, past its trial; nil: none does
-	porch  *porch   // where connections wait for it; nil: nowhere
-	taking bool     // see service
+	launch func(proc.Command) (*proc.Process, error)
+	held   *proc.Process // runs already, past its trial; nil: none does
+	porch  *porch        // where connections wait for it; nil: nowhere
+	taking bool          // see service
 }
 
 // startService starts the run command. A service on trial that cannot be started
 // is an error; a kept one is tried again with back-off.
 func startService(c serviceConfig) (*service, error) {
 	ctx, cancel := context.WithCancel(context.Background()) // ended by stop, which every owner calls
-	s := &service{cmd: c.cmd, check: c.check, ready: c.ready, launch: c.launch, porch: c.porch, log: c.log, last: &tail{}, board: newBoard(c.changed),
+	s := &service{cmd: c.cmd, check: c.check, ready: c.ready, launch: c.launch, porch: c.porch, log: c.log, last: &applog.Tail{}, board: newBoard(c.changed),
 		well: make(chan struct{}), fell: make(chan struct{}), cancel: cancel, done: make(chan struct{}), restart: c.deploy.RestartOrDefault()}
 	s.taking.Store(c.taking)
-	s.cmd.ask, s.cmd.grace = stopOf(c.deploy)
+	s.cmd.Signal, s.cmd.Grace = proc.StopOf(c.deploy)
 	s.crashed = c.crashed
 	s.falls.steady = s.restart.Interval.D()
 	if c.kept {
@@ -86,9 +86,9 @@ func startService(c serviceConfig) (*service, error) {
 	if c.check != nil {
 		c.check.witness = &witness{pids: s.pids, narrow: s.narrow, env: c.check.env}
 	}
-	s.cmd.out = io.MultiWriter(c.out, s.last)
+	s.cmd.Out = io.MultiWriter(c.out, s.last)
 	if s.launch == nil {
-		s.launch = startProcess
+		s.launch = proc.Start
 	}
 	p := c.held
 	if !c.kept {
@@ -97,7 +97,7 @@ func startService(c serviceConfig) (*service, error) {
 			cancel()
 			return nil, err
 		}
-		s.cmd.tree = 0 // each run after this one has a tree of its own
+		s.cmd.TreeID = 0 // each run after this one has a tree of its own
 	}
 	go func() {
 		defer close(s.done)
@@ -112,12 +112,6 @@ func startService(c serviceConfig) (*service, error) {
 	return s, nil
 }
 
-// stopOf returns the signal that asks a release to end, and how long it then has.
-func stopOf(d *starling.DeploySpec) (unix.Signal, time.Duration) {
-	name, grace := d.StopOrDefault()
-	return unix.SignalNum(name), grace
-}
-
 func (s *service) awaitUp(ctx context.Context) error { return s.await(ctx, awaitLimit(s.check)) }
 
 // keep ends the trial well. An error says why it had ended ill already.
@@ -126,7 +120,7 @@ func (s *service) keep() error {
 		return nil
 	}
 	<-s.done
-	return withOutput(s.err, s.last)
+	return applog.WithOutput(s.err, s.last)
 }
 
 // keepUp ends the trial well; false: it has ended ill already.
@@ -166,7 +160,7 @@ func (s *service) release() *porch {
 }
 
 // settle has a process that does well serve whoever has waited for it, and whoever will wait for the next.
-func (s *service) settle(p *process) {
+func (s *service) settle(p *proc.Process) {
 	if s.porch == nil || p == nil || s.taking.Load() {
 		return
 	}
@@ -200,14 +194,14 @@ func (s *service) leave() {
 // pids lists the processes of the release that run now.
 func (s *service) pids() ([]int, error) {
 	if p := s.runs.Load(); p != nil {
-		return p.pids(), nil
+		return p.Pids(), nil
 	}
 	return nil, nil
 }
 
 // run is the supervisor. p is the first process, or nil with the error of its start.
-func (s *service) run(ctx context.Context, p *process, err error) error {
-	turns := restarts{policy: s.restart}
+func (s *service) run(ctx context.Context, p *proc.Process, err error) error {
+	turns := proc.Restarts{Policy: s.restart}
 	for {
 		began := time.Now()
 		if p != nil {
@@ -219,19 +213,19 @@ func (s *service) run(ctx context.Context, p *process, err error) error {
 		if s.endTrial() {
 			return err
 		}
-		often := s.fall(time.Now(), time.Since(began), withOutput(err, s.last))
-		pause, again := turns.next(time.Since(began))
+		often := s.fall(time.Now(), time.Since(began), applog.WithOutput(err, s.last))
+		pause, again := turns.Next(time.Since(began))
 		if !again {
-			s.log.Error("the release has ended by itself too often and stays down", "error", err, "restarts", turns.made)
+			s.log.Error("the release has ended by itself too often and stays down", "error", err, "restarts", turns.Made)
 			if s.porch != nil {
 				s.porch.close()
 			}
-			s.set(ended, withOutput(fmt.Errorf("%w; given up after %d restarts", err, turns.made), s.last).Error())
+			s.set(ended, applog.WithOutput(fmt.Errorf("%w; given up after %d restarts", err, turns.Made), s.last).Error())
 			<-ctx.Done()
 			return nil
 		}
 		s.log.Warn("the release has ended by itself; it will be started again", "error", err, "in", pause)
-		s.set(down, withOutput(fmt.Errorf("%w%s; started again after %s", err, often, pause), s.last).Error())
+		s.set(down, applog.WithOutput(fmt.Errorf("%w%s; started again after %s", err, often, pause), s.last).Error())
 		if retry.Sleep(ctx, pause) != nil {
 			return nil
 		}
@@ -240,7 +234,7 @@ func (s *service) run(ctx context.Context, p *process, err error) error {
 }
 
 // begin starts the release as soon as it is what was built. That it cannot be repaired now is no crash of it.
-func (s *service) begin(ctx context.Context) (*process, error) {
+func (s *service) begin(ctx context.Context) (*proc.Process, error) {
 	// The pause is told to people, so chance has no part in it as it has in package retry.
 	for pause := readyRetryMin; s.ready != nil; pause = min(2*pause, readyRetryMax) {
 		err := s.ready(ctx)
@@ -256,46 +250,16 @@ func (s *service) begin(ctx context.Context) (*process, error) {
 			return nil, err
 		}
 	}
-	s.last.clear()
+	s.last.Clear()
 	return s.launch(s.cmd)
-}
-
-// restarts counts how often a child was started again without running for a while. Its pauses are exactly those
-// that the app file sets, which package retry would shorten by chance.
-type restarts struct {
-	policy starling.Restart // without zero fields
-	made   int
-	pause  time.Duration // the last
-}
-
-// next returns after what pause a child that has run for a while is started again, and
-// whether it is at all.
-func (r *restarts) next(ran time.Duration) (pause time.Duration, again bool) {
-	p := &r.policy
-	if ran >= p.Interval.D() {
-		r.made, r.pause = 0, 0
-	}
-	over := p.Attempts > 0 && r.made >= p.Attempts
-	switch {
-	case over && p.Mode == starling.RestartFail:
-		return 0, false
-	case over:
-		r.pause = p.MaxDelay.D()
-	case r.pause == 0:
-		r.pause = p.Delay.D()
-	default:
-		r.pause = min(2*r.pause, p.MaxDelay.D())
-	}
-	r.made++
-	return r.pause, true
 }
 
 // oversee waits until p has ended, or stops it when ctx ends. Once the trial is over, it has
 // told how the process does.
-func (s *service) oversee(ctx context.Context, p *process) error {
+func (s *service) oversee(ctx context.Context, p *proc.Process) error {
 	s.runs.Store(p)
-	if p.keeper != nil {
-		s.last.readFrom(p.lastLines)
+	if p.Keeper != nil {
+		s.last.SetSource(p.LastLines)
 	}
 	watching, cancel := context.WithCancel(ctx)
 	watched := make(chan struct{})
@@ -317,21 +281,21 @@ func (s *service) oversee(ctx context.Context, p *process) error {
 		<-watched
 	}()
 	select {
-	case <-p.exited:
+	case <-p.Exited:
 		s.endTrial()
 		s.holdPorch()
 		cancel() // what it has left behind may still answer
-		<-p.done
-		if p.stuck != nil {
-			s.log.Error("a release that has ended has left processes behind", "error", p.stuck)
+		<-p.Done
+		if p.Stuck != nil {
+			s.log.Error("a release that has ended has left processes behind", "error", p.Stuck)
 		}
-		return exitError(p)
+		return proc.ExitError(p)
 	case <-ctx.Done():
-		if p.keeper != nil && s.leaves.Load() {
-			p.leaveKept()
+		if p.Keeper != nil && s.leaves.Load() {
+			p.LeaveKept()
 			return ctx.Err()
 		}
-		if err := p.stop(s.cmd.ask, s.cmd.grace); err != nil {
+		if err := p.Stop(s.cmd.Signal, s.cmd.Grace); err != nil {
 			s.log.Error("a release does not end", "error", err)
 		}
 		s.holdPorch()
@@ -340,7 +304,7 @@ func (s *service) oversee(ctx context.Context, p *process) error {
 }
 
 // narrow leaves out the listeners of the release before and of the next one, as long as they run beside this.
-func (s *service) narrow(all []listener) []listener {
+func (s *service) narrow(all []sockets.Listener) []sockets.Listener {
 	if before := s.check.rival.Load(); before != nil {
 		all = before.without(all)
 	}
@@ -375,7 +339,7 @@ func (s *service) beats(ctx context.Context) error {
 
 func (s *service) withReason(err error) error {
 	if err != nil {
-		return withOutput(err, s.last)
+		return applog.WithOutput(err, s.last)
 	}
 	return nil
 }
@@ -396,35 +360,19 @@ func (s *service) awaitTrial(ctx context.Context) error {
 		select {
 		case <-s.fell: // the check may have passed against what it has left behind
 			<-s.done
-			return withOutput(s.err, s.last)
+			return applog.WithOutput(s.err, s.last)
 		default:
 		}
 		if err == nil {
 			s.set(up, s.remark())
 		} else if ctx.Err() == nil {
-			err = withOutput(err, s.last)
+			err = applog.WithOutput(err, s.last)
 		}
 		return err
 	case <-s.fell:
 		cancel()
 		<-well
 		<-s.done
-		return withOutput(s.err, s.last)
+		return applog.WithOutput(s.err, s.last)
 	}
-}
-
-var errEnded = errors.New("the process has ended")
-
-// exitError says how a release's first process has ended.
-func exitError(p *process) error {
-	if unrun, ok := errors.AsType[unrunError](p.err); ok {
-		return unrun
-	}
-	if p.err != nil {
-		return fmt.Errorf("%w: %w", errEnded, p.err)
-	}
-	if p.left > 0 {
-		return fmt.Errorf("%w: exit status 0, and the %d that it had left in the background were stopped: run the program in the foreground", errEnded, p.left)
-	}
-	return fmt.Errorf("%w: exit status 0", errEnded)
 }

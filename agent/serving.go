@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/sockets"
 )
 
 // leaveFirst is how long an app that is taken from this machine goes on after the servers were told that it ends: who
@@ -107,7 +108,7 @@ func heard(port string) bool {
 	if err != nil || n == 0 {
 		return false
 	}
-	found, err := listeners(uint16(n))
+	found, err := sockets.Listeners(uint16(n))
 	return err == nil && len(found) > 0
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
 )
 
 func named(app string) func(*starling.Goal) { return func(g *starling.Goal) { g.App = app } }
@@ -49,7 +50,7 @@ func TestLinkWhileASecondAppPreparesTheSameArtifact(t *testing.T) {
 		t.Fatal(err)
 	}
 	close(linked)
-	eventually(t, 20*time.Second, "the second app is healthy", func() bool {
+	testapp.Eventually(t, 20*time.Second, "the second app is healthy", func() bool {
 		return r.leader.report("m1", "other").State == starling.MachineHealthy
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/bubble"
@@ -185,7 +186,7 @@ func newSharingDay(t *testing.T, store *blobcache.MemStore, parcels []parcel, ed
 	d.cache = d.wires.node(cache)
 	d.roster.set(cache)
 	serve := func(e *wiredNode, from blobcache.Source) {
-		server := blobcache.NewServer(blobcache.ServerConfig{Region: "here", Source: from, Logger: newLog()})
+		server := blobcache.NewServer(blobcache.ServerConfig{Region: "here", Source: from, Logger: testapp.NewLog()})
 		d.work.Go(func() { _ = server.Serve(d.ctx, blobcache.Accept(e.accept(testBlob))) }) // ends with ctx
 	}
 	serve(d.cache, store)
@@ -419,7 +420,7 @@ func (d *sharingDay) compare(app string, want starling.Digest) error {
 			continue
 		}
 		for name, b := range p.files {
-			if got := readFileOr(filepath.Join(d.dir, appsDir, app, currentName, name), ""); got != string(b) {
+			if got := testapp.ReadFileOr(filepath.Join(d.dir, appsDir, app, currentName, name), ""); got != string(b) {
 				return fmt.Errorf("%s: %s holds %d bytes that are not the %d expected", app, name, len(got), len(b))
 			}
 		}

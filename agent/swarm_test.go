@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/swarm"
 )
@@ -27,7 +28,7 @@ func (r *region) bytesOut() int64 {
 func checkTree(t *testing.T, m *machine, files map[string][]byte) {
 	t.Helper()
 	for name, want := range files {
-		if got := readFileOr(m.app("current", name), ""); got != string(want) {
+		if got := testapp.ReadFileOr(m.app("current", name), ""); got != string(want) {
 			t.Errorf("%s: %s holds %d bytes that are not the %d expected", m.node.Name, name, len(got), len(want))
 		}
 	}
@@ -123,7 +124,7 @@ func TestLinksRestWhenNobodyNeedsThem(t *testing.T) {
 	}
 	atRest := func() {
 		t.Helper()
-		eventually(t, 30*time.Second, "machines without links", func() bool {
+		testapp.Eventually(t, 30*time.Second, "machines without links", func() bool {
 			for _, m := range machines {
 				if m.links() > 0 {
 					return false
@@ -228,7 +229,7 @@ func TestBrokenStreamsHeal(t *testing.T) {
 	v1 := r.push(files)
 	r.leader.setGoal(goal(1, v1))
 	for i := range 3 {
-		eventually(t, 20*time.Second, "some more has come", func() bool {
+		testapp.Eventually(t, 20*time.Second, "some more has come", func() bool {
 			rep := machines[1].report()
 			return rep.State == starling.MachineHealthy || rep.ChunksDone > i*chunksOf(t, r, v1)/4
 		})
@@ -255,7 +256,7 @@ func TestManifestThatNobodySignedIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.leader.setGoal(goal(1, forged))
-	eventually(t, 30*time.Second, "the reason is reported", func() bool {
+	testapp.Eventually(t, 30*time.Second, "the reason is reported", func() bool {
 		rep := m.report()
 		return rep.State == starling.MachineFetching && rep.Reason != ""
 	})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/swarm"
 )
 
@@ -23,7 +24,7 @@ func stageApps(t *testing.T, m *machine, apps int) {
 		m.r.leader.setGoal(g)
 	}
 	for _, g := range goals {
-		eventually(t, time.Minute, g.App+" is staged", func() bool { return m.r.leader.report(m.node.Name, g.App).State == starling.MachineStaged })
+		testapp.Eventually(t, time.Minute, g.App+" is staged", func() bool { return m.r.leader.report(m.node.Name, g.App).State == starling.MachineStaged })
 	}
 }
 
@@ -62,10 +63,10 @@ func TestNewLinkDoesNotAnnounceEveryApp(t *testing.T) {
 		}
 	})
 	stageApps(t, m, apps)
-	eventually(t, time.Minute, "m1 has left all swarms", func() bool { return left.Load() >= apps })
+	testapp.Eventually(t, time.Minute, "m1 has left all swarms", func() bool { return left.Load() >= apps })
 	r.machine("m0")
 	r.leader.setGoal(goal(1, next))
-	eventually(t, time.Minute, "the machines are linked", func() bool { return links.Load() > 0 })
+	testapp.Eventually(t, time.Minute, "the machines are linked", func() bool { return links.Load() > 0 })
 	if n := rejoined.Load(); n > 1 {
 		t.Errorf("m1 rejoined the swarms of %d other apps", n)
 	}

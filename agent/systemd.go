@@ -13,6 +13,8 @@ import (
 
 	"github.com/coreos/go-systemd/v22/dbus"
 	godbus "github.com/godbus/dbus/v5"
+
+	"github.com/starlingdeploy/starling/agent/proc"
 )
 
 // Bounds of calls to systemd.
@@ -196,7 +198,7 @@ func (s unitState) pids() []int {
 	}
 	all := []int{s.mainPID}
 	for i := 0; i < len(all); i++ {
-		all = append(all, childrenOf(all[i])...)
+		all = append(all, proc.ChildrenOf(all[i])...)
 	}
 	return all
 }

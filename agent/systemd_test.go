@@ -17,6 +17,7 @@ import (
 	godbus "github.com/godbus/dbus/v5"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
 )
 
 const (
@@ -261,7 +262,7 @@ func unitMachine(t *testing.T, r *region) (*machine, *fakeSystemd) {
 	t.Helper()
 	address := startBus(t)
 	m := r.machine("m1", func(c *Config) { c.SystemBus = address })
-	path := exe(t)
+	path := testapp.Exe(t)
 	s := newFakeSystemd(t, address, func() *exec.Cmd { // what a unit file would say
 		cmd := exec.Command(path, "helper-serve")
 		cmd.Dir = m.app("current")
@@ -300,7 +301,7 @@ func TestUnitRunsReleases(t *testing.T) {
 			t.Errorf("the reason lacks %q: %s", want, rep.Reason)
 		}
 	}
-	eventually(t, 30*time.Second, "v2 is back", func() bool { return m.serves("v2") })
+	testapp.Eventually(t, 30*time.Second, "v2 is back", func() bool { return m.serves("v2") })
 
 	// The unit outlives the agent, and the next one takes it over as it is.
 	before := s.history()
@@ -327,7 +328,7 @@ func TestUnitRunsReleases(t *testing.T) {
 	gone := goal(5, v2, running(t), byUnit)
 	gone.Deploy.Targets = "role == db"
 	r.leader.setGoal(gone)
-	eventually(t, 30*time.Second, "the unit is stopped", func() bool { return !m.serves("v2") })
+	testapp.Eventually(t, 30*time.Second, "the unit is stopped", func() bool { return !m.serves("v2") })
 }
 
 // A unit that systemd starts again and again looks active whenever it is looked at.
@@ -360,8 +361,8 @@ func TestUnitThatCrashesIsNotHealthy(t *testing.T) {
 	if _, err := m.get("/die"); err == nil {
 		t.Fatal("it did not die")
 	}
-	eventually(t, 20*time.Second, "the crash is told", func() bool { return strings.Contains(m.report().Reason, "started again by systemd") })
-	eventually(t, 20*time.Second, "it is well again", func() bool {
+	testapp.Eventually(t, 20*time.Second, "the crash is told", func() bool { return strings.Contains(m.report().Reason, "started again by systemd") })
+	testapp.Eventually(t, 20*time.Second, "it is well again", func() bool {
 		rep := m.report()
 		return rep.State == starling.MachineHealthy && strings.Contains(rep.Reason, "it has crashed once")
 	})

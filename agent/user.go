@@ -1,75 +1,19 @@
 package agent
 
 import (
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
-	"os/user"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/proc"
 )
-
-// A user is named as in an app's file, or by its number after numberedUser if the machine has it for one app.
-// Empty is that of the agent.
-const numberedUser = "#"
-
-// lookUpUser finds the user that processes are to run as; nil: the agent's.
-func lookUpUser(name string) (*syscall.Credential, error) {
-	if name == "" {
-		return nil, nil //nolint:nilnil // as syscall.SysProcAttr has it
-	}
-	if number, ok := strings.CutPrefix(name, numberedUser); ok {
-		id, err := strconv.ParseUint(number, 10, 32)
-		return &syscall.Credential{Uid: uint32(id), Gid: uint32(id)}, err
-	}
-	u, err := user.Lookup(name)
-	if _, ok := errors.AsType[user.UnknownUserError](err); ok {
-		return nil, fmt.Errorf("user %s does not exist on this machine: make it, or name another one in deploy.user", name)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("look up user %s: %w", name, err)
-	}
-	groups, err := u.GroupIds()
-	if err != nil {
-		return nil, fmt.Errorf("look up the groups of user %s: %w", name, err)
-	}
-	ids := make([]uint32, 0, 2+len(groups))
-	for _, text := range append([]string{u.Uid, u.Gid}, groups...) {
-		id, err := strconv.ParseUint(text, 10, 32)
-		if err != nil {
-			return nil, fmt.Errorf("look up user %s: %w", name, err)
-		}
-		ids = append(ids, uint32(id))
-	}
-	if int(ids[0]) == os.Geteuid() {
-		return nil, nil //nolint:nilnil // it is the agent's
-	}
-	if os.Geteuid() != 0 {
-		return nil, fmt.Errorf("the agent of this machine runs as %s, and only root can start apps as user %s", userName(os.Geteuid()), name)
-	}
-	return &syscall.Credential{Uid: ids[0], Gid: ids[1], Groups: ids[2:]}, nil
-}
-
-// homeOf returns the home of a user; empty: it has none.
-func homeOf(name string) string {
-	u, err := user.Lookup(name)
-	if err != nil {
-		return ""
-	}
-	if st, err := os.Stat(u.HomeDir); err != nil || !st.IsDir() {
-		return ""
-	}
-	return u.HomeDir
-}
 
 // userOf returns whom the processes of a spec's release run as. What only hooks start, or a unit, has the agent's user unless the spec
 // names another: it mostly changes the machine.
@@ -77,7 +21,7 @@ func (o *operator) userOf(d *starling.DeploySpec) string {
 	if d.User != "" || o.users == nil || !d.Supervised() {
 		return d.User
 	}
-	return numberedUser + strconv.Itoa(o.users.of(filepath.Base(string(o.dir))))
+	return proc.NumberedUser + strconv.Itoa(o.users.of(filepath.Base(string(o.dir))))
 }
 
 // ranAs returns the number of the user that a release runs as; -1: none does.
@@ -91,7 +35,7 @@ func (o *operator) ranAs(was standing) int {
 		return -1
 	}
 	p := running[0].runs.Load()
-	b, err := os.ReadFile(procFile(p.pid, "status"))
+	b, err := os.ReadFile(proc.File(p.Pid, "status"))
 	_, rest, _ := strings.Cut(string(b), "\nUid:")
 	uid := -1
 	if _, scanned := fmt.Sscan(rest, &uid); err != nil || scanned != nil {
@@ -110,7 +54,7 @@ type succession struct {
 // makeRoom sees to it that a goal's release can run on this machine: as its user, with a folder for data, and within limits.
 func (o *operator) makeRoom(goal *starling.Goal, was standing) (succession, error) {
 	s := succession{to: o.userOf(&goal.Deploy), before: o.ranAs(was)}
-	who, err := lookUpUser(s.to)
+	who, err := proc.LookUpUser(s.to)
 	if err != nil {
 		return s, err
 	}
@@ -120,7 +64,7 @@ func (o *operator) makeRoom(goal *starling.Goal, was standing) (succession, erro
 	}
 	s.change = s.before != uid
 	for _, p := range goal.Deploy.Parts() {
-		if err := checkLimits(p.Deploy.LimitsOrNone(), string(o.dir)); err != nil {
+		if err := proc.CheckLimits(p.Deploy.LimitsOrNone(), string(o.dir)); err != nil {
 			return s, ofPart(p.Name(), err)
 		}
 	}
@@ -138,7 +82,7 @@ func (o *operator) makeRoom(goal *starling.Goal, was standing) (succession, erro
 
 // admit sees to it that a release's user can run what is in the app's directory.
 func (o *operator) admit(name string) error {
-	who, err := lookUpUser(name)
+	who, err := proc.LookUpUser(name)
 	if err != nil || who == nil {
 		return err
 	}
@@ -147,7 +91,7 @@ func (o *operator) admit(name string) error {
 			return fmt.Errorf("let user %s into the app's folder: %w", name, err)
 		}
 	}
-	if err := inThreadOf(who, func() error { return unix.Access(string(o.dir)+"/.", unix.F_OK) }); err != nil {
+	if err := proc.InThreadOf(who, func() error { return unix.Access(string(o.dir)+"/.", unix.F_OK) }); err != nil {
 		return fmt.Errorf("user %s may not go into %s, where the app's releases are: open the folders above it (chmod o+x): %w", name, o.dir, err)
 	}
 	return nil
@@ -163,7 +107,7 @@ func (o *operator) end(s succession) error {
 
 // own makes the data folder a user's, and with all whatever is new in it.
 func (o *operator) own(name string, all bool) error {
-	who, err := lookUpUser(name)
+	who, err := proc.LookUpUser(name)
 	if err != nil || who == nil {
 		return err // the agent's may do all
 	}
@@ -185,54 +129,6 @@ func letThrough(dir string) error {
 		return err
 	}
 	return os.Chmod(dir, st.Mode()|0o001)
-}
-
-// inThreadOf calls do in a thread that is another user's, and ends with it.
-func inThreadOf(who *syscall.Credential, do func() error) error {
-	done := make(chan error)
-	go func() {
-		runtime.LockOSThread() // and never unlocks it
-		err := become(who, false)
-		if err == nil {
-			err = do()
-		}
-		done <- err
-	}()
-	return <-done
-}
-
-// become makes the present thread another user's, for good. With serves that may still listen at the ports below 1024, as root may.
-func become(who *syscall.Credential, serves bool) error {
-	if serves {
-		if err := unix.Prctl(unix.PR_SET_KEEPCAPS, 1, 0, 0, 0); err != nil {
-			return fmt.Errorf("become user %d: %w", who.Uid, err)
-		}
-	}
-	groups := append([]uint32{who.Gid}, who.Groups...)
-	// The functions of package unix are about all threads.
-	_, _, number := unix.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(&groups[0])), 0)
-	if number == 0 {
-		_, _, number = unix.RawSyscall(unix.SYS_SETRESGID, uintptr(who.Gid), uintptr(who.Gid), uintptr(who.Gid))
-	}
-	if number == 0 {
-		_, _, number = unix.RawSyscall(unix.SYS_SETRESUID, uintptr(who.Uid), uintptr(who.Uid), uintptr(who.Uid))
-	}
-	if number != 0 {
-		return fmt.Errorf("become user %d: %w", who.Uid, number)
-	}
-	if !serves {
-		return nil
-	}
-	const one = 1 << unix.CAP_NET_BIND_SERVICE
-	caps := [2]unix.CapUserData{{Effective: one, Permitted: one, Inheritable: one}}
-	err := unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &caps[0])
-	if err == nil {
-		err = unix.Prctl(unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_RAISE, unix.CAP_NET_BIND_SERVICE, 0, 0)
-	}
-	if err != nil {
-		return fmt.Errorf("let user %d listen at its port: %w", who.Uid, err)
-	}
-	return nil
 }
 
 // give makes the data folder with what is in it a user's; without all nothing is done where the folder itself is. What belongs to

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/agent/proc"
 )
 
 // openToAll has a machine's folders below one that every user may go into, and returns the test binary as all may run it.
@@ -28,7 +30,7 @@ func openToAll(t *testing.T) (program string, edit func(*Config)) {
 		}
 	})
 	program = filepath.Join(dir, "helper")
-	b, err := os.ReadFile(exe(t))
+	b, err := os.ReadFile(testapp.Exe(t))
 	if err == nil {
 		err = os.WriteFile(program, b, 0o755)
 	}
@@ -41,7 +43,7 @@ func openToAll(t *testing.T) (program string, edit func(*Config)) {
 // runsAs returns the number of a process's user.
 func runsAs(t *testing.T, pid int) uint32 {
 	t.Helper()
-	b, err := os.ReadFile(procFile(pid, "status"))
+	b, err := os.ReadFile(proc.File(pid, "status"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +66,7 @@ func TestReleasesRunAsUsers(t *testing.T) {
 	note := ""
 	as := func(user string) func(*starling.Goal) {
 		return func(g *starling.Goal) {
-			g.Deploy.Run, g.Deploy.User, g.Deploy.Drain = []string{program, "helper-serve"}, user, dur(time.Second)
+			g.Deploy.Run, g.Deploy.User, g.Deploy.Drain = []string{program, "helper-serve"}, user, testapp.Dur(time.Second)
 			if note != "" {
 				g.Deploy.Hooks.Post = []string{program, "helper-hook", "touch=" + m.app("data", note)}
 			}
@@ -72,7 +74,7 @@ func TestReleasesRunAsUsers(t *testing.T) {
 	}
 	ids := map[string]uint32{}
 	for _, user := range []string{"nobody", "daemon"} {
-		who, err := lookUpUser(user)
+		who, err := proc.LookUpUser(user)
 		if err != nil {
 			t.Skip(err)
 		}
@@ -134,7 +136,7 @@ func TestReleasesRunAsUsers(t *testing.T) {
 		t.Error("the release before was touched for a user that does not exist")
 	}
 	m.stop()
-	b, err := os.ReadFile(procFile(pid, "stat"))
+	b, err := os.ReadFile(proc.File(pid, "stat"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -146,5 +148,5 @@ func TestReleasesRunAsUsers(t *testing.T) {
 	if err := syscall.Kill(keeper, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, 5*time.Second, "the release ends with its keeper", func() bool { return !living(pid) })
+	testapp.Eventually(t, 5*time.Second, "the release ends with its keeper", func() bool { return !proc.Living(pid) })
 }

@@ -20,8 +20,33 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/applog"
+	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/retry"
 )
+
+// maskedLines returns the lines of all values in the vault, separated by newlines.
+func (v *vault) maskedLines() []byte {
+	all := &applog.Masker{Dir: v.dir}
+	all.Look()
+	return []byte(strings.Join(all.Lines, "\n"))
+}
+
+// scrubOutput overwrites the vault's values in the app's log files. Agents of earlier releases wrote
+// them unmasked, and their keepers go on doing so after an upgrade until the app restarts.
+func (v *vault) scrubOutput() {
+	secrets := starling.SecretLines(v.maskedLines())
+	if len(secrets) == 0 || v.output == nil {
+		return
+	}
+	err := applog.ScrubFile(v.output.Path, secrets)
+	for i := range starling.MaxLogFiles { // in the direction of rotation, so that none is missed
+		err = errors.Join(err, applog.ScrubFile(v.output.Name(i+1), secrets))
+	}
+	if err != nil {
+		v.log.Error("cannot remove secrets from the app's log files", "error", err)
+	}
+}
 
 const (
 	memoryDir       = "/dev/shm"
@@ -47,7 +72,7 @@ type vault struct {
 	user func(*starling.DeploySpec) string
 	log  *slog.Logger
 
-	output *logFile                         // scrubbed before values are forgotten; nil: none
+	output *applog.File                     // scrubbed before values are forgotten; nil: none
 	hidden atomic.Pointer[strings.Replacer] // of values in texts; nil: there are none
 }
 
@@ -130,15 +155,15 @@ func (v *vault) read(d *starling.DeploySpec) (map[string]string, error) {
 	if len(d.SecretFiles) > 0 {
 		env[starling.SecretsDirVariable] = filepath.Join(dir, "files")
 	}
-	all := &veil{dir: v.dir} // those of another release, which may run just now, stay hidden
-	all.look()
-	v.hidden.Store(all.mask)
+	all := &applog.Masker{Dir: v.dir} // those of another release, which may run just now, stay hidden
+	all.Look()
+	v.hidden.Store(all.Mask)
 	return env, nil
 }
 
 // write puts values into memory, all or none.
 func (v *vault) write(d *starling.DeploySpec, values map[string][]byte) error {
-	who, err := lookUpUser(v.user(d))
+	who, err := proc.LookUpUser(v.user(d))
 	if err == nil {
 		err = makeVault(filepath.Dir(v.dir), v.owner)
 	}
@@ -284,4 +309,5 @@ type hiddenError struct {
 }
 
 func (e *hiddenError) Error() string { return e.text }
+
 func (e *hiddenError) Unwrap() error { return e.error }

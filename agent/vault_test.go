@@ -13,7 +13,38 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
 )
+
+func TestLogFilesHoldNoSecrets(t *testing.T) {
+	t.Parallel()
+	r := newRegion(t)
+	r.startCache()
+	m := r.machine("m1", kept(t), func(c *Config) { c.Secrets = secretsTold })
+	t.Cleanup(func() {
+		if err := os.RemoveAll(vaultOf(m.dir)); err != nil {
+			t.Error(err)
+		}
+	})
+	r.leader.setGoal(goal(1, r.push(versionFiles("v1", "ok")), withSecrets(1), func(g *starling.Goal) {
+		g.Deploy.Hooks = starling.Hooks{Pre: []string{"/bin/sh", "-c", "echo hook $URL"}, Timeout: starling.Duration(time.Minute)}
+		g.Deploy.Run = []string{"/bin/sh", "-c", "echo app $DB_PASSWORD $(cat $STARLING_SECRETS_DIR/tls.key); exec sleep 300"}
+	}))
+	m.await(1, starling.MachineHealthy)
+	testapp.Eventually(t, 30*time.Second, "masked output is on disk", func() bool {
+		return strings.Contains(testapp.ReadFileOr(m.app(outputName), ""), "hook db://u:***@db\napp *** ***\n")
+	})
+
+	older := m.app(outputName + ".1")
+	if err := os.WriteFile(older, []byte("was DB_PASSWORD-value-1\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r.leader.setGoal(goal(2, starling.Digest{}))
+	m.await(2, starling.MachineHealthy)
+	if got := testapp.ReadFileOr(older, ""); got != "was *******************\n" {
+		t.Errorf("file of an older agent after the stop: %q", got)
+	}
+}
 
 // region of secrets: version n of NAME is "NAME-value-n".
 func secretsTold(_ context.Context, app string, versions map[string]uint64) (map[string][]byte, error) {
@@ -93,7 +124,7 @@ func TestReleasesHaveTheirSecrets(t *testing.T) {
 	away.Store(1)
 	had := asked.Load()
 	m.start()
-	eventually(t, 30*time.Second, "the release runs again", func() bool {
+	testapp.Eventually(t, 30*time.Second, "the release runs again", func() bool {
 		env, err := m.get("/env")
 		return err == nil && strings.Contains(env, "DB_PASSWORD-value-2")
 	})

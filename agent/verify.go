@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/fault"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/retry"
@@ -67,7 +68,7 @@ func (o *operator) verify(ctx context.Context, goal *starling.Goal, anew bool) (
 	}
 	job := mendJob{mender: o.mender, rel: rel, sel: sel}
 	fetch := func(ctx context.Context, i int, buf []byte) ([]byte, error) { // by goroutines of its own
-		return try(func() ([]byte, error) { return job.fetch(ctx, i, buf) })
+		return fault.Try(func() ([]byte, error) { return job.fetch(ctx, i, buf) })
 	}
 	if err := rel.tree.Mend(ctx, d, aside, fetch); err != nil {
 		return job.moved, fmt.Errorf("the release is not what was built (%s) and cannot be repaired: %w", someOf(changed), err)

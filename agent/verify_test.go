@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/blobcache"
 )
 
@@ -57,7 +58,7 @@ func TestRollbackRunsWhatWasBuilt(t *testing.T) {
 		t.Errorf("a file that was not built is still there: %v", err)
 	}
 	aside := filepath.Join(appDir(m.app()).release(v1), "aside", "1")
-	if readFileOr(filepath.Join(aside, "new"), "") != "of the app" || readFileOr(filepath.Join(aside, "version"), "") != "v1, changed" {
+	if testapp.ReadFileOr(filepath.Join(aside, "new"), "") != "of the app" || testapp.ReadFileOr(filepath.Join(aside, "version"), "") != "v1, changed" {
 		t.Error("what the app had written is lost")
 	}
 	if rep.Bytes.CacheOut == 0 {
@@ -82,11 +83,11 @@ func TestRestartRunsWhatWasBuilt(t *testing.T) {
 	if _, err := m.get("/die"); err == nil {
 		t.Error("it does not die")
 	}
-	eventually(t, 40*time.Second, "v1 answers after the crash", func() bool { return m.serves("v1") })
+	testapp.Eventually(t, 40*time.Second, "v1 answers after the crash", func() bool { return m.serves("v1") })
 	harm()
 	m.stop()
 	m.start()
-	eventually(t, 40*time.Second, "v1 answers after the agent's start", func() bool { return m.serves("v1") })
+	testapp.Eventually(t, 40*time.Second, "v1 answers after the agent's start", func() bool { return m.serves("v1") })
 	if got := m.current("new"); got != "of the app" {
 		t.Errorf("the app's own file holds %q", got)
 	}
@@ -102,7 +103,7 @@ func TestReleaseThatDeletesItself(t *testing.T) {
 	r.leader.setGoal(goal(1, v1, func(g *starling.Goal) { g.Deploy.Run = []string{"./run.sh"} }))
 	m.await(1, starling.MachineHealthy)
 	put(t, m.files(v1, "die"), "")
-	eventually(t, 40*time.Second, "it runs again", func() bool { return strings.Count(readFileOr(m.app(outputName), ""), "started") == 2 })
+	testapp.Eventually(t, 40*time.Second, "it runs again", func() bool { return strings.Count(testapp.ReadFileOr(m.app(outputName), ""), "started") == 2 })
 }
 
 // Who removes a whole release, while it runs or not, has it fetched again.
@@ -127,7 +128,7 @@ func TestRemovedReleaseIsFetchedAgain(t *testing.T) {
 	if _, err := m.get("/die"); err == nil {
 		t.Error("it does not die")
 	}
-	eventually(t, 40*time.Second, "v1 answers again", func() bool { return m.serves("v1") })
+	testapp.Eventually(t, 40*time.Second, "v1 answers again", func() bool { return m.serves("v1") })
 }
 
 // Without a cache, a machine that runs the same release has what another one has lost.
@@ -146,7 +147,7 @@ func TestReleaseIsRepairedFromAnotherMachine(t *testing.T) {
 	if _, err := m1.get("/die"); err == nil {
 		t.Error("it does not die")
 	}
-	eventually(t, 40*time.Second, "v1 answers again", func() bool { return m1.serves("v1") })
+	testapp.Eventually(t, 40*time.Second, "v1 answers again", func() bool { return m1.serves("v1") })
 }
 
 // What nobody has any more fails the activation with the file's name, and what runs goes on.
@@ -185,5 +186,5 @@ func TestPreHookMayChangeFiles(t *testing.T) {
 	if _, err := m.get("/die"); err == nil {
 		t.Error("it does not die")
 	}
-	eventually(t, 40*time.Second, "it answers again", func() bool { return m.serves("set by the hook") })
+	testapp.Eventually(t, 40*time.Second, "it answers again", func() bool { return m.serves("set by the hook") })
 }

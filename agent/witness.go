@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"os/user"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -16,6 +15,8 @@ import (
 	"unicode"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/agent/sockets"
 )
 
 // witness tells whether a health check was answered by the release that it is about. Another
@@ -25,10 +26,10 @@ import (
 // What is asked at another machine is not its business, nor what no socket of this network
 // namespace takes: the kernel has passed that on, mostly to a container.
 type witness struct {
-	pids      func() ([]int, error)       // the release's processes; nil: only its hooks know them, and other apps' alone are strangers
-	activated func() bool                 // systemd listens for the release; nil: it does not
-	narrow    func([]listener) []listener // leaves out what a handover has listen there as well; nil: there is none
-	env       environment                 // the release's, by which processes are known that its tree lost
+	pids      func() ([]int, error)                       // the release's processes; nil: only its hooks know them, and other apps' alone are strangers
+	activated func() bool                                 // systemd listens for the release; nil: it does not
+	narrow    func([]sockets.Listener) []sockets.Listener // leaves out what a handover has listen there as well; nil: there is none
+	env       proc.Env                                    // the release's, by which processes are known that its tree lost
 
 	// Where a listener's holder was found last, by the socket's inode: a path under /proc. So a
 	// check costs two questions to the kernel and one link, and no look at all processes.
@@ -62,18 +63,18 @@ func (w *witness) checkAnswer(q question) (note string, err error) {
 	if w == nil || !isLocal(q.to.Addr()) {
 		return "", nil
 	}
-	all, err := listeners(q.to.Port())
+	all, err := sockets.Listeners(q.to.Port())
 	if err != nil {
 		return "who answers the health check is not known: " + err.Error(), nil
 	}
 	if w.narrow != nil {
 		some := w.narrow(all)
-		if len(some) < len(all) && len(receivers(some, q.to.Addr())) == 0 {
+		if len(some) < len(all) && len(sockets.Receivers(some, q.to.Addr())) == 0 {
 			return "", fmt.Errorf("this release does not listen at %s", q.to)
 		}
 		all = some
 	}
-	for _, l := range receivers(all, q.to.Addr()) {
+	for _, l := range sockets.Receivers(all, q.to.Addr()) {
 		said, err := w.checkListener(q, l)
 		if err != nil {
 			return "", err
@@ -91,7 +92,7 @@ func (w *witness) checkHolder(port uint16) (note string, err error) {
 	if w == nil {
 		return "", nil
 	}
-	all, err := listeners(port)
+	all, err := sockets.Listeners(port)
 	if err != nil {
 		return "who answers the health check is not known: " + err.Error(), nil
 	}
@@ -104,7 +105,7 @@ func (w *witness) checkHolder(port uint16) (note string, err error) {
 	}
 	var stranger error
 	for _, l := range all {
-		note, err := w.checkListener(question{to: l.at, meant: true, http: true}, l)
+		note, err := w.checkListener(question{to: l.At, meant: true, http: true}, l)
 		if err == nil {
 			return note, nil
 		}
@@ -114,12 +115,12 @@ func (w *witness) checkHolder(port uint16) (note string, err error) {
 }
 
 // checkListener returns an error if a socket belongs to another than the release.
-func (w *witness) checkListener(q question, l listener) (note string, err error) {
-	if n, ok := socketAt(w.own[l.inode]); ok && n == l.inode {
+func (w *witness) checkListener(q question, l sockets.Listener) (note string, err error) {
+	if n, ok := sockets.InodeAt(w.own[l.Inode]); ok && n == l.Inode {
 		return "", nil
 	}
 	if w.pids == nil {
-		if other := holderAt(w.search(l.inode)); other.app != "" && other.appDir != w.env[envAppDir] && !q.meant {
+		if other := holderAt(w.search(l.Inode)); other.app != "" && other.appDir != w.env[proc.EnvAppDir] && !q.meant {
 			return "", fmt.Errorf("%s is answered by %s, and not by this one", q.to, other)
 		}
 		return "", nil
@@ -128,32 +129,32 @@ func (w *witness) checkListener(q question, l listener) (note string, err error)
 	if err != nil {
 		return fmt.Sprintf("whether this release itself answers at %s is not known: %v", q.to, err), nil
 	}
-	path, hidden := findSocket(pids, l.inode)
+	path, hidden := sockets.Find(pids, l.Inode)
 	if path != "" {
-		w.own = remember(w.own, l.inode, path)
+		w.own = remember(w.own, l.Inode, path)
 		return "", nil
 	}
-	path = w.search(l.inode)
+	path = w.search(l.Inode)
 	other := holderAt(path)
 	if path == "" {
-		other.name = "a process of user " + userName(l.uid) + " that the agent may not look into"
+		other.name = "a process of user " + proc.UserName(l.UID) + " that the agent may not look into"
 	}
 	switch {
 	case path == "" && hidden:
 		return fmt.Sprintf("whether this release itself answers at %s is not known: the agent may not see which sockets its processes hold, as root or with CAP_SYS_PTRACE it could", q.to), nil
-	case other.appDir == w.env[envAppDir] && other.generation == w.env["STARLING_GENERATION"] && other.appDir != "":
-		w.own = remember(w.own, l.inode, path) // it has left the tree, as daemons do
+	case other.appDir == w.env[proc.EnvAppDir] && other.generation == w.env["STARLING_GENERATION"] && other.appDir != "":
+		w.own = remember(w.own, l.Inode, path) // it has left the tree, as daemons do
 		return "", nil
 	case other.name == "systemd" && w.activated != nil && w.activated():
 		return "", nil
 	case other.contained() && runsContainers(pids):
 		return "", nil
-	case q.meant && other.pid != os.Getpid() && (hidden || w.proxy == l.inode || passesOn(other, q.http, pids)):
+	case q.meant && other.pid != os.Getpid() && (hidden || w.proxy == l.Inode || passesOn(other, q.http, pids)):
 		if q.http {
-			w.proxy = l.inode
+			w.proxy = l.Inode
 		}
 		return fmt.Sprintf("%s is answered by %s, which is taken for a proxy before this release", q.to, other), nil
-	case other.appDir == w.env[envAppDir] && other.appDir != "":
+	case other.appDir == w.env[proc.EnvAppDir] && other.appDir != "":
 		return "", fmt.Errorf("%s is answered by %s, which an earlier release of this app has left behind, and not by this release", q.to, other)
 	default:
 		return "", fmt.Errorf("%s is answered by %s, and not by this release; if that is meant, ask by exec, with the port in figures", q.to, other)
@@ -163,10 +164,10 @@ func (w *witness) checkListener(q question, l listener) (note string, err error)
 // search finds a listener's holder among all processes of the machine.
 func (w *witness) search(inode uint64) string {
 	was, known := w.others[inode]
-	if n, ok := socketAt(was.path); ok && n == inode || known && was.path == "" && time.Since(was.at) < searchEach {
+	if n, ok := sockets.InodeAt(was.path); ok && n == inode || known && was.path == "" && time.Since(was.at) < searchEach {
 		return was.path
 	}
-	path, _ := findSocket(allProcesses(), inode)
+	path, _ := sockets.Find(sockets.AllProcesses(), inode)
 	w.others = remember(w.others, inode, foundHolder{path, time.Now()})
 	return path
 }
@@ -235,7 +236,7 @@ func holderAt(path string) holder {
 			if starling.CheckName("app", value) == nil { // else it is no word of ours
 				h.app = value
 			}
-		case envAppDir:
+		case proc.EnvAppDir:
 			h.appDir = value
 		case "STARLING_GENERATION":
 			h.generation = value
@@ -257,13 +258,6 @@ func processName(pid string) string {
 	}, string(b))
 }
 
-func userName(uid int) string {
-	if u, err := user.LookupId(strconv.Itoa(uid)); err == nil {
-		return u.Username
-	}
-	return strconv.Itoa(uid)
-}
-
 // Programs that run containers, by the names of their processes: what a release starts by them
 // is not among its own, since it is a daemon's child.
 var (
@@ -279,7 +273,7 @@ func runsContainers(pids []int) bool {
 // contained reports whether a process passes a container's port on, or runs in one.
 func (h holder) contained() bool {
 	const maxAncestors = 32
-	for pid, n := h.pid, 0; pid > 1 && n < maxAncestors; pid, n = parentOf(pid), n+1 {
+	for pid, n := h.pid, 0; pid > 1 && n < maxAncestors; pid, n = proc.ParentOf(pid), n+1 {
 		name := processName(strconv.Itoa(pid))
 		if slices.ContainsFunc(containerKeepers, func(k string) bool { return strings.HasPrefix(name, k) }) {
 			return true
@@ -288,44 +282,29 @@ func (h holder) contained() bool {
 	return false
 }
 
-// parentOf returns a process's parent; 0 if it has ended.
-func parentOf(pid int) int {
-	b, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "stat"))
-	if err != nil {
-		return 0
-	}
-	// PID (NAME) STATE PPID …, and the name may hold anything.
-	rest := strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:]))
-	if len(rest) < 2 {
-		return 0
-	}
-	parent, _ := strconv.Atoi(rest[1]) // 0 ends the search as well
-	return parent
-}
-
 // passesOn reports whether a process may be a proxy before a release: it has passed the question on, so that
 // somebody has connected to the release of late. What cannot be seen is believed if the release takes connections
 // at all: at a Unix socket, and what a proxy does with a mere connection; but an app of ours has one for itself.
 func passesOn(other holder, http bool, pids []int) bool {
-	unixOnes, err := unixListeners()
+	unixOnes, err := sockets.UnixListeners()
 	if err != nil {
 		return false
 	}
-	tcp, err := listeners(0)
+	tcp, err := sockets.Listeners(0)
 	if err != nil {
 		return false
 	}
 	ports := map[uint64]uint16{}
 	for _, l := range tcp {
-		ports[l.inode] = l.at.Port()
+		ports[l.Inode] = l.At.Port()
 	}
 	return slices.ContainsFunc(pids, func(pid int) bool {
-		found, _ := eachSocket(pid, func(_ string, inode uint64) bool { // one that has ended has none
+		found, _ := sockets.Each(pid, func(_ string, inode uint64) bool { // one that has ended has none
 			port, ok := ports[inode]
 			if !ok || !http && other.app == "" {
 				return ok || unixOnes[inode]
 			}
-			reached, err := connected(port)
+			reached, err := sockets.Connected(port)
 			return err == nil && reached
 		})
 		return found

@@ -2,58 +2,22 @@ package agent
 
 import (
 	"bufio"
-	"context"
 	"fmt"
 	"net"
-	"net/http"
 	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/agent/proc"
 )
-
-// helperListen answers HTTP at an address, whoever else does. With "daemon" before it, it leaves
-// its parent and its session first.
-func helperListen(args []string) {
-	if args[0] == "daemon" {
-		cmd := exec.Command(os.Args[0], append([]string{"helper-listen"}, args[1:]...)...)
-		cmd.Stdout, cmd.SysProcAttr = os.Stdout, &syscall.SysProcAttr{Setsid: true}
-		if err := cmd.Start(); err != nil {
-			fmt.Println(err)
-			os.Exit(1)
-		}
-		time.Sleep(time.Hour)
-	}
-	share := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) (err error) {
-		cerr := c.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1) })
-		return join2(cerr, err)
-	}}
-	ln, err := share.Listen(context.Background(), "tcp", args[0])
-	if err != nil {
-		fmt.Println(err)
-		os.Exit(1)
-	}
-	fmt.Println("listening", os.Getpid())
-	_ = http.Serve(ln, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "hello") }))
-	os.Exit(1)
-}
-
-func join2(a, b error) error {
-	if a != nil {
-		return a
-	}
-	return b
-}
 
 // helperWitness says what a witness finds out about a port, if the release is a process.
 func helperWitness(args []string) {
@@ -109,10 +73,10 @@ func neighbour(t *testing.T, program string, env []string, args ...string) int {
 func programAs(t *testing.T, name string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)
-	if err := os.Link(exe(t), path); err == nil {
+	if err := os.Link(testapp.Exe(t), path); err == nil {
 		return path
 	}
-	b, err := os.ReadFile(exe(t))
+	b, err := os.ReadFile(testapp.Exe(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,14 +89,14 @@ func programAs(t *testing.T, name string) string {
 func TestWhoAnswersAHealthCheck(t *testing.T) {
 	t.Parallel()
 	const dir = "/data/apps/hello"
-	own := environment{envAppDir: dir, "STARLING_GENERATION": "1.2"}
+	own := proc.Env{proc.EnvAppDir: dir, "STARLING_GENERATION": "1.2"}
 	marks := func(app, dir, generation string) []string {
-		return []string{"STARLING_APP=" + app, envAppDir + "=" + dir, "STARLING_GENERATION=" + generation}
+		return []string{"STARLING_APP=" + app, proc.EnvAppDir + "=" + dir, "STARLING_GENERATION=" + generation}
 	}
-	me := exe(t)
+	me := testapp.Exe(t)
 	// behind starts a release at a port of its own, to which a proxy may have connected.
 	behind := func(connect bool) []int {
-		at := "127.0.0.1:" + strconv.Itoa(freePort(t))
+		at := "127.0.0.1:" + strconv.Itoa(testapp.FreePort(t))
 		pid := neighbour(t, me, nil, at)
 		if connect {
 			conn, err := net.Dial("tcp", at)
@@ -216,7 +180,7 @@ func TestWhoAnswersAHealthCheck(t *testing.T) {
 		}, false, answer{err: "is answered by docker-proxy"}},
 		"nobody that this machine's sockets show": {func(string) []int { return nil }, false, answer{}},
 	} {
-		port := strconv.Itoa(freePort(t))
+		port := strconv.Itoa(testapp.FreePort(t))
 		pids := c.set(port)
 		w := &witness{pids: func() ([]int, error) { return pids, nil }, env: own}
 		to := netip.MustParseAddrPort("127.0.0.1:" + port)
@@ -237,13 +201,13 @@ func matches(text, part string) bool {
 func TestWhoAnswersForHooks(t *testing.T) {
 	t.Parallel()
 	for app, want := range map[string]string{"": "", "hello": "", "other": "of app other), and not by this one"} {
-		port := freePort(t)
+		port := testapp.FreePort(t)
 		var marks []string
 		if app != "" {
-			marks = []string{"STARLING_APP=" + app, envAppDir + "=/data/apps/" + app}
+			marks = []string{"STARLING_APP=" + app, proc.EnvAppDir + "=/data/apps/" + app}
 		}
-		neighbour(t, exe(t), marks, "127.0.0.1:"+strconv.Itoa(port))
-		w := &witness{env: environment{envAppDir: "/data/apps/hello"}}
+		neighbour(t, testapp.Exe(t), marks, "127.0.0.1:"+strconv.Itoa(port))
+		w := &witness{env: proc.Env{proc.EnvAppDir: "/data/apps/hello"}}
 		to := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(port))
 		if _, err := w.checkAnswer(question{to: to}); !matches(fmt.Sprint(err), want) && (want != "" || err != nil) {
 			t.Errorf("app %q: %v", app, err)
@@ -257,7 +221,7 @@ func TestWhoAnswersForHooks(t *testing.T) {
 // A connection alone a proxy need not pass on: that the release listens must do, unless an app of ours answers.
 func TestAConnectionToAProxy(t *testing.T) {
 	t.Parallel()
-	own := neighbour(t, exe(t), nil, "127.0.0.1:"+strconv.Itoa(freePort(t)))
+	own := neighbour(t, testapp.Exe(t), nil, "127.0.0.1:"+strconv.Itoa(testapp.FreePort(t)))
 	for app, want := range map[string]bool{"": true, "other": false} {
 		if got := passesOn(holder{app: app}, false, []int{own}); got != want {
 			t.Errorf("app %q: %v", app, got)
@@ -268,9 +232,9 @@ func TestAConnectionToAProxy(t *testing.T) {
 // A command that asks at the machine's PORT is believed only if nobody else has it.
 func TestACommandThatAsksANeighbour(t *testing.T) {
 	t.Parallel()
-	port := freePort(t)
+	port := testapp.FreePort(t)
 	var pids []int
-	c := &checker{env: environment{"PORT": strconv.Itoa(port), "PATH": usualPath}, dir: t.TempDir(),
+	c := &checker{env: proc.Env{"PORT": strconv.Itoa(port), "PATH": proc.UsualPath}, dir: t.TempDir(),
 		witness: &witness{pids: func() ([]int, error) { return pids, nil }},
 		spec:    starling.Health{Exec: []string{"sh", "-c", "test $PORT"}, Timeout: starling.Duration(10 * time.Second)}}
 	if err := c.once(t.Context()); err != nil {
@@ -284,7 +248,7 @@ func TestACommandThatAsksANeighbour(t *testing.T) {
 	if err := c.once(t.Context()); err != nil {
 		t.Errorf("it does not ask there: %v", err)
 	}
-	own := neighbour(t, exe(t), nil, "127.0.0.1:"+strconv.Itoa(port))
+	own := neighbour(t, testapp.Exe(t), nil, "127.0.0.1:"+strconv.Itoa(port))
 	pids, c.spec.Exec = []int{own}, []string{"sh", "-c", "test ${PORT}"}
 	if err := c.once(t.Context()); err != nil {
 		t.Errorf("the release listens there as well: %v", err)
@@ -297,14 +261,14 @@ func TestWhoAnswersIsNotKnownWithoutRights(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root, to be two users")
 	}
-	port := strconv.Itoa(freePort(t))
-	pid := neighbour(t, exe(t), nil, "127.0.0.1:"+port)
+	port := strconv.Itoa(testapp.FreePort(t))
+	pid := neighbour(t, testapp.Exe(t), nil, "127.0.0.1:"+port)
 	dir, err := os.MkdirTemp("", "witness") // that nobody may enter
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	b, err := os.ReadFile(exe(t))
+	b, err := os.ReadFile(testapp.Exe(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -328,61 +292,6 @@ func TestWhoAnswersIsNotKnownWithoutRights(t *testing.T) {
 	}
 }
 
-func TestReceivers(t *testing.T) {
-	l := func(at string, v6 bool, inode uint64) listener {
-		return listener{netip.MustParseAddrPort(at), v6, inode, 0, 0}
-	}
-	all := []listener{l("127.0.0.1:80", false, 1), l("0.0.0.0:80", false, 2), l("[::]:80", true, 3), l("[::1]:80", true, 4), l("127.0.0.1:80", true, 5)}
-	for _, c := range []struct {
-		to    string
-		among []listener
-		want  []uint64
-	}{
-		{"127.0.0.1", all, []uint64{1, 5}},
-		{"::ffff:127.0.0.1", all, []uint64{1, 5}},
-		{"127.0.0.2", all, []uint64{2}},
-		{"::1", all, []uint64{4}},
-		{"fe80::1%lo", all, []uint64{3}},
-		{"127.0.0.2", all[2:4], []uint64{3}},
-		{"fe80::1", all[:2], nil},
-		{"127.0.0.2", all[3:], nil},
-	} {
-		var got []uint64
-		for _, l := range receivers(c.among, netip.MustParseAddr(c.to)) {
-			got = append(got, l.inode)
-		}
-		if !slices.Equal(got, c.want) {
-			t.Errorf("%s: %v, want %v", c.to, got, c.want)
-		}
-	}
-}
-
-// Both ways to ask for listeners tell the same.
-func TestListeners(t *testing.T) {
-	t.Parallel()
-	for _, at := range []string{"127.0.0.1:0", "[::1]:0", ":0"} {
-		ln, err := net.Listen("tcp", at)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer ln.Close()
-		addr := ln.Addr().(*net.TCPAddr).AddrPort()
-		for name, list := range map[string]func(uint16) ([]listener, error){"sock_diag": func(port uint16) ([]listener, error) { return askSockets(1<<tcpListen, port, 0) }, "proc": readListeners} {
-			got, err := list(addr.Port())
-			if err != nil || len(got) != 1 || got[0].at != addr || got[0].v6 != addr.Addr().Is6() || got[0].uid != os.Getuid() {
-				t.Errorf("%s of %s: %+v, %v", name, addr, got, err)
-				continue
-			}
-			if path, _ := findSocket([]int{os.Getpid()}, got[0].inode); path == "" {
-				t.Errorf("%s of %s: this process does not hold inode %d", name, addr, got[0].inode)
-			}
-		}
-	}
-	if all, err := listeners(0); err != nil || len(all) < 3 {
-		t.Errorf("all: %d, %v", len(all), err)
-	}
-}
-
 // Two apps have one PORT, since the second one's file sets it. That one never listens, and is not healthy by the
 // first one's answer.
 func TestAnAppIsNotHealthyByItsNeighbour(t *testing.T) {
@@ -396,11 +305,11 @@ func TestAnAppIsNotHealthyByItsNeighbour(t *testing.T) {
 		g.App = "mute"
 		g.Deploy.Run = []string{"/bin/sleep", "100000"}
 		g.Deploy.Env = map[string]string{"PORT": strconv.Itoa(m.port)}
-		g.Deploy.Health.Deadline = dur(time.Second)
+		g.Deploy.Health.Deadline = testapp.Dur(time.Second)
 	})
 	r.leader.setGoal(mute)
 	var rep starling.MachineReport
-	eventually(t, 40*time.Second, "mute has failed", func() bool {
+	testapp.Eventually(t, 40*time.Second, "mute has failed", func() bool {
 		rep = r.leader.report("m1", "mute")
 		return rep.State == starling.MachineFailed
 	})

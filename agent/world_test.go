@@ -14,11 +14,11 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/pki"
@@ -271,7 +271,7 @@ type machine struct {
 
 func (r *region) machine(name string, edit ...func(*Config)) *machine {
 	r.t.Helper()
-	m := &machine{r: r, node: machineNode(name), dir: filepath.Join(r.t.TempDir(), name), port: freePort(r.t)}
+	m := &machine{r: r, node: machineNode(name), dir: filepath.Join(r.t.TempDir(), name), port: testapp.FreePort(r.t)}
 	m.conf = Config{DataDir: m.dir, Env: map[string]string{"PORT": strconv.Itoa(m.port), "PATH": os.Getenv("PATH")},
 		Leader: r.leader, Members: r.roster, Verify: r.verify, Logger: slog.New(r.logs).With("node", name)}
 	m.conf.Node = m.node
@@ -368,25 +368,7 @@ func (m *machine) serves(version string) bool {
 
 // current reads a file of the current release.
 func (m *machine) current(name string) string {
-	return strings.TrimSpace(readFileOr(m.app("current", name), ""))
-}
-
-var ports atomic.Int64
-
-// freePort returns a port below the range that the kernel gives to outgoing
-// connections, so that it stays free.
-func freePort(t testing.TB) int {
-	t.Helper()
-	for range 1000 {
-		port := 20000 + (os.Getpid()*97+int(ports.Add(1)))%10000
-		ln, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
-		if err == nil {
-			ln.Close()
-			return port
-		}
-	}
-	t.Fatal("no free port")
-	return 0
+	return strings.TrimSpace(testapp.ReadFileOr(m.app("current", name), ""))
 }
 
 // goal is a goal of app hello that every machine is to run at once.
@@ -403,15 +385,13 @@ func goal(seq uint64, d starling.Digest, edit ...func(*starling.Goal)) starling.
 
 // running has the goal run the helper with an HTTP health check.
 func running(t testing.TB) func(*starling.Goal) {
-	path := exe(t)
+	path := testapp.Exe(t)
 	return func(g *starling.Goal) {
 		g.Deploy.Run = []string{path, "helper-serve"}
-		g.Deploy.Health = &starling.Health{HTTP: "http://127.0.0.1:$PORT/healthz", Interval: dur(20 * time.Millisecond),
-			Timeout: dur(2 * time.Second), HealthyAfter: dur(60 * time.Millisecond), Deadline: dur(10 * time.Second)}
+		g.Deploy.Health = &starling.Health{HTTP: "http://127.0.0.1:$PORT/healthz", Interval: testapp.Dur(20 * time.Millisecond),
+			Timeout: testapp.Dur(2 * time.Second), HealthyAfter: testapp.Dur(60 * time.Millisecond), Deadline: testapp.Dur(10 * time.Second)}
 	}
 }
-
-func dur(d time.Duration) starling.Duration { return starling.Duration(d) }
 
 // versionFiles is the tree of a release that serves a version.
 func versionFiles(version, mode string) map[string][]byte {

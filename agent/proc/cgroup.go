@@ -1,4 +1,4 @@
-package agent
+package proc
 
 import (
 	"errors"
@@ -62,11 +62,11 @@ func cgroupIn(own, mounts string) string {
 }
 
 // enterCgroup makes the cgroup of a new tree in that of its app, for its first process to be started in; nil: there is none.
-func (k *kin) enterCgroup(app string) *os.File {
+func (k *Tree) enterCgroup(app string) *os.File {
 	if app == "" {
 		return nil
 	}
-	dir := filepath.Join(app, strconv.FormatUint(k.tree, 16))
+	dir := filepath.Join(app, strconv.FormatUint(k.TreeID, 16))
 	_ = os.Mkdir(app, 0o755) // whether it is there, the next line tells
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return nil // not ours to divide
@@ -88,11 +88,11 @@ func forgetPressure(dirs ...string) {
 }
 
 // cgroups lists those of k.
-func (k *kin) cgroups() []string {
+func (k *Tree) cgroups() []string {
 	var out []string
-	for _, app := range cgroupsOf(k.app) {
-		if k.tree != 0 {
-			out = append(out, filepath.Join(app, strconv.FormatUint(k.tree, 16)))
+	for _, app := range cgroupsOf(k.App) {
+		if k.TreeID != 0 {
+			out = append(out, filepath.Join(app, strconv.FormatUint(k.TreeID, 16)))
 			continue
 		}
 		entries, err := os.ReadDir(app)
@@ -100,7 +100,7 @@ func (k *kin) cgroups() []string {
 			continue // there is none
 		}
 		for _, e := range entries {
-			if e.IsDir() && !slices.ContainsFunc(k.spare, func(tree uint64) bool { return e.Name() == strconv.FormatUint(tree, 16) }) {
+			if e.IsDir() && !slices.ContainsFunc(k.Spare, func(tree uint64) bool { return e.Name() == strconv.FormatUint(tree, 16) }) {
 				out = append(out, filepath.Join(app, e.Name()))
 			}
 		}
@@ -109,7 +109,7 @@ func (k *kin) cgroups() []string {
 }
 
 // inCgroup lists who is in k's cgroups, and in those that they have made below.
-func (k *kin) inCgroup() []int {
+func (k *Tree) inCgroup() []int {
 	var out []int
 	for _, top := range k.cgroups() {
 		_ = filepath.WalkDir(top, func(path string, e os.DirEntry, err error) error {
@@ -132,14 +132,14 @@ func (k *kin) inCgroup() []int {
 }
 
 // killCgroup kills all that are in k's cgroups at one instant, which no fork escapes. Linux before 5.14 has no file for that.
-func (k *kin) killCgroup() {
+func (k *Tree) killCgroup() {
 	for _, dir := range k.cgroups() {
 		_ = os.WriteFile(filepath.Join(dir, "cgroup.kill"), []byte("1"), 0)
 	}
 }
 
-// leaveCgroups removes those of k's cgroups that are empty. The last process may count for a moment after its end.
-func (k *kin) leaveCgroups() {
+// LeaveCgroups removes those of k's cgroups that are empty. The last process may count for a moment after its end.
+func (k *Tree) LeaveCgroups() {
 	for _, top := range k.cgroups() {
 		for tries := 1; !removeCgroup(top) && tries < maxBusyTries; tries++ {
 			if len(k.inCgroup()) > 0 {
@@ -148,7 +148,7 @@ func (k *kin) leaveCgroups() {
 			time.Sleep(time.Millisecond)
 		}
 	}
-	for _, app := range cgroupsOf(k.app) {
+	for _, app := range cgroupsOf(k.App) {
 		_ = os.Remove(app) // refused while other trees are there
 	}
 }

@@ -1,4 +1,4 @@
-package agent
+package applog
 
 import (
 	"bytes"
@@ -36,7 +36,7 @@ type lines struct {
 	late  *time.Timer
 }
 
-func newLines(to io.Writer) *lines {
+func NewLines(to io.Writer) *lines {
 	l := &lines{to: to}
 	l.late = time.AfterFunc(lineWait, l.flush)
 	return l
@@ -73,14 +73,14 @@ func (l *lines) flush() {
 	}
 }
 
-// close passes on what is left, for good.
-func (l *lines) close() {
+// Close passes on what is left, for good.
+func (l *lines) Close() {
 	l.late.Stop()
 	l.flush()
 }
 
-// labelled returns a writer of lines that puts a name before each; without one it is to itself.
-func labelled(name string, to io.Writer) io.Writer {
+// Labelled returns a writer of lines that puts a name before each; without one it is to itself.
+func Labelled(name string, to io.Writer) io.Writer {
 	if name == "" {
 		return to
 	}
@@ -107,11 +107,11 @@ func (l *labeller) Write(b []byte) (int, error) {
 	return len(b), err
 }
 
-// logFile appends to a file, as others may do at the same time, of at most maxBytes, or as much more as the end of a line takes that it
+// File appends to a file, as others may do at the same time, of at most maxBytes, or as much more as the end of a line takes that it
 // has begun, and keeps earlier ones beside it, the newest as .1, files in all. Its writes never fail: output must not stop a release because a disk is
 // full, so the first error of a row is logged and the bytes are dropped.
-type logFile struct {
-	path string
+type File struct {
+	Path string
 	log  *slog.Logger
 
 	mu       sync.Mutex
@@ -123,38 +123,38 @@ type logFile struct {
 	failing  bool
 }
 
-func newLogFile(path string, maxBytes int64, files int, log *slog.Logger) *logFile {
-	return &logFile{path: path, maxBytes: maxBytes, files: files, log: log}
+func NewFile(path string, maxBytes int64, files int, log *slog.Logger) *File {
+	return &File{Path: path, maxBytes: maxBytes, files: files, log: log}
 }
 
-// bound changes the bounds and removes the files that are too many now.
-func (l *logFile) bound(maxBytes int64, files int) {
+// Bound changes the bounds and removes the files that are too many now.
+func (l *File) Bound(maxBytes int64, files int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.maxBytes, l.files = maxBytes, files
 	for i := max(1, files); i <= starling.MaxLogFiles; i++ {
-		if err := os.Remove(l.name(i)); err != nil && !errors.Is(err, os.ErrNotExist) {
-			l.log.Warn("an old log cannot be removed", "file", l.name(i), "error", err)
+		if err := os.Remove(l.Name(i)); err != nil && !errors.Is(err, os.ErrNotExist) {
+			l.log.Warn("an old log cannot be removed", "file", l.Name(i), "error", err)
 		}
 	}
 }
 
-// name returns the name of the i-th file before the one being written.
-func (l *logFile) name(i int) string { return fmt.Sprintf("%s.%d", l.path, i) }
+// Name returns the name of the i-th file before the one being written.
+func (l *File) Name(i int) string { return fmt.Sprintf("%s.%d", l.Path, i) }
 
 // Write implements io.Writer.
-func (l *logFile) Write(b []byte) (int, error) {
+func (l *File) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	err := l.write(b)
 	if err != nil && !l.failing {
-		l.log.Warn("output of a release is lost", "file", l.path, "error", err)
+		l.log.Warn("output of a release is lost", "file", l.Path, "error", err)
 	}
 	l.failing = err != nil
 	return len(b), nil
 }
 
-func (l *logFile) write(b []byte) error {
+func (l *File) write(b []byte) error {
 	for len(b) > 0 {
 		if err := l.follow(); err != nil {
 			return err
@@ -181,7 +181,7 @@ func (l *logFile) write(b []byte) error {
 
 // fits returns how many bytes of b go to the present file: lines that have room, the end of one that it
 // has begun, or the first of all; 0: the next file is due.
-func (l *logFile) fits(b []byte) int {
+func (l *File) fits(b []byte) int {
 	room := max(0, l.maxBytes-l.size)
 	if int64(len(b)) <= room {
 		return len(b)
@@ -199,7 +199,7 @@ func (l *logFile) fits(b []byte) int {
 }
 
 // follow makes sure that the open file is the present one: the agent writes what hooks say, a keeper what the release does.
-func (l *logFile) follow() error {
+func (l *File) follow() error {
 	if l.f == nil {
 		return l.open()
 	}
@@ -207,7 +207,7 @@ func (l *logFile) follow() error {
 	if err != nil {
 		return fmt.Errorf("open log: %w", err)
 	}
-	if now, err := os.Stat(l.path); err == nil && os.SameFile(now, ours) {
+	if now, err := os.Stat(l.Path); err == nil && os.SameFile(now, ours) {
 		if ours.Size() != l.size {
 			l.size, l.midLine = ours.Size(), false
 		}
@@ -221,8 +221,8 @@ func (l *logFile) follow() error {
 	return l.open()
 }
 
-func (l *logFile) open() error {
-	f, err := os.OpenFile(l.path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
+func (l *File) open() error {
+	f, err := os.OpenFile(l.Path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
 	if err != nil {
 		return fmt.Errorf("open log: %w", err)
 	}
@@ -235,7 +235,7 @@ func (l *logFile) open() error {
 }
 
 // rotate makes room for a new file. Of several who want that one does it: who holds the lock of the present file.
-func (l *logFile) rotate() error {
+func (l *File) rotate() error {
 	f := l.f
 	l.f = nil
 	err := unix.Flock(int(f.Fd()), unix.LOCK_EX)
@@ -248,27 +248,27 @@ func (l *logFile) rotate() error {
 	return nil
 }
 
-func (l *logFile) shift(f *os.File) error {
+func (l *File) shift(f *os.File) error {
 	ours, err := f.Stat()
 	if err != nil {
 		return err
 	}
-	if now, err := os.Stat(l.path); err != nil || !os.SameFile(now, ours) {
+	if now, err := os.Stat(l.Path); err != nil || !os.SameFile(now, ours) {
 		return nil // somebody has done it
 	}
 	if l.files < 2 {
-		return os.Remove(l.path)
+		return os.Remove(l.Path)
 	}
 	for i := l.files - 2; i >= 1; i-- { // the oldest is replaced
-		if err := os.Rename(l.name(i), l.name(i+1)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := os.Rename(l.Name(i), l.Name(i+1)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
 	}
-	return os.Rename(l.path, l.name(1))
+	return os.Rename(l.Path, l.Name(1))
 }
 
 // Close closes the file; a later write opens it again.
-func (l *logFile) Close() error {
+func (l *File) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.f == nil {
@@ -279,22 +279,22 @@ func (l *logFile) Close() error {
 	return err
 }
 
-// tail is an io.Writer that keeps the last maxTailBytes.
-type tail struct {
+// Tail is an io.Writer that keeps the last maxTailBytes.
+type Tail struct {
 	mu   sync.Mutex
 	buf  []byte
 	from func() string // returns the lines if another process has them; nil: buf does
 }
 
-// readFrom makes lines return what source does; nil: what was written here.
-func (t *tail) readFrom(source func() string) {
+// SetSource makes lines return what source does; nil: what was written here.
+func (t *Tail) SetSource(source func() string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.from = source
 }
 
 // Write implements io.Writer.
-func (t *tail) Write(b []byte) (int, error) {
+func (t *Tail) Write(b []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n := len(b)
@@ -308,15 +308,15 @@ func (t *tail) Write(b []byte) (int, error) {
 	return n, nil
 }
 
-// clear forgets what an earlier run has printed.
-func (t *tail) clear() {
+// Clear forgets what an earlier run has printed.
+func (t *Tail) Clear() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.buf = nil
 }
 
-// lines returns the last maxTailLines lines, made printable.
-func (t *tail) lines() string {
+// Lines returns the last maxTailLines lines, made printable.
+func (t *Tail) Lines() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.from != nil {
@@ -333,9 +333,9 @@ func (t *tail) lines() string {
 	}, s)
 }
 
-// withOutput adds what a command printed last to the reason of its failure.
-func withOutput(err error, t *tail) error {
-	if s := t.lines(); s != "" {
+// WithOutput adds what a command printed last to the reason of its failure.
+func WithOutput(err error, t *Tail) error {
+	if s := t.Lines(); s != "" {
 		return fmt.Errorf("%w; its last output:\n%s", err, s)
 	}
 	return err

@@ -1,4 +1,4 @@
-package agent
+package proc
 
 import (
 	"errors"
@@ -27,12 +27,12 @@ const (
 
 var errNoCPULimit = errors.New("deploy.limits.cpu: this machine cannot limit it: that takes cgroups (v2) with the cpu and memory controllers, and an agent that is root")
 
-// checkLimits refuses limits that this machine does not have.
-func checkLimits(l starling.Limits, app string) error {
+// CheckLimits refuses limits that this machine does not have.
+func CheckLimits(l starling.Limits, app string) error {
 	if cores := runtime.NumCPU(); l.CPU > float64(cores) {
 		return fmt.Errorf("deploy.limits.cpu is %g, and this machine has %d cores", l.CPU, cores)
 	}
-	if l.CPU > 0 && makeLimitedCgroup(app) == "" {
+	if l.CPU > 0 && MakeLimitedCgroup(app) == "" {
 		return errNoCPULimit
 	}
 	var info unix.Sysinfo_t
@@ -84,8 +84,8 @@ func offers(dir string) bool {
 	return err == nil && slices.Contains(has, "cpu") && slices.Contains(has, "memory")
 }
 
-// makeLimitedCgroup makes the cgroup that limitedCgroupOf names; empty: there is none, or it cannot be made.
-func makeLimitedCgroup(app string) string {
+// MakeLimitedCgroup makes the cgroup that limitedCgroupOf names; empty: there is none, or it cannot be made.
+func MakeLimitedCgroup(app string) string {
 	dir := limitedCgroupOf(app)
 	if dir == "" {
 		return ""
@@ -103,8 +103,8 @@ func makeLimitedCgroup(app string) string {
 }
 
 // enterLimited is enterCgroup for a tree with limits.
-func (k *kin) enterLimited(l starling.Limits) *os.File {
-	f := k.enterCgroup(makeLimitedCgroup(k.app))
+func (k *Tree) enterLimited(l starling.Limits) *os.File {
+	f := k.enterCgroup(MakeLimitedCgroup(k.App))
 	if f == nil {
 		return nil
 	}
@@ -129,7 +129,7 @@ func limitCgroup(dir string, l starling.Limits) error {
 }
 
 // ranOut reports whether the kernel has ended processes of k's cgroup since that had no memory left.
-func (k *kin) ranOut() bool {
+func (k *Tree) ranOut() bool {
 	for _, dir := range k.cgroups() {
 		b, err := os.ReadFile(filepath.Join(dir, "memory.events"))
 		if err == nil && killedRE.Match(b) {
@@ -178,14 +178,14 @@ func (c *complaint) Write(b []byte) (int, error) {
 }
 
 // blame says that a release has ended for want of memory, if it has: the kernel has killed it for that, or it has complained.
-func (c *command) blame(err error, killed bool, complained time.Time) error {
+func (c *Command) blame(err error, killed bool, complained time.Time) error {
 	switch {
-	case err == nil || c.limits.MemoryMB == 0:
+	case err == nil || c.Limits.MemoryMB == 0:
 		return err
 	case killed:
-		return fmt.Errorf("it ran out of memory: deploy.limits.memory_mb is %d: %w", c.limits.MemoryMB, err)
+		return fmt.Errorf("it ran out of memory: deploy.limits.memory_mb is %d: %w", c.Limits.MemoryMB, err)
 	case time.Since(complained) < complaintHolds:
-		return fmt.Errorf("it ran out of memory: deploy.limits.memory_mb is %d, on this machine for each process: %w", c.limits.MemoryMB, err)
+		return fmt.Errorf("it ran out of memory: deploy.limits.memory_mb is %d, on this machine for each process: %w", c.Limits.MemoryMB, err)
 	}
 	return err
 }

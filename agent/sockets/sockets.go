@@ -1,4 +1,4 @@
-package agent
+package sockets
 
 import (
 	"bufio"
@@ -19,18 +19,36 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// listener is a TCP socket of this machine that takes connections.
-type listener struct {
-	at    netip.AddrPort // the address may be that of all of the machine's
-	v6    bool           // of the table of IPv6, which may take connections of IPv4 too
-	inode uint64
-	uid   int
-	queue int // connections that nobody has taken yet; 0 where sock_diag is not to be had
+// Duplicate returns this process's own descriptor of another's, whose thread tid is.
+func Duplicate(tid, fd int) (int, error) {
+	pid := tid
+	if b, err := os.ReadFile("/proc/" + strconv.Itoa(tid) + "/status"); err == nil {
+		for line := range strings.Lines(string(b)) {
+			if rest, ok := strings.CutPrefix(line, "Tgid:"); ok {
+				pid, _ = strconv.Atoi(strings.TrimSpace(rest)) // the kernel writes a number
+			}
+		}
+	}
+	of, err := unix.PidfdOpen(pid, 0)
+	if err != nil {
+		return -1, err
+	}
+	defer unix.Close(of)
+	return unix.PidfdGetfd(of, fd, 0)
 }
 
-// listeners returns the sockets that take connections on a port; 0: on any.
-func listeners(port uint16) ([]listener, error) {
-	out, err := askSockets(1<<tcpListen, port, 0)
+// Listener is a TCP socket of this machine that takes connections.
+type Listener struct {
+	At    netip.AddrPort // the address may be that of all of the machine's
+	V6    bool           // of the table of IPv6, which may take connections of IPv4 too
+	Inode uint64
+	UID   int
+	Queue int // connections that nobody has taken yet; 0 where sock_diag is not to be had
+}
+
+// Listeners returns the sockets that take connections on a port; 0: on any.
+func Listeners(port uint16) ([]Listener, error) {
+	out, err := Query(1<<tcpListen, port, 0)
 	if err == nil {
 		return distinct(out), nil
 	}
@@ -38,11 +56,11 @@ func listeners(port uint16) ([]listener, error) {
 }
 
 // distinct leaves each socket in once: the kernel lists in pieces, and repeats itself when sockets come and go between them.
-func distinct(all []listener) []listener {
+func distinct(all []Listener) []Listener {
 	seen := map[uint64]bool{}
-	return slices.DeleteFunc(all, func(l listener) bool {
-		again := seen[l.inode]
-		seen[l.inode] = true
+	return slices.DeleteFunc(all, func(l Listener) bool {
+		again := seen[l.Inode]
+		seen[l.Inode] = true
 		return again
 	})
 }
@@ -56,12 +74,12 @@ const (
 	diagWithin       = time.Second
 )
 
-// connected reports whether anybody of this machine has, or had in the last minute, a connection to a
+// Connected reports whether anybody of this machine has, or had in the last minute, a connection to a
 // port of it.
-func connected(port uint16) (bool, error) {
+func Connected(port uint16) (bool, error) {
 	const any = 1<<12 - 1                                   // states there are
 	for _, end := range [][2]uint16{{port, 0}, {0, port}} { // who closes first keeps the socket for a while
-		found, err := askSockets(any&^(1<<tcpListen), end[0], end[1])
+		found, err := Query(any&^(1<<tcpListen), end[0], end[1])
 		if err != nil || len(found) > 0 {
 			return err == nil, err
 		}
@@ -69,10 +87,10 @@ func connected(port uint16) (bool, error) {
 	return false, nil
 }
 
-// askSockets asks the kernel for sockets in some states, by their own port and that of the far side; 0: any.
+// Query asks the kernel for sockets in some states, by their own port and that of the far side; 0: any.
 // For those that listen that is far cheaper than the tables under /proc, which take it through all places
 // for connections.
-func askSockets(states uint32, port, far uint16) (out []listener, err error) {
+func Query(states uint32, port, far uint16) (out []Listener, err error) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
 	if err != nil {
 		return nil, fmt.Errorf("ask for the machine's sockets: %w", err)
@@ -113,7 +131,7 @@ func askSockets(states uint32, port, far uint16) (out []listener, err error) {
 }
 
 // readDiag adds the sockets that an answer of sock_diag names. done: it is the last one.
-func readDiag(b []byte, out []listener) (all []listener, done bool, err error) {
+func readDiag(b []byte, out []Listener) (all []Listener, done bool, err error) {
 	messages, err := syscall.ParseNetlinkMessage(b)
 	if err != nil {
 		return nil, false, fmt.Errorf("ask for the machine's sockets: %w", err)
@@ -132,7 +150,7 @@ func readDiag(b []byte, out []listener) (all []listener, done bool, err error) {
 			if v6 {
 				ip = netip.AddrFrom16([16]byte(d[8:24])).Unmap()
 			}
-			out = append(out, listener{netip.AddrPortFrom(ip, binary.BigEndian.Uint16(d[4:])), v6,
+			out = append(out, Listener{netip.AddrPortFrom(ip, binary.BigEndian.Uint16(d[4:])), v6,
 				uint64(binary.NativeEndian.Uint32(d[68:])), int(binary.NativeEndian.Uint32(d[64:])), int(binary.NativeEndian.Uint32(d[56:]))})
 		}
 	}
@@ -140,7 +158,7 @@ func readDiag(b []byte, out []listener) (all []listener, done bool, err error) {
 }
 
 // readListeners asks for listeners by the kernel's tables under /proc.
-func readListeners(port uint16) ([]listener, error) {
+func readListeners(port uint16) ([]Listener, error) {
 	four, err := listenersIn("/proc/net/tcp", false, port)
 	if err != nil {
 		return nil, err
@@ -153,13 +171,13 @@ func readListeners(port uint16) ([]listener, error) {
 }
 
 // listenersIn reads one of the tables, which has those first that listen.
-func listenersIn(path string, v6 bool, port uint16) ([]listener, error) {
+func listenersIn(path string, v6 bool, port uint16) ([]Listener, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("read the machine's listeners: %w", err)
 	}
 	defer f.Close()
-	var out []listener
+	var out []Listener
 	lines := bufio.NewScanner(f)
 	lines.Scan() // the names of the columns
 	for lines.Scan() {
@@ -185,7 +203,7 @@ func listenersIn(path string, v6 bool, port uint16) ([]listener, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read the machine's listeners: %s: %w", path, err)
 		}
-		out = append(out, listener{at: at, v6: v6, inode: inode, uid: uid})
+		out = append(out, Listener{At: at, V6: v6, Inode: inode, UID: uid})
 	}
 	return out, lines.Err()
 }
@@ -209,17 +227,17 @@ func socketAddress(s string) (netip.AddrPort, error) {
 	return netip.AddrPortFrom(ip.Unmap(), uint16(n)), nil
 }
 
-// receivers returns those of the listeners on a port to which the kernel may give a
+// Receivers returns those of the listeners on a port to which the kernel may give a
 // connection to an address: those of the very address, else those of all addresses of its
 // family, else those of IPv6 that take both. Several share the port by SO_REUSEPORT.
-func receivers(all []listener, to netip.Addr) []listener {
+func Receivers(all []Listener, to netip.Addr) []Listener {
 	to = to.Unmap().WithZone("")
-	for _, takes := range []func(listener) bool{
-		func(l listener) bool { return l.at.Addr() == to },
-		func(l listener) bool { return l.at.Addr().IsUnspecified() && l.v6 == to.Is6() },
-		func(l listener) bool { return l.at.Addr().IsUnspecified() && l.v6 && to.Is4() },
+	for _, takes := range []func(Listener) bool{
+		func(l Listener) bool { return l.At.Addr() == to },
+		func(l Listener) bool { return l.At.Addr().IsUnspecified() && l.V6 == to.Is6() },
+		func(l Listener) bool { return l.At.Addr().IsUnspecified() && l.V6 && to.Is4() },
 	} {
-		some := slices.DeleteFunc(slices.Clone(all), func(l listener) bool { return !takes(l) })
+		some := slices.DeleteFunc(slices.Clone(all), func(l Listener) bool { return !takes(l) })
 		if len(some) > 0 {
 			return some
 		}
@@ -227,11 +245,11 @@ func receivers(all []listener, to netip.Addr) []listener {
 	return nil
 }
 
-// findSocket returns the descriptor, as a path under /proc, by which one of some processes
+// Find returns the descriptor, as a path under /proc, by which one of some processes
 // holds a socket; empty if none does. hidden: some of them may not be looked into.
-func findSocket(pids []int, inode uint64) (path string, hidden bool) {
+func Find(pids []int, inode uint64) (path string, hidden bool) {
 	for _, pid := range pids {
-		found, err := eachSocket(pid, func(at string, n uint64) bool {
+		found, err := Each(pid, func(at string, n uint64) bool {
 			if n == inode {
 				path = at
 			}
@@ -245,8 +263,8 @@ func findSocket(pids []int, inode uint64) (path string, hidden bool) {
 	return "", hidden
 }
 
-// eachSocket calls stop with the sockets that a process holds, until it returns true.
-func eachSocket(pid int, stop func(path string, inode uint64) bool) (stopped bool, err error) {
+// Each calls stop with the sockets that a process holds, until it returns true.
+func Each(pid int, stop func(path string, inode uint64) bool) (stopped bool, err error) {
 	dir := filepath.Join("/proc", strconv.Itoa(pid), "fd")
 	f, err := os.Open(dir)
 	if err != nil {
@@ -259,15 +277,15 @@ func eachSocket(pid int, stop func(path string, inode uint64) bool) (stopped boo
 	}
 	for _, name := range names {
 		path := dir + "/" + name
-		if inode, ok := socketAt(path); ok && stop(path, inode) {
+		if inode, ok := InodeAt(path); ok && stop(path, inode) {
 			return true, nil
 		}
 	}
 	return false, nil
 }
 
-// socketAt returns the inode of the socket that a descriptor leads to; false: it is none.
-func socketAt(path string) (uint64, bool) {
+// InodeAt returns the inode of the socket that a descriptor leads to; false: it is none.
+func InodeAt(path string) (uint64, bool) {
 	to, err := os.Readlink(path)
 	if err != nil {
 		return 0, false
@@ -280,8 +298,8 @@ func socketAt(path string) (uint64, bool) {
 	return inode, err == nil
 }
 
-// allProcesses lists the processes of this machine that can be seen.
-func allProcesses() []int {
+// AllProcesses lists the processes of this machine that can be seen.
+func AllProcesses() []int {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
 		return nil
@@ -295,8 +313,8 @@ func allProcesses() []int {
 	return out
 }
 
-// unixListeners returns the inodes of the Unix sockets that take connections.
-func unixListeners() (map[uint64]bool, error) {
+// UnixListeners returns the inodes of the Unix sockets that take connections.
+func UnixListeners() (map[uint64]bool, error) {
 	const acceptsFlag = "00010000" // __SO_ACCEPTCON
 	b, err := os.ReadFile("/proc/net/unix")
 	if err != nil {

@@ -1,4 +1,4 @@
-package agent
+package proc
 
 import (
 	"errors"
@@ -34,7 +34,7 @@ func openSockets(env []string, taken func(port uint16) bool) (out []passedSocket
 	sorted := slices.Sorted(slices.Values(env)) // PORT comes before PORT_ADMIN
 	for _, e := range sorted {
 		variable, _, _ := strings.Cut(e, "=")
-		ports := portsOf([]string{e})
+		ports := PortsOf([]string{e})
 		if len(ports) == 0 {
 			continue
 		}
@@ -78,7 +78,7 @@ func listenAt(port uint16) (*os.File, error) {
 		err = unix.Bind(fd, at)
 	}
 	if err == nil {
-		err = unix.Listen(fd, porchBacklog)
+		err = unix.Listen(fd, unix.SOMAXCONN)
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())

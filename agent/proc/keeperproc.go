@@ -1,4 +1,4 @@
-package agent
+package proc
 
 import (
 	"context"
@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/agent/applog"
 )
 
 // Of a keeper's life.
@@ -33,14 +35,14 @@ const (
 // It decides as little as possible, like containerd's shims, so that it hardly ever has to change: it may have to serve
 // agents of later versions, and does not end before its release does.
 type releaseKeeper struct {
-	order keeperOrder
-	cmd   command
+	order KeeperOrder
+	cmd   Command
 	log   *slog.Logger
-	last  *tail
-	turns restarts
+	last  *applog.Tail
+	turns Restarts
 	todo  chan func()
 
-	p       *process    // that runs; nil: none does
+	p       *Process    // that runs; nil: none does
 	began   time.Time   // when it did
 	ending  *keptEnding // how the last one has ended, while none runs
 	agent   net.Conn    // nil: none is there
@@ -55,7 +57,7 @@ func KeepRelease(ctx context.Context, args []string, in io.Reader) error {
 	if len(args) > 0 && args[0] == enterArg {
 		return enterRelease(args[1:])
 	}
-	var order keeperOrder
+	var order KeeperOrder
 	if err := json.NewDecoder(io.LimitReader(in, maxOrderBytes)).Decode(&order); err != nil {
 		return fmt.Errorf("read what to keep: %w", err)
 	}
@@ -69,17 +71,17 @@ func KeepRelease(ctx context.Context, args []string, in io.Reader) error {
 	if order.Release.Part != "" {
 		log = log.With("process", order.Release.Part)
 	}
-	k := &releaseKeeper{order: order, log: log, last: &tail{}, turns: restarts{policy: order.Restart}, todo: make(chan func(), maxKeeperEvents)}
-	k.cmd = command{
-		argv: order.Argv, dir: order.Dir, env: order.Env, tree: order.Tree, log: log, ask: unix.Signal(order.Ask), grace: order.Grace,
-		user: order.User, limits: order.Limits, secrets: order.Secrets,
-		out: io.MultiWriter(labelled(order.Release.Part, newLogFile(order.Log, order.LogMax, order.Logs, log)), k.last),
+	k := &releaseKeeper{order: order, log: log, last: &applog.Tail{}, turns: Restarts{Policy: order.Restart}, todo: make(chan func(), maxKeeperEvents)}
+	k.cmd = Command{
+		Argv: order.Argv, Dir: order.Dir, Env: order.Env, TreeID: order.Tree, Log: log, Signal: unix.Signal(order.Ask), Grace: order.Grace,
+		User: order.User, Limits: order.Limits, Secrets: order.Secrets,
+		Out: io.MultiWriter(applog.Labelled(order.Release.Part, applog.NewFile(order.Log, order.LogMax, order.Logs, log)), k.last),
 	}
 	if len(order.Ports) > 0 {
 		guard := &bindGuard{ports: order.Ports, app: filepath.Dir(order.Socket), ours: order.Ours, log: log}
-		k.cmd.entrance = &entrance{keeper: []string{"/proc/self/exe", os.Args[1]}, call: unix.SYS_BIND, heard: guard.share}
+		k.cmd.Entrance = &Entrance{Keeper: []string{"/proc/self/exe", os.Args[1]}, Call: unix.SYS_BIND, Heard: guard.share}
 		if order.ListenFDs { // then nobody need hear of its calls, each of which takes a little longer for that
-			k.cmd.entrance.taken, k.cmd.entrance.call = guard.taken, hearsNothing
+			k.cmd.Entrance.taken, k.cmd.Entrance.Call = guard.taken, HearsNothing
 		}
 	}
 	go k.accept(ln)
@@ -112,7 +114,7 @@ func (k *releaseKeeper) run(ctx context.Context) {
 			idle.Reset(keeperTrimAfter)
 		case <-ctx.Done(): // the machine goes down
 			ctx = context.Background()
-			k.stop(k.cmd.ask, k.cmd.grace)
+			k.stop(k.cmd.Signal, k.cmd.Grace)
 		case <-idle.C:
 			if trimmed == nil {
 				trimmed = trimMemory()
@@ -125,28 +127,28 @@ func (k *releaseKeeper) run(ctx context.Context) {
 }
 
 func (k *releaseKeeper) start() {
-	p, err := startProcess(k.cmd)
+	p, err := Start(k.cmd)
 	if err != nil {
 		k.ended(&keptEnding{Error: err.Error(), Unrun: true})
 		return
 	}
 	k.p, k.began, k.ending = p, time.Now(), nil
 	go func() {
-		<-p.exited
+		<-p.Exited
 		k.todo <- func() { k.tell(keeperWord{Exited: true}) }
-		<-p.done
+		<-p.Done
 		k.todo <- func() { k.ended(endingOf(p)) }
 	}()
 }
 
 // endingOf says how a process has ended that is gone.
-func endingOf(p *process) *keptEnding {
+func endingOf(p *Process) *keptEnding {
 	e := &keptEnding{Left: p.left}
-	if p.err != nil {
-		e.Error = p.err.Error()
+	if p.Err != nil {
+		e.Error = p.Err.Error()
 	}
-	if p.stuck != nil {
-		e.Stuck = p.stuck.Error()
+	if p.Stuck != nil {
+		e.Stuck = p.Stuck.Error()
 	}
 	return e
 }
@@ -156,13 +158,13 @@ func (k *releaseKeeper) ended(e *keptEnding) {
 	if k.over {
 		return
 	}
-	e.Tail = k.last.lines()
+	e.Tail = k.last.Lines()
 	k.p, k.ending = nil, e
 	if k.agent != nil || k.ordered {
 		k.finish()
 		return
 	}
-	pause, again := k.turns.next(time.Since(k.began))
+	pause, again := k.turns.Next(time.Since(k.began))
 	if !again {
 		k.log.Error("the release has ended by itself too often and stays down", "error", e.Error)
 		time.AfterFunc(keeperPatience, func() { k.todo <- k.finish })
@@ -185,9 +187,9 @@ func (k *releaseKeeper) finish() {
 func (k *releaseKeeper) welcome(c net.Conn) {
 	k.part()
 	k.agent = c
-	run := &keptRun{Release: k.order.Release, Tree: k.order.Tree, Restarts: k.turns.made, Beside: k.order.Beside}
+	run := &keptRun{Release: k.order.Release, Tree: k.order.Tree, Restarts: k.turns.Made, Beside: k.order.Beside}
 	if k.p != nil {
-		run.Pid, run.Tree, run.Alone = k.p.pid, k.p.kin.tree, k.p.kin.alone
+		run.Pid, run.Tree, run.Alone = k.p.Pid, k.p.Tree.TreeID, k.p.Tree.alone
 	}
 	k.tell(keeperWord{Runs: run})
 	if k.ending != nil {
@@ -229,7 +231,7 @@ func (k *releaseKeeper) tell(w keeperWord) {
 
 func (k *releaseKeeper) obey(ask keeperAsk) {
 	if ask.Tail {
-		text := k.last.lines()
+		text := k.last.Lines()
 		k.tell(keeperWord{Tail: &text})
 	}
 	if ask.Stop {
@@ -244,8 +246,8 @@ func (k *releaseKeeper) stop(ask unix.Signal, grace time.Duration) {
 		k.finish()
 		return
 	}
-	go func(p *process) {
-		if err := p.stop(ask, grace); err != nil { // it may never be gone
+	go func(p *Process) {
+		if err := p.Stop(ask, grace); err != nil { // it may never be gone
 			k.todo <- func() { k.ended(endingOf(p)) }
 		}
 	}(k.p)

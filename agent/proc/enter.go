@@ -1,4 +1,4 @@
-package agent
+package proc
 
 import (
 	"encoding/binary"
@@ -11,13 +11,13 @@ import (
 	"os/exec"
 	"runtime"
 	"slices"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/agent/sockets"
 )
 
 // Two releases of an app listen at one port while one takes over from the other. The kernel allows that to sockets with
@@ -31,7 +31,7 @@ const (
 	enterFD      = 3 // a socket to the keeper
 	enterWithin  = 30 * time.Second
 	maxSockaddrs = 28 // bytes of an address of the internet
-	hearsNothing = -1 // in place of a call
+	HearsNothing = -1 // in place of a call
 )
 
 // seccomp's ioctls and structures, of linux/seccomp.h; the same on amd64 and arm64.
@@ -49,13 +49,13 @@ const (
 	seccompErrno       = 0x00050000
 )
 
-type seccompNotice struct {
+type SeccompNotice struct {
 	id         uint64
-	pid, flags uint32
+	Pid, flags uint32
 	nr         int32
 	arch       uint32
 	ip         uint64
-	args       [6]uint64
+	Args       [6]uint64
 }
 
 type seccompAnswer struct {
@@ -65,11 +65,11 @@ type seccompAnswer struct {
 	flags uint32
 }
 
-// entrance has a program start by way of enterRelease, so that this process hears of its calls before they are made.
-type entrance struct {
-	keeper []string // a program that calls KeepRelease
-	call   int      // SYS_BIND, SYS_CONNECT or hearsNothing
-	heard  func(*seccompNotice)
+// Entrance has a program start by way of enterRelease, so that this process hears of its calls before they are made.
+type Entrance struct {
+	Keeper []string // a program that calls KeepRelease
+	Call   int      // SYS_BIND, SYS_CONNECT or hearsNothing
+	Heard  func(*SeccompNotice)
 	taken  func(port uint16) bool // nil: the program opens its sockets itself; see listenfds.go
 }
 
@@ -113,7 +113,7 @@ func enterRelease(args []string) error {
 	}
 	runtime.LockOSThread() // whose filter it is
 	var rights []byte
-	if a.Call != hearsNothing {
+	if a.Call != HearsNothing {
 		if fd, err := filterCalls(uint32(a.Call)); err == nil { // else it runs as well, but stops before the next one starts
 			rights = unix.UnixRights(fd)
 		}
@@ -186,7 +186,7 @@ func filterCalls(call uint32) (fd int, err error) {
 }
 
 // startEntered starts cmd by way of enterRelease; hold is called before the program begins.
-func startEntered(cmd *exec.Cmd, by *entrance, a arrival, hold func(pid int)) error {
+func startEntered(cmd *exec.Cmd, by *Entrance, a arrival, hold func(pid int)) error {
 	file, argv := cmd.Path, cmd.Args
 	var sockets []passedSocket
 	if by.taken != nil {
@@ -209,7 +209,7 @@ func startEntered(cmd *exec.Cmd, by *entrance, a arrival, hold func(pid int)) er
 	}
 	theirs := os.NewFile(uintptr(pair[1]), "enter")
 	defer unix.Close(pair[0])
-	cmd.Path, cmd.Args = by.keeper[0], slices.Concat(by.keeper, []string{enterArg, string(how), file}, argv)
+	cmd.Path, cmd.Args = by.Keeper[0], slices.Concat(by.Keeper, []string{enterArg, string(how), file}, argv)
 	cmd.Err, cmd.ExtraFiles = nil, []*os.File{theirs}
 	for _, s := range sockets {
 		cmd.ExtraFiles = append(cmd.ExtraFiles, s.file)
@@ -231,7 +231,7 @@ func startEntered(cmd *exec.Cmd, by *entrance, a arrival, hold func(pid int)) er
 	}
 	if err == nil {
 		if fd, ok := passedFD(rights[:n]); ok {
-			go hearCalls(fd, by.heard)
+			go hearCalls(fd, by.Heard)
 		}
 		_, err = unix.Write(pair[0], []byte{0})
 	}
@@ -270,7 +270,7 @@ type bindGuard struct {
 }
 
 // hearCalls calls heard before each call, and lets the kernel go on with it. It ends with the last process of the program.
-func hearCalls(fd int, heard func(*seccompNotice)) {
+func hearCalls(fd int, heard func(*SeccompNotice)) {
 	defer unix.Close(fd)
 	for {
 		polled := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
@@ -279,7 +279,7 @@ func hearCalls(fd int, heard func(*seccompNotice)) {
 		} else if err != nil || polled[0].Revents&unix.POLLIN == 0 {
 			return
 		}
-		var n seccompNotice
+		var n SeccompNotice
 		if err := ioctl(fd, seccompRecv, unsafe.Pointer(&n)); err != nil {
 			continue // the caller has just ended
 		}
@@ -298,12 +298,12 @@ func ioctl(fd int, what uintptr, at unsafe.Pointer) error {
 
 // share sets SO_REUSEPORT on a socket that is about to be bound to one of the ports. It does not where another app or a
 // server of the machine listens: then the program is to hear so.
-func (g *bindGuard) share(n *seccompNotice) {
-	port, ok := boundPort(int(n.pid), uintptr(n.args[1]), int(n.args[2]))
+func (g *bindGuard) share(n *SeccompNotice) {
+	port, ok := boundPort(int(n.Pid), uintptr(n.Args[1]), int(n.Args[2]))
 	if !ok || !slices.Contains(g.ports, port) {
 		return
 	}
-	fd, err := socketOf(int(n.pid), int(int32(n.args[0])))
+	fd, err := sockets.Duplicate(int(n.Pid), int(int32(n.Args[0])))
 	if err != nil {
 		g.log.Warn("the next release will not be able to listen beside this one", "port", port, "error", err)
 		return
@@ -320,16 +320,16 @@ func (g *bindGuard) share(n *seccompNotice) {
 
 // taken reports whether anybody else than the app listens at a port.
 func (g *bindGuard) taken(port uint16) bool {
-	all, err := listeners(port)
+	all, err := sockets.Listeners(port)
 	if err != nil || len(all) == 0 {
 		return err != nil
 	}
-	own, err := (&kin{app: g.app}).look()
+	own, err := (&Tree{App: g.app}).Look()
 	if err != nil {
 		return true
 	}
 	for _, l := range all {
-		if path, _ := findSocket(own, l.inode); path == "" && !slices.Contains(g.ours, l.inode) {
+		if path, _ := sockets.Find(own, l.Inode); path == "" && !slices.Contains(g.ours, l.Inode) {
 			return true
 		}
 	}
@@ -350,22 +350,4 @@ func boundPort(pid int, at uintptr, size int) (uint16, bool) {
 		return 0, false
 	}
 	return binary.BigEndian.Uint16(b[2:]), true
-}
-
-// socketOf returns this process's own descriptor of another's, whose thread tid is.
-func socketOf(tid, fd int) (int, error) {
-	pid := tid
-	if b, err := os.ReadFile(procFile(tid, "status")); err == nil {
-		for line := range strings.Lines(string(b)) {
-			if rest, ok := strings.CutPrefix(line, "Tgid:"); ok {
-				pid, _ = strconv.Atoi(strings.TrimSpace(rest)) // the kernel writes a number
-			}
-		}
-	}
-	of, err := unix.PidfdOpen(pid, 0)
-	if err != nil {
-		return -1, err
-	}
-	defer unix.Close(of)
-	return unix.PidfdGetfd(of, fd, 0)
 }

@@ -1,4 +1,4 @@
-package agent
+package proc
 
 import (
 	"errors"
@@ -19,10 +19,10 @@ import (
 // suggested in its place: two, since swapped letters count as two.
 const maxTypoEdits = 2
 
-// environment is what a release's processes see.
-type environment map[string]string
+// Env is what a release's processes see.
+type Env map[string]string
 
-func (e environment) list() []string {
+func (e Env) List() []string {
 	out := make([]string, 0, len(e))
 	for k, v := range e {
 		out = append(out, k+"="+v)
@@ -33,9 +33,9 @@ func (e environment) list() []string {
 // portRE finds the variable that is all of an address's port.
 var portRE = regexp.MustCompile(`:\$\{?([A-Za-z0-9_]+)\}?(?:$|[/?#])`)
 
-// expand replaces $NAME and ${NAME} in an address from e alone. A name that is not set there
+// Expand replaces $NAME and ${NAME} in an address from e alone. A name that is not set there
 // is an error, and so is a port that is set to nothing: the address would lead to somebody else.
-func (e environment) expand(address string) (string, error) {
+func (e Env) Expand(address string) (string, error) {
 	var missing error
 	out := os.Expand(address, func(name string) string {
 		v, ok := e[name]
@@ -50,13 +50,13 @@ func (e environment) expand(address string) (string, error) {
 	return out, missing
 }
 
-// argv replaces variables in a command's arguments.
-func (e environment) argv(args []string) (out []string, missing string) {
+// Argv replaces variables in a command's arguments.
+func (e Env) Argv(args []string) (out []string, missing string) {
 	return starling.ExpandArgs(args, func(name string) (string, bool) { v, ok := e[name]; return v, ok })
 }
 
 // notSet says that a variable is missing, and which one was probably meant.
-func (e environment) notSet(name string) error {
+func (e Env) notSet(name string) error {
 	nearest, edits := "", min(maxTypoEdits+1, len(name))
 	for _, have := range slices.Sorted(maps.Keys(e)) {
 		if n := levenshtein.Distance(strings.ToUpper(name), strings.ToUpper(have), nil); n < edits {
@@ -69,14 +69,14 @@ func (e environment) notSet(name string) error {
 	return fmt.Errorf("%s is not set on this machine: env in its agent file sets variables", name)
 }
 
-// checkVariables refuses a goal whose health check names a variable that env lacks, and with all also one whose commands do. Of the addresses Starling
+// CheckVariables refuses a goal whose health check names a variable that env lacks, and with all also one whose commands do. Of the addresses Starling
 // replaces variables itself; of a command a shell does, which would have nothing in place of one that is not set.
-func checkVariables(d *starling.DeploySpec, env environment, all bool) error {
+func CheckVariables(d *starling.DeploySpec, env Env, all bool) error {
 	for _, c := range []struct {
 		what string
 		argv []string
 	}{{"run", d.Run}, {"pre-hook", d.Hooks.Pre}, {"post-hook", d.Hooks.Post}} {
-		if _, missing := env.argv(c.argv); missing != "" && all {
+		if _, missing := env.Argv(c.argv); missing != "" && all {
 			return fmt.Errorf("%s %q: %w; $$ is a dollar", c.what, c.argv, env.notSet(missing))
 		}
 	}
@@ -84,7 +84,7 @@ func checkVariables(d *starling.DeploySpec, env environment, all bool) error {
 		return nil
 	}
 	for _, address := range []string{d.Health.HTTP, d.Health.TCP} {
-		if _, err := env.expand(address); err != nil {
+		if _, err := env.Expand(address); err != nil {
 			return fmt.Errorf("health check %s: %w", address, err)
 		}
 	}
@@ -106,7 +106,7 @@ var (
 
 // lacks returns a variable that a shell's script reads and nobody sets; empty: there is none. What the script
 // names in any other way than by reading it, or tests, it knows of.
-func (e environment) lacks(script string) string {
+func (e Env) lacks(script string) string {
 	if readsOthersRE.MatchString(script) {
 		return ""
 	}
@@ -172,23 +172,23 @@ func namedOtherwise(script, name string) bool {
 }
 
 // explain adds to a command's failure what variables may have to do with it.
-func (c *command) explain(err error) error {
+func (c *Command) explain(err error) error {
 	var exit *exec.ExitError
 	if err == nil || errors.As(err, &exit) && !exit.Exited() {
 		return err
 	}
-	env := environment{}
-	for _, entry := range c.env {
+	env := Env{}
+	for _, entry := range c.Env {
 		name, value, _ := strings.Cut(entry, "=")
 		env[name] = value
 	}
-	if script := starling.ShellScript(c.argv); script != "" {
+	if script := starling.ShellScript(c.Argv); script != "" {
 		if name := env.lacks(script); name != "" {
 			return fmt.Errorf("%w; %w", err, env.notSet(name))
 		}
 		return err
 	}
-	for _, arg := range c.argv {
+	for _, arg := range c.Argv {
 		if i := strings.IndexByte(arg, '$'); i >= 0 {
 			if m := variableRE.FindStringSubmatch(arg[i:]); m != nil && env[m[1]+m[2]] != "" {
 				return fmt.Errorf("%w; %s reached it unchanged: only a shell replaces variables", err, m[0])
@@ -198,12 +198,29 @@ func (c *command) explain(err error) error {
 	return err
 }
 
-// asksForPort reports whether a command names the variable PORT, which is the machine's word for where a
+// AsksForPort reports whether a command names the variable PORT, which is the machine's word for where a
 // release listens.
-func asksForPort(argv []string) bool {
+func AsksForPort(argv []string) bool {
 	return slices.ContainsFunc(argv, func(arg string) bool {
 		return slices.ContainsFunc(readRE.FindAllStringSubmatch(arg, -1), func(m []string) bool { return m[1] == "PORT" })
 	})
 }
 
 var readRE = regexp.MustCompile(`\$\{?([A-Za-z_]\w*)`)
+
+// EnvAppDir names the directory of an app on this machine. Every process of a
+// release carries it, so that what an agent that was killed left behind is known.
+const EnvAppDir = "STARLING_APP_DIR"
+
+// UsualPath is where programs are looked for if the agent itself was told of no place.
+const UsualPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
+// ValueOf returns the value of a variable in a list of them; empty: it is not there.
+func ValueOf(env []string, name string) string {
+	for _, e := range env {
+		if value, ok := strings.CutPrefix(e, name+"="); ok {
+			return value
+		}
+	}
+	return ""
+}

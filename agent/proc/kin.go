@@ -1,4 +1,4 @@
-package agent
+package proc
 
 import (
 	"bytes"
@@ -9,6 +9,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,19 +29,19 @@ const (
 	treeMask        = 1<<treeBits - 1
 )
 
-// kin says which processes belong together: a tree, which is a command and all that it has started, or all
+// Tree says which processes belong together: a tree, which is a command and all that it has started, or all
 // trees of an app. They are known by a limit that every descendant inherits, whatever session, parent,
 // environment or user it takes: RLIMIT_LOCKS, which has limited nothing since Linux 2.4.25. The soft limit names
 // the tree, the hard one the app. Where there is a cgroup for them, who is in it belongs to them as well.
-type kin struct {
-	app   string   // its directory, which the environment names in envAppDir
-	tree  uint64   // 0: all of the app's
-	spare []uint64 // trees that do not count as the app's
-	alone int      // the first process of a tree that could not be marked; 0: it was
+type Tree struct {
+	App    string   // its directory, which the environment names in envAppDir
+	TreeID uint64   // 0: all of the app's
+	Spare  []uint64 // trees that do not count as the app's
+	alone  int      // the first process of a tree that could not be marked; 0: it was
 }
 
-// newTree returns what names a new tree of an app.
-func newTree(app string) uint64 {
+// NewTree returns what names a new tree of an app.
+func NewTree(app string) uint64 {
 	return appMark(app)&^(1<<treeBits-1) | 1 + rand.Uint64N(1<<treeBits-2)
 }
 
@@ -51,21 +52,21 @@ func appMark(app string) uint64 {
 }
 
 // mark makes a process that has just started, and what it may have started, part of the tree.
-func (k *kin) mark(pid int) {
-	limit := unix.Rlimit{Cur: k.tree, Max: appMark(k.app)}
+func (k *Tree) mark(pid int) {
+	limit := unix.Rlimit{Cur: k.TreeID, Max: appMark(k.App)}
 	if err := unix.Prlimit(pid, unix.RLIMIT_LOCKS, &limit, nil); err != nil {
 		k.alone = pid // it runs as another user, or under a lower limit
 		return
 	}
-	for _, child := range childrenOf(pid) {
-		if soft, _ := locksOf(child); soft != k.tree {
+	for _, child := range ChildrenOf(pid) {
+		if soft, _ := locksOf(child); soft != k.TreeID {
 			k.mark(child)
 		}
 	}
 }
 
-// look returns the living processes that belong to k, but for this one.
-func (k *kin) look() ([]int, error) {
+// Look returns the living processes that belong to k, but for this one.
+func (k *Tree) Look() ([]int, error) {
 	proc, err := os.Open("/proc")
 	if err != nil {
 		return nil, fmt.Errorf("look for processes: %w", err)
@@ -81,7 +82,7 @@ func (k *kin) look() ([]int, error) {
 	var out []int
 	for _, name := range names {
 		pid, err := strconv.Atoi(name)
-		if err == nil && pid != os.Getpid() && (known[pid] || k.has(pid)) && living(pid) {
+		if err == nil && pid != os.Getpid() && (known[pid] || k.has(pid)) && Living(pid) {
 			out = append(out, pid)
 		}
 	}
@@ -89,32 +90,32 @@ func (k *kin) look() ([]int, error) {
 }
 
 // has reports whether a process is marked as one of k.
-func (k *kin) has(pid int) bool {
+func (k *Tree) has(pid int) bool {
 	soft, hard := locksOf(pid)
 	switch {
-	case hard == appMark(k.app):
-		return k.tree == soft || k.tree == 0 && !slices.Contains(k.spare, soft)
-	case k.tree != 0:
+	case hard == appMark(k.App):
+		return k.TreeID == soft || k.TreeID == 0 && !slices.Contains(k.Spare, soft)
+	case k.TreeID != 0:
 		return false
 	}
-	return namesApp(pid, k.app) // started by an agent that did not set limits, or where it could not
+	return namesApp(pid, k.App) // started by an agent that did not set limits, or where it could not
 }
 
 // lineage lists the children, and theirs, of a tree that could not be marked.
-func (k *kin) lineage() []int {
+func (k *Tree) lineage() []int {
 	if k.alone == 0 {
 		return nil
 	}
 	all := []int{k.alone}
 	for i := 0; i < len(all); i++ {
-		all = append(all, childrenOf(all[i])...)
+		all = append(all, ChildrenOf(all[i])...)
 	}
 	return all
 }
 
-// end has all of k end: a signal asks each process once, and who is there after grace is killed. It returns
+// End has all of k end: a signal asks each process once, and who is there after grace is killed. It returns
 // when nobody is left, and how many there were at first.
-func (k *kin) end(ask unix.Signal, grace time.Duration) (found int, err error) {
+func (k *Tree) End(ask unix.Signal, grace time.Duration) (found int, err error) {
 	asked := map[int]bool{}
 	due := time.Now().Add(grace)
 	if ask == unix.SIGKILL {
@@ -123,7 +124,7 @@ func (k *kin) end(ask unix.Signal, grace time.Duration) (found int, err error) {
 	var killing time.Time // since when
 	pause := time.Millisecond
 	for looks, clear := 0, 0; ; looks++ {
-		left, err := k.look()
+		left, err := k.Look()
 		if err != nil {
 			return found, err
 		}
@@ -162,7 +163,7 @@ func tell(s unix.Signal, pids []int, told map[int]bool) {
 			continue // it has ended
 		}
 		to := -group
-		if group == unix.Getpgrp() || !slices.Contains(pids, group) && living(group) {
+		if group == unix.Getpgrp() || !slices.Contains(pids, group) && Living(group) {
 			to = pid // it has joined a group of others
 		}
 		if !told[to] {
@@ -173,14 +174,14 @@ func tell(s unix.Signal, pids []int, told map[int]bool) {
 }
 
 // kill kills processes. Whether it did, the next look tells.
-func (k *kin) kill(pids []int) {
+func (k *Tree) kill(pids []int) {
 	k.killCgroup()
 	for _, pid := range pids {
 		fd, err := unix.PidfdOpen(pid, 0)
 		if err != nil {
 			continue // it has ended
 		}
-		if living(pid) { // the number is still its own: the descriptor was there before
+		if Living(pid) { // the number is still its own: the descriptor was there before
 			_ = unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0)
 		}
 		_ = unix.Close(fd)
@@ -195,7 +196,7 @@ func locksOf(pid int) (soft, hard uint64) {
 	} else if !errors.Is(err, unix.EPERM) {
 		return 0, 0
 	}
-	b, err := os.ReadFile(procFile(pid, "limits")) // of another user's process everybody may read them
+	b, err := os.ReadFile(File(pid, "limits")) // of another user's process everybody may read them
 	if err != nil {
 		return 0, 0
 	}
@@ -206,9 +207,9 @@ func locksOf(pid int) (soft, hard uint64) {
 	return soft, hard
 }
 
-// living reports whether a process is there and no zombie.
-func living(pid int) bool {
-	b, err := os.ReadFile(procFile(pid, "stat"))
+// Living reports whether a process is there and no zombie.
+func Living(pid int) bool {
+	b, err := os.ReadFile(File(pid, "stat"))
 	if err != nil {
 		return false
 	}
@@ -218,7 +219,7 @@ func living(pid int) bool {
 
 // namesApp reports whether a process's environment names an app's directory.
 func namesApp(pid int, app string) bool {
-	f, err := os.Open(procFile(pid, "environ"))
+	f, err := os.Open(File(pid, "environ"))
 	if err != nil {
 		return false // ended, or another user's
 	}
@@ -228,22 +229,22 @@ func namesApp(pid int, app string) bool {
 		return false // it has just ended
 	}
 	for entry := range bytes.SplitSeq(b, []byte{0}) {
-		if string(entry) == envAppDir+"="+app {
+		if string(entry) == EnvAppDir+"="+app {
 			return true
 		}
 	}
 	return false
 }
 
-// childrenOf lists the children of a process; none if it has ended.
-func childrenOf(pid int) []int {
-	threads, err := os.ReadDir(procFile(pid, "task"))
+// ChildrenOf lists the children of a process; none if it has ended.
+func ChildrenOf(pid int) []int {
+	threads, err := os.ReadDir(File(pid, "task"))
 	if err != nil {
 		return nil
 	}
 	var out []int
 	for _, t := range threads {
-		b, err := os.ReadFile(procFile(pid, "task/"+t.Name()+"/children"))
+		b, err := os.ReadFile(File(pid, "task/"+t.Name()+"/children"))
 		if err != nil {
 			continue // the thread has ended
 		}
@@ -256,4 +257,19 @@ func childrenOf(pid int) []int {
 	return out
 }
 
-func procFile(pid int, name string) string { return "/proc/" + strconv.Itoa(pid) + "/" + name }
+func File(pid int, name string) string { return "/proc/" + strconv.Itoa(pid) + "/" + name }
+
+// ParentOf returns a process's parent; 0 if it has ended.
+func ParentOf(pid int) int {
+	b, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "stat"))
+	if err != nil {
+		return 0
+	}
+	// PID (NAME) STATE PPID …, and the name may hold anything.
+	rest := strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:]))
+	if len(rest) < 2 {
+		return 0
+	}
+	parent, _ := strconv.Atoi(rest[1]) // 0 ends the search as well
+	return parent
+}

@@ -1,4 +1,4 @@
-package agent
+package proc
 
 import (
 	"bytes"
@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	keeperPrefix = "keeper-"              // of a keeper's socket in the app's directory; its tree follows
+	KeeperPrefix = "keeper-"              // of a keeper's socket in the app's directory; its tree follows
 	keeperLinger = 200 * time.Millisecond // in which it ends after its last word
 	keeperAwake  = time.Minute            // for its first one: a busy computer takes long to load a program; one that dies is noticed at once
 )
@@ -41,29 +41,29 @@ type keeperLink struct {
 	conn  net.Conn
 	tails chan string // answers; room for one
 
-	beside bool // see keptRun
+	Beside bool // see keptRun
 
 	mu   sync.Mutex // of one question at a time, and of left
 	left bool       // this agent ends; the next one finds the keeper
 	tail string     // what the release had printed last when it ended; read after the process's done
 }
 
-// startKept starts c for a release in a new keeper, which program is.
-func startKept(program []string, c command, order keeperOrder) (*process, error) {
+// StartKept starts c for a release in a new keeper, which program is.
+func StartKept(program []string, c Command, order KeeperOrder) (*Process, error) {
 	p, err := tryKept(program, c, order)
 	if err != nil {
-		return nil, fmt.Errorf("start %s: %w", c.argv[0], err)
+		return nil, fmt.Errorf("start %s: %w", c.Argv[0], err)
 	}
 	return p, nil
 }
 
-func tryKept(program []string, c command, order keeperOrder) (*process, error) {
-	app := valueOf(c.env, envAppDir)
-	order.Argv, order.Dir, order.Env, order.Ask, order.Grace = c.argv, c.dir, c.env, int(c.ask), c.grace
-	order.Ports, order.User, order.Limits = portsOf(c.env), c.user, c.limits
-	order.Secrets = c.secrets
-	if order.Tree = c.tree; order.Tree == 0 {
-		order.Tree = newTree(app)
+func tryKept(program []string, c Command, order KeeperOrder) (*Process, error) {
+	app := ValueOf(c.Env, EnvAppDir)
+	order.Argv, order.Dir, order.Env, order.Ask, order.Grace = c.Argv, c.Dir, c.Env, int(c.Signal), c.Grace
+	order.Ports, order.User, order.Limits = PortsOf(c.Env), c.User, c.Limits
+	order.Secrets = c.Secrets
+	if order.Tree = c.TreeID; order.Tree == 0 {
+		order.Tree = NewTree(app)
 	}
 	order.Socket = keeperSocket(app, order.Tree)
 	var ln *net.UnixListener
@@ -79,12 +79,12 @@ func tryKept(program []string, c command, order keeperOrder) (*process, error) {
 	if err = errors.Join(err, ln.Close()); err != nil {
 		return nil, errors.Join(err, os.Remove(order.Socket))
 	}
-	p, _, err := findKeeper(order.Socket, c.log)
+	p, _, err := findKeeper(order.Socket, c.Log)
 	return p, err
 }
 
 // spawnKeeper starts the process of a keeper. Nothing but its socket ties it to this one.
-func spawnKeeper(program []string, ln *net.UnixListener, order keeperOrder) error {
+func spawnKeeper(program []string, ln *net.UnixListener, order KeeperOrder) error {
 	socket, err := ln.File()
 	if err != nil {
 		return err
@@ -104,11 +104,11 @@ func spawnKeeper(program []string, ln *net.UnixListener, order keeperOrder) erro
 	cmd.Dir, cmd.Stdin, cmd.Stderr, cmd.ExtraFiles = "/", bytes.NewReader(in), said, []*os.File{socket}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	// It needs none of the agent's variables. By this one an agent of a version that knows no keepers ends it with its release.
-	cmd.Env = append([]string{envAppDir + "=" + filepath.Dir(order.Socket)}, order.With...)
+	cmd.Env = append([]string{EnvAppDir + "=" + filepath.Dir(order.Socket)}, order.With...)
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	of := kin{app: filepath.Dir(order.Socket), tree: order.Tree}
+	of := Tree{App: filepath.Dir(order.Socket), TreeID: order.Tree}
 	of.mark(cmd.Process.Pid)
 	go func() { _ = cmd.Wait() }() // reaps it: what has become of it, its socket tells. Both may outlive all else here
 	return nil
@@ -125,7 +125,7 @@ func atShortPath(path string, do func(string) error) error {
 }
 
 // findKeeper connects to a keeper and returns the process that it holds, and what it says of it.
-func findKeeper(socket string, log *slog.Logger) (*process, *keptRun, error) {
+func findKeeper(socket string, log *slog.Logger) (*Process, *keptRun, error) {
 	var conn net.Conn
 	err := atShortPath(socket, func(path string) (err error) {
 		conn, err = net.DialTimeout("unix", path, wordWithin)
@@ -143,23 +143,23 @@ func findKeeper(socket string, log *slog.Logger) (*process, *keptRun, error) {
 	if err != nil {
 		return nil, nil, errors.Join(err, conn.Close())
 	}
-	p := &process{
-		pid: w.Runs.Pid, kin: kin{app: filepath.Dir(socket), tree: w.Runs.Tree, alone: w.Runs.Alone},
-		exited: make(chan struct{}), done: make(chan struct{}), keeper: &keeperLink{conn: conn, tails: make(chan string, 1), beside: w.Runs.Beside},
+	p := &Process{
+		Pid: w.Runs.Pid, Tree: Tree{App: filepath.Dir(socket), TreeID: w.Runs.Tree, alone: w.Runs.Alone},
+		Exited: make(chan struct{}), Done: make(chan struct{}), Keeper: &keeperLink{conn: conn, tails: make(chan string, 1), Beside: w.Runs.Beside},
 	}
 	go p.follow(r, log)
 	return p, w.Runs, nil
 }
 
 // follow hears how a kept process does. It ends with the process, or when this agent leaves it.
-func (p *process) follow(r lineReader, log *slog.Logger) {
-	l := p.keeper
+func (p *Process) follow(r lineReader, log *slog.Logger) {
+	l := p.Keeper
 	defer l.conn.Close()
 	out := false
 	exited := func() {
 		if !out {
 			out = true
-			close(p.exited)
+			close(p.Exited)
 		}
 	}
 	for {
@@ -169,10 +169,10 @@ func (p *process) follow(r lineReader, log *slog.Logger) {
 				return
 			}
 			log.Error("a keeper has died", "error", err)
-			p.err = errKeeperDied
+			p.Err = errKeeperDied
 			exited()
-			p.left, p.stuck = p.kin.end(unix.SIGKILL, 0)
-			close(p.done)
+			p.left, p.Stuck = p.Tree.End(unix.SIGKILL, 0)
+			close(p.Done)
 			return
 		}
 		switch {
@@ -186,42 +186,42 @@ func (p *process) follow(r lineReader, log *slog.Logger) {
 		case w.Ended != nil:
 			l.tail, p.left = w.Ended.Tail, w.Ended.Left
 			if w.Ended.Error != "" {
-				p.err = errors.New(w.Ended.Error)
+				p.Err = errors.New(w.Ended.Error)
 			}
 			if w.Ended.Unrun {
-				p.err = unrunError(w.Ended.Error)
+				p.Err = unrunError(w.Ended.Error)
 			}
 			if w.Ended.Stuck != "" {
-				p.stuck = errors.New(w.Ended.Stuck)
+				p.Stuck = errors.New(w.Ended.Stuck)
 			}
 			exited()
 			_ = l.conn.SetReadDeadline(time.Now().Add(keeperLinger))
 			_ = r.next(&w) // the keeper closes the connection by its end; it is none of what the app has left behind
-			close(p.done)
+			close(p.Done)
 			return
 		}
 	}
 }
 
 // endKept has the keeper end its process, and sees to it if the keeper does not.
-func (p *process) endKept(ask unix.Signal, grace time.Duration) {
-	l := p.keeper
+func (p *Process) endKept(ask unix.Signal, grace time.Duration) {
+	l := p.Keeper
 	if sayLine(l.conn, keeperAsk{Stop: true, Ask: int(ask), Grace: grace}) == nil {
 		late := time.NewTimer(grace + killWithin + wordWithin)
 		defer late.Stop()
 		select {
-		case <-p.done:
+		case <-p.Done:
 			return
 		case <-late.C:
 		}
 	}
 	_ = l.conn.Close() // follow takes it for dead
-	<-p.done
+	<-p.Done
 }
 
-// leaveKept lets the process go on without this agent.
-func (p *process) leaveKept() {
-	l := p.keeper
+// LeaveKept lets the process go on without this agent.
+func (p *Process) LeaveKept() {
+	l := p.Keeper
 	l.mu.Lock()
 	l.left = true
 	l.mu.Unlock()
@@ -234,11 +234,11 @@ func (l *keeperLink) hasLeft() bool {
 	return l.left
 }
 
-// lastLines returns what a kept process has printed last.
-func (p *process) lastLines() string {
-	l := p.keeper
+// LastLines returns what a kept process has printed last.
+func (p *Process) LastLines() string {
+	l := p.Keeper
 	select {
-	case <-p.done:
+	case <-p.Done:
 		return l.tail
 	default:
 	}
@@ -256,7 +256,7 @@ func (p *process) lastLines() string {
 	select {
 	case text := <-l.tails:
 		return text
-	case <-p.done:
+	case <-p.Done:
 		return l.tail
 	case <-late.C:
 		return ""
@@ -264,7 +264,7 @@ func (p *process) lastLines() string {
 }
 
 func keeperSocket(app string, tree uint64) string {
-	return filepath.Join(app, keeperPrefix+strconv.FormatUint(tree, 16))
+	return filepath.Join(app, KeeperPrefix+strconv.FormatUint(tree, 16))
 }
 
 // keepersOf lists the sockets of an app's keepers.
@@ -275,21 +275,21 @@ func keepersOf(dir string) ([]string, error) {
 	}
 	var out []string
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), keeperPrefix) {
+		if strings.HasPrefix(e.Name(), KeeperPrefix) {
 			out = append(out, filepath.Join(dir, e.Name()))
 		}
 	}
 	return out, err
 }
 
-// adoptKept finds the keepers of a release's parts among those that an earlier agent has left, and has all others but those of
+// AdoptKept finds the keepers of a release's parts among those that an earlier agent has left, and has all others but those of
 // the trees spare end what they run.
-func adoptKept(dir string, wanted []keptRelease, spare []uint64, how *starling.DeploySpec, log *slog.Logger) (map[string]*process, error) {
+func AdoptKept(dir string, wanted []KeptRelease, spare []uint64, how *starling.DeploySpec, log *slog.Logger) (map[string]*Process, error) {
 	sockets, err := keepersOf(dir)
 	if err != nil {
 		return nil, fmt.Errorf("look for what still runs: %w", err)
 	}
-	found := map[string]*process{}
+	found := map[string]*Process{}
 	for _, socket := range sockets {
 		if slices.ContainsFunc(spare, func(tree uint64) bool { return socket == keeperSocket(dir, tree) }) {
 			continue
@@ -308,7 +308,7 @@ func adoptKept(dir string, wanted []keptRelease, spare []uint64, how *starling.D
 				log.Warn("the release has ended by itself while there was no agent, and was started again", "restarts", run.Restarts)
 			}
 		default:
-			if err := p.stop(stopOf(how)); err != nil {
+			if err := p.Stop(StopOf(how)); err != nil {
 				log.Error("a release does not end", "error", err)
 			}
 		}
@@ -316,36 +316,8 @@ func adoptKept(dir string, wanted []keptRelease, spare []uint64, how *starling.D
 	return found, nil
 }
 
-// EndApps ends all that keepers and releases of the agent of a data directory have running, which nobody may
-// use meanwhile. A machine that is given up wants that; an agent that ends leaves apps alone.
-func EndApps(dataDir string, log *slog.Logger) error {
-	dir, err := filepath.Abs(dataDir)
-	if err != nil {
-		return fmt.Errorf("end apps: %w", err)
-	}
-	entries, err := os.ReadDir(filepath.Join(dir, appsDir))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("end apps: %w", err)
-	}
-	all := make([]error, len(entries))
-	var ending sync.WaitGroup
-	for i, e := range entries {
-		ending.Go(func() {
-			app := appDir(filepath.Join(dir, appsDir, e.Name()))
-			how := &starling.DeploySpec{}
-			if rec, err := loadRecord(app); err == nil && rec.Running != nil {
-				how = &rec.Running.Deploy
-			}
-			o := &operator{dir: app, log: log}
-			all[i] = o.clearAll(how)
-		})
-	}
-	ending.Wait()
-	return errors.Join(append(all, os.RemoveAll(vaultOf(dir)))...)
-}
-
-// portsOf lists the ports at which a release is told to listen.
-func portsOf(env []string) []uint16 {
+// PortsOf lists the ports at which a release is told to listen.
+func PortsOf(env []string) []uint16 {
 	var out []uint16
 	for _, e := range env {
 		name, value, _ := strings.Cut(e, "=")

@@ -1,4 +1,4 @@
-package agent
+package applog
 
 import (
 	"bytes"
@@ -10,18 +10,18 @@ import (
 	"github.com/starlingdeploy/starling"
 )
 
-// veil masks an app's secrets in what its processes print: all values that are in this machine's memory, those of the release
+// Masker masks an app's secrets in what its processes print: all values that are in this machine's memory, those of the release
 // before among them.
-type veil struct {
-	dir   string   // of the app's secrets
+type Masker struct {
+	Dir   string   // of the app's secrets
 	seen  []string // folders of the vault that values are of
-	lines []string // of the values
-	mask  *strings.Replacer
+	Lines []string // of the values
+	Mask  *strings.Replacer
 }
 
-// look takes in the secrets of a release that has come meanwhile: they are in memory before it runs.
-func (v *veil) look() {
-	entries, err := os.ReadDir(v.dir)
+// Look takes in the secrets of a release that has come meanwhile: they are in memory before it runs.
+func (v *Masker) Look() {
+	entries, err := os.ReadDir(v.Dir)
 	if err != nil {
 		return // there are none, and what there was may still be printed
 	}
@@ -34,11 +34,11 @@ func (v *veil) look() {
 	}
 	v.seen = folders
 	var values [][]byte
-	for _, line := range v.lines {
+	for _, line := range v.Lines {
 		values = append(values, []byte(line))
 	}
 	for _, folder := range folders {
-		dir := filepath.Join(v.dir, folder, "all")
+		dir := filepath.Join(v.Dir, folder, "all")
 		files, err := os.ReadDir(dir)
 		if err != nil {
 			continue // it is just being made, or removed
@@ -49,27 +49,27 @@ func (v *veil) look() {
 			}
 		}
 	}
-	v.lines, v.mask = starling.SecretLines(values...), starling.MaskSecrets(values...)
+	v.Lines, v.Mask = starling.SecretLines(values...), starling.MaskSecrets(values...)
 }
 
-// hide masks what b has of secrets.
-func (v *veil) hide(b []byte) []byte {
-	if len(v.lines) == 0 {
+// Hide masks what b has of secrets.
+func (v *Masker) Hide(b []byte) []byte {
+	if len(v.Lines) == 0 {
 		return b
 	}
-	return []byte(v.mask.Replace(string(b)))
+	return []byte(v.Mask.Replace(string(b)))
 }
 
-// whole returns how much of b comes before what may be the beginning of a secret that goes on after it.
+// Whole returns how much of b comes before what may be the beginning of a secret that goes on after it.
 // It never cuts through a complete secret, whose end may look like the beginning of another.
-func (v *veil) whole(b []byte) int {
+func (v *Masker) Whole(b []byte) int {
 	at := v.partial(b)
 	if at == len(b) {
 		return at
 	}
 	from := bytes.LastIndexByte(b[:at], '\n') + 1
 	line := string(b[from:])
-	present := slices.DeleteFunc(slices.Clone(v.lines), func(s string) bool { return !strings.Contains(line, s) })
+	present := slices.DeleteFunc(slices.Clone(v.Lines), func(s string) bool { return !strings.Contains(line, s) })
 	for i := from; i < at && len(present) > 0; {
 		match := slices.IndexFunc(present, func(s string) bool { return strings.HasPrefix(line[i-from:], s) })
 		if match < 0 {
@@ -82,9 +82,9 @@ func (v *veil) whole(b []byte) int {
 }
 
 // partial returns the start of the longest ending of b that is a proper prefix of a secret, or len(b).
-func (v *veil) partial(b []byte) int {
+func (v *Masker) partial(b []byte) int {
 	at := len(b)
-	for _, value := range v.lines {
+	for _, value := range v.Lines {
 		from := max(0, len(b)-len(value)+1)
 		for i := from; i < at; i++ {
 			next := bytes.IndexByte(b[i:at], value[0])

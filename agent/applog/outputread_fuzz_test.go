@@ -1,4 +1,4 @@
-package agent
+package applog
 
 import (
 	"os"
@@ -12,30 +12,30 @@ import (
 // FuzzOutputPlace goes on from places that are a true one with a part replaced.
 func FuzzOutputPlace(f *testing.F) {
 	const printed = "web | one\nworker | two\nweb | three\n"
-	path := filepath.Join(f.TempDir(), outputName)
+	path := filepath.Join(f.TempDir(), "output.log")
 	if err := os.WriteFile(path, []byte(printed), 0o600); err != nil {
 		f.Fatal(err)
 	}
-	first := &outputReader{path: path}
-	defer first.close()
-	if err := first.tail(2); err != nil {
+	first := &Reader{Path: path}
+	defer first.Close()
+	if err := first.Tail(2); err != nil {
 		f.Fatal(err)
 	}
-	good := first.place()
+	good := first.Place()
 	f.Add(uint8(0), uint8(0), "", "")
 	f.Add(uint8(9), uint8(1), "-", "web")
 	f.Fuzz(func(t *testing.T, at, cut uint8, with, process string) {
 		from := min(int(at), len(good))
-		r := &outputReader{path: path, only: process}
-		defer r.close()
-		found, err := r.resume(good[:from] + with + good[min(len(good), from+int(cut)):])
+		r := &Reader{Path: path, Only: process}
+		defer r.Close()
+		found, err := r.Resume(good[:from] + with + good[min(len(good), from+int(cut)):])
 		if err != nil && !starling.IsInvalid(err) {
 			t.Fatal(err)
 		}
 		if !found {
 			return
 		}
-		if text, _, err := r.next(); err != nil || !strings.HasSuffix(printed, string(text)) || len(r.sift(text)) > len(printed) {
+		if text, _, err := r.Next(); err != nil || !strings.HasSuffix(printed, string(text)) || len(r.Sift(text)) > len(printed) {
 			t.Errorf("%q, %v", text, err)
 		}
 	})

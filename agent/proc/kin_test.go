@@ -1,4 +1,4 @@
-package agent
+package proc
 
 import (
 	"fmt"
@@ -10,29 +10,32 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/agent/applog"
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
 )
 
 // begin starts a script as a release's run command is, and waits until it has said "ready".
-func begin(t *testing.T, script string, env ...string) (*process, *tail) {
+func begin(t *testing.T, script string, env ...string) (*Process, *applog.Tail) {
 	t.Helper()
 	return beginAsked(t, unix.SIGTERM, script, env...)
 }
 
 // beginAsked starts a script that is asked to end by a signal; without one it has no cgroup.
-func beginAsked(t *testing.T, ask unix.Signal, script string, env ...string) (*process, *tail) {
+func beginAsked(t *testing.T, ask unix.Signal, script string, env ...string) (*Process, *applog.Tail) {
 	t.Helper()
-	out := &tail{}
-	p, err := startProcess(command{argv: []string{"/bin/bash", "-c", script}, out: out, ask: ask, grace: 20 * time.Second,
-		dir: t.TempDir(), env: append(env, "PATH="+os.Getenv("PATH"), "EXE="+exe(t))})
+	out := &applog.Tail{}
+	p, err := Start(Command{Argv: []string{"/bin/bash", "-c", script}, Out: out, Signal: ask, Grace: 20 * time.Second,
+		Dir: t.TempDir(), Env: append(env, "PATH="+os.Getenv("PATH"), "EXE="+testapp.Exe(t))})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := p.stop(unix.SIGKILL, 0); err != nil {
+		if err := p.Stop(unix.SIGKILL, 0); err != nil {
 			t.Error(err)
 		}
 	})
-	eventually(t, 30*time.Second, "it is ready", func() bool { return strings.Contains(out.lines(), "ready") })
+	testapp.Eventually(t, 30*time.Second, "it is ready", func() bool { return strings.Contains(out.Lines(), "ready") })
 	return p, out
 }
 
@@ -40,9 +43,9 @@ func beginAsked(t *testing.T, ask unix.Signal, script string, env ...string) (*p
 func pidIn(t *testing.T, path string) int {
 	t.Helper()
 	pid := 0
-	eventually(t, 30*time.Second, path+" names a process", func() bool {
+	testapp.Eventually(t, 30*time.Second, path+" names a process", func() bool {
 		var err error
-		pid, err = strconv.Atoi(strings.TrimSpace(readFileOr(path, "")))
+		pid, err = strconv.Atoi(strings.TrimSpace(testapp.ReadFileOr(path, "")))
 		return err == nil
 	})
 	return pid
@@ -65,10 +68,10 @@ func TestDaemonsEndWithTheirRelease(t *testing.T) {
 				}
 				p, _ := beginAsked(t, ask, script)
 				daemon := pidIn(t, note)
-				if err := p.stop(unix.SIGTERM, 500*time.Millisecond); err != nil {
+				if err := p.Stop(unix.SIGTERM, 500*time.Millisecond); err != nil {
 					t.Error(err)
 				}
-				if alive(daemon) {
+				if testapp.Alive(daemon) {
 					t.Error("the daemon is still there")
 				}
 			})
@@ -81,12 +84,12 @@ func TestNothingStartsBeforeItIsMarked(t *testing.T) {
 	t.Parallel()
 	token := fmt.Sprintf("1000.%d", os.Getpid())
 	for range 50 {
-		p, err := startProcess(command{argv: []string{"/usr/bin/setsid", "-f", "/usr/bin/env", "-i", "/bin/sleep", token}, out: &tail{}})
+		p, err := Start(Command{Argv: []string{"/usr/bin/setsid", "-f", "/usr/bin/env", "-i", "/bin/sleep", token}, Out: &applog.Tail{}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		<-p.exited
-		if _, err := p.kin.end(unix.SIGKILL, 0); err != nil {
+		<-p.Exited
+		if _, err := p.Tree.End(unix.SIGKILL, 0); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -95,7 +98,7 @@ func TestNothingStartsBeforeItIsMarked(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, path := range lines {
-		if line := readFileOr(path, ""); strings.Contains(line, token) {
+		if line := testapp.ReadFileOr(path, ""); strings.Contains(line, token) {
 			t.Errorf("%s is still there: %q", path, line)
 		}
 	}
@@ -105,11 +108,11 @@ func TestNothingStartsBeforeItIsMarked(t *testing.T) {
 func TestWhatGoesToTheBackgroundIsEnded(t *testing.T) {
 	t.Parallel()
 	p, _ := begin(t, `setsid -f sleep 1000 </dev/null >/dev/null 2>&1; echo ready`)
-	<-p.done
-	if left, err := p.kin.look(); err != nil || len(left) > 0 {
+	<-p.Done
+	if left, err := p.Tree.Look(); err != nil || len(left) > 0 {
 		t.Errorf("left: %v, %v", left, err)
 	}
-	if err := exitError(p); !strings.Contains(err.Error(), "run the program in the foreground") {
+	if err := ExitError(p); !strings.Contains(err.Error(), "run the program in the foreground") {
 		t.Error(err)
 	}
 }
@@ -129,10 +132,10 @@ func TestDrainBehindAShell(t *testing.T) {
 				script = shell + "$EXE helper-drain\necho the shell goes on"
 			}
 			p, out := begin(t, script, "WORKER="+worker)
-			if err := p.stop(unix.SIGTERM, 20*time.Second); err != nil {
+			if err := p.Stop(unix.SIGTERM, 20*time.Second); err != nil {
 				t.Error(err)
 			}
-			if got := out.lines(); !strings.Contains(got, "drained 1") || strings.Contains(got, "drained 2") {
+			if got := out.Lines(); !strings.Contains(got, "drained 1") || strings.Contains(got, "drained 2") {
 				t.Errorf("output %q", got)
 			}
 		})
@@ -144,13 +147,13 @@ func TestForkingProcessesAreEnded(t *testing.T) {
 	t.Parallel()
 	app := t.TempDir()
 	p, _ := begin(t, `spawn() { while :; do setsid sh -c 'sleep 0.02' & sleep 0.001; done; }
-trap '' TERM; spawn & spawn & echo ready; wait`, envAppDir+"="+app)
-	all := kin{app: app}
-	if err := p.stop(unix.SIGTERM, 300*time.Millisecond); err != nil {
+trap '' TERM; spawn & spawn & echo ready; wait`, EnvAppDir+"="+app)
+	all := Tree{App: app}
+	if err := p.Stop(unix.SIGTERM, 300*time.Millisecond); err != nil {
 		t.Error(err)
 	}
 	for range 20 {
-		if left, err := all.look(); err != nil || len(left) > 0 {
+		if left, err := all.Look(); err != nil || len(left) > 0 {
 			t.Fatalf("left: %v, %v", left, err)
 		}
 		time.Sleep(time.Millisecond)
@@ -161,12 +164,12 @@ trap '' TERM; spawn & spawn & echo ready; wait`, envAppDir+"="+app)
 func TestKinEndsAfterItsTime(t *testing.T) {
 	t.Parallel()
 	app := t.TempDir()
-	all := kin{app: app}
-	if n, err := all.end(unix.SIGTERM, -time.Hour); n > 0 || err != nil {
+	all := Tree{App: app}
+	if n, err := all.End(unix.SIGTERM, -time.Hour); n > 0 || err != nil {
 		t.Errorf("nobody: %d, %v", n, err)
 	}
-	begin(t, `trap '' TERM; echo ready; while :; do sleep 0.01; done`, envAppDir+"="+app)
-	if n, err := all.end(unix.SIGTERM, -time.Hour); n == 0 || err != nil {
+	begin(t, `trap '' TERM; echo ready; while :; do sleep 0.01; done`, EnvAppDir+"="+app)
+	if n, err := all.End(unix.SIGTERM, -time.Hour); n == 0 || err != nil {
 		t.Errorf("somebody: %d, %v", n, err)
 	}
 }
@@ -175,20 +178,20 @@ func TestKinEndsAfterItsTime(t *testing.T) {
 func TestKinWithoutMarks(t *testing.T) {
 	t.Parallel()
 	p, _ := begin(t, `sleep 1000 & sleep 1000 & echo ready; wait`)
-	plain := kin{app: "/nowhere", tree: newTree("/nowhere"), alone: p.pid}
-	if got, err := plain.look(); err != nil || len(got) != 3 {
+	plain := Tree{App: "/nowhere", TreeID: NewTree("/nowhere"), alone: p.Pid}
+	if got, err := plain.Look(); err != nil || len(got) != 3 {
 		t.Errorf("by lineage: %v, %v", got, err)
 	}
-	if _, err := os.Stat(strings.Join(p.kin.cgroups(), "")); err != nil {
+	if _, err := os.Stat(strings.Join(p.Tree.cgroups(), "")); err != nil {
 		t.Skipf("there are no cgroups to be had here: %v", err)
 	}
-	if got := p.kin.inCgroup(); len(got) != 3 {
+	if got := p.Tree.inCgroup(); len(got) != 3 {
 		t.Errorf("in the cgroup: %v", got)
 	}
-	p.kin.killCgroup()
-	<-p.done
-	eventually(t, 10*time.Second, "the cgroup is removed", func() bool {
-		_, err := os.Stat(p.kin.cgroups()[0])
+	p.Tree.killCgroup()
+	<-p.Done
+	testapp.Eventually(t, 10*time.Second, "the cgroup is removed", func() bool {
+		_, err := os.Stat(p.Tree.cgroups()[0])
 		return os.IsNotExist(err)
 	})
 }
@@ -214,7 +217,7 @@ func TestMarksDiffer(t *testing.T) {
 	seen := map[uint64]bool{}
 	for i := range 1000 {
 		app := fmt.Sprint("/apps/", i)
-		soft, hard := newTree(app), appMark(app)
+		soft, hard := NewTree(app), appMark(app)
 		if seen[hard] || soft >= hard || soft>>treeBits != hard>>treeBits || soft&treeMask == 0 {
 			t.Fatalf("%s: %x, %x", app, soft, hard)
 		}

@@ -1,4 +1,4 @@
-package agent
+package applog
 
 import (
 	"bytes"
@@ -27,33 +27,33 @@ const (
 	lateAfter     = 2 * time.Second // without having been at the end, a reader may have missed files
 )
 
-// outputReader reads what an app's processes have printed: the files of its log one after the other, also while they are written
+// Reader reads what an app's processes have printed: the files of its log one after the other, also while they are written
 // and rotated. It holds nobody up: whoever reads too slowly misses files.
-type outputReader struct {
-	path  string
-	f     *os.File // nil: there is none yet
+type Reader struct {
+	Path  string
+	F     *os.File // nil: there is none yet
 	at    int64
 	atEnd time.Time // when it last was there
 	buf   []byte
-	only  string // process whose lines are counted by tail and left by sift; empty: all
-	left  int64  // bytes that there were ahead when the reader was set
-	half  int    // bytes of a line that was not whole at the last look
+	Only  string // process whose lines are counted by tail and left by sift; empty: all
+	Left  int64  // bytes that there were ahead when the reader was set
+	Half  int    // bytes of a line that was not whole at the last look
 
 	midLine, wanted bool // of the line that sift was given last: whether it goes on, and is left
 }
 
-func (r *outputReader) close() {
-	if r.f != nil {
-		_ = r.f.Close() // only read
+func (r *Reader) Close() {
+	if r.F != nil {
+		_ = r.F.Close() // only read
 	}
 }
 
-// place tells where the reader is: in which file, whatever that is called by now, and how far in it.
-func (r *outputReader) place() string {
-	if r.f == nil {
+// Place tells where the reader is: in which file, whatever that is called by now, and how far in it.
+func (r *Reader) Place() string {
+	if r.F == nil {
 		return ""
 	}
-	return markOf(r.f) + "." + strconv.FormatInt(r.at, 16)
+	return markOf(r.F) + "." + strconv.FormatInt(r.at, 16)
 }
 
 // markOf tells a file from others, also from one that gets its inode after it.
@@ -76,11 +76,11 @@ func inodeOf(f *os.File) uint64 {
 }
 
 // files opens the log's files, the newest first.
-func (r *outputReader) files() (out []*os.File, err error) {
+func (r *Reader) files() (out []*os.File, err error) {
 	for i := range starling.MaxLogFiles + 1 {
-		name := r.path
+		name := r.Path
 		if i > 0 {
-			name = fmt.Sprintf("%s.%d", r.path, i)
+			name = fmt.Sprintf("%s.%d", r.Path, i)
 		}
 		f, err := os.Open(name)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -108,8 +108,8 @@ func closeBut(one *os.File, all []*os.File) {
 	}
 }
 
-// resume goes to a place; false: its file is gone, and the oldest that is there comes next.
-func (r *outputReader) resume(place string) (found bool, err error) {
+// Resume goes to a place; false: its file is gone, and the oldest that is there comes next.
+func (r *Reader) Resume(place string) (found bool, err error) {
 	mark, offset, _ := strings.Cut(place, ".")
 	at, err := strconv.ParseInt(offset, 16, 64)
 	if err != nil || at < 0 {
@@ -119,24 +119,24 @@ func (r *outputReader) resume(place string) (found bool, err error) {
 	if err != nil || len(all) == 0 {
 		return false, err
 	}
-	defer func() { closeBut(r.f, all) }()
+	defer func() { closeBut(r.F, all) }()
 	r.atEnd = time.Now()
 	for _, f := range all {
 		st, err := f.Stat()
 		if err != nil {
 			return false, fmt.Errorf("read the output: %w", err)
 		}
-		r.f, r.at, r.left = f, 0, r.left+st.Size()
+		r.F, r.at, r.Left = f, 0, r.Left+st.Size()
 		if markOf(f) == mark && st.Size() >= at {
-			r.at, r.left = at, r.left-at
+			r.at, r.Left = at, r.Left-at
 			return true, nil
 		}
 	}
 	return false, nil
 }
 
-// tail goes to where the last n lines begin.
-func (r *outputReader) tail(n int) error {
+// Tail goes to where the last n lines begin.
+func (r *Reader) Tail(n int) error {
 	all, err := r.files()
 	if err != nil {
 		return err
@@ -148,23 +148,23 @@ func (r *outputReader) tail(n int) error {
 			closeBut(nil, all)
 			return fmt.Errorf("read the output: %w", err)
 		}
-		r.f = f
+		r.F = f
 		var found int
 		if r.at, found, err = r.lastLines(f, st.Size(), n); err != nil {
 			closeBut(f, all)
 			return err
 		}
-		r.left += st.Size() - r.at
+		r.Left += st.Size() - r.at
 		if n -= found; n <= 0 {
 			break
 		}
 	}
-	closeBut(r.f, all)
+	closeBut(r.F, all)
 	return nil
 }
 
 // lastLines returns where the last n lines of a file of some size begin, or the file if it has fewer, and how many these are.
-func (r *outputReader) lastLines(f *os.File, size int64, n int) (at int64, found int, err error) {
+func (r *Reader) lastLines(f *os.File, size int64, n int) (at int64, found int, err error) {
 	if size == 0 {
 		return 0, 0, nil
 	}
@@ -202,8 +202,8 @@ func (r *outputReader) lastLines(f *os.File, size int64, n int) (at int64, found
 }
 
 // wants reports whether a line is of the process that is asked for.
-func (r *outputReader) wants(line []byte) bool {
-	if r.only == "" {
+func (r *Reader) wants(line []byte) bool {
+	if r.Only == "" {
 		return true
 	}
 	who, _, ok := bytes.Cut(line[:min(len(line), maxLabelBytes)], []byte(labelEnd))
@@ -211,12 +211,12 @@ func (r *outputReader) wants(line []byte) bool {
 		return false
 	}
 	process, _, _ := strings.Cut(string(who), ".")
-	return string(who) == r.only || process == r.only
+	return string(who) == r.Only || process == r.Only
 }
 
-// sift leaves the lines that are wanted.
-func (r *outputReader) sift(text []byte) []byte {
-	if r.only == "" {
+// Sift leaves the lines that are wanted.
+func (r *Reader) Sift(text []byte) []byte {
+	if r.Only == "" {
 		return text
 	}
 	var out []byte
@@ -232,27 +232,27 @@ func (r *outputReader) sift(text []byte) []byte {
 	return out
 }
 
-// next returns what follows, whole lines if there are any, without going on to after it: see skip. Nothing means that it is
+// Next returns what follows, whole lines if there are any, without going on to after it: see skip. Nothing means that it is
 // at the end for now. lost: what came before it may be missing in part.
-func (r *outputReader) next() (text []byte, lost bool, err error) {
+func (r *Reader) Next() (text []byte, lost bool, err error) {
 	if r.buf == nil {
 		r.buf = make([]byte, maxReadBytes)
 	}
 	for {
-		if r.f != nil {
-			n, err := r.f.ReadAt(r.buf, r.at)
+		if r.F != nil {
+			n, err := r.F.ReadAt(r.buf, r.at)
 			if err != nil && !errors.Is(err, io.EOF) {
 				return nil, lost, fmt.Errorf("read the output: %w", err)
 			}
 			b := r.buf[:n]
 			if whole := bytes.LastIndexByte(b, '\n') + 1; whole > 0 {
-				r.half = 0
+				r.Half = 0
 				return b[:whole], lost, nil
 			}
-			if n == len(r.buf) || n > 0 && n == r.half { // very long, or a prompt
+			if n == len(r.buf) || n > 0 && n == r.Half { // very long, or a prompt
 				return b[:wholeRunes(b)], lost, nil
 			}
-			if r.half = n; n > 0 {
+			if r.Half = n; n > 0 {
 				return nil, lost, nil
 			}
 		}
@@ -278,19 +278,19 @@ func wholeRunes(b []byte) int {
 	return len(b)
 }
 
-func (r *outputReader) skip(n int) { r.at, r.left, r.half = r.at+int64(n), r.left-int64(n), 0 }
+func (r *Reader) Skip(n int) { r.at, r.Left, r.Half = r.at+int64(n), r.Left-int64(n), 0 }
 
 // advance goes to the next file, if the present one has ended.
-func (r *outputReader) advance() (moved, lost bool, err error) {
-	if r.f != nil {
-		ours, err := r.f.Stat()
+func (r *Reader) advance() (moved, lost bool, err error) {
+	if r.F != nil {
+		ours, err := r.F.Stat()
 		if err != nil {
 			return false, false, err
 		}
-		if now, err := os.Stat(r.path); err != nil || os.SameFile(now, ours) {
+		if now, err := os.Stat(r.Path); err != nil || os.SameFile(now, ours) {
 			return false, false, nil // there will be another one, or not
 		}
-		if ours, err = r.f.Stat(); err != nil || ours.Size() > r.at { // written just before it was renamed
+		if ours, err = r.F.Stat(); err != nil || ours.Size() > r.at { // written just before it was renamed
 			return err == nil, false, err
 		}
 	}
@@ -299,8 +299,8 @@ func (r *outputReader) advance() (moved, lost bool, err error) {
 		return false, false, err
 	}
 	next := len(all) - 1 // the oldest, if ours is gone
-	if r.f != nil {
-		ours := slices.IndexFunc(all, func(f *os.File) bool { return inodeOf(f) == inodeOf(r.f) })
+	if r.F != nil {
+		ours := slices.IndexFunc(all, func(f *os.File) bool { return inodeOf(f) == inodeOf(r.F) })
 		if ours == 0 {
 			closeBut(nil, all)
 			return false, false, nil
@@ -310,7 +310,7 @@ func (r *outputReader) advance() (moved, lost bool, err error) {
 		}
 	}
 	closeBut(all[next], all)
-	r.close()
-	r.f, r.at, r.half, r.midLine = all[next], 0, 0, r.midLine && !lost
+	r.Close()
+	r.F, r.at, r.Half, r.midLine = all[next], 0, 0, r.midLine && !lost
 	return true, lost, nil
 }

@@ -1,4 +1,4 @@
-package agent
+package proc
 
 import (
 	"bufio"
@@ -21,16 +21,16 @@ const (
 	wordWithin    = 5 * time.Second // for one line to be written, or an answer to come
 )
 
-// keptRelease says which goal's release a keeper runs.
-type keptRelease struct {
+// KeptRelease says which goal's release a keeper runs.
+type KeptRelease struct {
 	Generation starling.Generation `json:"generation"`
 	Artifact   starling.Digest     `json:"artifact"`
 	Part       string              `json:"part,omitempty"` // of the release; see starling.Part
 }
 
-// keeperOrder is what a keeper reads from its standard input: what it is to run.
-type keeperOrder struct {
-	Release keptRelease     `json:"release"`
+// KeeperOrder is what a keeper reads from its standard input: what it is to run.
+type KeeperOrder struct {
+	Release KeptRelease     `json:"release"`
 	Argv    []string        `json:"argv"`
 	Dir     string          `json:"dir"`
 	Env     []string        `json:"env"`
@@ -71,7 +71,7 @@ type keeperWord struct {
 
 // keptRun is what a keeper holds.
 type keptRun struct {
-	Release  keptRelease `json:"release"`
+	Release  KeptRelease `json:"release"`
 	Pid      int         `json:"pid"`
 	Tree     uint64      `json:"tree"`
 	Alone    int         `json:"alone,omitempty"` // see kin

@@ -1,0 +1,270 @@
+package testapp
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"os/signal"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// Main runs the program that the first argument names, if any, and then exits. TestMain calls it first.
+func Main() {
+	if len(os.Args) < 2 {
+		return
+	}
+	switch os.Args[1] {
+	case "helper-serve":
+		helperServe()
+	case "helper-ask":
+		if err := GetOK(http.DefaultClient, os.Args[2]); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		os.Exit(0)
+	case "helper-hook":
+		helperHook(os.Args[2:])
+	case "helper-listen":
+		helperListen(os.Args[2:])
+	case "helper-family":
+		helperFamily()
+	case "helper-drain":
+		helperDrain()
+	}
+}
+
+// Exe is the test binary.
+func Exe(t testing.TB) string {
+	t.Helper()
+	path, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// helperServe is a release's program. The file "mode" in its directory says how it behaves.
+func helperServe() {
+	mode := strings.TrimSpace(ReadFileOr("mode", "ok"))
+	version := strings.TrimSpace(ReadFileOr("version", "none"))
+	fmt.Println("starting", version, "as", os.Getenv("STARLING_APP"), "generation", os.Getenv("STARLING_GENERATION"))
+	switch mode {
+	case "crash":
+		fmt.Fprintln(os.Stderr, "boom: the configuration is missing")
+		os.Exit(3)
+	case "deaf":
+		signal.Ignore(syscall.SIGTERM)
+	}
+	mux := http.NewServeMux()
+	var sick atomic.Bool
+	sick.Store(mode == "sick")
+	mux.HandleFunc("/sicken", func(http.ResponseWriter, *http.Request) { sick.Store(true) })
+	mux.HandleFunc("/recover", func(http.ResponseWriter, *http.Request) { sick.Store(false) })
+	mux.HandleFunc("/healthz", func(w http.ResponseWriter, _ *http.Request) {
+		if sick.Load() {
+			http.Error(w, "not well", http.StatusInternalServerError)
+			return
+		}
+		fmt.Fprintln(w, version)
+	})
+	mux.HandleFunc("/die", func(http.ResponseWriter, *http.Request) { fmt.Println("dying as asked"); os.Exit(7) })
+	mux.HandleFunc("/eat", func(http.ResponseWriter, *http.Request) {
+		for all := [][]byte(nil); ; fmt.Println("eaten", len(all)) {
+			all = append(all, bytes.Repeat([]byte{1}, 16<<20))
+		}
+	})
+	mux.HandleFunc("/slow", func(http.ResponseWriter, *http.Request) { time.Sleep(200 * time.Millisecond) })
+	mux.HandleFunc("/pid", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, os.Getpid()) })
+	mux.HandleFunc("/env", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, strings.Join(os.Environ(), "\n")) })
+	// The release before may still be letting go of the port.
+	var ln net.Listener
+	if mode == "given" {
+		if os.Getenv("LISTEN_PID") != strconv.Itoa(os.Getpid()) || os.Getenv("LISTEN_FDS") != "2" {
+			fmt.Fprintln(os.Stderr, "no sockets are given")
+			os.Exit(1)
+		}
+		f := os.NewFile(3, "main")
+		given, err := net.FileListener(f)
+		if err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		ln = given
+	}
+	for deadline := time.Now().Add(5 * time.Second); ln == nil; time.Sleep(5 * time.Millisecond) {
+		var err error
+		if ln, err = net.Listen("tcp", "127.0.0.1:"+os.Getenv("PORT")); err == nil {
+			break
+		}
+		if !errors.Is(err, syscall.EADDRINUSE) || time.Now().After(deadline) {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+	}
+	fmt.Fprintln(os.Stderr, http.Serve(ln, mux))
+	os.Exit(1)
+}
+
+// helperHook does what its arguments say, in turn.
+func helperHook(args []string) {
+	for _, a := range args {
+		verb, arg, _ := strings.Cut(a, "=")
+		switch verb {
+		case "touch":
+			if err := os.WriteFile(arg, []byte(os.Getenv("STARLING_GENERATION")), 0o600); err != nil {
+				fmt.Fprintln(os.Stderr, err)
+				os.Exit(1)
+			}
+		case "want":
+			if _, err := os.Stat(arg); err != nil {
+				fmt.Fprintln(os.Stderr, err)
+				os.Exit(1)
+			}
+		case "hang":
+			select {}
+		case "fail":
+			fmt.Println(arg)
+			os.Exit(1)
+		}
+	}
+	os.Exit(0)
+}
+
+// helperFamily starts a child of its own in its group and waits.
+func helperFamily() {
+	child := exec.Command("/bin/sleep", "1000")
+	child.Stdout = os.Stdout
+	if err := child.Start(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	fmt.Println("child", child.Process.Pid)
+	if len(os.Args) > 2 && os.Args[2] == "leave" {
+		os.Exit(0)
+	}
+	_ = child.Wait()
+	os.Exit(0)
+}
+
+// helperDrain takes a moment to end when it is asked to, and counts how often it is.
+func helperDrain() {
+	asked := make(chan os.Signal, 10)
+	signal.Notify(asked, syscall.SIGTERM)
+	fmt.Println("ready")
+	<-asked
+	time.Sleep(500 * time.Millisecond)
+	fmt.Println("drained", 1+len(asked))
+	os.Exit(0)
+}
+
+func ReadFileOr(path, or string) string {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return or
+	}
+	return string(b)
+}
+
+// Eventually polls until ok or a deadline; what says what was hoped for.
+func Eventually(t testing.TB, within time.Duration, what string, ok func() bool) {
+	t.Helper()
+	deadline := time.Now().Add(within)
+	for !ok() {
+		if time.Now().After(deadline) {
+			t.Fatalf("after %s still not: %s", within, what)
+		}
+		time.Sleep(5 * time.Millisecond)
+	}
+}
+
+func GetOK(client *http.Client, url string) error {
+	res, err := client.Get(url)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(io.Discard, res.Body)
+	if res.StatusCode != http.StatusOK {
+		err = errors.New(res.Status)
+	}
+	return errors.Join(err, res.Body.Close())
+}
+
+func NewLog() *slog.Logger { return slog.New(slog.DiscardHandler) }
+
+func Alive(pid int) bool {
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	if err != nil {
+		return false
+	}
+	_, rest, _ := strings.Cut(string(b), ") ")
+	return !strings.HasPrefix(rest, "Z")
+}
+
+// helperListen answers HTTP at an address, whoever else does. With "daemon" before it, it leaves
+// its parent and its session first.
+func helperListen(args []string) {
+	if args[0] == "daemon" {
+		cmd := exec.Command(os.Args[0], append([]string{"helper-listen"}, args[1:]...)...)
+		cmd.Stdout, cmd.SysProcAttr = os.Stdout, &syscall.SysProcAttr{Setsid: true}
+		if err := cmd.Start(); err != nil {
+			fmt.Println(err)
+			os.Exit(1)
+		}
+		time.Sleep(time.Hour)
+	}
+	share := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) (err error) {
+		cerr := c.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1) })
+		return join2(cerr, err)
+	}}
+	ln, err := share.Listen(context.Background(), "tcp", args[0])
+	if err != nil {
+		fmt.Println(err)
+		os.Exit(1)
+	}
+	fmt.Println("listening", os.Getpid())
+	_ = http.Serve(ln, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "hello") }))
+	os.Exit(1)
+}
+
+func join2(a, b error) error {
+	if a != nil {
+		return a
+	}
+	return b
+}
+
+var ports atomic.Int64
+
+// FreePort returns a port below the range that the kernel gives to outgoing
+// connections, so that it stays free.
+func FreePort(t testing.TB) int {
+	t.Helper()
+	for range 1000 {
+		port := 20000 + (os.Getpid()*97+int(ports.Add(1)))%10000
+		ln, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+		if err == nil {
+			ln.Close()
+			return port
+		}
+	}
+	t.Fatal("no free port")
+	return 0
+}
+
+func Dur(d time.Duration) starling.Duration { return starling.Duration(d) }

@@ -1,0 +1,27 @@
+package proc
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/starlingdeploy/starling"
+)
+
+func TestLimitsOfCgroups(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	if err := limitCgroup(dir, starling.Limits{MemoryMB: 512, CPU: 1.5}); err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]string{"memory.max": "536870912", "memory.oom.group": "1", "cpu.max": "150000 100000"} {
+		if b, err := os.ReadFile(filepath.Join(dir, name)); err != nil || string(b) != want {
+			t.Errorf("%s: %q, %v", name, b, err)
+		}
+	}
+	for text, want := range map[string]bool{"oom 2\noom_kill 0\noom_group_kill 0\n": false, "oom 2\noom_kill 12\n": true, "oom_group_kill 1\n": false} {
+		if killedRE.MatchString(text) != want {
+			t.Errorf("%q: want %t", text, want)
+		}
+	}
+}

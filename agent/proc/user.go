@@ -1,0 +1,123 @@
+package proc
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/user"
+	"runtime"
+	"strconv"
+	"strings"
+	"syscall"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// A user is named as in an app's file, or by its number after numberedUser if the machine has it for one app.
+// Empty is that of the agent.
+const NumberedUser = "#"
+
+// LookUpUser finds the user that processes are to run as; nil: the agent's.
+func LookUpUser(name string) (*syscall.Credential, error) {
+	if name == "" {
+		return nil, nil //nolint:nilnil // as syscall.SysProcAttr has it
+	}
+	if number, ok := strings.CutPrefix(name, NumberedUser); ok {
+		id, err := strconv.ParseUint(number, 10, 32)
+		return &syscall.Credential{Uid: uint32(id), Gid: uint32(id)}, err
+	}
+	u, err := user.Lookup(name)
+	if _, ok := errors.AsType[user.UnknownUserError](err); ok {
+		return nil, fmt.Errorf("user %s does not exist on this machine: make it, or name another one in deploy.user", name)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("look up user %s: %w", name, err)
+	}
+	groups, err := u.GroupIds()
+	if err != nil {
+		return nil, fmt.Errorf("look up the groups of user %s: %w", name, err)
+	}
+	ids := make([]uint32, 0, 2+len(groups))
+	for _, text := range append([]string{u.Uid, u.Gid}, groups...) {
+		id, err := strconv.ParseUint(text, 10, 32)
+		if err != nil {
+			return nil, fmt.Errorf("look up user %s: %w", name, err)
+		}
+		ids = append(ids, uint32(id))
+	}
+	if int(ids[0]) == os.Geteuid() {
+		return nil, nil //nolint:nilnil // it is the agent's
+	}
+	if os.Geteuid() != 0 {
+		return nil, fmt.Errorf("the agent of this machine runs as %s, and only root can start apps as user %s", UserName(os.Geteuid()), name)
+	}
+	return &syscall.Credential{Uid: ids[0], Gid: ids[1], Groups: ids[2:]}, nil
+}
+
+// HomeOf returns the home of a user; empty: it has none.
+func HomeOf(name string) string {
+	u, err := user.Lookup(name)
+	if err != nil {
+		return ""
+	}
+	if st, err := os.Stat(u.HomeDir); err != nil || !st.IsDir() {
+		return ""
+	}
+	return u.HomeDir
+}
+
+// InThreadOf calls do in a thread that is another user's, and ends with it.
+func InThreadOf(who *syscall.Credential, do func() error) error {
+	done := make(chan error)
+	go func() {
+		runtime.LockOSThread() // and never unlocks it
+		err := become(who, false)
+		if err == nil {
+			err = do()
+		}
+		done <- err
+	}()
+	return <-done
+}
+
+// become makes the present thread another user's, for good. With serves that may still listen at the ports below 1024, as root may.
+func become(who *syscall.Credential, serves bool) error {
+	if serves {
+		if err := unix.Prctl(unix.PR_SET_KEEPCAPS, 1, 0, 0, 0); err != nil {
+			return fmt.Errorf("become user %d: %w", who.Uid, err)
+		}
+	}
+	groups := append([]uint32{who.Gid}, who.Groups...)
+	// The functions of package unix are about all threads.
+	_, _, number := unix.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(&groups[0])), 0)
+	if number == 0 {
+		_, _, number = unix.RawSyscall(unix.SYS_SETRESGID, uintptr(who.Gid), uintptr(who.Gid), uintptr(who.Gid))
+	}
+	if number == 0 {
+		_, _, number = unix.RawSyscall(unix.SYS_SETRESUID, uintptr(who.Uid), uintptr(who.Uid), uintptr(who.Uid))
+	}
+	if number != 0 {
+		return fmt.Errorf("become user %d: %w", who.Uid, number)
+	}
+	if !serves {
+		return nil
+	}
+	const one = 1 << unix.CAP_NET_BIND_SERVICE
+	caps := [2]unix.CapUserData{{Effective: one, Permitted: one, Inheritable: one}}
+	err := unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &caps[0])
+	if err == nil {
+		err = unix.Prctl(unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_RAISE, unix.CAP_NET_BIND_SERVICE, 0, 0)
+	}
+	if err != nil {
+		return fmt.Errorf("let user %d listen at its port: %w", who.Uid, err)
+	}
+	return nil
+}
+
+func UserName(uid int) string {
+	if u, err := user.LookupId(strconv.Itoa(uid)); err == nil {
+		return u.Username
+	}
+	return strconv.Itoa(uid)
+}
