@@ -101,6 +101,13 @@ type DeploySpec struct {
 	Alone bool `json:"alone,omitempty"`
 	// ListenFDs: the program is given sockets that listen at its ports, as sd_listen_fds(3) says.
 	ListenFDs bool `json:"listen_fds,omitempty"`
+	// Switch is how a release replaces the previous one. Empty: see SwitchPlan.
+	Switch SwitchMethod `json:"switch,omitempty"`
+	// ListenAddress is the IP address of the proxy or of passed sockets. Empty: all addresses.
+	ListenAddress string `json:"listen_address,omitempty"`
+	Proxy         *Proxy `json:"proxy,omitempty"` // nil: the defaults
+	// StopScope is who gets StopSignal: StopAll (the default) or StopMain.
+	StopScope string `json:"stop_scope,omitempty"`
 	// DollarEscapes is set by servers: $$ in the spec's commands means one dollar. See MarkDollarEscapes.
 	DollarEscapes bool `json:"dollar_escapes,omitempty"`
 
@@ -128,6 +135,11 @@ type Health struct {
 	Timeout      Duration `json:"timeout"`       // of one check
 	HealthyAfter Duration `json:"healthy_after"` // must pass without a break for this long
 	Deadline     Duration `json:"deadline"`      // to become healthy at all
+
+	// Headers are sent with an HTTP check. $NAME in a value is replaced as in HTTP.
+	Headers map[string]string `json:"headers,omitempty"`
+	// RestartAfter restarts a process whose checks have failed for this long. Zero: never.
+	RestartAfter Duration `json:"restart_after,omitempty"`
 }
 
 // Defaults of a spec, as a user would expect them.

@@ -10,7 +10,8 @@ import (
 
 // ExpandsArguments reports whether the spec is known to be written for expanded arguments.
 func (d *DeploySpec) ExpandsArguments() bool {
-	return d.DollarEscapes || d.Surrounded() || d.Drain != 0 || d.Alone || d.ListenFDs || d.User != "" || d.Limits != nil || d.Provenance != nil
+	return d.DollarEscapes || d.Surrounded() || d.Drain != 0 || d.Alone || d.ListenFDs || d.User != "" || d.Limits != nil || d.Provenance != nil ||
+		d.UsesSwitchSettings()
 }
 
 // ExpandableArguments lists the arguments of run, hooks and the health check that expansion can change, sorted.

@@ -131,7 +131,7 @@ func GoalsIn(goals []*Goal, region string) []*Goal {
 			told.Deploy.Targets = common
 			out[i] = &told
 		}
-		if d := &g.Deploy; d.Provenance != nil {
+		if d := &g.Deploy; d.Provenance != nil || d.UsesSwitchSettings() {
 			out[i] = out[i].Guarded()
 		} else if d.Surrounded() || d.User != "" {
 			out[i] = out[i].needing(needsNewAgent)
@@ -140,12 +140,16 @@ func GoalsIn(goals []*Goal, region string) []*Goal {
 	return out
 }
 
-// Guarded returns the goal in a form that fails on machines if they, or servers on the way, forget its demand for provenance.
+// Guarded returns the goal in a form that fails on machines if they, or servers on the way, forget its demand for provenance
+// or its switch settings.
 func (g *Goal) Guarded() *Goal {
-	if g.Deploy.Provenance == nil {
-		return g
+	if g.Deploy.Provenance != nil {
+		g = g.needing(needsProvenance)
 	}
-	return g.needing(needsProvenance)
+	if g.Deploy.UsesSwitchSettings() {
+		g = g.needing(needsSwitchSettings)
+	}
+	return g
 }
 
 func (g Goal) needing(command string) *Goal {
@@ -162,9 +166,15 @@ const needsNewAgent = "this machine's agent is too old for variables, secrets, u
 // needsProvenance is the same for a demand that they would ignore.
 const needsProvenance = "this machine's agent, or a server of its region, is too old to check the provenance that the app demands: upgrade it, and deploy again"
 
+// needsSwitchSettings is the same for DeploySpec.UsesSwitchSettings.
+const needsSwitchSettings = "this machine's agent, or a server of its region, is too old for switch, stop_scope, headers and restart_after: upgrade it, and deploy again"
+
 // Understood returns a machine's goal without what GoalsIn has added for programs that do not understand it.
 func (g Goal) Understood() Goal {
 	for _, argv := range []*[]string{&g.Deploy.Hooks.Pre, &g.Deploy.Run} {
+		if len(*argv) > 0 && (*argv)[0] == needsSwitchSettings && g.Deploy.UsesSwitchSettings() {
+			*argv = (*argv)[1:]
+		}
 		if len(*argv) > 0 && ((*argv)[0] == needsNewAgent || (*argv)[0] == needsProvenance && g.Deploy.Provenance != nil) {
 			*argv = (*argv)[1:]
 		}

@@ -35,7 +35,10 @@ func (h *Health) validate() error {
 	if h.Interval < Duration(10*time.Millisecond) {
 		return Invalidf("deploy.health.interval", "%s is under 10ms", h.Interval)
 	}
-	return nil
+	if h.RestartAfter != 0 && (h.RestartAfter < h.Interval || h.RestartAfter > Duration(MaxDeadline)) {
+		return Invalidf("deploy.health.restart_after", "%s is not within interval (%s) and %s", h.RestartAfter, h.Interval, MaxDeadline)
+	}
+	return h.validateHeaders()
 }
 
 // CheckAddress refuses an address of a health check that no machine could ask, whatever its

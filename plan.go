@@ -48,6 +48,8 @@ type Plan struct {
 	Warnings []string `json:"warnings,omitempty"` // of what is probably not meant, as misspelt targets
 
 	Promotion *Promotion `json:"promotion,omitempty"`
+
+	Switches []SwitchPlan `json:"switches,omitempty"` // how machines replace each process
 }
 
 // PlanRelease is the release that a plan's would follow; zero: there is none.

@@ -26,6 +26,11 @@ type Process struct {
 	StopSignal  string   `json:"stop_signal,omitempty"`
 	StopTimeout Duration `json:"stop_timeout,omitempty"`
 	Limits      *Limits  `json:"limits,omitempty"` // of each copy
+
+	Switch        SwitchMethod `json:"switch,omitempty"`
+	ListenAddress string       `json:"listen_address,omitempty"`
+	Proxy         *Proxy       `json:"proxy,omitempty"`
+	StopScope     string       `json:"stop_scope,omitempty"`
 }
 
 // Bounds of processes.
@@ -56,8 +61,11 @@ func (p *Part) Name() string {
 
 // Serves reports whether a part is meant to be reached by others.
 func (p *Part) Serves() bool {
-	d := &p.Deploy
-	return p.Process == "" || p.Process == MainProcess || d.Port != 0 || len(d.Ports) > 0 || d.Health != nil && len(d.Health.Exec) == 0
+	return servesPorts(p.Process, &p.Deploy) || p.Deploy.Switch == SwitchProxy || p.Deploy.Switch == SwitchSockets
+}
+
+func servesPorts(process string, d *DeploySpec) bool {
+	return process == "" || process == MainProcess || d.Port != 0 || len(d.Ports) > 0 || d.Health != nil && len(d.Health.Exec) == 0
 }
 
 // Supervised reports whether the release has programs that machines start and keep running.
@@ -72,14 +80,14 @@ func (d *DeploySpec) Parts() []Part {
 	for _, name := range slices.Sorted(maps.Keys(d.Processes)) {
 		p := d.Processes[name]
 		for i := range max(1, p.Count) {
-			out = append(out, Part{Process: name, Copy: i + 1, Deploy: p.within(d, i)})
+			out = append(out, Part{Process: name, Copy: i + 1, Deploy: p.within(d, name, i)})
 		}
 	}
 	return out
 }
 
 // within returns the spec of a process's copy as if it were all that the spec around it runs.
-func (p *Process) within(d *DeploySpec, copied int) DeploySpec {
+func (p *Process) within(d *DeploySpec, name string, copied int) DeploySpec {
 	out := *d
 	out.Processes, out.Run, out.Health, out.Port, out.Ports = nil, p.Run, p.Health, p.Port, p.Ports
 	out.Alone, out.ListenFDs = d.Alone || p.Alone, d.ListenFDs || p.ListenFDs
@@ -103,7 +111,8 @@ func (p *Process) within(d *DeploySpec, copied int) DeploySpec {
 	if p.Limits != nil {
 		out.Limits = p.Limits
 	}
-	if copied == 0 {
+	p.inheritSwitch(name, &out)
+	if copied == 0 || out.Switch == SwitchProxy { // copies share the proxy's ports
 		return out
 	}
 	if p.Port != 0 {
@@ -167,6 +176,9 @@ func (d *DeploySpec) validateProcesses() error {
 		if err := p.Deploy.checkTrial(); err != nil {
 			return err
 		}
+		if p.Copy > 1 && p.Deploy.Switch == SwitchProxy {
+			continue
+		}
 		for _, port := range p.Deploy.FixedPorts() {
 			if other := taken[port]; other != "" {
 				return Invalidf("deploy.process."+p.Process+".port", "%s would listen at %d, which is a port of %s already; copies have the numbers after the first one's", p.Name(), port, other)
@@ -179,7 +191,7 @@ func (d *DeploySpec) validateProcesses() error {
 
 // validatePart checks what a process says of itself.
 func (d *DeploySpec) validatePart() error {
-	for _, check := range []func() error{d.Health.validate, d.validateRunning, d.validateSurroundings, d.validateLimits} {
+	for _, check := range []func() error{d.Health.validate, d.validateRunning, d.validateSurroundings, d.validateLimits, d.validateSwitch} {
 		if err := check(); err != nil {
 			return err
 		}

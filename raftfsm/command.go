@@ -180,6 +180,9 @@ func NewCommand(t Type, at time.Time, actor string, payload any) (Command, error
 	if p, ok := payload.(AppApply); ok && p.App.Deploy.DollarEscapes {
 		c.Level = LevelDollarEscapes
 	}
+	if usesSwitchSettings(payload) {
+		c.Level = LevelSwitch
+	}
 	if needsExactWaves(payload) {
 		c.Level = LevelExactWaves
 	}

@@ -63,6 +63,11 @@ type deployBlock struct {
 	User      string            `hcl:"user,optional"`
 	Limits    *limitsBlock      `hcl:"limits,block"`
 
+	Switch        string      `hcl:"switch,optional"`
+	ListenAddress string      `hcl:"listen_address,optional"`
+	Proxy         *proxyBlock `hcl:"proxy,block"`
+	StopScope     string      `hcl:"stop_scope,optional"`
+
 	Secrets     []string `hcl:"secrets,optional"`
 	SecretFiles []string `hcl:"secret_files,optional"`
 
@@ -94,6 +99,9 @@ type healthBlock struct {
 	Timeout      string   `hcl:"timeout,optional"`
 	HealthyAfter string   `hcl:"healthy_after,optional"`
 	Deadline     string   `hcl:"deadline,optional"`
+
+	Headers      map[string]string `hcl:"headers,optional"`
+	RestartAfter string            `hcl:"restart_after,optional"`
 }
 
 type strategyBlock struct {
@@ -231,6 +239,8 @@ func (h *healthBlock) health(field string, d *durations) *starling.Health {
 		Timeout:      d.read(field+".timeout", h.Timeout),
 		HealthyAfter: d.read(field+".healthy_after", h.HealthyAfter),
 		Deadline:     d.read(field+".deadline", h.Deadline),
+		Headers:      h.Headers,
+		RestartAfter: d.read(field+".restart_after", h.RestartAfter),
 	}
 }
 

@@ -16,6 +16,11 @@ type processBlock struct {
 	Alone     bool              `hcl:"alone,optional"`
 	ListenFDs bool              `hcl:"listen_fds,optional"`
 
+	Switch        string      `hcl:"switch,optional"`
+	ListenAddress string      `hcl:"listen_address,optional"`
+	Proxy         *proxyBlock `hcl:"proxy,block"`
+	StopScope     string      `hcl:"stop_scope,optional"`
+
 	StopSignal  string        `hcl:"stop_signal,optional"`
 	StopTimeout string        `hcl:"stop_timeout,optional"`
 	Restart     *restartBlock `hcl:"restart,block"`
@@ -40,6 +45,8 @@ func processesOf(blocks []processBlock, d *durations) map[string]starling.Proces
 			Restart:     b.Restart.restart(field+".restart", d),
 			Limits:      (*starling.Limits)(b.Limits),
 			Health:      b.Health.health(field+".health", d),
+
+			Switch: starling.SwitchMethod(b.Switch), ListenAddress: b.ListenAddress, Proxy: (*starling.Proxy)(b.Proxy), StopScope: b.StopScope,
 		}
 	}
 	return out

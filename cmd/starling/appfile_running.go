@@ -25,6 +25,11 @@ type limitsBlock struct {
 	OpenFiles int     `hcl:"open_files,optional"`
 }
 
+type proxyBlock struct {
+	Protocol      string `hcl:"protocol,optional"`
+	ProxyProtocol bool   `hcl:"proxy_protocol,optional"`
+}
+
 type hooksBlock struct {
 	Pre        []string        `hcl:"pre,optional"`
 	Post       []string        `hcl:"post,optional"`
@@ -67,6 +72,7 @@ func (b *deployBlock) surroundings(out *starling.DeploySpec, d *durations) {
 // running sets how a release runs.
 func (b *deployBlock) running(out *starling.DeploySpec, d *durations) {
 	out.SystemdUnit, out.StopSignal = b.SystemdUnit, b.StopSignal
+	out.Switch, out.ListenAddress, out.Proxy, out.StopScope = starling.SwitchMethod(b.Switch), b.ListenAddress, (*starling.Proxy)(b.Proxy), b.StopScope
 	out.StopTimeout = d.read("deploy.stop_timeout", b.StopTimeout)
 	out.Restart = b.Restart.restart("deploy.restart", d)
 	if l := b.Logs; l != nil {
