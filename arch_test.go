@@ -81,6 +81,21 @@ var floors = map[string]int{
 	"cmd/starling-bench": 6,
 }
 
+// agentFloors orders the agent's own packages, which share its floor.
+var agentFloors = map[string]int{
+	"agent/fault":            1,
+	"agent/applog":           1,
+	"agent/sockets":          1,
+	"agent/internal/testapp": 1,
+	"agent/proc":             2,
+	"agent/health":           3,
+	"agent/proxy":            3,
+	"agent/driver":           4,
+	"agent/driver/native":    5,
+	"agent/driver/systemd":   5,
+	"agent":                  6,
+}
+
 // exceptions are imports within a floor, each with its reason.
 var exceptions = map[[2]string]string{
 	{"artifact", "pki"}: "manifests are signed with the node's certificate",
@@ -136,6 +151,9 @@ func TestImportsGoDownOnly(t *testing.T) {
 	for _, p := range list(t) {
 		pkg := strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, module), "/")
 		floor, ok := floors[pkg]
+		if agentFloors[pkg] > 0 {
+			floor, ok = floors["agent"], true
+		}
 		if !ok {
 			t.Errorf("package %q has no floor: add it to floors and to ARCHITECTURE.md", pkg)
 			continue
@@ -156,7 +174,11 @@ func TestImportsGoDownOnly(t *testing.T) {
 			if _, ok := exceptions[[2]string{pkg, other}]; ok {
 				continue
 			}
-			if floors[other] >= floor {
+			if from, to := agentFloors[pkg], agentFloors[other]; from > 0 && to > 0 {
+				if to >= from {
+					t.Errorf("%s imports %s: imports within the agent go down only", pkg, other)
+				}
+			} else if floors[other] >= floor || to > 0 && floor <= floors["agent"] {
 				t.Errorf("%s (floor %d) imports %s (floor %d): imports go down only", pkg, floor, other, floors[other])
 			}
 		}

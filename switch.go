@@ -101,6 +101,9 @@ func (d *DeploySpec) SwitchPlan() SwitchPlan {
 	return plan
 }
 
+// ForbidsOverlap reports whether the spec itself says that two releases must never run at once.
+func (d *DeploySpec) ForbidsOverlap() bool { return d.Alone || d.Switch == SwitchStopFirst }
+
 // overlapObstacle returns why two releases must not run at once, or "" if they may.
 func (d *DeploySpec) overlapObstacle(method SwitchMethod) string {
 	h := d.Health

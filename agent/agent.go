@@ -16,6 +16,8 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/applog"
+	"github.com/starlingdeploy/starling/agent/driver/native"
+	"github.com/starlingdeploy/starling/agent/driver/systemd"
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/fsutil"
@@ -163,6 +165,7 @@ func (a *Agent) cleanUp() {
 		}
 	}
 	for _, p := range a.apps {
+		p.ops.native.Leave()
 		if err := p.ops.out.Close(); err != nil {
 			p.log.Warn("a log was not closed well", "error", err)
 		}
@@ -229,7 +232,7 @@ func (a *Agent) tearDown() {
 	var stopping sync.WaitGroup
 	for _, p := range a.apps {
 		if svc := p.now.svc; svc != nil {
-			stopping.Go(svc.leave)
+			stopping.Go(svc.Leave)
 		}
 	}
 	for _, l := range a.swarm.links {
@@ -248,9 +251,11 @@ func (a *Agent) app(name string) *app {
 		rec: &record{Version: recordVersion, Inherited: &inherited{}}, releases: map[starling.Digest]*release{}, removing: map[starling.Digest]bool{},
 	}
 	p.ops = operator{
-		dir: p.dir, root: a.conf.Root, node: a.node, env: a.conf.Env, keeper: a.conf.Keeper, keeperEnv: a.conf.KeeperEnv, ports: a.ports, users: a.users, log: p.log,
+		dir: p.dir, root: a.conf.Root, node: a.node, env: a.conf.Env, keeper: a.conf.Keeper, ports: a.ports, users: a.users, log: p.log,
 		out:     applog.NewFile(p.dir.join(outputName), starling.DefaultLogMB<<20, starling.DefaultLogFiles, p.log),
-		bus:     systemd{a.conf.SystemBus},
+		systemd: systemd.Driver{Bus: systemd.Bus{Address: a.conf.SystemBus}},
+		native: native.New(native.Config{AppDir: string(p.dir), DataDir: p.dir.data(), LogFile: p.dir.join(outputName),
+			Keeper: a.conf.Keeper, KeeperEnv: a.conf.KeeperEnv, PrivatePort: a.ports.private, Log: p.log}),
 		vault:   &vault{dir: vaultDir(a.conf.DataDir, name), owner: a.conf.DataDir, ask: a.conf.Secrets, app: name, log: p.log},
 		notify:  func() { a.run.post(serviceChanged{p: p}) },
 		crashed: func() { a.crashes.add(name, 1) },

@@ -248,7 +248,7 @@ type operationDone struct {
 
 func (e operationDone) discard() {
 	if e.out.now.svc != nil {
-		e.out.now.svc.leave()
+		e.out.now.svc.Leave()
 	}
 }
 
@@ -308,7 +308,7 @@ func (p *app) save() {
 	p.a.run.work(func() {
 		if err == nil {
 			if err = makeDirs(string(p.dir)); err == nil {
-				err = writeDurably(p.dir.join(recordName), b)
+				err = p.a.writeRecord(p.dir.join(recordName), b)
 			}
 		}
 		p.a.run.post(recordSaved{p: p, version: version, err: err})

@@ -17,7 +17,10 @@ import (
 // Where things stand below DataDir:
 //
 //	agent.lock                          held for as long as the agent runs
+//	reserve                             disk space for records, see reserve.go
 //	apps/<app>/state.json               record
+//	apps/<app>/switch.json              the last committed switch, see switchrecord.go
+//	apps/<app>/keeper-*, proxy-*        control sockets of the app's keepers and proxies
 //	apps/<app>/current                  link to releases/<id>/files, switched by rename
 //	apps/<app>/data/                    the app's own, in STARLING_DATA_DIR; removed only if its deletion says so
 //	apps/<app>/output.log, output.log.1, … what the release prints
@@ -32,7 +35,7 @@ import (
 // the manifest is durable before the tree is begun; a chunk is durable before its
 // bit in the tree's have-bitmap; all of a tree before its release counts as
 // complete; the record of the goal before its activation begins; the link before
-// the new child starts; the record of what runs only when it was found healthy.
+// the new release gets clients; the record of what runs only when it was found healthy.
 // At a start the link is put back to the release that the record says runs.
 const (
 	idDigits     = 16

@@ -78,3 +78,22 @@ func TestDataOutlivesReleases(t *testing.T) {
 		t.Errorf("%v, %v", st, err)
 	}
 }
+
+func TestEnvironment(t *testing.T) {
+	n := machineNode("m1")
+	n.Tags = map[string]string{"role": "web", "data-centre.1": "x"}
+	g := goal(3, starling.DigestOf([]byte("a")))
+	env, err := environmentOf(map[string]string{"PORT": "80", "STARLING_APP": "spoofed"}, &n, &g, "/data/apps/hello", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for k, want := range map[string]string{"PORT": "80", "STARLING_APP": "hello", "STARLING_TAG_ROLE": "web", "STARLING_TAG_DATA_CENTRE_1": "x",
+		"STARLING_GENERATION": "1.3", "STARLING_APP_DIR": "/data/apps/hello"} {
+		if env[k] != want {
+			t.Errorf("%s is %q", k, env[k])
+		}
+	}
+	if got, err := env.Expand("$PORT-${STARLING_APP}-$"); got != "80-hello-$" || err != nil {
+		t.Errorf("expanded to %q, %v", got, err)
+	}
+}

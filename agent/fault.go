@@ -1,9 +1,7 @@
 package agent
 
 import (
-	"context"
 	"errors"
-	"log/slog"
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/fault"
@@ -121,15 +119,11 @@ func (p *app) operated(restoring bool, was standing, do func() outcome) (out out
 	}
 	again := fault.Catch(func() {
 		if was.svc != nil {
-			was.svc.stop()
+			was.svc.Stop()
 			was.svc = nil
 		}
-		how := &starling.DeploySpec{}
-		if was.goal != nil {
-			how = &was.goal.Deploy
-		}
-		err := p.ops.clearAll(how)
-		now, backErr := p.ops.goBack(p.a.run.ctx, was, nil)
+		err := p.ops.stopAll(was.goal)
+		now, backErr := p.ops.goBack(p.a.run.ctx, was)
 		out = outcome{now: now, err: errors.Join(bug, err, backErr)}
 	})
 	if again != nil {
@@ -137,49 +131,6 @@ func (p *app) operated(restoring bool, was standing, do func() outcome) (out out
 		out = outcome{err: errors.Join(bug, again)}
 	}
 	return out
-}
-
-// guard is safely for what looks after a release, time and again: only the first fault is logged.
-func (b *board) guard(log *slog.Logger, do func() error) error {
-	err := fault.Safely(do)
-	if fault.Is(err) {
-		b.bug.Do(func() { fault.Log(log, err) })
-	}
-	return err
-}
-
-// overseen runs a child's supervisor. After a fault in it the child is stopped, since nobody looks after it.
-func (s *service) overseen(ctx context.Context, run func() error) error {
-	err := s.guard(s.log, run)
-	if !fault.Is(err) {
-		return err
-	}
-	if p := s.runs.Load(); p != nil {
-		if stuck := fault.Safely(func() error { return p.Stop(s.cmd.Signal, s.cmd.Grace) }); stuck != nil {
-			s.log.Error("a release does not end", "error", stuck)
-		}
-	}
-	if !s.endTrial() {
-		s.set(ended, err.Error())
-		<-ctx.Done()
-	}
-	return err
-}
-
-// overseen watches a unit. After a fault in that the unit runs on, and is called ill.
-func (u *unitService) overseen(ctx context.Context, run func()) {
-	err := u.guard(u.log, func() error { run(); return nil })
-	if err == nil {
-		return
-	}
-	u.set(ended, err.Error())
-	select {
-	case <-u.started:
-	default:
-		u.err = err
-		close(u.started)
-	}
-	<-ctx.Done()
 }
 
 // renewFlock has the swarm begin anew: nobody knows what a fault has left of it.

@@ -3,19 +3,16 @@ package agent
 import (
 	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
-	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/swarm"
@@ -169,32 +166,5 @@ func TestUnreadableAppStopsNoOther(t *testing.T) {
 		if got := testapp.ReadFileOr(record, ""); !strings.Contains(got, "1000") {
 			t.Errorf("the record was overwritten: %s", got)
 		}
-	})
-}
-
-// once panics when it is called for the first time.
-type once struct{ sync.Once }
-
-func (o *once) spring() { o.Do(func() { panic("trapped") }) }
-
-// Write implements io.Writer.
-func (o *once) Write(b []byte) (int, error) {
-	o.spring()
-	return len(b), nil
-}
-
-// A bug in what oversees a child ends that child, not the agent.
-func TestFaultBesideAChild(t *testing.T) {
-	t.Parallel()
-	var news once
-	s, err := startService(serviceConfig{cmd: proc.Command{Argv: []string{"/bin/sh", "-c", "exit 1"}, Dir: t.TempDir()}, out: io.Discard, log: testapp.NewLog(),
-		changed: news.spring, kept: true, deploy: &starling.DeploySpec{}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.stop()
-	testapp.Eventually(t, 10*time.Second, "it is given up with the reason", func() bool {
-		now, why := s.status()
-		return now == ended && strings.Contains(why, "trapped, at agent/fault_test.go:")
 	})
 }

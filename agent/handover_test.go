@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/health"
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 )
 
@@ -113,7 +114,7 @@ func TestNoRequestFailsWhileReleasesSwitch(t *testing.T) {
 func TestAReleaseStaysWellBesideTheNext(t *testing.T) {
 	r, m := sharing(t)
 	slow := func(g *starling.Goal) {
-		g.Deploy.Health.HealthyAfter, g.Deploy.Health.Deadline = testapp.Dur(time.Second), testapp.Dur(checkAgainEvery+2*checkOnceMore)
+		g.Deploy.Health.HealthyAfter, g.Deploy.Health.Deadline = testapp.Dur(time.Second), testapp.Dur(health.CheckAgainEvery+2*health.CheckOnceMore)
 	}
 	r.leader.setGoal(goal(1, r.push(versionFiles("v1", "ok")), running(t), slow))
 	m.await(1, starling.MachineHealthy)
@@ -123,10 +124,10 @@ func TestAReleaseStaysWellBesideTheNext(t *testing.T) {
 	}
 }
 
-// A program that dies at once when it is asked to end has finished what came by connections that clients keep.
+// Behind the proxy, a program that exits at once on its signal has finished every request of kept connections.
 func TestRequestsUnderWayAreFinished(t *testing.T) {
 	r, m := sharing(t)
-	soon := func(g *starling.Goal) { g.Deploy.Drain = starling.Duration(300 * time.Millisecond) }
+	soon := proxied
 	releases := []starling.Digest{r.push(versionFiles("v1", "ok")), r.push(versionFiles("v2", "ok"))}
 	r.leader.setGoal(goal(1, releases[0], running(t), soon))
 	m.await(1, starling.MachineHealthy)
@@ -146,13 +147,9 @@ func TestRequestsUnderWayAreFinished(t *testing.T) {
 				case <-time.After(50 * time.Millisecond): // in which the client hears that its connection has ended
 				}
 				sent.Add(1)
-				began := time.Now()
 				res, err := client.Post(fmt.Sprintf("http://127.0.0.1:%d/slow", m.port), "text/plain", nil) // which is never sent twice
-				switch took := time.Since(began); {
-				case err == nil:
-					_ = res.Body.Close() // it is empty
-				case took > 100*time.Millisecond: // else it came at the moment at which its connection ended, and nobody began with it
-					t.Errorf("request %d, after %s: %v", sent.Load(), took, err)
+				if err != nil || res.Body.Close() != nil || res.StatusCode != http.StatusOK {
+					t.Errorf("request %d: %v, %v", sent.Load(), res, err)
 				}
 			}
 		})
@@ -195,11 +192,11 @@ func TestReleasesAreGivenTheirSockets(t *testing.T) {
 	a.check(t) // also where the agent is not root
 }
 
-// A release whose check is a program takes over as well: what the program asks is the new release.
+// Behind the proxy, a release whose check is a program takes over as well: what the program asks is the new release.
 func TestHandoverByAProgramsWord(t *testing.T) {
 	r, m := sharing(t)
 	by := func(g *starling.Goal) {
-		g.Deploy.Drain = starling.Duration(time.Second)
+		g.Deploy.Switch, g.Deploy.Proxy = starling.SwitchProxy, &starling.Proxy{Protocol: starling.ProxyHTTP}
 		g.Deploy.Health.HTTP = ""
 		g.Deploy.Health.Exec = []string{testapp.Exe(t), "helper-ask", "http://127.0.0.1:$PORT/healthz"}
 		g.Deploy.Health.Timeout, g.Deploy.Health.Deadline = testapp.Dur(10*time.Second), testapp.Dur(20*time.Second) // a large program is to start
@@ -228,30 +225,25 @@ func TestReleasesThatCannotOverlap(t *testing.T) {
 	alone := func(g *starling.Goal) { g.Deploy.Alone = true }
 	r.leader.setGoal(goal(1, v1, running(t), alone))
 	m.await(1, starling.MachineHealthy)
-	time.Sleep(200 * time.Millisecond) // for the porch
 	a := m.ask()
 	defer a.stop()
 	r.leader.setGoal(goal(2, v2, running(t), alone))
 	m.await(2, starling.MachineHealthy)
 	a.check(t)
-	time.Sleep(200 * time.Millisecond)
 	pid := m.pid()
-	a = m.ask()
-	defer a.stop()
-	if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil { // so that it has no request half answered
-		t.Fatal(err)
-	}
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
+	m.await(2, starling.MachineActivating)
+	a = m.ask()
+	defer a.stop()
 	testapp.Eventually(t, 20*time.Second, "another process answers", func() bool { s, err := m.get("/pid"); return err == nil && s != fmt.Sprint(pid) })
-	a.stop()
-	if n := a.refused.Load(); n > 0 || a.failed.Load() > 10 { // those that the release had taken when it was killed are lost
-		t.Errorf("%d of %d requests failed, %d were refused; the first: %v", a.failed.Load(), a.asked.Load(), n, *a.first.Load())
-	}
+	a.check(t)
 	r.leader.setGoal(goal(3, v1, running(t), func(g *starling.Goal) {
 		g.Deploy.Health = nil
 		g.Deploy.Run = []string{"/bin/sleep", "100000"} // it listens nowhere
 	}))
 	m.await(3, starling.MachineHealthy)
 }
+
+func proxied(g *starling.Goal) { g.Deploy.Switch = starling.SwitchProxy }

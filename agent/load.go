@@ -57,6 +57,9 @@ func (p *app) load() error {
 	default:
 		p.rec = rec
 	}
+	if err := p.recoverSwitch(); err != nil {
+		p.log.Error("cannot recover the last switch", "error", err)
+	}
 	if p.rec.Goal != nil {
 		p.choose()
 		p.noteLeaving(true, false)

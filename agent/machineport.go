@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/driver"
 )
 
 // portIdleAfter is how long an app may take to bind the machine's port before any new app can have it.
@@ -31,7 +32,7 @@ func namesPort(d *starling.DeploySpec) bool {
 			if h := d.Health; h != nil {
 				texts = append(append(texts, h.HTTP, h.TCP), h.Exec...)
 			}
-			return d.ListenFDs || slices.ContainsFunc(texts, portReferenceRE.MatchString)
+			return d.PassesSockets() || d.Switch == starling.SwitchProxy || slices.ContainsFunc(texts, portReferenceRE.MatchString)
 		}
 	}
 	return false
@@ -44,8 +45,8 @@ func (p *app) notePortUse() {
 	}
 	use := portUse{named: !p.wanted().IsZero() && !p.failed() && namesPort(&p.rec.Goal.Deploy)}
 	if p.now.svc != nil {
-		now, _ := p.now.svc.status()
-		use.up = now == up && !namesPort(&p.now.goal.Deploy)
+		now, _ := p.now.svc.Status()
+		use.up = now == driver.Up && !namesPort(&p.now.goal.Deploy)
 	}
 	p.a.ports.note(p.name, use)
 }

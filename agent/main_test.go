@@ -9,7 +9,6 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
-	"github.com/starlingdeploy/starling/agent/proc"
 )
 
 // The test binary is also the program of the releases under test, and an agent of
@@ -21,13 +20,11 @@ func TestMain(m *testing.M) {
 		case "helper-agent":
 			helperAgent()
 		case "helper-keeper":
-			if err := proc.KeepRelease(context.Background(), os.Args[2:], os.Stdin); err != nil {
+			if err := KeepRelease(context.Background(), os.Args[2:], os.Stdin); err != nil {
 				fmt.Fprintln(os.Stderr, err)
 				os.Exit(1)
 			}
 			os.Exit(0)
-		case "helper-witness":
-			helperWitness(os.Args[2:])
 		}
 	}
 	goleak.VerifyTestMain(m)

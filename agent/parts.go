@@ -7,22 +7,13 @@ import (
 	"strconv"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/proc"
 )
 
-// runPart is what an app runs with a keeper of its own: as a rule all of a release, else one of its processes, or a copy of one.
-type runPart struct {
-	name    string // see starling.Part; empty: all of the release
-	process string // as name, whichever copy
-	goal    *starling.Goal
-	env     proc.Env
-	main    bool // hooks and commands that run once have its environment
-	serves  bool // it is meant to be reached
-}
-
 // partsOf returns what goal's release consists of, each part with its own environment and a goal as if it were the whole. With an error, as
 // of a variable that is not set, come all parts nevertheless.
-func (o *operator) partsOf(goal *starling.Goal, secrets map[string]string) ([]runPart, error) {
+func (o *operator) partsOf(goal *starling.Goal, secrets map[string]string) ([]driver.Part, error) {
 	var ports appPorts
 	var err error
 	if d := &goal.Deploy; d.Supervised() || d.Port != 0 || len(d.Ports) > 0 { // ports are for those that Starling runs
@@ -46,19 +37,24 @@ func (o *operator) baseOf(goal *starling.Goal, secrets map[string]string) map[st
 }
 
 // partsWith is partsOf for a base of variables and ports that are known.
-func (o *operator) partsWith(goal *starling.Goal, base map[string]string, ports appPorts) (out []runPart, first error) {
+func (o *operator) partsWith(goal *starling.Goal, base map[string]string, ports appPorts) (out []driver.Part, first error) {
 	for _, p := range goal.Deploy.Parts() {
 		own := *goal
 		own.Deploy = p.Deploy
 		own.Deploy.DollarEscapes = goal.Deploy.ExpandsArguments() // a part's spec does not show that it is one of several
-		env, err := environmentOf(ofProcess(base, &p), o.node(), &own, o.dir, ports.of(&p))
-		if err != nil && first == nil {
-			first = ofPart(p.Name(), err)
+		node := o.node()
+		envWith := func(ports map[string]int) (proc.Env, error) {
+			return environmentOf(ofProcess(base, &p), node, &own, o.dir, ports)
 		}
-		out = append(out, runPart{name: p.Name(), process: p.Process, goal: &own, env: env, serves: p.Serves(), main: p.Process == starling.MainProcess && p.Copy == 1})
+		env, err := envWith(ports.of(&p))
+		if err != nil && first == nil {
+			first = driver.OfPart(p.Name(), err)
+		}
+		out = append(out, driver.Part{Name: p.Name(), Process: p.Process, Goal: &own, Env: env, Ports: ports.of(&p), EnvWith: envWith,
+			Serves: p.Serves(), Main: p.Process == starling.MainProcess && p.Copy == 1})
 	}
-	if !slices.ContainsFunc(out, func(p runPart) bool { return p.main }) {
-		out[0].main = true
+	if !slices.ContainsFunc(out, func(p driver.Part) bool { return p.Main }) {
+		out[0].Main = true
 	}
 	return out, first
 }
@@ -74,37 +70,4 @@ func ofProcess(base map[string]string, p *starling.Part) map[string]string {
 	}
 	out["STARLING_PROCESS"], out["STARLING_COPY"] = p.Process, strconv.Itoa(p.Copy)
 	return out
-}
-
-// ports lists those at which a part is told to listen.
-func (p *runPart) ports() []uint16 { return proc.PortsOf(p.env.List()) }
-
-// mainOf returns the part in whose environment hooks run.
-func mainOf(parts []runPart) *runPart {
-	return &parts[slices.IndexFunc(parts, func(p runPart) bool { return p.main })]
-}
-
-// partError says which part of a release something is about.
-type partError struct {
-	part string
-	err  error
-}
-
-func ofPart(name string, err error) error {
-	if err == nil {
-		return nil
-	}
-	return &partError{name, err}
-}
-
-func (e *partError) Error() string { return partText(e.part, e.err.Error()) }
-
-func (e *partError) Unwrap() error { return e.err }
-
-// partText names a part in what is said of it, unless it is the whole.
-func partText(name, text string) string {
-	if name == "" || text == "" {
-		return text
-	}
-	return "process " + name + ": " + text
 }

@@ -7,6 +7,7 @@ import (
 	"hash/fnv"
 	"io/fs"
 	"maps"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"sync"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/health"
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/agent/sockets"
 )
@@ -32,6 +34,7 @@ type portBook struct {
 
 	mu       sync.Mutex
 	apps     map[string]bookedPorts
+	cursor   int             // offset in the range of the last private port
 	listened map[string]bool // apps that held the machine's port while it had a listener
 
 	usesMu sync.Mutex
@@ -69,6 +72,7 @@ func (b *portBook) open(dir, ports string, env map[string]string, running []stri
 	if b.from, b.to, err = parsePorts(ports); err != nil {
 		return err
 	}
+	b.cursor = rand.IntN(b.to - b.from + 1)
 	b.path, b.apps = filepath.Join(dir, portsName), map[string]bookedPorts{}
 	b.uses, b.listened = map[string]portUse{}, map[string]bool{}
 	b.machine, _ = strconv.Atoi(env["PORT"]) // what is no number is not shared out either
@@ -94,6 +98,9 @@ func (b *portBook) open(dir, ports string, env map[string]string, running []stri
 // nameOf returns the name under which an app has a port of one of its parts. The main process has those that the app had while it
 // was one.
 func nameOf(p *starling.Part, port string) string {
+	if p.Deploy.Switch == starling.SwitchProxy { // copies share the ports of the first
+		p = &starling.Part{Process: p.Process, Copy: 1}
+	}
 	if p.Process == "" || p.Process == starling.MainProcess && p.Copy == 1 {
 		return port
 	}
@@ -201,6 +208,26 @@ func (b *portBook) fromRange(app, name string, taken map[int]string) (int, error
 	return 0, fmt.Errorf("no port from %d to %d is free on this machine: machine.ports in its agent file says which apps may have", b.from, b.to)
 }
 
+// private returns a port of the range for a process behind a proxy. Its keeper remembers it, so it is not booked.
+// Ports are used in turn, so that one is not given out again before its process listens.
+func (b *portBook) private() (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	booked := []int{b.machine}
+	for _, app := range b.apps {
+		booked = append(booked, app.all()...)
+	}
+	n := b.to - b.from + 1
+	for range n {
+		b.cursor = (b.cursor + 1) % n
+		port := b.from + b.cursor
+		if used, err := sockets.Listeners(uint16(port)); err == nil && len(used) == 0 && !slices.Contains(booked, port) {
+			return port, nil
+		}
+	}
+	return 0, fmt.Errorf("no port from %d to %d is free for the release behind the proxy: widen machine.ports in the agent file", b.from, b.to)
+}
+
 // of returns the ports that an app has by a spec that was assigned them; none if none was.
 func (b *portBook) of(app string, d *starling.DeploySpec) appPorts {
 	b.mu.Lock()
@@ -263,17 +290,17 @@ func (o *operator) checkPorts(d *starling.DeploySpec) error {
 	}
 	for _, port := range d.FixedPorts() {
 		all, err := sockets.Listeners(uint16(port))
-		if err != nil || len(all) == 0 {
-			continue // the release finds out
+		if err != nil || len(all) == 0 || o.native.HasProxy(uint16(port)) {
+			continue // the release finds out, or the port is the app's own
 		}
 		own, err := (&proc.Tree{App: string(o.dir)}).Look()
 		if err != nil {
 			return err
 		}
 		for _, l := range all {
-			if path, _ := sockets.Find(append(own, os.Getpid()), l.Inode); path == "" { // this process has porches alone
+			if path, _ := sockets.Find(append(own, os.Getpid()), l.Inode); path == "" { // this process only has standby sockets
 				path, _ = sockets.Find(sockets.AllProcesses(), l.Inode)
-				return fmt.Errorf("port %d is in use by %s", port, holderAt(path))
+				return fmt.Errorf("port %d is in use by %s", port, health.HolderAt(path))
 			}
 		}
 	}

@@ -149,7 +149,9 @@ func sameRunning(a, b *starling.DeploySpec) bool {
 	signalB, graceB := b.StopOrDefault()
 	return slices.Equal(a.Run, b.Run) && a.SystemdUnit == b.SystemdUnit && a.RestartOrDefault() == b.RestartOrDefault() &&
 		a.LogsOrDefault() == b.LogsOrDefault() && signalA == signalB && graceA == graceB &&
-		a.User == b.User && a.ListenFDs == b.ListenFDs && a.LimitsOrNone() == b.LimitsOrNone() &&
+		a.User == b.User && a.PassesSockets() == b.PassesSockets() && a.ListenAddress == b.ListenAddress &&
+		(a.Switch == starling.SwitchProxy) == (b.Switch == starling.SwitchProxy) && a.ProxyProtocolOf("") == b.ProxyProtocolOf("") &&
+		(a.StopScope == starling.StopMain) == (b.StopScope == starling.StopMain) && a.LimitsOrNone() == b.LimitsOrNone() &&
 		slices.Equal(a.Secrets, b.Secrets) && slices.Equal(a.SecretFiles, b.SecretFiles) && maps.Equal(a.SecretVersions, b.SecretVersions) &&
 		maps.Equal(a.Env, b.Env) && a.Port == b.Port && maps.Equal(a.Ports, b.Ports) &&
 		slices.EqualFunc(a.EnvFor, b.EnvFor, func(a, b starling.EnvFor) bool { return a.Targets == b.Targets && maps.Equal(a.Env, b.Env) })
@@ -161,6 +163,6 @@ func sameHealth(a, b *starling.Health) bool {
 	}
 	x, y := *a, *b
 	x.Exec, y.Exec = nil, nil
-	return x.HTTP == y.HTTP && x.TCP == y.TCP && slices.Equal(a.Exec, b.Exec) &&
+	return x.HTTP == y.HTTP && x.TCP == y.TCP && slices.Equal(a.Exec, b.Exec) && maps.Equal(a.Headers, b.Headers) && x.RestartAfter == y.RestartAfter &&
 		x.Interval == y.Interval && x.Timeout == y.Timeout && x.HealthyAfter == y.HealthyAfter && x.Deadline == y.Deadline
 }

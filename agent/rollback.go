@@ -8,7 +8,7 @@ import (
 	"github.com/starlingdeploy/starling/retry"
 )
 
-// rollbackGrace is how long an operation may go on draining or waiting once a rollback is due.
+// rollbackGrace is how long an operation may go on draining or waiting once a rollback or revert is due.
 const rollbackGrace = time.Second
 
 // interrupt ends the operation for an older goal, unless it is a revert that must finish.
@@ -18,7 +18,7 @@ func (p *app) interrupt() {
 	}
 	p.op.cancel(errSuperseded)
 	g := p.rec.Goal
-	if p.op.signalRollback != nil && g.Priority == starling.MaxPriority && !g.IsRevert() && p.due() && p.rec.holds(p.wanted()) {
+	if p.op.signalRollback != nil && g.Priority == starling.MaxPriority && p.due() && p.rec.holds(p.wanted()) {
 		p.op.signalRollback()
 	}
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/applog"
+	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/rpc"
 )
@@ -93,9 +94,9 @@ func (o *operator) once(ctx context.Context, goal *starling.Goal, ask *starling.
 	if err != nil {
 		return proc.Command{}, fmt.Errorf("%w: %w", starling.ErrConflict, err)
 	}
-	beside := mainOf(parts)
+	beside := driver.MainOf(parts)
 	if ask.Process != "" {
-		i := slices.IndexFunc(parts, func(p runPart) bool { return p.name == ask.Process })
+		i := slices.IndexFunc(parts, func(p driver.Part) bool { return p.Name == ask.Process })
 		if i < 0 {
 			return proc.Command{}, starling.Invalidf("process", "app %s runs no process %s", goal.App, ask.Process)
 		}
@@ -107,8 +108,8 @@ func (o *operator) once(ctx context.Context, goal *starling.Goal, ask *starling.
 	}
 	return proc.Command{
 		Entrance: by,
-		Argv:     ask.Command, Dir: o.dir.tree(goal.Artifact), Env: beside.env.List(), Out: io.Discard, Log: o.log,
-		User: o.userOf(&goal.Deploy), Limits: beside.goal.Deploy.LimitsOrNone(), Signal: unix.SIGTERM, Grace: runGrace,
+		Argv:     ask.Command, Dir: o.dir.tree(goal.Artifact), Env: beside.Env.List(), Out: io.Discard, Log: o.log,
+		User: o.userOf(&goal.Deploy), Limits: beside.Goal.Deploy.LimitsOrNone(), Signal: unix.SIGTERM, Grace: runGrace,
 	}, nil
 }
 

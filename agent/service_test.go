@@ -1,132 +1,49 @@
 package agent
 
 import (
-	"errors"
 	"fmt"
-	"io"
-	"net"
 	"os"
 	"path/filepath"
-	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
-	"github.com/starlingdeploy/starling/agent/proc"
 )
 
-func TestServiceThatIsGivenUpStaysDown(t *testing.T) {
+// A check that passes once and fails afterwards is seen, a single failure is none.
+func TestACheckThatBeginsToFail(t *testing.T) {
 	t.Parallel()
-	deploy := &starling.DeploySpec{Restart: &starling.Restart{Mode: starling.RestartFail, Attempts: 2, Delay: testapp.Dur(10 * time.Millisecond)}}
-	var out applog.Tail
-	s, err := startService(serviceConfig{cmd: proc.Command{Argv: []string{"/bin/sh", "-c", "echo run; exit 5"}}, out: &out, log: testapp.NewLog(), kept: true, deploy: deploy, changed: func() {}})
-	if err != nil {
+	r := newRegion(t)
+	r.startCache()
+	m := r.machine("m1")
+	r.leader.setGoal(goal(1, r.push(versionFiles("v1", "ok")), running(t)))
+	m.await(1, "healthy")
+	if _, err := m.get("/sicken"); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.awaitUp(t.Context()); !errors.Is(err, proc.ErrExited) {
-		t.Errorf("await: %v", err)
+	rep := m.await(1, "activating")
+	if !rep.Ailing || !strings.Contains(rep.Reason, "it was well, and now: health check") || !strings.Contains(rep.Reason, "not well") {
+		t.Errorf("%+v", rep)
 	}
-	now, reason := s.status()
-	if now != ended || !strings.Contains(reason, "given up after 2 restarts") || !strings.Contains(reason, "exit status 5") {
-		t.Errorf("%d: %s", now, reason)
+	// It is told as well while the next release waits for its turn.
+	r.leader.setGoal(goal(2, r.push(versionFiles("v2", "ok")), running(t), func(g *starling.Goal) { g.Stage = starling.StageFetch }))
+	if rep = m.await(2, "staged"); !rep.Ailing || !strings.Contains(rep.Reason, "the release that runs until then: it was well, and now") {
+		t.Errorf("%+v", rep)
 	}
-	if n := strings.Count(out.Lines(), "run"); n != 3 {
-		t.Errorf("it ran %d times", n)
-	}
-	s.stop()
-}
-
-func TestStopSignal(t *testing.T) {
-	t.Parallel()
-	deploy := &starling.DeploySpec{StopSignal: "SIGINT", StopTimeout: testapp.Dur(30 * time.Second)}
-	var out applog.Tail
-	s, err := startService(serviceConfig{
-		cmd: proc.Command{Argv: []string{"/bin/sh", "-c", `trap "" TERM; trap "echo interrupted; exit 0" INT; echo ready; while :; do sleep 0.05; done`}},
-		out: &out, log: testapp.NewLog(), kept: true, deploy: deploy, changed: func() {},
-	})
-	if err != nil {
+	r.leader.setGoal(goal(3, r.push(versionFiles("v1", "ok")), running(t)))
+	m.await(3, "healthy")
+	if _, err := m.get("/sicken"); err != nil {
 		t.Fatal(err)
 	}
-	testapp.Eventually(t, 30*time.Second, "it is ready", func() bool { return strings.Contains(out.Lines(), "ready") })
-	s.stop()
-	if !strings.Contains(out.Lines(), "interrupted") {
-		t.Errorf("output %q", out.Lines())
-	}
-}
-
-func TestStopTimeoutKillsTheGroup(t *testing.T) {
-	t.Parallel()
-	deploy := &starling.DeploySpec{StopTimeout: testapp.Dur(100 * time.Millisecond)}
-	var out applog.Tail
-	s, err := startService(serviceConfig{
-		cmd: proc.Command{Argv: []string{"/bin/sh", "-c", `trap "" TERM; sh -c 'trap "" TERM; echo child $$; while :; do sleep 1; done' & wait`}},
-		out: &out, log: testapp.NewLog(), kept: true, deploy: deploy, changed: func() {},
-	})
-	if err != nil {
+	m.await(3, "activating")
+	if _, err := m.get("/recover"); err != nil {
 		t.Fatal(err)
 	}
-	var child int
-	testapp.Eventually(t, 30*time.Second, "the child is named", func() bool { n, _ := fmt.Sscanf(out.Lines(), "child %d", &child); return n == 1 })
-	s.stop()
-	testapp.Eventually(t, 30*time.Second, "the child is gone", func() bool { return !testapp.Alive(child) })
-}
-
-// deafPort returns an address on loopback where connecting hangs: nobody accepts, and the
-// queue of those who wait is full.
-func deafPort(t *testing.T) string {
-	t.Helper()
-	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { unix.Close(fd) })
-	if err := errors.Join(unix.Bind(fd, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}), unix.Listen(fd, 0)); err != nil {
-		t.Fatal(err)
-	}
-	name, err := unix.Getsockname(fd)
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr := fmt.Sprintf("127.0.0.1:%d", name.(*unix.SockaddrInet4).Port)
-	for range 8 { // the kernel's queue is a little longer than it was asked for
-		c, err := net.DialTimeout("tcp", addr, 100*time.Millisecond)
-		if err != nil {
-			return addr
-		}
-		t.Cleanup(func() { c.Close() })
-	}
-	t.Fatal("the queue never fills")
-	return ""
-}
-
-// TestHealthCheckTimeouts holds that no check lasts longer than its time-out, whatever it is.
-func TestHealthCheckTimeouts(t *testing.T) {
-	t.Parallel()
-	silent, err := net.Listen("tcp", "127.0.0.1:0") // takes connections and says nothing
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer silent.Close()
-	for name, spec := range map[string]starling.Health{
-		"http": {HTTP: "http://" + silent.Addr().String() + "/"},
-		"exec": {Exec: []string{"/bin/sh", "-c", "echo busy; sleep 1000"}},
-		"tcp":  {TCP: deafPort(t)},
-	} {
-		spec.Timeout = testapp.Dur(50 * time.Millisecond)
-		c := checker{spec: spec, dir: t.TempDir(), env: proc.Env{"PATH": os.Getenv("PATH")}}
-		began := time.Now()
-		err := c.once(t.Context())
-		if took := time.Since(began); err == nil || took > 20*time.Second {
-			t.Errorf("%s: %v after %s", name, err, took)
-		}
-		if name == "exec" && (!strings.Contains(err.Error(), "not ended in time") || !strings.Contains(err.Error(), "busy")) {
-			t.Errorf("%s: %v", name, err)
-		}
+	if rep = m.await(3, "healthy"); rep.Ailing || rep.Reason != "" {
+		t.Errorf("%+v", rep)
 	}
 }
 
@@ -182,18 +99,31 @@ func TestWithoutACheckAReleaseMustRunForMinHealthyTime(t *testing.T) {
 	}
 }
 
-// What a release printed before an earlier crash is not told of the last one.
-func TestACrashIsToldWithItsOwnOutput(t *testing.T) {
+// Two apps have one PORT, since the second one's file sets it. That one never listens, and is not healthy by the
+// first one's answer.
+func TestAnAppIsNotHealthyByItsNeighbour(t *testing.T) {
 	t.Parallel()
-	s, err := startService(serviceConfig{cmd: proc.Command{Argv: []string{"/bin/sh", "-c", "echo boom; exit 1"}, Dir: t.TempDir()}, out: io.Discard, log: testapp.NewLog(),
-		changed: func() {}, kept: true, deploy: &starling.DeploySpec{Restart: &starling.Restart{Delay: testapp.Dur(time.Millisecond)}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.stop()
-	often := regexp.MustCompile(`([3-9]|\d\d)[a-z]+ time`) // nobody may have looked at the third
-	testapp.Eventually(t, 30*time.Second, "it has crashed for the third time", func() bool {
-		_, why := s.status()
-		return often.MatchString(why) && strings.Count(why, "boom") == 1
+	r := newRegion(t)
+	r.startCache()
+	m := r.machine("m1")
+	r.leader.setGoal(goal(1, r.push(versionFiles("v1", "ok")), running(t)))
+	m.await(1, starling.MachineHealthy)
+	mute := goal(1, r.push(map[string][]byte{"version": []byte("mute")}), running(t), func(g *starling.Goal) {
+		g.App = "mute"
+		g.Deploy.Run = []string{"/bin/sleep", "100000"}
+		g.Deploy.Env = map[string]string{"PORT": strconv.Itoa(m.port)}
+		g.Deploy.Health.Deadline = testapp.Dur(time.Second)
 	})
+	r.leader.setGoal(mute)
+	var rep starling.MachineReport
+	testapp.Eventually(t, 40*time.Second, "mute has failed", func() bool {
+		rep = r.leader.report("m1", "mute")
+		return rep.State == starling.MachineFailed
+	})
+	if !strings.Contains(rep.Reason, fmt.Sprintf("127.0.0.1:%d is answered by ", m.port)) || !strings.Contains(rep.Reason, "of app hello), and not by this release") {
+		t.Errorf("reason %q", rep.Reason)
+	}
+	if !m.serves("v1") {
+		t.Error("the first one does not answer any more")
+	}
 }

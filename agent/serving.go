@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/sockets"
 )
 
@@ -45,11 +46,15 @@ func (p *app) serving() *starling.Serving {
 	for _, l := range p.reach.parts {
 		does := p.now.conditionOf(l.part)
 		switch {
-		case does == ended:
+		case does == driver.Ended:
 		case l.process == "":
-			now.Ports, now.Ailing = l.ports, does == down
+			now.Ports, now.Ailing = l.ports, does == driver.Down
 		default:
-			now.Processes = append(now.Processes, starling.ServingProcess{Name: l.process, Ports: l.ports, Ailing: does == down})
+			if i := len(now.Processes) - 1; i >= 0 && now.Processes[i].Name == l.process && maps.Equal(now.Processes[i].Ports, l.ports) {
+				now.Processes[i].Ailing = now.Processes[i].Ailing && does == driver.Down // copies behind one proxy
+				continue
+			}
+			now.Processes = append(now.Processes, starling.ServingProcess{Name: l.process, Ports: l.ports, Ailing: does == driver.Down})
 		}
 	}
 	if len(now.Ports) > 0 || len(now.Processes) > 0 {
@@ -59,18 +64,11 @@ func (p *app) serving() *starling.Serving {
 }
 
 // conditionOf tells how a part of what runs does.
-func (s *standing) conditionOf(part string) condition {
+func (s *standing) conditionOf(part string) driver.Condition {
 	if s.svc == nil {
-		return up
+		return driver.Up
 	}
-	if c, ok := s.svc.(*crew); ok {
-		if m := c.named(part); m != nil {
-			now, _ := m.service.status()
-			return now
-		}
-	}
-	now, _ := s.svc.status()
-	return now
+	return s.svc.PartCondition(part)
 }
 
 // listens returns where the parts of a release that are to be reached were told to listen.
@@ -82,16 +80,16 @@ func (o *operator) listens(goal *starling.Goal) []listening {
 	parts, _ := o.partsWith(goal, o.env, o.ports.of(goal.App, d)) // what is missing was told at the activation
 	var out []listening
 	for _, p := range parts {
-		if !p.serves {
+		if !p.Serves {
 			continue
 		}
-		names := slices.Collect(maps.Keys(p.goal.Deploy.Ports))
-		if p.goal.Deploy.Port != 0 || len(names) == 0 || heard(p.env[portVariable("")]) {
+		names := slices.Collect(maps.Keys(p.Goal.Deploy.Ports))
+		if p.Goal.Deploy.Port != 0 || len(names) == 0 || heard(p.Env[portVariable("")]) {
 			names = append(names, "") // one that only names ports may leave $PORT alone
 		}
-		l := listening{part: p.name, process: p.process, ports: map[string]int{}}
+		l := listening{part: p.Name, process: p.Process, ports: map[string]int{}}
 		for _, name := range names {
-			if port, err := strconv.Atoi(p.env[portVariable(name)]); err == nil && port > 0 && port <= 65535 {
+			if port, err := strconv.Atoi(p.Env[portVariable(name)]); err == nil && port > 0 && port <= 65535 {
 				l.ports[name] = port
 			}
 		}

@@ -18,7 +18,9 @@ var specDecisions = map[string]string{
 		Process.Run Process.Count Process.Env Process.Port Process.Ports Process.ListenFDs Process.StopSignal Process.StopTimeout
 		Restart.Mode Restart.Attempts Restart.Interval Restart.Delay Restart.MaxDelay Logs.MaxMB Logs.Files
 		EnvFor.Targets EnvFor.Env Limits.MemoryMB Limits.CPU Limits.OpenFiles
-		Health.HTTP Health.TCP Health.Exec Health.Interval Health.Timeout Health.HealthyAfter Health.Deadline`,
+		Health.HTTP Health.TCP Health.Exec Health.Interval Health.Timeout Health.HealthyAfter Health.Deadline Health.Headers Health.RestartAfter
+		DeploySpec.Switch DeploySpec.ListenAddress DeploySpec.StopScope Proxy.Protocol Proxy.ProxyProtocol
+		Process.Switch Process.ListenAddress Process.StopScope`,
 	"neither": `App.Home App.Epoch App.Line App.Revision App.DeletedAt App.Deleted App.Labels SourceSpec.Branch
 		DeploySpec.Targets DeploySpec.Drain DeploySpec.Alone DeploySpec.Attestation DeploySpec.Deadline DeploySpec.Keep Process.Drain Process.Alone
 		DeploySpec.DollarEscapes Hooks.Pre Hooks.Post Hooks.Timeout Hooks.SkipOnRollback
@@ -98,6 +100,10 @@ func fillSpec(v reflect.Value, path []string, set bool) {
 		fillSpec(elem, path, set)
 		v.Set(reflect.MakeMap(v.Type()))
 		v.SetMapIndex(reflect.ValueOf("web"), elem)
+	case len(path) == 1 && path[0] == "StopScope" && set:
+		v.FieldByName(path[0]).SetString(starling.StopMain)
+	case v.Type() == reflect.TypeFor[starling.SwitchMethod]():
+		v.SetString(string(starling.SwitchProxy))
 	case len(path) > 0:
 		fillSpec(v.FieldByName(path[0]), path[1:], set)
 	case kind == reflect.Struct:
@@ -108,12 +114,5 @@ func fillSpec(v reflect.Value, path []string, set bool) {
 		v.SetString("changed")
 	default:
 		v.Set(reflect.ValueOf(7).Convert(v.Type()))
-	}
-}
-
-func TestDrainOfPart(t *testing.T) {
-	d := &starling.DeploySpec{Drain: 3, Processes: map[string]starling.Process{"web": {Count: 2, Drain: 5}, "jobs": {}}}
-	if web, jobs := drainOfPart(d, "web.2"), drainOfPart(d, "jobs"); web != 5 || jobs != 3 {
-		t.Errorf("web.2 drains for %s, jobs for %s", web, jobs)
 	}
 }

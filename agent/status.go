@@ -2,6 +2,7 @@ package agent
 
 import (
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/driver"
 )
 
 // publish hands the reporter where this machine stands with the goal.
@@ -28,7 +29,7 @@ func (p *app) publish() {
 	}
 	ailing := state != starling.MachineHealthy && reason != "" && p.reached()
 	if why := p.ails(); why != "" && !p.reached() {
-		reason, ailing = join(reason, "the release that runs until then: "+why), true
+		reason, ailing = driver.Join(reason, "the release that runs until then: "+why), true
 	}
 	m := starling.MachineReport{
 		Node: p.a.conf.Node.Name, App: p.name, Generation: g.Generation, State: state, Reason: starling.Clip(p.ops.vault.hide(reason), starling.MaxReasonBytes),
@@ -62,7 +63,7 @@ func (p *app) reached() bool {
 // ails tells what is wrong with what runs; empty if nothing is, or nothing is known yet.
 func (p *app) ails() string {
 	if p.now.svc != nil {
-		if now, why := p.now.svc.status(); now != up {
+		if now, why := p.now.svc.Status(); now != driver.Up {
 			return why
 		}
 	}
@@ -80,12 +81,12 @@ func (p *app) state() (state starling.MachineState, reason string, ok bool) {
 			return starling.MachineActivating, p.problem, true
 		}
 		if p.now.svc != nil {
-			switch now, why := p.now.svc.status(); now {
-			case down:
+			switch now, why := p.now.svc.Status(); now {
+			case driver.Down:
 				return starling.MachineActivating, why, true
-			case ended:
+			case driver.Ended:
 				return starling.MachineFailed, why, true
-			case up:
+			case driver.Up:
 				return starling.MachineHealthy, why, true
 			}
 		}

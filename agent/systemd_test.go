@@ -17,6 +17,7 @@ import (
 	godbus "github.com/godbus/dbus/v5"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/driver/systemd"
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 )
 
@@ -89,7 +90,7 @@ type fakeSystemd struct {
 
 func newFakeSystemd(t testing.TB, address string, makeCmd func() *exec.Cmd) *fakeSystemd {
 	t.Helper()
-	conn, err := dialBus(context.Background(), address)
+	conn, err := systemd.DialBus(context.Background(), address)
 	if err != nil {
 		t.Fatal(err)
 	}

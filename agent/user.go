@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/proc"
 )
 
@@ -26,22 +27,10 @@ func (o *operator) userOf(d *starling.DeploySpec) string {
 
 // ranAs returns the number of the user that a release runs as; -1: none does.
 func (o *operator) ranAs(was standing) int {
-	c, ok := was.svc.(*crew)
-	if !ok {
+	if was.svc == nil {
 		return -1
 	}
-	running := c.running()
-	if len(running) == 0 {
-		return -1
-	}
-	p := running[0].runs.Load()
-	b, err := os.ReadFile(proc.File(p.Pid, "status"))
-	_, rest, _ := strings.Cut(string(b), "\nUid:")
-	uid := -1
-	if _, scanned := fmt.Sscan(rest, &uid); err != nil || scanned != nil {
-		return -1
-	}
-	return uid
+	return was.svc.UID()
 }
 
 // succession is between two releases that may run as different users.
@@ -65,7 +54,7 @@ func (o *operator) makeRoom(goal *starling.Goal, was standing) (succession, erro
 	s.change = s.before != uid
 	for _, p := range goal.Deploy.Parts() {
 		if err := proc.CheckLimits(p.Deploy.LimitsOrNone(), string(o.dir)); err != nil {
-			return s, ofPart(p.Name(), err)
+			return s, driver.OfPart(p.Name(), err)
 		}
 	}
 	if err := o.dir.makeData(); err != nil {

@@ -30,13 +30,7 @@ func openToAll(t *testing.T) (program string, edit func(*Config)) {
 		}
 	})
 	program = filepath.Join(dir, "helper")
-	b, err := os.ReadFile(testapp.Exe(t))
-	if err == nil {
-		err = os.WriteFile(program, b, 0o755)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	testapp.CopyExe(t, program)
 	return program, func(c *Config) { c.Root, c.DataDir = dir, filepath.Join(dir, "machine") }
 }
 

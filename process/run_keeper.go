@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/agent"
 	"github.com/starlingdeploy/starling/world"
 )
 
@@ -28,7 +28,7 @@ func KeepRelease(ctx context.Context, args []string) error {
 				return err
 			}
 		}
-		return proc.KeepRelease(ctx, args, os.Stdin)
+		return agent.KeepRelease(ctx, args, os.Stdin)
 	}()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "starling keeper:", err)

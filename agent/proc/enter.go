@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"net/netip"
 	"os"
 	"os/exec"
 	"runtime"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
 	"unsafe"
@@ -49,7 +51,7 @@ const (
 	seccompErrno       = 0x00050000
 )
 
-type SeccompNotice struct {
+type seccompNotice struct {
 	id         uint64
 	Pid, flags uint32
 	nr         int32
@@ -67,15 +69,30 @@ type seccompAnswer struct {
 
 // Entrance has a program start by way of enterRelease, so that this process hears of its calls before they are made.
 type Entrance struct {
-	Keeper []string // a program that calls KeepRelease
-	Call   int      // SYS_BIND, SYS_CONNECT or hearsNothing
-	Heard  func(*SeccompNotice)
-	taken  func(port uint16) bool // nil: the program opens its sockets itself; see listenfds.go
+	Keeper  []string // a program that calls KeepRelease
+	Call    int      // SYS_BIND or HearsNothing
+	heard   func(*seccompNotice)
+	address string                 // of passed sockets; empty: all addresses
+	taken   func(port uint16) bool // nil: the program opens its sockets itself; see listenfds.go
 }
 
-// hearsCalls reports whether this process may ask the kernel to hear of the calls of programs that it starts. Others than
-// root would have to take from them the right to become root, by sudo as well.
-func hearsCalls() bool { return os.Geteuid() == 0 && auditArch() != 0 }
+// CanSharePorts reports whether keepers can set SO_REUSEPORT for programs that do not set it. That needs root: another user
+// would have to forbid setuid programs such as sudo. It also needs pidfd_getfd (Linux 5.6), which implies that seccomp
+// can continue a call (5.5). On older kernels an intercepted bind would never return.
+var CanSharePorts = sync.OnceValue(func() bool { return canSharePorts(sockets.Duplicate) })
+
+func canSharePorts(duplicate func(pid, fd int) (int, error)) bool {
+	if os.Geteuid() != 0 || auditArch() == 0 {
+		return false
+	}
+	probe, err := os.Open(os.DevNull)
+	if err != nil {
+		return false
+	}
+	defer probe.Close()
+	fd, err := duplicate(os.Getpid(), int(probe.Fd()))
+	return err == nil && unix.Close(fd) == nil
+}
 
 func auditArch() uint32 {
 	switch runtime.GOARCH {
@@ -191,7 +208,7 @@ func startEntered(cmd *exec.Cmd, by *Entrance, a arrival, hold func(pid int)) er
 	var sockets []passedSocket
 	if by.taken != nil {
 		var err error
-		if sockets, err = openSockets(cmd.Env, by.taken); err != nil {
+		if sockets, err = openSockets(cmd.Env, by.address, by.taken); err != nil {
 			return err
 		}
 		defer closeSockets(sockets)
@@ -231,7 +248,7 @@ func startEntered(cmd *exec.Cmd, by *Entrance, a arrival, hold func(pid int)) er
 	}
 	if err == nil {
 		if fd, ok := passedFD(rights[:n]); ok {
-			go hearCalls(fd, by.Heard)
+			go hearCalls(fd, by.heard)
 		}
 		_, err = unix.Write(pair[0], []byte{0})
 	}
@@ -265,12 +282,13 @@ func passedFD(rights []byte) (fd int, ok bool) {
 type bindGuard struct {
 	ports []uint16 // at which the next release is to be able to listen as well
 	app   string
+	tree  uint64   // of the release
 	ours  []uint64 // listeners that are in nobody's way
 	log   *slog.Logger
 }
 
 // hearCalls calls heard before each call, and lets the kernel go on with it. It ends with the last process of the program.
-func hearCalls(fd int, heard func(*SeccompNotice)) {
+func hearCalls(fd int, heard func(*seccompNotice)) {
 	defer unix.Close(fd)
 	for {
 		polled := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
@@ -279,7 +297,7 @@ func hearCalls(fd int, heard func(*SeccompNotice)) {
 		} else if err != nil || polled[0].Revents&unix.POLLIN == 0 {
 			return
 		}
-		var n SeccompNotice
+		var n seccompNotice
 		if err := ioctl(fd, seccompRecv, unsafe.Pointer(&n)); err != nil {
 			continue // the caller has just ended
 		}
@@ -298,8 +316,9 @@ func ioctl(fd int, what uintptr, at unsafe.Pointer) error {
 
 // share sets SO_REUSEPORT on a socket that is about to be bound to one of the ports. It does not where another app or a
 // server of the machine listens: then the program is to hear so.
-func (g *bindGuard) share(n *SeccompNotice) {
-	port, ok := boundPort(int(n.Pid), uintptr(n.Args[1]), int(n.Args[2]))
+func (g *bindGuard) share(n *seccompNotice) {
+	at, ok := boundAddress(int(n.Pid), uintptr(n.Args[1]), int(n.Args[2]))
+	port := at.Port()
 	if !ok || !slices.Contains(g.ports, port) {
 		return
 	}
@@ -312,10 +331,31 @@ func (g *bindGuard) share(n *SeccompNotice) {
 	if kind, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TYPE); err != nil || kind != unix.SOCK_STREAM || g.taken(port) {
 		return
 	}
+	if own, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEPORT); err == nil && own == 0 && g.boundTwice(at) {
+		return
+	}
 	// Only sockets of one owner may share a port, and the next release may run as another user.
 	if err := errors.Join(unix.Fchown(fd, os.Geteuid(), -1), unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEPORT, 1)); err != nil {
 		g.log.Warn("the next release will not be able to listen beside this one", "port", port, "error", err)
 	}
+}
+
+// boundTwice reports whether the release already listens at an address that conflicts with at. The second bind
+// must fail as it would without Starling: programs use their port as a lock.
+func (g *bindGuard) boundTwice(at netip.AddrPort) bool {
+	all, err := sockets.Listeners(at.Port())
+	if err != nil || len(all) == 0 {
+		return false // taken decides
+	}
+	own, err := (&Tree{App: g.app, TreeID: g.tree}).Look()
+	if err != nil {
+		return false
+	}
+	held, ip := sockets.HeldBy(own), at.Addr()
+	return slices.ContainsFunc(all, func(l sockets.Listener) bool {
+		other := l.At.Addr()
+		return held[l.Inode] != "" && other.Is4() == ip.Is4() && (other == ip || other.IsUnspecified() || ip.IsUnspecified())
+	})
 }
 
 // taken reports whether anybody else than the app listens at a port.
@@ -336,18 +376,20 @@ func (g *bindGuard) taken(port uint16) bool {
 	return false
 }
 
-// boundPort reads the port of an address of the internet in another process's memory.
-func boundPort(pid int, at uintptr, size int) (uint16, bool) {
-	b := make([]byte, min(size, maxSockaddrs))
+// boundAddress reads an IPv4 or IPv6 socket address in another process's memory.
+func boundAddress(pid int, at uintptr, size int) (netip.AddrPort, bool) {
+	b := make([]byte, max(0, min(size, maxSockaddrs)))
 	if len(b) < 4 {
-		return 0, false
+		return netip.AddrPort{}, false
 	}
 	local := unix.Iovec{Base: &b[0]}
 	local.SetLen(len(b))
 	n, err := unix.ProcessVMReadv(pid, []unix.Iovec{local}, []unix.RemoteIovec{{Base: at, Len: len(b)}}, 0)
-	family := binary.NativeEndian.Uint16(b)
-	if err != nil || n < 4 || family != unix.AF_INET && family != unix.AF_INET6 {
-		return 0, false
+	switch family, port := binary.NativeEndian.Uint16(b), binary.BigEndian.Uint16(b[2:]); {
+	case err == nil && family == unix.AF_INET && n >= 8:
+		return netip.AddrPortFrom(netip.AddrFrom4([4]byte(b[4:8])), port), true
+	case err == nil && family == unix.AF_INET6 && n >= 24:
+		return netip.AddrPortFrom(netip.AddrFrom16([16]byte(b[8:24])).Unmap(), port), true
 	}
-	return binary.BigEndian.Uint16(b[2:]), true
+	return netip.AddrPort{}, false
 }

@@ -19,8 +19,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/starlingdeploy/starling"
 )
 
 const (
@@ -41,8 +39,6 @@ type keeperLink struct {
 	conn  net.Conn
 	tails chan string // answers; room for one
 
-	Beside bool // see keptRun
-
 	mu   sync.Mutex // of one question at a time, and of left
 	left bool       // this agent ends; the next one finds the keeper
 	tail string     // what the release had printed last when it ended; read after the process's done
@@ -61,13 +57,13 @@ func tryKept(program []string, c Command, order KeeperOrder) (*Process, error) {
 	app := ValueOf(c.Env, EnvAppDir)
 	order.Argv, order.Dir, order.Env, order.Ask, order.Grace = c.Argv, c.Dir, c.Env, int(c.Signal), c.Grace
 	order.Ports, order.User, order.Limits = PortsOf(c.Env), c.User, c.Limits
-	order.Secrets = c.Secrets
+	order.Secrets, order.MainOnly = c.Secrets, c.MainOnly
 	if order.Tree = c.TreeID; order.Tree == 0 {
 		order.Tree = NewTree(app)
 	}
 	order.Socket = keeperSocket(app, order.Tree)
 	var ln *net.UnixListener
-	err := atShortPath(order.Socket, func(path string) (err error) {
+	err := AtShortPath(order.Socket, func(path string) (err error) {
 		ln, err = net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 		return err
 	})
@@ -114,8 +110,8 @@ func spawnKeeper(program []string, ln *net.UnixListener, order KeeperOrder) erro
 	return nil
 }
 
-// atShortPath calls do with a path to a socket that is short enough for the kernel, however long it is.
-func atShortPath(path string, do func(string) error) error {
+// AtShortPath calls do with a path to a socket that is short enough for the kernel, however long it is.
+func AtShortPath(path string, do func(string) error) error {
 	dir, err := os.Open(filepath.Dir(path))
 	if err != nil {
 		return err
@@ -127,7 +123,7 @@ func atShortPath(path string, do func(string) error) error {
 // findKeeper connects to a keeper and returns the process that it holds, and what it says of it.
 func findKeeper(socket string, log *slog.Logger) (*Process, *keptRun, error) {
 	var conn net.Conn
-	err := atShortPath(socket, func(path string) (err error) {
+	err := AtShortPath(socket, func(path string) (err error) {
 		conn, err = net.DialTimeout("unix", path, wordWithin)
 		return err
 	})
@@ -145,7 +141,7 @@ func findKeeper(socket string, log *slog.Logger) (*Process, *keptRun, error) {
 	}
 	p := &Process{
 		Pid: w.Runs.Pid, Tree: Tree{App: filepath.Dir(socket), TreeID: w.Runs.Tree, alone: w.Runs.Alone},
-		Exited: make(chan struct{}), Done: make(chan struct{}), Keeper: &keeperLink{conn: conn, tails: make(chan string, 1), Beside: w.Runs.Beside},
+		Exited: make(chan struct{}), Done: make(chan struct{}), Keeper: &keeperLink{conn: conn, tails: make(chan string, 1)},
 	}
 	go p.follow(r, log)
 	return p, w.Runs, nil
@@ -282,15 +278,22 @@ func keepersOf(dir string) ([]string, error) {
 	return out, err
 }
 
-// AdoptKept finds the keepers of a release's parts among those that an earlier agent has left, and has all others but those of
-// the trees spare end what they run.
-func AdoptKept(dir string, wanted []KeptRelease, spare []uint64, how *starling.DeploySpec, log *slog.Logger) (map[string]*Process, error) {
-	sockets, err := keepersOf(dir)
+// Kept is a process that a keeper of an earlier agent holds.
+type Kept struct {
+	*Process
+	Release KeptRelease
+	Private map[string]int // see KeeperOrder
+}
+
+// FindKept connects to the keepers of an app, except those of the trees in spare.
+// The caller must stop or leave each of them, also after an error.
+func FindKept(dir string, spare []uint64, log *slog.Logger) ([]Kept, error) {
+	paths, err := keepersOf(dir)
 	if err != nil {
-		return nil, fmt.Errorf("look for what still runs: %w", err)
+		return nil, fmt.Errorf("find running releases: %w", err)
 	}
-	found := map[string]*Process{}
-	for _, socket := range sockets {
+	var found []Kept
+	for _, socket := range paths {
 		if slices.ContainsFunc(spare, func(tree uint64) bool { return socket == keeperSocket(dir, tree) }) {
 			continue
 		}
@@ -298,18 +301,14 @@ func AdoptKept(dir string, wanted []KeptRelease, spare []uint64, how *starling.D
 		switch {
 		case errors.Is(err, unix.ECONNREFUSED): // it has died
 			if err := os.Remove(socket); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return found, fmt.Errorf("look for what still runs: %w", err)
+				return found, fmt.Errorf("find running releases: %w", err)
 			}
 		case err != nil:
 			log.Warn("a keeper does not answer", "socket", socket, "error", err)
-		case slices.Contains(wanted, run.Release) && found[run.Release.Part] == nil:
-			found[run.Release.Part] = p
+		default:
+			found = append(found, Kept{p, run.Release, run.Private})
 			if run.Restarts > 0 {
 				log.Warn("the release has ended by itself while there was no agent, and was started again", "restarts", run.Restarts)
-			}
-		default:
-			if err := p.Stop(StopOf(how)); err != nil {
-				log.Error("a release does not end", "error", err)
 			}
 		}
 	}

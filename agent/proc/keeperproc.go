@@ -74,15 +74,18 @@ func KeepRelease(ctx context.Context, args []string, in io.Reader) error {
 	k := &releaseKeeper{order: order, log: log, last: &applog.Tail{}, turns: Restarts{Policy: order.Restart}, todo: make(chan func(), maxKeeperEvents)}
 	k.cmd = Command{
 		Argv: order.Argv, Dir: order.Dir, Env: order.Env, TreeID: order.Tree, Log: log, Signal: unix.Signal(order.Ask), Grace: order.Grace,
-		User: order.User, Limits: order.Limits, Secrets: order.Secrets,
+		MainOnly: order.MainOnly, User: order.User, Limits: order.Limits, Secrets: order.Secrets,
 		Out: io.MultiWriter(applog.Labelled(order.Release.Part, applog.NewFile(order.Log, order.LogMax, order.Logs, log)), k.last),
 	}
-	if len(order.Ports) > 0 {
-		guard := &bindGuard{ports: order.Ports, app: filepath.Dir(order.Socket), ours: order.Ours, log: log}
-		k.cmd.Entrance = &Entrance{Keeper: []string{"/proc/self/exe", os.Args[1]}, Call: unix.SYS_BIND, Heard: guard.share}
-		if order.ListenFDs { // then nobody need hear of its calls, each of which takes a little longer for that
-			k.cmd.Entrance.taken, k.cmd.Entrance.Call = guard.taken, HearsNothing
-		}
+	guard := &bindGuard{ports: order.Ports, app: filepath.Dir(order.Socket), tree: order.Tree, ours: order.Ours, log: log}
+	k.cmd.Entrance = &Entrance{Keeper: []string{"/proc/self/exe", os.Args[1]}, Call: HearsNothing}
+	switch {
+	case order.ListenFDs:
+		k.cmd.Entrance.taken, k.cmd.Entrance.address = guard.taken, order.ListenAddress
+	case order.SharePorts:
+		k.cmd.Entrance.Call, k.cmd.Entrance.heard = unix.SYS_BIND, guard.share
+	case os.Geteuid() != 0:
+		k.cmd.Entrance = nil
 	}
 	go k.accept(ln)
 	k.run(ctx)
@@ -117,7 +120,7 @@ func (k *releaseKeeper) run(ctx context.Context) {
 			k.stop(k.cmd.Signal, k.cmd.Grace)
 		case <-idle.C:
 			if trimmed == nil {
-				trimmed = trimMemory()
+				trimmed = TrimMemory()
 			} else {
 				dropPages(trimmed)
 			}
@@ -187,7 +190,7 @@ func (k *releaseKeeper) finish() {
 func (k *releaseKeeper) welcome(c net.Conn) {
 	k.part()
 	k.agent = c
-	run := &keptRun{Release: k.order.Release, Tree: k.order.Tree, Restarts: k.turns.Made, Beside: k.order.Beside}
+	run := &keptRun{Release: k.order.Release, Tree: k.order.Tree, Restarts: k.turns.Made, Private: k.order.Private}
 	if k.p != nil {
 		run.Pid, run.Tree, run.Alone = k.p.Pid, k.p.Tree.TreeID, k.p.Tree.alone
 	}

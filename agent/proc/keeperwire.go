@@ -39,7 +39,12 @@ type KeeperOrder struct {
 	Ours    []uint64        `json:"ours,omitempty"`  // sockets of Starling's own that listen there as well
 	User    string          `json:"user,omitempty"`  // see lookUpUser
 	Limits  starling.Limits `json:"limits,omitzero"`
-	Beside  bool            `json:"beside,omitempty"`
+
+	SharePorts    bool           `json:"share_ports,omitempty"`    // set SO_REUSEPORT when the program binds one of Ports
+	Private       map[string]int `json:"private,omitempty"`        // its ports behind a proxy, by name
+	ListenAddress string         `json:"listen_address,omitempty"` // of the sockets of ListenFDs
+	MainOnly      bool           `json:"main_only,omitempty"`      // see Command
+
 	// ListenFDs: the program is given its sockets; see listenfds.go.
 	ListenFDs bool             `json:"listen_fds,omitempty"`
 	Ask       int              `json:"ask"`   // the signal that asks the release to end
@@ -71,12 +76,12 @@ type keeperWord struct {
 
 // keptRun is what a keeper holds.
 type keptRun struct {
-	Release  KeptRelease `json:"release"`
-	Pid      int         `json:"pid"`
-	Tree     uint64      `json:"tree"`
-	Alone    int         `json:"alone,omitempty"` // see kin
-	Restarts int         `json:"restarts,omitempty"`
-	Beside   bool        `json:"beside,omitempty"` // it came up beside the release before
+	Release  KeptRelease    `json:"release"`
+	Pid      int            `json:"pid"`
+	Tree     uint64         `json:"tree"`
+	Alone    int            `json:"alone,omitempty"` // see kin
+	Restarts int            `json:"restarts,omitempty"`
+	Private  map[string]int `json:"private,omitempty"` // see KeeperOrder
 }
 
 // keptEnding says how a run has ended.

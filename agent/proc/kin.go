@@ -178,6 +178,9 @@ func (k *Tree) kill(pids []int) {
 	k.killCgroup()
 	for _, pid := range pids {
 		fd, err := unix.PidfdOpen(pid, 0)
+		if errors.Is(err, unix.ENOSYS) { // before Linux 5.3
+			_ = unix.Kill(pid, unix.SIGKILL)
+		}
 		if err != nil {
 			continue // it has ended
 		}

@@ -1,15 +1,18 @@
 package proc
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"net"
+	"net/netip"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/agent/sockets"
 )
 
 // A program that knows the protocol of sd_listen_fds(3) is given the sockets at which it is to listen: descriptors from 3 on. So it may
@@ -23,8 +26,8 @@ type passedSocket struct {
 	file *os.File
 }
 
-// openSockets opens a socket for each port in an environment, on all addresses of the machine. taken says whether somebody else has a port.
-func openSockets(env []string, taken func(port uint16) bool) (out []passedSocket, err error) {
+// openSockets opens a socket for each port in an environment. taken says whether somebody else has a port.
+func openSockets(env []string, address string, taken func(port uint16) bool) (out []passedSocket, err error) {
 	defer func() {
 		if err != nil {
 			closeSockets(out)
@@ -41,7 +44,7 @@ func openSockets(env []string, taken func(port uint16) bool) (out []passedSocket
 		if taken(ports[0]) {
 			return out, fmt.Errorf("listen at port %d: %w", ports[0], unix.EADDRINUSE)
 		}
-		f, err := listenAt(ports[0])
+		f, err := listenAt(address, ports[0])
 		if err != nil {
 			return out, fmt.Errorf("listen at port %d: %w", ports[0], err)
 		}
@@ -54,36 +57,20 @@ func openSockets(env []string, taken func(port uint16) bool) (out []passedSocket
 	return out, nil
 }
 
-// listenAt opens a socket that the next release can share.
-func listenAt(port uint16) (*os.File, error) {
-	fd, err := unix.Socket(unix.AF_INET6, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, unix.IPPROTO_TCP)
-	var at unix.Sockaddr = &unix.SockaddrInet6{Port: int(port)}
-	if errors.Is(err, unix.EAFNOSUPPORT) { // a kernel without IPv6
-		fd, err = unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, unix.IPPROTO_TCP)
-		at = &unix.SockaddrInet4{Port: int(port)}
-	}
+// listenAt opens a socket that the next release can share. An empty address means all addresses.
+func listenAt(address string, port uint16) (*os.File, error) {
+	ip, err := netip.ParseAddr(cmp.Or(address, "::"))
 	if err != nil {
 		return nil, err
 	}
-	f := os.NewFile(uintptr(fd), net.JoinHostPort("", strconv.Itoa(int(port))))
-	if _, both := at.(*unix.SockaddrInet6); both {
-		err = unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_V6ONLY, 0)
+	listen := func(ip netip.Addr) (*os.File, error) {
+		return sockets.Binding{Address: sockets.Address{At: netip.AddrPortFrom(ip, port), V6: ip.Is6()}, UID: os.Geteuid()}.Listen()
 	}
-	for _, option := range []int{unix.SO_REUSEADDR, unix.SO_REUSEPORT} {
-		if err == nil {
-			err = unix.SetsockoptInt(fd, unix.SOL_SOCKET, option, 1)
-		}
+	f, err := listen(ip)
+	if address == "" && errors.Is(err, unix.EAFNOSUPPORT) { // a kernel without IPv6
+		return listen(netip.IPv4Unspecified())
 	}
-	if err == nil {
-		err = unix.Bind(fd, at)
-	}
-	if err == nil {
-		err = unix.Listen(fd, unix.SOMAXCONN)
-	}
-	if err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return f, nil
+	return f, err
 }
 
 func closeSockets(all []passedSocket) {

@@ -54,6 +54,8 @@ type Command struct {
 	// is for hooks and checks: their group is killed at once, and what has left it stays until the release ends.
 	Signal unix.Signal
 	Grace  time.Duration
+	// MainOnly sends Signal to the first process alone. The others get it when that one has exited.
+	MainOnly bool
 }
 
 // Process is a running command with all that it has started. The first process leads a group of its own. It
@@ -67,6 +69,8 @@ type Process struct {
 	Err    error         // how the first process ended; read after done
 
 	Keeper *keeperLink // that holds it; nil: this agent does
+
+	mainOnly bool // see Command
 
 	ending sync.Once
 	left   int   // processes that were there when ending began; read after that, as is stuck
@@ -101,7 +105,7 @@ func startOnce(c Command) (*Process, error) {
 		c.Out = io.MultiWriter(c.Out, complaint)
 	}
 	app := ValueOf(c.Env, EnvAppDir)
-	p := &Process{Tree: Tree{App: app, TreeID: c.TreeID}, Exited: make(chan struct{}), Done: make(chan struct{})}
+	p := &Process{Tree: Tree{App: app, TreeID: c.TreeID}, Exited: make(chan struct{}), Done: make(chan struct{}), mainOnly: c.MainOnly}
 	if p.Tree.TreeID == 0 {
 		p.Tree.TreeID = NewTree(app)
 	}
@@ -166,7 +170,7 @@ func (p *Process) launch(c Command, out *os.File) (*exec.Cmd, error) {
 		if group != nil {
 			cmd.SysProcAttr.UseCgroupFD, cmd.SysProcAttr.CgroupFD = true, int(group.Fd())
 		}
-		if c.Entrance != nil && (hearsCalls() || c.Entrance.taken != nil) && cmd.Err == nil {
+		if c.Entrance != nil && (os.Geteuid() == 0 || c.Entrance.taken != nil) && cmd.Err == nil {
 			low := func(port uint16) bool { return port < 1024 }
 			a := arrival{Call: c.Entrance.Call, User: who, Serves: slices.ContainsFunc(PortsOf(c.Env), low), OpenFiles: c.Limits.OpenFiles}
 			if !limited {
@@ -289,6 +293,15 @@ func (p *Process) end(ask unix.Signal, grace time.Duration) {
 		if p.Keeper != nil {
 			p.endKept(ask, grace)
 			return
+		}
+		if p.mainOnly && !p.Ended() { // it is not reaped before this returns, so its number is still its own
+			due := time.Now().Add(grace)
+			_ = unix.Kill(p.Pid, ask) // if this fails, End reports the process
+			select {
+			case <-p.Exited:
+			case <-time.After(grace):
+			}
+			grace = time.Until(due)
 		}
 		p.left, p.Stuck = p.Tree.End(ask, grace)
 		p.Tree.LeaveCgroups()

@@ -9,10 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// trimMemory gives back what this process can do without: its free heap, and the pages of the program itself, most of
+// TrimMemory gives back what this process can do without: its free heap, and the pages of the program itself, most of
 // which it needed once, at its start. Those that it needs again come from the page cache, where all keepers share them.
 // It returns the pages, for dropPages.
-func trimMemory() [][2]uintptr {
+func TrimMemory() [][2]uintptr {
 	maps, _ := os.ReadFile("/proc/self/smaps") // without, it runs as well with more
 	pages := programPages(string(maps))
 	debug.FreeOSMemory()

@@ -1,6 +1,7 @@
 package sockets
 
 import (
+	"errors"
 	"net"
 	"net/netip"
 	"os"
@@ -60,5 +61,26 @@ func TestListeners(t *testing.T) {
 	}
 	if all, err := Listeners(0); err != nil || len(all) < 3 {
 		t.Errorf("all: %d, %v", len(all), err)
+	}
+}
+
+func TestQueuedConnectionKeepsAProcessBusy(t *testing.T) {
+	ln, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ports := []uint16{uint16(ln.Addr().(*net.TCPAddr).Port)}
+	if busy, err := Busy([]int{os.Getpid()}, ports); err != nil || busy {
+		t.Error("a listener alone counts as a connection")
+	}
+	conn, err := net.Dial("tcp", ln.Addr().String())
+	if err != nil {
+		t.Fatal(errors.Join(err, ln.Close()))
+	}
+	if busy, err := Busy([]int{os.Getpid()}, ports); err != nil || !busy {
+		t.Error("a connection that is not accepted yet is overlooked")
+	}
+	if err := errors.Join(conn.Close(), ln.Close()); err != nil {
+		t.Error(err)
 	}
 }

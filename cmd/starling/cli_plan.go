@@ -132,6 +132,9 @@ func printPlan(w io.Writer, p *starling.Plan) error {
 	fmt.Fprintf(w, "  bytes: artifact %s, new on each machine %s (%s)\n", humanBytes(p.Bytes.Artifact), humanBytes(p.Bytes.New), p.Bytes.Basis)
 	fmt.Fprintf(w, "  strategy: gate %s, waves %s, bake %s, max_failed %s\n", p.Strategy.Gate, strings.Join(p.Strategy.Waves, " "), p.Strategy.Bake, p.Strategy.MaxFailed)
 	fmt.Fprintf(w, "  runs as: %s\n", runsAs(p))
+	for _, s := range p.Switches {
+		fmt.Fprintf(w, "  switch: %s\n", switchText(s))
+	}
 	fmt.Fprintf(w, "  hash: %s\n\n", p.ID)
 	err := printTable(w, "REGION\tMACHINES\tABSENT\tHOLD IT\tPLACED\tSTOP IT", func(row func(...any)) {
 		for _, r := range p.Regions {
@@ -158,6 +161,18 @@ func printPlan(w io.Writer, p *starling.Plan) error {
 		}
 	}
 	return printWarnings(w, p.Warnings)
+}
+
+// switchText says how a process will be replaced.
+func switchText(s starling.SwitchPlan) string {
+	label, order := "", "the previous release stops first"
+	if s.Process != "" {
+		label = "process " + s.Process + ": "
+	}
+	if s.Overlap {
+		order = "releases overlap"
+	}
+	return fmt.Sprintf("%s%s, %s (%s); %s", label, s.Method, order, s.Reason, s.Connections)
 }
 
 // runsAs says as whom a plan's release runs.

@@ -52,7 +52,14 @@ func (s *story) begin(d *starling.Deployment) []string {
 		what = d.Artifact.Short()
 	}
 	s.phase = starling.PhaseQueued
-	return s.once("queued", d.CreatedAt, "queued", fmt.Sprintf("%s: %s of app %s, by %s, to end within %s", d.ID, what, d.App, d.Actor, d.Deadline.Sub(d.CreatedAt)))
+	lines := s.once("queued", d.CreatedAt, "queued", fmt.Sprintf("%s: %s of app %s, by %s, to end within %s", d.ID, what, d.App, d.Actor, d.Deadline.Sub(d.CreatedAt)))
+	if what == "" { // nothing is started
+		return lines
+	}
+	for _, plan := range d.Spec.Deploy.SwitchPlans() {
+		lines = append(lines, s.once("switch "+plan.Process, d.CreatedAt, "switch", switchText(plan))...)
+	}
+	return lines
 }
 
 // record tells what the record says and was not told: after a gap, and at the end.

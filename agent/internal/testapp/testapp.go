@@ -1,3 +1,4 @@
+// Package testapp has the programs that the agent's tests deploy, and their shared helpers. Only tests import it.
 package testapp
 
 import (
@@ -268,3 +269,18 @@ func FreePort(t testing.TB) int {
 }
 
 func Dur(d time.Duration) starling.Duration { return starling.Duration(d) }
+
+// CopyExe copies the test binary to path. No process is forked meanwhile: it would inherit
+// the open file, and the copy could not be run (go.dev/issue/22315).
+func CopyExe(t testing.TB, path string) {
+	t.Helper()
+	b, err := os.ReadFile(Exe(t))
+	if err == nil {
+		syscall.ForkLock.RLock()
+		err = os.WriteFile(path, b, 0o755)
+		syscall.ForkLock.RUnlock()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}

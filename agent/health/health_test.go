@@ -1,4 +1,4 @@
-package agent
+package health
 
 import (
 	"context"
@@ -10,16 +10,72 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/internal/bubble"
 )
+
+// deafPort returns an address on loopback where connecting hangs: nobody accepts, and the
+// queue of those who wait is full.
+func deafPort(t *testing.T) string {
+	t.Helper()
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { unix.Close(fd) })
+	if err := errors.Join(unix.Bind(fd, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}), unix.Listen(fd, 0)); err != nil {
+		t.Fatal(err)
+	}
+	name, err := unix.Getsockname(fd)
+	if err != nil {
+		t.Fatal(err)
+	}
+	addr := fmt.Sprintf("127.0.0.1:%d", name.(*unix.SockaddrInet4).Port)
+	for range 8 { // the kernel's queue is a little longer than it was asked for
+		c, err := net.DialTimeout("tcp", addr, 100*time.Millisecond)
+		if err != nil {
+			return addr
+		}
+		t.Cleanup(func() { c.Close() })
+	}
+	t.Fatal("the queue never fills")
+	return ""
+}
+
+// TestHealthCheckTimeouts holds that no check lasts longer than its time-out, whatever it is.
+func TestHealthCheckTimeouts(t *testing.T) {
+	t.Parallel()
+	silent, err := net.Listen("tcp", "127.0.0.1:0") // takes connections and says nothing
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	for name, spec := range map[string]starling.Health{
+		"http": {HTTP: "http://" + silent.Addr().String() + "/"},
+		"exec": {Exec: []string{"/bin/sh", "-c", "echo busy; sleep 1000"}},
+		"tcp":  {TCP: deafPort(t)},
+	} {
+		spec.Timeout = testapp.Dur(50 * time.Millisecond)
+		c := Checker{Spec: spec, Dir: t.TempDir(), Env: proc.Env{"PATH": os.Getenv("PATH")}}
+		began := time.Now()
+		err := c.once(t.Context())
+		if took := time.Since(began); err == nil || took > 20*time.Second {
+			t.Errorf("%s: %v after %s", name, err, took)
+		}
+		if name == "exec" && (!strings.Contains(err.Error(), "not ended in time") || !strings.Contains(err.Error(), "busy")) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+var errInterrupted = errors.New("interrupted")
 
 func TestHealthMustLast(t *testing.T) {
 	spec := starling.Health{Interval: testapp.Dur(time.Second), Timeout: testapp.Dur(time.Second), HealthyAfter: testapp.Dur(3 * time.Second), Deadline: testapp.Dur(time.Minute)}
@@ -81,8 +137,8 @@ func TestHealthMustLast(t *testing.T) {
 	})
 	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancelCause(t.Context())
-		time.AfterFunc(5*time.Second, func() { cancel(errSuperseded) })
-		if err := awaitHealthy(ctx, spec, func(context.Context) error { return sick }); !errors.Is(err, errSuperseded) {
+		time.AfterFunc(5*time.Second, func() { cancel(errInterrupted) })
+		if err := awaitHealthy(ctx, spec, func(context.Context) error { return sick }); !errors.Is(err, errInterrupted) {
 			t.Errorf("interrupted: %v", err)
 		}
 	})
@@ -134,7 +190,7 @@ func TestHealthChecks(t *testing.T) {
 		if tt.spec.Timeout == 0 {
 			tt.spec.Timeout = testapp.Dur(20 * time.Second)
 		}
-		c := checker{spec: tt.spec, dir: t.TempDir(), env: env}
+		c := Checker{Spec: tt.spec, Dir: t.TempDir(), Env: env}
 		err := c.once(t.Context())
 		if tt.want == "" && err != nil || tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want)) {
 			t.Errorf("%s: %v", tt.name, err)
@@ -142,72 +198,22 @@ func TestHealthChecks(t *testing.T) {
 	}
 }
 
-func TestKeptServiceOutlivesItsCrashes(t *testing.T) {
-	t.Parallel()
-	statuses := make(chan bool, 100)
-	var s *service
-	ready := make(chan struct{})
-	s, err := startService(serviceConfig{cmd: proc.Command{Argv: []string{"/bin/sh", "-c", "echo once more; exit 5"}}, out: &applog.Tail{}, log: testapp.NewLog(), kept: true,
-		deploy: &starling.DeploySpec{}, changed: func() { <-ready; now, _ := s.status(); statuses <- now == up }})
-	if err != nil {
-		t.Fatal(err)
-	}
-	close(ready)
-	for range 2 { // the second comes after the first pause
-		if well := <-statuses; well {
-			t.Error("a crashed service is up")
-		}
-	}
-	if _, reason := s.status(); !strings.Contains(reason, "exit status 5") || !strings.Contains(reason, "once more") || !strings.Contains(reason, "after 2s") {
-		t.Errorf("reason %q", reason)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	if err := s.awaitUp(ctx); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("await: %v", err)
-	}
-	s.stop()
-	s.stop()
-	good, err := startService(serviceConfig{cmd: proc.Command{Argv: []string{"/bin/sleep", "1000"}}, out: &applog.Tail{}, log: testapp.NewLog(), kept: true, changed: func() {}, deploy: &starling.DeploySpec{}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := good.awaitUp(t.Context()); err != nil {
-		t.Errorf("await: %v", err)
-	}
-	good.stop()
-}
-
-func TestTrialEndsWithTheProcess(t *testing.T) {
-	t.Parallel()
-	s, err := startService(serviceConfig{cmd: proc.Command{Argv: []string{"/bin/sh", "-c", "exit 0"}}, out: &applog.Tail{}, log: testapp.NewLog(), changed: func() {}, deploy: &starling.DeploySpec{}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := s.awaitTrial(t.Context()); !errors.Is(err, proc.ErrExited) {
-		t.Errorf("trial: %v", err)
-	}
-	s.stop()
-	if _, err := startService(serviceConfig{cmd: proc.Command{Argv: []string{"/no/such/program"}}, out: &applog.Tail{}, log: testapp.NewLog(), changed: func() {}, deploy: &starling.DeploySpec{}}); !errors.Is(err, syscall.ENOENT) {
-		t.Errorf("start: %v", err)
-	}
-}
-
-func TestEnvironment(t *testing.T) {
-	n := machineNode("m1")
-	n.Tags = map[string]string{"role": "web", "data-centre.1": "x"}
-	g := goal(3, starling.DigestOf([]byte("a")))
-	env, err := environmentOf(map[string]string{"PORT": "80", "STARLING_APP": "spoofed"}, &n, &g, "/data/apps/hello", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for k, want := range map[string]string{"PORT": "80", "STARLING_APP": "hello", "STARLING_TAG_ROLE": "web", "STARLING_TAG_DATA_CENTRE_1": "x",
-		"STARLING_GENERATION": "1.3", "STARLING_APP_DIR": "/data/apps/hello"} {
-		if env[k] != want {
-			t.Errorf("%s is %q", k, env[k])
-		}
-	}
-	if got, err := env.Expand("$PORT-${STARLING_APP}-$"); got != "80-hello-$" || err != nil {
-		t.Errorf("expanded to %q, %v", got, err)
+func TestTheHealthWindowWaitsForNoInterval(t *testing.T) {
+	const window = 2500 * time.Millisecond
+	spec := starling.Health{TCP: "app:80", Interval: testapp.Dur(time.Second), HealthyAfter: testapp.Dur(window), Deadline: testapp.Dur(time.Minute)}
+	for _, starts := range []time.Duration{15 * time.Millisecond, 300 * time.Millisecond, 30 * time.Second} {
+		bubble.Test(t, func(t *testing.T) {
+			began, checks := time.Now(), 0
+			err := awaitHealthy(t.Context(), spec, func(context.Context) error {
+				if checks++; time.Since(began) < starts {
+					return errors.New("refused")
+				}
+				return nil
+			})
+			took := time.Since(began)
+			if late := took - starts - window; err != nil || late < 0 || late > min(starts/2, time.Second) || checks > 15+int(took/time.Second) {
+				t.Errorf("answers after %s: healthy %s late, by %d checks: %v", starts, late, checks, err)
+			}
+		})
 	}
 }

@@ -1,4 +1,4 @@
-package agent
+package systemd
 
 import (
 	"context"
@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/driver"
+	"github.com/starlingdeploy/starling/agent/health"
 	"github.com/starlingdeploy/starling/retry"
 )
 
@@ -27,12 +29,12 @@ const (
 // stopping and logs: once it has started well, the agent only watches it. It outlives the
 // agent, and is taken over by the next.
 type unitService struct {
-	bus   systemd
+	bus   Bus
 	unit  string
-	check *checker // nil: it need only be active for settleTime
+	check *health.Checker // nil: it need only be active for settleTime
 	log   *slog.Logger
 	kept  bool // from the start
-	*board
+	*driver.Board
 
 	started chan struct{} // closed when the first start has ended
 	err     error         // of that; read after started
@@ -51,14 +53,14 @@ type unitService struct {
 }
 
 // startUnit has systemd start a release. With adopt one that is active already is left alone.
-func startUnit(bus systemd, unit string, check *checker, log *slog.Logger, kept, adopt bool, changed, crashed func()) *unitService {
+func startUnit(bus Bus, unit string, check *health.Checker, log *slog.Logger, kept, adopt bool, changed, crashed func()) *unitService {
 	ctx, cancel := context.WithCancel(context.Background()) // ended by stop or leave, which every owner calls
-	u := &unitService{bus: bus, unit: unit, check: check, log: log.With("unit", unit), kept: kept, board: newBoard(changed),
+	u := &unitService{bus: bus, unit: unit, check: check, log: log.With("unit", unit), kept: kept, Board: driver.NewBoard(changed),
 		started: make(chan struct{}), well: make(chan struct{}), cancel: cancel, done: make(chan struct{})}
-	u.crashed = crashed
-	u.falls.steady = starling.DefaultRestartInterval
+	u.Crashed = crashed
+	u.Crashes.Steady = starling.DefaultRestartInterval
 	if check != nil {
-		check.witness = &witness{pids: u.pids, activated: func() bool { return u.sockets }, env: check.env}
+		check.Owner = &health.PortOwnerCheck{Pids: u.pids, Activated: func() bool { return u.sockets }, Env: check.Env}
 	}
 	if kept {
 		u.over.Do(func() { close(u.well) })
@@ -85,7 +87,7 @@ func (u *unitService) run(ctx context.Context, adopt bool) {
 		return // stop or leave comes
 	}
 	for err, pause := u.err, unitRetryMin; err != nil; pause = min(2*pause, unitRetryMax) {
-		u.set(down, fmt.Sprintf("%s; tried again after %s", err, pause))
+		u.Set(driver.Down, fmt.Sprintf("%s; tried again after %s", err, pause))
 		if retry.Sleep(ctx, pause) != nil {
 			return
 		}
@@ -93,7 +95,7 @@ func (u *unitService) run(ctx context.Context, adopt bool) {
 	}
 	select {
 	case <-u.well:
-		u.tend(ctx, u)
+		u.Tend(ctx, u)
 	case <-ctx.Done():
 	}
 }
@@ -156,12 +158,12 @@ func (u *unitService) look(ctx context.Context) error {
 	ran := time.Since(u.begun)
 	u.saw(s)
 	said := fmt.Errorf("unit %s has ended by itself and was started again by systemd; journalctl -u %s says more", u.unit, u.unit)
-	for range min(again, maxFalls) {
-		u.fall(time.Now(), ran, said)
+	for range min(again, driver.MaxFalls) {
+		u.Fall(time.Now(), ran, said)
 	}
 	switch {
 	case s.active == "failed":
-		return fmt.Errorf("unit %s is %s; systemd has %w; journalctl -u %s says more", u.unit, s, errGivenUp, u.unit)
+		return fmt.Errorf("unit %s is %s; systemd has %w; journalctl -u %s says more", u.unit, s, driver.ErrGivenUp, u.unit)
 	case !s.running():
 		return fmt.Errorf("unit %s is %s", u.unit, s)
 	case again > 0:
@@ -170,34 +172,34 @@ func (u *unitService) look(ctx context.Context) error {
 	return nil
 }
 
-// comesUp implements pulse.
-func (u *unitService) comesUp(ctx context.Context) error {
+// ComesUp implements pulse.
+func (u *unitService) ComesUp(ctx context.Context) error {
 	if err := u.look(ctx); err != nil {
 		return err
 	}
-	if err := untilWell(ctx, u.check); err != nil {
+	if err := driver.UntilWell(ctx, u.check); err != nil {
 		return err
 	}
 	return u.look(ctx)
 }
 
-// beats implements pulse. While its main process is there, systemd need not be asked.
-func (u *unitService) beats(ctx context.Context) error {
+// Beats implements pulse. While its main process is there, systemd need not be asked.
+func (u *unitService) Beats(ctx context.Context) error {
 	if time.Since(u.seenAt) >= unitWatchEvery || startOf(u.seen.mainPID) != u.mainSince {
 		if err := u.look(ctx); err != nil {
 			return err
 		}
 	}
-	if time.Since(u.checkedAt) < u.check.pause() {
+	if time.Since(u.checkedAt) < u.check.Pause() {
 		return nil
 	}
 	u.checkedAt = time.Now()
-	return u.check.again(ctx)
+	return u.check.Again(ctx)
 }
 
-func (u *unitService) pause() time.Duration { return unitBeatEvery }
+func (u *unitService) Pause() time.Duration { return unitBeatEvery }
 
-func (u *unitService) remark() string { return u.check.remark() }
+func (u *unitService) Remark() string { return u.check.Remark() }
 
 // pids lists the unit's processes.
 func (u *unitService) pids() ([]int, error) {
@@ -206,9 +208,9 @@ func (u *unitService) pids() ([]int, error) {
 	return s.pids(), err
 }
 
-// awaitTrial returns nil when the unit does well, and the reason when it does not start,
+// AwaitTrial returns nil when the unit does well, and the reason when it does not start,
 // ends, crashes, does not become healthy, or ctx ends.
-func (u *unitService) awaitTrial(ctx context.Context) error {
+func (u *unitService) AwaitTrial(ctx context.Context) error {
 	select {
 	case <-u.started:
 	case <-ctx.Done():
@@ -220,7 +222,7 @@ func (u *unitService) awaitTrial(ctx context.Context) error {
 	checking, cancel := context.WithCancel(ctx)
 	defer cancel()
 	well := make(chan error, 1)
-	go func() { well <- u.guard(u.log, func() error { return untilWell(checking, u.check) }) }()
+	go func() { well <- u.Guard(u.log, func() error { return driver.UntilWell(checking, u.check) }) }()
 	for {
 		var err error
 		ended := false
@@ -239,7 +241,7 @@ func (u *unitService) awaitTrial(ctx context.Context) error {
 			<-well
 		}
 		if err == nil {
-			u.set(up, u.remark())
+			u.Set(driver.Up, u.Remark())
 		}
 		return err
 	}
@@ -264,25 +266,43 @@ func (u *unitService) fellOnTrial(ctx context.Context) error {
 	return nil
 }
 
-func (u *unitService) awaitUp(ctx context.Context) error { return u.await(ctx, awaitLimit(u.check)) }
+func (u *unitService) AwaitUp(ctx context.Context) error {
+	return u.Await(ctx, driver.AwaitLimit(u.check))
+}
 
-// keep ends the trial well: awaitTrial has just seen it active.
-func (u *unitService) keep() error {
+// Keep ends the trial well: awaitTrial has just seen it active.
+func (u *unitService) Keep() error {
 	u.over.Do(func() { close(u.well) })
 	return nil
 }
 
-// stop has systemd stop the unit.
-func (u *unitService) stop() {
-	u.leave()
+// Stop has systemd stop the unit.
+func (u *unitService) Stop() {
+	u.Leave()
 	// Whatever else ends: the next release needs its place. The job has a bound of its own.
 	if err := u.bus.job(context.Background(), "stop", u.unit); err != nil {
 		u.log.Error("a unit cannot be stopped", "error", err)
 	}
 }
 
-// leave stops watching.
-func (u *unitService) leave() {
+// Leave stops watching.
+func (u *unitService) Leave() {
 	u.cancel()
 	<-u.done
+}
+
+// overseen watches a unit. After a fault in that the unit runs on, and is called ill.
+func (u *unitService) overseen(ctx context.Context, run func()) {
+	err := u.Guard(u.log, func() error { run(); return nil })
+	if err == nil {
+		return
+	}
+	u.Set(driver.Ended, err.Error())
+	select {
+	case <-u.started:
+	default:
+		u.err = err
+		close(u.started)
+	}
+	<-ctx.Done()
 }

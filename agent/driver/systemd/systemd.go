@@ -1,4 +1,4 @@
-package agent
+package systemd
 
 import (
 	"context"
@@ -23,10 +23,10 @@ const (
 	unitLookWithin = 10 * time.Second
 )
 
-// systemd is the machine's service manager, over D-Bus (org.freedesktop.systemd1). Each call
+// Bus is the machine's service manager, over D-Bus (org.freedesktop.systemd1). Each call
 // has a connection of its own: there are few, and a bus that was restarted is no matter.
-type systemd struct {
-	address string // of the bus, as D-Bus writes it; empty: the system's
+type Bus struct {
+	Address string // of the bus, as D-Bus writes it; empty: the system's
 }
 
 // unitState is how a unit stands, in systemd's words.
@@ -64,13 +64,13 @@ func (s unitState) String() string {
 }
 
 // connect opens a connection that ends with ctx.
-func (s systemd) connect(ctx context.Context) (*dbus.Conn, error) {
+func (s Bus) connect(ctx context.Context) (*dbus.Conn, error) {
 	var c *dbus.Conn
 	var err error
-	if s.address == "" {
+	if s.Address == "" {
 		c, err = dbus.NewWithContext(ctx)
 	} else {
-		c, err = dbus.NewConnection(func() (*godbus.Conn, error) { return dialBus(ctx, s.address) })
+		c, err = dbus.NewConnection(func() (*godbus.Conn, error) { return DialBus(ctx, s.Address) })
 	}
 	if err != nil {
 		return nil, fmt.Errorf("systemd cannot be reached over D-Bus: %w: a systemd_unit needs a machine that systemd runs, and an agent that may speak to it", err)
@@ -78,7 +78,7 @@ func (s systemd) connect(ctx context.Context) (*dbus.Conn, error) {
 	return c, nil
 }
 
-func dialBus(ctx context.Context, address string) (*godbus.Conn, error) {
+func DialBus(ctx context.Context, address string) (*godbus.Conn, error) {
 	c, err := godbus.Dial(address, godbus.WithContext(ctx))
 	if err != nil {
 		return nil, err
@@ -94,7 +94,7 @@ func dialBus(ctx context.Context, address string) (*godbus.Conn, error) {
 }
 
 // job has systemd "stop" or "restart" a unit, which also starts one, and returns once that is done.
-func (s systemd) job(ctx context.Context, verb, unit string) error {
+func (s Bus) job(ctx context.Context, verb, unit string) error {
 	ctx, cancel := context.WithTimeout(ctx, unitJobWithin)
 	defer cancel()
 	c, err := s.connect(ctx)
@@ -132,7 +132,7 @@ func (s systemd) job(ctx context.Context, verb, unit string) error {
 
 // reset has systemd forget how often a unit has failed: the limit of starts that the release before
 // has used up would keep the next one from starting, and restarts are counted from here on.
-func (s systemd) reset(ctx context.Context, unit string) error {
+func (s Bus) reset(ctx context.Context, unit string) error {
 	ctx, cancel := context.WithTimeout(ctx, unitLookWithin)
 	defer cancel()
 	c, err := s.connect(ctx)
@@ -147,7 +147,7 @@ func (s systemd) reset(ctx context.Context, unit string) error {
 }
 
 // look returns how a unit stands.
-func (s systemd) look(ctx context.Context, unit string) (unitState, error) {
+func (s Bus) look(ctx context.Context, unit string) (unitState, error) {
 	ctx, cancel := context.WithTimeout(ctx, unitLookWithin)
 	defer cancel()
 	c, err := s.connect(ctx)

@@ -1,4 +1,4 @@
-package agent
+package health
 
 import (
 	"bufio"
@@ -38,7 +38,7 @@ func helperWitness(args []string) {
 		}
 		defer conn.Close()
 	}
-	w := &witness{pids: func() ([]int, error) { return []int{pid}, nil }}
+	w := &PortOwnerCheck{Pids: func() ([]int, error) { return []int{pid}, nil }}
 	note, err := w.checkAnswer(q)
 	fmt.Printf("note %q, error %v\n", note, err)
 	os.Exit(0)
@@ -76,13 +76,7 @@ func programAs(t *testing.T, name string) string {
 	if err := os.Link(testapp.Exe(t), path); err == nil {
 		return path
 	}
-	b, err := os.ReadFile(testapp.Exe(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(path, b, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	testapp.CopyExe(t, path)
 	return path
 }
 
@@ -182,7 +176,7 @@ func TestWhoAnswersAHealthCheck(t *testing.T) {
 	} {
 		port := strconv.Itoa(testapp.FreePort(t))
 		pids := c.set(port)
-		w := &witness{pids: func() ([]int, error) { return pids, nil }, env: own}
+		w := &PortOwnerCheck{Pids: func() ([]int, error) { return pids, nil }, Env: own}
 		to := netip.MustParseAddrPort("127.0.0.1:" + port)
 		for range 2 { // the second time it remembers
 			note, err := w.checkAnswer(question{to, c.meant, true})
@@ -207,7 +201,7 @@ func TestWhoAnswersForHooks(t *testing.T) {
 			marks = []string{"STARLING_APP=" + app, proc.EnvAppDir + "=/data/apps/" + app}
 		}
 		neighbour(t, testapp.Exe(t), marks, "127.0.0.1:"+strconv.Itoa(port))
-		w := &witness{env: proc.Env{proc.EnvAppDir: "/data/apps/hello"}}
+		w := &PortOwnerCheck{Env: proc.Env{proc.EnvAppDir: "/data/apps/hello"}}
 		to := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(port))
 		if _, err := w.checkAnswer(question{to: to}); !matches(fmt.Sprint(err), want) && (want != "" || err != nil) {
 			t.Errorf("app %q: %v", app, err)
@@ -234,9 +228,9 @@ func TestACommandThatAsksANeighbour(t *testing.T) {
 	t.Parallel()
 	port := testapp.FreePort(t)
 	var pids []int
-	c := &checker{env: proc.Env{"PORT": strconv.Itoa(port), "PATH": proc.UsualPath}, dir: t.TempDir(),
-		witness: &witness{pids: func() ([]int, error) { return pids, nil }},
-		spec:    starling.Health{Exec: []string{"sh", "-c", "test $PORT"}, Timeout: starling.Duration(10 * time.Second)}}
+	c := &Checker{Env: proc.Env{"PORT": strconv.Itoa(port), "PATH": proc.UsualPath}, Dir: t.TempDir(),
+		Owner: &PortOwnerCheck{Pids: func() ([]int, error) { return pids, nil }},
+		Spec:  starling.Health{Exec: []string{"sh", "-c", "test $PORT"}, Timeout: starling.Duration(10 * time.Second)}}
 	if err := c.once(t.Context()); err != nil {
 		t.Errorf("nobody listens: %v", err)
 	}
@@ -244,12 +238,12 @@ func TestACommandThatAsksANeighbour(t *testing.T) {
 	if err := c.once(t.Context()); err == nil || !strings.Contains(err.Error(), "is answered by webserver") {
 		t.Errorf("a neighbour listens: %v", err)
 	}
-	c.spec.Exec = []string{"true"}
+	c.Spec.Exec = []string{"true"}
 	if err := c.once(t.Context()); err != nil {
 		t.Errorf("it does not ask there: %v", err)
 	}
 	own := neighbour(t, testapp.Exe(t), nil, "127.0.0.1:"+strconv.Itoa(port))
-	pids, c.spec.Exec = []int{own}, []string{"sh", "-c", "test ${PORT}"}
+	pids, c.Spec.Exec = []int{own}, []string{"sh", "-c", "test ${PORT}"}
 	if err := c.once(t.Context()); err != nil {
 		t.Errorf("the release listens there as well: %v", err)
 	}
@@ -268,13 +262,7 @@ func TestWhoAnswersIsNotKnownWithoutRights(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	b, err := os.ReadFile(testapp.Exe(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(dir+"/test", b, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	testapp.CopyExe(t, dir+"/test")
 	if err := os.Chmod(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -292,35 +280,6 @@ func TestWhoAnswersIsNotKnownWithoutRights(t *testing.T) {
 	}
 }
 
-// Two apps have one PORT, since the second one's file sets it. That one never listens, and is not healthy by the
-// first one's answer.
-func TestAnAppIsNotHealthyByItsNeighbour(t *testing.T) {
-	t.Parallel()
-	r := newRegion(t)
-	r.startCache()
-	m := r.machine("m1")
-	r.leader.setGoal(goal(1, r.push(versionFiles("v1", "ok")), running(t)))
-	m.await(1, starling.MachineHealthy)
-	mute := goal(1, r.push(map[string][]byte{"version": []byte("mute")}), running(t), func(g *starling.Goal) {
-		g.App = "mute"
-		g.Deploy.Run = []string{"/bin/sleep", "100000"}
-		g.Deploy.Env = map[string]string{"PORT": strconv.Itoa(m.port)}
-		g.Deploy.Health.Deadline = testapp.Dur(time.Second)
-	})
-	r.leader.setGoal(mute)
-	var rep starling.MachineReport
-	testapp.Eventually(t, 40*time.Second, "mute has failed", func() bool {
-		rep = r.leader.report("m1", "mute")
-		return rep.State == starling.MachineFailed
-	})
-	if !strings.Contains(rep.Reason, fmt.Sprintf("127.0.0.1:%d is answered by ", m.port)) || !strings.Contains(rep.Reason, "of app hello), and not by this release") {
-		t.Errorf("reason %q", rep.Reason)
-	}
-	if !m.serves("v1") {
-		t.Error("the first one does not answer any more")
-	}
-}
-
 // BenchmarkWitness is what it costs a check to tell who has answered.
 func BenchmarkWitness(b *testing.B) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -328,7 +287,7 @@ func BenchmarkWitness(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer ln.Close()
-	w := &witness{pids: func() ([]int, error) { return []int{os.Getpid()}, nil }}
+	w := &PortOwnerCheck{Pids: func() ([]int, error) { return []int{os.Getpid()}, nil }}
 	to := netip.MustParseAddrPort(ln.Addr().String())
 	for b.Loop() {
 		if note, err := w.checkAnswer(question{to: to}); note != "" || err != nil {

@@ -1,4 +1,4 @@
-package agent
+package health
 
 import (
 	"bytes"
@@ -19,17 +19,16 @@ import (
 	"github.com/starlingdeploy/starling/agent/sockets"
 )
 
-// witness tells whether a health check was answered by the release that it is about. Another
+// PortOwnerCheck tells whether a health check was answered by the release that it is about. Another
 // app on the same port, a daemon that an earlier release left behind or any server of the
 // machine would pass it as well. It belongs to one checker, which asks it one question at a time.
 //
 // What is asked at another machine is not its business, nor what no socket of this network
 // namespace takes: the kernel has passed that on, mostly to a container.
-type witness struct {
-	pids      func() ([]int, error)                       // the release's processes; nil: only its hooks know them, and other apps' alone are strangers
-	activated func() bool                                 // systemd listens for the release; nil: it does not
-	narrow    func([]sockets.Listener) []sockets.Listener // leaves out what a handover has listen there as well; nil: there is none
-	env       proc.Env                                    // the release's, by which processes are known that its tree lost
+type PortOwnerCheck struct {
+	Pids      func() ([]int, error) // the release's processes; nil: only its hooks know them, and other apps' alone are strangers
+	Activated func() bool           // systemd listens for the release; nil: it does not
+	Env       proc.Env              // the release's, by which processes are known that its tree lost
 
 	// Where a listener's holder was found last, by the socket's inode: a path under /proc. So a
 	// check costs two questions to the kernel and one link, and no look at all processes.
@@ -59,20 +58,13 @@ type question struct {
 
 // checkAnswer returns an error if another than the release has answered. note says what could not be
 // told, or was taken on trust.
-func (w *witness) checkAnswer(q question) (note string, err error) {
+func (w *PortOwnerCheck) checkAnswer(q question) (note string, err error) {
 	if w == nil || !isLocal(q.to.Addr()) {
 		return "", nil
 	}
 	all, err := sockets.Listeners(q.to.Port())
 	if err != nil {
 		return "who answers the health check is not known: " + err.Error(), nil
-	}
-	if w.narrow != nil {
-		some := w.narrow(all)
-		if len(some) < len(all) && len(sockets.Receivers(some, q.to.Addr())) == 0 {
-			return "", fmt.Errorf("this release does not listen at %s", q.to)
-		}
-		all = some
 	}
 	for _, l := range sockets.Receivers(all, q.to.Addr()) {
 		said, err := w.checkListener(q, l)
@@ -88,20 +80,13 @@ func (w *witness) checkAnswer(q question) (note string, err error) {
 
 // checkHolder returns an error if others than the release listen at a port, and it does not. A proxy that passes
 // questions on to it may.
-func (w *witness) checkHolder(port uint16) (note string, err error) {
+func (w *PortOwnerCheck) checkHolder(port uint16) (note string, err error) {
 	if w == nil {
 		return "", nil
 	}
 	all, err := sockets.Listeners(port)
 	if err != nil {
 		return "who answers the health check is not known: " + err.Error(), nil
-	}
-	if w.narrow != nil {
-		some := w.narrow(all)
-		if len(some) == 0 && len(all) > 0 {
-			return "", fmt.Errorf("this release does not listen at port %d", port)
-		}
-		all = some
 	}
 	var stranger error
 	for _, l := range all {
@@ -115,17 +100,17 @@ func (w *witness) checkHolder(port uint16) (note string, err error) {
 }
 
 // checkListener returns an error if a socket belongs to another than the release.
-func (w *witness) checkListener(q question, l sockets.Listener) (note string, err error) {
+func (w *PortOwnerCheck) checkListener(q question, l sockets.Listener) (note string, err error) {
 	if n, ok := sockets.InodeAt(w.own[l.Inode]); ok && n == l.Inode {
 		return "", nil
 	}
-	if w.pids == nil {
-		if other := holderAt(w.search(l.Inode)); other.app != "" && other.appDir != w.env[proc.EnvAppDir] && !q.meant {
+	if w.Pids == nil {
+		if other := HolderAt(w.search(l.Inode)); other.app != "" && other.appDir != w.Env[proc.EnvAppDir] && !q.meant {
 			return "", fmt.Errorf("%s is answered by %s, and not by this one", q.to, other)
 		}
 		return "", nil
 	}
-	pids, err := w.pids()
+	pids, err := w.Pids()
 	if err != nil {
 		return fmt.Sprintf("whether this release itself answers at %s is not known: %v", q.to, err), nil
 	}
@@ -135,17 +120,17 @@ func (w *witness) checkListener(q question, l sockets.Listener) (note string, er
 		return "", nil
 	}
 	path = w.search(l.Inode)
-	other := holderAt(path)
+	other := HolderAt(path)
 	if path == "" {
 		other.name = "a process of user " + proc.UserName(l.UID) + " that the agent may not look into"
 	}
 	switch {
 	case path == "" && hidden:
 		return fmt.Sprintf("whether this release itself answers at %s is not known: the agent may not see which sockets its processes hold, as root or with CAP_SYS_PTRACE it could", q.to), nil
-	case other.appDir == w.env[proc.EnvAppDir] && other.generation == w.env["STARLING_GENERATION"] && other.appDir != "":
+	case other.appDir == w.Env[proc.EnvAppDir] && other.generation == w.Env["STARLING_GENERATION"] && other.appDir != "":
 		w.own = remember(w.own, l.Inode, path) // it has left the tree, as daemons do
 		return "", nil
-	case other.name == "systemd" && w.activated != nil && w.activated():
+	case other.name == "systemd" && w.Activated != nil && w.Activated():
 		return "", nil
 	case other.contained() && runsContainers(pids):
 		return "", nil
@@ -154,7 +139,7 @@ func (w *witness) checkListener(q question, l sockets.Listener) (note string, er
 			w.proxy = l.Inode
 		}
 		return fmt.Sprintf("%s is answered by %s, which is taken for a proxy before this release", q.to, other), nil
-	case other.appDir == w.env[proc.EnvAppDir] && other.appDir != "":
+	case other.appDir == w.Env[proc.EnvAppDir] && other.appDir != "":
 		return "", fmt.Errorf("%s is answered by %s, which an earlier release of this app has left behind, and not by this release", q.to, other)
 	default:
 		return "", fmt.Errorf("%s is answered by %s, and not by this release; if that is meant, ask by exec, with the port in figures", q.to, other)
@@ -162,7 +147,7 @@ func (w *witness) checkListener(q question, l sockets.Listener) (note string, er
 }
 
 // search finds a listener's holder among all processes of the machine.
-func (w *witness) search(inode uint64) string {
+func (w *PortOwnerCheck) search(inode uint64) string {
 	was, known := w.others[inode]
 	if n, ok := sockets.InodeAt(was.path); ok && n == inode || known && was.path == "" && time.Since(was.at) < searchEach {
 		return was.path
@@ -183,7 +168,7 @@ func remember[V any](holders map[uint64]V, inode uint64, v V) map[uint64]V {
 // isLocal reports whether an address is one of this machine's.
 func isLocal(ip netip.Addr) bool {
 	ip = ip.Unmap().WithZone("")
-	if ip.IsLoopback() {
+	if ip.IsLoopback() || ip.IsUnspecified() {
 		return true
 	}
 	addrs, err := net.InterfaceAddrs()
@@ -217,8 +202,8 @@ func (h holder) String() string {
 	return fmt.Sprintf("%s (process %d)", h.name, h.pid)
 }
 
-// holderAt describes the process that a path under /proc/PID leads to.
-func holderAt(path string) holder {
+// HolderAt describes the process that a path under /proc/PID leads to.
+func HolderAt(path string) holder {
 	parts := strings.Split(path, "/") // "", proc, PID, fd, N
 	if len(parts) < 3 {
 		return holder{}

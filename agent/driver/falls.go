@@ -1,4 +1,4 @@
-package agent
+package driver
 
 import (
 	"fmt"
@@ -8,12 +8,12 @@ import (
 // Bounds of what is remembered of crashes.
 const (
 	fallWindow = 10 * time.Minute // for which a crash is told, as "the last 10 minutes"
-	maxFalls   = 999
+	MaxFalls   = 999
 )
 
 // falls are the moments of late at which a kept release has ended by itself.
 type falls struct {
-	steady time.Duration // that a release must go on after a crash at most, and after the second at least
+	Steady time.Duration // that a release must go on after a crash at most, and after the second at least
 	at     []time.Time
 	ran    time.Duration // before the last
 	last   string        // how it ended last
@@ -21,7 +21,7 @@ type falls struct {
 
 func (f *falls) add(now time.Time, ran time.Duration, how error) {
 	f.forget(now)
-	f.at = append(f.at[max(0, len(f.at)-maxFalls+1):], now)
+	f.at = append(f.at[max(0, len(f.at)-MaxFalls+1):], now)
 	f.ran, f.last = ran, how.Error()
 }
 
@@ -41,7 +41,7 @@ func (f *falls) tell(now time.Time) (text string, rest time.Duration) {
 	if n == 0 {
 		return "", 0
 	}
-	need, times := f.steady, fmt.Sprintf("%d times", n)
+	need, times := f.Steady, fmt.Sprintf("%d times", n)
 	if n == 1 {
 		need, times = min(need, 2*f.ran), "once"
 	}

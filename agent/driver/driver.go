@@ -1,0 +1,54 @@
+package driver
+
+import (
+	"context"
+	"errors"
+
+	"github.com/starlingdeploy/starling"
+)
+
+// Driver runs the releases of one app. The agent calls one method at a time.
+type Driver interface {
+	// Start starts a release while no other one runs. The Instance is nil if there is nothing to supervise.
+	Start(ctx context.Context, spec *Spec) (Instance, error)
+	// Adopt takes over what an earlier agent left of an accepted release, and starts what is missing.
+	// It finishes or undoes a switch that was interrupted, so that only this release runs.
+	Adopt(ctx context.Context, spec *Spec) (Instance, error)
+	// Replace starts a release beside old, gives it the traffic once it is healthy, and stops old.
+	// After an error old is still the running release. ErrStopFirst asks for StopFor and Start instead.
+	Replace(ctx context.Context, old Instance, spec *Spec) (Instance, error)
+	// Exec runs a hook in the release's environment, and returns when it has ended.
+	Exec(ctx context.Context, spec *Spec, hook Hook) error
+	// Cleanup ends processes that a stopped release has left behind, except those of the trees in spare.
+	Cleanup(d *starling.DeploySpec, spare ...uint64) error
+}
+
+// Instance is a running release. It is on trial until Keep, unless Spec.Accepted is set.
+type Instance interface {
+	// AwaitTrial returns nil once the release is healthy.
+	AwaitTrial(ctx context.Context) error
+	// Keep ends the trial. It fails if the release has exited since AwaitTrial.
+	Keep() error
+	// AwaitUp waits until an accepted release is healthy.
+	AwaitUp(ctx context.Context) error
+	// Status returns the condition of the least healthy part, and the reason or a remark.
+	Status() (Condition, string)
+	// PartCondition returns the condition of one part.
+	PartCondition(name string) Condition
+	// UID returns the user that the release runs as, or -1 if that is not known.
+	UID() int
+	// Stop stops the release and closes its ports.
+	Stop()
+	// StopFor drains the release as running says, and stops it. Where possible, new connections wait
+	// for the release of next, which the caller is about to start. next may be nil.
+	StopFor(ctx context.Context, running, next *starling.DeploySpec)
+	// Leave ends the supervision because the agent exits. The release keeps running if it can.
+	Leave()
+}
+
+var (
+	// ErrStopFirst says that a release cannot run beside the previous one. The error that wraps it says why.
+	ErrStopFirst = errors.New("the previous release has to stop first")
+	// ErrNotRunning is joined to an error of Adopt if no process of the release was found.
+	ErrNotRunning = errors.New("the release is not running")
+)

@@ -1,0 +1,13 @@
+// Package native runs the programs of a release, each under a keeper, and switches between releases.
+//
+//   - driver.go: Start and Cleanup. adopt.go: after a restart of the agent, also in the middle of a switch.
+//   - group.go: all processes of a release. member.go: one process and its ports. service.go: its supervision.
+//     stop.go: draining and stopping it.
+//   - replace.go: the steps of a switch with overlap. overlap.go: which processes may overlap.
+//     conflicts.go: what a running process holds that a second copy could not share.
+//   - proxies.go: switch = "proxy". sharedport.go: two releases on one port.
+//   - standby.go: where connections wait while no release listens.
+//
+// Long-lived goroutines: two for each process (its supervisor and its health checks), one for each proxy,
+// and two for each connection that waited at a standby socket.
+package native

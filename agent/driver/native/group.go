@@ -1,0 +1,181 @@
+package native
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/driver"
+	"github.com/starlingdeploy/starling/agent/fault"
+	"github.com/starlingdeploy/starling/agent/proc"
+)
+
+// members are processes that are handled together.
+type members []*member
+
+// all calls do for each member concurrently and returns the first error, which also cancels the other calls.
+func (ms members) all(ctx context.Context, do func(context.Context, *member) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var first error
+	var once sync.Once
+	var wg sync.WaitGroup
+	for _, m := range ms {
+		wg.Go(func() {
+			if err := fault.Safely(func() error { return do(ctx, m) }); err != nil {
+				once.Do(func() { first = driver.OfPart(m.part.Name, err) })
+				cancel()
+			}
+		})
+	}
+	wg.Wait()
+	return first
+}
+
+// each calls do for each member concurrently. A panic in do is raised again in the caller.
+func (ms members) each(do func(*member)) {
+	if bug := ms.all(context.Background(), func(_ context.Context, m *member) error { do(m); return nil }); bug != nil {
+		panic(bug)
+	}
+}
+
+func (ms members) where(keep func(*member) bool) members {
+	return slices.DeleteFunc(slices.Clone(ms), func(m *member) bool { return !keep(m) })
+}
+
+func (ms members) parts() []driver.Part {
+	var all []driver.Part
+	for _, m := range ms {
+		all = append(all, m.part)
+	}
+	return all
+}
+
+func (ms members) pids() []int {
+	var all []int
+	for _, m := range ms {
+		if p := m.runs.Load(); p != nil {
+			all = append(all, p.Pids()...)
+		}
+	}
+	return all
+}
+
+func (ms members) trees() []uint64 {
+	var all []uint64
+	for _, m := range ms {
+		if p := m.runs.Load(); p != nil {
+			all = append(all, p.Tree.TreeID)
+		}
+	}
+	return all
+}
+
+// AwaitTrial implements driver.Instance.
+func (ms members) AwaitTrial(ctx context.Context) error {
+	return ms.all(ctx, func(ctx context.Context, m *member) error { return m.AwaitTrial(ctx) })
+}
+
+// Keep implements driver.Instance.
+func (ms members) Keep() error {
+	return ms.all(context.Background(), func(_ context.Context, m *member) error { return m.Keep() })
+}
+
+// AwaitUp implements driver.Instance.
+func (ms members) AwaitUp(ctx context.Context) error {
+	return ms.all(ctx, func(ctx context.Context, m *member) error { return m.AwaitUp(ctx) })
+}
+
+// group is a running release. It implements driver.Instance.
+type group struct {
+	members
+	driver *Driver
+}
+
+// start starts parts and adds them to the group. After an error the group has those that did start.
+func (g *group) start(spec *driver.Spec, parts []driver.Part, how startOptions) error {
+	defer func() {
+		slices.SortFunc(g.members, func(a, b *member) int { return strings.Compare(a.part.Name, b.part.Name) })
+	}()
+	for _, p := range parts {
+		m, err := g.driver.startMember(spec, p, how)
+		if err != nil {
+			return driver.OfPart(p.Name, err)
+		}
+		g.members = append(g.members, m)
+	}
+	return nil
+}
+
+// Status implements driver.Instance. Remarks of healthier members are left out.
+func (g *group) Status() (driver.Condition, string) {
+	rank := func(c driver.Condition) int {
+		return slices.Index([]driver.Condition{driver.Up, driver.Down, driver.Ended}, c)
+	}
+	worst := driver.Up
+	var reasons []string
+	for _, m := range g.members {
+		now, text := m.Status()
+		if rank(now) > rank(worst) {
+			worst, reasons = now, nil
+		}
+		if now == worst && text != "" {
+			reasons = append(reasons, driver.PartText(m.part.Name, text))
+		}
+	}
+	return worst, strings.Join(reasons, "; ")
+}
+
+// PartCondition implements driver.Instance.
+func (g *group) PartCondition(name string) driver.Condition {
+	status := g.Status
+	if i := slices.IndexFunc(g.members, func(m *member) bool { return m.part.Name == name }); i >= 0 {
+		status = g.members[i].Status
+	}
+	now, _ := status()
+	return now
+}
+
+// UID implements driver.Instance.
+func (g *group) UID() int {
+	for _, m := range g.where((*member).running) {
+		status, err := os.ReadFile(proc.File(m.runs.Load().Pid, "status"))
+		_, rest, _ := strings.Cut(string(status), "\nUid:")
+		var uid int
+		if _, scanErr := fmt.Sscan(rest, &uid); err == nil && scanErr == nil {
+			return uid
+		}
+	}
+	return -1
+}
+
+// Stop implements driver.Instance.
+func (g *group) Stop() {
+	g.each(func(m *member) { m.retire(true) })
+	g.driver.ClosePorts()
+	g.stopProcesses()
+}
+
+func (g *group) stopProcesses() {
+	g.driver.proxies.swap(g.members, nil)
+	g.each(func(m *member) { m.Stop() })
+}
+
+// StopFor implements driver.Instance.
+func (g *group) StopFor(ctx context.Context, running, next *starling.DeploySpec) {
+	if next == nil || !next.Supervised() {
+		g.Stop()
+		return
+	}
+	g.driver.stopFor(ctx, g.members, running, next)
+}
+
+// Leave implements driver.Instance.
+func (g *group) Leave() {
+	g.each(func(m *member) { m.Leave() })
+	g.driver.Leave()
+}

@@ -1,0 +1,312 @@
+package native
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/applog"
+	"github.com/starlingdeploy/starling/agent/driver"
+	"github.com/starlingdeploy/starling/agent/health"
+	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/agent/sockets"
+	"github.com/starlingdeploy/starling/retry"
+)
+
+const (
+	pollPause = 25 * time.Millisecond
+	// listenTimeout is how long a process without a health check may take to listen.
+	listenTimeout = time.Minute
+	// otherPortsTimeout is how long a process that listens on one port may take for its others.
+	otherPortsTimeout = 10 * time.Second
+)
+
+// member is one supervised process of a release, with its ports. It implements portHandler.
+type member struct {
+	*service
+	driver *Driver
+	spec   *driver.Spec
+	part   driver.Part
+
+	private map[string]int // its ports behind the proxy, by name; nil without one
+	listens []uint16       // the ports that it is told to listen on
+	checked uint16         // the one of listens at which the agent itself checks it, or 0
+
+	gated    atomic.Bool // it gets no clients, because the previous release has them
+	sharing  atomic.Bool // another release listens on its ports
+	retiring atomic.Bool // the next release takes its ports, so a crash opens no standby socket
+
+	bindings atomic.Pointer[[]sockets.Binding] // where it listened when it last became healthy
+}
+
+type startOptions struct {
+	accepted bool                 // past its trial
+	gated    bool                 // see member
+	sharing  bool                 // see member
+	held     map[string]proc.Kept // processes that already run, by part
+}
+
+func isProxied(p *driver.Part) bool { return p.Goal.Deploy.Switch == starling.SwitchProxy }
+
+func portList(ports map[string]int) []uint16 {
+	var list []uint16
+	for port := range maps.Values(ports) {
+		list = append(list, uint16(port))
+	}
+	slices.Sort(list)
+	return list
+}
+
+// publicPorts returns the ports at which clients reach a part.
+func publicPorts(p *driver.Part) []uint16 {
+	if isProxied(p) {
+		return portList(p.Ports)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(proc.PortsOf(p.Env.List())))) // env may set PORT too
+}
+
+func intersect(a, b []uint16) bool {
+	return slices.ContainsFunc(a, func(port uint16) bool { return slices.Contains(b, port) })
+}
+
+func (d *Driver) startMember(spec *driver.Spec, part driver.Part, how startOptions) (*member, error) {
+	held := how.held[part.Name]
+	m := &member{driver: d, spec: spec, part: part, listens: publicPorts(&part), private: held.Private}
+	m.gated.Store(how.gated)
+	m.sharing.Store(how.sharing && !isProxied(&part))
+	env, err := m.environment()
+	if err != nil {
+		return nil, err
+	}
+	deploy := &part.Goal.Deploy
+	c := serviceConfig{
+		cmd: spec.Command(deploy, deploy.Run, env), out: applog.Labelled(part.Name, spec.Output), log: spec.LogOf(&part),
+		check: spec.Checker(&part, env), deploy: deploy, kept: how.accepted, held: held.Process, ready: spec.Verify,
+		crashed: spec.Crashed, ports: m,
+		changed: func() {
+			d.proxies.sync()
+			spec.Changed()
+		},
+	}
+	c.cmd.Log, c.cmd.Limits = c.log, deploy.LimitsOrNone()
+	if part.Main && !how.accepted {
+		c.cmd.TreeID = spec.Tree
+	}
+	if c.check != nil {
+		m.checked = checkedPort(c.check, m.listens)
+		c.check.FirstPass = func() { m.healthy(m.runs.Load()) }
+		c.check.PassedSockets = deploy.PassesSockets()
+		c.check.Shared = func() bool { return m.checked != 0 && (m.sharing.Load() || d.standby.holds([]uint16{m.checked})) }
+	}
+	if d.conf.Keeper != nil {
+		c.launch = m.launchKept
+	}
+	m.service = newService(c)
+	if how.accepted { // as after a crash, it gets clients as soon as it listens
+		d.proxies.swap(nil, members{m})
+	}
+	return m, m.start()
+}
+
+// checkedPort returns the port of an HTTP or TCP check if it is one of ports, else 0.
+func checkedPort(check *health.Checker, ports []uint16) uint16 {
+	if check != nil {
+		if port := check.CheckedPort(context.Background()); slices.Contains(ports, port) {
+			return port
+		}
+	}
+	return 0
+}
+
+// environment returns the process's variables. Behind a proxy it first chooses private ports.
+func (m *member) environment() (proc.Env, error) {
+	if !isProxied(&m.part) {
+		return m.part.Env, nil
+	}
+	if m.private == nil {
+		m.private = map[string]int{}
+		for name := range m.part.Ports {
+			port, err := m.driver.conf.PrivatePort()
+			if err != nil {
+				return nil, err
+			}
+			m.private[name] = port
+		}
+	}
+	m.listens = portList(m.private)
+	env, err := m.part.EnvWith(m.private)
+	if err != nil && !m.spec.Accepted { // an accepted release runs with what there is
+		return nil, err
+	}
+	return env, nil
+}
+
+func (m *member) launchKept(cmd proc.Command) (*proc.Process, error) {
+	conf, goal := &m.driver.conf, m.part.Goal
+	logs := goal.Deploy.LogsOrDefault()
+	return proc.StartKept(conf.Keeper, cmd, proc.KeeperOrder{
+		Release: proc.KeptRelease{Generation: goal.Generation, Artifact: goal.Artifact, Part: m.part.Name},
+		Restart: goal.Deploy.RestartOrDefault(), With: conf.KeeperEnv,
+		Log: conf.LogFile, LogMax: int64(logs.MaxMB) << 20, Logs: logs.Files,
+		ListenFDs: goal.Deploy.PassesSockets(), ListenAddress: goal.Deploy.ListenAddress,
+		SharePorts: m.private == nil && proc.CanSharePorts(), Ours: m.driver.standby.inodes(), Private: m.private,
+	})
+}
+
+// retire suspends the process's checks, which might reach its successor, or resumes them.
+func (m *member) retire(retiring bool) {
+	if m.retiring.Store(retiring); m.check != nil {
+		m.check.Suspended.Store(retiring)
+	}
+}
+
+func (m *member) running() bool {
+	p := m.runs.Load()
+	return p != nil && !p.Ended()
+}
+
+// awaitListener waits until p listens on one of the ports, and returns where. It returns nothing once keepWaiting is false.
+func awaitListener(ctx context.Context, p *proc.Process, ports []uint16, keepWaiting func() bool) ([]sockets.Group, error) {
+	for {
+		groups, err := sockets.GroupsOf(p.Pids(), ports)
+		if err != nil || len(groups) > 0 || !keepWaiting() {
+			return groups, err
+		}
+		if err := retry.Sleep(ctx, pollPause); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func within(d time.Duration) func() bool {
+	deadline := time.Now().Add(d)
+	return func() bool { return time.Now().Before(deadline) }
+}
+
+// awaitListening implements portHandler. Clients normally wait until a check has passed. If its check
+// could end up waiting with them, they are let in as soon as it listens.
+func (m *member) awaitListening(ctx context.Context, p *proc.Process) error {
+	deploy, standby := &m.part.Goal.Deploy, m.driver.standby
+	switch {
+	case m.private != nil:
+		return m.awaitPrivateListener(ctx, p)
+	case m.gated.Load() && deploy.Health == nil:
+		return m.awaitAccepting(ctx)
+	case !standby.holds(m.listens):
+		return nil
+	}
+	ports := m.listens
+	if m.checked != 0 {
+		ports = []uint16{m.checked}
+	} else if deploy.Health == nil {
+		standby.extend(ports, listenTimeout)
+	}
+	groups, err := awaitListener(ctx, p, ports, func() bool { return standby.holds(ports) })
+	if err == nil && (m.checked == 0 || !standby.coversExactly(groups)) {
+		standby.release(p, m.listens)
+	}
+	return err
+}
+
+func (m *member) awaitPrivateListener(ctx context.Context, p *proc.Process) error {
+	deploy := &m.part.Goal.Deploy
+	if deploy.ChecksOwnPort() {
+		return nil
+	}
+	groups, err := awaitListener(ctx, p, m.listens, within(listenTimeout))
+	switch {
+	case err != nil:
+		return err
+	case len(groups) == 0:
+		return fmt.Errorf(`it did not listen on $PORT within %s, which switch = "proxy" needs`, listenTimeout)
+	case !m.gated.Load():
+		m.driver.proxies.swap(nil, members{m})
+	}
+	return nil
+}
+
+// awaitAccepting stands in for the health check of a process with passed sockets, which listen before it has done anything.
+func (m *member) awaitAccepting(ctx context.Context) error {
+	var last error
+	for waiting := within(listenTimeout); waiting(); {
+		for _, port := range m.listens {
+			second := starling.Duration(time.Second)
+			probe := health.Checker{
+				Spec:  starling.Health{TCP: localAddress(m.runs.Load(), port), Interval: second, Timeout: second, Deadline: second},
+				Owner: &health.PortOwnerCheck{Pids: m.pids}, Shared: m.sharing.Load, PassedSockets: true,
+			}
+			if last = probe.Await(ctx); last == nil || ctx.Err() != nil {
+				return last
+			}
+		}
+	}
+	return fmt.Errorf("it accepted no connection within %s: %w", listenTimeout, errors.Unwrap(last))
+}
+
+// localAddress returns where this machine reaches a process on a port. Until it listens, that is the IPv4 loopback address.
+func localAddress(p *proc.Process, port uint16) string {
+	host := "127.0.0.1"
+	if p != nil {
+		groups, _ := sockets.GroupsOf(p.Pids(), []uint16{port}) // without any, the default stands
+		for _, g := range groups {
+			ip := g.At.Addr()
+			if ip.String() == "127.0.0.1" || ip.IsUnspecified() && !g.IPv6Only() {
+				host = "127.0.0.1"
+				break
+			}
+			if host = ip.String(); ip.IsUnspecified() {
+				host = "::1"
+			}
+		}
+	}
+	return net.JoinHostPort(host, strconv.Itoa(int(port)))
+}
+
+// healthy implements portHandler.
+func (m *member) healthy(p *proc.Process) {
+	if m.private != nil {
+		if !m.gated.Load() && !m.retiring.Load() {
+			m.driver.proxies.swap(nil, members{m})
+		}
+		return
+	}
+	m.driver.standby.release(p, m.listens)
+	bindings, _ := m.shareableListeners()
+	m.bindings.Store(&bindings)
+}
+
+// shareableListeners returns the addresses at which another socket can join the process's listeners.
+func (m *member) shareableListeners() (bindings []sockets.Binding, groups []sockets.Group) {
+	all, err := sockets.GroupsOf(members{m}.pids(), m.listens)
+	if err != nil {
+		m.log.Warn("cannot list the release's listeners; connections will be refused while it is down", "error", err)
+	}
+	for _, g := range all {
+		if b, err := g.Binding(); err == nil { // else it does not share its port
+			bindings, groups = append(bindings, b), append(groups, g)
+		}
+	}
+	return bindings, groups
+}
+
+// crashed implements portHandler. Connections wait once: a process that never becomes healthy again refuses them.
+func (m *member) crashed() {
+	if bindings := m.bindings.Swap(nil); bindings != nil && !m.retiring.Load() {
+		for _, b := range *bindings {
+			m.driver.standby.open(b, 0)
+		}
+		m.driver.standby.expect(m.listens)
+	}
+}
+
+// givenUp implements portHandler.
+func (m *member) givenUp() {
+	m.driver.standby.close(func(port uint16) bool { return slices.Contains(m.listens, port) })
+}

@@ -1,0 +1,220 @@
+package native
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/starlingdeploy/starling/agent/driver"
+	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/retry"
+)
+
+// replacement is a switch in which the new release starts while the previous one serves.
+type replacement struct {
+	*overlapPlan
+	driver    *Driver
+	spec      *driver.Spec
+	old, next *group
+	gated     members // of next: the processes of beside
+	replacing bool    // the processes in stopped were stopped
+	turned    bool    // next may have clients
+}
+
+// Replace implements driver.Driver.
+func (d *Driver) Replace(ctx context.Context, old driver.Instance, spec *driver.Spec) (driver.Instance, error) {
+	previous, ours := old.(*group)
+	if !ours || d.conf.Keeper == nil {
+		return nil, fmt.Errorf("%w: no keeper runs it", driver.ErrStopFirst)
+	}
+	plan, err := d.planOverlap(previous, spec)
+	if err != nil {
+		return nil, err
+	}
+	r := &replacement{overlapPlan: plan, driver: d, spec: spec, old: previous, next: &group{driver: d}}
+	if err := r.takeOver(ctx); err != nil {
+		if undoErr := r.undo(); undoErr != nil {
+			err = fmt.Errorf("%w; and the previous release: %w", err, undoErr)
+		}
+		return nil, err
+	}
+	r.finish()
+	return r.next, nil
+}
+
+// takeOver returns nil once the switch is committed.
+func (r *replacement) takeOver(ctx context.Context) error {
+	r.setRetiring(true)
+	if err := r.startBeside(); err != nil {
+		return err
+	}
+	if err := r.awaitTrial(ctx); err != nil {
+		return err
+	}
+	if err := r.replaceStopped(ctx); err != nil {
+		return err
+	}
+	if err := errors.Join(r.verify(), r.next.Keep()); err != nil {
+		return err
+	}
+	if err := r.spec.Promote(); err != nil {
+		return err
+	}
+	r.turned = true
+	r.gated.each(func(m *member) { m.gated.Store(false) })
+	if err := errors.Join(r.driver.proxies.trySwap(r.drained, r.gated), r.turn(true)); err != nil {
+		return err
+	}
+	return r.spec.Commit(ctx)
+}
+
+// setRetiring suspends or resumes the checks and standby sockets of processes that share a port with the new release.
+func (r *replacement) setRetiring(retiring bool) {
+	for _, s := range r.shared {
+		if s == nil {
+			continue
+		}
+		for _, m := range s.rivals {
+			m.retire(retiring)
+		}
+	}
+}
+
+func (r *replacement) startBeside() error {
+	for _, p := range r.beside {
+		if s := r.shared[p.Name]; s != nil {
+			if err := s.gate(); err != nil {
+				return fmt.Errorf("%w: %w", driver.ErrStopFirst, err)
+			}
+		} else if err := r.driver.proxies.open(&p); err != nil {
+			return driver.OfPart(p.Name, err)
+		}
+	}
+	err := r.next.start(r.spec, r.beside, startOptions{gated: true, sharing: true})
+	r.gated = slices.Clone(r.next.members)
+	return err
+}
+
+// awaitTrial waits until the gated processes are healthy, and gives up as soon as steering cannot protect clients from them.
+func (r *replacement) awaitTrial(ctx context.Context) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		for retry.Sleep(ctx, pollPause) == nil {
+			if err := r.verify(); err != nil {
+				cancel(err)
+			}
+		}
+	})
+	err := r.gated.all(ctx, func(ctx context.Context, m *member) error {
+		if err := m.AwaitTrial(ctx); err != nil || r.shared[m.part.Name] == nil {
+			return err
+		}
+		return r.shared[m.part.Name].awaitAddresses(ctx, m)
+	})
+	cancel(nil)
+	watching.Wait()
+	if cause := context.Cause(ctx); errors.Is(cause, driver.ErrStopFirst) {
+		return cause
+	}
+	if errors.Is(err, proc.ErrExited) {
+		return fmt.Errorf("%w\nIt ran beside the previous release. If two releases cannot run at once, set alone = true", err)
+	}
+	return err
+}
+
+func (r *replacement) verify() error {
+	for _, s := range r.shared {
+		if s != nil {
+			if err := s.verify(); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// replaceStopped replaces the processes that cannot overlap. It runs only after all others have passed.
+func (r *replacement) replaceStopped(ctx context.Context) error {
+	if len(r.after) == 0 {
+		return nil
+	}
+	r.replacing = true
+	r.driver.stopFor(r.spec.Patience, r.stopped, r.spec.Previous, &r.spec.Goal.Deploy)
+	if err := r.driver.preparePorts(r.after, r.drained, r.gated); err != nil {
+		return err
+	}
+	if err := r.next.start(r.spec, r.after, startOptions{}); err != nil {
+		return err
+	}
+	return r.ungated().AwaitTrial(ctx)
+}
+
+func (r *replacement) ungated() members {
+	return r.next.where(func(m *member) bool { return !slices.Contains(r.gated, m) })
+}
+
+func (r *replacement) turn(spread bool) (err error) {
+	for _, m := range r.gated {
+		if s := r.shared[m.part.Name]; s != nil {
+			err = errors.Join(err, s.turn(m, spread))
+		}
+	}
+	return err
+}
+
+// finish drains and stops the previous release. If the agent exits meanwhile, the next one does.
+func (r *replacement) finish() {
+	log := r.spec.Log
+	r.drained.each(func(m *member) { m.retire(true) })
+	r.driver.proxies.swap(r.drained, nil) // one may have become healthy again since the turn
+	r.drained.each(func(m *member) {
+		m.drain(r.spec.Patience, specOfPart(r.spec.Previous, m.part.Name).DrainOrDefault())
+	})
+	if r.spec.Life.Err() != nil {
+		r.drained.each(func(m *member) { m.Leave() })
+		return
+	}
+	if err := r.turn(false); err != nil {
+		log.Warn("some connections may go to the previous release while it stops", "error", err)
+	}
+	r.drained.each(func(m *member) { m.Stop() })
+	if err := r.driver.Cleanup(r.spec.Previous, append(r.next.trees(), r.spec.Tree)...); err != nil {
+		log.Error("previous release did not stop", "error", err)
+	}
+	endSteering(r.gated)
+	if err := r.driver.preparePorts(nil, r.next.members); err != nil {
+		log.Error("cannot close the previous release's ports", "error", err)
+	}
+}
+
+// undo stops the new release and restarts what was stopped for it. An error means that the previous release is not healthy.
+func (r *replacement) undo() error {
+	var err error
+	r.gated.each(func(m *member) { m.retire(true) })
+	if r.turned {
+		err = r.driver.proxies.trySwap(r.gated, r.drained)
+		for _, s := range r.shared {
+			if s != nil {
+				err = errors.Join(err, s.turnBack())
+			}
+		}
+		r.gated.each(func(m *member) { m.drain(r.spec.Patience, m.part.Goal.Deploy.DrainOrDefault()) })
+	}
+	r.gated.each(func(m *member) { m.Stop() })
+	endSteering(r.drained)
+	r.setRetiring(false)
+	if !r.replacing {
+		return errors.Join(err, r.driver.preparePorts(nil, r.old.members))
+	}
+	r.driver.stopFor(r.spec.Patience, r.ungated(), &r.spec.Goal.Deploy, r.spec.Previous)
+	r.old.members = slices.Clone(r.drained)
+	err = errors.Join(err, r.driver.preparePorts(r.stopped.parts(), r.drained))
+	for _, m := range r.stopped {
+		err = errors.Join(err, r.old.start(m.spec, []driver.Part{m.part}, startOptions{accepted: true}))
+	}
+	restarted := r.old.where(func(m *member) bool { return !slices.Contains(r.drained, m) })
+	return errors.Join(err, restarted.AwaitUp(r.spec.Patience))
+}

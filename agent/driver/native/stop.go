@@ -1,0 +1,87 @@
+package native
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/agent/sockets"
+	"github.com/starlingdeploy/starling/retry"
+)
+
+const (
+	// handshakeTime is how long connections may still arrive after they are steered elsewhere.
+	handshakeTime = 500 * time.Millisecond
+	// shortDrain replaces the default drain while other clients wait for the next release.
+	shortDrain = time.Second
+)
+
+// stopFor stops processes before those of next start. New connections wait at the proxy or at standby sockets.
+func (d *Driver) stopFor(ctx context.Context, stopping members, running, next *starling.DeploySpec) {
+	stopping.each(func(m *member) { m.retire(true) })
+	d.proxies.swap(stopping, nil)
+	stopping.each(func(m *member) {
+		if m.private != nil || m.holdConnections(next) {
+			timeout := shortDrain
+			if set := specOfPart(running, m.part.Name).Drain; set != 0 {
+				timeout = set.D()
+			}
+			m.drain(ctx, timeout)
+		}
+		m.Stop()
+		d.standby.expect(m.listens)
+	})
+}
+
+// holdConnections sends new connections to standby sockets, if next will be able to bind beside them.
+func (m *member) holdConnections(next *starling.DeploySpec) (held bool) {
+	if !slices.ContainsFunc(next.Parts(), func(p starling.Part) bool {
+		return p.Deploy.Switch == starling.SwitchProxy || m.sharesPortWith(&p.Deploy)
+	}) {
+		m.givenUp()
+		return false
+	}
+	bindings, groups := m.shareableListeners()
+	for i, b := range bindings {
+		held = m.driver.standby.open(b, len(groups[i].Inodes)) || held
+	}
+	return held
+}
+
+// sharesPortWith reports whether a program of next will have SO_REUSEPORT, given that this process has it.
+// If Starling does not set it, only the same command can be expected to.
+func (m *member) sharesPortWith(next *starling.DeploySpec) bool {
+	own := &m.part.Goal.Deploy
+	return m.driver.conf.Keeper != nil &&
+		(proc.CanSharePorts() || next.PassesSockets() || !own.PassesSockets() && slices.Equal(own.Run, next.Run))
+}
+
+// drain waits until a process that gets no new connections has finished its present ones, or for timeout.
+func (m *member) drain(ctx context.Context, timeout time.Duration) {
+	if m.running() {
+		m.driver.drain(ctx, m.runs.Load(), m.private, m.listens, timeout)
+	}
+}
+
+func (d *Driver) drain(ctx context.Context, p *proc.Process, private map[string]int, ports []uint16, timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, max(timeout, handshakeTime))
+	defer cancel()
+	if private != nil {
+		d.proxies.drain(ctx, private)
+		return
+	}
+	for handshakes := within(handshakeTime); retry.Sleep(ctx, pollPause) == nil; {
+		if handshakes() && sockets.Handshaking(ports) {
+			continue
+		}
+		busy, err := sockets.Busy(p.Pids(), ports)
+		if err != nil {
+			d.conf.Log.Warn("cannot tell whether the release still has connections", "error", err)
+		}
+		if !busy {
+			return
+		}
+	}
+}

@@ -1,0 +1,112 @@
+package driver
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/applog"
+	"github.com/starlingdeploy/starling/agent/health"
+	"github.com/starlingdeploy/starling/agent/proc"
+)
+
+// Spec is a release as a driver runs it on this machine.
+type Spec struct {
+	Goal  *starling.Goal
+	Parts []Part
+	Dir   string // the release's files
+	User  string // see proc.LookUpUser
+	// Literal is passed to starling.DeploySpec.EscapeLiterals.
+	Literal map[string]bool
+	// Tree is the process tree of the pre-hook, which the main part joins. Zero: a new one.
+	Tree uint64
+
+	// Accepted is set if the release has passed its trial before.
+	Accepted bool
+	// Since is an earlier generation whose processes Adopt also takes for this release.
+	Since starling.Generation
+	// SecretsErr is why Parts lack their secrets. Adopt then keeps what runs, but starts nothing.
+	SecretsErr error
+	// Previous is the spec in force for the release that Replace stops.
+	Previous *starling.DeploySpec
+
+	Output  *applog.File
+	Log     *slog.Logger
+	Secrets func() []byte // lines to mask in the output
+	Changed func()        // the status has changed
+	Crashed func()        // an accepted release has exited by itself
+
+	// Verify repairs the release's files. Drivers call it before they start an accepted release.
+	Verify func(context.Context) error
+	// Promote is called by Replace when the release is healthy, before it gets traffic.
+	Promote func() error
+	// Commit is called by Replace when the release has the traffic, before the previous one is stopped.
+	// After it has succeeded, the switch is never undone.
+	Commit func(context.Context) error
+	// Patience bounds Replace's waits for the previous release. It outlasts an interrupted activation.
+	Patience context.Context
+	// Life ends when the agent exits.
+	Life context.Context
+}
+
+// Part is one process of a release, or a copy of one.
+type Part struct {
+	Name    string         // see starling.Part; empty: the whole release
+	Process string         // Name without the copy's number
+	Goal    *starling.Goal // as if the part were the whole release
+	Env     proc.Env
+	Main    bool           // hooks and one-off commands get its environment
+	Serves  bool           // it is meant to be reached
+	Ports   map[string]int // its public ports by name; $PORT has the name ""
+	// EnvWith returns Env as it would be with other ports.
+	EnvWith func(ports map[string]int) (proc.Env, error)
+}
+
+// MainOf returns the part in whose environment hooks run.
+func MainOf(parts []Part) *Part {
+	return &parts[slices.IndexFunc(parts, func(p Part) bool { return p.Main })]
+}
+
+// Hook is a command that runs to its end.
+type Hook struct {
+	Name string // for errors
+	Argv []string
+	Tree uint64 // its process tree; zero: a new one
+}
+
+// Command returns how to run argv with env in the release's directory, as its user.
+func (s *Spec) Command(d *starling.DeploySpec, argv []string, env proc.Env) proc.Command {
+	argv, _ = env.Argv(d.EscapeLiterals(argv, s.Literal)) // names that are not set were refused, or are meant literally
+	return proc.Command{Argv: argv, Dir: s.Dir, Env: env.List(), User: s.User, Log: s.Log, Secrets: s.Secrets()}
+}
+
+// Checker returns the health check of a part that runs with env. If it is nil, the part only has to stay up for health.SettleTime.
+func (s *Spec) Checker(p *Part, env proc.Env) *health.Checker {
+	d := &p.Goal.Deploy
+	if d.Health != nil {
+		check := *d.Health
+		check.Exec = d.EscapeLiterals(check.Exec, s.Literal)
+		return &health.Checker{Spec: check, Dir: s.Dir, Env: env, User: s.User, Owner: &health.PortOwnerCheck{Env: env}}
+	}
+	if least := d.Strategy.MinHealthyTime; least.D() > health.SettleTime {
+		return health.Running(least)
+	}
+	return nil
+}
+
+// LogOf returns the logger for one part.
+func (s *Spec) LogOf(p *Part) *slog.Logger {
+	log := s.Log.With("generation", p.Goal.Generation.String(), "artifact", p.Goal.Artifact.Short())
+	if p.Name != "" {
+		log = log.With("process", p.Name)
+	}
+	return log
+}
+
+// VerifyOrLog is Verify for releases that are better started damaged than not at all.
+func (s *Spec) VerifyOrLog(ctx context.Context) {
+	if err := s.Verify(ctx); err != nil && ctx.Err() == nil {
+		s.Log.Error("the release's files differ from its manifest", "error", err)
+	}
+}

@@ -1,0 +1,50 @@
+// Package systemd runs releases as services of the machine's systemd.
+//
+//   - driver.go: the driver. unit.go: one running unit, watched by one goroutine. systemd.go: calls over D-Bus.
+package systemd
+
+import (
+	"context"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/driver"
+)
+
+// Driver implements driver.Driver. A unit runs one release at a time, so releases never overlap.
+type Driver struct {
+	driver.Files
+	Bus Bus
+}
+
+// Start implements driver.Driver.
+func (d Driver) Start(ctx context.Context, spec *driver.Spec) (driver.Instance, error) {
+	if spec.Accepted {
+		spec.VerifyOrLog(ctx)
+	}
+	return d.watch(spec, false), nil
+}
+
+// Adopt implements driver.Driver.
+func (d Driver) Adopt(ctx context.Context, spec *driver.Spec) (driver.Instance, error) {
+	if state, err := d.Bus.look(ctx, spec.Goal.Deploy.SystemdUnit); err != nil || !state.running() {
+		spec.VerifyOrLog(ctx)
+	}
+	return d.watch(spec, true), nil
+}
+
+func (d Driver) watch(spec *driver.Spec, adopt bool) *unitService {
+	p := &spec.Parts[0]
+	return startUnit(d.Bus, spec.Goal.Deploy.SystemdUnit, spec.Checker(p, p.Env), spec.LogOf(p), spec.Accepted, adopt, spec.Changed, spec.Crashed)
+}
+
+// PartCondition implements driver.Instance.
+func (u *unitService) PartCondition(string) driver.Condition {
+	now, _ := u.Status()
+	return now
+}
+
+// UID implements driver.Instance. The user is the unit's own setting.
+func (u *unitService) UID() int { return -1 }
+
+// StopFor implements driver.Instance.
+func (u *unitService) StopFor(context.Context, *starling.DeploySpec, *starling.DeploySpec) { u.Stop() }

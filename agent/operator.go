@@ -1,0 +1,247 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/applog"
+	"github.com/starlingdeploy/starling/agent/driver"
+	"github.com/starlingdeploy/starling/agent/driver/native"
+	"github.com/starlingdeploy/starling/agent/driver/systemd"
+	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/agent/proxy"
+	"github.com/starlingdeploy/starling/retry"
+)
+
+// standing is what an app runs on this machine: a goal's release and, if it has a
+// run command or a unit, its instance. It belongs to the loop, or to the
+// single operation on the app that is under way.
+type standing struct {
+	goal *starling.Goal  // nil: nothing
+	svc  driver.Instance // nil: placed on disk only
+}
+
+// operator changes what an app runs. Its methods are the only code that moves the
+// current link and starts or stops children; one runs at a time for an app. Beside it only once is called, which changes nothing.
+type operator struct {
+	dir       appDir
+	root      string // see Config.Root
+	node      func() *starling.Node
+	env       map[string]string
+	out       *applog.File
+	native    *native.Driver
+	systemd   systemd.Driver
+	vault     *vault
+	log       *slog.Logger
+	notify    func() // a service's status has changed
+	crashed   func() // a kept release has ended by itself
+	ending    func() // what runs is about to be stopped
+	mender    *mender
+	repairing sync.Mutex // held while a release is made sure of before it starts again
+	keeper    []string   // see Config.Keeper
+	ports     *portBook
+	literal   map[string]bool                 // see inherited.Literal
+	users     *userBook                       // nil: apps run as the agent's user
+	gone      func(*release, starling.Digest) // a release, which may have been open, is not on disk any more
+}
+
+// outcome ends an operation.
+type outcome struct {
+	now    standing
+	err    error          // why the goal failed here; nil: it is reached
+	broken bool           // interrupted by a newer goal or the end of the agent: neither reached nor failed
+	moved  starling.Bytes // to repair the release
+}
+
+// driverOf selects the driver that runs a spec's releases.
+func (o *operator) driverOf(d *starling.DeploySpec) driver.Driver {
+	switch {
+	case d.Supervised():
+		return o.native
+	case d.SystemdUnit != "":
+		return o.systemd
+	}
+	return driver.Files{}
+}
+
+// specOf describes a goal's release to its driver. The spec is usable even with an error, such as a variable that is not set.
+func (o *operator) specOf(goal *starling.Goal, secrets map[string]string) (*driver.Spec, error) {
+	parts, err := o.partsOf(goal, secrets)
+	return &driver.Spec{
+		Goal: goal, Parts: parts, Dir: o.dir.tree(goal.Artifact), User: o.userOf(&goal.Deploy), Literal: o.literal,
+		Output: o.out, Log: o.log, Secrets: o.vault.maskedLines, Changed: o.notify, Crashed: o.crashed,
+		Verify: func(ctx context.Context) error {
+			o.repairing.Lock() // several parts may start again at once
+			defer o.repairing.Unlock()
+			_, err := o.verify(ctx, goal, false)
+			return err
+		},
+	}, err
+}
+
+// boundOutput keeps as much of the output as a goal says.
+func (o *operator) boundOutput(goal *starling.Goal) {
+	if goal.Deploy.Supervised() {
+		bounds := goal.Deploy.LogsOrDefault()
+		o.out.Bound(int64(bounds.MaxMB)<<20, bounds.Files)
+	}
+}
+
+// stopAll ends all processes of the app and closes its ports.
+func (o *operator) stopAll(running *starling.Goal) error {
+	how := &starling.DeploySpec{}
+	if running != nil {
+		how = &running.Deploy
+	}
+	o.native.ClosePorts()
+	return o.native.Cleanup(how)
+}
+
+// goBack restores what stood before a failed activation.
+func (o *operator) goBack(ctx context.Context, was standing) (standing, error) {
+	if was.goal == nil || !was.goal.Deploy.Supervised() {
+		o.native.ClosePorts()
+	}
+	if was.goal == nil {
+		return standing{}, o.dir.removeCurrent()
+	}
+	now := standing{goal: was.goal}
+	secrets, err := o.vault.fetch(ctx, was.goal)
+	if err != nil { // a program without its secrets does worse than none
+		return now, err
+	}
+	spec, err := o.resume(was.goal, secrets)
+	if err == nil {
+		now.svc, err = o.driverOf(&was.goal.Deploy).Start(ctx, spec)
+	}
+	return now, err
+}
+
+// resume makes a release that has passed its trial current again, and returns its spec.
+func (o *operator) resume(goal *starling.Goal, secrets map[string]string) (*driver.Spec, error) {
+	user := o.userOf(&goal.Deploy)
+	err := o.dir.makeData()
+	if err == nil {
+		err = o.admit(user)
+	}
+	if err == nil {
+		err = o.own(user, false)
+	}
+	if err != nil {
+		o.log.Error("the release may lack a folder for its data", "error", err) // it had one when it was activated
+	}
+	spec, err := o.specOf(goal, secrets)
+	if err != nil {
+		o.log.Error("the release may lack variables", "error", err) // it had them when it was activated
+	}
+	spec.Accepted = true
+	o.boundOutput(goal)
+	return spec, o.dir.switchTo(goal.Artifact)
+}
+
+// withdraw stops what runs and leaves nothing current.
+func (o *operator) withdraw(life context.Context, was standing) outcome {
+	if err := o.dir.forgetSwitch(); err != nil {
+		return outcome{now: was, err: err}
+	}
+	if was.svc != nil {
+		if o.ending(); len(o.listens(was.goal)) > 0 {
+			_ = retry.Sleep(life, leaveFirst) // cut short where the agent ends
+		}
+		was.svc.Stop()
+		was.svc = nil
+	}
+	if err := errors.Join(o.stopAll(was.goal), o.dir.removeCurrent(), o.ports.release(filepath.Base(string(o.dir))), o.vault.forget()); err != nil {
+		now, backErr := o.goBack(life, was)
+		return outcome{now: now, err: errors.Join(err, backErr)}
+	}
+	return outcome{}
+}
+
+// restore brings back what the record says runs, after a start of the agent. What was started for since is as good.
+func (o *operator) restore(ctx context.Context, running *starling.Goal, since starling.Generation) outcome {
+	if running == nil {
+		return outcome{err: errors.Join(o.stopAll(nil), o.dir.removeCurrent())}
+	}
+	svc, err := o.adopt(ctx, running, since)
+	o.vault.scrubOutput()
+	if errors.Is(err, errRefused) && errors.Is(err, driver.ErrNotRunning) { // waiting changes nothing, and the goal may be another by now
+		o.log.Error("what ran before is not started again", "error", err)
+		o.native.ClosePorts()
+		return outcome{}
+	}
+	return outcome{now: standing{goal: running, svc: svc}, err: o.vault.hideIn(err)}
+}
+
+func (o *operator) adopt(ctx context.Context, running *starling.Goal, since starling.Generation) (driver.Instance, error) {
+	d := &running.Deploy
+	secrets, secretsErr := o.vault.fetch(ctx, running)
+	start := o.driverOf(d).Adopt
+	if !d.Supervised() {
+		o.native.ClosePorts() // an interrupted activation may have started programs
+		if err := o.native.StopKeepers(d); err != nil {
+			return nil, err
+		}
+		if secretsErr != nil {
+			return nil, errors.Join(secretsErr, driver.ErrNotRunning)
+		}
+		if !o.dir.leadsTo(running.Artifact) { // a unit may be running another release
+			start = o.driverOf(d).Start
+		}
+	}
+	spec, err := o.resume(running, secrets)
+	if err != nil {
+		return nil, err
+	}
+	spec.Since, spec.SecretsErr = since, secretsErr
+	svc, err := start(ctx, spec)
+	if err == nil && secretsErr != nil {
+		o.log.Error("the release goes on, but would be restarted without its secrets", "error", secretsErr)
+	}
+	return svc, err
+}
+
+// KeepRelease is the main function of the processes that Config.Keeper starts: keepers and proxies.
+// args follow the arguments in Config.Keeper.
+func KeepRelease(ctx context.Context, args []string, in io.Reader) error {
+	if len(args) > 0 && args[0] == proxy.Arg {
+		return proxy.Main(ctx, args[1:])
+	}
+	return proc.KeepRelease(ctx, args, in)
+}
+
+// EndApps ends all that keepers and releases of the agent of a data directory have running, which nobody may
+// use meanwhile. A machine that is given up wants that; an agent that ends leaves apps alone.
+func EndApps(dataDir string, log *slog.Logger) error {
+	dir, err := filepath.Abs(dataDir)
+	if err != nil {
+		return fmt.Errorf("end apps: %w", err)
+	}
+	entries, err := os.ReadDir(filepath.Join(dir, appsDir))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("end apps: %w", err)
+	}
+	all := make([]error, len(entries))
+	var ending sync.WaitGroup
+	for i, e := range entries {
+		ending.Go(func() {
+			app := appDir(filepath.Join(dir, appsDir, e.Name()))
+			var running *starling.Goal
+			if rec, err := loadRecord(app); err == nil {
+				running = rec.Running
+			}
+			o := &operator{native: native.New(native.Config{AppDir: string(app), Log: log})}
+			all[i] = o.stopAll(running)
+		})
+	}
+	ending.Wait()
+	return errors.Join(append(all, os.RemoveAll(vaultOf(dir)))...)
+}

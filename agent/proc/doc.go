@@ -1,0 +1,11 @@
+// Package proc starts, limits and stops the processes of releases.
+//
+//   - process.go: one command and everything it starts. kin.go: how those processes are recognised. user.go: their user.
+//   - keeperproc.go: the keeper, a process that holds one release and outlives the agent. keeperconn.go is the
+//     agent's end and keeperwire.go their protocol. restarts.go: the restart policy. trim.go: a keeper's memory.
+//   - enter.go: the step between fork and exec, which also sets SO_REUSEPORT at bind. listenfds.go: passed sockets.
+//   - cgroup.go, limits.go: cgroups and resource limits.
+//   - variables.go: the environment, and variables in commands.
+//
+// Each Process has one goroutine that waits for it, and one that copies its output.
+package proc

@@ -1,0 +1,73 @@
+package agent
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/fsutil"
+)
+
+// A switch has two durable steps. The app's record holds the goal before anything is touched. The switch record
+// is written when the new release is healthy and has the traffic, before the previous one is drained and stopped.
+// An agent that starts without it undoes the switch, and one that finds it finishes the switch.
+
+const (
+	switchName    = "switch.json"
+	switchVersion = 1
+)
+
+type switchRecord struct {
+	Version int            `json:"version"`
+	Running *starling.Goal `json:"running"`
+}
+
+func (d appDir) recordSwitch(goal *starling.Goal) error {
+	b, err := json.Marshal(switchRecord{switchVersion, goal})
+	if err != nil {
+		return err
+	}
+	return writeDurably(d.join(switchName), b)
+}
+
+// forgetSwitch removes the switch record. The app's record must be on disk.
+func (d appDir) forgetSwitch() error {
+	if err := os.Remove(d.join(switchName)); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("remove the record of the last switch: %w", err)
+	}
+	return fsutil.SyncDir(string(d))
+}
+
+// recoverSwitch moves a switch that was committed, but not finished, into the app's record.
+func (p *app) recoverSwitch() error {
+	b, err := os.ReadFile(p.dir.join(switchName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	var s switchRecord
+	if err == nil {
+		err = json.Unmarshal(b, &s)
+	}
+	if err != nil {
+		return err
+	}
+	if s.Version != switchVersion || s.Running == nil {
+		return fmt.Errorf("version %d is not supported (this program reads %d)", s.Version, switchVersion)
+	}
+	if before := p.rec.Running; p.rec.holds(s.Running.Artifact) && (before == nil || s.Running.Generation.Compare(before.Generation) > 0) {
+		p.log.Info("finishing an interrupted switch", "generation", s.Running.Generation.String())
+		p.rec.Running, p.rec.Since = s.Running, starling.Generation{}
+		if b, err = json.Marshal(p.rec); err == nil {
+			err = writeDurably(p.dir.join(recordName), b)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return p.dir.forgetSwitch()
+}
