@@ -72,13 +72,15 @@ func helperServe() {
 	case "deaf":
 		signal.Ignore(syscall.SIGTERM)
 	}
+	takeResources(mode)
 	mux := http.NewServeMux()
+	handleQuirks(mux, version)
 	var sick atomic.Bool
-	sick.Store(mode == "sick")
+	sick.Store(mode == "sick" || ReadFileOr("sick", "absent") == "")
 	mux.HandleFunc("/sicken", func(http.ResponseWriter, *http.Request) { sick.Store(true) })
 	mux.HandleFunc("/recover", func(http.ResponseWriter, *http.Request) { sick.Store(false) })
 	mux.HandleFunc("/healthz", func(w http.ResponseWriter, _ *http.Request) {
-		if sick.Load() {
+		if gate := ReadFileOr("gate", ""); sick.Load() || gate != "" && ReadFileOr(gate, "closed") == "closed" {
 			http.Error(w, "not well", http.StatusInternalServerError)
 			return
 		}
@@ -95,6 +97,10 @@ func helperServe() {
 	mux.HandleFunc("/env", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, strings.Join(os.Environ(), "\n")) })
 	// The release before may still be letting go of the port.
 	var ln net.Listener
+	host := "127.0.0.1"
+	if mode == "all-addresses" {
+		host = ""
+	}
 	if mode == "given" {
 		if os.Getenv("LISTEN_PID") != strconv.Itoa(os.Getpid()) || os.Getenv("LISTEN_FDS") != "2" {
 			fmt.Fprintln(os.Stderr, "no sockets are given")
@@ -110,10 +116,16 @@ func helperServe() {
 	}
 	for deadline := time.Now().Add(5 * time.Second); ln == nil; time.Sleep(5 * time.Millisecond) {
 		var err error
-		if ln, err = net.Listen("tcp", "127.0.0.1:"+os.Getenv("PORT")); err == nil {
+		if ln, err = net.Listen("tcp", host+":"+os.Getenv("PORT")); err == nil {
 			break
 		}
 		if !errors.Is(err, syscall.EADDRINUSE) || time.Now().After(deadline) {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+	}
+	if mode == "defer" {
+		if err := deferAccept(ln); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
