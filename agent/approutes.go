@@ -80,6 +80,7 @@ type glimpse struct {
 	running *starling.Goal // nil: none
 	well    bool
 	reason  string // why it is not
+	masked  bool   // its log files were masked when they were written
 	changes bool   // what runs is just being changed
 }
 
@@ -100,6 +101,7 @@ func (e glance) apply() {
 		return
 	}
 	g := &glimpse{app: p, running: p.rec.Running, reason: p.ails(), changes: p.op != nil}
+	g.masked = p.rec.Inherited != nil && !p.rec.Inherited.UnmaskedLogs
 	if g.changes && g.reason == "" {
 		g.reason = "it is just being changed"
 	}
@@ -180,15 +182,16 @@ func (d *appRoutes) output(w http.ResponseWriter, r *http.Request, g *glimpse) e
 	defer context.AfterFunc(d.a.run.ctx, cancel)()
 	out := rpc.WriteLines(w)
 	defer out.End()
-	if err := d.copyOutput(ctx, out, in, &applog.Masker{Dir: g.app.ops.vault.dir}, note, q.Get("follow") == "true"); err != nil && ctx.Err() == nil {
+	if err := d.copyOutput(ctx, out, in, &applog.Masker{Dir: g.app.ops.vault.dir}, rpc.OutputPart{Note: note, Masked: g.masked}, q.Get("follow") == "true"); err != nil && ctx.Err() == nil {
 		g.app.log.Warn("an output cannot be read on", "error", err)
 	}
 	return nil
 }
 
 // copyOutput sends what in reads from now on, to its end or, with follow, until ctx ends or the reader is gone.
-func (d *appRoutes) copyOutput(ctx context.Context, out *rpc.LineWriter, in *applog.Reader, veil *applog.Masker, note string, follow bool) error {
-	if err := out.Write(rpc.OutputPart{Note: note, At: in.Place()}); err != nil { // that it has begun, at least
+func (d *appRoutes) copyOutput(ctx context.Context, out *rpc.LineWriter, in *applog.Reader, veil *applog.Masker, first rpc.OutputPart, follow bool) error {
+	first.At = in.Place()
+	if err := out.Write(first); err != nil { // that it has begun, at least
 		return err
 	}
 	said := time.Now()
@@ -210,7 +213,7 @@ func (d *appRoutes) copyOutput(ctx context.Context, out *rpc.LineWriter, in *app
 				return err
 			}
 		}
-		part := rpc.OutputPart{}
+		part := rpc.OutputPart{Masked: first.Masked}
 		if n > 0 {
 			part.Text = string(veil.Hide(in.Sift(text[:n])))
 			in.Skip(n)

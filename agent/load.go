@@ -49,6 +49,7 @@ func (p *app) load() error {
 	case errors.Is(err, starling.ErrCorrupt):
 		// Only a broken disk does that. The servers know the goal; caches and peers the rest.
 		p.log.Error("the record is set aside; this machine begins anew", "error", err)
+		p.rec.Inherited.UnmaskedLogs = true
 		if err := os.Rename(p.dir.join(recordName), p.dir.join(recordName+".corrupt")); err != nil {
 			return err
 		}

@@ -18,6 +18,8 @@ type inherited struct {
 	// SurvivesDrain: the first release kept apps running on a draining machine. It lasts until the app stops or takes a new goal.
 	// Absence from the list of draining machines does not end it: the feed that the previous agent saved may be outdated.
 	SurvivesDrain bool `json:"survives_drain,omitempty"`
+	// UnmaskedLogs is set if the app's log files may hold secrets that this machine no longer knows.
+	UnmaskedLogs bool `json:"unmasked_logs,omitempty"`
 }
 
 // inherit upgrades the state that an earlier agent left. It runs before the port book is opened.
@@ -42,7 +44,7 @@ func (p *app) inherit() error {
 }
 
 func inheritedFrom(running *starling.Goal, firstRelease bool) *inherited {
-	in := &inherited{SurvivesDrain: firstRelease, Literal: map[string]bool{}}
+	in := &inherited{SurvivesDrain: firstRelease, UnmaskedLogs: true, Literal: map[string]bool{}}
 	if running != nil && !running.Deploy.ExpandsArguments() {
 		for _, arg := range running.Deploy.ExpandableArguments() {
 			in.Literal[arg] = firstRelease

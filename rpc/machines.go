@@ -58,6 +58,8 @@ type OutputPart struct {
 	Text string `json:"text,omitempty"`
 	Note string `json:"note,omitempty"`
 	At   string `json:"at,omitempty"` // the place after it
+	// Masked is set if the machine masked secrets in all of the app's log files when it wrote them.
+	Masked bool `json:"masked,omitempty"`
 }
 
 // AppMachines asks a region's leader which machines run an app, or for one machine if that is not empty.

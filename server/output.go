@@ -30,11 +30,8 @@ func (s *Server) AppOutput(ctx context.Context, q starling.OutputQuery) (read fu
 	if err != nil {
 		return nil, err
 	}
-	mask, err := s.outputMask(ctx, q.App)
-	if err != nil {
-		return nil, err
-	}
-	f := &outputs{s: s, q: q, pieces: make(chan starling.Output), sources: map[spot]*outputSource{}}
+	mask, maskErr := s.outputMask(ctx, q.App)
+	f := &outputs{s: s, q: q, maskErr: maskErr, pieces: make(chan starling.Output), sources: map[spot]*outputSource{}}
 	opened := make([]*outputSource, min(len(found), starling.MaxMachinesFollowed))
 	var wg sync.WaitGroup
 	for i := range opened {
@@ -80,6 +77,7 @@ func noOutput(q *starling.OutputQuery, all []*outputSource) error {
 type outputs struct {
 	s       *Server
 	q       starling.OutputQuery
+	maskErr error    // why this server cannot mask secrets; nil: it can
 	notes   []string // to be told first
 	pieces  chan starling.Output
 	sources map[spot]*outputSource // those being followed
@@ -92,6 +90,8 @@ type outputSource struct {
 	lines  *rpc.Lines
 	err    error
 	end    context.CancelFunc
+
+	withheld bool // the reader was told that its text is left out
 }
 
 func (f *outputs) note(format string, args ...any) {
@@ -103,7 +103,13 @@ func (f *outputs) open(ctx context.Context, o *outputSource, tail int) (*rpc.Lin
 }
 
 // piece puts a name to what a machine says.
-func (o *outputSource) piece(p rpc.OutputPart) starling.Output {
+// Text that neither the machine nor this server could mask is replaced by a note.
+func (f *outputs) piece(o *outputSource, p rpc.OutputPart) starling.Output {
+	if f.maskErr != nil && !p.Masked && p.Text != "" {
+		if p.Text = ""; !o.withheld {
+			o.withheld, p.Note = true, f.maskErr.Error()
+		}
+	}
 	if p.At != "" {
 		o.cursor = p.At
 	}
@@ -158,7 +164,7 @@ func (f *outputs) once(ctx context.Context, all []*outputSource, tell func(starl
 		for err == nil {
 			var p rpc.OutputPart
 			if err = o.lines.Next(&p); err == nil {
-				if told := tell(o.piece(p)); told != nil {
+				if told := tell(f.piece(o, p)); told != nil {
 					return told
 				}
 			}
@@ -297,7 +303,7 @@ func (f *outputs) pass(ctx context.Context, o *outputSource) (slow bool, err err
 		if p == (rpc.OutputPart{}) {
 			continue
 		}
-		piece := o.piece(p)
+		piece := f.piece(o, p)
 		patience := time.NewTimer(outputSlowAfter)
 		select {
 		case f.pieces <- piece:

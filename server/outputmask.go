@@ -17,8 +17,8 @@ import (
 const outputMaskWait = 5 * time.Second
 
 // outputMask replaces the stored secrets of an app in its output. It covers log files that agents of
-// earlier releases wrote unmasked, on machines that no longer have the values. A server cannot tell
-// such files from others, so it fails with ErrUnavailable unless it can open every secret.
+// earlier releases wrote unmasked, on machines that no longer have the values. Unless it can open
+// every secret, it also returns an error, and such files must not be shown.
 func (s *Server) outputMask(ctx context.Context, app string) (*strings.Replacer, error) {
 	type result struct {
 		values rpc.SecretValues
@@ -39,22 +39,20 @@ func (s *Server) outputMask(ctx context.Context, app string) (*strings.Replacer,
 		select {
 		case r := <-opened:
 			if r.err != nil {
-				return nil, outputWithheld(app, r.err.Error())
+				return starling.MaskSecrets(all...), outputWithheld(r.err)
 			}
 			all = slices.AppendSeq(all, maps.Values(r.values))
 		case <-timeout.C:
-			return nil, outputWithheld(app, fmt.Sprintf("they could not be opened within %s", outputMaskWait))
+			return starling.MaskSecrets(all...), outputWithheld(fmt.Errorf("they could not be opened within %s", outputMaskWait))
 		case <-ctx.Done():
-			return nil, ctx.Err()
+			return starling.MaskSecrets(all...), ctx.Err()
 		}
 	}
 	return starling.MaskSecrets(all...), nil
 }
 
-// outputWithheld takes the cause as text, so that its kind does not decide the HTTP status.
-func outputWithheld(app, cause string) error {
-	err := fmt.Errorf("%w: the output of app %s is withheld because its secrets cannot be masked: %s", starling.ErrUnavailable, app, cause)
-	return starling.Advise(err, "try again, ask a server of the app's home region, or read output.log on the machine")
+func outputWithheld(cause error) error {
+	return fmt.Errorf("the output is withheld; read output.log on the machine. An older agent wrote it unmasked, and this server cannot open the app's secrets: %w", cause)
 }
 
 // deployedSecrets returns the distinct sets of still stored secret versions in an app's releases

@@ -12,9 +12,10 @@ import (
 	"github.com/starlingdeploy/starling/rpc"
 )
 
-func TestOutputIsWithheldWithoutTheSealKey(t *testing.T) {
+func TestUnmaskedOutputIsWithheldWithoutTheSealKey(t *testing.T) {
 	b := appWorld(t, 1, func(w http.ResponseWriter, _ *http.Request) {
-		if err := rpc.WriteLines(w).Write(rpc.OutputPart{Text: "old-value\n", At: "a.1"}); err != nil {
+		out := rpc.WriteLines(w)
+		if err := errors.Join(out.Write(rpc.OutputPart{Text: "old-value\n", At: "a.1"}), out.Write(rpc.OutputPart{Text: "masked\n", At: "a.2", Masked: true})); err != nil {
 			t.Error(err)
 		}
 	})
@@ -25,17 +26,17 @@ func TestOutputIsWithheldWithoutTheSealKey(t *testing.T) {
 	logs := func() (text string, err error) {
 		read, err := b.server.AppOutput(t.Context(), starling.OutputQuery{App: "web", Tail: 1})
 		if err == nil {
-			err = read(func(o starling.Output) error { text += o.Text; return nil })
+			err = read(func(o starling.Output) error { text += o.Note + o.Text; return nil })
 		}
 		return text, err
 	}
 
 	b.server.cfg.SealKeys = sealedWith("x")
-	if text, err := logs(); text != "" || !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "seal_key_file") {
+	if text, err := logs(); err != nil || strings.Contains(text, "old-value") || !strings.Contains(text, "seal_key_file") || !strings.HasSuffix(text, "masked\n") {
 		t.Errorf("without the key: %q, %v", text, err)
 	}
 	b.server.cfg.SealKeys = sealedWith("x", "k")
-	if text, err := logs(); text != "***\n" || err != nil {
+	if text, err := logs(); text != "***\nmasked\n" || err != nil {
 		t.Errorf("with the key: %q, %v", text, err)
 	}
 }
@@ -52,7 +53,7 @@ func TestOutputIsWithheldWhileSecretsAreSlow(t *testing.T) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}
-		if _, err := b.server.outputMask(ctx, "web"); !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "within 5s") {
+		if _, err := b.server.outputMask(ctx, "web"); err == nil || !strings.Contains(err.Error(), "within 5s") {
 			t.Errorf("got %v, want a timeout", err)
 		}
 	})
