@@ -30,6 +30,9 @@ app "example" {
     targets = "role == web"
     # Any program that listens at $PORT. This one serves the release's files.
     run = [%s, "dev", "serve"]
+    # A proxy owns the public port, so that no request fails while releases change.
+    switch         = "proxy"
+    listen_address = "127.0.0.1"
     # To see a release fail and be reverted, deploy one without the file site/healthz.
     health {
       http          = "http://127.0.0.1:$PORT/healthz"

@@ -11,6 +11,9 @@ app "hello" {
   deploy {
     targets = "role == web"
     run     = ["./hello"]
+    switch  = "proxy"
+
+    listen_address = "127.0.0.1" # of the proxy; remove it to serve other hosts
     health {
       http          = "http://127.0.0.1:$PORT/healthz"
       interval      = "200ms"

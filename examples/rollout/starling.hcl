@@ -11,6 +11,7 @@ app "shop" {
   deploy {
     targets  = "role == web"
     run      = ["./shop"]
+    switch   = "proxy"
     deadline = "4h"
     health {
       http     = "http://127.0.0.1:$PORT/healthz"

@@ -11,6 +11,7 @@ app "shop" {
   deploy {
     targets      = "role == web"
     run          = ["./shop"]
+    switch       = "proxy"
     stop_signal  = "SIGINT"
     stop_timeout = "20s"
     restart {

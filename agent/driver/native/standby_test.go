@@ -1,0 +1,84 @@
+package native
+
+import (
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"os/exec"
+	"syscall"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/agent/sockets"
+)
+
+const inNamespace = "STARLING_TEST_NAMESPACE"
+
+// Go and Node listen on [::] even where IPv6 is disabled, so the relay must not assume that ::1 exists.
+func TestWaitingConnectionsAreRelayedWithoutIPv6(t *testing.T) {
+	if os.Getenv(inNamespace) == "" {
+		if os.Geteuid() != 0 {
+			t.Skip("needs root for a network namespace")
+		}
+		cmd := exec.Command(testapp.Exe(t), "-test.run=^"+t.Name()+"$", "-test.timeout=2m")
+		cmd.Env, cmd.SysProcAttr = append(os.Environ(), inNamespace+"=1"), &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Errorf("%v: %s", err, out)
+		}
+		return
+	}
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	check(os.WriteFile("/proc/sys/net/ipv6/conf/all/disable_ipv6", []byte("1"), 0))
+	check(raiseLoopback())
+	s := &standby{log: testapp.NewLog()}
+	if !s.open(sockets.Binding{Address: sockets.Address{At: netip.MustParseAddrPort("[::]:8080"), V6: true}}, 0) {
+		t.Fatal("no standby socket")
+	}
+	client, err := net.Dial("tcp", "127.0.0.1:8080")
+	check(err)
+	s.vacate([]uint16{8080})
+	release, err := net.Listen("tcp", "[::]:8080")
+	check(err)
+	server, err := release.Accept()
+	check(err)
+	_, err = io.WriteString(server, "hello")
+	check(errors.Join(err, server.Close()))
+	if got, err := io.ReadAll(client); string(got) != "hello" {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
+
+func raiseLoopback() error {
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM, 0)
+	if err != nil {
+		return err
+	}
+	req, err := unix.NewIfreq("lo")
+	if err == nil {
+		req.SetUint16(unix.IFF_UP)
+		err = unix.IoctlIfreq(fd, unix.SIOCSIFFLAGS, req)
+	}
+	return errors.Join(err, unix.Close(fd))
+}
+
+func TestStandbyDoesNotJoinUnknownListeners(t *testing.T) {
+	b := sockets.Binding{UID: os.Geteuid()}
+	b.At = netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(testapp.FreePort(t)))
+	other, err := b.Listen()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer other.Close()
+	if s := (&standby{log: testapp.NewLog()}); s.open(b, 0) {
+		t.Error("it took connections from a listener that is not the release's")
+	}
+}
