@@ -128,7 +128,7 @@ func (a *activation) replace(ctx context.Context) (driver.Instance, error) {
 	switch {
 	case a.inUse && !a.sound(ctx, a.spec.Goal):
 		return nil, fmt.Errorf("%w: its files have to be repaired", driver.ErrStopFirst)
-	case a.users.change && a.dir.hasData():
+	case a.users.change && a.users.before != -1 && a.dir.hasData():
 		return nil, fmt.Errorf("%w: the data directory has to pass to another user", driver.ErrStopFirst)
 	}
 	a.spec.Previous = &a.was.goal.Deploy

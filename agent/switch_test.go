@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -389,5 +390,45 @@ func TestHealthCheckHeadersAndRestart(t *testing.T) {
 	})
 	if m.fresh("/pid") == pid {
 		t.Error("the same process answers")
+	}
+}
+
+// A killed agent leaves an uncommitted release that already serves. Removing the record of the switch has the same effect.
+func TestUncommittedReleaseIsDrainedBeforeThePreviousOneReturns(t *testing.T) {
+	for name, edit := range map[string]func(*starling.Goal){"standby socket": defaults, "proxy": proxied} {
+		t.Run(name, func(t *testing.T) {
+			r, m := sharing(t)
+			alone := func(g *starling.Goal) { g.Deploy.Alone, g.Deploy.Drain = true, testapp.Dur(time.Hour) }
+			m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, edit, alone)
+			record := testapp.ReadFileOr(m.app(recordName), "")
+			m.deploy(smallFiles("v2", "ok"), starling.MachineHealthy, edit, alone)
+			finish := m.holdRequest()
+			m.stop()
+			if err := errors.Join(os.Remove(m.app(switchName)), os.WriteFile(m.app(recordName), []byte(record), 0o600)); err != nil {
+				t.Fatal(err)
+			}
+			r.leader.setDown(true)
+			m.start()
+			answer := make(chan string, 1)
+			testapp.Eventually(t, time.Minute, "new connections wait", func() bool {
+				go func() { answer <- m.version() }()
+				select {
+				case got := <-answer:
+					if got != "v2" {
+						t.Fatalf("during the drain: %s", got)
+					}
+					return false
+				case <-time.After(2 * time.Second):
+					return true
+				}
+			})
+			if err := finish(); err != nil {
+				t.Error(err)
+			}
+			if got := <-answer; got != "v1" && got != "v2" { // v2 if it was merely slow
+				t.Errorf("the waiting connection got %s", got)
+			}
+			testapp.Eventually(t, time.Minute, "v1 is back", func() bool { return m.version() == "v1" })
+		})
 	}
 }

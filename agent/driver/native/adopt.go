@@ -39,11 +39,13 @@ func (d *Driver) Adopt(ctx context.Context, spec *driver.Spec) (driver.Instance,
 		}
 	}
 	g := &group{driver: d}
-	for _, p := range running {
-		d.proxies.logFailure(d.proxies.open(&p)) // tried again below
+	for _, p := range spec.Parts {
+		if held[p.Name].Process != nil || slices.ContainsFunc(publicPorts(&p), d.HasProxy) {
+			d.proxies.logFailure(d.proxies.open(&p)) // tried again below
+		}
 	}
 	err = g.start(spec, running, startOptions{accepted: true, sharing: len(others) > 0, held: held})
-	d.retireOthers(ctx, g, others, spec)
+	d.retireOthers(ctx, g, missing, others, spec)
 	if err = errors.Join(err, ctx.Err()); err == nil {
 		endSteering(g.members)
 		err = errors.Join(d.Cleanup(&spec.Goal.Deploy, g.trees()...), d.preparePorts(spec.Parts))
@@ -74,7 +76,7 @@ func sortKept(found []proc.Kept, spec *driver.Spec) (held map[string]proc.Kept, 
 }
 
 // retireOthers drains and stops the processes of other releases. It leaves them running if ctx ends first.
-func (d *Driver) retireOthers(ctx context.Context, g *group, others []proc.Kept, spec *driver.Spec) {
+func (d *Driver) retireOthers(ctx context.Context, g *group, missing []driver.Part, others []proc.Kept, spec *driver.Spec) {
 	if len(others) == 0 {
 		return
 	}
@@ -95,10 +97,17 @@ func (d *Driver) retireOthers(ctx context.Context, g *group, others []proc.Kept,
 			shared = append(shared, own.At.Port())
 		}
 	}
+	vacant := d.holdFor(missing, others)
+	defer d.standby.expect(vacant)
 	var stopping sync.WaitGroup
 	for _, k := range others {
 		stopping.Go(func() {
-			d.drain(ctx, k.Process, k.Private, shared, specOfPart(&spec.Goal.Deploy, k.Release.Part).DrainOrDefault())
+			deploy := specOfPart(&spec.Goal.Deploy, k.Release.Part)
+			timeout := deploy.DrainOrDefault()
+			if len(missing) > 0 {
+				timeout = drainWhileClientsWait(deploy)
+			}
+			d.drain(ctx, k.Process, k.Private, slices.Concat(shared, vacant), timeout)
 			if ctx.Err() != nil {
 				k.LeaveKept()
 			} else {
@@ -107,4 +116,27 @@ func (d *Driver) retireOthers(ctx context.Context, g *group, others []proc.Kept,
 		})
 	}
 	stopping.Wait()
+}
+
+// holdFor opens standby sockets where other releases listen on the ports of parts that have yet to start. It returns those ports.
+func (d *Driver) holdFor(missing []driver.Part, others []proc.Kept) (held []uint16) {
+	var pids []int
+	for _, k := range others {
+		pids = append(pids, k.Pids()...)
+	}
+	for _, p := range missing {
+		if !proc.CanSharePorts() && !p.Goal.Deploy.PassesSockets() {
+			continue
+		}
+		groups, err := sockets.GroupsOf(pids, publicPorts(&p))
+		if err != nil {
+			d.conf.Log.Warn("connections will be refused until the release listens", "error", err)
+		}
+		for _, g := range groups {
+			if b, err := g.Binding(); err == nil && d.standby.open(b, len(g.Inodes)) {
+				held = append(held, g.At.Port())
+			}
+		}
+	}
+	return held
 }

@@ -1,6 +1,7 @@
 package native
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -24,15 +25,15 @@ func (d *Driver) stopFor(ctx context.Context, stopping members, running, next *s
 	d.proxies.swap(stopping, nil)
 	stopping.each(func(m *member) {
 		if m.private != nil || m.holdConnections(next) {
-			timeout := shortDrain
-			if set := specOfPart(running, m.part.Name).Drain; set != 0 {
-				timeout = set.D()
-			}
-			m.drain(ctx, timeout)
+			m.drain(ctx, drainWhileClientsWait(specOfPart(running, m.part.Name)))
 		}
 		m.Stop()
 		d.standby.expect(m.listens)
 	})
+}
+
+func drainWhileClientsWait(d *starling.DeploySpec) time.Duration {
+	return cmp.Or(d.Drain.D(), shortDrain)
 }
 
 // holdConnections sends new connections to standby sockets, if next will be able to bind beside them.
