@@ -4,8 +4,8 @@
 //   - keeperproc.go: the keeper, a process that holds one release and outlives the agent. keeperconn.go is the
 //     agent's end and keeperwire.go their protocol. restarts.go: the restart policy. trim.go: a keeper's memory.
 //   - enter.go: the step between fork and exec, which also sets SO_REUSEPORT at bind. listenfds.go: passed sockets.
-//   - cgroup.go, limits.go: cgroups and resource limits.
+//   - cgroup.go, limits.go: cgroups and resource limits. memory.go: the memory limit where no cgroup enforces it.
 //   - variables.go: the environment, and variables in commands.
 //
-// Each Process has one goroutine that waits for it, and one that copies its output.
+// Each Process has one goroutine that waits for it, one that copies its output, and one that watches its memory if needed.
 package proc

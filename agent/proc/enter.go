@@ -110,7 +110,6 @@ type arrival struct {
 	User      *syscall.Credential `json:"user,omitempty"`       // to become; nil: none
 	Serves    bool                `json:"serves,omitempty"`     // that user listens at ports that are root's as a rule
 	OpenFiles int                 `json:"open_files,omitempty"` // 0: no limit of its own
-	DataBytes uint64              `json:"data_bytes,omitempty"` // likewise; see limitProcess
 	Sockets   []string            `json:"sockets,omitempty"`    // names of those that are passed on; see listenfds.go
 }
 
@@ -143,9 +142,6 @@ func enterRelease(args []string) error {
 	}
 	unix.CloseOnExec(keeper)
 	err = a.take(parent)
-	if err == nil && a.DataBytes > 0 {
-		err = setLimit(0, unix.RLIMIT_DATA, a.DataBytes) // last: this program may have more already
-	}
 	if err == nil {
 		err = unix.Exec(args[1], args[2:], append(os.Environ(), env...))
 	}

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -18,12 +17,9 @@ import (
 )
 
 // What a release may take is set by its cgroup (v2) where that has the controllers: for all of its processes together. Without,
-// memory is a limit of each process (RLIMIT_DATA), and there is none for the CPU.
+// memory is measured (memory.go), and there is no limit for the CPU.
 
-const (
-	cpuPeriod      = 100_000          // µs; cpu.max counts in it
-	complaintHolds = 10 * time.Second // what a program says of its memory before it goes on for longer has not ended it
-)
+const cpuPeriod = 100_000 // µs; cpu.max counts in it
 
 var errNoCPULimit = errors.New("deploy.limits.cpu: this machine cannot limit it: that takes cgroups (v2) with the cpu and memory controllers, and an agent that is root")
 
@@ -121,6 +117,11 @@ func limitCgroup(dir string, l starling.Limits) error {
 	var err error
 	if l.MemoryMB > 0 {
 		err = errors.Join(set("memory.max", strconv.FormatInt(l.MemoryMB<<20, 10)), set("memory.oom.group", "1")) // half an app is none
+		if swapErr := set("memory.swap.max", "0"); swapErr != nil {
+			if _, statErr := os.Stat(filepath.Join(dir, "memory.swap.max")); statErr == nil { // kernels without swap accounting lack the file
+				err = errors.Join(err, swapErr)
+			}
+		}
 	}
 	if l.CPU > 0 {
 		err = errors.Join(err, set("cpu.max", fmt.Sprintf("%d %d", int64(l.CPU*cpuPeriod), cpuPeriod)))
@@ -139,23 +140,14 @@ func (k *Tree) ranOut() bool {
 	return false
 }
 
-var (
-	killedRE = regexp.MustCompile(`(?m)^oom_kill [1-9]`)
-
-	// noMemoryRE is what programs say that get no more memory: those in C, Go, Python, Node.js, Java, C++ and Rust.
-	noMemoryRE = regexp.MustCompile(`(?i)out ?of ?memory|cannot allocate memory|failed to allocate|\bMemoryError\b|\bbad_alloc\b|memory allocation of \d+ bytes failed`)
-)
+var killedRE = regexp.MustCompile(`(?m)^oom_kill [1-9]`)
 
 // limitProcess sets the limits of a process that no cgroup sets.
-func limitProcess(pid int, l starling.Limits, grouped bool) error {
-	var err error
-	if l.OpenFiles > 0 {
-		err = setLimit(pid, unix.RLIMIT_NOFILE, uint64(l.OpenFiles))
+func limitProcess(pid int, l starling.Limits) error {
+	if l.OpenFiles == 0 {
+		return nil
 	}
-	if l.MemoryMB > 0 && !grouped {
-		err = errors.Join(err, setLimit(pid, unix.RLIMIT_DATA, uint64(l.MemoryMB)<<20))
-	}
-	return err
+	return setLimit(pid, unix.RLIMIT_NOFILE, uint64(l.OpenFiles))
 }
 
 // setLimit sets a limit of a process; 0: of this one, whichever user the present thread has become.
@@ -166,26 +158,10 @@ func setLimit(pid, which int, most uint64) error {
 	return nil
 }
 
-// complaint notes that a program has said that it gets no more memory. Its output comes by lines.
-type complaint struct{ last time.Time }
-
-// Write implements io.Writer.
-func (c *complaint) Write(b []byte) (int, error) {
-	if noMemoryRE.Match(b) {
-		c.last = time.Now()
-	}
-	return len(b), nil
-}
-
-// blame says that a release has ended for want of memory, if it has: the kernel has killed it for that, or it has complained.
-func (c *Command) blame(err error, killed bool, complained time.Time) error {
-	switch {
-	case err == nil || c.Limits.MemoryMB == 0:
+// blame adds the memory limit to the error of a release that was killed for exceeding it.
+func (c *Command) blame(err error, killed bool) error {
+	if err == nil || c.Limits.MemoryMB == 0 || !killed {
 		return err
-	case killed:
-		return fmt.Errorf("it ran out of memory: deploy.limits.memory_mb is %d: %w", c.Limits.MemoryMB, err)
-	case time.Since(complained) < complaintHolds:
-		return fmt.Errorf("it ran out of memory: deploy.limits.memory_mb is %d, on this machine for each process: %w", c.Limits.MemoryMB, err)
 	}
-	return err
+	return fmt.Errorf("it ran out of memory: deploy.limits.memory_mb is %d: %w", c.Limits.MemoryMB, err)
 }

@@ -14,7 +14,7 @@ func TestLimitsOfCgroups(t *testing.T) {
 	if err := limitCgroup(dir, starling.Limits{MemoryMB: 512, CPU: 1.5}); err != nil {
 		t.Fatal(err)
 	}
-	for name, want := range map[string]string{"memory.max": "536870912", "memory.oom.group": "1", "cpu.max": "150000 100000"} {
+	for name, want := range map[string]string{"memory.max": "536870912", "memory.swap.max": "0", "memory.oom.group": "1", "cpu.max": "150000 100000"} {
 		if b, err := os.ReadFile(filepath.Join(dir, name)); err != nil || string(b) != want {
 			t.Errorf("%s: %q, %v", name, b, err)
 		}

@@ -71,6 +71,7 @@ type Process struct {
 	Keeper *keeperLink // that holds it; nil: this agent does
 
 	mainOnly bool // see Command
+	limited  bool // its own cgroup enforces its limits
 
 	ending sync.Once
 	left   int   // processes that were there when ending began; read after that, as is stuck
@@ -100,10 +101,6 @@ func startOnce(c Command) (*Process, error) {
 	if err != nil {
 		return nil, fmt.Errorf("start %s: %w", c.Argv[0], err)
 	}
-	complaint := &complaint{}
-	if c.Limits.MemoryMB > 0 {
-		c.Out = io.MultiWriter(c.Out, complaint)
-	}
 	app := ValueOf(c.Env, EnvAppDir)
 	p := &Process{Tree: Tree{App: app, TreeID: c.TreeID}, Exited: make(chan struct{}), Done: make(chan struct{}), mainOnly: c.MainOnly}
 	if p.Tree.TreeID == 0 {
@@ -128,16 +125,20 @@ func startOnce(c Command) (*Process, error) {
 				_, _ = io.Copy(io.Discard, r) // or the process would wait for ever; it ends as copyOutput does
 			}
 		}()
+		var killed <-chan bool
+		if c.Limits.MemoryMB > 0 && !p.limited {
+			killed = p.watchMemory(c, func() bool { return p.usesMoreThan(c.Limits.MemoryMB) })
+		}
 		awaitExit(p.Pid)
 		close(p.Exited)
-		starved := p.Tree.ranOut()                // as long as its cgroup is there
-		c.met(fault.Catch(func() { p.clear(c) })) // the first process is not yet reaped: its number cannot name another group
+		starved := killed != nil && <-killed || p.Tree.ranOut() // as long as its cgroup is there
+		c.met(fault.Catch(func() { p.clear(c) }))               // the first process is not yet reaped: its number cannot name another group
 		p.Err = c.explain(cmd.Wait())
 		// Something that was not ended may still hold the pipe.
 		r.SetReadDeadline(time.Now().Add(outputLinger))
 		<-copied
 		r.Close()
-		p.Err = c.blame(p.Err, starved, complaint.last)
+		p.Err = c.blame(p.Err, starved)
 		close(p.Done)
 	}()
 	if err := <-started; err != nil {
@@ -159,7 +160,7 @@ func (p *Process) launch(c Command, out *os.File) (*exec.Cmd, error) {
 		return nil, err
 	}
 	file := program(c.Argv[0], c.Dir, c.Env)
-	start := func(group *os.File, held, limited bool) (*exec.Cmd, error) {
+	start := func(group *os.File, held bool) (*exec.Cmd, error) {
 		cmd := exec.Command(file, c.Argv[1:]...)
 		cmd.Args[0] = c.Argv[0]
 		cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = c.Dir, c.Env, out, out
@@ -173,9 +174,6 @@ func (p *Process) launch(c Command, out *os.File) (*exec.Cmd, error) {
 		if c.Entrance != nil && (os.Geteuid() == 0 || c.Entrance.taken != nil) && cmd.Err == nil {
 			low := func(port uint16) bool { return port < 1024 }
 			a := arrival{Call: c.Entrance.Call, User: who, Serves: slices.ContainsFunc(PortsOf(c.Env), low), OpenFiles: c.Limits.OpenFiles}
-			if !limited {
-				a.DataBytes = uint64(c.Limits.MemoryMB) << 20
-			}
 			return cmd, startEntered(cmd, c.Entrance, a, func(pid int) { p.Pid = pid; p.Tree.mark(pid) })
 		}
 		cmd.SysProcAttr.Credential = who
@@ -187,7 +185,7 @@ func (p *Process) launch(c Command, out *os.File) (*exec.Cmd, error) {
 			awaitHeld(p.Pid)
 		}
 		p.Tree.mark(p.Pid)
-		err := p.limit(cmd, c.Limits, limited)
+		err := p.limit(cmd, c.Limits)
 		if held && err == nil {
 			letGo(p.Pid)
 		}
@@ -197,7 +195,8 @@ func (p *Process) launch(c Command, out *os.File) (*exec.Cmd, error) {
 	if grouped && c.Signal != 0 {
 		if group := p.Tree.enterLimited(c.Limits); group != nil {
 			defer group.Close()
-			return start(group, false, true)
+			p.limited = true
+			return start(group, false)
 		}
 		if c.Limits.CPU > 0 {
 			return nil, errNoCPULimit
@@ -205,7 +204,7 @@ func (p *Process) launch(c Command, out *os.File) (*exec.Cmd, error) {
 	}
 	if c.Signal != 0 {
 		if group := p.Tree.enterCgroup(cgroupOf(p.Tree.App)); group != nil {
-			cmd, err := start(group, false, false)
+			cmd, err := start(group, false)
 			group.Close()
 			if err == nil {
 				return cmd, nil
@@ -214,11 +213,11 @@ func (p *Process) launch(c Command, out *os.File) (*exec.Cmd, error) {
 		}
 	}
 	if c.Entrance == nil && mayBeHeld(c.Dir, file) {
-		if cmd, err := start(nil, true, false); err == nil {
+		if cmd, err := start(nil, true); err == nil {
 			return cmd, nil
 		}
 	}
-	return start(nil, false, false)
+	return start(nil, false)
 }
 
 // lend makes a command's pipes its user's, who may then open them by name, as /dev/stderr.
@@ -239,8 +238,8 @@ func lend(who *syscall.Credential, out *os.File, std *Stdio) error {
 }
 
 // limit sets the limits of a process that has just started. One that cannot have them does not run.
-func (p *Process) limit(cmd *exec.Cmd, l starling.Limits, grouped bool) error {
-	err := limitProcess(p.Pid, l, grouped)
+func (p *Process) limit(cmd *exec.Cmd, l starling.Limits) error {
+	err := limitProcess(p.Pid, l)
 	if err != nil {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait() // it was never the release

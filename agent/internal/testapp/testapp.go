@@ -88,9 +88,12 @@ func helperServe() {
 	})
 	mux.HandleFunc("/die", func(http.ResponseWriter, *http.Request) { fmt.Println("dying as asked"); os.Exit(7) })
 	mux.HandleFunc("/eat", func(http.ResponseWriter, *http.Request) {
-		for all := [][]byte(nil); ; fmt.Println("eaten", len(all)) {
+		var all [][]byte
+		for range 72 { // a little over 1 GiB: a measured limit does not stop it at once
 			all = append(all, bytes.Repeat([]byte{1}, 16<<20))
 		}
+		time.Sleep(time.Minute)
+		fmt.Println("eaten", len(all), all[0][0])
 	})
 	mux.HandleFunc("/slow", func(http.ResponseWriter, *http.Request) { time.Sleep(200 * time.Millisecond) })
 	mux.HandleFunc("/pid", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, os.Getpid()) })
