@@ -105,7 +105,7 @@ func New(conf Config) (*Agent, error) {
 	a.appRoutes = newAppRoutes(a)
 	switch {
 	case conf.AppUsers && os.Geteuid() == 0:
-		a.users, a.runsApps = &userBook{log: conf.Logger, apps: map[string]int{}}, starling.OwnUser
+		a.users, a.runsApps = &userBook{log: conf.Logger, accounts: conf.UserAccounts, apps: map[string]int{}}, starling.OwnUser
 	case conf.AppUsers:
 		conf.Logger.Warn("apps run as this agent's user: only root can give them others")
 	}

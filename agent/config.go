@@ -80,6 +80,8 @@ type Config struct {
 
 	// AppUsers gives each app that has a run command and names no user one of its own, without rights, if the agent is root.
 	AppUsers bool
+	// UserAccounts adds those users to the host's /etc/passwd and /etc/group.
+	UserAccounts bool
 
 	// Ports is the range out of which apps get ports that ask for no other; empty: DefaultPorts.
 	Ports string

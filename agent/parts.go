@@ -32,6 +32,12 @@ func (o *operator) baseOf(goal *starling.Goal, secrets map[string]string) map[st
 	if user := o.userOf(&goal.Deploy); user != "" && base["HOME"] == "" {
 		base["HOME"] = cmp.Or(proc.HomeOf(user), o.dir.data())
 	}
+	login := o.loginOf(o.userOf(&goal.Deploy))
+	for _, name := range []string{"USER", "LOGNAME"} {
+		if _, set := base[name]; !set {
+			base[name] = login
+		}
+	}
 	maps.Copy(base, secrets)
 	return base
 }

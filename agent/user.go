@@ -25,6 +25,36 @@ func (o *operator) userOf(d *starling.DeploySpec) string {
 	return proc.NumberedUser + strconv.Itoa(o.users.of(filepath.Base(string(o.dir))))
 }
 
+// loginOf returns the name of a user that userOf has chosen, for $USER.
+func (o *operator) loginOf(user string) string {
+	if id, ok := appUserID(user); ok {
+		return loginName(filepath.Base(string(o.dir)), id)
+	}
+	if user == "" {
+		return proc.UserName(os.Geteuid())
+	}
+	return user
+}
+
+// appUserID returns the number of a user if it is an app's own.
+func appUserID(user string) (id int, ok bool) {
+	number, ok := strings.CutPrefix(user, proc.NumberedUser)
+	id, err := strconv.Atoi(number)
+	return id, ok && err == nil
+}
+
+// register adds an app's own user to the user database. Most programs run without that, so a failure is only logged.
+func (o *operator) register(user string) {
+	id, ok := appUserID(user)
+	if !ok || o.users == nil || !o.users.accounts {
+		return
+	}
+	if err := addAccount(filepath.Base(string(o.dir)), id, o.dir.data()); err != nil {
+		o.log.Warn("the app's user has no passwd entry, so programs that look it up (ssh, Node's os.userInfo) will fail: "+
+			"make /etc writable and install useradd, or add the entry yourself", "uid", id, "error", err)
+	}
+}
+
 // ranAs returns the number of the user that a release runs as; -1: none does.
 func (o *operator) ranAs(was standing) int {
 	if was.svc == nil {
@@ -75,6 +105,7 @@ func (o *operator) admit(name string) error {
 	if err != nil || who == nil {
 		return err
 	}
+	o.register(name)
 	for dir := string(o.dir); within(o.root, dir); dir = filepath.Dir(dir) {
 		if err := letThrough(dir); err != nil {
 			return fmt.Errorf("let user %s into the app's folder: %w", name, err)

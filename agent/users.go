@@ -24,8 +24,9 @@ const (
 
 // userBook knows which app of the machine has which user. It keeps that when it is gone: so do its files.
 type userBook struct {
-	path string
-	log  *slog.Logger
+	path     string
+	log      *slog.Logger
+	accounts bool // see Config.UserAccounts
 
 	mu   sync.Mutex
 	apps map[string]int

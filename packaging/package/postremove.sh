@@ -8,6 +8,11 @@ if [ -e /usr/local/bin/starling ]; then
 	exit 0
 fi
 rm -rf --one-file-system /etc/starling /var/lib/starling || echo "starling: remove what is left yourself" >&2
+# The users of apps (machine.app_users).
+for name in $(awk -F: '$1 ~ /^starling-/ && $3 >= 2000000000 && $6 ~ "^/var/lib/starling/" { print $1 }' /etc/passwd); do
+	userdel "$name" || echo "starling: remove the user $name yourself" >&2
+	if getent group "$name" >/dev/null; then groupdel "$name" || echo "starling: remove the group $name yourself" >&2; fi
+done
 if getent passwd starling >/dev/null; then
 	userdel starling || echo "starling: remove the user starling yourself" >&2
 fi
