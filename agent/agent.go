@@ -187,6 +187,8 @@ func (a *Agent) loop(ctx context.Context) {
 	defer a.tearDown()
 	tick := time.NewTicker(loopTick)
 	defer tick.Stop()
+	restore := time.NewTicker(restoreInterval)
+	defer restore.Stop()
 	members := time.NewTimer(0)
 	members.Stop()
 	defer members.Stop()
@@ -208,6 +210,8 @@ func (a *Agent) loop(ctx context.Context) {
 			members.Reset(memberPause)
 		case <-members.C:
 			changed = a.lookAtMembers()
+		case <-restore.C:
+			a.each(func(p *app) { p.ops.vault.restoreOrLog() })
 		case now := <-tick.C:
 			a.meter.tick()
 			a.of(nil, func() { a.swarm.rest(now) })
@@ -265,6 +269,9 @@ func (a *Agent) app(name string) *app {
 			mended: func(r *release) { a.run.post(releaseMended{a: a, rel: r}) }},
 	}
 	p.ops.vault.user, p.ops.vault.output = p.ops.userOf, p.ops.out
+	if err := p.ops.vault.leaveSharedMemory(); err != nil {
+		p.log.Error("cannot move the app's secrets out of "+sharedMemoryDir, "error", err)
+	}
 	a.apps[name] = p
 	return p
 }

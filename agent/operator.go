@@ -82,7 +82,7 @@ func (o *operator) specOf(goal *starling.Goal, secrets map[string]string) (*driv
 			o.repairing.Lock() // several parts may start again at once
 			defer o.repairing.Unlock()
 			_, err := o.verify(ctx, goal, false)
-			return err
+			return errors.Join(err, o.vault.restore())
 		},
 	}, err
 }
@@ -243,5 +243,5 @@ func EndApps(dataDir string, log *slog.Logger) error {
 		})
 	}
 	ending.Wait()
-	return errors.Join(append(all, os.RemoveAll(vaultOf(dir)))...)
+	return errors.Join(append(all, removeVaults(dir))...)
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -49,7 +50,6 @@ func (v *vault) scrubOutput() {
 }
 
 const (
-	memoryDir       = "/dev/shm"
 	ownerLink       = ".owner"    // to the data directory of the agent whose secrets these are
 	secretsFor      = time.Minute // that servers are asked, while none can answer
 	secretsPauseMin = 250 * time.Millisecond
@@ -74,14 +74,22 @@ type vault struct {
 
 	output *applog.File                     // scrubbed before values are forgotten; nil: none
 	hidden atomic.Pointer[strings.Replacer] // of values in texts; nil: there are none
+
+	restoreFails bool // belongs to the agent's loop
+
+	mu   sync.Mutex           // held while folders are written
+	held map[string]secretSet // by folder
+	link string               // to dir; see leaveSharedMemory
 }
 
 // vaultDir returns where the secrets of an app are, one place for each agent on this computer.
 func vaultDir(dataDir, app string) string { return filepath.Join(vaultOf(dataDir), app) }
 
-func vaultOf(dataDir string) string {
+func vaultOf(dataDir string) string { return vaultIn(vaultPlaces()[0], dataDir) }
+
+func vaultIn(place, dataDir string) string {
 	of := sha256.Sum256([]byte(dataDir))
-	return filepath.Join(memoryDir, fmt.Sprintf("starling-%d-%s", os.Getuid(), hex.EncodeToString(of[:6])))
+	return filepath.Join(place, fmt.Sprintf("starling-%d-%s", os.Getuid(), hex.EncodeToString(of[:6])))
 }
 
 // folder returns where the secrets of a release are.
@@ -142,15 +150,19 @@ func (v *vault) await(ctx context.Context, d *starling.DeploySpec) (map[string][
 // read returns what is in memory. fs.ErrNotExist: nothing is.
 func (v *vault) read(d *starling.DeploySpec) (map[string]string, error) {
 	dir := v.folder(d)
-	env := map[string]string{}
+	env, values := map[string]string{}, map[string][]byte{}
 	for _, name := range d.SecretNames() {
 		b, err := os.ReadFile(filepath.Join(dir, "all", name))
 		if err != nil {
 			return nil, err
 		}
+		values[name] = b
 		if slices.Contains(d.Secrets, name) {
 			env[name] = string(b)
 		}
+	}
+	if err := v.write(d, values); err != nil { // the app's own files may be missing
+		return nil, err
 	}
 	if len(d.SecretFiles) > 0 {
 		env[starling.SecretsDirVariable] = filepath.Join(dir, "files")
@@ -164,53 +176,28 @@ func (v *vault) read(d *starling.DeploySpec) (map[string]string, error) {
 // write puts values into memory, all or none.
 func (v *vault) write(d *starling.DeploySpec, values map[string][]byte) error {
 	who, err := proc.LookUpUser(v.user(d))
-	if err == nil {
-		err = makeVault(filepath.Dir(v.dir), v.owner)
-	}
-	if err == nil {
-		err = makePassable(v.dir)
-	}
 	if err != nil {
 		return err
 	}
-	tmp, err := os.MkdirTemp(v.dir, "new-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(tmp) // is there after an error only
-	for _, part := range []struct {
-		name  string
-		names []string
-	}{{"all", d.SecretNames()}, {"files", d.SecretFiles}} {
-		if err := os.Mkdir(filepath.Join(tmp, part.name), 0o700); err != nil {
-			return err
+	set := secretSet{values: map[string][]byte{}, files: d.SecretFiles, reader: who}
+	for _, name := range d.SecretNames() {
+		value, ok := values[name]
+		if !ok {
+			return fmt.Errorf("%s was not told: %w", name, errRefused)
 		}
-		for _, name := range part.names {
-			value, ok := values[name]
-			if !ok {
-				return fmt.Errorf("%s was not told: %w", name, errRefused)
-			}
-			if err := os.WriteFile(filepath.Join(tmp, part.name, name), value, 0o400); err != nil {
-				return err
-			}
-		}
+		set.values[name] = value
 	}
-	if who != nil {
-		for _, name := range append([]string{""}, d.SecretFiles...) {
-			if err := os.Chown(filepath.Join(tmp, "files", name), int(who.Uid), int(who.Gid)); err != nil {
-				return err
-			}
-		}
-	}
-	if err := os.Chmod(tmp, passable); err != nil {
-		return err
-	}
-	return os.Rename(tmp, v.folder(d))
+	return v.hold(v.folder(d), set)
 }
 
 // forgetAbandoned removes the secrets of agents whose data directories are gone: nobody else would before the next boot.
 func forgetAbandoned(log *slog.Logger) {
-	owners, err := filepath.Glob(filepath.Join(memoryDir, fmt.Sprintf("starling-%d-*", os.Getuid()), ownerLink))
+	var owners []string
+	var err error
+	for _, place := range vaultPlaces() {
+		found, globErr := filepath.Glob(filepath.Join(place, fmt.Sprintf("starling-%d-*", os.Getuid()), ownerLink))
+		owners, err = append(owners, found...), errors.Join(err, globErr)
+	}
 	for _, owner := range owners {
 		if _, statErr := os.Stat(owner); errors.Is(statErr, fs.ErrNotExist) {
 			err = errors.Join(err, os.RemoveAll(filepath.Dir(owner)))
@@ -223,12 +210,8 @@ func forgetAbandoned(log *slog.Logger) {
 
 // makeVault makes the folder of this agent's secrets, if the place is in memory and nobody else's.
 func makeVault(dir, owner string) error {
-	var st unix.Statfs_t
-	if err := unix.Statfs(filepath.Dir(dir), &st); err != nil {
-		return fmt.Errorf("%s: %w", filepath.Dir(dir), err)
-	}
-	if st.Type != unix.TMPFS_MAGIC && st.Type != unix.RAMFS_MAGIC {
-		return fmt.Errorf("%s is on a disk, where secrets are not to be: mount a tmpfs there", filepath.Dir(dir))
+	if err := checkInMemory(filepath.Dir(dir)); err != nil {
+		return err
 	}
 	if err := makePassable(dir); err != nil {
 		return err
@@ -258,15 +241,18 @@ func makePassable(dir string) error {
 
 // keep forgets what none of these goals' releases needs. nil is no goal.
 func (v *vault) keep(goals ...*starling.Goal) {
-	all, err := os.ReadDir(v.dir)
-	if err != nil {
-		return // there are none
-	}
 	needed := map[string]bool{}
 	for _, g := range goals {
 		if g != nil {
 			needed[v.folder(&g.Deploy)] = true
 		}
+	}
+	v.mu.Lock()
+	maps.DeleteFunc(v.held, func(folder string, _ secretSet) bool { return !needed[folder] })
+	all, err := os.ReadDir(v.dir)
+	v.mu.Unlock()
+	if err != nil {
+		return // there are none
 	}
 	scrub := sync.OnceFunc(v.scrubOutput)
 	for _, e := range all {
@@ -283,7 +269,11 @@ func (v *vault) keep(goals ...*starling.Goal) {
 func (v *vault) forget() error {
 	v.scrubOutput()
 	v.hidden.Store(nil)
-	return os.RemoveAll(v.dir)
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	link := v.link
+	v.held, v.link = nil, ""
+	return errors.Join(os.RemoveAll(v.dir), os.RemoveAll(link)) // an empty path is no error
 }
 
 // hide masks the app's secrets in a text that is to leave this machine, or to be logged.

@@ -220,7 +220,7 @@ func (r *region) upgrade() {
 	// From here on the app has a secret, which a removal must not leave.
 	r.own.run(`echo open-sesame | starling secret set site KEY; sed -i '/targets/a secrets = ["KEY"]' site.hcl`)
 	r.own.run(r.doc.block("starling deploy"))
-	r.m1.run("grep -rq open-sesame /dev/shm")
+	r.m1.run("grep -rq open-sesame /run/starling-0-*")
 }
 
 // reload fails for a bad file, takes a good one, and restarts nothing.
@@ -291,7 +291,7 @@ func (r *region) remove() {
 	const (
 		processes = "ps -C starling,exe,busybox -o args= || true\n"
 		units     = "systemctl list-units --all --no-legend 'starling*'\n"
-		files     = "find /usr /etc/systemd /dev/shm -name '*starling*'\n"
+		files     = "find /usr /etc/systemd /dev/shm -name '*starling*'; find /run -maxdepth 1 -name 'starling-*'\n"
 		data      = "find /etc /var /tmp -name '*starling*'; grep starling /etc/passwd /etc/group || true\n"
 	)
 	wantNone := func(h *host, script string) {

@@ -27,7 +27,7 @@ keepers() {
 for pid in $(keepers); do
 	kill "$pid" || true # it has ended meanwhile
 done
-for secrets in /dev/shm/starling-0-*; do
+for secrets in /run/starling-0-* /dev/shm/starling-0-*; do
 	case $(readlink "$secrets/.owner") in
 	/var/lib/starling | /var/lib/starling/*) [ -e /usr/local/bin/starling ] || rm -rf "$secrets" ;;
 	esac
