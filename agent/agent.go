@@ -53,6 +53,8 @@ type Agent struct {
 	retagged         chan struct{}                 // room for one
 	learned          *goalsLearned                 // the last; nil: none yet
 
+	hostStopping atomic.Bool // see BeforeStop
+
 	runsApps string // as whom, where their files do not say so; see starling.MachineReport
 }
 
@@ -255,11 +257,11 @@ func (a *Agent) app(name string) *app {
 		rec: &record{Version: recordVersion, Inherited: &inherited{}}, releases: map[starling.Digest]*release{}, removing: map[starling.Digest]bool{},
 	}
 	p.ops = operator{
-		dir: p.dir, root: a.conf.Root, node: a.node, env: a.conf.Env, keeper: a.conf.Keeper, ports: a.ports, users: a.users, log: p.log,
+		dir: p.dir, root: a.conf.Root, node: a.node, env: a.conf.Env, keeper: a.conf.Keeper, scopes: a.conf.Systemd, ports: a.ports, users: a.users, log: p.log,
 		out:     applog.NewFile(p.dir.join(outputName), starling.DefaultLogMB<<20, starling.DefaultLogFiles, p.log),
 		systemd: systemd.Driver{Bus: systemd.Bus{Address: a.conf.SystemBus}},
 		native: native.New(native.Config{AppDir: string(p.dir), DataDir: p.dir.data(), LogFile: p.dir.join(outputName),
-			Keeper: a.conf.Keeper, KeeperEnv: a.conf.KeeperEnv, PrivatePort: a.ports.private, Log: p.log}),
+			Keeper: a.conf.Keeper, KeeperEnv: a.conf.KeeperEnv, Scope: a.scopeFunc(), PrivatePort: a.ports.private, Log: p.log}),
 		vault:   &vault{dir: vaultDir(a.conf.DataDir, name), owner: a.conf.DataDir, ask: a.conf.Secrets, app: name, log: p.log},
 		notify:  func() { a.run.post(serviceChanged{p: p}) },
 		crashed: func() { a.crashes.add(name, 1) },

@@ -86,6 +86,9 @@ type Config struct {
 	// Ports is the range out of which apps get ports that ask for no other; empty: DefaultPorts.
 	Ports string
 
+	// Systemd puts keepers and proxies into transient scopes, and lets BeforeStop ask whether the host is shutting down.
+	Systemd bool
+
 	// SystemBus is the D-Bus address at which systemd is asked for units; empty: the system's bus.
 	SystemBus string
 

@@ -19,8 +19,9 @@
 //   - operator.go: selects a release's driver (package driver), restores and withdraws it. activate.go: hooks, the current
 //     link, and the way back. switchrecord.go: the commit of a switch. reserve.go: disk space for records.
 //   - parts.go, ports.go, machineport.go, user.go, users.go: a release's processes, ports and user.
+//   - host.go: scopes of systemd, and the host's shutdown. passwd.go: accounts for the users of apps.
 //   - upgrade.go: the behaviour of earlier agents that apps keep.
-//   - environ.go, vault.go: variables and secrets.
+//   - environ.go, vault.go: variables and secrets. vaultplace.go, vaultfiles.go: where secret files are kept, and their repair.
 //   - approutes.go, runonce.go: what apps print, and commands beside them.
 //   - report.go, status.go, fulldisk.go: reports. downloadstats.go, meter.go, account.go: where chunks came from, and
 //     what limited their pace.

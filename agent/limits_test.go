@@ -36,7 +36,7 @@ func TestReleasesHaveLimits(t *testing.T) {
 		"cpu":        {CPU: float64(runtime.NumCPU() + 1)},
 		"open_files": {OpenFiles: starling.MaxOpenFiles},
 	} {
-		if err := proc.CheckLimits(l, m.app()); err == nil || !strings.Contains(err.Error(), "deploy.limits."+name+" is ") {
+		if err := proc.CheckLimits(l, m.app(), false); err == nil || !strings.Contains(err.Error(), "deploy.limits."+name+" is ") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

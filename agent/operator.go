@@ -47,6 +47,7 @@ type operator struct {
 	mender    *mender
 	repairing sync.Mutex // held while a release is made sure of before it starts again
 	keeper    []string   // see Config.Keeper
+	scopes    bool       // see Config.Systemd
 	ports     *portBook
 	literal   map[string]bool                 // see inherited.Literal
 	users     *userBook                       // nil: apps run as the agent's user
@@ -225,6 +226,11 @@ func EndApps(dataDir string, log *slog.Logger) error {
 	if err != nil {
 		return fmt.Errorf("end apps: %w", err)
 	}
+	return errors.Join(stopApps(dir, log), removeVaults(dir))
+}
+
+// stopApps stops all apps of a data directory at once, each as its record says.
+func stopApps(dir string, log *slog.Logger) error {
 	entries, err := os.ReadDir(filepath.Join(dir, appsDir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("end apps: %w", err)
@@ -243,5 +249,5 @@ func EndApps(dataDir string, log *slog.Logger) error {
 		})
 	}
 	ending.Wait()
-	return errors.Join(append(all, removeVaults(dir))...)
+	return errors.Join(all...)
 }

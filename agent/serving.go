@@ -31,6 +31,9 @@ type listening struct {
 
 // serving returns what can be reached. While an operation is under way that is what was before, until that ends it.
 func (p *app) serving() *starling.Serving {
+	if p.a.hostStopping.Load() {
+		return nil
+	}
 	if p.op != nil {
 		return p.reach.now
 	}

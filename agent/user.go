@@ -83,7 +83,7 @@ func (o *operator) makeRoom(goal *starling.Goal, was standing) (succession, erro
 	}
 	s.change = s.before != uid
 	for _, p := range goal.Deploy.Parts() {
-		if err := proc.CheckLimits(p.Deploy.LimitsOrNone(), string(o.dir)); err != nil {
+		if err := proc.CheckLimits(p.Deploy.LimitsOrNone(), string(o.dir), o.scopes); err != nil {
 			return s, driver.OfPart(p.Name(), err)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/membership"
@@ -55,6 +56,8 @@ type Process struct {
 	followers     []follower       // of reloads
 	download      *blobcache.Limit // of blobs
 	place         *place           // of a machine; nil: it is none
+
+	machine atomic.Pointer[agent.Agent] // nil until the machine role has started
 }
 
 // New opens the ports, HTTP first so that the gossip can tell its address. Config.Finish comes before it.

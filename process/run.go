@@ -45,7 +45,7 @@ func Run(ctx context.Context, conf *Config, log *slog.Logger, ready func(*Proces
 	}
 	defer func() { err = errors.Join(err, p.Close()) }()
 
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := p.rolesContext(ctx)
 	defer cancel()
 	p.stop = cancel
 	g, ctx := errgroup.WithContext(ctx)
@@ -75,7 +75,25 @@ func Run(ctx context.Context, conf *Config, log *slog.Logger, ready func(*Proces
 	case <-time.After(stopWithin):
 		err = fmt.Errorf("some part did not stop within %s", stopWithin)
 	}
+	if a := p.machine.Load(); a != nil {
+		err = errors.Join(err, a.AfterStop()) // bounded by the apps' stop_timeout
+	}
 	return errors.Join(starting, err)
+}
+
+// rolesContext returns a context that ends after ctx, once a machine has prepared for the stop.
+func (p *Process) rolesContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	roles, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	unregister := context.AfterFunc(ctx, func() {
+		if a := p.machine.Load(); a != nil {
+			a.BeforeStop(roles)
+		}
+		cancel()
+	})
+	return roles, func() {
+		unregister()
+		cancel()
+	}
 }
 
 // startRoles starts each role of this process. The machine comes before the cache,

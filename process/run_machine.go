@@ -36,10 +36,10 @@ func (p *Process) runMachine(ctx context.Context, g *errgroup.Group) error {
 	}
 	a, err := agent.New(agent.Config{
 		Node: place.node, DataDir: filepath.Join(p.cfg.dataDir, "machine"), Root: p.cfg.dataDir, Env: p.cfg.machine.Env, Ports: p.cfg.machine.Ports, AppUsers: p.cfg.machine.AppUsers,
-		UserAccounts: true,
-		Keeper:       []string{"/proc/self/exe", KeeperCommand}, // this very program, whatever has taken its place on disk
-		KeeperEnv:    keeperEnv(),
-		Leader:       place.member, Members: p.peers,
+		UserAccounts: true, Systemd: agent.UnderSystemd(),
+		Keeper:    []string{"/proc/self/exe", KeeperCommand}, // this very program, whatever has taken its place on disk
+		KeeperEnv: keeperEnv(),
+		Leader:    place.member, Members: p.peers,
 		DialBlob: p.dialBlob, AcceptBlob: acceptBlob,
 		DialSwarm: p.dialSwarm, AcceptSwarm: p.accept(transport.KindSwarm),
 		Verify: p.verify, VerifyAttestation: p.verifyAttestation, Tracer: p.tracer, Secrets: p.secretsVia(place.member),
@@ -49,6 +49,7 @@ func (p *Process) runMachine(ctx context.Context, g *errgroup.Group) error {
 	if err != nil {
 		return err
 	}
+	p.machine.Store(a)
 	p.releases, p.account = a.Source(), a.Account
 	p.place, place.retag = place, a.SetTags
 	p.onReload(func(*settings) error { place.move(); return nil }, "machine.tags", "servers", "join")

@@ -5,6 +5,7 @@
 //     agent's end and keeperwire.go their protocol. restarts.go: the restart policy. trim.go: a keeper's memory.
 //   - enter.go: the step between fork and exec, which also sets SO_REUSEPORT at bind. listenfds.go: passed sockets.
 //   - cgroup.go, limits.go: cgroups and resource limits. memory.go: the memory limit where no cgroup enforces it.
+//   - scope.go: keepers in scopes of systemd.
 //   - variables.go: the environment, and variables in commands.
 //
 // Each Process has one goroutine that waits for it, one that copies its output, and one that watches its memory if needed.

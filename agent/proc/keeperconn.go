@@ -1,7 +1,6 @@
 package proc
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -91,22 +90,30 @@ func spawnKeeper(program []string, ln *net.UnixListener, order KeeperOrder) erro
 		return err
 	}
 	defer said.Close()
-	in, err := json.Marshal(order)
-	if err != nil {
-		return err
-	}
 	cmd := exec.Command(program[0], append(slices.Clone(program[1:]), filepath.Base(filepath.Dir(order.Socket)))...) // the app's name is for people who look
 	cmd.Args[0] = "starling"
-	cmd.Dir, cmd.Stdin, cmd.Stderr, cmd.ExtraFiles = "/", bytes.NewReader(in), said, []*os.File{socket}
+	cmd.Dir, cmd.Stderr, cmd.ExtraFiles = "/", said, []*os.File{socket}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	// It needs none of the agent's variables. By this one an agent of a version that knows no keepers ends it with its release.
 	cmd.Env = append([]string{EnvAppDir + "=" + filepath.Dir(order.Socket)}, order.With...)
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		return err
+	}
 	if err := cmd.Start(); err != nil {
 		return err
 	}
 	of := Tree{App: filepath.Dir(order.Socket), TreeID: order.Tree}
 	of.mark(cmd.Process.Pid)
-	go func() { _ = cmd.Wait() }() // reaps it: what has become of it, its socket tells. Both may outlive all else here
+	if order.Scope != nil { // the keeper starts nothing until it has read its order
+		order.InScope = order.Scope(Scope{
+			App: filepath.Base(of.App), ID: strconv.Itoa(cmd.Process.Pid), Pid: cmd.Process.Pid, Limits: order.Limits, Grace: order.Grace,
+		})
+	}
+	go func() { // what has become of the keeper, its socket tells. Both may outlive all else here
+		_, _ = json.NewEncoder(in).Encode(order), in.Close()
+		_ = cmd.Wait()
+	}()
 	return nil
 }
 

@@ -44,6 +44,8 @@ type KeeperOrder struct {
 	Private       map[string]int `json:"private,omitempty"`        // its ports behind a proxy, by name
 	ListenAddress string         `json:"listen_address,omitempty"` // of the sockets of ListenFDs
 	MainOnly      bool           `json:"main_only,omitempty"`      // see Command
+	InScope       bool           `json:"in_scope,omitempty"`       // see Command; StartKept sets it
+	Scope         ScopeFunc      `json:"-"`                        // nil: the keeper stays in the agent's cgroup
 
 	// ListenFDs: the program is given its sockets; see listenfds.go.
 	ListenFDs bool             `json:"listen_fds,omitempty"`

@@ -23,12 +23,12 @@ const cpuPeriod = 100_000 // µs; cpu.max counts in it
 
 var errNoCPULimit = errors.New("deploy.limits.cpu: this machine cannot limit it: that takes cgroups (v2) with the cpu and memory controllers, and an agent that is root")
 
-// CheckLimits refuses limits that this machine does not have.
-func CheckLimits(l starling.Limits, app string) error {
+// CheckLimits refuses limits that this machine does not have. With scopes, systemd makes the cgroups.
+func CheckLimits(l starling.Limits, app string, scopes bool) error {
 	if cores := runtime.NumCPU(); l.CPU > float64(cores) {
 		return fmt.Errorf("deploy.limits.cpu is %g, and this machine has %d cores", l.CPU, cores)
 	}
-	if l.CPU > 0 && MakeLimitedCgroup(app) == "" {
+	if l.CPU > 0 && (limitedCgroupOf(app) == "" || !scopes && MakeLimitedCgroup(app) == "") {
 		return errNoCPULimit
 	}
 	var info unix.Sysinfo_t
@@ -140,7 +140,7 @@ func (k *Tree) ranOut() bool {
 	return false
 }
 
-var killedRE = regexp.MustCompile(`(?m)^oom_kill [1-9]`)
+var killedRE = regexp.MustCompile(`(?m)^oom_kill [1-9]\d*`)
 
 // limitProcess sets the limits of a process that no cgroup sets.
 func limitProcess(pid int, l starling.Limits) error {

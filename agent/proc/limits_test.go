@@ -25,3 +25,16 @@ func TestLimitsOfCgroups(t *testing.T) {
 		}
 	}
 }
+
+// A keeper's scope outlives restarts of its release, so only new kills count.
+func TestOnlyNewKillsInAScopeCount(t *testing.T) {
+	t.Parallel()
+	events := "oom 12\noom_kill 12\n"
+	killed := newKillsIn(func() string { return events })
+	if killed() {
+		t.Error("an earlier kill counts")
+	}
+	if events = "oom 13\noom_kill 13\n"; !killed() {
+		t.Error("a new kill does not count")
+	}
+}

@@ -45,6 +45,8 @@ type Command struct {
 
 	User   string          // that it runs as; see lookUpUser
 	Limits starling.Limits // of what it may take
+	// InScope is set in a keeper whose own scope was given Limits.
+	InScope bool
 
 	Secrets []byte // lines that are masked before they reach out
 
@@ -106,6 +108,7 @@ func startOnce(c Command) (*Process, error) {
 	if p.Tree.TreeID == 0 {
 		p.Tree.TreeID = NewTree(app)
 	}
+	scopeKills := c.scopeKills(app)
 	started := make(chan error)
 	go func() {
 		runtime.LockOSThread() // PR_SET_PDEATHSIG is about this thread
@@ -126,13 +129,15 @@ func startOnce(c Command) (*Process, error) {
 			}
 		}()
 		var killed <-chan bool
-		if c.Limits.MemoryMB > 0 && !p.limited {
+		if scopeKills != nil { // the kernel kills one process, and the rest must follow
+			killed = p.watchMemory(c, scopeKills)
+		} else if c.Limits.MemoryMB > 0 && !p.limited {
 			killed = p.watchMemory(c, func() bool { return p.usesMoreThan(c.Limits.MemoryMB) })
 		}
 		awaitExit(p.Pid)
 		close(p.Exited)
-		starved := killed != nil && <-killed || p.Tree.ranOut() // as long as its cgroup is there
-		c.met(fault.Catch(func() { p.clear(c) }))               // the first process is not yet reaped: its number cannot name another group
+		starved := killed != nil && <-killed || scopeKills != nil && scopeKills() || p.Tree.ranOut() // as long as its cgroup is there
+		c.met(fault.Catch(func() { p.clear(c) }))                                                    // the first process is not yet reaped: its number cannot name another group
 		p.Err = c.explain(cmd.Wait())
 		// Something that was not ended may still hold the pipe.
 		r.SetReadDeadline(time.Now().Add(outputLinger))
@@ -192,7 +197,10 @@ func (p *Process) launch(c Command, out *os.File) (*exec.Cmd, error) {
 		return cmd, err
 	}
 	grouped := c.Limits.MemoryMB > 0 || c.Limits.CPU > 0
-	if grouped && c.Signal != 0 {
+	if c.InScope && c.Limits.CPU > 0 && !scopeLimits(p.Tree.App, "cpu.max") {
+		return nil, errNoCPULimit
+	}
+	if grouped && c.Signal != 0 && !c.InScope {
 		if group := p.Tree.enterLimited(c.Limits); group != nil {
 			defer group.Close()
 			p.limited = true

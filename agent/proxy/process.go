@@ -13,6 +13,7 @@ import (
 	"runtime"
 	"runtime/metrics"
 	"slices"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -36,9 +37,10 @@ const (
 type Launch struct {
 	Program []string // calls Main if Arg follows
 	Env     []string
-	App     string // shown in the process list
-	Address string // public, as host:port
-	Log     string // file for its standard error
+	App     string         // shown in the process list
+	Address string         // public, as host:port
+	Log     string         // file for its standard error
+	Scope   proc.ScopeFunc // nil: it stays in this process's cgroup
 }
 
 // Start opens the public port and starts a proxy for it, which holds connections until it has routes.
@@ -84,6 +86,9 @@ func (c Client) Start(l Launch) (pid int, err error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return 0, err
+	}
+	if l.Scope != nil {
+		l.Scope(proc.Scope{App: l.App, ID: "proxy-" + strconv.Itoa(cmd.Process.Pid), Pid: cmd.Process.Pid})
 	}
 	go func() { _ = cmd.Wait() }() // only reaps it: Watch tells when it ends
 	return cmd.Process.Pid, nil

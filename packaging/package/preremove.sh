@@ -18,10 +18,16 @@ for unit in starling.service starling-machine.service; do
 done
 
 # Apps outlive their agent, but nobody would look after them now. A keeper that is told to end stops its app in good order.
+units=starling-machine.service
+for scope in $(systemctl list-units --plain --no-legend 'starling-*.scope' | cut -d ' ' -f 1); do
+	if systemctl show --value --property=Before "$scope" | grep -qwF starling-machine.service; then units="$units $scope"; fi
+done
 keepers() {
-	for file in $(grep -ls '/starling-machine\.service$' /proc/[0-9]*/cgroup); do
-		process=${file%/cgroup}
-		if grep -qszx keeper "$process/cmdline"; then echo "${process#/proc/}"; fi
+	for unit in $units; do
+		for file in $(grep -ls "/$unit\$" /proc/[0-9]*/cgroup); do
+			process=${file%/cgroup}
+			if grep -qszx keeper "$process/cmdline"; then echo "${process#/proc/}"; fi
+		done
 	done
 }
 for pid in $(keepers); do

@@ -20,6 +20,7 @@ type Config struct {
 	// Keeper is the program that runs keepers and proxies. Nil: processes are children of the agent, and never overlap.
 	Keeper    []string
 	KeeperEnv []string
+	Scope     proc.ScopeFunc // for keepers and proxies; nil: they get none
 	// PrivatePort returns a free port for a process behind the proxy.
 	PrivatePort func() (int, error)
 	Log         *slog.Logger

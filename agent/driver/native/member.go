@@ -153,7 +153,7 @@ func (m *member) launchKept(cmd proc.Command) (*proc.Process, error) {
 	logs := goal.Deploy.LogsOrDefault()
 	return proc.StartKept(conf.Keeper, cmd, proc.KeeperOrder{
 		Release: proc.KeptRelease{Generation: goal.Generation, Artifact: goal.Artifact, Part: m.part.Name},
-		Restart: goal.Deploy.RestartOrDefault(), With: conf.KeeperEnv,
+		Restart: goal.Deploy.RestartOrDefault(), With: conf.KeeperEnv, Scope: conf.Scope,
 		Log: conf.LogFile, LogMax: int64(logs.MaxMB) << 20, Logs: logs.Files,
 		ListenFDs: goal.Deploy.PassesSockets(), ListenAddress: goal.Deploy.ListenAddress,
 		SharePorts: m.private == nil && proc.CanSharePorts(), Ours: m.driver.standby.inodes(), Private: m.private,

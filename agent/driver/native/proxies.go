@@ -84,6 +84,7 @@ func routesOf(p *driver.Part, port string) proxy.Routes {
 func (s *proxies) launch(port uint16, address string) error {
 	_, err := s.client(port).Start(proxy.Launch{
 		Program: s.conf.Keeper, Env: s.conf.KeeperEnv, App: filepath.Base(s.conf.AppDir), Address: address, Log: s.conf.LogFile,
+		Scope: s.conf.Scope,
 	})
 	if err != nil {
 		return fmt.Errorf("start the proxy: %w", err)
