@@ -255,6 +255,7 @@ func (e operationDone) discard() {
 func (e operationDone) apply() {
 	p, out := e.p, e.out
 	p.op, p.now = nil, out.now
+	p.serving() // the next operation may start before this is reported, and reports what was served when it began
 	p.bytes = p.bytes.Add(out.moved)
 	if p.revert != nil && e.goal != nil && e.goal.Generation.Compare(p.revert.goal.Generation) >= 0 {
 		p.revert = nil

@@ -203,8 +203,12 @@ func (r *replacement) undo() error {
 		}
 		r.gated.each(func(m *member) { m.drain(r.spec.Patience, m.part.Goal.Deploy.DrainOrDefault()) })
 	}
-	r.gated.each(func(m *member) { m.Stop() })
-	endSteering(r.drained)
+	if r.turned && r.spec.Life.Err() != nil { // the next agent drains and stops them
+		r.gated.each(func(m *member) { m.Leave() })
+	} else {
+		r.gated.each(func(m *member) { m.Stop() })
+		endSteering(r.drained)
+	}
 	r.setRetiring(false)
 	if !r.replacing {
 		return errors.Join(err, r.driver.preparePorts(nil, r.old.members))
