@@ -61,7 +61,7 @@ func (m *member) sharesPortWith(next *starling.DeploySpec) bool {
 
 // drain waits until a process that gets no new connections has finished its present ones, or for timeout.
 func (m *member) drain(ctx context.Context, timeout time.Duration) {
-	if m.running() {
+	if m.private != nil || m.running() { // the proxy may have reached a process whose start is not reported yet
 		m.driver.drain(ctx, m.runs.Load(), m.private, m.listens, timeout)
 	}
 }
