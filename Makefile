@@ -50,6 +50,13 @@ test-clients: tools
 	go build -trimpath -ldflags "$(LDFLAGS)" -o bin/ ./cmd/starling
 	node --test --test-reporter=spec examples/clients/clients.test.mjs
 
+# Real servers under each switch method: docs/switching-results.md. It needs root. ONLY=puma-proxy runs fewer cases.
+.PHONY: test-switching
+test-switching: build
+	@packaging/need.sh gunicorn puma /usr/sbin/nginx:nginx-light node:nodejs redis-server setpriv:util-linux
+	go -C bench/switching/testdata/programs build -o $(CURDIR)/bin/switching-programs .
+	go test ./bench/switching -v -count=1 -parallel 12 -timeout 30m -switching.bin $(CURDIR)/bin -switching.only '$(ONLY)'
+
 # The Go API, flags and OpenAPI document against those of each release in packaging/previous: docs/testing.md.
 .PHONY: compat
 compat: build

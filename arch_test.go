@@ -76,6 +76,8 @@ var floors = map[string]int{
 	"bench/chaos":   4,
 	"bench":         5,
 
+	"bench/switching": 5, // for tests only
+
 	"cmd/cmdline":        5,
 	"cmd/starling":       6,
 	"cmd/starling-bench": 6,
