@@ -3,7 +3,7 @@
 //
 // It has only tests, which `make test-switching` runs. docs/switching-results.md has the method and the results.
 //
-//   - matrix_test.go: the cases and their app files. machine_test.go: the world, with one machine for each case.
+//   - matrix_test.go: the cases and their app files. machine_test.go: the region of one case.
 //   - events_test.go: the events and what is asserted. report_test.go: the table.
 //   - load_test.go: the clients' loop. protocols_test.go: their requests. relay_test.go: the delayed link.
 //   - testdata/release: the deployed files. testdata/programs: the gRPC and WebSocket servers, in their own module.

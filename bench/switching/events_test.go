@@ -35,7 +35,7 @@ var events = []event{
 		eventually(t, "v2 serves again", func() bool { return s.load.answeredBy("v2", failed) })
 	}},
 	{"rollback", "v1", func(t *testing.T, s *scene) {
-		d, err := s.cluster.api.Rollback(t.Context(), s.app, 0, "")
+		d, err := s.api.Rollback(t.Context(), s.app, 0, "")
 		must(t, err)
 		s.await(t, d, starling.PhaseSucceeded)
 	}},
@@ -63,11 +63,6 @@ func eventually(t *testing.T, what string, holds func() bool) {
 }
 
 func runEvents(t *testing.T, c *testCase, m *machine) {
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("the agent's log is %s", m.agent.Log)
-		}
-	})
 	m.apply(t, c.appFile(m))
 	m.await(t, m.submit(t, c.name(), "v1"), starling.PhaseSucceeded)
 	link := startRelay(t, m.address())
@@ -95,7 +90,6 @@ func runEvents(t *testing.T, c *testCase, m *machine) {
 			t.Errorf("%d confirmed writes are lost", len(missing))
 		}
 	}
-	m.starling(t, "app", "stop", c.name()) // leaves the processors to the other cases
 }
 
 // play runs an event under load, checks which release serves afterwards, and returns all requests.

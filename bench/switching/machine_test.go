@@ -1,13 +1,13 @@
 package switching
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"sync"
 	"testing"
 	"time"
 
@@ -16,21 +16,14 @@ import (
 	"github.com/starlingdeploy/starling/world"
 )
 
-// cluster is the one region that all cases share.
-type cluster struct {
-	bin, programs string
-	api           *client.Client
-	apiAddress    string
-
-	mu    sync.Mutex // a World is for one goroutine at a time
-	world *world.World
-}
-
-// machine belongs to one case, so that its agent can be killed at a chosen step of that case's switch.
+// machine is the only one of a region that belongs to one case,
+// so that its agent can be killed at a chosen step of that case's switch.
 type machine struct {
-	cluster *cluster
-	agent   *world.Proc
-	work    string // a folder that the app may write to
+	programs string // the folder of installPrograms
+	work     string // a folder that the app may write to
+	world    *world.World
+	agent    *world.Proc
+	api      *client.Client
 }
 
 func must(t *testing.T, err error) {
@@ -51,54 +44,62 @@ func command(t *testing.T, program string, args ...string) string {
 	return string(out)
 }
 
-// startMachines starts a region with one machine for each case.
-func startMachines(t *testing.T, cases []*testCase) (machines []*machine) {
-	dir, err := os.MkdirTemp("", "starling-switching-") // unlike t.TempDir, it can be opened to the user nobody
+// tempDir returns a folder that, unlike t.TempDir, is open to all users and stays after a failure.
+func tempDir(t *testing.T, name string) string {
+	dir, err := os.MkdirTemp("", "starling-"+name+"-")
 	must(t, err)
+	must(t, os.Chmod(dir, 0o755))
 	t.Cleanup(func() {
 		if t.Failed() || *keep {
-			t.Logf("app files and logs are in %s", dir)
+			t.Logf("files and logs are in %s", dir)
 		} else {
 			must(t, os.RemoveAll(dir))
 		}
 	})
-	c := &cluster{bin: filepath.Join(dir, "starling"), programs: filepath.Join(dir, "switching-programs")}
-	command(t, "cp", filepath.Join(*binDir, "starling"), filepath.Join(*binDir, "switching-programs"), dir)
-	asNobody := filepath.Join(dir, "as-nobody")
-	script := fmt.Sprintf("#!/bin/sh\nHOME=%q exec setpriv --reuid nobody --regid nogroup --clear-groups --pdeathsig keep %q \"$@\"\n", dir, c.bin)
-	must(t, os.WriteFile(asNobody, []byte(script), 0o755))
+	return dir
+}
 
-	worldDir := filepath.Join(dir, "world")
-	must(t, os.Mkdir(worldDir, 0o755))
-	c.world, err = world.New(c.bin, worldDir, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: len(cases), AppPorts: true})
+// installPrograms copies the programs to a folder that the user nobody can read.
+func installPrograms(t *testing.T) string {
+	dir := tempDir(t, "switching")
+	command(t, "cp", filepath.Join(*binDir, "starling"), filepath.Join(*binDir, "switching-programs"), dir)
+	script := fmt.Sprintf("#!/bin/sh\nHOME=$PWD exec setpriv --reuid nobody --regid nogroup --clear-groups --pdeathsig keep %q \"$@\"\n",
+		filepath.Join(dir, "starling"))
+	must(t, os.WriteFile(filepath.Join(dir, "as-nobody"), []byte(script), 0o755))
+	return dir
+}
+
+// startMachine starts a region for a case. Each index has its own range of private ports.
+func startMachine(t *testing.T, c *testCase, programs string, index int) *machine {
+	dir := tempDir(t, c.name())
+	w, err := world.New(filepath.Join(programs, "starling"), dir, world.Size{Regions: 1, Servers: 1, Together: true, Machines: 1})
 	must(t, err)
-	t.Cleanup(func() { must(t, c.world.Close()) })
-	for i, agent := range c.world.WithRole(starling.RoleMachine) {
-		m := &machine{cluster: c, agent: agent, work: filepath.Join(dir, cases[i].name())}
-		must(t, os.Mkdir(m.work, 0o755))
-		if !cases[i].root {
-			agent.Bin = asNobody
-		}
-		machines = append(machines, m)
-	}
-	command(t, "chown", "-R", "nobody:nogroup", dir)
-	for i, m := range machines {
-		if cases[i].root {
-			command(t, "chown", "-R", "root:root", filepath.Dir(m.agent.Config))
-		}
-	}
-	must(t, c.world.Start())
-	apis, err := c.world.Ready(t.Context())
+	t.Cleanup(func() { must(t, w.Close()) })
+	m := &machine{programs: programs, work: filepath.Join(dir, "work"), world: w, agent: w.WithRole(starling.RoleMachine)[0]}
+	must(t, os.Mkdir(m.work, 0o755))
+
+	const firstPort, portsEach = 24_000, 100
+	from := firstPort + index*portsEach
+	config, err := os.ReadFile(m.agent.Config)
 	must(t, err)
-	c.api, c.apiAddress = apis[c.world.Procs[0].Region], "http://"+c.world.Procs[0].HTTP
-	return machines
+	config = bytes.Replace(config, []byte("machine {\n"), fmt.Appendf(nil, "machine {\n  ports = \"%d-%d\"\n", from, from+portsEach-1), 1)
+	must(t, os.WriteFile(m.agent.Config, config, 0o600))
+	if !c.root {
+		m.agent.Bin = filepath.Join(programs, "as-nobody")
+		command(t, "chown", "-R", "nobody:nogroup", dir)
+	}
+	must(t, w.Start())
+	apis, err := w.Ready(t.Context())
+	must(t, err)
+	m.api = apis[m.agent.Region]
+	return m
 }
 
 func (m *machine) address() string { return fmt.Sprintf("127.0.0.1:%d", m.agent.AppPort) }
 
 func (m *machine) starling(t *testing.T, args ...string) string {
 	t.Helper()
-	return command(t, "env", append([]string{"STARLING_ADDR=" + m.cluster.apiAddress, m.cluster.bin}, args...)...)
+	return command(t, "env", append([]string{"STARLING_ADDR=http://" + m.world.Procs[0].HTTP, filepath.Join(m.programs, "starling")}, args...)...)
 }
 
 func (m *machine) apply(t *testing.T, appFile string) {
@@ -116,7 +117,7 @@ func (m *machine) submit(t *testing.T, app, release string) *starling.Deployment
 	must(t, os.WriteFile(filepath.Join(dir, "release"), []byte(release), 0o644))
 	submission := starling.Submission{App: app}
 	must(t, submission.Artifact.UnmarshalText([]byte(digestRE.FindString(m.starling(t, "artifact", "push", dir, "--app", app)))))
-	d, err := m.cluster.api.Submit(t.Context(), submission)
+	d, err := m.api.Submit(t.Context(), submission)
 	must(t, err)
 	return d
 }
@@ -126,7 +127,7 @@ func (m *machine) await(t *testing.T, d *starling.Deployment, want starling.Phas
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	d, err := m.cluster.api.Wait(ctx, d.ID, 200*time.Millisecond, nil)
+	d, err := m.api.Wait(ctx, d.ID, 200*time.Millisecond, nil)
 	must(t, err)
 	if d.Phase != want {
 		t.Fatalf("deployment %s ended as %s, want %s: %s", d.ID, d.Phase, want, d.Reason)
@@ -143,7 +144,5 @@ func (m *machine) hasStarted(release string) bool {
 func (m *machine) killAgent(t *testing.T) {
 	must(t, m.agent.Kill())
 	time.Sleep(time.Second)
-	m.cluster.mu.Lock()
-	defer m.cluster.mu.Unlock()
-	must(t, m.cluster.world.StartOne(m.agent))
+	must(t, m.world.StartOne(m.agent))
 }

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -79,7 +80,6 @@ func (c *testCase) appFile(m *machine) string {
 	}
 	return fmt.Sprintf(`app %q {
   deploy {
-    targets    = "name == %s"
     run        = ["./start.sh", %q]
     env        = { WORK = %q, PROGRAMS = %q }
     stop_scope = "main"
@@ -91,11 +91,11 @@ func (c *testCase) appFile(m *machine) string {
       interval      = "500ms"
       timeout       = "3s"
       healthy_after = "1s"
-      deadline      = "15s"
+      deadline      = "10s"
     }
   }
 }
-`, c.name(), m.agent.Name, c.server.name, m.work, m.cluster.programs, strings.Join(settings, "\n    "), c.server.check)
+`, c.name(), c.server.name, m.work, filepath.Join(m.programs, "switching-programs"), strings.Join(settings, "\n    "), c.server.check)
 }
 
 func selectCases(filter *regexp.Regexp) (cases []*testCase) {
@@ -127,12 +127,12 @@ func TestMatrix(t *testing.T) {
 	if len(cases) == 0 {
 		t.Fatalf("no case matches %q", *only)
 	}
-	machines := startMachines(t, cases)
+	programs := installPrograms(t)
 	t.Cleanup(func() { fmt.Print(table(cases)) })
 	for i, c := range cases {
 		t.Run(c.name(), func(t *testing.T) {
 			t.Parallel()
-			runEvents(t, c, machines[i])
+			runEvents(t, c, startMachine(t, c, programs, i))
 		})
 	}
 }
