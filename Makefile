@@ -96,6 +96,7 @@ bench: demo
 	bin/starling-bench build --json
 	bin/starling-bench swarm --json --compare aria2,libtorrent --rate 200
 	bin/starling-bench run bench/scenarios/global.hcl
+	bin/starling-bench serve --json --switch proxy $$(command -v traefik >/dev/null && echo --compare traefik)
 	bin/starling-bench serve --json
 	bin/starling-bench fleet --json --machines 100000
 	go test ./artifact -run - -bench ManySmallFiles -benchtime 2x

@@ -18,14 +18,21 @@ func serveScenario(env Env) *trial.Scenario {
 	s.Params.StringVar(&c.Content, "content", "", "a `folder` with a program of your own")
 	s.Params.StringSliceVar(&c.Command, "command", nil, "its `words`, parted by commas: what serves HTTP at $PORT there")
 	s.Params.BoolVar(&c.Given, "listen-fds", false, "give the program its sockets, as sd_listen_fds(3) says")
+	s.Params.StringVar(&c.Switch, "switch", "", "the app's switch `method`: proxy, sockets or stop-first; not set by default")
+	s.Params.StringSliceVar(&c.Compare, "compare", nil, "`proxies` to measure in front of the same program: traefik")
+	s.Params.DurationVar(&c.Idle, "idle", 20*time.Second, "`time` without requests before the memory of proxies is read")
+	trial.Optional(s.Params, "switch", "compare", "idle")
 	starlingBinary(s, &c.Bin, env)
 	s.Metrics = append([]trial.Metric{
 		{Name: "throughput_ratio", Unit: "times", Better: trial.Higher, Help: "requests each second, as an app to by itself"},
 		{Name: "p99_ratio", Unit: "times", Better: trial.Lower, Help: "of the 99th percentile of a request, likewise"},
 		{Name: "switching.requests", Unit: "requests", Help: "while releases are switched"},
-		{Name: "switching.failed", Unit: "requests", Better: trial.Lower, Help: "of these that failed"},
-		{Name: "switching.again", Unit: "requests", Better: trial.Lower, Help: "of these that a client had to send once more, since its connection was closed before the answer"},
+		{Name: "switching.failed", Unit: "requests", Better: trial.Lower, Help: "of these that failed; none is sent again"},
+		{Name: "switching.again", Unit: "requests", Better: trial.Lower, Help: "of the failed ones whose kept connection was closed before the answer began"},
 		{Name: "switch_s", Unit: "s", Help: "of one switch"},
+		{Name: "proxy_idle_mb", Unit: "MB", Better: trial.Lower, Help: "resident memory of the idle proxy, with --switch proxy"},
+		{Name: "traefik_ratio", Unit: "times", Better: trial.Higher, Help: "requests each second, as an app to behind Traefik"},
+		{Name: "traefik_idle_mb", Unit: "MB", Help: "resident memory of the idle Traefik"},
 	}, quantiles("switching.ms", "a request while releases are switched")...)
 	s.Check = c.Check
 	s.Run = func(ctx context.Context, tell trial.Progress) (*trial.Outcome, error) {

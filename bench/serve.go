@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
-	"syscall"
+	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling"
@@ -33,6 +35,9 @@ type ServeConfig struct {
 	Switches int
 	Given    bool          // the program takes its sockets as sd_listen_fds(3) says
 	Drain    time.Duration // that a release has to end what it has under way
+	Switch   string        // the app's switch setting; empty: not set
+	Compare  []string      // proxies to measure in front of the program by itself: only "traefik"
+	Idle     time.Duration // without requests, before the memory of proxies is read
 	Tell     trial.Progress
 }
 
@@ -49,6 +54,13 @@ type ServeResult struct {
 	Switching Served  `json:"switching"`
 	Switches  int     `json:"switches"`
 	SwitchS   float64 `json:"switch_s"` // of one, in the mean, from the submission to its end
+
+	// ProxyIdleMB is the resident memory of Starling's proxy after the idle time, if the app has one.
+	ProxyIdleMB float64 `json:"proxy_idle_mb,omitempty"`
+	// Traefik is the program behind Traefik, if that was compared. TraefikRatio is the app's throughput to that.
+	Traefik       *Served `json:"traefik,omitempty"`
+	TraefikRatio  float64 `json:"traefik_ratio,omitempty"`
+	TraefikIdleMB float64 `json:"traefik_idle_mb,omitempty"`
 }
 
 // Check refuses what cannot be measured.
@@ -64,8 +76,26 @@ func (c *ServeConfig) Check() error {
 		return starling.Invalidf("--switches", "%d is not within 0 and 1000", c.Switches)
 	case c.Content != "" && len(c.Command) == 0:
 		return starling.Invalidf("--command", "is missing: say what of the folder serves at $PORT")
+	case !slices.Contains([]starling.SwitchMethod{"", starling.SwitchProxy, starling.SwitchSockets, starling.SwitchStopFirst}, starling.SwitchMethod(c.Switch)):
+		return starling.Invalidf("--switch", "%.40q: use proxy, sockets or stop-first", c.Switch)
+	case c.Given && c.proxied():
+		return starling.Invalidf("--listen-fds", "cannot be combined with --switch proxy")
+	case slices.ContainsFunc(c.Compare, func(name string) bool { return name != traefik }):
+		return starling.Invalidf("--compare", "%.40q: use traefik", strings.Join(c.Compare, ","))
+	case c.Idle < 0 || c.Idle > time.Hour:
+		return starling.Invalidf("--idle", "%s is not within 0s and 1h", c.Idle)
 	}
 	return nil
+}
+
+func (c *ServeConfig) proxied() bool { return starling.SwitchMethod(c.Switch) == starling.SwitchProxy }
+
+// method is POST, except for a program of the user's, which may only know GET.
+func (c *ServeConfig) method() string {
+	if c.Content != "" {
+		return http.MethodGet
+	}
+	return http.MethodPost
 }
 
 // Run starts a region with one machine, measures, and stops it.
@@ -73,11 +103,16 @@ func (c ServeConfig) Run(ctx context.Context) (*ServeResult, error) {
 	if err := c.Check(); err != nil {
 		return nil, err
 	}
+	if len(c.Compare) > 0 {
+		if _, err := exec.LookPath(traefik); err != nil {
+			return nil, fmt.Errorf("--compare: %w", err)
+		}
+	}
 	res := &ServeResult{Switches: c.Switches}
 	c.Tell.Tell("starting a region", 0, 0, "")
 	err := inWorld(ctx, c.Bin, "", world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, c.Tell, func(w *world.World, api *client.Client) error {
 		m := w.WithRole(starling.RoleMachine)[0]
-		s := &serving{ServeConfig: c, api: api, appAt: net.JoinHostPort("127.0.0.1", strconv.Itoa(m.AppPort)), dir: filepath.Join(w.Dir, "served")}
+		s := &serving{ServeConfig: c, api: api, agent: m, appAt: net.JoinHostPort("127.0.0.1", strconv.Itoa(m.AppPort)), dir: filepath.Join(w.Dir, "served")}
 		return s.measure(ctx, res)
 	})
 	return res, err
@@ -89,7 +124,7 @@ type serving struct {
 	api      *client.Client
 	dir      string // the program's folder
 	appAt    string
-	directAt string
+	agent    *world.Proc
 	releases [2]starling.Digest
 }
 
@@ -102,37 +137,66 @@ func (s *serving) measure(ctx context.Context, res *ServeResult) (err error) {
 	if err := s.switchTo(ctx, 0); err != nil {
 		return err
 	}
-	end, err := s.startDirect(ctx)
+	direct, err := s.startDirect(ctx)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, end()) }()
-	both := []struct {
-		at     string
-		served *Served
-		rounds []*load
-	}{{at: s.directAt, served: &res.Direct}, {at: s.appAt, served: &res.App}}
+	defer func() { err = errors.Join(err, direct.end()) }()
+	targets := []target{{at: direct.at, served: &res.Direct}, {at: s.appAt, served: &res.App}}
+	var rival *sideServer
+	if len(s.Compare) > 0 {
+		if rival, err = s.startTraefik(ctx, direct.at); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, rival.end()) }()
+		res.Traefik = new(Served)
+		targets = append(targets, target{at: rival.at, served: res.Traefik})
+	}
+	if err := s.measureInTurns(ctx, targets); err != nil {
+		return err
+	}
+	res.ThroughputRatio = res.App.PerS / res.Direct.PerS
+	res.P99Ratio = res.App.MS.P99 / res.Direct.MS.P99
+	if rival != nil {
+		res.TraefikRatio = res.App.PerS / res.Traefik.PerS
+	}
+	if err := s.measureSwitches(ctx, res); err != nil {
+		return err
+	}
+	return s.measureIdle(ctx, res, rival)
+}
+
+// target is an address whose throughput is measured.
+type target struct {
+	at     string
+	served *Served
+	rounds []*load
+}
+
+func (s *serving) measureInTurns(ctx context.Context, targets []target) error {
 	for round := range s.Rounds {
-		for i := range both {
-			b := &both[(i+round)%len(both)] // either begins as often
-			s.Tell.Tell("asking "+b.at, float64(round), float64(s.Rounds), "rounds")
-			l := startLoad(ctx, b.at, s.Clients)
+		for i := range targets {
+			t := &targets[(i+round)%len(targets)] // each begins as often
+			s.Tell.Tell("asking "+t.at, float64(round), float64(s.Rounds), "rounds")
+			l := startLoad(ctx, t.at, s.method(), s.Clients)
 			wait(ctx, s.Round)
-			b.rounds = append(b.rounds, l)
+			t.rounds = append(t.rounds, l)
 			if err := l.stop(); err != nil {
 				return err
 			}
 		}
 	}
-	for _, b := range both {
-		*b.served = servedOf(b.rounds)
+	for _, t := range targets {
+		*t.served = servedOf(t.rounds)
 	}
-	res.ThroughputRatio = res.App.PerS / res.Direct.PerS
-	res.P99Ratio = res.App.MS.P99 / res.Direct.MS.P99
+	return ctx.Err()
+}
+
+func (s *serving) measureSwitches(ctx context.Context, res *ServeResult) error {
 	if s.Switches == 0 {
 		return nil
 	}
-	l := startLoad(ctx, s.appAt, s.Clients)
+	l := startLoad(ctx, s.appAt, s.method(), s.Clients)
 	began := time.Now()
 	for i := range s.Switches {
 		s.Tell.Tell("switching releases", float64(i), float64(s.Switches), "switches")
@@ -141,7 +205,7 @@ func (s *serving) measure(ctx context.Context, res *ServeResult) (err error) {
 		}
 	}
 	res.SwitchS = time.Since(began).Seconds() / float64(s.Switches)
-	err = l.stop()
+	err := l.stop()
 	res.Switching = servedOf([]*load{l})
 	return err
 }
@@ -174,9 +238,14 @@ func (s *serving) layOut(ctx context.Context) error {
 		s.releases[i] = a.Digest
 	}
 	app := starling.App{Name: servedApp, Deploy: starling.DeploySpec{
-		Run: s.Command, ListenFDs: s.Given, Drain: starling.Duration(s.Drain),
-		Health: &starling.Health{TCP: s.appAt, Interval: starling.Duration(100 * time.Millisecond), HealthyAfter: starling.Duration(200 * time.Millisecond)},
+		Run: s.Command, ListenFDs: s.Given, Drain: starling.Duration(s.Drain), Switch: starling.SwitchMethod(s.Switch),
+		Health: &starling.Health{
+			HTTP: "http://127.0.0.1:$PORT/", Interval: starling.Duration(100 * time.Millisecond), HealthyAfter: starling.Duration(200 * time.Millisecond),
+		},
 	}}
+	if s.proxied() || app.Deploy.PassesSockets() {
+		app.Deploy.ListenAddress = "127.0.0.1"
+	}
 	app.SetDefaults()
 	_, err := s.api.ApplyApp(ctx, app, nil)
 	return err
@@ -193,43 +262,6 @@ func (s *serving) switchTo(ctx context.Context, release int) error {
 		err = fmt.Errorf("deployment %s ended as %s: %s", d.ID, d.Phase, d.Reason)
 	}
 	return err
-}
-
-// startDirect starts the program by itself.
-func (s *serving) startDirect(ctx context.Context) (end func() error, err error) {
-	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, err
-	}
-	s.directAt = l.Addr().String()
-	if err := l.Close(); err != nil {
-		return nil, err
-	}
-	_, port, err := net.SplitHostPort(s.directAt)
-	if err != nil {
-		return nil, err
-	}
-	cmd := exec.CommandContext(ctx, s.Command[0], s.Command[1:]...)
-	cmd.Dir = s.dir
-	cmd.Env = append(os.Environ(), "PORT="+port)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // as an app: the kernel may share the processors between sessions
-	if err := cmd.Start(); err != nil {
-		return nil, err
-	}
-	end = func() error {
-		err := syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
-		_ = cmd.Wait() // it was killed
-		return err
-	}
-	for deadline := time.Now().Add(10 * time.Second); ; wait(ctx, 20*time.Millisecond) {
-		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", s.directAt)
-		if err == nil {
-			return end, conn.Close()
-		}
-		if time.Now().After(deadline) || ctx.Err() != nil {
-			return nil, errors.Join(fmt.Errorf("the program does not listen at $PORT: %w", err), end())
-		}
-	}
 }
 
 // pushFolder stores a folder as an artifact.

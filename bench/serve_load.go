@@ -41,8 +41,8 @@ type Served struct {
 	First    string   `json:"first_failure,omitempty"`
 	PerS     float64  `json:"per_s"` // the median of the rounds, as the latencies
 	MS       Quantile `json:"ms"`
-	// Again is how many requests a client had to send once more, since a connection that it had kept was closed before
-	// the answer began. HTTP leaves that to clients (RFC 9112, 9.3.1); they are not counted as failed.
+	// Again is how many of the failed requests were sent on a kept connection that was closed before the answer began.
+	// Some clients would send those again, which is safe only for idempotent requests.
 	Again int64 `json:"again"`
 }
 
@@ -56,7 +56,7 @@ type load struct {
 }
 
 type asker struct {
-	at              string
+	at, request     string
 	fresh           bool // a new connection for each request
 	conn            net.Conn
 	in              *bufio.Reader
@@ -68,11 +68,20 @@ type asker struct {
 
 const askWithin = 30 * time.Second
 
-func startLoad(ctx context.Context, at string, clients int) *load {
+// requestText returns an HTTP request. A POST has a body, so that no proxy may repeat it.
+func requestText(method, host string) string {
+	head := method + " / HTTP/1.1\r\nHost: " + host + "\r\n"
+	if method == http.MethodPost {
+		return head + "Content-Length: 5\r\n\r\nhello"
+	}
+	return head + "\r\n"
+}
+
+func startLoad(ctx context.Context, at, method string, clients int) *load {
 	l := &load{began: time.Now()}
 	ctx, l.cancel = context.WithCancel(ctx)
 	for i := range clients {
-		a := &asker{at: at, fresh: i%2 == 0, times: newLatencies()}
+		a := &asker{at: at, request: requestText(method, at), fresh: i%2 == 0, times: newLatencies()}
 		l.askers = append(l.askers, a)
 		l.all.Go(func() {
 			for ctx.Err() == nil && a.histogramFailed == nil {
@@ -110,13 +119,12 @@ func (a *asker) close() {
 	}
 }
 
-// ask sends one request and reads its answer.
+// ask sends one request and reads its answer. It never sends the request again.
 func (a *asker) ask() error {
 	kept := a.conn != nil
 	begun, err := a.try()
 	if err != nil && kept && !begun {
 		a.again++
-		_, err = a.try()
 	}
 	return err
 }
@@ -137,7 +145,7 @@ func (a *asker) try() (begun bool, err error) {
 	if err = a.conn.SetDeadline(time.Now().Add(askWithin)); err != nil {
 		return false, err
 	}
-	if _, err = io.WriteString(a.conn, "GET / HTTP/1.1\r\nHost: "+a.at+"\r\n\r\n"); err != nil {
+	if _, err = io.WriteString(a.conn, a.request); err != nil {
 		return false, err
 	}
 	if _, err = a.in.Peek(1); err != nil {
