@@ -131,8 +131,8 @@ func (f *followed) check(t *testing.T, lines int) (id string) {
 	for i := range lines {
 		want = append(want, fmt.Sprint(i+1))
 	}
-	whole := []string{"queued", "building", "replicating", "placed", "staging", "rolling_out", "succeeded"}
-	if !slices.Equal(got, want) || !slices.Equal(facts, whole) && !slices.Equal(facts, slices.Insert(slices.Clone(whole), 6, "wave")) {
+	whole := []string{"queued", "switch", "building", "replicating", "placed", "staging", "rolling_out", "succeeded"}
+	if !slices.Equal(got, want) || !slices.Equal(facts, whole) && !slices.Equal(facts, slices.Insert(slices.Clone(whole), 7, "wave")) {
 		t.Errorf("the log's lines are %v, the facts %v:\n%s", got, facts, f.out.String())
 	}
 	return id
