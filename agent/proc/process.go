@@ -140,7 +140,7 @@ func startOnce(c Command) (*Process, error) {
 		c.met(fault.Catch(func() { p.clear(c) }))                                                    // the first process is not yet reaped: its number cannot name another group
 		p.Err = c.explain(cmd.Wait())
 		// Something that was not ended may still hold the pipe.
-		r.SetReadDeadline(time.Now().Add(outputLinger))
+		_ = r.SetReadDeadline(time.Now().Add(outputLinger)) // a pipe supports deadlines
 		<-copied
 		r.Close()
 		p.Err = c.blame(p.Err, starved)
@@ -334,7 +334,7 @@ func copyOutput(to io.Writer, r *os.File, secrets []byte) {
 	for {
 		n, err := r.Read(buf)
 		if n > 0 {
-			dst.Write(buf[:n])
+			_, _ = dst.Write(buf[:n]) // writes of Command.Out do not fail
 		}
 		if err != nil {
 			return // the end, or the deadline set once the process had ended
@@ -412,7 +412,7 @@ func RunToEnd(ctx context.Context, what string, c Command, out io.Writer) error 
 	select {
 	case <-p.Done:
 	case <-ctx.Done():
-		p.Stop(unix.SIGKILL, 0)
+		_ = p.Stop(unix.SIGKILL, 0) // the timeout is what is reported
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			return applog.WithOutput(fmt.Errorf("%s: %q has not ended in time and was killed", what, c.Argv), &last)
 		}

@@ -49,7 +49,9 @@ func TestProcessTakesItsGroupAlong(t *testing.T) {
 		var child int
 		testapp.Eventually(t, 30*time.Second, "the child is named", func() bool { n, _ := fmt.Sscanf(out.Lines(), "child %d", &child); return n == 1 })
 		if how == "stay" {
-			p.Stop(unix.SIGTERM, 5*time.Second)
+			if err := p.Stop(unix.SIGTERM, 5*time.Second); err != nil {
+				t.Error(err)
+			}
 		}
 		select {
 		case <-p.Done:
@@ -128,7 +130,11 @@ func TestOrphansAreKilled(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { p.Stop(unix.SIGKILL, 0) })
+		t.Cleanup(func() {
+			if err := p.Stop(unix.SIGKILL, 0); err != nil {
+				t.Error(err)
+			}
+		})
 		return p
 	}
 	orphan := start("A=b", EnvAppDir+"="+dir)

@@ -46,9 +46,9 @@ func start(t *testing.T) *running {
 	return p
 }
 
-func (p *running) route(protocol string, backends ...string) {
+func (p *running) route(backends ...string) {
 	p.t.Helper()
-	if err := p.Route(Routes{Protocol: protocol, Backends: backends}); err != nil {
+	if err := p.Route(Routes{Protocol: starling.ProxyHTTP, Backends: backends}); err != nil {
 		p.t.Fatal(err)
 	}
 }
@@ -69,8 +69,8 @@ func (p *running) client(http2 bool) *http.Client {
 }
 
 // post sends a request that cannot be repeated, and returns the status and the body.
-func (p *running) post(client *http.Client, path string) string {
-	res, err := client.Post("http://"+p.address+path, "text/plain", io.MultiReader(strings.NewReader("body")))
+func (p *running) post(client *http.Client) string {
+	res, err := client.Post("http://"+p.address, "text/plain", io.MultiReader(strings.NewReader("body")))
 	if err != nil {
 		return err.Error()
 	}
@@ -101,8 +101,8 @@ func TestKeptConnectionsFollowTheRoutes(t *testing.T) {
 	v2, _ := backendOf(t, echo("v2"))
 	for proto, client := range map[string]*http.Client{"HTTP/1.1": p.client(false), "HTTP/2.0": p.client(true)} {
 		for name, backend := range map[string]string{"v1": v1, "v2": v2} {
-			p.route(starling.ProxyHTTP, backend)
-			if got, want := p.post(client, "/"), "200 "+name+" "+proto+" body<nil>"; got != want {
+			p.route(backend)
+			if got, want := p.post(client), "200 "+name+" "+proto+" body<nil>"; got != want {
 				t.Errorf("got %q, want %q", got, want)
 			}
 		}
@@ -115,7 +115,7 @@ func TestRequestsArriveUnchanged(t *testing.T) {
 		w.Header()["Content-Type"] = nil
 		fmt.Fprint(w, "<html>", r.Host, " ", r.RequestURI, " ", r.Header)
 	})
-	p.route(starling.ProxyHTTP, backend)
+	p.route(backend)
 	conn, in := p.dial()
 	fmt.Fprint(conn, "GET /a%2Fb//c?x=1;y=%zz HTTP/1.1\r\nHost: shop.example\r\nX-Forwarded-For: 192.0.2.1\r\nX-Forwarded-Proto: https\r\n\r\n")
 	res, err := http.ReadResponse(in, nil)
@@ -141,7 +141,7 @@ func TestStreamsAreFlushedAndDrained(t *testing.T) {
 				<-finish
 				w.Header().Set(http.TrailerPrefix+"Grpc-Status", "0")
 			})
-			p.route(starling.ProxyHTTP, backend)
+			p.route(backend)
 			res, err := p.client(http2).Get("http://" + p.address)
 			if err != nil {
 				t.Fatal(err)
@@ -151,7 +151,7 @@ func TestStreamsAreFlushedAndDrained(t *testing.T) {
 			if line := must(in.ReadString('\n')); line != "first\n" {
 				t.Errorf("got %q", line)
 			}
-			p.route(starling.ProxyHTTP)
+			p.route()
 			p.expectBusy(port)
 			close(finish)
 			if rest := must(io.ReadAll(in)); len(rest) > 0 || res.Trailer.Get("Grpc-Status") != "0" {
@@ -185,14 +185,14 @@ func TestUpgradedConnectionsOutlastTheRoutes(t *testing.T) {
 		fmt.Fprint(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
 		fmt.Fprint(conn, must(in.ReadString('\n')))
 	})
-	p.route(starling.ProxyHTTP, backend)
+	p.route(backend)
 	conn, in := p.dial()
 	fmt.Fprint(conn, "GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
 	res, err := http.ReadResponse(in, nil)
 	if err != nil || res.Body.Close() != nil || res.StatusCode != http.StatusSwitchingProtocols {
 		t.Fatal(res, err)
 	}
-	p.route(starling.ProxyHTTP)
+	p.route()
 	p.expectBusy(port)
 	fmt.Fprintln(conn, "ping")
 	if got := string(must(io.ReadAll(in))); got != "ping\n" {
@@ -204,10 +204,10 @@ func TestCopiesShareRequestsAndADeadOneIsSkipped(t *testing.T) {
 	p := start(t)
 	a, _ := backendOf(t, echo("a"))
 	b, _ := backendOf(t, echo("b"))
-	p.route(starling.ProxyHTTP, a, fmt.Sprint("127.0.0.1:", testapp.FreePort(t)), b)
+	p.route(a, fmt.Sprint("127.0.0.1:", testapp.FreePort(t)), b)
 	client, answers := p.client(false), map[string]int{}
 	for range 30 {
-		answers[p.post(client, "/")]++
+		answers[p.post(client)]++
 	}
 	if fromA, fromB := answers["200 a HTTP/1.1 body<nil>"], answers["200 b HTTP/1.1 body<nil>"]; fromA+fromB != 30 || min(fromA, fromB) == 0 {
 		t.Errorf("answers: %v", answers)
@@ -216,16 +216,16 @@ func TestCopiesShareRequestsAndADeadOneIsSkipped(t *testing.T) {
 
 func TestRequestsWaitForABackend(t *testing.T) {
 	p := start(t)
-	p.route(starling.ProxyHTTP)
+	p.route()
 	answer := make(chan string)
-	go func() { answer <- p.post(p.client(false), "/") }()
+	go func() { answer <- p.post(p.client(false)) }()
 	select {
 	case got := <-answer:
 		t.Fatalf("answered without a backend: %s", got)
 	case <-time.After(100 * time.Millisecond):
 	}
 	backend, _ := backendOf(t, echo("v2"))
-	p.route(starling.ProxyHTTP, backend)
+	p.route(backend)
 	if got := <-answer; got != "200 v2 HTTP/1.1 body<nil>" {
 		t.Errorf("got %q", got)
 	}
@@ -234,8 +234,8 @@ func TestRequestsWaitForABackend(t *testing.T) {
 func TestARequestThatReachedTheAppIsNotRepeated(t *testing.T) {
 	p := start(t)
 	aborts, _ := backendOf(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
-	p.route(starling.ProxyHTTP, aborts)
-	if got := p.post(p.client(false), "/"); !strings.HasPrefix(got, "502 ") {
+	p.route(aborts)
+	if got := p.post(p.client(false)); !strings.HasPrefix(got, "502 ") {
 		t.Errorf("got %q", got)
 	}
 }
