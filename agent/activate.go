@@ -144,7 +144,7 @@ func (a *activation) replace(ctx context.Context) (driver.Instance, error) {
 // commit runs the post-hook in a process tree, and records that the switch will not be undone.
 func (a *activation) commit(ctx context.Context, tree uint64) error {
 	if post := a.spec.Goal.Deploy.Hooks.Post; len(post) > 0 {
-		if err := a.driver.Exec(ctx, a.spec, driver.Hook{Name: "post-hook", Argv: post, Tree: tree}); err != nil {
+		if err := a.driver.Exec(ctx, a.spec, driver.Hook{Name: "post-hook", Argv: post, Tree: tree, Running: tree != 0}); err != nil {
 			return err
 		}
 	}

@@ -1,10 +1,12 @@
 package agent
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -14,10 +16,16 @@ import (
 	"github.com/starlingdeploy/starling/agent/proc"
 )
 
+var portRanges atomic.Int64
+
 // kept has releases held by keepers, which are ended at last.
 func kept(t testing.TB) func(*Config) {
 	return func(c *Config) {
 		c.Keeper = []string{testapp.Exe(t), "helper-keeper"}
+		if c.Ports == "" { // parallel machines must not give out the same ports
+			from := 30000 + 20*int(portRanges.Add(1)%135)
+			c.Ports = fmt.Sprint(from, "-", from+19)
+		}
 		dir := c.DataDir
 		t.Cleanup(func() {
 			if err := EndApps(dir, testapp.NewLog()); err != nil {

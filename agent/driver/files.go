@@ -38,7 +38,7 @@ func (Files) Exec(ctx context.Context, spec *Spec, hook Hook) error {
 	ctx, cancel := context.WithTimeout(ctx, d.Hooks.Timeout.D())
 	defer cancel()
 	cmd := spec.Command(d, hook.Argv, MainOf(spec.Parts).Env)
-	cmd.TreeID = hook.Tree
+	cmd.TreeID, cmd.JoinsRunningTree = hook.Tree, hook.Running
 	return proc.RunToEnd(ctx, hook.Name, cmd, spec.Output)
 }
 

@@ -73,6 +73,8 @@ type Hook struct {
 	Name string // for errors
 	Argv []string
 	Tree uint64 // its process tree; zero: a new one
+	// Running is set if the release already runs in Tree.
+	Running bool
 }
 
 // Command returns how to run argv with env in the release's directory, as its user.

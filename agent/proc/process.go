@@ -43,6 +43,9 @@ type Command struct {
 	TreeID uint64    // that the processes belong to; 0: a new one
 	Log    *slog.Logger
 
+	// JoinsRunningTree is set if a release runs in TreeID. RunToEnd then kills only the command's process group.
+	JoinsRunningTree bool
+
 	User   string          // that it runs as; see lookUpUser
 	Limits starling.Limits // of what it may take
 	// InScope is set in a keeper whose own scope was given Limits.
@@ -412,7 +415,14 @@ func RunToEnd(ctx context.Context, what string, c Command, out io.Writer) error 
 	select {
 	case <-p.Done:
 	case <-ctx.Done():
-		_ = p.Stop(unix.SIGKILL, 0) // the timeout is what is reported
+		if !c.JoinsRunningTree {
+			_ = p.Stop(unix.SIGKILL, 0) // the timeout is what is reported
+		} else if p.Ended() || unix.Kill(-p.Pid, unix.SIGKILL) == nil {
+			select {
+			case <-p.Done:
+			case <-time.After(killWithin): // it ends with the release
+			}
+		}
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			return applog.WithOutput(fmt.Errorf("%s: %q has not ended in time and was killed", what, c.Argv), &last)
 		}

@@ -279,7 +279,6 @@ func promotesOnlyWhatIsProven(f *familyRig) {
 	back := f.says("rollback wiki --env staging --detach", 0)
 	refused(back + " rolls it back")
 	f.says("cancel "+back, 0)
-	refused(" has failed and was left")
 	f.must(os.Remove(sick))
 	f.says("app stop wiki --env staging", 0)
 	refused("it is stopped")
