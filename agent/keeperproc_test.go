@@ -23,7 +23,7 @@ func kept(t testing.TB) func(*Config) {
 	return func(c *Config) {
 		c.Keeper = []string{testapp.Exe(t), "helper-keeper"}
 		if c.Ports == "" { // parallel machines must not give out the same ports
-			from := 30000 + 20*int(portRanges.Add(1)%135)
+			from := 30000 + 20*int(portRanges.Add(1)%135) // never across a multiple of 1000
 			c.Ports = fmt.Sprint(from, "-", from+19)
 		}
 		dir := c.DataDir

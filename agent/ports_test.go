@@ -101,7 +101,7 @@ func TestAppsHavePortsOfTheirOwn(t *testing.T) {
 		t.Fatalf("%+v", rep)
 	}
 	ports := wheres(t, m, "second")
-	if len(ports) != 1 || !strings.HasPrefix(ports[0], "http://m1:2") || strings.Contains(ports[0], strconv.Itoa(m.port)) {
+	if len(ports) != 1 || !strings.HasPrefix(ports[0], "http://m1:"+m.conf.Ports[:2]) || strings.Contains(ports[0], strconv.Itoa(m.port)) {
 		t.Errorf("WHERE is %q, and the first app's port %d", ports, m.port)
 	}
 

@@ -46,6 +46,12 @@ func (t toServer) RoundTrip(req *http.Request) (*http.Response, error) {
 // lastWordsWithin is how long a leader that was deposed may take to answer: it may have been asked to hand over.
 const lastWordsWithin = 300 * time.Millisecond
 
+// A leadership transfer is answered only after the leader has changed, and cannot be sent again, so it gets longer.
+const (
+	transferPath         = "/v1/operator/raft/transfer-leadership"
+	transferAnswerWithin = 5 * time.Second
+)
+
 // toLocalLeader is a transport to the leader of this region. A request that the
 // leader has not begun to answer when it is deposed or lost fails at once, rather
 // than when the connection to a dead server times out.
@@ -56,12 +62,16 @@ type toLocalLeader struct {
 
 // RoundTrip implements http.RoundTripper.
 func (t toLocalLeader) RoundTrip(req *http.Request) (*http.Response, error) {
+	grace := lastWordsWithin
+	if req.URL.Path == transferPath {
+		grace = transferAnswerWithin
+	}
 	return watched(req, t.s.at(t.addr), func(ctx context.Context) error {
 		for ctx.Err() == nil {
 			elected := t.s.cfg.Raft.Leadership()
 			if p, ok := t.s.cfg.Raft.Leader(); !ok || p.Addr != t.addr {
 				select {
-				case <-time.After(lastWordsWithin):
+				case <-time.After(grace):
 					return errLeaderChanged
 				case <-ctx.Done():
 					return nil
