@@ -12,7 +12,7 @@ linters:
   exclusions:
     presets: [std-error-handling] # errors of Close and Print seldom tell anything new
     rules:
-      - path: ^httpapi/.*_test\.go$ # what asks there has read and closed the answer
+      - path: ^server/httpapi/.*_test\.go$ # what asks there has read and closed the answer
         linters: [bodyclose]
 formatters:
   enable:

@@ -140,7 +140,7 @@ fuzz:
 # All that can become of three regions and a lost one, within bounds, and many schedules of their elections.
 model:
 	STARLING_MODEL_STATES=1000000 go test ./raftfsm -run TestTakeoverModel -v -count=1 -timeout 0
-	STARLING_SEEDS=500 go test ./control -run TestSuccession -v -count=1 -timeout 0
+	STARLING_SEEDS=500 go test ./server/control -run TestSuccession -v -count=1 -timeout 0
 
 # Schedules of the simulated control plane, from a seed of the clock on (FIRST=n: from there); any that fails is
 # played again by go test ./bench/plane -run TestPlane -seed N.

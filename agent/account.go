@@ -9,7 +9,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
 )
 

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // errSuperseded interrupts an activation.

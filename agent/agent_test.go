@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestReleaseIsFetchedActivatedAndReported(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 const localRetry = 2 * time.Second // after this machine's disk failed us

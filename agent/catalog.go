@@ -5,8 +5,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // catalog knows every release on this machine, of any app, whole or in part: what

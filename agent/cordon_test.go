@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestStopReachesACordonedMachine(t *testing.T) {

@@ -14,10 +14,10 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/delta"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // deltaBytes is the size of the artifacts of TestDeltas; STARLING_DELTA_BYTES sets another.

@@ -3,7 +3,7 @@ package agent
 import (
 	"errors"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // errDrained interrupts an activation.

@@ -9,9 +9,9 @@ import (
 	"os/user"
 	"strings"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/proc"
-	"github.com/starlingdeploy/starling/fsutil"
+	"github.com/starlingdeploy/starling/internal/fsutil"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // environmentOf returns what the processes of g's release see: the agent's PATH and its user's

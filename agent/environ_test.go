@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestEnvironmentHasWhatProgramsLookFor(t *testing.T) {

@@ -3,8 +3,8 @@ package agent
 import (
 	"errors"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/fault"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
 )
 

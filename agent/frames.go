@@ -7,8 +7,8 @@ import (
 	"os"
 	"sync"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/fsutil"
+	"github.com/starlingdeploy/starling/internal/fsutil"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // frames keeps the chunks of a release compressed, as they came, so that this machine passes them on

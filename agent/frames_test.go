@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestFramesAreKeptWithinBounds(t *testing.T) {

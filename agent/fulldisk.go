@@ -4,7 +4,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // flagFullDisk marks a report as ailing if the machine waits for disk space. Cells forward the reasons of ailing and

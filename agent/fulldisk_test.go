@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestFullDiskIsReportedAsAiling(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"os"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestASpecMayTakeTheAgentsUser(t *testing.T) {

@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/driver/systemd"
 	"github.com/starlingdeploy/starling/agent/proc"
-	"github.com/starlingdeploy/starling/retry"
+	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // UnderSystemd reports whether Config.Systemd can be set on this host.

@@ -1,6 +1,6 @@
 package agent
 
-import "github.com/starlingdeploy/starling"
+import "github.com/starlingdeploy/starling/pkg/starling"
 
 // noteLeaving notes whether the goal takes the app away from this machine. The servers await that, so
 // it is reported until another generation comes. was: the goal before had chosen this machine.

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/fault"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // load reads what earlier runs have left.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/driver"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // portIdleAfter is how long an app may take to bind the machine's port before any new app can have it.

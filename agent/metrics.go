@@ -6,8 +6,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/metric"
+	"github.com/starlingdeploy/starling/internal/metric"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // sums are counters by a name, which any goroutine may use.

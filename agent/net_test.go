@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Streams between test nodes run over loopback TCP. Each begins with a byte for its

@@ -3,8 +3,8 @@ package agent
 import (
 	"context"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/delta"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // older is the release on this machine that one being fetched resembles most: chunks

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // partsOf returns what goal's release consists of, each part with its own environment and a goal as if it were the whole. With an error, as

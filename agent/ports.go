@@ -15,10 +15,10 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/health"
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/agent/sockets"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // DefaultPorts is the range out of which apps get ports.

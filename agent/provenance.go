@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // enforceProvenance fails the goal if its artifact lacks the provenance that it demands. It comes before anything is fetched,

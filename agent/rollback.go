@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/retry"
+	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // rollbackGrace is how long an operation may go on draining or waiting once a rollback or revert is due.

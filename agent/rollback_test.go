@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Each case would keep the machine busy with the bad release for an hour.

@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/sockets"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // leaveFirst is how long an app that is taken from this machine goes on after the servers were told that it ends: who

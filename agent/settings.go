@@ -3,7 +3,7 @@ package agent
 import (
 	"cmp"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // CheckPorts refuses a Config.Ports that New would refuse.

@@ -1,8 +1,8 @@
 package agent
 
 import (
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/driver"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // publish hands the reporter where this machine stands with the goal.

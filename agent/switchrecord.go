@@ -7,8 +7,8 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/fsutil"
+	"github.com/starlingdeploy/starling/internal/fsutil"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // A switch has two durable steps. The app's record holds the goal before anything is touched. The switch record

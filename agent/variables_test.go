@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // A check that names a variable which the machine lacks fails the release before the one

@@ -5,7 +5,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // wires connects nodes by pipes, so that they can live on virtual time.

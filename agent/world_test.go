@@ -17,12 +17,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
-	"github.com/starlingdeploy/starling/rpc"
 )
 
 // testLeader gives goals and keeps reports.

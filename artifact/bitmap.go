@@ -11,7 +11,7 @@ import (
 	"math/bits"
 	"os"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // bitset is a fixed number of bits, bit i at byte i/8, lowest first.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // finished makes a finished tree of a directory and returns the directory with its files.

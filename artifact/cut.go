@@ -6,7 +6,7 @@ import (
 
 	"github.com/PlakarKorp/go-cdc-chunkers/chunkers/fastcdc"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // ChunkerName is the versioned algorithm that cuts content: FastCDC with normalized

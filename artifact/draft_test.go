@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestDraftPage(t *testing.T) {

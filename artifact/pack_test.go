@@ -21,7 +21,7 @@ import (
 
 	cdc "github.com/PlakarKorp/go-cdc-chunkers"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestPackDescribesTheTree(t *testing.T) {

@@ -3,7 +3,7 @@ package artifact
 import (
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // What a statement says that it is.

@@ -8,8 +8,8 @@ import (
 	"io/fs"
 	"sync"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/fsutil"
+	"github.com/starlingdeploy/starling/internal/fsutil"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Bounds of what a tree's writing leaves in the page cache, which belongs to what

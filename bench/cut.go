@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/bench/lab"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // cutting is a cut of the script.

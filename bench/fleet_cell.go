@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/cell"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/cell"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // What the pools of a simulated fleet take, as Serf does in a cell of a real one.

@@ -11,11 +11,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/cell"
-	"github.com/starlingdeploy/starling/enrol"
+	"github.com/starlingdeploy/starling/internal/cell"
+	"github.com/starlingdeploy/starling/internal/enrol"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
-	"github.com/starlingdeploy/starling/rpc"
 	"github.com/starlingdeploy/starling/transport"
 )
 

@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // postgres is a PostgreSQL that is installed here. It runs as its own user where this

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // The whole scenario, small: three real servers, real clients.

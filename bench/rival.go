@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/bench/lab"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // rival is a BitTorrent client to measure. Its processes say how far they are by files

@@ -3,7 +3,7 @@ package bench
 import (
 	"slices"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Round is one distribution by one system.

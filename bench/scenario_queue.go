@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/bench/trial"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // queueSetUp bounds what a round takes beside its measurements.

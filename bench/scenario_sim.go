@@ -5,8 +5,8 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/bench/trial"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func simScenario(Env) *trial.Scenario {

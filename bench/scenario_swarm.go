@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/bench/trial"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func swarmScenario(env Env) *trial.Scenario {

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/bench/trial"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func wanScenario(env Env) *trial.Scenario {

@@ -7,9 +7,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/bench/sim"
 	"github.com/starlingdeploy/starling/bench/trial"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // SimConfig simulates how one artifact reaches the machines of several regions, in cells:

@@ -5,8 +5,8 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/bench/sim"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestSim(t *testing.T) {

@@ -3,8 +3,8 @@ package bench
 import (
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/bench/sim"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // SimulatedResult is the same distribution in the simulator, which is to come to the same:

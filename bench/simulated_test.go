@@ -4,7 +4,7 @@ import (
 	"math"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // TestSimulatedBesideMeasured: the simulator's times are of the whole content over the

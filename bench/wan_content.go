@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/bench/trial"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Sustained rates leave out a transfer's start and its tail.

@@ -10,7 +10,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Dial opens a stream of the blob protocol to the process at addr.

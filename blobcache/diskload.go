@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // load makes the directories, removes what interrupted puts left, and takes stock of

@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/fsutil"
+	"github.com/starlingdeploy/starling/internal/fsutil"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Places in a store's directory.

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/artifact"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // draftKey is what a draft's job goes by until its artifact is known.

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // MaxPromise is the longest that an upload may take from being told that a cache has a chunk to the record of its artifact.

@@ -7,8 +7,8 @@ import (
 	"io"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/delta"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Fetch says what to get, beyond the digest.

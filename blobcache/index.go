@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // key names a blob: a chunk by its digest, or the envelope of an artifact.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rpc"
-	"github.com/starlingdeploy/starling/tracing"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/tracing"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // job is one wanted artifact at one cache, or the draft of a build, which may become an

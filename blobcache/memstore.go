@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // MemStore is a Store in memory, for tests and small worlds. Nothing in it survives.

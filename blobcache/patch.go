@@ -5,8 +5,8 @@ import (
 	"io"
 	"net"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/delta"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // getPatch answers a getp or getz: with a patch, if it holds chunks of which a good one can be

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/delta"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Bounds of a Patcher.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 const maxAskedCaches = 16 // caches asked at the same time for what they hold

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // caches starts n caches of a region, at addresses "<region>-<i>", and returns their

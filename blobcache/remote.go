@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
 )
 
 const (

@@ -12,10 +12,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/retry"
-	"github.com/starlingdeploy/starling/rpc"
-	"github.com/starlingdeploy/starling/tracing"
+	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/tracing"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Control is what a Replicator needs of its region's servers; *rpc.Client satisfies it.

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // CheckMaxBytes refuses a size that is too small for a store.

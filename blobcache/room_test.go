@@ -4,8 +4,8 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestShortage(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Accept waits for the next stream of the blob protocol and tells who opened it, by

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // ErrFull reports that a store has no room: its bound is reached and everything in

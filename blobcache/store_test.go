@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func openStore(t testing.TB, dir string, maxBytes int64) *DiskStore {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Traffic is what a Server has sent to the nodes of one region and role.

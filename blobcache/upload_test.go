@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // uploadWorld is a region of one cache that holds an old chunk, and a new one that is much like it.

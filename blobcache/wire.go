@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/delta"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // The blob protocol. A stream carries requests and their responses in turn; the next

@@ -8,9 +8,9 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/delta"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestRequestRoundTrip(t *testing.T) {

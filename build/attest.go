@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // sign returns the envelope of a manifest, which holds the statements of this build and of earlier ones that gave the same, and

@@ -12,8 +12,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/starlingdeploy/starling/buildcache"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/build/buildcache"
+	"github.com/starlingdeploy/starling/internal/rpc"
 )
 
 // cacheState is what a worker knows of an app's folder in cache: which build has left it, and the copy in the region's

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // commitsWithin bounds the look at what a commit brings; a build never fails for it.

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestHookVariablesExpandSecrets(t *testing.T) {

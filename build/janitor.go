@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling/retry"
+	"github.com/starlingdeploy/starling/internal/retry"
 )
 
 // janitor removes mirrors and caches that nobody has used for long and, when the disk

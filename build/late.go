@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // lateError ends the build of a commit whose push was told after that of a newer one.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // A stored log is one chunk at most: the head, a line that says how much was left out,

@@ -3,7 +3,7 @@ package build
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/starlingdeploy/starling/metric"
+	"github.com/starlingdeploy/starling/internal/metric"
 )
 
 // How builds end.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // tagsWithin bounds the look for new tags of a commit that is here already: the build can go

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/buildcache"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/build/buildcache"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // A restore may take as long as the build did without a cache, within these bounds. Whatever it would have saved,

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/buildcache"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/build/buildcache"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // tool stands for a compiler: it says whether its cache has what it made before.

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // realCaches starts caches on disk and returns them as a worker sees them.

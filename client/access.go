@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // RevokeLastToken is RevokeToken even for the last token of an operator.

@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"slices"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Artifacts lists artifacts, newest first.

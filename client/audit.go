@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // EnableAudit begins the region's audit trail, for good, or changes its retention.

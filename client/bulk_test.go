@@ -10,8 +10,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestConcurrentChunksKeepOneConnectionEach(t *testing.T) {

@@ -28,8 +28,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/input"
+	"github.com/starlingdeploy/starling/internal/input"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // MaxBodyBytes bounds an answer that the client reads into memory.

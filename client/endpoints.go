@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Endpoints returns who serves an app now: in all regions, or in one if that is named.

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Error is a problem document (RFC 9457) from a server.

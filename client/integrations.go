@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Sink is who is told of deployments, and how far they have been told.

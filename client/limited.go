@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/starlingdeploy/starling/retry"
+	"github.com/starlingdeploy/starling/internal/retry"
 )
 
 // MaxLimitedWait is how long one call waits in all for a server that answers 429.

@@ -13,8 +13,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/retry"
+	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // AppOutput calls f with what an app prints on its machines, one call at a time. It moves q.After on, which must not be nil if

@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"strconv"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // DeleteArtifact deletes an artifact from all regions. ErrConflict: machines need it, or without force, a rollback could.

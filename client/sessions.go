@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // TokenSource gives the bearer token for a request; empty: none. It is called concurrently.

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/retry"
+	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // BuildLog copies the build log of a deployment to w from offset on, and with follow

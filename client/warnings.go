@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Warnings lists what an operator should see to. ErrNotFound: the server is of a version that has none.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // usefulBytes is how much of a chunk an old one must seem to hold to be read for it.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 const kib = 1 << 10

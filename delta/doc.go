@@ -11,7 +11,7 @@
 // chunk sends a patch against those of the release before. Package blobcache does both (patch.go, upload.go, patcher.go).
 package delta
 
-import "github.com/starlingdeploy/starling"
+import "github.com/starlingdeploy/starling/pkg/starling"
 
 // Bounds of a patch.
 const (

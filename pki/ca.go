@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Lifetimes. Certificates are backdated by ClockSlack, so that a node whose clock is

@@ -12,8 +12,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/input"
+	"github.com/starlingdeploy/starling/internal/input"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Bounds on what is read from files and from peers.

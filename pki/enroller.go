@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // DefaultMachineTTL is how long the certificate of an enrolled machine is valid, if its servers do

@@ -4,7 +4,7 @@ import (
 	"crypto/x509"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // VerifyPastText is Credentials.VerifyText for whoever has only the CA file, and for records that outlive authorities: it

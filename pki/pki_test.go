@@ -26,7 +26,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 )
 

@@ -14,7 +14,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // DefaultRenewerTTL is the life of a renewal authority.

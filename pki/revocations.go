@@ -3,7 +3,7 @@ package pki
 import (
 	"sync/atomic"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Revocations are the machines of a region whose certificates are void. One goroutine replaces

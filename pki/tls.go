@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // TLS builds the configurations of mutually authenticated connections between nodes.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Blocks of a ca.pem beside the CAs in force. Each holds a certificate. HTTPS clients pass over them.

@@ -14,11 +14,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/audit"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/raftnode"
+	"github.com/starlingdeploy/starling/server/audit"
+	"github.com/starlingdeploy/starling/server/raftnode"
 )
 
 // TestAuditCost compares two regions of three servers, of which one has a trail of 100,000 entries.

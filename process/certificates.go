@@ -11,9 +11,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
-	"github.com/starlingdeploy/starling/rpc"
 )
 
 // Certificates that a process has renewed, in data_dir: the operator's folder may be read-only. They are for the keys in the

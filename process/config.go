@@ -12,9 +12,9 @@ import (
 	"github.com/hashicorp/hcl/v2/gohcl"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/hclfile"
-	"github.com/starlingdeploy/starling/input"
+	"github.com/starlingdeploy/starling/internal/hclfile"
+	"github.com/starlingdeploy/starling/internal/input"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Config is what an agent file says, field by field; flags set the same fields. Finish makes it ready for use.

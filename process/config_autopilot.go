@@ -3,8 +3,8 @@ package process
 import (
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/raftnode"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/raftnode"
 )
 
 // AutopilotBlock says when servers get their vote and lose it.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // CellsBlock bounds the cells that the region's machines are divided into. All servers of a

@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/enrol"
-	"github.com/starlingdeploy/starling/units"
+	"github.com/starlingdeploy/starling/internal/enrol"
+	"github.com/starlingdeploy/starling/internal/units"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Finish fills defaults, refuses what cannot work, and reads each text into the settings that the process runs with. What is

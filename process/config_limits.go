@@ -6,8 +6,8 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/units"
+	"github.com/starlingdeploy/starling/internal/units"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // LimitsBlock caps the chunks that a machine and a cache move, each role by itself, in

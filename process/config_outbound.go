@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/input"
+	"github.com/starlingdeploy/starling/internal/input"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func checkHeaders(field string, headers map[string]string) error {

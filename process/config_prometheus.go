@@ -3,9 +3,9 @@ package process
 import (
 	"net/url"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/promquery"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/server/promquery"
 )
 
 const prometheusBlock = "server.prometheus"

@@ -1,8 +1,8 @@
 package process
 
 import (
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/httpapi"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/httpapi"
 )
 
 // Bounds of a rate, in requests a second. The upper one is also that of a number of requests.

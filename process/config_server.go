@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/units"
+	"github.com/starlingdeploy/starling/internal/units"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // defaultReplicas is how many caches of a region hold each chunk.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/raftnode"
-	"github.com/starlingdeploy/starling/units"
+	"github.com/starlingdeploy/starling/internal/units"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/raftnode"
 )
 
 const agentHCL = `

@@ -6,8 +6,8 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/tracing"
+	"github.com/starlingdeploy/starling/internal/tracing"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // TracesBlock names the OpenTelemetry collector that gets the spans of deployments.

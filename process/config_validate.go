@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent"
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/build"
-	"github.com/starlingdeploy/starling/membership"
+	"github.com/starlingdeploy/starling/internal/membership"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/transport"
 )

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // oldest reads starling_oldest_nonterminal_seconds at a server.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/bench/history"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // historyRound is how much of a campaign is judged at a time: the price grows faster than the length.

@@ -15,8 +15,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/metric"
+	"github.com/starlingdeploy/starling/internal/metric"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // maxScrapes are served at one time on each port.

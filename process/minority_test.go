@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/bench/history"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // An acknowledged submission survives any server killed at any instant with its disk, and

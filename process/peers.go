@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // pool is a view of members; *membership.Pool is one.

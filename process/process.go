@@ -13,14 +13,14 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/blobcache"
-	"github.com/starlingdeploy/starling/membership"
+	"github.com/starlingdeploy/starling/internal/membership"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/tracing"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
-	"github.com/starlingdeploy/starling/rpc"
-	"github.com/starlingdeploy/starling/tracing"
 	"github.com/starlingdeploy/starling/transport"
 )
 

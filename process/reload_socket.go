@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 const (

@@ -18,15 +18,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/bench/history"
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/httpapi"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/raftnode"
-	"github.com/starlingdeploy/starling/rpc"
 	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/server/httpapi"
+	"github.com/starlingdeploy/starling/server/raftnode"
 	"github.com/starlingdeploy/starling/transport"
 )
 

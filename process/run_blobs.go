@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // both is what a process serves that is a cache and a machine: its store first, then

@@ -4,11 +4,11 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/httpapi"
-	"github.com/starlingdeploy/starling/raftnode"
+	"github.com/starlingdeploy/starling/internal/tracing"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server"
-	"github.com/starlingdeploy/starling/tracing"
+	"github.com/starlingdeploy/starling/server/httpapi"
+	"github.com/starlingdeploy/starling/server/raftnode"
 )
 
 // settings is what an agent file comes to: every text in it is read, and every default in its place. Config.Finish makes

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // countApproval adds an approval to d, and reports whether d may roll out. Nobody counts twice, nor for another plan.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // MayApply returns the error with which an app would be refused, whatever its revision.

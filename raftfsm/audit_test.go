@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // A command and a record of which the trail knows nothing get their entry in the same transaction, without their secrets.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Bounds of an entry.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // EntryVersion is the version of log entries that this program writes and reads.

@@ -3,7 +3,7 @@ package raftfsm
 import (
 	"encoding/json"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // commands says which level a program must speak to apply a command, and what that does. A new one takes a new level, see

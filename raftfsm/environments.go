@@ -3,7 +3,7 @@ package raftfsm
 import (
 	"slices"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // LevelEnvironments is what a program must speak to keep an app's environment, and what a promotion carries.

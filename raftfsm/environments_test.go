@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestOnlyEnvironmentsTakeTheirLevel(t *testing.T) {

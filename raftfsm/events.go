@@ -3,7 +3,7 @@ package raftfsm
 import (
 	"math"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // emit adds an event to the ring. Its place, time and actor are the command's, its

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // mirrorTakeover keeps a copy of a stage of a takeover that another region committed. Its

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // SecretRotate gives a webhook or a sink another secret, sealed together with the one before. ErrConflict: what it keeps

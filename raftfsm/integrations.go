@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // MaxSealedBytes bounds what a webhook or a sink keeps sealed: a URL and a secret.

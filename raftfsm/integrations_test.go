@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestWebhooksAndSinks(t *testing.T) {

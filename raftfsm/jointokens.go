@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func (t *tx) joinToken(id string) *row[starling.JoinToken] {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // keyBuckets is over how many records the idempotency keys of the archive are spread: one

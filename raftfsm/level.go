@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Level is what this program speaks: it applies every command whose level is not above

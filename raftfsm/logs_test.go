@@ -7,7 +7,7 @@ import (
 	"io"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Each section is recorded once, those of deployments that have ended, too; it is bounded,

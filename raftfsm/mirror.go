@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"iter"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // mirror keeps another region's records as read-only copies. A record that is not of

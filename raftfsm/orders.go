@@ -3,7 +3,7 @@ package raftfsm
 import (
 	"fmt"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // LevelOrders is what a program must speak to restart, stop and start an app.

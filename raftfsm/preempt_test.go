@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // leave extends step: "v3:queued", ":paused", ":fetching", ":hook" and ":canary" leave a deployment

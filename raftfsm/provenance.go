@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // demandsProvenance reports whether a command carries an app's demand for provenance, which programs before LevelAccess forget.

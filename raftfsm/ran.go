@@ -1,6 +1,6 @@
 package raftfsm
 
-import "github.com/starlingdeploy/starling"
+import "github.com/starlingdeploy/starling/pkg/starling"
 
 // TypeAppRan names the command AppRan.
 const TypeAppRan Type = "app.ran"

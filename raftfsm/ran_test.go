@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestCommandsBesideAppsAreNoted(t *testing.T) {

@@ -1,6 +1,6 @@
 package raftfsm
 
-import "github.com/starlingdeploy/starling"
+import "github.com/starlingdeploy/starling/pkg/starling"
 
 // LevelRefs is what a program must speak to deploy a tag or a branch, and to take the commit
 // from the worker that has found it.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // A branch's commit is in the record once a worker has found it, and the next deployment of

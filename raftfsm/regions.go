@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func (t *tx) regionUpsert(p *RegionUpsert) (Result, error) {

@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // IndexStep is how far above everything known a restored state goes on. What was lost

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // release deploys an artifact of an app from its submission up to a phase.

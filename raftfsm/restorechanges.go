@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // restoreDiff lists what a restore does, by comparing the live state, the backup and the result.

@@ -3,7 +3,7 @@ package raftfsm
 import (
 	"slices"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // keepMachines merges the rosters of the snapshot and the live state. The newer one supplies the cells. A machine

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func readBackup(t *testing.T, snapshot []byte) Backup {

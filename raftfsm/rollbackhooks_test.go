@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // hookedReleases deploys v1 and v2 with machine hooks, then applies skip_on_rollback.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // released returns three regions that all know app web of east, with releases r0 and on, a second apart.

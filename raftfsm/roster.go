@@ -1,7 +1,7 @@
 package raftfsm
 
 import (
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // The roster is who the machines of a region are and which cell each belongs to. It is

@@ -4,7 +4,7 @@ import (
 	"iter"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Machine returns a machine of the region.

@@ -3,7 +3,7 @@ package raftfsm
 import (
 	"slices"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // LevelScope is the level from which a deployment omits the regions that its targets exclude.

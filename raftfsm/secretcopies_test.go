@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // What a region that is lost had sealed for its apps is known to the one that takes them over, deletions and new seals too,

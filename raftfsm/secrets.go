@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // MaxSealedSecretBytes bounds a secret's value as the state keeps it: sealed, out of JSON.

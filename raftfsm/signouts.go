@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // TypeSignOut ends the sessions that its starling.SessionChoice names.

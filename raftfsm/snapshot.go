@@ -14,7 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // A snapshot is lines of JSON: a header, one line for each record in order of table

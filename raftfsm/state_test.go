@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // A command that is refused after it has written leaves no trace, and those before it

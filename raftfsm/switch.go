@@ -3,7 +3,7 @@ package raftfsm
 import (
 	"slices"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // LevelSwitch is the level needed to store the settings of DeploySpec.UsesSwitchSettings, which older servers would drop.

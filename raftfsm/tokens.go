@@ -3,7 +3,7 @@ package raftfsm
 import (
 	"fmt"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func (t *tx) tokenBootstrap(p *TokenBootstrap) (Result, error) {

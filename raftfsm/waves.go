@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // LevelExactWaves is the level from which the leader sizes waves, and waves may be counts.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/control"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/control"
 )
 
 func (s *Server) Ailments() []starling.Ailment {

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/rpc"
 )
 
 // Attestations returns the statements of the builds that gave an artifact, newest first, but for those that cannot be verified.

@@ -3,7 +3,7 @@ package server
 import (
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestPastAuthoritiesVouchForNoNewRelease(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/bubble"
-	"github.com/starlingdeploy/starling/notify"
+	"github.com/starlingdeploy/starling/server/notify"
 )
 
 func TestAuditStreamWaitsAsItsReceiverAsks(t *testing.T) {

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/audit"
-	"github.com/starlingdeploy/starling/notify"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/audit"
+	"github.com/starlingdeploy/starling/server/notify"
 )
 
 func streamSubject(k *raftfsm.AuditStream) string { return "stream " + k.Name }

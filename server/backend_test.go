@@ -2,10 +2,10 @@ package server_test
 
 import (
 	"github.com/starlingdeploy/starling/blobcache"
-	"github.com/starlingdeploy/starling/httpapi"
-	"github.com/starlingdeploy/starling/membership"
-	"github.com/starlingdeploy/starling/raftnode"
+	"github.com/starlingdeploy/starling/internal/membership"
 	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/server/httpapi"
+	"github.com/starlingdeploy/starling/server/raftnode"
 )
 
 // What stands behind the interfaces of this package, and before them.

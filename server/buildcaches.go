@@ -3,8 +3,8 @@ package server
 import (
 	"net/http"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // serveBuildCache hears that a worker has saved what a build left in its app's cache.

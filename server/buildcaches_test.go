@@ -4,9 +4,9 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/rpc"
 )
 
 // What a worker has saved is told with the app's next job, also by the next leader once workers have asked it for jobs.

@@ -3,8 +3,8 @@ package server
 import (
 	"net/http"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func (s *Server) serveCellReport(w http.ResponseWriter, r *http.Request, c *caller) error {

@@ -3,7 +3,7 @@ package server
 import (
 	"slices"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func (s *Server) Leader() starling.LeaderStatus {

@@ -13,12 +13,12 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/tracing"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/raftnode"
-	"github.com/starlingdeploy/starling/rpc"
-	"github.com/starlingdeploy/starling/tracing"
+	"github.com/starlingdeploy/starling/server/raftnode"
 )
 
 // Config is what a server needs of the others. Fields without a default are required.

@@ -3,7 +3,7 @@ package server
 import (
 	"sync"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 const maxAccusedNamed = 1024 // of which the log told, in a term

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/rpc"
 )
 
 // unsigned is a signed feed without a signature.

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/control"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/server/control"
 )
 
 // reached builds d1 up to a phase and returns the leader's term, the lease that its worker

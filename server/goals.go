@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
 )
 
 // feedGoals signs a new feed whenever its content or the leader has changed. Its index is that of the state in which the

@@ -10,9 +10,9 @@ import (
 	"io"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/retry"
 )
 
 // History says how much of the past a region keeps.

@@ -3,7 +3,7 @@ package server
 import (
 	"slices"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // hookSpec returns the spec that a worker gets for a hook, and the hook's secrets: those that it

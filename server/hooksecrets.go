@@ -8,9 +8,9 @@ import (
 	"io"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/notify"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/notify"
 	"github.com/starlingdeploy/starling/webhook"
 )
 

@@ -8,9 +8,9 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/forward"
-	"github.com/starlingdeploy/starling/retry"
+	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/forward"
 )
 
 const probeEvery = time.Second // that a leader which is slow to answer is asked for a sign of life

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/internal/bubble"
-	"github.com/starlingdeploy/starling/raftnode"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/raftnode"
 )
 
 // A follower passes requests on while its leader is dead, is lost in the middle, and

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/control"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control"
 )
 
 // build has one worker build all that is queued, a job at a time, with a minute for each,

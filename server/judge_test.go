@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/control"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control"
 )
 
 // court is a home on virtual time whose machines are in eu and ap, 50,000 each, and healthy as soon as it is their turn.

@@ -10,11 +10,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/control"
-	"github.com/starlingdeploy/starling/promquery"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/promquery"
 )
 
 // tryMetricsWithin is how long apply and plan wait for Prometheus.

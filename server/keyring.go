@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Keys is the keyring of the region's gossip; *membership.Pool is one.

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/rpc"
 )
 
 // maxMovedBytes bounds a page of history, rounded up to a whole deployment.

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/control"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/control"
 )
 
 const silentWithin = 3 * time.Second // that a server of another region may say nothing; more than mirrorAnswerWithin

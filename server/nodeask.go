@@ -5,9 +5,9 @@ import (
 	"net/http"
 	"sync"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/control"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/control"
 )
 
 // maxCellsAsked bounds how many cells are asked for one page of nodes: what more machines

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/raftnode"
+	"github.com/starlingdeploy/starling/server/raftnode"
 )
 
 // Nodes implements httpapi.Backend: the members of the region's own pool and the machines

@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/notify"
+	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/retry"
+	"github.com/starlingdeploy/starling/server/notify"
 )
 
 // Bounds of telling sinks. The queue is the ring of events in the state: what a sink has not

@@ -3,8 +3,8 @@ package server
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/metric"
+	"github.com/starlingdeploy/starling/internal/metric"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // outcomes sums up what deployments took.

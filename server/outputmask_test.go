@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/internal/bubble"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestUnmaskedOutputIsWithheldWithoutTheSealKey(t *testing.T) {

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/rpc"
 )
 
 // clash says in words which port of an app another has; empty: regions know of none.

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Two apps that want one port on a machine: the second is refused when it is submitted, by people and by pushes.

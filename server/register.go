@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/retry"
-	"github.com/starlingdeploy/starling/rpc"
 )
 
 const moveWithin = 20 * time.Second // that a cell may take to see that a member is gone from where it was

@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/raftnode"
+	"github.com/starlingdeploy/starling/server/raftnode"
 )
 
 // Reseal implements httpapi.Backend: whatever this region keeps sealed for its apps, webhooks and sinks is sealed with the first

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/raftnode"
+	"github.com/starlingdeploy/starling/server/raftnode"
 )
 
 // submitRollback submits a rollback in the best form that all of the region's servers can apply.

@@ -9,10 +9,10 @@ import (
 	"io"
 	"math/rand/v2"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/raftnode"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/server/raftnode"
 )
 
 const maxRunTries = 5 // machines that are looked at for one where the app is well

@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Forms of what is sealed.

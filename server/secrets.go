@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/raftnode"
+	"github.com/starlingdeploy/starling/server/raftnode"
 )
 
 func (s *Server) Secrets(app string) []starling.SecretStatus {

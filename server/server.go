@@ -12,11 +12,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/control"
-	"github.com/starlingdeploy/starling/notify"
-	"github.com/starlingdeploy/starling/promquery"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/notify"
+	"github.com/starlingdeploy/starling/server/promquery"
 )
 
 const (

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/notify"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/notify"
 )
 
 func (s *Server) CreateSink(ctx context.Context, actor string, n starling.NewSink) (*starling.IssuedSink, error) {

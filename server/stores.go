@@ -1,7 +1,7 @@
 package server
 
 import (
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Caches implements httpapi.Backend: the caches of this region, by name. What they hold is

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling/control"
+	"github.com/starlingdeploy/starling/server/control"
 )
 
 const suspectFor = 15 * time.Second // that a silent server is asked after the others

@@ -3,8 +3,8 @@ package server
 import (
 	"sync"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/control"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/control"
 )
 
 // unsandboxed is why workers build without a sandbox, by their names. They say so whenever

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // A worker that cannot keep its builds in is seen in the list of nodes and by itself, until it can.

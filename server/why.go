@@ -8,8 +8,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Why implements httpapi.Backend. What a deployment under way waits for is known to

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/control"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/control"
 )
 
 // tellingMachines answers for machines that know where an artifact came from.

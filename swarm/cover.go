@@ -4,7 +4,7 @@ import (
 	"math/bits"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // owners is what a machine knows of how the others get on with their shares.

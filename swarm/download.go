@@ -5,7 +5,7 @@ import (
 	"math/bits"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // levels of rarity that are told apart: chunks that topLevel or more sources hold

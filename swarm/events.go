@@ -3,7 +3,7 @@ package swarm
 import (
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Event is something that happened to a peer. The types below are all there are.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // BenchmarkBulk moves bytes from one endpoint to another over loopback in writes of 1 MiB. cpu-s/GB is that of

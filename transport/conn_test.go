@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/net/nettest"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestConnIsANetConn(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"github.com/quic-go/quic-go"
 	"pgregory.net/rapid"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestBusyPort(t *testing.T) {

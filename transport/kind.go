@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Kind says what a stream carries. It is the first byte of the stream.

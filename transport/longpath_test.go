@@ -12,7 +12,7 @@ import (
 
 	"github.com/quic-go/quic-go/testutils/simnet"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // pathShape describes both directions of a simulated path.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/quic-go/quic-go/testutils/simnet"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // wire is a network on virtual time.

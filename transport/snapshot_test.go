@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // A snapshot may take longer than the timeout of other Raft calls.

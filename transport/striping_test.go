@@ -15,8 +15,8 @@ import (
 
 	"golang.org/x/net/nettest"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 var sweepPaths = flag.Bool("paths.sweep", false, "test striping on fast simulated paths too, which takes minutes")

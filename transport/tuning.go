@@ -3,7 +3,7 @@ package transport
 import (
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // CheckTuning refuses, in the words of an agent file, a Config.ReceiveCoalesce or MaxStreamWindowBytes that Listen would refuse.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/input"
+	"github.com/starlingdeploy/starling/internal/input"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Push is a branch's new head.

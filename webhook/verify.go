@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // MaxSkew is how far a signed timestamp may be from the server's clock.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // FuzzOutputPlace goes on from places that are a true one with a part replaced.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Masker masks an app's secrets in what its processes print: all values that are in this machine's memory, those of the release

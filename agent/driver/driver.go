@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Driver runs the releases of one app. The agent calls one method at a time.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/health"
 	"github.com/starlingdeploy/starling/internal/bubble"
-	"github.com/starlingdeploy/starling/retry"
+	"github.com/starlingdeploy/starling/internal/retry"
 )
 
 // loop is the pulse of a release that crashes after each run, and of which a driver tells the board.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Files is the driver of releases without a program of their own: their hooks start and stop whatever runs.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/sockets"
-	"github.com/starlingdeploy/starling/retry"
+	"github.com/starlingdeploy/starling/internal/retry"
 )
 
 // Pauses between two looks at a connection. Each look makes the kernel walk its connection table.

@@ -14,9 +14,9 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/agent/sockets"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // PortOwnerCheck tells whether a health check was answered by the release that it is about. Another

@@ -8,7 +8,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // What agents and keepers say to each other, a line of JSON each. An agent of a later version finds the keepers

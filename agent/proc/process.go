@@ -18,9 +18,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/fault"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // How a process is stopped.

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestRestartPolicy(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/agext/levenshtein"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // maxTypoEdits is how many letters the name of a variable may differ by from one that is

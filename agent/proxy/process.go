@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/proc"
-	"github.com/starlingdeploy/starling/retry"
+	"github.com/starlingdeploy/starling/internal/retry"
 )
 
 // Arg is the first argument after the keeper's command that makes the process a proxy.

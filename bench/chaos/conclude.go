@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/retry"
+	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // pageSize is of lists of deployments; maxPages bounds them.

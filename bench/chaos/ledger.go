@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // lateAfter is how long after its deadline a deployment must have ended.

@@ -15,7 +15,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Config says which day to play. Zero fields take the values of the day that Starling is

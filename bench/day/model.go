@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // The model's figures. Measured: docs/performance.md. Simulated: starling-bench sim.

@@ -3,7 +3,7 @@ package day
 import (
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // region is one region of machines, as its leader reports on it.

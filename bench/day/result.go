@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Result is how a day went. But for WallS it is the same for the same Config.

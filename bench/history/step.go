@@ -3,7 +3,7 @@ package history
 import (
 	"slices"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // step lists the states in which app may be after a call with an answer.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 const sharesOf = 10 // chunks of each artifact, at each cache

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/starlingdeploy/starling/control"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control"
 )
 
 func (s *server) beginReign() {

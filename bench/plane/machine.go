@@ -3,7 +3,7 @@ package plane
 import (
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // machine runs what its region's goals say. Its standings are on its disk.

@@ -13,9 +13,9 @@ import (
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/hclfile"
-	"github.com/starlingdeploy/starling/input"
+	"github.com/starlingdeploy/starling/internal/hclfile"
+	"github.com/starlingdeploy/starling/internal/input"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // maxPlanBytes bounds a scenario file.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestAListingIsNoLargerThanItsIndexSays(t *testing.T) {

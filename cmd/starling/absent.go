@@ -6,8 +6,8 @@ import (
 	"io"
 	"strings"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // machinesText counts a deployment's machines, and names those that are away.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/hclfile"
+	"github.com/starlingdeploy/starling/internal/hclfile"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // appFile is an app file as HCL spells it. Durations and percentages are text there.

@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/gohcl"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/hclfile"
+	"github.com/starlingdeploy/starling/internal/hclfile"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // environmentBlock says in what one environment differs from its app block. It has no build: all run one artifact.

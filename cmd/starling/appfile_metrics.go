@@ -1,6 +1,6 @@
 package main
 
-import "github.com/starlingdeploy/starling"
+import "github.com/starlingdeploy/starling/pkg/starling"
 
 type metricBlock struct {
 	Name     string   `hcl:"name,label"`

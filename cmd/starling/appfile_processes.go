@@ -1,7 +1,7 @@
 package main
 
 import (
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // processBlock is one of several processes of a release.

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // The blocks of an app file about how a release runs, and what runs around it.

@@ -18,10 +18,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/inflight"
+	"github.com/starlingdeploy/starling/internal/inflight"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // pushBatch is how many chunks a push asks about at once.

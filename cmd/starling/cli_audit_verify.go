@@ -12,10 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starlingdeploy/starling/audit"
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/pki"
+	"github.com/starlingdeploy/starling/server/audit"
 )
 
 func auditVerifyCommand() *cobra.Command {

@@ -15,9 +15,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/retry"
+	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // pollEvery is how often a waiting command asks for the state.

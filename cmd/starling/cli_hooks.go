@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // printHooks tells how the hooks that run once stand, one a line.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 const nodeColumns = "NAME\tREGION\tZONE\tRACK\tROLES\tADDRESS\tALIVE\tCELL\tSTANDING\tRUNS\tPROBLEM"

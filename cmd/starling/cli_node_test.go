@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // checkJoinTokens makes, lists and revokes join tokens, as an operator.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // planServer answers plans that change something or not, and apps at revision 7.

@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // announceRollback prints what a rollback that was just submitted does.

@@ -9,10 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/retry"
-	"github.com/starlingdeploy/starling/units"
+	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/units"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func artifactDeleteCommand() *cobra.Command {

@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // colour is a parameter of ECMA-48's SGR. All have two digits, so that painted cells of a table grow alike.

@@ -11,12 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/bench/history"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/process"
-	"github.com/starlingdeploy/starling/rpc"
 	"github.com/starlingdeploy/starling/world"
 )
 

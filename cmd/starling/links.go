@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/units"
+	"github.com/starlingdeploy/starling/internal/units"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // printLinks writes a table of links between regions after an empty line, or nothing if there are none.

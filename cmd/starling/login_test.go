@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/process"
-	"github.com/starlingdeploy/starling/signin/signintest"
+	"github.com/starlingdeploy/starling/server/signin/signintest"
 	"github.com/starlingdeploy/starling/world"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // knowsWhatWas holds against each other what regions say after v1, v2 and a v3 that was

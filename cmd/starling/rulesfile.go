@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/hclfile"
+	"github.com/starlingdeploy/starling/internal/hclfile"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 type ruleBlock struct {

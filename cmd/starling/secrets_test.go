@@ -18,11 +18,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/cell"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/cell"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
-	"github.com/starlingdeploy/starling/rpc"
 	"github.com/starlingdeploy/starling/transport"
 	"github.com/starlingdeploy/starling/world"
 )

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 const storyStandEvery = 10 * time.Second // between two lines on how far a phase is

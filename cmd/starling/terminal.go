@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // maxTypedBytes is what a terminal passes on of a line. Whatever is beyond it drops without a word.

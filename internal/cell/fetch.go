@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
 )
 
 // pollServer asks a server for the changes since base, and for the whole feed if they do not apply.

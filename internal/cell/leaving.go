@@ -3,7 +3,7 @@ package cell
 import (
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // leaverSilence is how long a machine that is to stop an app may say nothing of it. It speaks within

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Machines that a goal leaves out are counted from its waves on, whether they speak or not.

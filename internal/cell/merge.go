@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // lateAfter is when a speaker's word gives way to another's about the same machines: it has

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Gossip waits for its beat, and a server that follows learns of a commit up to 100 ms after the leader. So the relay

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // A member posts each change once, to the speaker that gossip shows it. If it missed the gossip about a new speaker or

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
 )
 
 // A speaker that a restored region does not know registers again, while it still remembers the key of before.

@@ -11,8 +11,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // A machine that is to run a release asks for its secrets once, by way of a relay: a fleet costs its servers no

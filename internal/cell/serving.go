@@ -5,8 +5,8 @@ import (
 	"net"
 	"net/http"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Serving tells who serves an app, as far as members have reported. The leader asks when CellApp.Serving has changed.

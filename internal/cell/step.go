@@ -3,8 +3,8 @@ package cell
 import (
 	"encoding/json"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Event is what a Brain is told.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // machines returns n living machines m0000…, sorted by name.

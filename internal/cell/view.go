@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Word is what a member says of itself in the pool, beside its node.

@@ -3,7 +3,7 @@ package cell
 import (
 	"slices"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // ignoresRankLimits reports whether the machine's agent is known to go by the cutoff alone.

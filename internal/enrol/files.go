@@ -11,8 +11,8 @@ import (
 
 	"github.com/google/renameio/v2"
 
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pki"
-	"github.com/starlingdeploy/starling/rpc"
 )
 
 // Files of an enrolled machine in its data_dir, readable by their owner only.

@@ -9,8 +9,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // onceWithin bounds one attempt at one server. A server's own bounds are shorter.

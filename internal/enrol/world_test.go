@@ -16,14 +16,14 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/cell"
-	"github.com/starlingdeploy/starling/enrol"
+	"github.com/starlingdeploy/starling/internal/cell"
+	"github.com/starlingdeploy/starling/internal/enrol"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/raftnode"
-	"github.com/starlingdeploy/starling/rpc"
 	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/server/raftnode"
 	"github.com/starlingdeploy/starling/transport"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	hcljson "github.com/hashicorp/hcl/v2/json"
 
-	"github.com/starlingdeploy/starling/input"
+	"github.com/starlingdeploy/starling/internal/input"
 )
 
 // maxOperators bounds those of a file: they nest without brackets.

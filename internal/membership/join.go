@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Join contacts gossip addresses, host or host:port, and returns how many answered. The

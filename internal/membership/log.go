@@ -6,7 +6,7 @@ import (
 	"log"
 	"log/slog"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // logWriter turns the lines of Serf and memberlist, "[WARN] serf: text", into records.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // RouteAppCounts asks the leader of a region how all apps do there; callers: server of any region.

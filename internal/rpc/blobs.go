@@ -3,7 +3,7 @@ package rpc
 import (
 	"context"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // RouteReadBlob reads from a region's caches through any of its servers; callers: server of any region.

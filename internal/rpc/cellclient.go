@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Register tells where a machine is and returns its place in the region. ErrConflict:

@@ -5,7 +5,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // RouteCellPull asks a member for its own reports. Older agents do not have it.

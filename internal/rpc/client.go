@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Client calls the servers of one region. HTTP's transport chooses a server and

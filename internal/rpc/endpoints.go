@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // RouteEndpoints asks the leader of a region who serves an app there; callers: server of any region; ?app=, ?index=, ?wait=.

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // maxRemovedGoals bounds the tombstones of a FeedLog. Callers that missed more removals get the whole feed.

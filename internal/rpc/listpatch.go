@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // maxListPeers bounds the peers whose last list is remembered. An evicted peer exchanges one whole list.

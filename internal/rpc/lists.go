@@ -3,7 +3,7 @@ package rpc
 import (
 	"net/url"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // RouteCacheChanges takes CacheChanges at the leader; callers: cache. It is separate from RouteCacheReport

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // RouteAppMachines asks the leader of a region which machines run an app there; callers: server of any region; ?app=.

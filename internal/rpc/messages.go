@@ -3,7 +3,7 @@ package rpc
 import (
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Routes. {id} is a deployment.

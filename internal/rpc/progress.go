@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // ProgressResponse is what has changed in how the deployments homed in a region stand.

@@ -3,7 +3,7 @@ package rpc
 import (
 	"context"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // RouteProof asks the leader of an app's home; callers: server of any region.

@@ -3,7 +3,7 @@ package rpc
 import (
 	"context"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // RoutePush submits what a push deploys, as a webhook of another region has verified it.

@@ -3,7 +3,7 @@ package rpc
 import (
 	"context"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // RouteReadiness asks the leader of a region; callers: server of any region.

@@ -3,7 +3,7 @@ package rpc
 import (
 	"context"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // RouteReset asks the leader for an operator's token; callers: a server of the region, on whose disk somebody has shown to write.

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"strconv"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // OTLP's JSON is that of protobuf, with 64-bit numbers as strings, but has IDs in hex and enumerations as numbers.

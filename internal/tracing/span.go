@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Span is a stretch of work for a deployment. It is sent when it ends. A nil Span, which is what a Tracer gives that is off,

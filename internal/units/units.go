@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // ParseBytes reads "500GiB", "10GB" or "1048576" as bytes.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/starlingdeploy/starling/internal/units"
 	"github.com/starlingdeploy/starling/packaging/released"
-	"github.com/starlingdeploy/starling/units"
 )
 
 var (

@@ -11,7 +11,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // The kinds of streams.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // maxNamedInAnswer bounds the deployments, workers or machines that one sentence names.

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestWANBytesAreChargedToTheGoalThatMovedThem(t *testing.T) {

@@ -3,8 +3,8 @@ package control
 import (
 	"testing"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestARemovedMachineIsNotHealthyForAnother(t *testing.T) {

@@ -3,7 +3,7 @@ package control
 import (
 	"slices"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Reports name machines by slot. A report outlives the roster that it was counted by, and a free slot goes to the

@@ -3,8 +3,8 @@ package control
 import (
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // suspectGrace returns how long a machine remains a target of a deployment after reports stopped showing it. Under

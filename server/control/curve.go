@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Bounds of what is remembered of how artifacts spread.

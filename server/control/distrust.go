@@ -3,7 +3,7 @@ package control
 import (
 	"slices"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // checkNamed bounds the machines that the counts of a region, or of a part of it, name.

@@ -1,7 +1,7 @@
 package control
 
 import (
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func node(region, name string, roles ...starling.Role) starling.Node {

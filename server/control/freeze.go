@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // frozen says which freeze keeps the deployment from its next step, empty if none does. A

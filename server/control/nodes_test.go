@@ -3,8 +3,8 @@ package control
 import (
 	"testing"
 
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/rpc"
 )
 
 // A feed has room for all machines that can be revoked.

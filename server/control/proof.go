@@ -3,9 +3,9 @@ package control
 import (
 	"fmt"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/rpc"
 )
 
 // Unproven says why an app's newest release may not be promoted; "": it may. said is what regions have told of the app.

@@ -3,8 +3,8 @@ package control
 import (
 	"slices"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rpc"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // ServingCell is what a cell's reports say of who serves an app.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // tally is the merged word of the regions on one deployment.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TakesAllText(running int) string {

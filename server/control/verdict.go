@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // The labels that Prometheus takes over from the list of an app's endpoints.

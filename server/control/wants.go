@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/rpc"
 )
 
 // Priorities of what the caches are to hold. A deployment's own is added to the first two.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // MaxToldWarnings bounds the warnings of each kind that a region tells others; maxToldKinds, the kinds.

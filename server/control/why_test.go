@@ -3,7 +3,7 @@ package control
 import (
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestNamesInRegionReportsAreChecked(t *testing.T) {

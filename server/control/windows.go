@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // windows adds the step that ends now, after a bake, to those before. Its health window counts only if some machine has

@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rights"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/rights"
 )
 
 // tokenDoc is a token's record without the hash of its secret.

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 type (

@@ -3,7 +3,7 @@ package httpapi
 import (
 	"context"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func (b *backend) AppStatuses(context.Context, string) (*starling.AppStatusList, error) {

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Backend is what the handlers need of a server, in groups. Package server's Server

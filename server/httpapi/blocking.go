@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Blocking are the parameters of a read that waits for a change.

@@ -7,8 +7,8 @@ import (
 	"io"
 	"reflect"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/input"
+	"github.com/starlingdeploy/starling/internal/input"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 const hintJSON = "send one JSON value (RFC 8259), as in -d '{\"app\": \"hello\"}'"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func (b *backend) Environments(_ context.Context, name string) (out []starling.EnvironmentStatus, _ error) {

@@ -17,8 +17,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/forward"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/forward"
 )
 
 // attempt is what became of a request that this server began to serve.

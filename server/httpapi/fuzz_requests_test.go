@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // FuzzRequests sends a query, headers and a body to an operation.

@@ -3,7 +3,7 @@ package httpapi
 import (
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func FuzzDecode(f *testing.F) {

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // param is a parameter of a route.

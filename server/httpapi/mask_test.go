@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // TestSecretsOfSourcesAreMasked has an app whose URL holds a password. Nobody reads it, builds

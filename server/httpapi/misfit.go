@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // misfit finds the first part of a JSON value, in order of names, that a Go type has no

@@ -7,8 +7,8 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rights"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/rights"
 )
 
 // demand is what an operation takes.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // ruled takes a secret for the JSON of a token. A person has the token's grant by a rule.

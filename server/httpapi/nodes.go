@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 type (

@@ -5,7 +5,7 @@ import (
 	"net"
 	"net/http"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // headerFrom carries the JSON of a starling.Origin when a server passes a request on.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/forward"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/forward"
 )
 
 // Problem is the answer to a request that failed (RFC 9457, "application/problem+json").

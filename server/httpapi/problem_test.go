@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // described is what a test reads of the API's own description.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // A key that comes with other content is told from input that makes no sense: by 422, with

@@ -9,8 +9,8 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/rights"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/rights"
 )
 
 type (

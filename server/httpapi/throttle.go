@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/retry"
+	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // A caller that does not wait as it was told waits for its next refusal: answered at once, a loop would cost a core.

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestWebhooks(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 const maxProblemBytes = 16 << 10 // that a witness reads of an answer

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // fakeAuditor keeps notes, and has no trail.

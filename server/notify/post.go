@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/webhook"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // members lists the whole configuration, with or without a vote.

@@ -8,7 +8,7 @@ import (
 	"hash/fnv"
 	"io"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // The file format of bbolt, version 2: pages, of which the first two are meta pages,

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/starlingdeploy/starling/metric"
+	"github.com/starlingdeploy/starling/internal/metric"
 )
 
 // latencies are measured here, around hashicorp/raft: its own go to one sink for the whole process, which a build tag chooses.

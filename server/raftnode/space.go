@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Bounds of what Raft takes up on disk.

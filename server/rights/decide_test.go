@@ -3,7 +3,7 @@ package rights
 import (
 	"testing"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestRulesAddUpByRegionAlone(t *testing.T) {

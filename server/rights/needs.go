@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // everywhere is no region's name, so only a grant that names no regions allows it.

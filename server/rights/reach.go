@@ -1,6 +1,6 @@
 package rights
 
-import "github.com/starlingdeploy/starling"
+import "github.com/starlingdeploy/starling/pkg/starling"
 
 // reach is what a spec gets of a machine beyond the user that the machine gives to apps.
 type reach struct {

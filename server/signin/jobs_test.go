@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/signin/signintest"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/signin/signintest"
 )
 
 func withCI(t *testing.T, kind string) (*rig, *signintest.CI) {

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // renewalPrefix begins what renews a session. The prefix is signed, so that neither kind passes for the other.

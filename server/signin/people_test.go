@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/oauth2"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/signin/signintest"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/signin/signintest"
 )
 
 // answerWith has the provider put another ID token into its answers.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
-	"github.com/starlingdeploy/starling/signin/signintest"
+	"github.com/starlingdeploy/starling/server/signin/signintest"
 )
 
 const redirect = "http://127.0.0.1:7479/callback" // nobody goes there

@@ -11,7 +11,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Sessions begins, renews and recognizes sessions. Refusals wrap starling.ErrForbidden, an issuer's silence

@@ -6,8 +6,8 @@ package systemd
 import (
 	"context"
 
-	"github.com/starlingdeploy/starling"
 	"github.com/starlingdeploy/starling/agent/driver"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Driver implements driver.Driver. A unit runs one release at a time, so releases never overlap.

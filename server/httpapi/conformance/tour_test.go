@@ -17,8 +17,8 @@ import (
 
 	"github.com/getkin/kin-openapi/openapi3"
 
-	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/signin/signintest"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/signin/signintest"
 	"github.com/starlingdeploy/starling/world"
 )
 

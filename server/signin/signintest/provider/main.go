@@ -8,7 +8,7 @@ import (
 	"log"
 	"os"
 
-	"github.com/starlingdeploy/starling/signin/signintest"
+	"github.com/starlingdeploy/starling/server/signin/signintest"
 )
 
 func main() {
