@@ -63,6 +63,7 @@ var floors = map[string]int{
 
 	"transport/stripe": 0,
 	"internal/bubble":  0, // for tests only
+	"internal/testenv": 0, // for tests only
 
 	"packaging/released": 8, // for tests only
 	"packaging/compat":   9,

@@ -1,0 +1,22 @@
+package testenv
+
+import (
+	"os"
+	"testing"
+)
+
+// Integration excludes a test from `make test-unit`, because it starts a cluster or programs, or waits on the real clock.
+func Integration(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("integration test: make test")
+	}
+}
+
+// Slow moves a test to `make test-slow`. Call it in the body of the top-level test, where packaging/test.sh finds it.
+func Slow(t testing.TB) {
+	t.Helper()
+	if os.Getenv("STARLING_TEST_SLOW") == "" {
+		t.Skip("slow test: make test-slow")
+	}
+}
