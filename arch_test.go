@@ -81,7 +81,10 @@ var floors = map[string]int{
 	"bench/switching": 5, // for tests only
 
 	"cmd/cmdline":        5,
-	"cmd/starling":       6,
+	"cmd/cli":            6,
+	"e2e":                9,
+	"internal/appfile":   2,
+	"cmd/starling":       7,
 	"cmd/starling-bench": 6,
 }
 

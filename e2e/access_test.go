@@ -1,10 +1,9 @@
-package main
+package e2e
 
 import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spf13/cobra"
+	"github.com/starlingdeploy/starling/internal/testenv"
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -30,6 +29,7 @@ func refuses(t *testing.T, words string) func(out, errs string, code int) {
 }
 
 func TestManualNeverLockedOut(t *testing.T) {
+	t.Parallel()
 	w, err := world.New("", t.TempDir(), world.Size{Regions: 1, Servers: 3})
 	if err != nil {
 		t.Fatal(err)
@@ -64,7 +64,7 @@ func TestManualNeverLockedOut(t *testing.T) {
 	}
 	use := func(printed string) (id string) {
 		words := strings.Fields(printed)
-		t.Setenv("STARLING_TOKEN", words[len(words)-1])
+		setenv(t, "STARLING_TOKEN", words[len(words)-1])
 		for _, p := range servers {
 			soon(true, "acl", "token", "list", "--addr", "http://"+p.HTTP)
 		}
@@ -75,11 +75,11 @@ func TestManualNeverLockedOut(t *testing.T) {
 	first := use(mustCLI(t, "acl", "bootstrap"))
 	last := use(mustCLI(t, "acl", "token", "create", "--role", "operator", "--name", "ann"))
 	m.run("starling acl token revoke ID", "ID", first)
-	api, err := client.New(client.FromEnv())
+	api, err := client.New(client.Config{Addr: "http://" + follower.HTTP, Token: lookup(environ(t))("STARLING_TOKEN")})
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantError(t, api.RevokeToken(t.Context(), last), starling.ErrConflict, "last operator token")
+	testenv.WantError(t, api.RevokeToken(t.Context(), last), starling.ErrConflict, "last operator token")
 	refuses(t, "last operator token")(m.try("starling acl token revoke ID", "ID", last))
 	m.run("starling acl token revoke ID --yes", "ID", last)
 	soon(false, "acl", "token", "list")
@@ -162,16 +162,4 @@ func proofsAreGoodOnce(t *testing.T, api *client.Client, file string) {
 	try(digest, starling.ErrForbidden)
 	try("proof", nil)
 	try("proof", starling.ErrForbidden)
-}
-
-func TestAskFirst(t *testing.T) {
-	for answer, yes := range map[string]bool{"yes\n": true, "Y": true, "no\n": false, "\n": false, "": false} {
-		cmd := &cobra.Command{}
-		cmd.SetIn(strings.NewReader(answer))
-		cmd.SetErr(io.Discard)
-		cmd.SetContext(t.Context())
-		if err := askFirst(cmd, "Sure?"); (err == nil) != yes {
-			t.Errorf("%q: %v", answer, err)
-		}
-	}
 }

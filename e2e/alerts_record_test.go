@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"crypto/rand"
@@ -81,7 +81,7 @@ func faultLeadersCrash(c *monitored) func() {
 }
 
 func faultSlowDisk(c *monitored) func() {
-	bench, err := filepath.Abs("../../bin/starling-bench")
+	bench, err := filepath.Abs("../bin/starling-bench")
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -158,6 +158,7 @@ func faultCertificate(ttl time.Duration) func(*monitored) func() {
 
 // TestRecordFaults is `make recordings`.
 func TestRecordFaults(t *testing.T) {
+	t.Parallel()
 	if !*recordFaults {
 		t.Skip("only with -faults.record")
 	}

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"encoding/json"
@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-const monitoringDir = "../../packaging/monitoring/"
+const monitoringDir = "../packaging/monitoring/"
 
 // A recording has a sample of each series every scrapeEvery: quietScrapes, and then faultScrapes after the fault began.
 const (
@@ -46,7 +46,7 @@ func TestAlertsFireInTheirFaults(t *testing.T) {
 		test.Queries = append(test.Queries, firing)
 		t.Run(f.name, test.run)
 	}
-	page := textOf(t, "../../docs/monitor.md")
+	page := textOf(t, "../docs/monitor.md")
 	for _, m := range regexp.MustCompile(`alert: Starling(\w+)`).FindAllStringSubmatch(textOf(t, monitoringDir+"alerts.yml"), -1) {
 		if !tried[m[1]] || !strings.Contains(page, "`Starling"+m[1]+"`") {
 			t.Errorf("%s needs a fault in recordedFaults, and a line in docs/monitor.md", m[0])
@@ -104,7 +104,7 @@ func promtool(t *testing.T, input string, args ...string) {
 	t.Helper()
 	program, err := exec.LookPath("promtool")
 	if err != nil {
-		program = "../../bin/promtool"
+		program = "../bin/promtool"
 		if _, err := os.Stat(program); err != nil {
 			t.Skip("no promtool here: make test gets it")
 		}

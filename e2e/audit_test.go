@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"bufio"
@@ -17,6 +17,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -94,6 +96,7 @@ func (c *cluster) recorded(api *client.Client, words ...string) {
 }
 
 func TestManualAuditTrail(t *testing.T) {
+	t.Parallel()
 	c, dir := planInProcess(t, world.Size{Regions: 1, Servers: 3}), t.TempDir()
 	ok := func(errs ...error) {
 		t.Helper()
@@ -117,7 +120,7 @@ func TestManualAuditTrail(t *testing.T) {
 		return api
 	}
 	root := lastWord(mustCLI(t, "acl", "bootstrap"))
-	t.Setenv("STARLING_TOKEN", root)
+	setenv(t, "STARLING_TOKEN", root)
 	api, snapshot := as(root), filepath.Join(dir, "snapshot")
 
 	// Until it is begun, nothing closes the way back to the first release.
@@ -158,7 +161,7 @@ func TestManualAuditTrail(t *testing.T) {
 	}
 	_, err = ann.SetSecret(t.Context(), "hello", "KEY", []byte("hush-hush"))
 	ok(err)
-	wantError(t, ann.RevokeToken(t.Context(), root), starling.ErrForbidden, "") // with a secret where an ID belongs
+	testenv.WantError(t, ann.RevokeToken(t.Context(), root), starling.ErrForbidden, "") // with a secret where an ID belongs
 	c.recorded(api, id, `"addr":"127.0.0.1"`, `"before":{"deploy":{"targets":"role == web"}`, `"after":{"deploy":{"targets":"role == db"}`)
 	c.recorded(api, id, `"refused"`, `"status":403`, `"server":"`+follower.Name)
 	read := readManualOf(t, "audit.md", "Read")
@@ -257,6 +260,7 @@ func (c *company) audited() *client.Client {
 
 // A person signs in at one region and acts at another.
 func TestAuditNamesThePerson(t *testing.T) {
+	t.Parallel()
 	c := planCompany(t)
 	c.run(c.near)
 	c.run(c.far)

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"context"
@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -27,7 +29,7 @@ func (c *cluster) staged(api *client.Client, version string, strategy starling.S
 	app := starling.App{Name: "files", Deploy: starling.DeploySpec{Strategy: strategy}}
 	app.SetDefaults()
 	c.apply(api, app)
-	record, _, _, err := push(c.t.Context(), api, "files", dir)
+	record, err := push(c.t, api, "files", dir)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -229,7 +231,7 @@ func TestCloneOfAMachineEnds(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
 	defer cancel()
-	wantError(t, process.Run(ctx, cfg, logTo(t, filepath.Join(home, "agent.log")), nil), starling.ErrConflict,
+	testenv.WantError(t, process.Run(ctx, cfg, logTo(t, filepath.Join(home, "agent.log")), nil), starling.ErrConflict,
 		"another machine answers as "+m.Name+" at 127.0.0.1")
 	c.succeeds(api, c.submit(api, c.staged(api, "v1", starling.Strategy{})), 3)
 	c.everywhere("files", "v1")
@@ -295,7 +297,7 @@ func TestMachineStartsWithoutServers(t *testing.T) {
 	app := starling.App{Name: "runs", Deploy: starling.DeploySpec{Run: []string{"./serve"}}}
 	app.SetDefaults()
 	c.apply(api, app)
-	record, _, _, err := push(t.Context(), api, "runs", dir)
+	record, err := push(t, api, "runs", dir)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"bytes"
@@ -68,25 +68,6 @@ func (d *operatorDesk) haveRelease(version string, machines ...*world.Proc) {
 	d.t.Helper()
 	for _, p := range machines {
 		d.prints(func() string { return p.Name + " has " + current(p, "shop") }, " has "+version)
-	}
-}
-
-func TestWhoHoldsARotationUp(t *testing.T) {
-	step := rotationStep(func(starling.Holders) string { return "something" })
-	for _, c := range []struct {
-		kind               starling.HolderKind
-		away, skip, holdUp bool
-	}{
-		{starling.HolderEnrolled, false, true, true},
-		{starling.HolderEnrolled, true, false, false},
-		{starling.HolderServer, true, false, true},
-		{starling.HolderByHand, true, false, true},
-		{starling.HolderMember, true, true, false},
-	} {
-		waiting, away := step.behind(&starling.CertificateStatus{Holders: []starling.Holders{{Kind: c.kind, Away: c.away, Count: 3, Names: []string{"a"}}}}, c.skip)
-		if (waiting != "") != c.holdUp || !strings.Contains(waiting+away, "a and 2 more") {
-			t.Errorf("%+v: waits for %q, and not for %q", c, waiting, away)
-		}
 	}
 }
 

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"context"
@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -80,7 +82,7 @@ func (c *certWorld) useHTTPS(p *world.Proc) {
 
 // useRenewal adds the lines that the manual has for that.
 func (c *certWorld) useRenewal(p *world.Proc) {
-	for line := range strings.Lines(string(c.read("../../docs/certificates.md"))) {
+	for line := range strings.Lines(string(c.read("../docs/certificates.md"))) {
 		if strings.HasPrefix(line, "    renew_") {
 			c.addTLS(p, line)
 		}
@@ -295,7 +297,7 @@ func TestCertificatesRenewAndAreReadAgain(t *testing.T) {
 	c.put(server, caFile, slices.Concat(c.ca.CertPEM(), public.CertPEM()[:200]))
 	c.prints(c.logOf(server), "keeps the ones it has", "private key does not match", "the PEM block is cut off")
 	c.served(server, c.ca.CertPEM(), fresh)
-	api, err := client.New(client.Config{Addr: "https://" + strings.Replace(server.HTTP, "127.0.0.1", "localhost", 1), CACert: writeFile(t, caFile, string(c.ca.CertPEM()))})
+	api, err := client.New(client.Config{Addr: "https://" + strings.Replace(server.HTTP, "127.0.0.1", "localhost", 1), CACert: testenv.WriteFile(t, caFile, string(c.ca.CertPEM()))})
 	c.check(err)
 	c.prints(func() string { return fmt.Sprint(api.Certificates(t.Context())) }, "[r1-cache-1 r1-worker-1]", "{http r1-server-1", "{renewal ")
 

@@ -1,50 +1,27 @@
-package main
+package e2e
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
+
 	"github.com/starlingdeploy/starling/agent"
-	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/process"
 )
 
-// cli runs one command line as a user would and returns what it printed and its exit code.
-func cli(t *testing.T, args ...string) (stdout, stderr string, code int) {
-	t.Helper()
-	root := newRoot()
-	var out, errs bytes.Buffer
-	root.SetOut(&out)
-	root.SetErr(&errs)
-	err := cmdline.Execute(t.Context(), root, args)
-	if err != nil {
-		errs.WriteString(told(err))
-	}
-	return out.String(), errs.String(), exitCode(err)
-}
-
-func mustCLI(t *testing.T, args ...string) string {
-	t.Helper()
-	out, errs, code := cli(t, args...)
-	if code != 0 {
-		t.Fatalf("starling %s: exit %d: %s", strings.Join(args, " "), code, errs)
-	}
-	return out
-}
-
 // One process with all roles, set up by hand with an operator's commands: certificates,
 // gossip key, HTTPS, tokens; then an engineer's day.
 func TestOperatorAndEngineer(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	ca, node := filepath.Join(dir, "ca"), filepath.Join(dir, "node")
 	mustCLI(t, "tls", "ca", "create", "--cluster", "acme", "--dir", ca)
@@ -56,7 +33,7 @@ func TestOperatorAndEngineer(t *testing.T) {
 	mustCLI(t, "tls", "ca", "enrol", "--ca-dir", ca, "--dir", node, "--region", "here")
 	key := strings.TrimSpace(mustCLI(t, "operator", "gossip", "keyring", "generate"))
 	http := freePort(t)
-	agentFile := writeFile(t, "agent.hcl", `
+	agentFile := testenv.WriteFile(t, "agent.hcl", `
 name     = "one"
 region   = "here"
 data_dir = "`+filepath.Join(dir, "data")+`"
@@ -97,8 +74,8 @@ gossip {
 }
 `)
 	start(t, agentFile)
-	t.Setenv("STARLING_ADDR", "https://127.0.0.1:"+strconv.Itoa(http))
-	t.Setenv("STARLING_CACERT", filepath.Join(ca, "ca.pem"))
+	setenv(t, "STARLING_ADDR", "https://127.0.0.1:"+strconv.Itoa(http))
+	setenv(t, "STARLING_CACERT", filepath.Join(ca, "ca.pem"))
 
 	var operator starling.IssuedToken
 	deadline := time.Now().Add(20 * time.Second)
@@ -122,7 +99,7 @@ gossip {
 		t.Errorf("without a token: exit %d: %s", code, errs)
 	}
 
-	t.Setenv("STARLING_TOKEN", operator.Secret)
+	setenv(t, "STARLING_TOKEN", operator.Secret)
 	var deployer, viewer starling.IssuedToken
 	for role, to := range map[string]*starling.IssuedToken{"deployer": &deployer, "viewer": &viewer} {
 		out := mustCLI(t, "acl", "token", "create", "--role", role, "--name", "the-"+role, "--json")
@@ -136,7 +113,7 @@ gossip {
 
 	r := newRepo(t)
 	sha := r.commit(release("v1", true))
-	appFile := writeFile(t, "app.hcl", `
+	appFile := testenv.WriteFile(t, "app.hcl", `
 app "hello" {
   source {
     git = "`+r.dir+`"
@@ -162,11 +139,11 @@ app "hello" {
   }
 }
 `)
-	t.Setenv("STARLING_TOKEN", viewer.Secret)
+	setenv(t, "STARLING_TOKEN", viewer.Secret)
 	if _, errs, code := cli(t, "app", "apply", appFile); code != exitFailed || !strings.Contains(errs, "deployer") {
 		t.Errorf("a viewer applied an app: exit %d: %s", code, errs)
 	}
-	t.Setenv("STARLING_TOKEN", deployer.Secret)
+	setenv(t, "STARLING_TOKEN", deployer.Secret)
 	mustCLI(t, "app", "apply", appFile)
 	if _, errs, code := cli(t, "app", "apply", "--check-revision", "0", appFile); code == 0 {
 		t.Errorf("an app that exists was created again: %s", errs)
@@ -201,14 +178,14 @@ app "hello" {
 	if _, _, code := cli(t, "operator", "raft", "list-peers"); code != exitFailed {
 		t.Errorf("a deployer saw the operator's part: exit %d", code)
 	}
-	t.Setenv("STARLING_TOKEN", operator.Secret)
+	setenv(t, "STARLING_TOKEN", operator.Secret)
 	mustCLI(t, "operator", "raft", "list-peers")
 	checkTokenExpiryWarning(t)
 	checkJoinTokens(t)
 	checkNodeMistakes(t)
 	checkEnrolling(t)
 	mustCLI(t, "acl", "token", "revoke", deployer.ID)
-	t.Setenv("STARLING_TOKEN", deployer.Secret)
+	setenv(t, "STARLING_TOKEN", deployer.Secret)
 	if _, _, code := cli(t, "app", "list"); code != exitFailed {
 		t.Error("a revoked token still works")
 	}
@@ -226,7 +203,7 @@ func deployHello(t *testing.T, flags ...string) (d starling.Deployment) {
 func checkRollback(t *testing.T, first, next string) {
 	t.Helper()
 	d := deployHello(t, "--sha", next)
-	releases := fmt.Sprintf("of hello from release %d (commit %s) to release 1 (commit %s)\n", d.Generation.Number(), shortSHA(next), shortSHA(first))
+	releases := fmt.Sprintf("of hello from release %d (commit %s) to release 1 (commit %s)\n", d.Generation.Number(), next[:12], first[:12])
 	if out, errs, code := cli(t, "rollback", "hello"); code != exitFailed || !strings.Contains(errs, releases) || !strings.Contains(out+errs, "--skip-hooks") {
 		t.Errorf("a rollback with a failing hook: exit %d, want %q and advice:\n%s%s", code, releases, out, errs)
 	}
@@ -294,38 +271,6 @@ func checkWhy(t *testing.T, id string) {
 	}
 }
 
-// A data directory in use, a busy port, and a certificate for somebody else are
-// refused with the way out.
-func TestAgentRefusesToStart(t *testing.T) {
-	dir := t.TempDir()
-	dev := func(change func(*process.Config)) error {
-		cfg := &process.Config{DataDir: filepath.Join(dir, "data"), Bind: "127.0.0.1", Ports: &process.Ports{HTTP: new(int), QUIC: new(int), Gossip: new(int)}}
-		if err := devConfig(cfg); err != nil {
-			t.Fatal(err)
-		}
-		change(cfg)
-		if err := cfg.Finish(); err != nil {
-			t.Fatal(err)
-		}
-		return process.Run(t.Context(), cfg, logTo(t, filepath.Join(t.TempDir(), "log")), nil)
-	}
-	busy, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer busy.Close()
-	port := busy.Addr().(*net.TCPAddr).Port
-	wantError(t, dev(func(c *process.Config) { c.Ports.HTTP = &port }), nil, "another port")
-	wantError(t, dev(func(c *process.Config) { c.Name = "somebody-else" }), nil, "is for dev in region dev")
-
-	unlock, err := process.LockDataDir(filepath.Join(dir, "data"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer unlock()
-	wantError(t, dev(func(*process.Config) {}), nil, "in use by another process")
-}
-
 // start runs an agent file within the test until it ends.
 func start(t *testing.T, file string) {
 	t.Helper()
@@ -364,21 +309,4 @@ func freePort(t *testing.T) int {
 	}
 	defer l.Close()
 	return l.Addr().(*net.TCPAddr).Port
-}
-
-func TestWriteNewKeepsWhatIsThere(t *testing.T) {
-	dir := t.TempDir()
-	old := filepath.Join(dir, "node-key.pem")
-	if err := os.WriteFile(old, []byte("old"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := writeNew(dir, map[string][]byte{"node.pem": nil, "node-key.pem": nil}); err == nil {
-		t.Fatal("an old key was overwritten")
-	}
-	if b, err := os.ReadFile(old); err != nil || string(b) != "old" {
-		t.Errorf("the old key holds %q, %v", b, err)
-	}
-	if _, err := os.Stat(filepath.Join(dir, "node.pem")); err == nil {
-		t.Error("the certificate was written beside a key that is not its own")
-	}
 }

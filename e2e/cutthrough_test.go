@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"fmt"
@@ -13,6 +13,7 @@ import (
 // Machines have the artifact on disk while another region does not hold it yet, but do
 // not activate it; and the timeline tells so.
 func TestMachinesStageWhileARegionReplicates(t *testing.T) {
+	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Workers: 1, Machines: 4})
 	api := c.apis["r1"]
 	r := newRepo(t)

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"bytes"
@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 
 	"golang.org/x/sys/unix"
 
@@ -57,7 +58,7 @@ func newNewcomer(t *testing.T, folder string, tools ...string) *newcomer {
 	if out, err := setUp.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	return &newcomer{t: t, home: home, env: []string{"HOME=" + home, "PATH=" + home + "/bin", "TERM=xterm", "GORACE=atexit_sleep_ms=0", "STARLING_ADDR=" + hangsUp(t)}}
+	return &newcomer{t: t, home: home, env: []string{"HOME=" + home, "PATH=" + home + "/bin", "TERM=xterm", "GORACE=atexit_sleep_ms=0", "STARLING_ADDR=" + testenv.ClosingServer(t)}}
 }
 
 func (n *newcomer) shell(line string) *exec.Cmd {
@@ -93,7 +94,7 @@ type sitting struct {
 }
 
 func (n *newcomer) sit(line string) *sitting {
-	person, program := terminal(n.t)
+	person, program := testenv.Terminal(n.t)
 	s := &sitting{t: n.t, cmd: n.shell(line), keys: person, ended: make(chan struct{})}
 	s.cmd.Stdin, s.cmd.Stdout, s.cmd.Stderr, s.cmd.SysProcAttr.Setctty = program, program, program, true
 	if err := errors.Join(unix.IoctlSetWinsize(int(program.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 50, Col: 160}), s.cmd.Start(), program.Close()); err != nil {
@@ -196,18 +197,6 @@ func TestNothingButTheBinary(t *testing.T) {
 	n.run("Downloads/starling dev --workers 1", exitFailed, "workers need git")
 }
 
-func TestDevKeepsEarlierWorlds(t *testing.T) {
-	t.Chdir(t.TempDir())
-	for _, want := range []string{"dev", "dev-2", "dev-3"} {
-		if dir, _, err := devDir("", false); err != nil || filepath.Base(dir) != want {
-			t.Errorf("%s, want %s: %v", dir, want, err)
-		}
-	}
-	if _, _, err := devDir(".starling/dev", false); exitCode(err) != exitUsage {
-		t.Errorf("a folder that was named is not empty: %v", err)
-	}
-}
-
 // As after go install, with git; then what a person and a script go on to do in that world.
 func TestFirstTenMinutes(t *testing.T) {
 	t.Parallel()
@@ -288,14 +277,14 @@ func (n *newcomer) interrupts() {
 	if shown := n.sit("starling approve " + id + " </dev/null").end(0); strings.Contains(shown, "[y/N]") {
 		n.t.Errorf("/dev/null is asked: %s", shown)
 	}
-	if d, err := n.api.Wait(n.t.Context(), id, pollEvery, nil); err != nil || d.Phase != starling.PhaseSucceeded {
+	if d, err := n.api.Wait(n.t.Context(), id, 50*time.Millisecond, nil); err != nil || d.Phase != starling.PhaseSucceeded {
 		n.t.Errorf("%+v, %v", d, err)
 	}
 }
 
 // completes presses Tab in shells that are set up as the manual says. id is the one deployment under way.
 func (n *newcomer) completes(id string) {
-	page, err := os.ReadFile("../../docs/command-line.md")
+	page, err := os.ReadFile("../docs/command-line.md")
 	if err != nil {
 		n.t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"errors"
@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
+
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/process"
 	"github.com/starlingdeploy/starling/world"
@@ -16,6 +18,7 @@ import (
 // A server does not start on a damaged log, and says what to do; done so, it joins as a
 // new server, gets everything, and votes again.
 func TestServerWithDamagedDataIsReplaced(t *testing.T) {
+	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 3, Caches: 1, Workers: 1, Machines: 1})
 	servers := c.w.WithRole(starling.RoleServer)
 	victim, other := servers[0], c.client(servers[1])
@@ -37,7 +40,7 @@ func TestServerWithDamagedDataIsReplaced(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantError(t, process.Run(t.Context(), cfg, logTo(t, victim.Log), nil), starling.ErrCorrupt, "away and start again")
+	testenv.WantError(t, process.Run(t.Context(), cfg, logTo(t, victim.Log), nil), starling.ErrCorrupt, "away and start again")
 
 	if err := os.Rename(dir, dir+".damaged"); err != nil {
 		t.Fatal(err)

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"fmt"
@@ -13,9 +13,7 @@ import (
 // A drained machine leaves the list of endpoints, then stops its apps, and stays empty: through a restart while no
 // server is there, and while releases come, which do not count it. An agent of the version before runs on.
 func TestDrainedMachineTakesNothing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a world of processes")
-	}
+	t.Parallel()
 	old := previousBinary(t)
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 3})
 	server, machines := c.w.Named("r1-server-1"), c.w.WithRole(starling.RoleMachine)

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"bytes"
@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
+
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
@@ -19,6 +21,7 @@ import (
 // The whole way, in two regions: deploy, update, fail and revert, roll back, a machine
 // that was away, submissions at every server, reuse of an artifact.
 func TestWholeWay(t *testing.T) {
+	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Workers: 1, Machines: 4})
 	home, far := c.apis["r1"], c.apis["r2"]
 	r := newRepo(t)
@@ -100,6 +103,7 @@ func TestWholeWay(t *testing.T) {
 // What an engineer can get wrong comes back as a clear error, or as a failed
 // deployment with the reason in words.
 func TestBadInput(t *testing.T) {
+	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
 	api, ctx := c.apis["r1"], t.Context()
 	r := newRepo(t)
@@ -110,10 +114,10 @@ func TestBadInput(t *testing.T) {
 		_, err := api.Submit(ctx, s)
 		return err
 	}
-	wantError(t, submit(starling.Submission{App: "nobody", SHA: sha}), starling.ErrNotFound, "nobody")
-	wantError(t, submit(starling.Submission{App: "hello", SHA: "main"}), nil, "40 or 64")
-	wantError(t, submit(starling.Submission{App: "hello"}), nil, "sha")
-	wantError(t, submit(starling.Submission{App: "hello", Artifact: starling.DigestOf([]byte("x"))}), starling.ErrNotFound, "artifact")
+	testenv.WantError(t, submit(starling.Submission{App: "nobody", SHA: sha}), starling.ErrNotFound, "nobody")
+	testenv.WantError(t, submit(starling.Submission{App: "hello", SHA: "main"}), nil, "40 or 64")
+	testenv.WantError(t, submit(starling.Submission{App: "hello"}), nil, "sha")
+	testenv.WantError(t, submit(starling.Submission{App: "hello", Artifact: starling.DigestOf([]byte("x"))}), starling.ErrNotFound, "artifact")
 
 	lacking := c.deploy(api, "hello", strings.Repeat("ab", 20), starling.PhaseFailed)
 	if !strings.Contains(lacking.Reason, strings.Repeat("ab", 20)) {
@@ -158,6 +162,7 @@ func TestBadInput(t *testing.T) {
 
 // A folder pushed as an artifact is deployed, pulled back and compared.
 func TestPrebuiltArtifact(t *testing.T) {
+	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 2})
 	api := c.apis["r1"]
 	dir := t.TempDir()
@@ -174,20 +179,21 @@ func TestPrebuiltArtifact(t *testing.T) {
 	app := starling.App{Name: "files"}
 	app.SetDefaults()
 	c.apply(api, app)
-	record, sent, _, err := push(t.Context(), api, "files", dir)
+	c.use(c.w.Named("r1-server-1"))
+	out := mustCLI(t, "artifact", "push", dir, "--app", "files")
+	if !strings.Contains(out, " 6.3 MB sent") {
+		t.Errorf("%d bytes were not all sent: %s", len(blob), out)
+	}
+	if out = mustCLI(t, "artifact", "push", dir, "--app", "files"); !strings.Contains(out, " 0 B sent") {
+		t.Errorf("pushing again: %s", out)
+	}
+	record, err := push(t, api, "files", dir)
 	if err != nil {
 		t.Fatal(err)
-	}
-	if sent < int64(len(blob)) {
-		t.Errorf("sent %d bytes of at least %d", sent, len(blob))
-	}
-	if _, sent, _, err = push(t.Context(), api, "files", dir); err != nil || sent != 0 {
-		t.Errorf("pushing again sent %d bytes, %v", sent, err)
 	}
 	if err := os.Chmod(filepath.Join(dir, "version"), 0o644|os.ModeSetuid); err != nil {
 		t.Fatal(err)
 	}
-	c.use(c.w.Named("r1-server-1"))
 	if _, said, code := cli(t, "artifact", "push", dir); code != 0 || !strings.Contains(said, "setuid, setgid and sticky bits: version") {
 		t.Errorf("exit %d, told on standard error: %q", code, said)
 	}
@@ -196,7 +202,7 @@ func TestPrebuiltArtifact(t *testing.T) {
 	if err := os.Chtimes(filepath.Join(dir, "version"), later, later); err != nil {
 		t.Fatal(err)
 	}
-	if again, _, _, err := push(t.Context(), api, "files", dir); err != nil || again.Digest != record.Digest {
+	if again, err := push(t, api, "files", dir); err != nil || again.Digest != record.Digest {
 		t.Errorf("the same content is another artifact: %v", err)
 	}
 	d, err := api.Submit(t.Context(), starling.Submission{App: "files", Artifact: record.Digest})
@@ -210,14 +216,8 @@ func TestPrebuiltArtifact(t *testing.T) {
 	if d.Bytes.WAN == 0 || d.Bytes.WAN > record.Bytes*11/10 {
 		t.Errorf("%d bytes crossed between the regions for an artifact of %d", d.Bytes.WAN, record.Bytes)
 	}
-	_, m, err := fetchManifest(t.Context(), c.apis["r2"], record.Digest.String())
-	if err != nil {
-		t.Fatal(err)
-	}
 	back := filepath.Join(t.TempDir(), "back")
-	if err := pull(t.Context(), c.apis["r2"], record.Digest, m, back); err != nil {
-		t.Fatal(err)
-	}
+	mustCLI(t, "artifact", "pull", record.Digest.String(), back, "--addr", "http://"+c.w.Named("r2-server-1").HTTP)
 	got, err := os.ReadFile(filepath.Join(back, "data", "blob"))
 	if err != nil || !bytes.Equal(got, blob) {
 		t.Errorf("what came back differs: %d bytes, %v", len(got), err)
@@ -227,6 +227,7 @@ func TestPrebuiltArtifact(t *testing.T) {
 // Cancel ends a build under way; its worker's token is worth nothing after it, and
 // the app's next deployment is free to go.
 func TestCancelFencesTheBuild(t *testing.T) {
+	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
 	api, ctx := c.apis["r1"], t.Context()
 	r := newRepo(t)
@@ -262,6 +263,7 @@ func TestCancelFencesTheBuild(t *testing.T) {
 
 // A deployment whose deadline passes ends as failed and says where it stood.
 func TestDeadline(t *testing.T) {
+	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}) // no worker
 	api := c.apis["r1"]
 	r := newRepo(t)
@@ -276,6 +278,7 @@ func TestDeadline(t *testing.T) {
 // Three servers: submissions at followers, idempotent retries, and everything is
 // there again after all of them were stopped.
 func TestThreeServersRestart(t *testing.T) {
+	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 3, Caches: 2, Workers: 1, Machines: 2})
 	servers := c.w.WithRole(starling.RoleServer)
 	r := newRepo(t)
@@ -324,6 +327,7 @@ func TestThreeServersRestart(t *testing.T) {
 
 // Events come in order, and a reader that was cut off goes on where it stopped.
 func TestEventsResume(t *testing.T) {
+	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Machines: 1, Caches: 1})
 	api := c.apis["r1"]
 	app := starling.App{Name: "files"}

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"fmt"
@@ -23,7 +23,7 @@ import (
 func program(t *testing.T, env []string, argv ...string) {
 	t.Helper()
 	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Env, cmd.Dir = append(os.Environ(), env...), t.TempDir()
+	cmd.Env, cmd.Dir = append(environ(t), env...), t.TempDir()
 	out, err := os.Create(filepath.Join(cmd.Dir, "log"))
 	if err != nil {
 		t.Fatal(err)
@@ -45,6 +45,7 @@ func program(t *testing.T, env []string, argv ...string) {
 
 // The example with HAProxy: no request fails while a machine drains and another loses the app.
 func TestHAProxyFollowsTheEndpoints(t *testing.T) {
+	t.Parallel()
 	for _, needed := range []string{"haproxy", "curl", "jq"} {
 		if _, err := exec.LookPath(needed); err != nil {
 			t.Skipf("%s is not installed", needed)
@@ -54,7 +55,7 @@ func TestHAProxyFollowsTheEndpoints(t *testing.T) {
 	c.use(c.w.Named("r1-server-1"))
 	api, dir := c.apis["r1"], t.TempDir()
 	build := exec.Command("go", "build", "-o", filepath.Join(dir, "hello"), ".")
-	build.Dir = "../../examples/hello"
+	build.Dir = "../examples/hello"
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -64,7 +65,7 @@ func TestHAProxyFollowsTheEndpoints(t *testing.T) {
 	digest := strings.Fields(mustCLI(t, "artifact", "push", dir, "--app", "hello"))[0]
 	mustCLI(t, "deploy", "hello", "--artifact", digest)
 
-	example, err := filepath.Abs("../../examples/haproxy")
+	example, err := filepath.Abs("../examples/haproxy")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"encoding/json"
@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 
 	"github.com/starlingdeploy/starling/internal/enrol"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -31,7 +33,7 @@ func checkEnrolling(t *testing.T) {
 		if err := os.WriteFile(secret, []byte(token+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		return writeFile(t, name+".hcl", `
+		return testenv.WriteFile(t, name+".hcl", `
 name            = "`+name+`"
 region          = "here"
 zone            = "z1"
@@ -91,7 +93,7 @@ func checkRenewalUnderWay(t *testing.T, machine string) {
 		}
 		return string(b)
 	}
-	mustCLI(t, "app", "apply", writeFile(t, "db.hcl", `
+	mustCLI(t, "app", "apply", testenv.WriteFile(t, "db.hcl", `
 app "db" {
   deploy {
     targets = "role == db"
@@ -134,6 +136,7 @@ func mustEnrolToken(t *testing.T) string {
 }
 
 func TestEnrolmentConfig(t *testing.T) {
+	t.Parallel()
 	const machine = `
 name     = "m1"
 region   = "here"
@@ -152,7 +155,7 @@ machine {
 		"half authority": {`machine {`, "tls {\n  ca   = \"a\"\n  cert = \"b\"\n  key  = \"c\"\n  enrol_key = \"d\"\n}\nmachine {", "goes with enrol_key"},
 		"a short life":   {`machine {`, "tls {\n  ca   = \"a\"\n  cert = \"b\"\n  key  = \"c\"\n  machine_ttl = \"1s\"\n}\nmachine {", "want a time like 168h"},
 	} {
-		cfg, err := process.Load([]string{writeFile(t, "agent.hcl", strings.Replace(machine, c.from, c.to, 1))})
+		cfg, err := process.Load([]string{testenv.WriteFile(t, "agent.hcl", strings.Replace(machine, c.from, c.to, 1))})
 		if err == nil {
 			err = cfg.Finish()
 		}
@@ -160,7 +163,7 @@ machine {
 			t.Errorf("%s: %v, want %q", name, err, c.want)
 		}
 	}
-	packaged, err := process.Load([]string{"../../packaging/machine.hcl"})
+	packaged, err := process.Load([]string{"../packaging/machine.hcl"})
 	if err == nil {
 		err = packaged.Finish()
 	}

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"bytes"
@@ -12,7 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
+
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/appfile"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
 )
@@ -105,7 +108,7 @@ func (f *familyRig) started(app, want string) {
 
 // documented returns the file of docs/environments.md, with staging in r1 and production in r2.
 func (f *familyRig) documented() string {
-	b, err := os.ReadFile("../../docs/environments.md")
+	b, err := os.ReadFile("../docs/environments.md")
 	f.must(err)
 	_, text, _ := strings.Cut(string(b), "```hcl\n")
 	text, _, _ = strings.Cut(text, "```")
@@ -231,7 +234,7 @@ func gainsEnvironments(f *familyRig) {
 	apply(strings.Replace(kept, "keep_name", "home = \"r2\"\nkeep_name", 1), exitFailed, "nothing was applied")
 	apply(strings.Replace(kept, `environment "staging" {`, "environment \"staging\" {\nhome = \"r9\"", 1), exitUsage, "no region")
 	_, err := f.api.Stale().App(f.t.Context(), "blog-staging")
-	wantError(f.t, err, starling.ErrNotFound, "")
+	testenv.WantError(f.t, err, starling.ErrNotFound, "")
 	apply(kept, 0, "app blog-staging", "app blog:")
 	f.deploy(f.api, "blog-staging", f.commit("v2"), starling.PhaseSucceeded)
 	f.started("blog", "v1 EUR info r2\n")
@@ -239,15 +242,15 @@ func gainsEnvironments(f *familyRig) {
 	f.started("blog", "v1 EUR info r2\nv2 EUR info r2\n")
 	f.says("status --all --app blog --env staging", 0, "blog-staging")
 	f.says("promote blog staging prod", exitFailed, "blog has staging, production")
-	if names, err := environmentNames("blog")(f.t.Context(), f.api, ""); fmt.Sprint(names) != "[production staging]" {
-		f.t.Errorf("completes %v: %v", names, err)
+	if out := mustCLI(f.t, "__complete", "promote", f.at, "blog", ""); !strings.HasPrefix(out, "production\nstaging\n:") {
+		f.t.Errorf("completes %q", out)
 	}
 
 	apply(text, exitFailed, "leaves out app blog,")
 	_, err = f.api.ApplyApp(f.t.Context(), starling.App{Name: "blog-production", Environment: &starling.Environment{Family: "blog", Name: "production", Order: 2}}, nil)
-	wantError(f.t, err, starling.ErrConflict, "is app blog already")
+	testenv.WantError(f.t, err, starling.ErrConflict, "is app blog already")
 	_, err = f.api.ApplyApp(f.t.Context(), starling.App{Name: "blog-staging", Environment: &starling.Environment{Family: "blog-staging", Name: "eu", Order: 1}}, nil)
-	wantError(f.t, err, starling.ErrConflict, "is environment staging of blog")
+	testenv.WantError(f.t, err, starling.ErrConflict, "is environment staging of blog")
 	apply(plain+"}", exitFailed, "starling app delete blog-staging")
 	f.says("app delete blog --env staging", 0)
 	apply(plain+"}", 0)
@@ -306,18 +309,21 @@ func TestEnvironmentsOfOthersArePassedOver(t *testing.T) {
 		return err
 	})
 	api := c.at(server, root.Secret)
-	apps, err := parseAppFile("f", []byte("app \"shop\" {\nenvironment \"staging\" {}\nenvironment \"production\" {}\n}"))
+	const file = "app \"shop\" {\nenvironment \"staging\" {}\nenvironment \"production\" {}\n}"
+	apps, err := appfile.Parse("f", []byte(file))
 	c.ok(err)
 	c.apply(api, apps[1])
 	tester, err := api.CreateToken(ctx, starling.NewToken{Name: "tester", Role: starling.ACLDeployer, Grant: &starling.Grant{Apps: []string{"shop-staging"}}})
 	c.ok(err)
-	cmd := appApplyCommand()
-	cmd.SetContext(ctx)
-	cmd.SetErr(t.Output())
-	if mine, err := appsToApply(cmd, c.at(server, tester.Secret), "f", apps); err != nil || len(mine) != 1 || mine[0].Name != "shop-staging" {
-		t.Errorf("%+v: %v", mine, err)
+	c.use(server)
+	setenv(t, "STARLING_TOKEN", tester.Secret)
+	if out, err := withInput(t, file, "app", "apply", "-"); err != nil || !strings.Contains(out, "app shop-production: unchanged, and not yours") {
+		t.Errorf("%v: %s", err, out)
 	}
-	apps[1].Deploy.Keep++
-	_, err = appsToApply(cmd, c.at(server, tester.Secret), "f", apps)
-	wantError(t, err, starling.ErrForbidden, "nothing was applied")
+	_, err = api.App(ctx, "shop-staging")
+	c.ok(err)
+	changed := strings.Replace(file, `"production" {}`, "\"production\" {\ndeploy { keep = 9 }\n}", 1)
+	if out, err := withInput(t, changed, "app", "apply", "-"); err == nil || !strings.Contains(out, "nothing was applied") || !strings.Contains(out, "may not") {
+		t.Errorf("%v: %s", err, out)
+	}
 }

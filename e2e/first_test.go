@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"bytes"
@@ -58,6 +58,7 @@ func zombies(t *testing.T, pid int) (n int) {
 // An agent that is process 1 gets all processes that have lost their parents: those of releases, hooks and health checks.
 // None stays a zombie, and how the agent's own have ended is still known.
 func TestAgentAsProcessOne(t *testing.T) {
+	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
 	m := c.w.WithRole(starling.RoleMachine)[0]
 	c.end(m.Name)

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"bytes"
@@ -37,9 +37,6 @@ func (l *lockedBuffer) String() string {
 // the log and each fact of the deployment is there once and in order; afterwards
 // `starling logs` has the whole log at each server.
 func TestDeployFollowsOverTheLeadersDeath(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a world of processes")
-	}
 	t.Parallel()
 	const lines = 50
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 3, Caches: 1, Workers: 1, Machines: 2})
@@ -104,11 +101,7 @@ type followed struct {
 
 func followDeploy(t *testing.T, args ...string) *followed {
 	f := &followed{ended: make(chan error, 1)}
-	root := newRoot()
-	root.SetOut(&f.out)
-	root.SetErr(&f.out)
-	root.SetArgs(args)
-	go func() { f.ended <- root.ExecuteContext(t.Context()) }()
+	go func() { f.ended <- execute(t, "", &f.out, &f.out, args...) }()
 	return f
 }
 

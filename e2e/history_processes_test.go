@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"context"
@@ -24,9 +24,6 @@ import (
 // that are left when the leader is killed and its disk removed, is what one server without
 // faults could have shown them: above all, everything that was acknowledged.
 func TestHistoriesOfProcesses(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a world of processes")
-	}
 	t.Parallel()
 	span, seed := history.Span(5 * time.Second)
 	c, workers := withoutWorkers(t, world.Size{Regions: 1, Servers: 3, Caches: 2, Workers: 2})

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"encoding/json"
@@ -21,7 +21,7 @@ import (
 // shellOf returns the indented lines of a section of docs/integrations.md.
 func shellOf(t *testing.T, section string) string {
 	t.Helper()
-	b, err := os.ReadFile("../../docs/integrations.md")
+	b, err := os.ReadFile("../docs/integrations.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func shellOf(t *testing.T, section string) string {
 // stepOf returns what the step of docs/ci/action.yml runs.
 func stepOf(t *testing.T) string {
 	t.Helper()
-	b, err := os.ReadFile("../../docs/ci/action.yml")
+	b, err := os.ReadFile("../docs/ci/action.yml")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +57,7 @@ func stepOf(t *testing.T) string {
 func sh(t *testing.T, script string, env ...string) (string, int) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", script)
-	cmd.Env = append(os.Environ(), env...)
+	cmd.Env = append(environ(t), env...)
 	out, err := cmd.CombinedOutput()
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) {
@@ -100,11 +100,12 @@ func (w *toldOnes) of(id, kind string) bool {
 // What docs/integrations.md and docs/ci say works as it stands there, by sh and curl against
 // a real cluster, and whoever wants to know hears of it.
 func TestIntegrationsAsDocumented(t *testing.T) {
+	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
 	api := c.apis["r1"]
 	addr := "http://" + c.w.WithRole(starling.RoleServer)[0].HTTP
-	t.Setenv("STARLING_ADDR", addr)
-	t.Setenv("STARLING_TOKEN", "")
+	setenv(t, "STARLING_ADDR", addr)
+	setenv(t, "STARLING_TOKEN", "")
 	var ops toldOnes
 	srv := httptest.NewServer(&ops)
 	t.Cleanup(srv.Close)

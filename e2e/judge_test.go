@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"bytes"
@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
+
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
@@ -25,7 +27,7 @@ import (
 // judgeExample returns the example of docs/judge.md that begins with some words.
 func judgeExample(t *testing.T, begin string, fromTo ...string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/judge.md")
+	page, err := os.ReadFile("../docs/judge.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,8 +50,8 @@ type judgedShop struct {
 func (s *judgedShop) addr() string { return "--addr=http://" + s.near.HTTP }
 
 func (s *judgedShop) startPrometheus(program string) (stop func()) {
-	config := writeFile(s.t, "prometheus.yml", judgeExample(s.t, "scrape_configs:", "15s", "500ms", "10s", "500ms",
-		"https://starling.example:7470", "http://"+s.near.HTTP, "/etc/prometheus/starling.token", writeFile(s.t, "token", "none")))
+	config := testenv.WriteFile(s.t, "prometheus.yml", judgeExample(s.t, "scrape_configs:", "15s", "500ms", "10s", "500ms",
+		"https://starling.example:7470", "http://"+s.near.HTTP, "/etc/prometheus/starling.token", testenv.WriteFile(s.t, "token", "none")))
 	var log bytes.Buffer
 	cmd := exec.Command(program, "--config.file="+config, "--storage.tsdb.path="+s.dir+"/data", "--web.listen-address="+s.prometheus, "--log.level=warn")
 	cmd.Stderr = &log
@@ -79,7 +81,7 @@ func (s *judgedShop) startPrometheus(program string) (stop func()) {
 // computer misses do no harm.
 func (s *judgedShop) file(strategy string, fromTo ...string) string {
 	metric := judgeExample(s.t, `metric "errors"`, append(fromTo, `"2m"`, "\"1s\"\ndelay = \"0s\"", "$window", "20m")...)
-	return writeFile(s.t, "shop.hcl", fmt.Sprintf(`app "shop" {
+	return testenv.WriteFile(s.t, "shop.hcl", fmt.Sprintf(`app "shop" {
 	  deploy {
 	    run   = ["%[1]s/metered", "%[1]s"]
 	    drain = "100ms"
@@ -109,7 +111,7 @@ func (s *judgedShop) apply(file string) {
 }
 
 func (s *judgedShop) push(version string) string {
-	return strings.Fields(mustCLI(s.t, "artifact", "push", filepath.Dir(writeFile(s.t, "version", version)), "--app=shop", s.addr()))[0]
+	return strings.Fields(mustCLI(s.t, "artifact", "push", filepath.Dir(testenv.WriteFile(s.t, "version", version)), "--app=shop", s.addr()))[0]
 }
 
 // canary submits a version and approves its first wave, which is one of the two machines.
@@ -137,7 +139,7 @@ func TestPrometheusJudgesWaves(t *testing.T) {
 	t.Parallel()
 	program, err := exec.LookPath("prometheus")
 	if err != nil {
-		if program, err = exec.LookPath("../../bin/prometheus"); err != nil {
+		if program, err = exec.LookPath("../bin/prometheus"); err != nil {
 			t.Skip("NOT TESTED: no prometheus here: make test gets it")
 		}
 	}
@@ -175,14 +177,14 @@ func TestPrometheusJudgesWaves(t *testing.T) {
 	// The first deployment has nothing to compare with.
 	s.apply(s.file("metric \"up\" {\nquery = \"max_over_time(up{$machines}[$window]) > 0\"\nmin = 1\nwindow = \"2s\"\ndelay = \"0s\"\n}"))
 	out, story, _ := cli(t, "deploy", "shop", "--artifact="+s.push("v1"), s.addr())
-	wantLines(t, story, "metric errors, wave 1 of 1, measuring")
-	wantLines(t, out, "succeeded", "metric up, wave 1 of 1, passed", "is within bounds; there is no old release to compare with")
+	testenv.WantLines(t, story, "metric errors, wave 1 of 1, measuring")
+	testenv.WantLines(t, out, "succeeded", "metric up, wave 1 of 1, passed", "is within bounds; there is no old release to compare with")
 
 	// Mistakes show before anything is deployed.
 	s.told("parse error", "app", "apply", s.file("", "/ sum", "/ ) sum"))
 	s.told(`no block prometheus "other"; it has default`, "app", "apply", s.file("", "margin ", "source = \"other\"\nmargin "))
 	s.apply(s.file("", "http_requests_total", "misspelt_total"))
-	wantLines(t, s.told("metric errors has no data of the release that runs", "plan", "shop", "--artifact="+s.push("v2")),
+	testenv.WantLines(t, s.told("metric errors has no data of the release that runs", "plan", "shop", "--artifact="+s.push("v2")),
 		"waits for: metric errors, 1s in each wave: at most 0.05, at most 2 × old + 0.001")
 
 	// It waits while Prometheus is away, loses its leader, and goes on.
@@ -190,10 +192,10 @@ func TestPrometheusJudgesWaves(t *testing.T) {
 	stop()
 	s.apply(s.file(waves))
 	id := s.canary("v2")
-	wantLines(t, s.told(`wave 1 of 2, unknown: Prometheus "default": no answer`, "why", id), "--ignore-metrics", `starling_release="`+id)
+	testenv.WantLines(t, s.told(`wave 1 of 2, unknown: Prometheus "default": no answer`, "why", id), "--ignore-metrics", `starling_release="`+id)
 	s.kill(leader)
 	stop = s.startPrometheus(program)
-	wantLines(t, s.told("succeeded", "status", id), "wave 1 of 2, passed", "the old release has 0.01", "wave 2 of 2, passed", "had 0.01 before the roll-out")
+	testenv.WantLines(t, s.told("succeeded", "status", id), "wave 1 of 2, passed", "the old release has 0.01", "wave 2 of 2, passed", "had 0.01 before the roll-out")
 	s.everywhere("shop", "v2")
 
 	// A healthy release that does worse than the machine beside it is taken back.
@@ -201,7 +203,7 @@ func TestPrometheusJudgesWaves(t *testing.T) {
 	id = s.canary("v3")
 	s.told("wave 1 of 2, good", "status", id)
 	s.ok(os.WriteFile(filepath.Join(s.dir, id), nil, 0o600))
-	wantLines(t, s.told("reverted to the release before", "status", id), "reason: metric errors, wave 1 of 2, failed", "is above 0.021; the old release has 0.01")
+	testenv.WantLines(t, s.told("reverted to the release before", "status", id), "reason: metric errors, wave 1 of 2, failed", "is above 0.021; the old release has 0.01")
 	s.everywhere("shop", "v2")
 
 	// Without Prometheus, people decide, and the way back is open.
@@ -210,7 +212,7 @@ func TestPrometheusJudgesWaves(t *testing.T) {
 	doc.run("starling promote ID", "ID", id+" "+s.addr())
 	s.told("wave 2 of 2, unknown", "status", id)
 	doc.run("starling resume ID --ignore-metrics INC-4711", "ID", id+" "+s.addr())
-	wantLines(t, s.told("succeeded", "status", id), "wave 1 of 2, skipped: promoted by", "wave 2 of 2, skipped: ignored by", "INC-4711")
+	testenv.WantLines(t, s.told("succeeded", "status", id), "wave 1 of 2, skipped: promoted by", "wave 2 of 2, skipped: ignored by", "INC-4711")
 	mustCLI(t, "rollback", "shop", s.addr())
 	s.everywhere("shop", "v2")
 }
@@ -236,8 +238,8 @@ func TestMetricsBesideTheFirstRelease(t *testing.T) {
 			return nil
 		})
 	}
-	copied("plain", 0, writeFile(t, "plain.hcl", `app "plain" {}`))
-	file := writeFile(t, "shop.hcl", "app \"shop\" {\ndeploy {\nstrategy {\n"+judgeExample(t, `metric "errors"`)+"}\n}\n}")
+	copied("plain", 0, testenv.WriteFile(t, "plain.hcl", `app "plain" {}`))
+	file := testenv.WriteFile(t, "shop.hcl", "app \"shop\" {\ndeploy {\nstrategy {\n"+judgeExample(t, `metric "errors"`)+"}\n}\n}")
 	s.told("region r2 knows no metrics", "app", "apply", file)
 	if _, errs, code := cli(t, "app", "apply", file, "--addr=http://"+s.far.HTTP); code == 0 || !strings.Contains(errs, "metric") {
 		t.Errorf("at the old server: exit %d: %s", code, errs)
@@ -245,22 +247,4 @@ func TestMetricsBesideTheFirstRelease(t *testing.T) {
 	s.ok(s.far.Signal(syscall.SIGTERM, time.Minute))
 	s.run(s.far)
 	copied("shop", 1, file)
-}
-
-func TestMistakesInMetrics(t *testing.T) {
-	const up = "query = \"up\"\n"
-	for _, c := range [][2]string{
-		{up, "has no bound"},
-		{up + "max_ratio = 2", "put $machines among its labels"},
-		{"query = \"up{$machine}\"\nmax = 0", `"$machine" is not known`},
-		{up + "min = 2\nmax = 1", "nothing would pass"},
-		{up + "max = 1\nmargin = 1", "widens a ratio"},
-		{up + "max = 1\nwindow = \"1h\"", "deploy.deadline is 30m"},
-		{up + "max = 1\ndelay = \"-1s\"", "delay: -1s is not within"},
-		{up + "max = 1\nsource = \"http://prometheus.example\"", "metric.m.source"},
-		{up + "max = 1\n}\nmetric \"m\" {\n" + up, "twice"},
-	} {
-		_, err := parseAppFile("a.hcl", []byte("app \"a\" {\ndeploy {\nstrategy {\nmetric \"m\" {\n"+c[0]+"\n}\n}\n}\n}"))
-		wantError(t, err, nil, c[1])
-	}
 }

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"encoding/json"
@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/process"
@@ -71,7 +73,7 @@ func TestRegionsGossipKeyRotates(t *testing.T) {
 	const keyring = "starling operator gossip keyring "
 	oldKey, oldCellKey := cfg.Gossip.Key, cellKeysOf(first)[0]
 	newKey := strings.TrimSpace(doc.run(keyring+"generate > new.key", "> new.key", ""))
-	with := []string{"new.key", writeFile(t, "new.key", newKey+"\n"), "old.key", writeFile(t, "old.key", oldKey), "keyring", "keyring --addr=http://" + server.HTTP}
+	with := []string{"new.key", testenv.WriteFile(t, "new.key", newKey+"\n"), "old.key", testenv.WriteFile(t, "old.key", oldKey), "keyring", "keyring --addr=http://" + server.HTTP}
 	step := func(command string, code int, says string) { // again, as it says, if a member was slow to answer
 		t.Helper()
 		c.eventually(time.Minute, func() error {
@@ -91,7 +93,7 @@ func TestRegionsGossipKeyRotates(t *testing.T) {
 	mustCLI(t, "operator", "snapshot", "save", backup, addr)
 
 	editAgentFile(t, cache, oldKey, newKey)
-	wantLines(t, doc.run(reloadLine, usualAgentFile, cache.Config), "warning: the agent file names gossip key", "keyring install")
+	testenv.WantLines(t, doc.run(reloadLine, usualAgentFile, cache.Config), "warning: the agent file names gossip key", "keyring install")
 	step("list", 0, "agent files of "+cache.Name+":")
 	step("use new.key", exitFailed, "install it first")
 	step("remove old.key", exitFailed, "use another first")
@@ -135,7 +137,7 @@ func TestRegionsGossipKeyRotates(t *testing.T) {
 	}
 	with[1] = oldKey
 	step("install new.key", 0, "3/3 0/3 0/3")
-	wantLines(t, mustCLI(t, "operator", "reseal", addr), "2 sealed anew")
+	testenv.WantLines(t, mustCLI(t, "operator", "reseal", addr), "2 sealed anew")
 	for _, p := range c.w.Procs {
 		if c.count(p, newKey)+c.count(p, oldKey) > 0 {
 			t.Errorf("%s has logged a key", p.Name)
@@ -184,7 +186,7 @@ func TestHookSecretsOverlap(t *testing.T) {
 	lost, second := rotate(rotateHook), rotate(rotateHook)
 	answers(http.StatusOK, hook.Secret, second)
 	answers(http.StatusForbidden, lost, "")
-	wantLines(t, mustCLI(t, "webhook", "list", "--addr", addr), "until 2")
+	testenv.WantLines(t, mustCLI(t, "webhook", "list", "--addr", addr), "until 2")
 	rotate("starling webhook rotate github --finish")
 	answers(http.StatusOK, second)
 	answers(http.StatusForbidden, hook.Secret, "")
@@ -230,7 +232,7 @@ func TestHookSecretsOverlap(t *testing.T) {
 
 	mustCLI(t, "notify", "create", "chat", "--kind=slack", "--url", receiver.URL+"/old", "--addr", addr)
 	_, err = api.RotateSink(ctx, "chat", starling.SecretRotation{})
-	wantError(t, err, nil, "slack makes it")
+	testenv.WantError(t, err, nil, "slack makes it")
 	if _, err := api.RotateSink(ctx, "chat", starling.SecretRotation{Secret: receiver.URL + "/new"}); err != nil {
 		t.Fatal(err)
 	}

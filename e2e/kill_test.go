@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"cmp"
@@ -111,9 +111,7 @@ func (c *cluster) until(api *client.Client, id string, want starling.Phase) {
 // the leader, the worker, a cache, a machine. Each deployment ends well, a leader's
 // death costs no build, and what was killed comes back by itself.
 func TestKills(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a world of processes, four times killed in part")
-	}
+	t.Parallel()
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 3, Caches: 2, Workers: 1, Machines: 3})
 	r := newRepo(t)
 	slow := func(a *starling.App) { // long enough to be hit, short enough to wait for

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 	"github.com/starlingdeploy/starling/world"
 )
 
-// More bytes: go test ./cmd/starling -run TestBulk -v -bulk.mib=2000
+// More bytes: go test ./e2e -run TestBulk -v -bulk.mib=2000
 var (
 	bulkFlag = flag.Int("bulk.mib", 64, "size of the artifact of TestBulkTrafficBesideRaft, in MiB")
 )
@@ -28,9 +28,7 @@ func medianAndMost(ds []time.Duration) (time.Duration, time.Duration) {
 // Its traffic has QUIC connections of its own; whether Raft feels it shows in elections
 // and in how long a consistent read takes, a round of Raft, beside what it takes at rest.
 func TestBulkTrafficBesideRaft(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a world of processes")
-	}
+	t.Parallel()
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 3, Workers: 1, Machines: 3, Together: true})
 	leader, api := c.leader()
 	r := newRepo(t)

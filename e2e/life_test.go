@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"fmt"
@@ -15,9 +15,7 @@ import (
 // An app is restarted, stopped, started and deleted by a user's commands, on machines of this version and of the one
 // before. What it has written stays until that is to go, too.
 func TestAppFromRestartToDeletion(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a world of processes")
-	}
+	t.Parallel()
 	old := previousBinary(t)
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 3, Caches: 1, Workers: 1, Machines: 3})
 	machines := c.w.WithRole(starling.RoleMachine)

@@ -1,8 +1,9 @@
-package main
+package e2e
 
 import (
 	"bufio"
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +15,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -52,7 +55,7 @@ func (c *company) edit(p *world.Proc, pairs ...string) {
 func planCompany(t *testing.T) *company {
 	c := &company{cluster: planInProcess(t, world.Size{Regions: 2, Servers: 1}), file: filepath.Join(t.TempDir(), "starling", "credentials.json")}
 	c.near, c.far = c.w.Procs[0], c.w.Procs[1]
-	page, err := os.ReadFile("../../docs/sign-in.md")
+	page, err := os.ReadFile("../docs/sign-in.md")
 	c.ok(err)
 	c.provider, err = signintest.NewProvider()
 	c.ok(err)
@@ -68,9 +71,9 @@ func planCompany(t *testing.T) *company {
 	c.edit(c.near, "acl = false", "acl = true", "server {\n", "server {\n"+block)
 	c.edit(c.far, "acl = false", "acl = true")
 	c.use(c.near)
-	t.Setenv("STARLING_CREDENTIALS", c.file)
-	t.Setenv("STARLING_TOKEN", "")
-	t.Setenv("BROWSER", "true")
+	setenv(t, "STARLING_CREDENTIALS", c.file)
+	setenv(t, "STARLING_TOKEN", "")
+	setenv(t, "BROWSER", "true")
 	return c
 }
 
@@ -103,11 +106,10 @@ func (c *company) login(user, command string) string {
 	c.t.Helper()
 	var out bytes.Buffer
 	said, say := io.Pipe()
-	root, done := newRoot(), make(chan error, 1)
-	root.SetOut(&out)
-	root.SetErr(say)
-	root.SetArgs(append(strings.Fields(command)[1:], "--port=0"))
-	go func() { done <- errors.Join(root.ExecuteContext(c.t.Context()), say.Close()) }()
+	done := make(chan error, 1)
+	go func() {
+		done <- errors.Join(execute(c.t, "", &out, say, append(strings.Fields(command)[1:], "--port=0")...), say.Close())
+	}()
 	line, err := bufio.NewReader(said).ReadString('\n')
 	if c.ok(said.Close()); err != nil {
 		c.t.Fatal(err, <-done)
@@ -124,26 +126,33 @@ func (c *company) login(user, command string) string {
 	return regexp.MustCompile(`s-[0-9a-f]+`).FindString(out.String())
 }
 
-func (c *company) secret() string {
-	f, err := readCredentials(c.file)
-	c.ok(err)
-	return f.Sessions[0].Secret
+// sessions returns the content of the credentials file.
+func (c *company) sessions() (file map[string][]map[string]any) {
+	c.ok(json.Unmarshal([]byte(textOf(c.t, c.file)), &file))
+	return file
 }
 
+func (c *company) secret() string { return c.sessions()["sessions"][0]["secret"].(string) }
+
 func (c *company) renewalIsDue() {
-	c.ok(changeCredentials(c.file, func(f *credentials) error { f.Sessions[0].RenewAt = time.Time{}; return nil }))
+	file := c.sessions()
+	file["sessions"][0]["renew_at"] = time.Time{}
+	b, err := json.Marshal(file)
+	c.ok(errors.Join(err, os.WriteFile(c.file, b, 0o600)))
 }
 
 // submits expects a deployment at the other region's leader in somebody's name.
 func (c *company) submits(name string) {
 	c.t.Helper()
-	d, err := withSession(c.client(c.near)).Submit(c.t.Context(), starling.Submission{App: "shop", SHA: strings.Repeat("a", 40)})
+	var d starling.Deployment
+	err := json.Unmarshal([]byte(mustCLI(c.t, "deploy", "shop", "--sha", strings.Repeat("a", 40), "--detach", "--json", "--addr", "http://"+c.near.HTTP)), &d)
 	if c.ok(err); d.Actor != "person:"+name || d.Home != c.far.Region {
 		c.t.Errorf("submitted by %s in %s", d.Actor, d.Home)
 	}
 }
 
 func TestManualSignIn(t *testing.T) {
+	t.Parallel()
 	c := planCompany(t)
 	c.run(c.near)
 	c.run(c.far)
@@ -176,9 +185,9 @@ func TestManualSignIn(t *testing.T) {
 		id := c.login("ada", login)
 		c.submits("ada@example.com")
 		c.use(c.far)
-		t.Setenv("STARLING_TOKEN", c.token)
+		setenv(t, "STARLING_TOKEN", c.token)
 		revoke.run(command, "ID", id)
-		t.Setenv("STARLING_TOKEN", "")
+		setenv(t, "STARLING_TOKEN", "")
 		c.use(c.near)
 		c.soon(c.near, c.secret(), starling.ErrForbidden)
 		c.renewalIsDue()
@@ -218,10 +227,9 @@ func (c *company) renews() {
 	c.renewalIsDue()
 	var all sync.WaitGroup
 	for range 4 { // the provider takes a refresh token once
-		api := withSession(c.client(c.near))
 		all.Go(func() {
-			if _, err := api.Apps(c.t.Context()); err != nil {
-				c.t.Error(err)
+			if _, errs, code := cli(c.t, "app", "list"); code != 0 {
+				c.t.Error(errs)
 			}
 		})
 	}
@@ -232,21 +240,22 @@ func (c *company) renews() {
 
 func (c *company) jobsDeploy() {
 	t := c.t
-	t.Setenv("ACTIONS_ID_TOKEN_REQUEST_URL", "")
-	t.Setenv("STARLING_AUDIENCE", "another-service")
+	setenv(t, "ACTIONS_ID_TOKEN_REQUEST_URL", "")
+	setenv(t, "STARLING_AUDIENCE", "another-service")
 	refuses(t, "id-token: write")(cli(t, "app", "list"))
-	t.Setenv("ACTIONS_ID_TOKEN_REQUEST_URL", c.ci.URL+"/runner?api-version=2.0")
-	t.Setenv("ACTIONS_ID_TOKEN_REQUEST_TOKEN", signintest.RunnerToken)
+	setenv(t, "ACTIONS_ID_TOKEN_REQUEST_URL", c.ci.URL+"/runner?api-version=2.0")
+	setenv(t, "ACTIONS_ID_TOKEN_REQUEST_TOKEN", signintest.RunnerToken)
 	refuses(t, "audience")(cli(t, "app", "list"))
-	t.Setenv("STARLING_AUDIENCE", signintest.Audience)
+	setenv(t, "STARLING_AUDIENCE", signintest.Audience)
 	c.submits("ci:github:acme/shop:main")
 	token, err := c.ci.GitLab(nil)
 	c.ok(err)
-	t.Setenv("STARLING_ID_TOKEN", token)
+	setenv(t, "STARLING_ID_TOKEN", token)
 	c.submits("ci:gitlab:acme/shop:main")
 }
 
 func TestVersionBeforeRefusesSessions(t *testing.T) {
+	t.Parallel()
 	bin := previousBinary(t)
 	c := planCompany(t)
 	c.far.Bin = bin
@@ -255,10 +264,11 @@ func TestVersionBeforeRefusesSessions(t *testing.T) {
 	c.bootstrap()
 	c.login("ada", "starling login")
 	_, err := c.at(c.far, c.secret()).Apps(t.Context())
-	wantError(t, err, starling.ErrForbidden, "the token is not known")
+	testenv.WantError(t, err, starling.ErrForbidden, "the token is not known")
 }
 
 func TestSignInBlockIsChecked(t *testing.T) {
+	t.Parallel()
 	c := planCompany(t)
 	good, err := os.ReadFile(c.near.Config)
 	c.ok(err)
@@ -279,6 +289,6 @@ func TestSignInBlockIsChecked(t *testing.T) {
 		if err = cfg.Finish(); err == nil {
 			err = cfg.Validate(true)
 		}
-		wantError(t, err, nil, fmt.Sprintf("%s:%d: server.sign_in.%s:", c.near.Config, strings.Count(before, "\n")+1, bad[2]))
+		testenv.WantError(t, err, nil, fmt.Sprintf("%s:%d: server.sign_in.%s:", c.near.Config, strings.Count(before, "\n")+1, bad[2]))
 	}
 }

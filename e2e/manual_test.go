@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"os"
@@ -24,7 +24,7 @@ func readManual(t *testing.T, section string) *manual {
 // test ends, so that the text cannot promise what does not work.
 func readManualOf(t *testing.T, file, section string) *manual {
 	t.Helper()
-	b, err := os.ReadFile("../../docs/" + file)
+	b, err := os.ReadFile("../docs/" + file)
 	if err != nil {
 		t.Fatal(err)
 	}

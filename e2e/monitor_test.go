@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"context"
@@ -76,7 +76,7 @@ func TestTroublesAreSeen(t *testing.T) {
 	c.again(c.w.Named("r1-machine-2"))
 	status(false, "absent", "full")
 
-	page := textOf(t, "../../docs/monitor.md")
+	page := textOf(t, "../docs/monitor.md")
 	for _, name := range regexp.MustCompile(`# TYPE starling_(\w+)`).FindAllStringSubmatch(strings.Join(texts, ""), -1) {
 		if !strings.Contains(page, "`"+name[1]+"`") && !strings.Contains(page, "`"+name[1]+"{") {
 			t.Errorf("docs/monitor.md lacks %s", name[1])
@@ -148,7 +148,7 @@ func newMonitored(t *testing.T, size world.Size) *monitored {
 		}
 	})
 	c := &monitored{cluster: &cluster{t: t, w: w}, program: program, poison: filepath.Join(w.Dir, "poison"), seen: map[string]float64{}}
-	block := regexp.MustCompile(`(?s)    metrics \{.*?\}\n`).FindString(textOf(t, "../../docs/monitor.md"))
+	block := regexp.MustCompile(`(?s)    metrics \{.*?\}\n`).FindString(textOf(t, "../docs/monitor.md"))
 	for _, p := range w.Procs {
 		if p.Role != starling.RoleServer {
 			c.write(p.Config, textOf(t, p.Config)+strings.Replace(block, "10.0.0.5:7474", p.HTTP, 1))

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"fmt"
@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/process"
@@ -67,7 +69,7 @@ func TestManualReplacesServerAndCache(t *testing.T) {
 	}
 	c.again(cache)
 	c.apply(c.client(stays), starling.App{Name: "hello"})
-	files := filepath.Dir(writeFile(t, "version", "one"))
+	files := filepath.Dir(testenv.WriteFile(t, "version", "one"))
 	c.eventually(time.Minute, func() error {
 		if _, errs, code := cli(t, "artifact", "push", files, "--app", "hello", "--addr", "http://"+stays.HTTP); code != 0 {
 			return fmt.Errorf("the new cache takes nothing: %s", errs)
@@ -116,7 +118,7 @@ func TestManualTakesOverAndGivesBack(t *testing.T) {
 func TestManualsSettingsFitTheExamples(t *testing.T) {
 	t.Parallel()
 	read := func(name string) string {
-		b, err := os.ReadFile("../../" + name)
+		b, err := os.ReadFile("../" + name)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -137,7 +139,7 @@ func TestManualsSettingsFitTheExamples(t *testing.T) {
 		files = append(files, strings.Replace(off.ReplaceAllString(server, "$1"), "server {", block[1], 1))
 	}
 	for _, file := range files {
-		cfg, err := process.Load([]string{writeFile(t, "agent.hcl", file)})
+		cfg, err := process.Load([]string{testenv.WriteFile(t, "agent.hcl", file)})
 		if err == nil {
 			cfg.Name = "host"
 			err = cfg.Finish()

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"fmt"
@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/process"
 	"github.com/starlingdeploy/starling/world"
@@ -24,7 +25,7 @@ func hello(t *testing.T) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	build := exec.Command("go", "build", "-o", filepath.Join(dir, "hello"), ".")
-	build.Dir = "../../examples/hello"
+	build.Dir = "../examples/hello"
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -38,7 +39,7 @@ func (c *cluster) runs(name, dir string, run ...string) {
 	app := starling.App{Name: name, Deploy: starling.DeploySpec{Run: run}}
 	app.SetDefaults()
 	c.apply(api, app)
-	record, _, _, err := push(c.t.Context(), api, name, dir)
+	record, err := push(c.t, api, name, dir)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -98,10 +99,7 @@ func ticksOf(t *testing.T, pid int) int {
 // no line that they print is lost.
 func TestAgentsComeAndGoUnderTheirApps(t *testing.T) {
 	t.Parallel()
-	bin := filepath.Join(t.TempDir(), "starling") // as people have it: what it takes is measured
-	if out, err := exec.Command("go", "build", "-o", bin, ".").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	bin := testenv.Starling(t) // as people have it: what it takes is measured
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, bin)
 	m := c.w.WithRole(starling.RoleMachine)[0]
 	c.runs("outliving", hello(t), "/bin/sh", "-c", "(n=0; while sleep 0.01; do echo line $n; n=$((n+1)); done) & exec ./hello")

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"fmt"
@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
+
+	"github.com/starlingdeploy/starling/internal/appfile"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
 )
@@ -100,7 +103,7 @@ func TestProvenance(t *testing.T) {
 		t.Errorf("level %s", level)
 	}
 	_, err = api.Rollback(t.Context(), "shop", one.Generation.Number(), "")
-	wantError(t, err, starling.ErrConflict, "from before that")
+	testenv.WantError(t, err, starling.ErrConflict, "from before that")
 
 	const onNew = "rack == k1"
 	apply("bank", onNew, signers())
@@ -150,7 +153,7 @@ func TestProvenance(t *testing.T) {
 // verifyAsDocumented has the tools of docs/provenance.md accept the export in dir, and refuse one that was changed.
 func verifyAsDocumented(t *testing.T, dir, ca, sha string) {
 	t.Helper()
-	_, text, _ := strings.Cut(textOf(t, "../../docs/provenance.md"), "\n## Verify\n")
+	_, text, _ := strings.Cut(textOf(t, "../docs/provenance.md"), "\n## Verify\n")
 	text, _, _ = strings.Cut(text, "\n## ")
 	scripts := map[string]string{}
 	for line := range strings.Lines(text) {
@@ -184,17 +187,18 @@ func verifyAsDocumented(t *testing.T, dir, ca, sha string) {
 }
 
 func TestManualsDemandForProvenance(t *testing.T) {
-	_, text, _ := strings.Cut(textOf(t, "../../docs/provenance.md"), "```hcl\n")
+	t.Parallel()
+	_, text, _ := strings.Cut(textOf(t, "../docs/provenance.md"), "```hcl\n")
 	text, _, _ = strings.Cut(text, "```")
 	file := "app \"shop\" {\n" + text + "}\n"
-	apps, err := parseAppFile("shop.hcl", []byte(file))
+	apps, err := appfile.Parse("shop.hcl", []byte(file))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if p := apps[0].Deploy.Provenance; p.Check("shop", &starling.Attestation{App: "shop-staging", Signer: "us-east/trusted-7"}) != nil || p.Accepts("eu/trusted-7") {
 		t.Errorf("read %+v", p)
 	}
-	if _, err := parseAppFile("shop.hcl", []byte(strings.Replace(file, "us-east/", "", 1))); err == nil || !strings.Contains(err.Error(), "region and name") {
+	if _, err := appfile.Parse("shop.hcl", []byte(strings.Replace(file, "us-east/", "", 1))); err == nil || !strings.Contains(err.Error(), "region and name") {
 		t.Errorf("a signer without a region: %v", err)
 	}
 }

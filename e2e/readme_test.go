@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"os"
@@ -14,7 +14,7 @@ import (
 // Who pastes the README's commands into a shell has an app deployed, updated and rolled back. Only the build is made short.
 func TestReadme(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../README.md")
+	page, err := os.ReadFile("../README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -24,7 +24,7 @@ func TestReadme(t *testing.T) {
 	}
 	commands, _, _ := strings.Cut(text, "\n\n")
 	clone, home := t.TempDir(), t.TempDir()
-	if err := os.CopyFS(filepath.Join(clone, "examples"), os.DirFS("../../examples")); err != nil {
+	if err := os.CopyFS(filepath.Join(clone, "examples"), os.DirFS("../examples")); err != nil {
 		t.Fatal(err)
 	}
 	hello := filepath.Join(clone, "examples", "hello")

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"fmt"
@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 
 	"github.com/starlingdeploy/starling/packaging/released"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -36,7 +38,7 @@ func TestReleasedExamples(t *testing.T) {
 		}
 		dir := filepath.Join(source, "examples", "hello")
 		released.Run(t, dir, "go", "build", "-o", "out/hello", ".")
-		record, _, _, err := push(t.Context(), api, "hello", filepath.Join(dir, "out"))
+		record, err := push(t, api, "hello", filepath.Join(dir, "out"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -54,7 +56,7 @@ func TestUpgradeKeepsBehaviour(t *testing.T) {
 		c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 2}, releasedBinary(t, r))
 		api, machines, first := c.apis["r1"], c.w.WithRole(starling.RoleMachine), r == released.All(t)[0]
 		active, drained, addr := machines[0], machines[1], "--addr=http://"+c.w.WithRole(starling.RoleServer)[0].HTTP
-		file := writeFile(t, "app.hcl", `app "kept" {
+		file := testenv.WriteFile(t, "app.hcl", `app "kept" {
 			deploy {
 				run = ["/bin/sh", "-c", "while :; do echo $(cat conf) $0 $1 >seen.new; mv seen.new seen; sleep 0.2; done", "pa$$word", "$STARLING_APP"]
 				hooks { pre = ["/bin/sed", "-i", "s/HOST/db7/", "conf"] }
@@ -65,7 +67,7 @@ func TestUpgradeKeepsBehaviour(t *testing.T) {
 			if _, errs, code := cli(t, "app", "apply", file, addr); code != 0 || !strings.Contains(errs, "$$ in run") {
 				t.Fatalf("apply: exit %d, want a warning: %s", code, errs)
 			}
-			record, _, _, err := push(t.Context(), api, "kept", filepath.Dir(writeFile(t, "conf", version+" HOST\n")))
+			record, err := push(t, api, "kept", filepath.Dir(testenv.WriteFile(t, "conf", version+" HOST\n")))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
 )
@@ -217,7 +218,7 @@ func TestReloadAddsARegion(t *testing.T) {
 		c.awaitLog(p, "msg=running")
 		c.awaitLog(p, "msg=leading")
 		undo[i]()
-		wantLines(t, mustCLI(t, "agent", "reload", "--config", p.Config), "taken: regions")
+		testenv.WantLines(t, mustCLI(t, "agent", "reload", "--config", p.Config), "taken: regions")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"bytes"
@@ -27,7 +27,7 @@ func (c *cluster) push(app, version string) {
 }
 
 // use makes the commands that follow talk to a server.
-func (c *cluster) use(p *world.Proc) { c.t.Setenv("STARLING_ADDR", "http://"+p.HTTP) }
+func (c *cluster) use(p *world.Proc) { setenv(c.t, "STARLING_ADDR", "http://"+p.HTTP) }
 
 // restart stops a process in good order and starts it with its present configuration.
 func (c *cluster) restart(procs ...*world.Proc) {
@@ -64,9 +64,7 @@ func (c *cluster) lose(p *world.Proc) {
 // both regions turn to the release of the snapshot, under a newer generation than the one
 // that they had, and both follow the new server from there on.
 func TestRegionIsRestoredOntoNewMachines(t *testing.T) {
-	if testing.Short() {
-		t.Skip("two regions of processes, one rebuilt")
-	}
+	t.Parallel()
 	m := readManual(t, "Back up and restore")
 	c := asProcesses(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 2})
 	old, other := c.w.Named("r1-server-1"), c.w.Named("r2-server-1")
@@ -168,9 +166,7 @@ func (c *cluster) holds(p *world.Proc, path string) error {
 // Two of three servers are gone for good; the third is made the only one from its files,
 // two new ones join and get their votes, and one of the three leaves again, in good order.
 func TestQuorumIsLostAndFound(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a region of processes, most of it lost")
-	}
+	t.Parallel()
 	lost, grow := readManual(t, "Quorum is lost"), readManual(t, "Grow, shrink, replace")
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 3})
 	servers := c.w.WithRole(starling.RoleServer)

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"bytes"
@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
+
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/signin/signintest"
@@ -28,7 +30,7 @@ type shopTeam struct {
 }
 
 func (s *shopTeam) as(name string) *client.Client {
-	s.t.Setenv("STARLING_TOKEN", s.secrets[name])
+	setenv(s.t, "STARLING_TOKEN", s.secrets[name])
 	return s.at(s.near, s.secrets[name])
 }
 
@@ -67,7 +69,7 @@ func (s *shopTeam) bring(name, version string) (d *starling.Deployment) {
 	s.t.Helper()
 	api, dir := s.as(name), filepath.Dir(s.write(version))
 	s.eventually(time.Minute, func() error { // until caches and machines have joined
-		a, _, _, err := push(s.t.Context(), api, "shop-web", dir)
+		a, err := push(s.t, api, "shop-web", dir, "STARLING_TOKEN="+s.secrets[name])
 		if err == nil {
 			d, err = api.Submit(s.t.Context(), starling.Submission{App: "shop-web", Artifact: a.Digest, IdempotencyKey: version})
 		}
@@ -100,9 +102,9 @@ func newShopTeam(t *testing.T) *shopTeam {
 	c.edit(c.near, "acl = false", "acl = true", "server {\n", "server {\n"+block)
 	c.edit(c.far, "acl = false", "acl = true")
 	c.use(c.near)
-	t.Setenv("STARLING_CREDENTIALS", c.file)
-	t.Setenv("STARLING_TOKEN", "")
-	t.Setenv("BROWSER", "true")
+	setenv(t, "STARLING_CREDENTIALS", c.file)
+	setenv(t, "STARLING_TOKEN", "")
+	setenv(t, "BROWSER", "true")
 	for _, p := range c.w.Procs {
 		c.run(p)
 	}
@@ -118,9 +120,10 @@ func newShopTeam(t *testing.T) *shopTeam {
 }
 
 func TestManualRights(t *testing.T) {
+	t.Parallel()
 	s := newShopTeam(t)
 	auditor := s.audited()
-	page, err := os.ReadFile("../../docs/rights.md")
+	page, err := os.ReadFile("../docs/rights.md")
 	s.ok(err)
 	blocks := strings.Split(strings.ReplaceAll(string(page), "```hcl", "```"), "```")
 	rules := s.write(blocks[1])
@@ -199,7 +202,7 @@ func (s *shopTeam) approve(d *starling.Deployment) {
 	s.says(m.run("starling why ID", "ID", d.ID), "bob@example.com", "1 more")
 	refuses(t, "awaiting_approval")(cli(t, "promote", d.ID, "--all"))
 	_, err := s.as("cem").Approve(t.Context(), d.ID, starling.Digest{})
-	wantError(t, err, starling.ErrConflict, "must name the hash")
+	testenv.WantError(t, err, starling.ErrConflict, "must name the hash")
 
 	s.as("ann")
 	refuses(t, "how it is approved")(cli(t, "app", "apply", s.write(strings.Replace(s.app, "= 2", "= 1", 1))))
@@ -277,29 +280,10 @@ func TestRightsBesideTheFirstRelease(t *testing.T) {
 	c.soon(c.near, elder.Secret, nil)
 	c.soon(c.far, later.Secret, nil) // so it has seen all before
 	_, err = c.at(c.far, narrow.Secret).Apps(t.Context())
-	wantError(t, err, starling.ErrForbidden, "not known")
+	testenv.WantError(t, err, starling.ErrForbidden, "not known")
 
 	c.ok(c.far.Kill())
 	c.run(c.far)
 	c.token = elder.Secret
 	c.hasRules(c.far, 1)
-}
-
-func TestMistakesInRules(t *testing.T) {
-	for last, want := range map[string]string{
-		`acts = ["delpoy"]`:      `r.hcl:4: rule "a": acts: "delpoy": use read`,
-		`acts = ["approve"]`:     "beyond the role deployer",
-		`apps = []`:              "r.hcl:4: rule \"a\": apps: has 0 entries",
-		`labels = {}`:            "labels: is empty",
-		`labels = { team = "" }`: "use 1 to 63",
-		`regions = ["*"]`:        "regions",
-		`app = ["x"]`:            `Did you mean "apps"`,
-		"}\nrule \"a\" {":        "r.hcl:5: rule \"a\": name: there is a rule a already",
-		"}\nrule \"b\" {":        "name groups or people",
-	} {
-		_, err := parseRulesFile("r.hcl", []byte("rule \"a\" {\ngroups = [\"g\"]\nrole = \"deployer\"\n"+last+"\n}\n"))
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want %s", last, err, want)
-		}
-	}
 }

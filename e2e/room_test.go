@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"bytes"
@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -28,6 +30,7 @@ type roomy struct {
 }
 
 func TestManualMakeRoom(t *testing.T) {
+	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Workers: 1, Machines: 2})
 	r := &roomy{cluster: c, repo: newRepo(t), r1: c.apis["r1"], r2: c.apis["r2"]}
 	c.use(c.w.Named("r2-server-1"))
@@ -81,7 +84,11 @@ func (r *roomy) freed(ds ...starling.Digest) {
 }
 
 func (r *roomy) chunks(artifact starling.Digest) (out []starling.Digest) {
-	_, m, err := fetchManifest(r.t.Context(), r.r1, artifact.String())
+	b, err := r.r1.Manifest(r.t.Context(), artifact)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	m, err := starling.DecodeManifest(b)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -131,14 +138,14 @@ func (r *roomy) keepQuota() {
 		t.Errorf("the other region has %d deployments: %v", len(ds), err)
 	}
 	_, err := r.r2.BuildLog(t.Context(), r.past[2].ID, 0, false, io.Discard)
-	wantError(t, err, starling.ErrNotFound, "deleted by the quota")
+	testenv.WantError(t, err, starling.ErrNotFound, "deleted by the quota")
 
 	mustCLI(t, "app", "quota", "set", "hello", "--artifact-bytes", "7MB", "--logs", "0", "--history", "0")
 	if d := r.deploy(r.r1, "hello", r.commit("v3 again"), starling.PhaseFailed); !strings.Contains(d.Reason, "more than the quota") {
 		t.Errorf("a build without room: %s", d.Reason)
 	}
-	_, _, _, err = push(t.Context(), r.r1, "hello", filepath.Join(r.repo.dir, "src"))
-	wantError(t, err, starling.ErrConflict, "more than the quota")
+	_, err = push(t, r.r1, "hello", filepath.Join(r.repo.dir, "src"))
+	testenv.WantError(t, err, nil, "more than the quota")
 	m.run("starling app quota set hello --artifact-bytes 50GB --max-age 2160h")
 	if out := m.run("starling app quota show hello"); !strings.Contains(out, "50.0 GB") {
 		t.Error(out)

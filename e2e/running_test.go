@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"context"
@@ -33,7 +33,7 @@ func (c *cluster) counts(api *client.Client, machines int) {
 	if _, err := api.SetSecret(t.Context(), "shop", "DB_PASSWORD", []byte("correct-horse")); err != nil {
 		t.Fatal(err)
 	}
-	record, _, _, err := push(t.Context(), api, "shop", dir)
+	record, err := push(t, api, "shop", dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,6 +70,7 @@ func (n *counted) add(o *starling.Output) {
 
 // What apps print in two regions is followed from one server, and no line is lost or told twice when an agent restarts.
 func TestOutputIsFollowed(t *testing.T) {
+	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 4})
 	api := c.apis["r1"]
 	c.counts(api, 4)

@@ -1,23 +1,22 @@
-package main
+package e2e
 
 import (
 	"cmp"
 	"crypto/rand"
-	"encoding/binary"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"reflect"
 	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
-	"unicode/utf16"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 
 	standard "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
@@ -27,59 +26,12 @@ import (
 	"github.com/starlingdeploy/starling/world"
 )
 
-// byPowerShell returns a text as > of Windows PowerShell writes it.
-func byPowerShell(text string) []byte {
-	var b []byte
-	for _, unit := range utf16.Encode([]rune("\uFEFF" + strings.ReplaceAll(text, "\n", "\r\n"))) {
-		b = binary.LittleEndian.AppendUint16(b, unit)
-	}
-	return b
-}
-
 func savedByPowerShell(t *testing.T, name, text string) string {
 	t.Helper()
-	if err := os.WriteFile(name, byPowerShell(text), 0o600); err != nil {
+	if err := os.WriteFile(name, testenv.AsPowerShellWrites(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return name
-}
-
-func TestSavedAppFiles(t *testing.T) {
-	t.Parallel()
-	const clean = "app \"x\" {\nsource {\ngit = \"https://git.example/x\"\nbranch = \"main\"\n}\ndeploy {\nenv = { V = \"1.10\", M = \"010\", W = \"grün\" }\n#\n}\n}\n"
-	const asJSON = `{"app": {"x": {"source": {"git": "https://git.example/x", "branch": "refs/heads/main"}, "deploy": {"env": {"V": 1.10, "M": "010", "W": "grün"}}}}}`
-	with := func(pairs ...string) string { return strings.NewReplacer(pairs...).Replace(clean) }
-	want, err := parseAppFile("f", []byte(clean))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, src := range [][]byte{byPowerShell(clean), byPowerShell(asJSON), []byte("\uFEFF" + asJSON), []byte(with(`"1.10"`, "1.10", `"010"`, "010", "#", "# gr\xfcn"))} {
-		for _, name := range []string{"-", "x.json", "x.hcl", "X.HCL.txt"} {
-			if got, err := parseAppFile(name, src); err != nil || !reflect.DeepEqual(got, want) {
-				t.Errorf("%s, %q: %+v, %v", name, src, got, err)
-			}
-		}
-	}
-	const slow = "health {\nexec = [\"true\"]\nhealthy_after = \"1m\"\n"
-	for want, src := range map[string]string{
-		`f:3: app "x": source.git: workers do not fetch by http://`: with("https", "HTTP"),
-		`f:4: app "x": source.branch: "refs/tags/v1" is no branch`:  with("main", "refs/tags/v1"),
-		`f:7,39: is not UTF-8`:           with("ü", "\xfc"),
-		`f:7,21: key "V" is given twice`: with("M =", "V ="),
-		`f:11: app "x" is given twice`:   clean + clean,
-		`f:10: app "x": deploy.health.healthy_after: 1m0s is not under the check's`:   with("#", slow+"}"),
-		`f:10: app "x": deploy.health.healthy_after: 1m0s is not under deploy.deadli`: with("#", slow+"deadline = \"2m\"\n}\ndeadline = \"1m\""),
-		`f:12: app "x": deploy.process.web.health.healthy_after:`:                     with("#", "process \"web\" {\nrun = [\"a\"]\n"+slow+"}\n}"),
-		`f:11: app "x": deploy.strategy.freeze[0].to: 09:00 is also when it begins`:   with("#", "strategy {\nfreeze \"a\" {\nfrom = \"09:00\"\nto = \"09:00\"\n}\n}"),
-	} {
-		if _, err := parseAppFile("f", []byte(src)); err == nil || !strings.HasPrefix(err.Error(), want) {
-			t.Errorf("%v, want %s", err, want)
-		}
-	}
-	rules, err := parseRulesFile("f", byPowerShell("rule \"a\" {\ngroups = [007]\nrole = \"viewer\"\n}\n"))
-	if err != nil || rules[0].Groups[0] != "007" {
-		t.Errorf("%+v, %v", rules, err)
-	}
 }
 
 func TestSavedAgentFile(t *testing.T) {
@@ -161,7 +113,7 @@ func TestAsOthersSaveAndSend(t *testing.T) {
 	o.pushOfBranches(api, r.dir, sha)
 	o.cli("deploy", "b0", "--sha", strings.ToUpper(sha)+"\r\n")
 
-	o.post("/v1/deployments", byPowerShell(`{"app": "b0", "ref": "`+strings.ToUpper(sha)+`\n"}`), 200, `"sha":"`+sha)
+	o.post("/v1/deployments", testenv.AsPowerShellWrites(`{"app": "b0", "ref": "`+strings.ToUpper(sha)+`\n"}`), 200, `"sha":"`+sha)
 	o.post("/v1/apps/b0/plan", []byte("\uFEFF"+`{"sha": "`+strings.ToUpper(sha)+`"}`), 200, `"sha":"`+sha)
 	for body, want := range map[string]string{
 		`{"name": "a", "name": "b"}`:                         "is given twice",

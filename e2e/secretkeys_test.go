@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"bytes"
@@ -17,6 +17,7 @@ import (
 // A machine that boots has nothing in memory, and nobody to ask while the servers are away: the release waits for them,
 // and starts by itself when one is back.
 func TestSecretsComeBackAfterAReboot(t *testing.T) {
+	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
 	api := c.apis["r1"]
 	server, machine := c.w.Named("r1-server-1"), c.w.Named("r1-machine-1")
@@ -68,9 +69,7 @@ func sealKeys(t *testing.T, p *world.Proc, keys string) (file string) {
 // A region is given keys of its own for secrets, loses its only server, and is restored onto a new one: with the keys that the
 // backup was sealed with all secrets are there, without them they are asked for by name, and nothing moves.
 func TestSecretsAfterARestore(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a region of processes, rebuilt")
-	}
+	t.Parallel()
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
 	old, machine := c.w.Named("r1-server-1"), c.w.Named("r1-machine-1")
 	c.use(old)
@@ -82,7 +81,7 @@ func TestSecretsAfterARestore(t *testing.T) {
 	}
 	c.succeeds(c.apis["r1"], c.submit(c.apis["r1"], sub), 1)
 
-	first, second := newGossipKey()+"\n", newGossipKey()+"\n"
+	first, second := newGossipKey(t)+"\n", newGossipKey(t)+"\n"
 	file := sealKeys(t, old, first)
 	c.restart(old)
 	c.serves(old)
@@ -141,7 +140,7 @@ func TestSecretsAfterATakeover(t *testing.T) {
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 2})
 	lost, left, machine := c.w.Named("r1-server-1"), c.w.Named("r2-server-1"), c.w.Named("r2-machine-1")
-	keys := newGossipKey()
+	keys := newGossipKey(t)
 	for _, p := range []*world.Proc{lost, left} {
 		c.end(p.Name)
 		sealKeys(t, p, keys)

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"bytes"
@@ -46,7 +46,7 @@ func (c *cluster) shopWithSecrets(api *client.Client, targets string) starling.S
 	}}
 	app.SetDefaults()
 	c.apply(api, app)
-	record, _, _, err := push(c.t.Context(), api, "shop", dir)
+	record, err := push(c.t, api, "shop", dir)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -88,22 +88,10 @@ func tellsNot(t *testing.T, what string, text []byte) {
 	}
 }
 
-// withInput runs a command that reads standard input.
-func withInput(t *testing.T, in string, args ...string) (string, error) {
-	t.Helper()
-	root := newRoot()
-	var out bytes.Buffer
-	root.SetIn(strings.NewReader(in))
-	root.SetOut(&out)
-	root.SetErr(&out)
-	root.SetArgs(args)
-	err := root.ExecuteContext(t.Context())
-	return out.String(), err
-}
-
 // An app has its secrets on the machines that are its targets, in every region, and nobody else is told them: no file of any process,
 // no answer of the API, no backup, no other machine. A change of one rolls out, and back.
 func TestSecretsReachTheAppsMachinesOnly(t *testing.T) {
+	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 4})
 	api, ctx := c.apis["r1"], t.Context()
 	c.use(c.w.Named("r1-server-1"))
@@ -244,9 +232,6 @@ func (c *cluster) tellsNoOtherMachine(target, other string) {
 // A machine of the version before knows no secrets. It says so, and leaves alone what it runs.
 func TestOldMachinesRefuseReleasesWithSecrets(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("a world of processes")
-	}
 	old := previousBinary(t)
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 2})
 	api := c.apis["r1"]
@@ -259,7 +244,7 @@ func TestOldMachinesRefuseReleasesWithSecrets(t *testing.T) {
 	app := starling.App{Name: "shop", Deploy: starling.DeploySpec{Run: []string{"./serve"}, Strategy: starling.Strategy{MaxFailed: "50%"}}}
 	app.SetDefaults()
 	c.apply(api, app)
-	record, _, _, err := push(t.Context(), api, "shop", dir)
+	record, err := push(t, api, "shop", dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -295,33 +280,5 @@ func TestOldMachinesRefuseReleasesWithSecrets(t *testing.T) {
 	refused() // nor does it know several processes
 	if out, err := os.ReadFile(filepath.Join(filepath.Dir(behind.Config), "data", "machine", "apps", "shop", "output.log")); err != nil || strings.Count(string(out), "token of") != 1 {
 		t.Errorf("what ran on the machine of the version before was touched: %v, %s", err, out)
-	}
-}
-
-func TestAppFileNamesSecrets(t *testing.T) {
-	apps, err := parseAppFile("app.hcl", []byte(`
-app "hello" {
-  source { git = "https://git.example/hello.git" }
-  build {
-    command = ["npm", "ci"]
-    secrets = ["NPM_TOKEN"]
-  }
-  deploy {
-    secrets      = ["DB_PASSWORD"]
-    secret_files = ["tls.key"]
-    env          = { DB_URL = "postgres://app:$DB_PASSWORD@db/app" }
-    hooks {
-      deployment {
-        pre     = ["./migrate"]
-        secrets = ["MIGRATOR"]
-      }
-    }
-  }
-}`))
-	if err != nil || len(apps) != 1 {
-		t.Fatal(err)
-	}
-	if d := &apps[0].Deploy; !slices.Equal(d.SecretNames(), []string{"DB_PASSWORD", "tls.key"}) || !slices.Equal(apps[0].WorkerSecretNames(), []string{"MIGRATOR", "NPM_TOKEN"}) {
-		t.Errorf("%v, %v", d.SecretNames(), apps[0].WorkerSecretNames())
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"encoding/json"
@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
@@ -55,7 +57,7 @@ func (s *steered) json(to any, args ...string) {
 
 func (s *steered) applyApp(name, strategy string) {
 	s.t.Helper()
-	mustCLI(s.t, "app", "apply", s.home, writeFile(s.t, name+".hcl", `
+	mustCLI(s.t, "app", "apply", s.home, testenv.WriteFile(s.t, name+".hcl", `
 app "`+name+`" {
   deploy {
     targets  = "role == web"
@@ -122,9 +124,6 @@ func (s *steered) why(id, words string) {
 // A roll-out of real machines, region by region, is paused, resumed, promoted and aborted;
 // a queued deployment gives way to a newer one.
 func TestRollOutIsSteered(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a world of processes")
-	}
 	t.Parallel()
 	s := newSteered(t)
 	const order = "waves = [\"50%\", \"100%\"]\nregions = [[\"r2\"], [\"r1\"]]\n"

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"errors"
@@ -25,9 +25,6 @@ type lost struct {
 }
 
 func aboutToBeLost(t *testing.T, takeoverAfter string) *lost {
-	if testing.Short() {
-		t.Skip("a world of processes of which a region is killed")
-	}
 	c := asProcesses(t, world.Size{Regions: 3, Servers: 1, Caches: 1, Workers: 1, Machines: 3, TakeoverAfter: takeoverAfter})
 	l := &lost{cluster: c, repo: newRepo(t), server: c.w.Named("r1-server-1"), r1: c.apis["r1"], r2: c.apis["r2"], r3: c.apis["r3"]}
 	app := l.repo.app("hello", nil)
@@ -123,6 +120,7 @@ func (l *lost) returns(home string) {
 
 // A region is lost for good, as far as the others know. The two worlds mostly wait, and do so together.
 func TestTakeover(t *testing.T) {
+	t.Parallel()
 	t.Run("ordered", orderedTakeover)
 	t.Run("voted", votedTakeover)
 }

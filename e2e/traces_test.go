@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"encoding/json"
@@ -13,6 +13,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
@@ -69,14 +71,14 @@ func (o *otlpReceiver) trace(id string, after time.Time) (lines []string) {
 func TestDeploymentIsOneTrace(t *testing.T) {
 	t.Parallel()
 	doc := readManualOf(t, "traces.md", "Turn it on")
-	page, err := os.ReadFile("../../docs/traces.md")
+	page, err := os.ReadFile("../docs/traces.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	received, began := &otlpReceiver{spans: map[string]receivedSpan{}}, time.Now()
 	collector := httptest.NewTLSServer(received)
 	t.Cleanup(collector.Close)
-	ca := writeFile(t, "ca.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: collector.Certificate().Raw})))
+	ca := testenv.WriteFile(t, "ca.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: collector.Certificate().Raw})))
 	block := strings.Replace(string(regexp.MustCompile(`(?s)traces \{.*?\}\n`).Find(page)), `"http://collector.example:4318"`,
 		fmt.Sprintf("%q\nca = %q\nheaders = { Tenant = \"shop\" }", collector.URL, ca), 1)
 	if !strings.Contains(block, collector.URL) {
@@ -88,7 +90,7 @@ func TestDeploymentIsOneTrace(t *testing.T) {
 	for _, p := range c.w.Procs {
 		c.awaitLog(p, "msg=running")
 		editAgentFile(t, p, "", block)
-		wantLines(t, doc.run(reloadLine, usualAgentFile, p.Config), "taken: traces.ca, traces.endpoint, traces.headers")
+		testenv.WantLines(t, doc.run(reloadLine, usualAgentFile, p.Config), "taken: traces.ca, traces.endpoint, traces.headers")
 	}
 	has := func(d *starling.Deployment, want ...string) {
 		t.Helper()

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"context"
@@ -24,7 +24,7 @@ type upgradeStep struct {
 
 func upgradeSteps(t *testing.T, section string) (steps []upgradeStep) {
 	t.Helper()
-	b, err := os.ReadFile("../../docs/upgrade.md")
+	b, err := os.ReadFile("../docs/upgrade.md")
 	if err != nil {
 		t.Fatal(err)
 	}

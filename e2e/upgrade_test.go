@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"context"
@@ -261,9 +261,7 @@ func levelInUse(t *testing.T, p *world.Proc) string {
 // acknowledged is lost, all of it ends well, and at every step all servers come to the
 // same state.
 func TestRollingUpgradeAndBack(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a world of processes, each exchanged twice")
-	}
+	t.Parallel()
 	released.Each(t, rollingUpgradeAndBack)
 }
 

@@ -1,4 +1,4 @@
-package main
+package e2e
 
 import (
 	"bytes"
@@ -13,6 +13,7 @@ import (
 
 // The worker that has built an app builds it again; when that is gone, another one does, with the same build cache.
 func TestAnotherWorkerIsWarm(t *testing.T) {
+	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 2, Machines: 1})
 	api, r := c.apis["r1"], newRepo(t)
 	c.apply(api, r.app("hello", func(a *starling.App) {

@@ -1,8 +1,7 @@
-package main
+package e2e
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -15,18 +14,11 @@ import (
 
 	"github.com/starlingdeploy/starling/agent"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/process"
 	"github.com/starlingdeploy/starling/world"
 )
-
-// TestMain lets the test binary be the starling binary: worlds run it as `agent`.
-func TestMain(m *testing.M) {
-	if filepath.Base(os.Args[0]) == "starling" || len(os.Args) > 1 && (os.Args[1] == "agent" || os.Args[1] == process.KeeperCommand) {
-		main()
-	}
-	os.Exit(m.Run())
-}
 
 // logTo writes a process's log to a file, shown when the test fails.
 func logTo(t *testing.T, name string) *slog.Logger {
@@ -78,6 +70,7 @@ func inProcess(t *testing.T, size world.Size) *cluster {
 // planInProcess writes the files of such a world, and runs nothing yet.
 func planInProcess(t *testing.T, size world.Size) *cluster {
 	t.Helper()
+	testenv.Integration(t)
 	size.AppPorts = true
 	w, err := world.New("", t.TempDir(), size)
 	if err != nil {
@@ -287,22 +280,5 @@ func (c *cluster) everywhere(app, version string) {
 
 func (c *cluster) eventually(within time.Duration, f func() error) {
 	c.t.Helper()
-	deadline := time.Now().Add(within)
-	for {
-		err := f()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			c.t.Fatalf("after %s: %v", within, err)
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
-}
-
-func wantError(t *testing.T, err error, sentinel error, part string) {
-	t.Helper()
-	if err == nil || sentinel != nil && !errors.Is(err, sentinel) || !strings.Contains(err.Error(), part) {
-		t.Errorf("error %v, want %v with %q", err, sentinel, part)
-	}
+	testenv.Eventually(c.t, within, f)
 }

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"context"
@@ -21,19 +21,19 @@ import (
 // explain adds what to do to an error that says that no server was reached.
 func (a *apiFlags) explain(ctx context.Context, err error) error {
 	_, advised := errors.AsType[*starling.Advised](err)
-	if hint := a.unreachedHint(err); hint != "" && !advised && ctx.Err() == nil {
+	if hint := a.unreachedHint(envOf(ctx), err); hint != "" && !advised && ctx.Err() == nil {
 		return starling.Advise(err, "%s", hint)
 	}
 	return err
 }
 
 // unreachedHint names the setting to look at when no server was reached; empty for other errors.
-func (a *apiFlags) unreachedHint(err error) string {
+func (a *apiFlags) unreachedHint(env Env, err error) string {
 	if _, ok := errors.AsType[*url.Error](err); !ok || !errors.Is(err, starling.ErrUnavailable) {
 		return ""
 	}
 	setting := "--addr"
-	if a.cfg.Addr == client.FromEnv().Addr {
+	if a.cfg.Addr == env.clientConfig().Addr {
 		setting = "STARLING_ADDR"
 	}
 	switch _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); {

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"encoding/json"
@@ -19,21 +19,20 @@ type apiFlags struct {
 }
 
 func (a *apiFlags) register(c *cobra.Command) *cobra.Command {
-	env := client.FromEnv()
-	c.Flags().StringVar(&a.cfg.Addr, "addr", env.Addr, "server, e.g. https://starling.example:7470; of several, separated by commas, the next one if one is gone (STARLING_ADDR)")
-	c.Flags().StringVar(&a.cfg.CACert, "ca-cert", env.CACert, "authority of the server's certificate (STARLING_CACERT)")
+	c.Flags().StringVar(&a.cfg.Addr, "addr", "", "server, e.g. https://starling.example:7470; of several, separated by commas, the next one if one is gone (STARLING_ADDR)")
+	c.Flags().StringVar(&a.cfg.CACert, "ca-cert", "", "authority of the server's certificate (STARLING_CACERT)")
 	c.Flags().BoolVar(&a.json, "json", false, "print JSON")
-	a.cfg.Token = env.Token // from the environment only: a flag would show in process lists
 	return c
 }
 
-func (a *apiFlags) client() (*client.Client, error) {
+func (a *apiFlags) client(env Env) (*client.Client, error) {
+	a.cfg.Token = env.clientConfig().Token // from the environment only: a flag would show in process lists
 	c, err := client.New(a.cfg)
 	if err != nil {
 		return nil, &exitError{exitUsage, err.Error()}
 	}
 	if a.cfg.Token == "" {
-		c = withSession(c)
+		c = withSession(c, env)
 	}
 	return c, nil
 }
@@ -44,7 +43,7 @@ func apiCommand(use, short string, args cobra.PositionalArgs, run func(cmd *cobr
 	return a.register(&cobra.Command{
 		Use: use, Short: short, Args: args,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c, err := a.client()
+			c, err := a.client(envOf(cmd.Context()))
 			if err != nil {
 				return err
 			}

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
+	"github.com/starlingdeploy/starling/internal/appfile"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -103,7 +104,7 @@ func appApplyCommand() *cobra.Command {
 			if err != nil {
 				return usageError{err}
 			}
-			apps, err := parseAppFile(inputName(args[0]), src)
+			apps, err := appfile.Parse(inputName(args[0]), src)
 			if err != nil {
 				return usageError{err}
 			}

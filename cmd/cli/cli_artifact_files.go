@@ -1,6 +1,6 @@
 //go:build linux
 
-package main
+package cli
 
 import (
 	"bytes"
@@ -92,7 +92,7 @@ const maxAlike = 3
 // or that of the newest. A folder that was pushed before with the same content keeps its
 // time and so its digest, since another digest would start its app again.
 func date(ctx context.Context, c *client.Client, m *starling.Manifest, newest time.Time) error {
-	if text := os.Getenv("SOURCE_DATE_EPOCH"); text != "" {
+	if text := envOf(ctx)("SOURCE_DATE_EPOCH"); text != "" {
 		seconds, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || seconds < 0 || seconds > starling.MaxManifestTime {
 			return &exitError{exitUsage, fmt.Sprintf("SOURCE_DATE_EPOCH is %.40q: want seconds since 1970", text)}

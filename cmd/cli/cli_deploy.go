@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"context"
@@ -142,7 +142,7 @@ func submitWithRetry(cmd *cobra.Command, a *apiFlags, submit func(context.Contex
 		if e, ok := errors.AsType[*client.Error](err); ok && e.UnreachableHome != "" {
 			return nil, err
 		}
-		if hint := a.unreachedHint(err); hint != "" && !said && ctx.Err() == nil {
+		if hint := a.unreachedHint(envOf(cmd.Context()), err); hint != "" && !said && ctx.Err() == nil {
 			said = true
 			fmt.Fprintf(cmd.ErrOrStderr(), "no server answers; trying for %s\nhint: %s\n", submitTimeout, hint)
 		}
@@ -183,8 +183,8 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 		return err
 	}
 	f := &follower{client: c, id: d.ID, after: after, story: newStory(d), screen: &lineScreen{cmd.ErrOrStderr()}}
-	if canDraw(os.Stderr) && !a.json {
-		f.screen = newLiveScreen(os.Stderr)
+	if stderr, ok := cmd.ErrOrStderr().(*os.File); ok && canDraw(stderr) && !a.json {
+		f.screen = newLiveScreen(stderr)
 	}
 	end, err := f.run(cmd.Context(), d)
 	f.screen.close()

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
+	"github.com/starlingdeploy/starling/internal/appfile"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -31,12 +32,12 @@ func checkNoneLeft(ctx context.Context, c *client.Client, file string, apps []st
 		return nil
 	case err != nil:
 		return fmt.Errorf("app %s: %w", block, err)
-	case len(all) == 0 && !hasApp(apps, block):
+	case len(all) == 0 && !appfile.Contains(apps, block):
 		return starling.Advise(fmt.Errorf("%s: app %s exists, and none of its environments would go on with it", file, block),
 			"write keep_name = true in the environment that it is; it goes on running")
 	}
 	for _, e := range all {
-		if e.Family == block && !hasApp(apps, e.App) {
+		if e.Family == block && !appfile.Contains(apps, e.App) {
 			return starling.Advise(fmt.Errorf("%s: leaves out app %s, which is environment %s of %s", file, e.App, e.Name, block),
 				"put its block back as it was, or first: starling app delete %s", e.App)
 		}
@@ -118,7 +119,7 @@ func appsToPlan(cmd *cobra.Command, c *client.Client, file, name string) ([]star
 		return nil, err
 	}
 	file = inputName(file)
-	all, err := parseAppFile(file, src)
+	all, err := appfile.Parse(file, src)
 	if err != nil {
 		return nil, err
 	}

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"fmt"
@@ -7,6 +7,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 // What to do about an error is on a line of its own, whether a server says so or the
@@ -27,7 +29,7 @@ func TestHintsArePrinted(t *testing.T) {
 		`deploy { deadline = "soon" }`:                  {`app "x": deploy.deadline: duration "soon"`, "\nhint: a duration from 1s"},
 		"deploy {\n strategy {\n wavs = [\"1%\"]\n}\n}": {"bad.hcl:", `"wavs"`, `Did you mean "waves"?`},
 	} {
-		file := writeFile(t, "bad.hcl", fmt.Sprintf("app \"x\" {\n%s\n}\n", text))
+		file := testenv.WriteFile(t, "bad.hcl", fmt.Sprintf("app \"x\" {\n%s\n}\n", text))
 		_, errs, code := cli(t, "app", "apply", file)
 		for _, w := range want {
 			if code == 0 || !strings.Contains(errs, w) {

@@ -1,9 +1,8 @@
-package main
+package cli
 
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"strings"
 	"time"
 
@@ -23,7 +22,7 @@ func webhookCommand() *cobra.Command {
 	var kind string
 	create := apiCommand("create NAME", "Let pushes to repositories deploy apps; the secret is printed once", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
-			n.Name, n.Kind, n.Secret = args[0], starling.WebhookKind(kind), input.Word(os.Getenv(envSecret))
+			n.Name, n.Kind, n.Secret = args[0], starling.WebhookKind(kind), input.Word(envOf(cmd.Context())(envSecret))
 			w, err := c.CreateWebhook(cmd.Context(), n)
 			if err != nil {
 				return err
@@ -64,7 +63,7 @@ func notifyCommand() *cobra.Command {
 	var kind string
 	create := apiCommand("create NAME", "Tell somebody of the region's deployments from now on", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
-			n.Name, n.Kind, n.Secret = args[0], starling.SinkKind(kind), input.Word(os.Getenv(envSecret))
+			n.Name, n.Kind, n.Secret = args[0], starling.SinkKind(kind), input.Word(envOf(cmd.Context())(envSecret))
 			k, err := c.CreateSink(cmd.Context(), n)
 			if err != nil {
 				return err

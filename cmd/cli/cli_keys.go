@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"context"
@@ -90,7 +90,7 @@ func rotateSecretCommand(short string, rotate func(*client.Client, context.Conte
 			r.Overlap = overlap.String()
 		}
 		if !r.Finish {
-			r.Secret = input.Word(os.Getenv(envSecret))
+			r.Secret = input.Word(envOf(cmd.Context())(envSecret))
 		}
 		out, err := rotate(c, cmd.Context(), args[0], r)
 		if err != nil {

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"cmp"
@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"os/exec"
 	"runtime"
 	"slices"
@@ -33,14 +32,14 @@ func loginCommand() *cobra.Command {
 	var port uint16
 	c := apiCommand("login", "Sign in with your company's identity", exactArgs(0), func(cmd *cobra.Command, api *client.Client, a *apiFlags, _ []string) error {
 		api = api.WithTokens(nil)
-		file, err := credentialsFile()
+		file, err := credentialsFile(envOf(cmd.Context()))
 		if err != nil {
 			return err
 		}
 		ctx, cancel := context.WithTimeoutCause(cmd.Context(), loginWithin, fmt.Errorf("nobody has signed in within %s", loginWithin))
 		defer cancel()
 		var s *starling.Session
-		if device || !cmd.Flags().Changed("device") && browser() == "" {
+		if device || !cmd.Flags().Changed("device") && browser(envOf(ctx)) == "" {
 			s, err = loginByDevice(ctx, api, cmd.ErrOrStderr())
 		} else {
 			s, err = loginByBrowser(ctx, api, port, cmd.ErrOrStderr())
@@ -77,26 +76,26 @@ func loginCommand() *cobra.Command {
 const windowsOpener = "rundll32"
 
 // browser returns the program that opens an address; empty: there is none.
-func browser() string {
+func browser(env Env) string {
 	switch {
-	case os.Getenv("BROWSER") != "":
-		return os.Getenv("BROWSER")
-	case runtime.GOOS == "darwin" && os.Getenv("SSH_CONNECTION") == "":
+	case env("BROWSER") != "":
+		return env("BROWSER")
+	case runtime.GOOS == "darwin" && env("SSH_CONNECTION") == "":
 		return "open"
-	case runtime.GOOS == "windows" && os.Getenv("SSH_CONNECTION") == "":
+	case runtime.GOOS == "windows" && env("SSH_CONNECTION") == "":
 		return windowsOpener
-	case os.Getenv("DISPLAY")+os.Getenv("WAYLAND_DISPLAY") != "":
+	case env("DISPLAY")+env("WAYLAND_DISPLAY") != "":
 		return "xdg-open"
 	}
 	return ""
 }
 
-func openBrowser(address string) error {
+func openBrowser(env Env, address string) error {
 	if !strings.HasPrefix(address, "https://") && !strings.HasPrefix(address, "http://") {
 		return errors.New("that is no address of a web page")
 	}
-	cmd := exec.Command(cmp.Or(browser(), "xdg-open"), address)
-	if browser() == windowsOpener {
+	cmd := exec.Command(cmp.Or(browser(env), "xdg-open"), address)
+	if browser(env) == windowsOpener {
 		cmd = exec.Command(windowsOpener, "url.dll,FileProtocolHandler", address)
 	}
 	if err := cmd.Start(); err != nil {
@@ -118,7 +117,7 @@ func loginByBrowser(ctx context.Context, api *client.Client, port uint16, tell i
 		return nil, err
 	}
 	fmt.Fprintf(tell, "Sign in at %s\n", oneLine(begun.URL))
-	if err := openBrowser(begun.URL); err != nil {
+	if err := openBrowser(envOf(ctx), begun.URL); err != nil {
 		fmt.Fprintf(tell, "Open it yourself, for no browser started: %v\n", err)
 	}
 	q, err := awaitCallback(ctx, l, begun.State)
@@ -189,7 +188,7 @@ func loginByDevice(ctx context.Context, api *client.Client, tell io.Writer) (*st
 
 func logoutCommand() *cobra.Command {
 	return apiCommand("logout", "End your session at the servers, and forget it", exactArgs(0), func(cmd *cobra.Command, api *client.Client, a *apiFlags, _ []string) error {
-		file, err := credentialsFile()
+		file, err := credentialsFile(envOf(cmd.Context()))
 		if err != nil {
 			return err
 		}

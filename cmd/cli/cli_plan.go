@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"bufio"
@@ -236,7 +236,7 @@ func approveCommand() *cobra.Command {
 			if err != nil {
 				return &exitError{exitUsage, "--plan: " + err.Error()}
 			}
-			if plan.IsZero() && isTerminal(os.Stdin) && isTerminal(os.Stderr) {
+			if stderr, ok := cmd.ErrOrStderr().(*os.File); ok && plan.IsZero() && terminalOf(cmd.InOrStdin()) != nil && isTerminal(stderr) {
 				p, err := c.DeploymentPlan(cmd.Context(), args[0])
 				if err != nil {
 					return err

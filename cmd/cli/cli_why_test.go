@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"bytes"
@@ -6,18 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
-
-func wantLines(t *testing.T, out string, lines ...string) {
-	t.Helper()
-	plain := strings.Join(strings.Fields(out), " ")
-	for _, l := range lines {
-		if !strings.Contains(plain, l) {
-			t.Errorf("%q is not in\n%s", l, out)
-		}
-	}
-}
 
 func TestWhyReadsWell(t *testing.T) {
 	var out bytes.Buffer
@@ -37,7 +28,7 @@ func TestWhyReadsWell(t *testing.T) {
 	if err := printWhy(&out, y); err != nil {
 		t.Fatal(err)
 	}
-	wantLines(t, out.String(), "d-1 of hello is staging for 12s; took: queued", "It waits for machines: 7 of 9 machines staged in us.", "caches 2.0 GB 20.0 %", "same rack 5.0 GB 50.0 %",
+	testenv.WantLines(t, out.String(), "d-1 of hello is staging for 12s; took: queued", "It waits for machines: 7 of 9 machines staged in us.", "caches 2.0 GB 20.0 %", "same rack 5.0 GB 50.0 %",
 		"same zone 3.0 GB 30.0 %", "between regions 1.0 GB", "us true 9/9 7/9 0 1", "eu false 0/9 - -", "m7 us 1m1s links of peers",
 		"c1 (cache) us m1 and 2 more sent a chunk", "failed: us/m2: disk full")
 	t.Log("\n" + out.String())
@@ -62,7 +53,7 @@ func TestAccountReadsWell(t *testing.T) {
 	if err := printAccount(&out, a); err != nil {
 		t.Fatal(err)
 	}
-	wantLines(t, out.String(), "m1 in us (zone a, rack -):", "3.0 MB in 4s, done", "caches 1.0 MB 33.3 %", "its own link 3s 75.0 % 2", "moon_phase 1s 25.0 % 1",
+	testenv.WantLines(t, out.String(), "m1 in us (zone a, rack -):", "3.0 MB in 4s, done", "caches 1.0 MB 33.3 %", "its own link 3s 75.0 % 2", "moon_phase 1s 25.0 % 1",
 		"12.5 MB/s; download cap 25.0 MB/s", "cache-1 caches 1.0 MB 33.3 % 2.0 MB/s 40ms - ", "m2 same rack 2.0 MB 66.7 % 2.0 MB/s 60ms 1 busy, 2 timeout",
 		"m9 same rack 0 B 0.0 % 0.0 MB/s 0s 1 corrupt sent wrong bytes", "and 3 more: --json shows all")
 	if strings.Contains(out.String(), "CPU") {
@@ -76,5 +67,5 @@ func TestAccountReadsWell(t *testing.T) {
 	if err := printChunks(&out, a); err != nil {
 		t.Fatal(err)
 	}
-	wantLines(t, out.String(), "2 cache-1 caches 50ms its own link 0 m2 same rack 60ms moon_phase 1 m2", "and 5 more")
+	testenv.WantLines(t, out.String(), "2 cache-1 caches 50ms its own link 0 m2 same rack 60ms moon_phase 1 m2", "and 5 more")
 }

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"context"
@@ -81,12 +81,12 @@ func askForNames(cmd *cobra.Command, prefix string, lists ...lister) ([]cobra.Co
 	if cmd.Flag("addr") == nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	a := apiFlags{cfg: client.FromEnv()}
+	var a apiFlags
 	a.cfg.Addr, a.cfg.CACert = cmd.Flag("addr").Value.String(), cmd.Flag("ca-cert").Value.String()
 	ctx, cancel := context.WithTimeout(cmd.Context(), completeWithin)
 	defer cancel()
 	var all []cobra.Completion
-	c, err := a.client()
+	c, err := a.client(envOf(ctx))
 	for i := 0; i < len(lists) && err == nil; i++ {
 		var names []cobra.Completion
 		names, err = lists[i](ctx, c, prefix)

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"bytes"
@@ -79,8 +79,8 @@ func (f *credentials) forget(c *credential) {
 	f.Sessions = slices.DeleteFunc(f.Sessions, func(o credential) bool { return o.Secret == secret })
 }
 
-func credentialsFile() (string, error) {
-	if name := os.Getenv("STARLING_CREDENTIALS"); name != "" {
+func credentialsFile(env Env) (string, error) {
+	if name := env("STARLING_CREDENTIALS"); name != "" {
 		return name, nil
 	}
 	dir, err := os.UserConfigDir()
@@ -172,11 +172,11 @@ func (s *savedSession) Token(ctx context.Context) (secret string, err error) {
 }
 
 // withSession returns a client for who has no STARLING_TOKEN: it calls as the job of CI that this is, or else as who has signed in.
-func withSession(api *client.Client) *client.Client {
-	if os.Getenv(envIDToken) != "" || os.Getenv(envAudience) != "" {
-		return api.WithTokens(&jobSession{api: api})
+func withSession(api *client.Client, env Env) *client.Client {
+	if env(envIDToken) != "" || env(envAudience) != "" {
+		return api.WithTokens(&jobSession{api: api, env: env})
 	}
-	if file, err := credentialsFile(); err == nil { // without a home nobody has signed in
+	if file, err := credentialsFile(env); err == nil { // without a home nobody has signed in
 		return api.WithTokens(&savedSession{api: api, file: file})
 	}
 	return api

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"context"
@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"sync"
 
 	"github.com/starlingdeploy/starling/client"
@@ -27,6 +26,7 @@ const (
 // jobSession is the session of a job of CI. It is never on disk.
 type jobSession struct {
 	api *client.Client
+	env Env
 
 	mu   sync.Mutex
 	held credential
@@ -43,9 +43,9 @@ func (j *jobSession) Token(ctx context.Context) (string, error) {
 }
 
 func (j *jobSession) open(ctx context.Context) (_ *starling.Session, err error) {
-	token := input.Word(os.Getenv(envIDToken))
+	token := input.Word(j.env(envIDToken))
 	if token == "" {
-		if token, err = actionsToken(ctx); err != nil {
+		if token, err = actionsToken(ctx, j.env); err != nil {
 			return nil, err
 		}
 	}
@@ -53,19 +53,19 @@ func (j *jobSession) open(ctx context.Context) (_ *starling.Session, err error) 
 }
 
 // actionsToken asks the runner of GitHub Actions for a new ID token.
-func actionsToken(ctx context.Context) (string, error) {
-	at, err := url.Parse(os.Getenv("ACTIONS_ID_TOKEN_REQUEST_URL"))
+func actionsToken(ctx context.Context, env Env) (string, error) {
+	at, err := url.Parse(env("ACTIONS_ID_TOKEN_REQUEST_URL"))
 	if err != nil || at.Host == "" {
 		return "", starling.Advise(errors.New(envAudience+" is set, but GitHub Actions offers no ID token"), "give the job the permission id-token: write")
 	}
 	q := at.Query()
-	q.Set("audience", os.Getenv(envAudience))
+	q.Set("audience", env(envAudience))
 	at.RawQuery = q.Encode()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, at.String(), nil)
 	if err != nil {
 		return "", err
 	}
-	req.Header.Set("Authorization", "Bearer "+os.Getenv("ACTIONS_ID_TOKEN_REQUEST_TOKEN"))
+	req.Header.Set("Authorization", "Bearer "+env("ACTIONS_ID_TOKEN_REQUEST_TOKEN"))
 	res, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return "", fmt.Errorf("ask GitHub Actions for an ID token: %w: %w", starling.ErrUnavailable, err)

@@ -1,6 +1,6 @@
 //go:build linux
 
-package main
+package cli
 
 import (
 	"context"
@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/appfile"
 )
 
 const exampleName = "example"
@@ -85,7 +86,7 @@ func (e *devExample) create(ctx context.Context, api *client.Client) error {
 			return err
 		}
 	}
-	apps, err := parseAppFile(filepath.Join(e.dir, "starling.hcl"), []byte(spec))
+	apps, err := appfile.Parse(filepath.Join(e.dir, "starling.hcl"), []byte(spec))
 	if err != nil {
 		return err
 	}

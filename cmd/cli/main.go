@@ -1,18 +1,17 @@
-// Command starling is the one binary of Starling: server, cache, worker, machine and CLI.
+// Package cli is the command line of the starling program. [Main] is the program's entry point, and [Run] executes
+// one command line in the calling process.
 //
-// Commands are in cli_*.go, by their first word; appfile*.go read app files. What `starling deploy`
+// Commands are in cli_*.go, by their first word. What `starling deploy`
 // shows of a deployment comes from follow.go (what it hears), story.go (lines) and frame.go (bars).
 // dev_example.go is the app that `starling dev` begins with, tour.go the demo.
 //
 // On macOS and Windows it is the client alone: files that import a part of the agent are built for Linux only, and
 // main_other.go says so in place of their commands.
-package main
+package cli
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	_ "time/tzdata" // freezes name time zones, and the computer may have none
 
@@ -56,17 +55,6 @@ func (e *codeError) Unwrap() error { return e.error }
 type usageError struct{ error }
 
 func (e usageError) Unwrap() error { return e.error }
-
-// run executes one command line and returns the exit code.
-func run(ctx context.Context, args []string) int {
-	root := newRoot()
-	cmdline.Walk(root, addCompletion)
-	err := cmdline.Execute(ctx, root, args)
-	if err != nil && err.Error() != "" {
-		fmt.Fprint(os.Stderr, paletteOf(os.Stderr).failure(told(err)))
-	}
-	return exitCode(err)
-}
 
 // told is an error for people: what is wrong, and on a line of its own what to do about it.
 func told(err error) string {

@@ -1,27 +1,25 @@
-package main
+package cli
 
 import (
 	"context"
 	"errors"
-	"os"
-	"os/signal"
-	"syscall"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/process"
 )
 
-func main() {
+// prepareProcess reports done if this process is a container's init, and the program has run as its child.
+func prepareProcess() (code int, done bool) {
 	process.Version = programVersion()
-	if code, done := runBelow(); done {
-		os.Exit(code)
+	return runBelow()
+}
+
+// runKeeper reports done if args is the agent's internal keeper command, after running it.
+func runKeeper(ctx context.Context, args []string) (code int, done bool) {
+	if len(args) == 0 || args[0] != process.KeeperCommand {
+		return 0, false
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if len(os.Args) > 1 && os.Args[1] == process.KeeperCommand {
-		os.Exit(exitCode(process.KeepRelease(ctx, os.Args[2:])))
-	}
-	os.Exit(run(ctx, os.Args[1:]))
+	return exitCode(process.KeepRelease(ctx, args[1:])), true
 }
 
 // notLetInCode returns the exit code of a machine that its region does not let in; 0 for any other error.

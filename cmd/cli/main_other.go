@@ -1,14 +1,11 @@
 //go:build !linux
 
-package main
+package cli
 
 import (
 	"context"
 	"fmt"
-	"os"
-	"os/signal"
 	"runtime"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -16,11 +13,9 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	os.Exit(run(ctx, os.Args[1:]))
-}
+func prepareProcess() (code int, done bool) { return 0, false }
+
+func runKeeper(context.Context, []string) (code int, done bool) { return 0, false }
 
 func notLetInCode(error) int { return 0 }
 

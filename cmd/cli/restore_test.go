@@ -1,6 +1,6 @@
 //go:build linux
 
-package main
+package cli
 
 import (
 	"bytes"
@@ -16,6 +16,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 
 	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/internal/cell"
@@ -68,7 +70,7 @@ func TestRestoreWarnsBeforeItIsApplied(t *testing.T) {
 	if err := raftfsm.New("r1").View().WriteSnapshot(&snapshot); err != nil {
 		t.Fatal(err)
 	}
-	file := writeFile(t, "r1.snapshot", snapshot.String())
+	file := testenv.WriteFile(t, "r1.snapshot", snapshot.String())
 	risk := starling.RestoreChange{Effect: starling.RestoreUnknown, Kind: "targets", Name: "shop"}
 	late := starling.RestoreChange{Effect: starling.RestoreLost, Kind: "token", Name: "after-preview"}
 	for _, c := range []struct {
@@ -134,7 +136,7 @@ func TestRestoreWarnsBeforeItIsApplied(t *testing.T) {
 }
 
 func TestRestoreCanBeInterruptedAtATerminal(t *testing.T) {
-	_, program := terminal(t)
+	_, program := testenv.Terminal(t)
 	ctx, interrupt := context.WithCancel(t.Context())
 	interrupt()
 	cmd := restoreCommand()

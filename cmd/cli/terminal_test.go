@@ -1,42 +1,20 @@
-package main
+package cli
 
 import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
+
 	"golang.org/x/sys/unix"
 )
 
-// terminal returns both ends of a terminal: what a person sits at, and what a program reads.
-func terminal(t *testing.T) (person, program *os.File) {
-	t.Helper()
-	person, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Skipf("NOT TESTED: no terminal can be made here: %v", err)
-	}
-	t.Cleanup(func() { person.Close() })
-	n, err := unix.IoctlGetInt(int(person.Fd()), unix.TIOCGPTN)
-	if err == nil {
-		err = unix.IoctlSetPointerInt(int(person.Fd()), unix.TIOCSPTLCK, 0)
-	}
-	if err == nil {
-		program, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|unix.O_NOCTTY, 0)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { program.Close() })
-	return person, program
-}
-
 func TestTypedSecretsAreNotShown(t *testing.T) {
-	person, program := terminal(t)
+	person, program := testenv.Terminal(t)
 	if terminalOf(strings.NewReader("x")) != nil || terminalOf(program) != program {
 		t.Fatal("terminals are not told from others")
 	}

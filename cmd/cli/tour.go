@@ -1,6 +1,6 @@
 //go:build linux
 
-package main
+package cli
 
 import (
 	"context"
@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/appfile"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
 )
@@ -131,7 +132,7 @@ func (t *tour) applyApp(ctx context.Context, example string) error {
 	if err != nil {
 		return err
 	}
-	apps, err := parseAppFile(name, src)
+	apps, err := appfile.Parse(name, src)
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"context"
@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
+
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -25,16 +27,9 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// hangsUp returns the address of a server that never answers.
-func hangsUp(t *testing.T) string {
-	srv := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
-	t.Cleanup(srv.Close)
-	return srv.URL
-}
-
 // eachCommand visits the whole tree, with the words that lead to each command.
 func eachCommand(t *testing.T, visit func(c *cobra.Command, path []string)) {
-	t.Setenv("STARLING_ADDR", hangsUp(t))
+	t.Setenv("STARLING_ADDR", testenv.ClosingServer(t))
 	t.Chdir(t.TempDir())
 	root := newRoot()
 	root.InitDefaultCompletionCmd()
@@ -118,7 +113,7 @@ func TestVersionCommand(t *testing.T) {
 }
 
 func TestHintsNameTheSetting(t *testing.T) {
-	mute, foreign := hangsUp(t), httptest.NewTLSServer(http.NotFoundHandler())
+	mute, foreign := testenv.ClosingServer(t), httptest.NewTLSServer(http.NotFoundHandler())
 	defer foreign.Close()
 	host := strings.TrimPrefix(mute, "http://")
 	t.Setenv("STARLING_ADDR", mute)
@@ -163,7 +158,7 @@ func TestInterruptedSubmission(t *testing.T) {
 func TestClientHasNoAgent(t *testing.T) {
 	t.Parallel()
 	for _, system := range []string{"darwin", "windows"} {
-		list := exec.CommandContext(t.Context(), "go", "list", "-deps", ".")
+		list := exec.CommandContext(t.Context(), "go", "list", "-deps", "../starling")
 		list.Env = append(os.Environ(), "GOOS="+system)
 		out, err := list.Output()
 		if found := regexp.MustCompile(`(?m)starling/(agent|artifact|build|process|server|web|world)$|hashicorp/(raft|serf)|quic-go`).Find(out); err != nil || found != nil {

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"fmt"
@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// version is set by the linker.
+// version is set by Main.
 var version string
 
 // programVersion is what the linker was told, or else the version of the module, which `go install` records.

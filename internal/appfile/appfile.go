@@ -1,4 +1,4 @@
-package main
+package appfile
 
 import (
 	"cmp"
@@ -137,8 +137,8 @@ type freezeBlock struct {
 	Until string   `hcl:"until,optional"`
 }
 
-// parseAppFile reads the apps of an app file; name is for messages, which carry line and column.
-func parseAppFile(name string, src []byte) ([]starling.App, error) {
+// Parse reads the apps of an app file; name is for messages, which carry line and column.
+func Parse(name string, src []byte) ([]starling.App, error) {
 	var file appFile
 	parsed, err := hclfile.Decode(name, src, &file)
 	if err != nil {
@@ -158,7 +158,7 @@ func parseAppFile(name string, src []byte) ([]starling.App, error) {
 		if err != nil {
 			return nil, err
 		}
-		if j := slices.IndexFunc(own, func(a starling.App) bool { return hasApp(apps, a.Name) }); j >= 0 {
+		if j := slices.IndexFunc(own, func(a starling.App) bool { return Contains(apps, a.Name) }); j >= 0 {
 			return nil, fmt.Errorf("%s: app %q is given twice, since an environment's app is APP-NAME: give one another name", placeInApp(parsed, i, nil), own[j].Name)
 		}
 		apps = append(apps, own...)

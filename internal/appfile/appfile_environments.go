@@ -1,4 +1,4 @@
-package main
+package appfile
 
 import (
 	"cmp"
@@ -110,7 +110,7 @@ func (e *environmentBlock) app(family string, b *appBlock, before []starling.App
 		return app, fmt.Errorf("an app has %d environments at most: make two apps of it", len(before))
 	case earlier(e.Name):
 		return app, errors.New("is given twice: take one out, or give it another name")
-	case e.KeepName && hasApp(before, family):
+	case e.KeepName && Contains(before, family):
 		return app, starling.WithHint("environment.keep_name", "leave it in the environment that runs under this name", "another environment keeps the name already")
 	case e.PromoteFrom != "" && !earlier(e.PromoteFrom):
 		return app, starling.Invalidf("environment.promote_from", "%.80q is no environment above this one", e.PromoteFrom)
@@ -127,6 +127,7 @@ func (e *environmentBlock) app(family string, b *appBlock, before []starling.App
 	return app, app.Validate()
 }
 
-func hasApp(apps []starling.App, name string) bool {
+// Contains reports whether one of apps has the name.
+func Contains(apps []starling.App, name string) bool {
 	return slices.ContainsFunc(apps, func(a starling.App) bool { return a.Name == name })
 }

@@ -1,9 +1,7 @@
-package main
+package appfile
 
 import (
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -12,7 +10,7 @@ import (
 
 func TestEnvironmentsAreLaidOverTheirApp(t *testing.T) {
 	t.Parallel()
-	apps, err := parseAppFile("f", []byte(`app "shop" {
+	apps, err := Parse("f", []byte(`app "shop" {
   labels = { team = "a" }
   source {
     git    = "https://git.example/shop.git"
@@ -71,7 +69,7 @@ func TestEnvironmentsAreLaidOverTheirApp(t *testing.T) {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}
-	apps, err = parseAppFile("f", []byte(`{"app": {"a": {"deploy": {"env": {"A": "1"}}, "environment": {"z": {}, "b": {"deploy": {"env": {"B": "2"}}}}}}}`))
+	apps, err = Parse("f", []byte(`{"app": {"a": {"deploy": {"env": {"A": "1"}}, "environment": {"z": {}, "b": {"deploy": {"env": {"B": "2"}}}}}}}`))
 	if err != nil || apps[1].Name != "a-b" || fmt.Sprint(apps[1].Deploy.Env) != "map[A:1 B:2]" {
 		t.Errorf("JSON: %+v: %v", apps, err)
 	}
@@ -101,16 +99,9 @@ func TestWrongEnvironments(t *testing.T) {
 		{`environment "two" {};};app "shop-two" {`, 5, "given twice"},
 		{many.String(), 18, "16 environments at most"},
 	} {
-		_, err := parseAppFile("f", []byte(strings.ReplaceAll(`app "shop" {;environment "one" { keep_name = true };`+c.text+";}", ";", "\n")))
+		_, err := Parse("f", []byte(strings.ReplaceAll(`app "shop" {;environment "one" { keep_name = true };`+c.text+";}", ";", "\n")))
 		if err == nil || !strings.HasPrefix(err.Error(), fmt.Sprint("f:", c.line)) || !strings.Contains(err.Error(), c.words) {
 			t.Errorf("%+v: %v", c, err)
-		}
-	}
-	server := httptest.NewServer(http.NotFoundHandler())
-	defer server.Close()
-	for _, line := range []string{"promote shop staging", "promote d-1 --detach", "promote shop a b --all", "promote shop a b --sha=", "rollback shop --env=", "status --env qa"} {
-		if _, errs, code := cli(t, append(strings.Fields(line), "--addr="+server.URL)...); code != exitUsage {
-			t.Errorf("%s: exit %d: %s", line, code, errs)
 		}
 	}
 }

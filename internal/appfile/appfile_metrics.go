@@ -1,4 +1,4 @@
-package main
+package appfile
 
 import "github.com/starlingdeploy/starling/pkg/starling"
 

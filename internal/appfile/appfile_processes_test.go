@@ -1,4 +1,4 @@
-package main
+package appfile
 
 import (
 	"reflect"
@@ -33,7 +33,7 @@ func TestAppFileWithProcesses(t *testing.T) {
   }
 }
 `
-	apps, err := parseAppFile("app.hcl", []byte(text))
+	apps, err := Parse("app.hcl", []byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func TestAppFileWithProcesses(t *testing.T) {
 		strings.Replace(text, "    env =", "    run = [\"x\"]\n    env =", 1): "deploy.run: it is the one program of a release, and there are process blocks",
 		strings.Replace(text, `"5s"`, `"5"`, 1):                               "deploy.process.web.drain: ",
 	} {
-		if _, err := parseAppFile("app.hcl", []byte(wrong)); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := Parse("app.hcl", []byte(wrong)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("want %s: %v", want, err)
 		}
 	}

@@ -1,4 +1,4 @@
-package main
+package appfile
 
 import (
 	"os"
@@ -12,7 +12,7 @@ import (
 )
 
 func TestAppFileRunning(t *testing.T) {
-	apps, err := parseAppFile("app.hcl", []byte(strings.Replace(appHCL, "post = []\n", `post = []
+	apps, err := Parse("app.hcl", []byte(strings.Replace(appHCL, "post = []\n", `post = []
       region {
         pre     = ["./warm"]
         timeout = "2m"
@@ -63,7 +63,7 @@ func TestAppFileRunning(t *testing.T) {
 		!reflect.DeepEqual(d.Logs, want.Logs) || !reflect.DeepEqual(d.Hooks, want.Hooks) {
 		t.Errorf("%+v\n%+v", d, d.Hooks)
 	}
-	apps, err = parseAppFile("app.hcl", []byte(`app "x" {
+	apps, err = Parse("app.hcl", []byte(`app "x" {
   deploy {
     systemd_unit = "hello.service"
   }
@@ -83,7 +83,7 @@ func TestExamplesAreValid(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := parseAppFile(file, src); err != nil {
+		if _, err := Parse(file, src); err != nil {
 			t.Errorf("%s: %v", file, err)
 		}
 	}

@@ -1,8 +1,6 @@
-package main
+package appfile
 
 import (
-	"os"
-	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
@@ -10,15 +8,6 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
-
-func writeFile(t *testing.T, name, content string) string {
-	t.Helper()
-	p := filepath.Join(t.TempDir(), name)
-	if err := os.WriteFile(p, []byte(content), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return p
-}
 
 const appHCL = `
 app "hello" {
@@ -58,7 +47,7 @@ app "hello" {
 `
 
 func TestAppFile(t *testing.T) {
-	apps, err := parseAppFile("app.hcl", []byte(appHCL))
+	apps, err := Parse("app.hcl", []byte(appHCL))
 	if err != nil || len(apps) != 1 {
 		t.Fatalf("%v, %v", apps, err)
 	}
@@ -67,7 +56,7 @@ func TestAppFile(t *testing.T) {
 		!a.Deploy.Strategy.AutoRevert || a.Deploy.Keep != starling.DefaultKeep || a.Deploy.Strategy.Queue != starling.QueueLatest {
 		t.Errorf("%+v", a)
 	}
-	full, err := parseAppFile("app.hcl", []byte(strings.Replace(appHCL, `bake        = "30s"`, `bake        = "30s"
+	full, err := Parse("app.hcl", []byte(strings.Replace(appHCL, `bake        = "30s"`, `bake        = "30s"
       regions           = [["eu-west"], ["us-east", "us-west"]]
       min_healthy_time  = "10s"
       progress_deadline = "5m"
@@ -97,7 +86,7 @@ func TestAppFile(t *testing.T) {
 	if got := full[0].Deploy.Strategy; !reflect.DeepEqual(got, want) {
 		t.Errorf("strategy\n got %+v\nwant %+v", got, want)
 	}
-	least, err := parseAppFile("app.hcl", []byte(`app "files" {}`))
+	least, err := Parse("app.hcl", []byte(`app "files" {}`))
 	if err != nil || !least[0].Deploy.Strategy.AutoRevert || least[0].Build != nil || len(least[0].Deploy.Strategy.Waves) != 1 {
 		t.Errorf("the least app: %+v, %v", least, err)
 	}
@@ -115,7 +104,7 @@ func TestAppFileErrorsSayWhereAndWhat(t *testing.T) {
 		"freeze":   {`max_failed  = "1%"`, "freeze \"night\" {\n from = \"22:00\"\n to = \"25:00\"\n}", "deploy.strategy.freeze[0].to"},
 		"regions":  {`max_failed  = "1%"`, `regions = [["eu"], ["us", "eu"]]`, "deploy.strategy.regions[1]"},
 	} {
-		_, err := parseAppFile("app.hcl", []byte(strings.Replace(appHCL, c.from, c.to, 1)))
+		_, err := Parse("app.hcl", []byte(strings.Replace(appHCL, c.from, c.to, 1)))
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: error %v, want one with %q", name, err, c.want)
 		}

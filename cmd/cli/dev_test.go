@@ -1,0 +1,56 @@
+package cli
+
+import (
+	"log/slog"
+	"net"
+	"path/filepath"
+	"testing"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/process"
+)
+
+func TestDevKeepsEarlierWorlds(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, want := range []string{"dev", "dev-2", "dev-3"} {
+		if dir, _, err := devDir("", false); err != nil || filepath.Base(dir) != want {
+			t.Errorf("%s, want %s: %v", dir, want, err)
+		}
+	}
+	if _, _, err := devDir(".starling/dev", false); exitCode(err) != exitUsage {
+		t.Errorf("a folder that was named is not empty: %v", err)
+	}
+}
+
+// A data directory in use, a busy port, and a certificate for somebody else are
+// refused with the way out.
+func TestAgentRefusesToStart(t *testing.T) {
+	testenv.Integration(t)
+	dir := t.TempDir()
+	dev := func(change func(*process.Config)) error {
+		cfg := &process.Config{DataDir: filepath.Join(dir, "data"), Bind: "127.0.0.1", Ports: &process.Ports{HTTP: new(int), QUIC: new(int), Gossip: new(int)}}
+		if err := devConfig(cfg); err != nil {
+			t.Fatal(err)
+		}
+		change(cfg)
+		if err := cfg.Finish(); err != nil {
+			t.Fatal(err)
+		}
+		return process.Run(t.Context(), cfg, slog.New(slog.NewTextHandler(t.Output(), nil)), nil)
+	}
+	busy, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer busy.Close()
+	port := busy.Addr().(*net.TCPAddr).Port
+	testenv.WantError(t, dev(func(c *process.Config) { c.Ports.HTTP = &port }), nil, "another port")
+	testenv.WantError(t, dev(func(c *process.Config) { c.Name = "somebody-else" }), nil, "is for dev in region dev")
+
+	unlock, err := process.LockDataDir(filepath.Join(dir, "data"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unlock()
+	testenv.WantError(t, dev(func(*process.Config) {}), nil, "in use by another process")
+}
