@@ -58,6 +58,8 @@ type Node struct {
 	fresh  string        // the number that a server without a configuration announces
 	failed chan struct{} // closed when the disk has failed and Raft has stopped
 
+	transfers transferBackoff // owned by keepRoom
+
 	// Of the configuration loop alone.
 	announced map[string]string    // tags in gossip
 	admitted  []string             // fresh servers, newest first

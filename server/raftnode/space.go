@@ -195,22 +195,6 @@ func (n *Node) measure() {
 	}
 }
 
-func (n *Node) handOver(ctx context.Context, why string) {
-	to, ok := heir(n.servers(), n.directory.peers(), n.conf.Name)
-	if !ok {
-		return
-	}
-	addr, err := n.directory.ServerAddr(to.ID)
-	if err == nil {
-		err = n.await(ctx, "transfer leadership", func() raft.Future { return n.raft.LeadershipTransferToServer(to.ID, addr) })
-	}
-	if err != nil {
-		n.logger.Warn("cannot hand leadership over yet, though "+why, "to", string(to.ID), "error", err)
-		return
-	}
-	n.logger.Warn("handed leadership over: "+why, "to", string(to.ID))
-}
-
 // boundLog has Raft keep no more bytes of entries behind a snapshot than it should.
 func (n *Node) boundLog() error {
 	rc := n.raft.ReloadableConfig()
