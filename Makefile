@@ -66,20 +66,32 @@ compat: build
 demo: tools build
 	bin/starling dev --regions 2 --servers 3 --machines 8 --once
 
-# Most tests wait most of the time. The longest package begins first.
-test: tools
-	@packaging/need.sh dbus-daemon # on which units of systemd are tested
-	@packaging/need.sh zsh /usr/share/bash-completion/bash_completion:bash-completion # in which completion is tested
-	@packaging/need.sh openssl # which verifies provenance
-	@packaging/need.sh --unpack promtool:prometheus
-	@packaging/need.sh --unpack prometheus:prometheus # which judges waves
-	go vet ./...
-	GORACE=atexit_sleep_ms=0 go test -race -vet=off -parallel 4 -timeout 2700s ./cmd/starling ./...
+# The three test tiers: docs/testing.md. TESTFLAGS=-count=1 ignores cached results.
+.PHONY: test-unit test-slow test-tools generate
+test-unit:
+	packaging/test.sh unit $(TESTFLAGS)
+test: test-tools
+	packaging/test.sh default $(TESTFLAGS)
+test-slow: test-tools
+	packaging/test.sh slow $(TESTFLAGS)
+
+# Programs that some tests need. A user who is not root and cannot install one skips its tests.
+OPTIONAL := || [ "$$(id -u)" -ne 0 ]
+test-tools: tools
+	@packaging/need.sh dbus-daemon $(OPTIONAL) # on which units of systemd are tested
+	@packaging/need.sh zsh /usr/share/bash-completion/bash_completion:bash-completion $(OPTIONAL) # in which completion is tested
+	@packaging/need.sh openssl $(OPTIONAL) # which verifies provenance
+	@packaging/need.sh --unpack promtool:prometheus $(OPTIONAL)
+	@packaging/need.sh --unpack prometheus:prometheus $(OPTIONAL) # which judges waves
+
+# aliases.go, after a change to the exported names of pkg/starling.
+generate:
+	go test ./pkg/starling -run TestRootAliases -count=1 -update
 
 # The series on which alerts are tested, from real faults.
 .PHONY: recordings
 recordings: tools build
-	go test ./cmd/starling -run TestRecordFaults -parallel 20 -count=1 -faults.record
+	go test ./e2e -run TestRecordFaults -parallel 20 -count=1 -faults.record
 
 # Every run of faults has another seed, which it prints; SEED=n repeats one.
 SEED ?= $(shell date +%s)
@@ -87,7 +99,7 @@ SEED ?= $(shell date +%s)
 # Recorded histories under faults, for as long as HISTORY says.
 HISTORY ?= 10m
 histories:
-	go test ./process ./cmd/starling -run TestHistories -v -timeout 0 -history.for=$(HISTORY) -history.seed=$(SEED)
+	go test ./process ./e2e -run TestHistories -v -timeout 0 -history.for=$(HISTORY) -history.seed=$(SEED)
 
 # The README's figures, then the main ones of docs/performance.md. It needs root.
 bench: demo
@@ -127,7 +139,7 @@ lint:
 	@packaging/need.sh npm /usr/bin/pyflakes3:pyflakes3 /usr/bin/mypy:mypy
 	@packaging/page.sh --check
 	go vet ./...
-	go -C tools build -o ../bin/ tool
+	go -C tools build -o ../bin/ honnef.co/go/tools/cmd/staticcheck github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 	bin/staticcheck ./...
 	packaging/lint-new.sh
 

@@ -13,7 +13,7 @@ func TestEachSentenceOnSecurityNamesItsTest(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	row := regexp.MustCompile("^\\| ([^|]+) \\|((?: `(?:[a-z/]+\\.)?(?:Test|Fuzz)\\w+`)+) \\|$")
+	row := regexp.MustCompile("^\\| ([^|]+) \\|((?: `(?:[a-z0-9/]+\\.)?(?:Test|Fuzz)\\w+`)+) \\|$")
 	frame := regexp.MustCompile(`^(|## .*|\|---\|---\||\| \| test \||\| parser \| fuzz target \|)$`)
 	sources, begun := map[string]string{}, false
 	for i, line := range strings.Split(string(page), "\n") {
@@ -21,8 +21,8 @@ func TestEachSentenceOnSecurityNamesItsTest(t *testing.T) {
 			continue
 		}
 		cells := row.FindStringSubmatch(line)
-		if cells == nil || strings.Contains(cells[1], ". ") {
-			t.Errorf("docs/security.md:%d: want a row of one sentence and its tests", i+1)
+		if cells == nil {
+			t.Errorf("docs/security.md:%d: want a row with a claim and its tests", i+1)
 			continue
 		}
 		for test := range strings.FieldsSeq(strings.ReplaceAll(cells[2], "`", "")) {

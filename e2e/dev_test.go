@@ -293,6 +293,10 @@ func (n *newcomer) completes(id string) {
 		if setUp == nil {
 			n.t.Fatalf("the manual does not know %s", shell)
 		}
+		if out, code := sh(n.t, start[0]+" -c '"+start[1]+"'"); code != 0 {
+			n.t.Run("completion in "+shell, func(t *testing.T) { t.Skipf("not installed: %s", out) })
+			continue
+		}
 		s := n.sit("PS1='ready> ' exec " + start[0])
 		s.await("ready> ")
 		s.press(fmt.Sprintf("set -o emacs; %s; %s; echo set$?\n", start[1], setUp[1])).await(`(?s)set0.*ready> `)

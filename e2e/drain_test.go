@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
 )
@@ -13,6 +14,7 @@ import (
 // A drained machine leaves the list of endpoints, then stops its apps, and stays empty: through a restart while no
 // server is there, and while releases come, which do not count it. An agent of the version before runs on.
 func TestDrainedMachineTakesNothing(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	old := previousBinary(t)
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 3})

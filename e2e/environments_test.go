@@ -288,6 +288,7 @@ func promotesOnlyWhatIsProven(f *familyRig) {
 }
 
 func TestEnvironmentsAtServersOfTheVersionBefore(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	f := newFamilyRig(t, asProcesses(t, world.Size{Regions: 2, Servers: 1}, previousFor(t, "*/r1-server-1/*")), "shop")
 	f.says("app apply "+f.write("plain.hcl", `app "shop" {}`), 0)

@@ -219,6 +219,7 @@ func TestPrometheusJudgesWaves(t *testing.T) {
 
 // A region of the first release would take an app over without its metrics.
 func TestMetricsBesideTheFirstRelease(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	old := previousBinary(t)
 	s := &judgedShop{company: &company{cluster: planInProcess(t, world.Size{Regions: 2, Servers: 1})}}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
 )
@@ -15,6 +16,7 @@ import (
 // An app is restarted, stopped, started and deleted by a user's commands, on machines of this version and of the one
 // before. What it has written stays until that is to go, too.
 func TestAppFromRestartToDeletion(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	old := previousBinary(t)
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 3, Caches: 1, Workers: 1, Machines: 3})

@@ -255,6 +255,7 @@ func (c *company) jobsDeploy() {
 }
 
 func TestVersionBeforeRefusesSessions(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	bin := previousBinary(t)
 	c := planCompany(t)

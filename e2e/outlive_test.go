@@ -188,6 +188,7 @@ func TestAgentsComeAndGoUnderTheirApps(t *testing.T) {
 
 // What an agent of the version before runs belongs to a keeper from the upgrade on.
 func TestAppsOfTheVersionBeforeGetKeepers(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, previousBinary(t))
 	m := c.w.WithRole(starling.RoleMachine)[0]

@@ -34,6 +34,7 @@ func previousFor(t *testing.T, pattern string) string {
 
 // A demand reaches the machines of another region, and one whose server forgets it runs nothing.
 func TestProvenanceInOtherRegions(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := asProcesses(t, world.Size{Regions: 3, Servers: 1, Together: true, Workers: 1, Machines: 3}, previousFor(t, "*/r3-server-1/*"))
 	api, r := c.apis["r1"], newRepo(t)
@@ -54,6 +55,7 @@ func TestProvenanceInOtherRegions(t *testing.T) {
 
 // The cache and one of two machines are of the version before.
 func TestProvenance(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 2, Machines: 2}, previousFor(t, "*/r1-cache-1/*|*/r1-machine-2/*"))
 	api, server, machine := c.apis["r1"], c.w.Named("r1-server-1"), c.w.Named("r1-machine-1")

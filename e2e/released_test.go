@@ -18,6 +18,7 @@ import (
 
 // The agent files of each release load, its app files apply, and its hello example deploys.
 func TestReleasedExamples(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
 	api, addr := c.apis["r1"], "--addr=http://"+c.w.WithRole(starling.RoleServer)[0].HTTP
@@ -51,6 +52,7 @@ func TestReleasedExamples(t *testing.T) {
 
 // After an upgrade, arguments, files written by hooks and drains mean what they meant in the release that stored them.
 func TestUpgradeKeepsBehaviour(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	released.Each(t, func(t *testing.T, r released.Release) {
 		c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 2}, releasedBinary(t, r))

@@ -253,6 +253,7 @@ func (s *shopTeam) emergency() {
 
 // A region of the first release mirrors a narrowed token and passes over rules; then it is upgraded.
 func TestRightsBesideTheFirstRelease(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	old := previousBinary(t)
 	c := &company{cluster: planInProcess(t, world.Size{Regions: 2, Servers: 1})}

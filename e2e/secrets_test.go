@@ -21,6 +21,7 @@ import (
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/transport"
@@ -231,6 +232,7 @@ func (c *cluster) tellsNoOtherMachine(target, other string) {
 
 // A machine of the version before knows no secrets. It says so, and leaves alone what it runs.
 func TestOldMachinesRefuseReleasesWithSecrets(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	old := previousBinary(t)
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 2})

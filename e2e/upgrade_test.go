@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/packaging/released"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
@@ -261,6 +262,7 @@ func levelInUse(t *testing.T, p *world.Proc) string {
 // acknowledged is lost, all of it ends well, and at every step all servers come to the
 // same state.
 func TestRollingUpgradeAndBack(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	released.Each(t, rollingUpgradeAndBack)
 }
@@ -300,6 +302,7 @@ func rollingUpgradeAndBack(t *testing.T, from released.Release) {
 
 // Servers are upgraded first: what an agent of before cannot tell them is said at once, with what to do.
 func TestOldAgentsAreNamed(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, previousBinary(t))
 	server := c.w.WithRole(starling.RoleServer)[0]
@@ -318,6 +321,7 @@ func TestOldAgentsAreNamed(t *testing.T) {
 // Caches and machines of the first release know no frames. Each of them gets a release that compresses well from one of today as
 // its only source, and gives it to one.
 func TestOldAndNewShareASwarm(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	released.Each(t, oldAndNewShareASwarm)
 }

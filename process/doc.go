@@ -1,5 +1,5 @@
 // Package process is one agent process: it reads the agent file, opens the ports, and starts
-// each role with all that it needs. Package cmd/starling runs it, and tests start it in their own
+// each role with all that it needs. Package cmd/cli runs it, and tests start it in their own
 // process.
 //
 // The parts:

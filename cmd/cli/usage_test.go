@@ -37,6 +37,7 @@ func eachCommand(t *testing.T, visit func(c *cobra.Command, path []string)) {
 }
 
 func TestNoWordIsIgnored(t *testing.T) {
+	testenv.Integration(t)
 	eachCommand(t, func(c *cobra.Command, path []string) {
 		refused := func(want string, args ...string) {
 			if out, errs, code := cli(t, args...); code != exitUsage || out != "" || !strings.Contains(errs, want) {
@@ -155,6 +156,7 @@ func TestInterruptedSubmission(t *testing.T) {
 }
 
 func TestClientHasNoAgent(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
 	for _, system := range []string{"darwin", "windows"} {
 		list := exec.CommandContext(t.Context(), "go", "list", "-deps", "../starling")
