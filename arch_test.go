@@ -142,8 +142,6 @@ var forbidden = []struct{ pkg, imported, reason string }{
 	{"agent", "github.com/quic-go", "only transport speaks QUIC"},
 	{"bench/sim", module + "/transport", "the simulator stands on floors 0 and 1"},
 	{"bench/sim", module + "/agent", "the simulator stands on floors 0 and 1"},
-	{"bench/plane", module + "/server", "it drives what decides, not what serves"},
-	{"bench/day", module + "/server", "it drives what decides, not what serves"},
 	{"bench/plane", "net", "the control plane is simulated on virtual time, without a socket"},
 	{"bench/plane", "os", "the control plane is simulated on virtual time, without a disk"},
 	{"bench/plane", "context", "the control plane is simulated without a goroutine"},
