@@ -1,0 +1,39 @@
+package agent
+
+import (
+	"os"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/packaging/released"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// A server drops the fields that it does not know. So an app that sets a field must need a log level above
+// that of every release without the field.
+func TestEveryDeployFieldHasALevel(t *testing.T) {
+	setByServers := map[string]bool{"DeploySpec.Attestation": true, "DeploySpec.SecretVersions": true}
+	for _, release := range released.All(t) {
+		api, err := os.ReadFile("../packaging/compat/testdata/" + release.Commit + ".txt")
+		if err != nil {
+			t.Fatal(err)
+		}
+		walkSpec(reflect.TypeFor[starling.DeploySpec](), nil, func(field string, path []string) {
+			if setByServers[field] || strings.Contains(string(api), "\ngo starling."+field+" ") {
+				return
+			}
+			var app starling.App
+			fillSpec(reflect.ValueOf(&app.Deploy).Elem(), path, true)
+			apply, err := raftfsm.NewCommand(raftfsm.TypeAppApply, time.Unix(1, 0), "", raftfsm.AppApply{App: app})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if apply.Needs() <= release.Level {
+				t.Errorf("%s at %v needs level %d, but release %s of level %d would drop it", field, path, apply.Needs(), release.Commit, release.Level)
+			}
+		})
+	}
+}
