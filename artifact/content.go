@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/starlingdeploy/starling/internal/fsutil"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -183,7 +184,7 @@ func openToRead(at *openat, name string) (fd int, err error) {
 }
 
 func readFrom(fd int, name string, p []byte) (n int, err error) {
-	err = uninterrupted(func() error {
+	err = fsutil.IgnoringEINTR(func() error {
 		n, err = unix.Read(fd, p)
 		return err
 	})

@@ -7,6 +7,8 @@ import (
 	"path"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/internal/fsutil"
 )
 
 // openat works on a tree's entries by the directory that holds them, which it keeps open for the next one: entries
@@ -69,7 +71,7 @@ func (o *openat) do(op, name string, call func(dir int, base string) error) erro
 	if err != nil {
 		return err
 	}
-	if err := uninterrupted(func() error { return call(dir, base) }); err != nil {
+	if err := fsutil.IgnoringEINTR(func() error { return call(dir, base) }); err != nil {
 		return &fs.PathError{Op: op, Path: name, Err: err}
 	}
 	return nil
@@ -119,20 +121,11 @@ func (o *openat) close() error {
 	return err
 }
 
-// uninterrupted calls a system call again that a signal has interrupted.
-func uninterrupted(call func() error) error {
-	for {
-		if err := call(); !errors.Is(err, unix.EINTR) {
-			return err
-		}
-	}
-}
-
 // writeAll writes all of b at at.
 func writeAll(fd int, b []byte, at int64) error {
 	for len(b) > 0 {
 		n := 0
-		err := uninterrupted(func() (err error) {
+		err := fsutil.IgnoringEINTR(func() (err error) {
 			n, err = unix.Pwrite(fd, b, at)
 			return err
 		})

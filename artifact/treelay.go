@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/starlingdeploy/starling/internal/fsutil"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -76,9 +77,9 @@ func reserve(fd int, size int64) error {
 	if size == 0 {
 		return nil
 	}
-	err := uninterrupted(func() error { return unix.Fallocate(fd, 0, 0, size) })
+	err := fsutil.IgnoringEINTR(func() error { return unix.Fallocate(fd, 0, 0, size) })
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSYS) {
-		err = uninterrupted(func() error { return unix.Ftruncate(fd, size) })
+		err = fsutil.IgnoringEINTR(func() error { return unix.Ftruncate(fd, size) })
 	}
 	if err != nil {
 		return fmt.Errorf("reserve %d bytes: %w", size, err)
@@ -166,7 +167,7 @@ func sealEntry(at *openat, name string, mode uint32, seconds int64, sync bool) e
 		return err
 	}
 	if err = stampFile(fd, mode, seconds); err == nil && sync {
-		err = uninterrupted(func() error { return unix.Fsync(fd) })
+		err = fsutil.IgnoringEINTR(func() error { return unix.Fsync(fd) })
 	}
 	return errors.Join(err, unix.Close(fd))
 }

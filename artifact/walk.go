@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/starlingdeploy/starling/internal/fsutil"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -95,7 +96,7 @@ func (w *walker) list(ctx context.Context, dir string) (dirs []string, err error
 			return nil, err
 		}
 		n := 0
-		err := uninterrupted(func() (err error) {
+		err := fsutil.IgnoringEINTR(func() (err error) {
 			n, err = unix.ReadDirent(fd, buf[:])
 			return err
 		})
@@ -169,7 +170,7 @@ func (w *walker) entry(dir int, name, base string) (f starling.File, changed tim
 		return f, changed, err
 	}
 	var st unix.Stat_t
-	err = uninterrupted(func() error { return unix.Fstatat(dir, base, &st, unix.AT_SYMLINK_NOFOLLOW) })
+	err = fsutil.IgnoringEINTR(func() error { return unix.Fstatat(dir, base, &st, unix.AT_SYMLINK_NOFOLLOW) })
 	if err != nil {
 		return f, changed, &fs.PathError{Op: "lstat", Path: name, Err: err}
 	}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/starlingdeploy/starling/internal/fsutil"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -155,7 +156,7 @@ func (r *restorer) long(ctx context.Context, f *File) error {
 
 // create opens a new file by its descriptor: there may be 100,000, and os.File costs as much again.
 func (r *restorer) create(f *File) (fd int, err error) {
-	err = uninterrupted(func() error {
+	err = fsutil.IgnoringEINTR(func() error {
 		fd, err = unix.Open(r.path(f), unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
 		return err
 	})
@@ -184,7 +185,7 @@ func (r *restorer) failed(op string, f *File, err error) error {
 func writeAll(fd int, data []byte) error {
 	for len(data) > 0 {
 		n := 0
-		err := uninterrupted(func() (err error) {
+		err := fsutil.IgnoringEINTR(func() (err error) {
 			n, err = unix.Write(fd, data)
 			return err
 		})
@@ -194,13 +195,4 @@ func writeAll(fd int, data []byte) error {
 		data = data[n:]
 	}
 	return nil
-}
-
-// uninterrupted calls a system call again that a signal has interrupted.
-func uninterrupted(call func() error) error {
-	for {
-		if err := call(); !errors.Is(err, unix.EINTR) {
-			return err
-		}
-	}
 }

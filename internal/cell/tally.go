@@ -423,20 +423,6 @@ func mostHeld(held map[starling.Digest]int) map[string]int {
 	return out
 }
 
-// Ill names the apps of which any machine's last report says that it is not well.
-func (t *Tally) Ill() []string {
-	var out []string
-	for app, a := range t.apps {
-		for _, e := range a.entries {
-			if e.report.Ailing || e.report.State == starling.MachineFailed {
-				out = append(out, app)
-				break
-			}
-		}
-	}
-	return out
-}
-
 // Last returns a machine's last report on each app, by app, and when it came.
 func (t *Tally) Last(node string) (reports []starling.MachineReport, seen time.Time) {
 	for _, app := range slices.Sorted(maps.Keys(t.apps)) {

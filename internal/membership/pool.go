@@ -320,18 +320,6 @@ func (p *Pool) SetTag(key, value string) error {
 	return nil
 }
 
-// SetRoles announces other roles of this process.
-func (p *Pool) SetRoles(roles []starling.Role) error {
-	p.tagMu.Lock()
-	defer p.tagMu.Unlock()
-	if slices.Equal(p.node.Roles, roles) {
-		return nil
-	}
-	node := p.node
-	node.Roles = slices.Clone(roles)
-	return p.announceNode(node)
-}
-
 // SetNodeTags announces other free tags of this process. It returns a field error when they are too long.
 func (p *Pool) SetNodeTags(tags map[string]string) error {
 	p.tagMu.Lock()

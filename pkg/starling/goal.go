@@ -166,9 +166,6 @@ const needsNewAgent = "this machine's agent is too old for variables, secrets, u
 // needsProvenance is the same for a demand that they would ignore.
 const needsProvenance = "this machine's agent, or a server of its region, is too old to check the provenance that the app demands: upgrade it, and deploy again"
 
-// needsSwitchSettings is the same for DeploySpec.UsesSwitchSettings.
-const needsSwitchSettings = "this machine's agent, or a server of its region, is too old for switch, stop_scope, headers and restart_after: upgrade it, and deploy again"
-
 // Understood returns a machine's goal without what GoalsIn has added for programs that do not understand it.
 func (g Goal) Understood() Goal {
 	for _, argv := range []*[]string{&g.Deploy.Hooks.Pre, &g.Deploy.Run} {

@@ -208,6 +208,9 @@ func (d *DeploySpec) UsesSwitchSettings() bool {
 	return uses(d) || slices.ContainsFunc(d.Parts(), func(p Part) bool { return uses(&p.Deploy) })
 }
 
+// needsSwitchSettings is the guard command for UsesSwitchSettings; see needsNewAgent.
+const needsSwitchSettings = "this machine's agent, or a server of its region, is too old for switch, stop_scope, headers and restart_after: upgrade it, and deploy again"
+
 // inheritSwitch sets the switch settings of a process's spec, which starts as a copy of the app's.
 // A process that serves nothing gets no proxy and no sockets from the app's switch.
 func (p *Process) inheritSwitch(name string, out *DeploySpec) {
