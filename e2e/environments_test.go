@@ -324,7 +324,7 @@ func TestEnvironmentsOfOthersArePassedOver(t *testing.T) {
 	_, err = api.App(ctx, "shop-staging")
 	c.ok(err)
 	changed := strings.Replace(file, `"production" {}`, "\"production\" {\ndeploy { keep = 9 }\n}", 1)
-	if out, err := withInput(t, changed, "app", "apply", "-"); err == nil || !strings.Contains(out, "nothing was applied") || !strings.Contains(out, "may not") {
+	if out, err := withInput(t, changed, "app", "apply", "-"); err == nil || !strings.Contains(out, "nothing was applied") || !strings.Contains(out, "needs change-spec") {
 		t.Errorf("%v: %s", err, out)
 	}
 }
