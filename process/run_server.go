@@ -97,7 +97,8 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	limiter := httpapi.NewLimiter(cfg.rates)
 	p.onReload(func(s *settings) error { limiter.Set(s.server.rates); return nil }, rateFields()...)
 	api := httpapi.New(httpapi.Config{
-		Backend: server, Sessions: sessions, ACLEnabled: !p.cfg.withoutACL, Version: Version, Ready: p.readyWith(raft.Ready), Page: web.Page(),
+		Backend: server, Router: server.Router, Artifacts: server.Artifacts, Sinks: server.Sinks, Auditor: server.Trail, AppIO: server.AppIO,
+		Sessions: sessions, ACLEnabled: !p.cfg.withoutACL, Version: Version, Ready: p.readyWith(raft.Ready), Page: web.Page(),
 		DefaultTokenTTL: cfg.defaultTokenTTL,
 		Metrics:         p.metricsHandler(), Requests: requests, Limiter: limiter, Logger: p.log.With("part", "http"),
 	})
@@ -113,7 +114,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 			return serveHTTP(ctx, p.endpoint.Listener(transport.KindEnrol), server.EnrolHandler(), p.log)
 		})
 	}
-	p.apps.Handle(rpc.ViaServer+"/", server.AppHandler())
+	p.apps.Handle(rpc.ViaServer+"/", server.AppIO.Handler())
 	g.Go(func() error { return serveHTTP(ctx, p.public, api, p.log) })
 	g.Go(func() error { return keepHeapRoomy(ctx) })
 	g.Go(func() error { // the process ends with the disk, and whoever restarts it has it look again

@@ -16,6 +16,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/httpapi"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 func TestSubmit(t *testing.T) { bubble.Test(t, testSubmit) }
@@ -83,7 +84,7 @@ func TestSubmitWaitsForALeader(t *testing.T) {
 			b.raft.lead(true)
 			b.elect()
 		})
-		api := httpapi.New(httpapi.Config{Backend: b.server})
+		api := httpapi.New(httpapi.Config{Backend: b.server, Router: b.server.Router, Auditor: b.server.Trail})
 		submit := func() *httptest.ResponseRecorder {
 			w := httptest.NewRecorder()
 			api.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/deployments", strings.NewReader(`{"app":"web","sha":"`+strings.Repeat("ab", 20)+`"}`)))
@@ -96,7 +97,7 @@ func TestSubmitWaitsForALeader(t *testing.T) {
 		b.raft.lead(false)
 		b.server.setTerm(nil)
 		began = time.Now()
-		if w := submit(); w.Code != http.StatusServiceUnavailable || time.Since(began) != leaderTimeout {
+		if w := submit(); w.Code != http.StatusServiceUnavailable || time.Since(began) != route.LeaderTimeout {
 			t.Errorf("without a leader, after %s: %d %s", time.Since(began), w.Code, w.Body)
 		}
 	})
@@ -140,42 +141,42 @@ func TestArtifactPush(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if missing, err := b.server.MissingChunks(ctx, []starling.Digest{chunk}); err != nil || len(missing) != 1 {
+	if missing, err := b.server.Artifacts.MissingChunks(ctx, []starling.Digest{chunk}); err != nil || len(missing) != 1 {
 		t.Fatal(missing, err)
 	}
-	if _, err := b.server.RegisterArtifact(ctx, "ann", "web", manifest); !starling.IsInvalid(err) {
+	if _, err := b.server.Artifacts.RegisterArtifact(ctx, "ann", "web", manifest); !starling.IsInvalid(err) {
 		t.Errorf("registered without its chunks: %v", err)
 	}
-	if err := b.server.PutChunk(ctx, chunk, []byte("hellO")); !errors.Is(err, starling.ErrCorrupt) {
+	if err := b.server.Artifacts.PutChunk(ctx, chunk, []byte("hellO")); !errors.Is(err, starling.ErrCorrupt) {
 		t.Errorf("wrong bytes: %v", err)
 	}
-	if err := b.server.PutChunk(ctx, chunk, make([]byte, starling.MaxChunkBytes+1)); !starling.IsInvalid(err) {
+	if err := b.server.Artifacts.PutChunk(ctx, chunk, make([]byte, starling.MaxChunkBytes+1)); !starling.IsInvalid(err) {
 		t.Errorf("too many bytes: %v", err)
 	}
-	if err := b.server.PutChunk(ctx, chunk, data); err != nil {
+	if err := b.server.Artifacts.PutChunk(ctx, chunk, data); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.server.RegisterArtifact(ctx, "ann", "nope", manifest); !errors.Is(err, starling.ErrNotFound) {
+	if _, err := b.server.Artifacts.RegisterArtifact(ctx, "ann", "nope", manifest); !errors.Is(err, starling.ErrNotFound) {
 		t.Errorf("for an unknown app: %v", err)
 	}
-	if _, err := b.server.RegisterArtifact(ctx, "ann", "", manifest[:20]); !starling.IsInvalid(err) {
+	if _, err := b.server.Artifacts.RegisterArtifact(ctx, "ann", "", manifest[:20]); !starling.IsInvalid(err) {
 		t.Errorf("truncated: %v", err)
 	}
-	a, err := b.server.RegisterArtifact(ctx, "ann", "web", manifest)
+	a, err := b.server.Artifacts.RegisterArtifact(ctx, "ann", "web", manifest)
 	if err != nil || a.Digest != starling.DigestOf(manifest) || a.Bytes != 10 || a.Files != 1 || a.Chunks != 2 || a.Actor != "ann" {
 		t.Fatalf("%+v, %v", a, err)
 	}
-	if got, err := b.server.Manifest(ctx, a.Digest); err != nil || !bytes.Equal(got, manifest) {
+	if got, err := b.server.Artifacts.Manifest(ctx, a.Digest); err != nil || !bytes.Equal(got, manifest) {
 		t.Errorf("manifest %q, %v", got, err)
 	}
-	if got, err := b.server.Chunk(ctx, chunk); err != nil || !bytes.Equal(got, data) {
+	if got, err := b.server.Artifacts.Chunk(ctx, chunk); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("chunk %q, %v", got, err)
 	}
 	b.blobs.manifests[a.Digest] = []byte(`{"payload":"aGk="}`)
-	if _, err := b.server.Manifest(ctx, a.Digest); !errors.Is(err, starling.ErrCorrupt) {
+	if _, err := b.server.Artifacts.Manifest(ctx, a.Digest); !errors.Is(err, starling.ErrCorrupt) {
 		t.Errorf("another's manifest: %v", err)
 	}
-	if len(b.server.Artifacts()) != 1 {
+	if len(b.server.Artifacts.Artifacts()) != 1 {
 		t.Error("artifacts are not listed")
 	}
 }

@@ -180,7 +180,7 @@ func (s *Server) submit(ctx context.Context, actor string, sub raftfsm.Submit) (
 		} else if sub.PromoteFrom != "" {
 			return nil, false, fmt.Errorf("app %s: %w", sub.App, starling.ErrNotFound)
 		}
-		if err := s.findAttestation(ctx, v, &sub); err != nil {
+		if err := s.Artifacts.FindAttestation(ctx, v, &sub); err != nil {
 			return nil, false, err
 		}
 		if err := s.checkSealed(v, sub.App); err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 // countsFor is how long the regions' counts serve all who ask this server.
@@ -185,13 +186,13 @@ func (s *Server) countIn(ctx context.Context, region string) (map[string]rpc.App
 // askAnyLeader is askLeader for this region too, whose leader Raft names.
 func askAnyLeader[T any](ctx context.Context, s *Server, region string, f func(context.Context, *rpc.Client) (T, error)) (out T, err error) {
 	if region != s.cfg.Region {
-		return askLeader(ctx, s, region, f)
+		return route.AskLeader(ctx, s.Router, region, f)
 	}
 	leader, ok := s.cfg.Raft.Leader()
 	if !ok {
 		return out, fmt.Errorf("region %s has no leader: %w", region, starling.ErrUnavailable)
 	}
-	return f(ctx, &rpc.Client{HTTP: &http.Client{Transport: s.at(leader.Addr)}})
+	return f(ctx, &rpc.Client{HTTP: &http.Client{Transport: s.Router.At(leader.Addr)}})
 }
 
 func (s *Server) serveAppCounts(w http.ResponseWriter, _ *http.Request, c *caller) error {

@@ -100,7 +100,7 @@ func TestRegionsAreCommitted(t *testing.T) {
 	if n := b.raft.written(raftfsm.TypeRegionUpsert); n != 3 {
 		t.Errorf("%d writes, want 3", n)
 	}
-	if got := b.server.serversOf("eu", nil); len(got) != 2 || got[0] != euServer.Addr {
+	if got := b.server.Router.ServersOf("eu", nil); len(got) != 2 || got[0] != euServer.Addr {
 		t.Errorf("a follower knows %v", got)
 	}
 }

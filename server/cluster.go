@@ -70,7 +70,7 @@ func (s *Server) RegionStatuses() []starling.RegionStatus {
 		st.Lost = v.Lost(name)
 		st.Takeover, _ = v.Takeover(name)
 		if len(st.Servers) == 0 {
-			st.Servers = append([]string{}, s.serversOf(name, nil)...)
+			st.Servers = append([]string{}, s.Router.ServersOf(name, nil)...)
 		}
 		out = append(out, st)
 	}

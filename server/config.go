@@ -18,7 +18,9 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/artifacts"
 	"github.com/starlingdeploy/starling/server/raftnode"
+	"github.com/starlingdeploy/starling/server/seal"
 )
 
 // Config is what a server needs of the others. Fields without a default are required.
@@ -104,7 +106,7 @@ type Config struct {
 	Session func(secret string) (*starling.Token, error)
 
 	// SealKeys are for what apps, webhooks and sinks must keep secret. Nil: there are none.
-	SealKeys SealKeys
+	SealKeys seal.Keys
 	// Keys is the keyring of the gossip. Nil: it cannot be changed here.
 	Keys Keys
 	// Tracer gets the spans of deployments. Nil: nobody does.
@@ -175,25 +177,7 @@ type Members interface {
 }
 
 // Blobs is the region's caches as one; *blobcache.Region is one.
-type Blobs interface {
-	Chunks
-	Manifests
-}
-
-// Chunks stores and reads chunks.
-type Chunks interface {
-	Missing(ctx context.Context, ds []starling.Digest) ([]starling.Digest, error)
-	// Lacking is Missing for what is refused if it is missing: ErrUnavailable if that is not sure.
-	Lacking(ctx context.Context, ds []starling.Digest) ([]starling.Digest, error)
-	Put(ctx context.Context, d starling.Digest, data []byte) error
-	Get(ctx context.Context, d starling.Digest) ([]byte, error)
-}
-
-// Manifests stores and reads the signed envelopes of manifests.
-type Manifests interface {
-	PutManifest(ctx context.Context, artifact starling.Digest, envelope []byte) error
-	Manifest(ctx context.Context, artifact starling.Digest) ([]byte, error)
-}
+type Blobs = artifacts.Blobs
 
 func (c *Config) setDefaults() error {
 	switch {

@@ -12,6 +12,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 func TestTwoRegionsDeployFailOverAndRevert(t *testing.T) {
@@ -102,7 +103,7 @@ func TestTwoRegionsDeployFailOverAndRevert(t *testing.T) {
 func (w *world) checkRoutes(id string) {
 	w.t.Helper()
 	leads := func(s *worldServer, app, deployment string) bool {
-		rt, err := s.Route(w.ctx, app, deployment)
+		rt, err := s.Router.Route(w.ctx, app, deployment)
 		if err != nil {
 			return false
 		}
@@ -120,7 +121,7 @@ func (w *world) checkRoutes(id string) {
 			w.eventually(name+" finds the deployment's leader", func() bool { return leads(s, "", id) })
 		}
 	}
-	if _, err := w.led(w.regions["eu"]).Route(w.ctx, "nope", ""); !errors.Is(err, starling.ErrNotFound) {
+	if _, err := w.led(w.regions["eu"]).Router.Route(w.ctx, "nope", ""); !errors.Is(err, starling.ErrNotFound) {
 		w.t.Errorf("route of an unknown app: %v", err)
 	}
 	w.eventually("us knows eu", func() bool {
@@ -142,7 +143,7 @@ func TestAHangingHomeLeaderDelaysOthersBriefly(t *testing.T) {
 	watcher := w.led(eu)
 	for _, s := range us.servers { // so that eu polls the leader
 		if s != hung {
-			watcher.suspects.add(s.node.Addr, time.Now())
+			watcher.Router.Suspect(s.node.Addr)
 		}
 	}
 	mirrored := func(revision uint64) func() bool {
@@ -155,14 +156,14 @@ func TestAHangingHomeLeaderDelaysOthersBriefly(t *testing.T) {
 	if st := watcher.RegionStatuses(); st[1].Name != "us" || !st[1].Seen {
 		t.Errorf("eu sees %+v", st)
 	}
-	if _, err := watcher.leaderOf(w.ctx, "us"); err != nil {
+	if _, err := watcher.Router.LeaderOf(w.ctx, "us"); err != nil {
 		t.Fatal(err)
 	}
 	began := time.Now()
 	hung.hang()
 	us.members.alive(hung.node.Name, false)
 	w.eventually("another leader", func() bool { l := us.leader(); return l != nil && l != hung })
-	st, err := (&rpc.Client{HTTP: &http.Client{Transport: toLeader{watcher.Server, "us"}}}).Status(w.ctx)
+	st, err := (&rpc.Client{HTTP: &http.Client{Transport: watcher.Router.ToLeader("us")}}).Status(w.ctx)
 	if err != nil || !st.IsLeader {
 		t.Errorf("a request on its way: %+v, %v", st, err)
 	}
@@ -179,10 +180,10 @@ func TestAHangingHomeLeaderDelaysOthersBriefly(t *testing.T) {
 	w.eventually("the change is mirrored", mirrored(revision))
 	took := time.Since(began)
 	t.Logf("mirrored after %s", took)
-	if took > 3*silentWithin { // QUIC would have taken ten seconds, and then some
+	if took > 3*route.SilentWithin { // QUIC would have taken ten seconds, and then some
 		t.Errorf("the mirror hung for %s", took)
 	}
-	if !watcher.suspects.has(hung.node.Addr, time.Now()) {
+	if !watcher.Router.Suspected(hung.node.Addr) {
 		t.Error("the hanging leader is not suspected")
 	}
 }

@@ -11,7 +11,9 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/appio"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 const accountWithin = 5 * time.Second // that a machine may take to give an account
@@ -38,7 +40,7 @@ func (s *Server) cellMember(ctx context.Context, name string) (rpc.CellMember, e
 	if t, _ := s.leading(); t != nil {
 		return t.askCell(ctx, m)
 	}
-	client := rpc.Client{HTTP: &http.Client{Transport: toLeader{s, s.cfg.Region}}}
+	client := rpc.Client{HTTP: &http.Client{Transport: s.Router.ToLeader(s.cfg.Region)}}
 	return client.Member(ctx, name)
 }
 
@@ -53,8 +55,8 @@ func (t *term) askCell(ctx context.Context, m *starling.Machine) (rpc.CellMember
 	}
 	var errs []error
 	for _, relay := range relays {
-		client := rpc.Client{HTTP: &http.Client{Transport: toServer{t.s.toCells, relay.Addr}}}
-		one, cancel := context.WithTimeout(ctx, askWithin)
+		client := rpc.Client{HTTP: &http.Client{Transport: route.To(t.s.toCells, relay.Addr)}}
+		one, cancel := context.WithTimeout(ctx, appio.AskWithin)
 		member, err := client.CellMachine(one, m.Name)
 		cancel()
 		if err == nil {
@@ -111,7 +113,7 @@ func (s *Server) cellsIn(ctx context.Context, region, id string) ([]starling.Cel
 	}
 	ctx, cancel := context.WithTimeout(ctx, accountWithin)
 	defer cancel()
-	client := rpc.Client{HTTP: &http.Client{Transport: toLeader{s, region}}}
+	client := rpc.Client{HTTP: &http.Client{Transport: s.Router.ToLeader(region)}}
 	return client.Cells(ctx, id)
 }
 

@@ -65,7 +65,7 @@ func (s *Server) EnrolHandler() http.Handler {
 			if rpc.ProblemOf(err).Status == http.StatusInternalServerError {
 				s.cfg.Logger.Error("enrolment failed", "err", err)
 			}
-			s.notePeer(r, err)
+			s.Trail.NotePeer(r, err)
 			rpc.WriteProblem(w, err)
 		}
 	})
@@ -159,7 +159,7 @@ func (s *Server) askLeader(ctx context.Context, a rpc.Admission) (rpc.Ticket, er
 	case t != nil:
 		return s.admit(ctx, t, a)
 	}
-	c := rpc.Client{HTTP: &http.Client{Transport: toLocalLeader{s, leader}}}
+	c := rpc.Client{HTTP: &http.Client{Transport: s.Router.ToLocalLeader(leader)}}
 	return c.Admit(ctx, a)
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"sync"
 
@@ -89,11 +88,4 @@ func (s *Server) checkFamily(ctx context.Context, app *starling.App) error {
 		return fmt.Errorf("%w: %s has %d environments: delete one", starling.ErrConflict, e.Family, len(others))
 	}
 	return nil
-}
-
-func (s *Server) RouteTo(ctx context.Context, region string) (http.RoundTripper, error) {
-	if !slices.Contains(s.partaking(s.cfg.FSM.View()), region) {
-		return nil, starling.Invalidf("home", "there is no region %.80q, or it is lost", region)
-	}
-	return s.wayTo(ctx, region)
 }

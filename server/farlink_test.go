@@ -6,6 +6,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 func TestDeploymentSurvivesACutInEachPhase(t *testing.T) {
@@ -40,7 +41,7 @@ func TestDeploymentSurvivesACutInEachPhase(t *testing.T) {
 				d := w.await(id, starling.PhaseSucceeded)
 				took := time.Since(healed)
 				t.Logf("succeeded %s after the cut", took)
-				if d.Machines.Healthy != 3 || took > 2*silentWithin {
+				if d.Machines.Healthy != 3 || took > 2*route.SilentWithin {
 					t.Errorf("%d machines healthy, %s after the cut", d.Machines.Healthy, took)
 				}
 			})

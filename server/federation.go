@@ -16,15 +16,14 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/raftnode"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 const (
-	mirrorAnswerWithin = time.Second      // so that directories are at most this old
-	statusWithin       = 2 * time.Second  // one attempt to ask a server who leads
-	reportRetryMax     = time.Second      // between two tries to report to a region that may be electing
-	pullRetryMax       = time.Second      // so that a deployment continues soon after a link is restored
-	regionCallWithin   = 10 * time.Second // a call of another region: all attempts, a mirror batch's transfer included
-	reportRestFactor   = 100              // so reports to one region take a hundredth of a core
+	mirrorAnswerWithin = time.Second // so that directories are at most this old
+	reportRetryMax     = time.Second // between two tries to report to a region that may be electing
+	pullRetryMax       = time.Second // so that a deployment continues soon after a link is restored
+	reportRestFactor   = 100         // so reports to one region take a hundredth of a core
 )
 
 // federate keeps, for each other region, a loop that pulls its records, one that measures it and one that
@@ -39,7 +38,7 @@ func (t *term) federate(ctx context.Context) error {
 					continue
 				}
 				running[region] = true
-				client := &rpc.Client{HTTP: &http.Client{Transport: &regionTransport{s: t.s, region: region, dirs: t.state.Dirs}}}
+				client := &rpc.Client{HTTP: &http.Client{Transport: t.s.Router.ToRegion(region, t.state.Dirs)}}
 				g.Go(func() error { return t.pull(ctx, region, client) })
 				g.Go(func() error { return t.measureLoop(ctx, region, client) })
 				g.Go(func() error { return t.report(ctx, region, client) })
@@ -88,7 +87,7 @@ func (t *term) pull(ctx context.Context, region string, client *rpc.Client) erro
 
 func (t *term) pullOnce(ctx context.Context, region string, client *rpc.Client, cursor uint64) (uint64, error) {
 	cursor = max(cursor, t.s.cfg.FSM.View().MirrorIndex(region))
-	call, cancel := context.WithTimeout(ctx, regionCallWithin)
+	call, cancel := context.WithTimeout(ctx, route.RegionCallWithin)
 	defer cancel()
 	batch, err := client.Mirror(call, cursor, mirrorAnswerWithin, t.state.Election.Echo(t.s.cfg.FSM.View(), region))
 	if err != nil {
@@ -167,7 +166,7 @@ func (t *term) measureLoop(ctx context.Context, region string, client *rpc.Clien
 // measure notes how far a region is and who leads it, if anybody does. That it fails
 // shows in pull.
 func (t *term) measure(ctx context.Context, region string, client *rpc.Client) bool {
-	ctx, cancel := context.WithTimeout(ctx, statusWithin)
+	ctx, cancel := context.WithTimeout(ctx, route.StatusWithin)
 	defer cancel()
 	begin := t.now()
 	st, err := client.Status(ctx)
@@ -206,7 +205,7 @@ func (t *term) report(ctx context.Context, home string, client *rpc.Client) erro
 		if len(reports) == 0 || !control.WorthSending(reports, last, t.now().Sub(sent)) {
 			continue
 		}
-		call, cancel := context.WithTimeout(ctx, regionCallWithin)
+		call, cancel := context.WithTimeout(ctx, route.RegionCallWithin)
 		stamped := slices.Clone(reports)
 		for i := range stamped {
 			stamped[i].Marks.Now = t.now()
@@ -223,28 +222,6 @@ func (t *term) report(ctx context.Context, home string, client *rpc.Client) erro
 			return err
 		}
 	}
-}
-
-// serversOf lists the QUIC addresses by which a region may be reached, the surest first.
-func (s *Server) serversOf(region string, dirs *control.Directories) []string {
-	var out []string
-	add := func(addrs []string) {
-		for _, a := range addrs {
-			if a != "" && !slices.Contains(out, a) {
-				out = append(out, a)
-			}
-		}
-	}
-	if dirs != nil {
-		add(dirs.Servers(region))
-	}
-	for _, r := range s.cfg.FSM.View().Regions() {
-		if r.Name == region {
-			add(r.Servers)
-		}
-	}
-	add(s.configuredRegions()[region])
-	return out
 }
 
 func (s *Server) otherRegions(v raftfsm.View) []string {

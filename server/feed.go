@@ -12,10 +12,10 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 const (
-	mirrorWait     = 2 * time.Second        // that a request waits for a name to be mirrored
 	standingsEvery = 100 * time.Millisecond // that is looked at who is draining or revoked
 	cellNewsEvery  = time.Second            // that a relay hears of its cell's members, while they change
 )
@@ -192,7 +192,7 @@ func (s *Server) cellOf(ctx context.Context, machine, name string) (at raftfsm.V
 		cell, ok = v.Cell(name)
 		return ok
 	}
-	if !found(s.cfg.FSM.View()) && !s.waitView(ctx, mirrorWait, found) {
+	if !found(s.cfg.FSM.View()) && !s.waitView(ctx, route.MirrorWait, found) {
 		return at, nil, fmt.Errorf("machine %s is not of cell %.80q: it must register again: %w", machine, name, starling.ErrFenced)
 	}
 	return at, cell, nil

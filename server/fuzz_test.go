@@ -56,7 +56,7 @@ func FuzzEveryRoute(f *testing.F) {
 // FuzzPacked is what is opened only after it has come with another region's state, or with a backup.
 func FuzzPacked(f *testing.F) {
 	s := newBench(f, "us", func(c *Config) { c.SealKeys = sealedWith("k") }).server
-	sealed, err := s.seal("x", "value")
+	sealed, err := s.sealer.Seal("x", "value")
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -68,7 +68,7 @@ func FuzzPacked(f *testing.F) {
 	f.Add(segment.Data)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var value string
-		if s.open("x", b, &value) == nil && b[0] == sealedAES && value != "value" {
+		if s.sealer.Open("x", b, &value) == nil && b[0] == sealed[0] && value != "value" {
 			t.Errorf("%q was never sealed", value)
 		}
 		if got, err := unpack(&raftfsm.Segment{Data: b}, map[int]bool{0: true}); got[0] == nil && !errors.Is(err, starling.ErrCorrupt) {

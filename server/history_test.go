@@ -12,6 +12,7 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 // past submits and cancels deployments of two apps in turn, with their IDs as idempotency
@@ -108,10 +109,10 @@ func TestTheArchiveReadsLikeTheRest(t *testing.T) {
 	}
 	check("archived")
 
-	if region := homeIn(b.fsm.View(), "", "east-0"); region != "east" {
+	if region := route.HomeIn(b.fsm.View(), "", "east-0"); region != "east" {
 		t.Errorf("the home of an archived deployment is %q", region)
 	}
-	if region := homeIn(b.fsm.View(), "east-one", "none"); region != "" {
+	if region := route.HomeIn(b.fsm.View(), "east-one", "none"); region != "" {
 		t.Errorf("the home of an unknown deployment is %q", region)
 	}
 	if _, err := b.server.Act(t.Context(), "ann", "east-0", starling.ActionPause, starling.ActionOptions{}); !errors.Is(err, starling.ErrConflict) || !strings.Contains(err.Error(), "has ended") {
@@ -192,7 +193,7 @@ func TestCopiesAreArchivedToo(t *testing.T) {
 			}
 		}
 		for _, id := range []string{"west-0", "west-1399"} {
-			if home := homeIn(b.fsm.View(), "", id); home != "east" {
+			if home := route.HomeIn(b.fsm.View(), "", id); home != "east" {
 				t.Errorf("%s is to be read in %q", id, home)
 			}
 			d, ok := b.server.Deployment(id)

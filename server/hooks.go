@@ -13,6 +13,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 const (
@@ -88,7 +89,7 @@ func (s *Server) askForHook(ctx context.Context, c *caller, d *starling.Deployme
 	if d.Home == s.cfg.Region {
 		return s.grantHook(ctx, c.term, d.ID, hook, s.cfg.Region, c.Name)
 	}
-	return askLeader(ctx, s, d.Home, func(ctx context.Context, home *rpc.Client) (*rpc.HookJob, error) {
+	return route.AskLeader(ctx, s.Router, d.Home, func(ctx context.Context, home *rpc.Client) (*rpc.HookJob, error) {
 		return home.HookGrant(ctx, d.ID, rpc.HookGrantRequest{Hook: hook, Worker: c.Name})
 	})
 }
@@ -186,7 +187,7 @@ func (s *Server) serveHookHeartbeat(w http.ResponseWriter, r *http.Request, c *c
 		return err
 	}
 	if home != "" {
-		_, err = askLeader(r.Context(), s, home, func(ctx context.Context, cl *rpc.Client) (struct{}, error) {
+		_, err = route.AskLeader(r.Context(), s.Router, home, func(ctx context.Context, cl *rpc.Client) (struct{}, error) {
 			return struct{}{}, cl.HookHeartbeat(ctx, id, req)
 		})
 	} else if _, err = s.leasedHook(c, id, req); err == nil {
@@ -213,7 +214,7 @@ func (s *Server) serveHookLog(w http.ResponseWriter, r *http.Request, c *caller)
 	}
 	var next int64
 	if home != "" {
-		next, err = askLeader(r.Context(), s, home, func(ctx context.Context, cl *rpc.Client) (int64, error) { return cl.HookLog(ctx, id, req) })
+		next, err = route.AskLeader(r.Context(), s.Router, home, func(ctx context.Context, cl *rpc.Client) (int64, error) { return cl.HookLog(ctx, id, req) })
 	} else if h, herr := s.leasedHook(c, id, req.HookCall); herr != nil {
 		err = herr
 	} else {
@@ -241,7 +242,7 @@ func (s *Server) serveHookEnd(w http.ResponseWriter, r *http.Request, c *caller)
 	case err != nil:
 		return err
 	case home != "":
-		_, err = askLeader(r.Context(), s, home, func(ctx context.Context, cl *rpc.Client) (struct{}, error) {
+		_, err = route.AskLeader(r.Context(), s.Router, home, func(ctx context.Context, cl *rpc.Client) (struct{}, error) {
 			return struct{}{}, cl.HookEnd(ctx, id, req)
 		})
 	default:

@@ -13,6 +13,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/raftnode"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 // A follower passes requests on while its leader is dead, is lost in the middle, and
@@ -65,9 +66,9 @@ func TestRequestsSurviveTheLeader(t *testing.T) {
 			if tt.key != "" {
 				req.Header.Set("Idempotency-Key", tt.key)
 			}
-			res, err := toLeader{b.server, "us"}.RoundTrip(req)
+			res, err := b.server.Router.ToLeader("us").RoundTrip(req)
 			if !tt.arrives {
-				if !errors.Is(err, starling.ErrUnavailable) || !errors.Is(err, errLeaderChanged) {
+				if !errors.Is(err, starling.ErrUnavailable) || !errors.Is(err, route.ErrLeaderChanged) {
 					t.Fatalf("error %v", err)
 				}
 				return
@@ -88,15 +89,15 @@ func TestRouteWithoutALeaderGivesUp(t *testing.T) {
 	b.raft.lead(false)
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if _, err := b.server.Route(ctx, "", ""); !errors.Is(err, starling.ErrUnavailable) {
+	if _, err := b.server.Router.Route(ctx, "", ""); !errors.Is(err, starling.ErrUnavailable) {
 		t.Errorf("this region: %v", err)
 	}
-	if _, err := b.server.leaderOf(ctx, "eu"); !errors.Is(err, starling.ErrUnavailable) {
+	if _, err := b.server.Router.LeaderOf(ctx, "eu"); !errors.Is(err, starling.ErrUnavailable) {
 		t.Errorf("another region: %v", err)
 	}
 	b.raft.lead(true)
 	b.elect()
-	if rt, err := b.server.Route(t.Context(), "", ""); rt != nil || err != nil {
+	if rt, err := b.server.Router.Route(t.Context(), "", ""); rt != nil || err != nil {
 		t.Errorf("at the leader: %v, %v", rt, err)
 	}
 }
@@ -108,8 +109,8 @@ func TestTheLeaderLooksForUnknownNames(t *testing.T) {
 			b := newBench(t, "us", func(c *Config) { c.Now = time.Now })
 			b.raft.follow(false, raftnode.Peer{Name: "s2", Addr: "s2:1"})
 			began := time.Now()
-			rt, err := b.server.Route(t.Context(), q[0], q[1])
-			if err != nil || rt != (toLocalLeader{b.server, "s2:1"}) || time.Since(began) != 0 {
+			rt, err := b.server.Router.Route(t.Context(), q[0], q[1])
+			if err != nil || rt != b.server.Router.ToLocalLeader("s2:1") || time.Since(began) != 0 {
 				t.Errorf("at a follower: %v, %v after %s", rt, err, time.Since(began))
 			}
 
@@ -119,18 +120,18 @@ func TestTheLeaderLooksForUnknownNames(t *testing.T) {
 				b.raft.lead(true)
 				b.elect()
 			})
-			rt, err = b.server.Route(t.Context(), q[0], q[1])
-			if rt != nil || !errors.Is(err, starling.ErrNotFound) || time.Since(began) != time.Second+mirrorWait {
+			rt, err = b.server.Router.Route(t.Context(), q[0], q[1])
+			if rt != nil || !errors.Is(err, starling.ErrNotFound) || time.Since(began) != time.Second+route.MirrorWait {
 				t.Errorf("at the leader: %v, %v after %s", rt, err, time.Since(began))
 			}
 
 			// It arrives while the leader waits.
-			time.AfterFunc(mirrorWait/2, func() {
+			time.AfterFunc(route.MirrorWait/2, func() {
 				b.app("web", nil)
 				b.submit("d1", "web", b.artifact("v1"))
 			})
 			began = time.Now()
-			if rt, err := b.server.Route(t.Context(), q[0], q[1]); rt != nil || err != nil || time.Since(began) != mirrorWait/2 {
+			if rt, err := b.server.Router.Route(t.Context(), q[0], q[1]); rt != nil || err != nil || time.Since(began) != route.MirrorWait/2 {
 				t.Errorf("arriving: %v, %v after %s", rt, err, time.Since(began))
 			}
 		})
@@ -148,17 +149,17 @@ func TestLeaderOfAnotherRegion(t *testing.T) {
 	})
 	defer us.server.transport.CloseIdleConnections()
 	for range 2 { // asked, then remembered
-		if addr, err := us.server.leaderOf(t.Context(), "eu"); err != nil || addr != eu.raft.addr {
+		if addr, err := us.server.Router.LeaderOf(t.Context(), "eu"); err != nil || addr != eu.raft.addr {
 			t.Fatal(addr, err)
 		}
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	if addr, err := us.server.leaderOf(ctx, "mars"); !errors.Is(err, starling.ErrUnavailable) {
+	if addr, err := us.server.Router.LeaderOf(ctx, "mars"); !errors.Is(err, starling.ErrUnavailable) {
 		t.Errorf("a server of another region was believed: %s, %v", addr, err)
 	}
 	var st rpc.Status
-	st, err := (&rpc.Client{HTTP: &http.Client{Transport: toLeader{us.server, "eu"}}}).Status(t.Context())
+	st, err := (&rpc.Client{HTTP: &http.Client{Transport: us.server.Router.ToLeader("eu")}}).Status(t.Context())
 	if err != nil || st.Region != "eu" || !st.IsLeader {
 		t.Errorf("status %+v, %v", st, err)
 	}

@@ -12,7 +12,9 @@ import (
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/appio"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/sinks"
 )
 
 const (
@@ -36,12 +38,11 @@ type term struct {
 
 	questions chan []control.Question // from the decide loop to judge
 
-	tellers tellers
+	sinks *sinks.Term
+	appIO *appio.Term
 
 	unsandboxed unsandboxed
 	warnings    toldWarnings
-	serving     servingBoard
-	spots       spotBoard
 	looks       lookBoard
 	subjects    subjectBook
 	lists       rpc.Lists
@@ -60,15 +61,13 @@ func newTerm(ctx context.Context, s *Server) *term {
 		kick: make(chan struct{}, 1),
 
 		questions: make(chan []control.Question),
-
-		tellers: tellers{all: map[string]*teller{}},
-		serving: servingBoard{apps: map[string]*appServing{}},
 	}
 	t.now = func() time.Time {
 		now := clock()
 		t.state.Ran(now)
 		return now
 	}
+	t.sinks, t.appIO = s.Sinks.NewTerm(t.actor(), t.now), s.AppIO.NewTerm(t.state, t.now)
 	t.setMembers()
 	return t
 }
@@ -122,11 +121,12 @@ func (s *Server) runTerm(ctx context.Context, changed <-chan struct{}) error {
 	g.Go(func() error { return t.keepHistory(ctx) })
 	g.Go(func() error { return t.chore(ctx, "cannot delete what exceeds a quota; retrying", t.keepQuotas) })
 	g.Go(func() error {
-		return t.chore(ctx, "the caches still hold something that was deleted; retrying", t.sweep)
+		sweep := func(ctx context.Context) error { return s.Artifacts.Sweep(ctx, t.actor(), t.now) }
+		return t.chore(ctx, "the caches still hold something that was deleted; retrying", sweep)
 	})
 	g.Go(func() error { return t.chore(ctx, "an app cannot move here yet; retrying", t.welcome) })
 	g.Go(func() error { return t.keepLogs(ctx) })
-	g.Go(func() error { return t.notify(ctx) })
+	g.Go(func() error { return t.sinks.Run(ctx) })
 	g.Go(func() error { return t.trace(ctx, first) })
 	g.Go(func() error {
 		defer cancel()

@@ -11,6 +11,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/artifacts"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/raftnode"
 )
@@ -112,8 +113,6 @@ func (t *term) lease(wait context.Context, worker string, req rpc.LeaseRequest, 
 	}
 }
 
-const manifestWithin = 5 * time.Second // that the caches may take to show a manifest
-
 // serveLease hands the next job to a worker as soon as there is one.
 func (s *Server) serveLease(w http.ResponseWriter, r *http.Request, c *caller) error {
 	var req rpc.LeaseRequest
@@ -210,7 +209,7 @@ func (s *Server) serveComplete(w http.ResponseWriter, r *http.Request, c *caller
 		return err
 	}
 	if inForce {
-		if err := s.takeAttestation(&done, req.Attestation); err != nil {
+		if err := s.Artifacts.TakeAttestation(&done, req.Attestation); err != nil {
 			return err
 		}
 		if err := s.checkBuilt(r.Context(), req.Artifact.Digest); err != nil {
@@ -232,9 +231,9 @@ func (s *Server) serveComplete(w http.ResponseWriter, r *http.Request, c *caller
 // would be replicated until the deadline. While they cannot be asked the worker is to
 // try again.
 func (s *Server) checkBuilt(ctx context.Context, artifact starling.Digest) error {
-	ctx, cancel := context.WithTimeout(ctx, manifestWithin)
+	ctx, cancel := context.WithTimeout(ctx, artifacts.ManifestWithin)
 	defer cancel()
-	_, err := readManifest(ctx, artifact, s.readLocalBlob)
+	_, err := s.Artifacts.LocalManifest(ctx, artifact)
 	switch {
 	case errors.Is(err, starling.ErrNotFound):
 		return starling.Invalidf("artifact.digest", "the region's caches lack the manifest of %s", artifact)

@@ -71,7 +71,7 @@ func (t *term) fetchSecrets(ctx context.Context, v raftfsm.View, a *starling.App
 		if err != nil {
 			return nil, err
 		}
-		sealed, err := t.s.seal(sealedSecret(a.Name, s.Name), value)
+		sealed, err := t.s.sealer.Seal(sealedSecret(a.Name, s.Name), value)
 		if err != nil {
 			return nil, err
 		}
@@ -87,7 +87,7 @@ func (t *term) fetchWebhooks(ctx context.Context, a *starling.App) error {
 		return err
 	}
 	for _, h := range hooks {
-		if h.Webhook.Sealed, err = t.s.seal("webhook "+h.Webhook.Name, h.Secrets); err != nil {
+		if h.Webhook.Sealed, err = t.s.sealer.Seal("webhook "+h.Webhook.Name, h.Secrets); err != nil {
 			return err
 		}
 		_, err := t.s.propose(ctx, t.actor(), raftfsm.TypeWebhookCreate, raftfsm.WebhookCreate{Webhook: h.Webhook})
@@ -126,7 +126,7 @@ func (t *term) fetchLogs(ctx context.Context, a *starling.App, ds []*starling.De
 		for _, log := range d.StoredLogs() {
 			text, err := askOfMove(ctx, t.s, a.Home, (*rpc.Client).MovedLog, rpc.MoveAsk{App: a.Name, Log: log})
 			if err == nil {
-				err = t.s.PutChunk(ctx, log, text)
+				err = t.s.Artifacts.PutChunk(ctx, log, text)
 			}
 			if err != nil && !errors.Is(err, starling.ErrNotFound) {
 				return err

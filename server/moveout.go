@@ -13,6 +13,8 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/route"
+	"github.com/starlingdeploy/starling/server/seal"
 )
 
 // maxMovedBytes bounds a page of history, rounded up to a whole deployment.
@@ -61,7 +63,7 @@ func (s *Server) mayMove(ctx context.Context, v raftfsm.View, app, to string) er
 
 // askOfMove is askLeader for one of the client's methods.
 func askOfMove[T any](ctx context.Context, s *Server, region string, f func(*rpc.Client, context.Context, rpc.MoveAsk) (T, error), q rpc.MoveAsk) (T, error) {
-	return askLeader(ctx, s, region, func(ctx context.Context, c *rpc.Client) (T, error) { return f(c, ctx, q) })
+	return route.AskLeader(ctx, s.Router, region, func(ctx context.Context, c *rpc.Client) (T, error) { return f(c, ctx, q) })
 }
 
 func (s *Server) serveWhereabouts(w http.ResponseWriter, r *http.Request, _ *caller) error {
@@ -69,7 +71,7 @@ func (s *Server) serveWhereabouts(w http.ResponseWriter, r *http.Request, _ *cal
 	if err := decode(r, &q); err != nil {
 		return err
 	}
-	keys, err := s.sealKeys(s.cfg.Region)
+	keys, err := s.sealer.KeysOf(s.cfg.Region)
 	if err != nil {
 		return err
 	}
@@ -91,8 +93,8 @@ func (s *Server) serveWhereabouts(w http.ResponseWriter, r *http.Request, _ *cal
 }
 
 // toHeir is a route that answers only the region to which the app is moving.
-func toHeir[T any](s *Server, f func(context.Context, rpc.MoveAsk) (T, error)) route {
-	return route{role: starling.RoleServer, foreign: true, atLeader: true, serve: func(w http.ResponseWriter, r *http.Request, c *caller) error {
+func toHeir[T any](s *Server, f func(context.Context, rpc.MoveAsk) (T, error)) rpcRoute {
+	return rpcRoute{role: starling.RoleServer, foreign: true, atLeader: true, serve: func(w http.ResponseWriter, r *http.Request, c *caller) error {
 		var q rpc.MoveAsk
 		if err := decode(r, &q); err != nil {
 			return err
@@ -130,7 +132,7 @@ func (s *Server) movedLog(ctx context.Context, q rpc.MoveAsk) ([]byte, error) {
 // movedSecret opens a value. ErrNotFound: it is of no use here either, since it is gone or its key is.
 func (s *Server) movedSecret(_ context.Context, q rpc.MoveAsk) ([]byte, error) {
 	values, err := s.openSecrets(&rpc.SecretVersions{App: q.App, Versions: map[string]uint64{q.Secret: q.Version}})
-	if errors.Is(err, starling.ErrConflict) || errors.Is(err, errOtherKey) {
+	if errors.Is(err, starling.ErrConflict) || errors.Is(err, seal.ErrOtherKey) {
 		return nil, fmt.Errorf("%w: %v", starling.ErrNotFound, err)
 	}
 	return values[q.Secret], err
@@ -147,7 +149,7 @@ func (s *Server) openWebhooks(app string) (out []rpc.OpenWebhook, _ error) {
 			continue
 		}
 		open := rpc.OpenWebhook{Webhook: *w}
-		if err := s.open("webhook "+w.Name, w.Sealed, &open.Secrets); err != nil {
+		if err := s.sealer.Open("webhook "+w.Name, w.Sealed, &open.Secrets); err != nil {
 			return nil, err
 		}
 		out = append(out, open)

@@ -13,6 +13,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 // threeAbroad is a server of us that knows three servers of eu over a wire, each of which
@@ -38,6 +39,16 @@ func threeAbroad(t *testing.T, leader *atomic.Value, change func(addr string) ht
 	return b, w
 }
 
+// suspectsAbroad returns those of threeAbroad's servers that are suspected.
+func suspectsAbroad(b *bench) (addrs []string) {
+	for _, addr := range b.server.Router.ServersOf("eu", nil) {
+		if b.server.Router.Suspected(addr) {
+			addrs = append(addrs, addr)
+		}
+	}
+	return addrs
+}
+
 func echoName(addr string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		b, _ := io.ReadAll(r.Body)
@@ -50,7 +61,7 @@ func TestSilentServersOfARegionAreLeftAlone(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var leader atomic.Value
 		b, w := threeAbroad(t, &leader, echoName)
-		client := &rpc.Client{HTTP: &http.Client{Transport: &regionTransport{s: b.server, region: "eu"}}}
+		client := &rpc.Client{HTTP: &http.Client{Transport: b.server.Router.ToRegion("eu", nil)}}
 		ask := func(want string, within time.Duration) {
 			t.Helper()
 			began := time.Now()
@@ -61,25 +72,25 @@ func TestSilentServersOfARegionAreLeftAlone(t *testing.T) {
 		}
 		ask("eu1:1", 0)
 		w.hang("eu1:1")
-		ask("eu2:1", silentWithin)
+		ask("eu2:1", route.SilentWithin)
 		ask("eu2:1", 0)
-		time.Sleep(suspectFor + time.Second)
+		time.Sleep(route.SuspectFor + time.Second)
 		ask("eu2:1", 0) // nothing speaks for going back
 		w.hang("eu2:1")
-		ask("eu3:1", silentWithin)
+		ask("eu3:1", route.SilentWithin)
 		ask("eu3:1", 0)
 		w.hang("eu3:1")
 
 		began := time.Now()
-		ctx, cancel := context.WithTimeout(t.Context(), regionCallWithin)
+		ctx, cancel := context.WithTimeout(t.Context(), route.RegionCallWithin)
 		defer cancel()
-		if _, err := client.Status(ctx); !errors.Is(err, starling.ErrUnavailable) || time.Since(began) > 3*silentWithin {
+		if _, err := client.Status(ctx); !errors.Is(err, starling.ErrUnavailable) || time.Since(began) > 3*route.SilentWithin {
 			t.Errorf("%v after %s", err, time.Since(began))
 		}
 		cancel()
-		b.server.suspects = suspects{}
-		if _, err := client.Status(ctx); err == nil || b.server.suspects.until != nil {
-			t.Errorf("%v; a caller that went away made suspects: %v", err, b.server.suspects.until)
+		time.Sleep(route.SuspectFor)
+		if _, err := client.Status(ctx); err == nil || suspectsAbroad(b) != nil {
+			t.Errorf("%v; a caller that went away made suspects: %v", err, suspectsAbroad(b))
 		}
 	})
 }
@@ -98,7 +109,7 @@ func TestUnavailableIsNoSilence(t *testing.T) {
 				rpc.WriteProblem(w, starling.ErrUnavailable)
 			})
 		})
-		client := &http.Client{Transport: &regionTransport{s: b.server, region: "eu"}}
+		client := &http.Client{Transport: b.server.Router.ToRegion("eu", nil)}
 		for _, want := range []int{503, 503, 200, 200} {
 			res, err := client.Post("http://x/v1/", "text/plain", strings.NewReader(" got it"))
 			if err != nil {
@@ -110,8 +121,8 @@ func TestUnavailableIsNoSilence(t *testing.T) {
 				t.Errorf("answer %d %q, %v; want %d", res.StatusCode, got, err, want)
 			}
 		}
-		if b.server.suspects.until != nil {
-			t.Errorf("suspects %v", b.server.suspects.until)
+		if suspectsAbroad(b) != nil {
+			t.Errorf("suspects %v", suspectsAbroad(b))
 		}
 	})
 }
@@ -131,11 +142,11 @@ func TestAnswersMustNotFallSilent(t *testing.T) {
 						<-r.Context().Done()
 						return
 					}
-					time.Sleep(silentWithin - time.Second)
+					time.Sleep(route.SilentWithin - time.Second)
 				}
 			})
 		})
-		client := &http.Client{Transport: &regionTransport{s: b.server, region: "eu"}}
+		client := &http.Client{Transport: b.server.Router.ToRegion("eu", nil)}
 		read := func() (string, error) {
 			res, err := client.Get("http://x/v1/")
 			if err != nil {
@@ -150,10 +161,10 @@ func TestAnswersMustNotFallSilent(t *testing.T) {
 		}
 		stop.Store(true)
 		began := time.Now()
-		if got, err := read(); got != "x" || err == nil || time.Since(began) != silentWithin {
+		if got, err := read(); got != "x" || err == nil || time.Since(began) != route.SilentWithin {
 			t.Errorf("silent: %q, %v after %s", got, err, time.Since(began))
 		}
-		if !b.server.suspects.has("eu1:1", time.Now()) {
+		if !b.server.Router.Suspected("eu1:1") {
 			t.Error("eu1 is not suspected")
 		}
 	})
@@ -175,7 +186,7 @@ func TestRequestsSurviveASilentLeaderAbroad(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				var leader atomic.Value
 				b, w := threeAbroad(t, &leader, echoName)
-				if _, err := b.server.leaderOf(t.Context(), "eu"); err != nil {
+				if _, err := b.server.Router.LeaderOf(t.Context(), "eu"); err != nil {
 					t.Fatal(err)
 				}
 				w.hang("eu1:1")
@@ -188,7 +199,7 @@ func TestRequestsSurviveASilentLeaderAbroad(t *testing.T) {
 					if tt.key != "" {
 						req.Header.Set("Idempotency-Key", tt.key)
 					}
-					res, err := toLeader{b.server, "eu"}.RoundTrip(req)
+					res, err := b.server.Router.ToLeader("eu").RoundTrip(req)
 					if err != nil {
 						return "", err
 					}
@@ -232,7 +243,7 @@ func TestSlowAnswersFromAbroadAreAwaited(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		res, err := toLeader{b.server, "eu"}.RoundTrip(req)
+		res, err := b.server.Router.ToLeader("eu").RoundTrip(req)
 		if err != nil {
 			t.Fatal(err)
 		}

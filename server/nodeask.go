@@ -7,7 +7,9 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/appio"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 // maxCellsAsked bounds how many cells are asked for one page of nodes: what more machines
@@ -27,7 +29,7 @@ func (t *term) fill(ctx context.Context, page []starling.NodeStatus) {
 		t.fillProblems(page)
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, askWithin)
+	ctx, cancel := context.WithTimeout(ctx, appio.AskWithin)
 	defer cancel()
 	var wg sync.WaitGroup
 	for cell, members := range cells {
@@ -56,7 +58,7 @@ func (t *term) fillProblems(page []starling.NodeStatus) {
 // knows its own.
 func (t *term) askAll(ctx context.Context, cell string, members map[string]rpc.CellMember) {
 	for _, relay := range t.state.Cells.RelaysOf(cell, t.now()) {
-		client := rpc.Client{HTTP: &http.Client{Transport: toServer{t.s.toCells, relay.Addr}}}
+		client := rpc.Client{HTTP: &http.Client{Transport: route.To(t.s.toCells, relay.Addr)}}
 		all, err := client.CellMembers(ctx)
 		if err != nil {
 			t.s.cfg.Logger.Debug("cannot query a cell", "cell", cell, "relay", relay.Name, "error", err)

@@ -16,6 +16,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/notify"
+	"github.com/starlingdeploy/starling/server/seal"
+	"github.com/starlingdeploy/starling/server/sinks"
 	"github.com/starlingdeploy/starling/webhook"
 )
 
@@ -76,7 +78,7 @@ func notifyBench(t *testing.T) *bench {
 	b := newBench(t, "us", func(c *Config) {
 		c.NotifyLocal, c.SealKeys = true, sealedWith("k")
 	})
-	b.server.pace = notifyPace{retryMin: time.Millisecond, retryMax: 5 * time.Millisecond, giveUp: time.Hour, keep: 0, look: time.Millisecond}
+	b.server.Sinks.Pace = sinks.Pace{RetryMin: time.Millisecond, RetryMax: 5 * time.Millisecond, GiveUp: time.Hour, Keep: 0, Look: time.Millisecond}
 	t.Cleanup(b.server.poster.Close)
 	b.app("web", nil)
 	return b
@@ -88,14 +90,14 @@ func (b *bench) tell() (end func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_ = t.notify(t.ctx) // it ends with the term
+		_ = t.sinks.Run(t.ctx) // it ends with the term
 	}()
 	return func() { b.depose(); <-done }
 }
 
 func (b *bench) sink(n starling.NewSink) *starling.IssuedSink {
 	b.t.Helper()
-	k, err := b.server.CreateSink(b.t.Context(), "ann", n)
+	k, err := b.server.Sinks.CreateSink(b.t.Context(), "ann", n)
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -157,7 +159,7 @@ func TestSinksAreToldOfEverythingAcrossTerms(t *testing.T) {
 	}
 	b.wait("all messages", func() bool { return r.taken() == 2*episodes })
 	b.wait("their count", func() bool {
-		st := b.server.Sinks()[0]
+		st := b.server.Sinks.Sinks()[0]
 		return st.Pending == 0 && st.Progress.Delivered >= 2*episodes && st.Attempt == 0
 	})
 	b.wait("its being kept", func() bool { k, _ := b.fsm.View().Sink("ops"); return k.Progress.Delivered >= 2*episodes })
@@ -196,22 +198,22 @@ func TestAWrongMessageIsGivenUp(t *testing.T) {
 		}
 		return 200
 	}
-	b.server.pace.retryMin, b.server.pace.retryMax = 100*time.Millisecond, 100*time.Millisecond
+	b.server.Sinks.Pace.RetryMin, b.server.Sinks.Pace.RetryMax = 100*time.Millisecond, 100*time.Millisecond
 	defer b.tell()()
 	r.secret = b.sink(starling.NewSink{Name: "ops", Kind: starling.SinkWebhook, URL: r.URL, Notices: []string{"submitted"}}).Secret
 	b.submit("d1", "web", starling.Digest{})
 	b.submit("d2", "web", starling.Digest{})
 	<-seen
 	b.wait("the trouble shown", func() bool {
-		st := b.server.Sinks()[0]
+		st := b.server.Sinks.Sinks()[0]
 		return st.Attempt > 0 && st.Pending == 2 && !st.NextTry.IsZero() && st.Waiting != "" && strings.Contains(st.Progress.LastError, "422")
 	})
 	b.wait("the next one", func() bool { return r.taken() == 1 })
 	b.wait("the count", func() bool {
-		st := b.server.Sinks()[0]
+		st := b.server.Sinks.Sinks()[0]
 		return st.Progress.Dropped == 1 && st.Progress.Delivered == 1 && st.Pending == 0 && st.Attempt == 0
 	})
-	if r.mu.Lock(); r.calls != tellFinalTries+1 {
+	if r.mu.Lock(); r.calls != sinks.FinalTries+1 {
 		t.Errorf("%d tries", r.calls)
 	}
 	r.mu.Unlock()
@@ -220,7 +222,7 @@ func TestAWrongMessageIsGivenUp(t *testing.T) {
 // How far sinks were told costs few log entries, and none when nothing happens.
 func TestTellingWritesLittle(t *testing.T) {
 	b := notifyBench(t)
-	b.server.pace.keep = time.Hour // by the bench's clock, which stands still
+	b.server.Sinks.Pace.Keep = time.Hour // by the bench's clock, which stands still
 	r := newReceiver(t)
 	end := b.tell()
 	r.secret = b.sink(starling.NewSink{Name: "ops", Kind: starling.SinkWebhook, URL: r.URL}).Secret
@@ -228,7 +230,7 @@ func TestTellingWritesLittle(t *testing.T) {
 		b.episode(fmt.Sprintf("d%d", i))
 	}
 	b.wait("all messages", func() bool { return r.taken() == 100 })
-	b.wait("their count", func() bool { return b.server.Sinks()[0].Progress.Delivered == 100 })
+	b.wait("their count", func() bool { return b.server.Sinks.Sinks()[0].Progress.Delivered == 100 })
 	b.clock.advance(2 * time.Hour)
 	b.wait("its being kept", func() bool { k, _ := b.fsm.View().Sink("ops"); return k.Progress.Delivered == 100 })
 	b.clock.advance(2 * time.Hour)
@@ -263,8 +265,8 @@ func TestWhatWasMissedIsCounted(t *testing.T) {
 	b.submit("d1", "web", starling.Digest{})
 	defer b.tell()()
 	b.wait("the rest", func() bool { return r.taken() == 1 })
-	b.wait("the count", func() bool { return b.server.Sinks()[0].Progress.Dropped == 1 })
-	if st := b.server.Sinks()[0]; !strings.Contains(st.Progress.LastError, "dropped untold") {
+	b.wait("the count", func() bool { return b.server.Sinks.Sinks()[0].Progress.Dropped == 1 })
+	if st := b.server.Sinks.Sinks()[0]; !strings.Contains(st.Progress.LastError, "dropped untold") {
 		t.Errorf("%+v", st.Progress)
 	}
 }
@@ -277,12 +279,12 @@ func TestSinksThatAreRefused(t *testing.T) {
 		"url":      {Name: "x", Kind: starling.SinkWebhook, URL: "http://hooks.example/x"},
 		"template": {Name: "x", Kind: starling.SinkGitHub, Secret: "12345678", Template: `{"state": {state}}`},
 	} {
-		_, err := b.server.CreateSink(t.Context(), "ann", n)
+		_, err := b.server.Sinks.CreateSink(t.Context(), "ann", n)
 		if !starling.IsInvalid(err) || !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := b.server.CreateSink(t.Context(), "ann", starling.NewSink{Name: "x", Kind: starling.SinkGitHub, URL: "https://x/{nonsense}", Secret: "12345678"}); !starling.IsInvalid(err) {
+	if _, err := b.server.Sinks.CreateSink(t.Context(), "ann", starling.NewSink{Name: "x", Kind: starling.SinkGitHub, URL: "https://x/{nonsense}", Secret: "12345678"}); !starling.IsInvalid(err) {
 		t.Errorf("an unknown word: %v", err)
 	}
 }
@@ -303,7 +305,7 @@ func TestSinksOutliveTheLeader(t *testing.T) {
 	app.SetDefaults()
 	w.home(func(s *Server) error { _, err := s.ApplyApp(w.ctx, "ann", app, nil); return err })
 	w.home(func(s *Server) error {
-		k, err := s.CreateSink(w.ctx, "ann", starling.NewSink{Name: "ops", Kind: starling.SinkWebhook, URL: r.URL, Notices: []string{"submitted"}})
+		k, err := s.Sinks.CreateSink(w.ctx, "ann", starling.NewSink{Name: "ops", Kind: starling.SinkWebhook, URL: r.URL, Notices: []string{"submitted"}})
 		if err == nil {
 			r.secret = k.Secret
 		}
@@ -340,28 +342,28 @@ func TestSealed(t *testing.T) {
 	}
 	one, other, none := newBench(t, "us", key("a")).server, newBench(t, "us", key("b")).server, newBench(t, "us", nil).server
 	abroad := newBench(t, "eu", key("a")).server
-	sealed, err := one.seal("webhook x", hookSecrets{Secret: "a secret"})
+	sealed, err := one.sealer.Seal("webhook x", seal.SharedSecret{Secret: "a secret"})
 	if err != nil || strings.Contains(string(sealed), "a secret") {
 		t.Fatalf("%q, %v", sealed, err)
 	}
-	var got hookSecrets
-	if err := one.open("webhook x", sealed, &got); err != nil || got.Secret != "a secret" {
+	var got seal.SharedSecret
+	if err := one.sealer.Open("webhook x", sealed, &got); err != nil || got.Secret != "a secret" {
 		t.Errorf("%+v, %v", got, err)
 	}
 	for name, err := range map[string]error{
-		"another name":   one.open("webhook y", sealed, &got),
-		"another key":    other.open("webhook x", sealed, &got),
-		"no key":         none.open("webhook x", sealed, &got),
-		"another region": abroad.open("webhook x", sealed, &got),
-		"nothing":        one.open("webhook x", nil, &got),
-		"a bit changed":  one.open("webhook x", append(sealed[:len(sealed)-1:len(sealed)-1], sealed[len(sealed)-1]^1), &got),
-		"cut off":        one.open("webhook x", sealed[:5], &got),
+		"another name":   one.sealer.Open("webhook y", sealed, &got),
+		"another key":    other.sealer.Open("webhook x", sealed, &got),
+		"no key":         none.sealer.Open("webhook x", sealed, &got),
+		"another region": abroad.sealer.Open("webhook x", sealed, &got),
+		"nothing":        one.sealer.Open("webhook x", nil, &got),
+		"a bit changed":  one.sealer.Open("webhook x", append(sealed[:len(sealed)-1:len(sealed)-1], sealed[len(sealed)-1]^1), &got),
+		"cut off":        one.sealer.Open("webhook x", sealed[:5], &got),
 	} {
 		if err == nil {
 			t.Errorf("%s: it opened", name)
 		}
 	}
-	if _, err := none.seal("webhook x", hookSecrets{Secret: "a secret"}); err != nil {
+	if _, err := none.sealer.Seal("webhook x", seal.SharedSecret{Secret: "a secret"}); err != nil {
 		t.Error(err)
 	}
 }
@@ -373,23 +375,23 @@ func TestASinkIsTried(t *testing.T) {
 	r := newReceiver(t)
 	r.secret = b.sink(starling.NewSink{Name: "ops", Kind: starling.SinkWebhook, URL: r.URL}).Secret
 	b.sink(starling.NewSink{Name: "commits", Kind: starling.SinkGitHub, URL: r.URL + "/{sha}", Secret: "12345678"})
-	if got, err := b.server.TrySink(t.Context(), "ops"); err != nil || got.Error != "" || !strings.Contains(got.Text, "region us") || r.taken() != 1 {
+	if got, err := b.server.Sinks.TrySink(t.Context(), "ops"); err != nil || got.Error != "" || !strings.Contains(got.Text, "region us") || r.taken() != 1 {
 		t.Errorf("without a deployment: %+v, %v, %d taken", got, err, r.taken())
 	}
-	if _, err := b.server.TrySink(t.Context(), "commits"); !errors.Is(err, starling.ErrConflict) {
+	if _, err := b.server.Sinks.TrySink(t.Context(), "commits"); !errors.Is(err, starling.ErrConflict) {
 		t.Errorf("a status of no commit: %v", err)
 	}
 	b.submit("d1", "web", starling.Digest{})
 	r.ill = func(int, *notify.Message) int { return 418 }
 	for _, name := range []string{"ops", "commits"} {
-		if got, err := b.server.TrySink(t.Context(), name); err != nil || !strings.Contains(got.Error, "418") || !strings.Contains(got.Text, "was submitted") {
+		if got, err := b.server.Sinks.TrySink(t.Context(), name); err != nil || !strings.Contains(got.Error, "418") || !strings.Contains(got.Text, "was submitted") {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
 	}
-	if _, err := b.server.TrySink(t.Context(), "nobody"); !errors.Is(err, starling.ErrNotFound) {
+	if _, err := b.server.Sinks.TrySink(t.Context(), "nobody"); !errors.Is(err, starling.ErrNotFound) {
 		t.Errorf("nobody: %v", err)
 	}
-	if st := b.server.Sinks()[0]; st.Progress.Delivered != 0 || st.Pending != 1 {
+	if st := b.server.Sinks.Sinks()[0]; st.Progress.Delivered != 0 || st.Pending != 1 {
 		t.Errorf("a trial counts as news: %+v", st)
 	}
 }

@@ -166,14 +166,14 @@ func (s *Server) RestoreSnapshot(ctx context.Context, actor string, rd io.Reader
 	if err != nil {
 		return nil, err
 	}
-	s.audit.restoring.Lock()
-	defer s.audit.restoring.Unlock()
+	resume := s.Trail.PauseCommits()
+	defer resume()
 	view, changes, err := s.planRestore(ctx, actor, backup)
 	if err != nil {
 		return nil, err
 	}
 	s.cfg.Logger.Warn("restoring a snapshot in place of the region's state", "actor", actor, "index", view.Index())
-	if view, err = s.restoreAudited(ctx, actor, view); err != nil {
+	if view, err = s.Trail.Restore(ctx, actor, view); err != nil {
 		return nil, err
 	}
 	info, err := view.Summary()

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -15,21 +14,21 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/appio"
 )
 
 // appWorld is a region whose machines all answer by one handler.
 func appWorld(t *testing.T, machines int, answer http.HandlerFunc) *bench {
 	t.Helper()
-	at := httptest.NewServer(answer)
-	t.Cleanup(at.Close)
+	w := newWire()
+	w.serve(t, "machine:1", answer)
 	nodes := []starling.Node{node("us", "c1", starling.RoleCache)}
 	for i := range machines {
 		nodes = append(nodes, node("us", fmt.Sprintf("m%02d", i), starling.RoleMachine))
 	}
 	b := newBench(t, "us", func(c *Config) {
 		c.DialApp = func(ctx context.Context, _ string) (net.Conn, error) {
-			var d net.Dialer
-			return d.DialContext(ctx, "tcp", at.Listener.Addr().String())
+			return w.dialer(identity(usServer))(ctx, "machine:1")
 		}
 	}, nodes...)
 	term := toStaging(t, b, nil)
@@ -47,7 +46,7 @@ func TestOnlySomeOfManyMachinesAreFollowed(t *testing.T) {
 		}
 		_ = rpc.WriteLines(w).Write(rpc.OutputPart{Text: r.URL.Query().Get("tail") + " of " + r.URL.Query().Get("machine") + "\n", At: "a.1"}) // the test sees what is missing
 	})
-	read, err := b.server.AppOutput(t.Context(), starling.OutputQuery{App: "web", Tail: 7})
+	read, err := b.server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web", Tail: 7})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,13 +63,13 @@ func TestOnlySomeOfManyMachinesAreFollowed(t *testing.T) {
 		{App: "nope"}: starling.ErrNotFound, {App: "web", Machine: "nope"}: starling.ErrNotFound, {App: "web", Region: "nope"}: starling.ErrNotFound,
 		{App: "web", Machine: "m03"}: starling.ErrUnavailable,
 	} {
-		if _, err := b.server.AppOutput(t.Context(), *q); !errors.Is(err, want) {
+		if _, err := b.server.AppIO.AppOutput(t.Context(), *q); !errors.Is(err, want) {
 			t.Errorf("%+v: %v", q, err)
 		}
 	}
 	b.members.alive("m05", false)
 	b.speak(b.server.leaderTerm())
-	if _, err := b.server.AppOutput(t.Context(), starling.OutputQuery{App: "web", Machine: "m05"}); !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "us/m05 is not alive") {
+	if _, err := b.server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web", Machine: "m05"}); !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "us/m05 is not alive") {
 		t.Errorf("a machine that is gone: %v", err)
 	}
 }
@@ -92,7 +91,7 @@ func TestSlowReadersLeaveTheirMachines(t *testing.T) {
 			}
 		}
 	})
-	read, err := b.server.AppOutput(t.Context(), starling.OutputQuery{App: "web", Follow: true})
+	read, err := b.server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web", Follow: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,7 +105,7 @@ func TestSlowReadersLeaveTheirMachines(t *testing.T) {
 		}
 		switch last {
 		case 10:
-			time.Sleep(2 * outputSlowAfter)
+			time.Sleep(2 * appio.OutputSlowAfter)
 		case 500:
 			return enough
 		}
@@ -121,12 +120,12 @@ func TestOldMachinesAreNamed(t *testing.T) {
 	b := appWorld(t, 1, func(w http.ResponseWriter, _ *http.Request) {
 		rpc.WriteProblem(w, fmt.Errorf("there are no such streams: %w", starling.ErrOldProgram))
 	})
-	_, err := b.server.AppOutput(t.Context(), starling.OutputQuery{App: "web"})
+	_, err := b.server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web"})
 	advised, ok := errors.AsType[*starling.Advised](err)
 	if !errors.Is(err, starling.ErrConflict) || !ok || !strings.Contains(advised.Hint, "upgrade") || !strings.Contains(err.Error(), "us/m00") {
 		t.Errorf("%v", err)
 	}
-	if _, err := b.server.RunBeside(t.Context(), "ann", "web", starling.RunRequest{Command: []string{"ls"}}, nil); !errors.Is(err, starling.ErrOldProgram) {
+	if _, err := b.server.AppIO.RunBeside(t.Context(), "ann", "web", starling.RunRequest{Command: []string{"ls"}}, nil); !errors.Is(err, starling.ErrOldProgram) {
 		t.Errorf("%v", err)
 	}
 }

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"errors"
 	"net/http"
 	"strings"
@@ -19,23 +18,23 @@ func TestUnmaskedOutputIsWithheldWithoutTheSealKey(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	b.server.cfg.SealKeys = sealedWith("k")
+	b.server.sealer.Keys = sealedWith("k")
 	b.app("web", func(a *starling.App) { a.Deploy.Secrets = []string{"DB"} })
 	b.setWebSecret("DB", "old-value")
 	b.submit("d2", "web", b.artifact("v2"))
 	logs := func() (text string, err error) {
-		read, err := b.server.AppOutput(t.Context(), starling.OutputQuery{App: "web", Tail: 1})
+		read, err := b.server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web", Tail: 1})
 		if err == nil {
 			err = read(func(o starling.Output) error { text += o.Note + o.Text; return nil })
 		}
 		return text, err
 	}
 
-	b.server.cfg.SealKeys = sealedWith("x")
+	b.server.sealer.Keys = sealedWith("x")
 	if text, err := logs(); err != nil || strings.Contains(text, "old-value") || !strings.Contains(text, "seal_key_file") || !strings.HasSuffix(text, "masked\n") {
 		t.Errorf("without the key: %q, %v", text, err)
 	}
-	b.server.cfg.SealKeys = sealedWith("x", "k")
+	b.server.sealer.Keys = sealedWith("x", "k")
 	if text, err := logs(); text != "***\nmasked\n" || err != nil {
 		t.Errorf("with the key: %q, %v", text, err)
 	}
@@ -43,18 +42,26 @@ func TestUnmaskedOutputIsWithheldWithoutTheSealKey(t *testing.T) {
 
 func TestOutputIsWithheldWhileSecretsAreSlow(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		b := newBench(t, "us", func(c *Config) { c.SealKeys = sealedWith("k") })
+		b := appWorld(t, 1, func(w http.ResponseWriter, _ *http.Request) {
+			if err := rpc.WriteLines(w).Write(rpc.OutputPart{Text: "old-value\n", At: "a.1"}); err != nil {
+				t.Error(err)
+			}
+		})
+		b.server.sealer.Keys = sealedWith("k")
 		b.app("web", func(a *starling.App) { a.Deploy.Secrets = []string{"DB"} })
 		b.setWebSecret("DB", "old-value")
-		b.submit("d1", "web", b.artifact("v1"))
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		b.server.cfg.SealKeys = func(string) ([][]byte, error) {
-			<-ctx.Done()
-			return nil, ctx.Err()
+		b.submit("d2", "web", b.artifact("v2"))
+		b.server.sealer.Keys = func(string) ([][]byte, error) {
+			<-t.Context().Done()
+			return nil, t.Context().Err()
 		}
-		if _, err := b.server.outputMask(ctx, "web"); err == nil || !strings.Contains(err.Error(), "within 5s") {
-			t.Errorf("got %v, want a timeout", err)
+		read, err := b.server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web", Tail: 1})
+		text := ""
+		if err == nil {
+			err = read(func(o starling.Output) error { text += o.Note + o.Text; return nil })
+		}
+		if err != nil || strings.Contains(text, "old-value") || !strings.Contains(text, "within 5s") {
+			t.Errorf("got %q, %v, want a timeout", text, err)
 		}
 	})
 }

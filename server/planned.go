@@ -10,6 +10,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/artifacts"
 	"github.com/starlingdeploy/starling/server/control"
 )
 
@@ -103,7 +104,7 @@ func (s *Server) plannedBytes(ctx context.Context, v raftfsm.View, d *starling.D
 		b.Basis = "there is no release that machines could take chunks from"
 		return b
 	}
-	ctx, cancel := context.WithTimeout(ctx, manifestWithin)
+	ctx, cancel := context.WithTimeout(ctx, artifacts.ManifestWithin)
 	defer cancel()
 	fresh, err := s.newBytes(ctx, p.Previous.Artifact, d.Artifact)
 	if err != nil {
@@ -149,7 +150,7 @@ func (s *Server) newBytes(ctx context.Context, previous, artifact starling.Diges
 }
 
 func (s *Server) manifest(ctx context.Context, d starling.Digest) (*starling.Manifest, error) {
-	b, err := s.Manifest(ctx, d)
+	b, err := s.Artifacts.Manifest(ctx, d)
 	if err != nil {
 		return nil, err
 	}

@@ -91,7 +91,7 @@ func (s *Server) FollowProgress(ctx context.Context, tell func([]starling.Deploy
 // followProgressOf follows the deployments homed in one region, over its changes of leader.
 func (s *Server) followProgressOf(ctx context.Context, region string, tell func([]starling.DeploymentProgress)) {
 	pause := retry.Backoff{Min: retryMin, Max: time.Second}
-	client := rpc.Client{HTTP: &http.Client{Transport: toLeader{s, region}}}
+	client := rpc.Client{HTTP: &http.Client{Transport: s.Router.ToLeader(region)}}
 	var at rpc.ProgressResponse
 	for ctx.Err() == nil {
 		if t, _ := s.leading(); t != nil && region == s.cfg.Region {

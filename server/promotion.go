@@ -10,7 +10,9 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/artifacts"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 // carry turns a submission for an environment into one of a release that exists, where it is one: a promotion from another
@@ -58,7 +60,7 @@ func (s *Server) promote(ctx context.Context, v raftfsm.View, app *starling.App,
 	if from.Home == s.cfg.Region {
 		proof, err = s.proof(ctx, q)
 	} else { // the copy here may lack a rollback
-		proof, err = askLeader(ctx, s, from.Home, func(ctx context.Context, home *rpc.Client) (rpc.Proof, error) { return home.Proof(ctx, q) })
+		proof, err = route.AskLeader(ctx, s.Router, from.Home, func(ctx context.Context, home *rpc.Client) (rpc.Proof, error) { return home.Proof(ctx, q) })
 	}
 	rel := proof.Release
 	switch {
@@ -94,7 +96,7 @@ func (s *Server) sourceOf(ctx context.Context, app *starling.App, environment st
 	if e == nil {
 		return nil, starling.WithHint("promote_from", "give it environment blocks in its file", "app %s has no environments", app.Name)
 	}
-	s.waitView(ctx, mirrorWait, func(v raftfsm.View) bool {
+	s.waitView(ctx, route.MirrorWait, func(v raftfsm.View) bool {
 		from, err = v.Family(e.Family).In(environment)
 		return err == nil
 	})
@@ -117,7 +119,7 @@ func (s *Server) attestCarried(app *starling.App, sub *raftfsm.Submit, envelopes
 		if err != nil {
 			why = err
 		} else if a.SHA == sub.Carried.SHA {
-			if why = meets(app, a); why == nil {
+			if why = artifacts.Meets(app, a); why == nil {
 				sub.Attested, sub.Attestation = sub.Artifact, envelope
 				return nil
 			}
@@ -129,7 +131,7 @@ func (s *Server) attestCarried(app *starling.App, sub *raftfsm.Submit, envelopes
 
 // statementsOf returns the envelopes of provenance that this region has of a release, its own first.
 func (s *Server) statementsOf(ctx context.Context, rel *starling.Release) (envelopes []string, err error) {
-	all, err := s.Attestations(ctx, rel.Artifact)
+	all, err := s.Artifacts.Attestations(ctx, rel.Artifact)
 	if own := rel.Deploy.Attestation; own != "" {
 		envelopes, err = []string{own}, nil // which needs no cache
 	}

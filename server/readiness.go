@@ -8,6 +8,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 // readinessWithin is how long another region may take to say what its machines hold.
@@ -20,7 +21,7 @@ func (s *Server) readinessIn(ctx context.Context, region string, q *rpc.Readines
 	}
 	ctx, cancel := context.WithTimeout(ctx, readinessWithin)
 	defer cancel()
-	return askLeader(ctx, s, region, func(ctx context.Context, leader *rpc.Client) (rpc.Readiness, error) {
+	return route.AskLeader(ctx, s.Router, region, func(ctx context.Context, leader *rpc.Client) (rpc.Readiness, error) {
 		return leader.Readiness(ctx, *q)
 	})
 }

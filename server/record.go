@@ -8,6 +8,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/artifacts"
 	"github.com/starlingdeploy/starling/server/control"
 )
 
@@ -119,13 +120,13 @@ func (s *Server) Provenance(ctx context.Context, id string) (*starling.Provenanc
 		}
 		p.Cached = a.Built == nil || a.Built.Deployment != d.ID
 	}
-	ctx, cancel := context.WithTimeout(ctx, manifestWithin)
+	ctx, cancel := context.WithTimeout(ctx, artifacts.ManifestWithin)
 	defer cancel()
-	envelope, err := s.readBlob(ctx, rpc.BlobRequest{Digest: d.Artifact, Manifest: true})
+	envelope, err := s.Artifacts.ReadBlob(ctx, rpc.BlobRequest{Digest: d.Artifact, Manifest: true})
 	if err == nil && s.cfg.SignedBy != nil {
 		p.Signature, err = s.cfg.SignedBy(envelope, d.Artifact)
 	}
-	attestation, unproven := s.attestationOf(d, envelope)
+	attestation, unproven := s.Artifacts.AttestationOf(d, envelope)
 	if p.Attestation = attestation; err == nil {
 		err = unproven
 	}

@@ -9,6 +9,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/raftnode"
+	"github.com/starlingdeploy/starling/server/seal"
+	"github.com/starlingdeploy/starling/server/trail"
 )
 
 // Reseal implements httpapi.Backend: whatever this region keeps sealed for its apps, webhooks and sinks is sealed with the first
@@ -17,9 +19,9 @@ func (s *Server) Reseal(ctx context.Context, actor string) (*starling.Resealed, 
 	v, out := s.cfg.FSM.View(), &starling.Resealed{}
 	one := func(what, region, name string, sealed []byte, is raftfsm.Reseal) error {
 		var text json.RawMessage
-		newest, err := s.openOf(region, name, sealed, &text)
+		newest, err := s.sealer.OpenOf(region, name, sealed, &text)
 		switch {
-		case errors.Is(err, errOtherKey):
+		case errors.Is(err, seal.ErrOtherKey):
 			out.Closed = append(out.Closed, what)
 			return nil
 		case err != nil:
@@ -28,7 +30,7 @@ func (s *Server) Reseal(ctx context.Context, actor string) (*starling.Resealed, 
 			return nil
 		}
 		is.Was = starling.DigestOf(sealed)
-		if is.Sealed, err = s.seal(name, text); err != nil {
+		if is.Sealed, err = s.sealer.Seal(name, text); err != nil {
 			return err
 		}
 		if _, err := s.propose(ctx, actor, raftfsm.TypeReseal, is); err != nil {
@@ -62,7 +64,7 @@ func (s *Server) resealAll(v raftfsm.View, one func(what, region, name string, s
 		if len(k.Sealed) == 0 {
 			continue
 		}
-		if err := one("audit stream "+k.Name, s.cfg.Region, streamSubject(k), k.Sealed, raftfsm.Reseal{Stream: k.Name}); err != nil {
+		if err := one("audit stream "+k.Name, s.cfg.Region, trail.StreamSubject(k), k.Sealed, raftfsm.Reseal{Stream: k.Name}); err != nil {
 			return err
 		}
 	}

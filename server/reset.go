@@ -26,7 +26,7 @@ func (s *Server) ResetToken(ctx context.Context, proof string) (*starling.Issued
 	if t, _ := s.leading(); t != nil {
 		return s.resetBy(ctx, s.cfg.Name)
 	}
-	leader := rpc.Client{HTTP: &http.Client{Transport: toLeader{s, s.cfg.Region}}}
+	leader := rpc.Client{HTTP: &http.Client{Transport: s.Router.ToLeader(s.cfg.Region)}}
 	return leader.ResetToken(ctx)
 }
 

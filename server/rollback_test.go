@@ -161,7 +161,7 @@ func TestUnreachableHomeGivesTheTakeoverCommand(t *testing.T) {
 		time.Sleep(time.Second)
 		w.isolated.Store("us")
 		begun := time.Now()
-		_, err := w.server("eu").Route(forward.WithUrgency(w.ctx), "web", "")
+		_, err := w.server("eu").Router.Route(forward.WithUrgency(w.ctx), "web", "")
 		advised, ok := errors.AsType[*starling.Advised](err)
 		if !ok || !errors.Is(err, starling.ErrUnavailable) || !strings.HasSuffix(advised.Hint, "starling region takeover us") || time.Since(begun) > 5*time.Second {
 			t.Errorf("after %s: %#v", time.Since(begun), err)

@@ -15,6 +15,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 const (
@@ -22,8 +23,8 @@ const (
 	maxPeerHeaderBytes = 4 << 10
 )
 
-// route says who may call a route and where it is answered.
-type route struct {
+// rpcRoute says who may call a route and where it is answered.
+type rpcRoute struct {
 	role     starling.Role // empty: any
 	foreign  bool          // callers of other regions, too
 	atLeader bool
@@ -36,8 +37,8 @@ type caller struct {
 	term *term // nil on routes that any server answers
 }
 
-func (s *Server) routeTable() map[string]route {
-	return map[string]route{
+func (s *Server) routeTable() map[string]rpcRoute {
+	return map[string]rpcRoute{
 		rpc.RouteStatus:        {foreign: true, serve: s.serveStatus},
 		rpc.RouteFeed:          {role: starling.RoleMachine, serve: s.serveFeed},
 		rpc.RouteRegister:      {role: starling.RoleMachine, atLeader: true, serve: s.serveRegister},
@@ -98,7 +99,7 @@ func (s *Server) routes() http.Handler {
 				if rpc.ProblemOf(err).Status == http.StatusInternalServerError {
 					s.cfg.Logger.Error("request failed", "route", pattern, "err", err)
 				}
-				s.notePeer(r, err)
+				s.Trail.NotePeer(r, err)
 				rpc.WriteProblem(w, err)
 			}
 		})
@@ -108,7 +109,7 @@ func (s *Server) routes() http.Handler {
 
 // serveRoute checks the caller, passes the request on to the leader where that is
 // the place, and otherwise answers it. An error is returned before anything is written.
-func (s *Server) serveRoute(w http.ResponseWriter, r *http.Request, rt route) error {
+func (s *Server) serveRoute(w http.ResponseWriter, r *http.Request, rt rpcRoute) error {
 	id, passedOn, err := s.identify(r)
 	if err != nil {
 		return err
@@ -127,7 +128,7 @@ func (s *Server) serveRoute(w http.ResponseWriter, r *http.Request, rt route) er
 			return fmt.Errorf("%s: %w", s.cfg.Name, starling.ErrNotLeader)
 		}
 		if t == nil {
-			ctx, cancel := context.WithTimeout(r.Context(), leaderTimeout/2)
+			ctx, cancel := context.WithTimeout(r.Context(), route.LeaderTimeout/2)
 			defer cancel()
 			var leader string
 			var err error
@@ -135,7 +136,7 @@ func (s *Server) serveRoute(w http.ResponseWriter, r *http.Request, rt route) er
 				return err
 			}
 			if t == nil {
-				return s.passOn(w, r, id, leader)
+				return s.Router.PassOn(w, r, id, leader)
 			}
 		}
 		c.term = t

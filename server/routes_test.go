@@ -239,7 +239,7 @@ func TestJobProtocol(t *testing.T) {
 	}
 	b.blobs.away = nil
 	wantPhase(t, b.deployment("d1"), starling.PhaseReplicating)
-	if a, ok := b.server.Artifact(art.Digest); !ok || a.Region != "us" || a.App != "web" {
+	if a, ok := b.server.Artifacts.Artifact(art.Digest); !ok || a.Region != "us" || a.App != "web" {
 		t.Errorf("artifact %+v", a)
 	}
 	if part, err = b.server.BuildLog(ctx, "d1", 0); err != nil || string(part.Data) != full || !part.Done {

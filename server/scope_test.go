@@ -187,13 +187,13 @@ func TestExcludedRegionServesFilesFromTheHome(t *testing.T) {
 		d := w.await(w.deploy('1'), starling.PhaseSucceeded)
 		time.Sleep(time.Second)
 		ap := w.server("ap")
-		if b, err := ap.Manifest(w.ctx, d.Artifact); err != nil || starling.DigestOf(b) != d.Artifact {
+		if b, err := ap.Artifacts.Manifest(w.ctx, d.Artifact); err != nil || starling.DigestOf(b) != d.Artifact {
 			t.Errorf("manifest %q: %v", b, err)
 		}
-		if b, err := ap.Chunk(w.ctx, d.BuildLog); err != nil || starling.DigestOf(b) != d.BuildLog {
+		if b, err := ap.Artifacts.Chunk(w.ctx, d.BuildLog); err != nil || starling.DigestOf(b) != d.BuildLog {
 			t.Errorf("chunk %q: %v", b, err)
 		}
-		if _, err := ap.Chunk(w.ctx, starling.Digest{1}); !errors.Is(err, starling.ErrNotFound) {
+		if _, err := ap.Artifacts.Chunk(w.ctx, starling.Digest{1}); !errors.Is(err, starling.ErrNotFound) {
 			t.Errorf("unknown chunk: %v", err)
 		}
 	})

@@ -15,7 +15,7 @@ import (
 
 func (b *bench) setWebSecret(name, value string) {
 	b.t.Helper()
-	sealed, err := b.server.seal(sealedSecret("web", name), []byte(value))
+	sealed, err := b.server.sealer.Seal(sealedSecret("web", name), []byte(value))
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -95,7 +95,7 @@ func TestServerMasksOutputOfOlderAgents(t *testing.T) {
 		b.setWebSecret("DB", value)
 		b.submit(value, "web", b.artifact(value))
 	}
-	read, err := b.server.AppOutput(t.Context(), starling.OutputQuery{App: "web", Tail: 1})
+	read, err := b.server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web", Tail: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

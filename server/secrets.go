@@ -47,7 +47,7 @@ func (s *Server) setSecret(ctx context.Context, actor, app, name string, value [
 	if err := starling.CheckSecretName("name", name); err != nil {
 		return nil, err
 	}
-	if keys, err := s.sealKeys(s.cfg.Region); err != nil {
+	if keys, err := s.sealer.KeysOf(s.cfg.Region); err != nil {
 		return nil, err
 	} else if len(keys) == 0 {
 		return nil, fmt.Errorf("%w: region %s has no key to seal secrets with: give its servers a seal_key_file", starling.ErrConflict, s.cfg.Region)
@@ -55,7 +55,7 @@ func (s *Server) setSecret(ctx context.Context, actor, app, name string, value [
 	if spec, ok := s.App(app); ok && slices.Contains(spec.Deploy.Secrets, name) && bytes.IndexByte(value, 0) >= 0 {
 		return nil, starling.Invalidf("value", "holds a zero byte, which no variable can: name %s in secret_files", name)
 	}
-	sealed, err := s.seal(sealedSecret(app, name), value)
+	sealed, err := s.sealer.Seal(sealedSecret(app, name), value)
 	if err != nil {
 		return nil, err
 	}

@@ -11,13 +11,14 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/seal"
 )
 
 // sealedWith is for servers whose keys are made of these letters, whatever the region.
-func sealedWith(letters ...string) SealKeys {
+func sealedWith(letters ...string) seal.Keys {
 	var keys [][]byte
 	for _, c := range letters {
-		keys = append(keys, []byte(strings.Repeat(c, hookSecretBytes)))
+		keys = append(keys, []byte(strings.Repeat(c, seal.SecretBytes)))
 	}
 	return func(string) ([][]byte, error) { return keys, nil }
 }
@@ -109,7 +110,7 @@ func testServersTellSecretsToTargetsOnly(t *testing.T) {
 func TestWorkersOfBeforeGetNoHookWithSecrets(t *testing.T) {
 	b := oneRegion(t, 2)
 	b.app("web", nil)
-	sealed, err := b.server.seal(sealedSecret("web", "DB_PASSWORD"), []byte("correct horse"))
+	sealed, err := b.server.sealer.Seal(sealedSecret("web", "DB_PASSWORD"), []byte("correct horse"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,7 +136,7 @@ func TestWorkersOfBeforeGetNoHookWithSecrets(t *testing.T) {
 // be told: who asks asks the next one.
 func TestSecretsAreSealedAnew(t *testing.T) {
 	b := notifyBench(t)
-	b.server.cfg.SealKeys = sealedWith("o")
+	b.server.sealer.Keys = sealedWith("o")
 	b.elect()
 	b.app("shop", func(a *starling.App) { a.Deploy.Secrets = []string{"TOKEN"} })
 	ctx := t.Context()
@@ -156,13 +157,13 @@ func TestSecretsAreSealedAnew(t *testing.T) {
 	set("two")
 	b.sink(starling.NewSink{Name: "ops", Kind: starling.SinkWebhook, URL: "https://x.example/"})
 
-	b.server.cfg.SealKeys = sealedWith("n", "o")
+	b.server.sealer.Keys = sealedWith("n", "o")
 	for _, want := range []int{3, 0} {
 		if r, err := b.server.Reseal(ctx, "ann"); err != nil || r.Resealed != want || len(r.Closed) > 0 {
 			t.Errorf("%+v, %v, want %d", r, err, want)
 		}
 	}
-	b.server.cfg.SealKeys = sealedWith("n")
+	b.server.sealer.Keys = sealedWith("n")
 	newest := b.server.Secrets("shop")[0].Version
 	for _, s := range b.fsm.View().AllSecrets() {
 		want := "one"
@@ -174,11 +175,11 @@ func TestSecretsAreSealedAnew(t *testing.T) {
 			t.Errorf("%s, %v", got, err)
 		}
 	}
-	if sinks := b.server.Sinks(); len(sinks) != 1 || sinks[0].Unsealed != "" {
+	if sinks := b.server.Sinks.Sinks(); len(sinks) != 1 || sinks[0].Unsealed != "" {
 		t.Errorf("%+v", sinks)
 	}
 
-	b.server.cfg.SealKeys = sealedWith("x") // as in a region that was restored without its keys
+	b.server.sealer.Keys = sealedWith("x") // as in a region that was restored without its keys
 	if r, err := b.server.Reseal(ctx, "ann"); err != nil || r.Resealed != 0 || len(r.Closed) != 3 {
 		t.Errorf("%+v, %v", r, err)
 	}
@@ -216,8 +217,8 @@ func TestOtherRegionsOpenTheirCopies(t *testing.T) {
 	if got, err := eu.server.secretValues(t.Context(), want); err != nil || string(got["TOKEN"]) != "correct horse" {
 		t.Errorf("%s, %v", got, err)
 	}
-	eu.server.cfg.SealKeys = sealedWith("x")
-	if got, err := eu.server.openSecrets(want); !errors.Is(err, errOtherKey) || !errors.Is(elsewherePerhaps(err), starling.ErrUnavailable) {
+	eu.server.sealer.Keys = sealedWith("x")
+	if got, err := eu.server.openSecrets(want); !errors.Is(err, seal.ErrOtherKey) || !errors.Is(elsewherePerhaps(err), starling.ErrUnavailable) {
 		t.Errorf("with another key: %s, %v", got, err)
 	}
 }

@@ -16,6 +16,8 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/route"
+	"github.com/starlingdeploy/starling/server/seal"
 )
 
 // maxBorrowedBytes bounds the values of apps that are homed elsewhere which a server keeps in memory.
@@ -43,7 +45,7 @@ func (s *Server) serveSecrets(w http.ResponseWriter, r *http.Request, _ *caller)
 		return err
 	}
 	entitled := func(v raftfsm.View) bool { return mayKnow(v, s.cfg.Region, machine, &want.SecretVersions) }
-	if v := s.cfg.FSM.View(); !entitled(v) && !s.waitView(r.Context(), mirrorWait, entitled) { // it may be ahead of this server
+	if v := s.cfg.FSM.View(); !entitled(v) && !s.waitView(r.Context(), route.MirrorWait, entitled) { // it may be ahead of this server
 		return fmt.Errorf("machine %s runs no release of app %.80q with these secrets: %w", machine, want.App, starling.ErrForbidden)
 	}
 	values, err := s.secretValues(r.Context(), &want.SecretVersions)
@@ -110,7 +112,7 @@ func (s *Server) secretValues(ctx context.Context, want *rpc.SecretVersions) (rp
 	}
 	// One question for all machines that wait for the same, and for as long as any of them may.
 	got, err, _ := s.borrowed.asking.Do(fmt.Sprint(want.App, want.Versions), func() (any, error) {
-		values, err := askLeader(context.WithoutCancel(ctx), s, app.Home, func(ctx context.Context, home *rpc.Client) (rpc.SecretValues, error) {
+		values, err := route.AskLeader(context.WithoutCancel(ctx), s.Router, app.Home, func(ctx context.Context, home *rpc.Client) (rpc.SecretValues, error) {
 			return home.SecretValues(ctx, *want)
 		})
 		if err == nil {
@@ -126,13 +128,13 @@ func (s *Server) secretValues(ctx context.Context, want *rpc.SecretVersions) (rp
 
 // elsewherePerhaps has who asks ask another server, which may have a key that this one lacks.
 func elsewherePerhaps(err error) error {
-	if errors.Is(err, errOtherKey) {
+	if errors.Is(err, seal.ErrOtherKey) {
 		return fmt.Errorf("%w: %w", starling.ErrUnavailable, err)
 	}
 	return err
 }
 
-// openSecrets reads values that this region keeps. ErrConflict: one is gone. errOtherKey: this server lacks the key of one.
+// openSecrets reads values that this region keeps. ErrConflict: one is gone. seal.ErrOtherKey: this server lacks the key of one.
 func (s *Server) openSecrets(want *rpc.SecretVersions) (rpc.SecretValues, error) {
 	v := s.cfg.FSM.View()
 	out := rpc.SecretValues{}
@@ -144,8 +146,8 @@ func (s *Server) openSecrets(want *rpc.SecretVersions) (rpc.SecretValues, error)
 			return nil, fmt.Errorf("%w: the value of secret %.80q of app %s that the release was deployed with is gone", starling.ErrConflict, name, want.App)
 		}
 		var value []byte
-		switch _, err := s.openOf(secret.Region, sealedSecret(want.App, name), secret.Sealed, &value); {
-		case errors.Is(err, errOtherKey):
+		switch _, err := s.sealer.OpenOf(secret.Region, sealedSecret(want.App, name), secret.Sealed, &value); {
+		case errors.Is(err, seal.ErrOtherKey):
 			sealed, from = append(sealed, name), secret.Region
 		case err != nil:
 			return nil, fmt.Errorf("%w: set the secret again and deploy", err)
@@ -154,7 +156,7 @@ func (s *Server) openSecrets(want *rpc.SecretVersions) (rpc.SecretValues, error)
 	}
 	if len(sealed) > 0 {
 		return nil, fmt.Errorf("app %s has secrets that are %w: %s; set them again and deploy, or put the key that region %s had into the seal_key_file of server %s",
-			want.App, errOtherKey, strings.Join(sealed, ", "), from, s.cfg.Name)
+			want.App, seal.ErrOtherKey, strings.Join(sealed, ", "), from, s.cfg.Name)
 	}
 	return out, nil
 }

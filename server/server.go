@@ -14,9 +14,15 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/appio"
+	"github.com/starlingdeploy/starling/server/artifacts"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/notify"
 	"github.com/starlingdeploy/starling/server/promquery"
+	"github.com/starlingdeploy/starling/server/route"
+	"github.com/starlingdeploy/starling/server/seal"
+	"github.com/starlingdeploy/starling/server/sinks"
+	"github.com/starlingdeploy/starling/server/trail"
 )
 
 const (
@@ -28,18 +34,19 @@ const (
 
 // Server is one server of a region. It implements httpapi.Backend, which says what those methods do.
 type Server struct {
+	// The parts that serve the rest of the HTTP API; see httpapi.Config.
+	Router    *route.Router
+	Artifacts *artifacts.Store
+	Sinks     *sinks.Service
+	Trail     *trail.Trail
+	AppIO     *appio.Service
+
 	cfg       Config
 	transport *http.Transport // to the control endpoints of other servers
 	toCells   *http.Transport // to the relays of cells; nil: machines cannot be asked
-	toApps    *http.Transport // to machines, about their apps, and to those of other regions by way of servers; nil: likewise
 	feed      machineFeed
 	borrowed  borrowed
-	audit     auditing
-	hints     leaderHints
 
-	lastBlobRegion atomic.Pointer[string] // see blobRegions
-
-	suspects  suspects
 	doubted   chan struct{} // a token for each machine that may be a copy of another
 	metrics   *metrics
 	confirms  confirmations
@@ -48,8 +55,7 @@ type Server struct {
 	enrolling chan struct{} // holds a token for each enrolment under way
 	rekeying  sync.Mutex    // held while the keyring changes
 	poster    *notify.Poster
-	pace      notifyPace
-	told      toldEndpoints
+	sealer    *seal.Sealer
 	appBoard  appBoard
 
 	started atomic.Pointer[time.Time] // when Run began, by cfg.Now with its monotonic reading; nil: not yet
@@ -85,13 +91,8 @@ func New(cfg Config) (*Server, error) {
 			IdleConnTimeout: idleConnFor, MaxIdleConnsPerHost: 1, MaxResponseHeaderBytes: 64 << 10, DisableCompression: true,
 		}
 	}
-	if cfg.DialApp != nil {
-		s.toApps = &http.Transport{ // a stream for each question: an idle one would keep the connection
-			DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return cfg.DialApp(ctx, addr) },
-			DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10, DisableCompression: true,
-		}
-	}
-	s.poster, s.pace = notify.NewPoster(cfg.NotifyLocal), defaultNotifyPace()
+	s.poster = notify.NewPoster(cfg.NotifyLocal)
+	s.wireParts()
 	s.feed.changed = make(chan struct{})
 	s.doubted = make(chan struct{}, maxDoubted)
 	s.confirms.token = make(chan struct{}, 1)
@@ -117,7 +118,7 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.feedGoals(ctx) })
-	g.Go(func() error { return s.keepAudit(ctx) })
+	g.Go(func() error { return s.Trail.Run(ctx) })
 	g.Go(func() error { return s.lead(ctx) })
 	if s.cfg.Revoked != nil {
 		g.Go(func() error { return s.watchRevoked(ctx) })
@@ -137,6 +138,20 @@ func (s *Server) leading() (*term, <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.term, s.changed
+}
+
+// findLeader returns this server's term if it leads, or else the leader's address. It
+// waits until ctx ends for there to be a leader.
+func (s *Server) findLeader(ctx context.Context) (*term, string, error) {
+	for {
+		addr, err := s.Router.FindLeader(ctx)
+		if err != nil || addr != "" {
+			return nil, addr, err
+		}
+		if t := s.leaderTerm(); t != nil { // otherwise the term has just ended
+			return t, "", nil
+		}
+	}
 }
 
 // stateTime is the time by which the state judges what is proposed now: a leader's clock does
@@ -193,7 +208,7 @@ func (s *Server) propose(ctx context.Context, actor string, t raftfsm.Type, payl
 func (s *Server) commit(ctx context.Context, cmds ...raftfsm.Command) ([]raftfsm.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, proposeWithin)
 	defer cancel()
-	results, err := s.proposeAudited(ctx, cmds)
+	results, err := s.Trail.Propose(ctx, cmds)
 	if err != nil {
 		if ctx.Err() != nil && !errors.Is(err, starling.ErrUnavailable) {
 			err = fmt.Errorf("%w: no answer within %s: %w", starling.ErrUnavailable, proposeWithin, err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/appio"
 )
 
 // cellServing is a cell's speaker that says who serves.
@@ -71,8 +72,8 @@ func TestEndpointsFollowTheirMachines(t *testing.T) {
 	var index uint64
 	expect := func(when string, want ...string) starling.EndpointList {
 		t.Helper()
-		b.clock.advance(serveLookMax)
-		out, err := b.server.Endpoints(t.Context(), "web", "", index, time.Second)
+		b.clock.advance(appio.ServeLookMax)
+		out, err := b.server.AppIO.Endpoints(t.Context(), "web", "", index, time.Second)
 		got := []string{}
 		for _, e := range out.List {
 			got = append(got, e.Machine+" "+string(e.Health))
@@ -100,8 +101,8 @@ func TestEndpointsFollowTheirMachines(t *testing.T) {
 	}
 
 	asked := relay.asked
-	b.clock.advance(serveLookMax)
-	if out, err := b.server.Endpoints(t.Context(), "web", "us", index, 300*time.Millisecond); err != nil || out.Index != index || relay.asked != asked {
+	b.clock.advance(appio.ServeLookMax)
+	if out, err := b.server.AppIO.Endpoints(t.Context(), "web", "us", index, 300*time.Millisecond); err != nil || out.Index != index || relay.asked != asked {
 		t.Errorf("nothing has changed: %+v, %v, the cell was asked %d times", out, err, relay.asked-asked)
 	}
 
@@ -131,14 +132,14 @@ func TestEndpointsFollowTheirMachines(t *testing.T) {
 	relay.say(11, slots[:1]) // a new speaker, which has heard one machine so far
 	report(11, slots[0], slots[1])
 	expect("one is not seen, the others are not heard", "m1 healthy", "m2 silent")
-	b.clock.advance(serveSilentFor)
+	b.clock.advance(appio.ServeSilentFor)
 	report(11, slots[0], slots[1])
 	expect("for a minute")
 
-	if _, err := b.server.Endpoints(t.Context(), "nope", "", 0, 0); !errors.Is(err, starling.ErrNotFound) {
+	if _, err := b.server.AppIO.Endpoints(t.Context(), "nope", "", 0, 0); !errors.Is(err, starling.ErrNotFound) {
 		t.Errorf("an app that does not exist: %v", err)
 	}
-	if _, err := b.server.Endpoints(t.Context(), "web", "eu", 0, 0); !errors.Is(err, starling.ErrNotFound) {
+	if _, err := b.server.AppIO.Endpoints(t.Context(), "web", "eu", 0, 0); !errors.Is(err, starling.ErrNotFound) {
 		t.Errorf("a region that does not exist: %v", err)
 	}
 
@@ -150,11 +151,11 @@ func TestEndpointsFollowTheirMachines(t *testing.T) {
 	term = b.elect()
 	b.look(term)
 	report(9, slots...)
-	if out, err := b.server.Endpoints(t.Context(), "web", "", 0, 0); err != nil || out.Index != before {
+	if out, err := b.server.AppIO.Endpoints(t.Context(), "web", "", 0, 0); err != nil || out.Index != before {
 		t.Errorf("what was told last holds: %+v, %v", out, err)
 	}
-	b.server.told = toldEndpoints{}
-	if _, err := b.server.Endpoints(t.Context(), "web", "", 0, 0); !errors.Is(err, starling.ErrUnavailable) {
+	b.server.wireParts() // forgets what regions have reported
+	if _, err := b.server.AppIO.Endpoints(t.Context(), "web", "", 0, 0); !errors.Is(err, starling.ErrUnavailable) {
 		t.Errorf("nothing was told before: %v", err)
 	}
 }

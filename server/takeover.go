@@ -14,6 +14,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 const (
@@ -31,7 +32,7 @@ func (s *Server) supported(ctx context.Context, t *term, kind raftfsm.Type) erro
 	if !control.OfHome(kind) {
 		return nil
 	}
-	for end := t.now().Add(leaderTimeout); ; {
+	for end := t.now().Add(route.LeaderTimeout); ; {
 		err := t.state.Election.Supported(s.cfg.FSM.View(), t.now())
 		if err == nil || !t.now().Before(end) || t.ctx.Err() != nil {
 			return err
@@ -163,7 +164,7 @@ func (t *term) ask(ctx context.Context, vote raftfsm.Vote, dry bool) ([]string, 
 			continue
 		}
 		all.Go(func() {
-			client := &rpc.Client{HTTP: &http.Client{Transport: &regionTransport{s: t.s, region: region, dirs: t.state.Dirs}}}
+			client := &rpc.Client{HTTP: &http.Client{Transport: t.s.Router.ToRegion(region, t.state.Dirs)}}
 			err := client.Vote(ctx, rpc.VoteRequest{Lost: vote.Lost, Epoch: vote.Epoch, Candidate: vote.Candidate,
 				Regions: vote.Regions, Mirror: vote.Mirror, Dry: dry})
 			mu.Lock()

@@ -10,17 +10,10 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/route"
+	"github.com/starlingdeploy/starling/server/seal"
 	"github.com/starlingdeploy/starling/webhook"
 )
-
-// hookSecretBytes is how much randomness a secret has that is made here: 256 bits.
-const hookSecretBytes = 32
-
-// hookSecrets is what a webhook keeps sealed.
-type hookSecrets struct {
-	Secret string `json:"secret"`
-	Old    string `json:"old,omitempty"` // counts until the webhook's OldUntil
-}
 
 func (s *Server) Webhooks() []*starling.Webhook { return s.cfg.FSM.View().Webhooks() }
 
@@ -36,7 +29,7 @@ func (s *Server) CreateWebhook(ctx context.Context, actor string, n starling.New
 		}
 		secret = text
 	}
-	sealed, err := s.seal("webhook "+n.Name, hookSecrets{Secret: secret})
+	sealed, err := s.sealer.Seal("webhook "+n.Name, seal.SharedSecret{Secret: secret})
 	if err != nil {
 		return nil, err
 	}
@@ -53,9 +46,9 @@ func (s *Server) CreateWebhook(ctx context.Context, actor string, n starling.New
 // be a signing token, which only GitLab makes.
 func (s *Server) newHookSecret(kind starling.WebhookKind) (string, error) {
 	if kind == starling.WebhookGeneric {
-		return s.newSigningSecret()
+		return s.sealer.NewSigningSecret()
 	}
-	return s.random(hookSecretBytes)
+	return s.random(seal.SecretBytes)
 }
 
 func (s *Server) DeleteWebhook(ctx context.Context, actor, name string) error {
@@ -128,7 +121,7 @@ func (s *Server) pushTo(ctx context.Context, app *starling.App, req rpc.PushRequ
 	if app.Home == s.cfg.Region {
 		return s.deployPush(ctx, pushActor+req.Webhook, req)
 	}
-	return askLeader(ctx, s, app.Home, func(ctx context.Context, home *rpc.Client) (rpc.PushAnswer, error) {
+	return route.AskLeader(ctx, s.Router, app.Home, func(ctx context.Context, home *rpc.Client) (rpc.PushAnswer, error) {
 		return home.Push(ctx, req)
 	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 // Why implements httpapi.Backend. What a deployment under way waits for is known to
@@ -115,13 +116,13 @@ func (s *Server) accountIn(ctx context.Context, region, machine string, artifact
 	if region == s.cfg.Region {
 		return s.account(ctx, machine, artifact)
 	}
-	addr, err := s.leaderOf(ctx, region) // any server could; the leader is known to be alive
+	addr, err := s.Router.LeaderOf(ctx, region) // any server could; the leader is known to be alive
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, accountWithin+statusWithin)
+	ctx, cancel := context.WithTimeout(ctx, accountWithin+route.StatusWithin)
 	defer cancel()
-	client := rpc.Client{HTTP: &http.Client{Transport: s.at(addr)}}
+	client := rpc.Client{HTTP: &http.Client{Transport: s.Router.At(addr)}}
 	return client.Account(ctx, machine, artifact)
 }
 

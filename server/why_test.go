@@ -87,8 +87,10 @@ func TestWhyOfMachinesInTwoRegions(t *testing.T) {
 	if _, err := us.server.Why(t.Context(), "d2", "m0", "us"); !errors.Is(err, starling.ErrConflict) {
 		t.Errorf("why of a machine before there is an artifact: %v", err)
 	}
+	if _, err := us.server.Router.LeaderOf(t.Context(), "eu"); err != nil { // it answered a moment ago
+		t.Fatal(err)
+	}
 	w.cut("s1.eu:7471")
-	us.server.hints.put("eu", "s1.eu:7471", us.clock.Now().Add(leaderHintFor)) // as if it had answered a moment ago
 	if y, err := us.server.Why(t.Context(), "d1", "m0", ""); err != nil || y.Account.Region != "us" {
 		t.Errorf("with eu away: %+v, %v", y, err)
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/raftnode"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 // world is some regions with real Raft in one process, and workers, caches and
@@ -278,7 +279,7 @@ type picker struct {
 
 func (p *picker) RoundTrip(req *http.Request) (*http.Response, error) {
 	addr := p.r.servers[int(p.next.Load())%len(p.r.servers)].node.Addr
-	res, err := toServer{p.transport, addr}.RoundTrip(req)
+	res, err := route.To(p.transport, addr).RoundTrip(req)
 	if err != nil {
 		p.next.Add(1)
 	}

@@ -1,4 +1,4 @@
-package server
+package appio
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 // spot is a machine of some region.
@@ -25,8 +26,10 @@ func (s spot) String() string { return s.region + "/" + s.machine }
 const (
 	spotsFor      = 2 * time.Second // that who asks where an app runs gets the same answer: a large fleet takes a while to look through
 	maxSpottedApp = 256             // whose answers are kept
-	askWithin     = 2 * time.Second // that a relay may take to answer
 )
+
+// AskWithin is how long a relay or a region may take to answer.
+const AskWithin = 2 * time.Second
 
 // spotBoard remembers for a moment where apps run. It lives in the leader's memory, for one term.
 type spotBoard struct {
@@ -58,8 +61,8 @@ func (b *spotBoard) of(g *starling.Goal, now time.Time, find func() (rpc.AppMach
 	return found, nil
 }
 
-// appMachines tells where an app is to run in this region, or of one machine whether it is there.
-func (t *term) appMachines(v raftfsm.View, app, machine string) (rpc.AppMachines, error) {
+// AppMachines tells where an app is to run in this region, or of one machine whether it is there.
+func (t *Term) AppMachines(v raftfsm.View, app, machine string) (rpc.AppMachines, error) {
 	if machine != "" {
 		m, known := v.Machine(machine)
 		switch {
@@ -90,30 +93,21 @@ func (t *term) appMachines(v raftfsm.View, app, machine string) (rpc.AppMachines
 	})
 }
 
-func (s *Server) serveAppMachines(w http.ResponseWriter, r *http.Request, c *caller) error {
-	q := r.URL.Query()
-	out, err := c.term.appMachines(s.cfg.FSM.View(), q.Get("app"), q.Get("machine"))
-	if err != nil {
-		return err
-	}
-	return answer(w, out)
-}
-
 // machinesOf asks regions where an app is to run, or where a machine is. An error says why there is nothing to go to, and what to
 // do about it.
-func (s *Server) machinesOf(ctx context.Context, app, region, machine string) (found []spot, total int, silent []string, err error) {
+func (s *Service) machinesOf(ctx context.Context, app, region, machine string) (found []spot, total int, silent []string, err error) {
 	v := s.cfg.FSM.View()
 	if _, ok := v.App(app); !ok {
 		return nil, 0, nil, starling.Advise(fmt.Errorf("app %.80q: %w", app, starling.ErrNotFound), "starling app list shows the apps")
 	}
-	regions := s.partaking(v)
+	regions := s.cfg.LiveRegions(v)
 	if region != "" {
 		if !slices.Contains(regions, region) {
 			return nil, 0, nil, starling.Advise(fmt.Errorf("region %.80q: %w", region, starling.ErrNotFound), "use one of %s", strings.Join(regions, ", "))
 		}
 		regions = []string{region}
 	}
-	ctx, cancel := context.WithTimeout(ctx, askWithin)
+	ctx, cancel := context.WithTimeout(ctx, AskWithin)
 	defer cancel()
 	said, errs := make([]rpc.AppMachines, len(regions)), make([]error, len(regions))
 	var wg sync.WaitGroup
@@ -152,18 +146,18 @@ func (s *Server) machinesOf(ctx context.Context, app, region, machine string) (f
 	return nil, 0, nil, starling.Advise(fmt.Errorf("app %s runs nowhere: no machine that is alive is its target: %w", app, starling.ErrConflict), "starling app show %s tells its targets, starling node status the machines", app)
 }
 
-func (s *Server) appMachinesIn(ctx context.Context, region, app, machine string) (rpc.AppMachines, error) {
-	if t := s.leaderTerm(); t != nil && region == s.cfg.Region {
-		return t.appMachines(s.cfg.FSM.View(), app, machine)
+func (s *Service) appMachinesIn(ctx context.Context, region, app, machine string) (rpc.AppMachines, error) {
+	if t := s.cfg.Term(); t != nil && region == s.cfg.Region {
+		return t.AppMachines(s.cfg.FSM.View(), app, machine)
 	}
-	client := rpc.Client{HTTP: &http.Client{Transport: toLeader{s, region}}}
+	client := rpc.Client{HTTP: &http.Client{Transport: s.cfg.Router.ToLeader(region)}}
 	return client.AppMachines(ctx, app, machine)
 }
 
 // askMachine puts a question about an app to a machine: directly in this region, else by way of a server of the machine's. Only
 // machines that are asked are connected to, and only for as long.
-func (s *Server) askMachine(ctx context.Context, at spot, route string, q url.Values, body io.Reader) (*rpc.Lines, error) {
-	lines, err := s.askAt(ctx, at, route, q, body)
+func (s *Service) askMachine(ctx context.Context, at spot, pattern string, q url.Values, body io.Reader) (*rpc.Lines, error) {
+	lines, err := s.askAt(ctx, at, pattern, q, body)
 	switch {
 	case err == nil:
 		return lines, nil
@@ -173,44 +167,44 @@ func (s *Server) askMachine(ctx context.Context, at spot, route string, q url.Va
 	return nil, fmt.Errorf("machine %s: %w", at, err)
 }
 
-func (s *Server) askAt(ctx context.Context, at spot, route string, q url.Values, body io.Reader) (*rpc.Lines, error) {
+func (s *Service) askAt(ctx context.Context, at spot, pattern string, q url.Values, body io.Reader) (*rpc.Lines, error) {
 	if at.region == s.cfg.Region {
-		return s.askHere(ctx, at.machine, route, q, body)
+		return s.askHere(ctx, at.machine, pattern, q, body)
 	}
-	addr, err := s.leaderOf(ctx, at.region) // any server could; the leader is known to be alive
+	addr, err := s.cfg.Router.LeaderOf(ctx, at.region) // any server could; the leader is known to be alive
 	if err != nil {
 		return nil, err
 	}
-	return s.appClient(addr).Stream(ctx, rpc.ViaServer, route, q, body)
+	return s.appClient(addr).Stream(ctx, rpc.ViaServer, pattern, q, body)
 }
 
-func (s *Server) appClient(addr string) *rpc.Client {
-	return &rpc.Client{HTTP: &http.Client{Transport: toServer{s.toApps, addr}}}
+func (s *Service) appClient(addr string) *rpc.Client {
+	return &rpc.Client{HTTP: &http.Client{Transport: route.To(s.cfg.ToApps, addr)}}
 }
 
 // askHere asks a machine of this region.
-func (s *Server) askHere(ctx context.Context, machine, route string, q url.Values, body io.Reader) (*rpc.Lines, error) {
-	if s.toApps == nil {
+func (s *Service) askHere(ctx context.Context, machine, pattern string, q url.Values, body io.Reader) (*rpc.Lines, error) {
+	if s.cfg.ToApps == nil {
 		return nil, fmt.Errorf("server %s cannot ask machines: %w", s.cfg.Name, starling.ErrUnavailable)
 	}
-	node, err := s.machineNode(ctx, machine)
+	node, err := s.cfg.Machine(ctx, machine)
 	if err != nil {
 		return nil, err
 	}
 	if !node.Alive {
 		return nil, fmt.Errorf("it is not alive: %w", starling.ErrUnavailable)
 	}
-	return s.appClient(node.Addr).Stream(ctx, "", route, q, body)
+	return s.appClient(node.Addr).Stream(ctx, "", pattern, q, body)
 }
 
-// AppHandler passes questions of other regions' servers on to this region's machines. The caller's identity must be in the
+// Handler passes questions of other regions' servers on to this region's machines. The caller's identity must be in the
 // request's context.
-func (s *Server) AppHandler() http.Handler {
+func (s *Service) Handler() http.Handler {
 	mux := http.NewServeMux()
-	for _, route := range []string{rpc.RouteMachineApp, rpc.RouteMachineOutput, rpc.RouteMachineRun} {
-		method, path, _ := strings.Cut(route, " ")
+	for _, pattern := range []string{rpc.RouteMachineApp, rpc.RouteMachineOutput, rpc.RouteMachineRun} {
+		method, path, _ := strings.Cut(pattern, " ")
 		mux.HandleFunc(method+" "+rpc.ViaServer+path, func(w http.ResponseWriter, r *http.Request) {
-			if err := s.passToMachine(w, r, route); err != nil {
+			if err := s.passToMachine(w, r, pattern); err != nil {
 				rpc.WriteProblem(w, err)
 			}
 		})
@@ -218,7 +212,7 @@ func (s *Server) AppHandler() http.Handler {
 	return mux
 }
 
-func (s *Server) passToMachine(w http.ResponseWriter, r *http.Request, route string) error {
+func (s *Service) passToMachine(w http.ResponseWriter, r *http.Request, pattern string) error {
 	id, ok := starling.IdentityFrom(r.Context())
 	if !ok || !id.Has(starling.RoleServer) {
 		return fmt.Errorf("%s is no server: %w", id, starling.ErrForbidden)
@@ -234,7 +228,7 @@ func (s *Server) passToMachine(w http.ResponseWriter, r *http.Request, route str
 	defer func() {
 		_ = rc.SetReadDeadline(time.Now()) // or the rest of the body would be waited for; a connection that is gone needs none
 	}()
-	lines, err := s.askHere(r.Context(), machine, route, r.URL.Query(), r.Body)
+	lines, err := s.askHere(r.Context(), machine, pattern, r.URL.Query(), r.Body)
 	if err != nil {
 		return err
 	}

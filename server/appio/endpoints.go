@@ -1,4 +1,4 @@
-package server
+package appio
 
 import (
 	"cmp"
@@ -63,12 +63,12 @@ func (t *toldEndpoints) put(k toldKey, e rpc.Endpoints, now time.Time) {
 	t.all[k] = &toldList{e, now}
 }
 
-func (s *Server) Endpoints(ctx context.Context, app, region string, index uint64, wait time.Duration) (starling.EndpointList, error) {
+func (s *Service) Endpoints(ctx context.Context, app, region string, index uint64, wait time.Duration) (starling.EndpointList, error) {
 	v := s.cfg.FSM.View()
 	if _, ok := v.App(app); !ok {
 		return starling.EndpointList{}, fmt.Errorf("app %.80q: %w", app, starling.ErrNotFound)
 	}
-	regions := s.partaking(v)
+	regions := s.cfg.LiveRegions(v)
 	if region != "" {
 		if !slices.Contains(regions, region) {
 			return starling.EndpointList{}, fmt.Errorf("region %.80q: %w", region, starling.ErrNotFound)
@@ -99,7 +99,7 @@ func (s *Server) Endpoints(ctx context.Context, app, region string, index uint64
 }
 
 // awaitRegion returns true once a region's list is not that of an index, and false when ctx ends.
-func (s *Server) awaitRegion(ctx context.Context, k toldKey, index uint64) bool {
+func (s *Service) awaitRegion(ctx context.Context, k toldKey, index uint64) bool {
 	for ctx.Err() == nil {
 		if now, ok := s.told.get(k, s.cfg.Now()); ok && now.Index != index {
 			return true // somebody else has asked meanwhile
@@ -116,8 +116,8 @@ func (s *Server) awaitRegion(ctx context.Context, k toldKey, index uint64) bool 
 }
 
 // endpointsOf puts together what regions say now. For one that does not answer, what it said last holds.
-func (s *Server) endpointsOf(ctx context.Context, app string, regions []string) (out starling.EndpointList, said []rpc.Endpoints, err error) {
-	ctx, cancel := context.WithTimeout(ctx, askWithin)
+func (s *Service) endpointsOf(ctx context.Context, app string, regions []string) (out starling.EndpointList, said []rpc.Endpoints, err error) {
+	ctx, cancel := context.WithTimeout(ctx, AskWithin)
 	defer cancel()
 	said = make([]rpc.Endpoints, len(regions))
 	errs := make([]error, len(regions))
@@ -149,14 +149,14 @@ func (s *Server) endpointsOf(ctx context.Context, app string, regions []string) 
 }
 
 // endpointsIn asks one region, which answers when its list is another than the one that is known here, or after wait.
-func (s *Server) endpointsIn(ctx context.Context, k toldKey, wait time.Duration) (rpc.Endpoints, error) {
+func (s *Service) endpointsIn(ctx context.Context, k toldKey, wait time.Duration) (rpc.Endpoints, error) {
 	before, _ := s.told.get(k, s.cfg.Now())
 	var out rpc.Endpoints
 	var err error
-	if t, _ := s.leading(); t != nil && k.region == s.cfg.Region {
-		out, err = t.awaitEndpoints(ctx, k.app, before.Index, wait)
+	if t := s.cfg.Term(); t != nil && k.region == s.cfg.Region {
+		out, err = t.AwaitEndpoints(ctx, k.app, before.Index, wait)
 	} else {
-		client := rpc.Client{HTTP: &http.Client{Transport: toLeader{s, k.region}}}
+		client := rpc.Client{HTTP: &http.Client{Transport: s.cfg.Router.ToLeader(k.region)}}
 		out, err = client.Endpoints(ctx, k.app, before.Index, wait)
 	}
 	switch {

@@ -1,4 +1,4 @@
-package server
+package appio
 
 import (
 	"context"
@@ -19,13 +19,14 @@ import (
 // Of reading what apps print.
 const (
 	outputLookEvery = 10 * time.Second // for machines that have come or gone
-	outputSlowAfter = time.Second      // that a reader takes for a piece
+	OutputSlowAfter = time.Second      // that a reader takes for a piece
+	outputRetryMin  = 200 * time.Millisecond
 	outputRetryMax  = 10 * time.Second
 )
 
-// AppOutput implements httpapi.Backend. The machines are asked before it returns, so that an error says it if there is nothing to
+// AppOutput implements httpapi.AppIO. The machines are asked before it returns, so that an error says it if there is nothing to
 // be had of any.
-func (s *Server) AppOutput(ctx context.Context, q starling.OutputQuery) (read func(tell func(starling.Output) error) error, err error) {
+func (s *Service) AppOutput(ctx context.Context, q starling.OutputQuery) (read func(tell func(starling.Output) error) error, err error) {
 	found, total, silent, err := s.machinesOf(ctx, q.App, q.Region, q.Machine)
 	if err != nil {
 		return nil, err
@@ -75,7 +76,7 @@ func noOutput(q *starling.OutputQuery, all []*outputSource) error {
 
 // outputs are what the machines of an app print, for one reader.
 type outputs struct {
-	s       *Server
+	s       *Service
 	q       starling.OutputQuery
 	maskErr error    // why this server cannot mask secrets; nil: it can
 	notes   []string // to be told first
@@ -265,7 +266,7 @@ func (f *outputs) lookAgain(ctx context.Context, looked chan<- []spot) {
 // followOne passes on what one machine prints until ctx ends. Where the way to it breaks, it goes on from the same line as soon as
 // there is one again.
 func (f *outputs) followOne(ctx context.Context, o *outputSource) {
-	pause := retry.Backoff{Min: retryMin, Max: outputRetryMax}
+	pause := retry.Backoff{Min: outputRetryMin, Max: outputRetryMax}
 	silent := false // its silence was told
 	for {
 		if o.err == nil {
@@ -304,7 +305,7 @@ func (f *outputs) pass(ctx context.Context, o *outputSource) (slow bool, err err
 			continue
 		}
 		piece := f.piece(o, p)
-		patience := time.NewTimer(outputSlowAfter)
+		patience := time.NewTimer(OutputSlowAfter)
 		select {
 		case f.pieces <- piece:
 			patience.Stop()

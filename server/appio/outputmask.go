@@ -1,4 +1,4 @@
-package server
+package appio
 
 import (
 	"context"
@@ -16,10 +16,13 @@ import (
 // outputMaskWait bounds the wait for secrets that only the app's home can open.
 const outputMaskWait = 5 * time.Second
 
+// maxMaskedDeployments is how many of an app's recent deployments have their secrets masked.
+const maxMaskedDeployments = 32
+
 // outputMask replaces the stored secrets of an app in its output. It covers log files that agents of
 // earlier releases wrote unmasked, on machines that no longer have the values. Unless it can open
 // every secret, it also returns an error, and such files must not be shown.
-func (s *Server) outputMask(ctx context.Context, app string) (*strings.Replacer, error) {
+func (s *Service) outputMask(ctx context.Context, app string) (*strings.Replacer, error) {
 	type result struct {
 		values rpc.SecretValues
 		err    error
@@ -28,7 +31,7 @@ func (s *Server) outputMask(ctx context.Context, app string) (*strings.Replacer,
 	opened := make(chan result, len(sets))
 	for _, versions := range sets {
 		go func() {
-			values, err := s.secretValues(ctx, &rpc.SecretVersions{App: app, Versions: versions})
+			values, err := s.cfg.Secrets(ctx, &rpc.SecretVersions{App: app, Versions: versions})
 			opened <- result{values, err}
 		}()
 	}
@@ -71,7 +74,7 @@ func deployedSecrets(v raftfsm.View, app string) (sets []map[string]uint64) {
 	for _, rel := range v.Releases(app) {
 		add(&rel.Deploy)
 	}
-	for _, d := range v.Deployments(starling.DeploymentFilter{App: app, Limit: maxLookBack}) {
+	for _, d := range v.Deployments(starling.DeploymentFilter{App: app, Limit: maxMaskedDeployments}) {
 		add(&d.Spec.Deploy)
 	}
 	return sets

@@ -1,4 +1,4 @@
-package server
+package appio
 
 import (
 	"bytes"
@@ -17,8 +17,8 @@ import (
 
 const maxRunTries = 5 // machines that are looked at for one where the app is well
 
-// RunBeside implements httpapi.Backend. The home notes who runs what before anything runs.
-func (s *Server) RunBeside(ctx context.Context, actor, app string, ask starling.RunRequest, stdin io.Reader) (read func(tell func(starling.RunEvent) error) error, err error) {
+// RunBeside implements httpapi.AppIO. The home notes who runs what before anything runs.
+func (s *Service) RunBeside(ctx context.Context, actor, app string, ask starling.RunRequest, stdin io.Reader) (read func(tell func(starling.RunEvent) error) error, err error) {
 	if err := ask.Check(); err != nil {
 		return nil, err
 	}
@@ -30,7 +30,7 @@ func (s *Server) RunBeside(ctx context.Context, actor, app string, ask starling.
 	if err != nil {
 		return nil, err
 	}
-	_, err = s.propose(ctx, actor, raftfsm.TypeAppRan, raftfsm.AppRan{App: app, Program: ask.Program(), Region: at.region, Machine: at.machine})
+	_, err = s.cfg.Propose(ctx, actor, raftfsm.TypeAppRan, raftfsm.AppRan{App: app, Program: ask.Program(), Region: at.region, Machine: at.machine})
 	if errors.Is(err, raftnode.ErrServerTooOld) {
 		return nil, starling.Advise(fmt.Errorf("commands can run beside apps once every server is upgraded: %w", err), "upgrade every server first")
 	}
@@ -67,7 +67,7 @@ func (s *Server) RunBeside(ctx context.Context, actor, app string, ask starling.
 }
 
 // chooseMachine returns a machine on which the app is healthy, or the named one if the app runs there at all.
-func (s *Server) chooseMachine(ctx context.Context, app string, found []spot, named bool) (spot, error) {
+func (s *Service) chooseMachine(ctx context.Context, app string, found []spot, named bool) (spot, error) {
 	rand.Shuffle(len(found), func(i, j int) { found[i], found[j] = found[j], found[i] })
 	var failed error
 	for _, at := range found[:min(len(found), maxRunTries)] {
@@ -91,7 +91,7 @@ func (s *Server) chooseMachine(ctx context.Context, app string, found []spot, na
 	return spot{}, failed
 }
 
-func (s *Server) appState(ctx context.Context, app string, at spot) (rpc.AppState, error) {
+func (s *Service) appState(ctx context.Context, app string, at spot) (rpc.AppState, error) {
 	var state rpc.AppState
 	lines, err := s.askMachine(ctx, at, rpc.RouteMachineApp, rpc.MachineQuery(at.machine, app), nil)
 	if err != nil {

@@ -1,4 +1,4 @@
-package server
+package appio
 
 import (
 	"cmp"
@@ -17,13 +17,14 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 // Bounds of what is known of who serves.
 const (
 	serveLookEvery = 200 * time.Millisecond // between two looks at an app that somebody asks about; four times what one costs, if that is more
-	serveLookMax   = 5 * time.Second
-	serveSilentFor = time.Minute // that a machine which is not heard stays in the list
+	ServeLookMax   = 5 * time.Second
+	ServeSilentFor = time.Minute // that a machine which is not heard stays in the list
 	maxServedApps  = 512         // whose lists are kept; that which nobody has asked about for longest gives way
 	maxCellsAtOnce = 16          // that are asked at a time
 )
@@ -77,7 +78,7 @@ func (b *servingBoard) of(app string, now time.Time) *appServing {
 }
 
 // endpoints returns who serves an app in this region. ErrUnavailable: a new leader has not heard of all machines yet.
-func (t *term) endpoints(ctx context.Context, app string) (rpc.Endpoints, error) {
+func (t *Term) endpoints(ctx context.Context, app string) (rpc.Endpoints, error) {
 	a := t.serving.of(app, t.now())
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -105,12 +106,12 @@ func (t *term) endpoints(ctx context.Context, app string) (rpc.Endpoints, error)
 		clear(a.told)
 	}
 	a.tell(v, t.state.Conf.Region, cells, now)
-	a.lookedAt, a.rest = now, min(max(4*now.Sub(begun), serveLookEvery), serveLookMax)
+	a.lookedAt, a.rest = now, min(max(4*now.Sub(begun), serveLookEvery), ServeLookMax)
 	return a.out, nil
 }
 
 // askServing asks the cells of which it is not known who serves.
-func (t *term) askServing(ctx context.Context, v raftfsm.View, app string, a *appServing, cells map[string]control.ServingCell) {
+func (t *Term) askServing(ctx context.Context, v raftfsm.View, app string, a *appServing, cells map[string]control.ServingCell) {
 	type question struct {
 		cell    string
 		speaker control.ServingSpeaker
@@ -128,17 +129,17 @@ func (t *term) askServing(ctx context.Context, v raftfsm.View, app string, a *ap
 		}
 	}
 	a.told = told
-	if t.s.toCells == nil {
+	if t.s.cfg.ToCells == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, askWithin)
+	ctx, cancel := context.WithTimeout(ctx, AskWithin)
 	defer cancel()
 	var mu sync.Mutex
 	var g errgroup.Group
 	g.SetLimit(maxCellsAtOnce)
 	for _, q := range open {
 		g.Go(func() error {
-			client := rpc.Client{HTTP: &http.Client{Transport: toServer{t.s.toCells, q.speaker.Addr}}}
+			client := rpc.Client{HTTP: &http.Client{Transport: route.To(t.s.cfg.ToCells, q.speaker.Addr)}}
 			said, err := client.CellServing(ctx, app)
 			if err != nil { // the next look asks again
 				t.s.cfg.Logger.Debug("cannot ask a cell for an app's endpoints", "cell", q.cell, "speaker", q.speaker.Name, "app", app, "err", err)
@@ -218,10 +219,10 @@ func (s *servingMachine) see(c control.ServingCell, slot int, now time.Time) {
 	}
 }
 
-func long(since, now time.Time) bool { return !since.IsZero() && now.Sub(since) > serveSilentFor }
+func long(since, now time.Time) bool { return !since.IsZero() && now.Sub(since) > ServeSilentFor }
 
-// awaitEndpoints returns who serves an app as soon as that is not what index stands for, or after wait.
-func (t *term) awaitEndpoints(ctx context.Context, app string, index uint64, wait time.Duration) (rpc.Endpoints, error) {
+// AwaitEndpoints returns who serves an app as soon as that is not what index stands for, or after wait.
+func (t *Term) AwaitEndpoints(ctx context.Context, app string, index uint64, wait time.Duration) (rpc.Endpoints, error) {
 	over := time.After(wait)
 	for {
 		out, err := t.endpoints(ctx, app)
@@ -239,18 +240,4 @@ func (t *term) awaitEndpoints(ctx context.Context, app string, index uint64, wai
 		case <-time.After(serveLookEvery):
 		}
 	}
-}
-
-func (s *Server) serveEndpoints(w http.ResponseWriter, r *http.Request, c *caller) error {
-	index, wait, err := blocking(r)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := s.whileLeading(r.Context(), c.term)
-	defer cancel()
-	out, err := c.term.awaitEndpoints(ctx, r.URL.Query().Get("app"), index, wait)
-	if err != nil {
-		return err
-	}
-	return answer(w, out)
 }

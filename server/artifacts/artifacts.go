@@ -1,4 +1,4 @@
-package server
+package artifacts
 
 import (
 	"context"
@@ -13,13 +13,13 @@ import (
 
 const missingBatchDigests = 8192
 
-func (s *Server) Artifact(d starling.Digest) (*starling.Artifact, bool) {
+func (s *Store) Artifact(d starling.Digest) (*starling.Artifact, bool) {
 	return s.cfg.FSM.View().Artifact(d)
 }
 
-func (s *Server) Artifacts() []*starling.Artifact { return s.cfg.FSM.View().Artifacts() }
+func (s *Store) Artifacts() []*starling.Artifact { return s.cfg.FSM.View().Artifacts() }
 
-func (s *Server) MissingChunks(ctx context.Context, ds []starling.Digest) ([]starling.Digest, error) {
+func (s *Store) MissingChunks(ctx context.Context, ds []starling.Digest) ([]starling.Digest, error) {
 	if len(ds) > starling.MaxChunks {
 		return nil, starling.Invalidf("digests", "%d, more than %d", len(ds), starling.MaxChunks)
 	}
@@ -39,7 +39,7 @@ func inBatches(ctx context.Context, ds []starling.Digest, ask func(context.Conte
 	return missing, nil
 }
 
-func (s *Server) PutChunk(ctx context.Context, d starling.Digest, data []byte) error {
+func (s *Store) PutChunk(ctx context.Context, d starling.Digest, data []byte) error {
 	if len(data) == 0 || len(data) > starling.MaxChunkBytes {
 		return starling.Invalidf("chunk", "%d bytes are not within 1 and %d", len(data), starling.MaxChunkBytes)
 	}
@@ -52,12 +52,12 @@ func (s *Server) PutChunk(ctx context.Context, d starling.Digest, data []byte) e
 	return nil
 }
 
-func (s *Server) RegisterArtifact(ctx context.Context, actor, app string, manifest []byte) (*starling.Artifact, error) {
+func (s *Store) RegisterArtifact(ctx context.Context, actor, app string, manifest []byte) (*starling.Artifact, error) {
 	if app != "" {
 		if err := starling.CheckName("app", app); err != nil {
 			return nil, err
 		}
-		if _, ok := s.App(app); !ok {
+		if _, ok := s.cfg.FSM.View().App(app); !ok {
 			return nil, fmt.Errorf("app %s: %w", app, starling.ErrNotFound)
 		}
 	}
@@ -87,7 +87,7 @@ func (s *Server) RegisterArtifact(ctx context.Context, actor, app string, manife
 			files++
 		}
 	}
-	res, err := s.propose(ctx, actor, raftfsm.TypeArtifactRegister, raftfsm.ArtifactRegister{Artifact: starling.Artifact{
+	res, err := s.cfg.Propose(ctx, actor, raftfsm.TypeArtifactRegister, raftfsm.ArtifactRegister{Artifact: starling.Artifact{
 		Digest: digest, App: app, Bytes: m.Bytes(), Files: files, Chunks: len(m.Chunks),
 		Region: s.cfg.Region, Actor: actor, CreatedAt: s.cfg.Now(),
 	}})
@@ -110,8 +110,13 @@ func chunkDigests(m *starling.Manifest) []starling.Digest {
 	return out
 }
 
-func (s *Server) Manifest(ctx context.Context, artifact starling.Digest) ([]byte, error) {
-	return readManifest(ctx, artifact, s.readBlob)
+func (s *Store) Manifest(ctx context.Context, artifact starling.Digest) ([]byte, error) {
+	return readManifest(ctx, artifact, s.ReadBlob)
+}
+
+// LocalManifest is Manifest from this region's caches only.
+func (s *Store) LocalManifest(ctx context.Context, artifact starling.Digest) ([]byte, error) {
+	return readManifest(ctx, artifact, s.ReadLocalBlob)
 }
 
 func readManifest(ctx context.Context, artifact starling.Digest, read func(context.Context, rpc.BlobRequest) ([]byte, error)) ([]byte, error) {
@@ -130,8 +135,8 @@ func readManifest(ctx context.Context, artifact starling.Digest, read func(conte
 	return dsse.Payload, nil
 }
 
-func (s *Server) Chunk(ctx context.Context, d starling.Digest) ([]byte, error) {
-	data, err := s.readBlob(ctx, rpc.BlobRequest{Digest: d})
+func (s *Store) Chunk(ctx context.Context, d starling.Digest) ([]byte, error) {
+	data, err := s.ReadBlob(ctx, rpc.BlobRequest{Digest: d})
 	if err != nil {
 		return nil, fmt.Errorf("chunk %s: %w", d, err)
 	}

@@ -1,4 +1,4 @@
-package server
+package artifacts
 
 import (
 	"context"
@@ -13,17 +13,17 @@ import (
 )
 
 // Attestations returns the statements of the builds that gave an artifact, newest first, but for those that cannot be verified.
-func (s *Server) Attestations(ctx context.Context, d starling.Digest) ([]*starling.Attestation, error) {
-	ctx, cancel := context.WithTimeout(ctx, manifestWithin)
+func (s *Store) Attestations(ctx context.Context, d starling.Digest) ([]*starling.Attestation, error) {
+	ctx, cancel := context.WithTimeout(ctx, ManifestWithin)
 	defer cancel()
-	envelope, err := s.readBlob(ctx, rpc.BlobRequest{Digest: d, Manifest: true})
+	envelope, err := s.ReadBlob(ctx, rpc.BlobRequest{Digest: d, Manifest: true})
 	if err != nil {
 		return nil, fmt.Errorf("provenance of %s: %w", d, err)
 	}
 	return s.attestationsIn(envelope, d)
 }
 
-func (s *Server) attestationsIn(envelope []byte, d starling.Digest) (out []*starling.Attestation, err error) {
+func (s *Store) attestationsIn(envelope []byte, d starling.Digest) (out []*starling.Attestation, err error) {
 	all, err := artifact.Attestations(envelope)
 	if err != nil {
 		return nil, fmt.Errorf("provenance of %s: %w", d, err)
@@ -39,9 +39,9 @@ func (s *Server) attestationsIn(envelope []byte, d starling.Digest) (out []*star
 	return out, nil
 }
 
-// attestationOf returns the statement that a deployment's machines were shown or else, from its artifact's envelope, that of its
+// AttestationOf returns the statement that a deployment's machines were shown or else, from its artifact's envelope, that of its
 // own build or the newest of its commit; nil: there is none.
-func (s *Server) attestationOf(d *starling.Deployment, envelope []byte) (*starling.Attestation, error) {
+func (s *Store) AttestationOf(d *starling.Deployment, envelope []byte) (*starling.Attestation, error) {
 	if shown := d.Spec.Deploy.Attestation; shown != "" {
 		return s.cfg.VerifyAttestation([]byte(shown), d.Artifact)
 	}
@@ -59,17 +59,17 @@ func (s *Server) attestationOf(d *starling.Deployment, envelope []byte) (*starli
 	return all[i], nil
 }
 
-// meets says why a statement is not enough for a new release of an app that demands provenance.
-func meets(app *starling.App, a *starling.Attestation) error {
+// Meets says why a statement is not enough for a new release of an app that demands provenance.
+func Meets(app *starling.App, a *starling.Attestation) error {
 	if a.Past {
 		return fmt.Errorf("%s signed it under a CA that is retired, or an authority that is revoked", a.Signer)
 	}
 	return app.Deploy.Provenance.Check(app.Name, a)
 }
 
-// findAttestation gives the submission of something that is built already the statement that its app demands. Without one a
+// FindAttestation gives the submission of something that is built already the statement that its app demands. Without one a
 // commit is built again, and an artifact refused.
-func (s *Server) findAttestation(ctx context.Context, v raftfsm.View, sub *raftfsm.Submit) error {
+func (s *Store) FindAttestation(ctx context.Context, v raftfsm.View, sub *raftfsm.Submit) error {
 	app, ok := v.App(sub.App)
 	if !ok || app.Deploy.Provenance == nil || sub.Ref != "" || sub.Carried != nil {
 		return nil
@@ -87,7 +87,7 @@ func (s *Server) findAttestation(ctx context.Context, v raftfsm.View, sub *raftf
 	}
 	why := errors.New("no worker has signed that it built it")
 	for _, a := range all {
-		if why = meets(app, a); why == nil && (sub.SHA == "" || a.SHA == sub.SHA) {
+		if why = Meets(app, a); why == nil && (sub.SHA == "" || a.SHA == sub.SHA) {
 			sub.Attested, sub.Attestation = built.Digest, a.Envelope
 			return nil
 		}
@@ -99,15 +99,15 @@ func (s *Server) findAttestation(ctx context.Context, v raftfsm.View, sub *raftf
 		"deploy a commit, or change deploy.provenance in the app's file")
 }
 
-// takeAttestation puts a worker's statement into the end of its build, if the app demands one and this one is enough.
-func (s *Server) takeAttestation(done *raftfsm.JobComplete, attestation string) error {
+// TakeAttestation puts a worker's statement into the end of its build, if the app demands one and this one is enough.
+func (s *Store) TakeAttestation(done *raftfsm.JobComplete, attestation string) error {
 	d, ok := s.cfg.FSM.View().Deployment(done.ID)
 	if !ok || d.Spec.Deploy.Provenance == nil {
 		return nil
 	}
 	a, err := s.cfg.VerifyAttestation([]byte(attestation), done.Artifact.Digest)
 	if err == nil {
-		err = meets(&d.Spec, a)
+		err = Meets(&d.Spec, a)
 	}
 	if err != nil {
 		return starling.Invalidf("attestation", "app %s demands provenance: %v", d.App, err)
@@ -117,12 +117,12 @@ func (s *Server) takeAttestation(done *raftfsm.JobComplete, attestation string) 
 }
 
 // signPushed signs the manifest of a pushed artifact. If workers have built the same, their statements stay.
-func (s *Server) signPushed(ctx context.Context, d starling.Digest, manifest []byte) ([]byte, error) {
+func (s *Store) signPushed(ctx context.Context, d starling.Digest, manifest []byte) ([]byte, error) {
 	envelope, err := s.cfg.Sign(manifest)
 	if _, known := s.Artifact(d); err != nil || !known {
 		return envelope, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, manifestWithin)
+	ctx, cancel := context.WithTimeout(ctx, ManifestWithin)
 	defer cancel()
 	old, err := s.cfg.Blobs.Manifest(ctx, d)
 	if err != nil && !errors.Is(err, starling.ErrNotFound) { // a push is how a lost artifact comes back

@@ -1,4 +1,4 @@
-package server
+package artifacts
 
 import (
 	"testing"
@@ -9,7 +9,7 @@ import (
 func TestPastAuthoritiesVouchForNoNewRelease(t *testing.T) {
 	app := &starling.App{Name: "shop", Deploy: starling.DeploySpec{Provenance: &starling.ProvenanceDemand{Required: true}}}
 	for _, past := range []bool{false, true} {
-		if err := meets(app, &starling.Attestation{App: "shop", Signer: "eu/w", Past: past}); (err != nil) != past {
+		if err := Meets(app, &starling.Attestation{App: "shop", Signer: "eu/w", Past: past}); (err != nil) != past {
 			t.Errorf("past %t: %v", past, err)
 		}
 	}

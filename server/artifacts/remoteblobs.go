@@ -1,4 +1,4 @@
-package server
+package artifacts
 
 import (
 	"context"
@@ -15,17 +15,17 @@ import (
 
 const remoteBlobWithin = time.Minute // for one blob, over all regions that are tried
 
-// readBlob reads from this region's caches or, failing that, from the homes of the apps that exclude
+// ReadBlob reads from this region's caches or, failing that, from the homes of the apps that exclude
 // this region. Every server can therefore serve the files of every release.
-func (s *Server) readBlob(ctx context.Context, q rpc.BlobRequest) ([]byte, error) {
-	data, failure := s.readLocalBlob(ctx, q)
+func (s *Store) ReadBlob(ctx context.Context, q rpc.BlobRequest) ([]byte, error) {
+	data, failure := s.ReadLocalBlob(ctx, q)
 	if !errors.Is(failure, starling.ErrNotFound) {
 		return data, failure
 	}
 	ctx, cancel := context.WithTimeout(ctx, remoteBlobWithin)
 	defer cancel()
 	for _, region := range s.blobRegions(q) {
-		client := &rpc.Client{HTTP: &http.Client{Transport: &regionTransport{s: s, region: region}}}
+		client := &rpc.Client{HTTP: &http.Client{Transport: s.cfg.Router.ToRegion(region, nil)}}
 		switch data, err := client.ReadBlob(ctx, q); {
 		case errors.Is(err, starling.ErrNotFound):
 		case err != nil: // still "not found" for callers that can do without it
@@ -42,7 +42,7 @@ func (s *Server) readBlob(ctx context.Context, q rpc.BlobRequest) ([]byte, error
 
 // blobRegions lists the regions to ask for a blob, the likeliest first: for a manifest its origin,
 // for a chunk the region that had the previous blob.
-func (s *Server) blobRegions(q rpc.BlobRequest) []string {
+func (s *Store) blobRegions(q rpc.BlobRequest) []string {
 	v := s.cfg.FSM.View()
 	var likeliest string
 	if q.Manifest {
@@ -61,21 +61,10 @@ func (s *Server) blobRegions(q rpc.BlobRequest) []string {
 	return regions
 }
 
-func (s *Server) readLocalBlob(ctx context.Context, q rpc.BlobRequest) ([]byte, error) {
+// ReadLocalBlob reads from this region's caches only.
+func (s *Store) ReadLocalBlob(ctx context.Context, q rpc.BlobRequest) ([]byte, error) {
 	if q.Manifest {
 		return s.cfg.Blobs.Manifest(ctx, q.Digest)
 	}
 	return s.cfg.Blobs.Get(ctx, q.Digest)
-}
-
-func (s *Server) serveReadBlob(w http.ResponseWriter, r *http.Request, _ *caller) error {
-	var q rpc.BlobRequest
-	if err := decode(r, &q); err != nil {
-		return err
-	}
-	data, err := s.readLocalBlob(r.Context(), q)
-	if err != nil {
-		return err
-	}
-	return answer(w, data)
 }

@@ -1,4 +1,4 @@
-package server
+package artifacts
 
 import (
 	"context"
@@ -19,29 +19,29 @@ const (
 	sweepRest      = 10             // times as long as it took to read the manifests of what stays
 )
 
-func (s *Server) DeleteArtifact(ctx context.Context, actor string, d starling.Digest, force bool) error {
-	_, err := s.propose(ctx, actor, raftfsm.TypeArtifactDelete, raftfsm.ArtifactDelete{Artifact: d, Force: force})
+func (s *Store) DeleteArtifact(ctx context.Context, actor string, d starling.Digest, force bool) error {
+	_, err := s.cfg.Propose(ctx, actor, raftfsm.TypeArtifactDelete, raftfsm.ArtifactDelete{Artifact: d, Force: force})
 	return err
 }
 
-// sweep has the region's caches drop what was deleted, but for chunks that something else has too. A manifest goes after
+// Sweep has the region's caches drop what was deleted, but for chunks that something else has too. A manifest goes after
 // its chunks, so that the next leader can go on.
-func (t *term) sweep(ctx context.Context) (failed error) {
-	v := t.s.cfg.FSM.View()
+func (s *Store) Sweep(ctx context.Context, actor string, now func() time.Time) (failed error) {
+	v := s.cfg.FSM.View()
 	var done, due []*starling.Discard
 	chunks, unshared := map[*starling.Discard][]starling.Digest{}, map[starling.Digest]bool{}
 	for _, x := range slices.Backward(v.Unswept()) {
 		switch {
 		case len(done)+len(due) >= raftfsm.MaxSwept || len(unshared) >= maxSweptChunks:
 			continue
-		case t.s.cfg.Drop == nil || t.now().Sub(x.At) > sweepFor:
+		case s.cfg.Drop == nil || now().Sub(x.At) > sweepFor:
 			done = append(done, x)
 			continue
 		case v.InUse(x.Digest): // by a copy that lags
 			continue
 		case !x.Log:
 			var err error
-			if chunks[x], err = t.s.chunksOf(ctx, x.Digest); err != nil {
+			if chunks[x], err = s.chunksOf(ctx, x.Digest); err != nil {
 				return err
 			}
 		}
@@ -50,13 +50,13 @@ func (t *term) sweep(ctx context.Context) (failed error) {
 			unshared[d] = true
 		}
 	}
-	begin := t.now()
-	if err := t.s.spareShared(ctx, v, unshared); err != nil {
+	begin := now()
+	if err := s.spareShared(ctx, v, unshared); err != nil {
 		return err
 	}
-	cost := t.now().Sub(begin)
+	cost := now().Sub(begin)
 	drop := func(x *starling.Discard, ds ...starling.Digest) error {
-		return t.s.cfg.Drop(ctx, slices.DeleteFunc(ds, func(d starling.Digest) bool { return !unshared[d] }), t.now().Sub(x.Made))
+		return s.cfg.Drop(ctx, slices.DeleteFunc(ds, func(d starling.Digest) bool { return !unshared[d] }), now().Sub(x.Made))
 	}
 	for _, x := range due {
 		err := drop(x, chunks[x]...)
@@ -70,7 +70,7 @@ func (t *term) sweep(ctx context.Context) (failed error) {
 		done = append(done, x)
 	}
 	if len(done) > 0 {
-		if _, err := t.s.propose(ctx, t.actor(), raftfsm.TypeSwept, raftfsm.Swept{Discards: done}); err != nil {
+		if _, err := s.cfg.Propose(ctx, actor, raftfsm.TypeSwept, raftfsm.Swept{Discards: done}); err != nil {
 			return err
 		}
 	}
@@ -78,7 +78,7 @@ func (t *term) sweep(ctx context.Context) (failed error) {
 }
 
 // spareShared takes out of a set of chunks those of all artifacts and logs that stay.
-func (s *Server) spareShared(ctx context.Context, v raftfsm.View, set map[starling.Digest]bool) error {
+func (s *Store) spareShared(ctx context.Context, v raftfsm.View, set map[starling.Digest]bool) error {
 	if len(set) == 0 {
 		return nil
 	}
@@ -98,8 +98,8 @@ func (s *Server) spareShared(ctx context.Context, v raftfsm.View, set map[starli
 }
 
 // chunksOf returns the chunks of an artifact; none if the region's caches lack its manifest.
-func (s *Server) chunksOf(ctx context.Context, artifact starling.Digest) ([]starling.Digest, error) {
-	b, err := readManifest(ctx, artifact, s.readLocalBlob)
+func (s *Store) chunksOf(ctx context.Context, artifact starling.Digest) ([]starling.Digest, error) {
+	b, err := s.LocalManifest(ctx, artifact)
 	if errors.Is(err, starling.ErrNotFound) {
 		return nil, nil
 	}

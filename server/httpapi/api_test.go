@@ -54,7 +54,7 @@ func (b *logBuffer) String() string {
 func serve(t testing.TB, conf Config) *httptest.Server {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
-	srv := httptest.NewUnstartedServer(New(conf))
+	srv := httptest.NewUnstartedServer(newHandler(conf))
 	srv.Config.BaseContext = func(net.Listener) context.Context { return ctx }
 	srv.Start()
 	t.Cleanup(func() {
@@ -526,7 +526,7 @@ func TestBackendErrors(t *testing.T) {
 		fixture(t, b)
 		b.fail = tc.err
 		var logs logBuffer
-		h := New(Config{Backend: b, Logger: slog.New(slog.NewTextHandler(&logs, nil)), Patience: time.Millisecond})
+		h := newHandler(Config{Backend: b, Logger: slog.New(slog.NewTextHandler(&logs, nil)), Patience: time.Millisecond})
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, httptest.NewRequest("POST", "/v1/deployments", strings.NewReader(`{"app":"hello","sha":"`+sha+`"}`)))
 		p := problemIn(t, w.Result(), w.Body.String())

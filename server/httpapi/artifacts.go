@@ -69,7 +69,7 @@ func (a *api) registerArtifacts() {
 		if err != nil {
 			return nil, err
 		}
-		return &answer[[]*starling.Artifact]{index, list(in.filter(a.Backend.Artifacts()))}, nil
+		return &answer[[]*starling.Artifact]{index, list(in.filter(a.Artifacts.Artifacts()))}, nil
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/artifacts", id: "register-artifact", summary: "Record an artifact whose chunks are all stored",
@@ -80,7 +80,7 @@ func (a *api) registerArtifacts() {
 		role: starling.ACLViewer,
 	}, func(_ context.Context, in *artifactRead) (*answer[*starling.Artifact], error) {
 		index := a.Backend.Leader().Index
-		art, ok := a.Backend.Artifact(in.Digest)
+		art, ok := a.Artifacts.Artifact(in.Digest)
 		if !ok {
 			return nil, fmt.Errorf("artifact %s: %w", in.Digest, starling.ErrNotFound)
 		}
@@ -90,14 +90,14 @@ func (a *api) registerArtifacts() {
 		method: http.MethodGet, path: pathManifest, id: "get-manifest", summary: "Read an artifact's manifest",
 		role: starling.ACLViewer,
 	}, func(ctx context.Context, in *artifactRead) (*bytesAnswer, error) {
-		b, err := a.Backend.Manifest(ctx, in.Digest)
+		b, err := a.Artifacts.Manifest(ctx, in.Digest)
 		return immutable("application/json", b, err)
 	})
 	register(a, route{
 		method: http.MethodGet, path: pathProvenance, id: "get-attestations", summary: "Read the signed SLSA provenance of an artifact's builds, newest first",
 		role: starling.ACLViewer, place: atArtifact,
 	}, func(ctx context.Context, in *artifactRead) (*answer[[]*starling.Attestation], error) {
-		all, err := a.Backend.Attestations(ctx, in.Digest)
+		all, err := a.Artifacts.Attestations(ctx, in.Digest)
 		if err != nil {
 			return nil, err
 		}
@@ -115,7 +115,7 @@ func (a *api) registerArtifacts() {
 		method: http.MethodGet, path: pathChunk, id: "get-chunk", summary: "Read a chunk",
 		role: starling.ACLViewer,
 	}, func(ctx context.Context, in *artifactRead) (*bytesAnswer, error) {
-		b, err := a.Backend.Chunk(ctx, in.Digest)
+		b, err := a.Artifacts.Chunk(ctx, in.Digest)
 		return immutable("application/octet-stream", b, err)
 	})
 }
@@ -134,7 +134,7 @@ func (a *api) registerArtifact(ctx context.Context, _ *none) (*answer[*starling.
 			return nil, err
 		}
 	}
-	art, err := a.Backend.RegisterArtifact(ctx, c.actor, body.App, body.Manifest)
+	art, err := a.Artifacts.RegisterArtifact(ctx, c.actor, body.App, body.Manifest)
 	if err != nil {
 		return nil, err
 	}
@@ -145,7 +145,7 @@ func (a *api) registerArtifact(ctx context.Context, _ *none) (*answer[*starling.
 func (a *api) putChunk(ctx context.Context, in *chunkWrite) (*none, error) {
 	c := callOf(ctx)
 	if c.conditions.given() {
-		missing, err := a.Backend.MissingChunks(ctx, []starling.Digest{in.Digest})
+		missing, err := a.Artifacts.MissingChunks(ctx, []starling.Digest{in.Digest})
 		if err == nil {
 			err = c.conditions.toChange(version{what: "chunk " + in.Digest.Short(), exists: len(missing) == 0})
 		}
@@ -153,7 +153,7 @@ func (a *api) putChunk(ctx context.Context, in *chunkWrite) (*none, error) {
 			return nil, err
 		}
 	}
-	return nothing(a.Backend.PutChunk(ctx, in.Digest, c.body))
+	return nothing(a.Artifacts.PutChunk(ctx, in.Digest, c.body))
 }
 
 func (a *api) missingChunks(ctx context.Context, _ *none) (*answer[missingAnswer], error) {
@@ -169,7 +169,7 @@ func (a *api) missingChunks(ctx context.Context, _ *none) (*answer[missingAnswer
 			return nil, starling.Invalidf("chunks", "one digest is empty")
 		}
 	}
-	missing, err := a.Backend.MissingChunks(ctx, body.Chunks)
+	missing, err := a.Artifacts.MissingChunks(ctx, body.Chunks)
 	if err != nil {
 		return nil, err
 	}

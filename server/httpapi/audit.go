@@ -46,7 +46,7 @@ func (a *api) registerAudit() {
 		method: http.MethodGet, path: "/v1/audit", id: "get-audit", summary: "Show this region's audit trail: retention, chains, streams",
 		role: starling.ACLOperator, place: atLeader,
 	}, func(context.Context, *Stale) (*answer[starling.AuditStatus], error) {
-		return &answer[starling.AuditStatus]{a.Backend.Leader().Index, a.Backend.AuditStatus()}, nil
+		return &answer[starling.AuditStatus]{a.Backend.Leader().Index, a.Auditor.AuditStatus()}, nil
 	})
 	register(a, route{
 		method: http.MethodPut, path: "/v1/audit", id: "enable-audit", summary: "Begin this region's audit trail, for good, or change its retention",
@@ -56,14 +56,14 @@ func (a *api) registerAudit() {
 		if err := decode(callOf(ctx).body, &r); err != nil {
 			return nil, err
 		}
-		err := a.Backend.EnableAudit(ctx, callOf(ctx).actor, r)
-		return &answer[starling.AuditStatus]{a.Backend.Leader().Index, a.Backend.AuditStatus()}, err
+		err := a.Auditor.EnableAudit(ctx, callOf(ctx).actor, r)
+		return &answer[starling.AuditStatus]{a.Backend.Leader().Index, a.Auditor.AuditStatus()}, err
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/audit/entries", id: "list-audit", summary: "List changes and refusals, newest first",
 		role: starling.ACLOperator, place: atLeader,
 	}, func(ctx context.Context, in *auditQuery) (*answer[[]starling.AuditEntry], error) {
-		all, err := a.Backend.AuditEntries(ctx, starling.AuditFilter{App: in.App, Who: in.Who, Refused: in.Refused, Since: in.Since, Limit: in.Limit})
+		all, err := a.Auditor.AuditEntries(ctx, starling.AuditFilter{App: in.App, Who: in.Who, Refused: in.Refused, Since: in.Since, Limit: in.Limit})
 		return &answer[[]starling.AuditEntry]{a.Backend.Leader().Index, list(all)}, err
 	})
 	register(a, route{
@@ -78,19 +78,19 @@ func (a *api) registerAudit() {
 		if err := decode(callOf(ctx).body, &n); err != nil {
 			return nil, err
 		}
-		made, err := a.Backend.CreateAuditStream(ctx, callOf(ctx).actor, n)
+		made, err := a.Auditor.CreateAuditStream(ctx, callOf(ctx).actor, n)
 		return &secret[*starling.AuditStreamStatus]{"no-store", made}, err
 	})
 	register(a, route{
 		method: http.MethodDelete, path: "/v1/audit/streams/{name}", id: "delete-audit-stream", summary: "End a stream of the audit trail",
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
 	}, func(ctx context.Context, in *auditStreamName) (*none, error) {
-		return nothing(a.Backend.DeleteAuditStream(ctx, callOf(ctx).actor, in.Name))
+		return nothing(a.Auditor.DeleteAuditStream(ctx, callOf(ctx).actor, in.Name))
 	})
 }
 
 func (a *api) exportAudit(ctx context.Context, in *auditExport) (*huma.StreamResponse, error) {
-	write, err := a.Backend.ExportAudit(ctx, in.Head)
+	write, err := a.Auditor.ExportAudit(ctx, in.Head)
 	if err != nil {
 		return nil, err
 	}

@@ -11,9 +11,8 @@ import (
 
 // Backend is what the handlers need of a server, in groups. Package server's Server
 // satisfies it. Every change runs at the leader of the region concerned: the
-// handlers ask Route first and pass the request on when the place is elsewhere.
+// handlers ask the Router first and pass the request on when the place is elsewhere.
 type Backend interface {
-	Auditor
 	Families
 
 	// Apps, as they are written.
@@ -23,13 +22,10 @@ type Backend interface {
 	// ApplyApp creates or changes an app. It must have defaults set and be valid.
 	ApplyApp(ctx context.Context, actor string, app starling.App, ifRevision *uint64) (*starling.App, error)
 
-	// What apps are to run, what they ran, and who serves them.
+	// What apps are to run, and what they ran.
 
 	Goal(app string) (*starling.Goal, bool)  // in force
 	Releases(app string) []*starling.Release // newest first
-	// Endpoints tells who serves an app in all regions, or in one, as soon as that is not what index stands for, or
-	// after wait.
-	Endpoints(ctx context.Context, app, region string, index uint64, wait time.Duration) (starling.EndpointList, error)
 
 	// AppStatuses tells how all apps stand, or one.
 	AppStatuses(ctx context.Context, app string) (*starling.AppStatusList, error)
@@ -47,14 +43,6 @@ type Backend interface {
 
 	// Certificates tells who holds which in this region; the leader knows.
 	Certificates() (*starling.CertificateStatus, error)
-
-	// Apps on their machines.
-
-	// AppOutput finds the machines of an app. What it returns calls tell, one call at a time, with what they print, and now
-	// and then with nothing.
-	AppOutput(ctx context.Context, q starling.OutputQuery) (read func(tell func(starling.Output) error) error, err error)
-	// RunBeside has a command run once. What it returns calls tell likewise, until the command has ended; it ends with ctx.
-	RunBeside(ctx context.Context, actor, app string, ask starling.RunRequest, stdin io.Reader) (read func(tell func(starling.RunEvent) error) error, err error)
 
 	// Deployments, and what people do to them.
 
@@ -116,26 +104,12 @@ type Backend interface {
 	// Readiness lists an app's releases, newest first, with what a rollback to each takes.
 	Readiness(ctx context.Context, app string) ([]starling.ReleaseStatus, error)
 
-	// Artifacts, in the region's caches.
+	// Caches.
 
-	Artifact(d starling.Digest) (*starling.Artifact, bool)
-	Artifacts() []*starling.Artifact // newest first
-	// Attestations returns the verified statements of the builds that gave an artifact, newest first.
-	Attestations(ctx context.Context, d starling.Digest) ([]*starling.Attestation, error)
-	// MissingChunks returns those of the digests that the caches lack.
-	MissingChunks(ctx context.Context, ds []starling.Digest) ([]starling.Digest, error)
-	// PutChunk stores a chunk; ErrCorrupt if the data does not match.
-	PutChunk(ctx context.Context, d starling.Digest, data []byte) error
-	// RegisterArtifact checks that the caches hold every chunk, signs and records it.
-	RegisterArtifact(ctx context.Context, actor, app string, manifest []byte) (*starling.Artifact, error)
-	Manifest(ctx context.Context, artifact starling.Digest) ([]byte, error) // the signed payload
-	Chunk(ctx context.Context, d starling.Digest) ([]byte, error)
 	Caches() []starling.CacheStatus // by name
 
 	// Room.
 
-	// DeleteArtifact refuses what machines need, and without force what a rollback could return to.
-	DeleteArtifact(ctx context.Context, actor string, d starling.Digest, force bool) error
 	// Retention tells what a quota deletes of an app; nil: its own.
 	Retention(app string, q *starling.Quota) (*starling.Retention, error)
 	SetQuota(ctx context.Context, actor, app string, q starling.Quota) error
@@ -199,19 +173,11 @@ type Backend interface {
 	// whatever its body is, which then need not be read.
 	PlausiblePush(name string, h http.Header) error
 
-	// Who is told of what becomes of deployments.
-
-	Sinks() []starling.SinkStatus // by name
-	CreateSink(ctx context.Context, actor string, n starling.NewSink) (*starling.IssuedSink, error)
-	DeleteSink(ctx context.Context, actor, name string) error
-	TrySink(ctx context.Context, name string) (*starling.SinkTrial, error)
-
 	// Keys and secrets that change.
 
 	Keyring() (*starling.Keyring, error)
 	ChangeKeyring(ctx context.Context, actor string, c starling.KeyringChange) (*starling.Keyring, error)
 	RotateWebhook(ctx context.Context, actor, name string, r starling.SecretRotation) (*starling.RotatedSecret, error)
-	RotateSink(ctx context.Context, actor, name string, r starling.SecretRotation) (*starling.RotatedSecret, error)
 
 	// Callers and their tokens.
 
@@ -227,14 +193,8 @@ type Backend interface {
 	Tokens() []*starling.Token
 	RevokeToken(ctx context.Context, actor, id string) error
 
-	// The place where a request must be served.
+	// Consistent reads.
 
-	// Route returns nil when this server is the place, or a transport that reaches
-	// the place: the leader of the home of app, of deployment, or, with both empty,
-	// of this region. The transport sends a request once. Route waits until ctx ends for
-	// a leader, two seconds for a name that this region's mirrors lack, then fails with
-	// ErrUnavailable or ErrNotFound.
-	Route(ctx context.Context, app, deployment string) (http.RoundTripper, error)
 	// Confirm returns once it is certain that this server led its region after the call
 	// began and that it shows all that was committed before. ErrNotLeader: it does not lead.
 	Confirm(ctx context.Context) error
@@ -259,4 +219,55 @@ type Backend interface {
 	RestoreSnapshot(ctx context.Context, actor string, r io.Reader) (*starling.SnapshotInfo, error)
 	// PreviewRestore returns what RestoreSnapshot would, and changes nothing.
 	PreviewRestore(ctx context.Context, actor string, r io.Reader) (*starling.SnapshotInfo, error)
+}
+
+// Router finds the server that must serve a request.
+type Router interface {
+	// Route returns nil when this server is the place, or a transport that reaches
+	// the place: the leader of the home of app, of deployment, or, with both empty,
+	// of this region. The transport sends a request once. Route waits until ctx ends for
+	// a leader, two seconds for a name that this region's mirrors lack, then fails with
+	// ErrUnavailable or ErrNotFound.
+	Route(ctx context.Context, app, deployment string) (http.RoundTripper, error)
+	// RouteTo is Route for the leader of a region.
+	RouteTo(ctx context.Context, region string) (http.RoundTripper, error)
+}
+
+// Artifacts gives access to artifacts in the region's caches.
+type Artifacts interface {
+	Artifact(d starling.Digest) (*starling.Artifact, bool)
+	Artifacts() []*starling.Artifact // newest first
+	// Attestations returns the verified statements of the builds that gave an artifact, newest first.
+	Attestations(ctx context.Context, d starling.Digest) ([]*starling.Attestation, error)
+	// MissingChunks returns those of the digests that the caches lack.
+	MissingChunks(ctx context.Context, ds []starling.Digest) ([]starling.Digest, error)
+	// PutChunk stores a chunk; ErrCorrupt if the data does not match.
+	PutChunk(ctx context.Context, d starling.Digest, data []byte) error
+	// RegisterArtifact checks that the caches hold every chunk, signs and records it.
+	RegisterArtifact(ctx context.Context, actor, app string, manifest []byte) (*starling.Artifact, error)
+	Manifest(ctx context.Context, artifact starling.Digest) ([]byte, error) // the signed payload
+	Chunk(ctx context.Context, d starling.Digest) ([]byte, error)
+	// DeleteArtifact refuses what machines need, and without force what a rollback could return to.
+	DeleteArtifact(ctx context.Context, actor string, d starling.Digest, force bool) error
+}
+
+// Sinks manages the receivers of notifications.
+type Sinks interface {
+	Sinks() []starling.SinkStatus // by name
+	CreateSink(ctx context.Context, actor string, n starling.NewSink) (*starling.IssuedSink, error)
+	DeleteSink(ctx context.Context, actor, name string) error
+	TrySink(ctx context.Context, name string) (*starling.SinkTrial, error)
+	RotateSink(ctx context.Context, actor, name string, r starling.SecretRotation) (*starling.RotatedSecret, error)
+}
+
+// AppIO reaches apps on their machines.
+type AppIO interface {
+	// AppOutput finds the machines of an app. What it returns calls tell, one call at a time, with what they print, and now
+	// and then with nothing.
+	AppOutput(ctx context.Context, q starling.OutputQuery) (read func(tell func(starling.Output) error) error, err error)
+	// RunBeside has a command run once. What it returns calls tell likewise, until the command has ended; it ends with ctx.
+	RunBeside(ctx context.Context, actor, app string, ask starling.RunRequest, stdin io.Reader) (read func(tell func(starling.RunEvent) error) error, err error)
+	// Endpoints tells who serves an app in all regions, or in one, as soon as that is not what index stands for, or
+	// after wait.
+	Endpoints(ctx context.Context, app, region string, index uint64, wait time.Duration) (starling.EndpointList, error)
 }

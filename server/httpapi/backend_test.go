@@ -534,3 +534,16 @@ func toJSON(t *testing.T, v any) string {
 	}
 	return string(b)
 }
+
+// newHandler is New for a fake backend, which also stands in for all parts of a server.
+func newHandler(conf Config) http.Handler {
+	fake := conf.Backend.(interface {
+		Router
+		Artifacts
+		Sinks
+		Auditor
+		AppIO
+	})
+	conf.Router, conf.Artifacts, conf.Sinks, conf.Auditor, conf.AppIO = fake, fake, fake, fake, fake
+	return New(conf)
+}

@@ -58,7 +58,14 @@ const (
 
 // Config says what the API stands on.
 type Config struct {
-	Backend    Backend
+	// The server and its parts. All are required.
+	Backend   Backend
+	Router    Router
+	Artifacts Artifacts
+	Sinks     Sinks
+	Auditor   Auditor
+	AppIO     AppIO
+
 	ACLEnabled bool             // false: everybody may do everything, as "anonymous"
 	Sessions   *signin.Sessions // nil: nobody can sign in
 	Metrics    http.Handler     // GET /v1/metrics; nil: not found

@@ -53,7 +53,7 @@ func (a *api) listEndpoints(ctx context.Context, in *endpointRead) (*endpointAns
 	if in.Index == 0 {
 		wait = 0
 	}
-	all, err := a.Backend.Endpoints(ctx, in.App, in.Region, in.Index, wait)
+	all, err := a.AppIO.Endpoints(ctx, in.App, in.Region, in.Index, wait)
 	if err != nil {
 		return nil, err
 	}

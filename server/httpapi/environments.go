@@ -14,8 +14,6 @@ type Families interface {
 	Environments(ctx context.Context, name string) ([]starling.EnvironmentStatus, error)
 	// CheckApp returns the error with which ApplyApp would refuse an app.
 	CheckApp(ctx context.Context, app starling.App) error
-	// RouteTo is Route for the leader of a region.
-	RouteTo(ctx context.Context, region string) (http.RoundTripper, error)
 }
 
 type familyRead struct {

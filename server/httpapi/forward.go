@@ -92,7 +92,7 @@ func (a *api) serve(r route, hctx huma.Context, next func(huma.Context), c *call
 func (a *api) leaderFor(ctx context.Context, r route, req *http.Request, body []byte) (http.RoundTripper, error) {
 	switch {
 	case r.place == here && asked(req, "consistent"):
-		return a.Backend.Route(ctx, "", "")
+		return a.Router.Route(ctx, "", "")
 	case r.place == here || r.method == http.MethodGet && asked(req, "stale"):
 		return nil, nil
 	}
@@ -108,12 +108,12 @@ func (a *api) leaderFor(ctx context.Context, r route, req *http.Request, body []
 		}
 		if _, ok := a.Backend.App(app); !ok {
 			if home := environmentHome(body); home != "" {
-				return a.Backend.RouteTo(ctx, home)
+				return a.Router.RouteTo(ctx, home)
 			}
-			return a.Backend.Route(ctx, "", "")
+			return a.Router.Route(ctx, "", "")
 		}
 	case atArtifact:
-		return a.Backend.Route(ctx, a.ownerOf(req.PathValue("digest")), "")
+		return a.Router.Route(ctx, a.ownerOf(req.PathValue("digest")), "")
 	case atDeployment:
 		deployment = req.PathValue("id")
 	}
@@ -125,7 +125,7 @@ func (a *api) leaderFor(ctx context.Context, r route, req *http.Request, body []
 	case "rollback-app", "stop-app", "cancel-deployment", "abort-deployment":
 		ctx = forward.WithUrgency(ctx)
 	}
-	return a.Backend.Route(ctx, app, deployment)
+	return a.Router.Route(ctx, app, deployment)
 }
 
 var nameRE = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)

@@ -41,7 +41,7 @@ func overHTTP2(t *testing.T, b Backend) *http.Client {
 	near, far := net.Pipe()
 	l := &onePipe{conns: make(chan net.Conn, 1)}
 	l.conns <- far
-	srv := &http.Server{Handler: New(Config{Backend: b}), Protocols: &h2, ReadHeaderTimeout: time.Hour}
+	srv := &http.Server{Handler: newHandler(Config{Backend: b}), Protocols: &h2, ReadHeaderTimeout: time.Hour}
 	go func() { _ = srv.Serve(l) }() // until Close
 	t.Cleanup(func() { _ = srv.Close() })
 	return &http.Client{Transport: &http.Transport{Protocols: &h2, DialContext: func(context.Context, string, string) (net.Conn, error) { return near, nil }}}

@@ -37,7 +37,7 @@ func (a *api) registerKeys() {
 		method: http.MethodPost, path: "/v1/sinks/{name}/rotate", id: "rotate-sink", summary: "Give a sink another secret; the old one signs beside it for a while",
 		role: starling.ACLOperator, place: atLeader, body: starling.SecretRotation{},
 	}, func(ctx context.Context, in *sinkName) (*secret[*starling.RotatedSecret], error) {
-		return rotateSecret(ctx, in.Name, a.Backend.RotateSink)
+		return rotateSecret(ctx, in.Name, a.Sinks.RotateSink)
 	})
 }
 

@@ -79,7 +79,7 @@ func TestEveryRouteWithEveryRoleAndAct(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.fail = starling.ErrConflict // nothing changes
-	h := New(Config{Backend: b, ACLEnabled: true})
+	h := newHandler(Config{Backend: b, ACLEnabled: true})
 	var doc struct {
 		Paths map[string]map[string]struct{ OperationID, Description string }
 	}
@@ -138,7 +138,7 @@ func TestNoRightLeadsToAnother(t *testing.T) {
 	writer, placer := personWith(`{"acts":["change-spec"]}`), personWith(`{"acts":["change-targets"]}`)
 	b := &ruled{backend: newBackend("r1")}
 	fixture(t, b.backend)
-	h := New(Config{Backend: b, ACLEnabled: true})
+	h := newHandler(Config{Backend: b, ACLEnabled: true})
 	try := func(caller, method, path, body, refusal string) {
 		t.Helper()
 		w := askAs(t, h, caller, method, path, body)

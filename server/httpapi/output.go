@@ -57,7 +57,7 @@ func (a *api) readOutput(ctx context.Context, in *outputRead) (*huma.StreamRespo
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	read, err := a.Backend.AppOutput(ctx, q)
+	read, err := a.AppIO.AppOutput(ctx, q)
 	if err != nil {
 		cancel()
 		return nil, err
@@ -120,7 +120,7 @@ func (a *api) runBeside(ctx context.Context, in *runWrite) (*huma.StreamResponse
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	read, err := a.Backend.RunBeside(ctx, c.actor, in.App, *ask, stdin)
+	read, err := a.AppIO.RunBeside(ctx, c.actor, in.App, *ask, stdin)
 	if err != nil {
 		cancel()
 		return nil, err

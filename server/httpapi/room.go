@@ -30,7 +30,7 @@ func (a *api) registerRoom() {
 		method: http.MethodDelete, path: "/v1/artifacts/{digest}", id: "delete-artifact", summary: "Delete an artifact from all regions and their caches",
 		role: starling.ACLOperator, place: atArtifact, status: http.StatusNoContent,
 	}, func(ctx context.Context, in *artifactRemoval) (*none, error) {
-		return nothing(a.Backend.DeleteArtifact(ctx, callOf(ctx).actor, in.Digest, in.Force))
+		return nothing(a.Artifacts.DeleteArtifact(ctx, callOf(ctx).actor, in.Digest, in.Force))
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}/quota", id: "get-quota", summary: "Show an app's quota, what it uses, and what is about to be deleted",
@@ -76,7 +76,7 @@ func (a *api) setQuota(ctx context.Context, in *quotaChange) (*answer[*starling.
 // ownerOf returns the app of the artifact with a digest, whose home knows best whether it is needed; "": it has none.
 func (a *api) ownerOf(digest string) string {
 	d, err := starling.ParseDigest(digest)
-	if art, ok := a.Backend.Artifact(d); err == nil && ok {
+	if art, ok := a.Artifacts.Artifact(d); err == nil && ok {
 		if _, ok := a.Backend.App(art.App); ok {
 			return art.App
 		}

@@ -59,7 +59,7 @@ func (a *api) registerSinks() {
 			return nil, err
 		}
 		docs := []sinkDoc{}
-		sinks := a.Backend.Sinks()
+		sinks := a.Sinks.Sinks()
 		for i := range sinks {
 			docs = append(docs, documentSink(&sinks[i]))
 		}
@@ -78,7 +78,7 @@ func (a *api) registerSinks() {
 		if err := n.Check(); err != nil {
 			return nil, err
 		}
-		k, err := a.Backend.CreateSink(ctx, c.actor, n)
+		k, err := a.Sinks.CreateSink(ctx, c.actor, n)
 		if err != nil {
 			return nil, err
 		}
@@ -88,7 +88,7 @@ func (a *api) registerSinks() {
 		method: http.MethodPost, path: "/v1/sinks/{name}/test", id: "try-sink", summary: "Send a sink one message now, and say what became of it",
 		role: starling.ACLOperator, place: atLeader,
 	}, func(ctx context.Context, in *sinkName) (*answer[*starling.SinkTrial], error) {
-		trial, err := a.Backend.TrySink(ctx, in.Name)
+		trial, err := a.Sinks.TrySink(ctx, in.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -98,6 +98,6 @@ func (a *api) registerSinks() {
 		method: http.MethodDelete, path: "/v1/sinks/{name}", id: "delete-sink", summary: "Tell a sink no more; what it was still to be told is forgotten",
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
 	}, func(ctx context.Context, in *sinkName) (*none, error) {
-		return nothing(a.Backend.DeleteSink(ctx, callOf(ctx).actor, in.Name))
+		return nothing(a.Sinks.DeleteSink(ctx, callOf(ctx).actor, in.Name))
 	})
 }

@@ -36,7 +36,7 @@ func (a *api) witnessed(next http.Handler) http.Handler {
 		ctx := starling.WithAuditCall(context.WithValue(req.Context(), witnessKey{}, w), &w.AuditCall)
 		defer func() { // also when the answer is cut off
 			if outcome := w.outcome(); outcome != "" {
-				a.Backend.NoteAudit(ctx, a.entryOf(w, outcome))
+				a.Auditor.NoteAudit(ctx, a.entryOf(w, outcome))
 			}
 		}()
 		next.ServeHTTP(w, req.WithContext(ctx))
@@ -54,7 +54,7 @@ func (a *api) handling(req *http.Request) {
 	w := witnessOf(req)
 	w.AuditCaller = callerOf(req, w.call.token)
 	if w.route.audited() && strings.HasPrefix(w.route.path, "/v1/operator/") {
-		a.Backend.NoteAudit(req.Context(), a.entryOf(w, starling.AuditBegun))
+		a.Auditor.NoteAudit(req.Context(), a.entryOf(w, starling.AuditBegun))
 	}
 }
 

@@ -1,4 +1,4 @@
-package server
+package route
 
 import (
 	"cmp"
@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"net/url"
+	"slices"
 	"sync"
 	"time"
 
@@ -22,35 +23,35 @@ import (
 )
 
 const (
-	leaderTimeout = forward.Timeout // how long a request of this server waits for a leader
+	LeaderTimeout = forward.Timeout // how long a request of this server waits for a leader
 	leaderHintFor = 2 * time.Second // how long another region's leader is remembered
 	urgentSilence = 3 * time.Second // after which an urgent request gives up on a region whose servers are all silent
 )
 
-// findLeader returns this server's term if it leads, or else the leader's address. It
+// FindLeader returns the address of this region's leader, or "" if this server leads. It
 // waits until ctx ends for there to be a leader.
-func (s *Server) findLeader(ctx context.Context) (*term, string, error) {
+func (s *Router) FindLeader(ctx context.Context) (string, error) {
 	for {
 		elected := s.cfg.Raft.Leadership()
-		t, changed := s.leading()
-		if t != nil {
-			return t, "", nil
+		state, changed := s.cfg.Leading()
+		if state != nil {
+			return "", nil
 		}
 		// A leader that is this server is about to begin its term.
 		if p, ok := s.cfg.Raft.Leader(); ok && p.Name != s.cfg.Name && p.Addr != "" {
-			return nil, p.Addr, nil
+			return p.Addr, nil
 		}
 		select {
 		case <-elected:
 		case <-changed:
 		case <-ctx.Done():
-			return nil, "", fmt.Errorf("region %s has no leader: %w", s.cfg.Region, starling.ErrUnavailable)
+			return "", fmt.Errorf("region %s has no leader: %w", s.cfg.Region, starling.ErrUnavailable)
 		}
 	}
 }
 
-// passOn sends a request on to the leader in the name of its caller.
-func (s *Server) passOn(w http.ResponseWriter, r *http.Request, id starling.Identity, leader string) error {
+// PassOn sends a request on to the leader in the name of its caller.
+func (s *Router) PassOn(w http.ResponseWriter, r *http.Request, id starling.Identity, leader string) error {
 	peer, err := json.Marshal(id)
 	if err != nil {
 		return fmt.Errorf("pass on: %w", err)
@@ -74,12 +75,12 @@ func (s *Server) passOn(w http.ResponseWriter, r *http.Request, id starling.Iden
 	return nil
 }
 
-// Route implements httpapi.Backend. A name that this server does not know is for the
+// Route implements httpapi.Router. A name that this server does not know is for the
 // leader of the region to look for: followers learn what was committed only later.
-func (s *Server) Route(ctx context.Context, app, deployment string) (http.RoundTripper, error) {
+func (s *Router) Route(ctx context.Context, app, deployment string) (http.RoundTripper, error) {
 	region := s.cfg.Region
 	if app != "" || deployment != "" {
-		region = homeIn(s.cfg.FSM.View(), app, deployment)
+		region = HomeIn(s.cfg.FSM.View(), app, deployment)
 	}
 	via, err := s.wayTo(ctx, cmp.Or(region, s.cfg.Region))
 	if err != nil || via != nil || region != "" {
@@ -92,9 +93,9 @@ func (s *Server) Route(ctx context.Context, app, deployment string) (http.RoundT
 }
 
 // wayTo returns a transport to the leader of a region, nil if that is this server.
-func (s *Server) wayTo(ctx context.Context, region string) (http.RoundTripper, error) {
+func (s *Router) wayTo(ctx context.Context, region string) (http.RoundTripper, error) {
 	if region != s.cfg.Region {
-		addr, err := s.leaderOf(ctx, region)
+		addr, err := s.LeaderOf(ctx, region)
 		if err != nil && forward.Urgent(ctx) && !errors.Is(ctx.Err(), context.Canceled) {
 			return nil, starling.Advise(&forward.UnreachableError{Region: region, Err: err},
 				"if %[1]s is lost, make %[2]s the home of its apps and try again: starling region takeover %[1]s", region, s.cfg.Region)
@@ -103,16 +104,16 @@ func (s *Server) wayTo(ctx context.Context, region string) (http.RoundTripper, e
 		}
 		return toRemoteLeader{s, region, addr}, nil
 	}
-	t, addr, err := s.findLeader(ctx)
-	if err != nil || t != nil {
+	addr, err := s.FindLeader(ctx)
+	if err != nil || addr == "" {
 		return nil, err
 	}
 	return toLocalLeader{s, addr}, nil
 }
 
-// homeIn returns the home of a deployment, or else of an app, "" if it is not known. What
+// HomeIn returns the home of a deployment, or else of an app, "" if it is not known. What
 // has ended is at home where its app is now: the region that it ended in may be lost.
-func homeIn(v raftfsm.View, app, deployment string) string {
+func HomeIn(v raftfsm.View, app, deployment string) string {
 	home := ""
 	if deployment != "" {
 		d, ok := v.Deployment(deployment)
@@ -131,10 +132,10 @@ func homeIn(v raftfsm.View, app, deployment string) string {
 }
 
 // awaitHome waits, at the leader, for a name that may be on its way in a mirror batch.
-func (s *Server) awaitHome(ctx context.Context, app, deployment string) (string, error) {
+func (s *Router) awaitHome(ctx context.Context, app, deployment string) (string, error) {
 	var home string
-	s.waitView(ctx, mirrorWait, func(v raftfsm.View) bool {
-		home = homeIn(v, app, deployment)
+	s.cfg.WaitView(ctx, MirrorWait, func(v raftfsm.View) bool {
+		home = HomeIn(v, app, deployment)
 		return home != ""
 	})
 	switch {
@@ -174,14 +175,14 @@ func (h *leaderHints) put(region, addr string, until time.Time) {
 	h.hints[region] = leaderHint{addr, until}
 }
 
-// leaderOf asks the servers of another region, in turn, who leads it, until one
-// knows or leaderTimeout has passed. A leader that was silent a moment ago is believed
+// LeaderOf asks the servers of another region, in turn, who leads it, until one
+// knows or LeaderTimeout has passed. A leader that was silent a moment ago is believed
 // only if it says so itself: the others notice its death later.
-func (s *Server) leaderOf(ctx context.Context, region string) (string, error) {
-	if addr, ok := s.hints.get(region, s.cfg.Now()); ok && !s.suspects.has(addr, s.cfg.Now()) && !forward.Urgent(ctx) {
+func (s *Router) LeaderOf(ctx context.Context, region string) (string, error) {
+	if addr, ok := s.hints.get(region, s.cfg.Now()); ok && !s.Suspected(addr) && !forward.Urgent(ctx) {
 		return addr, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	ctx, cancel := context.WithTimeout(ctx, LeaderTimeout)
 	defer cancel()
 	var (
 		pause    = retry.Backoff{Min: retryMin, Max: retryMax}
@@ -191,10 +192,10 @@ func (s *Server) leaderOf(ctx context.Context, region string) (string, error) {
 	)
 	for {
 		var dirs *control.Directories
-		if t, _ := s.leading(); t != nil {
-			dirs = t.state.Dirs
+		if state, _ := s.cfg.Leading(); state != nil {
+			dirs = state.Dirs
 		}
-		for _, addr := range s.suspects.last(s.serversOf(region, dirs), s.cfg.Now()) {
+		for _, addr := range s.suspects.last(s.ServersOf(region, dirs), s.cfg.Now()) {
 			st, err := s.statusOf(ctx, addr)
 			if err != nil {
 				s.suspectUnlessCancelled(ctx, addr)
@@ -208,7 +209,7 @@ func (s *Server) leaderOf(ctx context.Context, region string) (string, error) {
 				last = fmt.Errorf("server %s is of region %.80q", addr, st.Region)
 			case st.Leader == "":
 				last = fmt.Errorf("server %s knows of no leader", addr)
-			case s.suspects.has(st.Leader, s.cfg.Now()):
+			case s.Suspected(st.Leader):
 				last = fmt.Errorf("server %s leads and does not answer", st.Leader)
 			default:
 				s.hints.put(region, st.Leader, s.cfg.Now().Add(leaderHintFor))
@@ -224,25 +225,55 @@ func (s *Server) leaderOf(ctx context.Context, region string) (string, error) {
 	}
 }
 
-func (s *Server) statusOf(ctx context.Context, addr string) (rpc.Status, error) {
-	ctx, cancel := context.WithTimeout(ctx, statusWithin)
+func (s *Router) statusOf(ctx context.Context, addr string) (rpc.Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, StatusWithin)
 	defer cancel()
-	client := rpc.Client{HTTP: &http.Client{Transport: s.at(addr)}}
+	client := rpc.Client{HTTP: &http.Client{Transport: s.At(addr)}}
 	return client.Status(ctx)
 }
 
-// askLeader calls the leader of another region. One that cannot answer is looked for anew the
+// AskLeader calls the leader of another region. One that cannot answer is looked for anew the
 // next time.
-func askLeader[T any](ctx context.Context, s *Server, region string, f func(context.Context, *rpc.Client) (T, error)) (out T, err error) {
-	addr, err := s.leaderOf(ctx, region)
+func AskLeader[T any](ctx context.Context, s *Router, region string, f func(context.Context, *rpc.Client) (T, error)) (out T, err error) {
+	addr, err := s.LeaderOf(ctx, region)
 	if err != nil {
 		return out, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	ctx, cancel := context.WithTimeout(ctx, LeaderTimeout)
 	defer cancel()
-	out, err = f(ctx, &rpc.Client{HTTP: &http.Client{Transport: s.at(addr)}})
+	out, err = f(ctx, &rpc.Client{HTTP: &http.Client{Transport: s.At(addr)}})
 	if errors.Is(err, starling.ErrUnavailable) || errors.Is(err, starling.ErrNotLeader) {
 		s.hints.put(region, "", time.Time{})
 	}
 	return out, err
+}
+
+// ServersOf lists the QUIC addresses by which a region may be reached, the surest first.
+func (s *Router) ServersOf(region string, dirs *control.Directories) []string {
+	var out []string
+	add := func(addrs []string) {
+		for _, a := range addrs {
+			if a != "" && !slices.Contains(out, a) {
+				out = append(out, a)
+			}
+		}
+	}
+	if dirs != nil {
+		add(dirs.Servers(region))
+	}
+	for _, r := range s.cfg.FSM.View().Regions() {
+		if r.Name == region {
+			add(r.Servers)
+		}
+	}
+	add(s.cfg.Regions()[region])
+	return out
+}
+
+// RouteTo implements httpapi.Router.
+func (s *Router) RouteTo(ctx context.Context, region string) (http.RoundTripper, error) {
+	if !slices.Contains(s.cfg.LiveRegions(s.cfg.FSM.View()), region) {
+		return nil, starling.Invalidf("home", "there is no region %.80q, or it is lost", region)
+	}
+	return s.wayTo(ctx, region)
 }

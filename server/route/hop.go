@@ -1,4 +1,4 @@
-package server
+package route
 
 import (
 	"context"
@@ -15,10 +15,10 @@ import (
 
 const probeEvery = time.Second // that a leader which is slow to answer is asked for a sign of life
 
-var (
-	errLeaderChanged = errors.New("the leader has changed")
-	errSilent        = errors.New("it does not answer")
-)
+// ErrLeaderChanged is the cause of a request that ended because its leader was replaced.
+var ErrLeaderChanged = errors.New("the leader has changed")
+
+var errSilent = errors.New("it does not answer")
 
 // toServer is a transport that sends every request to one server.
 type toServer struct {
@@ -26,8 +26,8 @@ type toServer struct {
 	addr      string
 }
 
-// at returns a transport to the server at a QUIC address.
-func (s *Server) at(addr string) http.RoundTripper { return toServer{s.transport, addr} }
+// At returns a transport to the server at a QUIC address.
+func (s *Router) At(addr string) http.RoundTripper { return toServer{s.cfg.Transport, addr} }
 
 // RoundTrip implements http.RoundTripper.
 func (t toServer) RoundTrip(req *http.Request) (*http.Response, error) {
@@ -35,7 +35,7 @@ func (t toServer) RoundTrip(req *http.Request) (*http.Response, error) {
 	out.URL.Scheme, out.URL.Host = "http", t.addr
 	res, err := t.transport.RoundTrip(out)
 	if err != nil {
-		if cause := context.Cause(req.Context()); errors.Is(cause, errLeaderChanged) || errors.Is(cause, errSilent) {
+		if cause := context.Cause(req.Context()); errors.Is(cause, ErrLeaderChanged) || errors.Is(cause, errSilent) {
 			err = cause
 		}
 		return nil, fmt.Errorf("server %s: %w: %w", t.addr, starling.ErrUnavailable, err)
@@ -56,7 +56,7 @@ const (
 // leader has not begun to answer when it is deposed or lost fails at once, rather
 // than when the connection to a dead server times out.
 type toLocalLeader struct {
-	s    *Server
+	s    *Router
 	addr string
 }
 
@@ -66,13 +66,13 @@ func (t toLocalLeader) RoundTrip(req *http.Request) (*http.Response, error) {
 	if req.URL.Path == transferPath {
 		grace = transferAnswerWithin
 	}
-	return watched(req, t.s.at(t.addr), func(ctx context.Context) error {
+	return watched(req, t.s.At(t.addr), func(ctx context.Context) error {
 		for ctx.Err() == nil {
 			elected := t.s.cfg.Raft.Leadership()
 			if p, ok := t.s.cfg.Raft.Leader(); !ok || p.Addr != t.addr {
 				select {
 				case <-time.After(grace):
-					return errLeaderChanged
+					return ErrLeaderChanged
 				case <-ctx.Done():
 					return nil
 				}
@@ -91,13 +91,13 @@ func (t toLocalLeader) RoundTrip(req *http.Request) (*http.Response, error) {
 // alive; a request to a dead one would hang until its connection times out. Only one that
 // does harm if sent twice is given up no sooner.
 type toRemoteLeader struct {
-	s            *Server
+	s            *Router
 	region, addr string
 }
 
 // RoundTrip implements http.RoundTripper.
 func (t toRemoteLeader) RoundTrip(req *http.Request) (*http.Response, error) {
-	res, err := watched(req, t.s.at(t.addr), func(ctx context.Context) error {
+	res, err := watched(req, t.s.At(t.addr), func(ctx context.Context) error {
 		for forward.Harmless(req) && retry.Sleep(ctx, probeEvery) == nil {
 			if _, err := t.s.statusOf(ctx, t.addr); err != nil && ctx.Err() == nil {
 				return errSilent
@@ -149,17 +149,17 @@ func (c *cancelled) Close() error {
 // toLeader is a transport to whoever leads a region, for what servers ask each other: their requests have no body, or
 // GetBody. It fails with ErrNotLeader at once where this server leads: its caller has won the lead meanwhile.
 type toLeader struct {
-	s      *Server
+	s      *Router
 	region string
 }
 
 // RoundTrip implements http.RoundTripper.
 func (t toLeader) RoundTrip(req *http.Request) (res *http.Response, err error) {
-	err = forward.Do(req, leaderTimeout, forward.Route{
+	err = forward.Do(req, LeaderTimeout, forward.Route{
 		Find: func(ctx context.Context) (http.RoundTripper, error) {
 			via, err := t.s.wayTo(ctx, t.region)
 			if err == nil && via == nil {
-				err = fmt.Errorf("%w: %w", starling.ErrNotLeader, errLeaderChanged)
+				err = fmt.Errorf("%w: %w", starling.ErrNotLeader, ErrLeaderChanged)
 			}
 			return via, err
 		},

@@ -1,4 +1,4 @@
-package server
+package route
 
 import (
 	"context"
@@ -13,13 +13,14 @@ import (
 	"github.com/starlingdeploy/starling/server/control"
 )
 
-const silentWithin = 3 * time.Second // that a server of another region may say nothing; more than mirrorAnswerWithin
+// SilentWithin is how long a server of another region may say nothing; more than mirrorAnswerWithin in package server.
+const SilentWithin = 3 * time.Second
 
 // regionTransport sends the calls of the federation, all of which may be repeated, to
 // one of a region's servers, and stays with it while it answers. One that is silent is
 // left alone for a while, and the call goes on to the next.
 type regionTransport struct {
-	s      *Server
+	s      *Router
 	region string
 	dirs   *control.Directories // nil: none
 
@@ -60,7 +61,7 @@ func (r *regionTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 
 // order lists the region's servers, those under suspicion last.
 func (r *regionTransport) order() []string {
-	addrs := r.s.serversOf(r.region, r.dirs)
+	addrs := r.s.ServersOf(r.region, r.dirs)
 	r.mu.Lock()
 	first := r.first
 	r.mu.Unlock()
@@ -90,15 +91,15 @@ func repeat(req *http.Request) (*http.Request, error) {
 	return try, nil
 }
 
-// try sends a request to one server, which may be silent for silentWithin, before its
+// try sends a request to one server, which may be silent for SilentWithin, before its
 // answer and in the middle of it.
 func (r *regionTransport) try(req *http.Request, addr string) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(req.Context())
-	silent := time.AfterFunc(silentWithin, func() {
-		r.s.suspects.add(addr, r.s.cfg.Now())
+	silent := time.AfterFunc(SilentWithin, func() {
+		r.s.Suspect(addr)
 		cancel(errSilent)
 	})
-	res, err := r.s.at(addr).RoundTrip(req.WithContext(ctx))
+	res, err := r.s.At(addr).RoundTrip(req.WithContext(ctx))
 	if err != nil {
 		silent.Stop()
 		cancel(nil)
@@ -118,7 +119,7 @@ type heard struct {
 func (h *heard) Read(b []byte) (int, error) {
 	n, err := h.cancelled.Read(b)
 	if n > 0 && err == nil {
-		h.silent.Reset(silentWithin)
+		h.silent.Reset(SilentWithin)
 	}
 	return n, err
 }

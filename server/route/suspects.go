@@ -1,4 +1,4 @@
-package server
+package route
 
 import (
 	"context"
@@ -10,7 +10,8 @@ import (
 	"github.com/starlingdeploy/starling/server/control"
 )
 
-const suspectFor = 15 * time.Second // that a silent server is asked after the others
+// SuspectFor is how long a silent server is asked after the others.
+const SuspectFor = 15 * time.Second
 
 // suspects are servers of other regions that did not answer a moment ago. They are
 // asked after the others: gossip over there and QUIC take many seconds to notice a death.
@@ -34,7 +35,7 @@ func (l *suspects) add(addr string, now time.Time) {
 		}
 	}
 	if _, ok := l.until[addr]; ok || len(l.until) < maxSuspects {
-		l.until[addr] = now.Add(suspectFor)
+		l.until[addr] = now.Add(SuspectFor)
 	}
 }
 
@@ -67,8 +68,14 @@ func (l *suspects) last(addrs []string, now time.Time) []string {
 
 // suspectUnlessCancelled notes that a request under ctx failed at a server of another
 // region. That its caller went away says nothing of the server.
-func (s *Server) suspectUnlessCancelled(ctx context.Context, addr string) {
+func (s *Router) suspectUnlessCancelled(ctx context.Context, addr string) {
 	if !errors.Is(ctx.Err(), context.Canceled) {
-		s.suspects.add(addr, s.cfg.Now())
+		s.Suspect(addr)
 	}
 }
+
+// Suspect has the server at addr asked last, for SuspectFor.
+func (s *Router) Suspect(addr string) { s.suspects.add(addr, s.cfg.Now()) }
+
+// Suspected reports whether the server at addr is asked last.
+func (s *Router) Suspected(addr string) bool { return s.suspects.has(addr, s.cfg.Now()) }

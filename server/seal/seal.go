@@ -1,4 +1,4 @@
-package server
+package seal
 
 import (
 	"crypto/aes"
@@ -17,27 +17,34 @@ const (
 	sealedAES   = 1 // AES-256-GCM (NIST SP 800-38D): the nonce, then the sealed JSON
 )
 
-// SealKeys returns the keys for what a region's servers seal, of 32 bytes each: the first one seals, all of them open.
+// Keys returns the keys for what a region's servers seal, of 32 bytes each: the first one seals, all of them open.
 // They are in the servers' files and nowhere in the state, so that logs, snapshots and backups do not tell them. None:
 // what is to be sealed stands in the state as it is.
-type SealKeys func(region string) ([][]byte, error)
+type Keys func(region string) ([][]byte, error)
 
-// sealKeys returns the keys of a region, as far as this server has them.
-func (s *Server) sealKeys(region string) ([][]byte, error) {
-	if s.cfg.SealKeys == nil {
-		return nil, nil
-	}
-	return s.cfg.SealKeys(region)
+// Sealer seals and opens values with the keys of one server.
+type Sealer struct {
+	Region string
+	Keys   Keys // nil: there are none
+	Rand   io.Reader
 }
 
-// seal makes v unreadable but for servers with the region's key: what a webhook, a sink and an app must
+// KeysOf returns the keys of a region, as far as this server has them.
+func (s *Sealer) KeysOf(region string) ([][]byte, error) {
+	if s.Keys == nil {
+		return nil, nil
+	}
+	return s.Keys(region)
+}
+
+// Seal makes v unreadable but for servers with the region's key: what a webhook, a sink and an app must
 // keep, for a hash cannot sign. name says what it is of, and binds it to that: it opens as nothing else.
-func (s *Server) seal(name string, v any) ([]byte, error) {
+func (s *Sealer) Seal(name string, v any) ([]byte, error) {
 	text, err := json.Marshal(v)
 	if err != nil {
 		return nil, fmt.Errorf("seal %s: %w", name, err)
 	}
-	keys, err := s.sealKeys(s.cfg.Region)
+	keys, err := s.KeysOf(s.Region)
 	if err != nil {
 		return nil, fmt.Errorf("seal %s: %w", name, err)
 	}
@@ -50,15 +57,15 @@ func (s *Server) seal(name string, v any) ([]byte, error) {
 	}
 	out := make([]byte, 1+aead.NonceSize(), 1+aead.NonceSize()+len(text)+aead.Overhead())
 	out[0] = sealedAES
-	if _, err := io.ReadFull(s.cfg.Rand, out[1:]); err != nil {
+	if _, err := io.ReadFull(s.Rand, out[1:]); err != nil {
 		return nil, fmt.Errorf("seal %s: read randomness: %w", name, err)
 	}
-	return aead.Seal(out, out[1:], text, sealedAs(s.cfg.Region, name)), nil
+	return aead.Seal(out, out[1:], text, sealedAs(s.Region, name)), nil
 }
 
-// open reads what seal has made into v.
-func (s *Server) open(name string, sealed []byte, v any) error {
-	if _, err := s.openOf(s.cfg.Region, name, sealed, v); errors.Is(err, errOtherKey) {
+// Open reads what Seal has made into v.
+func (s *Sealer) Open(name string, sealed []byte, v any) error {
+	if _, err := s.OpenOf(s.Region, name, sealed, v); errors.Is(err, ErrOtherKey) {
 		return fmt.Errorf("%w: %w: delete it and create it again", starling.ErrConflict, err)
 	} else if err != nil {
 		return err
@@ -66,15 +73,15 @@ func (s *Server) open(name string, sealed []byte, v any) error {
 	return nil
 }
 
-// errOtherKey says that none of this server's keys opens something.
-var errOtherKey = errors.New("sealed with another gossip key or seal key than this server has")
+// ErrOtherKey says that none of this server's keys opens something.
+var ErrOtherKey = errors.New("sealed with another gossip key or seal key than this server has")
 
-// openOf is open for what a region's servers have sealed. newest reports whether the key is the one that seals now.
-func (s *Server) openOf(region, name string, sealed []byte, v any) (newest bool, err error) {
+// OpenOf is Open for what a region's servers have sealed. newest reports whether the key is the one that seals now.
+func (s *Sealer) OpenOf(region, name string, sealed []byte, v any) (newest bool, err error) {
 	if len(sealed) == 0 {
 		return false, fmt.Errorf("%s: nothing is sealed: %w", name, starling.ErrCorrupt)
 	}
-	keys, err := s.sealKeys(region)
+	keys, err := s.KeysOf(region)
 	if err != nil {
 		return false, fmt.Errorf("open %s: %w", name, err)
 	}
@@ -104,7 +111,7 @@ func unseal(keys [][]byte, as, b []byte) (text []byte, with int, err error) {
 			return text, i, nil
 		}
 	}
-	return nil, -1, errOtherKey
+	return nil, -1, ErrOtherKey
 }
 
 func sealing(key []byte) (cipher.AEAD, error) {

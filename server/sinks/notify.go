@@ -1,4 +1,4 @@
-package server
+package sinks
 
 import (
 	"context"
@@ -17,26 +17,17 @@ import (
 // Bounds of telling sinks. The queue is the ring of events in the state: what a sink has not
 // been told when an event leaves it is lost to that sink, and counted.
 const (
-	tellBatch      = 256  // events looked at in one go
-	tellUnkept     = 2048 // events passed over before the sink's cursor is saved: a quarter of the ring
-	tellFinalTries = 5    // of a message that the receiver calls wrong
+	tellBatch  = 256  // events looked at in one go
+	tellUnkept = 2048 // events passed over before the sink's cursor is saved: a quarter of the ring
+
 )
 
-// notifyPace is how fast sinks are told; tests are in more of a hurry.
-type notifyPace struct {
-	retryMin, retryMax time.Duration
-	giveUp             time.Duration // after the event
-	keep               time.Duration // between two log entries that keep how far sinks were told
-	look               time.Duration // between two looks for new events
-}
-
-func defaultNotifyPace() notifyPace {
-	return notifyPace{retryMin: time.Second, retryMax: 5 * time.Minute, giveUp: 24 * time.Hour, keep: 5 * time.Second, look: 250 * time.Millisecond}
-}
+// FinalTries is how often a message is sent that the receiver rejects as invalid.
+const FinalTries = 5
 
 // teller tells one sink, in the order of events, each until it is taken or given up.
 type teller struct {
-	t    *term
+	t    *Term
 	sink *starling.Sink
 	stop context.CancelFunc
 
@@ -68,10 +59,10 @@ func (b *tellers) show(st *starling.SinkStatus) {
 	st.Progress, st.Attempt, st.Waiting, st.NextTry = tl.at, tl.attempt, tl.waiting, tl.nextTry
 }
 
-// notify tells the region's sinks of what happens to its deployments, for one term. How far
+// Run tells the region's sinks of what happens to its deployments, for one term. How far
 // it has come is kept in the state now and then: the next leader tells what was told since
 // again, and nothing is left out.
-func (t *term) notify(ctx context.Context) error {
+func (t *Term) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	ctx, cancel := context.WithCancel(ctx)
 	defer running.Wait()
@@ -80,7 +71,7 @@ func (t *term) notify(ctx context.Context) error {
 	for {
 		v := t.s.cfg.FSM.View()
 		t.setTellers(ctx, v.Sinks(), &running)
-		if now := t.now(); now.Sub(kept) >= t.s.pace.keep {
+		if now := t.now(); now.Sub(kept) >= t.s.Pace.Keep {
 			kept = now
 			t.keepTold(ctx)
 		}
@@ -91,14 +82,14 @@ func (t *term) notify(ctx context.Context) error {
 				return ctx.Err()
 			}
 		}
-		if err := retry.Sleep(ctx, t.s.pace.look); err != nil {
+		if err := retry.Sleep(ctx, t.s.Pace.Look); err != nil {
 			return err
 		}
 	}
 }
 
 // setTellers starts and stops tellers so that there is one for each sink.
-func (t *term) setTellers(ctx context.Context, sinks []*starling.Sink, running *sync.WaitGroup) {
+func (t *Term) setTellers(ctx context.Context, sinks []*starling.Sink, running *sync.WaitGroup) {
 	t.tellers.mu.Lock()
 	defer t.tellers.mu.Unlock()
 	for name, tl := range t.tellers.all {
@@ -112,7 +103,7 @@ func (t *term) setTellers(ctx context.Context, sinks []*starling.Sink, running *
 			continue
 		}
 		tl := &teller{t: t, sink: k, at: k.Progress}
-		if err := t.s.open("sink "+k.Name, k.Sealed, new(notify.Target)); err != nil {
+		if err := t.s.cfg.Sealer.Open("sink "+k.Name, k.Sealed, new(notify.Target)); err != nil {
 			continue // Sinks says so
 		}
 		tctx, stop := context.WithCancel(ctx)
@@ -124,7 +115,7 @@ func (t *term) setTellers(ctx context.Context, sinks []*starling.Sink, running *
 
 // keepTold commits how far sinks were told, all in one command. A new leader goes on from
 // there: that may repeat messages, each with the ID that it had, but skips none.
-func (t *term) keepTold(ctx context.Context) {
+func (t *Term) keepTold(ctx context.Context) {
 	var cmd raftfsm.SinkProgress
 	var kept []*teller
 	t.tellers.mu.Lock()
@@ -141,9 +132,9 @@ func (t *term) keepTold(ctx context.Context) {
 	if len(cmd.Sinks) == 0 {
 		return
 	}
-	c, err := raftfsm.NewCommand(raftfsm.TypeSinkProgress, t.now(), t.actor(), cmd)
+	c, err := raftfsm.NewCommand(raftfsm.TypeSinkProgress, t.now(), t.actor, cmd)
 	if err == nil {
-		_, err = t.s.commit(ctx, c)
+		_, err = t.s.cfg.Commit(ctx, c)
 	}
 	if err != nil && ctx.Err() == nil {
 		t.s.cfg.Logger.Debug("cannot save which events sinks were sent; retrying", "err", err)
@@ -177,7 +168,7 @@ func (tl *teller) run(ctx context.Context) {
 		case <-tl.t.s.cfg.FSM.Changed(v.Index()):
 		case <-ctx.Done():
 		}
-		_ = retry.Sleep(ctx, tl.t.s.pace.look) // an error is ctx's, at which the loop ends
+		_ = retry.Sleep(ctx, tl.t.s.Pace.Look) // an error is ctx's, at which the loop ends
 	}
 }
 
@@ -202,13 +193,13 @@ func (tl *teller) pass(e *starling.Event) {
 
 // tell posts a message until it is taken or given up; false: ctx has ended.
 func (tl *teller) tell(ctx context.Context, m *notify.Message) bool {
-	pace := tl.t.s.pace
+	pace := tl.t.s.Pace
 	for failures := 0; ; failures++ {
 		err := tl.post(ctx, m)
 		if ctx.Err() != nil {
 			return false
 		}
-		wait := retry.Pause(failures, pace.retryMin, pace.retryMax)
+		wait := retry.Pause(failures, pace.RetryMin, pace.RetryMax)
 		var refusal *notify.Refusal
 		if errors.As(err, &refusal) {
 			wait = max(wait, refusal.After)
@@ -236,8 +227,8 @@ func (tl *teller) done(m *notify.Message, err error, wait time.Duration) bool {
 		tl.attempt++
 		tl.at.LastError, tl.at.LastErrorAt = starling.Clip(fmt.Sprintf("%s: %v", m.ID, err), starling.MaxSinkErrorBytes), now
 		var refusal *notify.Refusal
-		wrong := errors.As(err, &refusal) && refusal.Final() && tl.attempt >= tellFinalTries
-		if last = wrong || now.Add(wait).Sub(m.Timestamp) > tl.t.s.pace.giveUp; last {
+		wrong := errors.As(err, &refusal) && refusal.Final() && tl.attempt >= FinalTries
+		if last = wrong || now.Add(wait).Sub(m.Timestamp) > tl.t.s.Pace.GiveUp; last {
 			tl.at.Dropped++
 			tl.t.s.cfg.Logger.Warn("gave up on a notification", "sink", tl.sink.Name, "event", m.ID, "tries", tl.attempt, "err", err)
 		}
@@ -249,4 +240,17 @@ func (tl *teller) done(m *notify.Message, err error, wait time.Duration) bool {
 	}
 	tl.waiting, tl.nextTry = m.ID, now.Add(wait)
 	return false
+}
+
+// post sends a message with the secret that the sink has now.
+func (tl *teller) post(ctx context.Context, m *notify.Message) error {
+	s, k := tl.t.s, tl.sink
+	if now, ok := s.cfg.FSM.View().Sink(k.Name); ok && now.Made == k.Made {
+		k = now
+	}
+	var target notify.Target
+	if err := s.cfg.Sealer.Open("sink "+k.Name, k.Sealed, &target); err != nil {
+		return err
+	}
+	return s.cfg.Poster.Post(ctx, &target, m, tl.t.now())
 }

@@ -1,4 +1,4 @@
-package server
+package sinks
 
 import (
 	"context"
@@ -8,17 +8,18 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/notify"
+	"github.com/starlingdeploy/starling/server/seal"
 )
 
-func (s *Server) CreateSink(ctx context.Context, actor string, n starling.NewSink) (*starling.IssuedSink, error) {
+func (s *Service) CreateSink(ctx context.Context, actor string, n starling.NewSink) (*starling.IssuedSink, error) {
 	n.SetDefaults()
-	if err := errors.Join(n.Check(), s.poster.CheckURL(n.URL)); err != nil {
+	if err := errors.Join(n.Check(), s.cfg.Poster.CheckURL(n.URL)); err != nil {
 		return nil, err
 	}
 	made := ""
 	if n.Kind == starling.SinkWebhook && n.Secret == "" {
 		var err error
-		if made, err = s.newSigningSecret(); err != nil {
+		if made, err = s.cfg.Sealer.NewSigningSecret(); err != nil {
 			return nil, err
 		}
 		n.Secret = made
@@ -27,7 +28,7 @@ func (s *Server) CreateSink(ctx context.Context, actor string, n starling.NewSin
 	if err := target.Check(); err != nil {
 		return nil, err
 	}
-	sealed, err := s.seal("sink "+n.Name, target)
+	sealed, err := s.cfg.Sealer.Seal("sink "+n.Name, target)
 	if err != nil {
 		return nil, err
 	}
@@ -35,30 +36,30 @@ func (s *Server) CreateSink(ctx context.Context, actor string, n starling.NewSin
 	for _, name := range n.Notices {
 		k.Notices = append(k.Notices, starling.Notice(name))
 	}
-	res, err := s.propose(ctx, actor, raftfsm.TypeSinkCreate, raftfsm.SinkCreate{Sink: k})
+	res, err := s.cfg.Propose(ctx, actor, raftfsm.TypeSinkCreate, raftfsm.SinkCreate{Sink: k})
 	if err != nil {
 		return nil, err
 	}
 	return &starling.IssuedSink{Sink: *res.Sink, Secret: made}, nil
 }
 
-func (s *Server) DeleteSink(ctx context.Context, actor, name string) error {
-	_, err := s.propose(ctx, actor, raftfsm.TypeSinkDelete, raftfsm.SinkDelete{Name: name})
+func (s *Service) DeleteSink(ctx context.Context, actor, name string) error {
+	_, err := s.cfg.Propose(ctx, actor, raftfsm.TypeSinkDelete, raftfsm.SinkDelete{Name: name})
 	return err
 }
 
 // trialDeployments are looked at for one to try a sink with, the newest.
 const trialDeployments = 50
 
-// TrySink implements httpapi.Backend: it posts one message, once, beside those that the sink is told in order.
-func (s *Server) TrySink(ctx context.Context, name string) (*starling.SinkTrial, error) {
+// TrySink implements httpapi.Sinks: it posts one message, once, beside those that the sink is told in order.
+func (s *Service) TrySink(ctx context.Context, name string) (*starling.SinkTrial, error) {
 	v := s.cfg.FSM.View()
 	k, ok := v.Sink(name)
 	if !ok {
 		return nil, fmt.Errorf("sink %s: %w", name, starling.ErrNotFound)
 	}
 	var target notify.Target
-	if err := s.open("sink "+k.Name, k.Sealed, &target); err != nil {
+	if err := s.cfg.Sealer.Open("sink "+k.Name, k.Sealed, &target); err != nil {
 		return nil, err
 	}
 	now := s.cfg.Now()
@@ -67,16 +68,16 @@ func (s *Server) TrySink(ctx context.Context, name string) (*starling.SinkTrial,
 		return nil, err
 	}
 	out := &starling.SinkTrial{ID: m.ID, Text: m.Text}
-	if err := s.poster.Post(ctx, &target, m, now); err != nil {
+	if err := s.cfg.Poster.Post(ctx, &target, m, now); err != nil {
 		out.Error = starling.Clip(err.Error(), starling.MaxSinkErrorBytes)
 	}
 	return out, nil
 }
 
-// Sinks implements httpapi.Backend. At the leader it shows how they stand at this moment.
-func (s *Server) Sinks() []starling.SinkStatus {
+// Sinks implements httpapi.Sinks. At the leader it shows how they stand at this moment.
+func (s *Service) Sinks() []starling.SinkStatus {
 	v := s.cfg.FSM.View()
-	t := s.leaderTerm()
+	t := s.cfg.Term()
 	out := []starling.SinkStatus{}
 	for _, k := range v.Sinks() {
 		st := starling.SinkStatus{Sink: *k}
@@ -84,7 +85,7 @@ func (s *Server) Sinks() []starling.SinkStatus {
 			t.tellers.show(&st)
 		}
 		var target notify.Target
-		if err := s.open("sink "+k.Name, k.Sealed, &target); err != nil {
+		if err := s.cfg.Sealer.Open("sink "+k.Name, k.Sealed, &target); err != nil {
 			st.Unsealed = err.Error()
 		}
 		events, _ := v.EventsAfter(st.Progress.Index, st.Progress.N, raftfsm.MaxEventsKept)
@@ -100,13 +101,64 @@ func (s *Server) Sinks() []starling.SinkStatus {
 
 // message is what a sink is to be told of an event, nil if nothing. Events of other homes'
 // deployments are told there.
-func (s *Server) message(v raftfsm.View, k *starling.Sink, e *starling.Event) *notify.Message {
+func (s *Service) message(v raftfsm.View, k *starling.Sink, e *starling.Event) *notify.Message {
 	if e.Deployment == "" || e.Region != s.cfg.Region || notify.NoticeOf(e) == "" {
 		return nil
 	}
-	d, ok := s.deployment(v, e.Deployment)
+	d, ok := s.cfg.Deployment(v, e.Deployment)
 	if !ok {
 		return nil
 	}
 	return notify.For(k, e, d)
+}
+
+// RotateSink implements httpapi.Sinks.
+func (s *Service) RotateSink(ctx context.Context, actor, name string, r starling.SecretRotation) (*starling.RotatedSecret, error) {
+	k, ok := s.cfg.FSM.View().Sink(name)
+	if !ok {
+		return nil, fmt.Errorf("sink %.80q: %w in region %s", name, starling.ErrNotFound, s.cfg.Region)
+	}
+	var target notify.Target
+	if err := s.cfg.Sealer.Open("sink "+name, k.Sealed, &target); err != nil {
+		return nil, err
+	}
+	out, err := s.turnTarget(&target, r)
+	if err != nil {
+		return nil, err
+	}
+	asNew := starling.NewSink{Name: name, Kind: k.Kind, URL: target.URL, Secret: target.Secret}
+	if err := asNew.Check(); err != nil {
+		return nil, err
+	}
+	if asNew.Shown() != k.To {
+		return nil, starling.WithHint("secret", "for another host, create another sink", "is no URL of %s", k.To)
+	}
+	sealed, err := s.cfg.Sealer.Seal("sink "+name, target)
+	if err != nil {
+		return nil, err
+	}
+	_, err = s.cfg.Propose(ctx, actor, raftfsm.TypeSinkRotate, raftfsm.SecretRotate{Name: name, Was: starling.DigestOf(k.Sealed), Sealed: sealed, OldUntil: out.OldUntil})
+	return out, err
+}
+
+// turnTarget rotates the secret of a sink. Tokens and Slack's URLs are made by the other side, and overlap there.
+func (s *Service) turnTarget(t *notify.Target, r starling.SecretRotation) (*starling.RotatedSecret, error) {
+	switch {
+	case t.Kind == starling.SinkWebhook:
+		secrets := seal.SharedSecret{Secret: t.Secret, Old: t.Old}
+		out, err := secrets.Rotate(s.cfg.Now(), t.OldUntil, r, s.cfg.Sealer.NewSigningSecret)
+		if err == nil {
+			t.Secret, t.Old, t.OldUntil = secrets.Secret, secrets.Old, out.OldUntil
+		}
+		return out, err
+	case r.Overlap != "" || r.Finish:
+		return nil, starling.WithHint("overlap", "leave it out, and revoke the old one there afterwards", "a %s sink has one secret at a time", t.Kind)
+	case r.Secret == "":
+		return nil, starling.WithHint("secret", "the command line takes it from STARLING_SECRET", "is missing: %s makes it", t.Kind)
+	case t.Kind == starling.SinkSlack:
+		t.URL = r.Secret
+	default:
+		t.Secret = r.Secret
+	}
+	return &starling.RotatedSecret{}, nil
 }

@@ -1,4 +1,4 @@
-package server
+package trail
 
 import (
 	"context"
@@ -18,35 +18,29 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/audit"
 	"github.com/starlingdeploy/starling/server/notify"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 const (
 	auditEvery        = 500 * time.Millisecond
 	auditAheadWithin  = 2 * time.Second // then a request goes on without its entry: a region without a leader must be mended
 	auditRetryMax     = 10 * time.Second
-	maxAuditRounds    = 128 // commits in one go
+	flushWithin       = 10 * time.Second // all rounds of one flush
+	maxAuditRounds    = 128              // commits in one go
 	maxAuditCopyBytes = 256 << 10
 )
 
-// auditing is a server's part in the audit trail.
-type auditing struct {
-	queue     audit.Queue
-	chaining  sync.Mutex   // held from making a block to its commit
-	restoring sync.RWMutex // shared by commits, so that a restore misses none
-	failures  sync.Map     // why something fails now, by its subject
-}
-
-func (s *Server) audits() bool {
+func (s *Trail) audits() bool {
 	_, on := s.cfg.FSM.View().AuditTrail()
 	return on
 }
 
-// proposeAudited is Raft's Propose, with each command that leaves an entry saying who asked for it.
-func (s *Server) proposeAudited(ctx context.Context, cmds []raftfsm.Command) ([]raftfsm.Result, error) {
-	if !s.audit.restoring.TryRLock() {
+// Propose is Raft's Propose, with each command that leaves an entry saying who asked for it.
+func (s *Trail) Propose(ctx context.Context, cmds []raftfsm.Command) ([]raftfsm.Result, error) {
+	if !s.restoring.TryRLock() {
 		return nil, fmt.Errorf("a snapshot is being restored: %w", starling.ErrUnavailable)
 	}
-	defer s.audit.restoring.RUnlock()
+	defer s.restoring.RUnlock()
 	if !s.audits() && !slices.ContainsFunc(cmds, func(c raftfsm.Command) bool { return c.Type == raftfsm.TypeAuditEnable }) {
 		return s.cfg.Raft.Propose(ctx, cmds...)
 	}
@@ -66,9 +60,9 @@ func (s *Server) proposeAudited(ctx context.Context, cmds []raftfsm.Command) ([]
 	return results, err
 }
 
-// restoreAudited puts a state in place of the region's, but for the audit trail, and returns what that makes of it.
-// The caller holds s.audit.restoring.
-func (s *Server) restoreAudited(ctx context.Context, actor string, view raftfsm.View) (raftfsm.View, error) {
+// Restore puts a state in place of the region's, but for the audit trail, and returns what that makes of it.
+// The caller has paused commits.
+func (s *Trail) Restore(ctx context.Context, actor string, view raftfsm.View) (raftfsm.View, error) {
 	call := starling.AuditCallFrom(ctx)
 	view, err := view.WithTrailOf(s.cfg.FSM.View(), starling.AuditEntry{At: s.cfg.Now(), Action: "region.restore", Actor: actor, AuditCaller: call.AuditCaller})
 	if err == nil {
@@ -79,12 +73,12 @@ func (s *Server) restoreAudited(ctx context.Context, actor string, view raftfsm.
 }
 
 // NoteAudit implements httpapi.Auditor.
-func (s *Server) NoteAudit(ctx context.Context, e starling.AuditEntry) {
+func (s *Trail) NoteAudit(ctx context.Context, e starling.AuditEntry) {
 	if !s.audits() {
 		return
 	}
 	e.At, e.Server = s.cfg.Now().UTC(), s.cfg.Name
-	s.audit.queue.Add(e)
+	s.queue.Add(e)
 	if e.Outcome == starling.AuditBegun {
 		ctx, cancel := context.WithTimeout(ctx, auditAheadWithin)
 		defer cancel()
@@ -94,8 +88,8 @@ func (s *Server) NoteAudit(ctx context.Context, e starling.AuditEntry) {
 	}
 }
 
-// notePeer records that another process was refused for who it is.
-func (s *Server) notePeer(r *http.Request, err error) {
+// NotePeer records that another process was refused for who it is.
+func (s *Trail) NotePeer(r *http.Request, err error) {
 	status := rpc.ProblemOf(err).Status
 	if status != http.StatusForbidden {
 		return
@@ -112,37 +106,26 @@ func (s *Server) notePeer(r *http.Request, err error) {
 }
 
 // flushNotes brings what is queued into the log.
-func (s *Server) flushNotes(ctx context.Context, all bool) error {
-	ctx, cancel := context.WithTimeout(ctx, proposeWithin)
+func (s *Trail) flushNotes(ctx context.Context, all bool) error {
+	ctx, cancel := context.WithTimeout(ctx, flushWithin)
 	defer cancel()
 	for round := range maxAuditRounds {
-		notes := s.audit.queue.Next(s.cfg.Now(), all && round < 2) // the first may be one that was under way
+		notes := s.queue.Next(s.cfg.Now(), all && round < 2) // the first may be one that was under way
 		if notes == nil {
 			break
 		}
 		var err error
-		if t := s.leaderTerm(); t != nil {
-			_, err = s.propose(ctx, t.actor(), raftfsm.TypeAuditNote, notes)
+		if s.cfg.Leader() != nil {
+			_, err = s.cfg.Propose(ctx, s.actor(), raftfsm.TypeAuditNote, notes)
 		} else {
-			err = (&rpc.Client{HTTP: &http.Client{Transport: toLeader{s, s.cfg.Region}}}).NoteAudit(ctx, notes)
+			err = (&rpc.Client{HTTP: &http.Client{Transport: s.cfg.Router.ToLeader(s.cfg.Region)}}).NoteAudit(ctx, notes)
 		}
 		if err != nil {
 			return err
 		}
-		s.audit.queue.Done(notes)
+		s.queue.Done(notes)
 	}
 	return nil
-}
-
-func (s *Server) serveAuditNotes(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var notes raftfsm.AuditNotes
-	if err := decode(r, &notes); err != nil {
-		return err
-	}
-	if _, err := s.propose(r.Context(), "server:"+c.Name, raftfsm.TypeAuditNote, notes); err != nil {
-		return err
-	}
-	return answerNothing(w)
 }
 
 // auditJob is something that is done again and again for the trail.
@@ -152,28 +135,28 @@ type auditJob struct {
 }
 
 // auditJobs lists what this server has to do now.
-func (s *Server) auditJobs() map[auditJob]func(context.Context) error {
+func (s *Trail) auditJobs() map[auditJob]func(context.Context) error {
 	if !s.audits() {
 		return nil
 	}
-	v, leads := s.cfg.FSM.View(), s.leaderTerm() != nil
+	v, leads := s.cfg.FSM.View(), s.cfg.Leader() != nil
 	jobs := map[auditJob]func(context.Context) error{{subject: "refusals"}: func(ctx context.Context) error { return s.flushNotes(ctx, false) }}
 	for _, k := range v.AuditStreams() {
 		if leads || k.Kind == audit.KindFile {
-			jobs[auditJob{streamSubject(k), k.Made}] = s.streamer(k)
+			jobs[auditJob{StreamSubject(k), k.Made}] = s.streamer(k)
 		}
 	}
 	if leads {
 		jobs[auditJob{subject: "chain"}], jobs[auditJob{subject: "retention"}] = s.chainAudit, s.pruneAudit
-		for _, region := range s.otherRegions(v) {
+		for _, region := range s.cfg.OtherRegions(v) {
 			jobs[auditJob{subject: "copy of " + region}] = func(ctx context.Context) error { return s.copyAudit(ctx, region) }
 		}
 	}
 	return jobs
 }
 
-// keepAudit keeps a goroutine for each job until ctx ends.
-func (s *Server) keepAudit(ctx context.Context) error {
+// Run keeps a goroutine for each job until ctx ends.
+func (s *Trail) Run(ctx context.Context) error {
 	running := map[auditJob]func(){}
 	for retry.Sleep(ctx, auditEvery) == nil {
 		jobs := s.auditJobs()
@@ -192,30 +175,30 @@ func (s *Server) keepAudit(ctx context.Context) error {
 	for _, stop := range running {
 		stop()
 	}
-	for notes := s.audit.queue.Next(s.cfg.Now(), true); notes != nil; notes = s.audit.queue.Next(s.cfg.Now(), true) {
+	for notes := s.queue.Next(s.cfg.Now(), true); notes != nil; notes = s.queue.Next(s.cfg.Now(), true) {
 		s.cfg.Logger.Warn("stopping before these audit entries are known to be committed", "entries", notes.Entries)
-		s.audit.queue.Done(notes)
+		s.queue.Done(notes)
 	}
 	return ctx.Err()
 }
 
-func (s *Server) repeatAudit(ctx context.Context, subject string, do func(context.Context) error) (stop func()) {
+func (s *Trail) repeatAudit(ctx context.Context, subject string, do func(context.Context) error) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
-		defer s.audit.failures.Delete(subject)
+		defer s.failures.Delete(subject)
 		for pause := time.Duration(0); retry.Sleep(ctx, pause) == nil; {
 			err := do(ctx)
 			if err == nil || ctx.Err() != nil {
 				pause = auditEvery
-				s.audit.failures.Delete(subject)
+				s.failures.Delete(subject)
 				continue
 			}
 			pause = min(pause+auditEvery, auditRetryMax)
 			if refusal, ok := errors.AsType[*notify.Refusal](err); ok {
 				pause = max(pause, refusal.After)
 			}
-			if _, known := s.audit.failures.Swap(subject, starling.AuditText(err.Error())); !known {
+			if _, known := s.failures.Swap(subject, starling.AuditText(err.Error())); !known {
 				s.cfg.Logger.Warn("a part of the audit trail is held up; retrying", "subject", subject, "err", err)
 			}
 		}
@@ -223,8 +206,9 @@ func (s *Server) repeatAudit(ctx context.Context, subject string, do func(contex
 	return func() { cancel(); running.Wait() }
 }
 
-func (s *Server) auditWarnings() (out []starling.Warning) {
-	for subject, why := range s.audit.failures.Range {
+// Warnings lists the jobs that currently fail.
+func (s *Trail) Warnings() (out []starling.Warning) {
+	for subject, why := range s.failures.Range {
 		out = append(out, starling.Warning{
 			Kind: starling.WarningAudit, Subject: subject.(string), Text: fmt.Sprintf("audit trail, %s: %s", subject, why),
 			Hint: "mend the cause, and it catches up; each region needs starling audit enable",
@@ -235,34 +219,34 @@ func (s *Server) auditWarnings() (out []starling.Warning) {
 }
 
 // chainAudit appends the entries that wait to the chain.
-func (s *Server) chainAudit(ctx context.Context) error {
-	s.audit.chaining.Lock()
-	defer s.audit.chaining.Unlock()
+func (s *Trail) chainAudit(ctx context.Context) error {
+	s.chaining.Lock()
+	defer s.chaining.Unlock()
 	for range maxAuditRounds {
 		b, err := audit.NextBlock(s.cfg.FSM.View(), s.cfg.Credentials(), s.cfg.Now())
 		if b == nil || err != nil {
 			return err
 		}
-		if _, err := s.propose(ctx, "server:"+s.cfg.Name, raftfsm.TypeAuditAppend, b); err != nil || !b.Packed {
+		if _, err := s.cfg.Propose(ctx, s.actor(), raftfsm.TypeAuditAppend, b); err != nil || !b.Packed {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *Server) pruneAudit(ctx context.Context) (err error) {
-	if s.cfg.FSM.View().AuditExceeds(s.stateTime()) {
-		_, err = s.propose(ctx, "server:"+s.cfg.Name, raftfsm.TypeAuditPrune, struct{}{})
+func (s *Trail) pruneAudit(ctx context.Context) (err error) {
+	if s.cfg.FSM.View().AuditExceeds(s.cfg.StateTime()) {
+		_, err = s.cfg.Propose(ctx, s.actor(), raftfsm.TypeAuditPrune, struct{}{})
 	}
 	return err
 }
 
 // copyAudit fetches what is new in another region's trail, so that this outlives that region, and
 // what its copies have of the chains whose end this region lost in a restore.
-func (s *Server) copyAudit(ctx context.Context, region string) error {
-	t, v := s.leaderTerm(), s.cfg.FSM.View()
+func (s *Trail) copyAudit(ctx context.Context, region string) error {
+	state, v := s.cfg.Leader(), s.cfg.FSM.View()
 	trail, ok := v.AuditTrail()
-	if t == nil || !ok {
+	if state == nil || !ok {
 		return nil
 	}
 	have := map[string]uint64{}
@@ -270,10 +254,10 @@ func (s *Server) copyAudit(ctx context.Context, region string) error {
 		have[m.Chain] = m.Last
 	}
 	delete(have, trail.Chain)
-	call, cancel := context.WithTimeout(ctx, regionCallWithin)
+	call, cancel := context.WithTimeout(ctx, route.RegionCallWithin)
 	defer cancel()
 	var blocks []raftfsm.AuditBlock
-	there := &rpc.Client{HTTP: &http.Client{Transport: &regionTransport{s: s, region: region, dirs: t.state.Dirs}}}
+	there := &rpc.Client{HTTP: &http.Client{Transport: s.cfg.Router.ToRegion(region, state.Dirs)}}
 	if err := there.AuditBlocks(call, have, &blocks); err != nil {
 		return err
 	}
@@ -284,20 +268,17 @@ func (s *Server) copyAudit(ctx context.Context, region string) error {
 		if blocks[i].Region() != region && have[blocks[i].Chain] == 0 {
 			return fmt.Errorf("it answered with chain %.120q: %w", blocks[i].Chain, starling.ErrForbidden)
 		}
-		if _, err := s.propose(ctx, t.actor(), raftfsm.TypeAuditAppend, &blocks[i]); err != nil {
+		if _, err := s.cfg.Propose(ctx, s.actor(), raftfsm.TypeAuditAppend, &blocks[i]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *Server) serveAuditBlocks(w http.ResponseWriter, r *http.Request, _ *caller) error {
-	var have map[string]uint64
-	if err := decode(r, &have); err != nil {
-		return err
-	}
+// BlocksAfter returns the next blocks for another region, which has each chain up to the sequence number in have.
+func (s *Trail) BlocksAfter(have map[string]uint64) ([]*raftfsm.AuditBlock, error) {
 	if !s.audits() {
-		return starling.ErrNoAudit
+		return nil, starling.ErrNoAudit
 	}
 	var blocks []*raftfsm.AuditBlock
 	v, room := s.cfg.FSM.View(), int64(maxAuditCopyBytes)
@@ -312,26 +293,26 @@ func (s *Server) serveAuditBlocks(w http.ResponseWriter, r *http.Request, _ *cal
 			blocks, room = append(blocks, b), room-b.Bytes()
 		}
 	}
-	return answer(w, blocks)
+	return blocks, nil
 }
 
 // EnableAudit implements httpapi.Auditor.
-func (s *Server) EnableAudit(ctx context.Context, actor string, r starling.AuditRetention) error {
+func (s *Trail) EnableAudit(ctx context.Context, actor string, r starling.AuditRetention) error {
 	if s.cfg.Credentials == nil {
 		return fmt.Errorf("%w: server %s cannot sign an audit trail", starling.ErrConflict, s.cfg.Name)
 	}
 	if err := raftfsm.CheckAuditRetention(r); err != nil {
 		return err
 	}
-	_, err := s.propose(ctx, actor, raftfsm.TypeAuditEnable, r)
+	_, err := s.cfg.Propose(ctx, actor, raftfsm.TypeAuditEnable, r)
 	return err
 }
 
 // auditView returns the state; at a leader with all in the chain that it has answered so far.
-func (s *Server) auditView(ctx context.Context) (_ raftfsm.View, err error) {
+func (s *Trail) auditView(ctx context.Context) (_ raftfsm.View, err error) {
 	if !s.audits() {
 		err = starling.ErrNoAudit
-	} else if s.leaderTerm() != nil {
+	} else if s.cfg.Leader() != nil {
 		if err = s.flushNotes(ctx, true); err == nil {
 			err = s.chainAudit(ctx)
 		}
@@ -340,7 +321,7 @@ func (s *Server) auditView(ctx context.Context) (_ raftfsm.View, err error) {
 }
 
 // AuditEntries implements httpapi.Auditor.
-func (s *Server) AuditEntries(ctx context.Context, f starling.AuditFilter) ([]starling.AuditEntry, error) {
+func (s *Trail) AuditEntries(ctx context.Context, f starling.AuditFilter) ([]starling.AuditEntry, error) {
 	v, err := s.auditView(ctx)
 	if err != nil {
 		return nil, err
@@ -349,7 +330,7 @@ func (s *Server) AuditEntries(ctx context.Context, f starling.AuditFilter) ([]st
 }
 
 // ExportAudit implements httpapi.Auditor.
-func (s *Server) ExportAudit(ctx context.Context, headOnly bool) (func(io.Writer) error, error) {
+func (s *Trail) ExportAudit(ctx context.Context, headOnly bool) (func(io.Writer) error, error) {
 	v, err := s.auditView(ctx)
 	if err != nil {
 		return nil, err

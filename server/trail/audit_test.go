@@ -1,7 +1,8 @@
-package server
+package trail
 
 import (
 	"context"
+	"log/slog"
 	"net/http"
 	"testing"
 	"time"
@@ -13,7 +14,7 @@ import (
 func TestAuditStreamWaitsAsItsReceiverAsks(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		tries := 0
-		stop := newBench(t, "us", nil).server.repeatAudit(t.Context(), "stream", func(context.Context) error {
+		stop := New(Config{Logger: slog.New(slog.DiscardHandler)}).repeatAudit(t.Context(), "stream", func(context.Context) error {
 			tries++
 			return &notify.Refusal{Status: http.StatusTooManyRequests, After: 10 * time.Minute}
 		})

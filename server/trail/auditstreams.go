@@ -1,4 +1,4 @@
-package server
+package trail
 
 import (
 	"context"
@@ -11,10 +11,11 @@ import (
 	"github.com/starlingdeploy/starling/server/notify"
 )
 
-func streamSubject(k *raftfsm.AuditStream) string { return "stream " + k.Name }
+// StreamSubject names a stream in warnings and in its sealed target.
+func StreamSubject(k *raftfsm.AuditStream) string { return "stream " + k.Name }
 
 // CreateAuditStream implements httpapi.Auditor.
-func (s *Server) CreateAuditStream(ctx context.Context, actor string, n starling.NewAuditStream) (*starling.AuditStreamStatus, error) {
+func (s *Trail) CreateAuditStream(ctx context.Context, actor string, n starling.NewAuditStream) (*starling.AuditStreamStatus, error) {
 	to, err := audit.CheckStream(n)
 	if err != nil {
 		return nil, err
@@ -24,33 +25,33 @@ func (s *Server) CreateAuditStream(ctx context.Context, actor string, n starling
 	}
 	k, out := &raftfsm.AuditStream{Name: n.Name, Kind: n.Kind, To: to}, &starling.AuditStreamStatus{Name: n.Name, Kind: n.Kind, To: to}
 	if n.Kind == audit.KindWebhook {
-		if err := s.poster.CheckURL(n.URL); err != nil {
+		if err := s.cfg.Poster.CheckURL(n.URL); err != nil {
 			return nil, err
 		}
-		if out.Secret, err = s.newSigningSecret(); err != nil {
+		if out.Secret, err = s.cfg.Sealer.NewSigningSecret(); err != nil {
 			return nil, err
 		}
-		if k.Sealed, err = s.seal(streamSubject(k), notify.Target{Kind: starling.SinkWebhook, URL: n.URL, Secret: out.Secret}); err != nil {
+		if k.Sealed, err = s.cfg.Sealer.Seal(StreamSubject(k), notify.Target{Kind: starling.SinkWebhook, URL: n.URL, Secret: out.Secret}); err != nil {
 			return nil, err
 		}
 	}
-	if _, err := s.propose(ctx, actor, raftfsm.TypeAuditStreamCreate, k); err != nil {
+	if _, err := s.cfg.Propose(ctx, actor, raftfsm.TypeAuditStreamCreate, k); err != nil {
 		return nil, err
 	}
 	return out, nil
 }
 
 // DeleteAuditStream implements httpapi.Auditor.
-func (s *Server) DeleteAuditStream(ctx context.Context, actor, name string) error {
+func (s *Trail) DeleteAuditStream(ctx context.Context, actor, name string) error {
 	if !s.audits() {
 		return starling.ErrNoAudit // a command that is refused would raise the level in use all the same
 	}
-	_, err := s.propose(ctx, actor, raftfsm.TypeAuditStreamDelete, raftfsm.AuditStream{Name: name})
+	_, err := s.cfg.Propose(ctx, actor, raftfsm.TypeAuditStreamDelete, raftfsm.AuditStream{Name: name})
 	return err
 }
 
 // AuditStatus implements httpapi.Auditor.
-func (s *Server) AuditStatus() starling.AuditStatus {
+func (s *Trail) AuditStatus() starling.AuditStatus {
 	v := s.cfg.FSM.View()
 	out := starling.AuditStatus{Region: s.cfg.Region, Chains: v.AuditMarks("")}
 	if trail, ok := v.AuditTrail(); ok {
@@ -64,7 +65,7 @@ func (s *Server) AuditStatus() starling.AuditStatus {
 		for _, m := range v.AuditMarks(s.cfg.Region) {
 			st.Pending += m.Last - max(k.Sent[m.Chain], m.First-1)
 		}
-		if why, ok := s.audit.failures.Load(streamSubject(k)); ok {
+		if why, ok := s.failures.Load(StreamSubject(k)); ok {
 			st.Error = why.(string)
 		}
 		out.Streams = append(out.Streams, st)
@@ -73,8 +74,8 @@ func (s *Server) AuditStatus() starling.AuditStatus {
 }
 
 // streamer returns what brings a stream up to date.
-func (s *Server) streamer(of *raftfsm.AuditStream) func(context.Context) error {
-	files := &audit.Files{Dir: filepath.Join(s.cfg.AuditDir, of.Name)}
+func (s *Trail) streamer(of *raftfsm.AuditStream) func(context.Context) error {
+	files := &audit.Files{Dir: filepath.Join(s.cfg.Dir, of.Name)}
 	return func(ctx context.Context) error {
 		if err := starling.CheckName("name", of.Name); err != nil { // a snapshot may say anything
 			return err
@@ -95,7 +96,7 @@ func (s *Server) streamer(of *raftfsm.AuditStream) func(context.Context) error {
 }
 
 // streamChain sends what a stream lacks of a chain. A leader commits how far it got, and the next goes on from there.
-func (s *Server) streamChain(ctx context.Context, v raftfsm.View, k *raftfsm.AuditStream, chain string, files *audit.Files) (err error) {
+func (s *Trail) streamChain(ctx context.Context, v raftfsm.View, k *raftfsm.AuditStream, chain string, files *audit.Files) (err error) {
 	seq := k.Sent[chain]
 	if k.Kind == audit.KindFile {
 		if seq, err = files.Last(chain); err != nil {
@@ -103,9 +104,9 @@ func (s *Server) streamChain(ctx context.Context, v raftfsm.View, k *raftfsm.Aud
 		}
 	}
 	for ctx.Err() == nil {
-		if t := s.leaderTerm(); t != nil && min(seq, v.AuditChain(chain).Last) > k.Sent[chain] {
+		if s.cfg.Leader() != nil && min(seq, v.AuditChain(chain).Last) > k.Sent[chain] {
 			sent := raftfsm.AuditStream{Name: k.Name, Made: k.Made, Sent: map[string]uint64{chain: seq}}
-			if _, err := s.propose(ctx, t.actor(), raftfsm.TypeAuditStreamSent, sent); err != nil {
+			if _, err := s.cfg.Propose(ctx, s.actor(), raftfsm.TypeAuditStreamSent, sent); err != nil {
 				return err
 			}
 		}
@@ -124,16 +125,16 @@ func (s *Server) streamChain(ctx context.Context, v raftfsm.View, k *raftfsm.Aud
 	return ctx.Err()
 }
 
-func (s *Server) sendAudit(ctx context.Context, k *raftfsm.AuditStream, b *audit.Batch, files *audit.Files) error {
+func (s *Trail) sendAudit(ctx context.Context, k *raftfsm.AuditStream, b *audit.Batch, files *audit.Files) error {
 	switch k.Kind {
 	case audit.KindFile:
 		return files.Append(b)
 	case audit.KindSyslog:
-		return audit.Syslog{URL: k.To, Host: s.cfg.Name, Dialer: s.poster.Dialer()}.Send(ctx, b.Lines, s.cfg.Now())
+		return audit.Syslog{URL: k.To, Host: s.cfg.Name, Dialer: s.cfg.Poster.Dialer()}.Send(ctx, b.Lines, s.cfg.Now())
 	}
 	var target notify.Target
-	if err := s.open(streamSubject(k), k.Sealed, &target); err != nil {
+	if err := s.cfg.Sealer.Open(StreamSubject(k), k.Sealed, &target); err != nil {
 		return err
 	}
-	return s.poster.PostLines(ctx, &target, fmt.Sprintf("audit-%d-%s", b.First, b.Hash.Hex()), b.Lines, s.cfg.Now())
+	return s.cfg.Poster.PostLines(ctx, &target, fmt.Sprintf("audit-%d-%s", b.First, b.Hash.Hex()), b.Lines, s.cfg.Now())
 }

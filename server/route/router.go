@@ -1,0 +1,76 @@
+package route
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/raftnode"
+)
+
+// Timeouts that callers share.
+const (
+	MirrorWait       = 2 * time.Second  // that a request waits for a name to be mirrored
+	StatusWithin     = 2 * time.Second  // one attempt to ask a server who leads
+	RegionCallWithin = 10 * time.Second // a call of another region: all attempts, a mirror batch's transfer included
+)
+
+// Backoff between rounds of asking a region for its leader.
+const (
+	retryMin = 200 * time.Millisecond
+	retryMax = 5 * time.Second
+)
+
+// Raft tells who leads this region.
+type Raft interface {
+	Leader() (raftnode.Peer, bool)
+	Leadership() <-chan struct{} // closed at the next change of leader
+}
+
+// Config is what a Router needs of its server. All fields are required.
+type Config struct {
+	Region, Name string
+	Raft         Raft
+	FSM          *raftfsm.FSM
+	Transport    http.RoundTripper // to the control endpoints of other servers
+
+	// Leading returns the state of this server's term, nil if it does not lead, and a channel that is closed when that changes.
+	Leading func() (*control.LeaderState, <-chan struct{})
+	// Regions returns the configured addresses of the other regions' servers.
+	Regions func() map[string][]string
+	// LiveRegions lists the regions that are not lost, this one included, by name.
+	LiveRegions func(raftfsm.View) []string
+	// WaitView calls found with each new view until it returns true or wait has passed.
+	WaitView func(ctx context.Context, wait time.Duration, found func(raftfsm.View) bool) bool
+
+	Logger *slog.Logger
+	Now    func() time.Time
+}
+
+// Router finds the leaders of regions and provides transports to them. It implements httpapi.Router.
+type Router struct {
+	cfg      Config
+	hints    leaderHints
+	suspects suspects
+}
+
+// New returns a router.
+func New(cfg Config) *Router { return &Router{cfg: cfg} }
+
+// To returns a transport that sends every request to addr.
+func To(transport http.RoundTripper, addr string) http.RoundTripper { return toServer{transport, addr} }
+
+// ToLeader returns a transport to whoever leads a region, which follows changes of leader.
+// It fails with ErrNotLeader if this server is that leader.
+func (s *Router) ToLeader(region string) http.RoundTripper { return toLeader{s, region} }
+
+// ToLocalLeader returns a transport to this region's leader at addr, which fails once that server is deposed.
+func (s *Router) ToLocalLeader(addr string) http.RoundTripper { return toLocalLeader{s, addr} }
+
+// ToRegion returns a transport to any responsive server of another region, for idempotent calls. dirs may be nil.
+func (s *Router) ToRegion(region string, dirs *control.Directories) http.RoundTripper {
+	return &regionTransport{s: s, region: region, dirs: dirs}
+}

@@ -1,0 +1,55 @@
+package seal
+
+import (
+	"cmp"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/webhook"
+)
+
+// SecretBytes is how much randomness a generated secret has: 256 bits.
+const SecretBytes = 32
+
+// SharedSecret is the secret of a webhook or a sink, with its predecessor during a rotation. Webhooks store it sealed.
+type SharedSecret struct {
+	Secret string `json:"secret"`
+	Old    string `json:"old,omitempty"` // counts until the webhook's OldUntil
+}
+
+// Rotate changes secrets as r says. During an overlap it is the newer secret that is replaced: so a rotation whose answer was lost
+// can be repeated without cutting off those who still have the old one.
+func (secrets *SharedSecret) Rotate(now, oldUntil time.Time, r starling.SecretRotation, newSecret func() (string, error)) (*starling.RotatedSecret, error) {
+	overlap, err := r.Check()
+	if err != nil {
+		return nil, err
+	}
+	out := &starling.RotatedSecret{}
+	if r.Secret == "" && !r.Finish {
+		if out.Secret, err = newSecret(); err != nil {
+			return nil, err
+		}
+	}
+	if !now.Before(oldUntil) {
+		secrets.Old = secrets.Secret
+	}
+	if overlap == 0 {
+		secrets.Old = ""
+	} else {
+		out.OldUntil = now.Add(overlap).UTC()
+	}
+	secrets.Secret = cmp.Or(r.Secret, out.Secret, secrets.Secret)
+	return out, nil
+}
+
+// NewSigningSecret generates a secret in the format of package webhook.
+func (s *Sealer) NewSigningSecret() (string, error) {
+	key := make([]byte, SecretBytes)
+	if _, err := io.ReadFull(s.Rand, key); err != nil {
+		return "", fmt.Errorf("make a secret: %w", err)
+	}
+	return webhook.SecretPrefix + base64.StdEncoding.EncodeToString(key), nil
+}
