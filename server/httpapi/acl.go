@@ -60,6 +60,7 @@ func (a *api) registerACL() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/acl/bootstrap", id: "bootstrap-acl", summary: "Make the first token, an operator's; once",
 		place: atLeader, status: http.StatusCreated,
+		demand: public(),
 	}, func(ctx context.Context, _ *none) (*secret[issuedDoc], error) {
 		if !a.ACLEnabled {
 			return nil, fmt.Errorf("this server runs without tokens, everybody may do everything: %w", starling.ErrConflict)
@@ -68,7 +69,8 @@ func (a *api) registerACL() {
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/acl/self", id: "get-self", summary: "Show who asks, and what their role is",
-		role: starling.ACLViewer, own: true,
+		role:   starling.ACLViewer,
+		demand: needsToken(),
 	}, func(ctx context.Context, _ *none) (*answer[selfDoc], error) {
 		l := a.Backend.Leader()
 		self := selfDoc{Name: "anonymous", Role: starling.ACLOperator, Region: l.Region, Version: a.Version}
@@ -79,7 +81,8 @@ func (a *api) registerACL() {
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/acl/tokens", id: "list-tokens", summary: "List tokens, without their secrets",
-		role: starling.ACLOperator,
+		role:   starling.ACLOperator,
+		demand: needsRole(),
 	}, func(ctx context.Context, in *listRead) (*answer[[]tokenDoc], error) {
 		index, err := a.block(ctx, in.Blocking)
 		if err != nil {
@@ -94,6 +97,7 @@ func (a *api) registerACL() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/acl/tokens", id: "create-token", summary: "Make a token",
 		role: starling.ACLOperator, place: atLeader, body: starling.NewToken{}, status: http.StatusCreated,
+		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*secret[issuedDoc], error) {
 		c := callOf(ctx)
 		t := starling.NewToken{TTL: starling.Duration(a.DefaultTokenTTL)}
@@ -111,6 +115,7 @@ func (a *api) registerACL() {
 	register(a, route{
 		method: http.MethodDelete, path: "/v1/acl/tokens/{id}", id: "revoke-token", summary: "Revoke a token",
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
+		demand: needsRole(),
 	}, func(ctx context.Context, in *revocation) (*none, error) {
 		if a.ACLEnabled && !in.Force && starling.LastOperator(a.Backend.Tokens(), in.ID, time.Now()) {
 			return nil, starling.Advise(fmt.Errorf("%w: %s is the last operator token", starling.ErrConflict, in.ID),
@@ -121,6 +126,7 @@ func (a *api) registerACL() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/acl/reset", id: "reset-acl", summary: "Make an operator's token for who can write to this very server's disk",
 		body: resetBody{}, status: http.StatusCreated,
+		demand: public(),
 	}, func(ctx context.Context, _ *none) (*secret[issuedDoc], error) {
 		var body resetBody
 		if err := decode(callOf(ctx).body, &body); err != nil {

@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/rights"
 )
 
 // answer is a body with the index that it shows.
@@ -89,36 +90,44 @@ type rollbackBody struct {
 func (a *api) registerApps() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps", id: "list-apps", summary: "List apps", role: starling.ACLViewer, consistent: true,
+		demand: needsRead(),
 	}, a.listApps)
 	register(a, route{
 		method: http.MethodPost, path: "/v1/apps", id: "create-app", summary: "Create or change an app",
 		role: starling.ACLDeployer, place: atApplied, body: starling.App{},
+		demand: needsSpecChange(),
 	}, a.createApp)
 	register(a, route{
 		method: http.MethodPut, path: "/v1/apps", id: "put-app", summary: "Create or change an app",
 		role: starling.ACLDeployer, place: atApplied, body: starling.App{},
+		demand: needsSpecChange(),
 	}, a.createApp)
 	register(a, route{
 		method: http.MethodPut, path: "/v1/apps/{app}", id: "apply-app", summary: "Create or change an app",
 		role: starling.ACLDeployer, place: atApplied, body: starling.App{},
+		demand: needsSpecChange(),
 	}, a.applyApp)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}", id: "get-app", summary: "Show an app",
 		role: starling.ACLViewer, place: atApp, consistent: true,
+		demand: needsRead(),
 	}, a.getApp)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}/releases", id: "list-releases", summary: "List an app's releases, newest first",
 		role: starling.ACLViewer, place: atApp, consistent: true,
+		demand: needsRead(),
 	}, a.listReleases)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}/goal", id: "get-goal", summary: "Show what an app's machines are to run",
 		role: starling.ACLViewer, place: atApp, consistent: true,
+		demand: needsRead(),
 	}, a.getGoal)
 	a.registerEndpoints()
 	a.registerEnvironments()
 	register(a, route{
 		method: http.MethodPost, path: "/v1/apps/{app}/rollback", id: "rollback-app", summary: "Deploy an earlier release again",
 		role: starling.ACLDeployer, place: atApp, body: rollbackBody{}, keyed: true,
+		demand: needsAct(starling.ActDeploy, byApp(rights.App.ToRollBack)),
 	}, a.rollback)
 	for order, summary := range map[starling.Order]string{
 		starling.OrderRestart: "Start an app's release anew on all its machines, in waves",
@@ -126,9 +135,14 @@ func (a *api) registerApps() {
 		starling.OrderStart:   "Run a stopped app again where it ran, in waves",
 		starling.OrderDelete:  "Take an app away from all its machines, in waves, and then forget it",
 	} {
+		demand := needsAct(starling.ActDeploy, (*api).onApp)
+		if order == starling.OrderDelete {
+			demand = needsAct(starling.ActOperate, byApp(rights.App.ToDelete))
+		}
 		register(a, route{
 			method: http.MethodPost, path: "/v1/apps/{app}/" + string(order), id: string(order) + "-app", summary: summary,
 			role: starling.ACLDeployer, place: atApp, body: starling.OrderOptions{}, keyed: true,
+			demand: demand,
 		}, func(ctx context.Context, in *appOrder) (*created[deploymentDoc], error) {
 			return a.order(ctx, in, order)
 		})

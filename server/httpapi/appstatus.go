@@ -25,6 +25,7 @@ func (a *api) registerAppStatus() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/status/apps", id: "list-app-statuses", role: starling.ACLViewer,
 		summary: "Tell of each app what runs where, how well, since when, by whom, and what waits",
+		demand:  needsRead(),
 	}, func(ctx context.Context, in *appStatusRead) (*answer[*starling.AppStatusList], error) {
 		all, err := a.Backend.AppStatuses(ctx, in.App)
 		return &answer[*starling.AppStatusList]{a.Backend.Leader().Index, all}, err
@@ -32,10 +33,12 @@ func (a *api) registerAppStatus() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}/repository", id: "get-repository", role: starling.ACLDeployer, place: atApp,
 		summary: "List the branches, tags and newest commits that there are to deploy",
+		demand:  needsAct(starling.ActDeploy, (*api).onApp),
 	}, a.repository)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/commits", id: "list-commits", role: starling.ACLViewer,
 		summary: "Tell subject and author of deployments' commits; those that cannot be found now are left out",
+		demand:  needsRead(),
 	}, a.commits)
 }
 

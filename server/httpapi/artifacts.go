@@ -63,7 +63,8 @@ func (in *artifactsRead) filter(all []*starling.Artifact) []*starling.Artifact {
 func (a *api) registerArtifacts() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/artifacts", id: "list-artifacts", summary: "List artifacts, newest first",
-		role: starling.ACLViewer,
+		role:   starling.ACLViewer,
+		demand: needsRead(),
 	}, func(ctx context.Context, in *artifactsRead) (*answer[[]*starling.Artifact], error) {
 		index, err := a.block(ctx, in.Blocking)
 		if err != nil {
@@ -74,10 +75,12 @@ func (a *api) registerArtifacts() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/artifacts", id: "register-artifact", summary: "Record an artifact whose chunks are all stored",
 		role: starling.ACLDeployer, place: atLeader, body: registerBody{}, maxBytes: maxRegisterBytes, status: http.StatusCreated,
+		demand: needsAct(starling.ActDeploy, (*api).onAppInBody),
 	}, a.registerArtifact)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/artifacts/{digest}", id: "get-artifact", summary: "Show an artifact",
-		role: starling.ACLViewer,
+		role:   starling.ACLViewer,
+		demand: needsRead(),
 	}, func(_ context.Context, in *artifactRead) (*answer[*starling.Artifact], error) {
 		index := a.Backend.Leader().Index
 		art, ok := a.Artifacts.Artifact(in.Digest)
@@ -88,7 +91,8 @@ func (a *api) registerArtifacts() {
 	})
 	register(a, route{
 		method: http.MethodGet, path: pathManifest, id: "get-manifest", summary: "Read an artifact's manifest",
-		role: starling.ACLViewer,
+		role:   starling.ACLViewer,
+		demand: needsRead(),
 	}, func(ctx context.Context, in *artifactRead) (*bytesAnswer, error) {
 		b, err := a.Artifacts.Manifest(ctx, in.Digest)
 		return immutable("application/json", b, err)
@@ -96,6 +100,7 @@ func (a *api) registerArtifacts() {
 	register(a, route{
 		method: http.MethodGet, path: pathProvenance, id: "get-attestations", summary: "Read the signed SLSA provenance of an artifact's builds, newest first",
 		role: starling.ACLViewer, place: atArtifact,
+		demand: needsRead(),
 	}, func(ctx context.Context, in *artifactRead) (*answer[[]*starling.Attestation], error) {
 		all, err := a.Artifacts.Attestations(ctx, in.Digest)
 		if err != nil {
@@ -106,14 +111,17 @@ func (a *api) registerArtifacts() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/artifacts/missing", id: "missing-chunks", summary: "Ask which chunks the caches lack",
 		role: starling.ACLDeployer, body: missingBody{},
+		demand: needsAct(starling.ActDeploy, nil),
 	}, a.missingChunks)
 	register(a, route{
 		method: http.MethodPut, path: pathChunk, id: "put-chunk", summary: "Store a chunk",
 		role: starling.ACLDeployer, raw: true, maxBytes: starling.MaxChunkBytes, status: http.StatusNoContent,
+		demand: needsAct(starling.ActDeploy, nil),
 	}, a.putChunk)
 	register(a, route{
 		method: http.MethodGet, path: pathChunk, id: "get-chunk", summary: "Read a chunk",
-		role: starling.ACLViewer,
+		role:   starling.ACLViewer,
+		demand: needsRead(),
 	}, func(ctx context.Context, in *artifactRead) (*bytesAnswer, error) {
 		b, err := a.Artifacts.Chunk(ctx, in.Digest)
 		return immutable("application/octet-stream", b, err)

@@ -45,12 +45,14 @@ func (a *api) registerAudit() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/audit", id: "get-audit", summary: "Show this region's audit trail: retention, chains, streams",
 		role: starling.ACLOperator, place: atLeader,
+		demand: needsRole(),
 	}, func(context.Context, *Stale) (*answer[starling.AuditStatus], error) {
 		return &answer[starling.AuditStatus]{a.Backend.Leader().Index, a.Auditor.AuditStatus()}, nil
 	})
 	register(a, route{
 		method: http.MethodPut, path: "/v1/audit", id: "enable-audit", summary: "Begin this region's audit trail, for good, or change its retention",
 		role: starling.ACLOperator, place: atLeader, body: starling.AuditRetention{}, keyed: true,
+		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*answer[starling.AuditStatus], error) {
 		var r starling.AuditRetention
 		if err := decode(callOf(ctx).body, &r); err != nil {
@@ -62,6 +64,7 @@ func (a *api) registerAudit() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/audit/entries", id: "list-audit", summary: "List changes and refusals, newest first",
 		role: starling.ACLOperator, place: atLeader,
+		demand: needsRole(),
 	}, func(ctx context.Context, in *auditQuery) (*answer[[]starling.AuditEntry], error) {
 		all, err := a.Auditor.AuditEntries(ctx, starling.AuditFilter{App: in.App, Who: in.Who, Refused: in.Refused, Since: in.Since, Limit: in.Limit})
 		return &answer[[]starling.AuditEntry]{a.Backend.Leader().Index, list(all)}, err
@@ -69,10 +72,12 @@ func (a *api) registerAudit() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/audit/export", id: "export-audit", summary: "Export the audit trail as lines of JSON, chained and signed",
 		role: starling.ACLOperator, place: atLeader,
+		demand: needsRole(),
 	}, a.exportAudit)
 	register(a, route{
 		method: http.MethodPost, path: "/v1/audit/streams", id: "create-audit-stream", summary: "Send this region's audit trail to files, syslog or a webhook",
 		role: starling.ACLOperator, place: atLeader, body: starling.NewAuditStream{}, status: http.StatusCreated,
+		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*secret[*starling.AuditStreamStatus], error) {
 		var n starling.NewAuditStream
 		if err := decode(callOf(ctx).body, &n); err != nil {
@@ -84,6 +89,7 @@ func (a *api) registerAudit() {
 	register(a, route{
 		method: http.MethodDelete, path: "/v1/audit/streams/{name}", id: "delete-audit-stream", summary: "End a stream of the audit trail",
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
+		demand: needsRole(),
 	}, func(ctx context.Context, in *auditStreamName) (*none, error) {
 		return nothing(a.Auditor.DeleteAuditStream(ctx, callOf(ctx).actor, in.Name))
 	})

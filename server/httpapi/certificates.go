@@ -12,6 +12,7 @@ func (a *api) registerCertificates() {
 		method: http.MethodGet, path: "/v1/operator/certificates", id: "get-certificates",
 		summary: "Show whom this region's processes trust, who signed for them, and what expires when",
 		role:    starling.ACLOperator, place: atLeader,
+		demand: needsRole(),
 	}, func(context.Context, *none) (*answer[*starling.CertificateStatus], error) {
 		status, err := a.Backend.Certificates()
 		if err != nil {

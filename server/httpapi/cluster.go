@@ -30,6 +30,7 @@ func (a *api) registerCluster() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/regions", id: "list-regions", summary: "Show what this region knows of all regions",
 		role: starling.ACLViewer, place: atLeader,
+		demand: needsRead(),
 	}, func(ctx context.Context, in *listRead) (*answer[[]starling.RegionStatus], error) {
 		index, err := a.block(ctx, in.Blocking)
 		if err != nil {
@@ -40,6 +41,7 @@ func (a *api) registerCluster() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/regions/{region}", id: "get-region", summary: "Show what this region knows of a region",
 		role: starling.ACLViewer, place: atLeader,
+		demand: needsRead(),
 	}, func(_ context.Context, in *regionPath) (*answer[*starling.RegionDetail], error) {
 		d, ok := a.Backend.Region(in.Region)
 		if !ok {
@@ -51,6 +53,7 @@ func (a *api) registerCluster() {
 		method: http.MethodPost, path: "/v1/regions/{region}/takeover", id: "take-over-region",
 		summary: "Make this region the home of a lost region's apps",
 		role:    starling.ACLOperator, place: atLeader, body: takeoverBody{},
+		demand: needsRole(),
 	}, func(ctx context.Context, in *regionPath) (*answer[*starling.Takeover], error) {
 		var body takeoverBody
 		if err := decode(callOf(ctx).body, &body); err != nil {
@@ -65,6 +68,7 @@ func (a *api) registerCluster() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/warnings", id: "list-warnings", summary: "List what an operator should see to",
 		role: starling.ACLViewer, place: atLeader,
+		demand: needsRead(),
 	}, func(ctx context.Context, in *listRead) (*answer[[]starling.Warning], error) {
 		index, err := a.block(ctx, in.Blocking)
 		if err != nil {
@@ -74,11 +78,13 @@ func (a *api) registerCluster() {
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/events", id: "watch-events", summary: "Watch this region's events (server-sent events)",
-		role: starling.ACLViewer,
+		role:   starling.ACLViewer,
+		demand: needsRead(),
 	}, a.events)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/metrics", id: "get-metrics", summary: "Read this server's metrics, in Prometheus' text form",
-		role: starling.ACLViewer,
+		role:   starling.ACLViewer,
+		demand: needsRead(),
 	}, func(context.Context, *none) (*huma.StreamResponse, error) {
 		if a.Metrics == nil {
 			return nil, fmt.Errorf("metrics: %w", starling.ErrNotFound)
@@ -94,15 +100,18 @@ func (a *api) registerCluster() {
 func (a *api) registerOpen() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/status/leader", id: "get-leader", summary: "Show who leads this region",
+		demand: public(),
 	}, func(context.Context, *none) (*answer[starling.LeaderStatus], error) {
 		l := a.Backend.Leader()
 		return &answer[starling.LeaderStatus]{l.Index, l}, nil
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/healthz", id: "healthz", summary: "Tell that this process serves",
+		demand: public(),
 	}, func(context.Context, *none) (*textAnswer, error) { return text("ok"), nil })
 	register(a, route{
 		method: http.MethodGet, path: "/readyz", id: "readyz", summary: "Tell whether this region has a leader and this server takes its part",
+		demand: public(),
 	}, func(context.Context, *none) (*textAnswer, error) {
 		if a.Backend.Leader().Name == "" {
 			return nil, fmt.Errorf("the region has no leader: %w", starling.ErrUnavailable)

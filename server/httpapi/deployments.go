@@ -70,30 +70,37 @@ func (a *api) registerDeployments() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/deployments", id: "list-deployments", summary: "List deployments, newest first",
 		role: starling.ACLViewer, consistent: true,
+		demand: needsRead(),
 	}, a.listDeployments)
 	register(a, route{
 		method: http.MethodPost, path: "/v1/deployments", id: "submit", summary: "Deploy a commit or an artifact of an app",
 		role: starling.ACLDeployer, place: atSubmitted, body: starling.Submission{}, keyed: true,
+		demand: needsAct(starling.ActDeploy, (*api).onAppInBody),
 	}, a.submit)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/deployments/{id}", id: "get-deployment", summary: "Show a deployment",
 		role: starling.ACLViewer, place: atDeployment, consistent: true,
+		demand: needsRead(),
 	}, a.getDeployment)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/deployments/{id}/logs", id: "get-build-log", summary: "Read or follow a deployment's log, of its builds and hooks",
 		role: starling.ACLViewer, place: atDeployment,
+		demand: needsRead(),
 	}, a.readLog)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/deployments/{id}/why", id: "explain-deployment", summary: "Tell what a deployment waits for, where its bytes came from, and what bounded a machine",
 		role: starling.ACLViewer, place: atDeployment, anywhere: true,
+		demand: needsRead(),
 	}, a.why)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/deployments/{id}/cells", id: "list-deployment-cells", summary: "Show how each cell of machines stands with a deployment under way",
 		role: starling.ACLViewer, place: atDeployment,
+		demand: needsRead(),
 	}, a.deploymentCells)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/deployments/{id}/curve", id: "get-deployment-curve", summary: "Show how the artifact came to the machines over time, as far as the home's leader remembers",
 		role: starling.ACLViewer, place: atDeployment,
+		demand: needsRead(),
 	}, func(ctx context.Context, in *curveRead) (*answer[[]starling.CurvePoint], error) {
 		points, err := a.Backend.DeploymentCurve(ctx, in.ID)
 		if err != nil {
@@ -101,17 +108,21 @@ func (a *api) registerDeployments() {
 		}
 		return &answer[[]starling.CurvePoint]{a.Backend.Leader().Index, list(points)}, nil
 	})
-	for action, role := range map[starling.Action]starling.ACLRole{
-		starling.ActionCancel:  starling.ACLDeployer,
-		starling.ActionPause:   starling.ACLApprover,
-		starling.ActionResume:  starling.ACLApprover,
-		starling.ActionPromote: starling.ACLApprover,
-		starling.ActionAbort:   starling.ACLDeployer,
+	for action, needed := range map[starling.Action]struct {
+		role starling.ACLRole
+		act  starling.Act
+	}{
+		starling.ActionCancel:  {starling.ACLDeployer, starling.ActDeploy},
+		starling.ActionPause:   {starling.ACLApprover, starling.ActApprove},
+		starling.ActionResume:  {starling.ACLApprover, starling.ActApprove},
+		starling.ActionPromote: {starling.ACLApprover, starling.ActApprove},
+		starling.ActionAbort:   {starling.ACLDeployer, starling.ActDeploy},
 	} {
 		register(a, route{
 			method: http.MethodPost, path: "/v1/deployments/{id}/" + string(action), id: string(action) + "-deployment",
-			summary: string(action) + " a deployment", role: role, place: atDeployment, body: starling.ActionOptions{},
-			keyed: action != starling.ActionPromote, // the others are harmless twice by themselves
+			summary: string(action) + " a deployment", role: needed.role, place: atDeployment, body: starling.ActionOptions{},
+			keyed:  action != starling.ActionPromote, // the others are harmless twice by themselves
+			demand: needsAct(needed.act, (*api).onDeployment),
 		}, func(ctx context.Context, in *deploymentAct) (*answer[deploymentDoc], error) {
 			return a.act(ctx, in.ID, action)
 		})

@@ -5,7 +5,7 @@
 //
 //   - backend.go: what the handlers need of a server.
 //   - route.go: a request's way: authorization, its body, its handler. forward.go: which server answers it.
-//   - needs.go: which rights each operation takes, and the one place that refuses for lack of them.
+//   - needs.go: the permissions that routes can declare, and the one place that refuses for lack of them.
 //   - decode.go, misfit.go, locate.go, problem.go: what is wrong with a request, and where in it.
 //     problem_test.go asks that of all routes.
 //   - blocking.go: reads that wait for a change. conditions.go: If-Match and If-None-Match.

@@ -30,6 +30,7 @@ func (a *api) registerEnvironments() {
 		method: http.MethodGet, path: "/v1/apps/{app}/environments", id: "list-environments",
 		summary: "Show what each environment of an app's family runs, and what is ahead of what",
 		role:    starling.ACLViewer, place: atLeader, anywhere: true,
+		demand: needsRead(),
 	}, func(ctx context.Context, in *familyRead) (*answer[[]starling.EnvironmentStatus], error) {
 		all, err := a.Backend.Environments(ctx, in.App)
 		return &answer[[]starling.EnvironmentStatus]{a.Backend.Leader().Index, list(all)}, err
@@ -37,6 +38,7 @@ func (a *api) registerEnvironments() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/apps/{app}/check", id: "check-app", summary: "Refuse an app as PUT would; nothing changes",
 		role: starling.ACLDeployer, place: atApplied, body: starling.App{}, reads: true, status: http.StatusNoContent,
+		demand: needsSpecChange(),
 	}, func(ctx context.Context, in *appNamed) (*struct{}, error) {
 		if err := a.checkReplacement(callOf(ctx).body, in.App, false); err != nil {
 			return nil, err

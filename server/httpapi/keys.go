@@ -10,7 +10,8 @@ import (
 func (a *api) registerKeys() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/operator/gossip/keyring", id: "list-gossip-keys", summary: "Ask the region's servers, caches and workers for the IDs of their gossip keys",
-		role: starling.ACLOperator,
+		role:   starling.ACLOperator,
+		demand: needsRole(),
 	}, func(context.Context, *none) (*answer[*starling.Keyring], error) {
 		ring, err := a.Backend.Keyring()
 		return &answer[*starling.Keyring]{a.Backend.Leader().Index, ring}, err
@@ -18,6 +19,7 @@ func (a *api) registerKeys() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/operator/gossip/keyring", id: "change-gossip-keys", summary: "Install, use or remove a gossip key in the whole region",
 		role: starling.ACLOperator, place: atLeader, body: starling.KeyringChange{}, keyed: true,
+		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*answer[*starling.Keyring], error) {
 		c := callOf(ctx)
 		var change starling.KeyringChange
@@ -30,12 +32,14 @@ func (a *api) registerKeys() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/webhooks/{name}/rotate", id: "rotate-webhook", summary: "Give a webhook another secret; the old one is believed for a while",
 		role: starling.ACLOperator, place: atLeader, body: starling.SecretRotation{},
+		demand: needsRole(),
 	}, func(ctx context.Context, in *webhookName) (*secret[*starling.RotatedSecret], error) {
 		return rotateSecret(ctx, in.Name, a.Backend.RotateWebhook)
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/sinks/{name}/rotate", id: "rotate-sink", summary: "Give a sink another secret; the old one signs beside it for a while",
 		role: starling.ACLOperator, place: atLeader, body: starling.SecretRotation{},
+		demand: needsRole(),
 	}, func(ctx context.Context, in *sinkName) (*secret[*starling.RotatedSecret], error) {
 		return rotateSecret(ctx, in.Name, a.Sinks.RotateSink)
 	})

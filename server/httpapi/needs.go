@@ -5,62 +5,54 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/rights"
 )
 
-// demand is what an operation takes.
+// demand is the permission that a route requires. The zero value is undeclared, and register refuses it.
 type demand struct {
-	acts  []starling.Act // without one of them, on anything, its body is not read
-	needs needsOf        // nil: that is all
+	public bool           // no token is required
+	own    bool           // any valid token will do
+	acts   []starling.Act // without one of them, on anything, its body is not read
+	needs  needsOf        // nil: that is all
 }
 
 type needsOf func(*api, *call, starling.Act) ([]rights.Need, error)
 
-// demandOf names the acts of operations. One that is not here takes its role, which nothing may narrow; but whoever has any
-// right reads what a viewer does.
-func demandOf(r route) demand {
-	one := func(act starling.Act, needs needsOf) demand { return demand{[]starling.Act{act}, needs} }
-	switch r.id {
-	case "create-app", "put-app", "apply-app", "check-app":
-		return demand{[]starling.Act{starling.ActChangeSpec, starling.ActChangeTargets}, (*api).toApply}
-	case "set-secret", "delete-secret":
-		return one(starling.ActChangeSpec, (*api).onApp)
-	case "list-secrets":
-		return one(starling.ActListSecrets, (*api).onApp)
-	case "submit", "register-artifact":
-		return one(starling.ActDeploy, (*api).onAppInBody)
-	case "missing-chunks", "put-chunk":
-		return one(starling.ActDeploy, nil)
-	case "restart-app", "stop-app", "start-app", "get-repository":
-		return one(starling.ActDeploy, (*api).onApp)
-	case "rollback-app":
-		return one(starling.ActDeploy, byApp(rights.App.ToRollBack))
-	case "run-beside-app":
-		return one(starling.ActRun, byApp(rights.App.ToRun))
-	case "delete-app":
-		return one(starling.ActOperate, byApp(rights.App.ToDelete))
-	case "cancel-deployment", "abort-deployment":
-		return one(starling.ActDeploy, (*api).onDeployment)
-	case "pause-deployment", "resume-deployment", "promote-deployment":
-		return one(starling.ActApprove, (*api).onDeployment)
-	case "approve-deployment":
-		return one(starling.ActApprove, (*api).toApprove)
-	case "emergency-deployment":
-		return one(starling.ActEmergency, (*api).onDeployment)
-	case "set-quota":
-		return one(starling.ActOperate, (*api).onApp)
-	case "move-app":
-		return one(starling.ActOperate, (*api).toMove)
-	case "drain-node", "cordon-node", "rotate-cell", "list-raft-peers", "transfer-leadership", "get-server-health", "force-leave":
-		return one(starling.ActOperate, (*api).onRegion)
+// public opens a route to callers without a token.
+func public() demand { return demand{public: true} }
+
+// needsToken requires a valid token but no right: the route is about the caller's own token.
+func needsToken() demand { return demand{own: true} }
+
+// needsRead requires the right to read, which every grant includes.
+func needsRead() demand { return needsAct(starling.ActRead, nil) }
+
+// needsRole requires the route's role, from a grant that is not narrowed.
+func needsRole() demand { return needsAct("", nil) }
+
+// needsAct requires an act on the objects that needs finds in the request; nil: on any object.
+func needsAct(act starling.Act, needs needsOf) demand {
+	return demand{acts: []starling.Act{act}, needs: needs}
+}
+
+// needsSpecChange requires the rights for what the spec in the body creates or changes.
+func needsSpecChange() demand {
+	return demand{acts: []starling.Act{starling.ActChangeSpec, starling.ActChangeTargets}, needs: (*api).toApply}
+}
+
+// checkDemand rejects a route that declares no permission, or one that contradicts its role.
+func (r route) checkDemand() error {
+	switch d := r.demand; {
+	case !d.public && !d.own && len(d.acts) == 0:
+		return fmt.Errorf("route %s declares no permission", r.id)
+	case d.public != (r.role == ""):
+		return fmt.Errorf("route %s must either be public or have a role", r.id)
 	}
-	if r.role == starling.ACLViewer {
-		return one(starling.ActRead, nil)
-	}
-	return one("", nil)
+	return nil
 }
 
 // decide is the one place where a caller is refused for lack of a right.
@@ -77,10 +69,10 @@ func (a *api) decide(t *starling.Token, needs ...rights.Need) error {
 
 // mayAsk refuses at the first server those who may not use a route for anything.
 func (a *api) mayAsk(r route, t *starling.Token) (err error) {
-	if r.own {
+	if r.demand.own {
 		return nil
 	}
-	for _, act := range demandOf(r).acts {
+	for _, act := range r.demand.acts {
 		if err = a.decide(t, rights.Need{Act: act, Role: r.role}); err == nil {
 			break
 		}
@@ -90,7 +82,7 @@ func (a *api) mayAsk(r route, t *starling.Token) (err error) {
 
 // mayDo judges a request at the server that serves it: the copy of an app elsewhere may be out of date.
 func (a *api) mayDo(r route, c *call) error {
-	d := demandOf(r)
+	d := r.demand
 	if c.token == nil || d.needs == nil {
 		return nil
 	}

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
@@ -186,4 +187,23 @@ func TestNoRightLeadsToAnother(t *testing.T) {
 	try(deployer, "PUT", path, but("true", "false"), "how it is approved")
 	try(deployer, "POST", path+"/run", "", "needs emergency")
 	try(deployer, "POST", path+"/delete", "", "needs operate")
+}
+
+func TestRoutesMustDeclareAPermission(t *testing.T) {
+	t.Parallel()
+	for want, r := range map[string]route{
+		"open declares no permission":                   {id: "open"},
+		"closed declares no permission":                 {id: "closed", role: starling.ACLOperator},
+		"roleless must either be public or have a role": {id: "roleless", demand: needsRole()},
+		"both must either be public or have a role":     {id: "both", role: starling.ACLViewer, demand: public()},
+	} {
+		t.Run(r.id, func(t *testing.T) {
+			defer func() {
+				if got := fmt.Sprint(recover()); got != "route "+want {
+					t.Errorf("register panicked with %q, want %q", got, "route "+want)
+				}
+			}()
+			register(&api{}, r, func(context.Context, *none) (*none, error) { return nothing(nil) })
+		})
+	}
 }

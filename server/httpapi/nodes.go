@@ -63,6 +63,7 @@ func (a *api) registerNodes() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/ailments", id: "list-ailments", summary: "List the apps that are not well now though their deployments went well, in all regions",
 		role: starling.ACLViewer, place: atLeader,
+		demand: needsRead(),
 	}, func(ctx context.Context, in *listRead) (*answer[[]starling.Ailment], error) {
 		index, err := a.block(ctx, in.Blocking)
 		if err != nil {
@@ -73,6 +74,7 @@ func (a *api) registerNodes() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/nodes", id: "list-nodes", summary: "List the members of this region and its machines, by name",
 		role: starling.ACLViewer, place: atLeader,
+		demand: needsRead(),
 	}, func(ctx context.Context, in *nodeList) (*answer[[]starling.NodeStatus], error) {
 		f := starling.NodeFilter{Role: starling.Role(in.Role), Cell: in.Cell, Zone: in.Zone, State: in.State, After: in.After, Limit: in.Limit}
 		if err := f.Check(); err != nil {
@@ -87,6 +89,7 @@ func (a *api) registerNodes() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/nodes/{name}", id: "get-node", summary: "Show a member of this region or a machine",
 		role: starling.ACLViewer, place: atLeader,
+		demand: needsRead(),
 	}, func(ctx context.Context, in *nodeName) (*answer[*starling.NodeDetail], error) {
 		d, err := a.Backend.Node(ctx, in.Name)
 		if err != nil {
@@ -97,19 +100,21 @@ func (a *api) registerNodes() {
 	register(a, route{
 		method: http.MethodDelete, path: "/v1/nodes/{name}", id: "remove-node", summary: "Forget a machine",
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
+		demand: needsRole(),
 	}, func(ctx context.Context, in *nodeRemoval) (*none, error) {
 		return nothing(a.Backend.RemoveMachine(ctx, callOf(ctx).actor, in.Name, in.Force))
 	})
-	a.registerStanding("drain", "Stop all apps on a machine, and keep it empty until that is taken back", starling.StandingDraining)
-	a.registerStanding("cordon", "Exclude a machine from deployments and leave its apps running", starling.StandingDraining)
-	a.registerStanding("revoke", "Make a machine's certificates void", starling.StandingRevoked)
+	a.registerStanding("drain", "Stop all apps on a machine, and keep it empty until that is taken back", starling.StandingDraining, needsAct(starling.ActOperate, (*api).onRegion))
+	a.registerStanding("cordon", "Exclude a machine from deployments and leave its apps running", starling.StandingDraining, needsAct(starling.ActOperate, (*api).onRegion))
+	a.registerStanding("revoke", "Make a machine's certificates void", starling.StandingRevoked, needsRole())
 }
 
 // registerStanding adds a change of a machine's standing, and of it back to active.
-func (a *api) registerStanding(verb, summary string, to starling.Standing) {
+func (a *api) registerStanding(verb, summary string, to starling.Standing, demand demand) {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/nodes/{name}/" + verb, id: verb + "-node", summary: summary,
 		role: starling.ACLOperator, place: atLeader, body: standingBody{},
+		demand: demand,
 	}, func(ctx context.Context, in *nodeName) (*answer[*starling.Machine], error) {
 		var body standingBody
 		if c := callOf(ctx); len(c.body) > 0 {
@@ -136,6 +141,7 @@ func (a *api) registerCells() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/cells", id: "list-cells", summary: "List the cells of this region's machines",
 		role: starling.ACLViewer, place: atLeader,
+		demand: needsRead(),
 	}, func(ctx context.Context, in *listRead) (*answer[[]starling.CellStatus], error) {
 		index, err := a.block(ctx, in.Blocking)
 		if err != nil {
@@ -146,6 +152,7 @@ func (a *api) registerCells() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/caches", id: "list-caches", summary: "List this region's caches, what they hold and how full they are",
 		role: starling.ACLViewer, place: atLeader,
+		demand: needsRead(),
 	}, func(ctx context.Context, in *listRead) (*answer[[]starling.CacheStatus], error) {
 		index, err := a.block(ctx, in.Blocking)
 		if err != nil {
@@ -156,6 +163,7 @@ func (a *api) registerCells() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/operator/gossip/rotate-cell", id: "rotate-cell", summary: "Give a cell, or all, another gossip key",
 		role: starling.ACLOperator, place: atLeader, body: rotateBody{}, status: http.StatusNoContent,
+		demand: needsAct(starling.ActOperate, (*api).onRegion),
 	}, func(ctx context.Context, _ *none) (*none, error) {
 		c := callOf(ctx)
 		var body rotateBody
@@ -170,6 +178,7 @@ func (a *api) registerJoining() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/join-tokens", id: "list-join-tokens", summary: "List join tokens, without their secrets",
 		role: starling.ACLOperator, place: atLeader,
+		demand: needsRole(),
 	}, func(ctx context.Context, in *listRead) (*answer[[]joinTokenDoc], error) {
 		index, err := a.block(ctx, in.Blocking)
 		if err != nil {
@@ -184,6 +193,7 @@ func (a *api) registerJoining() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/join-tokens", id: "create-join-token", summary: "Make a token with which machines enrol; it is shown this once",
 		role: starling.ACLOperator, place: atLeader, body: starling.NewJoinToken{}, status: http.StatusCreated,
+		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*secret[issuedJoinDoc], error) {
 		c := callOf(ctx)
 		var n starling.NewJoinToken
@@ -199,6 +209,7 @@ func (a *api) registerJoining() {
 	register(a, route{
 		method: http.MethodDelete, path: "/v1/join-tokens/{id}", id: "revoke-join-token", summary: "Revoke a join token; machines that came with it stay",
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
+		demand: needsRole(),
 	}, func(ctx context.Context, in *tokenID) (*none, error) {
 		return nothing(a.Backend.RevokeJoinToken(ctx, callOf(ctx).actor, in.ID))
 	})

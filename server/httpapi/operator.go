@@ -33,6 +33,7 @@ func (a *api) registerOperator() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/operator/raft", id: "list-raft-peers", summary: "List the servers of this region's Raft",
 		role: starling.ACLOperator, place: atLeader,
+		demand: needsAct(starling.ActOperate, (*api).onRegion),
 	}, func(context.Context, *Stale) (*answer[[]starling.RaftPeer], error) {
 		peers, err := a.Backend.RaftPeers()
 		if err != nil {
@@ -43,18 +44,21 @@ func (a *api) registerOperator() {
 	register(a, route{
 		method: http.MethodDelete, path: "/v1/operator/raft/{name}", id: "remove-raft-peer", summary: "Take a dead server out of Raft",
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
+		demand: needsRole(),
 	}, func(ctx context.Context, in *peerName) (*none, error) {
 		return nothing(a.Backend.RemovePeer(ctx, callOf(ctx).actor, in.Name))
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/operator/raft/transfer-leadership", id: "transfer-leadership", summary: "Make another server the leader",
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
+		demand: needsAct(starling.ActOperate, (*api).onRegion),
 	}, func(ctx context.Context, in *transferTo) (*none, error) {
 		return nothing(a.Backend.TransferLeadership(ctx, callOf(ctx).actor, in.To))
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/operator/join", id: "join-servers", summary: "Join gossip addresses",
 		role: starling.ACLOperator, body: joinBody{},
+		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*answer[joinAnswer], error) {
 		var body joinBody
 		if err := decode(callOf(ctx).body, &body); err != nil {
@@ -72,6 +76,7 @@ func (a *api) registerOperator() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/operator/force-leave", id: "force-leave", summary: "Declare a failed member gone for good",
 		role: starling.ACLOperator, body: leaveBody{}, status: http.StatusNoContent,
+		demand: needsAct(starling.ActOperate, (*api).onRegion),
 	}, func(ctx context.Context, _ *none) (*none, error) {
 		var body leaveBody
 		if err := decode(callOf(ctx).body, &body); err != nil {
@@ -85,12 +90,14 @@ func (a *api) registerOperator() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/operator/leave", id: "leave", summary: "Take this very server out of its region for good, and stop it",
 		role: starling.ACLOperator, status: http.StatusNoContent,
+		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*none, error) {
 		return nothing(a.Backend.LeaveServer(ctx, callOf(ctx).actor))
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/operator/reseal", id: "reseal", summary: "Seal this region's secrets with the first key of its servers' seal_key_file",
 		role: starling.ACLOperator, place: atLeader,
+		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*answer[*starling.Resealed], error) {
 		r, err := a.Backend.Reseal(ctx, callOf(ctx).actor)
 		if err != nil {
@@ -106,6 +113,7 @@ func (a *api) registerRepair() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/operator/autopilot/health", id: "get-server-health", summary: "Show how the servers are, as the leader sees them",
 		role: starling.ACLOperator, place: atLeader,
+		demand: needsAct(starling.ActOperate, (*api).onRegion),
 	}, func(ctx context.Context, _ *Stale) (*answer[starling.RaftHealth], error) {
 		h, err := a.Backend.Health()
 		if err != nil && callOf(ctx).stale {
@@ -119,10 +127,12 @@ func (a *api) registerRepair() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/operator/snapshot", id: "save-snapshot", summary: "Save this region's state; the last line is the checksum of all before it",
 		role: starling.ACLOperator, place: atLeader,
+		demand: needsRole(),
 	}, a.saveSnapshot)
 	register(a, route{
 		method: http.MethodPut, path: "/v1/operator/snapshot", id: "restore-snapshot", summary: "Put a saved state in place of this region's",
 		role: starling.ACLOperator, place: atLeader, stream: true, maxBytes: maxSnapshotBytes,
+		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*answer[*starling.SnapshotInfo], error) {
 		c := callOf(ctx)
 		info, err := a.Backend.RestoreSnapshot(ctx, c.actor, c.stream)
@@ -135,6 +145,7 @@ func (a *api) registerRepair() {
 	register(a, route{
 		method: http.MethodPut, path: "/v1/operator/snapshot/preview", id: "preview-restore", summary: "List what restoring a saved state would lose, revert and keep",
 		role: starling.ACLOperator, place: atLeader, stream: true, maxBytes: maxSnapshotBytes,
+		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*answer[*starling.SnapshotInfo], error) {
 		c := callOf(ctx)
 		info, err := a.Backend.PreviewRestore(ctx, c.actor, c.stream)

@@ -11,6 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/rights"
 )
 
 // maxRunInputBytes bounds what a command is given on standard input.
@@ -36,13 +37,15 @@ type runWrite struct {
 func (a *api) registerRunning() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}/logs", id: "read-app-output", summary: "Read or follow what an app prints, on all its machines or one",
-		role: starling.ACLViewer,
+		role:   starling.ACLViewer,
+		demand: needsRead(),
 	}, a.readOutput)
 	register(a, route{
 		method: http.MethodPost, path: "/v1/apps/{app}/run", id: "run-beside-app",
 		summary: "Run a command once beside an app. The body is one line of JSON, after which may come standard input as it is. The answer is a stream of server-sent events: began {region, machine, deployment}, " +
 			"stdout and stderr {text} or {base64}, and ended {status, reason}. The command ends with the request",
 		role: starling.ACLDeployer, place: atApp, stream: true, duplex: true, maxBytes: maxRunInputBytes,
+		demand: needsAct(starling.ActRun, byApp(rights.App.ToRun)),
 	}, a.runBeside)
 }
 

@@ -29,12 +29,14 @@ func (a *api) registerRoom() {
 	register(a, route{
 		method: http.MethodDelete, path: "/v1/artifacts/{digest}", id: "delete-artifact", summary: "Delete an artifact from all regions and their caches",
 		role: starling.ACLOperator, place: atArtifact, status: http.StatusNoContent,
+		demand: needsRole(),
 	}, func(ctx context.Context, in *artifactRemoval) (*none, error) {
 		return nothing(a.Artifacts.DeleteArtifact(ctx, callOf(ctx).actor, in.Digest, in.Force))
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}/quota", id: "get-quota", summary: "Show an app's quota, what it uses, and what is about to be deleted",
 		role: starling.ACLViewer, place: atApp,
+		demand: needsRead(),
 	}, func(_ context.Context, in *roomOf) (*answer[*starling.Retention], error) {
 		r, err := a.Backend.Retention(in.App, nil)
 		return &answer[*starling.Retention]{a.Backend.Leader().Index, r}, err
@@ -42,10 +44,12 @@ func (a *api) registerRoom() {
 	register(a, route{
 		method: http.MethodPut, path: "/v1/apps/{app}/quota", id: "set-quota", summary: "Replace an app's quota, and tell what that deletes",
 		role: starling.ACLOperator, place: atApp, body: starling.Quota{}, keyed: true,
+		demand: needsAct(starling.ActOperate, (*api).onApp),
 	}, a.setQuota)
 	register(a, route{
 		method: http.MethodPost, path: "/v1/apps/{app}/move", id: "move-app", summary: "Begin to make another region an app's home",
 		role: starling.ACLOperator, place: atApp, body: moveBody{}, status: http.StatusAccepted, keyed: true,
+		demand: needsAct(starling.ActOperate, (*api).toMove),
 	}, func(ctx context.Context, in *roomOf) (*none, error) {
 		var body moveBody
 		if err := decode(callOf(ctx).body, &body); err != nil {

@@ -37,6 +37,7 @@ type route struct {
 	method, path string
 	id, summary  string
 	role         starling.ACLRole // "": open to everybody
+	demand       demand           // required, also of a public route
 	place        place
 	body         any // example of the JSON body; nil: none is read
 	raw          bool
@@ -46,7 +47,6 @@ type route struct {
 	status       int                                           // of success, 0: 200
 	consistent   bool                                          // a read that takes ?consistent
 	reads        bool                                          // changes nothing, though it is no GET
-	own          bool                                          // about the caller's own token: it takes one, but no right
 	anywhere     bool                                          // where its place cannot be reached, any server tells what it knows
 	keyed        bool                                          // a change that is harmless twice, by an idempotency key or by itself
 	media        string                                        // of a raw body; "": bytes
@@ -80,6 +80,9 @@ func callOf(ctx context.Context) call {
 // register adds an operation. Its requests are authorized, their bodies read, and
 // those that another server must serve passed on, before h is called.
 func register[I, O any](a *api, r route, h func(context.Context, *I) (*O, error)) {
+	if err := r.checkDemand(); err != nil {
+		panic(err) // a programming error, like a malformed pattern in a ServeMux
+	}
 	r.params = paramsOf(reflect.TypeFor[I]())
 	a.routes, h = append(a.routes, r), judged(a, r, conditioned(a, r, h))
 	op := huma.Operation{

@@ -35,6 +35,7 @@ func (a *api) registerRights() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/acl/rules", id: "get-rules", summary: "Show the rules that give rights to groups and people",
 		role: starling.ACLOperator, place: atLeader,
+		demand: needsRole(),
 	}, func(ctx context.Context, _ *Conditional) (out *tagged[starling.RuleSet], err error) {
 		out = a.taggedRules()
 		out.Status, err = callOf(ctx).conditions.toRead(rulesVersion(out.Body))
@@ -43,19 +44,23 @@ func (a *api) registerRights() {
 	register(a, route{
 		method: http.MethodPut, path: "/v1/acl/rules", id: "apply-rules", summary: "Replace the rules, in all regions",
 		role: starling.ACLOperator, place: atLeader, body: rulesBody{},
+		demand: needsRole(),
 	}, a.applyRules)
 	register(a, route{
 		method: http.MethodPost, path: "/v1/acl/check", id: "check-rights", summary: "Tell who may do an act, and why; nothing changes",
 		role: starling.ACLViewer, place: atLeader, body: starling.RightsQuery{}, reads: true,
+		demand: needsRead(),
 	}, a.checkRights)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/acl/allowed", id: "list-allowed", summary: "List the IDs of the operations that the caller may do with an app or a deployment",
-		role: starling.ACLViewer,
+		role:   starling.ACLViewer,
+		demand: needsRead(),
 	}, a.listAllowed)
 	register(a, route{
 		method: http.MethodPost, path: "/v1/deployments/{id}/emergency", id: "emergency-deployment",
 		summary: "Let a deployment roll out without the approvals that it waits for",
 		role:    starling.ACLOperator, place: atDeployment, body: emergencyBody{},
+		demand: needsAct(starling.ActEmergency, (*api).onDeployment),
 	}, a.emergency)
 }
 

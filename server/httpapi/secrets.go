@@ -27,6 +27,7 @@ func (a *api) registerSecrets() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}/secrets", id: "list-secrets", summary: "List an app's secrets, without their values",
 		role: starling.ACLViewer, place: atApp,
+		demand: needsAct(starling.ActListSecrets, (*api).onApp),
 	}, func(ctx context.Context, in *secretsRead) (*answer[[]starling.SecretStatus], error) {
 		index, err := a.block(ctx, in.Blocking)
 		if err != nil {
@@ -41,6 +42,7 @@ func (a *api) registerSecrets() {
 		method: http.MethodPut, path: "/v1/apps/{app}/secrets/{name}", id: "set-secret",
 		summary: "Give a secret of an app the value that is the body; deployments from now on run with it, and no answer ever tells it",
 		role:    starling.ACLDeployer, place: atApp, raw: true, maxBytes: starling.MaxSecretBytes,
+		demand: needsAct(starling.ActChangeSpec, (*api).onApp),
 	}, func(ctx context.Context, in *secretValue) (*answer[*starling.SecretStatus], error) {
 		s, err := a.setSecret(ctx, in.App, in.Name)
 		if err != nil {
@@ -51,6 +53,7 @@ func (a *api) registerSecrets() {
 	register(a, route{
 		method: http.MethodDelete, path: "/v1/apps/{app}/secrets/{name}", id: "delete-secret", summary: "Forget a secret that nothing runs with any more",
 		role: starling.ACLDeployer, place: atApp, status: http.StatusNoContent,
+		demand: needsAct(starling.ActChangeSpec, (*api).onApp),
 	}, func(ctx context.Context, in *secretWrite) (*none, error) {
 		return nothing(a.Backend.DeleteSecret(ctx, callOf(ctx).actor, in.App, in.Name))
 	})

@@ -21,6 +21,7 @@ type signOutBody struct {
 func (a *api) registerSessions() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/sign-in", id: "get-sign-in", summary: "Show with which identity provider people sign in",
+		demand: public(),
 	}, func(context.Context, *none) (*secret[starling.SignInOffer], error) {
 		if a.Sessions == nil {
 			return unstored(starling.SignInOffer{}, nil)
@@ -30,6 +31,7 @@ func (a *api) registerSessions() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/sign-in/browser", id: "sign-in-by-browser", summary: "Begin a sign-in with a browser",
 		body: browserBody{}, maxBytes: maxProofBytes, reads: true,
+		demand: public(),
 	}, func(ctx context.Context, _ *none) (*secret[*starling.BrowserSignIn], error) {
 		var body browserBody
 		if err := a.signingIn(ctx, &body); err != nil {
@@ -39,6 +41,7 @@ func (a *api) registerSessions() {
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/sign-in/device", id: "sign-in-by-device", summary: "Begin a sign-in with a device code", reads: true,
+		demand: public(),
 	}, func(ctx context.Context, _ *none) (*secret[*starling.DeviceSignIn], error) {
 		if err := a.signingIn(ctx, nil); err != nil {
 			return nil, err
@@ -48,10 +51,12 @@ func (a *api) registerSessions() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/sessions", id: "open-session", summary: "Finish a sign-in, renew a session, or begin one for a job of CI",
 		body: starling.SessionProof{}, maxBytes: maxProofBytes, reads: true,
+		demand: public(),
 	}, a.openSession)
 	register(a, route{
 		method: http.MethodPost, path: "/v1/sessions/end", id: "end-session", summary: "Sign out",
 		place: atLeader, body: signOutBody{}, maxBytes: maxProofBytes, status: http.StatusNoContent,
+		demand: public(),
 	}, func(ctx context.Context, _ *none) (*none, error) {
 		var body signOutBody
 		if err := a.signingIn(ctx, &body); err != nil {
@@ -65,6 +70,7 @@ func (a *api) registerSessions() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/acl/sessions/revoke", id: "revoke-sessions", summary: "End a session, or all of a person",
 		role: starling.ACLOperator, place: atLeader, body: starling.SessionChoice{}, status: http.StatusNoContent,
+		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*none, error) {
 		c := callOf(ctx)
 		var choice starling.SessionChoice

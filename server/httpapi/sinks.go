@@ -53,6 +53,7 @@ func (a *api) registerSinks() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/sinks", id: "list-sinks", summary: "Show who is told of this region's deployments, and how far they have been told",
 		role: starling.ACLOperator, place: atLeader,
+		demand: needsRole(),
 	}, func(ctx context.Context, in *listRead) (*answer[[]sinkDoc], error) {
 		index, err := a.block(ctx, in.Blocking)
 		if err != nil {
@@ -68,6 +69,7 @@ func (a *api) registerSinks() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/sinks", id: "create-sink", summary: "Tell a webhook, Slack, GitHub or GitLab of what becomes of this region's deployments",
 		role: starling.ACLOperator, place: atLeader, body: starling.NewSink{}, status: http.StatusCreated,
+		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*secret[issuedSinkDoc], error) {
 		c := callOf(ctx)
 		var n starling.NewSink
@@ -87,6 +89,7 @@ func (a *api) registerSinks() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/sinks/{name}/test", id: "try-sink", summary: "Send a sink one message now, and say what became of it",
 		role: starling.ACLOperator, place: atLeader,
+		demand: needsRole(),
 	}, func(ctx context.Context, in *sinkName) (*answer[*starling.SinkTrial], error) {
 		trial, err := a.Sinks.TrySink(ctx, in.Name)
 		if err != nil {
@@ -97,6 +100,7 @@ func (a *api) registerSinks() {
 	register(a, route{
 		method: http.MethodDelete, path: "/v1/sinks/{name}", id: "delete-sink", summary: "Tell a sink no more; what it was still to be told is forgotten",
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
+		demand: needsRole(),
 	}, func(ctx context.Context, in *sinkName) (*none, error) {
 		return nothing(a.Sinks.DeleteSink(ctx, callOf(ctx).actor, in.Name))
 	})

@@ -136,6 +136,7 @@ func (a *api) registerWebhooks() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/webhooks", id: "list-webhooks", summary: "List this region's webhooks, without their secrets",
 		role: starling.ACLOperator, place: atLeader,
+		demand: needsRole(),
 	}, func(ctx context.Context, in *listRead) (*answer[[]webhookDoc], error) {
 		index, err := a.block(ctx, in.Blocking)
 		if err != nil {
@@ -150,6 +151,7 @@ func (a *api) registerWebhooks() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/webhooks", id: "create-webhook", summary: "Let pushes to repositories deploy apps of this region; the secret is shown this once",
 		role: starling.ACLOperator, place: atLeader, body: starling.NewWebhook{}, status: http.StatusCreated,
+		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*secret[issuedWebhookDoc], error) {
 		c := callOf(ctx)
 		var n starling.NewWebhook
@@ -168,6 +170,7 @@ func (a *api) registerWebhooks() {
 	register(a, route{
 		method: http.MethodDelete, path: "/v1/webhooks/{name}", id: "delete-webhook", summary: "Forget a webhook",
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
+		demand: needsRole(),
 	}, func(ctx context.Context, in *webhookName) (*none, error) {
 		return nothing(a.Backend.DeleteWebhook(ctx, callOf(ctx).actor, in.Name))
 	})
@@ -175,6 +178,7 @@ func (a *api) registerWebhooks() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/hooks/{name}", id: "receive-push", summary: "Tell a webhook of a push, as GitHub, GitLab or anybody with its secret",
 		place: atLeader, raw: true, media: "application/json", maxBytes: starling.MaxPushBodyBytes, keyed: true, guard: a.guardPush,
+		demand: public(),
 	}, func(ctx context.Context, in *webhookName) (*answer[*starling.PushOutcome], error) {
 		c := callOf(ctx)
 		h := c.header
