@@ -103,6 +103,17 @@ var agentFloors = map[string]int{
 	"agent":                  6,
 }
 
+// serverFloors orders the server's own parts, which share its floor.
+var serverFloors = map[string]int{
+	"server/seal":      1,
+	"server/route":     1,
+	"server/artifacts": 2,
+	"server/sinks":     2,
+	"server/trail":     2,
+	"server/appio":     2,
+	"server":           3,
+}
+
 // exceptions are imports within a floor, each with its reason.
 var exceptions = map[[2]string]string{
 	{"artifact", "pki"}: "manifests are signed with the node's certificate",
@@ -159,13 +170,16 @@ func TestImportsGoDownOnly(t *testing.T) {
 		if agentFloors[pkg] > 0 {
 			floor, ok = floors["agent"], true
 		}
+		if serverFloors[pkg] > 0 {
+			floor, ok = floors["server"], true
+		}
 		if !ok {
 			t.Errorf("package %q has no floor: add it to floors and to ARCHITECTURE.md", pkg)
 			continue
 		}
 		for _, imp := range p.Imports {
 			for _, f := range forbidden {
-				if f.pkg == pkg && (imp == f.imported || strings.HasPrefix(imp, strings.TrimSuffix(f.imported, "/")+"/")) {
+				if (f.pkg == pkg || f.pkg == "server" && serverFloors[pkg] > 0) && (imp == f.imported || strings.HasPrefix(imp, strings.TrimSuffix(f.imported, "/")+"/")) {
 					if f.imported == "github.com/" && strings.HasPrefix(imp, module) {
 						continue
 					}
@@ -182,6 +196,10 @@ func TestImportsGoDownOnly(t *testing.T) {
 			if from, to := agentFloors[pkg], agentFloors[other]; from > 0 && to > 0 {
 				if to >= from {
 					t.Errorf("%s imports %s: imports within the agent go down only", pkg, other)
+				}
+			} else if part := serverFloors[other]; part > 0 && floor <= floors["server"] {
+				if part >= serverFloors[pkg] {
+					t.Errorf("%s imports %s: only the server and its higher parts may", pkg, other)
 				}
 			} else if floors[other] >= floor || to > 0 && floor <= floors["agent"] {
 				t.Errorf("%s (floor %d) imports %s (floor %d): imports go down only", pkg, floor, other, floors[other])

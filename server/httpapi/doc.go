@@ -3,7 +3,7 @@
 //
 // Files are named after what their routes are about. The rest is what all share:
 //
-//   - backend.go: what the handlers need of a server.
+//   - backend.go: what the handlers need of a server and of its parts.
 //   - route.go: a request's way: authorization, its body, its handler. forward.go: which server answers it.
 //   - needs.go: the permissions that routes can declare, and the one place that refuses for lack of them.
 //   - decode.go, misfit.go, locate.go, problem.go: what is wrong with a request, and where in it.
