@@ -65,6 +65,8 @@ var floors = map[string]int{
 	"internal/bubble":  0, // for tests only
 	"internal/testenv": 0, // for tests only
 
+	"server/internal/memnet": 0, // for tests only
+
 	"packaging/released": 8, // for tests only
 	"packaging/compat":   9,
 

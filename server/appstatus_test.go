@@ -10,6 +10,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -73,6 +74,8 @@ func TestAnAppsStatusFollowsItsMachines(t *testing.T) {
 }
 
 func TestTheStatusOfAThousandApps(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	b := oneRegion(t, 2)
 	b.elect()
 	for i := range raftfsm.MaxListed + 1 {

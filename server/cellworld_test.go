@@ -12,8 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -131,83 +133,86 @@ func (s *speaker) speak(ctx context.Context, _ starling.Node, c *rpc.Client) err
 }
 
 func TestANewLeaderHearsAllCellsWithinSeconds(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
-	w := newWorld(t, map[string]int{"us": 3})
-	w.join(node("us", "c1", starling.RoleCache), w.cacheActor())
-	speakers := w.enrolled("us", 12)
-	if len(speakers) != 6 {
-		t.Fatalf("%d cells of 2 for 12 machines", len(speakers))
-	}
-	for _, s := range speakers[1:] {
-		s.is(starling.MachineStaged)
-	}
-	w.join(node("us", "w1", starling.RoleWorker), w.worker)
-	w.home(func(s *Server) error {
-		a := starling.App{Name: "web", Source: starling.SourceSpec{Git: "https://git.example/web"}, Build: &starling.BuildSpec{Command: []string{"make"}}}
-		a.SetDefaults()
-		_, err := s.ApplyApp(w.ctx, "ann", a, nil)
-		return err
-	})
-	id := w.submit(starling.Submission{App: "web", SHA: strings.Repeat("a", 40)})
-	w.await(id, starling.PhaseStaging)
-	whole := func(s *worldServer) bool {
-		d, ok := s.Deployment(id)
-		return ok && d.Machines.Target == 12 && d.Machines.Staged == 10 && d.Machines.Absent == 0 && len(d.Fleet) == 1
-	}
-	us := w.regions["us"]
-	t.Cleanup(func() {
-		if l := us.leader(); t.Failed() && l != nil {
-			d, _ := l.Deployment(id)
-			cells, err := l.DeploymentCells(context.Background(), id, "")
-			t.Logf("at the end: %s %+v %+v\n%+v, %v", d.Phase, d.Machines, d.Fleet, cells, err)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, map[string]int{"us": 3})
+		w.join(node("us", "c1", starling.RoleCache), w.cacheActor())
+		speakers := w.enrolled("us", 12)
+		if len(speakers) != 6 {
+			t.Fatalf("%d cells of 2 for 12 machines", len(speakers))
 		}
-	})
-	patience := 2 * time.Minute // on a busy computer leaders come and go
-	w.within(patience, "all cells have reported", func() bool { l := us.leader(); return l != nil && whole(l) })
+		for _, s := range speakers[1:] {
+			s.is(starling.MachineStaged)
+		}
+		w.join(node("us", "w1", starling.RoleWorker), w.worker)
+		w.home(func(s *Server) error {
+			a := starling.App{Name: "web", Source: starling.SourceSpec{Git: "https://git.example/web"}, Build: &starling.BuildSpec{Command: []string{"make"}}}
+			a.SetDefaults()
+			_, err := s.ApplyApp(w.ctx, "ann", a, nil)
+			return err
+		})
+		id := w.submit(starling.Submission{App: "web", SHA: strings.Repeat("a", 40)})
+		w.await(id, starling.PhaseStaging)
+		whole := func(s *worldServer) bool {
+			d, ok := s.Deployment(id)
+			return ok && d.Machines.Target == 12 && d.Machines.Staged == 10 && d.Machines.Absent == 0 && len(d.Fleet) == 1
+		}
+		us := w.regions["us"]
+		t.Cleanup(func() {
+			if l := us.leader(); t.Failed() && l != nil {
+				d, _ := l.Deployment(id)
+				cells, err := l.DeploymentCells(context.Background(), id, "")
+				t.Logf("at the end: %s %+v %+v\n%+v, %v", d.Phase, d.Machines, d.Fleet, cells, err)
+			}
+		})
+		patience := 2 * time.Minute // on a busy computer leaders come and go
+		testenv.Until(w.t, patience, "all cells have reported", func() bool { l := us.leader(); return l != nil && whole(l) })
 
-	old := w.led(us)
-	old.hang()
-	us.members.alive(old.node.Name, false)
-	var lead *worldServer
-	var elected time.Time
-	w.within(patience, "the new leader has heard all cells", func() bool {
-		l := us.leader()
-		if l == nil || l == old {
-			lead = nil
-			return false
+		old := w.led(us)
+		old.hang()
+		us.members.alive(old.node.Name, false)
+		var lead *worldServer
+		var elected time.Time
+		testenv.Until(w.t, patience, "the new leader has heard all cells", func() bool {
+			l := us.leader()
+			if l == nil || l == old {
+				lead = nil
+				return false
+			}
+			if l != lead {
+				lead, elected = l, time.Now()
+			}
+			return whole(lead)
+		})
+		took := time.Since(elected)
+		t.Logf("the picture was whole %s after the election", took.Round(time.Millisecond))
+		if took > rpc.CellSilentAfter+5*time.Second { // seconds, on a computer that is not busy
+			t.Errorf("the new leader knew all cells after %s", took)
 		}
-		if l != lead {
-			lead, elected = l, time.Now()
-		}
-		return whole(lead)
-	})
-	took := time.Since(elected)
-	t.Logf("the picture was whole %s after the election", took.Round(time.Millisecond))
-	if took > rpc.CellSilentAfter+5*time.Second { // seconds, on a computer that is not busy
-		t.Errorf("the new leader knew all cells after %s", took)
-	}
 
-	for _, s := range us.servers {
-		if s == old {
-			continue
+		for _, s := range us.servers {
+			if s == old {
+				continue
+			}
+			var m rpc.CellMember
+			var err error
+			testenv.Until(w.t, patience, "asking where m7 is", func() bool { m, err = s.cellMember(w.ctx, "m7"); return err == nil })
+			if err != nil || m.Node.Name != "m7" || m.Node.Addr != "m7.us:7471" {
+				t.Errorf("server %s asks where m7 is: %+v, %v", s.node.Name, m, err)
+			}
+			if _, err := s.cellMember(w.ctx, "m99"); !errors.Is(err, starling.ErrNotFound) {
+				t.Errorf("server %s asks where m99 is: %v", s.node.Name, err)
+			}
+			var cells []starling.CellProgress
+			testenv.Until(w.t, patience, "asking for all cells", func() bool { cells, err = s.DeploymentCells(w.ctx, id, ""); return err == nil && len(cells) == 6 })
+			if err != nil || len(cells) != 6 || cells[0].Alive != 2 || cells[0].Counts.Target != 2 || cells[0].SilentMS < 0 || len(cells[0].Speakers) != 1 {
+				t.Errorf("server %s: %+v, %v", s.node.Name, cells, err)
+			}
 		}
-		var m rpc.CellMember
-		var err error
-		w.within(patience, "asking where m7 is", func() bool { m, err = s.cellMember(w.ctx, "m7"); return err == nil })
-		if err != nil || m.Node.Name != "m7" || m.Node.Addr != "m7.us:7471" {
-			t.Errorf("server %s asks where m7 is: %+v, %v", s.node.Name, m, err)
+		speakers[0].is(starling.MachineStaged)
+		if d := w.await(id, starling.PhaseSucceeded); d.Machines.Healthy != 12 {
+			t.Errorf("%+v", d.Machines)
 		}
-		if _, err := s.cellMember(w.ctx, "m99"); !errors.Is(err, starling.ErrNotFound) {
-			t.Errorf("server %s asks where m99 is: %v", s.node.Name, err)
-		}
-		var cells []starling.CellProgress
-		w.within(patience, "asking for all cells", func() bool { cells, err = s.DeploymentCells(w.ctx, id, ""); return err == nil && len(cells) == 6 })
-		if err != nil || len(cells) != 6 || cells[0].Alive != 2 || cells[0].Counts.Target != 2 || cells[0].SilentMS < 0 || len(cells[0].Speakers) != 1 {
-			t.Errorf("server %s: %+v, %v", s.node.Name, cells, err)
-		}
-	}
-	speakers[0].is(starling.MachineStaged)
-	if d := w.await(id, starling.PhaseSucceeded); d.Machines.Healthy != 12 {
-		t.Errorf("%+v", d.Machines)
-	}
+	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -105,6 +106,8 @@ func deploymentBytes(t *testing.T, apps int) map[string]int {
 }
 
 func TestServerTrafficDoesNotGrowWithApps(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	var few, many map[string]int
 	bubble.Test(t, func(t *testing.T) { few = deploymentBytes(t, 1) })
 	bubble.Test(t, func(t *testing.T) { many = deploymentBytes(t, 2000) })

@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
@@ -20,77 +22,80 @@ import (
 // each of them made to wait for the next: the worker ends only when the far cache has
 // heard of its draft, the far cache only when a machine has staged. The timeline shows it.
 func TestBytesFlowBeforeTheirSourceIsComplete(t *testing.T) {
-	w := newWorld(t, map[string]int{"us": 1, "eu": 1})
-	us, eu := w.regions["us"], w.regions["eu"]
-	w.eventually("leaders", func() bool { return us.leader() != nil && eu.leader() != nil })
-	crossed, staged := make(chan struct{}), make(chan struct{})
-	head := rpc.Draft{Head: starling.DigestOf([]byte("page 1")), Pages: 1}
-	w.join(node("us", "w1", starling.RoleWorker), func(ctx context.Context, n starling.Node, c *rpc.Client) error {
-		job, err := c.Lease(ctx, rpc.LeaseRequest{WaitMS: 5000})
-		if err != nil || job == nil {
-			return err
+	testenv.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, map[string]int{"us": 1, "eu": 1})
+		us, eu := w.regions["us"], w.regions["eu"]
+		w.eventually("leaders", func() bool { return us.leader() != nil && eu.leader() != nil })
+		crossed, staged := make(chan struct{}), make(chan struct{})
+		head := rpc.Draft{Head: starling.DigestOf([]byte("page 1")), Pages: 1}
+		w.join(node("us", "w1", starling.RoleWorker), func(ctx context.Context, n starling.Node, c *rpc.Client) error {
+			job, err := c.Lease(ctx, rpc.LeaseRequest{WaitMS: 5000})
+			if err != nil || job == nil {
+				return err
+			}
+			if err := c.Heartbeat(ctx, job.Deployment, rpc.HeartbeatRequest{Lease: job.Lease, Draft: head, UploadMS: 1}); err != nil {
+				return err
+			}
+			select {
+			case <-crossed:
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+			if err := retry.Sleep(ctx, time.Second); err != nil { // a timeline is as exact as reports are quick
+				return err
+			}
+			return c.Complete(ctx, job.Deployment, rpc.CompleteRequest{Lease: job.Lease, NewBytes: 100, UploadMS: 1000,
+				Artifact: starling.Artifact{Digest: us.blobs.built(job.SHA), Bytes: 100, Files: 1, Chunks: 4}})
+		})
+		w.join(node("us", "c1", starling.RoleCache), w.cacheActor())
+		w.join(node("eu", "c1", starling.RoleCache), farCache(head, crossed, staged))
+		for _, region := range []string{"us", "eu"} {
+			w.join(node(region, "m0", starling.RoleMachine), w.machineActor())
 		}
-		if err := c.Heartbeat(ctx, job.Deployment, rpc.HeartbeatRequest{Lease: job.Lease, Draft: head, UploadMS: 1}); err != nil {
-			return err
-		}
-		select {
-		case <-crossed:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		if err := retry.Sleep(ctx, time.Second); err != nil { // a timeline is as exact as reports are quick
-			return err
-		}
-		return c.Complete(ctx, job.Deployment, rpc.CompleteRequest{Lease: job.Lease, NewBytes: 100, UploadMS: 1000,
-			Artifact: starling.Artifact{Digest: us.blobs.built(job.SHA), Bytes: 100, Files: 1, Chunks: 4}})
-	})
-	w.join(node("us", "c1", starling.RoleCache), w.cacheActor())
-	w.join(node("eu", "c1", starling.RoleCache), farCache(head, crossed, staged))
-	for _, region := range []string{"us", "eu"} {
-		w.join(node(region, "m0", starling.RoleMachine), w.machineActor())
-	}
-	app := starling.App{Name: "web", Source: starling.SourceSpec{Git: "https://git.example/web"}, Build: &starling.BuildSpec{Command: []string{"make"}}}
-	app.SetDefaults()
-	w.home(func(s *Server) error { _, err := s.ApplyApp(w.ctx, "ann", app, nil); return err })
-	id := w.submit(starling.Submission{App: "web", SHA: strings.Repeat("a", 40)})
-	w.eventually("machines hold it while a region still replicates", func() bool {
-		d, ok := w.led(us).Deployment(id)
-		return ok && d.Phase == starling.PhaseReplicating && d.Machines.Staged == 2
-	})
-	close(staged)
-	d := w.await(id, starling.PhaseSucceeded)
+		app := starling.App{Name: "web", Source: starling.SourceSpec{Git: "https://git.example/web"}, Build: &starling.BuildSpec{Command: []string{"make"}}}
+		app.SetDefaults()
+		w.home(func(s *Server) error { _, err := s.ApplyApp(w.ctx, "ann", app, nil); return err })
+		id := w.submit(starling.Submission{App: "web", SHA: strings.Repeat("a", 40)})
+		w.eventually("machines hold it while a region still replicates", func() bool {
+			d, ok := w.led(us).Deployment(id)
+			return ok && d.Phase == starling.PhaseReplicating && d.Machines.Staged == 2
+		})
+		close(staged)
+		d := w.await(id, starling.PhaseSucceeded)
 
-	order := func(moments ...starling.Moment) {
-		t.Helper()
-		last := int64(0)
-		for _, want := range moments {
-			i := slices.IndexFunc(d.Timeline(), func(m starling.Moment) bool { return m.Region == want.Region && m.Event == want.Event })
-			if i < 0 {
-				t.Errorf("%s of %s is not on the timeline %+v", want.Event, want.Region, d.Timeline())
-				continue
+		order := func(moments ...starling.Moment) {
+			t.Helper()
+			last := int64(0)
+			for _, want := range moments {
+				i := slices.IndexFunc(d.Timeline(), func(m starling.Moment) bool { return m.Region == want.Region && m.Event == want.Event })
+				if i < 0 {
+					t.Errorf("%s of %s is not on the timeline %+v", want.Event, want.Region, d.Timeline())
+					continue
+				}
+				at := d.Timeline()[i].AtMS
+				if at < last {
+					t.Errorf("%s of %s comes too early on the timeline %+v", want.Event, want.Region, d.Timeline())
+				}
+				last = at
 			}
-			at := d.Timeline()[i].AtMS
-			if at < last {
-				t.Errorf("%s of %s comes too early on the timeline %+v", want.Event, want.Region, d.Timeline())
-			}
-			last = at
 		}
-	}
-	at := func(region, event string) starling.Moment { return starling.Moment{Region: region, Event: event} }
-	order(at("us", starling.MomentBuildBegan), at("eu", starling.MomentFirstByte), at("us", starling.MomentManifest),
-		at("us", starling.MomentAllStaged), at("us", starling.MomentGateOpen), at("us", starling.MomentRolloutBegan), at("us", starling.MomentEnded))
-	order(at("us", starling.MomentManifest), at("eu", starling.MomentFirstFetch), at("eu", starling.MomentAllStaged), at("eu", starling.MomentPlaced))
-	order(at("us", starling.MomentFirstUpload), at("us", starling.MomentManifest))
-	if i := slices.IndexFunc(d.Times, func(r starling.RegionTimes) bool { return r.Region == "eu" }); i < 0 || d.Times[i].EarlyBytes != 60 {
-		t.Errorf("60 bytes crossed early: %+v", d.Times)
-	}
-	if d.Bytes.WAN != 100 {
-		t.Errorf("%d bytes crossed, want 100", d.Bytes.WAN)
-	}
-	kept, _ := w.led(us).cfg.FSM.View().Deployment(id)
-	if !slices.Equal(kept.Times, d.Times) {
-		t.Errorf("the record holds %+v", kept.Times)
-	}
+		at := func(region, event string) starling.Moment { return starling.Moment{Region: region, Event: event} }
+		order(at("us", starling.MomentBuildBegan), at("eu", starling.MomentFirstByte), at("us", starling.MomentManifest),
+			at("us", starling.MomentAllStaged), at("us", starling.MomentGateOpen), at("us", starling.MomentRolloutBegan), at("us", starling.MomentEnded))
+		order(at("us", starling.MomentManifest), at("eu", starling.MomentFirstFetch), at("eu", starling.MomentAllStaged), at("eu", starling.MomentPlaced))
+		order(at("us", starling.MomentFirstUpload), at("us", starling.MomentManifest))
+		if i := slices.IndexFunc(d.Times, func(r starling.RegionTimes) bool { return r.Region == "eu" }); i < 0 || d.Times[i].EarlyBytes != 60 {
+			t.Errorf("60 bytes crossed early: %+v", d.Times)
+		}
+		if d.Bytes.WAN != 100 {
+			t.Errorf("%d bytes crossed, want 100", d.Bytes.WAN)
+		}
+		kept, _ := w.led(us).cfg.FSM.View().Deployment(id)
+		if !slices.Equal(kept.Times, d.Times) {
+			t.Errorf("the record holds %+v", kept.Times)
+		}
+	})
 }
 
 // farCache fetches 60 bytes by the draft, says so by closing crossed, and holds the rest

@@ -5,52 +5,66 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/route"
 )
 
 func TestDeploymentSurvivesACutInEachPhase(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	for _, phase := range []starling.Phase{
 		starling.PhaseQueued, starling.PhaseBuilding, starling.PhaseReplicating,
 		starling.PhaseStaging, starling.PhaseAwaitingApproval, starling.PhaseRollingOut,
 	} {
-		t.Run(string(phase), func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) {
-				w := newFarWorld(t)
-				approval := phase == starling.PhaseAwaitingApproval
-				w.apply("", starling.Strategy{Approval: approval})
-				w.hold.Store(phase == starling.PhaseStaging)
-				id := w.deploy('1')
-				for d, _ := w.server("us").Deployment(id); d.Phase != phase; d, _ = w.server("us").Deployment(id) {
-					if d.Phase.Terminal() {
-						t.Fatalf("%s without passing through %s", d.Phase, phase)
-					}
-					time.Sleep(time.Millisecond)
-				}
-				w.isolated.Store("eu")
-				w.hold.Store(false)
-				if approval {
-					w.home(func(s *Server) error { _, err := s.Approve(w.ctx, "bob", id, starling.Digest{}); return err })
-				}
-				time.Sleep(30 * time.Second)
-				if d, _ := w.server("us").Deployment(id); d.Phase.Terminal() {
-					t.Fatalf("%s during the cut: %s", d.Phase, d.Reason)
-				}
-				w.isolated.Store("")
-				healed := time.Now()
-				d := w.await(id, starling.PhaseSucceeded)
-				took := time.Since(healed)
-				t.Logf("succeeded %s after the cut", took)
-				if d.Machines.Healthy != 3 || took > 2*route.SilentWithin {
-					t.Errorf("%d machines healthy, %s after the cut", d.Machines.Healthy, took)
-				}
-			})
-		})
+		t.Run(string(phase), func(t *testing.T) { survivesACut(t, phase) })
 	}
+}
+
+// One of those phases, which also runs under the race detector.
+func TestDeploymentSurvivesACutWhileStaging(t *testing.T) {
+	testenv.Integration(t)
+	survivesACut(t, starling.PhaseStaging)
+}
+
+// survivesACut isolates a region for 30 s once a deployment has reached phase.
+func survivesACut(t *testing.T, phase starling.Phase) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newFarWorld(t)
+		approval := phase == starling.PhaseAwaitingApproval
+		w.apply("", starling.Strategy{Approval: approval})
+		w.hold.Store(phase == starling.PhaseStaging)
+		id := w.deploy('1')
+		for d, _ := w.server("us").Deployment(id); d.Phase != phase; d, _ = w.server("us").Deployment(id) {
+			if d.Phase.Terminal() {
+				t.Fatalf("%s without passing through %s", d.Phase, phase)
+			}
+			time.Sleep(time.Millisecond)
+		}
+		w.isolated.Store("eu")
+		w.hold.Store(false)
+		if approval {
+			w.home(func(s *Server) error { _, err := s.Approve(w.ctx, "bob", id, starling.Digest{}); return err })
+		}
+		time.Sleep(30 * time.Second)
+		if d, _ := w.server("us").Deployment(id); d.Phase.Terminal() {
+			t.Fatalf("%s during the cut: %s", d.Phase, d.Reason)
+		}
+		w.isolated.Store("")
+		healed := time.Now()
+		d := w.await(id, starling.PhaseSucceeded)
+		took := time.Since(healed)
+		t.Logf("succeeded %s after the cut", took)
+		if d.Machines.Healthy != 3 || took > 2*route.SilentWithin {
+			t.Errorf("%d machines healthy, %s after the cut", d.Machines.Healthy, took)
+		}
+	})
 }
 
 // One round trip opens the gate and one confirms the wave. A third passes while the previous report is in flight.
 func TestRoundTripsOfADeployment(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		w := newFarWorld(t)
 		w.apply("", starling.Strategy{})

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -76,94 +77,96 @@ func feedOf(t *testing.T, r rpc.FeedResponse) rpc.Feed {
 
 func TestARelayIsToldWhatItDoesNotHave(t *testing.T) {
 	t.Parallel()
-	b := newBench(t, "us", withCells(4), usCache)
-	term := b.elect()
-	b.look(term)
-	b.fed()
-	ticket := b.enlist(2)[0]
-	c := clientOf(b.server, node("us", "m0", starling.RoleMachine))
-	have := rpc.FeedCursor{Cell: ticket.Cell}
-	first, err := c.Feed(t.Context(), have, 10*time.Second)
-	for err == nil && first.Signed == nil { // the server has only just begun
-		first, err = c.Feed(t.Context(), have, 10*time.Second)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	feed := feedOf(t, first)
-	if feed.Region != "us" || feed.Reign == "" || len(feed.Servers) != 1 || len(feed.Caches) != 1 || len(feed.Goals) != 0 || feed.At.IsZero() {
-		t.Errorf("%+v", feed)
-	}
-	if n := first.Cell; n.Name != ticket.Cell || !slices.Equal(n.Roster, rpc.Roster{"m0", "m1"}) || string(n.Key) != ticket.Cell+fmt.Sprintf("/%d", n.KeyEpoch) {
-		t.Errorf("news of the cell: %+v", n)
-	}
-	have.Index, have.Reign, have.Version = feed.Index, feed.Reign, first.Cell.Version
-	if again, err := c.Feed(t.Context(), have, 0); err != nil || again.Signed != nil || again.Cell.Roster != nil {
-		t.Errorf("nothing is new, and yet %s %+v, %v", again.Signed, again.Cell, err)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		b := newBench(t, "us", withCells(4), usCache)
+		term := b.elect()
+		b.look(term)
+		b.fed()
+		ticket := b.enlist(2)[0]
+		c := clientOf(b.server, node("us", "m0", starling.RoleMachine))
+		have := rpc.FeedCursor{Cell: ticket.Cell}
+		first, err := c.Feed(t.Context(), have, 10*time.Second)
+		for err == nil && first.Signed == nil { // the server has only just begun
+			first, err = c.Feed(t.Context(), have, 10*time.Second)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		feed := feedOf(t, first)
+		if feed.Region != "us" || feed.Reign == "" || len(feed.Servers) != 1 || len(feed.Caches) != 1 || len(feed.Goals) != 0 || feed.At.IsZero() {
+			t.Errorf("%+v", feed)
+		}
+		if n := first.Cell; n.Name != ticket.Cell || !slices.Equal(n.Roster, rpc.Roster{"m0", "m1"}) || string(n.Key) != ticket.Cell+fmt.Sprintf("/%d", n.KeyEpoch) {
+			t.Errorf("news of the cell: %+v", n)
+		}
+		have.Index, have.Reign, have.Version = feed.Index, feed.Reign, first.Cell.Version
+		if again, err := c.Feed(t.Context(), have, 0); err != nil || again.Signed != nil || again.Cell.Roster != nil {
+			t.Errorf("nothing is new, and yet %s %+v, %v", again.Signed, again.Cell, err)
+		}
 
-	next := func(what string, change func()) rpc.FeedResponse {
-		t.Helper()
-		got := make(chan rpc.FeedResponse, 1)
-		go func() {
-			r, err := c.Feed(t.Context(), have, 20*time.Second)
-			if err != nil {
-				t.Errorf("%s: %v", what, err)
+		next := func(what string, change func()) rpc.FeedResponse {
+			t.Helper()
+			got := make(chan rpc.FeedResponse, 1)
+			go func() {
+				r, err := c.Feed(t.Context(), have, 20*time.Second)
+				if err != nil {
+					t.Errorf("%s: %v", what, err)
+				}
+				got <- r
+			}()
+			change()
+			r := <-got
+			if r.Signed != nil {
+				f := feedOf(t, r)
+				have.Index, have.Reign = f.Index, f.Reign
 			}
-			got <- r
-		}()
-		change()
-		r := <-got
-		if r.Signed != nil {
-			f := feedOf(t, r)
-			have.Index, have.Reign = f.Index, f.Reign
+			have.Version = max(have.Version, r.Cell.Version)
+			return r
 		}
-		have.Version = max(have.Version, r.Cell.Version)
-		return r
-	}
-	b.app("web", nil)
-	art := b.artifact("v1")
-	goal := next("a goal", func() { b.submit("d1", "web", art); b.look(term) })
-	if f := feedOf(t, goal); len(f.Goals) != 1 || f.Goals[0].Deployment != "d1" || f.Index <= feed.Index {
-		t.Errorf("a goal: %+v", f)
-	}
-	another := func() {
-		if _, err := b.register("m2", nil); err != nil {
-			t.Error(err)
+		b.app("web", nil)
+		art := b.artifact("v1")
+		goal := next("a goal", func() { b.submit("d1", "web", art); b.look(term) })
+		if f := feedOf(t, goal); len(f.Goals) != 1 || f.Goals[0].Deployment != "d1" || f.Index <= feed.Index {
+			t.Errorf("a goal: %+v", f)
 		}
-	}
-	if r := next("another member", another); r.Signed != nil || len(r.Cell.Roster) != 3 {
-		t.Errorf("another member: %s %+v", r.Signed, r.Cell)
-	}
-	b.look(term)
-	if r := next("a dead cache", func() { b.members.alive(usCache.Name, false); b.look(term) }); feedOf(t, r).Caches[0].Alive {
-		t.Errorf("a dead cache is told to be alive")
-	}
-	drain := raftfsm.MachineStanding{Name: "m1", Standing: starling.StandingDraining}
-	if r := next("draining", func() { b.must(raftfsm.TypeMachineStanding, drain) }); !slices.Equal(feedOf(t, r).Draining, []string{"m1"}) {
-		t.Errorf("draining: %+v", feedOf(t, r))
-	}
-	now := time.Now()
-	if replayed, _ := readFeedContent(b.fsm.View(), &feedContent{lookedAt: now}, now); len(replayed.draining) != 1 {
-		t.Error("a server that has just replayed its log publishes goals without the draining machine")
-	}
-	b.must(raftfsm.TypeMachineStanding, raftfsm.MachineStanding{Name: "m1", Standing: starling.StandingActive})
-	next("not any more", func() {})
-	if r := next("another leader", func() { b.raft.lead(true) }); feedOf(t, r).Reign == feed.Reign {
-		t.Errorf("another leader: %+v", feedOf(t, r))
-	}
-	revoke := raftfsm.MachineStanding{Name: "m2", Standing: starling.StandingRevoked}
-	if r := next("revoked", func() { b.must(raftfsm.TypeMachineStanding, revoke) }); r.Signed == nil && r.Cell.Version == 0 {
-		t.Errorf("revoked: %+v", r)
-	}
-	_, err = clientOf(b.server, node("us", "m2", starling.RoleMachine)).Feed(t.Context(), have, 0)
-	if !errors.Is(err, starling.ErrFenced) {
-		t.Errorf("a revoked machine asks for the cell's key: %v", err)
-	}
-	_, err = c.Feed(t.Context(), rpc.FeedCursor{Cell: "another"}, 0)
-	if !errors.Is(err, starling.ErrFenced) {
-		t.Errorf("a machine asks for another cell's key: %v", err)
-	}
+		another := func() {
+			if _, err := b.register("m2", nil); err != nil {
+				t.Error(err)
+			}
+		}
+		if r := next("another member", another); r.Signed != nil || len(r.Cell.Roster) != 3 {
+			t.Errorf("another member: %s %+v", r.Signed, r.Cell)
+		}
+		b.look(term)
+		if r := next("a dead cache", func() { b.members.alive(usCache.Name, false); b.look(term) }); feedOf(t, r).Caches[0].Alive {
+			t.Errorf("a dead cache is told to be alive")
+		}
+		drain := raftfsm.MachineStanding{Name: "m1", Standing: starling.StandingDraining}
+		if r := next("draining", func() { b.must(raftfsm.TypeMachineStanding, drain) }); !slices.Equal(feedOf(t, r).Draining, []string{"m1"}) {
+			t.Errorf("draining: %+v", feedOf(t, r))
+		}
+		now := time.Now()
+		if replayed, _ := readFeedContent(b.fsm.View(), &feedContent{lookedAt: now}, now); len(replayed.draining) != 1 {
+			t.Error("a server that has just replayed its log publishes goals without the draining machine")
+		}
+		b.must(raftfsm.TypeMachineStanding, raftfsm.MachineStanding{Name: "m1", Standing: starling.StandingActive})
+		next("not any more", func() {})
+		if r := next("another leader", func() { b.raft.lead(true) }); feedOf(t, r).Reign == feed.Reign {
+			t.Errorf("another leader: %+v", feedOf(t, r))
+		}
+		revoke := raftfsm.MachineStanding{Name: "m2", Standing: starling.StandingRevoked}
+		if r := next("revoked", func() { b.must(raftfsm.TypeMachineStanding, revoke) }); r.Signed == nil && r.Cell.Version == 0 {
+			t.Errorf("revoked: %+v", r)
+		}
+		_, err = clientOf(b.server, node("us", "m2", starling.RoleMachine)).Feed(t.Context(), have, 0)
+		if !errors.Is(err, starling.ErrFenced) {
+			t.Errorf("a revoked machine asks for the cell's key: %v", err)
+		}
+		_, err = c.Feed(t.Context(), rpc.FeedCursor{Cell: "another"}, 0)
+		if !errors.Is(err, starling.ErrFenced) {
+			t.Errorf("a machine asks for another cell's key: %v", err)
+		}
+	})
 }
 
 func TestRegistration(t *testing.T) {
@@ -194,43 +197,45 @@ func TestRegistration(t *testing.T) {
 }
 
 func TestACopyOfAMachineIsRefused(t *testing.T) {
-	b := newBench(t, "us", withCells(4))
-	term := b.elect()
-	b.look(term)
-	tickets := b.enlist(2)
-	alive := func(slots ...int) {
-		t.Helper()
-		b.cellReport(term, "m0", tickets[0].Cell, slots)
-	}
-	elsewhere := func(r *rpc.RegisterRequest) { r.Gossip = "10.9.9.9:7473" }
-	moving := func(during func()) error {
-		t.Helper()
-		done := make(chan error, 1)
-		go func() {
-			_, err := b.register("m1", elsewhere)
-			done <- err
-		}()
-		for {
-			select {
-			case err := <-done:
-				return err
-			case <-time.After(20 * time.Millisecond):
-				b.clock.advance(time.Second)
-				during()
+	bubble.Test(t, func(t *testing.T) {
+		b := newBench(t, "us", withCells(4))
+		term := b.elect()
+		b.look(term)
+		tickets := b.enlist(2)
+		alive := func(slots ...int) {
+			t.Helper()
+			b.cellReport(term, "m0", tickets[0].Cell, slots)
+		}
+		elsewhere := func(r *rpc.RegisterRequest) { r.Gossip = "10.9.9.9:7473" }
+		moving := func(during func()) error {
+			t.Helper()
+			done := make(chan error, 1)
+			go func() {
+				_, err := b.register("m1", elsewhere)
+				done <- err
+			}()
+			for {
+				select {
+				case err := <-done:
+					return err
+				case <-time.After(20 * time.Millisecond):
+					b.clock.advance(time.Second)
+					during()
+				}
 			}
 		}
-	}
-	alive(tickets[0].Slot, tickets[1].Slot)
-	err := moving(func() { alive(tickets[0].Slot, tickets[1].Slot) })
-	if !errors.Is(err, starling.ErrConflict) || !strings.Contains(err.Error(), "another machine answers as m1 at m1:7473") {
-		t.Errorf("a copy: %v", err)
-	}
-	if err := moving(func() { alive(tickets[0].Slot) }); err != nil {
-		t.Errorf("a machine that has moved: %v", err)
-	}
-	if m, _ := b.fsm.View().Machine("m1"); m.Gossip != "10.9.9.9:7473" || m.Cell != tickets[1].Cell {
-		t.Errorf("%+v", m)
-	}
+		alive(tickets[0].Slot, tickets[1].Slot)
+		err := moving(func() { alive(tickets[0].Slot, tickets[1].Slot) })
+		if !errors.Is(err, starling.ErrConflict) || !strings.Contains(err.Error(), "another machine answers as m1 at m1:7473") {
+			t.Errorf("a copy: %v", err)
+		}
+		if err := moving(func() { alive(tickets[0].Slot) }); err != nil {
+			t.Errorf("a machine that has moved: %v", err)
+		}
+		if m, _ := b.fsm.View().Machine("m1"); m.Gossip != "10.9.9.9:7473" || m.Cell != tickets[1].Cell {
+			t.Errorf("%+v", m)
+		}
+	})
 }
 
 // cellReport lets a machine speak for its cell: which slots it sees, and what it says of apps.

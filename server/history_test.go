@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/route"
@@ -75,6 +76,8 @@ func (b *bench) pages(app string, limit int) (ids []string, records map[string]s
 }
 
 func TestTheArchiveReadsLikeTheRest(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	b := newBench(t, "east", func(c *Config) { c.History.Recent = 100 })
 	lead := b.elect()
 	ids, want := b.past(700)
@@ -139,6 +142,8 @@ func TestTheArchiveReadsLikeTheRest(t *testing.T) {
 }
 
 func TestRetention(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	b := newBench(t, "east", func(c *Config) { c.History = History{Keep: 400, Recent: 100} })
 	ids, _ := b.past(800)
 	b.tidy(b.elect())
@@ -170,6 +175,8 @@ func TestRetention(t *testing.T) {
 
 // Of other regions' apps less is kept.
 func TestCopiesAreArchivedToo(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	b := newBench(t, "east", func(c *Config) { c.History.Recent = 5_000 })
 	west := newBench(t, "west", nil)
 	west.past(1_400)
@@ -228,6 +235,8 @@ func TestCopiesAreArchivedToo(t *testing.T) {
 
 // A retry gets the deployment it made, also out of the archive, for as long as that is there.
 func TestARetryOfWhatIsArchived(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	b := newBench(t, "east", func(c *Config) { c.History.Recent = 100 })
 	lead := b.elect()
 	ids, want := b.past(600)

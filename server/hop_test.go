@@ -19,6 +19,7 @@ import (
 // A follower passes requests on while its leader is dead, is lost in the middle, and
 // while there is none: what may be sent again reaches the next leader.
 func TestRequestsSurviveTheLeader(t *testing.T) {
+	t.Parallel()
 	echo := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(w, r.Body)
 	})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
@@ -144,6 +145,8 @@ func (c *crowd) activate() {
 // the other, all but the crowded app's succeed within the half hour, a hotfix that comes
 // last is the first of those queued to be built and among the first to end, and nothing is left in memory.
 func TestManyDeploymentsAtOnce(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	c := newCrowd(t, 12, 15)
 	const apps, burst, crowded = 70, 170, 30
 	waves := func(a *starling.App) {

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/notify"
@@ -120,15 +121,6 @@ func (b *bench) command(kind raftfsm.Type, payload any) raftfsm.Command {
 	return c
 }
 
-func (b *bench) wait(what string, ok func() bool) {
-	b.t.Helper()
-	for end := time.Now().Add(60 * time.Second); !ok(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(end) {
-			b.t.Fatalf("%s: not in time", what)
-		}
-	}
-}
-
 // A receiver that fails, hangs up and is slow is told of every event at least once, in their
 // order, though the leader changes again and again.
 func TestSinksAreToldOfEverythingAcrossTerms(t *testing.T) {
@@ -152,17 +144,17 @@ func TestSinksAreToldOfEverythingAcrossTerms(t *testing.T) {
 		b.episode(fmt.Sprintf("d%d", i))
 		if i%6 == 5 {
 			at := r.taken()
-			b.wait("the next message", func() bool { return r.taken() > at })
+			testenv.Until(b.t, time.Minute, "the next message", func() bool { return r.taken() > at })
 			end()
 			end = b.tell()
 		}
 	}
-	b.wait("all messages", func() bool { return r.taken() == 2*episodes })
-	b.wait("their count", func() bool {
+	testenv.Until(b.t, time.Minute, "all messages", func() bool { return r.taken() == 2*episodes })
+	testenv.Until(b.t, time.Minute, "their count", func() bool {
 		st := b.server.Sinks.Sinks()[0]
 		return st.Pending == 0 && st.Progress.Delivered >= 2*episodes && st.Attempt == 0
 	})
-	b.wait("its being kept", func() bool { k, _ := b.fsm.View().Sink("ops"); return k.Progress.Delivered >= 2*episodes })
+	testenv.Until(b.t, time.Minute, "its being kept", func() bool { k, _ := b.fsm.View().Sink("ops"); return k.Progress.Delivered >= 2*episodes })
 	end()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -204,12 +196,12 @@ func TestAWrongMessageIsGivenUp(t *testing.T) {
 	b.submit("d1", "web", starling.Digest{})
 	b.submit("d2", "web", starling.Digest{})
 	<-seen
-	b.wait("the trouble shown", func() bool {
+	testenv.Until(b.t, time.Minute, "the trouble shown", func() bool {
 		st := b.server.Sinks.Sinks()[0]
 		return st.Attempt > 0 && st.Pending == 2 && !st.NextTry.IsZero() && st.Waiting != "" && strings.Contains(st.Progress.LastError, "422")
 	})
-	b.wait("the next one", func() bool { return r.taken() == 1 })
-	b.wait("the count", func() bool {
+	testenv.Until(b.t, time.Minute, "the next one", func() bool { return r.taken() == 1 })
+	testenv.Until(b.t, time.Minute, "the count", func() bool {
 		st := b.server.Sinks.Sinks()[0]
 		return st.Progress.Dropped == 1 && st.Progress.Delivered == 1 && st.Pending == 0 && st.Attempt == 0
 	})
@@ -229,10 +221,10 @@ func TestTellingWritesLittle(t *testing.T) {
 	for i := range 50 {
 		b.episode(fmt.Sprintf("d%d", i))
 	}
-	b.wait("all messages", func() bool { return r.taken() == 100 })
-	b.wait("their count", func() bool { return b.server.Sinks.Sinks()[0].Progress.Delivered == 100 })
+	testenv.Until(b.t, time.Minute, "all messages", func() bool { return r.taken() == 100 })
+	testenv.Until(b.t, time.Minute, "their count", func() bool { return b.server.Sinks.Sinks()[0].Progress.Delivered == 100 })
 	b.clock.advance(2 * time.Hour)
-	b.wait("its being kept", func() bool { k, _ := b.fsm.View().Sink("ops"); return k.Progress.Delivered == 100 })
+	testenv.Until(b.t, time.Minute, "its being kept", func() bool { k, _ := b.fsm.View().Sink("ops"); return k.Progress.Delivered == 100 })
 	b.clock.advance(2 * time.Hour)
 	b.must(raftfsm.TypeAppApply, raftfsm.AppApply{App: *b.app("other", nil)})
 	time.Sleep(20 * time.Millisecond) // a write too many would come by now, or pass unseen: never a false alarm
@@ -264,8 +256,8 @@ func TestWhatWasMissedIsCounted(t *testing.T) {
 	}
 	b.submit("d1", "web", starling.Digest{})
 	defer b.tell()()
-	b.wait("the rest", func() bool { return r.taken() == 1 })
-	b.wait("the count", func() bool { return b.server.Sinks.Sinks()[0].Progress.Dropped == 1 })
+	testenv.Until(b.t, time.Minute, "the rest", func() bool { return r.taken() == 1 })
+	testenv.Until(b.t, time.Minute, "the count", func() bool { return b.server.Sinks.Sinks()[0].Progress.Dropped == 1 })
 	if st := b.server.Sinks.Sinks()[0]; !strings.Contains(st.Progress.LastError, "dropped untold") {
 		t.Errorf("%+v", st.Progress)
 	}
@@ -291,6 +283,8 @@ func TestSinksThatAreRefused(t *testing.T) {
 
 // Real Raft: the leader dies while a receiver is being told, and the next goes on.
 func TestSinksOutliveTheLeader(t *testing.T) {
+	testenv.Integration(t)
+	t.Parallel()
 	w := newWorld(t, map[string]int{"us": 3})
 	us := w.regions["us"]
 	w.eventually("a leader", func() bool { return us.leader() != nil })

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/appio"
@@ -76,44 +77,47 @@ func TestOnlySomeOfManyMachinesAreFollowed(t *testing.T) {
 
 // A machine is left while its reader does not keep up, and nothing is lost.
 func TestSlowReadersLeaveTheirMachines(t *testing.T) {
-	var streams atomic.Int64
-	b := appWorld(t, 1, func(w http.ResponseWriter, r *http.Request) {
-		streams.Add(1)
-		_, after, _ := strings.Cut(r.URL.Query().Get("after"), ".")
-		n, err := strconv.Atoi(after)
-		if err != nil {
-			n = 0
-		}
-		for out := rpc.WriteLines(w); r.Context().Err() == nil; time.Sleep(time.Millisecond) {
-			n++
-			if out.Write(rpc.OutputPart{Text: fmt.Sprintln(n), At: "a." + strconv.Itoa(n)}) != nil {
-				return
+	bubble.Test(t, func(t *testing.T) {
+		defer time.Sleep(time.Second) // lets the machine notice that its reader is gone
+		var streams atomic.Int64
+		b := appWorld(t, 1, func(w http.ResponseWriter, r *http.Request) {
+			streams.Add(1)
+			_, after, _ := strings.Cut(r.URL.Query().Get("after"), ".")
+			n, err := strconv.Atoi(after)
+			if err != nil {
+				n = 0
 			}
+			for out := rpc.WriteLines(w); r.Context().Err() == nil; time.Sleep(time.Millisecond) {
+				n++
+				if out.Write(rpc.OutputPart{Text: fmt.Sprintln(n), At: "a." + strconv.Itoa(n)}) != nil {
+					return
+				}
+			}
+		})
+		read, err := b.server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web", Follow: true})
+		if err != nil {
+			t.Fatal(err)
 		}
-	})
-	read, err := b.server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web", Follow: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	last, enough := 0, errors.New("enough")
-	err = read(func(o starling.Output) error {
-		if o.Text == "" {
+		last, enough := 0, errors.New("enough")
+		err = read(func(o starling.Output) error {
+			if o.Text == "" {
+				return nil
+			}
+			if last++; o.Text != fmt.Sprintln(last) {
+				return fmt.Errorf("%q after %d", o.Text, last-1)
+			}
+			switch last {
+			case 10:
+				time.Sleep(2 * appio.OutputSlowAfter)
+			case 500:
+				return enough
+			}
 			return nil
+		})
+		if !errors.Is(err, enough) || streams.Load() != 2 {
+			t.Errorf("%v, by %d streams", err, streams.Load())
 		}
-		if last++; o.Text != fmt.Sprintln(last) {
-			return fmt.Errorf("%q after %d", o.Text, last-1)
-		}
-		switch last {
-		case 10:
-			time.Sleep(2 * appio.OutputSlowAfter)
-		case 500:
-			return enough
-		}
-		return nil
 	})
-	if !errors.Is(err, enough) || streams.Load() != 2 {
-		t.Errorf("%v, by %d streams", err, streams.Load())
-	}
 }
 
 func TestOldMachinesAreNamed(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -48,6 +49,8 @@ func TestOnlyWindowsThatMachinesSatThroughAreNoOverhead(t *testing.T) {
 }
 
 func TestALargeRegionIsCountedAtOnceWhenItsLastCellIsThrough(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	const size, cells = 700, 3
 	f := newFleet(t, size, size*cells)
 	say := func(cell int, state starling.MachineState) int {

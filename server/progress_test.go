@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
@@ -60,45 +61,47 @@ func TestProgressIsToldAtABoundedRate(t *testing.T) {
 // A server that does not lead hears of progress from those that do, its own region's
 // leader and another's.
 func TestProgressOfAnotherRegion(t *testing.T) {
-	w := newWire()
-	us := newBench(t, "us", func(c *Config) {
-		c.Regions = map[string][]string{"eu": {"s1.eu:7471"}}
-		c.DialControl = w.dialer(identity(node("us", "s1", starling.RoleServer)))
-		c.Now = time.Now
-	})
-	t.Cleanup(us.server.transport.CloseIdleConnections)
-	eu := newBench(t, "eu", func(c *Config) { c.Now = time.Now })
-	eu.app("web", nil)
-	eu.submit("d1", "web", eu.artifact("v1"), "eu")
-	eu.elect()
-	w.serve(t, "s1.eu:7471", eu.server.RPC())
-	us.app("own", nil)
-	us.submit("d2", "own", us.artifact("v1"), "us")
-	us.elect()
+	bubble.Test(t, func(t *testing.T) {
+		w := newWire()
+		us := newBench(t, "us", func(c *Config) {
+			c.Regions = map[string][]string{"eu": {"s1.eu:7471"}}
+			c.DialControl = w.dialer(identity(node("us", "s1", starling.RoleServer)))
+			c.Now = time.Now
+		})
+		t.Cleanup(us.server.transport.CloseIdleConnections)
+		eu := newBench(t, "eu", func(c *Config) { c.Now = time.Now })
+		eu.app("web", nil)
+		eu.submit("d1", "web", eu.artifact("v1"), "eu")
+		eu.elect()
+		w.serve(t, "s1.eu:7471", eu.server.RPC())
+		us.app("own", nil)
+		us.submit("d2", "own", us.artifact("v1"), "us")
+		us.elect()
 
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	var mu sync.Mutex
-	heard := map[string]starling.Phase{}
-	us.server.FollowProgress(ctx, func(news []starling.DeploymentProgress) {
-		mu.Lock()
-		defer mu.Unlock()
-		for _, p := range news {
-			heard[p.Deployment+" of "+p.Home] = p.Phase
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		var mu sync.Mutex
+		heard := map[string]starling.Phase{}
+		us.server.FollowProgress(ctx, func(news []starling.DeploymentProgress) {
+			mu.Lock()
+			defer mu.Unlock()
+			for _, p := range news {
+				heard[p.Deployment+" of "+p.Home] = p.Phase
+			}
+			if len(heard) == 2 {
+				cancel()
+			}
+		})
+		if heard["d1 of eu"] != starling.PhaseQueued || heard["d2 of us"] != starling.PhaseQueued {
+			t.Errorf("heard %v", heard)
 		}
-		if len(heard) == 2 {
-			cancel()
+		res, err := clientOf(eu.server, euServer).Progress(t.Context(), "another term", 99, time.Second)
+		if err != nil || len(res.Deployments) != 1 {
+			t.Errorf("with a version of another term: %+v, %v", res, err)
+		}
+		again, err := clientOf(eu.server, euServer).Progress(t.Context(), res.Term, res.Version, control.ProgressEvery)
+		if err != nil || len(again.Deployments) != 0 || again.Version != res.Version {
+			t.Errorf("without news: %+v, %v", again, err)
 		}
 	})
-	if heard["d1 of eu"] != starling.PhaseQueued || heard["d2 of us"] != starling.PhaseQueued {
-		t.Errorf("heard %v", heard)
-	}
-	res, err := clientOf(eu.server, euServer).Progress(t.Context(), "another term", 99, time.Second)
-	if err != nil || len(res.Deployments) != 1 {
-		t.Errorf("with a version of another term: %+v, %v", res, err)
-	}
-	again, err := clientOf(eu.server, euServer).Progress(t.Context(), res.Term, res.Version, control.ProgressEvery)
-	if err != nil || len(again.Deployments) != 0 || again.Version != res.Version {
-		t.Errorf("without news: %+v, %v", again, err)
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -211,6 +212,8 @@ func TestALatePushSupersedesNothing(t *testing.T) {
 // In whichever order pushes are told, however many wait when a worker comes, the branch's head
 // runs in the end.
 func TestTheNewestCommitWinsInAnyOrder(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	const head = 5
 	rapid.Check(t, func(rt *rapid.T) {
 		p := newPusher(t, func(a *starling.App) {
@@ -260,6 +263,8 @@ func TestTheNewestCommitWinsInAnyOrder(t *testing.T) {
 
 // What a push has made is found in the archive, too.
 func TestPushesSentAgainLongAfter(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	p := newPusher(t, nil)
 	p.server.cfg.History.Recent = 100
 	done := p.deploys("done", 0, 1)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
@@ -245,6 +246,8 @@ func TestRefusedDecisionsAreNotRepeatedAtOnce(t *testing.T) {
 // A deployment of the longest kind, with machines that trickle in, stays within about
 // fifty Raft writes.
 func TestRaftWritesPerDeployment(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	b := oneRegion(t, 400)
 	term := toStaging(t, b, func(a *starling.App) { a.Deploy.Strategy.Waves = []string{"1%", "10%", "50%", "100%"} })
 	all := names(machineNodes("us", 400))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/forward"
@@ -32,7 +33,7 @@ func (w *farWorld) rollBack() *starling.Deployment {
 // switchesWithin waits until a region tells all its machines to run an artifact.
 func (w *farWorld) switchesWithin(limit time.Duration, region string, artifact starling.Digest) {
 	w.t.Helper()
-	w.within(limit, region+" switches", func() bool {
+	testenv.Until(w.t, limit, region+" switches", func() bool {
 		g, _ := w.server(region).Goal("web")
 		return g.Artifact == artifact && g.Cutoff == starling.CutoffAll && !g.Holds(region)
 	})
@@ -46,6 +47,7 @@ func wantUnreachableAP(t *testing.T, d *starling.Deployment) {
 }
 
 func TestRollbackSkipsAnUnreachableRegion(t *testing.T) {
+	testenv.Integration(t)
 	for _, name := range []string{"lost before", "lost during", "only target", "region hooks"} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -95,6 +97,7 @@ func (w *farWorld) addRegionHooks() {
 }
 
 func TestRevertsSkipAnUnreachableRegion(t *testing.T) {
+	testenv.Integration(t)
 	for _, action := range []starling.Action{starling.ActionCancel, starling.ActionAbort, "automatic"} {
 		t.Run(string(action), func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -121,6 +124,7 @@ func TestRevertsSkipAnUnreachableRegion(t *testing.T) {
 }
 
 func TestStopSkipsAnUnreachableRegion(t *testing.T) {
+	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newFarWorld(t)
 		w.apply("region == ap", starling.Strategy{})
@@ -137,6 +141,7 @@ func TestStopSkipsAnUnreachableRegion(t *testing.T) {
 }
 
 func TestRollbackBesideOlderServers(t *testing.T) {
+	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newFarWorld(t)
 		raft := w.rafts["us"]
@@ -155,6 +160,7 @@ func TestRollbackBesideOlderServers(t *testing.T) {
 }
 
 func TestUnreachableHomeGivesTheTakeoverCommand(t *testing.T) {
+	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newFarWorld(t)
 		w.apply("", starling.Strategy{})
@@ -170,6 +176,7 @@ func TestUnreachableHomeGivesTheTakeoverCommand(t *testing.T) {
 }
 
 func TestRollbackBesideOlderServersShowsTheRevert(t *testing.T) {
+	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newFarWorld(t)
 		raft := w.rafts["us"]

@@ -8,6 +8,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
@@ -26,6 +27,7 @@ func wantScope(t *testing.T, d *starling.Deployment, want string) {
 }
 
 func TestExcludedRegionThatIsDownDelaysNothing(t *testing.T) {
+	testenv.Integration(t)
 	for _, c := range []struct {
 		targets, scope string
 		gate           starling.Gate
@@ -67,6 +69,7 @@ func TestExcludedRegionThatIsDownDelaysNothing(t *testing.T) {
 }
 
 func TestTargetsChangeWhileARegionIsDown(t *testing.T) {
+	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newFarWorld(t)
 		w.apply("region != eu", starling.Strategy{})
@@ -92,6 +95,7 @@ func TestTargetsChangeWhileARegionIsDown(t *testing.T) {
 
 // The machines of a farWorld never report that they have stopped an app.
 func TestLeavingRegionIsAwaitedWhileItAnswers(t *testing.T) {
+	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newFarWorld(t)
 		w.apply("", starling.Strategy{})
@@ -109,6 +113,7 @@ func TestLeavingRegionIsAwaitedWhileItAnswers(t *testing.T) {
 }
 
 func TestStopWaitsForADistantRegion(t *testing.T) {
+	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newFarWorld(t)
 		w.apply("region == eu", starling.Strategy{})
@@ -127,6 +132,7 @@ func TestStopWaitsForADistantRegion(t *testing.T) {
 }
 
 func TestOnlyTargetedRegionIsAwaitedUnderEveryGate(t *testing.T) {
+	testenv.Integration(t)
 	for _, gate := range []starling.Gate{starling.GateAllRegions, starling.GateQuorum, starling.GateEach} {
 		bubble.Test(t, func(t *testing.T) {
 			w := newFarWorld(t)
@@ -142,6 +148,7 @@ func TestOnlyTargetedRegionIsAwaitedUnderEveryGate(t *testing.T) {
 }
 
 func TestScopeWithOlderServers(t *testing.T) {
+	testenv.Integration(t)
 	for old, scope := range map[string]string{"us": "[ap eu us] [] []", "eu": "[eu] [] [ap us]"} {
 		bubble.Test(t, func(t *testing.T) {
 			w := newFarWorld(t)
@@ -181,6 +188,7 @@ func TestRegionsAreChosenAgainWhenADeploymentStarts(t *testing.T) {
 }
 
 func TestExcludedRegionServesFilesFromTheHome(t *testing.T) {
+	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newFarWorld(t)
 		w.apply("region == us", starling.Strategy{})
@@ -200,6 +208,7 @@ func TestExcludedRegionServesFilesFromTheHome(t *testing.T) {
 }
 
 func TestTakeoverByAnExcludedRegion(t *testing.T) {
+	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newFarWorld(t)
 		w.apply("region != ap", starling.Strategy{})
@@ -223,6 +232,7 @@ func TestTakeoverByAnExcludedRegion(t *testing.T) {
 }
 
 func TestCommitIsRebuiltWhenItsOnlyRegionIsLost(t *testing.T) {
+	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newFarWorld(t)
 		w.apply("region == us", starling.Strategy{})

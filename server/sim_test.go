@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -259,6 +260,8 @@ func (s *sim) check() {
 }
 
 func TestEveryDeploymentEndsOnce(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	ends := map[starling.Phase]int{}
 	defer func() { t.Logf("ends: %v", ends) }()
 	rapid.Check(t, func(rt *rapid.T) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -217,6 +218,7 @@ func TestWaveOfAStopHasItsSize(t *testing.T) {
 }
 
 func TestWavesWithAServerOfThePreviousLevel(t *testing.T) {
+	testenv.Integration(t)
 	for _, old := range []string{"us", "eu"} {
 		bubble.Test(t, func(t *testing.T) {
 			w := newFarWorld(t)

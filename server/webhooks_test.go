@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/webhook"
 )
@@ -105,44 +107,47 @@ func TestPushesDeploy(t *testing.T) {
 // TestPushesDeployAtTheHome holds that a push that one region has verified deploys an app of
 // another region, once however often it comes, under the webhook's name.
 func TestPushesDeployAtTheHome(t *testing.T) {
-	w := newWorld(t, map[string]int{"us": 1, "eu": 1})
-	us, eu := w.regions["us"], w.regions["eu"]
-	w.eventually("leaders", func() bool { return us.leader() != nil && eu.leader() != nil })
-	app := starling.App{Name: "web", Source: starling.SourceSpec{Git: "https://git.example/web", Branch: "main"}, Build: &starling.BuildSpec{Command: []string{"make"}}}
-	app.SetDefaults()
-	w.home(func(s *Server) error { _, err := s.ApplyApp(w.ctx, "ann", app, nil); return err })
+	testenv.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, map[string]int{"us": 1, "eu": 1})
+		us, eu := w.regions["us"], w.regions["eu"]
+		w.eventually("leaders", func() bool { return us.leader() != nil && eu.leader() != nil })
+		app := starling.App{Name: "web", Source: starling.SourceSpec{Git: "https://git.example/web", Branch: "main"}, Build: &starling.BuildSpec{Command: []string{"make"}}}
+		app.SetDefaults()
+		w.home(func(s *Server) error { _, err := s.ApplyApp(w.ctx, "ann", app, nil); return err })
 
-	abroad := eu.leader().Server
-	var hook *starling.IssuedWebhook
-	w.eventually("a webhook of eu, and the app known there", func() bool {
-		if hook == nil {
-			hook, _ = abroad.CreateWebhook(w.ctx, "ann", starling.NewWebhook{Name: "all", Kind: starling.WebhookGeneric})
-		}
-		_, known := abroad.cfg.FSM.View().App("web")
-		return hook != nil && known
-	})
-	sha := strings.Repeat("a", 40)
-	var first starling.PushDeployment
-	for i := range 2 {
-		var out *starling.PushOutcome
-		w.eventually("a push", func() (ok bool) {
-			var err error
-			if out, err = pushTo(w.ctx, abroad, time.Now(), hook, "one", "git@git.example:web.git", "refs/heads/main", sha); err != nil && !errors.Is(err, starling.ErrUnavailable) {
-				t.Fatal(err)
+		abroad := eu.leader().Server
+		var hook *starling.IssuedWebhook
+		w.eventually("a webhook of eu, and the app known there", func() bool {
+			if hook == nil {
+				hook, _ = abroad.CreateWebhook(w.ctx, "ann", starling.NewWebhook{Name: "all", Kind: starling.WebhookGeneric})
 			}
-			return err == nil
+			_, known := abroad.cfg.FSM.View().App("web")
+			return hook != nil && known
 		})
-		if len(out.Deployments) != 1 || out.Ignored != "" {
-			t.Fatalf("%+v", out)
+		sha := strings.Repeat("a", 40)
+		var first starling.PushDeployment
+		for i := range 2 {
+			var out *starling.PushOutcome
+			w.eventually("a push", func() (ok bool) {
+				var err error
+				if out, err = pushTo(w.ctx, abroad, time.Now(), hook, "one", "git@git.example:web.git", "refs/heads/main", sha); err != nil && !errors.Is(err, starling.ErrUnavailable) {
+					t.Fatal(err)
+				}
+				return err == nil
+			})
+			if len(out.Deployments) != 1 || out.Ignored != "" {
+				t.Fatalf("%+v", out)
+			}
+			if i == 0 {
+				first = out.Deployments[0]
+			} else if again := out.Deployments[0]; again.ID != first.ID || again.Created {
+				t.Errorf("the same again: %+v after %+v", again, first)
+			}
 		}
-		if i == 0 {
-			first = out.Deployments[0]
-		} else if again := out.Deployments[0]; again.ID != first.ID || again.Created {
-			t.Errorf("the same again: %+v after %+v", again, first)
+		d := w.await(first.ID, starling.PhaseQueued, starling.PhaseBuilding)
+		if d.Home != "us" || d.App != "web" || d.SHA != sha || d.Actor != "webhook:eu/all" {
+			t.Errorf("%+v", d)
 		}
-	}
-	d := w.await(first.ID, starling.PhaseQueued, starling.PhaseBuilding)
-	if d.Home != "us" || d.App != "web" || d.SHA != sha || d.Actor != "webhook:eu/all" {
-		t.Errorf("%+v", d)
-	}
+	})
 }

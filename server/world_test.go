@@ -14,12 +14,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/internal/memnet"
 	"github.com/starlingdeploy/starling/server/raftnode"
 	"github.com/starlingdeploy/starling/server/route"
 )
@@ -52,37 +52,6 @@ type worldServer struct {
 	hang func() // stop, but go on accepting requests that nothing answers
 }
 
-// tcpLayer carries Raft over loopback TCP. Closing it closes what it accepted.
-type tcpLayer struct {
-	net.Listener
-	mu       sync.Mutex
-	accepted []net.Conn
-}
-
-func (l *tcpLayer) Accept() (net.Conn, error) {
-	c, err := l.Listener.Accept()
-	if err == nil {
-		l.mu.Lock()
-		l.accepted = append(l.accepted, c)
-		l.mu.Unlock()
-	}
-	return c, err
-}
-
-func (l *tcpLayer) Close() error {
-	err := l.Listener.Close()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, c := range l.accepted {
-		_ = c.Close()
-	}
-	return err
-}
-
-func (*tcpLayer) Dial(a raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	return net.DialTimeout("tcp", string(a), timeout)
-}
-
 // newWorld starts the regions with so many servers each.
 func newWorld(t *testing.T, servers map[string]int) *world {
 	ctx, cancel := context.WithCancel(context.Background())
@@ -96,18 +65,16 @@ func newWorld(t *testing.T, servers map[string]int) *world {
 			}
 		}
 	})
-	layers := map[string][]*tcpLayer{}
+	var network memnet.Network
+	layers := map[string][]*memnet.Layer{}
 	addrs := map[string][]string{}
 	for region, n := range servers {
 		r := &worldRegion{name: region, members: newMemberList(), blobs: newMemBlobs()}
 		w.regions[region] = r
 		var nodes []starling.Node
 		for i := range n {
-			l, err := net.Listen("tcp", "127.0.0.1:0")
-			if err != nil {
-				t.Fatal(err)
-			}
-			layers[region] = append(layers[region], &tcpLayer{Listener: l})
+			l := network.Listen("")
+			layers[region] = append(layers[region], l)
 			addrs[region] = append(addrs[region], l.Addr().String())
 			s := node(region, fmt.Sprintf("s%d", i), starling.RoleServer)
 			s.Addr = l.Addr().String()
@@ -123,7 +90,7 @@ func newWorld(t *testing.T, servers map[string]int) *world {
 	return w
 }
 
-func (w *world) startServer(r *worldRegion, n starling.Node, layer *tcpLayer, addrs map[string][]string) {
+func (w *world) startServer(r *worldRegion, n starling.Node, layer *memnet.Layer, addrs map[string][]string) {
 	w.t.Helper()
 	logger := slog.New(slog.NewTextHandler(testLog{w.t}, &slog.HandlerOptions{Level: slog.LevelInfo}))
 	fsm := raftfsm.New(r.name)
@@ -373,16 +340,7 @@ func (w *world) machineActor() func(context.Context, starling.Node, *rpc.Client)
 
 func (w *world) eventually(what string, ok func() bool) {
 	w.t.Helper()
-	w.within(2*time.Minute, what, ok) // the machine may be busy with much else
-}
-
-func (w *world) within(most time.Duration, what string, ok func() bool) {
-	w.t.Helper()
-	for end := time.Now().Add(most); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			w.t.Fatalf("%s: not within %s", what, most)
-		}
-	}
+	testenv.Until(w.t, 2*time.Minute, what, ok) // the machine may be busy with much else
 }
 
 // home calls f at the leader of us, again if the lead changes meanwhile.

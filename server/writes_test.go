@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -153,6 +154,7 @@ func (s *simCells) deploy(step time.Duration) writes {
 
 // A deployment costs as many Raft writes for a hundred thousand machines as for a hundred.
 func TestRaftWritesDoNotDependOnTheFleet(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	var few writes
 	for i, machines := range []int{100, 10_000, 100_000} {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -174,6 +175,7 @@ func TestChainComputedAnew(t *testing.T) {
 }
 
 func TestRetentionAndRestore(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	r := newRegion(t)
 	var early bytes.Buffer

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
@@ -135,6 +136,8 @@ func TestSmallCellsOfAZoneAreMerged(t *testing.T) {
 
 // Whatever comes and goes, cells stay within their bounds and come to rest.
 func TestCellsComeToRest(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		f := newPopulation(rt, rapid.SampledFrom([]int{2, 3, 7, 40}).Draw(rt, "most"))
 		machines := map[string]bool{}

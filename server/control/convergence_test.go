@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -13,6 +14,8 @@ import (
 // Machines deploy two apps while messages are lost and reordered, gossip flaps, agents restart and leaders change.
 // Lost gossip about terms is never repeated, and one member may never learn that the speaker is back.
 func TestReportsConverge(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	const machines, faultsLast = 8, 20 * time.Second
 	for seed := range uint64(200) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -23,6 +24,8 @@ import (
 // own. At no moment may two regions act as the home of one app; and when all is well
 // again, one does. STARLING_SEEDS sets how many schedules are played.
 func TestSuccession(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	seeds := 2
 	if n, err := strconv.Atoi(os.Getenv("STARLING_SEEDS")); err == nil {
 		seeds = n

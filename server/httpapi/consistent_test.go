@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -70,6 +71,8 @@ func TestGoalIsShown(t *testing.T) {
 // A server that loses the lead while it serves a change or a consistent read takes it to
 // its successor: the caller waits and sees no error.
 func TestRequestsMoveOnWithTheLead(t *testing.T) {
+	testenv.Integration(t)
+	t.Parallel()
 	next := newBackend("r1")
 	d := fixture(t, next)
 	nextSrv := serve(t, Config{Backend: next})

@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -41,6 +42,8 @@ func (s *sections) Log(_ context.Context, _ string, at starling.LogPlace) (starl
 // A log's sections come each in full and whatever the pieces are cut into, characters stay whole; a
 // section that is lost says so once, at the end.
 func TestLogOfSections(t *testing.T) {
+	testenv.Integration(t)
+	t.Parallel()
 	b := newBackend("r1")
 	d := fixture(t, b)
 	texts := map[string]string{"build.2": strings.Repeat("héllo, wörld ☂\n", 40) + "\xff no newline", "post.deployment": "☂☂☂"}

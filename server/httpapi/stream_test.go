@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -136,6 +137,8 @@ func TestEventsTellOfAGap(t *testing.T) {
 }
 
 func TestEventsOfAnotherRegionAreAGap(t *testing.T) {
+	testenv.Integration(t)
+	t.Parallel()
 	b := newBackend("r1")
 	applyApp(t, b, "one")
 	srv := serve(t, Config{Backend: b})
@@ -221,6 +224,8 @@ type roundTrip func(*http.Request) (*http.Response, error)
 func (f roundTrip) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
 
 func TestForwarding(t *testing.T) {
+	testenv.Integration(t)
+	t.Parallel()
 	home := newBackend("r1")
 	d := fixture(t, home)
 	homeSrv := serve(t, Config{Backend: home, ACLEnabled: true})

@@ -21,6 +21,8 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
+	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -124,6 +126,8 @@ func copyDir(t *testing.T, from string) string {
 // Whatever single bit of raft.db flips, the server refuses to start, or what it reads is
 // what was written. So for files cut short, and pages that were lost or written wrong.
 func TestDamagedLogIsRefused(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	dir := t.TempDir()
 	fill(t, dir, 1, 60)
 	want := mustRead(t, dir)
@@ -159,12 +163,9 @@ func TestDamagedLogIsRefused(t *testing.T) {
 	copy(misplaced[root*page:][:page], whole[leaf*page:])
 	binary.NativeEndian.PutUint64(misplaced[root*page:], uint64(root))
 	damage["page of entries in place of the root"] = misplaced
-	refused, n := 0, 0
+	refused := 0
 	to := t.TempDir()
 	for what, b := range damage {
-		if n++; raceDetector && n%5 != 0 {
-			continue // it is about bytes, not about races
-		}
 		if len(b) == 0 {
 			continue // no file: a server without data, see TestNastySchedule
 		}
@@ -213,6 +214,7 @@ func pagesOf(t *testing.T, whole []byte, page int) (root, leaf int) {
 // A process that is killed while it writes leaves a file that has every entry which was
 // acknowledged, and at most the one after.
 func TestKilledWhileWriting(t *testing.T) {
+	testenv.Integration(t)
 	if dir := os.Getenv("RAFTNODE_WRITE_TO"); dir != "" {
 		write(t, dir)
 		return
@@ -335,100 +337,102 @@ func snapshotFiles(t *testing.T, dir string) []string {
 // A snapshot in which a byte is wrong is not used: the server starts from the one before
 // and the log, or refuses; it never starts from nothing.
 func TestDamagedSnapshotIsRefused(t *testing.T) {
-	g := newGossip()
-	s := start(t, g, "s1", t.TempDir(), 1)
-	leader(t, s)
-	for i := range 3 {
-		propose(t, []*server{s}, fmt.Sprintf("command %d", i))
-		if err := s.Snapshot(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-	}
-	propose(t, []*server{s}, "in the log")
-	want := s.fsm.all()
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
-	check := func(what, dir string) {
-		t.Helper()
-		conf := testConfig(t, newGossip(), "s1", dir, 1)
-		conf.Timing = Timing{Heartbeat: 50 * time.Millisecond, Commit: 5 * time.Millisecond}
-		n, err := Open(conf)
-		if err != nil {
-			conf.Layer.Close()
-			t.Errorf("%s: %v", what, err)
-			return
-		}
-		back := &server{Node: n, name: "s1", dir: dir, fsm: conf.FSM.(*fsm)}
-		leader(t, back)
-		if got := back.fsm.all(); !slices.Equal(got, want) {
-			t.Errorf("%s: the server started with %q", what, got)
-		}
-		if err := n.Close(); err != nil {
-			t.Error(err)
-		}
-	}
-	for f, name := range snapshotFiles(t, s.dir) {
-		whole, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for i := f; i < len(whole); i += max(1, len(whole)/4) {
-			dir := copyDir(t, s.dir)
-			bad := bytes.Clone(whole)
-			bad[i] ^= 1
-			if err := os.WriteFile(snapshotFiles(t, dir)[f], bad, 0o600); err != nil {
+	bubble.Test(t, func(t *testing.T) {
+		g := newGossip()
+		s := start(t, g, "s1", t.TempDir(), 1)
+		leader(t, s)
+		for i := range 3 {
+			propose(t, []*server{s}, fmt.Sprintf("command %d", i))
+			if err := s.Snapshot(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			check(fmt.Sprintf("bit of byte %d of %s flipped", i, filepath.Base(name)), dir)
 		}
-		dir := copyDir(t, s.dir)
-		if err := os.Truncate(snapshotFiles(t, dir)[f], int64(len(whole)/2)); err != nil {
+		propose(t, []*server{s}, "in the log")
+		want := s.fsm.all()
+		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
-		check(filepath.Base(name)+" cut short", dir)
-	}
-
-	// A half-written one is swept away.
-	dir := copyDir(t, s.dir)
-	torn := filepath.Join(dir, snapshotsDir, "9-999-1"+tmpSuffix)
-	if err := os.MkdirAll(torn, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	check("half-written snapshot", dir)
-	if _, err := os.Stat(torn); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("the half-written snapshot is still there: %v", err)
-	}
-
-	// None whole, and the log begins later or not at all.
-	for what, change := range map[string]func(dir string) error{
-		"no raft.db":   func(dir string) error { return os.Remove(filepath.Join(dir, boltFile)) },
-		"empty log":    func(dir string) error { return dropLog(dir, 1, 1<<40) },
-		"no beginning": func(dir string) error { return dropLog(dir, 1, 3) },
-	} {
-		dir := copyDir(t, s.dir)
-		if err := change(dir); err != nil {
-			t.Fatal(err)
-		}
-		if what != "no raft.db" {
-			metas, err := filepath.Glob(filepath.Join(dir, snapshotsDir, "*", metaFile))
-			if err != nil || len(metas) != snapshotsRetained {
-				t.Fatalf("%v, %v", metas, err)
+		check := func(what, dir string) {
+			t.Helper()
+			conf := testConfig(t, newGossip(), "s1", dir, 1)
+			conf.Timing = Timing{Heartbeat: 50 * time.Millisecond, Commit: 5 * time.Millisecond}
+			n, err := Open(conf)
+			if err != nil {
+				conf.Layer.Close()
+				t.Errorf("%s: %v", what, err)
+				return
 			}
-			for _, m := range metas {
-				if err := os.WriteFile(m, []byte("{"), 0o600); err != nil {
+			back := &server{Node: n, name: "s1", dir: dir, fsm: conf.FSM.(*fsm)}
+			leader(t, back)
+			if got := back.fsm.all(); !slices.Equal(got, want) {
+				t.Errorf("%s: the server started with %q", what, got)
+			}
+			if err := n.Close(); err != nil {
+				t.Error(err)
+			}
+		}
+		for f, name := range snapshotFiles(t, s.dir) {
+			whole, err := os.ReadFile(name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for i := f; i < len(whole); i += max(1, len(whole)/4) {
+				dir := copyDir(t, s.dir)
+				bad := bytes.Clone(whole)
+				bad[i] ^= 1
+				if err := os.WriteFile(snapshotFiles(t, dir)[f], bad, 0o600); err != nil {
 					t.Fatal(err)
 				}
+				check(fmt.Sprintf("bit of byte %d of %s flipped", i, filepath.Base(name)), dir)
+			}
+			dir := copyDir(t, s.dir)
+			if err := os.Truncate(snapshotFiles(t, dir)[f], int64(len(whole)/2)); err != nil {
+				t.Fatal(err)
+			}
+			check(filepath.Base(name)+" cut short", dir)
+		}
+
+		// A half-written one is swept away.
+		dir := copyDir(t, s.dir)
+		torn := filepath.Join(dir, snapshotsDir, "9-999-1"+tmpSuffix)
+		if err := os.MkdirAll(torn, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		check("half-written snapshot", dir)
+		if _, err := os.Stat(torn); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("the half-written snapshot is still there: %v", err)
+		}
+
+		// None whole, and the log begins later or not at all.
+		for what, change := range map[string]func(dir string) error{
+			"no raft.db":   func(dir string) error { return os.Remove(filepath.Join(dir, boltFile)) },
+			"empty log":    func(dir string) error { return dropLog(dir, 1, 1<<40) },
+			"no beginning": func(dir string) error { return dropLog(dir, 1, 3) },
+		} {
+			dir := copyDir(t, s.dir)
+			if err := change(dir); err != nil {
+				t.Fatal(err)
+			}
+			if what != "no raft.db" {
+				metas, err := filepath.Glob(filepath.Join(dir, snapshotsDir, "*", metaFile))
+				if err != nil || len(metas) != snapshotsRetained {
+					t.Fatalf("%v, %v", metas, err)
+				}
+				for _, m := range metas {
+					if err := os.WriteFile(m, []byte("{"), 0o600); err != nil {
+						t.Fatal(err)
+					}
+				}
+			}
+			conf := testConfig(t, newGossip(), "s1", dir, 1)
+			if n, err := Open(conf); err == nil {
+				t.Errorf("%s: the server starts with %q", what, conf.FSM.(*fsm).all())
+				n.Close()
+			} else if conf.Layer.Close(); !errors.Is(err, starling.ErrCorrupt) {
+				t.Errorf("%s: %v", what, err)
 			}
 		}
-		conf := testConfig(t, newGossip(), "s1", dir, 1)
-		if n, err := Open(conf); err == nil {
-			t.Errorf("%s: the server starts with %q", what, conf.FSM.(*fsm).all())
-			n.Close()
-		} else if conf.Layer.Close(); !errors.Is(err, starling.ErrCorrupt) {
-			t.Errorf("%s: %v", what, err)
-		}
-	}
+	})
 }
 
 // dropLog deletes entries of a log without looking.
@@ -444,27 +448,29 @@ func dropLog(dir string, first, last uint64) error {
 
 // A snapshot that went bad while the server runs is replaced by a new one.
 func TestDamagedSnapshotIsReplaced(t *testing.T) {
-	g := newGossip()
-	s := start(t, g, "s1", t.TempDir(), 1)
-	leader(t, s)
-	propose(t, []*server{s}, "one")
-	if err := s.Snapshot(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	state := snapshotFiles(t, s.dir)[2]
-	if err := os.Truncate(state, 1); err != nil {
-		t.Fatal(err)
-	}
-	list, err := s.stores.snaps.List()
-	if err != nil || len(list) != 1 {
-		t.Fatalf("%v, %v", list, err)
-	}
-	if _, _, err := s.stores.snaps.Open(list[0].ID); err == nil {
-		t.Fatal("opened a damaged snapshot")
-	}
-	eventually(t, "a new snapshot", func() bool {
-		now, err := s.stores.snaps.List()
-		return err == nil && len(now) > 0 && now[0].ID != list[0].ID
+	bubble.Test(t, func(t *testing.T) {
+		g := newGossip()
+		s := start(t, g, "s1", t.TempDir(), 1)
+		leader(t, s)
+		propose(t, []*server{s}, "one")
+		if err := s.Snapshot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		state := snapshotFiles(t, s.dir)[2]
+		if err := os.Truncate(state, 1); err != nil {
+			t.Fatal(err)
+		}
+		list, err := s.stores.snaps.List()
+		if err != nil || len(list) != 1 {
+			t.Fatalf("%v, %v", list, err)
+		}
+		if _, _, err := s.stores.snaps.Open(list[0].ID); err == nil {
+			t.Fatal("opened a damaged snapshot")
+		}
+		testenv.Until(t, patience, "a new snapshot", func() bool {
+			now, err := s.stores.snaps.List()
+			return err == nil && len(now) > 0 && now[0].ID != list[0].ID
+		})
 	})
 }
 

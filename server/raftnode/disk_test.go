@@ -13,6 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
+	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -103,7 +105,7 @@ func fragileOf(all []*fragile, s *server) *fragile {
 // checkFailed waits until a server has stopped because of its disk.
 func checkFailed(t *testing.T, s *server, want error) {
 	t.Helper()
-	eventually(t, "the server stops", func() bool {
+	testenv.Until(t, patience, "the server stops", func() bool {
 		select {
 		case <-s.Failed():
 			return true
@@ -128,32 +130,35 @@ func checkFailed(t *testing.T, s *server, want error) {
 
 // A leader whose disk fails stops; the others lead on with everything acknowledged.
 func TestFailedWriteEndsLeadership(t *testing.T) {
+	testenv.Integration(t)
 	for op, what := range map[string]error{"log": unix.EIO, "log full": unix.ENOSPC} {
 		t.Run(op, func(t *testing.T) {
-			g := newGossip()
-			all, servers := fragileCluster(t, g, "s1", "s2", "s3")
-			leader(t, servers...)
-			first := propose(t, servers, "acknowledged")
-			fragileOf(all, first).disk.set(func(op string) error {
-				if op == "log" {
-					return what
+			bubble.Test(t, func(t *testing.T) {
+				g := newGossip()
+				all, servers := fragileCluster(t, g, "s1", "s2", "s3")
+				leader(t, servers...)
+				first := propose(t, servers, "acknowledged")
+				fragileOf(all, first).disk.set(func(op string) error {
+					if op == "log" {
+						return what
+					}
+					return nil
+				}, nil)
+				if _, err := first.Propose(t.Context(), command(t, "fails")); err == nil {
+					t.Error("acknowledged what was not written")
 				}
-				return nil
-			}, nil)
-			if _, err := first.Propose(t.Context(), command(t, "fails")); err == nil {
-				t.Error("acknowledged what was not written")
-			}
-			checkFailed(t, first, what)
-			rest := without(servers, first)
-			leader(t, rest...)
-			propose(t, rest, "after")
-			if err := first.Close(); err != nil {
-				t.Error(err)
-			}
-			back := restart(t, g, first, first.dir)
-			eventually(t, "the server is back", func() bool {
-				all := back.fsm.all()
-				return slices.Contains(all, `"acknowledged"`) && slices.Contains(all, `"after"`)
+				checkFailed(t, first, what)
+				rest := without(servers, first)
+				leader(t, rest...)
+				propose(t, rest, "after")
+				if err := first.Close(); err != nil {
+					t.Error(err)
+				}
+				back := restart(t, g, first, first.dir)
+				testenv.Until(t, patience, "the server is back", func() bool {
+					all := back.fsm.all()
+					return slices.Contains(all, `"acknowledged"`) && slices.Contains(all, `"after"`)
+				})
 			})
 		})
 	}
@@ -161,90 +166,98 @@ func TestFailedWriteEndsLeadership(t *testing.T) {
 
 // A server that cannot save its term or vote neither votes nor brings the process down.
 func TestFailedVoteStopsTheServer(t *testing.T) {
-	g := newGossip()
-	all, servers := fragileCluster(t, g, "s1", "s2", "s3")
-	first := leader(t, servers...)
-	rest := without(servers, first)
-	bad := rest[0]
-	fragileOf(all, bad).disk.set(func(op string) error {
-		if op == "state" {
-			return unix.EIO
+	testenv.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		g := newGossip()
+		all, servers := fragileCluster(t, g, "s1", "s2", "s3")
+		first := leader(t, servers...)
+		rest := without(servers, first)
+		bad := rest[0]
+		fragileOf(all, bad).disk.set(func(op string) error {
+			if op == "state" {
+				return unix.EIO
+			}
+			return nil
+		}, nil)
+		g.set(first.name, PeerFailed)
+		if err := first.Close(); err != nil { // so that a term begins
+			t.Fatal(err)
 		}
-		return nil
-	}, nil)
-	g.set(first.name, PeerFailed)
-	if err := first.Close(); err != nil { // so that a term begins
-		t.Fatal(err)
-	}
-	checkFailed(t, bad, unix.EIO)
+		checkFailed(t, bad, unix.EIO)
+	})
 }
 
 // An entry that went bad on the leader's disk is not sent, the leader stops, and the
 // next one sends its own.
 func TestDamagedEntryIsNotReplicated(t *testing.T) {
-	g := newGossip()
-	all, servers := fragileCluster(t, g, "s1", "s2", "s3")
-	first := leader(t, servers...)
-	late := without(servers, first)[0]
-	g.set(late.name, PeerFailed)
-	if err := late.Close(); err != nil {
-		t.Fatal(err)
-	}
-	rest := without(servers, late)
-	const entries = logCacheEntries + 100
-	for i := range entries {
-		if _, err := first.Propose(t.Context(), command(t, i)); err != nil {
+	testenv.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		g := newGossip()
+		all, servers := fragileCluster(t, g, "s1", "s2", "s3")
+		first := leader(t, servers...)
+		late := without(servers, first)[0]
+		g.set(late.name, PeerFailed)
+		if err := late.Close(); err != nil {
 			t.Fatal(err)
 		}
-	}
-	fragileOf(all, first).disk.set(nil, func(l *raft.Log) {
-		if l.Type == raft.LogCommand && l.Index%64 == 0 {
-			l.Data[len(l.Data)/2] ^= 1
+		rest := without(servers, late)
+		const entries = logCacheEntries + 100
+		for i := range entries {
+			if _, err := first.Propose(t.Context(), command(t, i)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		fragileOf(all, first).disk.set(nil, func(l *raft.Log) {
+			if l.Type == raft.LogCommand && l.Index%64 == 0 {
+				l.Data[len(l.Data)/2] ^= 1
+			}
+		})
+		back := restart(t, g, late, late.dir)
+		checkFailed(t, first, starling.ErrCorrupt)
+		rest = append(without(rest, first), back)
+		leader(t, rest...)
+		testenv.Until(t, patience, "the late server has everything", func() bool { return len(back.fsm.all()) >= entries })
+		for i, got := range back.fsm.all()[:entries] {
+			if got != fmt.Sprint(i) {
+				t.Fatalf("entry %d is %s", i, got)
+			}
 		}
 	})
-	back := restart(t, g, late, late.dir)
-	checkFailed(t, first, starling.ErrCorrupt)
-	rest = append(without(rest, first), back)
-	leader(t, rest...)
-	eventually(t, "the late server has everything", func() bool { return len(back.fsm.all()) >= entries })
-	for i, got := range back.fsm.all()[:entries] {
-		if got != fmt.Sprint(i) {
-			t.Fatalf("entry %d is %s", i, got)
-		}
-	}
 }
 
 // An entry that went bad on a follower's disk is not applied.
 func TestDamagedEntryIsNotApplied(t *testing.T) {
-	g := newGossip()
-	s := start(t, g, "s1", t.TempDir(), 1)
-	leader(t, s)
-	propose(t, []*server{s}, "good")
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
-	conf := testConfig(t, g, "s1", s.dir, 1)
-	disk := &faulty{}
-	conf.faults = func(under files) files { disk.files = under; return disk }
-	reads := 0
-	disk.set(nil, func(l *raft.Log) {
-		if reads++; l.Type == raft.LogCommand && reads > 4 { // it went bad after the check at the start
-			l.Data[0] ^= 1
+	bubble.Test(t, func(t *testing.T) {
+		g := newGossip()
+		s := start(t, g, "s1", t.TempDir(), 1)
+		leader(t, s)
+		propose(t, []*server{s}, "good")
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
 		}
-	})
-	n, err := Open(conf)
-	if err == nil {
-		back := &server{Node: n, name: "s1", dir: s.dir, fsm: conf.FSM.(*fsm)}
-		checkFailed(t, back, starling.ErrCorrupt)
-		if err := n.Close(); err != nil {
+		conf := testConfig(t, g, "s1", s.dir, 1)
+		disk := &faulty{}
+		conf.faults = func(under files) files { disk.files = under; return disk }
+		reads := 0
+		disk.set(nil, func(l *raft.Log) {
+			if reads++; l.Type == raft.LogCommand && reads > 4 { // it went bad after the check at the start
+				l.Data[0] ^= 1
+			}
+		})
+		n, err := Open(conf)
+		if err == nil {
+			back := &server{Node: n, name: "s1", dir: s.dir, fsm: conf.FSM.(*fsm)}
+			checkFailed(t, back, starling.ErrCorrupt)
+			if err := n.Close(); err != nil {
+				t.Error(err)
+			}
+			if got := back.fsm.all(); len(got) > 0 {
+				t.Errorf("applied %q", got)
+			}
+		} else if !errors.Is(err, starling.ErrCorrupt) {
 			t.Error(err)
 		}
-		if got := back.fsm.all(); len(got) > 0 {
-			t.Errorf("applied %q", got)
-		}
-	} else if !errors.Is(err, starling.ErrCorrupt) {
-		t.Error(err)
-	}
+	})
 }
 
 // No single bit that flips in an entry's stored form goes unseen.

@@ -8,7 +8,6 @@ import (
 	"io"
 	"log/slog"
 	"maps"
-	"net"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -19,8 +18,11 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/goleak"
 
+	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/internal/memnet"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -90,6 +92,8 @@ type gossip struct {
 	mu      sync.Mutex
 	peers   map[string]Peer
 	changed chan struct{}
+
+	network memnet.Network // between the servers
 }
 
 func newGossip() *gossip {
@@ -124,19 +128,15 @@ func (g *gossip) wait() <-chan struct{} {
 	return g.changed
 }
 
-// tcpLayer is a raft.StreamLayer on loopback TCP.
-type tcpLayer struct{ net.Listener }
-
-func (l tcpLayer) Dial(a raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	return net.DialTimeout("tcp", string(a), timeout)
-}
-
 type server struct {
 	*Node
 	name string
 	dir  string
 	fsm  *fsm
 }
+
+// patience bounds each wait of a test.
+const patience = 30 * time.Second
 
 var quiet = slog.New(slog.NewTextHandler(io.Discard, nil))
 
@@ -149,20 +149,17 @@ func testTiming() Timing {
 
 func testConfig(t *testing.T, g *gossip, name, dir string, expect int) Config {
 	t.Helper()
-	return testConfigAt(t, g, name, dir, expect, "127.0.0.1:0")
+	return testConfigAt(t, g, name, dir, expect, "")
 }
 
 func testConfigAt(t *testing.T, g *gossip, name, dir string, expect int, addr string) Config {
 	t.Helper()
-	ln, err := net.Listen("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := g.network.Listen(addr)
 	g.edit(func(m map[string]Peer) {
 		m[name] = Peer{Name: name, Addr: ln.Addr().String(), State: PeerAlive, Tags: map[string]string{}}
 	})
 	return Config{
-		Name: name, Region: "r1", DataDir: dir, Layer: tcpLayer{ln}, FSM: &fsm{},
+		Name: name, Region: "r1", DataDir: dir, Layer: ln, FSM: &fsm{},
 		Peers: g.all, Changed: g.wait, BootstrapExpect: expect, Timing: testTiming(), Logger: quiet,
 		Autopilot: Autopilot{Stabilization: 100 * time.Millisecond, Look: 50 * time.Millisecond},
 		SetTag: func(k, v string) error {
@@ -215,22 +212,11 @@ func cluster(t *testing.T, g *gossip, names ...string) []*server {
 	return out
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(30 * time.Second)
-	for !ok() {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: never", what)
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
-}
-
 // leader waits until all of the servers know the same leader, one of them, which can commit.
 func leader(t *testing.T, servers ...*server) *server {
 	t.Helper()
 	var found *server
-	eventually(t, "one leader", func() bool {
+	testenv.Until(t, patience, "one leader", func() bool {
 		found = nil
 		for _, s := range servers {
 			p, ok := s.Leader()
@@ -266,7 +252,7 @@ func command(t *testing.T, data any) raftfsm.Command {
 func propose(t *testing.T, servers []*server, data any) *server {
 	t.Helper()
 	var by *server
-	eventually(t, "commit", func() bool {
+	testenv.Until(t, patience, "commit", func() bool {
 		for _, s := range servers {
 			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 			_, err := s.Propose(ctx, command(t, data))
@@ -297,188 +283,199 @@ func voters(t *testing.T, s *server) string {
 }
 
 func TestThreeServersElectAgain(t *testing.T) {
-	g := newGossip()
-	servers := cluster(t, g, "s1", "s2", "s3")
-	first := leader(t, servers...)
-	for _, s := range servers {
-		if got := voters(t, s); got != "s1 s2 s3" {
-			t.Errorf("%s: voters %q", s.name, got)
+	testenv.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		g := newGossip()
+		servers := cluster(t, g, "s1", "s2", "s3")
+		first := leader(t, servers...)
+		for _, s := range servers {
+			if got := voters(t, s); got != "s1 s2 s3" {
+				t.Errorf("%s: voters %q", s.name, got)
+			}
+			if s != first {
+				if _, err := s.Propose(t.Context(), command(t, "x")); !errors.Is(err, starling.ErrNotLeader) {
+					t.Errorf("follower: %v", err)
+				}
+				if err := s.VerifyLeader(t.Context()); !errors.Is(err, starling.ErrNotLeader) {
+					t.Errorf("follower verifies: %v", err)
+				}
+				if err := s.Barrier(t.Context()); !errors.Is(err, starling.ErrNotLeader) {
+					t.Errorf("follower's barrier: %v", err)
+				}
+			}
 		}
-		if s != first {
-			if _, err := s.Propose(t.Context(), command(t, "x")); !errors.Is(err, starling.ErrNotLeader) {
-				t.Errorf("follower: %v", err)
-			}
-			if err := s.VerifyLeader(t.Context()); !errors.Is(err, starling.ErrNotLeader) {
-				t.Errorf("follower verifies: %v", err)
-			}
-			if err := s.Barrier(t.Context()); !errors.Is(err, starling.ErrNotLeader) {
-				t.Errorf("follower's barrier: %v", err)
-			}
+		if err := first.VerifyLeader(t.Context()); err != nil {
+			t.Error(err)
 		}
-	}
-	if err := first.VerifyLeader(t.Context()); err != nil {
-		t.Error(err)
-	}
-	propose(t, servers, "one")
+		propose(t, servers, "one")
 
-	var rest []*server
-	for _, s := range servers {
-		if s != first {
-			rest = append(rest, s)
+		var rest []*server
+		for _, s := range servers {
+			if s != first {
+				rest = append(rest, s)
+			}
 		}
-	}
-	changed := rest[0].Leadership()
-	g.set(first.name, PeerFailed)
-	if err := first.Close(); err != nil {
-		t.Fatal(err)
-	}
-	<-changed
-	second := leader(t, rest...)
-	if second == first {
-		t.Fatal("the dead server leads")
-	}
-	propose(t, rest, "two")
-	if got := voters(t, second); got != "s1 s2 s3" {
-		t.Errorf("a failed server lost its vote: %q", got)
-	}
+		changed := rest[0].Leadership()
+		g.set(first.name, PeerFailed)
+		if err := first.Close(); err != nil {
+			t.Fatal(err)
+		}
+		<-changed
+		second := leader(t, rest...)
+		if second == first {
+			t.Fatal("the dead server leads")
+		}
+		propose(t, rest, "two")
+		if got := voters(t, second); got != "s1 s2 s3" {
+			t.Errorf("a failed server lost its vote: %q", got)
+		}
 
-	if raceDetector {
-		return
-	}
-	// It comes back on its data at another address, and follows.
-	back := start(t, g, first.name, first.dir, 3)
-	eventually(t, "the returned server catches up", func() bool {
-		return slices.Equal(back.fsm.all(), []string{`"one"`, `"two"`})
-	})
-	eventually(t, "its new address is in the configuration", func() bool {
-		peers, err := second.Peers()
-		return err == nil && slices.ContainsFunc(peers, func(p starling.RaftPeer) bool {
-			return p.Name == back.name && p.Addr == string(back.directory.addr)
+		if raceDetector {
+			return
+		}
+		// It comes back on its data at another address, and follows.
+		back := start(t, g, first.name, first.dir, 3)
+		testenv.Until(t, patience, "the returned server catches up", func() bool {
+			return slices.Equal(back.fsm.all(), []string{`"one"`, `"two"`})
+		})
+		testenv.Until(t, patience, "its new address is in the configuration", func() bool {
+			peers, err := second.Peers()
+			return err == nil && slices.ContainsFunc(peers, func(p starling.RaftPeer) bool {
+				return p.Name == back.name && p.Addr == string(back.directory.addr)
+			})
 		})
 	})
 }
 
 func TestServersComeAndGo(t *testing.T) {
-	g := newGossip()
-	one := start(t, g, "s1", t.TempDir(), 1)
-	leader(t, one)
-	if err := one.TransferLeadership(t.Context()); !errors.Is(err, starling.ErrConflict) {
-		t.Errorf("transfer without another server: %v", err)
-	}
-	propose(t, []*server{one}, "early")
-	// Later servers never begin a cluster of their own, whatever they expect.
-	two := start(t, g, "s2", t.TempDir(), 1)
-	three := start(t, g, "s3", t.TempDir(), 0)
-	eventually(t, "three voters", func() bool { return voters(t, one) == "s1 s2 s3" && voters(t, three) == "s1 s2 s3" })
-	eventually(t, "replication", func() bool { return len(three.fsm.all()) == 1 && len(two.fsm.all()) == 1 })
-	if !two.Bootstrapped() {
-		t.Error("a server with a configuration says it has none")
-	}
-
-	if err := one.RemovePeer(t.Context(), "s3"); !errors.Is(err, starling.ErrConflict) {
-		t.Errorf("removing a live server: %v", err)
-	}
-	if err := one.RemovePeer(t.Context(), "nobody"); !errors.Is(err, starling.ErrNotFound) {
-		t.Errorf("removing a stranger: %v", err)
-	}
-	if err := one.TransferLeadership(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "another leader", func() bool { p, ok := one.Leader(); return ok && p.Name != "s1" })
-	now := leader(t, one, two, three)
-
-	var gone *server
-	for _, s := range []*server{one, two, three} {
-		if s != now {
-			gone = s
+	testenv.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		g := newGossip()
+		one := start(t, g, "s1", t.TempDir(), 1)
+		leader(t, one)
+		if err := one.TransferLeadership(t.Context()); !errors.Is(err, starling.ErrConflict) {
+			t.Errorf("transfer without another server: %v", err)
 		}
-	}
-	g.set(gone.name, PeerLeft)
-	eventually(t, "the server that left has no vote", func() bool {
-		return !strings.Contains(voters(t, now), gone.name) && len(strings.Fields(voters(t, now))) == 2
-	})
-	g.set(gone.name, PeerAlive)
-	eventually(t, "it is a voter again", func() bool { return voters(t, now) == "s1 s2 s3" })
+		propose(t, []*server{one}, "early")
+		// Later servers never begin a cluster of their own, whatever they expect.
+		two := start(t, g, "s2", t.TempDir(), 1)
+		three := start(t, g, "s3", t.TempDir(), 0)
+		testenv.Until(t, patience, "three voters", func() bool { return voters(t, one) == "s1 s2 s3" && voters(t, three) == "s1 s2 s3" })
+		testenv.Until(t, patience, "replication", func() bool { return len(three.fsm.all()) == 1 && len(two.fsm.all()) == 1 })
+		if !two.Bootstrapped() {
+			t.Error("a server with a configuration says it has none")
+		}
 
-	g.set(gone.name, PeerFailed)
-	if err := gone.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if err := now.RemovePeer(t.Context(), gone.name); err != nil {
-		t.Fatal(err)
-	}
-	if strings.Contains(voters(t, now), gone.name) {
-		t.Error("an operator's removal had no effect")
-	}
+		if err := one.RemovePeer(t.Context(), "s3"); !errors.Is(err, starling.ErrConflict) {
+			t.Errorf("removing a live server: %v", err)
+		}
+		if err := one.RemovePeer(t.Context(), "nobody"); !errors.Is(err, starling.ErrNotFound) {
+			t.Errorf("removing a stranger: %v", err)
+		}
+		if err := one.TransferLeadership(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		testenv.Until(t, patience, "another leader", func() bool { p, ok := one.Leader(); return ok && p.Name != "s1" })
+		now := leader(t, one, two, three)
+
+		var gone *server
+		for _, s := range []*server{one, two, three} {
+			if s != now {
+				gone = s
+			}
+		}
+		g.set(gone.name, PeerLeft)
+		testenv.Until(t, patience, "the server that left has no vote", func() bool {
+			return !strings.Contains(voters(t, now), gone.name) && len(strings.Fields(voters(t, now))) == 2
+		})
+		g.set(gone.name, PeerAlive)
+		testenv.Until(t, patience, "it is a voter again", func() bool { return voters(t, now) == "s1 s2 s3" })
+
+		g.set(gone.name, PeerFailed)
+		if err := gone.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if err := now.RemovePeer(t.Context(), gone.name); err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(voters(t, now), gone.name) {
+			t.Error("an operator's removal had no effect")
+		}
+	})
 }
 
 func TestUnreachableServerGetsNoVote(t *testing.T) {
-	g := newGossip()
-	one := start(t, g, "s1", t.TempDir(), 1)
-	leader(t, one)
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	ln.Close()
-	g.edit(func(m map[string]Peer) {
-		m["s2"] = Peer{Name: "s2", Addr: ln.Addr().String(), State: PeerAlive}
+	testenv.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		g := newGossip()
+		one := start(t, g, "s1", t.TempDir(), 1)
+		leader(t, one)
+		ln := g.network.Listen("")
+		ln.Close()
+		g.edit(func(m map[string]Peer) {
+			m["s2"] = Peer{Name: "s2", Addr: ln.Addr().String(), State: PeerAlive}
+		})
+		if err := one.add(t.Context(), "s2", raft.ServerAddress(ln.Addr().String()), ""); err == nil {
+			t.Error("added a server that nobody can reach")
+		}
+		propose(t, []*server{one}, "still leads")
+		if got := members(t, one); got != "s1" {
+			t.Errorf("members %q", got)
+		}
 	})
-	if err := one.add(t.Context(), "s2", raft.ServerAddress(ln.Addr().String()), ""); err == nil {
-		t.Error("added a server that nobody can reach")
-	}
-	propose(t, []*server{one}, "still leads")
-	if got := members(t, one); got != "s1" {
-		t.Errorf("members %q", got)
-	}
 }
 
 func TestRestartFromSnapshotAndLog(t *testing.T) {
-	g := newGossip()
-	dir := t.TempDir()
-	s := start(t, g, "s1", dir, 1)
-	leader(t, s)
-	if err := s.Snapshot(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	propose(t, []*server{s}, "in the snapshot")
-	if err := s.Snapshot(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Snapshot(t.Context()); err != nil {
-		t.Errorf("a snapshot of nothing new: %v", err)
-	}
-	propose(t, []*server{s}, "in the log")
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := s.Propose(t.Context(), command(t, "late")); err == nil {
-		t.Error("proposed to a closed node")
-	}
-	files, err := filepath.Glob(filepath.Join(dir, "snapshots", "*", "state.bin"))
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no snapshot on disk: %v, %v", files, err)
-	}
-	s = start(t, g, "s1", dir, 1)
-	leader(t, s)
-	if got := s.fsm.all(); !slices.Equal(got, []string{`"in the snapshot"`, `"in the log"`}) {
-		t.Errorf("state after the restart: %q", got)
-	}
-	if st := s.Stats(); st.State != "Leader" || st.Voters != 1 || !st.Voter || !st.Bootstrapped || st.AppliedIndex == 0 || st.LastContact != 0 {
-		t.Errorf("stats %+v", st)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		g := newGossip()
+		dir := t.TempDir()
+		s := start(t, g, "s1", dir, 1)
+		leader(t, s)
+		if err := s.Snapshot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		propose(t, []*server{s}, "in the snapshot")
+		if err := s.Snapshot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if err := s.Snapshot(t.Context()); err != nil {
+			t.Errorf("a snapshot of nothing new: %v", err)
+		}
+		propose(t, []*server{s}, "in the log")
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.Propose(t.Context(), command(t, "late")); err == nil {
+			t.Error("proposed to a closed node")
+		}
+		files, err := filepath.Glob(filepath.Join(dir, "snapshots", "*", "state.bin"))
+		if err != nil || len(files) == 0 {
+			t.Fatalf("no snapshot on disk: %v, %v", files, err)
+		}
+		s = start(t, g, "s1", dir, 1)
+		leader(t, s)
+		if got := s.fsm.all(); !slices.Equal(got, []string{`"in the snapshot"`, `"in the log"`}) {
+			t.Errorf("state after the restart: %q", got)
+		}
+		if st := s.Stats(); st.State != "Leader" || st.Voters != 1 || !st.Voter || !st.Bootstrapped || st.AppliedIndex == 0 || st.LastContact != 0 {
+			t.Errorf("stats %+v", st)
+		}
+	})
 }
 
 func TestDataDirectoryInUse(t *testing.T) {
-	g := newGossip()
-	dir := t.TempDir()
-	start(t, g, "s1", dir, 1)
-	conf := testConfig(t, g, "s2", dir, 1)
-	defer conf.Layer.Close()
-	_, err := Open(conf)
-	if err == nil || !strings.Contains(err.Error(), "in use by another process") {
-		t.Errorf("second process on a data directory: %v", err)
-	}
+	testenv.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		g := newGossip()
+		dir := t.TempDir()
+		start(t, g, "s1", dir, 1)
+		conf := testConfig(t, g, "s2", dir, 1)
+		defer conf.Layer.Close()
+		_, err := Open(conf)
+		if err == nil || !strings.Contains(err.Error(), "in use by another process") {
+			t.Errorf("second process on a data directory: %v", err)
+		}
+	})
 }
 
 func TestOpenRefuses(t *testing.T) {

@@ -17,6 +17,8 @@ import (
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
 
+	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -75,119 +77,123 @@ func startRoomy(t *testing.T, g *gossip, name string, free *atomic.Uint64) *serv
 // A leader whose disk fills up hands over to a server with room; one whose disk is full
 // neither writes nor leads; when there is room, it goes on by itself.
 func TestFillingDisks(t *testing.T) {
-	g := newGossip()
-	var servers []*server
-	free := make(map[*server]*atomic.Uint64)
-	for _, name := range []string{"s1", "s2", "s3"} {
-		f := new(atomic.Uint64)
-		s := startRoomy(t, g, name, f)
-		servers, free[s] = append(servers, s), f
-	}
-	first := leader(t, servers...)
-	free[first].Store(200)
-	eventually(t, "leadership is handed over", func() bool {
-		p, ok := first.Leader()
-		return ok && p.Name != first.name && !first.IsLeader()
-	})
-	if err := first.Ready(); !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "disk of server "+first.name+" is low") {
-		t.Errorf("a server with little room says %v", err)
-	}
-	rest := without(servers, first)
-	propose(t, rest, "one")
-	eventually(t, "it follows", func() bool { return slices.Contains(first.fsm.all(), `"one"`) })
-
-	// All have little room: better a leader with little than none.
-	for _, s := range rest {
-		free[s].Store(150)
-	}
-	propose(t, servers, "two")
-
-	// A full leader refuses, without a doubt about the outcome, and does not come back.
-	full := leader(t, servers...)
-	free[full].Store(20)
-	eventually(t, "writes are refused", func() bool {
-		_, err := full.Propose(t.Context(), command(t, "refused"))
-		if errors.Is(err, ErrOutcomeUnknown) && errors.Is(err, errNoRoom) {
-			t.Errorf("the outcome of a refusal is left open: %v", err)
+	testenv.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		g := newGossip()
+		var servers []*server
+		free := make(map[*server]*atomic.Uint64)
+		for _, name := range []string{"s1", "s2", "s3"} {
+			f := new(atomic.Uint64)
+			s := startRoomy(t, g, name, f)
+			servers, free[s] = append(servers, s), f
 		}
-		return err != nil
-	})
-	rest = without(servers, full)
-	eventually(t, "another leads", func() bool { return rest[0].IsLeader() || rest[1].IsLeader() })
-	propose(t, rest, "three")
-	if full.Err() != nil {
-		t.Errorf("a full disk is no failed disk: %v", full.Err())
-	}
-	if slices.Contains(full.fsm.all(), `"three"`) {
-		t.Error("a server with a full disk wrote an entry")
-	}
-	free[full].Store(10_000)
-	eventually(t, "it goes on", func() bool { return slices.Contains(full.fsm.all(), `"three"`) })
-	eventually(t, "it is ready", func() bool { return full.Ready() == nil })
-	for _, s := range servers {
-		if slices.Contains(s.fsm.all(), `"refused"`) {
-			t.Errorf("%s has what was refused", s.name)
+		first := leader(t, servers...)
+		free[first].Store(200)
+		testenv.Until(t, patience, "leadership is handed over", func() bool {
+			p, ok := first.Leader()
+			return ok && p.Name != first.name && !first.IsLeader()
+		})
+		if err := first.Ready(); !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "disk of server "+first.name+" is low") {
+			t.Errorf("a server with little room says %v", err)
 		}
-	}
+		rest := without(servers, first)
+		propose(t, rest, "one")
+		testenv.Until(t, patience, "it follows", func() bool { return slices.Contains(first.fsm.all(), `"one"`) })
+
+		// All have little room: better a leader with little than none.
+		for _, s := range rest {
+			free[s].Store(150)
+		}
+		propose(t, servers, "two")
+
+		// A full leader refuses, without a doubt about the outcome, and does not come back.
+		full := leader(t, servers...)
+		free[full].Store(20)
+		testenv.Until(t, patience, "writes are refused", func() bool {
+			_, err := full.Propose(t.Context(), command(t, "refused"))
+			if errors.Is(err, ErrOutcomeUnknown) && errors.Is(err, errNoRoom) {
+				t.Errorf("the outcome of a refusal is left open: %v", err)
+			}
+			return err != nil
+		})
+		rest = without(servers, full)
+		testenv.Until(t, patience, "another leads", func() bool { return rest[0].IsLeader() || rest[1].IsLeader() })
+		propose(t, rest, "three")
+		if full.Err() != nil {
+			t.Errorf("a full disk is no failed disk: %v", full.Err())
+		}
+		if slices.Contains(full.fsm.all(), `"three"`) {
+			t.Error("a server with a full disk wrote an entry")
+		}
+		free[full].Store(10_000)
+		testenv.Until(t, patience, "it goes on", func() bool { return slices.Contains(full.fsm.all(), `"three"`) })
+		testenv.Until(t, patience, "it is ready", func() bool { return full.Ready() == nil })
+		for _, s := range servers {
+			if slices.Contains(s.fsm.all(), `"refused"`) {
+				t.Errorf("%s has what was refused", s.name)
+			}
+		}
+	})
 }
 
 // Three servers, one of them on a real file system that runs full.
 func TestRealDiskRunsFull(t *testing.T) {
-	dir := t.TempDir()
-	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=24m"); err != nil {
-		t.Skipf("SKIPPED: needs the right to mount a file system (run as root): %v", err)
-	}
-	g := newGossip()
-	conf := testConfig(t, g, "s1", filepath.Join(dir, "raft"), 3)
-	conf.DiskReserve = 8 << 20
-	small := open(t, conf)
-	t.Cleanup(func() { // after the server is closed, which is registered later and runs earlier
-		if err := small.Close(); err != nil {
-			t.Error(err)
+	testenv.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=24m"); err != nil {
+			t.Skipf("SKIPPED: needs the right to mount a file system (run as root): %v", err)
 		}
-		if err := unix.Unmount(dir, unix.MNT_DETACH); err != nil {
+		g := newGossip()
+		conf := testConfig(t, g, "s1", filepath.Join(dir, "raft"), 3)
+		conf.DiskReserve = 8 << 20
+		small := open(t, conf)
+		t.Cleanup(func() { // after the server is closed, which is registered later and runs earlier
+			if err := small.Close(); err != nil {
+				t.Error(err)
+			}
+			if err := unix.Unmount(dir, unix.MNT_DETACH); err != nil {
+				t.Error(err)
+			}
+		})
+		servers := []*server{small, start(t, g, "s2", t.TempDir(), 3), start(t, g, "s3", t.TempDir(), 3)}
+		leader(t, servers...)
+		rest := servers[1:]
+
+		ballast := filepath.Join(dir, "ballast")
+		if err := fillDisk(ballast); err != nil { // at once, and to the last byte
+			t.Fatal(err)
+		}
+		var last string
+		for i := range 20 {
+			last = fmt.Sprintf("%d %s", i, strings.Repeat("x", 64<<10))
+			propose(t, rest, last)
+		}
+		if small.IsLeader() {
+			t.Error("a server with a full disk leads")
+		}
+		testenv.Until(t, patience, "the server with a full disk is not ready", func() bool { return small.Ready() != nil })
+		if err := os.Remove(ballast); err != nil {
+			t.Fatal(err)
+		}
+		caught := func(s *server) bool { return slices.Contains(s.fsm.all(), `"`+last+`"`) }
+		if small.Err() == nil { // nothing was written meanwhile: it goes on by itself
+			testenv.Until(t, patience, "the small server catches up", func() bool { return caught(small) })
+			return
+		}
+		// Its vote or term had to be written, and was not: it starts again.
+		t.Logf("the full disk stopped the server: %v", small.Err())
+		if err := small.Close(); err != nil {
+			t.Fatal(err)
+		}
+		again := testConfigAt(t, g, "s1", conf.DataDir, 3, string(small.directory.addr))
+		again.DiskReserve = conf.DiskReserve
+		back := open(t, again)
+		testenv.Until(t, patience, "the small server catches up", func() bool { return caught(back) })
+		if err := back.Close(); err != nil {
 			t.Error(err)
 		}
 	})
-	servers := []*server{small, start(t, g, "s2", t.TempDir(), 3), start(t, g, "s3", t.TempDir(), 3)}
-	leader(t, servers...)
-	rest := servers[1:]
-
-	ballast := filepath.Join(dir, "ballast")
-	if err := fillDisk(ballast); err != nil { // at once, and to the last byte
-		t.Fatal(err)
-	}
-	var last string
-	for i := range 20 {
-		last = fmt.Sprintf("%d %s", i, strings.Repeat("x", 64<<10))
-		propose(t, rest, last)
-	}
-	if small.IsLeader() {
-		t.Error("a server with a full disk leads")
-	}
-	if err := small.Ready(); err == nil {
-		t.Error("a server with a full disk is ready")
-	}
-	if err := os.Remove(ballast); err != nil {
-		t.Fatal(err)
-	}
-	caught := func(s *server) bool { return slices.Contains(s.fsm.all(), `"`+last+`"`) }
-	if small.Err() == nil { // nothing was written meanwhile: it goes on by itself
-		eventually(t, "the small server catches up", func() bool { return caught(small) })
-		return
-	}
-	// Its vote or term had to be written, and was not: it starts again.
-	t.Logf("the full disk stopped the server: %v", small.Err())
-	if err := small.Close(); err != nil {
-		t.Fatal(err)
-	}
-	again := testConfigAt(t, g, "s1", conf.DataDir, 3, string(small.directory.addr))
-	again.DiskReserve = conf.DiskReserve
-	back := open(t, again)
-	eventually(t, "the small server catches up", func() bool { return caught(back) })
-	if err := back.Close(); err != nil {
-		t.Error(err)
-	}
 }
 
 // fillDisk writes a file until there is no room for a byte more.
@@ -293,44 +299,47 @@ func TestSizes(t *testing.T) {
 // The log is bounded in bytes by snapshots that come sooner and fewer entries behind
 // them, and its file therefore too; a start makes the file smaller.
 func TestLogFileStaysBounded(t *testing.T) {
-	g := newGossip()
-	conf := testConfig(t, g, "s1", t.TempDir(), 1)
-	conf.maxTrailing, conf.maxUnsnapped = 1<<20, 1<<20
-	s := open(t, conf)
-	leader(t, s)
-	data := strings.Repeat("x", 128<<10)
-	path := filepath.Join(s.dir, boltFile)
-	var largest int64
-	const each = 16 // entries of a round: 2 MiB
-	rounds := 12
-	if raceDetector {
-		rounds = 2
-	}
-	for range rounds {
-		for range each {
-			propose(t, []*server{s}, data)
+	testenv.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		g := newGossip()
+		conf := testConfig(t, g, "s1", t.TempDir(), 1)
+		conf.maxTrailing, conf.maxUnsnapped = 1<<20, 1<<20
+		s := open(t, conf)
+		leader(t, s)
+		data := strings.Repeat("x", 128<<10)
+		path := filepath.Join(s.dir, boltFile)
+		var largest int64
+		const each = 16 // entries of a round: 2 MiB
+		rounds := 12
+		if raceDetector {
+			rounds = 2
 		}
-		info, err := os.Stat(path)
-		if err != nil {
-			t.Fatal(err)
+		for range rounds {
+			for range each {
+				propose(t, []*server{s}, data)
+			}
+			info, err := os.Stat(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			largest = max(largest, info.Size())
 		}
-		largest = max(largest, info.Size())
-	}
-	eventually(t, "little is kept", func() bool {
-		first, err1 := s.stores.logs.FirstIndex()
-		last, err2 := s.stores.logs.LastIndex()
-		return err1 == nil && err2 == nil && last-first <= 3*each
+		testenv.Until(t, patience, "little is kept", func() bool {
+			first, err1 := s.stores.logs.FirstIndex()
+			last, err2 := s.stores.logs.LastIndex()
+			return err1 == nil && err2 == nil && last-first <= 3*each
+		})
+		written := int64(rounds) * each * int64(len(data))
+		t.Logf("%d MiB written, raft.db at most %d MiB, free pages %d", written>>20, largest>>20, s.stores.bolt.Stats().FreePageN)
+		if largest > 24<<20 { // twice what is kept, and bbolt's steps of 16 MiB
+			t.Errorf("raft.db grew to %d bytes", largest)
+		}
+		registry := prometheus.NewPedanticRegistry()
+		registry.MustRegister(s.Metrics())
+		if got, err := registry.Gather(); err != nil || len(got) != 13 {
+			t.Errorf("metrics: %v, %v", got, err)
+		}
 	})
-	written := int64(rounds) * each * int64(len(data))
-	t.Logf("%d MiB written, raft.db at most %d MiB, free pages %d", written>>20, largest>>20, s.stores.bolt.Stats().FreePageN)
-	if largest > 24<<20 { // twice what is kept, and bbolt's steps of 16 MiB
-		t.Errorf("raft.db grew to %d bytes", largest)
-	}
-	registry := prometheus.NewPedanticRegistry()
-	registry.MustRegister(s.Metrics())
-	if got, err := registry.Gather(); err != nil || len(got) != 13 {
-		t.Errorf("metrics: %v, %v", got, err)
-	}
 }
 
 // Making the file smaller loses nothing, whatever is left of an attempt that was cut off.

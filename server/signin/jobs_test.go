@@ -7,11 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/signin/signintest"
 )
 
 func withCI(t *testing.T, kind string) (*rig, *signintest.CI) {
+	testenv.Integration(t)
 	r, ci := newRig(t), must(signintest.NewCI())
 	t.Cleanup(ci.Close)
 	c := &CI{Name: kind, Issuer: ci.URL, Audience: signintest.Audience, OwnerID: "4711", Repositories: []string{"acme/*"}, Branches: []string{"main", "release/*"}}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/server/signin/signintest"
@@ -50,6 +51,7 @@ func (r *rig) node(region string, role starling.Role) *Sessions {
 }
 
 func withProvider(t *testing.T) *rig {
+	testenv.Integration(t)
 	r := newRig(t)
 	r.provider = must(signintest.NewProvider())
 	t.Cleanup(r.provider.Close)

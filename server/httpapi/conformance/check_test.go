@@ -31,8 +31,9 @@ const (
 // description is what a server says of its API, and what of that has been seen.
 type description struct {
 	*openapi3.T
-	editions []routers.Router // OpenAPI 3.1 and 3.0
-	seen     sync.Map         // operation IDs with a status or the name of an event behind them
+	editions []routers.Router             // OpenAPI 3.1 and 3.0
+	compiled openapi3.JSONSchema2020Cache // without it, each validation compiles its schema again
+	seen     sync.Map                     // operation IDs with a status or the name of an event behind them
 }
 
 // describe reads and validates both editions. It closes the objects of answers, which are open for the sake of later
@@ -199,6 +200,7 @@ func (c caller) input(router routers.Router, x exchange) *openapi3filter.Request
 	must(c.t, err)
 	return &openapi3filter.RequestValidationInput{Request: req, Route: route, PathParams: params, Options: &openapi3filter.Options{
 		AuthenticationFunc: openapi3filter.NoopAuthenticationFunc, SkipSettingDefaults: true, RejectWhenRequestBodyNotSpecified: true,
+		SchemaValidationOptions: []openapi3.SchemaValidationOption{openapi3.WithJSONSchema2020Cache(&c.compiled)},
 	}}
 }
 
@@ -241,7 +243,10 @@ func (c caller) checkAnswer(in *openapi3filter.RequestValidationInput, x exchang
 	}
 	return openapi3filter.ValidateResponse(c.t.Context(), &openapi3filter.ResponseValidationInput{
 		RequestValidationInput: in, Status: x.status, Header: x.header, Body: io.NopCloser(strings.NewReader(x.body)),
-		Options: &openapi3filter.Options{ExcludeResponseBody: kind == mediaEvents || kind == "application/x-ndjson"},
+		Options: &openapi3filter.Options{
+			ExcludeResponseBody:     kind == mediaEvents || kind == "application/x-ndjson",
+			SchemaValidationOptions: in.Options.SchemaValidationOptions,
+		},
 	})
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/getkin/kin-openapi/openapi3"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/signin/signintest"
 	"github.com/starlingdeploy/starling/world"
@@ -38,6 +39,7 @@ type tour struct {
 }
 
 func TestEveryOperationIsAsDescribed(t *testing.T) {
+	testenv.Integration(t)
 	provider, err := signintest.NewProvider()
 	must(t, err)
 	t.Cleanup(provider.Close)
