@@ -418,6 +418,7 @@ func (r *player) campaign(vote raftfsm.Vote) {
 
 // What a leader may do by itself, step by step.
 func TestSuccessionByHand(t *testing.T) {
+	testenv.Integration(t)
 	p := newPlay(t, 1, 3)
 	p.calm = true
 	p.run(5 * time.Second)

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -157,6 +158,7 @@ func TestWatchersHearOfProgress(t *testing.T) {
 // Watchers come and go at any moment, while events are committed in bursts: each sees
 // every event once and in order, however it was cut off, and the readers end with the last.
 func TestEveryWatcherSeesEveryEventOnce(t *testing.T) {
+	testenv.Integration(t)
 	const events, watchers = 400, 12
 	b := newBackend("r1")
 	a := &api{Config: Config{Backend: b, Logger: slog.New(slog.DiscardHandler)}, fanout: newFanout(b, slog.New(slog.DiscardHandler))}

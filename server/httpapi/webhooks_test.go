@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -128,6 +129,7 @@ func TestPushOfManyBranches(t *testing.T) {
 
 // GitHub sends up to 25 MB, to whichever server; the memory that this may take is bounded.
 func TestLargePushes(t *testing.T) {
+	testenv.Integration(t)
 	b := newBackend("r1")
 	fixture(t, b)
 	srv := serve(t, Config{Backend: b})

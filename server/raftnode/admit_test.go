@@ -3,6 +3,7 @@ package raftnode
 import (
 	"context"
 	"errors"
+	"io"
 	"os"
 	"slices"
 	"testing"
@@ -134,7 +135,7 @@ func TestFreshServerTakesNoStreams(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		if err := conn.SetReadDeadline(time.Now().Add(20 * time.Second)); err != nil {
+		if err := conn.SetReadDeadline(time.Now().Add(20 * time.Second)); err != nil && !errors.Is(err, io.ErrClosedPipe) { // it may be closed already
 			t.Fatal(err)
 		}
 		if n, err := conn.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
