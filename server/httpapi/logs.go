@@ -17,6 +17,7 @@ import (
 
 const (
 	maxLogEventBytes = 64 << 10 // of text in one event
+	maxLogPeek       = 10 * time.Second
 	logRest          = 100 * time.Millisecond
 )
 
@@ -164,13 +165,7 @@ func wholeRunes(b []byte) int {
 // logNews reads what is new; without follow it does not wait for it.
 func (a *api) logNews(ctx context.Context, in *logRead, at starling.LogPlace) (starling.LogNews, error) {
 	if !in.Follow {
-		peek, cancel := context.WithTimeout(ctx, logPeek)
-		defer cancel()
-		news, err := a.Backend.Log(peek, in.ID, at)
-		if err != nil && peek.Err() != nil && ctx.Err() == nil {
-			return starling.LogNews{}, nil
-		}
-		return news, err
+		return peekLog(ctx, func(ctx context.Context) (starling.LogNews, error) { return a.Backend.Log(ctx, in.ID, at) })
 	}
 	wait, cancel := context.WithTimeout(ctx, keepAliveEvery)
 	defer cancel()
@@ -211,13 +206,24 @@ func (a *api) logText(ctx context.Context, in *logRead) (*huma.StreamResponse, e
 // logPart reads the next part; without follow it does not wait for one.
 func (a *api) logPart(ctx context.Context, in *logRead) (starling.LogPart, error) {
 	if !in.Follow {
-		peek, cancel := context.WithTimeout(ctx, logPeek)
-		defer cancel()
-		part, err := a.Backend.BuildLog(peek, in.ID, in.Offset)
-		if err != nil && peek.Err() != nil && ctx.Err() == nil {
-			return starling.LogPart{Next: in.Offset}, nil
-		}
-		return part, err
+		return peekLog(ctx, func(ctx context.Context) (starling.LogPart, error) { return a.Backend.BuildLog(ctx, in.ID, in.Offset) })
 	}
 	return a.Backend.BuildLog(ctx, in.ID, in.Offset)
+}
+
+// peekLog reads a log without waiting for new output. The timeout that ends this wait also interrupts
+// a slow read from a cache, which is then repeated with a longer one.
+func peekLog[T any](ctx context.Context, read func(context.Context) (T, error)) (T, error) {
+	for timeout := logPeek; ; timeout *= 5 {
+		attempt, cancel := context.WithTimeout(ctx, timeout)
+		result, err := read(attempt)
+		interrupted := err != nil && attempt.Err() != nil && ctx.Err() == nil
+		cancel()
+		if !interrupted {
+			return result, err
+		}
+		if timeout >= maxLogPeek {
+			return result, fmt.Errorf("%w: %w", starling.ErrUnavailable, err)
+		}
+	}
 }
