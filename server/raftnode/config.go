@@ -68,7 +68,7 @@ type Peer struct {
 type Timing struct {
 	Heartbeat         time.Duration // a follower without contact for so long calls an election; 1 s
 	Election          time.Duration // 1 s
-	LeaderLease       time.Duration // a leader without a quorum for so long steps down; 500 ms
+	LeaderLease       time.Duration // a leader without a quorum for so long steps down; as Heartbeat
 	Commit            time.Duration // longest delay of a commit notice without traffic; 50 ms
 	Reconcile         time.Duration // between two looks at gossip without a change; 1 s
 	SnapshotInterval  time.Duration // between two looks at SnapshotThreshold; 2 min
@@ -85,7 +85,7 @@ func (t Timing) withDefaults() Timing {
 	}
 	set(&t.Heartbeat, d.HeartbeatTimeout)
 	set(&t.Election, max(d.ElectionTimeout, t.Heartbeat))
-	set(&t.LeaderLease, min(d.LeaderLeaseTimeout, t.Heartbeat))
+	set(&t.LeaderLease, t.Heartbeat) // the longest that Raft allows: a busy host stalls for half a second
 	set(&t.Commit, d.CommitTimeout)
 	set(&t.Reconcile, time.Second)
 	set(&t.SnapshotInterval, d.SnapshotInterval)
