@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -45,6 +46,8 @@ func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == "starling" || len(os.Args) > 1 && (os.Args[1] == "agent" || os.Args[1] == process.KeeperCommand) {
 		commands.Main("")
 	}
+	// This process hosts the agents of several clusters. With one thread per core, one busy agent would stall all of them.
+	runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), 16))
 	os.Exit(m.Run())
 }
 
