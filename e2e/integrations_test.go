@@ -114,7 +114,6 @@ func TestIntegrationsAsDocumented(t *testing.T) {
 	good := r.commit(release("v1", true))
 	c.apply(api, r.app("hello", func(a *starling.App) {
 		a.Source.Branch = "main"
-		a.Deploy.Health.Deadline = starling.Duration(time.Second)
 	}))
 	if out := mustCLI(t, "notify", "create", "ops", "--url", srv.URL, "--on", "submitted,succeeded,reverted"); !strings.Contains(out, "whsec_") {
 		t.Errorf("notify create: %s", out)
