@@ -162,17 +162,27 @@ func exampleServer() (stop func()) {
 	if _, err := b.ApplyApp(context.Background(), "ann", app, nil); err != nil {
 		log.Fatal(err)
 	}
-	srv := httptest.NewServer(httpapi.New(httpapi.Config{Backend: b}))
+	srv := httptest.NewServer(httpapi.New(httpapi.Config{Backend: b, Router: b, Artifacts: b, Sinks: b, Auditor: b, AppIO: b}))
 	restore := setenv("STARLING_ADDR", srv.URL)
 	return func() { restore(); srv.CloseClientConnections(); srv.Close() }
 }
 
+// unimplemented supplies the methods that the examples do not need.
+type unimplemented interface {
+	httpapi.Backend
+	httpapi.Router
+	httpapi.Artifacts
+	httpapi.Sinks
+	httpapi.Auditor
+	httpapi.AppIO
+}
+
 // stage is the part of a server that the examples need.
 type stage struct {
-	httpapi.Backend // what they do not: nil
-	mu              sync.Mutex
-	fsm             *raftfsm.FSM
-	index           uint64
+	unimplemented // nil
+	mu            sync.Mutex
+	fsm           *raftfsm.FSM
+	index         uint64
 }
 
 func (b *stage) NoteAudit(context.Context, starling.AuditEntry) {}
