@@ -17,7 +17,7 @@ const (
 	DefaultInFlightBytes = 48 << 20 // all sources together
 	UploadSlots          = 4        // chunks that a machine should send at once
 	UploadQueueChunks    = 64       // requests that should wait before one is told busy
-	// SlotPatience is after how long a chunk that is still being sent should no longer
+	// SlotPatience is after how long a chunk that makes no progress should no longer
 	// count against UploadSlots, at the latest: see SendPace.
 	SlotPatience = 2 * time.Second
 	MaxLinks     = 32 // dialled and accepted

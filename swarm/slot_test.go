@@ -24,7 +24,7 @@ func TestSendPace(t *testing.T) {
 	for range 100 { // but when all are slow, that is the pace
 		p.Sent(1<<20, 4*time.Second)
 	}
-	if got := p.Patience(1<<20, 0); got < 950*time.Millisecond || p.Patience(1<<20, 1<<20) != SlotPatience {
+	if got := p.Patience(1<<20, 0); got < 950*time.Millisecond || got > SlotPatience || p.Patience(1<<20, 1<<20) < 4*time.Second {
 		t.Errorf("%s when all are slow", got)
 	}
 }
