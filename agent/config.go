@@ -97,6 +97,8 @@ type Config struct {
 
 	restAfter time.Duration // tests'; 0: defaultRestAfter
 
+	standbyWithoutCheck time.Duration // for tests; see native.Config
+
 	Tracer *tracing.Tracer // nil: no spans
 }
 

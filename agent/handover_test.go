@@ -64,7 +64,7 @@ func (a *askers) check(t *testing.T) {
 }
 
 // sharing returns a machine whose releases share their ports, and its region.
-func sharing(t *testing.T) (*region, *machine) {
+func sharing(t *testing.T, edit ...func(*Config)) (*region, *machine) {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("releases share their port only where the agent is root")
@@ -72,7 +72,7 @@ func sharing(t *testing.T) (*region, *machine) {
 	t.Parallel()
 	r := newRegion(t)
 	r.startCache()
-	return r, r.machine("m1", kept(t))
+	return r, r.machine("m1", append(edit, kept(t))...)
 }
 
 func TestNoRequestFailsWhileReleasesSwitch(t *testing.T) {
@@ -220,7 +220,7 @@ func TestHandoverByAProgramsWord(t *testing.T) {
 // An app that says so never runs twice, and connections wait meanwhile, also while it is started again after a crash. One that listens
 // elsewhere from now on is no failure.
 func TestReleasesThatCannotOverlap(t *testing.T) {
-	r, m := sharing(t)
+	r, m := sharing(t, func(c *Config) { c.standbyWithoutCheck = time.Second }) // the last release never listens
 	v1, v2 := r.push(versionFiles("v1", "ok")), r.push(versionFiles("v2", "ok"))
 	alone := func(g *starling.Goal) { g.Deploy.Alone = true }
 	r.leader.setGoal(goal(1, v1, running(t), alone))

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/proc"
@@ -23,7 +24,9 @@ type Config struct {
 	Scope     proc.ScopeFunc // for keepers and proxies; nil: they get none
 	// PrivatePort returns a free port for a process behind the proxy.
 	PrivatePort func() (int, error)
-	Log         *slog.Logger
+	// StandbyWithoutCheck is how long connections wait for a process without a health check to listen. Zero: one minute.
+	StandbyWithoutCheck time.Duration
+	Log                 *slog.Logger
 }
 
 // Driver implements driver.Driver.

@@ -1,6 +1,7 @@
 package native
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -44,6 +46,8 @@ type member struct {
 	retiring atomic.Bool // the next release takes its ports, so a crash opens no standby socket
 
 	bindings atomic.Pointer[[]sockets.Binding] // where it listened when it last became healthy
+
+	standbyMu sync.Mutex // orders admitClients and holdConnections
 }
 
 type startOptions struct {
@@ -206,11 +210,11 @@ func (m *member) awaitListening(ctx context.Context, p *proc.Process) error {
 	if m.checked != 0 {
 		ports = []uint16{m.checked}
 	} else if deploy.Health == nil {
-		standby.extend(ports, listenTimeout)
+		standby.extend(ports, cmp.Or(m.driver.conf.StandbyWithoutCheck, listenTimeout))
 	}
 	groups, err := awaitListener(ctx, p, ports, func() bool { return standby.holds(ports) })
 	if err == nil && (m.checked == 0 || !standby.coversExactly(groups)) {
-		standby.release(p, m.listens)
+		m.admitClients(p)
 	}
 	return err
 }
@@ -277,9 +281,18 @@ func (m *member) healthy(p *proc.Process) {
 		}
 		return
 	}
-	m.driver.standby.release(p, m.listens)
+	m.admitClients(p)
 	bindings, _ := m.shareableListeners()
 	m.bindings.Store(&bindings)
+}
+
+// admitClients gives p the connections at the standby sockets. If p is about to stop, they keep waiting for the next release.
+func (m *member) admitClients(p *proc.Process) {
+	m.standbyMu.Lock()
+	defer m.standbyMu.Unlock()
+	if !m.retiring.Load() {
+		m.driver.standby.release(p, m.listens)
+	}
 }
 
 // shareableListeners returns the addresses at which another socket can join the process's listeners.

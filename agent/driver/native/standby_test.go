@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/agent/sockets"
 )
 
@@ -80,5 +81,29 @@ func TestStandbyDoesNotJoinUnknownListeners(t *testing.T) {
 	defer other.Close()
 	if s := (&standby{log: testapp.NewLog()}); s.open(b, 0) {
 		t.Error("it took connections from a listener that is not the release's")
+	}
+}
+
+// A restarted process can pass its health check just after a switch has opened the standby socket for the next release.
+func TestRetiringProcessLeavesTheStandbySocketOpen(t *testing.T) {
+	b := sockets.Binding{UID: os.Geteuid()}
+	b.At = netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(testapp.FreePort(t)))
+	d := New(Config{Log: testapp.NewLog()})
+	if !d.standby.open(b, 0) {
+		t.Fatal("no standby socket")
+	}
+	defer d.standby.close(func(uint16) bool { return true })
+	p, err := proc.Start(proc.Command{Argv: []string{"sleep", "1000"}, Out: io.Discard})
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := &member{service: &service{log: testapp.NewLog()}, driver: d, listens: []uint16{b.At.Port()}}
+	m.retire(true)
+	m.healthy(p)
+	if !d.standby.holds(m.listens) {
+		t.Error("the standby socket was closed, so connections are refused during the switch")
+	}
+	if err := p.Stop(unix.SIGKILL, 0); err != nil {
+		t.Error(err)
 	}
 }

@@ -38,6 +38,8 @@ func drainWhileClientsWait(d *starling.DeploySpec) time.Duration {
 
 // holdConnections sends new connections to standby sockets, if next will be able to bind beside them.
 func (m *member) holdConnections(next *starling.DeploySpec) (held bool) {
+	m.standbyMu.Lock()
+	defer m.standbyMu.Unlock()
 	if !slices.ContainsFunc(next.Parts(), func(p starling.Part) bool {
 		return p.Deploy.Switch == starling.SwitchProxy || m.sharesPortWith(&p.Deploy)
 	}) {
