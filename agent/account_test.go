@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
 )
@@ -203,7 +203,7 @@ func TestMachinesTellWhereChunksCameFrom(t *testing.T) {
 		machines = append(machines, r.placed(fmt.Sprintf("m%d", i+1), place[0], place[1]))
 	}
 	r.leader.setGoal(goal(1, v1))
-	ask := blobcache.NewClient(newEndpoint(t, identityOf(starling.Node{Name: "s1", Region: "here", Roles: []starling.Role{starling.RoleServer}})).dialBlob)
+	ask := blobcache.NewClient(r.endpoint(identityOf(starling.Node{Name: "s1", Region: "here", Roles: []starling.Role{starling.RoleServer}})).dialBlob)
 	defer ask.Close()
 	account := func(m *machine, artifact starling.Digest) *starling.Account {
 		t.Helper()
@@ -247,7 +247,7 @@ func TestMachinesTellWhereChunksCameFrom(t *testing.T) {
 	// The account outlives the process; a damaged one is refused by whoever asks.
 	machines[0].stop()
 	machines[0].start()
-	testapp.Eventually(t, 20*time.Second, "the account is back", func() bool {
+	testenv.Until(t, 30*time.Second, "the account is back", func() bool {
 		b, err := ask.GetAccount(t.Context(), machines[0].node.Addr, v2)
 		if err != nil {
 			return false
@@ -309,19 +309,20 @@ func checkAccount(t *testing.T, r *region, m *machine, a *starling.Account, rep 
 
 // What is slow on purpose is found. Not parallel: the CPU time of other tests would count.
 func TestBoundsAreFound(t *testing.T) {
-	r := newRegion(t)
-	cache := r.startCache()
-	const size = 16 << 20
-	v1 := r.push(map[string][]byte{"big": noise(22, size)})
-	r.leader.setGoal(goal(1, v1))
-	capped := r.machine("capped", func(c *Config) { c.DownloadBytesPerSecond, c.UploadBytesPerSecond = size/2, size/2 })
-	if rep := capped.await(1, starling.MachineHealthy); rep.Bound != starling.BoundOwnLink || rep.FetchMS < 1000 {
-		t.Errorf("with a download cap: %s for most of %d ms", rep.Bound, rep.FetchMS)
-	}
-	cache.Alive = false
-	r.roster.set(cache)
-	other := r.machine("other")
-	if rep := other.await(1, starling.MachineHealthy); rep.Bound != starling.BoundPeerLink || rep.FetchMS < 1000 {
-		t.Errorf("from a peer with an upload cap: %s for most of %d ms", rep.Bound, rep.FetchMS)
-	}
+	onVirtualTime(t, func(t *testing.T, r *region) {
+		cache := r.startCache()
+		const size = 16 << 20
+		v1 := r.push(map[string][]byte{"big": noise(22, size)})
+		r.leader.setGoal(goal(1, v1))
+		capped := r.machine("capped", func(c *Config) { c.DownloadBytesPerSecond, c.UploadBytesPerSecond = size/2, size/2 })
+		if rep := capped.await(1, starling.MachineHealthy); rep.Bound != starling.BoundOwnLink || rep.FetchMS < 1000 {
+			t.Errorf("with a download cap: %s for most of %d ms", rep.Bound, rep.FetchMS)
+		}
+		cache.Alive = false
+		r.roster.set(cache)
+		other := r.machine("other")
+		if rep := other.await(1, starling.MachineHealthy); rep.Bound != starling.BoundPeerLink || rep.FetchMS < 1000 {
+			t.Errorf("from a peer with an upload cap: %s for most of %d ms", rep.Bound, rep.FetchMS)
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -115,7 +116,7 @@ func TestFailedActivationsGoBack(t *testing.T) {
 			}
 			g := goal(2, v2, running(t))
 			if tt.edit != nil {
-				tt.edit(&g, testapp.Exe(t))
+				tt.edit(&g, testapp.Helper(t))
 			}
 			r.leader.setGoal(g)
 			rep := m.await(2, starling.MachineFailed)
@@ -131,7 +132,7 @@ func TestFailedActivationsGoBack(t *testing.T) {
 			// It is not tried again, not even after a restart; and a newer goal is.
 			m.stop()
 			m.start()
-			testapp.Eventually(t, 30*time.Second, "v1 answers after the restart", func() bool { return m.serves("v1") })
+			testenv.Until(t, 30*time.Second, "v1 answers after the restart", func() bool { return m.serves("v1") })
 			if got := m.await(2, starling.MachineFailed); !strings.Contains(got.Reason, tt.reason[0]) {
 				t.Errorf("after the restart the reason is %q", got.Reason)
 			}
@@ -163,8 +164,8 @@ func TestHooksRunInOrderInTheNewRelease(t *testing.T) {
 	m := r.machine("m1")
 	g := goal(1, r.push(versionFiles("v1", "ok")), running(t))
 	out := t.TempDir()
-	g.Deploy.Hooks.Pre = []string{testapp.Exe(t), "helper-hook", "want=version", "touch=" + filepath.Join(out, "pre")}
-	g.Deploy.Hooks.Post = []string{testapp.Exe(t), "helper-hook", "want=" + filepath.Join(out, "pre"), "touch=" + filepath.Join(out, "post")}
+	g.Deploy.Hooks.Pre = []string{testapp.Helper(t), "helper-hook", "want=version", "touch=" + filepath.Join(out, "pre")}
+	g.Deploy.Hooks.Post = []string{testapp.Helper(t), "helper-hook", "want=" + filepath.Join(out, "pre"), "touch=" + filepath.Join(out, "post")}
 	r.leader.setGoal(g)
 	m.await(1, starling.MachineHealthy)
 	for _, name := range []string{"pre", "post"} {
@@ -215,7 +216,7 @@ func TestCutoffAndStageHoldTheMachineBack(t *testing.T) {
 	r.leader.setGoal(g)
 	g.Revision, g.Stage = 3, starling.StageActivate
 	r.leader.setGoal(g)
-	testapp.Eventually(t, 30*time.Second, "the machine knows revision 3", func() bool {
+	testenv.Until(t, 30*time.Second, "the machine knows revision 3", func() bool {
 		rec, err := loadRecord(appDir(m.app()))
 		return err == nil && rec.Goal != nil && rec.Goal.Revision == 3
 	})
@@ -257,7 +258,9 @@ func TestOlderGenerationIsIgnoredAfterARestart(t *testing.T) {
 	r := newRegion(t)
 	r.startCache()
 	m := r.machine("m1")
-	v1, v2 := r.push(versionFiles("v1", "ok")), r.push(versionFiles("v2", "ok"))
+	shared := noise(1, 1<<20) // large enough for chunks of its own
+	v1 := r.push(map[string][]byte{"version": []byte("v1"), "data/blob": shared})
+	v2 := r.push(map[string][]byte{"version": []byte("v2"), "data/blob": shared})
 	r.leader.setGoal(goal(5, v2))
 	m.await(5, starling.MachineHealthy)
 	m.stop()
@@ -267,7 +270,7 @@ func TestOlderGenerationIsIgnoredAfterARestart(t *testing.T) {
 	other := goal(1, v1)
 	other.App = "other"
 	r.leader.setGoal(other)
-	testapp.Eventually(t, 20*time.Second, "the other app is healthy", func() bool {
+	testenv.Until(t, 30*time.Second, "the other app is healthy", func() bool {
 		return r.leader.report("m1", "other").State == starling.MachineHealthy
 	})
 	if got := m.current("version"); got != "v2" {
@@ -294,7 +297,7 @@ func TestGoalsOfALaggingServerAreIgnored(t *testing.T) {
 		marker := goal(gen, v1) // in the same answer: the old one was seen by then
 		marker.App = "other"
 		r.leader.setGoal(marker)
-		testapp.Eventually(t, 20*time.Second, "the other app has its goal", func() bool {
+		testenv.Until(t, 30*time.Second, "the other app has its goal", func() bool {
 			rep := r.leader.report("m1", "other")
 			return rep.State == starling.MachineHealthy && rep.Generation == marker.Generation
 		})
@@ -317,7 +320,7 @@ func TestRestartGoesOnWithoutAnyServer(t *testing.T) {
 	}
 	r.leader.setDown(true)
 	m.start()
-	testapp.Eventually(t, 30*time.Second, "v1 answers without a server", func() bool { return m.serves("v1") })
+	testenv.Until(t, 30*time.Second, "v1 answers without a server", func() bool { return m.serves("v1") })
 }
 
 func TestCrashedReleaseIsStartedAgain(t *testing.T) {
@@ -327,8 +330,10 @@ func TestCrashedReleaseIsStartedAgain(t *testing.T) {
 	m := r.machine("m1")
 	r.leader.setGoal(goal(1, r.push(versionFiles("v1", "ok")), running(t)))
 	m.await(1, starling.MachineHealthy)
-	_, _ = m.get("/die") // the answer breaks off
-	rep := m.await(1, starling.MachineActivating)
+	_, _ = m.get("/die")                                                    // the answer breaks off
+	rep := m.awaitReport("the crash", func(r starling.MachineReport) bool { // a failed check may come first
+		return r.State == starling.MachineActivating && strings.Contains(r.Reason, "started again after")
+	})
 	if !strings.Contains(rep.Reason, "exit status 7") || !strings.Contains(rep.Reason, "dying as asked") {
 		t.Errorf("reason %q", rep.Reason)
 	}
@@ -374,11 +379,11 @@ func TestOldReleasesAreRemoved(t *testing.T) {
 		r.leader.setGoal(g)
 		m.await(uint64(i+1), starling.MachineHealthy)
 	}
-	testapp.Eventually(t, 30*time.Second, "two releases are left", func() bool {
+	testenv.Until(t, 30*time.Second, "two releases are left", func() bool {
 		entries, err := os.ReadDir(m.app("releases"))
 		return err == nil && len(entries) == 2
 	})
-	testapp.Eventually(t, 30*time.Second, "the report says so", func() bool {
+	testenv.Until(t, 30*time.Second, "the report says so", func() bool {
 		return slices.Equal(m.report().Kept, []starling.Digest{all[4], all[3]})
 	})
 	m.stop()
@@ -388,7 +393,7 @@ func TestOldReleasesAreRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.start()
-	testapp.Eventually(t, 30*time.Second, "the stray release is gone", func() bool { _, err := os.Stat(stray); return os.IsNotExist(err) })
+	testenv.Until(t, 30*time.Second, "the stray release is gone", func() bool { _, err := os.Stat(stray); return os.IsNotExist(err) })
 }
 
 func TestMachineThatIsNoLongerATargetStops(t *testing.T) {
@@ -402,7 +407,7 @@ func TestMachineThatIsNoLongerATargetStops(t *testing.T) {
 	g := goal(2, v1, running(t))
 	g.Deploy.Targets, g.Cutoff = "role == db", 0
 	r.leader.setGoal(g)
-	testapp.Eventually(t, 30*time.Second, "it says that it is to stop the app", func() bool {
+	testenv.Until(t, 30*time.Second, "it says that it is to stop the app", func() bool {
 		now := m.report()
 		return now.Leaving && now.State == starling.MachineStaged && now.Running == v1
 	})
@@ -411,11 +416,11 @@ func TestMachineThatIsNoLongerATargetStops(t *testing.T) {
 	}
 	g.Revision, g.Cutoff = g.Revision+1, starling.CutoffAll
 	r.leader.setGoal(g)
-	testapp.Eventually(t, 30*time.Second, "the app is gone", func() bool { _, err := os.Lstat(m.app("current")); return os.IsNotExist(err) })
+	testenv.Until(t, 30*time.Second, "the app is gone", func() bool { _, err := os.Lstat(m.app("current")); return os.IsNotExist(err) })
 	if m.serves("v1") {
 		t.Error("v1 still answers")
 	}
-	testapp.Eventually(t, 30*time.Second, "it says that it has", func() bool {
+	testenv.Until(t, 30*time.Second, "it says that it has", func() bool {
 		now := m.report()
 		return now.Leaving && now.State == starling.MachineHealthy && now.Running.IsZero()
 	})
@@ -437,7 +442,7 @@ func TestDrainedMachineStaysEmpty(t *testing.T) {
 	r.leader.setGoal(goal(1, v1, running(t)))
 	m.await(1, starling.MachineHealthy)
 	r.leader.drain("m0", "m1")
-	testapp.Eventually(t, 30*time.Second, "the machine is empty", m.empty)
+	testenv.Until(t, 30*time.Second, "the machine is empty", m.empty)
 	r.leader.setDown(true)
 	m.stop()
 	m.start()
@@ -447,7 +452,7 @@ func TestDrainedMachineStaysEmpty(t *testing.T) {
 	}
 	r.leader.setDown(false)
 	r.leader.setGoal(goal(2, v2, running(t)))
-	testapp.Eventually(t, 30*time.Second, "it hears of the new release", func() bool {
+	testenv.Until(t, 30*time.Second, "it hears of the new release", func() bool {
 		rec, err := loadRecord(appDir(m.app("")))
 		return err == nil && rec.Goal.Generation.Sequence == 2
 	})
@@ -475,7 +480,7 @@ func TestUndrainedMachineRunsAsBefore(t *testing.T) {
 		t.Helper()
 		began := time.Now()
 		r.leader.drain("m1")
-		testapp.Eventually(t, 30*time.Second, what+": the machine is empty", m.empty)
+		testenv.Until(t, 30*time.Second, what+": the machine is empty", m.empty)
 		if took := time.Since(began); took > 15*time.Second {
 			t.Errorf("%s: empty after %s", what, took)
 		}
@@ -490,13 +495,13 @@ func TestUndrainedMachineRunsAsBefore(t *testing.T) {
 
 	r.leader.setGoal(next(3, func(g *starling.Goal) { g.Stage = starling.StageFetch }))
 	r.leader.drain()
-	testapp.Eventually(t, 30*time.Second, "v1 runs before the next release is due", func() bool { return m.serves("v1") })
+	testenv.Until(t, 30*time.Second, "v1 runs before the next release is due", func() bool { return m.serves("v1") })
 
 	r.leader.setGoal(next(4, func(g *starling.Goal) { g.Deploy.Health.Deadline = testapp.Dur(time.Second) }))
 	m.await(4, starling.MachineFailed)
 	cycle("after a failure")
 	r.leader.drain()
-	testapp.Eventually(t, 30*time.Second, "v1 runs where the next release has failed", func() bool { return m.serves("v1") })
+	testenv.Until(t, 30*time.Second, "v1 runs where the next release has failed", func() bool { return m.serves("v1") })
 	m.await(4, starling.MachineFailed)
 }
 
@@ -529,7 +534,7 @@ func TestDeletedAppLeavesItsData(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.leader.setGoal(deleted(2, false))
-	testapp.Eventually(t, 30*time.Second, "only data is left", func() bool { return left() == "data" })
+	testenv.Until(t, 30*time.Second, "only data is left", func() bool { return left() == "data" })
 	if m.serves("v1") {
 		t.Error("it still runs")
 	}
@@ -541,7 +546,7 @@ func TestDeletedAppLeavesItsData(t *testing.T) {
 		t.Errorf("the data is gone: %v", err)
 	}
 	r.leader.setGoal(deleted(4, true))
-	testapp.Eventually(t, 30*time.Second, "nothing is left", func() bool { return left() == "" })
+	testenv.Until(t, 30*time.Second, "nothing is left", func() bool { return left() == "" })
 	r.leader.setGoal(goal(5, v1, running(t)))
 	m.await(5, starling.MachineHealthy)
 }
@@ -563,7 +568,7 @@ func TestTargetsThatCannotBeRead(t *testing.T) {
 	r.leader.setGoal(second)
 	third := goal(3, r.push(versionFiles("other", "ok")), func(g *starling.Goal) { g.App = "other" })
 	r.leader.setGoal(third) // once it has this, it has seen the second
-	testapp.Eventually(t, 30*time.Second, "the other app's goal is reached", func() bool { _, err := os.Lstat(filepath.Join(m.app(), "..", "other", "current")); return err == nil })
+	testenv.Until(t, 30*time.Second, "the other app's goal is reached", func() bool { _, err := os.Lstat(filepath.Join(m.app(), "..", "other", "current")); return err == nil })
 	if now := m.report(); !m.serves("v1") || now.Generation != first.Generation || now.State != starling.MachineHealthy {
 		t.Errorf("v1 must go on: %+v", now)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -51,7 +52,17 @@ func drawGoal(t *rapid.T, artifacts []starling.Digest) starling.Goal {
 
 // Whatever goals come for one app, the others run on, nothing panics, and a sound goal sets the app right.
 func TestAnyGoalStopsNoOtherApp(t *testing.T) {
-	t.Parallel()
+	testenv.Integration(t)
+	testenv.RapidChecks(t, 10)
+	checkAnyGoal(t)
+}
+
+func TestAnyGoalStopsNoOtherAppManySeeds(t *testing.T) {
+	testenv.Slow(t)
+	checkAnyGoal(t)
+}
+
+func checkAnyGoal(t *testing.T) {
 	store := blobcache.NewMemStore(1 << 30)
 	parcels := []parcel{packParcel(t, store, map[string][]byte{"own": noise(1, 100<<10)}), packParcel(t, store, map[string][]byte{"own": noise(2, 100<<10)})}
 	artifacts := []starling.Digest{parcels[0].digest, parcels[1].digest, {}, {1}} // the last is nowhere

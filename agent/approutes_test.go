@@ -29,14 +29,13 @@ func askDesk(t *testing.T, m *machine, by starling.Identity, route, query, body 
 		m.agent.AppHandler().ServeHTTP(w, r.WithContext(starling.WithIdentity(r.Context(), by)))
 	}))
 	defer srv.Close()
-	defer http.DefaultClient.CloseIdleConnections()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, srv.URL+path+"?"+query, strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
-	res, err := http.DefaultClient.Do(req)
+	res, err := srv.Client().Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,6 +48,7 @@ func askDesk(t *testing.T, m *machine, by starling.Identity, route, query, body 
 }
 
 func TestOnlyServersOfTheRegionAskAboutApps(t *testing.T) {
+	t.Parallel()
 	r := newRegion(t)
 	r.startCache()
 	m := r.machine("m1")
@@ -80,14 +80,18 @@ func TestOnlyServersOfTheRegionAskAboutApps(t *testing.T) {
 
 // What runs beside an app ends when another release takes over, and says why.
 func TestCommandEndsWithItsRelease(t *testing.T) {
+	t.Parallel()
 	r := newRegion(t)
 	r.startCache()
 	m := r.machine("m1")
 	r.leader.setGoal(goal(1, r.push(versionFiles("1", "ok")), running(t)))
 	m.await(1, starling.MachineHealthy)
 	next := goal(2, r.push(versionFiles("2", "ok")), running(t))
-	time.AfterFunc(300*time.Millisecond, func() { r.leader.setGoal(next) })
-	status, text := askDesk(t, m, asServer(), rpc.RouteMachineRun, "machine=m1&app=hello", `{"command":["sleep","1000"]}`)
+	go func() {
+		waitUntil(time.Minute, func() bool { return exists(m.app("data", "started")) })
+		r.leader.setGoal(next)
+	}()
+	status, text := askDesk(t, m, asServer(), rpc.RouteMachineRun, "machine=m1&app=hello", `{"command":["sh","-c","touch $STARLING_DATA_DIR/started; exec sleep 1000"]}`)
 	if status != http.StatusOK || !strings.Contains(text, `"status":143,"reason":"signal: terminated: the release that it ran beside has ended"`) {
 		t.Errorf("%d %s", status, text)
 	}
@@ -96,6 +100,7 @@ func TestCommandEndsWithItsRelease(t *testing.T) {
 
 // A command has what the release has: its user, who may open its standard error by name, and its limits.
 func TestCommandRunsAsItsRelease(t *testing.T) {
+	t.Parallel()
 	program, open := openToAll(t)
 	r := newRegion(t)
 	r.startCache()
@@ -117,6 +122,7 @@ func TestCommandRunsAsItsRelease(t *testing.T) {
 }
 
 func TestProcessesOfAnAppAreToldApart(t *testing.T) {
+	t.Parallel()
 	r := newRegion(t)
 	r.startCache()
 	m := r.machine("m1", kept(t))

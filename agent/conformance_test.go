@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -64,7 +65,7 @@ func TestDriverConformance(t *testing.T) {
 
 			r.leader.setGoal(goal(seq+1, starling.Digest{}))
 			m.await(seq+1, starling.MachineHealthy)
-			testapp.Eventually(t, time.Minute, "the port is closed", func() bool { _, err := m.get("/version"); return err != nil })
+			testenv.Until(t, time.Minute, "the port is closed", func() bool { _, err := m.get("/version"); return err != nil })
 			if _, err := os.Lstat(m.app("current")); !os.IsNotExist(err) {
 				t.Errorf("current remains: %v", err)
 			}

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -22,5 +22,5 @@ func TestStopReachesACordonedMachine(t *testing.T) {
 	stop := goal(2, v1, running(t))
 	stop.Deploy.Targets = starling.StoppedTargets
 	r.leader.setGoal(stop)
-	testapp.Eventually(t, 30*time.Second, "the app has stopped", func() bool { return !m.serves("v1") })
+	testenv.Until(t, 30*time.Second, "the app has stopped", func() bool { return !m.serves("v1") })
 }

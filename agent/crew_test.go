@@ -12,6 +12,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -61,8 +62,8 @@ func TestSeveralProcessesOfARelease(t *testing.T) {
 	}
 	m.stop()
 	m.start()
-	testapp.Eventually(t, 30*time.Second, "the agent speaks again", func() bool { return len(r.leader.states("m1", "hello", 3)) > 1 })
-	r.leader.setGoal(goal(4, bad, shop(m, func(web, _ *starling.Process) { web.Run = []string{testapp.Exe(t), "helper-serve", "whole"} })))
+	testenv.Until(t, 30*time.Second, "the agent speaks again", func() bool { return len(r.leader.states("m1", "hello", 3)) > 1 })
+	r.leader.setGoal(goal(4, bad, shop(m, func(web, _ *starling.Process) { web.Run = []string{testapp.Helper(t), "helper-serve", "whole"} })))
 	rep := m.await(4, starling.MachineFailed)
 	if !strings.HasPrefix(rep.Reason, "process ") {
 		t.Errorf("reason: %s", rep.Reason)
@@ -81,8 +82,7 @@ func TestSeveralProcessesOfARelease(t *testing.T) {
 	if err := os.WriteFile(m.app("data", "die"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	testapp.Eventually(t, 20*time.Second, "the machine is not well for its worker's sake", func() bool {
-		rep := m.report()
+	m.awaitReport("the worker's crash", func(rep starling.MachineReport) bool {
 		return rep.State == starling.MachineActivating && rep.Ailing && strings.HasPrefix(rep.Reason, "process worker: the process has ended: exit status 5")
 	})
 	if !serves(false) {
@@ -114,7 +114,7 @@ func TestOneProcessOfSeveralRunsAlone(t *testing.T) {
 	alone := func(web, worker *starling.Process) {
 		worker.Alone = true
 		worker.Run[2] = "mkdir " + lock + " || exit 9; trap 'rmdir " + lock + "' EXIT; trap 'exit 0' TERM; " + worker.Run[2]
-		web.Run = []string{testapp.Exe(t), "helper-serve"}
+		web.Run = []string{testapp.Helper(t), "helper-serve"}
 	}
 	v1, v2, bad := r.push(versionFiles("v1", "ok")), r.push(versionFiles("v2", "ok")), r.push(versionFiles("v3", "ok"))
 	r.leader.setGoal(goal(1, v1, shop(m, alone)))
@@ -135,7 +135,7 @@ func TestOneProcessOfSeveralRunsAlone(t *testing.T) {
 	if m.pid() != web {
 		t.Error("web was touched")
 	}
-	testapp.Eventually(t, 20*time.Second, "the worker before runs again", func() bool { n := m.worker(2); return n != before && testapp.Alive(n) })
+	testenv.Until(t, 30*time.Second, "the worker before runs again", func() bool { n := m.worker(2); return n != before && testapp.Alive(n) })
 	a.check(t)
 }
 
@@ -167,7 +167,7 @@ func TestCopiesOfAProcess(t *testing.T) {
 	}
 	m.port = ports[2]
 	_, _ = m.get("/die")
-	testapp.Eventually(t, 20*time.Second, "the machine names the copy that has died", func() bool { return strings.HasPrefix(m.report().Reason, "process web") })
+	m.awaitReport("the name of the copy that died", func(r starling.MachineReport) bool { return strings.HasPrefix(r.Reason, "process web") })
 	m.port = first
 	m.await(1, starling.MachineHealthy)
 
@@ -178,7 +178,7 @@ func TestCopiesOfAProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.start()
-	testapp.Eventually(t, 20*time.Second, "the worker runs again", func() bool { n := m.worker(1); return n != worker && testapp.Alive(n) })
+	testenv.Until(t, 30*time.Second, "the worker runs again", func() bool { n := m.worker(1); return n != worker && testapp.Alive(n) })
 	if m.pid() != web {
 		t.Error("web was started again, too")
 	}
@@ -195,5 +195,5 @@ func TestCopiesOfAProcess(t *testing.T) {
 	if rep := m.await(3, starling.MachineFailed); !strings.HasPrefix(rep.Reason, "process worker: ") || rep.Running != v2 {
 		t.Errorf("%s runs: %s", rep.Running.Short(), rep.Reason)
 	}
-	testapp.Eventually(t, 20*time.Second, "all that ran before runs again", func() bool { return m.serves("v2") && testapp.Alive(m.worker(2)) })
+	testenv.Until(t, 30*time.Second, "all that ran before runs again", func() bool { return m.serves("v2") && testapp.Alive(m.worker(2)) })
 }

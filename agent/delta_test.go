@@ -17,6 +17,7 @@ import (
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/delta"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -44,9 +45,10 @@ func overwrite(b []byte, n, piece, seed int) {
 // TestDeltas is the promise about what a new release moves: a fleet with a release of
 // one large file and many small ones gets others that differ in several ways.
 func TestDeltas(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
-	size := deltaBytes(t)
 	r := newRegion(t)
+	size := deltaBytes(t)
 	r.startCache()
 	var machines []*machine
 	for i := range 4 {
@@ -111,6 +113,7 @@ func TestDeltas(t *testing.T) {
 // TestNewcomerIsServedByThoseWithTheOldRelease: machines that hold only the release
 // before give a machine with nothing on disk what the new one shares with it.
 func TestNewcomerIsServedByThoseWithTheOldRelease(t *testing.T) {
+	testenv.Slow(t)
 	r := newRegion(t)
 	r.startCache()
 	machines := []*machine{r.machine("m1"), r.machine("m2"), r.machine("m3")}
@@ -228,6 +231,7 @@ func (p patching) GetManifest(context.Context, string, starling.Digest) ([]byte,
 }
 
 func TestBring(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
 	dir := appDir(t.TempDir())
 	content := noise(3, 3<<20)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -137,7 +138,7 @@ func TestLostReleaseIsFetchedAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.start()
-	testapp.Eventually(t, 20*time.Second, "v1 answers again", func() bool { return m.serves("v1") })
+	testenv.Until(t, 30*time.Second, "v1 answers again", func() bool { return m.serves("v1") })
 }
 
 func TestSurplusReleases(t *testing.T) {

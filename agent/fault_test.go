@@ -14,6 +14,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
 )
@@ -53,7 +54,7 @@ func (h trap) WithAttrs(attrs []slog.Attr) slog.Handler {
 // A bug that is met in what is done for one app fails that app's goal, and says what it is. The others go on, the
 // same release runs on, and the app's next release is tried as if nothing had been.
 func TestFaultFailsOneAppAlone(t *testing.T) {
-	t.Parallel()
+	testenv.Integration(t)
 	store := blobcache.NewMemStore(1 << 30)
 	parcels := []parcel{
 		packParcel(t, store, map[string][]byte{"own": noise(1, 1<<20)}),
@@ -134,7 +135,7 @@ func TestFaultFailsOneAppAlone(t *testing.T) {
 
 // An app whose record cannot be read is left alone, and says so to whoever deploys it; the others run.
 func TestUnreadableAppStopsNoOther(t *testing.T) {
-	t.Parallel()
+	testenv.Integration(t)
 	store := blobcache.NewMemStore(1 << 30)
 	parcels := []parcel{packParcel(t, store, map[string][]byte{"own": noise(1, 1<<20)})}
 	bubble.Test(t, func(t *testing.T) {

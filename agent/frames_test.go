@@ -11,10 +11,12 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestFramesAreKeptWithinBounds(t *testing.T) {
+	testenv.Integration(t)
 	f := &frames{dir: t.TempDir(), most: 60 << 20}
 	piece := noise(1, 5<<20)
 	name := func(i int) starling.Digest { return starling.Digest{byte(i)} }
@@ -54,30 +56,30 @@ func TestFramesAreKeptWithinBounds(t *testing.T) {
 
 // Programs go compressed from the cache to a machine, and from there to the next, which takes the space that a machine at rest gives back.
 func TestMachinesPassFramesOn(t *testing.T) {
-	t.Parallel()
-	r := newRegion(t)
-	var code strings.Builder
-	for i := range 200_000 {
-		fmt.Fprintf(&code, "instruction %d of a program\n", i*i)
-	}
-	files := map[string][]byte{"code": []byte(code.String())}
-	d, cache := pushFrames(t, r, files)
-	first := r.machine("m1")
-	r.leader.setGoal(goal(1, d))
-	if b := first.await(1, starling.MachineHealthy).Bytes; b.CacheOut == 0 || b.CacheOut > b.Artifact/2 || b.Local != 0 {
-		t.Errorf("from the cache came %+v", b)
-	}
-	if n, _ := framesKept(t, first); n != 1 {
-		t.Errorf("%d files with frames", n)
-	}
-	cache.Alive = false
-	r.roster.set(cache)
-	second := r.machine("m2", func(c *Config) { c.restAfter = time.Second })
-	if b := second.await(1, starling.MachineHealthy).Bytes; b.Peer == 0 || b.Peer > b.Artifact/2 || b.CacheOut != 0 {
-		t.Errorf("from the other machine came %+v", b)
-	}
-	checkTree(t, second, files)
-	awaitNoFrames(t, second)
+	onVirtualTime(t, func(t *testing.T, r *region) {
+		var code strings.Builder
+		for i := range 200_000 {
+			fmt.Fprintf(&code, "instruction %d of a program\n", i*i)
+		}
+		files := map[string][]byte{"code": []byte(code.String())}
+		d, cache := pushFrames(t, r, files)
+		first := r.machine("m1")
+		r.leader.setGoal(goal(1, d))
+		if b := first.await(1, starling.MachineHealthy).Bytes; b.CacheOut == 0 || b.CacheOut > b.Artifact/2 || b.Local != 0 {
+			t.Errorf("from the cache came %+v", b)
+		}
+		if n, _ := framesKept(t, first); n != 1 {
+			t.Errorf("%d files with frames", n)
+		}
+		cache.Alive = false
+		r.roster.set(cache)
+		second := r.machine("m2", func(c *Config) { c.restAfter = time.Second })
+		if b := second.await(1, starling.MachineHealthy).Bytes; b.Peer == 0 || b.Peer > b.Artifact/2 || b.CacheOut != 0 {
+			t.Errorf("from the other machine came %+v", b)
+		}
+		checkTree(t, second, files)
+		awaitNoFrames(t, second)
+	})
 }
 
 // pushFrames has a cache that keeps frames serve an artifact.
@@ -132,13 +134,12 @@ func framesKept(t *testing.T, by *machine) (files int, size int64) {
 
 func awaitNoFrames(t *testing.T, m *machine) {
 	t.Helper()
-	for end := time.Now().Add(30 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-		if n, size := framesKept(t, m); n == 0 {
-			return
-		} else if time.Now().After(end) {
-			t.Fatalf("%d bytes of frames are still kept", size)
+	testenv.Eventually(t, 30*time.Second, func() error {
+		if n, size := framesKept(t, m); n > 0 {
+			return fmt.Errorf("%d bytes of frames are still kept", size)
 		}
-	}
+		return nil
+	})
 }
 
 // Frames only grow until they are dropped, so the peak is when a release is whole.

@@ -14,10 +14,11 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/health"
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// askers send requests to a machine's app without a pause until they are stopped, with new connections and
+// askers send requests to a machine's app in quick succession until they are stopped, with new connections and
 // with kept ones, and count those that fail.
 type askers struct {
 	asked, failed, refused atomic.Int64
@@ -30,14 +31,14 @@ func (m *machine) ask() *askers {
 	over := make(chan struct{})
 	var all sync.WaitGroup
 	for _, fresh := range []bool{true, false} {
-		client := &http.Client{Transport: &http.Transport{DisableKeepAlives: fresh}, Timeout: 10 * time.Second}
+		client := &http.Client{Transport: &http.Transport{DisableKeepAlives: fresh}, Timeout: 40 * time.Second}
 		all.Go(func() {
 			defer client.CloseIdleConnections()
 			for {
 				select {
 				case <-over:
 					return
-				default:
+				case <-time.After(10 * time.Millisecond):
 				}
 				a.asked.Add(1)
 				if err := testapp.GetOK(client, fmt.Sprintf("http://127.0.0.1:%d/healthz", m.port)); err != nil {
@@ -101,7 +102,7 @@ func TestNoRequestFailsWhileReleasesSwitch(t *testing.T) {
 	for _, bad := range []starling.Digest{sick, crash} { // the release that runs is not touched
 		pid := m.pid()
 		seq++
-		r.leader.setGoal(goal(seq, bad, running(t), soon))
+		r.leader.setGoal(goal(seq, bad, running(t), soon, failsSoon))
 		m.await(seq, starling.MachineFailed)
 		if m.pid() != pid {
 			t.Error("another process answers after a release that has failed")
@@ -137,7 +138,7 @@ func TestRequestsUnderWayAreFinished(t *testing.T) {
 	stop := sync.OnceFunc(func() { close(over); clients.Wait() })
 	defer stop()
 	for range 5 {
-		client := &http.Client{Transport: &http.Transport{}, Timeout: 10 * time.Second}
+		client := &http.Client{Transport: &http.Transport{}, Timeout: 40 * time.Second}
 		clients.Go(func() {
 			defer client.CloseIdleConnections()
 			for {
@@ -155,6 +156,8 @@ func TestRequestsUnderWayAreFinished(t *testing.T) {
 		})
 	}
 	for seq := uint64(2); seq <= 5; seq++ {
+		before := sent.Load()
+		testenv.Until(t, time.Minute, "more requests are under way", func() bool { return sent.Load() >= before+5 })
 		r.leader.setGoal(goal(seq, releases[(seq-1)%2], running(t), soon))
 		m.await(seq, starling.MachineHealthy)
 	}
@@ -198,7 +201,7 @@ func TestHandoverByAProgramsWord(t *testing.T) {
 	by := func(g *starling.Goal) {
 		g.Deploy.Switch, g.Deploy.Proxy = starling.SwitchProxy, &starling.Proxy{Protocol: starling.ProxyHTTP}
 		g.Deploy.Health.HTTP = ""
-		g.Deploy.Health.Exec = []string{testapp.Exe(t), "helper-ask", "http://127.0.0.1:$PORT/healthz"}
+		g.Deploy.Health.Exec = []string{testapp.Helper(t), "helper-ask", "http://127.0.0.1:$PORT/healthz"}
 		g.Deploy.Health.Timeout, g.Deploy.Health.Deadline = testapp.Dur(10*time.Second), testapp.Dur(20*time.Second) // a large program is to start
 	}
 	v1, v2, sick := r.push(versionFiles("v1", "ok")), r.push(versionFiles("v2", "ok")), r.push(versionFiles("v3", "sick"))
@@ -234,10 +237,13 @@ func TestReleasesThatCannotOverlap(t *testing.T) {
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	m.await(2, starling.MachineActivating)
+	// A failed health check can be reported before the standby socket is open.
+	m.awaitReport("the crash", func(r starling.MachineReport) bool {
+		return r.State == starling.MachineActivating && strings.Contains(r.Reason, "started again after")
+	})
 	a = m.ask()
 	defer a.stop()
-	testapp.Eventually(t, 20*time.Second, "another process answers", func() bool { s, err := m.get("/pid"); return err == nil && s != fmt.Sprint(pid) })
+	testenv.Until(t, 30*time.Second, "another process answers", func() bool { s, err := m.get("/pid"); return err == nil && s != fmt.Sprint(pid) })
 	a.check(t)
 	r.leader.setGoal(goal(3, v1, running(t), func(g *starling.Goal) {
 		g.Deploy.Health = nil

@@ -15,6 +15,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/driver/systemd"
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -142,7 +143,7 @@ func TestShutdownLeavesEndpointsThenStopsApps(t *testing.T) {
 	r.startCache()
 	m := r.machine("m1", kept(t), underSystemd)
 	r.leader.setGoal(goal(1, r.push(versionFiles("v1", "ok")), running(t), func(g *starling.Goal) {
-		g.Deploy.Run = []string{"/bin/sh", "-c", `trap 'sleep 1; echo clean >"$STARLING_DATA_DIR/stopped"; kill $!; exit' USR1; "$0" helper-serve & wait`, testapp.Exe(t)}
+		g.Deploy.Run = []string{"/bin/sh", "-c", `trap 'sleep 1; echo clean >"$STARLING_DATA_DIR/stopped"; kill $!; exit' USR1; "$0" helper-serve & wait`, testapp.Helper(t)}
 		g.Deploy.StopSignal, g.Deploy.StopScope, g.Deploy.StopTimeout = "SIGUSR1", starling.StopMain, testapp.Dur(time.Minute)
 	}))
 	listed := func() bool { return m.report().Serves != nil }
@@ -167,7 +168,7 @@ func TestShutdownLeavesEndpointsThenStopsApps(t *testing.T) {
 	m.await(1, starling.MachineHealthy)
 	h.with(func() { h.state = "stopping" })
 	m.agent.BeforeStop(t.Context())
-	testapp.Eventually(t, 30*time.Second, "the machine leaves the endpoints", func() bool { return !listed() })
+	testenv.Until(t, 30*time.Second, "the machine leaves the endpoints", func() bool { return !listed() })
 	if m.pid() != pid {
 		t.Fatal("the app was restarted")
 	}
@@ -178,5 +179,5 @@ func TestShutdownLeavesEndpointsThenStopsApps(t *testing.T) {
 
 	h.with(func() { h.state = "running" })
 	m.start()
-	testapp.Eventually(t, time.Minute, "the app is back after the boot", func() bool { return listed() && m.serves("v1") })
+	testenv.Until(t, time.Minute, "the app is back after the boot", func() bool { return listed() && m.serves("v1") })
 }

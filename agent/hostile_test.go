@@ -15,6 +15,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -48,7 +49,7 @@ func (h *hostile) Manifest(context.Context, starling.Digest) ([]byte, error) {
 func (h *hostile) start(t *testing.T, r *region, name string, artifact starling.Digest) {
 	t.Helper()
 	n := machineNode(name)
-	e := newEndpoint(t, identityOf(n))
+	e := r.endpoint(identityOf(n))
 	n.Addr = e.addr()
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -142,7 +143,6 @@ func (c *vanishing) Write(b []byte) (int, error) {
 // completes, liars and nobody else are named in the reports, and no bad byte is stored
 // or served on.
 func TestHostilePeers(t *testing.T) {
-	t.Parallel()
 	for _, c := range []struct {
 		name  string
 		named bool
@@ -166,40 +166,44 @@ func TestHostilePeers(t *testing.T) {
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
-			r := newRegion(t)
-			r.startCache()
-			files := map[string][]byte{"version": []byte("v1"), "big": noise(9, 16<<20)}
-			v1 := r.push(files)
-			bad := c.bad(r)
-			bad.start(t, r, "z-bad", v1) // a name that the others dial at once
-			capped := func(conf *Config) { conf.DownloadBytesPerSecond = 12 << 20 }
-			machines := []*machine{r.machine("m1", capped), r.machine("m2", capped), r.machine("m3", capped)}
-			r.leader.setGoal(goal(1, v1))
-			for _, m := range machines {
-				m.await(1, starling.MachineHealthy)
-				checkTree(t, m, files)
-				checkServed(t, r, m, v1)
-			}
-			if bad.asked.Load() == 0 {
-				t.Error("nobody asked it for anything: the test shows nothing")
-			}
-			names := func() (out []string) {
+			onVirtualTime(t, func(t *testing.T, r *region) {
+				r.startCache()
+				size := 8 << 20
+				if c.named { // it takes several refused chunks to be distrusted
+					size = 16 << 20
+				}
+				files := map[string][]byte{"version": []byte("v1"), "big": noise(9, size)}
+				v1 := r.push(files)
+				bad := c.bad(r)
+				bad.start(t, r, "z-bad", v1) // a name that the others dial at once
+				capped := func(conf *Config) { conf.DownloadBytesPerSecond = int64(size) * 3 / 4 }
+				machines := []*machine{r.machine("m1", capped), r.machine("m2", capped), r.machine("m3", capped)}
+				r.leader.setGoal(goal(1, v1))
 				for _, m := range machines {
-					for _, d := range m.report().Distrusted {
-						out = append(out, d.Node)
+					m.await(1, starling.MachineHealthy)
+					checkTree(t, m, files)
+					checkServed(t, r, m, v1)
+				}
+				if bad.asked.Load() == 0 {
+					t.Error("nobody asked it for anything: the test shows nothing")
+				}
+				names := func() (out []string) {
+					for _, m := range machines {
+						for _, d := range m.report().Distrusted {
+							out = append(out, d.Node)
+						}
+					}
+					return out
+				}
+				if c.named {
+					testenv.Until(t, 30*time.Second, "it is named in a report", func() bool { return slices.Contains(names(), "z-bad") })
+				}
+				for _, name := range names() {
+					if name != "z-bad" || !c.named {
+						t.Errorf("%s is called a liar", name)
 					}
 				}
-				return out
-			}
-			if c.named {
-				testapp.Eventually(t, 30*time.Second, "it is named in a report", func() bool { return slices.Contains(names(), "z-bad") })
-			}
-			for _, name := range names() {
-				if name != "z-bad" || !c.named {
-					t.Errorf("%s is called a liar", name)
-				}
-			}
+			})
 		})
 	}
 }
@@ -208,7 +212,7 @@ func TestHostilePeers(t *testing.T) {
 // against its digest.
 func checkServed(t *testing.T, r *region, m *machine, d starling.Digest) {
 	t.Helper()
-	client := blobcache.NewClient(newEndpoint(t, identityOf(machineNode("m9"))).dialBlob)
+	client := blobcache.NewClient(r.endpoint(identityOf(machineNode("m9"))).dialBlob)
 	defer client.Close()
 	envelope, err := client.GetManifest(t.Context(), m.node.Addr, d)
 	if err != nil {
@@ -228,49 +232,49 @@ func checkServed(t *testing.T, r *region, m *machine, d starling.Digest) {
 // TestMachineThatIsNotHeard loses all that one honest machine announces: it gets all
 // chunks, and the others get those that only it was to ask the cache for.
 func TestMachineThatIsNotHeard(t *testing.T) {
-	t.Parallel()
-	r := newRegion(t)
-	r.startCache()
-	files := map[string][]byte{"big": noise(10, 16<<20)}
-	v1 := r.push(files)
-	var machines []*machine
-	for i := range 3 {
-		machines = append(machines, r.machine(fmt.Sprint("m", i+1), func(c *Config) { c.DownloadBytesPerSecond = 12 << 20 }))
-	}
-	m := &machine{r: r, node: machineNode("m4"), dir: t.TempDir(), endpoint: newEndpoint(t, identityOf(machineNode("m4")))}
-	m.node.Addr = m.endpoint.addr()
-	hello := len(appendHello(nil))
-	accept := m.endpoint.accept(testSwarm)
-	m.run(Config{
-		Node: m.node, DataDir: m.dir, Leader: r.leader, Members: r.roster, Verify: r.verify, Logger: testapp.NewLog(),
-		DownloadBytesPerSecond: 12 << 20,
-		DialBlob:               m.endpoint.dialBlob, AcceptBlob: m.endpoint.accept(testBlob),
-		DialSwarm: func(ctx context.Context, addr string) (net.Conn, starling.Identity, error) {
-			conn, id, err := m.endpoint.dialSwarm(ctx, addr)
-			if err != nil {
-				return nil, id, err
-			}
-			return &deaf{Conn: conn, left: hello}, id, nil
-		},
-		AcceptSwarm: func(ctx context.Context) (net.Conn, starling.Identity, error) {
-			conn, id, err := accept(ctx)
-			if err != nil {
-				return nil, id, err
-			}
-			return &deaf{Conn: conn, left: hello}, id, nil
-		},
-	})
-	t.Cleanup(m.stop)
-	machines = append(machines, m)
-	r.leader.setGoal(goal(1, v1))
-	for _, m := range machines {
-		rep := m.await(1, starling.MachineHealthy)
-		checkTree(t, m, files)
-		if len(rep.Distrusted) > 0 {
-			t.Errorf("%s calls %v liars", m.node.Name, rep.Distrusted)
+	onVirtualTime(t, func(t *testing.T, r *region) {
+		r.startCache()
+		files := map[string][]byte{"big": noise(10, 16<<20)}
+		v1 := r.push(files)
+		var machines []*machine
+		for i := range 3 {
+			machines = append(machines, r.machine(fmt.Sprint("m", i+1), func(c *Config) { c.DownloadBytesPerSecond = 12 << 20 }))
 		}
-	}
-	if rep := m.report(); rep.Bytes.Peer == 0 {
-		t.Errorf("it hears the others, yet got %+v", rep.Bytes)
-	}
+		m := &machine{r: r, node: machineNode("m4"), dir: t.TempDir(), endpoint: r.endpoint(identityOf(machineNode("m4")))}
+		m.node.Addr = m.endpoint.addr()
+		hello := len(appendHello(nil))
+		accept := m.endpoint.accept(testSwarm)
+		m.run(Config{
+			Node: m.node, DataDir: m.dir, Leader: r.leader, Members: r.roster, Verify: r.verify, Logger: testapp.NewLog(),
+			DownloadBytesPerSecond: 12 << 20,
+			DialBlob:               m.endpoint.dialBlob, AcceptBlob: m.endpoint.accept(testBlob),
+			DialSwarm: func(ctx context.Context, addr string) (net.Conn, starling.Identity, error) {
+				conn, id, err := m.endpoint.dialSwarm(ctx, addr)
+				if err != nil {
+					return nil, id, err
+				}
+				return &deaf{Conn: conn, left: hello}, id, nil
+			},
+			AcceptSwarm: func(ctx context.Context) (net.Conn, starling.Identity, error) {
+				conn, id, err := accept(ctx)
+				if err != nil {
+					return nil, id, err
+				}
+				return &deaf{Conn: conn, left: hello}, id, nil
+			},
+		})
+		t.Cleanup(m.stop)
+		machines = append(machines, m)
+		r.leader.setGoal(goal(1, v1))
+		for _, m := range machines {
+			rep := m.await(1, starling.MachineHealthy)
+			checkTree(t, m, files)
+			if len(rep.Distrusted) > 0 {
+				t.Errorf("%s calls %v liars", m.node.Name, rep.Distrusted)
+			}
+		}
+		if rep := m.report(); rep.Bytes.Peer == 0 {
+			t.Errorf("it hears the others, yet got %+v", rep.Bytes)
+		}
+	})
 }

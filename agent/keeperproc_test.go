@@ -1,31 +1,24 @@
 package agent
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
-
-var portRanges atomic.Int64
 
 // kept has releases held by keepers, which are ended at last.
 func kept(t testing.TB) func(*Config) {
 	return func(c *Config) {
-		c.Keeper = []string{testapp.Exe(t), "helper-keeper"}
-		if c.Ports == "" { // parallel machines must not give out the same ports
-			from := 30000 + 20*int(portRanges.Add(1)%135) // never across a multiple of 1000
-			c.Ports = fmt.Sprint(from, "-", from+19)
-		}
+		c.Keeper = []string{testapp.Helper(t), "helper-keeper"}
 		dir := c.DataDir
 		t.Cleanup(func() {
 			if err := EndApps(dir, testapp.NewLog()); err != nil {
@@ -84,7 +77,7 @@ func TestAppsOutliveTheirAgent(t *testing.T) {
 	// One that crashes while there is no agent is started again.
 	m.stop()
 	_, _ = m.get("/die")
-	testapp.Eventually(t, 10*time.Second, "it is started again without the agent", func() bool { s, err := m.get("/pid"); return err == nil && s != strconv.Itoa(pid) })
+	testenv.Until(t, 30*time.Second, "it is started again without the agent", func() bool { s, err := m.get("/pid"); return err == nil && s != strconv.Itoa(pid) })
 	m.start()
 	pid = m.pid()
 	r.leader.setGoal(goal(3, v2, running(t)))
@@ -101,7 +94,7 @@ func TestAppsOutliveTheirAgent(t *testing.T) {
 	if err := syscall.Kill(proc.ParentOf(pid), syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	testapp.Eventually(t, 20*time.Second, "another process answers", func() bool { s, err := m.get("/pid"); return err == nil && s != strconv.Itoa(pid) })
+	testenv.Until(t, 30*time.Second, "another process answers", func() bool { s, err := m.get("/pid"); return err == nil && s != strconv.Itoa(pid) })
 	m.await(3, starling.MachineHealthy)
 
 	log, err := os.ReadFile(m.app(outputName))

@@ -26,6 +26,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 )
@@ -66,8 +67,8 @@ type outside struct {
 func (r *region) outside(t *testing.T, name string, cap int64) *outside {
 	dir := t.TempDir()
 	n := machineNode(name)
-	n.Addr = fmt.Sprintf("127.0.0.1:%d", testapp.FreePort(t))
-	o := &outside{Node: n, DataDir: filepath.Join(dir, "data"), Port: testapp.FreePort(t), Members: append(r.roster.Members(), n),
+	n.Addr = fmt.Sprintf("127.0.0.1:%d", testenv.FreePort(t))
+	o := &outside{Node: n, DataDir: filepath.Join(dir, "data"), Port: testenv.FreePort(t), Members: append(r.roster.Members(), n),
 		Creds: r.dir, Goals: filepath.Join(dir, "goals"), Reports: filepath.Join(dir, "reports"), Cap: cap, t: t}
 	t.Cleanup(func() {
 		o.kill()
@@ -154,7 +155,7 @@ func (l fileLeader) Goals(ctx context.Context, index uint64, wait time.Duration)
 			return g, nil
 		}
 		select {
-		case <-time.After(5 * time.Millisecond):
+		case <-time.After(20 * time.Millisecond):
 		case <-ctx.Done():
 			return g, ctx.Err()
 		}
@@ -223,6 +224,16 @@ func runOutside(ctx context.Context) error {
 // A machine is killed again and again while it goes from one release to the next.
 // At every instant current leads to a whole release, and in the end it is the new one.
 func TestKilledAtAnyInstant(t *testing.T) {
+	testenv.Integration(t)
+	checkKillsAtAnyInstant(t, 2, 1.6)
+}
+
+func TestKilledAtAnyInstantManyTimes(t *testing.T) {
+	testenv.Slow(t)
+	checkKillsAtAnyInstant(t, 4, 1.15)
+}
+
+func checkKillsAtAnyInstant(t *testing.T, rounds int, growth float64) {
 	t.Parallel()
 	r := newRegion(t)
 	r.startCache()
@@ -235,16 +246,15 @@ func TestKilledAtAnyInstant(t *testing.T) {
 		artifacts = append(artifacts, r.push(trees[v]))
 	}
 	rng := rand.New(rand.NewPCG(1, 1))
-	const rounds = 4
 	kills := 0
 	for round := range rounds {
 		seq := uint64(round + 1)
 		o.setGoal(goal(seq, artifacts[round%3], running(t)))
 		want := fmt.Sprintf("v%d", round%3)
-		for attempt := 0; ; attempt++ {
+		for span := 60 * time.Millisecond; ; span = time.Duration(float64(span) * growth) {
 			o.start()
 			// Later and later, so that some round gets through whatever the machine's speed.
-			after := time.Duration(rng.IntN(60+40*attempt)) * time.Millisecond
+			after := time.Duration(rng.Int64N(int64(span)))
 			done := waitUntil(after, func() bool {
 				rep := o.last()
 				return rep.Generation.Sequence == seq && rep.State == starling.MachineHealthy
@@ -255,7 +265,7 @@ func TestKilledAtAnyInstant(t *testing.T) {
 			if done {
 				break
 			}
-			if attempt > 60 {
+			if span > 2*time.Minute {
 				t.Fatalf("generation %d is never healthy; last report %+v", seq, o.last())
 			}
 		}
@@ -266,7 +276,7 @@ func TestKilledAtAnyInstant(t *testing.T) {
 	t.Logf("%d kills in %d rounds", kills, rounds)
 
 	// And nothing that was started survives.
-	testapp.Eventually(t, 30*time.Second, "the killed agent's child is gone", func() bool {
+	testenv.Until(t, 30*time.Second, "the killed agent's child is gone", func() bool {
 		conn, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", o.Port))
 		if err == nil {
 			conn.Close()
@@ -276,7 +286,7 @@ func TestKilledAtAnyInstant(t *testing.T) {
 }
 
 func waitUntil(within time.Duration, ok func() bool) bool {
-	for deadline := time.Now().Add(within); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
+	for deadline := time.Now().Add(within); time.Now().Before(deadline); time.Sleep(min(10*time.Millisecond, time.Until(deadline))) {
 		if ok() {
 			return true
 		}
@@ -317,14 +327,14 @@ func TestKilledFetchResumes(t *testing.T) {
 		o.Cap = perSecond
 		before := r.bytesOut()
 		o.start()
-		if !waitUntil(20*time.Second, func() bool { return r.bytesOut()-before > size*part/6 }) {
+		if !waitUntil(time.Minute, func() bool { return r.bytesOut()-before > size*part/6 }) {
 			t.Fatal("the fetch does not come far")
 		}
 		o.kill()
 		had := bytesOnDisk(t, r, o, artifact)
 		o.Cap = 0
 		o.start()
-		if !waitUntil(30*time.Second, func() bool {
+		if !waitUntil(time.Minute, func() bool {
 			rep := o.last()
 			return rep.Generation.Sequence == seq && rep.State == starling.MachineHealthy
 		}) {

@@ -24,7 +24,7 @@ func TestReleasesHaveLimits(t *testing.T) {
 			g.Deploy.Restart = &starling.Restart{Delay: testapp.Dur(5e9)}
 		}
 	}
-	r.leader.setGoal(goal(1, v1, running(t), limits(starling.Limits{MemoryMB: 1024, OpenFiles: 100})))
+	r.leader.setGoal(goal(1, v1, running(t), limits(starling.Limits{MemoryMB: 128, OpenFiles: 100})))
 	m.await(1, starling.MachineHealthy)
 	pid := m.pid()
 	var files unix.Rlimit
@@ -52,11 +52,11 @@ func TestReleasesHaveLimits(t *testing.T) {
 	} else {
 		m.await(seq, starling.MachineHealthy)
 		seq++
-		r.leader.setGoal(goal(seq, v1, running(t), limits(starling.Limits{MemoryMB: 1024})))
+		r.leader.setGoal(goal(seq, v1, running(t), limits(starling.Limits{MemoryMB: 128})))
 		m.await(seq, starling.MachineHealthy)
 	}
 	_, _ = m.get("/eat") // it ends while it answers
-	testapp.Eventually(t, 20e9, "the machine says that the release ran out of memory", func() bool {
-		return strings.Contains(m.report().Reason, "it ran out of memory: deploy.limits.memory_mb is 1024")
+	m.awaitReport("that the release ran out of memory", func(r starling.MachineReport) bool {
+		return strings.Contains(r.Reason, "it ran out of memory: deploy.limits.memory_mb is 128")
 	})
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
 )
 
 // inPrivateMounts runs the calling test again in a mount namespace of its own, and reports whether this is that run.
@@ -20,7 +22,7 @@ func inPrivateMounts(t *testing.T) bool {
 	t.Parallel()
 	cmd := exec.Command("/proc/self/exe", "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=5m")
 	cmd.Args[0] = os.Args[0]
-	cmd.Env = append(os.Environ(), variable+"="+t.Name())
+	cmd.Env = append(os.Environ(), variable+"="+t.Name(), testapp.HelperVariable+"="+testapp.Helper(t))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNS} // Go also makes all mounts private
 	out, err := cmd.CombinedOutput()
 	switch {

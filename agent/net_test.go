@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"sync"
-	"testing"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -23,11 +22,12 @@ const (
 
 // endpoint is a node's listener.
 type endpoint struct {
-	id    starling.Identity
-	ln    net.Listener
-	kinds map[byte]chan testConn
-	done  chan struct{}
-	once  sync.Once
+	id      starling.Identity
+	ln      net.Listener
+	connect func(ctx context.Context, network, addr string) (net.Conn, error)
+	kinds   map[byte]chan testConn
+	done    chan struct{}
+	once    sync.Once
 
 	mu    sync.Mutex
 	conns map[net.Conn]bool
@@ -43,19 +43,34 @@ func listenEndpoint(id starling.Identity, addr string) (*endpoint, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &endpoint{id: id, ln: ln, done: make(chan struct{}), conns: map[net.Conn]bool{},
-		kinds: map[byte]chan testConn{testBlob: make(chan testConn), testSwarm: make(chan testConn)}}
-	go e.run()
-	return e, nil
+	return startEndpoint(id, ln, new(net.Dialer).DialContext), nil
 }
 
-func newEndpoint(t testing.TB, id starling.Identity) *endpoint {
-	t.Helper()
+func startEndpoint(id starling.Identity, ln net.Listener, connect func(context.Context, string, string) (net.Conn, error)) *endpoint {
+	e := &endpoint{id: id, ln: ln, connect: connect, done: make(chan struct{}), conns: map[net.Conn]bool{},
+		kinds: map[byte]chan testConn{testBlob: make(chan testConn), testSwarm: make(chan testConn)}}
+	go e.run()
+	return e
+}
+
+// listen returns an endpoint on the region's network, which the caller closes.
+func (r *region) listen(id starling.Identity) *endpoint {
+	r.t.Helper()
+	if r.pipes != nil {
+		return startEndpoint(id, r.pipes.listen(), r.pipes.dial)
+	}
 	e, err := listenEndpoint(id, "127.0.0.1:0")
 	if err != nil {
-		t.Fatal(err)
+		r.t.Fatal(err)
 	}
-	t.Cleanup(e.close)
+	return e
+}
+
+// endpoint is listen until the test ends.
+func (r *region) endpoint(id starling.Identity) *endpoint {
+	r.t.Helper()
+	e := r.listen(id)
+	r.t.Cleanup(e.close)
 	return e
 }
 
@@ -141,8 +156,7 @@ func (e *endpoint) close() {
 }
 
 func (e *endpoint) dial(ctx context.Context, kind byte, addr string) (net.Conn, starling.Identity, error) {
-	var d net.Dialer
-	conn, err := d.DialContext(ctx, "tcp", addr)
+	conn, err := e.connect(ctx, "tcp", addr)
 	if err != nil {
 		return nil, starling.Identity{}, err
 	}

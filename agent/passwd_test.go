@@ -14,6 +14,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -60,7 +61,7 @@ func TestAppUsersHaveAccounts(t *testing.T) {
 	}))
 	m.await(1, starling.MachineHealthy)
 	output := func() string { return testapp.ReadFileOr(m.app(outputName), "") }
-	testapp.Eventually(t, 2*time.Minute, "the script has finished", func() bool { return strings.Contains(output(), "finished") })
+	testenv.Until(t, 2*time.Minute, "the script has finished", func() bool { return strings.Contains(output(), "finished") })
 	for _, line := range want {
 		if !strings.Contains(output(), line+"\n") {
 			t.Errorf("%q is missing in:\n%s", line, output())

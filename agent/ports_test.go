@@ -1,29 +1,37 @@
 package agent
 
 import (
+	"fmt"
 	"net"
 	"os"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
-	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func openBook(t *testing.T, dir string, machine int, running ...string) *portBook {
 	t.Helper()
+	return openBookAt(t, dir, testenv.PortBlock(t), machine, running...)
+}
+
+// openBookAt opens a book with a range of three ports.
+func openBookAt(t *testing.T, dir string, from, machine int, running ...string) *portBook {
+	t.Helper()
 	b := &portBook{}
-	if err := b.open(dir, "21000-21002", map[string]string{"PORT": strconv.Itoa(machine)}, running); err != nil {
+	if err := b.open(dir, fmt.Sprint(from, "-", from+2), map[string]string{"PORT": strconv.Itoa(machine)}, running); err != nil {
 		t.Fatal(err)
 	}
 	return b
 }
 
 func TestPortsOfApps(t *testing.T) {
-	dir := t.TempDir()
-	b := openBook(t, dir, 8080, "old", "older") // both ran before ports were assigned
+	dir, from := t.TempDir(), testenv.PortBlock(t)
+	b := openBookAt(t, dir, from, 8080, "old", "older") // both ran before ports were assigned
 	for _, step := range []struct {
 		app   string
 		spec  starling.DeploySpec
@@ -36,7 +44,7 @@ func TestPortsOfApps(t *testing.T) {
 		{app: "other", spec: starling.DeploySpec{Port: 9000}, error: "port 9000 is app fixed's on this machine"},
 		{app: "other", spec: starling.DeploySpec{Port: 9001, Ports: map[string]int{"admin": 0}}, port: 9001},
 		{app: "last"},
-		{app: "toomany", error: "no port from 21000 to 21002 is free"},
+		{app: "toomany", error: fmt.Sprintf("no port from %d to %d is free", from, from+2)},
 	} {
 		got, err := b.assign(step.app, &step.spec)
 		if step.error != "" {
@@ -45,10 +53,10 @@ func TestPortsOfApps(t *testing.T) {
 			}
 			continue
 		}
-		if err != nil || step.port != 0 && got[""] != step.port || step.port == 0 && (got[""] < 21000 || got[""] > 21002) {
+		if err != nil || step.port != 0 && got[""] != step.port || step.port == 0 && (got[""] < from || got[""] > from+2) {
 			t.Errorf("%s has %v, %v; want %d", step.app, got, err, step.port)
 		}
-		again, err := openBook(t, dir, 8080).assign(step.app, &step.spec)
+		again, err := openBookAt(t, dir, from, 8080).assign(step.app, &step.spec)
 		if err != nil || again[""] != got[""] {
 			t.Errorf("%s has %v after a restart, and not %v, %v", step.app, again, got, err)
 		}
@@ -87,7 +95,7 @@ func TestAppsHavePortsOfTheirOwn(t *testing.T) {
 		r.leader.setGoal(goal(seq, v1, running(t), func(g *starling.Goal) { g.App = name; edit(&g.Deploy) }))
 	}
 	settled := func(name string, seq uint64) (rep starling.MachineReport) {
-		testapp.Eventually(t, 30e9, name+" has settled", func() bool {
+		testenv.Until(t, 30*time.Second, name+" has settled", func() bool {
 			rep = r.leader.report("m1", name)
 			return rep.Generation.Sequence == seq && (rep.State == starling.MachineHealthy || rep.State == starling.MachineFailed)
 		})

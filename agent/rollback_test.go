@@ -3,7 +3,6 @@ package agent
 import (
 	"fmt"
 	"net"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -42,8 +42,7 @@ func TestRollbackInterruptsTheBadRelease(t *testing.T) {
 			r.leader.setGoal(next)
 			m.await(2, state)
 			if strings.HasSuffix(step, "drain") {
-				testapp.Eventually(t, time.Minute, "v2 takes the connections", func() bool {
-					http.DefaultClient.CloseIdleConnections() // a kept one stays with v1
+				testenv.Until(t, time.Minute, "v2 takes the connections", func() bool {
 					return m.serves("v2")
 				})
 			}
@@ -72,20 +71,19 @@ func TestRevertFinishesWhileTheNextDeploymentWaits(t *testing.T) {
 		g.Priority, g.Previous = starling.MaxPriority, good
 		g.Deploy.Hooks.Pre = []string{"sh", "-c", "touch " + started + "; sleep 1"}
 	}))
-	testapp.Eventually(t, time.Minute, "the revert starts", func() bool {
+	testenv.Until(t, time.Minute, "the revert starts", func() bool {
 		_, err := os.Stat(started)
 		return err == nil
 	})
 	r.leader.setGoal(waiting)
-	testapp.Eventually(t, time.Minute, "v1 answers", func() bool { return m.serves("v1") })
+	testenv.Until(t, time.Minute, "v1 answers", func() bool { return m.serves("v1") })
 }
 
 func TestRevertReplacedDuringADrainIsApplied(t *testing.T) {
 	r, m := sharing(t)
 	good := r.push(versionFiles("v1", "ok"))
 	serves := func(version string) {
-		testapp.Eventually(t, time.Minute, version+" answers", func() bool {
-			http.DefaultClient.CloseIdleConnections()
+		testenv.Until(t, time.Minute, version+" answers", func() bool {
 			return m.serves(version)
 		})
 	}
@@ -100,7 +98,7 @@ func TestRevertReplacedDuringADrainIsApplied(t *testing.T) {
 	serves("v2")
 	time.Sleep(time.Second) // for v2's health check to pass; the result must be the same if it has not
 	r.leader.setGoal(goal(3, good, running(t), func(g *starling.Goal) { g.Priority, g.Previous = starling.MaxPriority, good }))
-	testapp.Eventually(t, time.Minute, "the agent has the revert", func() bool { return m.report().Generation.Sequence == 3 })
+	testenv.Until(t, time.Minute, "the agent has the revert", func() bool { return m.report().Generation.Sequence == 3 })
 	r.leader.setGoal(goal(4, r.push(versionFiles("v3", "ok")), running(t), func(g *starling.Goal) {
 		g.Stage, g.Cutoff, g.Previous = starling.StageFetch, 0, good
 	}))

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -62,7 +63,7 @@ func TestBrokenReleaseNeverBlocksTheFix(t *testing.T) {
 	if _, err := m.get("/die"); err == nil {
 		t.Fatal("it did not die")
 	}
-	testapp.Eventually(t, 30*time.Second, "v1 crashes", func() bool { return m.report().Reason != "" })
+	testenv.Until(t, 30*time.Second, "v1 crashes", func() bool { return m.report().Reason != "" })
 	r.leader.setGoal(goal(2, r.push(versionFiles("v2", "ok")), running(t)))
 	if rep := m.await(2, starling.MachineHealthy); rep.Reason != "" || !m.serves("v2") {
 		t.Errorf("the fix runs, and the report is %+v", rep)
@@ -75,7 +76,7 @@ func TestBrokenReleaseNeverBlocksTheFix(t *testing.T) {
 	r.leader.setGoal(goal(3, r.push(versionFiles("v3", "sick")), slow))
 	m.await(3, starling.MachineActivating)
 	r.leader.setGoal(goal(4, r.push(versionFiles("v4", "ok")), running(t)))
-	m.await(4, starling.MachineHealthy) // within its 40 s, not the bad one's 10 minutes
+	m.await(4, starling.MachineHealthy) // within its timeout, not the bad one's 10 minutes
 	if !m.serves("v4") {
 		t.Error("v4 does not answer")
 	}
@@ -116,7 +117,7 @@ func TestAnAppIsNotHealthyByItsNeighbour(t *testing.T) {
 	})
 	r.leader.setGoal(mute)
 	var rep starling.MachineReport
-	testapp.Eventually(t, 40*time.Second, "mute has failed", func() bool {
+	testenv.Until(t, 40*time.Second, "mute has failed", func() bool {
 		rep = r.leader.report("m1", "mute")
 		return rep.State == starling.MachineFailed
 	})

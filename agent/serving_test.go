@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -25,13 +25,13 @@ func (l *testLeader) served(node string) (out []*starling.Serving) {
 func TestAMachineTellsWhatItServes(t *testing.T) {
 	r, m := sharing(t)
 	v1, v2 := r.push(versionFiles("v1", "ok")), r.push(versionFiles("v2", "ok"))
-	admin := testapp.FreePort(t)
+	admin := testenv.FreePort(t)
 	ports := func(g *starling.Goal) { g.Deploy.Ports = map[string]int{"admin": admin} }
 	r.leader.setGoal(goal(1, v1, running(t)))
 	m.await(1, starling.MachineHealthy)
 	m.stop()
 	m.start()
-	testapp.Eventually(t, 30*time.Second, "the agent speaks again", func() bool { return len(r.leader.states("m1", "hello", 1)) > 0 })
+	testenv.Until(t, 30*time.Second, "the agent speaks again", func() bool { return len(r.leader.states("m1", "hello", 1)) > 0 })
 	r.leader.setGoal(goal(2, v2, running(t), ports))
 	m.await(2, starling.MachineHealthy)
 	told := r.leader.served("m1")
@@ -54,9 +54,9 @@ func TestAMachineTellsWhatItServes(t *testing.T) {
 	gone := goal(3, v2, running(t), ports)
 	gone.Deploy.Targets = "role == db"
 	r.leader.setGoal(gone)
-	testapp.Eventually(t, 30*time.Second, "it tells that the app ends", func() bool { return m.report().Generation.Sequence == 3 && m.report().Serves == nil })
+	m.awaitReport("no endpoint", func(r starling.MachineReport) bool { return r.Generation.Sequence == 3 && r.Serves == nil })
 	if !m.serves("v2") {
 		t.Error("it has ended before that was told")
 	}
-	testapp.Eventually(t, 30*time.Second, "the app has ended", func() bool { return !m.serves("v2") })
+	testenv.Until(t, 30*time.Second, "the app has ended", func() bool { return !m.serves("v2") })
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
 )
@@ -101,7 +102,17 @@ func verifyPlain(envelope []byte, want starling.Digest) (*starling.Manifest, []b
 // Apps that share artifacts come, go and are rolled back while downloads are cut short, other machines dial and ask,
 // and the agent starts anew: in the end each runs what it is to run, and nothing has gone wrong on the way.
 func TestAppsThatShareArtifacts(t *testing.T) {
-	t.Parallel()
+	testenv.Integration(t)
+	testenv.RapidChecks(t, 5)
+	checkSharedArtifacts(t)
+}
+
+func TestAppsThatShareArtifactsManySeeds(t *testing.T) {
+	testenv.Slow(t)
+	checkSharedArtifacts(t)
+}
+
+func checkSharedArtifacts(t *testing.T) {
 	store := blobcache.NewMemStore(1 << 30)
 	common := noise(1, 2<<20)
 	parcels := []parcel{
@@ -127,7 +138,7 @@ func TestAppsThatShareArtifacts(t *testing.T) {
 
 // A release that runs has lost a chunk, and its app is told to keep it: the next release of another app gets the cache's bytes all the same.
 func TestADamagedReleaseHoldsUpNoOther(t *testing.T) {
-	t.Parallel()
+	testenv.Integration(t)
 	store := blobcache.NewMemStore(1 << 30)
 	common := noise(1, 2<<20)
 	parcels := []parcel{

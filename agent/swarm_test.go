@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"reflect"
 	"sync"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
 )
@@ -35,6 +37,7 @@ func checkTree(t *testing.T, m *machine, files map[string][]byte) {
 }
 
 func TestFiveMachinesShareOneCopy(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	r := newRegion(t)
 	r.startCache()
@@ -109,49 +112,49 @@ func (m *machine) links() int {
 
 // Machines that all have an artifact let their links go, and are there again for one that needs them.
 func TestLinksRestWhenNobodyNeedsThem(t *testing.T) {
-	t.Parallel()
-	r := newRegion(t)
-	cache := r.startCache()
-	soon := func(c *Config) { c.restAfter = time.Second }
-	var machines []*machine
-	for i := range 3 {
-		machines = append(machines, r.machine(fmt.Sprintf("m%d", i+1), soon))
-	}
-	files := map[string][]byte{"version": []byte("v1"), "big": noise(5, 8<<20)}
-	r.leader.setGoal(goal(1, r.push(files)))
-	for _, m := range machines {
-		m.await(1, starling.MachineHealthy)
-	}
-	atRest := func() {
-		t.Helper()
-		testapp.Eventually(t, 30*time.Second, "machines without links", func() bool {
-			for _, m := range machines {
-				if m.links() > 0 {
-					return false
+	onVirtualTime(t, func(t *testing.T, r *region) {
+		cache := r.startCache()
+		soon := func(c *Config) { c.restAfter = time.Second }
+		var machines []*machine
+		for i := range 3 {
+			machines = append(machines, r.machine(fmt.Sprintf("m%d", i+1), soon))
+		}
+		files := map[string][]byte{"version": []byte("v1"), "big": noise(5, 8<<20)}
+		r.leader.setGoal(goal(1, r.push(files)))
+		for _, m := range machines {
+			m.await(1, starling.MachineHealthy)
+		}
+		atRest := func() {
+			t.Helper()
+			testenv.Until(t, 30*time.Second, "machines without links", func() bool {
+				for _, m := range machines {
+					if m.links() > 0 {
+						return false
+					}
 				}
-			}
-			return true
-		})
-	}
-	atRest()
-	cache.Alive = false
-	r.roster.set(cache)
-	late := r.machine("m4", soon)
-	rep := late.await(1, starling.MachineHealthy)
-	checkTree(t, late, files)
-	if rep.Bytes.Peer < rep.Bytes.Artifact {
-		t.Errorf("the late machine got %+v", rep.Bytes)
-	}
-	machines = append(machines, late)
-	atRest()
-	cache.Alive = true
-	r.roster.set(cache)
-	files["version"] = []byte("v2")
-	r.leader.setGoal(goal(2, r.push(files)))
-	for _, m := range machines {
-		m.await(2, starling.MachineHealthy)
-		checkTree(t, m, files)
-	}
+				return true
+			})
+		}
+		atRest()
+		cache.Alive = false
+		r.roster.set(cache)
+		late := r.machine("m4", soon)
+		rep := late.await(1, starling.MachineHealthy)
+		checkTree(t, late, files)
+		if rep.Bytes.Peer < rep.Bytes.Artifact {
+			t.Errorf("the late machine got %+v", rep.Bytes)
+		}
+		machines = append(machines, late)
+		atRest()
+		cache.Alive = true
+		r.roster.set(cache)
+		files["version"] = []byte("v2")
+		r.leader.setGoal(goal(2, r.push(files)))
+		for _, m := range machines {
+			m.await(2, starling.MachineHealthy)
+			checkTree(t, m, files)
+		}
+	})
 }
 
 func TestLateMachineNeedsNoCache(t *testing.T) {
@@ -195,6 +198,7 @@ func lie(ctx context.Context, e *endpoint, artifact starling.Digest, chunks int)
 		if err != nil {
 			return
 		}
+		go func() { _, _ = io.Copy(io.Discard, conn) }() // a pipe has no buffer for the peer's hello; it ends with the endpoint
 		frame, err := appendAnnounce(appendHello(nil), swarm.Announce{Artifact: artifact, All: all})
 		if err == nil {
 			_, err = conn.Write(frame)
@@ -219,26 +223,26 @@ func chunksOf(t *testing.T, r *region, d starling.Digest) int {
 }
 
 func TestBrokenStreamsHeal(t *testing.T) {
-	t.Parallel()
-	r := newRegion(t)
-	r.startCache()
-	const size = 12 << 20
-	slow := func(c *Config) { c.DownloadBytesPerSecond = size }
-	machines := []*machine{r.machine("m1", slow), r.machine("m2", slow), r.machine("m3", slow)}
-	files := map[string][]byte{"big": noise(6, size)}
-	v1 := r.push(files)
-	r.leader.setGoal(goal(1, v1))
-	for i := range 3 {
-		testapp.Eventually(t, 20*time.Second, "some more has come", func() bool {
-			rep := machines[1].report()
-			return rep.State == starling.MachineHealthy || rep.ChunksDone > i*chunksOf(t, r, v1)/4
-		})
-		machines[1].endpoint.cut()
-	}
-	for _, m := range machines {
-		m.await(1, starling.MachineHealthy)
-		checkTree(t, m, files)
-	}
+	onVirtualTime(t, func(t *testing.T, r *region) {
+		r.startCache()
+		const size = 12 << 20
+		slow := func(c *Config) { c.DownloadBytesPerSecond = size }
+		machines := []*machine{r.machine("m1", slow), r.machine("m2", slow), r.machine("m3", slow)}
+		files := map[string][]byte{"big": noise(6, size)}
+		v1 := r.push(files)
+		r.leader.setGoal(goal(1, v1))
+		for i := range 3 {
+			testenv.Until(t, 30*time.Second, "some more has come", func() bool {
+				rep := machines[1].report()
+				return rep.State == starling.MachineHealthy || rep.ChunksDone > i*chunksOf(t, r, v1)/4
+			})
+			machines[1].endpoint.cut()
+		}
+		for _, m := range machines {
+			m.await(1, starling.MachineHealthy)
+			checkTree(t, m, files)
+		}
+	})
 }
 
 func TestManifestThatNobodySignedIsRefused(t *testing.T) {
@@ -256,7 +260,7 @@ func TestManifestThatNobodySignedIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.leader.setGoal(goal(1, forged))
-	testapp.Eventually(t, 30*time.Second, "the reason is reported", func() bool {
+	testenv.Until(t, 30*time.Second, "the reason is reported", func() bool {
 		rep := m.report()
 		return rep.State == starling.MachineFetching && rep.Reason != ""
 	})
@@ -304,7 +308,7 @@ func TestDamagedReleaseIsNotServed(t *testing.T) {
 	r.leader.setGoal(goal(1, v1))
 	m.await(1, starling.MachineHealthy)
 	damage(t, m.app("current", "big"))
-	client := blobcache.NewClient(newEndpoint(t, identityOf(machineNode("m2"))).dialBlob)
+	client := blobcache.NewClient(r.endpoint(identityOf(machineNode("m2"))).dialBlob)
 	defer client.Close()
 	envelope, err := client.GetManifest(t.Context(), m.node.Addr, v1)
 	if err != nil {

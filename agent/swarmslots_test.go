@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
 )
@@ -24,7 +24,7 @@ func stageApps(t *testing.T, m *machine, apps int) {
 		m.r.leader.setGoal(g)
 	}
 	for _, g := range goals {
-		testapp.Eventually(t, time.Minute, g.App+" is staged", func() bool { return m.r.leader.report(m.node.Name, g.App).State == starling.MachineStaged })
+		testenv.Until(t, time.Minute, g.App+" is staged", func() bool { return m.r.leader.report(m.node.Name, g.App).State == starling.MachineStaged })
 	}
 }
 
@@ -41,33 +41,33 @@ func TestMoreAppsThanSwarmSlots(t *testing.T) {
 }
 
 func TestNewLinkDoesNotAnnounceEveryApp(t *testing.T) {
-	const apps = 8
-	t.Parallel()
-	r := newRegion(t)
-	r.startCache()
-	next := r.push(map[string][]byte{"f": []byte("new")})
-	var left, rejoined, links atomic.Int32
-	m := r.machine("m1", func(c *Config) {
-		c.restAfter = time.Millisecond
-		c.Trace = func(step swarm.Record) {
-			switch ev := step.Event.(type) {
-			case swarm.End:
-				left.Add(1)
-			case swarm.PeerUp:
-				links.Add(1)
-			case swarm.Begin:
-				if left.Load() >= apps && links.Load() == 0 && ev.Artifact != next {
-					rejoined.Add(1)
+	onVirtualTime(t, func(t *testing.T, r *region) {
+		const apps = 8
+		r.startCache()
+		next := r.push(map[string][]byte{"f": []byte("new")})
+		var left, rejoined, links atomic.Int32
+		m := r.machine("m1", func(c *Config) {
+			c.restAfter = time.Millisecond
+			c.Trace = func(step swarm.Record) {
+				switch ev := step.Event.(type) {
+				case swarm.End:
+					left.Add(1)
+				case swarm.PeerUp:
+					links.Add(1)
+				case swarm.Begin:
+					if left.Load() >= apps && links.Load() == 0 && ev.Artifact != next {
+						rejoined.Add(1)
+					}
 				}
 			}
+		})
+		stageApps(t, m, apps)
+		testenv.Until(t, time.Minute, "m1 has left all swarms", func() bool { return left.Load() >= apps })
+		r.machine("m0")
+		r.leader.setGoal(goal(1, next))
+		testenv.Until(t, time.Minute, "the machines are linked", func() bool { return links.Load() > 0 })
+		if n := rejoined.Load(); n > 1 {
+			t.Errorf("m1 rejoined the swarms of %d other apps", n)
 		}
 	})
-	stageApps(t, m, apps)
-	testapp.Eventually(t, time.Minute, "m1 has left all swarms", func() bool { return left.Load() >= apps })
-	r.machine("m0")
-	r.leader.setGoal(goal(1, next))
-	testapp.Eventually(t, time.Minute, "the machines are linked", func() bool { return links.Load() > 0 })
-	if n := rejoined.Load(); n > 1 {
-		t.Errorf("m1 rejoined the swarms of %d other apps", n)
-	}
 }

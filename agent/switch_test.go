@@ -18,6 +18,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/agent/proxy"
 	"github.com/starlingdeploy/starling/agent/sockets"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -45,6 +46,9 @@ func tcpCheck(g *starling.Goal) { g.Deploy.Health.HTTP, g.Deploy.Health.TCP = ""
 // failsSoon is for releases that are expected to fail their check.
 func failsSoon(g *starling.Goal) { g.Deploy.Health.Deadline = testapp.Dur(2 * time.Second) }
 
+// longTrial is for releases that are expected to exit. Without a check they would pass if that took more than a second.
+func longTrial(g *starling.Goal) { g.Deploy.Strategy.MinHealthyTime = testapp.Dur(20 * time.Second) }
+
 // deploy sets the next goal and waits for its result.
 func (m *machine) deploy(files map[string][]byte, want starling.MachineState, edit ...func(*starling.Goal)) starling.MachineReport {
 	m.r.t.Helper()
@@ -54,8 +58,7 @@ func (m *machine) deploy(files map[string][]byte, want starling.MachineState, ed
 func (m *machine) submit(files map[string][]byte, edit ...func(*starling.Goal)) (seq uint64) {
 	m.r.t.Helper()
 	seq = m.report().Generation.Sequence + 1
-	patient := func(g *starling.Goal) { g.Deploy.Health.Deadline = testapp.Dur(30 * time.Second) }
-	m.r.leader.setGoal(goal(seq, m.r.push(files), append([]func(*starling.Goal){running(m.r.t), patient}, edit...)...))
+	m.r.leader.setGoal(goal(seq, m.r.push(files), append([]func(*starling.Goal){running(m.r.t)}, edit...)...))
 	return seq
 }
 
@@ -148,7 +151,7 @@ func TestCheckThatMayReachEitherReleaseForbidsOverlap(t *testing.T) {
 	_, m := sharing(t)
 	script := func(g *starling.Goal) {
 		g.Deploy.Health.HTTP, g.Deploy.Health.Timeout = "", testapp.Dur(20*time.Second)
-		g.Deploy.Health.Exec = []string{testapp.Exe(t), "helper-ask", fmt.Sprintf("http://127.0.0.1:%d/healthz", m.port)}
+		g.Deploy.Health.Exec = []string{testapp.Helper(t), "helper-ask", fmt.Sprintf("http://127.0.0.1:%d/healthz", m.port)}
 	}
 	m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, script)
 	defer m.watch(m.version, "v1", "v2")()
@@ -186,15 +189,15 @@ func TestReleasesThatWouldConflictStopFirst(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, m := sharing(t)
-			port := strconv.Itoa(testapp.FreePort(t))
+			port := strconv.Itoa(testenv.FreePort(t))
 			env := func(g *starling.Goal) { g.Deploy.Env = map[string]string{"METRICS": port} }
 			m.deploy(smallFiles("v1", c.mode), starling.MachineHealthy, c.edit, env)
-			testapp.Eventually(t, time.Minute, "v1 listens", func() bool { return m.version() == "v1" })
+			testenv.Until(t, time.Minute, "v1 listens", func() bool { return m.version() == "v1" })
 			defer m.watch(m.version, "v1", "v2")() // connections wait
 			if m.overlaps(smallFiles("v2", c.mode), c.edit, env) {
 				t.Error("the releases overlapped")
 			}
-			m.deploy(smallFiles("v3", "crash"), starling.MachineFailed, c.edit, env)
+			m.deploy(smallFiles("v3", "crash"), starling.MachineFailed, c.edit, env, longTrial)
 		})
 	}
 }
@@ -228,9 +231,10 @@ func TestPreviousReleaseEndsItsOwnConnections(t *testing.T) {
 		g.Deploy.Drain, g.Deploy.StopTimeout = testapp.Dur(time.Millisecond), testapp.Dur(time.Minute)
 	}
 	m.deploy(smallFiles("v1", "deaf"), starling.MachineHealthy, short)
-	pid := m.pid() // its connection is kept
+	m.keepConnection()
+	pid := m.pid()
 	seq := m.submit(smallFiles("v2", "ok"), short)
-	testapp.Eventually(t, time.Minute, "v2 has the new connections", func() bool { return m.version() == "v2" })
+	testenv.Until(t, time.Minute, "v2 has the new connections", func() bool { return m.version() == "v2" })
 	time.Sleep(time.Second) // past the drain; v1 ignores its signal
 	conn := m.pid()
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil || conn != pid {
@@ -264,7 +268,7 @@ func TestSwitchSurvivesTheAgent(t *testing.T) {
 					reached = func() bool { return testapp.ReadFileOr(m.app(switchName), "") != "" && m.version() == "v2" }
 				}
 				seq := m.submit(next, method.edit, edit)
-				testapp.Eventually(t, time.Minute, "the switch reaches the "+step, reached)
+				testenv.Until(t, time.Minute, "the switch reaches the "+step, reached)
 				pid := m.fresh("/pid")
 				m.stop()
 				r.leader.forget()
@@ -291,7 +295,7 @@ func (m *machine) holdRequest() (finish func() error) {
 		m.r.t.Fatal(err)
 	}
 	fmt.Fprint(conn, "POST /upload HTTP/1.1\r\nHost: a\r\nConnection: close\r\nContent-Length: 2\r\n\r\na")
-	testapp.Eventually(m.r.t, time.Minute, "the request has arrived", func() bool {
+	testenv.Until(m.r.t, time.Minute, "the request has arrived", func() bool {
 		return strings.Contains(testapp.ReadFileOr(m.app(outputName), ""), "upload begins")
 	})
 	return func() error {
@@ -324,6 +328,7 @@ func TestProxyBalancesOutlivesTheAgentAndIsRestarted(t *testing.T) {
 		t.Errorf("listeners: %+v, %v", all, err)
 	}
 	m.stop()
+	m.keepConnection()
 	pids := map[int]bool{}
 	for range 10 {
 		pids[m.pid()] = true
@@ -343,7 +348,7 @@ func TestProxyBalancesOutlivesTheAgentAndIsRestarted(t *testing.T) {
 	if err := syscall.Kill(status.PID, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	testapp.Eventually(t, time.Minute, "a new proxy serves", func() bool { return !testapp.Alive(status.PID) && m.version() == "v2" })
+	testenv.Until(t, time.Minute, "a new proxy serves", func() bool { return !testapp.Alive(status.PID) && m.version() == "v2" })
 }
 
 func TestMethodCanChange(t *testing.T) {
@@ -369,7 +374,7 @@ func TestStopSignalToTheMainProcessOnly(t *testing.T) {
 	}
 	m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, master)
 	output := func() string { return testapp.ReadFileOr(m.app(outputName), "") }
-	testapp.Eventually(t, time.Minute, "the job runs", func() bool { return strings.Contains(output(), "job runs") })
+	testenv.Until(t, time.Minute, "the job runs", func() bool { return strings.Contains(output(), "job runs") })
 	if m.deploy(smallFiles("v2", "ok"), starling.MachineHealthy); !strings.Contains(output(), "job ended with 0") {
 		t.Errorf("output: %s", output())
 	}
@@ -385,7 +390,7 @@ func TestHealthCheckHeadersAndRestart(t *testing.T) {
 	m.deploy(smallFiles("v3", "ok"), starling.MachineHealthy, func(g *starling.Goal) { g.Deploy.Health.RestartAfter = testapp.Dur(time.Second) })
 	pid := m.fresh("/pid")
 	m.fresh("/sicken")
-	testapp.Eventually(t, time.Minute, "it is restarted", func() bool {
+	testenv.Until(t, time.Minute, "it is restarted", func() bool {
 		return strings.Contains(m.report().Reason, "restart_after") && m.fresh("/healthz") == "v3"
 	})
 	if m.fresh("/pid") == pid {
@@ -410,7 +415,7 @@ func TestUncommittedReleaseIsDrainedBeforeThePreviousOneReturns(t *testing.T) {
 			r.leader.setDown(true)
 			m.start()
 			answer := make(chan string, 1)
-			testapp.Eventually(t, time.Minute, "new connections wait", func() bool {
+			testenv.Until(t, time.Minute, "new connections wait", func() bool {
 				go func() { answer <- m.version() }()
 				select {
 				case got := <-answer:
@@ -428,7 +433,7 @@ func TestUncommittedReleaseIsDrainedBeforeThePreviousOneReturns(t *testing.T) {
 			if got := <-answer; got != "v1" && got != "v2" { // v2 if it was merely slow
 				t.Errorf("the waiting connection got %s", got)
 			}
-			testapp.Eventually(t, time.Minute, "v1 is back", func() bool { return m.version() == "v1" })
+			testenv.Until(t, time.Minute, "v1 is back", func() bool { return m.version() == "v1" })
 		})
 	}
 }

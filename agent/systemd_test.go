@@ -18,6 +18,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/driver/systemd"
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -31,6 +32,7 @@ const (
 // startBus runs a D-Bus daemon of the test's own and returns its address.
 func startBus(t testing.TB) string {
 	t.Helper()
+	testenv.Integration(t)
 	program, err := exec.LookPath("dbus-daemon")
 	if err != nil {
 		t.Skip("dbus-daemon is not installed here: apt-get install dbus-daemon")
@@ -263,7 +265,7 @@ func unitMachine(t *testing.T, r *region) (*machine, *fakeSystemd) {
 	t.Helper()
 	address := startBus(t)
 	m := r.machine("m1", func(c *Config) { c.SystemBus = address })
-	path := testapp.Exe(t)
+	path := testapp.Helper(t)
 	s := newFakeSystemd(t, address, func() *exec.Cmd { // what a unit file would say
 		cmd := exec.Command(path, "helper-serve")
 		cmd.Dir = m.app("current")
@@ -302,7 +304,7 @@ func TestUnitRunsReleases(t *testing.T) {
 			t.Errorf("the reason lacks %q: %s", want, rep.Reason)
 		}
 	}
-	testapp.Eventually(t, 30*time.Second, "v2 is back", func() bool { return m.serves("v2") })
+	testenv.Until(t, 30*time.Second, "v2 is back", func() bool { return m.serves("v2") })
 
 	// The unit outlives the agent, and the next one takes it over as it is.
 	before := s.history()
@@ -329,7 +331,7 @@ func TestUnitRunsReleases(t *testing.T) {
 	gone := goal(5, v2, running(t), byUnit)
 	gone.Deploy.Targets = "role == db"
 	r.leader.setGoal(gone)
-	testapp.Eventually(t, 30*time.Second, "the unit is stopped", func() bool { return !m.serves("v2") })
+	testenv.Until(t, 30*time.Second, "the unit is stopped", func() bool { return !m.serves("v2") })
 }
 
 // A unit that systemd starts again and again looks active whenever it is looked at.
@@ -362,8 +364,8 @@ func TestUnitThatCrashesIsNotHealthy(t *testing.T) {
 	if _, err := m.get("/die"); err == nil {
 		t.Fatal("it did not die")
 	}
-	testapp.Eventually(t, 20*time.Second, "the crash is told", func() bool { return strings.Contains(m.report().Reason, "started again by systemd") })
-	testapp.Eventually(t, 20*time.Second, "it is well again", func() bool {
+	m.awaitReport("the crash", func(r starling.MachineReport) bool { return strings.Contains(r.Reason, "started again by systemd") })
+	testenv.Until(t, 30*time.Second, "it is well again", func() bool {
 		rep := m.report()
 		return rep.State == starling.MachineHealthy && strings.Contains(rep.Reason, "it has crashed once")
 	})

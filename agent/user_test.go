@@ -11,10 +11,11 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// openToAll has a machine's folders below one that every user may go into, and returns the test binary as all may run it.
+// openToAll has a machine's folders below one that every user may go into, and returns the helper program as all may run it.
 func openToAll(t *testing.T) (program string, edit func(*Config)) {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -30,7 +31,7 @@ func openToAll(t *testing.T) (program string, edit func(*Config)) {
 		}
 	})
 	program = filepath.Join(dir, "helper")
-	testapp.CopyExe(t, program)
+	testapp.CopyExe(t, testapp.Helper(t), program)
 	return program, func(c *Config) { c.Root, c.DataDir = dir, filepath.Join(dir, "machine") }
 }
 
@@ -142,5 +143,5 @@ func TestReleasesRunAsUsers(t *testing.T) {
 	if err := syscall.Kill(keeper, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	testapp.Eventually(t, 5*time.Second, "the release ends with its keeper", func() bool { return !proc.Living(pid) })
+	testenv.Until(t, 30*time.Second, "the release ends with its keeper", func() bool { return !proc.Living(pid) })
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -31,7 +32,7 @@ func TestLogFilesHoldNoSecrets(t *testing.T) {
 		g.Deploy.Run = []string{"/bin/sh", "-c", "echo app $DB_PASSWORD $(cat $STARLING_SECRETS_DIR/tls.key); exec sleep 300"}
 	}))
 	m.await(1, starling.MachineHealthy)
-	testapp.Eventually(t, 30*time.Second, "masked output is on disk", func() bool {
+	testenv.Until(t, 30*time.Second, "masked output is on disk", func() bool {
 		return strings.Contains(testapp.ReadFileOr(m.app(outputName), ""), "hook db://u:***@db\napp *** ***\n")
 	})
 
@@ -124,7 +125,7 @@ func TestReleasesHaveTheirSecrets(t *testing.T) {
 	away.Store(1)
 	had := asked.Load()
 	m.start()
-	testapp.Eventually(t, 30*time.Second, "the release runs again", func() bool {
+	testenv.Until(t, 30*time.Second, "the release runs again", func() bool {
 		env, err := m.get("/env")
 		return err == nil && strings.Contains(env, "DB_PASSWORD-value-2")
 	})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -47,7 +48,7 @@ func awaitRestored(t *testing.T, file, remove string) {
 	if err := os.RemoveAll(remove + ".gone"); err != nil {
 		t.Fatal(err)
 	}
-	testapp.Eventually(t, time.Minute, remove+" is restored", func() bool { return testapp.ReadFileOr(file, "") == keyValue })
+	testenv.Until(t, time.Minute, remove+" is restored", func() bool { return testapp.ReadFileOr(file, "") == keyValue })
 }
 
 func TestMissingSecretFilesAreRestored(t *testing.T) {
@@ -67,7 +68,7 @@ func TestMissingSecretFilesAreRestored(t *testing.T) {
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	testapp.Eventually(t, time.Minute, "the release is restarted", func() bool { return !testapp.Alive(pid) && m.serves("v1") })
+	testenv.Until(t, time.Minute, "the release is restarted", func() bool { return !testapp.Alive(pid) && m.serves("v1") })
 	if testapp.ReadFileOr(file, "") != keyValue {
 		t.Error("the release was restarted without its file")
 	}

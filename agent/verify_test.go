@@ -9,6 +9,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -83,11 +84,11 @@ func TestRestartRunsWhatWasBuilt(t *testing.T) {
 	if _, err := m.get("/die"); err == nil {
 		t.Error("it does not die")
 	}
-	testapp.Eventually(t, 40*time.Second, "v1 answers after the crash", func() bool { return m.serves("v1") })
+	testenv.Until(t, 40*time.Second, "v1 answers after the crash", func() bool { return m.serves("v1") })
 	harm()
 	m.stop()
 	m.start()
-	testapp.Eventually(t, 40*time.Second, "v1 answers after the agent's start", func() bool { return m.serves("v1") })
+	testenv.Until(t, 40*time.Second, "v1 answers after the agent's start", func() bool { return m.serves("v1") })
 	if got := m.current("new"); got != "of the app" {
 		t.Errorf("the app's own file holds %q", got)
 	}
@@ -103,7 +104,7 @@ func TestReleaseThatDeletesItself(t *testing.T) {
 	r.leader.setGoal(goal(1, v1, func(g *starling.Goal) { g.Deploy.Run = []string{"./run.sh"} }))
 	m.await(1, starling.MachineHealthy)
 	put(t, m.files(v1, "die"), "")
-	testapp.Eventually(t, 40*time.Second, "it runs again", func() bool { return strings.Count(testapp.ReadFileOr(m.app(outputName), ""), "started") == 2 })
+	testenv.Until(t, 40*time.Second, "it runs again", func() bool { return strings.Count(testapp.ReadFileOr(m.app(outputName), ""), "started") == 2 })
 }
 
 // Who removes a whole release, while it runs or not, has it fetched again.
@@ -128,7 +129,7 @@ func TestRemovedReleaseIsFetchedAgain(t *testing.T) {
 	if _, err := m.get("/die"); err == nil {
 		t.Error("it does not die")
 	}
-	testapp.Eventually(t, 40*time.Second, "v1 answers again", func() bool { return m.serves("v1") })
+	testenv.Until(t, 40*time.Second, "v1 answers again", func() bool { return m.serves("v1") })
 }
 
 // Without a cache, a machine that runs the same release has what another one has lost.
@@ -147,7 +148,7 @@ func TestReleaseIsRepairedFromAnotherMachine(t *testing.T) {
 	if _, err := m1.get("/die"); err == nil {
 		t.Error("it does not die")
 	}
-	testapp.Eventually(t, 40*time.Second, "v1 answers again", func() bool { return m1.serves("v1") })
+	testenv.Until(t, 40*time.Second, "v1 answers again", func() bool { return m1.serves("v1") })
 }
 
 // What nobody has any more fails the activation with the file's name, and what runs goes on.
@@ -186,5 +187,5 @@ func TestPreHookMayChangeFiles(t *testing.T) {
 	if _, err := m.get("/die"); err == nil {
 		t.Error("it does not die")
 	}
-	testapp.Eventually(t, 40*time.Second, "it answers again", func() bool { return m.serves("set by the hook") })
+	testenv.Until(t, 40*time.Second, "it answers again", func() bool { return m.serves("set by the hook") })
 }

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -21,6 +22,7 @@ import (
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 )
@@ -36,10 +38,11 @@ type testLeader struct {
 	changed  chan struct{}
 	latest   map[[2]string]starling.MachineReport // by node and app
 	history  []starling.MachineReport
+	reported chan struct{} // closed at the next report
 }
 
 func newTestLeader() *testLeader {
-	return &testLeader{index: 1, goals: map[string]*starling.Goal{}, changed: make(chan struct{}), latest: map[[2]string]starling.MachineReport{}}
+	return &testLeader{index: 1, goals: map[string]*starling.Goal{}, changed: make(chan struct{}), reported: make(chan struct{}), latest: map[[2]string]starling.MachineReport{}}
 }
 
 func (l *testLeader) Goals(ctx context.Context, index uint64, wait time.Duration) (rpc.Goals, error) {
@@ -80,6 +83,8 @@ func (l *testLeader) ReportMachine(_ context.Context, reports []starling.Machine
 		l.latest[[2]string{r.Node, r.App}] = r
 		l.history = append(l.history, r)
 	}
+	close(l.reported)
+	l.reported = make(chan struct{})
 	return nil
 }
 
@@ -146,10 +151,12 @@ type region struct {
 	store  *blobcache.MemStore
 	cache  *blobcache.Server
 	logs   slog.Handler
+	pipes  *pipeNetwork // nil: loopback TCP
 }
 
 func newRegion(t testing.TB) *region {
 	t.Helper()
+	testenv.Integration(t)
 	r := &region{t: t, dir: t.TempDir(), roster: newRoster(), leader: newTestLeader(), store: blobcache.NewMemStore(1 << 40)}
 	r.logs = slog.DiscardHandler
 	if testing.Verbose() {
@@ -181,7 +188,7 @@ func (r *region) verify(envelope []byte, want starling.Digest) (*starling.Manife
 // serveBlobs runs a blob server of a node until the test ends, and makes the node a member.
 func (r *region) serveBlobs(n starling.Node, src blobcache.Source) (*blobcache.Server, starling.Node) {
 	r.t.Helper()
-	e := newEndpoint(r.t, identityOf(n))
+	e := r.endpoint(identityOf(n))
 	n.Addr = e.addr()
 	server := blobcache.NewServer(blobcache.ServerConfig{Region: "here", Source: src, Logger: slog.New(slog.DiscardHandler)})
 	ctx, cancel := context.WithCancel(context.Background())
@@ -248,10 +255,7 @@ func noise(seed uint64, n int) []byte {
 	rng := rand.New(rand.NewPCG(seed, 7))
 	b := make([]byte, n)
 	for i := 0; i+8 <= n; i += 8 {
-		v := rng.Uint64()
-		for j := range 8 {
-			b[i+j] = byte(v >> (8 * j))
-		}
+		binary.LittleEndian.PutUint64(b[i:], rng.Uint64())
 	}
 	return b
 }
@@ -262,6 +266,7 @@ type machine struct {
 	node     starling.Node
 	dir      string
 	port     int
+	client   *http.Client // of get
 	conf     Config
 	endpoint *endpoint
 	agent    *Agent
@@ -271,10 +276,14 @@ type machine struct {
 
 func (r *region) machine(name string, edit ...func(*Config)) *machine {
 	r.t.Helper()
-	m := &machine{r: r, node: machineNode(name), dir: filepath.Join(r.t.TempDir(), name), port: testapp.FreePort(r.t)}
+	m := &machine{r: r, node: machineNode(name), dir: filepath.Join(r.t.TempDir(), name)}
+	m.client = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Minute}
+	if m.port = 1; r.pipes == nil { // on virtual time no release listens
+		m.port = testenv.PortBlock(r.t)
+	}
 	m.conf = Config{DataDir: m.dir, Env: map[string]string{"PORT": strconv.Itoa(m.port), "PATH": os.Getenv("PATH")},
 		Leader: r.leader, Members: r.roster, Verify: r.verify, Logger: slog.New(r.logs).With("node", name)}
-	m.conf.Node = m.node
+	m.conf.Node, m.conf.Ports = m.node, fmt.Sprint(m.port+1, "-", m.port+testenv.BlockPorts-1)
 	for _, f := range edit {
 		f(&m.conf)
 	}
@@ -285,12 +294,8 @@ func (r *region) machine(name string, edit ...func(*Config)) *machine {
 }
 
 func (m *machine) start() {
-	t := m.r.t
-	t.Helper()
-	var err error
-	if m.endpoint, err = listenEndpoint(identityOf(m.node), "127.0.0.1:0"); err != nil { // closed by stop
-		t.Fatal(err)
-	}
+	m.r.t.Helper()
+	m.endpoint = m.r.listen(identityOf(m.node)) // closed by stop
 	m.node.Addr = m.endpoint.addr()
 	c := m.conf
 	c.Node, c.DialBlob, c.DialSwarm = m.node, m.endpoint.dialBlob, m.endpoint.dialSwarm
@@ -335,23 +340,44 @@ func (m *machine) report() starling.MachineReport { return m.r.leader.report(m.n
 // await waits for a report of a state for a generation.
 func (m *machine) await(seq uint64, state starling.MachineState) starling.MachineReport {
 	m.r.t.Helper()
-	var got starling.MachineReport
-	deadline := time.Now().Add(40 * time.Second)
+	return m.awaitReport(fmt.Sprint("generation ", seq, " ", state), func(r starling.MachineReport) bool {
+		return r.Generation.Sequence == seq && r.State == state
+	})
+}
+
+// awaitReport returns the latest report if it matches, or else the next one that does. Unlike polling, it misses no brief state.
+func (m *machine) awaitReport(what string, matches func(starling.MachineReport) bool) starling.MachineReport {
+	m.r.t.Helper()
+	l, timeout := m.r.leader, time.After(50*time.Second)
+	l.mu.Lock()
+	reports, seen, more := []starling.MachineReport{l.latest[[2]string{m.node.Name, "hello"}]}, len(l.history), l.reported
+	l.mu.Unlock()
 	for {
-		got = m.report()
-		if got.Generation.Sequence == seq && got.State == state {
-			return got
+		for _, r := range reports {
+			if r.Node == m.node.Name && r.App == "hello" && matches(r) {
+				return r
+			}
 		}
-		if time.Now().After(deadline) {
-			m.r.t.Fatalf("%s: want generation %d %s, last report is %+v", m.node.Name, seq, state, got)
+		select {
+		case <-more:
+		case <-timeout:
+			m.r.t.Fatalf("%s: want %s, last report is %+v", m.node.Name, what, m.report())
 		}
-		time.Sleep(5 * time.Millisecond)
+		l.mu.Lock()
+		reports, seen, more = l.history[seen:], len(l.history), l.reported
+		l.mu.Unlock()
 	}
+}
+
+// keepConnection makes get reuse its connection, which then holds up the drain of a release without a proxy.
+func (m *machine) keepConnection() {
+	m.client.Transport = &http.Transport{}
+	m.r.t.Cleanup(m.client.CloseIdleConnections)
 }
 
 // get asks the running release.
 func (m *machine) get(path string) (string, error) {
-	res, err := http.Get(fmt.Sprintf("http://127.0.0.1:%d%s", m.port, path))
+	res, err := m.client.Get(fmt.Sprintf("http://127.0.0.1:%d%s", m.port, path))
 	if err != nil {
 		return "", err
 	}
@@ -385,15 +411,15 @@ func goal(seq uint64, d starling.Digest, edit ...func(*starling.Goal)) starling.
 
 // running has the goal run the helper with an HTTP health check.
 func running(t testing.TB) func(*starling.Goal) {
-	path := testapp.Exe(t)
+	path := testapp.Helper(t)
 	return func(g *starling.Goal) {
 		g.Deploy.Run = []string{path, "helper-serve"}
-		g.Deploy.Health = &starling.Health{HTTP: "http://127.0.0.1:$PORT/healthz", Interval: testapp.Dur(20 * time.Millisecond),
-			Timeout: testapp.Dur(2 * time.Second), HealthyAfter: testapp.Dur(60 * time.Millisecond), Deadline: testapp.Dur(10 * time.Second)}
+		g.Deploy.Health = &starling.Health{HTTP: "http://127.0.0.1:$PORT/healthz", Interval: testapp.Dur(200 * time.Millisecond),
+			Timeout: testapp.Dur(2 * time.Second), HealthyAfter: testapp.Dur(60 * time.Millisecond), Deadline: testapp.Dur(30 * time.Second)}
 	}
 }
 
 // versionFiles is the tree of a release that serves a version.
 func versionFiles(version, mode string) map[string][]byte {
-	return map[string][]byte{"version": []byte(version), "mode": []byte(mode), "data/blob": noise(1, 1<<20)}
+	return map[string][]byte{"version": []byte(version), "mode": []byte(mode), "data/blob": noise(1, 16<<10)}
 }

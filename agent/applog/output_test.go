@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 // Whatever the pieces in which output comes, files end where lines do, and together they hold every byte once.
@@ -92,7 +93,7 @@ func TestPromptIsSeen(t *testing.T) {
 	if _, err := out.Write([]byte("ready> ")); err != nil {
 		t.Fatal(err)
 	}
-	testapp.Eventually(t, 20*time.Second, "the prompt is seen", func() bool { return seen.Lines() == "ready>" })
+	testenv.Until(t, 30*time.Second, "the prompt is seen", func() bool { return seen.Lines() == "ready>" })
 	if _, err := out.Write([]byte("yes\n")); err != nil {
 		t.Fatal(err)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -166,7 +167,7 @@ func TestHealthChecks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	closed := fmt.Sprint(testapp.FreePort(t))
+	closed := fmt.Sprint(testenv.FreePort(t))
 	env := proc.Env{"PORT": port, "CLOSED": closed, "PATH": os.Getenv("PATH")}
 	tests := []struct {
 		name string

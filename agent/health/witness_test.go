@@ -16,6 +16,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -47,6 +48,7 @@ func helperWitness(args []string) {
 // neighbour starts a program that listens, or has a child that does, and returns its process.
 func neighbour(t *testing.T, program string, env []string, args ...string) int {
 	t.Helper()
+	testenv.Integration(t)
 	var listens int
 	cmd := exec.Command(program, append([]string{"helper-listen"}, args...)...)
 	cmd.Env, cmd.Stderr = append(os.Environ(), env...), os.Stderr
@@ -76,7 +78,7 @@ func programAs(t *testing.T, name string) string {
 	if err := os.Link(testapp.Exe(t), path); err == nil {
 		return path
 	}
-	testapp.CopyExe(t, path)
+	testapp.CopyExe(t, testapp.Exe(t), path)
 	return path
 }
 
@@ -90,7 +92,7 @@ func TestWhoAnswersAHealthCheck(t *testing.T) {
 	me := testapp.Exe(t)
 	// behind starts a release at a port of its own, to which a proxy may have connected.
 	behind := func(connect bool) []int {
-		at := "127.0.0.1:" + strconv.Itoa(testapp.FreePort(t))
+		at := "127.0.0.1:" + strconv.Itoa(testenv.FreePort(t))
 		pid := neighbour(t, me, nil, at)
 		if connect {
 			conn, err := net.Dial("tcp", at)
@@ -174,7 +176,7 @@ func TestWhoAnswersAHealthCheck(t *testing.T) {
 		}, false, answer{err: "is answered by docker-proxy"}},
 		"nobody that this machine's sockets show": {func(string) []int { return nil }, false, answer{}},
 	} {
-		port := strconv.Itoa(testapp.FreePort(t))
+		port := strconv.Itoa(testenv.FreePort(t))
 		pids := c.set(port)
 		w := &PortOwnerCheck{Pids: func() ([]int, error) { return pids, nil }, Env: own}
 		to := netip.MustParseAddrPort("127.0.0.1:" + port)
@@ -195,7 +197,7 @@ func matches(text, part string) bool {
 func TestWhoAnswersForHooks(t *testing.T) {
 	t.Parallel()
 	for app, want := range map[string]string{"": "", "hello": "", "other": "of app other), and not by this one"} {
-		port := testapp.FreePort(t)
+		port := testenv.FreePort(t)
 		var marks []string
 		if app != "" {
 			marks = []string{"STARLING_APP=" + app, proc.EnvAppDir + "=/data/apps/" + app}
@@ -215,7 +217,7 @@ func TestWhoAnswersForHooks(t *testing.T) {
 // A connection alone a proxy need not pass on: that the release listens must do, unless an app of ours answers.
 func TestAConnectionToAProxy(t *testing.T) {
 	t.Parallel()
-	own := neighbour(t, testapp.Exe(t), nil, "127.0.0.1:"+strconv.Itoa(testapp.FreePort(t)))
+	own := neighbour(t, testapp.Exe(t), nil, "127.0.0.1:"+strconv.Itoa(testenv.FreePort(t)))
 	for app, want := range map[string]bool{"": true, "other": false} {
 		if got := passesOn(holder{app: app}, false, []int{own}); got != want {
 			t.Errorf("app %q: %v", app, got)
@@ -226,7 +228,7 @@ func TestAConnectionToAProxy(t *testing.T) {
 // A command that asks at the machine's PORT is believed only if nobody else has it.
 func TestACommandThatAsksANeighbour(t *testing.T) {
 	t.Parallel()
-	port := testapp.FreePort(t)
+	port := testenv.FreePort(t)
 	var pids []int
 	c := &Checker{Env: proc.Env{"PORT": strconv.Itoa(port), "PATH": proc.UsualPath}, Dir: t.TempDir(),
 		Owner: &PortOwnerCheck{Pids: func() ([]int, error) { return pids, nil }},
@@ -255,14 +257,14 @@ func TestWhoAnswersIsNotKnownWithoutRights(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root, to be two users")
 	}
-	port := strconv.Itoa(testapp.FreePort(t))
+	port := strconv.Itoa(testenv.FreePort(t))
 	pid := neighbour(t, testapp.Exe(t), nil, "127.0.0.1:"+port)
 	dir, err := os.MkdirTemp("", "witness") // that nobody may enter
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	testapp.CopyExe(t, dir+"/test")
+	testapp.CopyExe(t, testapp.Exe(t), dir+"/test")
 	if err := os.Chmod(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}

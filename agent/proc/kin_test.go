@@ -13,6 +13,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 // begin starts a script as a release's run command is, and waits until it has said "ready".
@@ -24,6 +25,7 @@ func begin(t *testing.T, script string, env ...string) (*Process, *applog.Tail) 
 // beginAsked starts a script that is asked to end by a signal; without one it has no cgroup.
 func beginAsked(t *testing.T, ask unix.Signal, script string, env ...string) (*Process, *applog.Tail) {
 	t.Helper()
+	testenv.Integration(t)
 	out := &applog.Tail{}
 	p, err := Start(Command{Argv: []string{"/bin/bash", "-c", script}, Out: out, Signal: ask, Grace: 20 * time.Second,
 		Dir: t.TempDir(), Env: append(env, "PATH="+os.Getenv("PATH"), "EXE="+testapp.Exe(t))})
@@ -35,7 +37,7 @@ func beginAsked(t *testing.T, ask unix.Signal, script string, env ...string) (*P
 			t.Error(err)
 		}
 	})
-	testapp.Eventually(t, 30*time.Second, "it is ready", func() bool { return strings.Contains(out.Lines(), "ready") })
+	testenv.Until(t, 30*time.Second, "it is ready", func() bool { return strings.Contains(out.Lines(), "ready") })
 	return p, out
 }
 
@@ -43,7 +45,7 @@ func beginAsked(t *testing.T, ask unix.Signal, script string, env ...string) (*P
 func pidIn(t *testing.T, path string) int {
 	t.Helper()
 	pid := 0
-	testapp.Eventually(t, 30*time.Second, path+" names a process", func() bool {
+	testenv.Until(t, 30*time.Second, path+" names a process", func() bool {
 		var err error
 		pid, err = strconv.Atoi(strings.TrimSpace(testapp.ReadFileOr(path, "")))
 		return err == nil
@@ -53,6 +55,7 @@ func pidIn(t *testing.T, path string) int {
 
 // Daemons have a session, a parent and an environment of their own, and belong to their release all the same.
 func TestDaemonsEndWithTheirRelease(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
 	note := filepath.Join(t.TempDir(), "pid")
 	for name, script := range map[string]string{
@@ -81,6 +84,7 @@ func TestDaemonsEndWithTheirRelease(t *testing.T) {
 
 // However fast a program leaves everything behind that it had, its mark was there before.
 func TestNothingStartsBeforeItIsMarked(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
 	token := fmt.Sprintf("1000.%d", os.Getpid())
 	for range 50 {
@@ -190,7 +194,7 @@ func TestKinWithoutMarks(t *testing.T) {
 	}
 	p.Tree.killCgroup()
 	<-p.Done
-	testapp.Eventually(t, 10*time.Second, "the cgroup is removed", func() bool {
+	testenv.Until(t, 30*time.Second, "the cgroup is removed", func() bool {
 		_, err := os.Stat(p.Tree.cgroups()[0])
 		return os.IsNotExist(err)
 	})

@@ -11,13 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/agent/applog"
-	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // startWatched runs a script with a memory limit. Without a stop signal it gets no cgroup on any host.
 func startWatched(t *testing.T, limitMB int64, interpreter, file, source string) (*Process, *applog.Tail) {
 	t.Helper()
+	testenv.Integration(t)
 	program, err := exec.LookPath(interpreter)
 	if err != nil {
 		t.Skipf("%s is not installed", interpreter)
@@ -43,7 +44,7 @@ func startWatched(t *testing.T, limitMB int64, interpreter, file, source string)
 
 func wantRunning(t *testing.T, p *Process, out *applog.Tail) {
 	t.Helper()
-	testapp.Eventually(t, 2*time.Minute, "the program is ready", func() bool { return p.Ended() || strings.Contains(out.Lines(), "ready") })
+	testenv.Until(t, 2*time.Minute, "the program is ready", func() bool { return p.Ended() || strings.Contains(out.Lines(), "ready") })
 	select {
 	case <-p.Done:
 		if strings.Contains(out.Lines(), "jdk.compiler") {
@@ -89,5 +90,5 @@ time.sleep(600)
 	if p.Err == nil || !strings.Contains(p.Err.Error(), "it ran out of memory: deploy.limits.memory_mb is 128") {
 		t.Errorf("reason: %v\n%s", p.Err, out.Lines())
 	}
-	testapp.Eventually(t, 30*time.Second, "the workers are gone", func() bool { return len(p.Pids()) == 0 })
+	testenv.Until(t, 30*time.Second, "the workers are gone", func() bool { return len(p.Pids()) == 0 })
 }

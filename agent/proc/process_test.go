@@ -15,6 +15,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 // A bug in what takes a child's output neither ends the agent nor stops the child at its next line.
@@ -39,6 +40,7 @@ type panicWriter struct{}
 func (panicWriter) Write([]byte) (int, error) { panic("trapped") }
 
 func TestProcessTakesItsGroupAlong(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
 	for _, how := range []string{"stay", "leave"} {
 		var out applog.Tail
@@ -47,7 +49,7 @@ func TestProcessTakesItsGroupAlong(t *testing.T) {
 			t.Fatal(err)
 		}
 		var child int
-		testapp.Eventually(t, 30*time.Second, "the child is named", func() bool { n, _ := fmt.Sscanf(out.Lines(), "child %d", &child); return n == 1 })
+		testenv.Until(t, 30*time.Second, "the child is named", func() bool { n, _ := fmt.Sscanf(out.Lines(), "child %d", &child); return n == 1 })
 		if how == "stay" {
 			if err := p.Stop(unix.SIGTERM, 5*time.Second); err != nil {
 				t.Error(err)
@@ -59,7 +61,7 @@ func TestProcessTakesItsGroupAlong(t *testing.T) {
 			t.Fatal("the process does not end")
 		}
 		// Killed, it is a zombie of whoever adopts it, or gone.
-		testapp.Eventually(t, 30*time.Second, "the child is gone", func() bool { return !testapp.Alive(child) })
+		testenv.Until(t, 30*time.Second, "the child is gone", func() bool { return !testapp.Alive(child) })
 	}
 }
 
@@ -90,17 +92,18 @@ func TestAppsHaveTheUsualTimers(t *testing.T) {
 }
 
 func TestDeafProcessIsKilled(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "mode"), []byte("deaf"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	port := testapp.FreePort(t)
+	port := testenv.FreePort(t)
 	p, err := Start(Command{Argv: []string{testapp.Exe(t), "helper-serve"}, Dir: dir, Env: []string{fmt.Sprintf("PORT=%d", port)}, Out: &applog.Tail{}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	testapp.Eventually(t, 30*time.Second, "it listens", func() bool {
+	testenv.Until(t, 30*time.Second, "it listens", func() bool {
 		c, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 		if err == nil {
 			c.Close()

@@ -17,6 +17,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -204,7 +205,7 @@ func TestCopiesShareRequestsAndADeadOneIsSkipped(t *testing.T) {
 	p := start(t)
 	a, _ := backendOf(t, echo("a"))
 	b, _ := backendOf(t, echo("b"))
-	p.route(a, fmt.Sprint("127.0.0.1:", testapp.FreePort(t)), b)
+	p.route(a, fmt.Sprint("127.0.0.1:", testenv.FreePort(t)), b)
 	client, answers := p.client(false), map[string]int{}
 	for range 30 {
 		answers[p.post(client)]++

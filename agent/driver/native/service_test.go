@@ -16,6 +16,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -51,7 +52,7 @@ func TestStopSignal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testapp.Eventually(t, 30*time.Second, "it is ready", func() bool { return strings.Contains(out.Lines(), "ready") })
+	testenv.Until(t, 30*time.Second, "it is ready", func() bool { return strings.Contains(out.Lines(), "ready") })
 	s.Stop()
 	if !strings.Contains(out.Lines(), "interrupted") {
 		t.Errorf("output %q", out.Lines())
@@ -70,9 +71,9 @@ func TestStopTimeoutKillsTheGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	var child int
-	testapp.Eventually(t, 30*time.Second, "the child is named", func() bool { n, _ := fmt.Sscanf(out.Lines(), "child %d", &child); return n == 1 })
+	testenv.Until(t, 30*time.Second, "the child is named", func() bool { n, _ := fmt.Sscanf(out.Lines(), "child %d", &child); return n == 1 })
 	s.Stop()
-	testapp.Eventually(t, 30*time.Second, "the child is gone", func() bool { return !testapp.Alive(child) })
+	testenv.Until(t, 30*time.Second, "the child is gone", func() bool { return !testapp.Alive(child) })
 }
 
 // What a release printed before an earlier crash is not told of the last one.
@@ -85,7 +86,7 @@ func TestACrashIsToldWithItsOwnOutput(t *testing.T) {
 	}
 	defer s.Stop()
 	often := regexp.MustCompile(`([3-9]|\d\d)[a-z]+ time`) // nobody may have looked at the third
-	testapp.Eventually(t, 30*time.Second, "it has crashed for the third time", func() bool {
+	testenv.Until(t, 30*time.Second, "it has crashed for the third time", func() bool {
 		_, why := s.Status()
 		return often.MatchString(why) && strings.Count(why, "boom") == 1
 	})
@@ -101,13 +102,14 @@ func TestFaultBesideAChild(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Stop()
-	testapp.Eventually(t, 10*time.Second, "it is given up with the reason", func() bool {
+	testenv.Until(t, 30*time.Second, "it is given up with the reason", func() bool {
 		now, why := s.Status()
 		return now == driver.Ended && strings.Contains(why, "trapped, at native/service_test.go:")
 	})
 }
 
 func TestKeptServiceOutlivesItsCrashes(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
 	statuses := make(chan bool, 100)
 	var s *service

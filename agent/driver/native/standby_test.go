@@ -15,12 +15,14 @@ import (
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/agent/sockets"
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 const inNamespace = "STARLING_TEST_NAMESPACE"
 
 // Go and Node listen on [::] even where IPv6 is disabled, so the relay must not assume that ::1 exists.
 func TestWaitingConnectionsAreRelayedWithoutIPv6(t *testing.T) {
+	testenv.Integration(t)
 	if os.Getenv(inNamespace) == "" {
 		if os.Geteuid() != 0 {
 			t.Skip("needs root for a network namespace")
@@ -73,7 +75,7 @@ func raiseLoopback() error {
 
 func TestStandbyDoesNotJoinUnknownListeners(t *testing.T) {
 	b := sockets.Binding{UID: os.Geteuid()}
-	b.At = netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(testapp.FreePort(t)))
+	b.At = netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(testenv.FreePort(t)))
 	other, err := b.Listen()
 	if err != nil {
 		t.Fatal(err)
@@ -87,7 +89,7 @@ func TestStandbyDoesNotJoinUnknownListeners(t *testing.T) {
 // A restarted process can pass its health check just after a switch has opened the standby socket for the next release.
 func TestRetiringProcessLeavesTheStandbySocketOpen(t *testing.T) {
 	b := sockets.Binding{UID: os.Geteuid()}
-	b.At = netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(testapp.FreePort(t)))
+	b.At = netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(testenv.FreePort(t)))
 	d := New(Config{Log: testapp.NewLog()})
 	if !d.standby.open(b, 0) {
 		t.Fatal("no standby socket")

@@ -89,7 +89,7 @@ func helperServe() {
 	mux.HandleFunc("/die", func(http.ResponseWriter, *http.Request) { fmt.Println("dying as asked"); os.Exit(7) })
 	mux.HandleFunc("/eat", func(http.ResponseWriter, *http.Request) {
 		var all [][]byte
-		for range 72 { // a little over 1 GiB: a measured limit does not stop it at once
+		for range 12 { // well over 128 MiB: a measured limit does not stop it at once
 			all = append(all, bytes.Repeat([]byte{1}, 16<<20))
 		}
 		time.Sleep(time.Minute)
@@ -197,18 +197,6 @@ func ReadFileOr(path, or string) string {
 	return string(b)
 }
 
-// Eventually polls until ok or a deadline; what says what was hoped for.
-func Eventually(t testing.TB, within time.Duration, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(within)
-	for !ok() {
-		if time.Now().After(deadline) {
-			t.Fatalf("after %s still not: %s", within, what)
-		}
-		time.Sleep(5 * time.Millisecond)
-	}
-}
-
 func GetOK(client *http.Client, url string) error {
 	res, err := client.Get(url)
 	if err != nil {
@@ -265,31 +253,13 @@ func join2(a, b error) error {
 	return b
 }
 
-var ports atomic.Int64
-
-// FreePort returns a port below the range that the kernel gives to outgoing
-// connections, so that it stays free.
-func FreePort(t testing.TB) int {
-	t.Helper()
-	for range 1000 {
-		port := 20000 + (os.Getpid()*97+int(ports.Add(1)))%10000
-		ln, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
-		if err == nil {
-			ln.Close()
-			return port
-		}
-	}
-	t.Fatal("no free port")
-	return 0
-}
-
 func Dur(d time.Duration) starling.Duration { return starling.Duration(d) }
 
-// CopyExe copies the test binary to path. No process is forked meanwhile: it would inherit
+// CopyExe copies a program to path. No process is forked meanwhile: it would inherit
 // the open file, and the copy could not be run (go.dev/issue/22315).
-func CopyExe(t testing.TB, path string) {
+func CopyExe(t testing.TB, program, path string) {
 	t.Helper()
-	b, err := os.ReadFile(Exe(t))
+	b, err := os.ReadFile(program)
 	if err == nil {
 		syscall.ForkLock.RLock()
 		err = os.WriteFile(path, b, 0o755)
