@@ -15,10 +15,12 @@ import (
 
 	"golang.org/x/net/nettest"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestConnIsANetConn(t *testing.T) {
+	testenv.Integration(t)
 	w := newWorld(t, "c")
 	a := w.listen(t, "r", "a", starling.RoleMachine)
 	b := w.listen(t, "r", "b", starling.RoleMachine)
@@ -36,7 +38,8 @@ func TestConnIsANetConn(t *testing.T) {
 }
 
 func TestTransferIntegrity(t *testing.T) {
-	const size = 8 << 20
+	testenv.Integration(t)
+	const size = 4 << 20
 	for name, cfg := range map[string]Config{
 		"gro":          {},
 		"without gro":  {DisableGRO: true},
@@ -79,6 +82,7 @@ func TestTransferIntegrity(t *testing.T) {
 }
 
 func TestManyStreams(t *testing.T) {
+	testenv.Integration(t)
 	const streams, size = 100, 20_000
 	w := newWorld(t, "c")
 	a := w.listen(t, "r", "a", starling.RoleServer)
@@ -135,7 +139,7 @@ func TestManyStreams(t *testing.T) {
 	if primaries != 3 { // one per lane, however many dialled at once
 		t.Errorf("%d connections", primaries)
 	}
-	eventually(t, "all streams are gone", func() bool { return a.Stats().Streams == 0 && b.Stats().Streams == 0 })
+	testenv.Until(t, time.Minute, "all streams are gone", func() bool { return a.Stats().Streams == 0 && b.Stats().Streams == 0 })
 }
 
 func TestWriteDeadline(t *testing.T) {

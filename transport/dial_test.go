@@ -3,6 +3,7 @@ package transport
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"strings"
@@ -14,6 +15,8 @@ import (
 	"github.com/quic-go/quic-go"
 	"pgregory.net/rapid"
 
+	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -152,7 +155,7 @@ func TestCloseEndsDialAndAccept(t *testing.T) {
 	go func() { _, err := a.Dial(context.Background(), hole, KindSwarm); results <- err }()
 	go func() { _, err := a.Accept(context.Background(), KindSwarm); results <- err }()
 	go func() { _, err := a.Listener(KindSwarm).Accept(); results <- err }()
-	eventually(t, "the dial has begun", func() bool {
+	testenv.Until(t, time.Minute, "the dial has begun", func() bool {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		return len(a.slots) == 1
@@ -233,7 +236,7 @@ func TestRedialAfterRestart(t *testing.T) {
 	w := newWorld(t, "c")
 	a := w.listen(t, "r", "a", starling.RoleMachine)
 	creds := w.credentials(t, "r", "b", starling.RoleMachine)
-	b := listenWith(t, Config{Credentials: creds})
+	b := listenWith(t, Config{Bind: fmt.Sprint("127.0.0.1:", testenv.FreePort(t)), Credentials: creds})
 	addr := b.Addr()
 	near, far := pair(t, a, b, KindSwarm)
 	closeAll(t, far)
@@ -253,7 +256,7 @@ func TestRedialAfterKill(t *testing.T) {
 	w := newWorld(t, "c")
 	a := w.listen(t, "r", "a", starling.RoleMachine)
 	creds := w.credentials(t, "r", "b", starling.RoleMachine)
-	b := listenWith(t, Config{Credentials: creds})
+	b := listenWith(t, Config{Bind: fmt.Sprint("127.0.0.1:", testenv.FreePort(t)), Credentials: creds})
 	addr := b.Addr()
 	near, _ := pair(t, a, b, KindSwarm)
 	kill(t, b)
@@ -284,7 +287,7 @@ func redial(t *testing.T, a, b *Endpoint) {
 	t.Helper()
 	ctx := testContext(t)
 	var near *Conn
-	eventually(t, "a dial reaches the new process", func() bool {
+	testenv.Until(t, time.Minute, "a dial reaches the new process", func() bool {
 		c, err := a.Dial(ctx, b.Addr(), KindSwarm)
 		near = c
 		return err == nil
@@ -299,41 +302,44 @@ func redial(t *testing.T, a, b *Endpoint) {
 
 // A dead peer that nobody replaces is noticed by the idle time-out.
 func TestDeadPeer(t *testing.T) {
-	w := newWorld(t, "c")
-	a := listenWith(t, Config{Credentials: w.credentials(t, "r", "a", starling.RoleMachine), idleTimeout: 300 * time.Millisecond})
-	b := w.listen(t, "r", "b", starling.RoleMachine)
-	near, _ := pair(t, a, b, KindSwarm)
-	kill(t, b)
-	if _, err := near.Read(make([]byte, 1)); !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "fell silent") {
-		t.Errorf("got %v", err)
-	}
-	eventually(t, "the connection is forgotten", func() bool { return a.Stats().Connections == 0 })
-	if got := a.Stats().BudgetBytes; got != DefaultReceiveBudgetBytes {
-		t.Errorf("%d bytes of window are not given back", DefaultReceiveBudgetBytes-got)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		w := &wire{}
+		ends := nodesApart(t, w, 10*time.Millisecond, starling.RoleMachine, Config{idleTimeout: 300 * time.Millisecond})
+		a := ends[0]
+		near, _ := pair(t, a, ends[1], KindSwarm)
+		w.bound(1, "") // no packet is this small
+		if _, err := near.Read(make([]byte, 1)); !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "fell silent") {
+			t.Errorf("got %v", err)
+		}
+		testenv.Until(t, time.Minute, "the connection is forgotten", func() bool { return a.Stats().Connections == 0 })
+		if got := a.Stats().BudgetBytes; got != DefaultReceiveBudgetBytes {
+			t.Errorf("%d bytes of window are not given back", DefaultReceiveBudgetBytes-got)
+		}
+	})
 }
 
 // An idle connection is kept alive.
 func TestKeepAlive(t *testing.T) {
-	w := newWorld(t, "c")
-	a := listenWith(t, Config{Credentials: w.credentials(t, "r", "a", starling.RoleMachine), idleTimeout: 150 * time.Millisecond})
-	near, far := pair(t, a, w.listen(t, "r", "b", starling.RoleMachine), KindSwarm)
-	if err := near.SetReadDeadline(time.Now().Add(time.Second)); err != nil {
-		t.Fatal(err)
-	}
-	var timeout net.Error
-	if _, err := near.Read(make([]byte, 1)); !errors.As(err, &timeout) || !timeout.Timeout() {
-		t.Fatalf("got %v", err)
-	}
-	if err := near.SetReadDeadline(time.Time{}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := far.Write([]byte("x")); err != nil {
-		t.Error(err)
-	}
-	if _, err := io.ReadFull(near, make([]byte, 1)); err != nil {
-		t.Error(err)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		ends := nodesApart(t, &wire{}, 10*time.Millisecond, starling.RoleMachine, Config{idleTimeout: 150 * time.Millisecond})
+		near, far := pair(t, ends[0], ends[1], KindSwarm)
+		if err := near.SetReadDeadline(time.Now().Add(time.Second)); err != nil {
+			t.Fatal(err)
+		}
+		var timeout net.Error
+		if _, err := near.Read(make([]byte, 1)); !errors.As(err, &timeout) || !timeout.Timeout() {
+			t.Fatalf("got %v", err)
+		}
+		if err := near.SetReadDeadline(time.Time{}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := far.Write([]byte("x")); err != nil {
+			t.Error(err)
+		}
+		if _, err := io.ReadFull(near, make([]byte, 1)); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // After a failure, Dial fails at once until the back-off is over.
@@ -375,6 +381,6 @@ func TestUnusedConnectionsAreClosed(t *testing.T) {
 		t.Error("a connection about to be closed is handed out")
 	}
 	found[0].close(codeIdle, "unused")
-	eventually(t, "the far side knows", func() bool { return b.Stats().Connections == 1 })
+	testenv.Until(t, time.Minute, "the far side knows", func() bool { return b.Stats().Connections == 1 })
 	closeAll(t, again)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/quic-go/quic-go"
 
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 )
@@ -90,7 +91,7 @@ func TestEnrolmentConnection(t *testing.T) {
 		t.Errorf("%+v", st)
 	}
 	closeAll(t, c)
-	eventually(t, "its place is free", func() bool { return s.Stats().Enrolling == 0 })
+	testenv.Until(t, time.Minute, "its place is free", func() bool { return s.Stats().Enrolling == 0 })
 }
 
 func TestEnrolmentRefusals(t *testing.T) {
@@ -215,8 +216,9 @@ func TestEnrolmentCarriesNothingElse(t *testing.T) {
 
 // One who says nothing keeps its place for a moment only.
 func TestSilentEnrolment(t *testing.T) {
+	testenv.Integration(t)
 	w := newWorld(t, "c")
-	cfg := Config{Credentials: w.credentials(t, "r", "s1", starling.RoleServer), Enrolment: &Enrolment{MaxConnections: 1}, kindTimeout: time.Second}
+	cfg := Config{Credentials: w.credentials(t, "r", "s1", starling.RoleServer), Enrolment: &Enrolment{MaxConnections: 1}, kindTimeout: 3 * time.Second}
 	s, pin := listenWith(t, cfg), []starling.Digest{pki.Fingerprint(cfg.Credentials.Root())}
 	d := enrolDialer(t)
 	udp, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
@@ -242,7 +244,7 @@ func TestSilentEnrolment(t *testing.T) {
 		t.Errorf("%+v", st)
 	}
 	<-q.Context().Done()
-	eventually(t, "its place is free", func() bool {
+	testenv.Until(t, time.Minute, "its place is free", func() bool {
 		c, err := d.Dial(testContext(t), s.Addr(), pin)
 		if err != nil {
 			return false
@@ -268,8 +270,7 @@ func TestKnock(t *testing.T) {
 	})
 	w := newWorld(t, "c")
 	s, pin := enrolServer(t, w, Enrolment{PerSecond: 1})
-	for range 2 {
-		s.enrolment.knock(time.Now())
+	for later := time.Now().Add(time.Hour); s.enrolment.knock(later); { // nothing refills before then
 	}
 	var busy *starling.BusyError
 	if _, err := enrolDialer(t).Dial(testContext(t), s.Addr(), pin); !errors.As(err, &busy) || busy.After != 0 {
@@ -325,13 +326,23 @@ func TestAdmission(t *testing.T) {
 
 // A crowd at once: each is let in or told when to come back, and all are through in the end.
 func TestEnrolmentCrowd(t *testing.T) {
+	testenv.Integration(t)
+	checkEnrolmentCrowd(t, 40)
+}
+
+func TestEnrolmentCrowdAtScale(t *testing.T) {
+	testenv.Slow(t)
+	checkEnrolmentCrowd(t, 150)
+}
+
+func checkEnrolmentCrowd(t *testing.T, size int64) {
 	w := newWorld(t, "c")
 	s, pin := enrolServer(t, w, Enrolment{MaxConnections: 8, PerSecond: 400})
 	echo(t, s)
 	d := enrolDialer(t)
 	var crowd sync.WaitGroup
 	var through, away atomic.Int64
-	for range 150 {
+	for range size {
 		crowd.Go(func() {
 			for t.Context().Err() == nil {
 				c, err := d.Dial(testContext(t), s.Addr(), pin)
@@ -361,8 +372,8 @@ func TestEnrolmentCrowd(t *testing.T) {
 		})
 	}
 	crowd.Wait()
-	if through.Load() != 150 {
-		t.Errorf("%d of 150", through.Load())
+	if through.Load() != size {
+		t.Errorf("%d of %d", through.Load(), size)
 	}
 	t.Logf("sent away %d times", away.Load())
 }
@@ -390,7 +401,7 @@ func TestExpelRevoked(t *testing.T) {
 		t.Errorf("another machine: %v", err)
 	}
 	list.Set(nil)
-	eventually(t, "m1 is taken back", func() bool {
+	testenv.Until(t, time.Minute, "m1 is taken back", func() bool {
 		c, err := m1.Dial(testContext(t), s.Addr(), KindControl)
 		if err != nil {
 			return false

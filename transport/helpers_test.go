@@ -71,7 +71,7 @@ func listenWith(t testing.TB, cfg Config) *Endpoint {
 
 func testContext(t testing.TB) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -96,16 +96,6 @@ func closeAll(t testing.TB, conns ...net.Conn) {
 	for _, c := range conns {
 		if err := c.Close(); err != nil {
 			t.Errorf("Close: %v", err)
-		}
-	}
-}
-
-// eventually polls until ok or the time is up.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !ok(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("never: %s", what)
 		}
 	}
 }

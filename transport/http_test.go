@@ -11,7 +11,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -127,5 +129,5 @@ func TestHTTPStreaming(t *testing.T) {
 	}
 	cancel()
 	<-gone
-	eventually(t, "the stream is gone", func() bool { return b.Stats().Streams == 0 })
+	testenv.Until(t, time.Minute, "the stream is gone", func() bool { return b.Stats().Streams == 0 })
 }

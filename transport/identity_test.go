@@ -11,6 +11,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 )
@@ -160,7 +161,7 @@ func TestExpiryAndRenewal(t *testing.T) {
 	if _, err := stream.Read(make([]byte, 1)); err == nil {
 		t.Fatal("the acceptor serves an expired certificate")
 	}
-	eventually(t, "the old connection is closed", func() bool { return !old.alive() })
+	testenv.Until(t, time.Minute, "the old connection is closed", func() bool { return !old.alive() })
 
 	renewed := long
 	renewed.Name = "a"

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -146,7 +148,7 @@ func TestRefusalByWrite(t *testing.T) {
 	a, b := w.listen(t, "r1", "a", starling.RoleMachine), w.listen(t, "r1", "b", starling.RoleServer)
 	c := dialPast(t, a, b.Addr(), KindRaft)
 	var err error
-	eventually(t, "a write fails", func() bool {
+	testenv.Until(t, time.Minute, "a write fails", func() bool {
 		_, err = c.Write([]byte("x"))
 		return err != nil
 	})
@@ -156,33 +158,31 @@ func TestRefusalByWrite(t *testing.T) {
 
 // A far side that opens a stream and never says what for is cut off.
 func TestSilentStream(t *testing.T) {
-	w := newWorld(t, "c")
-	a := w.listen(t, "r", "a", starling.RoleMachine)
-	b := listenWith(t, Config{
-		Credentials: w.credentials(t, "r", "b", starling.RoleMachine),
-		kindTimeout: 50 * time.Millisecond,
+	bubble.Test(t, func(t *testing.T) {
+		ends := nodesApart(t, &wire{}, 10*time.Millisecond, starling.RoleMachine, Config{kindTimeout: 50 * time.Millisecond})
+		a, b := ends[0], ends[1]
+		ctx := testContext(t)
+		l, err := a.connect(ctx, slotKey{b.Addr(), laneSmall})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.leave()
+		// A stream with a higher number opens those below, RFC 9000, section 3.2.
+		silent, err := l.quic.OpenStreamSync(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		near, _ := pair(t, a, b, KindSwarm)
+		mute := newConn(silent, l, KindSwarm, true, &a.counters)
+		l.enter()
+		defer mute.Close()
+		if _, err := mute.Read(make([]byte, 1)); !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "waited in vain") {
+			t.Errorf("got %v", err)
+		}
+		if _, err := near.Write([]byte("x")); err != nil {
+			t.Errorf("the other stream suffers: %v", err)
+		}
 	})
-	ctx := testContext(t)
-	l, err := a.connect(ctx, slotKey{b.Addr(), laneSmall})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.leave()
-	// A stream with a higher number opens those below, RFC 9000, section 3.2.
-	silent, err := l.quic.OpenStreamSync(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	near, _ := pair(t, a, b, KindSwarm)
-	mute := newConn(silent, l, KindSwarm, true, &a.counters)
-	l.enter()
-	defer mute.Close()
-	if _, err := mute.Read(make([]byte, 1)); !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "waited in vain") {
-		t.Errorf("got %v", err)
-	}
-	if _, err := near.Write([]byte("x")); err != nil {
-		t.Errorf("the other stream suffers: %v", err)
-	}
 }
 
 func TestBusyQueue(t *testing.T) {
@@ -200,7 +200,7 @@ func TestBusyQueue(t *testing.T) {
 		}
 		defer c.Close()
 	}
-	eventually(t, "the queue is full", func() bool { return b.Stats().Accepted == 2 })
+	testenv.Until(t, time.Minute, "the queue is full", func() bool { return b.Stats().Accepted == 2 })
 	c, err := a.Dial(ctx, b.Addr(), KindSwarm)
 	if err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/bench/lab"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 )
@@ -20,6 +21,7 @@ import (
 // Real endpoints on hosts of their own send to each other while the MTU of a link between them shrinks, of which
 // nobody tells them. What is sent goes on within 30 s.
 func TestTransferOverAShrinkingPath(t *testing.T) {
+	testenv.Slow(t)
 	if err := lab.Possible(); err != nil {
 		t.Skip(err)
 	}

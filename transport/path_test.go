@@ -15,6 +15,7 @@ import (
 	"github.com/quic-go/quic-go/testutils/simnet"
 
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -134,13 +135,23 @@ func transfer(ctx context.Context, a, b *Endpoint, k Kind, acceptorSends bool, s
 // A path that lets nothing large through any more is given up and dialled anew, whoever sends, whichever
 // direction it is, and whenever it begins.
 func TestBlackHole(t *testing.T) {
+	testenv.Integration(t)
+	checkBlackHole(t, 2)
+}
+
+func TestBlackHoleAtManyInstants(t *testing.T) {
+	testenv.Slow(t)
+	checkBlackHole(t, 12)
+}
+
+func checkBlackHole(t *testing.T, starts int) {
 	const foundWithin = 25 * time.Second
 	for _, k := range []Kind{KindRaft, KindControl, KindBlob, KindSwarm} {
 		for _, acceptorSends := range []bool{false, true} {
 			for _, bothWays := range []bool{false, true} {
 				t.Run(fmt.Sprintf("%s/acceptor=%t/both=%t", k, acceptorSends, bothWays), func(t *testing.T) {
 					onWire(t, func(t *testing.T, w *wire, a, b *Endpoint) {
-						for after := range 12 {
+						for after := range starts {
 							for range 1 + 10*after { // the connection is in use
 								if err := transfer(t.Context(), a, b, k, acceptorSends, 2000); err != nil {
 									t.Fatal(err)
@@ -178,6 +189,7 @@ func TestBlackHole(t *testing.T) {
 
 // Connections that are idle, whose reader has stopped, or whose path is slow or lossy stay.
 func TestPathsThatAreNoBlackHoles(t *testing.T) {
+	testenv.Integration(t)
 	for name, tc := range map[string]struct {
 		pace float64
 		loss float64

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -38,6 +39,7 @@ func (f *tally) Restore(io.ReadCloser) error         { return errors.New("none")
 
 // A Raft cluster of three elects a leader, commits, and elects another when that one is cut off.
 func TestRaftLayer(t *testing.T) {
+	testenv.Integration(t)
 	const servers, entries = 3, 100
 	w := newWorld(t, "c")
 	var (
@@ -59,7 +61,7 @@ func TestRaftLayer(t *testing.T) {
 		apply(t, rafts[:], fmt.Append(nil, i))
 	}
 	for _, f := range fsms {
-		eventually(t, "all entries are applied everywhere", func() bool { return f.count() >= entries })
+		testenv.Until(t, time.Minute, "all entries are applied everywhere", func() bool { return f.count() >= entries })
 	}
 	leader := waitLeader(t, rafts[:])
 	if err := ends[leader].Close(); err != nil {
@@ -72,7 +74,7 @@ func TestRaftLayer(t *testing.T) {
 // apply commits an entry with whoever leads; on a slow machine that may change at any time.
 func apply(t *testing.T, rafts []*raft.Raft, entry []byte) {
 	t.Helper()
-	eventually(t, "an entry is committed", func() bool {
+	testenv.Until(t, time.Minute, "an entry is committed", func() bool {
 		return rafts[waitLeader(t, rafts)].Apply(entry, 10*time.Second).Error() == nil
 	})
 }
@@ -110,7 +112,7 @@ func startRaft(t *testing.T, e *Endpoint, id raft.ServerID, fsm raft.FSM, bootst
 
 func waitLeader(t *testing.T, rafts []*raft.Raft) (leader int) {
 	t.Helper()
-	eventually(t, "there is a leader", func() bool {
+	testenv.Until(t, time.Minute, "there is a leader", func() bool {
 		for i, r := range rafts {
 			if r.State() == raft.Leader {
 				leader = i

@@ -11,11 +11,13 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // A snapshot may take longer than the timeout of other Raft calls.
 func TestRaftSnapshotOutlastsTheCallTimeout(t *testing.T) {
+	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		if took := sendSnapshot(t, 4<<20, 300*time.Millisecond, 2, 0.001); took < snapshotCallTimeout {
 			t.Errorf("took %s: the link is too fast to test the timeout", took)

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/net/nettest"
 
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -54,14 +55,24 @@ func saturate(t *testing.T, ends [2]*Endpoint) func(time.Duration) float64 {
 	}
 }
 
+func TestStripingFillsALossyPath(t *testing.T) {
+	testenv.Integration(t)
+	checkStripingFills(t, pathShape{40 * msec, 0.005, 30, 50 * msec})
+}
+
 func TestStripingFillsLongPaths(t *testing.T) {
-	shapes := []pathShape{{300 * msec, 0.001, 40, 50 * msec}, {40 * msec, 0.005, 30, 50 * msec}, {160 * msec, 0, 20, time.Second}}
+	testenv.Slow(t)
+	shapes := []pathShape{{300 * msec, 0.001, 40, 50 * msec}, {160 * msec, 0, 20, time.Second}}
 	if *sweepPaths {
 		shapes = append(shapes, []pathShape{
 			{20 * msec, 0.005, 300, 50 * msec}, {49 * msec, 0.005, 300, 50 * msec}, {160 * msec, 0, 300, 50 * msec},
 			{160 * msec, 0.001, 300, 50 * msec}, {300 * msec, 0.001, 300, 50 * msec},
 		}...)
 	}
+	checkStripingFills(t, shapes...)
+}
+
+func checkStripingFills(t *testing.T, shapes ...pathShape) {
 	for _, shape := range shapes {
 		t.Run(shape.String(), func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -84,6 +95,7 @@ func TestStripingFillsLongPaths(t *testing.T) {
 }
 
 func TestStripingFollowsPathChanges(t *testing.T) {
+	testenv.Slow(t)
 	bubble.Test(t, func(t *testing.T) {
 		ends, from := longPath(t, pathShape{80 * msec, 0, 30, time.Second})
 		measure := saturate(t, ends)
@@ -119,6 +131,7 @@ func sendAndClose(t *testing.T, from, to *Conn, size int64) {
 }
 
 func TestSubflowsOpenOnDemandAndCloseWhenIdle(t *testing.T) {
+	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		ends, _ := longPath(t, pathShape{100 * msec, 0.005, 100, 50 * msec})
 		for _, size := range []int64{50_000, 3_000_001, 3_000_002} {
@@ -136,6 +149,7 @@ func TestSubflowsOpenOnDemandAndCloseWhenIdle(t *testing.T) {
 }
 
 func TestLossOfIdleSubflowsKeepsStreamsOpen(t *testing.T) {
+	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		ends, _ := longPath(t, pathShape{100 * msec, 0, 100, 50 * msec})
 		near, far := pair(t, ends[0], ends[1], KindRaft)
@@ -153,6 +167,7 @@ func TestLossOfIdleSubflowsKeepsStreamsOpen(t *testing.T) {
 }
 
 func TestUnreadStripedStreamIsBoundedAndBlocksNoOther(t *testing.T) {
+	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		ends, _ := longPath(t, pathShape{20 * msec, 0, 300, 50 * msec})
 		stuck, _ := pair(t, ends[0], ends[1], KindBlob)
@@ -168,6 +183,7 @@ func TestUnreadStripedStreamIsBoundedAndBlocksNoOther(t *testing.T) {
 }
 
 func TestStripedStreamsFailOnACutAndRecover(t *testing.T) {
+	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		shape := pathShape{100 * msec, 0, 10, 50 * msec}
 		ends, from := longPath(t, shape)
@@ -186,6 +202,7 @@ func TestStripedStreamsFailOnACutAndRecover(t *testing.T) {
 }
 
 func TestStripedConnIsANetConn(t *testing.T) {
+	testenv.Integration(t)
 	w := newWorld(t, "c")
 	a := listenWith(t, Config{Credentials: w.credentials(t, "r", "a", starling.RoleCache), alwaysStripe: true})
 	b := w.listen(t, "r", "b", starling.RoleCache)
@@ -204,6 +221,6 @@ func TestSubflowOfAnotherNodeIsRefused(t *testing.T) {
 		if _, err := other.dialSubflow(testContext(t), near.link); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the subflow is refused", func() bool { return b.Stats().Refused > refused })
+		testenv.Until(t, time.Minute, "the subflow is refused", func() bool { return b.Stats().Refused > refused })
 	}
 }

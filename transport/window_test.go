@@ -13,10 +13,12 @@ import (
 	"github.com/quic-go/quic-go/testutils/simnet"
 
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestAdaptiveWindow(t *testing.T) {
+	testenv.Slow(t)
 	for _, c := range []struct {
 		rtt                time.Duration
 		mbit               float64
