@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 )
@@ -90,6 +91,7 @@ func TestAttestationOutlivesItsAuthority(t *testing.T) {
 }
 
 func TestInheritKeepsTheNewest(t *testing.T) {
+	testenv.Integration(t)
 	worker, want := credentials(t, newCA(t, "prod"), time.Now(), time.Hour, starling.RoleWorker), starling.DigestOf([]byte(manifestJSON))
 	const builds = 80
 	kept := []byte("damaged")

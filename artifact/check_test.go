@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -42,6 +43,16 @@ func must(t testing.TB, err error) {
 	}
 }
 
+// whileWritable runs change with write permission on path, which a user other than root needs, and restores the mode.
+func whileWritable(t *testing.T, path string, change func()) {
+	t.Helper()
+	st, err := os.Stat(path)
+	must(t, err)
+	must(t, os.Chmod(path, st.Mode()|0o200))
+	change()
+	must(t, os.Chmod(path, st.Mode()))
+}
+
 // bytesRead is what this process has read so far, from the page cache as well.
 func bytesRead(t *testing.T) (n int64) {
 	t.Helper()
@@ -54,6 +65,7 @@ func bytesRead(t *testing.T) (n int64) {
 }
 
 func TestChangedTreesAreMended(t *testing.T) {
+	testenv.Integration(t)
 	rewrite := func(name, text string) func(*testing.T, string) {
 		return func(t *testing.T, dir string) { must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0)) }
 	}
@@ -65,7 +77,9 @@ func TestChangedTreesAreMended(t *testing.T) {
 	}{
 		{"nothing", func(*testing.T, string) {}, nil, ""},
 		{"content", rewrite("a-b", "DASH sorts before slash"), []string{"a-b"}, "a-b"},
-		{"longer", rewrite("a0", "digit sorts after slash, and on"), []string{"a0"}, "a0"},
+		{"longer", func(t *testing.T, dir string) {
+			whileWritable(t, filepath.Join(dir, "a0"), func() { rewrite("a0", "digit sorts after slash, and on")(t, dir) })
+		}, []string{"a0"}, "a0"},
 		{"cut", rewrite("a/x", ""), []string{"a/x"}, "a/x"},
 		{"one byte of many", func(t *testing.T, dir string) {
 			f, err := os.OpenFile(filepath.Join(dir, "a/x"), os.O_WRONLY, 0)
@@ -107,7 +121,7 @@ func TestChangedTreesAreMended(t *testing.T) {
 		}, []string{"a0"}, "a0/inner"},
 		{"extra files", func(t *testing.T, dir string) {
 			write(t, dir, "a/cache/new", []byte("x"), 0o644)
-			write(t, dir, "locked/new", []byte("x"), 0o644)
+			whileWritable(t, filepath.Join(dir, "locked"), func() { write(t, dir, "locked/new", []byte("x"), 0o644) })
 		}, nil, "a/cache/new"},
 		{"everything", func(t *testing.T, dir string) {
 			entries, err := os.ReadDir(dir)
@@ -211,7 +225,7 @@ func TestWhatAHookHasChangedStays(t *testing.T) {
 		t.Errorf("%+v, %v", d, err)
 	}
 	must(t, os.WriteFile(filepath.Join(dir, "a-b"), []byte("port = 8081"), 0))
-	must(t, os.WriteFile(filepath.Join(dir, "a0"), []byte("DIGIT sorts after slash"), 0))
+	whileWritable(t, filepath.Join(dir, "a0"), func() { must(t, os.WriteFile(filepath.Join(dir, "a0"), []byte("DIGIT sorts after slash"), 0)) })
 	var n atomic.Int64
 	d, err := tree.Check(t.Context(), false)
 	if err != nil || d == nil || !slices.Equal(d.Changed(), []string{"a0"}) {
@@ -337,6 +351,7 @@ func TestMendingThatFailsLeavesWhatIsThere(t *testing.T) {
 }
 
 func TestCheckOfManyFiles(t *testing.T) {
+	testenv.Slow(t)
 	if st, err := os.Stat("/dev/shm"); err == nil && st.IsDir() {
 		t.Setenv("TMPDIR", "/dev/shm") // disks take long to remove so many
 	}

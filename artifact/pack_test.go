@@ -21,6 +21,7 @@ import (
 
 	cdc "github.com/PlakarKorp/go-cdc-chunkers"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -154,6 +155,7 @@ func TestWalkBoundsEntries(t *testing.T) {
 }
 
 func TestPackNoticesChange(t *testing.T) {
+	testenv.Integration(t)
 	changes := map[string]func(path string, size int64) error{
 		"grows":   func(p string, size int64) error { return os.Truncate(p, size+1) },
 		"shrinks": func(p string, size int64) error { return os.Truncate(p, size-1) },
@@ -325,9 +327,7 @@ func TestCutPointsAreTheLibrarys(t *testing.T) {
 }
 
 func TestInsertionAtFrontMovesLittle(t *testing.T) {
-	if raceEnabled {
-		t.Skip("one goroutine over 256 MiB: slow under the race detector, and nothing to find")
-	}
+	testenv.Slow(t)
 	const size = 128 << 20
 	chunksOf := func(r io.Reader) map[[32]byte]int {
 		out := map[[32]byte]int{}

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -230,6 +231,7 @@ func TestTreeResumesAnInterruptedFinish(t *testing.T) {
 }
 
 func TestOpenTreeNoticesDamage(t *testing.T) {
+	testenv.Integration(t)
 	damages := map[string]func(dir string) error{
 		"file gone":       func(dir string) error { return os.Remove(filepath.Join(dir, FilesDir, "a/x")) },
 		"file cut":        func(dir string) error { return os.Truncate(filepath.Join(dir, FilesDir, "a/x"), 5) },
@@ -329,6 +331,7 @@ func TestReadChunkChecksWhileStaging(t *testing.T) {
 }
 
 func TestCloneFromEarlierRelease(t *testing.T) {
+	testenv.Integration(t)
 	old := t.TempDir()
 	write(t, old, "bin/app", noiseBytes(t, 11, 5<<20), 0o755)
 	write(t, old, "data/big", noiseBytes(t, 12, 6<<20), 0o644)
@@ -392,6 +395,7 @@ func TestCloneChecksWhatItGot(t *testing.T) {
 }
 
 func TestManyFilesNeedFewDescriptors(t *testing.T) {
+	testenv.Integration(t)
 	src := t.TempDir()
 	const n = 700
 	for i := range n {
@@ -502,6 +506,7 @@ func FuzzDecodeHave(f *testing.F) {
 
 // TestTreeAgainstSource packs random trees and lays them out again.
 func TestTreeAgainstSource(t *testing.T) {
+	testenv.Integration(t)
 	trees := rapid.SliceOfNDistinct(rapid.StringMatching(`[a-c]{1,2}(/[a-c.0-]{1,2}){0,2}`), 1, 12, rapid.ID[string])
 	for seed := range 25 {
 		src := t.TempDir()

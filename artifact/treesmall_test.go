@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -41,10 +42,15 @@ func packages(t testing.TB, dir string, files int) {
 // Small files are made in another way than large ones, and by yet another one before: whoever goes on with a tree
 // ends with the same.
 func TestSmallFiles(t *testing.T) {
+	testenv.Integration(t)
 	source := t.TempDir()
 	packages(t, source, 300)
 	first := filepath.Join(source, "node_modules/package-0/lib/part-0")
-	for name, mode := range map[string]os.FileMode{"module-0.js": 0o444, "module-1.js": 0o755, "module-2.js": 0o200} {
+	unusual := os.FileMode(0o200)
+	if os.Geteuid() != 0 { // only root can pack a file without read permission
+		unusual = 0o500
+	}
+	for name, mode := range map[string]os.FileMode{"module-0.js": 0o444, "module-1.js": 0o755, "module-2.js": unusual} {
 		if err := os.Chmod(filepath.Join(first, name), mode); err != nil {
 			t.Fatal(err)
 		}

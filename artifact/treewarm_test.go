@@ -11,6 +11,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 // residentBytes is how much of a file is in the page cache.
@@ -44,6 +46,7 @@ func residentBytes(t testing.TB, path string) int64 {
 
 // Writing a release and reading it again leaves no more in the page cache than it may.
 func TestPageCacheIsLeftToOthers(t *testing.T) {
+	testenv.Integration(t)
 	const maxBytes, size = 32 << 20, 128 << 20
 	p := newPattern(t, 1, size)
 	tree := p.create(t)
@@ -70,6 +73,7 @@ func TestPageCacheIsLeftToOthers(t *testing.T) {
 
 // TestRecover stands in for kill -9: nothing was noted, all is in the files.
 func TestRecover(t *testing.T) {
+	testenv.Integration(t)
 	src := t.TempDir()
 	write(t, src, "noise", noiseBytes(t, 5, 9<<20), 0o644)
 	write(t, src, "small", []byte("a few bytes"), 0o644)
@@ -124,6 +128,7 @@ func TestRecover(t *testing.T) {
 
 // What a tree needs of memory does not grow with what is written to it.
 func TestMemoryIsBounded(t *testing.T) {
+	testenv.Slow(t)
 	p := newPattern(t, 2000, 100_000)
 	var before, after runtime.MemStats
 	runtime.GC()

@@ -16,6 +16,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -131,11 +132,15 @@ func TestTheShortestFormTravels(t *testing.T) {
 
 // A frame of a few bytes that holds far more than a chunk takes no memory.
 func TestHostileFrames(t *testing.T) {
-	e, err := zstd.NewWriter(nil)
-	if err != nil {
-		t.Fatal(err)
+	bomb := zerosFrame(1 << 30)
+	var head zstd.Header
+	if err := head.Decode(bomb); err != nil || head.FrameContentSize != 1<<30 {
+		t.Fatalf("the bomb's header is %+v: %v", head, err)
 	}
-	bomb := e.EncodeAll(make([]byte, 1<<30), nil)
+	small := make([]byte, 300_000)
+	if got, err := decompress(nil, zerosFrame(uint32(len(small))), len(small)); err != nil || !bytes.Equal(got, small) {
+		t.Fatalf("a small frame of the same kind is refused: %v", err)
+	}
 	lie := slices.Clone(bomb) // its head tells of a chunk
 	binary.LittleEndian.PutUint32(lie[6:], 1000)
 	for name, frame := range map[string][]byte{"a bomb": bomb, "a bomb with another head": lie, "nothing": {}, "no frame": []byte("hello, world")} {
@@ -245,6 +250,7 @@ func (c elderly) Write(p []byte) (int, error) {
 }
 
 func TestFramesTravel(t *testing.T) {
+	testenv.Integration(t)
 	for name, old := range map[string]bool{"to a peer of today": false, "to one of the first release": true} {
 		t.Run(name, func(t *testing.T) {
 			w := newNetwork(t, false)
@@ -291,4 +297,24 @@ func TestFramesTravel(t *testing.T) {
 			}
 		})
 	}
+}
+
+// zerosFrame returns a zstd frame of size zeros in run-length blocks (RFC 8878), without the cost of compressing them.
+func zerosFrame(size uint32) []byte {
+	const (
+		fourByteSize = 0x80
+		window1MiB   = 10 << 3
+		blockBytes   = 128 << 10
+		runLength    = 1 << 1
+	)
+	frame := binary.LittleEndian.AppendUint32([]byte{0x28, 0xb5, 0x2f, 0xfd, fourByteSize, window1MiB}, size)
+	for left := size; left > 0; {
+		n := min(left, blockBytes)
+		header := n<<3 | runLength
+		if left -= n; left == 0 {
+			header |= 1 // the last block
+		}
+		frame = binary.LittleEndian.AppendUint32(frame, header) // three bytes, then the zero to repeat
+	}
+	return frame
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -78,7 +79,7 @@ func (r *testRegion) wantDrafts(drafts ...rpc.WantDraft) {
 
 func (r *testRegion) awaitChunks(t testing.TB, what string, chunks []starling.Chunk) {
 	t.Helper()
-	eventually(t, what, func() bool {
+	testenv.Until(t, time.Minute, what, func() bool {
 		for _, c := range chunks {
 			if len(holders(r.stores(), c.Digest)) < 2 {
 				return false
@@ -114,7 +115,7 @@ func TestReplicationFollowsAGrowingList(t *testing.T) {
 	away.wantDrafts(b.want())
 	away.awaitChunks(t, "all pages' chunks have crossed", slices.Concat(second, third))
 	total := b.m.Bytes()
-	eventually(t, "what crossed ahead is reported", func() bool { return away.aheadBytes() >= total })
+	testenv.Until(t, time.Minute, "what crossed ahead is reported", func() bool { return away.aheadBytes() >= total })
 	if n := away.aheadBytes(); n > total*11/10 {
 		t.Errorf("%d bytes crossed for %d uploaded", n, total)
 	}
@@ -149,7 +150,7 @@ func TestManifestInTheMiddleOfADraft(t *testing.T) {
 	b := home.build(t)
 	b.upload(0, 60)
 	away.wantDrafts(b.want())
-	eventually(t, "something has crossed", func() bool { return away.aheadBytes() > 0 })
+	testenv.Until(t, time.Minute, "something has crossed", func() bool { return away.aheadBytes() > 0 })
 	b.upload(100, 60)
 	done := b.finish()
 	away.mu.Lock() // both in one answer, as a server gives it
@@ -183,7 +184,7 @@ func TestAbandonedDraft(t *testing.T) {
 	away.awaitChunks(t, "the other attempt's chunks have crossed", other)
 
 	away.wantDrafts()
-	eventually(t, "nothing is reported for a build", func() bool {
+	testenv.Until(t, time.Minute, "nothing is reported for a build", func() bool {
 		away.mu.Lock()
 		defer away.mu.Unlock()
 		return !slices.ContainsFunc([]string{"us-0", "us-1"}, func(n string) bool { return len(away.reports[n].Drafts) > 0 })

@@ -13,6 +13,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -84,6 +85,7 @@ func (r *testRegion) held(chunks []starling.Chunk) map[string]int {
 // copied is the share of the one that comes, then the share of the one that went; nothing
 // crosses from another region again.
 func TestCacheFleetCopiesOnlyShares(t *testing.T) {
+	testenv.Integration(t)
 	w := newWorld(t, false)
 	home, away := w.region("eu", 2), w.region("us", 6)
 	first, m1 := home.release(t, 0, 100, nil)

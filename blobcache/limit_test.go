@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 // A cap holds within 5 % over 3 s and more, with one stream and with many, from the
 // first moment, and none of it is wasted.
 func TestLimitHolds(t *testing.T) {
+	testenv.Integration(t)
 	for _, mbit := range []int64{5, 100, 1_000} {
 		for _, streams := range []int{1, 7} {
 			for _, reads := range []bool{true, false} {

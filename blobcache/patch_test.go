@@ -15,6 +15,7 @@ import (
 	"github.com/starlingdeploy/starling/delta"
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -93,7 +94,7 @@ func TestFetchPatch(t *testing.T) {
 		t.Errorf("a patch of %d bytes against %d bases", len(p.Data), len(p.Bases))
 	}
 	moved := int64(len(p.Data))
-	eventually(t, "the bytes of the patch are counted", func() bool { return w.server.OutBytes(starling.Digest{}) == moved })
+	testenv.Until(t, time.Minute, "the bytes of the patch are counted", func() bool { return w.server.OutBytes(starling.Digest{}) == moved })
 	// Again: nothing is read.
 	clear(w.source.reads)
 	if again := w.fetch(w.bases...); !bytes.Equal(again.Data, p.Data) || len(w.source.reads) > 0 {
@@ -135,7 +136,7 @@ func TestFetchPatchGetsTheChunkWhereAPatchIsNoUse(t *testing.T) {
 		got, err = w.client.FetchPatch(within(t, 30*time.Second), "c", Fetch{Digest: late, Wait: 20 * time.Second}, w.bases, nil)
 		done <- err
 	}()
-	eventually(t, "the server waits", func() bool {
+	testenv.Until(t, time.Minute, "the server waits", func() bool {
 		w.store.index.mu.Lock()
 		defer w.store.index.mu.Unlock()
 		return w.store.index.waiting[late] != nil
@@ -343,6 +344,7 @@ func (r *testRegion) publish(t *testing.T, chunks [][]byte) (starling.Digest, in
 }
 
 func TestPatchesCrossBetweenRegions(t *testing.T) {
+	testenv.Integration(t)
 	for _, caches := range []int{2, 3} { // of three each lacks a third of the chunks that patches are against
 		t.Run(fmt.Sprint(caches, " caches"), func(t *testing.T) { patchesCross(t, caches) })
 	}
@@ -380,7 +382,7 @@ func patchesCross(t *testing.T, caches int) {
 			t.Errorf("chunk %d is on %d caches", i, n)
 		}
 	}
-	eventually(t, "the bytes are reported", func() bool { return us.wanBytes(v2) > 0 })
+	testenv.Until(t, time.Minute, "the bytes are reported", func() bool { return us.wanBytes(v2) > 0 })
 	if n := us.wanBytes(v2); n < size/20 || n > size/20*3/2 {
 		t.Errorf("%d bytes crossed for a change of %d", n, size/20)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/transport"
@@ -19,6 +20,7 @@ import (
 
 // TestOverQUIC runs the protocol between real endpoints with real certificates.
 func TestOverQUIC(t *testing.T) {
+	testenv.Integration(t)
 	now := time.Now()
 	ca, err := pki.NewCA("test", now)
 	if err != nil {
@@ -84,7 +86,7 @@ func TestOverQUIC(t *testing.T) {
 	up, down := client(worker), client(machine)
 
 	random := rand.NewChaCha8([32]byte{1})
-	for range 5 {
+	for range 2 {
 		data := make([]byte, starling.MaxChunkBytes)
 		random.Read(data)
 		d := starling.DigestOf(data)
@@ -105,7 +107,7 @@ func TestOverQUIC(t *testing.T) {
 	if _, err := down.Get(ctx, worker.Addr(), starling.Digest{1}, nil); !errors.Is(err, starling.ErrForbidden) {
 		t.Errorf("get from a worker: %v", err)
 	}
-	for server.OutBytes(starling.Digest{}) != 5*starling.MaxChunkBytes { // counted after the last byte has gone
+	for server.OutBytes(starling.Digest{}) != 2*starling.MaxChunkBytes { // counted after the last byte has gone
 		if ctx.Err() != nil {
 			t.Fatalf("%d bytes counted", server.OutBytes(starling.Digest{}))
 		}

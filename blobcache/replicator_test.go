@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -45,6 +46,7 @@ type testCache struct {
 }
 
 func newWorld(t testing.TB, tcp bool) *world {
+	testenv.Integration(t)
 	return &world{network: newNetwork(t, tcp), regions: map[string]*testRegion{}}
 }
 
@@ -270,7 +272,7 @@ func (r *testRegion) release(t testing.TB, seed, n int, skip func(i int) bool) (
 
 func (r *testRegion) awaitComplete(t testing.TB, artifact starling.Digest) {
 	t.Helper()
-	eventually(t, r.name+" reports "+artifact.Short()+" complete", func() bool { return r.complete(artifact) })
+	testenv.Until(t, time.Minute, r.name+" reports "+artifact.Short()+" complete", func() bool { return r.complete(artifact) })
 }
 
 func TestReplicationCrossesOnce(t *testing.T) {
@@ -342,7 +344,7 @@ func TestReplicationGoesOnWithoutTheFirstInLine(t *testing.T) {
 	away.caches["us-0"].stop() // gossip does not know yet
 	delete(away.caches, "us-0")
 	away.want(rpc.Want{Artifact: artifact, Sources: []rpc.Source{home.source()}})
-	eventually(t, "the two that live hold their shares", func() bool {
+	testenv.Until(t, time.Minute, "the two that live hold their shares", func() bool {
 		names, stores := []string{"us-0", "us-1", "us-2"}, away.stores()
 		for _, c := range m.Chunks {
 			for _, name := range starling.Rendezvous(c.Digest, names, 2) {
@@ -363,7 +365,7 @@ func TestReplicationBeginsBeforeTheSourceIsComplete(t *testing.T) {
 	late := func(i int) bool { return i >= 20 }
 	artifact, m := home.release(t, 0, 40, late)
 	away.want(rpc.Want{Artifact: artifact, Sources: []rpc.Source{home.source()}})
-	eventually(t, "the early chunks have crossed", func() bool {
+	testenv.Until(t, time.Minute, "the early chunks have crossed", func() bool {
 		for _, c := range m.Chunks[:20] {
 			if len(holders(away.stores(), c.Digest)) < 2 {
 				return false
@@ -390,7 +392,7 @@ func TestReplicationMendsDamage(t *testing.T) {
 			c.store.index.lose(key{chunk.Digest, false})
 		}
 	}
-	eventually(t, "lost chunks are back", func() bool {
+	testenv.Until(t, time.Minute, "lost chunks are back", func() bool {
 		for _, chunk := range m.Chunks {
 			if len(holders(away.stores(), chunk.Digest)) < 2 {
 				return false
@@ -406,7 +408,7 @@ func TestReplicationReportsItsProblem(t *testing.T) {
 	artifact, _ := home.release(t, 0, 10, func(i int) bool { return i == 3 })
 	nowhere := starling.Digest{1}
 	away.want(rpc.Want{Artifact: artifact, Sources: []rpc.Source{home.source()}}, rpc.Want{Artifact: nowhere, Sources: []rpc.Source{home.source()}})
-	eventually(t, "both problems are reported", func() bool {
+	testenv.Until(t, time.Minute, "both problems are reported", func() bool {
 		return away.problem(artifact) != "" && away.problem(nowhere) != ""
 	})
 	away.mu.Lock()
@@ -421,7 +423,7 @@ func TestReplicationReportsItsProblem(t *testing.T) {
 	home.release(t, 0, 10, nil)
 	away.want(rpc.Want{Artifact: artifact, Sources: []rpc.Source{home.source()}}) // the other is given up
 	away.awaitComplete(t, artifact)
-	eventually(t, "the problems are over", func() bool {
+	testenv.Until(t, time.Minute, "the problems are over", func() bool {
 		return away.problem(artifact) == "" && away.problem(nowhere) == ""
 	})
 }
@@ -445,7 +447,7 @@ func TestReplicationPinsItsShare(t *testing.T) {
 	fill()
 	away.checkPlaced(t, m)
 	away.want()
-	eventually(t, "nothing is reported held", func() bool {
+	testenv.Until(t, time.Minute, "nothing is reported held", func() bool {
 		away.mu.Lock()
 		defer away.mu.Unlock()
 		return len(away.reports["us-0"].Holds) == 0

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -36,6 +37,7 @@ func startServer(n *network, edit func(*ServerConfig)) (*MemStore, *Server) {
 }
 
 func TestProtocol(t *testing.T) {
+	testenv.Integration(t)
 	for name, tcp := range map[string]bool{"in memory": false, "over TCP": true} {
 		t.Run(name, func(t *testing.T) { testProtocol(t, newNetwork(t, tcp)) })
 	}
@@ -84,6 +86,10 @@ func testProtocol(t *testing.T, n *network) {
 	if _, err := c.Get(ctx, "nowhere", d, nil); !errors.Is(err, starling.ErrUnavailable) {
 		t.Errorf("get from nowhere: %v", err)
 	}
+	d, data = chunkOf(t, 2, 100_000)
+	if err := c.Put(ctx, "cache", d, data); err != nil {
+		t.Fatal(err)
+	}
 	var wg sync.WaitGroup
 	for range maxStreamsPerAddr * 2 {
 		wg.Go(func() {
@@ -114,7 +120,7 @@ func TestGetWaitsForArrival(t *testing.T) {
 			t.Errorf("%d bytes, %v", len(got), err)
 		}
 	})
-	eventually(t, "the server waits", func() bool {
+	testenv.Until(t, time.Minute, "the server waits", func() bool {
 		store.index.mu.Lock()
 		defer store.index.mu.Unlock()
 		return store.index.waiting[d] != nil
@@ -137,7 +143,7 @@ func TestCancelledGetLeavesNothingBehind(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 	})
-	eventually(t, "the server waits", func() bool {
+	testenv.Until(t, time.Minute, "the server waits", func() bool {
 		store.index.mu.Lock()
 		defer store.index.mu.Unlock()
 		return store.index.waiting[d] != nil
@@ -325,7 +331,7 @@ func TestServerBounds(t *testing.T) {
 	for _, conn := range open {
 		conn.Close()
 	}
-	eventually(t, "streams are free again", func() bool {
+	testenv.Until(t, time.Minute, "streams are free again", func() bool {
 		_, err := n.client(machine).Get(ctx, "cache", d, nil)
 		return err == nil
 	})
@@ -383,7 +389,7 @@ func TestTrafficIsCounted(t *testing.T) {
 		{"eu", starling.RoleMachine, 2, 2000},
 		{"us", starling.RoleCache, 1, 1000},
 	}
-	eventually(t, "all is counted", func() bool { // after the last byte has gone
+	testenv.Until(t, time.Minute, "all is counted", func() bool { // after the last byte has gone
 		got := server.Traffic()
 		if len(got) != len(want) {
 			return false

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -29,6 +30,7 @@ func openStore(t testing.TB, dir string, maxBytes int64) *DiskStore {
 
 // TestStores runs every store through the same suite.
 func TestStores(t *testing.T) {
+	testenv.Integration(t)
 	kinds := map[string]func(t *testing.T, maxBytes int64) Store{
 		"memory": func(t *testing.T, maxBytes int64) Store { return NewMemStore(maxBytes) },
 		"disk": func(t *testing.T, maxBytes int64) Store {
@@ -304,6 +306,7 @@ func TestDiskStoreSurvivesRestart(t *testing.T) {
 }
 
 func TestDiskStoreNeverServesDamage(t *testing.T) {
+	testenv.Integration(t)
 	flip := func(path string) error {
 		f, err := os.OpenFile(path, os.O_RDWR, 0)
 		if err != nil {

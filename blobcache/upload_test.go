@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -81,6 +82,7 @@ func TestUploadOfAPatch(t *testing.T) {
 
 // Whatever is in a patch's way, the chunk arrives.
 func TestUploadWithoutAPatch(t *testing.T) {
+	testenv.Integration(t)
 	other, noise := chunkOf(t, 3, 500_000)
 	for name, c := range map[string]struct {
 		older []starling.Digest
@@ -118,6 +120,7 @@ func TestUploadWithoutAPatch(t *testing.T) {
 }
 
 func TestUploadToTheFirstRelease(t *testing.T) {
+	testenv.Integration(t)
 	w := newUploadWorld(t)
 	dial, refused := w.dialer(identity("eu", "w", starling.RoleWorker)), 0
 	client := NewClient(func(ctx context.Context, addr string) (net.Conn, error) {

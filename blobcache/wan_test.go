@@ -13,6 +13,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -130,6 +131,7 @@ func secondsAtTestRate(chunks int) float64 {
 }
 
 func TestRegionsShareTheOriginsUplink(t *testing.T) {
+	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		const chunks = 200
 		w := newWANWorld(t, 5)
@@ -147,6 +149,7 @@ func TestRegionsShareTheOriginsUplink(t *testing.T) {
 }
 
 func TestSlowOrBrokenDirectPathIsBypassed(t *testing.T) {
+	testenv.Integration(t)
 	for name, cut := range map[string]string{"slow": "", "broken": "r0 r2"} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -163,6 +166,7 @@ func TestSlowOrBrokenDirectPathIsBypassed(t *testing.T) {
 }
 
 func TestRegionCapIsKeptAndMeasured(t *testing.T) {
+	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		const chunks = 120
 		w := newWANWorld(t, 2)
@@ -187,6 +191,7 @@ func TestRegionCapIsKeptAndMeasured(t *testing.T) {
 }
 
 func TestUrgentArtifactOvertakesBulkReplication(t *testing.T) {
+	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWANWorld(t, 2)
 		w.egress[0].SetRegions(map[string]int64{"r1": wanTestRate})
@@ -200,6 +205,7 @@ func TestUrgentArtifactOvertakesBulkReplication(t *testing.T) {
 }
 
 func TestReplicationResumesSoonAfterACut(t *testing.T) {
+	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		const chunks = 120
 		w := newWANWorld(t, 2)

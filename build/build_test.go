@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -51,6 +52,7 @@ func TestBuildOfASmallRepository(t *testing.T) {
 }
 
 func TestFailures(t *testing.T) {
+	t.Parallel()
 	repo := newRepo(t)
 	sha := repo.commit("f", "x")
 	tests := []struct {
@@ -71,8 +73,8 @@ func TestFailures(t *testing.T) {
 		{name: "escaping symlink", script: "mkdir out; ln -s ../../x out/l", want: []string{`"l"`, "outside"}},
 		{
 			name: "hang", script: "echo before; sleep 1000",
-			change: func(b *starling.BuildSpec) { b.Timeout = starling.Duration(time.Second) },
-			want:   []string{"build killed: no end after 1s; ", "raise timeout", "\nbefore"},
+			change: func(b *starling.BuildSpec) { b.Timeout = starling.Duration(hangTimeout) },
+			want:   []string{"build killed: no end after " + hangTimeout.String() + "; ", "raise timeout", "\nbefore"},
 		},
 		{
 			name:   "memory",
@@ -100,6 +102,7 @@ func TestFailures(t *testing.T) {
 		},
 	}
 	modes(t, func(t *testing.T, mode SandboxMode) {
+		t.Parallel()
 		for _, tt := range tests {
 			t.Run(tt.name, func(t *testing.T) {
 				t.Parallel()
@@ -166,9 +169,7 @@ func TestWholeCheckoutAsOutput(t *testing.T) {
 }
 
 func TestHundredThousandFiles(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	testenv.Slow(t)
 	repo := newRepo(t)
 	job := jobFor(repo.dir, repo.commit("f", "x"),
 		// Links, since making 100,000 files takes half a minute on some disks.
@@ -180,9 +181,7 @@ func TestHundredThousandFiles(t *testing.T) {
 }
 
 func TestGigabyteOfLog(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes some seconds")
-	}
+	testenv.Slow(t)
 	repo := newRepo(t)
 	job := jobFor(repo.dir, repo.commit("f", "x"), "echo the start; head -c 1000000000 /dev/zero; echo; echo the end; mkdir out; echo x >out/x")
 	r := build(t, SandboxAuto, job)
@@ -200,6 +199,7 @@ func TestGigabyteOfLog(t *testing.T) {
 
 // TestNothingOutlivesABuild starts processes that try to stay.
 func TestNothingOutlivesABuild(t *testing.T) {
+	t.Parallel()
 	scripts := map[string]string{
 		"child":       `sleep %s & `,
 		"new session": `setsid sleep %s & `,
@@ -209,6 +209,7 @@ func TestNothingOutlivesABuild(t *testing.T) {
 	repo := newRepo(t)
 	sha := repo.commit("f", "x")
 	modes(t, func(t *testing.T, mode SandboxMode) {
+		t.Parallel()
 		for name, script := range scripts {
 			for end, tail := range map[string]string{"ends": "mkdir out; echo x >out/x", "hangs": "sleep 1000"} {
 				if end == "hangs" && name == "child" {
@@ -218,11 +219,13 @@ func TestNothingOutlivesABuild(t *testing.T) {
 					t.Parallel()
 					arg := fmt.Sprintf("1000.%d", time.Now().UnixNano())
 					job := jobFor(repo.dir, sha, fmt.Sprintf(script, arg)+tail)
-					job.App.Build.Timeout = starling.Duration(time.Second)
+					if end == "hangs" {
+						job.App.Build.Timeout = starling.Duration(hangTimeout)
+					}
 					r := newRig(t, mode, job)
 					stop := r.start(t)
 					if end == "hangs" {
-						eventually(t, "the process runs", func() bool { return len(findArg(t, arg)) > 0 })
+						testenv.Until(t, time.Minute, "the process runs", func() bool { return len(findArg(t, arg)) > 0 })
 					}
 					r.wait(t)
 					if left := findArg(t, arg); len(left) > 0 {

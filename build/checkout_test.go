@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 // TestBuildsAskGit has what public Makefiles do. The folder of another app's repository is
@@ -81,6 +83,7 @@ func TestAnnotatedTagsID(t *testing.T) {
 
 // TestCommitThatComesLater is pushed while the build looks for it.
 func TestCommitThatComesLater(t *testing.T) {
+	t.Parallel()
 	repo := newRepo(t)
 	repo.commit("f", "old")
 	ahead := newRepo(t)
@@ -93,7 +96,7 @@ func TestCommitThatComesLater(t *testing.T) {
 		_, err := c.run(t.Context())
 		done <- err
 	}()
-	eventually(t, "the build says that it waits", func() bool {
+	testenv.Until(t, time.Minute, "the build says that it waits", func() bool {
 		text, _, _ := c.out.from(0, 1<<20)
 		return strings.Contains(string(text), "commit "+sha+" is not in "+repo.dir+" yet: trying again in ")
 	})

@@ -18,10 +18,14 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// hangTimeout ends scripts that hang on purpose. They must start within it, although builds run at a low priority.
+const hangTimeout = 5 * time.Second
 
 // testLeader is a leader with one queue. It keeps what a real one would keep.
 type testLeader struct {
@@ -244,6 +248,7 @@ type repo struct {
 }
 
 func newRepo(t testing.TB) *repo {
+	testenv.Integration(t)
 	r := &repo{t, filepath.Join(t.TempDir(), "repo")}
 	if err := os.Mkdir(r.dir, 0o755); err != nil {
 		t.Fatal(err)
@@ -328,6 +333,7 @@ type rig struct {
 
 func newRig(t testing.TB, mode SandboxMode, jobs ...*rpc.Job) *rig {
 	t.Helper()
+	testenv.Integration(t)
 	r := &rig{leader: newTestLeader(jobs...), blobs: newTestBlobs()}
 	r.cfg = Config{
 		Name: "w1", Region: "r1", DataDir: t.TempDir(), Slots: 1, Leader: r.leader, Blobs: r.blobs,
@@ -466,16 +472,6 @@ func (r *rig) mustFail(t testing.TB, words ...string) *rpc.FailRequest {
 		t.Errorf("the reason is %d bytes long", len(r.leader.failed.Reason))
 	}
 	return r.leader.failed
-}
-
-// eventually polls until ok returns true.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(30 * time.Second); !ok(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within 30s: %s", what)
-		}
-	}
 }
 
 // testWriter writes to a test's log, which ends with the test.

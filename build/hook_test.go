@@ -13,6 +13,7 @@ import (
 
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -204,12 +205,13 @@ func TestHookWithoutItsSecretFails(t *testing.T) {
 }
 
 func TestHookFailsWithItsOutput(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		script string
 		want   []string
 	}{
 		"exit":    {"echo no such table; exit 3", []string{"exit status 3", "no such table"}},
-		"hung":    {"echo up; sleep 1000", []string{"no end after 1s", "up"}},
+		"hung":    {"echo up; sleep 1000", []string{"no end after " + hangTimeout.String(), "up"}},
 		"missing": {"", []string{"exit status"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -218,7 +220,11 @@ func TestHookFailsWithItsOutput(t *testing.T) {
 			if c.script == "" {
 				argv = []string{"/bin/sh", "./absent"}
 			}
-			r, l := hookRig(t, SandboxAuto, &starling.OnceHooks{Pre: argv, Timeout: starling.Duration(time.Second)}, "data", "x")
+			timeout := time.Minute
+			if name == "hung" {
+				timeout = hangTimeout
+			}
+			r, l := hookRig(t, SandboxAuto, &starling.OnceHooks{Pre: argv, Timeout: starling.Duration(timeout)}, "data", "x")
 			stop := r.start(t)
 			e := l.end(t)
 			stop()
@@ -245,11 +251,11 @@ func TestFencedHookIsKilledAtOnce(t *testing.T) {
 	arg := fmt.Sprintf("2001.%d", time.Now().UnixNano())
 	r, l := hookRig(t, SandboxAuto, &starling.OnceHooks{Pre: []string{"/bin/sh", "-c", "sleep " + arg + " & sleep " + arg}}, "data", "x")
 	stop := r.start(t)
-	eventually(t, "the hook runs", func() bool { return len(findArg(t, arg)) >= 2 })
+	testenv.Until(t, time.Minute, "the hook runs", func() bool { return len(findArg(t, arg)) >= 2 })
 	l.mu.Lock()
 	l.fenced = true
 	l.mu.Unlock()
-	eventually(t, "the hook is killed", func() bool { return len(findArg(t, arg)) == 0 })
+	testenv.Until(t, time.Minute, "the hook is killed", func() bool { return len(findArg(t, arg)) == 0 })
 	stop()
 	if len(l.ends) > 0 {
 		t.Error("the end of a hook that was lost was told")

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -52,6 +53,7 @@ func TestPushesToldLate(t *testing.T) {
 // TestPushToldEarly has a push told before the git host's answers show its branch's new head:
 // neither is the old head taken for a newer one, nor is the commit given up.
 func TestPushToldEarly(t *testing.T) {
+	t.Parallel()
 	repo := newRepo(t)
 	old := repo.commit("f", "old")
 	ahead := newRepo(t)
@@ -66,7 +68,7 @@ func TestPushToldEarly(t *testing.T) {
 	}()
 	says := func(what string) {
 		t.Helper()
-		eventually(t, what, func() bool {
+		testenv.Until(t, time.Minute, what, func() bool {
 			text, _, _ := c.out.from(0, 1<<20)
 			return strings.Contains(string(text), what)
 		})

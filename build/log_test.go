@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -126,7 +128,7 @@ func TestStreamGoesBackAfterAnElection(t *testing.T) {
 	}()
 	for i := range 20 {
 		fmt.Fprintf(log, "%d %s\n", i, strings.Repeat("x", rpc.MaxLogPostBytes/8))
-		eventually(t, "the piece is streamed", func() bool { return strings.HasSuffix(leader.logText(), "x\n") })
+		testenv.Until(t, time.Minute, "the piece is streamed", func() bool { return strings.HasSuffix(leader.logText(), "x\n") })
 	}
 	want := string(log.finish())
 	<-streamed
@@ -148,7 +150,7 @@ func TestStreamSurvivesAnAnswerOutOfBounds(t *testing.T) {
 			defer close(streamed)
 			r.worker.stream(ctx, r.worker.logOf(&rpc.Job{Deployment: "d"}), log, func(error) {})
 		}()
-		eventually(t, "all is streamed", func() bool { return r.leader.logText() == string(text) })
+		testenv.Until(t, time.Minute, "all is streamed", func() bool { return r.leader.logText() == string(text) })
 		cancel()
 		<-streamed
 	}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 // TestBuildsGiveWay looks at every process of a build, those in sessions of their own too.
@@ -20,7 +22,7 @@ func TestBuildsGiveWay(t *testing.T) {
 		arg := fmt.Sprintf("3000.%d", time.Now().UnixNano())
 		r := newRig(t, mode, jobFor(repo.dir, repo.commit("f", "x"), "setsid sleep "+arg+" & sleep "+arg))
 		stop := r.start(t)
-		eventually(t, "the build runs", func() bool { return len(findArg(t, arg)) >= 2 })
+		testenv.Until(t, time.Minute, "the build runs", func() bool { return len(findArg(t, arg)) >= 2 })
 		before := niceOf(t, os.Getpid())
 		for _, pid := range findArg(t, arg) {
 			if got := niceOf(t, pid); got != min(before+buildNice, lowestNice) {
@@ -34,7 +36,7 @@ func TestBuildsGiveWay(t *testing.T) {
 			if _, err := os.Stat(group); err != nil {
 				continue // this kernel does not group processes by session
 			}
-			eventually(t, "its session has a lower share", func() bool {
+			testenv.Until(t, time.Minute, "its session has a lower share", func() bool {
 				b, err := os.ReadFile(group)
 				return err == nil && strings.HasSuffix(strings.TrimSpace(string(b)), fmt.Sprintf("nice %d", buildNice))
 			})
@@ -43,7 +45,7 @@ func TestBuildsGiveWay(t *testing.T) {
 		if after := niceOf(t, os.Getpid()); after != before {
 			t.Errorf("the worker itself has nice %d now, not %d", after, before)
 		}
-		eventually(t, "no thread of the worker is left with the low priority", func() bool {
+		testenv.Until(t, time.Minute, "no thread of the worker is left with the low priority", func() bool {
 			threads, err := filepath.Glob("/proc/self/task/*/stat")
 			if err != nil {
 				t.Fatal(err)
@@ -82,7 +84,11 @@ func TestCgroupsOfBuildsHaveALowWeight(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer g.dir.Close()
-	if b, err := os.ReadFile(filepath.Join(g.path, "cpu.weight")); err != nil || string(b) != buildWeight {
+	weight := filepath.Join(g.path, "cpu.weight")
+	if err := os.Chmod(weight, 0o600); err != nil { // it was created without permissions, which only root may ignore
+		t.Fatal(err)
+	}
+	if b, err := os.ReadFile(weight); err != nil || string(b) != buildWeight {
 		t.Errorf("%q, %v", b, err)
 	}
 }

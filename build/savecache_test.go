@@ -14,6 +14,7 @@ import (
 
 	"github.com/starlingdeploy/starling/build/buildcache"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -42,7 +43,7 @@ func (r *rig) sharing(t testing.TB, blobs *testBlobs) *rig {
 // saved returns what the worker has saved of a job's cache.
 func (r *rig) savedOf(t testing.TB, job *rpc.Job) (saved rpc.BuildCache) {
 	t.Helper()
-	eventually(t, "the cache is saved", func() bool {
+	testenv.Until(t, time.Minute, "the cache is saved", func() bool {
 		r.leader.mu.Lock()
 		defer r.leader.mu.Unlock()
 		for _, c := range r.leader.saved {
@@ -237,7 +238,7 @@ func TestUnsandboxedCachesStay(t *testing.T) {
 	stop := r.start(t)
 	r.wait(t)
 	r.mustComplete(t)
-	eventually(t, "the worker notes what it has", func() bool { _, err := os.Stat(filepath.Join(r.cfg.DataDir, "saved/hello")); return err == nil })
+	testenv.Until(t, time.Minute, "the worker notes what it has", func() bool { _, err := os.Stat(filepath.Join(r.cfg.DataDir, "saved/hello")); return err == nil })
 	stop()
 	if all := r.worker.states.all(); len(all) != 1 || !all[0].Index.IsZero() || len(r.leader.saved) > 0 {
 		t.Errorf("saved %+v", all)

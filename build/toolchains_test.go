@@ -7,11 +7,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 // TestToolchains runs those that are installed on a small project each: what they need outside
 // /usr must be there.
 func TestToolchains(t *testing.T) {
+	testenv.Slow(t)
 	needBwrap(t)
 	repo := newRepo(t)
 	sha := repo.commit(

@@ -15,6 +15,7 @@ import (
 
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -119,6 +120,7 @@ func processorTime(t *testing.T) time.Duration {
 // What a worker uploads of a next release is what changed, though it holds nothing of the one before. STARLING_OLD and
 // STARLING_NEW may name directories to measure it for.
 func TestNextReleaseIsUploadedAsPatches(t *testing.T) {
+	testenv.Slow(t)
 	was, is := os.Getenv("STARLING_OLD"), os.Getenv("STARLING_NEW")
 	measured := was != ""
 	if !measured {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -40,9 +41,9 @@ func TestFencedJobIsKilledAtOnce(t *testing.T) {
 					}
 				}
 				stop := r.start(t)
-				eventually(t, "the build runs", func() bool { return len(findArg(t, arg)) >= 2 })
+				testenv.Until(t, time.Minute, "the build runs", func() bool { return len(findArg(t, arg)) >= 2 })
 				close(up)
-				eventually(t, "the build is killed", func() bool { return len(findArg(t, arg)) == 0 })
+				testenv.Until(t, time.Minute, "the build is killed", func() bool { return len(findArg(t, arg)) == 0 })
 				stop()
 				if r.leader.completeCalls+r.leader.failCalls > 0 {
 					t.Error("the result of a lost job was reported")
@@ -53,6 +54,7 @@ func TestFencedJobIsKilledAtOnce(t *testing.T) {
 }
 
 func TestUnavailableLeaderStopsNothing(t *testing.T) {
+	t.Parallel()
 	repo := newRepo(t)
 	job := jobFor(repo.dir, repo.commit("f", "x"), "sleep 0.5; mkdir out; echo x >out/x")
 	r := newRig(t, SandboxAuto, job)
@@ -84,9 +86,10 @@ func TestRefusedResultFailsTheJob(t *testing.T) {
 }
 
 func TestDeadlineEndsABuild(t *testing.T) {
+	t.Parallel()
 	dir, sha, script, arg := longBuild(t)
 	job := jobFor(dir, sha, script)
-	job.Deadline = time.Now().Add(time.Second)
+	job.Deadline = time.Now().Add(hangTimeout)
 	build(t, SandboxAuto, job).mustFail(t, "the deadline of the deployment passed during the build")
 	if left := findArg(t, arg); len(left) > 0 {
 		t.Errorf("processes %v are left", left)
@@ -98,7 +101,7 @@ func TestShutdownKillsAndReportsNothing(t *testing.T) {
 		dir, sha, script, arg := longBuild(t)
 		r := newRig(t, mode, jobFor(dir, sha, script))
 		stop := r.start(t)
-		eventually(t, "the build runs", func() bool { return len(findArg(t, arg)) >= 2 })
+		testenv.Until(t, time.Minute, "the build runs", func() bool { return len(findArg(t, arg)) >= 2 })
 		stop()
 		if left := findArg(t, arg); len(left) > 0 {
 			t.Errorf("processes %v are left", left)
@@ -125,7 +128,7 @@ func TestKilledWorkerLeavesNothing(t *testing.T) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "the build runs", func() bool { return len(findArg(t, arg)) >= 2 })
+		testenv.Until(t, time.Minute, "the build runs", func() bool { return len(findArg(t, arg)) >= 2 })
 		if err := secondIsRefused(t, r); err != nil {
 			t.Error(err)
 		}
@@ -134,8 +137,8 @@ func TestKilledWorkerLeavesNothing(t *testing.T) {
 		}
 		_ = cmd.Wait() // killed: its error says so
 		stop := r.start(t)
-		eventually(t, "no process is left", func() bool { return len(findArg(t, arg)) == 0 })
-		eventually(t, "no workspace is left", func() bool {
+		testenv.Until(t, time.Minute, "no process is left", func() bool { return len(findArg(t, arg)) == 0 })
+		testenv.Until(t, time.Minute, "no workspace is left", func() bool {
 			entries, err := os.ReadDir(filepath.Join(r.cfg.DataDir, "work"))
 			return err == nil && len(entries) == 0
 		})
@@ -334,7 +337,7 @@ func TestLocks(t *testing.T) {
 			u()
 		}
 	}()
-	eventually(t, "the other waits", func() bool { l.mu.Lock(); defer l.mu.Unlock(); return l.named["a"].users == 2 })
+	testenv.Until(t, time.Minute, "the other waits", func() bool { l.mu.Lock(); defer l.mu.Unlock(); return l.named["a"].users == 2 })
 	unlock()
 	<-got
 	if len(l.named) != 0 {

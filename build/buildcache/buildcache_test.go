@@ -174,8 +174,14 @@ func TestARestoredFolderIsTheSame(t *testing.T) {
 	if got := f.print(); got != want {
 		t.Errorf("saving has changed the folder:\n%s\nwas\n%s", got, want)
 	}
-	if got := restoreTo(t, l, store).print(); got != want {
+	restored := restoreTo(t, l, store)
+	if got := restored.print(); got != want {
 		t.Errorf("restored:\n%s\nwant\n%s", got, want)
+	}
+	for _, dir := range []string{f.dir, restored.dir} { // only root could remove them otherwise
+		if err := os.Chmod(filepath.Join(dir, "a"), 0o755); err != nil {
+			t.Error(err)
+		}
 	}
 }
 
