@@ -5,9 +5,12 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 func TestChunk(t *testing.T) {
+	testenv.Integration(t)
 	res, err := ChunkConfig{Bytes: 8 << 20, Seed: 1, Dir: t.TempDir()}.Run(t.Context())
 	if err != nil {
 		t.Fatal(err)

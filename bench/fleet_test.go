@@ -2,22 +2,19 @@ package bench
 
 import (
 	"math/rand/v2"
-	"os/exec"
-	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // The scenario, small: a real server, some real enrolments, real feeds and reports. With one server
 // the leader is not killed; the scenario itself, of three, shows that.
 func TestFleet(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
-	bin := filepath.Join(t.TempDir(), "starling")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", bin, "../cmd/starling").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	bin := testenv.Starling(t)
 	const machines = 600
 	c := FleetConfig{Bin: bin, Servers: 1, Machines: machines, Enrol: 60, CellMax: 300, Churn: 0.05, Steady: time.Second, Dir: t.TempDir()}
 	res, err := c.Run(t.Context())

@@ -3,20 +3,18 @@ package bench
 import (
 	"math"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // The whole scenario, small: three real servers, real clients.
 func TestQueue(t *testing.T) {
-	bin := filepath.Join(t.TempDir(), "starling")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", bin, "../cmd/starling").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	testenv.Slow(t)
+	bin := testenv.Starling(t)
 	c := QueueConfig{Bin: bin, Servers: 3, Clients: []int{8}, Duration: 500 * time.Millisecond, Rounds: 1, Dir: t.TempDir()}
 	res, err := c.Run(t.Context())
 	if err != nil {
@@ -32,6 +30,7 @@ func TestQueue(t *testing.T) {
 }
 
 func TestQueueBesidePostgres(t *testing.T) {
+	testenv.Slow(t)
 	pg, err := findPostgres(t.Context())
 	if starling.IsInvalid(err) {
 		t.Skipf("NOT TESTED: %v", err)

@@ -4,19 +4,17 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 // The whole scenario, small.
 func TestServe(t *testing.T) {
-	bin := filepath.Join(t.TempDir(), "starling")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", bin, "../cmd/starling").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	testenv.Slow(t)
+	bin := testenv.Starling(t)
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

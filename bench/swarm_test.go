@@ -19,6 +19,7 @@ import (
 
 	"github.com/starlingdeploy/starling/bench/lab"
 	"github.com/starlingdeploy/starling/bench/trial"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -72,13 +73,11 @@ func measure(bin string) error {
 }
 
 func TestSwarmInNamespaces(t *testing.T) {
+	testenv.Slow(t)
 	if err := lab.Possible(); err != nil {
 		t.Skip(err)
 	}
-	bin := filepath.Join(t.TempDir(), "starling")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", bin, "../cmd/starling").CombinedOutput(); err != nil {
-		t.Fatalf("%s\n%s", err, out)
-	}
+	bin := testenv.Starling(t)
 	for name, c := range map[string]struct {
 		faults string
 		cap    int

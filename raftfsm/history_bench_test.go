@@ -18,6 +18,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -181,6 +182,7 @@ func heapBytes() uint64 {
 // sizes is what a past costs.
 type sizes struct {
 	restore, pause, persist time.Duration
+	persistCPU              time.Duration
 	heapBytes               uint64
 	view                    View
 }
@@ -206,8 +208,10 @@ func measure(t testing.TB, snap []byte) (m sizes) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	timed(&m.persist, func() error {
-		return errors.Join(taken.(snapshot).view.WriteSnapshot(file), file.Sync(), file.Close())
+	m.persistCPU = cpuTime(t, func() {
+		timed(&m.persist, func() error {
+			return errors.Join(taken.(snapshot).view.WriteSnapshot(file), file.Sync(), file.Close())
+		})
 	})
 	// Records come in another order than history wrote them, and are the same.
 	if info, err := os.Stat(file.Name()); err != nil || info.Size() != int64(len(snap)) {
@@ -262,17 +266,23 @@ func TestHistoryToTry(t *testing.T) {
 // 100,000 deployments of this region's apps and 10,000 of each of nine other regions fit
 // into 500 MB, and a snapshot of them takes 2 s on a quiet machine; this one may not be.
 func TestHistoryStaysSmall(t *testing.T) {
-	scale := 1
-	if rounds == 1 || testing.Short() { // times and sizes mean nothing with the race detector
-		scale = 50
-	}
+	testenv.Integration(t)
+	checkHistorySize(t, 50)
+}
+
+func TestHistoryStaysSmallAtScale(t *testing.T) {
+	testenv.Slow(t)
+	checkHistorySize(t, 1)
+}
+
+func checkHistorySize(t *testing.T, scale int) {
 	m := measure(t, history(t, pasts(scale)["regions"]))
 	t.Logf("1/%d: %d MB, restored in %v, persisted in %v, Apply waited %v", scale, m.heapBytes>>20, m.restore, m.persist, m.pause)
 	if limit := uint64(500e6) / uint64(scale); m.heapBytes > limit {
 		t.Errorf("%d bytes in memory, more than %d", m.heapBytes, limit)
 	}
-	if m.persist > 20*time.Second || m.pause > time.Second {
-		t.Errorf("persisted in %v, Apply waited %v", m.persist, m.pause)
+	if m.persistCPU > 20*time.Second || m.pause > time.Second {
+		t.Errorf("persisted in %v of CPU time, Apply waited %v", m.persistCPU, m.pause)
 	}
 	for _, app := range []string{"", "region-0-app-7"} {
 		f := starling.DeploymentFilter{App: app, Limit: MaxListed}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -106,6 +107,7 @@ func TestArchiveRefusals(t *testing.T) {
 }
 
 func TestTheArchiveIsBounded(t *testing.T) {
+	testenv.Integration(t)
 	l := newLedger(t)
 	const full = 3
 	l.limits.archive = full * MaxSegmentBytes

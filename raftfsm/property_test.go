@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -21,6 +22,16 @@ var epoch = time.Date(2026, 1, 2, 3, 0, 0, 0, time.UTC)
 // TestAnySequenceKeepsTheInvariants plays random commands, legal or not, and looks at
 // the state after each entry.
 func TestAnySequenceKeepsTheInvariants(t *testing.T) {
+	testenv.Integration(t)
+	checkAnySequence(t, 1)
+}
+
+func TestAnySequenceKeepsTheInvariantsAtScale(t *testing.T) {
+	testenv.Slow(t)
+	checkAnySequence(t, 4)
+}
+
+func checkAnySequence(t *testing.T, rounds int) {
 	rapid.Check(t, func(rt *rapid.T) {
 		g := newGenerator(rt)
 		one, two := New("east"), New("east")

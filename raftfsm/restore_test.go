@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -158,6 +159,7 @@ func TestRestoredStateGoesOn(t *testing.T) {
 }
 
 func TestManyRecordsAreRestoredInBatches(t *testing.T) {
+	testenv.Integration(t)
 	east, west := newDriver(t), newDriver(t)
 	west.fsm = New("west")
 	for i := range 2 * MaxMirrorRecords {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -191,6 +192,7 @@ func TestRestoreKeepsAppsTakenOver(t *testing.T) {
 }
 
 func TestRestoreReadmitsNothingPruned(t *testing.T) {
+	testenv.Integration(t)
 	d := newDriver(t)
 	d.fsm.limits.tokens = 2
 	create := func(id string) {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -97,6 +98,7 @@ func (d *driver) restoreInPlace() {
 
 // A quota deletes what it has shown, in steps, in the archive too, and other regions follow.
 func TestQuotaDeletesWhatItShows(t *testing.T) {
+	testenv.Integration(t)
 	const n = MaxPruned + 30
 	east, west, north := released(t, n)
 	east.must(east.cmd(TypeHistoryArchive, HistoryArchive{Home: "east", IDs: []string{"r0", "r1"}, Data: []byte("gone")}))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -69,10 +70,16 @@ func BenchmarkEnrol(b *testing.B) {
 
 // 100,000 machines in one region fit into 100 MB, and their snapshot is taken in seconds.
 func TestTheRosterStaysSmall(t *testing.T) {
-	n := 100_000
-	if rounds == 1 || testing.Short() { // times and sizes mean nothing with the race detector
-		n = 5_000
-	}
+	testenv.Integration(t)
+	checkRosterSize(t, 5_000)
+}
+
+func TestTheRosterStaysSmallAtScale(t *testing.T) {
+	testenv.Slow(t)
+	checkRosterSize(t, 100_000)
+}
+
+func checkRosterSize(t *testing.T, n int) {
 	f := replayed(t, enrolmentLog(t, n, MaxEntryCommands))
 	var b bytes.Buffer
 	if err := f.View().WriteSnapshot(&b); err != nil {
@@ -83,8 +90,8 @@ func TestTheRosterStaysSmall(t *testing.T) {
 	if limit := uint64(1_000_000 + 990*n); m.heapBytes > limit {
 		t.Errorf("%d bytes in memory, more than %d", m.heapBytes, limit)
 	}
-	if m.persist > 20*time.Second || m.pause > time.Second {
-		t.Errorf("persisted in %v, Apply waited %v", m.persist, m.pause)
+	if m.persistCPU > 20*time.Second || m.pause > time.Second {
+		t.Errorf("persisted in %v of CPU time, Apply waited %v", m.persistCPU, m.pause)
 	}
 	for _, c := range f.View().Cells() {
 		if c.Machines > starling.MaxCellMachines {
@@ -92,13 +99,13 @@ func TestTheRosterStaysSmall(t *testing.T) {
 		}
 	}
 	largest := f.View().Cells()[0]
-	begin := time.Now()
 	c, err := NewCommand(TypeCellSplit, epoch, "", CellSplit{largest.Name, largest.Version})
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := f.Apply(&raft.Log{Index: f.View().Index() + 1, Data: entryOf(t, c)}).([]Result)[0]
-	if took := time.Since(begin); r.Err != nil || took > time.Second {
+	var r Result
+	took := cpuTime(t, func() { r = f.Apply(&raft.Log{Index: f.View().Index() + 1, Data: entryOf(t, c)}).([]Result)[0] })
+	if r.Err != nil || took > time.Second {
 		t.Errorf("a cell of %d was split in %v: %v", largest.Machines, took, r.Err)
 	} else {
 		t.Logf("a cell of %d was split in %v", largest.Machines, took)

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -170,6 +171,16 @@ func (f *fleet) wasRevoked(m *starling.Machine) bool {
 }
 
 func TestAnyFleetKeepsItsCells(t *testing.T) {
+	testenv.Integration(t)
+	checkAnyFleet(t, 1)
+}
+
+func TestAnyFleetKeepsItsCellsAtScale(t *testing.T) {
+	testenv.Slow(t)
+	checkAnyFleet(t, 4)
+}
+
+func checkAnyFleet(t *testing.T, rounds int) {
 	rapid.Check(t, func(rt *rapid.T) {
 		f := &fleet{generator: newGenerator(rt), fsm: New("east"), twin: New("east"), max: []int{1, 2, 3, 8, 40}[newGenerator(rt).below(5)]}
 		for _, id := range []string{"jt1", "jt2"} {
@@ -250,6 +261,7 @@ func TestACellIsSplitBetweenRacks(t *testing.T) {
 // A region that starts all at once has cells that are near together: its racks fill side by
 // side, in no order.
 func TestAStormLeavesRacksTogether(t *testing.T) {
+	testenv.Integration(t)
 	d := newDriver(t)
 	const racks, each, most = 100, 40, 1_500
 	for i := range racks * each {
@@ -284,6 +296,7 @@ func TestAStormLeavesRacksTogether(t *testing.T) {
 }
 
 func TestTheRosterIsBounded(t *testing.T) {
+	testenv.Integration(t)
 	d := newDriver(t)
 	d.fsm.limits.machines = 2
 	d.register("m1", "", "", 10)
@@ -314,6 +327,7 @@ func TestTheRosterIsBounded(t *testing.T) {
 }
 
 func TestTooManyRevoked(t *testing.T) {
+	testenv.Integration(t)
 	d := newDriver(t)
 	var cmds []Command
 	flush := func() {

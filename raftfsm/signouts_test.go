@@ -6,10 +6,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestSignOuts(t *testing.T) {
+	testenv.Integration(t)
 	east, west, _ := released(t, 0)
 	began := east.fsm.View().meta.Clock
 	out := func(f *FSM, id, name string, later time.Duration) bool {

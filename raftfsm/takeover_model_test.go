@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -32,7 +33,16 @@ import (
 // four cases are visited in full (make model). Otherwise it is a part of them, from both
 // ends: the short histories and some of the longest.
 func TestTakeoverModel(t *testing.T) {
-	states := 150 * rounds * rounds // few under the race detector: there is one goroutine
+	testenv.Integration(t)
+	checkTakeoverModel(t, 150)
+}
+
+func TestManyTakeoverStates(t *testing.T) {
+	testenv.Slow(t)
+	checkTakeoverModel(t, 2400)
+}
+
+func checkTakeoverModel(t *testing.T, states int) {
 	if n, err := strconv.Atoi(os.Getenv("STARLING_MODEL_STATES")); err == nil {
 		states = n
 	}

@@ -3,11 +3,14 @@ package raftfsm
 import (
 	"bytes"
 	"fmt"
+	"runtime"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
+	"golang.org/x/sys/unix"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -162,6 +165,7 @@ func TestIdempotencyKeySurvivesATakeover(t *testing.T) {
 
 // A long history is not touched: taking over costs what there is to take over.
 func TestTakeoverDoesNotWalkHistory(t *testing.T) {
+	testenv.Integration(t)
 	rs := regionsOf(t, "east", "west")
 	east, west := rs["east"], rs["west"]
 	const ended = 9000
@@ -189,11 +193,27 @@ func (d *driver) timed(c Command) time.Duration {
 		d.t.Fatal(err)
 	}
 	d.index++
-	begin := time.Now()
-	r := d.fsm.Apply(&raft.Log{Index: d.index, Data: b}).([]Result)
-	took := time.Since(begin)
+	var r []Result
+	took := cpuTime(d.t, func() { r = d.fsm.Apply(&raft.Log{Index: d.index, Data: b}).([]Result) })
 	if r[0].Err != nil {
 		d.t.Fatal(r[0].Err)
 	}
 	return took
+}
+
+// cpuTime returns the CPU time that do takes in the calling goroutine. Unlike elapsed time, it does not depend on the host's load.
+func cpuTime(t failer, do func()) time.Duration {
+	t.Helper()
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	now := func() time.Duration {
+		var ts unix.Timespec
+		if err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &ts); err != nil {
+			t.Fatal(err)
+		}
+		return time.Duration(ts.Nano())
+	}
+	begin := now()
+	do()
+	return now() - begin
 }

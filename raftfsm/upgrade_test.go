@@ -14,6 +14,8 @@ import (
 	"pgregory.net/rapid"
 
 	releases "github.com/starlingdeploy/starling/packaging/released"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 // previous is the state machine of the version before, as a process.
@@ -123,6 +125,7 @@ func (p *previous) same(t failer, region string, entries int, theirs, ours []byt
 // state: whatever a command newly does needs a level of its own, but for what it leaves in
 // new fields of records that no transition reads.
 func TestTheVersionBeforeComesToTheSameState(t *testing.T) {
+	testenv.Slow(t)
 	releases.Each(t, comesToTheSameState)
 }
 

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 // fillingWorld is machines that fetch from caches that are being filled: chunk i comes
@@ -103,6 +105,7 @@ func (w *fillingWorld) next() bool {
 // Machines that fetch from caches while these are filled finish soon after the last
 // chunk has come, ask little in vain, and take one copy out of the caches.
 func TestCachesThatAreBeingFilled(t *testing.T) {
+	testenv.Integration(t)
 	const n = 240
 	for _, tt := range []struct {
 		machines int

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -32,6 +33,7 @@ func run(t *testing.T, c Config) *Result {
 }
 
 func TestDay(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
 	r := run(t, short(1))
 	t.Logf("%+v", r)
@@ -48,6 +50,7 @@ func TestDay(t *testing.T) {
 
 // The same seed gives the same day, another one another.
 func TestDayIsDeterministic(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
 	a, b, c := run(t, brief(7)), run(t, brief(7)), run(t, brief(8))
 	if !reflect.DeepEqual(a, b) {
@@ -61,6 +64,7 @@ func TestDayIsDeterministic(t *testing.T) {
 // With more load than the workers can build, they are what breaks first, and that is said;
 // hotfixes still come through.
 func TestWorkersBreakFirst(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
 	days, err := Loads(short(3), []float64{0.5, 3}, nil)
 	if err != nil {

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 // Set, they make this binary become the victim by ExecTrapped.
@@ -38,6 +40,7 @@ type told struct {
 
 // harm starts a victim, trapped at socket if that is not empty; ask returns what it says now.
 func harm(t *testing.T, socket string) (pid int, ask func() told) {
+	testenv.Integration(t)
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
 	}

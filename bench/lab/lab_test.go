@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 // helper names what this binary does instead of its tests: a lab is of a process of its own.
@@ -30,6 +32,7 @@ func TestMain(m *testing.M) {
 }
 
 func inLab(t *testing.T, name string) {
+	testenv.Integration(t)
 	if err := Possible(); err != nil {
 		t.Skip(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -25,6 +26,7 @@ const (
 // TestIncidents runs random commands and outages in every phase of a deployment, and compares what machines run
 // with a model of what the user asked for.
 func TestIncidents(t *testing.T) {
+	testenv.Integration(t)
 	if *incidentSeed != 0 {
 		s := runScenario(t, *incidentSeed)
 		t.Log("\n" + strings.Join(s.trace, "\n"))

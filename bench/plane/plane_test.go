@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 var (
@@ -20,6 +22,16 @@ var (
 // TestPlane plays schedules, one after the other on each core, and shows the story of the
 // first that breaks a promise.
 func TestPlane(t *testing.T) {
+	testenv.Integration(t)
+	checkSchedules(t, 40)
+}
+
+func TestManySchedules(t *testing.T) {
+	testenv.Slow(t)
+	checkSchedules(t, 100)
+}
+
+func checkSchedules(t *testing.T, few int) {
 	if *oneSeed != 0 {
 		r := Run(config(*oneSeed))
 		t.Logf("%s\n%+v", Explain(config(*oneSeed)), r.Stats)
@@ -101,6 +113,7 @@ const cores = 2
 // TestSameSeedSameEvents shows that a failure can be played again, and that telling its
 // story changes nothing.
 func TestSameSeedSameEvents(t *testing.T) {
+	testenv.Integration(t)
 	for seed := uint64(1); seed <= 6; seed++ {
 		told := config(seed)
 		told.Tell = true
@@ -117,6 +130,7 @@ func TestSameSeedSameEvents(t *testing.T) {
 // TestBreaksAreFound builds bugs into the servers around the product's code: each must be
 // found in a few schedules. The search begins where it was found last.
 func TestBreaksAreFound(t *testing.T) {
+	testenv.Integration(t)
 	first := map[Break]uint64{
 		AckBeforeCommit: 1, StaleLease: 20, NoGrace: 1, KeylessRetry: 2, Disorder: 4, DoubleVote: 9,
 		AnyGoal: 13, SlackDeadline: 3, LostWrites: 1, HastyVote: 121, NoRegionLease: 59, BlindSpeaker: 2,

@@ -6,6 +6,8 @@ import (
 	"math"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 // smallFleet is two regions of two cells each, 250 MB.
@@ -35,6 +37,7 @@ func runFleet(t *testing.T, f Fleet) FleetResult {
 // TestFleet holds regions, cells and their caches near the bound, with and without
 // faults: one copy crosses to each region, about one leaves the caches for each cell.
 func TestFleet(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
 	for _, c := range []struct {
 		name         string
@@ -66,6 +69,7 @@ func TestFleet(t *testing.T) {
 
 // TestFleetIsItsSeeds: how many worlds are simulated at once changes nothing; the seed does.
 func TestFleetIsItsSeeds(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
 	f := smallFleet()
 	f.Chunks, f.Faults = 60, Faults{Vanish: 0.02}
@@ -89,6 +93,7 @@ func TestFleetIsItsSeeds(t *testing.T) {
 // TestCellsApartAreLikeTogether: cells that have each a part of the caches' links end as
 // those that queue there behind each other.
 func TestCellsApartAreLikeTogether(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
 	f := smallFleet()
 	f.Chunks = 60
@@ -108,6 +113,7 @@ func TestCellsApartAreLikeTogether(t *testing.T) {
 
 // TestSample: a part of the cells is what these are among all.
 func TestSample(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
 	f := smallFleet()
 	f.Chunks = 60
@@ -126,6 +132,7 @@ func TestSample(t *testing.T) {
 
 // TestRackLinks: rack links half as wide as their machines together.
 func TestRackLinks(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
 	f := smallFleet()
 	f.Regions, f.RackMachines, f.RackRate = 1, 10, 5*200*mbit

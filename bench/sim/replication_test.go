@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 func TestReplicationLimits(t *testing.T) {
@@ -51,6 +53,7 @@ func TestReplicationLimits(t *testing.T) {
 }
 
 func TestFleetIsLimitedByCPUAndUplink(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
 	for name, limit := range map[string]func(*Fleet){ // each to 50 Mbit/s
 		"CPU":    func(f *Fleet) { f.CPUPerGB, f.Cores = 320, 2 },
@@ -67,6 +70,7 @@ func TestFleetIsLimitedByCPUAndUplink(t *testing.T) {
 }
 
 func TestSlowestRegionMatchesTheFullRun(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
 	f := smallFleet()
 	f.Regions, f.Cells, f.CellMachines = 3, 1, 8

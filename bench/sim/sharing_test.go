@@ -3,11 +3,14 @@ package sim
 import (
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 // TestHotfixPreemptsBulk starts a small artifact of higher priority in the middle of a
 // large one.
 func TestHotfixPreemptsBulk(t *testing.T) {
+	testenv.Integration(t)
 	const rate = 25_000_000 // 200 Mbit/s
 	for _, c := range []struct {
 		name     string

@@ -7,6 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/swarm"
 )
 
@@ -57,6 +58,7 @@ func equalLinks(machines int, rate int64) Config {
 
 // TestNearTheBound holds the swarm to the least possible time where nothing fails.
 func TestNearTheBound(t *testing.T) {
+	testenv.Integration(t)
 	fast := equalLinks(8, 1000)
 	fast.CacheRate = 10_000 * mbit
 	cut := equalLinks(8, 50)
@@ -81,9 +83,6 @@ func TestNearTheBound(t *testing.T) {
 		{"200 machines, 100 Mbit/s", equalLinks(200, 100), 1, 1.25, 1.06, 1.06},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if raceEnabled && c.cfg.Machines > 100 {
-				t.Skip("half a minute under the race detector, in a package of one goroutine")
-			}
 			_, worst, tail, copies := seeds(t, c.cfg, c.seeds)
 			if worst > c.most || tail > c.tail || copies > c.copies {
 				t.Errorf("want %.2f of the bound, %.2f of the median, %.2f copies at most", c.most, c.tail, c.copies)
@@ -97,10 +96,20 @@ func TestNearTheBound(t *testing.T) {
 // factors: a machine that is not heard, or stops sending, brings nothing of what it
 // takes from the cache, so a tenth more has to leave it.
 func TestFaultsCostTheirShare(t *testing.T) {
+	testenv.Integration(t)
+	checkCostOfFaults(t, false)
+}
+
+func TestFaultsCostTheirShareAtScale(t *testing.T) {
+	testenv.Slow(t)
+	checkCostOfFaults(t, true)
+}
+
+func checkCostOfFaults(t *testing.T, atScale bool) {
 	large := equalLinks(200, 100)
 	large.Seed = 1
 	var sound time.Duration
-	if !raceEnabled {
+	if atScale {
 		sound = run(t, large).Last
 	}
 	for _, c := range []struct {
@@ -132,7 +141,7 @@ func TestFaultsCostTheirShare(t *testing.T) {
 			if mean > c.mean || worst > c.most || copies > c.copies {
 				t.Errorf("want %.2f of the bound in the mean, %.2f at worst, %.2f copies at most", c.mean, c.most, c.copies)
 			}
-			if raceEnabled {
+			if !atScale {
 				return
 			}
 			cfg.Machines = 40
@@ -154,6 +163,7 @@ func TestFaultsCostTheirShare(t *testing.T) {
 // the time that the machines' own links take, they are still asked for one copy. What is
 // on its way through the swarm is not missed.
 func TestFastCachesGiveOneCopy(t *testing.T) {
+	testenv.Integration(t)
 	for name, cfg := range map[string]Config{
 		"many chunks each": {Machines: 80, Chunks: 480, Caches: 4, CacheRate: 10_000 * mbit, Faults: Faults{Vanish: 0.05}},
 		// The caches come round to everybody within a third of a second.
@@ -194,6 +204,7 @@ func TestLiarsAreNamedSoon(t *testing.T) {
 
 // TestSharedLinks has racks whose link to the others is narrower than their machines'.
 func TestSharedLinks(t *testing.T) {
+	testenv.Integration(t)
 	cfg := equalLinks(40, 100)
 	cfg.Racks, cfg.RackRate, cfg.ZoneRate = 3, 3*100*mbit, 9*100*mbit
 	_, worst, _, copies := seeds(t, cfg, 2)
@@ -205,6 +216,7 @@ func TestSharedLinks(t *testing.T) {
 // TestFaults lets several things go wrong at once, and caches; every machine that can
 // finish must do so.
 func TestFaults(t *testing.T) {
+	testenv.Integration(t)
 	outages := func(n, apart int, every, length time.Duration) []Outage {
 		var out []Outage
 		for i := range n {

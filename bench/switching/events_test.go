@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -32,7 +33,7 @@ var events = []event{
 			t.Error("the bad release never started")
 		}
 		failed := time.Now()
-		eventually(t, "v2 serves again", func() bool { return s.load.answeredBy("v2", failed) })
+		testenv.Until(t, 90*time.Second, "v2 serves again", func() bool { return s.load.answeredBy("v2", failed) })
 	}},
 	{"rollback", "v1", func(t *testing.T, s *scene) {
 		d, err := s.api.Rollback(t.Context(), s.app, 0, "")
@@ -41,25 +42,16 @@ var events = []event{
 	}},
 	{"kill at start", "v3", func(t *testing.T, s *scene) {
 		d := s.submit(t, s.app, "v3")
-		eventually(t, "v3 starts", func() bool { return s.hasStarted("v3") })
+		testenv.Until(t, 90*time.Second, "v3 starts", func() bool { return s.hasStarted("v3") })
 		s.killAgent(t)
 		s.await(t, d, starling.PhaseSucceeded)
 	}},
 	{"kill at first answer", "v4", func(t *testing.T, s *scene) {
 		d := s.submit(t, s.app, "v4")
-		eventually(t, "v4 answers a client", func() bool { return s.load.answeredBy("v4", time.Time{}) })
+		testenv.Until(t, 90*time.Second, "v4 answers a client", func() bool { return s.load.answeredBy("v4", time.Time{}) })
 		s.killAgent(t)
 		s.await(t, d, starling.PhaseSucceeded)
 	}},
-}
-
-func eventually(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(90 * time.Second); !holds(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting until %s", what)
-		}
-	}
 }
 
 func runEvents(t *testing.T, c *testCase, m *machine) {
@@ -96,10 +88,10 @@ func runEvents(t *testing.T, c *testCase, m *machine) {
 func play(t *testing.T, e event, s *scene) []request {
 	defer s.load.stop()
 	const requestsBefore, requestsAfter = 2 * clients, 5 * clients
-	eventually(t, "the clients have begun", func() bool { return len(s.load.since(time.Time{})) >= requestsBefore })
+	testenv.Until(t, 90*time.Second, "the clients have begun", func() bool { return len(s.load.since(time.Time{})) >= requestsBefore })
 	e.run(t, s)
 	ended := time.Now()
-	eventually(t, "the clients have sent more requests", func() bool { return len(s.load.since(ended)) >= requestsAfter })
+	testenv.Until(t, 90*time.Second, "the clients have sent more requests", func() bool { return len(s.load.since(ended)) >= requestsAfter })
 	requests := s.load.stop()
 	for _, r := range s.load.since(ended) {
 		if r.err != nil || r.release != e.serving {

@@ -1,5 +1,0 @@
-//go:build !race
-
-package plane
-
-const few = 300 // schedules
