@@ -17,6 +17,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -105,9 +106,7 @@ func TestErrorsAreTheDomains(t *testing.T) {
 }
 
 func TestNobodyThere(t *testing.T) {
-	srv := httptest.NewServer(http.NotFoundHandler())
-	srv.Close()
-	c, err := New(Config{Addr: srv.URL})
+	c, err := New(Config{Addr: fmt.Sprint("http://127.0.0.1:", testenv.FreePort(t))})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -9,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -31,9 +33,8 @@ func TestRequestsGoOnToTheNextServer(t *testing.T) {
 		panic(http.ErrAbortHandler) // read, and never answered
 	}))
 	defer breaks.Close()
-	gone := httptest.NewServer(nil)
-	gone.Close()
-	c, err := New(Config{Addr: gone.URL + ", " + breaks.URL + "," + good.URL})
+	gone := fmt.Sprint("http://127.0.0.1:", testenv.FreePort(t))
+	c, err := New(Config{Addr: gone + ", " + breaks.URL + "," + good.URL})
 	if err != nil {
 		t.Fatal(err)
 	}

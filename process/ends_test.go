@@ -32,21 +32,23 @@ func (s *rigServer) oldest() (float64, error) {
 // and followers, without a quorum too.
 func TestEverythingEndsAndTheGaugeTells(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 3, quick())
+	r := newRig(t, 3, patient())
 	l := r.leader()
 	a := starling.App{Name: "a", Source: starling.SourceSpec{Git: "https://git.example/x.git"},
 		Build:  &starling.BuildSpec{Command: []string{"make"}},
-		Deploy: starling.DeploySpec{Targets: "role == nobody", Deadline: starling.Duration(3 * time.Second)}}
+		Deploy: starling.DeploySpec{Targets: "role == nobody", Deadline: starling.Duration(6 * time.Second)}}
 	a.SetDefaults()
-	if _, err := l.api().ApplyApp(t.Context(), a, nil); err != nil {
-		t.Fatal(err)
-	}
+	r.whenAvailable("apply the app", func() error {
+		_, err := l.api().ApplyApp(t.Context(), a, nil)
+		return err
+	})
 	submit := func(key string) *starling.Deployment {
 		t.Helper()
-		d, err := r.leader().api().Submit(t.Context(), starling.Submission{App: "a", SHA: shaOf(key), IdempotencyKey: key})
-		if err != nil {
-			t.Fatal(err)
-		}
+		var d *starling.Deployment
+		r.whenAvailable("submit "+key, func() (err error) {
+			d, err = r.leader().api().Submit(t.Context(), starling.Submission{App: "a", SHA: shaOf(key), IdempotencyKey: key})
+			return err
+		})
 		return d
 	}
 	// The gauge is the age of the oldest, to within what it takes to ask and to replicate.

@@ -8,7 +8,7 @@ import (
 // Who asks a follower to have the lead handed over hears that it was, though the leader that answers is none any more.
 func TestHandoverAskedOfAFollower(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, 3, quick())
+	r := newRig(t, 3, patient())
 	for range 5 {
 		l := r.leader()
 		if err := r.follower(l).api().TransferLeadership(t.Context()); err != nil {

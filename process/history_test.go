@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/bench/history"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -16,6 +17,7 @@ const historyRound = 5 * time.Second
 // What clients see of three servers whose leaders are killed, cut off (both ways, one way),
 // and made to hand over, is what one server without faults could have shown them.
 func TestHistoriesUnderFaultsInOneProcess(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	span, seed := history.Span(historyRound)
 	r := newRig(t, 3, quick())

@@ -25,8 +25,9 @@ func medianAndMost(ds []time.Duration) (time.Duration, time.Duration) {
 // seconds. What is submitted meanwhile at the others waits and succeeds, with a key or
 // without, and is there once.
 func TestALeadersDeathCostsAWaitAndNoError(t *testing.T) {
-	t.Parallel()
-	r := newRig(t, 3, raftnode.Timing{})
+	// A new leader that misses its lease leaves submissions without a key undecided. So the lease is as long as
+	// the default heartbeat timeout allows, and no other test runs meanwhile.
+	r := newRig(t, 3, raftnode.Timing{LeaderLease: time.Second})
 	r.leader()
 	r.apply("a")
 	var without, waits []time.Duration
@@ -40,6 +41,7 @@ func TestALeadersDeathCostsAWaitAndNoError(t *testing.T) {
 			}
 		}
 		died := time.Now()
+		l.kill() // first, because a submission that still reached it would have an unknown outcome
 		type result struct {
 			wait time.Duration
 			err  error
@@ -56,7 +58,6 @@ func TestALeadersDeathCostsAWaitAndNoError(t *testing.T) {
 				results <- result{time.Since(begun), err}
 			}()
 		}
-		l.kill()
 		r.leader()
 		without = append(without, time.Since(died))
 		for range cap(results) {

@@ -3,10 +3,13 @@ package process
 import (
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 // Who held the data directory may need a moment to be gone; who stays is not waited for.
 func TestDataDirIsHadAMomentLater(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
 	dir := t.TempDir()
 	unlock, err := LockDataDir(dir)

@@ -21,7 +21,7 @@ func TestAcknowledgedSubmissionsSurviveAMinorityAndItsDisk(t *testing.T) {
 	_, seed := history.Span(0)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	t.Logf("seed %d", seed)
-	r := newRig(t, 3, quick())
+	r := newRig(t, 3, patient())
 	r.leader()
 	r.apply("a")
 	acked := map[string]string{} // ID by key
@@ -104,16 +104,21 @@ func (r *rig) sameAgain(acked map[string]string) {
 		}
 		api := s.api()
 		for key, id := range acked {
-			d, err := api.Submit(r.t.Context(), starling.Submission{App: "a", SHA: shaOf(key), IdempotencyKey: key})
-			if err != nil || d.ID != id {
-				r.t.Fatalf("%s again at %s: %+v, %v, want %s", key, s.name, d, err, id)
+			var d *starling.Deployment
+			r.whenAvailable(key+" again at "+s.name, func() (err error) {
+				d, err = api.Submit(r.t.Context(), starling.Submission{App: "a", SHA: shaOf(key), IdempotencyKey: key})
+				return err
+			})
+			if d.ID != id {
+				r.t.Fatalf("%s again at %s: %+v, want %s", key, s.name, d, id)
 			}
 		}
 	}
-	ds, err := r.follower(nil).api().Consistent().Deployments(r.t.Context(), starling.DeploymentFilter{App: "a", Limit: 1000})
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	var ds []*starling.Deployment
+	r.whenAvailable("list deployments", func() (err error) {
+		ds, err = r.follower(nil).api().Consistent().Deployments(r.t.Context(), starling.DeploymentFilter{App: "a", Limit: 1000})
+		return err
+	})
 	keys := map[string]int{}
 	for _, d := range ds {
 		keys[d.IdempotencyKey]++

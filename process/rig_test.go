@@ -21,6 +21,7 @@ import (
 	"github.com/starlingdeploy/starling/bench/history"
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -66,8 +67,28 @@ func quick() raftnode.Timing {
 	}
 }
 
+// patient is quick with timeouts that a loaded host does not miss, for tests that lose leaders only on purpose.
+func patient() raftnode.Timing {
+	timing := quick()
+	timing.Heartbeat, timing.Election, timing.LeaderLease = 1500*time.Millisecond, 1500*time.Millisecond, 1500*time.Millisecond
+	return timing
+}
+
+// whenAvailable repeats an idempotent request while the region has no leader. Any other error fails the test.
+func (r *rig) whenAvailable(what string, request func() error) {
+	r.t.Helper()
+	r.eventually(what, func() error {
+		err := request()
+		if err != nil && !errors.Is(err, starling.ErrUnavailable) {
+			r.t.Fatalf("%s: %v", what, err)
+		}
+		return err
+	})
+}
+
 func newRig(t *testing.T, servers int, timing raftnode.Timing) *rig {
 	t.Helper()
+	testenv.Integration(t)
 	ca, err := pki.NewCA("test", time.Now())
 	if err != nil {
 		t.Fatal(err)
@@ -76,7 +97,7 @@ func newRig(t *testing.T, servers int, timing raftnode.Timing) *rig {
 	for i := range servers {
 		s := &rigServer{rig: r, name: fmt.Sprintf("s%d", i+1), dir: t.TempDir()}
 		s.credentials = r.issue(s.name, starling.RoleServer)
-		s.addr, s.http = freeUDP(t), freeTCP(t)
+		s.addr, s.http = reservedAddr(t), reservedAddr(t)
 		r.net.name(s.addr, s.name)
 		r.servers = append(r.servers, s)
 		r.members.add(starling.Node{Name: s.name, Region: r.region, Roles: []starling.Role{starling.RoleServer}, Addr: s.addr, HTTP: s.http, Alive: true})
@@ -106,24 +127,10 @@ func (r *rig) issue(name string, roles ...starling.Role) *pki.Credentials {
 	return c
 }
 
-func freeUDP(t *testing.T) string {
+// reservedAddr returns an address that stays free while a server is down.
+func reservedAddr(t *testing.T) string {
 	t.Helper()
-	c, err := net.ListenPacket("udp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	return c.LocalAddr().String()
-}
-
-func freeTCP(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
+	return fmt.Sprint("127.0.0.1:", testenv.FreePort(t))
 }
 
 // start opens the server on its disk, as a process that begins does.
@@ -399,13 +406,12 @@ func (r *rig) apply(names ...string) {
 
 func (r *rig) eventually(what string, ok func() error) {
 	r.t.Helper()
-	var err error
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		if err = ok(); err == nil {
-			return
+	testenv.Eventually(r.t, time.Minute, func() error {
+		if err := ok(); err != nil {
+			return fmt.Errorf("%s: %w", what, err)
 		}
-	}
-	r.t.Fatalf("%s: not within a minute: %v", what, err)
+		return nil
+	})
 }
 
 // rigMembers is what gossip would tell.

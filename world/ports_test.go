@@ -3,16 +3,18 @@ package world
 import (
 	"net"
 	"testing"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 // Worlds that start at the same moment do not both take the usual port, though neither listens yet.
 func TestTheUsualPortIsForOneWorld(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	port := testenv.FreePort(t)
+	l, err := net.Listen("tcp", loopback(port))
 	if err != nil {
 		t.Fatal(err)
 	}
-	port := l.Addr().(*net.TCPAddr).Port
 	var first, second ports
 	defer first.release()
 	if first.takeThis(port) {

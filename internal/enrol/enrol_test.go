@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/enrol"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -42,7 +43,7 @@ func (w *world) well(t *testing.T) {
 		t.Errorf("valid for %s", life)
 	}
 	r, ok := w.servers[0].fsm.View().Machine("m1")
-	w.eventually("s1 knows m1", func() bool { r, ok = w.servers[0].fsm.View().Machine("m1"); return ok })
+	testenv.Until(w.t, time.Minute, "s1 knows m1", func() bool { r, ok = w.servers[0].fsm.View().Machine("m1"); return ok })
 	if r.Cell == "" || r.Zone != "a" || r.Rack != "r1" || r.Tags["role"] != "web" || r.Gossip != "127.0.0.1:7472" || r.Standing != starling.StandingActive {
 		t.Errorf("recorded %+v", r)
 	}
@@ -76,8 +77,9 @@ func (w *world) refused(t *testing.T) {
 	}
 	revoked := w.token(many)
 	w.propose(raftfsm.TypeJoinTokenRevoke, raftfsm.JoinTokenRevoke{ID: tokenID(t, revoked)})
-	old := w.token(func(k *starling.JoinToken) { k.ExpiresAt = time.Now().Add(300 * time.Millisecond) })
-	time.Sleep(400 * time.Millisecond)
+	expiry := time.Now().Add(3 * time.Second) // it must still be valid when it is committed
+	old := w.token(func(k *starling.JoinToken) { k.ExpiresAt = expiry })
+	time.Sleep(time.Until(expiry) + 100*time.Millisecond)
 	zone := w.token(func(k *starling.JoinToken) { k.Zone = "b" })
 	tag := w.token(func(k *starling.JoinToken) { k.Tags = map[string]string{"role": "web"} })
 	part := strings.Split(good, ".")
@@ -197,7 +199,7 @@ func (w *world) lostAnswer(t *testing.T) {
 
 func (w *world) leader() *regionServer {
 	var l *regionServer
-	w.eventually("somebody leads", func() bool {
+	testenv.Until(w.t, time.Minute, "somebody leads", func() bool {
 		for _, s := range w.servers {
 			if s.raft.IsLeader() {
 				l = s

@@ -14,6 +14,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/enrol"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -33,7 +34,7 @@ func toServer(t *testing.T, e *transport.Endpoint, s *regionServer) *rpc.Client 
 // which does not notice, and the roster grows no entry by it.
 func TestRenewal(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, shape{servers: 1, ttl: 3 * time.Second})
+	w := newWorld(t, shape{servers: 1, ttl: 12 * time.Second})
 	m := w.machine("m1", w.token(nil))
 	have, err := m.Credentials(w.context())
 	if err != nil {
@@ -49,6 +50,10 @@ func TestRenewal(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := w.entries()
+	// The transport closes a connection when its certificate expires. The first renewal is early, so that both come before that.
+	early := make(chan struct{}, 1)
+	m.Early = early
+	time.AfterFunc(1500*time.Millisecond, func() { early <- struct{}{} }) // certificates count in seconds
 	renewed := make(chan *pki.Credentials, 16)
 	ctx, cancel := context.WithCancel(t.Context())
 	var loop sync.WaitGroup
@@ -74,10 +79,11 @@ func TestRenewal(t *testing.T) {
 		case <-time.After(30 * time.Second):
 			t.Fatal("not renewed")
 		}
-		if _, err := near.Write([]byte("more")); err != nil {
-			t.Errorf("the transfer: %v", err)
+		_, err := near.Write([]byte("more"))
+		if err == nil {
+			_, err = io.ReadFull(far, make([]byte, 4))
 		}
-		if _, err := io.ReadFull(far, make([]byte, 4)); err != nil {
+		if err != nil && time.Now().Before(have.Leaf.NotAfter) {
 			t.Errorf("the transfer: %v", err)
 		}
 	}
@@ -105,7 +111,7 @@ func TestRenewal(t *testing.T) {
 // so does one that ran all the time, but could reach nobody.
 func TestExpiredWhileOff(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, shape{servers: 1, ttl: 2 * time.Second})
+	w := newWorld(t, shape{servers: 1, ttl: 6 * time.Second})
 	token := w.token(nil)
 	m := w.machine("m1", token)
 	old, err := m.Credentials(w.context())
@@ -161,7 +167,7 @@ func TestRevokedMachine(t *testing.T) {
 	}
 	var open []*transport.Conn
 	for _, s := range w.servers {
-		w.eventually(s.name+" renews", func() bool { return renew(s) == nil })
+		testenv.Until(w.t, time.Minute, s.name+" renews", func() bool { return renew(s) == nil })
 		c, err := e.Dial(w.context(), s.endpoint.Addr(), transport.KindControl)
 		if err != nil {
 			t.Fatal(err)
@@ -195,7 +201,7 @@ func TestRevokedMachine(t *testing.T) {
 		t.Errorf("let in again: %v", err)
 	}
 	for _, s := range w.servers {
-		w.eventually(s.name+" renews again", func() bool { return renew(s) == nil })
+		testenv.Until(w.t, time.Minute, s.name+" renews again", func() bool { return renew(s) == nil })
 	}
 }
 

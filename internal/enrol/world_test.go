@@ -19,6 +19,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/internal/enrol"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -63,6 +64,7 @@ type shape struct {
 
 func newWorld(t testing.TB, with shape) *world {
 	t.Helper()
+	testenv.Integration(t)
 	ca, err := pki.NewCA("c", time.Now())
 	if err != nil {
 		t.Fatal(err)
@@ -340,16 +342,6 @@ func (w *world) context() context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), 60*time.Second)
 	w.t.Cleanup(cancel)
 	return ctx
-}
-
-// eventually polls until ok.
-func (w *world) eventually(what string, ok func() bool) {
-	w.t.Helper()
-	for end := time.Now().Add(60 * time.Second); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			w.t.Fatalf("never: %s", what)
-		}
-	}
 }
 
 func wants(t *testing.T, what string, err, is error, says ...string) {

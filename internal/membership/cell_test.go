@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -25,7 +26,7 @@ func cellOf(t *testing.T, n int) []*Pool {
 		pools = append(pools, start(t, cellConfig(fmt.Sprintf("m%d", i), pools[0].Addr())))
 	}
 	for _, p := range pools {
-		eventually(t, p, "all members", func() bool { return alive(p) == n })
+		awaitPool(t, p, "all members", func() bool { return alive(p) == n })
 	}
 	return pools
 }
@@ -55,6 +56,7 @@ func TestPoolsOfCellsAndRegionsStayApart(t *testing.T) {
 
 // Somebody of whom gossip does not tell is found all the same, and soon: he is on the others' lists.
 func TestACellFindsWhomGossipLost(t *testing.T) {
+	testenv.Integration(t)
 	t.Parallel()
 	mute := func(name string, join ...string) *Pool {
 		conf := cellConfig(name, join...)
@@ -81,7 +83,7 @@ func TestACellFindsWhomGossipLost(t *testing.T) {
 	first.Announce(12)
 	third := mute("m3", first.Addr())
 	for _, p := range []*Pool{first, second, third} {
-		eventually(t, p, "all three", func() bool { return alive(p) == 3 })
+		awaitPool(t, p, "all three", func() bool { return alive(p) == 3 })
 	}
 	await(t, "what was announced meanwhile", func() (bool, <-chan struct{}) {
 		heard, next := second.Heard()
@@ -177,7 +179,7 @@ func TestReturnAtAnotherAddressIsNoClone(t *testing.T) {
 		t.Fatal(err)
 	}
 	again := start(t, cellConfig("m2", pools[0].Addr()))
-	eventually(t, pools[0], "m2 at its new address", func() bool {
+	awaitPool(t, pools[0], "m2 at its new address", func() bool {
 		m, ok := pools[0].member("m2")
 		return ok && stateOf(m.Status) == StateAlive && gossipAddr(&m) == again.Addr()
 	})
@@ -196,7 +198,7 @@ func TestRotationLeavesNobodyBehindForGood(t *testing.T) {
 	if err := away.Close(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, pools[0], "m2 found dead", func() bool { return pools[0].State("m2") == StateFailed })
+	awaitPool(t, pools[0], "m2 found dead", func() bool { return pools[0].State("m2") == StateFailed })
 	next := bytes.Repeat([]byte{8}, 32)
 	for range 2 { // the second time it changes nothing
 		if err := pools[0].Rotate(t.Context(), next); err != nil {
@@ -215,7 +217,7 @@ func TestRotationLeavesNobodyBehindForGood(t *testing.T) {
 	if err := back.SetKey(next); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, back, "back with the new key", func() bool { return alive(back) == 3 })
+	awaitPool(t, back, "back with the new key", func() bool { return alive(back) == 3 })
 	if err := back.SetKey([]byte("short")); !starling.IsInvalid(err) {
 		t.Errorf("a key of 5 bytes: %v", err)
 	}

@@ -15,8 +15,8 @@ func TestWhatAGossipKeyOpens(t *testing.T) {
 	conf := testConfig("guest", home.Addr())
 	conf.Node.Roles = []starling.Role{starling.RoleCache}
 	guest := start(t, conf)
-	eventually(t, guest, "it sees the members", func() bool { return alive(guest) == 2 })
-	eventually(t, home, "its role is believed", func() bool {
+	awaitPool(t, guest, "it sees the members", func() bool { return alive(guest) == 2 })
+	awaitPool(t, home, "its role is believed", func() bool {
 		return slices.ContainsFunc(home.Members(), func(n starling.Node) bool { return n.Name == "guest" && n.Has(starling.RoleCache) })
 	})
 	for i, pair := range [][2]*Pool{{home, guest}, {guest, home}} {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,6 +15,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -58,6 +58,7 @@ func testConfig(name string, join ...string) Config {
 
 func start(t *testing.T, conf Config) *Pool {
 	t.Helper()
+	testenv.Integration(t)
 	p, err := Start(conf)
 	if err != nil {
 		t.Fatal(err)
@@ -70,22 +71,23 @@ func start(t *testing.T, conf Config) *Pool {
 	return p
 }
 
-// eventually waits on Changed, and now and then without it, until ok.
-func eventually(t *testing.T, p *Pool, what string, ok func() bool) {
+// awaitPool is testenv.Until with the pool's members in the failure message.
+func awaitPool(t *testing.T, p *Pool, what string, ok func() bool) {
 	t.Helper()
-	deadline := time.After(30 * time.Second)
-	for {
-		changed := p.Changed()
+	testenv.Eventually(t, 30*time.Second, func() error {
 		if ok() {
-			return
+			return nil
 		}
-		select {
-		case <-changed:
-		case <-time.After(100 * time.Millisecond):
-		case <-deadline:
-			t.Fatalf("%s: never; members: %+v", what, p.Members())
-		}
-	}
+		return fmt.Errorf("still waiting until %s; members: %+v", what, p.Members())
+	})
+}
+
+// reservedConfig is testConfig with a port that stays free while the member is down.
+func reservedConfig(t *testing.T, name string, join ...string) Config {
+	t.Helper()
+	conf := testConfig(name, join...)
+	conf.Bind = fmt.Sprint("127.0.0.1:", testenv.FreePort(t))
+	return conf
 }
 
 func alive(p *Pool) int {
@@ -108,7 +110,7 @@ func TestFiveMembers(t *testing.T) {
 		pools = append(pools, start(t, testConfig(fmt.Sprintf("n%d", i), pools[0].Addr())))
 	}
 	for _, p := range pools {
-		eventually(t, p, "five members", func() bool { return alive(p) == 5 })
+		awaitPool(t, p, "five members", func() bool { return alive(p) == 5 })
 		<-p.Joined()
 	}
 	got := pools[4].Members()
@@ -128,7 +130,7 @@ func TestFiveMembers(t *testing.T) {
 		if got := pools[1].Tag("n1", "expect"); got != "3" {
 			t.Errorf("own tag is %q at once", got)
 		}
-		eventually(t, pools[2], "tag", func() bool { return pools[2].Tag("n1", "expect") == "3" })
+		awaitPool(t, pools[2], "tag", func() bool { return pools[2].Tag("n1", "expect") == "3" })
 		if got := pools[2].Reserved()["n1"]; len(got) != 1 || got["expect"] != "3" {
 			t.Errorf("reserved tags %v", got)
 		}
@@ -143,21 +145,21 @@ func TestFiveMembers(t *testing.T) {
 		if err := pools[1].SetTag("expect", ""); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, pools[2], "tag gone", func() bool { return pools[2].Tag("n1", "expect") == "" })
+		awaitPool(t, pools[2], "tag gone", func() bool { return pools[2].Tag("n1", "expect") == "" })
 	})
 
 	t.Run("leave", func(t *testing.T) {
 		if err := pools[3].Leave(); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, pools[0], "n3 left", func() bool { return pools[0].State("n3") == StateLeft && alive(pools[0]) == 4 })
+		awaitPool(t, pools[0], "n3 left", func() bool { return pools[0].State("n3") == StateLeft && alive(pools[0]) == 4 })
 	})
 
 	t.Run("failure", func(t *testing.T) {
 		if err := pools[4].Close(); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, pools[0], "n4 failed", func() bool { return pools[0].State("n4") == StateFailed && alive(pools[0]) == 3 })
+		awaitPool(t, pools[0], "n4 failed", func() bool { return pools[0].State("n4") == StateFailed && alive(pools[0]) == 3 })
 		if err := pools[0].ForceLeave("n1"); err == nil {
 			t.Error("a live member was forced to leave")
 		}
@@ -167,14 +169,14 @@ func TestFiveMembers(t *testing.T) {
 		if err := pools[0].ForceLeave("n4"); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, pools[1], "n4 gone", func() bool { return pools[1].State("n4") == StateLeft })
+		awaitPool(t, pools[1], "n4 gone", func() bool { return pools[1].State("n4") == StateLeft })
 	})
 }
 
 func TestReturnsAtAnotherAddress(t *testing.T) {
 	a := start(t, testConfig("a"))
 	b := start(t, testConfig("b", a.Addr()))
-	eventually(t, a, "two members", func() bool { return alive(a) == 2 })
+	awaitPool(t, a, "two members", func() bool { return alive(a) == 2 })
 	old := b.Addr()
 	if err := b.Close(); err != nil {
 		t.Fatal(err)
@@ -185,7 +187,7 @@ func TestReturnsAtAnotherAddress(t *testing.T) {
 	if b.Addr() == old {
 		t.Skip("the kernel gave the same port again")
 	}
-	eventually(t, a, "b at its new address", func() bool {
+	awaitPool(t, a, "b at its new address", func() bool {
 		m := a.Members()
 		return len(m) == 2 && m[1].Alive && m[1].Addr == "10.0.0.2:9999"
 	})
@@ -197,27 +199,27 @@ func TestRejoinsWhomItKnew(t *testing.T) {
 	conf := testConfig("b", a.Addr())
 	conf.PeersFile = filepath.Join(t.TempDir(), "gossip", "peers.json")
 	b := start(t, conf)
-	eventually(t, b, "two members", func() bool { return alive(b) == 2 })
-	eventually(t, b, "a remembered", func() bool {
+	awaitPool(t, b, "two members", func() bool { return alive(b) == 2 })
+	awaitPool(t, b, "a remembered", func() bool {
 		peers, err := readPeers(conf.PeersFile)
 		return err == nil && len(peers) == 1 && peers[0] == a.Addr()
 	})
 	if err := b.Close(); err != nil { // without Leave: the others find it dead
 		t.Fatal(err)
 	}
-	eventually(t, a, "b found dead", func() bool { return a.State("b") == StateFailed })
+	awaitPool(t, a, "b found dead", func() bool { return a.State("b") == StateFailed })
 	conf.Join = nil
 	b = start(t, conf)
-	eventually(t, b, "two members again", func() bool { return alive(b) == 2 })
+	awaitPool(t, b, "two members again", func() bool { return alive(b) == 2 })
 	<-b.Joined()
-	eventually(t, a, "b alive again", func() bool { return a.State("b") == StateAlive })
+	awaitPool(t, a, "b alive again", func() bool { return a.State("b") == StateAlive })
 }
 
 // The list of peers changes with those that are lost, not with all that come and go.
 func TestPeersAreKeptWhileTheyLive(t *testing.T) {
 	a := start(t, testConfig("a"))
 	b := start(t, testConfig("b", a.Addr()))
-	eventually(t, a, "two members", func() bool { return alive(a) == 2 })
+	awaitPool(t, a, "two members", func() bool { return alive(a) == 2 })
 	peers, news := a.choosePeers(nil)
 	if !news || len(peers) != 1 || peers[0] != b.Addr() {
 		t.Fatalf("peers %v, news %v", peers, news)
@@ -231,17 +233,12 @@ func TestPeersAreKeptWhileTheyLive(t *testing.T) {
 }
 
 func TestJoinRetriesUntilSomebodyIsThere(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	addr := ln.Addr().String()
-	ln.Close()
+	addr := fmt.Sprint("127.0.0.1:", testenv.FreePort(t))
 	var logs logBuffer
 	conf := testConfig("a", addr)
 	conf.Logger = slog.New(slog.NewTextHandler(&logs, nil))
 	a := start(t, conf)
-	eventually(t, a, "a failed join in the log", func() bool { return strings.Contains(logs.String(), "cannot join") })
+	awaitPool(t, a, "a failed join in the log", func() bool { return strings.Contains(logs.String(), "cannot join") })
 	select {
 	case <-a.Joined():
 		t.Fatal("joined nobody")
@@ -250,17 +247,17 @@ func TestJoinRetriesUntilSomebodyIsThere(t *testing.T) {
 	late := testConfig("b")
 	late.Bind = addr
 	b := start(t, late)
-	eventually(t, b, "two members", func() bool { return alive(b) == 2 })
+	awaitPool(t, b, "two members", func() bool { return alive(b) == 2 })
 	<-a.Joined()
 }
 
 // All whom a pool joins by stop in good order and start again, knowing nobody: the others
 // find them in seconds, not at their next look a minute later.
 func TestSeedsThatReturnAreFound(t *testing.T) {
-	a := start(t, testConfig("a"))
+	a := start(t, reservedConfig(t, "a"))
 	b := start(t, testConfig("b", a.Addr()))
 	c := start(t, testConfig("c", a.Addr()))
-	eventually(t, b, "three members", func() bool { return alive(b) == 3 && alive(c) == 3 })
+	awaitPool(t, b, "three members", func() bool { return alive(b) == 3 && alive(c) == 3 })
 	if err := a.Leave(); err != nil {
 		t.Fatal(err)
 	}
@@ -268,13 +265,13 @@ func TestSeedsThatReturnAreFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, p := range []*Pool{b, c} {
-		eventually(t, p, "a gone", func() bool { return alive(p) == 2 })
+		awaitPool(t, p, "a gone", func() bool { return alive(p) == 2 })
 	}
 	again := testConfig("a")
 	again.Bind = a.Addr()
 	a = start(t, again)
 	began := time.Now()
-	eventually(t, a, "three members again", func() bool { return alive(a) == 3 })
+	awaitPool(t, a, "three members again", func() bool { return alive(a) == 3 })
 	if took := time.Since(began); took > 15*time.Second { // of 30 to 90
 		t.Errorf("found after %s", took)
 	}
@@ -289,12 +286,16 @@ func TestSeedsThatRestartFindTheOthers(t *testing.T) {
 		c.PeersFile = filepath.Join(dir, name, "peers.json")
 		return c
 	}
-	a := start(t, conf("a"))
-	b := start(t, conf("b", a.Addr()))
+	reserved := func(c Config) Config {
+		c.Bind = reservedConfig(t, c.Node.Name).Bind
+		return c
+	}
+	a := start(t, reserved(conf("a")))
+	b := start(t, reserved(conf("b", a.Addr())))
 	c := start(t, conf("c", a.Addr(), b.Addr()))
 	seeds := []*Pool{a, b}
 	for _, p := range seeds {
-		eventually(t, p, "three members remembered", func() bool {
+		awaitPool(t, p, "three members remembered", func() bool {
 			peers, err := readPeers(filepath.Join(dir, p.conf.Node.Name, "peers.json"))
 			return err == nil && len(peers) == 2
 		})
@@ -311,7 +312,7 @@ func TestSeedsThatRestartFindTheOthers(t *testing.T) {
 		seeds[i] = start(t, again)
 	}
 	for _, p := range seeds {
-		eventually(t, p, "three members again", func() bool { return alive(p) == 3 })
+		awaitPool(t, p, "three members again", func() bool { return alive(p) == 3 })
 	}
 	if took := time.Since(began); took > 10*time.Second { // memberlist's next exchange is 30 s away
 		t.Errorf("found after %s", took)
@@ -368,8 +369,8 @@ func TestKeyRotation(t *testing.T) {
 	conf.KeyringFile = file
 	a := start(t, conf)
 	b := start(t, testConfig("b", a.Addr()))
-	eventually(t, a, "two members", func() bool { return alive(a) == 2 })
-	eventually(t, b, "two members", func() bool { return alive(b) == 2 })
+	awaitPool(t, a, "two members", func() bool { return alive(a) == 2 })
+	awaitPool(t, b, "two members", func() bool { return alive(b) == 2 })
 
 	next := bytes.Repeat([]byte{8}, 16)
 	if _, err := a.InstallKey([]byte("short")); !starling.IsInvalid(err) {
@@ -400,7 +401,7 @@ func TestKeyRotation(t *testing.T) {
 	}
 	conf.Join = []string{b.Addr()}
 	a = start(t, conf)
-	eventually(t, a, "two members again", func() bool { return alive(a) == 2 })
+	awaitPool(t, a, "two members again", func() bool { return alive(a) == 2 })
 	old := start(t, testConfig("old"))
 	if _, err := old.Join([]string{b.Addr()}); err == nil {
 		t.Error("joined with a key that was removed")

@@ -21,7 +21,7 @@ func TestKeyringWaitsForEveryServer(t *testing.T) {
 	key := bytes.Repeat([]byte{8}, 32)
 	step := func(step starling.KeyStep, key, refusal string) {
 		t.Helper()
-		eventually(t, a, string(step)+" "+refusal, func() bool {
+		awaitPool(t, a, string(step)+" "+refusal, func() bool {
 			err := a.ChangeKeyring(starling.KeyringChange{Step: step, Key: key}, func() error { return nil })
 			return (err == nil) == (refusal == "") && (err == nil || strings.Contains(err.Error(), refusal))
 		})

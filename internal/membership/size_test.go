@@ -30,7 +30,7 @@ func TestGossipFitsSmallPaths(t *testing.T) {
 		pools = append(pools, start(t, c))
 	}
 	for _, p := range pools {
-		eventually(t, p, "all members", func() bool { return alive(p) == members })
+		awaitPool(t, p, "all members", func() bool { return alive(p) == members })
 	}
 	largest := 0.0
 	for _, interval := range sink.Data() {

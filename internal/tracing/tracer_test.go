@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 // answering is a collector that tells by a request's body which status to answer with.
@@ -34,6 +35,7 @@ func TestOffByDefault(t *testing.T) {
 }
 
 func TestFewOfAFleetTrace(t *testing.T) {
+	testenv.Integration(t)
 	tracer := New(slog.Default())
 	tracer.SendTo(&Collector{MachinesPerCell: 3})
 	tracing := 0
