@@ -71,6 +71,7 @@ var floors = map[string]int{
 	"packaging/compat":   9,
 
 	"bench/faults":  1,
+	"bench/vclock":  0,
 	"bench/lab":     2,
 	"bench/history": 2,
 	"bench/trial":   3,

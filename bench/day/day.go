@@ -99,18 +99,19 @@ func Run(c Config) (*Result, error) {
 	began := time.Now()
 	w := newWorld(c)
 	w.begin()
-	for end := c.Span + starling.DefaultDeadline + time.Hour; w.failed == nil; {
-		if w.seq%256 == 0 && c.Stopped != nil {
+	end := c.Span + starling.DefaultDeadline + time.Hour
+	for step := 0; w.failed == nil; step++ {
+		if step%256 == 0 && c.Stopped != nil {
 			if err := c.Stopped(); err != nil {
 				return nil, err
 			}
 		}
-		do, ok := w.next(end)
+		e, ok := w.Next(end)
 		if !ok {
 			break
 		}
-		do()
-		if w.now >= c.Span && w.ended == len(w.fates) {
+		e.Do()
+		if w.Now >= c.Span && w.ended == len(w.fates) {
 			break
 		}
 	}

@@ -104,15 +104,15 @@ func TestLinkShares(t *testing.T) {
 	l := w.newLink(100)
 	ends := map[string]time.Duration{}
 	send := func(name string, bytes float64, priority int, deadline time.Duration) *transfer {
-		return l.send(bytes, priority, deadline, func() { ends[name] = w.now.Round(time.Millisecond) })
+		return l.send(bytes, priority, deadline, func() { ends[name] = w.Now.Round(time.Millisecond) })
 	}
 	send("near", 750, 0, time.Minute)
 	send("far", 500, 0, time.Hour)
 	gone := send("gone", 1e6, 0, 2*time.Hour)
-	w.at(0, func() { l.cancel(gone) })
-	w.at(5*time.Second, func() { send("urgent", 300, 1, time.Hour) })
-	for do, ok := w.next(time.Hour); ok; do, ok = w.next(time.Hour) {
-		do()
+	w.At(0, func() { l.cancel(gone) })
+	w.At(5*time.Second, func() { send("urgent", 300, 1, time.Hour) })
+	for e, ok := w.Next(time.Hour); ok; e, ok = w.Next(time.Hour) {
+		e.Do()
 	}
 	// near: 5 s at 75, then 3 s nothing, then 5 s at 75; far: 10 s at 25, then all.
 	want := map[string]time.Duration{"urgent": 8 * time.Second, "near": 13 * time.Second, "far": 15500 * time.Millisecond}

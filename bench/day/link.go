@@ -53,14 +53,14 @@ func (l *link) cancel(t *transfer) {
 
 // settle accounts for what has moved since the last deal.
 func (l *link) settle() {
-	d := l.w.now - l.since
+	d := l.w.Now - l.since
 	if len(l.all) > 0 {
-		l.busy.add(l.since, l.w.now, 1)
+		l.busy.add(l.since, l.w.Now, 1)
 	}
 	for _, t := range l.all {
 		t.left -= t.rate * d.Seconds()
 	}
-	l.since = l.w.now
+	l.since = l.w.Now
 }
 
 // deal gives each transfer its rate and waits for the first to end.
@@ -93,7 +93,7 @@ func (l *link) deal() {
 		}
 	}
 	version := l.version
-	l.w.after(time.Duration(first*1e9)+time.Microsecond, func() {
+	l.w.After(time.Duration(first*1e9)+time.Microsecond, func() {
 		if l.version == version {
 			l.end()
 		}

@@ -50,7 +50,7 @@ func (w *world) submissions() {
 		}
 		w.fates = append(w.fates, f)
 		w.byID[f.id] = f
-		w.at(at, func() { w.submit(f) })
+		w.At(at, func() { w.submit(f) })
 	}
 }
 

@@ -68,7 +68,7 @@ func (w *world) steer(f *fate, d *starling.Deployment) {
 
 // later does something unless the part has stopped meanwhile.
 func (p *part) later(d time.Duration, do func()) {
-	p.region.w.after(d, func() {
+	p.region.w.After(d, func() {
 		if !p.over {
 			do()
 		}

@@ -69,7 +69,7 @@ func (w *world) grant() {
 // build works on a job as chance has it.
 func (k *worker) build(d *starling.Deployment) {
 	w, f := k.w, k.w.byID[d.ID]
-	k.job, k.lease, k.since = f, d.Lease, w.now
+	k.job, k.lease, k.since = f, d.Lease, w.Now
 	f.attempts++
 	took, lease := f.build, d.Lease
 	end := k.complete
@@ -79,7 +79,7 @@ func (k *worker) build(d *starling.Deployment) {
 	case f.broken:
 		took, end = time.Duration(w.rng.Float64()*float64(took)), k.fail
 	}
-	w.after(took, func() {
+	w.After(took, func() {
 		if k.lease == lease {
 			end()
 		}
@@ -88,9 +88,9 @@ func (k *worker) build(d *starling.Deployment) {
 
 // free ends the work on a job.
 func (k *worker) free(rest time.Duration) {
-	k.w.working.add(k.since, k.w.now, 1)
+	k.w.working.add(k.since, k.w.Now, 1)
 	k.job, k.lease = nil, 0
-	k.w.after(rest, k.seek)
+	k.w.After(rest, k.seek)
 }
 
 // die makes the worker silent; another takes its place after a while.
@@ -131,5 +131,5 @@ func (w *world) beat() {
 			k.free(askPause)
 		}
 	}
-	w.after(beatEvery, w.beat)
+	w.After(beatEvery, w.beat)
 }

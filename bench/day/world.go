@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/starlingdeploy/starling/bench/vclock"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -28,7 +29,7 @@ var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // world is one day.
 type world struct {
-	queue
+	vclock.Queue
 	conf Config
 	rng  *rand.Rand
 
@@ -74,7 +75,7 @@ func newWorld(c Config) *world {
 	return w
 }
 
-func (w *world) wall() time.Time { return epoch.Add(w.now) }
+func (w *world) wall() time.Time { return epoch.Add(w.Now) }
 
 func (w *world) fail(err error) {
 	if w.failed == nil {
@@ -98,7 +99,7 @@ func (w *world) begin() {
 		k := &worker{w: w, name: fmt.Sprintf("worker-%04d", i)}
 		w.workers = append(w.workers, k)
 		add(k.name, starling.RoleWorker)
-		w.after(time.Duration(i)*time.Millisecond, k.seek)
+		w.After(time.Duration(i)*time.Millisecond, k.seek)
 	}
 	slices.SortFunc(members, func(a, b starling.Node) int {
 		if a.Name < b.Name {
@@ -150,14 +151,14 @@ func (w *world) enter(cmds []raftfsm.Command) []raftfsm.Result {
 
 // look has the leader look soon, at most once in lookRest.
 func (w *world) look(rest time.Duration) {
-	at := max(w.now+rest, w.lastLook+lookRest)
+	at := max(w.Now+rest, w.lastLook+lookRest)
 	if w.lookAt >= 0 && w.lookAt <= at {
 		return
 	}
 	w.lookAt = at
-	w.at(at, func() {
+	w.At(at, func() {
 		if w.lookAt == at {
-			w.lookAt, w.lastLook = -1, w.now
+			w.lookAt, w.lastLook = -1, w.Now
 			w.decide()
 			w.look(lookEvery)
 		}

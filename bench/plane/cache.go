@@ -25,7 +25,7 @@ func (c *cache) poll() {
 	if !c.w.busy() {
 		pause = 10 * time.Second
 	}
-	c.w.after(pause, c.poll)
+	c.w.After(pause, c.poll)
 	if !c.up {
 		return
 	}
@@ -45,7 +45,7 @@ func (c *cache) poll() {
 				Artifact: want.Artifact, ChunksDone: done, ChunksTotal: sharesOf, Complete: done == sharesOf, Caches: live,
 			})
 		}
-		c.w.after(c.w.late(), func() {
+		c.w.After(c.w.late(), func() {
 			c.region.atLeader(&c.node, hopWithin, func(s *server, a reply) { s.cacheReport(r, a) }, func(any, error) {})
 		})
 	})

@@ -131,7 +131,7 @@ func (m *machine) speak(nodes []starling.Node) {
 		m.seat.tally, m.seat.told = t, ""
 		m.w.stats.Speakers++
 	}
-	now := epoch.Add(m.w.now)
+	now := epoch.Add(m.w.Now)
 	r := rpc.CellReport{Cell: m.seat.cell, Version: m.seat.version, Relay: starling.Node{Name: plain(&m.node), Region: m.region.name, Addr: addr(&m.node)}, Gossip: addr(&m.node)}
 	var alive []starling.Node
 	for _, n := range nodes {
@@ -148,7 +148,7 @@ func (m *machine) speak(nodes []starling.Node) {
 		app, _ := t.Count(m.apps[name].goal, now)
 		r.Apps = append(r.Apps, app)
 	}
-	m.w.after(m.w.late(), func() {
+	m.w.After(m.w.late(), func() {
 		m.region.atLeader(&m.node, hopWithin, func(s *server, a reply) { s.cellReport(r, a) }, func(any, error) {})
 	})
 }
@@ -166,7 +166,7 @@ func (m *machine) reportToSpeaker(all []starling.MachineReport) {
 			return
 		}
 		for _, r := range all {
-			if _, err := to.seat.tally.Record(r, epoch.Add(m.w.now)); err != nil {
+			if _, err := to.seat.tally.Record(r, epoch.Add(m.w.Now)); err != nil {
 				m.seat.told = ""
 			}
 		}

@@ -91,7 +91,7 @@ func (w *world) late() time.Duration {
 // fail ends the run with the first promise that was broken.
 func (w *world) fail(format string, args ...any) {
 	if w.failed == nil {
-		w.failed = fmt.Errorf("at %s: %s", w.now.Truncate(time.Millisecond), fmt.Sprintf(format, args...))
+		w.failed = fmt.Errorf("at %s: %s", w.Now.Truncate(time.Millisecond), fmt.Sprintf(format, args...))
 		w.tell("VIOLATION %v", w.failed)
 	}
 }
@@ -104,7 +104,7 @@ func (w *world) tell(format string, args ...any) {
 	if len(w.story) >= 2*storyLines {
 		w.story = append(w.story[:0], w.story[len(w.story)-storyLines:]...)
 	}
-	w.story = append(w.story, fmt.Sprintf("%10.3fs %s", w.now.Seconds(), fmt.Sprintf(format, args...)))
+	w.story = append(w.story, fmt.Sprintf("%10.3fs %s", w.Now.Seconds(), fmt.Sprintf(format, args...)))
 }
 
 // hash takes something that happened into the sum of all.

@@ -28,14 +28,14 @@ func (w *world) faults() {
 
 // recur begins a fault every now and then and ends each after a while.
 func (w *world) recur(every time.Duration, begin func() func()) {
-	w.after(w.between(every/4, every*7/4), func() {
-		if w.now >= w.plan.active {
+	w.After(w.between(every/4, every*7/4), func() {
+		if w.Now >= w.plan.active {
 			return
 		}
 		w.recur(every, begin)
 		if end := begin(); end != nil {
 			w.survey()
-			w.at(min(w.now+w.between(w.plan.faultFor/10, w.plan.faultFor*2), w.plan.active), func() {
+			w.At(min(w.Now+w.between(w.plan.faultFor/10, w.plan.faultFor*2), w.plan.active), func() {
 				end()
 				w.survey()
 			})
@@ -105,7 +105,7 @@ func (s *server) springs(t trap, there bool) bool {
 	w := s.w
 	end := w.crash(s)
 	w.survey()
-	w.after(w.between(5*time.Millisecond, 2*time.Second), func() {
+	w.After(w.between(5*time.Millisecond, 2*time.Second), func() {
 		end()
 		w.survey()
 	})
@@ -271,7 +271,7 @@ func (w *world) survey() {
 		before := r.wellSince
 		r.wellSince = -1
 		if r.quorumStands() {
-			if r.wellSince = w.now; before >= 0 && r.shape() == r.was {
+			if r.wellSince = w.Now; before >= 0 && r.shape() == r.was {
 				r.wellSince = before
 			}
 		}

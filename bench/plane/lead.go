@@ -9,7 +9,7 @@ import (
 )
 
 func (s *server) beginReign() {
-	s.term, s.since, s.started = s.raft.term, s.wall(), s.w.now
+	s.term, s.since, s.started = s.raft.term, s.wall(), s.w.Now
 	began := s.since
 	if s.w.conf.Break == NoGrace {
 		began = began.Add(-time.Hour)
@@ -18,7 +18,7 @@ func (s *server) beginReign() {
 		TakeoverAfter: s.w.plan.takeoverAfter, Term: fmt.Sprintf("%s/%d/%d", s.name, s.term, s.life)}, began)
 	s.leaseQueue = control.NewLeaseQueue()
 	s.version, s.asking, s.looking = 0, false, false
-	s.lastLook = s.w.now
+	s.lastLook = s.w.Now
 	s.w.tell("%s leads term %d", s.name, s.term)
 	s.w.stats.Terms++
 	if s.springs(trapElected, true) {
@@ -39,7 +39,7 @@ func (s *server) look(rest time.Duration) {
 	}
 	s.looking = true
 	life, term := s.life, s.term
-	s.w.at(max(s.w.now+rest, s.lastLook+lookRest), func() {
+	s.w.At(max(s.w.Now+rest, s.lastLook+lookRest), func() {
 		s.looking = false
 		s.run(life, func() {
 			if s.leaderState != nil && s.term == term {
@@ -54,7 +54,7 @@ func (s *server) decide() {
 	if s.asking {
 		return // a look follows when they are settled
 	}
-	s.lastLook = s.w.now
+	s.lastLook = s.w.Now
 	if s.version != s.region.version {
 		s.version = s.region.version
 		s.leaderState.SetMembers(s.region.members())
@@ -71,8 +71,8 @@ func (s *server) decide() {
 	}
 	if len(v.Active()) > 0 {
 		life, term := s.life, s.term
-		s.w.after(lookEvery, func() {
-			if s.life == life && s.leaderState != nil && s.term == term && s.w.now-s.lastLook >= lookEvery {
+		s.w.After(lookEvery, func() {
+			if s.life == life && s.leaderState != nil && s.term == term && s.w.Now-s.lastLook >= lookEvery {
 				s.look(0)
 			}
 		})

@@ -185,7 +185,7 @@ func token(id string, lease uint64) string { return fmt.Sprintf("%s/%d", id, lea
 // heard notes that a worker's heartbeat was answered.
 func (l *ledger) heard(id string, lease uint64) {
 	key := token(id, lease)
-	l.beats[key] = append(l.beats[key], l.w.now)
+	l.beats[key] = append(l.beats[key], l.w.Now)
 }
 
 // see notes what has become of a deployment homed here.
@@ -196,7 +196,7 @@ func (l *ledger) see(d *starling.Deployment, index uint64) {
 		l.fates[d.ID] = f
 		l.w.created(f)
 	} else if d.CurrentEpoch() > f.epoch { // it was elsewhere meanwhile
-		f.phase, f.epoch, f.moved, f.excused = starling.PhaseQueued, d.CurrentEpoch(), false, l.w.now
+		f.phase, f.epoch, f.moved, f.excused = starling.PhaseQueued, d.CurrentEpoch(), false, l.w.Now
 		l.w.watch(f)
 	}
 	again := d.Attempt > f.attempt || d.Phase == starling.PhaseQueued // a build was lost and queued again
@@ -262,21 +262,21 @@ func (l *ledger) overdue(f *fate) {
 	}
 	lead := r.leader()
 	if lead != nil && lead.leaderState.Election.Supported(lead.fsm.View(), lead.clock()) != nil {
-		f.excused = w.now // it may be taken over
+		f.excused = w.Now // it may be taken over
 	}
-	well := r.wellSince >= 0 && w.now-r.wellSince >= healsWithin
+	well := r.wellSince >= 0 && w.Now-r.wellSince >= healsWithin
 	switch {
 	case !well:
-		w.after(5*time.Second, func() { l.overdue(f) })
-	case lead == nil || w.now-lead.started < settlesIn:
+		w.After(5*time.Second, func() { l.overdue(f) })
+	case lead == nil || w.Now-lead.started < settlesIn:
 		if f.without++; f.without > int(healsWithin/time.Second) {
-			w.fail("region %s has a quorum for %s and no leader", r.name, w.now-r.wellSince)
+			w.fail("region %s has a quorum for %s and no leader", r.name, w.Now-r.wellSince)
 		}
-		w.after(time.Second, func() { l.overdue(f) })
-	case w.now-f.excused < healsWithin && f.excused > 0:
-		w.after(5*time.Second, func() { l.overdue(f) })
+		w.After(time.Second, func() { l.overdue(f) })
+	case w.Now-f.excused < healsWithin && f.excused > 0:
+		w.After(5*time.Second, func() { l.overdue(f) })
 	case lead.clock().Sub(f.deadline) <= endsWithin:
-		w.after(f.deadline.Add(endsWithin).Sub(lead.clock())+time.Second, func() { l.overdue(f) })
+		w.After(f.deadline.Add(endsWithin).Sub(lead.clock())+time.Second, func() { l.overdue(f) })
 	default:
 		w.fail("%s is %s, %s after its deadline, by the clock of %s", f.id, f.phase, lead.clock().Sub(f.deadline), lead.name)
 	}

@@ -28,7 +28,7 @@ type standing struct {
 
 func (m *machine) later(d time.Duration, f func()) {
 	life := m.life
-	m.w.after(d, func() {
+	m.w.After(d, func() {
 		if m.up && m.life == life {
 			f()
 		}
@@ -128,7 +128,7 @@ func (m *machine) report() {
 	if len(all) == 0 {
 		return
 	}
-	m.w.after(m.w.late(), func() { m.reportToSpeaker(all) })
+	m.w.After(m.w.late(), func() { m.reportToSpeaker(all) })
 }
 
 // reports repeats the last word now and then.

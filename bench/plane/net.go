@@ -41,7 +41,7 @@ func (net *network) block(from, to *node, by int) {
 // allows that it comes a second time, later.
 func (w *world) send(from, to *node, twice bool, deliver func()) {
 	if from == to {
-		w.after(0, deliver)
+		w.After(0, deliver)
 		return
 	}
 	if !w.net.passes(from, to) || w.rng.IntN(1000) < w.net.loss {
@@ -52,9 +52,9 @@ func (w *world) send(from, to *node, twice bool, deliver func()) {
 			deliver()
 		}
 	}
-	w.after(w.travel(from, to), arrive)
+	w.After(w.travel(from, to), arrive)
 	if twice && w.rng.IntN(1000) < w.net.strays {
-		w.after(w.travel(from, to)+w.between(0, 5*time.Second), arrive)
+		w.After(w.travel(from, to)+w.between(0, 5*time.Second), arrive)
 	}
 }
 
@@ -78,7 +78,7 @@ func (w *world) ask(from *node, to *server, within time.Duration, serve func(*se
 			done(answer, err)
 		}
 	}
-	w.after(within, func() { finish(nil, errLost) })
+	w.After(within, func() { finish(nil, errLost) })
 	w.send(from, &to.node, false, func() {
 		if !to.up {
 			w.send(&to.node, from, false, func() { finish(nil, errRefused) })

@@ -174,7 +174,7 @@ func (s *server) answerLeases() {
 			s.wait(l)
 		case ok:
 			l.reply(job, err)
-		case s.w.now >= l.until && l.ask.Withdraw():
+		case s.w.Now >= l.until && l.ask.Withdraw():
 			l.reply((*starling.Deployment)(nil), nil)
 		default:
 			s.leases = append(s.leases, l)
@@ -192,7 +192,7 @@ func (s *server) wait(l leaseWait) {
 // servePull answers as soon as there is news.
 func (s *server) servePull(p pullWait) {
 	b := s.leaderState.Batch(s.fsm.View(), p.index)
-	if b.Mirror.Index > p.index || s.w.now >= p.until {
+	if b.Mirror.Index > p.index || s.w.Now >= p.until {
 		b.Standing = s.leaderState.Election.Standing(s.fsm.View(), s.clock())
 		p.reply(b, nil)
 		return
@@ -201,7 +201,7 @@ func (s *server) servePull(p pullWait) {
 }
 
 func (s *server) leaseFor(worker string, holding []string, answer reply) {
-	s.wait(leaseWait{worker: worker, holding: holding, until: s.w.now + leaseWaits, reply: answer})
+	s.wait(leaseWait{worker: worker, holding: holding, until: s.w.Now + leaseWaits, reply: answer})
 	s.grant()
 	s.wakeAfter(leaseWaits)
 }
@@ -212,14 +212,14 @@ func (s *server) batchFor(from string, index uint64, echo *rpc.Echo, answer repl
 	if !s.w.busy() && s.w.plan.takeoverAfter == 0 {
 		wait = idleWaits
 	}
-	s.servePull(pullWait{index: index, until: s.w.now + wait, reply: answer})
+	s.servePull(pullWait{index: index, until: s.w.Now + wait, reply: answer})
 	s.wakeAfter(wait)
 }
 
 // wakeAfter lets those who wait hear that there is nothing.
 func (s *server) wakeAfter(d time.Duration) {
 	life, term := s.life, s.term
-	s.w.after(d, func() {
+	s.w.After(d, func() {
 		s.run(life, func() {
 			if s.leaderState != nil && s.term == term {
 				s.serveWaiting()
@@ -302,7 +302,7 @@ func (l *link) over() bool {
 }
 
 func (l *link) again(d time.Duration, f func()) {
-	l.s.w.after(d, func() {
+	l.s.w.After(d, func() {
 		if !l.over() {
 			f()
 		}

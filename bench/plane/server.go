@@ -81,10 +81,10 @@ type flight struct {
 	all  []proposal
 }
 
-func (s *server) wall() time.Time { return epoch.Add(s.w.now + s.offset) }
+func (s *server) wall() time.Time { return epoch.Add(s.w.Now + s.offset) }
 
 // clock is the steady clock of the term.
-func (s *server) clock() time.Time { return s.since.Add(s.w.now - s.started) }
+func (s *server) clock() time.Time { return s.since.Add(s.w.Now - s.started) }
 
 // start begins a life from what is on disk.
 func (s *server) start() {
@@ -95,7 +95,7 @@ func (s *server) start() {
 		s.disk.log = s.disk.log[:len(s.disk.log)-1]
 	}
 	s.disk.log = s.disk.log[:len(s.disk.log):len(s.disk.log)] // messages under way share what is behind
-	s.raft = newConsensus(s.id, len(s.region.servers), s.disk, s.w.now, func() time.Duration {
+	s.raft = newConsensus(s.id, len(s.region.servers), s.disk, s.w.Now, func() time.Duration {
 		return time.Duration(s.w.rng.Int64N(int64(electionMin)))
 	})
 	s.raft.votesTwice = s.w.conf.Break == DoubleVote
@@ -148,8 +148,8 @@ func (s *server) run(life uint64, f func()) {
 	switch {
 	case !s.up || s.life != life:
 		return
-	case s.w.now < s.busyUntil:
-		s.w.at(s.busyUntil, func() { s.run(life, f) })
+	case s.w.Now < s.busyUntil:
+		s.w.At(s.busyUntil, func() { s.run(life, f) })
 		return
 	}
 	f()
@@ -165,8 +165,8 @@ func (s *server) run(life uint64, f func()) {
 	}
 	state := s.raft.saved
 	s.raft.dirty, s.writing = false, &state
-	s.busyUntil = s.w.now + s.w.between(time.Millisecond, 6*time.Millisecond) + s.slow
-	s.w.at(s.busyUntil, func() {
+	s.busyUntil = s.w.Now + s.w.between(time.Millisecond, 6*time.Millisecond) + s.slow
+	s.w.At(s.busyUntil, func() {
 		if s.life != life {
 			return
 		}
@@ -185,7 +185,7 @@ func (s *server) settle() {
 		to := s.region.servers[m.to]
 		s.w.send(&s.node, &to.node, true, func() {
 			s.w.hash(uint64(m.kind), m.term, m.index)
-			to.run(to.life, func() { to.raft.receive(m, s.w.now) })
+			to.run(to.life, func() { to.raft.receive(m, s.w.Now) })
 		})
 	}
 	voted := slices.ContainsFunc(s.raft.out, func(m message) bool { return m.kind == giveVote && m.ok })
@@ -211,8 +211,8 @@ func (s *server) settle() {
 }
 
 func (s *server) tick(life uint64) {
-	s.run(life, func() { s.raft.tick(s.w.now) })
-	s.w.after(s.w.between(tickEvery*9/10, tickEvery*11/10), func() {
+	s.run(life, func() { s.raft.tick(s.w.Now) })
+	s.w.After(s.w.between(tickEvery*9/10, tickEvery*11/10), func() {
 		if s.life == life {
 			s.tick(life)
 		}
@@ -283,12 +283,12 @@ func (s *server) propose(cmds []raftfsm.Command, done func([]raftfsm.Result, err
 		done([]raftfsm.Result{promised(cmds[0])}, nil)
 		done = func([]raftfsm.Result, error) {}
 	}
-	s.gathered = append(s.gathered, proposal{s.w.now, cmds, done})
+	s.gathered = append(s.gathered, proposal{s.w.Now, cmds, done})
 	if len(s.gathered) > 1 {
 		return
 	}
 	life := s.life
-	s.w.after(coalesceFor, func() { s.run(life, s.enter) })
+	s.w.After(coalesceFor, func() { s.run(life, s.enter) })
 }
 
 // enter makes one entry of what has gathered.
@@ -325,7 +325,7 @@ func (s *server) snapshot() {
 	s.region.ledger.snapshot(s, index, b.Bytes())
 	s.snapping = true
 	s.springs(trapSnapshot, true)
-	s.w.after(s.w.between(10*time.Millisecond, 400*time.Millisecond), func() {
+	s.w.After(s.w.between(10*time.Millisecond, 400*time.Millisecond), func() {
 		s.run(life, func() {
 			s.snapping = false
 			s.raft.compact(index, b.Bytes())

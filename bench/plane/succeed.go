@@ -25,7 +25,7 @@ func (c *campaign) over() bool {
 
 // watch looks whether a region should be taken over, now and then.
 func (c *campaign) watch() {
-	c.s.w.after(succeedEvery, func() {
+	c.s.w.After(succeedEvery, func() {
 		if c.over() {
 			return
 		}
@@ -147,10 +147,10 @@ func (s *server) takeOver(t raftfsm.Takeover, answer reply) {
 // leader, sometimes one that is well.
 func (u *user) order() {
 	w := u.w
-	if w.now > w.plan.active {
+	if w.Now > w.plan.active {
 		return
 	}
-	w.after(w.between(3*time.Second, 15*time.Second), u.order)
+	w.After(w.between(3*time.Second, 15*time.Second), u.order)
 	from, to := w.anyRegion(), w.anyRegion()
 	if from == to || !w.agreed() || from.leader() != nil && w.chance(85) {
 		return
@@ -167,7 +167,7 @@ func (u *user) order() {
 // agreed reports whether all leaders that there are know of the same takeovers. Two
 // orders at a time, for one region, are an operator's error that Starling does not mend.
 func (w *world) agreed() bool {
-	if w.now < w.ordered {
+	if w.Now < w.ordered {
 		return false
 	}
 	var first map[string]starling.Takeover
@@ -187,7 +187,7 @@ func (w *world) agreed() bool {
 			return false
 		}
 	}
-	w.ordered = w.now + 2*hopWithin + proposalsLive
+	w.ordered = w.Now + 2*hopWithin + proposalsLive
 	return true
 }
 

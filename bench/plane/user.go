@@ -36,11 +36,11 @@ func (u *user) apply(a starling.App, home *region, tries int) {
 		s.atLeader(1, func(s *server, r reply) { s.commit("user", raftfsm.TypeAppApply, raftfsm.AppApply{App: a}, r) }, r)
 	}, func(_ any, err error) {
 		if err != nil && tries < mostTries {
-			u.w.after(time.Second, func() { u.apply(a, home, tries+1) })
+			u.w.After(time.Second, func() { u.apply(a, home, tries+1) })
 			return
 		}
 		for range u.w.plan.submissions {
-			u.w.after(u.w.between(0, u.w.plan.active-u.w.now), func() { u.deploy(a.Name) })
+			u.w.After(u.w.between(0, u.w.plan.active-u.w.Now), func() { u.deploy(a.Name) })
 		}
 	})
 }
@@ -75,7 +75,7 @@ func (u *user) submit(o *order, tries int) {
 		case err == nil:
 			w.acknowledged(o, got.(*starling.Deployment))
 		case (unavailable(err) || errors.Is(err, starling.ErrNotFound)) && tries < mostTries:
-			w.after(w.between(300*time.Millisecond, 3*time.Second), func() { u.submit(o, tries+1) })
+			w.After(w.between(300*time.Millisecond, 3*time.Second), func() { u.submit(o, tries+1) })
 		}
 	})
 }
@@ -83,10 +83,10 @@ func (u *user) submit(o *order, tries int) {
 // meddle lets people act on what is under way, now and then.
 func (u *user) meddle() {
 	w := u.w
-	if w.now > w.plan.active {
+	if w.Now > w.plan.active {
 		return
 	}
-	w.after(w.between(time.Second, 8*time.Second), u.meddle)
+	w.After(w.between(time.Second, 8*time.Second), u.meddle)
 	f := w.anyFate()
 	if f == nil {
 		return
@@ -124,7 +124,7 @@ func (u *user) cancel(f *fate, tries int) {
 		case err == nil:
 			w.stats.Cancels++
 		case unavailable(err) && tries < mostTries:
-			w.after(w.between(300*time.Millisecond, 3*time.Second), func() { u.cancel(f, tries+1) })
+			w.After(w.between(300*time.Millisecond, 3*time.Second), func() { u.cancel(f, tries+1) })
 		}
 	})
 }

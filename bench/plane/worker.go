@@ -29,7 +29,7 @@ func (r *region) atLeader(from *node, within time.Duration, serve handler, done 
 // later does something unless the worker has died meanwhile.
 func (k *worker) later(d time.Duration, f func()) {
 	life := k.life
-	k.w.after(d, func() {
+	k.w.After(d, func() {
 		if k.up && k.life == life {
 			f()
 		}
@@ -106,7 +106,7 @@ func (k *worker) die() {
 	k.life++
 	k.lease = 0
 	k.region.version++
-	k.w.after(k.w.between(2*time.Second, 30*time.Second), func() {
+	k.w.After(k.w.between(2*time.Second, 30*time.Second), func() {
 		k.up = true
 		k.region.version++
 		k.seek()

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/bench/vclock"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -17,7 +18,7 @@ var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // world is one schedule.
 type world struct {
-	queue
+	vclock.Queue
 	conf    Config
 	rng     *rand.Rand
 	plan    plan
@@ -101,34 +102,34 @@ func (w *world) run() {
 	for i := range w.plan.apps {
 		home := w.regions[i%len(w.regions)]
 		a := w.app(fmt.Sprintf("app%d", i+1))
-		w.after(w.between(3*time.Second, 8*time.Second), func() { w.user.apply(a, home, 0) })
+		w.After(w.between(3*time.Second, 8*time.Second), func() { w.user.apply(a, home, 0) })
 	}
 	w.user.meddle()
 	if w.plan.orders {
 		w.user.order()
 	}
 	w.faults()
-	w.at(w.plan.active, w.heal)
+	w.At(w.plan.active, w.heal)
 	end := w.plan.active + w.plan.deadline*2 + 3*time.Minute
 	for w.failed == nil {
-		e, ok := w.next(end)
+		e, ok := w.Next(end)
 		if !ok {
 			break
 		}
 		w.stats.Events++
-		w.hash(uint64(e.at), e.seq)
-		e.do()
+		w.hash(uint64(e.At), e.Seq)
+		e.Do()
 		if w.stats.Events > maxEvents {
 			w.fail("%d events and no end", maxEvents)
 		}
-		if w.now > w.plan.active+settlesWithin && w.going == 0 && w.settled() {
+		if w.Now > w.plan.active+settlesWithin && w.going == 0 && w.settled() {
 			break
 		}
 	}
 	if w.failed == nil {
 		w.final()
 	}
-	w.stats.Virtual = w.now
+	w.stats.Virtual = w.Now
 }
 
 const maxEvents = 5_000_000 // of a schedule; most have some ten thousand
@@ -263,7 +264,7 @@ func (w *world) created(f *fate) {
 	w.fates = append(w.fates, f)
 	w.watch(f)
 	if f.epoch > 1 && w.find(f.id) != f {
-		f.excused = w.now
+		f.excused = w.Now
 		return
 	}
 	if all := w.orders[f.actor]; len(all) > 0 && w.stats.Takeovers == 0 {
@@ -285,7 +286,7 @@ func (w *world) find(id string) *fate {
 
 // watch looks at a deployment from its deadline on: a home that may not end anything then is excused for a while.
 func (w *world) watch(f *fate) {
-	w.at(max(f.deadline.Sub(epoch), w.now), func() { f.region.ledger.overdue(f) })
+	w.At(max(f.deadline.Sub(epoch), w.Now), func() { f.region.ledger.overdue(f) })
 }
 
 // count keeps the number of deployments under way.
@@ -368,7 +369,7 @@ func (w *world) ran(m *machine, g *starling.Goal) {
 }
 
 // busy reports whether anything is under way, for actors to wait longer where not.
-func (w *world) busy() bool { return w.going > 0 || w.now < settlesWithin || w.now > w.plan.active }
+func (w *world) busy() bool { return w.going > 0 || w.Now < settlesWithin || w.Now > w.plan.active }
 
 // anyFate picks a deployment to act on, mostly one that has not ended.
 func (w *world) anyFate() *fate {

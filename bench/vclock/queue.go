@@ -1,30 +1,31 @@
-package plane
+// Package vclock is the virtual clock and event queue of the simulators plane and day.
+package vclock
 
 import "time"
 
-// event is something that happens at a virtual time.
-type event struct {
-	at  time.Duration
-	seq uint64 // in order of scheduling, for ties
-	do  func()
+// Event is something that happens at a virtual time.
+type Event struct {
+	At  time.Duration
+	Seq uint64 // in order of scheduling, for ties
+	Do  func()
 }
 
-func (e *event) before(o *event) bool { return e.at < o.at || e.at == o.at && e.seq < o.seq }
+func (e *Event) before(o *Event) bool { return e.At < o.At || e.At == o.At && e.Seq < o.Seq }
 
-// queue is the world's clock and what is still to happen: a binary heap.
-type queue struct {
-	now    time.Duration
+// Queue is the world's clock and what is still to happen: a binary heap.
+type Queue struct {
+	Now    time.Duration
 	seq    uint64
-	events []event
+	events []Event
 }
 
-// after lets do happen d from now.
-func (q *queue) after(d time.Duration, do func()) { q.at(q.now+max(d, 0), do) }
+// After lets do happen d from now.
+func (q *Queue) After(d time.Duration, do func()) { q.At(q.Now+max(d, 0), do) }
 
-// at lets do happen at a time, or now if that has passed.
-func (q *queue) at(t time.Duration, do func()) {
+// At lets do happen at a time, or now if that has passed.
+func (q *Queue) At(t time.Duration, do func()) {
 	q.seq++
-	q.events = append(q.events, event{max(t, q.now), q.seq, do})
+	q.events = append(q.events, Event{max(t, q.Now), q.seq, do})
 	for i := len(q.events) - 1; i > 0; {
 		up := (i - 1) / 2
 		if !q.events[i].before(&q.events[up]) {
@@ -35,14 +36,14 @@ func (q *queue) at(t time.Duration, do func()) {
 	}
 }
 
-// next takes the earliest event, unless there is none before end, and moves the clock.
-func (q *queue) next(end time.Duration) (event, bool) {
-	if len(q.events) == 0 || q.events[0].at > end {
-		return event{}, false
+// Next takes the earliest event, unless there is none before end, and moves the clock.
+func (q *Queue) Next(end time.Duration) (Event, bool) {
+	if len(q.events) == 0 || q.events[0].At > end {
+		return Event{}, false
 	}
 	e, last := q.events[0], len(q.events)-1
 	q.events[0] = q.events[last]
-	q.events[last] = event{}
+	q.events[last] = Event{}
 	q.events = q.events[:last]
 	for i := 0; ; {
 		least := i
@@ -57,6 +58,6 @@ func (q *queue) next(end time.Duration) (event, bool) {
 		q.events[i], q.events[least] = q.events[least], q.events[i]
 		i = least
 	}
-	q.now = e.at
+	q.Now = e.At
 	return e, true
 }

@@ -1,7 +1,7 @@
 package testenv
 
 import (
-	"os"
+	"flag"
 	"testing"
 )
 
@@ -13,10 +13,11 @@ func Integration(t testing.TB) {
 	}
 }
 
-// Slow moves a test to `make test-slow`. Call it in the body of the top-level test, where packaging/test.sh finds it.
+// Slow moves a test to `make test-slow`: it runs only if -run selects it.
+// Call it in the body of the top-level test, where packaging/test.sh finds it.
 func Slow(t testing.TB) {
 	t.Helper()
-	if os.Getenv("STARLING_TEST_SLOW") == "" {
+	if flag.Lookup("test.run").Value.String() == "" {
 		t.Skip("slow test: make test-slow")
 	}
 }
