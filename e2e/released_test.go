@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/testenv"
-
 	"github.com/starlingdeploy/starling/packaging/released"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/process"

@@ -16,11 +16,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/testenv"
-
 	standard "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/process"
 	"github.com/starlingdeploy/starling/world"

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/testenv"
-
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
 )

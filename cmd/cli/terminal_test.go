@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/testenv"
-
 	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 func TestTypedSecretsAreNotShown(t *testing.T) {
