@@ -46,8 +46,9 @@ func (c *cluster) runs(name, dir string, run ...string) {
 	c.succeeds(api, c.submit(api, starling.Submission{App: name, Artifact: record.Digest}), len(c.w.WithRole(starling.RoleMachine)))
 }
 
-// keeperOf returns the process that keeps an app; 0: there is none.
-func keeperOf(t *testing.T, app string) (pid int) {
+// keeperOf returns the process that keeps an app in this cluster; 0: there is none.
+func (c *cluster) keeperOf(app string) (pid int) {
+	t := c.t
 	t.Helper()
 	all, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	if err != nil {
@@ -55,7 +56,8 @@ func keeperOf(t *testing.T, app string) (pid int) {
 	}
 	for _, name := range all {
 		words, _ := os.ReadFile(name) // it may have ended
-		if strings.Contains(string(words), "\x00"+process.KeeperCommand+"\x00"+app+"\x00") {
+		log, _ := os.Readlink(filepath.Join(filepath.Dir(name), "fd", "2"))
+		if strings.HasPrefix(log, c.w.Dir+"/") && strings.Contains(string(words), "\x00"+process.KeeperCommand+"\x00"+app+"\x00") {
 			if pid != 0 {
 				t.Errorf("two processes keep %s", app)
 			}
@@ -104,7 +106,7 @@ func TestAgentsComeAndGoUnderTheirApps(t *testing.T) {
 	m := c.w.WithRole(starling.RoleMachine)[0]
 	c.runs("outliving", hello(t), "/bin/sh", "-c", "(n=0; while sleep 0.01; do echo line $n; n=$((n+1)); done) & exec ./hello")
 	c.runs("still", t.TempDir(), "/bin/sleep", "infinity")
-	keeper, still := keeperOf(t, "outliving"), keeperOf(t, "still")
+	keeper, still := c.keeperOf("outliving"), c.keeperOf("still")
 
 	var asked, failed atomic.Int64
 	var first atomic.Pointer[error]
@@ -153,7 +155,7 @@ func TestAgentsComeAndGoUnderTheirApps(t *testing.T) {
 	if failed.Load() > 0 {
 		t.Errorf("%d of %d requests failed, the first: %v", failed.Load(), asked.Load(), *first.Load())
 	}
-	if now := keeperOf(t, "outliving"); now != keeper || keeper == 0 {
+	if now := c.keeperOf("outliving"); now != keeper || keeper == 0 {
 		t.Errorf("process %d keeps the app, where %d did", now, keeper)
 	}
 	c.eventually(30*time.Second, func() error { // at rest it gives back what it needed for the agents
@@ -193,7 +195,7 @@ func TestAppsOfTheVersionBeforeGetKeepers(t *testing.T) {
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, previousBinary(t))
 	m := c.w.WithRole(starling.RoleMachine)[0]
 	c.runs("taken-over", hello(t), "./hello")
-	if keeperOf(t, "taken-over") != 0 {
+	if c.keeperOf("taken-over") != 0 {
 		t.Fatal("the version before knows keepers")
 	}
 	for _, p := range c.w.Procs { // servers first
@@ -206,9 +208,9 @@ func TestAppsOfTheVersionBeforeGetKeepers(t *testing.T) {
 		}
 		return res.Body.Close()
 	})
-	keeper := keeperOf(t, "taken-over")
+	keeper := c.keeperOf("taken-over")
 	c.kill(m)
-	if keeper == 0 || keeperOf(t, "taken-over") != keeper {
-		t.Errorf("process %d keeps the app, where %d did", keeperOf(t, "taken-over"), keeper)
+	if keeper == 0 || c.keeperOf("taken-over") != keeper {
+		t.Errorf("process %d keeps the app, where %d did", c.keeperOf("taken-over"), keeper)
 	}
 }

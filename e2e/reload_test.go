@@ -121,7 +121,7 @@ func TestReloadOnEveryRole(t *testing.T) {
 	c.until(api, endless.ID, starling.PhaseBuilding)
 	reload(worker, "taken: worker.slots\n", "slots = 1", "slots = 2")
 	c.deploy(api, "reloaded", sha, starling.PhaseSucceeded)
-	keeper := keeperOf(t, "reloaded")
+	keeper := c.keeperOf("reloaded")
 
 	reload(cache, "taken: cache.egress, cache.max_bytes\n", `"20GiB"`, "\"1GiB\"\negress = \"1Gbit\"")
 	reload(server, "taken: server.history.keep\nneeds a restart: zone\n", "autopilot {", "history {\nkeep = 500\n}\nautopilot {", `zone = "a"`, `zone = "b"`)
@@ -156,7 +156,7 @@ func TestReloadOnEveryRole(t *testing.T) {
 	if d, err := api.Deployment(t.Context(), endless.ID); err != nil || d.Phase != starling.PhaseBuilding || d.Attempt != 1 {
 		t.Errorf("the build was interrupted: %+v, %v", d, err)
 	}
-	if now := keeperOf(t, "reloaded"); now != keeper || keeper == 0 {
+	if now := c.keeperOf("reloaded"); now != keeper || keeper == 0 {
 		t.Errorf("process %d keeps the app, where %d did", now, keeper)
 	}
 

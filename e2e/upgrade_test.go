@@ -292,7 +292,7 @@ func rollingUpgradeAndBack(t *testing.T, from released.Release) {
 	}
 	c.upgradeAsDocumented("Back", old, tr)
 	served()
-	if from == released.All(t)[0] && keeperOf(t, steady) != 0 {
+	if from == released.All(t)[0] && c.keeperOf(steady) != 0 {
 		t.Error("a keeper is left, which no agent of the first release can stop")
 	}
 	n := c.ended(tr)
