@@ -105,6 +105,8 @@ func TestDeploymentIsOneTrace(t *testing.T) {
 		})
 	}
 	c.apply(api, r.app("traced", func(a *starling.App) { a.Deploy.Health = nil }))
+	// A machine reports no state until it has set up a new app, which may take longer than the first download.
+	c.deploy(api, "traced", r.commit(release("v0", true)), starling.PhaseSucceeded)
 	good := c.deploy(api, "traced", r.commit(release("v1", true)), starling.PhaseSucceeded)
 	c.apply(api, r.app("traced", func(a *starling.App) { a.Build.Command = []string{"false"} }))
 	bad := c.deploy(api, "traced", r.commit(release("v2", true)), starling.PhaseFailed)
