@@ -322,6 +322,8 @@ func TestEnvironmentsOfOthersArePassedOver(t *testing.T) {
 	}
 	_, err = api.App(ctx, "shop-staging")
 	c.ok(err)
+	apps[1].Deploy.Keep++
+	testenv.WantError(t, c.at(server, tester.Secret).CheckApp(ctx, apps[1]), starling.ErrForbidden, "needs change-spec")
 	changed := strings.Replace(file, `"production" {}`, "\"production\" {\ndeploy { keep = 9 }\n}", 1)
 	if out, err := withInput(t, changed, "app", "apply", "-"); err == nil || !strings.Contains(out, "nothing was applied") || !strings.Contains(out, "needs change-spec") {
 		t.Errorf("%v: %s", err, out)

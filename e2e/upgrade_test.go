@@ -41,7 +41,7 @@ func releasedBinary(t *testing.T, r released.Release) string {
 	t.Helper()
 	previous.Lock()
 	defer previous.Unlock()
-	bin := filepath.Join(released.Root(t), "bin", "previous", "starling-"+r.Commit)
+	bin := filepath.Join(testenv.Root(t), "bin", "previous", "starling-"+r.Commit)
 	if _, err := os.Stat(bin); err == nil {
 		return bin
 	}

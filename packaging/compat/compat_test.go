@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/packaging/released"
 )
 
@@ -80,7 +81,7 @@ func TestReleasedInterfaces(t *testing.T) {
 		}
 		return
 	}
-	now, manual := describe(t, released.Root(t)), read(t, "../../docs/upgrade.md")
+	now, manual := describe(t, testenv.Root(t)), read(t, "../../docs/upgrade.md")
 	released.Each(t, func(t *testing.T, r released.Release) {
 		broken, unused := compare(strings.Split(read(t, filepath.Join("testdata", r.Commit+".txt")), "\n"), now, accepted(manual, r.Commit))
 		if len(broken) > 0 {

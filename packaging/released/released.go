@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 // Release is a version that this one must stay compatible with.
@@ -16,16 +18,10 @@ type Release struct {
 	Level  int // of its state machine
 }
 
-// Root returns the repository's directory.
-func Root(t *testing.T) string {
-	t.Helper()
-	return filepath.Dir(strings.TrimSpace(Run(t, ".", "go", "env", "GOMOD")))
-}
-
 // All returns the releases, oldest first.
 func All(t *testing.T) []Release {
 	t.Helper()
-	b, err := os.ReadFile(filepath.Join(Root(t), "packaging", "previous"))
+	b, err := os.ReadFile(filepath.Join(testenv.Root(t), "packaging", "previous"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +51,7 @@ func Each(t *testing.T, test func(*testing.T, Release)) {
 func (r Release) Source(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	if out, err := exec.Command("git", "-C", Root(t), "archive", "-o", filepath.Join(dir, "source.tar"), r.Commit).CombinedOutput(); err != nil {
+	if out, err := exec.Command("git", "-C", testenv.Root(t), "archive", "-o", filepath.Join(dir, "source.tar"), r.Commit).CombinedOutput(); err != nil {
 		t.Skipf("NOT TESTED: compatibility with commit %s, which is not in this clone's history: %v: %s", r.Commit, err, out)
 	}
 	Run(t, dir, "tar", "-xf", "source.tar")
