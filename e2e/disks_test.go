@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -25,11 +26,8 @@ func TestServerWithDamagedDataIsReplaced(t *testing.T) {
 	c.end(victim.Name)
 
 	dir := filepath.Join(filepath.Dir(victim.Config), "data", "raft")
-	info, err := os.Stat(filepath.Join(dir, "raft.db"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Truncate(filepath.Join(dir, "raft.db"), info.Size()/2); err != nil {
+	// Half of the file would not do: a short log leaves the second half unused.
+	if err := os.Truncate(filepath.Join(dir, "raft.db"), int64(3*os.Getpagesize())); err != nil {
 		t.Fatal(err)
 	}
 	cfg, err := process.Load([]string{victim.Config})
@@ -39,7 +37,9 @@ func TestServerWithDamagedDataIsReplaced(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testenv.WantError(t, process.Run(t.Context(), cfg, logTo(t, victim.Log), nil), starling.ErrCorrupt, "away and start again")
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	testenv.WantError(t, process.Run(ctx, cfg, logTo(t, victim.Log), nil), starling.ErrCorrupt, "away and start again")
 
 	if err := os.Rename(dir, dir+".damaged"); err != nil {
 		t.Fatal(err)
