@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -318,6 +319,8 @@ func TestLogFileStaysBounded(t *testing.T) {
 			for range each {
 				propose(t, []*server{s}, data)
 			}
+			time.Sleep(conf.Timing.Reconcile) // virtual time stands still during the writes
+			synctest.Wait()
 			info, err := os.Stat(path)
 			if err != nil {
 				t.Fatal(err)
