@@ -195,6 +195,7 @@ func (a *Agent) loop(ctx context.Context) {
 	members.Stop()
 	defer members.Stop()
 	defer a.swarm.wake.Stop()
+	defer a.swarm.progress.Stop()
 	changed := a.lookAtMembers()
 	a.each((*app).reconcile)
 	for {
@@ -205,6 +206,8 @@ func (a *Agent) loop(ctx context.Context) {
 			a.of(ev.owner(), ev.apply)
 		case <-a.swarm.wake.C:
 			a.of(nil, func() { a.swarm.step(swarm.Tick{}) })
+		case <-a.swarm.progress.C:
+			a.of(nil, a.swarm.reportProgress)
 		case <-a.retagged:
 			a.chooseAgain()
 		case <-changed:

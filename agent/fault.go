@@ -194,6 +194,8 @@ func aboutOf(ev swarm.Event) starling.Digest {
 		return ev.Artifact
 	case swarm.Answered:
 		return ev.Artifact
+	case swarm.FetchProgress:
+		return ev.Artifact
 	case swarm.Got:
 		return ev.Artifact
 	case swarm.Failed:

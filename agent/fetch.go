@@ -26,9 +26,11 @@ type blobs interface {
 
 // chunkFetch is one worker that brings one chunk.
 type chunkFetch struct {
-	cancel context.CancelFunc
-	source int                 // its number in the download's statistics
-	kind   starling.SourceKind // of the source
+	cancel   context.CancelFunc
+	source   int                 // its number in the download's statistics
+	kind     starling.SourceKind // of the source
+	askedAt  time.Time
+	progress blobcache.Progress
 }
 
 // fetch starts a worker for one chunk. How many run is bounded by the brain, in
@@ -53,12 +55,13 @@ func (f *swarmRunner) fetch(e swarm.Fetch) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(d.ctx, chunkTimeout)
-	c := &chunkFetch{cancel: cancel}
+	c := &chunkFetch{cancel: cancel, askedAt: time.Now()}
 	c.source, c.kind = d.stats.ask(&n, q.Origin)
 	f.fetches[q] = c
+	f.scheduleProgress()
 	d.workers++
 	d.fetching++
-	job := bringing{rel: d.rel, older: d.older, addr: n.Addr, wait: e.Wait, pool: f.buffers, patcher: f.patcher}
+	job := bringing{rel: d.rel, older: d.older, addr: n.Addr, wait: e.Wait, progress: &c.progress, pool: f.buffers, patcher: f.patcher}
 	f.run.work(func() {
 		defer cancel()
 		began, timed := f.meter.read(), &timedBlobs{blobs: f.blobs}
@@ -79,13 +82,14 @@ func (f *swarmRunner) cancelFetch(q swarm.Request) {
 // bringing is what it takes to bring a chunk of rel from addr, which may wait for it to
 // come there.
 type bringing struct {
-	rel     *release
-	older   *older // nil: none
-	from    blobs
-	addr    string
-	wait    time.Duration
-	pool    *buffers
-	patcher *blobcache.Patcher
+	rel      *release
+	older    *older // nil: none
+	from     blobs
+	addr     string
+	wait     time.Duration
+	progress *blobcache.Progress
+	pool     *buffers
+	patcher  *blobcache.Patcher
 }
 
 // brought is what came of it.
@@ -111,7 +115,7 @@ func (b *bringing) bring(ctx context.Context, i int) (got brought, err error) {
 			b.pool.put(buf)
 		}
 	}()
-	want := blobcache.Fetch{Digest: c.Digest, Artifact: b.rel.artifact, Wait: b.wait, Memory: take}
+	want := blobcache.Fetch{Digest: c.Digest, Artifact: b.rel.artifact, Wait: b.wait, Memory: take, Progress: b.progress}
 	got.remote = true
 	patch, err := b.from.FetchPatch(ctx, b.addr, want, b.older.bases(i), nil)
 	if err != nil {

@@ -24,13 +24,15 @@ type swarmRunner struct {
 	patcher *blobcache.Patcher
 	fetched *sums[starling.SourceKind]
 
-	newBrain func() *swarm.Peer
-	brain    *swarm.Peer
-	trace    func(swarm.Record) // nil: none
-	begun    time.Time          // zero of the brain's clock
-	wake     *time.Timer
-	todo     []swarm.Event // to be stepped next
-	busy     bool          // step is under way
+	newBrain    func() *swarm.Peer
+	brain       *swarm.Peer
+	trace       func(swarm.Record) // nil: none
+	begun       time.Time          // zero of the brain's clock
+	wake        *time.Timer
+	progress    *time.Timer // see reportProgress
+	progressDue bool
+	todo        []swarm.Event // to be stepped next
+	busy        bool          // step is under way
 
 	about  starling.Digest           // what the step is about; zero: nothing alone
 	faults int                       // met in steps
@@ -224,7 +226,7 @@ func newSwarmRunner(a *Agent, from blobs) *swarmRunner {
 	f := &swarmRunner{
 		fetched: &a.fetched,
 		node:    &a.conf.Node, log: a.log, run: a.run, dial: a.conf.DialSwarm, blobs: from, catalog: a.catalog, buffers: &buffers{}, patcher: blobcache.NewPatcher(),
-		trace: a.conf.Trace, begun: time.Now(), wake: time.NewTimer(time.Hour), barred: map[starling.Digest]error{},
+		trace: a.conf.Trace, begun: time.Now(), wake: time.NewTimer(time.Hour), progress: time.NewTimer(time.Hour), barred: map[starling.Digest]error{},
 		newBrain: func() *swarm.Peer {
 			return swarm.New(swarm.Config{Self: a.conf.Node.Name, MaxInFlightBytes: maxInFlightBytes(a.download.Cap())})
 		},
@@ -235,5 +237,6 @@ func newSwarmRunner(a *Agent, from blobs) *swarmRunner {
 	}
 	f.brain = f.newBrain()
 	f.wake.Stop()
+	f.progress.Stop()
 	return f
 }

@@ -50,7 +50,7 @@ func (c SwarmConfig) simulated(res *SwarmResult) (*SimulatedResult, error) {
 	out := &SimulatedResult{PayloadMbit: float64(c.RateMbit) * payloadShare}
 	for i := range simulatedSeeds {
 		r, err := sim.Run(sim.Config{
-			Seed: c.Seed + uint64(i), Machines: c.Machines, Chunks: int(chunks), ChunkBytes: int(max(16, c.Bytes/chunks)), VarySizes: true,
+			Seed: c.Seed + uint64(i), Machines: c.Machines, Chunks: int(chunks), ChunkBytes: int(max(16, c.Bytes/chunks)), CutSizes: true,
 			Zones: 1, Racks: 1, UpRate: rate, DownRate: rate, Caches: c.Caches, CacheRate: rate, CacheSlots: simulatedUploads,
 			RackLatency: simulatedLatency, ZoneLatency: simulatedLatency, CellLatency: simulatedLatency,
 		})

@@ -15,7 +15,7 @@
 //
 //   - wire.go: the protocol. client.go, fetch.go, server.go: its two ends. elders.go: peers of the first release.
 //   - compress.go: chunks as zstd frames.
-//   - turns.go, urgency.go: whose chunk is sent next. limit.go, egress.go: how fast, and a cache's
+//   - turns.go, urgency.go: whose chunk is sent next. admission.go: when it starts. limit.go, egress.go: how fast, and a cache's
 //     part of what the region may send. busy.go: when peers are told to come back.
 //   - patch.go, patcher.go: chunks as patches of older ones (package delta). upload.go: the same on the way to a cache.
 //   - replicator.go, plan.go, pull.go, job.go, report.go: what this cache is to hold, and getting it.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"github.com/starlingdeploy/starling/delta"
@@ -20,7 +21,12 @@ type Fetch struct {
 	Memory func(n int) []byte
 	// Answered, if not nil, is set to the time at which the first bytes of the chunk came.
 	Answered *time.Time
+	// Progress, if not nil, is updated as the answer arrives.
+	Progress *Progress
 }
+
+// Progress counts the bytes of an answer. It may be read while the fetch runs.
+type Progress struct{ Bytes, Total atomic.Int64 }
 
 // Patch is what a peer sent for a chunk.
 type Patch struct {
@@ -116,14 +122,7 @@ func (c *Client) patch(ctx context.Context, addr string, f Fetch, q request, bas
 			buf = make([]byte, size)
 		}
 		buf = buf[:size]
-		n, err := io.ReadAtLeast(r, buf, 1)
-		if f.Answered != nil {
-			*f.Answered = time.Now()
-		}
-		if err == nil {
-			_, err = io.ReadFull(r, buf[n:])
-		}
-		return err
+		return f.receive(r, buf)
 	})
 	if err != nil {
 		return Patch{}, err
@@ -139,4 +138,24 @@ func (c *Client) patch(ctx context.Context, addr string, f Fetch, q request, bas
 		}
 	}
 	return p, nil
+}
+
+// receive fills buf from r, and records the time of the first bytes and the progress.
+func (f *Fetch) receive(r io.Reader, buf []byte) error {
+	for done := 0; done < len(buf); {
+		n, err := io.ReadAtLeast(r, buf[done:], 1)
+		if done == 0 && f.Answered != nil {
+			*f.Answered = time.Now()
+		}
+		if errors.Is(err, io.EOF) {
+			return io.ErrUnexpectedEOF
+		} else if err != nil {
+			return err
+		}
+		if done += n; f.Progress != nil {
+			f.Progress.Total.Store(int64(len(buf)))
+			f.Progress.Bytes.Store(int64(done))
+		}
+	}
+	return nil
 }

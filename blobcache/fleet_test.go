@@ -149,7 +149,7 @@ func TestNearDeadlinesGoFirst(t *testing.T) {
 		enter := func(a starling.Digest, u Urgency, n int) {
 			for range n {
 				wg.Go(func() {
-					turn, err := q.enter(context.Background(), a, u, 1<<20)
+					turn, err := q.enter(context.Background(), a, u, 1<<20, admitToSlot)
 					if err != nil {
 						t.Error(err)
 						return
@@ -196,7 +196,7 @@ func TestBusyTellsWhenToAskAgain(t *testing.T) {
 		refused := 0
 		var busy *BusyError
 		enter := func(u Urgency) error {
-			turn, err := q.enter(context.Background(), bulkA, u, chunk)
+			turn, err := q.enter(context.Background(), bulkA, u, chunk, admitToSlot)
 			if err != nil {
 				return err
 			}

@@ -23,7 +23,7 @@ func (s *Server) getPatch(ctx context.Context, conn net.Conn, peer starling.Iden
 	if !ok {
 		return respond(conn, statusMissing, nil)
 	}
-	t, err := s.turn(ctx, peer.Region, q.artifact, size) // before anything takes memory
+	t, err := s.turn(ctx, peer, q, size) // before anything takes memory
 	if err != nil {
 		return s.answer(ctx, conn, err)
 	}

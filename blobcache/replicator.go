@@ -236,7 +236,7 @@ func (r *Replicator) want(w rpc.Wants) {
 	r.informed = true
 	r.shareEgress()
 	if w.Reign != r.leader {
-		r.leader, r.reportedAt = w.Reign, time.Time{}
+		r.leader, r.reportedAt, r.reportAfter = w.Reign, time.Time{}, time.Time{}
 	}
 	wanted := make(map[starling.Digest]bool, len(w.Wants)+len(w.Drafts))
 	for _, one := range w.Wants {

@@ -244,7 +244,7 @@ func (s *Server) get(ctx context.Context, conn net.Conn, peer starling.Identity,
 	if !ok {
 		return respond(conn, statusMissing, nil)
 	}
-	t, err := s.turn(ctx, peer.Region, q.artifact, size) // before the chunk takes memory
+	t, err := s.turn(ctx, peer, q, size) // before the chunk takes memory
 	if err != nil {
 		return s.answer(ctx, conn, err)
 	}
@@ -253,15 +253,16 @@ func (s *Server) get(ctx context.Context, conn net.Conn, peer starling.Identity,
 }
 
 // turn waits until it is the turn of a chunk to be sent.
-func (s *Server) turn(ctx context.Context, region string, artifact starling.Digest, size int) (*turn, error) {
+func (s *Server) turn(ctx context.Context, peer starling.Identity, q request, size int) (*turn, error) {
 	var u Urgency
+	artifact := q.artifact
 	if s.cfg.Urgency != nil {
 		var known bool
 		if u, known = s.cfg.Urgency(artifact); !known {
 			artifact = starling.Digest{}
 		}
 	}
-	return s.queueFor(region).enter(ctx, artifact, u, size)
+	return s.queueFor(peer.Region).enter(ctx, artifact, u, size, s.policyFor(peer, q))
 }
 
 // send reads a chunk and answers a get with it.
@@ -296,6 +297,7 @@ func (s *Server) withChunk(ctx context.Context, conn net.Conn, q request, size i
 // transmit sends the body of an answer to a get, within the cap on uploads.
 func (s *Server) transmit(ctx context.Context, conn net.Conn, peer starling.Identity, q request, t *turn, data []byte) error {
 	regional := s.limitTo(peer.Region)
+	t.resize(len(data))
 	for piece := range slices.Chunk(data, sendPieceBytes) {
 		if err := regional.wait(ctx, len(piece)); err != nil {
 			return err

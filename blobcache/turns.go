@@ -34,14 +34,16 @@ type turns struct {
 	maxWaiting int    // chunks in line
 	limit      *Limit // of what is sent; nil: none
 
-	mu      sync.Mutex
-	pace    swarm.SendPace
-	sending int // slots taken
-	waiting int
-	left    int64                     // bytes still to be sent of those that were called
-	begun   uint64                    // turns
-	made    uint64                    // lanes
-	lanes   map[starling.Digest]*lane // those with somebody waiting or sending
+	mu        sync.Mutex
+	pace      swarm.SendPace
+	admission swarm.Admission
+	epoch     time.Time // zero of admission's clock
+	holders   []*turn   // of the slots
+	waiting   int
+	left      int64                     // bytes still to be sent of those that were called
+	begun     uint64                    // turns
+	made      uint64                    // lanes
+	lanes     map[starling.Digest]*lane // those with somebody waiting or sending
 }
 
 // lane is one artifact's line.
@@ -63,24 +65,25 @@ func (l *lane) waitingBytes() (n int64) {
 
 // turn is one chunk's place.
 type turn struct {
-	line  *turns
-	bytes int64
-	sent  int64 // of them
-	began time.Time
-	lane  *lane
-	call  chan bool // true: it is your turn; false: make room for something urgent
-	lease *time.Timer
-	slot  bool // it has one, and keeps up
+	line   *turns
+	policy admissionPolicy
+	bytes  int64
+	sent   int64 // of them
+	began  time.Time
+	lane   *lane
+	call   chan bool // true: it is your turn; false: make room for something urgent
+	lease  *time.Timer
+	slot   bool // it has one, and keeps up
 }
 
 func newTurns(slots, maxWaiting int, limit *Limit) *turns {
-	return &turns{slots: slots, maxWaiting: maxWaiting, limit: limit, lanes: map[starling.Digest]*lane{}}
+	return &turns{slots: slots, maxWaiting: maxWaiting, limit: limit, epoch: time.Now(), lanes: map[starling.Digest]*lane{}}
 }
 
 // enter waits for a slot to send a chunk of an artifact; the caller says what it has sent,
 // and ends with done. ErrUnavailable: too many wait already, or for too long.
-func (q *turns) enter(ctx context.Context, artifact starling.Digest, u Urgency, bytes int) (*turn, error) {
-	t := &turn{line: q, bytes: int64(bytes), call: make(chan bool, 1)}
+func (q *turns) enter(ctx context.Context, artifact starling.Digest, u Urgency, bytes int, policy admissionPolicy) (*turn, error) {
+	t := &turn{line: q, policy: policy, bytes: int64(bytes), call: make(chan bool, 1)}
 	if err := q.join(t, artifact, u); err != nil {
 		return nil, err
 	}
@@ -109,6 +112,9 @@ func (q *turns) join(t *turn, artifact starling.Digest, u Urgency) error {
 	defer q.mu.Unlock()
 	if after := q.backlog(u.Priority) - admitWithin; after > 0 {
 		return &BusyError{After: min(max(after, minAgain), maxAgain).Round(time.Millisecond)}
+	}
+	if err := q.refusal(t, artifact); err != nil {
+		return err
 	}
 	if q.waiting >= q.maxWaiting && !q.makeRoom(u.Priority) {
 		return busyUploads()
@@ -179,9 +185,8 @@ func (q *turns) makeRoom(priority int) bool {
 
 // next begins turns while there are slots. The caller holds mu.
 func (q *turns) next() {
-	for q.sending < q.slots && q.waiting > 0 {
-		q.begun++
-		fair := q.begun%fairTurns == 0
+	for len(q.holders) < q.slots && q.waiting > 0 {
+		fair := (q.begun+1)%fairTurns == 0
 		var best *lane
 		for _, l := range q.lanes {
 			if len(l.waiting) > 0 && (best == nil || l.before(best, fair)) {
@@ -189,14 +194,18 @@ func (q *turns) next() {
 			}
 		}
 		t := best.waiting[0]
+		if !q.admits(t, q.running()) {
+			return
+		}
+		q.begun++
 		best.waiting = slices.Delete(best.waiting, 0, 1)
 		q.waiting--
-		q.sending++
+		q.holders = append(q.holders, t)
 		best.sending++
 		best.sentBytes += t.bytes
 		q.left += t.bytes
 		t.slot, t.began = true, time.Now()
-		t.lease = time.AfterFunc(q.pace.Patience(t.bytes, 0), t.check)
+		t.lease = time.AfterFunc(min(q.pace.Patience(t.bytes, 0), swarm.AdmissionEvery), t.check)
 		t.call <- true
 	}
 }
@@ -216,6 +225,15 @@ func (t *turn) progress(n int) {
 	defer t.line.mu.Unlock()
 	t.sent += int64(n)
 	t.line.left -= int64(n)
+	t.line.next()
+}
+
+// resize replaces the chunk's size by that of the answer, which may be a frame or a patch.
+func (t *turn) resize(bytes int) {
+	t.line.mu.Lock()
+	defer t.line.mu.Unlock()
+	t.line.left += int64(bytes) - t.bytes
+	t.bytes = int64(bytes)
 }
 
 // check gives the slot of a transfer that has fallen behind to the next.
@@ -224,7 +242,8 @@ func (t *turn) check() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if left := q.pace.Patience(t.bytes, t.sent) - time.Since(t.began); t.slot && left > 0 {
-		t.lease.Reset(left)
+		t.lease.Reset(min(left, swarm.AdmissionEvery))
+		q.next()
 		return
 	}
 	q.free(t)
@@ -233,7 +252,7 @@ func (t *turn) check() {
 func (q *turns) free(t *turn) {
 	if t.slot {
 		t.slot = false
-		q.sending--
+		q.holders = slices.DeleteFunc(q.holders, func(o *turn) bool { return o == t })
 		q.next()
 	}
 }
@@ -245,7 +264,10 @@ func (t *turn) done() {
 	defer q.mu.Unlock()
 	t.lease.Stop()
 	if t.sent >= t.bytes {
-		q.pace.Sent(t.bytes, time.Since(t.began))
+		q.admission.Completed(time.Since(q.epoch))
+		if t.bytes > sendPieceBytes { // a smaller answer only fills the transport's buffers
+			q.pace.Sent(t.bytes, time.Since(t.began))
+		}
 	}
 	t.lane.sending--
 	q.left -= t.bytes - t.sent
@@ -271,5 +293,6 @@ func (q *turns) leave(t *turn) (called bool) {
 	t.lane.waiting = slices.Delete(t.lane.waiting, i, i+1)
 	q.waiting--
 	q.drop(t.lane)
+	q.next()
 	return false
 }

@@ -27,7 +27,7 @@ func line(t *testing.T, q *turns, wg *sync.WaitGroup, artifact starling.Digest, 
 	t.Helper()
 	for range n {
 		wg.Go(func() {
-			turn, err := q.enter(context.Background(), artifact, Urgency{Priority: priority}, bytes)
+			turn, err := q.enter(context.Background(), artifact, Urgency{Priority: priority}, bytes, admitToSlot)
 			if err != nil {
 				t.Error(err)
 				return
@@ -61,7 +61,7 @@ func TestTurnsAreFairAmongArtifacts(t *testing.T) {
 				t.Fatalf("after %d turns %d MiB of one and %d MiB of the other were sent", i+1, a, b)
 			}
 		}
-		if len(q.lanes) != 0 || q.sending != 0 || q.waiting != 0 {
+		if len(q.lanes) != 0 || len(q.holders) != 0 || q.waiting != 0 {
 			t.Errorf("left over: %+v", q)
 		}
 	})
@@ -94,7 +94,7 @@ func TestFullLineMakesRoomForTheUrgent(t *testing.T) {
 		results := make(chan string, 8)
 		enter := func(name string, artifact starling.Digest, priority int) {
 			go func() {
-				turn, err := q.enter(context.Background(), artifact, Urgency{Priority: priority}, 1)
+				turn, err := q.enter(context.Background(), artifact, Urgency{Priority: priority}, 1, admitToSlot)
 				if err == nil {
 					time.Sleep(time.Second)
 					turn.done()
@@ -133,14 +133,14 @@ func TestSlowTransfersLendTheirSlots(t *testing.T) {
 		q := newTurns(2, 64, nil)
 		var stuck []*turn
 		for range 2 {
-			turn, err := q.enter(context.Background(), bulkA, Urgency{Priority: 0}, 1)
+			turn, err := q.enter(context.Background(), bulkA, Urgency{Priority: 0}, 1, admitToSlot)
 			if err != nil {
 				t.Fatal(err)
 			}
 			stuck = append(stuck, turn)
 		}
 		began := time.Now()
-		next, err := q.enter(context.Background(), bulkB, Urgency{Priority: 0}, 1)
+		next, err := q.enter(context.Background(), bulkB, Urgency{Priority: 0}, 1, admitToSlot)
 		if err != nil || time.Since(began) != swarm.SlotPatience {
 			t.Errorf("began after %s, %v", time.Since(began), err)
 		}
@@ -148,7 +148,7 @@ func TestSlowTransfersLendTheirSlots(t *testing.T) {
 		for _, s := range stuck {
 			s.done()
 		}
-		if len(q.lanes) != 0 || q.sending != 0 {
+		if len(q.lanes) != 0 || len(q.holders) != 0 {
 			t.Errorf("left over: %+v", q)
 		}
 	})
@@ -161,14 +161,14 @@ func TestSlowTransfersAreToldByTheirProgress(t *testing.T) {
 		const size, usual = 1 << 20, 400 * time.Millisecond
 		q := newTurns(1, 64, nil)
 		send := func(piece time.Duration) (waited time.Duration) { // the next, while one is sent in 16 pieces
-			first, err := q.enter(context.Background(), bulkA, Urgency{Priority: 0}, size)
+			first, err := q.enter(context.Background(), bulkA, Urgency{Priority: 0}, size, admitToSlot)
 			if err != nil {
 				t.Fatal(err)
 			}
 			var wg sync.WaitGroup
 			wg.Go(func() {
 				began := time.Now()
-				next, err := q.enter(context.Background(), bulkA, Urgency{Priority: 0}, size)
+				next, err := q.enter(context.Background(), bulkA, Urgency{Priority: 0}, size, admitToSlot)
 				if err != nil {
 					t.Error(err)
 					return
@@ -193,7 +193,7 @@ func TestSlowTransfersAreToldByTheirProgress(t *testing.T) {
 		if waited := send(usual); waited > usual {
 			t.Errorf("one 16 times as slow as usual: waited %s", waited)
 		}
-		if len(q.lanes) != 0 || q.sending != 0 {
+		if len(q.lanes) != 0 || len(q.holders) != 0 {
 			t.Errorf("left over: %+v", q)
 		}
 	})
@@ -205,7 +205,7 @@ func TestTurnPatienceEnds(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		hog := func() { // one after the other, each just within its lease
 			for ctx.Err() == nil {
-				if turn, err := q.enter(ctx, hotfix, Urgency{Priority: 9}, 1); err == nil {
+				if turn, err := q.enter(ctx, hotfix, Urgency{Priority: 9}, 1, admitToSlot); err == nil {
 					time.Sleep(swarm.SlotPatience - time.Second)
 					turn.done()
 				}
@@ -216,12 +216,12 @@ func TestTurnPatienceEnds(t *testing.T) {
 		wg.Go(hog)
 		synctest.Wait()
 		began := time.Now()
-		if _, err := q.enter(context.Background(), bulkA, Urgency{Priority: 0}, 1); !errors.Is(err, starling.ErrUnavailable) || time.Since(began) != turnPatience {
+		if _, err := q.enter(context.Background(), bulkA, Urgency{Priority: 0}, 1, admitToSlot); !errors.Is(err, starling.ErrUnavailable) || time.Since(began) != turnPatience {
 			t.Errorf("after %s: %v", time.Since(began), err)
 		}
 		cancel()
 		wg.Wait()
-		if len(q.lanes) != 0 || q.waiting != 0 || q.sending != 0 {
+		if len(q.lanes) != 0 || q.waiting != 0 || len(q.holders) != 0 {
 			t.Errorf("left over: %+v", q)
 		}
 	})

@@ -19,9 +19,10 @@ const (
 	UploadQueueChunks    = 64       // requests that should wait before one is told busy
 	// SlotPatience is after how long a chunk that makes no progress should no longer
 	// count against UploadSlots, at the latest: see SendPace.
-	SlotPatience = 2 * time.Second
-	MaxLinks     = 32 // dialled and accepted
-	MaxDownloads = 64 // artifacts at once; Begin beyond that is ignored
+	SlotPatience  = 2 * time.Second
+	ProgressEvery = 100 * time.Millisecond // between two FetchProgress events of one Fetch
+	MaxLinks      = 32                     // dialled and accepted
+	MaxDownloads  = 64                     // artifacts at once; Begin beyond that is ignored
 )
 
 // Links.
@@ -42,23 +43,25 @@ const (
 
 // Pipelines. Delays are multiples of what was measured; the constants are floors and ceilings.
 const (
-	depthGain       = 2.0                    // in flight to a source, in units of its bandwidth-delay product
-	minDepthChunks  = 2                      // asked of one peer at once, at least
-	maxDepthBytes   = 16 << 20               // asked of one peer at once, at most
-	maxCacheChunks  = 2                      // asked of one cache at once
-	cacheCrowd      = 8                      // members for each cache from which one chunk at once keeps it busy
-	windowGain      = 0.8                    // in flight from all peers, in units of the whole's product
-	minWindowChunks = 5                      // asked of all peers at once, at least
-	minSpell        = 100 * time.Millisecond // over which the rate is measured
-	cacheDraws      = 4                      // chunks tried for one whose cache has room
-	firstGuess      = 4 * time.Second        // for a chunk, before anything was measured
-	firstDoubt      = 500 * time.Millisecond // for a peer's first chunk, before its word counts for less
-	doubtTooks      = 2                      // the same, in units of what a chunk takes
-	minDoubt        = 250 * time.Millisecond // likewise for later chunks
-	doubtGain       = 2                      // the same, in units of what is likely
-	minPatience     = time.Second            // for a chunk
-	vainTimeouts    = 4                      // in a row, from whomever, show that this machine's own link is slow
-	maxPatience     = 2 * time.Minute
+	depthGain         = 2.0                    // in flight to a source, in units of its bandwidth-delay product
+	minDepthChunks    = 2                      // asked of one peer at once, at least
+	maxDepthBytes     = 16 << 20               // asked of one peer at once, at most
+	maxCacheChunks    = 2                      // asked of one cache at once
+	cacheCrowd        = 8                      // members for each cache from which one chunk at once keeps it busy
+	windowGain        = 0.8                    // in flight from all peers, in units of the whole's product
+	firstWindowChunks = 2                      // asked of all peers at once when a download begins
+	windowRampChunks  = 16                     // fetched for each further chunk in the window,
+	minWindowChunks   = 5                      // up to this many
+	minSpell          = 100 * time.Millisecond // over which the rate is measured
+	cacheDraws        = 4                      // chunks tried for one whose cache has room
+	firstGuess        = 4 * time.Second        // for a chunk, before anything was measured
+	firstDoubt        = 500 * time.Millisecond // for a peer's first chunk, before its word counts for less
+	doubtTooks        = 2                      // the same, in units of what a chunk takes
+	minDoubt          = 250 * time.Millisecond // likewise for later chunks
+	doubtGain         = 2                      // the same, in units of what is likely
+	minPatience       = time.Second            // for a chunk
+	vainTimeouts      = 4                      // in a row, from whomever, show that this machine's own link is slow
+	maxPatience       = 2 * time.Minute
 )
 
 // Priorities. A download without a chunk for so long no longer holds up less urgent ones.
@@ -69,14 +72,15 @@ const (
 
 // Failures.
 const (
-	pauseFailed  = 250 * time.Millisecond // doubles, as all pauses do
-	pauseBusy    = 30 * time.Millisecond
-	pauseCorrupt = 5 * time.Second // of a cache; a peer is distrusted
-	pauseLocal   = 500 * time.Millisecond
-	maxPause     = 30 * time.Second
-	maxBusy      = 5                      // busy answers in a row before a source is not counted on
-	deferFirst   = 500 * time.Millisecond // for a chunk that no cache gave; doubles
-	maxDefer     = 16 * time.Second
+	pauseFailed   = 250 * time.Millisecond // doubles, as all pauses do
+	pauseBusy     = 30 * time.Millisecond
+	pauseCorrupt  = 5 * time.Second // of a cache; a peer is distrusted
+	pauseLocal    = 500 * time.Millisecond
+	maxPause      = 30 * time.Second
+	maxBusy       = 5                      // busy answers in a row before a source is not counted on
+	longBusyTooks = 4                      // chunk times; a peer that is busy for longer is not counted on
+	deferFirst    = 500 * time.Millisecond // for a chunk that no cache gave; doubles
+	maxDefer      = 16 * time.Second
 )
 
 // The protection of the caches and its end.

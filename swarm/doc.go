@@ -12,6 +12,7 @@
 // artifacts in turn, in order of arrival within one), so that chunks finish one after
 // the other and can be passed on; a transfer that falls behind the others should not
 // count (see [SendPace]); when more than [UploadQueueChunks] wait it should answer busy.
+// The first chunks of an artifact should go out one at a time: see [Admission].
 //
 // The parts:
 //
@@ -27,7 +28,8 @@
 //   - park.go: requests left standing at caches that are being filled.
 //   - cover.go: taking over the shares of members that lag behind.
 //   - failure.go, rescue.go: time-outs, blame, hedges, the fall-back to the caches.
+//   - progress.go: timeouts that follow the bytes of a transfer.
 //   - links.go: dialling the overlay's neighbours.
-//   - slot.go: which transfers of a server of chunks have fallen behind.
+//   - slot.go: which transfers of a server of chunks have fallen behind. admission.go: when the next one starts.
 //   - peer.go: Step. trace.go: records of steps, and their replay.
 package swarm

@@ -24,6 +24,7 @@ type download struct {
 	seed     bool
 	done     bool
 	left     int   // chunks not held
+	fetched  int64 // chunks that came from peers and caches
 	wants    int   // of those, neither held nor in flight
 	mean     int64 // bytes of a chunk
 	bytes    int64 // credit for fairness: what was fetched, or what the others had at Begin

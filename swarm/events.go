@@ -92,6 +92,14 @@ type Answered struct {
 	After time.Duration
 }
 
+// FetchProgress reports how far a Fetch has come. Runners should send one every ProgressEvery for each
+// Fetch that is older than that. Without it, a slow link cannot be told from a source that has stalled.
+type FetchProgress struct {
+	Request
+	Bytes int64 // received so far; 0: the answer has not begun
+	Total int64 // size of the answer, which may be a compressed chunk or a patch; 0: not known yet
+}
+
 // Held says that a chunk came to hand without a Fetch: cloned from another release,
 // or a twin of a chunk that arrived.
 type Held struct {
@@ -150,19 +158,20 @@ func (r Reason) String() string {
 // Tick says only that time has passed: the answer to WakeAt.
 type Tick struct{}
 
-func (Begin) event()    {}
-func (End) event()      {}
-func (Members) event()  {}
-func (Origins) event()  {}
-func (PeerUp) event()   {}
-func (PeerDown) event() {}
-func (PeerHas) event()  {}
-func (Got) event()      {}
-func (Answered) event() {}
-func (Held) event()     {}
-func (Lost) event()     {}
-func (Failed) event()   {}
-func (Tick) event()     {}
+func (Begin) event()         {}
+func (End) event()           {}
+func (Members) event()       {}
+func (Origins) event()       {}
+func (PeerUp) event()        {}
+func (PeerDown) event()      {}
+func (PeerHas) event()       {}
+func (Got) event()           {}
+func (Answered) event()      {}
+func (FetchProgress) event() {}
+func (Held) event()          {}
+func (Lost) event()          {}
+func (Failed) event()        {}
+func (Tick) event()          {}
 
 // Effect is something that the runner is to do. The types below are all there are.
 type Effect interface{ effect() }

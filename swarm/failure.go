@@ -27,7 +27,11 @@ func (p *Peer) failed(ev Failed) {
 		return // cancelled, and forgotten
 	}
 	p.land(s, f)
-	if ev.Reason == ReasonBusy && ev.After > 0 { // it keeps to its cap, and says so: no fault
+	if ev.Reason == ReasonBusy && ev.After > 0 { // its uplink is in use or capped: no fault
+		s.responsive = true
+		if !s.origin && p.took > 0 && ev.After > max(longBusyTooks*p.took, minDoubt) {
+			p.doubt(s)
+		}
 		s.rest(p.now, min(ev.After, maxPause), p.draw())
 	} else {
 		p.blame(s, f, ev.Reason)
@@ -92,12 +96,12 @@ func (p *Peer) doubtAt(s *source) time.Duration {
 		return never
 	}
 	if s.samples == 0 {
-		return s.fetches[0].at + max(firstDoubt, doubtTooks*p.took)
+		return max(s.fetches[0].at+max(firstDoubt, doubtTooks*p.took), p.flowsUntil(s.fetches[0]))
 	}
 	at := never
 	for _, f := range s.fetches {
 		likely := (s.pace + s.paceDev) * float64(f.ahead)
-		at = min(at, f.at+max(minDoubt, doubtGain*time.Duration(likely*float64(time.Second))))
+		at = min(at, max(f.at+max(minDoubt, doubtGain*time.Duration(likely*float64(time.Second))), p.flowsUntil(f)))
 	}
 	return at
 }

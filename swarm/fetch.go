@@ -32,7 +32,7 @@ func (p *Peer) narrow() bool {
 // count brings up to date what is in flight from peers that can be expected to deliver it.
 func (p *Peer) count(s *source) {
 	n := int64(0)
-	if !s.origin && !s.doubted && s.samples > 0 {
+	if !s.origin && !s.doubted && (s.samples > 0 || s.responsive) {
 		n = s.inFlightBytes
 	}
 	p.countedBytes += n - s.countedBytes
@@ -64,7 +64,7 @@ func (p *Peer) pressing(d *download) int64 {
 // with the bandwidth-delay product of the whole.
 func (p *Peer) window(d *download) int64 {
 	bdp := int64(windowGain * p.rate * p.base.Seconds())
-	chunks := minWindowChunks + p.extraBytes/max(d.mean, 1)
+	chunks := min(firstWindowChunks+d.fetched/windowRampChunks, minWindowChunks) + p.extraBytes/max(d.mean, 1)
 	return min(max(chunks*d.mean, bdp), p.cfg.MaxInFlightBytes)
 }
 

@@ -133,6 +133,9 @@ func (p *Peer) apply(ev Event) {
 		}
 		p.refill = false
 		return
+	case FetchProgress:
+		p.fetchProgress(ev)
+		return
 	case Got:
 		p.got(ev)
 		return
@@ -277,6 +280,7 @@ func (p *Peer) got(ev Got) {
 	d.gotAt, p.vain = p.now, 0
 	if !d.held.has(ev.Chunk) {
 		d.bytes += d.size(ev.Chunk)
+		d.fetched++
 		if s != nil && s.origin && d.phase == 0 {
 			d.novelty(p.now, ev.Chunk)
 		}

@@ -86,6 +86,9 @@ func (p *Peer) hedgeOne(s *source, f *fetch) {
 	if remaining < 0 {
 		remaining = -remaining // overdue: it may well take as long again
 	}
+	if f.flow.bytes > 0 {
+		remaining = f.flow.remaining + 2*(p.now-f.flow.latestAt)
+	}
 	var best *source
 	var least time.Duration
 	flights := 0

@@ -16,8 +16,8 @@ const (
 	minSlot   = 20 * time.Millisecond // however fast the others are
 	slowest   = 4                     // times the mean, that one transfer counts as at most
 
-	// minSlotRate, in bytes a second, is about half of one slot's share of a 5 Mbit/s link.
-	minSlotRate = 80_000
+	// minSlotRate, in bytes a second, is a quarter of a 1 Mbit/s link.
+	minSlotRate = 30_000
 )
 
 // Sent learns from a chunk of size bytes that took so long to be sent.
@@ -32,12 +32,13 @@ func (p *SendPace) Sent(size int64, took time.Duration) {
 
 // Patience returns until when, since its beginning, a transfer of size bytes keeps its
 // slot if no more than sent of them have left. The limit is SlotPatience plus the time
-// that these bytes take at minSlotRate: otherwise a slow link would send to everyone at once and finish nothing.
+// that these bytes take at minSlotRate or at the usual pace: otherwise a slow link would send to everyone at once and finish nothing.
 func (p *SendPace) Patience(size, sent int64) time.Duration {
 	most := SlotPatience + time.Duration(float64(sent)/minSlotRate*float64(time.Second))
 	if p.perByte == 0 {
 		return most
 	}
+	most = max(most, SlotPatience+time.Duration(slotGain*p.perByte*float64(sent)*float64(time.Second)))
 	likely := slotGain * p.perByte * (float64(sent) + slotSlack*float64(size))
 	return min(max(time.Duration(likely*float64(time.Second)), minSlot), most)
 }

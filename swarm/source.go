@@ -40,6 +40,8 @@ type source struct {
 	// doubted: it let a fetch time out or break and has given nothing since. What it
 	// holds does not count as available, and it gets one request at a time.
 	doubted bool
+	// responsive: it has sent part of a chunk, or said when to ask again.
+	responsive bool
 
 	views []*view
 }
@@ -62,6 +64,7 @@ type fetch struct {
 	at       time.Duration
 	deadline time.Duration
 	wait     time.Duration // that a cache may keep the request
+	flow     flow
 }
 
 func (s *source) view(d *download) *view {

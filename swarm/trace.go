@@ -90,6 +90,8 @@ func decodeEvent(t tagged) (Event, error) {
 		return untag[PeerHas](t)
 	case "Answered":
 		return untag[Answered](t)
+	case "FetchProgress":
+		return untag[FetchProgress](t)
 	case "Got":
 		return untag[Got](t)
 	case "Held":

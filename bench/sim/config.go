@@ -18,11 +18,13 @@ type Config struct {
 	// content-defined cutting does. If all are equal, transfers end at the same moments, the
 	// order of names decides who is served, and large cells seem slower than they are.
 	VarySizes bool
-	Priority  int   // of the artifact
-	Also      []Job // artifacts beside the first, for the same machines
-	Cells     int   // swarms of their own that share the caches; machines are dealt out evenly; default 1
-	Zones     int   // default 3
-	Racks     int   // in each zone; default 4
+	// CutSizes draws the sizes as package artifact cuts random data, which varies them less. It overrides VarySizes.
+	CutSizes bool
+	Priority int   // of the artifact
+	Also     []Job // artifacts beside the first, for the same machines
+	Cells    int   // swarms of their own that share the caches; machines are dealt out evenly; default 1
+	Zones    int   // default 3
+	Racks    int   // in each zone; default 4
 	// RackMachines, if not 0, fills racks with so many machines each, one after the other;
 	// each cell has racks of its own, all in one zone. Racks does not count then.
 	RackMachines int

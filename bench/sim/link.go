@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"math"
 	"slices"
 	"time"
 
@@ -18,18 +17,20 @@ type port struct {
 	frozen   bool // sends nothing, though it seems alive
 	sending  bool
 
-	active   []int32 // fetches that are sent in turn, a quantum each
-	queue    []int32 // fetches that wait for a slot
-	turn     int
-	now      int32         // the fetch whose quantum is being sent
-	nowGen   uint32        // its generation
-	nowBytes int64         // and the quantum's size
-	crashes  uint32        // what was under way before the last one is void
-	wakeAt   time.Duration // a retry is due then, because all windows are full; 0: none
-	slotAt   time.Duration // a slot may be free then
-	pace     swarm.SendPace
-	downFree time.Duration // when the downlink will have taken in all that was sent
-	sent     int64
+	active    []int32 // fetches that are sent in turn, a quantum each
+	queue     []int32 // fetches that wait for a slot
+	turn      int
+	now       int32         // the fetch whose quantum is being sent
+	nowGen    uint32        // its generation
+	nowBytes  int64         // and the quantum's size
+	nowEnd    time.Duration // when it will have left
+	crashes   uint32        // what was under way before the last one is void
+	wakeAt    time.Duration // a retry is due then, because all windows are full; 0: none
+	slotAt    time.Duration // a slot may be free then
+	pace      swarm.SendPace
+	admission swarm.Admission
+	downFree  time.Duration // when the downlink will have taken in all that was sent
+	sent      int64
 }
 
 // trunk is a link that many share, one of its two directions.
@@ -62,6 +63,7 @@ type fetch struct {
 	wait       time.Duration // that a cache may keep the request
 	at         time.Duration
 	activeAt   time.Duration // when it got a slot
+	retryAfter time.Duration // of a busy answer
 	size       int64
 	sent       int64
 	unacked    int64
@@ -172,35 +174,9 @@ func (w *world) pump(at int32) {
 	n := min(int64(w.cfg.QuantumBytes), f.size-f.sent)
 	f.sent += n
 	f.unacked += n
+	p.nowEnd = w.clock.now + span(n, p.up)
 	p.sending, p.now, p.nowGen, p.nowBytes = true, i, f.gen, n
 	w.clock.after(span(n, p.up), event{kind: quantumSent, a: at, life: p.crashes})
-}
-
-// admit gives free slots to those who wait for one.
-func (w *world) admit(at int32) {
-	p := &w.ports[at]
-	if len(p.queue) == 0 {
-		return
-	}
-	taken, first := 0, time.Duration(math.MaxInt64)
-	for _, i := range p.active {
-		f := &w.fetches[i]
-		if until := f.activeAt + p.pace.Patience(f.size, f.sent); w.clock.now < until {
-			taken++
-			first = min(first, until)
-		}
-	}
-	for ; taken < p.slots && len(p.queue) > 0; taken++ {
-		f := &w.fetches[p.queue[0]]
-		f.activeAt = w.clock.now
-		first = min(first, w.clock.now+p.pace.Patience(f.size, 0))
-		p.active = append(p.active, p.queue[0])
-		p.queue = slices.Delete(p.queue, 0, 1)
-	}
-	if len(p.queue) > 0 && p.slotAt <= w.clock.now {
-		p.slotAt = first
-		w.clock.at(p.slotAt, event{kind: portWake, a: at})
-	}
 }
 
 // choose returns the next fetch in turn whose window has room, or -1 and the earliest
@@ -248,6 +224,7 @@ func (w *world) sent(at int32) {
 		in := w.carry(at, f.m, n)
 		f.acks = append(f.acks, ack{in + w.latency(at, f.m), n})
 		if f.sent == f.size {
+			p.admission.Completed(w.clock.now)
 			p.pace.Sent(f.size, w.clock.now-f.activeAt)
 			w.remove(i)
 			w.clock.at(in, event{kind: arrival, a: i, life: f.gen})

@@ -9,14 +9,15 @@ import (
 
 // machine runs one brain.
 type machine struct {
-	w     *world
-	index int32
-	cell  int32
-	life  uint32 // counts boots: what was under way before is void
-	fault fault
-	known bool // gossip knows it to live
-	name  string
-	peer  *swarm.Peer // nil: not begun, or dead
+	w           *world
+	index       int32
+	cell        int32
+	life        uint32 // counts boots: what was under way before is void
+	fault       fault
+	known       bool // gossip knows it to live
+	progressDue bool // a progressReport event is pending
+	name        string
+	peer        *swarm.Peer // nil: not begun, or dead
 
 	held      []swarm.Bitmap // by job
 	links     []int32
@@ -37,6 +38,7 @@ func (m *machine) boot() {
 		return
 	}
 	m.life++
+	m.progressDue = false
 	m.peer = swarm.New(swarm.Config{Self: m.name, Seed: w.cfg.Seed})
 	m.step(swarm.Origins{Names: w.origins})
 	for j := range w.jobs {
@@ -85,6 +87,8 @@ func (m *machine) happen(e event) {
 	switch e.kind {
 	case tick:
 		m.step(swarm.Tick{})
+	case progressReport:
+		m.reportProgress()
 	case jobDue:
 		m.begin(int(e.b))
 	case handshake:
@@ -205,6 +209,7 @@ func (m *machine) fetch(e *swarm.Fetch) {
 	f.peer, f.wait, f.at = !r.Origin, e.Wait, w.clock.now
 	f.size = int64(w.jobs[f.job].chunks[f.chunk].Size)
 	m.open = append(m.open, i)
+	m.scheduleProgress()
 	w.clock.after(w.latency(m.index, f.from), event{kind: asked, a: i, life: f.gen})
 }
 
@@ -238,11 +243,11 @@ func (w *world) fetchMoves(e event) {
 	case e.kind == arrival:
 		w.arrive(e.a)
 	default:
-		m, r := &w.machines[f.m], w.requestOf(f)
+		m, r, after := &w.machines[f.m], w.requestOf(f), f.retryAfter
 		m.drop(e.a)
 		w.release(e.a)
 		reason := map[kind]swarm.Reason{failMissing: swarm.ReasonMissing, failBusy: swarm.ReasonBusy, failGone: swarm.ReasonGone}[e.kind]
-		m.step(swarm.Failed{Request: r, Reason: reason})
+		m.step(swarm.Failed{Request: r, Reason: reason, After: after})
 	}
 }
 
@@ -283,7 +288,7 @@ func (w *world) request(i int32) {
 	case o.fault == stalls:
 	case o.fault != corrupts && !o.held[f.job].Has(int(f.chunk)):
 		answer(failMissing, back)
-	case len(p.queue) >= w.cfg.UploadQueue:
+	case w.refuses(p, f), len(p.queue) >= w.cfg.UploadQueue:
 		answer(failBusy, back)
 	default:
 		f.corrupt = o.fault == corrupts

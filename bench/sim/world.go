@@ -86,7 +86,8 @@ const (
 	cacheDeath // a: port
 	cacheRise  // a: port
 	sampling
-	jobDue // a: machine, b: job, life: the machine's
+	jobDue         // a: machine, b: job, life: the machine's
+	progressReport // life: the machine's
 )
 
 // Run simulates a world until the last machine that can finish has done so.
@@ -206,7 +207,9 @@ func (w *world) newJob(i int, c Job) job {
 	j.have = swarm.NewBitmap(c.Chunks)
 	for i := range j.chunks {
 		size := c.ChunkBytes
-		if w.cfg.VarySizes { // an eighth to 15 eighths, 1 on average
+		if w.cfg.CutSizes {
+			size = cutSize(size, w.contentDraw(1, uint64(i)))
+		} else if w.cfg.VarySizes { // an eighth to 15 eighths, 1 on average
 			size = max(1, size/8+int(w.contentDraw(1, uint64(i))%uint64(size*7/4)))
 		}
 		d := starling.DigestOf(binary.BigEndian.AppendUint64(j.artifact[:], uint64(i)))
@@ -287,7 +290,7 @@ func (w *world) happen(e event) {
 		w.sample()
 	case heard:
 		w.hear(e)
-	case tick, handshake, dialFail, linkGone, jobDue:
+	case tick, progressReport, handshake, dialFail, linkGone, jobDue:
 		if m := &w.machines[e.a]; m.life == e.life && m.peer != nil {
 			m.happen(e)
 		}

@@ -1,0 +1,81 @@
+package swarm
+
+import "time"
+
+// Admission decides when a server of chunks starts another upload to a machine.
+//
+// A chunk can be passed on only when it is complete, so each concurrent or queued upload delays every
+// hop through the swarm by one chunk's transfer time. That dominates the time of a small artifact. For a
+// large one it is negligible, and a deep queue keeps the link busy. The permitted backlog therefore starts
+// at a third of a chunk, and grows with the number of uploads since the server was last idle.
+//
+// A cache lets a request that is not admitted wait. A machine should answer busy with [Backlog.RetryAfter],
+// so that the requester can choose a neighbour that is free. The zero value is ready for use.
+type Admission struct {
+	completed int
+	latestAt  time.Duration // of the latest completed upload
+}
+
+const (
+	firstBacklogChunks = 1.0 / 3
+	// rampUploads is the number of uploads after which the backlog has grown by one chunk for each slot.
+	rampUploads = 128
+	// rampResetAfter is the idle time after which the backlog starts small again.
+	rampResetAfter = 5 * time.Second
+
+	// An upload below this rate in bytes a second, after a grace period, does not keep a second one waiting.
+	minSoloRate = 400_000
+	// AdmissionEvery is how often waiting requests should be reconsidered while no upload progresses.
+	AdmissionEvery = 250 * time.Millisecond
+
+	minRetryAfter = 10 * time.Millisecond
+	maxRetryAfter = 10 * time.Second
+)
+
+// Completed counts an upload that has finished. now is on any monotonic clock.
+func (a *Admission) Completed(now time.Duration) {
+	a.completed, a.latestAt = a.completed+1, now
+}
+
+// Admits reports whether a server with so many upload slots should take on size bytes beside its backlog.
+func (a *Admission) Admits(now time.Duration, slots int, b Backlog, size int64) bool {
+	if b.uploads == 0 && now-a.latestAt > rampResetAfter {
+		a.completed = 0
+	}
+	chunks := firstBacklogChunks + float64(a.completed*slots)/rampUploads
+	return float64(b.bytes) <= chunks*float64(size) || b.uploads == 1 && b.lagging
+}
+
+// Backlog sums up the uploads that hold a slot or wait for one.
+type Backlog struct {
+	uploads    int
+	bytes      int64
+	lagging    bool
+	retryAfter time.Duration // 0: no upload is running
+}
+
+// AddWaiting adds an upload of size bytes that has not started.
+func (b *Backlog) AddWaiting(size int64) {
+	b.uploads++
+	b.bytes += size
+}
+
+// AddRunning adds an upload of size bytes, of which sent have left in the elapsed time.
+func (b *Backlog) AddRunning(pace *SendPace, size, sent int64, elapsed time.Duration) {
+	b.AddWaiting(size - sent)
+	b.lagging = b.lagging || (elapsed-AdmissionEvery).Seconds() >= float64(sent)/minSoloRate
+	perByte := pace.perByte
+	if sent > 0 && (perByte == 0 || sent >= size/8) {
+		perByte = elapsed.Seconds() / float64(sent)
+	}
+	after := elapsed
+	if perByte > 0 { // half a chunk's time at least, which bounds the number of refused requests
+		after = time.Duration(perByte * float64(max(size-sent, size/2)) * float64(time.Second))
+	}
+	if after = min(max(after, minRetryAfter), maxRetryAfter); b.retryAfter == 0 || after < b.retryAfter {
+		b.retryAfter = after
+	}
+}
+
+// RetryAfter returns when a request that was not admitted should be repeated.
+func (b *Backlog) RetryAfter() time.Duration { return max(b.retryAfter, minRetryAfter) }
