@@ -21,6 +21,9 @@ type Round struct {
 	DurableS    float64   `json:"durable_s,omitempty"` // until the last had synced them to disk as well
 	Samples     []Sample  `json:"samples,omitempty"`
 
+	FurtherLastS []float64 `json:"further_last_s,omitempty"` // of the deployments after the first
+	Symptoms     *Symptoms `json:"symptoms,omitempty"`
+
 	Machines []string       `json:"machines,omitempty"` // names
 	Phase    starling.Phase `json:"phase,omitempty"`    // the deployment's last
 	Faults   []*FaultResult `json:"faults,omitempty"`

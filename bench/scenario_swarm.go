@@ -24,11 +24,14 @@ func swarmScenario(env Env) *trial.Scenario {
 	p.IntVar(&c.RateMbit, "rate", 0, "`Mbit/s` of each link; 0: unshaped")
 	p.IntVar(&c.CapMbit, "cap", 0, "`Mbit/s` that caches and machines are told not to exceed; 0: none")
 	p.IntVar(&c.Cores, "cores", 0, "that each machine's agent is given; 0: its default, one")
+	p.BoolVar(&c.TCP, "tcp", false, "send chunks over TLS and TCP instead of QUIC")
 	p.IntVar(&c.Caches, "caches", 1, "caches that hold the artifact at first")
 	p.IntVar(&c.CellSize, "cell-size", 0, "machines of a cell at most, in a region of several; then watches the idle agents, too; 0: one cell")
 	p.DurationVar(&c.Rest, "rest", 10*time.Second, "`time` that machines are given to come to rest, with --cell-size; they close what they do not use within four minutes")
 	p.IntVar(&c.Rounds, "rounds", 1, "rounds of each system, in turns; medians are reported")
 	p.StringSliceVar(&c.Compare, "compare", nil, "measure other `programs` beside it: "+strings.Join(Rivals(), ", "))
+	p.BoolVar(&c.Baseline, "baseline", false, "measure one stream of bare quic-go beside it")
+	p.IntVar(&c.Deployments, "deployments", 1, "deployments of new content in each round; every one must reach all machines")
 	p.StringVar(&faults, "faults", "", "a failure `script`, like \"kill 10% at 50%; slow 1 at 0%; kill cache at 3s; cut 50% at 30% for 30s\"")
 	p.StringVar(&delta, "delta", "0%", "then deploy another artifact with this `share` of the bytes changed")
 	p.BoolVar(&c.Simulate, "simulate", false, "then simulate the same, and tell how far the two are apart")
@@ -37,6 +40,7 @@ func swarmScenario(env Env) *trial.Scenario {
 	folder(s, &c.Dir, env.Temp)
 	starlingBinary(s, &c.Bin, env)
 	trial.Place(p, "curves") // of what is printed, not of what is measured
+	trial.Optional(p, "tcp", "baseline", "deployments")
 	s.Metrics = swarmMetrics()
 	s.Check = func() (err error) {
 		if c.Faults, err = ParseFaults(faults); err != nil {

@@ -20,24 +20,27 @@ import (
 // SwarmConfig measures how one artifact reaches many machines, each a process on a
 // host of its own: a network namespace, or without root the loopback.
 type SwarmConfig struct {
-	Bin      string // the starling binary
-	Machines int
-	Caches   int // which hold the artifact at first; 0: 1
-	Bytes    int64
-	Tree     string // folder to distribute in place of so many random bytes; "": none
-	RateMbit int    // of each cache's and machine's link, in each direction; 0: unshaped
-	CapMbit  int    // upload and download limit that caches and machines are told to keep; 0: none
-	Cores    int    // that each machine's agent is given; 0: the default
-	Rounds   int    // of each system, in turns; 0: 1
-	Seed     uint64
-	Dir      string        // where the data goes; "": where temporary files go
-	Compare  []string      // other programs to measure beside it, see Rivals
-	Faults   []Fault       // befall Starling only; not with Delta
-	Delta    float64       // over 0: a second artifact with this share of the bytes changed follows
-	Simulate bool          // the same in the simulator, too
-	CellSize int           // machines of a cell at most, whose memory is then told; 0: one cell
-	Rest     time.Duration // of the machines, before they are watched idle; only with CellSize
-	Tell     trial.Progress
+	Bin         string // the starling binary
+	Machines    int
+	Caches      int // which hold the artifact at first; 0: 1
+	Bytes       int64
+	Tree        string // folder to distribute in place of so many random bytes; "": none
+	RateMbit    int    // of each cache's and machine's link, in each direction; 0: unshaped
+	CapMbit     int    // upload and download limit that caches and machines are told to keep; 0: none
+	Cores       int    // that each machine's agent is given; 0: the default
+	TCP         bool   // chunks travel over TCP instead of QUIC
+	Rounds      int    // of each system, in turns; 0: 1
+	Deployments int    // of new content in each round, one after the other; 0: 1
+	Baseline    bool   // measure bare quic-go as well
+	Seed        uint64
+	Dir         string        // where the data goes; "": where temporary files go
+	Compare     []string      // other programs to measure beside it, see Rivals
+	Faults      []Fault       // befall Starling only; not with Delta
+	Delta       float64       // over 0: a second artifact with this share of the bytes changed follows
+	Simulate    bool          // the same in the simulator, too
+	CellSize    int           // machines of a cell at most, whose memory is then told; 0: one cell
+	Rest        time.Duration // of the machines, before they are watched idle; only with CellSize
+	Tell        trial.Progress
 }
 
 // SwarmResult is its result. Times count from the moment the machines may fetch to the
@@ -55,6 +58,7 @@ type SwarmResult struct {
 	CacheCopies float64 `json:"cache_copies"` // of the artifact's content that left the caches
 	RSSMBMax    float64 `json:"rss_mb_max"`   // the largest machine or cache, of all rounds
 	Network     string  `json:"network"`
+	Transport   string  `json:"transport"` // of chunks: quic or tcp
 
 	Computer trial.Computer `json:"computer"`
 
@@ -104,6 +108,8 @@ func (c SwarmConfig) Check() error {
 		return starling.Invalidf("--rounds", "rounds, caches, machines and bytes must be 1 or more")
 	case c.Delta < 0 || c.Delta > MaxDelta:
 		return starling.Invalidf("--delta", "must be between 0%% and %.0f%%", MaxDelta*100)
+	case c.Deployments < 0 || c.Deployments > 1 && (c.Delta > 0 || len(c.Faults) > 0 || c.Tree != ""):
+		return starling.Invalidf("--deployments", "must be 1 or more, and cannot be combined with --delta, --faults or --tree")
 	case c.Delta > 0 && len(c.Faults) > 0:
 		return starling.Invalidf("--delta", "is measured without faults")
 	}
@@ -124,6 +130,9 @@ func (c SwarmConfig) Run(ctx context.Context) (_ *SwarmResult, failed error) {
 		return nil, err
 	}
 	res := &SwarmResult{Machines: c.Machines, Bytes: c.Bytes, RateMbit: c.RateMbit, Network: "loopback", Computer: trial.ThisComputer()}
+	if res.Transport = "quic"; c.TCP {
+		res.Transport = "tcp"
+	}
 	if c.RateMbit > 0 {
 		res.BoundS = float64(c.Bytes) * 8 / 1e6 / float64(c.RateMbit)
 	}
@@ -135,7 +144,7 @@ func (c SwarmConfig) Run(ctx context.Context) (_ *SwarmResult, failed error) {
 		}
 		defer func() { failed = errors.Join(failed, s.lab.Down()) }()
 		res.Network = s.String()
-	} else if c.RateMbit > 0 || len(c.Compare) > 0 || len(c.Faults) > 0 || c.CapMbit > 0 {
+	} else if c.RateMbit > 0 || len(c.Compare) > 0 || c.Baseline || len(c.Faults) > 0 || c.CapMbit > 0 {
 		return nil, starling.Invalidf("--rate", "shaped links, caps, rivals and faults need network namespaces: run as root on Linux")
 	}
 	systems, notes, err := c.systems(s)
@@ -161,6 +170,9 @@ func (c SwarmConfig) Run(ctx context.Context) (_ *SwarmResult, failed error) {
 		}
 	}
 	res.sumUp(systems)
+	if slices.ContainsFunc(res.Rounds, func(r *Round) bool { return r.Symptoms != nil && r.Symptoms.TCPFallbacks > 0 }) {
+		res.Notes = append(res.Notes, "some chunks fell back from TCP to QUIC")
+	}
 	if c.Simulate {
 		if res.Simulated, err = c.simulated(res); err != nil {
 			return nil, err
@@ -182,6 +194,9 @@ const ours = "starling"
 func (c SwarmConfig) systems(s *stand) ([]system, []string, error) {
 	us := system{name: ours, run: func(ctx context.Context, seed uint64) (*Round, error) { return c.round(ctx, s, seed) }}
 	rivals, notes, err := c.rivals(s)
+	if c.Baseline {
+		rivals = append(rivals, system{name: baselineName, run: func(ctx context.Context, _ uint64) (*Round, error) { return c.baseline(ctx, s) }})
+	}
 	return append([]system{us}, rivals...), notes, err
 }
 
@@ -248,7 +263,7 @@ func (c SwarmConfig) round(ctx context.Context, s *stand, seed uint64) (*Round, 
 			hosts = append(hosts, world.Host{IP: h.IP, Prefix: h.Prefix(), Dial: h.Dial})
 		}
 	}
-	size := world.Size{Regions: 1, Servers: 1, Caches: c.Caches, Machines: c.Machines, CapMbit: c.CapMbit, Cores: c.Cores}
+	size := world.Size{Regions: 1, Servers: 1, Caches: c.Caches, Machines: c.Machines, CapMbit: c.CapMbit, Cores: c.Cores, TCP: c.TCP}
 	if c.CellSize > 0 {
 		size.CellMax, size.CellQuiet = c.CellSize, benchQuiet
 	}
@@ -269,6 +284,12 @@ func (c SwarmConfig) round(ctx context.Context, s *stand, seed uint64) (*Round, 
 		}
 		d := &distribution{cfg: c, stand: s, world: w, api: api, artifact: record.Digest, account: a, faults: faults, round: r}
 		if err := errors.Join(d.run(ctx), faults.release()); err != nil {
+			return err
+		}
+		if r.FurtherLastS, err = d.runAgain(ctx, seed); err != nil {
+			return err
+		}
+		if r.Symptoms, err = countSymptoms(w.Procs); err != nil {
 			return err
 		}
 		if c.CellSize > 0 {

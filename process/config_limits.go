@@ -20,6 +20,7 @@ type LimitsBlock struct {
 
 // TuningBlock holds what only an unusual kernel or network needs.
 type TuningBlock struct {
+	TCP             bool   `hcl:"tcp,optional"` // chunks within the region over TLS and TCP
 	DisableGRO      bool   `hcl:"disable_gro,optional"`
 	ReceiveCoalesce string `hcl:"receive_coalesce,optional"` // e.g. 500us: fewer wake-ups on slow links
 	StreamWindow    string `hcl:"stream_window,optional"`    // e.g. 1MiB: a fixed limit instead of the adaptive window
@@ -76,7 +77,7 @@ func (c *Config) readTuning(s *settings) (err error) {
 	if c.Tuning == nil {
 		return nil
 	}
-	s.disableGRO = c.Tuning.DisableGRO
+	s.disableGRO, s.tcp = c.Tuning.DisableGRO, c.Tuning.TCP
 	if text := c.Tuning.ReceiveCoalesce; text != "" {
 		if s.receiveCoalesce, err = time.ParseDuration(text); err != nil {
 			return starling.Invalidf("transport.receive_coalesce", "%v", err)

@@ -78,6 +78,9 @@ func (p *Process) readings(out metric.Out) {
 	out.Gauge("starling_quic_streams", "Open streams in them.", float64(s.Streams))
 	out.Counter("starling_quic_received_bytes_total", "Bytes read from streams.", float64(s.BytesIn))
 	out.Counter("starling_quic_sent_bytes_total", "Bytes written to streams.", float64(s.BytesOut))
+	out.Counter("starling_tcp_received_bytes_total", "Bytes read from chunk streams over TCP.", float64(s.TCPBytesIn))
+	out.Counter("starling_tcp_sent_bytes_total", "Bytes written to chunk streams over TCP.", float64(s.TCPBytesOut))
+	out.Counter("starling_tcp_fallbacks_total", "TCP connections for chunks that failed, so that QUIC was used.", float64(s.TCPFallbacks))
 	for reason, n := range map[string]uint64{"refused": s.Refused, "busy": s.Busy, "dial": s.FailedDials, "path": s.LostPaths} {
 		out.Counter("starling_quic_failures_total", "Connections and streams that failed, by reason: refused for their certificate, busy, dial, path lost.", float64(n), "reason", reason)
 	}

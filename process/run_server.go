@@ -77,7 +77,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 		Region: p.cfg.region, Name: p.cfg.name,
 		Raft: raft, CaughtUp: raft.CaughtUp, FSM: fsm, Members: p.pool, Blobs: p.Caches, Session: sessions.Authenticate,
 		Left:    func(member string) bool { return p.pool.State(member) == membership.StateLeft },
-		Regions: p.cfg.regions, DialControl: p.dialControl, Sign: p.sign, SignedBy: p.signedBy, Account: p.blobs.GetAccount, Stop: p.stop,
+		Regions: p.cfg.regions, DialControl: p.dialControl, AwaitSilence: p.endpoint.AwaitSilence, Sign: p.sign, SignedBy: p.signedBy, Account: p.blobs.GetAccount, Stop: p.stop,
 		CA: func() starling.Digest { return pki.Fingerprint(p.Credentials().Root()) }, Renew: p.signMember, Expiries: p.knownExpiries,
 		History: cfg.history, Replicas: p.cfg.replicas, TakeoverAfter: cfg.takeoverAfter,
 		Drop: p.Caches.Drop, VerifyAttestation: p.verifyAttestation, ResetFile: filepath.Join(p.cfg.dataDir, starling.ResetFile),

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/transport"
 )
@@ -35,6 +36,8 @@ type anyServer struct {
 	addrs  func() []string // live servers by gossip, in this process's order of preference
 	base   *http.Transport
 
+	awaitSilence func(ctx context.Context, addr string) bool // nil: only timeouts tell
+
 	mu       sync.Mutex
 	suspects map[string]time.Time // by address, until when
 }
@@ -42,6 +45,7 @@ type anyServer struct {
 func (p *Process) newAnyServer() *anyServer {
 	return &anyServer{
 		region: p.cfg.region, addrs: p.ownServers, suspects: map[string]time.Time{},
+		awaitSilence: func(ctx context.Context, addr string) bool { return p.endpoint.AwaitSilence(ctx, addr) },
 		base: &http.Transport{
 			DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 				ctx, cancel := context.WithTimeout(ctx, dialServerWithin)
@@ -102,7 +106,7 @@ func (a *anyServer) RoundTrip(req *http.Request) (*http.Response, error) {
 		if err != nil {
 			return nil, err
 		}
-		res, err := a.base.RoundTrip(try)
+		res, err := a.send(try)
 		if err == nil {
 			return res, nil
 		}
@@ -121,6 +125,22 @@ func (a *anyServer) RoundTrip(req *http.Request) (*http.Response, error) {
 	return nil, errors.Join(errs...)
 }
 
+// send sends a request to the server in its URL. A repeatable one fails as soon as that server is silent,
+// if there is another to ask.
+func (a *anyServer) send(req *http.Request) (*http.Response, error) {
+	if a.awaitSilence == nil || !rpc.Repeatable(req) {
+		return a.base.RoundTrip(req)
+	}
+	return rpc.Watched(req, a.base, func(ctx context.Context) error {
+		for a.awaitSilence(ctx, req.URL.Host) {
+			if slices.ContainsFunc(a.addrs(), func(other string) bool { return other != req.URL.Host }) {
+				return fmt.Errorf("%w: server %s ignores pings", starling.ErrUnavailable, req.URL.Host)
+			}
+		}
+		return nil
+	})
+}
+
 // oneServer sends every request to one server.
 type oneServer struct {
 	of   *anyServer
@@ -133,7 +153,7 @@ func (o oneServer) RoundTrip(req *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	return o.of.base.RoundTrip(req)
+	return o.of.send(req)
 }
 
 // requestTo copies req for one server.

@@ -50,6 +50,7 @@ type settings struct {
 	receiveCoalesce   time.Duration
 	streamWindowBytes int // 0: transport's default
 	adaptiveWindow    bool
+	tcp               bool
 
 	traces       *tracing.Collector // without its Transport; nil: off
 	tracesCAFile string

@@ -36,6 +36,8 @@ type Config struct {
 
 	// Regions holds the QUIC addresses of the other regions' servers, by region.
 	Regions map[string][]string
+	// AwaitSilence returns true when the server at addr ignores pings, and false when ctx ends; nil: only timeouts tell.
+	AwaitSilence func(ctx context.Context, addr string) bool
 	// DialControl opens a control stream to the server at a QUIC address.
 	DialControl func(ctx context.Context, addr string) (net.Conn, error)
 	// Sign wraps manifest bytes in a signed envelope.

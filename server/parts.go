@@ -26,7 +26,7 @@ func (s *Server) wireParts() {
 	}
 	s.sealer = &seal.Sealer{Region: cfg.Region, Keys: cfg.SealKeys, Rand: cfg.Rand}
 	s.Router = route.New(route.Config{
-		Region: cfg.Region, Name: cfg.Name, Raft: cfg.Raft, FSM: cfg.FSM, Transport: s.transport,
+		Region: cfg.Region, Name: cfg.Name, Raft: cfg.Raft, FSM: cfg.FSM, Transport: s.transport, AwaitSilence: cfg.AwaitSilence,
 		Leading: leading, Regions: s.configuredRegions, LiveRegions: s.partaking, WaitView: s.waitView,
 		Logger: cfg.Logger, Now: cfg.Now,
 	})

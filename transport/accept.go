@@ -37,6 +37,7 @@ func (e *Endpoint) serve(q *quic.Conn) {
 		return
 	}
 	e.enableStriping(l)
+	e.enableTCP(l)
 	switch e.join(l) {
 	case codeShutdown:
 		l.close(codeShutdown, "the process is ending")
@@ -47,7 +48,11 @@ func (e *Endpoint) serve(q *quic.Conn) {
 		l.close(codeBusy, tooManyConnections)
 		return
 	}
-	if err := welcome(q); err != nil {
+	features := byte(featureStriping)
+	if l.tcp != nil {
+		features |= featureTCP
+	}
+	if err := welcome(q, features); err != nil {
 		l.close(codeAbort, "cannot welcome")
 		return
 	}
@@ -79,12 +84,12 @@ func (e *Endpoint) serve(q *quic.Conn) {
 const tooManyConnections = "too many connections are open"
 
 // welcome tells the dialling side that it is in.
-func welcome(q *quic.Conn) error {
+func welcome(q *quic.Conn, features byte) error {
 	stream, err := q.OpenUniStream()
 	if err != nil {
 		return err
 	}
-	if _, err := stream.Write([]byte{protocolVersion, featureStriping}); err != nil {
+	if _, err := stream.Write([]byte{protocolVersion, features}); err != nil {
 		return err
 	}
 	return stream.Close()
@@ -113,9 +118,13 @@ func (e *Endpoint) admit(l *link, stream *quic.Stream) {
 		return
 	}
 	l.enter()
-	c := newConn(stream, l, first, false, &e.counters)
+	e.enqueue(newConn(stream, l, first, false, &e.counters))
+}
+
+// enqueue hands an admitted stream to Accept, or refuses it if too many are waiting.
+func (e *Endpoint) enqueue(c *Conn) {
 	select {
-	case e.queues[k] <- c:
+	case e.queues[c.kind] <- c:
 		e.counters.accepted.Add(1)
 	default:
 		e.counters.busy.Add(1)

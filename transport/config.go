@@ -29,6 +29,9 @@ type Config struct {
 	// Enrolment lets machines without a certificate in; nil: nobody.
 	Enrolment *Enrolment
 
+	// TCP moves blob streams within the region to TLS over TCP, with peers that have it set as well. See tcp.go.
+	TCP bool
+
 	// DisableGRO reads packet by packet even where the kernel could merge them.
 	DisableGRO bool
 	// ReceiveCoalesce, if not 0, is the least time between two reads of the socket, unless the first
@@ -78,6 +81,7 @@ const (
 
 	maxConnectionsPerPeer   = 128 // of one node, so that none can take all room
 	maxPendingPerConnection = 64  // streams whose kind is not yet read
+	maxBindTries            = 10  // for port 0
 	maxWelcomeBytes         = 64
 	maxAddresses            = 4   // of one host name, tried one after the other
 	maxUnverifiedPerSecond  = 500 // handshakes; above, a client must first prove its address

@@ -28,6 +28,8 @@ type Conn struct {
 	kind    Kind
 	dialled bool
 	counter *counters
+	bytes   *byteCounters   // of QUIC or TCP
+	window  *adaptiveWindow // nil: none
 
 	// QUIC wants no Close while a Write runs, net.Conn wants Close to end that Write.
 	writing sync.Mutex  // held by Write and CloseWrite
@@ -51,7 +53,7 @@ func newConn(stream *quic.Stream, l *link, first Kind, dialled bool, counter *co
 		l.raft.Store(true)
 	}
 	counter.streams.Add(1)
-	c := &Conn{stream: stream, link: l, kind: k, dialled: dialled, counter: counter}
+	c := &Conn{stream: stream, link: l, kind: k, dialled: dialled, counter: counter, bytes: &counter.quic, window: l.window}
 	if first != k && l.group != nil {
 		c.stream = l.group.Wrap(stream)
 	}
@@ -68,8 +70,8 @@ func (c *Conn) Kind() Kind { return c.kind }
 // starling.ErrForbidden, or ErrUnavailable if it was too busy.
 func (c *Conn) Read(p []byte) (int, error) {
 	n, err := c.stream.Read(p)
-	c.counter.bytesIn.Add(uint64(n))
-	c.link.window.received(c.link.quic, n)
+	c.bytes.in.Add(uint64(n))
+	c.window.received(c.link.quic, n)
 	return n, c.fault("read", err)
 }
 
@@ -83,7 +85,7 @@ func (c *Conn) Write(p []byte) (int, error) {
 		return 0, c.fault("write", net.ErrClosed)
 	}
 	n, err := c.stream.Write(p)
-	c.counter.bytesOut.Add(uint64(n))
+	c.bytes.out.Add(uint64(n))
 	return n, c.fault("write", err)
 }
 

@@ -91,6 +91,11 @@ func (e *Endpoint) dial(ctx context.Context, addr string, k Kind) (*Conn, error)
 			l.leave()
 			return nil, explain(why, k, l.self, l.peer)
 		}
+		if k == KindBlob {
+			if c := e.tryTCP(ctx, l); c != nil {
+				return c, nil
+			}
+		}
 		first := e.firstByte(l, k)
 		stream, err := openStream(ctx, l, first)
 		if err == nil {
@@ -274,6 +279,9 @@ func (e *Endpoint) welcomed(ctx context.Context, l *link) error {
 	}
 	if features&featureStriping != 0 {
 		e.enableStriping(l)
+	}
+	if features&featureTCP != 0 {
+		e.enableTCP(l)
 	}
 	switch e.join(l) {
 	case codeNone:

@@ -19,11 +19,13 @@
 //
 // The parts: endpoint.go and config.go; dial.go, accept.go, link.go and conn.go for connections and their
 // streams; enrol.go for machines without a certificate; path.go for paths that lose large packets;
+// silence.go for noticing a dead server early;
 // window.go for a machine's adaptive receive window;
 // striping.go for long paths, where streams use many connections (package stripe);
+// tcp.go and tcpstream.go for the optional TCP path of blob streams;
 // socket.go and gro.go for reading many packets at once.
 //
-// Long-lived goroutines, all ended by Endpoint.Close: one that accepts connections; one
+// Long-lived goroutines, all ended by Endpoint.Close: one that accepts connections, and one for TCP; one
 // per accepted connection that accepts its streams; one that closes idle
 // dialled connections. Short-lived: one per stream until its kind is read, one per dial
 // attempt, one per machine that enrols, each bounded in number and time.

@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/quic-go/quic-go"
@@ -42,11 +44,16 @@ type Endpoint struct {
 
 	stripes stripe.Pool
 
+	tcp    net.Listener // nil: Config.TCP is not set
+	tcpTLS pki.TLS
+
 	mu    sync.Mutex
 	ended bool
 	slots map[slotKey]*slot
 	links map[*link]struct{} // every open connection
 	peers map[peerKey]int    // open connections, by far side
+
+	tcpLinks map[groupID]*link // accepted connections that offer TCP, by tcpPath.id
 }
 
 // peerKey names a node of the cluster. A machine that enrols chooses its name, and must not use up the connections of a
@@ -60,18 +67,24 @@ type peerKey struct {
 type counters struct {
 	streams                    atomic.Int64
 	accepted                   atomic.Uint64
-	bytesIn, bytesOut          atomic.Uint64
+	quic, tcp                  byteCounters
+	tcpFallbacks               atomic.Uint64
 	refused, busy, failedDials atomic.Uint64
 	lostPaths                  atomic.Uint64
 }
+
+type byteCounters struct{ in, out atomic.Uint64 }
 
 // Stats is what an endpoint does and has done since it began.
 type Stats struct {
 	Connections  int    // open, dialled and accepted
 	Streams      int    // open
 	Accepted     uint64 // streams accepted
-	BytesIn      uint64 // read from streams
-	BytesOut     uint64 // written to streams
+	BytesIn      uint64 // read from QUIC streams
+	BytesOut     uint64 // written to QUIC streams
+	TCPBytesIn   uint64 // read from streams over TCP
+	TCPBytesOut  uint64 // written to them
+	TCPFallbacks uint64 // failed attempts to use TCP
 	Refused      uint64 // connections and streams, for their certificate or against the table
 	Busy         uint64 // connections and streams, because a bound was reached
 	Enrolling    int    // open connections of machines that enrol
@@ -94,15 +107,21 @@ func Listen(cfg Config) (*Endpoint, error) {
 	if err := cfg.Credentials.Valid(cfg.now()); err != nil {
 		return nil, fmt.Errorf("listen on %s: this node's own certificate: %w", cfg.Bind, err)
 	}
-	s, err := bind(&cfg)
-	if err != nil {
-		return nil, err
+	for tries := 1; ; tries++ {
+		s, err := bind(&cfg)
+		if err != nil {
+			return nil, err
+		}
+		e, err := listen(cfg, s)
+		if err == nil {
+			return e, nil
+		}
+		err = errors.Join(fmt.Errorf("listen on %s: %w", cfg.Bind, err), s.Close())
+		// The kernel chose a free UDP port, but the same TCP port may be in use.
+		if !errors.Is(err, syscall.EADDRINUSE) || !strings.HasSuffix(cfg.Bind, ":0") || tries == maxBindTries {
+			return nil, err
+		}
 	}
-	e, err := listen(cfg, s)
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("listen on %s: %w", cfg.Bind, err), s.Close())
-	}
-	return e, nil
 }
 
 func listen(cfg Config, s port) (*Endpoint, error) {
@@ -123,6 +142,7 @@ func listen(cfg Config, s port) (*Endpoint, error) {
 		slots:      make(map[slotKey]*slot),
 		links:      make(map[*link]struct{}),
 		peers:      make(map[peerKey]int),
+		tcpLinks:   make(map[groupID]*link),
 	}
 	e.ctx, e.end = context.WithCancel(context.Background())
 	e.credentials.Store(cfg.Credentials)
@@ -146,6 +166,14 @@ func listen(cfg Config, s port) (*Endpoint, error) {
 	if e.listener, err = e.transport.Listen(e.tls.Server(), cfg.accepting(e.budget)); err != nil {
 		e.end()
 		return nil, errors.Join(err, e.transport.Close())
+	}
+	if cfg.TCP {
+		if e.tcp, err = (&net.ListenConfig{KeepAlive: -1}).Listen(e.ctx, "tcp", s.bound().String()); err != nil {
+			e.end()
+			return nil, errors.Join(fmt.Errorf("transport.tcp needs the TCP port with the number of the QUIC port: %w", err), e.transport.Close())
+		}
+		e.tcpTLS = pki.TLS{ALPN: tcpALPN, Current: e.credentials.Load, Now: cfg.now, Refused: e.refusedHandshake}
+		e.work.Go(e.acceptTCP)
 	}
 	e.work.Go(e.acceptConnections)
 	e.work.Go(e.sweep)
@@ -221,16 +249,19 @@ func (e *Endpoint) Stats() Stats {
 	left := e.budget.leftBytes
 	e.budget.mu.Unlock()
 	st := Stats{
-		Connections: connections,
-		Streams:     int(e.counters.streams.Load()),
-		Accepted:    e.counters.accepted.Load(),
-		BytesIn:     e.counters.bytesIn.Load(),
-		BytesOut:    e.counters.bytesOut.Load(),
-		Refused:     e.counters.refused.Load(),
-		Busy:        e.counters.busy.Load(),
-		FailedDials: e.counters.failedDials.Load(),
-		LostPaths:   e.counters.lostPaths.Load(),
-		BudgetBytes: left,
+		Connections:  connections,
+		Streams:      int(e.counters.streams.Load()),
+		Accepted:     e.counters.accepted.Load(),
+		BytesIn:      e.counters.quic.in.Load(),
+		BytesOut:     e.counters.quic.out.Load(),
+		TCPBytesIn:   e.counters.tcp.in.Load(),
+		TCPBytesOut:  e.counters.tcp.out.Load(),
+		TCPFallbacks: e.counters.tcpFallbacks.Load(),
+		Refused:      e.counters.refused.Load(),
+		Busy:         e.counters.busy.Load(),
+		FailedDials:  e.counters.failedDials.Load(),
+		LostPaths:    e.counters.lostPaths.Load(),
+		BudgetBytes:  left,
 	}
 	e.socket.count(&st)
 	if e.enrolment != nil {
@@ -259,6 +290,9 @@ func (e *Endpoint) Close() error {
 		l.close(codeShutdown, "the process is ending")
 	}
 	err := e.transport.Close() // ends the listener and dial attempts too
+	if e.tcp != nil {
+		err = errors.Join(err, e.tcp.Close())
+	}
 	e.work.Wait()
 	for _, q := range e.queues {
 		for len(q) > 0 {
@@ -284,6 +318,9 @@ func (e *Endpoint) join(l *link) code {
 	}
 	e.links[l] = struct{}{}
 	e.peers[peer]++
+	if l.tcp != nil && !l.dialled {
+		e.tcpLinks[l.tcp.id] = l
+	}
 	if l.asks {
 		e.work.Go(l.answerPath)
 	}
@@ -292,6 +329,9 @@ func (e *Endpoint) join(l *link) code {
 		defer e.work.Done()
 		e.mu.Lock()
 		delete(e.links, l)
+		if l.tcp != nil && !l.dialled {
+			delete(e.tcpLinks, l.tcp.id)
+		}
 		if !l.subflow {
 			e.uncount(l)
 		}

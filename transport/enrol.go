@@ -153,7 +153,7 @@ func (e *Endpoint) serveEnrolment(q *quic.Conn) {
 }
 
 func (e *Endpoint) acceptEnrolStream(ctx context.Context, l *link) error {
-	if err := welcome(l.quic); err != nil {
+	if err := welcome(l.quic, featureStriping); err != nil {
 		return err
 	}
 	ctx, end := context.WithTimeout(ctx, e.cfg.kindTimeout)

@@ -24,6 +24,8 @@ type link struct {
 
 	window *adaptiveWindow // nil: quic-go sizes the windows
 
+	tcp *tcpPath // nil: all streams use QUIC
+
 	group   *stripe.Group // nil: streams cannot be striped
 	groupID groupID
 	subflow bool // it belongs to another connection's group; guarded by Endpoint.mu
@@ -32,6 +34,7 @@ type link struct {
 	idleSince atomic.Int64 // Unix nanoseconds; when streams last became zero
 	retired   atomic.Bool  // no new streams: the credentials have changed
 	raft      atomic.Bool  // it has carried a stream of Raft
+	pinging   atomic.Bool  // a ping waits for room to be sent
 	path      path
 }
 

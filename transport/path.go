@@ -26,6 +26,9 @@ const (
 	maxPacketBytes   = 1452 // that quic-go sends
 )
 
+// LostPathMessage is logged when a connection is closed because of a black hole.
+const LostPathMessage = "gave up a connection: its path no longer lets large packets through"
+
 // Pace and bounds of questions.
 const (
 	pathTick       = time.Second     // between two questions while no answer comes
@@ -67,7 +70,7 @@ func (e *Endpoint) watchPaths() {
 			for _, l := range links {
 				if l.pathLost(now) {
 					e.counters.lostPaths.Add(1)
-					e.warn("gave up a connection: its path no longer lets large packets through", slog.Any("peer", l.peer), slog.Any("remote", l.quic.RemoteAddr()))
+					e.warn(LostPathMessage, slog.Any("peer", l.peer), slog.Any("remote", l.quic.RemoteAddr()))
 					l.close(codePath, "large packets no longer come through: the path's MTU has shrunk")
 				}
 			}

@@ -1,8 +1,10 @@
 package transport
 
 import (
+	"errors"
 	"fmt"
 	"net"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -45,7 +47,7 @@ func growBuffers(conn *net.UDPConn) (receiveBytes int, err error) {
 	return receiveBytes, err
 }
 
-func withFD(conn *net.UDPConn, do func(fd int) error) error {
+func withFD(conn syscall.Conn, do func(fd int) error) error {
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		return err
@@ -55,4 +57,19 @@ func withFD(conn *net.UDPConn, do func(fd int) error) error {
 		return err
 	}
 	return inner
+}
+
+// limitUnsent applies tcpUnsentBytes to a TCP connection.
+func limitUnsent(conn net.Conn) error {
+	return withFD(conn.(syscall.Conn), func(fd int) error {
+		return unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, tcpUnsentBytes)
+	})
+}
+
+// deferPortChoice lets a socket with a fixed source address share its local port with connections to other peers.
+func deferPortChoice(_, _ string, raw syscall.RawConn) (err error) {
+	failed := raw.Control(func(fd uintptr) {
+		err = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1)
+	})
+	return errors.Join(failed, err)
 }

@@ -5,6 +5,7 @@ package transport
 import (
 	"errors"
 	"net"
+	"syscall"
 )
 
 const (
@@ -20,3 +21,7 @@ func growBuffers(conn *net.UDPConn) (receiveBytes int, err error) {
 	}
 	return socketBufferBytes, conn.SetWriteBuffer(socketBufferBytes)
 }
+
+func limitUnsent(net.Conn) error { return nil }
+
+func deferPortChoice(string, string, syscall.RawConn) error { return nil }

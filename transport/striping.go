@@ -138,13 +138,8 @@ func subflowOf(l *link, stream *quic.Stream) stripe.Subflow {
 // BlobPath returns the round trip, the packet loss (0 to 1) and the number of connections of the
 // blob streams dialled to addr. All are zero if there is no connection.
 func (e *Endpoint) BlobPath(addr string) (rtt time.Duration, loss float64, connections int) {
-	var l *link
-	e.mu.Lock()
-	if s := e.slots[slotKey{addr, laneBlob}]; s != nil {
-		l = s.link
-	}
-	e.mu.Unlock()
-	if l == nil || !l.alive() {
+	l := e.dialledLink(addr, laneBlob)
+	if l == nil {
 		return 0, 0, 0
 	}
 	stats := l.quic.ConnectionStats()

@@ -192,6 +192,9 @@ func (w *World) configFor(p *Proc, gossipKey string, size Size) []byte {
 	if limits != "" {
 		line("limits {\n%s}", limits)
 	}
+	if size.TCP {
+		line("transport {\n  tcp = true\n}")
+	}
 	b.WriteString(p.ExtraConfig)
 	return b.Bytes()
 }

@@ -63,6 +63,7 @@ type Size struct {
 	Regions, Servers, Caches, Workers, Machines int
 
 	Together bool // every server is a cache as well
+	TCP      bool // chunks travel over TCP instead of QUIC
 	Cores    int  // that each machine's agent is given; 0: the default
 	CapMbit  int  // upload and download limit of each cache and machine; 0: none
 

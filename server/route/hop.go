@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/forward"
 )
@@ -66,7 +66,7 @@ func (t toLocalLeader) RoundTrip(req *http.Request) (*http.Response, error) {
 	if req.URL.Path == transferPath {
 		grace = transferAnswerWithin
 	}
-	return watched(req, t.s.At(t.addr), func(ctx context.Context) error {
+	return rpc.Watched(req, t.s.At(t.addr), func(ctx context.Context) error {
 		for ctx.Err() == nil {
 			elected := t.s.cfg.Raft.Leadership()
 			if p, ok := t.s.cfg.Raft.Leader(); !ok || p.Addr != t.addr {
@@ -97,7 +97,7 @@ type toRemoteLeader struct {
 
 // RoundTrip implements http.RoundTripper.
 func (t toRemoteLeader) RoundTrip(req *http.Request) (*http.Response, error) {
-	res, err := watched(req, t.s.At(t.addr), func(ctx context.Context) error {
+	res, err := rpc.Watched(req, t.s.At(t.addr), func(ctx context.Context) error {
 		for forward.Harmless(req) && retry.Sleep(ctx, probeEvery) == nil {
 			if _, err := t.s.statusOf(ctx, t.addr); err != nil && ctx.Err() == nil {
 				return errSilent
@@ -110,40 +110,6 @@ func (t toRemoteLeader) RoundTrip(req *http.Request) (*http.Response, error) {
 		t.s.hints.put(t.region, "", time.Time{})
 	}
 	return res, err
-}
-
-// watched sends a request and ends it with the error that watch returns, if any, before
-// the answer begins.
-func watched(req *http.Request, via http.RoundTripper, watch func(context.Context) error) (*http.Response, error) {
-	ctx, cancel := context.WithCancelCause(req.Context())
-	during, stop := context.WithCancel(ctx)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		if err := watch(during); err != nil {
-			cancel(err)
-		}
-	}()
-	res, err := via.RoundTrip(req.WithContext(ctx))
-	stop()
-	<-done
-	if err != nil {
-		cancel(nil)
-		return nil, err
-	}
-	res.Body = &cancelled{res.Body, cancel}
-	return res, nil
-}
-
-// cancelled ends a request's context when its answer is closed.
-type cancelled struct {
-	io.ReadCloser
-	cancel context.CancelCauseFunc
-}
-
-func (c *cancelled) Close() error {
-	defer c.cancel(nil)
-	return c.ReadCloser.Close()
 }
 
 // toLeader is a transport to whoever leads a region, for what servers ask each other: their requests have no body, or

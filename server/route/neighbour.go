@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/control"
 )
@@ -41,7 +43,7 @@ func (r *regionTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 		if err != nil {
 			return nil, err
 		}
-		res, err := r.try(try, addr)
+		res, err := r.try(try, addr, len(addrs) > 1)
 		if err == nil {
 			r.s.suspects.clear(addr)
 			if res.StatusCode == http.StatusServiceUnavailable {
@@ -92,32 +94,37 @@ func repeat(req *http.Request) (*http.Request, error) {
 }
 
 // try sends a request to one server, which may be silent for SilentWithin, before its
-// answer and in the middle of it.
-func (r *regionTransport) try(req *http.Request, addr string) (*http.Response, error) {
+// answer and in the middle of it. If there are others, one that ignores pings is given up sooner.
+func (r *regionTransport) try(req *http.Request, addr string, others bool) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(req.Context())
 	silent := time.AfterFunc(SilentWithin, func() {
 		r.s.Suspect(addr)
 		cancel(errSilent)
 	})
-	res, err := r.s.At(addr).RoundTrip(req.WithContext(ctx))
+	res, err := rpc.Watched(req.WithContext(ctx), r.s.At(addr), func(ctx context.Context) error {
+		if await := r.s.cfg.AwaitSilence; others && await != nil && await(ctx, addr) {
+			return errSilent
+		}
+		return nil
+	})
 	if err != nil {
 		silent.Stop()
 		cancel(nil)
 		return nil, err
 	}
-	res.Body = &heard{cancelled{res.Body, cancel}, silent}
+	res.Body = &heard{rpc.CancelOnClose(res.Body, cancel), silent}
 	return res, nil
 }
 
 // heard is the body of an answer that must not fall silent.
 type heard struct {
-	cancelled
+	io.ReadCloser
 	silent *time.Timer
 }
 
 // Read implements io.Reader.
 func (h *heard) Read(b []byte) (int, error) {
-	n, err := h.cancelled.Read(b)
+	n, err := h.ReadCloser.Read(b)
 	if n > 0 && err == nil {
 		h.silent.Reset(SilentWithin)
 	}
@@ -127,5 +134,5 @@ func (h *heard) Read(b []byte) (int, error) {
 // Close implements io.Closer.
 func (h *heard) Close() error {
 	h.silent.Stop()
-	return h.cancelled.Close()
+	return h.ReadCloser.Close()
 }

@@ -30,13 +30,15 @@ type Raft interface {
 	Leadership() <-chan struct{} // closed at the next change of leader
 }
 
-// Config is what a Router needs of its server. All fields are required.
+// Config is what a Router needs of its server. All fields but AwaitSilence are required.
 type Config struct {
 	Region, Name string
 	Raft         Raft
 	FSM          *raftfsm.FSM
 	Transport    http.RoundTripper // to the control endpoints of other servers
 
+	// AwaitSilence returns true when the server at addr ignores pings, and false when ctx ends.
+	AwaitSilence func(ctx context.Context, addr string) bool
 	// Leading returns the state of this server's term, nil if it does not lead, and a channel that is closed when that changes.
 	Leading func() (*control.LeaderState, <-chan struct{})
 	// Regions returns the configured addresses of the other regions' servers.

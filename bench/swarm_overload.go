@@ -1,0 +1,60 @@
+package bench
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+
+	"github.com/starlingdeploy/starling/transport"
+	"github.com/starlingdeploy/starling/world"
+)
+
+// Symptoms counts log lines that a healthy cluster does not write, over all its processes since their start.
+type Symptoms struct {
+	GossipDropped int `json:"gossip_dropped"`
+	MembersFailed int `json:"members_failed"`
+	PathsLost     int `json:"paths_lost"`
+	TCPFallbacks  int `json:"tcp_fallbacks"`
+}
+
+func countSymptoms(procs []*world.Proc) (*Symptoms, error) {
+	s := &Symptoms{}
+	for _, p := range procs {
+		log, err := os.ReadFile(p.Log)
+		if err != nil {
+			return nil, err
+		}
+		s.GossipDropped += bytes.Count(log, []byte("handler queue full"))
+		s.MembersFailed += bytes.Count(log, []byte("EventMemberFailed"))
+		s.PathsLost += bytes.Count(log, []byte(transport.LostPathMessage))
+		s.TCPFallbacks += bytes.Count(log, []byte(transport.TCPFallbackMessage))
+	}
+	return s, nil
+}
+
+// runAgain deploys new random content until cfg.Deployments have succeeded on every machine.
+// It returns the time to the last machine of each further deployment.
+func (d *distribution) runAgain(ctx context.Context, seed uint64) (lastS []float64, err error) {
+	for i := 1; i < d.cfg.Deployments; i++ {
+		if d.stand != nil {
+			if err := d.stand.shape(0); err != nil {
+				return nil, err
+			}
+		}
+		d.cfg.Tell.Tell("pushing the next artifact", float64(i), float64(d.cfg.Deployments), "deployments")
+		artifact, err := pushRandom(ctx, d.api, d.world.Dir, d.cfg.Bytes, seed+uint64(i)<<8, nil)
+		if err != nil {
+			return nil, err
+		}
+		next := &distribution{
+			cfg: d.cfg, stand: d.stand, world: d.world, api: d.api, account: d.account,
+			faults: d.faults, artifact: artifact.Digest, round: &Round{},
+		}
+		if err := next.run(ctx); err != nil {
+			return nil, fmt.Errorf("deployment %d: %w", i+1, err)
+		}
+		lastS = append(lastS, next.round.LastS)
+	}
+	return lastS, nil
+}
