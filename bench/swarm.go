@@ -278,6 +278,9 @@ func (c SwarmConfig) round(ctx context.Context, s *stand, seed uint64) (*Round, 
 			return err
 		}
 		a := newAccount(w.Procs)
+		if err := c.settle(ctx, a); err != nil {
+			return err
+		}
 		faults, err := newInjector(c, s, w, a, seed)
 		if err != nil {
 			return err

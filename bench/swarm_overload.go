@@ -3,9 +3,12 @@ package bench
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
+	"time"
 
+	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/transport"
 	"github.com/starlingdeploy/starling/world"
 )
@@ -57,4 +60,31 @@ func (d *distribution) runAgain(ctx context.Context, seed uint64) (lastS []float
 		lastS = append(lastS, next.round.LastS)
 	}
 	return lastS, nil
+}
+
+// settle waits until a large cluster has finished gossiping about its own start, as rivals are measured
+// only once they have started. It gives up after settleWithin.
+func (c SwarmConfig) settle(ctx context.Context, a *account) error {
+	const (
+		fewMachines  = 20
+		settleWithin = 2 * time.Minute
+		// Cores that count as idle: in all, and for each machine.
+		idleCores, idleCoresEach = 0.1, 0.004
+	)
+	if c.Machines < fewMachines {
+		return nil
+	}
+	c.Tell.Tell("waiting until the cluster is idle", 0, 0, "")
+	for end := time.Now().Add(settleWithin); time.Now().Before(end); {
+		before, err := a.usage()
+		began := time.Now()
+		if err = errors.Join(err, retry.Sleep(ctx, time.Second)); err != nil {
+			return err
+		}
+		after, err := a.usage()
+		if err != nil || (after.cpuS-before.cpuS)/time.Since(began).Seconds() < idleCores+idleCoresEach*float64(c.Machines) {
+			return err
+		}
+	}
+	return nil
 }

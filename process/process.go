@@ -142,7 +142,8 @@ func (p *Process) listenQUIC() (*transport.Endpoint, error) {
 	conf := transport.Config{
 		Bind: p.cfg.quicAddr, Advertise: p.cfg.advertise, Credentials: p.Credentials(),
 		DisableGRO: p.cfg.disableGRO, ReceiveCoalesce: p.cfg.receiveCoalesce, MaxStreamWindowBytes: p.cfg.streamWindowBytes,
-		AdaptiveWindow: p.cfg.adaptiveWindow, TCP: p.cfg.tcp, Logger: p.log.With("part", "transport"),
+		AdaptiveWindow: p.cfg.adaptiveWindow, TCP: p.cfg.tcp, MergeWrites: p.cfg.server == nil && !p.cfg.disableGRO,
+		Logger: p.log.With("part", "transport"),
 	}
 	if s := p.cfg.server; s != nil && s.enrolCertFile != "" {
 		conf.Enrolment = &transport.Enrolment{PerSecond: s.enrolPerSecond}

@@ -8,6 +8,11 @@ const (
 	maxLatency  = 100 * time.Millisecond // a longer wait within a region is queueing, not distance
 )
 
+const (
+	slackResponses = 8 // a first request includes a handshake
+	maxResponse    = 2 * time.Second
+)
+
 // observeLatency records the time to the first byte of a chunk from s; 0: unknown.
 func (s *source) observeLatency(d time.Duration) {
 	if d > 0 && d <= maxLatency && (s.latency == 0 || d < s.latency) {
@@ -32,3 +37,17 @@ func (p *Peer) nearestPeer() (latency time.Duration) {
 	}
 	return latency
 }
+
+// responded records the time that a peer took to answer something that needs no work.
+// It is long when either host is short of CPU.
+func (p *Peer) responded(after time.Duration) {
+	after = min(after, maxResponse)
+	if p.response == 0 {
+		p.response = after
+	}
+	p.response += (after - p.response) / 8
+}
+
+// slack is the least time for which silence means nothing. Asking a second source sooner would add load
+// to hosts that are slow because they have too much.
+func (p *Peer) slack() time.Duration { return slackResponses * p.response }

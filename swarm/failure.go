@@ -13,7 +13,7 @@ func (p *Peer) patience(s *source, f *fetch) time.Duration {
 		least = firstGuess
 	}
 	likely := (s.pace + 4*s.paceDev) * float64(f.ahead)
-	t := max(least, 4*time.Duration(likely*float64(time.Second)), 8*p.took)
+	t := max(least, 4*time.Duration(likely*float64(time.Second)), 8*p.took, 2*p.slack())
 	return min(t<<min(s.strikes, 4), maxPatience)
 }
 
@@ -29,10 +29,13 @@ func (p *Peer) failed(ev Failed) {
 	p.land(s, f)
 	if ev.Reason == ReasonBusy && ev.After > 0 { // its uplink is in use or capped: no fault
 		s.responsive = true
-		if !s.origin && p.took > 0 && ev.After > max(longBusyTooks*p.took, minDoubt) {
+		if !s.origin {
+			p.responded(p.now - f.at)
+		}
+		if !s.origin && p.took > 0 && ev.After > max(longBusyTooks*p.took, minDoubt, p.slack()) {
 			p.doubt(s)
 		}
-		s.rest(p.now, min(ev.After, maxPause), p.draw())
+		s.rest(p.now, min(max(ev.After, p.response), maxPause), p.draw())
 	} else {
 		p.blame(s, f, ev.Reason)
 	}
@@ -96,12 +99,12 @@ func (p *Peer) doubtAt(s *source) time.Duration {
 		return never
 	}
 	if s.samples == 0 {
-		return max(s.fetches[0].at+max(firstDoubt, doubtTooks*p.took), p.flowsUntil(s.fetches[0]))
+		return max(s.fetches[0].at+max(firstDoubt, doubtTooks*p.took, p.slack()), p.flowsUntil(s.fetches[0]))
 	}
 	at := never
 	for _, f := range s.fetches {
 		likely := (s.pace + s.paceDev) * float64(f.ahead)
-		at = min(at, max(f.at+max(minDoubt, doubtGain*time.Duration(likely*float64(time.Second))), p.flowsUntil(f)))
+		at = min(at, max(f.at+max(minDoubt, p.slack(), doubtGain*time.Duration(likely*float64(time.Second))), p.flowsUntil(f)))
 	}
 	return at
 }

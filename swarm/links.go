@@ -107,6 +107,9 @@ func (p *Peer) peerUp(name string) {
 		return
 	}
 	s = p.source(name, false)
+	if s.dialing {
+		p.responded(p.now - (s.dialAt - dialTimeout))
+	}
 	s.up, s.dialled, s.dialing = true, s.dialing, false
 	s.dialFails, s.avoidTill = 0, 0
 	for _, d := range p.downloads {

@@ -33,6 +33,7 @@ type Peer struct {
 	took          time.Duration // mean over all sources; 0: nothing came yet
 	pace          float64       // likewise
 	base          time.Duration // mean of the sources' least
+	response      time.Duration // mean time that a peer takes to answer a dial or to say busy
 	cacheTook     time.Duration // mean over the caches; 0: nothing came yet
 	rate          float64       // bytes a second from peers, over the last spell
 	extraBytes    int64         // added to the window because the peers are distant

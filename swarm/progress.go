@@ -36,7 +36,7 @@ func (p *Peer) fetchProgress(ev FetchProgress) {
 		}
 		remaining := float64(p.now-f.flow.startedAt) * float64(max(ev.Total-ev.Bytes, 0)) / float64(ev.Bytes)
 		f.flow.bytes, f.flow.latestAt, f.flow.remaining = ev.Bytes, p.now, time.Duration(min(remaining, float64(maxPatience)))
-		f.deadline = min(max(f.deadline, p.now+firstGuess), f.at+f.wait+maxPatience)
+		f.deadline = min(max(f.deadline, p.now+max(firstGuess, 2*p.slack())), f.at+f.wait+maxPatience)
 		s.responsive = true
 		p.count(s)
 	case ev.Bytes == 0 && s.origin && f.wait == 0:
@@ -48,7 +48,7 @@ func (p *Peer) fetchProgress(ev FetchProgress) {
 // Otherwise it keeps its place, unless the swarm has stalled and another cache could be asked.
 func (p *Peer) queued(s *source, f *fetch) {
 	switch d := f.d; {
-	case p.now-f.at >= queuedAfter && d.avail[f.chunk] > 0:
+	case p.now-f.at >= max(queuedAfter, p.slack()) && d.avail[f.chunk] > 0:
 		p.giveUp(s, f)
 		p.refill = true
 	case len(p.origins) == 1:
@@ -65,5 +65,5 @@ func (p *Peer) flowsUntil(f *fetch) time.Duration {
 	if f.flow.bytes == 0 || p.took > 0 && float64(f.flow.latestAt+f.flow.remaining-f.at) > slowTooks*usual {
 		return 0
 	}
-	return f.flow.latestAt + max(minSilence, (f.flow.latestAt-f.flow.startedAt)/2)
+	return f.flow.latestAt + max(minSilence, p.slack(), (f.flow.latestAt-f.flow.startedAt)/2)
 }

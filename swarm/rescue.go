@@ -41,7 +41,7 @@ func (p *Peer) plenty(d *download) bool {
 // longer than they take to come through the swarm, and than a cache takes to answer.
 func (p *Peer) quiet(d *download) time.Duration {
 	if p.took == 0 {
-		return firstGuess
+		return max(firstGuess, 2*p.slack())
 	}
 	return max(minQuiet, quietGaps*d.gap, time.Duration(1+d.hops())*p.base)
 }
@@ -107,7 +107,7 @@ func (p *Peer) hedgeOne(s *source, f *fetch) {
 			best, least = o, t
 		}
 	}
-	if best != nil && flights == 1 && 2*least < remaining && p.inFlightBytes+f.size <= p.cfg.MaxInFlightBytes {
+	if best != nil && flights == 1 && 2*least+p.slack() < remaining && p.inFlightBytes+f.size <= p.cfg.MaxInFlightBytes {
 		p.ask(best, f.d, f.chunk)
 	}
 }

@@ -34,8 +34,10 @@ type Config struct {
 
 	// DisableGRO reads packet by packet even where the kernel could merge them.
 	DisableGRO bool
+	// MergeWrites joins the writes of a busy connection into fewer system calls.
+	MergeWrites bool
 	// ReceiveCoalesce, if not 0, is the least time between two reads of the socket, unless the first
-	// brought all that there was room for. Packets gather meanwhile, so that each wakes the process
+	// brought all that there was room for or the path is fast (see delay.go). Packets gather meanwhile, so that each wakes the process
 	// less often, more go through each step at a time, and fewer acknowledgements are sent, as
 	// network cards moderate their interrupts. It adds as much to round trips. 2 ms is a good value for
 	// bulk data; 5 ms is the most.

@@ -23,7 +23,7 @@
 // window.go for a machine's adaptive receive window;
 // striping.go for long paths, where streams use many connections (package stripe);
 // tcp.go and tcpstream.go for the optional TCP path of blob streams;
-// socket.go and gro.go for reading many packets at once.
+// socket.go, gro.go, delay.go and merge.go for reading and writing many packets at once.
 //
 // Long-lived goroutines, all ended by Endpoint.Close: one that accepts connections, and one for TCP; one
 // per accepted connection that accepts its streams; one that closes idle

@@ -39,7 +39,7 @@ const (
 	cmsgHeaderBytes = 16
 )
 
-// splitControl takes the control message of the given level and type, which holds a C int, out of the
+// splitControl takes the control message of the given level and type, which holds a C int or short, out of the
 // others. It returns its value, or 0 if there is none, and appends the others to rest.
 // Bytes that are no control messages end the search; the kernel sends none.
 func splitControl(control []byte, level, kind int32, rest []byte) (value int, others []byte) {
@@ -55,6 +55,8 @@ func splitControl(control []byte, level, kind int32, rest []byte) (value int, ot
 			rest = append(rest, control[:space]...)
 		case length >= cmsgHeaderBytes+4:
 			value = int(int32(binary.NativeEndian.Uint32(control[cmsgHeaderBytes:])))
+		case length == cmsgHeaderBytes+2:
+			value = int(binary.NativeEndian.Uint16(control[cmsgHeaderBytes:]))
 		}
 		control = control[space:]
 	}

@@ -13,7 +13,8 @@ import (
 // A path may lose large packets and let small ones through, once its MTU has shrunk. QUIC's keep-alives are
 // small: the connection lives on while its data stands still, and quic-go never makes its packets smaller
 // again (RFC 8899, section 4.3, calls that a black hole). So a side that has sent something asks the other by a datagram
-// that fills a packet whether it comes. If no answer does, the connection is closed, and the next one finds out
+// that fills a packet whether it comes. If no answer does, and later packets were acknowledged so that the
+// questions count as lost rather than delayed by an overloaded peer, the connection is closed, and the next one finds out
 // what the path takes now. Datagrams are not subject to flow control: a reader who falls behind is no reason.
 //
 // A message is its type (1 byte) and the question's number (4, big endian); a question is padded.
@@ -35,6 +36,7 @@ const (
 	pathPause      = 5 * time.Second // after an answer
 	pathUnanswered = 12              // questions; then the path is given up
 	pathPatience   = 4               // round trips, at least, before it is
+	pathLeastLost  = 3               // packets declared lost meanwhile, at least
 	pathLeastBytes = initialPacketBytes
 )
 
@@ -44,6 +46,7 @@ type path struct {
 	first   uint32    // the number of the first that is still to be answered
 	waiting int       // questions since then; 0: there is none
 	sent    int64     // bytes that this side had sent by then, or by the last answer
+	lost    int64     // packets declared lost before the first question
 	pause   time.Time // no question before
 
 	answered atomic.Uint32 // the newest question that the other side has answered
@@ -94,9 +97,9 @@ func (l *link) pathLost(now time.Time) bool {
 		if now.Before(p.pause) || sent-p.sent < pathLeastBytes {
 			return false
 		}
-		p.first, p.sent = p.asked+1, sent
+		p.first, p.sent, p.lost = p.asked+1, sent, int64(stats.PacketsLost)
 	}
-	if p.waiting >= max(pathUnanswered, int(pathPatience*stats.SmoothedRTT/pathTick)) {
+	if p.waiting >= max(pathUnanswered, int(pathPatience*stats.SmoothedRTT/pathTick)) && int64(stats.PacketsLost)-p.lost >= pathLeastLost {
 		return true
 	}
 	p.waiting++

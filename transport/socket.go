@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"runtime"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -13,28 +14,29 @@ import (
 	"golang.org/x/net/ipv4"
 )
 
-// worthSleep is the least time that a read is put off for: timers are no finer.
-const worthSleep = 50 * time.Microsecond
+// yieldPackets is after how many packets the reader lets connections process them. quic-go queues
+// 256 for each connection and drops the rest, which the sender takes for congestion.
+const yieldPackets = 192
 
-// socket is the UDP socket as quic-go uses it. Sending and control go straight to the
-// *net.UDPConn; receiving goes through ReadBatch, which quic-go finds by that name.
+// socket is the UDP socket as quic-go uses it. Receiving goes through ReadBatch, which quic-go finds
+// by that name, and sending through WriteMsgUDP. Everything else goes straight to the *net.UDPConn.
 type socket struct {
 	*net.UDPConn
 	batch batchReader
 
 	gro          bool
-	coalesce     time.Duration
+	merger       *writeMerger // nil: each write is a system call
 	receiveBytes int
 
 	// Only ReadBatch, which quic-go calls from one goroutine, touches these.
-	messages []ipv4.Message // what a read fills; empty without GRO
-	supers   [superDatagramsPerRead]superDatagram
-	next     int // supers[next:filled] are not handed out yet
-	filled   int
-	readAt   time.Time // of the last read
-	full     bool      // it brought all that there was room for: more may wait
+	messages  []ipv4.Message // what a read fills; empty without GRO
+	supers    [superDatagramsPerRead]superDatagram
+	next      int // supers[next:filled] are not handed out yet
+	filled    int
+	delay     receiveDelay
+	unyielded int // packets handed out since the reader last yielded
 
-	reads, packets atomic.Uint64
+	reads, packets, sentBytes atomic.Uint64
 }
 
 // port is a socket as an endpoint uses it.
@@ -65,7 +67,10 @@ func bind(cfg *Config) (*socket, error) {
 	case err != nil:
 		return nil, fmt.Errorf("listen on %s: %w", cfg.Bind, err)
 	}
-	s := &socket{UDPConn: conn, batch: ipv4.NewPacketConn(conn), coalesce: cfg.ReceiveCoalesce}
+	s := &socket{UDPConn: conn, batch: ipv4.NewPacketConn(conn), delay: receiveDelay{most: cfg.ReceiveCoalesce}}
+	if cfg.MergeWrites {
+		s.merger = &writeMerger{conn: conn}
+	}
 	if s.receiveBytes, err = growBuffers(conn); err != nil || s.receiveBytes < socketBufferBytes {
 		cfg.Logger.Warn("the UDP buffers are small, which costs throughput: set the sysctls net.core.rmem_max and net.core.wmem_max to 7500000",
 			slog.Int("receive_bytes", s.receiveBytes), slog.Int("want_bytes", socketBufferBytes), slog.Any("error", err))
@@ -104,15 +109,19 @@ func (s *socket) count(st *Stats) {
 // ReadBatch fills ms with one packet each and returns how many. quic-go wants the error of a
 // read as it is, to know a time-out by its type.
 func (s *socket) ReadBatch(ms []ipv4.Message, flags int) (int, error) {
+	if s.unyielded >= yieldPackets {
+		s.unyielded = 0
+		runtime.Gosched()
+	}
 	if s.next == s.filled {
-		if s.coalesce > 0 && !s.full {
-			if wait := s.coalesce - time.Since(s.readAt); wait > worthSleep {
-				time.Sleep(wait)
-			}
+		if wait := s.delay.next(time.Now(), s.packets.Load()*maxPacketBytes, s.sentBytes.Load()); wait > 0 {
+			time.Sleep(wait)
+			s.unyielded = 0
 		}
 		if !s.gro {
 			n, err := s.batch.ReadBatch(ms, flags)
 			if n > 0 {
+				s.unyielded += n
 				s.packets.Add(uint64(n))
 				s.noteRead(n == len(ms))
 			}
@@ -135,16 +144,14 @@ func (s *socket) ReadBatch(ms []ipv4.Message, flags int) (int, error) {
 			s.next++
 		}
 	}
+	s.unyielded += n
 	s.packets.Add(uint64(n))
 	return n, nil
 }
 
 func (s *socket) noteRead(full bool) {
 	s.reads.Add(1)
-	s.full = full
-	if s.coalesce > 0 {
-		s.readAt = time.Now()
-	}
+	s.delay.readAt, s.delay.full = time.Now(), full
 }
 
 func (s *socket) readSupers(flags int) error {
@@ -163,4 +170,13 @@ func (s *socket) readSupers(flags int) error {
 		super.rest, super.from = m.Buffers[0][:m.N], m.Addr
 	}
 	return nil
+}
+
+// WriteMsgUDP sends one packet, or several of one size if oob asks for segmentation.
+func (s *socket) WriteMsgUDP(b, oob []byte, addr *net.UDPAddr) (n, oobn int, err error) {
+	s.sentBytes.Add(uint64(len(b)))
+	if s.merger != nil && s.merger.take(b, oob, addr) {
+		return len(b), len(oob), nil
+	}
+	return s.UDPConn.WriteMsgUDP(b, oob, addr)
 }

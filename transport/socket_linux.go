@@ -13,6 +13,7 @@ import (
 const (
 	groLevel = unix.SOL_UDP
 	groType  = unix.UDP_GRO
+	gsoType  = unix.UDP_SEGMENT // the same for a write
 )
 
 // enableGRO asks the kernel (Linux 5.0 or later) to merge received packets.

@@ -11,6 +11,7 @@ import (
 const (
 	groLevel = 0
 	groType  = 0
+	gsoType  = -1
 )
 
 func enableGRO(*net.UDPConn) error { return errors.ErrUnsupported }

@@ -12,6 +12,8 @@ const (
 	// windowGain is the target window in bandwidth-delay products. It exceeds 2 because quic-go
 	// returns credit only after a quarter of the window has been read.
 	windowGain = 2.5
+	// coalescePerRoundTrip counts the receive delay of both ends, and once more for the lateness of their timers.
+	coalescePerRoundTrip = 3
 	// minWindowSample is the shortest interval over which the receive rate is measured.
 	minWindowSample = 20 * time.Millisecond
 )
@@ -79,7 +81,7 @@ func (w *adaptiveWindow) received(q *quic.Conn, n int) {
 	}
 	w.minRTT = min(w.minRTT, q.ConnectionStats().MinRTT)
 	rate := float64(w.sampleBytes) / elapsed.Seconds()
-	w.targetBytes.Store(uint64(windowGain * rate * (w.minRTT + w.coalesce).Seconds()))
+	w.targetBytes.Store(uint64(windowGain * rate * (w.minRTT + coalescePerRoundTrip*w.coalesce).Seconds()))
 	w.sampleStart, w.sampleBytes = time.Now(), 0
 }
 

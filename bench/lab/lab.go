@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"strconv"
 	"strings"
+	"syscall"
 )
 
 // MaxHosts bounds a lab: one bridge takes no more than 1,024 ports, and the kernel
@@ -60,6 +61,10 @@ func Up(hosts int) (*Lab, error) {
 		"ip link set sw0 up",
 	); err != nil {
 		return nil, err
+	}
+	// A switch runs no firewall. The setting belongs to this namespace, and exists only with br_netfilter.
+	if err := os.WriteFile("/proc/sys/net/bridge/bridge-nf-call-iptables", []byte("0"), 0); err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, syscall.EROFS) {
+		return nil, fmt.Errorf("lab: %w", err)
 	}
 	for i := range hosts {
 		l.hosts = append(l.hosts, hostAt(i))

@@ -30,23 +30,25 @@ import "time"
 
 // Rhythms of a member.
 const (
-	fetchSpread   = 500 * time.Millisecond  // over which a cell fetches what was announced
-	retryFetch    = 50 * time.Millisecond   // until the next member is asked, doubled each time
-	patientMax    = 500 * time.Millisecond  // between two rounds of asking members that answer and have no news
-	pollEvery     = time.Minute             // that a member asks for news which it has not heard of; a quarter more or less
-	moveSpread    = 20 * time.Second        // over which those who have moved to another cell notice
-	moveAgain     = 30 * time.Second        // until a member that was told so asks again for its new cell
-	reportSpread  = 900 * time.Millisecond  // over which a cell reports to a new speaker
-	tellAfter     = 1200 * time.Millisecond // from when a speaker begins until it speaks: it has heard its cell then
-	stateWithin   = 100 * time.Millisecond  // between a change of state and the cell's report, and between two reports
-	recallAfter   = time.Minute             // that members have not reported, until all are asked to; doubled each time
-	recallMost    = 16 * time.Minute
-	backoffMin    = 250 * time.Millisecond
-	backoffMax    = 15 * time.Second
-	reportBackoff = 2 * time.Second  // most, between two tries to report
-	muteAfter     = 10 * time.Second // that a relay reaches no server, until it stands back
-	probeEvery    = 30 * time.Second // that it tries again
-	rotateAgain   = 5 * time.Second
+	fetchSpread     = 500 * time.Millisecond  // over which a cell fetches what was announced
+	retryFetch      = 50 * time.Millisecond   // until the next member is asked, doubled each time
+	patientMax      = 500 * time.Millisecond  // between two rounds of asking members that answer and have no news
+	pollEvery       = time.Minute             // that a member asks for news which it has not heard of; a quarter more or less
+	moveSpread      = 20 * time.Second        // over which those who have moved to another cell notice
+	moveAgain       = 30 * time.Second        // until a member that was told so asks again for its new cell
+	reportSpread    = 900 * time.Millisecond  // over which a cell reports to a new speaker
+	tellAfter       = 1200 * time.Millisecond // from when a speaker begins until it speaks: it has heard its cell then
+	stateWithin     = 100 * time.Millisecond  // between a change of state and the cell's report, and between two reports
+	recallAfter     = time.Minute             // that members have not reported, until all are asked to; doubled each time
+	recallMost      = 16 * time.Minute
+	backoffMin      = 250 * time.Millisecond
+	backoffMax      = 15 * time.Second
+	reportBackoff   = 2 * time.Second // most, between two tries to report
+	progressRest    = 16              // times what the last post took, before progress is posted: a slow speaker gets less work
+	maxProgressRest = 15 * time.Second
+	muteAfter       = 10 * time.Second // that a relay reaches no server, until it stands back
+	probeEvery      = 30 * time.Second // that it tries again
+	rotateAgain     = 5 * time.Second
 )
 
 // Bounds.

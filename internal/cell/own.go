@@ -19,6 +19,9 @@ type reporting struct {
 	seq     uint64    // of the last post or answer to a pull
 	sending bool
 	fails   int
+
+	sentAt     time.Time // of the last post
+	progressAt time.Time // a report of progress alone is not posted earlier
 }
 
 type ownReport struct {
@@ -30,15 +33,26 @@ type ownReport struct {
 func (b *Brain) ownReports(reports []starling.MachineReport) {
 	for i := range reports {
 		r := &reports[i]
-		if old := b.own.apps[r.App]; old != nil && sameReport(&old.report, r) {
+		old := b.own.apps[r.App]
+		if old != nil && sameReport(&old.report, r) {
 			continue
 		}
 		if len(b.own.apps) >= rpc.MaxCellApps && b.own.apps[r.App] == nil {
 			continue
 		}
 		b.own.apps[r.App] = &ownReport{*r, true}
-		b.own.at = sooner(b.own.at, b.now)
+		at := b.now
+		if old != nil && onlyProgress(old.report, r) {
+			at = later(at, b.own.progressAt)
+		}
+		b.own.at = sooner(b.own.at, at)
 	}
+}
+
+// onlyProgress reports whether next differs from old in nothing but the numbers of a fetch.
+func onlyProgress(old starling.MachineReport, next *starling.MachineReport) bool {
+	old.ChunksDone, old.Bytes, old.FetchMS, old.Bound = next.ChunksDone, next.Bytes, next.FetchMS, next.Bound
+	return sameReport(&old, next)
 }
 
 func sameReport(a, b *starling.MachineReport) bool {
@@ -139,7 +153,7 @@ func (b *Brain) report() {
 		b.sendAgain(fresh)
 		return
 	}
-	w.sending = true
+	w.sending, w.sentAt = true, b.now
 	b.do(SendReports{*to, w.seq, fresh})
 }
 
@@ -162,6 +176,7 @@ func (b *Brain) sendAgain(reports []starling.MachineReport) {
 func (b *Brain) reportsTaken(ev ReportsTaken) {
 	w := &b.own
 	w.sending = false
+	w.progressAt = b.now.Add(min(progressRest*b.now.Sub(w.sentAt), maxProgressRest))
 	switch {
 	case ev.Sent.To.Name != w.speaker: // the new one is told everything
 	case ev.Err != nil:

@@ -14,10 +14,13 @@ import (
 // term, it does not know that its report is missing. So the speaker also pulls the reports that a goal is waiting for
 // from members that are silent. A cell that has reached its goals pulls nothing.
 const (
-	pullAfter      = 3 * time.Second        // of silence, and between two pulls of one report
-	pullEvery      = 250 * time.Millisecond // between two rounds
-	pullWithin     = 2 * time.Second        // timeout of one pull
-	maxPulls       = 64                     // members in a round: a full cell takes 6 s
+	pullAfter  = 3 * time.Second        // of silence, and between two pulls of one report
+	pullEvery  = 250 * time.Millisecond // between two rounds
+	pullWithin = 2 * time.Second        // timeout of one pull
+	maxPulls   = 64                     // members in a round: a full cell takes 6 s
+	// A round that starts this late shows that the speaker is overloaded, and that members may be silent for that reason.
+	pullLate       = 100 * time.Millisecond
+	maxLatePulls   = 4
 	maxAppsPerPull = 128
 )
 
@@ -89,13 +92,17 @@ func (b *Brain) pull() {
 		o.pullAt = time.Time{}
 		return
 	}
+	most := maxPulls
+	if b.now.Sub(o.pullAt) >= pullLate {
+		most = maxLatePulls
+	}
 	o.pullAt = b.now.Add(pullEvery)
 	var members []*starling.Node
 	apps := map[string][]string{}
 	for _, r := range overdue {
 		if apps[r.node] == nil {
 			n := b.view.living(r.node)
-			if n == nil || len(members) == maxPulls {
+			if n == nil || len(members) == most {
 				continue
 			}
 			members = append(members, n)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log"
 	"log/slog"
 	"maps"
 	"net"
@@ -128,7 +127,7 @@ func open(conf Config, sc *serf.Config) (*Pool, error) {
 }
 
 // listen opens the gossip sockets and sets the advertised address in sc.
-func (p *Pool) listen(ctx context.Context, sc *serf.Config) (*memberlist.NetTransport, error) {
+func (p *Pool) listen(ctx context.Context, sc *serf.Config) (*socketTransport, error) {
 	host, port, err := splitAddr("bind", p.conf.Bind, DefaultPort)
 	if err != nil {
 		return nil, err
@@ -137,13 +136,13 @@ func (p *Pool) listen(ctx context.Context, sc *serf.Config) (*memberlist.NetTran
 	if ip == nil {
 		return nil, starling.Invalidf("bind", "%.100q: want an IP address and a port", p.conf.Bind)
 	}
-	t, err := bind(host, port, sc.Logger)
+	t, err := bind(ip, port, p.logger)
 	if err != nil {
 		return nil, err
 	}
 	ml := sc.MemberlistConfig
 	ml.Transport = t
-	ml.BindAddr, ml.BindPort = host, t.GetAutoBindPort()
+	ml.BindAddr, ml.BindPort = host, t.port()
 	ml.AdvertisePort = ml.BindPort
 	if p.conf.Advertise == "" {
 		if ip.IsUnspecified() && ip.To4() == nil {
@@ -162,24 +161,21 @@ func (p *Pool) listen(ctx context.Context, sc *serf.Config) (*memberlist.NetTran
 	return t, nil
 }
 
-func bind(host string, port int, l *log.Logger) (*memberlist.NetTransport, error) {
+func bind(ip net.IP, port int, log *slog.Logger) (*socketTransport, error) {
 	tries := 1
 	if port == 0 {
 		tries = maxBindTries
 	}
 	for {
-		t, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{
-			BindAddrs: []string{host}, BindPort: port, Logger: l,
-		})
+		t, err := listenSockets(ip, port, log)
 		if err == nil {
 			return t, nil
 		}
 		if tries--; tries > 0 {
 			continue
 		}
-		at := net.JoinHostPort(host, strconv.Itoa(port))
-		// memberlist hands on the text of the cause, not the cause.
-		if strings.Contains(err.Error(), syscall.EADDRINUSE.Error()) {
+		at := net.JoinHostPort(ip.String(), strconv.Itoa(port))
+		if errors.Is(err, syscall.EADDRINUSE) {
 			return nil, fmt.Errorf("gossip port %s is in use by another process: %w", at, syscall.EADDRINUSE)
 		}
 		return nil, fmt.Errorf("open gossip port %s: %w", at, err)

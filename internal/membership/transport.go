@@ -1,0 +1,159 @@
+package membership
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-sockaddr"
+	"github.com/hashicorp/memberlist"
+)
+
+const (
+	maxDatagramBytes   = 64 << 10
+	socketBufferBytes  = 2 << 20
+	socketFailurePause = 100 * time.Millisecond // after a failed read or accept
+)
+
+// socketTransport is memberlist's transport over one UDP and one TCP port. It replaces memberlist.NetTransport,
+// which allocates 64 KiB for every packet and keeps it until the packet has been handled. When many members
+// changed at once, that took a tenth of an agent's CPU time and up to 64 MiB.
+type socketTransport struct {
+	udp     *net.UDPConn
+	tcp     *net.TCPListener
+	ip      net.IP // as configured
+	log     *slog.Logger
+	packets chan *memberlist.Packet
+	streams chan net.Conn
+	closed  chan struct{}
+	once    sync.Once
+	readers sync.WaitGroup
+}
+
+// listenSockets opens both ports. With port 0, the UDP port of the number that TCP was given may be in use.
+func listenSockets(ip net.IP, port int, log *slog.Logger) (*socketTransport, error) {
+	tcp, err := net.ListenTCP("tcp", &net.TCPAddr{IP: ip, Port: port})
+	if err != nil {
+		return nil, err
+	}
+	t := &socketTransport{
+		tcp: tcp, ip: ip, log: log,
+		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), closed: make(chan struct{}),
+	}
+	if t.udp, err = net.ListenUDP("udp", &net.UDPAddr{IP: ip, Port: t.port()}); err != nil {
+		return nil, errors.Join(err, tcp.Close())
+	}
+	if err := t.udp.SetReadBuffer(socketBufferBytes); err != nil {
+		log.Debug("the gossip socket keeps its default buffer", "error", err)
+	}
+	t.readers.Go(t.readPackets)
+	t.readers.Go(t.acceptStreams)
+	return t, nil
+}
+
+func (t *socketTransport) port() int { return t.tcp.Addr().(*net.TCPAddr).Port }
+
+func (t *socketTransport) readPackets() {
+	buf := make([]byte, maxDatagramBytes)
+	for {
+		n, from, err := t.udp.ReadFrom(buf)
+		if err != nil && !t.retryAfter(err) {
+			return
+		}
+		if err != nil || n == 0 {
+			continue
+		}
+		select {
+		case t.packets <- &memberlist.Packet{Buf: bytes.Clone(buf[:n]), From: from, Timestamp: time.Now()}:
+		case <-t.closed:
+			return
+		}
+	}
+}
+
+func (t *socketTransport) acceptStreams() {
+	for {
+		conn, err := t.tcp.Accept()
+		if err != nil {
+			if !t.retryAfter(err) {
+				return
+			}
+			continue
+		}
+		select {
+		case t.streams <- conn:
+		case <-t.closed:
+			_ = conn.Close() // nothing was written
+			return
+		}
+	}
+}
+
+// retryAfter logs a socket's error and pauses. It returns false once the transport is shut down.
+func (t *socketTransport) retryAfter(err error) bool {
+	if errors.Is(err, net.ErrClosed) {
+		return false
+	}
+	t.log.Error("failed to receive gossip", "error", err)
+	select {
+	case <-time.After(socketFailurePause):
+		return true
+	case <-t.closed:
+		return false
+	}
+}
+
+// FinalAdvertiseAddr implements memberlist.Transport. Without a configured address it returns the bound one,
+// or a private address of this host if that is a wildcard.
+func (t *socketTransport) FinalAdvertiseAddr(configured string, port int) (net.IP, int, error) {
+	if configured == "" {
+		configured, port = t.ip.String(), t.port()
+		if t.ip.IsUnspecified() {
+			var err error
+			if configured, err = sockaddr.GetPrivateIP(); err != nil {
+				return nil, 0, fmt.Errorf("list this host's addresses: %w", err)
+			}
+		}
+	}
+	ip, err := netip.ParseAddr(configured)
+	if err != nil {
+		return nil, 0, errors.New("this host has no private IP address: set advertise")
+	}
+	return ip.Unmap().AsSlice(), port, nil
+}
+
+// WriteTo implements memberlist.Transport.
+func (t *socketTransport) WriteTo(b []byte, addr string) (time.Time, error) {
+	to, err := netip.ParseAddrPort(addr) // members advertise IP addresses
+	if err != nil {
+		return time.Time{}, err
+	}
+	_, err = t.udp.WriteToUDPAddrPort(b, to)
+	return time.Now(), err
+}
+
+// DialTimeout implements memberlist.Transport.
+func (t *socketTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+	return net.DialTimeout("tcp", addr, timeout)
+}
+
+// PacketCh implements memberlist.Transport.
+func (t *socketTransport) PacketCh() <-chan *memberlist.Packet { return t.packets }
+
+// StreamCh implements memberlist.Transport.
+func (t *socketTransport) StreamCh() <-chan net.Conn { return t.streams }
+
+// Shutdown implements memberlist.Transport. It may be called more than once.
+func (t *socketTransport) Shutdown() (err error) {
+	t.once.Do(func() {
+		close(t.closed)
+		err = errors.Join(t.udp.Close(), t.tcp.Close())
+		t.readers.Wait()
+	})
+	return err
+}
