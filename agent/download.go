@@ -18,7 +18,10 @@ const (
 	maxManifestSources = 8                // asked in one round
 	downloadRetryMin   = 250 * time.Millisecond
 	downloadRetryMax   = 30 * time.Second
-	syncEvery          = 5 * time.Second // what a loss of power can lose; a kill loses nothing
+	// A goal often arrives just before the manifest does. A small cell can afford to ask again sooner.
+	smallCellMachines = 32
+	smallCellRetryMin = 50 * time.Millisecond
+	syncEvery         = 5 * time.Second // what a loss of power can lose; a kill loses nothing
 )
 
 // download brings one artifact into one app's directory: manifest, clone, swarm,
@@ -153,7 +156,11 @@ func (d *download) closed() {
 
 // later tries again after a pause that grows with each failure.
 func (d *download) later(again func()) {
-	pause := retry.Pause(d.failures, downloadRetryMin, downloadRetryMax)
+	first := downloadRetryMin
+	if len(d.f.machines) <= smallCellMachines {
+		first = smallCellRetryMin
+	}
+	pause := retry.Pause(d.failures, first, downloadRetryMax)
 	d.failures++
 	d.worker(func(ctx context.Context) event {
 		_ = retry.Sleep(ctx, pause) // an error is ctx's: the download has ended, which the event sees

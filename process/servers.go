@@ -28,6 +28,9 @@ const (
 // errUndelivered marks a request that no server has seen.
 var errUndelivered = errors.New("the server cannot be reached")
 
+// errSilent ends a repeatable request, which may go on to the next server.
+var errSilent = fmt.Errorf("%w: the server does not respond", starling.ErrUnavailable)
+
 // anyServer sends each request to one of the region's live servers, and stays with it
 // while it answers. One that does not is left alone for a while: gossip and QUIC take
 // seconds to notice a death, and a heartbeat has no seconds to lose.
@@ -115,7 +118,7 @@ func (a *anyServer) RoundTrip(req *http.Request) (*http.Response, error) {
 			break // the caller's wish says nothing of the server
 		}
 		a.suspect(addr)
-		if req.Context().Err() != nil || !errors.Is(err, errUndelivered) {
+		if req.Context().Err() != nil || !errors.Is(err, errUndelivered) && !errors.Is(err, errSilent) {
 			break
 		}
 	}
@@ -134,7 +137,7 @@ func (a *anyServer) send(req *http.Request) (*http.Response, error) {
 	return rpc.Watched(req, a.base, func(ctx context.Context) error {
 		for a.awaitSilence(ctx, req.URL.Host) {
 			if slices.ContainsFunc(a.addrs(), func(other string) bool { return other != req.URL.Host }) {
-				return fmt.Errorf("%w: server %s ignores pings", starling.ErrUnavailable, req.URL.Host)
+				return fmt.Errorf("%s: %w", req.URL.Host, errSilent)
 			}
 		}
 		return nil

@@ -127,16 +127,19 @@ func (s *Server) serveRoute(w http.ResponseWriter, r *http.Request, rt rpcRoute)
 		if t == nil && passedOn { // one hop is enough: our leader would ask us back
 			return fmt.Errorf("%s: %w", s.cfg.Name, starling.ErrNotLeader)
 		}
-		if t == nil {
+		for again := false; t == nil; again = true { // a poll follows one change of leader
 			ctx, cancel := context.WithTimeout(r.Context(), route.LeaderTimeout/2)
-			defer cancel()
 			var leader string
-			var err error
-			if t, leader, err = s.findLeader(ctx); err != nil {
+			t, leader, err = s.findLeader(ctx)
+			cancel()
+			if err != nil {
 				return err
 			}
-			if t == nil {
-				return s.Router.PassOn(w, r, id, leader)
+			if t != nil {
+				break
+			}
+			if err := s.Router.PassOn(w, r, id, leader); again || !errors.Is(err, route.ErrLeaderChanged) {
+				return err
 			}
 		}
 		c.term = t

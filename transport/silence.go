@@ -15,7 +15,8 @@ const (
 )
 
 // AwaitSilence returns true when the control connection to addr has received nothing for about a second despite
-// pings, and false when ctx ends. That is long before the connection times out, and is no proof of a failure:
+// pings, or has not come up in that time. It returns false when ctx ends.
+// Silence shows long before the connection times out, and is no proof of a failure:
 // it suits requests that can be repeated at another server. Time is counted in ticks, so a stall of this
 // process does not count against the peer.
 func (e *Endpoint) AwaitSilence(ctx context.Context, addr string) bool {
@@ -30,7 +31,13 @@ func (e *Endpoint) AwaitSilence(ctx context.Context, addr string) bool {
 		case <-tick.C:
 		}
 		l := e.dialledLink(addr, laneSmall)
-		if l == nil || !l.asks {
+		if l == nil { // the caller is still dialling
+			if unanswered++; unanswered > silenceTicks {
+				return true
+			}
+			continue
+		}
+		if !l.asks {
 			continue
 		}
 		stats := l.quic.ConnectionStats()

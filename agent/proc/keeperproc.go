@@ -22,7 +22,7 @@ import (
 const (
 	keeperFD        = 3                // its socket
 	keeperPatience  = 24 * time.Hour   // for an agent to hear how a release that is not started again has ended
-	keeperHeapBytes = 8 << 20          // above which garbage is collected at any cost
+	keeperHeapBytes = 24 << 20         // soft limit; it includes the runtime's own memory, so a lower one keeps the collector running
 	keeperTrimAfter = time.Second      // without anything to do
 	keeperTrimEvery = 10 * time.Second // from then on: each garbage collection brings pages of the program back
 	maxKeeperEvents = 16               // that wait for the loop

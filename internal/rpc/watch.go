@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 )
@@ -10,11 +11,12 @@ import (
 func Watched(req *http.Request, via http.RoundTripper, watch func(context.Context) error) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(req.Context())
 	during, stop := context.WithCancel(ctx)
+	var watchErr error
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		if err := watch(during); err != nil {
-			cancel(err)
+		if watchErr = watch(during); watchErr != nil {
+			cancel(watchErr)
 		}
 	}()
 	res, err := via.RoundTrip(req.WithContext(ctx))
@@ -22,6 +24,9 @@ func Watched(req *http.Request, via http.RoundTripper, watch func(context.Contex
 	<-done
 	if err != nil {
 		cancel(nil)
+		if watchErr != nil && !errors.Is(err, watchErr) {
+			err = errors.Join(watchErr, err)
+		}
 		return nil, err
 	}
 	res.Body = CancelOnClose(res.Body, cancel)

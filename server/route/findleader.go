@@ -50,12 +50,14 @@ func (s *Router) FindLeader(ctx context.Context) (string, error) {
 	}
 }
 
-// PassOn sends a request on to the leader in the name of its caller.
+// PassOn sends a request on to the leader in the name of its caller. If the leader changes before it
+// answers a GET, PassOn writes nothing and returns an error that wraps ErrLeaderChanged.
 func (s *Router) PassOn(w http.ResponseWriter, r *http.Request, id starling.Identity, leader string) error {
 	peer, err := json.Marshal(id)
 	if err != nil {
 		return fmt.Errorf("pass on: %w", err)
 	}
+	var changed error
 	proxy := &httputil.ReverseProxy{
 		Rewrite: func(pr *httputil.ProxyRequest) {
 			pr.SetURL(&url.URL{Scheme: "http", Host: leader})
@@ -64,6 +66,10 @@ func (s *Router) PassOn(w http.ResponseWriter, r *http.Request, id starling.Iden
 		Transport: toLocalLeader{s, leader},
 		ErrorLog:  slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelDebug),
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {
+			if r.Method == http.MethodGet && errors.Is(err, ErrLeaderChanged) {
+				changed = fmt.Errorf("pass on: %w", err)
+				return
+			}
 			var long *http.MaxBytesError
 			if errors.As(err, &long) {
 				err = starling.Invalidf("body", "longer than %d bytes", long.Limit)
@@ -72,7 +78,7 @@ func (s *Router) PassOn(w http.ResponseWriter, r *http.Request, id starling.Iden
 		},
 	}
 	proxy.ServeHTTP(w, r)
-	return nil
+	return changed
 }
 
 // Route implements httpapi.Router. A name that this server does not know is for the
