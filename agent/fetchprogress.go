@@ -6,17 +6,19 @@ import (
 	"github.com/starlingdeploy/starling/swarm"
 )
 
-// scheduleProgress arranges the next call of reportProgress, unless one is due or nothing is being fetched.
+// scheduleProgress arranges the next call of reportProgress, unless one is due or nothing is being fetched or dialled.
 func (f *swarmRunner) scheduleProgress() {
-	if !f.progressDue && len(f.fetches) > 0 {
-		f.progressDue = true
+	if f.progressAt.IsZero() && len(f.fetches)+len(f.dials) > 0 {
+		f.progressAt = time.Now().Add(swarm.ProgressEvery)
 		f.progress.Reset(swarm.ProgressEvery)
 	}
 }
 
-// reportProgress tells the swarm.Peer how far each fetch has come.
+// reportProgress tells the swarm.Peer how far each fetch has come, and how late this call is.
 func (f *swarmRunner) reportProgress() {
-	f.progressDue = false
+	late := time.Since(f.progressAt)
+	f.progressAt = time.Time{}
+	f.step(swarm.Lagging{By: late})
 	var events []swarm.FetchProgress // collected first, because a step may start and cancel fetches
 	for q, c := range f.fetches {
 		if time.Since(c.askedAt) >= swarm.ProgressEvery {

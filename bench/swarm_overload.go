@@ -40,11 +40,6 @@ func countSymptoms(procs []*world.Proc) (*Symptoms, error) {
 // It returns the time to the last machine of each further deployment.
 func (d *distribution) runAgain(ctx context.Context, seed uint64) (lastS []float64, err error) {
 	for i := 1; i < d.cfg.Deployments; i++ {
-		if d.stand != nil {
-			if err := d.stand.shape(0); err != nil {
-				return nil, err
-			}
-		}
 		d.cfg.Tell.Tell("pushing the next artifact", float64(i), float64(d.cfg.Deployments), "deployments")
 		artifact, err := pushRandom(ctx, d.api, d.world.Dir, d.cfg.Bytes, seed+uint64(i)<<8, nil)
 		if err != nil {
@@ -68,22 +63,26 @@ func (c SwarmConfig) settle(ctx context.Context, a *account) error {
 	const (
 		fewMachines  = 20
 		settleWithin = 2 * time.Minute
+		idleSeconds  = 2
 		// Cores that count as idle: in all, and for each machine.
-		idleCores, idleCoresEach = 0.1, 0.004
+		idleCores, idleCoresEach = 0.15, 0.004
 	)
 	if c.Machines < fewMachines {
 		return nil
 	}
 	c.Tell.Tell("waiting until the cluster is idle", 0, 0, "")
-	for end := time.Now().Add(settleWithin); time.Now().Before(end); {
+	for end, idle := time.Now().Add(settleWithin), 0; idle < idleSeconds && time.Now().Before(end); {
 		before, err := a.usage()
 		began := time.Now()
 		if err = errors.Join(err, retry.Sleep(ctx, time.Second)); err != nil {
 			return err
 		}
 		after, err := a.usage()
-		if err != nil || (after.cpuS-before.cpuS)/time.Since(began).Seconds() < idleCores+idleCoresEach*float64(c.Machines) {
+		if err != nil {
 			return err
+		}
+		if idle++; (after.cpuS-before.cpuS)/time.Since(began).Seconds() > idleCores+idleCoresEach*float64(c.Machines) {
+			idle = 0
 		}
 	}
 	return nil

@@ -72,11 +72,21 @@ func (s *source) idle() bool {
 
 // dial asks for the links that are wanted and due.
 func (p *Peer) dial() {
+	dials := 0
 	for _, s := range p.sources {
 		if s.dialing && p.now >= s.dialAt {
 			p.dialFailed(s)
 		}
-		if s.wanted && !s.up && !s.dialing && !s.distrusted && p.now >= s.dialAt {
+		if p.now < p.dialCountsUntil(s) {
+			dials++
+		}
+	}
+	for _, s := range p.sources {
+		if dials >= maxDials || p.resting() {
+			return
+		}
+		if s.wanted && !s.up && !s.dialing && !s.distrusted && p.now >= p.nextDial(s) {
+			dials++
 			s.dialing, s.dialAt = true, p.now+dialTimeout
 			p.emit(Connect{Peer: s.name})
 		}

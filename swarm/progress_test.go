@@ -72,3 +72,43 @@ func TestRunningTransferStaysAtTheCache(t *testing.T) {
 		t.Error("bytes that had arrived were thrown away")
 	}
 }
+
+// When even a dial takes a second, half a second of silence is no reason to ask a second peer.
+func TestSlowResponsesStretchTheTimeouts(t *testing.T) {
+	for dial, want := range map[time.Duration]int{time.Millisecond: 2, time.Second: 1} {
+		r := newRig(t, Config{})
+		r.step(Begin{Artifact: blobA, Chunks: equalChunks(1, kib)})
+		r.step(Members{Artifact: blobA, Members: []Member{{Name: "self"}, {Name: "x"}, {Name: "y"}}})
+		r.pass(dial)
+		for _, peer := range []string{"x", "y"} {
+			r.step(PeerUp{Peer: peer})
+			r.hasAll(peer, blobA, 1)
+		}
+		r.pass(2 * firstDoubt)
+		if len(r.open) != want {
+			t.Errorf("after dials of %s, %d peers are asked", dial, len(r.open))
+		}
+	}
+}
+
+func TestOverloadedHostPausesBetweenRequests(t *testing.T) {
+	for lag, pauses := range map[time.Duration]bool{toleratedLag: false, time.Second: true} {
+		r := newRig(t, Config{})
+		r.begin(blobA, 8, "a")
+		r.hasAll("a", blobA, 8)
+		for range 4 {
+			r.step(Lagging{By: lag})
+		}
+		r.got(anyReq)
+		if paused := len(r.open) == 0; paused != pauses {
+			t.Errorf("%s behind: paused %v", lag, paused)
+		}
+		for range 10 {
+			r.step(Lagging{By: lag})
+			r.pass(maxRest / 10)
+		}
+		if len(r.open) == 0 && r.p.peers["a"].strikes == 0 {
+			t.Errorf("%s behind: nothing is requested after the longest pause", lag)
+		}
+	}
+}

@@ -16,7 +16,8 @@
 //
 // The parts: pool.go (the pool, its members and their changes), join.go and peers.go (how a pool
 // finds together, and again after restarts), profile.go (Serf's timings), conflict.go (two members of
-// one name), transport.go (the sockets), keyring.go and rotation.go (an operator's steps), tags.go, and news.go (how new a cell's goals are).
+// one name), transport.go (the sockets), pace.go (floods of gossip on busy hosts),
+// keyring.go and rotation.go (an operator's steps), tags.go, and news.go (how new a cell's goals are).
 //
 // Long-lived goroutines, which Close ends: watch drains Serf's events, keepJoined joins and rejoins,
 // keepPeers keeps the file of members to come back to; in cells keepAnnouncing repeats the news

@@ -113,7 +113,7 @@ func open(conf Config, sc *serf.Config) (*Pool, error) {
 	local := p.serf.Memberlist().LocalNode()
 	p.addr = net.JoinHostPort(local.Addr.String(), strconv.Itoa(int(local.Port)))
 	p.self.Store(&p.addr)
-	p.owned.Go(func() { p.watch(events) })
+	p.owned.Go(func() { p.watch(events, &transport.pacer) })
 	if conf.Cell != "" {
 		p.owned.Go(func() { p.keepAnnouncing(ctx) })
 		p.owned.Go(func() { p.watchDouble(ctx) })
@@ -139,6 +139,10 @@ func (p *Pool) listen(ctx context.Context, sc *serf.Config) (*socketTransport, e
 	t, err := bind(ip, port, p.logger)
 	if err != nil {
 		return nil, err
+	}
+	t.pacer.ring = p.ring
+	if p.conf.Profile == ProfileCell {
+		t.grace = cellProbeGrace
 	}
 	ml := sc.MemberlistConfig
 	ml.Transport = t
@@ -183,8 +187,8 @@ func bind(ip net.IP, port int, log *slog.Logger) (*socketTransport, error) {
 }
 
 // watch drains Serf's events, which would stall it otherwise, and signals changes of members, at
-// most once every changeCoalesce. It ends when Serf has shut down.
-func (p *Pool) watch(events <-chan serf.Event) {
+// most once every changeCoalesce, and less often during a flood on a busy host. It ends when Serf has shut down.
+func (p *Pool) watch(events <-chan serf.Event, pace *pacer) {
 	timer := time.NewTimer(changeCoalesce)
 	timer.Stop()
 	pending := false
@@ -199,7 +203,7 @@ func (p *Pool) watch(events <-chan serf.Event) {
 			default:
 				if !pending {
 					pending = true
-					timer.Reset(changeCoalesce)
+					timer.Reset(max(changeCoalesce, pace.due()))
 				}
 			}
 		case <-timer.C:

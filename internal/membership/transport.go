@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"runtime"
 	"sync"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 const (
 	maxDatagramBytes   = 64 << 10
 	socketBufferBytes  = 2 << 20
+	minDialTimeout     = time.Second            // with a grace
 	socketFailurePause = 100 * time.Millisecond // after a failed read or accept
 )
 
@@ -28,6 +30,8 @@ type socketTransport struct {
 	tcp     *net.TCPListener
 	ip      net.IP // as configured
 	log     *slog.Logger
+	grace   time.Duration // see graceConn; 0: none
+	pacer   pacer
 	packets chan *memberlist.Packet
 	streams chan net.Conn
 	closed  chan struct{}
@@ -70,6 +74,7 @@ func (t *socketTransport) readPackets() {
 		}
 		select {
 		case t.packets <- &memberlist.Packet{Buf: bytes.Clone(buf[:n]), From: from, Timestamp: time.Now()}:
+			runtime.Gosched() // on one core, memberlist's handler would otherwise fall behind and drop messages
 		case <-t.closed:
 			return
 		}
@@ -134,12 +139,38 @@ func (t *socketTransport) WriteTo(b []byte, addr string) (time.Time, error) {
 		return time.Time{}, err
 	}
 	_, err = t.udp.WriteToUDPAddrPort(b, to)
-	return time.Now(), err
+	sent := time.Now()
+	t.pacer.pause(b, t.closed)
+	return sent, err
 }
 
 // DialTimeout implements memberlist.Transport.
 func (t *socketTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
-	return net.DialTimeout("tcp", addr, timeout)
+	if t.grace == 0 {
+		return net.DialTimeout("tcp", addr, timeout)
+	}
+	conn, err := net.DialTimeout("tcp", addr, max(timeout, minDialTimeout))
+	if err != nil {
+		return nil, err
+	}
+	return graceConn{conn, t.grace}, nil
+}
+
+// graceConn extends the deadline of a stream.
+//
+// When a UDP probe gets no answer, memberlist repeats it over TCP and waits for the outcome. If the connection
+// is accepted, the member's host is up and its process exists: it is probably short of CPU, and suspecting it
+// would only add load. A killed process and an unreachable host fail to connect, and get no grace.
+type graceConn struct {
+	net.Conn
+	grace time.Duration
+}
+
+func (c graceConn) SetDeadline(t time.Time) error {
+	if !t.IsZero() {
+		t = t.Add(c.grace)
+	}
+	return c.Conn.SetDeadline(t)
 }
 
 // PacketCh implements memberlist.Transport.

@@ -1,0 +1,108 @@
+package membership
+
+import (
+	"crypto/aes"
+	"crypto/cipher"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+)
+
+const (
+	// minPacedBytes exempts packets with a few messages, such as new goals or one member's failure.
+	minPacedBytes = 600
+	// idleLateness is how late a timer may fire on a host that has CPU time to spare.
+	idleLateness = 2 * time.Millisecond
+	// pauseGain is the pause after a packet, in units of the scheduling delay.
+	pauseGain = 20
+	maxPause  = time.Second
+)
+
+// Message types of memberlist's protocol, which never change.
+const (
+	suspectMessage  = 3
+	aliveMessage    = 4
+	deadMessage     = 5
+	compoundMessage = 7
+	userMessage     = 8
+	checksumMessage = 12
+)
+
+// pacer slows a flood of gossip down while this host is short of CPU.
+//
+// When hundreds of members change at once, memberlist sends full packets at a fixed rate. On busy hosts that
+// delays probes, whose failures are more gossip: the pool never recovers. The pacer measures how late its own
+// sleeps end, and pauses memberlist's gossip goroutine in proportion. Probes and their answers never wait.
+type pacer struct {
+	ring *memberlist.Keyring // nil: plain text
+
+	mu         sync.Mutex
+	lateness   time.Duration // moving average
+	measuredAt time.Time
+}
+
+// pause waits as long as is due after sending packet, or until closed is.
+func (p *pacer) pause(packet []byte, closed <-chan struct{}) {
+	if len(packet) < minPacedBytes || !p.isBroadcast(packet) {
+		return
+	}
+	wait, began := p.due(), time.Now()
+	select {
+	case <-time.After(wait):
+		p.observe(time.Since(began) - wait)
+	case <-closed:
+	}
+}
+
+// due is never zero, so that the delay is still measured on an idle host.
+func (p *pacer) due() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if time.Since(p.measuredAt) > 3*maxPause { // the flood is over
+		p.lateness = 0
+	}
+	return min(max(pauseGain*(p.lateness-idleLateness), time.Millisecond), maxPause)
+}
+
+func (p *pacer) observe(lateness time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.measuredAt = time.Now()
+	p.lateness += (min(lateness, maxPause/pauseGain+idleLateness) - p.lateness) / 4
+}
+
+// isBroadcast reports whether an outgoing packet holds nothing but gossip. Probes carry gossip too, behind their
+// own message, so the size does not tell. What it cannot read counts as a probe.
+func (p *pacer) isBroadcast(packet []byte) bool {
+	const checksumBytes, compoundHeaderBytes, lengthBytes = 5, 2, 2
+	b := p.decrypt(packet)
+	if len(b) > checksumBytes && b[0] == checksumMessage {
+		b = b[checksumBytes:]
+	}
+	if len(b) < compoundHeaderBytes || b[0] != compoundMessage {
+		return false
+	}
+	first := compoundHeaderBytes + lengthBytes*int(b[1])
+	return first < len(b) && (b[first] == suspectMessage || b[first] == aliveMessage || b[first] == deadMessage || b[first] == userMessage)
+}
+
+// decrypt returns the content of a packet that is a version byte, a nonce and AES-GCM; nil if that fails.
+func (p *pacer) decrypt(packet []byte) []byte {
+	if p.ring == nil {
+		return packet
+	}
+	block, err := aes.NewCipher(p.ring.GetPrimaryKey())
+	if err != nil {
+		return nil
+	}
+	gcm, err := cipher.NewGCM(block)
+	if err != nil {
+		return nil
+	}
+	plain, err := gcm.Open(nil, packet[1:1+gcm.NonceSize()], packet[1+gcm.NonceSize():], nil)
+	if err != nil { // the key has just changed
+		return nil
+	}
+	return plain
+}
