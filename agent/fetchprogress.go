@@ -6,19 +6,17 @@ import (
 	"github.com/starlingdeploy/starling/swarm"
 )
 
-// scheduleProgress arranges the next call of reportProgress, unless one is due or nothing is being fetched or dialled.
+// scheduleProgress arranges the next call of reportProgress, unless one is due or nothing is being fetched.
 func (f *swarmRunner) scheduleProgress() {
-	if f.progressAt.IsZero() && len(f.fetches)+len(f.dials) > 0 {
-		f.progressAt = time.Now().Add(swarm.ProgressEvery)
+	if !f.progressDue && len(f.fetches) > 0 {
+		f.progressDue = true
 		f.progress.Reset(swarm.ProgressEvery)
 	}
 }
 
-// reportProgress tells the swarm.Peer how far each fetch has come, and how late this call is.
+// reportProgress tells the swarm.Peer how far each fetch has come.
 func (f *swarmRunner) reportProgress() {
-	late := time.Since(f.progressAt)
-	f.progressAt = time.Time{}
-	f.step(swarm.Lagging{By: late})
+	f.progressDue = false
 	var events []swarm.FetchProgress // collected first, because a step may start and cancel fetches
 	for q, c := range f.fetches {
 		if time.Since(c.askedAt) >= swarm.ProgressEvery {

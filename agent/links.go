@@ -54,7 +54,6 @@ func (f *swarmRunner) connect(peer string) {
 	ctx, cancel := context.WithTimeout(f.run.ctx, linkDialTimeout)
 	d := &dialing{cancel: cancel}
 	f.dials[peer] = d
-	f.scheduleProgress()
 	f.run.work(func() {
 		defer cancel()
 		l, err := fault.Try(func() (*link, error) { return dialLink(ctx, f.dial, n) })

@@ -24,15 +24,15 @@ type swarmRunner struct {
 	patcher *blobcache.Patcher
 	fetched *sums[starling.SourceKind]
 
-	newBrain   func() *swarm.Peer
-	brain      *swarm.Peer
-	trace      func(swarm.Record) // nil: none
-	begun      time.Time          // zero of the brain's clock
-	wake       *time.Timer
-	progress   *time.Timer   // see reportProgress
-	progressAt time.Time     // when it is due; zero: it is stopped
-	todo       []swarm.Event // to be stepped next
-	busy       bool          // step is under way
+	newBrain    func() *swarm.Peer
+	brain       *swarm.Peer
+	trace       func(swarm.Record) // nil: none
+	begun       time.Time          // zero of the brain's clock
+	wake        *time.Timer
+	progress    *time.Timer // see reportProgress
+	progressDue bool
+	todo        []swarm.Event // to be stepped next
+	busy        bool          // step is under way
 
 	about  starling.Digest           // what the step is about; zero: nothing alone
 	faults int                       // met in steps

@@ -50,4 +50,4 @@ func (p *Peer) responded(after time.Duration) {
 
 // slack is the least time for which silence means nothing. Asking a second source sooner would add load
 // to hosts that are slow because they have too much.
-func (p *Peer) slack() time.Duration { return slackResponses * max(p.response, p.lag) }
+func (p *Peer) slack() time.Duration { return slackResponses * p.response }

@@ -29,7 +29,6 @@
 //   - cover.go: taking over the shares of members that lag behind.
 //   - failure.go, rescue.go: time-outs, blame, hedges, the fall-back to the caches.
 //   - progress.go: timeouts that follow the bytes of a transfer.
-//   - overload.go: pauses on a host that is short of CPU.
 //   - links.go: dialling the overlay's neighbours.
 //   - slot.go: which transfers of a server of chunks have fallen behind. admission.go: when the next one starts.
 //   - peer.go: Step. trace.go: records of steps, and their replay.

@@ -155,10 +155,6 @@ func (r Reason) String() string {
 	return "unknown"
 }
 
-// Lagging reports how late one of the runner's timers fired. Runners may send it every ProgressEvery while they
-// fetch or dial. A Peer whose host is far behind pauses between requests, to leave time for gossip and heartbeats.
-type Lagging struct{ By time.Duration }
-
 // Tick says only that time has passed: the answer to WakeAt.
 type Tick struct{}
 
@@ -175,7 +171,6 @@ func (FetchProgress) event() {}
 func (Held) event()          {}
 func (Lost) event()          {}
 func (Failed) event()        {}
-func (Lagging) event()       {}
 func (Tick) event()          {}
 
 // Effect is something that the runner is to do. The types below are all there are.

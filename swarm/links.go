@@ -72,21 +72,11 @@ func (s *source) idle() bool {
 
 // dial asks for the links that are wanted and due.
 func (p *Peer) dial() {
-	dials := 0
 	for _, s := range p.sources {
 		if s.dialing && p.now >= s.dialAt {
 			p.dialFailed(s)
 		}
-		if p.now < p.dialCountsUntil(s) {
-			dials++
-		}
-	}
-	for _, s := range p.sources {
-		if dials >= maxDials || p.resting() {
-			return
-		}
-		if s.wanted && !s.up && !s.dialing && !s.distrusted && p.now >= p.nextDial(s) {
-			dials++
+		if s.wanted && !s.up && !s.dialing && !s.distrusted && p.now >= s.dialAt {
 			s.dialing, s.dialAt = true, p.now+dialTimeout
 			p.emit(Connect{Peer: s.name})
 		}

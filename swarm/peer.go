@@ -34,8 +34,6 @@ type Peer struct {
 	pace          float64       // likewise
 	base          time.Duration // mean of the sources' least
 	response      time.Duration // mean time that a peer takes to answer a dial or to say busy
-	lag           time.Duration // mean of Lagging.By
-	restUntil     time.Duration // no fetch or dial begins before
 	cacheTook     time.Duration // mean over the caches; 0: nothing came yet
 	rate          float64       // bytes a second from peers, over the last spell
 	extraBytes    int64         // added to the window because the peers are distant
@@ -78,7 +76,7 @@ func (p *Peer) Step(now time.Duration, ev Event) []Effect {
 		p.review()
 		p.refill = true
 	}
-	if p.refill && !p.resting() {
+	if p.refill {
 		p.fill()
 	}
 	p.flush()
@@ -139,11 +137,7 @@ func (p *Peer) apply(ev Event) {
 	case FetchProgress:
 		p.fetchProgress(ev)
 		return
-	case Lagging:
-		p.lagging(ev.By)
-		return
 	case Got:
-		p.restIfLagging()
 		p.got(ev)
 		return
 	case Held:
@@ -173,7 +167,6 @@ func (p *Peer) apply(ev Event) {
 	case Origins:
 		p.setOrigins(ev.Names)
 	case PeerUp:
-		p.restIfLagging()
 		p.peerUp(ev.Peer)
 	case PeerDown:
 		if s := p.peers[ev.Peer]; s != nil {
@@ -182,7 +175,6 @@ func (p *Peer) apply(ev Event) {
 	case Lost:
 		p.lost(ev)
 	case Failed:
-		p.restIfLagging()
 		p.failed(ev)
 	}
 }
@@ -381,7 +373,6 @@ func (p *Peer) schedule() {
 			next = t
 		}
 	}
-	at(p.restUntil)
 	busy := false
 	for _, d := range p.downloads {
 		if d.seed || d.left == 0 {
@@ -405,8 +396,7 @@ func (p *Peer) schedule() {
 		}
 		at(p.doubtAt(s))
 		if s.dialing || s.wanted && !s.up {
-			at(p.nextDial(s))
-			at(p.dialCountsUntil(s))
+			at(s.dialAt)
 		}
 		if busy && (s.wanted || s.up || s.origin) {
 			at(s.pausedTo)

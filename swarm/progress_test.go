@@ -90,25 +90,3 @@ func TestSlowResponsesStretchTheTimeouts(t *testing.T) {
 		}
 	}
 }
-
-func TestOverloadedHostPausesBetweenRequests(t *testing.T) {
-	for lag, pauses := range map[time.Duration]bool{toleratedLag: false, time.Second: true} {
-		r := newRig(t, Config{})
-		r.begin(blobA, 8, "a")
-		r.hasAll("a", blobA, 8)
-		for range 4 {
-			r.step(Lagging{By: lag})
-		}
-		r.got(anyReq)
-		if paused := len(r.open) == 0; paused != pauses {
-			t.Errorf("%s behind: paused %v", lag, paused)
-		}
-		for range 10 {
-			r.step(Lagging{By: lag})
-			r.pass(maxRest / 10)
-		}
-		if len(r.open) == 0 && r.p.peers["a"].strikes == 0 {
-			t.Errorf("%s behind: nothing is requested after the longest pause", lag)
-		}
-	}
-}

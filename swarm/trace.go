@@ -100,8 +100,6 @@ func decodeEvent(t tagged) (Event, error) {
 		return untag[Lost](t)
 	case "Failed":
 		return untag[Failed](t)
-	case "Lagging":
-		return untag[Lagging](t)
 	case "Tick":
 		return untag[Tick](t)
 	}

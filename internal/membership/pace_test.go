@@ -2,11 +2,13 @@ package membership
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"net"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -97,5 +99,32 @@ func TestPacerTellsGossipFromProbes(t *testing.T) {
 				t.Errorf("%d count as gossip, %d as probes", b, p)
 			}
 		})
+	}
+}
+
+func TestStreamsToLiveMembersGetAGrace(t *testing.T) {
+	sockets, err := bind(net.IPv4(127, 0, 0, 1), 0, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	sockets.grace = time.Minute
+	addr := sockets.tcp.Addr().String()
+	conn, err := sockets.DialTimeout(addr, -time.Second) // an overloaded prober is past its deadline already
+	if err != nil {
+		t.Fatal(err)
+	}
+	peer := <-sockets.StreamCh()
+	time.AfterFunc(20*time.Millisecond, func() { _, _ = peer.Write([]byte{1}) })
+	if err := conn.SetDeadline(time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := conn.Read(make([]byte, 1)); err != nil {
+		t.Errorf("a late answer: %v", err)
+	}
+	if err := errors.Join(conn.Close(), peer.Close(), sockets.Shutdown()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := sockets.DialTimeout(addr, time.Minute); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("a member that is gone: %v", err)
 	}
 }
