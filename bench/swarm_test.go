@@ -441,3 +441,16 @@ func TestReport(t *testing.T) {
 		t.Errorf("%d bytes for few curves", len(text))
 	}
 }
+
+func TestRepeatedDeploymentsOverTCP(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	c := SwarmConfig{Bin: testenv.Starling(t), Dir: t.TempDir(), Machines: 2, Bytes: 3_000_000, TCP: true, Deployments: 3}
+	res, err := c.Run(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r := res.Rounds[0]; res.Transport != "tcp" || len(r.FurtherLastS) != 2 || slices.Min(r.FurtherLastS) <= 0 || r.Symptoms == nil {
+		t.Errorf("transport %q, further deployments %v", res.Transport, r.FurtherLastS)
+	}
+}

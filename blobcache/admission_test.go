@@ -56,10 +56,10 @@ func TestFirstChunksLeaveOneAtATime(t *testing.T) {
 		firstWithin time.Duration
 		firstAfter  time.Duration
 	}{
-		"a machine refuses":                    {false, starling.RoleMachine, bulkA, true, time.Second, 0},
-		"a machine lets another artifact wait": {false, starling.RoleMachine, bulkB, false, 1250 * time.Millisecond, 0},
-		"a cache lets machines wait":           {true, starling.RoleMachine, bulkA, false, 1250 * time.Millisecond, 0},
-		"a cache serves workers at once":       {true, starling.RoleWorker, bulkA, false, 2 * time.Second, 1500 * time.Millisecond},
+		"a machine refuses":                  {false, starling.RoleMachine, bulkA, true, time.Second, 0},
+		"artifacts share a machine's uplink": {false, starling.RoleMachine, bulkB, false, 2 * time.Second, 1500 * time.Millisecond},
+		"a cache lets machines wait":         {true, starling.RoleMachine, bulkA, false, 1250 * time.Millisecond, 0},
+		"a cache serves workers at once":     {true, starling.RoleWorker, bulkA, false, 2 * time.Second, 1500 * time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {

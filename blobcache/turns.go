@@ -34,16 +34,16 @@ type turns struct {
 	maxWaiting int    // chunks in line
 	limit      *Limit // of what is sent; nil: none
 
-	mu        sync.Mutex
-	pace      swarm.SendPace
-	admission swarm.Admission
-	epoch     time.Time // zero of admission's clock
-	holders   []*turn   // of the slots
-	waiting   int
-	left      int64                     // bytes still to be sent of those that were called
-	begun     uint64                    // turns
-	made      uint64                    // lanes
-	lanes     map[starling.Digest]*lane // those with somebody waiting or sending
+	mu         sync.Mutex
+	pace       swarm.SendPace
+	admissions map[starling.Digest]*swarm.Admission // by artifact
+	epoch      time.Time                            // zero of their clock
+	holders    []*turn                              // of the slots
+	waiting    int
+	left       int64                     // bytes still to be sent of those that were called
+	begun      uint64                    // turns
+	made       uint64                    // lanes
+	lanes      map[starling.Digest]*lane // those with somebody waiting or sending
 }
 
 // lane is one artifact's line.
@@ -77,7 +77,10 @@ type turn struct {
 }
 
 func newTurns(slots, maxWaiting int, limit *Limit) *turns {
-	return &turns{slots: slots, maxWaiting: maxWaiting, limit: limit, epoch: time.Now(), lanes: map[starling.Digest]*lane{}}
+	return &turns{
+		slots: slots, maxWaiting: maxWaiting, limit: limit, epoch: time.Now(),
+		lanes: map[starling.Digest]*lane{}, admissions: map[starling.Digest]*swarm.Admission{},
+	}
 }
 
 // enter waits for a slot to send a chunk of an artifact; the caller says what it has sent,
@@ -186,17 +189,11 @@ func (q *turns) makeRoom(priority int) bool {
 // next begins turns while there are slots. The caller holds mu.
 func (q *turns) next() {
 	for len(q.holders) < q.slots && q.waiting > 0 {
-		fair := (q.begun+1)%fairTurns == 0
-		var best *lane
-		for _, l := range q.lanes {
-			if len(l.waiting) > 0 && (best == nil || l.before(best, fair)) {
-				best = l
-			}
-		}
-		t := best.waiting[0]
-		if !q.admits(t, q.running()) {
+		best := q.nextLane((q.begun+1)%fairTurns == 0)
+		if best == nil {
 			return
 		}
+		t := best.waiting[0]
 		q.begun++
 		best.waiting = slices.Delete(best.waiting, 0, 1)
 		q.waiting--
@@ -264,7 +261,7 @@ func (t *turn) done() {
 	defer q.mu.Unlock()
 	t.lease.Stop()
 	if t.sent >= t.bytes {
-		q.admission.Completed(time.Since(q.epoch))
+		q.admissionOf(t.lane.artifact).Completed(time.Since(q.epoch))
 		if t.bytes > sendPieceBytes { // a smaller answer only fills the transport's buffers
 			q.pace.Sent(t.bytes, time.Since(t.began))
 		}

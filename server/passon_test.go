@@ -23,8 +23,8 @@ func TestPassedOnPollFollowsTheLeader(t *testing.T) {
 	}, self)
 	defer follower.server.transport.CloseIdleConnections()
 	follower.raft.name = self.Name
-	follower.raft.follow(false, raftnode.Peer{Name: "s2", Addr: "dead"})
-	w.serve(t, "dead", http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	follower.raft.follow(false, raftnode.Peer{Name: "s2", Addr: "dead:1"})
+	w.serve(t, "dead:1", http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		follower.raft.follow(false, raftnode.Peer{Name: "s1", Addr: next.raft.addr})
 		<-r.Context().Done()
 	}))

@@ -2,12 +2,12 @@ package swarm
 
 import "time"
 
-// Admission decides when a server of chunks starts another upload to a machine.
+// Admission decides when a server of chunks starts another upload of one artifact to a machine.
 //
 // A chunk can be passed on only when it is complete, so each concurrent or queued upload delays every
 // hop through the swarm by one chunk's transfer time. That dominates the time of a small artifact. For a
 // large one it is negligible, and a deep queue keeps the link busy. The permitted backlog therefore starts
-// at a third of a chunk, and grows with the number of uploads since the server was last idle.
+// at a third of a chunk, and grows with the number of uploads since it was last idle.
 //
 // A cache lets a request that is not admitted wait. A machine should answer busy with [Backlog.RetryAfter],
 // so that the requester can choose a neighbour that is free. The zero value is ready for use.
@@ -46,7 +46,7 @@ func (a *Admission) Admits(now time.Duration, slots int, b Backlog, size int64) 
 	return float64(b.bytes) <= chunks*float64(size) || b.uploads == 1 && b.lagging
 }
 
-// Backlog sums up the uploads that hold a slot or wait for one.
+// Backlog sums up the uploads of an artifact that hold a slot or wait for one.
 type Backlog struct {
 	uploads    int
 	bytes      int64

@@ -13,9 +13,9 @@ import (
 // A path may lose large packets and let small ones through, once its MTU has shrunk. QUIC's keep-alives are
 // small: the connection lives on while its data stands still, and quic-go never makes its packets smaller
 // again (RFC 8899, section 4.3, calls that a black hole). So a side that has sent something asks the other by a datagram
-// that fills a packet whether it comes. If no answer does, and later packets were acknowledged so that the
-// questions count as lost rather than delayed by an overloaded peer, the connection is closed, and the next one finds out
+// that fills a packet whether it comes. If no answer does, the connection is closed, and the next one finds out
 // what the path takes now. Datagrams are not subject to flow control: a reader who falls behind is no reason.
+// Nor is a peer too overloaded to answer: it still acknowledges packets, and none is declared lost.
 //
 // A message is its type (1 byte) and the question's number (4, big endian); a question is padded.
 // Unknown types are passed over. Endpoints of the first version take no datagrams and are not asked.
@@ -32,21 +32,24 @@ const LostPathMessage = "gave up a connection: its path no longer lets large pac
 
 // Pace and bounds of questions.
 const (
-	pathTick       = time.Second     // between two questions while no answer comes
-	pathPause      = 5 * time.Second // after an answer
-	pathUnanswered = 12              // questions; then the path is given up
-	pathPatience   = 4               // round trips, at least, before it is
-	pathLeastLost  = 3               // packets declared lost meanwhile, at least
+	pathTick       = time.Second      // between two questions while no answer comes
+	pathPause      = 5 * time.Second  // after an answer
+	pathUnanswered = 12               // questions; then the path is given up
+	pathPatience   = 4                // round trips, at least, before it is
+	pathLeastLost  = 3                // packets declared lost meanwhile, or
+	pathAckWithin  = 10 * time.Second // no acknowledgement for so long, show that the questions do not arrive
 	pathLeastBytes = initialPacketBytes
 )
 
 // path is what a connection's side knows of the way to the other. All but the atomics is the watcher's.
 type path struct {
-	asked   uint32    // the last question's number
-	first   uint32    // the number of the first that is still to be answered
-	waiting int       // questions since then; 0: there is none
-	sent    int64     // bytes that this side had sent by then, or by the last answer
-	lost    int64     // packets declared lost before the first question
+	asked   uint32        // the last question's number
+	first   uint32        // the number of the first that is still to be answered
+	waiting int           // questions since then; 0: there is none
+	sent    int64         // bytes that this side had sent by then, or by the last answer
+	lost    int64         // packets declared lost before the first question
+	rtt     time.Duration // the latest sample; it changes with each acknowledgement
+	ackedAt time.Time
 	pause   time.Time // no question before
 
 	answered atomic.Uint32 // the newest question that the other side has answered
@@ -89,6 +92,9 @@ func (l *link) pathLost(now time.Time) bool {
 	p := &l.path
 	stats := l.quic.ConnectionStats()
 	sent := int64(stats.BytesSent)
+	if stats.LatestRTT != p.rtt {
+		p.rtt, p.ackedAt = stats.LatestRTT, now
+	}
 	if p.waiting > 0 && int32(p.answered.Load()-p.first) >= 0 {
 		p.sent += int64(p.waiting) * maxPacketBytes // the questions themselves
 		p.waiting, p.pause = 0, now.Add(pathPause)
@@ -99,7 +105,8 @@ func (l *link) pathLost(now time.Time) bool {
 		}
 		p.first, p.sent, p.lost = p.asked+1, sent, int64(stats.PacketsLost)
 	}
-	if p.waiting >= max(pathUnanswered, int(pathPatience*stats.SmoothedRTT/pathTick)) && int64(stats.PacketsLost)-p.lost >= pathLeastLost {
+	delivering := int64(stats.PacketsLost)-p.lost < pathLeastLost && now.Sub(p.ackedAt) < pathAckWithin
+	if p.waiting >= max(pathUnanswered, int(pathPatience*stats.SmoothedRTT/pathTick)) && !delivering {
 		return true
 	}
 	p.waiting++

@@ -232,13 +232,16 @@ func TestPathsThatAreNoBlackHoles(t *testing.T) {
 
 // An overloaded peer may acknowledge a question long before it gets to answer it.
 func TestLateAnswersAreNoBlackHole(t *testing.T) {
-	onWire(t, func(t *testing.T, _ *wire, a, b *Endpoint) {
+	onWire(t, func(t *testing.T, w *wire, a, b *Endpoint) {
 		if err := transfer(t.Context(), a, b, KindControl, false, 100_000); err != nil {
 			t.Fatal(err)
 		}
 		// Answers go to the endpoint's own record of the connection, so this one gets none.
 		l := &link{quic: a.dialledLink(b.Addr(), laneSmall).quic}
-		for range 3 * pathUnanswered {
+		for i := range 3 * pathUnanswered {
+			w.mu.Lock()
+			w.pace = float64(50_000 + 1000*i) // round trips vary, as on a real path
+			w.mu.Unlock()
 			if l.pathLost(time.Now()) {
 				t.Fatal("a connection that has lost no packet is given up")
 			}

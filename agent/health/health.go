@@ -94,7 +94,7 @@ func awaitHealthy(ctx context.Context, spec starling.Health, probe func(context.
 		pause := max(spec.Interval.D(), time.Millisecond) - time.Since(asked)
 		switch {
 		case starting: // the window begins when the release answers, not an interval later
-			pause = min(pause, max(firstCheckPause, time.Since(began)/8))
+			pause = min(pause, max(firstCheckPause, time.Since(began)/2))
 		case !since.IsZero(): // and its last check is at its end
 			pause = min(pause, spec.HealthyAfter.D()-time.Since(since))
 		}

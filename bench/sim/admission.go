@@ -2,69 +2,77 @@ package sim
 
 import (
 	"slices"
-	"time"
 
 	"github.com/starlingdeploy/starling/swarm"
 )
 
-// holders sums up the uploads that hold one of a port's slots.
-type holders struct {
-	backlog swarm.Backlog
-	count   int
-	recheck time.Duration // when a slot may become free without any progress
+func (w *world) admissionOf(p *port, job int32) *swarm.Admission {
+	if p.admissions == nil {
+		p.admissions = make([]swarm.Admission, len(w.jobs))
+	}
+	return &p.admissions[job]
 }
 
-func (w *world) holdersOf(p *port) holders {
-	h := holders{recheck: w.clock.now + swarm.AdmissionEvery}
+// holdsSlot reports whether an active upload still counts against its port's slots.
+func (w *world) holdsSlot(p *port, f *fetch) bool {
+	return w.clock.now < f.activeAt+p.pace.Patience(f.size, f.sent)
+}
+
+// running returns the backlog of a job's uploads that hold a slot.
+func (w *world) running(p *port, job int32) swarm.Backlog {
+	var b swarm.Backlog
 	for _, i := range p.active {
-		w.addHolder(&h, p, &w.fetches[i])
+		if f := &w.fetches[i]; f.job == job && w.holdsSlot(p, f) {
+			b.AddRunning(&p.pace, f.size, f.sent, w.clock.now-f.activeAt)
+		}
 	}
-	return h
+	return b
 }
 
-func (w *world) addHolder(h *holders, p *port, f *fetch) {
-	if until := f.activeAt + p.pace.Patience(f.size, f.sent); w.clock.now < until {
-		h.backlog.AddRunning(&p.pace, f.size, f.sent, w.clock.now-f.activeAt)
-		h.count++
-		h.recheck = min(h.recheck, until)
-	}
+func (w *world) admits(p *port, f *fetch, b swarm.Backlog) bool {
+	return int(f.m) >= w.cfg.Machines || w.admissionOf(p, f.job).Admits(w.clock.now, p.slots, b, f.size)
 }
 
-// admit starts waiting uploads as blobcache does.
+// admit starts waiting uploads, in the order of the queue.
 func (w *world) admit(at int32) {
 	p := &w.ports[at]
 	if len(p.queue) == 0 {
 		return
 	}
-	h := w.holdersOf(p)
-	for h.count < p.slots && len(p.queue) > 0 {
+	taken, recheck := 0, w.clock.now+swarm.AdmissionEvery
+	count := func(f *fetch) {
+		if until := f.activeAt + p.pace.Patience(f.size, f.sent); w.clock.now < until {
+			taken, recheck = taken+1, min(recheck, until)
+		}
+	}
+	for _, i := range p.active {
+		count(&w.fetches[i])
+	}
+	for taken < p.slots && len(p.queue) > 0 {
 		f := &w.fetches[p.queue[0]]
-		if int(f.m) < w.cfg.Machines && !p.admission.Admits(w.clock.now, p.slots, h.backlog, f.size) {
+		if !w.admits(p, f, w.running(p, f.job)) {
 			break
 		}
 		f.activeAt = w.clock.now
-		w.addHolder(&h, p, f)
+		count(f)
 		p.active = append(p.active, p.queue[0])
 		p.queue = slices.Delete(p.queue, 0, 1)
 	}
 	if len(p.queue) > 0 && p.slotAt <= w.clock.now {
-		p.slotAt = h.recheck
+		p.slotAt = recheck
 		w.clock.at(p.slotAt, event{kind: portWake, a: at})
 	}
 }
 
 // refuses reports whether a machine answers f with busy, and if so sets f.retryAfter.
-// The first request for each artifact may always wait.
 func (w *world) refuses(p *port, f *fetch) bool {
-	sameJob := func(i int32) bool { return w.fetches[i].job == f.job }
-	if p.frozen || !slices.ContainsFunc(p.active, sameJob) && !slices.ContainsFunc(p.queue, sameJob) {
-		return false
-	}
-	backlog := w.holdersOf(p).backlog
+	backlog := w.running(p, f.job)
 	for _, i := range p.queue {
-		backlog.AddWaiting(w.fetches[i].size)
+		if o := &w.fetches[i]; o.job == f.job {
+			backlog.AddWaiting(o.size)
+		}
 	}
-	if p.admission.Admits(w.clock.now, p.slots, backlog, f.size) {
+	if p.frozen || w.admits(p, f, backlog) {
 		return false
 	}
 	f.retryAfter = backlog.RetryAfter()

@@ -17,20 +17,20 @@ type port struct {
 	frozen   bool // sends nothing, though it seems alive
 	sending  bool
 
-	active    []int32 // fetches that are sent in turn, a quantum each
-	queue     []int32 // fetches that wait for a slot
-	turn      int
-	now       int32         // the fetch whose quantum is being sent
-	nowGen    uint32        // its generation
-	nowBytes  int64         // and the quantum's size
-	nowEnd    time.Duration // when it will have left
-	crashes   uint32        // what was under way before the last one is void
-	wakeAt    time.Duration // a retry is due then, because all windows are full; 0: none
-	slotAt    time.Duration // a slot may be free then
-	pace      swarm.SendPace
-	admission swarm.Admission
-	downFree  time.Duration // when the downlink will have taken in all that was sent
-	sent      int64
+	active     []int32 // fetches that are sent in turn, a quantum each
+	queue      []int32 // fetches that wait for a slot
+	turn       int
+	now        int32         // the fetch whose quantum is being sent
+	nowGen     uint32        // its generation
+	nowBytes   int64         // and the quantum's size
+	nowEnd     time.Duration // when it will have left
+	crashes    uint32        // what was under way before the last one is void
+	wakeAt     time.Duration // a retry is due then, because all windows are full; 0: none
+	slotAt     time.Duration // a slot may be free then
+	pace       swarm.SendPace
+	admissions []swarm.Admission // by job
+	downFree   time.Duration     // when the downlink will have taken in all that was sent
+	sent       int64
 }
 
 // trunk is a link that many share, one of its two directions.
@@ -224,7 +224,7 @@ func (w *world) sent(at int32) {
 		in := w.carry(at, f.m, n)
 		f.acks = append(f.acks, ack{in + w.latency(at, f.m), n})
 		if f.sent == f.size {
-			p.admission.Completed(w.clock.now)
+			w.admissionOf(p, f.job).Completed(w.clock.now)
 			p.pace.Sent(f.size, w.clock.now-f.activeAt)
 			w.remove(i)
 			w.clock.at(in, event{kind: arrival, a: i, life: f.gen})
