@@ -107,6 +107,10 @@ bench: demo
 	@/usr/bin/python3 -c 'import libtorrent' 2>/dev/null || packaging/need.sh python3-libtorrent
 	bin/starling-bench build --json
 	bin/starling-bench swarm --json --compare aria2,libtorrent --rate 200
+	bin/starling-bench swarm --json --compare aria2 --machines 40 --bytes 20MB --rate 10
+	bin/starling-bench swarm --json --compare aria2 --machines 1 --bytes 1GB --baseline
+	bin/starling-bench swarm --json --tcp --machines 1 --bytes 1GB
+	bin/starling-bench swarm --json --tcp
 	bin/starling-bench run bench/scenarios/global.hcl
 	bin/starling-bench serve --json --switch proxy $$(command -v traefik >/dev/null && echo --compare traefik)
 	bin/starling-bench serve --json
