@@ -29,6 +29,7 @@ const (
 	helper       = "STARLING_BENCH_TEST"
 	helperFaults = "STARLING_BENCH_TEST_FAULTS"
 	helperCap    = "STARLING_BENCH_TEST_CAP"
+	helperTCP    = "STARLING_BENCH_TEST_TCP"
 )
 
 func TestMain(m *testing.M) {
@@ -51,7 +52,7 @@ func TestMain(m *testing.M) {
 func measure(bin string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
-	c := SwarmConfig{Bin: bin, Machines: 4, Bytes: 8_000_000, RateMbit: 100, Seed: 1}
+	c := SwarmConfig{Bin: bin, Machines: 4, Bytes: 8_000_000, RateMbit: 100, Seed: 1, TCP: os.Getenv(helperTCP) == "true"}
 	var err error
 	if c.Faults, err = ParseFaults(os.Getenv(helperFaults)); err != nil {
 		return err
@@ -81,18 +82,20 @@ func TestSwarmInNamespaces(t *testing.T) {
 	for name, c := range map[string]struct {
 		faults string
 		cap    int
+		tcp    bool
 		check  func(*testing.T, *SwarmResult)
 	}{
-		"beside others": {"", 0, checkPlain},
-		"with faults":   {"kill 1 at 20%; stop 1 at 30%", 0, checkHarmed},
-		"cut in two":    {"cut 50% at 30%", 0, checkCut},
-		"with caps":     {"", 100, checkCapped},
+		"beside others": {"", 0, false, checkPlain},
+		"with faults":   {"kill 1 at 20%; stop 1 at 30%", 0, false, checkHarmed},
+		"cut in two":    {"cut 50% at 30%", 0, false, checkCut},
+		"with caps":     {"", 100, false, checkCapped},
+		"caps over TCP": {"", 100, true, checkCapped},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
 			cmd := exec.CommandContext(t.Context(), os.Args[0])
-			cmd.Env = append(os.Environ(), helper+"="+bin, helperFaults+"="+c.faults, helperCap+"="+strconv.Itoa(c.cap), "TMPDIR="+dir)
+			cmd.Env = append(os.Environ(), helper+"="+bin, helperFaults+"="+c.faults, helperCap+"="+strconv.Itoa(c.cap), helperTCP+"="+strconv.FormatBool(c.tcp), "TMPDIR="+dir)
 			var stdout, stderr bytes.Buffer
 			cmd.Stdout, cmd.Stderr = &stdout, &stderr
 			if err := cmd.Run(); err != nil {
