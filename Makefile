@@ -73,6 +73,7 @@ test-unit:
 test: test-tools
 	packaging/test.sh default $(TESTFLAGS)
 test-slow: test-tools
+	@packaging/need.sh node:nodejs npm $(OPTIONAL) # for npm's oidc-provider
 	packaging/test.sh slow $(TESTFLAGS)
 
 # Programs that some tests need. A user who is not root and cannot install one skips its tests.

@@ -22,6 +22,7 @@ const (
 	ActChangeTargets          = starling.ActChangeTargets
 	ActDeploy                 = starling.ActDeploy
 	ActEmergency              = starling.ActEmergency
+	ActInspect                = starling.ActInspect
 	ActListSecrets            = starling.ActListSecrets
 	ActOperate                = starling.ActOperate
 	ActRead                   = starling.ActRead

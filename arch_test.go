@@ -38,6 +38,7 @@ var floors = map[string]int{
 	"webhook":             1,
 	"server/rights":       1,
 	"internal/hclfile":    1,
+	"internal/outbound":   1,
 	"transport":           2,
 	"internal/membership": 2,
 	"server/raftnode":     2,
@@ -119,7 +120,8 @@ var serverFloors = map[string]int{
 
 // exceptions are imports within a floor, each with its reason.
 var exceptions = map[[2]string]string{
-	{"artifact", "pki"}: "manifests are signed with the node's certificate",
+	{"client", "internal/outbound"}: "both read client certificates",
+	{"artifact", "pki"}:             "manifests are signed with the node's certificate",
 }
 
 // forbidden imports of third-party or standard packages, each with its reason.

@@ -32,7 +32,7 @@ var specDecisions = map[string]string{
 		Strategy.Gate Strategy.Waves Strategy.Regions Strategy.Bake Strategy.MaxFailed Strategy.MinHealthyTime Strategy.ProgressDeadline
 		Strategy.Queue Strategy.AutoRevert Strategy.Approval Strategy.ApprovalPlan
 		Freeze.Name Freeze.Days Freeze.From Freeze.To Freeze.Zone Freeze.Until
-		Approvers.Count Approvers.Groups Approvers.Submitter
+		Approvers.Count Approvers.Groups Approvers.Submitter Approvers.ExcludePusher Approvers.Stop
 		Metric.Source Metric.Query Metric.Window Metric.Delay Metric.Min Metric.Max Metric.MinRatio Metric.MaxRatio Metric.Margin
 		Metric.Failures Metric.Patience`,
 }

@@ -14,8 +14,8 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
 	"errors"
@@ -29,6 +29,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/input"
+	"github.com/starlingdeploy/starling/internal/outbound"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -50,11 +51,17 @@ type Config struct {
 	Token  string // bearer token; may be empty
 	CACert string // PEM file of the authority behind the server's certificate; default: the system's
 	HTTP   *http.Client
+
+	// ClientCert and ClientKey are PEM files, for a proxy or load balancer that requires a client certificate.
+	ClientCert, ClientKey string
 }
 
-// FromEnv returns the Config that STARLING_ADDR, STARLING_TOKEN and STARLING_CACERT give.
+// FromEnv returns the Config that STARLING_ADDR, STARLING_TOKEN, STARLING_CACERT, STARLING_CLIENT_CERT and STARLING_CLIENT_KEY give.
 func FromEnv() Config {
-	return Config{Addr: os.Getenv("STARLING_ADDR"), Token: os.Getenv("STARLING_TOKEN"), CACert: os.Getenv("STARLING_CACERT")}
+	return Config{
+		Addr: os.Getenv("STARLING_ADDR"), Token: os.Getenv("STARLING_TOKEN"), CACert: os.Getenv("STARLING_CACERT"),
+		ClientCert: os.Getenv("STARLING_CLIENT_CERT"), ClientKey: os.Getenv("STARLING_CLIENT_KEY"),
+	}
 }
 
 // Client calls one server, which passes each request on to where it belongs. Safe for concurrent use.
@@ -113,17 +120,24 @@ func New(cfg Config) (*Client, error) {
 		if len(servers.urls) > 1 {
 			transport.DialContext = (&net.Dialer{Timeout: dialWithin, KeepAlive: dialKeepAlive}).DialContext
 		}
+		var pool *x509.CertPool
 		if cfg.CACert != "" {
 			pem, err := input.ReadFile(cfg.CACert)
 			if err != nil {
 				return nil, fmt.Errorf("authority: %w (STARLING_CACERT)", err)
 			}
-			pool := x509.NewCertPool()
+			pool = x509.NewCertPool()
 			if !pool.AppendCertsFromPEM(pem) {
 				return nil, fmt.Errorf("authority: %s holds no certificate (STARLING_CACERT)", cfg.CACert)
 			}
-			transport.TLSClientConfig = &tls.Config{RootCAs: pool}
 		}
+		cert := outbound.ClientCert{CertFile: cfg.ClientCert, KeyFile: cmp.Or(cfg.ClientKey, cfg.ClientCert)}
+		if cert.KeyFile != "" {
+			if _, err := cert.Load(); err != nil {
+				return nil, fmt.Errorf("%w (STARLING_CLIENT_CERT, STARLING_CLIENT_KEY)", err)
+			}
+		}
+		transport.TLSClientConfig = cert.TLS(pool)
 		hc, bulk = &http.Client{Transport: transport}, &bulkPool{template: transport}
 	}
 	return &Client{servers: servers, token: input.Word(cfg.Token), http: hc, bulk: bulk}, nil

@@ -49,6 +49,8 @@ type Config struct {
 	Tuning  *TuningBlock  `hcl:"transport,block"`
 	Traces  *TracesBlock  `hcl:"traces,block"`
 
+	Outbound *OutboundBlock `hcl:"outbound,block"`
+
 	reloads  *Reloads       // nil: the process keeps the settings of its start
 	source   *source        // nil: no file
 	level    *slog.LevelVar // of Logger
@@ -254,7 +256,12 @@ func (c *Config) resolvePaths(dir string) {
 	}
 	if c.Server != nil && c.Server.SignIn != nil {
 		abs(&c.Server.SignIn.ClientSecretFile)
+		abs(&c.Server.SignIn.DeviceClientSecretFile)
 		abs(&c.Server.SignIn.CA)
+	}
+	if c.Outbound != nil {
+		abs(&c.Outbound.Cert)
+		abs(&c.Outbound.Key)
 	}
 	if c.Traces != nil {
 		abs(&c.Traces.CA)

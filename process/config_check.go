@@ -39,7 +39,7 @@ func (c *Config) Finish() error {
 		s.worker = &worker
 	}
 	for _, read := range []func(*settings) error{
-		c.checkNames, c.readLog, c.readTraces, c.readServer, c.readCache, c.readAddresses, c.readIdentity, c.readRenewal, c.readDataDir, c.readLimits, c.readTuning, c.readMetrics,
+		c.checkNames, c.readLog, c.readOutbound, c.readTraces, c.readServer, c.readCache, c.readAddresses, c.readIdentity, c.readRenewal, c.readDataDir, c.readLimits, c.readTuning, c.readMetrics,
 	} {
 		if err := read(s); err != nil {
 			return c.located(err)

@@ -1,13 +1,13 @@
 package process
 
 import (
-	"crypto/tls"
 	"crypto/x509"
 	"net/http"
 
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/starlingdeploy/starling/internal/input"
+	"github.com/starlingdeploy/starling/internal/outbound"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -20,18 +20,33 @@ func checkHeaders(field string, headers map[string]string) error {
 	return nil
 }
 
-// transportTrusting returns the way to a service whose authority is in the file of a field; empty: one of the system's.
-func transportTrusting(field, caFile string) (*http.Transport, error) {
-	trust := &tls.Config{MinVersion: tls.VersionTLS12}
+// OutboundBlock names the client certificate for HTTPS requests that leave the cluster.
+type OutboundBlock struct {
+	Cert string `hcl:"cert"`
+	Key  string `hcl:"key"`
+}
+
+func (c *Config) readOutbound(s *settings) error {
+	if b := c.Outbound; b != nil {
+		if b.Cert == "" || b.Key == "" {
+			return starling.Invalidf("outbound", "needs both cert and key")
+		}
+		s.clientCert = outbound.ClientCert{CertFile: b.Cert, KeyFile: b.Key}
+	}
+	return nil
+}
+
+// transportTrusting returns the transport to a service whose CA is in the file of a field; empty: one of the system's.
+func (s *settings) transportTrusting(field, caFile string) (*http.Transport, error) {
+	var roots *x509.CertPool
 	if caFile != "" {
 		text, err := input.ReadFile(caFile)
 		if err != nil {
 			return nil, ofField(field, err)
 		}
-		if trust.RootCAs = x509.NewCertPool(); !trust.RootCAs.AppendCertsFromPEM(text) {
+		if roots = x509.NewCertPool(); !roots.AppendCertsFromPEM(text) {
 			return nil, starling.Invalidf(field, "%s holds no certificate in PEM", caFile)
 		}
 	}
-	// A fleet's idle connections would be the service's greatest load.
-	return &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: trust, DisableKeepAlives: true}, nil
+	return s.clientCert.Transport(roots), nil
 }

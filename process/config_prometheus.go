@@ -48,9 +48,9 @@ func readPrometheus(blocks []PrometheusBlock) (out []prometheusSettings, _ error
 }
 
 // sources completes the settings by their files.
-func (s *serverSettings) sources() (map[string]*promquery.Source, error) {
+func (s *settings) sources() (map[string]*promquery.Source, error) {
 	out := map[string]*promquery.Source{}
-	for _, p := range s.prometheus {
+	for _, p := range s.server.prometheus {
 		field := prometheusBlock + "." + p.name
 		if p.source.TokenFile != "" {
 			if _, err := promquery.ReadToken(p.source.TokenFile); err != nil {
@@ -58,7 +58,7 @@ func (s *serverSettings) sources() (map[string]*promquery.Source, error) {
 			}
 		}
 		var err error
-		if p.source.Transport, err = transportTrusting(field+".ca", p.caFile); err != nil {
+		if p.source.Transport, err = s.transportTrusting(field+".ca", p.caFile); err != nil {
 			return nil, err
 		}
 		out[p.name] = &p.source
@@ -69,7 +69,7 @@ func (s *serverSettings) sources() (map[string]*promquery.Source, error) {
 // followPrometheus gives a server its sources, now and after reloads.
 func (p *Process) followPrometheus(to *server.Server) error {
 	take := func(s *settings) error {
-		sources, err := s.server.sources()
+		sources, err := s.sources()
 		if err == nil {
 			to.SetPrometheus(sources)
 		}

@@ -19,7 +19,7 @@ func TestMistakesInPrometheusBlocks(t *testing.T) {
 	} {
 		read, err := readPrometheus(blocks)
 		if err == nil {
-			_, err = (&serverSettings{prometheus: read}).sources()
+			_, err = (&settings{server: &serverSettings{prometheus: read}}).sources()
 		}
 		if got := fmt.Sprint(err); !strings.Contains(got, want) || strings.Contains(got, "s3cret") {
 			t.Errorf("%s, want %s", got, want)

@@ -26,6 +26,10 @@ type SignInBlock struct {
 	TTL              string   `hcl:"ttl,optional"`
 	MaxAge           string   `hcl:"max_age,optional"`
 
+	DeviceClientID         string  `hcl:"device_client_id,optional"`
+	DeviceClientSecretFile string  `hcl:"device_client_secret_file,optional"`
+	Prompt                 *string `hcl:"prompt,optional"`
+
 	CI []CIBlock `hcl:"ci,block"`
 }
 
@@ -36,13 +40,14 @@ type CIBlock struct {
 	Issuer       string   `hcl:"issuer,optional"`
 	Audience     string   `hcl:"audience"`
 	OwnerID      string   `hcl:"owner_id,optional"`
+	OwnerIDs     []string `hcl:"owner_ids,optional"`
 	Repositories []string `hcl:"repositories"`
 	Branches     []string `hcl:"branches"`
 }
 
 // signInFields can all change while a server runs.
 func signInFields() []string {
-	names := []string{"issuer", "client_id", "client_secret_file", "scopes", "name_claim", "groups_claim", "ca", "ttl", "max_age", "ci"}
+	names := []string{"issuer", "client_id", "client_secret_file", "scopes", "name_claim", "groups_claim", "ca", "ttl", "max_age", "ci", "device_client_id", "device_client_secret_file", "prompt"}
 	for i := range names {
 		names[i] = signInBlock + "." + names[i]
 	}
@@ -52,6 +57,7 @@ func signInFields() []string {
 type signInSettings struct {
 	trust              signin.Trust // without what is in files
 	secretFile, caFile string
+	deviceSecretFile   string
 }
 
 func (b *SignInBlock) read() (s signInSettings, err error) {
@@ -59,6 +65,9 @@ func (b *SignInBlock) read() (s signInSettings, err error) {
 		return s, nil
 	}
 	s.secretFile, s.caFile = b.ClientSecretFile, b.CA
+	if s.deviceSecretFile = b.DeviceClientSecretFile; s.deviceSecretFile != "" && b.DeviceClientID == "" {
+		return s, starling.Invalidf(signInBlock+".device_client_secret_file", "needs device_client_id")
+	}
 	t := &s.trust
 	if t.TTL, err = sessionTime("ttl", b.TTL, signin.DefaultTTL, time.Second, signin.MaxTTL); err != nil {
 		return s, err
@@ -66,8 +75,11 @@ func (b *SignInBlock) read() (s signInSettings, err error) {
 	if t.MaxAge, err = sessionTime("max_age", b.MaxAge, signin.DefaultMaxAge, t.TTL, starling.MaxSessionAge); err != nil {
 		return s, err
 	}
-	if b.Issuer+b.ClientID+b.ClientSecretFile != "" || len(b.CI) == 0 {
-		t.Provider = &signin.Provider{Issuer: b.Issuer, ClientID: b.ClientID, Scopes: b.Scopes, NameClaim: b.NameClaim, GroupsClaim: b.GroupsClaim}
+	if b.Issuer+b.ClientID+b.ClientSecretFile+b.DeviceClientID != "" || len(b.CI) == 0 {
+		t.Provider = &signin.Provider{
+			Issuer: b.Issuer, ClientID: b.ClientID, Scopes: b.Scopes, NameClaim: b.NameClaim, GroupsClaim: b.GroupsClaim,
+			DeviceClientID: b.DeviceClientID, Prompt: b.Prompt,
+		}
 		if err := t.Provider.Finish(signInBlock); err != nil {
 			return s, err
 		}
@@ -99,14 +111,14 @@ func sessionTime(field, text string, usual, least, most time.Duration) (time.Dur
 // load completes the trust by its files.
 func (s *signInSettings) load() (signin.Trust, error) {
 	t := s.trust
-	if s.secretFile != "" {
-		b, err := input.ReadFile(s.secretFile)
-		if err != nil {
-			return t, ofField(signInBlock+".client_secret_file", err)
-		}
+	if t.Provider != nil {
 		t.Provider = new(*t.Provider)
-		if t.Provider.ClientSecret = strings.TrimSpace(string(b)); t.Provider.ClientSecret == "" {
-			return t, starling.Invalidf(signInBlock+".client_secret_file", "%s is empty: put the secret into it, or name no file", s.secretFile)
+		var err error
+		if t.Provider.ClientSecret, err = readClientSecret("client_secret_file", s.secretFile); err != nil {
+			return t, err
+		}
+		if t.Provider.DeviceClientSecret, err = readClientSecret("device_client_secret_file", s.deviceSecretFile); err != nil {
+			return t, err
 		}
 	}
 	if s.caFile != "" {
@@ -124,11 +136,28 @@ func (s *signInSettings) load() (signin.Trust, error) {
 	return t, nil
 }
 
+// readClientSecret returns "" if the field names no file.
+func readClientSecret(field, file string) (string, error) {
+	if file == "" {
+		return "", nil
+	}
+	b, err := input.ReadFile(file)
+	if err != nil {
+		return "", ofField(signInBlock+"."+field, err)
+	}
+	secret := strings.TrimSpace(string(b))
+	if secret == "" {
+		return "", starling.Invalidf(signInBlock+"."+field, "%s is empty: put the secret into it, or name no file", file)
+	}
+	return secret, nil
+}
+
 // sessions returns this server's, which follow its agent file.
 func (p *Process) sessions(fsm *raftfsm.FSM) (*signin.Sessions, error) {
 	sessions := signin.New(signin.Config{
 		Credentials: p.Credentials, Now: time.Now, Logger: p.log.With("part", "sign-in"),
-		Ended: func(t *starling.Token) bool { return fsm.View().SignedOut(t) },
+		Ended:      func(t *starling.Token) bool { return fsm.View().SignedOut(t) },
+		UsedGroups: func() map[string]bool { return fsm.View().UsedGroups() }, ClientCert: p.cfg.clientCert,
 	})
 	take := func(s *settings) error {
 		t, err := s.server.signIn.load()

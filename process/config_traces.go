@@ -48,7 +48,7 @@ func (s *settings) collector() (*tracing.Collector, error) {
 	if s.traces == nil {
 		return nil, nil
 	}
-	transport, err := transportTrusting("traces.ca", s.tracesCAFile)
+	transport, err := s.transportTrusting("traces.ca", s.tracesCAFile)
 	if err != nil {
 		return nil, err
 	}

@@ -94,6 +94,11 @@ func (s *settings) checkKeysAndPaths() error {
 	if info, err := os.Stat(s.dataDir); err == nil && !info.IsDir() {
 		return starling.Invalidf("data_dir", "%s is a file: name a folder", s.dataDir)
 	}
+	if s.clientCert.CertFile != "" {
+		if _, err := s.clientCert.Load(); err != nil {
+			return ofField("outbound.cert", err)
+		}
+	}
 	if _, err := s.collector(); err != nil {
 		return err
 	}
@@ -106,7 +111,7 @@ func (s *settings) checkKeysAndPaths() error {
 		if _, err := s.server.signIn.load(); err != nil {
 			return err
 		}
-		if _, err := s.server.sources(); err != nil {
+		if _, err := s.sources(); err != nil {
 			return err
 		}
 		if _, err := readSealKeys(s.server.sealKeyFile); err != nil {

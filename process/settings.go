@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/outbound"
 	"github.com/starlingdeploy/starling/internal/tracing"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server"
@@ -54,6 +55,7 @@ type settings struct {
 
 	traces       *tracing.Collector // without its Transport; nil: off
 	tracesCAFile string
+	clientCert   outbound.ClientCert
 
 	// Nil: the process does not have the role.
 	server  *serverSettings

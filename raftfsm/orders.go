@@ -10,11 +10,14 @@ import (
 const LevelOrders = 3
 
 // submitOrder makes d do something with what the app runs. It goes by the waves of the app's present spec, but
-// waits for no approval, freeze or metric: nothing new comes with it.
+// waits for no freeze or metric: nothing new comes with it. Only a stop can need approval.
 func (t *tx) submitOrder(d *starling.Deployment, p *Submit) error {
 	d.Order, d.AllowEmpty = p.Order, takesAway(p.Order)
 	s := &d.Spec.Deploy.Strategy
-	s.Approval, s.Approvers, s.Freeze, s.Metrics = false, nil, nil, nil
+	s.Freeze, s.Metrics = nil, nil
+	if d.Order != starling.OrderStop || s.Approvers == nil || !s.Approvers.Stop {
+		s.Approval, s.Approvers = false, nil
+	}
 	if p.AtOnce {
 		s.Waves, s.Regions, s.Bake, s.MinHealthyTime = []string{"100%"}, nil, 0, 0
 	}

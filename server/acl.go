@@ -60,7 +60,11 @@ func (s *Server) CreateToken(ctx context.Context, actor string, n starling.NewTo
 	if err != nil {
 		return nil, err
 	}
-	res, err := s.propose(ctx, actor, raftfsm.TypeTokenCreate, raftfsm.TokenCreate{Token: t.Token})
+	create := raftfsm.TokenCreate{Token: t.Token}
+	if err := s.checkTeams(ctx, s.Rules(), create); err != nil {
+		return nil, err
+	}
+	res, err := s.propose(ctx, actor, raftfsm.TypeTokenCreate, create)
 	return issued(t, res, err)
 }
 
@@ -101,7 +105,7 @@ func (s *Server) newToken(n starling.NewToken) (*starling.IssuedToken, error) {
 	if n.Grant != nil {
 		g := *n.Grant
 		if g.Role != "" || g.Whole() {
-			return nil, starling.Invalidf("grant", "narrows the token's role: name acts, apps, labels or regions, and no role")
+			return nil, starling.Invalidf("grant", "narrows the token's role: name acts, apps, labels, regions or machine tags, and no role")
 		}
 		g.Role = n.Role
 		if err := g.Check("grant."); err != nil {

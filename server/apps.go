@@ -71,6 +71,13 @@ func (s *Server) checkSpec(ctx context.Context, app *starling.App) error {
 	if err := s.checkWaveCounts(ctx, app); err != nil {
 		return err
 	}
+	var before raftfsm.AppApply
+	if old, ok := s.App(app.Name); ok {
+		before.App = *old
+	}
+	if err := s.checkTeams(ctx, before, raftfsm.AppApply{App: *app}); err != nil {
+		return err
+	}
 	return s.checkMetrics(ctx, *app)
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/starlingdeploy/starling/internal/outbound"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/tracing"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -117,6 +118,8 @@ type Config struct {
 	Confidant Confidant
 	// NotifyLocal lets notifications go to this host, and by plain HTTP: for tests.
 	NotifyLocal bool
+	// ClientCert is presented to receivers of notifications and audit streams that request one.
+	ClientCert outbound.ClientCert
 
 	// Enrolment lets machines without a certificate in. Nil: nobody enrols here.
 	Enrolment *Enrolment

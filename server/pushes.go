@@ -56,7 +56,11 @@ func (s *Server) deployPush(ctx context.Context, actor string, req rpc.PushReque
 		return out, err
 	}
 	// One push has one key for all apps that it deploys.
-	d, isNew, err := s.submit(ctx, actor, raftfsm.Submit{App: req.App, SHA: req.SHA, IdempotencyKey: key})
+	sub := raftfsm.Submit{App: req.App, SHA: req.SHA, IdempotencyKey: key}
+	if app, ok := v.App(req.App); ok && app.Deploy.Strategy.Approvers != nil && app.Deploy.Strategy.Approvers.ExcludePusher {
+		sub.From = starling.Origin{Pusher: req.Pusher, PusherEmail: req.PusherEmail} // older servers would drop these of other apps
+	}
+	d, isNew, err := s.submit(ctx, actor, sub)
 	if err != nil {
 		return out, err
 	}
@@ -170,11 +174,15 @@ func (s *Server) bringBack(ctx context.Context, late *starling.Deployment, commi
 	if ds := v.Deployments(starling.DeploymentFilter{App: late.App, Limit: 1}); len(ds) == 0 || ds[0].ID != late.ID {
 		return nil // whatever came since decides
 	}
+	var from starling.Origin
 	for _, d := range bringing(v.Deployments(starling.DeploymentFilter{App: late.App, Before: late.ID, Limit: maxLookBack})) {
 		if d.SHA == commit && d.SupersededBy == "" {
 			return nil
 		}
+		if d.SHA == commit && d.From != nil && from.Pusher+from.PusherEmail == "" {
+			from.Pusher, from.PusherEmail = d.From.Pusher, d.From.PusherEmail
+		}
 	}
-	_, _, err := s.submit(ctx, late.Actor, raftfsm.Submit{App: late.App, SHA: commit, IdempotencyKey: "newer-than-" + late.ID})
+	_, _, err := s.submit(ctx, late.Actor, raftfsm.Submit{App: late.App, SHA: commit, IdempotencyKey: "newer-than-" + late.ID, From: from})
 	return err
 }

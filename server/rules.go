@@ -14,7 +14,11 @@ import (
 func (s *Server) Rules() *starling.RuleSet { return s.cfg.FSM.View().Rules() }
 
 func (s *Server) ApplyRules(ctx context.Context, actor string, rules []starling.Rule, ifRevision *uint64) error {
-	_, err := s.propose(ctx, actor, raftfsm.TypeRulesApply, raftfsm.RulesApply{Rules: rules, IfRevision: ifRevision})
+	apply := raftfsm.RulesApply{Rules: rules, IfRevision: ifRevision}
+	if err := s.checkTeams(ctx, s.Rules(), apply); err != nil {
+		return err
+	}
+	_, err := s.propose(ctx, actor, raftfsm.TypeRulesApply, apply)
 	return err
 }
 

@@ -91,7 +91,7 @@ func New(cfg Config) (*Server, error) {
 			IdleConnTimeout: idleConnFor, MaxIdleConnsPerHost: 1, MaxResponseHeaderBytes: 64 << 10, DisableCompression: true,
 		}
 	}
-	s.poster = notify.NewPoster(cfg.NotifyLocal)
+	s.poster = notify.NewPoster(cfg.NotifyLocal, cfg.ClientCert.TLS(nil))
 	s.wireParts()
 	s.feed.changed = make(chan struct{})
 	s.doubted = make(chan struct{}, maxDoubted)

@@ -3,9 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
-	"slices"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -26,13 +24,8 @@ func (s *Server) checkWaveCounts(ctx context.Context, app *starling.App) error {
 	if old, ok := v.App(app.Name); !app.Deploy.Strategy.HasCounts() || ok && old.Deploy.Strategy.HasCounts() {
 		return nil
 	}
-	for _, region := range slices.DeleteFunc(s.otherRegions(v), v.Lost) {
-		switch w, err := askOfMove(ctx, s, region, (*rpc.Client).Whereabouts, rpc.MoveAsk{App: app.Name}); {
-		case err != nil:
-			return fmt.Errorf("%w: waves can be counts once region %s confirms that it is upgraded; use percentages until then: %v", starling.ErrConflict, region, err)
-		case w.Level < raftfsm.LevelExactWaves:
-			return fmt.Errorf("%w: waves can be counts once all servers of region %s are upgraded; use percentages until then", starling.ErrConflict, region)
-		}
+	if err := s.allRegionsAt(ctx, raftfsm.LevelExactWaves, app.Name); err != nil {
+		return fmt.Errorf("%w: waves can be counts %v; use percentages until then", starling.ErrConflict, err)
 	}
 	return nil
 }

@@ -88,6 +88,7 @@ func (s *Server) ReceivePush(ctx context.Context, name string, h http.Header, bo
 	for _, app := range apps {
 		d, err := s.pushTo(ctx, app, rpc.PushRequest{
 			App: app.Name, SHA: push.SHA, Webhook: hook.Name, IdempotencyKey: "push-" + hook.Name + "-" + id[:48], Before: push.Before,
+			Pusher: starling.Clip(push.By, starling.MaxOriginBytes), PusherEmail: starling.Clip(push.ByEmail, starling.MaxOriginBytes),
 		})
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("app %s, homed in region %s: %w", app.Name, app.Home, err))

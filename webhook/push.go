@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -19,6 +20,7 @@ type Push struct {
 	SHA     string
 	Before  string // its head until then; zeros: the branch is new; empty: not told
 	By      string // who pushed, as the sender says
+	ByEmail string // their email address, if the sender reveals it
 }
 
 // payload is what is read of the three forms.
@@ -35,8 +37,12 @@ type payload struct {
 		Web           string `json:"web_url"`
 		DefaultBranch string `json:"default_branch"`
 	} `json:"project"`
-	Pusher   struct{ Name string } `json:"pusher"`
-	UserName string                `json:"user_username"` // GitLab
+	Pusher struct {
+		Name, Email     string
+		Login, Username string // Gitea and Forgejo
+	} `json:"pusher"`
+	UserName  string `json:"user_username"` // GitLab
+	UserEmail string `json:"user_email"`
 }
 
 // gitHubRepo is the repository of GitHub's payload.
@@ -62,7 +68,10 @@ func ParsePush(kind starling.WebhookKind, h http.Header, body []byte) (push *Pus
 	if err := json.Unmarshal(body, &p); err != nil {
 		return nil, "", starling.WithHint("body", "set the webhook's content type to application/json", "is no push as JSON: %v", err)
 	}
-	push = &Push{SHA: p.After, By: p.Pusher.Name}
+	push = &Push{SHA: p.After, By: cmp.Or(p.Pusher.Login, p.Pusher.Username, p.Pusher.Name)}
+	if email := cmp.Or(p.Pusher.Email, p.UserEmail); strings.Contains(email, "@") { // GitLab may send "[REDACTED]"
+		push.ByEmail = email
+	}
 	if before := input.SHA(p.Before); starling.IsSHA(before) {
 		push.Before = before
 	}

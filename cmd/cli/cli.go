@@ -26,7 +26,9 @@ func (a *apiFlags) register(c *cobra.Command) *cobra.Command {
 }
 
 func (a *apiFlags) client(env Env) (*client.Client, error) {
-	a.cfg.Token = env.clientConfig().Token // from the environment only: a flag would show in process lists
+	fromEnv := env.clientConfig()
+	a.cfg.Token = fromEnv.Token // from the environment only: a flag would show in process lists
+	a.cfg.ClientCert, a.cfg.ClientKey = fromEnv.ClientCert, fromEnv.ClientKey
 	c, err := client.New(a.cfg)
 	if err != nil {
 		return nil, &exitError{exitUsage, err.Error()}

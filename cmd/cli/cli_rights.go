@@ -135,6 +135,7 @@ func grantFlags(c *cobra.Command) func() *starling.Grant {
 	f.StringArrayVar(&g.Apps, "app", nil, "only this app, with * for any text; may be repeated")
 	f.StringToStringVar(&g.Labels, "label", nil, "only apps with this label, as team=shop")
 	f.StringArrayVar(&g.Regions, "region", nil, "only in this region; may be repeated")
+	f.StringToStringVar(&g.MachineTags, "machine-tag", nil, "only apps whose targets require this tag, as team=shop")
 	return func() *starling.Grant {
 		for _, act := range acts {
 			g.Acts = append(g.Acts, starling.Act(act))

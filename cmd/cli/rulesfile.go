@@ -18,6 +18,9 @@ type ruleBlock struct {
 	Apps    []string          `hcl:"apps,optional"`
 	Labels  map[string]string `hcl:"labels,optional"`
 	Regions []string          `hcl:"regions,optional"`
+
+	MachineTags map[string]string `hcl:"machine_tags,optional"`
+	Private     bool              `hcl:"private,optional"`
 }
 
 // parseRulesFile reads rules; name is for messages, which carry the line.
@@ -32,8 +35,8 @@ func parseRulesFile(name string, src []byte) ([]starling.Rule, error) {
 	var rules []starling.Rule
 	for _, b := range file.Rules {
 		rules = append(rules, starling.Rule{
-			Name: b.Name, Groups: b.Groups, People: b.People,
-			Grant: starling.Grant{Role: b.Role, Acts: b.Acts, Apps: b.Apps, Labels: b.Labels, Regions: b.Regions},
+			Name: b.Name, Groups: b.Groups, People: b.People, Private: b.Private,
+			Grant: starling.Grant{Role: b.Role, Acts: b.Acts, Apps: b.Apps, Labels: b.Labels, Regions: b.Regions, MachineTags: b.MachineTags},
 		})
 	}
 	wrong, ok := errors.AsType[*starling.FieldError](starling.CheckRules(rules))

@@ -70,7 +70,10 @@ func envOf(ctx context.Context) Env {
 
 // clientConfig reads the same variables as [client.FromEnv].
 func (env Env) clientConfig() client.Config {
-	return client.Config{Addr: env("STARLING_ADDR"), Token: env("STARLING_TOKEN"), CACert: env("STARLING_CACERT")}
+	return client.Config{
+		Addr: env("STARLING_ADDR"), Token: env("STARLING_TOKEN"), CACert: env("STARLING_CACERT"),
+		ClientCert: env("STARLING_CLIENT_CERT"), ClientKey: env("STARLING_CLIENT_KEY"),
+	}
 }
 
 // setFlagDefaults takes the defaults of --addr and --ca-cert from the environment.

@@ -35,7 +35,7 @@ func TestTextsKeepTheirEnd(t *testing.T) {
 		}))
 		defer srv.Close()
 		m := notify.For(&starling.Sink{Kind: kind, Notices: starling.Notices()}, event, failed)
-		p := notify.NewPoster(true)
+		p := notify.NewPoster(true, nil)
 		defer p.Close()
 		if err := p.Post(t.Context(), &notify.Target{Kind: kind, URL: srv.URL, Template: template}, m, time.Now()); err != nil {
 			t.Error(err)

@@ -126,6 +126,9 @@ type approversBlock struct {
 	Count     int      `hcl:"count,optional"`
 	Groups    []string `hcl:"groups,optional"`
 	Submitter bool     `hcl:"submitter,optional"`
+
+	ExcludePusher bool `hcl:"exclude_pusher,optional"`
+	Stop          bool `hcl:"stop,optional"`
 }
 
 type freezeBlock struct {

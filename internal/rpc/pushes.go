@@ -17,6 +17,9 @@ type PushRequest struct {
 	// IdempotencyKey is the push's: a repetition finds the deployment.
 	IdempotencyKey string `json:"idempotency_key"`
 	Before         string `json:"before,omitempty"` // the branch's head until then; empty: not told
+
+	Pusher      string `json:"pusher,omitempty"`
+	PusherEmail string `json:"pusher_email,omitempty"`
 }
 
 // PushAnswer is what became of a push.

@@ -1,6 +1,7 @@
 package starling
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"strings"
@@ -23,6 +24,20 @@ type Approvers struct {
 	Count     int      `json:"count"`
 	Groups    []string `json:"groups,omitempty"`    // each is in one of them; empty: whoever may approve
 	Submitter bool     `json:"submitter,omitempty"` // who submitted may be one of them
+
+	ExcludePusher bool `json:"exclude_pusher,omitempty"` // the person whose push caused the deployment may not approve it
+	Stop          bool `json:"stop,omitempty"`           // stopping the app needs approval too
+}
+
+// extras describes the optional settings, for ApprovalText.
+func (a *Approvers) extras() (text string) {
+	if a.ExcludePusher {
+		text += ", not by the pusher"
+	}
+	if a.Stop {
+		text += ", also to stop the app"
+	}
+	return text
 }
 
 func (s *Strategy) checkApprovers() error {
@@ -45,9 +60,9 @@ func (s *Strategy) ApprovalText() string {
 	case !s.Approval:
 		return "no approval"
 	case a != nil && a.Submitter:
-		return fmt.Sprintf("approval by %d%s, the submitter included", a.Count, a.from())
+		return fmt.Sprintf("approval by %d%s, the submitter included%s", a.Count, a.from(), a.extras())
 	case a != nil:
-		return fmt.Sprintf("approval by %d%s", a.Count, a.from())
+		return fmt.Sprintf("approval by %d%s%s", a.Count, a.from(), a.extras())
 	case s.ApprovalPlan:
 		text += " that names its plan"
 	}
@@ -82,6 +97,9 @@ func (d *Deployment) MissingApprovals() string {
 	}
 	if !a.Submitter && d.Actor != "" {
 		text += ", but not " + d.Actor + ", who submitted it"
+	}
+	if from := d.From; a.ExcludePusher && from != nil && from.PusherEmail+from.Pusher != "" {
+		text += ", and not " + cmp.Or(from.PusherEmail, from.Pusher) + ", who pushed the commit"
 	}
 	return text
 }

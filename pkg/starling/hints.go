@@ -127,11 +127,13 @@ func hints() map[string]string {
 		"deploy.strategy.approval":      "true or false",
 		"deploy.strategy.approval_plan": "true or false: whether an approval must name the plan that was shown",
 
-		"deploy.strategy.approvers.count":     "how many must approve, 1 to 10",
-		"deploy.strategy.approvers.groups":    "a list of groups, in one of which each approver must be",
-		"deploy.strategy.approvers.submitter": "true or false: whether who submitted may approve",
+		"deploy.strategy.approvers.count":          "how many must approve, 1 to 10",
+		"deploy.strategy.approvers.groups":         "a list of groups, in one of which each approver must be",
+		"deploy.strategy.approvers.exclude_pusher": "true or false: whether the person who pushed the commit is barred from approving",
+		"deploy.strategy.approvers.stop":           "true or false: whether stopping the app needs approval too",
+		"deploy.strategy.approvers.submitter":      "true or false: whether who submitted may approve",
 
-		"deploy.strategy.approvers": "who must approve: count, groups, submitter",
+		"deploy.strategy.approvers": "who must approve: count, groups, submitter, exclude_pusher, stop",
 		"labels":                    "names with values, by which rules choose apps, e.g. team = shop",
 
 		"deploy.systemd_unit":                      "the name of a unit of the machine that runs the release, e.g. hello.service; leave it out for a child of the agent",

@@ -12,6 +12,18 @@ type Origin struct {
 	Addr  string `json:"addr,omitempty"`  // of the caller, as the server saw it that was called
 	Agent string `json:"agent,omitempty"` // the caller's User-Agent: its own claim
 	Token string `json:"token,omitempty"` // ID of the token; its name is the actor's
+
+	// As the git host reported them. They are recorded only for apps with Approvers.ExcludePusher.
+	Pusher      string `json:"pusher,omitempty"` // account name
+	PusherEmail string `json:"pusher_email,omitempty"`
+}
+
+// PushedBy reports whether a person's or token's name may be the pusher's. Git hosts often hide email addresses, so
+// an address also matches if its local part is the pusher's account name. A false match only costs an approver.
+func (o Origin) PushedBy(name string) bool {
+	local, _, _ := strings.Cut(name, "@")
+	return o.PusherEmail != "" && strings.EqualFold(name, o.PusherEmail) ||
+		o.Pusher != "" && (strings.EqualFold(name, o.Pusher) || strings.EqualFold(local, o.Pusher))
 }
 
 // Bounds of what is told of a submission and of a build.
@@ -25,7 +37,10 @@ const (
 
 // Plain returns o within its bounds, in text that is safe to print.
 func (o Origin) Plain() Origin {
-	return Origin{textWithin(o.Addr, MaxOriginBytes), textWithin(o.Agent, MaxOriginBytes), textWithin(o.Token, MaxOriginBytes)}
+	for _, field := range []*string{&o.Addr, &o.Agent, &o.Token, &o.Pusher, &o.PusherEmail} {
+		*field = textWithin(*field, MaxOriginBytes)
+	}
+	return o
 }
 
 // CommitLog lists what a build's commit brings on top of the release that ran when it began.

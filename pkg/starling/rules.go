@@ -15,7 +15,8 @@ type Act string
 
 // The acts.
 const (
-	ActRead          Act = "read" // comes with every rule and token, and is of the whole cluster
+	ActRead          Act = "read"    // comes with every rule and token, and is of the whole cluster
+	ActInspect       Act = "inspect" // read a private app; see Rule.Private
 	ActListSecrets   Act = "list-secrets"
 	ActDeploy        Act = "deploy"
 	ActChangeSpec    Act = "change-spec"
@@ -29,7 +30,7 @@ const (
 // Role returns the least role that includes a; "" if a is no act.
 func (a Act) Role() ACLRole {
 	switch a {
-	case ActRead, ActListSecrets:
+	case ActRead, ActInspect, ActListSecrets:
 		return ACLViewer
 	case ActDeploy, ActChangeSpec, ActChangeTargets, ActRun:
 		return ACLDeployer
@@ -44,7 +45,7 @@ func (a Act) Role() ACLRole {
 // Check refuses what is no act.
 func (a Act) Check(field string) error {
 	if a.Role() == "" {
-		return Invalidf(field, "%.40q: use read, list-secrets, deploy, change-spec, change-targets, run, approve, operate or emergency", a)
+		return Invalidf(field, "%.40q: use read, inspect, list-secrets, deploy, change-spec, change-targets, run, approve, operate or emergency", a)
 	}
 	return nil
 }
@@ -69,10 +70,14 @@ type Grant struct {
 	Apps    []string          `json:"apps,omitempty" doc:"Names, in which * stands for any text"`
 	Labels  map[string]string `json:"labels,omitempty" doc:"An app must have all of them"`
 	Regions []string          `json:"regions,omitempty" doc:"An app's targets must keep it within them"`
+
+	MachineTags map[string]string `json:"machine_tags,omitempty" doc:"An app's targets must require each of these tags with this value"`
 }
 
 // Whole reports whether g is a role that nothing narrows.
-func (g *Grant) Whole() bool { return len(g.Acts)+len(g.Apps)+len(g.Labels)+len(g.Regions) == 0 }
+func (g *Grant) Whole() bool {
+	return len(g.Acts)+len(g.Apps)+len(g.Labels)+len(g.Regions)+len(g.MachineTags) == 0
+}
 
 func (g *Grant) String() string {
 	text := "the role " + string(g.Role)
@@ -88,6 +93,13 @@ func (g *Grant) String() string {
 	if len(g.Regions) > 0 {
 		text += " in " + strings.Join(g.Regions, ", ")
 	}
+	var terms []string
+	for _, k := range slices.Sorted(maps.Keys(g.MachineTags)) {
+		terms = append(terms, k+" == "+g.MachineTags[k])
+	}
+	if len(terms) > 0 {
+		text += " if the targets require " + strings.Join(terms, " and ")
+	}
 	return text
 }
 
@@ -100,6 +112,8 @@ func (g *Grant) Check(at string) error {
 		return Invalidf(at+"role", "%.40q: use viewer, deployer, approver or operator", g.Role)
 	case g.Labels != nil && len(g.Labels) == 0:
 		return Invalidf(at+"labels", "is empty: name some, or leave it out")
+	case g.MachineTags != nil && len(g.MachineTags) == 0:
+		return Invalidf(at+"machine_tags", "is empty: name some, or leave it out")
 	}
 	return cmp.Or(
 		checkItems(at+"acts", g.Acts, func(field string, a Act) error {
@@ -115,6 +129,7 @@ func (g *Grant) Check(at string) error {
 			return nil
 		}),
 		checkLabels(at+"labels", g.Labels),
+		checkLabels(at+"machine_tags", g.MachineTags),
 		checkItems(at+"regions", g.Regions, CheckName))
 }
 
@@ -158,6 +173,8 @@ type Rule struct {
 	Groups []string `json:"groups,omitempty"`
 	People []string `json:"people,omitempty"`
 	Grant
+
+	Private bool `json:"private,omitempty" doc:"Reading the apps that this rule selects takes the act inspect, which this rule grants"`
 }
 
 // CheckRules returns the first mistake, whose field begins with rules[N].
@@ -173,6 +190,8 @@ func CheckRules(rules []Rule) error {
 			return Invalidf(at+"name", "there is a rule %s already: choose another name", r.Name)
 		case len(r.Groups)+len(r.People) == 0:
 			return Invalidf(at+"groups", "is missing: name groups or people")
+		case r.Private && len(r.Apps)+len(r.Labels) == 0:
+			return Invalidf(at+"private", "needs apps or labels; use apps = [\"*\"] to make all apps private")
 		}
 		seen[r.Name] = true
 		if err := cmp.Or(CheckName(at+"name", r.Name), checkItems(at+"groups", r.Groups, checkSubject), checkItems(at+"people", r.People, checkSubject), r.Check(at)); err != nil {

@@ -15,3 +15,10 @@ func (d *DeploySpec) ExcludesRegion(region string) bool {
 	sel, err := StoredSelector(d.Targets)
 	return err == nil && sel.ExcludesRegion(region)
 }
+
+// Requires reports whether every machine that the selector can match has a tag with this value.
+func (s Selector) Requires(tag, value string) bool {
+	return slices.ContainsFunc(s.terms, func(t term) bool {
+		return t.key == tag && !t.negate && !slices.ContainsFunc(t.values, func(v string) bool { return v != value })
+	})
+}

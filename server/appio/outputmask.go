@@ -23,11 +23,15 @@ const maxMaskedDeployments = 32
 // earlier releases wrote unmasked, on machines that no longer have the values. Unless it can open
 // every secret, it also returns an error, and such files must not be shown.
 func (s *Service) outputMask(ctx context.Context, app string) (*strings.Replacer, error) {
+	return s.maskOf(ctx, app, deployedSecrets(s.cfg.FSM.View(), app))
+}
+
+// maskOf returns a replacer for sets of an app's secret versions.
+func (s *Service) maskOf(ctx context.Context, app string, sets []map[string]uint64) (*strings.Replacer, error) {
 	type result struct {
 		values rpc.SecretValues
 		err    error
 	}
-	sets := deployedSecrets(s.cfg.FSM.View(), app)
 	opened := make(chan result, len(sets))
 	for _, versions := range sets {
 		go func() {

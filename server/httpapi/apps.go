@@ -110,17 +110,17 @@ func (a *api) registerApps() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}", id: "get-app", summary: "Show an app",
 		role: starling.ACLViewer, place: atApp, consistent: true,
-		demand: needsRead(),
+		demand: needsInspect((*api).onApp),
 	}, a.getApp)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}/releases", id: "list-releases", summary: "List an app's releases, newest first",
 		role: starling.ACLViewer, place: atApp, consistent: true,
-		demand: needsRead(),
+		demand: needsInspect((*api).onApp),
 	}, a.listReleases)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}/goal", id: "get-goal", summary: "Show what an app's machines are to run",
 		role: starling.ACLViewer, place: atApp, consistent: true,
-		demand: needsRead(),
+		demand: needsInspect((*api).onApp),
 	}, a.getGoal)
 	a.registerEndpoints()
 	a.registerEnvironments()
@@ -168,7 +168,7 @@ func (a *api) listApps(ctx context.Context, in *appList) (*answer[[]*starling.Ap
 		return nil, err
 	}
 	all := []*starling.App{}
-	for _, app := range a.Backend.Apps() {
+	for _, app := range visible(ctx, a, a.Backend.Apps(), func(app *starling.App) string { return app.Name }) {
 		all = append(all, app.Masked())
 	}
 	return &answer[[]*starling.App]{index, all}, nil

@@ -28,6 +28,9 @@ func (a *api) registerAppStatus() {
 		demand:  needsRead(),
 	}, func(ctx context.Context, in *appStatusRead) (*answer[*starling.AppStatusList], error) {
 		all, err := a.Backend.AppStatuses(ctx, in.App)
+		if err == nil {
+			all = &starling.AppStatusList{Apps: visible(ctx, a, all.Apps, func(s starling.AppStatus) string { return s.Name }), Unheard: all.Unheard}
+		}
 		return &answer[*starling.AppStatusList]{a.Backend.Leader().Index, all}, err
 	})
 	register(a, route{
@@ -56,6 +59,14 @@ func (a *api) commits(ctx context.Context, in *commitsRead) (*answer[[]starling.
 	ids := strings.Split(in.Deployments, ",")
 	if len(ids) > starling.MaxAskedCommits {
 		return nil, starling.Invalidf("deployments", "%d, more than %d", len(ids), starling.MaxAskedCommits)
+	}
+	if a.anyPrivate() {
+		ids = visible(ctx, a, ids, func(id string) string {
+			if d, ok := a.Backend.Deployment(id); ok {
+				return d.App
+			}
+			return ""
+		})
 	}
 	return &answer[[]starling.Commit]{a.Backend.Leader().Index, list(a.Backend.Commits(ctx, ids))}, nil
 }

@@ -70,7 +70,8 @@ func (a *api) registerArtifacts() {
 		if err != nil {
 			return nil, err
 		}
-		return &answer[[]*starling.Artifact]{index, list(in.filter(a.Artifacts.Artifacts()))}, nil
+		all := visible(ctx, a, a.Artifacts.Artifacts(), func(art *starling.Artifact) string { return art.App })
+		return &answer[[]*starling.Artifact]{index, list(in.filter(all))}, nil
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/artifacts", id: "register-artifact", summary: "Record an artifact whose chunks are all stored",
@@ -80,7 +81,7 @@ func (a *api) registerArtifacts() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/artifacts/{digest}", id: "get-artifact", summary: "Show an artifact",
 		role:   starling.ACLViewer,
-		demand: needsRead(),
+		demand: needsInspect((*api).onArtifact),
 	}, func(_ context.Context, in *artifactRead) (*answer[*starling.Artifact], error) {
 		index := a.Backend.Leader().Index
 		art, ok := a.Artifacts.Artifact(in.Digest)
@@ -92,7 +93,7 @@ func (a *api) registerArtifacts() {
 	register(a, route{
 		method: http.MethodGet, path: pathManifest, id: "get-manifest", summary: "Read an artifact's manifest",
 		role:   starling.ACLViewer,
-		demand: needsRead(),
+		demand: needsInspect((*api).onArtifact),
 	}, func(ctx context.Context, in *artifactRead) (*bytesAnswer, error) {
 		b, err := a.Artifacts.Manifest(ctx, in.Digest)
 		return immutable("application/json", b, err)
@@ -100,7 +101,7 @@ func (a *api) registerArtifacts() {
 	register(a, route{
 		method: http.MethodGet, path: pathProvenance, id: "get-attestations", summary: "Read the signed SLSA provenance of an artifact's builds, newest first",
 		role: starling.ACLViewer, place: atArtifact,
-		demand: needsRead(),
+		demand: needsInspect((*api).onArtifact),
 	}, func(ctx context.Context, in *artifactRead) (*answer[[]*starling.Attestation], error) {
 		all, err := a.Artifacts.Attestations(ctx, in.Digest)
 		if err != nil {

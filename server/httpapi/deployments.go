@@ -75,32 +75,32 @@ func (a *api) registerDeployments() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/deployments", id: "submit", summary: "Deploy a commit or an artifact of an app",
 		role: starling.ACLDeployer, place: atSubmitted, body: starling.Submission{}, keyed: true,
-		demand: needsAct(starling.ActDeploy, (*api).onAppInBody),
+		demand: needsAct(starling.ActDeploy, withSource((*api).onAppInBody)),
 	}, a.submit)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/deployments/{id}", id: "get-deployment", summary: "Show a deployment",
 		role: starling.ACLViewer, place: atDeployment, consistent: true,
-		demand: needsRead(),
+		demand: needsInspect((*api).onDeploymentsApp),
 	}, a.getDeployment)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/deployments/{id}/logs", id: "get-build-log", summary: "Read or follow a deployment's log, of its builds and hooks",
 		role: starling.ACLViewer, place: atDeployment,
-		demand: needsRead(),
+		demand: needsInspect((*api).onDeploymentsApp),
 	}, a.readLog)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/deployments/{id}/why", id: "explain-deployment", summary: "Tell what a deployment waits for, where its bytes came from, and what bounded a machine",
 		role: starling.ACLViewer, place: atDeployment, anywhere: true,
-		demand: needsRead(),
+		demand: needsInspect((*api).onDeploymentsApp),
 	}, a.why)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/deployments/{id}/cells", id: "list-deployment-cells", summary: "Show how each cell of machines stands with a deployment under way",
 		role: starling.ACLViewer, place: atDeployment,
-		demand: needsRead(),
+		demand: needsInspect((*api).onDeploymentsApp),
 	}, a.deploymentCells)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/deployments/{id}/curve", id: "get-deployment-curve", summary: "Show how the artifact came to the machines over time, as far as the home's leader remembers",
 		role: starling.ACLViewer, place: atDeployment,
-		demand: needsRead(),
+		demand: needsInspect((*api).onDeploymentsApp),
 	}, func(ctx context.Context, in *curveRead) (*answer[[]starling.CurvePoint], error) {
 		points, err := a.Backend.DeploymentCurve(ctx, in.ID)
 		if err != nil {
@@ -139,7 +139,7 @@ func (a *api) listDeployments(ctx context.Context, in *deploymentList) (*answer[
 		return nil, err
 	}
 	docs := []deploymentDoc{}
-	for _, d := range a.Backend.Deployments(starling.DeploymentFilter{App: in.App, Active: in.Active, Before: in.Before, Limit: limit}) {
+	for _, d := range a.visibleDeployments(ctx, starling.DeploymentFilter{App: in.App, Active: in.Active, Before: in.Before, Limit: limit}) {
 		docs = append(docs, document(d))
 	}
 	return &answer[[]deploymentDoc]{index, docs}, nil

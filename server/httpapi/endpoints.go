@@ -39,7 +39,7 @@ func (a *api) registerEndpoints() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}/endpoints", id: "list-endpoints",
 		summary: "List who serves an app now, in all regions: an address and a port for each machine, and each process of an app that has several", role: starling.ACLViewer,
-		demand: needsRead(),
+		demand: needsInspect((*api).onApp),
 	}, a.listEndpoints)
 }
 

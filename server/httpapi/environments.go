@@ -33,7 +33,7 @@ func (a *api) registerEnvironments() {
 		demand: needsRead(),
 	}, func(ctx context.Context, in *familyRead) (*answer[[]starling.EnvironmentStatus], error) {
 		all, err := a.Backend.Environments(ctx, in.App)
-		return &answer[[]starling.EnvironmentStatus]{a.Backend.Leader().Index, list(all)}, err
+		return &answer[[]starling.EnvironmentStatus]{a.Backend.Leader().Index, visible(ctx, a, all, func(e starling.EnvironmentStatus) string { return e.App })}, err
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/apps/{app}/check", id: "check-app", summary: "Refuse an app as PUT would; nothing changes",

@@ -89,6 +89,8 @@ type watching struct {
 	at  position // told up to here
 	buf bytes.Buffer
 	led *string // the leader that was told last; nil: nothing was
+
+	hidden func(app string) bool // renewed for each batch of events
 }
 
 func (w *watching) run(ctx context.Context) error {
@@ -130,6 +132,7 @@ func (w *watching) mark() { fmt.Fprintf(&w.buf, "id: %s\n\n", w.at) }
 // number of the newest frame that need not be read.
 func (w *watching) catchUp(ctx context.Context) (seen uint64, err error) {
 	seen, upTo, standing := w.fanout.join()
+	w.hidden = w.hiddenFrom(ctx)
 	for w.at.before(upTo) && ctx.Err() == nil {
 		fr, _ := readFrame(w.Backend, w.fanout.region, w.at, upTo.index, w.Logger)
 		if w.take(fr); fr.gap {
@@ -159,7 +162,7 @@ func (w *watching) follow(ctx context.Context, seen uint64) error {
 		if behind {
 			return nil
 		}
-		seen = newest
+		seen, w.hidden = newest, w.hiddenFrom(ctx)
 		for i := range frames {
 			w.take(frames[i])
 		}
@@ -225,7 +228,7 @@ func (w *watching) takeNote(n *note) {
 	switch {
 	case committed && !w.at.before(n.at), !committed && !w.in.Progress:
 		return
-	case w.in.App != "" && n.app != w.in.App, w.in.Deployment != "" && n.deployment != w.in.Deployment:
+	case w.in.App != "" && n.app != w.in.App, w.in.Deployment != "" && n.deployment != w.in.Deployment, w.hidden(n.app):
 		return
 	case !committed && w.in.Deployment != "":
 		w.buf.Write(n.full)

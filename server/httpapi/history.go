@@ -39,17 +39,17 @@ func (a *api) registerHistory() {
 		method: http.MethodGet, path: "/v1/apps/{app}/history", id: "get-history",
 		summary: "Tell who deployed what, when and from where, and what each deployment changed, newest first",
 		role:    starling.ACLViewer, place: atApp, consistent: true,
-		demand: needsRead(),
+		demand: needsInspect((*api).onApp),
 	}, a.history)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}/diff", id: "diff-deployments",
 		summary: "Tell what lies between two deployments: fields of the spec, and commits", role: starling.ACLViewer, place: atApp,
-		demand: needsRead(),
+		demand: needsInspect((*api).onApp),
 	}, a.diff)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/deployments/{id}/provenance", id: "get-provenance",
 		summary: "Tell who built a deployment's artifact, from what, and who signed it", role: starling.ACLViewer, place: atDeployment,
-		demand: needsRead(),
+		demand: needsInspect((*api).onDeploymentsApp),
 	}, a.provenance)
 }
 

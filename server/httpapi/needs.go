@@ -31,6 +31,16 @@ func needsToken() demand { return demand{own: true} }
 // needsRead requires the right to read, which every grant includes.
 func needsRead() demand { return needsAct(starling.ActRead, nil) }
 
+// needsInspect is needsRead for a route about one app, which may be private.
+func needsInspect(needs needsOf) demand {
+	return needsAct(starling.ActRead, func(a *api, c *call, _ starling.Act) ([]rights.Need, error) {
+		if !a.anyPrivate() {
+			return nil, nil
+		}
+		return needs(a, c, starling.ActInspect)
+	})
+}
+
 // needsRole requires the route's role, from a grant that is not narrowed.
 func needsRole() demand { return needsAct("", nil) }
 
@@ -148,7 +158,7 @@ func (a *api) subject(name string) rights.App {
 		return rights.App{Spec: &starling.App{Name: starling.Clip(name, 80)}}
 	}
 	app := rights.App{Spec: spec}
-	if app.To(starling.ActRead).On.Regions == nil {
+	if spec.Deploy.Targets == "" {
 		return app // everywhere already
 	}
 	if g, ok := a.Backend.Goal(name); ok && !g.Artifact.IsZero() {

@@ -69,7 +69,7 @@ func (a *api) registerNodes() {
 		if err != nil {
 			return nil, err
 		}
-		return &answer[[]starling.Ailment]{index, list(a.Backend.Ailments())}, nil
+		return &answer[[]starling.Ailment]{index, visible(ctx, a, a.Backend.Ailments(), func(x starling.Ailment) string { return x.App })}, nil
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/nodes", id: "list-nodes", summary: "List the members of this region and its machines, by name",
@@ -84,7 +84,11 @@ func (a *api) registerNodes() {
 		if err != nil {
 			return nil, err
 		}
-		return &answer[[]starling.NodeStatus]{index, list(a.Backend.Nodes(ctx, f))}, nil
+		nodes, hidden := list(a.Backend.Nodes(ctx, f)), a.hiddenFrom(ctx)
+		for i := range nodes {
+			hideRunning(&nodes[i], hidden)
+		}
+		return &answer[[]starling.NodeStatus]{index, nodes}, nil
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/nodes/{name}", id: "get-node", summary: "Show a member of this region or a machine",
@@ -95,6 +99,8 @@ func (a *api) registerNodes() {
 		if err != nil {
 			return nil, err
 		}
+		hideRunning(&d.NodeStatus, a.hiddenFrom(ctx))
+		d.Reports = visible(ctx, a, d.Reports, func(r starling.MachineReport) string { return r.App })
 		return &answer[*starling.NodeDetail]{a.Backend.Leader().Index, d}, nil
 	})
 	register(a, route{

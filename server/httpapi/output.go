@@ -38,7 +38,7 @@ func (a *api) registerRunning() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}/logs", id: "read-app-output", summary: "Read or follow what an app prints, on all its machines or one",
 		role:   starling.ACLViewer,
-		demand: needsRead(),
+		demand: needsInspect((*api).onApp),
 	}, a.readOutput)
 	register(a, route{
 		method: http.MethodPost, path: "/v1/apps/{app}/run", id: "run-beside-app",
@@ -122,6 +122,7 @@ func (a *api) runBeside(ctx context.Context, in *runWrite) (*huma.StreamResponse
 	if err != nil {
 		return nil, err
 	}
+	a.noteCommand(ctx, a.AppIO.MaskedCommand(ctx, in.App, ask.Command))
 	ctx, cancel := context.WithCancel(ctx)
 	read, err := a.AppIO.RunBeside(ctx, c.actor, in.App, *ask, stdin)
 	if err != nil {

@@ -114,3 +114,7 @@ func TestRunByHTTP(t *testing.T) {
 		}
 	}
 }
+
+func (*backend) MaskedCommand(_ context.Context, _ string, command []string) string {
+	return command[0]
+}

@@ -26,12 +26,12 @@ func (a *api) registerPlans() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/apps/{app}/plan", id: "plan-app", summary: "Tell what a submission would do; nothing changes",
 		role: starling.ACLViewer, place: atApplied, body: starling.PlanRequest{}, reads: true,
-		demand: needsRead(),
+		demand: needsInspect(withSource((*api).onApp)),
 	}, a.plan)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/deployments/{id}/plan", id: "get-plan", summary: "Show a deployment's plan, and the hash to approve it by",
 		role: starling.ACLViewer, place: atDeployment,
-		demand: needsRead(),
+		demand: needsInspect((*api).onDeploymentsApp),
 	}, a.deploymentPlan)
 	register(a, route{
 		method: http.MethodPost, path: "/v1/deployments/{id}/approve", id: "approve-deployment",

@@ -36,7 +36,7 @@ func (a *api) registerRoom() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}/quota", id: "get-quota", summary: "Show an app's quota, what it uses, and what is about to be deleted",
 		role: starling.ACLViewer, place: atApp,
-		demand: needsRead(),
+		demand: needsInspect((*api).onApp),
 	}, func(_ context.Context, in *roomOf) (*answer[*starling.Retention], error) {
 		r, err := a.Backend.Retention(in.App, nil)
 		return &answer[*starling.Retention]{a.Backend.Leader().Index, r}, err

@@ -65,6 +65,7 @@ type call struct {
 	attempt *attempt
 	stream  io.Reader // of a route with a stream
 	app, id string    // in the path
+	digest  string    // likewise
 	judged  *uint64   // revision of the app with which a new spec was compared
 
 	conditions conditions // of a route that takes Conditional
@@ -196,7 +197,7 @@ func (a *api) authorize(r route, req *http.Request) (call, error) {
 	case err != nil:
 		return call{}, err
 	}
-	return call{actor: token.Actor(), token: token, app: req.PathValue("app"), id: req.PathValue("id")}, a.mayAsk(r, token)
+	return call{actor: token.Actor(), token: token, app: req.PathValue("app"), id: req.PathValue("id"), digest: req.PathValue("digest")}, a.mayAsk(r, token)
 }
 
 // readBody reads a bounded body in bounded time and leaves a copy for passing on.

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/rights"
 )
 
 type (
@@ -27,7 +28,7 @@ func (a *api) registerSecrets() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}/secrets", id: "list-secrets", summary: "List an app's secrets, without their values",
 		role: starling.ACLViewer, place: atApp,
-		demand: needsAct(starling.ActListSecrets, (*api).onApp),
+		demand: needsAct(starling.ActListSecrets, byApp(rights.App.ToListSecrets)),
 	}, func(ctx context.Context, in *secretsRead) (*answer[[]starling.SecretStatus], error) {
 		index, err := a.block(ctx, in.Blocking)
 		if err != nil {

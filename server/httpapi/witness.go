@@ -58,6 +58,13 @@ func (a *api) handling(req *http.Request) {
 	}
 }
 
+// noteCommand records the command line of a run before it starts.
+func (a *api) noteCommand(ctx context.Context, command string) {
+	e := a.entryOf(ctx.Value(witnessKey{}).(*witness), starling.AuditBegun)
+	e.Asked["command"] = command
+	a.Auditor.NoteAudit(ctx, e)
+}
+
 // ofSession has a request recorded as one of the session that it begins or ends, which no header names.
 func ofSession(ctx context.Context, t *starling.Token) {
 	w := ctx.Value(witnessKey{}).(*witness)

@@ -27,7 +27,7 @@ type host struct {
 }
 
 func newHost(t *testing.T, kind starling.SinkKind, path string) *host {
-	h := &host{ServeMux: http.NewServeMux(), t: t, poster: NewPoster(true)}
+	h := &host{ServeMux: http.NewServeMux(), t: t, poster: NewPoster(true, nil)}
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h.mu.Lock()
 		defer h.mu.Unlock()

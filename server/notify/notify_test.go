@@ -129,7 +129,7 @@ func post(t *testing.T, p *Poster, url string) error {
 }
 
 func TestPost(t *testing.T) {
-	p := NewPoster(true)
+	p := NewPoster(true, nil)
 	t.Cleanup(p.Close)
 	elsewhere := 0
 	other := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { elsewhere++ }))
@@ -193,7 +193,7 @@ func TestWhereMessagesDoNotGo(t *testing.T) {
 	reached := 0
 	srv := httptest.NewTLSServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { reached++ }))
 	t.Cleanup(srv.Close)
-	p := NewPoster(false)
+	p := NewPoster(false, nil)
 	t.Cleanup(p.Close)
 	_, port, _ := strings.Cut(strings.TrimPrefix(srv.URL, "https://"), ":")
 	for _, url := range []string{srv.URL, "https://localhost:" + port, "https://[::1]:" + port, "https://[::ffff:127.0.0.1]:" + port, "https://0.0.0.0:" + port} {

@@ -3,6 +3,7 @@ package notify
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -60,15 +61,16 @@ type Poster struct {
 	local  bool
 }
 
-// NewPoster returns a Poster. local lets it speak plain HTTP, and to its own host.
-func NewPoster(local bool) *Poster {
+// NewPoster returns a Poster. local lets it speak plain HTTP, and to its own host. config may be nil.
+func NewPoster(local bool, config *tls.Config) *Poster {
 	p := &Poster{local: local}
+	direct := &http.Transport{
+		DialContext: p.Dialer().DialContext, TLSClientConfig: config, ForceAttemptHTTP2: true, TLSHandshakeTimeout: dialWithin,
+		MaxIdleConnsPerHost: maxIdlePerHost, IdleConnTimeout: idleFor, MaxResponseHeaderBytes: maxHeaderBytes,
+	}
 	p.client = &http.Client{
-		Timeout: postWithin,
-		Transport: &http.Transport{
-			DialContext: p.Dialer().DialContext, ForceAttemptHTTP2: true, TLSHandshakeTimeout: dialWithin,
-			MaxIdleConnsPerHost: maxIdlePerHost, IdleConnTimeout: idleFor, MaxResponseHeaderBytes: maxHeaderBytes,
-		},
+		Timeout:       postWithin,
+		Transport:     newRouter(direct, http.ProxyFromEnvironment, local),
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	return p

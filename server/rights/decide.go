@@ -32,6 +32,7 @@ func (n Need) String() string {
 type held struct {
 	*starling.Grant
 	rule, to string
+	private  bool // the rule is
 }
 
 func (h held) String() string {
@@ -49,9 +50,9 @@ func grantsOf(rules []starling.Rule, t *starling.Token) []held {
 	for i := range rules {
 		r := &rules[i]
 		if group := among(t, r.Groups); group != "" {
-			all = append(all, held{&r.Grant, r.Name, "group " + group})
+			all = append(all, held{&r.Grant, r.Name, "group " + group, r.Private})
 		} else if slices.Contains(r.People, t.Person.Name) {
-			all = append(all, held{&r.Grant, r.Name, t.Person.Name})
+			all = append(all, held{&r.Grant, r.Name, t.Person.Name, r.Private})
 		}
 	}
 	return all
@@ -80,10 +81,16 @@ func Role(rules []starling.Rule, t *starling.Token) starling.ACLRole {
 
 // Decide tells whether the holder of a live token has all that is needed. Each region may be allowed by another rule.
 func Decide(rules []starling.Rule, t *starling.Token, needs ...Need) starling.Verdict {
+	return decide(rules, grantsOf(rules, t), t, needs)
+}
+
+func decide(rules []starling.Rule, grants []held, t *starling.Token, needs []Need) starling.Verdict {
 	v := starling.Verdict{Who: t.Actor()}
-	grants := grantsOf(rules, t)
 	var reasons []string
 	for _, n := range needs {
+		if n.Act == starling.ActInspect && !Private(rules, n.On) {
+			n.Act = starling.ActRead
+		}
 		regions := []string{everywhere}
 		if n.On != nil && len(n.On.Regions) > 0 {
 			regions = n.On.Regions
@@ -92,7 +99,7 @@ func Decide(rules []starling.Rule, t *starling.Token, needs ...Need) starling.Ve
 			i := slices.IndexFunc(grants, func(h held) bool { return h.allows(n, region) })
 			if i < 0 {
 				v.Why = fmt.Sprintf("%s; this needs %s", holdings(t, grants), n)
-				if t.Person == nil && t.Grant == nil && n.Act != "" { // its holder knows roles, not acts
+				if t.Person == nil && t.Grant == nil && n.Act != "" && n.Act != starling.ActInspect { // its holder knows roles, not acts
 					v.Why += fmt.Sprintf(" (role %s)", cmp.Or(n.Role, n.Act.Role()))
 				}
 				return v
@@ -115,22 +122,50 @@ func (h held) allows(n Need, region string) bool {
 		return true
 	case n.Act == starling.ActRead:
 		return h.Role.Valid() || len(h.Acts) > 0
-	case len(h.Acts) > 0 && !slices.Contains(h.Acts, n.Act), len(h.Acts) == 0 && !h.Role.Allows(n.Act.Role()):
+	case !h.includes(n.Act):
 		return false
 	case n.On == nil:
 		return true
 	case len(h.Regions) > 0 && !slices.Contains(h.Regions, region):
 		return false
 	}
-	for k, v := range h.Labels {
-		if n.On.Labels[k] != v {
+	return selects(h.Grant, n.On) && n.On.staysOn(h.MachineTags)
+}
+
+// includes reports whether the grant has an act. Whoever may change an app could extract its data anyway, and so may inspect it.
+func (h held) includes(act starling.Act) bool {
+	switch {
+	case slices.Contains(h.Acts, act):
+		return true
+	case act != starling.ActInspect:
+		return len(h.Acts) == 0 && h.Role.Allows(act.Role())
+	case len(h.Acts) == 0:
+		return h.private || h.Role.Allows(starling.ACLDeployer)
+	}
+	return h.private || slices.ContainsFunc(h.Acts, func(a starling.Act) bool { return a.Role().Allows(starling.ACLDeployer) })
+}
+
+// selects reports whether an object matches the apps and labels of a grant.
+func selects(g *starling.Grant, o *Object) bool {
+	for k, v := range g.Labels {
+		if o.Labels[k] != v {
 			return false
 		}
 	}
-	return len(h.Apps) == 0 || n.On.App != "" && slices.ContainsFunc(h.Apps, func(pattern string) bool {
-		ok, err := path.Match(pattern, n.On.App)
+	return len(g.Apps) == 0 || o.App != "" && slices.ContainsFunc(g.Apps, func(pattern string) bool {
+		ok, err := path.Match(pattern, o.App)
 		return ok && err == nil
 	})
+}
+
+// Private reports whether a rule makes an object's app private.
+func Private(rules []starling.Rule, o *Object) bool {
+	for i := range rules {
+		if o != nil && rules[i].Private && selects(&rules[i].Grant, o) {
+			return true
+		}
+	}
+	return false
 }
 
 const maxGrantsTold = 5
@@ -159,10 +194,19 @@ func noApprover(t *starling.Token, d *starling.Deployment) string {
 	switch {
 	case !a.Submitter && d.Actor == t.Actor():
 		return fmt.Sprintf("%s has submitted deployment %s: somebody else must approve it, unless the app sets deploy.strategy.approvers { submitter = true } before the submission", d.Actor, d.ID)
+	case a.ExcludePusher && d.From != nil && d.From.PushedBy(nameOf(t)):
+		return fmt.Sprintf("%s pushed the commit of deployment %s: someone else must approve it", t.Actor(), d.ID)
 	case len(a.Groups) > 0 && among(t, a.Groups) == "":
 		return fmt.Sprintf("app %s is approved by people of group %s, and %s is none of them", d.App, strings.Join(a.Groups, " or "), t.Actor())
 	}
 	return ""
+}
+
+func nameOf(t *starling.Token) string {
+	if t.Person != nil {
+		return t.Person.Name
+	}
+	return t.Name
 }
 
 // Holders lists the groups and people of the rules, and those of tokens, who by themselves have what is needed.
@@ -178,7 +222,7 @@ func Holders(rules []starling.Rule, tokens []*starling.Token, needs ...Need) []s
 	}
 	all := []starling.Verdict{}
 	try := func(who string, theirs []starling.Rule, t *starling.Token) {
-		if v := Decide(theirs, t, needs...); v.Allowed {
+		if v := decide(rules, grantsOf(theirs, t), t, needs); v.Allowed {
 			v.Who = who
 			all = append(all, v)
 		}

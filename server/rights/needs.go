@@ -16,6 +16,23 @@ type Object struct {
 	App     string
 	Labels  map[string]string
 	Regions []string // empty: all
+	Targets []string // selectors of the machines that the app uses or will use
+}
+
+// staysOn reports whether all targets require the tags.
+func (o *Object) staysOn(tags map[string]string) bool {
+	if len(tags) == 0 {
+		return true
+	}
+	for _, text := range o.Targets {
+		sel, err := starling.StoredSelector(text)
+		for tag, value := range tags {
+			if err != nil || !sel.Requires(tag, value) {
+				return false
+			}
+		}
+	}
+	return len(o.Targets) > 0
 }
 
 func (o *Object) String() string {
@@ -39,11 +56,9 @@ type App struct {
 // To returns what an act on a needs.
 func (a App) To(act starling.Act) Need {
 	n := Need{Act: act, On: &Object{App: a.Spec.Name, Labels: a.Spec.Labels}}
+	n.On.Targets = slices.DeleteFunc(append([]string{a.Spec.Deploy.Targets}, a.Targets...), func(text string) bool { return text == starling.StoppedTargets })
 	var all []string
-	for _, text := range append([]string{a.Spec.Deploy.Targets}, a.Targets...) {
-		if text == starling.StoppedTargets {
-			continue
-		}
+	for _, text := range n.On.Targets {
 		sel, err := starling.StoredSelector(text)
 		regions, bounded := sel.Regions()
 		if err != nil || !bounded {
@@ -119,4 +134,9 @@ func (a App) ToRollBack() []Need {
 		needs = append(needs, a.guarded(starling.ActApprove, "to roll back, which waits for no approval"))
 	}
 	return needs
+}
+
+// ToListSecrets returns what it needs to list the secrets of a, which may be private.
+func (a App) ToListSecrets() []Need {
+	return []Need{a.To(starling.ActListSecrets), a.To(starling.ActInspect)}
 }

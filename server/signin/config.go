@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/outbound"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 )
@@ -36,6 +37,10 @@ type Config struct {
 	Ended       func(*starling.Token) bool // whether a session was signed out or revoked
 	Now         func() time.Time
 	Logger      *slog.Logger
+
+	ClientCert outbound.ClientCert
+	// UsedGroups returns the groups that rules and approvers name. It is asked when a person has too many for a session. May be nil.
+	UsedGroups func() map[string]bool
 }
 
 // Trust says whom a server believes.
@@ -51,16 +56,16 @@ type Trust struct {
 type Provider struct {
 	Issuer                 string
 	ClientID, ClientSecret string   // no secret: a public client
-	Scopes                 []string // beside openid
+	Scopes                 []string // beside openid; nil: see client.scopes
 	NameClaim, GroupsClaim string
+
+	DeviceClientID, DeviceClientSecret string  // for the device flow; no ID: the client above
+	Prompt                             *string // of the authorization request; nil: see client.authOptions
 }
 
 // Finish fills in defaults and checks the rest. Errors name fields below block.
 func (p *Provider) Finish(block string) error {
 	p.NameClaim, p.GroupsClaim = cmp.Or(p.NameClaim, "email"), cmp.Or(p.GroupsClaim, "groups")
-	if p.Scopes == nil {
-		p.Scopes = []string{"email", "profile", "offline_access"}
-	}
 	if p.ClientID == "" {
 		return starling.WithHint(block+".client_id", "register Starling with the provider, which then shows it", "is missing")
 	}
@@ -73,6 +78,7 @@ type CI struct {
 	Kind                   string // github or gitlab; empty: Name
 	Issuer, Audience       string
 	OwnerID                string   // empty: any that has the repository's name
+	OwnerIDs               []string // further ones: each GitLab subgroup has its own ID
 	Repositories, Branches []string // patterns of path.Match
 }
 

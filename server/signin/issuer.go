@@ -2,7 +2,6 @@ package signin
 
 import (
 	"context"
-	"crypto/tls"
 	"crypto/x509"
 	"fmt"
 	"net/http"
@@ -30,6 +29,7 @@ type discovered struct {
 
 	Revocation  string   `json:"revocation_endpoint"`
 	AuthMethods []string `json:"token_endpoint_auth_methods_supported"`
+	Scopes      []string `json:"scopes_supported"`
 }
 
 // guarded sends nothing in the clear and bounds what comes back.
@@ -47,11 +47,10 @@ func (g guarded) RoundTrip(req *http.Request) (*http.Response, error) {
 	return res, err
 }
 
-func newHTTP(roots *x509.CertPool) *http.Client {
-	return &http.Client{Timeout: askWithin, Transport: guarded{&http.Transport{
-		Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
-		MaxConnsPerHost: maxIssuerConns, DisableKeepAlives: true, // questions are few, and so there is nothing to close
-	}}}
+func (s *Sessions) newHTTP(roots *x509.CertPool) *http.Client {
+	transport := s.cfg.ClientCert.Transport(roots)
+	transport.MaxConnsPerHost = maxIssuerConns
+	return &http.Client{Timeout: askWithin, Transport: guarded{transport}}
 }
 
 func (i *issuer) discover(ctx context.Context) (*discovered, error) {

@@ -97,8 +97,8 @@ func (ci *CI) person(c *jobClaims) (who starling.Person, err error) {
 	switch {
 	case !matches(ci.Repositories, repo) || strings.Contains(repo, ":"):
 		return who, refusedf("ci %s does not believe the repository %.200q", ci.Name, repo)
-	case ci.OwnerID != "" && owner != ci.OwnerID:
-		return who, refusedf("ci %s does not believe the owner with the ID %.40q", ci.Name, owner)
+	case (ci.OwnerID != "" || len(ci.OwnerIDs) > 0) && (owner == "" || owner != ci.OwnerID && !slices.Contains(ci.OwnerIDs, owner)):
+		return who, refusedf("ci %s does not believe the owner with the ID %.40q; a GitLab subgroup has its own ID, which owner_ids must list", ci.Name, owner)
 	case !isBranch || c.RefType != "branch":
 		return who, refusedf("%.200q is no branch", ref)
 	case !slices.Contains(events, event):

@@ -66,6 +66,11 @@ func TestGitLabJobs(t *testing.T) {
 	}...) {
 		r.judges(job(ci.GitLab(c.but)), c.words)
 	}
+	subgroups := &CI{Name: kindGitLab, Issuer: ci.URL, Audience: signintest.Audience, OwnerIDs: []string{"4711", "4712"}, Repositories: []string{"acme/web/*"}, Branches: []string{"main"}}
+	r.Believe(Trust{CI: []CI{*must(subgroups, subgroups.Finish(""))}, TTL: DefaultTTL, MaxAge: DefaultMaxAge})
+	for id, words := range map[string]string{"4712": "", "4713": "owner_ids", "": "owner_ids"} {
+		r.judges(job(ci.GitLab(claims{"project_path": "acme/web/shop", "namespace_id": id})), words)
+	}
 }
 
 func TestStolenJobToken(t *testing.T) {

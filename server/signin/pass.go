@@ -1,6 +1,7 @@
 package signin
 
 import (
+	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -28,6 +29,7 @@ type pass struct {
 	Issuer  string `json:"issuer,omitempty"`
 	Subject string `json:"subject,omitempty"`
 	Refresh string `json:"refresh,omitempty"`
+	Device  bool   `json:"device,omitempty"` // it belongs to the provider's device client
 
 	region string // of the signer
 }
@@ -88,7 +90,7 @@ func (s *Sessions) verify(prefix, rest string, now time.Time) (p pass, err error
 	if len(parts) < 3 {
 		return p, refusedf("this is no session")
 	}
-	signer, err := s.cfg.Credentials().VerifyText(passContext+prefix, parts[0], parts[1], parts[2:], now)
+	signer, err := s.cfg.Credentials().VerifyText(passContext+prefix, parts[0], parts[1], parts[2:], verificationTime(prefix, parts[2], now))
 	switch {
 	case err != nil:
 		return p, refusedf("no server of this cluster has signed the session (%.200s)", err)
@@ -99,6 +101,20 @@ func (s *Sessions) verify(prefix, rest string, now time.Time) (p pass, err error
 	}
 	p.region = signer.Region
 	return p, nil
+}
+
+// verificationTime returns the time at which the signer's certificate must be valid. A server replaces its certificate
+// before it expires, and what it signed until then must last: a secret for MaxTTL, a renewal for MaxSessionAge.
+// An expired key gains nothing by a forged renewal, which is useless without a refresh token that the provider accepts.
+func verificationTime(prefix string, leaf []byte, now time.Time) time.Time {
+	grace := MaxTTL
+	if prefix == renewalPrefix {
+		grace = starling.MaxSessionAge
+	}
+	if cert, err := x509.ParseCertificate(leaf); err == nil && now.After(cert.NotAfter) && now.Sub(cert.NotAfter) <= grace {
+		return cert.NotAfter
+	}
+	return now
 }
 
 // verified remembers passes for a moment, since their signatures cost more than most requests.

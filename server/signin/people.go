@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"slices"
@@ -27,6 +28,7 @@ type client struct {
 	strangers *http.Client
 	known     *discovered
 	oauth     oauth2.Config
+	log       *slog.Logger
 }
 
 func (t *trusted) client(ctx context.Context) (*client, error) {
@@ -40,14 +42,29 @@ func (t *trusted) client(ctx context.Context) (*client, error) {
 	if err != nil {
 		return nil, err
 	}
-	at := d.provider.Endpoint()
+	c := &client{Provider: p, issuer: i, strangers: t.strangers, known: d, log: t.log}
+	c.configure()
+	return c, nil
+}
+
+func (c *client) configure() {
+	at := c.known.provider.Endpoint()
 	at.AuthStyle = oauth2.AuthStyleInHeader // left open, each refusal would be asked for twice
-	if p.ClientSecret == "" || len(d.AuthMethods) > 0 && !slices.Contains(d.AuthMethods, "client_secret_basic") {
+	if c.ClientSecret == "" || len(c.known.AuthMethods) > 0 && !slices.Contains(c.known.AuthMethods, "client_secret_basic") {
 		at.AuthStyle = oauth2.AuthStyleInParams
 	}
-	return &client{p, i, t.strangers, d, oauth2.Config{
-		ClientID: p.ClientID, ClientSecret: p.ClientSecret, Endpoint: at, Scopes: append([]string{oidc.ScopeOpenID}, p.Scopes...),
-	}}, nil
+	c.oauth = oauth2.Config{ClientID: c.ClientID, ClientSecret: c.ClientSecret, Endpoint: at, Scopes: append([]string{oidc.ScopeOpenID}, c.scopes()...)}
+}
+
+// useDeviceClient switches to the client for the device flow, and reports whether there is a separate one.
+func (c *client) useDeviceClient() bool {
+	if c.DeviceClientID == "" {
+		return false
+	}
+	c.Provider = new(*c.Provider)
+	c.ClientID, c.ClientSecret = c.DeviceClientID, c.DeviceClientSecret
+	c.configure()
+	return true
 }
 
 func (c *client) via(ctx context.Context) context.Context {
@@ -76,7 +93,7 @@ func (s *Sessions) Browser(ctx context.Context, redirectURI string) (*starling.B
 	}
 	b := &starling.BrowserSignIn{State: rand.Text(), Verifier: oauth2.GenerateVerifier()}
 	c.oauth.RedirectURL = redirectURI
-	b.URL = c.oauth.AuthCodeURL(b.State, oauth2.S256ChallengeOption(b.Verifier), oidc.Nonce(nonceOf(b.Verifier)))
+	b.URL = c.oauth.AuthCodeURL(b.State, append(c.authOptions(), oauth2.S256ChallengeOption(b.Verifier), oidc.Nonce(nonceOf(b.Verifier)))...)
 	return b, nil
 }
 
@@ -95,6 +112,9 @@ func (c *client) redeemCode(ctx context.Context, proof starling.SessionProof, p 
 	return c.identify(ctx, t, nonceOf(proof.Verifier), p)
 }
 
+// verifierSeparator joins a device code and its PKCE verifier, so that the caller holds both and servers keep no state.
+const verifierSeparator = " pkce "
+
 // Device begins a sign-in without a browser.
 func (s *Sessions) Device(ctx context.Context) (*starling.DeviceSignIn, error) {
 	c, err := s.trust.Load().client(ctx)
@@ -104,11 +124,18 @@ func (s *Sessions) Device(ctx context.Context) (*starling.DeviceSignIn, error) {
 	if c.oauth.Endpoint.DeviceAuthURL == "" {
 		return nil, starling.Advise(fmt.Errorf("%w: %s has no device codes", starling.ErrConflict, c.Issuer), "sign in with a browser: starling login --device=false")
 	}
+	c.useDeviceClient()
 	var secret []oauth2.AuthCodeOption
 	if c.ClientSecret != "" {
 		secret = append(secret, oauth2.SetAuthURLParam("client_secret", c.ClientSecret))
 	}
 	d, err := c.oauth.DeviceAuth(oidc.ClientContext(ctx, c.strangers), secret...)
+	if no, ok := errors.AsType[*oauth2.RetrieveError](err); ok && no.ErrorCode == "invalid_request" { // Keycloak may require PKCE here too
+		verifier := oauth2.GenerateVerifier()
+		if d, err = c.oauth.DeviceAuth(oidc.ClientContext(ctx, c.strangers), append(secret, oauth2.S256ChallengeOption(verifier))...); err == nil {
+			d.DeviceCode += verifierSeparator + verifier
+		}
+	}
 	if err != nil {
 		return nil, c.failed(err)
 	}
@@ -121,9 +148,14 @@ func (s *Sessions) Device(ctx context.Context) (*starling.DeviceSignIn, error) {
 
 // redeemDevice asks once: the waiting is the caller's. Package oauth2 has no single try, but lets this grant be another.
 func (c *client) redeemDevice(ctx context.Context, code string, p *pass) (pending *starling.Session, err error) {
+	p.Device = c.useDeviceClient()
+	code, verifier, withPKCE := strings.Cut(code, verifierSeparator)
 	grant := clientcredentials.Config{
 		ClientID: c.ClientID, ClientSecret: c.ClientSecret, TokenURL: c.oauth.Endpoint.TokenURL, AuthStyle: c.oauth.Endpoint.AuthStyle,
 		EndpointParams: url.Values{"grant_type": {"urn:ietf:params:oauth:grant-type:device_code"}, "device_code": {code}},
+	}
+	if withPKCE {
+		grant.EndpointParams.Set("code_verifier", verifier)
 	}
 	t, err := grant.Token(oidc.ClientContext(ctx, c.strangers))
 	if no, ok := errors.AsType[*oauth2.RetrieveError](err); ok && (no.ErrorCode == "authorization_pending" || no.ErrorCode == "slow_down") {
@@ -139,6 +171,9 @@ func (c *client) redeemDevice(ctx context.Context, code string, p *pass) (pendin
 func (c *client) renew(ctx context.Context, p *pass) error {
 	if p.Issuer != c.Issuer {
 		return refusedf("session %s is of another identity provider", p.ID)
+	}
+	if p.Device {
+		c.useDeviceClient()
 	}
 	t, err := c.oauth.TokenSource(c.via(ctx), &oauth2.Token{RefreshToken: p.Refresh}).Token()
 	if err != nil {
@@ -170,17 +205,11 @@ func (c *client) identify(ctx context.Context, t *oauth2.Token, nonce string, p 
 		}
 		p.Subject = id.Subject
 	}
-	if (claims[c.NameClaim] == nil || claims[c.GroupsClaim] == nil) && c.known.provider.UserInfoEndpoint() != "" {
-		info, err := c.known.provider.UserInfo(c.via(ctx), oauth2.StaticTokenSource(t))
-		if err == nil {
-			err = info.Claims(&claims)
-		}
-		if err != nil {
-			return c.issuer.away(err)
-		}
-		if info.Subject != p.Subject {
-			return refusedf("the provider's user info is of another person")
-		}
+	if err := c.addUserInfo(ctx, t, p.Subject, claims); err != nil {
+		return err
+	}
+	if err := c.addOverageGroups(ctx, t, claims); err != nil {
+		return err
 	}
 	p.Issuer, p.Refresh = c.Issuer, t.RefreshToken
 	p.Person, err = c.person(claims)
@@ -190,13 +219,13 @@ func (c *client) identify(ctx context.Context, t *oauth2.Token, nonce string, p 
 // person reads name and groups. Nobody becomes a job of CI by the name of an account or a group.
 func (p *Provider) person(claims map[string]any) (who starling.Person, err error) {
 	who.Name, _ = claims[p.NameClaim].(string)
-	switch verified := claims["email_verified"]; {
+	switch {
 	case who.Name == "":
 		return who, refusedf("the identity provider tells no %s: see scopes and name_claim", p.NameClaim)
 	case strings.HasPrefix(who.Name, jobPrefix):
 		return who, refusedf("names that begin with %s are for jobs of CI", jobPrefix)
-	case p.NameClaim == "email" && verified != true && verified != "true":
-		return who, refusedf("the identity provider has not verified the address %.80q", who.Name)
+	case p.NameClaim == "email" && !emailVerified(claims):
+		return who, refusedf("the identity provider has not verified the address %.80q: it must send email_verified, or xms_edov at Entra ID", who.Name)
 	}
 	groups, ok := claims[p.GroupsClaim].([]any)
 	if !ok {
@@ -214,6 +243,9 @@ func (p *Provider) person(claims map[string]any) (who starling.Person, err error
 func (c *client) revoke(ctx context.Context, p *pass) error {
 	if c.known.Revocation == "" || p.Issuer != c.Issuer {
 		return nil
+	}
+	if p.Device {
+		c.useDeviceClient()
 	}
 	form := url.Values{"token": {p.Refresh}, "token_type_hint": {"refresh_token"}}
 	basic := c.oauth.Endpoint.AuthStyle == oauth2.AuthStyleInHeader

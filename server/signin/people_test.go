@@ -39,7 +39,7 @@ func TestPeoplesIDTokens(t *testing.T) {
 		{claims{"azp": "another-client"}, "another sign-in"},
 		{claims{"nonce": "another"}, "another sign-in"},
 		{claims{"email_verified": false}, "not verified"},
-		{claims{"email_verified": nil}, "not verified"},
+		{claims{"email_verified": nil}, ""}, // from the user info
 		{claims{"email": ""}, "tells no email"},
 		{claims{"email": "ci:github:acme/shop:main"}, "for jobs"},
 		{claims{"email": "ada\n@example.com"}, "printable"},

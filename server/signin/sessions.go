@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
@@ -27,6 +28,7 @@ type trusted struct {
 	issuers map[string]*issuer // by URL
 	// strangers asks the provider for callers who have proven nothing yet: however many they are, renewals do not wait behind them.
 	strangers *http.Client
+	log       *slog.Logger
 }
 
 // New returns Sessions that recognize those of other servers, and begin none before Believe.
@@ -38,7 +40,7 @@ func New(cfg Config) *Sessions {
 
 // Believe puts t, whose parts are finished, in force for all sign-ins and renewals to come.
 func (s *Sessions) Believe(t Trust) {
-	issuers, client := map[string]*issuer{}, newHTTP(t.Roots)
+	issuers, client := map[string]*issuer{}, s.newHTTP(t.Roots)
 	add := func(url string) { issuers[url] = &issuer{url: url, http: client, now: s.cfg.Now} }
 	if t.Provider != nil {
 		add(t.Provider.Issuer)
@@ -46,7 +48,7 @@ func (s *Sessions) Believe(t Trust) {
 	for _, c := range t.CI {
 		add(c.Issuer)
 	}
-	s.trust.Store(&trusted{t, issuers, newHTTP(t.Roots)})
+	s.trust.Store(&trusted{t, issuers, s.newHTTP(t.Roots), s.cfg.Logger})
 }
 
 // Offer says how people sign in.
@@ -117,6 +119,7 @@ func (s *Sessions) issue(t *trusted, p *pass) (*starling.Session, error) {
 	case s.cfg.Ended(p.token()):
 		return nil, refusedf("session %s was ended", p.ID)
 	}
+	s.trimGroups(&p.Person)
 	secret, err := s.write(starling.SessionSecretPrefix, &pass{ID: p.ID, Person: p.Person, Began: p.Began, Expires: now.Add(left).UTC()})
 	if err != nil {
 		return nil, err
@@ -129,6 +132,15 @@ func (s *Sessions) issue(t *trusted, p *pass) (*starling.Session, error) {
 		}
 	}
 	return out, nil
+}
+
+// trimGroups drops the groups that nothing uses, if there are too many for a session.
+func (s *Sessions) trimGroups(who *starling.Person) {
+	if s.cfg.UsedGroups == nil || len(strings.Join(who.Groups, `","`)) <= maxPassBytes/8 {
+		return
+	}
+	used := s.cfg.UsedGroups()
+	who.Groups = slices.DeleteFunc(who.Groups, func(g string) bool { return !used[g] })
 }
 
 // Close has end record the end of the session whose secret or renewal is shown. Then it hands the refresh token back to the provider.

@@ -1,0 +1,138 @@
+package httpapi
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/rights"
+)
+
+// Routes about one app refuse callers who may not inspect it, and lists leave such apps out.
+
+func (a *api) anyPrivate() bool {
+	return slices.ContainsFunc(a.Backend.Rules().Rules, func(r starling.Rule) bool { return r.Private })
+}
+
+// hiddenFrom returns a test for the apps that the caller may not inspect. It caches its answers, so use it briefly.
+func (a *api) hiddenFrom(ctx context.Context) func(app string) bool {
+	token := callOf(ctx).token
+	if token == nil || !a.anyPrivate() {
+		return func(string) bool { return false }
+	}
+	known := map[string]bool{"": false}
+	return func(app string) bool {
+		hidden, ok := known[app]
+		if !ok {
+			hidden = a.decide(token, a.subject(app).To(starling.ActInspect)) != nil
+			known[app] = hidden
+		}
+		return hidden
+	}
+}
+
+// visible returns those items whose app the caller may inspect, and never nil.
+func visible[T any](ctx context.Context, a *api, items []T, appOf func(T) string) []T {
+	hidden := a.hiddenFrom(ctx)
+	return list(slices.DeleteFunc(slices.Clone(items), func(item T) bool { return hidden(appOf(item)) }))
+}
+
+// visibleDeployments fills a page with deployments that the caller may inspect. It reads maxHiddenPages pages at most.
+func (a *api) visibleDeployments(ctx context.Context, f starling.DeploymentFilter) []*starling.Deployment {
+	const maxHiddenPages = 100
+	hidden, want := a.hiddenFrom(ctx), f.Limit
+	var out []*starling.Deployment
+	for range maxHiddenPages {
+		page := a.Backend.Deployments(f)
+		for _, d := range page {
+			if len(out) < want && !hidden(d.App) && !a.hiddenSinceDeletion(ctx, d) {
+				out = append(out, d)
+			}
+		}
+		if len(out) == want || len(page) < f.Limit {
+			break
+		}
+		f.Before, f.Limit = page[len(page)-1].ID, maxDeploymentsList
+	}
+	return out
+}
+
+// hiddenSinceDeletion judges a deployment of a deleted app by the labels that it had.
+func (a *api) hiddenSinceDeletion(ctx context.Context, d *starling.Deployment) bool {
+	token := callOf(ctx).token
+	if _, exists := a.Backend.App(d.App); exists || token == nil {
+		return false
+	}
+	return a.decide(token, rights.App{Spec: &d.Spec}.To(starling.ActInspect)) != nil
+}
+
+// hideRunning removes hidden apps from what a machine is shown to run.
+func hideRunning(n *starling.NodeStatus, hidden func(string) bool) {
+	before := len(n.Running)
+	n.Running = maps.Clone(n.Running)
+	if maps.DeleteFunc(n.Running, func(app string, _ starling.Digest) bool { return hidden(app) }); len(n.Running) < before && n.Problem != "" {
+		n.Problem = "hidden: this machine runs a private app"
+	}
+}
+
+// onDeploymentsApp leaves an unknown deployment to the handler.
+func (a *api) onDeploymentsApp(c *call, act starling.Act) ([]rights.Need, error) {
+	d, ok := a.Backend.Deployment(c.id)
+	if !ok {
+		return nil, nil
+	}
+	if _, exists := a.Backend.App(d.App); !exists {
+		return []rights.Need{rights.App{Spec: &d.Spec}.To(act)}, nil
+	}
+	return []rights.Need{a.subject(d.App).To(act)}, nil
+}
+
+func (a *api) onArtifact(c *call, _ starling.Act) ([]rights.Need, error) {
+	digest, err := starling.ParseDigest(c.digest)
+	if err != nil {
+		return nil, nil // the handler refuses it
+	}
+	return a.toUse(digest), nil
+}
+
+// toUse returns what it takes to read or deploy an artifact.
+func (a *api) toUse(digest starling.Digest) []rights.Need {
+	art, ok := a.Artifacts.Artifact(digest)
+	if !ok || art.App == "" {
+		return nil
+	}
+	n := a.subject(art.App).To(starling.ActInspect)
+	n.For = "to use its artifact"
+	return []rights.Need{n}
+}
+
+// withSource adds to needs the right to read the artifact that a request deploys or plans: it may be another app's.
+func withSource(needs needsOf) needsOf {
+	return func(a *api, c *call, act starling.Act) ([]rights.Need, error) {
+		all, err := needs(a, c, act)
+		var body struct {
+			App         string          `json:"app"`
+			Artifact    starling.Digest `json:"artifact"`
+			PromoteFrom string          `json:"promote_from"`
+		}
+		if err != nil || !a.anyPrivate() || json.Unmarshal(c.body, &body) != nil {
+			return all, err
+		}
+		all = append(all, a.toUse(body.Artifact)...)
+		if c.app != "" {
+			body.App = c.app
+		}
+		to, ok := a.Backend.App(body.App)
+		if !ok || to.Environment == nil || body.PromoteFrom == "" {
+			return all, nil
+		}
+		for _, from := range a.Backend.Apps() {
+			if e := from.Environment; e != nil && e.Family == to.Environment.Family && (e.Name == body.PromoteFrom || from.Name == body.PromoteFrom) {
+				all = append(all, a.subject(from.Name).To(starling.ActInspect))
+			}
+		}
+		return all, nil
+	}
+}
