@@ -67,6 +67,7 @@ const (
 	DefaultLogMB              = starling.DefaultLogMB
 	DefaultMemoryMB           = starling.DefaultMemoryMB
 	DefaultOnceHookTimeout    = starling.DefaultOnceHookTimeout
+	DefaultRemoveAfter        = starling.DefaultRemoveAfter
 	DefaultRestartDelay       = starling.DefaultRestartDelay
 	DefaultRestartInterval    = starling.DefaultRestartInterval
 	DefaultRestartMaxDelay    = starling.DefaultRestartMaxDelay
@@ -234,6 +235,7 @@ const (
 	MaxPushDeploymentsOf      = starling.MaxPushDeploymentsOf
 	MaxReasonBytes            = starling.MaxReasonBytes
 	MaxRefBytes               = starling.MaxRefBytes
+	MaxRemoveAfter            = starling.MaxRemoveAfter
 	MaxRestartAttempts        = starling.MaxRestartAttempts
 	MaxRestoreChanges         = starling.MaxRestoreChanges
 	MaxRetentionListed        = starling.MaxRetentionListed
@@ -264,6 +266,7 @@ const (
 	MinHookSecretBytes        = starling.MinHookSecretBytes
 	MinMemoryMB               = starling.MinMemoryMB
 	MinOpenFiles              = starling.MinOpenFiles
+	MinRemoveAfter            = starling.MinRemoveAfter
 	MomentAllStaged           = starling.MomentAllStaged
 	MomentBuildBegan          = starling.MomentBuildBegan
 	MomentEnded               = starling.MomentEnded
@@ -367,6 +370,7 @@ const (
 	WarningCacheFull          = starling.WarningCacheFull
 	WarningExpiry             = starling.WarningExpiry
 	WarningMachineAbsent      = starling.WarningMachineAbsent
+	WarningMachineUnreachable = starling.WarningMachineUnreachable
 	WarningMemberAbsent       = starling.WarningMemberAbsent
 	WebhookGeneric            = starling.WebhookGeneric
 	WebhookGitHub             = starling.WebhookGitHub
@@ -511,6 +515,7 @@ type (
 	Node               = starling.Node
 	NodeDetail         = starling.NodeDetail
 	NodeFilter         = starling.NodeFilter
+	NodeRemoval        = starling.NodeRemoval
 	NodeStatus         = starling.NodeStatus
 	Notice             = starling.Notice
 	OnceHooks          = starling.OnceHooks
@@ -669,12 +674,15 @@ func CheckPath(p string) error                     { return starling.CheckPath(p
 func CheckPriority(p int) error                    { return starling.CheckPriority(p) }
 func CheckPromotion(from, ref string) error        { return starling.CheckPromotion(from, ref) }
 func CheckRef(s string) error                      { return starling.CheckRef(s) }
-func CheckRules(rules []Rule) error                { return starling.CheckRules(rules) }
-func CheckSHA(s string) error                      { return starling.CheckSHA(s) }
-func CheckSecretName(field, name string) error     { return starling.CheckSecretName(field, name) }
-func Clip(s string, n int) string                  { return starling.Clip(s, n) }
-func Closest(name string, names []string) string   { return starling.Closest(name, names) }
-func CommonTargets(s string) string                { return starling.CommonTargets(s) }
+func CheckRemoveAfter(field string, d time.Duration) error {
+	return starling.CheckRemoveAfter(field, d)
+}
+func CheckRules(rules []Rule) error              { return starling.CheckRules(rules) }
+func CheckSHA(s string) error                    { return starling.CheckSHA(s) }
+func CheckSecretName(field, name string) error   { return starling.CheckSecretName(field, name) }
+func Clip(s string, n int) string                { return starling.Clip(s, n) }
+func Closest(name string, names []string) string { return starling.Closest(name, names) }
+func CommonTargets(s string) string              { return starling.CommonTargets(s) }
 func DecodeAccount(b []byte, node string, artifact Digest) (*Account, error) {
 	return starling.DecodeAccount(b, node, artifact)
 }

@@ -38,6 +38,7 @@ var floors = map[string]int{
 	"webhook":             1,
 	"server/rights":       1,
 	"internal/hclfile":    1,
+	"internal/hostaddr":   0,
 	"internal/outbound":   1,
 	"transport":           2,
 	"internal/membership": 2,

@@ -31,6 +31,7 @@ type FleetConfig struct {
 	Enrol    int    // of them come with a join token and a handshake of their own; the rest registers through shared connections
 	CellMax  int    // machines of a cell; 0: the servers' default
 	Churn    float64
+	Replace  int           // times that all machines are replaced by new ephemeral ones; 0: machines are not ephemeral
 	Steady   time.Duration // of which the servers' use is measured
 	Dir      string        // where the servers' data goes
 	Tell     trial.Progress
@@ -55,6 +56,7 @@ type FleetResult struct {
 	Steady     FleetUse        `json:"steady"`
 	Deployment FleetDeployment `json:"deployment"`
 	Churn      FleetChurn      `json:"churn"`
+	Replace    *FleetReplace   `json:"replace,omitempty"`
 	LeaderKill FleetKill       `json:"leader_kill"`
 	// BenchCores is what playing the machines took in the steady state, which is not the servers'.
 	BenchCores float64 `json:"bench_cores"`
@@ -183,6 +185,8 @@ func (c *FleetConfig) Check() error {
 		return starling.Invalidf("--enrol", "%d is not within 0 and the %d machines", c.Enrol, c.Machines)
 	case c.Churn < 0 || c.Churn > 0.5:
 		return starling.Invalidf("--churn", "%g is not within 0 and 0.5", c.Churn)
+	case c.Replace < 0 || c.Replace > maxReplacements || c.Replace > 0 && c.Machines > MaxFleetMachines/4:
+		return starling.Invalidf("--replace", "want 0 to %d times, and at most %d machines", maxReplacements, MaxFleetMachines/4)
 	case c.Steady < time.Second || c.Steady > time.Hour:
 		return starling.Invalidf("--steady", "%s is not within 1s and 1h", c.Steady)
 	case c.CellMax < 0 || c.CellMax > starling.MaxCellMachines:
@@ -240,7 +244,7 @@ func (f *fleet) run(ctx context.Context, api *client.Client) error {
 		name string
 		do   func(context.Context, *client.Client) error
 	}{
-		{"arrival", f.arrive}, {"steady state", f.rest}, {"deployment", f.deployOnce}, {"churn", f.churn}, {"leader's death", f.killLeader},
+		{"arrival", f.arrive}, {"steady state", f.rest}, {"deployment", f.deployOnce}, {"churn", f.churn}, {"replacement", f.replace}, {"leader's death", f.killLeader},
 	} {
 		if err := phase.do(ctx, api); err != nil {
 			return fmt.Errorf("%s: %w", phase.name, err)
@@ -264,7 +268,11 @@ func (f *fleet) prepare(ctx context.Context, api *client.Client) error {
 	if f.endpoint, err = transport.Listen(transport.Config{Bind: "127.0.0.1:0", Credentials: f.creds}); err != nil {
 		return err
 	}
-	issued, err := api.CreateJoinToken(ctx, starling.NewJoinToken{Name: "fleet", Uses: f.cfg.Machines})
+	token := starling.NewJoinToken{Name: "fleet", Uses: f.cfg.Machines}
+	if f.cfg.Replace > 0 {
+		token.Uses, token.RemoveAfter = MaxFleetMachines, starling.Duration(starling.MinRemoveAfter)
+	}
+	issued, err := api.CreateJoinToken(ctx, token)
 	if err != nil {
 		return err
 	}

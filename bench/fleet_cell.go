@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -51,6 +52,7 @@ type fleetCell struct {
 	robots map[string]*robot
 	nodes  []starling.Node // sorted by name; the present view's are others
 	words  map[string]cell.Word
+	left   map[string]bool // members that announced their shutdown
 	view   *cell.View
 	stale  bool
 	lookAt time.Time
@@ -108,7 +110,7 @@ func (t *timers) pop() timer {
 }
 
 func newFleetCell(f *fleet, name string) *fleetCell {
-	c := &fleetCell{f: f, name: name, in: make(chan func(), fleetQueue), robots: map[string]*robot{}, words: map[string]cell.Word{}, rng: rand.New(rand.NewPCG(rand.Uint64(), 0))}
+	c := &fleetCell{f: f, name: name, in: make(chan func(), fleetQueue), robots: map[string]*robot{}, words: map[string]cell.Word{}, left: map[string]bool{}, rng: rand.New(rand.NewPCG(rand.Uint64(), 0))}
 	c.view = cell.NewView(name, nil, nil, nil)
 	return c
 }
@@ -166,7 +168,7 @@ func (c *fleetCell) look(now time.Time) {
 		words[name] = w
 	}
 	before := c.relays
-	c.view = cell.NewView(c.name, slices.Clone(c.nodes), words, nil)
+	c.view = cell.NewView(c.name, slices.Clone(c.nodes), words, nil).WithLeft(slices.Sorted(maps.Keys(c.left)))
 	c.relays = c.view.Relays()
 	for _, r := range c.robots {
 		c.step(r, cell.Viewed{View: c.view})

@@ -38,6 +38,19 @@ func TestFleet(t *testing.T) {
 	}
 }
 
+func TestFleetIsReplaced(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	c := FleetConfig{Bin: testenv.Starling(t), Servers: 1, Machines: 200, Enrol: 20, Replace: 2, Steady: time.Second, Dir: t.TempDir()}
+	res, err := c.Run(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r := res.Replace; r.Machines != 400 || r.Deployments == 0 || r.After.SnapshotBytes == 0 {
+		t.Errorf("replacement %+v", r)
+	}
+}
+
 // With memberlist's usual number of tellings this fleet has machines that hear nothing.
 func TestFleetGossipMissesNobody(t *testing.T) {
 	const cells, machines = 100, 999

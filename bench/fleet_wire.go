@@ -220,7 +220,13 @@ func (f *fleet) register(ctx context.Context, n *starling.Node) (*rpc.Ticket, er
 	if leader == nil {
 		return nil, fmt.Errorf("no leader: %w", starling.ErrUnavailable)
 	}
-	t, err := leader.Register(ctx, rpc.RegisterRequest{Name: n.Name, Zone: n.Zone, Rack: n.Rack, Tags: n.Tags, Gossip: n.Addr})
+	req := rpc.RegisterRequest{Name: n.Name, Zone: n.Zone, Rack: n.Rack, Tags: n.Tags, Gossip: n.Addr}
+	if f.cfg.Replace > 0 && !f.enrolsItself(n) { // as the server at which a machine enrols asks the leader
+		asServer := rpc.Client{HTTP: &http.Client{Transport: leader.HTTP.Transport.(speakFor).base}}
+		t, err := asServer.Admit(ctx, rpc.Admission{RegisterRequest: req, Key: starling.DigestOf([]byte(n.Name)), Token: f.token.ID, Hash: f.token.Hash()})
+		return &t, err
+	}
+	t, err := leader.Register(ctx, req)
 	return &t, err
 }
 

@@ -20,6 +20,7 @@ used is its own.`
 	s.Params.IntVar(&c.Servers, "servers", 3, "servers: 1, 3 or 5, each a process, fsync on")
 	s.Params.IntVar(&c.CellMax, "cell", 0, "most `machines` of a cell (0: the servers' default)")
 	s.Params.Float64Var(&c.Churn, "churn", 0.1, "`share` of the machines that end and start again")
+	s.Params.IntVar(&c.Replace, "replace", 0, "`times` that all machines are replaced by new ephemeral ones, during deployments")
 	s.Params.DurationVar(&c.Steady, "steady", time.Minute, "`time` for which the steady state is measured")
 	folder(s, &c.Dir, env.Temp)
 	starlingBinary(s, &c.Bin, env)
@@ -47,7 +48,7 @@ used is its own.`
 	}, append(quantiles("enrol.ms", "from a machine's first attempt to its place"), quantiles("deployment.told_ms", "from the approval to a machine that has the goal")...)...)
 	s.Check = c.Check
 	s.Limit = func() time.Duration {
-		return 5*time.Minute + c.Steady + time.Duration(c.Enrol)*10*time.Millisecond + time.Duration(c.Machines)*2*time.Millisecond
+		return 5*time.Minute + c.Steady + time.Duration(c.Enrol)*10*time.Millisecond + time.Duration(c.Machines*(1+2*c.Replace))*2*time.Millisecond + time.Duration(c.Replace)*time.Minute
 	}
 	s.Run = func(ctx context.Context, tell trial.Progress) (*trial.Outcome, error) {
 		c.Tell = tell

@@ -96,6 +96,11 @@ func (c *Client) RemoveNode(ctx context.Context, name string, force bool) error 
 	return c.do(ctx, http.MethodDelete, path, nil, nil, nil)
 }
 
+// RemoveNodes removes the selected machines that are gone, and returns their names.
+func (c *Client) RemoveNodes(ctx context.Context, r starling.NodeRemoval) ([]string, error) {
+	return fetch[[]string](ctx, c, http.MethodPost, "/v1/node-removals", nil, r)
+}
+
 // Cells returns the cells of the region's machines.
 func (c *Client) Cells(ctx context.Context) ([]starling.CellStatus, error) {
 	return fetch[[]starling.CellStatus](ctx, c, http.MethodGet, "/v1/cells", nil, nil)

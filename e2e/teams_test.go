@@ -40,7 +40,7 @@ func (c *company) request(method, path, body string, header http.Header) (int, s
 // readEverything returns the answers of all GET routes by path, with each parameter filled in from d.
 func (c *company) readEverything(token string, d *starling.Deployment, machine string) map[string]string {
 	header := http.Header{"Authorization": {"Bearer " + token}, "Last-Event-Id": {"0"}}
-	_, text := c.request(http.MethodGet, "/v1/openapi.json", "", header)
+	_, text := c.request(http.MethodGet, "/openapi.json", "", header)
 	var api struct{ Paths map[string]map[string]any }
 	c.ok(json.Unmarshal([]byte(text), &api))
 	fill := strings.NewReplacer("{app}", d.App, "{id}", d.ID, "{digest}", d.Artifact.String(), "{name}", machine)
@@ -114,7 +114,7 @@ func TestManualTeams(t *testing.T) {
 	d := c.wait(root, &starling.Deployment{ID: id})
 	c.everywhere("payments", "v1")
 
-	// Another team sees neither variables, output, files nor the artifact's digest.
+	// Another team sees no variables, output, files or deployments.
 	machine, other := c.w.WithRole(starling.RoleMachine)[0].Name, token("shop", "--role=deployer", "--app=shop*", "--machine-tag=team=shop")
 	reveals := func(body string) bool {
 		return strings.Contains(body, canary) || strings.Contains(body, d.Artifact.Hex())

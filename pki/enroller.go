@@ -118,6 +118,18 @@ func (e *Enroller) Expires() time.Time { return e.cert.NotAfter }
 // Sign makes a machine's certificate for the key of a request that ParseCSR has checked. The answer is
 // a chain in PEM: the machine's own certificate, then the Enroller's. ttl as in Request.
 func (e *Enroller) Sign(name string, key ed25519.PublicKey, ttl time.Duration, now time.Time) (chainPEM []byte, err error) {
+	return e.signMachine(name, nil, key, ttl, now)
+}
+
+// ephemeralUnit is the organizational unit in an ephemeral machine's certificate.
+const ephemeralUnit = "ephemeral"
+
+// SignEphemeral is Sign for an ephemeral machine: see starling.Identity.EphemeralKey.
+func (e *Enroller) SignEphemeral(name string, key ed25519.PublicKey, ttl time.Duration, now time.Time) (chainPEM []byte, err error) {
+	return e.signMachine(name, []string{ephemeralUnit}, key, ttl, now)
+}
+
+func (e *Enroller) signMachine(name string, units []string, key ed25519.PublicKey, ttl time.Duration, now time.Time) ([]byte, error) {
 	if err := starling.CheckName("name", name); err != nil {
 		return nil, err
 	}
@@ -125,6 +137,7 @@ func (e *Enroller) Sign(name string, key ed25519.PublicKey, ttl time.Duration, n
 	if err != nil {
 		return nil, fmt.Errorf("enrolment: %w", err)
 	}
+	template.Subject.OrganizationalUnit = units
 	template.URIs = []*url.URL{roleURI(e.cluster, e.region, starling.RoleMachine, name)}
 	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth}
 	cert, err := sign(template, e.cert, key, e.key)

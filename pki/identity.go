@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"crypto/ed25519"
 	"crypto/x509"
 	"fmt"
 	"net/url"
@@ -94,6 +95,9 @@ func IdentityOf(cert *x509.Certificate) (starling.Identity, error) {
 		if held[r] {
 			id.Roles = append(id.Roles, r)
 		}
+	}
+	if key, ok := cert.PublicKey.(ed25519.PublicKey); ok && slices.Contains(cert.Subject.OrganizationalUnit, ephemeralUnit) {
+		id.EphemeralKey = KeyDigest(key)
 	}
 	return id, nil
 }

@@ -50,6 +50,7 @@ type Config struct {
 	Traces  *TracesBlock  `hcl:"traces,block"`
 
 	Outbound *OutboundBlock `hcl:"outbound,block"`
+	Identity *IdentityBlock `hcl:"identity,block"`
 
 	reloads  *Reloads       // nil: the process keeps the settings of its start
 	source   *source        // nil: no file
@@ -262,6 +263,10 @@ func (c *Config) resolvePaths(dir string) {
 	if c.Outbound != nil {
 		abs(&c.Outbound.Cert)
 		abs(&c.Outbound.Key)
+	}
+	if c.Identity != nil {
+		abs(&c.Identity.CA)
+		abs(&c.Identity.TokenFile)
 	}
 	if c.Traces != nil {
 		abs(&c.Traces.CA)

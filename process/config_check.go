@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/starlingdeploy/starling/internal/enrol"
+	"github.com/starlingdeploy/starling/internal/hostaddr"
 	"github.com/starlingdeploy/starling/internal/units"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -23,6 +24,9 @@ func (c *Config) Finish() error {
 			return fmt.Errorf("name: %w", err)
 		}
 		c.Name = strings.ToLower(strings.SplitN(host, ".", 2)[0])
+	}
+	if hostaddr.Dynamic(c.Advertise) {
+		c.Bind = cmp.Or(c.Bind, "0.0.0.0")
 	}
 	c.Bind = cmp.Or(c.Bind, "127.0.0.1")
 	c.Advertise = cmp.Or(c.Advertise, c.Bind)
@@ -39,7 +43,7 @@ func (c *Config) Finish() error {
 		s.worker = &worker
 	}
 	for _, read := range []func(*settings) error{
-		c.checkNames, c.readLog, c.readOutbound, c.readTraces, c.readServer, c.readCache, c.readAddresses, c.readIdentity, c.readRenewal, c.readDataDir, c.readLimits, c.readTuning, c.readMetrics,
+		c.checkNames, c.readLog, c.readOutbound, c.readTraces, c.readServer, c.readCache, c.readAddresses, c.readIdentity, c.readIdentityBlock, c.readRenewal, c.readDataDir, c.readLimits, c.readTuning, c.readMetrics,
 	} {
 		if err := read(s); err != nil {
 			return c.located(err)
@@ -97,8 +101,9 @@ func (c *Config) readAddresses(s *settings) error {
 	if net.ParseIP(c.Bind) == nil {
 		return starling.Invalidf("bind", "%q is not an IP address", c.Bind)
 	}
-	if ip := net.ParseIP(c.Advertise); ip == nil || ip.IsUnspecified() {
-		return starling.Invalidf("advertise", "%q: others need one IP address to reach this process (--advertise)", c.Advertise)
+	c.resolveAdvertise(s)
+	if ip := net.ParseIP(c.Advertise); s.advertiseFrom == "" && (ip == nil || ip.IsUnspecified()) {
+		return starling.Invalidf("advertise", "%q: others need one IP address to reach this process: give it, a subnet, an interface, or auto (--advertise)", c.Advertise)
 	}
 	for _, a := range c.Servers {
 		if _, port, err := net.SplitHostPort(a); err != nil || port == "" {
@@ -130,7 +135,7 @@ func (c *Config) readPorts(s *settings, httpBind string) {
 	at := func(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
 	quic, gossip := orPort(ports.QUIC, defaultQUICPort), orPort(ports.Gossip, defaultGossipPort)
 	s.httpAddr = at(httpBind, orPort(ports.HTTP, defaultHTTPPort))
-	s.quicAddr, s.advertisedQUIC = at(c.Bind, quic), at(c.Advertise, quic)
+	s.quicAddr, s.advertisedQUIC = at(c.Bind, quic), at(s.advertise, quic)
 	s.gossipAddr = at(c.Bind, gossip)
 	s.cellPort = orPort(ports.Cell, defaultCellPort)
 	if s.onlyMachine {

@@ -30,7 +30,8 @@ type SignInBlock struct {
 	DeviceClientSecretFile string  `hcl:"device_client_secret_file,optional"`
 	Prompt                 *string `hcl:"prompt,optional"`
 
-	CI []CIBlock `hcl:"ci,block"`
+	CI       []CIBlock            `hcl:"ci,block"`
+	Machines []MachineIssuerBlock `hcl:"machine,block"`
 }
 
 // CIBlock is a signin.CI.
@@ -47,7 +48,7 @@ type CIBlock struct {
 
 // signInFields can all change while a server runs.
 func signInFields() []string {
-	names := []string{"issuer", "client_id", "client_secret_file", "scopes", "name_claim", "groups_claim", "ca", "ttl", "max_age", "ci", "device_client_id", "device_client_secret_file", "prompt"}
+	names := []string{"issuer", "client_id", "client_secret_file", "scopes", "name_claim", "groups_claim", "ca", "ttl", "max_age", "ci", "device_client_id", "device_client_secret_file", "prompt", "machine"}
 	for i := range names {
 		names[i] = signInBlock + "." + names[i]
 	}
@@ -75,7 +76,10 @@ func (b *SignInBlock) read() (s signInSettings, err error) {
 	if t.MaxAge, err = sessionTime("max_age", b.MaxAge, signin.DefaultMaxAge, t.TTL, starling.MaxSessionAge); err != nil {
 		return s, err
 	}
-	if b.Issuer+b.ClientID+b.ClientSecretFile+b.DeviceClientID != "" || len(b.CI) == 0 {
+	if t.Machines, err = readMachineIssuers(b.Machines); err != nil {
+		return s, err
+	}
+	if b.Issuer+b.ClientID+b.ClientSecretFile+b.DeviceClientID != "" || len(b.CI)+len(b.Machines) == 0 {
 		t.Provider = &signin.Provider{
 			Issuer: b.Issuer, ClientID: b.ClientID, Scopes: b.Scopes, NameClaim: b.NameClaim, GroupsClaim: b.GroupsClaim,
 			DeviceClientID: b.DeviceClientID, Prompt: b.Prompt,

@@ -91,6 +91,9 @@ func (s *settings) checkRoles() error {
 }
 
 func (s *settings) checkKeysAndPaths() error {
+	if s.advertiseErr != nil {
+		return s.advertiseErr
+	}
 	if info, err := os.Stat(s.dataDir); err == nil && !info.IsDir() {
 		return starling.Invalidf("data_dir", "%s is a file: name a folder", s.dataDir)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/server/signin"
 	"github.com/starlingdeploy/starling/transport"
 )
 
@@ -90,6 +91,12 @@ func becomeMachine(ctx context.Context, cfg *settings, log *slog.Logger) (*enrol
 		Dir: cfg.dataDir, Region: cfg.region, Token: token, Servers: func() []string { return cfg.servers }, Logger: log.With("part", "enrol"),
 		Machine: rpc.RegisterRequest{Name: cfg.name, Zone: cfg.zone, Rack: cfg.rack, Tags: cfg.machine.Tags, Gossip: cfg.announcedGossip()},
 		Dial:    dialEnrolment(cfg.bind),
+	}
+	if b := cfg.identity; b != nil {
+		e.IDToken = b.token
+		if e.CA, err = input.ReadFile(b.CA); err != nil {
+			return nil, ofField("identity.ca", err)
+		}
 	}
 	if _, err := e.Credentials(ctx); err != nil {
 		return nil, refusal(err)
@@ -165,7 +172,7 @@ func (p *Process) revoke(names []string) {
 }
 
 // enrolment is with what a server lets machines in; nil: it does not.
-func (p *Process) enrolment() *server.Enrolment {
+func (p *Process) enrolment(sessions *signin.Sessions) *server.Enrolment {
 	if p.cfg.server.enrolCertFile == "" {
 		return nil
 	}
@@ -173,7 +180,11 @@ func (p *Process) enrolment() *server.Enrolment {
 		Sign: func(name string, key ed25519.PublicKey, ttl time.Duration, now time.Time) ([]byte, error) {
 			return p.wallet.held.Load().enroller.Sign(name, key, ttl, now)
 		},
-		CA:  func() []byte { return p.Credentials().Trust().PEM() },
-		TTL: p.cfg.server.machineTTL,
+		SignEphemeral: func(name string, key ed25519.PublicKey, ttl time.Duration, now time.Time) ([]byte, error) {
+			return p.wallet.held.Load().enroller.SignEphemeral(name, key, ttl, now)
+		},
+		Identify: sessions.Machine,
+		CA:       func() []byte { return p.Credentials().Trust().PEM() },
+		TTL:      p.cfg.server.machineTTL,
 	}
 }

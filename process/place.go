@@ -50,6 +50,10 @@ type place struct {
 
 	receipt atomic.Pointer[rpc.SignedText] // of ticket, for any goroutine
 
+	unreachable atomic.Bool // its peers cannot reach it
+	hadCompany  bool        // at the last check
+	packets     uint64      // that the cell's pool had received at the last check
+
 	ticket     rpc.Ticket       // no Cell: none yet
 	registered bool             // the last try went well
 	cell       *membership.Pool // nil: none yet
@@ -145,7 +149,7 @@ func (pl *place) run(ctx context.Context) (err error) {
 		case ctx.Err() != nil:
 			return nil
 		case errors.Is(err, starling.ErrConflict): // the servers have waited for the other one to be gone
-			return fmt.Errorf("this machine has no place in region %s: %w", pl.p.cfg.region, err)
+			return &NotLetIn{err}
 		}
 		if pl.cell == nil && pl.p.cfg.seeksServers {
 			if err := pl.findServers(ctx); err != nil {
@@ -171,18 +175,30 @@ func (pl *place) pause(ctx context.Context, wait time.Duration) error {
 	for {
 		select {
 		case <-time.After(wait):
-			if pl.cell == nil || !pl.registered || pl.alone() {
+			if pl.cell == nil || !pl.registered || pl.checkReachable() || pl.alone() {
 				return nil
 			}
 			wait = pl.nextLook()
 		case <-pl.moved:
 			return nil
 		case <-failed:
-			return pl.cell.Err()
+			return &NotLetIn{pl.cell.Err()}
 		case <-ctx.Done():
 			return nil
 		}
 	}
+}
+
+// checkReachable finds out whether peers can reach this machine, and reports whether the servers must be told.
+func (pl *place) checkReachable() (tell bool) {
+	packets := pl.cell.PacketsReceived()
+	unreachable := packets == pl.packets && !pl.alone() && pl.hadCompany
+	pl.packets, pl.hadCompany = packets, !pl.alone()
+	was := pl.unreachable.Swap(unreachable)
+	if unreachable && !was {
+		pl.log.Warn("peers cannot reach this machine: check advertise, NAT and the firewall with `starling doctor`", "gossip", pl.gossip)
+	}
+	return unreachable || was
 }
 
 // nextLook returns after which time to see whether this machine is alone.
@@ -194,6 +210,7 @@ func (pl *place) register(ctx context.Context, tags map[string]string) (rpc.Tick
 	cfg := pl.p.cfg
 	return pl.p.Servers.Register(ctx, rpc.RegisterRequest{
 		Name: cfg.name, Zone: cfg.zone, Rack: cfg.rack, Tags: tags, Gossip: pl.gossip, Receipt: pl.receipt.Load(),
+		Addr: pl.p.endpoint.Addr(), Unreachable: pl.unreachable.Load(),
 	})
 }
 

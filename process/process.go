@@ -58,6 +58,8 @@ type Process struct {
 	place         *place           // of a machine; nil: it is none
 
 	machine atomic.Pointer[agent.Agent] // nil until the machine role has started
+
+	serverWarnedAt atomic.Int64 // Unix time; see followNames
 }
 
 // New opens the ports, HTTP first so that the gossip can tell its address. Config.Finish comes before it.

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -60,15 +61,31 @@ func (r *reloader) handler(ctx context.Context) http.Handler {
 	mux.HandleFunc("POST /reload", func(w http.ResponseWriter, _ *http.Request) {
 		_ = json.NewEncoder(w).Encode(r.reload(ctx)) // the caller is gone, and the log has it
 	})
+	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, req *http.Request) {
+		ready := agent.Readiness{Waiting: []string{"this agent does not have the machine role"}}
+		if a := r.p.machine.Load(); a != nil {
+			ready = a.Readiness(req.Context())
+		}
+		_ = json.NewEncoder(w).Encode(ready) // the caller is gone
+	})
 	return mux
 }
 
 // Reload has the agent that runs in a data directory read its files again, and returns what became of that.
 func Reload(ctx context.Context, dataDir string) (*Reloaded, error) {
-	out, err := askToReload(ctx, dataDir)
+	return askAgent[Reloaded](ctx, dataDir, http.MethodPost, "/reload")
+}
+
+// Readiness asks the agent that runs in a data directory whether its apps are healthy.
+func Readiness(ctx context.Context, dataDir string) (*agent.Readiness, error) {
+	return askAgent[agent.Readiness](ctx, dataDir, http.MethodGet, "/ready")
+}
+
+func askAgent[T any](ctx context.Context, dataDir, method, path string) (*T, error) {
+	out, err := callSocket[T](ctx, dataDir, method, path)
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		return nil, starling.Advise(fmt.Errorf("this user may not reach the agent in %s", dataDir), "run this as the agent's user, or as root")
+		return nil, starling.Advise(fmt.Errorf("this user may not reach the agent in %s: %w", dataDir, fs.ErrPermission), "run this as the agent's user, or as root")
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED):
 		return nil, starling.Advise(fmt.Errorf("no agent answers in %s", dataDir),
 			"start it, or wait until it has started; if it runs with another data_dir, name that with --data-dir")
@@ -78,7 +95,7 @@ func Reload(ctx context.Context, dataDir string) (*Reloaded, error) {
 	return out, nil
 }
 
-func askToReload(ctx context.Context, dataDir string) (*Reloaded, error) {
+func callSocket[T any](ctx context.Context, dataDir, method, path string) (*T, error) {
 	dir, err := os.Open(dataDir)
 	if err != nil {
 		return nil, err
@@ -91,7 +108,7 @@ func askToReload(ctx context.Context, dataDir string) (*Reloaded, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", name)
 		},
 	}}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://agent/reload", nil)
+	req, err := http.NewRequestWithContext(ctx, method, "http://agent"+path, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -100,6 +117,6 @@ func askToReload(ctx context.Context, dataDir string) (*Reloaded, error) {
 		return nil, err
 	}
 	defer res.Body.Close()
-	out := &Reloaded{}
+	out := new(T)
 	return out, json.NewDecoder(io.LimitReader(res.Body, maxReloadedBytes)).Decode(out)
 }

@@ -30,6 +30,9 @@ func Run(ctx context.Context, conf *Config, log *slog.Logger, ready func(*Proces
 	for _, warning := range conf.Warnings() {
 		log.Warn(warning)
 	}
+	if cfg.advertiseErr != nil {
+		return cfg.advertiseErr
+	}
 	unlock, err := LockDataDir(cfg.dataDir)
 	if err != nil {
 		return err
@@ -50,6 +53,7 @@ func Run(ctx context.Context, conf *Config, log *slog.Logger, ready func(*Proces
 	p.stop = cancel
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { p.tracer.Run(ctx); return nil })
+	g.Go(func() error { return p.watchAddress(ctx) })
 	starting := p.startRoles(ctx, g)
 	if enrolment != nil {
 		g.Go(func() error { return p.renewCertificate(ctx, enrolment) })

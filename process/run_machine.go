@@ -90,7 +90,7 @@ func (p *Process) newMember(node starling.Node, moved func()) (*cell.Member, err
 	return cell.New(cell.Config{
 		Node: node,
 		Servers: cell.ServerClients(func(addr string) *rpc.Client {
-			return &rpc.Client{HTTP: &http.Client{Transport: oneServer{p.toServers, addr}}}
+			return &rpc.Client{HTTP: &http.Client{Transport: followNames{p, addr}}}
 		}),
 		Peers: cell.PeerClients(p.peer),
 		Verify: func(signed json.RawMessage) (*rpc.Feed, error) {

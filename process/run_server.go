@@ -69,7 +69,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	if err := errors.Join(p.metrics.Register(raft.Metrics()), p.metrics.Register(requests)); err != nil {
 		return errors.Join(err, raft.Close())
 	}
-	enrolment := p.enrolment()
+	enrolment := p.enrolment(sessions)
 	if _, err := p.sealKeys(p.cfg.region); err != nil {
 		return errors.Join(err, raft.Close())
 	}

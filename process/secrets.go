@@ -17,7 +17,7 @@ import (
 type confidant struct{ p *Process }
 
 // OpenAsk implements server.Confidant.
-func (c confidant) OpenAsk(ask rpc.SignedText) (string, rpc.SecretsAsk, error) {
+func (c confidant) OpenAsk(ask rpc.SignedText) (starling.Identity, rpc.SecretsAsk, error) {
 	return cell.OpenAsk(ask, c.p.cfg.region, c.p.endpoint.Credentials(), time.Now())
 }
 

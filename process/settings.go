@@ -22,6 +22,8 @@ type settings struct {
 	logLevel                 slog.Level
 
 	bind, advertise string // IP addresses
+	advertiseFrom   string // auto, an interface or a subnet; empty: the address is fixed
+	advertiseErr    error  // why advertiseFrom gave no address
 	advertisedQUIC  string // host:port that others reach this process at
 
 	// Where it listens, host:port.
@@ -39,8 +41,9 @@ type settings struct {
 	caFile, certFile, keyFile string
 	enrols                    bool // and has those files from then on
 	joinToken, joinTokenFile  string
-	gossip                    *GossipBlock // nil: a machine that is given its cell's key
-	seeksServers              bool         // in the region's gossip, where the servers' own ports may be other than the usual one
+	identity                  *IdentityBlock // in place of a join token; may be nil
+	gossip                    *GossipBlock   // nil: a machine that is given its cell's key
+	seeksServers              bool           // in the region's gossip, where the servers' own ports may be other than the usual one
 
 	uploadBytesPerSecond   int64
 	downloadBytesPerSecond int64

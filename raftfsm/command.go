@@ -192,6 +192,9 @@ func NewCommand(t Type, at time.Time, actor string, payload any) (Command, error
 	if skipsHooks(payload) {
 		c.Level = LevelSkipHooks
 	}
+	if needsEphemeral(payload) {
+		c.Level = LevelEphemeral
+	}
 	if NeedsTeams(payload) {
 		c.Level = LevelTeams
 	}

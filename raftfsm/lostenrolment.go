@@ -26,12 +26,13 @@ func (v View) beganAfter(at time.Time) bool {
 }
 
 // LostEnrolment reports whether m enrolled at a time of which this state has no record: before its servers started
-// empty, or between a snapshot and its restore. Any other machine that the roster lacks was removed on purpose.
+// empty, or between a snapshot and its restore. An ephemeral machine may also have been removed while it was cut off.
+// Any other machine that the roster lacks was removed on purpose.
 func (v View) LostEnrolment(m *starling.Machine, now time.Time) bool {
 	if have, ok := v.Machine(m.Name); ok && (have.Standing == starling.StandingRevoked || !have.Key.IsZero() && !reenrolled(m, have)) {
 		return false
 	}
-	return !v.removed(m) && v.enrolledUnseen(m, now)
+	return !v.removed(m) && (m.Ephemeral() || v.enrolledUnseen(m, now))
 }
 
 func (v View) enrolledUnseen(m *starling.Machine, now time.Time) bool {
@@ -52,7 +53,7 @@ type removal struct {
 // MustRememberRemoval reports whether a machine is revoked, or its receipt could undo its removal.
 func (v View) MustRememberRemoval(name string, now time.Time) bool {
 	m, ok := v.Machine(name)
-	return ok && (m.Standing == starling.StandingRevoked || v.enrolledUnseen(m, now))
+	return ok && (m.Standing == starling.StandingRevoked || !m.Ephemeral() && v.enrolledUnseen(m, now))
 }
 
 // removed reports whether m is known to have been removed after it enrolled.

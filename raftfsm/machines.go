@@ -19,26 +19,32 @@ func machineRow(r reader, name string) *row[starling.Machine] {
 }
 
 // admits returns the machine of that name, which may be nil, and the join token, if they let the machine in.
-func admits(r reader, p *MachineEnrol, now time.Time) (*row[starling.Machine], *row[starling.JoinToken], error) {
-	old := machineRow(r, p.Name)
-	token, err := proven(r, p.Token, p.Hash, now)
+func admits(r reader, p *MachineEnrol, now time.Time) (*row[starling.Machine], *starling.JoinToken, error) {
+	old, token := machineRow(r, p.Name), p.Grant
+	if token == nil {
+		stored, err := proven(r, p.Token, p.Hash, now)
+		if err != nil {
+			return nil, nil, err
+		}
+		token = stored.rec
+	}
 	switch {
-	case err != nil:
-		return nil, nil, err
 	case old != nil && old.rec.Standing == starling.StandingRevoked:
 		return nil, nil, revoked(p.Name)
-	case old != nil && old.rec.Key != p.Key:
+	case old != nil && old.rec.Key != p.Key && (!old.rec.Ephemeral() || old.rec.Key != p.Replaces):
 		return nil, nil, fmt.Errorf("%w: there is a machine %s already, with another key: give this one another name, or remove that one first: starling node remove %s",
 			starling.ErrConflict, p.Name, p.Name)
-	case !enrolledBy(old, token) && token.rec.Uses >= token.rec.MaxUses:
+	case p.Grant == nil && !enrolledBy(old, token) && token.Uses >= token.MaxUses && token.RemoveAfter > 0:
+		return nil, nil, fmt.Errorf("%w: join token %s allows %d machines at a time: waiting until one is removed", starling.ErrUnavailable, token.ID, token.MaxUses)
+	case p.Grant == nil && !enrolledBy(old, token) && token.Uses >= token.MaxUses:
 		return nil, nil, fmt.Errorf("%w: join token %s has been used by %d machines, which is all that it was made for: make another: starling node token create",
-			starling.ErrForbidden, token.rec.ID, token.rec.Uses)
+			starling.ErrForbidden, token.ID, token.Uses)
 	}
 	return old, token, nil
 }
 
-func enrolledBy(m *row[starling.Machine], k *row[starling.JoinToken]) bool {
-	return m != nil && m.rec.Token == k.rec.ID
+func enrolledBy(m *row[starling.Machine], k *starling.JoinToken) bool {
+	return m != nil && m.rec.Token == k.ID
 }
 
 func (t *tx) machineEnrol(p *MachineEnrol) (Result, error) {
@@ -53,17 +59,19 @@ func (t *tx) machineEnrol(p *MachineEnrol) (Result, error) {
 		return Result{}, err
 	}
 	m := starling.Machine{Name: p.Name, Standing: starling.StandingActive, EnrolledAt: t.now}
-	if old != nil {
+	if old != nil && old.rec.Key == p.Key {
 		m = *old.rec
 	}
-	m.Key, m.Token = p.Key, token.rec.ID
-	if err := grant(&m, token.rec, &p.MachineFacts); err != nil {
+	m.Key, m.Token, m.RemoveAfter = p.Key, token.ID, token.RemoveAfter
+	if err := grant(&m, token, &p.MachineFacts); err != nil {
 		return Result{}, err
 	}
+	if old != nil && old.rec.Key != p.Key {
+		t.dropMachine(old)
+		old = nil
+	}
 	if !enrolledBy(old, token) {
-		used := *token.rec
-		used.Uses++
-		put(t, tableJoinTokens, token, &row[starling.JoinToken]{rec: &used})
+		t.countUse(token.ID, 1)
 	}
 	return t.settle(old, &m, p.Max)
 }
@@ -115,7 +123,11 @@ func (t *tx) machineRegister(p *MachineRegister) (Result, error) {
 	if old != nil && sameMachine(old.rec, &m) {
 		return Result{Machine: old.rec, Cell: t.cellOf(old.rec)}, nil
 	}
-	return t.settle(old, &m, p.Max)
+	res, err := t.settle(old, &m, p.Max)
+	if res.Created && m.Ephemeral() {
+		t.countUse(m.Token, 1)
+	}
+	return res, err
 }
 
 // keepGranted takes over what a machine says of itself, but for what it was granted: that
@@ -123,6 +135,7 @@ func (t *tx) machineRegister(p *MachineRegister) (Result, error) {
 func keepGranted(m *starling.Machine, p *MachineRegister) error {
 	if l := p.Lost; l != nil {
 		m.Key, m.Token, m.EnrolledAt, m.Granted, m.Tags, m.Zone = l.Key, l.Token, l.EnrolledAt, l.Granted, l.Tags, l.Zone
+		m.RemoveAfter = l.RemoveAfter
 	}
 	tags := make(map[string]string, len(p.Tags))
 	maps.Copy(tags, p.Tags)
@@ -310,12 +323,7 @@ func (t *tx) machineRemove(p *MachineRemove) (Result, error) {
 		return Result{}, fmt.Errorf("%w: machine %s is revoked: to forget it makes its old certificates good again until they expire; if its key is destroyed: starling node remove %s --force",
 			starling.ErrConflict, p.Name, p.Name)
 	}
-	gone := *old.rec
-	t.move(old, &gone, "")
-	if r := t.machine(p.Name); r != nil {
-		drop(t, tableMachines, r)
-	}
-	t.meta.Machines--
+	t.dropMachine(old)
 	if p.Remember {
 		t.rememberRemovals(removal{p.Name, t.now})
 	}

@@ -44,6 +44,11 @@ type MachineEnrol struct {
 	Token string          `json:"token"` // ID
 	Hash  starling.Digest `json:"hash"`
 	Max   int             `json:"max"` // machines of a cell, 1 to starling.MaxCellMachines
+
+	// Grant takes the place of Token and Hash when a server has verified the machine's identity token.
+	Grant *starling.JoinToken `json:"grant,omitempty"`
+	// Replaces is the key of the ephemeral machine of this name, which the leader has found dead. That machine is removed.
+	Replaces starling.Digest `json:"replaces,omitzero"`
 }
 
 // MachineRegister records where a machine is that has a certificate, and makes it known

@@ -30,8 +30,13 @@ const (
 type Enrolment struct {
 	// Sign makes a machine's certificate; *pki.Enroller has the method.
 	Sign func(name string, key ed25519.PublicKey, ttl time.Duration, now time.Time) (chainPEM []byte, err error)
-	CA   func() []byte // the cluster's CA certificates in PEM, for the machines
-	TTL  time.Duration // of a machine's certificate; 0: pki.DefaultMachineTTL
+	// SignEphemeral is Sign for ephemeral machines.
+	SignEphemeral func(name string, key ed25519.PublicKey, ttl time.Duration, now time.Time) (chainPEM []byte, err error)
+	// Identify returns what a machine's identity token grants. Nil: only join tokens are accepted.
+	Identify func(ctx context.Context, idToken, machine string) (*starling.JoinToken, error)
+
+	CA  func() []byte // the cluster's CA certificates in PEM, for the machines
+	TTL time.Duration // of a machine's certificate; 0: pki.DefaultMachineTTL
 }
 
 func (e *Enrolment) setDefaults() error {
@@ -48,6 +53,13 @@ func (e *Enrolment) setDefaults() error {
 		return starling.Invalidf("tls.machine_ttl", "%s is less than %s", e.TTL, pki.MinMachineTTL)
 	}
 	return nil
+}
+
+func (e *Enrolment) sign(name string, key ed25519.PublicKey, ephemeral bool, now time.Time) ([]byte, error) {
+	if ephemeral {
+		return e.SignEphemeral(name, key, e.TTL, now)
+	}
+	return e.Sign(name, key, e.TTL, now)
 }
 
 // EnrolHandler answers callers without a certificate, who may ask for one and nothing else.
@@ -98,12 +110,17 @@ func (s *Server) enrol(r *http.Request) (*rpc.EnrolResponse, error) {
 	if err != nil {
 		return nil, err
 	}
+	if identify := s.cfg.Enrolment.Identify; req.IDToken != "" && identify != nil {
+		if admission.Grant, err = identify(ctx, req.IDToken, req.Name); err != nil {
+			return nil, err
+		}
+	}
 	ticket, err := s.askLeader(ctx, admission)
 	if err != nil {
 		return nil, err
 	}
 	now := s.cfg.Now()
-	cert, err := s.cfg.Enrolment.Sign(req.Name, key, s.cfg.Enrolment.TTL, now)
+	cert, err := s.cfg.Enrolment.sign(req.Name, key, ticket.Ephemeral, now)
 	if err != nil {
 		return nil, fmt.Errorf("enrol %s: %w", req.Name, err)
 	}
@@ -180,16 +197,25 @@ func (s *Server) serveAdmit(w http.ResponseWriter, r *http.Request, c *caller) e
 func (s *Server) admit(ctx context.Context, t *term, a rpc.Admission) (rpc.Ticket, error) {
 	facts := raftfsm.MachineFacts{Name: a.Name, Zone: a.Zone, Rack: a.Rack, Tags: a.Tags, Gossip: a.Gossip}
 	v := s.cfg.FSM.View()
-	if m, ok := v.Machine(a.Name); ok && !a.Key.IsZero() && m.Key == a.Key {
-		return s.register(ctx, t, facts, nil)
+	holder, taken := v.Machine(a.Name)
+	if taken && !a.Key.IsZero() && holder.Key == a.Key {
+		return s.register(ctx, t, facts, "", nil)
 	}
-	if a.Token == "" {
+	if a.Token == "" && a.Grant == nil {
 		return rpc.Ticket{}, fmt.Errorf("%w: region %s has no machine %s with this key: it needs a join token", starling.ErrForbidden, s.cfg.Region, a.Name)
 	}
-	enrol := raftfsm.MachineEnrol{MachineFacts: facts, Key: a.Key, Token: a.Token, Hash: a.Hash, Max: s.cfg.CellMax}
+	enrol := raftfsm.MachineEnrol{MachineFacts: facts, Key: a.Key, Token: a.Token, Hash: a.Hash, Max: s.cfg.CellMax, Grant: a.Grant}
+	if taken && holder.Ephemeral() {
+		enrol.Replaces = holder.Key
+	}
 	// Checked before the proposal, so that nobody without a good token can fill the log.
 	if err := v.MayEnrol(&enrol, t.now()); err != nil {
 		return rpc.Ticket{}, err
+	}
+	if !enrol.Replaces.IsZero() {
+		if err := t.checkTakeover(holder, a.Gossip); err != nil {
+			return rpc.Ticket{}, err
+		}
 	}
 	res, err := s.propose(ctx, "machine:"+a.Name, raftfsm.TypeMachineEnrol, enrol)
 	if err != nil {
@@ -232,7 +258,7 @@ func (s *Server) renew(req *rpc.RenewRequest, c *caller) (*rpc.RenewResponse, er
 	case m.Key != pki.KeyDigest(key):
 		return nil, fmt.Errorf("%w: machine %s enrolled with another key", starling.ErrForbidden, c.Name)
 	}
-	cert, err := s.cfg.Enrolment.Sign(c.Name, key, s.cfg.Enrolment.TTL, s.cfg.Now())
+	cert, err := s.cfg.Enrolment.sign(c.Name, key, m.Ephemeral(), s.cfg.Now())
 	if err != nil {
 		return nil, fmt.Errorf("renew %s: %w", c.Name, err)
 	}

@@ -125,6 +125,7 @@ func (s *Server) runTerm(ctx context.Context, changed <-chan struct{}) error {
 		return t.chore(ctx, "the caches still hold something that was deleted; retrying", sweep)
 	})
 	g.Go(func() error { return t.chore(ctx, "an app cannot move here yet; retrying", t.welcome) })
+	g.Go(func() error { return t.chore(ctx, "cannot remove ephemeral machines; retrying", t.removeExpired) })
 	g.Go(func() error { return t.keepLogs(ctx) })
 	g.Go(func() error { return t.sinks.Run(ctx) })
 	g.Go(func() error { return t.trace(ctx, first) })

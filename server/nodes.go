@@ -29,6 +29,7 @@ func (s *Server) Nodes(ctx context.Context, f starling.NodeFilter) []starling.No
 	}
 	if t := s.leaderTerm(); t != nil {
 		t.fill(ctx, out)
+		t.markUnreachable(out)
 		for i := range out {
 			t.unsandboxed.tell(&out[i])
 		}
@@ -123,7 +124,12 @@ func (s *Server) Node(ctx context.Context, name string) (*starling.NodeDetail, e
 		return nil, fmt.Errorf("node %.80q: %w in region %s", name, starling.ErrNotFound, s.cfg.Region)
 	}
 	if t != nil {
-		defer func() { t.unsandboxed.tell(&d.NodeStatus) }() // beside what its cell tells
+		defer func() { // beside what its cell tells
+			one := []starling.NodeStatus{d.NodeStatus}
+			t.markUnreachable(one)
+			d.NodeStatus = one[0]
+			t.unsandboxed.tell(&d.NodeStatus)
+		}()
 	}
 	if d.Cell == "" {
 		return d, nil
@@ -198,7 +204,7 @@ func (s *Server) CreateJoinToken(ctx context.Context, actor string, n starling.N
 		return nil, fmt.Errorf("make a secret: %w", err)
 	}
 	res, err := s.propose(ctx, actor, raftfsm.TypeJoinTokenCreate, raftfsm.JoinTokenCreate{Token: starling.JoinToken{
-		ID: id, Name: n.Name, Hash: text.Hash(), Zone: n.Zone, Tags: n.Tags,
+		ID: id, Name: n.Name, Hash: text.Hash(), Zone: n.Zone, Tags: n.Tags, RemoveAfter: n.RemoveAfter,
 		MaxUses:   cmp.Or(n.Uses, starling.DefaultJoinTokenUses),
 		ExpiresAt: s.stateTime().UTC().Add(cmp.Or(n.TTL.D(), starling.DefaultJoinTokenTTL)),
 	}})

@@ -31,24 +31,29 @@ func (s *Server) serveRegister(w http.ResponseWriter, r *http.Request, c *caller
 	if err != nil {
 		s.cfg.Logger.Warn("ignoring an invalid enrolment receipt", "machine", c.Name, "err", err)
 	}
-	t, err := s.register(r.Context(), c.term, facts, lost)
+	if err := checkEphemeral(s.cfg.FSM.View(), c.Identity, lost); err != nil {
+		return err
+	}
+	t, err := s.register(r.Context(), c.term, facts, req.Addr, lost)
 	if lost != nil && errors.Is(err, starling.ErrConflict) { // as from older servers; a conflict would end the agent
 		return fmt.Errorf("%w: cannot restore the enrolment of %s: %v", starling.ErrUnavailable, c.Name, err)
 	}
 	if err != nil {
 		return err
 	}
+	c.term.state.Cells.SetUnreachable(c.Name, req.Unreachable, c.term.now())
 	return answer(w, t)
 }
 
-func (s *Server) register(ctx context.Context, t *term, facts raftfsm.MachineFacts, lost *starling.Machine) (rpc.Ticket, error) {
+// register records a machine. addr is its QUIC address, or empty if it did not tell.
+func (s *Server) register(ctx context.Context, t *term, facts raftfsm.MachineFacts, addr string, lost *starling.Machine) (rpc.Ticket, error) {
 	command := raftfsm.MachineRegister{MachineFacts: facts, Max: s.cfg.CellMax, Lost: lost}
 	v := s.cfg.FSM.View()
 	m, same := v.Registered(&command)
 	if same && m.Cell != "" {
 		return s.ticket(t, v, m)
 	}
-	if err := s.onlyOne(ctx, t, &facts); err != nil {
+	if err := s.onlyOne(ctx, t, &facts, addr); err != nil {
 		return rpc.Ticket{}, err
 	}
 	res, err := s.propose(ctx, "machine:"+facts.Name, raftfsm.TypeMachineRegister, command)
@@ -60,8 +65,8 @@ func (s *Server) register(ctx context.Context, t *term, facts raftfsm.MachineFac
 
 // onlyOne refuses a machine that calls from another address than the one by which its cell
 // sees it alive: one of the two is a copy. It may only just have moved: then the cell soon
-// ceases to see it there.
-func (s *Server) onlyOne(ctx context.Context, t *term, facts *raftfsm.MachineFacts) error {
+// ceases to see it there, or sees it at the new address.
+func (s *Server) onlyOne(ctx context.Context, t *term, facts *raftfsm.MachineFacts, addr string) error {
 	m, ok := s.cfg.FSM.View().Machine(facts.Name)
 	if !ok || m.Gossip == facts.Gossip || m.Gossip == "" || !t.state.Cells.Sees(m, t.now()) {
 		return nil
@@ -72,11 +77,21 @@ func (s *Server) onlyOne(ctx context.Context, t *term, facts *raftfsm.MachineFac
 	default:
 		return fmt.Errorf("too many machines call from new addresses at once: %w", starling.ErrUnavailable)
 	}
-	for end := t.now().Add(moveWithin); t.now().Before(end); {
+	began, originalSpoke := t.now(), false
+	for t.now().Sub(began) < moveWithin {
 		if err := retry.Sleep(ctx, decideEvery); err != nil {
 			return fmt.Errorf("machine %s calls from another address: %w: %w", m.Name, starling.ErrUnavailable, err)
 		}
 		if !t.state.Cells.Sees(m, t.now()) {
+			return nil
+		}
+		originalSpoke = originalSpoke || t.state.Cells.SpeaksFromRecordedAddress(m, began.Add(time.Second))
+	}
+	if !originalSpoke && addr != "" {
+		switch seen, err := t.askCell(ctx, m); {
+		case err != nil:
+			return fmt.Errorf("%w: cannot ask the cell where machine %s is: %v", starling.ErrUnavailable, m.Name, err)
+		case seen.Node.Addr == addr:
 			return nil
 		}
 	}
@@ -96,7 +111,7 @@ func (s *Server) ticket(t *term, v raftfsm.View, m *starling.Machine) (rpc.Ticke
 	}
 	out := rpc.Ticket{
 		Region: s.cfg.Region, Cell: cell.Name, Slot: m.Slot, Version: cell.Version, Tags: m.Tags,
-		Key: key, KeyEpoch: cell.KeyEpoch, Servers: []string{},
+		Key: key, KeyEpoch: cell.KeyEpoch, Servers: []string{}, Ephemeral: m.Ephemeral(),
 	}
 	if out.Receipt, err = s.signReceipt(m); err != nil {
 		return rpc.Ticket{}, err

@@ -143,6 +143,9 @@ func (s *Server) serveRoute(w http.ResponseWriter, r *http.Request, rt rpcRoute)
 			}
 		}
 		c.term = t
+		if r.Pattern != rpc.RouteRegister && s.cfg.FSM.View().Superseded(id) {
+			return fmt.Errorf("another machine has taken the name %s: %w", id.Name, starling.ErrFenced)
+		}
 	}
 	return rt.serve(w, r, c)
 }

@@ -26,9 +26,9 @@ func sealedWith(letters ...string) seal.Keys {
 // openly speaks with machines without seals and signatures.
 type openly struct{}
 
-func (openly) OpenAsk(ask rpc.SignedText) (string, rpc.SecretsAsk, error) {
+func (openly) OpenAsk(ask rpc.SignedText) (starling.Identity, rpc.SecretsAsk, error) {
 	var want rpc.SecretsAsk
-	return string(ask.Signature), want, json.Unmarshal(ask.Payload, &want)
+	return starling.Identity{Name: string(ask.Signature)}, want, json.Unmarshal(ask.Payload, &want)
 }
 
 func (openly) Tell(_ string, _ *rpc.SecretsAsk, values rpc.SecretValues) (rpc.SignedText, error) {

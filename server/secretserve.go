@@ -26,7 +26,7 @@ const maxBorrowedBytes = 32 << 20
 // Confidant speaks with machines about secrets, by this server's certificate; see cell.AskSecrets.
 type Confidant interface {
 	// OpenAsk returns which machine asks for what. ErrForbidden: none of this region does.
-	OpenAsk(ask rpc.SignedText) (machine string, want rpc.SecretsAsk, err error)
+	OpenAsk(ask rpc.SignedText) (machine starling.Identity, want rpc.SecretsAsk, err error)
 	Tell(machine string, want *rpc.SecretsAsk, values rpc.SecretValues) (rpc.SignedText, error)
 }
 
@@ -40,11 +40,14 @@ func (s *Server) serveSecrets(w http.ResponseWriter, r *http.Request, _ *caller)
 	if s.cfg.Confidant == nil {
 		return fmt.Errorf("server %s cannot serve secrets: %w", s.cfg.Name, starling.ErrUnavailable)
 	}
-	machine, want, err := s.cfg.Confidant.OpenAsk(ask)
+	id, want, err := s.cfg.Confidant.OpenAsk(ask)
 	if err != nil {
 		return err
 	}
-	entitled := func(v raftfsm.View) bool { return mayKnow(v, s.cfg.Region, machine, &want.SecretVersions) }
+	machine := id.Name
+	entitled := func(v raftfsm.View) bool {
+		return !v.Superseded(id) && mayKnow(v, s.cfg.Region, machine, &want.SecretVersions)
+	}
 	if v := s.cfg.FSM.View(); !entitled(v) && !s.waitView(r.Context(), route.MirrorWait, entitled) { // it may be ahead of this server
 		return fmt.Errorf("machine %s runs no release of app %.80q with these secrets: %w", machine, want.App, starling.ErrForbidden)
 	}

@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -18,7 +19,7 @@ func (s *Server) reportedWarnings() []starling.Warning {
 	if t == nil {
 		return nil
 	}
-	return append(t.state.Caches.Warnings(), t.state.Cells.Warnings(t.now())...)
+	return slices.Concat(t.state.Caches.Warnings(), t.state.Cells.Warnings(t.now()), t.state.Cells.UnreachableWarnings(t.now()))
 }
 
 // memberWarnings names the servers, caches and workers that gossip has lost.

@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"errors"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -50,6 +51,15 @@ func agentCommand() *cobra.Command {
 				log.Debug("the process wakes up more often than it need", "error", err)
 			}
 			err = process.Run(cmd.Context(), cfg, log, nil)
+			for errors.Is(err, process.ErrAddressChanged) {
+				log.Warn("restarting the agent", "reason", err)
+				next, readErr := read()
+				if readErr != nil {
+					return readErr
+				}
+				next.ReloadBy(process.Reloads{Read: read, Signals: hangups})
+				err = process.Run(cmd.Context(), next, next.Logger(cmd.ErrOrStderr()), nil)
+			}
 			if err != nil && cfg.LogJSON {
 				log.Error("the agent ends", "error", err)
 				return &exitError{code: exitCode(err)}
@@ -84,7 +94,7 @@ var textFlags = []struct {
 	{"rack", "rack within the zone", func(c *process.Config) *string { return &c.Rack }},
 	{"data-dir", "where everything is kept", func(c *process.Config) *string { return &c.DataDir }},
 	{"bind", "IP address to listen on", func(c *process.Config) *string { return &c.Bind }},
-	{"advertise", "IP address that others reach this process at", func(c *process.Config) *string { return &c.Advertise }},
+	{"advertise", "IP address at which others reach this process, or auto, an interface or a subnet", func(c *process.Config) *string { return &c.Advertise }},
 	{"join-token", "join token of a machine that has no certificate yet (better: a file, see join_token_file)", func(c *process.Config) *string { return &c.JoinToken }},
 	{"log-level", "debug, info, warn or error", func(c *process.Config) *string { return &c.LogLevel }},
 }

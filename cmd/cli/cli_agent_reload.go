@@ -47,8 +47,7 @@ opens no port and writes nothing, so the agent may be running. Exit 2: something
 }
 
 func agentReloadCommand() *cobra.Command {
-	var files []string
-	var dataDir string
+	var local localAgent
 	var asJSON bool
 	c := &cobra.Command{
 		Use:   "reload",
@@ -58,14 +57,9 @@ took and what needs a restart. Nothing is interrupted. Run it as the agent's use
 Exit 2: a file is wrong, and nothing has changed.`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if dataDir == "" {
-				cfg, err := process.Load(files)
-				if err != nil {
-					return &exitError{exitUsage, "nothing has changed: " + err.Error()}
-				}
-				if dataDir = cfg.DataDir; dataDir == "" {
-					return &exitError{exitUsage, files[0] + " has no data_dir: name the agent's with --data-dir"}
-				}
+			dataDir, err := local.dataDir()
+			if err != nil {
+				return &exitError{exitUsage, "nothing has changed: " + err.Error()}
 			}
 			r, err := process.Reload(cmd.Context(), dataDir)
 			if err != nil {
@@ -85,8 +79,7 @@ Exit 2: a file is wrong, and nothing has changed.`,
 			return err
 		},
 	}
-	c.Flags().StringArrayVar(&files, "config", []string{usualAgentFile}, "agent file, by whose data_dir the agent is found; may be given several times")
-	c.Flags().StringVar(&dataDir, "data-dir", "", "the agent's data directory, in place of --config")
+	local.register(c)
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return c
 }
@@ -104,4 +97,29 @@ func printReloaded(w io.Writer, r *process.Reloaded) {
 	for _, warning := range r.Warnings {
 		fmt.Fprintln(w, "warning:", warning)
 	}
+}
+
+// localAgent holds the flags that find the agent on this host.
+type localAgent struct {
+	files []string
+	dir   string
+}
+
+func (l *localAgent) register(c *cobra.Command) {
+	c.Flags().StringArrayVar(&l.files, "config", []string{usualAgentFile}, "agent file, by whose data_dir the agent is found; may be given several times")
+	c.Flags().StringVar(&l.dir, "data-dir", "", "the agent's data directory, in place of --config")
+}
+
+func (l *localAgent) dataDir() (string, error) {
+	if l.dir != "" {
+		return l.dir, nil
+	}
+	cfg, err := process.Load(l.files)
+	if err != nil {
+		return "", err
+	}
+	if cfg.DataDir == "" {
+		return "", fmt.Errorf("%s has no data_dir: name the agent's with --data-dir", l.files[0])
+	}
+	return cfg.DataDir, nil
 }

@@ -31,7 +31,7 @@ func nodeCommand() *cobra.Command {
 			}),
 		standingCommand("cordon", "Exclude a machine from deployments and leave its apps running", (*client.Client).CordonNode),
 		nodeRevokeCommand(),
-		nodeRemoveCommand(),
+		nodeRemoveCommand(), nodeWaitReadyCommand(),
 		group("token", "Tokens with which machines enrol", joinTokenCreateCommand(),
 			apiCommand("list", "List join tokens, without their secrets", exactArgs(0), listJoinTokens),
 			apiCommand("revoke ID", "End a join token at once; machines that came with it stay", exactArgs(1),
@@ -105,6 +105,9 @@ func showNode(cmd *cobra.Command, a *apiFlags, d *starling.NodeDetail) error {
 		by := "a certificate made by hand"
 		if m.Token != "" {
 			by = "join token " + m.Token
+		}
+		if m.Ephemeral() {
+			by += fmt.Sprintf(" (ephemeral: removed after %s of absence)", m.RemoveAfter)
 		}
 		if _, err := fmt.Fprintf(out, "\nenrolled %s with %s; gossips at %s; tags %s\n", m.EnrolledAt.Format(time.RFC3339), by, cmp.Or(m.Gossip, "?"), tagText(m.Tags)); err != nil {
 			return err
@@ -234,73 +237,33 @@ func nodeRevokeCommand() *cobra.Command {
 
 func nodeRemoveCommand() *cobra.Command {
 	var force bool
-	c := apiCommand("remove NAME", "Forget a machine that is gone; one that still runs comes back", exactArgs(1),
-		func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
-			return c.RemoveNode(cmd.Context(), args[0], force)
-		})
-	c.Flags().BoolVar(&force, "force", false, "even if it is revoked: its old certificates are good again until they expire")
-	return c
-}
-
-func joinTokenCreateCommand() *cobra.Command {
-	var n starling.NewJoinToken
-	var ttl time.Duration
-	var tags []string
-	c := apiCommand("create", "Make a join token; it is printed once", exactArgs(0),
-		func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) (err error) {
-			n.TTL = starling.Duration(ttl)
-			if n.Tags, err = parseTags(tags); err != nil {
-				return err
+	var many starling.NodeRemoval
+	c := apiCommand("remove NAME", "Remove a machine that is gone, or all that match --selector; one that still runs comes back", atMostOneArg,
+		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
+			switch {
+			case len(args) == 1 && many == starling.NodeRemoval{}:
+				return c.RemoveNode(cmd.Context(), args[0], force)
+			case len(args) == 1 || many.Selector == "" || force:
+				return starling.Invalidf("NAME", "give either a name, optionally with --force, or --selector, optionally with --dry-run")
 			}
-			k, err := c.CreateJoinToken(cmd.Context(), n)
+			names, err := c.RemoveNodes(cmd.Context(), many)
 			if err != nil {
 				return err
 			}
-			if a.json {
-				return printJSON(cmd.OutOrStdout(), k)
+			heading := "REMOVED"
+			if many.DryRun {
+				heading = "WOULD REMOVE"
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "join token %s, for %d machines until %s\nshown only now: %s\n",
-				k.ID, k.MaxUses, k.ExpiresAt.Format(time.RFC3339), k.Text)
-			return err
+			return a.show(cmd, names, heading, func(row func(...any)) {
+				for _, name := range names {
+					row(name)
+				}
+			})
 		})
-	f := c.Flags()
-	f.StringVar(&n.Name, "name", "", "what it is for")
-	f.IntVar(&n.Uses, "uses", starling.DefaultJoinTokenUses, "how many machines may enrol with it")
-	f.DurationVar(&ttl, "ttl", starling.DefaultJoinTokenTTL, "how long it is valid")
-	f.StringVar(&n.Zone, "zone", "", "the zone that its machines must be in")
-	f.StringArrayVar(&tags, "tag", nil, "KEY=VALUE: a tag that its machines get, and cannot change; may be given again")
+	c.Flags().BoolVar(&force, "force", false, "even if it is revoked: its old certificates are good again until they expire")
+	c.Flags().StringVar(&many.Selector, "selector", "", "remove the machines that match, such as 'role == web', and are neither alive nor revoked")
+	c.Flags().BoolVar(&many.DryRun, "dry-run", false, "with --selector: only list the machines")
 	return c
-}
-
-// parseTags reads KEY=VALUE pairs.
-func parseTags(pairs []string) (map[string]string, error) {
-	var tags map[string]string
-	for _, p := range pairs {
-		k, v, ok := strings.Cut(p, "=")
-		if !ok || k == "" || v == "" {
-			return nil, starling.Invalidf("--tag", "%q: want KEY=VALUE", p)
-		}
-		if have, twice := tags[k]; twice && have != v {
-			return nil, starling.Invalidf("--tag", "%s is given as %s and as %s", k, have, v)
-		}
-		if tags == nil {
-			tags = map[string]string{}
-		}
-		tags[k] = v
-	}
-	return tags, nil
-}
-
-func listJoinTokens(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
-	tokens, err := c.JoinTokens(cmd.Context())
-	if err != nil {
-		return err
-	}
-	return a.show(cmd, tokens, "ID\tNAME\tZONE\tTAGS\tUSES\tEXPIRES\tREVOKED", func(row func(...any)) {
-		for _, k := range tokens {
-			row(k.ID, k.Name, k.Zone, tagText(k.Tags), fmt.Sprintf("%d of %d", k.Uses, k.MaxUses), k.ExpiresAt.Format(time.RFC3339), k.Revoked)
-		}
-	})
 }
 
 func cellCommand() *cobra.Command {

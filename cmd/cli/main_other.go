@@ -19,13 +19,14 @@ func runKeeper(context.Context, []string) (code int, done bool) { return 0, fals
 
 func notLetInCode(error) int { return 0 }
 
-func agentCommand() *cobra.Command        { return linuxCommand("agent") }
-func devCommand() *cobra.Command          { return linuxCommand("dev") }
-func recoverCommand() *cobra.Command      { return linuxCommand("recover") }
-func snapshotCommand() *cobra.Command     { return linuxCommand("snapshot") }
-func auditVerifyCommand() *cobra.Command  { return linuxCommand("verify") }
-func artifactPushCommand() *cobra.Command { return linuxCommand("push") }
-func artifactPullCommand() *cobra.Command { return linuxCommand("pull") }
+func agentCommand() *cobra.Command         { return linuxCommand("agent") }
+func nodeWaitReadyCommand() *cobra.Command { return linuxCommand("wait-ready") }
+func devCommand() *cobra.Command           { return linuxCommand("dev") }
+func recoverCommand() *cobra.Command       { return linuxCommand("recover") }
+func snapshotCommand() *cobra.Command      { return linuxCommand("snapshot") }
+func auditVerifyCommand() *cobra.Command   { return linuxCommand("verify") }
+func artifactPushCommand() *cobra.Command  { return linuxCommand("push") }
+func artifactPullCommand() *cobra.Command  { return linuxCommand("pull") }
 
 func exportAttestation(context.Context, *client.Client, *starling.Attestation, string) error {
 	return needsLinux("--dir")

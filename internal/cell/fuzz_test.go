@@ -75,7 +75,7 @@ func FuzzMessages(f *testing.F) {
 			}
 		}
 		if who, want, err := OpenAsk(rpc.SignedText{Payload: b}, "us", credulous{}, time.Time{}); err == nil {
-			_, _ = TellSecrets(who, &want, nil, credulous{}) // its key may be none
+			_, _ = TellSecrets(who.Name, &want, nil, credulous{}) // its key may be none
 		}
 		if values, err := read(rpc.SignedText{Payload: b}, credulous{}, time.Time{}); err == nil {
 			t.Errorf("secrets that nobody has sealed: %q", values)

@@ -240,9 +240,7 @@ func look(cell string, g Gossip, revoked []string) *View {
 			words[name] = w
 		}
 	}
-	v := NewView(cell, g.Members(), words, barring(revoked))
-	v.left = g.Left()
-	return v
+	return NewView(cell, g.Members(), words, barring(revoked)).WithLeft(g.Left())
 }
 
 func barring(names []string) func(string) bool {

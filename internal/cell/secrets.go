@@ -60,18 +60,18 @@ func AskSecrets(region, machine string, want rpc.SecretVersions, by Signer) (ask
 }
 
 // OpenAsk returns who asks for which secrets, if a machine of that region has signed it.
-func OpenAsk(ask rpc.SignedText, region string, by Verifier, at time.Time) (machine string, want rpc.SecretsAsk, err error) {
+func OpenAsk(ask rpc.SignedText, region string, by Verifier, at time.Time) (machine starling.Identity, want rpc.SecretsAsk, err error) {
 	id, err := by.VerifyText(askContext, ask.Payload, ask.Signature, ask.Chain, at)
 	if err != nil {
-		return "", want, fmt.Errorf("question for secrets: %w", err)
+		return machine, want, fmt.Errorf("question for secrets: %w", err)
 	}
 	if err := json.Unmarshal(ask.Payload, &want); err != nil {
-		return "", want, starling.Invalidf("payload", "not valid JSON: %v", err)
+		return machine, want, starling.Invalidf("payload", "not valid JSON: %v", err)
 	}
 	if !id.Has(starling.RoleMachine) || id.Region != region || want.Region != region {
-		return "", want, fmt.Errorf("question for secrets: %s is no machine of region %s: %w", id, region, starling.ErrForbidden)
+		return machine, want, fmt.Errorf("question for secrets: %s is no machine of region %s: %w", id, region, starling.ErrForbidden)
 	}
-	return id.Name, want, nil
+	return id, want, nil
 }
 
 // TellSecrets seals values for the machine that has asked for them.

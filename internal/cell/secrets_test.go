@@ -38,11 +38,11 @@ func TestOnlyWhoAsksReadsSecrets(t *testing.T) {
 		t.Fatal(err)
 	}
 	who, want, err := OpenAsk(ask, "us", server, now)
-	if err != nil || who != "m1" || want.App != "shop" || want.Versions["DB_PASSWORD"] != 7 {
+	if err != nil || who.Name != "m1" || want.App != "shop" || want.Versions["DB_PASSWORD"] != 7 {
 		t.Fatalf("%s, %+v, %v", who, want, err)
 	}
 	values := rpc.SecretValues{"DB_PASSWORD": []byte("correct horse")}
-	told, err := TellSecrets(who, &want, values, server)
+	told, err := TellSecrets(who.Name, &want, values, server)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,11 +57,11 @@ func TestOnlyWhoAsksReadsSecrets(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	forged, err := TellSecrets(who, &want, values, relay)
+	forged, err := TellSecrets(who.Name, &want, values, relay)
 	if err != nil {
 		t.Fatal(err)
 	}
-	abroad, err := TellSecrets(who, &want, values, node("s9", "eu", starling.RoleServer))
+	abroad, err := TellSecrets(who.Name, &want, values, node("s9", "eu", starling.RoleServer))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -164,7 +164,7 @@ func BenchmarkTellSecrets(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		told, err := TellSecrets(who, &want, values, server)
+		told, err := TellSecrets(who.Name, &want, values, server)
 		if err != nil {
 			b.Fatal(err)
 		}

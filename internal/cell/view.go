@@ -51,6 +51,12 @@ type View struct {
 	muted  int
 }
 
+// WithLeft returns the view with the members that announced their shutdown.
+func (v View) WithLeft(names []string) *View {
+	v.left = names
+	return &v
+}
+
 // NewView elects the relays among the living members: by rendezvous, so that losing
 // one changes only its own place. No messages are needed for it. Members that see different
 // pools may for a moment report to different speakers, and the leader tells by Merge which of

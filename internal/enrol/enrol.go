@@ -29,6 +29,10 @@ type Config struct {
 	Now     func() time.Time // nil: time.Now
 	Logger  *slog.Logger
 	Early   <-chan struct{} // has Renew renew at once; may be nil
+
+	// IDToken, if set, takes the place of Token, and is called for each attempt. CA is then the cluster's, in PEM.
+	IDToken func(context.Context) (string, error)
+	CA      []byte
 }
 
 func (c *Config) now() time.Time {
@@ -63,7 +67,7 @@ func (c *Config) Credentials(ctx context.Context) (*pki.Credentials, error) {
 		c.Logger.Warn("the certificate has expired while this machine was off: it enrols again with its key", "expired", have.Leaf.NotAfter)
 	}
 	if err := c.enrolAndKeep(ctx, kept); err != nil {
-		if have != nil && c.Token == "" && errors.Is(err, starling.ErrForbidden) {
+		if have != nil && c.Token == "" && c.IDToken == nil && errors.Is(err, starling.ErrForbidden) {
 			err = fmt.Errorf("its certificate has expired, and it is not let in with its key: remove the machine (starling node remove %s), and give it a new join_token: %w", c.Machine.Name, err)
 		}
 		return nil, err
@@ -77,7 +81,7 @@ func (c *Config) Credentials(ctx context.Context) (*pki.Credentials, error) {
 // enrolAndKeep keeps the key before any server hears of it: whatever is lost after that, it is the
 // same machine which asks again.
 func (c *Config) enrolAndKeep(ctx context.Context, kept *Kept) error {
-	if (kept == nil || kept.CA == nil) && c.Token == "" {
+	if (kept == nil || kept.CA == nil) && c.Token == "" && c.IDToken == nil {
 		return starling.Invalidf("join_token", "this machine has no certificate: give it a join token (--join-token, join_token or join_token_file), made by `starling node token create`")
 	}
 	if kept == nil {
@@ -107,7 +111,7 @@ func (c *Config) Enrol(ctx context.Context, keyPEM, caPEM []byte) (*rpc.EnrolRes
 	}
 	var pause backoff
 	for told := false; ; {
-		res, err := c.round(ctx, r, &pause)
+		res, err := c.identifiedRound(ctx, r, &pause)
 		if err == nil {
 			return res, nil
 		}
@@ -119,6 +123,16 @@ func (c *Config) Enrol(ctx context.Context, keyPEM, caPEM []byte) (*rpc.EnrolRes
 			told = true
 		}
 	}
+}
+
+// identifiedRound is round with a fresh identity token, if the machine has a source of them.
+func (c *Config) identifiedRound(ctx context.Context, r *request, pause *backoff) (_ *rpc.EnrolResponse, err error) {
+	if c.IDToken != nil {
+		if r.IDToken, err = c.IDToken(ctx); err != nil { // early in a boot, its source may not be up yet
+			return nil, errors.Join(err, retry.Sleep(ctx, pause.after(err)))
+		}
+	}
+	return c.round(ctx, r, pause)
 }
 
 // request is what is sent, but for its time, and whom to send it to.
@@ -142,7 +156,7 @@ func (c *Config) request(keyPEM, caPEM []byte) (*request, error) {
 		}
 		r.cas = append(r.cas, text.CA)
 	}
-	if len(caPEM) > 0 {
+	if caPEM = slices.Concat(caPEM, c.CA); len(caPEM) > 0 {
 		known, err := pki.Fingerprints(caPEM)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", CAFile, err)

@@ -23,10 +23,11 @@ import (
 
 // Pool is this process's part in the gossip of its region or of its cell. Its methods are safe for concurrent use.
 type Pool struct {
-	conf   Config
-	logger *slog.Logger
-	serf   *serf.Serf
-	addr   string // advertised gossip address
+	conf    Config
+	logger  *slog.Logger
+	serf    *serf.Serf
+	addr    string // advertised gossip address
+	sockets *socketTransport
 
 	ring *memberlist.Keyring // nil: plain text
 
@@ -113,6 +114,7 @@ func open(conf Config, sc *serf.Config) (*Pool, error) {
 	local := p.serf.Memberlist().LocalNode()
 	p.addr = net.JoinHostPort(local.Addr.String(), strconv.Itoa(int(local.Port)))
 	p.self.Store(&p.addr)
+	p.sockets = transport
 	p.owned.Go(func() { p.watch(events, &transport.pacer) })
 	if conf.Cell != "" {
 		p.owned.Go(func() { p.keepAnnouncing(ctx) })
@@ -381,3 +383,7 @@ func (p *Pool) Close() error {
 	}
 	return fmt.Errorf("close the gossip pool: %w", err)
 }
+
+// PacketsReceived counts the UDP packets that have arrived. Members probe each other every second, so a count that
+// stands still beside live members means that they cannot reach this one.
+func (p *Pool) PacketsReceived() uint64 { return p.sockets.received.Load() }

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-sockaddr"
@@ -37,6 +38,8 @@ type socketTransport struct {
 	closed  chan struct{}
 	once    sync.Once
 	readers sync.WaitGroup
+
+	received atomic.Uint64 // packets
 }
 
 // listenSockets opens both ports. With port 0, the UDP port of the number that TCP was given may be in use.
@@ -72,6 +75,7 @@ func (t *socketTransport) readPackets() {
 		if err != nil || n == 0 {
 			continue
 		}
+		t.received.Add(1)
 		select {
 		case t.packets <- &memberlist.Packet{Buf: bytes.Clone(buf[:n]), From: from, Timestamp: time.Now()}:
 			runtime.Gosched() // on one core, memberlist's handler would otherwise fall behind and drop messages

@@ -63,6 +63,8 @@ type EnrolRequest struct {
 	Tags   map[string]string `json:"tags,omitempty"`
 	Gossip string            `json:"gossip"` // host:port of its gossip in the cell
 	At     time.Time         `json:"at"`     // by the machine's clock
+
+	IDToken string `json:"id_token,omitempty"` // of an OpenID Connect issuer, in place of Token
 }
 
 // EnrolResponse makes a machine of the caller.
@@ -93,19 +95,23 @@ type RegisterRequest struct {
 	Gossip string            `json:"gossip"` // host:port
 
 	Receipt *SignedText `json:"receipt,omitempty"` // of its last Ticket
+
+	Addr        string `json:"addr,omitempty"`        // host:port of its QUIC endpoint
+	Unreachable bool   `json:"unreachable,omitempty"` // it knows live members of its cell, but gets no packet from any
 }
 
 // Ticket is a machine's place in its region. It holds a secret, the gossip key.
 type Ticket struct {
-	Region   string            `json:"region"`
-	Cell     string            `json:"cell"`
-	Slot     int               `json:"slot"`
-	Version  uint64            `json:"version,omitempty"` // of the cell's roster, which names the machine
-	Tags     map[string]string `json:"tags,omitempty"`    // the machine's, as recorded
-	Key      []byte            `json:"key,omitempty"`     // of the cell's gossip, of 16, 24 or 32 bytes; empty: plain text
-	KeyEpoch uint64            `json:"key_epoch"`
-	Seeds    []string          `json:"seeds,omitempty"` // gossip addresses of other members, MaxTicketSeeds at most
-	Servers  []string          `json:"servers"`         // QUIC addresses
+	Region    string            `json:"region"`
+	Cell      string            `json:"cell"`
+	Slot      int               `json:"slot"`
+	Version   uint64            `json:"version,omitempty"` // of the cell's roster, which names the machine
+	Tags      map[string]string `json:"tags,omitempty"`    // the machine's, as recorded
+	Key       []byte            `json:"key,omitempty"`     // of the cell's gossip, of 16, 24 or 32 bytes; empty: plain text
+	KeyEpoch  uint64            `json:"key_epoch"`
+	Seeds     []string          `json:"seeds,omitempty"` // gossip addresses of other members, MaxTicketSeeds at most
+	Servers   []string          `json:"servers"`         // QUIC addresses
+	Ephemeral bool              `json:"ephemeral,omitempty"`
 	// Receipt proves the enrolment to servers that were restored from an earlier snapshot.
 	Receipt *SignedText `json:"receipt,omitempty"`
 }

@@ -19,6 +19,8 @@ type Admission struct {
 	Key   starling.Digest `json:"key"`             // SHA-256 of the public key that the machine has shown to hold
 	Token string          `json:"token,omitempty"` // ID of its join token; empty: the key is known already
 	Hash  starling.Digest `json:"hash,omitzero"`   // SHA-256 of the token's secret
+
+	Grant *starling.JoinToken `json:"grant,omitempty"` // what its verified identity token allows, in place of Token
 }
 
 // Enrol asks for a certificate, on a stream of the kind for that. A *starling.BusyError says when to

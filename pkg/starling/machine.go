@@ -46,6 +46,8 @@ type Machine struct {
 	// With neither, an earlier release drained it, and its agent keeps that release's behaviour.
 	Cordoned bool `json:"cordoned,omitempty"`
 	Evicted  bool `json:"evicted,omitempty"`
+
+	RemoveAfter Duration `json:"remove_after,omitzero"` // if set, the machine is ephemeral, and is removed after this absence
 }
 
 // Cell is a set of machines that gossip in one pool and swarm together, near each other
@@ -72,6 +74,8 @@ type JoinToken struct {
 	CreatedAt time.Time         `json:"created_at"`
 	ExpiresAt time.Time         `json:"expires_at"`
 	Revoked   bool              `json:"revoked,omitempty"`
+
+	RemoveAfter Duration `json:"remove_after,omitzero"` // if set, its machines are ephemeral, and Uses counts only those still enrolled
 }
 
 // Slots is a set of a cell's slots, as a bitmap of MaxCellMachines bits at most.

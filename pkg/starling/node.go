@@ -42,6 +42,9 @@ type Identity struct {
 	Region  string
 	Name    string
 	Roles   []Role
+
+	// EphemeralKey is the digest of an ephemeral machine's public key, and zero for others. Its name may have passed to another machine.
+	EphemeralKey Digest `json:",omitzero"`
 }
 
 // Has reports whether id may act as r.

@@ -87,6 +87,8 @@ type NewJoinToken struct {
 	TTL  Duration          `json:"ttl"`  // 0: 24 h
 	Zone string            `json:"zone,omitempty"`
 	Tags map[string]string `json:"tags,omitempty"`
+
+	RemoveAfter Duration `json:"remove_after,omitzero" doc:"Makes its machines ephemeral: they are removed after this absence"`
 }
 
 // The defaults of a NewJoinToken.

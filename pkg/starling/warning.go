@@ -5,11 +5,12 @@ type WarningKind string
 
 // The kinds of warnings.
 const (
-	WarningExpiry        WarningKind = "expiry"         // a certificate or a token ends soon, or has ended
-	WarningCacheFull     WarningKind = "cache_full"     // a cache cannot store what it is given, or soon will not
-	WarningMachineAbsent WarningKind = "machine_absent" // machines that are expected are not heard
-	WarningMemberAbsent  WarningKind = "member_absent"  // the same of a server, a cache or a worker
-	WarningAudit         WarningKind = "audit"          // a stream, a copy or the chain of the audit trail is held up
+	WarningExpiry             WarningKind = "expiry"              // a certificate or a token ends soon, or has ended
+	WarningCacheFull          WarningKind = "cache_full"          // a cache cannot store what it is given, or soon will not
+	WarningMachineAbsent      WarningKind = "machine_absent"      // machines that are expected are not heard
+	WarningMemberAbsent       WarningKind = "member_absent"       // the same of a server, a cache or a worker
+	WarningMachineUnreachable WarningKind = "machine_unreachable" // machines reach the servers, but their peers cannot reach them
+	WarningAudit              WarningKind = "audit"               // a stream, a copy or the chain of the audit trail is held up
 )
 
 // Warning is something that an operator should see to. None is stored: it is listed for as long as its cause lasts.

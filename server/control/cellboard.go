@@ -33,6 +33,8 @@ type CellBoard struct {
 	pools    map[string]poolCache // by app
 	tallies  map[countKey]*regionTally
 	heard    int // reports taken in this term
+
+	unreachable map[string]time.Time // by machine: when it last said that its peers cannot reach it
 }
 
 // cellState is one cell as the leader sees it.
@@ -43,6 +45,7 @@ type cellState struct {
 	came     []time.Time         // when each was first seen there; zero: at the beginning of the term
 	vacated  map[int]uint64      // by slot: the version of the roster by which its last machine had left it
 	lostAt   map[int]time.Time   // by slot: since when reports no longer show a machine that did not announce its shutdown
+	absence  absence
 
 	reports  map[string]*cellEntry // by relay; maxReportsPerCell at most
 	heardAt  time.Time             // of the last report; zero: none in this term
@@ -88,7 +91,7 @@ type regionTally struct {
 }
 
 func newCellBoard(region string, since time.Time) *CellBoard {
-	return &CellBoard{region: region, since: since, cells: map[string]*cellState{}, tallies: map[countKey]*regionTally{}, pools: map[string]poolCache{}}
+	return &CellBoard{region: region, since: since, cells: map[string]*cellState{}, tallies: map[countKey]*regionTally{}, pools: map[string]poolCache{}, unreachable: map[string]time.Time{}}
 }
 
 // look takes in who belongs to which cell, forgets what has fallen silent, and drops the
@@ -182,7 +185,7 @@ func (b *CellBoard) refresh(v raftfsm.View, record *starling.Cell, now time.Time
 		}
 		c.machines[m.Slot] = m
 		switch {
-		case m.Slot < len(old) && old[m.Slot] != nil && old[m.Slot].Name == m.Name:
+		case m.Slot < len(old) && old[m.Slot] != nil && sameInstance(old[m.Slot], m):
 			c.came[m.Slot] = came[m.Slot]
 		case b.primed:
 			c.came[m.Slot] = now
@@ -211,6 +214,7 @@ func (b *CellBoard) stalled(now time.Time, took time.Duration) {
 		for slot, at := range c.lostAt {
 			c.lostAt[slot] = moved(at, now, took)
 		}
+		c.absence.stalled(now, took)
 		for _, e := range c.reports {
 			e.at = moved(e.at, now, took)
 		}

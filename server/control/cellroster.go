@@ -13,7 +13,7 @@ import (
 func (c *cellState) noteDepartures(previous []*starling.Machine) {
 	c.alive, c.seen = slices.Clone(c.alive), slices.Clone(c.seen) // callers may still read the old ones
 	for slot, was := range previous {
-		if m := c.machineAt(slot); was != nil && (m == nil || m.Name != was.Name) {
+		if m := c.machineAt(slot); was != nil && (m == nil || !sameInstance(was, m)) {
 			c.vacated[slot] = c.cell.Version
 			c.alive.Clear(slot)
 			c.seen.Clear(slot)

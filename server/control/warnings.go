@@ -13,8 +13,8 @@ const (
 	maxToldKinds    = 16
 )
 
-// Absent names the machines that should be there and that no cell sees, in the order of cells and slots. Drained ones
-// may be away. False: the term is too young to tell.
+// Absent names the machines that should be there and that no cell sees, in the order of cells and slots. Drained and
+// ephemeral ones may be away. False: the term is too young to tell.
 func (b *CellBoard) Absent(now time.Time) (names []string, known bool) {
 	if !b.Known(now) {
 		return nil, false
@@ -24,7 +24,7 @@ func (b *CellBoard) Absent(now time.Time) (names []string, known bool) {
 	for _, name := range SortedKeys(b.cells) {
 		c := b.cells[name]
 		for slot, m := range c.machines {
-			if m != nil && !c.alive.Has(slot) && m.Standing == starling.StandingActive && !now.Before(c.awaitedUntil(slot)) {
+			if b.missing(c, slot, now) && m.Standing == starling.StandingActive && !m.Ephemeral() {
 				names = append(names, m.Name)
 			}
 		}

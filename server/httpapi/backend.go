@@ -139,6 +139,8 @@ type Backend interface {
 	// SetStanding changes what the region makes of a machine; ErrConflict if it is not what
 	// it must be before.
 	SetStanding(ctx context.Context, actor string, c starling.StandingChange) (*starling.Machine, error)
+	// RemoveMachines removes the selected machines that are gone, and returns their names.
+	RemoveMachines(ctx context.Context, actor string, r starling.NodeRemoval) ([]string, error)
 	// RemoveMachine forgets a machine; a revoked one only with force.
 	RemoveMachine(ctx context.Context, actor, name string, force bool) error
 	Cells() []starling.CellStatus // by name

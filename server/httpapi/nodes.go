@@ -47,6 +47,8 @@ type joinTokenDoc struct {
 	CreatedAt time.Time         `json:"created_at"`
 	ExpiresAt time.Time         `json:"expires_at"`
 	Revoked   bool              `json:"revoked"`
+
+	RemoveAfter starling.Duration `json:"remove_after,omitzero" doc:"Set if its machines are ephemeral"`
 }
 
 // issuedJoinDoc shows a join token, this once.
@@ -56,7 +58,7 @@ type issuedJoinDoc struct {
 }
 
 func documentJoinToken(k *starling.JoinToken) joinTokenDoc {
-	return joinTokenDoc{k.ID, k.Name, k.Zone, k.Tags, k.Uses, k.MaxUses, k.CreatedAt, k.ExpiresAt, k.Revoked}
+	return joinTokenDoc{k.ID, k.Name, k.Zone, k.Tags, k.Uses, k.MaxUses, k.CreatedAt, k.ExpiresAt, k.Revoked, k.RemoveAfter}
 }
 
 func (a *api) registerNodes() {
@@ -109,6 +111,19 @@ func (a *api) registerNodes() {
 		demand: needsRole(),
 	}, func(ctx context.Context, in *nodeRemoval) (*none, error) {
 		return nothing(a.Backend.RemoveMachine(ctx, callOf(ctx).actor, in.Name, in.Force))
+	})
+	register(a, route{
+		method: http.MethodPost, path: "/v1/node-removals", id: "remove-nodes", summary: "Remove the machines that match a selector and are gone, and list their names",
+		role: starling.ACLOperator, place: atLeader, body: starling.NodeRemoval{},
+		demand: needsRole(),
+	}, func(ctx context.Context, _ *none) (*answer[[]string], error) {
+		c := callOf(ctx)
+		var r starling.NodeRemoval
+		if err := decode(c.body, &r); err != nil {
+			return nil, err
+		}
+		names, err := a.Backend.RemoveMachines(ctx, c.actor, r)
+		return &answer[[]string]{a.Backend.Leader().Index, names}, err
 	})
 	a.registerStanding("drain", "Stop all apps on a machine, and keep it empty until that is taken back", starling.StandingDraining, needsAct(starling.ActOperate, (*api).onRegion))
 	a.registerStanding("cordon", "Exclude a machine from deployments and leave its apps running", starling.StandingDraining, needsAct(starling.ActOperate, (*api).onRegion))

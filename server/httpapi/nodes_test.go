@@ -45,6 +45,10 @@ func (b *backend) RemoveMachine(_ context.Context, actor, name string, force boo
 	return err
 }
 
+func (*backend) RemoveMachines(context.Context, string, starling.NodeRemoval) ([]string, error) {
+	return []string{}, nil
+}
+
 func (b *backend) Cells() []starling.CellStatus {
 	out := []starling.CellStatus{}
 	for _, c := range b.fsm.View().Cells() {

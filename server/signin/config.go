@@ -50,6 +50,8 @@ type Trust struct {
 	Roots    *x509.CertPool // behind the issuers' certificates; nil: the system's
 	TTL      time.Duration  // of a session's secret
 	MaxAge   time.Duration  // of a session
+
+	Machines []MachineIssuer
 }
 
 // Provider is the company's identity provider.

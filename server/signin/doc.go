@@ -7,6 +7,7 @@
 //   - sessions.go: a session's beginning, renewal and end. pass.go: its signed form.
 //   - people.go: the company's provider, whose client the server is. jobs.go: tokens of GitHub Actions and GitLab CI.
 //   - providers.go: where Entra ID, Google and Okta differ from each other.
+//   - machines.go: identity tokens with which machines enrol.
 //   - issuer.go: an issuer's keys, and what every token of it must fulfil.
 //
 // It has no long-lived goroutines.

@@ -48,6 +48,9 @@ func (s *Sessions) Believe(t Trust) {
 	for _, c := range t.CI {
 		add(c.Issuer)
 	}
+	for _, m := range t.Machines {
+		add(m.Issuer)
+	}
 	s.trust.Store(&trusted{t, issuers, s.newHTTP(t.Roots), s.cfg.Logger})
 }
 

@@ -1,0 +1,79 @@
+package agent
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// Readiness says whether a machine runs what it should.
+type Readiness struct {
+	Waiting []string `json:"waiting"` // why it does not; empty: it is ready
+	Healthy []string `json:"healthy"` // apps
+}
+
+// Readiness asks the agent's loop.
+func (a *Agent) Readiness(ctx context.Context) Readiness {
+	select {
+	case <-a.appRoutes.ready:
+		told := make(chan Readiness, 1)
+		a.run.post(readinessAsked{a: a, told: told})
+		select {
+		case r := <-told:
+			return r
+		case <-ctx.Done():
+		case <-a.run.ctx.Done():
+		}
+	default:
+	}
+	return Readiness{Waiting: []string{"the agent is starting or stopping"}}
+}
+
+type readinessAsked struct {
+	light
+	common
+	a    *Agent
+	told chan Readiness // has room
+}
+
+func (e readinessAsked) apply() {
+	r := Readiness{Waiting: []string{}, Healthy: []string{}}
+	switch {
+	case e.a.learned == nil:
+		r.Waiting = append(r.Waiting, "the machine does not know yet which apps to run")
+	case e.a.learned.drained:
+		r.Waiting = append(r.Waiting, "the machine is drained")
+	}
+	for _, name := range slices.Sorted(maps.Keys(e.a.apps)) {
+		p := e.a.apps[name]
+		if p.rec.Goal == nil || p.wanted().IsZero() {
+			continue
+		}
+		if why := p.notReady(); why != "" {
+			r.Waiting = append(r.Waiting, name+": "+starling.Clip(p.ops.vault.hide(why), starling.MaxReasonBytes))
+		} else {
+			r.Healthy = append(r.Healthy, name)
+		}
+	}
+	e.told <- r
+}
+
+// notReady is empty if a release of the app runs and is healthy, even the previous one during a rollout.
+func (p *app) notReady() string {
+	if p.broken != nil {
+		return "the agent has failed for this app"
+	}
+	if p.rec.Running != nil && p.resumed && p.op == nil {
+		return p.ails()
+	}
+	switch state, reason, _ := p.state(); {
+	case reason != "":
+		return string(state) + ": " + reason
+	case state == starling.MachineStaged, state == "":
+		return "waiting for its wave"
+	default:
+		return string(state)
+	}
+}

@@ -1,0 +1,182 @@
+package bench
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+const (
+	maxReplacements = 100
+	replaceSteps    = 5                // in which the fleet is replaced once
+	replacePause    = 2 * time.Second  // between steps, at least
+	killedShare     = 50               // one machine in so many is killed; the others shut down
+	gossipForgets   = 30 * time.Second // a real cell takes 15 minutes, at a far lower rate of change
+)
+
+// FleetReplace is the replacement of all machines, several times over.
+type FleetReplace struct {
+	Machines    int            `json:"machines"` // that were replaced
+	Seconds     float64        `json:"seconds"`
+	Deployments int            `json:"deployments"` // that succeeded meanwhile; any other end fails the run
+	Before      FleetFootprint `json:"before"`
+	After       FleetFootprint `json:"after"`
+}
+
+// FleetFootprint is what the fleet costs the largest server at rest.
+type FleetFootprint struct {
+	MemoryMB      float64 `json:"memory_mb"` // resident and anonymous, so without the mapped Raft log
+	SnapshotBytes int     `json:"snapshot_bytes"`
+}
+
+// enrolsItself reports whether a machine is one of those that arrive with a handshake of their own.
+func (f *fleet) enrolsItself(n *starling.Node) bool {
+	last := robotNode(f.region, f.cfg.Enrol).Name
+	return len(n.Name) == len(last) && n.Name < last
+}
+
+// replace replaces the oldest machines step by step, while one deployment follows another.
+func (f *fleet) replace(ctx context.Context, api *client.Client) (err error) {
+	if f.cfg.Replace == 0 {
+		return nil
+	}
+	out := &FleetReplace{Machines: f.cfg.Replace * f.cfg.Machines}
+	f.res.Replace = out
+	if out.Before, err = f.footprint(ctx, api); err != nil {
+		return err
+	}
+	began, replaced := time.Now(), make(chan struct{})
+	g, during := errgroup.WithContext(ctx)
+	g.Go(func() error {
+		defer close(replaced)
+		step := max(1, f.cfg.Machines/replaceSteps)
+		for first := 0; first < out.Machines; first += step {
+			f.cfg.Tell.Tell("replacing", float64(first), float64(out.Machines), "machines")
+			if err := f.replaceStep(during, first, min(first+step, out.Machines)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	g.Go(func() error { return f.keepDeploying(during, api, replaced, &out.Deployments) })
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	out.Seconds = time.Since(began).Seconds()
+	out.After, err = f.footprint(ctx, api)
+	return err
+}
+
+// replaceStep starts the successors of the machines from first to end, and then stops those.
+func (f *fleet) replaceStep(ctx context.Context, first, end int) error {
+	g, starting := errgroup.WithContext(ctx)
+	g.SetLimit(registerInFlight)
+	g.Go(func() error { return retry.Sleep(starting, replacePause) })
+	for i := first; i < end; i++ {
+		g.Go(func() error {
+			n := robotNode(f.region, i+f.cfg.Machines)
+			t, err := f.place(starting, &n)
+			if err == nil {
+				f.start(n, t)
+			}
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	f.mu.Lock()
+	cells := slices.Collect(maps.Values(f.cells))
+	f.mu.Unlock()
+	for _, c := range cells {
+		c.post(ctx, func() {
+			for i := max(0, 2*first-end); i < end; i++ { // one of the step before may have been between two cells
+				c.terminate(robotNode(f.region, i).Name, i%killedShare != 0)
+			}
+		})
+	}
+	return nil
+}
+
+// terminate ends a member for good, if it is in this cell.
+func (c *fleetCell) terminate(name string, announced bool) {
+	r := c.stop(name)
+	if r == nil {
+		return
+	}
+	if announced {
+		n := r.node
+		n.Alive, c.left[name] = false, true
+		c.setNode(n)
+	}
+	c.after(gossipForgets, func() {
+		delete(c.left, name)
+		c.leave(r)
+		c.f.mu.Lock()
+		delete(c.f.homes, r)
+		c.f.mu.Unlock()
+	})
+}
+
+func (f *fleet) keepDeploying(ctx context.Context, api *client.Client, stop <-chan struct{}, succeeded *int) error {
+	const firstSeed = 1 << 33 // of no other deployment
+	for ; ; *succeeded++ {
+		select {
+		case <-stop:
+			return nil
+		default:
+		}
+		d, err := f.submit(ctx, api, firstSeed+uint64(*succeeded))
+		if err != nil {
+			return err
+		}
+		if _, err := api.Act(ctx, d.ID, starling.ActionApprove); err != nil {
+			return err
+		}
+		if _, err := f.until(ctx, api, d.ID, func(d *starling.Deployment) bool { return d.Phase == starling.PhaseSucceeded }); err != nil {
+			return err
+		}
+	}
+}
+
+// footprint waits until only the live machines are enrolled, rests, and measures.
+func (f *fleet) footprint(ctx context.Context, api *client.Client) (out FleetFootprint, err error) {
+	for end := time.Now().Add(fleetWholeWithin); ; {
+		cells, err := api.Cells(ctx)
+		if err != nil {
+			return out, err
+		}
+		enrolled := 0
+		for _, c := range cells {
+			enrolled += c.Machines
+		}
+		if enrolled == f.cfg.Machines {
+			break
+		}
+		if time.Now().After(end) {
+			return out, fmt.Errorf("%d machines are enrolled, and %d are running", enrolled, f.cfg.Machines)
+		}
+		if err := retry.Sleep(ctx, time.Second); err != nil {
+			return out, err
+		}
+	}
+	if err := retry.Sleep(ctx, f.cfg.Steady); err != nil {
+		return out, err
+	}
+	servers, err := usageOfEach(f.servers)
+	if err != nil {
+		return out, err
+	}
+	var snapshot bytes.Buffer
+	err = api.SaveSnapshot(ctx, &snapshot)
+	return FleetFootprint{spreadOf(servers, func(u usage) float64 { return u.ownMB }).Max, snapshot.Len()}, err
+}

@@ -1,0 +1,27 @@
+package starling
+
+import "time"
+
+// Bounds and default of the absence after which an ephemeral machine is removed.
+const (
+	MinRemoveAfter     = 10 * time.Second
+	DefaultRemoveAfter = 10 * time.Minute
+	MaxRemoveAfter     = 30 * 24 * time.Hour
+)
+
+// CheckRemoveAfter accepts 0, which means that machines are not ephemeral.
+func CheckRemoveAfter(field string, d time.Duration) error {
+	if d != 0 && (d < MinRemoveAfter || d > MaxRemoveAfter) {
+		return Invalidf(field, "%s is not between %s and %s", d, MinRemoveAfter, MaxRemoveAfter)
+	}
+	return nil
+}
+
+// Ephemeral reports whether the machine is removed automatically when it is gone.
+func (m *Machine) Ephemeral() bool { return m.RemoveAfter > 0 }
+
+// NodeRemoval selects machines to remove. Only those that are neither alive nor revoked are removed.
+type NodeRemoval struct {
+	Selector string `json:"selector" doc:"As an app's targets, such as role == web"`
+	DryRun   bool   `json:"dry_run,omitempty" doc:"Only list them"`
+}
