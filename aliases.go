@@ -60,6 +60,7 @@ const (
 	DefaultDiskMB             = starling.DefaultDiskMB
 	DefaultDrain              = starling.DefaultDrain
 	DefaultHookTimeout        = starling.DefaultHookTimeout
+	DefaultHostTokenTTL       = starling.DefaultHostTokenTTL
 	DefaultJoinTokenTTL       = starling.DefaultJoinTokenTTL
 	DefaultJoinTokenUses      = starling.DefaultJoinTokenUses
 	DefaultKeep               = starling.DefaultKeep
@@ -207,6 +208,8 @@ const (
 	MaxHookAttempts           = starling.MaxHookAttempts
 	MaxHookLogBytes           = starling.MaxHookLogBytes
 	MaxHookSecretBytes        = starling.MaxHookSecretBytes
+	MaxHostTokenTTL           = starling.MaxHostTokenTTL
+	MaxHostTokenUses          = starling.MaxHostTokenUses
 	MaxIdempotencyKeyBytes    = starling.MaxIdempotencyKeyBytes
 	MaxJoinTokens             = starling.MaxJoinTokens
 	MaxLabels                 = starling.MaxLabels
@@ -259,6 +262,7 @@ const (
 	MaxStrategyRegions        = starling.MaxStrategyRegions
 	MaxTailLines              = starling.MaxTailLines
 	MaxTraceChunks            = starling.MaxTraceChunks
+	MaxUpgradeTimeout         = starling.MaxUpgradeTimeout
 	MaxUsers                  = starling.MaxUsers
 	MaxWaves                  = starling.MaxWaves
 	MaxWebhooks               = starling.MaxWebhooks
@@ -347,6 +351,7 @@ const (
 	SwitchSharedPort          = starling.SwitchSharedPort
 	SwitchSockets             = starling.SwitchSockets
 	SwitchStopFirst           = starling.SwitchStopFirst
+	TagSelfUpgrade            = starling.TagSelfUpgrade
 	TakeoverBegun             = starling.TakeoverBegun
 	TakeoverDone              = starling.TakeoverDone
 	TakeoverReturned          = starling.TakeoverReturned
@@ -484,6 +489,7 @@ type (
 	IssuedWebhook      = starling.IssuedWebhook
 	JoinToken          = starling.JoinToken
 	JoinTokenText      = starling.JoinTokenText
+	JoinedHost         = starling.JoinedHost
 	KeyStep            = starling.KeyStep
 	Keyring            = starling.Keyring
 	KeyringChange      = starling.KeyringChange
@@ -502,6 +508,7 @@ type (
 	MachineReport      = starling.MachineReport
 	MachineState       = starling.MachineState
 	Manifest           = starling.Manifest
+	MemberUpgrades     = starling.MemberUpgrades
 	Metric             = starling.Metric
 	MetricVerdict      = starling.MetricVerdict
 	Mirror             = starling.Mirror
@@ -717,6 +724,8 @@ func LastOperator(tokens []*Token, id string, now time.Time) bool {
 func MaskSecrets(values ...[]byte) *strings.Replacer  { return starling.MaskSecrets(values...) }
 func MaskTokens(s string) string                      { return starling.MaskTokens(s) }
 func MaskURLs(s string) string                        { return starling.MaskURLs(s) }
+func MemberName(host string, roles []Role) string     { return starling.MemberName(host, roles) }
+func MemberRoles(roles []Role) []Role                 { return starling.MemberRoles(roles) }
 func MergeAccused(all []Accused) []Accused            { return starling.MergeAccused(all) }
 func MissingSecrets(app string, names []string) error { return starling.MissingSecrets(app, names) }
 func Nearness(a, b *Node) SourceKind                  { return starling.Nearness(a, b) }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -96,7 +97,13 @@ func (a *activation) prepare(ctx context.Context, goal *starling.Goal) error {
 			return err
 		}
 	}
-	return a.preHook(ctx)
+	if !goal.Deploy.Upgrade {
+		return a.preHook(ctx)
+	}
+	if a.upgrade == nil {
+		return errors.New("this machine's agent file has no upgrade block")
+	}
+	return a.upgrade(ctx, a.dir.tree(goal.Artifact), rpc.UpgradeAttempt(goal))
 }
 
 func (a *activation) preHook(ctx context.Context) error {

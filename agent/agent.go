@@ -260,7 +260,7 @@ func (a *Agent) app(name string) *app {
 		rec: &record{Version: recordVersion, Inherited: &inherited{}}, releases: map[starling.Digest]*release{}, removing: map[starling.Digest]bool{},
 	}
 	p.ops = operator{
-		dir: p.dir, root: a.conf.Root, node: a.node, env: a.conf.Env, keeper: a.conf.Keeper, scopes: a.conf.Systemd, ports: a.ports, users: a.users, log: p.log,
+		dir: p.dir, root: a.conf.Root, node: a.node, env: a.conf.Env, keeper: a.conf.Keeper, scopes: a.conf.Systemd, ports: a.ports, users: a.users, log: p.log, upgrade: a.conf.Upgrade,
 		out:     applog.NewFile(p.dir.join(outputName), starling.DefaultLogMB<<20, starling.DefaultLogFiles, p.log),
 		systemd: systemd.Driver{Bus: systemd.Bus{Address: a.conf.SystemBus}},
 		native: native.New(native.Config{AppDir: string(p.dir), DataDir: p.dir.data(), LogFile: p.dir.join(outputName),

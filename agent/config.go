@@ -63,6 +63,10 @@ type Config struct {
 
 	Secrets SecretsFunc // nil: releases that name secrets are refused
 
+	// Upgrade makes the binary in a release's directory the agent's own, and returns once that runs and is healthy. It may
+	// restart the process, after which it is called again. Nil: upgrades are refused.
+	Upgrade func(ctx context.Context, dir, attempt string) error
+
 	// VerifyAttestation verifies the statement of a build. Nil: releases that demand provenance are refused.
 	VerifyAttestation func(attestation []byte, artifact starling.Digest) (*starling.Attestation, error)
 

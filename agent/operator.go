@@ -32,6 +32,8 @@ type standing struct {
 // operator changes what an app runs. Its methods are the only code that moves the
 // current link and starts or stops children; one runs at a time for an app. Beside it only once is called, which changes nothing.
 type operator struct {
+	upgrade func(ctx context.Context, dir, attempt string) error // see Config.Upgrade
+
 	dir       appDir
 	root      string // see Config.Root
 	node      func() *starling.Node

@@ -48,7 +48,7 @@ func (e readinessAsked) apply() {
 	}
 	for _, name := range slices.Sorted(maps.Keys(e.a.apps)) {
 		p := e.a.apps[name]
-		if p.rec.Goal == nil || p.wanted().IsZero() {
+		if p.rec.Goal == nil || p.wanted().IsZero() || p.rec.Goal.Deploy.Upgrade {
 			continue
 		}
 		if why := p.notReady(); why != "" {

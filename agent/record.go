@@ -137,7 +137,7 @@ func (r *record) kept() []starling.Digest {
 // adoptable reports whether the running release is what g asks for, so that
 // nothing need be restarted.
 func (r *record) adoptable(g *starling.Goal) bool {
-	return r.Running != nil && (g.Anew == "" || r.Running.Anew == g.Anew) && r.Running.Artifact == g.Artifact &&
+	return r.Running != nil && !g.Deploy.Upgrade && (g.Anew == "" || r.Running.Anew == g.Anew) && r.Running.Artifact == g.Artifact &&
 		slices.EqualFunc(r.Running.Deploy.Parts(), g.Deploy.Parts(), func(a, b starling.Part) bool {
 			return a.Name() == b.Name() && sameRunning(&a.Deploy, &b.Deploy) && sameHealth(a.Deploy.Health, b.Deploy.Health)
 		})

@@ -148,6 +148,7 @@ type fleet struct {
 	// endpoint is the shared one, of a server's identity: it may pass requests on.
 	endpoint *transport.Endpoint
 	issuing  sync.Mutex
+	leaving  chan struct{} // holds a token for each machine that is telling the leader
 	res      *FleetResult
 
 	asks, posts atomic.Int64
@@ -210,7 +211,7 @@ func (c FleetConfig) Run(ctx context.Context) (*FleetResult, error) {
 	err := inWorld(ctx, c.Bin, c.Dir, c.size(), c.Tell, func(w *world.World, api *client.Client) error {
 		ctx, cancel := context.WithCancel(ctx)
 		f := &fleet{
-			cfg: c, ctx: ctx, world: w, res: res, servers: w.WithRole(starling.RoleServer),
+			cfg: c, ctx: ctx, world: w, res: res, leaving: make(chan struct{}, registerInFlight), servers: w.WithRole(starling.RoleServer),
 			cells: map[string]*fleetCell{}, homes: map[*robot]*fleetCell{}, verified: map[starling.Digest]verified{}, polls: map[string]int{},
 		}
 		f.region = f.servers[0].Region

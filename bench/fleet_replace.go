@@ -117,6 +117,7 @@ func (c *fleetCell) terminate(name string, announced bool) {
 		n := r.node
 		n.Alive, c.left[name] = false, true
 		c.setNode(n)
+		c.f.work.Go(func() { c.f.tellLeaving(name) })
 	}
 	c.after(gossipForgets, func() {
 		delete(c.left, name)
@@ -125,6 +126,24 @@ func (c *fleetCell) terminate(name string, announced bool) {
 		delete(c.f.homes, r)
 		c.f.mu.Unlock()
 	})
+}
+
+// tellLeaving is best effort, as on a real machine.
+func (f *fleet) tellLeaving(name string) {
+	select {
+	case f.leaving <- struct{}{}:
+		defer func() { <-f.leaving }()
+	case <-f.ctx.Done():
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithValue(f.ctx, robotName{}, name), fleetCallWithin)
+	defer cancel()
+	f.mu.Lock()
+	leader := f.leader
+	f.mu.Unlock()
+	if err := leader.Leave(ctx); err != nil && f.ctx.Err() == nil {
+		f.cfg.Tell.Tell("leaving: "+err.Error(), 0, 0, "")
+	}
 }
 
 func (f *fleet) keepDeploying(ctx context.Context, api *client.Client, stop <-chan struct{}, succeeded *int) error {

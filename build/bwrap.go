@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -37,6 +38,9 @@ var obstacles = [...]struct {
 	{"kernel/unprivileged_userns_clone", "0", false, "set kernel.unprivileged_userns_clone=1 with sysctl and restart the worker"},
 	{"user/max_user_namespaces", "0", true, "set user.max_user_namespaces=10000 with sysctl and restart the worker"},
 }
+
+// SandboxRemedy names the kernel setting that keeps bubblewrap from working and how to change it, or returns "".
+func SandboxRemedy(root bool) string { return strings.TrimPrefix(remedy("/proc/sys", root), "; ") }
 
 // remedy returns what to do about an obstacle, as the end of a sentence; empty if there is none.
 func remedy(sysctl string, root bool) string {

@@ -14,8 +14,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
@@ -27,7 +25,6 @@ import (
 const (
 	hookHeadBytes  = 192 << 10 // kept of the output's beginning
 	hookTailBytes  = starling.MaxHookLogBytes - hookHeadBytes - 256
-	hookDownloads  = 4               // chunks at once
 	hookLeasePause = 5 * time.Second // between tries, at most, while no leader grants any
 	hookReportFor  = 2 * time.Minute // retries of telling the end of a hook, even past the deadline
 	hookReasonRoom = 256             // bytes of a reason that the leader adds to
@@ -266,54 +263,13 @@ func expandSecrets(hooks *starling.OnceHooks, env map[string]string) map[string]
 
 // layOut fetches an artifact from the region's caches and puts its files where a build's
 // checkout would be.
-func (w *Worker) layOut(ctx context.Context, ws workspace, digest starling.Digest) (_ *starling.Manifest, err error) {
-	var envelope []byte
-	err = retry.For(ctx, w.uploadFor, func(ctx context.Context) (err error) {
-		envelope, err = w.cfg.Artifacts.Manifest(ctx, digest)
-		return err
-	})
+func (w *Worker) layOut(ctx context.Context, ws workspace, digest starling.Digest) (*starling.Manifest, error) {
+	m, err := artifact.Fetch(ctx, ws.dir, digest, w.cfg.Artifacts, w.cfg.Verify, w.uploadFor)
 	if err != nil {
-		return nil, err
-	}
-	m, _, err := w.cfg.Verify(envelope, digest)
-	if err != nil {
-		return nil, err
-	}
-	root, err := os.OpenRoot(ws.dir)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, root.Close()) }()
-	tree, err := artifact.CreateTree(root, digest, m)
-	if err != nil {
-		return nil, err
-	}
-	if err := errors.Join(w.fill(ctx, tree, m), tree.Close()); err != nil {
 		return nil, err
 	}
 	if err := os.Remove(ws.src()); err != nil { // it is empty
 		return nil, err
 	}
 	return m, os.Rename(filepath.Join(ws.dir, artifact.FilesDir), ws.src())
-}
-
-// fill fetches all chunks of an artifact, each checked as it is written.
-func (w *Worker) fill(ctx context.Context, tree *artifact.Tree, m *starling.Manifest) error {
-	g, gctx := errgroup.WithContext(ctx)
-	g.SetLimit(hookDownloads)
-	for i, chunk := range m.Chunks {
-		g.Go(func() error {
-			return retry.For(gctx, w.uploadFor, func(ctx context.Context) error {
-				data, err := w.cfg.Artifacts.Chunk(ctx, chunk.Digest, nil)
-				if err != nil {
-					return err
-				}
-				return tree.WriteChunk(i, data)
-			})
-		})
-	}
-	if err := g.Wait(); err != nil {
-		return err
-	}
-	return tree.Finish(ctx)
 }

@@ -34,3 +34,8 @@ func (c *Client) staleIfAsked(path string) string {
 	}
 	return path + "?stale"
 }
+
+// Ready returns nil if the called server is ready to serve requests. It needs no token.
+func (c *Client) Ready(ctx context.Context) error {
+	return c.do(ctx, http.MethodGet, "/readyz", nil, nil, nil)
+}

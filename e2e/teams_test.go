@@ -117,7 +117,7 @@ func TestManualTeams(t *testing.T) {
 	// Another team sees no variables, output, files or deployments.
 	machine, other := c.w.WithRole(starling.RoleMachine)[0].Name, token("shop", "--role=deployer", "--app=shop*", "--machine-tag=team=shop")
 	reveals := func(body string) bool {
-		return strings.Contains(body, canary) || strings.Contains(body, d.Artifact.Hex())
+		return strings.Contains(body, canary) || strings.Contains(body, d.ID) || strings.Contains(body, `"app":"payments"`)
 	}
 	for secret, allowed := range map[string]bool{other: false, token("viewer", "--role=viewer"): false, token("own", "--role=viewer", "--act=inspect", "--app=payments"): true} {
 		var revealing []string

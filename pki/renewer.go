@@ -165,3 +165,39 @@ func LoadHTTP(certPEM, keyPEM []byte) (pair *tls.Certificate, top *x509.Certific
 func Life(cert *x509.Certificate) time.Duration {
 	return max(0, cert.NotAfter.Sub(cert.NotBefore.Add(ClockSlack)))
 }
+
+// Renewer is LoadRenewer for a host that has no certificate yet.
+func (t *Trust) Renewer(region string, certPEM, keyPEM []byte) (*Renewer, error) {
+	c := &Credentials{Roots: x509.NewCertPool(), Identity: starling.Identity{Region: region}, trust: *t}
+	for _, ca := range t.cas {
+		c.Roots.AddCert(ca)
+	}
+	certs, err := parseCertificates("renewal certificate", certPEM)
+	if err != nil {
+		return nil, err
+	}
+	c.Identity.Cluster, _, _ = regionOf(certs[0], renewURI)
+	return LoadRenewer(c, certPEM, keyPEM)
+}
+
+// Cluster returns the name of the cluster for which the Renewer signs.
+func (r *Renewer) Cluster() string {
+	cluster, _, _ := regionOf(r.cert, renewURI)
+	return cluster
+}
+
+// IssueHTTP is CA.IssueHTTP by a Renewer. The certificate is a chain.
+func (r *Renewer) IssueHTTP(req Request, now time.Time) (chainPEM, keyPEM []byte, err error) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return nil, nil, fmt.Errorf("make an HTTP key: %w", err)
+	}
+	if keyPEM, err = encodeKey(key); err != nil {
+		return nil, nil, err
+	}
+	chainPEM, err = r.Extend(&x509.Certificate{
+		Subject: pkix.Name{CommonName: req.Name}, PublicKey: key.Public(), DNSNames: req.Hosts, IPAddresses: req.IPs,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+	}, req.TTL, now)
+	return chainPEM, keyPEM, err
+}

@@ -40,6 +40,9 @@ func (c *Config) readRenewal(s *settings) (err error) {
 		return nil
 	}
 	s.server.renewCertFile, s.server.renewKeyFile = t.RenewCert, t.RenewKey
+	if s.server.hostJoins = c.Server.HostJoins; s.server.hostJoins && (t.RenewCert == "" || t.EnrolCert == "") {
+		return starling.Invalidf("server.host_joins", "needs tls.enrol_cert and tls.renew_cert")
+	}
 	if t.NodeTTL != "" {
 		if s.server.nodeTTL, err = time.ParseDuration(t.NodeTTL); err != nil || s.server.nodeTTL < minNodeTTL {
 			return starling.Invalidf("tls.node_ttl", "%q: want a time like 2160h, %s at least", t.NodeTTL, minNodeTTL)

@@ -51,6 +51,7 @@ type Config struct {
 
 	Outbound *OutboundBlock `hcl:"outbound,block"`
 	Identity *IdentityBlock `hcl:"identity,block"`
+	Upgrade  *UpgradeBlock  `hcl:"upgrade,block"`
 
 	reloads  *Reloads       // nil: the process keeps the settings of its start
 	source   *source        // nil: no file
@@ -82,6 +83,8 @@ type ServerBlock struct {
 	SealKeyFile string `hcl:"seal_key_file,optional"`
 	// DefaultTokenTTL is the lifetime of tokens created without one, e.g. 90d; empty: they do not expire.
 	DefaultTokenTTL string `hcl:"default_token_ttl,optional"`
+	// HostJoins lets join tokens admit servers, caches, workers and regions.
+	HostJoins bool `hcl:"host_joins,optional"`
 	// NotifyLocal lets notifications go to this host and by plain HTTP, for tests.
 	NotifyLocal bool `hcl:"notify_local,optional"`
 
@@ -219,6 +222,28 @@ func LoadBy(read func(path string) ([]byte, error), paths []string) (*Config, er
 	return cfg, nil
 }
 
+// DataDirOf returns the data_dir of agent files, or "". It ignores all else, because the files may be for a newer binary.
+func DataDirOf(paths []string) string {
+	for _, p := range paths {
+		text, err := input.ReadFile(p)
+		if err != nil {
+			continue // Load reports it
+		}
+		var only struct {
+			DataDir string   `hcl:"data_dir,optional"`
+			Rest    hcl.Body `hcl:",remain"`
+		}
+		if f, err := hclfile.Parse(p, text); err != nil || gohcl.DecodeBody(f.Body, nil, &only).HasErrors() || only.DataDir == "" {
+			continue
+		}
+		if filepath.IsAbs(only.DataDir) {
+			return only.DataDir
+		}
+		return filepath.Join(filepath.Dir(paths[0]), only.DataDir)
+	}
+	return ""
+}
+
 // Warnings returns where the files may not be read as they are meant.
 func (c *Config) Warnings() []string {
 	if c.source == nil {
@@ -263,6 +288,9 @@ func (c *Config) resolvePaths(dir string) {
 	if c.Outbound != nil {
 		abs(&c.Outbound.Cert)
 		abs(&c.Outbound.Key)
+	}
+	if c.Upgrade != nil {
+		abs(&c.Upgrade.PublicKey)
 	}
 	if c.Identity != nil {
 		abs(&c.Identity.CA)

@@ -97,6 +97,11 @@ func (s *settings) checkKeysAndPaths() error {
 	if info, err := os.Stat(s.dataDir); err == nil && !info.IsDir() {
 		return starling.Invalidf("data_dir", "%s is a file: name a folder", s.dataDir)
 	}
+	if s.upgradeKeyFile != "" {
+		if _, err := s.upgradeKeys(); err != nil {
+			return err
+		}
+	}
 	if s.clientCert.CertFile != "" {
 		if _, err := s.clientCert.Load(); err != nil {
 			return ofField("outbound.cert", err)

@@ -90,7 +90,7 @@ func becomeMachine(ctx context.Context, cfg *settings, log *slog.Logger) (*enrol
 	e := &enrol.Config{
 		Dir: cfg.dataDir, Region: cfg.region, Token: token, Servers: func() []string { return cfg.servers }, Logger: log.With("part", "enrol"),
 		Machine: rpc.RegisterRequest{Name: cfg.name, Zone: cfg.zone, Rack: cfg.rack, Tags: cfg.machine.Tags, Gossip: cfg.announcedGossip()},
-		Dial:    dialEnrolment(cfg.bind),
+		Dial:    DialEnrolment(cfg.bind),
 	}
 	if b := cfg.identity; b != nil {
 		e.IDToken = b.token
@@ -113,8 +113,8 @@ func (s *settings) announcedGossip() string {
 	return net.JoinHostPort(s.advertise, strconv.Itoa(s.cellPort))
 }
 
-// dialEnrolment opens a socket for each attempt: there are few, and years apart.
-func dialEnrolment(bind string) enrol.Dial {
+// DialEnrolment opens a socket for each attempt: there are few, and years apart.
+func DialEnrolment(bind string) enrol.Dial {
 	return func(ctx context.Context, addr string, cas []starling.Digest) (enrol.Stream, error) {
 		d, err := transport.NewEnrolDialer(bind, nil)
 		if err != nil {

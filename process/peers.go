@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/starlingdeploy/starling/internal/membership"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -127,4 +128,12 @@ func joined(a, b starling.Node) starling.Node {
 	}
 	b.HTTP = cmp.Or(b.HTTP, a.HTTP)
 	return b
+}
+
+// cellPool returns the gossip of the machine's cell, or nil.
+func (s *peers) cellPool() *membership.Pool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	pool, _ := s.cell.(*membership.Pool)
+	return pool
 }

@@ -121,8 +121,14 @@ func anyPort(host string) (string, error) {
 // machine is told to move or finds itself alone. It returns when ctx ends, or with the
 // reason for which this machine must not go on.
 func (pl *place) run(ctx context.Context) (err error) {
-	// Another machine of this name must not be taken for gone with this one.
-	defer func() { pl.leave(errors.Is(err, starling.ErrConflict)) }()
+	// Another machine of this name must not be taken for gone with this one. Nor must a wave go on without one that is upgrading.
+	defer func() {
+		silently := errors.Is(err, starling.ErrConflict) || pl.p.restarting.Load()
+		if pl.ticket.Ephemeral && !silently {
+			pl.tellLeaving(ctx)
+		}
+		pl.leave(silently)
+	}()
 	if t := pl.ticket; t.Cell != "" {
 		if err := pl.enter(ctx, t, false); err != nil {
 			return err
@@ -186,6 +192,15 @@ func (pl *place) pause(ctx context.Context, wait time.Duration) error {
 		case <-ctx.Done():
 			return nil
 		}
+	}
+}
+
+// tellLeaving tells the servers directly, because a whole cell may shut down at once, with nobody left to report it.
+func (pl *place) tellLeaving(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dialServerWithin)
+	defer cancel()
+	if err := pl.p.Servers.Leave(ctx); err != nil {
+		pl.log.Warn("cannot tell the servers that this machine is leaving; they remove it later", "error", err)
 	}
 }
 

@@ -60,12 +60,16 @@ type Process struct {
 	machine atomic.Pointer[agent.Agent] // nil until the machine role has started
 
 	serverWarnedAt atomic.Int64 // Unix time; see followNames
+
+	caughtUp   func() bool   // of the server role, if it has one
+	restart    chan struct{} // asks Run to end with upgrade.ErrRestart
+	restarting atomic.Bool
 }
 
 // New opens the ports, HTTP first so that the gossip can tell its address. Config.Finish comes before it.
 func New(conf *Config, log *slog.Logger) (_ *Process, err error) {
 	cfg := conf.settings
-	p := &Process{cfg: cfg, log: log, revoked: pki.NewRevocations(cfg.region), apps: http.NewServeMux(), metrics: prometheus.NewRegistry()}
+	p := &Process{cfg: cfg, log: log, revoked: pki.NewRevocations(cfg.region), apps: http.NewServeMux(), metrics: prometheus.NewRegistry(), restart: make(chan struct{})}
 	p.live.Store(cfg)
 	if err := p.newTracer(); err != nil {
 		return nil, err
@@ -131,6 +135,8 @@ func (p *Process) node(roles ...starling.Role) starling.Node {
 	}
 	if slices.Contains(roles, starling.RoleMachine) {
 		n.Tags = p.cfg.machine.Tags
+	} else if p.cfg.upgradeKeyFile != "" {
+		n.Tags = map[string]string{starling.TagSelfUpgrade: "true"}
 	}
 	if p.cfg.server != nil {
 		port := p.public.Addr().(*net.TCPAddr).Port

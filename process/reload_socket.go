@@ -68,6 +68,9 @@ func (r *reloader) handler(ctx context.Context) http.Handler {
 		}
 		_ = json.NewEncoder(w).Encode(ready) // the caller is gone
 	})
+	mux.HandleFunc("GET /network", func(w http.ResponseWriter, req *http.Request) {
+		_ = json.NewEncoder(w).Encode(r.p.network(req.Context())) // the caller is gone
+	})
 	return mux
 }
 

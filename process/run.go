@@ -113,6 +113,7 @@ func (p *Process) startRoles(ctx context.Context, g *errgroup.Group) error {
 		{p.cfg.worker != nil, p.runWorker},
 		{true, p.keepCertificates},
 		{true, p.runMetrics},
+		{true, p.runUpgrades},
 	} {
 		if !r.on {
 			continue

@@ -42,7 +42,7 @@ func (p *Process) runMachine(ctx context.Context, g *errgroup.Group) error {
 		Leader:    place.member, Members: p.peers,
 		DialBlob: p.dialBlob, AcceptBlob: acceptBlob,
 		DialSwarm: p.dialSwarm, AcceptSwarm: p.accept(transport.KindSwarm),
-		Verify: p.verify, VerifyAttestation: p.verifyAttestation, Tracer: p.tracer, Secrets: p.secretsVia(place.member),
+		Verify: p.verify, VerifyAttestation: p.verifyAttestation, Tracer: p.tracer, Upgrade: p.upgradeMachine, Secrets: p.secretsVia(place.member),
 		UploadBytesPerSecond: p.cfg.uploadBytesPerSecond, DownloadBytesPerSecond: p.cfg.downloadBytesPerSecond,
 		Logger: p.log.With("part", "machine"),
 	})

@@ -65,6 +65,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	if err != nil {
 		return err
 	}
+	p.caughtUp = raft.CaughtUp
 	requests := metric.NewRequests()
 	if err := errors.Join(p.metrics.Register(raft.Metrics()), p.metrics.Register(requests)); err != nil {
 		return errors.Join(err, raft.Close())
@@ -84,6 +85,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 		Credentials: p.Credentials, AuditDir: filepath.Join(p.cfg.dataDir, "audit"),
 		CellMax: cfg.cellMax, CellQuiet: cfg.cellQuiet, CellKey: p.cellKey, DialCell: p.dialCell, DialApp: p.dialApp, SignFeed: p.signFeed,
 		Keys: p.pool, Tracer: p.tracer, SealKeys: p.sealKeys, Confidant: confidant{p}, NotifyLocal: cfg.notifyLocal, ClientCert: p.cfg.clientCert,
+		HostJoins: server.HostJoins{Privileged: cfg.hostJoins, Files: p.hostFiles, Gossip: p.pool.Addr()},
 		Enrolment: enrolment, Revoked: p.revoke, Metrics: p.metrics, Logger: p.log.With("part", "control"),
 	})
 	if err == nil {

@@ -60,6 +60,9 @@ type settings struct {
 	tracesCAFile string
 	clientCert   outbound.ClientCert
 
+	upgradeKeyFile string // empty: it takes no part in upgrades
+	upgradeTimeout time.Duration
+
 	// Nil: the process does not have the role.
 	server  *serverSettings
 	cache   *cacheSettings
@@ -81,6 +84,7 @@ type serverSettings struct {
 	cellQuiet        time.Duration // 0: the default
 	sealKeyFile      string
 	notifyLocal      bool
+	hostJoins        bool
 
 	httpCertFile, httpKeyFile   string
 	enrolCertFile, enrolKeyFile string        // empty: it lets no machines enrol

@@ -106,6 +106,10 @@ func NewCommand(t Type, at time.Time, actor string, payload any) (Command, error
 		if newSurroundings(&p.App) {
 			c.Level = LevelSurroundings
 		}
+	case JoinTokenCreate:
+		if len(p.Token.Roles)+len(p.Token.Sealed) > 0 {
+			c.Level = LevelHosts
+		}
 	case MachineStanding:
 		if p.Cordon {
 			c.Level = LevelCordon
@@ -180,7 +184,10 @@ func NewCommand(t Type, at time.Time, actor string, payload any) (Command, error
 	if p, ok := payload.(AppApply); ok && p.App.Deploy.DollarEscapes {
 		c.Level = LevelDollarEscapes
 	}
-	if usesSwitchSettings(payload) {
+	if anySpec(payload, func(d *starling.DeploySpec) bool { return d.Upgrade }) {
+		c.Level = LevelUpgrade
+	}
+	if anySpec(payload, (*starling.DeploySpec).UsesSwitchSettings) {
 		c.Level = LevelSwitch
 	}
 	if needsExactWaves(payload) {

@@ -58,6 +58,7 @@ var commands = map[Type]struct {
 	TypeMachineEnrol:     {FirstLevel, on((*tx).machineEnrol)},
 	TypeMachineRegister:  {FirstLevel, on((*tx).machineRegister)},
 	TypeMachineStanding:  {FirstLevel, on((*tx).machineStanding)},
+	TypeHostJoin:         {LevelHosts, on((*tx).hostJoin)},
 	TypeMachinePrune:     {LevelEphemeral, on((*tx).machinePrune)},
 	TypeMachineRemove:    {FirstLevel, on((*tx).machineRemove)},
 	TypeCellSplit:        {FirstLevel, on((*tx).cellSplit)},

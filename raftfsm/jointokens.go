@@ -69,6 +69,9 @@ func (t *tx) checkJoinToken(k *starling.JoinToken) error {
 	case !k.ExpiresAt.After(t.now) || k.ExpiresAt.Sub(t.now) > MaxJoinTokenLife:
 		return starling.Invalidf("expires_at", "%s: a join token lives for a moment at least and %d days at most", k.ExpiresAt.Format(time.RFC3339), MaxJoinTokenLife/(24*time.Hour))
 	}
+	if err := t.checkHostToken(k); err != nil {
+		return err
+	}
 	if err := starling.CheckRemoveAfter("remove_after", k.RemoveAfter.D()); err != nil {
 		return err
 	}

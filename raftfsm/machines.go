@@ -29,6 +29,8 @@ func admits(r reader, p *MachineEnrol, now time.Time) (*row[starling.Machine], *
 		token = stored.rec
 	}
 	switch {
+	case !slices.Contains(token.HostRoles(), starling.RoleMachine):
+		return nil, nil, fmt.Errorf("%w: join token %s is not for machines", starling.ErrForbidden, token.ID)
 	case old != nil && old.rec.Standing == starling.StandingRevoked:
 		return nil, nil, revoked(p.Name)
 	case old != nil && old.rec.Key != p.Key && (!old.rec.Ephemeral() || old.rec.Key != p.Replaces):

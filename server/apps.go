@@ -71,6 +71,11 @@ func (s *Server) checkSpec(ctx context.Context, app *starling.App) error {
 	if err := s.checkWaveCounts(ctx, app); err != nil {
 		return err
 	}
+	if app.Deploy.Upgrade {
+		if err := s.allRegionsAt(ctx, raftfsm.LevelUpgrade, app.Name); err != nil {
+			return fmt.Errorf("%w: self-upgrade can be used %v", starling.ErrConflict, err)
+		}
+	}
 	var before raftfsm.AppApply
 	if old, ok := s.App(app.Name); ok {
 		before.App = *old

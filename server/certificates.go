@@ -142,7 +142,7 @@ func (s *Server) tokenExpiries() []starling.Expiry {
 		}
 	}
 	for _, k := range v.JoinTokens() {
-		if !k.Revoked && k.Uses < k.MaxUses {
+		if !k.Revoked && k.Uses < k.MaxUses && !k.Privileged() {
 			add(starling.ExpiryJoinToken, k.ID, k.CreatedAt, k.ExpiresAt)
 		}
 	}

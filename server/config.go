@@ -121,6 +121,7 @@ type Config struct {
 	// ClientCert is presented to receivers of notifications and audit streams that request one.
 	ClientCert outbound.ClientCert
 
+	HostJoins HostJoins
 	// Enrolment lets machines without a certificate in. Nil: nobody enrols here.
 	Enrolment *Enrolment
 	// Revoked is told of all machines whose certificates are void, by name, whenever they change. Nil:

@@ -65,22 +65,31 @@ func (e *Enrolment) sign(name string, key ed25519.PublicKey, ephemeral bool, now
 // EnrolHandler answers callers without a certificate, who may ask for one and nothing else.
 func (s *Server) EnrolHandler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc(rpc.RouteEnrol, func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Connection", "close")
-		r.Body = http.MaxBytesReader(w, r.Body, maxEnrolBodyBytes)
-		res, err := s.enrol(r)
-		s.metrics.enrolled(err)
-		if err == nil {
-			err = answer(w, res)
-		}
-		if err != nil {
-			if rpc.ProblemOf(err).Status == http.StatusInternalServerError {
-				s.cfg.Logger.Error("enrolment failed", "err", err)
+	for pattern, serve := range map[string]func(*http.Request) (any, error){
+		rpc.RouteCheckHost: s.checkHost,
+		rpc.RouteJoinHost:  s.joinHost,
+		rpc.RouteEnrol: func(r *http.Request) (any, error) {
+			res, err := s.enrol(r)
+			s.metrics.enrolled(err)
+			return res, err
+		},
+	} {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Connection", "close")
+			r.Body = http.MaxBytesReader(w, r.Body, maxEnrolBodyBytes)
+			res, err := serve(r)
+			if err == nil {
+				err = answer(w, res)
 			}
-			s.Trail.NotePeer(r, err)
-			rpc.WriteProblem(w, err)
-		}
-	})
+			if err != nil {
+				if rpc.ProblemOf(err).Status == http.StatusInternalServerError {
+					s.cfg.Logger.Error("enrolment failed", "err", err)
+				}
+				s.Trail.NotePeer(r, err)
+				rpc.WriteProblem(w, err)
+			}
+		})
+	}
 	return mux
 }
 

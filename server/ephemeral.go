@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -12,6 +13,13 @@ import (
 // removeExpired removes the ephemeral machines that have left or been absent for too long.
 func (t *term) removeExpired(ctx context.Context) error {
 	return t.s.prune(ctx, t.actor(), t.state.Cells.Expired(t.now()))
+}
+
+func (s *Server) serveLeave(w http.ResponseWriter, _ *http.Request, c *caller) error {
+	if m, ok := s.cfg.FSM.View().Machine(c.Name); ok && m.Ephemeral() {
+		c.term.state.Cells.Leaving(m, c.term.now())
+	}
+	return answerNothing(w)
 }
 
 func (s *Server) prune(ctx context.Context, actor string, machines []*starling.Machine) error {

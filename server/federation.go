@@ -39,6 +39,7 @@ func (t *term) federate(ctx context.Context) error {
 				}
 				running[region] = true
 				client := &rpc.Client{HTTP: &http.Client{Transport: t.s.Router.ToRegion(region, t.state.Dirs)}}
+				g.Go(func() error { return t.introduce(ctx, client) })
 				g.Go(func() error { return t.pull(ctx, region, client) })
 				g.Go(func() error { return t.measureLoop(ctx, region, client) })
 				g.Go(func() error { return t.report(ctx, region, client) })

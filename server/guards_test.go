@@ -27,10 +27,10 @@ func TestEachCertificateReachesItsRoutesOnly(t *testing.T) {
 	cancel() // no long poll waits
 	for who, own := range map[*starling.Node][]string{
 		nil: nil, &euMachine: {rpc.RouteStatus}, &euWorker: {rpc.RouteStatus}, &euCache: {rpc.RouteStatus},
-		&usMachine: {rpc.RouteStatus, rpc.RouteCertificates, rpc.RouteFeed, rpc.RouteRegister, rpc.RouteCellReport, rpc.RouteSecrets, rpc.RouteRenew},
-		&usCache:   {rpc.RouteStatus, rpc.RouteCertificates, rpc.RouteRenewMember, rpc.RouteWants, rpc.RouteCacheReport, rpc.RouteCacheChanges},
+		&usMachine: {rpc.RouteStatus, rpc.RouteProbe, rpc.RouteCertificates, rpc.RouteFeed, rpc.RouteRegister, rpc.RouteLeave, rpc.RouteCellReport, rpc.RouteSecrets, rpc.RouteRenew},
+		&usCache:   {rpc.RouteStatus, rpc.RouteProbe, rpc.RouteUpgrade, rpc.RouteCertificates, rpc.RouteRenewMember, rpc.RouteWants, rpc.RouteCacheReport, rpc.RouteCacheChanges},
 		&usWorker: {
-			rpc.RouteStatus, rpc.RouteCertificates, rpc.RouteRenewMember, rpc.RouteLease, rpc.RouteHeartbeat, rpc.RouteJobLog, rpc.RouteComplete,
+			rpc.RouteStatus, rpc.RouteProbe, rpc.RouteUpgrade, rpc.RouteCertificates, rpc.RouteRenewMember, rpc.RouteLease, rpc.RouteHeartbeat, rpc.RouteJobLog, rpc.RouteComplete,
 			rpc.RouteBuildCache, rpc.RouteFail, rpc.RouteHookLease, rpc.RouteHookHeartbeat, rpc.RouteHookLog, rpc.RouteHookEnd, rpc.RouteLookLease, rpc.RouteLookEnd,
 		},
 	} {

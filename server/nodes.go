@@ -203,11 +203,19 @@ func (s *Server) CreateJoinToken(ctx context.Context, actor string, n starling.N
 	if _, err := io.ReadFull(s.cfg.Rand, text.Secret[:]); err != nil {
 		return nil, fmt.Errorf("make a secret: %w", err)
 	}
-	res, err := s.propose(ctx, actor, raftfsm.TypeJoinTokenCreate, raftfsm.JoinTokenCreate{Token: starling.JoinToken{
-		ID: id, Name: n.Name, Hash: text.Hash(), Zone: n.Zone, Tags: n.Tags, RemoveAfter: n.RemoveAfter,
-		MaxUses:   cmp.Or(n.Uses, starling.DefaultJoinTokenUses),
-		ExpiresAt: s.stateTime().UTC().Add(cmp.Or(n.TTL.D(), starling.DefaultJoinTokenTTL)),
-	}})
+	k := starling.JoinToken{
+		ID: id, Name: n.Name, Hash: text.Hash(), Zone: n.Zone, Tags: n.Tags, RemoveAfter: n.RemoveAfter, Roles: n.Roles, Sealed: n.Sealed,
+		MaxUses: cmp.Or(n.Uses, starling.DefaultJoinTokenUses),
+	}
+	ttl := starling.DefaultJoinTokenTTL
+	if k.Privileged() {
+		ttl = starling.DefaultHostTokenTTL
+	}
+	k.ExpiresAt = s.stateTime().UTC().Add(cmp.Or(n.TTL.D(), ttl))
+	if err := s.checkPrivileged(&k); err != nil {
+		return nil, err
+	}
+	res, err := s.propose(ctx, actor, raftfsm.TypeJoinTokenCreate, raftfsm.JoinTokenCreate{Token: k})
 	if err != nil {
 		return nil, err
 	}

@@ -41,7 +41,7 @@ func (s *Server) serveRegister(w http.ResponseWriter, r *http.Request, c *caller
 	if err != nil {
 		return err
 	}
-	c.term.state.Cells.SetUnreachable(c.Name, req.Unreachable, c.term.now())
+	c.term.state.Cells.Registered(c.Name, req.Unreachable, c.term.now())
 	return answer(w, t)
 }
 
@@ -110,7 +110,7 @@ func (s *Server) ticket(t *term, v raftfsm.View, m *starling.Machine) (rpc.Ticke
 		return rpc.Ticket{}, err
 	}
 	out := rpc.Ticket{
-		Region: s.cfg.Region, Cell: cell.Name, Slot: m.Slot, Version: cell.Version, Tags: m.Tags,
+		Region: s.cfg.Region, Cell: cell.Name, Slot: m.Slot, Version: cell.Version, Tags: rpc.TicketTags(m),
 		Key: key, KeyEpoch: cell.KeyEpoch, Servers: []string{}, Ephemeral: m.Ephemeral(),
 	}
 	if out.Receipt, err = s.signReceipt(m); err != nil {

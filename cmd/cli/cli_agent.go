@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"os"
@@ -17,6 +18,7 @@ import (
 	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/process"
+	"github.com/starlingdeploy/starling/process/upgrade"
 )
 
 func agentCommand() *cobra.Command {
@@ -34,6 +36,9 @@ func agentCommand() *cobra.Command {
 			hangups := make(chan os.Signal, 1) // one that comes during the start waits here
 			signal.Notify(hangups, syscall.SIGHUP)
 			defer signal.Stop(hangups)
+			if launched, err := launchUpgrade(cmd, cmp.Or(*flags.text["data-dir"], process.DataDirOf(files)), hangups); launched || err != nil {
+				return err
+			}
 			read := func() (*process.Config, error) { return flags.read(cmd, files, dev) }
 			cfg, err := read()
 			if err != nil {
@@ -59,6 +64,9 @@ func agentCommand() *cobra.Command {
 				}
 				next.ReloadBy(process.Reloads{Read: read, Signals: hangups})
 				err = process.Run(cmd.Context(), next, next.Logger(cmd.ErrOrStderr()), nil)
+			}
+			if errors.Is(err, upgrade.ErrRestart) {
+				return restartAgent()
 			}
 			if err != nil && cfg.LogJSON {
 				log.Error("the agent ends", "error", err)

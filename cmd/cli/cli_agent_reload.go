@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/process"
+	"github.com/starlingdeploy/starling/process/upgrade"
 )
 
 // usualAgentFile is where packages put the agent file.
@@ -113,6 +114,11 @@ func (l *localAgent) register(c *cobra.Command) {
 func (l *localAgent) dataDir() (string, error) {
 	if l.dir != "" {
 		return l.dir, nil
+	}
+	if dir := process.DataDirOf(l.files); dir != "" {
+		if s, err := upgrade.In(dir).State(); err == nil && !s.Current.IsZero() { // the agent may know fields that this binary does not
+			return dir, nil
+		}
 	}
 	cfg, err := process.Load(l.files)
 	if err != nil {

@@ -17,7 +17,8 @@ func operatorCommand() *cobra.Command {
 			return err
 		},
 	}
-	return group("operator", "Raft and gossip, for operators",
+	return group("operator", "Raft, gossip and upgrades, for operators",
+		upgradeCommand(), upgradeKeyCommand(),
 		group("raft", "The Raft configuration",
 			staleCommand("list-peers", "List the servers of the Raft configuration", exactArgs(0), listPeers),
 			apiCommand("remove-peer NAME", "Take a server out of the configuration", exactArgs(1),

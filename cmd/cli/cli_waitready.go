@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/setup"
 	"github.com/starlingdeploy/starling/process"
 )
 
@@ -30,6 +31,9 @@ which need not have started yet, so run it as root or as the agent's user. It ne
 It exits 1 at the timeout.`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if files := setup.AgentFiles(); len(files) > 0 && !cmd.Flags().Changed("config") {
+				local.files = files[:1]
+			}
 			dataDir, err := local.dataDir()
 			if err != nil {
 				return &exitError{exitUsage, err.Error()}

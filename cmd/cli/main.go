@@ -112,7 +112,7 @@ func newRoot() *cobra.Command {
 		return starling.Advise(usageError{err}, "%s --help lists the flags", cmd.CommandPath())
 	})
 	root.AddCommand(
-		agentCommand(), devCommand(), manCommand(), versionCommand(), loginCommand(), logoutCommand(),
+		agentCommand(), clusterCommand(), doctorCommand(), devCommand(), manCommand(), versionCommand(), loginCommand(), logoutCommand(),
 		appCommand(), deployCommand(), statusCommand(), whyCommand(), logsCommand(), runCommand(), rollbackCommand(),
 		actionCommand(starling.ActionCancel, "End a deployment under way; its tokens are fenced when this returns"),
 		planCommand(), approveCommand(), historyCommand(), auditCommand(),

@@ -21,6 +21,10 @@ func notLetInCode(error) int { return 0 }
 
 func agentCommand() *cobra.Command         { return linuxCommand("agent") }
 func nodeWaitReadyCommand() *cobra.Command { return linuxCommand("wait-ready") }
+func upgradeCommand() *cobra.Command       { return linuxCommand("upgrade") }
+func upgradeKeyCommand() *cobra.Command    { return linuxCommand("upgrade-key") }
+func clusterCommand() *cobra.Command       { return linuxCommand("cluster") }
+func doctorCommand() *cobra.Command        { return linuxCommand("doctor") }
 func devCommand() *cobra.Command           { return linuxCommand("dev") }
 func recoverCommand() *cobra.Command       { return linuxCommand("recover") }
 func snapshotCommand() *cobra.Command      { return linuxCommand("snapshot") }

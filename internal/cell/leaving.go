@@ -14,7 +14,7 @@ const leaverSilence = 20 * time.Second
 func (a *appTally) aimAt(n *starling.Node, due bool) target {
 	e := a.entry(n.Name)
 	e.aimed = a.goal
-	return target{e, due}
+	return target{entry: e, due: due}
 }
 
 // saysLeaving reports whether a machine that the goal does not target says that it has the app.

@@ -62,6 +62,8 @@ type entry struct {
 type target struct {
 	entry *entry
 	due   bool
+
+	newcomer bool // an ephemeral machine that enrolled after this revision of the goal; see catchingUp
 }
 
 // Change says how much a report was news.
@@ -269,7 +271,9 @@ func (t *Tally) aim(a *appTally, goal *starling.Goal) {
 				a.missing = append(a.missing, starling.MachineName{Node: n.Name, Region: t.region})
 			}
 		default:
-			a.targets = append(a.targets, a.aimAt(n, due(n, false)))
+			m := a.aimAt(n, due(n, false))
+			m.newcomer = rpc.EnrolledAfter(n, a.since)
+			a.targets = append(a.targets, m)
 			if len(former) > 0 && !former.Matches(n) {
 				a.joining++
 			}
@@ -300,6 +304,10 @@ func (a *appTally) recount(region string) {
 	users := map[string]int{}
 	a.awaited = nil
 	for _, m := range a.targets {
+		if m.catchingUp(a.goal) {
+			c.Target--
+			continue
+		}
 		a.await(m)
 		r := &m.entry.report
 		if m.due {
@@ -331,6 +339,19 @@ func (a *appTally) recount(region string) {
 	out.Held, out.Users, out.Serving = mostHeld(held), starling.AddUsers(nil, users), a.serving
 	out.Bytes.New, out.Bytes.WAN = 0, 0 // not a machine's to say
 	a.merged = out
+}
+
+// catchingUp reports whether a newcomer has yet to do what the goal asks. It counts only afterwards, or when it fails.
+// Otherwise a steady arrival of machines would hold up a deployment for ever.
+func (m target) catchingUp(g *starling.Goal) bool {
+	switch r := &m.entry.report; {
+	case !m.newcomer:
+		return false
+	case r.Generation != g.Generation:
+		return true
+	default:
+		return r.State == starling.MachineFetching || m.due && r.State != starling.MachineHealthy && r.State != starling.MachineFailed
+	}
 }
 
 // lastKnown returns how far the dead targets had got.

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -119,5 +120,26 @@ func TestTallyOfARegionThatIsHeld(t *testing.T) {
 	next.Revision, next.Held = 4, []string{"eu"}
 	if m, _ := ta.Count(&next, at); m.Counts.Due != 3 {
 		t.Errorf("let go: %+v", m.Counts)
+	}
+}
+
+func TestNewEphemeralMachinesCountOnceTheyHaveCaughtUp(t *testing.T) {
+	nodes, g, began := machines(3), goalOf("web", 1), time.Unix(100, 0)
+	for i, enrolled := range []time.Time{began.Add(-time.Hour), began.Add(time.Minute), began.Add(time.Minute)} {
+		nodes[i].Tags = rpc.TicketTags(&starling.Machine{Tags: nodes[i].Tags, EnrolledAt: enrolled, RemoveAfter: starling.Duration(time.Minute)})
+	}
+	ta := NewTally("us")
+	ta.SetMembers(nodes)
+	for _, step := range []struct {
+		machine int
+		state   starling.MachineState
+		targets int
+	}{{1, starling.MachineFetching, 1}, {1, starling.MachineActivating, 1}, {1, starling.MachineHealthy, 2}, {2, starling.MachineFailed, 3}} {
+		if _, err := ta.Record(starling.MachineReport{Node: nodes[step.machine].Name, App: "web", Generation: g.Generation, State: step.state}, began); err != nil {
+			t.Fatal(err)
+		}
+		if m, _ := ta.Count(g, began); m.Counts.Target != step.targets || m.Counts.Due != step.targets {
+			t.Errorf("after %+v: %+v", step, m.Counts)
+		}
 	}
 }

@@ -76,3 +76,15 @@ func (b body) Close() error {
 	b.stop()
 	return b.ReadCloser.Close()
 }
+
+// Call makes one request at the server at addr, as a host without a certificate.
+func Call[T any](ctx context.Context, dial Dial, addr string, ca starling.Digest, request func(context.Context, *rpc.Client) (T, error)) (out T, err error) {
+	ctx, cancel := context.WithTimeout(ctx, onceWithin)
+	defer cancel()
+	s, err := dial(ctx, addr, []starling.Digest{ca})
+	if err != nil {
+		return out, err
+	}
+	defer s.Close() // all that matters has been read
+	return request(ctx, &rpc.Client{HTTP: &http.Client{Transport: exchange{s}}})
+}

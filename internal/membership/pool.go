@@ -387,3 +387,13 @@ func (p *Pool) Close() error {
 // PacketsReceived counts the UDP packets that have arrived. Members probe each other every second, so a count that
 // stands still beside live members means that they cannot reach this one.
 func (p *Pool) PacketsReceived() uint64 { return p.sockets.received.Load() }
+
+// Sample returns the gossip addresses of up to n other live members.
+func (p *Pool) Sample(n int) (addrs []string) {
+	for _, m := range p.serf.Members() {
+		if m.Name != p.conf.Node.Name && stateOf(m.Status) == StateAlive && len(addrs) < n {
+			addrs = append(addrs, gossipAddr(&m))
+		}
+	}
+	return addrs
+}

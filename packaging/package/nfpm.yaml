@@ -11,7 +11,7 @@ description: |-
   One program is server, cache, worker, machine and command line.
 umask: 0o022
 depends: [systemd]
-suggests: [git, bubblewrap] # for workers
+recommends: [git, bubblewrap] # for workers
 rpm:
   buildhost: starling
 scripts:
@@ -20,9 +20,9 @@ scripts:
   postremove: packaging/package/postremove.sh
 contents:
   - { src: "${STAGE}/linux-${ARCH}", dst: /usr/bin/starling, expand: true }
-  - { src: packaging/package/*.service, dst: /usr/lib/systemd/system/ }
+  - { src: packaging/units/*.service, dst: /usr/lib/systemd/system/ }
   - { src: packaging/package/sysusers.conf, dst: /usr/lib/sysusers.d/starling.conf }
-  - { src: packaging/package/sysctl.conf, dst: /usr/lib/sysctl.d/50-starling.conf }
+  - { src: packaging/units/sysctl.conf, dst: /usr/lib/sysctl.d/50-starling.conf }
 
   - { dst: /etc/starling, type: dir }
   - { dst: /etc/starling/examples, type: dir }

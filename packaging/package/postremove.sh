@@ -7,9 +7,12 @@ if [ -e /usr/local/bin/starling ]; then
 	echo "starling: /etc/starling, /var/lib/starling and the user stay, for /usr/local/bin/starling" >&2
 	exit 0
 fi
-rm -rf --one-file-system /etc/starling /var/lib/starling || echo "starling: remove what is left yourself" >&2
+for unit in /etc/systemd/system/starling.service /etc/systemd/system/starling-machine.service; do
+	if grep -qs '^# Written by `starling cluster`' "$unit"; then rm "$unit"; fi
+done
+rm -rf --one-file-system /etc/starling /var/lib/starling /var/lib/starling-machine || echo "starling: remove what is left yourself" >&2
 # The users of apps (machine.app_users).
-for name in $(awk -F: '$1 ~ /^starling-/ && $3 >= 2000000000 && $6 ~ "^/var/lib/starling/" { print $1 }' /etc/passwd); do
+for name in $(awk -F: '$1 ~ /^starling-/ && $3 >= 2000000000 && $6 ~ "^/var/lib/starling(-machine)?/" { print $1 }' /etc/passwd); do
 	userdel "$name" || echo "starling: remove the user $name yourself" >&2
 	if getent group "$name" >/dev/null; then groupdel "$name" || echo "starling: remove the group $name yourself" >&2; fi
 done

@@ -35,7 +35,7 @@ for pid in $(keepers); do
 done
 for secrets in /run/starling-0-* /dev/shm/starling-0-*; do
 	case $(readlink "$secrets/.owner") in
-	/var/lib/starling | /var/lib/starling/*) [ -e /usr/local/bin/starling ] || rm -rf "$secrets" ;;
+	/var/lib/starling | /var/lib/starling/* | /var/lib/starling-machine/*) [ -e /usr/local/bin/starling ] || rm -rf "$secrets" ;;
 	esac
 done
 for _ in $(seq 90); do

@@ -111,6 +111,9 @@ type DeploySpec struct {
 	// DollarEscapes is set by servers: $$ in the spec's commands means one dollar. See MarkDollarEscapes.
 	DollarEscapes bool `json:"dollar_escapes,omitempty"`
 
+	// Upgrade marks the app whose artifacts are Starling's own signed binaries. `starling operator upgrade` creates it.
+	Upgrade bool `json:"upgrade,omitempty"`
+
 	User   string  `json:"user,omitempty"` // of the machine, that processes, hooks and checks run as; empty: as the machine says
 	Limits *Limits `json:"limits,omitempty"`
 
@@ -265,6 +268,9 @@ func (a *App) Validate() error {
 		if err := validateSecretVariables("build.secrets", b.Secrets, b.Env); err != nil {
 			return err
 		}
+	}
+	if err := a.checkUpgrade(); err != nil {
+		return err
 	}
 	return a.Deploy.validate()
 }

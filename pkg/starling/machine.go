@@ -76,6 +76,12 @@ type JoinToken struct {
 	Revoked   bool              `json:"revoked,omitempty"`
 
 	RemoveAfter Duration `json:"remove_after,omitzero"` // if set, its machines are ephemeral, and Uses counts only those still enrolled
+
+	// Roles are those of a host that joins with `starling cluster join`. Empty: only the machine role.
+	Roles []Role       `json:"roles,omitempty"`
+	Hosts []JoinedHost `json:"hosts,omitempty"` // that have joined with other roles; MaxUses at most
+	// Sealed holds the authorities of a new region, encrypted with a key that only the token's text has. Such a token admits nobody here.
+	Sealed []byte `json:"sealed,omitempty"`
 }
 
 // Slots is a set of a cell's slots, as a bitmap of MaxCellMachines bits at most.

@@ -89,6 +89,8 @@ type NewJoinToken struct {
 	Tags map[string]string `json:"tags,omitempty"`
 
 	RemoveAfter Duration `json:"remove_after,omitzero" doc:"Makes its machines ephemeral: they are removed after this absence"`
+	Roles       []Role   `json:"roles,omitempty" doc:"Roles of the hosts that join with it; the machine role unless given"`
+	Sealed      []byte   `json:"sealed,omitempty" doc:"For starling cluster token --new-region: the encrypted authorities of that region"`
 }
 
 // The defaults of a NewJoinToken.

@@ -145,4 +145,6 @@ type RegionReport struct {
 	Fetch      Durations   `json:"fetch,omitempty"`    // of those that hold the artifact
 	Ailing     *Ailing     `json:"ailing,omitempty"`   // machines where a release was well and is not any more
 	Pools      []WavePool  `json:"pools,omitempty"`    // while a wave selects only some machines
+
+	Upgrades MemberUpgrades `json:"upgrades,omitzero"`
 }

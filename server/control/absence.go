@@ -14,53 +14,88 @@ const (
 	leaveGrace = 30 * time.Second
 	// partitionHold is how long ephemeral machines are kept when most of their cell has disappeared.
 	partitionHold = 24 * time.Hour
+	// peakWindow is how long a cell's largest size is remembered, so that the last machines of a shrinking cell are not taken for most of it.
+	peakWindow = 2 * time.Minute
 	// unreachableFor is how long a machine's report that peers cannot reach it holds. It repeats it every 15 to 45 s.
 	unreachableFor = 2 * time.Minute
 )
 
 // absence tracks the ephemeral machines of a cell that are not seen.
 type absence struct {
-	since       map[starling.Digest]time.Time // by key
-	partitionAt time.Time                     // when the cell last looked partitioned
+	machines map[starling.Digest]absentMachine // by key
+	leaving  map[string]departure              // by name: those that told the leader
+	peak     int                               // the cell's recent size
+	peakAt   time.Time
+}
+
+type absentMachine struct {
+	since       time.Time
+	cellSize    int       // the peak at that time
+	partitionAt time.Time // when it last looked cut off
+}
+
+type departure struct {
+	key starling.Digest
+	at  time.Time
 }
 
 func (a *absence) stalled(now time.Time, took time.Duration) {
-	for key, at := range a.since {
-		a.since[key] = moved(at, now, took)
+	for key, m := range a.machines {
+		m.since, m.partitionAt = moved(m.since, now, took), moved(m.partitionAt, now, took)
+		a.machines[key] = m
 	}
-	a.partitionAt = moved(a.partitionAt, now, took)
 }
 
-// sameInstance tells a machine from one that has taken its name.
-func sameInstance(was, now *starling.Machine) bool {
-	return was.Name == now.Name && (!was.Ephemeral() || was.Key == now.Key)
-}
-
-// announcedLeave reports whether the machine in a slot told its cell that it was stopping.
+// announcedLeave reports whether the machine in a slot told the leader or its cell that it was stopping.
 func (c *cellState) announcedLeave(slot int) bool {
+	m := c.machines[slot]
+	if d, ok := c.absence.leaving[m.Name]; ok && d.key == m.Key {
+		return true
+	}
 	return slices.ContainsFunc(c.accepted, func(e *cellEntry) bool { return e.Left.Has(slot) && c.sameMachine(e, slot) })
 }
 
-// missing reports whether there is no sign of life from the machine in a slot.
-func (b *CellBoard) missing(c *cellState, slot int, now time.Time) bool {
-	m := c.machineAt(slot)
-	return m != nil && !c.alive.Has(slot) && !now.Before(c.awaitedUntil(slot)) && !b.isUnreachable(m.Name, now)
+// Leaving records that an ephemeral machine's agent is stopping.
+func (b *CellBoard) Leaving(m *starling.Machine, now time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.unreachable, m.Name)
+	if c := b.cells[m.Cell]; c != nil {
+		if c.absence.leaving == nil {
+			c.absence.leaving = map[string]departure{}
+		}
+		c.absence.leaving[m.Name] = departure{m.Key, now}
+		c.change++
+		b.change++
+	}
 }
 
-// looksPartitioned reports whether most of a cell, and at least two machines, disappeared without announcing it.
-// Servers cannot tell that from a network failure.
-func (c *cellState) looksPartitioned() bool {
-	expected, lost := 0, 0
+// Registered records that a machine is running, and whether it says that its peers cannot reach it.
+func (b *CellBoard) Registered(name string, unreachable bool, now time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, c := range b.cells {
+		delete(c.absence.leaving, name)
+	}
+	if unreachable {
+		b.unreachable[name] = now
+	} else {
+		delete(b.unreachable, name)
+	}
+}
+
+// lost counts the machines that disappeared without announcing it.
+func (c *cellState) lost() (n int) {
 	for slot, m := range c.machines {
-		if m == nil || c.announcedLeave(slot) {
-			continue
-		}
-		if expected++; !c.alive.Has(slot) {
-			lost++
+		if m != nil && !c.alive.Has(slot) && !c.announcedLeave(slot) {
+			n++
 		}
 	}
-	return lost >= 2 && 2*lost > expected
+	return n
 }
+
+// looksPartitioned reports whether most of a cell, and at least two machines, are lost. Servers cannot tell that from a network failure.
+func looksPartitioned(lost, cellSize int) bool { return lost >= 2 && 2*lost > cellSize }
 
 // Expired returns the ephemeral machines to remove. Absences are timed by calls to it, so call it regularly.
 func (b *CellBoard) Expired(now time.Time) (expired []*starling.Machine) {
@@ -71,34 +106,57 @@ func (b *CellBoard) Expired(now time.Time) (expired []*starling.Machine) {
 	defer b.mu.Unlock()
 	maps.DeleteFunc(b.unreachable, func(name string, _ time.Time) bool { return !b.isUnreachable(name, now) })
 	for _, name := range SortedKeys(b.cells) {
-		c := b.cells[name]
-		if c.looksPartitioned() {
-			c.absence.partitionAt = now
+		expired = append(expired, b.expiredOf(b.cells[name], now)...)
+	}
+	return expired
+}
+
+func (b *CellBoard) expiredOf(c *cellState, now time.Time) (expired []*starling.Machine) {
+	a := &c.absence
+	if c.cell.Machines >= a.peak || now.Sub(a.peakAt) > peakWindow {
+		a.peak, a.peakAt = c.cell.Machines, now
+	}
+	maps.DeleteFunc(a.leaving, func(_ string, d departure) bool { return now.Sub(d.at) > peakWindow })
+	before, lost := a.machines, c.lost()
+	a.machines = map[starling.Digest]absentMachine{}
+	for slot, m := range c.machines {
+		if m == nil || !m.Ephemeral() || !b.missing(c, slot, now) {
+			continue
 		}
-		before := c.absence.since
-		c.absence.since = map[starling.Digest]time.Time{}
-		for slot, m := range c.machines {
-			if m == nil || !m.Ephemeral() || !b.missing(c, slot, now) {
-				continue
-			}
-			since, ok := before[m.Key]
-			if !ok {
-				since = now
-			}
-			c.absence.since[m.Key] = since
-			limit := m.RemoveAfter.D()
-			switch {
-			case c.announcedLeave(slot):
-				limit = min(limit, leaveGrace)
-			case now.Sub(c.absence.partitionAt) < limit:
-				limit = max(limit, partitionHold)
-			}
-			if now.Sub(since) >= limit {
-				expired = append(expired, m)
-			}
+		absent, ok := before[m.Key]
+		if !ok {
+			absent = absentMachine{since: now, cellSize: a.peak}
+		}
+		if looksPartitioned(lost, absent.cellSize) {
+			absent.partitionAt = now
+		}
+		a.machines[m.Key] = absent
+		limit := m.RemoveAfter.D()
+		switch {
+		case c.announcedLeave(slot):
+			limit = min(limit, leaveGrace)
+		case now.Sub(absent.partitionAt) < limit:
+			limit = max(limit, partitionHold)
+		}
+		if now.Sub(absent.since) >= limit {
+			expired = append(expired, m)
 		}
 	}
 	return expired
+}
+
+// sameInstance tells a machine from one that has taken its name.
+func sameInstance(was, now *starling.Machine) bool {
+	return was.Name == now.Name && (!was.Ephemeral() || was.Key == now.Key)
+}
+
+// missing reports whether there is no sign of life from the machine in a slot.
+func (b *CellBoard) missing(c *cellState, slot int, now time.Time) bool {
+	m := c.machineAt(slot)
+	if m == nil || c.alive.Has(slot) || b.isUnreachable(m.Name, now) {
+		return false
+	}
+	return !now.Before(c.awaitedUntil(slot)) || m.Ephemeral() && c.announcedLeave(slot)
 }
 
 // Gone reports whether a machine is known not to run. While its cell looks partitioned that takes its own
@@ -116,7 +174,7 @@ func (b *CellBoard) Gone(m *starling.Machine, addressReused bool, now time.Time)
 	if c == nil || !b.missing(c, m.Slot, now) || !sameInstance(c.machines[m.Slot], m) {
 		return false
 	}
-	return addressReused || c.announcedLeave(m.Slot) || !c.looksPartitioned()
+	return addressReused || c.announcedLeave(m.Slot) || !looksPartitioned(c.lost(), c.cell.Machines)
 }
 
 // SpeaksFromRecordedAddress reports whether a machine has reported for its cell from its recorded address since a time.
@@ -129,17 +187,6 @@ func (b *CellBoard) SpeaksFromRecordedAddress(m *starling.Machine, since time.Ti
 	}
 	e := c.reports[m.Name]
 	return e != nil && e.Gossip == m.Gossip && e.at.After(since)
-}
-
-// SetUnreachable records whether a machine says that its peers cannot reach it.
-func (b *CellBoard) SetUnreachable(name string, unreachable bool, now time.Time) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if unreachable {
-		b.unreachable[name] = now
-	} else {
-		delete(b.unreachable, name)
-	}
 }
 
 func (b *CellBoard) isUnreachable(name string, now time.Time) bool {

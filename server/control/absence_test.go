@@ -88,10 +88,18 @@ func TestAPartitionRemovesNoEphemeralMachines(t *testing.T) {
 	}
 }
 
+func TestACellThatShutsDownAsAWholeIsRemoved(t *testing.T) {
+	c := newEphemeralCell(t)
+	for m := range c.fsm.View().Machines("m0") {
+		c.board.Leaving(m, c.now)
+	}
+	c.expect("m1m2m3m4m5", time.Minute, 0, 0)
+}
+
 func TestAnUnreachableMachineIsNotAbsent(t *testing.T) {
 	c := newEphemeralCell(t)
 	for range 10 {
-		c.board.SetUnreachable("m5", true, c.now)
+		c.board.Registered("m5", true, c.now)
 		c.expect("", time.Minute, 0b011111, 0)
 	}
 	if got := c.board.Unreachable(c.now); !slices.Equal(got, []string{"m5"}) || c.gone("m5", true) {

@@ -161,10 +161,14 @@ func (c *cellState) expect(n *starling.Counts, m *starling.Machine, g *starling.
 // missing adds the machines that no report shows. Some are awaited for a while, the others are absent.
 func (c *cellState) missing(n *cellCount, g *starling.Goal, sel starling.Selector, grace time.Duration, now time.Time) {
 	former := g.FormerTargets()
+	submitted := g.Deadline.Add(-g.Deploy.Deadline.D())
 	var absent []starling.MachineName
 	for slot, m := range c.machines {
 		if m == nil || c.alive.Has(slot) || !c.targets(m, sel) && !c.targets(m, former) {
 			continue
+		}
+		if m.Ephemeral() && (c.announcedLeave(slot) || m.EnrolledAt.After(submitted)) {
+			continue // it has shut down, or is newer than the deployment and counts only while it is seen
 		}
 		until := c.awaitedUntil(slot)
 		if end := c.lostAt[slot].Add(grace); grace > 0 && now.Before(end) {

@@ -141,11 +141,13 @@ func (c *Deciding) step() {
 	case starling.PhaseReplicating:
 		c.commitPlaced()
 		t := c.tally()
-		switch {
+		switch members := c.memberUpgrades(); {
 		case c.Dep.Paused:
+		case members.Failed != "":
+			c.finishCounts(members.Failed, t)
 		case c.vacant(&t):
 			c.finishCounts(c.vacantReason(), t)
-		case c.Dep.GateOpen():
+		case c.Dep.GateOpen() && members.Waiting == "":
 			c.advance(starling.PhaseStaging, t)
 		}
 	case starling.PhaseStaging:

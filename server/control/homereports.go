@@ -85,6 +85,7 @@ func CheckReport(r *starling.RegionReport) error {
 	if err := checkPools(r.Pools); err != nil {
 		return err
 	}
+	r.Upgrades.Waiting, r.Upgrades.Failed = starling.Clip(r.Upgrades.Waiting, starling.MaxReasonBytes), starling.Clip(r.Upgrades.Failed, starling.MaxReasonBytes)
 	if a := r.Ailing; a != nil {
 		r.Ailing = &starling.Ailing{Machines: max(0, a.Machines), Samples: boundSamples(a.Samples, r.Region, starling.MaxReasonBytes)}
 	}

@@ -42,7 +42,7 @@ func WorthSending(reports, last []starling.RegionReport, since time.Duration) bo
 func sameMilestone(a, b starling.RegionReport) bool {
 	staged := func(c *starling.Counts) bool { return c.Staged+c.Failed >= c.Target }
 	return a.App == b.App && a.Generation == b.Generation && a.Revision == b.Revision &&
-		a.Placing.Placed == b.Placing.Placed && a.Counts.Failed == b.Counts.Failed &&
+		a.Placing.Placed == b.Placing.Placed && a.Upgrades == b.Upgrades && a.Counts.Failed == b.Counts.Failed &&
 		a.Counts.Leaving.Failed == b.Counts.Leaving.Failed &&
 		staged(&a.Counts) == staged(&b.Counts) && a.Counts.Settled() == b.Counts.Settled()
 }
@@ -80,6 +80,7 @@ type LeaderState struct {
 	Refusals    map[string]time.Time // decisions not to repeat before a time
 
 	certificates certificateBoard
+	upgrades     upgradeBoard
 
 	mu      sync.Mutex
 	members []starling.Node // sorted by name

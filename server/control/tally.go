@@ -195,6 +195,9 @@ func (c *Deciding) missing() []string {
 		}
 		return out
 	case starling.PhaseReplicating:
+		if waiting := c.memberUpgrades().Waiting; waiting != "" && c.Dep.GateOpen() {
+			return []string{waiting}
+		}
 		return c.perRegion(c.missingChunks)
 	default:
 		return slices.Concat(c.missingHooks(), c.nobody(), c.perRegion(c.missingMachines))

@@ -49,6 +49,7 @@ type joinTokenDoc struct {
 	Revoked   bool              `json:"revoked"`
 
 	RemoveAfter starling.Duration `json:"remove_after,omitzero" doc:"Set if its machines are ephemeral"`
+	Roles       []starling.Role   `json:"roles,omitempty" doc:"Of the hosts that join with it; the machine role unless given"`
 }
 
 // issuedJoinDoc shows a join token, this once.
@@ -58,7 +59,7 @@ type issuedJoinDoc struct {
 }
 
 func documentJoinToken(k *starling.JoinToken) joinTokenDoc {
-	return joinTokenDoc{k.ID, k.Name, k.Zone, k.Tags, k.Uses, k.MaxUses, k.CreatedAt, k.ExpiresAt, k.Revoked, k.RemoveAfter}
+	return joinTokenDoc{k.ID, k.Name, k.Zone, k.Tags, k.Uses, k.MaxUses, k.CreatedAt, k.ExpiresAt, k.Revoked, k.RemoveAfter, k.Roles}
 }
 
 func (a *api) registerNodes() {

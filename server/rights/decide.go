@@ -91,6 +91,9 @@ func decide(rules []starling.Rule, grants []held, t *starling.Token, needs []Nee
 		if n.Act == starling.ActInspect && !Private(rules, n.On) {
 			n.Act = starling.ActRead
 		}
+		if n.On != nil && n.On.Upgrade && n.Act.Role() != starling.ACLViewer { // a deployer could bring back an old binary
+			n = Need{Role: starling.ACLOperator, For: "to upgrade Starling"}
+		}
 		regions := []string{everywhere}
 		if n.On != nil && len(n.On.Regions) > 0 {
 			regions = n.On.Regions

@@ -17,6 +17,7 @@ type Object struct {
 	Labels  map[string]string
 	Regions []string // empty: all
 	Targets []string // selectors of the machines that the app uses or will use
+	Upgrade bool     // the app upgrades Starling itself
 }
 
 // staysOn reports whether all targets require the tags.
@@ -55,7 +56,7 @@ type App struct {
 
 // To returns what an act on a needs.
 func (a App) To(act starling.Act) Need {
-	n := Need{Act: act, On: &Object{App: a.Spec.Name, Labels: a.Spec.Labels}}
+	n := Need{Act: act, On: &Object{App: a.Spec.Name, Labels: a.Spec.Labels, Upgrade: a.Spec.Deploy.Upgrade}}
 	n.On.Targets = slices.DeleteFunc(append([]string{a.Spec.Deploy.Targets}, a.Targets...), func(text string) bool { return text == starling.StoppedTargets })
 	var all []string
 	for _, text := range n.On.Targets {
@@ -102,6 +103,9 @@ func (a App) ToChange(next *starling.App) []Need {
 		n := a.To(starling.ActDeploy)
 		n.For = "to change its source, whose pushes may deploy"
 		needs = append(needs, n)
+	}
+	if next.Deploy.Upgrade {
+		needs = append(needs, Need{Role: starling.ACLOperator, For: "to upgrade Starling"})
 	}
 	if !maps.Equal(next.Labels, a.Spec.Labels) {
 		needs = append(needs, Need{Role: starling.ACLOperator, For: "to change an app's labels, by which rights are given"})

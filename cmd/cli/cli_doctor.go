@@ -1,0 +1,96 @@
+//go:build linux
+
+package cli
+
+import (
+	"context"
+	"os"
+	"os/user"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling/internal/doctor"
+	"github.com/starlingdeploy/starling/internal/setup"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/process"
+)
+
+func doctorCommand() *cobra.Command {
+	var files, roles []string
+	var asJSON bool
+	c := &cobra.Command{
+		Use:   "doctor",
+		Short: "Check this host and its network, and say how to fix each problem",
+		Long: `Checks the kernel, socket buffers and clock, and for workers git and the sandbox. For each agent
+that runs here it also checks ports in both directions, the MTU, and the clock against a server's.
+Run it as root. It changes nothing, and exits 1 if a check fails.`,
+		Args: exactArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if len(files) == 0 {
+				files = setup.AgentFiles()
+			}
+			if len(files)+len(roles) == 0 {
+				roles = allRoles
+			}
+			found, err := diagnose(cmd.Context(), files, asRoles(roles))
+			if err != nil {
+				return err
+			}
+			if asJSON {
+				err = printJSON(cmd.OutOrStdout(), found)
+			} else {
+				err = found.Print(cmd.OutOrStdout())
+			}
+			if err == nil && found.Failed() {
+				return &exitError{code: exitFailed}
+			}
+			return err
+		},
+	}
+	c.Flags().StringArrayVar(&files, "config", nil, "file of an agent to check; may be repeated for several agents (default: those in /etc/starling)")
+	c.Flags().StringSliceVar(&roles, "role", nil, "also check for these roles (default without an agent file: all)")
+	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return c
+}
+
+func diagnose(ctx context.Context, files []string, roles []starling.Role) (doctor.Findings, error) {
+	var agents doctor.Findings
+	worker := "starling"
+	for _, file := range files {
+		cfg, err := process.Load([]string{file})
+		if err != nil {
+			return nil, &exitError{exitUsage, err.Error()}
+		}
+		roles = append(roles, cfg.Roles()...)
+		if owner := ownerName(cfg.DataDir); owner != "" && slices.Contains(cfg.Roles(), starling.RoleWorker) {
+			worker = owner
+		}
+		network, err := process.Network(ctx, cfg.DataDir)
+		if err != nil {
+			agents = append(agents, doctor.Finding{Check: "agent", Status: doctor.Failed, Detail: file + ": " + err.Error(), Fix: "start the agent, and run this as root"})
+			continue
+		}
+		agents = append(append(agents, doctor.Finding{Check: "agent", Status: doctor.OK, Detail: file}), network.Check(ctx)...)
+	}
+	if _, err := os.Stat(filepath.Join(setup.OfflineDir, setup.CAKeyFile)); err == nil {
+		agents = append(agents, doctor.Finding{Check: "CA key", Status: doctor.Warning, Detail: "it is still on this host", Fix: "move " + setup.OfflineDir + " offline"})
+	}
+	return append(doctor.Host(ctx, roles, worker), agents...), nil
+}
+
+// ownerName returns the name of a file's owner, or "".
+func ownerName(file string) string {
+	info, err := os.Stat(file)
+	if err != nil {
+		return ""
+	}
+	u, err := user.LookupId(strconv.Itoa(int(info.Sys().(*syscall.Stat_t).Uid)))
+	if err != nil {
+		return ""
+	}
+	return u.Username
+}

@@ -1,0 +1,147 @@
+//go:build linux
+
+package cli
+
+import (
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cmdline"
+	"github.com/starlingdeploy/starling/internal/hostaddr"
+	"github.com/starlingdeploy/starling/internal/setup"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/process"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+var allRoles = []string{"server", "cache", "worker", "machine"}
+
+func clusterCommand() *cobra.Command {
+	return group("cluster", "Set up a cluster with one command on each host", clusterInitCommand(), clusterJoinCommand(), clusterTokenCommand())
+}
+
+func asRoles(names []string) (roles []starling.Role) {
+	for _, name := range names {
+		roles = append(roles, starling.Role(name))
+	}
+	return roles
+}
+
+// hostCommand adds the flags that describe this host.
+func hostCommand(c *cobra.Command, run func(*cobra.Command, *setup.Host, []string) error) *cobra.Command {
+	h := &setup.Host{Dial: process.DialEnrolment}
+	var tags []string
+	c.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if h.Tags, err = parseTags(tags); err != nil {
+			return err
+		}
+		if err := raftfsm.CheckMachineTags(h.Tags); err != nil {
+			return err
+		}
+		if h.Root, err = filepath.Abs(h.Root); err != nil {
+			return err
+		}
+		h.Out = cmd.OutOrStdout()
+		return run(cmd, h, args)
+	}
+	f := c.Flags()
+	f.StringVar(&h.Name, "name", "", "name of this host, unique in its region (default: its host name)")
+	f.StringVar(&h.Advertise, "advertise", hostaddr.Auto, "IP address at which other hosts reach this one, or an interface or a subnet")
+	f.StringVar(&h.Bind, "bind", "0.0.0.0", "IP address to listen on")
+	f.StringVar(&h.Zone, "zone", "", "zone within the region")
+	f.StringVar(&h.Rack, "rack", "", "rack within the zone")
+	f.StringArrayVar(&tags, "tag", nil, "KEY=VALUE: a tag of this machine; may be repeated")
+	f.StringArrayVar(&h.DNSNames, "host", nil, "another name or address for a server's HTTPS certificate; may be repeated")
+	f.BoolVar(&h.NoStart, "no-start", false, "write the files, but create no user or unit and start nothing")
+	f.StringVar(&h.Root, "root", "/", "with --no-start: directory below which the files go")
+	return c
+}
+
+func clusterInitCommand() *cobra.Command {
+	var cluster, region string
+	var roles []string
+	c := hostCommand(&cobra.Command{
+		Use: "init", Short: "Create a cluster on this host, and print the command that adds more hosts", Args: exactArgs(0),
+		Long: `Creates the cluster's keys, writes agent files to /etc/starling, and starts the agents with
+systemd. Run it as root. If you run it again, it starts what is not running and prints a new token.`,
+	}, func(cmd *cobra.Command, h *setup.Host, _ []string) error {
+		return h.Init(cmd.Context(), cluster, region, asRoles(roles))
+	})
+	c.Flags().StringVar(&cluster, "cluster", "starling", "name of the cluster")
+	c.Flags().StringVar(&region, "region", "main", "name of the first region")
+	c.Flags().StringSliceVar(&roles, "role", allRoles, "roles of this host and the next two")
+	return c
+}
+
+func clusterJoinCommand() *cobra.Command {
+	return hostCommand(&cobra.Command{
+		Use: "join TOKEN", Short: "Add this host to a cluster; - reads the token from standard input", Args: exactArgs(1),
+		Long: `Checks this host and its network, gets its certificate and settings from a server, and starts the
+agents with systemd. The token decides the roles. Run it as root. It is safe to run it again.`,
+	}, func(cmd *cobra.Command, h *setup.Host, args []string) error {
+		text := args[0]
+		if text == stdio {
+			b, err := readInput(cmdline.Stdin(cmd), stdio)
+			if err != nil {
+				return err
+			}
+			text = string(b)
+		}
+		token, err := setup.ParseToken(text)
+		if err != nil {
+			return err
+		}
+		return h.Join(cmd.Context(), token)
+	})
+}
+
+func clusterTokenCommand() *cobra.Command {
+	var n starling.NewJoinToken
+	var roles, tags []string
+	var ttl time.Duration
+	var ephemeral bool
+	var region, caDir string
+	c := apiCommand("token", "Print a command that adds hosts to this region, or that creates another region", exactArgs(0),
+		func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) (err error) {
+			n.Roles, n.TTL = asRoles(roles), starling.Duration(ttl)
+			if ephemeral {
+				n.RemoveAfter = starling.Duration(starling.DefaultRemoveAfter)
+			}
+			if n.Tags, err = parseTags(tags); err != nil {
+				return err
+			}
+			create := func() (setup.Token, time.Time, error) { return setup.NewToken(cmd.Context(), c, n) }
+			if region != "" {
+				if f := cmd.Flags(); f.Changed("role") || f.Changed("uses") || f.Changed("tag") || ephemeral {
+					return starling.Invalidf("--new-region", "is for one host with all roles, and takes only --ca-dir and --ttl")
+				}
+				ca, err := loadCA(caDir)
+				if err != nil {
+					return starling.Advise(err, "a new region needs the CA key: name its directory with --ca-dir")
+				}
+				create = func() (setup.Token, time.Time, error) { return setup.NewRegionToken(cmd.Context(), c, ca, region, ttl) }
+			}
+			token, expires, err := create()
+			if err != nil {
+				return err
+			}
+			if a.json {
+				return printJSON(cmd.OutOrStdout(), map[string]any{"token": token.Text(), "expires_at": expires})
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "Run this as root before %s:\n\n    %s\n", expires.Local().Format(time.DateTime+" MST"), setup.JoinCommand(token))
+			return err
+		})
+	f := c.Flags()
+	f.StringSliceVar(&roles, "role", []string{"machine"}, "roles of the hosts: server, cache, worker, machine")
+	f.IntVar(&n.Uses, "uses", 1, "how many hosts may join")
+	f.DurationVar(&ttl, "ttl", starling.DefaultHostTokenTTL, "how long it is valid; at most 2h unless it is only for machines")
+	f.StringArrayVar(&tags, "tag", nil, "KEY=VALUE: a tag that its machines get, and cannot change; may be repeated")
+	f.BoolVar(&ephemeral, "ephemeral", false, "remove its machines automatically when they are gone")
+	f.StringVar(&region, "new-region", "", "name of a region that the host creates")
+	f.StringVar(&caDir, "ca-dir", setup.OfflineDir, "with --new-region: directory with "+caFile+" and "+caKeyFile)
+	return c
+}

@@ -1,0 +1,99 @@
+package rpc
+
+import (
+	"context"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/portcheck"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// Routes by which hosts and regions join. The first two are on enrolment streams, and take a join token.
+const (
+	RouteCheckHost = "POST /rpc/v1/hosts/check"
+	RouteJoinHost  = "POST /rpc/v1/hosts/join"
+	RouteAdmitHost = "POST /rpc/v1/hosts/admit"       // leader; callers: server
+	RouteProbe     = "POST /rpc/v1/probe"             // callers: any
+	RouteIntroduce = "POST /rpc/v1/regions/introduce" // leader; callers: server of any region
+)
+
+// ProbeRequest asks a server to test ports at the address from which the request comes.
+type ProbeRequest struct {
+	Token string           `json:"token,omitempty"` // for RouteCheckHost
+	Ports []portcheck.Port `json:"ports,omitempty"`
+}
+
+// ProbeResponse is how a server sees the caller.
+type ProbeResponse struct {
+	SeenAs string           `json:"seen_as"` // IP address
+	Closed []portcheck.Port `json:"closed,omitempty"`
+	Now    time.Time        `json:"now"`
+	Roles  []starling.Role  `json:"roles,omitempty"` // of the token
+}
+
+// JoinHostRequest asks for what a host needs to run the roles of its token.
+type JoinHostRequest struct {
+	Token string `json:"token"`
+	Host  string `json:"host"`
+	CSR   []byte `json:"csr"`
+}
+
+// JoinHostResponse holds secrets, unless the token is for machines only.
+type JoinHostResponse struct {
+	Region  string              `json:"region"`
+	Servers []string            `json:"servers"`           // QUIC addresses
+	Join    []string            `json:"join,omitempty"`    // gossip addresses
+	Regions map[string][]string `json:"regions,omitempty"` // the other ones
+	Files   HostFiles           `json:"files"`
+	Sealed  []byte              `json:"sealed,omitempty"` // see starling.JoinToken
+}
+
+// HostFiles are the contents of the files that an agent file names.
+type HostFiles struct {
+	CA        []byte `json:"ca,omitempty"`
+	Upgrade   []byte `json:"upgrade,omitempty"` // public keys
+	Cert      []byte `json:"cert,omitempty"`
+	GossipKey []byte `json:"gossip_key,omitempty"`
+
+	// For servers only.
+	SealKeys  []byte `json:"seal_keys,omitempty"`
+	EnrolCert []byte `json:"enrol_cert,omitempty"`
+	EnrolKey  []byte `json:"enrol_key,omitempty"`
+	RenewCert []byte `json:"renew_cert,omitempty"`
+	RenewKey  []byte `json:"renew_key,omitempty"`
+}
+
+// HostAdmission is what the leader needs to admit a host. It holds no secret.
+type HostAdmission struct {
+	Token string              `json:"token"` // ID
+	Hash  starling.Digest     `json:"hash"`
+	Host  starling.JoinedHost `json:"host"`
+}
+
+// CheckHost is Probe for a host that has only a join token. It uses nothing up.
+func (c *Client) CheckHost(ctx context.Context, r ProbeRequest) (ProbeResponse, error) {
+	var out ProbeResponse
+	return out, c.call(ctx, RouteCheckHost, "", nil, r, &out)
+}
+
+// Probe has a server test the caller's ports.
+func (c *Client) Probe(ctx context.Context, r ProbeRequest) (ProbeResponse, error) {
+	var out ProbeResponse
+	return out, c.call(ctx, RouteProbe, "", nil, r, &out)
+}
+
+// JoinHost may be repeated with the same key.
+func (c *Client) JoinHost(ctx context.Context, r JoinHostRequest) (JoinHostResponse, error) {
+	var out JoinHostResponse
+	return out, c.call(ctx, RouteJoinHost, "", nil, r, &out)
+}
+
+// AdmitHost asks the leader.
+func (c *Client) AdmitHost(ctx context.Context, a HostAdmission) error {
+	return c.call(ctx, RouteAdmitHost, "", nil, a, nil)
+}
+
+// Introduce tells another region the QUIC addresses of the caller's servers.
+func (c *Client) Introduce(ctx context.Context, servers []string) error {
+	return c.call(ctx, RouteIntroduce, "", nil, servers, nil)
+}

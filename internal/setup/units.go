@@ -1,0 +1,117 @@
+package setup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/starlingdeploy/starling/internal/doctor"
+	"github.com/starlingdeploy/starling/packaging/units"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+const (
+	serviceUser = "starling"
+	memberUnit  = "starling.service"
+	machineUnit = "starling-machine.service"
+
+	packagedBinary = "/usr/bin/starling"
+	localBinary    = "/usr/local/bin/starling"
+	sysctlFile     = "/etc/sysctl.d/50-starling.conf"
+)
+
+func command(ctx context.Context, argv ...string) error {
+	if out, err := exec.CommandContext(ctx, argv[0], argv[1:]...).CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w: %s", strings.Join(argv, " "), err, bytes.TrimSpace(out))
+	}
+	return nil
+}
+
+// serviceGroup creates the service user if need be, and returns its group.
+func serviceGroup(ctx context.Context) (int, error) {
+	u, err := user.Lookup(serviceUser)
+	if _, unknown := errors.AsType[user.UnknownUserError](err); unknown {
+		if err = command(ctx, "useradd", "--system", "--user-group", "--home-dir", dataDir, "--shell", "/usr/sbin/nologin", serviceUser); err == nil {
+			u, err = user.Lookup(serviceUser)
+		}
+	}
+	if err != nil {
+		return 0, err
+	}
+	return strconv.Atoi(u.Gid)
+}
+
+// raiseBuffers never lowers a limit. Where it may not raise one, the check that follows warns.
+func raiseBuffers() {
+	for _, name := range []string{"/proc/sys/net/core/rmem_max", "/proc/sys/net/core/wmem_max"} {
+		if text, err := os.ReadFile(name); err == nil {
+			if have, err := strconv.Atoi(strings.TrimSpace(string(text))); err == nil && have < doctor.SocketBufferBytes {
+				_ = os.WriteFile(name, []byte(strconv.Itoa(doctor.SocketBufferBytes)), 0o644)
+			}
+		}
+	}
+}
+
+func (h *Host) unitPath(unit string) string { return h.path("/etc/systemd/system/" + unit) }
+
+// installBinary returns the binary for the units. One that is not installed is copied, with the package's kernel settings.
+func installBinary() (string, error) {
+	self, err := os.Executable()
+	if err != nil || self == packagedBinary {
+		return self, err
+	}
+	if self != localBinary {
+		program, err := os.ReadFile(self)
+		if err == nil {
+			err = writeFile(localBinary, program, 0o755, -1)
+		}
+		if err != nil {
+			return "", err
+		}
+	}
+	if err := os.MkdirAll(filepath.Dir(sysctlFile), 0o755); err != nil {
+		return "", err
+	}
+	return localBinary, writeFile(sysctlFile, units.Sysctl, 0o644, -1)
+}
+
+// installUnits writes the package's units with this host's paths.
+func (h *Host) installUnits(ctx context.Context, r *record) error {
+	if h.NoStart {
+		return nil
+	}
+	binary, err := installBinary()
+	if err != nil {
+		return err
+	}
+	write := func(unit string, text []byte, config string) error {
+		paths := strings.NewReplacer(packagedBinary, binary, h.etc(agentFile), config)
+		return writeFile(h.unitPath(unit), []byte(generatedHeader+paths.Replace(string(text))), 0o644, -1)
+	}
+	if r.isMember() {
+		err = write(memberUnit, units.Member, h.etc(agentFile))
+	}
+	if config, _ := h.machinePaths(r); r.has(starling.RoleMachine) {
+		err = errors.Join(err, write(machineUnit, units.Machine, config))
+	}
+	return errors.Join(err, command(ctx, "systemctl", "daemon-reload"))
+}
+
+func (h *Host) removeUnits(ctx context.Context) (err error) {
+	if h.NoStart {
+		return nil
+	}
+	for _, unit := range []string{memberUnit, machineUnit} {
+		if removeErr := os.Remove(h.unitPath(unit)); !errors.Is(removeErr, os.ErrNotExist) {
+			err = errors.Join(err, removeErr)
+		}
+	}
+	return errors.Join(err, command(ctx, "systemctl", "daemon-reload"))
+}

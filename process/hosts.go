@@ -1,0 +1,93 @@
+package process
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/doctor"
+	"github.com/starlingdeploy/starling/internal/input"
+	"github.com/starlingdeploy/starling/internal/portcheck"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+const (
+	probeTimeout   = 8 * time.Second
+	maxProbedPeers = 8 // of each kind
+)
+
+// hostFiles returns what a joining host needs for its roles, which do not include the machine role.
+func (p *Process) hostFiles(roles []starling.Role) (files rpc.HostFiles, err error) {
+	read := func(name string) []byte {
+		if name == "" {
+			return nil
+		}
+		text, readErr := input.ReadFile(name)
+		err = errors.Join(err, readErr)
+		return text
+	}
+	files.CA, files.Upgrade = p.Credentials().Trust().PEM(), read(p.cfg.upgradeKeyFile)
+	if len(roles) > 0 {
+		files.GossipKey = base64.StdEncoding.AppendEncode(nil, p.pool.OwnKeys()[0])
+	}
+	if s := p.cfg.server; slices.Contains(roles, starling.RoleServer) {
+		files.SealKeys = read(p.live.Load().server.sealKeyFile)
+		files.EnrolCert, files.EnrolKey, files.RenewCert, files.RenewKey = read(s.enrolCertFile), read(s.enrolKeyFile), read(s.renewCertFile), read(s.renewKeyFile)
+	}
+	return files, err
+}
+
+// network tells `starling doctor` whom this process must reach, and how a server sees it.
+func (p *Process) network(ctx context.Context) doctor.Network {
+	n := doctor.Network{Advertise: p.cfg.advertise, GossipBlocked: p.place != nil && p.place.unreachable.Load()}
+	servers := slices.DeleteFunc(p.ownServers(), func(addr string) bool { return addr == p.endpoint.Addr() })
+	n.QUIC = slices.Clone(servers[:min(len(servers), maxProbedPeers)])
+	for _, m := range p.members.Members() {
+		if m.Alive && m.Name != p.cfg.name && !slices.Contains(n.QUIC, m.Addr) && len(n.QUIC) < 2*maxProbedPeers {
+			n.QUIC = append(n.QUIC, m.Addr)
+		}
+	}
+	ports := []portcheck.Port{{UDP: true, Number: portOf(p.endpoint.Addr())}}
+	if p.pool != nil {
+		ports = append(ports, portcheck.Port{Number: portOf(p.pool.Addr())})
+		n.Gossip = p.pool.Sample(maxProbedPeers)
+	}
+	if p.place != nil {
+		ports = append(ports, portcheck.Port{Number: portOf(p.place.gossip)})
+		if cell := p.peers.cellPool(); cell != nil {
+			n.Gossip = append(n.Gossip, cell.Sample(maxProbedPeers)...)
+		}
+	}
+	if p.public != nil && !p.public.Addr().(*net.TCPAddr).IP.IsLoopback() {
+		ports = append(ports, portcheck.Port{Number: portOf(p.public.Addr().String())})
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	elsewhere := func(addr string) bool {
+		host, _, err := net.SplitHostPort(addr)
+		return err == nil && host != p.cfg.advertise
+	}
+	for _, addr := range slices.DeleteFunc(servers, func(addr string) bool { return !elsewhere(addr) }) {
+		res, err := (&rpc.Client{HTTP: &http.Client{Transport: oneServer{p.toServers, addr}}}).Probe(ctx, rpc.ProbeRequest{Ports: ports})
+		if err == nil {
+			n.Seen, n.ClockOffset, n.ProbeError = &res, time.Since(res.Now), ""
+			break
+		}
+		n.ProbeError = err.Error()
+	}
+	return n
+}
+
+// portOf returns the port of an address on which this process listens.
+func portOf(addr string) int { return int(netip.MustParseAddrPort(addr).Port()) }
+
+// Network asks the agent that runs in a data directory for its part of `starling doctor`.
+func Network(ctx context.Context, dataDir string) (*doctor.Network, error) {
+	return askAgent[doctor.Network](ctx, dataDir, http.MethodGet, "/network")
+}

@@ -1,0 +1,243 @@
+package server
+
+import (
+	"context"
+	"crypto/ed25519"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/portcheck"
+	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/pki"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control"
+)
+
+const (
+	newTokenWait         = time.Second // for a follower to learn of a token
+	introduceRetry       = 2 * time.Second
+	maxIntroducedServers = 16
+)
+
+// HostJoins lets hosts join with `starling cluster join`.
+type HostJoins struct {
+	// Privileged allows tokens for servers, caches, workers and new regions.
+	Privileged bool
+	// Files returns what a host with these roles is given, except its certificate.
+	Files func(roles []starling.Role) (rpc.HostFiles, error)
+	// Gossip is this server's gossip address.
+	Gossip string
+}
+
+func (s *Server) checkPrivileged(k *starling.JoinToken) error {
+	if k.Privileged() && !s.cfg.HostJoins.Privileged {
+		return fmt.Errorf("%w: server %s lets only machines join: set server.host_joins on all servers", starling.ErrForbidden, s.cfg.Name)
+	}
+	return nil
+}
+
+func (s *Server) provenToken(ctx context.Context, text string) (*starling.JoinToken, error) {
+	parsed, err := starling.ParseJoinToken(text)
+	if err != nil {
+		return nil, err
+	}
+	var k *starling.JoinToken
+	s.waitView(ctx, newTokenWait, func(v raftfsm.View) bool {
+		k, err = v.ProvenToken(parsed.ID, parsed.Hash(), s.stateTime())
+		return err == nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return k, s.checkPrivileged(k)
+}
+
+// probe tests ports at the caller's own address only, so it cannot be aimed at another host.
+func (s *Server) probe(r *http.Request, ports []portcheck.Port) (rpc.ProbeResponse, error) {
+	host, _, err := net.SplitHostPort(r.RemoteAddr)
+	if err != nil || len(ports) > portcheck.MaxPorts {
+		return rpc.ProbeResponse{}, starling.Invalidf("ports", "want %d at most, from a caller with an address", portcheck.MaxPorts)
+	}
+	closed := portcheck.Probe(r.Context(), host, ports)
+	return rpc.ProbeResponse{SeenAs: host, Closed: closed, Now: s.cfg.Now()}, nil
+}
+
+func (s *Server) serveProbe(w http.ResponseWriter, r *http.Request, _ *caller) error {
+	var req rpc.ProbeRequest
+	if err := decode(r, &req); err != nil {
+		return err
+	}
+	res, err := s.probe(r, req.Ports)
+	if err != nil {
+		return err
+	}
+	return answer(w, res)
+}
+
+func (s *Server) checkHost(r *http.Request) (any, error) {
+	var req rpc.ProbeRequest
+	if err := decode(r, &req); err != nil {
+		return nil, err
+	}
+	k, err := s.provenToken(r.Context(), req.Token)
+	if err != nil {
+		return nil, err
+	}
+	res, err := s.probe(r, req.Ports)
+	res.Roles = k.HostRoles()
+	return res, err
+}
+
+func (s *Server) joinHost(r *http.Request) (any, error) {
+	var req rpc.JoinHostRequest
+	if err := decode(r, &req); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), enrolWithin)
+	defer cancel()
+	k, err := s.provenToken(ctx, req.Token)
+	if err != nil {
+		return nil, err
+	}
+	key, err := pki.ParseCSR(req.CSR)
+	if err != nil {
+		return nil, err
+	}
+	roles := starling.MemberRoles(k.Roles)
+	res := rpc.JoinHostResponse{Region: s.cfg.Region, Servers: s.ownServers(), Sealed: k.Sealed}
+	if s.cfg.HostJoins.Files == nil {
+		return nil, fmt.Errorf("server %s lets no hosts join: %w", s.cfg.Name, starling.ErrForbidden)
+	}
+	if res.Files, err = s.cfg.HostJoins.Files(roles); err != nil || !k.Privileged() {
+		return res, err
+	}
+	res.Join, res.Regions = s.gossipAddrs(res.Servers), s.regionServers()
+	res.Files.Cert, err = s.admitMember(ctx, k, starling.MemberName(req.Host, k.Roles), key)
+	return res, err
+}
+
+// admitMember uses up the token, and returns the certificate for its roles, if it has any.
+func (s *Server) admitMember(ctx context.Context, k *starling.JoinToken, name string, key ed25519.PublicKey) (cert []byte, err error) {
+	if roles := starling.MemberRoles(k.Roles); len(roles) > 0 { // first, so that a failure uses nothing up
+		if cert, err = s.cfg.Renew(starling.Identity{Cluster: s.cfg.Credentials().Identity.Cluster, Region: s.cfg.Region, Name: name, Roles: roles}, key); err != nil {
+			return nil, err
+		}
+	}
+	a := rpc.HostAdmission{Token: k.ID, Hash: k.Hash, Host: starling.JoinedHost{Name: name, Key: pki.KeyDigest(key)}}
+	t, leader, err := s.findLeader(ctx)
+	switch {
+	case err != nil:
+		return nil, err
+	case t != nil:
+		return cert, s.admitHost(ctx, a)
+	}
+	return cert, (&rpc.Client{HTTP: &http.Client{Transport: s.Router.ToLocalLeader(leader)}}).AdmitHost(ctx, a)
+}
+
+func (s *Server) serveAdmitHost(w http.ResponseWriter, r *http.Request, _ *caller) error {
+	var a rpc.HostAdmission
+	if err := decode(r, &a); err != nil {
+		return err
+	}
+	if err := s.admitHost(r.Context(), a); err != nil {
+		return err
+	}
+	return answerNothing(w)
+}
+
+func (s *Server) admitHost(ctx context.Context, a rpc.HostAdmission) error {
+	v := s.cfg.FSM.View()
+	k, err := v.ProvenToken(a.Token, a.Hash, s.stateTime())
+	if err != nil {
+		return err
+	}
+	peers, err := s.cfg.Raft.Peers()
+	if err != nil {
+		return err
+	}
+	_, taken := v.Machine(a.Host.Name)
+	taken = taken || slices.ContainsFunc(peers, func(p starling.RaftPeer) bool { return p.Name == a.Host.Name }) ||
+		slices.ContainsFunc(s.cfg.Members.Members(), func(n starling.Node) bool { return n.Name == a.Host.Name && n.Alive })
+	if taken && len(k.Sealed) == 0 && !slices.Contains(k.Hosts, a.Host) {
+		return fmt.Errorf("%w: region %s already has a member %s: choose another --name, or remove that one first", starling.ErrConflict, s.cfg.Region, a.Host.Name)
+	}
+	_, err = s.propose(ctx, "host:"+a.Host.Name, raftfsm.TypeHostJoin, raftfsm.HostJoin(a))
+	return err
+}
+
+// ownServers lists the QUIC addresses of the region's live servers.
+func (s *Server) ownServers() (addrs []string) {
+	for _, n := range s.cfg.Members.Members() {
+		if n.Alive && n.Has(starling.RoleServer) {
+			addrs = append(addrs, n.Addr)
+		}
+	}
+	return addrs
+}
+
+// gossipAddrs assumes that all servers use the gossip port of this one.
+func (s *Server) gossipAddrs(servers []string) (addrs []string) {
+	for _, addr := range servers {
+		host, _, hostErr := net.SplitHostPort(addr)
+		if _, port, err := net.SplitHostPort(s.cfg.HostJoins.Gossip); err == nil && hostErr == nil {
+			addrs = append(addrs, net.JoinHostPort(host, port))
+		}
+	}
+	return slices.Compact(addrs)
+}
+
+func (s *Server) regionServers() map[string][]string {
+	all := map[string][]string{}
+	for _, r := range s.cfg.FSM.View().Regions() {
+		all[r.Name] = r.Servers
+	}
+	for name, servers := range s.configuredRegions() {
+		all[name] = slices.Compact(slices.Sorted(slices.Values(slices.Concat(all[name], servers))))
+	}
+	delete(all, s.cfg.Region)
+	return all
+}
+
+// introduce makes this region known to another, which a new region's founder cannot configure.
+func (t *term) introduce(ctx context.Context, client *rpc.Client) error {
+	for t.s.cfg.HostJoins.Privileged {
+		call, cancel := context.WithTimeout(ctx, enrolWithin)
+		err := client.Introduce(call, t.s.ownServers())
+		cancel()
+		if !errors.Is(err, starling.ErrUnavailable) && !errors.Is(err, starling.ErrNotLeader) {
+			if err != nil {
+				t.s.cfg.Logger.Debug("a region takes no introductions", "err", err)
+			}
+			return nil
+		}
+		if err := retry.Sleep(ctx, introduceRetry); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Server) serveIntroduce(w http.ResponseWriter, r *http.Request, c *caller) error {
+	var servers []string
+	if err := decode(r, &servers); err != nil {
+		return err
+	}
+	switch known := s.otherRegions(s.cfg.FSM.View()); {
+	case c.Region == s.cfg.Region || slices.Contains(known, c.Region):
+		return answerNothing(w)
+	case !s.cfg.HostJoins.Privileged || len(known) >= control.MaxRegions:
+		return fmt.Errorf("%w: add region %s to `regions` in the agent files of region %s", starling.ErrForbidden, c.Region, s.cfg.Region)
+	}
+	region := raftfsm.Region{Name: c.Region, Servers: servers[:min(len(servers), maxIntroducedServers)]}
+	if _, err := s.propose(r.Context(), c.String(), raftfsm.TypeRegionUpsert, raftfsm.RegionUpsert{Region: region}); err != nil {
+		return err
+	}
+	s.cfg.Logger.Info("a new region has joined", "other", c.Region)
+	return answerNothing(w)
+}
