@@ -30,6 +30,16 @@ test-package:
 	packaging/debian-root.sh $(DEBIAN_ROOT)
 	STARLING_DEBIAN_ROOT=$(abspath $(DEBIAN_ROOT)) go test ./packaging -v -count=1 -timeout 30m
 
+# Images that buildah makes of Debian's packages, deployed from docker-registry under load. It needs root.
+IMAGES ?= bin/_images
+.PHONY: test-images
+test-images: tools
+	@packaging/need.sh debootstrap buildah skopeo umoci runc psql:postgresql-client
+	@packaging/need.sh --unpack docker-registry:docker-registry
+	packaging/debian-root.sh $(DEBIAN_ROOT)
+	e2e/testdata/images/make.sh $(DEBIAN_ROOT) $(IMAGES)
+	PATH=$(CURDIR)/bin:$$PATH STARLING_TEST_IMAGES=$(abspath $(IMAGES)) go test ./e2e -v -run TestRealImages -count=1 -timeout 30m
+
 # The web page, which servers show under /ui; `make build` makes it too where npm is. Commit web/dist with its sources.
 web:
 	@packaging/need.sh npm
@@ -81,6 +91,7 @@ OPTIONAL := || [ "$$(id -u)" -ne 0 ]
 test-tools: tools
 	@packaging/need.sh dbus-daemon $(OPTIONAL) # on which units of systemd are tested
 	@packaging/need.sh zsh /usr/share/bash-completion/bash_completion:bash-completion $(OPTIONAL) # in which completion is tested
+	@packaging/need.sh runc crun $(OPTIONAL) # which run container images
 	@packaging/need.sh openssl $(OPTIONAL) # which verifies provenance
 	@packaging/need.sh --unpack promtool:prometheus $(OPTIONAL)
 	@packaging/need.sh --unpack prometheus:prometheus $(OPTIONAL) # which judges waves

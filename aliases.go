@@ -351,6 +351,7 @@ const (
 	SwitchSharedPort          = starling.SwitchSharedPort
 	SwitchSockets             = starling.SwitchSockets
 	SwitchStopFirst           = starling.SwitchStopFirst
+	TagArch                   = starling.TagArch
 	TagSelfUpgrade            = starling.TagSelfUpgrade
 	TakeoverBegun             = starling.TakeoverBegun
 	TakeoverDone              = starling.TakeoverDone
@@ -432,6 +433,7 @@ type (
 	Commit             = starling.Commit
 	CommitLog          = starling.CommitLog
 	Condition          = starling.Condition
+	Container          = starling.Container
 	Counts             = starling.Counts
 	CurvePoint         = starling.CurvePoint
 	Cutoff             = starling.Cutoff
@@ -483,6 +485,7 @@ type (
 	HookState          = starling.HookState
 	Hooks              = starling.Hooks
 	Identity           = starling.Identity
+	ImageRef           = starling.ImageRef
 	IssuedJoinToken    = starling.IssuedJoinToken
 	IssuedSink         = starling.IssuedSink
 	IssuedToken        = starling.IssuedToken
@@ -650,6 +653,7 @@ type (
 )
 
 var (
+	Architectures     = starling.Architectures
 	Bounds            = starling.Bounds
 	ErrClock          = starling.ErrClock
 	ErrConflict       = starling.ErrConflict
@@ -662,6 +666,7 @@ var (
 	ErrOldProgram     = starling.ErrOldProgram
 	ErrOutcomeUnknown = starling.ErrOutcomeUnknown
 	ErrUnavailable    = starling.ErrUnavailable
+	ErrWrongArch      = starling.ErrWrongArch
 	Roles             = starling.Roles
 	StopSignals       = starling.StopSignals
 )
@@ -715,26 +720,28 @@ func IdentityFrom(ctx context.Context) (Identity, bool) { return starling.Identi
 func Invalidf(field, format string, args ...any) error {
 	return starling.Invalidf(field, format, args...)
 }
-func IsInvalid(err error) bool                    { return starling.IsInvalid(err) }
-func IsSHA(s string) bool                         { return starling.IsSHA(s) }
-func KeepAccused(now, before []Accused) []Accused { return starling.KeepAccused(now, before) }
+func IsInvalid(err error) bool                                { return starling.IsInvalid(err) }
+func IsSHA(s string) bool                                     { return starling.IsSHA(s) }
+func JoinArchs(trees map[string]*Manifest) (*Manifest, error) { return starling.JoinArchs(trees) }
+func KeepAccused(now, before []Accused) []Accused             { return starling.KeepAccused(now, before) }
 func LastOperator(tokens []*Token, id string, now time.Time) bool {
 	return starling.LastOperator(tokens, id, now)
 }
-func MaskSecrets(values ...[]byte) *strings.Replacer  { return starling.MaskSecrets(values...) }
-func MaskTokens(s string) string                      { return starling.MaskTokens(s) }
-func MaskURLs(s string) string                        { return starling.MaskURLs(s) }
-func MemberName(host string, roles []Role) string     { return starling.MemberName(host, roles) }
-func MemberRoles(roles []Role) []Role                 { return starling.MemberRoles(roles) }
-func MergeAccused(all []Accused) []Accused            { return starling.MergeAccused(all) }
-func MissingSecrets(app string, names []string) error { return starling.MissingSecrets(app, names) }
-func Nearness(a, b *Node) SourceKind                  { return starling.Nearness(a, b) }
-func NewLayout(m *Manifest) *Layout                   { return starling.NewLayout(m) }
-func Notices() []Notice                               { return starling.Notices() }
-func ParseAllowance(s string) (Allowance, error)      { return starling.ParseAllowance(s) }
-func ParseDigest(s string) (Digest, error)            { return starling.ParseDigest(s) }
-func ParseJoinToken(s string) (JoinTokenText, error)  { return starling.ParseJoinToken(s) }
-func ParseLogPlace(field, s string) (LogPlace, error) { return starling.ParseLogPlace(field, s) }
+func MaskSecrets(values ...[]byte) *strings.Replacer     { return starling.MaskSecrets(values...) }
+func MaskTokens(s string) string                         { return starling.MaskTokens(s) }
+func MaskURLs(s string) string                           { return starling.MaskURLs(s) }
+func MemberName(host string, roles []Role) string        { return starling.MemberName(host, roles) }
+func MemberRoles(roles []Role) []Role                    { return starling.MemberRoles(roles) }
+func MergeAccused(all []Accused) []Accused               { return starling.MergeAccused(all) }
+func MissingSecrets(app string, names []string) error    { return starling.MissingSecrets(app, names) }
+func Nearness(a, b *Node) SourceKind                     { return starling.Nearness(a, b) }
+func NewLayout(m *Manifest) *Layout                      { return starling.NewLayout(m) }
+func Notices() []Notice                                  { return starling.Notices() }
+func ParseAllowance(s string) (Allowance, error)         { return starling.ParseAllowance(s) }
+func ParseDigest(s string) (Digest, error)               { return starling.ParseDigest(s) }
+func ParseImageRef(field, text string) (ImageRef, error) { return starling.ParseImageRef(field, text) }
+func ParseJoinToken(s string) (JoinTokenText, error)     { return starling.ParseJoinToken(s) }
+func ParseLogPlace(field, s string) (LogPlace, error)    { return starling.ParseLogPlace(field, s) }
 func ParseOutputPlace(field, s string) (OutputPlace, error) {
 	return starling.ParseOutputPlace(field, s)
 }

@@ -45,6 +45,7 @@ var floors = map[string]int{
 	"internal/setup":      5,
 	"packaging/units":     0,
 	"internal/outbound":   1,
+	"artifact/oci":        2,
 	"transport":           2,
 	"internal/membership": 2,
 	"server/raftnode":     2,
@@ -68,9 +69,10 @@ var floors = map[string]int{
 	"server/signin/signintest/provider": 8,
 	"server/httpapi/conformance":        8,
 
-	"transport/stripe": 0,
-	"internal/bubble":  0, // for tests only
-	"internal/testenv": 0, // for tests only
+	"transport/stripe":   0,
+	"internal/bubble":    0, // for tests only
+	"internal/testenv":   0, // for tests only
+	"internal/testimage": 0, // for tests only
 
 	"server/internal/memnet": 0, // for tests only
 
@@ -110,6 +112,7 @@ var agentFloors = map[string]int{
 	"agent/driver":           4,
 	"agent/driver/native":    5,
 	"agent/driver/systemd":   5,
+	"agent/driver/container": 5,
 	"agent":                  6,
 }
 

@@ -69,6 +69,9 @@ func (a *activation) prepare(ctx context.Context, goal *starling.Goal) error {
 	if err := a.dir.forgetSwitch(); err != nil {
 		return err
 	}
+	if err := a.prepareImage(ctx, goal); err != nil {
+		return err
+	}
 	secrets, err := a.vault.fetch(ctx, goal)
 	if err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling/agent/applog"
+	"github.com/starlingdeploy/starling/agent/driver/container"
 	"github.com/starlingdeploy/starling/agent/driver/native"
 	"github.com/starlingdeploy/starling/agent/driver/systemd"
 	"github.com/starlingdeploy/starling/agent/proc"
@@ -43,6 +44,7 @@ type Agent struct {
 	ledger    ledger
 	meter     *meter
 	ports     *portBook
+	images    *container.Store
 	users     *userBook // nil: apps run as this agent's user
 	appRoutes *appRoutes
 	crashes   sums[string]              // by app
@@ -101,6 +103,7 @@ func New(conf Config) (*Agent, error) {
 	}
 	a := &Agent{conf: conf, log: conf.Logger, apps: map[string]*app{}, catalog: &catalog{}, ports: &portBook{},
 		meter: newMeter(conf.DownloadBytesPerSecond), runsApps: proc.UserName(os.Geteuid())}
+	a.images = &container.Store{Dir: filepath.Join(conf.DataDir, containersDir), Runtime: conf.ContainerRuntime, Keeper: conf.Keeper}
 	a.reports = newReporter(conf.Leader, a.log)
 	a.upload, a.download = blobcache.NewAdjustableLimit(conf.UploadBytesPerSecond), blobcache.NewAdjustableLimit(conf.DownloadBytesPerSecond)
 	a.retagged = make(chan struct{}, 1)
@@ -260,7 +263,7 @@ func (a *Agent) app(name string) *app {
 		rec: &record{Version: recordVersion, Inherited: &inherited{}}, releases: map[starling.Digest]*release{}, removing: map[starling.Digest]bool{},
 	}
 	p.ops = operator{
-		dir: p.dir, root: a.conf.Root, node: a.node, env: a.conf.Env, keeper: a.conf.Keeper, scopes: a.conf.Systemd, ports: a.ports, users: a.users, log: p.log, upgrade: a.conf.Upgrade,
+		dir: p.dir, root: a.conf.Root, node: a.node, env: a.conf.Env, keeper: a.conf.Keeper, scopes: a.conf.Systemd, ports: a.ports, users: a.users, log: p.log, upgrade: a.conf.Upgrade, images: a.images,
 		out:     applog.NewFile(p.dir.join(outputName), starling.DefaultLogMB<<20, starling.DefaultLogFiles, p.log),
 		systemd: systemd.Driver{Bus: systemd.Bus{Address: a.conf.SystemBus}},
 		native: native.New(native.Config{AppDir: string(p.dir), DataDir: p.dir.data(), LogFile: p.dir.join(outputName),

@@ -402,7 +402,7 @@ func (p *app) remove(dir string, d starling.Digest) {
 		if rel != nil {
 			err = rel.close()
 		}
-		p.a.run.post(releaseRemoved{p: p, artifact: d, err: errors.Join(err, removeRelease(dir))})
+		p.a.run.post(releaseRemoved{p: p, artifact: d, err: errors.Join(err, removeRelease(dir), p.a.collectLayers())})
 	})
 }
 

@@ -87,6 +87,9 @@ type Config struct {
 	// UserAccounts adds those users to the host's /etc/passwd and /etc/group.
 	UserAccounts bool
 
+	// ContainerRuntime is the program that runs images. Empty: runc or crun from PATH.
+	ContainerRuntime string
+
 	// Ports is the range out of which apps get ports that ask for no other; empty: DefaultPorts.
 	Ports string
 

@@ -17,18 +17,28 @@ func TestDriverConformance(t *testing.T) {
 		machine func(*testing.T, *region) *machine
 		mode    string
 		edit    func(*starling.Goal)
+		runtime string // of containers; empty: releases are trees of files
 	}{
-		"native":              {native, "ok", defaults},
-		"native with proxy":   {native, "ok", proxied},
-		"native with sockets": {native, "given", passedSockets},
-		"native, stop-first":  {native, "ok", func(g *starling.Goal) { g.Deploy.Switch = starling.SwitchStopFirst }},
-		"systemd":             {func(t *testing.T, r *region) *machine { m, _ := unitMachine(t, r); return m }, "ok", byUnit},
+		"native":              {native, "ok", defaults, ""},
+		"native with proxy":   {native, "ok", proxied, ""},
+		"native with sockets": {native, "given", passedSockets, ""},
+		"native, stop-first":  {native, "ok", func(g *starling.Goal) { g.Deploy.Switch = starling.SwitchStopFirst }, ""},
+		"systemd":             {func(t *testing.T, r *region) *machine { m, _ := unitMachine(t, r); return m }, "ok", byUnit, ""},
+		"runc":                {withRuntime("runc"), "ok", inContainer, "runc"},
+		"runc with proxy":     {withRuntime("runc"), "ok", func(g *starling.Goal) { inContainer(g); proxied(g) }, "runc"},
+		"runc with sockets":   {withRuntime("runc"), "given", func(g *starling.Goal) { inContainer(g); passedSockets(g) }, "runc"},
+		"crun":                {withRuntime("crun"), "ok", inContainer, "crun"},
+		"crun with sockets":   {withRuntime("crun"), "given", func(g *starling.Goal) { inContainer(g); passedSockets(g) }, "crun"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRegion(t)
 			r.startCache()
 			m := c.machine(t, r)
+			smallFiles, current := smallFiles, m.app("current", "version")
+			if c.runtime != "" { // the version is beside the image too, for expect
+				smallFiles, current = func(version, mode string) map[string][]byte { return helperImage(t, version, mode, nil) }, "version"
+			}
 			expect := func(step, version string) {
 				t.Helper()
 				if got, current := m.version(), m.current("version"); got != version || current != version {
@@ -40,7 +50,7 @@ func TestDriverConformance(t *testing.T) {
 
 			m.deploy(smallFiles("v2", c.mode), starling.MachineHealthy, c.edit, func(g *starling.Goal) {
 				g.Deploy.Hooks.Pre = []string{"cp", "version", m.app("data", "pre")}
-				g.Deploy.Hooks.Post = []string{"cp", m.app("current", "version"), m.app("data", "post")}
+				g.Deploy.Hooks.Post = []string{"cp", current, m.app("data", "post")}
 			})
 			expect("an update", "v2")
 			if pre, post := testapp.ReadFileOr(m.app("data", "pre"), ""), testapp.ReadFileOr(m.app("data", "post"), ""); pre != "v2" || post != "v2" {
@@ -54,12 +64,12 @@ func TestDriverConformance(t *testing.T) {
 
 			seq := m.submit(smallFiles("v5", c.mode), c.edit)
 			m.await(seq, starling.MachineHealthy)
-			pid := m.fresh("/pid")
+			started := m.fresh("/started")
 			m.stop()
 			expect("the agent's exit", "v5")
 			r.leader.forget()
 			m.start()
-			if m.await(seq, starling.MachineHealthy); m.fresh("/pid") != pid {
+			if m.await(seq, starling.MachineHealthy); m.fresh("/started") != started {
 				t.Error("the next agent restarted the release")
 			}
 

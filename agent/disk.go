@@ -18,6 +18,7 @@ import (
 //
 //	agent.lock                          held for as long as the agent runs
 //	reserve                             disk space for records, see reserve.go
+//	containers/                         unpacked image layers; see container.Store
 //	apps/<app>/state.json               record
 //	apps/<app>/switch.json              the last committed switch, see switchrecord.go
 //	apps/<app>/keeper-*, proxy-*        control sockets of the app's keepers and proxies

@@ -57,9 +57,10 @@ type download struct {
 	offered []starling.Chunk // of the manifest, while an offer stands
 
 	verify   VerifyFunc
-	progress func() // something to report
-	complete func() // all is on disk, ready to run
-	gone     func() // it has ended, and no worker is left
+	unpack   func(context.Context) error // so that waves do not wait for it
+	progress func()                      // something to report
+	complete func()                      // all is on disk, ready to run
+	gone     func()                      // it has ended, and no worker is left
 }
 
 // start begins, or begins anew, with a worker that prepares the directory.
@@ -215,6 +216,8 @@ func (e downloadPrepared) apply() {
 	switch {
 	case d.ended:
 		d.closed()
+	case errors.Is(e.err, starling.ErrWrongArch):
+		d.fail(e.err)
 	case e.err != nil:
 		d.withdrawOffer()
 		level := slog.LevelWarn
@@ -243,6 +246,9 @@ func (d *download) seal() {
 	d.worker(func(ctx context.Context) event {
 		err := d.rel.tree.Finish(ctx)
 		if err == nil {
+			if err := d.unpack(ctx); err != nil && ctx.Err() == nil { // the activation tries again, and fails for it
+				d.log.Warn("cannot unpack the image", "error", err)
+			}
 			d.saveStats()
 		}
 		return downloadSealed{d: d, err: err}
@@ -327,6 +333,7 @@ func (a *Agent) startDownload(p *app, g *starling.Goal) *download {
 	d := &download{
 		f: a.swarm, app: p, dir: p.dir, artifact: g.Artifact, sel: sel, verify: a.conf.Verify,
 		log: p.log.With("artifact", g.Artifact.Short()), ctx: ctx, cancel: cancel, olds: p.olds(),
+		unpack:   func(ctx context.Context) error { return p.ops.unpackImage(ctx, g) },
 		progress: p.publish, stats: a.ledger.open(&a.conf.Node, a.meter, g.Artifact),
 	}
 	p.stats = d.stats

@@ -196,6 +196,9 @@ func (f *swarmRunner) announce(a swarm.Announce) {
 	if l == nil {
 		return // it went down; the brain hears, or has heard
 	}
+	if !f.sharesChunks(a.Artifact, a.To) {
+		return
+	}
 	b, err := appendAnnounce(nil, a)
 	if err == nil && l.send(b) {
 		return

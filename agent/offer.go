@@ -9,6 +9,9 @@ import (
 // Copying takes time in proportion to the artifact's size. Peers would treat a machine that is silent for so long as
 // stalled, and fetch its share from the caches. The preparing worker calls offer.
 func (d *download) offer(m *starling.Manifest) {
+	if m.MultiArch() { // only a part of the swarm may hear of it, and that is known once the machine has joined
+		return
+	}
 	have, found := swarm.NewBitmap(len(m.Chunks)), false
 	for i := range m.Chunks {
 		if _, ok := d.f.catalog.stat(m.Chunks[i].Digest); ok {

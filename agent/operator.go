@@ -13,6 +13,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/driver"
+	"github.com/starlingdeploy/starling/agent/driver/container"
 	"github.com/starlingdeploy/starling/agent/driver/native"
 	"github.com/starlingdeploy/starling/agent/driver/systemd"
 	"github.com/starlingdeploy/starling/agent/proc"
@@ -41,6 +42,7 @@ type operator struct {
 	out       *applog.File
 	native    *native.Driver
 	systemd   systemd.Driver
+	images    *container.Store
 	vault     *vault
 	log       *slog.Logger
 	notify    func() // a service's status has changed
@@ -78,16 +80,23 @@ func (o *operator) driverOf(d *starling.DeploySpec) driver.Driver {
 // specOf describes a goal's release to its driver. The spec is usable even with an error, such as a variable that is not set.
 func (o *operator) specOf(goal *starling.Goal, secrets map[string]string) (*driver.Spec, error) {
 	parts, err := o.partsOf(goal, secrets)
-	return &driver.Spec{
+	spec := &driver.Spec{
 		Goal: goal, Parts: parts, Dir: o.dir.tree(goal.Artifact), User: o.userOf(&goal.Deploy), Literal: o.literal,
 		Output: o.out, Log: o.log, Secrets: o.vault.maskedLines, Changed: o.notify, Crashed: o.crashed,
 		Verify: func(ctx context.Context) error {
 			o.repairing.Lock() // several parts may start again at once
 			defer o.repairing.Unlock()
 			_, err := o.verify(ctx, goal, false)
+			if err == nil {
+				err = o.unpackImage(ctx, goal)
+			}
 			return errors.Join(err, o.vault.restore())
 		},
-	}, err
+	}
+	if c := o.containerOf(goal); c != nil {
+		spec.Launcher = c
+	}
+	return spec, err
 }
 
 // boundOutput keeps as much of the output as a goal says.
@@ -136,7 +145,7 @@ func (o *operator) resume(goal *starling.Goal, secrets map[string]string) (*driv
 		err = o.admit(user)
 	}
 	if err == nil {
-		err = o.own(user, false)
+		err = o.own(o.dataOwnerOf(goal), false)
 	}
 	if err != nil {
 		o.log.Error("the release may lack a folder for its data", "error", err) // it had one when it was activated
@@ -186,6 +195,14 @@ func (o *operator) restore(ctx context.Context, running *starling.Goal, since st
 
 func (o *operator) adopt(ctx context.Context, running *starling.Goal, since starling.Generation) (driver.Instance, error) {
 	d := &running.Deploy
+	if err := o.prepareImage(ctx, running); err != nil && ctx.Err() != nil {
+		return nil, ctx.Err()
+	} else if err != nil {
+		if _, unusable := o.openImage(running); unusable != nil { // the goal is activated anew, which reports the reason
+			return nil, errors.Join(err, errRefused, driver.ErrNotRunning, o.native.Cleanup(d))
+		}
+		o.log.Error("the release could not be restarted", "error", err)
+	}
 	secrets, secretsErr := o.vault.fetch(ctx, running)
 	start := o.driverOf(d).Adopt
 	if !d.Supervised() {
@@ -212,11 +229,17 @@ func (o *operator) adopt(ctx context.Context, running *starling.Goal, since star
 	return svc, err
 }
 
-// KeepRelease is the main function of the processes that Config.Keeper starts: keepers and proxies.
+// KeepRelease is the main function of the processes that Config.Keeper starts: keepers, proxies, and containers' launchers and inits.
 // args follow the arguments in Config.Keeper.
 func KeepRelease(ctx context.Context, args []string, in io.Reader) error {
-	if len(args) > 0 && args[0] == proxy.Arg {
+	switch {
+	case len(args) == 0:
+	case args[0] == proxy.Arg:
 		return proxy.Main(ctx, args[1:])
+	case args[0] == container.Arg:
+		return container.Main(args[1:])
+	case args[0] == container.InitArg:
+		os.Exit(container.Init(args[1:]))
 	}
 	return proc.KeepRelease(ctx, args, in)
 }

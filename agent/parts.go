@@ -29,6 +29,14 @@ func (o *operator) baseOf(goal *starling.Goal, secrets map[string]string) map[st
 	if base == nil {
 		base = map[string]string{}
 	}
+	if c := o.containerOf(goal); c != nil {
+		delete(base, "PATH") // those are the host's
+		delete(base, "HOME")
+		env := c.Env()
+		maps.Copy(env, base)
+		maps.Copy(env, secrets)
+		return env
+	}
 	if user := o.userOf(&goal.Deploy); user != "" && base["HOME"] == "" {
 		base["HOME"] = cmp.Or(proc.HomeOf(user), o.dir.data())
 	}

@@ -15,7 +15,9 @@ func prepareRelease(ctx context.Context, d *download, sources []starling.Node) (
 	rel, err := openRelease(d.dir, d.artifact)
 	switch {
 	case err == nil:
-		d.offer(rel.manifest)
+		if !rel.perArch {
+			d.offer(rel.manifest)
+		}
 		buf := d.f.buffers.get(starling.MaxChunkBytes)
 		defer d.f.buffers.put(buf)
 		if err := rel.tree.Recover(ctx, buf); err != nil {

@@ -149,6 +149,7 @@ func sameRunning(a, b *starling.DeploySpec) bool {
 	signalB, graceB := b.StopOrDefault()
 	return slices.Equal(a.Run, b.Run) && a.SystemdUnit == b.SystemdUnit && a.RestartOrDefault() == b.RestartOrDefault() &&
 		a.LogsOrDefault() == b.LogsOrDefault() && signalA == signalB && graceA == graceB &&
+		a.Container.Equal(b.Container) && (a.Container == nil || a.StopSignal == b.StopSignal) && // an image has its own default
 		a.User == b.User && a.PassesSockets() == b.PassesSockets() && a.ListenAddress == b.ListenAddress &&
 		(a.Switch == starling.SwitchProxy) == (b.Switch == starling.SwitchProxy) && a.ProxyProtocolOf("") == b.ProxyProtocolOf("") &&
 		(a.StopScope == starling.StopMain) == (b.StopScope == starling.StopMain) && a.LimitsOrNone() == b.LimitsOrNone() &&

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sync"
 
 	"github.com/starlingdeploy/starling/artifact"
@@ -17,7 +18,8 @@ import (
 // safe for concurrent use, also while it is closed.
 type release struct {
 	artifact starling.Digest
-	manifest *starling.Manifest
+	manifest *starling.Manifest // of this machine's architecture
+	perArch  bool               // machines of other architectures have other chunks under the same digest
 	tree     *artifact.Tree
 	root     *os.Root
 	twins    map[starling.Digest][]int // chunks that occur more than once; nil: none
@@ -58,16 +60,26 @@ func openIn(root *os.Root, digest starling.Digest) (*release, error) {
 	if err != nil {
 		return nil, err
 	}
-	tree, err := artifact.OpenTree(root, digest, m)
+	own, err := m.ForArch(runtime.GOARCH)
 	if err != nil {
 		return nil, err
 	}
-	return newRelease(root, digest, m, tree), nil
+	tree, err := artifact.OpenTree(root, digest, own)
+	if err != nil {
+		return nil, err
+	}
+	r := newRelease(root, digest, own, tree)
+	r.perArch = m.MultiArch()
+	return r, nil
 }
 
 // createRelease makes the directory of a release from a verified manifest, whose
 // payload and envelope are kept beside it. What an earlier attempt left is removed.
 func createRelease(dir appDir, digest starling.Digest, m *starling.Manifest, payload, envelope []byte) (*release, error) {
+	own, err := m.ForArch(runtime.GOARCH)
+	if err != nil {
+		return nil, err
+	}
 	path := dir.release(digest)
 	if err := removeRelease(path); err != nil {
 		return nil, err
@@ -85,11 +97,13 @@ func createRelease(dir appDir, digest starling.Digest, m *starling.Manifest, pay
 	if err != nil {
 		return nil, fmt.Errorf("create release: %w", err)
 	}
-	tree, err := artifact.CreateTree(root, digest, m)
+	tree, err := artifact.CreateTree(root, digest, own)
 	if err != nil {
 		return nil, fmt.Errorf("create release: %w", errors.Join(err, root.Close()))
 	}
-	return newRelease(root, digest, m, tree), nil
+	r := newRelease(root, digest, own, tree)
+	r.perArch = m.MultiArch()
+	return r, nil
 }
 
 func newRelease(root *os.Root, digest starling.Digest, m *starling.Manifest, tree *artifact.Tree) *release {

@@ -106,11 +106,15 @@ func (o *operator) once(ctx context.Context, goal *starling.Goal, ask *starling.
 	if o.keeper != nil { // which takes its limits and its user itself: not every root may give limits to another user's process
 		by = &proc.Entrance{Keeper: o.keeper, Call: proc.HearsNothing}
 	}
-	return proc.Command{
+	cmd := proc.Command{
 		Entrance: by,
 		Argv:     ask.Command, Dir: o.dir.tree(goal.Artifact), Env: beside.Env.List(), Out: io.Discard, Log: o.log,
 		User: o.userOf(&goal.Deploy), Limits: beside.Goal.Deploy.LimitsOrNone(), Signal: unix.SIGTERM, Grace: runGrace,
-	}, nil
+	}
+	if c := o.containerOf(goal); c != nil {
+		cmd = c.OneOff(cmd)
+	}
+	return cmd, nil
 }
 
 // runWriter sends what a command says. With a listener that is gone, the command ends.

@@ -12,7 +12,8 @@ import (
 // specDecisions lists, by what a change requires, every field of every struct in an app's spec.
 var specDecisions = map[string]string{
 	"rebuild": `App.Name SourceSpec.Git
-		BuildSpec.Command BuildSpec.Output BuildSpec.Timeout BuildSpec.Network BuildSpec.MemoryMB BuildSpec.DiskMB BuildSpec.Env BuildSpec.Secrets`,
+		BuildSpec.Command BuildSpec.Output BuildSpec.Timeout BuildSpec.Network BuildSpec.MemoryMB BuildSpec.DiskMB BuildSpec.Env BuildSpec.Secrets
+		BuildSpec.Image BuildSpec.ImageSecret DeploySpec.Architectures`,
 	"restart": `DeploySpec.Upgrade DeploySpec.Run DeploySpec.SystemdUnit DeploySpec.StopSignal DeploySpec.StopTimeout DeploySpec.Env DeploySpec.Secrets
 		DeploySpec.SecretFiles DeploySpec.SecretVersions DeploySpec.Port DeploySpec.Ports DeploySpec.ListenFDs DeploySpec.User
 		Process.Run Process.Count Process.Env Process.Port Process.Ports Process.ListenFDs Process.StopSignal Process.StopTimeout
@@ -20,8 +21,9 @@ var specDecisions = map[string]string{
 		EnvFor.Targets EnvFor.Env Limits.MemoryMB Limits.CPU Limits.OpenFiles
 		Health.HTTP Health.TCP Health.Exec Health.Interval Health.Timeout Health.HealthyAfter Health.Deadline Health.Headers Health.RestartAfter
 		DeploySpec.Switch DeploySpec.ListenAddress DeploySpec.StopScope Proxy.Protocol Proxy.ProxyProtocol
-		Process.Switch Process.ListenAddress Process.StopScope`,
+		Process.Switch Process.ListenAddress Process.StopScope Container.Entrypoint Container.User Container.DataDir Container.NoInit`,
 	"neither": `App.Home App.Epoch App.Line App.Revision App.DeletedAt App.Deleted App.Labels SourceSpec.Branch
+		SourceSpec.Image SourceSpec.ImageSecret
 		DeploySpec.Targets DeploySpec.Drain DeploySpec.Alone DeploySpec.Attestation DeploySpec.Deadline DeploySpec.Keep Process.Drain Process.Alone
 		DeploySpec.DollarEscapes Hooks.Pre Hooks.Post Hooks.Timeout Hooks.SkipOnRollback
 		OnceHooks.Pre OnceHooks.Post OnceHooks.Timeout OnceHooks.NoNetwork OnceHooks.Env OnceHooks.Secrets OnceHooks.SkipOnRollback

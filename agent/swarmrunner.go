@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"log/slog"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -155,10 +156,17 @@ func (f *swarmRunner) tellMembers(artifact starling.Digest, p *part) {
 	if !p.whole.IsZero() {
 		return
 	}
-	if now := f.targets(p.sel); p.members == nil || !slices.Equal(now, p.members) {
+	now := slices.DeleteFunc(f.targets(p.sel), func(m swarm.Member) bool { return !f.sharesChunks(artifact, m.Name) })
+	if p.members == nil || !slices.Equal(now, p.members) {
 		p.members = now
 		f.step(swarm.Members{Artifact: artifact, Members: now})
 	}
+}
+
+// sharesChunks reports whether a peer has the same chunks for an artifact as this machine.
+func (f *swarmRunner) sharesChunks(artifact starling.Digest, peer string) bool {
+	p := f.parts[artifact]
+	return p == nil || !p.rel.perArch || f.machines[peer].Tags[starling.TagArch] == runtime.GOARCH
 }
 
 // begin has the brain take part in an artifact's swarm. The machines that sel

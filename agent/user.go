@@ -19,7 +19,7 @@ import (
 // userOf returns whom the processes of a spec's release run as. What only hooks start, or a unit, has the agent's user unless the spec
 // names another: it mostly changes the machine.
 func (o *operator) userOf(d *starling.DeploySpec) string {
-	if d.User != "" || o.users == nil || !d.Supervised() {
+	if d.User != "" || o.users == nil || !d.Supervised() || d.Container != nil {
 		return d.User
 	}
 	return proc.NumberedUser + strconv.Itoa(o.users.of(filepath.Base(string(o.dir))))
@@ -60,6 +60,9 @@ func (o *operator) ranAs(was standing) int {
 	if was.svc == nil {
 		return -1
 	}
+	if c := o.containerOf(was.goal); c != nil {
+		return c.HostUID()
+	}
 	return was.svc.UID()
 }
 
@@ -72,7 +75,7 @@ type succession struct {
 
 // makeRoom sees to it that a goal's release can run on this machine: as its user, with a folder for data, and within limits.
 func (o *operator) makeRoom(goal *starling.Goal, was standing) (succession, error) {
-	s := succession{to: o.userOf(&goal.Deploy), before: o.ranAs(was)}
+	s := succession{to: o.dataOwnerOf(goal), before: o.ranAs(was)}
 	who, err := proc.LookUpUser(s.to)
 	if err != nil {
 		return s, err
@@ -90,7 +93,7 @@ func (o *operator) makeRoom(goal *starling.Goal, was standing) (succession, erro
 	if err := o.dir.makeData(); err != nil {
 		return s, err
 	}
-	if err := o.admit(s.to); err != nil {
+	if err := o.admit(o.userOf(&goal.Deploy)); err != nil {
 		return s, err
 	}
 	if s.change && s.before != -1 && s.before != os.Geteuid() {
@@ -128,7 +131,7 @@ func (o *operator) end(s succession) error {
 // own makes the data folder a user's, and with all whatever is new in it.
 func (o *operator) own(name string, all bool) error {
 	who, err := proc.LookUpUser(name)
-	if err != nil || who == nil {
+	if err != nil || who == nil || o.dir.managesOwners(who.Uid) {
 		return err // the agent's may do all
 	}
 	return o.dir.give(who, all)

@@ -215,6 +215,12 @@ func (r *region) startCache() starling.Node {
 // push packs files into the cache and returns the artifact.
 func (r *region) push(files map[string][]byte) starling.Digest {
 	r.t.Helper()
+	return r.publish(r.pack(files))
+}
+
+// pack puts the chunks of files into the cache.
+func (r *region) pack(files map[string][]byte) *starling.Manifest {
+	r.t.Helper()
 	dir := r.t.TempDir()
 	for name, b := range files {
 		path := filepath.Join(dir, name)
@@ -235,6 +241,13 @@ func (r *region) push(files map[string][]byte) starling.Digest {
 	if err != nil {
 		r.t.Fatal(err)
 	}
+	return m
+}
+
+// publish signs a manifest and puts it into the cache.
+func (r *region) publish(m *starling.Manifest) starling.Digest {
+	r.t.Helper()
+	ctx := context.Background()
 	payload, err := m.Encode()
 	if err != nil {
 		r.t.Fatal(err)

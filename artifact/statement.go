@@ -81,6 +81,10 @@ func (b *Build) statement(builder string) *statement {
 	def.Type, def.Internal.Sandboxed = buildType, b.Sandboxed
 	def.External = parameters{App: b.App.Name, Repository: repo, Ref: b.Ref, Build: b.App.Build}
 	def.Resolved = []resource{{URI: "git+" + repo + "@" + b.Ref, Digest: map[string]string{"gitCommit": b.SHA}}}
+	if spec := b.App.Build; spec != nil && spec.Image != "" {
+		image, _ := starling.ParseImageRef("build.image", spec.Image) // the spec was validated
+		def.Resolved = append(def.Resolved, resource{Name: "build.image", URI: "oci://" + image.Name(), Digest: map[string]string{"sha256": image.Digest.Hex()}})
+	}
 	run.Builder.ID = builder
 	run.Metadata = invocation{b.Deployment, b.StartedAt.UTC().Truncate(time.Second), b.EndedAt.UTC().Truncate(time.Second)}
 	return s

@@ -13,7 +13,7 @@ import (
 // sign returns the envelope of a manifest, which holds the statements of this build and of earlier ones that gave the same, and
 // the statement of this one.
 func (w *Worker) sign(ctx context.Context, manifest []byte, b *artifact.Build) (envelope, attestation []byte, err error) {
-	if w.cfg.SignBuild == nil || w.cfg.Artifacts == nil {
+	if b == nil || w.cfg.SignBuild == nil || w.cfg.Artifacts == nil {
 		envelope, err = w.cfg.Sign(manifest)
 		return envelope, nil, err
 	}

@@ -2,6 +2,7 @@ package build
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -66,23 +67,14 @@ func (b *box) bwrapArgs(c *command) []string {
 	if !c.network {
 		args = append(args, "--unshare-net")
 	}
-	args = append(args, "--ro-bind", "/usr", "/usr")
-	for _, p := range []string{"/bin", "/sbin", "/lib", "/lib32", "/lib64", "/libx32"} {
-		if target, err := os.Readlink(p); err == nil {
-			args = append(args, "--symlink", target, p)
-		} else {
-			args = append(args, "--ro-bind-try", p, p)
-		}
+	workDir := inSrc
+	if image := c.ws.image; image != nil {
+		args, workDir = append(args, image.mounts...), cmp.Or(image.workDir, inSrc)
+	} else {
+		args = append(args, b.hostMounts()...)
 	}
-	args = append(args, b.settings("/etc")...)
 	for name, file := range c.ws.accounts(c.network) {
 		args = append(args, "--ro-bind-try", file, "/etc/"+name)
-	}
-	for _, p := range append(toolchainData[:], b.readOnly...) {
-		args = append(args, "--ro-bind-try", p, p)
-	}
-	if b.rust.home != "" {
-		args = append(args, "--ro-bind", b.rust.home, inRust, "--ro-bind", b.rust.bin, inCargo)
 	}
 	// What a build can write lies on disk and is counted, or is small, or is read-only.
 	// So is /proc: under a worker that is root, the build's user may write the kernel's
@@ -93,11 +85,35 @@ func (b *box) bwrapArgs(c *command) []string {
 	}
 	args = append(args, "--tmpfs", "/dev/shm", "--remount-ro", "/dev",
 		"--bind", c.ws.tmp(), inTmp, "--bind", c.ws.home(), inHome,
-		"--bind", c.ws.cache, inCache, "--bind", c.ws.src(), inSrc, "--chdir", inSrc,
-		"--ro-bind-try", c.ws.objects(), inObjects, "--symlink", inTmp, "/var/tmp", "--remount-ro", "/")
+		"--bind", c.ws.cache, inCache, "--bind", c.ws.src(), inSrc, "--chdir", workDir,
+		"--ro-bind-try", c.ws.objects(), inObjects)
+	if c.ws.image == nil {
+		args = append(args, "--symlink", inTmp, "/var/tmp")
+	}
+	args = append(args, "--remount-ro", "/")
 	env := b.environment(c, inSrc, inCache, inTmp, inHome)
 	for _, k := range slices.Sorted(maps.Keys(env)) {
 		args = append(args, "--setenv", k, env[k])
+	}
+	return args
+}
+
+// hostMounts returns the options that show the worker's programs.
+func (b *box) hostMounts() []string {
+	args := []string{"--ro-bind", "/usr", "/usr"}
+	for _, p := range []string{"/bin", "/sbin", "/lib", "/lib32", "/lib64", "/libx32"} {
+		if target, err := os.Readlink(p); err == nil {
+			args = append(args, "--symlink", target, p)
+		} else {
+			args = append(args, "--ro-bind-try", p, p)
+		}
+	}
+	args = append(args, b.settings("/etc")...)
+	for _, p := range append(toolchainData[:], b.readOnly...) {
+		args = append(args, "--ro-bind-try", p, p)
+	}
+	if b.rust.home != "" {
+		args = append(args, "--ro-bind", b.rust.home, inRust, "--ro-bind", b.rust.bin, inCargo)
 	}
 	return args
 }

@@ -119,6 +119,8 @@ type Config struct {
 	// GitConfigFile is included in git's settings, for credential helpers and the like.
 	// Builds never see it.
 	GitConfigFile string
+	// InsecureRegistries may be reached over plain HTTP, as host or host:port.
+	InsecureRegistries []string
 
 	// MinFreeBytes of disk stay free; 0: DefaultMinFreeBytes.
 	MinFreeBytes int64

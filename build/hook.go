@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -184,7 +185,13 @@ func (w *Worker) doHook(ctx context.Context, job *rpc.HookJob, out *buildLog) (f
 	if job.App.Build != nil {
 		limits = *job.App.Build
 	}
-	guard := &diskGuard{dirs: []string{dir}, limitBytes: limits.DiskMB<<20 + m.Bytes(), minFree: w.cfg.MinFreeBytes}
+	size := m.Bytes()
+	if ws.image, err = w.hookImage(ctx, &job.App, ws); err != nil {
+		return preferCause(ctx, err)
+	} else if ws.image != nil {
+		size *= 3 // the unpacked copy, whose small files take whole blocks
+	}
+	guard := &diskGuard{dirs: []string{dir}, limitBytes: limits.DiskMB<<20 + size, minFree: w.cfg.MinFreeBytes}
 	ctx, unwatch := guard.beside(ctx)
 	defer unwatch()
 	env, err := w.hookEnv(job, hooks)
@@ -264,7 +271,13 @@ func expandSecrets(hooks *starling.OnceHooks, env map[string]string) map[string]
 // layOut fetches an artifact from the region's caches and puts its files where a build's
 // checkout would be.
 func (w *Worker) layOut(ctx context.Context, ws workspace, digest starling.Digest) (*starling.Manifest, error) {
-	m, err := artifact.Fetch(ctx, ws.dir, digest, w.cfg.Artifacts, w.cfg.Verify, w.uploadFor)
+	m, err := artifact.Fetch(ctx, ws.dir, digest, w.cfg.Artifacts, func(envelope []byte, want starling.Digest) (*starling.Manifest, []byte, error) {
+		m, payload, err := w.cfg.Verify(envelope, want)
+		if err == nil {
+			m, err = m.ForArch(runtime.GOARCH)
+		}
+		return m, payload, err
+	}, w.uploadFor)
 	if err != nil {
 		return nil, err
 	}

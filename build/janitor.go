@@ -34,7 +34,7 @@ type kept struct {
 
 func (w *Worker) clean(ctx context.Context) error {
 	var all []kept
-	for dir, l := range map[string]*locks{"mirrors": w.mirrors.locks, "cache": w.caches} {
+	for dir, l := range map[string]*locks{"mirrors": w.mirrors.locks, "cache": w.caches, imagesDir: w.caches} {
 		entries, err := os.ReadDir(filepath.Join(w.cfg.DataDir, dir))
 		if err != nil {
 			return err
@@ -61,7 +61,7 @@ func (w *Worker) clean(ctx context.Context) error {
 			continue
 		}
 		err := removeTree(k.path)
-		if k.locks == w.caches {
+		if filepath.Base(filepath.Dir(k.path)) == "cache" {
 			err = errors.Join(err, w.states.forget(k.name))
 		}
 		unlock()

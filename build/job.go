@@ -87,7 +87,7 @@ func (w *Worker) build(ctx context.Context, job *rpc.Job) {
 	if terr := tidyUp(); terr != nil { // last: the deployment need not wait for it
 		log.Warn("removing a workspace", "err", terr)
 	}
-	if err == nil && cause == nil { // what a failed build has left may be why it failed
+	if err == nil && cause == nil && job.Image == "" { // what a failed build has left may be why it failed
 		w.states.note(done.cache.BuildCache)
 		w.saver.ask(done.cache)
 	}
@@ -104,7 +104,7 @@ func (w *Worker) build(ctx context.Context, job *rpc.Job) {
 	}
 }
 
-// make turns the job's commit into an artifact in the caches. Its errors are fit for
+// make turns the job's commit or image into an artifact in the caches. Its errors are fit for
 // people. tidyUp, never nil, removes what it has left on disk.
 func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *draft) (_ *packed, tidyUp func() error, err error) {
 	tidyUp = func() error { return nil }
@@ -119,12 +119,17 @@ func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *dr
 		release()
 		return nil, tidyUp, err
 	}
-	spec := job.App.Build
 	ws := workspace{cache: filepath.Join(w.cfg.DataDir, "cache", job.App.Name)}
+	spec := cmp.Or(job.App.Build, &starling.BuildSpec{DiskMB: starling.DefaultDiskMB})
+	var imageDir string // of build.image, which does not count against the build's disk limit
 	tidyUp = func() error {
 		defer release()
 		defer unlock()
-		return errors.Join(removeTree(ws.objects()), ws.remove(maxCacheBytes(spec)))
+		err := errors.Join(removeTree(ws.objects()), ws.remove(maxCacheBytes(spec)))
+		if imageDir != "" {
+			err = errors.Join(err, removeTree(imageDir))
+		}
+		return err
 	}
 	if err := ws.disown(job.App.DeletedAt); err != nil {
 		return nil, tidyUp, err
@@ -137,42 +142,70 @@ func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *dr
 	}
 
 	guard := &diskGuard{dirs: []string{ws.cache, ws.dir}, limitBytes: spec.DiskMB << 20, minFree: w.cfg.MinFreeBytes}
+	if job.Image != "" {
+		guard.dirs, guard.limitBytes = []string{ws.dir}, starling.MaxArtifactBytes
+	}
 	ctx, unwatch := guard.beside(ctx)
 	defer unwatch()
 
+	var p *packed
+	if job.Image != "" {
+		p, err = w.importImage(ctx, job, ws, w.newPacker(ctx, job, job.Image, list, out), out)
+	} else if imageDir, err = os.MkdirTemp(filepath.Join(w.cfg.DataDir, "work"), "image-"); err == nil {
+		if ws.image, err = w.buildImage(ctx, job, imageDir, out); err == nil {
+			p, err = w.buildCommit(ctx, *job, ws, guard, w.newPacker(ctx, job, spec.Output, list, out), out)
+		}
+	}
+	if err != nil {
+		err = preferCause(ctx, err)
+	}
+	return p, tidyUp, err
+}
+
+// buildCommit builds the job's commit once for each architecture, each time in a fresh checkout.
+func (w *Worker) buildCommit(ctx context.Context, job rpc.Job, ws workspace, guard *diskGuard, packer *packer, out *buildLog) (*packed, error) {
 	facts := &artifact.Build{Deployment: job.Deployment, App: &job.App, Ref: cmp.Or(job.Ref, job.SHA), Sandboxed: w.box.sandboxed(), StartedAt: time.Now()}
-	step := tracing.Step(ctx, "checkout")
-	got, cold, err := w.prepare(ctx, job, ws, out)
-	step.End(tracing.Failed(err))
-	if err != nil {
-		return nil, tidyUp, preferCause(ctx, err)
-	}
-	commits := w.mirrors.since(ctx, job.App.Source.Git, job.Since, got.id)
-	began := time.Now()
-	step = tracing.Step(ctx, "command")
-	epoch, err := w.runBuild(ctx, job, ws, guard, got, out)
-	step.End(tracing.Failed(err))
-	if err != nil {
-		return nil, tidyUp, err
-	}
-	ran := time.Since(began)
 	left := builtCache{BuildCache: rpc.BuildCache{App: job.App.Name, Deployment: job.Deployment, Lease: job.Lease}}
-	if cold {
-		left.cold = time.Since(began)
+	var commits *starling.CommitLog
+	var epoch int64
+	var ran time.Duration
+	for i, arch := range archsOf(&job.App) {
+		if i > 0 {
+			job.SHA, job.Ref, job.Told, job.Cache = facts.SHA, "", nil, rpc.BuildCache{} // a branch may have moved
+			if err := errors.Join(removeTree(ws.objects()), removeTree(ws.dir), ws.make()); err != nil {
+				return nil, err
+			}
+		}
+		step := tracing.Step(ctx, "checkout")
+		got, cold, err := w.prepare(ctx, &job, ws, out)
+		step.End(tracing.Failed(err))
+		if err != nil {
+			return nil, err
+		}
+		facts.SHA, commits = got.id, w.mirrors.since(ctx, job.App.Source.Git, job.Since, got.id)
+		began := time.Now()
+		step = tracing.Step(ctx, "command")
+		epoch, err = w.runBuild(ctx, &job, arch, ws, guard, got, out)
+		step.End(tracing.Failed(err))
+		if err != nil {
+			return nil, err
+		}
+		if ran += time.Since(began); cold {
+			left.cold = time.Since(began)
+		}
+		step = tracing.Step(ctx, "upload")
+		err = packer.addOutput(ctx, ws, arch)
+		step.End(tracing.Failed(err))
+		if err != nil {
+			return nil, err
+		}
 	}
-	if err := w.relocate(ctx, ws, spec.Output, out); err != nil {
-		return nil, tidyUp, preferCause(ctx, err)
-	}
-	step = tracing.Step(ctx, "upload")
-	facts.SHA = got.id
-	p, err := w.pack(ctx, job, facts, ws, epoch, list, out)
-	step.End(tracing.Failed(err))
+	p, err := packer.finish(ctx, epoch, facts)
 	if err != nil {
-		return nil, tidyUp, preferCause(ctx, err)
+		return nil, err
 	}
-	p.sha, p.commits, p.cache = got.id, commits, left
-	p.ran = ran
-	return p, tidyUp, nil
+	p.sha, p.commits, p.cache, p.ran = facts.SHA, commits, left, ran
+	return p, nil
 }
 
 // checkout brings the job's commit into the workspace.
@@ -200,6 +233,9 @@ func preferCause(ctx context.Context, err error) error {
 
 // checkJob refuses what no build could be made of. The leader checks all this as well.
 func (w *Worker) checkJob(job *rpc.Job) error {
+	if job.Image != "" {
+		return cmp.Or(job.App.ValidateStored(), job.App.CheckImage(job.Image))
+	}
 	if job.App.Build == nil {
 		return starling.Invalidf("build", "app %s has no build block", job.App.Name)
 	}
@@ -234,13 +270,16 @@ func (w *Worker) checkJob(job *rpc.Job) error {
 // runBuild runs the app's command and says in words why it failed. It returns the time that
 // everything made of the commit has, in seconds since 1970: the commit's or, by
 // SOURCE_DATE_EPOCH, the app's own (reproducible-builds.org/specs/source-date-epoch).
-func (w *Worker) runBuild(ctx context.Context, job *rpc.Job, ws workspace, guard *diskGuard, got commit, out *buildLog) (epoch int64, err error) {
+func (w *Worker) runBuild(ctx context.Context, job *rpc.Job, arch string, ws workspace, guard *diskGuard, got commit, out *buildLog) (epoch int64, err error) {
 	env := w.envWith(job.App.Build.Env)
 	if err := addSecrets(env, job.App.Build.Secrets, job.Secrets); err != nil {
 		return 0, err
 	}
 	env["STARLING_SHA"] = got.id
 	env["STARLING_APP"] = job.App.Name
+	if arch != "" {
+		env["STARLING_ARCH"], env["GOARCH"] = arch, arch
+	}
 	epoch, err = strconv.ParseInt(env["SOURCE_DATE_EPOCH"], 10, 64)
 	if err != nil || epoch < 0 {
 		epoch = max(got.at.Unix(), 0)

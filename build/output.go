@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -82,53 +83,97 @@ type packed struct {
 	commits  *starling.CommitLog
 	cache    builtCache
 
-	attestation []byte // the signed statement of the build
+	attestation []byte          // the signed statement of the build
+	image       starling.Digest // that an import resolved its reference to
 }
 
 // runningWithin bounds the look at the release that runs: at worst it is started again for nothing.
 const runningWithin = 5 * time.Second
 
-// pack cuts the output into chunks, uploads those that the caches lack while cutting, and at
-// last the signed manifest, in which every file is of epoch, in seconds since 1970. list
-// learns what is up. An *uploadError is about the caches, any other error about the output.
-func (w *Worker) pack(ctx context.Context, job *rpc.Job, facts *artifact.Build, ws workspace, epoch int64, list *draft, out *buildLog) (_ *packed, err error) {
-	output := job.App.Build.Output
-	root, err := openOutput(ws, output)
-	if err != nil {
-		return nil, err
+// packer makes one artifact of a tree for each architecture. An *uploadError is about the caches, any other error about the trees.
+type packer struct {
+	w      *Worker
+	job    *rpc.Job
+	what   string // the output or the image, for errors
+	list   *draft // learns what is up
+	out    *buildLog
+	before func() *starling.Manifest // of the release that runs; nil: none
+
+	trees    map[string]*starling.Manifest // by architecture; see archsOf
+	newBytes int64
+}
+
+func (w *Worker) newPacker(ctx context.Context, job *rpc.Job, what string, list *draft, out *buildLog) *packer {
+	before := sync.OnceValue(func() *starling.Manifest { return w.manifestOf(ctx, job.Running) })
+	return &packer{w: w, job: job, what: what, list: list, out: out, before: before, trees: map[string]*starling.Manifest{}}
+}
+
+// addOutput uploads what a build left.
+func (p *packer) addOutput(ctx context.Context, ws workspace, arch string) error {
+	if p.job.App.Deploy.Container != nil {
+		return p.addBuiltImage(ctx, ws, arch)
 	}
-	defer func() { err = errors.Join(err, root.Close()) }()
-	before := w.manifestOf(ctx, job.Running)
+	if err := p.w.relocate(ctx, ws, p.what, p.out); err != nil {
+		return err
+	}
+	root, err := openOutput(ws, p.what)
+	if err != nil {
+		return err
+	}
+	return errors.Join(p.add(ctx, arch, root), root.Close())
+}
+
+func (p *packer) uploader(ctx context.Context) *uploader {
+	return &uploader{ctx: ctx, blobs: p.w.cfg.Blobs, span: p.w.uploadFor, draft: p.list, log: p.w.log, seen: make(map[starling.Digest]struct{})}
+}
+
+// add cuts a tree into chunks, and uploads those that the caches lack while cutting.
+func (p *packer) add(ctx context.Context, arch string, root *os.Root) error {
+	before := p.before()
+	if before != nil {
+		before, _ = before.ForArch(arch) // a new architecture has nothing to patch against
+	}
 	packing := artifact.Packing{Skip: func(name string) bool { return isLent(root, name) }}
-	up := &uploader{ctx: ctx, blobs: w.cfg.Blobs, span: w.uploadFor, draft: list, log: w.log,
-		older: newOlder(w.cfg.Artifacts, before, &packing), seen: make(map[starling.Digest]struct{})}
+	up := p.uploader(ctx)
+	up.older = newOlder(p.w.cfg.Artifacts, before, &packing)
 	m, err := up.pack(&packing, root)
 	switch {
 	case ctx.Err() != nil:
-		return nil, context.Cause(ctx)
+		return context.Cause(ctx)
 	case err != nil:
-		return nil, fmt.Errorf("packing %s: %w", output, err)
+		return fmt.Errorf("packing %s: %w", p.what, err)
 	case len(m.Files) == 0:
-		return nil, fmt.Errorf("the build left no output at %s: the directory is empty", output)
+		return fmt.Errorf("the build left no output at %s: the directory is empty", p.what)
 	}
 	for _, l := range packing.Lost {
-		out.printf("machines get the files without %s", l)
+		p.out.printf("machines get the files without %s", l)
+	}
+	p.trees[arch] = m
+	p.newBytes += up.newBytes.Load()
+	return nil
+}
+
+// finish uploads the signed manifest, in which every file is of epoch, in seconds since 1970. Without facts it has no provenance.
+func (p *packer) finish(ctx context.Context, epoch int64, facts *artifact.Build) (*packed, error) {
+	m, err := starling.JoinArchs(p.trees)
+	if err != nil {
+		return nil, fmt.Errorf("manifest: %w", err)
 	}
 	m.Time = min(max(epoch, 1), starling.MaxManifestTime)
-	encoded, err := encode(m, before, job.Running)
+	encoded, err := encode(m, p.before(), p.job.Running)
 	if err != nil {
 		return nil, fmt.Errorf("manifest: %w", err)
 	}
 	if len(encoded) > starling.MaxManifestBytes {
-		return nil, fmt.Errorf("the manifest of %s is %d bytes long, more than %d: put fewer or shorter names in it", output, len(encoded), starling.MaxManifestBytes)
+		return nil, fmt.Errorf("the manifest of %s is %d bytes long, more than %d: put fewer or shorter names in it", p.what, len(encoded), starling.MaxManifestBytes)
 	}
-	envelope, attestation, err := w.sign(ctx, encoded, facts)
+	envelope, attestation, err := p.w.sign(ctx, encoded, facts)
 	if err != nil {
 		return nil, fmt.Errorf("signing the manifest: %w", err)
 	}
-	p := &packed{digest: starling.DigestOf(encoded), manifest: m, newBytes: up.newBytes.Load(), attestation: attestation}
-	return p, up.call(ctx, "store the manifest", func(ctx context.Context) error {
-		return w.cfg.Blobs.PutManifest(ctx, p.digest, envelope)
+	done := &packed{digest: starling.DigestOf(encoded), manifest: m, newBytes: p.newBytes, attestation: attestation}
+	return done, p.uploader(ctx).call(ctx, "store the manifest", func(ctx context.Context) error {
+		return p.w.cfg.Blobs.PutManifest(ctx, done.digest, envelope)
 	})
 }
 

@@ -223,7 +223,16 @@ func (b *box) environment(c *command, src, cache, tmp, home string) map[string]s
 		"GRADLE_USER_HOME":  cache + "/gradle",
 		"MAVEN_OPTS":        "-Dmaven.repo.local=" + cache + "/maven",
 	}
-	switch {
+	switch image := c.ws.image; {
+	case image != nil: // its variables win, except those that name writable directories
+		own := env
+		env = maps.Clone(own)
+		maps.Copy(env, image.env)
+		for name, value := range own {
+			if strings.HasPrefix(value, cache) || value == home || value == tmp {
+				env[name] = value
+			}
+		}
 	case b.rust.home != "" && b.sandboxed():
 		env["RUSTUP_HOME"] = inRust
 	case b.rust.home != "":

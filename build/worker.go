@@ -55,7 +55,7 @@ func New(ctx context.Context, cfg Config) (*Worker, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	for _, d := range []string{"mirrors", "cache", "saved", "work"} {
+	for _, d := range []string{"mirrors", "cache", "saved", "work", imagesDir} {
 		if err := os.MkdirAll(filepath.Join(cfg.DataDir, d), 0o700); err != nil {
 			return nil, fmt.Errorf("build: data directory: %w", err)
 		}
@@ -253,7 +253,7 @@ func (w *Worker) askForJob(ctx context.Context, slot int) (*rpc.Job, error) {
 	slices.Sort(holding)
 	ctx, cancel := context.WithTimeout(ctx, leaseWait+callTimeout)
 	defer cancel()
-	req := rpc.LeaseRequest{Slot: slot, Holding: holding, WaitMS: leaseWait.Milliseconds(), Refs: true, Caches: w.states.all()}
+	req := rpc.LeaseRequest{Slot: slot, Holding: holding, WaitMS: leaseWait.Milliseconds(), Refs: true, Images: true, Caches: w.states.all()}
 	if sandboxed, why := w.Sandboxed(); !sandboxed {
 		req.Unsandboxed = why
 	}

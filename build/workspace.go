@@ -13,6 +13,8 @@ import (
 type workspace struct {
 	dir   string
 	cache string // outlives the build
+
+	image *imageRoot // nil: commands see the worker's programs
 }
 
 func (w workspace) src() string  { return filepath.Join(w.dir, "src") }

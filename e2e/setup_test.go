@@ -225,7 +225,7 @@ func TestManualSelfUpgrade(t *testing.T) {
 	}
 	appending := func(text string) func([]byte) []byte { return func(b []byte) []byte { return append(b, text...) } }
 	good := s.variant(testenv.Starling(t), appending("next"))
-	if out := m.run(command+" --plan", with(good)...); !strings.Contains(out, "3 machines") {
+	if out := m.run(command+" --plan", with(good)...); !strings.Contains(out, "main    3 ") {
 		t.Errorf("plan:\n%s", out)
 	}
 	fails(s.variant(broken, func(b []byte) []byte { b[18] ^= 0x3e ^ 0xb7; return b }), "no binary for linux-") // swaps amd64 and arm64
@@ -244,7 +244,7 @@ func TestManualSelfUpgrade(t *testing.T) {
 	// Paused, it restarts nobody. A host that is killed during its trial goes on afterwards.
 	id := strings.TrimSpace(m.run(command, with(good+" --detach")...))
 	mustCLI(t, "pause", id)
-	s.passes("is next", func() (string, string, int) { return cli(t, "why", id) })
+	s.passes("3/3", func() (string, string, int) { return cli(t, "why", id) }) // all machines have the binary
 	if n := s.upgraded(good); n != 0 {
 		t.Errorf("%d agents were upgraded during a pause", n)
 	}

@@ -118,6 +118,8 @@ type WorkerBlock struct {
 	AllowFileRepos bool `hcl:"allow_file_repos,optional"`
 	// GitConfig is a file with git's settings for reaching repositories, beside those of the worker's user.
 	GitConfig string `hcl:"git_config,optional"`
+	// InsecureRegistries may be reached over plain HTTP.
+	InsecureRegistries []string `hcl:"insecure_registries,optional"`
 }
 
 // MachineBlock is the machine role.
@@ -128,6 +130,8 @@ type MachineBlock struct {
 	Ports   string            `hcl:"ports,optional"` // out of which apps get theirs; empty: agent.DefaultPorts
 	// AppUsers gives each app that names no user one of its own, where this process is root.
 	AppUsers bool `hcl:"app_users,optional"`
+	// ContainerRuntime is the program that runs images. Empty: runc or else crun, from PATH.
+	ContainerRuntime string `hcl:"container_runtime,optional"`
 }
 
 // HTTPBlock is the API's listener. Without TLS and tokens it binds to loopback only.

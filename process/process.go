@@ -135,8 +135,8 @@ func (p *Process) node(roles ...starling.Role) starling.Node {
 	}
 	if slices.Contains(roles, starling.RoleMachine) {
 		n.Tags = p.cfg.machine.Tags
-	} else if p.cfg.upgradeKeyFile != "" {
-		n.Tags = map[string]string{starling.TagSelfUpgrade: "true"}
+	} else {
+		n.Tags = p.cfg.memberTags()
 	}
 	if p.cfg.server != nil {
 		port := p.public.Addr().(*net.TCPAddr).Port

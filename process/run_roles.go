@@ -19,7 +19,7 @@ func (p *Process) runWorker(ctx context.Context, g *errgroup.Group) error {
 		Name: p.cfg.name, Region: p.cfg.region,
 		DataDir: filepath.Join(p.cfg.dataDir, "build"),
 		Slots:   p.cfg.worker.Slots, ReadOnlyPaths: p.cfg.worker.ReadOnlyPaths,
-		AllowFileRepos: p.cfg.worker.AllowFileRepos, GitConfigFile: p.cfg.worker.GitConfig,
+		AllowFileRepos: p.cfg.worker.AllowFileRepos, GitConfigFile: p.cfg.worker.GitConfig, InsecureRegistries: p.cfg.worker.InsecureRegistries,
 		Sandbox: build.SandboxMode(p.cfg.worker.Sandbox),
 		Leader:  p.Servers, Blobs: p.Caches, Sign: p.sign,
 		Hooks: p.Servers, Looks: p.Servers, Artifacts: p.Caches, Verify: p.verify, Tracer: p.tracer,

@@ -190,6 +190,9 @@ func NewCommand(t Type, at time.Time, actor string, payload any) (Command, error
 	if anySpec(payload, (*starling.DeploySpec).UsesSwitchSettings) {
 		c.Level = LevelSwitch
 	}
+	if needsImages(payload) {
+		c.Level = LevelImages
+	}
 	if needsExactWaves(payload) {
 		c.Level = LevelExactWaves
 	}
@@ -239,6 +242,7 @@ type Submit struct {
 	SHA            string          `json:"sha,omitempty"`
 	Ref            string          `json:"ref,omitempty"`
 	Artifact       starling.Digest `json:"artifact,omitzero"`
+	Image          string          `json:"image,omitempty"` // in place of SHA: a worker imports it
 	Rollback       bool            `json:"rollback,omitempty"`
 	RollbackTo     uint64          `json:"rollback_to,omitempty"` // generation sequence; 0: the previous release
 	Stepwise       bool            `json:"stepwise,omitempty"`    // a rollback by the rules of rollback.go
@@ -381,6 +385,7 @@ type JobLease struct {
 	Holding    []string `json:"holding,omitempty"`
 	Deployment string   `json:"deployment,omitempty"`
 	NoRefs     bool     `json:"no_refs,omitempty"` // the worker's program knows commits only
+	Images     bool     `json:"images,omitempty"`  // it may be given apps with image settings
 }
 
 // JobRequeue takes a lost worker's job back; after MaxBuildAttempts it fails. Result: Deployment.
@@ -407,7 +412,8 @@ type JobComplete struct {
 	Sandboxed bool                `json:"sandboxed"`
 	Commits   *starling.CommitLog `json:"commits,omitempty"` // kept, cut to its bounds
 
-	Attestation string `json:"attestation,omitempty"` // where the app demands provenance
+	Attestation string          `json:"attestation,omitempty"` // where the app demands provenance
+	ImageDigest starling.Digest `json:"image_digest,omitzero"` // of an import
 }
 
 // JobFail ends the deployment as failed.

@@ -56,6 +56,8 @@ func (t *tx) submit(p *Submit) (Result, error) {
 		err = t.submitOrder(d, p)
 	case p.Rollback:
 		err = t.submitRollback(d, p)
+	case p.Image != "":
+		err = submitImage(d, p.Image)
 	case p.Ref != "":
 		err = t.submitRef(d, p.SHA, p.Ref)
 	case p.SHA != "":
@@ -137,7 +139,7 @@ func (p *Submit) check() error {
 	default:
 		return starling.Invalidf("order", "%.40q is none", p.Order)
 	}
-	for _, set := range []bool{p.SHA != "" || p.Ref != "", !p.Artifact.IsZero(), p.Rollback, p.Order != ""} {
+	for _, set := range []bool{p.SHA != "" || p.Ref != "", !p.Artifact.IsZero(), p.Rollback, p.Order != "", p.Image != ""} {
 		if set {
 			given++
 		}

@@ -124,7 +124,9 @@ func (t *tx) jobComplete(p *JobComplete) (Result, error) {
 		return Result{}, starling.Invalidf("new_bytes", "%d bytes, uploaded in %d ms: negative", p.NewBytes, p.UploadMS)
 	}
 	d := *r.rec
-	if err := found(&d, p.SHA); err != nil {
+	if d.Image != "" {
+		d.ImageDigest = p.ImageDigest
+	} else if err := found(&d, p.SHA); err != nil {
 		return Result{}, err
 	}
 	if why := t.overQuota(d.App, &a); why != "" {
@@ -134,6 +136,9 @@ func (t *tx) jobComplete(p *JobComplete) (Result, error) {
 		return t.jobFail(&JobFail{ID: p.ID, Lease: p.Lease, Log: p.Log, Sandboxed: p.Sandboxed, Reason: why})
 	}
 	a.App, a.SHA, a.BuildKey = d.App, d.SHA, d.Spec.BuildKey(d.SHA)
+	if d.Image != "" {
+		a.BuildKey = ""
+	}
 	a.Sandboxed = p.Sandboxed
 	if a.Actor = t.actor; a.Actor == "" {
 		a.Actor = d.Worker

@@ -19,7 +19,7 @@ func (t *tx) submitRef(d *starling.Deployment, sha, ref string) error {
 // beyond reports whether a worker cannot build a deployment, since its program is too old or it is none of the app's signers.
 func (t *tx) beyond(p *JobLease, id string) bool {
 	d := t.deployment(id).rec
-	return p.NoRefs && d.NeedsNewWorker() || !d.MayBeBuiltBy(p.Worker)
+	return p.NoRefs && d.NeedsNewWorker() || !p.Images && d.Spec.UsesImageSettings() || !d.MayBeBuiltBy(p.Worker)
 }
 
 // found gives d the commit that its worker has found.

@@ -76,6 +76,11 @@ func (s *Server) checkSpec(ctx context.Context, app *starling.App) error {
 			return fmt.Errorf("%w: self-upgrade can be used %v", starling.ErrConflict, err)
 		}
 	}
+	if app.UsesImageSettings() {
+		if err := s.allRegionsAt(ctx, raftfsm.LevelImages, app.Name); err != nil {
+			return fmt.Errorf("%w: images and architectures can be used %v", starling.ErrConflict, err)
+		}
+	}
 	var before raftfsm.AppApply
 	if old, ok := s.App(app.Name); ok {
 		before.App = *old
@@ -105,7 +110,7 @@ func (s *Server) Submit(ctx context.Context, actor string, sub starling.Submissi
 		return nil, false, err
 	}
 	d, isNew, err := s.ask(ctx, actor, raftfsm.Submit{
-		App: sub.App, SHA: sub.SHA, Ref: sub.Ref, Artifact: sub.Artifact, AllowEmpty: sub.AllowEmpty, PromoteFrom: sub.PromoteFrom,
+		App: sub.App, SHA: sub.SHA, Ref: sub.Ref, Image: sub.Image, Artifact: sub.Artifact, AllowEmpty: sub.AllowEmpty, PromoteFrom: sub.PromoteFrom,
 		Priority: sub.Priority, IdempotencyKey: sub.IdempotencyKey, IgnoreFreeze: sub.IgnoreFreeze, From: sub.From, Rebuild: sub.Rebuild,
 	})
 	if err == nil && isNew && len(warnings) > 0 {

@@ -92,7 +92,7 @@ func (t *term) lease(wait context.Context, worker string, req rpc.LeaseRequest, 
 	warm := control.WarmthOf(req.Caches)
 	for {
 		a := control.NewLeaseWaiter(worker, req.Holding, once)
-		a.Refs, a.Warm = req.Refs, warm
+		a.Refs, a.Images, a.Warm = req.Refs, req.Images, warm
 		select {
 		case t.asks <- a:
 		case <-wait.Done():
@@ -145,9 +145,7 @@ func (s *Server) serveLease(w http.ResponseWriter, r *http.Request, c *caller) e
 		v := s.cfg.FSM.View()
 		res.Job = jobOf(v, d)
 		res.Job.Cache = c.term.state.CacheFor(&d.Spec)
-		if d.Spec.Build != nil {
-			res.Job.Secrets = s.newestSecrets(d.App, d.Spec.Build.Secrets)
-		}
+		res.Job.Secrets = s.newestSecrets(d.App, d.Spec.JobSecretNames())
 	}
 	return answer(w, res)
 }
@@ -166,7 +164,7 @@ func jobOf(v raftfsm.View, d *starling.Deployment) *rpc.Job {
 	}
 	return &rpc.Job{
 		Since: since, Running: running,
-		Deployment: d.ID, App: d.Spec, SHA: sha, Ref: ref, BuildKey: key, Told: toldBefore(v, d),
+		Deployment: d.ID, App: d.Spec, SHA: sha, Ref: ref, Image: d.Image, BuildKey: key, Told: toldBefore(v, d),
 		Attempt: d.Attempt, Lease: d.Lease, Deadline: d.Deadline,
 	}
 }

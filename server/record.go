@@ -30,7 +30,7 @@ func (s *Server) History(f starling.DeploymentFilter) ([]starling.HistoryEntry, 
 	for i, d := range ds[:min(len(ds), limit)] {
 		e := starling.HistoryEntry{
 			ID: d.ID, Actor: d.Actor, From: d.From, CreatedAt: d.CreatedAt, EndedAt: d.EndedAt, Phase: d.Phase, Reason: d.Reason,
-			SHA: d.SHA, Ref: d.Ref, Artifact: d.Artifact, Generation: d.Generation, Release: d.Generation.Number(), RollbackOf: d.RollbackOf, Order: d.Order, Revision: d.Spec.Revision,
+			SHA: d.SHA, Ref: d.Ref, Image: d.Image, Artifact: d.Artifact, Generation: d.Generation, Release: d.Generation.Number(), RollbackOf: d.RollbackOf, Order: d.Order, Revision: d.Spec.Revision,
 			Approval: d.Approval, ApprovedBy: d.ApprovedBy(), Commits: d.Commits, Promotion: d.Promotion, Changes: []starling.FieldChange{},
 		}
 		if i+1 < len(ds) {
@@ -115,7 +115,7 @@ func (s *Server) Provenance(ctx context.Context, id string) (*starling.Provenanc
 	}
 	if a, ok := v.Artifact(d.Artifact); ok {
 		p.Artifact = a
-		if a.Built != nil && d.Spec.Build != nil {
+		if a.Built != nil && d.Spec.Build != nil && d.Image == "" {
 			p.Command = d.Spec.Build.Command
 		}
 		p.Cached = a.Built == nil || a.Built.Deployment != d.ID

@@ -49,7 +49,7 @@ func (s *Server) reused(v raftfsm.View, d *starling.Deployment, sub *raftfsm.Sub
 		e.Had, e.Asked = fmt.Sprintf("a rollback to release %d", before.Generation.Number()), fmt.Sprintf("one to release %d", starling.Generation{Sequence: sub.RollbackTo}.Number())
 	case sub.PromoteFrom != "" && (d.Promotion == nil || d.Promotion.Environment != sub.PromoteFrom):
 		e.Had, e.Asked = "of "+broughtBy(d), "a promotion from "+sub.PromoteFrom
-	case sub.SHA != "" && sub.SHA != d.SHA && sub.SHA != d.Ref, sub.Ref != "" && sub.Ref != d.Ref, !sub.Artifact.IsZero() && sub.Artifact != d.Artifact:
+	case sub.Image != d.Image, sub.SHA != "" && sub.SHA != d.SHA && sub.SHA != d.Ref, sub.Ref != "" && sub.Ref != d.Ref, !sub.Artifact.IsZero() && sub.Artifact != d.Artifact:
 		e.Had, e.Asked = "of "+broughtBy(d), askedFor(sub)
 	case sub.IgnoreFreeze && d.IgnoreFreeze == nil:
 		e.Had, e.Asked = "one that keeps to freezes", "one that ignores them"
@@ -70,6 +70,8 @@ func did(o starling.Order, brings string) string {
 // broughtBy names what a deployment brings.
 func broughtBy(d *starling.Deployment) string {
 	switch {
+	case d.Image != "":
+		return "image " + d.Image
 	case d.Ref != "":
 		return d.Ref
 	case d.SHA != "":
@@ -80,6 +82,8 @@ func broughtBy(d *starling.Deployment) string {
 
 func askedFor(sub *raftfsm.Submit) string {
 	switch {
+	case sub.Image != "":
+		return "one of image " + sub.Image
 	case sub.Ref != "":
 		return "one of " + sub.Ref
 	case sub.SHA != "":

@@ -171,7 +171,11 @@ func (w *World) configFor(p *Proc, gossipKey string, size Size) []byte {
 	case starling.RoleCache:
 		line("cache {\n  enabled = true\n  max_bytes = \"20GiB\"\n}")
 	case starling.RoleWorker:
-		line("worker {\n  enabled = true\n  slots = 1\n  allow_file_repos = true\n  read_only_paths = [%s]\n}", strings.Join(toolchainPaths(), ", "))
+		registries := ""
+		if size.InsecureRegistry != "" {
+			registries = fmt.Sprintf("  insecure_registries = [%q]\n", size.InsecureRegistry)
+		}
+		line("worker {\n  enabled = true\n  slots = 1\n  allow_file_repos = true\n  read_only_paths = [%s]\n%s}", strings.Join(toolchainPaths(), ", "), registries)
 	case starling.RoleMachine:
 		ports := ""
 		if size.AppPorts {

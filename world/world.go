@@ -67,6 +67,8 @@ type Size struct {
 	Cores    int  // that each machine's agent is given; 0: the default
 	CapMbit  int  // upload and download limit of each cache and machine; 0: none
 
+	InsecureRegistry string // that workers may reach over plain HTTP; empty: none
+
 	TakeoverAfter string // of each server; empty: off
 	CellMax       int    // machines of a cell before it is split; 0: the default
 	CellQuiet     string // that a cell must have been as it is before it is split or merged; empty: the default

@@ -39,6 +39,9 @@ func (Files) Exec(ctx context.Context, spec *Spec, hook Hook) error {
 	defer cancel()
 	cmd := spec.Command(d, hook.Argv, MainOf(spec.Parts).Env)
 	cmd.TreeID, cmd.JoinsRunningTree = hook.Tree, hook.Running
+	if spec.Launcher != nil {
+		cmd = spec.Launcher.OneOff(cmd)
+	}
 	return proc.RunToEnd(ctx, hook.Name, cmd, spec.Output)
 }
 

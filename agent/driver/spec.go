@@ -17,6 +17,8 @@ type Spec struct {
 	Parts []Part
 	Dir   string // the release's files
 	User  string // see proc.LookUpUser
+	// Launcher runs the release's commands in a container. Nil: they run on the host.
+	Launcher Launcher
 	// Literal is passed to starling.DeploySpec.EscapeLiterals.
 	Literal map[string]bool
 	// Tree is the process tree of the pre-hook, which the main part joins. Zero: a new one.
@@ -48,6 +50,16 @@ type Spec struct {
 	Patience context.Context
 	// Life ends when the agent exits.
 	Life context.Context
+}
+
+// Launcher rewrites commands so that they run in a release's container image.
+type Launcher interface {
+	// Service starts a container whose entrypoint gets the command, or the image's own if that is empty.
+	Service(c proc.Command, d *starling.DeploySpec) proc.Command
+	// OneOff runs the command in a new container, without the entrypoint.
+	OneOff(c proc.Command) proc.Command
+	// Beside runs the command in the container of the service whose first process is pid.
+	Beside(c proc.Command, pid int) proc.Command
 }
 
 // Part is one process of a release, or a copy of one.

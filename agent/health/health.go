@@ -41,6 +41,8 @@ type Checker struct {
 	Owner *PortOwnerCheck // nil: whoever answers will do
 	note  string          // of the last check that passed: what is to be known though it is well
 
+	// Wrap changes the command of an exec check. Nil: it runs as it is.
+	Wrap func(proc.Command) proc.Command
 	// Shared reports whether the previous release or a standby socket also listens at the checked port. Nil: never.
 	Shared func() bool
 	// PassedSockets is set if Starling opened the release's sockets. A TCP handshake then proves nothing.
@@ -202,7 +204,11 @@ func (c *Checker) probe(ctx context.Context) error {
 		return nil
 	default:
 		argv, _ := c.Env.Argv(c.Spec.Exec) // names that are not set were refused, or are meant so
-		err := proc.RunToEnd(ctx, "health check", proc.Command{Argv: argv, Dir: c.Dir, Env: c.Env.List(), User: c.User}, nil)
+		cmd := proc.Command{Argv: argv, Dir: c.Dir, Env: c.Env.List(), User: c.User}
+		if c.Wrap != nil {
+			cmd = c.Wrap(cmd)
+		}
+		err := proc.RunToEnd(ctx, "health check", cmd, nil)
 		if err == nil && proc.AsksForPort(c.Spec.Exec) {
 			err = c.checkPort()
 		}

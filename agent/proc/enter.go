@@ -1,6 +1,7 @@
 package proc
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -72,8 +73,9 @@ type Entrance struct {
 	Keeper  []string // a program that calls KeepRelease
 	Call    int      // SYS_BIND or HearsNothing
 	heard   func(*seccompNotice)
-	address string                 // of passed sockets; empty: all addresses
-	taken   func(port uint16) bool // nil: the program opens its sockets itself; see listenfds.go
+	handle  func(*seccompNotice) (bool, error) // may make the call in the program's place, after heard; nil: never
+	address string                             // of passed sockets; empty: all addresses
+	taken   func(port uint16) bool             // nil: the program opens its sockets itself; see listenfds.go
 }
 
 // CanSharePorts reports whether keepers can set SO_REUSEPORT for programs that do not set it. That needs root: another user
@@ -244,7 +246,7 @@ func startEntered(cmd *exec.Cmd, by *Entrance, a arrival, hold func(pid int)) er
 	}
 	if err == nil {
 		if fd, ok := passedFD(rights[:n]); ok {
-			go hearCalls(fd, by.heard)
+			go hearCalls(fd, by)
 		}
 		_, err = unix.Write(pair[0], []byte{0})
 	}
@@ -284,7 +286,7 @@ type bindGuard struct {
 }
 
 // hearCalls calls heard before each call, and lets the kernel go on with it. It ends with the last process of the program.
-func hearCalls(fd int, heard func(*seccompNotice)) {
+func hearCalls(fd int, by *Entrance) {
 	defer unix.Close(fd)
 	for {
 		polled := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
@@ -297,8 +299,16 @@ func hearCalls(fd int, heard func(*seccompNotice)) {
 		if err := ioctl(fd, seccompRecv, unsafe.Pointer(&n)); err != nil {
 			continue // the caller has just ended
 		}
-		heard(&n)
+		by.heard(&n)
 		a := seccompAnswer{id: n.id, flags: seccompContinue}
+		if by.handle != nil {
+			if handled, err := by.handle(&n); handled {
+				number, _ := errors.AsType[unix.Errno](err)
+				if a.flags = 0; err != nil {
+					a.err = -int32(cmp.Or(number, unix.EACCES))
+				}
+			}
+		}
 		_ = ioctl(fd, seccompSend, unsafe.Pointer(&a)) // or it has ended meanwhile
 	}
 }

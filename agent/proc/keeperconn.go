@@ -56,7 +56,7 @@ func tryKept(program []string, c Command, order KeeperOrder) (*Process, error) {
 	app := ValueOf(c.Env, EnvAppDir)
 	order.Argv, order.Dir, order.Env, order.Ask, order.Grace = c.Argv, c.Dir, c.Env, int(c.Signal), c.Grace
 	order.Ports, order.User, order.Limits = PortsOf(c.Env), c.User, c.Limits
-	order.Secrets, order.MainOnly = c.Secrets, c.MainOnly
+	order.Secrets, order.MainOnly, order.Launcher = c.Secrets, c.MainOnly, c.Launcher
 	if order.Tree = c.TreeID; order.Tree == 0 {
 		order.Tree = NewTree(app)
 	}

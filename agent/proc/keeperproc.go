@@ -74,7 +74,7 @@ func KeepRelease(ctx context.Context, args []string, in io.Reader) error {
 	k := &releaseKeeper{order: order, log: log, last: &applog.Tail{}, turns: Restarts{Policy: order.Restart}, todo: make(chan func(), maxKeeperEvents)}
 	k.cmd = Command{
 		Argv: order.Argv, Dir: order.Dir, Env: order.Env, TreeID: order.Tree, Log: log, Signal: unix.Signal(order.Ask), Grace: order.Grace,
-		MainOnly: order.MainOnly, User: order.User, Limits: order.Limits, InScope: order.InScope, Secrets: order.Secrets,
+		MainOnly: order.MainOnly, User: order.User, Limits: order.Limits, InScope: order.InScope, Secrets: order.Secrets, Launcher: order.Launcher,
 		Out: io.MultiWriter(applog.Labelled(order.Release.Part, applog.NewFile(order.Log, order.LogMax, order.Logs, log)), k.last),
 	}
 	guard := &bindGuard{ports: order.Ports, app: filepath.Dir(order.Socket), tree: order.Tree, ours: order.Ours, log: log}
@@ -84,6 +84,9 @@ func KeepRelease(ctx context.Context, args []string, in io.Reader) error {
 		k.cmd.Entrance.taken, k.cmd.Entrance.address = guard.taken, order.ListenAddress
 	case order.SharePorts:
 		k.cmd.Entrance.Call, k.cmd.Entrance.heard = unix.SYS_BIND, guard.share
+		if order.Launcher != nil {
+			k.cmd.Entrance.handle = guard.bindPrivileged
+		}
 	case os.Geteuid() != 0:
 		k.cmd.Entrance = nil
 	}

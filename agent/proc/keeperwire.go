@@ -40,6 +40,8 @@ type KeeperOrder struct {
 	User    string          `json:"user,omitempty"`  // see lookUpUser
 	Limits  starling.Limits `json:"limits,omitzero"`
 
+	Launcher *Launcher `json:"launcher,omitempty"`
+
 	SharePorts    bool           `json:"share_ports,omitempty"`    // set SO_REUSEPORT when the program binds one of Ports
 	Private       map[string]int `json:"private,omitempty"`        // its ports behind a proxy, by name
 	ListenAddress string         `json:"listen_address,omitempty"` // of the sockets of ListenFDs

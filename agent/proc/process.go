@@ -54,6 +54,7 @@ type Command struct {
 	Secrets []byte // lines that are masked before they reach out
 
 	Entrance *Entrance // nil: none
+	Launcher *Launcher // nil: the command runs on the host
 
 	// Signal is the signal that asks what the first process leaves behind to end, which is killed after grace. Zero
 	// is for hooks and checks: their group is killed at once, and what has left it stays until the release ends.
@@ -75,8 +76,9 @@ type Process struct {
 
 	Keeper *keeperLink // that holds it; nil: this agent does
 
-	mainOnly bool // see Command
-	limited  bool // its own cgroup enforces its limits
+	stopSignal unix.Signal // see Launcher
+	mainOnly   bool        // see Command
+	limited    bool        // its own cgroup enforces its limits
 
 	ending sync.Once
 	left   int   // processes that were there when ending began; read after that, as is stuck
@@ -108,6 +110,9 @@ func startOnce(c Command) (*Process, error) {
 	}
 	app := ValueOf(c.Env, EnvAppDir)
 	p := &Process{Tree: Tree{App: app, TreeID: c.TreeID}, Exited: make(chan struct{}), Done: make(chan struct{}), mainOnly: c.MainOnly}
+	if c.Launcher != nil {
+		p.mainOnly, p.stopSignal = true, c.Launcher.StopSignal
+	}
 	if p.Tree.TreeID == 0 {
 		p.Tree.TreeID = NewTree(app)
 	}
@@ -116,7 +121,7 @@ func startOnce(c Command) (*Process, error) {
 	go func() {
 		runtime.LockOSThread() // PR_SET_PDEATHSIG is about this thread
 		defer runtime.UnlockOSThread()
-		cmd, err := fault.Try(func() (*exec.Cmd, error) { return p.launch(c, w) })
+		cmd, err := fault.Try(func() (*exec.Cmd, error) { return p.launch(c.launched(), w) })
 		w.Close()
 		started <- err
 		if err != nil {
@@ -303,6 +308,9 @@ func (p *Process) end(ask unix.Signal, grace time.Duration) {
 		if p.Keeper != nil {
 			p.endKept(ask, grace)
 			return
+		}
+		if p.stopSignal != 0 && ask != unix.SIGKILL {
+			ask = p.stopSignal
 		}
 		if p.mainOnly && !p.Ended() { // it is not reaped before this returns, so its number is still its own
 			due := time.Now().Add(grace)

@@ -30,9 +30,15 @@ const pushBatch = 32
 func artifactPushCommand() *cobra.Command {
 	var app string
 	var quiet bool
-	c := apiCommand("push PATH", "Store a folder as an artifact; only what the caches lack is sent", exactArgs(1),
-		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
-			record, sent, lost, err := push(cmd.Context(), c, app, args[0])
+	var from pushSource
+	c := apiCommand("push PATH", "Store a folder or a container image as an artifact; only what the caches lack is sent", exactArgs(1),
+		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) (err error) {
+			dirs, err := from.trees(cmd, args[0])
+			defer func() { err = errors.Join(err, from.close()) }()
+			if err != nil {
+				return err
+			}
+			record, sent, lost, err := push(cmd.Context(), c, app, dirs)
 			if err != nil {
 				return err
 			}
@@ -53,26 +59,36 @@ func artifactPushCommand() *cobra.Command {
 			return err
 		})
 	c.Flags().StringVar(&app, "app", "", "the app it belongs to, for the list")
+	c.Flags().BoolVar(&from.image, "image", false, "PATH is an OCI layout or the output of docker save (default for a file)")
+	c.Flags().StringSliceVar(&from.archs, "arch", nil, "architectures to store, such as amd64,arm64: from an image index, or from PATH/amd64 and PATH/arm64")
 	c.Flags().BoolVarP(&quiet, "quiet", "q", false, "print the digest only, for deploy --artifact")
 	return c
 }
 
-// push packs the folder at path, uploads the chunks that the caches lack and registers the
-// artifact. lost is what the folder had and the artifact does not carry.
-func push(ctx context.Context, c *client.Client, app, path string) (record *starling.Artifact, sent int64, lost []artifact.Loss, err error) {
-	root, err := os.OpenRoot(path)
-	if err != nil {
-		return nil, 0, nil, &exitError{exitUsage, "artifact: " + err.Error()}
-	}
-	defer root.Close()
+// push packs a folder for each architecture (see starling.JoinArchs), uploads the chunks that the caches lack and registers the
+// artifact. lost is what the folders had and the artifact does not carry.
+func push(ctx context.Context, c *client.Client, app string, dirs map[string]string) (record *starling.Artifact, sent int64, lost []artifact.Loss, err error) {
 	p := &pusher{api: c, uploads: inflight.New(ctx), batch: map[starling.Digest][]byte{}}
-	var packing artifact.Packing
-	m, err := packing.Pack(ctx, root, func(piece artifact.Piece) error { return p.add(ctx, piece) })
+	trees := map[string]*starling.Manifest{}
+	var newest time.Time
+	for arch, dir := range dirs {
+		var packing artifact.Packing
+		if trees[arch], err = p.pack(ctx, &packing, dir); err != nil {
+			break
+		}
+		if lost = append(lost, packing.Lost...); packing.Newest.After(newest) {
+			newest = packing.Newest
+		}
+	}
 	if err == nil {
 		err = p.flush(ctx, p.batch)
 	}
+	var m *starling.Manifest
 	if err = p.uploads.Wait(err); err == nil {
-		err = date(ctx, c, m, packing.Newest)
+		m, err = starling.JoinArchs(trees)
+	}
+	if err == nil {
+		err = date(ctx, c, m, newest)
 	}
 	if err != nil {
 		return nil, p.sent.Load(), nil, err
@@ -82,7 +98,16 @@ func push(ctx context.Context, c *client.Client, app, path string) (record *star
 		return nil, p.sent.Load(), nil, err
 	}
 	record, err = c.RegisterArtifact(ctx, app, encoded)
-	return record, p.sent.Load(), packing.Lost, err
+	return record, p.sent.Load(), lost, err
+}
+
+func (p *pusher) pack(ctx context.Context, packing *artifact.Packing, dir string) (*starling.Manifest, error) {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return nil, &exitError{exitUsage, "artifact: " + err.Error()}
+	}
+	defer root.Close()
+	return packing.Pack(ctx, root, func(piece artifact.Piece) error { return p.add(ctx, piece) })
 }
 
 // maxAlike is how many artifacts are compared with a folder that is pushed.

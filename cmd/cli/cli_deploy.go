@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -27,16 +28,16 @@ func deployCommand() *cobra.Command {
 	var sub starling.Submission
 	var artifact string
 	var detach, current bool
-	c := apiCommand("deploy APP", "Deploy a commit or an artifact and wait for the end", exactArgs(1),
+	c := apiCommand("deploy APP", "Deploy a commit, an image or an artifact and wait for the result", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			sub.App = args[0]
 			var err error
 			if sub.Artifact, err = starling.ParseDigest(artifact); err != nil {
 				return usageError{fmt.Errorf("--artifact: %w", err)}
 			}
-			named := sub.SHA != "" || sub.Ref != "" || !sub.Artifact.IsZero()
+			named := sub.Image != "" || sub.SHA != "" || sub.Ref != "" || !sub.Artifact.IsZero()
 			if current && named {
-				return usageError{errors.New("--current is what runs now: leave out --sha, --ref and --artifact, or leave out --current")}
+				return usageError{errors.New("--current is what runs now: leave out --sha, --ref, --image and --artifact, or leave out --current")}
 			} else if current {
 				if sub.SHA, sub.Artifact, err = running(cmd.Context(), c, args[0]); err != nil {
 					return err
@@ -64,6 +65,7 @@ func deployCommand() *cobra.Command {
 	f.StringVar(&sub.SHA, "sha", "", "commit to build (default: HEAD of the repository in this folder)")
 	f.StringVar(&sub.Ref, "ref", "", "tag, branch or short id to build in place of a full SHA; the worker resolves it in the app's repository")
 	f.StringVar(&artifact, "artifact", "", "digest of an artifact to deploy as it is")
+	f.StringVar(&sub.Image, "image", "", "container image to import and deploy, from the repository in the app's source.image")
 	f.IntVar(&sub.Priority, "priority", 0, "0 to 100; higher goes first")
 	f.StringVar(&sub.IdempotencyKey, "idempotency-key", "", "makes a retry of this command safe")
 	f.BoolVar(&sub.IgnoreFreeze, "ignore-freeze", false, "a hotfix: roll out in spite of freeze windows; the record says by whom")
@@ -255,7 +257,7 @@ func ms(n int64) string { return (time.Duration(n) * time.Millisecond).String() 
 // that is not known.
 func commitOf(d *starling.Deployment) string {
 	if d.SHA == "" {
-		return d.Ref
+		return cmp.Or(d.Ref, d.Image)
 	}
 	return shortSHA(d.SHA)
 }

@@ -68,6 +68,8 @@ func printHistory(w io.Writer, all []starling.HistoryEntry) error {
 			what += " (" + e.Ref + ")"
 		} else if e.Ref != "" {
 			what = e.Ref
+		} else if e.Image != "" {
+			what = "image " + e.Image
 		}
 		what += promotionText(e.Promotion)
 		if e.RollbackOf != "" {

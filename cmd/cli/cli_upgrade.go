@@ -187,7 +187,7 @@ func pushBinaries(ctx context.Context, c *client.Client, keyFile string, files [
 			return starling.Digest{}, usageError{err}
 		}
 	}
-	record, _, _, err := push(ctx, c, "", dir) // the app may not exist yet
+	record, _, _, err := push(ctx, c, "", map[string]string{"": dir}) // the app may not exist yet
 	if err != nil {
 		return starling.Digest{}, err
 	}

@@ -7,6 +7,8 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+
+	"github.com/starlingdeploy/starling/process"
 )
 
 // runBelow runs this program once more, below itself, if it is process 1, as in a container, and returns how that has
@@ -14,7 +16,7 @@ import (
 // processes until its parent has asked how it ended. Here that is asked of all; the agent is another process, so that it
 // alone hears of those that it has started. False: it is not process 1, or must do without.
 func runBelow() (exitCode int, done bool) {
-	if os.Getpid() != 1 {
+	if os.Getpid() != 1 || len(os.Args) > 1 && os.Args[1] == process.KeeperCommand { // the init of an app's container
 		return 0, false
 	}
 	program, err := os.Executable()

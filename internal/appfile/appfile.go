@@ -30,8 +30,11 @@ type appBlock struct {
 }
 
 type sourceBlock struct {
-	Git    string `hcl:"git"`
+	Git    string `hcl:"git,optional"`
 	Branch string `hcl:"branch,optional"`
+
+	Image       string `hcl:"image,optional"`
+	ImageSecret string `hcl:"image_secret,optional"`
 }
 
 type buildBlock struct {
@@ -43,6 +46,16 @@ type buildBlock struct {
 	DiskMB   int64             `hcl:"disk_mb,optional"`
 	Env      map[string]string `hcl:"env,optional"`
 	Secrets  []string          `hcl:"secrets,optional"`
+
+	Image       string `hcl:"image,optional"`
+	ImageSecret string `hcl:"image_secret,optional"`
+}
+
+type containerBlock struct {
+	Entrypoint []string `hcl:"entrypoint,optional"`
+	User       string   `hcl:"user,optional"`
+	DataDir    string   `hcl:"data_dir,optional"`
+	NoInit     bool     `hcl:"no_init,optional"`
 }
 
 type deployBlock struct {
@@ -72,6 +85,9 @@ type deployBlock struct {
 	SecretFiles []string `hcl:"secret_files,optional"`
 
 	Provenance *provenanceBlock `hcl:"provenance,block"`
+
+	Container     *containerBlock `hcl:"container,block"`
+	Architectures []string        `hcl:"architectures,optional"`
 
 	SystemdUnit string        `hcl:"systemd_unit,optional"`
 	StopSignal  string        `hcl:"stop_signal,optional"`
@@ -196,12 +212,13 @@ func (b *appBlock) app() (starling.App, error) {
 	var d durations
 	app := starling.App{Name: b.Name, Home: b.Home, Labels: b.Labels}
 	if s := b.Source; s != nil {
-		app.Source = starling.SourceSpec{Git: s.Git, Branch: s.Branch}
+		app.Source = starling.SourceSpec(*s)
 	}
 	if s := b.Build; s != nil {
 		app.Build = &starling.BuildSpec{
 			Command: s.Command, Output: s.Output, Timeout: d.read("build.timeout", s.Timeout),
 			Network: s.Network, MemoryMB: s.MemoryMB, DiskMB: s.DiskMB, Env: s.Env, Secrets: s.Secrets,
+			Image: s.Image, ImageSecret: s.ImageSecret,
 		}
 	}
 	app.Deploy = cmp.Or(b.Deploy, &deployBlock{}).spec(&d)
@@ -217,6 +234,7 @@ func (b *appBlock) app() (starling.App, error) {
 func (b *deployBlock) spec(d *durations) starling.DeploySpec {
 	out := starling.DeploySpec{
 		Targets: b.Targets, Run: b.Run, Deadline: d.read("deploy.deadline", b.Deadline), Keep: b.Keep,
+		Container: (*starling.Container)(b.Container), Architectures: b.Architectures,
 	}
 	b.running(&out, d)
 	b.surroundings(&out, d)

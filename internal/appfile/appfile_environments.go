@@ -85,7 +85,10 @@ func (e *environmentBlock) over(b appBlock, first bool) (*appBlock, error) {
 	}
 	if e.PromoteFrom != "" && b.Build != nil { // it never builds, but its hooks have the build's limits
 		b.Build = new(*b.Build)
-		b.Build.Secrets = nil
+		b.Build.Secrets, b.Build.ImageSecret = nil, ""
+	}
+	if e.PromoteFrom != "" {
+		b.Source.ImageSecret = ""
 	}
 	if e.Deploy != nil {
 		base := hcl.EmptyBody()

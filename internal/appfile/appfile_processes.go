@@ -7,7 +7,7 @@ import (
 // processBlock is one of several processes of a release.
 type processBlock struct {
 	Name      string            `hcl:"name,label"`
-	Run       []string          `hcl:"run"`
+	Run       []string          `hcl:"run,optional"`
 	Count     int               `hcl:"count,optional"`
 	Env       map[string]string `hcl:"env,optional"`
 	Port      int               `hcl:"port,optional"`

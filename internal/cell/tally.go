@@ -33,6 +33,9 @@ type appTally struct {
 	targets []target
 	leavers []target  // see leaving.go
 	since   time.Time // when this revision of the goal was first counted
+
+	newcomersFrom time.Time // see catchingUp
+
 	until   time.Time // when silent leavers are given up; zero: none is awaited
 	dead    []*entry  // of targets that gossip considers dead
 	awaited []*entry  // of live machines that have not done what the goal asks so far
@@ -222,7 +225,10 @@ func (t *Tally) Count(goal *starling.Goal, now time.Time) (merged rpc.CellApp, s
 	a := t.app(goal.App)
 	g := a.goal
 	if g == nil || g.Generation != goal.Generation || g.Revision != goal.Revision {
-		a.since = now
+		a.since, a.newcomersFrom = now, now
+		if g == nil { // a new speaker: the revision may be older than it knows
+			a.newcomersFrom = now.Add(-min(newcomerGrace, max(0, now.Sub(goal.Deadline.Add(-goal.Deploy.Deadline.D())))))
+		}
 		t.aim(a, goal)
 	} else if a.version != t.version || g != goal {
 		t.aim(a, goal)
@@ -272,7 +278,7 @@ func (t *Tally) aim(a *appTally, goal *starling.Goal) {
 			}
 		default:
 			m := a.aimAt(n, due(n, false))
-			m.newcomer = rpc.EnrolledAfter(n, a.since)
+			m.newcomer = rpc.EnrolledAfter(n, a.newcomersFrom)
 			a.targets = append(a.targets, m)
 			if len(former) > 0 && !former.Matches(n) {
 				a.joining++
@@ -340,6 +346,9 @@ func (a *appTally) recount(region string) {
 	out.Bytes.New, out.Bytes.WAN = 0, 0 // not a machine's to say
 	a.merged = out
 }
+
+// newcomerGrace is how long before a change of speaker a machine may have enrolled and still be a newcomer.
+const newcomerGrace = time.Minute
 
 // catchingUp reports whether a newcomer has yet to do what the goal asks. It counts only afterwards, or when it fails.
 // Otherwise a steady arrival of machines would hold up a deployment for ever.

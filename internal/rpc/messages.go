@@ -68,6 +68,7 @@ type LeaseRequest struct {
 	Holding []string `json:"holding,omitempty"` // deployments that this worker is building
 	WaitMS  int64    `json:"wait_ms"`           // at most MaxWait
 	Refs    bool     `json:"refs,omitempty"`    // the worker resolves Job.Ref; programs of before are given commits only
+	Images  bool     `json:"images,omitempty"`  // the worker knows images and architectures
 	// Unsandboxed is why builds of this worker run without a sandbox; empty: they have one.
 	Unsandboxed string `json:"unsandboxed,omitempty"`
 	// Caches are those of apps that the worker has built, MaxBuildCaches at most: a new leader knows of none.
@@ -84,7 +85,8 @@ type Job struct {
 	Deployment string       `json:"deployment"`
 	App        starling.App `json:"app"`
 	SHA        string       `json:"sha"`
-	Ref        string       `json:"ref,omitempty"` // without a SHA: what the worker resolves to a commit
+	Ref        string       `json:"ref,omitempty"`   // without a SHA: what the worker resolves to a commit
+	Image      string       `json:"image,omitempty"` // without either: what the worker imports
 	BuildKey   string       `json:"build_key"`
 	Since      string       `json:"since,omitempty"` // commit of the release that runs, to list what is new
 	// Told are commits that the app was given before SHA, which a push has brought. If the app's
@@ -152,7 +154,8 @@ type CompleteRequest struct {
 	Sandboxed bool                `json:"sandboxed"`
 	Commits   *starling.CommitLog `json:"commits,omitempty"` // since the job's Since
 
-	Attestation string `json:"attestation,omitempty"` // the signed statement of the build
+	Attestation string          `json:"attestation,omitempty"` // the signed statement of the build
+	ImageDigest starling.Digest `json:"image_digest,omitzero"` // what Job.Image was resolved to
 }
 
 // FailRequest ends a job badly.

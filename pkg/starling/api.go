@@ -2,13 +2,14 @@ package starling
 
 import "time"
 
-// Submission is what an engineer sends to POST /v1/deployments: an app and either
-// a commit or an artifact.
+// Submission is what an engineer sends to POST /v1/deployments: an app and
+// a commit, an image or an artifact.
 type Submission struct {
 	App      string `json:"app"`
 	SHA      string `json:"sha,omitempty"`
 	Ref      string `json:"ref,omitempty"` // a tag, a branch or a short id in place of SHA: the worker resolves it, the record has both
 	Artifact Digest `json:"artifact,omitzero"`
+	Image    string `json:"image,omitempty"` // a reference in the repository of source.image, which a worker imports
 	Priority int    `json:"priority,omitempty"`
 	// PromoteFrom is another environment of the app's family, whose proven release is deployed. SHA and Artifact are then
 	// conditions: it must be that one.
@@ -49,6 +50,12 @@ func (s *Submission) Validate() error {
 		return err
 	}
 	switch {
+	case s.Image != "" && (s.SHA != "" || s.Ref != "" || !s.Artifact.IsZero() || s.PromoteFrom != "" || s.Rebuild):
+		return Invalidf("image", "cannot be combined with a commit, a ref, an artifact, a promotion or rebuild")
+	case s.Image != "":
+		if _, err := ParseImageRef("image", s.Image); err != nil {
+			return err
+		}
 	case s.Rebuild && (s.PromoteFrom != "" || !s.Artifact.IsZero()):
 		return Invalidf("rebuild", "needs a commit or a ref: artifacts and promotions are deployed as they are")
 	case s.PromoteFrom != "":

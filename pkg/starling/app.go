@@ -55,6 +55,10 @@ type App struct {
 type SourceSpec struct {
 	Git    string `json:"git,omitempty"`
 	Branch string `json:"branch,omitempty"`
+
+	// Image is the repository whose images may be deployed. ImageSecret names a secret that holds USER:PASSWORD for it.
+	Image       string `json:"image,omitempty"`
+	ImageSecret string `json:"image_secret,omitempty"`
 }
 
 // BuildSpec says how a commit becomes a tree of files.
@@ -67,6 +71,10 @@ type BuildSpec struct {
 	DiskMB   int64             `json:"disk_mb"` // checkout, caches and output together
 	Env      map[string]string `json:"env,omitempty"`
 	Secrets  []string          `json:"secrets,omitempty"` // given to the command as variables, by name
+
+	// Image is the command's root file system, pinned by digest. ImageSecret is as in SourceSpec.
+	Image       string `json:"image,omitempty"`
+	ImageSecret string `json:"image_secret,omitempty"`
 }
 
 // DeploySpec says which machines run the app and how a new release reaches them.
@@ -110,6 +118,10 @@ type DeploySpec struct {
 	StopScope string `json:"stop_scope,omitempty"`
 	// DollarEscapes is set by servers: $$ in the spec's commands means one dollar. See MarkDollarEscapes.
 	DollarEscapes bool `json:"dollar_escapes,omitempty"`
+
+	Container *Container `json:"container,omitempty"` // nil: the artifact is a tree of files
+	// Architectures are built or imported one by one, and each machine fetches its own. Empty: one artifact for all machines.
+	Architectures []string `json:"architectures,omitempty"`
 
 	// Upgrade marks the app whose artifacts are Starling's own signed binaries. `starling operator upgrade` creates it.
 	Upgrade bool `json:"upgrade,omitempty"`
@@ -191,6 +203,9 @@ func (a *App) SetDefaults() {
 		}
 	}
 	d := &a.Deploy
+	if a.Source.Image != "" && d.Container == nil {
+		d.Container = &Container{}
+	}
 	setDur(&d.Deadline, DefaultDeadline)
 	d.Hooks.setDefaults()
 	if d.Keep == 0 {
@@ -272,6 +287,9 @@ func (a *App) Validate() error {
 	if err := a.checkUpgrade(); err != nil {
 		return err
 	}
+	if err := a.validateImages(); err != nil {
+		return err
+	}
 	return a.Deploy.validate()
 }
 
@@ -315,7 +333,9 @@ func (a *App) BuildKey(sha string) string {
 	b, err := json.Marshal(struct {
 		App, Git, SHA string
 		Build         *BuildSpec
-	}{a.Name, a.Source.Git, sha, a.Build})
+		Container     bool     `json:",omitempty"`
+		Architectures []string `json:",omitempty"`
+	}{a.Name, a.Source.Git, sha, a.Build, a.Deploy.Container != nil, a.Deploy.Architectures})
 	if err != nil {
 		panic("starling: build spec cannot be marshalled: " + err.Error()) // plain data: unreachable
 	}

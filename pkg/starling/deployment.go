@@ -66,6 +66,8 @@ type Deployment struct {
 	SHA            string     `json:"sha,omitempty"`   // of a Ref it is known once the worker has built it
 	Ref            string     `json:"ref,omitempty"`   // what was asked for, if that was no commit's id: a tag, a branch, …
 	Artifact       Digest     `json:"artifact,omitzero"`
+	Image          string     `json:"image,omitempty"`       // the image reference that was submitted
+	ImageDigest    Digest     `json:"image_digest,omitzero"` // of the manifest or index that the worker resolved it to
 	RollbackOf     string     `json:"rollback_of,omitempty"` // ID of the deployment whose release this one restores
 	Order          Order      `json:"order,omitempty"`       // what it does with a release that the app has; empty: it brings one
 	Repeats        string     `json:"repeats,omitempty"`     // ID of the deployment that brought that release

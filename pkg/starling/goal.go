@@ -131,7 +131,7 @@ func GoalsIn(goals []*Goal, region string) []*Goal {
 			told.Deploy.Targets = common
 			out[i] = &told
 		}
-		if d := &g.Deploy; d.Provenance != nil || d.UsesSwitchSettings() {
+		if d := &g.Deploy; d.Provenance != nil || d.UsesSwitchSettings() || d.UsesImageSettings() {
 			out[i] = out[i].Guarded()
 		} else if d.Surrounded() || d.User != "" {
 			out[i] = out[i].needing(needsNewAgent)
@@ -141,13 +141,16 @@ func GoalsIn(goals []*Goal, region string) []*Goal {
 }
 
 // Guarded returns the goal in a form that fails on machines if they, or servers on the way, forget its demand for provenance
-// or its switch settings.
+// or its switch or image settings.
 func (g *Goal) Guarded() *Goal {
 	if g.Deploy.Provenance != nil {
 		g = g.needing(needsProvenance)
 	}
 	if g.Deploy.UsesSwitchSettings() {
 		g = g.needing(needsSwitchSettings)
+	}
+	if g.Deploy.UsesImageSettings() {
+		g = g.needing(needsImages)
 	}
 	return g
 }
@@ -169,6 +172,9 @@ const needsProvenance = "this machine's agent, or a server of its region, is too
 // Understood returns a machine's goal without what GoalsIn has added for programs that do not understand it.
 func (g Goal) Understood() Goal {
 	for _, argv := range []*[]string{&g.Deploy.Hooks.Pre, &g.Deploy.Run} {
+		if len(*argv) > 0 && (*argv)[0] == needsImages && g.Deploy.UsesImageSettings() {
+			*argv = (*argv)[1:]
+		}
 		if len(*argv) > 0 && (*argv)[0] == needsSwitchSettings && g.Deploy.UsesSwitchSettings() {
 			*argv = (*argv)[1:]
 		}

@@ -36,6 +36,7 @@ func hints() map[string]string {
 		"sha":      "git rev-parse HEAD prints the full SHA of the commit that is checked out",
 		"ref":      "a tag, a branch, refs/heads/NAME, or the first digits of a commit's id",
 		"artifact": "sha256: and 64 hex digits, as starling artifact list shows them",
+		"image":    "a reference in the repository of source.image, e.g. registry.example/shop:1.4",
 		"priority": "0, the default, to 100; higher goes first",
 
 		"name":          "lower-case letters, digits and dashes, 63 at most, e.g. web-frontend",
@@ -49,6 +50,18 @@ func hints() map[string]string {
 		"source":        "where the code is: git, and the branch that webhooks deploy",
 		"source.git":    "a repository's URL, e.g. https://git.example/hello.git or ssh://git@git.example/hello.git",
 		"source.branch": "a branch's name, e.g. main",
+
+		"source.image":                "a repository without a tag, e.g. registry.example/shop",
+		"source.image_secret":         "the name of a secret that holds USER:PASSWORD, e.g. REGISTRY_LOGIN",
+		"build.image":                 "an image with its digest, e.g. golang:1.26@sha256:…",
+		"build.image_secret":          "the name of a secret that holds USER:PASSWORD, e.g. REGISTRY_LOGIN",
+		"deploy.container":            "a block, which may be empty: container {}",
+		"deploy.container.entrypoint": `a program and its arguments, e.g. ["/app/server"]`,
+		"deploy.container.user":       "a user of the image, e.g. www-data or 1000:1000",
+		"deploy.container.data_dir":   "an absolute path in the container, e.g. /var/lib/postgresql/data",
+		"deploy.container.no_init":    "true or false",
+		"deploy.architectures":        `e.g. ["amd64", "arm64"]`,
+		"deploy.upgrade":              "leave it out: starling operator upgrade sets it",
 
 		"environment":              "family, name and order, e.g. shop, staging and 1 for the app shop-staging",
 		"environment.family":       "the name that the environments share, e.g. shop",

@@ -65,7 +65,7 @@ func (d *DeploySpec) validateLimits() error {
 		return Invalidf("deploy.user", "%.40q: want the name of a user of the machines, e.g. web", d.User)
 	case d.SystemdUnit != "" && (d.User != "" || d.Limits != nil):
 		return Invalidf("deploy.systemd_unit", "user and limits are the unit's own to say: leave them out")
-	case d.Limits != nil && len(d.Run) == 0 && len(d.Processes) == 0:
+	case d.Limits != nil && !d.Supervised():
 		return Invalidf("deploy.limits", "they are about a child, and there is no run")
 	case l.MemoryMB != 0 && (l.MemoryMB < MinMemoryMB || l.MemoryMB > MaxMemoryMB):
 		return Invalidf("deploy.limits.memory_mb", "%d is not within %d and %d", l.MemoryMB, MinMemoryMB, MaxMemoryMB)

@@ -69,7 +69,9 @@ func servesPorts(process string, d *DeploySpec) bool {
 }
 
 // Supervised reports whether the release has programs that machines start and keep running.
-func (d *DeploySpec) Supervised() bool { return len(d.Run) > 0 || len(d.Processes) > 0 }
+func (d *DeploySpec) Supervised() bool {
+	return len(d.Run) > 0 || len(d.Processes) > 0 || d.Container != nil
+}
 
 // Parts lists what a machine runs, by name. The spec of each is as if it were the whole release.
 func (d *DeploySpec) Parts() []Part {
@@ -162,7 +164,7 @@ func (d *DeploySpec) validateProcesses() error {
 		switch {
 		case !processNameRE.MatchString(name):
 			return Invalidf("deploy.process", "%.40q: a process's name has lower-case letters, digits and dashes, a letter first, 32 at most", name)
-		case len(p.Run) == 0:
+		case len(p.Run) == 0 && d.Container == nil:
 			return Invalidf(field+".run", "is missing: a process is a program")
 		case p.Count < 0 || p.Count > MaxCopies || copies > MaxCopies:
 			return Invalidf(field+".count", "%d: a machine runs 1 to %d processes of an app, copies included", p.Count, MaxCopies)

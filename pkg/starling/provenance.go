@@ -137,6 +137,7 @@ type HistoryEntry struct {
 	EndedAt    time.Time     `json:"ended_at,omitzero"`
 	Phase      Phase         `json:"phase"`
 	Reason     string        `json:"reason,omitempty"`
+	Image      string        `json:"image,omitempty"`
 	SHA        string        `json:"sha,omitempty"`
 	Ref        string        `json:"ref,omitempty"`
 	Artifact   Digest        `json:"artifact,omitzero"`

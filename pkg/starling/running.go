@@ -108,7 +108,7 @@ func (d *DeploySpec) validateRunning() error {
 		return Invalidf("deploy.systemd_unit", "restart, stop_signal, stop_timeout and logs are the unit's own to say: leave them out")
 	case d.ListenFDs && !d.Supervised():
 		return Invalidf("deploy.listen_fds", "is about a program that Starling starts, and there is no run; a unit of systemd has its sockets from systemd")
-	case len(d.Run) == 0 && len(d.Processes) == 0 && child:
+	case !d.Supervised() && child:
 		return Invalidf("deploy.run", "restart, stop_signal, stop_timeout and logs are about a child, and there is no run")
 	case d.StopSignal != "" && !slices.Contains(StopSignals, d.StopSignal):
 		return Invalidf("deploy.stop_signal", "%.40q: use one of %s", d.StopSignal, strings.Join(StopSignals, ", "))

@@ -59,12 +59,18 @@ func (d *DeploySpec) SecretNames() []string {
 	return slices.Compact(names)
 }
 
-// WorkerSecretNames returns the secrets that builds and hooks which run once are given.
-func (a *App) WorkerSecretNames() []string {
-	var names []string
+// JobSecretNames returns the secrets that a build or an import needs.
+func (a *App) JobSecretNames() []string {
+	names := []string{a.Source.ImageSecret}
 	if a.Build != nil {
-		names = append(names, a.Build.Secrets...)
+		names = append(append(names, a.Build.ImageSecret), a.Build.Secrets...)
 	}
+	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
+}
+
+// WorkerSecretNames returns the secrets that builds, imports and hooks which run once are given.
+func (a *App) WorkerSecretNames() []string {
+	names := a.JobSecretNames()
 	for _, o := range []*OnceHooks{a.Deploy.Hooks.Region, a.Deploy.Hooks.Deployment} {
 		if o != nil {
 			names = append(names, o.Secrets...)

@@ -118,14 +118,21 @@ func (c *cellState) behind(alive starling.Slots, part *rpc.CellApp, g *starling.
 	if part != nil {
 		out = *part
 	}
-	var all starling.Counts
-	former := g.FormerTargets()
+	var all, newcomers starling.Counts
+	former, submitted := g.FormerTargets(), g.Deadline.Add(-g.Deploy.Deadline.D())
 	for slot, m := range c.machines {
 		if m != nil && alive.Has(slot) {
 			c.expect(&all, m, g, sel, former)
+			if m.Ephemeral() && m.EnrolledAt.After(submitted) {
+				c.expect(&newcomers, m, g, sel, former)
+			}
 		}
 	}
 	n := &out.Counts
+	if part == nil || part.Revision == g.Revision { // leave out the newcomers that the cell left out, or a changing roster would never settle
+		uncounted := min(newcomers.Target, max(0, all.Target-n.Target))
+		all.Target, all.Due = all.Target-uncounted, all.Due-min(uncounted, newcomers.Due)
+	}
 	if gone := n.Target - all.Target; gone > 0 { // since the report; they may be the very ones that had got furthest
 		n.Failed = max(0, n.Failed-max(0, gone-n.Staged))
 		n.Staged, n.Healthy = max(0, n.Staged-gone), max(0, n.Healthy-gone)

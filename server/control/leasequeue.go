@@ -20,6 +20,8 @@ type LeaseWaiter struct {
 	Once     bool        // it does not wait: no job now is an answer, too
 	Refs     bool        // its program resolves branches and tags
 	noRefs   bool        // it does not, and some wait
+	Images   bool        // its program knows images and architectures
+	images   bool        // and its Pick needs that
 	known    bool        // it has been looked for a job that this slot has lost
 	behind   int         // leases that were under way then and have no answer yet: their jobs may count twice
 	Pick     string      // the deployment that it is to get; "": the first that waits
@@ -206,7 +208,7 @@ func LeaseCommands(batch []*LeaseWaiter, now time.Time) ([]raftfsm.Command, erro
 	cmds := make([]raftfsm.Command, len(batch))
 	for i, a := range batch {
 		var err error
-		cmds[i], err = raftfsm.NewCommand(raftfsm.TypeJobLease, now, "worker:"+a.Worker, raftfsm.JobLease{Worker: a.Worker, Holding: a.Holding, Deployment: a.Pick, NoRefs: a.noRefs})
+		cmds[i], err = raftfsm.NewCommand(raftfsm.TypeJobLease, now, "worker:"+a.Worker, raftfsm.JobLease{Worker: a.Worker, Holding: a.Holding, Deployment: a.Pick, Images: a.images, NoRefs: a.noRefs})
 		if err != nil {
 			return nil, err
 		}

@@ -10,7 +10,9 @@ import (
 // waitsForSigner reports whether a job waits that only some workers may build.
 func waitsForSigner(v raftfsm.View) bool {
 	return v.Level() >= raftfsm.LevelAccess &&
-		slices.ContainsFunc(v.Buildable(), func(j *starling.Deployment) bool { return j.Spec.Deploy.Provenance.NamesSigners() })
+		slices.ContainsFunc(v.Buildable(), func(j *starling.Deployment) bool {
+			return j.Spec.Deploy.Provenance.NamesSigners() || j.Spec.UsesImageSettings()
+		})
 }
 
 // takeMatched gives each job in turn, free of them at most, to the warmest slot that may build it. To count jobs is not enough
@@ -27,12 +29,12 @@ func (d *LeaseQueue) takeMatched(v raftfsm.View, free int) (batch []*LeaseWaiter
 		var best *LeaseWaiter
 		for _, a := range d.Waiting {
 			if !d.Busy[a.Worker] && !a.taken.Load() && (best == nil || a.Warm[j.App] > best.Warm[j.App]) &&
-				(a.Refs || !j.NeedsNewWorker()) && j.MayBeBuiltBy(a.Worker) {
+				(a.Refs || !j.NeedsNewWorker()) && (a.Images || !j.Spec.UsesImageSettings()) && j.MayBeBuiltBy(a.Worker) {
 				best = a
 			}
 		}
 		if best != nil && best.taken.CompareAndSwap(false, true) { // else its caller has gone
-			best.Pick, best.noRefs = id, !best.Refs
+			best.Pick, best.noRefs, best.images = id, !best.Refs, j.Spec.UsesImageSettings()
 			d.Line.picked[id], d.Busy[best.Worker] = true, true
 			batch = append(batch, best)
 		}

@@ -103,6 +103,12 @@ func (d *Driver) startMember(spec *driver.Spec, part driver.Part, how startOptio
 	if part.Main && !how.accepted {
 		c.cmd.TreeID = spec.Tree
 	}
+	if spec.Launcher != nil {
+		c.cmd = spec.Launcher.Service(c.cmd, deploy)
+	}
+	if c.check != nil && spec.Launcher != nil {
+		c.check.Wrap = func(cmd proc.Command) proc.Command { return spec.Launcher.Beside(cmd, m.runs.Load().Pid) }
+	}
 	if c.check != nil {
 		m.checked = checkedPort(c.check, m.listens)
 		c.check.FirstPass = func() { m.healthy(m.runs.Load()) }

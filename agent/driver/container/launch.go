@@ -1,0 +1,139 @@
+package container
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/opencontainers/runtime-spec/specs-go"
+	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/agent/proc"
+)
+
+// Arg, after the keeper's arguments, makes the program call Main with the rest.
+const Arg = "--container"
+
+// order is the launcher's first argument. It holds no secrets.
+type order struct {
+	Store     string     `json:"store"`
+	Runtime   string     `json:"runtime"`
+	Keeper    []string   `json:"keeper"` // the arguments that come before InitArg
+	Layers    []string   `json:"layers"` // the topmost first
+	User      specs.User `json:"user"`
+	WorkDir   string     `json:"work_dir"`
+	DataDir   string     `json:"data_dir"`
+	DataMount string     `json:"data_mount,omitempty"`
+	Secrets   string     `json:"secrets,omitempty"` // a directory
+	Init      bool       `json:"init,omitempty"`
+	Join      int        `json:"join,omitempty"` // the launcher of a running container in which to run; 0: start one
+}
+
+// Main is the launcher. args are an order and the command. It replaces this process with the runtime, or returns an error.
+func Main(args []string) error {
+	var o order
+	if len(args) < 2 || json.Unmarshal([]byte(args[0]), &o) != nil {
+		return errors.New("start a container: invalid arguments")
+	}
+	switch {
+	case o.Runtime == "":
+		return errors.New("start a container: this machine has no container runtime")
+	case len(o.Layers) == 0:
+		return errors.New("start a container: the image is not unpacked")
+	}
+	runtime.LockOSThread() // this thread gets the mount namespace, and calls exec
+	err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0)
+	if err == nil {
+		err = lendPipes(o.User)
+	}
+	var command []string
+	if err == nil && o.Join != 0 {
+		command, err = o.join(args[1:], proc.LaunchedEnv())
+	} else if err == nil {
+		command, err = o.create(args[1:], proc.LaunchedEnv())
+	}
+	if err == nil {
+		err = unix.Exec(o.Runtime, append(o.runtimeArgs(), command...), []string{"PATH=" + defaultPath})
+	}
+	return fmt.Errorf("start a container: %w", err)
+}
+
+// runtimeArgs keep the runtime from making a cgroup. runc has no option for that, but in rootless mode it accepts read-only cgroups.
+func (o *order) runtimeArgs() []string {
+	noCgroup := "--rootless=true"
+	if strings.Contains(filepath.Base(o.Runtime), "crun") {
+		noCgroup = "--cgroup-manager=disabled"
+	}
+	return []string{o.Runtime, "--root", filepath.Join(bundleDir, "state"), noCgroup}
+}
+
+func containerID(launcher int) string { return "starling-" + strconv.Itoa(launcher) }
+
+// lendPipes lets the container's user open its standard files by name, as /dev/stdout.
+func lendPipes(u specs.User) error {
+	for fd := range 3 {
+		var st unix.Stat_t
+		if unix.Fstat(fd, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFIFO {
+			if err := unix.Fchown(fd, IDs.First+int(u.UID), IDs.First+int(u.GID)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// create prepares a bundle, and returns the runtime's command that runs it.
+func (o *order) create(argv, env []string) ([]string, error) {
+	binds, err := o.mountBundle()
+	if err != nil {
+		return nil, err
+	}
+	command := []string{"run", "--bundle", bundleDir}
+	if n := os.Getenv("LISTEN_FDS"); n != "" { // from the keeper, never from the app
+		command = append(command, "--preserve-fds", n)
+		env = append(env, "LISTEN_PID=1", "LISTEN_FDS="+n, "LISTEN_FDNAMES="+os.Getenv("LISTEN_FDNAMES"))
+	}
+	if o.Init {
+		init, err := initCommand(filepath.Join(bundleDir, initDir))
+		if err != nil {
+			return nil, err
+		}
+		argv, env = slices.Concat(init, o.Keeper, []string{InitArg}, argv), proc.HideEnv(env)
+	}
+	config, err := runtimeConfig(o.process(argv, env), binds)
+	if err != nil {
+		return nil, err
+	}
+	return append(command, containerID(os.Getpid())), writeJSON(filepath.Join(bundleDir, "config.json"), config)
+}
+
+// join enters another launcher's mount namespace, and returns the runtime's command that runs argv in its container.
+func (o *order) join(argv, env []string) ([]string, error) {
+	ns, err := unix.Open(proc.File(o.Join, "ns/mnt"), unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, fmt.Errorf("the container is not running: %w", err)
+	}
+	if err := errors.Join(unix.Unshare(unix.CLONE_FS), unix.Setns(ns, unix.CLONE_NEWNS)); err != nil {
+		return nil, err
+	}
+	fd, err := unix.MemfdCreate("process.json", 0)
+	if err != nil {
+		return nil, err
+	}
+	name := "/proc/self/fd/" + strconv.Itoa(fd)
+	return []string{"exec", "--process", name, containerID(o.Join)}, writeJSON(name, o.process(argv, env))
+}
+
+func writeJSON(name string, v any) error {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(name, text, 0o600)
+}

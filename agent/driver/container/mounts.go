@@ -1,0 +1,197 @@
+package container
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/agent/proc"
+)
+
+const (
+	// bundleDir is where the runtime finds the bundle, in the launcher's mount namespace only. The container's root user must be able
+	// to reach it, which rules out the agent's data directory. Every host has this directory, and the runtime does not use it.
+	bundleDir = "/dev/shm"
+	rootName  = "rootfs"
+	lowerDir  = "l" // in a scratch directory: short links to the layers, because mount options are limited to one page
+)
+
+// mountBundle gives this thread a mount namespace in which bundleDir holds the container's file systems.
+func (o *order) mountBundle() ([]bind, error) {
+	scratch, err := o.makeScratch()
+	if err != nil {
+		return nil, err
+	}
+	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
+		return nil, fmt.Errorf("create a mount namespace: %w", err)
+	}
+	m := &mounter{dir: filepath.Join(scratch, "bundle")}
+	m.mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, "")
+	m.mount("tmpfs", m.dir, "tmpfs", unix.MS_NODEV, "mode=0711")
+	m.overlay(scratch, len(o.Layers))
+	m.bind(o.DataDir, "data", 0, o.DataDir, o.DataMount)
+	m.bind(filepath.Join(o.Store, initDir), initDir, unix.MS_RDONLY, initMount)
+	for _, name := range []string{"hosts", "resolv.conf"} {
+		m.copyFile("/etc/"+name, name)
+	}
+	m.copySecrets(o.Secrets)
+	m.protectCgroups()
+	if m.err == nil {
+		m.err = unix.Chdir("/")
+	}
+	m.mount(m.dir, bundleDir, "", unix.MS_MOVE, "")
+	return m.binds, m.err
+}
+
+// mounter assembles a bundle. After the first error it does nothing more.
+type mounter struct {
+	dir   string
+	binds []bind
+	err   error
+}
+
+func (m *mounter) mount(source, target, kind string, flags uintptr, options string) {
+	if m.err != nil {
+		return
+	}
+	if err := unix.Mount(source, target, kind, flags, options); err != nil {
+		m.err = fmt.Errorf("mount %s at %s: %w", source, target, err)
+	}
+}
+
+func (m *mounter) mkdir(name string) string {
+	dir := filepath.Join(m.dir, name)
+	if m.err == nil {
+		m.err = errors.Join(os.Mkdir(dir, 0o755), os.Chmod(dir, 0o755))
+	}
+	return dir
+}
+
+func (m *mounter) overlay(scratch string, layers int) {
+	root, lower := m.mkdir(rootName), make([]string, layers)
+	for i := range lower {
+		lower[i] = filepath.Join(lowerDir, strconv.Itoa(i))
+	}
+	if m.err == nil {
+		m.err = unix.Chdir(scratch)
+	}
+	// Without volatile (Linux 5.10), each container's exit would wait for the whole disk to be flushed.
+	options := "lowerdir=" + strings.Join(lower, ":") + ",upperdir=upper,workdir=work,index=off"
+	if m.err == nil && unix.Mount("overlay", root, "overlay", unix.MS_NODEV, options+",volatile") != nil {
+		m.mount("overlay", root, "overlay", unix.MS_NODEV, options)
+	}
+}
+
+// bind shows a directory at each target that is not empty.
+func (m *mounter) bind(source, name string, flags uintptr, targets ...string) {
+	dir := m.mkdir(name)
+	m.mount(source, dir, "", unix.MS_BIND, "")
+	m.mount("", dir, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_NOSUID|unix.MS_NODEV|flags, "")
+	for _, target := range targets {
+		if target != "" {
+			m.binds = append(m.binds, bind{name, target})
+		}
+	}
+}
+
+// copyFile shows a copy of a host's file, if it exists, at the same path.
+func (m *mounter) copyFile(source, name string) {
+	if _, err := os.Stat(source); !errors.Is(err, fs.ErrNotExist) {
+		m.copy(source, name)
+		m.binds = append(m.binds, bind{name, source})
+	}
+}
+
+// copy makes a file that every user of the container can read and none can change.
+func (m *mounter) copy(source, name string) {
+	if m.err != nil {
+		return
+	}
+	content, err := os.ReadFile(source)
+	to := filepath.Join(m.dir, name)
+	m.err = errors.Join(err, os.WriteFile(to, content, 0o444), os.Chmod(to, 0o444))
+}
+
+// copySecrets shows copies of the secret files at their usual path. Images often read them after changing their user.
+func (m *mounter) copySecrets(dir string) {
+	if dir == "" || m.err != nil {
+		return
+	}
+	var entries []fs.DirEntry
+	entries, m.err = os.ReadDir(dir)
+	m.mkdir("secrets")
+	for _, e := range entries {
+		m.copy(filepath.Join(dir, e.Name()), filepath.Join("secrets", e.Name()))
+	}
+	m.binds = append(m.binds, bind{"secrets", dir})
+}
+
+// protectCgroups makes all cgroup hierarchies read-only in this namespace; see runtimeArgs.
+func (m *mounter) protectCgroups() {
+	if m.err == nil { // crun refuses a hybrid layout, even when it manages no cgroups; other hosts lack this mount
+		_ = unix.Unmount("/sys/fs/cgroup/unified", unix.MNT_DETACH)
+	}
+	mounts, err := os.ReadFile("/proc/thread-self/mounts")
+	m.err = errors.Join(m.err, err)
+	for line := range strings.Lines(string(mounts)) {
+		if f := strings.Fields(line); len(f) > 2 && strings.HasPrefix(f[2], "cgroup") && strings.HasPrefix(f[1], "/sys/fs/cgroup") {
+			if _, err := os.Stat(f[1]); err == nil { // otherwise another mount hides it
+				m.mount("", f[1], "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "")
+			}
+		}
+	}
+}
+
+// makeScratch makes the directory for this container's changes, and removes those of containers that have exited.
+func (o *order) makeScratch() (string, error) {
+	all := filepath.Join(o.Store, scratchDir)
+	if _, err := sweepScratch(all); err != nil {
+		fmt.Fprintln(os.Stderr, "starling: cannot remove the files of an earlier container:", err)
+	}
+	dir := filepath.Join(all, scratchName(os.Getpid()))
+	err := errors.Join(os.MkdirAll(filepath.Join(dir, lowerDir), 0o700), makeRoot(filepath.Join(dir, "upper")),
+		os.Mkdir(filepath.Join(dir, "work"), 0o700), os.Mkdir(filepath.Join(dir, "bundle"), 0o700))
+	for i, layer := range o.Layers {
+		err = errors.Join(err, os.Symlink(filepath.Join(o.Store, layersDir, layer), filepath.Join(dir, lowerDir, strconv.Itoa(i))))
+	}
+	return dir, err
+}
+
+// scratchName identifies a process by its ID and start time. It is empty if there is no such process.
+func scratchName(pid int) string {
+	const startTime = 19 // among the fields after the name; see proc_pid_stat(5)
+	stat, err := os.ReadFile(proc.File(pid, "stat"))
+	fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
+	if err != nil || len(fields) <= startTime {
+		return ""
+	}
+	return strconv.Itoa(pid) + "-" + fields[startTime]
+}
+
+// sweepScratch removes the scratch directories of exited containers, and returns the layers that the others use.
+func sweepScratch(all string) (map[string]bool, error) {
+	inUse := map[string]bool{}
+	entries, err := os.ReadDir(all)
+	for _, e := range entries {
+		dir := filepath.Join(all, e.Name())
+		number, _, _ := strings.Cut(e.Name(), "-")
+		if pid, parseErr := strconv.Atoi(number); parseErr != nil || scratchName(pid) != e.Name() {
+			err = errors.Join(err, os.RemoveAll(dir))
+			continue
+		}
+		for i := 0; ; i++ {
+			layer, missing := os.Readlink(filepath.Join(dir, lowerDir, strconv.Itoa(i)))
+			if missing != nil {
+				break
+			}
+			inUse[layer] = true
+		}
+	}
+	return inUse, err
+}

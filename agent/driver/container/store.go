@@ -1,0 +1,222 @@
+package container
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/artifact/oci"
+	"github.com/starlingdeploy/starling/internal/fsutil"
+)
+
+// IDs are the host's user and group IDs of all containers: above those of useradd and systemd, below those of apps' own users.
+var IDs = oci.IDRange{First: 1_900_000_000, Count: 1 << 26}
+
+// Directories of a Store.
+const (
+	layersDir  = "layers"  // unpacked layers by diffID
+	scratchDir = "scratch" // what each running container writes
+	initDir    = "init"    // a copy of this program
+	trashDir   = "trash"
+)
+
+// Store holds the unpacked layers of all apps of a machine. It is safe for concurrent use.
+type Store struct {
+	Dir     string   // only root can enter it
+	Runtime string   // empty: runc or crun from PATH
+	Keeper  []string // the program that calls Main and Init
+
+	mu        sync.Mutex
+	unpacking map[string]chan struct{} // by layer; closed when done
+	hasInit   bool
+}
+
+// Check returns why this machine cannot run containers, or nil.
+func (s *Store) Check() error {
+	switch {
+	case os.Geteuid() != 0:
+		return errors.New("container images need an agent that runs as root")
+	case s.Keeper == nil:
+		return errors.New("container images need an agent that runs keepers")
+	}
+	_, err := FindRuntime(s.Runtime)
+	return err
+}
+
+// FindRuntime returns the path of the configured runtime, or of runc or crun if none is configured.
+func FindRuntime(configured string) (string, error) {
+	names := []string{"runc", "crun"}
+	if configured != "" {
+		names = []string{configured}
+	}
+	for _, name := range names {
+		if path, err := exec.LookPath(name); err == nil {
+			return filepath.Abs(path)
+		}
+	}
+	return "", fmt.Errorf("this machine has no container runtime: install %s", strings.Join(names, " or "))
+}
+
+func (s *Store) layerDir(img *oci.Image, i int) string {
+	return filepath.Join(s.Dir, layersDir, img.DiffIDs[i].Encoded())
+}
+
+// Unpack makes the image in a release's files ready to run. marker is a file outside them that records its verification.
+func (s *Store) Unpack(ctx context.Context, files, marker string) error {
+	img, err := oci.Open(files)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(img.CheckArch(runtime.GOARCH), s.prepare()); err != nil {
+		return err
+	}
+	_, unverified := os.Stat(marker)
+	var usage oci.Usage
+	for i := range img.DiffIDs {
+		unpacked, err := s.unpackLayer(ctx, img, i, &usage)
+		if err == nil && !unpacked && unverified != nil { // or an image could name another app's layer without having it
+			err = img.VerifyLayer(ctx, i)
+		}
+		if err != nil {
+			return fmt.Errorf("unpack the image: %w", err)
+		}
+	}
+	if unverified == nil {
+		return nil
+	}
+	return os.WriteFile(marker, nil, 0o600)
+}
+
+func (s *Store) prepare() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, dir := range []string{layersDir, scratchDir, trashDir} {
+		if err := os.MkdirAll(filepath.Join(s.Dir, dir), 0o700); err != nil {
+			return err
+		}
+	}
+	if _, err := os.Stat(filepath.Join(s.Dir, initDir, initName)); s.hasInit && err == nil {
+		return nil
+	}
+	err := installInit(filepath.Join(s.Dir, initDir), s.Keeper[0])
+	s.hasInit = err == nil
+	return err
+}
+
+// unpackLayer reports false if the store has the layer already.
+func (s *Store) unpackLayer(ctx context.Context, img *oci.Image, i int, usage *oci.Usage) (bool, error) {
+	dir := s.layerDir(img, i)
+	release, err := s.lock(ctx, dir)
+	if err != nil {
+		return false, err
+	}
+	defer release()
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
+		return false, err
+	}
+	partial := dir + ".partial"
+	if err := errors.Join(os.RemoveAll(partial), makeRoot(partial)); err != nil {
+		return false, err
+	}
+	if err = img.UnpackLayer(ctx, i, partial, IDs, usage); err == nil {
+		err = syncFS(partial)
+	}
+	if err != nil {
+		return false, errors.Join(err, os.RemoveAll(partial))
+	}
+	return true, errors.Join(os.Rename(partial, dir), fsutil.SyncDir(filepath.Dir(dir)))
+}
+
+// makeRoot makes a directory that is the root of a container's file system.
+func makeRoot(dir string) error {
+	return errors.Join(os.Mkdir(dir, 0o755), os.Chmod(dir, 0o755), os.Chown(dir, IDs.First, IDs.First))
+}
+
+func syncFS(dir string) error {
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(unix.Syncfs(int(f.Fd())), f.Close())
+}
+
+// lock waits until nobody else unpacks a layer.
+func (s *Store) lock(ctx context.Context, dir string) (release func(), err error) {
+	for {
+		s.mu.Lock()
+		other, done := s.unpacking[dir], make(chan struct{})
+		if other == nil {
+			if s.unpacking == nil {
+				s.unpacking = map[string]chan struct{}{}
+			}
+			s.unpacking[dir] = done
+			s.mu.Unlock()
+			return func() {
+				s.mu.Lock()
+				defer s.mu.Unlock()
+				delete(s.unpacking, dir)
+				close(done)
+			}, nil
+		}
+		s.mu.Unlock()
+		select {
+		case <-other:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// Collect removes the layers that no running container and no release uses. releases lists the releases' files.
+func (s *Store) Collect(releases func() ([]string, error)) error {
+	if _, err := os.Stat(s.Dir); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	inUse, err := sweepScratch(filepath.Join(s.Dir, scratchDir))
+	if err != nil {
+		return err
+	}
+	if err := s.discard(inUse, releases); err != nil {
+		return err
+	}
+	entries, err := os.ReadDir(filepath.Join(s.Dir, trashDir))
+	for _, e := range entries {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(s.Dir, trashDir, e.Name())))
+	}
+	return err
+}
+
+// discard moves unused layers to the trash. It holds the lock, so that Unpack does not find a layer that is about to go.
+func (s *Store) discard(inUse map[string]bool, releases func() ([]string, error)) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all, err := releases()
+	if err != nil {
+		return err
+	}
+	for _, files := range all {
+		if img, err := oci.Open(files); err == nil { // otherwise it is no image, or still being fetched
+			for i := range img.DiffIDs {
+				inUse[s.layerDir(img, i)] = true
+			}
+		}
+	}
+	entries, err := os.ReadDir(filepath.Join(s.Dir, layersDir))
+	for _, e := range entries {
+		dir := filepath.Join(s.Dir, layersDir, e.Name())
+		if !inUse[dir] && s.unpacking[strings.TrimSuffix(dir, ".partial")] == nil {
+			err = errors.Join(err, os.Rename(dir, filepath.Join(s.Dir, trashDir, rand.Text())))
+		}
+	}
+	return err
+}

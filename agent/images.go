@@ -1,0 +1,111 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"github.com/starlingdeploy/starling/agent/driver"
+	"github.com/starlingdeploy/starling/agent/driver/container"
+	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+const (
+	containersDir = "containers"     // in the data directory; see container.Store
+	verifiedName  = "image-verified" // in a release's directory
+)
+
+// unpackImage unpacks a goal's image, if it has one.
+func (o *operator) unpackImage(ctx context.Context, goal *starling.Goal) error {
+	if goal.Deploy.Container == nil {
+		return nil
+	}
+	if err := o.images.Check(); err != nil {
+		return err
+	}
+	return o.images.Unpack(ctx, o.dir.tree(goal.Artifact), filepath.Join(o.dir.release(goal.Artifact), verifiedName))
+}
+
+// prepareImage makes sure that a goal's image, if it has one, can be started.
+func (o *operator) prepareImage(ctx context.Context, goal *starling.Goal) error {
+	if goal.Deploy.Container == nil {
+		return nil
+	}
+	err := o.unpackImage(ctx, goal)
+	if err != nil && ctx.Err() == nil { // the release's files may be damaged
+		if _, err := o.verify(ctx, goal, false); err != nil {
+			return err
+		}
+		err = o.unpackImage(ctx, goal)
+	}
+	if err != nil {
+		return err
+	}
+	c, err := o.openImage(goal)
+	for _, p := range goal.Deploy.Parts() {
+		if err == nil {
+			err = driver.OfPart(p.Name(), c.CheckCommand(&p.Deploy))
+		}
+	}
+	return err
+}
+
+func (o *operator) openImage(goal *starling.Goal) (*container.Container, error) {
+	var secrets string
+	if len(goal.Deploy.SecretFiles) > 0 {
+		secrets = filepath.Join(o.vault.folder(&goal.Deploy), "files")
+	}
+	return o.images.Open(o.dir.tree(goal.Artifact), o.dir.data(), secrets, goal.Deploy.Container)
+}
+
+// containerOf returns the container of a goal, or nil if its release runs on the host.
+func (o *operator) containerOf(goal *starling.Goal) *container.Container {
+	if goal == nil || goal.Deploy.Container == nil {
+		return nil
+	}
+	c, err := o.openImage(goal)
+	if err != nil { // prepareImage has succeeded before
+		o.log.Error("cannot open the release's image", "error", err)
+	}
+	return c
+}
+
+// dataOwnerOf returns the user who must be able to write a goal's data directory.
+func (o *operator) dataOwnerOf(goal *starling.Goal) string {
+	if c := o.containerOf(goal); c != nil {
+		return proc.NumberedUser + strconv.Itoa(c.HostUID())
+	}
+	return o.userOf(&goal.Deploy)
+}
+
+// managesOwners reports whether uid is the root user of containers and already has access to the data directory. Images
+// such as PostgreSQL's give it to another of their users, and it has to stay theirs.
+func (d appDir) managesOwners(uid uint32) bool {
+	info, err := os.Stat(d.data())
+	return err == nil && int(uid) == container.IDs.First && isContainerID(int(ownerOf(info)))
+}
+
+func isContainerID(id int) bool {
+	return id >= container.IDs.First && id < container.IDs.First+container.IDs.Count
+}
+
+// collectLayers removes the layers that no release of any app uses.
+func (a *Agent) collectLayers() error {
+	return a.images.Collect(func() (trees []string, err error) {
+		apps, err := os.ReadDir(filepath.Join(a.conf.DataDir, appsDir))
+		for _, app := range apps {
+			dir := filepath.Join(a.conf.DataDir, appsDir, app.Name(), releasesDir)
+			releases, listErr := os.ReadDir(dir)
+			if app.IsDir() && !errors.Is(listErr, os.ErrNotExist) {
+				err = errors.Join(err, listErr)
+			}
+			for _, r := range releases {
+				trees = append(trees, filepath.Join(dir, r.Name(), treeName))
+			}
+		}
+		return trees, err
+	})
+}

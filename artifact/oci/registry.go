@@ -1,0 +1,163 @@
+package oci
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	v1 "github.com/opencontainers/image-spec/specs-go/v1"
+	"oras.land/oras-go/v2/errdef"
+	"oras.land/oras-go/v2/registry"
+	"oras.land/oras-go/v2/registry/remote"
+	"oras.land/oras-go/v2/registry/remote/auth"
+	"oras.land/oras-go/v2/registry/remote/credentials"
+	"oras.land/oras-go/v2/registry/remote/errcode"
+	"oras.land/oras-go/v2/registry/remote/retry"
+
+	"github.com/starlingdeploy/starling/internal/outbound"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+const (
+	dialTimeout  = 30 * time.Second
+	stallTimeout = time.Minute // without a byte from the registry
+)
+
+// retryPolicy repeats requests after 429, 5xx and timeouts, and honours Retry-After.
+var retryPolicy = &retry.GenericPolicy{
+	Retryable: retry.DefaultPredicate, Backoff: retry.DefaultBackoff, MinWait: 200 * time.Millisecond, MaxWait: 30 * time.Second, MaxRetry: 6,
+}
+
+// Access is how registries are reached.
+type Access struct {
+	// Credentials are USER:PASSWORD. Empty: those of Docker's configuration and its credential helpers, if any.
+	Credentials string
+	// Insecure lists the registries that may use plain HTTP, in addition to those on loopback.
+	Insecure []string
+}
+
+// OpenRegistry resolves a reference. The source stays the same if the tag moves afterwards.
+func OpenRegistry(ctx context.Context, ref starling.ImageRef, access Access) (*Source, error) {
+	credential, err := access.credential(ref)
+	if err != nil {
+		return nil, err
+	}
+	transport := outbound.ClientCert{}.Transport(nil)
+	transport.DialContext = dial
+	repo := &remote.Repository{
+		Reference: registry.Reference{Registry: ref.Registry, Repository: ref.Repository}, MaxMetadataBytes: maxDocumentBytes,
+		Client: &auth.Client{
+			Client: &http.Client{Transport: &retry.Transport{Base: transport, Policy: func() retry.Policy { return retryPolicy }}},
+			Header: http.Header{"User-Agent": {"starling"}}, Cache: auth.NewCache(), Credential: credential,
+		},
+	}
+	version := cmp.Or(ref.Tag, "latest")
+	if !ref.Digest.IsZero() {
+		version = ref.Digest.String()
+	}
+	d, r, err := repo.FetchReference(ctx, version)
+	if errors.Is(err, http.ErrSchemeMismatch) && access.allowsHTTP(ref.Registry) {
+		repo.PlainHTTP = true
+		d, r, err = repo.FetchReference(ctx, version)
+	}
+	if err != nil {
+		return nil, explain(ref.Name()+" has no "+version, err)
+	}
+	s := &Source{remote: true, close: func() error { transport.CloseIdleConnections(); return nil }}
+	if s.root, err = readBounded(r, "the manifest"); err != nil {
+		return nil, err
+	}
+	if got := s.Digest().String(); got != d.Digest.String() {
+		return nil, fmt.Errorf("the manifest of %s: %w: expected %s, got %s", ref.Name(), errMismatch, d.Digest, got)
+	}
+	s.fetch = func(ctx context.Context, d v1.Descriptor) (io.ReadCloser, error) {
+		r, err := repo.Fetch(ctx, d)
+		return r, explain(ref.Name()+" has no "+d.Digest.String(), err)
+	}
+	return s, nil
+}
+
+func (a Access) credential(ref starling.ImageRef) (auth.CredentialFunc, error) {
+	if a.Credentials == "" {
+		store, err := credentials.NewStoreFromDocker(credentials.StoreOptions{})
+		if err != nil { // no home directory, for example: public images need no credentials
+			return func(context.Context, string) (auth.Credential, error) { return auth.EmptyCredential, nil }, nil //nolint:nilerr // see above
+		}
+		return credentials.Credential(store), nil
+	}
+	user, password, ok := strings.Cut(strings.TrimRight(a.Credentials, "\r\n"), ":")
+	if !ok {
+		return nil, errors.New("the image secret must have the form USER:PASSWORD")
+	}
+	return auth.StaticCredential(ref.Registry, auth.Credential{Username: user, Password: password}), nil
+}
+
+func (a Access) allowsHTTP(registry string) bool {
+	host := (&url.URL{Host: registry}).Hostname()
+	ip, err := netip.ParseAddr(host)
+	return host == "localhost" || err == nil && ip.IsLoopback() || slices.Contains(a.Insecure, registry)
+}
+
+// explain words a registry's error for users. It leaves out URLs, which may be signed.
+func explain(notFound string, err error) error {
+	response, refused := errors.AsType[*errcode.ErrorResponse](err)
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, errdef.ErrNotFound):
+		return errors.New("image not found: " + notFound)
+	case errors.Is(err, auth.ErrBasicCredentialNotFound):
+		return errors.New("the registry requires credentials: set image_secret in the app file, or run docker login as the worker's user")
+	case errors.Is(err, http.ErrSchemeMismatch):
+		return errors.New("the registry does not use TLS: add it to worker.insecure_registries to allow that")
+	case refused && (response.StatusCode == http.StatusUnauthorized || response.StatusCode == http.StatusForbidden):
+		return fmt.Errorf("the registry denied access (HTTP %d): check the repository's name and the credentials", response.StatusCode)
+	case refused:
+		return fmt.Errorf("the registry answered HTTP %d: %.300s", response.StatusCode, response.Errors.Error())
+	}
+	if request, ok := errors.AsType[*url.Error](err); ok {
+		err = request.Err
+	}
+	return fmt.Errorf("request to the registry failed: %w", err)
+}
+
+// metadataAddresses are those of cloud metadata services outside the link-local ranges.
+var metadataAddresses = []netip.Addr{netip.MustParseAddr("fd00:ec2::254"), netip.MustParseAddr("100.100.100.200")}
+
+// checkAddress keeps redirects and token services away from the worker's metadata service.
+func checkAddress(address string) error {
+	at, err := netip.ParseAddrPort(address)
+	if ip := at.Addr().Unmap().WithZone(""); err == nil && (ip.IsLinkLocalUnicast() || slices.Contains(metadataAddresses, ip)) {
+		return fmt.Errorf("%s is a link-local or metadata address", ip)
+	}
+	return err
+}
+
+func dial(ctx context.Context, network, address string) (net.Conn, error) {
+	d := net.Dialer{Timeout: dialTimeout, Control: func(_, address string, _ syscall.RawConn) error { return checkAddress(address) }}
+	c, err := d.DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	return stallGuard{c}, nil
+}
+
+// stallGuard fails a read that gets nothing for stallTimeout.
+type stallGuard struct{ net.Conn }
+
+func (c stallGuard) Read(p []byte) (int, error) {
+	if err := c.SetReadDeadline(time.Now().Add(stallTimeout)); err != nil {
+		return 0, err
+	}
+	return c.Conn.Read(p)
+}

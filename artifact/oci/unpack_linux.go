@@ -1,0 +1,182 @@
+package oci
+
+import (
+	"archive/tar"
+	"bufio"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path"
+	"strings"
+	"sync/atomic"
+
+	"github.com/moby/go-archive"
+	"github.com/moby/sys/user"
+	"github.com/opencontainers/go-digest"
+)
+
+// Usage counts what the layers of one image unpack to, against MaxFiles and MaxBytes.
+type Usage struct{ files, bytes int64 }
+
+func (u *Usage) add(h *tar.Header) error {
+	if u.files++; u.files > MaxFiles {
+		return fmt.Errorf("the image has more than %d files", MaxFiles)
+	}
+	if h.Size > MaxBytes-u.bytes { // sparse files count in full
+		return errTooLarge
+	}
+	u.bytes += max(0, h.Size)
+	return nil
+}
+
+// IDRange is the range of the host's user and group IDs that an image's IDs are mapped to.
+type IDRange struct{ First, Count int }
+
+// VerifyLayer compares layer i with its diffID.
+func (img *Image) VerifyLayer(ctx context.Context, i int) error {
+	return img.ofLayer(i, verifyFile(ctx, img.layerPath(i), img.DiffIDs[i]))
+}
+
+// UnpackLayer writes layer i to the empty directory dir as a lower directory of overlayfs, and verifies it. It needs root.
+// After an error, dir must be discarded.
+func (img *Image) UnpackLayer(ctx context.Context, i int, dir string, ids IDRange, usage *Usage) error {
+	mapping := []user.IDMap{{ID: 0, ParentID: int64(ids.First), Count: int64(ids.Count)}}
+	options := &archive.TarOptions{WhiteoutFormat: archive.OverlayWhiteoutFormat, IDMap: user.IdentityMapping{UIDMaps: mapping, GIDMaps: mapping}}
+	return img.stream(ctx, i, usage, func(h *tar.Header) (bool, error) { return true, confine(h, ids) }, func(r io.Reader) error {
+		return archive.Unpack(r, dir, options)
+	})
+}
+
+// Flatten applies all layers to the directory dir as the current user. Owners, setuid bits, attributes and devices are left out.
+func (img *Image) Flatten(ctx context.Context, dir string) error {
+	var usage Usage
+	for i := range img.DiffIDs {
+		if err := img.stream(ctx, i, &usage, disown, func(r io.Reader) error {
+			_, err := archive.UnpackLayer(dir, r, &archive.TarOptions{NoLchown: true})
+			return err
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (img *Image) ofLayer(i int, err error) error {
+	if err != nil {
+		return fmt.Errorf("layer %d of %d: %w", i+1, len(img.DiffIDs), err)
+	}
+	return nil
+}
+
+// headerFilter may change an entry. It returns false to leave the entry out.
+type headerFilter func(*tar.Header) (bool, error)
+
+// stream passes layer i to unpack, filtered, counted and verified.
+func (img *Image) stream(ctx context.Context, i int, usage *Usage, filter headerFilter, unpack func(io.Reader) error) error {
+	f, err := os.Open(img.layerPath(i))
+	if err != nil {
+		return img.ofLayer(i, err)
+	}
+	r, w := io.Pipe()
+	unpacked := make(chan error, 1)
+	go func() {
+		err := unpack(bufio.NewReaderSize(r, bufferBytes))
+		if err == nil {
+			_, err = io.Copy(io.Discard, r)
+		}
+		r.CloseWithError(err)
+		unpacked <- err
+	}()
+	sum := digest.SHA256.Digester()
+	in := bufio.NewReaderSize(io.TeeReader(&meter{ctx: ctx, r: f, total: new(atomic.Int64)}, sum.Hash()), bufferBytes)
+	err = rewrite(w, in, usage, filter)
+	if err == nil && sum.Digest() != img.DiffIDs[i] {
+		err = mismatch(img.DiffIDs[i], sum.Digest())
+	}
+	w.CloseWithError(err)
+	if unpackErr := <-unpacked; err == nil {
+		err = unpackErr
+	}
+	return img.ofLayer(i, errors.Join(err, f.Close()))
+}
+
+// rewrite copies a tar archive through a filter, and reads in to its end.
+func rewrite(out io.Writer, in io.Reader, usage *Usage, filter headerFilter) error {
+	buffered, buf := bufio.NewWriterSize(out, bufferBytes), make([]byte, bufferBytes)
+	r, w := tar.NewReader(in), tar.NewWriter(buffered)
+	for {
+		h, err := r.Next()
+		if errors.Is(err, io.EOF) {
+			break
+		} else if err != nil {
+			return err
+		}
+		if err := usage.add(h); err != nil {
+			return err
+		}
+		if keep, err := filter(h); err != nil {
+			return fmt.Errorf("%.200q: %w", h.Name, err)
+		} else if !keep || h.Typeflag == tar.TypeXGlobalHeader {
+			continue
+		}
+		if h.Format, h.Xattrs = tar.FormatPAX, nil; h.Typeflag == tar.TypeGNUSparse { //nolint:staticcheck // PAXRecords has them too
+			h.Typeflag = tar.TypeReg
+		}
+		if h.Typeflag != tar.TypeDir {
+			h.Name = strings.TrimRight(h.Name, "/")
+		}
+		if err := w.WriteHeader(h); err != nil {
+			return err
+		}
+		if _, err := io.CopyBuffer(w, struct{ io.Reader }{r}, buf); err != nil {
+			return err
+		}
+	}
+	if _, err := io.Copy(io.Discard, in); err != nil {
+		return err
+	}
+	if err := w.Close(); err != nil {
+		return err
+	}
+	return buffered.Flush()
+}
+
+const (
+	xattrPrefix     = "SCHILY.xattr."
+	capabilityXattr = xattrPrefix + "security.capability"
+)
+
+// confine changes an entry so that it grants nothing outside a container that has the IDs of ids.
+func confine(h *tar.Header, ids IDRange) error {
+	if h.Uid < 0 || h.Gid < 0 || h.Uid >= ids.Count || h.Gid >= ids.Count {
+		return fmt.Errorf("its owner %d:%d is not below %d", h.Uid, h.Gid, ids.Count)
+	}
+	if target, ok := strings.CutPrefix(path.Base(h.Name), archive.WhiteoutPrefix); ok && (target == "" || target == "." || target == "..") {
+		return errors.New("invalid whiteout")
+	}
+	capability := h.PAXRecords[capabilityXattr]
+	maps.DeleteFunc(h.PAXRecords, func(key, _ string) bool { // trusted.* would control overlayfs; ACLs and labels refer to the host
+		return !strings.HasPrefix(key, xattrPrefix+"user.")
+	})
+	// Revision 3 of vfs_cap_data is revision 2 plus the root user of the only namespace in which it is valid.
+	const revision2Bytes = 20
+	if len(capability) >= revision2Bytes {
+		data := []byte(capability[:revision2Bytes])
+		data[3] = 3
+		h.PAXRecords[capabilityXattr] = string(binary.LittleEndian.AppendUint32(data, uint32(ids.First)))
+	}
+	return nil
+}
+
+// disown makes an entry one that any user can create, replace and remove.
+func disown(h *tar.Header) (bool, error) {
+	h.PAXRecords, h.Mode = nil, h.Mode&0o777|0o600
+	if h.Typeflag == tar.TypeDir {
+		h.Mode |= 0o700
+	}
+	return h.Typeflag != tar.TypeChar && h.Typeflag != tar.TypeBlock, confine(&tar.Header{Name: h.Name}, IDRange{Count: 1})
+}

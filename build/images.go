@@ -1,0 +1,209 @@
+package build
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/starlingdeploy/starling/artifact/oci"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// imagesDir, in the data directory, keeps the layers that each app used last. Apps do not share layers here, because
+// knowing the digest of a private layer must not be enough to read it.
+const imagesDir = "images"
+
+// archsOf returns the architectures to build or import. "" stands for an artifact that is the same for all machines.
+func archsOf(app *starling.App) []string {
+	if len(app.Deploy.Architectures) == 0 {
+		return []string{""}
+	}
+	return app.Deploy.Architectures
+}
+
+// pull resolves an image and calls use with it. purpose names its cache. The caller holds the app's lock.
+func (w *Worker) pull(ctx context.Context, job *rpc.Job, purpose, image, secret string, out *buildLog, use func(*oci.Source) error) error {
+	ref, err := starling.ParseImageRef("image", image)
+	if err != nil {
+		return err
+	}
+	access := oci.Access{Insecure: w.cfg.InsecureRegistries}
+	if secret != "" {
+		if access.Credentials = string(job.Secrets[secret]); access.Credentials == "" {
+			return fmt.Errorf("the secret %s is not set: store USER:PASSWORD in it with starling secret set", secret)
+		}
+	}
+	dir := filepath.Join(w.cfg.DataDir, imagesDir, job.App.Name)
+	cache := filepath.Join(dir, purpose)
+	if err := (workspace{cache: dir}).disown(job.App.DeletedAt); err != nil {
+		return err
+	}
+	if err := errors.Join(os.MkdirAll(cache, 0o700), os.Chtimes(dir, time.Time{}, time.Now())); err != nil {
+		return err
+	}
+	out.printf("pulling %s", image)
+	src, err := oci.OpenRegistry(ctx, ref, access)
+	if err != nil {
+		return fmt.Errorf("pull %s: %w", image, err)
+	}
+	out.printf("resolved to %s", src.Digest())
+	src.Cache, src.Logf = cache, out.printf
+	if err = use(src); err != nil {
+		return errors.Join(fmt.Errorf("pull %s: %w", image, err), src.Close())
+	}
+	return errors.Join(src.PruneCache(), src.Close())
+}
+
+// importImage stores the job's image as an artifact.
+func (w *Worker) importImage(ctx context.Context, job *rpc.Job, ws workspace, p *packer, out *buildLog) (*packed, error) {
+	var resolved starling.Digest
+	err := w.pull(ctx, job, "deploy", job.Image, job.App.Source.ImageSecret, out, func(src *oci.Source) error {
+		resolved = src.Digest()
+		for _, arch := range archsOf(&job.App) {
+			if err := p.addImage(ctx, src, arch, filepath.Join(ws.dir, "image-"+arch)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	done, err := p.finish(ctx, 1, nil) // a fixed time gives the same artifact for the same image
+	if err == nil {
+		done.image = resolved
+	}
+	return done, err
+}
+
+// addImage imports one architecture of src into dir, and uploads it.
+func (p *packer) addImage(ctx context.Context, src *oci.Source, arch, dir string) error {
+	if _, err := src.Import(ctx, arch, dir); err != nil {
+		return err
+	}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(p.add(ctx, arch, root), root.Close())
+}
+
+// addBuiltImage uploads the image that a build left as its output.
+func (p *packer) addBuiltImage(ctx context.Context, ws workspace, arch string) (err error) {
+	checkout, err := os.OpenRoot(ws.src())
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, checkout.Close()) }()
+	src, err := oci.OpenFiles(ctx, checkout.FS(), p.what, ws.dir)
+	if err != nil {
+		return fmt.Errorf("the app has a container block, so the build's output at %s must be an image: %w", p.what, err)
+	}
+	return errors.Join(p.addImage(ctx, src, arch, filepath.Join(ws.dir, "image")), src.Close())
+}
+
+// buildImage returns the root file system of build.image, unpacked in dir, or nil if the app has none.
+func (w *Worker) buildImage(ctx context.Context, job *rpc.Job, dir string, out *buildLog) (root *imageRoot, err error) {
+	spec := job.App.Build
+	if spec.Image == "" {
+		return nil, nil
+	}
+	err = w.pull(ctx, job, "build", spec.Image, spec.ImageSecret, out, func(src *oci.Source) error {
+		img, err := src.Import(ctx, runtime.GOARCH, filepath.Join(dir, "image"))
+		if err == nil {
+			root, err = w.unpackRoot(ctx, img, filepath.Join(dir, "root"))
+		}
+		return err
+	})
+	return root, err
+}
+
+// hookImage returns the root file system of a container app for a hook, or nil for other apps. The artifact is at ws.src().
+func (w *Worker) hookImage(ctx context.Context, app *starling.App, ws workspace) (*imageRoot, error) {
+	if app.Deploy.Container == nil {
+		return nil, nil
+	}
+	img, err := oci.Open(ws.src())
+	if err != nil {
+		return nil, err
+	}
+	if err := img.CheckArch(runtime.GOARCH); err != nil {
+		return nil, fmt.Errorf("this worker cannot run the hook: %w", err)
+	}
+	root, err := w.unpackRoot(ctx, img, filepath.Join(ws.dir, "root"))
+	if err == nil {
+		root.workDir = cmp.Or(img.Config.WorkingDir, "/")
+	}
+	return root, err
+}
+
+// imageRoot is an unpacked image that replaces the worker's own programs in a sandbox.
+type imageRoot struct {
+	mounts  []string // bubblewrap's options
+	env     map[string]string
+	workDir string // empty: the checkout
+}
+
+func (w *Worker) unpackRoot(ctx context.Context, img *oci.Image, dir string) (*imageRoot, error) {
+	if !w.box.sandboxed() {
+		return nil, errors.New("running a command in an image needs the sandbox, which this worker does not have: install bubblewrap")
+	}
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return nil, err
+	}
+	if err := img.Flatten(ctx, dir); err != nil {
+		return nil, err
+	}
+	mounts, err := mountsOf(dir)
+	if err != nil {
+		return nil, err
+	}
+	root := &imageRoot{mounts: mounts, env: map[string]string{"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}}
+	for _, entry := range img.Config.Env {
+		if name, value, ok := strings.Cut(entry, "="); ok && name != "" && !strings.Contains(entry, "\x00") {
+			root.env[name] = value
+		}
+	}
+	return root, nil
+}
+
+// mountsOf returns the options that show an unpacked image at the sandbox's root. It first replaces whatever is at the
+// sandbox's own mount points, because bubblewrap would follow a symlink there onto the host.
+func mountsOf(dir string) (args []string, err error) {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, root.Close()) }()
+	for _, name := range []string{"etc", "home", inHome[1:], "var"} {
+		if info, statErr := root.Lstat(name); statErr != nil || !info.IsDir() {
+			err = errors.Join(err, root.RemoveAll(name), root.Mkdir(name, 0o755))
+		}
+	}
+	err = errors.Join(err, root.RemoveAll("var/tmp"), root.Symlink(inTmp, "var/tmp"))
+	for name := range maps.Keys(workspace{}.accounts(true)) {
+		err = errors.Join(err, root.RemoveAll("etc/"+name), root.WriteFile("etc/"+name, nil, 0o644))
+	}
+	entries, listErr := fs.ReadDir(root.FS(), ".")
+	for _, e := range entries {
+		switch at := "/" + e.Name(); {
+		case slices.Contains([]string{"/proc", "/dev", inTmp, inCache, inSrc, inObjects}, at):
+		case e.Type() == fs.ModeSymlink:
+			target, linkErr := root.Readlink(e.Name())
+			args, err = append(args, "--symlink", target, at), errors.Join(err, linkErr)
+		case e.IsDir() || e.Type().IsRegular():
+			args = append(args, "--ro-bind", dir+at, at)
+		}
+	}
+	return args, errors.Join(err, listErr)
+}

@@ -1,0 +1,169 @@
+package e2e
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"testing"
+
+	v1 "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/internal/testimage"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/world"
+)
+
+// imageCluster starts real processes, because containers are launched by the agent's own program.
+func imageCluster(t *testing.T, machines int) (*company, *client.Client) {
+	t.Helper()
+	w, err := world.New(testenv.Starling(t), t.TempDir(), world.Size{Regions: 1, Servers: 1, Together: true, Workers: 1, Machines: machines, AppPorts: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &company{cluster: &cluster{t: t, w: w}, near: w.Procs[0]}
+	t.Cleanup(func() { c.ok(w.Close()) })
+	c.ok(w.Start())
+	c.apis, err = w.Ready(t.Context())
+	c.ok(err)
+	c.use(c.near)
+	return c, c.apis["r1"]
+}
+
+func shellImage(t *testing.T, arch, version string) testimage.Image {
+	t.Helper()
+	return testimage.Image{
+		Arch: arch, Config: v1.ImageConfig{Cmd: []string{"sleep", "100000"}, WorkingDir: "/app", Env: []string{"PATH=/bin", "FROM_IMAGE=yes"}},
+		Layers: [][]byte{
+			testimage.Programs(t, map[string]string{"sh": "sh", "cat": "cat", "sleep": "sleep", "mkdir": "mkdir"}),
+			testimage.Files(map[string][]byte{"app/version": []byte(version)}),
+		},
+	}
+}
+
+func otherArch() string { return map[string]string{"amd64": "arm64", "arm64": "amd64"}[runtime.GOARCH] }
+
+func needSandbox(t *testing.T) {
+	t.Helper()
+	if err := exec.CommandContext(t.Context(), "bwrap", "--unshare-user", "--ro-bind", "/", "/", "true").Run(); err != nil {
+		t.Skipf("needs bubblewrap: %v", err)
+	}
+}
+
+func TestManualContainerImages(t *testing.T) {
+	testimage.NeedRuntime(t, "runc")
+	needSandbox(t)
+	t.Parallel()
+	c, api := imageCluster(t, 2)
+	registry := testimage.NewRegistry(t)
+	first := shellImage(t, "", "v1")
+	pinned := registry.Push("1.4", first)
+	registry.Push("1.5", shellImage(t, otherArch(), "foreign"), shellImage(t, "", "v2"))
+	wantVersion := func(want string) {
+		t.Helper()
+		if got := mustCLI(t, "run", "shop", "--", "cat", "version"); got != want {
+			t.Fatalf("the app runs %q, want %s", got, want)
+		}
+	}
+	example := string(regexp.MustCompile("(?s)```hcl(.*?)```").FindStringSubmatch(textOf(t, "../docs/containers.md"))[1])
+	appFile := func(deploy string) string {
+		return testenv.WriteFile(t, "starling.hcl", strings.NewReplacer("registry.example", registry.Host, "deploy {", "deploy {\n"+deploy,
+			`http = "http://127.0.0.1:$PORT/healthz"`, "exec = [\"cat\", \"version\"]\nhealthy_after = \"100ms\"\ninterval = \"500ms\"\ntimeout = \"30s\"").Replace(example))
+	}
+	m := readManualOf(t, "containers.md", "Deploy an image")
+	m.run("starling app apply starling.hcl", "starling.hcl", appFile(""))
+	const deploy = "starling deploy shop --image registry.example/shop:1.4"
+	fails := func(want string, with ...string) {
+		t.Helper()
+		if out, errs, code := m.try(deploy, append(with, "registry.example", registry.Host)...); code == 0 || !strings.Contains(out+errs, want) {
+			t.Errorf("exit %d, want %q:\n%s%s", code, want, out, errs)
+		}
+	}
+	fails("REGISTRY_LOGIN")
+	m.run("starling secret set shop REGISTRY_LOGIN", "REGISTRY_LOGIN", "REGISTRY_LOGIN --file "+testenv.WriteFile(t, "login", testimage.Credentials))
+	m.run(deploy, "registry.example", registry.Host)
+	wantVersion("v1")
+	all, err := api.Deployments(t.Context(), starling.DeploymentFilter{App: "shop"})
+	if c.ok(err); all[0].ImageDigest.String() != pinned.String() {
+		t.Errorf("recorded %s, want %s", all[0].ImageDigest, pinned)
+	}
+	fails("image not found", "1.4", "9")
+	fails("accepts images of", "/shop", "/other")
+
+	// An index, and a hook that a worker runs inside the image.
+	mustCLI(t, "app", "apply", appFile(`architectures = ["amd64", "arm64"]
+		hooks {
+		  deployment {
+		    pre = ["sh", "-c", "test $(cat version)$FROM_IMAGE = v2yes"]
+		  }
+		}`))
+	fails("not " + otherArch())
+	m.run(deploy, "registry.example", registry.Host, "1.4", "1.5")
+	wantVersion("v2")
+	if n := registry.Downloads(first.Layers[0]); n > 2 {
+		t.Errorf("the base layer was pulled %d times", n)
+	}
+	mustCLI(t, "rollback", "shop")
+	wantVersion("v1")
+	if out := mustCLI(t, "history", "shop"); !strings.Contains(out, "image "+registry.Host+"/shop:1.5") {
+		t.Errorf("history:\n%s", out)
+	}
+
+	mustCLI(t, "app", "apply", appFile(""))
+	m = readManualOf(t, "containers.md", "Without a registry")
+	saved := testenv.WriteFile(t, "shop.tar", string(shellImage(t, "", "saved").DockerSave()))
+	m.run("starling deploy shop --artifact DIGEST", "DIGEST", strings.TrimSpace(m.run("starling artifact push shop.tar --quiet", "shop.tar", saved)))
+	wantVersion("saved")
+
+	// A build that leaves an OCI layout.
+	r, files := newRepo(t), map[string]string{}
+	for name, content := range testimage.Layout(shellImage(t, "", "built")) {
+		files["src/"+name] = string(content)
+	}
+	c.apply(api, r.app("shop", func(a *starling.App) {
+		a.Deploy.Container, a.Deploy.Run, a.Deploy.Health = &starling.Container{}, nil, nil
+	}))
+	c.deploy(api, "shop", r.commit(files), starling.PhaseSucceeded)
+	wantVersion("built")
+}
+
+func TestBuildInAnImageForEachArchitecture(t *testing.T) {
+	needSandbox(t)
+	t.Parallel()
+	c, api := imageCluster(t, 1)
+	registry, r := testimage.NewRegistry(t), newRepo(t)
+	sha, machine := r.commit(map[string]string{"README": "hello"}), c.w.WithRole(starling.RoleMachine)[0]
+	for _, version := range []string{"v1", "v2"} {
+		pinned := registry.Push("tools", shellImage(t, "", version))
+		c.apply(api, r.app("tool", func(a *starling.App) {
+			a.Build.Image, a.Build.ImageSecret = registry.Host+"/tools@"+pinned.String(), "LOGIN"
+			a.Build.Command = []string{"sh", "-c", "test ! -e /usr/bin/git && mkdir out && echo $(cat README /app/version) $FROM_IMAGE $STARLING_ARCH > out/version"}
+			a.Deploy = starling.DeploySpec{Targets: starling.TagArch + " == " + runtime.GOARCH, Architectures: starling.Architectures}
+		}))
+		_, err := api.SetSecret(t.Context(), "tool", "LOGIN", []byte(testimage.Credentials))
+		c.ok(err)
+		d := c.deploy(api, "tool", sha, starling.PhaseSucceeded)
+		if got, want := current(machine, "tool"), fmt.Sprintf("hello%s yes %s", version, runtime.GOARCH); got != want {
+			t.Errorf("the machine has %q, want %q", got, want)
+		}
+		dir := t.TempDir()
+		mustCLI(t, "artifact", "provenance", d.Artifact.String(), "--export", dir)
+		if statement := textOf(t, dir+"/statement.json"); !strings.Contains(statement, `"sha256":"`+pinned.Encoded()) {
+			t.Errorf("the provenance lacks the image: %s", statement)
+		}
+	}
+	dir := t.TempDir()
+	for _, arch := range starling.Architectures {
+		c.ok(cmp.Or(os.Mkdir(filepath.Join(dir, arch), 0o755), os.WriteFile(filepath.Join(dir, arch, "version"), []byte(arch), 0o644)))
+	}
+	mustCLI(t, "deploy", "tool", "--artifact", strings.TrimSpace(mustCLI(t, "artifact", "push", dir, "--arch", "amd64,arm64", "--quiet")))
+	if got := current(machine, "tool"); got != runtime.GOARCH {
+		t.Errorf("the machine has %q", got)
+	}
+}

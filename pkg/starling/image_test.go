@@ -1,0 +1,82 @@
+package starling
+
+import (
+	"errors"
+	"reflect"
+	"strings"
+	"testing"
+)
+
+func TestParseImageRef(t *testing.T) {
+	pin := "@" + DigestOf(nil).String()
+	for text, want := range map[string]string{
+		"nginx": "docker.io/library/nginx ", "a/b:1.4": "docker.io/a/b 1.4", "localhost/a": "localhost/a ", "[::1]:5000/a/b:c" + pin: "[::1]:5000/a/b c",
+		"": "", "Shop": "", "a:": "", "https://r.example/a": "", "r.example/../a": "", "a@sha256:12": "", "user:secret@r.example/a": "",
+	} {
+		ref, err := ParseImageRef("image", text)
+		if want == "" && (err == nil || strings.Contains(err.Error(), "user:secret")) || want != "" && ref.Name()+" "+ref.Tag != want {
+			t.Errorf("%q: got %+v, %v", text, ref, err)
+		}
+	}
+}
+
+func FuzzParseImageRef(f *testing.F) {
+	f.Add("registry.example:5000/a/b:1@" + DigestOf(nil).String())
+	f.Fuzz(func(t *testing.T, text string) {
+		ref, err := ParseImageRef("image", text)
+		if err != nil || len(ref.Name()) > maxImageRefBytes {
+			return
+		}
+		if again, err := ParseImageRef("image", ref.Name()); err != nil || again.Name() != ref.Name() {
+			t.Errorf("%q is named %q, which parses as %+v, %v", text, ref.Name(), again, err)
+		}
+	})
+}
+
+func TestAnAppAcceptsOnlyItsRepository(t *testing.T) {
+	app := App{Name: "shop", Source: SourceSpec{Image: "r.example/shop"}}
+	for image, ok := range map[string]bool{"r.example/shop:1": true, "r.example/shop2:1": false, "other.example/shop:1": false} {
+		if err := app.CheckImage(image); (err == nil) != ok {
+			t.Errorf("%s: %v", image, err)
+		}
+	}
+}
+
+func TestOlderAgentsRefuseImages(t *testing.T) {
+	for _, d := range []DeploySpec{{Container: &Container{}, Switch: SwitchProxy}, {Architectures: Architectures, Run: []string{"./app"}}} {
+		told := *GoalsIn([]*Goal{{Deploy: d}}, "r")[0]
+		if got := told.Understood().Deploy; len(got.Hooks.Pre) != 0 || len(got.Run) != len(d.Run) {
+			t.Errorf("a current agent reads %+v", got)
+		}
+		told.Deploy.Container, told.Deploy.Architectures = nil, nil // as an older program decodes it
+		if pre := told.Understood().Deploy.Hooks.Pre; len(pre) == 0 || pre[0] != needsImages {
+			t.Errorf("an older agent's pre-hook is %q", pre)
+		}
+	}
+}
+
+func TestJoinArchs(t *testing.T) {
+	tree := func(content string) *Manifest {
+		return &Manifest{
+			Version: ManifestVersion, Files: []File{{Path: "app", Kind: KindFile, Size: int64(len(content))}, {Path: "link", Kind: KindSymlink, Link: "app"}},
+			Chunks: []Chunk{{DigestOf([]byte(content)), len(content)}},
+		}
+	}
+	trees := map[string]*Manifest{"amd64": tree("x86"), "arm64": tree("aarch64")}
+	all, err := JoinArchs(trees)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for arch, want := range trees {
+		if got, err := all.ForArch(arch); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: got %+v, %v", arch, got, err)
+		}
+	}
+	if _, err := all.ForArch("s390x"); !errors.Is(err, ErrWrongArch) {
+		t.Errorf("got %v", err)
+	}
+	all.Chunks = []Chunk{{DigestOf(nil), 10}}
+	if _, err := all.ForArch("arm64"); !errors.Is(err, ErrWrongArch) {
+		t.Errorf("a chunk spans both trees: %v", err)
+	}
+}
