@@ -38,6 +38,7 @@ var floors = map[string]int{
 	"webhook":             1,
 	"server/rights":       1,
 	"internal/hclfile":    1,
+	"internal/scaffold":   0,
 	"internal/hostaddr":   0,
 	"process/upgrade":     1,
 	"internal/portcheck":  0,

@@ -157,7 +157,10 @@ func (d *appRoutes) output(w http.ResponseWriter, r *http.Request, g *glimpse) e
 	if err != nil || n < 0 || n > starling.MaxTailLines {
 		return starling.Invalidf("tail", "%.40q: want 0 to %d lines", q.Get("tail"), starling.MaxTailLines)
 	}
-	in := &applog.Reader{Path: g.app.dir.join(outputName), Only: q.Get("process")}
+	in := &applog.Reader{Path: g.app.dir.join(outputName), Only: q.Get("process"), Stamp: q.Get("timestamps") == "true"}
+	if since, err := strconv.ParseInt(q.Get("since"), 10, 64); err == nil {
+		in.Since = time.Unix(since, 0)
+	}
 	defer in.Close()
 	note := ""
 	if after := q.Get("after"); after != "" {

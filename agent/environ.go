@@ -28,6 +28,7 @@ func environmentOf(base map[string]string, node *starling.Node, g *starling.Goal
 	}
 	env["STARLING_APP"] = g.App
 	env["STARLING_DEPLOYMENT"] = g.Deployment
+	env["STARLING_SHA"] = g.SHA
 	env["STARLING_NODE"] = node.Name
 	env["STARLING_REGION"] = node.Region
 	env["STARLING_ZONE"] = node.Zone

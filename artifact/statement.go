@@ -1,6 +1,8 @@
 package artifact
 
 import (
+	"net/url"
+	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -80,7 +82,7 @@ func (b *Build) statement(builder string) *statement {
 	def, run := &s.Predicate.Definition, &s.Predicate.Run
 	def.Type, def.Internal.Sandboxed = buildType, b.Sandboxed
 	def.External = parameters{App: b.App.Name, Repository: repo, Ref: b.Ref, Build: b.App.Build}
-	def.Resolved = []resource{{URI: "git+" + repo + "@" + b.Ref, Digest: map[string]string{"gitCommit": b.SHA}}}
+	def.Resolved = []resource{{URI: gitURI(repo) + "@" + b.Ref, Digest: map[string]string{"gitCommit": b.SHA}}}
 	if spec := b.App.Build; spec != nil && spec.Image != "" {
 		image, _ := starling.ParseImageRef("build.image", spec.Image) // the spec was validated
 		def.Resolved = append(def.Resolved, resource{Name: "build.image", URI: "oci://" + image.Name(), Digest: map[string]string{"sha256": image.Digest.Hex()}})
@@ -88,4 +90,16 @@ func (b *Build) statement(builder string) *statement {
 	run.Builder.ID = builder
 	run.Metadata = invocation{b.Deployment, b.StartedAt.UTC().Truncate(time.Second), b.EndedAt.UTC().Truncate(time.Second)}
 	return s
+}
+
+// gitURI returns a repository's location in SPDX's form. git also accepts paths and user@host:path, which are not URIs.
+func gitURI(repo string) string {
+	host, path, short := strings.Cut(repo, ":")
+	switch {
+	case strings.Contains(repo, "://"):
+		return "git+" + repo
+	case short && !strings.Contains(host, "/"):
+		return "git+ssh://" + host + (&url.URL{Path: "/" + strings.TrimPrefix(path, "/")}).EscapedPath()
+	}
+	return (&url.URL{Scheme: "git+file", Path: repo}).String()
 }

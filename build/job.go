@@ -10,6 +10,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -27,6 +28,13 @@ const (
 	reasonLogBytes = 1200
 	maxEnvBytes    = 64 << 10
 )
+
+// How much of the log is searched for networkErrorRE.
+const networkErrorLines, networkErrorBytes = 200, 32 << 10
+
+// networkErrorRE matches what common tools print when they cannot resolve a name or connect.
+var networkErrorRE = regexp.MustCompile(`(?i)EAI_AGAIN|ENOTFOUND|ENETUNREACH|getaddrinfo|dial (tcp|udp)|network is unreachable|name resolution|` +
+	`(not|n't|failure|unable to) resolv|UnknownHost|unknown host|not (fetch|reach)|new connection`)
 
 // lostError ends a build whose result nobody wants any more.
 type lostError struct{ err error }
@@ -87,7 +95,7 @@ func (w *Worker) build(ctx context.Context, job *rpc.Job) {
 	if terr := tidyUp(); terr != nil { // last: the deployment need not wait for it
 		log.Warn("removing a workspace", "err", terr)
 	}
-	if err == nil && cause == nil && job.Image == "" { // what a failed build has left may be why it failed
+	if err == nil && cause == nil && job.Image == "" && !done.reused { // what a failed build has left may be why it failed
 		w.states.note(done.cache.BuildCache)
 		w.saver.ask(done.cache)
 	}
@@ -113,6 +121,9 @@ func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *dr
 	}
 	ctx, cancel := context.WithDeadlineCause(ctx, job.Deadline, errors.New("the deadline of the deployment passed during the build"))
 	defer cancel()
+	if p, err := w.reuse(ctx, job, out); p != nil || err != nil {
+		return p, tidyUp, err
+	}
 	release := w.saver.take(job.App.Name)
 	unlock, err := w.caches.lock(ctx, job.App.Name)
 	if err != nil {
@@ -320,7 +331,11 @@ func (w *Worker) runCommand(ctx context.Context, spec *starling.BuildSpec, ws wo
 	if exit.tooBig() {
 		return &limitError{"disk", fmt.Sprintf("%d MB", spec.DiskMB)}
 	}
-	return withLog("build failed: "+exit.Error(), out)
+	reason := "build failed: " + exit.Error()
+	if !spec.Network && w.box.sandboxed() && networkErrorRE.MatchString(out.lastLines(networkErrorLines, networkErrorBytes)) {
+		reason += "; the build has no network: to allow downloads, set network = true in the build block"
+	}
+	return withLog(reason, out)
 }
 
 // addSecrets gives a command the secrets that its spec names.

@@ -171,7 +171,7 @@ func (w *Worker) report(ctx context.Context, job *rpc.Job, p *packed, list *draf
 			_, uploadMS := list.now()
 			return w.cfg.Leader.Complete(ctx, job.Deployment, rpc.CompleteRequest{
 				Lease: job.Lease, Artifact: w.record(job, p), NewBytes: p.newBytes, UploadMS: uploadMS, Log: log, Sandboxed: w.box.sandboxed(),
-				Commits: p.commits, CommandMS: max(1, p.ran.Milliseconds()), Attestation: string(p.attestation), ImageDigest: p.image,
+				Commits: p.commits, CommandMS: max(1, p.ran.Milliseconds()), Attestation: string(p.attestation), ImageDigest: p.image, Reused: p.reused,
 			})
 		})
 		if err == nil || isLost(err) || ctx.Err() != nil {

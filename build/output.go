@@ -84,6 +84,7 @@ type packed struct {
 	cache    builtCache
 
 	attestation []byte          // the signed statement of the build
+	reused      bool            // an earlier build made it
 	image       starling.Digest // that an import resolved its reference to
 }
 

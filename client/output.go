@@ -54,6 +54,12 @@ func (c *Client) readOutput(ctx context.Context, q *starling.OutputQuery, f func
 			query.Set(name, value)
 		}
 	}
+	if q.Timestamps {
+		query.Set("timestamps", "true")
+	}
+	if !q.Since.IsZero() {
+		query.Set("since", q.Since.UTC().Format(time.RFC3339))
+	}
 	h := http.Header{"Accept": {"text/event-stream"}}
 	if len(q.After) > 0 {
 		h.Set("Last-Event-ID", q.After.String())

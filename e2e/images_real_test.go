@@ -67,7 +67,7 @@ func TestRealImages(t *testing.T) {
 	if images == "" {
 		t.Skip("make test-images runs this")
 	}
-	c, api := imageCluster(t, 1)
+	c, api := processCluster(t, 1)
 	registry := c.startRegistry("robot", "a-password")
 	for name, format := range map[string]string{"go": "--format=v2s2", "nginx": "--format=oci", "python": "--dest-compress-format=zstd", "node": "--format=v2s2", "postgres": "--format=oci"} {
 		port, repository := testenv.FreePort(t), registry+"/"+name
@@ -174,7 +174,7 @@ func describeTree(t *testing.T, root string, firstID uint32) map[string]string {
 		}
 		st, capability := info.Sys().(*syscall.Stat_t), make([]byte, 24)
 		var content []byte
-		target, _ := os.Readlink(filepath.Join(root, name))
+		target, _ := os.Readlink(root + "/" + name)
 		if info.Mode().IsRegular() {
 			if linked[st.Ino] == "" {
 				linked[st.Ino] = name

@@ -20,8 +20,8 @@ import (
 	"github.com/starlingdeploy/starling/world"
 )
 
-// imageCluster starts real processes, because containers are launched by the agent's own program.
-func imageCluster(t *testing.T, machines int) (*company, *client.Client) {
+// processCluster starts a region of real processes, with one worker.
+func processCluster(t *testing.T, machines int) (*company, *client.Client) {
 	t.Helper()
 	w, err := world.New(testenv.Starling(t), t.TempDir(), world.Size{Regions: 1, Servers: 1, Together: true, Workers: 1, Machines: machines, AppPorts: true})
 	if err != nil {
@@ -60,7 +60,7 @@ func TestManualContainerImages(t *testing.T) {
 	testimage.NeedRuntime(t, "runc")
 	needSandbox(t)
 	t.Parallel()
-	c, api := imageCluster(t, 2)
+	c, api := processCluster(t, 2)
 	registry := testimage.NewRegistry(t)
 	first := shellImage(t, "", "v1")
 	pinned := registry.Push("1.4", first)
@@ -136,7 +136,7 @@ func TestManualContainerImages(t *testing.T) {
 func TestBuildInAnImageForEachArchitecture(t *testing.T) {
 	needSandbox(t)
 	t.Parallel()
-	c, api := imageCluster(t, 1)
+	c, api := processCluster(t, 1)
 	registry, r := testimage.NewRegistry(t), newRepo(t)
 	sha, machine := r.commit(map[string]string{"README": "hello"}), c.w.WithRole(starling.RoleMachine)[0]
 	for _, version := range []string{"v1", "v2"} {
@@ -153,7 +153,7 @@ func TestBuildInAnImageForEachArchitecture(t *testing.T) {
 			t.Errorf("the machine has %q, want %q", got, want)
 		}
 		dir := t.TempDir()
-		mustCLI(t, "artifact", "provenance", d.Artifact.String(), "--export", dir)
+		mustCLI(t, "artifact", "provenance", d.Artifact.String(), "--dir", dir)
 		if statement := textOf(t, dir+"/statement.json"); !strings.Contains(statement, `"sha256":"`+pinned.Encoded()) {
 			t.Errorf("the provenance lacks the image: %s", statement)
 		}

@@ -190,6 +190,9 @@ func NewCommand(t Type, at time.Time, actor string, payload any) (Command, error
 	if anySpec(payload, (*starling.DeploySpec).UsesSwitchSettings) {
 		c.Level = LevelSwitch
 	}
+	if needsReuse(payload) {
+		c.Level = LevelReuse
+	}
 	if needsImages(payload) {
 		c.Level = LevelImages
 	}
@@ -234,7 +237,7 @@ type AppApply struct {
 //
 // Regions lists every region that takes part, this one is added; the app's deadline is
 // added to At. A Ref in place of a SHA, or beside one that may be out of date, is resolved by
-// the worker: always by one, whatever was built before. With Supersede the app's queued deployments of no higher priority end as
+// the worker, which may then reuse an earlier build. With Supersede the app's queued deployments of no higher priority end as
 // cancelled, in favour of this one. Result: Deployment or Archived, Created.
 type Submit struct {
 	ID             string          `json:"id"`
@@ -269,7 +272,8 @@ type Submit struct {
 	PromoteFrom string   `json:"-"`                 // as it was asked for: the leader makes Artifact and Carried of it
 
 	SkipHooks bool `json:"skip_hooks,omitempty"` // with Rollback
-	Rebuild   bool `json:"-"`                    // as requested: the leader sets Ref for it
+	Rebuild   bool `json:"-"`                    // as requested: the leader sets Ref or NoReuse for it
+	NoReuse   bool `json:"no_reuse,omitempty"`
 }
 
 // Start moves a queued deployment that has its artifact to replicating. Refused
@@ -414,6 +418,7 @@ type JobComplete struct {
 
 	Attestation string          `json:"attestation,omitempty"` // where the app demands provenance
 	ImageDigest starling.Digest `json:"image_digest,omitzero"` // of an import
+	Reused      bool            `json:"reused,omitempty"`      // the worker found an earlier build
 }
 
 // JobFail ends the deployment as failed.

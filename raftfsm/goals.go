@@ -19,7 +19,7 @@ func (t *tx) replicate(d *starling.Deployment) error {
 	}
 	g := &starling.Goal{
 		App: d.App, Home: t.region, Generation: starling.Generation{Epoch: d.CurrentEpoch(), Sequence: max(t.meta.Floor, t.meta.Buried) + 1}, Revision: 1,
-		Deployment: d.ID, Artifact: d.Artifact, Origin: t.origin(d.Artifact),
+		Deployment: d.ID, SHA: t.commitForGoal(d.SHA), Artifact: d.Artifact, Origin: t.origin(d.Artifact),
 		Stage: starling.StageFetch, Deploy: d.Spec.Deploy.ForMachines(), Priority: d.Priority, Deadline: d.Deadline,
 	}
 	if d.Order == starling.OrderRestart {
@@ -93,7 +93,7 @@ func (t *tx) revert(d *starling.Deployment, old *row[starling.Goal]) starling.Ge
 	}
 	if rel := t.release(d.App); rel != nil {
 		g.Deployment, g.Artifact, g.Origin, g.Deploy = rel.Deployment, rel.Artifact, rel.Origin, rel.Deploy
-		g.Previous = rel.Artifact
+		g.Previous, g.SHA = rel.Artifact, t.commitForGoal(rel.SHA)
 		d.RevertedTo = rel.Artifact
 		switch {
 		case t.meta.Level < LevelSkipHooks:

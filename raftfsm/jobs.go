@@ -153,6 +153,9 @@ func (t *tx) jobComplete(p *JobComplete) (Result, error) {
 		d.Commits = &commits
 	}
 	d.Artifact, d.BuildLog, d.Sandboxed = a.Digest, p.Log, p.Sandboxed
+	if p.Reused {
+		d.CacheHit, d.Sandboxed = true, kept.Sandboxed
+	}
 	d.Bytes.Artifact, d.Bytes.New = kept.Bytes, p.NewBytes
 	d.AppTime.CommandMS = max(0, p.CommandMS)
 	d.Spec.Deploy.Attestation = p.Attestation

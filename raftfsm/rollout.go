@@ -178,7 +178,7 @@ func (t *tx) samePlan(p *Approve, d *starling.Deployment) error {
 	case app == nil || app.rec.Revision != p.Revision:
 		stale.Detail = fmt.Sprintf("the plan of deployment %s is another by now: the spec of app %s was changed", d.ID, d.App)
 	case previous != p.Previous:
-		stale.Detail = fmt.Sprintf("the plan of deployment %s is another by now: release %s of app %s is current", d.ID, previous.Label(), d.App)
+		stale.Detail = fmt.Sprintf("the plan of deployment %s is another by now: release %d of app %s is current", d.ID, previous.Number(), d.App)
 	default:
 		return nil
 	}

@@ -163,7 +163,7 @@ func jobOf(v raftfsm.View, d *starling.Deployment) *rpc.Job {
 		sha, key = "", ""
 	}
 	return &rpc.Job{
-		Since: since, Running: running,
+		Since: since, Running: running, Built: reusableBuilds(v, d),
 		Deployment: d.ID, App: d.Spec, SHA: sha, Ref: ref, Image: d.Image, BuildKey: key, Told: toldBefore(v, d),
 		Attempt: d.Attempt, Lease: d.Lease, Deadline: d.Deadline,
 	}

@@ -144,7 +144,7 @@ func whatChanged(d *starling.Deployment, now *starling.Plan) string {
 	if !now.ChangedTo.IsZero() {
 		return fmt.Sprintf("the spec of app %s was changed; this deployment goes on with that of revision %d, the app is at %d", d.App, d.Spec.Revision, now.Revision)
 	}
-	return fmt.Sprintf("it brings artifact %s with the spec of revision %d after release %s", d.Artifact.Short(), d.Spec.Revision, now.Previous.Generation.Label())
+	return fmt.Sprintf("it brings artifact %s with the spec of revision %d after release %d", d.Artifact.Short(), d.Spec.Revision, now.Previous.Generation.Number())
 }
 
 // inOrder lists the regions that take part as the strategy rolls them out.

@@ -4,16 +4,18 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
 // forceBuild keeps a submission from reusing an artifact if a rebuild was requested or a build
-// secret has changed. It names the commit as a ref too, because a ref is always built.
+// secret has changed. It names the commit as a ref too, because only a worker resolves a ref.
 func forceBuild(v raftfsm.View, app *starling.App, sub *raftfsm.Submit) error {
 	if sub.Rebuild && sub.Carried != nil {
 		return promotionsOnly(app.Environment)
 	}
+	sub.NoReuse = sub.Rebuild && v.Level() >= raftfsm.LevelReuse
 	if sub.SHA == "" || sub.Ref != "" {
 		return nil
 	}
@@ -44,4 +46,24 @@ func buildSecretChanged(v raftfsm.View, app *starling.App, sha string, a *starli
 	return slices.ContainsFunc(v.Secrets(app.Name), func(s *starling.Secret) bool {
 		return slices.Contains(app.Build.Secrets, s.Name) && !s.SetAt.Before(started)
 	})
+}
+
+// maxReusable bounds the earlier builds that a job lists.
+const maxReusable = 20
+
+// reusableBuilds lists the app's latest builds that d's worker may use again, newest first.
+func reusableBuilds(v raftfsm.View, d *starling.Deployment) []rpc.EarlierBuild {
+	if v.Level() < raftfsm.LevelReuse || d.Rebuild || d.Ref != "" && d.Ref == d.SHA || d.Image != "" || d.Spec.Deploy.Provenance != nil {
+		return nil
+	}
+	var builds []rpc.EarlierBuild
+	for _, e := range v.Deployments(starling.DeploymentFilter{App: d.App, Limit: maxLookBack}) {
+		if e.SHA == "" || len(builds) == maxReusable || slices.ContainsFunc(builds, func(b rpc.EarlierBuild) bool { return b.SHA == e.SHA }) {
+			continue
+		}
+		if a, ok := v.ArtifactByBuildKey(d.Spec.BuildKey(e.SHA)); ok && !buildSecretChanged(v, &d.Spec, e.SHA, a) {
+			builds = append(builds, rpc.EarlierBuild{SHA: e.SHA, Artifact: a.Digest})
+		}
+	}
+	return builds
 }

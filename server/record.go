@@ -173,6 +173,7 @@ func (s *Server) Readiness(ctx context.Context, app string) ([]starling.ReleaseS
 		}
 		one.Share = share(one.Held, one.Machines)
 		one.RollbackMS, one.Basis = before.Rollback(one)
+		one.RollbackMS, one.Basis = control.WithHealthWindow(one.RollbackMS, one.Basis, &r.Deploy)
 		out = append(out, starling.ReleaseStatus{Release: *r, Number: r.Generation.Number(), Readiness: one})
 	}
 	return out, nil

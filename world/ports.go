@@ -4,11 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
-	"path/filepath"
 	"strconv"
-
-	"github.com/starlingdeploy/starling/internal/fsutil"
+	"syscall"
 )
 
 // Worlds on one computer, those of tests that run side by side for instance, take blocks
@@ -22,10 +19,10 @@ const (
 
 // ports deals out loopback ports of the blocks that this world holds.
 type ports struct {
-	locks []*os.File // of the blocks held; the kernel unlocks them when this process ends
-	block int        // to look at next
-	next  int        // port to deal out
-	left  int        // in the present block
+	locks []net.Listener // of the blocks held; see lock
+	block int            // to look at next
+	next  int            // port to deal out
+	left  int            // in the present block
 }
 
 // take returns a port of 127.0.0.1 that is free for TCP and UDP.
@@ -48,9 +45,8 @@ func (p *ports) take() (int, error) {
 // hold locks the next block that no other world has.
 func (p *ports) hold() error {
 	for ; p.block < portBlocks; p.block++ {
-		name := filepath.Join(os.TempDir(), fmt.Sprintf("starling-ports-%d.lock", p.block))
-		f, err := fsutil.Lock(name, 0)
-		if errors.Is(err, fsutil.ErrLocked) || errors.Is(err, os.ErrPermission) { // the file stays the first user's
+		f, err := lock(fmt.Sprint("ports-", p.block))
+		if errors.Is(err, syscall.EADDRINUSE) {
 			continue
 		}
 		if err != nil {
@@ -61,22 +57,25 @@ func (p *ports) hold() error {
 		p.block++
 		return nil
 	}
-	return fmt.Errorf("free ports: other worlds on this computer have them all, or %s cannot be written to: stop some, or set TMPDIR", os.TempDir())
+	return errors.New("no free ports: other local clusters use them all; stop some")
 }
 
 // takeThis takes a certain port, unless somebody uses it, or another world that is just starting is about to.
 func (p *ports) takeThis(port int) bool {
-	lock, err := fsutil.Lock(filepath.Join(os.TempDir(), fmt.Sprintf("starling-port-%d.lock", port)), 0)
-	if err != nil { // another user's world may have it: there are other ports
+	held, err := lock(fmt.Sprint("port-", port))
+	if err != nil {
 		return false
 	}
 	if !free(port) {
-		lock.Close()
+		held.Close()
 		return false
 	}
-	p.locks = append(p.locks, lock)
+	p.locks = append(p.locks, held)
 	return true
 }
+
+// lock takes a name among the abstract sockets. Like ports, those belong to a network namespace and disappear with their process.
+func lock(name string) (net.Listener, error) { return net.Listen("unix", "@starling-"+name) }
 
 // release gives the blocks back.
 func (p *ports) release() {

@@ -2,6 +2,7 @@ package world
 
 import (
 	"net"
+	"os"
 	"testing"
 
 	"github.com/starlingdeploy/starling/internal/testenv"
@@ -9,7 +10,8 @@ import (
 
 // Worlds that start at the same moment do not both take the usual port, though neither listens yet.
 func TestTheUsualPortIsForOneWorld(t *testing.T) {
-	t.Setenv("TMPDIR", t.TempDir())
+	tmp := t.TempDir()
+	t.Setenv("TMPDIR", tmp)
 	port := testenv.FreePort(t)
 	l, err := net.Listen("tcp", loopback(port))
 	if err != nil {
@@ -32,4 +34,7 @@ func TestTheUsualPortIsForOneWorld(t *testing.T) {
 		t.Error("not given back")
 	}
 	second.release()
+	if left, err := os.ReadDir(tmp); err != nil || len(left) > 0 {
+		t.Errorf("left behind for another user: %v, %v", left, err)
+	}
 }

@@ -119,7 +119,8 @@ type File struct {
 	files    int
 	f        *os.File
 	size     int64
-	midLine  bool // the file ends within a line
+	midLine  bool  // the file ends within a line
+	noted    int64 // the second that noteTime recorded last for f
 	failing  bool
 }
 
@@ -165,6 +166,9 @@ func (l *File) write(b []byte) error {
 				return err
 			}
 			continue
+		}
+		if err := l.noteTime(time.Now()); err != nil {
+			l.log.Debug("cannot record the time of output", "file", l.Path, "error", err) // the output itself matters more
 		}
 		done, err := l.f.Write(b[:n])
 		l.size += int64(done)
@@ -230,7 +234,7 @@ func (l *File) open() error {
 	if err != nil {
 		return fmt.Errorf("open log: %w", errors.Join(err, f.Close()))
 	}
-	l.f, l.size, l.midLine = f, st.Size(), false
+	l.f, l.size, l.midLine, l.noted = f, st.Size(), false, 0
 	return nil
 }
 
@@ -241,6 +245,9 @@ func (l *File) rotate() error {
 	err := unix.Flock(int(f.Fd()), unix.LOCK_EX)
 	if err == nil {
 		err = l.shift(f)
+		if err := pruneTimes(l.Path); err != nil {
+			l.log.Warn("cannot remove the times of old output", "error", err)
+		}
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("rotate log: %w", err)

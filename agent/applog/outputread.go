@@ -2,6 +2,7 @@ package applog
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/fnv"
@@ -35,9 +36,11 @@ type Reader struct {
 	at    int64
 	atEnd time.Time // when it last was there
 	buf   []byte
-	Only  string // process whose lines are counted by tail and left by sift; empty: all
-	Left  int64  // bytes that there were ahead when the reader was set
-	Half  int    // bytes of a line that was not whole at the last look
+	Only  string    // process whose lines are counted by tail and left by sift; empty: all
+	Since time.Time // Sift leaves out what was written before; zero: nothing
+	Stamp bool      // Sift puts the time before each line
+	Left  int64     // bytes that there were ahead when the reader was set
+	Half  int       // bytes of a line that was not whole at the last look
 
 	midLine, wanted bool // of the line that sift was given last: whether it goes on, and is left
 }
@@ -214,17 +217,32 @@ func (r *Reader) wants(line []byte) bool {
 	return string(who) == r.Only || process == r.Only
 }
 
-// Sift leaves the lines that are wanted.
+// Sift leaves the wanted lines of text, which starts at the reader's place.
 func (r *Reader) Sift(text []byte) []byte {
-	if r.Only == "" {
+	timed := r.Stamp || !r.Since.IsZero()
+	if r.Only == "" && !timed {
 		return text
 	}
+	times := &timeline{}
+	if timed {
+		times = openTimeline(r.Path, r.F)
+		defer times.close()
+	}
 	var out []byte
+	offset := r.at
 	for line := range bytes.Lines(text) {
 		if !r.midLine { // else its beginning has told
-			r.wanted = r.wants(line)
+			at := times.timeOf(offset)
+			r.wanted = r.wants(line) && !cmp.Or(at, times.modified).Before(r.Since)
+			switch {
+			case !r.wanted || !r.Stamp:
+			case at.IsZero():
+				out = append(out, "- "...)
+			default:
+				out = append(at.UTC().AppendFormat(out, time.RFC3339), ' ')
+			}
 		}
-		if r.wanted {
+		if offset += int64(len(line)); r.wanted {
 			out = append(out, line...)
 		}
 		r.midLine = line[len(line)-1] != '\n'

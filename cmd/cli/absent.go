@@ -17,7 +17,7 @@ func machinesText(n *starling.Counts) string {
 		text += ", " + absentText(n)
 	}
 	if n.Leaving.Target > 0 {
-		text += fmt.Sprintf(", stopped on %d of %d that are no targets any more", n.Leaving.Stopped, n.Leaving.Target)
+		text += fmt.Sprintf(", stopped on %d of %d that are no longer targets", n.Leaving.Stopped, n.Leaving.Target)
 	}
 	return text
 }

@@ -19,8 +19,8 @@ type apiFlags struct {
 }
 
 func (a *apiFlags) register(c *cobra.Command) *cobra.Command {
-	c.Flags().StringVar(&a.cfg.Addr, "addr", "", "server, e.g. https://starling.example:7470; of several, separated by commas, the next one if one is gone (STARLING_ADDR)")
-	c.Flags().StringVar(&a.cfg.CACert, "ca-cert", "", "authority of the server's certificate (STARLING_CACERT)")
+	c.Flags().StringVar(&a.cfg.Addr, "addr", "", "server, e.g. https://starling.example:7470; separate several with commas for failover (STARLING_ADDR)")
+	c.Flags().StringVar(&a.cfg.CACert, "ca-cert", "", "CA certificate that verifies the server (STARLING_CACERT)")
 	c.Flags().BoolVar(&a.json, "json", false, "print JSON")
 	return c
 }

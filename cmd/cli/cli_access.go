@@ -49,7 +49,7 @@ func askFirst(cmd *cobra.Command, question string) error {
 
 func tokenRevokeCommand() *cobra.Command {
 	var yes bool
-	c := apiCommand("revoke ID", "End a token at once", exactArgs(1), func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
+	c := apiCommand("revoke ID", "Revoke a token immediately", exactArgs(1), func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
 		if !yes {
 			tokens, err := c.Tokens(cmd.Context())
 			if err != nil {
@@ -69,7 +69,7 @@ func tokenRevokeCommand() *cobra.Command {
 }
 
 func aclResetCommand() *cobra.Command {
-	return apiCommand("reset DATA_DIR", "Make an operator token without having one, on the running server that --addr names", exactArgs(1),
+	return apiCommand("reset DATA_DIR", "Recover access: create an operator token on the server at --addr, from its own host", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) (err error) {
 			proof, file := rand.Text(), filepath.Join(args[0], starling.ResetFile)
 			if _, err = os.Stat(filepath.Join(args[0], "raft")); err == nil { // readable by the server's user, if root writes it
@@ -100,7 +100,7 @@ func staleCommand(use, short string, args cobra.PositionalArgs, run func(*cobra.
 		}
 		return err
 	})
-	c.Flags().BoolVar(&stale, "stale", false, "as the called server knows it: needs no leader")
+	c.Flags().BoolVar(&stale, "stale", false, "use the contacted server's own state, which needs no leader")
 	return c
 }
 

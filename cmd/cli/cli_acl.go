@@ -11,14 +11,14 @@ import (
 )
 
 func aclCommand() *cobra.Command {
-	return group("acl", "Who may do what",
-		apiCommand("bootstrap", "Make the first operator token, once per cluster", exactArgs(0),
+	return group("acl", "Manage tokens, sessions and permissions",
+		apiCommand("bootstrap", "Create the cluster's first operator token", exactArgs(0),
 			func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
 				t, err := c.WithTokens(nil).BootstrapToken(cmd.Context())
 				return showToken(cmd, a, t, err)
 			}),
 		sessionCommand(),
-		group("token", "Bearer tokens", tokenCreateCommand(),
+		group("token", "Manage API tokens", tokenCreateCommand(),
 			apiCommand("list", "List tokens, without their secrets", exactArgs(0),
 				func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
 					tokens, err := c.Tokens(cmd.Context())
@@ -48,7 +48,7 @@ func tokenCreateCommand() *cobra.Command {
 	var role string
 	var ttl time.Duration
 	var grant func() *starling.Grant
-	c := apiCommand("create", "Make a token; its secret is printed once", exactArgs(0),
+	c := apiCommand("create", "Create a token; its secret is printed once", exactArgs(0),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
 			t.Role, t.TTL = starling.ACLRole(role), starling.Duration(ttl)
 			if !t.Role.Valid() {
@@ -74,7 +74,7 @@ func tokenCreateCommand() *cobra.Command {
 		})
 	f := c.Flags()
 	f.StringVar(&role, "role", "", "viewer, deployer, approver or operator")
-	f.StringVar(&t.Name, "name", "", "whom it is for; stands in the history of every change made with it")
+	f.StringVar(&t.Name, "name", "", "who uses it; recorded with every change that it makes")
 	f.DurationVar(&ttl, "ttl", 0, "how long it is valid; 0: until revoked (default: server.default_token_ttl, if set)")
 	grant = grantFlags(c)
 	return c

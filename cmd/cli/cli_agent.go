@@ -27,7 +27,7 @@ func agentCommand() *cobra.Command {
 	var flags agentFlags
 	c := &cobra.Command{
 		Use:   "agent",
-		Short: "Run one process of Starling: server, cache, worker, machine, or several of them",
+		Short: "Run an agent as a server, cache, worker or machine, or in several of these roles",
 		Args:  exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if slices.Contains(files, stdio) {
@@ -76,7 +76,7 @@ func agentCommand() *cobra.Command {
 		},
 	}
 	c.Flags().StringArrayVar(&files, "config", nil, "agent file (HCL); may be given several times")
-	c.Flags().BoolVar(&dev, "dev", false, "all roles in one process on loopback, with certificates of its own; for trying out")
+	c.Flags().BoolVar(&dev, "dev", false, "all roles in one process on loopback, with generated certificates; for trials")
 	flags.register(c)
 	c.AddCommand(agentValidateCommand(), agentReloadCommand())
 	return c
@@ -100,7 +100,7 @@ var textFlags = []struct {
 	{"region", "region", func(c *process.Config) *string { return &c.Region }},
 	{"zone", "zone within the region", func(c *process.Config) *string { return &c.Zone }},
 	{"rack", "rack within the zone", func(c *process.Config) *string { return &c.Rack }},
-	{"data-dir", "where everything is kept", func(c *process.Config) *string { return &c.DataDir }},
+	{"data-dir", "directory for the agent's state", func(c *process.Config) *string { return &c.DataDir }},
 	{"bind", "IP address to listen on", func(c *process.Config) *string { return &c.Bind }},
 	{"advertise", "IP address at which others reach this process, or auto, an interface or a subnet", func(c *process.Config) *string { return &c.Advertise }},
 	{"join-token", "join token of a machine that has no certificate yet (better: a file, see join_token_file)", func(c *process.Config) *string { return &c.JoinToken }},
@@ -109,12 +109,12 @@ var textFlags = []struct {
 
 func (f *agentFlags) register(c *cobra.Command) {
 	fs := c.Flags()
-	fs.BoolVar(&f.server, "server", false, "play the server role")
-	fs.BoolVar(&f.cache, "cache", false, "play the cache role")
-	fs.BoolVar(&f.worker, "worker", false, "play the worker role")
-	fs.BoolVar(&f.machine, "machine", false, "play the machine role")
-	fs.BoolVar(&f.logJSON, "log-json", false, "log one JSON object a line")
-	fs.IntVar(&f.bootstrapExpect, "bootstrap-expect", 0, "servers that begin a new cluster: 1, 3 or 5")
+	fs.BoolVar(&f.server, "server", false, "run as a server")
+	fs.BoolVar(&f.cache, "cache", false, "run as a cache")
+	fs.BoolVar(&f.worker, "worker", false, "run as a worker")
+	fs.BoolVar(&f.machine, "machine", false, "run as a machine")
+	fs.BoolVar(&f.logJSON, "log-json", false, "log one JSON object per line")
+	fs.IntVar(&f.bootstrapExpect, "bootstrap-expect", 0, "number of servers that start a new cluster: 1, 3 or 5")
 	fs.StringSliceVar(&f.join, "join", nil, "gossip addresses of members of this region")
 	fs.StringSliceVar(&f.servers, "servers", nil, "QUIC addresses of this region's servers, for machines")
 	fs.StringSliceVar(&f.tags, "tag", nil, "machine tag, e.g. role=web")

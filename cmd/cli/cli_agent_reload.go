@@ -42,7 +42,7 @@ opens no port and writes nothing, so the agent may be running. Exit 2: something
 			return err
 		},
 	}
-	c.Flags().BoolVar(&alone, "no-files", false, "do not look for the files that it names, as on another host")
+	c.Flags().BoolVar(&alone, "no-files", false, "skip the files that it refers to, for checking another host's configuration")
 	flags.register(c)
 	return c
 }
@@ -52,9 +52,9 @@ func agentReloadCommand() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use:   "reload",
-		Short: "Have the agent on this host read its files again, and say what it took",
-		Long: `Has the agent read again the files that it was started with, as SIGHUP does, and lists what it
-took and what needs a restart. Nothing is interrupted. Run it as the agent's user or as root.
+		Short: "Reload the local agent's configuration, and list the changes",
+		Long: `Reloads the files that the agent was started with, as SIGHUP does, and lists what was
+applied and what needs a restart. Nothing is interrupted. Run it as the agent's user or as root.
 Exit 2: a file is wrong, and nothing has changed.`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -107,7 +107,7 @@ type localAgent struct {
 }
 
 func (l *localAgent) register(c *cobra.Command) {
-	c.Flags().StringArrayVar(&l.files, "config", []string{usualAgentFile}, "agent file, by whose data_dir the agent is found; may be given several times")
+	c.Flags().StringArrayVar(&l.files, "config", []string{usualAgentFile}, "agent file whose data_dir identifies the agent; may be given several times")
 	c.Flags().StringVar(&l.dir, "data-dir", "", "the agent's data directory, in place of --config")
 }
 

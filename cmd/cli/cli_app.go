@@ -18,23 +18,12 @@ import (
 )
 
 func appCommand() *cobra.Command {
-	return group("app", "What is deployed", appApplyCommand(), appReleasesCommand(), appEnvironmentsCommand(), appEndpointsCommand(), appQuotaCommand(), appMoveCommand(),
-		orderCommand(starling.OrderRestart, "Start an app's release anew on all its machines, in waves"),
-		orderCommand(starling.OrderStop, "Take an app away from all its machines, in waves, until it is started or deployed"),
-		orderCommand(starling.OrderStart, "Run a stopped app again where it ran, in waves"),
-		orderCommand(starling.OrderDelete, "Take an app away from all its machines, in waves, and then forget it with its secrets"),
-		apiCommand("list", "List apps", exactArgs(0),
-			func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
-				apps, err := c.Apps(cmd.Context())
-				if err != nil {
-					return err
-				}
-				return a.show(cmd, apps, "APP\tHOME\tREVISION\tTARGETS", func(row func(...any)) {
-					for _, app := range apps {
-						row(app.Name, homeText(app), app.Revision, app.Deploy.Targets)
-					}
-				})
-			}),
+	return group("app", "Manage apps", appApplyCommand(), appReleasesCommand(), appEnvironmentsCommand(), appEndpointsCommand(), appQuotaCommand(), appMoveCommand(),
+		orderCommand(starling.OrderRestart, "Restart an app on all machines, in waves"),
+		orderCommand(starling.OrderStop, "Stop an app on all machines, in waves, until it is started or deployed"),
+		orderCommand(starling.OrderStart, "Start a stopped app, in waves"),
+		orderCommand(starling.OrderDelete, "Stop an app on all machines, in waves, and delete it with its secrets"),
+		appListCommand(),
 		apiCommand("show APP", "Show an app's spec and its releases", exactArgs(1),
 			func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 				app, err := c.App(cmd.Context(), args[0])
@@ -85,10 +74,10 @@ func orderCommand(order starling.Order, short string) *cobra.Command {
 		})
 	c.Flags().BoolVar(&o.AtOnce, "at-once", false, "on all machines at once, not in waves")
 	if order == starling.OrderDelete {
-		c.Flags().BoolVar(&o.Force, "force", false, "even if a deployment of it has not ended: that is cancelled")
-		c.Flags().BoolVar(&o.Data, "data", false, "delete also what it has written to its data folder on its machines")
+		c.Flags().BoolVar(&o.Force, "force", false, "cancel any active deployment of the app")
+		c.Flags().BoolVar(&o.Data, "data", false, "also delete the app's data directory on its machines")
 	}
-	c.Flags().BoolVar(&detach, "detach", false, "do not wait for the end")
+	c.Flags().BoolVar(&detach, "detach", false, "return without waiting for the result")
 	return c
 }
 
@@ -142,9 +131,9 @@ func appApplyCommand() *cobra.Command {
 			}
 			return nil
 		})
-	c.Flags().Uint64Var(&revision, "check-revision", 0, "only if the app is at this revision, as plan and show print it (0: does not exist yet)")
+	c.Flags().Uint64Var(&revision, "check-revision", 0, "apply only if the app is at this revision, which plan and show print (0: the app must not exist)")
 	c.Flags().Var(new(environmentFlag), "env", "only this environment of the file")
-	c.Flags().BoolVar(&force, "force", false, "even if somebody else changes the app at the same moment")
+	c.Flags().BoolVar(&force, "force", false, "overwrite a concurrent change to the app")
 	return c
 }
 

@@ -12,7 +12,7 @@ import (
 )
 
 func artifactCommand() *cobra.Command {
-	return group("artifact", "Built trees of files", artifactPushCommand(), artifactPullCommand(), artifactDeleteCommand(), artifactProvenanceCommand(),
+	return group("artifact", "Manage build artifacts", artifactPushCommand(), artifactPullCommand(), artifactDeleteCommand(), artifactProvenanceCommand(),
 		apiCommand("list", "List artifacts, newest first", exactArgs(0),
 			func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
 				list, err := c.Artifacts(cmd.Context())

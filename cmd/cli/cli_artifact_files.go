@@ -58,7 +58,7 @@ func artifactPushCommand() *cobra.Command {
 				record.Digest, record.Files, humanBytes(record.Bytes), record.Chunks, humanBytes(sent))
 			return err
 		})
-	c.Flags().StringVar(&app, "app", "", "the app it belongs to, for the list")
+	c.Flags().StringVar(&app, "app", "", "the app that it belongs to")
 	c.Flags().BoolVar(&from.image, "image", false, "PATH is an OCI layout or the output of docker save (default for a file)")
 	c.Flags().StringSliceVar(&from.archs, "arch", nil, "architectures to store, such as amd64,arm64: from an image index, or from PATH/amd64 and PATH/arm64")
 	c.Flags().BoolVarP(&quiet, "quiet", "q", false, "print the digest only, for deploy --artifact")

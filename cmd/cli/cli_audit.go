@@ -15,9 +15,9 @@ import (
 )
 
 func auditCommand() *cobra.Command {
-	return group("audit", "Who changed what, and who was refused", auditEnableCommand(), auditListCommand(), auditVerifyCommand(), auditStreamCommand(),
+	return group("audit", "Read and manage the audit trail", auditEnableCommand(), auditListCommand(), auditVerifyCommand(), auditStreamCommand(),
 		auditExportCommand("export FILE", "Save the trail, chained and signed", false),
-		auditExportCommand("head FILE", "Save a signed line that says how far the region's trail goes now", true),
+		auditExportCommand("head FILE", "Save a signed checkpoint of the region's audit trail", true),
 		apiCommand("status", "Show retention, chains and streams", exactArgs(0),
 			func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
 				st, err := c.AuditStatus(cmd.Context())
@@ -56,7 +56,7 @@ func showAudit(w io.Writer, a *apiFlags, st starling.AuditStatus) error {
 func auditEnableCommand() *cobra.Command {
 	var age time.Duration
 	var size string
-	c := apiCommand("enable", "Begin the region's trail, for good, or change its retention", exactArgs(0),
+	c := apiCommand("enable", "Enable the region's audit trail permanently, or change its retention", exactArgs(0),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) (err error) {
 			r := starling.AuditRetention{MaxAge: starling.Duration(age)}
 			if size != "" {
@@ -70,15 +70,15 @@ func auditEnableCommand() *cobra.Command {
 			}
 			return showAudit(cmd.OutOrStdout(), a, st)
 		})
-	c.Flags().DurationVar(&age, "max-age", 0, "how long entries are kept (at first 400d)")
-	c.Flags().StringVar(&size, "max-bytes", "", "what they may take of each server's memory (at first 256MB)")
+	c.Flags().DurationVar(&age, "max-age", 0, "how long entries are kept (initially 400d)")
+	c.Flags().StringVar(&size, "max-bytes", "", "memory that they may use on each server (initially 256MB)")
 	return c
 }
 
 func auditListCommand() *cobra.Command {
 	var f starling.AuditFilter
 	var since time.Duration
-	c := apiCommand("list", "List entries, newest first; --json has what was before and after", exactArgs(0),
+	c := apiCommand("list", "List entries, newest first; --json includes old and new values", exactArgs(0),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
 			if since != 0 {
 				f.Since = time.Now().Add(-since)
@@ -101,7 +101,7 @@ func auditListCommand() *cobra.Command {
 	c.Flags().StringVar(&f.App, "app", "", "only those of this app")
 	c.Flags().StringVar(&f.Who, "who", "", "only those of a person, or of a token by its name or ID")
 	c.Flags().BoolVar(&f.Refused, "refused", false, "only refusals")
-	c.Flags().DurationVar(&since, "since", 0, "only those that are no older, e.g. 24h")
+	c.Flags().DurationVar(&since, "since", 0, "only entries newer than this, e.g. 24h")
 	c.Flags().IntVar(&f.Limit, "limit", 50, "how many, 1000 at most")
 	return c
 }
@@ -123,7 +123,7 @@ func auditExportCommand(use, short string, headOnly bool) *cobra.Command {
 func auditStreamCommand() *cobra.Command {
 	const fileKind = "file"
 	var n starling.NewAuditStream
-	create := apiCommand("create NAME", "Send the region's trail somewhere, from its oldest entry on", exactArgs(1),
+	create := apiCommand("create NAME", "Stream the region's audit trail to a destination, starting at its oldest entry", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			n.Name = args[0]
 			k, err := c.CreateAuditStream(cmd.Context(), n)
@@ -144,8 +144,8 @@ func auditStreamCommand() *cobra.Command {
 		})
 	create.Flags().StringVar(&n.Kind, "kind", fileKind, "file, syslog or webhook")
 	create.Flags().StringVar(&n.URL, "url", "", "tls://HOST:PORT or tcp://HOST:PORT for syslog, an https URL for a webhook")
-	return group("stream", "Where the trail is sent", create,
-		apiCommand("delete NAME", "End a stream; what it has written stays", exactArgs(1),
+	return group("stream", "Manage the destinations of the audit trail", create,
+		apiCommand("delete NAME", "Delete a stream; what it has written is kept", exactArgs(1),
 			func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
 				return c.DeleteAuditStream(cmd.Context(), args[0])
 			}))

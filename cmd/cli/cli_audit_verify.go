@@ -56,8 +56,8 @@ func auditVerifyCommand() *cobra.Command {
 			})
 		})
 	c.Flags().StringVar(&ca, "ca", "", "the cluster's ca.pem (default: that of --ca-cert)")
-	c.Flags().BoolVar(&v.Repeats, "repeats", false, "let the same entry come again, as it may to syslog or a webhook")
-	c.Flags().BoolVar(&v.Open, "open", false, "do not ask where the trail begins and ends")
+	c.Flags().BoolVar(&v.Repeats, "repeats", false, "allow repeated entries, which syslog and webhooks can receive")
+	c.Flags().BoolVar(&v.Open, "open", false, "do not check the start and the end of the trail")
 	return c
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 func serverCommand() *cobra.Command {
-	return group("server", "The servers of a region",
+	return group("server", "Manage a region's servers",
 		membersCommand(),
 		apiCommand("join ADDR…", "Make the server join others, by gossip address", cobra.MinimumNArgs(1),
 			func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
@@ -21,11 +21,11 @@ func serverCommand() *cobra.Command {
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "joined by %d of %d\n", n, len(args))
 				return err
 			}),
-		apiCommand("force-leave NAME", "Mark a failed member as gone for good", exactArgs(1),
+		apiCommand("force-leave NAME", "Permanently remove a failed member", exactArgs(1),
 			func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
 				return c.ForceLeave(cmd.Context(), args[0])
 			}),
-		apiCommand("leave", "Take the very server that --addr names out of its region for good, and stop it", exactArgs(0),
+		apiCommand("leave", "Permanently remove the server at --addr from its region, and stop it", exactArgs(0),
 			func(cmd *cobra.Command, c *client.Client, _ *apiFlags, _ []string) error {
 				return c.LeaveServer(cmd.Context())
 			}))

@@ -55,23 +55,23 @@ func deployCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := printWarnings(cmd.ErrOrStderr(), d.Warnings); err != nil {
+			if err := printWarnings(cmd.ErrOrStderr(), append(d.Warnings, unappliedChanges(cmd.Context(), c, sub.App)...)); err != nil {
 				return err
 			}
 			return follow(cmd, c, a, d, after, detach)
 		})
 	f := c.Flags()
-	f.BoolVar(&sub.AllowEmpty, "stop-all", false, "let changed targets take the app away from all machines that run it")
+	f.BoolVar(&sub.AllowEmpty, "stop-all", false, "allow changed targets to stop the app on every machine that runs it")
 	f.StringVar(&sub.SHA, "sha", "", "commit to build (default: HEAD of the repository in this folder)")
-	f.StringVar(&sub.Ref, "ref", "", "tag, branch or short id to build in place of a full SHA; the worker resolves it in the app's repository")
-	f.StringVar(&artifact, "artifact", "", "digest of an artifact to deploy as it is")
+	f.StringVar(&sub.Ref, "ref", "", "tag, branch or short id to build instead of a full SHA; the worker resolves it in the app's repository")
+	f.StringVar(&artifact, "artifact", "", "digest of an existing artifact to deploy")
 	f.StringVar(&sub.Image, "image", "", "container image to import and deploy, from the repository in the app's source.image")
 	f.IntVar(&sub.Priority, "priority", 0, "0 to 100; higher goes first")
 	f.StringVar(&sub.IdempotencyKey, "idempotency-key", "", "makes a retry of this command safe")
-	f.BoolVar(&sub.IgnoreFreeze, "ignore-freeze", false, "a hotfix: roll out in spite of freeze windows; the record says by whom")
-	f.BoolVar(&current, "current", false, "the release that runs, with the app's present file and secrets; it is built again only if its build block or a build secret has changed")
+	f.BoolVar(&sub.IgnoreFreeze, "ignore-freeze", false, "roll out despite freeze windows; your name is recorded")
+	f.BoolVar(&current, "current", false, "redeploy the running release with the current settings and secrets; rebuilds only if the build block or a build secret changed")
 	f.BoolVar(&sub.Rebuild, "rebuild", false, "build the commit even if it was built before")
-	f.BoolVar(&detach, "detach", false, "do not wait for the end")
+	f.BoolVar(&detach, "detach", false, "return without waiting for the result")
 	return c
 }
 
@@ -96,7 +96,7 @@ func running(ctx context.Context, c *client.Client, app string) (sha string, art
 func rollbackCommand() *cobra.Command {
 	var o starling.RollbackOptions
 	var detach bool
-	c := apiCommand("rollback APP", "Bring back an earlier release", exactArgs(1),
+	c := apiCommand("rollback APP", "Roll back to an earlier release", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			key := rand.Text()
 			after := eventsUntilNow(cmd.Context(), c)
@@ -114,8 +114,8 @@ func rollbackCommand() *cobra.Command {
 			return follow(cmd, c, a, d, after, detach)
 		})
 	c.Flags().BoolVar(&o.SkipHooks, "skip-hooks", false, "run none of that release's hooks, on workers or on machines")
-	c.Flags().Uint64Var(&o.To, "to", 0, "release number, as starling app show lists them (default: the one before the current)")
-	c.Flags().BoolVar(&detach, "detach", false, "do not wait for the end")
+	c.Flags().Uint64Var(&o.To, "to", 0, "release number, as starling app show lists them (default: the previous release)")
+	c.Flags().BoolVar(&detach, "detach", false, "return without waiting for the result")
 	return c
 }
 
@@ -265,7 +265,7 @@ func commitOf(d *starling.Deployment) string {
 func statusCommand() *cobra.Command {
 	var app string
 	var all, timeline bool
-	c := apiCommand("status [ID]", "Show one deployment, or those under way and all that is not well", atMostOneArg,
+	c := apiCommand("status [APP|ID]", "Show an app, a deployment, or all active deployments and problems", atMostOneArg,
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			if len(args) == 1 {
 				d, err := c.Deployment(cmd.Context(), args[0])
@@ -276,6 +276,9 @@ func statusCommand() *cobra.Command {
 					}
 					fmt.Fprintf(cmd.ErrOrStderr(), "as this server last knew it: %v\n", err)
 					d, err = known, nil
+				}
+				if errors.Is(err, starling.ErrNotFound) {
+					return showAppStatus(cmd, c, a, args[0], err)
 				}
 				if err != nil {
 					return err
@@ -306,9 +309,9 @@ func statusCommand() *cobra.Command {
 			}
 			return errors.Join(showAilments(cmd, c, func(x *starling.Ailment) bool { return app == "" || x.App == app }), listWarnings(cmd, c))
 		})
-	c.Flags().StringVar(&app, "app", "", "only this app's")
-	c.Flags().BoolVar(&all, "all", false, "also those that have ended")
-	c.Flags().BoolVar(&timeline, "timeline", false, "of the deployment: bars of what happened when")
+	c.Flags().StringVar(&app, "app", "", "only deployments of this app")
+	c.Flags().BoolVar(&all, "all", false, "include finished deployments")
+	c.Flags().BoolVar(&timeline, "timeline", false, "draw a timeline of the deployment")
 	return c
 }
 
@@ -324,9 +327,9 @@ func actionCommand(action starling.Action, short string) *cobra.Command {
 	}
 	switch action {
 	case starling.ActionResume:
-		f.BoolVar(&o.IgnoreFreeze, "ignore-freeze", false, "let it go on in spite of freeze windows; the record says by whom")
+		f.BoolVar(&o.IgnoreFreeze, "ignore-freeze", false, "continue despite freeze windows; your name is recorded")
 	case starling.ActionCancel, starling.ActionAbort:
-		f.StringVar(&o.Reason, "reason", "", "why, for the record")
+		f.StringVar(&o.Reason, "reason", "", "reason to record")
 	}
 	return c
 }

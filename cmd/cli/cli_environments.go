@@ -44,7 +44,7 @@ func takeEnvironment(cmd *cobra.Command) {
 	flag := cmd.Flags().Lookup("app")
 	named := appArgument(cmd) >= 0 || flag != nil && flag.Value.Type() == "string"
 	if named && cmd.Name() != "promote" && cmd.Name() != "environments" {
-		cmd.Flags().Var(new(environmentFlag), "env", "environment of the app, as staging")
+		cmd.Flags().Var(new(environmentFlag), "env", "environment of the app, such as staging")
 	}
 }
 
@@ -143,7 +143,7 @@ func environmentNames(family string) lister {
 }
 
 func appEnvironmentsCommand() *cobra.Command {
-	return apiCommand("environments APP", "Show what each environment runs, and what is ahead of what", exactArgs(1),
+	return apiCommand("environments APP", "Show what each environment runs, and the commits between them", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			all, err := c.Environments(cmd.Context(), args[0])
 			if err != nil {

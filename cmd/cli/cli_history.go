@@ -17,7 +17,7 @@ func historyCommand() *cobra.Command {
 	var diff, provenance bool
 	var limit int
 	var before string
-	c := apiCommand("history APP [FROM TO]", "Tell who deployed what, when and from where; --diff FROM TO: what lies between two deployments", cobra.ArbitraryArgs,
+	c := apiCommand("history APP [FROM TO]", "Show an app's deployment history; --diff FROM TO compares two deployments", cobra.ArbitraryArgs,
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			switch {
 			case diff && len(args) == 3:
@@ -51,9 +51,9 @@ func historyCommand() *cobra.Command {
 			return &exitError{exitUsage, "want an app; with --diff an app and two deployments; with --provenance a deployment"}
 		})
 	c.Flags().BoolVar(&diff, "diff", false, "compare the specs of two deployments and list the commits between them")
-	c.Flags().BoolVar(&provenance, "provenance", false, "of a deployment: who built its artifact, from what, and who signed it")
+	c.Flags().BoolVar(&provenance, "provenance", false, "show who built and signed a deployment's artifact, and from which source")
 	c.Flags().IntVar(&limit, "limit", 20, "deployments, 1000 at most")
-	c.Flags().StringVar(&before, "before", "", "go on after this deployment")
+	c.Flags().StringVar(&before, "before", "", "list the deployments before this one")
 	return c
 }
 

@@ -35,11 +35,11 @@ func webhookCommand() *cobra.Command {
 			return err
 		})
 	create.Flags().StringVar(&kind, "kind", "github", "github, gitlab or generic")
-	create.Flags().StringSliceVar(&n.Apps, "app", nil, "an app that it may deploy (again for more; default: all, of every region)")
+	create.Flags().StringSliceVar(&n.Apps, "app", nil, "an app that it may deploy; may be repeated (default: all apps of all regions)")
 	create.Long = "Lets pushes deploy the apps whose source.git and source.branch are what was pushed to. With " + envSecret +
 		" in the environment, such as a signing token that GitLab has made, that is the secret."
-	return group("webhook", "Pushes to repositories that deploy", create,
-		rotateSecretCommand("Give a webhook another secret; the old one is believed for a while", (*client.Client).RotateWebhook),
+	return group("webhook", "Manage webhooks that deploy on git push", create,
+		rotateSecretCommand("Rotate a webhook's secret; both secrets are accepted during the overlap", (*client.Client).RotateWebhook),
 		apiCommand("list", "List webhooks, without their secrets", exactArgs(0),
 			func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
 				hooks, err := c.Webhooks(cmd.Context())
@@ -52,7 +52,7 @@ func webhookCommand() *cobra.Command {
 					}
 				})
 			}),
-		apiCommand("delete NAME", "Forget a webhook", exactArgs(1),
+		apiCommand("delete NAME", "Delete a webhook", exactArgs(1),
 			func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
 				return c.DeleteWebhook(cmd.Context(), args[0])
 			}))
@@ -61,7 +61,7 @@ func webhookCommand() *cobra.Command {
 func notifyCommand() *cobra.Command {
 	var n starling.NewSink
 	var kind string
-	create := apiCommand("create NAME", "Tell somebody of the region's deployments from now on", exactArgs(1),
+	create := apiCommand("create NAME", "Send notifications about the region's deployments", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			n.Name, n.Kind, n.Secret = args[0], starling.SinkKind(kind), input.Word(envOf(cmd.Context())(envSecret))
 			k, err := c.CreateSink(cmd.Context(), n)
@@ -82,17 +82,17 @@ func notifyCommand() *cobra.Command {
 		})
 	f := create.Flags()
 	f.StringVar(&kind, "kind", "webhook", "webhook, slack, github or gitlab")
-	f.StringVar(&n.URL, "url", "", "where to; default for github and gitlab: the statuses of the commit at github.com or gitlab.com")
+	f.StringVar(&n.URL, "url", "", "destination; the default for github and gitlab is the commit status API of github.com or gitlab.com")
 	f.StringVar(&n.Template, "template", "", "JSON to post to github or gitlab; default: a commit status")
-	f.StringSliceVar(&n.Notices, "on", nil, "what to tell: submitted, building, …, awaiting_approval, succeeded, failed, reverted, cancelled (default: a fitting choice)")
-	f.StringSliceVar(&n.Apps, "app", nil, "an app to tell of (again for more; default: all that are homed in the region)")
-	create.Long = "Tells a webhook, Slack, GitHub or GitLab what becomes of deployments. A token of GitHub or GitLab is taken from " + envSecret +
-		" in the environment; what signs a webhook is made and printed, or taken from there too."
-	return group("notify", "Who is told of deployments", create,
-		rotateSecretCommand("Give a sink another secret; the old one signs beside it for a while", (*client.Client).RotateSink),
-		apiCommand("list", "Show who is told, and how far they have been told", exactArgs(0), listSinks),
-		apiCommand("test NAME", "Send somebody one message now, and say what became of it", exactArgs(1), trySink),
-		apiCommand("delete NAME", "Tell somebody no more", exactArgs(1),
+	f.StringSliceVar(&n.Notices, "on", nil, "events to send: submitted, building, …, awaiting_approval, succeeded, failed, reverted, cancelled (default: depends on the kind)")
+	f.StringSliceVar(&n.Apps, "app", nil, "only this app; may be repeated (default: all apps whose home is this region)")
+	create.Long = "Sends deployment events to a webhook, Slack, GitHub or GitLab. A token of GitHub or GitLab is taken from " + envSecret +
+		" in the environment; a webhook's signing secret is read from there too, or else generated and printed."
+	return group("notify", "Manage deployment notifications", create,
+		rotateSecretCommand("Rotate a sink's secret; both secrets sign during the overlap", (*client.Client).RotateSink),
+		apiCommand("list", "List notification sinks and their delivery status", exactArgs(0), listSinks),
+		apiCommand("test NAME", "Send a test notification and show the result", exactArgs(1), trySink),
+		apiCommand("delete NAME", "Delete a notification sink", exactArgs(1),
 			func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
 				return c.DeleteSink(cmd.Context(), args[0])
 			}))

@@ -21,7 +21,7 @@ import (
 const maxKeyFileBytes = 1 << 10
 
 func keyringCommand(generate *cobra.Command) *cobra.Command {
-	return group("keyring", "Its keys", generate,
+	return group("keyring", "Manage the gossip keys", generate,
 		apiCommand("list", "Show which keys the region's servers, caches and workers have", exactArgs(0),
 			func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
 				ring, err := c.Keyring(cmd.Context())
@@ -30,9 +30,9 @@ func keyringCommand(generate *cobra.Command) *cobra.Command {
 				}
 				return showKeyring(cmd, a, ring)
 			}),
-		keyStepCommand(starling.KeyInstall, "Give all members a further key to decrypt with"),
-		keyStepCommand(starling.KeyUse, "Have all members encrypt with an installed key; cells and sealed secrets follow"),
-		keyStepCommand(starling.KeyRemove, "Take a key from all members; keep it with the backups of its time"))
+		keyStepCommand(starling.KeyInstall, "Install an additional decryption key on all members"),
+		keyStepCommand(starling.KeyUse, "Encrypt with an installed key; cell keys and stored secrets are updated too"),
+		keyStepCommand(starling.KeyRemove, "Remove a key from all members; keep a copy for older backups"))
 }
 
 func keyStepCommand(step starling.KeyStep, short string) *cobra.Command {
@@ -109,8 +109,8 @@ func rotateSecretCommand(short string, rotate func(*client.Client, context.Conte
 		_, err = fmt.Fprintln(cmd.OutOrStdout(), text)
 		return err
 	})
-	c.Long = short + ".\nThe new secret is taken from " + envSecret + " in the environment, or else made and printed once."
-	c.Flags().DurationVar(&overlap, "overlap", starling.DefaultSecretOverlap, "for how long the old secret counts too, 0s to 30d")
+	c.Long = short + ".\nThe new secret is taken from " + envSecret + " in the environment, or else generated and printed once."
+	c.Flags().DurationVar(&overlap, "overlap", starling.DefaultSecretOverlap, "how long the old secret stays valid, 0s to 30d")
 	c.Flags().BoolVar(&r.Finish, "finish", false, "end the overlap now, and keep the secret")
 	return c
 }

@@ -67,8 +67,8 @@ func loginCommand() *cobra.Command {
 			row(s.Person.Name, s.ID, strings.Join(s.Person.Groups, ", "))
 		})
 	})
-	c.Flags().BoolVar(&device, "device", false, "confirm a code at another device; the default where there is no browser")
-	c.Flags().Uint16Var(&port, "port", defaultLoginPort, "on 127.0.0.1, to which the browser comes back; 0: any")
+	c.Flags().BoolVar(&device, "device", false, "confirm a code on another device; the default without a browser")
+	c.Flags().Uint16Var(&port, "port", defaultLoginPort, "local port for the browser's redirect; 0 picks a free one")
 	return c
 }
 
@@ -187,7 +187,7 @@ func loginByDevice(ctx context.Context, api *client.Client, tell io.Writer) (*st
 }
 
 func logoutCommand() *cobra.Command {
-	return apiCommand("logout", "End your session at the servers, and forget it", exactArgs(0), func(cmd *cobra.Command, api *client.Client, a *apiFlags, _ []string) error {
+	return apiCommand("logout", "Revoke your session and remove it from this computer", exactArgs(0), func(cmd *cobra.Command, api *client.Client, a *apiFlags, _ []string) error {
 		file, err := credentialsFile(envOf(cmd.Context()))
 		if err != nil {
 			return err
@@ -220,7 +220,7 @@ func logoutCommand() *cobra.Command {
 
 func sessionCommand() *cobra.Command {
 	var which starling.SessionChoice
-	revoke := apiCommand("revoke [ID]", "End a session, or all of a person", atMostOneArg, func(cmd *cobra.Command, api *client.Client, a *apiFlags, args []string) error {
+	revoke := apiCommand("revoke [ID]", "Revoke a session, or all sessions of a person", atMostOneArg, func(cmd *cobra.Command, api *client.Client, a *apiFlags, args []string) error {
 		if len(args) > 0 {
 			which.ID = args[0]
 		}
@@ -229,6 +229,6 @@ func sessionCommand() *cobra.Command {
 		}
 		return a.show(cmd, which, "REVOKED", func(row func(...any)) { row(which.ID + which.Person) })
 	})
-	revoke.Flags().StringVar(&which.Person, "person", "", "whose sessions end, by the exact name")
-	return group("session", "Sessions of people and of jobs of CI", revoke)
+	revoke.Flags().StringVar(&which.Person, "person", "", "exact name of the person whose sessions to revoke")
+	return group("session", "Manage the sessions of people and CI jobs", revoke)
 }

@@ -8,10 +8,12 @@ import (
 	"io"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/units"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -19,12 +21,12 @@ import (
 var deploymentRE = regexp.MustCompile(`^d-[a-z2-7]{12}$`)
 
 func logsCommand() *cobra.Command {
-	var from string
+	var from, since string
 	q := starling.OutputQuery{}
-	c := apiCommand("logs APP|ID", "Print what an app prints on its machines, or the log of a deployment, of its builds and hooks", exactArgs(1),
+	c := apiCommand("logs APP|ID", "Print an app's output, or the build and hook logs of a deployment", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			if from != "" || deploymentRE.MatchString(args[0]) {
-				for _, name := range []string{"tail", "node", "region", "process"} {
+				for _, name := range []string{"tail", "node", "region", "process", "timestamps", "since"} {
 					if cmd.Flags().Changed(name) {
 						return &exitError{exitUsage, fmt.Sprintf("--%s is for what an app prints, and %s is a deployment: starling logs APP", name, args[0])}
 					}
@@ -35,19 +37,43 @@ func logsCommand() *cobra.Command {
 				}
 			}
 			q.App = args[0]
-			err := appLog(cmd, c, a.json, q)
+			var err error
+			if q.Since, err = parseSince(since, time.Now()); err != nil {
+				return usageError{err}
+			}
+			if since != "" && !cmd.Flags().Changed("tail") {
+				q.Tail = starling.MaxTailLines
+			}
+			err = appLog(cmd, c, a.json, q)
 			if errors.Is(err, starling.ErrNotFound) && q.Machine == "" && q.Region == "" {
 				return notLogged(cmd.Context(), c, args[0], err)
 			}
 			return err
 		})
-	c.Flags().BoolVarP(&q.Follow, "follow", "f", false, "go on with what is printed from now on; a deployment's log until nothing will be added any more")
-	c.Flags().StringVar(&from, "from", "", "go on after this place in a deployment's log, which a broken call has named")
-	c.Flags().IntVar(&q.Tail, "tail", starling.DefaultTailLines, "lines of an app to begin with, of each machine")
-	c.Flags().StringVar(&q.Machine, "node", "", "what an app prints on this machine only; otherwise on all")
-	c.Flags().StringVar(&q.Process, "process", "", "what this process of an app prints only, or a copy of it, as web.2")
-	c.Flags().StringVar(&q.Region, "region", "", "what an app prints on machines of this region only")
+	c.Flags().BoolVarP(&q.Follow, "follow", "f", false, "keep printing new lines; for a deployment, until it finishes")
+	c.Flags().StringVar(&from, "from", "", "resume a deployment's log at the position that an interrupted call printed")
+	c.Flags().IntVar(&q.Tail, "tail", starling.DefaultTailLines, "number of recent lines from each machine")
+	c.Flags().StringVar(&q.Machine, "node", "", "only output from this machine")
+	c.Flags().StringVar(&q.Process, "process", "", "only output from this process or copy, such as web or web.2")
+	c.Flags().StringVar(&q.Region, "region", "", "only output from this region")
+	c.Flags().BoolVar(&q.Timestamps, "timestamps", false, "start each line with its time, in UTC")
+	c.Flags().StringVar(&since, "since", "", "only lines after this time, such as 15m or 2026-12-24T18:00:00Z; raises the default of --tail to 10000")
 	return c
+}
+
+// parseSince reads a time, or a duration before now. An empty text gives the zero time.
+func parseSince(text string, now time.Time) (time.Time, error) {
+	if text == "" {
+		return time.Time{}, nil
+	}
+	if ago, err := units.ParseDuration(text); err == nil && ago >= 0 {
+		return now.Add(-ago), nil
+	}
+	at, err := time.Parse(time.RFC3339, text)
+	if err != nil {
+		return at, fmt.Errorf("--since %q: use a duration such as 15m, or a time such as 2026-12-24T18:00:00Z", text)
+	}
+	return at, nil
 }
 
 // notLogged says what a name is that has no log.
@@ -72,7 +98,7 @@ func appLog(cmd *cobra.Command, c *client.Client, asJSON bool, q starling.Output
 		if o.Note != "" {
 			to = cmd.ErrOrStderr()
 		}
-		_, err := io.WriteString(to, text.Add(&o))
+		_, err := io.WriteString(to, forWriter(to, text.Add(&o)))
 		return err
 	})
 	if cmd.Context().Err() != nil { // Ctrl-C is the way to end it
@@ -123,7 +149,7 @@ func (p *logPrinter) chunk(c starling.LogChunk) error {
 	if len(c.Data) > 0 {
 		p.midLine = c.Data[len(c.Data)-1] != '\n'
 	}
-	_, err := io.WriteString(p.w, b.String())
+	_, err := io.WriteString(p.w, forWriter(p.w, b.String()))
 	return err
 }
 

@@ -18,10 +18,10 @@ import (
 const nodeColumns = "NAME\tREGION\tZONE\tRACK\tROLES\tADDRESS\tALIVE\tCELL\tSTANDING\tRUNS\tPROBLEM"
 
 func nodeCommand() *cobra.Command {
-	return group("node", "The members of a region and its machines",
+	return group("node", "Manage a region's servers, caches, workers and machines",
 		nodeListCommand(), nodeStatusCommand(),
 		nodeDrainCommand(),
-		apiCommand("undrain NAME", "Let a drained machine run again what targets it", exactArgs(1),
+		apiCommand("undrain NAME", "Let a drained machine run its apps again", exactArgs(1),
 			func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 				m, err := c.DrainNode(cmd.Context(), args[0], true)
 				if err != nil {
@@ -32,9 +32,9 @@ func nodeCommand() *cobra.Command {
 		standingCommand("cordon", "Exclude a machine from deployments and leave its apps running", (*client.Client).CordonNode),
 		nodeRevokeCommand(),
 		nodeRemoveCommand(), nodeWaitReadyCommand(),
-		group("token", "Tokens with which machines enrol", joinTokenCreateCommand(),
+		group("token", "Manage the tokens with which machines enrol", joinTokenCreateCommand(),
 			apiCommand("list", "List join tokens, without their secrets", exactArgs(0), listJoinTokens),
-			apiCommand("revoke ID", "End a join token at once; machines that came with it stay", exactArgs(1),
+			apiCommand("revoke ID", "Revoke a join token; machines that enrolled with it stay", exactArgs(1),
 				func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
 					return c.RevokeJoinToken(cmd.Context(), args[0])
 				})))
@@ -150,7 +150,7 @@ func standingCommand(verb, short string, set func(*client.Client, context.Contex
 		}
 		return showStanding(cmd, a, m)
 	})
-	c.Flags().BoolVar(&off, "off", false, "take it back")
+	c.Flags().BoolVar(&off, "off", false, "undo it")
 	return c
 }
 
@@ -186,7 +186,7 @@ func nodeDrainCommand() *cobra.Command {
 			}
 			return awaitEmpty(cmd, c, m.Name, wait)
 		})
-	c.Flags().BoolVar(&off, "off", false, "take it back, as undrain does")
+	c.Flags().BoolVar(&off, "off", false, "undo it, like undrain")
 	c.Flags().DurationVar(&wait, "wait", 0, "how long to wait until it runs nothing")
 	return c
 }
@@ -221,7 +221,7 @@ func awaitEmpty(cmd *cobra.Command, c *client.Client, name string, wait time.Dur
 
 func nodeRevokeCommand() *cobra.Command {
 	var unknown bool
-	c := standingCommand("revoke", "Make a machine's certificates void",
+	c := standingCommand("revoke", "Revoke a machine's certificates",
 		func(c *client.Client, ctx context.Context, name string, off bool) (*starling.Machine, error) {
 			switch {
 			case unknown && off:
@@ -231,14 +231,14 @@ func nodeRevokeCommand() *cobra.Command {
 			}
 			return c.RevokeNode(ctx, name, off)
 		})
-	c.Flags().BoolVar(&unknown, "unknown", false, "also if no machine of that name is known: its certificate was made by hand, and it never registered")
+	c.Flags().BoolVar(&unknown, "unknown", false, "revoke a name that never registered, such as that of a manually issued certificate")
 	return c
 }
 
 func nodeRemoveCommand() *cobra.Command {
 	var force bool
 	var many starling.NodeRemoval
-	c := apiCommand("remove NAME", "Remove a machine that is gone, or all that match --selector; one that still runs comes back", atMostOneArg,
+	c := apiCommand("remove NAME", "Remove a machine that is gone, or all that match --selector; a running machine registers again", atMostOneArg,
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			switch {
 			case len(args) == 1 && many == starling.NodeRemoval{}:
@@ -260,14 +260,14 @@ func nodeRemoveCommand() *cobra.Command {
 				}
 			})
 		})
-	c.Flags().BoolVar(&force, "force", false, "even if it is revoked: its old certificates are good again until they expire")
+	c.Flags().BoolVar(&force, "force", false, "remove a revoked machine too; its old certificates become valid again until they expire")
 	c.Flags().StringVar(&many.Selector, "selector", "", "remove the machines that match, such as 'role == web', and are neither alive nor revoked")
 	c.Flags().BoolVar(&many.DryRun, "dry-run", false, "with --selector: only list the machines")
 	return c
 }
 
 func cellCommand() *cobra.Command {
-	return group("cell", "The cells of a region's machines",
+	return group("cell", "Inspect cells, the gossip groups of a region's machines",
 		apiCommand("list", "List the cells", exactArgs(0), func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
 			cells, err := c.Cells(cmd.Context())
 			if err != nil {
@@ -287,7 +287,7 @@ func cellCommand() *cobra.Command {
 
 func rotateCellCommand() *cobra.Command {
 	var all bool
-	c := apiCommand("rotate-cell [CELL]", "Give a cell another gossip key", atMostOneArg,
+	c := apiCommand("rotate-cell [CELL]", "Rotate a cell's gossip key", atMostOneArg,
 		func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
 			if all == (len(args) == 1) {
 				return starling.Invalidf("CELL", "name one cell, or say --all")

@@ -21,16 +21,16 @@ func operatorCommand() *cobra.Command {
 		upgradeCommand(), upgradeKeyCommand(),
 		group("raft", "The Raft configuration",
 			staleCommand("list-peers", "List the servers of the Raft configuration", exactArgs(0), listPeers),
-			apiCommand("remove-peer NAME", "Take a server out of the configuration", exactArgs(1),
+			apiCommand("remove-peer NAME", "Remove a server from the Raft configuration", exactArgs(1),
 				func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
 					return c.RemovePeer(cmd.Context(), args[0])
 				}),
-			apiCommand("transfer-leadership [NAME]", "Make another server lead, or the named one", atMostOneArg, transferLeadership),
+			apiCommand("transfer-leadership [NAME]", "Transfer leadership to the named server, or to the most up-to-date one", atMostOneArg, transferLeadership),
 			recoverCommand()),
-		group("autopilot", "The servers' health", staleCommand("health", "Show how the servers are, as the leader sees them", exactArgs(0), serverHealth)),
+		group("autopilot", "The servers' health", staleCommand("health", "Show the servers' health as the leader sees it", exactArgs(0), serverHealth)),
 		snapshotCommand(),
-		group("gossip", "The gossip's encryption", keyringCommand(generate), rotateCellCommand()),
-		apiCommand("reseal", "Seal the region's secrets with the first key of the servers' seal_key_file", exactArgs(0), reseal))
+		group("gossip", "Manage gossip encryption", keyringCommand(generate), rotateCellCommand()),
+		apiCommand("reseal", "Re-encrypt the region's secrets with the first key in seal_key_file", exactArgs(0), reseal))
 }
 
 func listPeers(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {

@@ -25,7 +25,7 @@ import (
 )
 
 func snapshotCommand() *cobra.Command {
-	return group("snapshot", "Saved states of a region",
+	return group("snapshot", "Back up and restore a region's state",
 		apiCommand("save FILE", "Save the region's state", exactArgs(1), saveSnapshot),
 		restoreCommand(),
 		inspectCommand())
@@ -96,7 +96,7 @@ func spool(write func(io.Writer) error) (*os.File, error) {
 func inspectCommand() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "inspect FILE", Short: "Check a saved state and show what is in it", Args: exactArgs(1),
+		Use: "inspect FILE", Short: "Verify a snapshot and show its contents", Args: exactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			file, err := openInput(cmdline.Stdin(cmd), args[0])
 			if err != nil {
@@ -136,7 +136,7 @@ func recoverCommand() *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
 		Use:   "recover",
-		Short: "Make this stopped server the only one of its region, when most of its servers are gone for good",
+		Short: "Recover a region that has permanently lost its quorum, from this stopped server",
 		Long: `Make this stopped server the only one of its region, when most of its servers are
 gone for good. It takes the agent's flags, --config above all, and works on the files in
 data_dir. Without --yes it only tells what they hold.
@@ -160,7 +160,7 @@ with their old files: erase their data_dir/raft first.`,
 		},
 	}
 	c.Flags().StringArrayVar(&files, "config", nil, "agent file (HCL); may be given several times")
-	c.Flags().BoolVar(&yes, "yes", false, "do it")
+	c.Flags().BoolVar(&yes, "yes", false, "perform the recovery")
 	flags.register(c)
 	return c
 }

@@ -26,7 +26,7 @@ const (
 func planCommand() *cobra.Command {
 	var req starling.PlanRequest
 	var artifact, file string
-	c := apiCommand("plan APP", "Tell what deploy would do; exits 0 if nothing would change, 1 if something would, 255 for an error", exactArgs(1),
+	c := apiCommand("plan APP", "Show what deploy would do; exits 0 if nothing would change, 1 if something would, 255 for an error", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			req.App = args[0]
 			change, err := plan(cmd, c, a, &req, artifact, file)
@@ -40,8 +40,8 @@ func planCommand() *cobra.Command {
 		})
 	f := c.Flags()
 	f.StringVar(&req.SHA, "sha", "", "commit to build (default: HEAD of the repository in this folder, if it is one, else the release that runs)")
-	f.StringVar(&req.Ref, "ref", "", "tag, branch or short id to build in place of a full SHA")
-	f.StringVar(&artifact, "artifact", "", "digest of an artifact to deploy as it is")
+	f.StringVar(&req.Ref, "ref", "", "tag, branch or short id to build instead of a full SHA")
+	f.StringVar(&artifact, "artifact", "", "digest of an existing artifact to deploy")
 	f.StringVar(&file, "file", "", "app file, as if it had been applied before (- for standard input)")
 	f.StringVar(&req.PromoteFrom, "from", "", "a promotion from this environment")
 	f.IntVar(&req.Priority, "priority", 0, "0 to 100; higher goes first")
@@ -230,7 +230,7 @@ func printChanges(w io.Writer, changes []starling.FieldChange) error {
 
 func approveCommand() *cobra.Command {
 	var hash, reason string
-	c := apiCommand("approve ID", "Let a deployment that awaits approval roll out; on a terminal, shows its plan and asks", exactArgs(1),
+	c := apiCommand("approve ID", "Approve a deployment; on a terminal, shows its plan and asks first", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			plan, err := starling.ParseDigest(hash)
 			if err != nil {
@@ -261,7 +261,7 @@ func approveCommand() *cobra.Command {
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is %s\n%s", d.ID, d.Phase, approvalLines(d))
 			return err
 		})
-	c.Flags().StringVar(&hash, "plan", "", "hash of the plan that you have seen; refused if the plan is another by now")
+	c.Flags().StringVar(&hash, "plan", "", "hash of the plan that you reviewed; fails if the plan has changed")
 	c.Flags().StringVar(&reason, "emergency", "", "roll out without the approvals that are missing, for this `reason`, which stays in the record")
 	return c
 }

@@ -17,7 +17,7 @@ func promoteCommand() *cobra.Command {
 	var sub starling.Submission
 	var artifact string
 	var detach, all bool
-	c := apiCommand("promote APP FROM TO | ID", "Deploy to an environment what is proven in another; of a deployment: begin its next wave now", promoteArgs,
+	c := apiCommand("promote APP FROM TO | ID", "Promote a release to another environment, or start a deployment's next wave now", promoteArgs,
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) (err error) {
 			ctx := cmd.Context()
 			if len(args) == 1 {
@@ -43,13 +43,13 @@ func promoteCommand() *cobra.Command {
 		})
 	c.Example = "  starling promote shop staging production\n  starling promote d-k3xq7wzm2abc --all"
 	f := c.Flags()
-	f.BoolVar(&all, "all", false, "of a deployment: all machines of all regions at once")
-	f.BoolVar(&sub.IgnoreFreeze, "ignore-freeze", false, "let it go on in spite of freeze windows; the record says by whom")
+	f.BoolVar(&all, "all", false, "for a deployment: skip all remaining waves")
+	f.BoolVar(&sub.IgnoreFreeze, "ignore-freeze", false, "continue despite freeze windows; your name is recorded")
 	f.StringVar(&sub.SHA, "sha", "", "only if FROM runs this commit")
 	f.StringVar(&artifact, "artifact", "", "only if FROM runs this artifact")
 	f.IntVar(&sub.Priority, "priority", 0, "0 to 100; higher goes first")
 	f.StringVar(&sub.IdempotencyKey, "idempotency-key", "", "makes a retry of this command safe")
-	f.BoolVar(&detach, "detach", false, "do not wait for the end")
+	f.BoolVar(&detach, "detach", false, "return without waiting for the result")
 	return c
 }
 

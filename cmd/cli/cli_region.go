@@ -29,7 +29,7 @@ func regionCommand() *cobra.Command {
 					}
 				})
 			}),
-		apiCommand("show REGION", "Show a region: its apps, who took them over, and, asked of its own servers, what nobody else had seen", exactArgs(1), showRegion),
+		apiCommand("show REGION", "Show a region's apps and takeover; its own servers also list the deployments that were lost", exactArgs(1), showRegion),
 		takeoverCommand())
 }
 
@@ -89,6 +89,6 @@ func takeoverCommand() *cobra.Command {
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "region %s is the home of what was %s's, at epoch %d (%s)\n", t.To, t.From, t.Epoch, t.Stage)
 			return err
 		})
-	cmd.Flags().BoolVar(&force, "force", false, "even if the region is still heard, or another has seen more of it")
+	cmd.Flags().BoolVar(&force, "force", false, "even if the region is still reachable, or another region has newer data from it")
 	return cmd
 }

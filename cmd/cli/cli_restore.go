@@ -36,7 +36,7 @@ type restoreFlags struct {
 
 func restoreCommand() *cobra.Command {
 	var f restoreFlags
-	c := apiCommand("restore FILE", "Put a saved state in place of the region's", exactArgs(1), f.run)
+	c := apiCommand("restore FILE", "Restore the region's state from a snapshot", exactArgs(1), f.run)
 	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "list what would be lost, reverted and kept, and change nothing")
 	c.Flags().StringVar(&f.feed, "feed", "", "on new servers: a machine's feed.json, to keep newer apps and revoked machines")
 	c.Flags().StringVar(&f.ca, "feed-ca", "", "the cluster's ca.pem, to verify --feed")

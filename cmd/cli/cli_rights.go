@@ -15,7 +15,7 @@ import (
 )
 
 func rulesCommand() *cobra.Command {
-	return group("rules", "Rights of groups and people", rulesApplyCommand(),
+	return group("rules", "Manage the permissions of groups and people", rulesApplyCommand(),
 		apiCommand("list", "List the rules in force", exactArgs(0),
 			func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
 				set, err := c.Rules(cmd.Context())
@@ -40,7 +40,7 @@ func subjectsOf(r starling.Rule) string {
 
 func rulesApplyCommand() *cobra.Command {
 	var dry, none bool
-	c := apiCommand("apply FILE", "Replace all rules by those of a file, in all regions", exactArgs(1),
+	c := apiCommand("apply FILE", "Replace all rules with those in a file, in all regions", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			src, err := readInput(cmdline.Stdin(cmd), args[0])
 			if err != nil {
@@ -72,7 +72,7 @@ func rulesApplyCommand() *cobra.Command {
 			return err
 		})
 	c.Flags().BoolVar(&dry, "dry-run", false, "only show what would change")
-	c.Flags().BoolVar(&none, "allow-empty", false, "accept a file without rules, which ends all")
+	c.Flags().BoolVar(&none, "allow-empty", false, "accept a file without rules, which removes all rules")
 	return c
 }
 
@@ -90,7 +90,7 @@ func aclCheckCommand() *cobra.Command {
 	var q starling.RightsQuery
 	var p starling.Person
 	oneOrTwo := func(cmd *cobra.Command, args []string) error { return exactArgs(min(2, max(1, len(args))))(cmd, args) }
-	c := apiCommand("check ACT [APP]", "Tell who may do something, and why; exits with 1 if you, or whom you name, may not", oneOrTwo,
+	c := apiCommand("check ACT [APP]", "Show who has a permission and why; exits 1 if you, or the named caller, lack it", oneOrTwo,
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			if q.Act = starling.Act(args[0]); len(args) > 1 {
 				q.App = args[1]
@@ -117,11 +117,11 @@ func aclCheckCommand() *cobra.Command {
 			return err
 		})
 	f := c.Flags()
-	f.StringVar(&q.Deployment, "deployment", "", "ask about a deployment in place of an app")
-	f.StringVar(&q.Region, "region", "", "ask about a region's machines and servers in place of an app")
-	f.StringVar(&p.Name, "person", "", "judge this person in place of you")
-	f.StringArrayVar(&p.Groups, "group", nil, "judge somebody of this group; may be repeated")
-	f.StringVar(&q.Token, "token-id", "", "judge this token")
+	f.StringVar(&q.Deployment, "deployment", "", "check a deployment instead of an app")
+	f.StringVar(&q.Region, "region", "", "check a region's machines and servers instead of an app")
+	f.StringVar(&p.Name, "person", "", "check this person instead of you")
+	f.StringArrayVar(&p.Groups, "group", nil, "check a member of this group; may be repeated")
+	f.StringVar(&q.Token, "token-id", "", "check this token")
 	return c
 }
 
@@ -131,7 +131,7 @@ func grantFlags(c *cobra.Command) func() *starling.Grant {
 	var acts []string
 	f := c.Flags()
 	// Arrays, not slices: an empty value, as of a variable that is not set, is kept and refused.
-	f.StringArrayVar(&acts, "act", nil, "only this act of its role, e.g. deploy; may be repeated")
+	f.StringArrayVar(&acts, "act", nil, "only this permission of its role, e.g. deploy; may be repeated")
 	f.StringArrayVar(&g.Apps, "app", nil, "only this app, with * for any text; may be repeated")
 	f.StringToStringVar(&g.Labels, "label", nil, "only apps with this label, as team=shop")
 	f.StringArrayVar(&g.Regions, "region", nil, "only in this region; may be repeated")

@@ -25,12 +25,12 @@ func artifactDeleteCommand() *cobra.Command {
 			}
 			return c.DeleteArtifact(cmd.Context(), d, force)
 		})
-	c.Flags().BoolVar(&force, "force", false, "even if a rollback could return to it: those releases go too")
+	c.Flags().BoolVar(&force, "force", false, "also delete releases that a rollback could restore")
 	return c
 }
 
 func appQuotaCommand() *cobra.Command {
-	return group("quota", "How much is kept of an app", quotaSetCommand(),
+	return group("quota", "Manage retention of an app's artifacts, logs and history", quotaSetCommand(),
 		apiCommand("show APP", "Show an app's quota, what it uses, and what is about to be deleted", exactArgs(1),
 			func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 				r, err := c.Quota(cmd.Context(), args[0])
@@ -74,7 +74,7 @@ func (f *quotaFlags) over(cmd *cobra.Command, q starling.Quota) (_ starling.Quot
 func quotaSetCommand() *cobra.Command {
 	var flags quotaFlags
 	var dryRun, yes bool
-	c := apiCommand("set APP", "Change the given bounds of an app's quota; shows what that deletes, and asks first", exactArgs(1),
+	c := apiCommand("set APP", "Change an app's quota; shows what would be deleted, and asks first", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			r, err := c.Quota(cmd.Context(), args[0])
 			if err != nil {
@@ -99,11 +99,11 @@ func quotaSetCommand() *cobra.Command {
 			return err
 		})
 	f := c.Flags()
-	f.StringVar(&flags.size, "artifact-bytes", "", "sum of the sizes of its artifacts, e.g. 50GB (0: no bound)")
-	f.IntVar(&flags.artifacts, "artifacts", 0, "how many artifacts are kept (0: no bound)")
-	f.IntVar(&flags.logs, "logs", 0, "how many ended deployments keep the logs of their builds and hooks (0: no bound)")
-	f.IntVar(&flags.history, "history", 0, "how many ended deployments are kept (0: no bound)")
-	f.DurationVar(&flags.maxAge, "max-age", 0, "how long any of these is kept, e.g. 90d (0: no bound)")
+	f.StringVar(&flags.size, "artifact-bytes", "", "sum of the sizes of its artifacts, e.g. 50GB (0: no limit)")
+	f.IntVar(&flags.artifacts, "artifacts", 0, "how many artifacts are kept (0: no limit)")
+	f.IntVar(&flags.logs, "logs", 0, "how many finished deployments keep the logs of their builds and hooks (0: no limit)")
+	f.IntVar(&flags.history, "history", 0, "how many finished deployments are kept (0: no limit)")
+	f.DurationVar(&flags.maxAge, "max-age", 0, "how long any of these is kept, e.g. 90d (0: no limit)")
 	f.BoolVar(&dryRun, "dry-run", false, "only show what it would delete")
 	f.BoolVar(&yes, "yes", false, "do not ask")
 	return c

@@ -19,7 +19,7 @@ func runCommand() *cobra.Command {
 	var ask starling.RunRequest
 	var timeout time.Duration
 	var stdin bool
-	c := apiCommand("run APP -- COMMAND [ARGUMENT]...", "Run a command once beside an app, on one of its machines", appAndCommand,
+	c := apiCommand("run APP -- COMMAND [ARGUMENT]...", "Run a one-off command in an app's environment, on one of its machines", appAndCommand,
 		func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
 			ask.Command, ask.Timeout = args[1:], starling.Duration(timeout)
 			if err := ask.Check(); err != nil {
@@ -44,16 +44,16 @@ func runCommand() *cobra.Command {
 			}
 			return nil
 		})
-	c.Long = "Runs a command in the folder of the release that runs, as its user, with its variables, secrets and limits. What it prints comes apart, on standard output " +
-		"and error; its exit status is that of starling run, 125 if it could not be run. It ends with Ctrl-C, with the connection, and when another release takes over.\n\n" +
-		"The command is no shell's: for variables, pipes and lists of files run one, as in starling run shop -- sh -c 'echo $PORT'."
+	c.Long = "Runs a command in the running release's directory, as its user, with its variables, secrets and limits. What it prints comes apart, on standard output " +
+		"and error; its exit status is that of starling run, 125 if it could not be run. The command is stopped by Ctrl-C, a lost connection or a new release.\n\n" +
+		"The command does not run in a shell. For variables, pipes or globs, start one: starling run shop -- sh -c 'echo $PORT'."
 	c.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return &exitError{exitUsage, err.Error() + "; what is the command's comes after --: " + cmd.UseLine()}
 	})
-	c.Flags().StringVar(&ask.Machine, "node", "", "on this machine; otherwise on any where the app is well")
-	c.Flags().StringVar(&ask.Process, "process", "", "with the variables, ports and limits of this process of the app; otherwise of web, or of the first by name")
+	c.Flags().StringVar(&ask.Machine, "node", "", "run on this machine (default: any where the app is healthy)")
+	c.Flags().StringVar(&ask.Process, "process", "", "use the variables, ports and limits of this process (default: web, or the first by name)")
 	c.Flags().StringVar(&ask.Region, "region", "", "on a machine of this region")
-	c.Flags().DurationVar(&timeout, "timeout", 0, "end it after this time; otherwise after a day")
+	c.Flags().DurationVar(&timeout, "timeout", 0, "stop it after this time (default: one day)")
 	c.Flags().BoolVarP(&stdin, "stdin", "i", false, "pass standard input on to the command")
 	return c
 }

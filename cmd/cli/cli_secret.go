@@ -17,7 +17,7 @@ import (
 
 func secretCommand() *cobra.Command {
 	var file string
-	set := apiCommand("set APP NAME", "Give a secret of an app a value, from standard input or a file", exactArgs(2),
+	set := apiCommand("set APP NAME", "Set a secret from standard input or a file", exactArgs(2),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			in := cmdline.Stdin(cmd)
 			if tty := terminalOf(cmd.InOrStdin()); tty != nil && file == "" {
@@ -48,11 +48,11 @@ func secretCommand() *cobra.Command {
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is set, version %d; %s\n", s.Name, s.Version, then)
 			return err
 		})
-	set.Flags().StringVar(&file, "file", "", "take the value from this file, as it is")
-	set.Long = "Seals a value for the machines that run the app. Nobody is shown it again. It is read from standard input, " +
-		"without the newline at its end, or from --file; never from an argument, which other users of the computer would see.\n\n" +
+	set.Flags().StringVar(&file, "file", "", "read the value from this file, unchanged")
+	set.Long = "Stores an encrypted value for the machines that run the app. It cannot be displayed again. It is read from standard input, " +
+		"without its final newline, or from --file. An argument would be visible to other users of the computer.\n\n" +
 		"Running releases keep the value that they were deployed with: deploy again to roll out the new one."
-	return group("secret", "What apps need and nobody else is to know", set,
+	return group("secret", "Manage secrets", set, secretImportCommand(),
 		apiCommand("list APP", "List an app's secrets, without their values", exactArgs(1),
 			func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 				secrets, err := c.Secrets(cmd.Context(), args[0])
@@ -69,7 +69,7 @@ func secretCommand() *cobra.Command {
 					}
 				})
 			}),
-		apiCommand("delete APP NAME", "Forget a secret that nothing runs with any more", exactArgs(2),
+		apiCommand("delete APP NAME", "Delete a secret that is no longer in use", exactArgs(2),
 			func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
 				return c.DeleteSecret(cmd.Context(), args[0], args[1])
 			}))

@@ -34,8 +34,8 @@ const (
 )
 
 func tlsCommand() *cobra.Command {
-	return group("tls", "Make, watch and rotate the cluster's certificates",
-		group("ca", "The cluster's own authority", caCreateCommand(), caEnrolCommand(), caRenewalCommand(), caRotateCommand(), caRetireCommand(), caRevokeCommand()),
+	return group("tls", "Create, inspect and rotate the cluster's certificates",
+		group("ca", "Manage the cluster's CA", caCreateCommand(), caEnrolCommand(), caRenewalCommand(), caRotateCommand(), caRetireCommand(), caRevokeCommand()),
 		group("cert", "Certificates of processes", certCreateCommand()),
 		tlsStatusCommand(), tlsWaitCommand())
 }
@@ -72,15 +72,15 @@ func caCreateCommand() *cobra.Command {
 
 func caEnrolCommand() *cobra.Command {
 	c := authorityCommand(enrolFile, enrolKeyFile, pki.DefaultTTL, (*pki.CA).IssueEnroller)
-	c.Use, c.Short = "enrol", "Make a region's enrolment authority, with which its servers sign the machines that enrol"
+	c.Use, c.Short = "enrol", "Create a region's enrolment authority, the intermediate CA that signs machines' certificates"
 	c.Long = "Writes " + enrolFile + " and " + enrolKeyFile + " for all servers of the region (tls { enrol_cert, enrol_key }).\n" +
-		"They can make machines of that region and nothing else; the authority's own key stays offline."
+		"They can only issue machine certificates for that region; the root CA's key stays offline."
 	return c
 }
 
 func caRenewalCommand() *cobra.Command {
 	c := authorityCommand(renewFile, renewKeyFile, pki.DefaultRenewerTTL, (*pki.CA).IssueRenewer)
-	c.Use, c.Short = "renewal", "Make a region's renewal authority, with which servers, caches and workers renew their certificates"
+	c.Use, c.Short = "renewal", "Create a region's renewal authority, the intermediate CA that renews server, cache and worker certificates"
 	c.Long = "Writes " + renewFile + " and " + renewKeyFile + " for all servers of the region (tls { renew_cert, renew_key }).\n" +
 		"Every process of the cluster must run a version that has this command: others refuse what it signs."
 	return c
@@ -123,7 +123,7 @@ func certCreateCommand() *cobra.Command {
 	var ttl time.Duration
 	c := &cobra.Command{
 		Use:   "create",
-		Short: "Make the certificate of one process, with its roles and region",
+		Short: "Create an agent's certificate, with its roles and region",
 		Long: "Writes " + caFile + ", " + certFile + " and " + keyFile + " (Ed25519, for QUIC and signatures), and for servers\n" +
 			httpFile + " and " + httpKeyFile + " (ECDSA P-256, for the HTTP API and browsers; also good for localhost).",
 		Args: exactArgs(0),

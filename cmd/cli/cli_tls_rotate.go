@@ -18,7 +18,7 @@ func caRotateCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "rotate",
 		Short: "Make the cluster's next CA, and a " + caFile + " that trusts both",
-		Long: "The old CA signs that the new one follows it, so join tokens stay good, and machines that are away find back.\n" +
+		Long: "The old CA signs its successor, so join tokens stay valid and offline machines can return.\n" +
 			"Nothing changes in the cluster until its processes get the new " + caFile + ".",
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -50,7 +50,7 @@ func caRotateCommand() *cobra.Command {
 	}
 	c.Flags().StringVar(&dir, "dir", ".", "folder to write to")
 	c.Flags().StringVar(&caDir, "ca-dir", ".", "folder with the present "+caFile+" and "+caKeyFile)
-	c.Flags().BoolVar(&lostKey, "lost-key", false, "do without the old key: join tokens end, and machines that are away need a new one")
+	c.Flags().BoolVar(&lostKey, "lost-key", false, "rotate without the old key: join tokens become invalid, and offline machines need a new one")
 	return c
 }
 

@@ -18,7 +18,7 @@ import (
 )
 
 func tlsStatusCommand() *cobra.Command {
-	return apiCommand("status", "Show whom the region's processes trust, who signed for them, and what expires when", exactArgs(0),
+	return apiCommand("status", "Show the trusted CAs, issuers and expiry dates of the region's agents", exactArgs(0),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
 			status, err := c.Certificates(cmd.Context())
 			if err != nil {
@@ -177,7 +177,7 @@ func waitStepCommand(use, short string, read func(file []byte) (rotationStep, er
 			}
 		}
 	})
-	c.Flags().DurationVar(&timeout, "timeout", time.Hour, "exit 1 after this time; 0 looks once")
-	c.Flags().BoolVar(&skipAway, "skip-away", false, "do not wait for processes that are away and cannot follow by themselves")
+	c.Flags().DurationVar(&timeout, "timeout", time.Hour, "exit 1 after this time; 0 checks once")
+	c.Flags().BoolVar(&skipAway, "skip-away", false, "do not wait for offline agents that cannot update themselves")
 	return c
 }

@@ -118,7 +118,7 @@ func upgradeCommand() *cobra.Command {
 	f.StringVar(&strategy.MaxFailed, "max-failed", "0", "machines that may fail, as a count or a percentage")
 	f.DurationVar(&deadline, "deadline", 2*time.Hour, "time after which the upgrade fails")
 	f.BoolVar(&plan, "plan", false, "only show what would happen")
-	f.BoolVar(&detach, "detach", false, "do not wait for the end")
+	f.BoolVar(&detach, "detach", false, "return without waiting for the result")
 	return c
 }
 

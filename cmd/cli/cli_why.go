@@ -21,7 +21,7 @@ const maxSourcesShown = 12
 func whyCommand() *cobra.Command {
 	var machine, region string
 	var chunks bool
-	c := apiCommand("why ID|APP", "Tell what a deployment waits for or why an app is not well, where bytes came from, and what was slow", exactArgs(1),
+	c := apiCommand("why ID|APP", "Explain what a deployment is waiting for, why an app is unhealthy, or what was slow", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			if machine == "" && (region != "" || chunks) {
 				return &exitError{exitUsage, "--region and --chunks are about a machine: name it with --machine"}
@@ -41,7 +41,7 @@ func whyCommand() *cobra.Command {
 		})
 	c.Flags().StringVar(&machine, "machine", "", "ask this machine how the artifact came to it")
 	c.Flags().StringVar(&region, "region", "", "the machine's region, where several have one of its name")
-	c.Flags().BoolVar(&chunks, "chunks", false, "list each chunk with its source and what bounded it")
+	c.Flags().BoolVar(&chunks, "chunks", false, "list each chunk with its source and bottleneck")
 	return c
 }
 

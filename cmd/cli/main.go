@@ -103,7 +103,7 @@ func exitCode(err error) int {
 func newRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "starling",
-		Short:         "Takes a commit, builds it, and has it running on the whole fleet",
+		Short:         "Build a commit and deploy it to a fleet of machines",
 		Version:       programVersion(),
 		SilenceUsage:  true,
 		SilenceErrors: true,
@@ -113,13 +113,13 @@ func newRoot() *cobra.Command {
 	})
 	root.AddCommand(
 		agentCommand(), clusterCommand(), doctorCommand(), devCommand(), manCommand(), versionCommand(), loginCommand(), logoutCommand(),
-		appCommand(), deployCommand(), statusCommand(), whyCommand(), logsCommand(), runCommand(), rollbackCommand(),
-		actionCommand(starling.ActionCancel, "End a deployment under way; its tokens are fenced when this returns"),
+		initCommand(), appCommand(), deployCommand(), statusCommand(), whyCommand(), logsCommand(), runCommand(), rollbackCommand(),
+		actionCommand(starling.ActionCancel, "Cancel a deployment; machines return to the previous release"),
 		planCommand(), approveCommand(), historyCommand(), auditCommand(),
-		actionCommand(starling.ActionPause, "Stop a roll-out at its present wave"),
-		actionCommand(starling.ActionResume, "Let a paused roll-out go on"),
+		actionCommand(starling.ActionPause, "Pause a rollout at its current wave"),
+		actionCommand(starling.ActionResume, "Resume a paused rollout"),
 		promoteCommand(),
-		actionCommand(starling.ActionAbort, "Fail a deployment now: back to the release before, or stay, as its strategy says"),
+		actionCommand(starling.ActionAbort, "Fail a deployment now; with auto_revert, machines return to the previous release"),
 		artifactCommand(), serverCommand(), nodeCommand(), cellCommand(), regionCommand(), operatorCommand(),
 		tlsCommand(), aclCommand(), secretCommand(), webhookCommand(), notifyCommand(),
 	)

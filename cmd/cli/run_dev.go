@@ -23,7 +23,7 @@ func devCommand() *cobra.Command {
 	var once, empty bool
 	c := &cobra.Command{
 		Use:   "dev",
-		Short: "Run a whole world on this computer: regions, servers, caches, workers, machines",
+		Short: "Run a local cluster with regions, servers, caches, workers and machines",
 		Long: "Each part is a real `starling agent` process with its own data directory and log, so that one\n" +
 			"can be ended with kill -9 and watched. It makes an example app, and prints the commands that deploy it,\n" +
 			"change it and roll it back. With --once, runs a scripted tour and exits.",
@@ -82,10 +82,10 @@ func devCommand() *cobra.Command {
 	f.IntVar(&size.Servers, "servers", 3, "servers in each region: 1, 3 or 5")
 	f.IntVar(&size.Caches, "caches", 1, "caches in each region")
 	f.IntVar(&size.Workers, "workers", 1, "build workers in each region")
-	f.IntVar(&size.Machines, "machines", 6, "machines, dealt to the regions in turn")
+	f.IntVar(&size.Machines, "machines", 6, "number of machines, spread over the regions")
 	f.BoolVar(&once, "once", false, "run the tour and exit")
-	f.BoolVar(&empty, "empty", false, "make no example app")
-	f.StringVar(&dir, "dir", "", "where the world is kept (default: .starling/dev, then dev-2 and so on; a temporary folder with --once)")
+	f.BoolVar(&empty, "empty", false, "do not create the example app")
+	f.StringVar(&dir, "dir", "", "directory of the cluster (default: .starling/dev, then dev-2 and so on; a temporary folder with --once)")
 	f.StringVar(&example, "example", "examples/hello", "the app that the tour deploys")
 	c.AddCommand(devServeCommand())
 	return c

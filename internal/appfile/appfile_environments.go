@@ -97,7 +97,7 @@ func (e *environmentBlock) over(b appBlock, first bool) (*appBlock, error) {
 		}
 		b.Deploy = &deployBlock{}
 		if diags := gohcl.DecodeBody(hclfile.Overlay(base, e.Deploy.Body), nil, b.Deploy); diags.HasErrors() {
-			return nil, diags
+			return nil, hclfile.Explain(diags)
 		}
 	}
 	return &b, nil

@@ -50,7 +50,7 @@ func Decode(name string, src []byte, into any) (*File, error) {
 		return nil, err
 	}
 	if diags := gohcl.DecodeBody(f.Body, nil, into); diags.HasErrors() {
-		return nil, diags
+		return nil, Explain(diags)
 	}
 	return f, nil
 }
@@ -85,6 +85,9 @@ func parseNative(name string, text []byte) (*File, error) {
 	f, diags := hclsyntax.ParseConfig(text, name, hcl.InitialPos)
 	if diags.HasErrors() {
 		return nil, diags
+	}
+	if err := checkLoops(f.Body.(*hclsyntax.Body)); err != nil {
+		return nil, err
 	}
 	return &File{f, name}, nil
 }

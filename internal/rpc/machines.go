@@ -121,6 +121,12 @@ func OutputQuery(machine string, ask *starling.OutputQuery, tail int, after stri
 	if ask.Process != "" {
 		q.Set("process", ask.Process)
 	}
+	if ask.Timestamps {
+		q.Set("timestamps", "true")
+	}
+	if !ask.Since.IsZero() {
+		q.Set("since", strconv.FormatInt(ask.Since.Unix(), 10))
+	}
 	return q
 }
 

@@ -95,10 +95,17 @@ type Job struct {
 	// Running is the release that runs: a build that gives the same files gives the same artifact.
 	Running  starling.Digest `json:"running,omitzero"`
 	Secrets  SecretValues    `json:"secrets,omitempty"` // that the build names
+	Built    []EarlierBuild  `json:"built,omitempty"`   // that may be reused, newest first
 	Cache    BuildCache      `json:"cache,omitzero"`    // the app's newest that can be restored
 	Attempt  int             `json:"attempt"`
 	Lease    uint64          `json:"lease"`
 	Deadline time.Time       `json:"deadline"`
+}
+
+// EarlierBuild is what a commit gave with the same build settings.
+type EarlierBuild struct {
+	SHA      string          `json:"sha"`
+	Artifact starling.Digest `json:"artifact"`
 }
 
 // HeartbeatRequest renews a lease; to be sent every HeartbeatEvery, and when the draft has grown.
@@ -156,6 +163,7 @@ type CompleteRequest struct {
 
 	Attestation string          `json:"attestation,omitempty"` // the signed statement of the build
 	ImageDigest starling.Digest `json:"image_digest,omitzero"` // what Job.Image was resolved to
+	Reused      bool            `json:"reused,omitempty"`      // Artifact is one of Job.Built
 }
 
 // FailRequest ends a job badly.

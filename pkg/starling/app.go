@@ -56,6 +56,9 @@ type SourceSpec struct {
 	Git    string `json:"git,omitempty"`
 	Branch string `json:"branch,omitempty"`
 
+	// Paths are the files that the build depends on, as globs; a leading ! excludes. A commit that changes none is not rebuilt.
+	Paths []string `json:"paths,omitempty"`
+
 	// Image is the repository whose images may be deployed. ImageSecret names a secret that holds USER:PASSWORD for it.
 	Image       string `json:"image,omitempty"`
 	ImageSecret string `json:"image_secret,omitempty"`
@@ -287,6 +290,9 @@ func (a *App) Validate() error {
 	if err := a.checkUpgrade(); err != nil {
 		return err
 	}
+	if err := a.Source.validatePaths(); err != nil {
+		return err
+	}
 	if err := a.validateImages(); err != nil {
 		return err
 	}
@@ -335,7 +341,8 @@ func (a *App) BuildKey(sha string) string {
 		Build         *BuildSpec
 		Container     bool     `json:",omitempty"`
 		Architectures []string `json:",omitempty"`
-	}{a.Name, a.Source.Git, sha, a.Build, a.Deploy.Container != nil, a.Deploy.Architectures})
+		Paths         []string `json:",omitempty"`
+	}{a.Name, a.Source.Git, sha, a.Build, a.Deploy.Container != nil, a.Deploy.Architectures, a.Source.Paths})
 	if err != nil {
 		panic("starling: build spec cannot be marshalled: " + err.Error()) // plain data: unreachable
 	}

@@ -89,7 +89,8 @@ type Deployment struct {
 	Worker     string `json:"worker,omitempty"`
 	Lease      uint64 `json:"lease,omitempty"` // Raft index that granted the lease; 0: none
 	BuildLog   Digest `json:"build_log,omitzero"`
-	CacheHit   bool   `json:"cache_hit"` // the artifact of an earlier build was used again
+	CacheHit   bool   `json:"cache_hit"`         // the artifact of an earlier build was used again
+	Rebuild    bool   `json:"rebuild,omitempty"` // its worker must not reuse an earlier build
 	Sandboxed  bool   `json:"sandboxed"`
 	RevertedTo Digest `json:"reverted_to,omitzero"` // release that the goal went back to after a failure
 	Fence      *Fence `json:"fence,omitempty"`      // once it has failed or was cancelled

@@ -62,6 +62,7 @@ type Goal struct {
 	Generation Generation `json:"generation"`
 	Revision   uint64     `json:"revision"` // counts changes within the generation
 	Deployment string     `json:"deployment"`
+	SHA        string     `json:"sha,omitempty"` // empty if the artifact has no commit
 	Artifact   Digest     `json:"artifact"`
 	Origin     string     `json:"origin"` // region that held the artifact first
 	Stage      Stage      `json:"stage"`

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Bounds of reading what apps print on their machines.
@@ -35,6 +36,9 @@ type OutputQuery struct {
 	Tail    int    // lines before the present end, of each machine
 	Follow  bool   // go on with what is printed from now on
 	After   OutputPlace
+
+	Timestamps bool      // start each line with the second in which it was written
+	Since      time.Time // leave out earlier lines; zero: none
 }
 
 // Check refuses a query that makes no sense.

@@ -134,7 +134,7 @@ func (s *Service) machinesOf(ctx context.Context, app, region, machine string) (
 	case len(found) > 0:
 		return found, total, silent, nil
 	case len(dead) > 0:
-		return nil, 0, nil, starling.Advise(fmt.Errorf("machine %s is not alive: %w", strings.Join(dead, ", "), starling.ErrUnavailable), "starling node show %s tells since when; another machine may do", machine)
+		return nil, 0, nil, starling.Advise(fmt.Errorf("machine %s is not alive: %w", strings.Join(dead, ", "), starling.ErrUnavailable), "starling node status %s shows since when; another machine may do", machine)
 	case len(silent) > 0:
 		return nil, 0, nil, fmt.Errorf("no answer from region %s: %w: %w", strings.Join(silent, ", "), starling.ErrUnavailable, errors.Join(errs...))
 	case machine != "":

@@ -177,6 +177,14 @@ func (p *Past) Rollback(r *starling.Readiness) (ms int64, basis string) {
 	return max(1, ms), strings.Join(words, ", ")
 }
 
+// WithHealthWindow corrects an estimate that is too short for the restored release's health check. It came from other settings or apps.
+func WithHealthWindow(ms int64, basis string, restored *starling.DeploySpec) (int64, string) {
+	if window := restored.HealthWindow(); ms > 0 && ms < window.Milliseconds() {
+		return ms + window.Milliseconds(), fmt.Sprintf("%s, and the health window of %s", basis, window)
+	}
+	return ms, basis
+}
+
 // medianOwn is median of the app's own deployments, however few.
 func (p *Past) medianOwn(of func(*starling.Deployment) (int64, bool)) (int64, int) {
 	own := Past{own: p.own}

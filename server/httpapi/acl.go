@@ -58,7 +58,7 @@ type resetBody struct {
 
 func (a *api) registerACL() {
 	register(a, route{
-		method: http.MethodPost, path: "/v1/acl/bootstrap", id: "bootstrap-acl", summary: "Make the first token, an operator's; once",
+		method: http.MethodPost, path: "/v1/acl/bootstrap", id: "bootstrap-acl", summary: "Create the first operator token",
 		place: atLeader, status: http.StatusCreated,
 		demand: public(),
 	}, func(ctx context.Context, _ *none) (*secret[issuedDoc], error) {
@@ -68,7 +68,7 @@ func (a *api) registerACL() {
 		return issued(a.Backend.BootstrapToken(ctx))
 	})
 	register(a, route{
-		method: http.MethodGet, path: "/v1/acl/self", id: "get-self", summary: "Show who asks, and what their role is",
+		method: http.MethodGet, path: "/v1/acl/self", id: "get-self", summary: "Show the caller's identity and role",
 		role:   starling.ACLViewer,
 		demand: needsToken(),
 	}, func(ctx context.Context, _ *none) (*answer[selfDoc], error) {
@@ -95,7 +95,7 @@ func (a *api) registerACL() {
 		return &answer[[]tokenDoc]{index, docs}, nil
 	})
 	register(a, route{
-		method: http.MethodPost, path: "/v1/acl/tokens", id: "create-token", summary: "Make a token",
+		method: http.MethodPost, path: "/v1/acl/tokens", id: "create-token", summary: "Create a token",
 		role: starling.ACLOperator, place: atLeader, body: starling.NewToken{}, status: http.StatusCreated,
 		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*secret[issuedDoc], error) {
@@ -124,7 +124,7 @@ func (a *api) registerACL() {
 		return nothing(a.Backend.RevokeToken(ctx, callOf(ctx).actor, in.ID))
 	})
 	register(a, route{
-		method: http.MethodPost, path: "/v1/acl/reset", id: "reset-acl", summary: "Make an operator's token for who can write to this very server's disk",
+		method: http.MethodPost, path: "/v1/acl/reset", id: "reset-acl", summary: "Create an operator token for a caller who can write to this server's data directory",
 		body: resetBody{}, status: http.StatusCreated,
 		demand: public(),
 	}, func(ctx context.Context, _ *none) (*secret[issuedDoc], error) {

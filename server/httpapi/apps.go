@@ -118,7 +118,7 @@ func (a *api) registerApps() {
 		demand: needsInspect((*api).onApp),
 	}, a.listReleases)
 	register(a, route{
-		method: http.MethodGet, path: "/v1/apps/{app}/goal", id: "get-goal", summary: "Show what an app's machines are to run",
+		method: http.MethodGet, path: "/v1/apps/{app}/goal", id: "get-goal", summary: "Show the release that an app's machines should run",
 		role: starling.ACLViewer, place: atApp, consistent: true,
 		demand: needsInspect((*api).onApp),
 	}, a.getGoal)
@@ -130,9 +130,9 @@ func (a *api) registerApps() {
 		demand: needsAct(starling.ActDeploy, byApp(rights.App.ToRollBack)),
 	}, a.rollback)
 	for order, summary := range map[starling.Order]string{
-		starling.OrderRestart: "Start an app's release anew on all its machines, in waves",
-		starling.OrderStop:    "Take an app away from all its machines, in waves, until it is started or deployed",
-		starling.OrderStart:   "Run a stopped app again where it ran, in waves",
+		starling.OrderRestart: "Restart an app on all machines, in waves",
+		starling.OrderStop:    "Stop an app on all machines, in waves, until it is started or deployed",
+		starling.OrderStart:   "Start a stopped app, in waves",
 		starling.OrderDelete:  "Take an app away from all its machines, in waves, and then forget it",
 	} {
 		demand := needsAct(starling.ActDeploy, (*api).onApp)

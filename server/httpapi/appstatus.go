@@ -10,7 +10,7 @@ import (
 
 type (
 	appStatusRead struct {
-		App string `query:"app" doc:"Of this app only"`
+		App string `query:"app" doc:"Only this app"`
 	}
 	repositoryRead struct {
 		App string `path:"app"`
@@ -24,7 +24,7 @@ type (
 func (a *api) registerAppStatus() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/status/apps", id: "list-app-statuses", role: starling.ACLViewer,
-		summary: "Tell of each app what runs where, how well, since when, by whom, and what waits",
+		summary: "List each app's release, health and pending deployments",
 		demand:  needsRead(),
 	}, func(ctx context.Context, in *appStatusRead) (*answer[*starling.AppStatusList], error) {
 		all, err := a.Backend.AppStatuses(ctx, in.App)
@@ -35,12 +35,12 @@ func (a *api) registerAppStatus() {
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}/repository", id: "get-repository", role: starling.ACLDeployer, place: atApp,
-		summary: "List the branches, tags and newest commits that there are to deploy",
+		summary: "List the repository's branches, tags and latest commits",
 		demand:  needsAct(starling.ActDeploy, (*api).onApp),
 	}, a.repository)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/commits", id: "list-commits", role: starling.ACLViewer,
-		summary: "Tell subject and author of deployments' commits; those that cannot be found now are left out",
+		summary: "Get the subject and author of deployments' commits, omitting those that cannot be found",
 		demand:  needsRead(),
 	}, a.commits)
 }

@@ -50,7 +50,7 @@ func (a *api) registerAudit() {
 		return &answer[starling.AuditStatus]{a.Backend.Leader().Index, a.Auditor.AuditStatus()}, nil
 	})
 	register(a, route{
-		method: http.MethodPut, path: "/v1/audit", id: "enable-audit", summary: "Begin this region's audit trail, for good, or change its retention",
+		method: http.MethodPut, path: "/v1/audit", id: "enable-audit", summary: "Enable this region's audit trail permanently, or change its retention",
 		role: starling.ACLOperator, place: atLeader, body: starling.AuditRetention{}, keyed: true,
 		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*answer[starling.AuditStatus], error) {

@@ -10,7 +10,7 @@ import (
 func (a *api) registerCertificates() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/operator/certificates", id: "get-certificates",
-		summary: "Show whom this region's processes trust, who signed for them, and what expires when",
+		summary: "Show the trusted CAs, issuers and expiry dates of this region's agents",
 		role:    starling.ACLOperator, place: atLeader,
 		demand: needsRole(),
 	}, func(context.Context, *none) (*answer[*starling.CertificateStatus], error) {

@@ -66,7 +66,7 @@ func (a *api) registerCluster() {
 		return &answer[*starling.Takeover]{a.Backend.Leader().Index, tk}, nil
 	})
 	register(a, route{
-		method: http.MethodGet, path: "/v1/warnings", id: "list-warnings", summary: "List what an operator should see to",
+		method: http.MethodGet, path: "/v1/warnings", id: "list-warnings", summary: "List warnings for operators",
 		role: starling.ACLViewer, place: atLeader,
 		demand: needsRead(),
 	}, func(ctx context.Context, in *listRead) (*answer[[]starling.Warning], error) {
@@ -82,7 +82,7 @@ func (a *api) registerCluster() {
 		demand: needsRead(),
 	}, a.events)
 	register(a, route{
-		method: http.MethodGet, path: "/v1/metrics", id: "get-metrics", summary: "Read this server's metrics, in Prometheus' text form",
+		method: http.MethodGet, path: "/v1/metrics", id: "get-metrics", summary: "Read this server's metrics, in the Prometheus text format",
 		role:   starling.ACLViewer,
 		demand: needsRead(),
 	}, func(context.Context, *none) (*huma.StreamResponse, error) {
@@ -106,11 +106,11 @@ func (a *api) registerOpen() {
 		return &answer[starling.LeaderStatus]{l.Index, l}, nil
 	})
 	register(a, route{
-		method: http.MethodGet, path: "/healthz", id: "healthz", summary: "Tell that this process serves",
+		method: http.MethodGet, path: "/healthz", id: "healthz", summary: "Check that this server is running",
 		demand: public(),
 	}, func(context.Context, *none) (*textAnswer, error) { return text("ok"), nil })
 	register(a, route{
-		method: http.MethodGet, path: "/readyz", id: "readyz", summary: "Tell whether this region has a leader and this server takes its part",
+		method: http.MethodGet, path: "/readyz", id: "readyz", summary: "Check that this region has a leader and this server is ready",
 		demand: public(),
 	}, func(context.Context, *none) (*textAnswer, error) {
 		if a.Backend.Leader().Name == "" {

@@ -31,7 +31,7 @@ func document(d *starling.Deployment) deploymentDoc {
 type (
 	deploymentList struct {
 		Blocking
-		App    string `query:"app" doc:"Of this app only"`
+		App    string `query:"app" doc:"Only this app"`
 		Active bool   `query:"active" doc:"Only those that have not ended"`
 		Before string `query:"before" doc:"Go on after this deployment"`
 		Limit  int    `query:"limit" doc:"1 to 1000; 100 unless given"`
@@ -73,7 +73,7 @@ func (a *api) registerDeployments() {
 		demand: needsRead(),
 	}, a.listDeployments)
 	register(a, route{
-		method: http.MethodPost, path: "/v1/deployments", id: "submit", summary: "Deploy a commit or an artifact of an app",
+		method: http.MethodPost, path: "/v1/deployments", id: "submit", summary: "Deploy a commit, an image or an artifact",
 		role: starling.ACLDeployer, place: atSubmitted, body: starling.Submission{}, keyed: true,
 		demand: needsAct(starling.ActDeploy, withSource((*api).onAppInBody)),
 	}, a.submit)
@@ -83,22 +83,22 @@ func (a *api) registerDeployments() {
 		demand: needsInspect((*api).onDeploymentsApp),
 	}, a.getDeployment)
 	register(a, route{
-		method: http.MethodGet, path: "/v1/deployments/{id}/logs", id: "get-build-log", summary: "Read or follow a deployment's log, of its builds and hooks",
+		method: http.MethodGet, path: "/v1/deployments/{id}/logs", id: "get-build-log", summary: "Read or follow a deployment's build and hook logs",
 		role: starling.ACLViewer, place: atDeployment,
 		demand: needsInspect((*api).onDeploymentsApp),
 	}, a.readLog)
 	register(a, route{
-		method: http.MethodGet, path: "/v1/deployments/{id}/why", id: "explain-deployment", summary: "Tell what a deployment waits for, where its bytes came from, and what bounded a machine",
+		method: http.MethodGet, path: "/v1/deployments/{id}/why", id: "explain-deployment", summary: "Explain what a deployment is waiting for, where its bytes came from, and a machine's bottleneck",
 		role: starling.ACLViewer, place: atDeployment, anywhere: true,
 		demand: needsInspect((*api).onDeploymentsApp),
 	}, a.why)
 	register(a, route{
-		method: http.MethodGet, path: "/v1/deployments/{id}/cells", id: "list-deployment-cells", summary: "Show how each cell of machines stands with a deployment under way",
+		method: http.MethodGet, path: "/v1/deployments/{id}/cells", id: "list-deployment-cells", summary: "Show an active deployment's progress in each cell",
 		role: starling.ACLViewer, place: atDeployment,
 		demand: needsInspect((*api).onDeploymentsApp),
 	}, a.deploymentCells)
 	register(a, route{
-		method: http.MethodGet, path: "/v1/deployments/{id}/curve", id: "get-deployment-curve", summary: "Show how the artifact came to the machines over time, as far as the home's leader remembers",
+		method: http.MethodGet, path: "/v1/deployments/{id}/curve", id: "get-deployment-curve", summary: "Show the artifact's distribution over time, while the home region's leader has it in memory",
 		role: starling.ACLViewer, place: atDeployment,
 		demand: needsInspect((*api).onDeploymentsApp),
 	}, func(ctx context.Context, in *curveRead) (*answer[[]starling.CurvePoint], error) {

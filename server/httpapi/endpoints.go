@@ -38,7 +38,7 @@ type targetGroup struct {
 func (a *api) registerEndpoints() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}/endpoints", id: "list-endpoints",
-		summary: "List who serves an app now, in all regions: an address and a port for each machine, and each process of an app that has several", role: starling.ACLViewer,
+		summary: "List an app's addresses and ports in all regions, for each machine and process", role: starling.ACLViewer,
 		demand: needsInspect((*api).onApp),
 	}, a.listEndpoints)
 }

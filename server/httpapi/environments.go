@@ -28,7 +28,7 @@ type appNamed struct {
 func (a *api) registerEnvironments() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}/environments", id: "list-environments",
-		summary: "Show what each environment of an app's family runs, and what is ahead of what",
+		summary: "Show what each environment of an app runs, and the commits between them",
 		role:    starling.ACLViewer, place: atLeader, anywhere: true,
 		demand: needsRead(),
 	}, func(ctx context.Context, in *familyRead) (*answer[[]starling.EnvironmentStatus], error) {
@@ -36,7 +36,7 @@ func (a *api) registerEnvironments() {
 		return &answer[[]starling.EnvironmentStatus]{a.Backend.Leader().Index, visible(ctx, a, all, func(e starling.EnvironmentStatus) string { return e.App })}, err
 	})
 	register(a, route{
-		method: http.MethodPost, path: "/v1/apps/{app}/check", id: "check-app", summary: "Refuse an app as PUT would; nothing changes",
+		method: http.MethodPost, path: "/v1/apps/{app}/check", id: "check-app", summary: "Validate an app without changing anything",
 		role: starling.ACLDeployer, place: atApplied, body: starling.App{}, reads: true, status: http.StatusNoContent,
 		demand: needsSpecChange(),
 	}, func(ctx context.Context, in *appNamed) (*struct{}, error) {

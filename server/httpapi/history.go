@@ -37,18 +37,18 @@ type (
 func (a *api) registerHistory() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}/history", id: "get-history",
-		summary: "Tell who deployed what, when and from where, and what each deployment changed, newest first",
+		summary: "List an app's deployment history and changes, newest first",
 		role:    starling.ACLViewer, place: atApp, consistent: true,
 		demand: needsInspect((*api).onApp),
 	}, a.history)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}/diff", id: "diff-deployments",
-		summary: "Tell what lies between two deployments: fields of the spec, and commits", role: starling.ACLViewer, place: atApp,
+		summary: "Compare the settings and commits of two deployments", role: starling.ACLViewer, place: atApp,
 		demand: needsInspect((*api).onApp),
 	}, a.diff)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/deployments/{id}/provenance", id: "get-provenance",
-		summary: "Tell who built a deployment's artifact, from what, and who signed it", role: starling.ACLViewer, place: atDeployment,
+		summary: "Show who built and signed a deployment's artifact, and from which source", role: starling.ACLViewer, place: atDeployment,
 		demand: needsInspect((*api).onDeploymentsApp),
 	}, a.provenance)
 }

@@ -30,14 +30,14 @@ func (a *api) registerKeys() {
 		return &answer[*starling.Keyring]{a.Backend.Leader().Index, ring}, err
 	})
 	register(a, route{
-		method: http.MethodPost, path: "/v1/webhooks/{name}/rotate", id: "rotate-webhook", summary: "Give a webhook another secret; the old one is believed for a while",
+		method: http.MethodPost, path: "/v1/webhooks/{name}/rotate", id: "rotate-webhook", summary: "Rotate a webhook's secret; both secrets are accepted during the overlap",
 		role: starling.ACLOperator, place: atLeader, body: starling.SecretRotation{},
 		demand: needsRole(),
 	}, func(ctx context.Context, in *webhookName) (*secret[*starling.RotatedSecret], error) {
 		return rotateSecret(ctx, in.Name, a.Backend.RotateWebhook)
 	})
 	register(a, route{
-		method: http.MethodPost, path: "/v1/sinks/{name}/rotate", id: "rotate-sink", summary: "Give a sink another secret; the old one signs beside it for a while",
+		method: http.MethodPost, path: "/v1/sinks/{name}/rotate", id: "rotate-sink", summary: "Rotate a sink's secret; both secrets sign during the overlap",
 		role: starling.ACLOperator, place: atLeader, body: starling.SecretRotation{},
 		demand: needsRole(),
 	}, func(ctx context.Context, in *sinkName) (*secret[*starling.RotatedSecret], error) {

@@ -64,7 +64,7 @@ func documentJoinToken(k *starling.JoinToken) joinTokenDoc {
 
 func (a *api) registerNodes() {
 	register(a, route{
-		method: http.MethodGet, path: "/v1/ailments", id: "list-ailments", summary: "List the apps that are not well now though their deployments went well, in all regions",
+		method: http.MethodGet, path: "/v1/ailments", id: "list-ailments", summary: "List apps that became unhealthy after a successful deployment, in all regions",
 		role: starling.ACLViewer, place: atLeader,
 		demand: needsRead(),
 	}, func(ctx context.Context, in *listRead) (*answer[[]starling.Ailment], error) {
@@ -107,7 +107,7 @@ func (a *api) registerNodes() {
 		return &answer[*starling.NodeDetail]{a.Backend.Leader().Index, d}, nil
 	})
 	register(a, route{
-		method: http.MethodDelete, path: "/v1/nodes/{name}", id: "remove-node", summary: "Forget a machine",
+		method: http.MethodDelete, path: "/v1/nodes/{name}", id: "remove-node", summary: "Remove a machine",
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
 		demand: needsRole(),
 	}, func(ctx context.Context, in *nodeRemoval) (*none, error) {
@@ -128,7 +128,7 @@ func (a *api) registerNodes() {
 	})
 	a.registerStanding("drain", "Stop all apps on a machine, and keep it empty until that is taken back", starling.StandingDraining, needsAct(starling.ActOperate, (*api).onRegion))
 	a.registerStanding("cordon", "Exclude a machine from deployments and leave its apps running", starling.StandingDraining, needsAct(starling.ActOperate, (*api).onRegion))
-	a.registerStanding("revoke", "Make a machine's certificates void", starling.StandingRevoked, needsRole())
+	a.registerStanding("revoke", "Revoke a machine's certificates", starling.StandingRevoked, needsRole())
 }
 
 // registerStanding adds a change of a machine's standing, and of it back to active.
@@ -183,7 +183,7 @@ func (a *api) registerCells() {
 		return &answer[[]starling.CacheStatus]{index, list(a.Backend.Caches())}, nil
 	})
 	register(a, route{
-		method: http.MethodPost, path: "/v1/operator/gossip/rotate-cell", id: "rotate-cell", summary: "Give a cell, or all, another gossip key",
+		method: http.MethodPost, path: "/v1/operator/gossip/rotate-cell", id: "rotate-cell", summary: "Rotate the gossip key of one cell or of all",
 		role: starling.ACLOperator, place: atLeader, body: rotateBody{}, status: http.StatusNoContent,
 		demand: needsAct(starling.ActOperate, (*api).onRegion),
 	}, func(ctx context.Context, _ *none) (*none, error) {
@@ -213,7 +213,7 @@ func (a *api) registerJoining() {
 		return &answer[[]joinTokenDoc]{index, docs}, nil
 	})
 	register(a, route{
-		method: http.MethodPost, path: "/v1/join-tokens", id: "create-join-token", summary: "Make a token with which machines enrol; it is shown this once",
+		method: http.MethodPost, path: "/v1/join-tokens", id: "create-join-token", summary: "Create a join token; it is returned only once",
 		role: starling.ACLOperator, place: atLeader, body: starling.NewJoinToken{}, status: http.StatusCreated,
 		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*secret[issuedJoinDoc], error) {
@@ -229,7 +229,7 @@ func (a *api) registerJoining() {
 		return &secret[issuedJoinDoc]{"no-store", issuedJoinDoc{documentJoinToken(&k.JoinToken), k.Text}}, nil
 	})
 	register(a, route{
-		method: http.MethodDelete, path: "/v1/join-tokens/{id}", id: "revoke-join-token", summary: "Revoke a join token; machines that came with it stay",
+		method: http.MethodDelete, path: "/v1/join-tokens/{id}", id: "revoke-join-token", summary: "Revoke a join token; machines that enrolled with it stay",
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
 		demand: needsRole(),
 	}, func(ctx context.Context, in *tokenID) (*none, error) {

@@ -74,7 +74,7 @@ func (a *api) registerOperator() {
 		return &answer[joinAnswer]{a.Backend.Leader().Index, joinAnswer{n}}, nil
 	})
 	register(a, route{
-		method: http.MethodPost, path: "/v1/operator/force-leave", id: "force-leave", summary: "Declare a failed member gone for good",
+		method: http.MethodPost, path: "/v1/operator/force-leave", id: "force-leave", summary: "Permanently remove a failed member",
 		role: starling.ACLOperator, body: leaveBody{}, status: http.StatusNoContent,
 		demand: needsAct(starling.ActOperate, (*api).onRegion),
 	}, func(ctx context.Context, _ *none) (*none, error) {
@@ -88,14 +88,14 @@ func (a *api) registerOperator() {
 		return nothing(a.Backend.ForceLeave(ctx, body.Name))
 	})
 	register(a, route{
-		method: http.MethodPost, path: "/v1/operator/leave", id: "leave", summary: "Take this very server out of its region for good, and stop it",
+		method: http.MethodPost, path: "/v1/operator/leave", id: "leave", summary: "Permanently remove this server from its region, and stop it",
 		role: starling.ACLOperator, status: http.StatusNoContent,
 		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*none, error) {
 		return nothing(a.Backend.LeaveServer(ctx, callOf(ctx).actor))
 	})
 	register(a, route{
-		method: http.MethodPost, path: "/v1/operator/reseal", id: "reseal", summary: "Seal this region's secrets with the first key of its servers' seal_key_file",
+		method: http.MethodPost, path: "/v1/operator/reseal", id: "reseal", summary: "Re-encrypt this region's secrets with the first key in seal_key_file",
 		role: starling.ACLOperator, place: atLeader,
 		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*answer[*starling.Resealed], error) {
@@ -111,7 +111,7 @@ func (a *api) registerOperator() {
 // registerRepair adds what shows how the servers are and what brings a region back.
 func (a *api) registerRepair() {
 	register(a, route{
-		method: http.MethodGet, path: "/v1/operator/autopilot/health", id: "get-server-health", summary: "Show how the servers are, as the leader sees them",
+		method: http.MethodGet, path: "/v1/operator/autopilot/health", id: "get-server-health", summary: "Show the servers' health as the leader sees it",
 		role: starling.ACLOperator, place: atLeader,
 		demand: needsAct(starling.ActOperate, (*api).onRegion),
 	}, func(ctx context.Context, _ *Stale) (*answer[starling.RaftHealth], error) {
@@ -130,7 +130,7 @@ func (a *api) registerRepair() {
 		demand: needsRole(),
 	}, a.saveSnapshot)
 	register(a, route{
-		method: http.MethodPut, path: "/v1/operator/snapshot", id: "restore-snapshot", summary: "Put a saved state in place of this region's",
+		method: http.MethodPut, path: "/v1/operator/snapshot", id: "restore-snapshot", summary: "Restore this region's state from a snapshot",
 		role: starling.ACLOperator, place: atLeader, stream: true, maxBytes: maxSnapshotBytes,
 		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*answer[*starling.SnapshotInfo], error) {
@@ -143,7 +143,7 @@ func (a *api) registerRepair() {
 	})
 	// A route of its own: an older server would ignore a parameter, and restore.
 	register(a, route{
-		method: http.MethodPut, path: "/v1/operator/snapshot/preview", id: "preview-restore", summary: "List what restoring a saved state would lose, revert and keep",
+		method: http.MethodPut, path: "/v1/operator/snapshot/preview", id: "preview-restore", summary: "List what restoring a snapshot would lose, revert and keep",
 		role: starling.ACLOperator, place: atLeader, stream: true, maxBytes: maxSnapshotBytes,
 		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*answer[*starling.SnapshotInfo], error) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -18,13 +19,15 @@ import (
 const maxRunInputBytes = 64 << 30
 
 type outputRead struct {
-	App     string `path:"app"`
-	Follow  bool   `query:"follow" doc:"Go on with what is printed from now on"`
-	Tail    int    `query:"tail" default:"100" doc:"Lines before that, of each machine: 0 to 10000"`
-	Machine string `query:"machine" doc:"Of this machine only"`
-	Region  string `query:"region" doc:"Of machines of this region only"`
-	Process string `query:"process" doc:"Of this process of the app only, or of a copy of it, as web.2"`
-	Accept  string `header:"Accept" doc:"With text/event-stream it comes as server-sent events: machines {machines}, text {region, machine, text}, note {region, machine, note}, and end"`
+	App        string    `path:"app"`
+	Follow     bool      `query:"follow" doc:"Keep sending new lines"`
+	Tail       int       `query:"tail" default:"100" doc:"Number of recent lines from each machine: 0 to 10000"`
+	Machine    string    `query:"machine" doc:"Only this machine"`
+	Region     string    `query:"region" doc:"Only machines in this region"`
+	Process    string    `query:"process" doc:"Only this process or copy, such as web or web.2"`
+	Timestamps bool      `query:"timestamps" doc:"Start each line with its time, in UTC"`
+	Since      time.Time `query:"since" doc:"Leave out lines that were written before this time"`
+	Accept     string    `header:"Accept" doc:"With text/event-stream it comes as server-sent events: machines {machines}, text {region, machine, text}, note {region, machine, note}, and end"`
 	// For event streams.
 	LastEventID string `header:"Last-Event-ID" doc:"Of an event stream: go on after this piece, by its id"`
 	After       string `query:"after" doc:"The same, for callers that cannot set headers"`
@@ -36,13 +39,13 @@ type runWrite struct {
 
 func (a *api) registerRunning() {
 	register(a, route{
-		method: http.MethodGet, path: "/v1/apps/{app}/logs", id: "read-app-output", summary: "Read or follow what an app prints, on all its machines or one",
+		method: http.MethodGet, path: "/v1/apps/{app}/logs", id: "read-app-output", summary: "Read or follow an app's output",
 		role:   starling.ACLViewer,
 		demand: needsInspect((*api).onApp),
 	}, a.readOutput)
 	register(a, route{
 		method: http.MethodPost, path: "/v1/apps/{app}/run", id: "run-beside-app",
-		summary: "Run a command once beside an app. The body is one line of JSON, after which may come standard input as it is. The answer is a stream of server-sent events: began {region, machine, deployment}, " +
+		summary: "Run a one-off command in an app's environment. The body is one line of JSON, after which may come standard input as it is. The answer is a stream of server-sent events: began {region, machine, deployment}, " +
 			"stdout and stderr {text} or {base64}, and ended {status, reason}. The command ends with the request",
 		role: starling.ACLDeployer, place: atApp, stream: true, duplex: true, maxBytes: maxRunInputBytes,
 		demand: needsAct(starling.ActRun, byApp(rights.App.ToRun)),
@@ -55,7 +58,8 @@ func (a *api) readOutput(ctx context.Context, in *outputRead) (*huma.StreamRespo
 	if err != nil {
 		return nil, err
 	}
-	q := starling.OutputQuery{App: in.App, Region: in.Region, Machine: in.Machine, Process: in.Process, Tail: in.Tail, Follow: in.Follow, After: at}
+	q := starling.OutputQuery{App: in.App, Region: in.Region, Machine: in.Machine, Process: in.Process, Tail: in.Tail, Follow: in.Follow, After: at,
+		Timestamps: in.Timestamps, Since: in.Since}
 	if err := q.Check(); err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ type approvalBody struct {
 
 func (a *api) registerPlans() {
 	register(a, route{
-		method: http.MethodPost, path: "/v1/apps/{app}/plan", id: "plan-app", summary: "Tell what a submission would do; nothing changes",
+		method: http.MethodPost, path: "/v1/apps/{app}/plan", id: "plan-app", summary: "Show what a submission would do, without changing anything",
 		role: starling.ACLViewer, place: atApplied, body: starling.PlanRequest{}, reads: true,
 		demand: needsInspect(withSource((*api).onApp)),
 	}, a.plan)
@@ -35,7 +35,7 @@ func (a *api) registerPlans() {
 	}, a.deploymentPlan)
 	register(a, route{
 		method: http.MethodPost, path: "/v1/deployments/{id}/approve", id: "approve-deployment",
-		summary: "Let a deployment roll out, by the hash of the plan that was shown",
+		summary: "Approve a deployment by the hash of its plan",
 		role:    starling.ACLApprover, place: atDeployment, body: approvalBody{},
 		demand: needsAct(starling.ActApprove, (*api).toApprove),
 	}, a.approve)

@@ -42,12 +42,12 @@ func (a *api) registerRoom() {
 		return &answer[*starling.Retention]{a.Backend.Leader().Index, r}, err
 	})
 	register(a, route{
-		method: http.MethodPut, path: "/v1/apps/{app}/quota", id: "set-quota", summary: "Replace an app's quota, and tell what that deletes",
+		method: http.MethodPut, path: "/v1/apps/{app}/quota", id: "set-quota", summary: "Replace an app's quota, and list what that deletes",
 		role: starling.ACLOperator, place: atApp, body: starling.Quota{}, keyed: true,
 		demand: needsAct(starling.ActOperate, (*api).onApp),
 	}, a.setQuota)
 	register(a, route{
-		method: http.MethodPost, path: "/v1/apps/{app}/move", id: "move-app", summary: "Begin to make another region an app's home",
+		method: http.MethodPost, path: "/v1/apps/{app}/move", id: "move-app", summary: "Start moving an app to another home region",
 		role: starling.ACLOperator, place: atApp, body: moveBody{}, status: http.StatusAccepted, keyed: true,
 		demand: needsAct(starling.ActOperate, (*api).toMove),
 	}, func(ctx context.Context, in *roomOf) (*none, error) {

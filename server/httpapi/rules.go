@@ -33,7 +33,7 @@ type (
 
 func (a *api) registerRights() {
 	register(a, route{
-		method: http.MethodGet, path: "/v1/acl/rules", id: "get-rules", summary: "Show the rules that give rights to groups and people",
+		method: http.MethodGet, path: "/v1/acl/rules", id: "get-rules", summary: "Show the permission rules",
 		role: starling.ACLOperator, place: atLeader,
 		demand: needsRole(),
 	}, func(ctx context.Context, _ *Conditional) (out *tagged[starling.RuleSet], err error) {
@@ -47,7 +47,7 @@ func (a *api) registerRights() {
 		demand: needsRole(),
 	}, a.applyRules)
 	register(a, route{
-		method: http.MethodPost, path: "/v1/acl/check", id: "check-rights", summary: "Tell who may do an act, and why; nothing changes",
+		method: http.MethodPost, path: "/v1/acl/check", id: "check-rights", summary: "Show who has a permission, and why",
 		role: starling.ACLViewer, place: atLeader, body: starling.RightsQuery{}, reads: true,
 		demand: needsRead(),
 	}, a.checkRights)

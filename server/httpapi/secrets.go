@@ -41,7 +41,7 @@ func (a *api) registerSecrets() {
 	})
 	register(a, route{
 		method: http.MethodPut, path: "/v1/apps/{app}/secrets/{name}", id: "set-secret",
-		summary: "Give a secret of an app the value that is the body; deployments from now on run with it, and no answer ever tells it",
+		summary: "Set a secret to the request body. Later deployments use it, and the API never returns it",
 		role:    starling.ACLDeployer, place: atApp, raw: true, maxBytes: starling.MaxSecretBytes,
 		demand: needsAct(starling.ActChangeSpec, (*api).onApp),
 	}, func(ctx context.Context, in *secretValue) (*answer[*starling.SecretStatus], error) {
@@ -52,7 +52,7 @@ func (a *api) registerSecrets() {
 		return &answer[*starling.SecretStatus]{a.Backend.Leader().Index, s}, nil
 	})
 	register(a, route{
-		method: http.MethodDelete, path: "/v1/apps/{app}/secrets/{name}", id: "delete-secret", summary: "Forget a secret that nothing runs with any more",
+		method: http.MethodDelete, path: "/v1/apps/{app}/secrets/{name}", id: "delete-secret", summary: "Delete a secret that is no longer in use",
 		role: starling.ACLDeployer, place: atApp, status: http.StatusNoContent,
 		demand: needsAct(starling.ActChangeSpec, (*api).onApp),
 	}, func(ctx context.Context, in *secretWrite) (*none, error) {

@@ -20,7 +20,7 @@ type signOutBody struct {
 
 func (a *api) registerSessions() {
 	register(a, route{
-		method: http.MethodGet, path: "/v1/sign-in", id: "get-sign-in", summary: "Show with which identity provider people sign in",
+		method: http.MethodGet, path: "/v1/sign-in", id: "get-sign-in", summary: "Show the identity provider",
 		demand: public(),
 	}, func(context.Context, *none) (*secret[starling.SignInOffer], error) {
 		if a.Sessions == nil {
@@ -49,7 +49,7 @@ func (a *api) registerSessions() {
 		return unstored(a.Sessions.Device(ctx))
 	})
 	register(a, route{
-		method: http.MethodPost, path: "/v1/sessions", id: "open-session", summary: "Finish a sign-in, renew a session, or begin one for a job of CI",
+		method: http.MethodPost, path: "/v1/sessions", id: "open-session", summary: "Finish a sign-in, renew a session, or start one for a CI job",
 		body: starling.SessionProof{}, maxBytes: maxProofBytes, reads: true,
 		demand: public(),
 	}, a.openSession)
@@ -68,7 +68,7 @@ func (a *api) registerSessions() {
 		}))
 	})
 	register(a, route{
-		method: http.MethodPost, path: "/v1/acl/sessions/revoke", id: "revoke-sessions", summary: "End a session, or all of a person",
+		method: http.MethodPost, path: "/v1/acl/sessions/revoke", id: "revoke-sessions", summary: "Revoke a session, or all sessions of a person",
 		role: starling.ACLOperator, place: atLeader, body: starling.SessionChoice{}, status: http.StatusNoContent,
 		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*none, error) {

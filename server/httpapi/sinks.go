@@ -51,7 +51,7 @@ type sinkName struct {
 
 func (a *api) registerSinks() {
 	register(a, route{
-		method: http.MethodGet, path: "/v1/sinks", id: "list-sinks", summary: "Show who is told of this region's deployments, and how far they have been told",
+		method: http.MethodGet, path: "/v1/sinks", id: "list-sinks", summary: "List this region's notification sinks and their delivery status",
 		role: starling.ACLOperator, place: atLeader,
 		demand: needsRole(),
 	}, func(ctx context.Context, in *listRead) (*answer[[]sinkDoc], error) {
@@ -67,7 +67,7 @@ func (a *api) registerSinks() {
 		return &answer[[]sinkDoc]{index, docs}, nil
 	})
 	register(a, route{
-		method: http.MethodPost, path: "/v1/sinks", id: "create-sink", summary: "Tell a webhook, Slack, GitHub or GitLab of what becomes of this region's deployments",
+		method: http.MethodPost, path: "/v1/sinks", id: "create-sink", summary: "Send this region's deployment events to a webhook, Slack, GitHub or GitLab",
 		role: starling.ACLOperator, place: atLeader, body: starling.NewSink{}, status: http.StatusCreated,
 		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*secret[issuedSinkDoc], error) {
@@ -87,7 +87,7 @@ func (a *api) registerSinks() {
 		return &secret[issuedSinkDoc]{"no-store", issuedSinkDoc{documentSink(&starling.SinkStatus{Sink: k.Sink}), k.Secret}}, nil
 	})
 	register(a, route{
-		method: http.MethodPost, path: "/v1/sinks/{name}/test", id: "try-sink", summary: "Send a sink one message now, and say what became of it",
+		method: http.MethodPost, path: "/v1/sinks/{name}/test", id: "try-sink", summary: "Send a test notification and return the result",
 		role: starling.ACLOperator, place: atLeader,
 		demand: needsRole(),
 	}, func(ctx context.Context, in *sinkName) (*answer[*starling.SinkTrial], error) {
@@ -98,7 +98,7 @@ func (a *api) registerSinks() {
 		return &answer[*starling.SinkTrial]{a.Backend.Leader().Index, trial}, nil
 	})
 	register(a, route{
-		method: http.MethodDelete, path: "/v1/sinks/{name}", id: "delete-sink", summary: "Tell a sink no more; what it was still to be told is forgotten",
+		method: http.MethodDelete, path: "/v1/sinks/{name}", id: "delete-sink", summary: "Delete a sink and discard its pending notifications",
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
 		demand: needsRole(),
 	}, func(ctx context.Context, in *sinkName) (*none, error) {

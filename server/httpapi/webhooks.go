@@ -149,7 +149,7 @@ func (a *api) registerWebhooks() {
 		return &answer[[]webhookDoc]{index, docs}, nil
 	})
 	register(a, route{
-		method: http.MethodPost, path: "/v1/webhooks", id: "create-webhook", summary: "Let pushes to repositories deploy apps of this region; the secret is shown this once",
+		method: http.MethodPost, path: "/v1/webhooks", id: "create-webhook", summary: "Let pushes to repositories deploy apps of this region; the secret is returned only once",
 		role: starling.ACLOperator, place: atLeader, body: starling.NewWebhook{}, status: http.StatusCreated,
 		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*secret[issuedWebhookDoc], error) {
@@ -168,7 +168,7 @@ func (a *api) registerWebhooks() {
 		return &secret[issuedWebhookDoc]{"no-store", issuedWebhookDoc{documentWebhook(&w.Webhook), w.Path, w.Secret}}, nil
 	})
 	register(a, route{
-		method: http.MethodDelete, path: "/v1/webhooks/{name}", id: "delete-webhook", summary: "Forget a webhook",
+		method: http.MethodDelete, path: "/v1/webhooks/{name}", id: "delete-webhook", summary: "Delete a webhook",
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
 		demand: needsRole(),
 	}, func(ctx context.Context, in *webhookName) (*none, error) {
@@ -176,7 +176,7 @@ func (a *api) registerWebhooks() {
 	})
 	// No token: the signature says who it is.
 	register(a, route{
-		method: http.MethodPost, path: "/v1/hooks/{name}", id: "receive-push", summary: "Tell a webhook of a push, as GitHub, GitLab or anybody with its secret",
+		method: http.MethodPost, path: "/v1/hooks/{name}", id: "receive-push", summary: "Receive a push event from GitHub, GitLab or another sender that has the secret",
 		place: atLeader, raw: true, media: "application/json", maxBytes: starling.MaxPushBodyBytes, keyed: true, guard: a.guardPush,
 		demand: public(),
 	}, func(ctx context.Context, in *webhookName) (*answer[*starling.PushOutcome], error) {

@@ -31,7 +31,7 @@ function LiveMark() {
     <span class={`live live-${s}`} role="status" data-standing={s} title={`events up to ${position.value || 'none yet'}`}>
       <i aria-hidden="true" />
       {text}
-      {gaps.value > 0 && <span class="gapmark" title="Some events were gone when the page came back; everything was read anew">{gaps.value} gap{gaps.value > 1 ? 's' : ''}</span>}
+      {gaps.value > 0 && <span class="gapmark" title="Some events were missed while disconnected; the page has reloaded its data">{gaps.value} gap{gaps.value > 1 ? 's' : ''}</span>}
     </span>
   )
 }

@@ -139,7 +139,7 @@ test('a release whose health check fails is seen to fail and to be reverted', { 
   await page.locator('.ending').filter({ hasText: 'Machines went back to' }).waitFor()
   await page.locator('.samples li').filter({ hasText: /machine-\d[^]*this release is broken/ }).first().waitFor()
   assert.match(await page.locator('.ending').innerText(), /more than the 0% allowed/)
-  assert.match(await page.locator('.verdict').innerText(), /^It failed while rolling out: machines were sent back/)
+  assert.match(await page.locator('.verdict').innerText(), /^It failed while rolling out: machines were reverted/)
   assert.equal((await panels(page))[0], 'What failed')
   await page.locator('.went-back').filter({ hasText: /v1.*Ada/ }).waitFor()
   assert.equal(await page.locator('[data-action=rollback]').count(), 0, 'it would take the good release back')
@@ -346,7 +346,7 @@ test('machines that are away, and those from which the app is taken, are named',
   const second = await submit('search', 'v5.2')
   await page.goto(`${addr}/ui/deployments/${second.id}`)
   await phase(page, 'succeeded')
-  await page.locator('.others').filter({ hasText: 'Stopped on 3 of 3 that are no targets any more' }).waitFor()
+  await page.locator('.others').filter({ hasText: 'Stopped on 3 of 3 that are no longer targets' }).waitFor()
   await shoot(page, 'leaving-light')
   again.push(restart(gone))
   stayedHome(seen, addr)
@@ -422,7 +422,7 @@ test('where events are lost the page says so, and reads everything anew', { time
     streams++
     const told = route.request().headers()['last-event-id']
     if (streams === 1) return route.fulfill({ contentType: 'text/event-stream', body: `id: ${told}\n\n` }) // and it breaks
-    await page.locator('.page').filter({ hasText: 'Nothing was deployed yet' }).waitFor()
+    await page.locator('.page').filter({ hasText: 'Nothing has been deployed yet' }).waitFor()
     assert.equal(lists.length, 1)
     return route.continue({ headers: { ...route.request().headers(), 'last-event-id': streams === 2 ? '7.0@r2' : told } }) // as if it had been at a server of another region
   })

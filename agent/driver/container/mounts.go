@@ -139,6 +139,10 @@ func (m *mounter) protectCgroups() {
 	}
 	mounts, err := os.ReadFile("/proc/thread-self/mounts")
 	m.err = errors.Join(m.err, err)
+	if !strings.Contains(string(mounts), " /sys/fs/cgroup") { // as under ip netns exec; runc insists on a hierarchy
+		m.mount("cgroup2", "/sys/fs/cgroup", "cgroup2", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "")
+		mounts = []byte("cgroup2 /sys/fs/cgroup cgroup2")
+	}
 	for line := range strings.Lines(string(mounts)) {
 		if f := strings.Fields(line); len(f) > 2 && strings.HasPrefix(f[2], "cgroup") && strings.HasPrefix(f[1], "/sys/fs/cgroup") {
 			if _, err := os.Stat(f[1]); err == nil { // otherwise another mount hides it

@@ -47,7 +47,7 @@ export async function open(path: string, init: RequestInit = {}): Promise<Respon
     return await (reads ? read : send)(path, { ...init, headers })
   } catch (err) {
     if (err instanceof Problem && err.status === 401) {
-      if (secret && await starting()) throw new Problem(0, 'this server has just started and waits for a leader', 'the page goes on by itself')
+      if (secret && await starting()) throw new Problem(0, 'this server has just started and waits for a leader', 'the page will update automatically')
       if (secret === session()?.secret) endSession(err)
       needsToken.value = true
     }
@@ -110,7 +110,7 @@ export async function send(path: string, init: RequestInit): Promise<Response> {
     res = await patientFetch(path, { ...init, cache: 'no-store' })
   } catch (err) {
     if (init.signal?.aborted) throw err
-    throw new Problem(0, 'this server cannot be reached', 'is it running? the page goes on by itself')
+    throw new Problem(0, 'this server cannot be reached', 'is it running? the page will update automatically')
   }
   if (res.ok) return res
   throw await problemOf(res)

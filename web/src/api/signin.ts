@@ -49,6 +49,6 @@ export async function signOut(): Promise<void> {
   try {
     if (s) await exchange('/v1/sessions/end', { secret: s.renewal ?? s.secret })
   } catch (err) {
-    if (!(err instanceof Problem && err.status === 403)) notice.value = `This tab has forgotten the session, but the servers have not ended it: ${why(err)}`
+    if (!(err instanceof Problem && err.status === 403)) notice.value = `This tab is signed out, but the servers did not revoke the session: ${why(err)}`
   }
 }

@@ -64,8 +64,9 @@ export interface AppSpec {
   name: string; home: string; revision: number
   source: { git?: string; branch?: string }
   build?: { command: string[]; output: string; timeout: string } | null
-  deploy: { targets: string; run?: string[]; deadline: string; keep: number; strategy: Strategy }
+  deploy: { targets: string; run?: string[]; deadline: string; keep: number; strategy: Strategy; hooks?: Hooks & { region?: Hooks; deployment?: Hooks } }
 }
+export interface Hooks { pre?: string[]; post?: string[] }
 
 export interface Commit { sha: string; author: string; subject: string; at: string }
 export interface CommitLog { commits?: Commit[]; omitted?: number; removed?: number }

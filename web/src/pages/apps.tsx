@@ -87,7 +87,7 @@ export function AppsPage(): VNode {
       <Unheard regions={value?.unheard ?? []} />
       {!value && problem ? <p class="problem" role="alert"><b>{problem.message}</b><span>{problem.hint}</span></p> : (
         <div class="panel">
-          {items.length === 0 ? <Empty>{!value ? 'Loading…' : all.length === 0 ? <>There is no app yet. Begin with <code>starling app apply</code>.</> : 'No app is like that.'}</Empty> : <>
+          {items.length === 0 ? <Empty>{!value ? 'Loading…' : all.length === 0 ? <>There are no apps yet. Start with <code>starling app apply</code>.</> : 'No app is like that.'}</Empty> : <>
             <div class="grid-head" aria-hidden="true"><span>App</span><span>Now</span><span>Machines</span><span>Runs</span><span>Deployed</span><span>Next</span></div>
             <VirtualList items={items} rowHeight={narrow.value ? 104 : 56} label="Apps" keyOf={(a) => a.name} open={(a) => navigate(`/apps/${a.name}`)} row={(a) => <Row a={a} />} />
           </>}

@@ -97,7 +97,7 @@ function Waits({ why, d }: { why: Why | null; d: Deployment }) {
 function Facts({ d }: { d: Deployment }) {
   return (
     <dl class="pairs">
-      {d.generation.sequence > 0 && <div><dt>Release</dt><dd class="num">{d.generation.epoch}.{release(d.generation)}</dd></div>}
+      {d.generation.sequence > 0 && <div><dt>Release</dt><dd class="num">{release(d.generation)}</dd></div>}
       {d.artifact && <div><dt>Artifact</dt><dd class="mono">{digest(d.artifact)}</dd></div>}
       <div><dt>Submitted</dt><dd class="num">{day(d.created_at)}</dd></div>
       <Approvals d={d} />
@@ -106,7 +106,7 @@ function Facts({ d }: { d: Deployment }) {
       {d.superseded_by && <div><dt>Superseded by</dt><dd><Link to={`/deployments/${d.superseded_by}`} class="mono">{d.superseded_by}</Link></dd></div>}
       {d.hold && <div><dt>Held</dt><dd>since log entry <span class="num">{d.hold.index}</span>{d.hold.by ? ` by ${who(d.hold.by)}` : ''}</dd></div>}
       {d.ignore_freeze && <div><dt>Freezes</dt><dd>passed over by {who(d.ignore_freeze.by)}</dd></div>}
-      {d.fence && <div><dt>Fenced</dt><dd>what still runs in its name is refused since log entry {d.fence.index}</dd></div>}
+      {d.fence && <div><dt>Fenced</dt><dd>late results of this deployment are ignored, since log entry {d.fence.index}</dd></div>}
       {d.cache_hit && <div><dt>Build</dt><dd>reused</dd></div>}
       {d.rollback_of && <div><dt>Rolls back to</dt><dd><Link to={`/deployments/${d.rollback_of}`} class="mono">{d.rollback_of}</Link></dd></div>}
     </dl>

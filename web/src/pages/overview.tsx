@@ -87,7 +87,7 @@ function List() {
         </>
       }
     >
-      {items.length === 0 ? <Empty>{!loaded.value ? 'Loading…' : all.length === 0 ? <>Nothing was deployed yet. Begin with <code>starling app apply</code> and <code>starling deploy</code>.</> : 'No deployment is like that.'}</Empty> : (
+      {items.length === 0 ? <Empty>{!loaded.value ? 'Loading…' : all.length === 0 ? <>Nothing has been deployed yet. Start with <code>starling app apply</code> and <code>starling deploy</code>.</> : 'No deployment matches.'}</Empty> : (
         <VirtualList items={items} rowHeight={narrow.value ? 82 : 36} label="Deployments" keyOf={(d) => d.id} open={(d) => navigate(`/deployments/${d.id}`)} row={(d) => <Row d={d} />} />
       )}
     </Panel>

@@ -33,13 +33,13 @@ function bodyOf(name: string, d: Deployment, plan: Plan | null, reason: string):
 }
 
 const actions: Action[] = [
-  { name: 'approve', primary: true, fits: (d) => d.phase === 'awaiting_approval', title: 'Approve this roll-out?', text: (d) => <p>All regions hold the artifact, and {d.machines.staged} of {d.machines.target} machines have it on disk. After {(d.spec.deploy.strategy.approvers?.count ?? 1) > 1 ? 'the last approval' : 'your word'} the first wave begins: <b>{(d.spec.deploy.strategy.waves ?? [])[0] ?? '100%'}</b>.</p> },
-  { name: 'resume', primary: true, fits: (d) => d.paused && !terminal(d.phase), title: 'Resume the roll-out?', text: () => <p>It goes on where it stands.</p> },
-  { name: 'pause', fits: (d) => !d.paused && !terminal(d.phase), title: 'Pause this deployment?', text: () => <p>No further machine will activate until somebody resumes it. Its deadline still holds.</p> },
-  { name: 'promote', fits: (d) => rolling(d) && nextStep(d) !== undefined, title: 'Promote to the next wave now?', text: (d) => <p>The wave under way need not settle or bake any longer{d.spec.deploy.strategy.metric && ', nor pass its metrics'}: next are <b>{nextStep(d)?.share}</b> of the machines{nextStep(d)?.regions ? ` in ${nextStep(d)!.regions}` : ''}.</p> },
-  { name: 'emergency', danger: true, fits: (d) => d.phase === 'awaiting_approval', title: 'Roll out without approvals?', text: () => <p>The first wave begins now. Your name and your reason stay in its record, and go to all who are notified.</p> },
-  { name: 'abort', danger: true, fits: (d) => rolling(d), title: 'Abort the roll-out?', text: (d) => <p>It fails now, {d.spec.deploy.strategy.auto_revert ? 'and the machines go back to the release before' : 'and the machines stay as they are, as its app says'}.</p> },
-  { name: 'cancel', danger: true, fits: (d) => !terminal(d.phase), title: 'Cancel this deployment?', text: () => <p>It ends as cancelled. What has been activated goes back to the release before; whatever still runs in its name is refused from then on.</p> },
+  { name: 'approve', primary: true, fits: (d) => d.phase === 'awaiting_approval', title: 'Approve this roll-out?', text: (d) => <p>All regions hold the artifact, and {d.machines.staged} of {d.machines.target} machines have it on disk. After {(d.spec.deploy.strategy.approvers?.count ?? 1) > 1 ? 'the last approval' : 'your approval'} the first wave begins: <b>{(d.spec.deploy.strategy.waves ?? [])[0] ?? '100%'}</b>.</p> },
+  { name: 'resume', primary: true, fits: (d) => d.paused && !terminal(d.phase), title: 'Resume the roll-out?', text: () => <p>It continues from its current wave.</p> },
+  { name: 'pause', fits: (d) => !d.paused && !terminal(d.phase), title: 'Pause this deployment?', text: () => <p>No further wave starts until it is resumed. Its deadline still applies.</p> },
+  { name: 'promote', fits: (d) => rolling(d) && nextStep(d) !== undefined, title: 'Promote to the next wave now?', text: (d) => <p>The current wave does not have to finish or bake{d.spec.deploy.strategy.metric && ', nor pass its metrics'}: next are <b>{nextStep(d)?.share}</b> of the machines{nextStep(d)?.regions ? ` in ${nextStep(d)!.regions}` : ''}.</p> },
+  { name: 'emergency', danger: true, fits: (d) => d.phase === 'awaiting_approval', title: 'Roll out without approvals?', text: () => <p>The first wave begins now. Your name and reason are recorded and included in notifications.</p> },
+  { name: 'abort', danger: true, fits: (d) => rolling(d), title: 'Abort the roll-out?', text: (d) => <p>It fails now, {d.spec.deploy.strategy.auto_revert ? 'and the machines return to the previous release' : 'and the machines keep their current release, because auto_revert is off'}.</p> },
+  { name: 'cancel', danger: true, fits: (d) => !terminal(d.phase), title: 'Cancel this deployment?', text: () => <p>Machines that have switched return to the previous release. Late results of its builds and hooks are ignored.</p> },
 ]
 
 /** An approval names the hash of the plan that was shown. */
@@ -54,8 +54,24 @@ function ShownPlan({ d: { id, commits }, shown }: { d: Deployment; shown(p: Plan
   return (
     <>
       <PlanFacts plan={{ ...plan, waits_for: plan.waits_for.filter((w) => w.kind !== 'approval') }} log={commits} />
-      <p class="small">Plan <span class="mono">{digest(plan.hash)}</span>: the approval is for this one alone.</p>
+      <p class="small">Plan <span class="mono">{digest(plan.hash)}</span>: the approval applies only to this plan.</p>
     </>
+  )
+}
+
+/** The hooks that a deployment will run, in their order. */
+function HookList({ d }: { d: Deployment }): VNode | null {
+  const h = d.spec.deploy.hooks
+  const all: [string, string[] | undefined][] = [
+    ['Before, once', h?.deployment?.pre], ['Before, in each region', h?.region?.pre], ['Before, on each machine', h?.pre],
+    ['After, on each machine', h?.post], ['After, in each region', h?.region?.post], ['After, once', h?.deployment?.post],
+  ]
+  const hooks = all.filter(([, argv]) => argv?.length)
+  if (hooks.length === 0) return null
+  return (
+    <div class="plan">
+      <dl class="pairs"><div><dt>Hooks</dt><dd>{hooks.map(([when, argv]) => <p key={when}>{when}: <span class="mono">{argv!.join(' ')}</span></p>)}</dd></div></dl>
+    </div>
   )
 }
 
@@ -79,7 +95,7 @@ export function Actions({ d }: { d: Deployment }) {
           <CommitOf d={d} />
           {asked.text(d)}
           {asked.name === 'emergency' && <label class="field">Reason<input required value={reason} autocomplete="off" onInput={(e) => setReason(e.currentTarget.value)} /></label>}
-          {['approve', 'emergency'].includes(asked.name) && <ShownPlan d={d} shown={setPlan} />}
+          {['approve', 'emergency'].includes(asked.name) && <><ShownPlan d={d} shown={setPlan} /><HookList d={d} /></>}
         </Confirm>
       )}
       {back && <RollBack app={d.app} close={() => setBack(false)} />}
@@ -96,7 +112,7 @@ export function RollBack({ app, to, children, close }: { app: string; to?: numbe
         put([d])
         navigate(`/deployments/${d.id}`)
       }}>
-      <p>{to ? <>Release <b class="num">{release({ sequence: to })}</b> of <b>{app}</b> is deployed again.</> : <>The release of <b>{app}</b> before the present one is deployed again.</>} Machines that still hold it move no bytes.</p>
+      <p>{to ? <>Release <b class="num">{release({ sequence: to })}</b> of <b>{app}</b> is deployed again.</> : <>The release of <b>{app}</b> before the present one is deployed again.</>} Machines that still have it download nothing.</p>
       {children}
     </Confirm>
   )

@@ -38,5 +38,5 @@ export function machinesText(regions: AppRegion[]): string {
 }
 
 export function Unheard({ regions }: { regions: string[] }): VNode | null {
-  return regions.length > 0 ? <p class="unheard" role="status"><b>No answer from {regions.join(', ')}.</b> Machines there are not counted, and may be unwell.</p> : null
+  return regions.length > 0 ? <p class="unheard" role="status"><b>No answer from {regions.join(', ')}.</b> Machines there are not counted, and may be unhealthy.</p> : null
 }

@@ -7,7 +7,7 @@ const shownItems = 40
 
 function Item({ item }: { item: FeedItem }) {
   if ('gap' in item) {
-    return <li class="feed-gap" data-gap=""><span class="num">{time(item.at)}</span> some events between here and below are not known any more; everything was read anew</li>
+    return <li class="feed-gap" data-gap=""><span class="num">{time(item.at)}</span> some events are missing here; the page has reloaded its data</li>
   }
   const e = item.change
   return (

@@ -11,9 +11,9 @@ interface Order { name: 'start' | 'restart' | 'stop' | 'delete'; danger?: boolea
 
 const orders: Record<Order['name'], Order> = {
   start: { name: 'start', title: (app) => `Start ${app}?`, text: <p>Its last release runs again where it ran, in waves.</p> },
-  restart: { name: 'restart', title: (app) => `Restart ${app}?`, text: <p>Its release is started anew on all its machines, in waves.</p> },
-  stop: { name: 'stop', danger: true, title: (app) => `Stop ${app}?`, text: <p>It is taken away from <b>all</b> its machines, in waves, until it is started or deployed. What it wrote stays there.</p> },
-  delete: { name: 'delete', danger: true, title: (app) => `Delete ${app}?`, text: <p>It is taken away from all its machines, and then forgotten with its secrets. What it wrote stays on the machines.</p> },
+  restart: { name: 'restart', title: (app) => `Restart ${app}?`, text: <p>It is restarted on all its machines, in waves.</p> },
+  stop: { name: 'stop', danger: true, title: (app) => `Stop ${app}?`, text: <p>It is taken away from <b>all</b> its machines, in waves, until it is started or deployed. Its data is kept.</p> },
+  delete: { name: 'delete', danger: true, title: (app) => `Delete ${app}?`, text: <p>It is stopped on all machines, and then deleted with its secrets. Its data stays on the machines.</p> },
 }
 
 /** What can be done with a running or a stopped app without a release of its own. Each is a deployment, and asks first. */

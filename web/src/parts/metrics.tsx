@@ -39,7 +39,7 @@ function Ignore({ d }: { d: Deployment }): VNode | null {
       {asked && (
         <Confirm title="Go on without metrics?" confirm="Ignore metrics" danger close={() => ask(false)}
           act={async () => { put([await post<Deployment>(`/v1/deployments/${d.id}/resume`, { ignore_metrics: reason })]) }}>
-          <p>No metric judges this wave or those after it{d.paused && ', and the pause ends'}. Your name and your reason stay in the record.</p>
+          <p>Canary analysis is skipped for this wave and all later ones{d.paused && ', and the pause ends'}. Your name and reason are recorded.</p>
           <label class="field">Reason<input required value={reason} autocomplete="off" onInput={(e) => setReason(e.currentTarget.value)} /></label>
         </Confirm>
       )}

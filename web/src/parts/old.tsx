@@ -5,7 +5,7 @@ import { standing } from '../live'
 
 /** Says that what is shown is old, and why. */
 export function Old(): VNode | null {
-  if (standing.value === 'broken') return <p class="broken" role="status">The server that this page comes from does not answer. What you see is as it was; the page goes on by itself where it stopped.</p>
+  if (standing.value === 'broken') return <p class="broken" role="status">The server is not responding. This page shows the last known state, and will reconnect automatically.</p>
   const own = leaderless.value
   if (own) {
     return (
@@ -16,5 +16,5 @@ export function Old(): VNode | null {
     )
   }
   if (!outage.value) return null
-  return <p class="broken" role="status" data-old={outage.value}><b>Last known state of the apps at home in {outage.value}.</b> No leader is heard from there. The page goes on by itself.</p>
+  return <p class="broken" role="status" data-old={outage.value}><b>Last known state of the apps at home in {outage.value}.</b> That region's leader is unreachable. This page will update automatically.</p>
 }

@@ -24,7 +24,7 @@ export function PlanFacts({ plan, log }: { plan: Plan; log: CommitLog | undefine
   const waits = plan.waits_for.filter((w) => w.kind !== 'gate')
   return (
     <div class="plan">
-      {!plan.change && <p><b>This is what runs already: nothing would change.</b></p>}
+      {!plan.change && <p><b>This release is already running: nothing would change.</b></p>}
       {(plan.warnings ?? []).map((w) => <p key={w} class="problem">{w}</p>)}
       <dl class="pairs">
         <div><dt>Replaces</dt><dd>{previous.deployment ? <CommitOf d={{ ...previous, id: previous.deployment }} /> : 'nothing: it is the first release'}</dd></div>

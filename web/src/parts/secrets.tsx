@@ -44,7 +44,7 @@ export function Secrets({ app }: { app: string }): VNode | null {
       {gone && (
         <Confirm title={`Delete ${gone.name}?`} confirm="Delete" danger close={() => setGone(null)}
           act={async () => { await open(`/v1/apps/${app}/secrets/${encodeURIComponent(gone.name)}`, { method: 'DELETE' }); setChanges((n) => n + 1) }}>
-          <p>Its value is forgotten for good.</p>
+          <p>Its value is deleted permanently.</p>
         </Confirm>
       )}
     </Panel>
@@ -59,7 +59,7 @@ function Give({ app, name: known, close, done }: { app: string; name: string; cl
       act={async () => { await open(`/v1/apps/${app}/secrets/${encodeURIComponent(name)}`, { method: 'PUT', body: value }); done() }}>
       {!known && <label class="field">Name<input required value={name} spellcheck={false} autocomplete="off" onInput={(e) => setName(e.currentTarget.value)} /></label>}
       <label class="field">Value<textarea class="mono veiled" required rows={3} value={value} spellcheck={false} autocomplete="off" onInput={(e) => setValue(e.currentTarget.value)} /></label>
-      <p class="dim">Deployments from now on run with it. Nobody can read it here again.</p>
+      <p class="dim">Later deployments use it. It cannot be displayed again.</p>
     </Confirm>
   )
 }

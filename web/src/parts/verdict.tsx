@@ -27,13 +27,13 @@ function judge(d: Deployment, why: Why | null, ailing: Ailment[]): [tone: string
   const ill = ailing.reduce((n, a) => n + a.machines, 0)
   const failed = c.failed + (c.leaving?.failed ?? 0)
   if (d.phase === 'succeeded') {
-    if (ill > 0) return ['bad', 'Not well now', `it succeeded, and has fallen ill on ${machines(ill)} since`]
-    if (d.order === 'stop' || d.order === 'delete') return ['good', 'It went well', 'the app was taken from its machines']
+    if (ill > 0) return ['bad', 'Not well now', `it succeeded, and is now unhealthy on ${machines(ill)} since`]
+    if (d.order === 'stop' || d.order === 'delete') return ['good', 'It went well', 'the app was stopped on its machines']
     return [failed ? 'warn' : 'good', failed ? `It succeeded but for ${machines(failed)}` : 'It went well', `${count(c.healthy)} of ${machines(c.target)} became healthy`]
   }
   if (terminal(d.phase)) {
     const during = parts(d, 0).find((p) => p.state === 'ended')!.phase
-    const left = during !== 'rolling_out' ? 'no machine was switched' : d.reverted_to ? 'machines were sent back to the release before' : d.fence?.goal ? 'there is no release to go back to, so machines stop it' : 'machines stay as they are'
+    const left = during !== 'rolling_out' ? 'no machine was switched' : d.reverted_to ? 'machines were reverted to the previous release' : d.fence?.goal ? 'there is no release to go back to, so machines stop it' : 'machines stay as they are'
     return [d.phase === 'failed' ? 'bad' : '', `${d.phase === 'failed' ? 'It failed' : 'It was cancelled'} while ${words(during)}`, left]
   }
   const silent = (why?.regions ?? []).filter((r) => (r.heard ? r.silent_ms : d.generation.sequence ? why!.phase_ms : 0) > silentMS).map((r) => r.name)

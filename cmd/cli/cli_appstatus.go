@@ -1,0 +1,107 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+func appListCommand() *cobra.Command {
+	var wide bool
+	c := apiCommand("list", "List apps", exactArgs(0), func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
+		apps, err := c.Apps(cmd.Context())
+		if err != nil {
+			return err
+		}
+		if out, ok := cmd.OutOrStdout().(*os.File); ok && !cmd.Flags().Changed("wide") {
+			wide = isTerminal(out) // scripts keep the columns that they know
+		}
+		if !wide || a.json {
+			return a.show(cmd, apps, "APP\tHOME\tREVISION\tTARGETS", func(row func(...any)) {
+				for _, app := range apps {
+					row(app.Name, homeText(app), app.Revision, app.Deploy.Targets)
+				}
+			})
+		}
+		statuses := map[string]starling.AppStatus{}
+		if list, err := c.AppStatuses(cmd.Context(), ""); err != nil {
+			cmd.PrintErrln("warning: the apps' health is unknown:", err)
+		} else {
+			for _, s := range list.Apps {
+				statuses[s.Name] = s
+			}
+		}
+		return printTable(cmd.OutOrStdout(), "APP\tHEALTH\tMACHINES\tCOMMIT\tHOME\tREVISION\tTARGETS", func(row func(...any)) {
+			for _, app := range apps {
+				s := statuses[app.Name]
+				row(app.Name, conditionText(s.Condition), healthyOf(s.Regions...), versionOf(s.Release), homeText(app), app.Revision, app.Deploy.Targets)
+			}
+		})
+	})
+	c.Flags().BoolVar(&wide, "wide", false, "also show each app's health and commit (the default on a terminal)")
+	return c
+}
+
+func conditionText(c starling.Condition) string {
+	if c == starling.ConditionAiling {
+		return "unhealthy"
+	}
+	return orDash(string(c))
+}
+
+func healthyOf(regions ...starling.AppRegion) string {
+	var healthy, all int
+	for _, r := range regions {
+		healthy, all = healthy+r.Healthy, all+r.Machines
+	}
+	return fmt.Sprintf("%d/%d", healthy, all)
+}
+
+func versionOf(d *starling.DeploymentBrief) string {
+	if d == nil {
+		return "-"
+	}
+	return orDash(cmp.Or(shortSHA(d.SHA), d.Ref))
+}
+
+// showAppStatus prints how one app is doing. It returns notFound if there is no such app.
+func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string, notFound error) error {
+	if starling.CheckName("app", app) != nil {
+		return notFound
+	}
+	list, err := c.AppStatuses(cmd.Context(), app)
+	if errors.Is(err, starling.ErrNotFound) || err == nil && !slices.ContainsFunc(list.Apps, func(s starling.AppStatus) bool { return s.Name == app }) {
+		return notFound
+	} else if err != nil {
+		return err
+	}
+	s := list.Apps[0]
+	if a.json {
+		return printJSON(cmd.OutOrStdout(), s)
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s: %s; %s machines are healthy\n", s.Name, conditionText(s.Condition), healthyOf(s.Regions...))
+	for i, d := range []*starling.DeploymentBrief{s.Release, s.Next, s.Failed} {
+		if d != nil {
+			fmt.Fprintf(&b, "  %s: %s, commit %s, %s since %s, by %s\n", []string{"running", "next", "last attempt"}[i],
+				d.ID, versionOf(d), d.Phase, d.PhaseAt.Local().Format(time.DateTime), orDash(oneLine(d.Actor)))
+		}
+	}
+	for _, r := range s.Regions {
+		fmt.Fprintf(&b, "  region %s: %s healthy, %d unhealthy, %d absent\n", r.Name, healthyOf(r), r.Ailing, r.Absent)
+	}
+	for _, region := range list.Unheard {
+		fmt.Fprintf(&b, "  region %s: unreachable\n", region)
+	}
+	_, err = fmt.Fprint(cmd.OutOrStdout(), b.String())
+	return errors.Join(err, showAilments(cmd, c, func(x *starling.Ailment) bool { return x.App == app }))
+}

@@ -1,0 +1,96 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling/internal/appfile"
+	"github.com/starlingdeploy/starling/internal/scaffold"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+type initFlags struct {
+	name, git string
+	force     bool
+}
+
+func initCommand() *cobra.Command {
+	var f initFlags
+	c := &cobra.Command{
+		Use: "init [DIR]", Short: "Write an app file for the code in a directory", Args: atMostOneArg,
+		Long: "Detects a Go, Node.js, Python or Ruby app, a static site or a Procfile, and writes a commented " + appFileName + ".\n" +
+			"It runs none of the app's code and needs no cluster.",
+		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, append(args, ".")[0]) },
+	}
+	c.Flags().StringVar(&f.name, "name", "", "name of the app (default: that of the directory)")
+	c.Flags().StringVar(&f.git, "git", "", "URL from which workers fetch the code (default: the remote origin, or else the repository's path)")
+	c.Flags().BoolVar(&f.force, "force", false, "overwrite an existing "+appFileName)
+	return c
+}
+
+func (f *initFlags) run(cmd *cobra.Command, dir string) error {
+	path := filepath.Join(dir, appFileName)
+	if _, err := os.Lstat(path); !f.force && !errors.Is(err, fs.ErrNotExist) {
+		return starling.Advise(usageError{fmt.Errorf("%s already exists", path)}, "use --force to overwrite it")
+	}
+	absolute, err := filepath.Abs(dir)
+	if err != nil {
+		return err
+	}
+	app, err := scaffold.Detect(os.DirFS(absolute))
+	if err != nil {
+		return starling.Advise(fmt.Errorf("%s: %w", dir, err), `add a Procfile with the line "web: COMMAND", or see docs/containers.md to deploy an image`)
+	}
+	root := gitOutput(cmd.Context(), dir, "rev-parse", "--show-toplevel")
+	source := cmp.Or(f.git, withoutCredentials(gitOutput(cmd.Context(), dir, "config", "--get", "remote.origin.url")))
+	if source == "" {
+		source = cmp.Or(root, absolute)
+		app.Notes = append(app.Notes, "source.git is a local path, which only starling dev accepts. For a real cluster, use the repository's URL.")
+	}
+	if root == "" {
+		app.Notes = append(app.Notes, "Starling builds commits: run git init and commit the code first.")
+	}
+	name := cmp.Or(f.name, scaffold.Name(filepath.Base(absolute)))
+	text := app.File(name, source, strings.TrimSuffix(gitOutput(cmd.Context(), dir, "rev-parse", "--show-prefix"), "/"))
+	if _, err := appfile.Parse(path, text); err != nil {
+		return usageError{err}
+	}
+	if err := os.WriteFile(path, text, 0o644); err != nil {
+		return err
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "Wrote %s (%s).\n", path, app.Kind)
+	for _, note := range app.Notes {
+		fmt.Fprintf(&b, "  - %s\n", note)
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s\nTo deploy it:\n\n  starling app apply %s\n  starling deploy %s\n  starling app endpoints %s\n", b.String(), path, name, name)
+	return err
+}
+
+// gitOutput returns what git prints, or nothing if it fails.
+func gitOutput(ctx context.Context, dir string, args ...string) string {
+	out, err := exec.CommandContext(ctx, "git", append([]string{"-C", dir}, args...)...).Output()
+	if err != nil {
+		return ""
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// withoutCredentials keeps a token in a remote's URL out of a file that will be committed.
+func withoutCredentials(remote string) string {
+	if u, err := url.Parse(remote); err == nil && strings.HasPrefix(u.Scheme, "http") {
+		u.User = nil
+		return u.String()
+	}
+	return remote
+}

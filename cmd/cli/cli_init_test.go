@@ -1,0 +1,62 @@
+package cli
+
+import (
+	"encoding/json"
+	"errors"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/starlingdeploy/starling/internal/appfile"
+	"github.com/starlingdeploy/starling/internal/scaffold"
+)
+
+func TestScaffoldedAppFiles(t *testing.T) {
+	const goMain = "package main\nfunc main() {}\n"
+	for _, c := range []struct {
+		files map[string]string
+		want  []string // in the app as JSON
+	}{
+		{
+			map[string]string{"go.mod": "", "cmd/tool/a.go": goMain, "cmd/server/a.go": goMain + `// PORT HandleFunc("GET /healthz"`},
+			[]string{`"bin/app","./cmd/server"]`, `"network":true`, `"switch":"proxy"`, `"http":"http://127.0.0.1:$PORT/healthz"`},
+		},
+		{map[string]string{"go.mod": "", "a.go": goMain + `// ":8080"`}, []string{`"bin/app","."]`, `"port":8080`, `"switch":"stop-first"`}},
+		{map[string]string{"package.json": `{"scripts": {"start": "node a.js"}}`, "package-lock.json": ""}, []string{`["npm","ci"]`, `"run":["node","a.js"]`}},
+		{map[string]string{"package.json": `{"packageManager": "pnpm@9.1.0+sha1.0"}`, "pnpm-lock.yaml": "", "server.js": ""}, []string{`"pnpm@9.1.0"`, `["node","server.js"]`}},
+		{map[string]string{"package.json": `{"dependencies": {"next": "15"}, "scripts": {"build": "next build"}}`, "yarn.lock": ""}, []string{`yarn@1 run build`, `["next","start"]`}},
+		{map[string]string{"package.json": `{"devDependencies": {"vite": "6"}, "scripts": {"build": "vite build"}}`}, []string{`"output":"dist"`, `"http.server"`}},
+		{map[string]string{"requirements.txt": "", "app/main.py": "api = FastAPI()"}, []string{`requirements.txt uvicorn`, `"$PORT","app.main:api"]`}},
+		{map[string]string{"pyproject.toml": "", "shop/wsgi.py": "get_wsgi_application()"}, []string{`install . gunicorn`, `"shop.wsgi"]`}},
+		{map[string]string{"Gemfile": "gem 'puma'", "config.ru": ""}, []string{`"puma","--port","$PORT"]`}},
+		{map[string]string{"Gemfile": "", "bin/rails": ""}, []string{`"secrets":["SECRET_KEY_BASE"]`}},
+		{map[string]string{"public/index.html": ""}, []string{`"output":"public"`, `"network":false`}},
+		{
+			map[string]string{"Procfile": "web: ./serve -p ${PORT:-5000} \"a b\"\r\nMail_Worker: ./work\r\nrelease: ./migrate\r\n"},
+			[]string{`["sh","-c","./serve -p ${PORT:-5000} \"a b\""]`, `"mail-worker":{"run":["./work"]`, `"pre":["./migrate"]`},
+		},
+	} {
+		dir := fstest.MapFS{}
+		for name, text := range c.files {
+			dir[name] = &fstest.MapFile{Data: []byte(text)}
+		}
+		detected, err := scaffold.Detect(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text := detected.File(scaffold.Name("My_Shop!"), "https://git.example/shop", "")
+		apps, err := appfile.Parse("starling.hcl", text)
+		got, marshalErr := json.Marshal(apps)
+		for _, want := range append(c.want, `"name":"my-shop"`) {
+			if err := errors.Join(err, marshalErr); err != nil || !strings.Contains(string(got), want) {
+				t.Errorf("want %s: %v\n%s", want, err, text)
+			}
+		}
+	}
+	if _, err := scaffold.Detect(fstest.MapFS{}); !errors.Is(err, scaffold.ErrUnknown) {
+		t.Errorf("an empty directory: %v", err)
+	}
+	if got := withoutCredentials("https://me:token@git.example/a"); got != "https://git.example/a" {
+		t.Errorf("got %s", got)
+	}
+}

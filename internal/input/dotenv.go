@@ -1,0 +1,74 @@
+package input
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+// Variable is one assignment of a .env file.
+type Variable struct{ Name, Value string }
+
+var (
+	assignmentRE    = regexp.MustCompile(`^(?:export[ \t]+)?([A-Za-z_][\w.-]*)[ \t]*=`)
+	inlineCommentRE = regexp.MustCompile(`[ \t]#.*`)
+	unescaper       = strings.NewReplacer(`\n`, "\n", `\r`, "\r", `\t`, "\t", `\"`, `"`, `\$`, `$`, `\\`, `\`)
+)
+
+// ParseDotenv parses the text of a .env file, as Read returns it. Quoted values may span lines, and double quotes take
+// backslash escapes. $NAME is never expanded, because passwords contain dollars. Errors name a line, and never quote it.
+func ParseDotenv(text string) ([]Variable, error) {
+	var all []Variable
+	seen := map[string]bool{}
+	for rest := text; ; {
+		if rest = strings.TrimLeft(rest, " \t\n"); rest == "" {
+			return all, nil
+		}
+		at := len(text) - len(rest)
+		fail := func(problem string) ([]Variable, error) {
+			return nil, fmt.Errorf("line %d: %s", 1+strings.Count(text[:at], "\n"), problem)
+		}
+		if rest[0] == '#' {
+			_, rest, _ = strings.Cut(rest, "\n")
+			continue
+		}
+		m := assignmentRE.FindStringSubmatch(rest)
+		if m == nil {
+			return fail("expected NAME=VALUE")
+		}
+		if seen[m[1]] {
+			return fail(m[1] + " is set twice")
+		}
+		v, problem := Variable{Name: m[1]}, ""
+		if v.Value, rest, problem = dotenvValue(rest[len(m[0]):]); problem != "" {
+			return fail(problem)
+		}
+		all, seen[v.Name] = append(all, v), true
+	}
+}
+
+// dotenvValue reads what follows an equals sign, up to the end of the value's last line.
+func dotenvValue(text string) (value, rest, problem string) {
+	quoted := strings.TrimLeft(text, " \t")
+	if quoted == "" || !strings.ContainsRune("\"'`", rune(quoted[0])) {
+		value, rest, _ = strings.Cut(text, "\n")
+		return strings.Trim(inlineCommentRE.ReplaceAllString(value, ""), " \t"), rest, ""
+	}
+	quote, end := quoted[0], 1
+	for ; end < len(quoted) && quoted[end] != quote; end++ {
+		if quote == '"' && quoted[end] == '\\' {
+			end++
+		}
+	}
+	if end >= len(quoted) {
+		return "", "", "the quote is not closed"
+	}
+	after, rest, _ := strings.Cut(quoted[end+1:], "\n")
+	if after = strings.TrimSpace(after); after != "" && after[0] != '#' {
+		return "", "", "unexpected text after the closing quote"
+	}
+	if value = quoted[1:end]; quote == '"' {
+		value = unescaper.Replace(value)
+	}
+	return value, rest, ""
+}

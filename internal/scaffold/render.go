@@ -1,0 +1,108 @@
+package scaffold
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/hashicorp/hcl/v2/hclwrite"
+	"github.com/zclconf/go-cty/cty"
+)
+
+// File returns the app file of an app called name, whose repository is at url. dir is its directory there; empty: the root.
+func (a *App) File(name, url, dir string) []byte {
+	var b strings.Builder
+	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
+	line("# %s app. Apply changes with: starling app apply starling.hcl", a.Kind)
+	for _, note := range a.Notes {
+		line("# %s", note)
+	}
+	line("\napp %s {\nsource {\ngit = %s", quote(name), quote(url))
+	line("# branch = \"main\" # pushes to this branch deploy the app, once a webhook is set up")
+	build := a.build
+	if dir != "" {
+		line("# Other commits reuse the last build. Add any shared code that the app uses.\npaths = [%s]", quote(dir))
+		build = append([]string{"cd " + shellQuote(dir)}, build...)
+	}
+	line("}\n\nbuild {\n# A worker runs this in a sandbox.\ncommand = %s", command(cmp.Or(strings.Join(build, " && "), "true")))
+	line("output = %s # what machines receive", quote(path.Join(".", dir, a.output)))
+	line("network = %t # whether the build can download dependencies", !a.offline)
+	writeEnv(line, a.buildEnv)
+	line("}\n\ndeploy {\n# targets = \"role == web\" # without targets, every machine runs the app")
+	writeEnv(line, a.env)
+	if len(a.secrets) > 0 {
+		line("secrets = %s", list(a.secrets))
+	} else {
+		line("# secrets = [\"DATABASE_URL\"] # set with: starling secret set %s DATABASE_URL", name)
+	}
+	a.writeProcesses(line)
+	if a.release != "" {
+		line("\nhooks {\ndeployment {\npre = %s # runs once, before any machine switches\n}\n}", command(a.release))
+	}
+	line("\nstrategy {\nwaves = [\"1\", \"100%%\"] # one machine first; a failure reverts the deployment\n}\n}\n}")
+	return hclwrite.Format([]byte(b.String()))
+}
+
+func (a *App) writeProcesses(line func(string, ...any)) {
+	if a.web != "" && len(a.workers) > 0 {
+		line("\nprocess \"web\" {")
+		a.writeWeb(line)
+		line("}")
+	} else if a.web != "" {
+		line("")
+		a.writeWeb(line)
+	}
+	for _, name := range slices.Sorted(maps.Keys(a.workers)) {
+		line("\nprocess %s {\nrun = %s\n}", quote(name), command(a.workers[name]))
+	}
+}
+
+func (a *App) writeWeb(line func(string, ...any)) {
+	line("run = %s", command(a.web))
+	if a.fixedPort != "" {
+		line("port = %s\nswitch = \"stop-first\" # the previous release stops before the next one starts", a.fixedPort)
+	} else {
+		line("# port = 8080 # where clients connect; by default each machine picks a free port")
+		line("switch = \"proxy\" # a new release gets traffic only when it is healthy")
+	}
+	if a.health != "" {
+		line("\nhealth {\nhttp = %s\n}", quote("http://127.0.0.1:$PORT"+a.health))
+	} else {
+		line("\nhealth {\n# An HTTP check is better: http = \"http://127.0.0.1:$PORT/healthz\"\ntcp = \"127.0.0.1:$PORT\"\n}")
+	}
+}
+
+func writeEnv(line func(string, ...any), env map[string]string) {
+	if len(env) == 0 {
+		return
+	}
+	line("env = {")
+	for _, name := range slices.Sorted(maps.Keys(env)) {
+		line("%s = %s", name, quote(env[name]))
+	}
+	line("}")
+}
+
+func quote(s string) string { return string(hclwrite.TokensForValue(cty.StringVal(s)).Bytes()) }
+
+func list(words []string) string {
+	quoted := make([]string, len(words))
+	for i, word := range words {
+		quoted[i] = quote(word)
+	}
+	return "[" + strings.Join(quoted, ", ") + "]"
+}
+
+var needsNoShellRE = regexp.MustCompile(`^[\w./-]+( +([\w./@:=,-]|\$PORT\b)+)*$`)
+
+// command returns a shell command as an argument list, without the shell if it needs none.
+func command(script string) string {
+	if needsNoShellRE.MatchString(script) && !strings.HasPrefix(script, "cd ") && !strings.HasPrefix(script, "exec ") {
+		return list(strings.Fields(script))
+	}
+	return list([]string{"sh", "-c", script})
+}

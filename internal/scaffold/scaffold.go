@@ -1,0 +1,169 @@
+// Package scaffold writes a first app file from what a repository contains.
+package scaffold
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Bounds of the search in a repository.
+const (
+	maxSourceFiles = 5000
+	maxSourceBytes = 256 << 10 // of one file
+)
+
+// App is what was detected.
+type App struct {
+	Kind string // such as "Go" or "Next.js"
+	// Notes say what the user has to check or change.
+	Notes []string
+
+	build     []string // shell commands
+	offline   bool     // the build downloads nothing
+	output    string
+	buildEnv  map[string]string
+	env       map[string]string
+	secrets   []string
+	web       string            // shell command
+	workers   map[string]string // shell commands by name
+	release   string            // shell command that runs once before each deployment
+	usesPort  bool              // the web command is known to listen on $PORT
+	fixedPort string
+	health    string // URL path; empty: a TCP check
+}
+
+// repo is a repository's working tree.
+type repo struct{ fs.FS }
+
+func (r repo) has(name string) bool {
+	_, err := fs.Stat(r.FS, name)
+	return err == nil
+}
+
+// read returns a file's text, or nothing if it is missing, large or no regular file.
+func (r repo) read(name string) string {
+	if info, err := fs.Stat(r.FS, name); err != nil || !info.Mode().IsRegular() || info.Size() > maxSourceBytes {
+		return ""
+	}
+	text, _ := fs.ReadFile(r.FS, name) // an unreadable file only makes the detection less precise
+	return strings.ReplaceAll(strings.TrimPrefix(string(text), "\ufeff"), "\r\n", "\n")
+}
+
+var skippedDirs = []string{"node_modules", "vendor", "venv", "testdata", "test", "tests", "spec", "examples", "dist"}
+
+// sources lists the files that have one of the extensions, shallow ones first.
+func (r repo) sources(extensions ...string) (names []string) {
+	_ = fs.WalkDir(r.FS, ".", func(name string, e fs.DirEntry, err error) error { // what cannot be read is left out
+		switch {
+		case len(names) == maxSourceFiles:
+			return fs.SkipAll
+		case err != nil || name == ".":
+		case e.IsDir() && (e.Name()[0] == '.' || slices.Contains(skippedDirs, e.Name())):
+			return fs.SkipDir
+		case slices.Contains(extensions, path.Ext(name)) && !strings.HasSuffix(name, "_test.go"):
+			names = append(names, name)
+		}
+		return nil //nolint:nilerr // see above
+	})
+	slices.SortStableFunc(names, func(a, b string) int { return strings.Count(a, "/") - strings.Count(b, "/") })
+	return names
+}
+
+// find returns the first file that matches a pattern, and the pattern's first group.
+func (r repo) find(names []string, pattern string) (name, group string) {
+	re := regexp.MustCompile(pattern)
+	for _, name := range names {
+		if m := re.FindStringSubmatch(r.read(name)); m != nil {
+			return name, m[min(1, len(m)-1)]
+		}
+	}
+	return "", ""
+}
+
+// ErrUnknown says that a directory holds no kind of app that Detect knows.
+var ErrUnknown = errors.New("found no go.mod, package.json, requirements.txt, pyproject.toml, Gemfile, index.html or Procfile")
+
+// Detect inspects the root directory of an app.
+func Detect(dir fs.FS) (*App, error) {
+	r, a := repo{dir}, &App{buildEnv: map[string]string{}, env: map[string]string{}, workers: map[string]string{}}
+	a.readProcfile(r)
+	switch {
+	case r.has("go.mod"):
+		a.detectGo(r)
+	case r.has("Gemfile") && (r.has("config.ru") || !r.has("package.json")):
+		a.detectRuby(r)
+	case r.has("requirements.txt") || r.has("pyproject.toml"):
+		a.detectPython(r)
+	case r.has("package.json"):
+		if err := a.detectNode(r); err != nil {
+			return nil, err
+		}
+	case a.web != "" || len(a.workers) > 0:
+		a.Kind, a.offline = "Procfile", true
+	default:
+		i := slices.IndexFunc(siteDirs, func(dir string) bool { return r.has(path.Join(dir, "index.html")) })
+		if i < 0 {
+			return nil, ErrUnknown
+		}
+		a.offline = true
+		a.serveFiles(siteDirs[i])
+	}
+	a.inspectServer(r)
+	return a, nil
+}
+
+var siteDirs = []string{".", "public", "dist", "site", "docs"}
+
+var procfileRE = regexp.MustCompile(`(?m)^([A-Za-z][\w-]{0,31}):[ \t]*(\S.*?)\s*$`)
+
+func (a *App) readProcfile(r repo) {
+	for _, m := range procfileRE.FindAllStringSubmatch(r.read("Procfile"), -1) {
+		switch name := strings.ToLower(strings.ReplaceAll(m[1], "_", "-")); name {
+		case "web":
+			a.web, a.usesPort = m[2], true
+		case "release":
+			a.release = m[2]
+		default:
+			a.workers[name] = m[2]
+		}
+	}
+}
+
+func (a *App) serveFiles(dir string) {
+	a.Kind, a.output, a.web, a.usesPort, a.health = "static site", dir, "python3 -m http.server $PORT", true, "/"
+	a.Notes = append(a.Notes, "Machines need python3, whose simple web server serves the files. For production, run nginx or Caddy instead.")
+}
+
+// inspectServer looks for the port and the health endpoint in the source code.
+func (a *App) inspectServer(r repo) {
+	if a.web == "" && len(a.workers) == 0 {
+		a.web, a.usesPort = "./start", true
+		a.Notes = append(a.Notes, "No start command was found. Set deploy.run to the command that starts the server on $PORT.")
+	}
+	if a.web == "" || a.health != "" {
+		return
+	}
+	code := r.sources(".go", ".js", ".mjs", ".cjs", ".ts", ".py", ".rb", "")
+	_, a.health = r.find(code, `(?i:get|route|handle(?:func)?)[( ]+["'`+"`"+`](?:GET )?(/(?:healthz|health|up))["'`+"`"+`]`)
+	if reads, _ := r.find(code, `\bPORT\b`); a.usesPort || reads != "" || strings.Contains(a.web, "PORT") {
+		return
+	}
+	if _, a.fixedPort = r.find(code, `(?:"(?:0\.0\.0\.0|localhost)?:|\.listen\( *|\b(?i:port) *= *)([1-9]\d{3})\b`); a.fixedPort == "" {
+		a.Notes = append(a.Notes, "The code does not seem to read PORT. Make the server listen on $PORT, or set deploy.port and switch = \"stop-first\".")
+		return
+	}
+	a.Notes = append(a.Notes, "The server listens on port "+a.fixedPort+". If it listened on $PORT, switch = \"proxy\" would deploy it without downtime.")
+}
+
+var notInNameRE = regexp.MustCompile(`[^a-z0-9]+`)
+
+// Name makes an app's name from a directory's.
+func Name(dir string) string {
+	name := notInNameRE.ReplaceAllString(strings.ToLower(dir), "-")
+	return cmp.Or(strings.Trim(name[:min(len(name), 63)], "-"), "app")
+}

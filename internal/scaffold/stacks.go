@@ -1,0 +1,187 @@
+package scaffold
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+var plainWordRE = regexp.MustCompile(`^[\w./@:-]+$`)
+
+func shellQuote(word string) string {
+	if plainWordRE.MatchString(word) {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}
+
+func (a *App) detectGo(r repo) {
+	a.Kind, a.offline = "Go", r.has("vendor/modules.txt")
+	module := r.read("go.mod")
+	if !strings.Contains(module, "mattn/go-sqlite3") {
+		a.buildEnv["CGO_ENABLED"] = "0"
+	}
+	if a.web != "" { // a Procfile names the programs as go install does
+		a.build, a.env["PATH"] = []string{"go build -o bin/ ./..."}, "bin:$PATH"
+		return
+	}
+	var programs []string
+	for _, name := range r.sources(".go") {
+		if text := "\n" + r.read(name); strings.Contains(text, "\npackage main") && strings.Contains(text, "\nfunc main(") && !strings.Contains(text, "go:build ignore") {
+			programs = append(programs, path.Dir(name))
+		}
+	}
+	if programs = slices.Compact(programs); len(programs) == 0 {
+		a.build = []string{"go build ./..."}
+		return
+	}
+	main := programs[max(0, slices.IndexFunc(programs, func(dir string) bool { return slices.Contains([]string{".", "server", "web", "api"}, path.Base(dir)) }))]
+	if len(programs) > 1 {
+		a.Notes = append(a.Notes, fmt.Sprintf("The repository has %d programs, and the one in %q was chosen. Change build.command for another.", len(programs), main))
+	}
+	a.build, a.web = []string{"go build -o bin/app " + shellQuote(strings.TrimSuffix("./"+main, "/."))}, "bin/app"
+	if defaulted, _ := r.find(r.sources(".go"), `\.Run\(\)`); defaulted != "" && strings.Contains(module, "gin-gonic/gin") {
+		a.usesPort = true
+	}
+}
+
+type packageJSON struct {
+	Main            string
+	PackageManager  string
+	Scripts         map[string]string
+	Dependencies    map[string]string
+	DevDependencies map[string]string
+}
+
+func (p *packageJSON) uses(name string) bool {
+	return p.Dependencies[name]+p.DevDependencies[name] != ""
+}
+
+// manager returns the command of the project's package manager, and the arguments that install what its lock file says.
+// npx fetches pnpm and yarn, so that workers need only Node.
+func (p *packageJSON) manager(r repo) (command, install string) {
+	pinned, _, _ := strings.Cut(p.PackageManager, "+")
+	version := func(name, otherwise string) string {
+		if strings.HasPrefix(pinned, name+"@") {
+			return shellQuote(pinned)
+		}
+		return name + "@" + otherwise
+	}
+	switch {
+	case r.has("pnpm-lock.yaml") && strings.Contains(r.read("pnpm-lock.yaml"), "lockfileVersion: '6"):
+		return "npx --yes " + version("pnpm", "8"), "install --frozen-lockfile"
+	case r.has("pnpm-lock.yaml"):
+		return "npx --yes " + version("pnpm", "10"), "install --frozen-lockfile"
+	case r.has("yarn.lock") && r.has(".yarnrc.yml"):
+		a := strings.Replace(version("yarn", "4"), "yarn@", "@yarnpkg/cli-dist@", 1)
+		return "npx --yes --package " + a + " yarn", "install --immutable"
+	case r.has("yarn.lock") && !r.has("package-lock.json"):
+		return "npx --yes yarn@1", "install --frozen-lockfile --ignore-engines"
+	case r.has("package-lock.json"):
+		return "npm", "ci"
+	}
+	return "npm", "install"
+}
+
+// developmentServerRE matches start scripts of tools whose build output is a static site.
+var developmentServerRE = regexp.MustCompile(`^(|vite.*|astro dev.*|react-scripts start.*|vue-cli-service serve.*|webpack.*|parcel.*)$`)
+
+func (a *App) detectNode(r repo) error {
+	var p packageJSON
+	if err := json.Unmarshal([]byte(r.read("package.json")), &p); err != nil {
+		return fmt.Errorf("package.json: %w", err)
+	}
+	manager, install := p.manager(r)
+	a.Kind, a.build = "Node.js", []string{manager + " " + install}
+	if strings.Contains(install, "--immutable") { // plain node cannot load Plug'n'Play packages
+		a.buildEnv["YARN_NODE_LINKER"] = "node-modules"
+	}
+	if p.Scripts["build"] != "" {
+		a.build = append(a.build, manager+" run build")
+	}
+	start := p.Scripts["start"]
+	entry := slices.IndexFunc([]string{p.Main, "server.js", "app.js", "index.js"}, func(name string) bool { return name != "" && r.has(path.Clean(name)) })
+	isSite := p.Scripts["build"] != "" && developmentServerRE.MatchString(start) &&
+		slices.ContainsFunc([]string{"vite", "astro", "react-scripts", "@vue/cli-service", "webpack", "parcel"}, p.uses)
+	exported, _ := r.find([]string{"next.config.js", "next.config.mjs", "next.config.ts"}, `output: *["']export`)
+	switch {
+	case a.web != "":
+	case p.uses("next") && exported != "":
+		a.serveFiles("out")
+		return nil
+	case p.uses("next"):
+		a.Kind, a.web, a.usesPort = "Next.js", "next start", true
+	case isSite && p.uses("react-scripts"):
+		a.serveFiles("build")
+		return nil
+	case isSite:
+		a.serveFiles("dist")
+		return nil
+	case start != "":
+		a.web = start
+	case entry >= 0:
+		a.web = "node " + shellQuote([]string{p.Main, "server.js", "app.js", "index.js"}[entry])
+	}
+	a.env["NODE_ENV"], a.env["PATH"] = "production", "node_modules/.bin:$PATH"
+	a.Notes = append(a.Notes, "Machines need Node.js, in the same major version as the workers.")
+	return nil
+}
+
+func (a *App) detectPython(r repo) {
+	a.Kind, a.env["PATH"], a.env["PYTHONUNBUFFERED"] = "Python", ".venv/bin:$PATH", "1"
+	packages, code := "-r requirements.txt", r.sources(".py")
+	if !r.has("requirements.txt") {
+		packages = "."
+	}
+	module := func(file string) string { return strings.ReplaceAll(strings.TrimSuffix(file, ".py"), "/", ".") }
+	django, _ := r.find(code, `get_wsgi_application\(`)
+	fastAPI, asgiName := r.find(code, `(?m)^(\w+) *= *FastAPI\(`)
+	flask, wsgiName := r.find(code, `(?m)^(\w+) *= *Flask\(`)
+	switch {
+	case a.web != "":
+	case django != "":
+		a.web, packages = "gunicorn --bind 127.0.0.1:$PORT "+shellQuote(module(django)), packages+" gunicorn"
+	case fastAPI != "":
+		a.web, packages = "uvicorn --port $PORT "+shellQuote(module(fastAPI)+":"+asgiName), packages+" uvicorn"
+	case flask != "":
+		a.web, packages = "gunicorn --bind 127.0.0.1:$PORT "+shellQuote(module(flask)+":"+wsgiName), packages+" gunicorn"
+	case r.has("app.py"):
+		a.web = "python app.py"
+	case r.has("main.py"):
+		a.web = "python main.py"
+	}
+	a.build = []string{"python3 -m venv .venv", ".venv/bin/pip install " + packages}
+	a.Notes = append(a.Notes, "Machines need the same minor version of Python as the workers.")
+	if django != "" {
+		a.Kind = "Django"
+		if static, _ := r.find(code, `(?m)^STATIC_ROOT`); static != "" {
+			a.build = append(a.build, ".venv/bin/python manage.py collectstatic --noinput")
+		}
+		a.Notes = append(a.Notes, "Add your host names to ALLOWED_HOSTS, and run migrations in a deployment hook.")
+	}
+}
+
+func (a *App) detectRuby(r repo) {
+	a.Kind, a.build = "Ruby", []string{"bundle config set --local path vendor/bundle", "bundle config set --local without development:test", "bundle install"}
+	a.env["RACK_ENV"] = "production"
+	server := "bundle exec rackup --port $PORT"
+	switch {
+	case r.has("bin/rails"):
+		a.Kind, server, a.secrets = "Rails", "bin/rails server --port $PORT --pid /dev/null", []string{"SECRET_KEY_BASE"}
+		a.env["RAILS_ENV"], a.env["RAILS_LOG_TO_STDOUT"], a.buildEnv["RAILS_ENV"], a.buildEnv["SECRET_KEY_BASE_DUMMY"] = "production", "1", "production", "1"
+		if r.has("app/assets") {
+			a.build = append(a.build, "bin/rails assets:precompile")
+		}
+		a.Notes = append(a.Notes, "Set the secret SECRET_KEY_BASE with starling secret set before you deploy, and run migrations in a deployment hook.")
+	case !r.has("config.ru"):
+		server = ""
+	case strings.Contains(r.read("Gemfile"), "puma"):
+		server = "bundle exec puma --port $PORT"
+	}
+	a.web = cmp.Or(a.web, server)
+	a.Notes = append(a.Notes, "Machines need Bundler, and the same version of Ruby as the workers.")
+}
