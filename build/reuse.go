@@ -67,7 +67,7 @@ func (m *mirrors) findBuilt(ctx context.Context, job *rpc.Job, out *buildLog) (s
 			return nil
 		}
 		// A misspelt path would match nothing, and the app would never be rebuilt.
-		if missing := m.unmatchedPath(ctx, mirror, sha, job.App.Source.Paths); missing != "" {
+		if missing := m.unmatchedPath(ctx, mirror, sha, job.App.Source.PathList()); missing != "" {
 			out.printf("warning: %q in source.paths matches no file, so every commit is built", missing)
 			return nil
 		}

@@ -239,7 +239,7 @@ func (r *region) reload() {
 
 // resetAccess has root leave a proof that the server's user must read.
 func (r *region) resetAccess() {
-	r.s1.says("STARLING_CACERT=/etc/starling/ca.pem "+readManual(r.t, "access.md").block("acl reset"), "operator")
+	r.s1.says("STARLING_CACERT=/etc/starling/ca.pem "+readManual(r.t, "recovery.md").block("acl reset"), "operator")
 }
 
 // recoverQuorum has root work on the files of the server's user.

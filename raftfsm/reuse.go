@@ -10,7 +10,7 @@ import (
 const LevelReuse = 5
 
 func needsReuse(payload any) bool {
-	hasPaths := func(a *starling.App) bool { return a != nil && len(a.Source.Paths) > 0 }
+	hasPaths := func(a *starling.App) bool { return a != nil && a.Source.Paths != nil }
 	switch p := payload.(type) {
 	case AppApply:
 		return hasPaths(&p.App)

@@ -19,7 +19,7 @@ const (
 
 // ports deals out loopback ports of the blocks that this world holds.
 type ports struct {
-	locks []net.Listener // of the blocks held; see lock
+	locks []net.Listener // of the blocks held; see reserve
 	block int            // to look at next
 	next  int            // port to deal out
 	left  int            // in the present block
@@ -45,7 +45,7 @@ func (p *ports) take() (int, error) {
 // hold locks the next block that no other world has.
 func (p *ports) hold() error {
 	for ; p.block < portBlocks; p.block++ {
-		f, err := lock(fmt.Sprint("ports-", p.block))
+		f, err := reserve(fmt.Sprint("ports-", p.block))
 		if errors.Is(err, syscall.EADDRINUSE) {
 			continue
 		}
@@ -62,7 +62,7 @@ func (p *ports) hold() error {
 
 // takeThis takes a certain port, unless somebody uses it, or another world that is just starting is about to.
 func (p *ports) takeThis(port int) bool {
-	held, err := lock(fmt.Sprint("port-", port))
+	held, err := reserve(fmt.Sprint("port-", port))
 	if err != nil {
 		return false
 	}
@@ -74,8 +74,8 @@ func (p *ports) takeThis(port int) bool {
 	return true
 }
 
-// lock takes a name among the abstract sockets. Like ports, those belong to a network namespace and disappear with their process.
-func lock(name string) (net.Listener, error) { return net.Listen("unix", "@starling-"+name) }
+// reserve takes a name among the abstract sockets. Like ports, those belong to a network namespace and disappear with their process.
+func reserve(name string) (net.Listener, error) { return net.Listen("unix", "@starling-"+name) }
 
 // release gives the blocks back.
 func (p *ports) release() {

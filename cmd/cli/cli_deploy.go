@@ -323,7 +323,7 @@ func actionCommand(action starling.Action, short string) *cobra.Command {
 		})
 	f := c.Flags()
 	if action == starling.ActionResume {
-		f.StringVar(&o.IgnoreMetrics, "ignore-metrics", "", "let it go on without its metrics, for this `reason`, which stays in the record")
+		f.StringVar(&o.IgnoreMetrics, "ignore-metrics", "", "continue without canary analysis, and record this `reason`")
 	}
 	switch action {
 	case starling.ActionResume:

@@ -262,7 +262,7 @@ func approveCommand() *cobra.Command {
 			return err
 		})
 	c.Flags().StringVar(&hash, "plan", "", "hash of the plan that you reviewed; fails if the plan has changed")
-	c.Flags().StringVar(&reason, "emergency", "", "roll out without the approvals that are missing, for this `reason`, which stays in the record")
+	c.Flags().StringVar(&reason, "emergency", "", "roll out without the missing approvals, and record this `reason`")
 	return c
 }
 

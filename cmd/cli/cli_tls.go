@@ -44,7 +44,7 @@ func caCreateCommand() *cobra.Command {
 	var dir, cluster string
 	c := &cobra.Command{
 		Use:   "create",
-		Short: "Make the authority: " + caFile + " for every process, " + caKeyFile + " to keep offline",
+		Short: "Create the CA: " + caFile + " for every process, " + caKeyFile + " to keep offline",
 		Args:  exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := starling.CheckName("cluster", cluster); err != nil {

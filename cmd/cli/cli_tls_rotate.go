@@ -17,7 +17,7 @@ func caRotateCommand() *cobra.Command {
 	var lostKey bool
 	c := &cobra.Command{
 		Use:   "rotate",
-		Short: "Make the cluster's next CA, and a " + caFile + " that trusts both",
+		Short: "Create the cluster's next CA, and a " + caFile + " that trusts both",
 		Long: "The old CA signs its successor, so join tokens stay valid and offline machines can return.\n" +
 			"Nothing changes in the cluster until its processes get the new " + caFile + ".",
 		Args: exactArgs(0),
@@ -58,7 +58,7 @@ func caRetireCommand() *cobra.Command {
 	var caDir string
 	c := &cobra.Command{
 		Use:   "retire",
-		Short: "End a rotation: in " + caFile + ", older CAs count only for the releases that were signed under them",
+		Short: "Finish a rotation: in " + caFile + ", older CAs then verify only the releases that they signed",
 		Args:  exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ca, err := loadCA(caDir)
@@ -80,7 +80,7 @@ func caRevokeCommand() *cobra.Command {
 	var caDir string
 	c := &cobra.Command{
 		Use:   "revoke FILE",
-		Short: "Make an enrolment or renewal authority void in " + caFile + ", with all certificates that it signed",
+		Short: "Revoke an enrolment or renewal authority in " + caFile + ", with all certificates that it signed",
 		Args:  exactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			trust, err := loadTrust(filepath.Join(caDir, caFile))

@@ -76,7 +76,7 @@ type rotationStep func(starling.Holders) string
 func tlsWaitCommand() *cobra.Command {
 	return group("wait", "Wait until the next step of a rotation is safe in this region",
 		waitStepCommand("trusted FILE", "Wait until every process has this "+caFile, trustedStep),
-		waitStepCommand("signed FILE", "Wait until nothing depends on a CA or an authority before that in this "+caFile+", "+enrolFile+" or "+renewFile, signedStep))
+		waitStepCommand("signed FILE", "Wait until no certificate depends on an issuer older than this "+caFile+", "+enrolFile+" or "+renewFile, signedStep))
 }
 
 func trustedStep(file []byte) (rotationStep, error) {

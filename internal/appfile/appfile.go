@@ -33,7 +33,7 @@ type sourceBlock struct {
 	Git    string `hcl:"git,optional"`
 	Branch string `hcl:"branch,optional"`
 
-	Paths []string `hcl:"paths,optional"`
+	Paths *[]string `hcl:"paths,optional"`
 
 	Image       string `hcl:"image,optional"`
 	ImageSecret string `hcl:"image_secret,optional"`

@@ -57,7 +57,8 @@ type SourceSpec struct {
 	Branch string `json:"branch,omitempty"`
 
 	// Paths are the files that the build depends on, as globs; a leading ! excludes. A commit that changes none is not rebuilt.
-	Paths []string `json:"paths,omitempty"`
+	// It is a pointer so that SourceSpec stays comparable.
+	Paths *[]string `json:"paths,omitempty"`
 
 	// Image is the repository whose images may be deployed. ImageSecret names a secret that holds USER:PASSWORD for it.
 	Image       string `json:"image,omitempty"`
@@ -342,7 +343,7 @@ func (a *App) BuildKey(sha string) string {
 		Container     bool     `json:",omitempty"`
 		Architectures []string `json:",omitempty"`
 		Paths         []string `json:",omitempty"`
-	}{a.Name, a.Source.Git, sha, a.Build, a.Deploy.Container != nil, a.Deploy.Architectures, a.Source.Paths})
+	}{a.Name, a.Source.Git, sha, a.Build, a.Deploy.Container != nil, a.Deploy.Architectures, a.Source.PathList()})
 	if err != nil {
 		panic("starling: build spec cannot be marshalled: " + err.Error()) // plain data: unreachable
 	}

@@ -2,6 +2,7 @@ package rights
 
 import (
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -99,7 +100,7 @@ func (a App) ToChange(next *starling.App) []Need {
 	if rest.SpecDigest() != a.Spec.SpecDigest() || len(needs) == 0 {
 		needs = append(needs, a.To(starling.ActChangeSpec))
 	}
-	if next.Source != a.Spec.Source || a.Spec.Build == nil && next.Build != nil {
+	if !reflect.DeepEqual(next.Source, a.Spec.Source) || a.Spec.Build == nil && next.Build != nil {
 		n := a.To(starling.ActDeploy)
 		n.For = "to change its source, whose pushes may deploy"
 		needs = append(needs, n)
