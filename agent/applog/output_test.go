@@ -118,7 +118,7 @@ func TestLogFileIsBounded(t *testing.T) {
 		t.Errorf("%d and %d bytes, the last: %q", len(now), len(before), now)
 	}
 	entries, err := os.ReadDir(filepath.Dir(path))
-	if err != nil || len(entries) != 2 {
+	if err != nil || len(entries) != 3 { // two logs and the directory of their time indexes
 		t.Errorf("%v, %v", entries, err)
 	}
 	// A disk that refuses must not stop the release.
@@ -164,10 +164,16 @@ func TestLogFilesAreRotated(t *testing.T) {
 		}
 		var out []string
 		for _, e := range entries {
+			if e.Name() == "output-times" {
+				continue
+			}
 			out = append(out, e.Name())
 			if info, err := e.Info(); err != nil || info.Size() > 100 {
 				t.Errorf("%s: %v, %v", e.Name(), info, err)
 			}
+		}
+		if indexes, err := os.ReadDir(filepath.Join(dir, "output-times")); err != nil || len(indexes) > len(out) {
+			t.Errorf("time indexes %v for logs %v: %v", indexes, out, err)
 		}
 		return out
 	}

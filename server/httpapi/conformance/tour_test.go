@@ -351,6 +351,7 @@ func (r *tour) machines() {
 	r.stop["r1-machine-1"]()
 	r.do(200, "POST /v1/nodes/r1-machine-1/revoke", "")
 	r.readAll("/v1/nodes", "", "")
+	r.do(200, "POST /v1/node-removals", `{"selector":"role == web","dry_run":true}`)
 	r.do(204, "DELETE /v1/nodes/r1-machine-1?force=true", "")
 }
 
