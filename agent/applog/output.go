@@ -138,6 +138,9 @@ func (l *File) Bound(maxBytes int64, files int) {
 			l.log.Warn("an old log cannot be removed", "file", l.Name(i), "error", err)
 		}
 	}
+	if err := pruneTimes(l.Path); err != nil {
+		l.log.Warn("cannot remove the times of old output", "error", err)
+	}
 }
 
 // Name returns the name of the i-th file before the one being written.
