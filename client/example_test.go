@@ -98,7 +98,7 @@ func ExampleError() {
 	// Output:
 	// 400 invalid #/deploy/keep
 	// 99 is not within 1 and 20
-	// hint: how many releases machines keep for rolling back, 1 to 20; 3 unless given
+	// hint: how many releases machines keep for rolling back, 1 to 20; 3 by default
 	// not found: true
 }
 

@@ -78,10 +78,10 @@ func upgradeCommand() *cobra.Command {
 	var plan, detach bool
 	app := starling.App{Name: upgradeApp, Deploy: starling.DeploySpec{Upgrade: true, Targets: starling.TagSelfUpgrade + " == true", Keep: 1}}
 	strategy := &app.Deploy.Strategy
-	c := apiCommand("upgrade FILE...", "Upgrade Starling on all hosts to a new binary; give one file for each architecture", cobra.ArbitraryArgs,
+	c := apiCommand("upgrade BINARY...", "Upgrade Starling on all hosts to a new binary; give one file for each architecture", cobra.ArbitraryArgs,
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, files []string) error {
 			if len(files) == 0 {
-				return &exitError{exitUsage, "name the new binary: starling operator upgrade FILE"}
+				return &exitError{exitUsage, "name the new binary: starling operator upgrade BINARY"}
 			}
 			strategy.Bake, app.Deploy.Deadline, strategy.ProgressDeadline = starling.Duration(bake), starling.Duration(deadline), starling.Duration(15*time.Minute)
 			app.SetDefaults()

@@ -94,6 +94,9 @@ func TestEveryFileMayBeStandardInput(t *testing.T) {
 		if !strings.Contains(c.Use, "FILE") || strings.HasPrefix(c.Short, "Save ") { // TestFirstTenMinutes has those that write
 			return
 		}
+		if strings.Contains(c.Use, "APP FILE") {
+			path = append(path, "shop")
+		}
 		var out strings.Builder
 		if code := Run(t.Context(), append(path, "-"), os.Getenv, Stdio{strings.NewReader("what no file may say\n"), &out, &out}); code == 0 || !strings.Contains(out.String(), "<stdin>") {
 			t.Errorf("%s -: exit %d: %s", path, code, &out)

@@ -94,7 +94,7 @@ func TestWrongEnvironments(t *testing.T) {
 		{`environment "two" {;build { command = ["x"] };}`, 4, `"build"`},
 		{`environment "two" {;deploy {;targtes = "a";};}`, 5, `"targets"`},
 		{`environment "two" {;deploy {;keep = 99;};}`, 5, "deploy.keep"},
-		{`environment "two" {;deploy {;process "web" { run = null };};};deploy {;process "web" { run = ["x"] };}`, 5, "run is needed"},
+		{`environment "two" {;deploy {;process "web" { run = null };};};deploy {;process "web" { run = ["x"] };}`, 5, "is missing"},
 		{`deploy {;keep = 99;}`, 4, "deploy.keep"},
 		{`environment "two" {};};app "shop-two" {`, 5, "given twice"},
 		{many.String(), 18, "16 environments at most"},

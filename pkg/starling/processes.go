@@ -165,7 +165,7 @@ func (d *DeploySpec) validateProcesses() error {
 		case !processNameRE.MatchString(name):
 			return Invalidf("deploy.process", "%.40q: a process's name has lower-case letters, digits and dashes, a letter first, 32 at most", name)
 		case len(p.Run) == 0 && d.Container == nil:
-			return Invalidf(field+".run", "is missing: a process is a program")
+			return Invalidf(field+".run", "is missing: give the command that starts the process")
 		case p.Count < 0 || p.Count > MaxCopies || copies > MaxCopies:
 			return Invalidf(field+".count", "%d: a machine runs 1 to %d processes of an app, copies included", p.Count, MaxCopies)
 		}
