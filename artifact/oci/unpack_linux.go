@@ -123,6 +123,7 @@ func rewrite(out io.Writer, in io.Reader, usage *Usage, filter headerFilter) err
 		} else if !keep || h.Typeflag == tar.TypeXGlobalHeader {
 			continue
 		}
+		//lint:ignore SA1019 The reader fills this field; PAXRecords has the same attributes.
 		if h.Format, h.Xattrs = tar.FormatPAX, nil; h.Typeflag == tar.TypeGNUSparse { //nolint:staticcheck // PAXRecords has them too
 			h.Typeflag = tar.TypeReg
 		}

@@ -78,12 +78,14 @@ func (r repo) sources(extensions ...string) (names []string) {
 func (r repo) find(names []string, pattern string) (name, group string) {
 	re := regexp.MustCompile(pattern)
 	for _, name := range names {
-		if m := re.FindStringSubmatch(r.read(name)); m != nil {
+		if m := re.FindStringSubmatch(commentLineRE.ReplaceAllString(r.read(name), "")); m != nil {
 			return name, m[min(1, len(m)-1)]
 		}
 	}
 	return "", ""
 }
+
+var commentLineRE = regexp.MustCompile(`(?m)^[ \t]*(?://|#|/\*|\* ).*$`)
 
 // ErrUnknown says that a directory holds no kind of app that Detect knows.
 var ErrUnknown = errors.New("found no go.mod, package.json, requirements.txt, pyproject.toml, Gemfile, index.html or Procfile")

@@ -42,7 +42,7 @@ func operations() []operation {
 		{"PUT", "/v1/artifacts/chunks/{digest}", deployer}, {"GET", "/v1/artifacts/chunks/{digest}", viewer},
 		{"GET", "/v1/regions", viewer}, {"GET", "/v1/regions/{region}", viewer}, {"POST", "/v1/regions/{region}/takeover", operator},
 		{"GET", "/v1/nodes", viewer}, {"GET", "/v1/nodes/{name}", viewer}, {"DELETE", "/v1/nodes/{name}", operator},
-		{"POST", "/v1/nodes/{name}/drain", operator}, {"POST", "/v1/nodes/{name}/cordon", operator}, {"POST", "/v1/nodes/{name}/revoke", operator},
+		{"POST", "/v1/nodes/{name}/drain", operator}, {"POST", "/v1/nodes/{name}/cordon", operator}, {"POST", "/v1/nodes/{name}/revoke", operator}, {"POST", "/v1/node-removals", operator},
 		{"GET", "/v1/cells", viewer}, {"GET", "/v1/ailments", viewer}, {"GET", "/v1/warnings", viewer}, {"POST", "/v1/operator/gossip/rotate-cell", operator},
 		{"GET", "/v1/operator/certificates", operator},
 		{"GET", "/v1/sign-in", ""}, {"POST", "/v1/sign-in/browser", ""}, {"POST", "/v1/sign-in/device", ""},
