@@ -79,8 +79,8 @@ func (g *scalingGroup) launch(name, dir string, n int, settings string) *instanc
 	return i
 }
 
-func (g *scalingGroup) signal(i *instance, sig syscall.Signal) {
-	g.ok(i.cmd.Process.Signal(sig))
+func (g *scalingGroup) terminate(i *instance) {
+	g.ok(i.cmd.Process.Signal(syscall.SIGTERM))
 	<-i.done
 }
 
@@ -144,7 +144,7 @@ func TestManualEphemeralMachines(t *testing.T) {
 	key := g.await("web-1", "is alive", isAlive).Machine.Key
 	second := g.launch("web-1", t.TempDir(), 4, token)
 	testenv.Until(t, time.Minute, "the second waits", func() bool { return strings.Contains(textOf(t, second.dir+"/log"), "may still be running") })
-	g.signal(first, syscall.SIGTERM)
+	g.terminate(first)
 	g.await("web-1", "is replaced", func(d *starling.NodeDetail) bool { return d.Alive && d.Machine.Key != key })
 	first = g.launch("web-1", first.dir, 3, token)
 	if <-first.done; first.cmd.ProcessState.ExitCode() != exitTaken {
@@ -152,7 +152,7 @@ func TestManualEphemeralMachines(t *testing.T) {
 	}
 
 	// A machine that was removed returns with its tags if it has its receipt, and otherwise not at all.
-	g.signal(second, syscall.SIGTERM)
+	g.terminate(second)
 	g.await("web-1", "is removed", nil)
 	if slices.Contains(g.warnings(), starling.WarningMachineAbsent) {
 		t.Error("an ephemeral machine raised a warning")
@@ -166,7 +166,7 @@ func TestManualEphemeralMachines(t *testing.T) {
 		t.Errorf("it returned as %+v", m)
 	}
 
-	g.signal(second, syscall.SIGTERM)
+	g.terminate(second)
 	g.await("web-1", "is dead", func(d *starling.NodeDetail) bool { return !d.Alive })
 	remove := readManualOf(t, "autoscaling.md", "Remove many machines")
 	for _, command := range []string{"starling node remove --selector 'role == web' --dry-run", "starling node remove --selector 'role == web'"} {
@@ -244,7 +244,7 @@ func TestAddressesChange(t *testing.T) {
 
 	// The server moves to where its name points, and a machine returns at another address.
 	moveServer(elsewhere, home)
-	g.signal(last, syscall.SIGTERM)
+	g.terminate(last)
 	g.launch("m2", last.dir, 12, token)
 	g.launch("hidden", t.TempDir(), 20, token+"\nadvertise = \"127.0.0.21\"") // as behind NAT
 	g.await("m2", "has moved", func(d *starling.NodeDetail) bool {

@@ -196,9 +196,10 @@ func (h *Host) memberConfig(p *plan) []byte {
 			t.line("\n" + foundingLine)
 		}
 		t.line("}")
-		for _, name := range []string{"http", "enrol", "renew"} {
-			tls += fmt.Sprintf("\n%[1]s_cert = \"%[1]s.pem\"\n%[1]s_key = \"%[1]s-key.pem\"", name)
+		pair := func(name string) string {
+			return fmt.Sprintf("\n%[1]s_cert = \"%[1]s.pem\"\n%[1]s_key = \"%[1]s-key.pem\"", name)
 		}
+		tls += pair("http") + pair("enrol") + pair("renew")
 	}
 	if p.has(starling.RoleCache) {
 		t.line("\ncache {\nenabled = true\n}")
