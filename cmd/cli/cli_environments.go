@@ -54,7 +54,7 @@ func inEnvironment(cmd *cobra.Command, c *client.Client, args []string, run func
 		return run()
 	}
 	name, set := "", func(app string) error { return cmd.Flags().Set("app", app) }
-	if i := appArgument(cmd); i < 0 {
+	if i := appArgument(cmd); i < 0 || cmd.Flags().Changed("app") {
 		name = cmd.Flag("app").Value.String()
 	} else if i < len(args) {
 		name, set = args[i], func(app string) error { args[i] = app; return nil }
