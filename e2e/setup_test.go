@@ -120,6 +120,9 @@ func TestClusterInitAndJoin(t *testing.T) {
 	if strings.Contains(textOf(t, s.etc("h1", "agent.hcl")), "bootstrap_expect") {
 		t.Error("the first server could found another region")
 	}
+	if info, err := os.Stat(s.etc("h2", "node-key.pem")); err != nil || info.Mode() != 0o640 {
+		t.Errorf("the service user's group must be able to read a joined host's key: %v, %v", info, err)
+	}
 	s.setUp("h3", "cluster", "join", token)
 	refuses(t, "already belongs")(s.try("h3", "cluster", "init"))
 	refuses(t, "used up")(s.try("h4", "cluster", "join", token))

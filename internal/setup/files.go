@@ -61,12 +61,20 @@ func (h *Host) machinePaths(r *record) (config, data string) {
 	return h.etc(agentFile), h.path(dataDir)
 }
 
-// writeFile replaces a file atomically. A group of -1 leaves the caller's.
-func writeFile(name string, content []byte, mode fs.FileMode, group int) error {
-	if err := renameio.WriteFile(name, content, mode, renameio.IgnoreUmask(), renameio.WithStaticPermissions(mode)); err != nil {
+// writeFile replaces a file atomically, with its mode and group. A group of -1 leaves the caller's.
+func writeFile(name string, content []byte, mode fs.FileMode, group int) (err error) {
+	f, err := renameio.NewPendingFile(name, renameio.WithStaticPermissions(mode)) // renameio.WriteFile would keep an existing file's mode
+	if err != nil {
 		return err
 	}
-	return os.Chown(name, -1, group)
+	defer func() { err = errors.Join(err, f.Cleanup()) }()
+	if _, err := f.Write(content); err != nil {
+		return err
+	}
+	if err := f.Chown(-1, group); err != nil {
+		return err
+	}
+	return f.CloseAtomicallyReplace()
 }
 
 type file struct {
