@@ -18,10 +18,10 @@ func TestScaffoldedAppFiles(t *testing.T) {
 		want  []string // in the app as JSON
 	}{
 		{
-			map[string]string{"go.mod": "", "cmd/tool/a.go": goMain, "cmd/server/a.go": goMain + `// PORT HandleFunc("GET /healthz"`},
+			map[string]string{"go.mod": "", "cmd/tool/a.go": goMain, "cmd/server/a.go": goMain + `func init() { os.Getenv("PORT"); http.HandleFunc("GET /healthz", nil) }`},
 			[]string{`"bin/app","./cmd/server"]`, `"network":true`, `"switch":"proxy"`, `"http":"http://127.0.0.1:$PORT/healthz"`},
 		},
-		{map[string]string{"go.mod": "", "a.go": goMain + `// ":8080"`}, []string{`"bin/app","."]`, `"port":8080`, `"switch":"stop-first"`}},
+		{map[string]string{"go.mod": "", "a.go": goMain + `var addr = ":8080"`}, []string{`"bin/app","."]`, `"port":8080`, `"switch":"stop-first"`}},
 		{map[string]string{"package.json": `{"scripts": {"start": "node a.js"}}`, "package-lock.json": ""}, []string{`["npm","ci"]`, `"run":["node","a.js"]`}},
 		{map[string]string{"package.json": `{"packageManager": "pnpm@9.1.0+sha1.0"}`, "pnpm-lock.yaml": "", "server.js": ""}, []string{`"pnpm@9.1.0"`, `["node","server.js"]`}},
 		{map[string]string{"package.json": `{"dependencies": {"next": "15"}, "scripts": {"build": "next build"}}`, "yarn.lock": ""}, []string{`yarn@1 run build`, `["next","start"]`}},
