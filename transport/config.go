@@ -11,6 +11,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 )
 
@@ -74,7 +75,11 @@ const (
 	welcomeTimeout       = 5 * time.Second
 	defaultKindTimeout   = 5 * time.Second
 	defaultIdleTimeout   = 6 * time.Second
-	keepAlivePeriod      = 2 * time.Second
+	// machineIdleTimeout applies where both ends are only machines, because a connection has the shorter timeout of its
+	// ends. Machines have dozens of idle connections, whose keep-alives would be most of their load, and
+	// gossip and the swarm's own timeouts already detect a dead peer.
+	machineIdleTimeout   = 30 * time.Second
+	keepAlivesPerTimeout = 3
 	unusedTimeout        = 2 * time.Minute  // a dialled connection without streams is closed
 	lingerTimeout        = 10 * time.Second // a retired connection, from its last stream on: time to deliver
 	sweepPeriod          = 5 * time.Second
@@ -143,7 +148,7 @@ func (c *Config) setDefaults() error {
 		return err
 	}
 	if c.idleTimeout == 0 {
-		c.idleTimeout = defaultIdleTimeout
+		c.idleTimeout = idleTimeout(c.Credentials.Identity)
 	}
 	if c.kindTimeout == 0 {
 		c.kindTimeout = defaultKindTimeout
@@ -152,6 +157,16 @@ func (c *Config) setDefaults() error {
 		c.now = time.Now
 	}
 	return nil
+}
+
+// idleTimeout returns the timeout of a connection with the given ends.
+func idleTimeout(ends ...starling.Identity) time.Duration {
+	for _, id := range ends {
+		if hasAny(id, beyondMachine()) {
+			return defaultIdleTimeout
+		}
+	}
+	return machineIdleTimeout
 }
 
 // accepting and dialling differ in who may open streams: the dialling side opens those
@@ -168,7 +183,7 @@ func (c *Config) dialling(b *windowBudget) *quic.Config {
 	q.MaxIncomingStreams = -1
 	q.MaxIncomingUniStreams = 1
 	// One side's pings serve both: the other learns from them, and from their absence.
-	q.KeepAlivePeriod = min(keepAlivePeriod, c.idleTimeout/3)
+	q.KeepAlivePeriod = c.idleTimeout / keepAlivesPerTimeout // quic-go shortens it to half of the far side's timeout
 	return q
 }
 

@@ -91,7 +91,7 @@ func (d *EnrolDialer) dial(ctx context.Context, remote netip.AddrPort, cas []sta
 		Versions:              []quic.Version{quic.Version1},
 		HandshakeIdleTimeout:  handshakeIdleTimeout,
 		MaxIdleTimeout:        defaultIdleTimeout,
-		KeepAlivePeriod:       keepAlivePeriod,
+		KeepAlivePeriod:       defaultIdleTimeout / keepAlivesPerTimeout,
 		InitialPacketSize:     initialPacketBytes,
 		MaxIncomingStreams:    -1,
 		MaxIncomingUniStreams: 1,

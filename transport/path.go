@@ -30,27 +30,29 @@ const (
 // LostPathMessage is logged when a connection is closed because of a black hole.
 const LostPathMessage = "gave up a connection: its path no longer lets large packets through"
 
-// Pace and bounds of questions.
+// Pace and bounds of questions. A path is given up in two cases: pathUnanswered questions have no answer and half
+// as many packets are lost, or nothing is acknowledged for pathAckGrace longer than the connection's idle timeout.
 const (
-	pathTick       = time.Second      // between two questions while no answer comes
-	pathPause      = 5 * time.Second  // after an answer
-	pathUnanswered = 12               // questions; then the path is given up
-	pathPatience   = 4                // round trips, at least, before it is
-	pathLeastLost  = 3                // packets declared lost meanwhile, or
-	pathAckWithin  = 10 * time.Second // no acknowledgement for so long, show that the questions do not arrive
+	pathTick       = time.Second     // between two questions, at least
+	pathPause      = 5 * time.Second // after an answer
+	pathUnanswered = 12
+	pathAckGrace   = 6 * time.Second
+	pathPatience   = 4 // round trips without an acknowledgement, at least
 	pathLeastBytes = initialPacketBytes
 )
 
 // path is what a connection's side knows of the way to the other. All but the atomics is the watcher's.
 type path struct {
-	asked   uint32        // the last question's number
-	first   uint32        // the number of the first that is still to be answered
-	waiting int           // questions since then; 0: there is none
-	sent    int64         // bytes that this side had sent by then, or by the last answer
-	lost    int64         // packets declared lost before the first question
-	rtt     time.Duration // the latest sample; it changes with each acknowledgement
-	ackedAt time.Time
-	pause   time.Time // no question before
+	asked    uint32        // the last question's number
+	first    uint32        // the number of the first that is still to be answered
+	waiting  int           // questions since then; 0: there is none
+	sent     int64         // bytes that this side had sent by then, or by the last answer
+	lost     int64         // packets declared lost before the first question
+	rtt      time.Duration // the latest sample; it changes with each acknowledgement
+	ackedAt  time.Time
+	askedAt  time.Time
+	received uint64    // packets, when the last question was asked
+	pause    time.Time // no question before
 
 	answered atomic.Uint32 // the newest question that the other side has answered
 	busy     atomic.Bool   // a question waits for room to be sent
@@ -103,14 +105,20 @@ func (l *link) pathLost(now time.Time) bool {
 		if now.Before(p.pause) || sent-p.sent < pathLeastBytes {
 			return false
 		}
-		p.first, p.sent, p.lost = p.asked+1, sent, int64(stats.PacketsLost)
-	}
-	delivering := int64(stats.PacketsLost)-p.lost < pathLeastLost && now.Sub(p.ackedAt) < pathAckWithin
-	if p.waiting >= max(pathUnanswered, int(pathPatience*stats.SmoothedRTT/pathTick)) && !delivering {
-		return true
+		p.first, p.sent, p.lost, p.ackedAt = p.asked+1, sent, int64(stats.PacketsLost), now
+	} else {
+		dropped := p.waiting >= pathUnanswered && int64(stats.PacketsLost)-p.lost >= int64(p.waiting/2)
+		if dropped || now.Sub(p.ackedAt) >= max(idleTimeout(l.self, l.peer)+pathAckGrace, pathPatience*stats.SmoothedRTT) {
+			return true
+		}
+		// Further questions would only lengthen the queue of a peer that is behind.
+		if stats.PacketsReceived == p.received || now.Sub(p.askedAt) < stats.SmoothedRTT {
+			return false
+		}
 	}
 	p.waiting++
 	p.asked++
+	p.askedAt, p.received = now, stats.PacketsReceived
 	if !p.busy.Swap(true) { // a datagram may have to wait for others, and this goroutine serves all connections
 		number := p.asked
 		go func() {

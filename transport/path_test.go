@@ -237,7 +237,7 @@ func TestLateAnswersAreNoBlackHole(t *testing.T) {
 			t.Fatal(err)
 		}
 		// Answers go to the endpoint's own record of the connection, so this one gets none.
-		l := &link{quic: a.dialledLink(b.Addr(), laneSmall).quic}
+		l := &link{quic: a.dialledLink(b.Addr(), laneSmall).quic, self: a.Credentials().Identity}
 		for i := range 3 * pathUnanswered {
 			w.mu.Lock()
 			w.pace = float64(50_000 + 1000*i) // round trips vary, as on a real path

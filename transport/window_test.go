@@ -73,7 +73,12 @@ func closeAtEnd(t *testing.T, c io.Closer) {
 }
 
 // nodesApart returns two nodes of one region on w.
-func nodesApart(t *testing.T, w *wire, rtt time.Duration, role starling.Role, cfg Config) (ends [2]*Endpoint) {
+func nodesApart(t *testing.T, w *wire, rtt time.Duration, role starling.Role, cfg Config) [2]*Endpoint {
+	t.Helper()
+	return nodesWithRoles(t, w, rtt, [2]starling.Role{role, role}, cfg)
+}
+
+func nodesWithRoles(t *testing.T, w *wire, rtt time.Duration, roles [2]starling.Role, cfg Config) (ends [2]*Endpoint) {
 	t.Helper()
 	w.free, w.chance = map[string]time.Time{}, rand.New(rand.NewPCG(1, 2))
 	w.net.Router = w
@@ -87,10 +92,11 @@ func nodesApart(t *testing.T, w *wire, rtt time.Duration, role starling.Role, cf
 	closeAtEnd(t, &w.net)
 	nodes := newWorld(t, "c")
 	for i := range ends {
-		cfg.Credentials = nodes.credentials(t, "eu", fmt.Sprint("n", i), role)
-		err := cfg.setDefaults()
+		own := cfg
+		own.Credentials = nodes.credentials(t, "eu", fmt.Sprint("n", i), roles[i])
+		err := own.setDefaults()
 		if err == nil {
-			ends[i], err = listen(cfg, ports[i])
+			ends[i], err = listen(own, ports[i])
 		}
 		if err != nil {
 			t.Fatal(err)

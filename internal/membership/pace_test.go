@@ -128,3 +128,17 @@ func TestStreamsToLiveMembersGetAGrace(t *testing.T) {
 		t.Errorf("a member that is gone: %v", err)
 	}
 }
+
+// However long this process stalls in one sleep, the dial has the remaining ones.
+func TestStallDoesNotEndADial(t *testing.T) {
+	ticks := make(chan time.Time)
+	ctx, cancel := withTickTimeout(3*dialTick, func(time.Duration) <-chan time.Time { return ticks })
+	defer cancel()
+	for i := range 3 {
+		if ctx.Err() != nil {
+			t.Fatalf("the timeout expired after %d of 3 ticks", i)
+		}
+		ticks <- time.Now().Add(time.Duration(i+1) * time.Hour)
+	}
+	<-ctx.Done()
+}

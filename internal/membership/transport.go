@@ -2,6 +2,7 @@ package membership
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -19,7 +20,8 @@ import (
 const (
 	maxDatagramBytes   = 64 << 10
 	socketBufferBytes  = 2 << 20
-	minDialTimeout     = time.Second            // with a grace
+	minDialTimeout     = time.Second // with a grace
+	dialTick           = 100 * time.Millisecond
 	socketFailurePause = 100 * time.Millisecond // after a failed read or accept
 )
 
@@ -153,11 +155,30 @@ func (t *socketTransport) DialTimeout(addr string, timeout time.Duration) (net.C
 	if t.grace == 0 {
 		return net.DialTimeout("tcp", addr, timeout)
 	}
-	conn, err := net.DialTimeout("tcp", addr, max(timeout, minDialTimeout))
+	ctx, cancel := withTickTimeout(max(timeout, minDialTimeout), time.After)
+	defer cancel()
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}
 	return graceConn{conn, t.grace}, nil
+}
+
+// withTickTimeout returns a context that ends after timeout, counted in consecutive sleeps of dialTick. A stall of
+// this process uses up one tick, however long it lasts, so an overloaded member does not suspect healthy ones.
+func withTickTimeout(timeout time.Duration, after func(time.Duration) <-chan time.Time) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(context.Background())
+	go func() {
+		defer cancel()
+		for range timeout / dialTick {
+			select {
+			case <-after(dialTick):
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	return ctx, cancel
 }
 
 // graceConn extends the deadline of a stream.
@@ -172,7 +193,7 @@ type graceConn struct {
 
 func (c graceConn) SetDeadline(t time.Time) error {
 	if !t.IsZero() {
-		t = t.Add(c.grace)
+		t = time.Now().Add(max(time.Until(t), 0) + c.grace)
 	}
 	return c.Conn.SetDeadline(t)
 }
