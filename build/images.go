@@ -67,8 +67,11 @@ func (w *Worker) pull(ctx context.Context, job *rpc.Job, purpose, image, secret 
 // importImage stores the job's image as an artifact.
 func (w *Worker) importImage(ctx context.Context, job *rpc.Job, ws workspace, p *packer, out *buildLog) (*packed, error) {
 	var resolved starling.Digest
-	err := w.pull(ctx, job, "deploy", job.Image, job.App.Source.ImageSecret, out, func(src *oci.Source) error {
+	err := w.pull(ctx, job, "deploy", job.Image, job.App.Source.ImageSecret, out, func(src *oci.Source) (err error) {
 		resolved = src.Digest()
+		if p.layers, err = listLayers(src.Cache); err != nil {
+			return err
+		}
 		for _, arch := range archsOf(&job.App) {
 			if err := p.addImage(ctx, src, arch, filepath.Join(ws.dir, "image-"+arch)); err != nil {
 				return err

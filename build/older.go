@@ -24,6 +24,7 @@ type older struct {
 	from    Artifacts
 	release *starling.Manifest // nil: there is none
 	packing *artifact.Packing  // of the next
+	local   map[starling.Digest]localChunk
 
 	align func() *delta.Alignment
 
@@ -38,8 +39,8 @@ type olderChunk struct {
 	err    error
 }
 
-func newOlder(from Artifacts, release *starling.Manifest, packing *artifact.Packing) *older {
-	o := &older{from: from, release: release, packing: packing}
+func newOlder(from Artifacts, release *starling.Manifest, packing *artifact.Packing, layers cachedLayers) *older {
+	o := &older{from: from, release: release, packing: packing, local: layers.locate(release)}
 	o.align = sync.OnceValue(func() *delta.Alignment { return delta.Align(release, &starling.Manifest{Files: packing.Files}) })
 	return o
 }
@@ -78,6 +79,11 @@ func (o *older) read(ctx context.Context, d starling.Digest, _ []byte) ([]byte, 
 	}
 	o.mu.Unlock()
 	defer close(c.ready)
+	if local, ok := o.local[d]; ok {
+		if c.data, c.err = local.read(d); c.err == nil { // otherwise the caches have it
+			return c.data, nil
+		}
+	}
 	ctx, cancel := context.WithTimeout(ctx, olderWithin)
 	defer cancel()
 	c.data, c.err = o.from.Chunk(ctx, d, nil)

@@ -99,6 +99,7 @@ type packer struct {
 	list   *draft // learns what is up
 	out    *buildLog
 	before func() *starling.Manifest // of the release that runs; nil: none
+	layers cachedLayers              // of the previous import
 
 	trees    map[string]*starling.Manifest // by architecture; see archsOf
 	newBytes int64
@@ -136,7 +137,7 @@ func (p *packer) add(ctx context.Context, arch string, root *os.Root) error {
 	}
 	packing := artifact.Packing{Skip: func(name string) bool { return isLent(root, name) }}
 	up := p.uploader(ctx)
-	up.older = newOlder(p.w.cfg.Artifacts, before, &packing)
+	up.older = newOlder(p.w.cfg.Artifacts, before, &packing, p.layers)
 	m, err := up.pack(&packing, root)
 	switch {
 	case ctx.Err() != nil:

@@ -100,7 +100,7 @@ func upload(t *testing.T, caches *blobcache.Region, dir string, before *starling
 	defer root.Close()
 	var packing artifact.Packing
 	up := &uploader{ctx: t.Context(), blobs: caches, span: time.Minute, draft: newDraft(caches, time.Hour), log: slog.New(slog.DiscardHandler),
-		older: newOlder(caches, before, &packing), seen: make(map[starling.Digest]struct{})}
+		older: newOlder(caches, before, &packing, nil), seen: make(map[starling.Digest]struct{})}
 	m, err := up.pack(&packing, root)
 	if err != nil {
 		t.Fatal(err)
