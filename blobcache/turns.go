@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	turnPatience = 20 * time.Second // that a turn waits in line before busy is answered
-	admitWithin  = 10 * time.Second // of sending at the cap may wait before a chunk; beyond, busy is answered at once
-	fairTurns    = 4                // every so many the nearest deadline does not count
+	turnPatience = swarm.QueuePatience // that a turn waits in line before busy is answered
+	admitWithin  = 10 * time.Second    // of sending at the cap may wait before a chunk; beyond, busy is answered at once
+	fairTurns    = 4                   // every so many the nearest deadline does not count
 )
 
 // turns decides whose chunk a server sends next: the highest priority first, and

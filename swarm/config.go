@@ -19,7 +19,9 @@ const (
 	UploadQueueChunks    = 64       // requests that should wait before one is told busy
 	// SlotPatience is after how long a chunk that makes no progress should no longer
 	// count against UploadSlots, at the latest: see SendPace.
-	SlotPatience  = 2 * time.Second
+	SlotPatience = 2 * time.Second
+	// QueuePatience is how long a request should wait for an upload slot before it is answered with busy.
+	QueuePatience = 20 * time.Second
 	ProgressEvery = 100 * time.Millisecond // between two FetchProgress events of one Fetch
 	MaxLinks      = 32                     // dialled and accepted
 	MaxDownloads  = 64                     // artifacts at once; Begin beyond that is ignored

@@ -5,8 +5,8 @@ import "time"
 const (
 	// queuedAfter is how long a request waits at a cache before a peer may take it over.
 	queuedAfter = 2 * ProgressEvery
-	// maxQueued exceeds the time after which a cache answers a waiting request with busy.
-	maxQueued = 25 * time.Second
+	// maxQueued leaves time for the first bytes of a request that a cache admits at the last moment.
+	maxQueued = QueuePatience + 5*time.Second
 	// minSilence is the shortest pause in a transfer after which its source is no longer counted on.
 	minSilence = 500 * time.Millisecond
 	// slowTooks is how many usual chunk times a transfer may need before its source is no longer counted on.

@@ -36,6 +36,7 @@ func (w *world) admits(p *port, f *fetch, b swarm.Backlog) bool {
 // admit starts waiting uploads, in the order of the queue.
 func (w *world) admit(at int32) {
 	p := &w.ports[at]
+	w.expireQueued(p)
 	if len(p.queue) == 0 {
 		return
 	}
@@ -77,4 +78,17 @@ func (w *world) refuses(p *port, f *fetch) bool {
 	}
 	f.retryAfter = backlog.RetryAfter()
 	return true
+}
+
+// expireQueued answers busy to machines that have waited for swarm.QueuePatience, as blobcache.Server does.
+func (w *world) expireQueued(p *port) {
+	for len(p.queue) > 0 {
+		i := p.queue[0]
+		f := &w.fetches[i]
+		if int(f.m) >= w.cfg.Machines || w.clock.now-f.queuedAt < swarm.QueuePatience {
+			return
+		}
+		p.queue = slices.Delete(p.queue, 0, 1)
+		w.clock.after(w.latency(f.from, f.m), event{kind: failBusy, a: i, life: f.gen})
+	}
 }

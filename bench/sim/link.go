@@ -62,6 +62,7 @@ type fetch struct {
 	cancelled  bool          // nobody waits for it any more
 	wait       time.Duration // that a cache may keep the request
 	at         time.Duration
+	queuedAt   time.Duration
 	activeAt   time.Duration // when it got a slot
 	retryAfter time.Duration // of a busy answer
 	size       int64
@@ -115,6 +116,7 @@ func (w *world) enqueue(i int32) {
 	p := &w.ports[f.from]
 	rtt := 2 * w.latency(f.from, f.m)
 	f.window = 2*int64(w.cfg.QuantumBytes) + int64(1.5*rtt.Seconds()*float64(p.up))
+	f.queuedAt = w.clock.now
 	at := len(p.queue)
 	if w.cfg.UrgentFirst {
 		for at > 0 && w.jobs[w.fetches[p.queue[at-1]].job].priority < w.jobs[f.job].priority {

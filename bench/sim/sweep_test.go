@@ -90,3 +90,12 @@ func TestVerySlowLinks(t *testing.T) {
 		t.Error("want twice the bound and 10% wasted at most")
 	}
 }
+
+// When more requests wait than the cache can serve in their timeout, each reaches the head of the queue just before
+// it expires. Unless the cache refuses such requests, it sends only the beginnings of chunks.
+func TestLongCacheQueueWastesNothing(t *testing.T) {
+	testenv.Slow(t)
+	if ratio, wasted := sweepPoint(t, sweepWorld(200, 600e6, 5), 1); ratio > 1.5 || wasted > 0.01 {
+		t.Errorf("%.2f times the bound, %.1f%% wasted", ratio, 100*wasted)
+	}
+}
