@@ -30,14 +30,14 @@ test-package:
 	packaging/debian-root.sh $(DEBIAN_ROOT)
 	STARLING_DEBIAN_ROOT=$(abspath $(DEBIAN_ROOT)) go test ./packaging -v -count=1 -timeout 30m
 
-# Images that buildah makes of Debian's packages, deployed from docker-registry under load. It needs root.
+# Images that buildah and Docker make of Debian's packages, deployed from docker-registry under load. It needs root.
 IMAGES ?= bin/_images
 .PHONY: test-images
 test-images: tools
 	@packaging/need.sh debootstrap buildah skopeo umoci runc psql:postgresql-client
-	@packaging/need.sh --unpack docker-registry:docker-registry
+	@for p in docker-registry:docker-registry docker:docker.io dockerd:docker.io containerd:containerd containerd-shim-runc-v2:containerd; do packaging/need.sh --unpack $$p || exit; done
 	packaging/debian-root.sh $(DEBIAN_ROOT)
-	e2e/testdata/images/make.sh $(DEBIAN_ROOT) $(IMAGES)
+	PATH=$(CURDIR)/bin:$$PATH e2e/testdata/images/make.sh $(DEBIAN_ROOT) $(IMAGES)
 	PATH=$(CURDIR)/bin:$$PATH STARLING_TEST_IMAGES=$(abspath $(IMAGES)) go test ./e2e -v -run TestRealImages -count=1 -timeout 30m
 
 # The web page, which servers show under /ui; `make build` makes it too where npm is. Commit web/dist with its sources.

@@ -69,10 +69,17 @@ func TestRealImages(t *testing.T) {
 	}
 	c, api := processCluster(t, 1)
 	registry := c.startRegistry("robot", "a-password")
-	for name, format := range map[string]string{"go": "--format=v2s2", "nginx": "--format=oci", "python": "--dest-compress-format=zstd", "node": "--format=v2s2", "postgres": "--format=oci"} {
+	saved := func(version string) string { return filepath.Join(images, "docker-"+version+".tar") }
+	for name, format := range map[string]string{
+		"go": "--format=v2s2", "nginx": "--format=oci", "python": "--dest-compress-format=zstd", "node": "--format=v2s2", "postgres": "--format=oci", "docker": "--format=v2s2",
+	} {
 		port, repository := testenv.FreePort(t), registry+"/"+name
-		for _, version := range []string{":1", ":2"} {
-			runTool(t, "skopeo", "copy", format, "--dest-tls-verify=false", "--dest-creds=robot:a-password", "oci:"+filepath.Join(images, name)+version, "docker://"+repository+version)
+		for _, version := range []string{"1", "2"} {
+			from := "oci:" + filepath.Join(images, name) + ":" + version
+			if name == "docker" {
+				from = "docker-archive:" + saved(version)
+			}
+			runTool(t, "skopeo", "copy", format, "--dest-tls-verify=false", "--dest-creds=robot:a-password", from, "docker://"+repository+":"+version)
 		}
 		settings, check := `switch = "proxy"`, `http = "http://127.0.0.1:$PORT/version"`
 		request := func() (string, error) { return getFresh(t.Context(), fmt.Sprintf("http://127.0.0.1:%d/version", port)) }
@@ -94,7 +101,11 @@ func TestRealImages(t *testing.T) {
 			compareWithUmoci(t, filepath.Join(images, name)+":1", name)
 		}
 		answers := underLoad(request, func() {
-			mustCLI(t, "deploy", name, "--image", repository+":2")
+			if name == "docker" { // the output of docker save, without the registry
+				mustCLI(t, "deploy", name, "--artifact", strings.TrimSpace(mustCLI(t, "artifact", "push", saved("2"), "--quiet")))
+			} else {
+				mustCLI(t, "deploy", name, "--image", repository+":2")
+			}
 			mustCLI(t, "rollback", name)
 		})
 		t.Logf("%s: %v", name, answers)

@@ -93,7 +93,11 @@ func TestManualContainerImages(t *testing.T) {
 	if c.ok(err); all[0].ImageDigest.String() != pinned.String() {
 		t.Errorf("recorded %s, want %s", all[0].ImageDigest, pinned)
 	}
-	fails("image not found", "1.4", "9")
+	if out := mustCLI(t, "status", "shop") + mustCLI(t, "plan", "shop", "--artifact", all[0].Artifact.String()); !strings.Contains(out, "image "+registry.Host+"/shop:1.4") ||
+		!strings.Contains(out, "runs as: the container's user") {
+		t.Errorf("status and plan:\n%s", out)
+	}
+	fails("has no tag 9", "1.4", "9")
 	fails("accepts images of", "/shop", "/other")
 
 	// An index, and a hook that a worker runs inside the image.
@@ -106,6 +110,11 @@ func TestManualContainerImages(t *testing.T) {
 	fails("not " + otherArch())
 	m.run(deploy, "registry.example", registry.Host, "1.4", "1.5")
 	wantVersion("v2")
+	latest, err := api.Deployments(t.Context(), starling.DeploymentFilter{App: "shop"})
+	c.ok(err)
+	if out := mustCLI(t, "history", "shop", "--diff", all[0].ID, latest[0].ID); !strings.Contains(out, "/shop:1.4) → ") || !strings.Contains(out, "/shop:1.5)") {
+		t.Errorf("diff:\n%s", out)
+	}
 	if n := registry.Downloads(first.Layers[0]); n > 2 {
 		t.Errorf("the base layer was pulled %d times", n)
 	}

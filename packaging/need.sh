@@ -17,7 +17,7 @@ if [ "${1:-}" = --unpack ]; then
 		exit 1
 	fi
 	dpkg-deb --extract "$tmp"/*.deb "$tmp/files"
-	install -D "$tmp/files/usr/bin/$name" "$bin/$name"
+	install -D "$tmp"/files/usr/*bin/"$name" "$bin/$name"
 	exit 0
 fi
 missing=

@@ -160,6 +160,7 @@ func decidedOf(v raftfsm.View, d *starling.Deployment) *starling.Plan {
 	p := &starling.Plan{
 		App: d.App, SHA: d.SHA, Ref: d.Ref, Artifact: d.Artifact, Spec: d.Spec.SpecDigest(),
 		Deployment: d.ID, Home: d.Home, Strategy: d.Spec.Deploy.Strategy, Revision: d.Spec.Revision, User: d.Spec.Deploy.User,
+		Container: d.Spec.Deploy.Container != nil,
 		Switches:  d.Spec.Deploy.SwitchPlans(),
 		Promotion: d.Promotion,
 	}

@@ -55,6 +55,9 @@ func (s *Server) Diff(app, from, to string) (*starling.DeploymentDiff, error) {
 		App: app, From: from, To: to, SHAs: [2]string{a.SHA, b.SHA},
 		Changes: starling.DiffSpecs(&a.Spec, &b.Spec), Commits: []starling.Commit{},
 	}
+	if a.Image != "" || b.Image != "" {
+		out.Images = []string{a.Image, b.Image}
+	}
 	if b.CreatedAt.Before(a.CreatedAt) || from == to {
 		return out, nil
 	}

@@ -61,9 +61,9 @@ func OpenRegistry(ctx context.Context, ref starling.ImageRef, access Access) (*S
 			Header: http.Header{"User-Agent": {"starling"}}, Cache: auth.NewCache(), Credential: credential,
 		},
 	}
-	version := cmp.Or(ref.Tag, "latest")
+	kind, version := "tag", cmp.Or(ref.Tag, "latest")
 	if !ref.Digest.IsZero() {
-		version = ref.Digest.String()
+		kind, version = "digest", ref.Digest.String()
 	}
 	d, r, err := repo.FetchReference(ctx, version)
 	if errors.Is(err, http.ErrSchemeMismatch) && access.allowsHTTP(ref.Registry) {
@@ -71,7 +71,7 @@ func OpenRegistry(ctx context.Context, ref starling.ImageRef, access Access) (*S
 		d, r, err = repo.FetchReference(ctx, version)
 	}
 	if err != nil {
-		return nil, explain(ref.Name()+" has no "+version, err)
+		return nil, explain(ref.Name()+" has no "+kind+" "+version, err)
 	}
 	s := &Source{remote: true, close: func() error { transport.CloseIdleConnections(); return nil }}
 	if s.root, err = readBounded(r, "the manifest"); err != nil {

@@ -70,7 +70,18 @@ func versionOf(d *starling.DeploymentBrief) string {
 	if d == nil {
 		return "-"
 	}
-	return orDash(cmp.Or(shortSHA(d.SHA), d.Ref))
+	return orDash(cmp.Or(shortSHA(d.SHA), d.Ref, d.Image))
+}
+
+// describeVersion is versionOf with the kind of version.
+func describeVersion(d *starling.DeploymentBrief) string {
+	switch {
+	case d.Image != "":
+		return "image " + d.Image
+	case d.SHA == "" && d.Ref == "" && !d.Artifact.IsZero():
+		return "artifact " + d.Artifact.Short()
+	}
+	return "commit " + versionOf(d)
 }
 
 // showAppStatus prints how one app is doing. It returns notFound if there is no such app.
@@ -92,8 +103,8 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 	fmt.Fprintf(&b, "%s: %s; %s machines are healthy\n", s.Name, conditionText(s.Condition), healthyOf(s.Regions...))
 	for i, d := range []*starling.DeploymentBrief{s.Release, s.Next, s.Failed} {
 		if d != nil {
-			fmt.Fprintf(&b, "  %s: %s, commit %s, %s since %s, by %s\n", []string{"running", "next", "last attempt"}[i],
-				d.ID, versionOf(d), d.Phase, d.PhaseAt.Local().Format(time.DateTime), orDash(oneLine(d.Actor)))
+			fmt.Fprintf(&b, "  %s: %s, %s, %s since %s, by %s\n", []string{"running", "next", "last attempt"}[i],
+				d.ID, describeVersion(d), d.Phase, d.PhaseAt.Local().Format(time.DateTime), orDash(oneLine(d.Actor)))
 		}
 	}
 	for _, r := range s.Regions {

@@ -170,7 +170,7 @@ func eventsUntilNow(ctx context.Context, c *client.Client) string {
 func headSHA(ctx context.Context) (string, error) {
 	out, err := exec.CommandContext(ctx, "git", "rev-parse", "--verify", "HEAD").Output()
 	if err != nil {
-		return "", errors.New("this folder is no git repository: name a commit with --sha, an artifact with --artifact, or say --current for the release that runs")
+		return "", errors.New("this directory is not a git repository: choose what to deploy with --sha, --ref, --image or --artifact, or use --current for the running release")
 	}
 	return strings.TrimSpace(string(out)), nil
 }

@@ -131,7 +131,13 @@ func printCommits(w io.Writer, commits []starling.Commit, omitted int) error {
 }
 
 func printDiff(w io.Writer, d *starling.DeploymentDiff) error {
-	fmt.Fprintf(w, "%s: %s (commit %s) → %s (commit %s)\n", d.App, d.From, orDash(shortSHA(d.SHAs[0])), d.To, orDash(shortSHA(d.SHAs[1])))
+	version := func(i int) string {
+		if i < len(d.Images) && d.Images[i] != "" {
+			return "image " + d.Images[i]
+		}
+		return "commit " + orDash(shortSHA(d.SHAs[i]))
+	}
+	fmt.Fprintf(w, "%s: %s (%s) → %s (%s)\n", d.App, d.From, version(0), d.To, version(1))
 	if err := printChanges(w, d.Changes); err != nil {
 		return err
 	}

@@ -178,6 +178,8 @@ func switchText(s starling.SwitchPlan) string {
 // runsAs says as whom a plan's release runs.
 func runsAs(p *starling.Plan) string {
 	switch {
+	case p.Container:
+		return "the container's user, which has no privileges on the host"
 	case p.User != "":
 		return "user " + p.User
 	case len(p.Users) == 0:

@@ -57,6 +57,7 @@ type DeploymentBrief struct {
 	Actor      string    `json:"actor,omitempty"`  // empty: its record is kept no longer
 	SHA        string    `json:"sha,omitempty"`
 	Ref        string    `json:"ref,omitempty"`
+	Image      string    `json:"image,omitempty"`
 	Commit     *Commit   `json:"commit,omitempty"` // if a build has recorded it
 	Artifact   Digest    `json:"artifact,omitzero"`
 	RollbackOf string    `json:"rollback_of,omitempty"`

@@ -43,6 +43,8 @@ type Plan struct {
 	// reported of the present release. OwnUser is one of the app's own.
 	User  string         `json:"user,omitempty"`
 	Users map[string]int `json:"users,omitempty"`
+	// Container is set if the app runs in a container, as a user that is not one of the host's.
+	Container bool `json:"container,omitempty"`
 	// Leaving counts the live machines that run the app and would stop it, since they are no targets any more.
 	Leaving  int      `json:"leaving,omitempty"`
 	Warnings []string `json:"warnings,omitempty"` // of what is probably not meant, as misspelt targets

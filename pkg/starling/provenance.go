@@ -159,6 +159,7 @@ type DeploymentDiff struct {
 	From    string        `json:"from"` // deployment
 	To      string        `json:"to"`
 	SHAs    [2]string     `json:"shas"`
+	Images  []string      `json:"images,omitempty"` // of From and To, if either imported one
 	Changes []FieldChange `json:"changes"`
 	// Commits are those that the builds after From and up to To brought, newest first.
 	Commits []Commit `json:"commits"`

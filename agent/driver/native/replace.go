@@ -120,7 +120,7 @@ func (r *replacement) awaitTrial(ctx context.Context) error {
 		return cause
 	}
 	if errors.Is(err, proc.ErrExited) {
-		return fmt.Errorf("%w\nIt ran beside the previous release. If two releases cannot run at once, set alone = true", err)
+		return fmt.Errorf("%w\nIt ran beside the previous release. If that caused the failure, set alone = true", err)
 	}
 	return err
 }

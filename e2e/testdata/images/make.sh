@@ -1,7 +1,8 @@
 #!/bin/sh
 # make.sh DEBIAN_ROOT DIR: makes versions 1 and 2 of five images with buildah, as OCI layouts DIR/NAME:VERSION, unless DIR exists.
+# docker.sh adds one image that Docker makes.
 set -eu
-root=$1 dir=$2
+root=$(cd "$1" && pwd) dir=$2
 [ ! -d "$dir" ] || exit 0
 rm -rf "$dir.new"
 mkdir -p "$dir.new"
@@ -38,6 +39,7 @@ image nginx base nginx-light nginx.sh --cmd '["sh", "nginx.sh"]' --stop-signal S
 image python base python3 server.py --cmd '["python3", "server.py"]' --user nobody
 image node base nodejs server.js --cmd '["node", "server.js"]' --user www-data
 image postgres base postgresql postgres.sh --entrypoint '["sh", "postgres.sh"]' --stop-signal SIGINT
+unshare --mount --pid --fork --mount-proc ./docker.sh "$root" "$work"
 b rmi --all --force >/dev/null
 rm -rf "$work/storage" "$work/run"
 mv "$work" "${work%.new}"
