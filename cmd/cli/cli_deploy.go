@@ -246,7 +246,7 @@ func fenceText(f *starling.Fence) string {
 		s += fmt.Sprintf("; the worker's lease %d is void", f.Lease)
 	}
 	if !f.Goal.IsZero() {
-		s += fmt.Sprintf("; the goal went from generation %s to %s", f.Generation.Label(), f.Goal.Label())
+		s += fmt.Sprintf("; release %d was replaced by release %d", f.Generation.Number(), f.Goal.Number())
 	}
 	return s
 }
@@ -372,7 +372,7 @@ func printActed(w io.Writer, d *starling.Deployment) error {
 func holdText(h *starling.Hold) string {
 	s := fmt.Sprintf("held at log index %d", h.Index)
 	if !h.Generation.IsZero() {
-		s += fmt.Sprintf(": goal %s stays at revision %d", h.Generation.Label(), h.Revision)
+		s += fmt.Sprintf(": release %d stays at revision %d", h.Generation.Number(), h.Revision)
 	}
 	return s
 }

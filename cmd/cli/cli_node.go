@@ -121,13 +121,13 @@ func showNode(cmd *cobra.Command, a *apiFlags, d *starling.NodeDetail) error {
 	if len(d.Reports) == 0 {
 		return nil
 	}
-	return a.show(cmd, d.Reports, "APP\tGENERATION\tSTATE\tRUNNING\tCHUNKS\tREASON", func(row func(...any)) {
+	return a.show(cmd, d.Reports, "APP\tRELEASE\tSTATE\tRUNNING\tCHUNKS\tREASON", func(row func(...any)) {
 		for _, r := range d.Reports {
 			state := string(r.State)
 			if r.Leaving && r.State == starling.MachineHealthy {
 				state = "stopped"
 			}
-			row(r.App, r.Generation.Label(), state, r.Running.Short(), fmt.Sprintf("%d of %d", r.ChunksDone, r.ChunksTotal), r.Reason)
+			row(r.App, r.Generation.Number(), state, r.Running.Short(), fmt.Sprintf("%d of %d", r.ChunksDone, r.ChunksTotal), r.Reason)
 		}
 	})
 }
