@@ -76,7 +76,7 @@ func (a *Agent) Account(artifact starling.Digest) ([]byte, error) {
 			}
 		}
 	}
-	return nil, fmt.Errorf("account of %s: %w", artifact.Short(), starling.ErrNotFound)
+	return nil, fmt.Errorf("download statistics of %s: %w", artifact.Short(), starling.ErrNotFound)
 }
 
 // saveStats completes the statistics of a download and saves them beside the release.

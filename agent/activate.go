@@ -12,7 +12,7 @@ import (
 )
 
 // errSuperseded interrupts an activation.
-var errSuperseded = errors.New("a newer goal has come")
+var errSuperseded = errors.New("superseded by a newer goal")
 
 // activate is changeOver, after which only the secrets of the two releases stay in memory: the one before may still
 // be finishing what it has under way.
@@ -128,7 +128,7 @@ func (a *activation) preHook(ctx context.Context) error {
 	}
 	names, err := rel.tree.Exempt(found)
 	if len(names) > 0 {
-		a.log.Info("the pre-hook has changed files of the release: they stay so until it is activated again", "files", someOf(names))
+		a.log.Info("the pre-hook modified release files: the changes remain until the release is activated again", "files", someOf(names))
 	}
 	return err
 }
@@ -139,7 +139,7 @@ func (a *activation) replace(ctx context.Context) (driver.Instance, error) {
 	case a.inUse && !a.sound(ctx, a.spec.Goal):
 		return nil, fmt.Errorf("%w: its files have to be repaired", driver.ErrStopFirst)
 	case a.users.change && a.users.before != -1 && a.dir.hasData():
-		return nil, fmt.Errorf("%w: the data directory has to pass to another user", driver.ErrStopFirst)
+		return nil, fmt.Errorf("%w: the data directory has to change owner", driver.ErrStopFirst)
 	}
 	a.spec.Previous = &a.was.goal.Deploy
 	a.spec.Promote = func() error { return a.dir.switchTo(a.spec.Goal.Artifact) }
@@ -200,7 +200,7 @@ func (a *activation) stopFirst(ctx context.Context) outcome {
 		backErr = now.svc.AwaitUp(a.spec.Patience) // only to report it: the release is kept up in any case
 	}
 	if backErr != nil {
-		err = fmt.Errorf("%w; and the release before: %w", err, backErr)
+		err = fmt.Errorf("%w; and the previous release: %w", err, backErr)
 	}
 	return outcome{now: now, err: err, broken: broken}
 }

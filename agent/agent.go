@@ -112,7 +112,7 @@ func New(conf Config) (*Agent, error) {
 	case conf.AppUsers && os.Geteuid() == 0:
 		a.users, a.runsApps = &userBook{log: conf.Logger, accounts: conf.UserAccounts, apps: map[string]int{}}, starling.OwnUser
 	case conf.AppUsers:
-		conf.Logger.Warn("apps run as this agent's user: only root can give them others")
+		conf.Logger.Warn("apps run as the agent's user: only root can run them as other users")
 	}
 	return a, nil
 }
@@ -130,7 +130,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	defer func() {
 		if err := fsutil.Unlock(lock); err != nil {
-			a.log.Warn("the data directory was not unlocked well", "error", err)
+			a.log.Warn("failed to unlock the data directory", "error", err)
 		}
 	}()
 
@@ -166,13 +166,13 @@ func (a *Agent) cleanUp() {
 	}
 	for _, r := range a.catalog.all() {
 		if err := r.close(); err != nil {
-			a.log.Warn("a release was not closed well", "error", err)
+			a.log.Warn("failed to close release", "error", err)
 		}
 	}
 	for _, p := range a.apps {
 		p.ops.native.Leave()
 		if err := p.ops.out.Close(); err != nil {
-			p.log.Warn("a log was not closed well", "error", err)
+			p.log.Warn("failed to close log", "error", err)
 		}
 	}
 }

@@ -95,7 +95,7 @@ func TestFailedActivationsGoBack(t *testing.T) {
 		{"the pre-hook hangs", "ok", func(g *starling.Goal, exe string) {
 			hook("hang")(g, exe)
 			g.Deploy.Hooks.Timeout = testapp.Dur(150 * time.Millisecond)
-		}, []string{"pre-hook", "has not ended in time"}, false},
+		}, []string{"pre-hook", "timed out and was killed"}, false},
 		{"the post-hook fails", "ok", func(g *starling.Goal, exe string) {
 			g.Deploy.Hooks.Post = []string{exe, "helper-hook", "fail=the load balancer says no"}
 		}, []string{"post-hook", "the load balancer says no"}, true},
@@ -332,7 +332,7 @@ func TestCrashedReleaseIsStartedAgain(t *testing.T) {
 	m.await(1, starling.MachineHealthy)
 	_, _ = m.get("/die")                                                    // the answer breaks off
 	rep := m.awaitReport("the crash", func(r starling.MachineReport) bool { // a failed check may come first
-		return r.State == starling.MachineActivating && strings.Contains(r.Reason, "started again after")
+		return r.State == starling.MachineActivating && strings.Contains(r.Reason, "restarting after")
 	})
 	if !strings.Contains(rep.Reason, "exit status 7") || !strings.Contains(rep.Reason, "dying as asked") {
 		t.Errorf("reason %q", rep.Reason)

@@ -87,7 +87,7 @@ func checkAnyGoal(t *testing.T) {
 			set(1, 2, goal(2, parcels[1].digest))
 			time.Sleep(3 * time.Minute)
 			for _, f := range d.log.take() {
-				if strings.Contains(f, "a bug was met") { // the rest is for whoever has sent such goals
+				if strings.Contains(f, "please report this bug") { // the rest is for whoever has sent such goals
 					err = errors.Join(err, errors.New(f))
 				}
 			}

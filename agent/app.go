@@ -63,12 +63,12 @@ func (p *app) accept(g *starling.Goal) {
 		return
 	}
 	if old != nil && g.Generation == old.Generation && g.Artifact != old.Artifact {
-		p.log.Error("a goal has changed its artifact within a generation; it is ignored",
+		p.log.Error("ignoring a goal whose artifact changed within a generation",
 			"generation", g.Generation.String(), "artifact", g.Artifact.Short(), "before", old.Artifact.Short())
 		return
 	}
 	if _, err := starling.StoredSelector(g.Deploy.Targets); err != nil {
-		p.log.Error("a goal's targets cannot be read; what runs goes on: upgrade this machine", "generation", g.Generation.String(), "error", err)
+		p.log.Error("cannot read a goal's targets; the current release keeps running: upgrade this machine", "generation", g.Generation.String(), "error", err)
 		return
 	}
 	if old == nil || g.Generation != old.Generation {
@@ -204,7 +204,7 @@ func (p *app) steerRun() {
 		p.startWithdrawal(g)
 	case running != nil && running.Generation == g.Generation:
 	case p.rec.adoptable(g) && p.ails() == "":
-		p.log.Info("the goal's release runs already", "generation", g.Generation.String())
+		p.log.Info("the goal's release is already running", "generation", g.Generation.String())
 		if p.now.goal, p.rec.Running = g, g; since.IsZero() {
 			p.rec.Since = running.Generation
 		}
@@ -264,7 +264,7 @@ func (e operationDone) apply() {
 	case e.goal == nil:
 		p.resumed = out.err == nil
 		if out.err != nil {
-			p.log.Error("what ran before cannot be restored; trying again", "error", out.err)
+			p.log.Error("cannot restore the last running release; retrying", "error", out.err)
 			p.later()
 		} else if out.now.goal == nil && p.rec.Running != nil {
 			p.rec.Running = nil
@@ -327,7 +327,7 @@ func (e recordSaved) apply() {
 	p := e.p
 	p.saving = false
 	if e.err != nil {
-		p.log.Error("the record cannot be saved; trying again", "error", e.err)
+		p.log.Error("cannot save the app record; retrying", "error", e.err)
 		p.problem = e.err.Error()
 		p.publish()
 		p.later()
@@ -416,7 +416,7 @@ type releaseRemoved struct {
 func (e releaseRemoved) apply() {
 	delete(e.p.removing, e.artifact)
 	if e.err != nil {
-		e.p.log.Warn("an old release was not removed; the next start tries again", "artifact", e.artifact.Short(), "error", e.err)
+		e.p.log.Warn("failed to remove an old release; will retry at the next start", "artifact", e.artifact.Short(), "error", e.err)
 	} else {
 		e.p.log.Info("old release removed", "artifact", e.artifact.Short())
 	}

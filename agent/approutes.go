@@ -59,9 +59,9 @@ func (d *appRoutes) admit(r *http.Request) (*glimpse, error) {
 	node, q := &d.a.conf.Node, r.URL.Query()
 	switch {
 	case !ok || !id.Has(starling.RoleServer) || id.Region != node.Region:
-		return nil, fmt.Errorf("%s is no server of region %s: %w", id, node.Region, starling.ErrForbidden)
+		return nil, fmt.Errorf("%s is not a server of region %s: %w", id, node.Region, starling.ErrForbidden)
 	case q.Get("machine") != node.Name:
-		return nil, fmt.Errorf("machine %s answers for %.80q: %w", node.Name, q.Get("machine"), starling.ErrUnavailable)
+		return nil, fmt.Errorf("machine %s received a request meant for %.80q: %w", node.Name, q.Get("machine"), starling.ErrUnavailable)
 	}
 	if err := starling.CheckName("app", q.Get("app")); err != nil {
 		return nil, err
@@ -69,7 +69,7 @@ func (d *appRoutes) admit(r *http.Request) (*glimpse, error) {
 	select {
 	case <-d.ready:
 	default:
-		return nil, fmt.Errorf("machine %s is just starting: %w", node.Name, starling.ErrUnavailable)
+		return nil, fmt.Errorf("machine %s is still starting: %w", node.Name, starling.ErrUnavailable)
 	}
 	return d.look(r.Context(), q.Get("app"))
 }
@@ -103,7 +103,7 @@ func (e glance) apply() {
 	g := &glimpse{app: p, running: p.rec.Running, reason: p.ails(), changes: p.op != nil}
 	g.masked = p.rec.Inherited != nil && !p.rec.Inherited.UnmaskedLogs
 	if g.changes && g.reason == "" {
-		g.reason = "it is just being changed"
+		g.reason = "a change is in progress"
 	}
 	g.well = g.reason == "" && p.broken == nil
 	e.told <- g
@@ -120,7 +120,7 @@ func (d *appRoutes) look(ctx context.Context, name string) (*glimpse, error) {
 		}
 		return g, nil
 	case <-d.a.run.ctx.Done():
-		return nil, fmt.Errorf("machine %s is ending: %w", d.a.conf.Node.Name, starling.ErrUnavailable)
+		return nil, fmt.Errorf("machine %s is shutting down: %w", d.a.conf.Node.Name, starling.ErrUnavailable)
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -141,13 +141,13 @@ func enter(places chan struct{}, what string) (leave func(), err error) {
 	case places <- struct{}{}:
 		return func() { <-places }, nil
 	default:
-		return nil, &starling.BusyError{What: fmt.Sprintf("%d %s at this machine already", cap(places), what), After: time.Second}
+		return nil, &starling.BusyError{What: fmt.Sprintf("already %d %s on this machine", cap(places), what), After: time.Second}
 	}
 }
 
 // output tells what an app has printed, and goes on if it is asked to.
 func (d *appRoutes) output(w http.ResponseWriter, r *http.Request, g *glimpse) error {
-	leave, err := enter(d.readers, "people read outputs")
+	leave, err := enter(d.readers, "clients reading output")
 	if err != nil {
 		return err
 	}
@@ -169,7 +169,7 @@ func (d *appRoutes) output(w http.ResponseWriter, r *http.Request, g *glimpse) e
 			return err
 		}
 		if !found {
-			note = "lines are missing here: the files that had them are gone"
+			note = "lines are missing here: their log files no longer exist"
 		}
 	}
 	if in.F == nil {
@@ -178,7 +178,7 @@ func (d *appRoutes) output(w http.ResponseWriter, r *http.Request, g *glimpse) e
 		}
 	}
 	if g.running != nil && g.running.Deploy.SystemdUnit != "" && q.Get("after") == "" {
-		note = "systemd has what the app prints: journalctl -u " + g.running.Deploy.SystemdUnit + " on the machine. Here is what its hooks print"
+		note = "the app's output is in the systemd journal: run journalctl -u " + g.running.Deploy.SystemdUnit + " on the machine. Only hook output is shown here"
 	}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
@@ -186,7 +186,7 @@ func (d *appRoutes) output(w http.ResponseWriter, r *http.Request, g *glimpse) e
 	out := rpc.WriteLines(w)
 	defer out.End()
 	if err := d.copyOutput(ctx, out, in, &applog.Masker{Dir: g.app.ops.vault.dir}, rpc.OutputPart{Note: note, Masked: g.masked}, q.Get("follow") == "true"); err != nil && ctx.Err() == nil {
-		g.app.log.Warn("an output cannot be read on", "error", err)
+		g.app.log.Warn("cannot continue reading output", "error", err)
 	}
 	return nil
 }

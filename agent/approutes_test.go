@@ -64,8 +64,8 @@ func TestOnlyServersOfTheRegionAskAboutApps(t *testing.T) {
 	}{
 		{asServer(), rpc.RouteMachineApp, "machine=m1&app=hello", http.StatusOK, `{"deployment":"d1","well":true}`},
 		{asServer(), rpc.RouteMachineOutput, "machine=m1&app=hello&tail=1", http.StatusOK, "starting 1 as hello"},
-		{elsewhere, rpc.RouteMachineOutput, "machine=m1&app=hello&tail=1", http.StatusForbidden, "no server of region here"},
-		{machine, rpc.RouteMachineRun, "machine=m1&app=hello", http.StatusForbidden, "no server"},
+		{elsewhere, rpc.RouteMachineOutput, "machine=m1&app=hello&tail=1", http.StatusForbidden, "not a server of region here"},
+		{machine, rpc.RouteMachineRun, "machine=m1&app=hello", http.StatusForbidden, "not a server"},
 		{asServer(), rpc.RouteMachineApp, "machine=m2&app=hello", http.StatusServiceUnavailable, "machine m1 answers"},
 		{asServer(), rpc.RouteMachineApp, "machine=m1&app=nope", http.StatusNotFound, "never run"},
 		{asServer(), rpc.RouteMachineApp, "machine=m1&app=..", http.StatusBadRequest, "app"},
@@ -92,7 +92,7 @@ func TestCommandEndsWithItsRelease(t *testing.T) {
 		r.leader.setGoal(next)
 	}()
 	status, text := askDesk(t, m, asServer(), rpc.RouteMachineRun, "machine=m1&app=hello", `{"command":["sh","-c","touch $STARLING_DATA_DIR/started; exec sleep 1000"]}`)
-	if status != http.StatusOK || !strings.Contains(text, `"status":143,"reason":"signal: terminated: the release that it ran beside has ended"`) {
+	if status != http.StatusOK || !strings.Contains(text, `"status":143,"reason":"signal: terminated: the release it ran alongside has stopped"`) {
 		t.Errorf("%d %s", status, text)
 	}
 	m.await(2, starling.MachineHealthy)

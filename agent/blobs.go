@@ -101,7 +101,7 @@ type releaseSpoiled struct {
 
 func (e releaseSpoiled) apply() {
 	f, r := e.a.swarm, e.rel
-	e.a.log.Warn("a chunk of a release on disk is damaged", "artifact", r.artifact.Short())
+	e.a.log.Warn("a release chunk on disk is corrupt", "artifact", r.artifact.Short())
 	for _, d := range f.downloads {
 		d.withdrawOffer()
 	}

@@ -129,7 +129,7 @@ func (c *Config) check() error {
 		}
 	}
 	if c.UploadBytesPerSecond < 0 || c.DownloadBytesPerSecond < 0 {
-		return starling.Invalidf("agent.limits", "a cap is negative")
+		return starling.Invalidf("agent.limits", "limits must not be negative")
 	}
 	if c.Ports == "" {
 		c.Ports = DefaultPorts

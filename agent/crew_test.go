@@ -83,7 +83,7 @@ func TestSeveralProcessesOfARelease(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.awaitReport("the worker's crash", func(rep starling.MachineReport) bool {
-		return rep.State == starling.MachineActivating && rep.Ailing && strings.HasPrefix(rep.Reason, "process worker: the process has ended: exit status 5")
+		return rep.State == starling.MachineActivating && rep.Ailing && strings.HasPrefix(rep.Reason, "process worker: the process has exited: exit status 5")
 	})
 	if !serves(false) {
 		t.Errorf("web serves all the same: %+v", m.report().Serves)

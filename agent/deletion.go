@@ -73,7 +73,7 @@ func (e clearedAway) apply() {
 	p := e.p
 	switch {
 	case e.err != nil:
-		p.log.Error("what the deleted app has left cannot be removed; trying again", "error", e.err)
+		p.log.Error("cannot clean up after the deleted app; retrying", "error", e.err)
 		p.cleared = false
 		p.later()
 	case p.rec.Goal.Deleted:

@@ -199,7 +199,7 @@ func (e downloadPrepared) discard() {
 		return
 	}
 	if err := e.rel.close(); err != nil {
-		e.d.log.Warn("a release was not closed well", "error", err)
+		e.d.log.Warn("failed to close release", "error", err)
 	}
 }
 
@@ -224,7 +224,7 @@ func (e downloadPrepared) apply() {
 		if errors.Is(e.err, starling.ErrNotFound) { // the region's caches may not have heard of it yet
 			level = slog.LevelInfo
 		}
-		d.log.Log(d.ctx, level, "the artifact cannot be prepared; trying again", "error", e.err)
+		d.log.Log(d.ctx, level, "cannot prepare the artifact; retrying", "error", e.err)
 		d.problem = e.err.Error()
 		d.progress()
 		d.later(d.start)
@@ -273,7 +273,7 @@ func (e downloadSealed) apply() {
 		d.complete()
 		d.end()
 	default:
-		d.log.Warn("the artifact cannot be completed; trying again", "error", e.err)
+		d.log.Warn("cannot complete the artifact; retrying", "error", e.err)
 		d.problem = e.err.Error()
 		d.progress()
 		if lost := missingChunks(d.rel); len(lost) > 0 {
@@ -320,7 +320,7 @@ func (e downloadSynced) apply() {
 		return
 	}
 	if e.err != nil {
-		d.log.Warn("fetched chunks cannot be flushed", "error", e.err)
+		d.log.Warn("cannot flush fetched chunks", "error", e.err)
 		d.problem = e.err.Error()
 		d.unsynced = true
 	}
@@ -371,6 +371,6 @@ func (a *Agent) abandon(d *download) {
 	}
 	a.catalog.remove(d.rel)
 	if err := d.rel.close(); err != nil {
-		d.log.Warn("a release was not closed well", "error", err)
+		d.log.Warn("failed to close release", "error", err)
 	}
 }

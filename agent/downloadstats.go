@@ -337,7 +337,7 @@ func (b *downloadStats) encode() ([]byte, error) {
 		out, err = json.Marshal(a)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("account of %s: %w", b.artifact.Short(), err)
+		return nil, fmt.Errorf("download statistics of %s: %w", b.artifact.Short(), err)
 	}
 	return out, nil
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // errDrained interrupts an activation.
-var errDrained = errors.New("this machine is to run nothing")
+var errDrained = errors.New("this machine is being drained")
 
 // stood is how an app stood on a machine that was drained then.
 type stood struct {

@@ -60,12 +60,12 @@ func (d appDir) data() string { return d.join(dataName) }
 // keeps the owner and mode that somebody may have given it.
 func (d appDir) makeData() error {
 	if err := makeDirs(string(d)); err != nil {
-		return fmt.Errorf("make the app's data folder: %w", err)
+		return fmt.Errorf("create the app's data directory: %w", err)
 	}
 	if err := os.Mkdir(d.data(), 0o700); errors.Is(err, os.ErrExist) {
 		return nil
 	} else if err != nil {
-		return fmt.Errorf("make the app's data folder: %w", err)
+		return fmt.Errorf("create the app's data directory: %w", err)
 	}
 	return fsutil.SyncDir(string(d))
 }

@@ -137,7 +137,7 @@ func (p *app) operated(restoring bool, was standing, do func() outcome) (out out
 func (a *Agent) renewFlock(err error) {
 	f := a.swarm
 	if f.faults++; f.faults >= maxSwarmFaults {
-		a.log.Error("this machine fetches nothing until its agent starts anew", "faults", f.faults)
+		a.log.Error("downloads are disabled on this machine until its agent restarts", "faults", f.faults)
 		f.off = err
 	}
 	if !f.about.IsZero() {

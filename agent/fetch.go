@@ -138,7 +138,7 @@ func (b *bringing) bring(ctx context.Context, i int) (got brought, err error) {
 		return got, err
 	}
 	if len(data) != c.Size {
-		return got, fmt.Errorf("chunk %s: %d bytes for %d: %w", c.Digest.Short(), len(data), c.Size, starling.ErrCorrupt)
+		return got, fmt.Errorf("chunk %s: got %d bytes, want %d: %w", c.Digest.Short(), len(data), c.Size, starling.ErrCorrupt)
 	}
 	for _, p := range b.rel.places(i) { // WriteChunk checks data, before anything is written
 		if err := b.rel.tree.WriteChunk(p, data); err != nil {

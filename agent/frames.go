@@ -53,7 +53,7 @@ func (f *frames) keep(d starling.Digest, frame []byte) error {
 	}
 	f.mu.RUnlock()
 	if err != nil {
-		return errors.Join(fmt.Errorf("keep a frame: %w", err), f.drop()) // the disk is full: others need the space more
+		return errors.Join(fmt.Errorf("store a frame: %w", err), f.drop()) // the disk is full: others need the space more
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -35,7 +35,7 @@ func (a *Agent) pollGoals(ctx context.Context) {
 			continue
 		}
 		if failing {
-			a.log.Info("fetching goals works again")
+			a.log.Info("fetching goals has recovered")
 			failing = false
 			pause.Reset()
 		}
@@ -75,7 +75,7 @@ func (e goalsLearned) apply() {
 	}
 	for _, g := range e.goals[:min(len(e.goals), maxGoals)] {
 		if g == nil || starling.CheckName("app", g.App) != nil {
-			e.a.log.Error("a goal without a proper name is ignored")
+			e.a.log.Error("ignoring a goal with an invalid name")
 			continue
 		}
 		p := e.a.apps[g.App]

@@ -239,7 +239,7 @@ func TestReleasesThatCannotOverlap(t *testing.T) {
 	}
 	// A failed health check can be reported before the standby socket is open.
 	m.awaitReport("the crash", func(r starling.MachineReport) bool {
-		return r.State == starling.MachineActivating && strings.Contains(r.Reason, "started again after")
+		return r.State == starling.MachineActivating && strings.Contains(r.Reason, "restarting after")
 	})
 	a = m.ask()
 	defer a.stop()

@@ -40,7 +40,7 @@ func (a *Agent) BeforeStop(ctx context.Context) {
 	if !stopping {
 		return
 	}
-	a.log.Info("the host is shutting down: leaving the list of endpoints")
+	a.log.Info("the host is shutting down: deregistering from the endpoint list")
 	a.hostStopping.Store(true)
 	if slices.ContainsFunc(a.reports.latest(), func(m starling.MachineReport) bool { return m.Serves != nil }) {
 		a.run.post(hostStops{a: a})

@@ -208,7 +208,7 @@ func (f *swarmRunner) announce(a swarm.Announce) {
 	f.step(swarm.PeerDown{Peer: a.To})
 }
 
-var errSlowLink = errors.New("the other side does not take what is announced")
+var errSlowLink = errors.New("the peer is not reading announcements")
 
 // send queues a frame; false if the queue is full.
 func (l *link) send(frame []byte) bool {

@@ -24,7 +24,7 @@ func (a *Agent) load() error {
 		p := a.app(e.Name())
 		if err := fault.Safely(p.load); err != nil {
 			fault.Log(p.log, err)
-			p.log.Error("what is on disk of the app cannot be read; nothing is done for it until the agent starts anew", "error", err)
+			p.log.Error("cannot read the app's state on disk; the app is not managed until the agent restarts", "error", err)
 			p.broken = &breakdown{err: fmt.Errorf("load the app: %w", err), forever: true}
 		}
 	}
@@ -48,7 +48,7 @@ func (p *app) load() error {
 	switch {
 	case errors.Is(err, starling.ErrCorrupt):
 		// Only a broken disk does that. The servers know the goal; caches and peers the rest.
-		p.log.Error("the record is set aside; this machine begins anew", "error", err)
+		p.log.Error("moving the corrupt app record aside; starting with an empty one", "error", err)
 		p.rec.Inherited.UnmaskedLogs = true
 		if err := os.Rename(p.dir.join(recordName), p.dir.join(recordName+".corrupt")); err != nil {
 			return err
@@ -76,7 +76,7 @@ func (p *app) load() error {
 		p.log.Error("cannot save the state inherited from the previous agent", "error", err)
 	}
 	if err := p.sweep(known); err != nil {
-		p.log.Warn("leftovers cannot be looked for", "error", err)
+		p.log.Warn("cannot scan for leftovers", "error", err)
 	}
 	return nil
 }
@@ -98,14 +98,14 @@ func (p *app) openComplete(d starling.Digest) {
 		p.rec.release(d).Complete = false
 		p.version++
 	case errors.Is(err, starling.ErrNotFound), errors.Is(err, starling.ErrCorrupt), starling.IsInvalid(err):
-		p.log.Error("a release on disk is of no use", "artifact", d.Short(), "error", err)
+		p.log.Error("a release on disk is unusable", "artifact", d.Short(), "error", err)
 		p.rec.release(d).Complete = false
 		if runs {
 			p.rec.Running = nil
 		}
 		p.version++
 	default: // it may run nevertheless
-		p.log.Error("a release cannot be read, nor served to others", "artifact", d.Short(), "error", err)
+		p.log.Error("cannot read a release or serve it to peers", "artifact", d.Short(), "error", err)
 	}
 }
 
@@ -125,7 +125,7 @@ func (p *app) sweep(known map[string]bool) error {
 			}
 			p.a.run.work(func() {
 				if err := removeTree(path); err != nil {
-					p.log.Warn("leftovers cannot be removed", "path", path, "error", err)
+					p.log.Warn("cannot remove leftovers", "path", path, "error", err)
 				}
 			})
 		}

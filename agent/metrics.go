@@ -39,13 +39,13 @@ func (a *Agent) Metrics() prometheus.Collector {
 			if m.Leaving || m.State == starling.MachineHealthy && m.Running.IsZero() {
 				continue // it is not to run here
 			}
-			out.Flag("starling_app_healthy", "1 if this machine runs the release that it should, and that is well.", m.State == starling.MachineHealthy, "app", m.App)
-			out.Gauge("starling_app_state", "1 for where this machine stands with an app: fetching, staged, activating, healthy, failed.", 1, "app", m.App, "state", string(m.State))
-			out.Counter("starling_app_crashes_total", "Times that a release ended by itself after it had been well.", float64(crashes[m.App]), "app", m.App)
+			out.Flag("starling_app_healthy", "1 if this machine runs the desired release and it is healthy.", m.State == starling.MachineHealthy, "app", m.App)
+			out.Gauge("starling_app_state", "1 for the app's current state on this machine: fetching, staged, activating, healthy, failed.", 1, "app", m.App, "state", string(m.State))
+			out.Counter("starling_app_crashes_total", "Number of times a release exited unexpectedly after being healthy.", float64(crashes[m.App]), "app", m.App)
 		}
 		fetched := a.fetched.all()
 		for _, source := range []starling.SourceKind{starling.SourceCache, starling.SourceRack, starling.SourceZone, starling.SourceRegion, starling.SourceLocal} {
-			out.Counter("starling_machine_fetched_bytes_total", "Bytes of artifacts that this machine got, by source.", float64(fetched[source]), "source", string(source))
+			out.Counter("starling_machine_fetched_bytes_total", "Artifact bytes received by this machine, by source.", float64(fetched[source]), "source", string(source))
 		}
 	})
 }

@@ -148,11 +148,11 @@ func (o *operator) resume(goal *starling.Goal, secrets map[string]string) (*driv
 		err = o.own(o.dataOwnerOf(goal), false)
 	}
 	if err != nil {
-		o.log.Error("the release may lack a folder for its data", "error", err) // it had one when it was activated
+		o.log.Error("the release's data directory may be missing", "error", err) // it had one when it was activated
 	}
 	spec, err := o.specOf(goal, secrets)
 	if err != nil {
-		o.log.Error("the release may lack variables", "error", err) // it had them when it was activated
+		o.log.Error("the release may be missing environment variables", "error", err) // it had them when it was activated
 	}
 	spec.Accepted = true
 	o.boundOutput(goal)
@@ -186,7 +186,7 @@ func (o *operator) restore(ctx context.Context, running *starling.Goal, since st
 	svc, err := o.adopt(ctx, running, since)
 	o.vault.scrubOutput()
 	if errors.Is(err, errRefused) && errors.Is(err, driver.ErrNotRunning) { // waiting changes nothing, and the goal may be another by now
-		o.log.Error("what ran before is not started again", "error", err)
+		o.log.Error("not restarting the last running release", "error", err)
 		o.native.ClosePorts()
 		return outcome{}
 	}
@@ -224,7 +224,7 @@ func (o *operator) adopt(ctx context.Context, running *starling.Goal, since star
 	spec.Since, spec.SecretsErr = since, secretsErr
 	svc, err := start(ctx, spec)
 	if err == nil && secretsErr != nil {
-		o.log.Error("the release goes on, but would be restarted without its secrets", "error", secretsErr)
+		o.log.Error("the release keeps running, but would be restarted without its secrets", "error", secretsErr)
 	}
 	return svc, err
 }

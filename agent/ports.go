@@ -156,7 +156,7 @@ func (b *portBook) assign(app string, d *starling.DeploySpec) (appPorts, error) 
 		port := wanted[name]
 		if port != 0 {
 			if other := taken[port]; other != "" {
-				return nil, fmt.Errorf("port %d is app %s's on this machine: give one of the two another port, or none, for one of the machine's range", port, other)
+				return nil, fmt.Errorf("port %d is assigned to app %s on this machine: give one of the two apps another port, or omit the port to get one from the machine's range", port, other)
 			}
 			booked.Asked = append(booked.Asked, port)
 		} else {
@@ -205,7 +205,7 @@ func (b *portBook) fromRange(app, name string, taken map[int]string) (int, error
 			return port, nil
 		}
 	}
-	return 0, fmt.Errorf("no port from %d to %d is free on this machine: machine.ports in its agent file says which apps may have", b.from, b.to)
+	return 0, fmt.Errorf("no port from %d to %d is free on this machine: machine.ports in its agent file sets the range available to apps", b.from, b.to)
 }
 
 // private returns a port of the range for a process behind a proxy. Its keeper remembers it, so it is not booked.
@@ -263,7 +263,7 @@ func (b *portBook) save(all map[string]bookedPorts) error {
 		return err
 	}
 	if err := writeDurably(b.path, text); err != nil {
-		return fmt.Errorf("note the apps' ports: %w", err)
+		return fmt.Errorf("save the apps' ports: %w", err)
 	}
 	b.apps = all
 	return nil

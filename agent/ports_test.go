@@ -41,7 +41,7 @@ func TestPortsOfApps(t *testing.T) {
 		{app: "old", port: 8080}, {app: "older", port: 8080},
 		{app: "new"}, {app: "new"},
 		{app: "fixed", spec: starling.DeploySpec{Port: 9000}, port: 9000},
-		{app: "other", spec: starling.DeploySpec{Port: 9000}, error: "port 9000 is app fixed's on this machine"},
+		{app: "other", spec: starling.DeploySpec{Port: 9000}, error: "port 9000 is assigned to app fixed on this machine"},
 		{app: "other", spec: starling.DeploySpec{Port: 9001, Ports: map[string]int{"admin": 0}}, port: 9001},
 		{app: "last"},
 		{app: "toomany", error: fmt.Sprintf("no port from %d to %d is free", from, from+2)},
@@ -127,7 +127,7 @@ func TestAppsHavePortsOfTheirOwn(t *testing.T) {
 		edit   func(*starling.DeploySpec)
 		reason string
 	}{
-		{func(d *starling.DeploySpec) { d.Port = m.port }, "is app hello's on this machine"},
+		{func(d *starling.DeploySpec) { d.Port = m.port }, "is assigned to app hello on this machine"},
 		{func(d *starling.DeploySpec) { d.Port = strange }, "in use"},
 		{func(d *starling.DeploySpec) { d.Env = map[string]string{"A": "$PROT"} }, "$PROT is not set"},
 		{func(d *starling.DeploySpec) { d.Env = map[string]string{"A": "b"}; d.Run = append(d.Run, "$PROT") }, "did you mean PORT"},

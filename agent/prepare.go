@@ -25,7 +25,7 @@ func prepareRelease(ctx context.Context, d *download, sources []starling.Node) (
 		}
 		return rel, nil
 	case !errors.Is(err, starling.ErrNotFound):
-		d.log.Warn("what is on disk of the artifact is of no use", "error", err)
+		d.log.Warn("the artifact's data on disk is unusable", "error", err)
 	}
 	if envelope, err := d.f.catalog.envelope(d.artifact); err == nil { // another app has it
 		if m, payload, err := d.verify(envelope, d.artifact); err == nil {
@@ -45,7 +45,7 @@ func prepareRelease(ctx context.Context, d *download, sources []starling.Node) (
 		problems = append(problems, fmt.Errorf("%s: %w", n.Name, err))
 	}
 	if len(problems) == 0 {
-		return nil, fmt.Errorf("get manifest: no cache and no machine is in sight: %w", starling.ErrUnavailable)
+		return nil, fmt.Errorf("get manifest: no cache or peer is available: %w", starling.ErrUnavailable)
 	}
 	return nil, fmt.Errorf("get manifest: %w", errors.Join(problems...))
 }

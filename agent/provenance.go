@@ -15,7 +15,7 @@ func (p *app) enforceProvenance() {
 		return
 	}
 	if err := p.checkProvenance(g); err != nil {
-		p.log.Error("refusing a release for its provenance", "generation", g.Generation.String(), "artifact", g.Artifact.Short(), "error", err)
+		p.log.Error("refusing a release because of its provenance", "generation", g.Generation.String(), "artifact", g.Artifact.Short(), "error", err)
 		p.fail(fmt.Errorf("this machine refuses the provenance of artifact %s: %w", g.Artifact.Short(), err))
 		return
 	}
@@ -26,7 +26,7 @@ func (p *app) enforceProvenance() {
 // an old one must still reach a new machine.
 func (p *app) checkProvenance(g *starling.Goal) error {
 	if p.a.conf.VerifyAttestation == nil {
-		return errors.New("it cannot verify statements")
+		return errors.New("it cannot verify attestations")
 	}
 	a, err := p.a.conf.VerifyAttestation([]byte(g.Deploy.Attestation), g.Artifact)
 	if err != nil {

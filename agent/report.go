@@ -173,7 +173,7 @@ func (r *reporter) run(ctx context.Context) {
 		switch {
 		case err == nil:
 			if failures > 0 {
-				r.log.Info("sending reports works again")
+				r.log.Info("sending reports has recovered")
 			}
 			backoff, failures = 0, 0
 			continue

@@ -41,7 +41,7 @@ func (f *swarmRunner) rest(now time.Time) {
 // dropFrames gives back the space that a release takes beside its files.
 func (f *swarmRunner) dropFrames(r *release) {
 	if err := r.frames.drop(); err != nil {
-		f.log.Warn("compressed chunks were not let go of well", "artifact", r.artifact.Short(), "error", err)
+		f.log.Warn("failed to remove compressed chunks", "artifact", r.artifact.Short(), "error", err)
 	}
 }
 

@@ -33,7 +33,7 @@ const (
 // run runs a command beside an app, with what its release has, for as long as somebody listens. It belongs to the app: what ends
 // the release, or puts another in its place, ends it.
 func (d *appRoutes) run(w http.ResponseWriter, r *http.Request, g *glimpse) error {
-	leave, err := enter(d.runs, "commands run beside apps")
+	leave, err := enter(d.runs, "one-off commands running")
 	if err != nil {
 		return err
 	}
@@ -51,13 +51,13 @@ func (d *appRoutes) run(w http.ResponseWriter, r *http.Request, g *glimpse) erro
 	}
 	rc := http.NewResponseController(w)
 	if err := rc.EnableFullDuplex(); err != nil && !errors.Is(err, http.ErrNotSupported) {
-		return fmt.Errorf("talk with a command: %w", err)
+		return fmt.Errorf("communicate with the command: %w", err)
 	}
-	ctx, cancel := context.WithTimeoutCause(r.Context(), timeoutOf(ask), fmt.Errorf("it was ended after %s", timeoutOf(ask)))
+	ctx, cancel := context.WithTimeoutCause(r.Context(), timeoutOf(ask), fmt.Errorf("it timed out after %s", timeoutOf(ask)))
 	defer cancel()
 	ctx, gone := context.WithCancelCause(ctx)
 	defer gone(nil)
-	defer context.AfterFunc(d.a.run.ctx, func() { gone(errors.New("the machine's agent is ending")) })()
+	defer context.AfterFunc(d.a.run.ctx, func() { gone(errors.New("the machine's agent is shutting down")) })()
 
 	out := &runWriter{to: rpc.WriteLines(w), gone: gone}
 	defer out.to.End()
@@ -70,7 +70,7 @@ func (d *appRoutes) run(w http.ResponseWriter, r *http.Request, g *glimpse) erro
 	})
 	if heard && ended.Status > 128 {
 		if now, err := d.look(d.a.run.ctx, g.app.name); err == nil && (now.changes || now.running != g.running) {
-			ended.Reason += ": the release that it ran beside has ended"
+			ended.Reason += ": the release it ran alongside has stopped"
 		}
 	}
 	out.say(starling.RunEvent{Ended: ended})
@@ -166,7 +166,7 @@ func (t *talk) hold(ctx context.Context, in io.Reader, gone context.CancelCauseF
 		defer close(fed)
 		defer ours[0].Close()
 		if _, err := io.Copy(ours[0], in); err != nil && !errors.Is(err, unix.EPIPE) && !p.Ended() {
-			gone(fmt.Errorf("standard input has broken off: %w", err))
+			gone(fmt.Errorf("standard input was interrupted: %w", err))
 		}
 	}()
 	var told sync.WaitGroup

@@ -26,12 +26,12 @@ func TestACheckThatBeginsToFail(t *testing.T) {
 		t.Fatal(err)
 	}
 	rep := m.await(1, "activating")
-	if !rep.Ailing || !strings.Contains(rep.Reason, "it was well, and now: health check") || !strings.Contains(rep.Reason, "not well") {
+	if !rep.Ailing || !strings.Contains(rep.Reason, "it was healthy, but now fails: health check") || !strings.Contains(rep.Reason, "not well") {
 		t.Errorf("%+v", rep)
 	}
 	// It is told as well while the next release waits for its turn.
 	r.leader.setGoal(goal(2, r.push(versionFiles("v2", "ok")), running(t), func(g *starling.Goal) { g.Stage = starling.StageFetch }))
-	if rep = m.await(2, "staged"); !rep.Ailing || !strings.Contains(rep.Reason, "the release that runs until then: it was well, and now") {
+	if rep = m.await(2, "staged"); !rep.Ailing || !strings.Contains(rep.Reason, "the release still running: it was healthy, but now fails") {
 		t.Errorf("%+v", rep)
 	}
 	r.leader.setGoal(goal(3, r.push(versionFiles("v1", "ok")), running(t)))
@@ -121,7 +121,7 @@ func TestAnAppIsNotHealthyByItsNeighbour(t *testing.T) {
 		rep = r.leader.report("m1", "mute")
 		return rep.State == starling.MachineFailed
 	})
-	if !strings.Contains(rep.Reason, fmt.Sprintf("127.0.0.1:%d is answered by ", m.port)) || !strings.Contains(rep.Reason, "of app hello), and not by this release") {
+	if !strings.Contains(rep.Reason, fmt.Sprintf("127.0.0.1:%d is answered by ", m.port)) || !strings.Contains(rep.Reason, "of app hello), not by this release") {
 		t.Errorf("reason %q", rep.Reason)
 	}
 	if !m.serves("v1") {

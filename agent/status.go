@@ -29,7 +29,7 @@ func (p *app) publish() {
 	}
 	ailing := state != starling.MachineHealthy && reason != "" && p.reached()
 	if why := p.ails(); why != "" && !p.reached() {
-		reason, ailing = driver.Join(reason, "the release that runs until then: "+why), true
+		reason, ailing = driver.Join(reason, "the release still running: "+why), true
 	}
 	m := starling.MachineReport{
 		Node: p.a.conf.Node.Name, App: p.name, Generation: g.Generation, State: state, Reason: starling.Clip(p.ops.vault.hide(reason), starling.MaxReasonBytes),

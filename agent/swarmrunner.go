@@ -110,7 +110,7 @@ func (f *swarmRunner) execute(e swarm.Effect) {
 }
 
 func (f *swarmRunner) distrust(e swarm.Distrust) {
-	f.log.Warn("a source is distrusted", "source", e.Peer, "cache", e.Origin, "reason", e.Reason)
+	f.log.Warn("a download source is no longer trusted", "source", e.Peer, "cache", e.Origin, "reason", e.Reason)
 	f.accused.add(e)
 	f.ledger.distrust(e)
 	if e.Origin {

@@ -350,7 +350,7 @@ func TestUnitThatCrashesIsNotHealthy(t *testing.T) {
 	r.leader.setGoal(goal(1, v1, running(t), byUnitAlone))
 	rep := m.await(1, starling.MachineFailed)
 	if !strings.Contains(rep.Reason, "unit hello.service has crashed since it was started") &&
-		!strings.Contains(rep.Reason, "unit hello.service has ended: it is activating (auto-restart)") { // seen in the pause before the next start
+		!strings.Contains(rep.Reason, "unit hello.service has exited: it is activating (auto-restart)") { // seen in the pause before the next start
 		t.Errorf("reason %q", rep.Reason)
 	}
 
@@ -364,7 +364,7 @@ func TestUnitThatCrashesIsNotHealthy(t *testing.T) {
 	if _, err := m.get("/die"); err == nil {
 		t.Fatal("it did not die")
 	}
-	m.awaitReport("the crash", func(r starling.MachineReport) bool { return strings.Contains(r.Reason, "started again by systemd") })
+	m.awaitReport("the crash", func(r starling.MachineReport) bool { return strings.Contains(r.Reason, "restarted by systemd") })
 	testenv.Until(t, 30*time.Second, "it is well again", func() bool {
 		rep := m.report()
 		return rep.State == starling.MachineHealthy && strings.Contains(rep.Reason, "it has crashed once")
@@ -415,7 +415,7 @@ func TestUnitWithoutABus(t *testing.T) {
 	m := r.machine("m1", func(c *Config) { c.SystemBus = "unix:path=" + filepath.Join(t.TempDir(), "none") })
 	r.leader.setGoal(goal(1, r.push(versionFiles("v1", "ok")), running(t), byUnit))
 	rep := m.await(1, starling.MachineFailed)
-	if !strings.Contains(rep.Reason, "systemd cannot be reached over D-Bus") || !strings.Contains(rep.Reason, "a machine that systemd runs") {
+	if !strings.Contains(rep.Reason, "systemd cannot be reached over D-Bus") || !strings.Contains(rep.Reason, "a machine that runs systemd") {
 		t.Errorf("reason %q", rep.Reason)
 	}
 }

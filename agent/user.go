@@ -111,11 +111,11 @@ func (o *operator) admit(name string) error {
 	o.register(name)
 	for dir := string(o.dir); within(o.root, dir); dir = filepath.Dir(dir) {
 		if err := letThrough(dir); err != nil {
-			return fmt.Errorf("let user %s into the app's folder: %w", name, err)
+			return fmt.Errorf("give user %s access to the app's directory: %w", name, err)
 		}
 	}
 	if err := proc.InThreadOf(who, func() error { return unix.Access(string(o.dir)+"/.", unix.F_OK) }); err != nil {
-		return fmt.Errorf("user %s may not go into %s, where the app's releases are: open the folders above it (chmod o+x): %w", name, o.dir, err)
+		return fmt.Errorf("user %s cannot access %s, which holds the app's releases: make its parent directories searchable (chmod o+x): %w", name, o.dir, err)
 	}
 	return nil
 }
@@ -159,12 +159,12 @@ func letThrough(dir string) error {
 func (d appDir) give(who *syscall.Credential, all bool) error {
 	root, err := os.OpenRoot(d.data())
 	if err != nil {
-		return fmt.Errorf("give the data folder to its user: %w", err)
+		return fmt.Errorf("change the owner of the data directory: %w", err)
 	}
 	defer root.Close()
 	top, err := root.Stat(".")
 	if err != nil {
-		return fmt.Errorf("give the data folder to its user: %w", err)
+		return fmt.Errorf("change the owner of the data directory: %w", err)
 	}
 	before := ownerOf(top)
 	if before == who.Uid && !all {
@@ -188,7 +188,7 @@ func (d appDir) give(who *syscall.Credential, all bool) error {
 		err = root.Lchown(".", int(who.Uid), int(who.Gid))
 	}
 	if err != nil {
-		return fmt.Errorf("give the data folder to its user: %w", err)
+		return fmt.Errorf("change the owner of the data directory: %w", err)
 	}
 	return nil
 }

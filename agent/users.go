@@ -67,7 +67,7 @@ func (b *userBook) of(app string) int {
 		err = writeDurably(b.path, text)
 	}
 	if err != nil {
-		b.log.Error("an app's user cannot be noted", "app", app, "user", id, "error", err)
+		b.log.Error("cannot save an app's user", "app", app, "user", id, "error", err)
 	}
 	return id
 }

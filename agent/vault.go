@@ -58,7 +58,7 @@ const (
 )
 
 // errRefused says that there are no secrets for this machine, whenever it asks.
-var errRefused = errors.New("the region does not give them to this machine")
+var errRefused = errors.New("the region denies this machine access to them")
 
 // vault keeps an app's secrets in a file system in memory: they outlive the agent, not the machine, and are on no disk
 // of it, where the key to them would have to lie beside them. So a machine that boots needs one server that answers.
@@ -96,7 +96,7 @@ func vaultIn(place, dataDir string) string {
 func (v *vault) folder(d *starling.DeploySpec) string {
 	b, err := json.Marshal([]any{d.Secrets, d.SecretFiles, d.SecretVersions, v.user(d)})
 	if err != nil {
-		panic("starling: names cannot be marshalled: " + err.Error()) // unreachable
+		panic("starling: cannot marshal names: " + err.Error()) // unreachable
 	}
 	of := sha256.Sum256(b)
 	return filepath.Join(v.dir, hex.EncodeToString(of[:8]))
@@ -183,7 +183,7 @@ func (v *vault) write(d *starling.DeploySpec, values map[string][]byte) error {
 	for _, name := range d.SecretNames() {
 		value, ok := values[name]
 		if !ok {
-			return fmt.Errorf("%s was not told: %w", name, errRefused)
+			return fmt.Errorf("%s was not provided: %w", name, errRefused)
 		}
 		set.values[name] = value
 	}
@@ -204,7 +204,7 @@ func forgetAbandoned(log *slog.Logger) {
 		}
 	}
 	if err != nil {
-		log.Warn("secrets of an agent that is gone stay in memory", "error", err)
+		log.Warn("cannot remove a former agent's secrets from memory", "error", err)
 	}
 }
 
@@ -221,7 +221,7 @@ func makeVault(dir, owner string) error {
 		return fmt.Errorf("%s: %w", dir, err)
 	}
 	if is.Mode&unix.S_IFMT != unix.S_IFDIR || int(is.Uid) != os.Getuid() || is.Mode&0o022 != 0 {
-		return fmt.Errorf("%s is not this user's own: remove it", dir)
+		return fmt.Errorf("%s is not a directory owned and writable only by this user: remove it", dir)
 	}
 	if err := os.Symlink(owner, filepath.Join(dir, ownerLink)); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
@@ -259,7 +259,7 @@ func (v *vault) keep(goals ...*starling.Goal) {
 		if dir := filepath.Join(v.dir, e.Name()); !needed[dir] {
 			scrub()
 			if err := os.RemoveAll(dir); err != nil {
-				v.log.Warn("secrets that are not needed any more stay in memory", "error", err)
+				v.log.Warn("cannot remove unused secrets from memory", "error", err)
 			}
 		}
 	}

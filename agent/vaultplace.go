@@ -39,7 +39,7 @@ func checkInMemory(dir string) error {
 		return fmt.Errorf("%s: %w", dir, err)
 	}
 	if st.Type != unix.TMPFS_MAGIC && st.Type != unix.RAMFS_MAGIC {
-		return fmt.Errorf("%s is on a disk, where secrets are not to be: mount a tmpfs there", dir)
+		return fmt.Errorf("%s is on disk, where secrets must not be stored: mount a tmpfs there", dir)
 	}
 	return nil
 }

@@ -71,7 +71,7 @@ func (o *operator) verify(ctx context.Context, goal *starling.Goal, anew bool) (
 		return fault.Try(func() ([]byte, error) { return job.fetch(ctx, i, buf) })
 	}
 	if err := rel.tree.Mend(ctx, d, aside, fetch); err != nil {
-		return job.moved, fmt.Errorf("the release is not what was built (%s) and cannot be repaired: %w", someOf(changed), err)
+		return job.moved, fmt.Errorf("the release differs from what was built (%s) and cannot be repaired: %w", someOf(changed), err)
 	}
 	log := o.log.With("artifact", goal.Artifact.Short(), "aside", o.dir.join(releasesDir, goal.Artifact.Hex()[:idDigits], aside))
 	tellMended(log, changed, extra, d.Extra)
@@ -84,13 +84,13 @@ var errGone = errors.New("the release has been removed from this machine")
 
 func tellMended(log *slog.Logger, changed, extra, stayed []string) {
 	if len(changed) > 0 {
-		log.Warn("files of the release were not what was built and were repaired; an app may keep its own in STARLING_DATA_DIR", "files", someOf(changed))
+		log.Warn("repaired release files that differed from the build; apps should store their own files in STARLING_DATA_DIR", "files", someOf(changed))
 	}
 	if len(extra) > len(stayed) {
-		log.Warn("files that were not built were moved out of the release; an app may keep its own in STARLING_DATA_DIR", "files", someOf(extra))
+		log.Warn("moved files that are not part of the build out of the release; apps should store their own files in STARLING_DATA_DIR", "files", someOf(extra))
 	}
 	if len(stayed) > 0 {
-		log.Warn("files that were not built cannot be moved out of the release", "files", someOf(stayed))
+		log.Warn("cannot move files that are not part of the build out of the release", "files", someOf(stayed))
 	}
 }
 
@@ -107,7 +107,7 @@ func (o *operator) open(digest starling.Digest) (rel *release, done func(), err 
 	}
 	return rel, func() {
 		if err := rel.close(); err != nil {
-			o.log.Warn("a release was not closed well", "error", err)
+			o.log.Warn("failed to close release", "error", err)
 		}
 	}, nil
 }
@@ -195,7 +195,7 @@ func (j *mendJob) ask(ctx context.Context, want starling.Chunk, buf []byte) ([]b
 	case other != nil:
 		return nil, other
 	case len(sources) == 0:
-		return nil, fmt.Errorf("no cache and no machine is in sight: %w", starling.ErrUnavailable)
+		return nil, fmt.Errorf("no cache or peer is available: %w", starling.ErrUnavailable)
 	}
 	return nil, fmt.Errorf("none of %d machines and caches has it: %w", len(sources), starling.ErrNotFound)
 }
@@ -261,7 +261,7 @@ func (e releaseGone) apply() {
 	if known == nil || !known.Complete || p.releases[e.artifact] != e.rel || p.removing[e.artifact] {
 		return // that is known, or it is there again
 	}
-	p.log.Error("a release has been removed from this machine; it is fetched again if it is wanted", "artifact", e.artifact.Short())
+	p.log.Error("a release has been removed from this machine; it will be fetched again if needed", "artifact", e.artifact.Short())
 	known.Complete = false
 	p.changedRecord()
 	if part := p.a.swarm.parts[e.artifact]; part != nil && part.rel == e.rel {

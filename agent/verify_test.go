@@ -168,7 +168,7 @@ func TestReleaseThatCannotBeRepaired(t *testing.T) {
 	put(t, m.files(v1, "version"), "changed")
 	r.leader.setGoal(goal(3, v1, running(t)))
 	rep := m.await(3, starling.MachineFailed)
-	if !strings.Contains(rep.Reason, "not what was built (version) and cannot be repaired") || !m.serves("v2") {
+	if !strings.Contains(rep.Reason, "differs from what was built (version) and cannot be repaired") || !m.serves("v2") {
 		t.Errorf("reason %q, v2 serves: %v", rep.Reason, m.serves("v2"))
 	}
 }

@@ -47,7 +47,7 @@ func appendHello(b []byte) []byte {
 // appendAnnounce appends an announce frame.
 func appendAnnounce(b []byte, a swarm.Announce) ([]byte, error) {
 	if len(a.All) > maxBitmapBytes || len(a.Chunks) > maxAnnounceChunks {
-		return b, fmt.Errorf("announce: %d bytes of bitmap and %d chunks are too many", len(a.All), len(a.Chunks))
+		return b, fmt.Errorf("announce: %d bitmap bytes and %d chunks exceed the limit", len(a.All), len(a.Chunks))
 	}
 	size := announceMinBytes + 4*len(a.Chunks)
 	var flags byte
@@ -76,7 +76,7 @@ func appendAnnounce(b []byte, a swarm.Announce) ([]byte, error) {
 func decodeAnnounce(b []byte) (swarm.PeerHas, error) {
 	var has swarm.PeerHas
 	if len(b) < announceMinBytes {
-		return has, fmt.Errorf("announce: %d bytes are too few: %w", len(b), starling.ErrCorrupt)
+		return has, fmt.Errorf("announce: too short (%d bytes): %w", len(b), starling.ErrCorrupt)
 	}
 	copy(has.Artifact[:], b)
 	flags := b[len(has.Artifact)]
@@ -87,18 +87,18 @@ func decodeAnnounce(b []byte) (swarm.PeerHas, error) {
 	has.Hello = flags&flagHello != 0
 	if flags&flagAll != 0 {
 		if len(b) < 4 {
-			return has, fmt.Errorf("announce: cut short: %w", starling.ErrCorrupt)
+			return has, fmt.Errorf("announce: truncated: %w", starling.ErrCorrupt)
 		}
 		n := binary.BigEndian.Uint32(b)
 		b = b[4:]
 		if n > maxBitmapBytes || int(n) > len(b) {
-			return has, fmt.Errorf("announce: a bitmap of %d bytes: %w", n, starling.ErrCorrupt)
+			return has, fmt.Errorf("announce: invalid bitmap of %d bytes: %w", n, starling.ErrCorrupt)
 		}
 		has.All = append(make(swarm.Bitmap, 0, n), b[:n]...)
 		b = b[n:]
 	}
 	if len(b)%4 != 0 || len(b)/4 > maxAnnounceChunks {
-		return has, fmt.Errorf("announce: %d bytes of chunks: %w", len(b), starling.ErrCorrupt)
+		return has, fmt.Errorf("announce: invalid chunk list of %d bytes: %w", len(b), starling.ErrCorrupt)
 	}
 	if len(b) > 0 {
 		has.Chunks = make([]uint32, len(b)/4)
@@ -117,14 +117,14 @@ func readFrame(r io.Reader, buf []byte) (kind byte, body, next []byte, err error
 	}
 	n := binary.BigEndian.Uint32(head[1:])
 	if n > maxFrameBytes {
-		return 0, nil, buf, fmt.Errorf("a frame of %d bytes, more than %d: %w", n, maxFrameBytes, starling.ErrCorrupt)
+		return 0, nil, buf, fmt.Errorf("frame of %d bytes exceeds the limit of %d: %w", n, maxFrameBytes, starling.ErrCorrupt)
 	}
 	if cap(buf) < int(n) {
 		buf = make([]byte, n)
 	}
 	buf = buf[:n]
 	if _, err := io.ReadFull(r, buf); err != nil {
-		return 0, nil, buf, fmt.Errorf("a frame cut short: %w", err)
+		return 0, nil, buf, fmt.Errorf("truncated frame: %w", err)
 	}
 	return head[0], buf, buf, nil
 }
@@ -139,7 +139,7 @@ func readHello(r io.Reader) error {
 		return fmt.Errorf("hello: got frame type %d: %w", kind, starling.ErrCorrupt)
 	}
 	if body[0] != linkVersion {
-		return fmt.Errorf("hello: version %d is not supported (this program speaks %d)", body[0], linkVersion)
+		return fmt.Errorf("hello: version %d is not supported (this program uses %d)", body[0], linkVersion)
 	}
 	return nil
 }

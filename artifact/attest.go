@@ -93,7 +93,7 @@ func VerifyAttestation(attestation []byte, want starling.Digest, c *pki.Credenti
 	case len(s.Subject) != 1 || s.Subject[0].Digest["sha256"] != want.Hex():
 		return nil, fmt.Errorf("%w: the statement is not about artifact %s", starling.ErrCorrupt, want.Short())
 	case !slices.Contains(sig.Roles, starling.RoleWorker) || run.Builder.ID != builderID(c.Identity.Cluster, sig.By):
-		return nil, fmt.Errorf("%w: signed by %s, who is not the worker %.200q", starling.ErrForbidden, sig.By, run.Builder.ID)
+		return nil, fmt.Errorf("%w: signed by %s, not by worker %.200q", starling.ErrForbidden, sig.By, run.Builder.ID)
 	}
 	return &starling.Attestation{
 		Envelope: string(attestation), Artifact: want, App: def.External.App, SHA: def.Resolved[0].Digest["gitCommit"],

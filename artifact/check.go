@@ -103,7 +103,7 @@ func (t *Tree) survey(extra bool) (now []found, extras []string, err error) {
 			}
 		})
 		if err != nil {
-			return nil, nil, fmt.Errorf("look at %q: %w", dir, err)
+			return nil, nil, fmt.Errorf("inspect %q: %w", dir, err)
 		}
 	}
 	return now, extras, nil

@@ -62,7 +62,7 @@ func DecodeDraftPage(b []byte) (*DraftPage, error) {
 	case p.Number < 1 || p.Number > MaxDraftPages:
 		return nil, bad("page number out of bounds")
 	case (p.Number == 1) != p.Previous.IsZero():
-		return nil, bad("the first page, and only that, has none before it")
+		return nil, bad("every page except the first must have a previous page, and the first must not")
 	case len(body) == 0 || len(body)%draftChunkBytes != 0 || len(body)/draftChunkBytes > MaxDraftPageChunks:
 		return nil, bad("length out of bounds")
 	}
@@ -70,7 +70,7 @@ func DecodeDraftPage(b []byte) (*DraftPage, error) {
 	for ; len(body) > 0; body = body[draftChunkBytes:] {
 		c := starling.Chunk{Digest: starling.Digest(body[:32]), Size: int(binary.BigEndian.Uint32(body[32:]))}
 		if c.Digest.IsZero() || c.Size < 1 || c.Size > starling.MaxChunkBytes {
-			return nil, bad("a chunk without digest or of a size out of bounds")
+			return nil, bad("a chunk has no digest or its size is out of bounds")
 		}
 		p.Chunks = append(p.Chunks, c)
 	}

@@ -36,7 +36,7 @@ const (
 	lostCapabilities = "file capabilities"
 	lostACLs         = "access control lists"
 	lostAttributes   = "extended attributes"
-	lostOwners       = "owners that differ from the folder's"
+	lostOwners       = "owners that differ from the directory's"
 	lostHardLinks    = "hard links, which become copies"
 )
 

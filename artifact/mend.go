@@ -265,7 +265,7 @@ func (m *mending) verify(ctx context.Context) error {
 		}
 		var err error
 		if buf, err = t.read(i, c, buf); err != nil || starling.DigestOf(buf) != c.Digest {
-			return fmt.Errorf("chunk %d is damaged again as soon as it is written: %w", i, errors.Join(starling.ErrCorrupt, err))
+			return fmt.Errorf("chunk %d is damaged again immediately after being written: %w", i, errors.Join(starling.ErrCorrupt, err))
 		}
 		t.hold(i)
 	}
@@ -289,7 +289,7 @@ type Moment struct{ now []found }
 func (t *Tree) Look() (Moment, error) {
 	now, _, err := t.survey(false)
 	if err != nil {
-		return Moment{}, fmt.Errorf("look at %s: %w", t.artifact.Short(), err)
+		return Moment{}, fmt.Errorf("inspect %s: %w", t.artifact.Short(), err)
 	}
 	return Moment{now}, nil
 }

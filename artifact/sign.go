@@ -111,7 +111,7 @@ func OpenCache(env []byte, c *pki.Credentials) (index []byte, err error) {
 	}
 	s, err := e.checkSignature(c)
 	if err == nil && !slices.Contains(s.Roles, starling.RoleWorker) {
-		err = fmt.Errorf("%w: signed by %s, who is no worker", starling.ErrForbidden, s.By)
+		err = fmt.Errorf("%w: signed by %s, which is not a worker", starling.ErrForbidden, s.By)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("verify build cache: %w", err)
@@ -131,7 +131,7 @@ func verify(env []byte, want starling.Digest, c *pki.Credentials) (*starling.Man
 		return nil, nil, nil, fmt.Errorf("verify manifest %s: %w", want.Short(), err)
 	}
 	if starling.DigestOf(e.Payload) != want {
-		return nil, nil, nil, fmt.Errorf("verify manifest %s: %w: the envelope holds another one", want.Short(), starling.ErrCorrupt)
+		return nil, nil, nil, fmt.Errorf("verify manifest %s: %w: the envelope contains a different manifest", want.Short(), starling.ErrCorrupt)
 	}
 	s, err := e.checkSignature(c.WithPast()) // releases outlive CAs, and it is want that says what runs
 	if err != nil {
@@ -147,7 +147,7 @@ func verify(env []byte, want starling.Digest, c *pki.Credentials) (*starling.Man
 // openEnvelope parses an envelope within its bounds. Nothing in it is proven yet.
 func openEnvelope(b []byte, payloadType string) (*envelope, error) {
 	if len(b) > MaxEnvelopeBytes {
-		return nil, fmt.Errorf("%w: envelope of %d bytes, more than %d", starling.ErrCorrupt, len(b), MaxEnvelopeBytes)
+		return nil, fmt.Errorf("%w: envelope of %d bytes exceeds the limit of %d", starling.ErrCorrupt, len(b), MaxEnvelopeBytes)
 	}
 	var e envelope
 	if err := json.Unmarshal(b, &e); err != nil {
@@ -157,7 +157,7 @@ func openEnvelope(b []byte, payloadType string) (*envelope, error) {
 	case e.PayloadType != payloadType:
 		return nil, fmt.Errorf("%w: the payload is a %.80q, want %s", starling.ErrCorrupt, e.PayloadType, payloadType)
 	case len(e.Payload) > starling.MaxManifestBytes:
-		return nil, fmt.Errorf("%w: manifest of %d bytes, more than %d", starling.ErrCorrupt, len(e.Payload), starling.MaxManifestBytes)
+		return nil, fmt.Errorf("%w: manifest of %d bytes exceeds the limit of %d", starling.ErrCorrupt, len(e.Payload), starling.MaxManifestBytes)
 	case len(e.Signatures) == 0 || len(e.Signatures) > maxSignatures:
 		return nil, fmt.Errorf("%w: %d signatures, want %d", starling.ErrCorrupt, len(e.Signatures), maxSignatures)
 	case len(e.Signatures[0].Chain) == 0 || len(e.Signatures[0].Chain) > maxChainCerts:
@@ -165,7 +165,7 @@ func openEnvelope(b []byte, payloadType string) (*envelope, error) {
 	}
 	for _, der := range e.Signatures[0].Chain {
 		if len(der) > maxCertificateBytes {
-			return nil, fmt.Errorf("%w: certificate of %d bytes, more than %d", starling.ErrCorrupt, len(der), maxCertificateBytes)
+			return nil, fmt.Errorf("%w: certificate of %d bytes exceeds the limit of %d", starling.ErrCorrupt, len(der), maxCertificateBytes)
 		}
 	}
 	return &e, nil
@@ -178,7 +178,7 @@ func (e *envelope) checkSignature(c *pki.Credentials) (*starling.Signature, erro
 		return nil, fmt.Errorf("signer: %w", err)
 	}
 	if !signer.Has(starling.RoleWorker) && !signer.Has(starling.RoleServer) {
-		return nil, fmt.Errorf("%w: signed by %s, who is neither worker nor server", starling.ErrForbidden, signer)
+		return nil, fmt.Errorf("%w: signed by %s, which is neither a worker nor a server", starling.ErrForbidden, signer)
 	}
 	leaf, err := x509.ParseCertificate(s.Chain[0])
 	if err != nil {
@@ -189,7 +189,7 @@ func (e *envelope) checkSignature(c *pki.Credentials) (*starling.Signature, erro
 		return nil, fmt.Errorf("%w: signed with a %T, want Ed25519", starling.ErrForbidden, leaf.PublicKey)
 	}
 	if !ed25519.Verify(key, dsse.PAE(e.PayloadType, e.Payload), s.Sig) {
-		return nil, fmt.Errorf("%w: the signature of %s does not fit", starling.ErrCorrupt, signer)
+		return nil, fmt.Errorf("%w: the signature of %s is invalid", starling.ErrCorrupt, signer)
 	}
 	id := sha256.Sum256(key)
 	return &starling.Signature{

@@ -123,14 +123,14 @@ func TestVerifyRefuses(t *testing.T) {
 		is   error
 		text string
 	}{
-		{"another artifact", good, starling.DigestOf([]byte("x")), starling.ErrCorrupt, "holds another"},
-		{"no digest asked", good, starling.Digest{}, starling.ErrCorrupt, "holds another"},
+		{"another artifact", good, starling.DigestOf([]byte("x")), starling.ErrCorrupt, "contains a different manifest"},
+		{"no digest asked", good, starling.Digest{}, starling.ErrCorrupt, "contains a different manifest"},
 		{"foreign cluster", sign(credentials(t, foreign, now, time.Hour, starling.RoleWorker)), want, nil, "another CA"},
-		{"signed by a machine", sign(credentials(t, ca, now, time.Hour, starling.RoleMachine)), want, starling.ErrForbidden, "neither worker nor server"},
-		{"signed by a cache", sign(credentials(t, ca, now, time.Hour, starling.RoleCache)), want, starling.ErrForbidden, "neither worker nor server"},
+		{"signed by a machine", sign(credentials(t, ca, now, time.Hour, starling.RoleMachine)), want, starling.ErrForbidden, "neither a worker nor a server"},
+		{"signed by a cache", sign(credentials(t, ca, now, time.Hour, starling.RoleCache)), want, starling.ErrForbidden, "neither a worker nor a server"},
 		{"payload type", edit(func(e *envelope) { e.PayloadType = "text/plain" }), want, starling.ErrCorrupt, "text/plain"},
-		{"signature", edit(func(e *envelope) { e.Signatures[0].Sig[3] ^= 1 }), want, starling.ErrCorrupt, "does not fit"},
-		{"signature of no bytes", edit(func(e *envelope) { e.Signatures[0].Sig = nil }), want, starling.ErrCorrupt, "does not fit"},
+		{"signature", edit(func(e *envelope) { e.Signatures[0].Sig[3] ^= 1 }), want, starling.ErrCorrupt, "is invalid"},
+		{"signature of no bytes", edit(func(e *envelope) { e.Signatures[0].Sig = nil }), want, starling.ErrCorrupt, "is invalid"},
 		{"no signature", edit(func(e *envelope) { e.Signatures = nil }), want, starling.ErrCorrupt, "0 signatures"},
 		{"two signatures", edit(func(e *envelope) { e.Signatures = append(e.Signatures, e.Signatures[0]) }), want, starling.ErrCorrupt, "2 signatures"},
 		{"no certificate", edit(func(e *envelope) { e.Signatures[0].Chain = nil }), want, starling.ErrCorrupt, "0 certificates"},
@@ -140,7 +140,7 @@ func TestVerifyRefuses(t *testing.T) {
 		{"claimed time before issue", edit(func(e *envelope) { e.Signatures[0].SignedAt = now.Add(-48 * time.Hour) }), want, nil, "valid from"},
 		{"not JSON", []byte("x"), want, starling.ErrCorrupt, "not an envelope"},
 		{"nothing", nil, want, starling.ErrCorrupt, "not an envelope"},
-		{"payload with one bit changed", edit(func(e *envelope) { e.Payload[20] ^= 1 }), want, starling.ErrCorrupt, "holds another"},
+		{"payload with one bit changed", edit(func(e *envelope) { e.Payload[20] ^= 1 }), want, starling.ErrCorrupt, "contains a different manifest"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

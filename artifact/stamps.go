@@ -115,7 +115,7 @@ func (t *Tree) readStamps(now []found) ([]stamp, error) {
 func (t *Tree) stampAll() error {
 	stamps, err := t.stampsNow()
 	if err != nil {
-		return fmt.Errorf("note how %s stands: %w", t.artifact.Short(), err)
+		return fmt.Errorf("record file metadata of %s: %w", t.artifact.Short(), err)
 	}
 	return t.writeStamps(stamps)
 }

@@ -108,7 +108,7 @@ func (t *Tree) CloneChunk(i int, from *Tree, j int, buf []byte) error {
 		return err
 	}
 	if source != c {
-		return fmt.Errorf("clone chunk %d of %s: %w: chunk %d of %s is another", i, t.artifact.Short(), starling.ErrConflict, j, from.artifact.Short())
+		return fmt.Errorf("clone chunk %d of %s: %w: chunk %d of %s is different", i, t.artifact.Short(), starling.ErrConflict, j, from.artifact.Short())
 	}
 	if !from.Has(j) {
 		return fmt.Errorf("clone chunk %d of %s: %w", i, t.artifact.Short(), starling.ErrNotFound)

@@ -101,7 +101,7 @@ func (t *Tree) restore() error {
 		}
 		kind, ok := kindOf(info.Mode())
 		if !ok || kind != f.Kind || (kind == starling.KindFile && info.Size() != f.Size) {
-			return fmt.Errorf("%w: %q is not what the manifest says", starling.ErrCorrupt, f.Path)
+			return fmt.Errorf("%w: %q does not match the manifest", starling.ErrCorrupt, f.Path)
 		}
 		mode := fs.FileMode(workFileMode)
 		switch kind {

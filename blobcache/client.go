@@ -134,7 +134,7 @@ func (c *Client) GetAccount(ctx context.Context, addr string, artifact starling.
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("get account of %s from %s: %w", artifact.Short(), addr, err)
+		return nil, fmt.Errorf("get download statistics of %s from %s: %w", artifact.Short(), addr, err)
 	}
 	return account.Bytes(), nil
 }

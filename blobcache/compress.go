@@ -70,7 +70,7 @@ func saves(frame, content int) bool { return frame <= content*(100-minSavedPerce
 // hostile: whatever is wrong with it is ErrCorrupt, and no more than size bytes are made of it.
 func decompress(dst, frame []byte, size int) ([]byte, error) {
 	if size > maxFrameContent {
-		return nil, fmt.Errorf("unpack: %w: %d bytes are more than a chunk may have", starling.ErrCorrupt, size)
+		return nil, fmt.Errorf("unpack: %w: %d bytes exceed the maximum chunk size", starling.ErrCorrupt, size)
 	}
 	if cap(dst) < size {
 		dst = make([]byte, 0, size)

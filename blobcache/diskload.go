@@ -71,11 +71,11 @@ func (s *DiskStore) scan(dir string, manifest bool, maxBytes int64) ([]blob, err
 		}
 		b, ok := blobNamed(e.Name())
 		if !ok || !info.Mode().IsRegular() || manifest && b.content > 0 {
-			s.logger.Warn("cache ignores a stranger in its directory", "file", filepath.Join(s.dir, dir, e.Name()))
+			s.logger.Warn("ignoring an unknown file in the cache directory", "file", filepath.Join(s.dir, dir, e.Name()))
 			continue
 		}
 		if info.Size() < 1 || info.Size() > maxBytes {
-			s.logger.Warn("cache deletes a file of impossible size", "file", filepath.Join(s.dir, dir, e.Name()), "bytes", info.Size())
+			s.logger.Warn("deleting a cache file with an invalid size", "file", filepath.Join(s.dir, dir, e.Name()), "bytes", info.Size())
 			if err := os.Remove(filepath.Join(s.dir, dir, e.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return nil, err
 			}

@@ -83,7 +83,7 @@ func OpenStore(dir string, maxBytes int64, logger *slog.Logger) (*DiskStore, err
 func lockDir(dir string) (*os.File, error) {
 	f, err := fsutil.Lock(filepath.Join(dir, lockFile), 0)
 	if errors.Is(err, fsutil.ErrLocked) {
-		return nil, fmt.Errorf("%w: %s is in use by another process: stop that one, or give this one another directory", starling.ErrConflict, dir)
+		return nil, fmt.Errorf("%w: %s is in use by another process: stop that process, or use a different directory", starling.ErrConflict, dir)
 	}
 	return f, err
 }
@@ -137,7 +137,7 @@ func (s *DiskStore) read(b blob, buf []byte) ([]byte, error) {
 	}
 	size := info.Size()
 	if size != b.bytes && !b.key.manifest { // an envelope may just have been replaced
-		return nil, s.lose(b, fmt.Errorf("it is %d bytes long, was %d", size, b.bytes))
+		return nil, s.lose(b, fmt.Errorf("it is %d bytes long, expected %d", size, b.bytes))
 	}
 	if int64(cap(buf)) < size {
 		buf = make([]byte, size)
@@ -161,7 +161,7 @@ func (s *DiskStore) lose(b blob, why error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
-	s.logger.Warn("cache lost a damaged blob", "digest", b.key.digest.String(), "manifest", b.key.manifest, "cause", why, "delete_error", err)
+	s.logger.Warn("cache dropped a damaged blob", "digest", b.key.digest.String(), "manifest", b.key.manifest, "cause", why, "delete_error", err)
 	return fmt.Errorf("%w: %w", starling.ErrCorrupt, errors.Join(why, err))
 }
 
@@ -173,7 +173,7 @@ func (s *DiskStore) touch(b blob) {
 	}
 	s.index.note(b.key, func(b *blob) { b.touched = now })
 	if err := os.Chtimes(s.path(b), time.Time{}, now); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.logger.Warn("cache cannot note the time of use", "error", err)
+		s.logger.Warn("cache cannot record the access time", "error", err)
 	}
 }
 
@@ -273,7 +273,7 @@ func (s *DiskStore) path(b blob) string {
 // diskError tells a full disk from other failures.
 func diskError(err error) error {
 	if noSpace(err) {
-		return fmt.Errorf("%w: the disk has no space left: lower cache.max_bytes or free some: %w", ErrFull, err)
+		return fmt.Errorf("%w: the disk has no space left: lower cache.max_bytes or free up space: %w", ErrFull, err)
 	}
 	return err
 }

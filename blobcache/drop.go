@@ -19,7 +19,7 @@ import (
 const MaxPromise = time.Hour
 
 // errKept says that not all was dropped.
-var errKept = errors.New("some is pinned, or an upload counts on it")
+var errKept = errors.New("some blobs are pinned or needed by an upload")
 
 // Drop deletes chunks and envelopes from all caches. What is pinned stays, as does what an uploader has sent or
 // asked about within idle, MaxPromise at most: then it fails, as it does while a cache is away, and may be repeated.
@@ -31,7 +31,7 @@ func (r *Region) Drop(ctx context.Context, ds []starling.Digest, idle time.Durat
 	errs := map[string]error{}
 	for _, n := range r.members() {
 		if n.Has(starling.RoleCache) && !n.Alive {
-			errs[n.Name] = errors.New("it is thought dead")
+			errs[n.Name] = errors.New("it is presumed dead")
 		}
 	}
 	if len(errs) < r.replicas { // else the caller may have missed a manifest that shares these chunks

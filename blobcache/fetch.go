@@ -129,7 +129,7 @@ func (c *Client) patch(ctx context.Context, addr string, f Fetch, q request, bas
 	}
 	form = form[:2] // what did not come is zero
 	if int(form[0]) >= 1<<len(bases) || form[1] > 1 {
-		return Patch{}, fmt.Errorf("%w: a patch against bases that were not named, or in a form that there is not", errors.Join(errProtocol, starling.ErrCorrupt))
+		return Patch{}, fmt.Errorf("%w: patch uses bases that were not requested, or an unknown format", errors.Join(errProtocol, starling.ErrCorrupt))
 	}
 	p := Patch{Data: buf, Frame: form[1] == 1}
 	for i, d := range bases {

@@ -64,7 +64,7 @@ func (t planTask) run(ctx context.Context) plan {
 		}
 	}
 	if !slices.Contains(near.names, t.cfg.Name) {
-		p.err = fmt.Errorf("%w: the region's membership does not show this cache", starling.ErrUnavailable)
+		p.err = fmt.Errorf("%w: this cache is not in the region's member list", starling.ErrUnavailable)
 		return p
 	}
 	p.caches = near.names
@@ -150,7 +150,7 @@ func (t planTask) manifest(ctx context.Context, near caches) ([]starling.Chunk, 
 		if err == nil {
 			return unique(m.Chunks), nil
 		}
-		t.cfg.Logger.Warn("the stored manifest is no good; fetching another", "artifact", t.artifact.String(), "error", err)
+		t.cfg.Logger.Warn("the stored manifest is invalid; fetching it again", "artifact", t.artifact.String(), "error", err)
 	} else if !errors.Is(err, starling.ErrNotFound) && !errors.Is(err, starling.ErrCorrupt) {
 		return nil, err
 	}
@@ -212,7 +212,7 @@ func (t planTask) findHolders(ctx context.Context, near caches, pulls []pull) {
 		g.Go(func() error {
 			has, err := t.cfg.Client.Has(ctx, near.addrs[name], digests)
 			if err != nil {
-				t.cfg.Logger.Log(ctx, slog.LevelDebug, "a cache does not say what it holds", "cache", name, "error", err)
+				t.cfg.Logger.Log(ctx, slog.LevelDebug, "a cache did not report which chunks it has", "cache", name, "error", err)
 				return nil
 			}
 			mu.Lock()

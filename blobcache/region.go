@@ -82,11 +82,11 @@ func (r *Region) Lacking(ctx context.Context, ds []starling.Digest) ([]starling.
 	}
 	for _, n := range r.members() {
 		if n.Has(starling.RoleCache) && !n.Alive {
-			errs[n.Name] = errors.New("it is thought dead")
+			errs[n.Name] = errors.New("it is presumed dead")
 		}
 	}
 	if len(errs) > 0 {
-		return nil, fmt.Errorf("%w: %d chunks are on no cache that answers, %s among them; try again, or push them again: %w",
+		return nil, fmt.Errorf("%w: %d chunks are not on any reachable cache, including %s; try again, or push them again: %w",
 			starling.ErrUnavailable, len(missing), missing[0], joinErrors(errs))
 	}
 	return missing, nil

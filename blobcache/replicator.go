@@ -175,7 +175,7 @@ func (r *Replicator) watchWants(ctx context.Context) {
 		w, err := r.cfg.Control.Wants(ctx, index, rpc.MaxWait)
 		if err != nil {
 			if failures == 0 && ctx.Err() == nil {
-				r.cfg.Logger.Info("cannot learn what to hold; retrying", "error", err)
+				r.cfg.Logger.Info("cannot determine what to cache; retrying", "error", err)
 			}
 			_ = retry.Sleep(ctx, retry.Pause(failures, minBackoff, maxBackoff))
 			failures++
@@ -356,7 +356,7 @@ func (r *Replicator) fail(j *job, err error) {
 	switch {
 	case j.problem != "":
 	case j.build != "":
-		r.cfg.Logger.Info("cannot fetch ahead for a build; retrying", "deployment", j.build, "error", err)
+		r.cfg.Logger.Info("cannot prefetch for a build; retrying", "deployment", j.build, "error", err)
 	default:
 		r.cfg.Logger.Warn("cannot replicate; retrying", "artifact", j.artifact.String(), "error", err)
 	}

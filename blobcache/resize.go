@@ -12,7 +12,7 @@ import (
 // CheckMaxBytes refuses a size that is too small for a store.
 func CheckMaxBytes(maxBytes int64) error {
 	if maxBytes < starling.MaxChunkBytes {
-		return starling.Invalidf("cache.max_bytes", "%d: want %d at least", maxBytes, starling.MaxChunkBytes)
+		return starling.Invalidf("cache.max_bytes", "%d: want at least %d", maxBytes, starling.MaxChunkBytes)
 	}
 	return nil
 }

@@ -126,7 +126,7 @@ func (s *Server) Serve(ctx context.Context, accept Accept) error {
 		select {
 		case s.streams <- struct{}{}:
 		default: // the peer sees a closed stream and tries another cache, or later
-			s.cfg.Logger.Warn("too many blob streams: one is refused", "peer", peer.String(), "error", conn.Close())
+			s.cfg.Logger.Warn("too many blob streams: refusing one", "peer", peer.String(), "error", conn.Close())
 			continue
 		}
 		wg.Go(func() {
@@ -139,7 +139,7 @@ func (s *Server) Serve(ctx context.Context, accept Accept) error {
 func (s *Server) serveStream(ctx context.Context, conn net.Conn, peer starling.Identity) {
 	defer func() { // a bug that one request meets must not end the process with all that it runs, nor does it in net/http
 		if v := recover(); v != nil {
-			s.cfg.Logger.Error("a bug was met in answering a blob stream: please report it", "peer", peer.String(), "fault", v, "stack", string(debug.Stack()),
+			s.cfg.Logger.Error("internal error while serving a blob stream: please report this bug", "peer", peer.String(), "fault", v, "stack", string(debug.Stack()),
 				"closed", conn.Close())
 		}
 	}()
@@ -209,7 +209,7 @@ func (s *Server) deadline(ctx context.Context, conn net.Conn, d time.Duration) e
 
 func (s *Server) authorize(q request, peer starling.Identity) error {
 	if q.role != "" && !peer.Has(q.role) {
-		return fmt.Errorf("%w: %s acts as %s", starling.ErrForbidden, peer, q.role)
+		return fmt.Errorf("%w: %s cannot act as %s", starling.ErrForbidden, peer, q.role)
 	}
 	trusted := peer.Has(starling.RoleServer) || peer.Has(starling.RoleCache) || peer.Has(starling.RoleWorker)
 	switch q.op {
@@ -218,19 +218,19 @@ func (s *Server) authorize(q request, peer starling.Identity) error {
 		case !trusted:
 			return fmt.Errorf("%w: only workers, servers and caches may upload", starling.ErrForbidden)
 		case s.cfg.Store == nil:
-			return fmt.Errorf("%w: this node serves only", starling.ErrForbidden)
+			return fmt.Errorf("%w: this node does not accept uploads", starling.ErrForbidden)
 		}
 	case opDrop:
 		if !peer.Has(starling.RoleServer) || peer.Region != s.cfg.Region || s.cfg.Store == nil {
-			return fmt.Errorf("%w: only a cache's own servers have it drop something", starling.ErrForbidden)
+			return fmt.Errorf("%w: only servers in a cache's own region may drop its blobs", starling.ErrForbidden)
 		}
 	case opGetAccount:
 		if !peer.Has(starling.RoleServer) {
-			return fmt.Errorf("%w: accounts are for servers", starling.ErrForbidden)
+			return fmt.Errorf("%w: only servers may read download statistics", starling.ErrForbidden)
 		}
 	default:
 		if !trusted && !(peer.Has(starling.RoleMachine) && peer.Region == s.cfg.Region) {
-			return fmt.Errorf("%w: machines get from their own region", starling.ErrForbidden)
+			return fmt.Errorf("%w: machines may only download from their own region", starling.ErrForbidden)
 		}
 	}
 	return nil
@@ -356,7 +356,7 @@ func (s *Server) put(ctx context.Context, conn net.Conn, q request) error {
 	}
 	defer s.buffers.give(buf)
 	if _, err := io.ReadFull(conn, *buf); err != nil {
-		return fmt.Errorf("upload of %s was cut off: %w", q.digest.Short(), err)
+		return fmt.Errorf("upload of %s was interrupted: %w", q.digest.Short(), err)
 	}
 	if q.op == opPutFrame {
 		return s.answerPut(ctx, conn, q, s.cfg.Store.PutFrame(ctx, q.digest, *buf))
@@ -374,7 +374,7 @@ func (s *Server) putManifest(ctx context.Context, conn net.Conn, peer starling.I
 	defer s.buffers.unreserve(q.bodyBytes())
 	envelope, err := readBody(conn, q.bodyBytes())
 	if err != nil {
-		return fmt.Errorf("upload of manifest %s was cut off: %w", q.digest.Short(), err)
+		return fmt.Errorf("upload of manifest %s was interrupted: %w", q.digest.Short(), err)
 	}
 	if s.cfg.VerifyManifest != nil {
 		if err := s.cfg.VerifyManifest(envelope, q.digest); err != nil {
@@ -394,7 +394,7 @@ func (s *Server) answerPut(ctx context.Context, conn net.Conn, q request, putErr
 		return respond(conn, statusOK, nil)
 	}
 	if !errors.Is(putErr, starling.ErrCorrupt) { // that is the peer's fault, and it is told
-		s.cfg.Logger.Warn("cannot keep what a peer uploads", "error", putErr)
+		s.cfg.Logger.Warn("cannot store a peer's upload", "error", putErr)
 	}
 	return respondError(conn, putErr)
 }

@@ -86,7 +86,7 @@ func checkChunk(d starling.Digest, data []byte) error {
 		return fmt.Errorf("chunk %s: %w: %d bytes, want 1 to %d", d.Short(), starling.ErrCorrupt, len(data), starling.MaxChunkBytes)
 	}
 	if starling.DigestOf(data) != d {
-		return fmt.Errorf("chunk %s: %w: the data has another digest", d.Short(), starling.ErrCorrupt)
+		return fmt.Errorf("chunk %s: %w: the data does not match the digest", d.Short(), starling.ErrCorrupt)
 	}
 	return nil
 }
@@ -95,7 +95,7 @@ func checkChunk(d starling.Digest, data []byte) error {
 func openFrame(dst []byte, d starling.Digest, frame []byte) ([]byte, error) {
 	size, ok := contentBytes(frame)
 	if !ok {
-		return nil, fmt.Errorf("chunk %s: %w: its frame does not tell its size", d.Short(), starling.ErrCorrupt)
+		return nil, fmt.Errorf("chunk %s: %w: its frame does not declare its size", d.Short(), starling.ErrCorrupt)
 	}
 	data, err := decompress(dst, frame, size)
 	if err != nil {

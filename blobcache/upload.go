@@ -130,10 +130,10 @@ func (s *Server) putPatch(ctx context.Context, conn net.Conn, q request) error {
 	data := between.get(int(q.arg))
 	defer between.put(data)
 	if _, err := io.ReadFull(conn, head); err != nil {
-		return fmt.Errorf("upload of a patch for %s was cut off: %w", q.digest.Short(), err)
+		return fmt.Errorf("upload of a patch for %s was interrupted: %w", q.digest.Short(), err)
 	}
 	if _, err := io.ReadFull(conn, *data); err != nil {
-		return fmt.Errorf("upload of a patch for %s was cut off: %w", q.digest.Short(), err)
+		return fmt.Errorf("upload of a patch for %s was interrupted: %w", q.digest.Short(), err)
 	}
 	p := Patch{Data: *data}
 	for ; len(head) > patchFormBytes; head = head[digestBytes:] {
@@ -142,7 +142,7 @@ func (s *Server) putPatch(ctx context.Context, conn net.Conn, q request) error {
 	p.Frame = head[0] == 1
 	size := binary.BigEndian.Uint32(head[1:])
 	if size == 0 || size > starling.MaxChunkBytes || head[0] > 1 {
-		return s.answerPut(ctx, conn, q, fmt.Errorf("patch for %s: %w: of a form or for a size that there is not", q.digest.Short(), starling.ErrCorrupt))
+		return s.answerPut(ctx, conn, q, fmt.Errorf("patch for %s: %w: invalid format or size", q.digest.Short(), starling.ErrCorrupt))
 	}
 	chunk := between.get(int(size))
 	defer between.put(chunk)

@@ -127,7 +127,7 @@ func (q request) encode() [requestBytes]byte {
 func decodeRequest(b [requestBytes]byte) (request, error) {
 	q := request{op: op(b[1]), arg: binary.BigEndian.Uint32(b[4:])}
 	if b[0] != wireVersion {
-		return q, fmt.Errorf("%w: version %d, this program speaks %d", errProtocol, b[0], wireVersion)
+		return q, fmt.Errorf("%w: version %d, this program uses %d", errProtocol, b[0], wireVersion)
 	}
 	if int(b[2]) >= len(roleCodes) || b[3] > 0 && !q.op.hasBases() || b[3] == 0 && (q.op == opGetPatch || q.op == opPutPatch) || b[3] > delta.MaxBases {
 		return q, fmt.Errorf("%w: role %d, %d bases", errProtocol, b[2], b[3])
@@ -151,10 +151,10 @@ func decodeRequest(b [requestBytes]byte) (request, error) {
 		return q, fmt.Errorf("%w: operation %d", errProtocol, q.op)
 	}
 	if q.arg > limit {
-		return q, fmt.Errorf("%w: argument %d of operation %d, at most %d", errProtocol, q.arg, q.op, limit)
+		return q, fmt.Errorf("%w: argument %d of operation %d exceeds the limit of %d", errProtocol, q.arg, q.op, limit)
 	}
 	if q.arg == 0 && (q.op == opPut || q.op == opPutFrame || q.op == opPutPatch || q.op == opHas || q.op == opPutManifest) {
-		return q, fmt.Errorf("%w: operation %d with nothing", errProtocol, q.op)
+		return q, fmt.Errorf("%w: operation %d with an empty payload", errProtocol, q.op)
 	}
 	return q, nil
 }

@@ -199,7 +199,7 @@ func TestKeysOfTheWorker(t *testing.T) {
 	}{
 		{"by core.sshCommand", "[core]\n\tsshCommand = " + command("user", "known") + "\n", "", ""},
 		{"by GIT_SSH_COMMAND", "", command("user", "known"), ""},
-		{"another key", "", command("stranger", "known"), "the worker's user needs an ssh key that may read this repository"},
+		{"another key", "", command("stranger", "known"), "the worker's user needs an ssh key with read access to this repository"},
 		{"unknown host", "", command("user", "nobody"), "add its key to the known_hosts of the worker's user"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

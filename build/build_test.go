@@ -74,31 +74,31 @@ func TestFailures(t *testing.T) {
 		{
 			name: "hang", script: "echo before; sleep 1000",
 			change: func(b *starling.BuildSpec) { b.Timeout = starling.Duration(hangTimeout) },
-			want:   []string{"build killed: no end after " + hangTimeout.String() + "; ", "raise timeout", "\nbefore"},
+			want:   []string{"build killed: timed out after " + hangTimeout.String() + "; ", "raise timeout", "\nbefore"},
 		},
 		{
 			name:   "memory",
 			script: `exec awk 'BEGIN { s = "x"; while (1) s = s s }'`,
 			change: func(b *starling.BuildSpec) { b.MemoryMB = 48 },
-			want:   []string{"it filled its memory allowance of 48 MB"},
+			want:   []string{"it reached its memory limit of 48 MB"},
 		},
 		{
 			name:   "disk, many files",
 			script: `i=0; while :; do head -c 1000000 /dev/zero >f$i; i=$((i+1)); done`,
 			change: func(b *starling.BuildSpec) { b.DiskMB = 20 },
-			want:   []string{"it filled its disk allowance of 20 MB"},
+			want:   []string{"it reached its disk limit of 20 MB"},
 		},
 		{
 			name:   "disk, one file",
 			script: `exec cat /dev/zero >big`,
 			change: func(b *starling.BuildSpec) { b.DiskMB = 20 },
-			want:   []string{"it filled its disk allowance of 20 MB"},
+			want:   []string{"it reached its disk limit of 20 MB"},
 		},
 		{
 			name:   "disk, temporary files",
 			script: `exec cat /dev/zero >${TMPDIR:-/tmp}/big`,
 			change: func(b *starling.BuildSpec) { b.DiskMB = 20 },
-			want:   []string{"it filled its disk allowance of 20 MB"},
+			want:   []string{"it reached its disk limit of 20 MB"},
 		},
 	}
 	modes(t, func(t *testing.T, mode SandboxMode) {
@@ -189,7 +189,7 @@ func TestGigabyteOfLog(t *testing.T) {
 	if len(text) < logHeadBytes || len(text) > starling.MaxChunkBytes {
 		t.Errorf("the log has %d bytes", len(text))
 	}
-	if !strings.Contains(text, "the start\n") || !strings.Contains(text, "the end\n") || !strings.Contains(text, " bytes left out …") {
+	if !strings.Contains(text, "the start\n") || !strings.Contains(text, "the end\n") || !strings.Contains(text, " bytes omitted …") {
 		t.Error("the log lacks its start, its end or the note between")
 	}
 	if text != r.leader.logText() {
@@ -249,7 +249,7 @@ func TestProcessLimit(t *testing.T) {
 		env: []string{"PATH=" + defaultPath}, mark: r.worker.newMark(), output: newBuildLog(), memoryBytes: 1 << 30, maxProcesses: 20,
 	}
 	err := tk.run(t.Context())
-	if err == nil || err.Error() != "it filled its process allowance of 20" {
+	if err == nil || err.Error() != "it reached its process limit of 20" {
 		t.Errorf("got %v", err)
 	}
 	r.checkNothingLeft(t)

@@ -24,7 +24,7 @@ const (
 
 // extras are those options, and what a build is not kept from without them.
 var extras = [...]struct{ option, loss string }{
-	{optionNoUserns, "builds can make user namespaces of their own, in which more of the kernel can be attacked"},
+	{optionNoUserns, "builds can create their own user namespaces, which exposes more kernel attack surface"},
 	{optionSize, "files in /dev/shm are not limited to 64 MB and can fill the machine's memory"},
 }
 
@@ -35,7 +35,7 @@ var obstacles = [...]struct {
 	remedy      string
 }{
 	{"kernel/apparmor_restrict_unprivileged_userns", "1", false,
-		"AppArmor allows user namespaces to programs with a profile only: install packaging/apparmor/bwrap as /etc/apparmor.d/bwrap, run apparmor_parser -r /etc/apparmor.d/bwrap and restart the worker"},
+		"AppArmor allows user namespaces only for programs with a profile: install packaging/apparmor/bwrap as /etc/apparmor.d/bwrap, run apparmor_parser -r /etc/apparmor.d/bwrap and restart the worker"},
 	{"kernel/unprivileged_userns_clone", "0", false, "set kernel.unprivileged_userns_clone=1 with sysctl and restart the worker"},
 	{"user/max_user_namespaces", "0", true, "set user.max_user_namespaces=10000 with sysctl and restart the worker"},
 }

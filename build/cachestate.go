@@ -68,7 +68,7 @@ func (s *cacheStates) open(app string) (state cacheState, rest io.ReadCloser, er
 		err = json.Unmarshal(head, &state)
 	}
 	if err == nil && state.App != app {
-		err = fmt.Errorf("it is of app %q", state.App)
+		err = fmt.Errorf("it belongs to app %q", state.App)
 	}
 	if err != nil {
 		return cacheState{}, nil, errors.Join(fmt.Errorf("%s: %w", f.Name(), err), f.Close())

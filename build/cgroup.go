@@ -112,7 +112,7 @@ func (c *cgroup) kill() error {
 			return nil
 		}
 		if time.Now().After(end) {
-			return fmt.Errorf("cgroup: members did not die within %s", killTimeout)
+			return fmt.Errorf("cgroup: processes did not exit within %s", killTimeout)
 		}
 		time.Sleep(pause)
 	}

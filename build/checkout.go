@@ -159,7 +159,7 @@ func (c *checkout) fill(ctx context.Context, mirror, repo string, p *part) (got 
 		}
 	} else if p.path == "" {
 		if err := c.fetchTags(ctx, mirror, repo); err != nil && ctx.Err() == nil {
-			c.out.printf("going on with the tags that are known here: %v", err)
+			c.out.printf("continuing with the locally known tags: %v", err)
 		}
 	}
 	if p.path == "" && got.id != c.id {

@@ -136,8 +136,8 @@ func TestRefs(t *testing.T) {
 		}
 	}
 	for ref, want := range map[string]string{
-		"mian": "has no branch or tag named mian", "abcdef": "no commit whose id begins so",
-		"main~1": "want a tag, a branch or a commit's id", "-u": "want a tag", "a..b": "want a tag", "": "want a tag", "*": "want a tag",
+		"mian": "has no branch or tag named mian", "abcdef": "no commit with that prefix",
+		"main~1": "want a tag, a branch or a commit ID", "-u": "want a tag", "a..b": "want a tag", "": "want a tag", "*": "want a tag",
 	} {
 		if _, err := newCheckout(t, r, source{repo: repo.dir, ref: ref}).run(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", ref, err)
@@ -162,7 +162,7 @@ func TestAmbiguousID(t *testing.T) {
 		repo.git("branch", "one", one)
 		repo.git("branch", "two", two)
 		_, err := newCheckout(t, newRig(t, SandboxOff), source{repo: repo.dir, ref: begin}).run(t.Context())
-		if err == nil || !strings.Contains(err.Error(), "beginning of 2 commits") || !strings.Contains(err.Error(), one) || !strings.Contains(err.Error(), two) {
+		if err == nil || !strings.Contains(err.Error(), "prefix of 2 commits") || !strings.Contains(err.Error(), one) || !strings.Contains(err.Error(), two) {
 			t.Error(err)
 		}
 		return
@@ -197,7 +197,7 @@ func TestLogNamesWhatIsLost(t *testing.T) {
 	modes(t, func(t *testing.T, mode SandboxMode) {
 		r := build(t, mode, jobFor(repo.dir, repo.commit("f", "x"), "mkdir out; cp f out/su; chmod u+s out/su"))
 		r.mustComplete(t)
-		if log := r.leader.logText(); !strings.Contains(log, "machines get the files without setuid, setgid and sticky bits: su\n") {
+		if log := r.leader.logText(); !strings.Contains(log, "machines will receive the files without setuid, setgid and sticky bits: su\n") {
 			t.Error(log)
 		}
 	})

@@ -53,7 +53,7 @@ func (m *mirrors) list(ctx context.Context, repo, earlier, sha string, l *starli
 		return err
 	}
 	if !m.has(ctx, path, earlier) {
-		return fmt.Errorf("commit %.12s, which runs now, is not in the repository any more", earlier)
+		return fmt.Errorf("the currently deployed commit %.12s is no longer in the repository", earlier)
 	}
 	out, err := m.git.run(ctx, path, nil, "rev-list", "--left-right", "--count", earlier+"..."+sha)
 	if err != nil {

@@ -40,7 +40,7 @@ func TestCommitsSinceTheReleaseThatRuns(t *testing.T) {
 	if l := since(third, third); len(l.Commits)+l.Removed+l.Omitted != 0 || l.Problem != "" {
 		t.Errorf("the same: %+v", l)
 	}
-	if l := since(strings.Repeat("0", 40), third); !strings.Contains(l.Problem, "not in the repository") {
+	if l := since(strings.Repeat("0", 40), third); !strings.Contains(l.Problem, "no longer in the repository") {
 		t.Errorf("since nothing: %+v", l)
 	}
 	if l := since("", third); len(l.Commits) != 1 || l.Find(third) == nil {

@@ -155,7 +155,7 @@ func (c *Config) validate() error {
 func CheckSettings(slots int, sandbox SandboxMode) error {
 	switch {
 	case slots < 1 || slots > MaxSlots:
-		return starling.Invalidf("worker.slots", "%d is not within 1 and %d", slots, MaxSlots)
+		return starling.Invalidf("worker.slots", "%d is not between 1 and %d", slots, MaxSlots)
 	case sandbox != "" && sandbox != SandboxAuto && sandbox != SandboxRequire && sandbox != SandboxOff:
 		return starling.Invalidf("worker.sandbox", "%q: use auto, require or off", sandbox)
 	}

@@ -55,7 +55,7 @@ func (c *checkout) lend(ctx context.Context, t *worktree) error {
 	name := fmt.Sprint(c.parts)
 	c.mu.Unlock()
 	if err := lendObjects(filepath.Join(t.mirror, "objects"), filepath.Join(c.ws.objects(), name)); err != nil {
-		return fmt.Errorf("checkout: lending the objects of git: %w", err)
+		return fmt.Errorf("checkout: sharing git objects: %w", err)
 	}
 	tags, err := c.packedTags(ctx, t.mirror)
 	if err != nil {

@@ -94,7 +94,7 @@ func newGit(dir string, cfg *Config) (*git, error) {
 		if f, err := os.Open(path); err == nil {
 			f.Close()
 		} else if !errors.Is(err, fs.ErrNotExist) { // git would refuse to run
-			cfg.Logger.Warn("git's settings cannot be read, fetches go without them", "file", path, "err", err)
+			cfg.Logger.Warn("cannot read the git configuration; fetching without it", "file", path, "err", err)
 			continue
 		}
 		remote.WriteString(include(path)) // also one that comes into being later

@@ -54,7 +54,7 @@ func checkRepoURL(repo string, allowFile bool) error {
 	case strings.HasPrefix(repo, "-"):
 		return bad("must not begin with a dash")
 	case strings.ContainsFunc(repo, func(r rune) bool { return r < ' ' || r == 0x7f }):
-		return bad("holds a control character")
+		return bad("contains a control character")
 	case filepath.IsAbs(repo) || strings.HasPrefix(repo, "file:///"):
 		if !allowFile {
 			return bad("repositories on the worker's disk are not allowed here")

@@ -162,7 +162,7 @@ func (w *Worker) doHook(ctx context.Context, job *rpc.HookJob, out *buildLog) (f
 	if hooks == nil || len(argv) == 0 {
 		return starling.Invalidf("hook", "app %s has no hook %s", job.App.Name, job.Run.Name())
 	}
-	ctx, cancel := context.WithDeadlineCause(ctx, job.Deadline, errors.New("the deadline of the deployment passed during the hook"))
+	ctx, cancel := context.WithDeadlineCause(ctx, job.Deadline, errors.New("the deployment's deadline passed during the hook"))
 	defer cancel()
 	dir, err := os.MkdirTemp(filepath.Join(w.cfg.DataDir, "work"), "hook-")
 	if err != nil {
@@ -220,7 +220,7 @@ func (w *Worker) runBounded(ctx context.Context, c *command, timeout time.Durati
 		return withLog(exit.Error(), out)
 	}
 	if _, ok := errors.AsType[*timeoutError](err); ok {
-		return withLog(fmt.Sprintf("no end after %s: killed", timeout), out)
+		return withLog(fmt.Sprintf("timed out after %s: killed", timeout), out)
 	}
 	return err
 }

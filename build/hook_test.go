@@ -211,7 +211,7 @@ func TestHookFailsWithItsOutput(t *testing.T) {
 		want   []string
 	}{
 		"exit":    {"echo no such table; exit 3", []string{"exit status 3", "no such table"}},
-		"hung":    {"echo up; sleep 1000", []string{"no end after " + hangTimeout.String(), "up"}},
+		"hung":    {"echo up; sleep 1000", []string{"timed out after " + hangTimeout.String(), "up"}},
 		"missing": {"", []string{"exit status"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -267,7 +267,7 @@ func TestHookOutputIsBounded(t *testing.T) {
 	stop := r.start(t)
 	e := l.end(t)
 	stop()
-	if len(e.Output) > starling.MaxHookLogBytes+256 || !bytes.Contains(e.Output, []byte("last")) || !bytes.Contains(e.Output, []byte("left out")) {
+	if len(e.Output) > starling.MaxHookLogBytes+256 || !bytes.Contains(e.Output, []byte("last")) || !bytes.Contains(e.Output, []byte("omitted")) {
 		t.Errorf("%d bytes, failed: %v", len(e.Output), e.Failed)
 	}
 	if l.text() != string(e.Output) {

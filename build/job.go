@@ -39,14 +39,14 @@ var networkErrorRE = regexp.MustCompile(`(?i)EAI_AGAIN|ENOTFOUND|ENETUNREACH|get
 // lostError ends a build whose result nobody wants any more.
 type lostError struct{ err error }
 
-func (e *lostError) Error() string { return "the lease is lost: " + e.err.Error() }
+func (e *lostError) Error() string { return "lease lost: " + e.err.Error() }
 func (e *lostError) Unwrap() error { return e.err }
 
 // timeoutError says that a build did not end in time.
 type timeoutError struct{ after time.Duration }
 
 func (e *timeoutError) Error() string {
-	return fmt.Sprintf("build killed: no end after %s; if it was not stuck, raise timeout in the app's build block", e.after)
+	return fmt.Sprintf("build killed: timed out after %s; if it was not stuck, raise timeout in the app's build block", e.after)
 }
 
 // build does one job and tells the leader. It is the job's owner: it logs the outcome,
@@ -119,7 +119,7 @@ func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *dr
 	if err := w.checkJob(job); err != nil {
 		return nil, tidyUp, err
 	}
-	ctx, cancel := context.WithDeadlineCause(ctx, job.Deadline, errors.New("the deadline of the deployment passed during the build"))
+	ctx, cancel := context.WithDeadlineCause(ctx, job.Deadline, errors.New("the deployment's deadline passed during the build"))
 	defer cancel()
 	if p, err := w.reuse(ctx, job, out); p != nil || err != nil {
 		return p, tidyUp, err
@@ -272,7 +272,7 @@ func (w *Worker) checkJob(job *rpc.Job) error {
 	}
 	for _, arg := range job.App.Build.Command {
 		if strings.Contains(arg, "\x00") {
-			return starling.Invalidf("build.command", "holds a zero byte")
+			return starling.Invalidf("build.command", "contains a NUL byte")
 		}
 	}
 	return checkRepoURL(job.App.Source.Git, w.cfg.AllowFileRepos)
@@ -343,10 +343,10 @@ func addSecrets(env map[string]string, names []string, values rpc.SecretValues) 
 	for _, name := range names {
 		value, ok := values[name]
 		if !ok {
-			return fmt.Errorf("the secret %s is not set, or the servers cannot open it: starling secret set gives it a value", name)
+			return fmt.Errorf("the secret %s is not set, or the servers cannot decrypt it: set it with starling secret set", name)
 		}
 		if bytes.IndexByte(value, 0) >= 0 {
-			return fmt.Errorf("the secret %s holds a zero byte, which no variable can", name)
+			return fmt.Errorf("the secret %s contains a NUL byte, which is not allowed in an environment variable", name)
 		}
 		env[name] = string(value)
 	}

@@ -13,7 +13,7 @@ import (
 type lateError struct{ id, newer, branch string }
 
 func (e *lateError) Error() string {
-	return fmt.Sprintf("%s has moved on from commit %s: commit %s, which is newer, was deployed before it", e.branch, e.id, e.newer)
+	return fmt.Sprintf("%s has moved on from commit %s: the newer commit %s was deployed first", e.branch, e.id, e.newer)
 }
 
 // asideError says that a branch does not have a commit that was pushed to it: the git host's

@@ -74,7 +74,7 @@ func (c *checkout) fillLFS(ctx context.Context, t *worktree, p *part) (err error
 		return err
 	}
 	if c.noLFS {
-		c.out.printf("left as Git LFS pointers, as GIT_LFS_SKIP_SMUDGE says: %s", namesOf(p, found))
+		c.out.printf("left as Git LFS pointers because of GIT_LFS_SKIP_SMUDGE: %s", namesOf(p, found))
 		return nil
 	}
 	if missing := notHere(t.mirror, found); len(missing) > 0 {
@@ -85,7 +85,7 @@ func (c *checkout) fillLFS(ctx context.Context, t *worktree, p *part) (err error
 		found = slices.DeleteFunc(found, func(f pointer) bool { return slices.Contains(left, f) })
 	}
 	if err := place(root, t, found); err != nil {
-		return fmt.Errorf("files of Git LFS: %w", err)
+		return fmt.Errorf("Git LFS files: %w", err)
 	}
 	var names strings.Builder
 	for _, f := range found {
@@ -139,7 +139,7 @@ func (c *checkout) fetchLFS(ctx context.Context, t *worktree, p *part, missing [
 			return nil, err
 		}
 	}
-	c.out.printf("fetching %d files of Git LFS, %d MB", len(missing), bytes>>20)
+	c.out.printf("fetching %d Git LFS files, %d MB", len(missing), bytes>>20)
 	excluded, err := c.checkLFSConfig(ctx, t)
 	if err != nil {
 		return nil, err
@@ -160,11 +160,11 @@ func (c *checkout) fetchLFS(ctx context.Context, t *worktree, p *part, missing [
 	left = notHere(t.mirror, missing)
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("%d files of Git LFS could not be fetched (%s): %w%s", len(left), namesOf(p, left), err, accessHint(err))
+		return nil, fmt.Errorf("%d Git LFS files could not be fetched (%s): %w%s", len(left), namesOf(p, left), err, accessHint(err))
 	case len(left) > 0 && !excluded:
-		return nil, fmt.Errorf("%d files of Git LFS are not on its server (%s): upload them with git lfs push --all", len(left), namesOf(p, left))
+		return nil, fmt.Errorf("%d Git LFS files are missing from the LFS server (%s): upload them with git lfs push --all", len(left), namesOf(p, left))
 	case len(left) > 0:
-		c.out.printf("left as Git LFS pointers, as .lfsconfig says: %s", namesOf(p, left))
+		c.out.printf("left as Git LFS pointers because of .lfsconfig: %s", namesOf(p, left))
 	}
 	return left, nil
 }

@@ -20,7 +20,7 @@ const (
 type limitError struct{ what, allowed string }
 
 func (e *limitError) Error() string {
-	return fmt.Sprintf("it filled its %s allowance of %s", e.what, e.allowed)
+	return fmt.Sprintf("it reached its %s limit of %s", e.what, e.allowed)
 }
 
 // watch returns a *limitError as soon as the task uses more memory or processes than it

@@ -129,7 +129,7 @@ func (l *buildLog) finish() []byte {
 		l.keepLines(len(l.line))
 		l.final = append(make([]byte, 0, len(l.head)+len(l.tail)+256), l.head...)
 		if left := l.total - int64(len(l.head)) - int64(len(l.tail)); left > 0 {
-			l.final = fmt.Appendf(l.final, "\n… %d bytes left out …\n", left)
+			l.final = fmt.Appendf(l.final, "\n… %d bytes omitted …\n", left)
 		}
 		l.final = l.appendTail(l.final)
 		l.head, l.tail = nil, nil

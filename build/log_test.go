@@ -47,7 +47,7 @@ func TestLogKeepsHeadAndTail(t *testing.T) {
 		}
 		want := string(all)
 		if left := len(all) - head - tail; left > 0 {
-			want = fmt.Sprintf("%s\n… %d bytes left out …\n%s", all[:head], left, all[len(all)-tail:])
+			want = fmt.Sprintf("%s\n… %d bytes omitted …\n%s", all[:head], left, all[len(all)-tail:])
 		}
 		last := l.lastLines(3, 30)
 		if !strings.HasSuffix(string(all), last) || len(last) > 30 {

@@ -80,7 +80,7 @@ func (w *Worker) look(ctx context.Context, q *rpc.Look) (found starling.Reposito
 	if err := checkRepoURL(q.Git, w.cfg.AllowFileRepos); err != nil {
 		return found, err
 	}
-	turn, done := context.WithTimeoutCause(ctx, lookTurnWithin, errors.New("the worker is still fetching from the repository: ask again"))
+	turn, done := context.WithTimeoutCause(ctx, lookTurnWithin, errors.New("the worker is still fetching from the repository: try again"))
 	defer done()
 	unlock, err := w.mirrors.locks.lock(turn, "look at "+q.Git) // one slow repository must not take all the room
 	if err != nil {
@@ -126,7 +126,7 @@ func (m *mirrors) refs(ctx context.Context, repo string) (found starling.Reposit
 	var said firstBytes
 	call := gitCall{dir: m.dir, url: repo, env: []string{"GIT_CEILING_DIRECTORIES=" + m.dir}, output: &said}
 	if _, err := m.git.call(ctx, call, "ls-remote", "--quiet", "--symref", "--sort=version:refname", "--end-of-options", repo, "HEAD", "refs/heads/*", "refs/tags/*"); err != nil {
-		return found, fmt.Errorf("cannot ask repository %s for its branches: %w%s", starling.MaskURLs(repo), err, accessHint(err))
+		return found, fmt.Errorf("cannot list the branches of repository %s: %w%s", starling.MaskURLs(repo), err, accessHint(err))
 	}
 	for line := range strings.Lines(said.lines()) {
 		id, name, _ := strings.Cut(strings.TrimSpace(line), "\t")

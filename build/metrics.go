@@ -14,7 +14,7 @@ const (
 )
 
 func newBuildDurations() *prometheus.HistogramVec {
-	h := metric.Durations("starling_worker_build_duration_seconds", "Time of this worker's builds, by result: done, failed, given_up.", "result")
+	h := metric.Durations("starling_worker_build_duration_seconds", "Duration of this worker's builds, by result: done, failed, given_up.", "result")
 	for _, result := range []string{buildDone, buildFailed, buildGivenUp} {
 		h.WithLabelValues(result) // a rate needs the zero
 	}

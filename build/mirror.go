@@ -218,7 +218,7 @@ func accessHint(err error) string {
 	}
 	for _, h := range []struct{ sign, hint string }{
 		{"Host key verification failed", "the worker's ssh does not know this host: add its key to the known_hosts of the worker's user"},
-		{"Permission denied (", "the worker's user needs an ssh key that may read this repository"},
+		{"Permission denied (", "the worker's user needs an ssh key with read access to this repository"},
 		{"could not read Username", "the worker needs access: a credential helper in the .gitconfig of its user, or an ssh key and an ssh URL"},
 		{"could not read Password", "the worker needs access: a credential helper in the .gitconfig of its user, or an ssh key and an ssh URL"},
 		{"Authentication failed", "the git host refused the worker's password or token"},

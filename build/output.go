@@ -148,7 +148,7 @@ func (p *packer) add(ctx context.Context, arch string, root *os.Root) error {
 		return fmt.Errorf("the build left no output at %s: the directory is empty", p.what)
 	}
 	for _, l := range packing.Lost {
-		p.out.printf("machines get the files without %s", l)
+		p.out.printf("machines will receive the files without %s", l)
 	}
 	p.trees[arch] = m
 	p.newBytes += up.newBytes.Load()
@@ -167,7 +167,7 @@ func (p *packer) finish(ctx context.Context, epoch int64, facts *artifact.Build)
 		return nil, fmt.Errorf("manifest: %w", err)
 	}
 	if len(encoded) > starling.MaxManifestBytes {
-		return nil, fmt.Errorf("the manifest of %s is %d bytes long, more than %d: put fewer or shorter names in it", p.what, len(encoded), starling.MaxManifestBytes)
+		return nil, fmt.Errorf("the manifest of %s is %d bytes, over the limit of %d: use fewer files or shorter names", p.what, len(encoded), starling.MaxManifestBytes)
 	}
 	envelope, attestation, err := p.w.sign(ctx, encoded, facts)
 	if err != nil {

@@ -27,10 +27,10 @@ func giveWay() error {
 		err = unix.Setpriority(unix.PRIO_PROCESS, 0, min(20-raw+buildNice, lowestNice))
 	}
 	if err != nil {
-		return fmt.Errorf("lowering the processor priority: %w", err)
+		return fmt.Errorf("lowering the CPU priority: %w", err)
 	}
 	if _, _, errno := unix.Syscall(unix.SYS_IOPRIO_SET, ioprioThread, 0, buildIOPrio); errno != 0 {
-		return fmt.Errorf("lowering the disk priority: %w", errno)
+		return fmt.Errorf("lowering the I/O priority: %w", errno)
 	}
 	return nil
 }

@@ -164,14 +164,14 @@ func killAll(find func(all []proc) []proc) error {
 	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
 		all, err := listProcs()
 		if err != nil {
-			return fmt.Errorf("looking for processes of a build: %w", err)
+			return fmt.Errorf("listing the build's processes: %w", err)
 		}
 		left := find(all)
 		if len(left) == 0 {
 			return nil
 		}
 		if time.Now().After(end) {
-			return fmt.Errorf("%d processes of a build did not die within %s, the first is %d", len(left), killTimeout, left[0].pid)
+			return fmt.Errorf("%d build processes did not exit within %s, the first is %d", len(left), killTimeout, left[0].pid)
 		}
 		for _, p := range left {
 			_ = syscall.Kill(p.pid, syscall.SIGKILL) // whether it worked, the next look tells

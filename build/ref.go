@@ -27,7 +27,7 @@ var (
 
 func checkRef(ref string) error {
 	if ref == "" || len(ref) > maxRefBytes || badRefRE.MatchString(ref) {
-		return starling.Invalidf("ref", "%.80q: want a tag, a branch or a commit's id", ref)
+		return starling.Invalidf("ref", "%.80q: want a tag, a branch or a commit ID", ref)
 	}
 	return nil
 }
@@ -49,7 +49,7 @@ func (m *mirrors) resolve(ctx context.Context, repo, ref string, out *buildLog) 
 	args := append([]string{"ls-remote", "--quiet", "--end-of-options", repo, "HEAD"}, names...)
 	said, err := m.git.call(ctx, gitCall{dir: m.dir, url: repo, env: []string{"GIT_CEILING_DIRECTORIES=" + m.dir}}, args...)
 	if err != nil {
-		return "", fmt.Errorf("cannot ask repository %s for %s: %w%s", starling.MaskURLs(repo), ref, err, accessHint(err))
+		return "", fmt.Errorf("cannot query repository %s for %s: %w%s", starling.MaskURLs(repo), ref, err, accessHint(err))
 	}
 	at, anyID := make(map[string]string), strings.Repeat("0", 40) // of a repository whose HEAD leads nowhere
 	for line := range strings.Lines(said) {
@@ -64,7 +64,7 @@ func (m *mirrors) resolve(ctx context.Context, repo, ref string, out *buildLog) 
 		case id == "":
 			id = at[name]
 		default:
-			out.printf("%s is both a tag and a branch: taking the tag, as git does; the branch is %s", ref, name)
+			out.printf("%s is both a tag and a branch: using the tag, as git does; the branch is %s", ref, name)
 		}
 	}
 	switch {
@@ -102,12 +102,12 @@ func (m *mirrors) resolveShort(ctx context.Context, repo, short, anyID string) (
 		}
 		switch len(all) {
 		case 0:
-			return fmt.Errorf("%s has no branch or tag named %s, and no commit whose id begins so", starling.MaskURLs(repo), short)
+			return fmt.Errorf("%s has no branch or tag named %s, and no commit with that prefix", starling.MaskURLs(repo), short)
 		case 1:
 			id = all[0]
 			return nil
 		}
-		return fmt.Errorf("%s is the beginning of %d commits of %s: name more digits of one of %s",
+		return fmt.Errorf("%s is a prefix of %d commits in %s: use a longer prefix of one of %s",
 			short, len(all), starling.MaskURLs(repo), strings.Join(all[:min(len(all), 5)], ", "))
 	})
 	return id, err
@@ -142,7 +142,7 @@ func (m *mirrors) patiently(ctx context.Context, out *buildLog, f func() error) 
 			return err
 		}
 		pause = min(2*pause, m.patience/4, left)
-		out.printf("%s: trying again in %s, for %s at most", what, pause.Round(100*time.Millisecond), left.Round(time.Second))
+		out.printf("%s: trying again in %s, for up to %s", what, pause.Round(100*time.Millisecond), left.Round(time.Second))
 		if err := retry.Sleep(ctx, pause); err != nil {
 			return err
 		}

@@ -65,20 +65,20 @@ func (w *Worker) relocate(ctx context.Context, ws workspace, output string, log 
 			return errors.Join(err, context.Cause(ctx))
 		}
 		if err := r.mend(name, d); err != nil {
-			r.note("%s names the build's folder and cannot be changed: %v", name, err)
+			r.note("%s refers to the build directory and cannot be rewritten: %v", name, err)
 		}
 		return nil
 	}); err != nil {
 		return fmt.Errorf("relocating %s: %w", output, err)
 	}
 	if r.scripts > 0 {
-		log.printf("%d files named the folder of the build: they now find each other wherever the release lies", r.scripts)
+		log.printf("%d files referred to the build directory: rewritten to work wherever the release is installed", r.scripts)
 	}
 	for _, n := range r.notes[:min(len(r.notes), maxRelocateNotes)] {
 		log.printf("%s", n)
 	}
 	if more := len(r.notes) - maxRelocateNotes; more > 0 {
-		log.printf("and %d more of the kind", more)
+		log.printf("and %d more like these", more)
 	}
 	return nil
 }
@@ -144,7 +144,7 @@ func (r *relocation) mendLink(name string) error {
 	if strings.ContainsAny(target, "'\n") || !r.system(path.Clean(target)) || !isProgram(target) {
 		return nil // packing refuses it, and says why
 	}
-	r.note("%s runs %s of the machine that it is on", name, target)
+	r.note("%s will run the target machine's %s", name, target)
 	return r.replace(name, 0o755, strings.NewReader("#!/bin/bash\nexec -a \"$0\" '"+target+"' \"$@\"\n"))
 }
 
@@ -182,7 +182,7 @@ func (r *relocation) mendScript(name string, mode fs.FileMode) (err error) {
 	to, ok := r.inside(program)
 	if !ok {
 		if r.lost(program) {
-			r.note("%s is a script for %s, which no machine has: it is not in the output", name, program)
+			r.note("%s needs the interpreter %s, which is not in the output and will not exist on any machine", name, program)
 		}
 		return nil
 	}
@@ -194,7 +194,7 @@ func (r *relocation) mendScript(name string, mode fs.FileMode) (err error) {
 	}
 	line := fmt.Sprintf(`#!/usr/bin/env -S sh -c 'exec "$(dirname "$(readlink -f "$0")")/%s" %s"$0" "$@"'`, to, args)
 	if strings.ContainsAny(to+args, "'\"\\$`") || len(line) > maxFirstLineBytes {
-		return errors.New("the way to its interpreter is too long or has unusual characters")
+		return errors.New("the path to its interpreter is too long or has unusual characters")
 	}
 	if _, err := in.ReadString('\n'); err != nil { // the rest stays, and its lines keep their numbers
 		return err

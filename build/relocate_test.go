@@ -120,7 +120,7 @@ func TestScriptsOfOtherInterpreters(t *testing.T) {
 		if err != nil || strings.Contains(string(cached), "/usr/bin/env") {
 			t.Errorf("the script in the cache became %q, %v", cached, err)
 		}
-		if log := r.leader.logText(); !strings.Contains(log, "bin/lost is a script for ") || !strings.Contains(log, "bin/env runs /usr/bin/env of the machine") {
+		if log := r.leader.logText(); !strings.Contains(log, "bin/lost needs the interpreter ") || !strings.Contains(log, "bin/env will run the target machine's /usr/bin/env") {
 			t.Errorf("the log lacks notes:\n%s", log)
 		}
 	})

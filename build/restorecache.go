@@ -68,7 +68,7 @@ func (w *Worker) warmUp(ctx context.Context, job *rpc.Job, ws workspace, out *bu
 		if !cold {
 			begins = "an older cache"
 		}
-		out.printf("the build begins with %s: %v", begins, err)
+		out.printf("the build starts with %s: %v", begins, err)
 		w.log.Warn("a build cache could not be restored", "app", job.App.Name, "index", job.Cache.Index, "err", err)
 	}
 	return cold
@@ -79,7 +79,7 @@ func (w *Worker) warmUp(ctx context.Context, job *rpc.Job, ws workspace, out *bu
 func (w workspace) spare() string { return w.dir + ".cache" }
 
 // errSlowRestore ends a restore that has taken as long as it could save.
-var errSlowRestore = errors.New("restoring the saved one took longer than it is worth")
+var errSlowRestore = errors.New("restoring the saved cache took longer than it would save")
 
 // outdatedShare is the part of the newest cache that a worker's own must lack to be replaced: for less, compiling what
 // others have changed is as fast.
@@ -119,7 +119,7 @@ func (w *Worker) restoreCache(ctx context.Context, job *rpc.Job, ws workspace, h
 	}
 	state := cacheState{BuildCache: job.Cache, ColdMS: x.ColdMS, Begun: x.Begun, listing: listing}
 	if err := w.states.write(&state); err != nil {
-		w.log.Warn("all of a build cache will be saved anew", "app", job.App.Name, "err", err)
+		w.log.Warn("the build cache will be saved again in full", "app", job.App.Name, "err", err)
 	}
 	return x.Bytes, nil
 }
@@ -139,7 +139,7 @@ func (w *Worker) openIndex(ctx context.Context, job *rpc.Job, ws workspace) (*bu
 		return nil, err
 	}
 	if most := maxCacheBytes(job.App.Build); x.Bytes > most {
-		return nil, fmt.Errorf("the saved one has %d MB, more than half of disk_mb", x.Bytes>>20)
+		return nil, fmt.Errorf("the saved cache is %d MB, more than half of disk_mb", x.Bytes>>20)
 	}
 	return x, checkFree(ws.dir, w.cfg.MinFreeBytes+x.Bytes)
 }

@@ -62,7 +62,7 @@ func newBox(ctx context.Context, cfg *Config) (*box, error) {
 	}
 	b.tryBwrap(ctx, cfg)
 	if ctx.Err() != nil {
-		return nil, fmt.Errorf("build: trying the sandbox: %w", context.Cause(ctx))
+		return nil, fmt.Errorf("build: testing the sandbox: %w", context.Cause(ctx))
 	}
 	if b.bwrap == "" && cfg.Sandbox == SandboxRequire {
 		return nil, fmt.Errorf("build: a sandbox is required, but %s", b.why)

@@ -32,7 +32,7 @@ func (c *checkout) submodules(ctx context.Context, t *worktree, p *part) ([]*par
 	}
 	slices.Sort(names)
 	if c.noSubmodules {
-		c.out.printf("left empty, as GIT_SUBMODULE_STRATEGY says: %s", listed(names))
+		c.out.printf("left empty because of GIT_SUBMODULE_STRATEGY: %s", listed(names))
 		return nil, nil
 	}
 	known, err := gitmodules(ctx, t)
@@ -44,12 +44,12 @@ func (c *checkout) submodules(ctx context.Context, t *worktree, p *part) ([]*par
 		name := strings.TrimPrefix(strings.TrimPrefix(full, p.path), "/")
 		s, ok := known[name]
 		if ok && s.update == "none" {
-			c.out.printf("submodule %s stays empty: its update is none in .gitmodules", full)
+			c.out.printf("submodule %s stays empty: .gitmodules sets update = none", full)
 			continue
 		}
 		sub := &part{path: full, id: at[name]}
 		if !ok || s.url == "" {
-			return nil, sub.wrap(errors.New(".gitmodules does not say where it comes from: " +
+			return nil, sub.wrap(errors.New(".gitmodules has no URL for it: " +
 				"add it with git submodule add, or remove it with git rm --cached"))
 		}
 		if sub.repos, err = c.urlsOf(t.repo, s.url); err != nil {
@@ -72,7 +72,7 @@ func (c *checkout) checkPlace(name string) error {
 	defer root.Close()
 	for dir := name; dir != "."; dir = path.Dir(dir) {
 		if info, err := root.Lstat(dir); err != nil || !info.IsDir() {
-			return errors.Join(fmt.Errorf("%s is no directory", dir), err)
+			return errors.Join(fmt.Errorf("%s is not a directory", dir), err)
 		}
 	}
 	return nil

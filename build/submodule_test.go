@@ -61,7 +61,7 @@ func TestSubmodulesThatCannotBeFetched(t *testing.T) {
 		"another commit": {func(app *repo) { app.addSubmodule("lib", app.dir, lib) }, "", "submodule lib: commit "},
 		"no URL": {func(app *repo) {
 			app.git("update-index", "--add", "--cacheinfo", "160000,"+lib.git("rev-parse", "HEAD")+",lib")
-		}, "", ".gitmodules does not say where it comes from"},
+		}, "", ".gitmodules has no URL for it"},
 		"a command":  {func(app *repo) { app.addSubmodule("lib", "ext::sh -c 'touch /tmp/x'", lib) }, "", "submodule lib: "},
 		"not wanted": {func(app *repo) { app.addSubmodule("lib", lib.dir+"-gone", lib) }, "none", ""},
 		"update none": {func(app *repo) {

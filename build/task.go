@@ -99,7 +99,7 @@ func exitOf(state *os.ProcessState) error {
 	ws, ok := state.Sys().(syscall.WaitStatus)
 	switch {
 	case !ok:
-		return fmt.Errorf("running the build: unknown end %s", state)
+		return fmt.Errorf("running the build: unknown exit state %s", state)
 	case ws.Signaled():
 		return &exitError{signal: ws.Signal()}
 	case ws.ExitStatus() != 0:
@@ -194,7 +194,7 @@ func (r *runningTask) own(started chan<- error, output io.Writer) {
 		return
 	}
 	if err := giveWay(); err != nil { // some containers forbid it
-		fmt.Fprintf(output, "starling: this runs at the full priority: %v\n", err)
+		fmt.Fprintf(output, "starling: running at full priority: %v\n", err)
 	}
 	err := r.cmd.Start()
 	started <- err
@@ -279,7 +279,7 @@ func waitPidfd(fd int) error {
 	for {
 		left := time.Until(end)
 		if left <= 0 {
-			return fmt.Errorf("the sandbox did not die within %s", killTimeout)
+			return fmt.Errorf("the sandbox did not exit within %s", killTimeout)
 		}
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(left.Milliseconds())+1)
 		switch {

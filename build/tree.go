@@ -66,7 +66,7 @@ func diskUsage(dirs ...string) (int64, error) {
 			}
 			st, ok := info.Sys().(*syscall.Stat_t)
 			if !ok {
-				return fmt.Errorf("no stat of %s", d.Name())
+				return fmt.Errorf("no stat information for %s", d.Name())
 			}
 			if st.Nlink > 1 && !d.IsDir() {
 				if _, seen := linked[st.Ino]; seen {

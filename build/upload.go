@@ -103,7 +103,7 @@ func (u *uploader) send(window []artifact.Piece) error {
 	}
 	var missing []starling.Digest
 	start := time.Now()
-	err := u.call(u.ctx, "say which chunks they hold", func(ctx context.Context) (err error) {
+	err := u.call(u.ctx, "report which chunks they have", func(ctx context.Context) (err error) {
 		missing, err = u.blobs.Missing(ctx, ask)
 		return err
 	})

@@ -120,13 +120,13 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 		w.log.Warn("builds run without a sandbox", "reason", w.box.why)
 	}
 	for _, lost := range w.box.lost {
-		w.log.Warn("the sandbox of builds is weaker than it could be", "lost", lost)
+		w.log.Warn("the build sandbox is weaker than it could be", "lost", lost)
 	}
 	if os.Geteuid() == 0 {
-		w.log.Warn("the worker runs as root: give it a user of its own")
+		w.log.Warn("the worker runs as root: run it as a dedicated user")
 	}
 	if w.box.prlimit == "" {
-		w.log.Warn("prlimit is not installed: the size of single files is not limited, only that of all")
+		w.log.Warn("prlimit is not installed: only total file size is limited, not the size of individual files")
 	}
 	var g errgroup.Group
 	for slot := range MaxSlots {
@@ -147,7 +147,7 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 func lockDir(dir string) (*os.File, error) {
 	f, err := fsutil.Lock(filepath.Join(dir, "worker.lock"), 0)
 	if errors.Is(err, fsutil.ErrLocked) {
-		err = errors.New("another worker uses it")
+		err = errors.New("another worker is using it")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("build: data directory %s: %w", dir, err)

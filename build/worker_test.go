@@ -90,7 +90,7 @@ func TestDeadlineEndsABuild(t *testing.T) {
 	dir, sha, script, arg := longBuild(t)
 	job := jobFor(dir, sha, script)
 	job.Deadline = time.Now().Add(hangTimeout)
-	build(t, SandboxAuto, job).mustFail(t, "the deadline of the deployment passed during the build")
+	build(t, SandboxAuto, job).mustFail(t, "the deployment's deadline passed during the build")
 	if left := findArg(t, arg); len(left) > 0 {
 		t.Errorf("processes %v are left", left)
 	}
@@ -149,7 +149,7 @@ func TestKilledWorkerLeavesNothing(t *testing.T) {
 // secondIsRefused checks that a second worker refuses a data directory in use.
 func secondIsRefused(t *testing.T, r *rig) error {
 	t.Helper()
-	if err := r.worker.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "another worker uses it") {
+	if err := r.worker.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "another worker is using it") {
 		return fmt.Errorf("a second worker on the same directory: %v", err)
 	}
 	return nil

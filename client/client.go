@@ -128,7 +128,7 @@ func New(cfg Config) (*Client, error) {
 			}
 			pool = x509.NewCertPool()
 			if !pool.AppendCertsFromPEM(pem) {
-				return nil, fmt.Errorf("authority: %s holds no certificate (STARLING_CACERT)", cfg.CACert)
+				return nil, fmt.Errorf("CA: %s contains no certificate (STARLING_CACERT)", cfg.CACert)
 			}
 		}
 		cert := outbound.ClientCert{CertFile: cfg.ClientCert, KeyFile: cmp.Or(cfg.ClientKey, cfg.ClientCert)}
@@ -338,7 +338,7 @@ func (c *Client) ForceLeave(ctx context.Context, name string) error {
 // LeaveServer takes the very server that is called out of its region for good; it stops.
 func (c *Client) LeaveServer(ctx context.Context) error {
 	if len(c.servers.urls) > 1 {
-		return starling.Invalidf("addr", "names %d servers: name the one that is to leave", len(c.servers.urls))
+		return starling.Invalidf("addr", "lists %d servers: specify only the one that should leave", len(c.servers.urls))
 	}
 	return c.do(ctx, http.MethodPost, "/v1/operator/leave", nil, nil, nil)
 }
@@ -414,7 +414,7 @@ func (c *Client) do(ctx context.Context, method, path string, h http.Header, in,
 	case err != nil:
 		return fmt.Errorf("%s %s: %w", method, path, errors.Join(starling.ErrUnavailable, err))
 	case len(b) > MaxBodyBytes:
-		return fmt.Errorf("%s %s: the answer is longer than %d bytes", method, path, MaxBodyBytes)
+		return fmt.Errorf("%s %s: the response exceeds %d bytes", method, path, MaxBodyBytes)
 	}
 	switch v := out.(type) {
 	case nil:

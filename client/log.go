@@ -16,7 +16,7 @@ import (
 )
 
 // ErrTextOnly says that a server gives logs as one text only: see BuildLog.
-var ErrTextOnly = errors.New("the server gives logs as text only")
+var ErrTextOnly = errors.New("the server only supports plain-text logs")
 
 // Log calls f with the pieces of a deployment's log, of its builds and hooks, after a
 // place, which it moves on; with follow until nothing will be added any more. A broken

@@ -140,7 +140,7 @@ func (c *Client) Run(ctx context.Context, app string, ask starling.RunRequest, s
 			return nil, err
 		}
 	}
-	return nil, fmt.Errorf("the connection to the command has broken off: %w", errors.Join(starling.ErrUnavailable, stream.lines.Err()))
+	return nil, fmt.Errorf("lost the connection to the command: %w", errors.Join(starling.ErrUnavailable, stream.lines.Err()))
 }
 
 const lateWithin = 10 * time.Second

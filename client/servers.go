@@ -35,7 +35,7 @@ func parseServers(list string) (*servers, error) {
 	}
 	addrs := strings.Split(list, ",")
 	if len(addrs) > MaxAddrs {
-		return nil, fmt.Errorf("%d addresses, more than %d (STARLING_ADDR)", len(addrs), MaxAddrs)
+		return nil, fmt.Errorf("%d addresses exceed the limit of %d (STARLING_ADDR)", len(addrs), MaxAddrs)
 	}
 	for _, given := range addrs {
 		addr := strings.TrimSpace(given)
@@ -44,7 +44,7 @@ func parseServers(list string) (*servers, error) {
 		}
 		base, err := url.Parse(addr)
 		if err != nil || base.Host == "" || base.Scheme != "http" && base.Scheme != "https" {
-			return nil, fmt.Errorf("address %q: want a form like https://starling.example:7470, several separated by commas (STARLING_ADDR)", given)
+			return nil, fmt.Errorf("address %q: expected a URL such as https://starling.example:7470, or several separated by commas (STARLING_ADDR)", given)
 		}
 		s.urls = append(s.urls, base)
 	}

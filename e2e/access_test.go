@@ -87,15 +87,15 @@ func TestManualNeverLockedOut(t *testing.T) {
 	m = readManualOf(t, "recovery.md", "Reset")
 	const reset = "starling acl reset /var/lib/starling --addr https://localhost:7470"
 	data := filepath.Join(filepath.Dir(follower.Config), "data")
-	refuses(t, "name the data_dir")(m.try(reset, "/var/lib/starling", t.TempDir(), "https://localhost:7470", "http://"+follower.HTTP))
-	refuses(t, "does not hold this proof")(m.try(reset, "/var/lib/starling", data, "https://localhost:7470", "http://"+leader.HTTP))
+	refuses(t, "specify a server's data_dir")(m.try(reset, "/var/lib/starling", t.TempDir(), "https://localhost:7470", "http://"+follower.HTTP))
+	refuses(t, "does not contain this proof")(m.try(reset, "/var/lib/starling", data, "https://localhost:7470", "http://"+leader.HTTP))
 	use(m.run(reset, "/var/lib/starling", data, "https://localhost:7470", "http://"+follower.HTTP))
 	proofsAreGoodOnce(t, api, filepath.Join(data, starling.ResetFile))
 
 	m = readManualOf(t, "recovery.md", "Another leader")
-	refuses(t, "list-peers has the names")(m.try("starling operator raft transfer-leadership s2"))
+	refuses(t, "see list-peers for the names")(m.try("starling operator raft transfer-leadership s2"))
 	for range 2 {
-		if out := m.run("starling operator raft transfer-leadership s2", "s2", follower.Name); !strings.HasPrefix(out, follower.Name+" leads") {
+		if out := m.run("starling operator raft transfer-leadership s2", "s2", follower.Name); !strings.HasPrefix(out, follower.Name+" is the leader") {
 			t.Errorf("to %s: %s", follower.Name, out)
 		}
 	}

@@ -243,7 +243,7 @@ func TestAuditAcrossTakeoverAndRestore(t *testing.T) {
 	ca := filepath.Join(filepath.Dir(two.Config), "ca.pem")
 	at(two, "audit", "verify", "--ca", ca, dir+"/two")
 	at(two, "audit", "verify", "--ca", ca, dir+"/one")
-	if out := at(two, "audit", "verify", "--ca", ca, dir+"/two", dir+"/one"); strings.Count(out, "intact, and all") != 3 {
+	if out := at(two, "audit", "verify", "--ca", ca, dir+"/two", dir+"/one"); strings.Count(out, "intact, and complete") != 3 {
 		t.Error(out)
 	}
 }

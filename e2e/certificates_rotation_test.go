@@ -120,7 +120,7 @@ func TestRotationsByTheManual(t *testing.T) {
 	d.do("starling tls ca enrol --ca-dir ca --dir us-east-2 --region us-east")
 	d.holdsUp("starling tls wait signed us-east-2/enrol.pem", "still signed by")
 	d.hand(servers, "us-east-2", enrolFile, enrolKeyFile)
-	if out := d.do("starling tls wait signed us-east-2/enrol.pem"); !strings.Contains(out, away.Name+" (away): will follow") {
+	if out := d.do("starling tls wait signed us-east-2/enrol.pem"); !strings.Contains(out, away.Name+" (away): will update") {
 		t.Errorf("no word of the machine that is away: %s", out)
 	}
 	d.prints(func() string { return string(d.get(stays, "data/machine.pem")) }, string(d.read(d.dir, "us-east-2", enrolFile)))

@@ -294,7 +294,7 @@ func TestCertificatesRenewAndAreReadAgain(t *testing.T) {
 	c.check(err)
 	c.put(server, httpFile, cert)
 	c.put(server, caFile, slices.Concat(c.ca.CertPEM(), public.CertPEM()[:200]))
-	c.prints(c.logOf(server), "keeps the ones it has", "private key does not match", "the PEM block is cut off")
+	c.prints(c.logOf(server), "keeping the current ones", "private key does not match", "the PEM block is truncated")
 	c.served(server, c.ca.CertPEM(), fresh)
 	api, err := client.New(client.Config{Addr: "https://" + strings.Replace(server.HTTP, "127.0.0.1", "localhost", 1), CACert: testenv.WriteFile(t, caFile, string(c.ca.CertPEM()))})
 	c.check(err)

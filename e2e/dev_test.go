@@ -165,7 +165,7 @@ func (n *newcomer) begin(program string) {
 	t := n.t
 	dev := n.sit("cd empty; exec " + program + " dev --regions 1 --servers 1 --machines 1")
 	t.Cleanup(func() { dev.press(ctrlC).end(0) })
-	commands := dev.await(`1\. Deploy it\n(.+)\n2\. Change it\n(.+)\n3\. Roll it back\n(.+)\n\nWhere it answers: (.+)\n`)[1:]
+	commands := dev.await(`1\. Deploy it\n(.+)\n2\. Change it\n(.+)\n3\. Roll it back\n(.+)\n\nFind its address: (.+)\n`)[1:]
 	n.addr = dev.await(`export STARLING_ADDR=(.+)\n`)[1]
 	var err error
 	if n.api, err = client.New(client.Config{Addr: n.addr}); err != nil {
@@ -217,7 +217,7 @@ func (n *newcomer) pipes() {
 	n.run(`echo '{"app": {"other": {"deploy": {"targets": "role == web"}}}}' | tee other.txt | starling app apply -; starling app apply other.txt`, 0, "app other")
 	n.run(`echo x | starling secret set other KEY --file -`, 0, "KEY is set")
 	n.run(`cd empty/.starling/dev/r1-server-1; starling agent validate - <agent.hcl`, 0, "valid for r1-server-1")
-	n.run(`starling agent --config -`, exitUsage, "name a file")
+	n.run(`starling agent --config -`, exitUsage, "specify a file")
 	n.run(`starling audit enable --max-age 30d`, 0, "for 30 days")
 	(&cluster{t: n.t}).eventually(newcomerPatience, func() error { // the leader signs in its own time
 		return n.shell(`starling audit export - | starling audit verify - --ca empty/.starling/dev/r1-server-1/ca.pem`).Run()
@@ -261,7 +261,7 @@ func (n *newcomer) interrupts() {
 		if shown := s.press(ctrlC).end(exitInterrupted); strings.Contains(shown, "\x1b") == (terminal == "dumb") {
 			n.t.Errorf("TERM=%s: %q", terminal, shown)
 		}
-		m := s.await(`deployment (\S+) goes on\n +to see it: (.+)\n +to cancel it: (.+ --addr .+)\n`)
+		m := s.await(`deployment (\S+) continues\n +to see it: (.+)\n +to cancel it: (.+ --addr .+)\n`)
 		n.run(m[2], 0, m[1]+" awaiting_approval")
 		return m[1], m[3]
 	}

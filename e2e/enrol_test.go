@@ -147,12 +147,12 @@ machine {
 `
 	for name, c := range map[string]struct{ from, to, want string }{
 		"well":           {"", "", ""},
-		"two tokens":     {`data_dir`, "join_token = \"a\"\njoin_token_file = \"b\"\ndata_dir", "beside join_token_file"},
-		"two identities": {`machine {`, "join_token = \"a\"\ntls {\n  ca   = \"a\"\n  cert = \"b\"\n  key  = \"c\"\n}\nmachine {", "leave out one of them"},
-		"no servers":     {`servers  = ["10.0.0.2:7471"]`, "", "needs the QUIC address of a server"},
-		"a cache":        {`machine {`, "join_token = \"a\"\ncache {\n  enabled = true\n}\nmachine {", "makes machines only"},
-		"half authority": {`machine {`, "tls {\n  ca   = \"a\"\n  cert = \"b\"\n  key  = \"c\"\n  enrol_key = \"d\"\n}\nmachine {", "goes with enrol_key"},
-		"a short life":   {`machine {`, "tls {\n  ca   = \"a\"\n  cert = \"b\"\n  key  = \"c\"\n  machine_ttl = \"1s\"\n}\nmachine {", "want a time like 168h"},
+		"two tokens":     {`data_dir`, "join_token = \"a\"\njoin_token_file = \"b\"\ndata_dir", "combined with join_token_file"},
+		"two identities": {`machine {`, "join_token = \"a\"\ntls {\n  ca   = \"a\"\n  cert = \"b\"\n  key  = \"c\"\n}\nmachine {", "remove one of them"},
+		"no servers":     {`servers  = ["10.0.0.2:7471"]`, "", "needs the QUIC address of at least one server"},
+		"a cache":        {`machine {`, "join_token = \"a\"\ncache {\n  enabled = true\n}\nmachine {", "can only enrol machines"},
+		"half authority": {`machine {`, "tls {\n  ca   = \"a\"\n  cert = \"b\"\n  key  = \"c\"\n  enrol_key = \"d\"\n}\nmachine {", "together with enrol_key"},
+		"a short life":   {`machine {`, "tls {\n  ca   = \"a\"\n  cert = \"b\"\n  key  = \"c\"\n  machine_ttl = \"1s\"\n}\nmachine {", "want a duration such as 168h"},
 	} {
 		cfg, err := process.Load([]string{testenv.WriteFile(t, "agent.hcl", strings.Replace(machine, c.from, c.to, 1))})
 		if err == nil {

@@ -175,10 +175,10 @@ func promotedAsDocumented(f *familyRig) {
 	built := f.reaches(pushed[0].ID, starling.PhaseSucceeded)
 	f.shows("2 commits behind staging")
 	f.says("promote shop staging production --detach --idempotency-key=first", 0, first.ID)
-	f.says("promote shop staging production --idempotency-key=first --sha "+readme, exitUsage, "has this key")
-	f.says("promote shop staging production --sha "+v1, exitFailed, "another release than you expect")
-	f.says("deploy shop --env production --sha "+readme, exitFailed, "takes only promotions", "starling promote shop staging production")
-	f.says("deploy shop --env production --ref main", exitFailed, "takes only promotions")
+	f.says("promote shop staging production --idempotency-key=first --sha "+readme, exitUsage, "already uses this key")
+	f.says("promote shop staging production --sha "+v1, exitFailed, "a different release than expected")
+	f.says("deploy shop --env production --sha "+readme, exitFailed, "only accepts promotions", "starling promote shop staging production")
+	f.says("deploy shop --env production --ref main", exitFailed, "only accepts promotions")
 	carries := func(d *starling.Deployment) {
 		t.Helper()
 		p, err := f.api.Provenance(ctx, d.ID)
@@ -202,10 +202,10 @@ func promotedAsDocumented(f *familyRig) {
 
 	// What waits for approval when staging goes back says so; production then is ahead, and keeps its artifact.
 	v2 := f.deploy(f.api, "shop-staging", f.commit("v2"), starling.PhaseSucceeded)
-	f.says("deploy shop --env production --artifact "+v2.Artifact.String(), exitFailed, "takes only promotions")
+	f.says("deploy shop --env production --artifact "+v2.Artifact.String(), exitFailed, "only accepts promotions")
 	id := f.says("promote shop staging production --detach", 0)
 	f.says("rollback shop --env staging", 0)
-	f.says("promote shop staging production --sha "+v2.SHA, exitFailed, "another release than you expect")
+	f.says("promote shop staging production --sha "+v2.SHA, exitFailed, "a different release than expected")
 	f.eventually(time.Minute, func() error {
 		p, err := f.api.DeploymentPlan(ctx, id)
 		if err == nil && !strings.Contains(fmt.Sprint(p.Warnings), "staging was rolled back") {
@@ -245,7 +245,7 @@ func gainsEnvironments(f *familyRig) {
 		f.t.Errorf("completes %q", out)
 	}
 
-	apply(text, exitFailed, "leaves out app blog,")
+	apply(text, exitFailed, "omits app blog,")
 	_, err = f.api.ApplyApp(f.t.Context(), starling.App{Name: "blog-production", Environment: &starling.Environment{Family: "blog", Name: "production", Order: 2}}, nil)
 	testenv.WantError(f.t, err, starling.ErrConflict, "is app blog already")
 	_, err = f.api.ApplyApp(f.t.Context(), starling.App{Name: "blog-staging", Environment: &starling.Environment{Family: "blog-staging", Name: "eu", Order: 1}}, nil)
@@ -268,18 +268,18 @@ func promotesOnlyWhatIsProven(f *familyRig) {
 	refused("it was signed by r1/")
 	sick := f.write("sick", "")
 	f.says("rollback wiki", exitUsage, "wiki has environments: staging, production", "--env staging")
-	f.shows("no: it is not well")
-	refused("it is not well on 1 of 1")
+	f.shows("no: it is unhealthy")
+	refused("it is unhealthy on 1 of 1")
 
 	id := f.reaches(f.says("deploy wiki --env staging --detach --sha "+f.commit("v2"), 0), starling.PhaseAwaitingApproval).ID
-	refused(id + " is under way")
+	refused(id + " is in progress")
 	_, err := f.api.Approve(f.t.Context(), id, starling.Digest{})
 	f.must(err)
 	f.reaches(id, starling.PhaseRollingOut)
 	f.says("abort "+id, 0)
-	refused(id + " has failed and was left")
+	refused(id + " failed and was not rolled back")
 	back := f.says("rollback wiki --env staging --detach", 0)
-	refused(back + " rolls it back")
+	refused(back + " is rolling it back")
 	f.says("cancel "+back, 0)
 	f.must(os.Remove(sick))
 	f.says("app stop wiki --env staging", 0)
@@ -317,7 +317,7 @@ func TestEnvironmentsOfOthersArePassedOver(t *testing.T) {
 	c.ok(err)
 	c.use(server)
 	setenv(t, "STARLING_TOKEN", tester.Secret)
-	if out, err := withInput(t, file, "app", "apply", "-"); err != nil || !strings.Contains(out, "app shop-production: unchanged, and not yours") {
+	if out, err := withInput(t, file, "app", "apply", "-"); err != nil || !strings.Contains(out, "app shop-production: unchanged (you do not have permission") {
 		t.Errorf("%v: %s", err, out)
 	}
 	_, err = api.App(ctx, "shop-staging")

@@ -98,7 +98,7 @@ func TestManualContainerImages(t *testing.T) {
 		t.Errorf("status and plan:\n%s", out)
 	}
 	fails("has no tag 9", "1.4", "9")
-	fails("accepts images of", "/shop", "/other")
+	fails("accepts images from", "/shop", "/other")
 
 	// An index, and a hook that a worker runs inside the image.
 	mustCLI(t, "app", "apply", appFile(`architectures = ["amd64", "arm64"]

@@ -190,11 +190,11 @@ func TestIntegrationsAsDocumented(t *testing.T) {
 			}
 		}
 	}
-	if out := mustCLI(t, "notify", "test", "ops"); !strings.Contains(out, "ops took it: A test. The last deployment: hello") {
+	if out := mustCLI(t, "notify", "test", "ops"); !strings.Contains(out, "ops accepted the notification: Test notification. Last deployment: hello") {
 		t.Errorf("notify test: %s", out)
 	}
 	srv.Close()
-	if _, errs, code := cli(t, "notify", "test", "ops"); code != exitFailed || !strings.Contains(errs, "ops did not take it: ") {
+	if _, errs, code := cli(t, "notify", "test", "ops"); code != exitFailed || !strings.Contains(errs, "ops did not accept the notification: ") {
 		t.Errorf("notify test of nobody: exit %d, %s", code, errs)
 	}
 	if out := mustCLI(t, "notify", "list"); !strings.Contains(out, "ops") || !strings.Contains(out, "none") {

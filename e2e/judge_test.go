@@ -181,7 +181,7 @@ func TestPrometheusJudgesWaves(t *testing.T) {
 
 	// Mistakes show before anything is deployed.
 	s.told("parse error", "app", "apply", s.file("", "/ sum", "/ ) sum"))
-	s.told(`no block prometheus "other"; it has default`, "app", "apply", s.file("", "margin ", "source = \"other\"\nmargin "))
+	s.told(`no prometheus block "other"; available: default`, "app", "apply", s.file("", "margin ", "source = \"other\"\nmargin "))
 	s.apply(s.file("", "http_requests_total", "misspelt_total"))
 	testenv.WantLines(t, s.told("metric errors has no data of the release that runs", "plan", "shop", "--artifact="+s.push("v2")),
 		"waits for: metric errors, 1s in each wave: at most 0.05, at most 2 × old + 0.001")
@@ -202,7 +202,7 @@ func TestPrometheusJudgesWaves(t *testing.T) {
 	id = s.canary("v3")
 	s.told("wave 1 of 2, good", "status", id)
 	s.ok(os.WriteFile(filepath.Join(s.dir, id), nil, 0o600))
-	testenv.WantLines(t, s.told("reverted to the release before", "status", id), "reason: metric errors, wave 1 of 2, failed", "is above 0.021; the old release has 0.01")
+	testenv.WantLines(t, s.told("reverted to the previous release", "status", id), "reason: metric errors, wave 1 of 2, failed", "is above 0.021; the old release has 0.01")
 	s.everywhere("shop", "v2")
 
 	// Without Prometheus, people decide, and the way back is open.

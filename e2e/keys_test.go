@@ -92,7 +92,7 @@ func TestRegionsGossipKeyRotates(t *testing.T) {
 	mustCLI(t, "operator", "snapshot", "save", backup, addr)
 
 	editAgentFile(t, cache, oldKey, newKey)
-	testenv.WantLines(t, doc.run(reloadLine, usualAgentFile, cache.Config), "warning: the agent file names gossip key", "keyring install")
+	testenv.WantLines(t, doc.run(reloadLine, usualAgentFile, cache.Config), "warning: the agent file specifies gossip key", "keyring install")
 	step("list", 0, "agent files of "+cache.Name+":")
 	step("use new.key", exitFailed, "install it first")
 	step("remove old.key", exitFailed, "use another first")
@@ -107,7 +107,7 @@ func TestRegionsGossipKeyRotates(t *testing.T) {
 		t.Error(out)
 	}
 	step("list", 0, "2/2 2/2 2/2")
-	step("remove old.key", 0, "2/2 2/2 2/2 warning: away, and not told of changes: "+worker.Name)
+	step("remove old.key", 0, "2/2 2/2 2/2 warning: unreachable, and will miss key changes: "+worker.Name)
 
 	// With nothing but the new key, a member joins, a machine enrols, and secrets of before are opened.
 	third := c.newcomer("third")
@@ -231,7 +231,7 @@ func TestHookSecretsOverlap(t *testing.T) {
 
 	mustCLI(t, "notify", "create", "chat", "--kind=slack", "--url", receiver.URL+"/old", "--addr", addr)
 	_, err = api.RotateSink(ctx, "chat", starling.SecretRotation{})
-	testenv.WantError(t, err, nil, "slack makes it")
+	testenv.WantError(t, err, nil, "issued by slack")
 	if _, err := api.RotateSink(ctx, "chat", starling.SecretRotation{Secret: receiver.URL + "/new"}); err != nil {
 		t.Fatal(err)
 	}

@@ -175,7 +175,7 @@ func TestManualSignIn(t *testing.T) {
 	c.fileIsPrivate()
 	c.renews()
 	people.run("starling logout")
-	refuses(t, "needs a token")(cli(t, "app", "list"))
+	refuses(t, "token is required")(cli(t, "app", "list"))
 	c.soon(c.far, first, starling.ErrForbidden)
 
 	for login, command := range map[string]string{
@@ -190,7 +190,7 @@ func TestManualSignIn(t *testing.T) {
 		c.use(c.near)
 		c.soon(c.near, c.secret(), starling.ErrForbidden)
 		c.renewalIsDue()
-		refuses(t, "was ended")(cli(t, "app", "list"))
+		refuses(t, "was revoked")(cli(t, "app", "list"))
 	}
 
 	c.login("bob", "starling login")
@@ -210,10 +210,10 @@ func TestManualSignIn(t *testing.T) {
 }
 
 func (c *company) fileIsPrivate() {
-	refuses(c.t, "needs a token")(cli(c.t, "app", "list", "--addr", "http://"+c.far.HTTP))
-	refuses(c.t, "needs a token")(cli(c.t, "app", "list", "--addr", "http://"+c.near.HTTP+",http://"+c.far.HTTP))
+	refuses(c.t, "token is required")(cli(c.t, "app", "list", "--addr", "http://"+c.far.HTTP))
+	refuses(c.t, "token is required")(cli(c.t, "app", "list", "--addr", "http://"+c.near.HTTP+",http://"+c.far.HTTP))
 	c.ok(os.Chmod(c.file, 0o640))
-	refuses(c.t, "open to other users")(cli(c.t, "app", "list"))
+	refuses(c.t, "accessible to other users")(cli(c.t, "app", "list"))
 	c.ok(os.Chmod(c.file, 0o600))
 }
 
@@ -264,7 +264,7 @@ func TestVersionBeforeRefusesSessions(t *testing.T) {
 	c.bootstrap()
 	c.login("ada", "starling login")
 	_, err := c.at(c.far, c.secret()).Apps(t.Context())
-	testenv.WantError(t, err, starling.ErrForbidden, "the token is not known")
+	testenv.WantError(t, err, starling.ErrForbidden, "unknown token")
 }
 
 func TestSignInBlockIsChecked(t *testing.T) {

@@ -46,7 +46,7 @@ func checkNodeMistakes(t *testing.T) {
 		{exitUsage, "as web and as db", []string{"node", "token", "create", "--tag", "role=web", "--tag", "role=db"}},
 		{exitUsage, "366 days", []string{"node", "token", "create", "--ttl", "9000h"}},
 		{exitUsage, "150000", []string{"node", "token", "create", "--uses", "200000"}},
-		{exitUsage, "cannot be the name of a tag", []string{"node", "token", "create", "--tag", "zone=a"}},
+		{exitUsage, "is not a valid tag name", []string{"node", "token", "create", "--tag", "zone=a"}},
 		{exitFailed, "no join token", []string{"node", "token", "revoke", "jt-none"}},
 		{exitUsage, "draining", []string{"node", "list", "--state", "asleep"}},
 		{exitUsage, "worker", []string{"node", "list", "--role", "king"}},

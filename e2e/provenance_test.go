@@ -104,13 +104,13 @@ func TestProvenance(t *testing.T) {
 		t.Errorf("level %s", level)
 	}
 	_, err = api.Rollback(t.Context(), "shop", one.Generation.Number(), "")
-	testenv.WantError(t, err, starling.ErrConflict, "from before that")
+	testenv.WantError(t, err, starling.ErrConflict, "predates that requirement")
 
 	const onNew = "rack == k1"
 	apply("bank", onNew, signers())
 	pushed := strings.Fields(mustCLI(t, "artifact", "push", filepath.Join(dir, "proof"), at))[0]
 	refuses(t, "it was pushed")(cli(t, "artifact", "provenance", pushed, at))
-	refuses(t, "no worker has signed")(cli(t, "deploy", "bank", "--artifact", pushed, at))
+	refuses(t, "no worker has attested")(cli(t, "deploy", "bank", "--artifact", pushed, at))
 	refuses(t, "built for app shop")(cli(t, "deploy", "bank", "--artifact", one.Artifact.String(), at))
 	apply("bank", onNew, &starling.ProvenanceDemand{Required: true, BuiltFor: []string{"shop"}})
 	ends(c.submit(api, starling.Submission{App: "bank", Artifact: one.Artifact}), starling.PhaseSucceeded, "")

@@ -53,7 +53,7 @@ func TestWhyWithoutAQuorum(t *testing.T) {
 	asked.Go(func() { _, unknown = c.client(left).Why(t.Context(), "d-none", "", "") })
 	asked.Wait()
 	for _, want := range []string{
-		d.ID + " of a is queued for ", "It was queued since ", " when server " + left.Name + " of region r1 last heard of it",
+		d.ID + " of a is queued for ", "It had been queued since ", " when server " + left.Name + " in region r1 last received an update",
 		"Region r1 has had no leader since ", "servers alive: 1 of 3, and 2 are needed",
 	} {
 		if !strings.Contains(why, want) {
@@ -63,7 +63,7 @@ func TestWhyWithoutAQuorum(t *testing.T) {
 	if !strings.Contains(status, d.ID+" queued in ") {
 		t.Errorf("status: %s", status)
 	}
-	if unknown == nil || !strings.Contains(unknown.Error(), "is not known here, and region r1 has no leader to ask") {
+	if unknown == nil || !strings.Contains(unknown.Error(), "is unknown to this server, and region r1 has no leader to query") {
 		t.Errorf("of what it does not know: %v", unknown)
 	}
 	t.Log(why)

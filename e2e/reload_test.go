@@ -286,7 +286,7 @@ func TestValidateSaysWhereAndWhat(t *testing.T) {
 			t.Error("validate has made the data directory")
 		}
 	}
-	if _, errs, code := cli(t, "agent", "reload", "--config", w.Procs[0].Config); code != exitFailed || !strings.Contains(errs, "no agent answers") {
+	if _, errs, code := cli(t, "agent", "reload", "--config", w.Procs[0].Config); code != exitFailed || !strings.Contains(errs, "no agent is responding") {
 		t.Errorf("exit %d: %s", code, errs)
 	}
 }

@@ -144,7 +144,7 @@ func refuseSnapshots(t *testing.T, m *manual, c *cluster, file string, other *wo
 		}
 	}
 	_, errs, code := cli(t, "operator", "snapshot", "restore", file, "--addr", "http://"+other.HTTP)
-	if code != exitFailed || !strings.Contains(errs, "it is of region") {
+	if code != exitFailed || !strings.Contains(errs, "it belongs to region") {
 		t.Errorf("another region's snapshot: exit %d: %s", code, errs)
 	}
 	c.everywhere("hello", "two")

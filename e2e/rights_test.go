@@ -137,7 +137,7 @@ func TestManualRights(t *testing.T) {
 	s.says(m.run("starling acl rules apply rules.hcl", "rules.hcl", rules), "nothing was changed")
 	s.says(m.run("starling acl rules list"), "approve on shop-* in r1")
 	refuses(t, "--allow-empty")(cli(t, "acl", "rules", "apply", s.write("")))
-	refuses(t, "would be no operator")(cli(t, "acl", "rules", "apply", s.write(""), "--allow-empty"))
+	refuses(t, "would no longer be an operator")(cli(t, "acl", "rules", "apply", s.write(""), "--allow-empty"))
 	mustCLI(t, "app", "apply", s.write(s.app), "--addr", "http://"+s.far.HTTP)
 
 	words := strings.Fields(readManualOf(t, "rights.md", "Tokens for machines").run("starling acl token create --name ci --role deployer --act deploy --app 'shop-*'", "'", ""))
@@ -155,7 +155,7 @@ func TestManualRights(t *testing.T) {
 
 	m = readManualOf(t, "rights.md", "Who may")
 	refuses(t, "needs operator")(cli(t, "acl", "check", "deploy", "--token-id", words[1]))
-	refuses(t, "somebody else")(cli(t, "acl", "check", "approve", "--deployment", s.mirrored(d.ID)))
+	refuses(t, "someone else")(cli(t, "acl", "check", "approve", "--deployment", s.mirrored(d.ID)))
 	s.as("olga")
 	s.says(m.run("starling acl check deploy shop-web"), "rule shop gives group shop", "token ci has deploy on shop-*", "olga@example.com may: rule platform")
 	refuses(t, "needs approve on app shop-web in r1")(m.try("starling acl check approve shop-web --group shop"))
@@ -191,9 +191,9 @@ func (s *shopTeam) approve(d *starling.Deployment) {
 		out, errs, _ := approve(name)
 		s.says(out+errs, want)
 	}
-	refuses(t, "somebody else must approve it, unless the app sets deploy.strategy.approvers { submitter = true }")(approve("ann"))
-	refuses(t, "people of group release")(approve("olga"))
-	refuses(t, "people of group release")(approve("root"))
+	refuses(t, "someone else must approve it, unless the app sets deploy.strategy.approvers { submitter = true }")(approve("ann"))
+	refuses(t, "member of group release")(approve("olga"))
+	refuses(t, "member of group release")(approve("root"))
 	refuses(t, "needs approve")(approve("ci"))
 	const one = "approved by person:bob@example.com; 1 more of group release must approve, but not person:ann@example.com"
 	counts("bob", one)
@@ -201,13 +201,13 @@ func (s *shopTeam) approve(d *starling.Deployment) {
 	s.says(m.run("starling why ID", "ID", d.ID), "bob@example.com", "1 more")
 	refuses(t, "awaiting_approval")(cli(t, "promote", d.ID, "--all"))
 	_, err := s.as("cem").Approve(t.Context(), d.ID, starling.Digest{})
-	testenv.WantError(t, err, starling.ErrConflict, "must name the hash")
+	testenv.WantError(t, err, starling.ErrConflict, "must include the hash")
 
 	s.as("ann")
 	refuses(t, "how it is approved")(cli(t, "app", "apply", s.write(strings.Replace(s.app, "= 2", "= 1", 1))))
 	mustCLI(t, "app", "apply", s.write(strings.Replace(s.app, "deploy {", "deploy {\nkeep = 5", 1)))
 	s.says(mustCLI(t, "why", d.ID), ": 2 of group release")
-	refuses(t, "is another than the one that was shown")(approve("cem"))
+	refuses(t, "differs from the one that was shown")(approve("cem"))
 	plan = s.awaiting(d.ID)
 	counts("cem", "1 more")
 	counts("bob", "is rolling_out")
@@ -231,7 +231,7 @@ func (s *shopTeam) emergency() {
 	s.as("bob")
 	refuses(t, "needs emergency")(m.try("starling approve ID --emergency INC-4711", "ID", d.ID))
 	api := s.as("olga")
-	refuses(t, "say why")(cli(t, "approve", d.ID, "--emergency="))
+	refuses(t, "explain the emergency")(cli(t, "approve", d.ID, "--emergency="))
 	s.says(m.run("starling approve ID --emergency INC-4711", "ID", d.ID), "EMERGENCY by person:olga")
 	s.succeeds(api, d, 1)
 	s.says(mustCLI(t, "history", "shop-web"), "INC-4711", "approved by person:cem@example.com and person:bob@example.com")
@@ -280,7 +280,7 @@ func TestRightsBesideTheFirstRelease(t *testing.T) {
 	c.soon(c.near, elder.Secret, nil)
 	c.soon(c.far, later.Secret, nil) // so it has seen all before
 	_, err = c.at(c.far, narrow.Secret).Apps(t.Context())
-	testenv.WantError(t, err, starling.ErrForbidden, "not known")
+	testenv.WantError(t, err, starling.ErrForbidden, "unknown token")
 
 	c.ok(c.far.Kill())
 	c.run(c.far)

@@ -101,9 +101,9 @@ func (r *roomy) deleteArtifact() {
 	t, old := r.t, r.past[0].Artifact
 	m := readManualOf(t, "retention.md", "Delete an artifact")
 	refuses(t, "app hello runs it")(m.try("starling artifact delete DIGEST --force", "DIGEST", r.past[3].Artifact.String()))
-	refuses(t, "fall back on it")(m.try("starling artifact delete DIGEST --force", "DIGEST", r.past[2].Artifact.String()))
+	refuses(t, "need it as a fallback")(m.try("starling artifact delete DIGEST --force", "DIGEST", r.past[2].Artifact.String()))
 	refuses(t, "is release 1 of app hello")(m.try("starling artifact delete DIGEST", "DIGEST", old.String()))
-	refuses(t, "is no digest")(m.try("starling artifact delete DIGEST"))
+	refuses(t, "is not a digest")(m.try("starling artifact delete DIGEST"))
 	staying := r.chunks(r.past[1].Artifact)
 	own := slices.DeleteFunc(r.chunks(old), func(d starling.Digest) bool { return slices.Contains(staying, d) })
 	if len(own) == 0 || len(own) == len(r.chunks(old)) || r.onDisk(own[0]) != 2 {
@@ -137,7 +137,7 @@ func (r *roomy) keepQuota() {
 		t.Errorf("the other region has %d deployments: %v", len(ds), err)
 	}
 	_, err := r.r2.BuildLog(t.Context(), r.past[2].ID, 0, false, io.Discard)
-	testenv.WantError(t, err, starling.ErrNotFound, "deleted by the quota")
+	testenv.WantError(t, err, starling.ErrNotFound, "deleted to meet the quota")
 
 	mustCLI(t, "app", "quota", "set", "hello", "--artifact-bytes", "7MB", "--logs", "0", "--history", "0")
 	if d := r.deploy(r.r1, "hello", r.commit("v3 again"), starling.PhaseFailed); !strings.Contains(d.Reason, "more than the quota") {
@@ -159,7 +159,7 @@ func (r *roomy) move() {
 	if err != nil {
 		t.Fatal(err)
 	}
-	refuses(t, "name one of r1, r2")(m.try("starling app move hello eu-west"))
+	refuses(t, "use one of r1, r2")(m.try("starling app move hello eu-west"))
 	if err := r.r1.MoveApp(t.Context(), "hello", "r2"); err != nil {
 		t.Fatal(err)
 	}
@@ -175,7 +175,7 @@ func (r *roomy) move() {
 	for _, p := range r.w.WithRole(starling.RoleMachine) { // they follow the new home without a restart
 		r.eventually(time.Minute, func() error {
 			b, err := os.ReadFile(p.Log)
-			if err == nil && !bytes.Contains(b, []byte("the goal's release runs already")) {
+			if err == nil && !bytes.Contains(b, []byte("the goal's release is already running")) {
 				err = fmt.Errorf("%s has not kept what runs", p.Name)
 			}
 			return err

@@ -149,7 +149,7 @@ func TestOutputIsFollowed(t *testing.T) {
 		{[]string{"logs", "nope"}, "nope is neither an app nor a deployment"},
 		{[]string{"logs", "shop", "--node", "nope"}, `machine "nope"`},
 		{[]string{"logs", "shop", "--tail", "-1"}, "tail: -1 lines"},
-		{[]string{"run", "shop"}, "name an app and a command"},
+		{[]string{"run", "shop"}, "specify an app and a command"},
 		{[]string{"run", "nope", "--", "ls"}, `app "nope": not found`},
 	} {
 		if _, errs, code := cli(t, append([]string{bad.args[0], "--addr", addr}, bad.args[1:]...)...); code == 0 || !strings.Contains(errs, bad.want) {
@@ -186,7 +186,7 @@ func TestRunBesideAnApp(t *testing.T) {
 		t.Errorf("a program that is missing: exit %d: %s", code, errs)
 	}
 	began := time.Now()
-	if _, errs, code := cli(t, "run", "shop", "--addr", addr, "--timeout", "300ms", "--", "sleep", "1000"); code != 128+15 || !strings.Contains(errs, "ended after 300ms") || time.Since(began) > 4*time.Second {
+	if _, errs, code := cli(t, "run", "shop", "--addr", addr, "--timeout", "300ms", "--", "sleep", "1000"); code != 128+15 || !strings.Contains(errs, "timed out after 300ms") || time.Since(began) > 4*time.Second {
 		t.Errorf("a command that takes too long: exit %d after %s: %s", code, time.Since(began), errs)
 	}
 

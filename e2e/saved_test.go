@@ -118,7 +118,7 @@ func TestAsOthersSaveAndSend(t *testing.T) {
 		`{"name": "a", "name": "b"}`:                         "is given twice",
 		"{\"name\": \"gr\xfcn\"}":                            "line 1, column 13: is not UTF-8",
 		strings.Repeat("[", 10_000):                          "is nested more than 32",
-		`{"name": "a", "source": {"git": "` + o.addr + `"}}`: "workers do not fetch by http://",
+		`{"name": "a", "source": {"git": "` + o.addr + `"}}`: "workers do not fetch over http://",
 	} {
 		o.post("/v1/apps", []byte(body), 400, want)
 	}

@@ -112,7 +112,7 @@ func TestSecretsReachTheAppsMachinesOnly(t *testing.T) {
 		t.Fatal(err)
 	}
 	mustCLI(t, "secret", "set", "shop", "tls.key", "--file", file)
-	if out, err := withInput(t, firstPassword+"\n", "secret", "set", "shop", "DB_PASSWORD"); err != nil || !strings.Contains(out, "the next deployment of shop runs with it") {
+	if out, err := withInput(t, firstPassword+"\n", "secret", "set", "shop", "DB_PASSWORD"); err != nil || !strings.Contains(out, "the next deployment of shop will use it") {
 		t.Errorf("%s, %v", out, err)
 	}
 	first := c.submit(api, sub)

@@ -210,12 +210,12 @@ func (s *steered) goal() *starling.Goal {
 // and back everywhere.
 func (s *steered) promotedAndAborted(id string) {
 	s.t.Helper()
-	s.why(id, "wave 1 of 2 in r2 are well; it bakes for 1h")
+	s.why(id, "wave 1 of 2 in r2 are healthy; baking for 1h")
 	if got := s.versions("r1", "hello"); got["v2"] != 2 {
 		s.t.Errorf("after the deployment before, and while r2 goes first, the machines of r1 run %v", got)
 	}
 	mustCLI(s.t, "promote", id, s.far)
-	s.why(id, "wave 2 of 2 in r2 are well; it bakes for 1h")
+	s.why(id, "wave 2 of 2 in r2 are healthy; baking for 1h")
 	s.wantVersions("r2", map[string]int{"v3": 2})
 	if out := mustCLI(s.t, "promote", id, s.home); !strings.Contains(out, "wave 1 of 2 in r1: 50%") {
 		s.t.Errorf("promote: %s", out)

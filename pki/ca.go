@@ -61,7 +61,7 @@ func NewCA(cluster string, now time.Time) (*CA, error) {
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("make the CA's key: %w", err)
+		return nil, fmt.Errorf("generate the CA key: %w", err)
 	}
 	template := &x509.Certificate{
 		Subject:               pkix.Name{Organization: []string{"Starling"}, CommonName: "Starling CA of " + cluster},
@@ -92,7 +92,7 @@ func LoadCA(certPEM, keyPEM []byte) (*CA, error) {
 	cert := trust.cas[0]
 	cluster, ok := clusterOf(cert)
 	if !ok {
-		return nil, errors.New("CA certificate: it names no cluster: make one with `starling tls ca create`")
+		return nil, errors.New("CA certificate: it names no cluster: create one with `starling tls ca create`")
 	}
 	parsed, err := parseKey("CA key", keyPEM)
 	if err != nil {
@@ -100,7 +100,7 @@ func LoadCA(certPEM, keyPEM []byte) (*CA, error) {
 	}
 	key, isECDSA := parsed.(*ecdsa.PrivateKey)
 	if !isECDSA {
-		return nil, fmt.Errorf("CA key: it is a %T, want ECDSA", parsed)
+		return nil, fmt.Errorf("CA key: got %T, expected ECDSA", parsed)
 	}
 	if !key.PublicKey.Equal(cert.PublicKey) {
 		return nil, errors.New("CA key: it does not belong to the CA certificate")
@@ -126,7 +126,7 @@ func (ca *CA) Issue(r Request, now time.Time) (certPEM, keyPEM []byte, err error
 		return nil, nil, err
 	}
 	if len(r.Roles) == 0 {
-		return nil, nil, starling.Invalidf("roles", "none: give at least one of %v", starling.Roles)
+		return nil, nil, starling.Invalidf("roles", "is empty: specify at least one of %v", starling.Roles)
 	}
 	template, err := leaf(r, ca.cert, now)
 	if err != nil {
@@ -139,13 +139,13 @@ func (ca *CA) Issue(r Request, now time.Time) (certPEM, keyPEM []byte, err error
 	}
 	for _, role := range r.Roles {
 		if !slices.Contains(starling.Roles, role) {
-			return nil, nil, starling.Invalidf("roles", "%.40q is none of %v", role, starling.Roles)
+			return nil, nil, starling.Invalidf("roles", "%.40q is not one of %v", role, starling.Roles)
 		}
 	}
 	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth}
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make a node's key: %w", err)
+		return nil, nil, fmt.Errorf("generate a node key: %w", err)
 	}
 	return ca.issue(template, public, private)
 }
@@ -157,7 +157,7 @@ func (ca *CA) IssueHTTP(r Request, now time.Time) (certPEM, keyPEM []byte, err e
 		return nil, nil, err
 	}
 	if len(r.Hosts)+len(r.IPs) == 0 {
-		return nil, nil, starling.Invalidf("hosts", "none: give the DNS names or IP addresses that the server is reached at")
+		return nil, nil, starling.Invalidf("hosts", "is empty: specify the server's DNS names or IP addresses")
 	}
 	template, err := leaf(r, ca.cert, now)
 	if err != nil {
@@ -166,7 +166,7 @@ func (ca *CA) IssueHTTP(r Request, now time.Time) (certPEM, keyPEM []byte, err e
 	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make an HTTP key: %w", err)
+		return nil, nil, fmt.Errorf("generate an HTTP key: %w", err)
 	}
 	return ca.issue(template, key.Public(), key)
 }
@@ -218,7 +218,7 @@ func lifetime(ttl time.Duration, issuer *x509.Certificate, now time.Time) (from,
 		from = issuer.NotBefore
 	}
 	if !until.After(now) {
-		return from, until, fmt.Errorf("the CA's certificate expired at %s, and this clock says %s", stamp(issuer.NotAfter), stamp(now))
+		return from, until, fmt.Errorf("the CA's certificate expired at %s, and the local time is %s", stamp(issuer.NotAfter), stamp(now))
 	}
 	return from, until, nil
 }

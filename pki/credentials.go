@@ -66,7 +66,7 @@ func Load(caPEM, certPEM, keyPEM []byte) (*Credentials, error) {
 	}
 	key, ok := parsed.(ed25519.PrivateKey)
 	if !ok {
-		return nil, fmt.Errorf("key: it is a %T, want Ed25519", parsed)
+		return nil, fmt.Errorf("key: got %T, expected Ed25519", parsed)
 	}
 	if !key.Public().(ed25519.PublicKey).Equal(c.Leaf.PublicKey) {
 		return nil, fmt.Errorf("key: it does not belong to the certificate of %s/%s", c.Identity.Region, c.Identity.Name)
@@ -79,7 +79,7 @@ func Load(caPEM, certPEM, keyPEM []byte) (*Credentials, error) {
 	// At the start of the certificate's own life: a question of trust, not of time.
 	verified, _, err := c.verify(c.Certificate.Certificate, c.Leaf.NotBefore)
 	if err != nil {
-		return nil, fmt.Errorf("the certificate does not fit the CA: %w", err)
+		return nil, fmt.Errorf("the certificate is not valid for this CA: %w", err)
 	}
 	c.issuer, c.root = verified[1], verified[len(verified)-1]
 	c.introduction = trust.introduce(c.root)
@@ -165,13 +165,13 @@ func (c *Credentials) verify(chain [][]byte, at time.Time) (verified []*x509.Cer
 		return nil, none, err
 	}
 	if _, ok := leaf.PublicKey.(ed25519.PublicKey); !ok {
-		return nil, none, refusedf("%s/%s: its key is a %T, want Ed25519", id.Region, id.Name, leaf.PublicKey)
+		return nil, none, refusedf("%s/%s: its key is a %T, expected Ed25519", id.Region, id.Name, leaf.PublicKey)
 	}
 	if id.Cluster != c.Identity.Cluster {
-		return nil, none, refusedf("%s/%s is of cluster %s, this is cluster %s", id.Region, id.Name, id.Cluster, c.Identity.Cluster)
+		return nil, none, refusedf("%s/%s belongs to cluster %s, but this is cluster %s", id.Region, id.Name, id.Cluster, c.Identity.Cluster)
 	}
 	if !slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageServerAuth) {
-		return nil, none, refusedf("%s/%s: it is not for servers", id.Region, id.Name)
+		return nil, none, refusedf("%s/%s: the certificate is not valid for server authentication", id.Region, id.Name)
 	}
 	if err := checkTime(leaf, id, at); err != nil {
 		return nil, none, err
@@ -190,16 +190,16 @@ func (c *Credentials) verify(chain [][]byte, at time.Time) (verified []*x509.Cer
 		var unknown x509.UnknownAuthorityError
 		if errors.As(err, &unknown) {
 			if ca := signerAmong(c.trust.retired, certs[len(certs)-1]); ca != nil {
-				return nil, none, refusedf("%s/%s was signed under CA %s, which is retired: it needs a certificate of the new one", id.Region, id.Name, ID(ca))
+				return nil, none, refusedf("%s/%s was signed under CA %s, which is retired: it needs a certificate from the new CA", id.Region, id.Name, ID(ca))
 			}
-			return nil, none, refusedf("%s/%s claims to be of cluster %s, but was signed by another CA: it is of another cluster of that name, or the CA was made anew",
+			return nil, none, refusedf("%s/%s claims to belong to cluster %s, but was signed by another CA: it belongs to another cluster with the same name, or the CA was recreated",
 				id.Region, id.Name, id.Cluster)
 		}
 		return nil, none, refusedf("%s/%s: %w", id.Region, id.Name, err)
 	}
 	for _, chain := range chains {
 		if slices.ContainsFunc(chain[1:], c.trust.hasRevoked) {
-			return nil, none, refusedf("%s/%s was signed by an authority that is revoked", id.Region, id.Name)
+			return nil, none, refusedf("%s/%s was signed by a revoked intermediate CA", id.Region, id.Name)
 		}
 		if err = checkIssuers(chain, id); err == nil {
 			return chain, id, nil
@@ -211,11 +211,11 @@ func (c *Credentials) verify(chain [][]byte, at time.Time) (verified []*x509.Cer
 // checkTime tells both times, because either clock may be the wrong one.
 func checkTime(leaf *x509.Certificate, id starling.Identity, at time.Time) error {
 	if at.After(leaf.NotAfter) {
-		return refusedf("that of %s/%s expired at %s, and this clock says %s: issue a new one with `starling tls cert create`, or set the clock",
+		return refusedf("the certificate of %s/%s expired at %s, and the local time is %s: issue a new one with `starling tls cert create`, or correct the clock",
 			id.Region, id.Name, stamp(leaf.NotAfter), stamp(at))
 	}
 	if at.Before(leaf.NotBefore) {
-		return refusedf("that of %s/%s is valid from %s, and this clock says %s: one of the clocks is wrong",
+		return refusedf("the certificate of %s/%s is valid from %s, but the local time is %s: one of the clocks is wrong",
 			id.Region, id.Name, stamp(leaf.NotBefore), stamp(at))
 	}
 	return nil
@@ -230,19 +230,19 @@ func parseUpTo(most int, chain [][]byte) ([]*x509.Certificate, error) {
 		return nil, refusedf("none was presented")
 	}
 	if len(chain) > most {
-		return nil, refusedf("a chain of %d, want %d at most", len(chain), most)
+		return nil, refusedf("a chain of %d certificates exceeds the limit of %d", len(chain), most)
 	}
 	certs := make([]*x509.Certificate, len(chain))
 	for i, der := range chain {
 		if len(der) > maxCertificateBytes {
-			return nil, refusedf("%d bytes long, want %d at most", len(der), maxCertificateBytes)
+			return nil, refusedf("%d bytes exceed the limit of %d", len(der), maxCertificateBytes)
 		}
 		cert, err := x509.ParseCertificate(der)
 		if err != nil {
 			return nil, refusedf("%w", err)
 		}
 		if key, ok := cert.PublicKey.(*rsa.PublicKey); ok && key.N.BitLen() > maxRSABits {
-			return nil, refusedf("an RSA key of %d bits, want %d at most", key.N.BitLen(), maxRSABits)
+			return nil, refusedf("an RSA key of %d bits exceeds the limit of %d", key.N.BitLen(), maxRSABits)
 		}
 		certs[i] = cert
 	}
@@ -257,7 +257,7 @@ func parseCertificates(what string, b []byte) ([]*x509.Certificate, error) {
 	var certs []*x509.Certificate
 	for _, block := range blocks {
 		if block.Type != pemCertificate {
-			return nil, fmt.Errorf("%s: there is a PEM block %.40q in it, want only %s", what, block.Type, pemCertificate)
+			return nil, fmt.Errorf("%s: unexpected PEM block %.40q, expected only %s", what, block.Type, pemCertificate)
 		}
 		cert, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
@@ -266,7 +266,7 @@ func parseCertificates(what string, b []byte) ([]*x509.Certificate, error) {
 		certs = append(certs, cert)
 	}
 	if len(certs) == 0 {
-		return nil, fmt.Errorf("%s: no PEM block %s in it", what, pemCertificate)
+		return nil, fmt.Errorf("%s: no PEM block %s found", what, pemCertificate)
 	}
 	return certs, nil
 }
@@ -274,7 +274,7 @@ func parseCertificates(what string, b []byte) ([]*x509.Certificate, error) {
 func parseKey(what string, b []byte) (crypto.PrivateKey, error) {
 	block, _ := pem.Decode(b)
 	if block == nil || block.Type != pemKey {
-		return nil, fmt.Errorf("%s: no PEM block %s in it", what, pemKey)
+		return nil, fmt.Errorf("%s: no PEM block %s found", what, pemKey)
 	}
 	key, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if err != nil {

@@ -41,8 +41,8 @@ func (ca *CA) IssueEnroller(region string, ttl time.Duration, now time.Time) (ce
 		return nil, nil, err
 	}
 	if ca.cert.MaxPathLen == 0 {
-		return nil, nil, fmt.Errorf("%w: this CA's certificate allows no authority below it: CAs made before machines could enrol are so; "+
-			"make a new one in another folder with `starling tls ca create`, put both certificates into every process's ca.pem, and sign with the new one from now on",
+		return nil, nil, fmt.Errorf("%w: this CA's certificate does not allow intermediate CAs, because it predates machine enrolment; "+
+			"create a new one in another directory with `starling tls ca create`, put both certificates into every process's ca.pem, and sign with the new one from now on",
 			starling.ErrConflict)
 	}
 	from, until, err := lifetime(ttl, ca.cert, now)
@@ -51,7 +51,7 @@ func (ca *CA) IssueEnroller(region string, ttl time.Duration, now time.Time) (ce
 	}
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make an enrolment key: %w", err)
+		return nil, nil, fmt.Errorf("generate an enrolment key: %w", err)
 	}
 	return ca.issue(&x509.Certificate{
 		Subject:               pkix.Name{Organization: []string{"Starling"}, CommonName: "Starling enrolment of " + region},
@@ -76,7 +76,7 @@ func LoadEnroller(c *Credentials, certPEM, keyPEM []byte) (*Enroller, error) {
 	cert := certs[0]
 	cluster, region, ok := enrolRegionOf(cert)
 	if !ok {
-		return nil, fmt.Errorf("enrolment certificate: %.80q is not one: make it with `starling tls ca enrol`", cert.Subject.CommonName)
+		return nil, fmt.Errorf("enrolment certificate: %.80q is not an enrolment authority: create one with `starling tls ca enrol`", cert.Subject.CommonName)
 	}
 	if err := c.checkAuthority(cert, cluster, region); err != nil {
 		return nil, fmt.Errorf("enrolment certificate: %w", err)
@@ -151,7 +151,7 @@ func (e *Enroller) signMachine(name string, units []string, key ed25519.PublicKe
 func NewKey() ([]byte, error) {
 	_, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("make a machine's key: %w", err)
+		return nil, fmt.Errorf("generate a machine key: %w", err)
 	}
 	return encodeKey(private)
 }
@@ -165,11 +165,11 @@ func NewCSR(keyPEM []byte) ([]byte, error) {
 	}
 	key, ok := parsed.(ed25519.PrivateKey)
 	if !ok {
-		return nil, fmt.Errorf("key: it is a %T, want Ed25519", parsed)
+		return nil, fmt.Errorf("key: got %T, expected Ed25519", parsed)
 	}
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
 	if err != nil {
-		return nil, fmt.Errorf("make a certificate request: %w", err)
+		return nil, fmt.Errorf("create a certificate request: %w", err)
 	}
 	return der, nil
 }
@@ -181,11 +181,11 @@ func ParseCSR(der []byte) (ed25519.PublicKey, error) {
 	}
 	csr, err := x509.ParseCertificateRequest(der)
 	if err != nil {
-		return nil, starling.Invalidf("csr", "is no certificate request: %v", err)
+		return nil, starling.Invalidf("csr", "is not a certificate request: %v", err)
 	}
 	key, ok := csr.PublicKey.(ed25519.PublicKey)
 	if !ok {
-		return nil, starling.Invalidf("csr", "its key is a %T, want Ed25519", csr.PublicKey)
+		return nil, starling.Invalidf("csr", "its key is a %T, expected Ed25519", csr.PublicKey)
 	}
 	if err := csr.CheckSignature(); err != nil {
 		return nil, starling.Invalidf("csr", "is not signed with its own key: %v", err)
@@ -260,7 +260,7 @@ func VerifyServer(chain [][]byte, cas []starling.Digest, at time.Time) (starling
 		}
 		cluster, ok := clusterOf(root)
 		if !ok || !root.IsCA {
-			return none, refusedf("the certificate %s is no cluster's CA", Fingerprint(root.Raw))
+			return none, refusedf("the certificate %s is not a cluster CA", Fingerprint(root.Raw))
 		}
 		c := &Credentials{Roots: x509.NewCertPool(), Identity: starling.Identity{Cluster: cluster}}
 		c.Roots.AddCert(root)
@@ -277,5 +277,5 @@ func VerifyServer(chain [][]byte, cas []starling.Digest, at time.Time) (starling
 		}
 		return id, nil
 	}
-	return none, refusedf("the server's CA is none of those that this machine was told of: it is a server of another cluster, or an impostor, or the join token is an old one")
+	return none, refusedf("the server's CA is not one that this machine trusts: the server belongs to another cluster or is an impostor, or the join token is outdated")
 }

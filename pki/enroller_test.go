@@ -222,7 +222,7 @@ func TestLoadEnrollerErrors(t *testing.T) {
 		"the CA's":          {ca.CertPEM(), key, "starling tls ca enrol"},
 		"of another region": {euCert, euKey, "it is for region eu-west of cluster prod, this is region us-east"},
 		"another key":       {cert, anotherKey, "does not belong"},
-		"another CA":        {otherCert, otherKey, "no CA of this process signed it"},
+		"another CA":        {otherCert, otherKey, "not signed by a CA that this process trusts"},
 	} {
 		if _, err := pki.LoadEnroller(self, tc.cert, tc.key); err == nil || !strings.Contains(err.Error(), tc.says) {
 			t.Errorf("%s: %v", name, err)
@@ -262,7 +262,7 @@ func TestEnrollerOfAnOldCA(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := old.IssueEnroller("us-east", 0, epoch); !errors.Is(err, starling.ErrConflict) || !strings.Contains(err.Error(), "make a new one in another folder with `starling tls ca create`") {
+	if _, _, err := old.IssueEnroller("us-east", 0, epoch); !errors.Is(err, starling.ErrConflict) || !strings.Contains(err.Error(), "create a new one in another directory with `starling tls ca create`") {
 		t.Errorf("%v", err)
 	}
 }
@@ -290,10 +290,10 @@ func TestParseCSRErrors(t *testing.T) {
 		der  []byte
 		says string
 	}{
-		"none":        {nil, "is no certificate request"},
-		"garbage":     {[]byte("garbage"), "is no certificate request"},
+		"none":        {nil, "is not a certificate request"},
+		"garbage":     {[]byte("garbage"), "is not a certificate request"},
 		"huge":        {make([]byte, 5<<10), "longer than 4096 bytes"},
-		"ECDSA":       {other, "want Ed25519"},
+		"ECDSA":       {other, "expected Ed25519"},
 		"another key": {tampered, "is not signed with its own key"},
 	} {
 		if _, err := pki.ParseCSR(tc.der); !starling.IsInvalid(err) || !strings.Contains(err.Error(), tc.says) {
@@ -319,14 +319,14 @@ func TestVerifyServer(t *testing.T) {
 		at    time.Time
 		says  string
 	}{
-		"another CA":              {append(impostor.Chain(), impostor.Root()), epoch, "none of those that this machine was told of"},
+		"another CA":              {append(impostor.Chain(), impostor.Root()), epoch, "not one that this machine trusts"},
 		"with ours as decoration": {append(impostor.Chain(), s.Root()), epoch, "signed by another CA"},
-		"no CA":                   {s.Chain(), epoch, "none of those that this machine was told of"},
+		"no CA":                   {s.Chain(), epoch, "not one that this machine trusts"},
 		"a machine":               {append(m.Chain(), m.Root()), epoch, "is not a server"},
-		"only the CA":             {[][]byte{s.Root()}, epoch, "none of those"},
+		"only the CA":             {[][]byte{s.Root()}, epoch, "not one that this machine trusts"},
 		"none":                    {nil, epoch, "none was presented"},
-		"clock two years ahead":   {append(s.Chain(), s.Root()), epoch.AddDate(2, 0, 0), "this clock says 2028-11-22"},
-		"clock a year behind":     {append(s.Chain(), s.Root()), epoch.AddDate(-1, 0, 0), "this clock says 2025-11-22"},
+		"clock two years ahead":   {append(s.Chain(), s.Root()), epoch.AddDate(2, 0, 0), "the local time is 2028-11-22"},
+		"clock a year behind":     {append(s.Chain(), s.Root()), epoch.AddDate(-1, 0, 0), "the local time is 2025-11-22"},
 	} {
 		if _, err := pki.VerifyServer(tc.chain, pins, tc.at); !errors.Is(err, starling.ErrForbidden) || !strings.Contains(err.Error(), tc.says) ||
 			errors.Is(err, starling.ErrClock) != strings.HasPrefix(name, "clock") {

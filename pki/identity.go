@@ -65,13 +65,13 @@ func roleURI(cluster, region string, role starling.Role, name string) *url.URL {
 func IdentityOf(cert *x509.Certificate) (starling.Identity, error) {
 	var id starling.Identity
 	if cert.IsCA {
-		return id, refusedf("it is a CA's certificate, not a node's")
+		return id, refusedf("it is a CA certificate, not a node certificate")
 	}
 	if len(cert.URIs) == 0 {
 		return id, refusedf("it names no node: no URI of the form %s://<cluster>/region/<region>/role/<role>/<name>", scheme)
 	}
 	if len(cert.URIs) > len(starling.Roles) {
-		return id, refusedf("it has %d URIs, there are only %d roles", len(cert.URIs), len(starling.Roles))
+		return id, refusedf("it has %d URIs, but there are only %d roles", len(cert.URIs), len(starling.Roles))
 	}
 	held := make(map[starling.Role]bool)
 	for i, u := range cert.URIs {
@@ -118,7 +118,7 @@ func parseRoleURI(u *url.URL) (starling.Identity, starling.Role, error) {
 	}
 	// Anything that URL syntax adds around these parts (user, query, escapes) is refused here.
 	if want := roleURI(id.Cluster, id.Region, role, id.Name); u.String() != want.String() {
-		return id, "", refusedf("its URI %.200q is not in canonical form, want %s", u, want)
+		return id, "", refusedf("its URI %.200q is not in canonical form, expected %s", u, want)
 	}
 	return id, role, nil
 }

@@ -166,17 +166,17 @@ func TestVerify(t *testing.T) {
 		"good":                  {peer.Chain(), epoch, ""},
 		"slow clock":            {peer.Chain(), epoch.Add(-pki.ClockSlack), ""},
 		"with the CA":           {[][]byte{peer.Chain()[0], caCert.Bytes}, epoch, ""},
-		"expired":               {peer.Chain(), epoch.Add(2 * time.Hour), "that of eu-west/peer expired at 2026-11-22T13:00:00Z, and this clock says 2026-11-22T14:00:00Z"},
-		"not yet valid":         {peer.Chain(), epoch.Add(-time.Hour), "valid from 2026-11-22T11:55:00Z, and this clock says 2026-11-22T11:00:00Z"},
-		"another cluster":       {foreign.Chain(), epoch, "is of cluster test, this is cluster prod"},
+		"expired":               {peer.Chain(), epoch.Add(2 * time.Hour), "the certificate of eu-west/peer expired at 2026-11-22T13:00:00Z, and the local time is 2026-11-22T14:00:00Z"},
+		"not yet valid":         {peer.Chain(), epoch.Add(-time.Hour), "valid from 2026-11-22T11:55:00Z, but the local time is 2026-11-22T11:00:00Z"},
+		"another cluster":       {foreign.Chain(), epoch, "belongs to cluster test, but this is cluster prod"},
 		"another CA, same name": {namesake.Chain(), epoch, "signed by another CA"},
 		"for HTTP":              {[][]byte{web.Bytes}, epoch, "names no node"},
-		"the CA itself":         {[][]byte{caCert.Bytes}, epoch, "a CA's certificate"},
+		"the CA itself":         {[][]byte{caCert.Bytes}, epoch, "a CA certificate"},
 		"tampered":              {[][]byte{tampered}, epoch, "eu-west/peer"},
 		"none":                  {nil, epoch, "none was presented"},
 		"garbage":               {[][]byte{[]byte("garbage")}, epoch, "certificate refused"},
 		"long chain":            {slices.Repeat(peer.Chain(), 5), epoch, "chain of 5"},
-		"huge":                  {[][]byte{make([]byte, 20<<10)}, epoch, "bytes long"},
+		"huge":                  {[][]byte{make([]byte, 20<<10)}, epoch, "bytes exceed the limit"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			id, err := ours.Verify(tc.chain, tc.at)
@@ -405,10 +405,10 @@ func TestLoadErrors(t *testing.T) {
 		"no key":            {ca.CertPEM(), cert, nil, "key: no PEM block PRIVATE KEY"},
 		"key of another":    {ca.CertPEM(), cert, otherKey, "key: it does not belong to the certificate of us-east/n1"},
 		"swapped files":     {ca.CertPEM(), key, cert, `PEM block "PRIVATE KEY"`},
-		"CA's key":          {ca.CertPEM(), cert, caKey, "want Ed25519"},
-		"another CA":        {other.CertPEM(), cert, key, "does not fit the CA"},
-		"CA as certificate": {ca.CertPEM(), ca.CertPEM(), caKey, "a CA's certificate"},
-		"certificate as CA": {otherCert, cert, key, "a node's certificate, not a CA's"},
+		"CA's key":          {ca.CertPEM(), cert, caKey, "expected Ed25519"},
+		"another CA":        {other.CertPEM(), cert, key, "is not valid for this CA"},
+		"CA as certificate": {ca.CertPEM(), ca.CertPEM(), caKey, "a CA certificate"},
+		"certificate as CA": {otherCert, cert, key, "a node certificate, not a CA certificate"},
 		"damaged":           {ca.CertPEM(), bytes.Replace(cert, []byte("M"), []byte("N"), 1), key, "certificate: "},
 	} {
 		if _, err := pki.Load(tc.ca, tc.cert, tc.key); err == nil || !strings.Contains(err.Error(), tc.says) {
@@ -432,8 +432,8 @@ func TestLoadCAErrors(t *testing.T) {
 		says      string
 	}{
 		"key of another": {ca.CertPEM(), key, "does not belong"},
-		"a node's":       {cert, nodeKey, "not a CA's"},
-		"a node's key":   {ca.CertPEM(), nodeKey, "want ECDSA"},
+		"a node's":       {cert, nodeKey, "not a CA certificate"},
+		"a node's key":   {ca.CertPEM(), nodeKey, "expected ECDSA"},
 		"no key":         {ca.CertPEM(), nil, "no PEM block"},
 	} {
 		if _, err := pki.LoadCA(tc.cert, tc.key); err == nil || !strings.Contains(err.Error(), tc.says) {

@@ -37,7 +37,7 @@ func (ca *CA) IssueRenewer(region string, ttl time.Duration, now time.Time) (cer
 		return nil, nil, err
 	}
 	if ca.cert.MaxPathLen == 0 {
-		return nil, nil, fmt.Errorf("%w: this CA's certificate allows no authority below it: replace it with `starling tls ca rotate`", starling.ErrConflict)
+		return nil, nil, fmt.Errorf("%w: this CA's certificate does not allow intermediate CAs: replace it with `starling tls ca rotate`", starling.ErrConflict)
 	}
 	from, until, err := lifetime(ttl, ca.cert, now)
 	if err != nil {
@@ -45,7 +45,7 @@ func (ca *CA) IssueRenewer(region string, ttl time.Duration, now time.Time) (cer
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make a renewal key: %w", err)
+		return nil, nil, fmt.Errorf("generate a renewal key: %w", err)
 	}
 	return ca.issue(&x509.Certificate{
 		Subject:               pkix.Name{Organization: []string{"Starling"}, CommonName: "Starling renewal of " + region},
@@ -69,7 +69,7 @@ func LoadRenewer(c *Credentials, certPEM, keyPEM []byte) (*Renewer, error) {
 	cert := certs[0]
 	cluster, region, ok := regionOf(cert, renewURI)
 	if !ok {
-		return nil, fmt.Errorf("renewal certificate: %.80q is not one: make it with `starling tls ca renewal`", cert.Subject.CommonName)
+		return nil, fmt.Errorf("renewal certificate: %.80q is not a renewal authority: create one with `starling tls ca renewal`", cert.Subject.CommonName)
 	}
 	if err := c.checkAuthority(cert, cluster, region); err != nil {
 		return nil, fmt.Errorf("renewal certificate: %w", err)
@@ -88,12 +88,12 @@ func LoadRenewer(c *Credentials, certPEM, keyPEM []byte) (*Renewer, error) {
 // checkAuthority refuses an authority whose certificates the holder's region would refuse.
 func (c *Credentials) checkAuthority(cert *x509.Certificate, cluster, region string) error {
 	if cluster != c.Identity.Cluster || region != c.Identity.Region {
-		return fmt.Errorf("it is for region %s of cluster %s, this is region %s of cluster %s", region, cluster, c.Identity.Region, c.Identity.Cluster)
+		return fmt.Errorf("it is for region %s of cluster %s, but this is region %s of cluster %s", region, cluster, c.Identity.Region, c.Identity.Cluster)
 	}
 	if _, err := cert.Verify(x509.VerifyOptions{
 		Roots: c.Roots, CurrentTime: cert.NotBefore, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}); err != nil {
-		return fmt.Errorf("no CA of this process signed it: %w", err)
+		return fmt.Errorf("it is not signed by a CA that this process trusts: %w", err)
 	}
 	if c.trust.hasRevoked(cert) {
 		return errors.New("it is revoked: replace it first")
@@ -123,7 +123,7 @@ func (r *Renewer) Sign(id starling.Identity, key ed25519.PublicKey, ttl time.Dur
 // Extend is Sign for the server's own certificates, that for HTTPS too: the next has the same key, names and hosts.
 func (r *Renewer) Extend(old *x509.Certificate, ttl time.Duration, now time.Time) (chainPEM []byte, err error) {
 	if !now.Before(r.cert.NotAfter) {
-		return nil, fmt.Errorf("%w: the renewal authority expired at %s: make another with `starling tls ca renewal`", starling.ErrUnavailable, stamp(r.cert.NotAfter))
+		return nil, fmt.Errorf("%w: the renewal authority expired at %s: create a new one with `starling tls ca renewal`", starling.ErrUnavailable, stamp(r.cert.NotAfter))
 	}
 	template, err := leaf(Request{Name: old.Subject.CommonName, Hosts: old.DNSNames, IPs: old.IPAddresses, TTL: ttl}, r.cert, now)
 	if err != nil {
@@ -140,7 +140,7 @@ func (r *Renewer) Extend(old *x509.Certificate, ttl time.Duration, now time.Time
 // checkRenewed refuses what a Renewer may not sign. Machines are for the Enroller, which asks the roster.
 func checkRenewed(renewer *x509.Certificate, id starling.Identity) error {
 	if cluster, region, _ := regionOf(renewer, renewURI); cluster != id.Cluster || region != id.Region {
-		return refusedf("%s/%s is not for the renewal authority of region %s of cluster %s to sign", id.Region, id.Name, region, cluster)
+		return refusedf("%s/%s cannot be signed by the renewal authority of region %s of cluster %s", id.Region, id.Name, region, cluster)
 	}
 	if slices.Equal(id.Roles, []starling.Role{starling.RoleMachine}) {
 		return refusedf("%s/%s is a machine, and a renewal authority signs servers, caches and workers only", id.Region, id.Name)
@@ -190,7 +190,7 @@ func (r *Renewer) Cluster() string {
 func (r *Renewer) IssueHTTP(req Request, now time.Time) (chainPEM, keyPEM []byte, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, nil, fmt.Errorf("make an HTTP key: %w", err)
+		return nil, nil, fmt.Errorf("generate an HTTP key: %w", err)
 	}
 	if keyPEM, err = encodeKey(key); err != nil {
 		return nil, nil, err

@@ -27,7 +27,7 @@ func (c *Credentials) VerifyText(context string, text, signature []byte, chain [
 	}
 	key, ok := certs[0].PublicKey.(ed25519.PublicKey)
 	if !ok || !ed25519.Verify(key, textBytes(context, text), signature) {
-		return starling.Identity{}, refusedf("%s/%s has not signed this", id.Region, id.Name)
+		return starling.Identity{}, refusedf("the signature is not from %s/%s", id.Region, id.Name)
 	}
 	return id, nil
 }

@@ -122,7 +122,7 @@ func rawChain(state tls.ConnectionState) [][]byte {
 
 func (t TLS) verify(c *Credentials, state tls.ConnectionState) error {
 	if state.NegotiatedProtocol != t.ALPN {
-		return refusedf("the far side speaks %.40q, want %q", state.NegotiatedProtocol, t.ALPN)
+		return refusedf("the peer uses protocol %.40q, expected %q", state.NegotiatedProtocol, t.ALPN)
 	}
 	now := time.Now
 	if t.Now != nil {

@@ -97,7 +97,7 @@ func TestTLS(t *testing.T) {
 	t.Run("clock off", func(t *testing.T) {
 		late := pki.TLS{ALPN: "x/1", Current: fixed(a), Now: func() time.Time { return now.Add(2 * pki.DefaultTTL) }}
 		clientErr, _ := handshake(t, late.Client(), pki.TLS{ALPN: "x/1", Current: fixed(b)}.Server())
-		if !errors.Is(clientErr, starling.ErrForbidden) || !strings.Contains(clientErr.Error(), "and this clock says") {
+		if !errors.Is(clientErr, starling.ErrForbidden) || !strings.Contains(clientErr.Error(), "the local time is") {
 			t.Errorf("client %v", clientErr)
 		}
 	})

@@ -52,21 +52,21 @@ func ParseTrust(caPEM []byte) (*Trust, error) {
 	for _, block := range blocks {
 		i := slices.IndexFunc(parts, func(p trustPart) bool { return p.block == block.Type })
 		if i < 0 {
-			return nil, fmt.Errorf("%s: there is a PEM block %.40q in it, want only %s", what, block.Type, pemCertificate)
+			return nil, fmt.Errorf("%s: unexpected PEM block %.40q, expected only %s", what, block.Type, pemCertificate)
 		}
 		cert, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", what, err)
 		}
 		if !cert.IsCA && block.Type != pemSuccession {
-			return nil, fmt.Errorf("%s: %s is a node's certificate, not a CA's", what, cert.Subject.CommonName)
+			return nil, fmt.Errorf("%s: %s is a node certificate, not a CA certificate", what, cert.Subject.CommonName)
 		}
 		if list := parts[i].certs; !slices.ContainsFunc(*list, cert.Equal) {
 			*list = append(*list, cert)
 		}
 	}
 	if len(t.cas) == 0 {
-		return nil, fmt.Errorf("%s: no PEM block %s in it", what, pemCertificate)
+		return nil, fmt.Errorf("%s: no PEM block %s found", what, pemCertificate)
 	}
 	return t, nil
 }
@@ -83,7 +83,7 @@ func decodePEM(what string, b []byte) ([]*pem.Block, error) {
 		block, after := pem.Decode(rest)
 		if block == nil || bytes.Count(rest[:len(rest)-len(after)], begin) != 1 {
 			line := 1 + bytes.Count(b[:len(b)-len(rest)+at], []byte("\n"))
-			return nil, fmt.Errorf("%s: line %d: the PEM block is cut off or damaged: copy the file again", what, line)
+			return nil, fmt.Errorf("%s: line %d: the PEM block is truncated or corrupt: copy the file again", what, line)
 		}
 		blocks, rest = append(blocks, block), after
 	}
@@ -135,7 +135,7 @@ func (t *Trust) hasRevoked(authority *x509.Certificate) bool {
 func (t *Trust) Rotate(old *CA, now time.Time) (*CA, error) {
 	cluster, ok := clusterOf(t.cas[0])
 	if !ok {
-		return nil, fmt.Errorf("CA certificate: %.80q is no cluster's CA", t.cas[0].Subject.CommonName)
+		return nil, fmt.Errorf("CA certificate: %.80q is not a cluster CA", t.cas[0].Subject.CommonName)
 	}
 	next, err := NewCA(cluster, now)
 	if err != nil {
@@ -163,7 +163,7 @@ func (t *Trust) Rotate(old *CA, now time.Time) (*CA, error) {
 func (ca *CA) Retire() (*Trust, error) {
 	t := *ca.trust
 	if len(t.cas) == 1 {
-		return nil, fmt.Errorf("%w: CA %s is the only one in force: name the folder that `starling tls ca rotate` has written", starling.ErrConflict, ID(ca.cert))
+		return nil, fmt.Errorf("%w: CA %s is the only active CA: specify the directory written by `starling tls ca rotate`", starling.ErrConflict, ID(ca.cert))
 	}
 	t.retired = append(slices.DeleteFunc(slices.Clone(t.cas), ca.cert.Equal), t.retired...)
 	t.cas = []*x509.Certificate{ca.cert}

@@ -44,7 +44,7 @@ func chainOf(chainPEM []byte) (chain [][]byte) {
 func TestRetiredCACountsForThePastOnly(t *testing.T) {
 	old := newCA(t, "acme", time.Now())
 	_, err := old.Retire()
-	refusedFor(t, err, "the only one in force")
+	refusedFor(t, err, "the only active CA")
 	before, next := trusting(t, old, old.Trust()), sure(old.Trust().Rotate(old, time.Now()))
 	sure(trusting(t, next, next.Trust()).Verify(before.Chain(), time.Now()))
 	after := trusting(t, next, sure(next.Retire()))
@@ -72,8 +72,8 @@ func TestStrangerFollowsSuccessions(t *testing.T) {
 			t.Errorf("after %d rotations: %v", i+1, err)
 		}
 	}
-	refusedFor(t, meet(sure(ca.Trust().Rotate(ca, time.Now()))), "none of those")
-	refusedFor(t, meet(sure(first.Trust().Rotate(nil, time.Now()))), "none of those")
+	refusedFor(t, meet(sure(ca.Trust().Rotate(ca, time.Now()))), "not one that this machine trusts")
+	refusedFor(t, meet(sure(first.Trust().Rotate(nil, time.Now()))), "not one that this machine trusts")
 
 	// A succession that another CA has signed counts for nothing, though the known CA is in the chain.
 	other := sure(first.Trust().Rotate(newCA(t, "acme", time.Now()), time.Now()))
@@ -96,8 +96,8 @@ func TestRenewerKeepsToItsRegionUntilRevoked(t *testing.T) {
 		t.Errorf("%+v", id)
 	}
 	for why, req := range map[string]pki.Request{
-		"is not for the renewal authority": {Name: "s1", Region: "elsewhere", Roles: c.Identity.Roles},
-		"is a machine":                     {Name: "m1", Region: c.Identity.Region, Roles: []starling.Role{starling.RoleMachine}},
+		"cannot be signed by the renewal": {Name: "s1", Region: "elsewhere", Roles: c.Identity.Roles},
+		"is a machine":                    {Name: "m1", Region: c.Identity.Region, Roles: []starling.Role{starling.RoleMachine}},
 	} {
 		other := load(t, ca, req, at)
 		_, err = r.Sign(other.Identity, public, 0, at)

@@ -102,7 +102,7 @@ func TestTicketIsKept(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, enrol.TicketFile), []byte(bad), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		wantError(t, func() error { _, err := readTicket(dir); return err }(), nil, "delete it to have it made anew")
+		wantError(t, func() error { _, err := readTicket(dir); return err }(), nil, "delete it to have it recreated")
 	}
 }
 

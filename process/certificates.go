@@ -126,7 +126,7 @@ func (s *settings) checkIdentity(id starling.Identity) error {
 	}
 	for _, r := range s.roles {
 		if !id.Has(r) {
-			return starling.Invalidf("tls.cert", "lacks the role %s: make one with `starling tls cert create --role %s`", r, r)
+			return starling.Invalidf("tls.cert", "lacks the role %s: create one with `starling tls cert create --role %s`", r, r)
 		}
 	}
 	return nil

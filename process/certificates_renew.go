@@ -24,7 +24,7 @@ const (
 	minNodeTTL      = 10 * time.Second
 )
 
-var errNoRenewal = fmt.Errorf("%w: the server has no renewal authority: make one with `starling tls ca renewal`, and name it in tls { renew_cert, renew_key }", starling.ErrUnavailable)
+var errNoRenewal = fmt.Errorf("%w: the server has no renewal authority: create one with `starling tls ca renewal`, and set it in tls { renew_cert, renew_key }", starling.ErrUnavailable)
 
 // readRenewal reads with what a server renews certificates.
 func (c *Config) readRenewal(s *settings) (err error) {
@@ -33,9 +33,9 @@ func (c *Config) readRenewal(s *settings) (err error) {
 	case t == nil:
 		return nil
 	case (t.RenewCert == "") != (t.RenewKey == ""):
-		return starling.Invalidf("tls.renew_cert", "goes with renew_key: `starling tls ca renewal` makes both")
+		return starling.Invalidf("tls.renew_cert", "must be set together with renew_key: `starling tls ca renewal` creates both")
 	case s.server == nil && t.RenewCert != "":
-		return starling.Invalidf("tls.renew_cert", "is for servers only, which renew the certificates of others: leave it out, and take its key off this computer")
+		return starling.Invalidf("tls.renew_cert", "is only for servers, which renew other nodes' certificates: remove it, and delete its key from this host")
 	case s.server == nil:
 		return nil
 	}
@@ -45,7 +45,7 @@ func (c *Config) readRenewal(s *settings) (err error) {
 	}
 	if t.NodeTTL != "" {
 		if s.server.nodeTTL, err = time.ParseDuration(t.NodeTTL); err != nil || s.server.nodeTTL < minNodeTTL {
-			return starling.Invalidf("tls.node_ttl", "%q: want a time like 2160h, %s at least", t.NodeTTL, minNodeTTL)
+			return starling.Invalidf("tls.node_ttl", "%q: want a duration such as 2160h, at least %s", t.NodeTTL, minNodeTTL)
 		}
 	}
 	return nil
@@ -98,7 +98,7 @@ func (p *Process) renewCertificates(ctx context.Context) error {
 			continue
 		}
 		if failures == 0 {
-			p.log.Warn("cannot renew the certificate yet, and goes on trying", "until", c.node.Leaf.NotAfter, "error", err)
+			p.log.Warn("cannot renew the certificate yet; retrying", "until", c.node.Leaf.NotAfter, "error", err)
 		}
 		wait = retry.Pause(failures, wait, max(wait, min(renewPauseMax, pki.Life(c.node.Leaf)/30)))
 		failures++
@@ -120,7 +120,7 @@ func (p *Process) renewNode(ctx context.Context) error {
 			return fmt.Errorf("the new certificate: %w", err)
 		}
 		if by := next.Issuer(); by.Equal(c.node.Issuer()) && !by.NotAfter.After(c.node.Leaf.NotAfter) {
-			return errors.New("the renewal authority ends when the certificate does: give the servers another from `starling tls ca renewal`")
+			return errors.New("the renewal authority expires no later than the certificate: give the servers a new one from `starling tls ca renewal`")
 		}
 		c.node = next
 		return p.keepRenewed(renewedNodeFile, chain, next.Leaf)
@@ -163,7 +163,7 @@ func (p *Process) renewHTTP(c *certificates) error {
 func (p *Process) keepRenewed(file string, chainPEM []byte, leaf *x509.Certificate) error {
 	file = filepath.Join(p.cfg.dataDir, file)
 	if err := renameio.WriteFile(file, chainPEM, 0o600); err != nil {
-		return fmt.Errorf("keep the new certificate: %w", err)
+		return fmt.Errorf("save the new certificate: %w", err)
 	}
 	p.log.Info("certificate renewed", "file", file, "until", leaf.NotAfter)
 	return nil

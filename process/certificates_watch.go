@@ -100,7 +100,7 @@ func (p *Process) reloadIdentity(c *certificates) error {
 		return err
 	}
 	if was, is := c.node.Identity.Cluster, next.node.Identity.Cluster; was != is {
-		return starling.Invalidf("tls.cert", "%s is of cluster %s, and this process of %s", p.cfg.certFile, is, was)
+		return starling.Invalidf("tls.cert", "%s belongs to cluster %s, but this process belongs to %s", p.cfg.certFile, is, was)
 	}
 	if err := next.node.Valid(time.Now()); err != nil && !next.node.Leaf.Equal(c.node.Leaf) {
 		return fmt.Errorf("tls.cert: %s: %w", p.cfg.certFile, err)
@@ -121,7 +121,7 @@ func (p *Process) reloadHTTPS(c *certificates) error {
 		return err
 	}
 	if leaf, now := next.http.Leaf, time.Now(); (now.After(leaf.NotAfter) || now.Before(leaf.NotBefore)) && !leaf.Equal(c.http.Leaf) {
-		return starling.Invalidf("tls.http_cert", "%s is valid from %s to %s: replace it, or set the clock",
+		return starling.Invalidf("tls.http_cert", "%s is valid from %s to %s: replace it, or correct the clock",
 			p.cfg.server.httpCertFile, leaf.NotBefore.Format(time.RFC3339), leaf.NotAfter.Format(time.RFC3339))
 	}
 	c.https = next
@@ -171,7 +171,7 @@ func (p *Process) watchCertificates(ctx context.Context) error {
 		}
 		if err := p.ReloadCertificates(); err != nil {
 			if seen != refused {
-				p.log.Error("cannot take the changed certificates, and keeps the ones it has", "error", err)
+				p.log.Error("failed to load the changed certificates; keeping the current ones", "error", err)
 			}
 			taken, refused, first = starling.Digest{}, seen, starling.Digest{}
 			continue

@@ -346,7 +346,7 @@ func (b *GossipBlock) readKey() ([]byte, error) {
 func parseKey(field, text string) ([]byte, error) {
 	key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text))
 	if err != nil || len(key) != 16 && len(key) != 24 && len(key) != 32 {
-		return nil, starling.WithHint(field, "starling operator gossip keyring generate makes a key", "is not base64 of 16, 24 or 32 bytes")
+		return nil, starling.WithHint(field, "generate a key with starling operator gossip keyring generate", "must be 16, 24 or 32 bytes, base64-encoded")
 	}
 	return key, nil
 }

@@ -30,7 +30,7 @@ func (b *AutopilotBlock) read() (raftnode.Autopilot, error) {
 		}
 		d, err := time.ParseDuration(f.text)
 		if err != nil || d <= 0 {
-			return a, starling.Invalidf("server.autopilot."+f.name, "%q: want a time like 90s or 24h", f.text)
+			return a, starling.Invalidf("server.autopilot."+f.name, "%q: want a duration such as 90s or 24h", f.text)
 		}
 		*f.to = d
 	}

@@ -25,13 +25,13 @@ func (b *CellsBlock) read() (most int, quiet time.Duration, err error) {
 		most = b.Max
 	}
 	if most < minCellMax || most > starling.MaxCellMachines {
-		return 0, 0, starling.Invalidf("server.cells.max", "%d is not within %d and %d", most, minCellMax, starling.MaxCellMachines)
+		return 0, 0, starling.Invalidf("server.cells.max", "%d is not between %d and %d", most, minCellMax, starling.MaxCellMachines)
 	}
 	if b.Quiet == "" {
 		return most, 0, nil
 	}
 	if quiet, err = time.ParseDuration(b.Quiet); err != nil || quiet < minCellQuiet {
-		return 0, 0, starling.Invalidf("server.cells.quiet", "%q: want a time like 1m, %s at least", b.Quiet, minCellQuiet)
+		return 0, 0, starling.Invalidf("server.cells.quiet", "%q: want a duration such as 1m, at least %s", b.Quiet, minCellQuiet)
 	}
 	return most, quiet, nil
 }

@@ -103,11 +103,11 @@ func (c *Config) readAddresses(s *settings) error {
 	}
 	c.resolveAdvertise(s)
 	if ip := net.ParseIP(c.Advertise); s.advertiseFrom == "" && (ip == nil || ip.IsUnspecified()) {
-		return starling.Invalidf("advertise", "%q: others need one IP address to reach this process: give it, a subnet, an interface, or auto (--advertise)", c.Advertise)
+		return starling.Invalidf("advertise", "%q: peers need a single IP address to reach this process: specify an address, a subnet, an interface, or auto (--advertise)", c.Advertise)
 	}
 	for _, a := range c.Servers {
 		if _, port, err := net.SplitHostPort(a); err != nil || port == "" {
-			return starling.Invalidf("servers", "%q: want host:port of a server's QUIC, e.g. 10.0.0.2:%d", a, defaultQUICPort)
+			return starling.Invalidf("servers", "%q: want a server's QUIC address as host:port, e.g. 10.0.0.2:%d", a, defaultQUICPort)
 		}
 	}
 	http := HTTPBlock{}
@@ -121,7 +121,7 @@ func (c *Config) readAddresses(s *settings) error {
 	}
 	s.plainHTTP, s.withoutACL = !orTrue(http.TLS), !orTrue(http.ACL)
 	if (s.plainHTTP || s.withoutACL) && !ip.IsLoopback() {
-		return starling.Invalidf("http", "plain HTTP or no tokens is for loopback only, and bind is %s: set http.bind", ip)
+		return starling.Invalidf("http", "TLS and tokens can be disabled on loopback only, but bind is %s: set http.bind", ip)
 	}
 	c.readPorts(s, http.Bind)
 	return nil
@@ -165,14 +165,14 @@ func (c *Config) readIdentity(s *settings) error {
 		return nil // it is given its cell's
 	}
 	if c.Gossip == nil || (c.Gossip.Key == "") == (c.Gossip.KeyFile == "") {
-		return starling.Invalidf("gossip", "set key or key_file, made by `starling operator gossip keyring generate`")
+		return starling.Invalidf("gossip", "set key or key_file; generate a key with `starling operator gossip keyring generate`")
 	}
 	return nil
 }
 
 func (c *Config) readDataDir(s *settings) (err error) {
 	if c.DataDir == "" {
-		return starling.Invalidf("data_dir", "is not set: name a directory that survives a restart (--data-dir)")
+		return starling.Invalidf("data_dir", "is not set: specify a directory that persists across restarts (--data-dir)")
 	}
 	if s.dataDir, err = filepath.Abs(c.DataDir); err != nil {
 		return fmt.Errorf("data_dir: %w", err)

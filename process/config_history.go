@@ -22,7 +22,7 @@ func (b *HistoryBlock) read() (server.History, error) {
 	if b.MaxAge != "" {
 		d, err := time.ParseDuration(b.MaxAge)
 		if err != nil || d <= 0 {
-			return h, starling.Invalidf("server.history.max_age", "%q: want a time like 2160h", b.MaxAge)
+			return h, starling.Invalidf("server.history.max_age", "%q: want a duration such as 2160h", b.MaxAge)
 		}
 		h.MaxAge = d
 	}

@@ -60,7 +60,7 @@ func (c *Config) readIdentityBlock(s *settings) error {
 	switch b := c.Identity; {
 	case b == nil:
 	case !s.enrols || c.JoinToken+c.JoinTokenFile != "":
-		return starling.Invalidf("identity", "is for a process that is only a machine, and has neither tls nor a join token")
+		return starling.Invalidf("identity", "requires a process that is only a machine and has neither tls nor a join token")
 	case (b.TokenFile == "") == (len(b.TokenCommand) == 0):
 		return starling.Invalidf("identity", "needs either token_file or token_command")
 	}

@@ -14,7 +14,7 @@ import (
 func checkHeaders(field string, headers map[string]string) error {
 	for name, value := range headers {
 		if !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
-			return starling.Invalidf(field, "%.40q: want the name of an HTTP header, and a value of one line", name)
+			return starling.Invalidf(field, "%.40q: want an HTTP header name and a single-line value", name)
 		}
 	}
 	return nil
@@ -45,7 +45,7 @@ func (s *settings) transportTrusting(field, caFile string) (*http.Transport, err
 			return nil, ofField(field, err)
 		}
 		if roots = x509.NewCertPool(); !roots.AppendCertsFromPEM(text) {
-			return nil, starling.Invalidf(field, "%s holds no certificate in PEM", caFile)
+			return nil, starling.Invalidf(field, "%s contains no PEM certificate", caFile)
 		}
 	}
 	return s.clientCert.Transport(roots), nil

@@ -32,12 +32,12 @@ func readPrometheus(blocks []PrometheusBlock) (out []prometheusSettings, _ error
 			return nil, err
 		}
 		if seen[b.Name] {
-			return nil, starling.Invalidf(field, "is there twice: give one another name")
+			return nil, starling.Invalidf(field, "is defined twice: rename one")
 		}
 		seen[b.Name] = true
 		u, err := url.Parse(b.URL)
 		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || u.User != nil {
-			return nil, starling.Invalidf(field+".url", "want the URL below which /api/v1 is, like http://prometheus:9090; credentials go into token_file or headers")
+			return nil, starling.Invalidf(field+".url", "want the base URL without /api/v1, such as http://prometheus:9090; put credentials in token_file or headers")
 		}
 		if err := checkHeaders(field+".headers", b.Headers); err != nil {
 			return nil, err

@@ -47,12 +47,12 @@ func (b *RateLimitsBlock) read(withoutACL bool) (httpapi.Rates, error) {
 			continue
 		}
 		if *f.to = *f.from; *f.to != 0 && (*f.to < minCallerRate || *f.to > maxCallerRate) {
-			return r, starling.Invalidf("server.rate_limits."+f.name, "%g: want requests a second within %g and %d, or 0 for no limit", *f.to, minCallerRate, maxCallerRate)
+			return r, starling.Invalidf("server.rate_limits."+f.name, "%g: want between %g and %d requests per second, or 0 for no limit", *f.to, minCallerRate, maxCallerRate)
 		}
 	}
 	if b.Burst != nil {
 		if r.Burst = *b.Burst; r.Burst < 1 || r.Burst > maxCallerRate {
-			return r, starling.Invalidf("server.rate_limits.burst", "%d: want a number of requests within 1 and %d", r.Burst, maxCallerRate)
+			return r, starling.Invalidf("server.rate_limits.burst", "%d: want a number of requests between 1 and %d", r.Burst, maxCallerRate)
 		}
 	}
 	if b.Open != nil {

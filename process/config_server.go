@@ -22,7 +22,7 @@ func (c *Config) readServer(s *settings) (err error) {
 	switch b.BootstrapExpect {
 	case 0, 1, 3, 5:
 	default:
-		return starling.Invalidf("server.bootstrap_expect", "%d: use 1, 3 or 5 (or 0 to join a cluster that exists)", b.BootstrapExpect)
+		return starling.Invalidf("server.bootstrap_expect", "%d: use 1, 3 or 5 (or 0 to join an existing cluster)", b.BootstrapExpect)
 	}
 	s.replicas = cmp.Or(b.Replicas, defaultReplicas)
 	to := &serverSettings{
@@ -34,7 +34,7 @@ func (c *Config) readServer(s *settings) (err error) {
 	}
 	if b.DefaultTokenTTL != "" {
 		if to.defaultTokenTTL, err = units.ParseDuration(b.DefaultTokenTTL); err != nil || to.defaultTokenTTL < 0 || to.defaultTokenTTL > maxDefaultTokenTTL {
-			return starling.Invalidf("server.default_token_ttl", "%.40q: want a duration such as 90d, 3650d at most", b.DefaultTokenTTL)
+			return starling.Invalidf("server.default_token_ttl", "%.40q: want a duration such as 90d, at most 3650d", b.DefaultTokenTTL)
 		}
 	}
 	if to.autopilot, err = b.Autopilot.read(); err != nil {
@@ -78,10 +78,10 @@ func (c *Config) takeoverAfter() (time.Duration, error) {
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil || d != 0 && (d < minTakeoverAfter || d > maxTakeoverAfter) {
-		return 0, starling.Invalidf("server.takeover_after", "%q: want a time within %s and %s, or none", text, minTakeoverAfter, maxTakeoverAfter)
+		return 0, starling.Invalidf("server.takeover_after", "%q: want a duration between %s and %s, or none", text, minTakeoverAfter, maxTakeoverAfter)
 	}
 	if d > 0 && len(c.Regions) < 2 {
-		return 0, starling.Invalidf("server.takeover_after", "needs three regions at least: name the others in regions")
+		return 0, starling.Invalidf("server.takeover_after", "needs at least three regions: list the others in regions")
 	}
 	return d, nil
 }

@@ -91,7 +91,7 @@ func (b *SignInBlock) read() (s signInSettings, err error) {
 	for _, block := range b.CI {
 		ci, field := signin.CI(block), signInBlock+".ci."+block.Name
 		if slices.ContainsFunc(t.CI, func(o signin.CI) bool { return o.Name == ci.Name }) {
-			return s, starling.Invalidf(field, "is there twice: give one another name, and a kind")
+			return s, starling.Invalidf(field, "is defined twice: rename one and set its kind")
 		}
 		if err := ci.Finish(field); err != nil {
 			return s, err
@@ -107,7 +107,7 @@ func sessionTime(field, text string, usual, least, most time.Duration) (time.Dur
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil || d < least || d > most {
-		return 0, starling.Invalidf(signInBlock+"."+field, "%q: want a time within %s and %s", text, least, most)
+		return 0, starling.Invalidf(signInBlock+"."+field, "%q: want a duration between %s and %s", text, least, most)
 	}
 	return d, nil
 }
@@ -134,7 +134,7 @@ func (s *signInSettings) load() (signin.Trust, error) {
 			return t, ofField(signInBlock+".ca", err)
 		}
 		if !t.Roots.AppendCertsFromPEM(b) {
-			return t, starling.Invalidf(signInBlock+".ca", "%s holds no certificate: want PEM", s.caFile)
+			return t, starling.Invalidf(signInBlock+".ca", "%s contains no PEM certificate", s.caFile)
 		}
 	}
 	return t, nil
@@ -151,7 +151,7 @@ func readClientSecret(field, file string) (string, error) {
 	}
 	secret := strings.TrimSpace(string(b))
 	if secret == "" {
-		return "", starling.Invalidf(signInBlock+"."+field, "%s is empty: put the secret into it, or name no file", file)
+		return "", starling.Invalidf(signInBlock+"."+field, "%s is empty: put the secret in it, or remove the setting", file)
 	}
 	return secret, nil
 }

@@ -27,7 +27,7 @@ func (c *Config) readTraces(s *settings) error {
 	}
 	u, err := url.Parse(b.Endpoint)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || u.User != nil {
-		return starling.Invalidf("traces.endpoint", "want the URL of OTLP/HTTP, like http://collector:4318; credentials go into traces.headers")
+		return starling.Invalidf("traces.endpoint", "want an OTLP/HTTP URL, such as http://collector:4318; put credentials in traces.headers")
 	}
 	if u.Path == "" || u.Path == "/" {
 		u.Path = "/v1/traces"
@@ -37,7 +37,7 @@ func (c *Config) readTraces(s *settings) error {
 	}
 	machines := *cmp.Or(b.MachinesPerCell, new(defaultTracedMachines))
 	if machines < 0 || machines > starling.MaxCellMachines {
-		return starling.Invalidf("traces.machines_per_cell", "%d is not within 0 and %d", machines, starling.MaxCellMachines)
+		return starling.Invalidf("traces.machines_per_cell", "%d is not between 0 and %d", machines, starling.MaxCellMachines)
 	}
 	s.traces, s.tracesCAFile = &tracing.Collector{URL: u.String(), Headers: b.Headers, MachinesPerCell: machines}, b.CA
 	return nil

@@ -41,11 +41,11 @@ func (c *Config) checkPorts() error {
 	ports := map[string]*int{"http": c.Ports.HTTP, "quic": c.Ports.QUIC, "gossip": c.Ports.Gossip, "cell": c.Ports.Cell}
 	for _, name := range slices.Sorted(maps.Keys(ports)) {
 		if port := orPort(ports[name], 0); port < 0 || port > 65535 {
-			return starling.Invalidf("ports."+name, "%d is not within 0 and 65535", port)
+			return starling.Invalidf("ports."+name, "%d is not between 0 and 65535", port)
 		}
 	}
 	if s := c.settings; s.quicAddr == s.gossipAddr && orPort(c.Ports.QUIC, defaultQUICPort) != 0 {
-		return starling.Invalidf("ports.gossip", "is the same as ports.quic: give each its own")
+		return starling.Invalidf("ports.gossip", "is the same as ports.quic: use different ports")
 	}
 	return nil
 }
@@ -57,7 +57,7 @@ func (s *settings) checkPeers() error {
 		}
 		for _, a := range s.regions[region] {
 			if _, port, err := net.SplitHostPort(a); err != nil || port == "" {
-				return starling.Invalidf("regions", "%q: want host:port of a server's QUIC, e.g. 10.1.0.2:%d", a, defaultQUICPort)
+				return starling.Invalidf("regions", "%q: want a server's QUIC address as host:port, e.g. 10.1.0.2:%d", a, defaultQUICPort)
 			}
 		}
 	}
@@ -95,7 +95,7 @@ func (s *settings) checkKeysAndPaths() error {
 		return s.advertiseErr
 	}
 	if info, err := os.Stat(s.dataDir); err == nil && !info.IsDir() {
-		return starling.Invalidf("data_dir", "%s is a file: name a folder", s.dataDir)
+		return starling.Invalidf("data_dir", "%s is a file: specify a directory", s.dataDir)
 	}
 	if s.upgradeKeyFile != "" {
 		if _, err := s.upgradeKeys(); err != nil {
@@ -149,5 +149,5 @@ func ofField(field string, err error) error {
 	if err == nil || starling.IsInvalid(err) {
 		return err
 	}
-	return starling.WithHint(field, "see that the file is the right one, and readable for the agent's user", "%s", strings.TrimPrefix(err.Error(), field+": "))
+	return starling.WithHint(field, "check that it is the right file and that the agent's user can read it", "%s", strings.TrimPrefix(err.Error(), field+": "))
 }

@@ -27,22 +27,22 @@ func (c *Config) readEnrolment(s *settings) error {
 	token := c.JoinToken != "" || c.JoinTokenFile != ""
 	switch {
 	case c.JoinToken != "" && c.JoinTokenFile != "":
-		return starling.Invalidf("join_token", "is given beside join_token_file: leave out one of them")
+		return starling.Invalidf("join_token", "cannot be combined with join_token_file: remove one of them")
 	case token && !s.onlyMachine:
-		return starling.Invalidf("join_token", "makes machines only, and this process is %v: make its certificate with `starling tls cert create`", s.roles)
+		return starling.Invalidf("join_token", "can only enrol machines, but this process is %v: create its certificate with `starling tls cert create`", s.roles)
 	case token && c.TLS != nil:
-		return starling.Invalidf("join_token", "is for machines without a certificate, and tls names one: leave out one of them")
+		return starling.Invalidf("join_token", "is for machines without a certificate, but tls specifies one: remove one of them")
 	case s.enrols && len(s.servers) == 0:
-		return starling.Invalidf("servers", "a machine that enrols needs the QUIC address of a server or more, e.g. [\"10.0.0.2:%d\"]", defaultQUICPort)
+		return starling.Invalidf("servers", "a machine that enrols needs the QUIC address of at least one server, e.g. [\"10.0.0.2:%d\"]", defaultQUICPort)
 	}
 	if c.TLS != nil && (c.TLS.EnrolCert == "") != (c.TLS.EnrolKey == "") {
-		return starling.Invalidf("tls.enrol_cert", "goes with enrol_key: `starling tls ca enrol` makes both")
+		return starling.Invalidf("tls.enrol_cert", "must be set together with enrol_key: `starling tls ca enrol` creates both")
 	}
 	var ttl time.Duration
 	if c.TLS != nil && c.TLS.MachineTTL != "" {
 		var err error
 		if ttl, err = time.ParseDuration(c.TLS.MachineTTL); err != nil || ttl < pki.MinMachineTTL {
-			return starling.Invalidf("tls.machine_ttl", "%q: want a time like 168h, %s at least", c.TLS.MachineTTL, pki.MinMachineTTL)
+			return starling.Invalidf("tls.machine_ttl", "%q: want a duration such as 168h, at least %s", c.TLS.MachineTTL, pki.MinMachineTTL)
 		}
 	}
 	if s.server == nil {
@@ -140,7 +140,7 @@ func (o ownDialer) Close() error { return errors.Join(o.EnrolConn.Close(), o.dia
 // something about it. It wraps starling.ErrClock, ErrConflict (another machine has its name) or ErrForbidden.
 type NotLetIn struct{ Cause error }
 
-func (e *NotLetIn) Error() string { return "this machine is not let in: " + e.Cause.Error() }
+func (e *NotLetIn) Error() string { return "the region refused this machine: " + e.Cause.Error() }
 func (e *NotLetIn) Unwrap() error { return e.Cause }
 
 // refusal tells a machine that may not enrol from one that could not.

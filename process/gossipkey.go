@@ -53,7 +53,7 @@ func (p *Process) keyWarning() string {
 	if bytes.Equal(configured, inUse) {
 		return ""
 	}
-	return fmt.Sprintf("the agent file names gossip key %s, but key %s is in use: put that one in the file, or change the region's with "+
-		"`starling operator gossip keyring install` and `use`; if the region changed it while this process was away, delete %s and restart",
+	return fmt.Sprintf("the agent file specifies gossip key %s, but key %s is in use: put that key in the file, or change the region's key with "+
+		"`starling operator gossip keyring install` and `use`; if the region changed it while this process was offline, delete %s and restart",
 		starling.GossipKeyID(configured), starling.GossipKeyID(inUse), p.cfg.keyringFile())
 }

@@ -32,7 +32,7 @@ func (c *Config) readMetrics(s *settings) error {
 		return nil
 	}
 	if at, err := netip.ParseAddrPort(c.Metrics.Listen); err != nil || at.Port() == 0 {
-		return starling.Invalidf("metrics.listen", "%q: want an IP address and a port, as 127.0.0.1:7474, or 0.0.0.0:7474 for all who can reach this host", c.Metrics.Listen)
+		return starling.Invalidf("metrics.listen", "%q: want an IP address and a port, such as 127.0.0.1:7474, or 0.0.0.0:7474 to listen on all interfaces", c.Metrics.Listen)
 	}
 	s.metricsAddr = c.Metrics.Listen
 	return nil
@@ -50,7 +50,7 @@ func (p *Process) runMetrics(ctx context.Context, g *errgroup.Group) error {
 	}
 	l, err := net.Listen("tcp", p.cfg.metricsAddr)
 	if err != nil {
-		return fmt.Errorf("metrics.listen: %w: name another address, or stop what uses it", err)
+		return fmt.Errorf("metrics.listen: %w: use another address, or stop the process that is using it", err)
 	}
 	mux, h := http.NewServeMux(), p.metricsHandler()
 	mux.Handle("GET /metrics", h)
@@ -71,18 +71,18 @@ func (p *Process) readings(out metric.Out) {
 	for _, r := range p.cfg.roles {
 		roles = append(roles, string(r))
 	}
-	out.Gauge("starling_build_info", "1, with the program's version and this process's name and roles.", 1,
+	out.Gauge("starling_build_info", "Always 1, labelled with the version and this process's name and roles.", 1,
 		"version", Version, "goversion", runtime.Version(), "node", p.cfg.name, "roles", strings.Join(roles, ","))
 	s := p.endpoint.Stats()
 	out.Gauge("starling_quic_connections", "Open connections to other processes.", float64(s.Connections))
-	out.Gauge("starling_quic_streams", "Open streams in them.", float64(s.Streams))
+	out.Gauge("starling_quic_streams", "Open streams on connections to other processes.", float64(s.Streams))
 	out.Counter("starling_quic_received_bytes_total", "Bytes read from streams.", float64(s.BytesIn))
 	out.Counter("starling_quic_sent_bytes_total", "Bytes written to streams.", float64(s.BytesOut))
 	out.Counter("starling_tcp_received_bytes_total", "Bytes read from chunk streams over TCP.", float64(s.TCPBytesIn))
 	out.Counter("starling_tcp_sent_bytes_total", "Bytes written to chunk streams over TCP.", float64(s.TCPBytesOut))
-	out.Counter("starling_tcp_fallbacks_total", "TCP connections for chunks that failed, so that QUIC was used.", float64(s.TCPFallbacks))
+	out.Counter("starling_tcp_fallbacks_total", "Failed TCP connections for chunks that fell back to QUIC.", float64(s.TCPFallbacks))
 	for reason, n := range map[string]uint64{"refused": s.Refused, "busy": s.Busy, "dial": s.FailedDials, "path": s.LostPaths} {
-		out.Counter("starling_quic_failures_total", "Connections and streams that failed, by reason: refused for their certificate, busy, dial, path lost.", float64(n), "reason", reason)
+		out.Counter("starling_quic_failures_total", "Failed connections and streams, by reason: certificate refused, busy, dial, path lost.", float64(n), "reason", reason)
 	}
 }
 
@@ -92,8 +92,8 @@ func newExpiryGauge(list func() []starling.Expiry) metric.Readings {
 		for _, e := range list() {
 			labels := []string{"kind", string(e.Kind), "name", e.Name}
 			out.Gauge("starling_expiry_timestamp_seconds",
-				"When a certificate, an authority or a token expires. Each process has its own, a leader the soonest of its region.", float64(e.At.Unix()), labels...)
-			out.Gauge("starling_expiry_warning_timestamp_seconds", "From when somebody should act on an expiry.", float64(e.WarnAt.Unix()), labels...)
+				"When a certificate, an authority or a token expires. Each process reports its own; a leader also reports the earliest in its region.", float64(e.At.Unix()), labels...)
+			out.Gauge("starling_expiry_warning_timestamp_seconds", "When an upcoming expiry starts to need attention.", float64(e.WarnAt.Unix()), labels...)
 		}
 	}
 }

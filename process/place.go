@@ -200,7 +200,7 @@ func (pl *place) tellLeaving(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dialServerWithin)
 	defer cancel()
 	if err := pl.p.Servers.Leave(ctx); err != nil {
-		pl.log.Warn("cannot tell the servers that this machine is leaving; they remove it later", "error", err)
+		pl.log.Warn("cannot tell the servers that this machine is leaving; they will remove it later", "error", err)
 	}
 }
 
@@ -240,7 +240,7 @@ func (pl *place) offerTags(ctx context.Context, tags map[string]string) error {
 	defer cancel()
 	_, err := pl.register(ctx, tags)
 	if errors.Is(err, starling.ErrForbidden) || errors.Is(err, starling.ErrConflict) {
-		return starling.Invalidf("machine.tags", "the servers refuse them: %v", err)
+		return starling.Invalidf("machine.tags", "rejected by the servers: %v", err)
 	}
 	return err
 }
@@ -251,7 +251,7 @@ func (pl *place) takeTags(tags map[string]string) {
 		return
 	}
 	if err := pl.cell.SetNodeTags(tags); err != nil {
-		pl.log.Error("this machine keeps the tags that it had", "error", err)
+		pl.log.Error("failed to update this machine's tags; keeping the previous ones", "error", err)
 		return
 	}
 	pl.node.Tags = tags

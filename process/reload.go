@@ -96,7 +96,7 @@ func (r *reloader) reload(ctx context.Context) *Reloaded {
 	out, log := &Reloaded{Taken: []string{}, Restart: []string{}, Warnings: []string{}, Failed: []string{}}, r.p.log
 	if err := r.take(ctx, out); err != nil {
 		out.Refused = err.Error()
-		log.Error("not reloaded: all settings stay as they were", "error", err)
+		log.Error("reload failed: all settings are unchanged", "error", err)
 		return out
 	}
 	log.Info("reloaded", "taken", out.Taken)
@@ -107,7 +107,7 @@ func (r *reloader) reload(ctx context.Context) *Reloaded {
 		log.Warn(w)
 	}
 	for _, f := range out.Failed {
-		log.Error("a setting could not be taken", "error", f)
+		log.Error("failed to apply a setting", "error", f)
 	}
 	return out
 }
@@ -129,7 +129,7 @@ func (r *reloader) take(ctx context.Context, out *Reloaded) error {
 		if err := r.p.place.offerTags(ctx, next.machine.Tags); starling.IsInvalid(err) {
 			return conf.located(err)
 		} else if err != nil {
-			out.Warnings = append(out.Warnings, "machine.tags count as soon as a server has them, which this machine goes on trying: "+err.Error())
+			out.Warnings = append(out.Warnings, "machine.tags will take effect once a server receives them; this machine keeps retrying: "+err.Error())
 		}
 	}
 	r.p.live.Store(next)

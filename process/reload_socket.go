@@ -88,12 +88,12 @@ func askAgent[T any](ctx context.Context, dataDir, method, path string) (*T, err
 	out, err := callSocket[T](ctx, dataDir, method, path)
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		return nil, starling.Advise(fmt.Errorf("this user may not reach the agent in %s: %w", dataDir, fs.ErrPermission), "run this as the agent's user, or as root")
+		return nil, starling.Advise(fmt.Errorf("this user does not have permission to reach the agent in %s: %w", dataDir, fs.ErrPermission), "run this as the agent's user, or as root")
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED):
-		return nil, starling.Advise(fmt.Errorf("no agent answers in %s", dataDir),
-			"start it, or wait until it has started; if it runs with another data_dir, name that with --data-dir")
+		return nil, starling.Advise(fmt.Errorf("no agent is responding in %s", dataDir),
+			"start it, or wait until it has started; if it uses a different data_dir, pass that with --data-dir")
 	case err != nil:
-		return nil, fmt.Errorf("ask the agent in %s: %w", dataDir, err)
+		return nil, fmt.Errorf("query the agent in %s: %w", dataDir, err)
 	}
 	return out, nil
 }

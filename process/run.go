@@ -77,7 +77,7 @@ func Run(ctx context.Context, conf *Config, log *slog.Logger, ready func(*Proces
 			err = nil
 		}
 	case <-time.After(stopWithin):
-		err = fmt.Errorf("some part did not stop within %s", stopWithin)
+		err = fmt.Errorf("a component did not stop within %s", stopWithin)
 	}
 	if a := p.machine.Load(); a != nil {
 		err = errors.Join(err, a.AfterStop()) // bounded by the apps' stop_timeout
@@ -138,7 +138,7 @@ func LockDataDir(dir string) (unlock func(), err error) {
 	}
 	f, err := fsutil.Lock(filepath.Join(dir, "lock"), lockWithin)
 	if errors.Is(err, fsutil.ErrLocked) {
-		return nil, fmt.Errorf("data_dir: %s is in use by another process: stop that one, or name another folder with --data-dir", dir)
+		return nil, fmt.Errorf("data_dir: %s is in use by another process: stop that process, or choose another directory with --data-dir", dir)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("data_dir: %w", err)

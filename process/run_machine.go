@@ -119,7 +119,7 @@ func (p *Process) peer(to starling.Node) *rpc.Client {
 				return nil, err
 			}
 			if id := c.Peer(); id.Name != to.Name {
-				return nil, errors.Join(fmt.Errorf("%s answers for %s: %w", id, to.Name, starling.ErrForbidden), c.Close())
+				return nil, errors.Join(fmt.Errorf("reached %s instead of %s: %w", id, to.Name, starling.ErrForbidden), c.Close())
 			}
 			return c, nil
 		},

@@ -139,7 +139,7 @@ func internalHandler(rpc, api http.Handler) http.Handler {
 			return
 		}
 		if id, ok := starling.IdentityFrom(r.Context()); !ok || !id.Has(starling.RoleServer) {
-			http.Error(w, "only servers pass requests on", http.StatusForbidden)
+			http.Error(w, "only servers can forward requests", http.StatusForbidden)
 			return
 		}
 		api.ServeHTTP(w, r)
@@ -202,7 +202,7 @@ func (p *Process) dialControl(ctx context.Context, addr string) (net.Conn, error
 func (p *Process) listenHTTP() (net.Listener, error) {
 	l, err := net.Listen("tcp", p.cfg.httpAddr)
 	if err != nil {
-		return nil, fmt.Errorf("http: %w: set another port in ports { http = … }, or stop what uses it", err)
+		return nil, fmt.Errorf("http: %w: set another port in ports { http = … }, or stop the process that is using it", err)
 	}
 	if p.cfg.plainHTTP {
 		return l, nil

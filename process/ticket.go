@@ -54,7 +54,7 @@ func readTicket(dataDir string) (rpc.Ticket, error) {
 		err = errors.Join(starling.CheckName("cell", t.Cell), starling.CheckName("region", t.Region))
 	}
 	if err != nil {
-		return rpc.Ticket{}, fmt.Errorf("%s (delete it to have it made anew): %w", name, err)
+		return rpc.Ticket{}, fmt.Errorf("%s (delete it to have it recreated): %w", name, err)
 	}
 	return t, nil
 }
@@ -65,7 +65,7 @@ func writeTicket(dataDir string, t rpc.Ticket) error {
 		err = renameio.WriteFile(filepath.Join(dataDir, enrol.TicketFile), append(b, '\n'), 0o600)
 	}
 	if err != nil {
-		return fmt.Errorf("keep the ticket: %w", err)
+		return fmt.Errorf("save the ticket: %w", err)
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func (t *tx) admitApp(a *starling.App) (*row[starling.App], error) {
 	case a.Home != t.region:
 		return nil, fmt.Errorf("%w: the home of app %s is %s, not %s: apply it there", starling.ErrConflict, a.Name, a.Home, t.region)
 	case old != nil && old.rec.Home != t.region && old.rec.Deleted:
-		return nil, fmt.Errorf("%w: region %s was the home of an app named %s, which was deleted: apply it there, or choose another name", starling.ErrConflict, old.rec.Home, a.Name)
+		return nil, fmt.Errorf("%w: region %s was the home of a deleted app named %s: apply it there, or choose another name", starling.ErrConflict, old.rec.Home, a.Name)
 	case old != nil && old.rec.Home != t.region:
 		return nil, fmt.Errorf("%w: region %s is the home of an app named %s: choose another name", starling.ErrConflict, old.rec.Home, a.Name)
 	}
@@ -75,15 +75,15 @@ func (t *tx) appApply(p *AppApply) (Result, error) {
 }
 
 func staleRevision(app string, have, want uint64) error {
-	e := &starling.StaleError{Field: "If-Match", Hint: "read the app again, make the change to that, and send its revision"}
+	e := &starling.StaleError{Field: "If-Match", Hint: "read the app again, reapply your change, and send the new revision"}
 	switch {
 	case have == 0:
-		e.Detail = fmt.Sprintf("there is no app %s, and so no revision %d of it", app, want)
+		e.Detail = fmt.Sprintf("app %s does not exist, so it has no revision %d", app, want)
 		e.Hint = "send 0, or no condition, to create it"
 	case want == 0:
-		e.Detail = fmt.Sprintf("app %s exists already: it is at revision %d", app, have)
+		e.Detail = fmt.Sprintf("app %s already exists and is at revision %d", app, have)
 	default:
-		e.Detail = fmt.Sprintf("app %s is at revision %d, not %d: somebody has changed it", app, have, want)
+		e.Detail = fmt.Sprintf("app %s is at revision %d, not %d: someone else changed it", app, have, want)
 	}
 	return e
 }
@@ -95,20 +95,20 @@ func (t *tx) checkApp(a *starling.App) error {
 		return starling.CheckName("app", a.Name)
 	}
 	if _, ok := starling.RuledSelector(a.Deploy.Targets); !ok && t.meta.Level < LevelQuotes {
-		return starling.Invalidf("deploy.targets", "cannot be read by servers of level 2: upgrade them, or do without commas and brackets in quotes")
+		return starling.Invalidf("deploy.targets", "cannot be read by servers of level 2: upgrade them, or avoid commas and brackets inside quotes")
 	}
 	if a.Deploy.Strategy.HasCounts() && t.meta.Level < LevelExactWaves { // as older servers decided this entry
-		return starling.Invalidf("deploy.strategy.waves", "numbers of machines need servers of level %d", LevelExactWaves)
+		return starling.Invalidf("deploy.strategy.waves", "machine counts need servers of level %d", LevelExactWaves)
 	}
 	if err := a.ValidateStored(); err != nil {
 		return err
 	}
 	b, err := json.Marshal(a)
 	if err != nil {
-		return starling.Invalidf("app", "cannot be kept: %v", err)
+		return starling.Invalidf("app", "cannot be stored: %v", err)
 	}
 	if len(b) > MaxAppBytes {
-		return starling.Invalidf("app", "the spec of %s is %d bytes, more than %d", a.Name, len(b), MaxAppBytes)
+		return starling.Invalidf("app", "the spec of %s is %d bytes, over the limit of %d", a.Name, len(b), MaxAppBytes)
 	}
 	return nil
 }

@@ -85,7 +85,7 @@ func insertChain(x *txn, l *line) error {
 	}
 	for c := range rows[AuditChain](x.scan(tableAuditChains, byID, nil)) {
 		if !chainRE.MatchString(c.rec.Chain) {
-			return fmt.Errorf("%.80q is no name of an audit chain", c.rec.Chain)
+			return fmt.Errorf("%.80q is not an audit chain name", c.rec.Chain)
 		}
 	}
 	return nil
@@ -152,9 +152,9 @@ func recordsOf[T any](all iter.Seq[*row[T]]) iter.Seq[*T] {
 func CheckAuditRetention(r starling.AuditRetention) error {
 	switch {
 	case r.MaxAge != 0 && r.MaxAge < minAuditAge:
-		return starling.WithHint("max_age", "give 24h or more", "%s is less than a day", r.MaxAge)
+		return starling.WithHint("max_age", "use 24h or more", "%s is less than a day", r.MaxAge)
 	case r.MaxBytes != 0 && r.MaxBytes < minAuditBytes || r.MaxBytes > maxAuditBytes:
-		return starling.WithHint("max_bytes", "let a stream keep what is more", "%d is not within 1 MB and 8 GB", r.MaxBytes)
+		return starling.WithHint("max_bytes", "use an audit stream to retain more", "%d is not between 1 MB and 8 GB", r.MaxBytes)
 	}
 	return nil
 }
@@ -188,7 +188,7 @@ func (t *tx) auditNote(p *AuditNotes) (Result, error) {
 	case old == nil:
 		return Result{}, starling.ErrNoAudit
 	case len(p.Entries) > MaxAuditNotes || len(p.ID) > MaxIDBytes:
-		return Result{}, starling.Invalidf("entries", "want %d at most, and a short ID", MaxAuditNotes)
+		return Result{}, starling.Invalidf("entries", "want at most %d entries and a short ID", MaxAuditNotes)
 	case slices.Contains(old.rec.Batches, p.ID):
 		return Result{}, nil
 	}
@@ -216,7 +216,7 @@ func (t *tx) auditStreamCreate(s *AuditStream) (Result, error) {
 func (t *tx) auditStreamDelete(s *AuditStream) (Result, error) {
 	old := get[AuditStream](t.reader, tableAuditStreams, byID, strKey(s.Name))
 	if old == nil {
-		return Result{}, starling.Advise(fmt.Errorf("audit stream %.80q: %w", s.Name, starling.ErrNotFound), "starling audit status has the names")
+		return Result{}, starling.Advise(fmt.Errorf("audit stream %.80q: %w", s.Name, starling.ErrNotFound), "starling audit status lists the names")
 	}
 	drop(t, tableAuditStreams, old)
 	return Result{}, nil
@@ -273,7 +273,7 @@ func (v View) WithTrailOf(live View, e starling.AuditEntry) (View, error) {
 	}
 	t.write(&e)
 	if err := t.commit(); err != nil {
-		return View{}, fmt.Errorf("keep the audit trail: %w", err)
+		return View{}, fmt.Errorf("preserve the audit trail: %w", err)
 	}
 	return View{reader: reader{txn: v.txn.db.read(), region: v.region}, meta: t.meta}, nil
 }

@@ -39,7 +39,7 @@ func (b *AuditBlock) Bytes() int64 { return int64(len(b.Data) + len(b.Head)) }
 // Text returns the entries without their hashes, one a line.
 func (b *AuditBlock) Text() ([]byte, error) {
 	if b.Size < 1 || b.Size > MaxAuditTextBytes {
-		return nil, b.corrupt("their size is out of bounds")
+		return nil, b.corrupt("size out of bounds")
 	}
 	text := make([]byte, b.Size)
 	if _, err := io.ReadFull(flate.NewReader(bytes.NewReader(b.Data)), text); err != nil {
@@ -65,7 +65,7 @@ func (b *AuditBlock) Lines(f func(seq uint64, hash starling.Digest, line []byte)
 		seq++
 	}
 	if seq != b.Last+1 {
-		return b.corrupt("they are not that many")
+		return b.corrupt("entry count does not match")
 	}
 	return nil
 }
@@ -89,7 +89,7 @@ func (b *AuditBlock) continues(end starling.AuditMark) error {
 	case err != nil:
 		return err
 	case last != b.Hash:
-		return b.corrupt("their hash is another")
+		return b.corrupt("hash does not match")
 	case b.Last <= end.Last || b.First <= end.Last+1 && joint != end.Hash:
 		return fmt.Errorf("%w: entries %d to %d do not continue audit chain %s, which ends with %d", starling.ErrConflict, b.First, b.Last, b.Chain, end.Last)
 	}
@@ -108,7 +108,7 @@ func (t *tx) auditAppend(b *AuditBlock) (Result, error) {
 	}
 	gap := b.First > chain.Last+1 // in a copy: its region has let go of what is missing, and of all before it
 	if own && (gap || old == nil && b.Chain != trail.rec.Chain) {
-		return Result{}, fmt.Errorf("%w: the audit trail goes on elsewhere than at %d of %s", starling.ErrConflict, b.First, b.Chain)
+		return Result{}, fmt.Errorf("%w: the audit trail does not continue at entry %d of %s", starling.ErrConflict, b.First, b.Chain)
 	}
 	if old == nil && !own {
 		if err := mayAdd[AuditChain](t, tableAuditChains, "audit chain", b.Chain, maxAuditChains); err != nil {
@@ -118,7 +118,7 @@ func (t *tx) auditAppend(b *AuditBlock) (Result, error) {
 	for n := chain.Last; b.Chain == trail.rec.Chain && n < b.Last; n++ {
 		waiting := get[starling.AuditEntry](t.reader, tableAuditWaiting, byID, nil)
 		if waiting == nil {
-			return Result{}, b.corrupt("not so many have been written")
+			return Result{}, b.corrupt("more entries than were written")
 		}
 		drop(t, tableAuditWaiting, waiting)
 	}
@@ -127,7 +127,7 @@ func (t *tx) auditAppend(b *AuditBlock) (Result, error) {
 			break
 		}
 		if !gap && r.rec.First < b.First {
-			return Result{}, b.corrupt("they begin within a block")
+			return Result{}, b.corrupt("the range starts inside a block")
 		}
 		chain.Bytes -= r.rec.Bytes()
 		drop(t, tableAuditBlocks, r)

@@ -84,7 +84,7 @@ func checkID(field, id string) error {
 // checkText refuses text that is too long or would break a key.
 func checkText(field, s string, maxBytes int) error {
 	if len(s) > maxBytes {
-		return starling.Invalidf(field, "%d bytes, more than %d", len(s), maxBytes)
+		return starling.Invalidf(field, "%d bytes exceed the limit of %d", len(s), maxBytes)
 	}
 	if strings.ContainsRune(s, 0) || !utf8.ValidString(s) {
 		return starling.Invalidf(field, "must be UTF-8 without NUL")
@@ -100,7 +100,7 @@ func checkCounts(c *starling.Counts) error {
 		}
 	}
 	if len(c.Samples) > starling.MaxFailureSamples {
-		return starling.Invalidf("counts.samples", "%d samples, more than %d", len(c.Samples), starling.MaxFailureSamples)
+		return starling.Invalidf("counts.samples", "%d samples exceed the limit of %d", len(c.Samples), starling.MaxFailureSamples)
 	}
 	for i := range c.Samples {
 		s := &c.Samples[i]
@@ -108,14 +108,14 @@ func checkCounts(c *starling.Counts) error {
 		s.Reason = clip(s.Reason, starling.MaxReasonBytes)
 	}
 	if len(c.AbsentSamples) > starling.MaxAbsentSamples {
-		return starling.Invalidf("counts.absent_samples", "%d machines, more than %d", len(c.AbsentSamples), starling.MaxAbsentSamples)
+		return starling.Invalidf("counts.absent_samples", "%d machines exceed the limit of %d", len(c.AbsentSamples), starling.MaxAbsentSamples)
 	}
 	for i := range c.AbsentSamples {
 		m := &c.AbsentSamples[i]
 		m.Node, m.Region = clip(m.Node, MaxIDBytes), clip(m.Region, MaxIDBytes)
 	}
 	if len(c.Distrusted) > starling.MaxAccusedSamples || len(c.Slowest) > starling.MaxSlowestMachines {
-		return starling.Invalidf("counts", "%d distrusted, %d slowest: more than %d, %d",
+		return starling.Invalidf("counts", "%d distrusted and %d slowest machines: the limits are %d and %d",
 			len(c.Distrusted), len(c.Slowest), starling.MaxAccusedSamples, starling.MaxSlowestMachines)
 	}
 	for i := range c.Distrusted {
@@ -142,7 +142,7 @@ func checkTimes(d *starling.Deployment, times []starling.RegionTimes) error {
 	last := ""
 	for _, r := range times {
 		if r.Region != d.Home && !slices.ContainsFunc(d.Regions, func(p starling.Placing) bool { return p.Name == r.Region }) || r.Region <= last {
-			return starling.Invalidf("times", "region %.80q takes no part, or comes twice", r.Region)
+			return starling.Invalidf("times", "region %.80q is not part of the deployment, or is listed twice", r.Region)
 		}
 		last = r.Region
 		for _, n := range []int64{r.UploadMS, r.FirstByteMS, r.PlacedMS, r.FetchMS, r.StagedMS, r.AllStagedMS, r.EarlyBytes} {
@@ -159,11 +159,11 @@ func checkArtifact(a *starling.Artifact) error {
 	case a.Digest.IsZero():
 		return starling.Invalidf("artifact.digest", "is missing")
 	case a.Bytes < 0 || a.Bytes > starling.MaxArtifactBytes:
-		return starling.Invalidf("artifact.bytes", "%d is not within 0 and %d", a.Bytes, int64(starling.MaxArtifactBytes))
+		return starling.Invalidf("artifact.bytes", "%d is not between 0 and %d", a.Bytes, int64(starling.MaxArtifactBytes))
 	case a.Files < 0 || a.Files > starling.MaxFiles:
-		return starling.Invalidf("artifact.files", "%d is not within 0 and %d", a.Files, starling.MaxFiles)
+		return starling.Invalidf("artifact.files", "%d is not between 0 and %d", a.Files, starling.MaxFiles)
 	case a.Chunks < 0 || a.Chunks > starling.MaxChunks:
-		return starling.Invalidf("artifact.chunks", "%d is not within 0 and %d", a.Chunks, starling.MaxChunks)
+		return starling.Invalidf("artifact.chunks", "%d is not between 0 and %d", a.Chunks, starling.MaxChunks)
 	}
 	if a.App != "" {
 		if err := starling.CheckName("artifact.app", a.App); err != nil {

@@ -132,7 +132,7 @@ func (t *tx) changeCell(name string, f func(*starling.Cell, starling.Slots) star
 	old := get[starling.Cell](t.reader, tableCells, byID, strKey(name))
 	taken := get[slots](t.reader, tableSlots, byID, strKey(name))
 	if old == nil || taken == nil {
-		t.fault("change", tableCells, fmt.Errorf("cell %q is not there", name)) // cannot be
+		t.fault("change", tableCells, fmt.Errorf("cell %q does not exist", name)) // cannot be
 		return
 	}
 	c := *old.rec
@@ -261,7 +261,7 @@ func (t *tx) cellMerge(p *CellMerge) (Result, error) {
 	}
 	most := min(p.Max, starling.MaxCellMachines)
 	if from.Name == into.Name || from.Machines+into.Machines > most {
-		return Result{}, fmt.Errorf("%w: cells %s and %s have %d machines, %d at most can be one", starling.ErrConflict,
+		return Result{}, fmt.Errorf("%w: cells %s and %s have %d machines, but a merged cell can have at most %d", starling.ErrConflict,
 			from.Name, into.Name, from.Machines+into.Machines, most)
 	}
 	t.moveAll(collect(scan[starling.Machine](t.reader, tableMachines, byCell, strKey(from.Name))), into.Name)
@@ -273,7 +273,7 @@ func (t *tx) cellRotate(p *CellRotate) (Result, error) {
 	one := get[starling.Cell](t.reader, tableCells, byID, strKey(p.Cell))
 	switch {
 	case p.All == (p.Cell != ""):
-		return Result{}, starling.Invalidf("cell", "name one cell, or say all")
+		return Result{}, starling.Invalidf("cell", "specify either one cell or all")
 	case !p.All && one == nil:
 		return Result{}, fmt.Errorf("%w: there is no cell %.80q", starling.ErrNotFound, p.Cell)
 	}

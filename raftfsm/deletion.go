@@ -15,7 +15,7 @@ func (t *tx) submitDelete(d *starling.Deployment, p *Submit) (stops bool, err er
 	d.Wipe = p.Wipe
 	for _, r := range collect(scan[starling.Deployment](t.reader, tableDeployments, byLane, newKey().str(d.App))) {
 		if !p.Force {
-			return false, fmt.Errorf("%w: deployment %s of app %s is %s: await its end or cancel it, or say that it may be cancelled: starling app delete --force, force in the API",
+			return false, fmt.Errorf("%w: deployment %s of app %s is %s: wait for it to finish, cancel it, or force its cancellation with starling app delete --force (force in the API)",
 				starling.ErrConflict, r.rec.ID, d.App, r.rec.Phase)
 		}
 		old := *r.rec
@@ -33,7 +33,7 @@ func (t *tx) submitDelete(d *starling.Deployment, p *Submit) (stops bool, err er
 func (t *tx) notGoing(app string) error {
 	for _, part := range []byte{laneUnderWay, laneQueued, laneHeld} {
 		if r := t.firstInLane(app, part); r != nil && r.rec.Order == starling.OrderDelete {
-			return fmt.Errorf("%w: deployment %s deletes app %s: await its end, or cancel it", starling.ErrConflict, r.rec.ID, app)
+			return fmt.Errorf("%w: deployment %s is deleting app %s: wait for it to finish, or cancel it", starling.ErrConflict, r.rec.ID, app)
 		}
 	}
 	return nil

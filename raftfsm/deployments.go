@@ -30,10 +30,10 @@ func (t *tx) submit(p *Submit) (Result, error) {
 		return Result{}, err
 	}
 	if r := t.deployment(p.ID); r != nil {
-		return Result{}, fmt.Errorf("%w: deployment %s exists already", starling.ErrConflict, p.ID)
+		return Result{}, fmt.Errorf("%w: deployment %s already exists", starling.ErrConflict, p.ID)
 	}
 	if h, _ := t.home(t.region); h.Active >= MaxActiveDeployments && !p.Preempt { // at most one more for each app
-		return Result{}, fmt.Errorf("%w: the queue is full: %d deployments have not ended", starling.ErrUnavailable, h.Active)
+		return Result{}, fmt.Errorf("%w: the queue is full: %d deployments are unfinished", starling.ErrUnavailable, h.Active)
 	}
 	regions, err := t.placings(p.Regions)
 	if err != nil {
@@ -148,7 +148,7 @@ func (p *Submit) check() error {
 		return starling.Invalidf("preempt", "only a rollback can preempt")
 	}
 	if given != 1 {
-		return starling.Invalidf("sha", "give exactly one of a commit SHA, an artifact, a rollback and an order")
+		return starling.Invalidf("sha", "specify exactly one of a commit SHA, an artifact, a rollback or an order")
 	}
 	if p.Ref != "" {
 		if err := starling.CheckRef(p.Ref); err != nil {
@@ -164,7 +164,7 @@ func (p *Submit) check() error {
 // placings returns the regions that take part: this one always, lost ones never.
 func (t *tx) placings(names []string) ([]starling.Placing, error) {
 	if len(names) > MaxRegions {
-		return nil, starling.Invalidf("regions", "%d regions, more than %d", len(names), MaxRegions)
+		return nil, starling.Invalidf("regions", "%d regions exceed the limit of %d", len(names), MaxRegions)
 	}
 	names = slices.DeleteFunc(slices.Clone(names), t.lost)
 	names = append(names, t.region)
@@ -218,7 +218,7 @@ func (t *tx) start(p *Start) (Result, error) {
 	case d.Phase != starling.PhaseQueued:
 		return Result{}, conflictPhase(&d, starling.PhaseReplicating)
 	case d.Artifact.IsZero():
-		return Result{}, fmt.Errorf("%w: deployment %s has no artifact yet: it waits for a worker", starling.ErrConflict, d.ID)
+		return Result{}, fmt.Errorf("%w: deployment %s has no artifact yet: it is waiting for a worker", starling.ErrConflict, d.ID)
 	case d.Paused:
 		return Result{}, errPaused(&d)
 	}
@@ -226,7 +226,7 @@ func (t *tx) start(p *Start) (Result, error) {
 		return Result{}, fmt.Errorf("%w: deployment %s of app %s is under way", starling.ErrConflict, first.rec.ID, d.App)
 	}
 	if first := t.firstInLane(d.App, laneQueued); first != nil && first.rec.ID != d.ID {
-		return Result{}, fmt.Errorf("%w: deployment %s of app %s goes first", starling.ErrConflict, first.rec.ID, d.App)
+		return Result{}, fmt.Errorf("%w: deployment %s of app %s is ahead in the queue", starling.ErrConflict, first.rec.ID, d.App)
 	}
 	if d.Order != "" {
 		if err := t.takeOrdered(&d); err != nil { // what ended before it has settled the matter

@@ -57,7 +57,7 @@ func (v View) InUse(d starling.Digest) bool { return v.inUse(d) }
 // needed says for which app and why an artifact must stay; "": it need not.
 func (r reader) needed(d starling.Digest) (app, why string) {
 	if x := get[starling.Deployment](r, tableDeployments, byArtifact, digKey(d)); x != nil {
-		return x.rec.App, fmt.Sprintf("deployment %s of app %s brings it: await its end, or cancel it", x.rec.ID, x.rec.App)
+		return x.rec.App, fmt.Sprintf("deployment %s of app %s uses it: wait for it to finish, or cancel it", x.rec.ID, x.rec.App)
 	}
 	if g := get[starling.Goal](r, tableGoals, byArtifact, digKey(d)); g != nil {
 		return g.rec.App, fmt.Sprintf("app %s runs it: deploy another one, or delete the app", g.rec.App)
@@ -65,7 +65,7 @@ func (r reader) needed(d starling.Digest) (app, why string) {
 	for rel := range scan[starling.Release](r, tableReleases, byArtifact, digKey(d)) {
 		app := rel.rec.App
 		if g := get[starling.Goal](r, tableGoals, byID, strKey(app)); r.release(app) == rel.rec || g != nil && g.rec.Previous == d {
-			return app, fmt.Sprintf("machines of app %s fall back on it: it can go after the next deployment", app)
+			return app, fmt.Sprintf("machines of app %s need it as a fallback: it can be deleted after the next deployment", app)
 		}
 	}
 	return "", ""
@@ -77,10 +77,10 @@ func (t *tx) artifactDelete(p *ArtifactDelete) (Result, error) {
 		return Result{}, fmt.Errorf("%w: there is no artifact %s", starling.ErrNotFound, p.Artifact)
 	}
 	if _, why := t.needed(p.Artifact); why != "" {
-		return Result{}, fmt.Errorf("%w: artifact %s stays: %s", starling.ErrConflict, p.Artifact.Short(), why)
+		return Result{}, fmt.Errorf("%w: artifact %s cannot be deleted: %s", starling.ErrConflict, p.Artifact.Short(), why)
 	}
 	if rel := get[starling.Release](t.reader, tableReleases, byArtifact, digKey(p.Artifact)); rel != nil && !p.Force {
-		return Result{}, fmt.Errorf("%w: artifact %s is release %d of app %s, to which a rollback can return: --force, or force in the API, deletes both",
+		return Result{}, fmt.Errorf("%w: artifact %s is release %d of app %s, a possible rollback target: --force (force in the API) deletes both",
 			starling.ErrConflict, p.Artifact.Short(), rel.rec.Generation.Number(), rel.rec.App)
 	}
 	t.discard(&starling.Discard{Digest: p.Artifact, Made: a.rec.CreatedAt, At: latest(t.now, a.rec.CreatedAt)}, t.index)

@@ -30,7 +30,7 @@ func Encode(cmds []Command) ([]byte, error) {
 		return nil, fmt.Errorf("encode entry: %w", err)
 	}
 	if limit := maxBytes(len(cmds)); len(b) > limit {
-		return nil, fmt.Errorf("encode entry: %w", starling.Invalidf("commands", "%d bytes, more than %d", len(b), limit))
+		return nil, fmt.Errorf("encode entry: %w", starling.Invalidf("commands", "%d bytes exceed the limit of %d", len(b), limit))
 	}
 	return b, nil
 }
@@ -41,7 +41,7 @@ func Encode(cmds []Command) ([]byte, error) {
 func DecodeEntry(b []byte) (Entry, error) {
 	var e Entry
 	if len(b) > MaxCommandBytes {
-		return e, starling.Invalidf("entry", "%d bytes, more than %d", len(b), MaxCommandBytes)
+		return e, starling.Invalidf("entry", "%d bytes exceed the limit of %d", len(b), MaxCommandBytes)
 	}
 	if err := json.Unmarshal(b, &e); err != nil {
 		return Entry{}, starling.Invalidf("entry", "not valid JSON: %v", err)
@@ -56,7 +56,7 @@ func DecodeEntry(b []byte) (Entry, error) {
 		return e, starling.Invalidf("entry.commands", "%d commands, want 1 to %d", n, MaxEntryCommands)
 	}
 	if limit := maxBytes(len(e.Commands)); len(b) > limit {
-		return e, starling.Invalidf("entry", "%d bytes, more than %d", len(b), limit)
+		return e, starling.Invalidf("entry", "%d bytes exceed the limit of %d", len(b), limit)
 	}
 	return e, nil
 }

@@ -39,7 +39,7 @@ func needsEphemeral(payload any) bool {
 
 func (t *tx) machinePrune(p *MachinePrune) (Result, error) {
 	if len(p.Machines) > MaxPrunedMachines {
-		return Result{}, starling.Invalidf("machines", "%d, more than %d", len(p.Machines), MaxPrunedMachines)
+		return Result{}, starling.Invalidf("machines", "%d machines exceed the limit of %d", len(p.Machines), MaxPrunedMachines)
 	}
 	var names []string
 	var remembered []removal

@@ -12,7 +12,7 @@ import (
 func (t *tx) replicate(d *starling.Deployment) error {
 	old := get[starling.Goal](t.reader, tableGoals, byID, strKey(d.App))
 	if old != nil && old.mod == 0 {
-		return fmt.Errorf("%w: the goal of app %s is region %s's", starling.ErrConflict, d.App, old.rec.Home)
+		return fmt.Errorf("%w: the goal of app %s belongs to region %s", starling.ErrConflict, d.App, old.rec.Home)
 	}
 	if t.meta.Level >= LevelScope {
 		t.scope(d)
@@ -68,7 +68,7 @@ func (t *tx) origin(d starling.Digest) string {
 func (t *tx) goalOf(d *starling.Deployment) (*row[starling.Goal], error) {
 	g := get[starling.Goal](t.reader, tableGoals, byID, strKey(d.App))
 	if g == nil || d.Generation.IsZero() || g.rec.Generation != d.Generation || g.mod == 0 {
-		return nil, fmt.Errorf("%w: the goal of deployment %s is not in force", starling.ErrConflict, d.ID)
+		return nil, fmt.Errorf("%w: the goal of deployment %s is not the current goal", starling.ErrConflict, d.ID)
 	}
 	return g, nil
 }

@@ -77,13 +77,13 @@ func (t *tx) historyArchive(p *HistoryArchive) (Result, error) {
 		return Result{}, starling.Invalidf("data", "%d bytes, want 1 to %d", n, MaxSegmentBytes)
 	}
 	if t.meta.Archived+int64(len(p.Data)) > t.limits.archive {
-		return Result{}, fmt.Errorf("%w: the archive of deployments is full: keep fewer", starling.ErrUnavailable)
+		return Result{}, fmt.Errorf("%w: the deployment archive is full: reduce retention", starling.ErrUnavailable)
 	}
 	s := &Segment{Home: p.Home, Seq: t.nextSeq(), Data: p.Data}
 	for i, id := range p.IDs {
 		r := t.deployment(id)
 		if r == nil || r.rec.Home != p.Home || !r.rec.Phase.Terminal() {
-			return Result{}, fmt.Errorf("%w: %.80q is no ended deployment of %s", starling.ErrConflict, id, p.Home)
+			return Result{}, fmt.Errorf("%w: %.80q is not a finished deployment of %s", starling.ErrConflict, id, p.Home)
 		}
 		s.Heads = append(s.Heads, Head{
 			ID: id, App: r.rec.App, At: r.rec.CreatedAt.UnixMicro(), Seq: r.seq, Line: i,

@@ -161,7 +161,7 @@ func (t *tx) hook(id, name string) (*row[starling.Deployment], *starling.Deploym
 func (t *tx) leasedHook(id, name string, lease uint64) (*row[starling.Deployment], *starling.Deployment, *starling.HookRun, error) {
 	r, d, h, err := t.hook(id, name)
 	if err == nil && (lease == 0 || h.Lease != lease) {
-		err = fmt.Errorf("%w: lease %d of hook %s of deployment %s is not in force: it is %s", starling.ErrFenced, lease, name, id, h.State)
+		err = fmt.Errorf("%w: lease %d of hook %s of deployment %s is not current: the hook is %s", starling.ErrFenced, lease, name, id, h.State)
 	}
 	return r, d, h, err
 }
@@ -179,7 +179,7 @@ func (t *tx) hookBegin(p *HookBegin) (Result, error) {
 	case !HooksToCome(&d):
 		return Result{Deployment: r.rec}, nil
 	case d.Phase != starling.PhaseRollingOut || d.Paused || HooksPending(&d) || g.rec.Cutoff != starling.CutoffAll:
-		return Result{}, fmt.Errorf("%w: deployment %s: not every machine may activate yet", starling.ErrConflict, d.ID)
+		return Result{}, fmt.Errorf("%w: deployment %s: not all machines are allowed to activate yet", starling.ErrConflict, d.ID)
 	}
 	d.Hooks = slices.Concat(d.Hooks, hooksDue(&d, true))
 	t.putDeployment(r, &d)
@@ -197,7 +197,7 @@ func (t *tx) hookLease(p *HookLease) (Result, error) {
 	token := d.ID + "/" + p.Hook
 	switch {
 	case p.Worker == "" || p.Region != h.Region:
-		return Result{}, starling.Invalidf("worker", "%q of region %.80q: hook %s is for a worker of %s", p.Worker, p.Region, p.Hook, h.Region)
+		return Result{}, starling.Invalidf("worker", "%q in region %.80q: hook %s needs a worker in %s", p.Worker, p.Region, p.Hook, h.Region)
 	case !HookReady(d, h) && !hookLost(d, h, p.Worker) || t.leased[token]: // else its token would be the same again
 		return Result{}, fmt.Errorf("%w: hook %s of deployment %s is %s and cannot begin now", starling.ErrConflict, p.Hook, d.ID, h.State)
 	}

@@ -64,11 +64,11 @@ func (t *tx) checkHostToken(k *starling.JoinToken) error {
 	}
 	switch {
 	case len(k.Sealed) > maxSealedRegionBytes, len(k.Sealed) > 0 && len(k.Roles) > 0:
-		return starling.Invalidf("sealed", "is for a token without roles, and has %d bytes at most", maxSealedRegionBytes)
+		return starling.Invalidf("sealed", "is only for tokens without roles, and is limited to %d bytes", maxSealedRegionBytes)
 	case k.Privileged() && k.ExpiresAt.Sub(t.now) > starling.MaxHostTokenTTL:
-		return starling.Invalidf("ttl", "a token for servers, caches or workers lasts %s at most", starling.MaxHostTokenTTL)
+		return starling.Invalidf("ttl", "a token for servers, caches or workers can be valid for at most %s", starling.MaxHostTokenTTL)
 	case k.Privileged() && (k.MaxUses > starling.MaxHostTokenUses || k.RemoveAfter != 0):
-		return starling.Invalidf("uses", "a token for servers, caches or workers is for %d hosts at most, which cannot be ephemeral", starling.MaxHostTokenUses)
+		return starling.Invalidf("uses", "a token for servers, caches or workers is limited to %d hosts, which cannot be ephemeral", starling.MaxHostTokenUses)
 	}
 	return nil
 }

@@ -115,7 +115,7 @@ func checkSink(k *starling.Sink) error {
 	}
 	for _, n := range k.Notices {
 		if !slices.Contains(starling.Notices(), n) {
-			return starling.Invalidf("notices", "%.40q is no notice", n)
+			return starling.Invalidf("notices", "%.40q is not a notice type", n)
 		}
 	}
 	if err := checkText("to", k.To, starling.MaxSinkURLBytes); err != nil {
@@ -128,7 +128,7 @@ func checkSink(k *starling.Sink) error {
 		return err
 	}
 	if len(k.Apps) > starling.MaxHookApps {
-		return starling.Invalidf("apps", "%d apps, more than %d", len(k.Apps), starling.MaxHookApps)
+		return starling.Invalidf("apps", "%d apps exceed the limit of %d", len(k.Apps), starling.MaxHookApps)
 	}
 	return checkSealed(k.Sealed)
 }
@@ -147,7 +147,7 @@ func (t *tx) sinkDelete(p *SinkDelete) (Result, error) {
 
 func (t *tx) sinkProgress(p *SinkProgress) (Result, error) {
 	if len(p.Sinks) > starling.MaxSinks {
-		return Result{}, starling.Invalidf("sinks", "%d of them, more than %d", len(p.Sinks), starling.MaxSinks)
+		return Result{}, starling.Invalidf("sinks", "%d sinks exceed the limit of %d", len(p.Sinks), starling.MaxSinks)
 	}
 	for i := range p.Sinks {
 		told := &p.Sinks[i]
@@ -177,7 +177,7 @@ func behind(a, b *starling.SinkProgress) bool {
 // mayAdd refuses a name that is taken, and more than most rows of a small table.
 func mayAdd[T any](t *tx, table, what, name string, most int) error {
 	if get[T](t.reader, table, byID, strKey(name)) != nil {
-		return fmt.Errorf("%w: there is a %s %s already: delete it first, or take another name", starling.ErrConflict, what, name)
+		return fmt.Errorf("%w: %s %s already exists: delete it first, or choose another name", starling.ErrConflict, what, name)
 	}
 	all := 0
 	for range t.txn.scan(table, byID, nil) {

@@ -15,7 +15,7 @@ func (t *tx) jobLease(p *JobLease) (Result, error) {
 		return Result{}, err
 	}
 	if len(p.Holding) > MaxHolding {
-		return Result{}, starling.Invalidf("holding", "%d jobs, more than %d", len(p.Holding), MaxHolding)
+		return Result{}, starling.Invalidf("holding", "%d jobs exceed the limit of %d", len(p.Holding), MaxHolding)
 	}
 	for r := range scan[starling.Deployment](t.reader, tableDeployments, byWorker, strKey(p.Worker)) {
 		if slices.Contains(p.Holding, r.rec.ID) {
@@ -73,7 +73,7 @@ func (t *tx) building(id string, lease uint64) (*row[starling.Deployment], error
 		return nil, err
 	}
 	if lease == 0 || r.rec.Lease != lease || r.rec.Phase != starling.PhaseBuilding {
-		return nil, fmt.Errorf("%w: lease %d of deployment %s is not in force: it is %s", starling.ErrFenced, lease, id, r.rec.Phase)
+		return nil, fmt.Errorf("%w: lease %d of deployment %s is not current: the deployment is %s", starling.ErrFenced, lease, id, r.rec.Phase)
 	}
 	return r, nil
 }
@@ -121,7 +121,7 @@ func (t *tx) jobComplete(p *JobComplete) (Result, error) {
 		return Result{}, err
 	}
 	if p.NewBytes < 0 || p.UploadMS < 0 {
-		return Result{}, starling.Invalidf("new_bytes", "%d bytes, uploaded in %d ms: negative", p.NewBytes, p.UploadMS)
+		return Result{}, starling.Invalidf("new_bytes", "%d bytes, uploaded in %d ms: values must not be negative", p.NewBytes, p.UploadMS)
 	}
 	d := *r.rec
 	if d.Image != "" {

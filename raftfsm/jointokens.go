@@ -16,13 +16,13 @@ func proven(r reader, id string, hash starling.Digest, now time.Time) (*row[star
 	k := get[starling.JoinToken](r, tableJoinTokens, byID, strKey(id))
 	switch {
 	case k == nil:
-		return nil, fmt.Errorf("%w: region %s knows no join token %.80q: was it made in another region?", starling.ErrForbidden, r.region, id)
+		return nil, fmt.Errorf("%w: region %s has no join token %.80q: was it created in another region?", starling.ErrForbidden, r.region, id)
 	case k.rec.Hash != hash:
 		return nil, fmt.Errorf("%w: the secret of join token %s is wrong: copy all of it", starling.ErrForbidden, id)
 	case k.rec.Revoked:
-		return nil, fmt.Errorf("%w: join token %s is revoked: make another: starling node token create", starling.ErrForbidden, id)
+		return nil, fmt.Errorf("%w: join token %s is revoked: create another with starling node token create", starling.ErrForbidden, id)
 	case !k.rec.ExpiresAt.After(now):
-		return nil, fmt.Errorf("%w: join token %s expired at %s: make another: starling node token create",
+		return nil, fmt.Errorf("%w: join token %s expired at %s: create another with starling node token create",
 			starling.ErrForbidden, id, k.rec.ExpiresAt.Format(time.RFC3339))
 	}
 	return k, nil
@@ -35,7 +35,7 @@ func (t *tx) joinTokenCreate(p *JoinTokenCreate) (Result, error) {
 		return Result{}, err
 	}
 	if t.joinToken(k.ID) != nil {
-		return Result{}, fmt.Errorf("%w: join token %s exists already", starling.ErrConflict, k.ID)
+		return Result{}, fmt.Errorf("%w: join token %s already exists", starling.ErrConflict, k.ID)
 	}
 	var all, dead []*row[starling.JoinToken]
 	for r := range scan[starling.JoinToken](t.reader, tableJoinTokens, byID, nil) {
@@ -67,7 +67,7 @@ func (t *tx) checkJoinToken(k *starling.JoinToken) error {
 	case k.MaxUses < 1 || k.MaxUses > starling.MaxMachinesPerRegion:
 		return starling.Invalidf("uses", "%d machines: use 1 to %d", k.MaxUses, starling.MaxMachinesPerRegion)
 	case !k.ExpiresAt.After(t.now) || k.ExpiresAt.Sub(t.now) > MaxJoinTokenLife:
-		return starling.Invalidf("expires_at", "%s: a join token lives for a moment at least and %d days at most", k.ExpiresAt.Format(time.RFC3339), MaxJoinTokenLife/(24*time.Hour))
+		return starling.Invalidf("expires_at", "%s: a join token must expire in the future, within %d days", k.ExpiresAt.Format(time.RFC3339), MaxJoinTokenLife/(24*time.Hour))
 	}
 	if err := t.checkHostToken(k); err != nil {
 		return err

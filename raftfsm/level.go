@@ -96,7 +96,7 @@ func (e *Entry) readable() error {
 	}
 	for i := range e.Commands {
 		if c := &e.Commands[i]; c.Needs() > Level {
-			return fmt.Errorf("%w: %.80q needs level %d, this program speaks %d", ErrTooNew, c.Type, c.Needs(), Level)
+			return fmt.Errorf("%w: %.80q needs level %d, this program supports %d", ErrTooNew, c.Type, c.Needs(), Level)
 		}
 	}
 	return nil
@@ -129,7 +129,7 @@ func CheckSnapshot(rd io.Reader) error {
 func (h *header) readable() error {
 	switch {
 	case h.Version > Level:
-		return fmt.Errorf("%w: the snapshot needs level %d, this program speaks %d", ErrTooNew, h.Version, Level)
+		return fmt.Errorf("%w: the snapshot needs level %d, this program supports %d", ErrTooNew, h.Version, Level)
 	case h.Version < 1:
 		return fmt.Errorf("%w: version %d of the format is not supported (this program reads 1 to %d)", starling.ErrConflict, h.Version, Level)
 	}

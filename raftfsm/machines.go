@@ -34,12 +34,12 @@ func admits(r reader, p *MachineEnrol, now time.Time) (*row[starling.Machine], *
 	case old != nil && old.rec.Standing == starling.StandingRevoked:
 		return nil, nil, revoked(p.Name)
 	case old != nil && old.rec.Key != p.Key && (!old.rec.Ephemeral() || old.rec.Key != p.Replaces):
-		return nil, nil, fmt.Errorf("%w: there is a machine %s already, with another key: give this one another name, or remove that one first: starling node remove %s",
+		return nil, nil, fmt.Errorf("%w: machine %s already exists with a different key: rename this one, or remove the existing one first: starling node remove %s",
 			starling.ErrConflict, p.Name, p.Name)
 	case p.Grant == nil && !enrolledBy(old, token) && token.Uses >= token.MaxUses && token.RemoveAfter > 0:
 		return nil, nil, fmt.Errorf("%w: join token %s allows %d machines at a time: waiting until one is removed", starling.ErrUnavailable, token.ID, token.MaxUses)
 	case p.Grant == nil && !enrolledBy(old, token) && token.Uses >= token.MaxUses:
-		return nil, nil, fmt.Errorf("%w: join token %s has been used by %d machines, which is all that it was made for: make another: starling node token create",
+		return nil, nil, fmt.Errorf("%w: join token %s has been used by %d machines, which is its limit: create another with starling node token create",
 			starling.ErrForbidden, token.ID, token.Uses)
 	}
 	return old, token, nil
@@ -103,7 +103,7 @@ func grant(m *starling.Machine, k *starling.JoinToken, f *MachineFacts) error {
 }
 
 func revoked(name string) error {
-	return fmt.Errorf("%w: machine %s is revoked; an operator may let it in again: starling node revoke %s --off, or forget it: starling node remove %s --force",
+	return fmt.Errorf("%w: machine %s is revoked; an operator can readmit it (starling node revoke %s --off) or remove it (starling node remove %s --force)",
 		starling.ErrForbidden, name, name, name)
 }
 
@@ -148,7 +148,7 @@ func keepGranted(m *starling.Machine, p *MachineRegister) error {
 			have, want = zone, m.Zone
 		}
 		if have != "" && have != want {
-			return fmt.Errorf("%w: machine %s was enrolled with %s = %s and cannot make it %s itself: remove it (starling node remove %s) and enrol it anew",
+			return fmt.Errorf("%w: machine %s was enrolled with %s = %s and cannot change it to %s itself: remove it (starling node remove %s) and enrol it again",
 				starling.ErrForbidden, m.Name, g, want, have, m.Name)
 		}
 		if g == grantedZone {
@@ -284,7 +284,7 @@ func (t *tx) checkStandings(s starling.Standing, most int) error {
 		n++
 	}
 	if n >= most {
-		return fmt.Errorf("%w: %d machines are %s, as many as can be: remove some", starling.ErrConflict, n, s)
+		return fmt.Errorf("%w: %d machines are %s, which is the limit: remove some", starling.ErrConflict, n, s)
 	}
 	return nil
 }
@@ -308,7 +308,7 @@ func (t *tx) revokeUnknown(name string) (Result, error) {
 }
 
 func (t *tx) tooMany() error {
-	return fmt.Errorf("%w: region %s has %d machines, as many as it can: remove some, or open another region",
+	return fmt.Errorf("%w: region %s has reached its limit of %d machines: remove some, or add another region",
 		starling.ErrConflict, t.region, t.meta.Machines)
 }
 
@@ -322,7 +322,7 @@ func (t *tx) machineRemove(p *MachineRemove) (Result, error) {
 	case old == nil:
 		return Result{}, unknownMachine(p.Name)
 	case old.rec.Standing == starling.StandingRevoked && !p.Force:
-		return Result{}, fmt.Errorf("%w: machine %s is revoked: to forget it makes its old certificates good again until they expire; if its key is destroyed: starling node remove %s --force",
+		return Result{}, fmt.Errorf("%w: machine %s is revoked: removing it makes its old certificates valid again until they expire; if its key was destroyed, run: starling node remove %s --force",
 			starling.ErrConflict, p.Name, p.Name)
 	}
 	t.dropMachine(old)
@@ -355,21 +355,21 @@ func CheckMachineTags(tags map[string]string) error { return checkTags("machine.
 
 func checkTags(field string, tags map[string]string) error {
 	if len(tags) > starling.MaxMachineTags {
-		return starling.Invalidf(field, "%d tags, more than %d", len(tags), starling.MaxMachineTags)
+		return starling.Invalidf(field, "%d tags exceed the limit of %d", len(tags), starling.MaxMachineTags)
 	}
 	size := 0
 	for _, k := range slices.Sorted(maps.Keys(tags)) {
 		size += len(k) + len(tags[k])
 		switch k {
 		case "", "name", "region", grantedZone, "rack":
-			return starling.Invalidf(field, "%q cannot be the name of a tag", k)
+			return starling.Invalidf(field, "%q is not a valid tag name", k)
 		}
 		if err := checkText(field, k+tags[k], MaxMachineTagsBytes); err != nil {
 			return err
 		}
 	}
 	if size > MaxMachineTagsBytes {
-		return starling.Invalidf(field, "%d bytes, more than %d", size, MaxMachineTagsBytes)
+		return starling.Invalidf(field, "%d bytes exceed the limit of %d", size, MaxMachineTagsBytes)
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ func (t *tx) mirror(p *Mirror) (Result, error) {
 	}
 	n := len(b.Apps) + len(b.Deployments) + len(b.Goals) + len(b.Artifacts) + len(b.Releases) + len(b.Tokens) + len(b.SignOuts) + len(b.Takeovers) + len(b.Secrets) + len(b.Discards)
 	if n > MaxMirrorRecordsApplied {
-		return Result{}, starling.Invalidf("batch", "%d records, more than %d", n, MaxMirrorRecordsApplied)
+		return Result{}, starling.Invalidf("batch", "%d records exceed the limit of %d", n, MaxMirrorRecordsApplied)
 	}
 	h, _ := t.home(b.Home)
 	if b.Index <= h.Mirror {

@@ -40,7 +40,7 @@ type AppArrive struct {
 }
 
 func errMoving(a *starling.App) error {
-	return fmt.Errorf("%w: app %s is moving from region %s to %s: try again when it is there", starling.ErrUnavailable, a.Name, a.Home, a.Upkeep.Move.To)
+	return fmt.Errorf("%w: app %s is moving from region %s to %s: try again when the move is complete", starling.ErrUnavailable, a.Name, a.Home, a.Upkeep.Move.To)
 }
 
 func (t *tx) appLeave(p *AppLeave) (Result, error) {
@@ -49,11 +49,11 @@ func (t *tx) appLeave(p *AppLeave) (Result, error) {
 		return Result{}, err
 	}
 	if p.To == t.region || !slices.Contains(t.knownRegions(), p.To) || t.lost(p.To) {
-		return Result{}, starling.Invalidf("to", "%.80q is no other region that takes part", p.To)
+		return Result{}, starling.Invalidf("to", "%.80q is not another active region", p.To)
 	}
 	for r := range scan[starling.Deployment](t.reader, tableDeployments, byActive, nil) {
 		if r.rec.App == p.App {
-			return Result{}, fmt.Errorf("%w: deployment %s of app %s is %s: await its end, or cancel it", starling.ErrConflict, r.rec.ID, p.App, r.rec.Phase)
+			return Result{}, fmt.Errorf("%w: deployment %s of app %s is %s: wait for it to finish, or cancel it", starling.ErrConflict, r.rec.ID, p.App, r.rec.Phase)
 		}
 	}
 	t.adoptSecrets(p.App) // told again, for a region that was too old when they were set
@@ -66,7 +66,7 @@ func (t *tx) appLeave(p *AppLeave) (Result, error) {
 func (t *tx) arriving(name string, epoch uint64) (*row[starling.App], error) {
 	a := get[starling.App](t.reader, tableApps, byID, strKey(name))
 	if a == nil || a.rec.Upkeep.Move != (starling.Move{To: t.region, Epoch: epoch}) {
-		return nil, fmt.Errorf("%w: app %.80q is not on its way to %s at epoch %d", starling.ErrConflict, name, t.region, epoch)
+		return nil, fmt.Errorf("%w: app %.80q is not moving to %s at epoch %d", starling.ErrConflict, name, t.region, epoch)
 	}
 	return a, nil
 }
@@ -76,12 +76,12 @@ func (t *tx) historyImport(p *HistoryImport) (Result, error) {
 		return Result{}, err
 	}
 	if len(p.Deployments) > MaxImported {
-		return Result{}, starling.Invalidf("deployments", "%d, more than %d", len(p.Deployments), MaxImported)
+		return Result{}, starling.Invalidf("deployments", "%d deployments exceed the limit of %d", len(p.Deployments), MaxImported)
 	}
 	taken := map[string]bool{}
 	for _, d := range slices.Backward(p.Deployments) {
 		if d == nil || d.App != p.App || !d.Phase.Terminal() || checkDeployment(d) != nil {
-			return Result{}, starling.Invalidf("deployments", "not all are ended ones of app %s", p.App)
+			return Result{}, starling.Invalidf("deployments", "must all be finished deployments of app %s", p.App)
 		}
 		old := t.deployment(d.ID)
 		if _, own := t.archivedOf(strKey(t.region), d.ID); own || old != nil && old.mod != 0 {

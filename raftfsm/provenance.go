@@ -32,7 +32,7 @@ func attest(d *starling.Deployment, app *starling.App, p *Submit) error {
 	case d.CacheHit:
 		d.Artifact, d.CacheHit, d.Sandboxed = starling.Digest{}, false, false // it is built again
 	default:
-		return starling.Advise(fmt.Errorf("%w: app %s demands provenance, and this release is from before that", starling.ErrConflict, d.App),
+		return starling.Advise(fmt.Errorf("%w: app %s requires provenance, and this release predates that requirement", starling.ErrConflict, d.App),
 			"deploy its commit, or: starling deploy %s --artifact %s", d.App, d.Artifact)
 	}
 	return nil

@@ -34,7 +34,7 @@ func found(d *starling.Deployment, sha string) error {
 		}
 		d.SHA = sha
 	case d.SHA == "":
-		return starling.Invalidf("sha", "is missing: the worker has to say which commit %s is", d.Ref)
+		return starling.Invalidf("sha", "is missing: the worker must report which commit %s resolves to", d.Ref)
 	}
 	return nil
 }

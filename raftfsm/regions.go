@@ -14,7 +14,7 @@ func (t *tx) regionUpsert(p *RegionUpsert) (Result, error) {
 		return Result{}, err
 	}
 	if len(g.Servers) > MaxServersPerRegion {
-		return Result{}, starling.Invalidf("region.servers", "%d servers, more than %d", len(g.Servers), MaxServersPerRegion)
+		return Result{}, starling.Invalidf("region.servers", "%d servers exceed the limit of %d", len(g.Servers), MaxServersPerRegion)
 	}
 	for _, s := range g.Servers {
 		if err := checkText("region.servers", s, MaxServerAddrBytes); err != nil {
@@ -22,7 +22,7 @@ func (t *tx) regionUpsert(p *RegionUpsert) (Result, error) {
 		}
 	}
 	if len(g.Nodes) > MaxRegionNodes {
-		return Result{}, starling.Invalidf("region.nodes", "%d nodes, more than %d", len(g.Nodes), MaxRegionNodes)
+		return Result{}, starling.Invalidf("region.nodes", "%d nodes exceed the limit of %d", len(g.Nodes), MaxRegionNodes)
 	}
 	for _, n := range g.Nodes {
 		for _, text := range []string{n.Name, n.Zone, n.Rack, n.Addr, n.HTTP} {
@@ -34,7 +34,7 @@ func (t *tx) regionUpsert(p *RegionUpsert) (Result, error) {
 	old := get[Region](t.reader, tableRegions, byID, strKey(g.Name))
 	switch {
 	case old == nil && len(t.regions()) >= MaxRegions:
-		return Result{}, fmt.Errorf("%w: there are %d regions already", starling.ErrConflict, MaxRegions)
+		return Result{}, fmt.Errorf("%w: there are already %d regions", starling.ErrConflict, MaxRegions)
 	case old != nil && slices.Equal(old.rec.Servers, g.Servers) && reflect.DeepEqual(old.rec.Nodes, g.Nodes):
 		return Result{}, nil
 	}

@@ -81,11 +81,11 @@ func (d *restoreDiff) apps() {
 		case a.Home != d.next.region:
 			continue
 		case d.keptApps[a.Name]:
-			d.add(starling.RestoreKept, "app", a.Name, "the snapshot lacks it, could stop it or has its earlier home")
+			d.add(starling.RestoreKept, "app", a.Name, "it is missing from the snapshot, could be stopped by it, or has an earlier home in it")
 		case !exists && d.inPlace:
 			d.add(starling.RestoreReverted, "app", a.Name, "it was deleted and exists again")
 		case exists && now.Revision != a.Revision:
-			d.add(starling.RestoreReverted, "app", a.Name, "its spec was applied since")
+			d.add(starling.RestoreReverted, "app", a.Name, "its spec was applied after the snapshot")
 		}
 		from, _ := d.live.Goal(a.Name)
 		to, deployed := d.next.Goal(a.Name)
@@ -93,7 +93,7 @@ func (d *restoreDiff) apps() {
 		case from != nil && runs(to) && (!runs(from) || from.Deployment != to.Deployment):
 			d.add(starling.RestoreReverted, "release", a.Name, fmt.Sprintf("machines switch from %s to %s", goalText(from), goalText(to)))
 		case deployed && !runs(to) && !activatedStop(to):
-			d.add(starling.RestoreUnknown, "release", a.Name, "it ran nowhere then; machines that run it now continue")
+			d.add(starling.RestoreUnknown, "release", a.Name, "it was not running at the time of the snapshot; machines that run it now keep running it")
 		}
 		for _, s := range d.live.Secrets(a.Name) {
 			if _, ok := d.next.Secret(s.App, s.Name, s.Version); !ok {

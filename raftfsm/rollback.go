@@ -107,7 +107,7 @@ func (r reader) releaseBefore(app string, g *starling.Goal, originalHooks bool) 
 		}
 	}
 	if same > 0 {
-		return nil, fmt.Errorf("%w: app %s has no earlier release to go back to: those before run the same in the same way, and a rollback leaves the targets", starling.ErrConflict, app)
+		return nil, fmt.Errorf("%w: app %s has no earlier release to go back to: earlier releases have the same artifact and settings, and a rollback does not change the targets", starling.ErrConflict, app)
 	}
 	return nil, fmt.Errorf("%w: app %s has no earlier release to go back to", starling.ErrConflict, app)
 }

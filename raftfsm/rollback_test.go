@@ -117,7 +117,7 @@ func TestRollbackGoesBackStepByStep(t *testing.T) {
 		"on=m1 v1 v2 on=m2 back":               "v1 name == m1", // nobody has deployed to m2
 		"on=m1 v1 v2 on=m3 v3! back":           "v1 name == m1",
 		"on=m1 v1 v2 on=m3 v3? back":           "v2 name == m3",
-		"v1 on=m1 v1 back":                     "a rollback leaves the targets",
+		"v1 on=m1 v1 back":                     "a rollback does not change the targets",
 		"v1 back":                              none,
 		"v1! back":                             none,
 		"back":                                 "no release to go back to",

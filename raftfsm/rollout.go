@@ -18,7 +18,7 @@ func (t *tx) placed(p *Placed) (Result, error) {
 	i := slices.IndexFunc(r.rec.Regions, func(pl starling.Placing) bool { return pl.Name == p.Placing.Name })
 	switch {
 	case i < 0:
-		return Result{}, fmt.Errorf("%w: region %.80q takes no part in deployment %s", starling.ErrNotFound, p.Placing.Name, p.ID)
+		return Result{}, fmt.Errorf("%w: region %.80q is not part of deployment %s", starling.ErrNotFound, p.Placing.Name, p.ID)
 	case p.Placing.ChunksDone < 0 || p.Placing.ChunksTotal < minChunks:
 		return Result{}, starling.Invalidf("placing", "chunk counts are negative")
 	case r.rec.Regions[i] == p.Placing:
@@ -97,17 +97,17 @@ func (t *tx) nextPhase(d *starling.Deployment, g *starling.Goal) (starling.Phase
 		}
 		return starling.PhaseRollingOut, nil
 	case starling.PhaseAwaitingApproval:
-		return "", fmt.Errorf("%w: deployment %s waits for approval", starling.ErrConflict, d.ID)
+		return "", fmt.Errorf("%w: deployment %s is waiting for approval", starling.ErrConflict, d.ID)
 	case starling.PhaseRollingOut:
 		if g.Cutoff != starling.CutoffAll {
-			return "", fmt.Errorf("%w: deployment %s is in %s: more are to come", starling.ErrConflict, d.ID, d.StepText())
+			return "", fmt.Errorf("%w: deployment %s is in %s: more steps remain", starling.ErrConflict, d.ID, d.StepText())
 		}
 		if HooksPending(d) || HooksToCome(d) {
 			return "", fmt.Errorf("%w: deployment %s: not all of its hooks have ended", starling.ErrConflict, d.ID)
 		}
 		return starling.PhaseSucceeded, judged(d)
 	}
-	return "", fmt.Errorf("%w: deployment %s is %s: a worker or a start moves it on", starling.ErrConflict, d.ID, d.Phase)
+	return "", fmt.Errorf("%w: deployment %s is %s: only a worker or a start command can advance it", starling.ErrConflict, d.ID, d.Phase)
 }
 
 func placedCount(regions []starling.Placing) int {
@@ -176,9 +176,9 @@ func (t *tx) samePlan(p *Approve, d *starling.Deployment) error {
 	app := get[starling.App](t.reader, tableApps, byID, strKey(d.App))
 	switch {
 	case app == nil || app.rec.Revision != p.Revision:
-		stale.Detail = fmt.Sprintf("the plan of deployment %s is another by now: the spec of app %s was changed", d.ID, d.App)
+		stale.Detail = fmt.Sprintf("the plan of deployment %s has changed: the spec of app %s was changed", d.ID, d.App)
 	case previous != p.Previous:
-		stale.Detail = fmt.Sprintf("the plan of deployment %s is another by now: release %d of app %s is current", d.ID, previous.Number(), d.App)
+		stale.Detail = fmt.Sprintf("the plan of deployment %s has changed: release %d of app %s is now current", d.ID, previous.Number(), d.App)
 	default:
 		return nil
 	}
@@ -221,7 +221,7 @@ func check(d *starling.Deployment, c starling.Counts, b starling.Bytes, times []
 
 func (t *tx) finish(p *Finish) (Result, error) {
 	if p.Phase != starling.PhaseFailed && p.Phase != starling.PhaseCancelled {
-		return Result{}, starling.Invalidf("phase", "%.40q: a deployment is finished as failed or cancelled", p.Phase)
+		return Result{}, starling.Invalidf("phase", "%.40q: a deployment can only be finished as failed or cancelled", p.Phase)
 	}
 	r, err := t.running(p.ID)
 	if err != nil {

@@ -39,7 +39,7 @@ func (t *tx) rulesApply(p *RulesApply) (Result, error) {
 	if p.IfRevision != nil && *p.IfRevision != old.Revision {
 		return Result{}, &starling.StaleError{
 			Field: "If-Match", Detail: fmt.Sprintf("the rules are at revision %d, not %d", old.Revision, *p.IfRevision),
-			Hint: "read them again, and see what somebody has changed",
+			Hint: "read them again and review what changed",
 		}
 	}
 	stamp := starling.RulesStamp{At: t.now, Region: t.region}

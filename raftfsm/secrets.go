@@ -121,9 +121,9 @@ func (t *tx) secretSet(p *SecretSet) (Result, error) {
 	switch {
 	case p.IfExists == nil || *p.IfExists == known:
 	case known:
-		return Result{}, &starling.StaleError{Field: "If-None-Match", Detail: "secret " + p.Name + " exists already", Hint: "leave the condition out to replace its value"}
+		return Result{}, &starling.StaleError{Field: "If-None-Match", Detail: "secret " + p.Name + " exists already", Hint: "omit the condition to replace its value"}
 	default:
-		return Result{}, &starling.StaleError{Field: "If-Match", Detail: "there is no secret " + p.Name, Hint: "leave the condition out to create it"}
+		return Result{}, &starling.StaleError{Field: "If-Match", Detail: "there is no secret " + p.Name, Hint: "omit the condition to create it"}
 	}
 	if !known && len(all) >= starling.MaxSecretsPerApp {
 		return Result{}, fmt.Errorf("%w: app %s has %d secrets: delete some", starling.ErrConflict, p.App, len(all))
@@ -199,7 +199,7 @@ func (t *tx) secretDelete(p *SecretDelete) (Result, error) {
 		return Result{}, fmt.Errorf("%w: app %s has no secret %.80q", starling.ErrNotFound, p.App, p.Name)
 	}
 	if app.NamesSecret(p.Name) {
-		return Result{}, fmt.Errorf("%w: the file of app %s names the secret %s: take it out, apply the file and deploy first", starling.ErrConflict, p.App, p.Name)
+		return Result{}, fmt.Errorf("%w: the file of app %s names the secret %s: remove it from the file, apply the file and deploy first", starling.ErrConflict, p.App, p.Name)
 	}
 	wanted := t.wanted(p.App)
 	if rel := t.release(p.App); rel != nil { // what fails goes back to it

@@ -62,10 +62,10 @@ func (t *tx) signOut(c *starling.SessionChoice) (Result, error) {
 		}
 	}
 	if own >= maxSignOutsPerActor {
-		return Result{}, fmt.Errorf("%w: %s has ended %d within a week: an operator can end all sessions of the person", starling.ErrConflict, t.actor, own)
+		return Result{}, fmt.Errorf("%w: %s has ended %d sessions within a week: an operator can end all of the person's sessions", starling.ErrConflict, t.actor, own)
 	}
 	if alike >= MaxSignOutsPerRegion {
-		return Result{}, fmt.Errorf("%w: %d were ended within a week: end all sessions of the person, or ask another region", starling.ErrConflict, alike)
+		return Result{}, fmt.Errorf("%w: %d sign-outs within a week is the limit: end all of the person's sessions, or use another region", starling.ErrConflict, alike)
 	}
 	t.putSignOut(&starling.SignOut{SessionChoice: *c, Region: t.region, By: t.actor, At: t.now})
 	t.emit(starling.Event{Type: starling.EventTokenRevoked, Detail: c.ID + c.Person})

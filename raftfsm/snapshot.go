@@ -214,7 +214,7 @@ func (in *lineReader) next() ([]byte, error) {
 		switch {
 		case errors.Is(err, bufio.ErrBufferFull):
 		case errors.Is(err, io.EOF):
-			return nil, fmt.Errorf("%w: it ends too early", starling.ErrCorrupt)
+			return nil, fmt.Errorf("%w: it is truncated", starling.ErrCorrupt)
 		default:
 			return b, err
 		}
@@ -239,7 +239,7 @@ func (h *header) check(region string) error {
 		return err
 	}
 	if h.Region != region {
-		return fmt.Errorf("%w: it is of region %.80q, not of %s", starling.ErrConflict, h.Region, region)
+		return fmt.Errorf("%w: it belongs to region %.80q, not %s", starling.ErrConflict, h.Region, region)
 	}
 	return nil
 }
@@ -276,7 +276,7 @@ func (in *lineReader) trailer(b []byte) error {
 	}
 	switch _, err := in.r.ReadByte(); {
 	case err == nil:
-		return fmt.Errorf("%w: bytes after the end", starling.ErrCorrupt)
+		return fmt.Errorf("%w: unexpected data after the end", starling.ErrCorrupt)
 	case errors.Is(err, io.EOF):
 		return nil
 	default:

@@ -127,7 +127,7 @@ func (t *tx) run(c *Command) (res Result, err error) {
 		return res, starling.Invalidf("actor", "want at most %d bytes without NUL", MaxActorBytes)
 	}
 	if c.At.IsZero() || c.At.Year() > maxYear {
-		return res, starling.Invalidf("at", "%s is no usable time", c.At)
+		return res, starling.Invalidf("at", "%s is not a valid time", c.At)
 	}
 	t.at = c.At.UTC()
 	if t.at.After(t.meta.Clock) {

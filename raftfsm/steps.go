@@ -62,7 +62,7 @@ func (t *tx) rolling(id string) (*row[starling.Deployment], *row[starling.Goal],
 	case r.rec.Paused:
 		return nil, nil, errPaused(r.rec)
 	case HooksAwaited(r.rec):
-		return nil, nil, fmt.Errorf("%w: deployment %s: a hook before its machines has not ended", starling.ErrConflict, r.rec.ID)
+		return nil, nil, fmt.Errorf("%w: deployment %s: a hook that runs before its machines has not finished", starling.ErrConflict, r.rec.ID)
 	}
 	g, err := t.goalOf(r.rec)
 	return r, g, err
@@ -80,7 +80,7 @@ func (t *tx) wave(p *Wave) (Result, error) {
 		want = next.Index
 	}
 	if p.Wave != want || !more && g.rec.Cutoff == starling.CutoffAll {
-		return Result{}, fmt.Errorf("%w: deployment %s is in %s: wave %d is not the next", starling.ErrConflict, d.ID, d.StepText(), p.Wave+1)
+		return Result{}, fmt.Errorf("%w: deployment %s is in %s: wave %d is not the next wave", starling.ErrConflict, d.ID, d.StepText(), p.Wave+1)
 	}
 	if err := judged(&d); err != nil {
 		return Result{}, err
@@ -108,9 +108,9 @@ func (t *tx) promote(p *Promote) (Result, error) {
 	next, more := d.NextStep()
 	switch {
 	case p.From != d.Wave:
-		return Result{}, fmt.Errorf("%w: deployment %s is in %s already: look again", starling.ErrConflict, d.ID, d.StepText())
+		return Result{}, fmt.Errorf("%w: deployment %s is already in %s: check its status again", starling.ErrConflict, d.ID, d.StepText())
 	case !more:
-		return Result{}, fmt.Errorf("%w: deployment %s is in %s, the last: there is nothing to promote it to", starling.ErrConflict, d.ID, d.StepText())
+		return Result{}, fmt.Errorf("%w: deployment %s is in %s, the last step: there is nothing to promote it to", starling.ErrConflict, d.ID, d.StepText())
 	case p.All:
 		steps := d.Steps()
 		next = steps[len(steps)-1]

@@ -51,7 +51,7 @@ func (t *tx) mayTakeOver(p *Takeover) error {
 	switch {
 	case tk != nil && tk.Epoch >= p.Epoch || t.newestEpoch(p.From) >= p.Epoch || len(p.Votes) == 0 && t.floor(p.From) >= p.Epoch,
 		p.Epoch%MaxRegions != next%MaxRegions:
-		return fmt.Errorf("%w: epoch %d of region %s is taken, or another region's: the next here is %d", starling.ErrConflict, p.Epoch, p.From, next)
+		return fmt.Errorf("%w: epoch %d of region %s is already used or reserved for another region: the next epoch here is %d", starling.ErrConflict, p.Epoch, p.From, next)
 	case len(p.Votes) > 0:
 		return t.checkVotes(p, known)
 	case p.From == t.region:
@@ -63,7 +63,7 @@ func (t *tx) mayTakeOver(p *Takeover) error {
 // checkVotes wants this region's own vote and a strict majority.
 func (t *tx) checkVotes(p *Takeover, known []string) error {
 	if b := t.ballot(p.From); b == nil || b.Epoch != p.Epoch || b.Candidate != t.region {
-		return fmt.Errorf("%w: this region's vote about %s in epoch %d is not its own", starling.ErrConflict, p.From, p.Epoch)
+		return fmt.Errorf("%w: this region has not voted for itself to take over %s in epoch %d", starling.ErrConflict, p.From, p.Epoch)
 	}
 	votes := slices.Compact(slices.Sorted(slices.Values(p.Votes)))
 	for _, v := range votes {
@@ -72,7 +72,7 @@ func (t *tx) checkVotes(p *Takeover, known []string) error {
 		}
 	}
 	if 2*len(votes) <= len(known) || !slices.Contains(votes, t.region) {
-		return fmt.Errorf("%w: %d of %d regions voted for %s: a majority is needed, its own vote among them",
+		return fmt.Errorf("%w: %d of %d regions voted for %s: a majority is needed, including its own vote",
 			starling.ErrConflict, len(votes), len(known), t.region)
 	}
 	return nil

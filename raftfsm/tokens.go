@@ -10,11 +10,11 @@ func (t *tx) tokenBootstrap(p *TokenBootstrap) (Result, error) {
 	for r := range scan[starling.Token](t.reader, tableTokens, byID, nil) {
 		// Revoked and expired ones count as well: otherwise whoever comes first would be operator.
 		if r.rec.Role == starling.ACLOperator {
-			return Result{}, fmt.Errorf("%w: there is an operator token already (%s)", starling.ErrConflict, r.rec.ID)
+			return Result{}, fmt.Errorf("%w: an operator token already exists (%s)", starling.ErrConflict, r.rec.ID)
 		}
 	}
 	if p.Token.Role != starling.ACLOperator {
-		return Result{}, starling.Invalidf("token.role", "%.40q: the first token is an %s's", p.Token.Role, starling.ACLOperator)
+		return Result{}, starling.Invalidf("token.role", "%.40q: the first token must have the role %s", p.Token.Role, starling.ACLOperator)
 	}
 	return t.addToken(p.Token)
 }
@@ -28,7 +28,7 @@ func (t *tx) addToken(k starling.Token) (Result, error) {
 	}
 	if get[starling.Token](t.reader, tableTokens, byID, strKey(k.ID)) != nil ||
 		get[starling.Token](t.reader, tableTokens, byHash, digKey(k.Hash)) != nil {
-		return Result{}, fmt.Errorf("%w: token %s exists already", starling.ErrConflict, k.ID)
+		return Result{}, fmt.Errorf("%w: token %s already exists", starling.ErrConflict, k.ID)
 	}
 	t.pruneTokens(t.region)
 	if h, _ := t.home(t.region); h.Tokens >= t.limits.tokens {
@@ -47,7 +47,7 @@ func checkToken(k *starling.Token) error {
 	case !k.Role.Valid() && k.Grant == nil:
 		return starling.Invalidf("token.role", "%.40q: use viewer, deployer, approver or operator", k.Role)
 	case k.Grant != nil && (k.Role != starling.ACLNarrowed || k.Grant.Check("") != nil):
-		return starling.Invalidf("token.grant", "must be valid, and the role %s", starling.ACLNarrowed)
+		return starling.Invalidf("token.grant", "must be valid, and requires the role %s", starling.ACLNarrowed)
 	case k.Hash.IsZero():
 		return starling.Invalidf("token.hash", "is missing")
 	}
@@ -83,7 +83,7 @@ func (t *tx) tokenRevoke(p *TokenRevoke) (Result, error) {
 	case old == nil:
 		return Result{}, fmt.Errorf("%w: there is no token %.80q", starling.ErrNotFound, p.ID)
 	case old.mod == 0:
-		return Result{}, fmt.Errorf("%w: token %s was made in region %s: revoke it there", starling.ErrConflict, p.ID, old.rec.Region)
+		return Result{}, fmt.Errorf("%w: token %s was created in region %s: revoke it there", starling.ErrConflict, p.ID, old.rec.Region)
 	case old.rec.Revoked:
 		return Result{Token: old.rec}, nil
 	}

@@ -59,7 +59,7 @@ func (t *tx) judge(p *Judge) (Result, error) {
 	d, v := *r.rec, p.Verdict
 	was, begun := d.Verdict(v.Metric)
 	if v.Wave != d.Wave || !slices.Contains(d.OpenMetrics(), v.Metric) || was.State.Final() || begun && v.Looks != was.Looks+1 {
-		return Result{}, fmt.Errorf("%w: deployment %s does not wait for this look at metric %.80q", starling.ErrConflict, d.ID, v.Metric)
+		return Result{}, fmt.Errorf("%w: deployment %s is not waiting for this check of metric %.80q", starling.ErrConflict, d.ID, v.Metric)
 	}
 	t.setVerdict(&d, v)
 	t.putDeployment(r, &d)

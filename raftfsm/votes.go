@@ -29,18 +29,18 @@ func (r reader) mayVote(p *Vote) error {
 	b := r.ballot(p.Lost)
 	switch {
 	case !slices.Equal(named, known):
-		return fmt.Errorf("%w: %s knows the regions %v, this one %v: a vote needs the same", starling.ErrConflict, p.Candidate, named, known)
+		return fmt.Errorf("%w: %s knows the regions %v, but this region knows %v: they must match for a vote", starling.ErrConflict, p.Candidate, named, known)
 	case !slices.Contains(known, p.Lost) || !slices.Contains(known, p.Candidate):
-		return starling.Invalidf("candidate", "%.80q for %.80q: not both are regions", p.Candidate, p.Lost)
+		return starling.Invalidf("candidate", "%.80q for %.80q: both must be known regions", p.Candidate, p.Lost)
 	case b != nil && b.Epoch == p.Epoch && b.Candidate == p.Candidate:
 		return nil
 	case b != nil && b.Epoch == p.Epoch:
 		return fmt.Errorf("%w: region %s voted for %s in epoch %d of %s", starling.ErrConflict, r.region, b.Candidate, p.Epoch, p.Lost)
 	case p.Epoch < r.nextEpoch(p.Lost, p.Candidate) || p.Epoch%MaxRegions != r.nextEpoch(p.Lost, p.Candidate)%MaxRegions:
-		return fmt.Errorf("%w: epoch %d of region %s is over here: %s may use %d", starling.ErrConflict, p.Epoch, p.Lost, p.Candidate, r.nextEpoch(p.Lost, p.Candidate))
+		return fmt.Errorf("%w: epoch %d of region %s is no longer available here: %s may use %d", starling.ErrConflict, p.Epoch, p.Lost, p.Candidate, r.nextEpoch(p.Lost, p.Candidate))
 	}
 	if seen := r.mirrored(p.Lost); p.Candidate != p.Lost && seen > p.Mirror {
-		return fmt.Errorf("%w: region %s has seen more of %s, up to index %d, than %s, up to %d",
+		return fmt.Errorf("%w: region %s has newer data from %s (index %d) than %s (index %d)",
 			starling.ErrConflict, r.region, p.Lost, seen, p.Candidate, p.Mirror)
 	}
 	return nil

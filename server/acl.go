@@ -33,15 +33,15 @@ func (s *Server) Authenticate(secret string) (*starling.Token, error) {
 	t, ok := s.cfg.FSM.View().TokenByHash(hash)
 	switch {
 	case !ok && starting:
-		return nil, fmt.Errorf("server %s has not applied its log yet and cannot check the token: %w", s.cfg.Name, starling.ErrUnavailable)
+		return nil, fmt.Errorf("server %s has not applied its log yet and cannot verify the token: %w", s.cfg.Name, starling.ErrUnavailable)
 	case !ok || subtle.ConstantTimeCompare(t.Hash[:], hash[:]) != 1:
-		return nil, fmt.Errorf("the token is not known: %w", starling.ErrForbidden)
+		return nil, fmt.Errorf("unknown token: %w", starling.ErrForbidden)
 	case t.Revoked:
 		return nil, fmt.Errorf("token %s was revoked: %w", t.ID, starling.ErrForbidden)
 	case !t.ExpiresAt.IsZero() && !s.cfg.Now().Before(t.ExpiresAt):
 		return nil, fmt.Errorf("token %s has expired: %w", t.ID, starling.ErrForbidden)
 	case !t.Role.Valid() && t.Grant == nil:
-		return nil, fmt.Errorf("token %s has no known role: %w", t.ID, starling.ErrForbidden)
+		return nil, fmt.Errorf("token %s has an unknown role: %w", t.ID, starling.ErrForbidden)
 	}
 	return t, nil
 }
@@ -82,11 +82,11 @@ func issued(t *starling.IssuedToken, res raftfsm.Result, err error) (*starling.I
 func (s *Server) newToken(n starling.NewToken) (*starling.IssuedToken, error) {
 	switch {
 	case n.Name == "" || len(n.Name) > maxTokenNameBytes:
-		return nil, starling.Invalidf("name", "want 1 to %d bytes", maxTokenNameBytes)
+		return nil, starling.Invalidf("name", "must be 1 to %d bytes", maxTokenNameBytes)
 	case !n.Role.Valid():
 		return nil, starling.Invalidf("role", "%.40q: use viewer, deployer, approver or operator", n.Role)
 	case n.TTL < 0 || n.TTL.D() > maxTokenTTL:
-		return nil, starling.Invalidf("ttl", "%s is not within 0 and %s", n.TTL, maxTokenTTL)
+		return nil, starling.Invalidf("ttl", "%s is not between 0 and %s", n.TTL, maxTokenTTL)
 	}
 	id, err := s.newID("t-")
 	if err != nil {
@@ -105,7 +105,7 @@ func (s *Server) newToken(n starling.NewToken) (*starling.IssuedToken, error) {
 	if n.Grant != nil {
 		g := *n.Grant
 		if g.Role != "" || g.Whole() {
-			return nil, starling.Invalidf("grant", "narrows the token's role: name acts, apps, labels, regions or machine tags, and no role")
+			return nil, starling.Invalidf("grant", "must restrict the token's role: specify acts, apps, labels, regions or machine tags, but not a role")
 		}
 		g.Role = n.Role
 		if err := g.Check("grant."); err != nil {

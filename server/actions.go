@@ -12,7 +12,7 @@ import (
 
 func (s *Server) Act(ctx context.Context, actor, id string, a starling.Action, o starling.ActionOptions) (*starling.Deployment, error) {
 	if len(o.Reason) > starling.MaxReasonBytes {
-		return nil, starling.Invalidf("reason", "%d bytes, more than %d", len(o.Reason), starling.MaxReasonBytes)
+		return nil, starling.Invalidf("reason", "%d bytes exceed the limit of %d", len(o.Reason), starling.MaxReasonBytes)
 	}
 	if o.IgnoreFreeze {
 		if _, err := s.propose(ctx, actor, raftfsm.TypeIgnoreFreeze, raftfsm.IgnoreFreeze{ID: id}); err != nil {
@@ -116,7 +116,7 @@ func (s *Server) unfrozen(id string) error {
 		return nil // the state machine says so
 	}
 	if why := t.state.Frozen(v, d, t.now()); why != "" {
-		return fmt.Errorf("%w: deployment %s is %s: wait, or let it go on in spite of that (starling resume %s --ignore-freeze), which its record will show", starling.ErrConflict, id, why, id)
+		return fmt.Errorf("%w: deployment %s is %s: wait, or override the freeze (starling resume %s --ignore-freeze); the override is recorded", starling.ErrConflict, id, why, id)
 	}
 	return nil
 }

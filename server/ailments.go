@@ -33,6 +33,6 @@ func ailmentText(a *starling.Ailment, now time.Time) string {
 	for i := range nodes {
 		nodes[i] += ": " + reasons[i]
 	}
-	return fmt.Sprintf("App %s is not well on %d of %s in %s for %s: %s.", a.App, a.Machines, control.CountMachines(a.Targets), a.Region,
-		control.Brief(max(0, now.Sub(a.Since)).Truncate(time.Second)), cmp.Or(strings.Join(nodes, "; "), "no machine is named"))
+	return fmt.Sprintf("App %s is unhealthy on %d of %s in %s for %s: %s.", a.App, a.Machines, control.CountMachines(a.Targets), a.Region,
+		control.Brief(max(0, now.Sub(a.Since)).Truncate(time.Second)), cmp.Or(strings.Join(nodes, "; "), "no machine details reported"))
 }

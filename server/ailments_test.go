@@ -78,7 +78,7 @@ func TestAilmentsAfterASuccess(t *testing.T) {
 	if err != nil || len(w.Ailments) != 1 || len(w.Answer) != 1 {
 		t.Fatalf("%+v, %v", w, err)
 	}
-	for _, want := range []string{"App web is not well on 3 of 6 machines in us for 1m", "m1, m2: no database; m5: it crashed again."} {
+	for _, want := range []string{"App web is unhealthy on 3 of 6 machines in us for 1m", "m1, m2: no database; m5: it crashed again."} {
 		if !strings.Contains(w.Answer[0], want) {
 			t.Errorf("the answer lacks %q: %s", want, w.Answer[0])
 		}
@@ -168,7 +168,7 @@ func TestAilmentsInWhatADeploymentWaitsFor(t *testing.T) {
 	b.say(term, starling.MachineReport{Node: "m2", App: "web", State: starling.MachineActivating, Reason: "no\ndatabase", Ailing: true})
 	b.look(term)
 	y, err := b.server.Why(t.Context(), "d1", "", "")
-	const want = "2 of 3 machines of wave 1 healthy in us, 1 not well any more (m2: no database)"
+	const want = "2 of 3 machines of wave 1 healthy in us, 1 no longer healthy (m2: no database)"
 	if err != nil || len(y.WaitsFor) != 1 || y.WaitsFor[0] != want {
 		t.Errorf("waits for %q, %v", y.WaitsFor, err)
 	}

@@ -43,7 +43,7 @@ func TestAnswersInTheQueue(t *testing.T) {
 	says(t, b, "d-hot", "d-hot2 of the same app goes first: priority 50 before 0")
 	b.members.set(node("us", "s1", starling.RoleServer), node("us", "c1", starling.RoleCache))
 	b.elect()
-	says(t, b, "d-api", "Nobody can build it: region us has no live worker")
+	says(t, b, "d-api", "It cannot be built: region us has no live worker")
 	b.members.set(node("us", "s1", starling.RoleServer), usWorker)
 	b.elect()
 	job, err := clientOf(b.server, usWorker).Lease(t.Context(), rpc.LeaseRequest{})
@@ -51,9 +51,9 @@ func TestAnswersInTheQueue(t *testing.T) {
 		t.Fatal(job, err)
 	}
 	b.clock.advance(90 * time.Second)
-	says(t, b, job.Deployment, "Attempt 1 of 3", "on worker "+usWorker.Name, "for 1m30s", "last heard")
+	says(t, b, job.Deployment, "Build attempt 1 of 3", "on worker "+usWorker.Name, "for 1m30s", "last reported")
 	says(t, b, "d-api", "No worker has a free slot: 1 live", job.Deployment+" on "+usWorker.Name)
-	says(t, b, "d-hot", "waits for deployment d-hot2 of the same app, which is building for 1m30s")
+	says(t, b, "d-hot", "is waiting for deployment d-hot2 of the same app, which has been building for 1m30s")
 }
 
 func TestAnswersUnderWay(t *testing.T) {
@@ -63,7 +63,7 @@ func TestAnswersUnderWay(t *testing.T) {
 	term := b.elect()
 	b.look(term)
 	b.clock.advance(time.Minute)
-	says(t, b, "d1", "Region eu has not told how far it is; this leader has not heard of it yet", "all regions must hold")
+	says(t, b, "d1", "Region eu has not reported its progress; this leader has not heard from it yet", "all regions must hold")
 	b.must(raftfsm.TypePause, raftfsm.Pause{ID: "d1", Paused: true})
 	b.clock.advance(time.Minute)
 	says(t, b, "d1", "It was paused by tester 1m ago", "starling resume d1")
@@ -74,11 +74,11 @@ func TestAnswersUnderWay(t *testing.T) {
 		starling.MachineReport{Node: "m0", App: "web", State: starling.MachineStaged, FetchMS: 900, Bound: starling.BoundCache},
 		starling.MachineReport{Node: "m1", App: "web", State: starling.MachineFetching, FetchMS: 5000, Bound: starling.BoundPeerLink})
 	staging.look(term)
-	says(t, staging, "d1", "1 of 3 machines staged in us", "m1 (5s, bound by the links of peers)", "m0 (900ms, bound by the caches)")
+	says(t, staging, "d1", "1 of 3 machines staged in us", "m1 (5s, bound by its peer links)", "m0 (900ms, bound by the caches)")
 	staging.report(term, "web", starling.MachineStaged, "m0", "m1", "m2")
 	staging.look(term)
 	staging.look(term)
-	says(t, staging, "d1", "It waits for an approval", "role approver", "starling approve d1")
+	says(t, staging, "d1", "It has been waiting for approval", "approver or operator token", "starling approve d1")
 }
 
 // A region that is silent, one without caches: what ails them is said.
@@ -90,7 +90,7 @@ func TestAnswersOnWhatAilsARegion(t *testing.T) {
 	now := b.clock.Now()
 	c := &control.Deciding{View: b.fsm.View(), Obs: &control.Observations{Now: now}, Dep: d}
 	s := &control.AnswerInput{Nodes: []starling.Node{node("us", "s1", starling.RoleServer)}, Regions: func(r string) (starling.RegionStatus, bool) { st, ok := seen[r]; return st, ok }}
-	for region, want := range map[string]string{"us": "no live cache", "eu": "no live cache", "ap": "lost its quorum", "sa": "not heard of it"} {
+	for region, want := range map[string]string{"us": "no live cache", "eu": "no live cache", "ap": "lost quorum", "sa": "not heard from it"} {
 		if got := c.Ails(s, region, control.Report{At: now.Add(-12 * time.Second)}, region == "ap"); !strings.Contains(got, want) {
 			t.Errorf("%s: %q, want %q", region, got, want)
 		}

@@ -129,11 +129,11 @@ func (s *Server) ask(ctx context.Context, actor string, sub raftfsm.Submit) (*st
 	d, created, err := s.submit(ctx, actor, sub)
 	switch {
 	case errors.Is(err, raftnode.ErrServerTooOld) && sub.Ref != "":
-		return nil, false, fmt.Errorf("a branch or a tag can be deployed once every server is upgraded; name the commit by its full SHA until then: %w", err)
+		return nil, false, fmt.Errorf("deploying a branch or tag requires all servers to be upgraded; until then, use the commit's full SHA: %w", err)
 	case errors.Is(err, raftnode.ErrServerTooOld) && sub.SkipHooks:
-		return nil, false, fmt.Errorf("hooks can be skipped once every server is upgraded; until then remove them from the app file and deploy the earlier artifact: %w", err)
+		return nil, false, fmt.Errorf("skipping hooks requires all servers to be upgraded; until then, remove them from the app file and deploy the earlier artifact: %w", err)
 	case errors.Is(err, raftnode.ErrServerTooOld) && sub.AllowEmpty:
-		return nil, false, fmt.Errorf("an app can be taken from all its machines once every server is upgraded: %w", err)
+		return nil, false, fmt.Errorf("an app can be removed from all its machines once every server is upgraded: %w", err)
 	case err == nil && !created:
 		err = s.reused(s.cfg.FSM.View(), d, &sub)
 	}
@@ -224,7 +224,7 @@ func (s *Server) submit(ctx context.Context, actor string, sub raftfsm.Submit) (
 		}
 	}
 	if d == nil {
-		return nil, false, errors.New("submit: the state machine gave no deployment")
+		return nil, false, errors.New("submit: the state machine returned no deployment")
 	}
 	return d, res.Created, nil
 }

@@ -14,7 +14,7 @@ func (s *Server) serveBuildCache(w http.ResponseWriter, r *http.Request, c *call
 		return err
 	}
 	if saved.Deployment != r.PathValue("id") {
-		return starling.Invalidf("deployment", "is not that of the address")
+		return starling.Invalidf("deployment", "does not match the deployment in the URL")
 	}
 	if err := c.term.state.SavedCache(s.cfg.FSM.View(), c.Name, saved); err != nil {
 		return err

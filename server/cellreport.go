@@ -13,7 +13,7 @@ func (s *Server) serveCellReport(w http.ResponseWriter, r *http.Request, c *call
 		return err
 	}
 	if report.Relay.Name != c.Name {
-		return starling.Invalidf("relay.name", "%.80q is not %s, who reports", report.Relay.Name, c.Name)
+		return starling.Invalidf("relay.name", "%.80q does not match the reporting machine %s", report.Relay.Name, c.Name)
 	}
 	res, news, err := c.term.state.CellReport(s.cfg.FSM.View(), report, c.term.now())
 	if err != nil {

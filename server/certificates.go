@@ -26,7 +26,7 @@ func (s *Server) serveCertificates(w http.ResponseWriter, r *http.Request, c *ca
 		return err
 	}
 	if len(report.Expiries) > rpc.MaxExpiries {
-		return starling.Invalidf("expiries", "%d, more than %d", len(report.Expiries), rpc.MaxExpiries)
+		return starling.Invalidf("expiries", "%d exceeds the limit of %d", len(report.Expiries), rpc.MaxExpiries)
 	}
 	report.Expiries = slices.DeleteFunc(report.Expiries, func(e starling.Expiry) bool {
 		switch e.Kind { // what the caller can hold, and no more
@@ -50,11 +50,11 @@ func (s *Server) serveRenewMember(w http.ResponseWriter, r *http.Request, c *cal
 	}
 	switch {
 	case s.cfg.Renew == nil:
-		return fmt.Errorf("server %s has no renewal authority: %w", s.cfg.Name, starling.ErrUnavailable)
+		return fmt.Errorf("server %s has no renewal CA: %w", s.cfg.Name, starling.ErrUnavailable)
 	case control.HolderKind(s.cfg.FSM.View(), c.Name, c.Roles) != starling.HolderMember:
-		return fmt.Errorf("%w: only the certificates of caches and workers are renewed here, and %s has roles %v", starling.ErrForbidden, c.Name, c.Roles)
+		return fmt.Errorf("%w: only cache and worker certificates are renewed here, but %s has roles %v", starling.ErrForbidden, c.Name, c.Roles)
 	case !slices.ContainsFunc(s.cfg.Members.Members(), func(n starling.Node) bool { return n.Name == c.Name && n.Alive }):
-		return fmt.Errorf("%w: %s is no live member of region %s", starling.ErrForbidden, c.Name, s.cfg.Region)
+		return fmt.Errorf("%w: %s is not a live member of region %s", starling.ErrForbidden, c.Name, s.cfg.Region)
 	}
 	key, err := pki.ParseCSR(req.CSR)
 	if err != nil {
@@ -75,7 +75,7 @@ func (s *Server) Certificates() (*starling.CertificateStatus, error) {
 		return nil, fmt.Errorf("certificates: %w", starling.ErrNotLeader)
 	}
 	if now := t.now(); now.Before(t.state.Conf.Settled) || !t.state.Cells.Known(now) { // or all would seem to be away
-		return nil, fmt.Errorf("%w: the leader is new, and does not know yet who is there", starling.ErrUnavailable)
+		return nil, fmt.Errorf("%w: the leader was just elected and does not know the live members yet", starling.ErrUnavailable)
 	}
 	type alike struct {
 		starling.Holding

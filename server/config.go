@@ -211,7 +211,7 @@ func (c *Config) setDefaults() error {
 		c.CellMax = starling.MaxCellMachines
 	}
 	if c.CellMax < 2 || c.CellMax > starling.MaxCellMachines {
-		return starling.Invalidf("cells.max", "%d machines, want 2 to %d", c.CellMax, starling.MaxCellMachines)
+		return starling.Invalidf("cells.max", "%d machines, must be 2 to %d", c.CellMax, starling.MaxCellMachines)
 	}
 	if err := c.History.setDefaults(); err != nil {
 		return err

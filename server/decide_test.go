@@ -287,7 +287,7 @@ func TestDeadlineReasons(t *testing.T) {
 			b.app("web", nil)
 			b.submit("d1", "web", starling.Digest{})
 			return b.elect()
-		}, "deadline of 30m passed in phase queued: no worker was there to build it"},
+		}, "deadline of 30m passed in phase queued: no worker was available to build it"},
 		{"queued behind another", func(t *testing.T, b *bench) *term {
 			b.app("web", func(a *starling.App) { a.Deploy.Deadline = starling.Duration(2 * time.Hour) })
 			art := b.artifact("v1")

@@ -44,7 +44,7 @@ func (n *namedOnce) first(d starling.Distrust) bool {
 func (t *term) accuse(by string, all []starling.Distrust) {
 	for _, d := range plainDistrust(all) {
 		if t.named.first(d) {
-			t.s.cfg.Logger.Warn("a machine distrusts a source", "source", d.Node, "cache", d.Cache, "by", by, "reason", d.Reason)
+			t.s.cfg.Logger.Warn("machine reported an untrusted source", "source", d.Node, "cache", d.Cache, "by", by, "reason", d.Reason)
 		}
 	}
 }

@@ -47,11 +47,11 @@ func (s *Server) cellMember(ctx context.Context, name string) (rpc.CellMember, e
 // askCell asks those who report for a cell, one after the other, those first who see the machine.
 func (t *term) askCell(ctx context.Context, m *starling.Machine) (rpc.CellMember, error) {
 	if t.s.toCells == nil {
-		return rpc.CellMember{}, fmt.Errorf("server %s cannot ask machines: %w", t.s.cfg.Name, starling.ErrUnavailable)
+		return rpc.CellMember{}, fmt.Errorf("server %s cannot query machines: %w", t.s.cfg.Name, starling.ErrUnavailable)
 	}
 	relays := t.state.Cells.RelaysFor(m, t.now())
 	if len(relays) == 0 {
-		return rpc.CellMember{}, fmt.Errorf("cell %s of machine %s is silent: %w", m.Cell, m.Name, starling.ErrUnavailable)
+		return rpc.CellMember{}, fmt.Errorf("cell %s of machine %s is not reporting: %w", m.Cell, m.Name, starling.ErrUnavailable)
 	}
 	var errs []error
 	for _, relay := range relays {
@@ -62,7 +62,7 @@ func (t *term) askCell(ctx context.Context, m *starling.Machine) (rpc.CellMember
 		if err == nil {
 			return member, nil
 		}
-		errs = append(errs, fmt.Errorf("machine %s, asked after %s: %w", relay.Name, m.Name, err))
+		errs = append(errs, fmt.Errorf("query machine %s about %s: %w", relay.Name, m.Name, err))
 	}
 	return rpc.CellMember{}, errors.Join(errs...)
 }
@@ -89,7 +89,7 @@ func (s *Server) DeploymentCells(ctx context.Context, id, region string) ([]star
 		return nil, fmt.Errorf("deployment %.80q: %w", id, starling.ErrNotFound)
 	}
 	if region != "" && !control.TakesPart(d, region) {
-		return nil, fmt.Errorf("region %.80q does not take part in deployment %s: %w", region, d.ID, starling.ErrNotFound)
+		return nil, fmt.Errorf("region %.80q is not part of deployment %s: %w", region, d.ID, starling.ErrNotFound)
 	}
 	parts := make([][]starling.CellProgress, len(d.Regions))
 	errs := make([]error, len(d.Regions))

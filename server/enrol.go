@@ -107,7 +107,7 @@ func (s *Server) enrol(r *http.Request) (*rpc.EnrolResponse, error) {
 	case s.enrolling <- struct{}{}:
 		defer func() { <-s.enrolling }()
 	case <-turn.C:
-		return nil, &starling.BusyError{What: "too many machines enrol at this server", After: 2*enrolQueueWithin + rand.N(4*enrolQueueWithin)}
+		return nil, &starling.BusyError{What: "too many machines are enrolling at this server", After: 2*enrolQueueWithin + rand.N(4*enrolQueueWithin)}
 	case <-ctx.Done():
 		return nil, fmt.Errorf("enrol: %w", starling.ErrUnavailable)
 	}
@@ -170,7 +170,7 @@ func sameTime(machine, server time.Time, name string) error {
 	if off < 0 {
 		word = "behind"
 	}
-	return fmt.Errorf("%w: this machine's says %s, that of server %s says %s: it is %s %s, and %s is allowed; set the wrong one, and start again",
+	return fmt.Errorf("%w: this machine's clock reads %s, server %s reads %s: it is %s %s, and the limit is %s; correct the wrong clock and restart",
 		starling.ErrClock, machine.UTC().Format(time.RFC3339), name, server.UTC().Format(time.RFC3339), off.Abs().Round(time.Second), word, rpc.MaxClockOff)
 }
 
@@ -250,7 +250,7 @@ func (s *Server) serveRenew(w http.ResponseWriter, r *http.Request, c *caller) e
 
 func (s *Server) renew(req *rpc.RenewRequest, c *caller) (*rpc.RenewResponse, error) {
 	if s.cfg.Enrolment == nil {
-		return nil, fmt.Errorf("server %s has no enrolment authority to renew with: %w", s.cfg.Name, starling.ErrUnavailable)
+		return nil, fmt.Errorf("server %s has no enrolment CA to renew certificates with: %w", s.cfg.Name, starling.ErrUnavailable)
 	}
 	key, err := pki.ParseCSR(req.CSR)
 	if err != nil {
@@ -259,13 +259,13 @@ func (s *Server) renew(req *rpc.RenewRequest, c *caller) (*rpc.RenewResponse, er
 	m, ok := s.cfg.FSM.View().Machine(c.Name)
 	switch {
 	case !slices.Equal(c.Roles, []starling.Role{starling.RoleMachine}), ok && m.Key.IsZero():
-		return nil, fmt.Errorf("%w: the certificate of %s was made by hand: make the next with `starling tls cert create`", starling.ErrForbidden, c)
+		return nil, fmt.Errorf("%w: the certificate of %s was made by hand: create a new one with `starling tls cert create`", starling.ErrForbidden, c)
 	case !ok:
-		return nil, fmt.Errorf("%w: machine %s was removed from region %s: enrol it anew", starling.ErrForbidden, c.Name, s.cfg.Region)
+		return nil, fmt.Errorf("%w: machine %s was removed from region %s: enrol it again", starling.ErrForbidden, c.Name, s.cfg.Region)
 	case m.Standing == starling.StandingRevoked:
 		return nil, fmt.Errorf("%w: machine %s was revoked", starling.ErrForbidden, c.Name)
 	case m.Key != pki.KeyDigest(key):
-		return nil, fmt.Errorf("%w: machine %s enrolled with another key", starling.ErrForbidden, c.Name)
+		return nil, fmt.Errorf("%w: machine %s enrolled with a different key", starling.ErrForbidden, c.Name)
 	}
 	cert, err := s.cfg.Enrolment.sign(c.Name, key, m.Ephemeral(), s.cfg.Now())
 	if err != nil {

@@ -81,8 +81,8 @@ func (s *Server) checkFamily(ctx context.Context, app *starling.App) error {
 	}
 	others := slices.DeleteFunc(family, func(a *starling.App) bool { return a.Name == app.Name })
 	if twin, err := others.In(e.Name); err == nil {
-		return starling.Advise(fmt.Errorf("%w: environment %s of %s is app %s already", starling.ErrConflict, e.Name, e.Family, twin.Name),
-			"leave keep_name as it was, or first: starling app delete %s", twin.Name)
+		return starling.Advise(fmt.Errorf("%w: environment %s of %s already exists as app %s", starling.ErrConflict, e.Name, e.Family, twin.Name),
+			"leave keep_name unchanged, or first run: starling app delete %s", twin.Name)
 	}
 	if len(others) >= starling.MaxEnvironments {
 		return fmt.Errorf("%w: %s has %d environments: delete one", starling.ErrConflict, e.Family, len(others))

@@ -39,7 +39,7 @@ func (s *Server) prune(ctx context.Context, actor string, machines []*starling.M
 // RemoveMachines implements httpapi.Backend.
 func (s *Server) RemoveMachines(ctx context.Context, actor string, r starling.NodeRemoval) ([]string, error) {
 	if r.Selector == "" {
-		return nil, starling.Invalidf("selector", "is missing: use `region == %s` for all machines that are gone", s.cfg.Region)
+		return nil, starling.Invalidf("selector", "is required: use `region == %s` to select all machines that are gone", s.cfg.Region)
 	}
 	selector, err := starling.ParseSelector(r.Selector)
 	if err != nil {

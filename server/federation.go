@@ -70,9 +70,9 @@ func (t *term) pull(ctx context.Context, region string, client *rpc.Client) erro
 		if (err == nil) != up {
 			up = err == nil
 			if up {
-				t.s.cfg.Logger.Info("a region answers again", "other", region)
+				t.s.cfg.Logger.Info("region is reachable again", "other", region)
 			} else {
-				t.s.cfg.Logger.Warn("a region does not answer", "other", region, "err", err)
+				t.s.cfg.Logger.Warn("region is unreachable", "other", region, "err", err)
 			}
 		}
 		if err != nil {
@@ -95,7 +95,7 @@ func (t *term) pullOnce(ctx context.Context, region string, client *rpc.Client, 
 		return 0, err
 	}
 	if batch.Mirror.Home != region || batch.Directory.Region != region {
-		return 0, fmt.Errorf("region %s answered as %.80q: %w", region, batch.Mirror.Home, starling.ErrForbidden)
+		return 0, fmt.Errorf("region %s identified itself as %.80q: %w", region, batch.Mirror.Home, starling.ErrForbidden)
 	}
 	t.state.Election.Heard(t.s.cfg.FSM.View(), region, batch.Standing, t.now())
 	news, worth := t.state.Learn(batch, cursor, t.now())

@@ -193,7 +193,7 @@ func (s *Server) cellOf(ctx context.Context, machine, name string) (at raftfsm.V
 		return ok
 	}
 	if !found(s.cfg.FSM.View()) && !s.waitView(ctx, route.MirrorWait, found) {
-		return at, nil, fmt.Errorf("machine %s is not of cell %.80q: it must register again: %w", machine, name, starling.ErrFenced)
+		return at, nil, fmt.Errorf("machine %s is not in cell %.80q and must register again: %w", machine, name, starling.ErrFenced)
 	}
 	return at, cell, nil
 }

@@ -28,7 +28,7 @@ func (s *Server) feedGoals(ctx context.Context) error {
 		if v.Index() > 0 && (changed || unsigned || lead != lastLeader) {
 			edition, signed, err := s.signFeed(index, lead, &now)
 			if unsigned = err != nil; unsigned {
-				s.cfg.Logger.Error("cannot publish new goals to machines; they keep their last ones", "err", err)
+				s.cfg.Logger.Error("cannot publish new goals to machines; they keep their previous goals", "err", err)
 			} else {
 				log = log.Next(index, signed)
 				s.feed.set(edition, signed, log)

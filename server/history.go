@@ -57,11 +57,11 @@ func (h *History) setDefaults() error {
 func (h *History) Check() error {
 	switch {
 	case h.Keep < 0 || h.Keep > MaxHistoryKeep:
-		return starling.Invalidf("server.history.keep", "%d is not within 1 and %d", h.Keep, MaxHistoryKeep)
+		return starling.Invalidf("server.history.keep", "%d is not between 1 and %d", h.Keep, MaxHistoryKeep)
 	case h.MaxAge < 0 || h.MaxAge > 0 && h.MaxAge < time.Hour:
-		return starling.Invalidf("server.history.max_age", "%s is under an hour", h.MaxAge)
+		return starling.Invalidf("server.history.max_age", "%s is less than an hour", h.MaxAge)
 	case h.Recent < 0 || h.Recent > MaxHistoryRecent:
-		return starling.Invalidf("server.history.recent", "%d is not within 1 and %d", h.Recent, MaxHistoryRecent)
+		return starling.Invalidf("server.history.recent", "%d is not between 1 and %d", h.Recent, MaxHistoryRecent)
 	}
 	return nil
 }
@@ -178,7 +178,7 @@ func unpack(s *raftfsm.Segment, lines map[int]bool) (map[int]*starling.Deploymen
 		out[n] = d
 	}
 	if len(out) < len(lines) {
-		return nil, fmt.Errorf("segment %d of %s ends too early: %w: %w", s.Seq, s.Home, starling.ErrCorrupt, in.Err())
+		return nil, fmt.Errorf("segment %d of %s is truncated: %w: %w", s.Seq, s.Home, starling.ErrCorrupt, in.Err())
 	}
 	return out, nil
 }
@@ -240,12 +240,12 @@ func submittedLongAgo(l raftfsm.Listed, idempotencyKey string) (*starling.Deploy
 	ds, err := records([]raftfsm.Listed{l})
 	if err != nil {
 		// Not as ErrCorrupt: that would tell the client to send better bytes.
-		return nil, fmt.Errorf("submit: deployment %s has this idempotency key and cannot be read: %v", l.Head.ID, err)
+		return nil, fmt.Errorf("submit: deployment %s has this idempotency key but cannot be read: %v", l.Head.ID, err)
 	}
 	if d := ds[0]; d.IdempotencyKey == idempotencyKey {
 		return d, nil
 	}
-	return nil, fmt.Errorf("%w: this idempotency key has the same hash as that of deployment %s: use another", starling.ErrConflict, l.Head.ID)
+	return nil, fmt.Errorf("%w: this idempotency key has the same hash as the key of deployment %s: use a different key", starling.ErrConflict, l.Head.ID)
 }
 
 func (s *Server) Deployments(f starling.DeploymentFilter) []*starling.Deployment {

@@ -146,7 +146,7 @@ func (s *Server) elsewhere(c *caller, id string, call *rpc.HookCall) (home strin
 	case !ok:
 		return "", fmt.Errorf("deployment %.80q: %w", id, starling.ErrNotFound)
 	case foreign && d.Home != s.cfg.Region:
-		return "", fmt.Errorf("the home of deployment %s is %s: %w", id, d.Home, starling.ErrFenced)
+		return "", fmt.Errorf("the home region of deployment %s is %s: %w", id, d.Home, starling.ErrFenced)
 	}
 	if !foreign {
 		call.Worker = c.Name
@@ -168,7 +168,7 @@ func (s *Server) leasedHook(c *caller, id string, call rpc.HookCall) (*starling.
 	case h == nil:
 		return nil, fmt.Errorf("hook %.80q of deployment %s: %w", call.Hook, id, starling.ErrFenced)
 	case h.State != starling.HookRunning || call.Lease == 0 || h.Lease != call.Lease:
-		return nil, fmt.Errorf("lease %d of hook %s of deployment %s is over: it is %s: %w", call.Lease, call.Hook, id, h.State, starling.ErrFenced)
+		return nil, fmt.Errorf("lease %d on hook %s of deployment %s has ended: the hook is %s: %w", call.Lease, call.Hook, id, h.State, starling.ErrFenced)
 	case h.Region != c.Region || strings.TrimSuffix(h.Worker, hookSlot) != call.Worker:
 		return nil, fmt.Errorf("hook %s is leased to %s of region %s: %w", call.Hook, h.Worker, h.Region, starling.ErrForbidden)
 	default:
@@ -205,7 +205,7 @@ func (s *Server) serveHookLog(w http.ResponseWriter, r *http.Request, c *caller)
 		return err
 	}
 	if len(req.Data) > rpc.MaxLogPostBytes {
-		return starling.Invalidf("data", "%d bytes, more than %d", len(req.Data), rpc.MaxLogPostBytes)
+		return starling.Invalidf("data", "%d bytes exceed the limit of %d", len(req.Data), rpc.MaxLogPostBytes)
 	}
 	id := r.PathValue("id")
 	home, err := s.elsewhere(c, id, &req.HookCall)
@@ -234,7 +234,7 @@ func (s *Server) serveHookEnd(w http.ResponseWriter, r *http.Request, c *caller)
 		return err
 	}
 	if len(req.Output) > 2*starling.MaxHookLogBytes {
-		return starling.Invalidf("output", "%d bytes, more than %d", len(req.Output), 2*starling.MaxHookLogBytes)
+		return starling.Invalidf("output", "%d bytes exceed the limit of %d", len(req.Output), 2*starling.MaxHookLogBytes)
 	}
 	id := r.PathValue("id")
 	home, err := s.elsewhere(c, id, &req.HookCall)

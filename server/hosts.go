@@ -37,7 +37,7 @@ type HostJoins struct {
 
 func (s *Server) checkPrivileged(k *starling.JoinToken) error {
 	if k.Privileged() && !s.cfg.HostJoins.Privileged {
-		return fmt.Errorf("%w: server %s lets only machines join: set server.host_joins on all servers", starling.ErrForbidden, s.cfg.Name)
+		return fmt.Errorf("%w: server %s only allows machines to join: set server.host_joins on all servers", starling.ErrForbidden, s.cfg.Name)
 	}
 	return nil
 }
@@ -62,7 +62,7 @@ func (s *Server) provenToken(ctx context.Context, text string) (*starling.JoinTo
 func (s *Server) probe(r *http.Request, ports []portcheck.Port) (rpc.ProbeResponse, error) {
 	host, _, err := net.SplitHostPort(r.RemoteAddr)
 	if err != nil || len(ports) > portcheck.MaxPorts {
-		return rpc.ProbeResponse{}, starling.Invalidf("ports", "want %d at most, from a caller with an address", portcheck.MaxPorts)
+		return rpc.ProbeResponse{}, starling.Invalidf("ports", "must be at most %d, and the caller must have an address", portcheck.MaxPorts)
 	}
 	closed := portcheck.Probe(r.Context(), host, ports)
 	return rpc.ProbeResponse{SeenAs: host, Closed: closed, Now: s.cfg.Now()}, nil
@@ -112,7 +112,7 @@ func (s *Server) joinHost(r *http.Request) (any, error) {
 	roles := starling.MemberRoles(k.Roles)
 	res := rpc.JoinHostResponse{Region: s.cfg.Region, Servers: s.ownServers(), Sealed: k.Sealed}
 	if s.cfg.HostJoins.Files == nil {
-		return nil, fmt.Errorf("server %s lets no hosts join: %w", s.cfg.Name, starling.ErrForbidden)
+		return nil, fmt.Errorf("server %s does not allow hosts to join: %w", s.cfg.Name, starling.ErrForbidden)
 	}
 	if res.Files, err = s.cfg.HostJoins.Files(roles); err != nil || !k.Privileged() {
 		return res, err

@@ -28,7 +28,7 @@ func (s *Server) source(name string) (*promquery.Source, error) {
 		all = *p
 	}
 	if all[name] == nil {
-		return nil, fmt.Errorf("the agent file of server %s has no block prometheus %q; it has %s", s.cfg.Name, name, control.Named(slices.Sorted(maps.Keys(all)), "none"))
+		return nil, fmt.Errorf("the agent file of server %s has no prometheus block %q; available: %s", s.cfg.Name, name, control.Named(slices.Sorted(maps.Keys(all)), "none"))
 	}
 	return all[name], nil
 }

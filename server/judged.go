@@ -49,7 +49,7 @@ func (s *Server) checkMetrics(ctx context.Context, app starling.App) error {
 	for i, r := range s.tryMetrics(ctx, &app, names) {
 		field := "deploy.strategy.metric." + names[i]
 		if _, err := s.source(app.Deploy.Strategy.Metrics[names[i]].Source); err != nil {
-			return starling.WithHint(field+".source", "name one that it has, or have an operator add this one to every server", "%v", err)
+			return starling.WithHint(field+".source", "use a configured source, or ask an operator to add this one to every server", "%v", err)
 		}
 		if errors.Is(r.Err, promquery.ErrQuery) {
 			return starling.WithHint(field+".query", "try it in Prometheus, with "+control.OfApp(app.Name)+" for $machines", "%v", r.Err)
@@ -67,11 +67,11 @@ func (s *Server) regionsKeep(ctx context.Context, app, block string) error {
 	for _, region := range slices.DeleteFunc(s.otherRegions(v), v.Lost) {
 		switch w, err := askOfMove(ctx, s, region, (*rpc.Client).Whereabouts, rpc.MoveAsk{App: app}); {
 		case errors.Is(err, starling.ErrNotFound): // the route
-			return fmt.Errorf("%w: region %s knows no %ss: upgrade its servers first", starling.ErrConflict, region, block)
+			return fmt.Errorf("%w: region %s does not support %ss: upgrade its servers first", starling.ErrConflict, region, block)
 		case err != nil:
-			return fmt.Errorf("%w: before an app gets its first %s, every region must say that it is upgraded: region %s: %v", starling.ErrConflict, block, region, err)
+			return fmt.Errorf("%w: before an app gets its first %s, every region must confirm that it is upgraded: region %s: %v", starling.ErrConflict, block, region, err)
 		case w.Old != "":
-			return fmt.Errorf("%w: server %s of region %s knows no %ss: upgrade it first", starling.ErrConflict, w.Old, region, block)
+			return fmt.Errorf("%w: server %s in region %s does not support %ss: upgrade it first", starling.ErrConflict, w.Old, region, block)
 		}
 	}
 	return nil
@@ -101,7 +101,7 @@ func (s *Server) planMetrics(ctx context.Context, v raftfsm.View, d *starling.De
 		case r.Err != nil:
 			p.Warnings = append(p.Warnings, fmt.Sprintf("metric %s: Prometheus: %v", applied[i], r.Err))
 		case runs && !slices.ContainsFunc(r.New, func(s starling.Sample) bool { return !math.IsNaN(s.Value) }):
-			p.Warnings = append(p.Warnings, fmt.Sprintf("metric %s has no data of the release that runs: is there traffic, and are there series with %s?", applied[i], control.OfApp(d.App)))
+			p.Warnings = append(p.Warnings, fmt.Sprintf("metric %s has no data for the running release: check that there is traffic and that series with %s exist", applied[i], control.OfApp(d.App)))
 		}
 	}
 }
@@ -112,11 +112,11 @@ func (s *Server) ignoreMetrics(ctx context.Context, actor, id string, a starling
 	case reason == "":
 		return nil
 	case a != starling.ActionResume: // others take a lesser right
-		return starling.Invalidf("ignore_metrics", "goes with resume only")
+		return starling.Invalidf("ignore_metrics", "is only valid with resume")
 	case strings.TrimSpace(reason) == "" || len(reason) > starling.MaxReasonBytes:
-		return starling.Invalidf("ignore_metrics", "want a reason of 1 to %d bytes", starling.MaxReasonBytes)
+		return starling.Invalidf("ignore_metrics", "requires a reason of 1 to %d bytes", starling.MaxReasonBytes)
 	case !ok || len(d.Spec.Deploy.Strategy.Metrics) == 0:
-		return fmt.Errorf("%w: no metric judges deployment %.80q", starling.ErrConflict, id)
+		return fmt.Errorf("%w: deployment %.80q has no canary analysis metrics", starling.ErrConflict, id)
 	}
 	_, err := s.propose(ctx, actor, raftfsm.TypeIgnoreMetrics, raftfsm.IgnoreMetrics{ID: id, Reason: reason})
 	return err

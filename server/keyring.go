@@ -31,7 +31,7 @@ func (s *Server) ChangeKeyring(ctx context.Context, actor string, c starling.Key
 		return nil, errNoKeyring
 	}
 	if !s.rekeying.TryLock() {
-		return nil, fmt.Errorf("%w: another change of the keyring is under way", starling.ErrConflict)
+		return nil, fmt.Errorf("%w: another keyring change is in progress", starling.ErrConflict)
 	}
 	defer s.rekeying.Unlock()
 	ctx = context.WithoutCancel(ctx) // a caller who goes away leaves no step half done; each proposal has its bound
@@ -47,7 +47,7 @@ func (s *Server) ChangeKeyring(ctx context.Context, actor string, c starling.Key
 	s.cfg.Logger.Info("changed the gossip keyring", "step", c.Step, "actor", actor)
 	if c.Step == starling.KeyUse {
 		if err := s.followKey(ctx, actor); err != nil {
-			return nil, fmt.Errorf("the key is in use, but cells and secrets may not have followed: repeat the command: %w", err)
+			return nil, fmt.Errorf("the key is in use, but cells and secrets may not have switched to it: run the command again: %w", err)
 		}
 	}
 	return s.cfg.Keys.Keyring()

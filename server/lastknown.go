@@ -13,7 +13,7 @@ import (
 // phase as it last heard of it, and whether anybody is there to know more.
 func (s *Server) lastKnown(d *starling.Deployment) []string {
 	return []string{
-		fmt.Sprintf("It was %s since %s when server %s of region %s last heard of it; it may have gone on.",
+		fmt.Sprintf("It had been %s since %s when server %s in region %s last received an update; it may have progressed.",
 			strings.ReplaceAll(string(d.Phase), "_", " "), d.PhaseAt.UTC().Format(time.DateTime+" UTC"), s.cfg.Name, s.cfg.Region),
 		s.whoLeads(d.Home),
 	}
@@ -23,10 +23,10 @@ func (s *Server) lastKnown(d *starling.Deployment) []string {
 // what it takes to have one again.
 func (s *Server) whoLeads(region string) string {
 	if region != s.cfg.Region {
-		return fmt.Sprintf("Its home is region %s, which this server asks in vain for its leader, or was not to ask (?stale): it has lost its quorum, or the way to it is cut. `starling region show %s` at one of its servers says more.", region, region)
+		return fmt.Sprintf("Its home is region %s, whose leader this server could not reach or was told not to query (?stale): the region has lost quorum or is unreachable. For details, run `starling region show %s` against one of its servers.", region, region)
 	}
 	if p, ok := s.cfg.Raft.Leader(); ok {
-		return fmt.Sprintf("Region %s is led by server %s, which knows what it waits for.", region, p.Name)
+		return fmt.Sprintf("The leader of region %s is server %s, which knows what the deployment is waiting for.", region, p.Name)
 	}
 	since := "since server " + s.cfg.Name + " started"
 	if silent := s.cfg.Raft.PeerStats().LastContact; silent >= 0 {
@@ -36,7 +36,7 @@ func (s *Server) whoLeads(region string) string {
 	if alive, voters := s.votersAlive(); voters > 0 {
 		text += fmt.Sprintf("; servers alive: %d of %d, and %d are needed", alive, voters, voters/2+1)
 	}
-	return text + ". Nothing begins until it has one; machines go on with the goal that they have."
+	return text + ". Nothing starts until a leader is elected; machines keep their current goal."
 }
 
 // votersAlive counts the servers that vote, and those that gossip sees; 0 of 0 if Raft does

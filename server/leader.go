@@ -119,12 +119,12 @@ func (s *Server) runTerm(ctx context.Context, changed <-chan struct{}) error {
 	g.Go(func() error { return t.federate(ctx) })
 	g.Go(func() error { return t.succeed(ctx) })
 	g.Go(func() error { return t.keepHistory(ctx) })
-	g.Go(func() error { return t.chore(ctx, "cannot delete what exceeds a quota; retrying", t.keepQuotas) })
+	g.Go(func() error { return t.chore(ctx, "cannot delete data that exceeds a quota; retrying", t.keepQuotas) })
 	g.Go(func() error {
 		sweep := func(ctx context.Context) error { return s.Artifacts.Sweep(ctx, t.actor(), t.now) }
-		return t.chore(ctx, "the caches still hold something that was deleted; retrying", sweep)
+		return t.chore(ctx, "the caches still hold deleted data; retrying", sweep)
 	})
-	g.Go(func() error { return t.chore(ctx, "an app cannot move here yet; retrying", t.welcome) })
+	g.Go(func() error { return t.chore(ctx, "cannot move an app to this region yet; retrying", t.welcome) })
 	g.Go(func() error { return t.chore(ctx, "cannot remove ephemeral machines; retrying", t.removeExpired) })
 	g.Go(func() error { return t.keepLogs(ctx) })
 	g.Go(func() error { return t.sinks.Run(ctx) })

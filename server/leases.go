@@ -123,7 +123,7 @@ func (s *Server) serveLease(w http.ResponseWriter, r *http.Request, c *caller) e
 		return starling.Invalidf("slot", "slot %d with %d jobs is out of bounds", req.Slot, len(req.Holding))
 	}
 	if len(req.Caches) > rpc.MaxBuildCaches {
-		return starling.Invalidf("caches", "%d, more than %d", len(req.Caches), rpc.MaxBuildCaches)
+		return starling.Invalidf("caches", "%d exceeds the limit of %d", len(req.Caches), rpc.MaxBuildCaches)
 	}
 	c.term.unsandboxed.hear(c.Name, req.Unsandboxed)
 	s.hearCaches(c, req.Caches)
@@ -186,7 +186,7 @@ func (s *Server) serveJobLog(w http.ResponseWriter, r *http.Request, c *caller) 
 		return err
 	}
 	if len(req.Data) > rpc.MaxLogPostBytes {
-		return starling.Invalidf("data", "%d bytes, more than %d", len(req.Data), rpc.MaxLogPostBytes)
+		return starling.Invalidf("data", "%d bytes exceed the limit of %d", len(req.Data), rpc.MaxLogPostBytes)
 	}
 	d, err := c.term.state.Leased(s.cfg.FSM.View(), c.Name, r.PathValue("id"), req.Lease)
 	if err != nil {
@@ -234,7 +234,7 @@ func (s *Server) checkBuilt(ctx context.Context, artifact starling.Digest) error
 	_, err := s.Artifacts.LocalManifest(ctx, artifact)
 	switch {
 	case errors.Is(err, starling.ErrNotFound):
-		return starling.Invalidf("artifact.digest", "the region's caches lack the manifest of %s", artifact)
+		return starling.Invalidf("artifact.digest", "the region's caches do not have the manifest of %s", artifact)
 	case errors.Is(err, starling.ErrCorrupt):
 		return starling.Invalidf("artifact.digest", "%v", err)
 	case err != nil:

@@ -17,11 +17,11 @@ func newLinkMetrics() linkMetrics {
 		return prometheus.NewDesc(name, help+"; from the leader only.", []string{"peer_region"}, nil)
 	}
 	return linkMetrics{
-		rtt:         desc("starling_link_round_trip_seconds", "Mean round trip between this region's caches and another region's"),
+		rtt:         desc("starling_link_round_trip_seconds", "Mean round-trip time between this region's caches and another region's"),
 		loss:        desc("starling_link_loss_ratio", "Fraction of packets lost on the link from another region"),
 		throughput:  desc("starling_link_throughput_bytes_per_second", "Rate of the current or last sustained transfer from another region, 0 before the first"),
 		connections: desc("starling_link_connections", "Connections over which this region's caches fetch from another region"),
-		active:      desc("starling_link_active", "1 while this region's caches fetch from another region"),
+		active:      desc("starling_link_active", "1 while this region's caches are fetching from another region"),
 	}
 }
 

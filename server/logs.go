@@ -44,7 +44,7 @@ func (s *Server) pieces(id string) (v raftfsm.View, d *starling.Deployment, all 
 		return v, nil, nil, nil, fmt.Errorf("deployment %.80q: %w", id, starling.ErrNotFound)
 	}
 	if v.LogDeleted(d) {
-		return v, nil, nil, nil, fmt.Errorf("%w: the log of deployment %s was deleted by the quota of app %s", starling.ErrNotFound, id, d.App)
+		return v, nil, nil, nil, fmt.Errorf("%w: the log of deployment %s was deleted to meet the quota of app %s", starling.ErrNotFound, id, d.App)
 	}
 	var live []control.LiveCopy
 	if t, _ := s.leading(); t != nil && d.Home == s.cfg.Region {
@@ -96,7 +96,7 @@ func (s *Server) chunkAfter(ctx context.Context, p *control.LogPiece, seen int64
 	c := starling.LogChunk{Section: p.Name, Offset: seen}
 	if p.Stored.IsZero() && p.Ended && len(p.Live) == 0 {
 		if seen == 0 {
-			c.Lost = "was lost with the worker and the leader that had it"
+			c.Lost = "was lost when its worker and the leader became unavailable"
 		}
 		return c, nil
 	}

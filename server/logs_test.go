@@ -134,7 +134,7 @@ func TestALogThatNobodyHasIsSaidToBeLost(t *testing.T) {
 	if _, err := b.server.Act(t.Context(), "ann", "d1", starling.ActionCancel, starling.ActionOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	if _, lost, done := readAll(t, b.server, "d1", starling.LogPlace{}); !strings.Contains(lost, "lost with the worker") || !done {
+	if _, lost, done := readAll(t, b.server, "d1", starling.LogPlace{}); !strings.Contains(lost, "lost when its worker") || !done {
 		t.Errorf("lost %q, done %v", lost, done)
 	}
 }

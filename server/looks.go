@@ -65,7 +65,7 @@ func (s *Server) builtApp(name string) (*starling.App, error) {
 // lookAt has a worker look at an app's repository.
 func (t *term) lookAt(ctx context.Context, app *starling.App, q rpc.Look) (*starling.Repository, error) {
 	if t.state.LiveWorkers() == 0 {
-		return nil, starling.Advise(fmt.Errorf("%w: region %s has no live worker to read the repository", starling.ErrConflict, app.Home), "start an agent with the role worker")
+		return nil, starling.Advise(fmt.Errorf("%w: region %s has no live worker to read the repository", starling.ErrConflict, app.Home), "start an agent with the worker role")
 	}
 	ctx, cancel := t.s.whileLeading(ctx, t)
 	defer cancel()
@@ -75,7 +75,7 @@ func (t *term) lookAt(ctx context.Context, app *starling.App, q rpc.Look) (*star
 		return nil, err
 	}
 	if r.Problem != "" {
-		return nil, starling.Advise(fmt.Errorf("%w: %s", starling.ErrConflict, starling.Clip(starling.MaskURLs(r.Problem), starling.MaxReasonBytes)), "check the name, and the source of app %s", app.Name)
+		return nil, starling.Advise(fmt.Errorf("%w: %s", starling.ErrConflict, starling.Clip(starling.MaskURLs(r.Problem), starling.MaxReasonBytes)), "check the name and the source of app %s", app.Name)
 	}
 	found := r.Plain()
 	t.subjects.keep(q.Git, found.Commits)
@@ -86,7 +86,7 @@ func (b *lookBoard) ask(ctx context.Context, l *openLook) (rpc.LookResult, error
 	defer b.withdraw(l)
 	for range lookOffers {
 		if !b.offer(l) {
-			return rpc.LookResult{}, &starling.BusyError{What: "too many questions about repositories wait for workers"}
+			return rpc.LookResult{}, &starling.BusyError{What: "too many repository lookups are waiting for workers"}
 		}
 		select {
 		case r := <-l.result:
@@ -96,8 +96,8 @@ func (b *lookBoard) ask(ctx context.Context, l *openLook) (rpc.LookResult, error
 			return rpc.LookResult{}, fmt.Errorf("%w: %w", starling.ErrUnavailable, context.Cause(ctx))
 		}
 	}
-	return rpc.LookResult{}, starling.Advise(fmt.Errorf("%w: no worker has read the repository within %s", starling.ErrConflict, lookOffers*offerEvery),
-		"ask again: a first fetch may take longer, and goes on; workers of an older version never answer")
+	return rpc.LookResult{}, starling.Advise(fmt.Errorf("%w: no worker read the repository within %s", starling.ErrConflict, lookOffers*offerEvery),
+		"try again: the first fetch can take longer and continues in the background; workers on an older version never respond")
 }
 
 // offer lets one more worker take a look; false: there is no room for it.

@@ -39,7 +39,7 @@ func (t *term) arrive(ctx context.Context, a *starling.App) (err error) {
 			return err
 		}
 		if w.Move != a.Upkeep.Move { // it could still take the app over with its old home
-			return fmt.Errorf("region %s has not heard of the move", region)
+			return fmt.Errorf("region %s is not aware of the move", region)
 		}
 	}
 	arrival := raftfsm.AppArrive{App: a.Name, Epoch: a.Upkeep.Move.Epoch}
@@ -54,7 +54,7 @@ func (t *term) arrive(ctx context.Context, a *starling.App) (err error) {
 	if _, err := t.s.propose(ctx, t.actor(), raftfsm.TypeAppArrive, arrival); err != nil {
 		return err
 	}
-	t.s.cfg.Logger.Info("an app has moved here", "app", a.Name, "from", a.Home, "epoch", arrival.Epoch)
+	t.s.cfg.Logger.Info("app moved to this region", "app", a.Name, "from", a.Home, "epoch", arrival.Epoch)
 	return nil
 }
 
@@ -92,7 +92,7 @@ func (t *term) fetchWebhooks(ctx context.Context, a *starling.App) error {
 		}
 		_, err := t.s.propose(ctx, t.actor(), raftfsm.TypeWebhookCreate, raftfsm.WebhookCreate{Webhook: h.Webhook})
 		if errors.Is(err, starling.ErrConflict) {
-			t.s.cfg.Logger.Info("a webhook is not copied with its app", "app", a.Name, "err", err)
+			t.s.cfg.Logger.Info("webhook was not copied with its app", "app", a.Name, "err", err)
 		} else if err != nil {
 			return err
 		}
@@ -109,13 +109,13 @@ func (t *term) fetchHistory(ctx context.Context, a *starling.App) error {
 			return err
 		}
 		if !t.s.waitView(ctx, importRoomWithin, room) {
-			return errors.New("the archive of deployments takes no more: lower server.history.keep")
+			return errors.New("the deployment archive is full: lower server.history.keep")
 		}
 		if _, err := t.s.propose(ctx, t.actor(), raftfsm.TypeHistoryImport, raftfsm.HistoryImport{App: a.Name, Epoch: a.Upkeep.Move.Epoch, Deployments: page}); err != nil {
 			return err
 		}
 		if err := t.fetchLogs(ctx, a, page[:min(len(page), logs)]); err != nil { // caches may lose logs at any time: no app waits for them
-			t.s.cfg.Logger.Warn("logs of builds do not move with their app", "app", a.Name, "err", err)
+			t.s.cfg.Logger.Warn("failed to move build logs with their app", "app", a.Name, "err", err)
 		}
 		q.Before, logs = page[len(page)-1].ID, max(0, logs-len(page))
 	}

@@ -30,9 +30,9 @@ func (s *Server) MoveApp(ctx context.Context, actor, name, to string) error {
 	case cmp.Or(a.Upkeep.Move.To, a.Home) == to:
 		return nil
 	case a.Moving():
-		return fmt.Errorf("%w: app %s is moving to %s: await that", starling.ErrConflict, name, a.Upkeep.Move.To)
+		return fmt.Errorf("%w: app %s is moving to %s: wait for the move to finish", starling.ErrConflict, name, a.Upkeep.Move.To)
 	case !slices.Contains(regions, to):
-		return starling.WithHint("to", "name one of "+strings.Join(regions, ", "), "%.80q is no region that takes part", to)
+		return starling.WithHint("to", "use one of "+strings.Join(regions, ", "), "%.80q is not a participating region", to)
 	}
 	if err := s.mayMove(ctx, v, name, to); err != nil {
 		return fmt.Errorf("%w: app %s stays in region %s: %v", starling.ErrConflict, name, a.Home, err)
@@ -51,11 +51,11 @@ func (s *Server) mayMove(ctx context.Context, v raftfsm.View, app, to string) er
 	for _, region := range slices.DeleteFunc(s.otherRegions(v), v.Lost) {
 		switch w, err := askOfMove(ctx, s, region, (*rpc.Client).Whereabouts, rpc.MoveAsk{App: app}); {
 		case err != nil:
-			return fmt.Errorf("every region must answer and be upgraded, or have been taken over: region %s: %w", region, err)
+			return fmt.Errorf("every region must be reachable and upgraded, or have been taken over: region %s: %w", region, err)
 		case w.Old != "":
 			return fmt.Errorf("upgrade server %s of region %s first", w.Old, region)
 		case region == to && !w.Sealer && len(v.Secrets(app)) > 0:
-			return fmt.Errorf("region %s has no key to seal its secrets with: give its servers a seal_key_file", to)
+			return fmt.Errorf("region %s has no key to seal its secrets with: set seal_key_file on its servers", to)
 		}
 	}
 	return nil

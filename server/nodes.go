@@ -186,11 +186,11 @@ func (s *Server) RotateCells(ctx context.Context, actor, cell string, all bool) 
 
 func (s *Server) CreateJoinToken(ctx context.Context, actor string, n starling.NewJoinToken) (*starling.IssuedJoinToken, error) {
 	if s.cfg.Enrolment == nil || s.cfg.CA == nil {
-		return nil, fmt.Errorf("server %s has no enrolment authority, so that no machine could use a join token: make one with starling tls ca enrol and name it in tls { enrol_cert, enrol_key }: %w",
+		return nil, fmt.Errorf("server %s has no enrolment CA, so no machine could use a join token: create one with starling tls ca enrol and set it in tls { enrol_cert, enrol_key }: %w",
 			s.cfg.Name, starling.ErrConflict)
 	}
 	if n.TTL < 0 || n.TTL.D() > raftfsm.MaxJoinTokenLife {
-		return nil, starling.Invalidf("ttl", "%s is not within 0 and %d days", n.TTL, raftfsm.MaxJoinTokenLife/(24*time.Hour))
+		return nil, starling.Invalidf("ttl", "%s is not between 0 and %d days", n.TTL, raftfsm.MaxJoinTokenLife/(24*time.Hour))
 	}
 	if n.Uses < 0 {
 		return nil, starling.Invalidf("uses", "%d machines: use 1 to %d", n.Uses, starling.MaxMachinesPerRegion)
@@ -201,7 +201,7 @@ func (s *Server) CreateJoinToken(ctx context.Context, actor string, n starling.N
 	}
 	text := starling.JoinTokenText{ID: id, CA: s.cfg.CA()}
 	if _, err := io.ReadFull(s.cfg.Rand, text.Secret[:]); err != nil {
-		return nil, fmt.Errorf("make a secret: %w", err)
+		return nil, fmt.Errorf("generate a secret: %w", err)
 	}
 	k := starling.JoinToken{
 		ID: id, Name: n.Name, Hash: text.Hash(), Zone: n.Zone, Tags: n.Tags, RemoveAfter: n.RemoveAfter, Roles: n.Roles, Sealed: n.Sealed,

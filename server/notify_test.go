@@ -258,7 +258,7 @@ func TestWhatWasMissedIsCounted(t *testing.T) {
 	defer b.tell()()
 	testenv.Until(b.t, time.Minute, "the rest", func() bool { return r.taken() == 1 })
 	testenv.Until(b.t, time.Minute, "the count", func() bool { return b.server.Sinks.Sinks()[0].Progress.Dropped == 1 })
-	if st := b.server.Sinks.Sinks()[0]; !strings.Contains(st.Progress.LastError, "dropped untold") {
+	if st := b.server.Sinks.Sinks()[0]; !strings.Contains(st.Progress.LastError, "dropped without notification") {
 		t.Errorf("%+v", st.Progress)
 	}
 }

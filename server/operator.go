@@ -30,7 +30,7 @@ func (s *Server) RemovePeer(ctx context.Context, actor, name string) error {
 }
 
 func (s *Server) TransferLeadership(ctx context.Context, actor, to string) error {
-	s.cfg.Logger.Warn("handing the lead over", "actor", actor, "to", to)
+	s.cfg.Logger.Warn("transferring leadership", "actor", actor, "to", to)
 	if to != "" {
 		return s.cfg.Raft.TransferLeadershipTo(ctx, to)
 	}
@@ -42,7 +42,7 @@ func (s *Server) TransferLeadership(ctx context.Context, actor, to string) error
 
 func (s *Server) JoinServers(_ context.Context, addrs []string) (int, error) {
 	if len(addrs) == 0 || len(addrs) > control.MaxServersPerRegion {
-		return 0, starling.Invalidf("addrs", "want 1 to %d addresses", control.MaxServersPerRegion)
+		return 0, starling.Invalidf("addrs", "requires 1 to %d addresses", control.MaxServersPerRegion)
 	}
 	n, err := s.cfg.Members.Join(addrs)
 	if err != nil {
@@ -65,12 +65,12 @@ func (s *Server) ForceLeave(_ context.Context, name string) error {
 // gossip, waits until the others have taken it out of Raft, and stops.
 func (s *Server) LeaveServer(ctx context.Context, actor string) error {
 	if s.cfg.Stop == nil {
-		return fmt.Errorf("leave: %w: this server cannot stop by itself", starling.ErrConflict)
+		return fmt.Errorf("leave: %w: this server cannot stop itself", starling.ErrConflict)
 	}
 	if err := s.mayLeave(); err != nil {
 		return fmt.Errorf("leave: %w", err)
 	}
-	s.cfg.Logger.Warn("this server leaves for good", "actor", actor)
+	s.cfg.Logger.Warn("this server is leaving the cluster permanently", "actor", actor)
 	ctx, cancel := context.WithTimeout(ctx, leaveWithin)
 	defer cancel()
 	if err := s.handOver(ctx); err != nil {
@@ -85,7 +85,7 @@ func (s *Server) LeaveServer(ctx context.Context, actor string) error {
 			return nil
 		}
 		if retry.Sleep(ctx, leaveLookEvery) != nil {
-			return fmt.Errorf("leave: %w: it left the gossip, but nobody has taken it out of raft within %s: see list-peers, then stop it, or start it again to return",
+			return fmt.Errorf("leave: %w: the server left gossip but was not removed from raft within %s: check list-peers, then stop it, or restart it to rejoin",
 				starling.ErrUnavailable, leaveWithin)
 		}
 	}
@@ -112,9 +112,9 @@ func (s *Server) mayLeave() error {
 	}
 	switch {
 	case others == 0:
-		return fmt.Errorf("%w: it is the only server with a vote: stop it instead, or add another one first", starling.ErrConflict)
+		return fmt.Errorf("%w: it is the only voter: stop it instead, or add another server first", starling.ErrConflict)
 	case live <= others/2:
-		return fmt.Errorf("%w: of the %d other servers with a vote %d are alive, too few to go on without this one", starling.ErrConflict, others, live)
+		return fmt.Errorf("%w: of the %d other voters, %d are alive, too few for a quorum without this server", starling.ErrConflict, others, live)
 	}
 	return nil
 }
@@ -137,7 +137,7 @@ func (s *Server) handOver(ctx context.Context) error {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return fmt.Errorf("nobody else leads: %w", starling.ErrUnavailable)
+			return fmt.Errorf("no other server became leader: %w", starling.ErrUnavailable)
 		}
 	}
 }
@@ -172,7 +172,7 @@ func (s *Server) RestoreSnapshot(ctx context.Context, actor string, rd io.Reader
 	if err != nil {
 		return nil, err
 	}
-	s.cfg.Logger.Warn("restoring a snapshot in place of the region's state", "actor", actor, "index", view.Index())
+	s.cfg.Logger.Warn("replacing the region's state with a snapshot", "actor", actor, "index", view.Index())
 	if view, err = s.Trail.Restore(ctx, actor, view); err != nil {
 		return nil, err
 	}

@@ -30,8 +30,8 @@ func TestServerMayNotLeaveWithTheQuorum(t *testing.T) {
 		nodes  []starling.Node
 		text   string
 	}{
-		"the last one":             {nil, nil, "the only server with a vote"},
-		"the last one with a vote": {[]starling.RaftPeer{{Name: "s2"}}, []starling.Node{server("s2", true)}, "the only server with a vote"},
+		"the last one":             {nil, nil, "the only voter"},
+		"the last one with a vote": {[]starling.RaftPeer{{Name: "s2"}}, []starling.Node{server("s2", true)}, "the only voter"},
 		"one of two others alive":  {voter("s2", "s3"), []starling.Node{server("s2", true), server("s3", false)}, "too few"},
 		"one that nobody knows":    {voter("s2"), nil, "too few"},
 	} {

@@ -15,8 +15,8 @@ type outcomes struct {
 
 func newOutcomes() outcomes {
 	o := outcomes{
-		took:  metric.Durations("starling_deployment_stage_duration_seconds", "Time that deployments which succeeded under this leader spent in each stage, and in total.", "stage"),
-		moved: metric.Counts("starling_deployment_bytes_total", "Bytes that moved for deployments which ended under this leader, by way: upload, wan, cache, peer, local.", "way"),
+		took:  metric.Durations("starling_deployment_stage_duration_seconds", "Time spent in each stage, and in total, by deployments that succeeded under this leader.", "stage"),
+		moved: metric.Counts("starling_deployment_bytes_total", "Bytes transferred for deployments that finished under this leader, by way: upload, wan, cache, peer, local.", "way"),
 	}
 	o.add(&starling.Deployment{}) // a rate needs the zeros
 	return o

@@ -56,7 +56,7 @@ func TestOnlySomeOfManyMachinesAreFollowed(t *testing.T) {
 	if err := read(func(o starling.Output) error { text.WriteString(all.Add(&o)); return nil }); err != nil {
 		t.Fatal(err)
 	}
-	want := "--- the app runs on 40 machines; this is what the first 32 print: name one of the others, or a region\nm00: 7 of m00\nm01: 7 of m01\nm02: 7 of m02\n--- m03: nothing more is to be had: "
+	want := "--- the app runs on 40 machines; showing output from the first 32: specify a machine or a region to see the others\nm00: 7 of m00\nm01: 7 of m01\nm02: 7 of m02\n--- m03: no more output available: "
 	if !strings.HasPrefix(text.String(), want) || !strings.Contains(text.String(), "no disk") || !strings.HasSuffix(text.String(), "m31: 7 of m31\n") || asked.Load() != 32+30 { // all at first, and each again in its turn but the first and the one that fails
 		t.Errorf("%d machines were asked: %s", asked.Load(), text.String())
 	}

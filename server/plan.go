@@ -124,14 +124,14 @@ func (s *Server) approve(ctx context.Context, actor string, approve raftfsm.Appr
 }
 
 func mayApprove(d *starling.Deployment, now *starling.Plan, plan starling.Digest) error {
-	stale := &starling.StaleError{Field: "plan", Hint: fmt.Sprintf("read it (GET /v1/deployments/%s/plan, starling approve %s) and approve its hash, %s", d.ID, d.ID, now.ID)}
+	stale := &starling.StaleError{Field: "plan", Hint: fmt.Sprintf("review it (GET /v1/deployments/%s/plan, starling approve %s) and approve its hash, %s", d.ID, d.ID, now.ID)}
 	switch {
 	case plan == now.ID:
 		return nil
 	case !plan.IsZero():
-		stale.Detail = fmt.Sprintf("the plan of deployment %s is another than the one that was shown, %s: %s", d.ID, plan, whatChanged(d, now))
+		stale.Detail = fmt.Sprintf("the plan of deployment %s differs from the one that was shown, %s: %s", d.ID, plan, whatChanged(d, now))
 	case d.Spec.Deploy.Strategy.ApprovalPlan, d.Spec.Deploy.Strategy.Approvers != nil:
-		stale.Detail = fmt.Sprintf("an approval of app %s must name the hash of the plan that was shown", d.App)
+		stale.Detail = fmt.Sprintf("an approval for app %s must include the hash of the plan that was shown", d.App)
 	case !now.ChangedTo.IsZero():
 		stale.Detail = fmt.Sprintf("the plan of deployment %s has changed since it was submitted: %s", d.ID, whatChanged(d, now))
 	default:
@@ -142,9 +142,9 @@ func mayApprove(d *starling.Deployment, now *starling.Plan, plan starling.Digest
 
 func whatChanged(d *starling.Deployment, now *starling.Plan) string {
 	if !now.ChangedTo.IsZero() {
-		return fmt.Sprintf("the spec of app %s was changed; this deployment goes on with that of revision %d, the app is at %d", d.App, d.Spec.Revision, now.Revision)
+		return fmt.Sprintf("the spec of app %s was changed; this deployment still uses revision %d, the app is at %d", d.App, d.Spec.Revision, now.Revision)
 	}
-	return fmt.Sprintf("it brings artifact %s with the spec of revision %d after release %d", d.Artifact.Short(), d.Spec.Revision, now.Previous.Generation.Number())
+	return fmt.Sprintf("it deploys artifact %s with spec revision %d after release %d", d.Artifact.Short(), d.Spec.Revision, now.Previous.Generation.Number())
 }
 
 // inOrder lists the regions that take part as the strategy rolls them out.

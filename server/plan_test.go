@@ -113,7 +113,7 @@ func TestApprovalOfAPlanThatChangesMeanwhile(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		wantStale(t, results[0].Err, "another by now")
+		wantStale(t, results[0].Err, "has changed")
 	}
 	wantPhase(t, b.deployment("d1"), starling.PhaseAwaitingApproval)
 	if _, err := b.server.Approve(t.Context(), "ann", "d1", shown.ID); err != nil {
@@ -124,7 +124,7 @@ func TestApprovalOfAPlanThatChangesMeanwhile(t *testing.T) {
 func TestApprovalWithoutAPlan(t *testing.T) {
 	b, _ := awaiting(t, func(a *starling.App) { a.Deploy.Strategy.ApprovalPlan = true })
 	_, err := b.server.Act(t.Context(), "ann", "d1", starling.ActionApprove, starling.ActionOptions{})
-	wantStale(t, err, "must name the hash")
+	wantStale(t, err, "must include the hash")
 	if _, err := b.server.Approve(t.Context(), "ann", "d1", b.planOf("d1").ID); err != nil {
 		t.Error(err)
 	}

@@ -88,11 +88,11 @@ func (s *Server) plannedBytes(ctx context.Context, v raftfsm.View, d *starling.D
 		b.New, _, _ = before.Median(newPerMachine)
 		switch b.Basis {
 		case "none":
-			b.Basis = "it is to be built, and no deployment has succeeded to judge by"
+			b.Basis = "not built yet, and no successful deployment to estimate from"
 		case "app":
-			b.Basis = fmt.Sprintf("it is to be built: the median of the app's last %d", n)
+			b.Basis = fmt.Sprintf("not built yet: the median of the app's last %d", n)
 		default:
-			b.Basis = fmt.Sprintf("it is to be built: the median of the last %d of all apps", n)
+			b.Basis = fmt.Sprintf("not built yet: the median of the last %d across all apps", n)
 		}
 		return b
 	}
@@ -101,18 +101,18 @@ func (s *Server) plannedBytes(ctx context.Context, v raftfsm.View, d *starling.D
 		b.Artifact, b.New = a.Bytes, a.Bytes
 	}
 	if p.Previous.Artifact.IsZero() {
-		b.Basis = "there is no release that machines could take chunks from"
+		b.Basis = "no previous release for machines to reuse chunks from"
 		return b
 	}
 	ctx, cancel := context.WithTimeout(ctx, artifacts.ManifestWithin)
 	defer cancel()
 	fresh, err := s.newBytes(ctx, p.Previous.Artifact, d.Artifact)
 	if err != nil {
-		b.Estimated, b.Basis = true, "all of it: the caches did not give both manifests"
+		b.Estimated, b.Basis = true, "full size: the caches did not return both manifests"
 		s.cfg.Logger.Debug("cannot compare manifests", "artifact", d.Artifact, "previous", p.Previous.Artifact, "err", err)
 		return b
 	}
-	b.New, b.Basis = fresh, "counted in the manifests of both releases"
+	b.New, b.Basis = fresh, "calculated from the manifests of both releases"
 	return b
 }
 
@@ -174,7 +174,7 @@ func (s *Server) waits(v raftfsm.View, d *starling.Deployment, p *starling.Plan)
 			add(starling.WaitDeployment, "deployment %s of the same app is %s", o.ID, o.Phase)
 		}
 		if o, ok := v.NextForApp(d.App); ok && o.ID != d.ID && o.Priority >= d.Priority {
-			add(starling.WaitDeployment, "deployment %s of the same app is queued before it", o.ID)
+			add(starling.WaitDeployment, "deployment %s of the same app is queued ahead of it", o.ID)
 		}
 		if d.Artifact.IsZero() {
 			s.workerWaits(v, d, add)
@@ -193,15 +193,15 @@ func (s *Server) waits(v raftfsm.View, d *starling.Deployment, p *starling.Plan)
 		}
 	}
 	if len(silent) > 0 {
-		add(starling.WaitRegion, "%s: no answer within %s", strings.Join(silent, ", "), readinessWithin)
+		add(starling.WaitRegion, "%s: no response within %s", strings.Join(silent, ", "), readinessWithin)
 	}
 	st := &d.Spec.Deploy.Strategy
 	before := beforeGate(d.Phase)
 	if before && len(without) > 0 {
-		add(starling.WaitGate, "the gate %s: %s must come to hold the artifact (%s)", st.Gate, strings.Join(without, ", "), gateWords(st.Gate))
+		add(starling.WaitGate, "gate %s: %s must receive the artifact (%s)", st.Gate, strings.Join(without, ", "), gateWords(st.Gate))
 	}
 	if st.Approval && (before || d.Phase == starling.PhaseStaging || d.Phase == starling.PhaseAwaitingApproval) {
-		add(starling.WaitApproval, "%s", cmp.Or(d.MissingApprovals(), "somebody with the role approver must approve it"))
+		add(starling.WaitApproval, "%s", cmp.Or(d.MissingApprovals(), "someone with the approver role must approve it"))
 	}
 	if t, _ := s.leading(); t != nil {
 		if why := t.state.Frozen(v, d, t.now()); why != "" {
@@ -228,18 +228,18 @@ func (s *Server) workerWaits(v raftfsm.View, d *starling.Deployment, add func(ki
 	}
 	switch workers := t.state.LiveWorkers(); {
 	case workers == 0:
-		add(starling.WaitWorker, "no worker is there to build it")
+		add(starling.WaitWorker, "no worker is available to build it")
 	case ahead > 0:
-		add(starling.WaitQueue, "%d builds of other apps go before it, to %d workers", ahead, workers)
+		add(starling.WaitQueue, "%d builds of other apps are ahead of it, for %d workers", ahead, workers)
 	}
 }
 
 func gateWords(g starling.Gate) string {
 	switch g {
 	case starling.GateEach:
-		return "each region begins as soon as it does"
+		return "each region starts as soon as it has it"
 	case starling.GateQuorum:
-		return "more than half are enough"
+		return "a majority is enough"
 	}
 	return "all are needed"
 }

@@ -14,13 +14,13 @@ import (
 func clash(regions []string, said map[string]rpc.Readiness) string {
 	for _, name := range regions {
 		for _, p := range said[name].Taken {
-			return fmt.Sprintf("port %d is app %s's on machine %s of region %s", p.Port, p.App, p.Machine, name)
+			return fmt.Sprintf("port %d is used by app %s on machine %s in region %s", p.Port, p.App, p.Machine, name)
 		}
 	}
 	return ""
 }
 
-const clashHint = "give one of the two apps another port, or none, for one of the machine's range; or let their targets have no machine in common"
+const clashHint = "give one of the two apps a different port, or omit the port to get one from the machine's range; or make sure their targets do not overlap"
 
 // refuseClash returns why an app cannot have its ports, nil if regions know of no reason.
 func refuseClash(regions []string, said map[string]rpc.Readiness) error {

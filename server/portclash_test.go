@@ -24,7 +24,7 @@ func TestPortOfAnotherAppIsRefused(t *testing.T) {
 	if _, _, err := b.server.Submit(t.Context(), "ann", sub); !starling.IsInvalid(err) {
 		t.Fatalf("it was accepted: %v", err)
 	} else {
-		contains(t, err.Error(), "deploy.port", "port 8080 is app web's on machine m1 of region us")
+		contains(t, err.Error(), "deploy.port", "port 8080 is used by app web on machine m1 in region us")
 	}
 	if _, err := b.server.deployPush(t.Context(), "webhook:x", rpc.PushRequest{App: "shop", SHA: strings.Repeat("ab", 20)}); !starling.IsInvalid(err) {
 		t.Errorf("a push was accepted: %v", err)
@@ -33,7 +33,7 @@ func TestPortOfAnotherAppIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	contains(t, strings.Join(p.Warnings, "; "), "port 8080 is app web's on machine m1")
+	contains(t, strings.Join(p.Warnings, "; "), "port 8080 is used by app web on machine m1")
 
 	for name, change := range map[string]func(*starling.App){
 		"another machine": func(a *starling.App) { a.Deploy.Targets = "name == m2" },

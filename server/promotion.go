@@ -42,7 +42,7 @@ func (s *Server) carry(ctx context.Context, v raftfsm.View, app *starling.App, s
 }
 
 func promotionsOnly(e *starling.Environment) error {
-	return starling.Advise(fmt.Errorf("%w: %s of %s takes only promotions from %s", starling.ErrConflict, e.Name, e.Family, e.PromoteFrom),
+	return starling.Advise(fmt.Errorf("%w: %s of %s only accepts promotions from %s", starling.ErrConflict, e.Name, e.Family, e.PromoteFrom),
 		"deploy to %s, then: starling promote %s %s %s", e.PromoteFrom, e.Family, e.PromoteFrom, e.Name)
 }
 
@@ -65,20 +65,20 @@ func (s *Server) promote(ctx context.Context, v raftfsm.View, app *starling.App,
 	rel := proof.Release
 	switch {
 	case err != nil:
-		return fmt.Errorf("ask %s, the home of %s, what is proven: %w", from.Home, from.Name, err)
+		return fmt.Errorf("query region %s, the home of %s, for a promotable release: %w", from.Home, from.Name, err)
 	case proof.Unproven != "":
-		return starling.Advise(fmt.Errorf("%w: nothing is proven in %s: %s", starling.ErrConflict, sub.PromoteFrom, proof.Unproven),
-			"promote when it runs well there; starling status --all --app %s tells more", from.Name)
+		return starling.Advise(fmt.Errorf("%w: no release is ready to promote from %s: %s", starling.ErrConflict, sub.PromoteFrom, proof.Unproven),
+			"promote once it is healthy there; see starling status --all --app %s for details", from.Name)
 	case sub.SHA != "" && sub.SHA != rel.SHA, !sub.Artifact.IsZero() && sub.Artifact != rel.Artifact:
-		return starling.Advise(fmt.Errorf("%w: %s runs another release than you expect: artifact %s, commit %.12s",
-			starling.ErrConflict, sub.PromoteFrom, rel.Artifact.Short(), cmp.Or(rel.SHA, "none")), "promote that, or deploy yours to %s first", sub.PromoteFrom)
+		return starling.Advise(fmt.Errorf("%w: %s runs a different release than expected: artifact %s, commit %.12s",
+			starling.ErrConflict, sub.PromoteFrom, rel.Artifact.Short(), cmp.Or(rel.SHA, "none")), "promote that release, or deploy yours to %s first", sub.PromoteFrom)
 	}
 	mirrored := s.waitView(ctx, artifactWait, func(v raftfsm.View) bool {
 		_, ok := v.Artifact(rel.Artifact)
 		return ok
 	})
 	if !mirrored {
-		return fmt.Errorf("region %s has not heard of artifact %s yet: %w", s.cfg.Region, rel.Artifact.Short(), starling.ErrUnavailable)
+		return fmt.Errorf("region %s does not know about artifact %s yet: %w", s.cfg.Region, rel.Artifact.Short(), starling.ErrUnavailable)
 	}
 	sub.SHA, sub.Artifact, sub.Carried = "", rel.Artifact, &raftfsm.Carried{
 		SHA: rel.SHA, Commits: proof.Commits,
@@ -94,7 +94,7 @@ func (s *Server) promote(ctx context.Context, v raftfsm.View, app *starling.App,
 func (s *Server) sourceOf(ctx context.Context, app *starling.App, environment string) (from *starling.App, err error) {
 	e := app.Environment
 	if e == nil {
-		return nil, starling.WithHint("promote_from", "give it environment blocks in its file", "app %s has no environments", app.Name)
+		return nil, starling.WithHint("promote_from", "add environment blocks to its app file", "app %s has no environments", app.Name)
 	}
 	s.waitView(ctx, route.MirrorWait, func(v raftfsm.View) bool {
 		from, err = v.Family(e.Family).In(environment)
@@ -104,7 +104,7 @@ func (s *Server) sourceOf(ctx context.Context, app *starling.App, environment st
 	case err != nil:
 		return nil, err
 	case from.Environment.Order >= e.Order:
-		return nil, starling.WithHint("promote_from", "releases go in the order of the app's file: name first where it was proven", "%s does not come before %s", environment, e.Name)
+		return nil, starling.WithHint("promote_from", "releases are promoted in the order of the app file: specify the source environment first", "%s does not come before %s", environment, e.Name)
 	case e.PromotionsOnly() && e.PromoteFrom != environment:
 		return nil, promotionsOnly(e)
 	}
@@ -113,7 +113,7 @@ func (s *Server) sourceOf(ctx context.Context, app *starling.App, environment st
 
 // attestCarried gives a submission the statement of its own commit's build that meets the app's demand.
 func (s *Server) attestCarried(app *starling.App, sub *raftfsm.Submit, envelopes []string) error {
-	why := errors.New("no worker has signed that it built it from this commit")
+	why := errors.New("no worker has attested to building it from this commit")
 	for _, envelope := range envelopes {
 		a, err := s.cfg.VerifyAttestation([]byte(envelope), sub.Artifact)
 		if err != nil {
@@ -125,8 +125,8 @@ func (s *Server) attestCarried(app *starling.App, sub *raftfsm.Submit, envelopes
 			}
 		}
 	}
-	return starling.Advise(fmt.Errorf("%w: app %s demands provenance of artifact %s: %w", starling.ErrConflict, app.Name, sub.Artifact.Short(), why),
-		"demand the same in the environment that builds, and deploy the commit there again")
+	return starling.Advise(fmt.Errorf("%w: app %s requires provenance for artifact %s: %w", starling.ErrConflict, app.Name, sub.Artifact.Short(), why),
+		"require the same provenance in the environment that builds, and deploy the commit there again")
 }
 
 // statementsOf returns the envelopes of provenance that this region has of a release, its own first.
@@ -154,9 +154,9 @@ func (s *Server) proof(ctx context.Context, q rpc.ProofRequest) (out rpc.Proof, 
 	case !ok || app.Environment == nil:
 		return out, fmt.Errorf("environment of app %.80q: %w", q.App, starling.ErrNotFound)
 	case app.Home != s.cfg.Region || app.Moving():
-		return out, fmt.Errorf("the home of app %s is changing: %w", q.App, starling.ErrUnavailable)
+		return out, fmt.Errorf("the home region of app %s is changing: %w", q.App, starling.ErrUnavailable)
 	case released && len(said) == 0: // as just after an election
-		return out, fmt.Errorf("no region tells how the machines of app %s are: %w", q.App, starling.ErrUnavailable)
+		return out, fmt.Errorf("no region has reported machine health for app %s: %w", q.App, starling.ErrUnavailable)
 	}
 	if out.Unproven = control.Unproven(v, q.App, said); out.Unproven != "" {
 		return out, nil
@@ -201,5 +201,5 @@ func withdrawn(v raftfsm.View, d *starling.Deployment) []string {
 	if !ok || rel.Artifact == d.Artifact || rel.Generation.Number() < p.Release || rel.Restores.IsZero() || rel.Restores.Number() >= p.Release {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s was rolled back from this release since it was promoted, by deployment %s", p.Environment, rel.Deployment)}
+	return []string{fmt.Sprintf("%s was rolled back from this release after it was promoted, by deployment %s", p.Environment, rel.Deployment)}
 }

@@ -54,10 +54,10 @@ func (s *Server) serveReadiness(w http.ResponseWriter, r *http.Request, c *calle
 		return err
 	}
 	if len(q.Artifacts) > rpc.MaxReadinessArtifacts {
-		return starling.Invalidf("artifacts", "%d, more than %d", len(q.Artifacts), rpc.MaxReadinessArtifacts)
+		return starling.Invalidf("artifacts", "%d exceeds the limit of %d", len(q.Artifacts), rpc.MaxReadinessArtifacts)
 	}
 	if len(q.Ports) > rpc.MaxReadinessPorts {
-		return starling.Invalidf("ports", "%d, more than %d", len(q.Ports), rpc.MaxReadinessPorts)
+		return starling.Invalidf("ports", "%d exceeds the limit of %d", len(q.Ports), rpc.MaxReadinessPorts)
 	}
 	out, err := c.term.state.Readiness(s.cfg.FSM.View(), &q, c.term.now())
 	if err != nil {

@@ -41,7 +41,7 @@ func (s *Server) lostEnrolment(name string, signed *rpc.SignedText) (*starling.M
 		return nil, err
 	}
 	if r.Machine == nil || r.Machine.Name != name {
-		return nil, fmt.Errorf("it names another machine: %w", starling.ErrForbidden)
+		return nil, fmt.Errorf("it is for a different machine: %w", starling.ErrForbidden)
 	}
 	if !s.cfg.FSM.View().LostEnrolment(r.Machine, s.cfg.Now()) {
 		return nil, nil
@@ -51,7 +51,7 @@ func (s *Server) lostEnrolment(name string, signed *rpc.SignedText) (*starling.M
 		return nil, err
 	}
 	if !by.Has(starling.RoleServer) || by.Region != s.cfg.Region {
-		return nil, fmt.Errorf("its signer %s is no server of this region: %w", by, starling.ErrForbidden)
+		return nil, fmt.Errorf("its signer %s is not a server of this region: %w", by, starling.ErrForbidden)
 	}
 	return r.Machine, nil
 }

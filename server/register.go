@@ -75,12 +75,12 @@ func (s *Server) onlyOne(ctx context.Context, t *term, facts *raftfsm.MachineFac
 	case s.doubted <- struct{}{}:
 		defer func() { <-s.doubted }()
 	default:
-		return fmt.Errorf("too many machines call from new addresses at once: %w", starling.ErrUnavailable)
+		return fmt.Errorf("too many machines are connecting from new addresses at once: %w", starling.ErrUnavailable)
 	}
 	began, originalSpoke := t.now(), false
 	for t.now().Sub(began) < moveWithin {
 		if err := retry.Sleep(ctx, decideEvery); err != nil {
-			return fmt.Errorf("machine %s calls from another address: %w: %w", m.Name, starling.ErrUnavailable, err)
+			return fmt.Errorf("machine %s is connecting from a different address: %w: %w", m.Name, starling.ErrUnavailable, err)
 		}
 		if !t.state.Cells.Sees(m, t.now()) {
 			return nil
@@ -90,12 +90,12 @@ func (s *Server) onlyOne(ctx context.Context, t *term, facts *raftfsm.MachineFac
 	if !originalSpoke && addr != "" {
 		switch seen, err := t.askCell(ctx, m); {
 		case err != nil:
-			return fmt.Errorf("%w: cannot ask the cell where machine %s is: %v", starling.ErrUnavailable, m.Name, err)
+			return fmt.Errorf("%w: cannot query the cell for the address of machine %s: %v", starling.ErrUnavailable, m.Name, err)
 		case seen.Node.Addr == addr:
 			return nil
 		}
 	}
-	return fmt.Errorf("another machine answers as %s at %s: if this is a copy of its disk, delete data_dir and enrol it anew: %w",
+	return fmt.Errorf("another machine answers as %s at %s: if this is a copy of its disk, delete data_dir and enrol it again: %w",
 		m.Name, m.Gossip, starling.ErrConflict)
 }
 

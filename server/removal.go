@@ -43,14 +43,14 @@ func (r *reach) warnings() []string {
 	out := r.misses
 	switch {
 	case r.machines+r.absent == 0 && r.targets == "":
-		out = append(out, "there is no machine that takes part")
+		out = append(out, "no machines are available to deploy to")
 	case r.machines+r.absent == 0 && len(out) == 0:
-		out = append(out, fmt.Sprintf("no machine is a target (`%s`)", r.targets))
+		out = append(out, fmt.Sprintf("no machine matches the targets (`%s`)", r.targets))
 	case r.machines == 0 && r.absent > 0:
 		out = append(out, fmt.Sprintf("none of the %s that it targets is alive", control.CountMachines(r.absent)))
 	}
 	if r.takesAll() {
-		out = append(out, r.takesAllText()+": `starling deploy` wants --stop-all for that")
+		out = append(out, r.takesAllText()+": `starling deploy` requires --stop-all for that")
 	}
 	return out
 }
@@ -61,7 +61,7 @@ func (r *reach) takesAll() bool { return r.running > 0 && r.leaving == r.running
 func (r *reach) takesAllText() string {
 	text := control.TakesAllText(r.running)
 	if r.machines+r.absent == 0 {
-		text += " and choose no other"
+		text += " and match no other machine"
 	}
 	return text
 }
@@ -96,7 +96,7 @@ func (s *Server) checkReach(ctx context.Context, sub *starling.Submission) (warn
 		if len(r.misses) > 0 {
 			why = " (" + strings.Join(r.misses, "; ") + ")"
 		}
-		return nil, starling.WithHint("allow_empty", "correct deploy.targets, or say that it is meant: starling deploy --stop-all, allow_empty in the API", "%s%s", r.takesAllText(), why)
+		return nil, starling.WithHint("allow_empty", "correct deploy.targets, or confirm with starling deploy --stop-all (allow_empty in the API)", "%s%s", r.takesAllText(), why)
 	case sub.AllowEmpty:
 		return r.misses, nil
 	}

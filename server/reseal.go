@@ -34,14 +34,14 @@ func (s *Server) Reseal(ctx context.Context, actor string) (*starling.Resealed, 
 			return err
 		}
 		if _, err := s.propose(ctx, actor, raftfsm.TypeReseal, is); err != nil {
-			return fmt.Errorf("after %d that were sealed anew: %w", out.Resealed, err)
+			return fmt.Errorf("after resealing %d secrets: %w", out.Resealed, err)
 		}
 		out.Resealed++
 		return nil
 	}
 	err := s.resealAll(v, one)
 	if errors.Is(err, raftnode.ErrServerTooOld) {
-		err = fmt.Errorf("secrets can be sealed anew once every server is upgraded: %w", err)
+		err = fmt.Errorf("secrets can be resealed once every server is upgraded: %w", err)
 	}
 	if err != nil {
 		return nil, err

@@ -19,10 +19,10 @@ const resetWithin = 5 * time.Minute
 func (s *Server) ResetToken(ctx context.Context, proof string) (*starling.IssuedToken, error) {
 	if err := s.spendProof(proof); err != nil {
 		s.cfg.Logger.Debug("refused a reset of tokens", "err", err)
-		return nil, starling.Advise(fmt.Errorf("the data_dir of server %s does not hold this proof: %w", s.cfg.Name, starling.ErrForbidden),
+		return nil, starling.Advise(fmt.Errorf("the data_dir of server %s does not contain this proof: %w", s.cfg.Name, starling.ErrForbidden),
 			"run starling acl reset on a server, with its data_dir and its own address as --addr")
 	}
-	s.cfg.Logger.Warn("making an operator token for somebody who has written to this server's disk")
+	s.cfg.Logger.Warn("issuing an operator token to a caller who proved write access to this server's disk")
 	if t, _ := s.leading(); t != nil {
 		return s.resetBy(ctx, s.cfg.Name)
 	}
@@ -38,14 +38,14 @@ func (s *Server) spendProof(proof string) error {
 	}
 	want := starling.DigestOf([]byte(proof)).String()
 	if info.Size() != int64(len(want)) || s.cfg.Now().Sub(info.ModTime()) > resetWithin {
-		return fmt.Errorf("%s is no digest, or older than %s", s.cfg.ResetFile, resetWithin)
+		return fmt.Errorf("%s does not contain a digest, or is older than %s", s.cfg.ResetFile, resetWithin)
 	}
 	have, err := os.ReadFile(s.cfg.ResetFile)
 	if err != nil {
 		return err
 	}
 	if subtle.ConstantTimeCompare(have, []byte(want)) != 1 {
-		return fmt.Errorf("%s is of another proof", s.cfg.ResetFile)
+		return fmt.Errorf("%s contains a different proof", s.cfg.ResetFile)
 	}
 	return os.Remove(s.cfg.ResetFile)
 }

@@ -21,7 +21,7 @@ func (s *Server) reusedElsewhere(v raftfsm.View, sub *raftfsm.Submit) error {
 	if err != nil || ds[0].IdempotencyKey != sub.IdempotencyKey {
 		return nil // its own app's retries hold it to the key; here it is a guess by a hash
 	}
-	return &starling.ReusedKeyError{Deployment: ds[0].ID, Had: "of app " + ds[0].App, Asked: "one of app " + sub.App}
+	return &starling.ReusedKeyError{Deployment: ds[0].ID, Had: "of app " + ds[0].App, Asked: "a deployment of app " + sub.App}
 }
 
 // reused refuses an idempotency key that comes with other content than that of d, which has
@@ -52,7 +52,7 @@ func (s *Server) reused(v raftfsm.View, d *starling.Deployment, sub *raftfsm.Sub
 	case sub.Image != d.Image, sub.SHA != "" && sub.SHA != d.SHA && sub.SHA != d.Ref, sub.Ref != "" && sub.Ref != d.Ref, !sub.Artifact.IsZero() && sub.Artifact != d.Artifact:
 		e.Had, e.Asked = "of "+broughtBy(d), askedFor(sub)
 	case sub.IgnoreFreeze && d.IgnoreFreeze == nil:
-		e.Had, e.Asked = "one that keeps to freezes", "one that ignores them"
+		e.Had, e.Asked = "one that respects freezes", "one that ignores them"
 	default:
 		return nil
 	}
@@ -83,13 +83,13 @@ func broughtBy(d *starling.Deployment) string {
 func askedFor(sub *raftfsm.Submit) string {
 	switch {
 	case sub.Image != "":
-		return "one of image " + sub.Image
+		return "a deployment of image " + sub.Image
 	case sub.Ref != "":
 		return "one of " + sub.Ref
 	case sub.SHA != "":
-		return "one of commit " + sub.SHA
+		return "a deployment of commit " + sub.SHA
 	case sub.PromoteFrom != "" && sub.Artifact.IsZero():
 		return "a promotion from " + sub.PromoteFrom
 	}
-	return "one of artifact " + sub.Artifact.String()
+	return "a deployment of artifact " + sub.Artifact.String()
 }

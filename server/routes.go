@@ -123,7 +123,7 @@ func (s *Server) serveRoute(w http.ResponseWriter, r *http.Request, rt rpcRoute)
 		return fmt.Errorf("%s is not a %s: %w", id, rt.role, starling.ErrForbidden)
 	}
 	if !rt.foreign && id.Region != s.cfg.Region {
-		return fmt.Errorf("%s is not of region %s: %w", id, s.cfg.Region, starling.ErrForbidden)
+		return fmt.Errorf("%s is not in region %s: %w", id, s.cfg.Region, starling.ErrForbidden)
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, rpc.MaxBodyBytes)
 	c := &caller{Identity: id}
@@ -167,7 +167,7 @@ func (s *Server) identify(r *http.Request) (id starling.Identity, passedOn bool,
 		return id, false, nil
 	}
 	if !id.Has(starling.RoleServer) || id.Region != s.cfg.Region {
-		return id, false, fmt.Errorf("%s may not speak for others: %w", id, starling.ErrForbidden)
+		return id, false, fmt.Errorf("%s may not act on behalf of others: %w", id, starling.ErrForbidden)
 	}
 	var peer starling.Identity
 	if len(header) != 1 || len(header[0]) > maxPeerHeaderBytes || json.Unmarshal([]byte(header[0]), &peer) != nil || peer.Cluster != id.Cluster || peer.Name == "" {
@@ -354,7 +354,7 @@ func (s *Server) serveRegionReports(w http.ResponseWriter, r *http.Request, c *c
 		return err
 	}
 	if len(reports) > rpc.MaxReports {
-		return starling.Invalidf("reports", "%d, more than %d", len(reports), rpc.MaxReports)
+		return starling.Invalidf("reports", "%d exceeds the limit of %d", len(reports), rpc.MaxReports)
 	}
 	for i := range reports {
 		if reports[i].Region != c.Region {

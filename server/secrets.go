@@ -40,9 +40,9 @@ func (s *Server) SetSecretIf(ctx context.Context, actor, app, name string, value
 func (s *Server) setSecret(ctx context.Context, actor, app, name string, value []byte, ifExists *bool) (*starling.SecretStatus, error) {
 	switch {
 	case len(value) == 0:
-		return nil, starling.WithHint("value", "to have none, starling secret delete", "is empty: the secret was not changed")
+		return nil, starling.WithHint("value", "to remove the secret, use starling secret delete", "is empty: the secret was not changed")
 	case len(value) > starling.MaxSecretBytes:
-		return nil, starling.Invalidf("value", "%d bytes: %d at most", len(value), starling.MaxSecretBytes)
+		return nil, starling.Invalidf("value", "%d bytes exceed the limit of %d", len(value), starling.MaxSecretBytes)
 	}
 	if err := starling.CheckSecretName("name", name); err != nil {
 		return nil, err
@@ -50,10 +50,10 @@ func (s *Server) setSecret(ctx context.Context, actor, app, name string, value [
 	if keys, err := s.sealer.KeysOf(s.cfg.Region); err != nil {
 		return nil, err
 	} else if len(keys) == 0 {
-		return nil, fmt.Errorf("%w: region %s has no key to seal secrets with: give its servers a seal_key_file", starling.ErrConflict, s.cfg.Region)
+		return nil, fmt.Errorf("%w: region %s has no key to seal secrets with: set seal_key_file on its servers", starling.ErrConflict, s.cfg.Region)
 	}
 	if spec, ok := s.App(app); ok && slices.Contains(spec.Deploy.Secrets, name) && bytes.IndexByte(value, 0) >= 0 {
-		return nil, starling.Invalidf("value", "holds a zero byte, which no variable can: name %s in secret_files", name)
+		return nil, starling.Invalidf("value", "contains a zero byte, which is not valid in an environment variable: list %s in secret_files", name)
 	}
 	sealed, err := s.sealer.Seal(sealedSecret(app, name), value)
 	if err != nil {

@@ -146,7 +146,7 @@ func (s *Server) openSecrets(want *rpc.SecretVersions) (rpc.SecretValues, error)
 	for _, name := range slices.Sorted(maps.Keys(want.Versions)) {
 		secret, ok := v.Secret(want.App, name, want.Versions[name])
 		if !ok {
-			return nil, fmt.Errorf("%w: the value of secret %.80q of app %s that the release was deployed with is gone", starling.ErrConflict, name, want.App)
+			return nil, fmt.Errorf("%w: the value of secret %.80q of app %s that the release was deployed with no longer exists", starling.ErrConflict, name, want.App)
 		}
 		var value []byte
 		switch _, err := s.sealer.OpenOf(secret.Region, sealedSecret(want.App, name), secret.Sealed, &value); {
@@ -158,7 +158,7 @@ func (s *Server) openSecrets(want *rpc.SecretVersions) (rpc.SecretValues, error)
 		out[name] = value
 	}
 	if len(sealed) > 0 {
-		return nil, fmt.Errorf("app %s has secrets that are %w: %s; set them again and deploy, or put the key that region %s had into the seal_key_file of server %s",
+		return nil, fmt.Errorf("app %s has secrets that are %w: %s; set them again and deploy, or add the previous key of region %s to the seal_key_file of server %s",
 			want.App, seal.ErrOtherKey, strings.Join(sealed, ", "), from, s.cfg.Name)
 	}
 	return out, nil
@@ -170,7 +170,7 @@ func (s *Server) newestSecrets(app string, names []string) rpc.SecretValues {
 	for _, name := range names {
 		value, err := s.openNewest(app, []string{name})
 		if err != nil {
-			s.cfg.Logger.Error("cannot open a secret for a worker", "app", app, "secret", name, "err", err)
+			s.cfg.Logger.Error("cannot unseal a secret for a worker", "app", app, "secret", name, "err", err)
 		}
 		maps.Copy(out, value)
 	}
@@ -201,7 +201,7 @@ func (s *Server) checkSealed(v raftfsm.View, name string) error {
 	}
 	for _, variable := range slices.Concat(app.Deploy.Secrets, forWorkers) {
 		if bytes.IndexByte(values[variable], 0) >= 0 {
-			return starling.Invalidf("deploy.secrets", "%s holds a zero byte, which no variable can: set it again, or name it in secret_files", variable)
+			return starling.Invalidf("deploy.secrets", "%s contains a zero byte, which is not valid in an environment variable: set it again, or list it in secret_files", variable)
 		}
 	}
 	return nil
@@ -214,7 +214,7 @@ func (s *Server) serveSecretValues(w http.ResponseWriter, r *http.Request, _ *ca
 		return err
 	}
 	if len(want.Versions) > 2*starling.MaxSecretsPerApp {
-		return starling.Invalidf("versions", "%d secrets are more than a release has", len(want.Versions))
+		return starling.Invalidf("versions", "%d secrets exceed the limit for a release", len(want.Versions))
 	}
 	values, err := s.openSecrets(&want)
 	if err != nil {

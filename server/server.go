@@ -211,12 +211,12 @@ func (s *Server) commit(ctx context.Context, cmds ...raftfsm.Command) ([]raftfsm
 	results, err := s.Trail.Propose(ctx, cmds)
 	if err != nil {
 		if ctx.Err() != nil && !errors.Is(err, starling.ErrUnavailable) {
-			err = fmt.Errorf("%w: no answer within %s: %w", starling.ErrUnavailable, proposeWithin, err)
+			err = fmt.Errorf("%w: no response within %s: %w", starling.ErrUnavailable, proposeWithin, err)
 		}
 		return nil, err
 	}
 	if len(results) != len(cmds) {
-		return nil, fmt.Errorf("raft answered %d of %d commands", len(results), len(cmds))
+		return nil, fmt.Errorf("raft returned results for %d of %d commands", len(results), len(cmds))
 	}
 	for i := range results {
 		s.metrics.committed(&cmds[i], &results[i])

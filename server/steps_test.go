@@ -167,7 +167,7 @@ func TestProgressDeadline(t *testing.T) {
 	if took := b.clock.Now().Sub(began); took < 2*time.Minute || took > 2*time.Minute+20*second {
 		t.Errorf("it failed after %s", took)
 	}
-	if !strings.HasPrefix(d.Reason, "no machine came further for 2m (progress_deadline) in phase rolling_out: ") || d.Fence == nil {
+	if !strings.HasPrefix(d.Reason, "no machine made progress for 2m (progress_deadline) in phase rolling_out: ") || d.Fence == nil {
 		t.Errorf("reason %q, fence %+v", d.Reason, d.Fence)
 	}
 	if g, _ := b.fsm.View().Goal("web"); !g.Artifact.IsZero() {

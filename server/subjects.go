@@ -145,14 +145,14 @@ func (s *Server) serveSubjects(w http.ResponseWriter, r *http.Request, c *caller
 		return err
 	}
 	if len(q.SHAs) > starling.MaxAskedCommits || slices.ContainsFunc(q.SHAs, func(sha string) bool { return !starling.IsSHA(sha) }) {
-		return starling.Invalidf("shas", "want %d full ids at most", starling.MaxAskedCommits)
+		return starling.Invalidf("shas", "must be at most %d full commit SHAs", starling.MaxAskedCommits)
 	}
 	app, err := s.builtApp(q.App)
 	if err != nil {
 		return err
 	}
 	if app.Home != s.cfg.Region {
-		return starling.Invalidf("app", "%s has its home in %s", app.Name, app.Home)
+		return starling.Invalidf("app", "the home region of %s is %s", app.Name, app.Home)
 	}
 	return answer(w, c.term.subjectsOf(r.Context(), app, q.SHAs))
 }

@@ -51,7 +51,7 @@ func echoOf(r *http.Request) (*rpc.Echo, error) {
 	}
 	var e rpc.Echo
 	if len(text) > maxEchoBytes || json.Unmarshal([]byte(text), &e) != nil || len(e.Floors) > control.MaxRegions {
-		return nil, starling.Invalidf("echo", "is not an echo of at most %d bytes", maxEchoBytes)
+		return nil, starling.Invalidf("echo", "must be a valid echo of at most %d bytes", maxEchoBytes)
 	}
 	return &e, nil
 }
@@ -63,7 +63,7 @@ func (s *Server) serveVote(w http.ResponseWriter, r *http.Request, c *caller) er
 		return err
 	}
 	if req.Candidate != c.Region {
-		return fmt.Errorf("%s cannot ask for votes for %.80q: %w", c, req.Candidate, starling.ErrForbidden)
+		return fmt.Errorf("%s cannot request votes for %.80q: %w", c, req.Candidate, starling.ErrForbidden)
 	}
 	vote := raftfsm.Vote{Lost: req.Lost, Epoch: req.Epoch, Candidate: req.Candidate, Regions: req.Regions, Mirror: req.Mirror}
 	if req.Dry {
@@ -199,7 +199,7 @@ func (t *term) takeOver(ctx context.Context, actor string, p raftfsm.Takeover) e
 		return ok && (tk.Epoch != p.Epoch || tk.Stage != starling.TakeoverBegun)
 	})
 	if !done {
-		return fmt.Errorf("%w: the takeover of %s goes on: not all apps have moved yet", starling.ErrUnavailable, p.From)
+		return fmt.Errorf("%w: the takeover of %s is still in progress: not all apps have moved yet", starling.ErrUnavailable, p.From)
 	}
 	return nil
 }
@@ -218,7 +218,7 @@ func (s *Server) TakeOver(ctx context.Context, actor, region string, force bool)
 	vote := raftfsm.Vote{Lost: region, Epoch: v.NextEpoch(region), Candidate: s.cfg.Region, Regions: v.KnownRegions(), Mirror: v.MirrorIndex(region)}
 	if !force {
 		if err := t.sound(ctx, v, vote); err != nil {
-			return nil, fmt.Errorf("take over %s: %w: if you know better, use --force", region, err)
+			return nil, fmt.Errorf("take over %s: %w: use --force to override", region, err)
 		}
 	}
 	if err := t.takeOver(ctx, actor, raftfsm.Takeover{From: region, Epoch: vote.Epoch}); err != nil {
@@ -236,13 +236,13 @@ func (s *Server) TakeOver(ctx context.Context, actor, region string, force bool)
 // has seen more of it. Regions that cannot be asked do not count.
 func (t *term) sound(ctx context.Context, v raftfsm.View, vote raftfsm.Vote) error {
 	if tk, ok := v.Takeover(vote.Lost); ok && tk.To == t.s.cfg.Region && tk.Stage != starling.TakeoverReturned {
-		return fmt.Errorf("%w: it has been taken over already, at epoch %d", starling.ErrConflict, tk.Epoch)
+		return fmt.Errorf("%w: it was already taken over at epoch %d", starling.ErrConflict, tk.Epoch)
 	}
 	if st, _ := t.state.Dirs.Status(vote.Lost, t.now()); st.Seen {
-		return fmt.Errorf("%w: it answered within the last %s", starling.ErrConflict, control.RegionSeenWithin)
+		return fmt.Errorf("%w: it responded within the last %s", starling.ErrConflict, control.RegionSeenWithin)
 	}
 	if young := t.now().Sub(t.state.Since); young < control.RegionSeenWithin {
-		return fmt.Errorf("%w: this region's leader has listened for %s only: try again in %s",
+		return fmt.Errorf("%w: this region's leader was elected only %s ago: try again in %s",
 			starling.ErrUnavailable, young.Round(time.Second), (control.RegionSeenWithin - young).Round(time.Second))
 	}
 	_, refusals := t.ask(ctx, vote, true)
@@ -250,7 +250,7 @@ func (t *term) sound(ctx context.Context, v raftfsm.View, vote raftfsm.Vote) err
 		if !errors.Is(err, starling.ErrUnavailable) {
 			return err
 		}
-		t.s.cfg.Logger.Warn("cannot ask a region about a takeover", "from", vote.Lost, "err", err)
+		t.s.cfg.Logger.Warn("cannot query a region about a takeover", "from", vote.Lost, "err", err)
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func (s *Server) memberWarnings() []starling.Warning {
 		}
 		out = append(out, starling.Warning{
 			Kind: starling.WarningMemberAbsent, Subject: n.Name, Text: fmt.Sprintf("%s %s is absent", n.Roles[0], n.Name),
-			Hint: "start it; if it is gone for good: `starling server force-leave " + n.Name + "`",
+			Hint: "start it; if it is permanently gone: `starling server force-leave " + n.Name + "`",
 		})
 	}
 	return out

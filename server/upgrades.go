@@ -12,7 +12,7 @@ import (
 // serveUpgrade gives a server, cache or worker its turn. A leader hands over first, and gets its turn from the next one.
 func (s *Server) serveUpgrade(w http.ResponseWriter, r *http.Request, c *caller) error {
 	if slices.Equal(c.Roles, []starling.Role{starling.RoleMachine}) {
-		return fmt.Errorf("%s is a machine, and upgrades in its wave: %w", c, starling.ErrForbidden)
+		return fmt.Errorf("%s is a machine and is upgraded with its wave: %w", c, starling.ErrForbidden)
 	}
 	var report rpc.UpgradeReport
 	if err := decode(r, &report); err != nil {

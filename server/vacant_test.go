@@ -199,7 +199,7 @@ func TestRemovalFromAllMachines(t *testing.T) {
 	if _, _, err := b.server.Submit(t.Context(), "ann", sub); !starling.IsInvalid(err) {
 		t.Fatalf("it was accepted: %v", err)
 	} else {
-		contains(t, err.Error(), "allow_empty", "all 3 machines that run it and choose no other", "no machine has name m11; there are")
+		contains(t, err.Error(), "allow_empty", "all 3 machines that run it and match no other machine", "no machine has name m11; existing values:")
 	}
 	asked := sub
 	asked.IdempotencyKey = "once"
@@ -219,7 +219,7 @@ func TestRemovalFromAllMachines(t *testing.T) {
 	if err != nil || p.Leaving != 3 || p.Regions[0].Leaving != 3 || p.Regions[0].Machines != 0 {
 		t.Fatalf("plan: %+v, %v", p, err)
 	}
-	contains(t, strings.Join(p.Warnings, "; "), "no machine has name m11; there are m1 (1)", "--stop-all")
+	contains(t, strings.Join(p.Warnings, "; "), "no machine has name m11; existing values: m1 (1)", "--stop-all")
 
 	sub.AllowEmpty = true
 	d, _, err := b.server.Submit(t.Context(), "ann", sub)

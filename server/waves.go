@@ -25,7 +25,7 @@ func (s *Server) checkWaveCounts(ctx context.Context, app *starling.App) error {
 		return nil
 	}
 	if err := s.allRegionsAt(ctx, raftfsm.LevelExactWaves, app.Name); err != nil {
-		return fmt.Errorf("%w: waves can be counts %v; use percentages until then", starling.ErrConflict, err)
+		return fmt.Errorf("%w: waves can be given as counts %v; use percentages until then", starling.ErrConflict, err)
 	}
 	return nil
 }

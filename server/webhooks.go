@@ -156,7 +156,7 @@ func (s *Server) pushedTo(v raftfsm.View, hook *starling.Webhook, push *webhook.
 		case len(hook.Apps) > 0 && !slices.Contains(hook.Apps, app.Name):
 			why = fmt.Sprintf("webhook %s may not deploy app %s", hook.Name, app.Name)
 		case app.Build == nil:
-			why = fmt.Sprintf("app %s has no build: it takes prebuilt artifacts only", app.Name)
+			why = fmt.Sprintf("app %s has no build block: it only accepts prebuilt artifacts", app.Name)
 		case len(apps) < starling.MaxPushDeploymentsOf:
 			apps = append(apps, app)
 		}

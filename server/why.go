@@ -19,7 +19,7 @@ import (
 func (s *Server) Why(ctx context.Context, id, machine, region string) (*starling.Why, error) {
 	d, ok := s.Deployment(id)
 	if _, led := s.cfg.Raft.Leader(); !ok && !led {
-		return nil, fmt.Errorf("deployment %.80q is not known here, and region %s has no leader to ask: %w", id, s.cfg.Region, starling.ErrUnavailable)
+		return nil, fmt.Errorf("deployment %.80q is unknown to this server, and region %s has no leader to query: %w", id, s.cfg.Region, starling.ErrUnavailable)
 	}
 	if !ok {
 		return nil, fmt.Errorf("deployment %.80q: %w", id, starling.ErrNotFound)
@@ -76,7 +76,7 @@ func (s *Server) findAccount(ctx context.Context, d *starling.Deployment, machin
 		}
 	}
 	if len(regions) == 0 {
-		return nil, fmt.Errorf("region %.80q does not take part in deployment %s: %w", region, d.ID, starling.ErrNotFound)
+		return nil, fmt.Errorf("region %.80q is not part of deployment %s: %w", region, d.ID, starling.ErrNotFound)
 	}
 	found := make([]*starling.Account, len(regions))
 	problems := make([]error, len(regions))
@@ -108,7 +108,7 @@ func (s *Server) findAccount(ctx context.Context, d *starling.Deployment, machin
 	case 1:
 		return only, nil
 	}
-	return nil, starling.Invalidf("region", "there is a machine %s in %s: name the region", machine, strings.Join(where, " and in "))
+	return nil, starling.Invalidf("region", "machine %s exists in %s: specify the region", machine, strings.Join(where, " and in "))
 }
 
 // accountIn asks a region for the account of one of its machines.
@@ -129,28 +129,28 @@ func (s *Server) accountIn(ctx context.Context, region, machine string, artifact
 // account asks a machine of this region.
 func (s *Server) account(ctx context.Context, machine string, artifact starling.Digest) (*starling.Account, error) {
 	if s.cfg.Account == nil {
-		return nil, fmt.Errorf("server %s cannot ask machines: %w", s.cfg.Name, starling.ErrUnavailable)
+		return nil, fmt.Errorf("server %s cannot query machines: %w", s.cfg.Name, starling.ErrUnavailable)
 	}
 	node, err := s.machineNode(ctx, machine)
 	if err != nil {
 		return nil, err
 	}
 	if !node.Alive {
-		return nil, fmt.Errorf("machine %s does not answer: %w", machine, starling.ErrUnavailable)
+		return nil, fmt.Errorf("machine %s is unreachable: %w", machine, starling.ErrUnavailable)
 	}
 	ctx, cancel := context.WithTimeout(ctx, accountWithin)
 	defer cancel()
 	b, err := s.cfg.Account(ctx, node.Addr, artifact)
 	switch {
 	case errors.Is(err, starling.ErrNotFound):
-		return nil, fmt.Errorf("machine %s does not know how artifact %s came to it: %w", machine, artifact.Short(), starling.ErrNotFound)
+		return nil, fmt.Errorf("machine %s has no record of how it fetched artifact %s: %w", machine, artifact.Short(), starling.ErrNotFound)
 	case err != nil:
-		return nil, fmt.Errorf("ask machine %s: %w: %w", machine, starling.ErrUnavailable, err)
+		return nil, fmt.Errorf("query machine %s: %w: %w", machine, starling.ErrUnavailable, err)
 	}
 	a, err := starling.DecodeAccount(b, machine, artifact)
 	if err != nil {
-		s.cfg.Logger.Warn("a machine sent an invalid account", "machine", machine, "err", err)
-		return nil, fmt.Errorf("machine %s sent an invalid account: %w", machine, starling.ErrUnavailable)
+		s.cfg.Logger.Warn("machine sent an invalid fetch report", "machine", machine, "err", err)
+		return nil, fmt.Errorf("machine %s sent an invalid fetch report: %w", machine, starling.ErrUnavailable)
 	}
 	a.Region = s.cfg.Region
 	return a, nil

@@ -40,11 +40,11 @@ func (e *Endpoint) serve(q *quic.Conn) {
 	e.enableTCP(l)
 	switch e.join(l) {
 	case codeShutdown:
-		l.close(codeShutdown, "the process is ending")
+		l.close(codeShutdown, "the process is shutting down")
 		return
 	case codeBusy:
 		e.counters.busy.Add(1)
-		e.warn("turned a connection away", slog.Any("peer", l.peer), slog.String("error", tooManyConnections))
+		e.warn("rejected a connection", slog.Any("peer", l.peer), slog.String("error", tooManyConnections))
 		l.close(codeBusy, tooManyConnections)
 		return
 	}
@@ -60,12 +60,12 @@ func (e *Endpoint) serve(q *quic.Conn) {
 	for {
 		stream, err := q.AcceptStream(e.ctx)
 		if err != nil {
-			l.close(codeShutdown, "the process is ending") // has no effect if the connection has ended already
+			l.close(codeShutdown, "the process is shutting down") // has no effect if the connection has ended already
 			return
 		}
 		if e.cfg.now().After(l.expires) {
 			e.counters.refused.Add(1)
-			l.close(codeExpired, "a certificate has expired: connect anew")
+			l.close(codeExpired, "a certificate has expired: reconnect")
 			return
 		}
 		// A burst waits its turn; one who opens streams and says nothing holds up only this connection.
@@ -154,7 +154,7 @@ func readKind(r kindReader, timeout time.Duration) (Kind, error) {
 // net.ErrClosed once the endpoint is closed.
 func (e *Endpoint) Accept(ctx context.Context, k Kind) (*Conn, error) {
 	if _, ok := k.rule(); !ok {
-		return nil, fmt.Errorf("accept: %w: there are no streams of %s", starling.ErrForbidden, k)
+		return nil, fmt.Errorf("accept: %w: unknown stream type (%s)", starling.ErrForbidden, k)
 	}
 	select {
 	case c := <-e.queues[k]:

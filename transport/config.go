@@ -207,7 +207,7 @@ func advertised(advertise string, bound netip.AddrPort) (string, error) {
 	port := strconv.Itoa(int(bound.Port()))
 	if advertise == "" {
 		if bound.Addr().IsUnspecified() {
-			return "", fmt.Errorf("bound to %s, which nobody can dial: set the address to advertise", bound)
+			return "", fmt.Errorf("bound to %s, which peers cannot dial: set the address to advertise", bound)
 		}
 		return netip.AddrPortFrom(bound.Addr().Unmap(), bound.Port()).String(), nil
 	}
@@ -218,13 +218,13 @@ func advertised(advertise string, bound netip.AddrPort) (string, error) {
 		host = h
 		if p != "" && p != "0" {
 			if n, err := strconv.ParseUint(p, 10, 16); err != nil || n == 0 {
-				return "", fmt.Errorf("advertised address %.100q: %q is no port", advertise, p)
+				return "", fmt.Errorf("advertised address %.100q: %q is not a valid port", advertise, p)
 			}
 			port = p
 		}
 	}
 	if ip, err := netip.ParseAddr(host); host == "" || err == nil && ip.IsUnspecified() {
-		return "", fmt.Errorf("advertised address %.100q: nobody can dial it", advertise)
+		return "", fmt.Errorf("advertised address %.100q: peers cannot dial it", advertise)
 	}
 	return net.JoinHostPort(host, port), nil
 }

@@ -137,7 +137,7 @@ func (e *Endpoint) connect(ctx context.Context, key slotKey) (*link, error) {
 		if len(e.slots) >= e.cfg.MaxConnections {
 			e.mu.Unlock()
 			e.counters.busy.Add(1)
-			return nil, fmt.Errorf("%w: %d addresses are being dialled already", starling.ErrUnavailable, e.cfg.MaxConnections)
+			return nil, fmt.Errorf("%w: %d addresses are already being dialled", starling.ErrUnavailable, e.cfg.MaxConnections)
 		}
 		s = new(slot)
 		e.slots[key] = s
@@ -266,7 +266,7 @@ func (e *Endpoint) attemptError(err error) error {
 	case e.ctx.Err() != nil:
 		return net.ErrClosed
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("%w: nobody answered within %s", starling.ErrUnavailable, dialTimeout)
+		return fmt.Errorf("%w: no response within %s", starling.ErrUnavailable, dialTimeout)
 	}
 	return connError(err)
 }
@@ -318,10 +318,10 @@ func awaitWelcome(ctx context.Context, q *quic.Conn) (features byte, err error) 
 // checkWelcome reads the version of the protocol. Later versions may say more after it.
 func checkWelcome(word []byte) error {
 	if len(word) == 0 {
-		return fmt.Errorf("%w: the far side's welcome is empty", starling.ErrUnavailable)
+		return fmt.Errorf("%w: the peer's welcome message is empty", starling.ErrUnavailable)
 	}
 	if word[0] != protocolVersion {
-		return fmt.Errorf("%w: the far side speaks version %d of the transport, this side version %d", starling.ErrUnavailable, word[0], protocolVersion)
+		return fmt.Errorf("%w: the peer uses transport version %d, but this node uses version %d", starling.ErrUnavailable, word[0], protocolVersion)
 	}
 	return nil
 }
@@ -334,7 +334,7 @@ func resolve(ctx context.Context, addr string, bound netip.Addr) ([]netip.AddrPo
 	}
 	port, err := strconv.ParseUint(portText, 10, 16)
 	if err != nil || port == 0 {
-		return nil, fmt.Errorf("address %.100q: %.20q is no port", addr, portText)
+		return nil, fmt.Errorf("address %.100q: %.20q is not a valid port", addr, portText)
 	}
 	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	if err != nil {

@@ -40,8 +40,8 @@ func TestListenErrors(t *testing.T) {
 		"no port":              {Config{Bind: "127.0.0.1", Credentials: creds}, "missing port"},
 		"foreign address":      {Config{Bind: "192.0.2.1:0", Credentials: creds}, "this machine has no such address"},
 		"wildcard":             {Config{Bind: "0.0.0.0:0", Credentials: creds}, "set the address to advertise"},
-		"advertised wildcard":  {Config{Bind: "0.0.0.0:0", Advertise: "[::]:1", Credentials: creds}, "nobody can dial"},
-		"advertised bad port":  {Config{Bind: "127.0.0.1:0", Advertise: "h:http", Credentials: creds}, "is no port"},
+		"advertised wildcard":  {Config{Bind: "0.0.0.0:0", Advertise: "[::]:1", Credentials: creds}, "peers cannot dial"},
+		"advertised bad port":  {Config{Bind: "127.0.0.1:0", Advertise: "h:http", Credentials: creds}, "is not a valid port"},
 		"too many connections": {Config{Bind: "127.0.0.1:0", MaxConnections: 1<<20 + 1, Credentials: creds}, "MaxConnections is 1048577, want 1 to 1048576"},
 		"no window":            {Config{Bind: "127.0.0.1:0", MaxStreamWindowBytes: 1 << 10, Credentials: creds}, "MaxStreamWindowBytes"},
 		"slow coalescing":      {Config{Bind: "127.0.0.1:0", ReceiveCoalesce: time.Second, Credentials: creds}, "ReceiveCoalesce"},
@@ -266,7 +266,7 @@ func TestRedialAfterKill(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := near.Read(make([]byte, 1))
-	if !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "started anew") {
+	if !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "has restarted") {
 		t.Errorf("got %v", err)
 	}
 	if d := time.Since(start); d > defaultIdleTimeout/2 {
@@ -308,7 +308,7 @@ func TestDeadPeer(t *testing.T) {
 		a := ends[0]
 		near, _ := pair(t, a, ends[1], KindSwarm)
 		w.bound(1, "") // no packet is this small
-		if _, err := near.Read(make([]byte, 1)); !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "fell silent") {
+		if _, err := near.Read(make([]byte, 1)); !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "stopped responding") {
 			t.Errorf("got %v", err)
 		}
 		testenv.Until(t, time.Minute, "the connection is forgotten", func() bool { return a.Stats().Connections == 0 })

@@ -170,7 +170,7 @@ func listen(cfg Config, s port) (*Endpoint, error) {
 	if cfg.TCP {
 		if e.tcp, err = (&net.ListenConfig{KeepAlive: -1}).Listen(e.ctx, "tcp", s.bound().String()); err != nil {
 			e.end()
-			return nil, errors.Join(fmt.Errorf("transport.tcp needs the TCP port with the number of the QUIC port: %w", err), e.transport.Close())
+			return nil, errors.Join(fmt.Errorf("transport.tcp needs the TCP port with the same number as the QUIC port: %w", err), e.transport.Close())
 		}
 		e.tcpTLS = pki.TLS{ALPN: tcpALPN, Current: e.credentials.Load, Now: cfg.now, Refused: e.refusedHandshake}
 		e.work.Go(e.acceptTCP)
@@ -287,7 +287,7 @@ func (e *Endpoint) Close() error {
 
 	e.end()
 	for _, l := range open {
-		l.close(codeShutdown, "the process is ending")
+		l.close(codeShutdown, "the process is shutting down")
 	}
 	err := e.transport.Close() // ends the listener and dial attempts too
 	if e.tcp != nil {

@@ -142,13 +142,13 @@ func (e *Endpoint) serveEnrolment(q *quic.Conn) {
 	defer end()
 	if err := e.acceptEnrolStream(ctx, l); err != nil {
 		e.warn("ended an enrolment", slog.Any("remote", q.RemoteAddr()), slog.Any("error", err))
-		l.close(codeSilent, "no request in time")
+		l.close(codeSilent, "timed out waiting for a request")
 		return
 	}
 	select {
 	case <-q.Context().Done(): // the caller has its answer
 	case <-ctx.Done():
-		l.close(codeIdle, "it took too long")
+		l.close(codeIdle, "enrolment timed out")
 	}
 }
 
@@ -170,7 +170,7 @@ func (e *Endpoint) acceptEnrolStream(ctx context.Context, l *link) error {
 	if k != KindEnrol {
 		e.counters.refused.Add(1)
 		cancel(stream, codeCallerRole)
-		return fmt.Errorf("%s streams are for those who have a certificate", k)
+		return fmt.Errorf("%s streams require a certificate", k)
 	}
 	l.enter()
 	c := newConn(stream, l, k, false, &e.counters)

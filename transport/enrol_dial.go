@@ -121,11 +121,11 @@ func enrolError(err error) error {
 	var tls *quic.TransportError
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("%w: nobody answered within %s", starling.ErrUnavailable, dialTimeout)
+		return fmt.Errorf("%w: no response within %s", starling.ErrUnavailable, dialTimeout)
 	case errors.As(err, &tls) && tls.Remote && (tls.ErrorCode == internalError || tls.ErrorCode == quic.ConnectionRefused): // or QUIC's own queue is full
 		return &starling.BusyError{What: "the server has too many new connections"}
 	case errors.As(err, &tls) && tls.Remote && tls.ErrorCode == noApplicationProtocol:
-		return fmt.Errorf("%w: this server enrols nobody: it has no enrolment authority (tls { enrol_cert, enrol_key }, made by `starling tls ca enrol`)",
+		return fmt.Errorf("%w: this server does not accept enrolments: it has no enrolment authority (tls { enrol_cert, enrol_key }, created by `starling tls ca enrol`)",
 			starling.ErrForbidden)
 	}
 	return connError(err)

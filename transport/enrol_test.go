@@ -113,11 +113,11 @@ func TestEnrolmentRefusals(t *testing.T) {
 		is   error
 		says string
 	}{
-		"another CA":     {d, s.Addr(), otherPin, starling.ErrForbidden, "none of those that this machine was told of"},
-		"no authority":   {d, closed.Addr(), pin, starling.ErrForbidden, "this server enrols nobody: it has no enrolment authority"},
+		"another CA":     {d, s.Addr(), otherPin, starling.ErrForbidden, "not one that this machine trusts"},
+		"no authority":   {d, closed.Addr(), pin, starling.ErrForbidden, "this server does not accept enrolments: it has no enrolment authority"},
 		"not a server":   {d, machine.Addr(), pin, starling.ErrForbidden, "is not a server"},
-		"clock far off":  {late, s.Addr(), pin, starling.ErrForbidden, "and this clock says"},
-		"no such port":   {d, "127.0.0.1:0", pin, starling.ErrUnavailable, "is no port"},
+		"clock far off":  {late, s.Addr(), pin, starling.ErrForbidden, "the local time is"},
+		"no such port":   {d, "127.0.0.1:0", pin, starling.ErrUnavailable, "is not a valid port"},
 		"no such family": {d, "[::1]:7471", pin, starling.ErrUnavailable, "has no address that can be reached"},
 	} {
 		if _, err := tc.from.Dial(testContext(t), tc.addr, tc.pin); !errors.Is(err, tc.is) || !strings.Contains(err.Error(), tc.says) {

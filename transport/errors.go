@@ -47,7 +47,7 @@ func explain(c code, k Kind, caller, far starling.Identity) error {
 	case codeRevoked:
 		return fmt.Errorf("%w: %s/%s or %s/%s was revoked", starling.ErrForbidden, caller.Region, caller.Name, far.Region, far.Name)
 	case codeUnknownKind:
-		return fmt.Errorf("%w: there are no streams of %s: %w", starling.ErrForbidden, k, starling.ErrOldProgram)
+		return fmt.Errorf("%w: unknown stream type (%s): %w", starling.ErrForbidden, k, starling.ErrOldProgram)
 	case codeCallerRole:
 		if len(r.caller) == 0 {
 			return fmt.Errorf("%w: %s streams are for machines without a certificate", starling.ErrForbidden, k)
@@ -58,21 +58,21 @@ func explain(c code, k Kind, caller, far starling.Identity) error {
 		return fmt.Errorf("%w: the certificate of %s/%s lacks role %s for %s streams",
 			starling.ErrForbidden, far.Region, far.Name, roleNames(r.far), k)
 	case codeRegion:
-		return fmt.Errorf("%w: %s streams stay in one region: %s/%s and %s/%s are of two",
+		return fmt.Errorf("%w: %s streams cannot cross regions: %s/%s and %s/%s are in different regions",
 			starling.ErrForbidden, k, caller.Region, caller.Name, far.Region, far.Name)
 	case codeBusy:
 		return fmt.Errorf("%w: %s/%s has too many %s streams waiting", starling.ErrUnavailable, far.Region, far.Name, k)
 	case codeSilent:
-		return fmt.Errorf("%w: %s/%s waited in vain for the kind of the stream", starling.ErrUnavailable, far.Region, far.Name)
+		return fmt.Errorf("%w: %s/%s timed out waiting for the stream type", starling.ErrUnavailable, far.Region, far.Name)
 	case codeShutdown:
-		return fmt.Errorf("%w: the far side is ending", starling.ErrUnavailable)
+		return fmt.Errorf("%w: the peer is shutting down", starling.ErrUnavailable)
 	case codeExpired:
 		return fmt.Errorf("%w: a certificate of %s/%s or %s/%s expired, dial again",
 			starling.ErrUnavailable, caller.Region, caller.Name, far.Region, far.Name)
 	case codeNone, codeIdle:
-		return errors.New("closed by the far side")
+		return errors.New("closed by the peer")
 	}
-	return fmt.Errorf("cancelled by the far side (code %d)", c)
+	return fmt.Errorf("cancelled by the peer (code %d)", c)
 }
 
 // connError puts the end of a connection into words.
@@ -96,24 +96,24 @@ func connError(err error) error {
 		case codeEnrolBusy:
 			return &starling.BusyError{What: "the server has too many machines enrolling", After: retryAfter(app.ErrorMessage)}
 		case codeRevoked:
-			return fmt.Errorf("%w: the far side closed the connection: %.200q", starling.ErrForbidden, app.ErrorMessage)
+			return fmt.Errorf("%w: the peer closed the connection: %.200q", starling.ErrForbidden, app.ErrorMessage)
 		}
-		return fmt.Errorf("%w: the far side closed the connection: %.200q", starling.ErrUnavailable, app.ErrorMessage)
+		return fmt.Errorf("%w: the peer closed the connection: %.200q", starling.ErrUnavailable, app.ErrorMessage)
 	case errors.As(err, &tls) && tls.ErrorCode >= cryptoErrorFirst && tls.ErrorCode <= cryptoErrorLast:
 		if errors.Is(err, starling.ErrForbidden) { // our own verdict on the far side's certificate
 			return err
 		}
 		if tls.Remote {
-			return fmt.Errorf("%w: the far side refused this node's certificate: it is of another cluster or CA, expired, revoked, or a clock is wrong; the far side's log says which: %w",
+			return fmt.Errorf("%w: the peer refused this node's certificate: it belongs to another cluster or CA, is expired or revoked, or a clock is wrong; see the peer's log for the cause: %w",
 				starling.ErrForbidden, err)
 		}
-		return fmt.Errorf("%w: the far side is no node of this cluster: %w", starling.ErrForbidden, err)
+		return fmt.Errorf("%w: the peer is not a node of this cluster: %w", starling.ErrForbidden, err)
 	case errors.As(err, &shake):
-		return fmt.Errorf("%w: nobody answered: %w", starling.ErrUnavailable, err)
+		return fmt.Errorf("%w: no response: %w", starling.ErrUnavailable, err)
 	case errors.As(err, &idle):
-		return fmt.Errorf("%w: the far side fell silent: %w", starling.ErrUnavailable, err)
+		return fmt.Errorf("%w: the peer stopped responding: %w", starling.ErrUnavailable, err)
 	case errors.As(err, &reset):
-		return fmt.Errorf("%w: the far side has started anew: %w", starling.ErrUnavailable, err)
+		return fmt.Errorf("%w: the peer has restarted: %w", starling.ErrUnavailable, err)
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return err
 	}

@@ -22,9 +22,9 @@ func (e *Endpoint) expelExpired() {
 	for _, l := range e.openLinks() {
 		if e.cfg.now().After(l.expires) {
 			if l.raft.Load() {
-				e.warn("closed a connection of Raft: a certificate has expired", slog.Any("peer", l.peer), slog.Time("expired", l.expires))
+				e.warn("closed a Raft connection: a certificate has expired", slog.Any("peer", l.peer), slog.Time("expired", l.expires))
 			}
-			l.close(codeExpired, "a certificate has expired: connect anew")
+			l.close(codeExpired, "a certificate has expired: reconnect")
 		}
 	}
 }
@@ -35,7 +35,7 @@ func (e *Endpoint) expelOutdated(old, now *pki.Credentials) {
 	otherTrust, otherLeaf := old.Trust().ID() != now.Trust().ID(), !old.Leaf.Equal(now.Leaf)
 	for _, l := range e.openLinks() {
 		if otherLeaf && l.raft.Load() {
-			l.close(codeExpired, "the certificate was replaced: connect anew")
+			l.close(codeExpired, "the certificate was replaced: reconnect")
 			continue
 		}
 		if !otherTrust {
@@ -46,7 +46,7 @@ func (e *Endpoint) expelOutdated(old, now *pki.Credentials) {
 			chain = append(chain, cert.Raw)
 		}
 		if _, err := now.Verify(chain, e.cfg.now()); err != nil {
-			l.close(codeExpired, "the certificate of this connection is trusted no more: connect anew")
+			l.close(codeExpired, "the certificate of this connection is no longer trusted: reconnect")
 		}
 	}
 }

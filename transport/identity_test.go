@@ -20,7 +20,7 @@ import (
 func TestSecondCluster(t *testing.T) {
 	ours := newWorld(t, "ours")
 	for name, tc := range map[string]struct{ cluster, says string }{
-		"another cluster":    {"theirs", "is of cluster theirs, this is cluster ours"},
+		"another cluster":    {"theirs", "belongs to cluster theirs, but this is cluster ours"},
 		"same name, new key": {"ours", "signed by another CA"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -127,7 +127,7 @@ func TestExpiredCertificate(t *testing.T) {
 	b := listenWith(t, Config{Credentials: fresh, Logger: testLogger(t)})
 	ctx := testContext(t)
 	_, err := slow.Dial(ctx, b.Addr(), KindSwarm)
-	if !errors.Is(err, starling.ErrForbidden) || !strings.Contains(err.Error(), "the far side refused this node's certificate") {
+	if !errors.Is(err, starling.ErrForbidden) || !strings.Contains(err.Error(), "the peer refused this node's certificate") {
 		t.Errorf("dialling with it: %v", err)
 	}
 	if n := b.Stats().Refused; n != 1 {

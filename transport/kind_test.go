@@ -118,8 +118,8 @@ func wantRefusal(t *testing.T, err error, why code) {
 	part := map[code]string{
 		codeCallerRole:  "certificate of r1/a lacks role",
 		codeFarRole:     "/b lacks role",
-		codeRegion:      "streams stay in one region: r1/a and r2/b",
-		codeUnknownKind: "there are no streams of kind",
+		codeRegion:      "streams cannot cross regions: r1/a and r2/b",
+		codeUnknownKind: "unknown stream type (kind",
 	}[why]
 	if !strings.Contains(err.Error(), part) {
 		t.Errorf("error %q does not say %q", err, part)
@@ -176,7 +176,7 @@ func TestSilentStream(t *testing.T) {
 		mute := newConn(silent, l, KindSwarm, true, &a.counters)
 		l.enter()
 		defer mute.Close()
-		if _, err := mute.Read(make([]byte, 1)); !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "waited in vain") {
+		if _, err := mute.Read(make([]byte, 1)); !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "timed out waiting for the stream type") {
 			t.Errorf("got %v", err)
 		}
 		if _, err := near.Write([]byte("x")); err != nil {

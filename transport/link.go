@@ -42,7 +42,7 @@ func newLink(q *quic.Conn, self *pki.Credentials, dialled bool) (*link, error) {
 	state := q.ConnectionState()
 	certs := state.TLS.PeerCertificates
 	if len(certs) == 0 {
-		return nil, errors.New("the far side presented no certificate")
+		return nil, errors.New("the peer presented no certificate")
 	}
 	peer, err := pki.IdentityOf(certs[0])
 	if err != nil {

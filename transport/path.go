@@ -28,7 +28,7 @@ const (
 )
 
 // LostPathMessage is logged when a connection is closed because of a black hole.
-const LostPathMessage = "gave up a connection: its path no longer lets large packets through"
+const LostPathMessage = "closed a connection: its network path is dropping large packets"
 
 // Pace and bounds of questions. A path is given up in two cases: pathUnanswered questions have no answer and half
 // as many packets are lost, or nothing is acknowledged for pathAckGrace longer than the connection's idle timeout.
@@ -79,7 +79,7 @@ func (e *Endpoint) watchPaths() {
 				if l.pathLost(now) {
 					e.counters.lostPaths.Add(1)
 					e.warn(LostPathMessage, slog.Any("peer", l.peer), slog.Any("remote", l.quic.RemoteAddr()))
-					l.close(codePath, "large packets no longer come through: the path's MTU has shrunk")
+					l.close(codePath, "large packets are being dropped: the path MTU has shrunk")
 				}
 			}
 			clear(links)

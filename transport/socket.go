@@ -60,7 +60,7 @@ func bind(cfg *Config) (*socket, error) {
 	conn, err := net.ListenUDP("udp", addr)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
-		return nil, fmt.Errorf("listen on %s: UDP port %d is in use: end the process that has it (`ss -lunp 'sport = :%d'` names it) or choose another port for QUIC: %w",
+		return nil, fmt.Errorf("listen on %s: UDP port %d is in use: stop the process that is using it (find it with `ss -lunp 'sport = :%d'`) or choose another port for QUIC: %w",
 			cfg.Bind, addr.Port, addr.Port, err)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		return nil, fmt.Errorf("listen on %s: this machine has no such address: %w", cfg.Bind, err)
@@ -72,7 +72,7 @@ func bind(cfg *Config) (*socket, error) {
 		s.merger = &writeMerger{conn: conn}
 	}
 	if s.receiveBytes, err = growBuffers(conn); err != nil || s.receiveBytes < socketBufferBytes {
-		cfg.Logger.Warn("the UDP buffers are small, which costs throughput: set the sysctls net.core.rmem_max and net.core.wmem_max to 7500000",
+		cfg.Logger.Warn("the UDP buffers are small, which limits throughput: set the sysctls net.core.rmem_max and net.core.wmem_max to 7500000",
 			slog.Int("receive_bytes", s.receiveBytes), slog.Int("want_bytes", socketBufferBytes), slog.Any("error", err))
 	}
 	if !cfg.DisableGRO {

@@ -19,7 +19,7 @@ const (
 // enableGRO asks the kernel (Linux 5.0 or later) to merge received packets.
 func enableGRO(conn *net.UDPConn) error {
 	if unix.SizeofCmsghdr != cmsgHeaderBytes {
-		return fmt.Errorf("control messages have headers of %d bytes here", unix.SizeofCmsghdr)
+		return fmt.Errorf("unexpected control message header size of %d bytes", unix.SizeofCmsghdr)
 	}
 	return withFD(conn, func(fd int) error {
 		return unix.SetsockoptInt(fd, unix.IPPROTO_UDP, unix.UDP_GRO, 1)

@@ -9,10 +9,10 @@ import (
 // CheckTuning refuses, in the words of an agent file, a Config.ReceiveCoalesce or MaxStreamWindowBytes that Listen would refuse.
 func CheckTuning(coalesce time.Duration, windowBytes int) error {
 	if coalesce < 0 || coalesce > maxReceiveCoalesce {
-		return starling.Invalidf("transport.receive_coalesce", "%s is not within 0s and %s", coalesce, maxReceiveCoalesce)
+		return starling.Invalidf("transport.receive_coalesce", "%s is not between 0s and %s", coalesce, maxReceiveCoalesce)
 	}
 	if windowBytes != 0 && (windowBytes < minStreamWindowBytes || windowBytes > maxStreamWindowBytes) {
-		return starling.Invalidf("transport.stream_window", "%d bytes are not within %d and %d", windowBytes, minStreamWindowBytes, maxStreamWindowBytes)
+		return starling.Invalidf("transport.stream_window", "%d bytes is not between %d and %d", windowBytes, minStreamWindowBytes, maxStreamWindowBytes)
 	}
 	return nil
 }

@@ -66,7 +66,7 @@ func ParsePush(kind starling.WebhookKind, h http.Header, body []byte) (push *Pus
 	}
 	var p payload
 	if err := json.Unmarshal(body, &p); err != nil {
-		return nil, "", starling.WithHint("body", "set the webhook's content type to application/json", "is no push as JSON: %v", err)
+		return nil, "", starling.WithHint("body", "set the webhook's content type to application/json", "is not a valid JSON push event: %v", err)
 	}
 	push = &Push{SHA: p.After, By: cmp.Or(p.Pusher.Login, p.Pusher.Username, p.Pusher.Name)}
 	if email := cmp.Or(p.Pusher.Email, p.UserEmail); strings.Contains(email, "@") { // GitLab may send "[REDACTED]"
@@ -79,7 +79,7 @@ func ParsePush(kind starling.WebhookKind, h http.Header, body []byte) (push *Pus
 	case starling.WebhookGitHub:
 		var repo gitHubRepo
 		if err := json.Unmarshal(p.Repository, &repo); err != nil {
-			return nil, "", starling.Invalidf("repository", "is no repository: %v", err)
+			return nil, "", starling.Invalidf("repository", "is not a repository: %v", err)
 		}
 		push.Repos, push.Default = []string{repo.Clone, repo.SSH, repo.HTML}, repo.DefaultBranch
 	case starling.WebhookGitLab:
@@ -87,7 +87,7 @@ func ParsePush(kind starling.WebhookKind, h http.Header, body []byte) (push *Pus
 	default:
 		var repo string
 		if err := json.Unmarshal(p.Repository, &repo); err != nil {
-			return nil, "", starling.WithHint("repository", "the repository's URL, as in the app's source.git", "is missing, or no string")
+			return nil, "", starling.WithHint("repository", "the repository's URL, as in the app's source.git", "is missing or not a string")
 		}
 		push.Repos, push.SHA = []string{repo}, input.SHA(p.SHA)
 	}
@@ -96,7 +96,7 @@ func ParsePush(kind starling.WebhookKind, h http.Header, body []byte) (push *Pus
 	case strings.HasPrefix(p.Ref, "refs/tags/"):
 		return nil, fmt.Sprintf("%.200q is a tag: only branches are deployed", p.Ref), nil
 	case !isBranch || branch == "":
-		return nil, "", starling.WithHint("ref", "refs/heads/ and the branch's name", "%.200q is no branch", p.Ref)
+		return nil, "", starling.WithHint("ref", "use refs/heads/ followed by the branch name", "%.200q is not a branch", p.Ref)
 	case p.Deleted || strings.Trim(push.SHA, "0") == "" && push.SHA != "":
 		return nil, fmt.Sprintf("branch %.200q was deleted", branch), nil
 	}
@@ -114,7 +114,7 @@ func otherEvent(kind starling.WebhookKind, h http.Header) string {
 		got, want = h.Get("X-Gitlab-Event"), "Push Hook"
 	}
 	if got != want {
-		return fmt.Sprintf("%.80q is no event that deploys: only %q is", got, want)
+		return fmt.Sprintf("event %.80q does not trigger a deployment: only %q does", got, want)
 	}
 	return ""
 }

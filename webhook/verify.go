@@ -114,7 +114,7 @@ func verifySigned(secret string, h http.Header, body []byte, now time.Time) (str
 }
 
 func refused(header string) error {
-	return fmt.Errorf("%w: %s is missing or wrong: the secret there must be the one that starling webhook create has shown", starling.ErrForbidden, header)
+	return fmt.Errorf("%w: %s is missing or wrong: the sender must use the secret printed by starling webhook create", starling.ErrForbidden, header)
 }
 
 func idOf(b []byte) string {

@@ -179,7 +179,7 @@ func TestPushes(t *testing.T) {
 		field   string
 	}{
 		{"GitHub", starling.WebhookGitHub, gh("push"), `{"ref":"refs/heads/feature/x","after":"` + sha + `",` + repo + `}`, "feature/x", "", ""},
-		{"GitHub's ping", starling.WebhookGitHub, gh("ping"), `{"zen":"x"}`, "", "no event that deploys", ""},
+		{"GitHub's ping", starling.WebhookGitHub, gh("ping"), `{"zen":"x"}`, "", "does not trigger a deployment", ""},
 		{"GitHub's tag", starling.WebhookGitHub, gh("push"), `{"ref":"refs/tags/v1","after":"` + sha + `",` + repo + `}`, "", "tag", ""},
 		{"GitHub's deleted branch", starling.WebhookGitHub, gh("push"), `{"ref":"refs/heads/main","deleted":true,"after":"` + zeros + `",` + repo + `}`, "", "deleted", ""},
 		{"GitHub as a form", starling.WebhookGitHub, gh("push"), `payload=%7B%7D`, "", "", "body"},

@@ -135,11 +135,11 @@ func (l *File) Bound(maxBytes int64, files int) {
 	l.maxBytes, l.files = maxBytes, files
 	for i := max(1, files); i <= starling.MaxLogFiles; i++ {
 		if err := os.Remove(l.Name(i)); err != nil && !errors.Is(err, os.ErrNotExist) {
-			l.log.Warn("an old log cannot be removed", "file", l.Name(i), "error", err)
+			l.log.Warn("cannot remove an old log", "file", l.Name(i), "error", err)
 		}
 	}
 	if err := pruneTimes(l.Path); err != nil {
-		l.log.Warn("cannot remove the times of old output", "error", err)
+		l.log.Warn("cannot remove the timestamps of old output", "error", err)
 	}
 }
 
@@ -152,7 +152,7 @@ func (l *File) Write(b []byte) (int, error) {
 	defer l.mu.Unlock()
 	err := l.write(b)
 	if err != nil && !l.failing {
-		l.log.Warn("output of a release is lost", "file", l.Path, "error", err)
+		l.log.Warn("release output was lost", "file", l.Path, "error", err)
 	}
 	l.failing = err != nil
 	return len(b), nil
@@ -249,7 +249,7 @@ func (l *File) rotate() error {
 	if err == nil {
 		err = l.shift(f)
 		if err := pruneTimes(l.Path); err != nil {
-			l.log.Warn("cannot remove the times of old output", "error", err)
+			l.log.Warn("cannot remove the timestamps of old output", "error", err)
 		}
 	}
 	if err = errors.Join(err, f.Close()); err != nil {

@@ -116,7 +116,7 @@ func (r *Reader) Resume(place string) (found bool, err error) {
 	mark, offset, _ := strings.Cut(place, ".")
 	at, err := strconv.ParseInt(offset, 16, 64)
 	if err != nil || at < 0 {
-		return false, starling.Invalidf("after", "%.40q is no place in an output", place)
+		return false, starling.Invalidf("after", "%.40q is not a valid output position", place)
 	}
 	all, err := r.files()
 	if err != nil || len(all) == 0 {

@@ -76,7 +76,7 @@ func (b *Board) Await(ctx context.Context, limit time.Duration) error {
 		select {
 		case <-b.news:
 		case <-t.C:
-			return fmt.Errorf("not well within %s: %s", limit, reason)
+			return fmt.Errorf("not healthy within %s: %s", limit, reason)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -115,7 +115,7 @@ func (b *Board) Tend(ctx context.Context, p pulse) {
 		case err != nil:
 			b.Set(Down, err.Error())
 		case rest > 0:
-			b.Set(Down, "it runs again, but "+fallen)
+			b.Set(Down, "it is running again, but "+fallen)
 		default:
 			b.Set(Up, Join(fallen, p.Remark()))
 			continue

@@ -51,7 +51,7 @@ func (f *falls) tell(now time.Time) (text string, rest time.Duration) {
 	need = min(need, fallWindow)
 	rest = max(0, need-now.Sub(f.at[n-1]))
 	if rest > 0 {
-		text = fmt.Sprintf(" and is well when it has gone on for %s", max(need.Round(time.Second), time.Second))
+		text = fmt.Sprintf(" and will be healthy after running for %s", max(need.Round(time.Second), time.Second))
 	}
 	return fmt.Sprintf("it has crashed %s in the last 10 minutes%s; last: %s", times, text, f.last), rest
 }

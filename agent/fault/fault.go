@@ -20,7 +20,7 @@ type fault struct {
 
 // Error implements error.
 func (f *fault) Error() string {
-	return fmt.Sprintf("a bug in this machine's agent: %s, at %s (its log has the stack)", starling.Clip(f.what, 300), f.where)
+	return fmt.Sprintf("a bug in this machine's agent: %s, at %s (see its log for the stack trace)", starling.Clip(f.what, 300), f.where)
 }
 
 // Catch calls do and returns a panic in it as a *fault.
@@ -71,6 +71,6 @@ func Is(err error) bool {
 // Log writes what err has of a fault's stack; other errors are of no concern here.
 func Log(log *slog.Logger, err error) {
 	if f, ok := errors.AsType[*fault](err); ok {
-		log.Error("a bug was met: please report it", "fault", f.what, "at", f.where, "stack", string(f.stack))
+		log.Error("internal error: please report this bug", "fault", f.what, "at", f.where, "stack", string(f.stack))
 	}
 }

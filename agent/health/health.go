@@ -112,7 +112,7 @@ func awaitHealthy(ctx context.Context, spec starling.Health, probe func(context.
 }
 
 var (
-	errHealthDeadline = errors.New("deadline of the health check")
+	errHealthDeadline = errors.New("health check deadline exceeded")
 	errTooShort       = errors.New("no check has passed for long enough")
 )
 
@@ -133,7 +133,7 @@ func (c *Checker) Again(ctx context.Context) error {
 		return err
 	}
 	if err := c.once(ctx); err != nil {
-		return fmt.Errorf("it was well, and now: %w", err)
+		return fmt.Errorf("it was healthy, but now fails: %w", err)
 	}
 	return nil
 }
@@ -325,7 +325,7 @@ func (c *Checker) checkHTTP(ctx context.Context, url string, dial dialFunc) (pee
 		return peer, nil
 	}
 	if to := res.Header.Get("Location"); to != "" {
-		return peer, fmt.Errorf("%s answered %s, to %.200q: a redirect is not followed", url, res.Status, to)
+		return peer, fmt.Errorf("%s answered %s, to %.200q: redirects are not followed", url, res.Status, to)
 	}
 	body, _ := io.ReadAll(io.LimitReader(res.Body, maxHealthBodyBytes)) // only for the reason below
 	return peer, fmt.Errorf("%s answered %s: %q", url, res.Status, starling.Clip(string(body), maxHealthSaidBytes))

@@ -70,7 +70,7 @@ func TestHealthCheckTimeouts(t *testing.T) {
 		if took := time.Since(began); err == nil || took > 20*time.Second {
 			t.Errorf("%s: %v after %s", name, err, took)
 		}
-		if name == "exec" && (!strings.Contains(err.Error(), "not ended in time") || !strings.Contains(err.Error(), "busy")) {
+		if name == "exec" && (!strings.Contains(err.Error(), "timed out and was killed") || !strings.Contains(err.Error(), "busy")) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -56,7 +56,7 @@ func (c *Checker) listensAt(to netip.AddrPort) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("this release does not listen at %s", to)
+	return fmt.Errorf("this release does not listen on %s", to)
 }
 
 // requireAccept returns conn once the release has accepted it, and closes it on failure. If the listener

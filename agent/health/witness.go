@@ -64,7 +64,7 @@ func (w *PortOwnerCheck) checkAnswer(q question) (note string, err error) {
 	}
 	all, err := sockets.Listeners(q.to.Port())
 	if err != nil {
-		return "who answers the health check is not known: " + err.Error(), nil
+		return "cannot tell which process answers the health check: " + err.Error(), nil
 	}
 	for _, l := range sockets.Receivers(all, q.to.Addr()) {
 		said, err := w.checkListener(q, l)
@@ -86,7 +86,7 @@ func (w *PortOwnerCheck) checkHolder(port uint16) (note string, err error) {
 	}
 	all, err := sockets.Listeners(port)
 	if err != nil {
-		return "who answers the health check is not known: " + err.Error(), nil
+		return "cannot tell which process answers the health check: " + err.Error(), nil
 	}
 	var stranger error
 	for _, l := range all {
@@ -106,13 +106,13 @@ func (w *PortOwnerCheck) checkListener(q question, l sockets.Listener) (note str
 	}
 	if w.Pids == nil {
 		if other := HolderAt(w.search(l.Inode)); other.app != "" && other.appDir != w.Env[proc.EnvAppDir] && !q.meant {
-			return "", fmt.Errorf("%s is answered by %s, and not by this one", q.to, other)
+			return "", fmt.Errorf("%s is answered by %s, not by this one", q.to, other)
 		}
 		return "", nil
 	}
 	pids, err := w.Pids()
 	if err != nil {
-		return fmt.Sprintf("whether this release itself answers at %s is not known: %v", q.to, err), nil
+		return fmt.Sprintf("cannot tell whether this release itself answers at %s: %v", q.to, err), nil
 	}
 	path, hidden := sockets.Find(pids, l.Inode)
 	if path != "" {
@@ -122,11 +122,11 @@ func (w *PortOwnerCheck) checkListener(q question, l sockets.Listener) (note str
 	path = w.search(l.Inode)
 	other := HolderAt(path)
 	if path == "" {
-		other.name = "a process of user " + proc.UserName(l.UID) + " that the agent may not look into"
+		other.name = "a process of user " + proc.UserName(l.UID) + " that the agent has no permission to inspect"
 	}
 	switch {
 	case path == "" && hidden:
-		return fmt.Sprintf("whether this release itself answers at %s is not known: the agent may not see which sockets its processes hold, as root or with CAP_SYS_PTRACE it could", q.to), nil
+		return fmt.Sprintf("cannot tell whether this release itself answers at %s: the agent needs root or CAP_SYS_PTRACE to see which sockets the release's processes hold", q.to), nil
 	case other.appDir == w.Env[proc.EnvAppDir] && other.generation == w.Env["STARLING_GENERATION"] && other.appDir != "":
 		w.own = remember(w.own, l.Inode, path) // it has left the tree, as daemons do
 		return "", nil
@@ -138,11 +138,11 @@ func (w *PortOwnerCheck) checkListener(q question, l sockets.Listener) (note str
 		if q.http {
 			w.proxy = l.Inode
 		}
-		return fmt.Sprintf("%s is answered by %s, which is taken for a proxy before this release", q.to, other), nil
+		return fmt.Sprintf("%s is answered by %s, which is assumed to be a proxy in front of this release", q.to, other), nil
 	case other.appDir == w.Env[proc.EnvAppDir] && other.appDir != "":
-		return "", fmt.Errorf("%s is answered by %s, which an earlier release of this app has left behind, and not by this release", q.to, other)
+		return "", fmt.Errorf("%s is answered by %s, which was left behind by an earlier release of this app, not by this release", q.to, other)
 	default:
-		return "", fmt.Errorf("%s is answered by %s, and not by this release; if that is meant, ask by exec, with the port in figures", q.to, other)
+		return "", fmt.Errorf("%s is answered by %s, not by this release; if that is intended, use an exec check with a literal port number", q.to, other)
 	}
 }
 
@@ -233,7 +233,7 @@ func HolderAt(path string) holder {
 func processName(pid string) string {
 	b, err := os.ReadFile(filepath.Join("/proc", pid, "comm"))
 	if err != nil {
-		return "a process that has just ended"
+		return "a process that has just exited"
 	}
 	return strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {

@@ -126,11 +126,11 @@ func TestWhoAnswersAHealthCheck(t *testing.T) {
 		"a daemon of an earlier release": {func(port string) []int {
 			neighbour(t, me, marks("hello", dir, "1.1"), "127.0.0.1:"+port)
 			return nil
-		}, false, answer{err: "which an earlier release of this app has left behind"}},
+		}, false, answer{err: "which was left behind by an earlier release of this app"}},
 		"another app": {func(port string) []int {
 			neighbour(t, me, marks("other", "/data/apps/other", "1.2"), "127.0.0.1:"+port)
 			return nil
-		}, true, answer{err: "of app other), and not by this release"}},
+		}, true, answer{err: "of app other), not by this release"}},
 		"another server": {func(port string) []int {
 			neighbour(t, programAs(t, "webserver"), nil, "0.0.0.0:"+port)
 			return nil
@@ -148,7 +148,7 @@ func TestWhoAnswersAHealthCheck(t *testing.T) {
 		"a proxy that is meant, and the release behind it": {func(port string) []int {
 			neighbour(t, programAs(t, "proxy"), nil, "127.0.0.1:"+port)
 			return behind(true)
-		}, true, answer{note: "taken for a proxy before this release"}},
+		}, true, answer{note: "assumed to be a proxy in front of this release"}},
 		"another server, and the release at another port": {func(port string) []int {
 			neighbour(t, programAs(t, "webserver"), nil, "127.0.0.1:"+port)
 			return behind(false)
@@ -156,11 +156,11 @@ func TestWhoAnswersAHealthCheck(t *testing.T) {
 		"another app, and the release at another port": {func(port string) []int {
 			neighbour(t, me, marks("other", "/data/apps/other", "1.2"), "127.0.0.1:"+port)
 			return behind(false)
-		}, true, answer{err: "of app other), and not by this release"}},
+		}, true, answer{err: "of app other), not by this release"}},
 		"another app that is the release's proxy": {func(port string) []int {
 			neighbour(t, me, marks("proxy", "/data/apps/proxy", "1.2"), "127.0.0.1:"+port)
 			return behind(true)
-		}, true, answer{note: "taken for a proxy before this release"}},
+		}, true, answer{note: "assumed to be a proxy in front of this release"}},
 		"a proxy, and a release that listens nowhere": {func(port string) []int {
 			neighbour(t, programAs(t, "proxy"), nil, "127.0.0.1:"+port)
 			return nil
@@ -196,7 +196,7 @@ func matches(text, part string) bool {
 // Who answers for an app that only its hooks start and stop is anybody but another app.
 func TestWhoAnswersForHooks(t *testing.T) {
 	t.Parallel()
-	for app, want := range map[string]string{"": "", "hello": "", "other": "of app other), and not by this one"} {
+	for app, want := range map[string]string{"": "", "hello": "", "other": "of app other), not by this one"} {
 		port := testenv.FreePort(t)
 		var marks []string
 		if app != "" {
@@ -269,8 +269,8 @@ func TestWhoAnswersIsNotKnownWithoutRights(t *testing.T) {
 		t.Fatal(err)
 	}
 	for release, want := range map[int]string{
-		pid: "is not known: the agent may not see which sockets its processes hold",
-		0:   "is answered by a process of user root that the agent may not look into, which is taken for a proxy",
+		pid: "the agent needs root or CAP_SYS_PTRACE to see which sockets the release's processes hold",
+		0:   "is answered by a process of user root that the agent has no permission to inspect, which is assumed to be a proxy",
 	} {
 		cmd := exec.Command(dir+"/test", "helper-witness", "127.0.0.1:"+port, strconv.Itoa(release))
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}

@@ -140,7 +140,7 @@ func enterRelease(args []string) error {
 		return fmt.Errorf("enter a release: %w", err)
 	}
 	if n, err := unix.Read(keeper, make([]byte, 1)); n != 1 {
-		return fmt.Errorf("enter a release: the keeper has gone: %w", err)
+		return fmt.Errorf("enter a release: the keeper is gone: %w", err)
 	}
 	unix.CloseOnExec(keeper)
 	err = a.take(parent)
@@ -330,7 +330,7 @@ func (g *bindGuard) share(n *seccompNotice) {
 	}
 	fd, err := sockets.Duplicate(int(n.Pid), int(int32(n.Args[0])))
 	if err != nil {
-		g.log.Warn("the next release will not be able to listen beside this one", "port", port, "error", err)
+		g.log.Warn("the next release will not be able to listen alongside this one", "port", port, "error", err)
 		return
 	}
 	defer unix.Close(fd)
@@ -342,7 +342,7 @@ func (g *bindGuard) share(n *seccompNotice) {
 	}
 	// Only sockets of one owner may share a port, and the next release may run as another user.
 	if err := errors.Join(unix.Fchown(fd, os.Geteuid(), -1), unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEPORT, 1)); err != nil {
-		g.log.Warn("the next release will not be able to listen beside this one", "port", port, "error", err)
+		g.log.Warn("the next release will not be able to listen alongside this one", "port", port, "error", err)
 	}
 }
 

@@ -26,7 +26,7 @@ const (
 	keeperAwake  = time.Minute            // for its first one: a busy computer takes long to load a program; one that dies is noticed at once
 )
 
-var errKeeperDied = errors.New("the process that kept the release has died, and the release with it")
+var errKeeperDied = errors.New("the release's keeper process died, and the release with it")
 
 // unrunError says why a keeper could not start a release at all.
 type unrunError string
@@ -141,7 +141,7 @@ func findKeeper(socket string, log *slog.Logger) (*Process, *keptRun, error) {
 	var w keeperWord
 	err = errors.Join(conn.SetReadDeadline(time.Now().Add(keeperAwake)), r.next(&w), conn.SetReadDeadline(time.Time{}))
 	if err == nil && w.Runs == nil {
-		err = errors.New("the keeper does not say what it runs")
+		err = errors.New("the keeper did not report what it is running")
 	}
 	if err != nil {
 		return nil, nil, errors.Join(err, conn.Close())
@@ -311,11 +311,11 @@ func FindKept(dir string, spare []uint64, log *slog.Logger) ([]Kept, error) {
 				return found, fmt.Errorf("find running releases: %w", err)
 			}
 		case err != nil:
-			log.Warn("a keeper does not answer", "socket", socket, "error", err)
+			log.Warn("a keeper is not responding", "socket", socket, "error", err)
 		default:
 			found = append(found, Kept{p, run.Release, run.Private})
 			if run.Restarts > 0 {
-				log.Warn("the release has ended by itself while there was no agent, and was started again", "restarts", run.Restarts)
+				log.Warn("the release exited while the agent was down and was restarted", "restarts", run.Restarts)
 			}
 		}
 	}

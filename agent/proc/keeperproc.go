@@ -59,7 +59,7 @@ func KeepRelease(ctx context.Context, args []string, in io.Reader) error {
 	}
 	var order KeeperOrder
 	if err := json.NewDecoder(io.LimitReader(in, maxOrderBytes)).Decode(&order); err != nil {
-		return fmt.Errorf("read what to keep: %w", err)
+		return fmt.Errorf("read the keeper's instructions: %w", err)
 	}
 	f := os.NewFile(keeperFD, "socket")
 	ln, err := net.FileListener(f)
@@ -100,7 +100,7 @@ func (k *releaseKeeper) accept(ln net.Listener) {
 	for {
 		c, err := ln.Accept()
 		if err != nil {
-			k.log.Error("no agent can find this keeper any more", "error", err)
+			k.log.Error("this keeper is no longer reachable by any agent", "error", err)
 			return
 		}
 		k.todo <- func() { k.welcome(c) }
@@ -172,18 +172,18 @@ func (k *releaseKeeper) ended(e *keptEnding) {
 	}
 	pause, again := k.turns.Next(time.Since(k.began))
 	if !again {
-		k.log.Error("the release has ended by itself too often and stays down", "error", e.Error)
+		k.log.Error("the release exited too often and will not be restarted", "error", e.Error)
 		time.AfterFunc(keeperPatience, func() { k.todo <- k.finish })
 		return
 	}
-	k.log.Warn("the release has ended by itself while there is no agent; it will be started again", "error", e.Error, "in", pause)
+	k.log.Warn("the release exited while the agent is down; it will be restarted", "error", e.Error, "in", pause)
 	time.AfterFunc(pause, func() { k.todo <- k.start })
 }
 
 // finish says how the release has ended, and ends the keeper.
 func (k *releaseKeeper) finish() {
 	if err := os.Remove(k.order.Socket); err != nil && !errors.Is(err, os.ErrNotExist) {
-		k.log.Warn("the keeper's socket stays behind", "error", err)
+		k.log.Warn("cannot remove the keeper's socket", "error", err)
 	}
 	k.tell(keeperWord{Ended: k.ending})
 	k.over = true

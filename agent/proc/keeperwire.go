@@ -119,14 +119,14 @@ func readLines(c net.Conn) lineReader {
 	return lineReader{s}
 }
 
-var errSilent = errors.New("the other side has gone")
+var errSilent = errors.New("the other side has disconnected")
 
 func (r lineReader) next(v any) error {
 	if !r.Scan() {
 		return errors.Join(errSilent, r.Err())
 	}
 	if err := json.Unmarshal(r.Bytes(), v); err != nil {
-		return fmt.Errorf("a line that makes no sense: %w", err)
+		return fmt.Errorf("malformed line: %w", err)
 	}
 	return nil
 }

@@ -69,11 +69,11 @@ func (k *Tree) mark(pid int) {
 func (k *Tree) Look() ([]int, error) {
 	proc, err := os.Open("/proc")
 	if err != nil {
-		return nil, fmt.Errorf("look for processes: %w", err)
+		return nil, fmt.Errorf("list processes: %w", err)
 	}
 	names, err := proc.Readdirnames(-1)
 	if err = errors.Join(err, proc.Close()); err != nil {
-		return nil, fmt.Errorf("look for processes: %w", err)
+		return nil, fmt.Errorf("list processes: %w", err)
 	}
 	known := map[int]bool{}
 	for _, pid := range append(k.inCgroup(), k.lineage()...) {

@@ -21,12 +21,12 @@ import (
 
 const cpuPeriod = 100_000 // µs; cpu.max counts in it
 
-var errNoCPULimit = errors.New("deploy.limits.cpu: this machine cannot limit it: that takes cgroups (v2) with the cpu and memory controllers, and an agent that is root")
+var errNoCPULimit = errors.New("deploy.limits.cpu: this machine cannot limit it: that requires cgroups (v2) with the cpu and memory controllers, and an agent running as root")
 
 // CheckLimits refuses limits that this machine does not have. With scopes, systemd makes the cgroups.
 func CheckLimits(l starling.Limits, app string, scopes bool) error {
 	if cores := runtime.NumCPU(); l.CPU > float64(cores) {
-		return fmt.Errorf("deploy.limits.cpu is %g, and this machine has %d cores", l.CPU, cores)
+		return fmt.Errorf("deploy.limits.cpu is %g, but this machine has %d cores", l.CPU, cores)
 	}
 	if l.CPU > 0 && (limitedCgroupOf(app) == "" || !scopes && MakeLimitedCgroup(app) == "") {
 		return errNoCPULimit
@@ -36,11 +36,11 @@ func CheckLimits(l starling.Limits, app string, scopes bool) error {
 		return fmt.Errorf("deploy.limits: %w", err)
 	}
 	if has := int64(uint64(info.Totalram) * uint64(info.Unit) >> 20); l.MemoryMB > has {
-		return fmt.Errorf("deploy.limits.memory_mb is %d, and this machine has %d", l.MemoryMB, has)
+		return fmt.Errorf("deploy.limits.memory_mb is %d, but this machine has %d", l.MemoryMB, has)
 	}
 	most, err := maxOpenFiles()
 	if err == nil && uint64(l.OpenFiles) > most {
-		err = fmt.Errorf("deploy.limits.open_files is %d, and this machine lets the app have %d", l.OpenFiles, most)
+		err = fmt.Errorf("deploy.limits.open_files is %d, but this machine allows the app at most %d", l.OpenFiles, most)
 	}
 	return err
 }
@@ -153,7 +153,7 @@ func limitProcess(pid int, l starling.Limits) error {
 // setLimit sets a limit of a process; 0: of this one, whichever user the present thread has become.
 func setLimit(pid, which int, most uint64) error {
 	if err := unix.Prlimit(pid, which, &unix.Rlimit{Cur: most, Max: most}, nil); err != nil && !errors.Is(err, unix.ESRCH) { // it has ended
-		return fmt.Errorf("limit what the release may take: %w", err)
+		return fmt.Errorf("apply the release's resource limits: %w", err)
 	}
 	return nil
 }

@@ -42,11 +42,11 @@ func openSockets(env []string, address string, taken func(port uint16) bool) (ou
 			continue
 		}
 		if taken(ports[0]) {
-			return out, fmt.Errorf("listen at port %d: %w", ports[0], unix.EADDRINUSE)
+			return out, fmt.Errorf("listen on port %d: %w", ports[0], unix.EADDRINUSE)
 		}
 		f, err := listenAt(address, ports[0])
 		if err != nil {
-			return out, fmt.Errorf("listen at port %d: %w", ports[0], err)
+			return out, fmt.Errorf("listen on port %d: %w", ports[0], err)
 		}
 		name := "main"
 		if rest, ok := strings.CutPrefix(variable, "PORT_"); ok {

@@ -432,7 +432,7 @@ func RunToEnd(ctx context.Context, what string, c Command, out io.Writer) error 
 			}
 		}
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			return applog.WithOutput(fmt.Errorf("%s: %q has not ended in time and was killed", what, c.Argv), &last)
+			return applog.WithOutput(fmt.Errorf("%s: %q timed out and was killed", what, c.Argv), &last)
 		}
 		return fmt.Errorf("%s: %w", what, ctx.Err())
 	}
@@ -445,7 +445,7 @@ func RunToEnd(ctx context.Context, what string, c Command, out io.Writer) error 
 // Stdio are the files of a command that talks to somebody.
 type Stdio struct{ In, Out, Err *os.File }
 
-var ErrExited = errors.New("the process has ended")
+var ErrExited = errors.New("the process has exited")
 
 // ExitError says how a release's first process has ended.
 func ExitError(p *Process) error {
@@ -456,7 +456,7 @@ func ExitError(p *Process) error {
 		return fmt.Errorf("%w: %w", ErrExited, p.Err)
 	}
 	if p.left > 0 {
-		return fmt.Errorf("%w: exit status 0, and the %d that it had left in the background were stopped: run the program in the foreground", ErrExited, p.left)
+		return fmt.Errorf("%w: exit status 0, and the background processes it left (%d) were stopped: run the program in the foreground", ErrExited, p.left)
 	}
 	return fmt.Errorf("%w: exit status 0", ErrExited)
 }

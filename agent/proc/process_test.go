@@ -165,7 +165,7 @@ func TestRunToEnd(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	err = RunToEnd(ctx, "check", Command{Argv: []string{"/bin/sh", "-c", "sleep 100 & wait"}}, nil)
-	if err == nil || !strings.Contains(err.Error(), "not ended in time") {
+	if err == nil || !strings.Contains(err.Error(), "timed out and was killed") {
 		t.Errorf("got %v", err)
 	}
 	if err := RunToEnd(t.Context(), "check", Command{}, nil); err == nil {

@@ -29,7 +29,7 @@ func LookUpUser(name string) (*syscall.Credential, error) {
 	}
 	u, err := user.Lookup(name)
 	if _, ok := errors.AsType[user.UnknownUserError](err); ok {
-		return nil, fmt.Errorf("user %s does not exist on this machine: make it, or name another one in deploy.user", name)
+		return nil, fmt.Errorf("user %s does not exist on this machine: create it, or set deploy.user to another user", name)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("look up user %s: %w", name, err)
@@ -50,7 +50,7 @@ func LookUpUser(name string) (*syscall.Credential, error) {
 		return nil, nil //nolint:nilnil // it is the agent's
 	}
 	if os.Geteuid() != 0 {
-		return nil, fmt.Errorf("the agent of this machine runs as %s, and only root can start apps as user %s", UserName(os.Geteuid()), name)
+		return nil, fmt.Errorf("this machine's agent runs as %s, and only root can start apps as user %s", UserName(os.Geteuid()), name)
 	}
 	return &syscall.Credential{Uid: ids[0], Gid: ids[1], Groups: ids[2:]}, nil
 }
@@ -85,7 +85,7 @@ func InThreadOf(who *syscall.Credential, do func() error) error {
 func become(who *syscall.Credential, serves bool) error {
 	if serves {
 		if err := unix.Prctl(unix.PR_SET_KEEPCAPS, 1, 0, 0, 0); err != nil {
-			return fmt.Errorf("become user %d: %w", who.Uid, err)
+			return fmt.Errorf("switch to user %d: %w", who.Uid, err)
 		}
 	}
 	groups := append([]uint32{who.Gid}, who.Groups...)
@@ -98,7 +98,7 @@ func become(who *syscall.Credential, serves bool) error {
 		_, _, number = unix.RawSyscall(unix.SYS_SETRESUID, uintptr(who.Uid), uintptr(who.Uid), uintptr(who.Uid))
 	}
 	if number != 0 {
-		return fmt.Errorf("become user %d: %w", who.Uid, number)
+		return fmt.Errorf("switch to user %d: %w", who.Uid, number)
 	}
 	if !serves {
 		return nil
@@ -110,7 +110,7 @@ func become(who *syscall.Credential, serves bool) error {
 		err = unix.Prctl(unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_RAISE, unix.CAP_NET_BIND_SERVICE, 0, 0)
 	}
 	if err != nil {
-		return fmt.Errorf("let user %d listen at its port: %w", who.Uid, err)
+		return fmt.Errorf("allow user %d to listen on its port: %w", who.Uid, err)
 	}
 	return nil
 }

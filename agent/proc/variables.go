@@ -45,7 +45,7 @@ func (e Env) Expand(address string) (string, error) {
 		return v
 	})
 	if port := portRE.FindStringSubmatch(address); missing == nil && port != nil && e[port[1]] == "" {
-		missing = fmt.Errorf("%s is set to nothing on this machine, and the address has no port", port[1])
+		missing = fmt.Errorf("%s is empty on this machine, so the address has no port", port[1])
 	}
 	return out, missing
 }
@@ -66,7 +66,7 @@ func (e Env) notSet(name string) error {
 	if nearest != "" {
 		return fmt.Errorf("%s is not set on this machine; did you mean %s?", name, nearest)
 	}
-	return fmt.Errorf("%s is not set on this machine: env in its agent file sets variables", name)
+	return fmt.Errorf("%s is not set on this machine: set it under env in its agent file", name)
 }
 
 // CheckVariables refuses a goal whose health check names a variable that env lacks, and with all also one whose commands do. Of the addresses Starling
@@ -77,7 +77,7 @@ func CheckVariables(d *starling.DeploySpec, env Env, all bool) error {
 		argv []string
 	}{{"run", d.Run}, {"pre-hook", d.Hooks.Pre}, {"post-hook", d.Hooks.Post}} {
 		if _, missing := env.Argv(c.argv); missing != "" && all {
-			return fmt.Errorf("%s %q: %w; $$ is a dollar", c.what, c.argv, env.notSet(missing))
+			return fmt.Errorf("%s %q: %w; use $$ for a literal dollar sign", c.what, c.argv, env.notSet(missing))
 		}
 	}
 	if d.Health == nil {
@@ -191,7 +191,7 @@ func (c *Command) explain(err error) error {
 	for _, arg := range c.Argv {
 		if i := strings.IndexByte(arg, '$'); i >= 0 {
 			if m := variableRE.FindStringSubmatch(arg[i:]); m != nil && env[m[1]+m[2]] != "" {
-				return fmt.Errorf("%w; %s reached it unchanged: only a shell replaces variables", err, m[0])
+				return fmt.Errorf("%w; %s was passed to it unexpanded: only a shell expands variables", err, m[0])
 			}
 		}
 	}

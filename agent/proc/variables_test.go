@@ -14,10 +14,10 @@ func TestVariablesOfAnAddress(t *testing.T) {
 		{"http://127.0.0.1:${PORT}/a?zone=$STARLING_ZONE", "http://127.0.0.1:8080/a?zone=", ""},
 		{"http://127.0.0.1:$PROT/", "", "PROT is not set on this machine; did you mean PORT?"},
 		{"127.0.0.1:$port", "", "port is not set on this machine; did you mean PORT?"},
-		{"127.0.0.1:$DATABASE", "", "DATABASE is not set on this machine: env in its agent file"},
-		{"127.0.0.1:$X", "", "X is not set on this machine: env"},
-		{"127.0.0.1:$ADMIN_PORT", "", "ADMIN_PORT is set to nothing on this machine"},
-		{"http://127.0.0.1:${ADMIN_PORT}/", "", "ADMIN_PORT is set to nothing on this machine"},
+		{"127.0.0.1:$DATABASE", "", "DATABASE is not set on this machine: set it under env in its agent file"},
+		{"127.0.0.1:$X", "", "X is not set on this machine: set it under env"},
+		{"127.0.0.1:$ADMIN_PORT", "", "ADMIN_PORT is empty on this machine"},
+		{"http://127.0.0.1:${ADMIN_PORT}/", "", "ADMIN_PORT is empty on this machine"},
 	} {
 		got, err := env.Expand(c.address)
 		if c.err == "" && (err != nil || got != c.want) || c.err != "" && (err == nil || !strings.Contains(err.Error(), c.err)) {
@@ -73,12 +73,12 @@ func TestFailuresExplainVariables(t *testing.T) {
 	}{
 		{[]string{"sh", "-c", "exit 3$PROT"}, "exit status 3; PROT is not set on this machine; did you mean PORT?"},
 		{[]string{"sh", "-c", "exit 3"}, ""},
-		{[]string{"expr", "$PORT", "+", "1"}, "$PORT reached it unchanged: only a shell replaces variables"},
+		{[]string{"expr", "$PORT", "+", "1"}, "$PORT was passed to it unexpanded: only a shell expands variables"},
 		{[]string{"expr", "$COST", "+", "1"}, ""},
-		{[]string{"$PORT/nowhere"}, "$PORT reached it unchanged"},
+		{[]string{"$PORT/nowhere"}, "$PORT was passed to it unexpanded"},
 	} {
 		err := RunToEnd(t.Context(), "hook", Command{Argv: c.argv, Dir: t.TempDir(), Env: env.List()}, nil)
-		if err == nil || !strings.Contains(err.Error(), c.want) || c.want == "" && (strings.Contains(err.Error(), "set on") || strings.Contains(err.Error(), "unchanged")) {
+		if err == nil || !strings.Contains(err.Error(), c.want) || c.want == "" && (strings.Contains(err.Error(), "set on") || strings.Contains(err.Error(), "unexpanded")) {
 			t.Errorf("%q: %v", c.argv, err)
 		}
 	}

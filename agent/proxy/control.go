@@ -83,7 +83,7 @@ func (c Client) call(ctx context.Context, req request) (status Status, err error
 		return err
 	})
 	if err != nil {
-		return status, fmt.Errorf("reach the proxy: %w", err)
+		return status, fmt.Errorf("connect to the proxy: %w", err)
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // interrupts the read below

@@ -107,7 +107,7 @@ func Main(ctx context.Context, args []string) error {
 	}
 	if os.Geteuid() == 0 {
 		if err := errors.Join(syscall.Setgroups(nil), syscall.Setgid(nobody), syscall.Setuid(nobody)); err != nil {
-			log.Warn("the proxy could not give up root", "error", err) // as in a user namespace with a single user
+			log.Warn("the proxy could not drop root privileges", "error", err) // as in a user namespace with a single user
 		}
 	}
 	ctx, cancel := context.WithCancel(ctx)

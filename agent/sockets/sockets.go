@@ -93,12 +93,12 @@ func Connected(port uint16) (bool, error) {
 func Query(states uint32, port, far uint16) (out []Listener, err error) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
 	if err != nil {
-		return nil, fmt.Errorf("ask for the machine's sockets: %w", err)
+		return nil, fmt.Errorf("query the machine's sockets: %w", err)
 	}
 	defer unix.Close(fd)
 	timeout := unix.NsecToTimeval(int64(diagWithin))
 	if err := unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &timeout); err != nil {
-		return nil, fmt.Errorf("ask for the machine's sockets: %w", err)
+		return nil, fmt.Errorf("query the machine's sockets: %w", err)
 	}
 	buf := make([]byte, diagBufferBytes)
 	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
@@ -112,7 +112,7 @@ func Query(states uint32, port, far uint16) (out []Listener, err error) {
 		binary.BigEndian.PutUint16(body[8:], port)
 		binary.BigEndian.PutUint16(body[10:], far)
 		if err := unix.Sendto(fd, request, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
-			return nil, fmt.Errorf("ask for the machine's sockets: %w", err)
+			return nil, fmt.Errorf("query the machine's sockets: %w", err)
 		}
 		for done := false; !done; {
 			n, _, err := unix.Recvfrom(fd, buf, 0)
@@ -120,7 +120,7 @@ func Query(states uint32, port, far uint16) (out []Listener, err error) {
 				continue
 			}
 			if err != nil {
-				return nil, fmt.Errorf("ask for the machine's sockets: %w", err)
+				return nil, fmt.Errorf("query the machine's sockets: %w", err)
 			}
 			if out, done, err = readDiag(buf[:n], out); err != nil {
 				return nil, err
@@ -134,16 +134,16 @@ func Query(states uint32, port, far uint16) (out []Listener, err error) {
 func readDiag(b []byte, out []Listener) (all []Listener, done bool, err error) {
 	messages, err := syscall.ParseNetlinkMessage(b)
 	if err != nil {
-		return nil, false, fmt.Errorf("ask for the machine's sockets: %w", err)
+		return nil, false, fmt.Errorf("query the machine's sockets: %w", err)
 	}
 	for _, m := range messages {
 		switch d := m.Data; {
 		case m.Header.Type == unix.NLMSG_DONE:
 			return out, true, nil
 		case m.Header.Type == unix.NLMSG_ERROR && len(d) >= 4:
-			return nil, false, fmt.Errorf("ask for the machine's sockets: %w", unix.Errno(-int32(binary.NativeEndian.Uint32(d))))
+			return nil, false, fmt.Errorf("query the machine's sockets: %w", unix.Errno(-int32(binary.NativeEndian.Uint32(d))))
 		case len(d) < diagAnswerBytes:
-			return nil, false, fmt.Errorf("ask for the machine's sockets: an answer of %d bytes", len(d))
+			return nil, false, fmt.Errorf("query the machine's sockets: unexpected response of %d bytes", len(d))
 		default:
 			v6 := d[0] == unix.AF_INET6
 			ip := netip.AddrFrom4([4]byte(d[8:12]))
@@ -183,7 +183,7 @@ func listenersIn(path string, v6 bool, port uint16) ([]Listener, error) {
 	for lines.Scan() {
 		c := strings.Fields(lines.Text())
 		if len(c) < 10 {
-			return nil, fmt.Errorf("read the machine's listeners: %s has a line %.100q", path, lines.Text())
+			return nil, fmt.Errorf("read the machine's listeners: %s has an invalid line %.100q", path, lines.Text())
 		}
 		if c[3] != "0A" { // TCP_LISTEN
 			break
@@ -214,14 +214,14 @@ func socketAddress(s string) (netip.AddrPort, error) {
 	words, port, _ := strings.Cut(s, ":")
 	b, err := hex.DecodeString(words)
 	if err != nil || len(b) != 4 && len(b) != 16 {
-		return netip.AddrPort{}, fmt.Errorf("%.60q is no address", s)
+		return netip.AddrPort{}, fmt.Errorf("%.60q is not an address", s)
 	}
 	for i := 0; i < len(b); i += 4 {
 		binary.NativeEndian.PutUint32(b[i:], binary.BigEndian.Uint32(b[i:]))
 	}
 	n, err := strconv.ParseUint(port, 16, 16)
 	if err != nil {
-		return netip.AddrPort{}, fmt.Errorf("%.60q is no address", s)
+		return netip.AddrPort{}, fmt.Errorf("%.60q is not an address", s)
 	}
 	ip, _ := netip.AddrFromSlice(b)
 	return netip.AddrPortFrom(ip.Unmap(), uint16(n)), nil

@@ -34,7 +34,7 @@ func DecodeIndex(b []byte, app string) (*Index, error) {
 		return nil, fmt.Errorf("saved cache: %w: %w", starling.ErrCorrupt, err)
 	}
 	if x.App != app {
-		return nil, fmt.Errorf("saved cache: %w: it is of app %.80q, not %s", starling.ErrForbidden, x.App, app)
+		return nil, fmt.Errorf("saved cache: %w: it belongs to app %.80q, not %s", starling.ErrForbidden, x.App, app)
 	}
 	size := 0
 	for _, c := range x.Listing {
@@ -53,7 +53,7 @@ func DecodeIndex(b []byte, app string) (*Index, error) {
 func StoreListing(ctx context.Context, l *Listing, to Store) ([]starling.Chunk, error) {
 	b := l.Encode()
 	if len(b) > MaxListingBytes {
-		return nil, fmt.Errorf("save cache: its listing is %d bytes long, more than %d", len(b), MaxListingBytes)
+		return nil, fmt.Errorf("save cache: its listing of %d bytes exceeds the limit of %d", len(b), MaxListingBytes)
 	}
 	var parts []starling.Chunk
 	for len(b) > 0 {
@@ -98,7 +98,7 @@ func FetchListing(ctx context.Context, x *Index, from Source) (*Listing, error) 
 	}
 	l, err := Decode(all)
 	if err == nil && l.Bytes() > x.Bytes { // by which the caller has judged that it fits
-		return nil, fmt.Errorf("saved cache: %w: its files have %d bytes, and its index says %d", starling.ErrCorrupt, l.Bytes(), x.Bytes)
+		return nil, fmt.Errorf("saved cache: %w: its files total %d bytes, but its index says %d", starling.ErrCorrupt, l.Bytes(), x.Bytes)
 	}
 	return l, err
 }

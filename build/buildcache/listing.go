@@ -166,7 +166,7 @@ func Decode(b []byte) (*Listing, error) {
 // problem returns what is wrong with an entry, if anything is. It adds to the directories.
 func (l *Listing) problem(f *File, before string, dirs map[string]bool) string {
 	if starling.CheckPath(f.Path) != nil || f.Path <= before || !dirs[parent(f.Path)] {
-		return "the path is not below an entry before it"
+		return "the path is invalid, out of order or has no parent entry"
 	}
 	switch f.kind() {
 	case unix.S_IFDIR:
@@ -174,12 +174,12 @@ func (l *Listing) problem(f *File, before string, dirs map[string]bool) string {
 		return ""
 	case unix.S_IFLNK:
 		if f.Link == "" {
-			return "a link to nowhere"
+			return "a link without a target"
 		}
 		return ""
 	case unix.S_IFREG:
 	default:
-		return "neither file, directory nor link"
+		return "not a file, directory or link"
 	}
 	if !f.stored() {
 		return ""
@@ -199,7 +199,7 @@ func (l *Listing) problem(f *File, before string, dirs map[string]bool) string {
 		size += int64(p.Size)
 	}
 	if size != f.Size {
-		return "not as long as its packs"
+		return "its size does not match its packs"
 	}
 	return ""
 }
@@ -219,7 +219,7 @@ func (r *reader) fail(why string) {
 
 func (r *reader) take(n uint64) []byte {
 	if n > uint64(len(r.rest)) {
-		r.fail("it is cut off")
+		r.fail("it is truncated")
 		return nil
 	}
 	out := r.rest[:n]
@@ -231,7 +231,7 @@ func (r *reader) take(n uint64) []byte {
 func (r *reader) number(most uint64) uint64 {
 	v, n := binary.Uvarint(r.rest)
 	if n <= 0 || v > most {
-		r.fail("a number out of bounds")
+		r.fail("a number is out of bounds")
 		return 0
 	}
 	r.rest = r.rest[n:]
@@ -241,7 +241,7 @@ func (r *reader) number(most uint64) uint64 {
 func (r *reader) signed() int64 {
 	v, n := binary.Varint(r.rest)
 	if n <= 0 {
-		r.fail("a number out of bounds")
+		r.fail("a number is out of bounds")
 		return 0
 	}
 	r.rest = r.rest[n:]

@@ -248,7 +248,7 @@ func (p *packer) long(f *File) (err error) {
 func readAll(r io.Reader, buf []byte) error {
 	_, err := io.ReadFull(r, buf)
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return fmt.Errorf("a file has changed meanwhile: %w", fs.ErrInvalid)
+		return fmt.Errorf("a file changed while being saved: %w", fs.ErrInvalid)
 	}
 	return err
 }

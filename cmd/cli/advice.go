@@ -38,20 +38,20 @@ func (a *apiFlags) unreachedHint(env Env, err error) string {
 	}
 	switch _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); {
 	case a.cfg.Addr == "":
-		return "STARLING_ADDR is not set, so " + client.DefaultAddr + " was asked: set it or --addr to a server, as in https://starling.example:7470, or run starling dev"
+		return "STARLING_ADDR is not set, so " + client.DefaultAddr + " was used: set it or --addr to a server address, such as https://starling.example:7470, or run starling dev"
 	case errors.As(err, &x509.HostnameError{}):
-		return setting + " must name the server as its certificate does"
+		return setting + " must match a name in the server's certificate"
 	case untrusted:
-		return "STARLING_CACERT or --ca-cert must name the cluster's present ca.pem, and this computer's clock must be right"
+		return "STARLING_CACERT or --ca-cert must point to the cluster's current ca.pem, and this computer's clock must be correct"
 	case errors.Is(err, http.ErrSchemeMismatch):
-		return "this server speaks no TLS: begin " + setting + " with http://"
+		return "this server does not use TLS: begin " + setting + " with http://"
 	}
-	return "is the server that " + setting + " names running, and can this computer reach it?"
+	return "check that the server in " + setting + " is running and reachable from this computer"
 }
 
 // goesOn is the end of a command that was interrupted while it followed a deployment.
 func goesOn(cmd *cobra.Command, id string) error {
-	return &exitError{exitInterrupted, fmt.Sprintf("interrupted, but deployment %[1]s goes on\n"+
+	return &exitError{exitInterrupted, fmt.Sprintf("interrupted, but deployment %[1]s continues\n"+
 		"  to see it:    starling status %[1]s%[2]s\n"+
 		"  to cancel it: starling cancel %[1]s%[2]s", id, serverFlags(cmd))}
 }

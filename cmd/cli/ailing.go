@@ -23,7 +23,7 @@ func showAilments(cmd *cobra.Command, c *client.Client, choose func(*starling.Ai
 	case errors.Is(err, starling.ErrNotFound): // a server of the first release
 		return nil
 	case err != nil:
-		_, err = fmt.Fprintf(cmd.ErrOrStderr(), "which apps are not well is not known: %v\n", err)
+		_, err = fmt.Fprintf(cmd.ErrOrStderr(), "cannot check for unhealthy apps: %v\n", err)
 		return err
 	}
 	return printAilments(cmd.OutOrStdout(), all, choose, time.Now())
@@ -73,7 +73,7 @@ func whyOf(ctx context.Context, c *client.Client, name, machine, region string) 
 			if _, appErr := c.App(ctx, name); appErr != nil || derr != nil {
 				return nil, cmp.Or(appErr, derr)
 			}
-			return nil, starling.Advise(fmt.Errorf("app %s has no deployment", name), "starling deploy %s makes one", name)
+			return nil, starling.Advise(fmt.Errorf("app %s has no deployment", name), "create one with starling deploy %s", name)
 		}
 		return nil, err
 	}

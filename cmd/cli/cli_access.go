@@ -30,7 +30,7 @@ const (
 
 // askFirst wants a yes from whoever sits at the terminal. Scripts say --yes.
 func askFirst(cmd *cobra.Command, question string) error {
-	refused := &exitError{exitFailed, "nothing was changed: answer yes, or say --yes"}
+	refused := &exitError{exitFailed, "nothing was changed: answer yes, or pass --yes"}
 	if _, err := fmt.Fprintf(cmd.ErrOrStderr(), "%s [yes/no]\n", question); err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func tokenRevokeCommand() *cobra.Command {
 			if !starling.LastOperator(tokens, args[0], time.Now()) {
 				return c.RevokeToken(cmd.Context(), args[0])
 			}
-			if err := askFirst(cmd, args[0]+" is the last operator token. Without it, only starling acl reset on a server makes another. Revoke it?"); err != nil {
+			if err := askFirst(cmd, args[0]+" is the last operator token. Without it, a new one can only be created with starling acl reset on a server. Revoke it?"); err != nil {
 				return err
 			}
 		}
@@ -76,7 +76,7 @@ func aclResetCommand() *cobra.Command {
 				err = replaceFile(file, 0o644, copyFrom(strings.NewReader(starling.DigestOf([]byte(proof)).String())))
 			}
 			if err != nil {
-				return &exitError{exitUsage, fmt.Sprintf("%v: name the data_dir of a server, and run this as its user or as root", err)}
+				return &exitError{exitUsage, fmt.Sprintf("%v: specify a server's data_dir, and run this as the server's user or as root", err)}
 			}
 			t, err := c.WithTokens(nil).ResetToken(cmd.Context(), proof)
 			err = showToken(cmd, a, t, err)
@@ -96,7 +96,7 @@ func staleCommand(use, short string, args cobra.PositionalArgs, run func(*cobra.
 		}
 		err := run(cmd, c, a, args)
 		if e, ok := errors.AsType[*client.Error](err); ok && errors.Is(e, starling.ErrUnavailable) {
-			return fmt.Errorf("%w; --stale tells what the called server knows", err)
+			return fmt.Errorf("%w; use --stale to read the contacted server's local state", err)
 		}
 		return err
 	})
@@ -129,7 +129,7 @@ func transferLeadership(cmd *cobra.Command, c *client.Client, a *apiFlags, args 
 			return err
 		}
 		if retry.Sleep(ctx, lookAgainAfter) != nil {
-			return errors.Join(fmt.Errorf("%s does not lead after %s: see starling operator autopilot health --stale", cmp.Or(to, "another server"), transferWithin), asked)
+			return errors.Join(fmt.Errorf("%s has not become leader after %s: see starling operator autopilot health --stale", cmp.Or(to, "another server"), transferWithin), asked)
 		}
 	}
 }

@@ -56,7 +56,7 @@ func tokenCreateCommand() *cobra.Command {
 			}
 			given := cmd.Flags().Changed("ttl")
 			if t.Grant = grant(); t.Grant != nil && given && ttl == 0 {
-				return starling.Invalidf("--ttl", "a narrowed token has an end: name one, 3650d at most")
+				return starling.Invalidf("--ttl", "a scoped token must expire: specify a duration of at most 3650d")
 			}
 			create := c.CreateTokenWithDefaultTTL
 			if given {
@@ -68,7 +68,7 @@ func tokenCreateCommand() *cobra.Command {
 			case issued.ExpiresAt.IsZero():
 				fmt.Fprintln(cmd.ErrOrStderr(), "warning: this token never expires; pass --ttl, or set server.default_token_ttl on the servers")
 			default:
-				fmt.Fprintf(cmd.ErrOrStderr(), "it ends on %s; --ttl chooses another end\n", issued.ExpiresAt.Format(time.DateOnly))
+				fmt.Fprintf(cmd.ErrOrStderr(), "the token expires on %s; use --ttl to choose another lifetime\n", issued.ExpiresAt.Format(time.DateOnly))
 			}
 			return showToken(cmd, a, issued, err)
 		})

@@ -31,7 +31,7 @@ func agentCommand() *cobra.Command {
 		Args:  exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if slices.Contains(files, stdio) {
-				return &exitError{exitUsage, "--config is read again at each reload, which standard input cannot be: name a file"}
+				return &exitError{exitUsage, "--config cannot be standard input, because it is read again on each reload: specify a file"}
 			}
 			hangups := make(chan os.Signal, 1) // one that comes during the start waits here
 			signal.Notify(hangups, syscall.SIGHUP)
@@ -96,14 +96,14 @@ var textFlags = []struct {
 	name, usage string
 	field       func(*process.Config) *string
 }{
-	{"name", "name, unique in its region (default: the host's)", func(c *process.Config) *string { return &c.Name }},
+	{"name", "node name, unique in its region (default: the hostname)", func(c *process.Config) *string { return &c.Name }},
 	{"region", "region", func(c *process.Config) *string { return &c.Region }},
 	{"zone", "zone within the region", func(c *process.Config) *string { return &c.Zone }},
 	{"rack", "rack within the zone", func(c *process.Config) *string { return &c.Rack }},
 	{"data-dir", "directory for the agent's state", func(c *process.Config) *string { return &c.DataDir }},
 	{"bind", "IP address to listen on", func(c *process.Config) *string { return &c.Bind }},
 	{"advertise", "IP address at which others reach this process, or auto, an interface or a subnet", func(c *process.Config) *string { return &c.Advertise }},
-	{"join-token", "join token of a machine that has no certificate yet (better: a file, see join_token_file)", func(c *process.Config) *string { return &c.JoinToken }},
+	{"join-token", "join token for a machine that has no certificate yet (prefer a file: see join_token_file)", func(c *process.Config) *string { return &c.JoinToken }},
 	{"log-level", "debug, info, warn or error", func(c *process.Config) *string { return &c.LogLevel }},
 }
 

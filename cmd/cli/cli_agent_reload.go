@@ -26,7 +26,7 @@ func agentValidateCommand() *cobra.Command {
 opens no port and writes nothing, so the agent may be running. Exit 2: something is wrong.`,
 		RunE: func(cmd *cobra.Command, files []string) error {
 			if len(files) == 0 {
-				return &exitError{exitUsage, "name the file: starling agent validate " + usualAgentFile}
+				return &exitError{exitUsage, "specify the file: starling agent validate " + usualAgentFile}
 			}
 			cfg, err := flags.read(cmd, files, false)
 			if err != nil {
@@ -125,7 +125,7 @@ func (l *localAgent) dataDir() (string, error) {
 		return "", err
 	}
 	if cfg.DataDir == "" {
-		return "", fmt.Errorf("%s has no data_dir: name the agent's with --data-dir", l.files[0])
+		return "", fmt.Errorf("%s has no data_dir: specify the agent's data directory with --data-dir", l.files[0])
 	}
 	return cfg.DataDir, nil
 }

@@ -65,9 +65,9 @@ func orderCommand(order starling.Order, short string) *cobra.Command {
 			if err := follow(cmd, c, a, d, after, detach); err != nil || order != starling.OrderDelete || detach {
 				return err
 			}
-			left := fmt.Sprintf("what it has written stays there, in machine/apps/%s/data of the agent's data_dir", d.App)
+			left := fmt.Sprintf("its data is kept in machine/apps/%s/data under the agent's data_dir", d.App)
 			if o.Data {
-				left = "what it has written, too"
+				left = "its data is removed too"
 			}
 			_, err = fmt.Fprintf(cmd.ErrOrStderr(), "app %s is deleted; its machines remove its releases and logs; %s\n", d.App, left)
 			return err
@@ -99,7 +99,7 @@ func appApplyCommand() *cobra.Command {
 			}
 			given := c.Flags().Changed("check-revision")
 			if given && force {
-				return &exitError{exitUsage, "--force and --check-revision contradict each other"}
+				return &exitError{exitUsage, "--force and --check-revision cannot be used together"}
 			}
 			if apps, err = appsToApply(cmd, api, inputName(args[0]), apps); err != nil {
 				return err

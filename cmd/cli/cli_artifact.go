@@ -47,7 +47,7 @@ func artifactCommand() *cobra.Command {
 func fetchManifest(ctx context.Context, c *client.Client, text string) (starling.Digest, *starling.Manifest, error) {
 	d, err := starling.ParseDigest(text)
 	if err != nil || d.IsZero() {
-		return d, nil, &exitError{exitUsage, fmt.Sprintf("%q is no digest", text)}
+		return d, nil, &exitError{exitUsage, fmt.Sprintf("%q is not a digest", text)}
 	}
 	b, err := c.Manifest(ctx, d)
 	if err != nil {

@@ -31,7 +31,7 @@ func artifactPushCommand() *cobra.Command {
 	var app string
 	var quiet bool
 	var from pushSource
-	c := apiCommand("push PATH", "Store a folder or a container image as an artifact; only what the caches lack is sent", exactArgs(1),
+	c := apiCommand("push PATH", "Store a directory or a container image as an artifact; only data missing from the caches is uploaded", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) (err error) {
 			dirs, err := from.trees(cmd, args[0])
 			defer func() { err = errors.Join(err, from.close()) }()
@@ -120,7 +120,7 @@ func date(ctx context.Context, c *client.Client, m *starling.Manifest, newest ti
 	if text := envOf(ctx)("SOURCE_DATE_EPOCH"); text != "" {
 		seconds, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || seconds < 0 || seconds > starling.MaxManifestTime {
-			return &exitError{exitUsage, fmt.Sprintf("SOURCE_DATE_EPOCH is %.40q: want seconds since 1970", text)}
+			return &exitError{exitUsage, fmt.Sprintf("SOURCE_DATE_EPOCH is %.40q: expected seconds since 1970", text)}
 		}
 		m.Time = seconds
 		return nil
@@ -182,7 +182,7 @@ func (p *pusher) flush(ctx context.Context, batch map[starling.Digest][]byte) er
 	for _, d := range missing {
 		data, ok := batch[d]
 		if !ok {
-			return fmt.Errorf("the server asks for %s, which it was not told of", d)
+			return fmt.Errorf("the server requested chunk %s, which was not offered", d)
 		}
 		err := p.uploads.Go(len(data), func(ctx context.Context) error {
 			p.sent.Add(int64(len(data)))
@@ -196,7 +196,7 @@ func (p *pusher) flush(ctx context.Context, batch map[starling.Digest][]byte) er
 }
 
 func artifactPullCommand() *cobra.Command {
-	return apiCommand("pull DIGEST DIR", "Write an artifact's files to a new folder", exactArgs(2),
+	return apiCommand("pull DIGEST DIR", "Write an artifact's files to a new directory", exactArgs(2),
 		func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
 			d, m, err := fetchManifest(cmd.Context(), c, args[0])
 			if err != nil {
@@ -213,7 +213,7 @@ func artifactPullCommand() *cobra.Command {
 // pull lays the artifact out beside dir and moves it there when it is whole.
 func pull(ctx context.Context, c *client.Client, d starling.Digest, m *starling.Manifest, dir string) (err error) {
 	if _, err := os.Lstat(dir); err == nil {
-		return &exitError{exitUsage, dir + " exists: name a new folder"}
+		return &exitError{exitUsage, dir + " exists: specify a new directory"}
 	}
 	partial := dir + ".partial"
 	if err := os.Mkdir(partial, 0o755); err != nil {

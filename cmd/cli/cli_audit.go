@@ -133,7 +133,7 @@ func auditStreamCommand() *cobra.Command {
 			if a.json {
 				return printJSON(cmd.OutOrStdout(), k)
 			}
-			text := fmt.Sprintf("stream %s goes to %s", k.Name, k.To)
+			text := fmt.Sprintf("stream %s writes to %s", k.Name, k.To)
 			if k.Kind == fileKind {
 				text += " in each server's data_dir"
 			} else if k.Secret != "" {

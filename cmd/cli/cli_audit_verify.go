@@ -24,7 +24,7 @@ func auditVerifyCommand() *cobra.Command {
 	c := apiCommand("verify [FILE|DIR ...]", "Find lines that were changed, dropped or inserted: in files, without a server, or else in the servers' trail", cobra.ArbitraryArgs,
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			if ca = cmp.Or(ca, a.cfg.CACert); ca == "" {
-				return &exitError{exitUsage, "signatures need the cluster's CA: give --ca ca.pem, or set STARLING_CACERT"}
+				return &exitError{exitUsage, "verifying signatures requires the cluster's CA: pass --ca ca.pem, or set STARLING_CACERT"}
 			}
 			pem, err := readInput(cmdline.Stdin(cmd), ca)
 			if err != nil {
@@ -62,15 +62,15 @@ func auditVerifyCommand() *cobra.Command {
 }
 
 func spanText(s audit.Span) string {
-	text := "intact, as far as it goes"
+	text := "intact, but may be incomplete"
 	if !s.CompleteAt.IsZero() {
-		text = "intact, and all that was kept at " + s.CompleteAt.Local().Format(time.DateTime)
+		text = "intact, and complete as of " + s.CompleteAt.Local().Format(time.DateTime)
 	}
 	if s.Known > 0 {
-		text += fmt.Sprintf("; another copy goes on to %d", s.Known)
+		text += fmt.Sprintf("; another copy continues to %d", s.Known)
 	}
 	if s.Retired {
-		text += "; signed under an authority that is retired or revoked"
+		text += "; signed under a retired or revoked CA"
 	}
 	return text
 }

@@ -37,7 +37,7 @@ func deployCommand() *cobra.Command {
 			}
 			named := sub.Image != "" || sub.SHA != "" || sub.Ref != "" || !sub.Artifact.IsZero()
 			if current && named {
-				return usageError{errors.New("--current is what runs now: leave out --sha, --ref, --image and --artifact, or leave out --current")}
+				return usageError{errors.New("--current deploys the running release and cannot be used with --sha, --ref, --image or --artifact")}
 			} else if current {
 				if sub.SHA, sub.Artifact, err = running(cmd.Context(), c, args[0]); err != nil {
 					return err
@@ -146,11 +146,11 @@ func submitWithRetry(cmd *cobra.Command, a *apiFlags, submit func(context.Contex
 		}
 		if hint := a.unreachedHint(envOf(cmd.Context()), err); hint != "" && !said && ctx.Err() == nil {
 			said = true
-			fmt.Fprintf(cmd.ErrOrStderr(), "no server answers; trying for %s\nhint: %s\n", submitTimeout, hint)
+			fmt.Fprintf(cmd.ErrOrStderr(), "no server is reachable; retrying for %s\nhint: %s\n", submitTimeout, hint)
 		}
 		if late := pause.Wait(pausing); ctx.Err() != nil {
 			return nil, starling.Advise(&exitError{exitInterrupted, "interrupted before a server answered: the deployment may have been submitted"},
-				"starling status%s shows it if so", serverFlags(cmd))
+				"run starling status%s to check", serverFlags(cmd))
 		} else if late != nil {
 			return nil, err
 		}
@@ -234,7 +234,7 @@ func printSummary(w io.Writer, d *starling.Deployment) error {
 	if err == nil && !d.RevertedTo.IsZero() && d.RollbackOf != "" {
 		_, err = fmt.Fprintln(w, "  machines keep or return to artifact "+d.RevertedTo.Short())
 	} else if err == nil && !d.RevertedTo.IsZero() {
-		_, err = fmt.Fprintln(w, "  reverted to the release before: "+d.RevertedTo.Short())
+		_, err = fmt.Fprintln(w, "  reverted to the previous release: "+d.RevertedTo.Short())
 	}
 	return err
 }
@@ -243,7 +243,7 @@ func printSummary(w io.Writer, d *starling.Deployment) error {
 func fenceText(f *starling.Fence) string {
 	s := fmt.Sprintf("fenced at log index %d", f.Index)
 	if f.Lease != 0 {
-		s += fmt.Sprintf("; the worker's lease %d is void", f.Lease)
+		s += fmt.Sprintf("; the worker's lease %d is revoked", f.Lease)
 	}
 	if !f.Goal.IsZero() {
 		s += fmt.Sprintf("; release %d was replaced by release %d", f.Generation.Number(), f.Goal.Number())
@@ -274,7 +274,7 @@ func statusCommand() *cobra.Command {
 					if serr != nil {
 						return err
 					}
-					fmt.Fprintf(cmd.ErrOrStderr(), "as this server last knew it: %v\n", err)
+					fmt.Fprintf(cmd.ErrOrStderr(), "showing this server's last known state: %v\n", err)
 					d, err = known, nil
 				}
 				if errors.Is(err, starling.ErrNotFound) {

@@ -20,7 +20,7 @@ func appEndpointsCommand() *cobra.Command {
 				return err
 			}
 			if len(all.Silent) > 0 {
-				fmt.Fprintf(cmd.ErrOrStderr(), "no answer from %s: machines there are missing\n", strings.Join(all.Silent, ", "))
+				fmt.Fprintf(cmd.ErrOrStderr(), "no response from %s: machines there are not listed\n", strings.Join(all.Silent, ", "))
 			}
 			header := "MACHINE\tREGION\tZONE\tADDRESS\tPORT\tHEALTH\tRELEASE"
 			several := slices.ContainsFunc(all.List, func(e starling.Endpoint) bool { return e.Process != "" })

@@ -64,7 +64,7 @@ func inEnvironment(cmd *cobra.Command, c *client.Client, args []string, run func
 	case environment == "":
 		return whichEnvironment(cmd.Context(), c, name, run())
 	case name == "":
-		return usageError{errors.New("--env is an environment of an app: name the app, too")}
+		return usageError{errors.New("--env requires an app: specify the app too")}
 	}
 	app, err := appOfEnvironment(cmd.Context(), c, name, environment)
 	if err == nil {
@@ -126,7 +126,7 @@ func whichEnvironment(ctx context.Context, c *client.Client, name string, err er
 	if unknown != nil || len(f) == 0 || slices.ContainsFunc(f, func(a *starling.App) bool { return a.Name == name }) {
 		return err
 	}
-	return starling.Advise(usageError{fmt.Errorf("%s has environments: %s", name, f.Names())}, "name one, as --env %s", f[0].Environment.Name)
+	return starling.Advise(usageError{fmt.Errorf("%s has environments: %s", name, f.Names())}, "specify one, such as --env %s", f[0].Environment.Name)
 }
 
 // environmentNames completes the environments of a family; "": of all.

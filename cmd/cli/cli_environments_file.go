@@ -33,13 +33,13 @@ func checkNoneLeft(ctx context.Context, c *client.Client, file string, apps []st
 	case err != nil:
 		return fmt.Errorf("app %s: %w", block, err)
 	case len(all) == 0 && !appfile.Contains(apps, block):
-		return starling.Advise(fmt.Errorf("%s: app %s exists, and none of its environments would go on with it", file, block),
-			"write keep_name = true in the environment that it is; it goes on running")
+		return starling.Advise(fmt.Errorf("%s: app %s exists, but none of the environments in the file keeps its name", file, block),
+			"set keep_name = true in the environment that corresponds to the existing app; it keeps running")
 	}
 	for _, e := range all {
 		if e.Family == block && !appfile.Contains(apps, e.App) {
-			return starling.Advise(fmt.Errorf("%s: leaves out app %s, which is environment %s of %s", file, e.App, e.Name, block),
-				"put its block back as it was, or first: starling app delete %s", e.App)
+			return starling.Advise(fmt.Errorf("%s: omits app %s, which is environment %s of %s", file, e.App, e.Name, block),
+				"restore its block, or first run: starling app delete %s", e.App)
 		}
 	}
 	return nil
@@ -53,7 +53,7 @@ func ofEnvironment(cmd *cobra.Command, file string, apps []starling.App) ([]star
 	}
 	apps = slices.DeleteFunc(slices.Clone(apps), func(a starling.App) bool { return a.Environment == nil || a.Environment.Name != name })
 	if len(apps) == 0 {
-		return nil, usageError{fmt.Errorf("%s: has no environment %q: add its block, or leave out --env", file, name)}
+		return nil, usageError{fmt.Errorf("%s: has no environment %q: add its block, or omit --env", file, name)}
 	}
 	return apps, nil
 }
@@ -76,7 +76,7 @@ func appsToApply(cmd *cobra.Command, c *client.Client, file string, all []starli
 		return apps, nil
 	}
 	if len(apps) > 1 && cmd.Flags().Changed("check-revision") {
-		return nil, usageError{errors.New("each environment has its own revision: name one with --env")}
+		return nil, usageError{errors.New("each environment has its own revision: specify one with --env")}
 	}
 	var out []starling.App
 	for _, app := range apps {
@@ -84,9 +84,9 @@ func appsToApply(cmd *cobra.Command, c *client.Client, file string, all []starli
 		case err == nil:
 			out = append(out, app)
 		case errors.Is(err, starling.ErrForbidden) && unchanged(ctx, c, &app):
-			fmt.Fprintf(cmd.ErrOrStderr(), "app %s: unchanged, and not yours to change\n", app.Name)
+			fmt.Fprintf(cmd.ErrOrStderr(), "app %s: unchanged (you do not have permission to change it)\n", app.Name)
 		case errors.Is(err, starling.ErrNotFound):
-			return nil, starling.Advise(fmt.Errorf("the server knows no environments: %w", starling.ErrOldProgram), "upgrade the servers")
+			return nil, starling.Advise(fmt.Errorf("the server does not support environments: %w", starling.ErrOldProgram), "upgrade the servers")
 		default:
 			return nil, fmt.Errorf("%s: nothing was applied: app %s: %w", file, app.Name, err)
 		}

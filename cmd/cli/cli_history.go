@@ -48,7 +48,7 @@ func historyCommand() *cobra.Command {
 				}
 				return printHistory(cmd.OutOrStdout(), all)
 			}
-			return &exitError{exitUsage, "want an app; with --diff an app and two deployments; with --provenance a deployment"}
+			return &exitError{exitUsage, "expected an app; with --diff, an app and two deployments; with --provenance, a deployment"}
 		})
 	c.Flags().BoolVar(&diff, "diff", false, "compare the specs of two deployments and list the commits between them")
 	c.Flags().BoolVar(&provenance, "provenance", false, "show who built and signed a deployment's artifact, and from which source")
@@ -97,7 +97,7 @@ func printHistory(w io.Writer, all []starling.HistoryEntry) error {
 			return err
 		}
 		if e.Commits.Removed > 0 {
-			fmt.Fprintf(w, "  without %d commits that ran before, since %s\n", e.Commits.Removed, shortSHA(e.Commits.Since))
+			fmt.Fprintf(w, "  removes %d previously deployed commits, compared with %s\n", e.Commits.Removed, shortSHA(e.Commits.Since))
 		}
 		if e.Commits.Problem != "" {
 			fmt.Fprintf(w, "  commits since %s: %s\n", shortSHA(e.Commits.Since), e.Commits.Problem)

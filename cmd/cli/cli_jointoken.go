@@ -59,7 +59,7 @@ func parseTags(pairs []string) (map[string]string, error) {
 			return nil, starling.Invalidf("--tag", "%q: want KEY=VALUE", p)
 		}
 		if have, twice := tags[k]; twice && have != v {
-			return nil, starling.Invalidf("--tag", "%s is given as %s and as %s", k, have, v)
+			return nil, starling.Invalidf("--tag", "%s has conflicting values %s and %s", k, have, v)
 		}
 		if tags == nil {
 			tags = map[string]string{}

@@ -99,9 +99,9 @@ func rotateSecretCommand(short string, rotate func(*client.Client, context.Conte
 		if a.json {
 			return printJSON(cmd.OutOrStdout(), out)
 		}
-		text := "the old secret no longer counts"
+		text := "the old secret is no longer valid"
 		if !out.OldUntil.IsZero() {
-			text = "the old secret counts until " + out.OldUntil.Format(time.DateTime+" MST")
+			text = "the old secret is valid until " + out.OldUntil.Format(time.DateTime+" MST")
 		}
 		if out.Secret != "" {
 			text += "\nsecret, shown only now: " + out.Secret

@@ -36,7 +36,7 @@ func loginCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		ctx, cancel := context.WithTimeoutCause(cmd.Context(), loginWithin, fmt.Errorf("nobody has signed in within %s", loginWithin))
+		ctx, cancel := context.WithTimeoutCause(cmd.Context(), loginWithin, fmt.Errorf("sign-in timed out after %s", loginWithin))
 		defer cancel()
 		var s *starling.Session
 		if device || !cmd.Flags().Changed("device") && browser(envOf(ctx)) == "" {
@@ -58,10 +58,10 @@ func loginCommand() *cobra.Command {
 			return err
 		}
 		if a.cfg.Token != "" {
-			fmt.Fprintln(cmd.ErrOrStderr(), "STARLING_TOKEN is set and comes first: unset it to use this session")
+			fmt.Fprintln(cmd.ErrOrStderr(), "STARLING_TOKEN is set and takes precedence: unset it to use this session")
 		}
 		if s.Renewal == "" {
-			fmt.Fprintf(cmd.ErrOrStderr(), "the provider gave no refresh token, so this session ends in %s\n", s.ExpiresIn)
+			fmt.Fprintf(cmd.ErrOrStderr(), "the provider returned no refresh token, so this session expires in %s\n", s.ExpiresIn)
 		}
 		return a.show(cmd, starling.Session{ID: s.ID, Person: s.Person}, "SIGNED IN AS\tSESSION\tGROUPS", func(row func(...any)) {
 			row(s.Person.Name, s.ID, strings.Join(s.Person.Groups, ", "))
@@ -92,7 +92,7 @@ func browser(env Env) string {
 
 func openBrowser(env Env, address string) error {
 	if !strings.HasPrefix(address, "https://") && !strings.HasPrefix(address, "http://") {
-		return errors.New("that is no address of a web page")
+		return errors.New("not an HTTP or HTTPS URL")
 	}
 	cmd := exec.Command(cmp.Or(browser(env), "xdg-open"), address)
 	if browser(env) == windowsOpener {
@@ -108,7 +108,7 @@ func openBrowser(env Env, address string) error {
 func loginByBrowser(ctx context.Context, api *client.Client, port uint16, tell io.Writer) (*starling.Session, error) {
 	l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 	if err != nil {
-		return nil, starling.Advise(err, "end the other starling login, or use --port or --device")
+		return nil, starling.Advise(err, "stop the other starling login, or use --port or --device")
 	}
 	defer l.Close()
 	redirect := "http://" + l.Addr().String() + "/callback"
@@ -118,14 +118,14 @@ func loginByBrowser(ctx context.Context, api *client.Client, port uint16, tell i
 	}
 	fmt.Fprintf(tell, "Sign in at %s\n", oneLine(begun.URL))
 	if err := openBrowser(envOf(ctx), begun.URL); err != nil {
-		fmt.Fprintf(tell, "Open it yourself, for no browser started: %v\n", err)
+		fmt.Fprintf(tell, "Could not start a browser; open the URL manually: %v\n", err)
 	}
 	q, err := awaitCallback(ctx, l, begun.State)
 	if err != nil {
 		return nil, err
 	}
 	if q.Has("error") {
-		return nil, fmt.Errorf("the identity provider says %.300q", strings.TrimSpace(q.Get("error")+" "+q.Get("error_description")))
+		return nil, fmt.Errorf("the identity provider returned %.300q", strings.TrimSpace(q.Get("error")+" "+q.Get("error_description")))
 	}
 	return api.OpenSession(ctx, starling.SessionProof{Code: q.Get("code"), Verifier: begun.Verifier, RedirectURI: redirect})
 }
@@ -135,10 +135,10 @@ func awaitCallback(ctx context.Context, l net.Listener, state string) (url.Value
 	came, failed := make(chan url.Values, 1), make(chan error, 1)
 	srv := &http.Server{ReadHeaderTimeout: callbackWithin, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Get("state") != state {
-			http.Error(w, "This is not the sign-in that starling login waits for.", http.StatusBadRequest)
+			http.Error(w, "This is not the sign-in that starling login is waiting for.", http.StatusBadRequest)
 			return
 		}
-		fmt.Fprintln(w, "You can close this tab. Starling goes on in the terminal.")
+		fmt.Fprintln(w, "You can close this tab and return to the terminal.")
 		select {
 		case came <- r.URL.Query():
 		default:
@@ -199,7 +199,7 @@ func logoutCommand() *cobra.Command {
 				return nil
 			}
 			if err := api.WithTokens(nil).SignOut(cmd.Context(), cmp.Or(c.Renewal, c.Secret)); err != nil && !errors.Is(err, starling.ErrForbidden) {
-				return starling.Advise(fmt.Errorf("the session has not ended: %w", err), "try again; to forget it without ending it, delete %s", file)
+				return starling.Advise(fmt.Errorf("failed to revoke the session: %w", err), "try again; to remove it locally without revoking it, delete %s", file)
 			}
 			person = c.Person
 			f.forget(c)
@@ -210,7 +210,7 @@ func logoutCommand() *cobra.Command {
 		case a.json:
 			err = printJSON(cmd.OutOrStdout(), starling.SessionChoice{Person: person})
 		case person == "":
-			_, err = fmt.Fprintln(cmd.OutOrStdout(), "nobody is signed in at", strings.Join(api.Origins(), ", "))
+			_, err = fmt.Fprintln(cmd.OutOrStdout(), "not signed in to", strings.Join(api.Origins(), ", "))
 		default:
 			_, err = fmt.Fprintln(cmd.OutOrStdout(), person, "is signed out")
 		}

@@ -28,7 +28,7 @@ func logsCommand() *cobra.Command {
 			if from != "" || deploymentRE.MatchString(args[0]) {
 				for _, name := range []string{"tail", "node", "region", "process", "timestamps", "since"} {
 					if cmd.Flags().Changed(name) {
-						return &exitError{exitUsage, fmt.Sprintf("--%s is for what an app prints, and %s is a deployment: starling logs APP", name, args[0])}
+						return &exitError{exitUsage, fmt.Sprintf("--%s applies only to app output, and %s is a deployment: use starling logs APP", name, args[0])}
 					}
 				}
 				err := deploymentLog(cmd, c, args[0], from, q.Follow)
@@ -79,11 +79,11 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 // notLogged says what a name is that has no log.
 func notLogged(ctx context.Context, c *client.Client, name string, err error) error {
 	if _, appErr := c.App(ctx, name); appErr == nil { // servers of the first release have no such route
-		return starling.Advise(fmt.Errorf("the server does not know how to read what %s prints: %w", name, starling.ErrOldProgram), "upgrade the servers")
+		return starling.Advise(fmt.Errorf("the server does not support reading the output of %s: %w", name, starling.ErrOldProgram), "upgrade the servers")
 	} else if !errors.Is(appErr, starling.ErrNotFound) {
 		return err
 	}
-	return starling.Advise(fmt.Errorf("%s is neither an app nor a deployment", name), "starling app list shows the apps, starling status and starling history APP the deployments")
+	return starling.Advise(fmt.Errorf("%s is neither an app nor a deployment", name), "list apps with starling app list, and deployments with starling status or starling history APP")
 }
 
 // appLog prints what an app prints. What there is to say of it goes to standard error.
@@ -115,7 +115,7 @@ func deploymentLog(cmd *cobra.Command, c *client.Client, id, from string, follow
 	out := &logPrinter{w: cmd.OutOrStdout()}
 	err = c.Log(cmd.Context(), id, at, follow, out.chunk)
 	if err != nil && len(at) > 0 {
-		return fmt.Errorf("%w\ngo on with --from %s", err, at)
+		return fmt.Errorf("%w\nresume with --from %s", err, at)
 	}
 	return err
 }

@@ -32,9 +32,9 @@ func nodeCommand() *cobra.Command {
 		standingCommand("cordon", "Exclude a machine from deployments and leave its apps running", (*client.Client).CordonNode),
 		nodeRevokeCommand(),
 		nodeRemoveCommand(), nodeWaitReadyCommand(),
-		group("token", "Manage the tokens with which machines enrol", joinTokenCreateCommand(),
+		group("token", "Manage the join tokens that machines use to enrol", joinTokenCreateCommand(),
 			apiCommand("list", "List join tokens, without their secrets", exactArgs(0), listJoinTokens),
-			apiCommand("revoke ID", "Revoke a join token; machines that enrolled with it stay", exactArgs(1),
+			apiCommand("revoke ID", "Revoke a join token; machines that enrolled with it are not affected", exactArgs(1),
 				func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
 					return c.RevokeJoinToken(cmd.Context(), args[0])
 				})))
@@ -114,7 +114,7 @@ func showNode(cmd *cobra.Command, a *apiFlags, d *starling.NodeDetail) error {
 		}
 	}
 	if d.Unasked != "" {
-		if _, err := fmt.Fprintf(out, "its cell could not be asked: %s\n", d.Unasked); err != nil {
+		if _, err := fmt.Fprintf(out, "failed to query its cell: %s\n", d.Unasked); err != nil {
 			return err
 		}
 	}
@@ -175,7 +175,7 @@ func nodeDrainCommand() *cobra.Command {
 	c := apiCommand("drain NAME", "Stop all apps on a machine, and keep it empty until it is undrained", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			if wait < 0 || off && wait > 0 {
-				return starling.Invalidf("--wait", "wants a time above 0, and goes without --off")
+				return starling.Invalidf("--wait", "must be a positive duration, and cannot be used with --off")
 			}
 			m, err := c.DrainNode(cmd.Context(), args[0], off)
 			if err != nil {
@@ -203,7 +203,7 @@ func awaitEmpty(cmd *cobra.Command, c *client.Client, name string, wait time.Dur
 		case err != nil && ctx.Err() == nil:
 			return err
 		case err == nil && !d.Alive:
-			_, err := fmt.Fprintf(cmd.ErrOrStderr(), "it is not alive: it stops what it runs when it is back\n")
+			_, err := fmt.Fprintf(cmd.ErrOrStderr(), "the machine is down: it will stop its apps when it returns\n")
 			return err
 		case err == nil && d.Unasked == "":
 			if runs = slices.Sorted(maps.Keys(d.Running)); len(runs) == 0 {
@@ -213,7 +213,7 @@ func awaitEmpty(cmd *cobra.Command, c *client.Client, name string, wait time.Dur
 		}
 		select {
 		case <-ctx.Done():
-			return &exitError{exitFailed, fmt.Sprintf("machine %s still runs %s after %s: `starling node status %s` says more", name, cmp.Or(strings.Join(runs, ", "), "something, as far as is known,"), wait, name)}
+			return &exitError{exitFailed, fmt.Sprintf("machine %s still runs %s after %s: see `starling node status %s`", name, cmp.Or(strings.Join(runs, ", "), "apps, as far as is known,"), wait, name)}
 		case <-time.After(pollEvery):
 		}
 	}
@@ -290,7 +290,7 @@ func rotateCellCommand() *cobra.Command {
 	c := apiCommand("rotate-cell [CELL]", "Rotate a cell's gossip key", atMostOneArg,
 		func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
 			if all == (len(args) == 1) {
-				return starling.Invalidf("CELL", "name one cell, or say --all")
+				return starling.Invalidf("CELL", "specify one cell, or pass --all")
 			}
 			return c.RotateCells(cmd.Context(), append(args, "")[0], all)
 		})

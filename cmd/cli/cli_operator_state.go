@@ -60,7 +60,7 @@ func saveSnapshot(cmd *cobra.Command, c *client.Client, a *apiFlags, args []stri
 func printSnapshot(cmd *cobra.Command, c *client.Client, a *apiFlags) error {
 	out := cmd.OutOrStdout()
 	if f, ok := out.(*os.File); ok && isTerminal(f) {
-		return &exitError{exitUsage, "a snapshot is no text: send it to a pipe, or name a file"}
+		return &exitError{exitUsage, "a snapshot is binary data: send it to a pipe, or specify a file"}
 	}
 	file, err := spool(func(w io.Writer) error { return c.SaveSnapshot(cmd.Context(), w) })
 	if err != nil {
@@ -191,15 +191,15 @@ func recoverServer(cmd *cobra.Command, cfg *process.Config, yes bool) error {
 		return err
 	}
 	if !yes {
-		_, err := fmt.Fprintf(out, "\nWARNING: --yes would make %s the only server of region %s. What its log lacks is lost for good.\n"+
-			"Only where the other servers never return with their old files; compare their logs first, and take the longest.\n", cfg.Name, cfg.Region)
+		_, err := fmt.Fprintf(out, "\nWARNING: --yes would make %s the only server of region %s. Entries missing from its log would be lost permanently.\n"+
+			"Do this only if the other servers will never return with their old files. Compare their logs first, and use the server with the longest.\n", cfg.Name, cfg.Region)
 		return err
 	}
 	if s, err = raftnode.Recover(r, time.Now()); err != nil {
 		return err
 	}
 	others := slices.DeleteFunc(s.Servers, func(name string) bool { return name == cfg.Name })
-	_, err = fmt.Fprintf(out, "\n%s is the only server of region %s now, at index %d. Start it, then add others with empty data directories.\n"+
+	_, err = fmt.Fprintf(out, "\n%s is now the only server of region %s, at index %d. Start it, then add others with empty data directories.\n"+
 		"WARNING: never start one of %v again with its old files: erase its data_dir/raft first.\n", cfg.Name, cfg.Region, s.State.Index, others)
 	return err
 }

@@ -57,7 +57,7 @@ func plan(cmd *cobra.Command, c *client.Client, a *apiFlags, req *starling.PlanR
 		return false, err
 	}
 	if len(apps) > 1 && req.PromoteFrom != "" {
-		return false, errors.New("--from is for one environment: name it with --env")
+		return false, errors.New("--from applies to one environment: specify it with --env")
 	}
 	var errs []error
 	for i := range apps {
@@ -98,13 +98,13 @@ func planApp(cmd *cobra.Command, c *client.Client, a *apiFlags, req starling.Pla
 	if e := app.Environment; e != nil {
 		file += " --env " + e.Name
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "\nto apply the file as long as nobody else changes the app:\n  starling app apply --check-revision %d %s\n", p.Revision, file)
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "\nto apply the file only if the app has not changed in the meantime:\n  starling app apply --check-revision %d %s\n", p.Revision, file)
 	return p.Change, err
 }
 
 // printPlan shows a plan.
 func printPlan(w io.Writer, p *starling.Plan) error {
-	what := "the release that runs"
+	what := "the running release"
 	switch {
 	case !p.Artifact.IsZero() && p.SHA != "":
 		what = "commit " + shortSHA(p.SHA) + ", artifact " + p.Artifact.Short()
@@ -115,19 +115,19 @@ func printPlan(w io.Writer, p *starling.Plan) error {
 	case p.SHA != "":
 		what = "commit " + shortSHA(p.SHA) + ", to be built"
 	}
-	follows := "; nothing runs yet"
+	follows := "; nothing is running yet"
 	if !p.Previous.Artifact.IsZero() {
-		follows = fmt.Sprintf("; after release %d, artifact %s", p.Previous.Generation.Number(), p.Previous.Artifact.Short())
+		follows = fmt.Sprintf("; replaces release %d, artifact %s", p.Previous.Generation.Number(), p.Previous.Artifact.Short())
 	}
 	fmt.Fprintf(w, "%s: %s%s\n", p.App, what+promotionText(p.Promotion), follows)
 	if !p.Change {
 		fmt.Fprintln(w, "  nothing would change")
 	}
 	if !p.ChangedTo.IsZero() {
-		fmt.Fprintf(w, "  the app's spec was changed since this was submitted (it is at revision %d): this deployment goes on with its own\n", p.Revision)
+		fmt.Fprintf(w, "  the app's spec has changed since this was submitted (it is at revision %d): this deployment continues with its original spec\n", p.Revision)
 	}
 	if p.Leaving > 0 {
-		fmt.Fprintf(w, "  machines that would stop the app, being no targets any more: %d\n", p.Leaving)
+		fmt.Fprintf(w, "  machines that would stop the app because they are no longer targets: %d\n", p.Leaving)
 	}
 	fmt.Fprintf(w, "  bytes: artifact %s, new on each machine %s (%s)\n", humanBytes(p.Bytes.Artifact), humanBytes(p.Bytes.New), p.Bytes.Basis)
 	fmt.Fprintf(w, "  strategy: gate %s, waves %s, bake %s, max_failed %s\n", p.Strategy.Gate, strings.Join(p.Strategy.Waves, " "), p.Strategy.Bake, p.Strategy.MaxFailed)
@@ -183,13 +183,13 @@ func runsAs(p *starling.Plan) string {
 	case p.User != "":
 		return "user " + p.User
 	case len(p.Users) == 0:
-		return "the user that each machine has for the app: its agent's, unless machine.app_users gives the app its own"
+		return "the app's user on each machine: the agent's user, unless machine.app_users assigns a dedicated one"
 	}
 	var out []string
 	for _, user := range slices.Sorted(maps.Keys(p.Users)) {
 		who := "user " + user
 		if user == starling.OwnUser {
-			who = "an unprivileged user of its own"
+			who = "a dedicated unprivileged user"
 		}
 		out = append(out, fmt.Sprintf("%s (machines: %d)", who, p.Users[user]))
 	}
@@ -197,7 +197,7 @@ func runsAs(p *starling.Plan) string {
 }
 
 func printStages(w io.Writer, p *starling.Plan) error {
-	words := map[string]string{"app": "the app's last %d", "all": "the last %d of all apps", "spec": "the spec", "links": "measured throughput", "none": "nothing to judge by"}
+	words := map[string]string{"app": "the app's last %d", "all": "the last %d of all apps", "spec": "the spec", "links": "measured throughput", "none": "no data"}
 	return printTable(w, "STAGE\tABOUT\tFROM", func(row func(...any)) {
 		for _, s := range p.Stages {
 			from := words[s.Basis]

@@ -57,11 +57,11 @@ func promoteArgs(cmd *cobra.Command, args []string) error {
 	const forms = "starling promote APP FROM TO for a release, starling promote ID for a deployment's next wave"
 	others := map[int][]string{1: {"sha", "artifact", "priority", "idempotency-key", "detach"}, 3: {"all"}}[len(args)]
 	if others == nil {
-		return &exitError{exitUsage, fmt.Sprintf("want 1 or 3 arguments, got %d: %s", len(args), forms)}
+		return &exitError{exitUsage, fmt.Sprintf("expected 1 or 3 arguments, got %d: %s", len(args), forms)}
 	}
 	for _, name := range others {
 		if cmd.Flags().Changed(name) {
-			return &exitError{exitUsage, fmt.Sprintf("--%s goes with the other form: %s", name, forms)}
+			return &exitError{exitUsage, fmt.Sprintf("--%s applies only to the other form of this command: %s", name, forms)}
 		}
 	}
 	if len(args) == 1 {
@@ -69,7 +69,7 @@ func promoteArgs(cmd *cobra.Command, args []string) error {
 	}
 	for _, name := range []string{"sha", "artifact"} { // an unset variable must not lift the condition
 		if f := cmd.Flag(name); f.Changed && f.Value.String() == "" {
-			return &exitError{exitUsage, fmt.Sprintf("--%s is empty: name what you expect, or leave it out", name)}
+			return &exitError{exitUsage, fmt.Sprintf("--%s is empty: specify the expected value, or omit the flag", name)}
 		}
 	}
 	return cmp.Or(starling.CheckName("FROM", args[1]), starling.CheckName("TO", args[2]))

@@ -20,7 +20,7 @@ func artifactProvenanceCommand() *cobra.Command {
 	c := apiCommand("provenance DIGEST|DEPLOYMENT", "Print the signed SLSA provenance of a build, as a DSSE envelope", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			if list && dir != "" {
-				return &exitError{exitUsage, "--list writes no files: leave it or --dir out"}
+				return &exitError{exitUsage, "--list and --dir cannot be used together: --list writes no files"}
 			}
 			all, err := fetchAttestations(cmd.Context(), c, args[0])
 			if err != nil {

@@ -67,7 +67,7 @@ func showRegion(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string
 	if len(r.Unseen) == 0 {
 		return nil
 	}
-	fmt.Fprintln(out, "what nobody else had seen when its apps were taken over:")
+	fmt.Fprintln(out, "changes that no other region had seen when its apps were taken over:")
 	return printTable(out, "EPOCH\tKIND\tAPP\tID\tWHAT BECAME OF IT", func(row func(...any)) {
 		for _, u := range r.Unseen {
 			row(u.Epoch, u.Kind, u.App, u.ID, u.Detail)
@@ -86,7 +86,7 @@ func takeoverCommand() *cobra.Command {
 			if a.json {
 				return printJSON(cmd.OutOrStdout(), t)
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "region %s is the home of what was %s's, at epoch %d (%s)\n", t.To, t.From, t.Epoch, t.Stage)
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "region %s is now the home of the apps from %s, at epoch %d (%s)\n", t.To, t.From, t.Epoch, t.Stage)
 			return err
 		})
 	cmd.Flags().BoolVar(&force, "force", false, "even if the region is still reachable, or another region has newer data from it")

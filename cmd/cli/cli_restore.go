@@ -46,7 +46,7 @@ func restoreCommand() *cobra.Command {
 // run checks the whole file before the region receives any of it.
 func (f *restoreFlags) run(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) (err error) {
 	if (f.feed == "") != (f.ca == "") {
-		return usageError{errors.New("--feed and --feed-ca go together")}
+		return usageError{errors.New("--feed and --feed-ca must be used together")}
 	}
 	var file *os.File
 	if args[0] == stdio {
@@ -184,7 +184,7 @@ type trustVerifier struct{ trust *pki.Trust }
 func (v trustVerifier) VerifyText(context string, text, signature []byte, chain [][]byte, at time.Time) (starling.Identity, error) {
 	id, current, err := v.trust.VerifyPastText(context, text, signature, chain, at)
 	if err == nil && !current {
-		err = fmt.Errorf("the signer's authority was retired or revoked: %w", starling.ErrForbidden)
+		err = fmt.Errorf("the signer's CA was retired or revoked: %w", starling.ErrForbidden)
 	}
 	return id, err
 }

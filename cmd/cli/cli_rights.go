@@ -16,7 +16,7 @@ import (
 
 func rulesCommand() *cobra.Command {
 	return group("rules", "Manage the permissions of groups and people", rulesApplyCommand(),
-		apiCommand("list", "List the rules in force", exactArgs(0),
+		apiCommand("list", "List the active rules", exactArgs(0),
 			func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
 				set, err := c.Rules(cmd.Context())
 				if err != nil {
@@ -51,7 +51,7 @@ func rulesApplyCommand() *cobra.Command {
 				return &exitError{exitUsage, err.Error()}
 			}
 			if len(rules) == 0 && !none {
-				return &exitError{exitUsage, inputName(args[0]) + ": has no rule block: to end all rules, say --allow-empty"}
+				return &exitError{exitUsage, inputName(args[0]) + ": has no rule block: to remove all rules, pass --allow-empty"}
 			}
 			set, err := c.Rules(cmd.Context())
 			if err != nil {
@@ -110,7 +110,7 @@ func aclCheckCommand() *cobra.Command {
 			switch {
 			case err != nil:
 			case !answer.Allowed:
-				err = &exitError{exitFailed, answer.Who + " may not: " + answer.Why}
+				err = &exitError{exitFailed, answer.Who + " is not permitted: " + answer.Why}
 			case !a.json:
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "\n%s may: %s\n", answer.Who, answer.Why)
 			}

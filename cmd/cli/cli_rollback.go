@@ -44,5 +44,5 @@ func unreachableLine(d *starling.Deployment) string {
 	if len(d.UnreachableRegions) == 0 {
 		return ""
 	}
-	return "  unreachable regions, which follow when they return: " + strings.Join(d.UnreachableRegions, ", ") + "\n"
+	return "  unreachable regions, which roll back when they return: " + strings.Join(d.UnreachableRegions, ", ") + "\n"
 }

@@ -17,11 +17,11 @@ import (
 
 func artifactDeleteCommand() *cobra.Command {
 	var force bool
-	c := apiCommand("delete DIGEST", "Delete an artifact that nothing runs, from all regions and their caches", exactArgs(1),
+	c := apiCommand("delete DIGEST", "Delete an unused artifact from all regions and their caches", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
 			d, err := starling.ParseDigest(args[0])
 			if err != nil || d.IsZero() {
-				return &exitError{exitUsage, fmt.Sprintf("%q is no digest: starling artifact list has them", args[0])}
+				return &exitError{exitUsage, fmt.Sprintf("%q is not a digest: see starling artifact list", args[0])}
 			}
 			return c.DeleteArtifact(cmd.Context(), d, force)
 		})
@@ -91,7 +91,7 @@ func quotaSetCommand() *cobra.Command {
 				return err
 			}
 			if !yes && r.Excess != (starling.Room{}) {
-				if err := askFirst(cmd, "Set this quota, and delete these for good?"); err != nil {
+				if err := askFirst(cmd, "Set this quota, and delete these permanently?"); err != nil {
 					return err
 				}
 			}
@@ -160,7 +160,7 @@ func appMoveCommand() *cobra.Command {
 				case err != nil && !errors.Is(err, starling.ErrUnavailable) && ctx.Err() == nil:
 					return err
 				case retry.Sleep(ctx, lookAgainAfter) != nil:
-					return fmt.Errorf("app %s is not in region %s yet. The move goes on; the log of that region's leader says what it waits for", name, to)
+					return fmt.Errorf("app %s is not in region %s yet. The move continues; see the log of that region's leader for what it is waiting for", name, to)
 				}
 			}
 		})

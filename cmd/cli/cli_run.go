@@ -48,7 +48,7 @@ func runCommand() *cobra.Command {
 		"stay separate. starling run exits with the status of the command, or 125 if it could not be run. The command is stopped by Ctrl-C, a lost connection or a new release.\n\n" +
 		"The command does not run in a shell. For variables, pipes or globs, start one: starling run shop -- sh -c 'echo $PORT'."
 	c.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		return &exitError{exitUsage, err.Error() + "; what is the command's comes after --: " + cmd.UseLine()}
+		return &exitError{exitUsage, err.Error() + "; put the command and its flags after --: " + cmd.UseLine()}
 	})
 	c.Flags().StringVar(&ask.Machine, "node", "", "run on this machine (default: any where the app is healthy)")
 	c.Flags().StringVar(&ask.Process, "process", "", "use the variables, ports and limits of this process (default: web, or the first by name)")
@@ -62,7 +62,7 @@ const exitInterrupted = 130 // as shells say of what Ctrl-C has ended
 
 func appAndCommand(cmd *cobra.Command, args []string) error {
 	if len(args) < 2 || cmd.ArgsLenAtDash() > 1 {
-		return &exitError{exitUsage, fmt.Sprintf("name an app and a command: %s", cmd.UseLine())}
+		return &exitError{exitUsage, fmt.Sprintf("specify an app and a command: %s", cmd.UseLine())}
 	}
 	return nil
 }

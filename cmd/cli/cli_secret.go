@@ -32,7 +32,7 @@ func secretCommand() *cobra.Command {
 				return err
 			}
 			if input.Marked(value) {
-				fmt.Fprintln(cmd.ErrOrStderr(), "warning: the value begins with a byte-order mark, and the app gets it so: if it is text, save it as plain UTF-8 and set it again")
+				fmt.Fprintln(cmd.ErrOrStderr(), "warning: the value begins with a byte-order mark, which the app will receive too: if it is text, save it as plain UTF-8 and set it again")
 			}
 			s, err := c.SetSecret(cmd.Context(), args[0], args[1], value)
 			if err != nil {
@@ -41,9 +41,9 @@ func secretCommand() *cobra.Command {
 			if a.json {
 				return printJSON(cmd.OutOrStdout(), s)
 			}
-			then := "the next deployment of " + args[0] + " runs with it"
+			then := "the next deployment of " + args[0] + " will use it"
 			if !s.Named {
-				then = "the file of " + args[0] + " does not name it yet: secrets = [" + fmt.Sprintf("%q", s.Name) + "] in deploy"
+				then = "the app file for " + args[0] + " does not list it yet: add secrets = [" + fmt.Sprintf("%q", s.Name) + "] in deploy"
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is set, version %d; %s\n", s.Name, s.Version, then)
 			return err
@@ -108,7 +108,7 @@ func readSecret(in io.Reader, file string) ([]byte, error) {
 	}
 	switch {
 	case len(value) == 0:
-		return nil, starling.WithHint("value", "give it on standard input, or name a --file", "is empty: the secret was not changed")
+		return nil, starling.WithHint("value", "pass it on standard input, or use --file", "is empty: the secret was not changed")
 	case len(value) > starling.MaxSecretBytes:
 		return nil, starling.Invalidf("value", "is longer than %d bytes", starling.MaxSecretBytes)
 	}

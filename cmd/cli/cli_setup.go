@@ -117,11 +117,11 @@ func clusterTokenCommand() *cobra.Command {
 			create := func() (setup.Token, time.Time, error) { return setup.NewToken(cmd.Context(), c, n) }
 			if region != "" {
 				if f := cmd.Flags(); f.Changed("role") || f.Changed("uses") || f.Changed("tag") || ephemeral {
-					return starling.Invalidf("--new-region", "is for one host with all roles, and takes only --ca-dir and --ttl")
+					return starling.Invalidf("--new-region", "is for a single host with all roles, and accepts only --ca-dir and --ttl")
 				}
 				ca, err := loadCA(caDir)
 				if err != nil {
-					return starling.Advise(err, "a new region needs the CA key: name its directory with --ca-dir")
+					return starling.Advise(err, "a new region needs the CA key: specify its directory with --ca-dir")
 				}
 				create = func() (setup.Token, time.Time, error) { return setup.NewRegionToken(cmd.Context(), c, ca, region, ttl) }
 			}

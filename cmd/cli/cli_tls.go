@@ -82,7 +82,7 @@ func caRenewalCommand() *cobra.Command {
 	c := authorityCommand(renewFile, renewKeyFile, pki.DefaultRenewerTTL, (*pki.CA).IssueRenewer)
 	c.Use, c.Short = "renewal", "Create a region's renewal authority, the intermediate CA that renews server, cache and worker certificates"
 	c.Long = "Writes " + renewFile + " and " + renewKeyFile + " for all servers of the region (tls { renew_cert, renew_key }).\n" +
-		"Every process of the cluster must run a version that has this command: others refuse what it signs."
+		"Every process in the cluster must run a version that has this command: older versions reject the certificates it signs."
 	return c
 }
 
@@ -197,7 +197,7 @@ func issue(ca *pki.CA, req pki.Request) (map[string][]byte, error) {
 func loadCA(dir string) (*pki.CA, error) {
 	cert, err := input.ReadFile(filepath.Join(dir, caFile))
 	if err != nil {
-		return nil, fmt.Errorf("%w (make one with `starling tls ca create`)", err)
+		return nil, fmt.Errorf("%w (create one with `starling tls ca create`)", err)
 	}
 	key, err := input.ReadFile(filepath.Join(dir, caKeyFile))
 	if err != nil {

@@ -29,7 +29,7 @@ func caRotateCommand() *cobra.Command {
 			var old *pki.CA
 			if !lostKey {
 				if old, err = loadCA(caDir); err != nil {
-					return fmt.Errorf("%w (if the key is gone for good, say --lost-key)", err)
+					return fmt.Errorf("%w (if the key is permanently lost, pass --lost-key)", err)
 				}
 			}
 			next, err := trust.Rotate(old, time.Now())
@@ -92,7 +92,7 @@ func caRevokeCommand() *cobra.Command {
 				return err
 			}
 			if trust, err = trust.Revoke(authority); err != nil {
-				return &exitError{exitUsage, fmt.Sprintf("%s: %v (want an %s or a %s)", inputName(args[0]), err, enrolFile, renewFile)}
+				return &exitError{exitUsage, fmt.Sprintf("%s: %v (expected an %s or a %s)", inputName(args[0]), err, enrolFile, renewFile)}
 			}
 			return rewriteTrust(cmd, caDir, trust)
 		},
@@ -122,6 +122,6 @@ func rewriteTrust(cmd *cobra.Command, dir string, trust *pki.Trust) error {
 }
 
 func tellHandOut(cmd *cobra.Command, dir string) {
-	fmt.Fprintf(cmd.OutOrStdout(), "give the new %[1]s to every process that has a tls block, and to clients; then, in each region:\n  starling tls wait trusted %[1]s\n",
+	fmt.Fprintf(cmd.OutOrStdout(), "copy the new %[1]s to every process that has a tls block, and to clients; then, in each region:\n  starling tls wait trusted %[1]s\n",
 		filepath.Join(dir, caFile))
 }

@@ -47,7 +47,7 @@ func warnOfExpiries(cmd *cobra.Command, c *client.Client) error {
 	defer cancel()
 	all, err := c.Warnings(ctx)
 	if err != nil && !errors.Is(err, starling.ErrNotFound) {
-		_, err = fmt.Fprintf(cmd.ErrOrStderr(), "whether something expires is not known: %v\n", err)
+		_, err = fmt.Fprintf(cmd.ErrOrStderr(), "cannot check for expiring certificates: %v\n", err)
 		return err
 	}
 	var lines []string
@@ -89,9 +89,9 @@ func trustedStep(file []byte) (rotationStep, error) {
 		case h.Trust == trust.ID():
 			return ""
 		case h.Kind == starling.HolderEnrolled:
-			return "another " + caFile + "; machines follow once all servers have the same files"
+			return "another " + caFile + "; machines update once all servers have the same files"
 		}
-		return "another " + caFile + "; copy it there, or see in the log why it is refused"
+		return "another " + caFile + "; copy it there, or check the log for why it was rejected"
 	}, nil
 }
 
@@ -105,9 +105,9 @@ func signedStep(file []byte) (rotationStep, error) {
 		server := h.Kind == starling.HolderServer
 		switch {
 		case kind == starling.ExpiryCA && h.CA != id:
-			return "a certificate or an authority under CA " + h.CA
+			return "a certificate or an intermediate CA under CA " + h.CA
 		case kind == starling.ExpiryEnrolment && server && h.Enrolment != id, kind == starling.ExpiryRenewal && server && h.Renewal != id:
-			return fmt.Sprintf("not this %s authority; copy it there with its key, or see in the log why it is refused", kind)
+			return fmt.Sprintf("does not have this %s authority; copy it there with its key, or check the log for why it was rejected", kind)
 		case kind == starling.ExpiryEnrolment && h.Kind == starling.HolderEnrolled && h.Issuer != id,
 			kind == starling.ExpiryRenewal && (server || h.Kind == starling.HolderMember) && h.Issuer != id:
 			return "still signed by " + h.Issuer
@@ -122,13 +122,13 @@ func (step rotationStep) behind(status *starling.CertificateStatus, skipAway boo
 		switch lacks := step(h); {
 		case lacks == "":
 		case h.Away && h.Kind == starling.HolderEnrolled:
-			away += "\n  " + holderNames(h) + ": will follow on return"
+			away += "\n  " + holderNames(h) + ": will update when it returns"
 		case h.Away && !skipAway:
-			waiting += "\n  " + holderNames(h) + ": would be cut off; start it, or say --skip-away"
+			waiting += "\n  " + holderNames(h) + ": would be cut off; start it, or pass --skip-away"
 		case h.Away:
 			away += "\n  " + holderNames(h) + ": will need the new " + caFile + " and a new certificate"
 		case h.Trust == "":
-			waiting += "\n  " + holderNames(h) + ": no report to this leader yet; older versions send none"
+			waiting += "\n  " + holderNames(h) + ": has not reported to this leader yet; older versions do not report"
 		default:
 			waiting += "\n  " + holderNames(h) + ": " + lacks
 		}

@@ -81,7 +81,7 @@ func upgradeCommand() *cobra.Command {
 	c := apiCommand("upgrade BINARY...", "Upgrade Starling on all hosts to a new binary; give one file for each architecture", cobra.ArbitraryArgs,
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, files []string) error {
 			if len(files) == 0 {
-				return &exitError{exitUsage, "name the new binary: starling operator upgrade BINARY"}
+				return &exitError{exitUsage, "specify the new binary: starling operator upgrade BINARY"}
 			}
 			strategy.Bake, app.Deploy.Deadline, strategy.ProgressDeadline = starling.Duration(bake), starling.Duration(deadline), starling.Duration(15*time.Minute)
 			app.SetDefaults()
@@ -137,7 +137,7 @@ func planUpgrade(cmd *cobra.Command, c *client.Client, a *apiFlags, app *starlin
 func upgradeMembers(ctx context.Context, c *client.Client) (string, error) {
 	switch app, err := c.App(ctx, upgradeApp); {
 	case err == nil && !app.Deploy.Upgrade:
-		return "", fmt.Errorf("the name %s is needed for upgrades, and an ordinary app has it", upgradeApp)
+		return "", fmt.Errorf("the name %s is reserved for upgrades, but an ordinary app uses it", upgradeApp)
 	case err != nil && !errors.Is(err, starling.ErrNotFound):
 		return "", err
 	}
@@ -159,7 +159,7 @@ func upgradeMembers(ctx context.Context, c *client.Client) (string, error) {
 	}
 	text := ""
 	if len(in) > 0 {
-		text = "before the machines, one at a time in each region; here: " + strings.Join(in, ", ") + "\n"
+		text = "upgraded before the machines, one at a time in each region; in this region: " + strings.Join(in, ", ") + "\n"
 	}
 	if len(out) > 0 {
 		text += "warning: not upgraded, because they are down or have no upgrade block: " + strings.Join(out, ", ") + "\n"
@@ -171,7 +171,7 @@ func upgradeMembers(ctx context.Context, c *client.Client) (string, error) {
 func pushBinaries(ctx context.Context, c *client.Client, keyFile string, files []string) (_ starling.Digest, err error) {
 	text, err := input.ReadFile(keyFile)
 	if err != nil {
-		return starling.Digest{}, starling.Advise(usageError{err}, "--key names the private key from `starling cluster init` or `starling operator upgrade-key`")
+		return starling.Digest{}, starling.Advise(usageError{err}, "--key must point to the private key from `starling cluster init` or `starling operator upgrade-key`")
 	}
 	key, err := upgrade.ParsePrivateKey(text)
 	if err != nil {

@@ -24,7 +24,7 @@ func whyCommand() *cobra.Command {
 	c := apiCommand("why ID|APP", "Explain what a deployment is waiting for, why an app is unhealthy, or what was slow", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			if machine == "" && (region != "" || chunks) {
-				return &exitError{exitUsage, "--region and --chunks are about a machine: name it with --machine"}
+				return &exitError{exitUsage, "--region and --chunks require a machine: specify it with --machine"}
 			}
 			w, err := whyOf(cmd.Context(), c, args[0], machine, region)
 			switch {
@@ -54,7 +54,7 @@ var sourceWords = map[starling.SourceKind]string{
 // boundWords name the bounds for people.
 var boundWords = map[starling.Bound]string{
 	starling.BoundOwnLink: "its own link", starling.BoundPeerLink: "links of peers", starling.BoundCache: "caches",
-	starling.BoundDisk: "its disk", starling.BoundCPU: "CPU", starling.BoundWaiting: "waiting for chunks to be near",
+	starling.BoundDisk: "its disk", starling.BoundCPU: "CPU", starling.BoundWaiting: "waiting for peers to have the chunks",
 	starling.BoundPrepare: "manifest and clones", starling.BoundUnknown: "not known yet",
 }
 
@@ -286,7 +286,7 @@ func printChunks(out io.Writer, a *starling.Account) error {
 		}
 	})
 	if err == nil && a.Trace.Omitted > 0 {
-		_, err = fmt.Fprintf(out, "and %d more, in the sums only\n", a.Trace.Omitted)
+		_, err = fmt.Fprintf(out, "and %d more, included only in the totals\n", a.Trace.Omitted)
 	}
 	return err
 }

@@ -85,7 +85,7 @@ func credentialsFile(env Env) (string, error) {
 	}
 	dir, err := os.UserConfigDir()
 	if err != nil {
-		return "", fmt.Errorf("%w: name a file for sessions in STARLING_CREDENTIALS", err)
+		return "", fmt.Errorf("%w: set STARLING_CREDENTIALS to a file for storing sessions", err)
 	}
 	return filepath.Join(dir, "starling", "credentials.json"), nil
 }
@@ -98,7 +98,7 @@ func readCredentials(name string) (*credentials, error) {
 	case err != nil:
 		return nil, err
 	case info.Mode().Perm()&0o077 != 0 && runtime.GOOS != "windows": // which has no such bits: there the profile's folder keeps others out
-		return nil, starling.Advise(fmt.Errorf("%s is open to other users", name), "chmod 600 it; if anybody may have read it, run starling logout then")
+		return nil, starling.Advise(fmt.Errorf("%s is accessible to other users", name), "chmod 600 it; if anyone may have read it, also run starling logout")
 	}
 	b, err := os.ReadFile(name)
 	if err != nil {

@@ -37,7 +37,7 @@ func (j *jobSession) Token(ctx context.Context) (string, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if err := j.held.renew(ctx, j.open); err != nil {
-		return "", fmt.Errorf("sign in as a job of CI: %w", err)
+		return "", fmt.Errorf("sign in as a CI job: %w", err)
 	}
 	return j.held.Secret, nil
 }
@@ -56,7 +56,7 @@ func (j *jobSession) open(ctx context.Context) (_ *starling.Session, err error) 
 func actionsToken(ctx context.Context, env Env) (string, error) {
 	at, err := url.Parse(env("ACTIONS_ID_TOKEN_REQUEST_URL"))
 	if err != nil || at.Host == "" {
-		return "", starling.Advise(errors.New(envAudience+" is set, but GitHub Actions offers no ID token"), "give the job the permission id-token: write")
+		return "", starling.Advise(errors.New(envAudience+" is set, but GitHub Actions provides no ID token"), "give the job the permission id-token: write")
 	}
 	q := at.Query()
 	q.Set("audience", env(envAudience))
@@ -68,17 +68,17 @@ func actionsToken(ctx context.Context, env Env) (string, error) {
 	req.Header.Set("Authorization", "Bearer "+env("ACTIONS_ID_TOKEN_REQUEST_TOKEN"))
 	res, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return "", fmt.Errorf("ask GitHub Actions for an ID token: %w: %w", starling.ErrUnavailable, err)
+		return "", fmt.Errorf("request an ID token from GitHub Actions: %w: %w", starling.ErrUnavailable, err)
 	}
 	defer res.Body.Close()
 	if res.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("ask GitHub Actions for an ID token: it answered %s", res.Status)
+		return "", fmt.Errorf("request an ID token from GitHub Actions: it returned %s", res.Status)
 	}
 	var answer struct {
 		Value string `json:"value"`
 	}
 	if err := json.NewDecoder(io.LimitReader(res.Body, maxIDTokenBytes)).Decode(&answer); err != nil {
-		return "", fmt.Errorf("ask GitHub Actions for an ID token: %w", err)
+		return "", fmt.Errorf("request an ID token from GitHub Actions: %w", err)
 	}
 	return answer.Value, nil
 }

@@ -68,7 +68,7 @@ func makeDevIdentity(c *process.Config, dir string) error {
 		caFile: ca.CertPEM(), certFile: cert, keyFile: key, "gossip.key": []byte(newGossipKey() + "\n"),
 	})
 	if err != nil {
-		return fmt.Errorf("%w (an unfinished earlier start? remove %s)", err, strings.TrimSuffix(dir, "/"))
+		return fmt.Errorf("%w (if an earlier start was interrupted, remove %s)", err, strings.TrimSuffix(dir, "/"))
 	}
 	return nil
 }

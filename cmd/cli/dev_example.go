@@ -132,7 +132,7 @@ func (e *devExample) guide(colours palette, addr string) string {
 	} else {
 		deploy = command(fmt.Sprintf(`deploy %s --artifact "$(%s)"`, exampleName, command("artifact push -q "+dir+"/site --app "+exampleName)))
 	}
-	return fmt.Sprintf("The app %q is in %s. In another terminal:\n\n1. Deploy it\n    %s\n2. Change it\n    %s\n3. Roll it back\n    %s\n\nWhere it answers: %s\n",
+	return fmt.Sprintf("The app %q is in %s. In another terminal:\n\n1. Deploy it\n    %s\n2. Change it\n    %s\n3. Roll it back\n    %s\n\nFind its address: %s\n",
 		exampleName, e.dir, colours.paint(bold, deploy), colours.paint(bold, change+deploy), colours.paint(bold, command("rollback "+exampleName)),
 		command("app endpoints "+exampleName))
 }

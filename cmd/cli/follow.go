@@ -181,7 +181,7 @@ func (f *follower) look(ctx context.Context) (*starling.Deployment, error) {
 	case errors.Is(err, starling.ErrUnavailable), errors.Is(err, context.DeadlineExceeded):
 		return nil, nil
 	case err != nil:
-		return nil, fmt.Errorf("deployment %s goes on, but this command does not: %w", f.id, err)
+		return nil, fmt.Errorf("deployment %s continues, but this command can no longer follow it: %w", f.id, err)
 	}
 	if d.Phase.Terminal() || f.streams && !f.gap {
 		return d, nil // what happened comes by the stream, and in its order

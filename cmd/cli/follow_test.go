@@ -57,7 +57,7 @@ func TestAStoryTellsEachFactOnce(t *testing.T) {
 	add(s.record(d))
 	add(s.event(happened(time.Minute, "deployment.phase", starling.PhaseFailed, "again")))
 	want := []string{
-		"   +0.0s  queued       d-1: abababababab of app web, by token:ann, to end within 30m0s",
+		"   +0.0s  queued       d-1: abababababab of app web, by token:ann, timeout 30m0s",
 		"   +1.0s  building",
 		"          | one",
 		"          | two[2J",

@@ -71,7 +71,7 @@ func regionLines(p *starling.DeploymentProgress, columns int) []string {
 		line := fmt.Sprintf("%-*s caches %s machines %s", frameRegionChars, cutTo(r.Name, frameRegionChars), bar(done, total, caches), bar(stageOf(p, r), r.Target, machines))
 		switch {
 		case !r.Heard && !p.Phase.Terminal():
-			line += " not heard yet"
+			line += " no report yet"
 		case r.SilentMS > 0:
 			line += fmt.Sprintf(" silent %s", time.Duration(r.SilentMS)*time.Millisecond)
 		case r.Failed > 0:

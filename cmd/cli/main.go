@@ -137,7 +137,7 @@ func group(use, short string, subs ...*cobra.Command) *cobra.Command {
 // atMostOneArg is cobra.MaximumNArgs(1) with the exit code of a usage error.
 func atMostOneArg(cmd *cobra.Command, args []string) error {
 	if len(args) > 1 {
-		return &exitError{exitUsage, fmt.Sprintf("want one argument at most, got %d: %s", len(args), cmd.UseLine())}
+		return &exitError{exitUsage, fmt.Sprintf("expected at most one argument, got %d: %s", len(args), cmd.UseLine())}
 	}
 	return nil
 }
@@ -146,7 +146,7 @@ func atMostOneArg(cmd *cobra.Command, args []string) error {
 func exactArgs(n int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) != n {
-			return &exitError{exitUsage, fmt.Sprintf("want %d arguments, got %d: %s", n, len(args), cmd.UseLine())}
+			return &exitError{exitUsage, fmt.Sprintf("expected %d arguments, got %d: %s", n, len(args), cmd.UseLine())}
 		}
 		return nil
 	}

@@ -25,7 +25,7 @@ func becomeOwner(dir string) error {
 		err = syscall.Setuid(int(st.Uid))
 	}
 	if err != nil {
-		return fmt.Errorf("become user %d, who owns %s: %w: run the command as that user", st.Uid, dir, err)
+		return fmt.Errorf("switch to user %d, who owns %s: %w: run the command as that user", st.Uid, dir, err)
 	}
 	return nil
 }

@@ -25,13 +25,13 @@ func TestPlanReadsWell(t *testing.T) {
 	if err := printPlan(&out, p); err != nil {
 		t.Fatal(err)
 	}
-	testenv.WantLines(t, out.String(), "web: commit abababababab, to be built; after release 4", "new on each machine 2.0 MB (it is to be built", "hash: sha256:",
-		"eu no answer - - false", "us 40 1 12 true", "build 1m30s the app's last 10", "rollout 0s nothing to judge by", "total 1m30s",
+	testenv.WantLines(t, out.String(), "web: commit abababababab, to be built; replaces release 4", "new on each machine 2.0 MB (it is to be built", "hash: sha256:",
+		"eu no answer - - false", "us 40 1 12 true", "build 1m30s the app's last 10", "rollout 0s no data", "total 1m30s",
 		"deploy.keep: 3 → 5", `deploy.health.tcp: (not set) → "127.0.0.1:80"`, "waits for: somebody with the role approver")
 	for want, as := range map[string]starling.Plan{
 		"runs as: user web": {User: "web", Users: map[string]int{"root": 2}},
-		"runs as: an unprivileged user of its own (machines: 1), user root (machines: 2)": {Users: map[string]int{"root": 2, starling.OwnUser: 1}},
-		"runs as: the user that each machine has for the app":                             {},
+		"runs as: a dedicated unprivileged user (machines: 1), user root (machines: 2)": {Users: map[string]int{"root": 2, starling.OwnUser: 1}},
+		"runs as: the app's user on each machine":                                       {},
 	} {
 		out.Reset()
 		if err := printPlan(&out, &as); err != nil {

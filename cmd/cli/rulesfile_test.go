@@ -10,14 +10,14 @@ import (
 func TestMistakesInRules(t *testing.T) {
 	for last, want := range map[string]string{
 		`acts = ["delpoy"]`:      `r.hcl:4: rule "a": acts: "delpoy": use read`,
-		`acts = ["approve"]`:     "beyond the role deployer",
+		`acts = ["approve"]`:     "not permitted for role deployer",
 		`apps = []`:              "r.hcl:4: rule \"a\": apps: has 0 entries",
 		`labels = {}`:            "labels: is empty",
 		`labels = { team = "" }`: "use 1 to 63",
 		`regions = ["*"]`:        "regions",
 		`app = ["x"]`:            `Did you mean "apps"`,
-		"}\nrule \"a\" {":        "r.hcl:5: rule \"a\": name: there is a rule a already",
-		"}\nrule \"b\" {":        "name groups or people",
+		"}\nrule \"a\" {":        "r.hcl:5: rule \"a\": name: rule a already exists",
+		"}\nrule \"b\" {":        "specify groups or people",
 	} {
 		_, err := parseRulesFile("r.hcl", []byte("rule \"a\" {\ngroups = [\"g\"]\nrole = \"deployer\"\n"+last+"\n}\n"))
 		if err == nil || !strings.Contains(err.Error(), want) {

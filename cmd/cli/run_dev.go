@@ -39,10 +39,10 @@ func devCommand() *cobra.Command {
 			size.UsualAddr = !once
 			if _, err := exec.LookPath("git"); err != nil && size.Workers > 0 {
 				if once || cmd.Flags().Changed("workers") {
-					return starling.Advise(fmt.Errorf("workers need git: %w", err), "install it, or leave out --once and --workers")
+					return starling.Advise(fmt.Errorf("workers need git: %w", err), "install it, or omit --once and --workers")
 				}
 				size.Workers = 0
-				fmt.Fprintln(cmd.ErrOrStderr(), "git is not installed, so there are no workers: folders can be deployed, commits cannot")
+				fmt.Fprintln(cmd.ErrOrStderr(), "git is not installed, so there are no workers: directories can be deployed, but commits cannot")
 			}
 			root, remove, err := devDir(dir, once)
 			if err != nil {
@@ -107,13 +107,13 @@ func devDir(dir string, once bool) (root string, remove bool, err error) {
 		return "", false, err
 	}
 	if holdsFiles(root) {
-		return "", false, &exitError{exitUsage, root + " holds an earlier world: remove it, or name another folder with --dir"}
+		return "", false, &exitError{exitUsage, root + " contains an earlier local cluster: remove it, or specify another directory with --dir"}
 	}
 	if err = os.MkdirAll(root, 0o755); err == nil { // it may lie in a repository, and it has keys
 		err = os.WriteFile(filepath.Join(root, ".gitignore"), []byte("*\n"), 0o644)
 	}
 	if err != nil {
-		return "", false, starling.Advise(err, "run it in a folder of your own, or name one with --dir")
+		return "", false, starling.Advise(err, "run it in a directory that you own, or specify one with --dir")
 	}
 	return root, false, nil
 }
@@ -149,7 +149,7 @@ func introduceWorld(ctx context.Context, out io.Writer, w *world.World, example 
 		return err
 	}
 	// STARLING_ADDR also where that is the default: scripts wait for it.
-	_, err = fmt.Fprintf(out, "\nweb page: %s/ui\nexport STARLING_ADDR=%s\n\n%sCtrl-C ends it all.\n", addr, addr, next)
+	_, err = fmt.Fprintf(out, "\nweb page: %s/ui\nexport STARLING_ADDR=%s\n\n%sPress Ctrl-C to stop the cluster.\n", addr, addr, next)
 	return err
 }
 
@@ -170,7 +170,7 @@ func watchWorld(ctx context.Context, out io.Writer, w *world.World) {
 		case <-ctx.Done():
 			return
 		case p := <-ended:
-			fmt.Fprintf(out, "%s has ended. Start it again with: (cd %s && %s agent --config=%s)\n", p.Name, filepath.Dir(p.Config), os.Args[0], p.Config)
+			fmt.Fprintf(out, "%s has exited. Start it again with: (cd %s && %s agent --config=%s)\n", p.Name, filepath.Dir(p.Config), os.Args[0], p.Config)
 		}
 	}
 }

@@ -52,7 +52,7 @@ func (s *story) begin(d *starling.Deployment) []string {
 		what = d.Artifact.Short()
 	}
 	s.phase = starling.PhaseQueued
-	lines := s.once("queued", d.CreatedAt, "queued", fmt.Sprintf("%s: %s of app %s, by %s, to end within %s", d.ID, what, d.App, d.Actor, d.Deadline.Sub(d.CreatedAt)))
+	lines := s.once("queued", d.CreatedAt, "queued", fmt.Sprintf("%s: %s of app %s, by %s, timeout %s", d.ID, what, d.App, d.Actor, d.Deadline.Sub(d.CreatedAt)))
 	if what == "" { // nothing is started
 		return lines
 	}

@@ -51,7 +51,7 @@ func readUnseen(ctx context.Context, tty *os.File, ask io.Writer, question strin
 	case err != nil && !errors.Is(err, io.EOF):
 		return nil, err
 	case len(line) > maxTypedBytes:
-		return nil, starling.WithHint("value", "--file takes it from a file", "is longer than a terminal passes on")
+		return nil, starling.WithHint("value", "use --file to read it from a file", "exceeds the terminal's line length limit")
 	}
 	return line, nil
 }

@@ -65,7 +65,7 @@ func printTimeline(w io.Writer, d *starling.Deployment, now time.Time) error {
 	}
 	spans := spansOf(d, end)
 	if len(spans) == 0 {
-		_, err := fmt.Fprintln(w, "  nothing has moved yet")
+		_, err := fmt.Fprintln(w, "  nothing has been transferred yet")
 		return err
 	}
 	wide := 0
@@ -118,7 +118,7 @@ func overlapText(b *strings.Builder, d *starling.Deployment, spans []span) {
 	}
 	first := slices.MinFunc(moving, func(a, b span) int { return cmp.Compare(a.from, b.from) }).from
 	last := slices.MaxFunc(moving, func(a, b span) int { return cmp.Compare(a.to, b.to) }).to
-	fmt.Fprintf(b, "  bytes moved for %s; the longest upload, replication and staging one after the other: %s\n", ms(last-first), ms(sum))
+	fmt.Fprintf(b, "  transfers took %s; the longest upload, replication and staging would take %s in sequence\n", ms(last-first), ms(sum))
 }
 
 // overheadLine says how much of a deployment's time its app has not asked for; nothing if that is not known.
@@ -127,7 +127,7 @@ func overheadLine(d *starling.Deployment) string {
 	if o == nil {
 		return ""
 	}
-	line := fmt.Sprintf("  overhead: %s, beside build command %s, health windows %s", ms(o.OverheadMS), ms(o.CommandMS), ms(o.WindowsMS))
+	line := fmt.Sprintf("  overhead: %s, excluding build command %s, health windows %s", ms(o.OverheadMS), ms(o.CommandMS), ms(o.WindowsMS))
 	if o.ApprovalMS > 0 {
 		line += ", approval " + ms(o.ApprovalMS)
 	}

@@ -34,7 +34,7 @@ func TestTimelineBars(t *testing.T) {
 		"  us: stage     |                               ==============               | 31s - 45s",
 		"  roll out      |                                             ===============| 45s - 1m0s",
 		"  between regions before the manifest was known: " + humanBytes(60_000_000) + " of " + humanBytes(100_000_000) + " (60 %)",
-		"  bytes moved for 35s; the longest upload, replication and staging one after the other: 1m2s",
+		"  transfers took 35s; the longest upload, replication and staging would take 1m2s in sequence",
 		"",
 	}, "\n")
 	if b.String() != want {
@@ -62,7 +62,7 @@ func TestSummaryTellsTheOverhead(t *testing.T) {
 		AppTime: starling.AppTime{CommandMS: 4000, Windows: starling.Windows{WindowsMS: 2000, Healthy: 8}},
 	}
 	var b strings.Builder
-	if err := printSummary(&b, d); err != nil || !strings.Contains(b.String(), "  overhead: 700ms, beside build command 4s, health windows 2s\n") {
+	if err := printSummary(&b, d); err != nil || !strings.Contains(b.String(), "  overhead: 700ms, excluding build command 4s, health windows 2s\n") {
 		t.Errorf("%q, %v", b.String(), err)
 	}
 }

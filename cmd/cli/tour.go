@@ -50,13 +50,13 @@ func runTour(ctx context.Context, out io.Writer, w *world.World, example string)
 		title string
 		run   func(context.Context, string) error
 	}{
-		{"a world of real processes starts", t.start},
-		{"a git repository is made from " + example, func(ctx context.Context, _ string) error { return t.makeRepo(ctx, example) }},
+		{"start a local cluster of real processes", t.start},
+		{"create a git repository from " + example, func(ctx context.Context, _ string) error { return t.makeRepo(ctx, example) }},
 		{"v1: the first release reaches every machine", t.first},
-		{"v2: a small change moves few bytes", t.second},
+		{"v2: a small change transfers few bytes", t.second},
 		{"v3: its health check fails, so it is reverted", t.broken},
-		{"roll back to v1 without moving a byte", t.rollBack},
-		{"v4: the leader is killed in mid-deployment", t.leaderKilled},
+		{"roll back to v1 without transferring any data", t.rollBack},
+		{"v4: the leader is killed during the deployment", t.leaderKilled},
 	}
 	for i, s := range steps {
 		fmt.Fprintf(out, "\n[%5.1fs] %d/%d %s\n", time.Since(t.began).Seconds(), i+1, len(steps), s.title)
@@ -89,7 +89,7 @@ func (t *tour) start(ctx context.Context, _ string) error {
 			t.api = c
 		}
 	}
-	t.say("%d processes run, each with its own data and log below %s", len(t.w.Procs), t.w.Dir)
+	t.say("%d processes are running, each with its own data and log under %s", len(t.w.Procs), t.w.Dir)
 	return nil
 }
 
@@ -109,7 +109,7 @@ func (t *tour) git(ctx context.Context, args ...string) (string, error) {
 
 func (t *tour) makeRepo(ctx context.Context, example string) error {
 	if err := os.CopyFS(t.repo, os.DirFS(example)); err != nil {
-		return fmt.Errorf("example app: %w (run this from the repository, or name it with --example)", err)
+		return fmt.Errorf("example app: %w (run this from the repository, or specify the app with --example)", err)
 	}
 	if err := os.MkdirAll(filepath.Join(t.repo, "data"), 0o755); err != nil {
 		return err
@@ -121,7 +121,7 @@ func (t *tour) makeRepo(ctx context.Context, example string) error {
 	if err != nil {
 		return err
 	}
-	t.say("commit %s, with %s of data beside the program", shortSHA(sha), humanBytes(catalogBytes))
+	t.say("commit %s, with %s of data in addition to the program", shortSHA(sha), humanBytes(catalogBytes))
 	return t.applyApp(ctx, example)
 }
 
@@ -228,7 +228,7 @@ func (t *tour) second(ctx context.Context, title string) error {
 	each := (d.Bytes.CacheOut + d.Bytes.Peer) / int64(max(d.Machines.Target, 1))
 	t.say("of %s, %s were new, and each machine received %s", humanBytes(d.Bytes.Artifact), humanBytes(d.Bytes.New), humanBytes(each))
 	if each > d.Bytes.Artifact/4 {
-		return fmt.Errorf("each machine received %s of %s: no small share", humanBytes(each), humanBytes(d.Bytes.Artifact))
+		return fmt.Errorf("each machine received %s of %s: more than expected for a small change", humanBytes(each), humanBytes(d.Bytes.Artifact))
 	}
 	return nil
 }
@@ -254,7 +254,7 @@ func (t *tour) rollBack(ctx context.Context, title string) error {
 		return err
 	}
 	if moved := d.Bytes.New + d.Bytes.WAN + d.Bytes.CacheOut + d.Bytes.Peer; moved != 0 {
-		return fmt.Errorf("%s moved, although every machine held the release", humanBytes(moved))
+		return fmt.Errorf("%s transferred, although every machine already had the release", humanBytes(moved))
 	}
 	t.say("0 bytes moved")
 	return nil
@@ -282,7 +282,7 @@ func (t *tour) leaderKilled(ctx context.Context, title string) error {
 	}
 	victim := t.w.Named(leader.Name)
 	if victim == nil {
-		return fmt.Errorf("the leader %q is no process of this world", leader.Name)
+		return fmt.Errorf("the leader %q is not a process of this local cluster", leader.Name)
 	}
 	t.say("%s is %s: kill -9 %s (pid %d)", d.ID, d.Phase, victim.Name, victim.PID())
 	if err := victim.Kill(); err != nil {
@@ -292,11 +292,11 @@ func (t *tour) leaderKilled(ctx context.Context, title string) error {
 	for {
 		now, err := t.api.Leader(ctx)
 		if err == nil && now.Name != "" && now.Name != victim.Name {
-			t.say("%s leads, %s after the kill", now.Name, time.Since(killed).Round(time.Millisecond))
+			t.say("%s is the leader, %s after the kill", now.Name, time.Since(killed).Round(time.Millisecond))
 			break
 		}
 		if time.Since(killed) > 30*time.Second {
-			return fmt.Errorf("no new leader for 30 s")
+			return fmt.Errorf("no new leader after 30 s")
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
@@ -304,7 +304,7 @@ func (t *tour) leaderKilled(ctx context.Context, title string) error {
 		return err
 	}
 	if d.Attempt > 1 {
-		return fmt.Errorf("the build was started %d times: a leader's death must not cost a build", d.Attempt)
+		return fmt.Errorf("the build was started %d times: a leader failure must not restart a build", d.Attempt)
 	}
 	return t.expect(ctx, d, starling.PhaseSucceeded, "v4")
 }
@@ -326,7 +326,7 @@ func (t *tour) expect(ctx context.Context, d *starling.Deployment, phase starlin
 			return nil
 		}
 		if time.Now().After(patience) {
-			return fmt.Errorf("want %s everywhere, machines serve %v", version, served)
+			return fmt.Errorf("expected %s on all machines, but they serve %v", version, served)
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
@@ -381,7 +381,7 @@ func (t *tour) summary() error {
 	for _, r := range t.rows {
 		counts[r.d.Phase]++
 	}
-	fmt.Fprintf(t.out, "\n%d deployments, every one with an end: ", len(t.rows))
+	fmt.Fprintf(t.out, "\n%d deployments, all finished: ", len(t.rows))
 	for _, p := range slices.Sorted(maps.Keys(counts)) {
 		fmt.Fprintf(t.out, "%d %s ", counts[p], p)
 	}

@@ -18,7 +18,7 @@ func listWarnings(cmd *cobra.Command, c *client.Client) error {
 	case errors.Is(err, starling.ErrNotFound), err == nil && len(all) == 0: // a server of the first release has none
 		return nil
 	case err != nil:
-		_, err = fmt.Fprintf(cmd.ErrOrStderr(), "whether there are warnings is not known: %v\n", err)
+		_, err = fmt.Fprintf(cmd.ErrOrStderr(), "cannot check for warnings: %v\n", err)
 		return err
 	}
 	var text strings.Builder

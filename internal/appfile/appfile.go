@@ -170,7 +170,7 @@ func Parse(name string, src []byte) ([]starling.App, error) {
 	}
 	for i, b := range file.Apps {
 		if slices.ContainsFunc(file.Apps[:i], func(o appBlock) bool { return o.Name == b.Name }) {
-			return nil, fmt.Errorf("%s: app %q is given twice: take one out, or give it another name", placeInApp(parsed, i, nil), b.Name)
+			return nil, fmt.Errorf("%s: app %q is defined twice: remove or rename one", placeInApp(parsed, i, nil), b.Name)
 		}
 	}
 	var apps []starling.App
@@ -180,7 +180,7 @@ func Parse(name string, src []byte) ([]starling.App, error) {
 			return nil, err
 		}
 		if j := slices.IndexFunc(own, func(a starling.App) bool { return Contains(apps, a.Name) }); j >= 0 {
-			return nil, fmt.Errorf("%s: app %q is given twice, since an environment's app is APP-NAME: give one another name", placeInApp(parsed, i, nil), own[j].Name)
+			return nil, fmt.Errorf("%s: app %q is defined twice, because an environment's app is named APP-NAME: rename one", placeInApp(parsed, i, nil), own[j].Name)
 		}
 		apps = append(apps, own...)
 	}

@@ -110,13 +110,13 @@ func (e *environmentBlock) app(family string, b *appBlock, before []starling.App
 	}
 	switch {
 	case len(before) == starling.MaxEnvironments:
-		return app, fmt.Errorf("an app has %d environments at most: make two apps of it", len(before))
+		return app, fmt.Errorf("an app can have at most %d environments: split it into two apps", len(before))
 	case earlier(e.Name):
-		return app, errors.New("is given twice: take one out, or give it another name")
+		return app, errors.New("is defined twice: remove or rename one")
 	case e.KeepName && Contains(before, family):
-		return app, starling.WithHint("environment.keep_name", "leave it in the environment that runs under this name", "another environment keeps the name already")
+		return app, starling.WithHint("environment.keep_name", "set it only in the environment that runs under this name", "another environment already keeps the name")
 	case e.PromoteFrom != "" && !earlier(e.PromoteFrom):
-		return app, starling.Invalidf("environment.promote_from", "%.80q is no environment above this one", e.PromoteFrom)
+		return app, starling.Invalidf("environment.promote_from", "%.80q is not an environment defined above this one", e.PromoteFrom)
 	}
 	if app, err = b.app(); err != nil {
 		return app, err

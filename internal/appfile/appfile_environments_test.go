@@ -86,18 +86,18 @@ func TestWrongEnvironments(t *testing.T) {
 		line  int
 		words string
 	}{
-		{`environment "one" {}`, 3, "given twice"},
+		{`environment "one" {}`, 3, "defined twice"},
 		{`environment "Two" {}`, 3, "lower-case"},
-		{`environment "two" {;keep_name = true;}`, 4, "keeps the name already"},
-		{`environment "two" {;promote_from = "three";};environment "three" {}`, 4, "no environment above"},
+		{`environment "two" {;keep_name = true;}`, 4, "already keeps the name"},
+		{`environment "two" {;promote_from = "three";};environment "three" {}`, 4, "not an environment defined above"},
 		{`environment "two" {;promote_from = "one";branch = "main";}`, 4, "promotions only"},
 		{`environment "two" {;build { command = ["x"] };}`, 4, `"build"`},
 		{`environment "two" {;deploy {;targtes = "a";};}`, 5, `"targets"`},
 		{`environment "two" {;deploy {;keep = 99;};}`, 5, "deploy.keep"},
 		{`environment "two" {;deploy {;process "web" { run = null };};};deploy {;process "web" { run = ["x"] };}`, 5, "is missing"},
 		{`deploy {;keep = 99;}`, 4, "deploy.keep"},
-		{`environment "two" {};};app "shop-two" {`, 5, "given twice"},
-		{many.String(), 18, "16 environments at most"},
+		{`environment "two" {};};app "shop-two" {`, 5, "defined twice"},
+		{many.String(), 18, "at most 16 environments"},
 	} {
 		_, err := Parse("f", []byte(strings.ReplaceAll(`app "shop" {;environment "one" { keep_name = true };`+c.text+";}", ";", "\n")))
 		if err == nil || !strings.HasPrefix(err.Error(), fmt.Sprint("f:", c.line)) || !strings.Contains(err.Error(), c.words) {

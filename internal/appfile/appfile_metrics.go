@@ -25,7 +25,7 @@ func metricsOfBlocks(blocks []metricBlock, d *durations) map[string]starling.Met
 	for _, b := range blocks {
 		field := "deploy.strategy.metric." + b.Name
 		if _, twice := out[b.Name]; twice {
-			d.errs = append(d.errs, starling.Invalidf(field, "is there twice: give one another name"))
+			d.errs = append(d.errs, starling.Invalidf(field, "is defined twice: rename one"))
 		}
 		m := starling.Metric{
 			Source: b.Source, Query: b.Query, Window: d.read(field+".window", b.Window),

@@ -36,7 +36,7 @@ func processesOf(blocks []processBlock, d *durations) map[string]starling.Proces
 			out = map[string]starling.Process{}
 		}
 		if _, ok := out[b.Name]; ok {
-			d.errs = append(d.errs, starling.Invalidf("deploy.process", "%.40q has two blocks: give one of them another name", b.Name))
+			d.errs = append(d.errs, starling.Invalidf("deploy.process", "%.40q has two blocks: rename one", b.Name))
 		}
 		out[b.Name] = starling.Process{
 			Run: b.Run, Count: b.Count, Env: b.Env, Port: b.Port, Ports: b.Ports, Alone: b.Alone, ListenFDs: b.ListenFDs, StopSignal: b.StopSignal,

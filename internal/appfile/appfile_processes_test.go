@@ -48,7 +48,7 @@ func TestAppFileWithProcesses(t *testing.T) {
 	}
 	for wrong, want := range map[string]string{
 		strings.Replace(text, `"worker" {`, `"web" {`, 1):                     `"web" has two blocks`,
-		strings.Replace(text, "    env =", "    run = [\"x\"]\n    env =", 1): "deploy.run: it is the one program of a release, and there are process blocks",
+		strings.Replace(text, "    env =", "    run = [\"x\"]\n    env =", 1): "deploy.run: cannot be combined with process blocks",
 		strings.Replace(text, `"5s"`, `"5"`, 1):                               "deploy.process.web.drain: ",
 	} {
 		if _, err := Parse("app.hcl", []byte(wrong)); err == nil || !strings.Contains(err.Error(), want) {

@@ -27,15 +27,15 @@ func TestSavedAppFiles(t *testing.T) {
 	}
 	const slow = "health {\nexec = [\"true\"]\nhealthy_after = \"1m\"\n"
 	for want, src := range map[string]string{
-		`f:3: app "x": source.git: workers do not fetch by http://`: with("https", "HTTP"),
-		`f:4: app "x": source.branch: "refs/tags/v1" is no branch`:  with("main", "refs/tags/v1"),
+		`f:3: app "x": source.git: workers do not fetch over http://`: with("https", "HTTP"),
+		`f:4: app "x": source.branch: "refs/tags/v1" is not a branch`: with("main", "refs/tags/v1"),
 		`f:7,39: is not UTF-8`:           with("ü", "\xfc"),
 		`f:7,21: key "V" is given twice`: with("M =", "V ="),
-		`f:11: app "x" is given twice`:   clean + clean,
-		`f:10: app "x": deploy.health.healthy_after: 1m0s is not under the check's`:   with("#", slow+"}"),
-		`f:10: app "x": deploy.health.healthy_after: 1m0s is not under deploy.deadli`: with("#", slow+"deadline = \"2m\"\n}\ndeadline = \"1m\""),
-		`f:12: app "x": deploy.process.web.health.healthy_after:`:                     with("#", "process \"web\" {\nrun = [\"a\"]\n"+slow+"}\n}"),
-		`f:11: app "x": deploy.strategy.freeze[0].to: 09:00 is also when it begins`:   with("#", "strategy {\nfreeze \"a\" {\nfrom = \"09:00\"\nto = \"09:00\"\n}\n}"),
+		`f:11: app "x" is defined twice`: clean + clean,
+		`f:10: app "x": deploy.health.healthy_after: 1m0s must be less than the health check's`: with("#", slow+"}"),
+		`f:10: app "x": deploy.health.healthy_after: 1m0s must be less than deploy.deadli`:      with("#", slow+"deadline = \"2m\"\n}\ndeadline = \"1m\""),
+		`f:12: app "x": deploy.process.web.health.healthy_after:`:                               with("#", "process \"web\" {\nrun = [\"a\"]\n"+slow+"}\n}"),
+		`f:11: app "x": deploy.strategy.freeze[0].to: 09:00 is the same as from`:                with("#", "strategy {\nfreeze \"a\" {\nfrom = \"09:00\"\nto = \"09:00\"\n}\n}"),
 	} {
 		if _, err := Parse("f", []byte(src)); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)
@@ -46,13 +46,13 @@ func TestSavedAppFiles(t *testing.T) {
 func TestMistakesInMetrics(t *testing.T) {
 	const up = "query = \"up\"\n"
 	for _, c := range [][2]string{
-		{up, "has no bound"},
-		{up + "max_ratio = 2", "put $machines among its labels"},
-		{"query = \"up{$machine}\"\nmax = 0", `"$machine" is not known`},
+		{up, "has no threshold"},
+		{up + "max_ratio = 2", "add $machines to its labels"},
+		{"query = \"up{$machine}\"\nmax = 0", `"$machine" is not a known placeholder`},
 		{up + "min = 2\nmax = 1", "nothing would pass"},
-		{up + "max = 1\nmargin = 1", "widens a ratio"},
+		{up + "max = 1\nmargin = 1", "only applies to a ratio"},
 		{up + "max = 1\nwindow = \"1h\"", "deploy.deadline is 30m"},
-		{up + "max = 1\ndelay = \"-1s\"", "delay: -1s is not within"},
+		{up + "max = 1\ndelay = \"-1s\"", "delay: -1s is not between"},
 		{up + "max = 1\nsource = \"http://prometheus.example\"", "metric.m.source"},
 		{up + "max = 1\n}\nmetric \"m\" {\n" + up, "twice"},
 	} {

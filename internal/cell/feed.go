@@ -48,14 +48,14 @@ func OpenFeed(signed json.RawMessage, region string, by Verifier, at time.Time) 
 		return nil, fmt.Errorf("signed feed: %w", err)
 	}
 	if !id.Has(starling.RoleServer) || id.Region != region {
-		return nil, fmt.Errorf("signed feed: %s may not tell the machines of region %s their goals: %w", id, region, starling.ErrForbidden)
+		return nil, fmt.Errorf("signed feed: %s is not allowed to send goals to machines in region %s: %w", id, region, starling.ErrForbidden)
 	}
 	var feed rpc.Feed
 	if err := json.Unmarshal(s.Payload, &feed); err != nil {
 		return nil, fmt.Errorf("signed feed: %w: %w", starling.ErrCorrupt, err)
 	}
 	if feed.Region != region {
-		return nil, fmt.Errorf("signed feed: it is for region %.80q: %w", feed.Region, starling.ErrForbidden)
+		return nil, fmt.Errorf("signed feed: belongs to region %.80q: %w", feed.Region, starling.ErrForbidden)
 	}
 	return &feed, nil
 }

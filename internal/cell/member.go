@@ -110,7 +110,7 @@ func New(conf Config) *Member {
 			m.feed, m.signed = feed, conf.Last
 			m.feedLog = m.feedLog.Next(feed.Index, conf.Last)
 		} else {
-			m.log.Warn("the kept goals are of no use; the cell has them", "error", err)
+			m.log.Warn("ignoring unusable stored goals; they will be fetched from the cell", "error", err)
 		}
 	}
 	m.brain = NewBrain(conf.Node, rand.Uint64(), m.feed, m.signed)
@@ -288,7 +288,7 @@ func (m *Member) perform(e Effect) {
 		m.word = &e.Word
 		m.say()
 	case Moved:
-		m.log.Info("this machine belongs to another cell now, or to none: it registers again")
+		m.log.Info("this machine was moved or removed from its cell; registering again")
 		if m.conf.Moved != nil {
 			m.owned.Go(m.conf.Moved)
 		}
@@ -319,7 +319,7 @@ func (m *Member) perform(e Effect) {
 		gossip := m.gossip
 		m.call(rotateWithin, func(ctx context.Context) Event {
 			err := gossip.Rotate(ctx, e.Key)
-			m.log.Info("the key of the cell's gossip is changed", "epoch", e.Epoch, "error", err)
+			m.log.Info("rotated the cell's gossip key", "epoch", e.Epoch, "error", err)
 			return Rotated{e.Epoch, err}
 		})
 	}
@@ -341,7 +341,7 @@ func (m *Member) call(within time.Duration, do func(ctx context.Context) Event) 
 func (m *Member) verified(signed json.RawMessage, from string) (*rpc.Feed, error) {
 	feed, err := m.conf.Verify(signed)
 	if err != nil {
-		m.log.Warn("goals that no server has signed are refused", "from", from, "error", err)
+		m.log.Warn("rejected goals not signed by a server", "from", from, "error", err)
 		return nil, fmt.Errorf("goals from %s: %w", from, err)
 	}
 	return feed, nil
@@ -365,7 +365,7 @@ func (m *Member) say() {
 			}
 			m.mu.Unlock()
 			if err := gossip.SetTag(wordTag, word.String()); err != nil {
-				m.log.Warn("the cell cannot be told of this machine's part", "error", err)
+				m.log.Warn("failed to announce this machine's role to the cell", "error", err)
 			}
 		}
 	})
@@ -375,7 +375,7 @@ func (m *Member) join(e Join) {
 	gossip := m.gossip
 	m.owned.Go(func() {
 		if n, err := gossip.Join(e.Seeds); n == 0 && err != nil {
-			m.log.Warn("another part of the cell is not reached", "seeds", e.Seeds, "error", err)
+			m.log.Warn("another part of the cell is unreachable", "seeds", e.Seeds, "error", err)
 		}
 	})
 }
@@ -415,7 +415,7 @@ func (m *Member) Goals(ctx context.Context, index uint64, wait time.Duration) (r
 		case <-ctx.Done():
 		}
 		if feed == nil {
-			return rpc.Goals{}, fmt.Errorf("the cell has no goals to tell yet: %w", starling.ErrUnavailable)
+			return rpc.Goals{}, fmt.Errorf("the cell has no goals yet: %w", starling.ErrUnavailable)
 		}
 		return goalsOf(feed), nil
 	}

@@ -130,7 +130,7 @@ func (b *Brain) AnswerPull(now time.Time, caller string, apps []string) (rpc.Pul
 		return rpc.PulledReports{}, fmt.Errorf("machine %.80q is not in cell %.80q: %w", caller, b.place.Cell, starling.ErrForbidden)
 	}
 	if len(apps) > maxAppsPerPull {
-		return rpc.PulledReports{}, starling.Invalidf("app", "%d, more than %d", len(apps), maxAppsPerPull)
+		return rpc.PulledReports{}, starling.Invalidf("app", "%d apps exceed the limit of %d", len(apps), maxAppsPerPull)
 	}
 	b.own.seq = nextSeq(b.own.seq, now)
 	out := rpc.PulledReports{Seq: b.own.seq}

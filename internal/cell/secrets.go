@@ -33,23 +33,23 @@ const (
 func AskSecrets(region, machine string, want rpc.SecretVersions, by Signer) (ask rpc.SignedText, read func(rpc.SignedText, Verifier, time.Time) (rpc.SecretValues, error), err error) {
 	key, err := hpke.DHKEM(ecdh.X25519()).GenerateKey()
 	if err != nil {
-		return ask, nil, fmt.Errorf("ask for secrets: %w", err)
+		return ask, nil, fmt.Errorf("request secrets: %w", err)
 	}
 	payload, err := json.Marshal(rpc.SecretsAsk{Region: region, SecretVersions: want, Key: key.PublicKey().Bytes()})
 	if err != nil {
-		return ask, nil, fmt.Errorf("ask for secrets: %w", err)
+		return ask, nil, fmt.Errorf("request secrets: %w", err)
 	}
 	return signText(askContext, payload, by), func(told rpc.SignedText, v Verifier, at time.Time) (rpc.SecretValues, error) {
 		id, err := v.VerifyText(answerContext, told.Payload, told.Signature, told.Chain, at)
 		if err == nil && (!id.Has(starling.RoleServer) || id.Region != region) {
-			err = fmt.Errorf("%s may not tell machines of %s their secrets: %w", id, region, starling.ErrForbidden)
+			err = fmt.Errorf("%s is not allowed to send secrets to machines in %s: %w", id, region, starling.ErrForbidden)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("secrets of %s: %w", want.App, err)
 		}
 		text, err := hpke.Open(key, hpke.HKDFSHA256(), hpke.AES256GCM(), infoOf(want.App, machine, region), told.Payload)
 		if err != nil {
-			return nil, fmt.Errorf("secrets of %s: they are sealed for somebody else: %w", want.App, starling.ErrForbidden)
+			return nil, fmt.Errorf("secrets of %s: encrypted for a different recipient: %w", want.App, starling.ErrForbidden)
 		}
 		var values rpc.SecretValues
 		if err := json.Unmarshal(text, &values); err != nil {
@@ -63,13 +63,13 @@ func AskSecrets(region, machine string, want rpc.SecretVersions, by Signer) (ask
 func OpenAsk(ask rpc.SignedText, region string, by Verifier, at time.Time) (machine starling.Identity, want rpc.SecretsAsk, err error) {
 	id, err := by.VerifyText(askContext, ask.Payload, ask.Signature, ask.Chain, at)
 	if err != nil {
-		return machine, want, fmt.Errorf("question for secrets: %w", err)
+		return machine, want, fmt.Errorf("secrets request: %w", err)
 	}
 	if err := json.Unmarshal(ask.Payload, &want); err != nil {
 		return machine, want, starling.Invalidf("payload", "not valid JSON: %v", err)
 	}
 	if !id.Has(starling.RoleMachine) || id.Region != region || want.Region != region {
-		return machine, want, fmt.Errorf("question for secrets: %s is no machine of region %s: %w", id, region, starling.ErrForbidden)
+		return machine, want, fmt.Errorf("secrets request: %s is not a machine in region %s: %w", id, region, starling.ErrForbidden)
 	}
 	return id, want, nil
 }
@@ -78,7 +78,7 @@ func OpenAsk(ask rpc.SignedText, region string, by Verifier, at time.Time) (mach
 func TellSecrets(machine string, want *rpc.SecretsAsk, values rpc.SecretValues, by Signer) (rpc.SignedText, error) {
 	to, err := hpke.DHKEM(ecdh.X25519()).NewPublicKey(want.Key)
 	if err != nil {
-		return rpc.SignedText{}, starling.Invalidf("key", "is no X25519 key: %v", err)
+		return rpc.SignedText{}, starling.Invalidf("key", "is not an X25519 key: %v", err)
 	}
 	text, err := json.Marshal(values)
 	if err != nil {
@@ -135,7 +135,7 @@ func (m *Member) askServers(ctx context.Context, ask rpc.SignedText) (rpc.Signed
 		servers = append(servers, m.brain.server(m.brain.rank, i))
 	}
 	m.mu.Unlock()
-	failed := fmt.Errorf("no server is known: %w", starling.ErrUnavailable)
+	failed := fmt.Errorf("no known servers: %w", starling.ErrUnavailable)
 	for i, addr := range servers {
 		told, err := within(ctx, func(ctx context.Context) (rpc.SignedText, error) { return m.conf.Servers.Secrets(ctx, addr, ask) })
 		if err == nil || isVerdict(err) || ctx.Err() != nil {
@@ -166,7 +166,7 @@ func (m *Member) serveSecrets(r *http.Request, _ starling.Identity) (any, error)
 	case m.asking <- struct{}{}:
 		defer func() { <-m.asking }()
 	default:
-		return nil, &starling.BusyError{What: "too many questions for secrets at this relay", After: time.Second}
+		return nil, &starling.BusyError{What: "too many secrets requests at this relay", After: time.Second}
 	}
 	var ask rpc.SignedText
 	if err := json.NewDecoder(r.Body).Decode(&ask); err != nil {

@@ -64,7 +64,7 @@ func (m *Member) authorize(r *http.Request, role starling.Role) error {
 	case !id.Has(role):
 		return fmt.Errorf("%s is not a %s: %w", id, role, starling.ErrForbidden)
 	case id.Region != m.conf.Node.Region:
-		return fmt.Errorf("%s is not of region %s: %w", id, m.conf.Node.Region, starling.ErrForbidden)
+		return fmt.Errorf("%s is not in region %s: %w", id, m.conf.Node.Region, starling.ErrForbidden)
 	}
 	return nil
 }
@@ -91,7 +91,7 @@ func (m *Member) serveReports(r *http.Request, caller starling.Identity) (any, e
 		return nil, starling.Invalidf("body", "not valid JSON: %v", err)
 	}
 	if len(reports) > rpc.MaxReports {
-		return nil, starling.Invalidf("reports", "%d, more than %d", len(reports), rpc.MaxReports)
+		return nil, starling.Invalidf("reports", "%d reports exceed the limit of %d", len(reports), rpc.MaxReports)
 	}
 	seq, err := strconv.ParseUint(cmp.Or(r.URL.Query().Get("seq"), "0"), 10, 63)
 	if err != nil {

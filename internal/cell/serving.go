@@ -14,7 +14,7 @@ import (
 func (b *Brain) Serving(app string) (rpc.CellServing, error) {
 	o := b.speaker
 	if o == nil || !o.speaking {
-		return rpc.CellServing{}, fmt.Errorf("%s does not speak for cell %.80q: %w", b.node.Name, b.place.Cell, starling.ErrUnavailable)
+		return rpc.CellServing{}, fmt.Errorf("%s is not the speaker of cell %.80q: %w", b.node.Name, b.place.Cell, starling.ErrUnavailable)
 	}
 	a := o.tally.apps[app]
 	if a == nil {

@@ -106,7 +106,7 @@ func (b *Brain) learnRoster(news *rpc.CellNews) bool {
 func (b *Brain) Take(now time.Time, caller string, seq uint64, reports []starling.MachineReport) (res rpc.CellReportsResponse, err error) {
 	o := b.speaker
 	if o == nil || !o.speaking {
-		return res, fmt.Errorf("%s does not speak for cell %.80q: %w", b.node.Name, b.place.Cell, starling.ErrUnavailable)
+		return res, fmt.Errorf("%s is not the speaker of cell %.80q: %w", b.node.Name, b.place.Cell, starling.ErrUnavailable)
 	}
 	b.now = now
 	b.recount()

@@ -52,23 +52,23 @@ func (c *Config) Credentials(ctx context.Context) (*pki.Credentials, error) {
 	}
 	have, err := kept.Credentials(c.Dir)
 	if errors.Is(err, starling.ErrForbidden) { // power was lost between a new ca.pem and the certificate that came with it
-		c.Logger.Warn("the certificate does not fit " + CAFile + ": this machine enrols again with its key")
+		c.Logger.Warn("the certificate does not match " + CAFile + "; enrolling again with this machine's key")
 	} else if err != nil {
 		return nil, err
 	}
 	if have != nil {
 		if id := have.Identity; id.Name != c.Machine.Name || id.Region != c.Region {
-			return nil, fmt.Errorf("%w: %s holds the identity of machine %s of region %s, and this one is to be %s of region %s: if the disk is a copy, delete data_dir and enrol it anew",
+			return nil, fmt.Errorf("%w: %s holds the identity of machine %s in region %s, but this machine is configured as %s in region %s: if the disk is a copy, delete data_dir and enrol it again",
 				starling.ErrConflict, c.Dir, id.Name, id.Region, c.Machine.Name, c.Region)
 		}
 		if c.now().Before(have.Leaf.NotAfter) {
 			return have, have.Valid(c.now())
 		}
-		c.Logger.Warn("the certificate has expired while this machine was off: it enrols again with its key", "expired", have.Leaf.NotAfter)
+		c.Logger.Warn("the certificate expired while this machine was offline; enrolling again with its key", "expired", have.Leaf.NotAfter)
 	}
 	if err := c.enrolAndKeep(ctx, kept); err != nil {
 		if have != nil && c.Token == "" && c.IDToken == nil && errors.Is(err, starling.ErrForbidden) {
-			err = fmt.Errorf("its certificate has expired, and it is not let in with its key: remove the machine (starling node remove %s), and give it a new join_token: %w", c.Machine.Name, err)
+			err = fmt.Errorf("the machine's certificate has expired and its key was rejected: remove the machine (starling node remove %s) and give it a new join_token: %w", c.Machine.Name, err)
 		}
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func (c *Config) Credentials(ctx context.Context) (*pki.Credentials, error) {
 // same machine which asks again.
 func (c *Config) enrolAndKeep(ctx context.Context, kept *Kept) error {
 	if (kept == nil || kept.CA == nil) && c.Token == "" && c.IDToken == nil {
-		return starling.Invalidf("join_token", "this machine has no certificate: give it a join token (--join-token, join_token or join_token_file), made by `starling node token create`")
+		return starling.Invalidf("join_token", "this machine has no certificate: give it a join token (--join-token, join_token or join_token_file), created with `starling node token create`")
 	}
 	if kept == nil {
 		keyPEM, err := pki.NewKey()
@@ -119,7 +119,7 @@ func (c *Config) Enrol(ctx context.Context, keyPEM, caPEM []byte) (*rpc.EnrolRes
 			return nil, err
 		}
 		if !told {
-			c.Logger.Warn("cannot enrol yet, and goes on trying", "error", err)
+			c.Logger.Warn("cannot enrol yet; retrying", "error", err)
 			told = true
 		}
 	}
@@ -172,7 +172,7 @@ func (c *Config) request(keyPEM, caPEM []byte) (*request, error) {
 func (c *Config) round(ctx context.Context, r *request, pause *backoff) (*rpc.EnrolResponse, error) {
 	servers := slices.Clone(c.Servers())
 	if len(servers) == 0 {
-		return nil, starling.Invalidf("servers", "there is none to enrol at: name some (QUIC addresses, e.g. 10.0.0.2:7471)")
+		return nil, starling.Invalidf("servers", "no servers to enrol with: list at least one (QUIC addresses, e.g. 10.0.0.2:7471)")
 	}
 	rand.Shuffle(len(servers), func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
 	var turnedAway, other error

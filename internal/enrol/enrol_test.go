@@ -62,7 +62,7 @@ func (w *world) well(t *testing.T) {
 	// A copy of its disk, in another computer.
 	m.Machine.Name = "m9"
 	_, err = m.Credentials(w.context())
-	wants(t, "a copied disk", err, starling.ErrConflict, "holds the identity of machine m1", "delete data_dir and enrol it anew")
+	wants(t, "a copied disk", err, starling.ErrConflict, "holds the identity of machine m1", "delete data_dir and enrol it again")
 }
 
 func (w *world) refused(t *testing.T) {
@@ -92,13 +92,13 @@ func (w *world) refused(t *testing.T) {
 		says   string
 	}{
 		"wrong secret":    {token: strings.Join([]string{part[0], part[1], otherPart[2], part[3]}, "."), is: starling.ErrForbidden, says: "the secret of join token " + part[1] + " is wrong"},
-		"unknown token":   {token: strings.Join([]string{part[0], "nobody", part[2], part[3]}, "."), is: starling.ErrForbidden, says: "knows no join token"},
+		"unknown token":   {token: strings.Join([]string{part[0], "nobody", part[2], part[3]}, "."), is: starling.ErrForbidden, says: "has no join token"},
 		"expired":         {token: old, is: starling.ErrForbidden, says: "expired at"},
 		"used up":         {token: used, is: starling.ErrForbidden, says: "has been used by 1 machines"},
-		"revoked":         {token: revoked, is: starling.ErrForbidden, says: "is revoked: make another"},
-		"another cluster": {token: strings.Join([]string{part[0], part[1], part[2], strings.Repeat("ab", 32)}, "."), is: starling.ErrForbidden, says: "the join token is an old one"},
+		"revoked":         {token: revoked, is: starling.ErrForbidden, says: "is revoked: create another"},
+		"another cluster": {token: strings.Join([]string{part[0], part[1], part[2], strings.Repeat("ab", 32)}, "."), is: starling.ErrForbidden, says: "the join token is outdated"},
 		"name taken":      {token: good, change: func(c *enrol.Config) { c.Machine.Name = "taken" }, is: starling.ErrConflict, says: "starling node remove taken"},
-		"another region":  {token: good, change: func(c *enrol.Config) { c.Region = "r2" }, is: starling.ErrForbidden, says: "is of region r1, this machine is to be of region r2"},
+		"another region":  {token: good, change: func(c *enrol.Config) { c.Region = "r2" }, is: starling.ErrForbidden, says: "is in region r1, but this machine is configured for region r2"},
 		"another zone":    {token: zone, is: starling.ErrForbidden, says: "is for machines in zone b, not a"},
 		"another tag":     {token: tag, change: func(c *enrol.Config) { c.Machine.Tags = map[string]string{"role": "db"} }, is: starling.ErrForbidden, says: "tag role = web, not db"},
 	} {
@@ -117,7 +117,7 @@ func (w *world) refused(t *testing.T) {
 		"no token":      {"", nil, "give it a join token"},
 		"damaged token": {good[:len(good)-7], nil, "cut off: copy it again"},
 		"bad name":      {good, func(c *enrol.Config) { c.Machine.Name = "N 1" }, "name"},
-		"no servers":    {good, func(c *enrol.Config) { c.Servers = func() []string { return nil } }, "there is none to enrol at"},
+		"no servers":    {good, func(c *enrol.Config) { c.Servers = func() []string { return nil } }, "no servers to enrol with"},
 	} {
 		m := w.machine("n1", tc.token)
 		if tc.change != nil {

@@ -42,7 +42,7 @@ func Read(dir string) (*Kept, error) {
 			continue
 		}
 		if err != nil {
-			return nil, fmt.Errorf("read what is kept of the enrolment: %w", err)
+			return nil, fmt.Errorf("read enrolment files: %w", err)
 		}
 		*f.into = b
 	}
@@ -80,7 +80,7 @@ func readFile(name string) ([]byte, error) {
 
 func write(dir, name string, content []byte) error {
 	if err := renameio.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
-		return fmt.Errorf("keep the enrolment: %w", err)
+		return fmt.Errorf("save enrolment files: %w", err)
 	}
 	return nil
 }
@@ -89,7 +89,7 @@ func write(dir, name string, content []byte) error {
 func keep(dir string, res *rpc.EnrolResponse) error {
 	ticket, err := json.Marshal(res.Ticket)
 	if err != nil {
-		return fmt.Errorf("keep the enrolment: %w", err)
+		return fmt.Errorf("save enrolment files: %w", err)
 	}
 	return errors.Join(write(dir, CAFile, res.CA), write(dir, TicketFile, append(ticket, '\n')), write(dir, CertFile, res.Cert))
 }

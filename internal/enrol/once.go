@@ -38,7 +38,7 @@ func Once(ctx context.Context, dial Dial, addr string, cas []starling.Digest, re
 	}
 	defer s.Close() // all that matters has been read
 	if id := s.Peer(); id.Region != region {
-		return rpc.EnrolResponse{}, false, fmt.Errorf("%w: the server at %s is of region %s, this machine is to be of region %s: see servers, join_token and region",
+		return rpc.EnrolResponse{}, false, fmt.Errorf("%w: the server at %s is in region %s, but this machine is configured for region %s: check servers, join_token and region",
 			starling.ErrForbidden, addr, id.Region, region)
 	}
 	c := rpc.Client{HTTP: &http.Client{Transport: exchange{s}}}
@@ -60,7 +60,7 @@ func (x exchange) RoundTrip(req *http.Request) (*http.Response, error) {
 	res, err := http.ReadResponse(bufio.NewReader(x), req)
 	if err != nil {
 		stop()
-		return nil, fmt.Errorf("read the answer: %w", err)
+		return nil, fmt.Errorf("read response: %w", err)
 	}
 	res.Body = body{res.Body, stop}
 	return res, nil

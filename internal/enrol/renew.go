@@ -40,7 +40,7 @@ func (c *Config) Renew(ctx context.Context, have *pki.Credentials, client *rpc.C
 			return context.Cause(ctx)
 		}
 		if !told {
-			c.Logger.Warn("cannot renew the certificate yet, and goes on trying", "until", have.Leaf.NotAfter, "error", err)
+			c.Logger.Warn("cannot renew the certificate yet; retrying", "until", have.Leaf.NotAfter, "error", err)
 			told = true
 		}
 		// So that some tries fit into what is left of a short life.
@@ -67,7 +67,7 @@ func (c *Config) renew(ctx context.Context, have *pki.Credentials, client *rpc.C
 		return nil, err
 	}
 	if kept == nil {
-		return nil, fmt.Errorf("%s is gone from %s", KeyFile, c.Dir)
+		return nil, fmt.Errorf("%s is missing from %s", KeyFile, c.Dir)
 	}
 	if have.Valid(c.now()) != nil {
 		return c.enrolAgain(ctx, kept)
@@ -111,7 +111,7 @@ func (c *Config) take(kept *Kept, caPEM, certPEM []byte) (*pki.Credentials, erro
 		err = next.Valid(c.now())
 	}
 	if err == nil && next.Identity.Name != c.Machine.Name {
-		err = fmt.Errorf("%w: it is for %s", starling.ErrForbidden, next.Identity)
+		err = fmt.Errorf("%w: it was issued to %s", starling.ErrForbidden, next.Identity)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("the new certificate: %w", err)

@@ -228,8 +228,8 @@ func TestRenewRefusals(t *testing.T) {
 		is   error
 		says string
 	}{
-		"another key":      {have, csr, starling.ErrForbidden, "machine m1 enrolled with another key"},
-		"unknown":          {w.credentials("m7", starling.RoleMachine), csr, starling.ErrForbidden, "machine m7 was removed from region r1: enrol it anew"},
+		"another key":      {have, csr, starling.ErrForbidden, "machine m1 enrolled with a different key"},
+		"unknown":          {w.credentials("m7", starling.RoleMachine), csr, starling.ErrForbidden, "machine m7 was removed from region r1: enrol it again"},
 		"more than that":   {w.credentials("m1", starling.RoleMachine, starling.RoleCache), csr, starling.ErrForbidden, "was made by hand"},
 		"no machine":       {w.credentials("c1", starling.RoleCache), csr, starling.ErrForbidden, "is not a machine"},
 		"admits by itself": {have, nil, starling.ErrForbidden, "is not a server"},

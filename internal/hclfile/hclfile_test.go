@@ -36,9 +36,9 @@ func TestValuesStayAsWritten(t *testing.T) {
 func TestCausesAreNamed(t *testing.T) {
 	many := func(s string) string { return strings.Repeat(s, 10_000) }
 	for text, want := range map[string]string{
-		"env = {\n  A = 1\n  \"A\" = 2\n}":       `f:3,3: key "A" is given twice, first in line 2`,
-		"run = [<<E \na\nE\n]":                   "f:1,8: spaces follow",
-		"// ours\n{}":                            "JSON has no comments",
+		"env = {\n  A = 1\n  \"A\" = 2\n}":       `f:3,3: key "A" is given twice, first on line 2`,
+		"run = [<<E \na\nE\n]":                   "f:1,8: trailing spaces",
+		"// ours\n{}":                            "JSON does not allow comments",
 		"port = 1\nport = 2":                     "f:2,1-5: Attribute redefined",
 		`{"env": {"A": 1, "A": 2}}`:              "Duplicate object attribute",
 		`{"port": 1, "port": 2}`:                 "Duplicate argument",

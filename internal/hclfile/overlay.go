@@ -60,7 +60,7 @@ func lay(schema *hcl.BodySchema, base, over *hcl.BodyContent, diags hcl.Diagnost
 	for _, a := range schema.Attributes {
 		if a.Required && out.Attributes[a.Name] == nil {
 			diags = diags.Append(&hcl.Diagnostic{
-				Severity: hcl.DiagError, Subject: &out.MissingItemRange, Summary: "Missing argument", Detail: fmt.Sprintf("%s is needed: give it a value.", a.Name),
+				Severity: hcl.DiagError, Subject: &out.MissingItemRange, Summary: "Missing argument", Detail: fmt.Sprintf("%s is required: give it a value.", a.Name),
 			})
 		}
 	}

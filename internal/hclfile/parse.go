@@ -62,7 +62,7 @@ func Parse(name string, src []byte) (*File, error) {
 		return nil, err
 	}
 	if jsonStart.Match(text) {
-		return nil, fmt.Errorf("%s:1: begins as JSON does: write this file in HCL, as name = \"value\"", name)
+		return nil, fmt.Errorf("%s:1: looks like JSON: write this file in HCL, as name = \"value\"", name)
 	}
 	return parseNative(name, text)
 }
@@ -103,7 +103,7 @@ func checkTokens(text []byte) error {
 	for _, t := range tokens {
 		at := t.Range.Start.Byte
 		if t.Type == hclsyntax.TokenLessThan && looseHeredoc.Match(text[at:]) {
-			return input.At(text, at, "spaces follow the name of the heredoc", "delete them")
+			return input.At(text, at, "trailing spaces after the heredoc marker", "delete them")
 		}
 		switch t.Type {
 		case hclsyntax.TokenComment:
@@ -172,7 +172,7 @@ func quoteNumbers(text []byte) ([]byte, error) {
 	}
 	// Of the error that has ended the tokens, only Unmarshal tells the offset in the whole text.
 	if wrong, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(json.RawMessage))); ok {
-		return nil, input.At(text, max(0, int(wrong.Offset)-1), wrong.Error(), "JSON has no comments, no comma at an end and no numbers like 010; text stands in double quotes")
+		return nil, input.At(text, max(0, int(wrong.Offset)-1), wrong.Error(), "JSON does not allow comments, trailing commas or numbers like 010; strings need double quotes")
 	}
 	return append(out, text[copied:]...), nil
 }

@@ -33,8 +33,8 @@ func TestRead(t *testing.T) {
 		}
 	}
 	for saved, want := range map[string]string{
-		"\xff\xfea\x00\n\x00b":              "f:2,1: begins as UTF-16",
-		"\xff\xfea\x00\x3d\xd8b\x00":        "f:1,2: begins as UTF-16",
+		"\xff\xfea\x00\n\x00b":              "f:2,1: starts as UTF-16",
+		"\xff\xfea\x00\x3d\xd8b\x00":        "f:1,2: starts as UTF-16",
 		"\xff\xfe\x00\x00a\x00\x00\x00":     "f:1,1: is UTF-32",
 		strings.Repeat("a", MaxFileBytes+1): "f: is longer than",
 	} {
@@ -48,7 +48,7 @@ func TestJSON(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"a": {"a": "a"}, "b": [{"a": 1}, {"a": 2}], "A": "\"a\": ["}`: "<nil>",
 		strings.Repeat("[", MaxDepth) + strings.Repeat("]", MaxDepth):   "<nil>",
-		"{\"a\": {},\n \"\\u0061\" : 2}":                                `2,2: key "a" is given twice, first in line 1`,
+		"{\"a\": {},\n \"\\u0061\" : 2}":                                `2,2: key "a" is given twice, first on line 1`,
 		"{\n\"ä\": \"gr\xfcn\"}":                                        "2,9: is not UTF-8",
 		strings.Repeat("[", 10_000):                                     "1,33: is nested more than 32",
 	} {

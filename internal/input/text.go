@@ -47,7 +47,7 @@ func lineOf(before []byte) int { return 1 + bytes.Count(before, []byte("\n")) }
 
 // TooDeep returns the *Error about what opens a level beyond MaxDepth.
 func TooDeep(text []byte, offset int) error {
-	return At(text, offset, fmt.Sprintf("is nested more than %d levels deep", MaxDepth), "no field takes that; look for brackets that are not closed")
+	return At(text, offset, fmt.Sprintf("is nested more than %d levels deep", MaxDepth), "no field needs that depth; check for unclosed brackets")
 }
 
 // ReadFile is Read for a file.
@@ -121,7 +121,7 @@ func fromUTF16(b []byte, order binary.ByteOrder) ([]byte, error) {
 		out = utf8.AppendRune(out, r)
 	}
 	if len(b) > 0 {
-		return nil, At(out, len(out), "begins as UTF-16, and is cut off or damaged here", saveAsUTF8)
+		return nil, At(out, len(out), "starts as UTF-16 but is truncated or corrupt here", saveAsUTF8)
 	}
 	return out, nil
 }
@@ -132,7 +132,7 @@ func CheckUTF8(text []byte, from, to int) error {
 	for from < to {
 		r, n := utf8.DecodeRune(text[from:])
 		if r == utf8.RuneError && n == 1 {
-			return At(text, from, "is not UTF-8, but in a code page such as Windows-1252 (\"ANSI\")", saveAsUTF8)
+			return At(text, from, "is not UTF-8; it uses a code page such as Windows-1252 (\"ANSI\")", saveAsUTF8)
 		}
 		from += n
 	}

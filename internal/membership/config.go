@@ -72,10 +72,10 @@ func (c *Config) check() error {
 		return errors.New("membership: Config.Logger is nil")
 	}
 	if len(c.Join) > maxJoinAddrs {
-		return starling.Invalidf("join", "%d addresses, more than %d", len(c.Join), maxJoinAddrs)
+		return starling.Invalidf("join", "%d addresses exceed the limit of %d", len(c.Join), maxJoinAddrs)
 	}
 	if c.Plaintext && len(c.Key) > 0 {
-		return starling.Invalidf("gossip_key", "is set although gossip is to be plain text")
+		return starling.Invalidf("gossip_key", "is set, but gossip is configured as plain text")
 	}
 	if !c.Plaintext && len(c.Key) == 0 && c.KeyringFile == "" {
 		return starling.Invalidf("gossip_key", "is missing: gossip is encrypted with a key of 16, 24 or 32 bytes")
@@ -123,7 +123,7 @@ func splitAddr(field, addr string, port int) (string, int, error) {
 	}
 	n, err := strconv.ParseUint(p, 10, 16)
 	if err != nil {
-		return "", 0, starling.Invalidf(field, "%.100q: the port is not a number within 0 and 65535", addr)
+		return "", 0, starling.Invalidf(field, "%.100q: the port is not a number between 0 and 65535", addr)
 	}
 	return host, int(n), nil
 }

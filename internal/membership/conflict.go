@@ -32,7 +32,7 @@ func Clone(name, addr string) error {
 	if err != nil {
 		host = addr
 	}
-	return fmt.Errorf("another machine answers as %s at %s: if this is a copy of its disk, delete data_dir and enrol it anew: %w", name, host, ErrClone)
+	return fmt.Errorf("another machine answers as %s at %s: if this is a copy of its disk, delete data_dir and enrol it again: %w", name, host, ErrClone)
 }
 
 // Failed returns a channel that is closed when this process must not go on in the pool; see Err.
@@ -113,7 +113,7 @@ func (p *Pool) askWitnesses(ctx context.Context) (other string, elsewhere bool) 
 	}
 	res, err := p.serf.Query(whereQuery, []byte(p.conf.Node.Name), &serf.QueryParam{FilterNodes: witnesses})
 	if err != nil {
-		p.logger.Warn("cannot ask whether another process goes by this one's name", "error", err)
+		p.logger.Warn("failed to check whether another process is using this name", "error", err)
 		return "", false
 	}
 	defer res.Close()

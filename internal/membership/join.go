@@ -31,7 +31,7 @@ func (p *Pool) Join(addrs []string) (int, error) {
 // CheckJoin refuses addresses that nobody can join by.
 func CheckJoin(addrs []string) error {
 	if len(addrs) > maxJoinAddrs {
-		return starling.Invalidf("join", "%d addresses, more than %d", len(addrs), maxJoinAddrs)
+		return starling.Invalidf("join", "%d addresses exceed the limit of %d", len(addrs), maxJoinAddrs)
 	}
 	for _, a := range addrs {
 		if _, _, err := splitAddr("join", a, DefaultPort); err != nil {
@@ -195,7 +195,7 @@ func (p *Pool) joinSomebody(ctx context.Context, remembered []string, delay time
 	case n > 0:
 		p.logger.Info("joined the gossip", "contacted", n, "region", p.conf.Node.Region, "cell", p.conf.Cell)
 	case err != nil:
-		p.logger.Warn("cannot join the gossip yet; check the addresses, the gossip key and the region",
+		p.logger.Warn("cannot join the gossip pool yet; check the addresses, the gossip key and the region",
 			"join", seeds, "remembered", len(remembered), "retry_in", delay, "error", err)
 	}
 }

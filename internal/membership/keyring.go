@@ -66,10 +66,10 @@ func readKeyring(path string) ([][]byte, error) {
 	}
 	var keys [][]byte
 	if err := json.Unmarshal(b, &keys); err != nil {
-		return nil, fmt.Errorf("%s is not a JSON list of base64 keys (delete it to begin again with the configured key): %w", path, err)
+		return nil, fmt.Errorf("%s is not a JSON list of base64 keys (delete it to start over with the configured key): %w", path, err)
 	}
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("%s holds no key (delete it to begin again with the configured key)", path)
+		return nil, fmt.Errorf("%s holds no key (delete it to start over with the configured key)", path)
 	}
 	return keys, nil
 }
@@ -198,7 +198,7 @@ func (p *Pool) rotateStep(ctx context.Context, verb string, do func([]byte) (Key
 		if err == nil || r.Answered == 0 {
 			return err
 		}
-		p.logger.Warn("not all members took a step of the gossip key's rotation",
+		p.logger.Warn("not all members completed a gossip key rotation step",
 			"step", verb, "try", try, "members", r.Members, "answered", r.Answered, "error", err)
 		if try == rotateTries {
 			return nil

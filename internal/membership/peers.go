@@ -47,7 +47,7 @@ func readPeers(path string) ([]string, error) {
 	}
 	var peers []string
 	if err := json.Unmarshal(b, &peers); err != nil {
-		return nil, fmt.Errorf("gossip peers: %s is not a JSON list of addresses (delete it to begin with join alone): %w", path, err)
+		return nil, fmt.Errorf("gossip peers: %s is not a JSON list of addresses (delete it to use only the join addresses): %w", path, err)
 	}
 	return peers[:min(len(peers), maxPeers)], nil
 }
@@ -71,7 +71,7 @@ func (p *Pool) keepPeers(ctx context.Context) {
 				p.peers, failed = peers, false
 			case !failed:
 				failed = true
-				p.logger.Error("cannot remember other members; a restart will rely on join", "error", err)
+				p.logger.Error("failed to save gossip peers; a restart will rely on the join addresses", "error", err)
 			}
 		}
 		timer := time.NewTimer(peersEvery)

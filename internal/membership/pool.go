@@ -152,7 +152,7 @@ func (p *Pool) listen(ctx context.Context, sc *serf.Config) (*socketTransport, e
 	ml.AdvertisePort = ml.BindPort
 	if p.conf.Advertise == "" {
 		if ip.IsUnspecified() && ip.To4() == nil {
-			return nil, errors.Join(starling.Invalidf("advertise", "is needed when gossip is bound to [::]"), t.Shutdown())
+			return nil, errors.Join(starling.Invalidf("advertise", "is required when gossip is bound to [::]"), t.Shutdown())
 		}
 		return t, nil
 	}
@@ -317,7 +317,7 @@ func (p *Pool) SetTag(key, value string) error {
 	p.reserved = reserved
 	// The tags are in force from here on; an error says that the broadcast is still queued.
 	if err := p.serf.SetTags(tags); err != nil {
-		p.logger.Warn("announcing a tag takes long", "tag", key, "error", err)
+		p.logger.Warn("tag broadcast is slow", "tag", key, "error", err)
 	}
 	return nil
 }
@@ -339,7 +339,7 @@ func (p *Pool) announceNode(node starling.Node) error {
 	}
 	p.node = node
 	if err := p.serf.SetTags(tags); err != nil {
-		p.logger.Warn("announcing roles and tags takes long", "error", err)
+		p.logger.Warn("role and tag broadcast is slow", "error", err)
 	}
 	return nil
 }

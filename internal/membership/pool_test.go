@@ -431,7 +431,7 @@ func TestStartRefuses(t *testing.T) {
 		"bad region":       {func(c *Config) { c.Node.Region = "" }, "region"},
 		"bad role":         {func(c *Config) { c.Node.Roles = []starling.Role{"king"} }, "king"},
 		"empty tag":        {func(c *Config) { c.Node.Tags = map[string]string{"": "x"} }, "empty name"},
-		"long tags":        {func(c *Config) { c.Node.Tags = map[string]string{"x": strings.Repeat("y", 500)} }, "of the 512"},
+		"long tags":        {func(c *Config) { c.Node.Tags = map[string]string{"x": strings.Repeat("y", 500)} }, "limit of 512"},
 		"unknown profile":  {func(c *Config) { c.Profile = "moon" }, "profile"},
 		"too many to join": {func(c *Config) { c.Join = make([]string, maxJoinAddrs+1) }, "join"},
 		"no logger":        {func(c *Config) { c.Logger = nil }, "Logger"},

@@ -44,7 +44,7 @@ func (p *Pool) Keyring() (*starling.Keyring, error) {
 	for text, n := range r.Keys {
 		key, err := base64.StdEncoding.DecodeString(text)
 		if err != nil {
-			return nil, fmt.Errorf("a member lists a key that is no base64: %w", starling.ErrCorrupt)
+			return nil, fmt.Errorf("a member lists a key that is not valid base64: %w", starling.ErrCorrupt)
 		}
 		id := starling.GossipKeyID(key)
 		keys[id] = starling.GossipKey{ID: id, Installed: n, InUse: r.Primary[text]}
@@ -64,10 +64,10 @@ func (p *Pool) Keyring() (*starling.Keyring, error) {
 		}
 	}
 	if len(stale) > 0 {
-		out.Warnings = append(out.Warnings, "the key in use is not the one in the agent files of "+named(stale)+": put it there, and reload")
+		out.Warnings = append(out.Warnings, "the key in use differs from the one in the agent files of "+named(stale)+": update them and reload")
 	}
 	if len(away) > 0 {
-		out.Warnings = append(out.Warnings, "away, and not told of changes: "+named(away))
+		out.Warnings = append(out.Warnings, "unreachable, and will miss key changes: "+named(away))
 	}
 	out.Keys = slices.SortedFunc(maps.Values(keys), func(a, b starling.GossipKey) int {
 		return cmp.Or(b.InUse-a.InUse, strings.Compare(a.ID, b.ID))
@@ -86,7 +86,7 @@ func (r *KeyReport) explain(err error) error {
 	for name, problem := range r.Problems {
 		said = append(said, name+": "+problem)
 	}
-	return fmt.Errorf("%w (%s)", err, cmp.Or(named(said), "the others are silent"))
+	return fmt.Errorf("%w (%s)", err, cmp.Or(named(said), "the other members did not respond"))
 }
 
 // ChangeKeyring takes one step of a rotation at all members, and calls before just ahead of it. ErrConflict: the step would cut
@@ -96,11 +96,11 @@ func (p *Pool) ChangeKeyring(c starling.KeyringChange, before func() error) erro
 		starling.KeyInstall: p.InstallKey, starling.KeyUse: p.UseKey, starling.KeyRemove: p.RemoveKey,
 	}[c.Step]
 	if !ok {
-		return starling.WithHint("step", "use install, use or remove", "%.20q is no step", c.Step)
+		return starling.WithHint("step", "use install, use or remove", "%.20q is not a valid step", c.Step)
 	}
 	r, err := p.Keys()
 	if err != nil {
-		return fmt.Errorf("%w: nothing has changed: try again when all members answer: %w", starling.ErrConflict, r.explain(err))
+		return fmt.Errorf("%w: nothing was changed: try again when all members respond: %w", starling.ErrConflict, r.explain(err))
 	}
 	key, err := r.find(strings.TrimSpace(c.Key))
 	if err != nil {
@@ -113,7 +113,7 @@ func (p *Pool) ChangeKeyring(c starling.KeyringChange, before func() error) erro
 		return err
 	}
 	if r, err := step(key); err != nil {
-		return fmt.Errorf("%w: not all members took the step: repeat the command: %w", starling.ErrConflict, r.explain(err))
+		return fmt.Errorf("%w: not all members completed the step: repeat the command: %w", starling.ErrConflict, r.explain(err))
 	}
 	return nil
 }
@@ -128,7 +128,7 @@ func (r *KeyReport) find(text string) ([]byte, error) {
 			return key, nil
 		}
 	}
-	return nil, starling.WithHint("key", "starling operator gossip keyring generate makes a key, and list shows the IDs",
+	return nil, starling.WithHint("key", "starling operator gossip keyring generate creates a key, and list shows the IDs",
 		"is neither base64 of 16, 24 or 32 bytes nor the ID of an installed key")
 }
 
@@ -153,9 +153,9 @@ func (p *Pool) serversFollow() error {
 		switch {
 		case !n.Has(starling.RoleServer):
 		case p.State(n.Name) == StateFailed:
-			return fmt.Errorf("%w: server %s is away: start it, or: starling server force-leave %[2]s", starling.ErrConflict, n.Name)
+			return fmt.Errorf("%w: server %s is unreachable: start it, or run: starling server force-leave %[2]s", starling.ErrConflict, n.Name)
 		case n.Alive && p.Tag(n.Name, tagConfigured) == "":
-			return fmt.Errorf("%w: server %s is of a version that cannot follow: upgrade it first", starling.ErrConflict, n.Name)
+			return fmt.Errorf("%w: server %s runs a version that does not support this key change: upgrade it first", starling.ErrConflict, n.Name)
 		}
 	}
 	return nil

@@ -29,11 +29,11 @@ func TestKeyringWaitsForEveryServer(t *testing.T) {
 	if err := b.SetTag(tagConfigured, ""); err != nil { // as the first release
 		t.Fatal(err)
 	}
-	step(starling.KeyInstall, encodeKey(key), "server b is of a version")
+	step(starling.KeyInstall, encodeKey(key), "server b runs a version")
 	if err := b.Close(); err != nil {
 		t.Fatal(err)
 	}
-	step(starling.KeyInstall, encodeKey(key), "server b is away")
+	step(starling.KeyInstall, encodeKey(key), "server b is unreachable")
 	if err := a.ForceLeave("b"); err != nil {
 		t.Fatal(err)
 	}

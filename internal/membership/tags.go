@@ -73,7 +73,7 @@ func encodeTags(cluster, cell string, n *starling.Node, reserved map[string]stri
 		return nil, err
 	}
 	if size > memberlist.MetaMaxSize {
-		return nil, starling.Invalidf("tags", "zone, rack, addresses and tags of %s take %d bytes of the %d that gossip carries: shorten or drop some",
+		return nil, starling.Invalidf("tags", "zone, rack, addresses and tags of %s take %d bytes, over the gossip limit of %d: shorten or remove some",
 			n.Name, size, memberlist.MetaMaxSize)
 	}
 	return tags, nil
@@ -139,7 +139,7 @@ func (g gate) NotifyMerge(members []*serf.Member) error {
 			{"cluster", tagCluster, g.cluster}, {"region", tagRegion, g.region}, {"cell", tagCell, g.cell},
 		} {
 			if theirs := m.Tags[t.key]; theirs != t.ours {
-				return fmt.Errorf("member %s refused: it is of %s %.63q, this is %s %q", m.Name, t.what, theirs, t.what, t.ours)
+				return fmt.Errorf("member %s refused: it belongs to %s %.63q, but this is %s %q", m.Name, t.what, theirs, t.what, t.ours)
 			}
 		}
 		g.seen(m)

@@ -19,8 +19,8 @@ type Requests struct {
 // NewRequests returns a collector that has seen no request.
 func NewRequests() *Requests {
 	q := &Requests{
-		count: Counts("starling_http_requests_total", "Requests that have ended, by route and status.", "route", "code"),
-		took:  Latencies("starling_http_request_duration_seconds", "Time until an answer began, by route; long polls include their wait.", "route"),
+		count: Counts("starling_http_requests_total", "Completed requests, by route and status.", "route", "code"),
+		took:  Latencies("starling_http_request_duration_seconds", "Time until the response started, by route; long polls include their wait.", "route"),
 	}
 	q.Readings = func(out Out) { out.All(q.count, q.took) }
 	return q

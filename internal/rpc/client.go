@@ -149,7 +149,7 @@ func (c *Client) call(ctx context.Context, route, id string, query url.Values, i
 	case err != nil:
 		return fmt.Errorf("%s: %w", route, errors.Join(starling.ErrUnavailable, err))
 	case len(b) > MaxBodyBytes:
-		return fmt.Errorf("%s: the answer is longer than %d bytes", route, MaxBodyBytes)
+		return fmt.Errorf("%s: the response is longer than %d bytes", route, MaxBodyBytes)
 	case out == nil, res.StatusCode == http.StatusNoContent:
 		return nil
 	}

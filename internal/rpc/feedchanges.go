@@ -136,7 +136,7 @@ func (l FeedLog) Apply(c *FeedChanges) (json.RawMessage, error) {
 	head, tail, ok := cutAtGoals(c.Rest)
 	payload := slices.Concat(head, bytes.Join(texts, []byte(",")), tail)
 	if !ok || starling.DigestOf(payload) != c.Digest {
-		return nil, fmt.Errorf("changes of goals do not match the current goals: %w", starling.ErrCorrupt)
+		return nil, fmt.Errorf("goal changes do not match the current goals: %w", starling.ErrCorrupt)
 	}
 	return json.Marshal(SignedFeed{Payload: payload, Signature: c.Signature, Chain: c.Chain})
 }

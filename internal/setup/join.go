@@ -33,7 +33,7 @@ func ask[T any](ctx context.Context, h *Host, t Token, request func(context.Cont
 			}
 		}
 	}
-	return out, starling.Advise(err, "check that the servers run, and that firewalls allow UDP to %v", t.servers)
+	return out, starling.Advise(err, "check that the servers are running, and that firewalls allow UDP to %v", t.servers)
 }
 
 func (h *Host) planJoin(ctx context.Context, t Token) (*plan, error) {
@@ -120,7 +120,7 @@ func (h *Host) foundFrom(p *plan, t Token, res *rpc.JoinHostResponse) error {
 	p.regions = map[string][]string{res.Region: res.Servers}
 	maps.Copy(p.regions, res.Regions)
 	if _, exists := p.regions[r.Name]; exists {
-		return fmt.Errorf("%w: region %s exists already: create a token there with `starling cluster token`", starling.ErrConflict, r.Name)
+		return fmt.Errorf("%w: region %s already exists: create a token there with `starling cluster token`", starling.ErrConflict, r.Name)
 	}
 	r.Files.CA, r.Files.Upgrade = res.Files.CA, res.Files.Upgrade
 	return h.found(p, r)

@@ -187,12 +187,12 @@ func (c *Collector) post(ctx context.Context, body []byte) (again time.Duration,
 		var answer wireAnswer
 		_ = json.NewDecoder(io.LimitReader(res.Body, maxAnswerBytes)).Decode(&answer) // some answer with nothing
 		if p := answer.PartialSuccess; p.Rejected != "" && p.Rejected != "0" {
-			return 0, fmt.Errorf("the collector rejects %.20s of them: %.200q", p.Rejected, p.Message)
+			return 0, fmt.Errorf("the collector rejected %.20s spans: %.200q", p.Rejected, p.Message)
 		}
 		return 0, nil
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 		seconds, _ := strconv.Atoi(res.Header.Get("Retry-After")) // or none
 		again = min(max(time.Duration(seconds)*time.Second, pauseMin), pauseMax)
 	}
-	return again, fmt.Errorf("the collector answers %d", res.StatusCode)
+	return again, fmt.Errorf("the collector returned status %d", res.StatusCode)
 }

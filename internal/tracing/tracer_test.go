@@ -63,8 +63,8 @@ func TestCollectorInTrouble(t *testing.T) {
 		warns                   string
 	}{
 		"busy for a while": {10, 503, 2, time.Hour, 10, 3, ""},
-		"busy for good":    {10, 503, 100, time.Hour, 0, maxTries, "answers 503"},
-		"refusing":         {10, 401, 100, time.Hour, 0, 1, "answers 401"},
+		"busy for good":    {10, 503, 100, time.Hour, 0, maxTries, "status 503"},
+		"refusing":         {10, 401, 100, time.Hour, 0, 1, "status 401"},
 		"too many spans":   {maxQueueSpans + 7, 0, 0, time.Hour, maxQueueSpans, maxQueueSpans / maxBatchSpans, "spans=7"},
 		"the process ends": {10, 0, 0, time.Millisecond, 10, 1, ""},
 	} {

@@ -41,7 +41,7 @@ const Day = 24 * time.Hour
 
 // ParseDuration reads what time.ParseDuration reads, and days in front of it: "30d", "1.5d", "1d12h".
 func ParseDuration(s string) (time.Duration, error) {
-	wrong := errors.New("want a time like 90s, 15m, 12h or 30d, 292 years at most")
+	wrong := errors.New("want a duration like 90s, 15m, 12h or 30d, 292 years at most")
 	days, rest, ok := strings.Cut(s, "d")
 	if !ok {
 		days, rest = "0", s

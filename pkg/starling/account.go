@@ -140,14 +140,14 @@ func (a *Account) Main() Bound {
 // DecodeAccount reads what the machine node says of an artifact. It trusts nothing in it.
 func DecodeAccount(b []byte, node string, artifact Digest) (*Account, error) {
 	if len(b) > MaxAccountBytes {
-		return nil, fmt.Errorf("account: %d bytes, more than %d: %w", len(b), MaxAccountBytes, ErrCorrupt)
+		return nil, fmt.Errorf("account: %d bytes exceed the limit of %d: %w", len(b), MaxAccountBytes, ErrCorrupt)
 	}
 	var a Account
 	if err := json.Unmarshal(b, &a); err != nil {
 		return nil, fmt.Errorf("account: %w: %w", ErrCorrupt, err)
 	}
 	if a.Node != node || a.Artifact != artifact {
-		return nil, fmt.Errorf("account: of %.80q and %s: %w", a.Node, a.Artifact.Short(), ErrCorrupt)
+		return nil, fmt.Errorf("account: unexpected node %.80q or artifact %s: %w", a.Node, a.Artifact.Short(), ErrCorrupt)
 	}
 	if err := a.check(); err != nil {
 		return nil, fmt.Errorf("account: %w: %w", ErrCorrupt, err)
@@ -164,11 +164,11 @@ func (a *Account) check() error {
 	case len(a.Time) > 4*len(Bounds), len(a.Sources) > 2*MaxAccountSources:
 		return Invalidf("sources", "too many")
 	case len(a.Trace.Source) != n, len(a.Trace.TookMS) != n, len(a.Trace.Bound) != n:
-		return Invalidf("trace", "its columns differ in length")
+		return Invalidf("trace", "columns differ in length")
 	}
 	for i := range n {
 		if s, t := a.Trace.Source[i], a.Trace.Bound[i]; s < 0 || int(s) >= len(a.Sources) || t < 0 || int(t) >= len(a.Time) {
-			return Invalidf("trace", "row %d leads nowhere", i)
+			return Invalidf("trace", "row %d has an index out of range", i)
 		}
 	}
 	for i := range a.Time {

@@ -24,10 +24,10 @@ func (s SourceSpec) checkUsable() error {
 	scheme, _, isURL := strings.Cut(strings.ToLower(s.Git), "://")
 	switch {
 	case isURL && slices.Contains([]string{"http", "ftp", "ftps"}, scheme):
-		return Invalidf("source.git", "workers do not fetch by %s://: use https:// or ssh://", scheme)
+		return Invalidf("source.git", "workers do not fetch over %s://: use https:// or ssh://", scheme)
 	case s.Branch == "":
 	case strings.HasPrefix(s.Branch, "refs/") || CheckRef(s.Branch) != nil:
-		return Invalidf("source.branch", "%.80q is no branch: name one, as main or release/2; tags and patterns do not deploy", s.Branch)
+		return Invalidf("source.branch", "%.80q is not a branch name: use one such as main or release/2; tags and patterns do not trigger deployments", s.Branch)
 	}
 	return nil
 }
@@ -43,7 +43,7 @@ func (d *DeploySpec) checkTimes() error {
 	}
 	for i, f := range d.Strategy.Freeze {
 		if f.From == f.To {
-			return Invalidf(fmt.Sprintf("deploy.strategy.freeze[%d].to", i), `%.40s is also when it begins: name the end; whole days are from "00:00" to "24:00"`, f.To)
+			return Invalidf(fmt.Sprintf("deploy.strategy.freeze[%d].to", i), `%.40s is the same as from: set a different end time; for whole days, use "00:00" to "24:00"`, f.To)
 		}
 	}
 	return nil
@@ -54,9 +54,9 @@ func (h *Health) checkTimes(deployment Duration) error {
 	switch {
 	case h == nil:
 	case h.HealthyAfter >= h.Deadline:
-		return Invalidf(field, "%s is not under the check's deadline, %s, so no release could become healthy: lower it, or raise deadline", h.HealthyAfter, h.Deadline)
+		return Invalidf(field, "%s must be less than the health check's deadline (%s), or no release can become healthy: lower it, or raise deadline", h.HealthyAfter, h.Deadline)
 	case h.HealthyAfter >= deployment:
-		return Invalidf(field, "%s is not under deploy.deadline, %s, so no deployment could succeed: lower it, or raise that", h.HealthyAfter, deployment)
+		return Invalidf(field, "%s must be less than deploy.deadline (%s), or no deployment can succeed: lower it, or raise deploy.deadline", h.HealthyAfter, deployment)
 	}
 	return nil
 }

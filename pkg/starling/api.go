@@ -31,7 +31,7 @@ const MaxIdempotencyKeyBytes = 128
 // CheckIdempotencyKey refuses a key that is too long. An empty one is none.
 func CheckIdempotencyKey(field, key string) error {
 	if len(key) > MaxIdempotencyKeyBytes {
-		return Invalidf(field, "%d bytes, more than %d", len(key), MaxIdempotencyKeyBytes)
+		return Invalidf(field, "%d bytes exceed the limit of %d", len(key), MaxIdempotencyKeyBytes)
 	}
 	return nil
 }
@@ -39,7 +39,7 @@ func CheckIdempotencyKey(field, key string) error {
 // CheckPriority refuses a priority out of bounds.
 func CheckPriority(p int) error {
 	if p < 0 || p > MaxPriority {
-		return Invalidf("priority", "%d is not within 0 and %d", p, MaxPriority)
+		return Invalidf("priority", "%d is not between 0 and %d", p, MaxPriority)
 	}
 	return nil
 }
@@ -63,11 +63,11 @@ func (s *Submission) Validate() error {
 			return err
 		}
 	case s.SHA == "" && s.Ref == "" && s.Artifact.IsZero():
-		return Invalidf("sha", "is missing: name the commit to build, a ref, or an artifact")
+		return Invalidf("sha", "is missing: specify a commit to build, a ref, or an artifact")
 	case s.SHA != "" && s.Ref != "":
-		return Invalidf("ref", "a commit is named too: name one of the two")
+		return Invalidf("ref", "cannot be combined with a commit: specify only one")
 	case (s.SHA != "" || s.Ref != "") && !s.Artifact.IsZero():
-		return Invalidf("artifact", "a commit is named too: name one of the two")
+		return Invalidf("artifact", "cannot be combined with a commit: specify only one")
 	}
 	if err := CheckPriority(s.Priority); err != nil {
 		return err

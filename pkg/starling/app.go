@@ -177,7 +177,7 @@ var nameRE = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 // CheckName refuses anything that is not a DNS label of at most 63 bytes.
 func CheckName(field, s string) error {
 	if !nameRE.MatchString(s) {
-		return Invalidf(field, "%.80q: use lower-case letters, digits and dashes, 63 at most, a letter or digit first and last", s)
+		return Invalidf(field, "%.80q: use at most 63 lower-case letters, digits and dashes, starting and ending with a letter or digit", s)
 	}
 	return nil
 }
@@ -278,11 +278,11 @@ func (a *App) Validate() error {
 		case len(b.Command) == 0:
 			return Invalidf("build.command", "is empty")
 		case b.Timeout < Duration(time.Second) || b.Timeout > Duration(MaxDeadline):
-			return Invalidf("build.timeout", "%s is not within 1s and %s", b.Timeout, MaxDeadline)
+			return Invalidf("build.timeout", "%s is not between 1s and %s", b.Timeout, MaxDeadline)
 		case b.Output != "." && CheckPath(b.Output) != nil:
 			return Invalidf("build.output", "%q is not a path inside the checkout", b.Output)
 		case b.MemoryMB < 16 || b.DiskMB < 1:
-			return Invalidf("build.memory_mb", "memory (16 at least) and disk must be positive")
+			return Invalidf("build.memory_mb", "memory must be at least 16 MB and disk must be positive")
 		}
 		if err := validateSecretVariables("build.secrets", b.Secrets, b.Env); err != nil {
 			return err
@@ -305,10 +305,10 @@ func (d *DeploySpec) validate() error {
 		return err
 	}
 	if d.Deadline < Duration(time.Second) || d.Deadline > Duration(MaxDeadline) {
-		return Invalidf("deploy.deadline", "%s is not within 1s and %s", d.Deadline, MaxDeadline)
+		return Invalidf("deploy.deadline", "%s is not between 1s and %s", d.Deadline, MaxDeadline)
 	}
 	if d.Keep < 1 || d.Keep > 20 {
-		return Invalidf("deploy.keep", "%d is not within 1 and 20", d.Keep)
+		return Invalidf("deploy.keep", "%d is not between 1 and 20", d.Keep)
 	}
 	if err := d.validatePart(); err != nil {
 		return err
@@ -345,7 +345,7 @@ func (a *App) BuildKey(sha string) string {
 		Paths         []string `json:",omitempty"`
 	}{a.Name, a.Source.Git, sha, a.Build, a.Deploy.Container != nil, a.Deploy.Architectures, a.Source.PathList()})
 	if err != nil {
-		panic("starling: build spec cannot be marshalled: " + err.Error()) // plain data: unreachable
+		panic("starling: failed to marshal build spec: " + err.Error()) // plain data: unreachable
 	}
 	sum := sha256.Sum256(b)
 	return fmt.Sprintf("%x", sum)

@@ -46,9 +46,9 @@ func (s *Strategy) checkApprovers() error {
 	case a == nil:
 		return nil
 	case !s.Approval:
-		return Invalidf(field, "says who approves: set approval, too")
+		return Invalidf(field, "requires approval: set approval = true")
 	case a.Count < 1 || a.Count > MaxApprovers:
-		return Invalidf(field+".count", "%d is not within 1 and %d", a.Count, MaxApprovers)
+		return Invalidf(field+".count", "%d is not between 1 and %d", a.Count, MaxApprovers)
 	}
 	return checkItems(field+".groups", s.Approvers.Groups, checkSubject)
 }

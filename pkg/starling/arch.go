@@ -63,7 +63,7 @@ func (m *Manifest) ForArch(arch string) (*Manifest, error) {
 		}
 	}
 	if own.Files == nil {
-		return nil, fmt.Errorf("%w: the artifact is for %.100s, not %s: add that to deploy.architectures, or select machines by %s",
+		return nil, fmt.Errorf("%w: the artifact is for %.100s, not %s: add that architecture to deploy.architectures, or select machines by %s",
 			ErrWrongArch, strings.Join(has, " and "), arch, TagArch)
 	}
 	var at int64

@@ -42,13 +42,13 @@ func (p *ProvenanceDemand) validate() error {
 	case p == nil:
 		return nil
 	case !p.Required:
-		return Invalidf("deploy.provenance.required", "is not true: say so, or leave all of provenance out")
+		return Invalidf("deploy.provenance.required", "must be true: set it, or remove provenance entirely")
 	case len(p.Signers) > MaxDemandNames || len(p.BuiltFor) > MaxDemandNames:
-		return Invalidf("deploy.provenance", "a list has more than %d names: a * stands for many signers", MaxDemandNames)
+		return Invalidf("deploy.provenance", "a list exceeds the limit of %d names: use * to match several signers", MaxDemandNames)
 	}
 	for _, s := range p.Signers {
 		if !signerRE.MatchString(s) {
-			return Invalidf("deploy.provenance.signers", "%.80q: want a worker's region and name, as us-east/builder-1 or */builder-*", s)
+			return Invalidf("deploy.provenance.signers", "%.80q: want a worker's region and name, such as us-east/builder-1 or */builder-*", s)
 		}
 	}
 	for _, app := range p.BuiltFor {
@@ -74,9 +74,9 @@ func (p *ProvenanceDemand) Accepts(signer string) bool {
 func (p *ProvenanceDemand) Check(app string, a *Attestation) error {
 	switch {
 	case a.App != app && !slices.Contains(p.BuiltFor, a.App):
-		return fmt.Errorf("it was built for app %s, which deploy.provenance.built_for does not name", a.App)
+		return fmt.Errorf("it was built for app %s, which is not listed in deploy.provenance.built_for", a.App)
 	case !p.Accepts(a.Signer):
-		return fmt.Errorf("it was signed by %s, and deploy.provenance.signers are %s", a.Signer, strings.Join(p.Signers, ", "))
+		return fmt.Errorf("it was signed by %s, but deploy.provenance.signers only allows %s", a.Signer, strings.Join(p.Signers, ", "))
 	}
 	return nil
 }

@@ -156,4 +156,4 @@ func AuditText(s string) string {
 }
 
 // ErrNoAudit says that a region keeps no audit trail.
-var ErrNoAudit = Advise(fmt.Errorf("%w: this region keeps no audit trail", ErrConflict), "begin one: starling audit enable")
+var ErrNoAudit = Advise(fmt.Errorf("%w: this region keeps no audit trail", ErrConflict), "enable it with starling audit enable")

@@ -107,13 +107,13 @@ func (s Selector) Misses(c Census) []string {
 
 func there(all []string, values map[string]int) string {
 	if len(all) == 0 {
-		return ", nor any other"
+		return ", or any other value"
 	}
 	var named []string
 	for _, v := range all[:min(len(all), maxCensusNamed)] {
 		named = append(named, fmt.Sprintf("%s (%d)", quoted(v), values[v]))
 	}
-	text := "; there are " + strings.Join(named, ", ")
+	text := "; existing values: " + strings.Join(named, ", ")
 	if more := len(all) - len(named); more > 0 {
 		text += " and others"
 	}

@@ -18,15 +18,15 @@ func TestCensusTellsWhatIsMisspelt(t *testing.T) {
 		fleet = append(fleet, n)
 	}
 	for text, want := range map[string][]string{
-		"role == wbe":                     {"no machine has role wbe; there are web (3), worker (4), db (2)"},
-		"role in (web, dbb)":              {"no machine has role dbb; there are db (2), worker (4), web (3)"},
-		"rol == web":                      {"no machine has rol web, nor any other"},
-		"role == 'New York'":              {`no machine has role "New York"; there are worker (4), web (3), db (2)`},
+		"role == wbe":                     {"no machine has role wbe; existing values: web (3), worker (4), db (2)"},
+		"role in (web, dbb)":              {"no machine has role dbb; existing values: db (2), worker (4), web (3)"},
+		"rol == web":                      {"no machine has rol web, or any other value"},
+		"role == 'New York'":              {`no machine has role "New York"; existing values: worker (4), web (3), db (2)`},
 		"role == web":                     nil,
 		"role != wbe":                     nil,
 		"":                                nil,
-		"name == m11":                     {"no machine has name m11; there are m1 (1), m0 (1), m2 (1), m3 (1), m4 (1) and others"},
-		"role == web and role in (wbe,x)": {"no machine has role wbe; there are web (3), worker (4), db (2)", "no machine has role x; there are worker (4), web (3), db (2)"},
+		"name == m11":                     {"no machine has name m11; existing values: m1 (1), m0 (1), m2 (1), m3 (1), m4 (1) and others"},
+		"role == web and role in (wbe,x)": {"no machine has role wbe; existing values: web (3), worker (4), db (2)", "no machine has role x; existing values: worker (4), web (3), db (2)"},
 	} {
 		sel, err := starling.ParseSelector(text)
 		if err != nil {
@@ -61,7 +61,7 @@ func TestCensusIsBounded(t *testing.T) {
 	if n := len(c["name"]); n > 50 || c["name"]["m4711"] != 1 {
 		t.Errorf("%d names: %v", n, c["name"])
 	}
-	if got := sel.Misses(c); len(got) != 1 || got[0][:29] != "no machine has name m99x; the" {
+	if got := sel.Misses(c); len(got) != 1 || got[0][:29] != "no machine has name m99x; exi" {
 		t.Errorf("%q", got)
 	}
 }

@@ -50,19 +50,19 @@ func (e Expiry) Describe(now time.Time) string {
 func (e Expiry) Remedy() string {
 	switch e.Kind {
 	case ExpiryCA:
-		return "replace it, beginning with `starling tls ca rotate`"
+		return "replace it, starting with `starling tls ca rotate`"
 	case ExpiryEnrolment:
-		return "give the servers another from `starling tls ca enrol`"
+		return "create a new one with `starling tls ca enrol` and install it on the servers"
 	case ExpiryRenewal:
-		return "give the servers another from `starling tls ca renewal`"
+		return "create a new one with `starling tls ca renewal` and install it on the servers"
 	case ExpiryToken:
-		return "make another with `starling acl token create`, and revoke this one"
+		return "create a new one with `starling acl token create`, and revoke this one"
 	case ExpiryJoinToken:
-		return "make another with `starling node token create`, and revoke this one"
+		return "create a new one with `starling node token create`, and revoke this one"
 	case ExpiryMachine:
-		return "see in its log why it is not renewed"
+		return "check the machine's log to see why it is not being renewed"
 	default:
-		return "replace its files (`starling tls cert create`), or let the servers renew (`starling tls ca renewal`)"
+		return "replace its files (`starling tls cert create`), or let the servers renew it (`starling tls ca renewal`)"
 	}
 }
 

@@ -40,15 +40,15 @@ func (a *App) validateEnvironment() error {
 	case err != nil:
 		return err
 	case a.Name != e.Family && a.Name != e.Family+"-"+e.Name:
-		return Invalidf("environment", "the app of this environment is named %s-%s or %s, not %s", e.Family, e.Name, e.Family, a.Name)
+		return Invalidf("environment", "the app for this environment must be named %s-%s or %s, not %s", e.Family, e.Name, e.Family, a.Name)
 	case e.Order < 1 || e.Order > MaxEnvironments:
-		return Invalidf("environment.order", "%d is not within 1 and %d", e.Order, MaxEnvironments)
+		return Invalidf("environment.order", "%d is not between 1 and %d", e.Order, MaxEnvironments)
 	case e.PromoteFrom == "":
 		return nil
 	case e.PromoteFrom == e.Name:
-		return Invalidf("environment.promote_from", "is the environment itself")
+		return Invalidf("environment.promote_from", "cannot be the environment itself")
 	case a.Source.Branch != "":
-		return WithHint("environment.promote_from", "leave out the branch, or promote_from", "lets in promotions only, but pushes to branch %.80q would deploy here", a.Source.Branch)
+		return WithHint("environment.promote_from", "remove either the branch or promote_from", "allows promotions only, but pushes to branch %.80q would deploy here", a.Source.Branch)
 	}
 	return CheckName("environment.promote_from", e.PromoteFrom)
 }
@@ -86,7 +86,7 @@ func (f Family) In(environment string) (*App, error) {
 	}
 	err := fmt.Errorf("environment %.80q: %w", environment, ErrNotFound)
 	if len(f) == 0 {
-		return nil, Advise(err, "name the app as its block does, without the environment; starling app apply makes those of its file")
+		return nil, Advise(err, "use the name from the app block, without the environment; starling app apply creates the environments in the app file")
 	}
 	return nil, Advise(err, "%s has %s", f[0].Environment.Family, f.Names())
 }
@@ -144,7 +144,7 @@ func CheckPromotion(from, ref string) error {
 	case from == "":
 		return nil
 	case ref != "":
-		return Invalidf("ref", "a promotion builds nothing: name the commit that you expect by its full SHA, or none")
+		return Invalidf("ref", "a promotion does not build: specify the expected commit by its full SHA, or omit it")
 	}
 	return CheckName("promote_from", from)
 }

@@ -18,7 +18,7 @@ var (
 	ErrOutcomeUnknown = errors.New("the outcome is unknown")
 
 	// ErrOldProgram says that who was asked is of a version of Starling that does not know the question.
-	ErrOldProgram = errors.New("its version of Starling does not know how")
+	ErrOldProgram = errors.New("not supported by its version of Starling")
 
 	ErrForbidden = errors.New("forbidden")
 	ErrClock     = errors.New("the clocks disagree") // by more than certificates allow for
@@ -70,8 +70,8 @@ func (e *ReusedKeyError) Unwrap() error { return e.field() }
 func (e *ReusedKeyError) field() *FieldError {
 	return &FieldError{
 		Field:   "Idempotency-Key",
-		Problem: fmt.Sprintf("deployment %s has this key, %s; this would be %s", e.Deployment, e.Had, e.Asked),
-		Hint:    "take another key for another deployment; a retry repeats the request as it was",
+		Problem: fmt.Sprintf("deployment %s already uses this key (%s); this request would be %s", e.Deployment, e.Had, e.Asked),
+		Hint:    "use a new key for a different deployment; a retry must repeat the original request",
 	}
 }
 

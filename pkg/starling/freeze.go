@@ -36,7 +36,7 @@ var zoneRE = regexp.MustCompile(`^[A-Za-z0-9_+-]{1,32}(/[A-Za-z0-9_+-]{1,32}){0,
 
 func checkFreezes(field string, all []Freeze) error {
 	if len(all) > MaxFreezes {
-		return Invalidf(field, "%d windows, more than %d", len(all), MaxFreezes)
+		return Invalidf(field, "%d windows exceed the limit of %d", len(all), MaxFreezes)
 	}
 	seen := map[string]bool{}
 	for i := range all {
@@ -46,7 +46,7 @@ func checkFreezes(field string, all []Freeze) error {
 			return err
 		}
 		if seen[f.Name] {
-			return Invalidf(at+".name", "%s is named twice", f.Name)
+			return Invalidf(at+".name", "%s is listed twice", f.Name)
 		}
 		seen[f.Name] = true
 	}
@@ -67,10 +67,10 @@ func (f *Freeze) Validate(field string) error {
 		}
 	}
 	if _, err := clockTime(f.From); err != nil || f.From == "24:00" {
-		return Invalidf(field+".from", "%.40q: want a time of day like 22:30, or an instant like 2026-12-20T00:00:00Z with until", f.From)
+		return Invalidf(field+".from", "%.40q: want a time of day like 22:30, or, with until, a timestamp like 2026-12-20T00:00:00Z", f.From)
 	}
 	if _, err := clockTime(f.To); err != nil {
-		return Invalidf(field+".to", "%.40q: want a time of day like 06:00, 24:00 at most", f.To)
+		return Invalidf(field+".to", "%.40q: want a time of day like 06:00, no later than 24:00", f.To)
 	}
 	if f.Zone != "" && !zoneRE.MatchString(f.Zone) {
 		return Invalidf(field+".zone", "%.40q: want a name like Europe/Berlin or UTC", f.Zone)
@@ -81,17 +81,17 @@ func (f *Freeze) Validate(field string) error {
 func (f *Freeze) validateSpan(field string) error {
 	from, err := time.Parse(time.RFC3339, f.From)
 	if err != nil {
-		return Invalidf(field+".from", "%.40q: want an instant like 2026-12-20T00:00:00Z, as until has one", f.From)
+		return Invalidf(field+".from", "%.40q: want a timestamp like 2026-12-20T00:00:00Z, because until is set", f.From)
 	}
 	until, err := time.Parse(time.RFC3339, f.Until)
 	if err != nil {
-		return Invalidf(field+".until", "%.40q: want an instant like 2027-01-04T08:00:00Z", f.Until)
+		return Invalidf(field+".until", "%.40q: want a timestamp like 2027-01-04T08:00:00Z", f.Until)
 	}
 	switch {
 	case !until.After(from):
 		return Invalidf(field+".until", "%s is not after %s", f.Until, f.From)
 	case len(f.Days) > 0 || f.To != "" || f.Zone != "":
-		return Invalidf(field+".until", "a span from one instant until another has no days, to or zone")
+		return Invalidf(field+".until", "cannot be combined with days, to or zone")
 	}
 	return nil
 }

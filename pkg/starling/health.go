@@ -33,10 +33,10 @@ func (h *Health) validate() error {
 		return Invalidf("deploy.health", "set exactly one of http, tcp and exec")
 	}
 	if h.Interval < Duration(10*time.Millisecond) {
-		return Invalidf("deploy.health.interval", "%s is under 10ms", h.Interval)
+		return Invalidf("deploy.health.interval", "%s is less than 10ms", h.Interval)
 	}
 	if h.RestartAfter != 0 && (h.RestartAfter < h.Interval || h.RestartAfter > Duration(MaxDeadline)) {
-		return Invalidf("deploy.health.restart_after", "%s is not within interval (%s) and %s", h.RestartAfter, h.Interval, MaxDeadline)
+		return Invalidf("deploy.health.restart_after", "%s is not between interval (%s) and %s", h.RestartAfter, h.Interval, MaxDeadline)
 	}
 	return h.validateHeaders()
 }
@@ -79,7 +79,7 @@ var variableRE = regexp.MustCompile(`\$(?:\w+|\{\w+\})`)
 func withoutVariables(field, text string) (string, error) {
 	plain := variableRE.ReplaceAllString(text, "1")
 	if strings.Contains(plain, "${") {
-		return "", Invalidf(field, "%.200q: after ${ comes the name of a variable and }", text)
+		return "", Invalidf(field, "%.200q: ${ must be followed by a variable name and }", text)
 	}
 	return plain, nil
 }

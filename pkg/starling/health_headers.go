@@ -22,7 +22,7 @@ func (h *Health) validateHeaders() error {
 		return Invalidf(field, "needs an http check")
 	}
 	if len(h.Headers) > MaxHealthHeaders {
-		return Invalidf(field, "%d headers: %d at most", len(h.Headers), MaxHealthHeaders)
+		return Invalidf(field, "%d headers exceed the limit of %d", len(h.Headers), MaxHealthHeaders)
 	}
 	for _, name := range slices.Sorted(maps.Keys(h.Headers)) {
 		switch value := h.Headers[name]; {

@@ -148,7 +148,7 @@ func (h *Hooks) setDefaults() {
 
 func (h *Hooks) validate(deadline Duration) error {
 	if h.Timeout < 0 || h.Timeout > Duration(MaxDeadline) {
-		return Invalidf("deploy.hooks.timeout", "%s is not within 0 and %s", h.Timeout, MaxDeadline)
+		return Invalidf("deploy.hooks.timeout", "%s is not between 0 and %s", h.Timeout, MaxDeadline)
 	}
 	for _, x := range []struct {
 		field string
@@ -159,7 +159,7 @@ func (h *Hooks) validate(deadline Duration) error {
 		case len(o.Pre) == 0 && len(o.Post) == 0:
 			return Invalidf(x.field, "has neither pre nor post")
 		case o.Timeout < Duration(time.Second) || o.Timeout > deadline:
-			return Invalidf(x.field+".timeout", "%s is not within 1s and the deadline of %s", o.Timeout, deadline)
+			return Invalidf(x.field+".timeout", "%s is not between 1s and the deadline of %s", o.Timeout, deadline)
 		default:
 			if err := validateSecretVariables(x.field+".secrets", o.Secrets, o.Env); err != nil {
 				return err

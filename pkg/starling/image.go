@@ -87,7 +87,7 @@ func (a *App) CheckImage(text string) error {
 	case err != nil:
 		return WithHint("image", `add source { image = "`+ref.Name()+`" } to the app file and apply it`, "app %s has no image repository", a.Name)
 	case own.Name() != ref.Name():
-		return Invalidf("image", "app %s accepts images of %s, not %s", a.Name, own.Name(), ref.Name())
+		return Invalidf("image", "app %s accepts images from %s, not %s", a.Name, own.Name(), ref.Name())
 	case a.Deploy.Provenance != nil:
 		return Invalidf("image", "app %s requires build provenance, which an imported image does not have", a.Name)
 	}

@@ -38,21 +38,21 @@ func ParseJoinToken(s string) (JoinTokenText, error) {
 	var k JoinTokenText
 	parts := strings.Split(strings.TrimSpace(s), ".")
 	if parts[0] != joinTokenForm {
-		return k, Invalidf("join_token", "does not begin with %s.: give the whole line that `starling node token create` has printed", joinTokenForm)
+		return k, Invalidf("join_token", "does not begin with %s.: use the whole line printed by `starling node token create`", joinTokenForm)
 	}
 	if len(parts) != 4 {
 		return k, Invalidf("join_token", "has %d parts, not 4: it is cut off, or more than one line was copied", len(parts))
 	}
 	if err := CheckName("join_token", parts[1]); err != nil {
-		return k, Invalidf("join_token", "its ID is damaged: copy it again")
+		return k, Invalidf("join_token", "its ID is malformed: copy it again")
 	}
 	secret, err := base64.RawURLEncoding.Strict().DecodeString(parts[2])
 	if err != nil || len(secret) != JoinTokenSecretBytes {
-		return k, Invalidf("join_token", "its secret is damaged: copy it again")
+		return k, Invalidf("join_token", "its secret is malformed: copy it again")
 	}
 	ca, err := hex.DecodeString(parts[3])
 	if err != nil || len(ca) != len(k.CA) {
-		return k, Invalidf("join_token", "what it says of the CA is damaged or cut off: copy it again")
+		return k, Invalidf("join_token", "its CA fingerprint is malformed or cut off: copy it again")
 	}
 	k.ID, k.Secret, k.CA = parts[1], [JoinTokenSecretBytes]byte(secret), Digest(ca)
 	return k, nil

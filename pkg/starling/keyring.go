@@ -64,9 +64,9 @@ type SecretRotation struct {
 func (r *SecretRotation) Check() (time.Duration, error) {
 	switch {
 	case r.Finish && (r.Secret != "" || r.Overlap != ""):
-		return 0, WithHint("finish", "leave out secret and overlap", "keeps the secret as it is")
+		return 0, WithHint("finish", "leave out secret and overlap", "does not change the secret")
 	case strings.ContainsAny(r.Secret, "\r\n"):
-		return 0, WithHint("secret", "leave out the end of the line", "must be one line")
+		return 0, WithHint("secret", "remove the line break", "must be one line")
 	case r.Finish:
 		return 0, nil
 	case r.Overlap == "":
@@ -74,7 +74,7 @@ func (r *SecretRotation) Check() (time.Duration, error) {
 	}
 	d, err := time.ParseDuration(r.Overlap)
 	if err != nil || d < 0 || d > MaxSecretOverlap {
-		return 0, WithHint("overlap", "give a time like 24h, or 0s for a secret that has leaked", "%.40q is not within 0s and %.0fh", r.Overlap, MaxSecretOverlap.Hours())
+		return 0, WithHint("overlap", "use a duration like 24h, or 0s if the secret has leaked", "%.40q is not between 0s and %.0fh", r.Overlap, MaxSecretOverlap.Hours())
 	}
 	return d, nil
 }

@@ -62,17 +62,17 @@ func (d *DeploySpec) validateLimits() error {
 	l := d.LimitsOrNone()
 	switch {
 	case d.User != "" && !userRE.MatchString(d.User):
-		return Invalidf("deploy.user", "%.40q: want the name of a user of the machines, e.g. web", d.User)
+		return Invalidf("deploy.user", "%.40q: want a user name on the machines, e.g. web", d.User)
 	case d.SystemdUnit != "" && (d.User != "" || d.Limits != nil):
-		return Invalidf("deploy.systemd_unit", "user and limits are the unit's own to say: leave them out")
+		return Invalidf("deploy.systemd_unit", "user and limits belong in the systemd unit: remove them")
 	case d.Limits != nil && !d.Supervised():
-		return Invalidf("deploy.limits", "they are about a child, and there is no run")
+		return Invalidf("deploy.limits", "limits only apply to a child process of the agent, but run is not set")
 	case l.MemoryMB != 0 && (l.MemoryMB < MinMemoryMB || l.MemoryMB > MaxMemoryMB):
-		return Invalidf("deploy.limits.memory_mb", "%d is not within %d and %d", l.MemoryMB, MinMemoryMB, MaxMemoryMB)
+		return Invalidf("deploy.limits.memory_mb", "%d is not between %d and %d", l.MemoryMB, MinMemoryMB, MaxMemoryMB)
 	case l.CPU != 0 && !(l.CPU >= MinCPU && l.CPU <= MaxCPU): // nor what is no number
-		return Invalidf("deploy.limits.cpu", "%g is not within %g and %d cores", l.CPU, MinCPU, MaxCPU)
+		return Invalidf("deploy.limits.cpu", "%g is not between %g and %d cores", l.CPU, MinCPU, MaxCPU)
 	case l.OpenFiles != 0 && (l.OpenFiles < MinOpenFiles || l.OpenFiles > MaxOpenFiles):
-		return Invalidf("deploy.limits.open_files", "%d is not within %d and %d", l.OpenFiles, MinOpenFiles, MaxOpenFiles)
+		return Invalidf("deploy.limits.open_files", "%d is not between %d and %d", l.OpenFiles, MinOpenFiles, MaxOpenFiles)
 	}
 	return nil
 }

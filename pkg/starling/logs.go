@@ -55,18 +55,18 @@ func ParseLogPlace(field, s string) (LogPlace, error) {
 		return out, nil
 	}
 	if len(s) > maxLogPlaceBytes {
-		return nil, Invalidf(field, "%d bytes, more than %d", len(s), maxLogPlaceBytes)
+		return nil, Invalidf(field, "%d bytes exceed the limit of %d", len(s), maxLogPlaceBytes)
 	}
 	for part := range strings.SplitSeq(s, ",") {
 		name, bytes, _ := strings.Cut(part, "=")
 		n, err := strconv.ParseInt(bytes, 10, 64)
 		if err != nil || n < 0 || CheckLogName(name) != nil {
-			return nil, Invalidf(field, "%.40q: want NAME=BYTES,…, the id of a piece of the log", part)
+			return nil, Invalidf(field, "%.40q: want NAME=BYTES,…, the ID of a log event", part)
 		}
 		out[name] = n
 	}
 	if len(out) > MaxLogSections {
-		return nil, Invalidf(field, "%d sections, more than %d", len(out), MaxLogSections)
+		return nil, Invalidf(field, "%d sections exceed the limit of %d", len(out), MaxLogSections)
 	}
 	return out, nil
 }
@@ -75,7 +75,7 @@ func ParseLogPlace(field, s string) (LogPlace, error) {
 func CheckLogName(name string) error {
 	ok := name != "" && len(name) <= maxLogNameBytes && strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789.-_") == ""
 	if !ok {
-		return fmt.Errorf("section %.80q: use lower-case letters, digits, dots and dashes, %d at most", name, maxLogNameBytes)
+		return fmt.Errorf("section %.80q: use at most %d lower-case letters, digits, dots and dashes", name, maxLogNameBytes)
 	}
 	return nil
 }

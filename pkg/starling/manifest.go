@@ -64,7 +64,7 @@ func (m *Manifest) Encode() ([]byte, error) { return json.Marshal(m) }
 // DecodeManifest parses and validates encoded manifest bytes from an untrusted source.
 func DecodeManifest(b []byte) (*Manifest, error) {
 	if len(b) > MaxManifestBytes {
-		return nil, Invalidf("manifest", "%d bytes, more than %d", len(b), MaxManifestBytes)
+		return nil, Invalidf("manifest", "%d bytes exceed the limit of %d", len(b), MaxManifestBytes)
 	}
 	var m Manifest
 	if err := json.Unmarshal(b, &m); err != nil {
@@ -92,13 +92,13 @@ func (m *Manifest) Validate() error {
 		return Invalidf("manifest.version", "%d is not supported (this program reads %d)", m.Version, ManifestVersion)
 	}
 	if m.Time < 0 || m.Time > MaxManifestTime {
-		return Invalidf("manifest.time", "%d is not within 0 and %d", m.Time, int64(MaxManifestTime))
+		return Invalidf("manifest.time", "%d is not between 0 and %d", m.Time, int64(MaxManifestTime))
 	}
 	if len(m.Files) > MaxFiles {
-		return Invalidf("manifest.files", "%d entries, more than %d", len(m.Files), MaxFiles)
+		return Invalidf("manifest.files", "%d entries exceed the limit of %d", len(m.Files), MaxFiles)
 	}
 	if len(m.Chunks) > MaxChunks {
-		return Invalidf("manifest.chunks", "%d chunks, more than %d", len(m.Chunks), MaxChunks)
+		return Invalidf("manifest.chunks", "%d chunks exceed the limit of %d", len(m.Chunks), MaxChunks)
 	}
 	kinds := make(map[string]FileKind, len(m.Files))
 	var total, content int64
@@ -109,13 +109,13 @@ func (m *Manifest) Validate() error {
 			return err
 		}
 		if i > 0 && f.Path <= prev {
-			return Invalidf("manifest.files", "%q is out of order or twice", f.Path)
+			return Invalidf("manifest.files", "%q is out of order or duplicated", f.Path)
 		}
 		prev = f.Path
 		kinds[f.Path] = f.Kind
 		for dir := path.Dir(f.Path); dir != "."; dir = path.Dir(dir) {
 			if k, ok := kinds[dir]; ok && k != KindDir {
-				return Invalidf("manifest.files", "%q lies below %q, which is a %s", f.Path, dir, k)
+				return Invalidf("manifest.files", "%q is inside %q, which is a %s", f.Path, dir, k)
 			}
 		}
 		total += f.Size
@@ -128,7 +128,7 @@ func (m *Manifest) Validate() error {
 		content += int64(c.Size)
 	}
 	if total != content || total > MaxArtifactBytes {
-		return Invalidf("manifest", "files hold %d bytes, chunks %d (limit %d)", total, content, int64(MaxArtifactBytes))
+		return Invalidf("manifest", "files total %d bytes, chunks total %d (limit %d)", total, content, int64(MaxArtifactBytes))
 	}
 	return nil
 }
@@ -141,12 +141,12 @@ func (f *File) validate() error {
 		return Invalidf("manifest.files", "%q has mode %o: only permission bits are allowed", f.Path, f.Mode)
 	}
 	if f.Size < 0 || f.Size > MaxArtifactBytes || (f.Kind != KindFile && f.Size != 0) {
-		return Invalidf("manifest.files", "%q has size %d", f.Path, f.Size)
+		return Invalidf("manifest.files", "%q has invalid size %d", f.Path, f.Size)
 	}
 	switch f.Kind {
 	case KindFile, KindDir:
 		if f.Link != "" {
-			return Invalidf("manifest.files", "%q is no symlink but has a target", f.Path)
+			return Invalidf("manifest.files", "%q is not a symlink but has a target", f.Path)
 		}
 		return nil
 	case KindSymlink:

@@ -66,7 +66,7 @@ func UnmaskURL(given, known string) (string, error) {
 	case given == MaskURLs(known):
 		return known, nil
 	}
-	return "", Invalidf("source.git", "%.200q was masked when it was shown: write the secret in place of %s, or leave it to the worker's git", MaskURLs(given), Mask)
+	return "", Invalidf("source.git", "%.200q contains a masked secret: replace %s with the secret, or use the worker's git credentials", MaskURLs(given), Mask)
 }
 
 // Masked returns the app as it may be shown: a itself, if its spec has no secret in a URL.

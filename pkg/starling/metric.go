@@ -96,7 +96,7 @@ func (d *DeploySpec) checkMetrics() error {
 	const block = "deploy.strategy.metric"
 	s := &d.Strategy
 	if len(s.Metrics) > MaxMetrics {
-		return Invalidf(block, "%d metrics, more than %d", len(s.Metrics), MaxMetrics)
+		return Invalidf(block, "%d metrics exceed the limit of %d", len(s.Metrics), MaxMetrics)
 	}
 	steps := len(s.Waves) * max(1, len(s.Regions))
 	for _, name := range s.MetricNames() {
@@ -105,7 +105,7 @@ func (d *DeploySpec) checkMetrics() error {
 			return err
 		}
 		if all := time.Duration(steps) * m.Takes(); all >= d.Deadline.D() {
-			return Invalidf(field+".window", "delay and window of all waves take %s, and deploy.deadline is %s: raise that, or shorten these", all, d.Deadline)
+			return Invalidf(field+".window", "delay and window across all waves take %s, but deploy.deadline is %s: raise the deadline or shorten them", all, d.Deadline)
 		}
 	}
 	return nil
@@ -113,15 +113,15 @@ func (d *DeploySpec) checkMetrics() error {
 
 func (m *Metric) checkQuery(field string) error {
 	if strings.TrimSpace(m.Query) == "" || len(m.Query) > maxMetricQueryBytes {
-		return Invalidf(field, "want PromQL of 1 to %d bytes", maxMetricQueryBytes)
+		return Invalidf(field, "want a PromQL query of 1 to %d bytes", maxMetricQueryBytes)
 	}
 	for _, word := range placeholderRE.FindAllString(m.Query, -1) {
 		if name := strings.TrimSuffix(word, "}"); name != "$machines" && name != "$window" {
-			return Invalidf(field, "%.40q is not known: use $machines and $window", name)
+			return Invalidf(field, "%.40q is not a known placeholder: use $machines and $window", name)
 		}
 	}
 	if m.Relative() && !strings.Contains(m.Query, "$machines") {
-		return Invalidf(field, "gives the same for both releases, so a ratio says nothing: put $machines among its labels, as in up{$machines}")
+		return Invalidf(field, "returns the same result for both releases, so a ratio is meaningless: add $machines to its labels, as in up{$machines}")
 	}
 	return nil
 }
@@ -142,15 +142,15 @@ func (m *Metric) checkBounds(field string) error {
 	}
 	switch {
 	case m.Min == nil && m.Max == nil && !m.Relative():
-		return Invalidf(field, "has no bound: set max, min, max_ratio or min_ratio")
+		return Invalidf(field, "has no threshold: set max, min, max_ratio or min_ratio")
 	case m.Min != nil && m.Max != nil && *m.Min > *m.Max:
 		return Invalidf(field+".min", "is above max, so nothing would pass: swap them")
 	case m.MinRatio != nil && m.MaxRatio != nil && *m.MinRatio > *m.MaxRatio:
 		return Invalidf(field+".min_ratio", "is above max_ratio, so nothing would pass: swap them")
 	case m.Margin != 0 && !m.Relative():
-		return Invalidf(field+".margin", "widens a ratio: set max_ratio or min_ratio, too")
+		return Invalidf(field+".margin", "only applies to a ratio: also set max_ratio or min_ratio")
 	case m.Failures < 1 || m.Failures > maxMetricFailures:
-		return Invalidf(field+".failures", "%d is not within 1 and %d", m.Failures, maxMetricFailures)
+		return Invalidf(field+".failures", "%d is not between 1 and %d", m.Failures, maxMetricFailures)
 	}
 	return nil
 }
@@ -158,7 +158,7 @@ func (m *Metric) checkBounds(field string) error {
 func (m *Metric) checkTimes(field string) error {
 	within := func(name string, d *Duration, least time.Duration) error {
 		if d != nil && (d.D() < least || d.D() > MaxDeadline) {
-			return Invalidf(field+"."+name, "%s is not within %s and %s", d, least, MaxDeadline)
+			return Invalidf(field+"."+name, "%s is not between %s and %s", d, least, MaxDeadline)
 		}
 		return nil
 	}

@@ -24,9 +24,9 @@ func (o *OrderOptions) Check(order Order) error {
 	switch {
 	case order == OrderDelete:
 	case o.Force:
-		return Invalidf("force", "goes with delete only, not with %s", order)
+		return Invalidf("force", "only applies to delete, not to %s", order)
 	case o.Data:
-		return Invalidf("data", "goes with delete only, not with %s", order)
+		return Invalidf("data", "only applies to delete, not to %s", order)
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ var partRE = regexp.MustCompile(`^[a-z][a-z0-9-]{0,31}(\.[1-9][0-9]?)?$`)
 // checkPart refuses what cannot be the name of an app's process or of a copy of one; empty is none.
 func checkPart(name string) error {
 	if name != "" && !partRE.MatchString(name) {
-		return WithHint("process", "name it as the app's file does, or a copy of it as web.2", "%.80q is no name of a process", name)
+		return WithHint("process", "use the name from the app file, or a name like web.2 for one copy", "%.80q is not a process name", name)
 	}
 	return nil
 }
@@ -163,13 +163,13 @@ func ParseOutputPlace(field, s string) (OutputPlace, error) {
 		return out, nil
 	}
 	if len(s) > maxOutputPlaceBytes {
-		return nil, Invalidf(field, "%d bytes, more than %d", len(s), maxOutputPlaceBytes)
+		return nil, Invalidf(field, "%d bytes exceed the limit of %d", len(s), maxOutputPlaceBytes)
 	}
 	for part := range strings.SplitSeq(s, ",") {
 		machine, at, _ := strings.Cut(part, "=")
 		region, name, _ := strings.Cut(machine, "/")
 		if CheckName(field, region) != nil || CheckName(field, name) != nil || !isMachinePlace(at) {
-			return nil, Invalidf(field, "%.80q: want REGION/MACHINE=PLACE,…, the id of a piece of the output", part)
+			return nil, Invalidf(field, "%.80q: want REGION/MACHINE=PLACE,…, the ID of an output event", part)
 		}
 		out[machine] = at
 	}

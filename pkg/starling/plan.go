@@ -157,7 +157,7 @@ func (p *Plan) Hash() Digest {
 		Regions            []string
 	}{planHashVersion, p.App, p.SHA, p.Artifact, p.Previous.Artifact, p.Previous.Generation, p.Spec, p.ChangedTo, names})
 	if err != nil {
-		panic("starling: a plan cannot be marshalled: " + err.Error()) // plain data: unreachable
+		panic("starling: failed to marshal plan: " + err.Error()) // plain data: unreachable
 	}
 	return sha256.Sum256(b)
 }
@@ -169,7 +169,7 @@ func (a *App) spec() []byte {
 	s.Deploy.Attestation, s.Deploy.DollarEscapes = "", false
 	b, err := json.Marshal(&s)
 	if err != nil {
-		panic("starling: a spec cannot be marshalled: " + err.Error()) // plain data: unreachable
+		panic("starling: failed to marshal spec: " + err.Error()) // plain data: unreachable
 	}
 	return b
 }
@@ -211,7 +211,7 @@ func fieldsOf(a *App) map[string]string {
 	d.UseNumber()
 	var v map[string]any
 	if err := d.Decode(&v); err != nil {
-		panic("starling: a spec cannot be read back: " + err.Error()) // unreachable
+		panic("starling: failed to unmarshal spec: " + err.Error()) // unreachable
 	}
 	flatten(out, "", v)
 	return out
@@ -233,7 +233,7 @@ func flatten(out map[string]string, path string, v any) {
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false) // people read it: "make && make install"
 	if err := e.Encode(v); err != nil {
-		panic("starling: a field cannot be marshalled: " + err.Error()) // unreachable
+		panic("starling: failed to marshal field: " + err.Error()) // unreachable
 	}
 	switch s := strings.TrimSuffix(b.String(), "\n"); s {
 	case `null`, `""`, `[]`, `{}`:

@@ -148,13 +148,13 @@ func (d *DeploySpec) validateProcesses() error {
 	}
 	switch {
 	case len(d.Run) > 0:
-		return WithHint("deploy.run", "move it into a process block of its own", "it is the one program of a release, and there are process blocks")
+		return WithHint("deploy.run", "move it into its own process block", "cannot be combined with process blocks")
 	case d.SystemdUnit != "":
-		return WithHint("deploy.systemd_unit", "leave the unit or the process blocks out", "a unit runs all of the release, and there are process blocks")
+		return WithHint("deploy.systemd_unit", "remove either the unit or the process blocks", "cannot be combined with process blocks: a unit runs the whole release")
 	case d.Health != nil || d.Port != 0 || len(d.Ports) > 0:
-		return WithHint("deploy.process", "move them into the block of the process that they are about", "health, port and ports stand outside of the process blocks")
+		return WithHint("deploy.process", "move them into the block of the process they apply to", "health, port and ports are set outside the process blocks")
 	case len(d.Processes) > MaxProcesses:
-		return Invalidf("deploy.process", "%d processes: %d at most", len(d.Processes), MaxProcesses)
+		return Invalidf("deploy.process", "%d processes exceed the limit of %d", len(d.Processes), MaxProcesses)
 	}
 	copies := 0
 	for _, name := range slices.Sorted(maps.Keys(d.Processes)) {
@@ -163,9 +163,9 @@ func (d *DeploySpec) validateProcesses() error {
 		copies += max(1, p.Count)
 		switch {
 		case !processNameRE.MatchString(name):
-			return Invalidf("deploy.process", "%.40q: a process's name has lower-case letters, digits and dashes, a letter first, 32 at most", name)
+			return Invalidf("deploy.process", "%.40q: a process name must be at most 32 lower-case letters, digits and dashes, starting with a letter", name)
 		case len(p.Run) == 0 && d.Container == nil:
-			return Invalidf(field+".run", "is missing: give the command that starts the process")
+			return Invalidf(field+".run", "is missing: specify the command that starts the process")
 		case p.Count < 0 || p.Count > MaxCopies || copies > MaxCopies:
 			return Invalidf(field+".count", "%d: a machine runs 1 to %d processes of an app, copies included", p.Count, MaxCopies)
 		}
@@ -183,7 +183,7 @@ func (d *DeploySpec) validateProcesses() error {
 		}
 		for _, port := range p.Deploy.FixedPorts() {
 			if other := taken[port]; other != "" {
-				return Invalidf("deploy.process."+p.Process+".port", "%s would listen at %d, which is a port of %s already; copies have the numbers after the first one's", p.Name(), port, other)
+				return Invalidf("deploy.process."+p.Process+".port", "%s would listen on port %d, which is already used by %s; copies use consecutive ports after the first", p.Name(), port, other)
 			}
 			taken[port] = p.Name()
 		}

@@ -55,22 +55,22 @@ func TestPartsOfARelease(t *testing.T) {
 
 func TestProcessesAreChecked(t *testing.T) {
 	for want, edit := range map[string]func(*DeploySpec, *Process){
-		"deploy.run: it is the one program":                                    func(d *DeploySpec, _ *Process) { d.Run = []string{"./x"} },
-		"deploy.systemd_unit: a unit runs all":                                 func(d *DeploySpec, _ *Process) { d.SystemdUnit, d.StopSignal, d.Limits = "x.service", "", nil },
-		"deploy.process: health, port and ports stand outside":                 func(d *DeploySpec, _ *Process) { d.Port = 80 },
-		"deploy.process.web.run: is missing":                                   func(_ *DeploySpec, p *Process) { p.Run = nil },
-		"deploy.process.web.count: 33":                                         func(_ *DeploySpec, p *Process) { p.Count = 33 },
-		"deploy.process.worker.count: 0":                                       func(_ *DeploySpec, p *Process) { p.Count, p.Port, p.Ports = MaxCopies, 0, nil },
-		"deploy.process.web.port: web.2 would listen at 9000, which is a port": func(_ *DeploySpec, p *Process) { p.Port = 8999 },
-		"deploy.process.web.port: 70000 is not within":                         func(_ *DeploySpec, p *Process) { p.Port = 70000 },
-		"deploy.process.web.port: 65536 is not within":                         func(_ *DeploySpec, p *Process) { p.Port = 65535 },
-		"deploy.process.web.health: set exactly one":                           func(_ *DeploySpec, p *Process) { p.Health = &Health{} },
-		"deploy.process.web.env.STARLING_X: names that begin with STARLING_":   func(_ *DeploySpec, p *Process) { p.Env = map[string]string{"STARLING_X": ""} },
-		"deploy.process.web.limits.cpu: ":                                      func(_ *DeploySpec, p *Process) { p.Limits = &Limits{CPU: -1} },
-		"deploy.strategy.min_healthy_time: 2m0s is not under":                  func(d *DeploySpec, _ *Process) { d.Strategy.MinHealthyTime = Duration(120e9) },
-		`deploy.process: "Web": a process's name has lower-case letters`:       func(d *DeploySpec, p *Process) { d.Processes["Web"] = *p },
-		"deploy.process.web.restart.attempts: mode fail needs a limit":         func(_ *DeploySpec, p *Process) { p.Restart = &Restart{Mode: RestartFail} },
-		"deploy.process.web.stop_signal: ":                                     func(_ *DeploySpec, p *Process) { p.StopSignal = "SIGSTOP" },
+		"deploy.run: cannot be combined with process blocks":                              func(d *DeploySpec, _ *Process) { d.Run = []string{"./x"} },
+		"deploy.systemd_unit: cannot be combined with process blocks":                     func(d *DeploySpec, _ *Process) { d.SystemdUnit, d.StopSignal, d.Limits = "x.service", "", nil },
+		"deploy.process: health, port and ports are set outside":                          func(d *DeploySpec, _ *Process) { d.Port = 80 },
+		"deploy.process.web.run: is missing":                                              func(_ *DeploySpec, p *Process) { p.Run = nil },
+		"deploy.process.web.count: 33":                                                    func(_ *DeploySpec, p *Process) { p.Count = 33 },
+		"deploy.process.worker.count: 0":                                                  func(_ *DeploySpec, p *Process) { p.Count, p.Port, p.Ports = MaxCopies, 0, nil },
+		"deploy.process.web.port: web.2 would listen on port 9000, which is already used": func(_ *DeploySpec, p *Process) { p.Port = 8999 },
+		"deploy.process.web.port: 70000 is not between":                                   func(_ *DeploySpec, p *Process) { p.Port = 70000 },
+		"deploy.process.web.port: 65536 is not between":                                   func(_ *DeploySpec, p *Process) { p.Port = 65535 },
+		"deploy.process.web.health: set exactly one":                                      func(_ *DeploySpec, p *Process) { p.Health = &Health{} },
+		"deploy.process.web.env.STARLING_X: names that begin with STARLING_":              func(_ *DeploySpec, p *Process) { p.Env = map[string]string{"STARLING_X": ""} },
+		"deploy.process.web.limits.cpu: ":                                                 func(_ *DeploySpec, p *Process) { p.Limits = &Limits{CPU: -1} },
+		"deploy.strategy.min_healthy_time: 2m0s must be less than":                        func(d *DeploySpec, _ *Process) { d.Strategy.MinHealthyTime = Duration(120e9) },
+		`deploy.process: "Web": a process name must be at most 32 lower-case letters`:     func(d *DeploySpec, p *Process) { d.Processes["Web"] = *p },
+		"deploy.process.web.restart.attempts: mode fail needs a limit":                    func(_ *DeploySpec, p *Process) { p.Restart = &Restart{Mode: RestartFail} },
+		"deploy.process.web.stop_signal: ":                                                func(_ *DeploySpec, p *Process) { p.StopSignal = "SIGSTOP" },
 	} {
 		a := severalProcesses()
 		web := a.Deploy.Processes["web"]

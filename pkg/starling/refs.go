@@ -9,7 +9,7 @@ const MaxRefBytes = 255
 // such as refs/heads/main, or the beginning of a commit's id. The rules are those of git
 // check-ref-format, and that none begins as an option does.
 func CheckRef(s string) error {
-	const hint = "a tag, a branch, refs/heads/NAME, or the first digits of a commit's id"
+	const hint = "a tag, a branch, refs/heads/NAME, or an abbreviated commit SHA"
 	bad := len(s) == 0 || len(s) > MaxRefBytes || s == "@" || strings.HasPrefix(s, "-") || strings.HasSuffix(s, ".") ||
 		strings.Contains(s, "..") || strings.Contains(s, "@{") || strings.ContainsAny(s, " ~^:?*[\\") ||
 		strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r == 0x7f || r == '�' })
@@ -17,7 +17,7 @@ func CheckRef(s string) error {
 		bad = bad || part == "" || part[0] == '.' || strings.HasSuffix(part, ".lock")
 	}
 	if bad {
-		return WithHint("ref", hint, "%.80q is no name of a commit", s)
+		return WithHint("ref", hint, "%.80q is not a valid git ref", s)
 	}
 	return nil
 }

@@ -39,11 +39,11 @@ func (q Quota) Check() error {
 		n    int64
 	}{{"artifact_bytes", q.ArtifactBytes}, {"artifacts", int64(q.Artifacts)}, {"logs", int64(q.Logs)}, {"history", int64(q.History)}} {
 		if f.n < 0 {
-			return WithHint(f.name, "give a positive number, or 0 for no bound", "%d is negative", f.n)
+			return WithHint(f.name, "use a positive number, or 0 for no limit", "%d is negative", f.n)
 		}
 	}
 	if q.MaxAge != 0 && q.MaxAge.D() < time.Hour {
-		return WithHint("max_age", "give a time like 2160h, or 0 for no bound", "%s is under an hour", q.MaxAge)
+		return WithHint("max_age", "use a duration like 2160h, or 0 for no limit", "%s is less than an hour", q.MaxAge)
 	}
 	return nil
 }

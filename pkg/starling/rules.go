@@ -107,24 +107,24 @@ func (g *Grant) String() string {
 func (g *Grant) Check(at string) error {
 	switch {
 	case g.Role == "" && len(g.Acts) == 0:
-		return Invalidf(at+"acts", "is missing: name acts, or a role")
+		return Invalidf(at+"acts", "is missing: specify acts or a role")
 	case g.Role != "" && !g.Role.Valid():
 		return Invalidf(at+"role", "%.40q: use viewer, deployer, approver or operator", g.Role)
 	case g.Labels != nil && len(g.Labels) == 0:
-		return Invalidf(at+"labels", "is empty: name some, or leave it out")
+		return Invalidf(at+"labels", "is empty: add at least one entry, or leave it out")
 	case g.MachineTags != nil && len(g.MachineTags) == 0:
-		return Invalidf(at+"machine_tags", "is empty: name some, or leave it out")
+		return Invalidf(at+"machine_tags", "is empty: add at least one entry, or leave it out")
 	}
 	return cmp.Or(
 		checkItems(at+"acts", g.Acts, func(field string, a Act) error {
 			if err := a.Check(field); err != nil || g.Role == "" || g.Role.Allows(a.Role()) {
 				return err
 			}
-			return Invalidf(field, "%s is beyond the role %s: take %s", a, g.Role, a.Role())
+			return Invalidf(field, "%s is not permitted for role %s: use %s", a, g.Role, a.Role())
 		}),
 		checkItems(at+"apps", g.Apps, func(field, s string) error {
 			if !nameRE.MatchString(strings.ReplaceAll(s, "*", "x")) {
-				return Invalidf(field, "%.80q: want the name of an app, with * for any text", s)
+				return Invalidf(field, "%.80q: want an app name, with * as a wildcard", s)
 			}
 			return nil
 		}),
@@ -136,7 +136,7 @@ func (g *Grant) Check(at string) error {
 // checkItems refuses an empty list too: who writes one means none, and would get all.
 func checkItems[T any](field string, items []T, check func(string, T) error) error {
 	if items != nil && len(items) == 0 || len(items) > MaxRuleItems {
-		return Invalidf(field, "has %d entries: name 1 to %d, or leave it out", len(items), MaxRuleItems)
+		return Invalidf(field, "has %d entries: list 1 to %d, or leave it out", len(items), MaxRuleItems)
 	}
 	for _, item := range items {
 		if err := check(field, item); err != nil {
@@ -157,7 +157,7 @@ var appLabelRE = regexp.MustCompile(`^[A-Za-z0-9_./-]{1,63}$`)
 
 func checkLabels(field string, labels map[string]string) error {
 	if len(labels) > MaxLabels {
-		return Invalidf(field, "%d labels, more than %d", len(labels), MaxLabels)
+		return Invalidf(field, "%d labels exceed the limit of %d", len(labels), MaxLabels)
 	}
 	for _, k := range slices.Sorted(maps.Keys(labels)) {
 		if !appLabelRE.MatchString(k) || !appLabelRE.MatchString(labels[k]) {
@@ -180,16 +180,16 @@ type Rule struct {
 // CheckRules returns the first mistake, whose field begins with rules[N].
 func CheckRules(rules []Rule) error {
 	if len(rules) > MaxRules {
-		return Invalidf("rules", "%d rules, more than %d: choose apps by label", len(rules), MaxRules)
+		return Invalidf("rules", "%d rules exceed the limit of %d: select apps by label", len(rules), MaxRules)
 	}
 	seen := map[string]bool{}
 	for i, r := range rules {
 		at := fmt.Sprintf("rules[%d].", i)
 		switch {
 		case seen[r.Name]:
-			return Invalidf(at+"name", "there is a rule %s already: choose another name", r.Name)
+			return Invalidf(at+"name", "rule %s already exists: choose another name", r.Name)
 		case len(r.Groups)+len(r.People) == 0:
-			return Invalidf(at+"groups", "is missing: name groups or people")
+			return Invalidf(at+"groups", "is missing: specify groups or people")
 		case r.Private && len(r.Apps)+len(r.Labels) == 0:
 			return Invalidf(at+"private", "needs apps or labels; use apps = [\"*\"] to make all apps private")
 		}

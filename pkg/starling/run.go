@@ -32,17 +32,17 @@ type RunRequest struct {
 // Check refuses a request that makes no sense.
 func (r *RunRequest) Check() error {
 	if len(r.Command) == 0 || r.Command[0] == "" {
-		return WithHint("command", "name a program and its arguments, e.g. starling run APP -- ls -l", "is missing")
+		return WithHint("command", "specify a program and its arguments, e.g. starling run APP -- ls -l", "is missing")
 	}
 	size := 0
 	for _, arg := range r.Command {
 		size += len(arg)
 		if strings.ContainsRune(arg, 0) {
-			return Invalidf("command", "has a NUL in it, which no argument can have")
+			return Invalidf("command", "must not contain a NUL byte")
 		}
 	}
 	if size > MaxRunBytes || len(r.Command) > MaxRunArgs {
-		return Invalidf("command", "%d arguments of %d bytes: %d of %d at most; give long ones on standard input", len(r.Command), size, MaxRunArgs, MaxRunBytes)
+		return Invalidf("command", "%d arguments totalling %d bytes exceed the limit of %d arguments and %d bytes; pass long input on standard input", len(r.Command), size, MaxRunArgs, MaxRunBytes)
 	}
 	for field, name := range map[string]string{"region": r.Region, "machine": r.Machine} {
 		if name == "" {
@@ -56,7 +56,7 @@ func (r *RunRequest) Check() error {
 		return err
 	}
 	if r.Timeout < 0 || r.Timeout.D() > MaxRunTimeout {
-		return Invalidf("timeout", "%s is not within 0 and %s", r.Timeout, MaxRunTimeout)
+		return Invalidf("timeout", "%s is not between 0 and %s", r.Timeout, MaxRunTimeout)
 	}
 	return nil
 }
@@ -69,11 +69,11 @@ func ReadRunRequest(r io.Reader) (*RunRequest, io.Reader, error) {
 	case errors.Is(err, bufio.ErrBufferFull):
 		return nil, nil, Invalidf("command", "is longer than %d bytes, or is not on a line of its own", MaxRunBytes)
 	case err != nil && !errors.Is(err, io.EOF):
-		return nil, nil, fmt.Errorf("read what to run: %w: %w", ErrUnavailable, err)
+		return nil, nil, fmt.Errorf("read run request: %w: %w", ErrUnavailable, err)
 	}
 	ask := &RunRequest{}
 	if err := json.Unmarshal(line, ask); err != nil {
-		return nil, nil, WithHint("body", `begin it with a line like {"command": ["ls", "-l"]}`, "the first line is no request: %v", err)
+		return nil, nil, WithHint("body", `begin it with a line like {"command": ["ls", "-l"]}`, "the first line is not a valid request: %v", err)
 	}
 	return ask, in, ask.Check()
 }

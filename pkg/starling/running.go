@@ -101,19 +101,19 @@ func (d *DeploySpec) validateRunning() error {
 	child := d.Restart != nil || d.StopSignal != "" || d.StopTimeout != 0 || d.Logs != nil
 	switch {
 	case d.SystemdUnit != "" && len(d.Run) > 0:
-		return Invalidf("deploy.systemd_unit", "set run, for a child of the agent, or systemd_unit, not both")
+		return Invalidf("deploy.systemd_unit", "set either run (a child process of the agent) or systemd_unit, not both")
 	case d.SystemdUnit != "" && (len(d.SystemdUnit) > 255 || !unitRE.MatchString(d.SystemdUnit) || strings.HasSuffix(d.SystemdUnit, "@.service")):
 		return Invalidf("deploy.systemd_unit", "%.80q: want the name of a service such as hello.service or hello@1.service", d.SystemdUnit)
 	case d.SystemdUnit != "" && child:
-		return Invalidf("deploy.systemd_unit", "restart, stop_signal, stop_timeout and logs are the unit's own to say: leave them out")
+		return Invalidf("deploy.systemd_unit", "restart, stop_signal, stop_timeout and logs belong in the systemd unit: remove them")
 	case d.ListenFDs && !d.Supervised():
-		return Invalidf("deploy.listen_fds", "is about a program that Starling starts, and there is no run; a unit of systemd has its sockets from systemd")
+		return Invalidf("deploy.listen_fds", "only applies to a program that Starling starts, but run is not set; a systemd unit gets its sockets from systemd")
 	case !d.Supervised() && child:
-		return Invalidf("deploy.run", "restart, stop_signal, stop_timeout and logs are about a child, and there is no run")
+		return Invalidf("deploy.run", "restart, stop_signal, stop_timeout and logs only apply to a child process of the agent, but run is not set")
 	case d.StopSignal != "" && !slices.Contains(StopSignals, d.StopSignal):
 		return Invalidf("deploy.stop_signal", "%.40q: use one of %s", d.StopSignal, strings.Join(StopSignals, ", "))
 	case d.StopTimeout < 0 || d.StopTimeout > Duration(MaxStopTimeout):
-		return Invalidf("deploy.stop_timeout", "%s is not within 0 and %s", d.StopTimeout, MaxStopTimeout)
+		return Invalidf("deploy.stop_timeout", "%s is not between 0 and %s", d.StopTimeout, MaxStopTimeout)
 	}
 	if l := d.LogsOrDefault(); l.MaxMB < 1 || l.MaxMB > MaxLogMB || l.Files < 1 || l.Files > MaxLogFiles {
 		return Invalidf("deploy.logs", "%d files of %d MiB: want 1 to %d files of 1 to %d MiB", l.Files, l.MaxMB, MaxLogFiles, MaxLogMB)
@@ -127,15 +127,15 @@ func (d *DeploySpec) validateRestart() error {
 	case r.Mode != RestartDelay && r.Mode != RestartFail:
 		return Invalidf("deploy.restart.mode", "%.40q: use delay or fail", r.Mode)
 	case r.Attempts < 0 || r.Attempts > MaxRestartAttempts:
-		return Invalidf("deploy.restart.attempts", "%d is not within 0 and %d", r.Attempts, MaxRestartAttempts)
+		return Invalidf("deploy.restart.attempts", "%d is not between 0 and %d", r.Attempts, MaxRestartAttempts)
 	case r.Mode == RestartFail && r.Attempts == 0:
 		return Invalidf("deploy.restart.attempts", "mode fail needs a limit: set attempts to 1 or more")
 	case r.Interval < 0 || r.Interval > Duration(MaxDeadline):
-		return Invalidf("deploy.restart.interval", "%s is not within 0 and %s", r.Interval, MaxDeadline)
+		return Invalidf("deploy.restart.interval", "%s is not between 0 and %s", r.Interval, MaxDeadline)
 	case r.Delay < Duration(10*time.Millisecond) || r.Delay > Duration(MaxDeadline):
-		return Invalidf("deploy.restart.delay", "%s is not within 10ms and %s", r.Delay, MaxDeadline)
+		return Invalidf("deploy.restart.delay", "%s is not between 10ms and %s", r.Delay, MaxDeadline)
 	case r.MaxDelay < r.Delay || r.MaxDelay > Duration(MaxDeadline):
-		return Invalidf("deploy.restart.max_delay", "%s is not within delay (%s) and %s", r.MaxDelay, r.Delay, MaxDeadline)
+		return Invalidf("deploy.restart.max_delay", "%s is not between delay (%s) and %s", r.MaxDelay, r.Delay, MaxDeadline)
 	}
 	return nil
 }

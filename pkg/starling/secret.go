@@ -44,10 +44,10 @@ var secretNameRE = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$`)
 // CheckSecretName refuses what can name neither a variable nor a file.
 func CheckSecretName(field, name string) error {
 	if !secretNameRE.MatchString(name) {
-		return Invalidf(field, "%.80q: a secret's name has letters, digits, _, - and dots, 128 at most, and begins with neither - nor a dot", name)
+		return Invalidf(field, "%.80q: a secret name must be at most 128 letters, digits, underscores, dashes and dots, and must not start with a dash or a dot", name)
 	}
 	if strings.HasPrefix(name, ownPrefix) {
-		return Invalidf(field, "%.80q: names that begin with %s are Starling's own", name, ownPrefix)
+		return Invalidf(field, "%.80q: names that begin with %s are reserved", name, ownPrefix)
 	}
 	return nil
 }
@@ -106,7 +106,7 @@ func (d *DeploySpec) validateSecrets() error {
 		return err
 	}
 	if (len(d.Secrets) > 0 || len(d.SecretFiles) > 0) && d.SystemdUnit != "" {
-		return Invalidf("deploy.secrets", "systemd runs the unit %s, and gives it no secrets of Starling's: use LoadCredential in the unit", d.SystemdUnit)
+		return Invalidf("deploy.secrets", "Starling cannot pass secrets to systemd unit %s: use LoadCredential in the unit", d.SystemdUnit)
 	}
 	return nil
 }
@@ -118,10 +118,10 @@ func validateSecretVariables(field string, names []string, env map[string]string
 	}
 	for _, name := range names {
 		if !envNameRE.MatchString(name) {
-			return Invalidf(field, "%s cannot be a variable, whose name has letters, digits and _, no digit first; deploy.secret_files gives files", name)
+			return Invalidf(field, "%s is not a valid variable name (letters, digits and _, not starting with a digit); use deploy.secret_files to provide it as a file", name)
 		}
 		if _, ok := env[name]; ok {
-			return Invalidf(field, "%s is a variable of env, too: leave one of the two out", name)
+			return Invalidf(field, "%s is also set in env: remove one of the two", name)
 		}
 	}
 	return nil
@@ -129,14 +129,14 @@ func validateSecretVariables(field string, names []string, env map[string]string
 
 func validateSecretNames(field string, names []string) error {
 	if len(names) > MaxSecretsPerApp {
-		return Invalidf(field, "%d secrets: %d at most", len(names), MaxSecretsPerApp)
+		return Invalidf(field, "%d secrets exceed the limit of %d", len(names), MaxSecretsPerApp)
 	}
 	for i, name := range names {
 		if err := CheckSecretName(field, name); err != nil {
 			return err
 		}
 		if slices.Contains(names[:i], name) {
-			return Invalidf(field, "%s is named twice", name)
+			return Invalidf(field, "%s is listed twice", name)
 		}
 	}
 	return nil

@@ -40,7 +40,7 @@ func ParseSelector(s string) (Selector, error) {
 	for tok := p.next(false); tok.kind != tokenEnd; tok = p.next(false) {
 		if len(sel.terms) > 0 {
 			if !tok.isAnd() {
-				return Selector{}, p.refuse(tok, "what follows a term must begin with `and`")
+				return Selector{}, p.refuse(tok, "terms must be joined with `and`")
 			}
 			tok = p.next(false)
 		}
@@ -146,16 +146,16 @@ func isWordRune(r rune) bool {
 func (p *selectorParser) refuse(t token, format string, args ...any) error {
 	why := fmt.Sprintf(format, args...)
 	if t.at >= len(p.text) {
-		return Invalidf(selectorField, "ends too early, after %#.60q: %s", p.text, why)
+		return Invalidf(selectorField, "unexpected end after %#.60q: %s", p.text, why)
 	}
-	return Invalidf(selectorField, "cannot read it from character %d on, %#.60q: %s", utf8.RuneCountInString(p.text[:t.at])+1, p.text[t.at:], why)
+	return Invalidf(selectorField, "syntax error at character %d, %#.60q: %s", utf8.RuneCountInString(p.text[:t.at])+1, p.text[t.at:], why)
 }
 
 // term reads a term whose first token is had already.
 func (p *selectorParser) term(key token) (term, error) {
 	t := term{key: key.text}
 	if key.kind != tokenWord {
-		return t, p.refuse(key, "a term begins with name, region, zone, rack or a tag's name, without quotes, as in `role == web`")
+		return t, p.refuse(key, "a term begins with name, region, zone, rack or a tag name, without quotes, as in `role == web`")
 	}
 	op := p.next(false)
 	switch {
@@ -163,16 +163,16 @@ func (p *selectorParser) term(key token) (term, error) {
 		t.negate = op.text == "!="
 		v := p.next(false)
 		if v.kind != tokenWord && v.kind != tokenQuoted && v.kind != tokenUnclosed {
-			return t, p.refuse(v, "%s wants one value: a word, or any text in quotes", op.text)
+			return t, p.refuse(v, "%s takes one value: a word, or any text in quotes", op.text)
 		}
 		return t, p.add(&t, v)
 	case op.is("not"):
 		t.negate = true
 		if op = p.next(false); !op.is("in") {
-			return t, p.refuse(op, "`not` goes before `in`, as in `rack not in (r1, r2)`")
+			return t, p.refuse(op, "`not` must be followed by `in`, as in `rack not in (r1, r2)`")
 		}
 	case !op.is("in"):
-		return t, p.refuse(op, "after %.60s comes ==, !=, in or not in", key.text)
+		return t, p.refuse(op, "%.60s must be followed by ==, !=, in or not in", key.text)
 	}
 	return t, p.list(&t)
 }
@@ -181,7 +181,7 @@ func (p *selectorParser) term(key token) (term, error) {
 func (p *selectorParser) list(t *term) error {
 	open := p.next(false)
 	if open.kind != tokenOpen {
-		return p.refuse(open, "`in` wants a list in brackets, as in `rack in (r1, r2)`")
+		return p.refuse(open, "`in` takes a list in brackets, as in `rack in (r1, r2)`")
 	}
 	want := map[string]string{"(": ")", "[": "]"}[open.text]
 	separated := true
@@ -189,7 +189,7 @@ func (p *selectorParser) list(t *term) error {
 		v := p.next(true)
 		switch {
 		case v.kind == tokenEnd:
-			return p.refuse(open, "the list has no end: %s is missing", want)
+			return p.refuse(open, "the list is not closed: %s is missing", want)
 		case v.kind == tokenClose && v.text != want:
 			return p.refuse(v, "the list begins with %s and must end with %s", open.text, want)
 		case v.kind == tokenClose && len(t.values) == 0:
@@ -200,7 +200,7 @@ func (p *selectorParser) list(t *term) error {
 			separated = true
 			continue
 		case !separated:
-			return p.refuse(v, "values have commas between them; one with spaces goes in quotes")
+			return p.refuse(v, "separate values with commas; quote a value that contains spaces")
 		}
 		if err := p.add(t, v); err != nil {
 			return err
@@ -217,15 +217,15 @@ func (p *selectorParser) add(t *term, v token) error {
 	case v.kind == tokenUnclosed:
 		return p.refuse(v, "the quote is not closed")
 	case v.kind == tokenOpen:
-		return p.refuse(v, "a value with a bracket goes in quotes")
+		return p.refuse(v, "a value that contains a bracket must be quoted")
 	case v.kind == tokenWord && strings.ContainsAny(v.text[len(v.text)-1:], `'"`):
-		return p.refuse(v, "a quote ends here that has not begun")
+		return p.refuse(v, "closing quote without an opening quote")
 	case v.text == "":
 		return p.refuse(v, "the value is empty")
 	case v.kind == tokenQuoted && joinsTerms(v.text):
-		return p.refuse(v, "`and` joins terms and cannot stand within quotes: close the quote before it")
+		return p.refuse(v, "`and` joins terms and cannot appear inside quotes: close the quote before it")
 	case v.kind == tokenQuoted && p.at < len(p.text) && !unicode.IsSpace(next) && !strings.ContainsRune(",()[]&", next):
-		return p.refuse(v, "something follows the quote at once")
+		return p.refuse(v, "unexpected text directly after the closing quote")
 	}
 	t.values = append(t.values, v.text)
 	return nil

@@ -44,32 +44,32 @@ func TestSelectorReadsQuotedValues(t *testing.T) {
 
 func TestSelectorSaysWhereItIsWrong(t *testing.T) {
 	for text, want := range map[string]string{
-		"role":                            "ends too early",
+		"role":                            "unexpected end",
 		"role = web":                      "character 6",
-		"role == ":                        "ends too early",
-		"role == web and":                 "ends too early",
+		"role == ":                        "unexpected end",
+		"role == web and":                 "unexpected end",
 		"role == web api":                 "character 13, `api`",
 		"role == web or role == api":      "character 13, `or role",
 		"role === web":                    "character 8",
 		"role == web == api":              "character 13",
 		"role in [web)":                   "begins with [ and must end with ]",
 		"role in (web]":                   "begins with ( and must end with )",
-		"role in (web":                    "character 9, `(web`: the list has no end",
-		"role in (web api)":               "character 14, `api)`: values have commas",
+		"role in (web":                    "character 9, `(web`: the list is not closed",
+		"role in (web api)":               "character 14, `api)`: separate values with commas",
 		"role in ()":                      "the list is empty",
 		"role in (,)":                     "the list is empty",
-		"role in web":                     "character 9, `web`: `in` wants a list",
+		"role in web":                     "character 9, `web`: `in` takes a list",
 		"role in (web))":                  "character 14",
 		"role not web":                    "character 10",
 		"role == 'web":                    "the quote is not closed",
 		"role in ('web)":                  "the quote is not closed",
-		"role in (web')":                  "a quote ends here",
+		"role in (web')":                  "closing quote without an opening quote",
 		"role == ''":                      "the value is empty",
-		"role == 'web and zone == b'":     "cannot stand within quotes",
+		"role == 'web and zone == b'":     "cannot appear inside quotes",
 		`role == web "and" zone == b`:     "character 13",
 		"'role == web'":                   "character 1",
 		"'role' == web":                   "character 1",
-		"role == 'web''api'":              "follows the quote",
+		"role == 'web''api'":              "after the closing quote",
 		"role == web and and zone == b":   "character 21",
 		"zone == ä":                       "character 9, `ä`",
 		"city == 'ä' x":                   "character 13, `x`",
@@ -77,11 +77,11 @@ func TestSelectorSaysWhereItIsWrong(t *testing.T) {
 		strings.Repeat("x", 1001):         "longer than 1000 bytes",
 		"role == web, zone == b":          "character 12",
 		"role in (web) not in (api)":      "character 15",
-		"role in ((web))":                 "a value with a bracket goes in quotes",
+		"role in ((web))":                 "a value that contains a bracket must be quoted",
 		"role not  in\t(web, 'api) and x": "the quote is not closed",
 	} {
 		_, err := starling.ParseSelector(text)
-		if !starling.IsInvalid(err) || !strings.Contains(strings.ReplaceAll(err.Error(), " on, ", ", "), want) {
+		if !starling.IsInvalid(err) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.60s: error %v, want %q", text, err, want)
 		}
 	}

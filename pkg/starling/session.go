@@ -66,11 +66,11 @@ type SessionChoice struct {
 func (c SessionChoice) Check() error {
 	switch {
 	case (c.ID == "") == (c.Person == ""):
-		return WithHint("id", "name a session's ID or a person", "want exactly one of id and person")
+		return WithHint("id", "specify a session ID or a person", "want exactly one of id and person")
 	case len(c.Person) > MaxPersonNameBytes:
-		return WithHint("person", "write the name as the history shows it", "is longer than %d bytes", MaxPersonNameBytes)
+		return WithHint("person", "use the name as shown in the history", "is longer than %d bytes", MaxPersonNameBytes)
 	case c.ID != "" && (!strings.HasPrefix(c.ID, SessionIDPrefix) || len(c.ID) > 64):
-		return WithHint("id", "a session's ID begins with "+SessionIDPrefix, "%.70q is no session", c.ID)
+		return WithHint("id", "a session ID begins with "+SessionIDPrefix, "%.70q is not a session ID", c.ID)
 	}
 	return nil
 }

@@ -115,27 +115,27 @@ func (n *NewSink) Check() error {
 	case err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http":
 		return Invalidf("url", "is not a URL with a scheme and a host")
 	case u.User != nil:
-		return WithHint("url", "give the secret as secret", "has a user or password in it")
+		return WithHint("url", "pass the credential in the secret field", "must not contain a user name or password")
 	case len(n.URL) > MaxSinkURLBytes:
-		return Invalidf("url", "%d bytes, more than %d", len(n.URL), MaxSinkURLBytes)
+		return Invalidf("url", "%d bytes exceed the limit of %d", len(n.URL), MaxSinkURLBytes)
 	case strings.ContainsAny(u.Host, "{}") || strings.Contains(strings.SplitN(n.URL, "/", 4)[2], "{"):
-		return Invalidf("url", "its host must not depend on a deployment")
+		return Invalidf("url", "the host must not contain placeholders")
 	case len(n.Template) > MaxSinkBodyBytes:
-		return Invalidf("template", "%d bytes, more than %d", len(n.Template), MaxSinkBodyBytes)
+		return Invalidf("template", "%d bytes exceed the limit of %d", len(n.Template), MaxSinkBodyBytes)
 	case n.Template != "" && (n.Kind == SinkWebhook || n.Kind == SinkSlack):
-		return Invalidf("template", "a %s has a form of its own", n.Kind)
+		return Invalidf("template", "a %s sink has a fixed format", n.Kind)
 	case n.Secret != "" && n.Kind == SinkSlack:
-		return WithHint("secret", "leave it out: Slack's secret is in the URL", "a slack sink signs nothing")
+		return WithHint("secret", "leave it out: Slack's secret is in the URL", "a slack sink does not sign requests")
 	case n.Secret == "" && (n.Kind == SinkGitHub || n.Kind == SinkGitLab):
-		return WithHint("secret", "make a token there that may write commit statuses", "is missing: commit statuses need a token")
+		return WithHint("secret", "create a token with permission to write commit statuses", "is missing: commit statuses need a token")
 	case n.Secret != "" && (len(n.Secret) < 8 || len(n.Secret) > MaxHookSecretBytes || strings.ContainsAny(n.Secret, "\r\n")):
 		return Invalidf("secret", "must be one line of 8 to %d bytes", MaxHookSecretBytes)
 	case len(n.Notices) > len(Notices()):
-		return Invalidf("notices", "%d of them, more than there are", len(n.Notices))
+		return Invalidf("notices", "%d entries exceed the number of notice types", len(n.Notices))
 	}
 	for _, name := range n.Notices {
 		if !slices.Contains(Notices(), Notice(name)) {
-			return Invalidf("notices", "%.40q is no notice", name)
+			return Invalidf("notices", "%.40q is not a notice type", name)
 		}
 	}
 	return checkApps(n.Apps)

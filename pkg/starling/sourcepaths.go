@@ -27,7 +27,7 @@ func (s *SourceSpec) Pathspecs() []string {
 
 func (s *SourceSpec) validatePaths() error {
 	if len(s.PathList()) > maxSourcePaths {
-		return Invalidf("source.paths", "%d paths, more than %d", len(s.PathList()), maxSourcePaths)
+		return Invalidf("source.paths", "%d paths exceed the limit of %d", len(s.PathList()), maxSourcePaths)
 	}
 	for _, p := range s.PathList() {
 		if CheckPath(strings.TrimSuffix(strings.TrimPrefix(p, "!"), "/")) != nil {

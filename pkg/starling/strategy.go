@@ -98,11 +98,11 @@ func (s *Strategy) validate() error {
 		d     Duration
 	}{{"min_healthy_time", s.MinHealthyTime}, {"progress_deadline", s.ProgressDeadline}} {
 		if x.d < 0 || x.d > Duration(MaxDeadline) {
-			return Invalidf("deploy.strategy."+x.field, "%s is not within 0s and %s", x.d, MaxDeadline)
+			return Invalidf("deploy.strategy."+x.field, "%s is not between 0s and %s", x.d, MaxDeadline)
 		}
 	}
 	if s.ApprovalPlan && !s.Approval {
-		return Invalidf("deploy.strategy.approval_plan", "says how to approve: set approval, too")
+		return Invalidf("deploy.strategy.approval_plan", "requires approval: set approval = true")
 	}
 	if err := s.checkApprovers(); err != nil {
 		return err
@@ -125,16 +125,16 @@ func (s *Strategy) checkRegions() error {
 				return err
 			}
 			if seen[r] {
-				return Invalidf(field, "%s is named twice", r)
+				return Invalidf(field, "%s is listed twice", r)
 			}
 			seen[r] = true
 		}
 	}
 	if n := len(seen); n > MaxStrategyRegions {
-		return Invalidf("deploy.strategy.regions", "%d regions, more than %d", n, MaxStrategyRegions)
+		return Invalidf("deploy.strategy.regions", "%d regions exceed the limit of %d", n, MaxStrategyRegions)
 	}
 	if n := (len(s.Regions) + 1) * len(s.Waves); len(s.Regions) > 0 && n > MaxSteps {
-		return Invalidf("deploy.strategy.regions", "%d groups, with the unnamed regions', of %d waves are more than %d steps", len(s.Regions)+1, len(s.Waves), MaxSteps)
+		return Invalidf("deploy.strategy.regions", "%d groups (including one for unlisted regions) of %d waves exceed the limit of %d steps", len(s.Regions)+1, len(s.Waves), MaxSteps)
 	}
 	return nil
 }
@@ -148,7 +148,7 @@ func (s *Strategy) Cutoffs() ([]Cutoff, error) {
 	for _, w := range s.Waves {
 		if n, ok := waveCount(w); ok {
 			if n <= count || share == CutoffAll {
-				return nil, Invalidf("deploy.strategy.waves", "%q does not rise", w)
+				return nil, Invalidf("deploy.strategy.waves", "%q must be larger than the previous wave", w)
 			}
 			count, out = n, append(out, share)
 			continue
@@ -159,12 +159,12 @@ func (s *Strategy) Cutoffs() ([]Cutoff, error) {
 		}
 		c := Cutoff(f * float64(CutoffAll))
 		if c <= share {
-			return nil, Invalidf("deploy.strategy.waves", "%q does not rise", w)
+			return nil, Invalidf("deploy.strategy.waves", "%q must be larger than the previous wave", w)
 		}
 		share, out = c, append(out, c)
 	}
 	if len(out) == 0 || len(out) > MaxWaves || out[len(out)-1] != CutoffAll {
-		return nil, Invalidf("deploy.strategy.waves", "want 1 to %d waves, the last 100%%", MaxWaves)
+		return nil, Invalidf("deploy.strategy.waves", "want 1 to %d waves, ending with 100%%", MaxWaves)
 	}
 	return out, nil
 }
@@ -327,7 +327,7 @@ func ParsePercent(s string) (float64, error) {
 // checkTrial wants room for a machine to become healthy at all.
 func (d *DeploySpec) checkTrial() error {
 	if h := d.Health; h != nil && d.Strategy.MinHealthyTime >= h.Deadline && h.Deadline > 0 && d.Strategy.MinHealthyTime > 0 {
-		return Invalidf("deploy.strategy.min_healthy_time", "%s is not under deploy.health.deadline, %s, within which a machine must become healthy: raise that",
+		return Invalidf("deploy.strategy.min_healthy_time", "%s must be less than deploy.health.deadline (%s), the time a machine has to become healthy: raise the deadline",
 			d.Strategy.MinHealthyTime, h.Deadline)
 	}
 	return nil

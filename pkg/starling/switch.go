@@ -119,7 +119,7 @@ func (d *DeploySpec) overlapObstacle(method SwitchMethod) string {
 	case h != nil && !d.ChecksOwnPort():
 		return "the health check cannot be directed at the new release while the previous one runs"
 	case d.namesCurrent():
-		return `the app file uses the link "current", which leads to the previous release until the new one is healthy`
+		return `the app file uses the link "current", which points to the previous release until the new one is healthy`
 	}
 	return ""
 }

@@ -71,7 +71,7 @@ func (d *DeploySpec) validateSurroundings() error {
 		return err
 	}
 	if len(d.EnvFor) > MaxEnvFor {
-		return Invalidf("deploy.env_for", "%d blocks: %d at most", len(d.EnvFor), MaxEnvFor)
+		return Invalidf("deploy.env_for", "%d blocks exceed the limit of %d", len(d.EnvFor), MaxEnvFor)
 	}
 	for i, e := range d.EnvFor {
 		field := fmt.Sprintf("deploy.env_for.%d", i)
@@ -83,28 +83,28 @@ func (d *DeploySpec) validateSurroundings() error {
 		}
 	}
 	if len(d.Ports) > MaxPorts {
-		return Invalidf("deploy.ports", "%d ports: %d at most", len(d.Ports), MaxPorts)
+		return Invalidf("deploy.ports", "%d ports exceed the limit of %d", len(d.Ports), MaxPorts)
 	}
 	taken := map[int]string{}
 	for _, name := range slices.Sorted(maps.Keys(d.Ports)) {
 		port := d.Ports[name]
 		switch {
 		case !portNameRE.MatchString(name):
-			return Invalidf("deploy.ports", "%.40q: a port's name has lower-case letters, digits and _, a letter first", name)
+			return Invalidf("deploy.ports", "%.40q: a port name must consist of lower-case letters, digits and _, starting with a letter", name)
 		case port < 0 || port > 65535:
-			return Invalidf("deploy.ports."+name, "%d is not within 0 and 65535", port)
+			return Invalidf("deploy.ports."+name, "%d is not between 0 and 65535", port)
 		case port > 0 && taken[port] != "":
-			return Invalidf("deploy.ports."+name, "%d is the port of %s already", port, taken[port])
+			return Invalidf("deploy.ports."+name, "port %d is already used by %s", port, taken[port])
 		}
 		taken[port] = name
 	}
 	switch {
 	case d.Port < 0 || d.Port > 65535:
-		return Invalidf("deploy.port", "%d is not within 0 and 65535", d.Port)
+		return Invalidf("deploy.port", "%d is not between 0 and 65535", d.Port)
 	case d.Port > 0 && taken[d.Port] != "":
-		return Invalidf("deploy.port", "%d is the port of %s already", d.Port, taken[d.Port])
+		return Invalidf("deploy.port", "port %d is already used by %s", d.Port, taken[d.Port])
 	case d.Drain < 0 || d.Drain > Duration(MaxDrain):
-		return Invalidf("deploy.drain", "%s is not within 0 and %s", d.Drain, MaxDrain)
+		return Invalidf("deploy.drain", "%s is not between 0 and %s", d.Drain, MaxDrain)
 	}
 	return nil
 }
@@ -115,15 +115,15 @@ func validateEnv(field string, env map[string]string) error {
 		size += len(name) + len(env[name])
 		switch {
 		case !envNameRE.MatchString(name):
-			return Invalidf(field, "%.80q: a variable's name has letters, digits and _, no digit first", name)
+			return Invalidf(field, "%.80q: a variable name must consist of letters, digits and _, and must not start with a digit", name)
 		case strings.HasPrefix(name, ownPrefix):
-			return Invalidf(field+"."+name, "names that begin with %s are Starling's own", ownPrefix)
+			return Invalidf(field+"."+name, "names that begin with %s are reserved", ownPrefix)
 		case strings.ContainsRune(env[name], 0):
-			return Invalidf(field+"."+name, "holds a zero byte, which no environment can")
+			return Invalidf(field+"."+name, "must not contain a NUL byte")
 		}
 	}
 	if size > MaxEnvBytes {
-		return Invalidf(field, "%d bytes: %d at most", size, MaxEnvBytes)
+		return Invalidf(field, "%d bytes exceed the limit of %d", size, MaxEnvBytes)
 	}
 	return nil
 }
@@ -175,7 +175,7 @@ func (v *resolver) value(name string, within []string) (string, bool, error) {
 		return s, ok, nil
 	}
 	if slices.Contains(within, name) {
-		return "", false, Invalidf("deploy.env."+name, "stands for itself, by way of %s", strings.Join(within, ", "))
+		return "", false, Invalidf("deploy.env."+name, "refers to itself through %s", strings.Join(within, ", "))
 	}
 	var failed error
 	out, missing := Expand(text, func(other string) (string, bool) {
@@ -190,7 +190,7 @@ func (v *resolver) value(name string, within []string) (string, bool, error) {
 	}
 	v.done[name], v.resolved[name] = out, true
 	if failed == nil && missing != "" {
-		failed = Invalidf("deploy.env."+name, "$%s is not set; $$ is a dollar", missing)
+		failed = Invalidf("deploy.env."+name, "$%s is not set; use $$ for a literal dollar sign", missing)
 	}
 	return out, true, failed
 }

@@ -23,7 +23,7 @@ func TestVariables(t *testing.T) {
 		"by region":                {spec: DeploySpec{Env: map[string]string{"A": "1"}, EnvFor: []EnvFor{{"region == eu-west", map[string]string{"A": "2"}}, {"region == us", map[string]string{"A": "3"}}}}, want: map[string]string{"A": "2"}},
 		"the last block wins":      {spec: DeploySpec{EnvFor: []EnvFor{{"region == eu-west", map[string]string{"A": "2"}}, {"tier == big", map[string]string{"A": "3"}}}}, want: map[string]string{"A": "3"}},
 		"not set":                  {spec: DeploySpec{Env: map[string]string{"A": "$PROT"}}, error: "$PROT is not set"},
-		"in a circle":              {spec: DeploySpec{Env: map[string]string{"A": "$B", "B": "$A"}}, error: "stands for itself"},
+		"in a circle":              {spec: DeploySpec{Env: map[string]string{"A": "$B", "B": "$A"}}, error: "refers to itself"},
 		"a value is expanded once": {spec: DeploySpec{Env: map[string]string{"A": "$$PORT", "B": "$A"}}, want: map[string]string{"A": "$PORT", "B": "$PORT"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -48,15 +48,15 @@ func TestVariables(t *testing.T) {
 
 func TestSurroundingsAreChecked(t *testing.T) {
 	for want, change := range map[string]func(*DeploySpec){
-		"no digit first":                    func(d *DeploySpec) { d.Env = map[string]string{"1A": "x"} },
-		"Starling's own":                    func(d *DeploySpec) { d.Env = map[string]string{"STARLING_APP": "x"} },
-		"zero byte":                         func(d *DeploySpec) { d.Env = map[string]string{"A": "x\x00"} },
-		"131074 bytes":                      func(d *DeploySpec) { d.Env = map[string]string{"AB": strings.Repeat("x", MaxEnvBytes)} },
-		"deploy.env_for.0.targets":          func(d *DeploySpec) { d.EnvFor = []EnvFor{{Targets: "region = eu"}} },
-		"deploy.port: -1 is not within":     func(d *DeploySpec) { d.Port = -1 },
-		"8080 is the port of admin already": func(d *DeploySpec) { d.Port, d.Ports = 8080, map[string]int{"admin": 8080} },
-		"lower-case letters, digits and _":  func(d *DeploySpec) { d.Ports = map[string]int{"Admin": 1} },
-		"deploy.drain: 11m0s is not within": func(d *DeploySpec) { d.Drain = Duration(MaxDrain * 11 / 10) },
+		"must not start with a digit":        func(d *DeploySpec) { d.Env = map[string]string{"1A": "x"} },
+		"are reserved":                       func(d *DeploySpec) { d.Env = map[string]string{"STARLING_APP": "x"} },
+		"NUL byte":                           func(d *DeploySpec) { d.Env = map[string]string{"A": "x\x00"} },
+		"131074 bytes":                       func(d *DeploySpec) { d.Env = map[string]string{"AB": strings.Repeat("x", MaxEnvBytes)} },
+		"deploy.env_for.0.targets":           func(d *DeploySpec) { d.EnvFor = []EnvFor{{Targets: "region = eu"}} },
+		"deploy.port: -1 is not between":     func(d *DeploySpec) { d.Port = -1 },
+		"port 8080 is already used by admin": func(d *DeploySpec) { d.Port, d.Ports = 8080, map[string]int{"admin": 8080} },
+		"lower-case letters, digits and _":   func(d *DeploySpec) { d.Ports = map[string]int{"Admin": 1} },
+		"deploy.drain: 11m0s is not between": func(d *DeploySpec) { d.Drain = Duration(MaxDrain * 11 / 10) },
 	} {
 		a := App{Name: "web", Deploy: DeploySpec{Run: []string{"./web"}}}
 		a.SetDefaults()

@@ -57,14 +57,14 @@ func (n *NewWebhook) Check() error {
 		return Invalidf("kind", "%.40q: use github, gitlab or generic", string(n.Kind))
 	}
 	if n.Secret != "" && (len(n.Secret) < MinHookSecretBytes || len(n.Secret) > MaxHookSecretBytes) {
-		return Invalidf("secret", "%d bytes are not within %d and %d", len(n.Secret), MinHookSecretBytes, MaxHookSecretBytes)
+		return Invalidf("secret", "length of %d bytes is not between %d and %d", len(n.Secret), MinHookSecretBytes, MaxHookSecretBytes)
 	}
 	return checkApps(n.Apps)
 }
 
 func checkApps(apps []string) error {
 	if len(apps) > MaxHookApps {
-		return Invalidf("apps", "%d apps, more than %d", len(apps), MaxHookApps)
+		return Invalidf("apps", "%d apps exceed the limit of %d", len(apps), MaxHookApps)
 	}
 	for _, app := range apps {
 		if err := CheckName("apps", app); err != nil {

@@ -42,7 +42,7 @@ func ParsePrivateKey(text []byte) (ed25519.PrivateKey, error) {
 			}
 		}
 	}
-	return nil, errors.New("not an Ed25519 private key in PEM")
+	return nil, errors.New("not a PEM-encoded Ed25519 private key")
 }
 
 // ParsePublicKeys reads one or more public keys.
@@ -51,12 +51,12 @@ func ParsePublicKeys(text []byte) (keys []ed25519.PublicKey, _ error) {
 		parsed, err := x509.ParsePKIXPublicKey(block.Bytes)
 		key, ok := parsed.(ed25519.PublicKey)
 		if err != nil || !ok {
-			return nil, fmt.Errorf("it holds a %.40s that is not an Ed25519 public key", block.Type)
+			return nil, fmt.Errorf("it contains a %.40s that is not an Ed25519 public key", block.Type)
 		}
 		keys = append(keys, key)
 	}
 	if len(keys) == 0 {
-		return nil, errors.New("it holds no public key in PEM")
+		return nil, errors.New("it contains no PEM-encoded public key")
 	}
 	return keys, nil
 }

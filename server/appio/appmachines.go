@@ -78,7 +78,7 @@ func (t *Term) AppMachines(v raftfsm.View, app, machine string) (rpc.AppMachines
 		return rpc.AppMachines{}, nil
 	}
 	if !t.state.Cells.Known(t.now()) {
-		return rpc.AppMachines{}, fmt.Errorf("the leader of region %s has not heard of all its machines yet: %w", t.state.Conf.Region, starling.ErrUnavailable)
+		return rpc.AppMachines{}, fmt.Errorf("the leader of region %s has not heard from all its machines yet: %w", t.state.Conf.Region, starling.ErrUnavailable)
 	}
 	return t.spots.of(g, t.now(), func() (rpc.AppMachines, error) {
 		sel, err := starling.StoredSelector(g.Deploy.Targets)
@@ -130,20 +130,20 @@ func (s *Service) machinesOf(ctx context.Context, app, region, machine string) (
 	}
 	switch {
 	case machine != "" && len(found) > 1:
-		return nil, 0, nil, starling.WithHint("region", "name the region", "there is a machine %s in %s and in %s", machine, found[0].region, found[1].region)
+		return nil, 0, nil, starling.WithHint("region", "name the region", "machine %s exists in both %s and %s", machine, found[0].region, found[1].region)
 	case len(found) > 0:
 		return found, total, silent, nil
 	case len(dead) > 0:
-		return nil, 0, nil, starling.Advise(fmt.Errorf("machine %s is not alive: %w", strings.Join(dead, ", "), starling.ErrUnavailable), "starling node status %s shows since when; another machine may do", machine)
+		return nil, 0, nil, starling.Advise(fmt.Errorf("machine %s is not alive: %w", strings.Join(dead, ", "), starling.ErrUnavailable), "starling node status %s shows since when; or try another machine", machine)
 	case len(silent) > 0:
-		return nil, 0, nil, fmt.Errorf("no answer from region %s: %w: %w", strings.Join(silent, ", "), starling.ErrUnavailable, errors.Join(errs...))
+		return nil, 0, nil, fmt.Errorf("no response from region %s: %w: %w", strings.Join(silent, ", "), starling.ErrUnavailable, errors.Join(errs...))
 	case machine != "":
 		return nil, 0, nil, starling.Advise(fmt.Errorf("machine %.80q: %w", machine, starling.ErrNotFound), "starling node status lists the machines of a region")
 	}
 	if g, ok := v.Goal(app); !ok || g.Deleted {
-		return nil, 0, nil, starling.Advise(fmt.Errorf("app %s runs nowhere: it was never deployed: %w", app, starling.ErrConflict), "deploy it first: starling deploy %s", app)
+		return nil, 0, nil, starling.Advise(fmt.Errorf("app %s is not running anywhere: it was never deployed: %w", app, starling.ErrConflict), "deploy it first: starling deploy %s", app)
 	}
-	return nil, 0, nil, starling.Advise(fmt.Errorf("app %s runs nowhere: no machine that is alive is its target: %w", app, starling.ErrConflict), "starling app show %s tells its targets, starling node status the machines", app)
+	return nil, 0, nil, starling.Advise(fmt.Errorf("app %s is not running anywhere: no live machine matches its targets: %w", app, starling.ErrConflict), "starling app show %s shows its targets, and starling node status lists the machines", app)
 }
 
 func (s *Service) appMachinesIn(ctx context.Context, region, app, machine string) (rpc.AppMachines, error) {
@@ -162,7 +162,7 @@ func (s *Service) askMachine(ctx context.Context, at spot, pattern string, q url
 	case err == nil:
 		return lines, nil
 	case errors.Is(err, starling.ErrOldProgram):
-		return nil, starling.Advise(fmt.Errorf("machine %s: %w: %w", at, starling.ErrConflict, starling.ErrOldProgram), "upgrade the machine's agent, the servers of its region first")
+		return nil, starling.Advise(fmt.Errorf("machine %s: %w: %w", at, starling.ErrConflict, starling.ErrOldProgram), "upgrade the machine's agent, after upgrading the servers in its region")
 	}
 	return nil, fmt.Errorf("machine %s: %w", at, err)
 }
@@ -185,7 +185,7 @@ func (s *Service) appClient(addr string) *rpc.Client {
 // askHere asks a machine of this region.
 func (s *Service) askHere(ctx context.Context, machine, pattern string, q url.Values, body io.Reader) (*rpc.Lines, error) {
 	if s.cfg.ToApps == nil {
-		return nil, fmt.Errorf("server %s cannot ask machines: %w", s.cfg.Name, starling.ErrUnavailable)
+		return nil, fmt.Errorf("server %s cannot query machines: %w", s.cfg.Name, starling.ErrUnavailable)
 	}
 	node, err := s.cfg.Machine(ctx, machine)
 	if err != nil {
@@ -215,7 +215,7 @@ func (s *Service) Handler() http.Handler {
 func (s *Service) passToMachine(w http.ResponseWriter, r *http.Request, pattern string) error {
 	id, ok := starling.IdentityFrom(r.Context())
 	if !ok || !id.Has(starling.RoleServer) {
-		return fmt.Errorf("%s is no server: %w", id, starling.ErrForbidden)
+		return fmt.Errorf("%s is not a server: %w", id, starling.ErrForbidden)
 	}
 	machine := r.URL.Query().Get("machine")
 	if err := starling.CheckName("machine", machine); err != nil {

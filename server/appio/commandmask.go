@@ -34,7 +34,7 @@ func (s *Service) MaskedCommand(ctx context.Context, app string, command []strin
 	}
 	secrets, err := s.maskOf(ctx, app, sets)
 	if err != nil {
-		return maskCommand(secrets, command[:1]) + fmt.Sprintf(" [%d arguments withheld: cannot open the app's secrets to mask them]", len(command)-1)
+		return maskCommand(secrets, command[:1]) + fmt.Sprintf(" [%d arguments withheld: cannot unseal the app's secrets to mask them]", len(command)-1)
 	}
 	return maskCommand(secrets, command)
 }

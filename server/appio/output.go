@@ -44,10 +44,10 @@ func (s *Service) AppOutput(ctx context.Context, q starling.OutputQuery) (read f
 		return nil, noOutput(&q, opened)
 	}
 	if total > len(opened) {
-		f.note("the app runs on %d machines; this is what the first %d print: name one of the others, or a region", total, len(opened))
+		f.note("the app runs on %d machines; showing output from the first %d: specify a machine or a region to see the others", total, len(opened))
 	}
 	if len(silent) > 0 {
-		f.note("no answer from region %s: its machines are missing", strings.Join(silent, ", "))
+		f.note("no response from region %s: its machines are not shown", strings.Join(silent, ", "))
 	}
 	stream := f.once
 	if q.Follow {
@@ -69,9 +69,9 @@ func noOutput(q *starling.OutputQuery, all []*outputSource) error {
 		}
 	}
 	if q.Machine != "" {
-		return starling.Advise(all[0].err, "starling app endpoints %s and starling status tell where it runs", q.App)
+		return starling.Advise(all[0].err, "starling app endpoints %s and starling status show where it runs", q.App)
 	}
-	return starling.Advise(fmt.Errorf("app %s has not run on any machine yet: %w", q.App, starling.ErrConflict), "starling status tells how far its deployment is")
+	return starling.Advise(fmt.Errorf("app %s has not run on any machine yet: %w", q.App, starling.ErrConflict), "starling status shows the progress of its deployment")
 }
 
 // outputs are what the machines of an app print, for one reader.
@@ -176,7 +176,7 @@ func (f *outputs) once(ctx context.Context, all []*outputSource, tell func(starl
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if err := tell(starling.Output{Region: o.at.region, Machine: o.at.machine, Note: "nothing more is to be had: " + err.Error()}); err != nil {
+		if err := tell(starling.Output{Region: o.at.region, Machine: o.at.machine, Note: "no more output available: " + err.Error()}); err != nil {
 			return err
 		}
 	}
@@ -247,7 +247,7 @@ func (f *outputs) follow(ctx context.Context, opened []*outputSource, tell func(
 }
 
 // errNotAsked is of a machine that has just come.
-var errNotAsked = fmt.Errorf("it was not asked yet: %w", starling.ErrNotFound)
+var errNotAsked = fmt.Errorf("it has not been queried yet: %w", starling.ErrNotFound)
 
 // lookAgain tells which machines the app is to run on, now and then.
 func (f *outputs) lookAgain(ctx context.Context, looked chan<- []spot) {
@@ -283,7 +283,7 @@ func (f *outputs) followOne(ctx context.Context, o *outputSource) {
 		}
 		if !silent && !errors.Is(o.err, starling.ErrNotFound) && !errors.Is(o.err, io.EOF) {
 			silent = true
-			f.send(ctx, starling.Output{Region: o.at.region, Machine: o.at.machine, Note: "nothing is to be had for now: " + o.err.Error()})
+			f.send(ctx, starling.Output{Region: o.at.region, Machine: o.at.machine, Note: "output is temporarily unavailable: " + o.err.Error()})
 		}
 		if pause.Wait(ctx) != nil {
 			return

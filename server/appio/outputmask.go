@@ -50,7 +50,7 @@ func (s *Service) maskOf(ctx context.Context, app string, sets []map[string]uint
 			}
 			all = slices.AppendSeq(all, maps.Values(r.values))
 		case <-timeout.C:
-			return starling.MaskSecrets(all...), outputWithheld(fmt.Errorf("they could not be opened within %s", outputMaskWait))
+			return starling.MaskSecrets(all...), outputWithheld(fmt.Errorf("they could not be unsealed within %s", outputMaskWait))
 		case <-ctx.Done():
 			return starling.MaskSecrets(all...), ctx.Err()
 		}
@@ -59,7 +59,7 @@ func (s *Service) maskOf(ctx context.Context, app string, sets []map[string]uint
 }
 
 func outputWithheld(cause error) error {
-	return fmt.Errorf("the output is withheld; read output.log on the machine. An older agent wrote it unmasked, and this server cannot open the app's secrets: %w", cause)
+	return fmt.Errorf("the output is withheld; read output.log on the machine. An older agent wrote it unmasked, and this server cannot unseal the app's secrets: %w", cause)
 }
 
 // deployedSecrets returns the distinct sets of still stored secret versions in an app's releases

@@ -32,7 +32,7 @@ func (s *Service) RunBeside(ctx context.Context, actor, app string, ask starling
 	}
 	_, err = s.cfg.Propose(ctx, actor, raftfsm.TypeAppRan, raftfsm.AppRan{App: app, Program: ask.Program(), Region: at.region, Machine: at.machine})
 	if errors.Is(err, raftnode.ErrServerTooOld) {
-		return nil, starling.Advise(fmt.Errorf("commands can run beside apps once every server is upgraded: %w", err), "upgrade every server first")
+		return nil, starling.Advise(fmt.Errorf("commands can run alongside apps once every server is upgraded: %w", err), "upgrade every server first")
 	}
 	if err != nil {
 		return nil, err
@@ -57,7 +57,7 @@ func (s *Service) RunBeside(ctx context.Context, actor, app string, ask starling
 				if errors.Is(err, io.EOF) {
 					err = io.ErrUnexpectedEOF
 				}
-				return fmt.Errorf("the connection to machine %s broke: %w: %w", at, starling.ErrUnavailable, err)
+				return fmt.Errorf("lost the connection to machine %s: %w: %w", at, starling.ErrUnavailable, err)
 			}
 			if err := tell(e); err != nil || e.Ended != nil {
 				return err
@@ -77,9 +77,9 @@ func (s *Service) chooseMachine(ctx context.Context, app string, found []spot, n
 		case state.Deployment != "" && (state.Well || named):
 			return at, nil
 		case state.Deployment == "":
-			err = starling.Advise(fmt.Errorf("app %s does not run on machine %s: %w", app, at, starling.ErrConflict), "starling status tells what runs; starling app start %s runs a stopped app again", app)
+			err = starling.Advise(fmt.Errorf("app %s is not running on machine %s: %w", app, at, starling.ErrConflict), "starling status shows what is running; starling app start %s starts a stopped app", app)
 		default:
-			err = starling.Advise(fmt.Errorf("app %s is unhealthy on machine %s: %s: %w", app, at, state.Reason, starling.ErrConflict), "name a machine to run it there all the same")
+			err = starling.Advise(fmt.Errorf("app %s is unhealthy on machine %s: %s: %w", app, at, state.Reason, starling.ErrConflict), "specify a machine to run it there anyway")
 		}
 		if ctx.Err() != nil {
 			return spot{}, ctx.Err()

@@ -86,7 +86,7 @@ func (t *Term) endpoints(ctx context.Context, app string) (rpc.Endpoints, error)
 	if !a.lookedAt.IsZero() && begun.Sub(a.lookedAt) < a.rest {
 		return a.out, nil
 	}
-	unheard := fmt.Errorf("the leader of region %s has not heard of all its machines yet: %w", t.state.Conf.Region, starling.ErrUnavailable)
+	unheard := fmt.Errorf("the leader of region %s has not heard from all its machines yet: %w", t.state.Conf.Region, starling.ErrUnavailable)
 	if !t.state.Cells.Known(begun) {
 		return rpc.Endpoints{}, unheard
 	}

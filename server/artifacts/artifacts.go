@@ -21,7 +21,7 @@ func (s *Store) Artifacts() []*starling.Artifact { return s.cfg.FSM.View().Artif
 
 func (s *Store) MissingChunks(ctx context.Context, ds []starling.Digest) ([]starling.Digest, error) {
 	if len(ds) > starling.MaxChunks {
-		return nil, starling.Invalidf("digests", "%d, more than %d", len(ds), starling.MaxChunks)
+		return nil, starling.Invalidf("digests", "%d digests exceed the limit of %d", len(ds), starling.MaxChunks)
 	}
 	return inBatches(ctx, ds, s.cfg.Blobs.Missing)
 }
@@ -32,7 +32,7 @@ func inBatches(ctx context.Context, ds []starling.Digest, ask func(context.Conte
 	for batch := range slices.Chunk(ds, missingBatchDigests) {
 		m, err := ask(ctx, batch)
 		if err != nil {
-			return nil, fmt.Errorf("ask the caches: %w", err)
+			return nil, fmt.Errorf("query the caches: %w", err)
 		}
 		missing = append(missing, m...)
 	}
@@ -41,7 +41,7 @@ func inBatches(ctx context.Context, ds []starling.Digest, ask func(context.Conte
 
 func (s *Store) PutChunk(ctx context.Context, d starling.Digest, data []byte) error {
 	if len(data) == 0 || len(data) > starling.MaxChunkBytes {
-		return starling.Invalidf("chunk", "%d bytes are not within 1 and %d", len(data), starling.MaxChunkBytes)
+		return starling.Invalidf("chunk", "size of %d bytes is not between 1 and %d", len(data), starling.MaxChunkBytes)
 	}
 	if starling.DigestOf(data) != d {
 		return fmt.Errorf("chunk %s: the data does not match: %w", d, starling.ErrCorrupt)
@@ -71,7 +71,7 @@ func (s *Store) RegisterArtifact(ctx context.Context, actor, app string, manifes
 		return nil, err
 	}
 	if len(missing) > 0 {
-		return nil, starling.Invalidf("manifest.chunks", "the caches lack %d of %d chunks, %s among them: push them first",
+		return nil, starling.Invalidf("manifest.chunks", "the caches lack %d of %d chunks, including %s: push them first",
 			len(missing), len(m.Chunks), missing[0])
 	}
 	envelope, err := s.signPushed(ctx, digest, manifest)

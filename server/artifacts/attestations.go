@@ -31,7 +31,7 @@ func (s *Store) attestationsIn(envelope []byte, d starling.Digest) (out []*starl
 	for _, raw := range all {
 		a, err := s.cfg.VerifyAttestation(raw, d)
 		if err != nil {
-			s.cfg.Logger.Warn("ignoring a statement of provenance", "artifact", d, "err", err)
+			s.cfg.Logger.Warn("ignoring a provenance statement", "artifact", d, "err", err)
 			continue
 		}
 		out = append(out, a)
@@ -62,7 +62,7 @@ func (s *Store) AttestationOf(d *starling.Deployment, envelope []byte) (*starlin
 // Meets says why a statement is not enough for a new release of an app that demands provenance.
 func Meets(app *starling.App, a *starling.Attestation) error {
 	if a.Past {
-		return fmt.Errorf("%s signed it under a CA that is retired, or an authority that is revoked", a.Signer)
+		return fmt.Errorf("%s signed it under a retired CA or a revoked authority", a.Signer)
 	}
 	return app.Deploy.Provenance.Check(app.Name, a)
 }
@@ -85,7 +85,7 @@ func (s *Store) FindAttestation(ctx context.Context, v raftfsm.View, sub *raftfs
 	if err != nil && (sub.SHA == "" || !errors.Is(err, starling.ErrNotFound)) {
 		return err
 	}
-	why := errors.New("no worker has signed that it built it")
+	why := errors.New("no worker has signed provenance for it")
 	for _, a := range all {
 		if why = Meets(app, a); why == nil && (sub.SHA == "" || a.SHA == sub.SHA) {
 			sub.Attested, sub.Attestation = built.Digest, a.Envelope
@@ -95,7 +95,7 @@ func (s *Store) FindAttestation(ctx context.Context, v raftfsm.View, sub *raftfs
 	if sub.SHA != "" {
 		return nil
 	}
-	return starling.Advise(fmt.Errorf("%w: app %s demands provenance of artifact %s: %w", starling.ErrConflict, app.Name, built.Digest.Short(), why),
+	return starling.Advise(fmt.Errorf("%w: app %s requires provenance for artifact %s: %w", starling.ErrConflict, app.Name, built.Digest.Short(), why),
 		"deploy a commit, or change deploy.provenance in the app's file")
 }
 
@@ -110,7 +110,7 @@ func (s *Store) TakeAttestation(done *raftfsm.JobComplete, attestation string) e
 		err = Meets(&d.Spec, a)
 	}
 	if err != nil {
-		return starling.Invalidf("attestation", "app %s demands provenance: %v", d.App, err)
+		return starling.Invalidf("attestation", "app %s requires provenance: %v", d.App, err)
 	}
 	done.Attestation = attestation
 	return nil
@@ -126,7 +126,7 @@ func (s *Store) signPushed(ctx context.Context, d starling.Digest, manifest []by
 	defer cancel()
 	old, err := s.cfg.Blobs.Manifest(ctx, d)
 	if err != nil && !errors.Is(err, starling.ErrNotFound) { // a push is how a lost artifact comes back
-		s.cfg.Logger.Warn("cannot look for the provenance of earlier builds", "artifact", d, "err", err)
+		s.cfg.Logger.Warn("failed to look up the provenance of earlier builds", "artifact", d, "err", err)
 	}
 	return artifact.Inherit(envelope, old)
 }

@@ -29,7 +29,7 @@ func (s *Store) ReadBlob(ctx context.Context, q rpc.BlobRequest) ([]byte, error)
 		switch data, err := client.ReadBlob(ctx, q); {
 		case errors.Is(err, starling.ErrNotFound):
 		case err != nil: // still "not found" for callers that can do without it
-			failure = fmt.Errorf("%w; region %s may have it but did not answer: %v", failure, region, err)
+			failure = fmt.Errorf("%w; region %s may have it but did not respond: %v", failure, region, err)
 		case !q.Manifest && starling.DigestOf(data) != q.Digest:
 			return nil, fmt.Errorf("region %s sent different content: %w", region, starling.ErrCorrupt)
 		default:

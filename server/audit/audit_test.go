@@ -159,12 +159,12 @@ func TestChainComputedAnew(t *testing.T) {
 		return f.export()
 	}
 	entries, _, _ := strings.Cut(forged(r.creds), headPrefix)
-	r.finds("hashes computed anew", Verifier{}, entries+string(honest.Head))
+	r.finds("hashes were recomputed", Verifier{}, entries+string(honest.Head))
 	r.finds("no head signs", Verifier{Open: true}, entries)
-	r.finds("another cluster", Verifier{}, forged(newRegion(t).creds))
-	r.finds("no server", Verifier{}, forged(r.issue("r1", starling.RoleWorker)))
+	r.finds("different cluster", Verifier{}, forged(newRegion(t).creds))
+	r.finds("not a server", Verifier{}, forged(r.issue("r1", starling.RoleWorker)))
 	r.finds("has signed for region r1", Verifier{}, forged(r.issue("r2", starling.RoleServer)))
-	r.finds("signed anew", Verifier{}, forged(r.creds), kept.String())
+	r.finds("re-signed", Verifier{}, forged(r.creds), kept.String())
 	r.finds("two different entries 2", Verifier{}, r.export(), forged(r.creds))
 
 	v := Verifier{Trust: must(must(r.ca.Trust().Rotate(r.ca, r.now)).Retire())}
@@ -232,7 +232,7 @@ func TestFilesAfterACrash(t *testing.T) {
 	must(r.verify(Verifier{}, texts[2], end.String()))
 	must(r.verify(Verifier{Repeats: true}, texts[1]+texts[2], end.String()))
 	r.finds("a second time", Verifier{}, texts[1]+texts[2], end.String())
-	r.finds("nothing says", Verifier{}, texts[1])
+	r.finds("cannot confirm", Verifier{}, texts[1])
 	r.finds("from the end", Verifier{}, texts[1], end.String())
 	r.finds("from the beginning", Verifier{}, texts[2][len(texts[0]):], end.String())
 }

@@ -76,7 +76,7 @@ func mend(path string) (fileEnd, error) {
 		}
 		size -= len(line)
 	}
-	return fileEnd{}, fmt.Errorf("%s has no signed head: move it away", path)
+	return fileEnd{}, fmt.Errorf("%s has no signed head: move the file elsewhere", path)
 }
 
 // Append writes the batch that follows Last, durably.

@@ -36,19 +36,19 @@ func CheckStream(n starling.NewAuditStream) (to string, err error) {
 	switch n.Kind {
 	case KindFile:
 		if n.URL != "" {
-			return "", starling.WithHint("url", "leave it out: each server writes to audit/NAME in its data_dir", "a file has none")
+			return "", starling.WithHint("url", "omit it: each server writes to audit/NAME in its data_dir", "is not allowed for a file stream")
 		}
 		return "audit/" + n.Name, nil
 	case KindSyslog:
 		if !sound || u.Scheme != "tcp" && u.Scheme != "tls" || u.Port() == "" {
-			return "", starling.WithHint("url", "give tls://HOST:PORT or tcp://HOST:PORT; UDP would lose entries", "is no address of syslog")
+			return "", starling.WithHint("url", "use tls://HOST:PORT or tcp://HOST:PORT; UDP would lose entries", "is not a syslog address")
 		}
 	case KindWebhook:
 		if !sound || u.Scheme != "https" && u.Scheme != "http" {
-			return "", starling.WithHint("url", "give https://HOST/PATH, without user and password", "is no URL of a webhook")
+			return "", starling.WithHint("url", "use https://HOST/PATH, without a username or password", "is not a webhook URL")
 		}
 	default:
-		return "", starling.WithHint("kind", "use file, syslog or webhook", "%.40q is no kind of stream", n.Kind)
+		return "", starling.WithHint("kind", "use file, syslog or webhook", "%.40q is not a stream kind", n.Kind)
 	}
 	return u.Scheme + "://" + u.Host, nil
 }
@@ -94,7 +94,7 @@ func (s Syslog) Send(ctx context.Context, lines []byte, now time.Time) error {
 		return err
 	}
 	if _, err := io.Copy(io.Discard, conn); err != nil {
-		return fmt.Errorf("the receiver may not have read all: %w", errors.Join(ctx.Err(), err))
+		return fmt.Errorf("the receiver may not have read all entries: %w", errors.Join(ctx.Err(), err))
 	}
 	return nil
 }
@@ -108,7 +108,7 @@ func stillOpen(conn net.Conn) error {
 	}
 	_, err := conn.Read(make([]byte, 1))
 	if late, ok := errors.AsType[net.Error](err); !ok || !late.Timeout() {
-		return errors.Join(errors.New("the receiver hung up or answered, as syslog does not"), err)
+		return errors.Join(errors.New("the receiver closed the connection or sent a reply, which a syslog server does not do"), err)
 	}
 	return conn.SetReadDeadline(time.Time{})
 }

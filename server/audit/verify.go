@@ -70,7 +70,7 @@ func (v *Verifier) Read(name string, r io.Reader) error {
 		line, where := in.Bytes(), fmt.Sprintf("%s:%d", name, n)
 		switch {
 		case n == 1 && input.Marked(line):
-			err = errors.New("it was saved anew, as UTF-16 or with a byte-order mark: convert it to plain UTF-8")
+			err = errors.New("it was re-saved as UTF-16 or with a byte-order mark: convert it to plain UTF-8")
 		case ended:
 			err = errors.New("a line was inserted after the end of the export")
 		case bytes.HasPrefix(line, []byte(headPrefix)):
@@ -103,10 +103,10 @@ func (v *Verifier) entry(where string, line []byte, seen map[string]uint64) erro
 		Hash    starling.Digest      `json:"hash"`
 	}
 	if err := json.Unmarshal(line, &e); err != nil || e.Seq == 0 {
-		return errors.New("this is no audit entry: the line was changed or inserted")
+		return errors.New("not an audit entry: the line was changed or inserted")
 	}
 	if text, ok := bytes.CutSuffix(line, fmt.Appendf(nil, `,"hash":"%s"}`, e.Hash)); !ok || starling.DigestOf(text) != e.Hash {
-		return fmt.Errorf("entry %d was changed: it does not have the hash that it names", e.Seq)
+		return fmt.Errorf("entry %d was changed: it does not match its hash", e.Seq)
 	}
 	c := v.chains[e.Chain]
 	if c == nil {
@@ -122,11 +122,11 @@ func (v *Verifier) entry(where string, line []byte, seen map[string]uint64) erro
 	case e.Seq-1 > before:
 		return fmt.Errorf("entries %d to %d were dropped before this line", before+1, e.Seq-1)
 	case e.Seq < c.First:
-		return fmt.Errorf("entry %d comes after entry %d: it was moved, or the files are not named oldest first", e.Seq, c.First)
+		return fmt.Errorf("entry %d comes after entry %d: it was moved, or the files are not listed oldest first", e.Seq, c.First)
 	case e.Seq <= c.Last && !c.has(e.Seq, e.Hash):
 		return fmt.Errorf("there are two different entries %d: one was changed or inserted", e.Seq)
 	case e.Seq <= seen[e.Chain] && !v.Repeats:
-		return fmt.Errorf("entry %d was inserted a second time (--repeats allows that, for what syslog or a webhook has received)", e.Seq)
+		return fmt.Errorf("entry %d was inserted a second time (--repeats allows duplicates, for entries received by syslog or a webhook)", e.Seq)
 	case e.Seq > c.Last && e.Prev != c.Hash:
 		return fmt.Errorf("entry %d does not follow from %s: one of the two was changed", e.Seq, c.where)
 	case e.Seq > c.Last:
@@ -151,16 +151,16 @@ func (v *Verifier) head(where string, line []byte, sum starling.Digest) (ended b
 		return false, errors.New("this head was changed: it cannot be read")
 	}
 	if again, err := json.Marshal(l); err != nil || !bytes.Equal(again, line) {
-		return false, errors.New("this head was changed: no server writes it so")
+		return false, errors.New("this head was changed: it is not in the format that servers write")
 	}
 	id, current, err := v.Trust.VerifyPastText(headContext, l.Head, l.Signature, l.Certificates, h.At)
 	switch {
 	case err != nil:
-		return false, fmt.Errorf("this head was changed, or is of another cluster than the CA file: %w", err)
+		return false, fmt.Errorf("this head was changed, or belongs to a different cluster than the CA file: %w", err)
 	case !id.Has(starling.RoleServer):
-		return false, fmt.Errorf("this head is signed by %s, which is no server", id)
+		return false, fmt.Errorf("this head is signed by %s, which is not a server", id)
 	case !h.Sum.IsZero() && h.Sum != sum:
-		return false, errors.New("the export was another when this line ended it: lines were dropped or inserted")
+		return false, errors.New("the export does not match the checksum in this line: lines were dropped or inserted")
 	}
 	for _, m := range h.Chains {
 		switch c := v.chains[m.Chain]; {
@@ -171,7 +171,7 @@ func (v *Verifier) head(where string, line []byte, sum starling.Digest) (ended b
 		case c == nil || c.Last < m.Last:
 			return false, fmt.Errorf("entries up to %d were dropped before this line", m.Last)
 		case !c.has(m.Last, m.Hash):
-			return false, fmt.Errorf("%s has signed another entry %d: one after entry %d was changed, and the hashes computed anew", id, m.Last, c.signed)
+			return false, fmt.Errorf("%s signed a different entry %d: an entry after entry %d was changed, and the hashes were recomputed", id, m.Last, c.signed)
 		default:
 			if c.signed = max(c.signed, m.Last); current {
 				c.current = max(c.current, m.Last)
@@ -195,8 +195,8 @@ func (v *Verifier) Finish() ([]Span, error) {
 		case c.signed < c.Last:
 			return nil, broken(c.where, fmt.Errorf("no head signs entries %d to %d: they were inserted, or what followed was dropped", max(c.signed+1, c.First), c.Last))
 		case c.CompleteAt.IsZero() && !v.Open:
-			return nil, starling.Advise(fmt.Errorf("%s: nothing says that the trail ends with entry %d: what followed may have been dropped", c.where, c.Last),
-				"an export says so in its last line; to the files of a stream add one from starling audit head, or say --open")
+			return nil, starling.Advise(fmt.Errorf("%s: cannot confirm that the trail ends with entry %d: later entries may have been dropped", c.where, c.Last),
+				"an export confirms this in its last line; for a stream's files, add a file from starling audit head, or pass --open")
 		}
 		c.Retired = c.current < c.Last
 		spans = append(spans, c.Span)
@@ -219,7 +219,7 @@ func (m claim) judge(c *chain) error {
 	case m.Last > c.Last:
 		return fmt.Errorf("entries %d to %d of %s were dropped from the end", c.Last+1, m.Last, m.Chain)
 	case m.Last >= c.First-1 && !c.has(m.Last, m.Hash):
-		return fmt.Errorf("entry %d of %s was another when this line was written: the chain was changed and signed anew", m.Last, m.Chain)
+		return fmt.Errorf("entry %d of %s was different when this line was written: the chain was changed and re-signed", m.Last, m.Chain)
 	}
 	if m.end.After(c.CompleteAt) {
 		c.CompleteAt = m.end
@@ -242,7 +242,7 @@ func CheckBlock(trust *pki.Trust, b *raftfsm.AuditBlock) error {
 	}
 	spans, err := v.Finish()
 	if err == nil && (len(spans) != 1 || spans[0].AuditMark != b.AuditMark) {
-		return fmt.Errorf("a block of %.120q has other entries than it says: %w", b.Chain, starling.ErrCorrupt)
+		return fmt.Errorf("a block of %.120q does not contain the entries it declares: %w", b.Chain, starling.ErrCorrupt)
 	}
 	return err
 }

@@ -31,26 +31,26 @@ func (c *Deciding) answer(s *AnswerInput) []string {
 		if h := c.Dep.Hold; h != nil {
 			who = fmt.Sprintf(" by %s %s ago", h.By, c.ago(h.At))
 		}
-		say("It was paused%s: nothing begins until `starling resume %s`.", who, c.Dep.ID)
+		say("It was paused%s: nothing starts until you run `starling resume %s`.", who, c.Dep.ID)
 	}
 	switch c.Dep.Phase {
 	case starling.PhaseQueued:
 		out = append(out, c.whyQueued()...)
 	case starling.PhaseBuilding:
-		say("Attempt %d of %d is being built on worker %s for %s, of %s at most%s.", c.Dep.Attempt, starling.MaxBuildAttempts, c.Dep.Worker,
+		say("Build attempt %d of %d has been running on worker %s for %s (timeout %s)%s.", c.Dep.Attempt, starling.MaxBuildAttempts, c.Dep.Worker,
 			c.ago(c.Dep.PhaseAt), Brief(c.buildTimeout()), c.lastSign(s.heard))
 	case starling.PhaseReplicating:
 		out = append(out, c.whyReplicating(s)...)
 	case starling.PhaseAwaitingApproval:
 		how := "`starling approve " + c.Dep.ID + "`"
 		if missing := c.Dep.MissingApprovals(); missing != "" {
-			say("It waits for approvals for %s: %s. Each says %s.", c.ago(c.Dep.PhaseAt), missing, how)
+			say("It has been waiting for approvals for %s: %s. Each approver must run %s.", c.ago(c.Dep.PhaseAt), missing, how)
 			break
 		}
 		if c.Dep.Spec.Deploy.Strategy.ApprovalPlan {
 			how += " with the hash of the plan that was shown"
 		}
-		say("It waits for an approval for %s: somebody with a token of role approver or operator must say %s.", c.ago(c.Dep.PhaseAt), how)
+		say("It has been waiting for approval for %s: someone with an approver or operator token must run %s.", c.ago(c.Dep.PhaseAt), how)
 	default:
 		out = append(out, c.whyMachines(s)...)
 	}
@@ -58,7 +58,7 @@ func (c *Deciding) answer(s *AnswerInput) []string {
 		say("%s.", capital(h))
 	}
 	if f := c.frozen(); f != "" {
-		say("It is %s: `starling resume %s --ignore-freeze` lets it go on.", f, c.Dep.ID)
+		say("It is %s: run `starling resume %s --ignore-freeze` to continue.", f, c.Dep.ID)
 	}
 	return out
 }
@@ -69,9 +69,9 @@ func (c *Deciding) ago(at time.Time) string {
 
 func (c *Deciding) lastSign(at time.Time) string {
 	if at.IsZero() {
-		return "; this leader has not heard of the worker yet"
+		return "; this leader has not heard from the worker yet"
 	}
-	return fmt.Sprintf("; the worker was last heard %s ago", c.ago(at))
+	return fmt.Sprintf("; the worker last reported %s ago", c.ago(at))
 }
 
 func (c *Deciding) buildTimeout() time.Duration {
@@ -85,13 +85,13 @@ func (c *Deciding) buildTimeout() time.Duration {
 // are few.
 func (c *Deciding) whyQueued() []string {
 	if o, ok := c.View.UnderWay(c.Dep.App); ok {
-		return []string{fmt.Sprintf("It waits for deployment %s of the same app, which is %s for %s: an app's deployments go one at a time.", o.ID, strings.ReplaceAll(string(o.Phase), "_", " "), c.ago(o.PhaseAt))}
+		return []string{fmt.Sprintf("It is waiting for deployment %s of the same app, which has been %s for %s: an app's deployments run one at a time.", o.ID, strings.ReplaceAll(string(o.Phase), "_", " "), c.ago(o.PhaseAt))}
 	}
 	if o, ok := c.View.NextForApp(c.Dep.App); ok && o.ID != c.Dep.ID {
-		return []string{fmt.Sprintf("Deployment %s of the same app goes first: %s.", o.ID, before(o, c.Dep))}
+		return []string{fmt.Sprintf("Deployment %s of the same app runs first: %s.", o.ID, before(o, c.Dep))}
 	}
 	if !c.Dep.Artifact.IsZero() {
-		return []string{"It has its artifact and begins at once."}
+		return []string{"Its artifact is ready and it is about to start."}
 	}
 	waiting := c.View.Buildable()
 	turn, ahead := 0, []string{}
@@ -104,7 +104,7 @@ func (c *Deciding) whyQueued() []string {
 	}
 	var out []string
 	if c.Obs.Workers == 0 {
-		out = append(out, fmt.Sprintf("Nobody can build it: region %s has no live worker (an agent with the role worker, `--worker`).", c.Dep.Home))
+		out = append(out, fmt.Sprintf("It cannot be built: region %s has no live worker (an agent with the worker role, `--worker`).", c.Dep.Home))
 	} else if p := c.Dep.Spec.Deploy.Provenance; p.NamesSigners() {
 		out = append(out, fmt.Sprintf("Only the app's signers may build it, and none has a free slot in region %s: %s.", c.Dep.Home, Named(p.Signers, "")))
 	} else {
@@ -114,10 +114,10 @@ func (c *Deciding) whyQueued() []string {
 				busy = append(busy, fmt.Sprintf("%s on %s for %s", o.ID, o.Worker, c.ago(o.PhaseAt)))
 			}
 		}
-		out = append(out, fmt.Sprintf("No worker has a free slot: %d live in region %s, building %s.", c.Obs.Workers, c.Dep.Home, Named(busy, "nothing that this leader knows of")))
+		out = append(out, fmt.Sprintf("No worker has a free slot: %d live in region %s, building %s.", c.Obs.Workers, c.Dep.Home, Named(busy, "no job known to this leader")))
 	}
 	if turn > 0 {
-		out = append(out, fmt.Sprintf("It is number %d of %d apps' jobs that wait for a worker; before it: %s.", turn, len(waiting), Named(ahead, "none")))
+		out = append(out, fmt.Sprintf("It is number %d of %d jobs waiting for a worker; ahead of it: %s.", turn, len(waiting), Named(ahead, "none")))
 	}
 	return out
 }
@@ -125,7 +125,7 @@ func (c *Deciding) whyQueued() []string {
 // before says why one deployment goes before another.
 func before(o, d *starling.Deployment) string {
 	if o.Priority > d.Priority {
-		return fmt.Sprintf("priority %d before %d", o.Priority, d.Priority)
+		return fmt.Sprintf("priority %d is higher than %d", o.Priority, d.Priority)
 	}
 	return "submitted earlier"
 }
@@ -151,7 +151,7 @@ func (c *Deciding) whyReplicating(s *AnswerInput) []string {
 		if p.Placed || ok && r.Placing.Placed {
 			continue
 		}
-		text := fmt.Sprintf("Region %s has not told how far it is", p.Name)
+		text := fmt.Sprintf("Region %s has not reported its progress", p.Name)
 		if ok {
 			text = fmt.Sprintf("Region %s holds %d of %d chunks after %s", p.Name, max(0, r.Placing.ChunksDone), max(0, r.Placing.ChunksTotal), c.ago(c.Dep.PhaseAt))
 		}
@@ -161,11 +161,11 @@ func (c *Deciding) whyReplicating(s *AnswerInput) []string {
 		gate := "all regions must hold"
 		switch c.Dep.Spec.Deploy.Strategy.Gate {
 		case starling.GateQuorum:
-			gate = "most regions must hold"
+			gate = "a majority of regions must hold"
 		case starling.GateEach:
 			gate = "one region must hold"
 		}
-		out = append(out, fmt.Sprintf("The gate: %s the artifact before machines may activate.", gate))
+		out = append(out, fmt.Sprintf("Gate: %s the artifact before machines may activate.", gate))
 		if omitted := slices.Concat(c.Dep.LeavingRegions, c.Dep.ExcludedRegions); len(omitted) > 0 {
 			out = append(out, fmt.Sprintf("It does not count %s, which the targets exclude.", Named(omitted, "")))
 		}
@@ -189,14 +189,14 @@ func (c *Deciding) Ails(s *AnswerInput, region string, r Report, heard bool) str
 	} else if st, ok := s.Regions(region); ok {
 		switch {
 		case !st.Seen && heard:
-			out += fmt.Sprintf("; it is silent for %s: it has lost its quorum, or the way to it is cut", c.ago(r.At))
+			out += fmt.Sprintf("; it has been silent for %s: it has lost quorum or is unreachable", c.ago(r.At))
 		case !st.Seen:
-			out += "; none of its servers answers: it has lost its quorum, or the way to it is cut"
+			out += "; none of its servers responds: it has lost quorum or is unreachable"
 		case st.Caches == 0:
 			out += "; it has no live cache"
 		}
 	} else {
-		out += "; this leader has not heard of it yet"
+		out += "; this leader has not heard from it yet"
 	}
 	return out
 }
@@ -211,7 +211,7 @@ func (c *Deciding) whyMachines(s *AnswerInput) []string {
 		}
 		r, ok := c.report(p.Name)
 		if !ok {
-			out = append(out, fmt.Sprintf("Region %s has not told of its machines%s.", p.Name, c.Ails(s, p.Name, r, false)))
+			out = append(out, fmt.Sprintf("Region %s has not reported on its machines%s.", p.Name, c.Ails(s, p.Name, r, false)))
 			continue
 		}
 		text := c.missingMachines(p, r)
@@ -219,7 +219,7 @@ func (c *Deciding) whyMachines(s *AnswerInput) []string {
 			continue
 		}
 		if n := r.Counts.Absent; n > 0 {
-			text += fmt.Sprintf(", %d more are not seen and not waited for", n)
+			text += fmt.Sprintf(", %d more are absent and not waited for", n)
 		}
 		text = capital(text)
 		if silent := c.Obs.Now.Sub(r.At); silent >= RegionSeenWithin {
@@ -233,7 +233,7 @@ func (c *Deciding) whyMachines(s *AnswerInput) []string {
 	metrics := c.whyMetrics()
 	bakes := len(metrics) == 0 || c.Dep.Spec.Deploy.Strategy.Bake > 0
 	if _, more := c.Dep.NextStep(); len(out) == 0 && c.Dep.Phase == starling.PhaseRollingOut && more && bakes {
-		out = append(out, fmt.Sprintf("The machines of %s are well; it bakes for %s before the next.", c.Dep.StepText(), Brief(c.Dep.Spec.Deploy.Strategy.Bake.D())))
+		out = append(out, fmt.Sprintf("The machines of %s are healthy; baking for %s before the next step.", c.Dep.StepText(), Brief(c.Dep.Spec.Deploy.Strategy.Bake.D())))
 	}
 	return append(out, metrics...)
 }
@@ -243,7 +243,7 @@ func boundText(b starling.Bound) string {
 	case starling.BoundOwnLink:
 		return "its own link"
 	case starling.BoundPeerLink:
-		return "the links of peers"
+		return "its peer links"
 	case starling.BoundCache:
 		return "the caches"
 	case starling.BoundDisk:
@@ -251,11 +251,11 @@ func boundText(b starling.Bound) string {
 	case starling.BoundCPU:
 		return "its CPU"
 	case starling.BoundWaiting:
-		return "waiting for chunks to come near"
+		return "waiting for peers to have the chunks"
 	case starling.BoundPrepare:
 		return "preparing"
 	}
-	return "what is not known yet"
+	return "an unknown cause"
 }
 
 func slowest(all []starling.SlowMachine) string {

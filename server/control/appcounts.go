@@ -12,7 +12,7 @@ import (
 // AppCounts tells how each app does on this region's machines.
 func (r *LeaderState) AppCounts(v raftfsm.View, now time.Time) (map[string]rpc.AppCount, error) {
 	if now.Before(r.Conf.Settled) || !r.Cells.Known(now) {
-		return nil, fmt.Errorf("the leader of region %s has not heard of all its machines yet: %w", r.Conf.Region, starling.ErrUnavailable)
+		return nil, fmt.Errorf("the leader of region %s has not heard from all its machines yet: %w", r.Conf.Region, starling.ErrUnavailable)
 	}
 	since := map[string]time.Time{}
 	for _, a := range r.OwnAilments(v, now) {

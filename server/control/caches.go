@@ -109,12 +109,12 @@ func (b *CacheBoard) count() int {
 // Record takes a cache's report; it stands for all that the cache holds.
 func (b *CacheBoard) Record(r rpc.CacheReport, at time.Time) error {
 	if len(r.Holds) > maxHoldsPerCache || len(r.Drafts) > rpc.MaxDrafts {
-		return starling.Invalidf("holds", "%d and %d of drafts, more than %d and %d", len(r.Holds), len(r.Drafts), maxHoldsPerCache, rpc.MaxDrafts)
+		return starling.Invalidf("holds", "%d holds and %d drafts exceed the limits of %d and %d", len(r.Holds), len(r.Drafts), maxHoldsPerCache, rpc.MaxDrafts)
 	}
 	holds := make(map[starling.Digest]rpc.CacheHold, len(r.Holds))
 	for _, h := range r.Holds {
 		if len(h.Caches) > maxCachesPerRegion {
-			return starling.Invalidf("holds.caches", "%d, more than %d", len(h.Caches), maxCachesPerRegion)
+			return starling.Invalidf("holds.caches", "%d exceeds the limit of %d", len(h.Caches), maxCachesPerRegion)
 		}
 		h.Problem = starling.Clip(h.Problem, starling.MaxReasonBytes)
 		holds[h.Artifact] = h

@@ -236,7 +236,7 @@ func (b *CellBoard) record(v raftfsm.View, r rpc.CellReport, now time.Time) (cel
 	m, ok := v.Machine(r.Relay.Name)
 	record, there := v.Cell(r.Cell)
 	if !ok || !there || m.Cell != r.Cell || m.Standing == starling.StandingRevoked {
-		return cellHeard{}, fmt.Errorf("machine %.80q is not of cell %.80q: it must register again: %w", r.Relay.Name, r.Cell, starling.ErrFenced)
+		return cellHeard{}, fmt.Errorf("machine %.80q is not in cell %.80q and must register again: %w", r.Relay.Name, r.Cell, starling.ErrFenced)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()

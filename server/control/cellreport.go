@@ -27,7 +27,7 @@ func (r *LeaderState) CellReport(v raftfsm.View, report rpc.CellReport, now time
 // checkCellReport bounds what a cell says of itself, and drops what makes no sense.
 func checkCellReport(r *rpc.CellReport, region string) error {
 	if len(r.Apps) > rpc.MaxReports {
-		return starling.Invalidf("apps", "%d, more than %d", len(r.Apps), rpc.MaxReports)
+		return starling.Invalidf("apps", "%d exceeds the limit of %d", len(r.Apps), rpc.MaxReports)
 	}
 	boundSlots(&r.Alive, &r.Suspected, &r.Left)
 	r.Gossip = starling.Clip(r.Gossip, maxGossipAddrBytes)
@@ -38,12 +38,12 @@ func checkCellReport(r *rpc.CellReport, region string) error {
 			return err
 		}
 		if a.Unheard < 0 || !sound(a.Progress) || !sound(a.Fetch) {
-			return starling.Invalidf("apps", "a count of %.80q makes no sense", a.App)
+			return starling.Invalidf("apps", "invalid count for app %.80q", a.App)
 		}
 		a.Counts.Absent, a.Counts.AbsentSamples = 0, nil // not a cell's to say
 		if a.Ailing != nil {
 			if a.Ailing.Machines <= 0 || a.Ailing.Machines > starling.MaxCellMachines {
-				return starling.Invalidf("apps", "%d machines of %.80q are no count of those that are not well", a.Ailing.Machines, a.App)
+				return starling.Invalidf("apps", "%d is not a valid count of unhealthy machines for app %.80q", a.Ailing.Machines, a.App)
 			}
 			a.Ailing.Samples = boundSamples(a.Ailing.Samples, region, starling.MaxReasonBytes)
 		}

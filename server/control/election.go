@@ -196,17 +196,17 @@ func (s *Election) May(v raftfsm.View, p raftfsm.Vote, now time.Time) error {
 
 func (s *Election) may(v raftfsm.View, p raftfsm.Vote, now time.Time) error {
 	if p.Lost == s.self && p.Candidate != s.self {
-		return fmt.Errorf("%w: region %s is not lost: it answers", starling.ErrConflict, s.self)
+		return fmt.Errorf("%w: region %s is not lost: it is reachable", starling.ErrConflict, s.self)
 	}
 	if err := v.MayVote(p); err != nil {
 		return err
 	}
 	if made, ok := s.promised[p.Lost]; ok && (made.epoch > p.Epoch || made.epoch == p.Epoch && made.candidate != p.Candidate) {
-		return fmt.Errorf("%w: region %s votes for %s in epoch %d of %s", starling.ErrConflict, s.self, made.candidate, made.epoch, p.Lost)
+		return fmt.Errorf("%w: region %s already voted for %s in epoch %d of %s", starling.ErrConflict, s.self, made.candidate, made.epoch, p.Lost)
 	}
 	limit := cmp.Or(s.after, RegionSeenWithin)
 	if silent := now.Sub(s.lastClaimed(v, p.Lost, p.Candidate)); silent < limit {
-		return fmt.Errorf("%w: region %s last heard from the home of %s's apps %s ago, and votes after %s",
+		return fmt.Errorf("%w: region %s last heard from the home of %s's apps %s ago, and only votes after %s",
 			starling.ErrConflict, s.self, p.Lost, silent.Round(time.Millisecond), limit)
 	}
 	return nil

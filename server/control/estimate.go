@@ -160,19 +160,19 @@ func (p *Past) Rollback(r *starling.Readiness) (ms int64, basis string) {
 	} else {
 		wave, of, basis := p.Median(waveMS)
 		if of == 0 {
-			return 0, "no deployment has succeeded to judge by"
+			return 0, "no successful deployment to estimate from"
 		}
 		overhead, _, _ := p.Median(func(d *starling.Deployment) (int64, bool) { return d.Timings.ReplicateMS, true })
 		if r.Share == 1 {
 			overhead = min(overhead, wave) // the caches hold what was placed before
 		}
 		ms = wave + overhead
-		words = append(words, fmt.Sprintf("how long a wave took in the last %d deployments (%s)", of, basis))
+		words = append(words, fmt.Sprintf("the wave duration in the last %d deployments (%s)", of, basis))
 	}
 	if r.Share < 1 {
 		fetch, _, _ := p.Median(func(d *starling.Deployment) (int64, bool) { return d.Timings.StageMS, d.Timings.StageMS > 0 })
 		ms += fetch
-		words = append(words, fmt.Sprintf("and to fetch it to the %d machines that lack it", r.Machines-r.Held))
+		words = append(words, fmt.Sprintf("plus the time to fetch it to the %d machines that lack it", r.Machines-r.Held))
 	}
 	return max(1, ms), strings.Join(words, ", ")
 }
@@ -180,7 +180,7 @@ func (p *Past) Rollback(r *starling.Readiness) (ms int64, basis string) {
 // WithHealthWindow corrects an estimate that is too short for the restored release's health check. It came from other settings or apps.
 func WithHealthWindow(ms int64, basis string, restored *starling.DeploySpec) (int64, string) {
 	if window := restored.HealthWindow(); ms > 0 && ms < window.Milliseconds() {
-		return ms + window.Milliseconds(), fmt.Sprintf("%s, and the health window of %s", basis, window)
+		return ms + window.Milliseconds(), fmt.Sprintf("%s, plus the health window of %s", basis, window)
 	}
 	return ms, basis
 }

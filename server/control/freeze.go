@@ -24,7 +24,7 @@ func (c *Deciding) frozen() string {
 	f, until, err := starling.Frozen(d.Spec.Deploy.Strategy.Freeze, c.Obs.Now, c.Obs.Zone)
 	switch {
 	case err != nil:
-		return fmt.Sprintf("frozen by %s, for its time zone cannot be found: %v", f.Name, err)
+		return fmt.Sprintf("frozen by %s, because its time zone cannot be found: %v", f.Name, err)
 	case f == nil:
 		return ""
 	}

@@ -80,7 +80,7 @@ func CheckReport(r *starling.RegionReport) error {
 		return starling.Invalidf("reports.bytes", "%+v, %d early: a count is negative", *b, r.Marks.EarlyBytes)
 	}
 	if !sound(r.Progress) || !sound(r.Fetch) {
-		return starling.Invalidf("reports", "a count by progress or duration makes no sense")
+		return starling.Invalidf("reports", "invalid progress or duration count")
 	}
 	if err := checkPools(r.Pools); err != nil {
 		return err
@@ -96,7 +96,7 @@ func CheckReport(r *starling.RegionReport) error {
 func checkCounts(c *starling.Counts, region string) error {
 	for _, n := range []int{c.Target, c.Staged, c.Due, c.Healthy, c.Failed, c.Absent, c.Leaving.Target, c.Leaving.Due, c.Leaving.Stopped, c.Leaving.Failed, c.Joining} {
 		if n < 0 || n > math.MaxInt32 {
-			return starling.Invalidf("reports", "%d is no count of machines", n)
+			return starling.Invalidf("reports", "%d is not a valid machine count", n)
 		}
 	}
 	c.Samples = boundSamples(c.Samples, region, starling.MaxReasonBytes)

@@ -244,9 +244,9 @@ func (r *LeaderState) Leased(v raftfsm.View, worker, id string, lease uint64) (*
 	case !ok:
 		return nil, fmt.Errorf("deployment %.80q: %w", id, starling.ErrNotFound)
 	case d.Home != r.Conf.Region:
-		return nil, fmt.Errorf("the home of deployment %s is %s: %w", id, d.Home, starling.ErrFenced)
+		return nil, fmt.Errorf("the home region of deployment %s is %s: %w", id, d.Home, starling.ErrFenced)
 	case d.Phase != starling.PhaseBuilding || lease == 0 || d.Lease != lease:
-		return nil, fmt.Errorf("lease %d of deployment %s is over: it is %s: %w", lease, id, d.Phase, starling.ErrFenced)
+		return nil, fmt.Errorf("lease %d on deployment %s has ended: the deployment is %s: %w", lease, id, d.Phase, starling.ErrFenced)
 	case !holds(d, worker):
 		return nil, fmt.Errorf("deployment %s is leased to %s: %w", id, d.Worker, starling.ErrForbidden)
 	}

@@ -85,7 +85,7 @@ func (d *LeaseQueue) Add(a *LeaseWaiter) {
 		return true
 	})
 	if len(d.Waiting) >= MaxLeaseAsks && a.Withdraw() {
-		a.Answered <- LeaseAnswer{Err: fmt.Errorf("%d workers wait for jobs: %w", MaxLeaseAsks, starling.ErrUnavailable)}
+		a.Answered <- LeaseAnswer{Err: fmt.Errorf("%d workers are waiting for jobs: %w", MaxLeaseAsks, starling.ErrUnavailable)}
 		return
 	}
 	d.Waiting = append(d.Waiting, a)

@@ -21,16 +21,16 @@ func Unproven(v raftfsm.View, app string, said map[string]rpc.Readiness) string 
 	for _, d := range v.Deployments(starling.DeploymentFilter{App: app, Active: true}) {
 		switch {
 		case d.RollbackOf != "":
-			return fmt.Sprintf("deployment %s rolls it back", d.ID)
+			return fmt.Sprintf("deployment %s is rolling it back", d.ID)
 		case d.ID == g.Deployment: // machines report on that one
-			return fmt.Sprintf("deployment %s is under way", d.ID)
+			return fmt.Sprintf("deployment %s is in progress", d.ID)
 		}
 	}
 	if restarted := g.Anew != ""; g.Artifact != rel.Artifact || g.Deployment != rel.Deployment && !restarted {
-		return fmt.Sprintf("deployment %s has failed and was left as it is", g.Deployment)
+		return fmt.Sprintf("deployment %s failed and was not rolled back", g.Deployment)
 	}
 	if id := failedRollback(v, rel); id != "" {
-		return fmt.Sprintf("rollback %s was to replace it and failed", id)
+		return fmt.Sprintf("rollback %s tried to replace it and failed", id)
 	}
 	return unwell(g, said)
 }
@@ -63,9 +63,9 @@ func unwell(g *starling.Goal, said map[string]rpc.Readiness) string {
 	allowed, err := starling.ParseAllowance(g.Deploy.Strategy.MaxFailed)
 	switch {
 	case all.Unwell > 0 && (err != nil || all.Unwell >= all.Targets || allowed.Exceeded(all.Unwell, all.Targets)):
-		return fmt.Sprintf("it is not well on %d of %s", all.Unwell, CountMachines(all.Targets))
+		return fmt.Sprintf("it is unhealthy on %d of %s", all.Unwell, CountMachines(all.Targets))
 	case all.Healthy == 0:
-		return "no machine reports it healthy now"
+		return "no machine currently reports it healthy"
 	}
 	return ""
 }

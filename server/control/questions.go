@@ -55,7 +55,7 @@ func (c *Deciding) measure(settled, baked bool) (failure string) {
 				c.decider.questions = append(c.decider.questions, c.question(m, v, baked))
 			}
 		case settled && len(regions) > 0:
-			v.State, v.Reason = starling.VerdictMeasuring, "the first look comes after "+Brief(m.Takes())
+			v.State, v.Reason = starling.VerdictMeasuring, "the first query runs after "+Brief(m.Takes())
 			c.propose(raftfsm.TypeJudge, raftfsm.Judge{ID: c.Dep.ID, Verdict: v})
 		case baked:
 			v.State, v.Reason = starling.VerdictSkipped, "no machine of this wave runs the release"
@@ -154,7 +154,7 @@ func (c *Deciding) whyMetrics() (out []string) {
 		if v.State == starling.VerdictUnknown {
 			m := c.Dep.Spec.Deploy.Strategy.Metrics[name]
 			left := m.Patience.D() - time.Duration(v.UnknownMS)*time.Millisecond
-			text += fmt.Sprintf(" If that lasts, the deployment fails in %s, unless an approver says `starling resume %s --ignore-metrics REASON`. The query: `%s`",
+			text += fmt.Sprintf(" If this continues, the deployment fails in %s, unless an approver runs `starling resume %s --ignore-metrics REASON`. Query: `%s`",
 				Brief(left.Round(time.Second)), c.Dep.ID, strings.Join(strings.Fields(c.question(m, v, false).New), " "))
 		}
 		out = append(out, text)

@@ -25,7 +25,7 @@ func (c *Deciding) staging() {
 	case c.vacant(&t):
 		c.finishCounts(c.vacantReason(), t)
 	case done && c.takesAll() > 0:
-		c.finishCounts(TakesAllText(c.takesAll())+": `starling deploy --stop-all` if that is meant", t)
+		c.finishCounts(TakesAllText(c.takesAll())+": use `starling deploy --stop-all` if that is intended", t)
 	case c.stuck(&t, done):
 		c.finishCounts(c.stuckReason(), t)
 	case done && (to == starling.PhaseAwaitingApproval || c.frozen() == ""):
@@ -138,6 +138,6 @@ func (c *Deciding) stuck(t *tally, idle bool) bool {
 
 func (c *Deciding) stuckReason() string {
 	limit := c.Dep.Spec.Deploy.Strategy.ProgressDeadline
-	return fmt.Sprintf("no machine came further for %s (progress_deadline) in phase %s: %s",
+	return fmt.Sprintf("no machine made progress for %s (progress_deadline) in phase %s: %s",
 		Brief(limit.D()), c.Dep.Phase, strings.Join(c.missing(), "; "))
 }

@@ -180,7 +180,7 @@ func (c *Deciding) missing() []string {
 			return []string{fmt.Sprintf("deployment %s of the same app goes first", o.ID)}
 		}
 		if c.Dep.Artifact.IsZero() && c.Obs.Workers == 0 {
-			return []string{"no worker was there to build it"}
+			return []string{"no worker was available to build it"}
 		}
 		if c.Dep.Spec.Deploy.Provenance.NamesSigners() {
 			return []string{"no worker of deploy.provenance.signers had a free slot"}
@@ -247,7 +247,7 @@ func (c *Deciding) missingMachines(p starling.Placing, r Report) string {
 		failed = fmt.Sprintf(", %d failed", n.Failed)
 	}
 	if a := r.Ailing; a != nil {
-		failed += fmt.Sprintf(", %d not well any more", a.Machines)
+		failed += fmt.Sprintf(", %d no longer healthy", a.Machines)
 		if len(a.Samples) > 0 {
 			failed += fmt.Sprintf(" (%s: %s)", a.Samples[0].Node, starling.Clip(strings.Join(strings.Fields(a.Samples[0].Reason), " "), 300))
 		}
@@ -260,7 +260,7 @@ func (c *Deciding) missingMachines(p starling.Placing, r Report) string {
 	case c.Dep.Phase == starling.PhaseRollingOut && n.Leaving.Stopped+n.Leaving.Failed < n.Leaving.Due:
 		return fmt.Sprintf("stopped on %d of %s in %s that it no longer targets", n.Leaving.Stopped, CountMachines(n.Leaving.Due), p.Name)
 	case c.goal != nil && r.Revision != c.goal.Revision:
-		return fmt.Sprintf("%s has not reported on the present wave", p.Name)
+		return fmt.Sprintf("%s has not reported on the current wave", p.Name)
 	}
 	return ""
 }

@@ -10,9 +10,9 @@ import (
 
 func TakesAllText(running int) string {
 	if running == 1 {
-		return "the targets take the app away from the one machine that runs it"
+		return "the targets remove the app from the one machine that runs it"
 	}
-	return fmt.Sprintf("the targets take the app away from all %s that run it", CountMachines(running))
+	return fmt.Sprintf("the targets remove the app from all %s that run it", CountMachines(running))
 }
 
 // takesAll returns how many machines run the app, if the deployment would leave it on none of them and
@@ -62,11 +62,11 @@ func (c *Deciding) vacant(t *tally) bool {
 
 func (c *Deciding) vacantReason() string {
 	if c.Dep.RollbackOf != "" && c.Dep.Spec.Deploy.Targets != "" {
-		return fmt.Sprintf("no machine of %s is a target (`%s`), and a rollback leaves the targets: apply others and deploy",
+		return fmt.Sprintf("no machine of %s is a target (`%s`), and a rollback does not restore targets: apply different targets and deploy",
 			regionsText(c.Dep.Regions), c.Dep.Spec.Deploy.Targets)
 	}
 	if c.Dep.Spec.Deploy.Targets == "" {
-		return fmt.Sprintf("there is no machine in %s that takes part: `starling node status` lists them", regionsText(c.Dep.Regions))
+		return fmt.Sprintf("there is no machine in %s that can be deployed to: `starling node status` lists them", regionsText(c.Dep.Regions))
 	}
 	return fmt.Sprintf("no machine of %s is a target (`%s`): correct deploy.targets; `starling plan %s` shows what it chooses",
 		regionsText(c.Dep.Regions), c.Dep.Spec.Deploy.Targets, c.Dep.App)

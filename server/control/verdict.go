@@ -108,18 +108,18 @@ func (q *Question) weigh(r *Reading) (worst finding, missing string) {
 	if r.Err != nil {
 		missing = fmt.Sprintf("Prometheus %q: %v", q.Metric.Source, r.Err)
 	} else if len(r.New) == 0 {
-		missing = "no data of the new release"
+		missing = "no data for the new release"
 	}
 	old, regions := r.baselines(), map[string]bool{}
 	for _, s := range r.New {
 		series := seriesOf(s)
 		regions[s.Labels[labelRegion]] = true
 		if math.IsNaN(s.Value) {
-			missing = cmp.Or(missing, "NaN"+series+", as of 0/0 without traffic")
+			missing = cmp.Or(missing, "NaN"+series+", for example 0/0 without traffic")
 			continue
 		}
 		if len(q.OldAt) > 0 && old[series] == nil {
-			missing = cmp.Or(missing, "no data of the old release"+series)
+			missing = cmp.Or(missing, "no data for the old release"+series)
 		}
 		if f := q.find(series, s.Value, old[series]); worst.text == "" || f.room < worst.room {
 			worst = f
@@ -127,7 +127,7 @@ func (q *Question) weigh(r *Reading) (worst finding, missing string) {
 	}
 	for _, name := range q.regions {
 		if !regions[""] && !regions[name] { // an answer by region must have them all
-			missing = cmp.Or(missing, "no data of region "+name)
+			missing = cmp.Or(missing, "no data for region "+name)
 		}
 	}
 	return worst, missing

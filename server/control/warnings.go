@@ -40,10 +40,10 @@ func (b *CellBoard) Warnings(now time.Time) []starling.Warning {
 		return nil
 	case 1:
 		w.Subject, w.Text = names[0], fmt.Sprintf("machine %s is absent", names[0])
-		w.Hint = "start its agent, and it catches up; if it is gone for good: `starling node remove " + names[0] + "`"
+		w.Hint = "start its agent and it will catch up; if it is permanently gone: `starling node remove " + names[0] + "`"
 	default:
 		w.Subject, w.Text = "machines", fmt.Sprintf("%s are absent: %s", CountMachines(len(names)), Named(names, ""))
-		w.Hint = "`starling node list` has all. Start their agents, and they catch up; if one is gone for good: `starling node remove NAME`"
+		w.Hint = "`starling node list` shows them all. Start their agents and they will catch up; if one is permanently gone: `starling node remove NAME`"
 	}
 	return []starling.Warning{w}
 }
@@ -67,7 +67,7 @@ func (b *CacheBoard) Warnings() []starling.Warning {
 			Text: fmt.Sprintf("cache %s is %s of artifacts that are in use", name, how), Hint: "raise its `cache.max_bytes`, or add a cache",
 		}
 		if short.Disk {
-			w.Text, w.Hint = fmt.Sprintf("the disk of cache %s is %s", name, how), "free some of it, or lower `cache.max_bytes` so that the cache evicts in time"
+			w.Text, w.Hint = fmt.Sprintf("the disk of cache %s is %s", name, how), "free up disk space, or lower `cache.max_bytes` so that the cache evicts earlier"
 		}
 		out = append(out, w)
 	}

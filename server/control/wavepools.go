@@ -133,7 +133,7 @@ func checkPools(pools []starling.WavePool) error {
 			len(p.Next) > 0 && slices.Max(p.Next) >= starling.CutoffAll.Limit()
 	}
 	if len(pools) > maxWavePools || slices.ContainsFunc(pools, invalid) {
-		return starling.Invalidf("reports.pools", "want at most %d pools, with consistent counts and ascending ranks", maxWavePools)
+		return starling.Invalidf("reports.pools", "must be at most %d pools, with consistent counts and ascending ranks", maxWavePools)
 	}
 	return nil
 }

@@ -63,7 +63,7 @@ func (a *api) registerACL() {
 		demand: public(),
 	}, func(ctx context.Context, _ *none) (*secret[issuedDoc], error) {
 		if !a.ACLEnabled {
-			return nil, fmt.Errorf("this server runs without tokens, everybody may do everything: %w", starling.ErrConflict)
+			return nil, fmt.Errorf("this server runs without tokens, so all requests are allowed: %w", starling.ErrConflict)
 		}
 		return issued(a.Backend.BootstrapToken(ctx))
 	})
@@ -106,7 +106,7 @@ func (a *api) registerACL() {
 		}
 		switch {
 		case t.Name == "":
-			return nil, starling.Invalidf("name", "is missing: say who will hold the token")
+			return nil, starling.Invalidf("name", "is missing: name the token's holder")
 		case !t.Role.Valid():
 			return nil, starling.Invalidf("role", "%.40q: use viewer, deployer, approver or operator", string(t.Role))
 		}
@@ -119,7 +119,7 @@ func (a *api) registerACL() {
 	}, func(ctx context.Context, in *revocation) (*none, error) {
 		if a.ACLEnabled && !in.Force && starling.LastOperator(a.Backend.Tokens(), in.ID, time.Now()) {
 			return nil, starling.Advise(fmt.Errorf("%w: %s is the last operator token", starling.ErrConflict, in.ID),
-				"make another first, or send force=true: then only starling acl reset on a server makes one")
+				"create another first, or send force=true: after that, only starling acl reset on a server can create one")
 		}
 		return nothing(a.Backend.RevokeToken(ctx, callOf(ctx).actor, in.ID))
 	})

@@ -400,7 +400,7 @@ func TestProblems(t *testing.T) {
 		status                   int
 		kind, field, text        string
 	}{
-		{name: "unknown path", method: "GET", path: "/v1/nothing", status: 404, kind: "not_found", text: "no part of the API"},
+		{name: "unknown path", method: "GET", path: "/v1/nothing", status: 404, kind: "not_found", text: "not an API endpoint"},
 		{name: "unknown path below artifacts", method: "GET", path: "/v1/artifacts/x/y", status: 404, kind: "not_found"},
 		{name: "wrong method", method: "PATCH", path: "/v1/apps", status: 405, kind: "method", text: "PATCH"},
 		{name: "unknown app", method: "GET", path: "/v1/apps/none", status: 404, kind: "not_found", text: "none"},
@@ -416,7 +416,7 @@ func TestProblems(t *testing.T) {
 
 		{name: "no JSON", method: "POST", path: "/v1/deployments", body: "{", status: 400, kind: "invalid", field: "body"},
 		{name: "not JSON", method: "POST", path: "/v1/deployments", body: "app=hello", status: 400, kind: "invalid", field: "body", text: "byte 1"},
-		{name: "more than one value", method: "POST", path: "/v1/deployments", body: "{} {}", status: 400, kind: "invalid", field: "body", text: "follows"},
+		{name: "more than one value", method: "POST", path: "/v1/deployments", body: "{} {}", status: 400, kind: "invalid", field: "body", text: "after the JSON value"},
 		{name: "unknown field", method: "POST", path: "/v1/deployments", body: `{"app":"hello","shaa":"x"}`, status: 400, kind: "invalid", field: "shaa", text: "not a known field"},
 		{name: "field of another type", method: "POST", path: "/v1/deployments", body: `{"app":7}`, status: 400, kind: "invalid", field: "app", text: "number"},
 		{name: "empty submission", method: "POST", path: "/v1/deployments", status: 400, kind: "invalid", field: "app"},
@@ -439,11 +439,11 @@ func TestProblems(t *testing.T) {
 		{name: "null as a new app", method: "POST", path: "/v1/apps", body: "null", status: 400, kind: "invalid", field: "body", text: "is empty"},
 		{name: "app of a list", method: "PUT", path: "/v1/apps/hello", body: "[]", status: 400, kind: "invalid", field: "body", text: "want an object"},
 		{name: "app of text", method: "PUT", path: "/v1/apps/hello", body: `"hello"`, status: 400, kind: "invalid", field: "body", text: "want an object"},
-		{name: "app of nothing", method: "PUT", path: "/v1/apps/hello", body: "{ }", status: 400, kind: "invalid", field: "body", text: "says nothing"},
+		{name: "app of nothing", method: "PUT", path: "/v1/apps/hello", body: "{ }", status: 400, kind: "invalid", field: "body", text: "has no fields"},
 		{name: "revision of letters", method: "PUT", path: "/v1/apps/new", body: app, header: []string{"If-Match", "abc"}, status: 400, kind: "invalid", field: "If-Match"},
 		{name: "revision of the past", method: "PUT", path: "/v1/apps/hello?if_revision=77", body: `{"source":{"git":"g"},"build":{"command":["x"]}}`, status: 412, kind: "conflict", field: "If-Match", text: "is at revision"},
-		{name: "new app that exists", method: "PUT", path: "/v1/apps/hello", body: "{}", header: []string{"If-Match", `"0"`}, status: 412, kind: "conflict", field: "If-Match", text: "exists already"},
-		{name: "change of no app", method: "PUT", path: "/v1/apps/other", body: "{}", header: []string{"If-Match", `"4"`}, status: 412, kind: "conflict", field: "If-Match", text: "there is no app"},
+		{name: "new app that exists", method: "PUT", path: "/v1/apps/hello", body: "{}", header: []string{"If-Match", `"0"`}, status: 412, kind: "conflict", field: "If-Match", text: "already exists"},
+		{name: "change of no app", method: "PUT", path: "/v1/apps/other", body: "{}", header: []string{"If-Match", `"4"`}, status: 412, kind: "conflict", field: "If-Match", text: "does not exist"},
 		{name: "plan of an unknown app", method: "POST", path: "/v1/apps/none/plan", status: 404, kind: "not_found"},
 		{name: "plan of a word", method: "POST", path: "/v1/apps/hello/plan", body: `{"sha":"main"}`, status: 400, kind: "invalid", field: "sha"},
 		{name: "plan of no app name", method: "POST", path: "/v1/apps/HELLO/plan", status: 400, kind: "invalid", field: "app"},
@@ -492,9 +492,9 @@ func TestProblems(t *testing.T) {
 		{name: "a live member forced to leave", method: "POST", path: "/v1/operator/force-leave", body: `{"name":"m1"}`, status: 409, kind: "conflict"},
 		{name: "nobody forced to leave", method: "POST", path: "/v1/operator/force-leave", body: `{}`, status: 400, kind: "invalid", field: "name"},
 		{name: "the last server leaves", method: "POST", path: "/v1/operator/leave", status: 409, kind: "conflict"},
-		{name: "no snapshot", method: "PUT", path: "/v1/operator/snapshot", body: "x", status: 400, kind: "corrupt", text: "ends too early"},
+		{name: "no snapshot", method: "PUT", path: "/v1/operator/snapshot", body: "x", status: 400, kind: "corrupt", text: "is truncated"},
 		{name: "half a snapshot", method: "PUT", path: "/v1/operator/snapshot", body: half, status: 400, kind: "corrupt"},
-		{name: "another region's snapshot", method: "PUT", path: "/v1/operator/snapshot", body: foreign, status: 409, kind: "conflict", text: "of region"},
+		{name: "another region's snapshot", method: "PUT", path: "/v1/operator/snapshot", body: foreign, status: 409, kind: "conflict", text: "belongs to region"},
 		{name: "page of another site", method: "POST", path: "/v1/deployments", body: `{}`, header: []string{"Origin", "https://evil.example", "Sec-Fetch-Site", "cross-site"}, status: 403, kind: "forbidden"},
 	}
 	for _, tc := range tests {

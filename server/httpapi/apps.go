@@ -133,7 +133,7 @@ func (a *api) registerApps() {
 		starling.OrderRestart: "Restart an app on all machines, in waves",
 		starling.OrderStop:    "Stop an app on all machines, in waves, until it is started or deployed",
 		starling.OrderStart:   "Start a stopped app, in waves",
-		starling.OrderDelete:  "Take an app away from all its machines, in waves, and then forget it",
+		starling.OrderDelete:  "Remove an app from all its machines, in waves, and then delete it",
 	} {
 		demand := needsAct(starling.ActDeploy, (*api).onApp)
 		if order == starling.OrderDelete {
@@ -216,7 +216,7 @@ func (a *api) getGoal(ctx context.Context, in *appRead) (*answer[*starling.Goal]
 	}
 	goal, ok := a.Backend.Goal(in.App)
 	if !ok {
-		return nil, fmt.Errorf("a goal of app %.80q: %w", in.App, starling.ErrNotFound)
+		return nil, fmt.Errorf("goal of app %.80q: %w", in.App, starling.ErrNotFound)
 	}
 	return &answer[*starling.Goal]{index, goal}, nil
 }
@@ -289,13 +289,13 @@ func (a *api) apply(ctx context.Context, name, ifRevision string) (*tagged[starl
 // checkReplacement refuses a body that says nothing, as the failed half of a pipe sends it: it would
 // put an app without source, build and targets in place of the one that there is.
 func (a *api) checkReplacement(body []byte, name string, conditional bool) error {
-	const hint = "send the whole app, as GET /v1/apps/NAME shows it: what is left out falls back to its default"
+	const hint = "send the whole app, as returned by GET /v1/apps/NAME: omitted fields are reset to their defaults"
 	switch said := string(bytes.Join(bytes.Fields(body), nil)); said {
 	case "", "null":
 		return starling.WithHint("body", hint, "is empty: the app was not changed")
 	case "{}":
 		if _, ok := a.Backend.App(name); ok && !conditional {
-			return starling.WithHint("body", hint+"; to have nothing but defaults, name the app's revision as If-Match", "says nothing of app %s, which has a spec: it was not changed", name)
+			return starling.WithHint("body", hint+"; to reset everything to defaults, send the app's revision in If-Match", "has no fields, but app %s already has a spec: it was not changed", name)
 		}
 	}
 	return nil

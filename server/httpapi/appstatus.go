@@ -58,7 +58,7 @@ func (a *api) repository(ctx context.Context, in *repositoryRead) (*answer[*star
 func (a *api) commits(ctx context.Context, in *commitsRead) (*answer[[]starling.Commit], error) {
 	ids := strings.Split(in.Deployments, ",")
 	if len(ids) > starling.MaxAskedCommits {
-		return nil, starling.Invalidf("deployments", "%d, more than %d", len(ids), starling.MaxAskedCommits)
+		return nil, starling.Invalidf("deployments", "%d deployments exceed the limit of %d", len(ids), starling.MaxAskedCommits)
 	}
 	if a.anyPrivate() {
 		ids = visible(ctx, a, ids, func(id string) string {

@@ -110,7 +110,7 @@ func (a *api) registerArtifacts() {
 		return &answer[[]*starling.Attestation]{a.Backend.Leader().Index, list(all)}, nil
 	})
 	register(a, route{
-		method: http.MethodPost, path: "/v1/artifacts/missing", id: "missing-chunks", summary: "Ask which chunks the caches lack",
+		method: http.MethodPost, path: "/v1/artifacts/missing", id: "missing-chunks", summary: "List the chunks that are missing from the caches",
 		role: starling.ACLDeployer, body: missingBody{},
 		demand: needsAct(starling.ActDeploy, nil),
 	}, a.missingChunks)

@@ -62,7 +62,7 @@ func (a *api) registerAudit() {
 		return &answer[starling.AuditStatus]{a.Backend.Leader().Index, a.Auditor.AuditStatus()}, err
 	})
 	register(a, route{
-		method: http.MethodGet, path: "/v1/audit/entries", id: "list-audit", summary: "List changes and refusals, newest first",
+		method: http.MethodGet, path: "/v1/audit/entries", id: "list-audit", summary: "List changes and denied requests, newest first",
 		role: starling.ACLOperator, place: atLeader,
 		demand: needsRole(),
 	}, func(ctx context.Context, in *auditQuery) (*answer[[]starling.AuditEntry], error) {
@@ -70,7 +70,7 @@ func (a *api) registerAudit() {
 		return &answer[[]starling.AuditEntry]{a.Backend.Leader().Index, list(all)}, err
 	})
 	register(a, route{
-		method: http.MethodGet, path: "/v1/audit/export", id: "export-audit", summary: "Export the audit trail as lines of JSON, chained and signed",
+		method: http.MethodGet, path: "/v1/audit/export", id: "export-audit", summary: "Export the audit trail as JSON lines, chained and signed",
 		role: starling.ACLOperator, place: atLeader,
 		demand: needsRole(),
 	}, a.exportAudit)
@@ -87,7 +87,7 @@ func (a *api) registerAudit() {
 		return &secret[*starling.AuditStreamStatus]{"no-store", made}, err
 	})
 	register(a, route{
-		method: http.MethodDelete, path: "/v1/audit/streams/{name}", id: "delete-audit-stream", summary: "End a stream of the audit trail",
+		method: http.MethodDelete, path: "/v1/audit/streams/{name}", id: "delete-audit-stream", summary: "Delete an audit stream",
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
 		demand: needsRole(),
 	}, func(ctx context.Context, in *auditStreamName) (*none, error) {
@@ -102,7 +102,7 @@ func (a *api) exportAudit(ctx context.Context, in *auditExport) (*huma.StreamRes
 	}
 	return a.streamed("application/x-ndjson", func(s *stream) {
 		if err := write(s); err != nil {
-			a.Logger.Warn("an export of the audit trail was cut off", "error", err)
+			a.Logger.Warn("audit trail export was interrupted", "error", err)
 			panic(http.ErrAbortHandler) // so that the caller sees it too
 		}
 	})

@@ -28,7 +28,7 @@ func text(s string) *textAnswer { return &textAnswer{"text/plain; charset=utf-8"
 
 func (a *api) registerCluster() {
 	register(a, route{
-		method: http.MethodGet, path: "/v1/regions", id: "list-regions", summary: "Show what this region knows of all regions",
+		method: http.MethodGet, path: "/v1/regions", id: "list-regions", summary: "List all regions, as seen from this region",
 		role: starling.ACLViewer, place: atLeader,
 		demand: needsRead(),
 	}, func(ctx context.Context, in *listRead) (*answer[[]starling.RegionStatus], error) {
@@ -39,7 +39,7 @@ func (a *api) registerCluster() {
 		return &answer[[]starling.RegionStatus]{index, list(a.Backend.RegionStatuses())}, nil
 	})
 	register(a, route{
-		method: http.MethodGet, path: "/v1/regions/{region}", id: "get-region", summary: "Show what this region knows of a region",
+		method: http.MethodGet, path: "/v1/regions/{region}", id: "get-region", summary: "Show a region, as seen from this region",
 		role: starling.ACLViewer, place: atLeader,
 		demand: needsRead(),
 	}, func(_ context.Context, in *regionPath) (*answer[*starling.RegionDetail], error) {
@@ -99,7 +99,7 @@ func (a *api) registerCluster() {
 // registerOpen adds what needs no token: for load balancers, and for finding the leader.
 func (a *api) registerOpen() {
 	register(a, route{
-		method: http.MethodGet, path: "/v1/status/leader", id: "get-leader", summary: "Show who leads this region",
+		method: http.MethodGet, path: "/v1/status/leader", id: "get-leader", summary: "Show this region's leader",
 		demand: public(),
 	}, func(context.Context, *none) (*answer[starling.LeaderStatus], error) {
 		l := a.Backend.Leader()

@@ -78,7 +78,7 @@ func parseTags(h http.Header, field string) (*tagList, error) {
 		case m == nil:
 			return nil, &Problem{
 				Status: http.StatusBadRequest, Kind: "invalid", Field: field, In: "header", Detail: fmt.Sprintf("%.40q is not an entity tag", rest),
-				Hint: `send * alone, or ETags with their quotes and commas between them, as in "7", "8"`,
+				Hint: `send * alone, or a comma-separated list of quoted ETags, such as "7", "8"`,
 			}
 		case m[1] != "":
 			l.weak = append(l.weak, m[2])
@@ -109,7 +109,7 @@ func (c conditions) orRevision(text string) (conditions, error) {
 	}
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		return c, starling.Invalidf("if_revision", "%.40q is not a revision, a number", text)
+		return c, starling.Invalidf("if_revision", "%.40q is not a revision number", text)
 	}
 	c.match = &tagList{strong: []string{strconv.FormatUint(n, 10)}}
 	return c, nil
@@ -122,18 +122,18 @@ func (c conditions) checkMatch(v version) error {
 	case l == nil, l.star && v.exists, v.tag != "" && (slices.Contains(l.strong, v.tag) || slices.Contains(l.strong, revision)):
 		return nil
 	case v.tag == "":
-		return unmet(headerIfMatch, "leave it out: only /v1/apps/APP and /v1/acl/rules have one", "%s has no entity tag", v.what)
+		return unmet(headerIfMatch, "omit the header: only /v1/apps/APP and /v1/acl/rules have entity tags", "%s has no entity tag", v.what)
 	case !v.exists:
-		return unmet(headerIfMatch, "send If-None-Match: *, or no condition, to create it", "there is no %s, and so no revision of it", v.what)
+		return unmet(headerIfMatch, "send If-None-Match: *, or no condition, to create it", "there is no %s, so there is no revision to match", v.what)
 	case slices.Contains(l.weak, v.tag):
 		return unmet(headerIfMatch, "send it without W/, which a proxy may have added", "a weak tag never matches")
 	case slices.Equal(l.strong, []string{"0"}):
-		return unmet(headerIfMatch, hintReadAgain, "%s exists already: it is at revision %s", v.what, revision)
+		return unmet(headerIfMatch, hintReadAgain, "%s already exists at revision %s", v.what, revision)
 	}
-	return unmet(headerIfMatch, hintReadAgain, "%s is at revision %s, not %.80s: somebody has changed it", v.what, v.tag, strings.Join(slices.Concat(l.strong, l.weak), " or "))
+	return unmet(headerIfMatch, hintReadAgain, "%s is at revision %s, not %.80s: someone else has changed it", v.what, v.tag, strings.Join(slices.Concat(l.strong, l.weak), " or "))
 }
 
-const hintReadAgain = "read it again, make the change to that, and send its ETag or revision as If-Match"
+const hintReadAgain = "fetch it again, reapply your change, and send the new ETag or revision in If-Match"
 
 // known reports whether If-None-Match names v, by the weak comparison.
 func (c conditions) known(v version) bool {
@@ -161,7 +161,7 @@ func (c conditions) toChange(v version) error {
 	if err := c.checkMatch(v); err != nil || !c.known(v) {
 		return err
 	}
-	return unmet(headerIfNoneMatch, "leave the condition out to change it all the same", "%s exists already", v.what)
+	return unmet(headerIfNoneMatch, "omit the condition to change it anyway", "%s already exists", v.what)
 }
 
 // pin evaluates the conditions of a change, and returns the revision for which they hold; nil: there are none. The state

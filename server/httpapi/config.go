@@ -136,8 +136,8 @@ func New(conf Config) http.Handler {
 	guard := http.NewCrossOriginProtection() // pages of other sites must not act on a server without tokens
 	guard.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		writeProblem(w, &Problem{
-			Status: http.StatusForbidden, Kind: "forbidden", Detail: "a page of another origin sent this request",
-			Hint: "use a client that is no browser",
+			Status: http.StatusForbidden, Kind: "forbidden", Detail: "cross-origin requests are not allowed",
+			Hint: "use a client other than a browser",
 		})
 	}))
 	return a.witnessed(guard.Handler(conf.Requests.Measure(a.mux)))
@@ -149,7 +149,7 @@ func (a *api) humaConfig() huma.Config {
 			OpenAPI: "3.1.0",
 			Info: &huma.Info{
 				Title: "Starling", Version: a.Version,
-				Description: "A commit goes in; it runs on the whole fleet, or everybody knows why not.",
+				Description: "Deploy a commit to the whole fleet, or find out why it did not deploy.",
 			},
 			Components: &huma.Components{
 				Schemas:         a.schemas,

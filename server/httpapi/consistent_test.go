@@ -31,7 +31,7 @@ func TestConsistentReads(t *testing.T) {
 		}
 	}
 	for path, word := range map[string]string{
-		"/v1/regions?consistent": "has no consistent form", "/v1/apps/hello?consistent&stale": "the contrary",
+		"/v1/regions?consistent": "does not support consistent reads", "/v1/apps/hello?consistent&stale": "cannot be combined",
 	} {
 		res, body := request(t, srv, "GET", path, "")
 		if p := problemIn(t, res, body); p.Status != 400 || p.Field != "consistent" || !strings.Contains(p.Detail, word) {

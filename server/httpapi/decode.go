@@ -41,7 +41,7 @@ func decode(body []byte, v any) error {
 	err := d.Decode(v)
 	if err == nil {
 		if _, err := d.Token(); !errors.Is(err, io.EOF) {
-			return starling.WithHint("body", hintJSON, "something follows the JSON value, at byte %d", d.InputOffset())
+			return starling.WithHint("body", hintJSON, "unexpected data after the JSON value, at byte %d", d.InputOffset())
 		}
 		return nil
 	}

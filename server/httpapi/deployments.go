@@ -152,7 +152,7 @@ func deploymentsLimit(wanted int) (int, error) {
 	case wanted == 0:
 		return defDeploymentsList, nil
 	case wanted < 0 || wanted > maxDeploymentsList:
-		return 0, starling.Invalidf("limit", "%d is not within 1 and %d", wanted, maxDeploymentsList)
+		return 0, starling.Invalidf("limit", "%d is not between 1 and %d", wanted, maxDeploymentsList)
 	}
 	return wanted, nil
 }
@@ -229,7 +229,7 @@ func (a *api) why(ctx context.Context, in *whyRead) (*answer[*starling.Why], err
 		}
 	}
 	if in.Region != "" && in.Machine == "" {
-		return nil, starling.Invalidf("machine", "is missing: a region is that of a machine")
+		return nil, starling.Invalidf("machine", "is missing: region can only be used together with machine")
 	}
 	w, err := a.Backend.Why(ctx, in.ID, in.Machine, in.Region)
 	if err != nil {

@@ -45,7 +45,7 @@ func (a *api) registerEndpoints() {
 
 func (a *api) listEndpoints(ctx context.Context, in *endpointRead) (*endpointAnswer, error) {
 	if in.Format != "" && in.Format != "http_sd" {
-		return nil, starling.WithHint("format", "use http_sd, or leave it out for a list of endpoints", "%.40q is not known", in.Format)
+		return nil, starling.WithHint("format", "use http_sd, or omit it for a list of endpoints", "%.40q is not a known format", in.Format)
 	}
 	wait, err := (&Blocking{Wait: in.Wait}).wait()
 	if err != nil {

@@ -28,10 +28,10 @@ func TestRightsOfEnvironments(t *testing.T) {
 		{team, "PUT", path, spec, 200, ""},
 		{testers, "GET", "/v1/apps/shop/environments", "", 200, `"app":"shop-production"`},
 		{testers, "POST", "/v1/deployments", `{"app":"shop-production","promote_from":"staging"}`, 403, "on app shop-production"},
-		{team, "POST", "/v1/deployments", `{"app":"shop-production","promote_from":"staging","ref":"main"}`, 400, "builds nothing"},
-		{team, "POST", path + "/check", lifted, 403, "takes promotions"},
-		{team, "PUT", path, lifted, 403, "takes promotions"},
-		{team, "PUT", path, `{"name":"shop-production"}`, 403, "takes promotions"},
+		{team, "POST", "/v1/deployments", `{"app":"shop-production","promote_from":"staging","ref":"main"}`, 400, "does not build"},
+		{team, "POST", path + "/check", lifted, 403, "is promoted from"},
+		{team, "PUT", path, lifted, 403, "is promoted from"},
+		{team, "PUT", path, `{"name":"shop-production"}`, 403, "is promoted from"},
 		{tokenOf(starling.ACLOperator), "PUT", path, lifted, 200, ""},
 	} {
 		if w := askAs(t, h, c.caller, c.method, c.path, c.body); w.Code != c.status || !strings.Contains(w.Body.String(), c.words) {

@@ -53,7 +53,7 @@ func parsePosition(field, s string) (position, error) {
 		k, err = strconv.ParseUint(n, 10, 31)
 	}
 	if err != nil || named && starling.CheckName(field, region) != nil {
-		return position{}, starling.Invalidf(field, "%.40q: want INDEX.N@REGION, the id of an event", s)
+		return position{}, starling.Invalidf(field, "%.40q: want an event ID of the form INDEX.N@REGION", s)
 	}
 	return position{i, int(k), region}, nil
 }
@@ -203,7 +203,7 @@ func (w *watching) takeLeader() error {
 	}
 	data, err := json.Marshal(now)
 	if err != nil {
-		return fmt.Errorf("encode who leads: %w", err)
+		return fmt.Errorf("encode leader: %w", err)
 	}
 	w.led = &now.Name
 	fmt.Fprintf(&w.buf, "event: leader\ndata: %s\n\n", data)

@@ -128,7 +128,7 @@ func readFrame(b Backend, region string, at position, seen uint64, logger *slog.
 		fr.upTo = position{e.Index, e.N, region}
 		data, err := json.Marshal(e) // one line: JSON escapes line ends
 		if err != nil {
-			logger.Error("an event cannot be told", "event", fr.upTo, "error", err) // plain data: unreachable
+			logger.Error("failed to encode event", "event", fr.upTo, "error", err) // plain data: unreachable
 			fr.gap = true
 			continue
 		}

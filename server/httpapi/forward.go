@@ -139,7 +139,7 @@ func (a *api) passOn(w http.ResponseWriter, req *http.Request, via http.RoundTri
 	if times < 0 || times >= maxForwards {
 		writeProblem(w, &Problem{
 			Status: http.StatusServiceUnavailable, Kind: "unavailable",
-			Detail: fmt.Sprintf("%d servers have passed this request on and none was its place", maxForwards),
+			Detail: fmt.Sprintf("request was forwarded by %d servers without reaching one that can handle it", maxForwards),
 			Hint:   "the leader is changing: try again in a second",
 		})
 		return nil
@@ -158,7 +158,7 @@ func (a *api) passOn(w http.ResponseWriter, req *http.Request, via http.RoundTri
 			return nil
 		},
 		ErrorHandler: func(_ http.ResponseWriter, req *http.Request, err error) {
-			failed = fmt.Errorf("pass on %s: %w: %w", req.URL.Path, starling.ErrUnavailable, err)
+			failed = fmt.Errorf("forward %s: %w: %w", req.URL.Path, starling.ErrUnavailable, err)
 		},
 	}
 	proxy.ServeHTTP(w, req)

@@ -68,7 +68,7 @@ func (a *api) history(_ context.Context, in *historyRead) (*answer[[]starling.Hi
 func (a *api) diff(_ context.Context, in *diffRead) (*answer[*starling.DeploymentDiff], error) {
 	for field, id := range map[string]string{"from": in.From, "to": in.To} {
 		if id == "" {
-			return nil, starling.Invalidf(field, "is missing: name a deployment, as in the app's history")
+			return nil, starling.Invalidf(field, "is missing: specify a deployment from the app's history")
 		}
 	}
 	d, err := a.Backend.Diff(in.App, in.From, in.To)

@@ -48,7 +48,7 @@ func (r route) locate(p *Problem) {
 }
 
 func hintOperation(id string) string {
-	return fmt.Sprintf("operation %s of /openapi.json says what it takes", id)
+	return fmt.Sprintf("see operation %s in /openapi.json for the accepted input", id)
 }
 
 func firstOf(hints ...string) string {

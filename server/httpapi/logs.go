@@ -124,7 +124,7 @@ func encodeChunk(b *bytes.Buffer, at starling.LogPlace, c starling.LogChunk, las
 		}
 		text, err := json.Marshal(logEvent{Section: c.Section, Offset: at[c.Section], Text: string(data[:n])})
 		if err != nil {
-			return moved, fmt.Errorf("encode a log: %w", err)
+			return moved, fmt.Errorf("encode log: %w", err)
 		}
 		at[c.Section] += int64(n)
 		fmt.Fprintf(b, "event: chunk\nid: %s\ndata: %s\n\n", at, text)
@@ -142,7 +142,7 @@ func encodeLost(b *bytes.Buffer, at starling.LogPlace, chunks []starling.LogChun
 		}
 		text, err := json.Marshal(logEvent{Section: c.Section, Offset: at[c.Section], Reason: c.Lost})
 		if err != nil {
-			return fmt.Errorf("encode a log: %w", err)
+			return fmt.Errorf("encode log: %w", err)
 		}
 		fmt.Fprintf(b, "event: lost\ndata: %s\n\n", text)
 	}
@@ -196,7 +196,7 @@ func (a *api) logText(ctx context.Context, in *logRead) (*huma.StreamResponse, e
 			}
 			in.Offset = part.Next
 			if part, err = a.logPart(ctx, in); err != nil {
-				a.Logger.Warn("a build log ends early", "deployment", in.ID, "offset", in.Offset, "error", err)
+				a.Logger.Warn("build log stream ended early", "deployment", in.ID, "offset", in.Offset, "error", err)
 				return
 			}
 		}

@@ -50,7 +50,7 @@ func TestSecretsOfSourcesAreMasked(t *testing.T) {
 		t.Errorf("kept: %+v", now.Source)
 	}
 	shown.Name = "other"
-	if _, err := c.ApplyApp(t.Context(), *shown, nil); err == nil || !strings.Contains(err.Error(), "was masked when it was shown") {
+	if _, err := c.ApplyApp(t.Context(), *shown, nil); err == nil || !strings.Contains(err.Error(), "contains a masked secret") {
 		t.Errorf("a mask became the password of another app: %v", err)
 	}
 }

@@ -90,7 +90,7 @@ func refusal(err error, path string) error {
 	case err == nil:
 		return nil
 	case errors.As(err, &typ):
-		return starling.Invalidf(path, "a %.40s does not fit here: want %s", typ.Value, wanted(typ.Type))
+		return starling.Invalidf(path, "unexpected %.40s: want %s", typ.Value, wanted(typ.Type))
 	}
 	return starling.Invalidf(path, "%v", err)
 }
@@ -104,7 +104,7 @@ func wanted(t reflect.Type) string {
 		return "a string"
 	case reflect.Slice:
 		if t.Elem().Kind() == reflect.Uint8 {
-			return "a string in base64"
+			return "a base64 string"
 		}
 		return "a list"
 	case reflect.Struct, reflect.Map:

@@ -9,26 +9,26 @@ import (
 
 // whereListed says, for each kind of thing that may be missing, where to see those that there are.
 var whereListed = map[string]string{
-	"app":        "starling app list (GET /v1/apps) shows the apps; starling app apply makes one",
+	"app":        "starling app list (GET /v1/apps) shows the apps; starling app apply creates one",
 	"artifact":   "starling artifact list (GET /v1/artifacts) shows the artifacts",
-	"cell":       "starling cell list shows the cells of the region that is asked",
+	"cell":       "starling cell list shows the cells of the queried region",
 	"chunk":      "starling artifact inspect DIGEST --json shows the chunks of an artifact",
 	"deployment": "starling status --all (GET /v1/deployments) shows the deployments",
 	"goal":       "an app has a goal once it is deployed: starling history APP shows whether it was",
 	"hook":       "starling status ID shows a deployment's hooks",
 	"join token": "starling node token list shows the join tokens",
-	"log":        "starling app quota show APP says how many logs are kept",
-	"machine":    "starling node list (GET /v1/nodes) shows the machines of the region that is asked",
+	"log":        "starling app quota show APP shows how many logs are kept",
+	"machine":    "starling node list (GET /v1/nodes) shows the machines of the queried region",
 	"manifest":   "starling artifact list (GET /v1/artifacts) shows the artifacts",
-	"member":     "starling node list (GET /v1/nodes) shows the members of the region that is asked",
-	"node":       "starling node list (GET /v1/nodes) shows the nodes of the region that is asked",
+	"member":     "starling node list (GET /v1/nodes) shows the members of the queried region",
+	"node":       "starling node list (GET /v1/nodes) shows the nodes of the queried region",
 	"region":     "starling region list (GET /v1/regions) shows the regions",
-	"release":    "starling app releases APP shows the releases that are kept",
+	"release":    "starling app releases APP shows the retained releases",
 	"secret":     "starling secret list APP shows an app's secrets",
 	"server":     "starling operator raft list-peers shows the servers",
-	"sink":       "starling notify list shows the sinks of the region that is asked",
+	"sink":       "starling notify list shows the sinks of the queried region",
 	"token":      "starling acl token list shows the tokens",
-	"webhook":    "starling webhook list shows the webhooks of the region that is asked",
+	"webhook":    "starling webhook list shows the webhooks of the queried region",
 }
 
 var (

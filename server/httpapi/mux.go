@@ -71,7 +71,7 @@ func (m *mux) allowed(r *http.Request) []string {
 
 func notFound(w http.ResponseWriter, r *http.Request) {
 	writeProblem(w, &Problem{
-		Status: http.StatusNotFound, Kind: "not_found", Detail: r.URL.Path + " is no part of the API",
+		Status: http.StatusNotFound, Kind: "not_found", Detail: r.URL.Path + " is not an API endpoint",
 		Hint: "see /openapi.json",
 	})
 }
@@ -82,7 +82,7 @@ func (a *api) fallback(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Allow", strings.Join(allowed, ", "))
 		writeProblem(w, &Problem{
 			Status: http.StatusMethodNotAllowed, Kind: "method",
-			Detail: r.Method + " is not for " + r.URL.Path, Hint: "use " + strings.Join(allowed, " or "),
+			Detail: r.Method + " is not allowed for " + r.URL.Path, Hint: "use " + strings.Join(allowed, " or "),
 		})
 		return
 	}

@@ -73,7 +73,7 @@ func (a *api) decide(t *starling.Token, needs ...rights.Need) error {
 	}
 	return &Problem{
 		Status: http.StatusForbidden, Kind: "forbidden", Detail: v.Why,
-		Hint: "starling acl check ACT APP tells who may; an operator gives rights by a rule or a token",
+		Hint: "starling acl check ACT APP shows who has permission; an operator can grant it with a rule or a token",
 	}
 }
 
@@ -104,7 +104,7 @@ func (a *api) mayDo(r route, c *call) error {
 }
 
 // errOvertaken says that an app or the rules were changed between the judgement of a change and its commit.
-var errOvertaken = &starling.BusyError{What: "others keep changing it"}
+var errOvertaken = &starling.BusyError{What: "too many concurrent changes"}
 
 const maxJudgements = 100 // of one request
 

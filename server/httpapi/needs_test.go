@@ -155,15 +155,15 @@ func TestNoRightLeadsToAnother(t *testing.T) {
 	try(team, "PUT", path, but("== r1", "!= r2"), "in every region")
 	try(team, "PUT", path, but("true", "false"), "how it is approved")
 	for _, root := range []string{`"run":["x"],"user":"root"`, `"systemd_unit":"ssh.service"`, `"hooks":{"pre":["x"]}`, `"health":{"exec":["x"]}`} {
-		try(team, "PUT", path, but(`"keep":3`, root), "as whom")
-		try(team, "PUT", "/v1/apps/another", but(`"keep":3`, root), "as whom")
+		try(team, "PUT", path, but(`"keep":3`, root), "which user")
+		try(team, "PUT", "/v1/apps/another", but(`"keep":3`, root), "which user")
 		try(deployer, "PUT", path, but(`"keep":3`, root), "")
 		try(team, "PUT", path, but(`"keep":3`, `"keep":4,`+root), "")
 		try(team, "PUT", path, spec, "")
 	}
 	try(team, "POST", path+"/delete", "", "needs operate")
 	try(team, "POST", path+"/run", "", "needs emergency")
-	try(personWith(`{"acts":["run"]}`), "POST", "/v1/apps/hello/run", "", "as whom")
+	try(personWith(`{"acts":["run"]}`), "POST", "/v1/apps/hello/run", "", "which user")
 	try(team, "POST", path+"/rollback", "", "needs approve")
 	try(team, "POST", "/v1/deployments", `{"app":"shop","APP":"hello","sha":"`+sha+`"}`, "on app hello")
 	try(team, "POST", "/v1/deployments", order, "")

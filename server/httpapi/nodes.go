@@ -126,7 +126,7 @@ func (a *api) registerNodes() {
 		names, err := a.Backend.RemoveMachines(ctx, c.actor, r)
 		return &answer[[]string]{a.Backend.Leader().Index, names}, err
 	})
-	a.registerStanding("drain", "Stop all apps on a machine, and keep it empty until that is taken back", starling.StandingDraining, needsAct(starling.ActOperate, (*api).onRegion))
+	a.registerStanding("drain", "Stop all apps on a machine, and keep it empty until the drain is turned off", starling.StandingDraining, needsAct(starling.ActOperate, (*api).onRegion))
 	a.registerStanding("cordon", "Exclude a machine from deployments and leave its apps running", starling.StandingDraining, needsAct(starling.ActOperate, (*api).onRegion))
 	a.registerStanding("revoke", "Revoke a machine's certificates", starling.StandingRevoked, needsRole())
 }
@@ -145,7 +145,7 @@ func (a *api) registerStanding(verb, summary string, to starling.Standing, deman
 			}
 		}
 		if body.Unknown && (to != starling.StandingRevoked || body.Off) {
-			return nil, starling.Invalidf("unknown", "goes with revoking only")
+			return nil, starling.Invalidf("unknown", "can only be used when revoking")
 		}
 		change := starling.StandingChange{Name: in.Name, To: to, Unknown: body.Unknown, Cordon: verb == "cordon"}
 		if body.Off {
@@ -229,7 +229,7 @@ func (a *api) registerJoining() {
 		return &secret[issuedJoinDoc]{"no-store", issuedJoinDoc{documentJoinToken(&k.JoinToken), k.Text}}, nil
 	})
 	register(a, route{
-		method: http.MethodDelete, path: "/v1/join-tokens/{id}", id: "revoke-join-token", summary: "Revoke a join token; machines that enrolled with it stay",
+		method: http.MethodDelete, path: "/v1/join-tokens/{id}", id: "revoke-join-token", summary: "Revoke a join token; machines that enrolled with it stay enrolled",
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
 		demand: needsRole(),
 	}, func(ctx context.Context, in *tokenID) (*none, error) {

@@ -47,12 +47,12 @@ func (a *api) describe(r route) {
 	switch {
 	case ok.Headers["Location"] != nil:
 		op.Responses["201"] = &huma.Response{Description: "It is new", Headers: ok.Headers, Content: ok.Content}
-		ok.Description = "An earlier request has made it"
+		ok.Description = "Already created by an earlier request"
 	case ok.Headers["ETag"] == nil:
 	case r.method == http.MethodGet:
-		op.Responses["304"] = &huma.Response{Description: "It is still what If-None-Match names", Headers: ok.Headers}
+		op.Responses["304"] = &huma.Response{Description: "Not modified: it still matches If-None-Match", Headers: ok.Headers}
 	case r.place == atApplied:
-		op.Responses["201"] = &huma.Response{Description: "It is new, as If-None-Match asked", Headers: ok.Headers, Content: ok.Content}
+		op.Responses["201"] = &huma.Response{Description: "Created, as required by If-None-Match", Headers: ok.Headers, Content: ok.Content}
 	}
 }
 
@@ -97,7 +97,7 @@ func describeParameters(r route, op *huma.Operation) {
 		add("query", "stale", paramsOf(reflect.TypeFor[Stale]())["stale"].doc)
 	case r.id == "receive-push":
 		for _, name := range []string{"Webhook-Id", "Webhook-Timestamp", "Webhook-Signature"} {
-			add("header", name, "Of a generic webhook, as Standard Webhooks says. GitHub and GitLab send their own")
+			add("header", name, "For generic webhooks, as defined by Standard Webhooks. GitHub and GitLab send their own headers")
 		}
 	}
 	for _, p := range op.Parameters {

@@ -31,7 +31,7 @@ type leaveBody struct {
 
 func (a *api) registerOperator() {
 	register(a, route{
-		method: http.MethodGet, path: "/v1/operator/raft", id: "list-raft-peers", summary: "List the servers of this region's Raft",
+		method: http.MethodGet, path: "/v1/operator/raft", id: "list-raft-peers", summary: "List this region's Raft peers",
 		role: starling.ACLOperator, place: atLeader,
 		demand: needsAct(starling.ActOperate, (*api).onRegion),
 	}, func(context.Context, *Stale) (*answer[[]starling.RaftPeer], error) {
@@ -42,7 +42,7 @@ func (a *api) registerOperator() {
 		return &answer[[]starling.RaftPeer]{a.Backend.Leader().Index, list(peers)}, nil
 	})
 	register(a, route{
-		method: http.MethodDelete, path: "/v1/operator/raft/{name}", id: "remove-raft-peer", summary: "Take a dead server out of Raft",
+		method: http.MethodDelete, path: "/v1/operator/raft/{name}", id: "remove-raft-peer", summary: "Remove a dead server from Raft",
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
 		demand: needsRole(),
 	}, func(ctx context.Context, in *peerName) (*none, error) {
@@ -125,7 +125,7 @@ func (a *api) registerRepair() {
 		return &answer[starling.RaftHealth]{a.Backend.Leader().Index, h}, nil
 	})
 	register(a, route{
-		method: http.MethodGet, path: "/v1/operator/snapshot", id: "save-snapshot", summary: "Save this region's state; the last line is the checksum of all before it",
+		method: http.MethodGet, path: "/v1/operator/snapshot", id: "save-snapshot", summary: "Save this region's state; the last line is a checksum of the preceding data",
 		role: starling.ACLOperator, place: atLeader,
 		demand: needsRole(),
 	}, a.saveSnapshot)
@@ -165,7 +165,7 @@ func (a *api) saveSnapshot(ctx context.Context, _ *none) (*huma.StreamResponse, 
 	}
 	return a.streamed("application/x-ndjson", func(s *stream) {
 		if err := write(s); err != nil {
-			a.Logger.Warn("a snapshot was cut off", "error", err)
+			a.Logger.Warn("snapshot download was interrupted", "error", err)
 			panic(http.ErrAbortHandler) // so that the caller sees it too
 		}
 	})

@@ -45,8 +45,8 @@ func (a *api) registerRunning() {
 	}, a.readOutput)
 	register(a, route{
 		method: http.MethodPost, path: "/v1/apps/{app}/run", id: "run-beside-app",
-		summary: "Run a one-off command in an app's environment. The body is one line of JSON, after which may come standard input as it is. The answer is a stream of server-sent events: began {region, machine, deployment}, " +
-			"stdout and stderr {text} or {base64}, and ended {status, reason}. The command ends with the request",
+		summary: "Run a one-off command in an app's environment. The body is one line of JSON, optionally followed by raw standard input. The response is a stream of server-sent events: began {region, machine, deployment}, " +
+			"stdout and stderr {text} or {base64}, and ended {status, reason}. The command stops when the request ends",
 		role: starling.ACLDeployer, place: atApp, stream: true, duplex: true, maxBytes: maxRunInputBytes,
 		demand: needsAct(starling.ActRun, byApp(rights.App.ToRun)),
 	}, a.runBeside)
@@ -115,7 +115,7 @@ func writeOutput(s *stream, o *starling.Output, at starling.OutputPlace) error {
 	}
 	data, err := json.Marshal(o)
 	if err != nil {
-		return fmt.Errorf("encode an output: %w", err)
+		return fmt.Errorf("encode output: %w", err)
 	}
 	return s.write([]byte("event: " + kind + "\n" + id + "data: " + string(data) + "\n\n"))
 }
@@ -136,7 +136,7 @@ func (a *api) runBeside(ctx context.Context, in *runWrite) (*huma.StreamResponse
 	out, err := a.streamed("text/event-stream", func(s *stream) {
 		defer cancel()
 		if err := read(func(e starling.RunEvent) error { return writeRunEvent(s, &e) }); err != nil && ctx.Err() == nil {
-			a.Logger.Info("a command beside an app was broken off", "app", in.App, "error", err)
+			a.Logger.Info("one-off command was interrupted", "app", in.App, "error", err)
 		}
 	})
 	if err != nil {
@@ -167,7 +167,7 @@ func writeRunEvent(s *stream, e *starling.RunEvent) error {
 	}
 	text, err := json.Marshal(data)
 	if err != nil {
-		return fmt.Errorf("encode what a command says: %w", err)
+		return fmt.Errorf("encode command output: %w", err)
 	}
 	return s.write([]byte("event: " + kind + "\ndata: " + string(text) + "\n\n"))
 }

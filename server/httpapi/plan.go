@@ -29,7 +29,7 @@ func (a *api) registerPlans() {
 		demand: needsInspect(withSource((*api).onApp)),
 	}, a.plan)
 	register(a, route{
-		method: http.MethodGet, path: "/v1/deployments/{id}/plan", id: "get-plan", summary: "Show a deployment's plan, and the hash to approve it by",
+		method: http.MethodGet, path: "/v1/deployments/{id}/plan", id: "get-plan", summary: "Show a deployment's plan, and the hash needed to approve it",
 		role: starling.ACLViewer, place: atDeployment,
 		demand: needsInspect((*api).onDeploymentsApp),
 	}, a.deploymentPlan)
@@ -69,11 +69,11 @@ func checkPlanRequest(app string, req *starling.PlanRequest) error {
 	}
 	switch {
 	case req.SHA != "" && req.Ref != "":
-		return starling.Invalidf("ref", "a commit is named too: name one of the two, or neither")
+		return starling.Invalidf("ref", "cannot be combined with a commit: specify one of the two, or neither")
 	case (req.SHA != "" || req.Ref != "") && !req.Artifact.IsZero() && req.PromoteFrom == "":
-		return starling.Invalidf("artifact", "a commit is named too: name one of the two, or neither")
+		return starling.Invalidf("artifact", "cannot be combined with a commit: specify one of the two, or neither")
 	case req.Priority < 0 || req.Priority > starling.MaxPriority:
-		return starling.Invalidf("priority", "%d is not within 0 and %d", req.Priority, starling.MaxPriority)
+		return starling.Invalidf("priority", "%d is not between 0 and %d", req.Priority, starling.MaxPriority)
 	case req.SHA != "":
 		if err := starling.CheckSHA(req.SHA); err != nil {
 			return err

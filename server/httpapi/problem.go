@@ -65,14 +65,14 @@ type kind struct {
 // kinds maps the domain's sentinel errors; the first that fits counts.
 func kinds() []kind {
 	return []kind{
-		{starling.ErrNotFound, http.StatusNotFound, "not_found", "look at its name, and at the region that was asked"},
-		{starling.ErrFenced, http.StatusGone, "fenced", "it was overtaken by something newer: look again"},
-		{starling.ErrConflict, http.StatusConflict, "conflict", "it is not possible in the present state: look at it and decide again"},
-		{starling.ErrForbidden, http.StatusForbidden, "forbidden", "ask somebody whose role allows it, or an operator for such a token: starling acl token create"},
+		{starling.ErrNotFound, http.StatusNotFound, "not_found", "check the name, and which region was queried"},
+		{starling.ErrFenced, http.StatusGone, "fenced", "it was superseded by a newer change: check the current state"},
+		{starling.ErrConflict, http.StatusConflict, "conflict", "this is not possible in the current state: check the state before trying again"},
+		{starling.ErrForbidden, http.StatusForbidden, "forbidden", "ask someone whose role allows it, or ask an operator for a token with that role: starling acl token create"},
 		{starling.ErrCorrupt, http.StatusBadRequest, "corrupt", "send the bytes again; their SHA-256 must be the digest"},
 		{starling.ErrNotLeader, http.StatusServiceUnavailable, "not_leader", "the leader has just changed: try again in a second"},
 		{starling.ErrUnavailable, http.StatusServiceUnavailable, "unavailable", "try again in a second; reads of an app or a deployment can add ?stale to see this region's copy"},
-		{context.DeadlineExceeded, http.StatusServiceUnavailable, "unavailable", "it took too long: try again"},
+		{context.DeadlineExceeded, http.StatusServiceUnavailable, "unavailable", "the request timed out: try again"},
 		{context.Canceled, http.StatusServiceUnavailable, "unavailable", "the server is stopping: try another one"},
 	}
 }
@@ -111,8 +111,8 @@ func problemOf(err error) (*Problem, bool) {
 		}
 	}
 	return &Problem{
-		Status: http.StatusInternalServerError, Kind: "internal", Detail: "an internal error; it is in this server's log",
-		Hint: "ask an operator to look into the log of the server that answered; another server may do",
+		Status: http.StatusInternalServerError, Kind: "internal", Detail: "internal error; see this server's log",
+		Hint: "ask an operator to check the log of the server that responded, or try another server",
 	}, false
 }
 

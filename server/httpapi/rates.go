@@ -139,11 +139,11 @@ func (l *Limiter) enter(who counted, addr string, change bool) (pass, *excess) {
 	ownWait, sharedWait := own.wait(now, ownRate, r.Burst), shared.wait(now, sharedRate, addressBurst(r.Burst, ownRate, sharedRate))
 	switch {
 	case ownWait > 0:
-		detail = fmt.Sprintf("%s %s: more than %g %s a second", who.kind, who.name, ownRate, what)
+		detail = fmt.Sprintf("%s %s: more than %g %s per second", who.kind, who.name, ownRate, what)
 	case sharedWait > 0:
-		detail = fmt.Sprintf("address %s: more than %g %s a second", addr, sharedRate, what)
+		detail = fmt.Sprintf("address %s: more than %g %s per second", addr, sharedRate, what)
 	case r.Open > 0 && u.open >= r.Open:
-		detail = fmt.Sprintf("%s %s: %d requests and streams are under way", who.kind, who.name, u.open)
+		detail = fmt.Sprintf("%s %s: %d requests and streams are already in progress", who.kind, who.name, u.open)
 	default:
 		own.level++
 		shared.level++

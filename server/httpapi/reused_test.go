@@ -23,7 +23,7 @@ func TestAnIdempotencyKeyWithOtherContentIs422(t *testing.T) {
 	res, body := request(t, srv, "POST", "/v1/deployments", `{"app":"hello","sha":"`+other+`"}`, "Idempotency-Key", "nightly")
 	p := problemIn(t, res, body)
 	if res.StatusCode != 422 || p.Status != 422 || p.Kind != "invalid" || p.Field != "Idempotency-Key" || p.In != "header" ||
-		!strings.Contains(p.Detail, first.ID) || !strings.Contains(p.Hint, "another key") {
+		!strings.Contains(p.Detail, first.ID) || !strings.Contains(p.Hint, "a new key") {
 		t.Errorf("%s %s", res.Status, body)
 	}
 	if res, body := request(t, srv, "POST", "/v1/deployments", `{"app":"hello","sha":"`+sha+`"}`, "Idempotency-Key", "nightly"); res.StatusCode != 200 || !strings.Contains(body, first.ID) {

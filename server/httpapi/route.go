@@ -95,7 +95,7 @@ func register[I, O any](a *api, r route, h func(context.Context, *I) (*O, error)
 	}
 	if r.role != "" {
 		op.Security = []map[string][]string{{"token": {}}}
-		op.Description = fmt.Sprintf("Needs a token of role %s or above.", r.role)
+		op.Description = fmt.Sprintf("Requires a token with role %s or higher.", r.role)
 	}
 	huma.Register(a.huma, op, func(ctx context.Context, in *I) (*O, error) {
 		out, err := h(ctx, in)
@@ -176,8 +176,8 @@ func (a *api) authorize(r route, req *http.Request) (call, error) {
 	secret = strings.TrimSpace(secret)
 	if !strings.EqualFold(scheme, "Bearer") || secret == "" {
 		return call{}, &Problem{
-			Status: http.StatusUnauthorized, Kind: "unauthorized", Detail: "this needs a token",
-			Hint: "send the header Authorization: Bearer SECRET; the command line takes it from STARLING_TOKEN, or from starling login",
+			Status: http.StatusUnauthorized, Kind: "unauthorized", Detail: "a token is required",
+			Hint: "send the header Authorization: Bearer SECRET; the CLI reads it from STARLING_TOKEN, or from starling login",
 		}
 	}
 	token, err := a.Backend.Authenticate(secret)
@@ -228,10 +228,10 @@ func readBody(w http.ResponseWriter, req *http.Request, r route) ([]byte, error)
 	case errors.As(err, &large):
 		return nil, &Problem{
 			Status: http.StatusRequestEntityTooLarge, Kind: "too_large",
-			Detail: fmt.Sprintf("the body is longer than %d bytes", limit), Hint: "send less at once; an artifact goes chunk by chunk, as starling artifact push sends it",
+			Detail: fmt.Sprintf("the body is longer than %d bytes", limit), Hint: "send a smaller body; upload artifacts chunk by chunk, as starling artifact push does",
 		}
 	case err != nil:
-		return nil, starling.WithHint("body", "send it again, all of it: the connection broke, or it took too long", "ended before its time: %v", err)
+		return nil, starling.WithHint("body", "send the whole request again: the connection was lost or timed out", "was truncated: %v", err)
 	}
 	if !r.raw { // here, so that rights, the audit trail, the handler and the leader all read the same
 		if b, err = plainJSON(b); err != nil {
@@ -256,9 +256,9 @@ func checkAsked(r route, req *http.Request) error {
 	case !asked(req, "consistent"):
 		return nil
 	case !r.consistent:
-		return starling.Invalidf("consistent", "%s %s has no consistent form: leave it out", r.method, r.path)
+		return starling.Invalidf("consistent", "%s %s does not support consistent reads: omit the parameter", r.method, r.path)
 	case asked(req, "stale"):
-		return starling.Invalidf("consistent", "?stale asks for the contrary: leave one out")
+		return starling.Invalidf("consistent", "cannot be combined with ?stale: use only one")
 	}
 	return nil
 }

@@ -52,13 +52,13 @@ func (a *api) registerRights() {
 		demand: needsRead(),
 	}, a.checkRights)
 	register(a, route{
-		method: http.MethodGet, path: "/v1/acl/allowed", id: "list-allowed", summary: "List the IDs of the operations that the caller may do with an app or a deployment",
+		method: http.MethodGet, path: "/v1/acl/allowed", id: "list-allowed", summary: "List the IDs of the operations that the caller may perform on an app or a deployment",
 		role:   starling.ACLViewer,
 		demand: needsRead(),
 	}, a.listAllowed)
 	register(a, route{
 		method: http.MethodPost, path: "/v1/deployments/{id}/emergency", id: "emergency-deployment",
-		summary: "Let a deployment roll out without the approvals that it waits for",
+		summary: "Let a deployment roll out without its pending approvals",
 		role:    starling.ACLOperator, place: atDeployment, body: emergencyBody{},
 		demand: needsAct(starling.ActEmergency, (*api).onDeployment),
 	}, a.emergency)
@@ -66,7 +66,7 @@ func (a *api) registerRights() {
 
 // rulesVersion takes the stamp in, since two regions may give out one revision.
 func rulesVersion(set *starling.RuleSet) version {
-	return versionOf("the set of rules", set.Revision, set.RulesStamp)
+	return versionOf("the rule set", set.Revision, set.RulesStamp)
 }
 
 func (a *api) taggedRules() *tagged[starling.RuleSet] {
@@ -81,7 +81,7 @@ func (a *api) applyRules(ctx context.Context, in *rulesWrite) (*tagged[starling.
 		return nil, err
 	}
 	if body.Rules == nil {
-		return nil, starling.Invalidf("rules", "is missing: to end all rules, send an empty list")
+		return nil, starling.Invalidf("rules", "is missing: to remove all rules, send an empty list")
 	}
 	conditions, err := c.conditions.orRevision(in.IfRevision)
 	if err == nil {
@@ -91,8 +91,8 @@ func (a *api) applyRules(ctx context.Context, in *rulesWrite) (*tagged[starling.
 		return nil, err
 	}
 	if c.token != nil && rights.Role(body.Rules, c.token) != starling.ACLOperator {
-		return nil, starling.Advise(fmt.Errorf("%w: by these rules %s would be no operator", starling.ErrConflict, c.actor),
-			"have somebody apply them who stays one, or use an operator's token")
+		return nil, starling.Advise(fmt.Errorf("%w: under these rules %s would no longer be an operator", starling.ErrConflict, c.actor),
+			"have them applied by someone who remains an operator, or use an operator token")
 	}
 	revision, err := a.pin(ctx, conditions, func() version { return rulesVersion(a.Backend.Rules()) })
 	if err == nil {
@@ -113,7 +113,7 @@ func (a *api) checkRights(ctx context.Context, _ *none) (*answer[starling.Rights
 	}
 	var tokens []*starling.Token
 	if c.token != nil {
-		err = a.decide(c.token, rights.Need{Role: starling.ACLOperator, For: "to ask about a token"})
+		err = a.decide(c.token, rights.Need{Role: starling.ACLOperator, For: "to check a token's permissions"})
 	}
 	if err == nil {
 		tokens = slices.DeleteFunc(a.Backend.Tokens(), func(t *starling.Token) bool {
@@ -123,14 +123,14 @@ func (a *api) checkRights(ctx context.Context, _ *none) (*answer[starling.Rights
 	who := c.token
 	switch i := slices.IndexFunc(tokens, func(t *starling.Token) bool { return t.ID == q.Token }); {
 	case q.Person != nil && q.Token != "":
-		return nil, starling.Invalidf("token", "a person is named too: name one of the two")
+		return nil, starling.Invalidf("token", "cannot be combined with a person: specify only one")
 	case q.Person != nil:
 		who = &starling.Token{Person: q.Person}
 	case q.Token == "":
 	case err != nil:
 		return nil, err
 	case i < 0:
-		return nil, starling.Advise(fmt.Errorf("a live token %.80q: %w", q.Token, starling.ErrNotFound), "starling acl token list shows the IDs")
+		return nil, starling.Advise(fmt.Errorf("active token %.80q: %w", q.Token, starling.ErrNotFound), "starling acl token list shows the IDs")
 	default:
 		who = tokens[i]
 	}
@@ -150,7 +150,7 @@ func (a *api) queried(q *starling.RightsQuery) ([]rights.Need, error) {
 	c := &call{app: q.App, id: q.Deployment}
 	switch _, known := a.Backend.App(q.App); {
 	case q.App != "" && q.Deployment != "", q.Region != "" && q.App+q.Deployment != "":
-		return nil, starling.Invalidf("app", "name one of an app, a deployment and a region: an app's regions are those of its targets")
+		return nil, starling.Invalidf("app", "specify only one of app, deployment and region: an app's regions come from its targets")
 	case q.Deployment != "" && q.Act == starling.ActApprove:
 		return a.toApprove(c, q.Act)
 	case q.Deployment != "":
@@ -175,7 +175,7 @@ func (a *api) listAllowed(ctx context.Context, in *allowedRead) (*answer[[]strin
 	c := callOf(ctx)
 	c.app, c.id = in.App, in.Deployment
 	if (c.app == "") == (c.id == "") {
-		return nil, starling.Invalidf("app", "name either an app or a deployment")
+		return nil, starling.Invalidf("app", "specify either an app or a deployment")
 	}
 	under := "/v1/apps/{app}/"
 	if c.id != "" {
@@ -201,12 +201,12 @@ func (a *api) emergency(ctx context.Context, in *planRead) (*answer[deploymentDo
 		return nil, err
 	}
 	if strings.TrimSpace(body.Reason) == "" || len(body.Reason) > starling.MaxReasonBytes || strings.ContainsFunc(body.Reason, unicode.IsControl) {
-		return nil, starling.Invalidf("reason", "say why it cannot wait, in one line of %d bytes at most", starling.MaxReasonBytes)
+		return nil, starling.Invalidf("reason", "explain the emergency in one line of at most %d bytes", starling.MaxReasonBytes)
 	}
 	d, err := a.Backend.Emergency(ctx, c.actor, in.ID, body.Plan, body.Reason)
 	if err != nil {
 		return nil, err
 	}
-	a.Logger.Warn("emergency: a deployment rolls out without its approvals", "deployment", d.ID, "app", d.App, "actor", c.actor, "reason", body.Reason)
+	a.Logger.Warn("emergency: deployment is rolling out without its approvals", "deployment", d.ID, "app", d.App, "actor", c.actor, "reason", body.Reason)
 	return &answer[deploymentDoc]{a.Backend.Leader().Index, document(d)}, nil
 }

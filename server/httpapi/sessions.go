@@ -105,7 +105,7 @@ func (a *api) signingIn(ctx context.Context, body any) error {
 		}
 	}
 	if a.Sessions == nil || !a.ACLEnabled {
-		return starling.Advise(fmt.Errorf("%w: this server runs without sessions", starling.ErrConflict), "go on without signing in")
+		return starling.Advise(fmt.Errorf("%w: this server runs without sessions", starling.ErrConflict), "continue without signing in")
 	}
 	return nil
 }

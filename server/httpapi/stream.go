@@ -68,7 +68,7 @@ type duplexBody struct {
 func talkative(w http.ResponseWriter, req *http.Request) (io.ReadCloser, error) {
 	rc := http.NewResponseController(w)
 	if err := rc.EnableFullDuplex(); err != nil && !errors.Is(err, http.ErrNotSupported) {
-		return req.Body, fmt.Errorf("answer while the body comes: %w", err)
+		return req.Body, fmt.Errorf("enable full-duplex HTTP: %w", err)
 	}
 	if req.ProtoMajor == 1 {
 		w.Header().Set("Connection", "close") // nobody waits for the rest

@@ -55,7 +55,7 @@ func (a *api) throttle(r route, w http.ResponseWriter, req *http.Request) (leave
 	w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(e.wait.Seconds()))))
 	writeProblem(w, &Problem{
 		Status: http.StatusTooManyRequests, Kind: "rate_limited", Detail: e.detail,
-		Hint: "nothing was done: wait as Retry-After says and send it again; operators set the rates in server.rate_limits",
+		Hint: "the request was not processed: retry after the time in Retry-After; operators set the limits in server.rate_limits",
 	})
 	return nil, false
 }

@@ -140,7 +140,7 @@ func TestRatesAreWaitedForByTheClient(t *testing.T) {
 		if took := time.Since(began); err != nil || len(all) != 1+4 || took < 30*time.Second || took > 45*time.Second {
 			t.Errorf("%d deployments after %s: %v", len(all), took, err)
 		}
-		if _, err := c.Apps(t.Context()); !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "0.001 reads a second") {
+		if _, err := c.Apps(t.Context()); !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "0.001 reads per second") {
 			t.Errorf("with too long a wait: %v", err)
 		}
 	})

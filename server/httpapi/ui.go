@@ -54,7 +54,7 @@ func readPage(source fs.FS) (map[string]pageFile, error) {
 		return nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("read the page: %w", err)
+		return nil, fmt.Errorf("read the web UI: %w", err)
 	}
 	return files, nil
 }
@@ -93,8 +93,8 @@ func (a *api) registerPage() {
 func (a *api) servePage(p *page, w http.ResponseWriter, r *http.Request) {
 	if p.source == nil {
 		writeProblem(w, &Problem{
-			Status: http.StatusNotFound, Kind: "not_found", Detail: "this program was built without the page",
-			Hint: "build it with npm installed: make build; the API and the command line do all that the page does",
+			Status: http.StatusNotFound, Kind: "not_found", Detail: "this binary was built without the web UI",
+			Hint: "build it with npm installed: make build; the API and the CLI can do everything the web UI does",
 		})
 		return
 	}

@@ -63,7 +63,7 @@ func TestTheRootLeadsBrowsersToThePage(t *testing.T) {
 func TestAProgramWithoutThePageSaysSo(t *testing.T) {
 	srv := serve(t, Config{Backend: newBackend("r1")})
 	res, body := request(t, srv, "GET", "/ui/", "")
-	if p := problemIn(t, res, body); p.Status != http.StatusNotFound || !strings.Contains(p.Detail, "without the page") || p.Hint == "" {
+	if p := problemIn(t, res, body); p.Status != http.StatusNotFound || !strings.Contains(p.Detail, "without the web UI") || p.Hint == "" {
 		t.Errorf("%s %s", res.Status, body)
 	}
 }

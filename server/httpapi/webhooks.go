@@ -29,7 +29,7 @@ func newTurnstile() *turnstile {
 }
 
 func tooManyPushes() error {
-	return &starling.BusyError{What: "too many webhooks at this server", After: time.Second}
+	return &starling.BusyError{What: "too many webhook requests on this server", After: time.Second}
 }
 
 // enter takes a place; the caller gives it back. It waits, for a push of many branches is as many requests at once,
@@ -103,7 +103,7 @@ func notBelieved(err error) error {
 	}
 	return &Problem{
 		Status: http.StatusForbidden, Kind: "forbidden", Detail: err.Error(),
-		Hint: "give the sender the secret that starling webhook create has shown; if nobody has it any more, starling webhook rotate makes another",
+		Hint: "give the sender the secret printed by starling webhook create; if it is lost, starling webhook rotate generates a new one",
 	}
 }
 

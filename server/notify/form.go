@@ -33,9 +33,9 @@ func (t *Target) Check() error {
 	}
 	switch {
 	case !json.Valid(body):
-		return starling.WithHint("template", `as {"state": "{state}", "context": "starling/{app}", "description": "{text}"}`, "is not JSON once its words are replaced")
+		return starling.WithHint("template", `for example {"state": "{state}", "context": "starling/{app}", "description": "{text}"}`, "is not JSON after its placeholders are replaced")
 	case strings.ContainsAny(url, "{}"):
-		return starling.WithHint("url", "use {app}, {deployment}, {sha}, {state}, {phase}, {owner}, {repo} and {project}", "has a word in braces that is not known")
+		return starling.WithHint("url", "use {app}, {deployment}, {sha}, {state}, {phase}, {owner}, {repo} and {project}", "contains an unknown placeholder")
 	}
 	return nil
 }

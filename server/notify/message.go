@@ -89,15 +89,15 @@ func Trial(k *starling.Sink, region string, ds []*starling.Deployment, now time.
 				notice = starling.NoticeSubmitted
 			}
 			if m.Text = m.sentence(notice); !ofCommits(k) {
-				m.Text = "A test. The last deployment: " + m.Text
+				m.Text = "Test notification. Last deployment: " + m.Text
 			}
 			return m, nil
 		}
 	}
 	if ofCommits(k) {
-		return nil, fmt.Errorf("%w: sink %s is told of commits, and none of its apps in region %s has deployed one: deploy one first", starling.ErrConflict, k.Name, region)
+		return nil, fmt.Errorf("%w: sink %s reports commit statuses, but none of its apps in region %s has deployed a commit: deploy one first", starling.ErrConflict, k.Name, region)
 	}
-	m.Text = "A test: Starling tells sink " + k.Name + " of the deployments of region " + region + " here."
+	m.Text = "Test notification: Starling notifies sink " + k.Name + " of deployments in region " + region + " here."
 	return m, nil
 }
 
@@ -124,12 +124,12 @@ func (m *Message) sentence(notice starling.Notice) string {
 	what := map[starling.Notice]string{
 		starling.NoticeSubmitted:                        "was submitted",
 		starling.Notice(starling.PhaseBuilding):         "is being built",
-		starling.Notice(starling.PhaseReplicating):      "goes to the regions",
-		starling.Notice(starling.PhaseStaging):          "goes to the machines",
+		starling.Notice(starling.PhaseReplicating):      "is replicating to regions",
+		starling.Notice(starling.PhaseStaging):          "is being staged on machines",
 		starling.Notice(starling.PhaseAwaitingApproval): "awaits approval",
 		starling.Notice(starling.PhaseRollingOut):       "is rolling out",
 		starling.NoticePaused:                           "was paused",
-		starling.NoticeResumed:                          "goes on",
+		starling.NoticeResumed:                          "was resumed",
 		starling.Notice(starling.PhaseSucceeded):        "succeeded",
 		starling.Notice(starling.PhaseFailed):           "failed",
 		starling.Notice(starling.PhaseCancelled):        "was cancelled",

@@ -91,7 +91,7 @@ func (p *Poster) CheckURL(text string) error {
 	case err != nil:
 		return starling.Invalidf("url", "is not a URL")
 	case u.Scheme != "https" && !p.local:
-		return starling.WithHint("url", "use https; for a test, servers can be told server { notify_local = true }", "is not https")
+		return starling.WithHint("url", "use https; for testing, set server { notify_local = true } on the servers", "is not https")
 	}
 	return nil
 }
@@ -103,7 +103,7 @@ func (p *Poster) checkAddr(_ context.Context, _, address string, _ syscall.RawCo
 		return fmt.Errorf("address %q: %w", address, err)
 	}
 	if a := ap.Addr().Unmap(); !p.local && forbidden(a) {
-		return fmt.Errorf("%w: notifications do not go to %s", starling.ErrForbidden, a)
+		return fmt.Errorf("%w: notifications to %s are not allowed", starling.ErrForbidden, a)
 	}
 	return nil
 }

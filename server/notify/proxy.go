@@ -41,7 +41,7 @@ func (r *router) RoundTrip(req *http.Request) (*http.Response, error) {
 		return r.direct.RoundTrip(req)
 	}
 	if !r.local && r.forbids(req.Context(), req.URL.Hostname()) {
-		return nil, fmt.Errorf("%w: notifications do not go to %s", starling.ErrForbidden, req.URL.Hostname())
+		return nil, fmt.Errorf("%w: notifications to %s are not allowed", starling.ErrForbidden, req.URL.Hostname())
 	}
 	return r.proxied.RoundTrip(req) // which also reports a malformed proxy setting
 }

@@ -60,7 +60,7 @@ func (p *Poster) follow(ctx context.Context, method, to string, body []byte, h h
 		}
 		next, err := from.Parse(a.header.Get("Location"))
 		if err != nil || next.Scheme != from.Scheme || !strings.EqualFold(next.Host, from.Host) {
-			a.body = []byte("points to another host, where the token does not go: create the sink with that --url")
+			a.body = []byte("points to another host, to which the token is not sent: create the sink with that --url")
 			return a, nil
 		}
 		from = next
@@ -76,7 +76,7 @@ func (p *Poster) postToMoved(ctx context.Context, to string, body []byte, h http
 	}
 	var project struct{ ID uint64 }
 	if json.Unmarshal(a.body, &project) != nil || project.ID == 0 {
-		return &answer{status: http.StatusMethodNotAllowed, body: []byte("the project has moved: give the app its new source.git")}, nil
+		return &answer{status: http.StatusMethodNotAllowed, body: []byte("the project has moved: update the app's source.git")}, nil
 	}
 	return p.follow(ctx, http.MethodPost, fmt.Sprintf("%s%d%s", parts[1], project.ID, parts[3]), body, h)
 }

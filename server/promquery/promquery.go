@@ -25,9 +25,9 @@ const (
 )
 
 // ErrQuery says that the query is at fault, not who was asked.
-var ErrQuery = errors.New("the query cannot be used")
+var ErrQuery = errors.New("invalid query")
 
-var errTooMany = fmt.Errorf("the answer has more than %d series or %d KiB: aggregate, as with sum or max", maxSeries, maxAnswerBytes>>10)
+var errTooMany = fmt.Errorf("the response has more than %d series or %d KiB: aggregate it, for example with sum or max", maxSeries, maxAnswerBytes>>10)
 
 // Source is one Prometheus.
 type Source struct {
@@ -60,7 +60,7 @@ func (s *Source) Query(ctx context.Context, query string, at time.Time) ([]starl
 
 func unanswered(err error) error {
 	if errors.Is(err, context.DeadlineExceeded) {
-		return errors.New("no answer in time")
+		return errors.New("query timed out")
 	}
 	return fmt.Errorf("no answer: %w", err)
 }
@@ -96,7 +96,7 @@ func ReadToken(file string) (string, error) {
 	}
 	words := strings.Fields(string(text))
 	if len(words) != 1 {
-		return "", fmt.Errorf("%s must hold a token and nothing else", file)
+		return "", fmt.Errorf("%s must contain only a token", file)
 	}
 	return words[0], nil
 }
@@ -113,17 +113,17 @@ func decode(status int, body []byte) ([]starling.Sample, error) {
 	}
 	switch err := json.Unmarshal(body, &a); {
 	case err != nil || a.Status == "":
-		return nil, fmt.Errorf("%d %s, and no answer of its API: check its url and credentials in the agent file", status, http.StatusText(status))
+		return nil, fmt.Errorf("%d %s is not a Prometheus API response: check its url and credentials in the agent file", status, http.StatusText(status))
 	case a.ErrorType == "bad_data":
 		return nil, fmt.Errorf("%w: %.300s", ErrQuery, a.Error)
 	case a.Status != "success" || status != http.StatusOK:
 		return nil, fmt.Errorf("%d %s: %.300s", status, http.StatusText(status), a.Error)
 	case a.IsPartial:
-		return nil, errors.New("the answer is incomplete (isPartial)")
+		return nil, errors.New("the response is incomplete (isPartial)")
 	}
 	for _, w := range a.Warnings { // as when one of several stores is away, perhaps that with the errors
 		if !strings.HasPrefix(w, "PromQL info:") {
-			return nil, fmt.Errorf("the answer may be incomplete: %.300s", w)
+			return nil, fmt.Errorf("the response may be incomplete: %.300s", w)
 		}
 	}
 	return samples(a.Data.ResultType, a.Data.Result)
@@ -138,10 +138,10 @@ func samples(kind string, result json.RawMessage) ([]starling.Sample, error) {
 	if kind == "scalar" {
 		into = &all[0].Value
 	} else if kind != "vector" {
-		return nil, fmt.Errorf("%w: it gives a %.20s: want one number for each series, as rate and avg_over_time give", ErrQuery, kind)
+		return nil, fmt.Errorf("%w: it returns a %.20s: want one number per series, as rate and avg_over_time return", ErrQuery, kind)
 	}
 	if err := json.Unmarshal(result, into); err != nil {
-		return nil, fmt.Errorf("read the answer: %w", err)
+		return nil, fmt.Errorf("read the response: %w", err)
 	}
 	if len(all) > maxSeries {
 		return nil, errTooMany
@@ -150,7 +150,7 @@ func samples(kind string, result json.RawMessage) ([]starling.Sample, error) {
 	for i, s := range all {
 		value, err := strconv.ParseFloat(fmt.Sprint(s.Value[1]), 64)
 		if err != nil {
-			return nil, fmt.Errorf("%w: it gives no number: of a histogram, take histogram_quantile", ErrQuery)
+			return nil, fmt.Errorf("%w: it does not return a number: for a histogram, use histogram_quantile", ErrQuery)
 		}
 		out[i] = starling.Sample{Labels: s.Metric, Value: value}
 	}

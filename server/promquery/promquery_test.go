@@ -51,19 +51,19 @@ func TestAnswers(t *testing.T) {
 		{answer("scalar", `1,"0.5"`, `"a store is away"`), "may be incomplete: a store is away"},
 		{`{"status":"success","isPartial":true,"data":{"resultType":"scalar","result":[1,"0"]}}`, "incomplete (isPartial)"},
 		{`{"status":"success","isPartial":false,"data":{"resultType":"scalar","result":[1,"0"]}}`, "[{map[] 0}] <nil>"},
-		{answer("matrix", "", ""), "it gives a matrix"},
-		{answer("vector", `{"histogram":[]}`, ""), "it gives no number"},
+		{answer("matrix", "", ""), "it returns a matrix"},
+		{answer("vector", `{"histogram":[]}`, ""), "it does not return a number"},
 		{answer("vector", strings.Repeat("{},", maxSeries)+"{}", ""), "aggregate"},
 		{strings.Repeat("x", maxAnswerBytes+1), "aggregate"},
 		{`{"status":"error","errorType":"timeout","error":"too slow"}`, "too slow"},
-		{"<html>", "200 OK, and no answer of its API"},
+		{"<html>", "200 OK is not a Prometheus API response"},
 		{"moved", "302 Found"},
 	} {
 		ask(t.Context(), "\ufeffs3cret\r\n", c[0], c[1])
 	}
 	ask(t.Context(), "old-s3cret", "up", "401 Unauthorized")
-	ask(t.Context(), "Bearer s3cret", "up", "a token and nothing else")
+	ask(t.Context(), "Bearer s3cret", "up", "only a token")
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	ask(ctx, "s3cret", "slow", "no answer in time")
+	ask(ctx, "s3cret", "slow", "query timed out")
 }

@@ -64,14 +64,14 @@ func (n *Node) join(peers []Peer) {
 		n.layer.open()
 	case letIn(peers, n.fresh):
 		if n.layer.open() {
-			n.logger.Info("this server is admitted to the cluster as a new one")
+			n.logger.Info("admitted to the cluster as a new server")
 		}
 	default:
 		n.announce(tagFresh, n.fresh)
 		exists := slices.ContainsFunc(peers, func(p Peer) bool { return p.Tags[tagBoot] != "" && p.State != PeerLeft })
 		if exists && !n.waits && time.Since(n.opened) > silentFor {
 			n.waits = true
-			n.logger.Warn("this server waits for the leader to let it in; a leader of an older program does not: upgrade that server")
+			n.logger.Warn("waiting for the leader to admit this server; a leader on an older version cannot, and must be upgraded")
 		}
 	}
 }

@@ -228,7 +228,7 @@ func (p *pilot) FilterFailedServerRemovals(c *autopilot.Config, s *autopilot.Sta
 func (p *pilot) RemoveFailedServer(s *autopilot.Server) {
 	ctx, cancel := context.WithTimeout(context.Background(), maxChangeWait)
 	defer cancel()
-	if err := p.n.remove(ctx, s.ID, fmt.Sprintf("nobody has seen it for %s", p.conf.DeadAfter)); err != nil {
+	if err := p.n.remove(ctx, s.ID, fmt.Sprintf("not seen for %s", p.conf.DeadAfter)); err != nil {
 		p.n.logger.Warn("cannot remove a dead server yet", "server", string(s.ID), "error", err)
 	}
 }
@@ -237,11 +237,11 @@ func (p *pilot) RemoveFailedServer(s *autopilot.Server) {
 // ErrNotLeader: this server does not lead. ErrUnavailable: it has only begun to.
 func (n *Node) Health() (starling.RaftHealth, error) {
 	if !n.IsLeader() {
-		return starling.RaftHealth{}, fmt.Errorf("health of the servers: %w", starling.ErrNotLeader)
+		return starling.RaftHealth{}, fmt.Errorf("server health: %w", starling.ErrNotLeader)
 	}
 	s := n.pilot.state.Load()
 	if s == nil || s.Leader == "" {
-		return starling.RaftHealth{}, fmt.Errorf("health of the servers: the leader has not looked yet: %w", starling.ErrUnavailable)
+		return starling.RaftHealth{}, fmt.Errorf("server health: the leader has not checked yet: %w", starling.ErrUnavailable)
 	}
 	h := starling.RaftHealth{Healthy: s.Healthy, FailureTolerance: s.FailureTolerance, Servers: []starling.RaftServerHealth{}}
 	for id, server := range s.Servers {

@@ -90,11 +90,11 @@ func (w *boltWalk) metas(fileBytes int64) ([]byte, error) {
 		}
 		w.use.pageBytes, w.use.pages = int64(page), binary.NativeEndian.Uint64(a[40:])
 		if w.use.pages < 2 || w.use.pages > uint64(fileBytes/w.use.pageBytes) {
-			return nil, damaged("the file has %d bytes, its %d pages of %d do not fit", fileBytes, w.use.pages, page)
+			return nil, damaged("the file has %d bytes, too few for its %d pages of %d bytes", fileBytes, w.use.pages, page)
 		}
 		return a, nil
 	}
-	return nil, damaged("a meta page is not whole")
+	return nil, damaged("a meta page is corrupt")
 }
 
 func metaOK(meta []byte, page int) bool {
@@ -107,7 +107,7 @@ func metaOK(meta []byte, page int) bool {
 // page reads a page of one of the kinds given, with its overflow, and notes it as used.
 func (w *boltWalk) page(id uint64, kinds uint16) ([]byte, error) {
 	if id < 2 || id >= w.use.pages {
-		return nil, damaged("page %d of %d is referred to", id, w.use.pages)
+		return nil, damaged("reference to page %d is out of range (%d pages)", id, w.use.pages)
 	}
 	var head [boltHeadBytes]byte
 	if _, err := w.r.ReadAt(head[:], int64(id)*w.use.pageBytes); err != nil {
@@ -116,11 +116,11 @@ func (w *boltWalk) page(id uint64, kinds uint16) ([]byte, error) {
 	flags, more := binary.NativeEndian.Uint16(head[8:]), uint64(binary.NativeEndian.Uint32(head[12:]))
 	switch {
 	case binary.NativeEndian.Uint64(head[:]) != id:
-		return nil, damaged("page %d calls itself %d", id, binary.NativeEndian.Uint64(head[:]))
+		return nil, damaged("page %d has mismatched ID %d", id, binary.NativeEndian.Uint64(head[:]))
 	case flags&kinds == 0 || flags&(flags-1) != 0:
-		return nil, damaged("page %d is of kind %#x", id, flags)
+		return nil, damaged("page %d has unexpected type %#x", id, flags)
 	case id+more >= w.use.pages:
-		return nil, damaged("page %d has %d more", id, more)
+		return nil, damaged("page %d has too many overflow pages (%d)", id, more)
 	}
 	for i := id; i <= id+more; i++ {
 		if w.seen[i] {
@@ -158,7 +158,7 @@ func (w *boltWalk) tree(id uint64, low, high []byte, depth int, root bool) error
 		elem := boltHeadBytes + i*boltElemBytes
 		pos, n := uint64(binary.NativeEndian.Uint32(b[elem:])), uint64(binary.NativeEndian.Uint32(b[elem+4:]))
 		if uint64(elem)+pos+n > uint64(len(b)) {
-			return damaged("page %d: element %d lies outside", id, i)
+			return damaged("page %d: element %d is out of bounds", id, i)
 		}
 		keys[i] = b[uint64(elem)+pos:][:n]
 		pages[i] = binary.NativeEndian.Uint64(b[elem+8:])
@@ -184,7 +184,7 @@ func (w *boltWalk) leaf(id uint64, b []byte, count int, low, high []byte, depth 
 		flags, pos := binary.NativeEndian.Uint32(b[elem:]), uint64(binary.NativeEndian.Uint32(b[elem+4:]))
 		keyBytes, valueBytes := uint64(binary.NativeEndian.Uint32(b[elem+8:])), uint64(binary.NativeEndian.Uint32(b[elem+12:]))
 		if uint64(elem)+pos+keyBytes+valueBytes > uint64(len(b)) || flags > boltIsBucket || pos < boltElemBytes {
-			return damaged("page %d: element %d lies outside, or is of no kind", id, i)
+			return damaged("page %d: element %d is out of bounds or has an invalid type", id, i)
 		}
 		key := b[uint64(elem)+pos:][:keyBytes]
 		order := bytes.Compare(low, key)
@@ -194,7 +194,7 @@ func (w *boltWalk) leaf(id uint64, b []byte, count int, low, high []byte, depth 
 		low = key
 		if flags != boltIsBucket {
 			if root {
-				return damaged("page %d: key %q stands where buckets should", id, key)
+				return damaged("page %d: key %q found where a bucket was expected", id, key)
 			}
 			continue
 		}
@@ -203,7 +203,7 @@ func (w *boltWalk) leaf(id uint64, b []byte, count int, low, high []byte, depth 
 		}
 		value := b[uint64(elem)+pos+keyBytes:][:valueBytes]
 		if len(value) < boltBucketBytes {
-			return damaged("page %d: bucket %q has no head", id, key)
+			return damaged("page %d: bucket %q has no header", id, key)
 		}
 		if page := binary.NativeEndian.Uint64(value); page != 0 { // else it lies inline
 			if err := w.tree(page, nil, nil, depth-1, false); err != nil {
@@ -219,11 +219,11 @@ func (w *boltWalk) leaf(id uint64, b []byte, count int, low, high []byte, depth 
 // inline checks a small bucket that lies within a value, as a page without a number.
 func (w *boltWalk) inline(id uint64, b []byte, depth int) error {
 	if len(b) < boltHeadBytes || binary.NativeEndian.Uint16(b[8:]) != boltLeaf {
-		return damaged("page %d: a small bucket is no leaf", id)
+		return damaged("page %d: inline bucket is not a leaf", id)
 	}
 	count := int(binary.NativeEndian.Uint16(b[10:]))
 	if count*boltElemBytes > len(b)-boltHeadBytes {
-		return damaged("page %d: a small bucket has %d elements", id, count)
+		return damaged("page %d: inline bucket has too many elements (%d)", id, count)
 	}
 	return w.leaf(id, b, count, nil, nil, depth-1, false)
 }

@@ -44,18 +44,18 @@ func prepareBolt(path string, minBytes int64, logger *slog.Logger) (exists bool,
 		return true, err
 	}
 	if len(use.buckets) > 0 && !slices.Equal(use.buckets, []string{"conf", "logs"}) { // raft-boltdb's
-		return true, damaged("its buckets are %q", use.buckets)
+		return true, damaged("unexpected buckets %q", use.buckets)
 	}
 	if err := os.Remove(path + compactSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return true, fmt.Errorf("remove a half-made copy: %w", err)
+		return true, fmt.Errorf("remove incomplete copy: %w", err)
 	}
 	if fileBytes < minBytes || int64(use.used)*use.pageBytes > fileBytes/2 {
 		return len(use.buckets) > 0, nil
 	}
 	if err := compactBolt(path); err != nil {
-		logger.Warn("the raft log stays as large as it is", "bytes", fileBytes, "error", err)
+		logger.Warn("failed to compact the raft log", "bytes", fileBytes, "error", err)
 	} else {
-		logger.Info("made the raft log smaller", "bytes_before", fileBytes, "bytes_used", int64(use.used)*use.pageBytes)
+		logger.Info("compacted the raft log", "bytes_before", fileBytes, "bytes_used", int64(use.used)*use.pageBytes)
 	}
 	return true, nil
 }
@@ -90,7 +90,7 @@ func inUse(path string, err error) error {
 func compactBolt(path string) (err error) {
 	defer func() {
 		if err != nil {
-			err = fmt.Errorf("make %s smaller: %w", path, err)
+			err = fmt.Errorf("compact %s: %w", path, err)
 		}
 	}()
 	from, err := bbolt.Open(path, boltFileMode, boltOptions())

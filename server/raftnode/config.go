@@ -162,10 +162,10 @@ func (c *Config) check() error {
 		return err
 	}
 	if c.BootstrapExpect < 0 || c.BootstrapExpect > maxBootstrapExpect {
-		return starling.Invalidf("server.bootstrap_expect", "%d is not within 0 and %d", c.BootstrapExpect, maxBootstrapExpect)
+		return starling.Invalidf("server.bootstrap_expect", "%d is not between 0 and %d", c.BootstrapExpect, maxBootstrapExpect)
 	}
 	if a := c.Autopilot; a.DeadAfter < 0 || a.Stabilization < 0 || a.LastContact < 0 || a.Look < 0 || a.MinQuorum < 0 {
-		return starling.Invalidf("server.autopilot", "times and min_quorum must not be negative")
+		return starling.Invalidf("server.autopilot", "durations and min_quorum must not be negative")
 	}
 	switch {
 	case c.DataDir == "":

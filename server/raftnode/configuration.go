@@ -55,7 +55,7 @@ func (n *Node) keepConfiguration(ctx context.Context) {
 			// Announcing may have taken long: what was seen before it may be from before the cluster began.
 			peers = n.directory.refresh(n.conf.Peers())
 			if err := n.reconcile(ctx, n.admitting(peers)); err != nil && ctx.Err() == nil {
-				n.logger.Warn("cannot bring the raft configuration in step with gossip yet", "error", err)
+				n.logger.Warn("cannot reconcile the raft configuration with gossip yet", "error", err)
 			}
 		}
 		select {
@@ -128,7 +128,7 @@ func (n *Node) tryBootstrap(peers []Peer) {
 		n.logger.Info("the cluster begins", "region", n.conf.Region, "servers", names(set))
 	case errors.Is(err, raft.ErrCantBootstrap): // the leader of another view was faster
 	default:
-		n.logger.Error("cannot begin the cluster", "error", err)
+		n.logger.Error("failed to bootstrap the cluster", "error", err)
 	}
 }
 
@@ -136,7 +136,7 @@ func (n *Node) tryBootstrap(peers []Peer) {
 func (n *Node) complain(err error) {
 	if n.complaint != err.Error() {
 		n.complaint = err.Error()
-		n.logger.Warn("the cluster cannot begin", "error", err)
+		n.logger.Warn("the cluster cannot bootstrap", "error", err)
 	}
 }
 
@@ -157,7 +157,7 @@ func bootstrapSet(peers []Peer, self string, expect int) ([]Peer, error) {
 		case strconv.Itoa(expect):
 			set = append(set, p)
 		default:
-			return nil, fmt.Errorf("bootstrap_expect is %.20s at %s and %d at %s: make them equal", theirs, p.Name, expect, self)
+			return nil, fmt.Errorf("bootstrap_expect is %.20s on %s but %d on %s: set the same value on both", theirs, p.Name, expect, self)
 		}
 	}
 	if len(set) < expect {
@@ -351,13 +351,13 @@ func (n *Node) TransferLeadershipTo(ctx context.Context, name string) error {
 	i := slices.IndexFunc(servers, func(s raft.Server) bool { return string(s.ID) == name })
 	switch {
 	case i < 0:
-		return fmt.Errorf("server %.63q: %w in the raft configuration: list-peers has the names", name, starling.ErrNotFound)
+		return fmt.Errorf("server %.63q: %w in the raft configuration: see list-peers for the names", name, starling.ErrNotFound)
 	case name == n.conf.Name && n.IsLeader():
 		return nil
 	case servers[i].Suffrage != raft.Voter:
-		return fmt.Errorf("%w: server %s has no vote yet: wait for it, or name another", starling.ErrConflict, name)
+		return fmt.Errorf("%w: server %s is not a voter yet: wait for it, or choose another", starling.ErrConflict, name)
 	case !slices.ContainsFunc(n.conf.Peers(), func(p Peer) bool { return p.Name == name && p.State == PeerAlive }):
-		return fmt.Errorf("%w: server %s is not alive: start it, or name another", starling.ErrConflict, name)
+		return fmt.Errorf("%w: server %s is not alive: start it, or choose another", starling.ErrConflict, name)
 	}
 	return n.await(ctx, "transfer leadership", func() raft.Future { return n.raft.LeadershipTransferToServer(servers[i].ID, servers[i].Address) })
 }

@@ -38,12 +38,12 @@ func (n *Node) handOver(ctx context.Context, why string) {
 		err = n.await(ctx, "transfer leadership", func() raft.Future { return n.raft.LeadershipTransferToServer(to.ID, addr) })
 	}
 	if err != nil {
-		n.logger.Warn("cannot hand leadership over yet, though "+why, "to", string(to.ID), "error", err)
+		n.logger.Warn("cannot transfer leadership yet, although "+why, "to", string(to.ID), "error", err)
 		election := n.conf.Timing.Election
 		backoff.notBefore = time.Now().Add(retry.Pause(backoff.failures, minTransferPause*election, maxTransferPause*election))
 		backoff.failures++
 		return
 	}
 	*backoff = transferBackoff{}
-	n.logger.Warn("handed leadership over: "+why, "to", string(to.ID))
+	n.logger.Warn("transferred leadership: "+why, "to", string(to.ID))
 }

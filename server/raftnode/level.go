@@ -66,7 +66,7 @@ func (n *Node) tooNew(cmds []raftfsm.Command) map[int]error {
 		if out == nil {
 			out = make(map[int]error)
 		}
-		out[i] = fmt.Errorf("%w: %w: %.80s needs level %d and server %s speaks level %d: upgrade that server, or remove it if it is gone",
+		out[i] = fmt.Errorf("%w: %w: %.80s needs level %d but server %s supports level %d: upgrade that server, or remove it if it is gone",
 			starling.ErrConflict, ErrServerTooOld, cmds[i].Type, needs, lowest, level)
 	}
 	if out != nil {
@@ -113,7 +113,7 @@ func (n *Node) admit(id raft.ServerID) error {
 		return nil
 	}
 	if has, needs := n.levelOf(id), n.conf.Level(); has < needs {
-		return fmt.Errorf("%w: it speaks level %d, or has not said more yet, and level %d is in use here: upgrade it first",
+		return fmt.Errorf("%w: it supports level %d, or has not announced a higher one yet, but level %d is in use here: upgrade it first",
 			starling.ErrConflict, has, needs)
 	}
 	return nil

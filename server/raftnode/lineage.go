@@ -41,7 +41,7 @@ func (n *Node) leftBehind(peers []Peer) error {
 	own := n.recoveries()
 	for i := range peers {
 		if p := &peers[i]; p.State == PeerAlive && p.Name != n.conf.Name && p.recoveries() > own {
-			return fmt.Errorf("%w: region %s was recovered without server %s, as %s tells: stop it, erase %s and start it again, so that it joins as a new server",
+			return fmt.Errorf("%w: region %s was recovered without server %s, according to %s: stop it, erase %s and start it again, so that it joins as a new server",
 				starling.ErrUnavailable, n.conf.Region, n.conf.Name, p.Name, n.conf.DataDir)
 		}
 	}
@@ -53,7 +53,7 @@ func (n *Node) related(id raft.ServerID) error {
 	own := n.recoveries()
 	for _, p := range n.directory.peers() {
 		if raft.ServerID(p.Name) == id && p.Tags[tagBoot] != "" && p.recoveries() < own {
-			return fmt.Errorf("%w: it is from before the region was recovered: erase its raft files first", starling.ErrConflict)
+			return fmt.Errorf("%w: its data predates the region's recovery: erase its raft files first", starling.ErrConflict)
 		}
 	}
 	return nil

@@ -16,10 +16,10 @@ type latencies struct{ commit, write, apply, heartbeat *prometheus.HistogramVec 
 
 func newLatencies() latencies {
 	l := latencies{
-		commit:    metric.Latencies("starling_raft_commit_duration_seconds", "Time from handing an entry to Raft until this leader had applied it."),
+		commit:    metric.Latencies("starling_raft_commit_duration_seconds", "Time from submitting an entry to Raft until this leader applied it."),
 		write:     metric.Latencies("starling_raft_write_duration_seconds", "Time to write entries to the log, with fsync."),
-		apply:     metric.Latencies("starling_raft_apply_duration_seconds", "Time of the state machine for an entry."),
-		heartbeat: metric.Latencies("starling_raft_heartbeat_duration_seconds", "Round trip of this leader's heartbeats, by follower.", "peer"),
+		apply:     metric.Latencies("starling_raft_apply_duration_seconds", "Time the state machine takes to apply an entry."),
+		heartbeat: metric.Latencies("starling_raft_heartbeat_duration_seconds", "Round-trip time of this leader's heartbeats, by follower.", "peer"),
 	}
 	for _, h := range []*prometheus.HistogramVec{l.commit, l.write, l.apply} {
 		h.WithLabelValues() // a rate needs the zero
@@ -66,12 +66,12 @@ func (n *Node) Metrics() prometheus.Collector {
 	return metric.Readings(func(out metric.Out) {
 		out.All(n.took.commit, n.took.write, n.took.apply, n.took.heartbeat)
 		s := n.Stats()
-		out.Gauge("starling_raft_term", "Newest term that this server knows of; it grows with each election.", float64(s.Term))
-		out.Gauge("starling_raft_applied_index", "Last entry that this server has given to its state machine.", float64(s.AppliedIndex))
-		out.Gauge("starling_raft_voters", "Servers of this region that vote.", float64(s.Voters))
-		out.Gauge("starling_raft_proposals_queued", "Proposals that wait for an entry.", float64(s.Queued))
+		out.Gauge("starling_raft_term", "Latest term known to this server; increases with each election.", float64(s.Term))
+		out.Gauge("starling_raft_applied_index", "Index of the last entry this server passed to its state machine.", float64(s.AppliedIndex))
+		out.Gauge("starling_raft_voters", "Voting servers in this region.", float64(s.Voters))
+		out.Gauge("starling_raft_proposals_queued", "Proposals waiting for a log entry.", float64(s.Queued))
 		if s.LastContact >= 0 {
-			out.Gauge("starling_raft_last_contact_seconds", "Since a leader was heard; 0 on the leader.", s.LastContact.Seconds())
+			out.Gauge("starling_raft_last_contact_seconds", "Time since the last contact with a leader; 0 on the leader.", s.LastContact.Seconds())
 		}
 		n.readDisk(out)
 	})
@@ -79,13 +79,13 @@ func (n *Node) Metrics() prometheus.Collector {
 
 // readDisk leaves out what cannot be told; who keeps the disk logs that.
 func (n *Node) readDisk(out metric.Out) {
-	out.Flag("starling_disk_failed", "1 if a write or a read failed: Raft has stopped and the process ends.", n.Err() != nil)
+	out.Flag("starling_disk_failed", "1 if a write or read failed: Raft has stopped and the process is exiting.", n.Err() != nil)
 	if s, err := n.conf.space(n.conf.DataDir); err == nil {
-		out.Gauge("starling_disk_free_bytes", "Bytes that are free on the disk of this server's Raft.", float64(s.freeBytes))
-		out.Gauge("starling_disk_reserve_bytes", "Free bytes below which this server lets another one lead.", float64(s.reserve(n.conf.DiskReserve)))
+		out.Gauge("starling_disk_free_bytes", "Free bytes on the disk that holds this server's Raft data.", float64(s.freeBytes))
+		out.Gauge("starling_disk_reserve_bytes", "Free bytes below which this server gives up leadership.", float64(s.reserve(n.conf.DiskReserve)))
 	}
 	if info, err := os.Stat(filepath.Join(n.conf.DataDir, boltFile)); err == nil {
-		out.Gauge("starling_raft_log_bytes", "Size of raft.db, which grows to its largest use and is made smaller at a start.", float64(info.Size()))
+		out.Gauge("starling_raft_log_bytes", "Size of raft.db, which grows to its peak usage and is compacted at startup.", float64(info.Size()))
 	}
-	out.Gauge("starling_raft_log_free_bytes", "Bytes of raft.db in free pages, which are used again.", float64(n.stores.bolt.Stats().FreePageN*os.Getpagesize()))
+	out.Gauge("starling_raft_log_free_bytes", "Bytes of raft.db in free pages, available for reuse.", float64(n.stores.bolt.Stats().FreePageN*os.Getpagesize()))
 }

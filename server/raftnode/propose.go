@@ -78,7 +78,7 @@ func (n *Node) proposeSpoken(ctx context.Context, cmds []raftfsm.Command) ([]raf
 		return nil, fmt.Errorf("propose: %w: %w", ErrOutcomeUnknown, n.Err())
 	case <-ctx.Done():
 		if p.taken.CompareAndSwap(false, true) {
-			return nil, fmt.Errorf("propose: gave up before it began: %w", ctx.Err())
+			return nil, fmt.Errorf("propose: cancelled before submission: %w", ctx.Err())
 		}
 		return nil, fmt.Errorf("propose: %w: %w", ErrOutcomeUnknown, ctx.Err())
 	}
@@ -221,7 +221,7 @@ func (n *Node) apply(batch []*proposal) {
 		case error:
 			deliver(batch, nil, fmt.Errorf("propose: apply: %w", res))
 		default:
-			deliver(batch, nil, fmt.Errorf("propose: the state machine answered a %T", res))
+			deliver(batch, nil, fmt.Errorf("propose: the state machine returned unexpected type %T", res))
 		}
 	}()
 }
@@ -267,7 +267,7 @@ func deliver(batch []*proposal, res results, err error) {
 		want += len(p.commands)
 	}
 	if err == nil && len(res) != want {
-		err = fmt.Errorf("propose: the state machine gave %d results for %d commands", len(res), want)
+		err = fmt.Errorf("propose: the state machine returned %d results for %d commands", len(res), want)
 	}
 	for _, p := range batch {
 		if err != nil {

@@ -59,7 +59,7 @@ func Recover(r Recovery, at time.Time) (Survivor, error) {
 func (r *Recovery) open() (*stores, error) {
 	path := filepath.Join(r.DataDir, "raft.db")
 	if _, err := os.Stat(path); err != nil {
-		return nil, fmt.Errorf("recover: %s holds no server's raft log: name the data_dir of a server that took part (%w)", r.DataDir, err)
+		return nil, fmt.Errorf("recover: %s contains no raft log: specify the data_dir of a server that was a cluster member (%w)", r.DataDir, err)
 	}
 	conf := Config{Name: r.Name, DataDir: r.DataDir, Logger: r.Logger}
 	conf.withDefaults()
@@ -132,7 +132,7 @@ func (r *Recovery) recover(st *stores, at time.Time) (Survivor, error) {
 		return s, err
 	}
 	if !slices.Contains(s.Servers, r.Name) {
-		return s, fmt.Errorf("recover: %w: the last configuration is of %v, and %s is not among them", starling.ErrConflict, s.Servers, r.Name)
+		return s, fmt.Errorf("recover: %w: the last configuration lists %v, and %s is not among them", starling.ErrConflict, s.Servers, r.Name)
 	}
 	view, err := fsm.View().Recovered(at, r.Actor)
 	if err != nil {

@@ -58,7 +58,7 @@ func (f *replayFSM) replay(dir string, st *stores) (err error) {
 			err = f.FSM.Restore(rd)
 		}
 		if err != nil {
-			f.log.Warn("cannot restore the newest snapshot; the log is applied once there is a leader", "error", err)
+			f.log.Warn("cannot restore the newest snapshot; the log will be applied once there is a leader", "error", err)
 			return nil
 		}
 	}

@@ -45,11 +45,11 @@ func entrySeal(l *raft.Log) []byte {
 func checkEntry(index uint64, l *raft.Log) (sealed bool, err error) {
 	switch {
 	case l.Index != index:
-		return false, fmt.Errorf("%w: log entry %d calls itself %d", starling.ErrCorrupt, index, l.Index)
+		return false, fmt.Errorf("%w: log entry %d has mismatched index %d", starling.ErrCorrupt, index, l.Index)
 	case l.Term == 0:
 		return false, fmt.Errorf("%w: log entry %d has no term", starling.ErrCorrupt, index)
 	case l.Type > raft.LogConfiguration:
-		return false, fmt.Errorf("%w: log entry %d is of the unknown type %d", starling.ErrCorrupt, index, l.Type)
+		return false, fmt.Errorf("%w: log entry %d has unknown type %d", starling.ErrCorrupt, index, l.Type)
 	case len(l.Extensions) == 0:
 		return false, nil
 	case string(l.Extensions) != string(entrySeal(l)):
@@ -138,7 +138,7 @@ func (s *logs) StoreLogs(in []*raft.Log) error {
 	for i, l := range in {
 		sealed := *l
 		if ok, err := checkEntry(l.Index, l); err != nil {
-			return fmt.Errorf("refuse what was to be stored: %w", err)
+			return fmt.Errorf("refusing to store an invalid entry: %w", err)
 		} else if !ok {
 			sealed.Extensions = entrySeal(l)
 		}

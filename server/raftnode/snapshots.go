@@ -80,7 +80,7 @@ func (s *snapshots) find() ([]found, error) {
 		f := found{id: e.Name()}
 		var msec int64
 		if _, err := fmt.Sscanf(f.id, "%d-%d-%d", &f.term, &f.index, &msec); err != nil {
-			return nil, fmt.Errorf("%s is no snapshot: move it away", filepath.Join(s.dir, f.id))
+			return nil, fmt.Errorf("%s is not a snapshot: move it elsewhere", filepath.Join(s.dir, f.id))
 		}
 		out = append(out, f)
 	}
@@ -121,7 +121,7 @@ func (s *snapshots) verify(f found) error {
 	}
 	err = state.Close()
 	if meta.ID != f.id || meta.Index != f.index || meta.Term != f.term {
-		err = errors.Join(err, damaged("its name is %s, its metadata are of %s, index %d, term %d", f.id, meta.ID, meta.Index, meta.Term))
+		err = errors.Join(err, damaged("its name is %s, but its metadata is for %s, index %d, term %d", f.id, meta.ID, meta.Index, meta.Term))
 	}
 	return err
 }
@@ -169,7 +169,7 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.mu.Lock()
 	s.damaged[id], s.wanted = true, true
 	s.mu.Unlock()
-	s.logger.Error("a raft snapshot is damaged and will not be used; another will be made", "snapshot", id, "error", err)
+	s.logger.Error("a raft snapshot is damaged and will not be used; a new one will be taken", "snapshot", id, "error", err)
 	return nil, nil, err
 }
 

@@ -70,7 +70,7 @@ func (c *Config) hasRoom() error {
 		return err
 	}
 	if s.room(c.DiskReserve) == roomFull {
-		return fmt.Errorf("%w: %w on server %s: %d MiB are left of the %d in reserve: free some, it goes on by itself",
+		return fmt.Errorf("%w: %w on server %s: %d MiB left of the %d reserved: free up space and the server resumes automatically",
 			starling.ErrUnavailable, errNoRoom, c.Name, s.freeBytes>>20, s.reserve(c.DiskReserve)>>20)
 	}
 	return nil
@@ -127,7 +127,7 @@ func (n *Node) watchDisk(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	n.logger.Error("raft stops on this server", "error", n.stores.disk.failure())
+	n.logger.Error("stopping raft on this server", "error", n.stores.disk.failure())
 	if err := n.raft.Shutdown().Error(); err != nil {
 		n.logger.Error("stop raft", "error", err)
 	}
@@ -147,12 +147,12 @@ func (n *Node) keepRoom(ctx context.Context) {
 		}
 		n.leaveBeforeEnd(ctx)
 		if err := n.boundLog(); err != nil {
-			n.logger.Error("cannot bound the raft log", "error", err)
+			n.logger.Error("cannot limit the size of the raft log", "error", err)
 		}
 		due := n.stores.sizes.sinceSnapshot() > n.conf.maxUnsnapped || n.stores.snaps.due()
 		if now := time.Now(); due && now.After(nextSnapshot) {
 			if err := n.snapshotDue(ctx); err != nil && ctx.Err() == nil {
-				n.logger.Warn("a snapshot is due and fails", "error", err)
+				n.logger.Warn("failed to take a due snapshot", "error", err)
 				nextSnapshot = now.Add(snapshotRetryWait)
 			}
 		}
@@ -177,7 +177,7 @@ func (n *Node) snapshotDue(ctx context.Context) error {
 func (n *Node) measure() {
 	s, err := n.conf.space(n.conf.DataDir)
 	if err != nil {
-		n.logger.Error("cannot tell how full the disk is", "error", err)
+		n.logger.Error("cannot determine free disk space", "error", err)
 		return
 	}
 	now := s.room(n.conf.DiskReserve)
@@ -187,11 +187,11 @@ func (n *Node) measure() {
 	attrs := []any{"free_bytes", s.freeBytes, "reserve_bytes", s.reserve(n.conf.DiskReserve)}
 	switch now {
 	case roomEnough:
-		n.logger.Info("the disk has room again", attrs...)
+		n.logger.Info("the disk has enough free space again", attrs...)
 	case roomLow:
-		n.logger.Warn("the disk is filling up: this server leaves leading to others", attrs...)
+		n.logger.Warn("the disk is filling up: this server is giving up leadership", attrs...)
 	case roomFull:
-		n.logger.Error("the disk is almost full: this server writes no more", attrs...)
+		n.logger.Error("the disk is almost full: this server has stopped writing", attrs...)
 	}
 }
 
@@ -222,7 +222,7 @@ func (n *Node) Ready() error {
 		return err
 	}
 	if r := room(n.room.Load()); r != roomEnough {
-		return fmt.Errorf("%w: the disk of server %s is %s, see starling_disk_free_bytes: free some", starling.ErrUnavailable, n.conf.Name, r)
+		return fmt.Errorf("%w: the disk of server %s is %s, see starling_disk_free_bytes: free up space", starling.ErrUnavailable, n.conf.Name, r)
 	}
 	return nil
 }

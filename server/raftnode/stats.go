@@ -67,7 +67,7 @@ func (n *Node) PeerStats() PeerStats {
 	st := n.Stats()
 	term, err := strconv.ParseUint(n.raft.Stats()["last_log_term"], 10, 64)
 	if err != nil {
-		n.logger.Error("raft does not tell its last term", "error", err)
+		n.logger.Error("raft did not report its last term", "error", err)
 	}
 	return PeerStats{LastContact: st.LastContact, LastTerm: term, LastIndex: st.LastIndex}
 }

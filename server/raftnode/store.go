@@ -81,7 +81,7 @@ func openUnchecked(c *Config, l *hlog) (*stores, error) {
 // refuse tells what to do about damage.
 func refuse(dir string, err error) error {
 	if errors.Is(err, starling.ErrCorrupt) {
-		return fmt.Errorf("%w; this server will not start on it: move %s away and start again, so that it joins as a new server and gets all from the others", err, dir)
+		return fmt.Errorf("%w; this server will not start with this data: move %s away and start again, so that it joins as a new server and replicates from its peers", err, dir)
 	}
 	return err
 }
@@ -107,7 +107,7 @@ func (s *stores) check(exists bool) error {
 	case whole < all && last < all:
 		return damaged("the newest snapshot, up to entry %d, is damaged and the log ends at %d", all, last)
 	case first > whole+1:
-		return damaged("the log begins at entry %d and the newest whole snapshot ends at %d", first, whole)
+		return damaged("the log begins at entry %d but the newest intact snapshot ends at %d", first, whole)
 	}
 	term, err := s.stable.GetUint64([]byte("CurrentTerm"))
 	if err != nil && err.Error() != keyNotFound {
@@ -126,7 +126,7 @@ func (s *stores) check(exists bool) error {
 			return err
 		}
 		if e.Term > term { // the term is written first
-			return damaged("log entry %d is of term %d, and the server knows of %d", i, e.Term, term)
+			return damaged("log entry %d has term %d, but the server's current term is %d", i, e.Term, term)
 		}
 		if len(e.Extensions) == 0 {
 			unsealed++
@@ -137,7 +137,7 @@ func (s *stores) check(exists bool) error {
 		}
 	}
 	if unsealed > 0 {
-		s.snaps.logger.Info("log entries without a checksum, by an older program", "entries", unsealed)
+		s.snaps.logger.Info("found log entries without a checksum, written by an older version", "entries", unsealed)
 	}
 	return nil
 }

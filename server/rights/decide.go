@@ -175,12 +175,12 @@ const maxGrantsTold = 5
 
 func holdings(t *starling.Token, grants []held) string {
 	if len(grants) == 0 {
-		return "no rule names " + t.Actor() + " or a group of theirs"
+		return "no rule names " + t.Actor() + " or any of their groups"
 	}
 	var texts []string
 	for i, h := range grants {
 		if i == maxGrantsTold {
-			texts = append(texts, fmt.Sprintf("%d more rules give other rights", len(grants)-i))
+			texts = append(texts, fmt.Sprintf("%d more rules grant other permissions", len(grants)-i))
 			break
 		}
 		texts = append(texts, h.String())
@@ -196,11 +196,11 @@ func noApprover(t *starling.Token, d *starling.Deployment) string {
 	a := cmp.Or(d.Spec.Deploy.Strategy.Approvers, &starling.Approvers{Submitter: t.Person == nil && !t.FourEyes})
 	switch {
 	case !a.Submitter && d.Actor == t.Actor():
-		return fmt.Sprintf("%s has submitted deployment %s: somebody else must approve it, unless the app sets deploy.strategy.approvers { submitter = true } before the submission", d.Actor, d.ID)
+		return fmt.Sprintf("%s submitted deployment %s: someone else must approve it, unless the app sets deploy.strategy.approvers { submitter = true } before the submission", d.Actor, d.ID)
 	case a.ExcludePusher && d.From != nil && d.From.PushedBy(nameOf(t)):
 		return fmt.Sprintf("%s pushed the commit of deployment %s: someone else must approve it", t.Actor(), d.ID)
 	case len(a.Groups) > 0 && among(t, a.Groups) == "":
-		return fmt.Sprintf("app %s is approved by people of group %s, and %s is none of them", d.App, strings.Join(a.Groups, " or "), t.Actor())
+		return fmt.Sprintf("app %s must be approved by a member of group %s, and %s is not a member", d.App, strings.Join(a.Groups, " or "), t.Actor())
 	}
 	return ""
 }

@@ -102,20 +102,20 @@ func (a App) ToChange(next *starling.App) []Need {
 	}
 	if !reflect.DeepEqual(next.Source, a.Spec.Source) || a.Spec.Build == nil && next.Build != nil {
 		n := a.To(starling.ActDeploy)
-		n.For = "to change its source, whose pushes may deploy"
+		n.For = "to change its source, since pushes to it can deploy"
 		needs = append(needs, n)
 	}
 	if next.Deploy.Upgrade {
 		needs = append(needs, Need{Role: starling.ACLOperator, For: "to upgrade Starling"})
 	}
 	if !maps.Equal(next.Labels, a.Spec.Labels) {
-		needs = append(needs, Need{Role: starling.ACLOperator, For: "to change an app's labels, by which rights are given"})
+		needs = append(needs, Need{Role: starling.ACLOperator, For: "to change an app's labels, which determine permissions"})
 	}
 	if was := &a.Spec.Deploy.Strategy; was.Approval && !was.SameApproval(&next.Deploy.Strategy) {
 		needs = append(needs, a.guarded(starling.ActOperate, "to change how it is approved"))
 	}
 	if was, is := a.Spec.Environment, next.Environment; was.PromotionsOnly() && (is == nil || is.Family != was.Family || is.PromoteFrom != was.PromoteFrom) {
-		needs = append(needs, a.guarded(starling.ActOperate, "to change from where it takes promotions"))
+		needs = append(needs, a.guarded(starling.ActOperate, "to change where it is promoted from"))
 	}
 	return append(needs, a.toReach(reachOf(&a.Spec.Deploy), reachOf(&next.Deploy))...)
 }
@@ -127,7 +127,7 @@ func (a App) ToDelete() []Need { return []Need{a.guarded(starling.ActOperate, "t
 func (a App) ToRun() []Need {
 	needs := []Need{a.To(starling.ActRun)}
 	if a.Spec.Deploy.Strategy.Approval {
-		needs = append(needs, a.guarded(starling.ActEmergency, "to run what nobody has approved"))
+		needs = append(needs, a.guarded(starling.ActEmergency, "to run an unapproved command"))
 	}
 	return append(needs, a.toReach(reach{}, reach{asAgent: runsAsAgent(&a.Spec.Deploy)})...)
 }
@@ -136,7 +136,7 @@ func (a App) ToRun() []Need {
 func (a App) ToRollBack() []Need {
 	needs := []Need{a.To(starling.ActDeploy)}
 	if s := &a.Spec.Deploy.Strategy; s.Approval && s.Approvers == nil {
-		needs = append(needs, a.guarded(starling.ActApprove, "to roll back, which waits for no approval"))
+		needs = append(needs, a.guarded(starling.ActApprove, "to roll back, which skips approval"))
 	}
 	return needs
 }

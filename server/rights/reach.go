@@ -21,6 +21,6 @@ func (a App) toReach(was, next reach) []Need {
 		return nil
 	}
 	n := a.To(starling.ActOperate)
-	n.Role, n.For = starling.ACLDeployer, "to choose as whom commands run on its machines"
+	n.Role, n.For = starling.ACLDeployer, "to choose which user commands run as on its machines"
 	return []Need{n}
 }

@@ -212,11 +212,11 @@ func (s *Router) LeaderOf(ctx context.Context, region string) (string, error) {
 			answered = true
 			switch {
 			case st.Region != region:
-				last = fmt.Errorf("server %s is of region %.80q", addr, st.Region)
+				last = fmt.Errorf("server %s belongs to region %.80q", addr, st.Region)
 			case st.Leader == "":
-				last = fmt.Errorf("server %s knows of no leader", addr)
+				last = fmt.Errorf("server %s has no known leader", addr)
 			case s.Suspected(st.Leader):
-				last = fmt.Errorf("server %s leads and does not answer", st.Leader)
+				last = fmt.Errorf("leader %s is not responding", st.Leader)
 			default:
 				s.hints.put(region, st.Leader, s.cfg.Now().Add(leaderHintFor))
 				return st.Leader, nil
@@ -224,7 +224,7 @@ func (s *Router) LeaderOf(ctx context.Context, region string) (string, error) {
 		}
 		if forward.Urgent(ctx) && !answered && time.Since(begun) >= urgentSilence || pause.Wait(ctx) != nil {
 			if last == nil {
-				last = errors.New("no server of it is known")
+				last = errors.New("no known servers")
 			}
 			return "", fmt.Errorf("region %s: %w: %w", region, starling.ErrUnavailable, last)
 		}

@@ -18,7 +18,7 @@ const probeEvery = time.Second // that a leader which is slow to answer is asked
 // ErrLeaderChanged is the cause of a request that ended because its leader was replaced.
 var ErrLeaderChanged = errors.New("the leader has changed")
 
-var errSilent = errors.New("it does not answer")
+var errSilent = errors.New("not responding")
 
 // toServer is a transport that sends every request to one server.
 type toServer struct {

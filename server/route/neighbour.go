@@ -35,7 +35,7 @@ type regionTransport struct {
 func (r *regionTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	addrs := r.order()
 	if len(addrs) == 0 {
-		return nil, fmt.Errorf("region %s: no server is known: %w", r.region, starling.ErrUnavailable)
+		return nil, fmt.Errorf("region %s: no known servers: %w", r.region, starling.ErrUnavailable)
 	}
 	var errs []error
 	for i, addr := range addrs {

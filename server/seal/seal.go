@@ -74,12 +74,12 @@ func (s *Sealer) Open(name string, sealed []byte, v any) error {
 }
 
 // ErrOtherKey says that none of this server's keys opens something.
-var ErrOtherKey = errors.New("sealed with another gossip key or seal key than this server has")
+var ErrOtherKey = errors.New("sealed with a gossip key or seal key that this server does not have")
 
 // OpenOf is Open for what a region's servers have sealed. newest reports whether the key is the one that seals now.
 func (s *Sealer) OpenOf(region, name string, sealed []byte, v any) (newest bool, err error) {
 	if len(sealed) == 0 {
-		return false, fmt.Errorf("%s: nothing is sealed: %w", name, starling.ErrCorrupt)
+		return false, fmt.Errorf("%s: sealed data is empty: %w", name, starling.ErrCorrupt)
 	}
 	keys, err := s.KeysOf(region)
 	if err != nil {

@@ -49,7 +49,7 @@ func (secrets *SharedSecret) Rotate(now, oldUntil time.Time, r starling.SecretRo
 func (s *Sealer) NewSigningSecret() (string, error) {
 	key := make([]byte, SecretBytes)
 	if _, err := io.ReadFull(s.Rand, key); err != nil {
-		return "", fmt.Errorf("make a secret: %w", err)
+		return "", fmt.Errorf("generate secret: %w", err)
 	}
 	return webhook.SecretPrefix + base64.StdEncoding.EncodeToString(key), nil
 }

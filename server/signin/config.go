@@ -69,7 +69,7 @@ type Provider struct {
 func (p *Provider) Finish(block string) error {
 	p.NameClaim, p.GroupsClaim = cmp.Or(p.NameClaim, "email"), cmp.Or(p.GroupsClaim, "groups")
 	if p.ClientID == "" {
-		return starling.WithHint(block+".client_id", "register Starling with the provider, which then shows it", "is missing")
+		return starling.WithHint(block+".client_id", "register Starling with the provider to get a client ID", "is missing")
 	}
 	return checkURL(block+".issuer", p.Issuer)
 }
@@ -98,11 +98,11 @@ func (c *CI) Finish(block string) error {
 		return starling.Invalidf(block+".kind", "%q: use github or gitlab", c.Kind)
 	}
 	if c.Audience == "" {
-		return starling.WithHint(block+".audience", "take a text that no other service uses, such as this cluster's address", "is empty")
+		return starling.WithHint(block+".audience", "use a value that no other service uses, such as this cluster's address", "is empty")
 	}
 	for _, r := range c.Repositories {
 		if owner, _, ok := strings.Cut(r, "/"); !ok || strings.ContainsAny(owner, `*?[\`) {
-			return starling.WithHint(block+".repositories", "write the owner out, as in acme/*: anybody can make a repository", "%q names no owner", r)
+			return starling.WithHint(block+".repositories", "specify the owner, as in acme/*: anyone can create a repository", "%q does not specify an owner", r)
 		}
 	}
 	return cmp.Or(checkPatterns(block+".repositories", c.Repositories), checkPatterns(block+".branches", c.Branches), checkURL(block+".issuer", c.Issuer))
@@ -110,11 +110,11 @@ func (c *CI) Finish(block string) error {
 
 func checkPatterns(field string, patterns []string) error {
 	if len(patterns) == 0 {
-		return starling.Invalidf(field, "is empty: name one at least")
+		return starling.Invalidf(field, "is empty: specify at least one")
 	}
 	for _, p := range patterns {
 		if _, err := path.Match(p, ""); err != nil {
-			return starling.Invalidf(field, "%q: want a name, in which * stands for anything but a slash", p)
+			return starling.Invalidf(field, "%q: want a name, in which * matches anything except a slash", p)
 		}
 	}
 	return nil
@@ -127,5 +127,5 @@ func checkURL(field, text string) error {
 		(u.Scheme == "https" || u.Scheme == "http" && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback())) {
 		return nil
 	}
-	return starling.WithHint(field, "begin it with https://; plain HTTP is for loopback only", "%.200q is no secure address", text)
+	return starling.WithHint(field, "use https://; plain HTTP is for loopback only", "%.200q is not a secure URL", text)
 }

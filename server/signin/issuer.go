@@ -72,7 +72,7 @@ func (i *issuer) discover(ctx context.Context) (*discovered, error) {
 // away is the error of an issuer that has said neither yes nor no.
 func (i *issuer) away(err error) error {
 	return starling.Advise(fmt.Errorf("%w: the identity provider %s: %.300s", starling.ErrUnavailable, i.url, err.Error()),
-		"try again; if it lasts, an operator should check server.sign_in, and that the servers reach the provider")
+		"try again; if the problem persists, an operator should check server.sign_in and that the servers can reach the provider")
 }
 
 // verify checks an ID token's signature, issuer, audience and times.
@@ -87,13 +87,13 @@ func (i *issuer) verify(ctx context.Context, raw, audience string) (*oidc.IDToke
 		if strings.HasPrefix(err.Error(), "failed to verify signature: fetching keys") { // it has no type
 			return nil, i.away(err)
 		}
-		return nil, refusedf("the ID token is not believed: %.300s", err)
+		return nil, refusedf("the ID token is invalid: %.300s", err)
 	}
 	var more struct {
 		NotBefore float64 `json:"nbf"`
 	}
 	if err := t.Claims(&more); err != nil {
-		return nil, refusedf("the ID token is not believed: %.300s", err)
+		return nil, refusedf("the ID token is invalid: %.300s", err)
 	}
 	switch now := i.now(); {
 	case t.Subject == "":
@@ -110,5 +110,5 @@ func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 func refusedf(format string, args ...any) error {
 	return starling.Advise(fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), starling.ErrForbidden),
-		"people sign in again with starling login; whom the servers believe stands in their server.sign_in")
+		"sign in again with starling login; trusted issuers are configured in server.sign_in on the servers")
 }

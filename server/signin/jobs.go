@@ -63,7 +63,7 @@ func (t *trusted) job(ctx context.Context, raw string) (*pass, error) {
 		refusals = append(refusals, err)
 	}
 	if len(refusals) == 0 {
-		return nil, refusedf("no CI with the issuer %.200q is believed", claimed)
+		return nil, refusedf("no CI with the issuer %.200q is trusted", claimed)
 	}
 	return nil, errors.Join(refusals...)
 }
@@ -77,7 +77,7 @@ func (ci *CI) session(ctx context.Context, i *issuer, raw string) (*pass, error)
 	var signed json.RawMessage
 	var claims jobClaims
 	if err := errors.Join(id.Claims(&signed), id.Claims(&claims)); err != nil {
-		return nil, refusedf("the ID token is not one of %s: %.200s", ci.Kind, err)
+		return nil, refusedf("the ID token is not a %s token: %.200s", ci.Kind, err)
 	}
 	who, err := ci.person(&claims)
 	if err != nil {
@@ -96,15 +96,15 @@ func (ci *CI) person(c *jobClaims) (who starling.Person, err error) {
 	branch, isBranch := strings.CutPrefix(ref, "refs/heads/")
 	switch {
 	case !matches(ci.Repositories, repo) || strings.Contains(repo, ":"):
-		return who, refusedf("ci %s does not believe the repository %.200q", ci.Name, repo)
+		return who, refusedf("ci %s does not trust the repository %.200q", ci.Name, repo)
 	case (ci.OwnerID != "" || len(ci.OwnerIDs) > 0) && (owner == "" || owner != ci.OwnerID && !slices.Contains(ci.OwnerIDs, owner)):
-		return who, refusedf("ci %s does not believe the owner with the ID %.40q; a GitLab subgroup has its own ID, which owner_ids must list", ci.Name, owner)
+		return who, refusedf("ci %s does not trust the owner with the ID %.40q; a GitLab subgroup has its own ID, which owner_ids must list", ci.Name, owner)
 	case !isBranch || c.RefType != "branch":
-		return who, refusedf("%.200q is no branch", ref)
+		return who, refusedf("%.200q is not a branch", ref)
 	case !slices.Contains(events, event):
-		return who, refusedf("a job for %.40q is not one of a branch: those are for %s", event, strings.Join(events, ", "))
+		return who, refusedf("a job triggered by %.40q is not a branch job: accepted events are %s", event, strings.Join(events, ", "))
 	case !matches(ci.Branches, branch):
-		return who, refusedf("ci %s does not believe the branch %.200q", ci.Name, branch)
+		return who, refusedf("ci %s does not trust the branch %.200q", ci.Name, branch)
 	}
 	system := jobPrefix + ci.Name
 	return starling.Person{Name: system + ":" + repo + ":" + branch, Groups: []string{system, system + ":" + repo}}, nil

@@ -45,10 +45,10 @@ func TestGitHubJobs(t *testing.T) {
 		{claims{"repository": "acme-2/shop"}, "repository"},
 		{claims{"repository_owner_id": "1"}, "owner"},
 		{claims{"ref": "refs/heads/main2"}, "the branch"},
-		{claims{"ref": "refs/tags/main", "ref_type": "tag"}, "no branch"},
-		{claims{"ref": "refs/pull/1/merge", "head_ref": "main", "event_name": "pull_request"}, "no branch"},
-		{claims{"event_name": "pull_request_target"}, "not one of a branch"},
-		{claims{"event_name": "workflow_run"}, "not one of a branch"},
+		{claims{"ref": "refs/tags/main", "ref_type": "tag"}, "is not a branch"},
+		{claims{"ref": "refs/pull/1/merge", "head_ref": "main", "event_name": "pull_request"}, "is not a branch"},
+		{claims{"event_name": "pull_request_target"}, "not a branch job"},
+		{claims{"event_name": "workflow_run"}, "not a branch job"},
 	}...) {
 		r.judges(job(ci.GitHub(c.but)), c.words)
 	}
@@ -61,8 +61,8 @@ func TestGitLabJobs(t *testing.T) {
 		{claims{"project_path": "acme/forks/shop"}, "repository"},
 		{claims{"namespace_id": "1"}, "owner"},
 		{claims{"ref": "wip", "ref_path": "refs/heads/wip"}, "the branch"},
-		{claims{"ref_path": "refs/tags/main", "ref_type": "tag"}, "no branch"},
-		{claims{"pipeline_source": "merge_request_event"}, "not one of a branch"},
+		{claims{"ref_path": "refs/tags/main", "ref_type": "tag"}, "is not a branch"},
+		{claims{"pipeline_source": "merge_request_event"}, "not a branch job"},
 	}...) {
 		r.judges(job(ci.GitLab(c.but)), c.words)
 	}
@@ -78,7 +78,7 @@ func TestStolenJobToken(t *testing.T) {
 	r, ci := withCI(t, kindGitHub)
 	revoked, other := job(ci.GitHub(nil)), job(ci.GitHub(nil))
 	r.ended[r.open(revoked).ID] = true
-	r.judges(revoked, "was ended")
+	r.judges(revoked, "was revoked")
 	s := r.open(other)
 	r.ahead = 6 * time.Minute
 	r.knows(s.Secret, "expired")

@@ -50,7 +50,7 @@ func (s *Sessions) write(prefix string, p *pass) (string, error) {
 	}
 	out := prefix + strings.Join(parts, ".")
 	if len(out) > maxPassBytes {
-		return "", refusedf("a session with %d groups is longer than %d bytes: have the provider name only those that rules use", len(p.Person.Groups), maxPassBytes)
+		return "", refusedf("a session with %d groups is longer than %d bytes: configure the provider to send only the groups that rules use", len(p.Person.Groups), maxPassBytes)
 	}
 	return out, nil
 }
@@ -59,7 +59,7 @@ func (s *Sessions) write(prefix string, p *pass) (string, error) {
 func (s *Sessions) read(prefix, text string) (_ *pass, err error) {
 	rest, ok := strings.CutPrefix(text, prefix)
 	if !ok || len(text) > maxPassBytes {
-		return nil, refusedf("this is no session")
+		return nil, refusedf("not a valid session")
 	}
 	now, key := s.cfg.Now(), starling.DigestOf([]byte(text))
 	p, ok := s.verified.get(key, now)
@@ -73,7 +73,7 @@ func (s *Sessions) read(prefix, text string) (_ *pass, err error) {
 	case !now.Before(p.Expires):
 		return nil, refusedf("session %s has expired", p.ID)
 	case s.cfg.Ended(p.token()):
-		return nil, refusedf("session %s was ended", p.ID)
+		return nil, refusedf("session %s was revoked", p.ID)
 	}
 	return &p, nil
 }
@@ -83,21 +83,21 @@ func (s *Sessions) verify(prefix, rest string, now time.Time) (p pass, err error
 	for part := range strings.SplitSeq(rest, ".") {
 		b, err := base64.RawURLEncoding.DecodeString(part)
 		if err != nil {
-			return p, refusedf("this is no session")
+			return p, refusedf("not a valid session")
 		}
 		parts = append(parts, b)
 	}
 	if len(parts) < 3 {
-		return p, refusedf("this is no session")
+		return p, refusedf("not a valid session")
 	}
 	signer, err := s.cfg.Credentials().VerifyText(passContext+prefix, parts[0], parts[1], parts[2:], verificationTime(prefix, parts[2], now))
 	switch {
 	case err != nil:
-		return p, refusedf("no server of this cluster has signed the session (%.200s)", err)
+		return p, refusedf("the session was not signed by a server of this cluster (%.200s)", err)
 	case !signer.Has(starling.RoleServer):
-		return p, refusedf("%s has signed the session, and is no server", signer.Name)
+		return p, refusedf("the session was signed by %s, which is not a server", signer.Name)
 	case json.Unmarshal(parts[0], &p) != nil:
-		return p, refusedf("this is no session")
+		return p, refusedf("not a valid session")
 	}
 	p.region = signer.Region
 	return p, nil

@@ -34,8 +34,8 @@ type client struct {
 func (t *trusted) client(ctx context.Context) (*client, error) {
 	p := t.Provider
 	if p == nil {
-		return nil, starling.Advise(fmt.Errorf("%w: this server knows no identity provider", starling.ErrConflict),
-			"an operator names one in server.sign_in; until then put a token into STARLING_TOKEN")
+		return nil, starling.Advise(fmt.Errorf("%w: this server has no identity provider", starling.ErrConflict),
+			"an operator can configure one in server.sign_in; until then, set STARLING_TOKEN to a token")
 	}
 	i := t.issuers[p.Issuer]
 	d, err := i.discover(ctx)
@@ -74,7 +74,7 @@ func (c *client) via(ctx context.Context) context.Context {
 // failed tells a provider's no from its failure. Only the first ends a session.
 func (c *client) failed(err error) error {
 	if no, ok := errors.AsType[*oauth2.RetrieveError](err); ok && slices.Contains([]string{"invalid_grant", "access_denied", "expired_token"}, no.ErrorCode) {
-		return refusedf("the identity provider says %s", no.ErrorCode) // its description may quote a secret
+		return refusedf("the identity provider returned %s", no.ErrorCode) // its description may quote a secret
 	}
 	return c.issuer.away(err)
 }
@@ -102,7 +102,7 @@ func nonceOf(verifier string) string { return oauth2.S256ChallengeFromVerifier("
 
 func (c *client) redeemCode(ctx context.Context, proof starling.SessionProof, p *pass) error {
 	if proof.Verifier == "" {
-		return starling.WithHint("verifier", "send the one that came with the sign-in's URL", "is missing")
+		return starling.WithHint("verifier", "send the verifier that was returned with the sign-in URL", "is missing")
 	}
 	c.oauth.RedirectURL = proof.RedirectURI
 	t, err := c.oauth.Exchange(oidc.ClientContext(ctx, c.strangers), proof.Code, oauth2.VerifierOption(proof.Verifier))
@@ -122,7 +122,7 @@ func (s *Sessions) Device(ctx context.Context) (*starling.DeviceSignIn, error) {
 		return nil, err
 	}
 	if c.oauth.Endpoint.DeviceAuthURL == "" {
-		return nil, starling.Advise(fmt.Errorf("%w: %s has no device codes", starling.ErrConflict, c.Issuer), "sign in with a browser: starling login --device=false")
+		return nil, starling.Advise(fmt.Errorf("%w: %s does not support device codes", starling.ErrConflict, c.Issuer), "sign in with a browser: starling login --device=false")
 	}
 	c.useDeviceClient()
 	var secret []oauth2.AuthCodeOption
@@ -170,7 +170,7 @@ func (c *client) redeemDevice(ctx context.Context, code string, p *pass) (pendin
 // renew asks the provider whether the session goes on, and with which groups.
 func (c *client) renew(ctx context.Context, p *pass) error {
 	if p.Issuer != c.Issuer {
-		return refusedf("session %s is of another identity provider", p.ID)
+		return refusedf("session %s belongs to a different identity provider", p.ID)
 	}
 	if p.Device {
 		c.useDeviceClient()
@@ -184,7 +184,7 @@ func (c *client) renew(ctx context.Context, p *pass) error {
 		return err
 	}
 	if p.Subject != before.Subject || p.Person.Name != before.Person.Name {
-		return refusedf("the identity provider now names another person than %s", before.Person.Name)
+		return refusedf("the identity provider now reports a different person than %s", before.Person.Name)
 	}
 	return nil
 }
@@ -201,7 +201,7 @@ func (c *client) identify(ctx context.Context, t *oauth2.Token, nonce string, p 
 			return c.issuer.away(err)
 		}
 		if party, ok := claims["azp"]; ok && party != c.ClientID || nonce != "" && id.Nonce != nonce {
-			return refusedf("the ID token is of another sign-in")
+			return refusedf("the ID token belongs to a different sign-in")
 		}
 		p.Subject = id.Subject
 	}
@@ -221,9 +221,9 @@ func (p *Provider) person(claims map[string]any) (who starling.Person, err error
 	who.Name, _ = claims[p.NameClaim].(string)
 	switch {
 	case who.Name == "":
-		return who, refusedf("the identity provider tells no %s: see scopes and name_claim", p.NameClaim)
+		return who, refusedf("the identity provider sent no %s claim: check scopes and name_claim", p.NameClaim)
 	case strings.HasPrefix(who.Name, jobPrefix):
-		return who, refusedf("names that begin with %s are for jobs of CI", jobPrefix)
+		return who, refusedf("names that begin with %s are reserved for CI jobs", jobPrefix)
 	case p.NameClaim == "email" && !emailVerified(claims):
 		return who, refusedf("the identity provider has not verified the address %.80q: it must send email_verified, or xms_edov at Entra ID", who.Name)
 	}

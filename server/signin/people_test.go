@@ -36,15 +36,15 @@ func TestPeoplesIDTokens(t *testing.T) {
 	}
 	for _, c := range append(r.tokenCases(), []tokenCase{
 		{claims{"iss": stranger.URL}, "different provider"},
-		{claims{"azp": "another-client"}, "another sign-in"},
-		{claims{"nonce": "another"}, "another sign-in"},
+		{claims{"azp": "another-client"}, "different sign-in"},
+		{claims{"nonce": "another"}, "different sign-in"},
 		{claims{"email_verified": false}, "not verified"},
 		{claims{"email_verified": nil}, ""}, // from the user info
-		{claims{"email": ""}, "tells no email"},
-		{claims{"email": "ci:github:acme/shop:main"}, "for jobs"},
+		{claims{"email": ""}, "sent no email"},
+		{claims{"email": "ci:github:acme/shop:main"}, "for CI jobs"},
 		{claims{"email": "ada\n@example.com"}, "printable"},
 		{claims{"email": nil}, ""}, // from the user info
-		{claims{"email": nil, "sub": "bob"}, "another person"},
+		{claims{"email": nil, "sub": "bob"}, "different person"},
 		{claims{"groups": slices.Repeat([]string{strings.Repeat("g", 36)}, 1000)}, "1000 groups"},
 	}...) {
 		proof := r.code("ada")
@@ -54,7 +54,7 @@ func TestPeoplesIDTokens(t *testing.T) {
 		r.answerWith(token)
 		r.judges(proof, c.words)
 		r.judges(starling.SessionProof{IDToken: token}, "no CI")
-		r.knows(token, "no session")
+		r.knows(token, "not a valid session")
 	}
 	proof := r.code("ada")
 	r.answerWith(must(stranger.GitHub(good(proof))))
@@ -99,7 +99,7 @@ func TestRenewal(t *testing.T) {
 	r.provider.Lock("bob")
 	r.judges(renewal(bob), "invalid_grant")
 	r.provider.Say("eve", claims{"email": "ada@example.com"})
-	r.judges(renewal(eve), "another person")
+	r.judges(renewal(eve), "different person")
 
 	r.provider.Down.Store(true)
 	if _, err := r.Open(t.Context(), renewal(first)); !errors.Is(err, starling.ErrUnavailable) {
@@ -156,8 +156,8 @@ func TestStolenClientSecret(t *testing.T) {
 	proof := r.code("ada")
 	got := must(thief.Exchange(t.Context(), proof.Code, oauth2.VerifierOption(proof.Verifier)))
 	r.judges(starling.SessionProof{IDToken: got.Extra("id_token").(string)}, "no CI")
-	r.judges(starling.SessionProof{Renewal: got.RefreshToken}, "no session")
-	r.knows(got.AccessToken, "no session")
+	r.judges(starling.SessionProof{Renewal: got.RefreshToken}, "not a valid session")
+	r.knows(got.AccessToken, "not a valid session")
 }
 
 func TestSignOut(t *testing.T) {
@@ -166,8 +166,8 @@ func TestSignOut(t *testing.T) {
 		r.as(client, secret)
 		s, other := r.open(r.code("ada")), r.open(r.code("ada"))
 		r.verdict(r.Close(t.Context(), s.Renewal, func(k *starling.Token) error { r.ended[k.ID] = true; return nil }), "")
-		r.knows(s.Secret, "was ended")
-		r.judges(renewal(s), "was ended")
+		r.knows(s.Secret, "was revoked")
+		r.judges(renewal(s), "was revoked")
 		r.knows(other.Secret, "")
 		clear(r.ended)
 		r.judges(renewal(s), "invalid_grant")
@@ -178,13 +178,13 @@ func TestStolenSecret(t *testing.T) {
 	r := withProvider(t)
 	s, eve := r.open(r.code("ada")), r.open(r.code("eve"))
 	r.knows(s.Secret, "")
-	r.judges(starling.SessionProof{Renewal: s.Secret}, "no session")
+	r.judges(starling.SessionProof{Renewal: s.Secret}, "not a valid session")
 	r.judges(starling.SessionProof{Renewal: renewalPrefix + s.Secret[4:]}, "not signed")
 	r.knows(starling.SessionSecretPrefix+s.Renewal[4:], "not signed")
 	text, _, _ := strings.Cut(s.Secret, ".")
 	_, signature, _ := strings.Cut(eve.Secret, ".")
 	r.knows(text+"."+signature, "not signed")
-	newRig(t).knows(s.Secret, "no server of this cluster")
+	newRig(t).knows(s.Secret, "not signed by a server of this cluster")
 	r.ahead = DefaultTTL
 	r.knows(s.Secret, "expired")
 }
@@ -192,7 +192,7 @@ func TestStolenSecret(t *testing.T) {
 func TestWhoSignsSessions(t *testing.T) {
 	r := newRig(t)
 	for role, words := range map[starling.Role]string{
-		starling.RoleServer: "", starling.RoleWorker: "is no server", starling.RoleCache: "is no server", starling.RoleMachine: "is no server",
+		starling.RoleServer: "", starling.RoleWorker: "is not a server", starling.RoleCache: "is not a server", starling.RoleMachine: "is not a server",
 	} {
 		r.knows(must(r.node("west", role).write(starling.SessionSecretPrefix, &pass{Expires: time.Now().Add(time.Hour)})), words)
 	}

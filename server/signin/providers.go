@@ -81,7 +81,7 @@ func (c *client) addUserInfo(ctx context.Context, t *oauth2.Token, subject strin
 		return c.issuer.away(err)
 	}
 	if info.Subject != subject {
-		return refusedf("the provider's user info is of another person")
+		return refusedf("the provider's user info belongs to a different person")
 	}
 	inToken, _ := claims["email"].(string)
 	inInfo, _ := more["email"].(string)

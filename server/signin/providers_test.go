@@ -164,5 +164,5 @@ func TestSessionsOutliveTheSignersCertificate(t *testing.T) {
 	r.ahead = time.Hour + DefaultTTL
 	r.knows(secret, "")
 	r.ahead = time.Hour + MaxTTL + time.Minute
-	r.knows(secret, "no server of this cluster")
+	r.knows(secret, "not signed by a server of this cluster")
 }

@@ -116,11 +116,11 @@ func (s *Sessions) issue(t *trusted, p *pass) (*starling.Session, error) {
 	left := min(t.TTL, p.Expires.Sub(now), p.Began.Add(t.MaxAge).Sub(now)).Truncate(time.Millisecond)
 	switch {
 	case len(name) > starling.MaxPersonNameBytes || strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) }):
-		return nil, refusedf("the name %.80q is not of %d printable bytes at most", name, starling.MaxPersonNameBytes)
+		return nil, refusedf("the name %.80q must be printable and at most %d bytes long", name, starling.MaxPersonNameBytes)
 	case left <= 0:
 		return nil, refusedf("session %s has expired", p.ID)
 	case s.cfg.Ended(p.token()):
-		return nil, refusedf("session %s was ended", p.ID)
+		return nil, refusedf("session %s was revoked", p.ID)
 	}
 	s.trimGroups(&p.Person)
 	secret, err := s.write(starling.SessionSecretPrefix, &pass{ID: p.ID, Person: p.Person, Began: p.Began, Expires: now.Add(left).UTC()})

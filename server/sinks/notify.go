@@ -180,7 +180,7 @@ func (tl *teller) lost(events []starling.Event, newest uint64) {
 		tl.at.Index, tl.at.N = newest, 0
 	}
 	tl.at.Dropped++
-	tl.at.LastError, tl.at.LastErrorAt = "fell too far behind: events were dropped untold", tl.t.now().UTC()
+	tl.at.LastError, tl.at.LastErrorAt = "fell too far behind: events were dropped without notification", tl.t.now().UTC()
 	tl.dirty = true
 }
 

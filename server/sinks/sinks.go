@@ -131,7 +131,7 @@ func (s *Service) RotateSink(ctx context.Context, actor, name string, r starling
 		return nil, err
 	}
 	if asNew.Shown() != k.To {
-		return nil, starling.WithHint("secret", "for another host, create another sink", "is no URL of %s", k.To)
+		return nil, starling.WithHint("secret", "for another host, create another sink", "is not a URL on %s", k.To)
 	}
 	sealed, err := s.cfg.Sealer.Seal("sink "+name, target)
 	if err != nil {
@@ -152,9 +152,9 @@ func (s *Service) turnTarget(t *notify.Target, r starling.SecretRotation) (*star
 		}
 		return out, err
 	case r.Overlap != "" || r.Finish:
-		return nil, starling.WithHint("overlap", "leave it out, and revoke the old one there afterwards", "a %s sink has one secret at a time", t.Kind)
+		return nil, starling.WithHint("overlap", "omit it, and revoke the old secret at the provider afterwards", "a %s sink has one secret at a time", t.Kind)
 	case r.Secret == "":
-		return nil, starling.WithHint("secret", "the command line takes it from STARLING_SECRET", "is missing: %s makes it", t.Kind)
+		return nil, starling.WithHint("secret", "the CLI reads it from STARLING_SECRET", "is missing: it is issued by %s", t.Kind)
 	case t.Kind == starling.SinkSlack:
 		t.URL = r.Secret
 	default:

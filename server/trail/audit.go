@@ -83,7 +83,7 @@ func (s *Trail) NoteAudit(ctx context.Context, e starling.AuditEntry) {
 		ctx, cancel := context.WithTimeout(ctx, auditAheadWithin)
 		defer cancel()
 		if err := s.flushNotes(ctx, false); err != nil {
-			s.cfg.Logger.Warn("a request goes on before its audit entry is committed", "request", e.Request, "actor", e.Actor, "err", err)
+			s.cfg.Logger.Warn("request is proceeding before its audit entry is committed", "request", e.Request, "actor", e.Actor, "err", err)
 		}
 	}
 }
@@ -199,7 +199,7 @@ func (s *Trail) repeatAudit(ctx context.Context, subject string, do func(context
 				pause = max(pause, refusal.After)
 			}
 			if _, known := s.failures.Swap(subject, starling.AuditText(err.Error())); !known {
-				s.cfg.Logger.Warn("a part of the audit trail is held up; retrying", "subject", subject, "err", err)
+				s.cfg.Logger.Warn("part of the audit trail is stalled; retrying", "subject", subject, "err", err)
 			}
 		}
 	})
@@ -211,7 +211,7 @@ func (s *Trail) Warnings() (out []starling.Warning) {
 	for subject, why := range s.failures.Range {
 		out = append(out, starling.Warning{
 			Kind: starling.WarningAudit, Subject: subject.(string), Text: fmt.Sprintf("audit trail, %s: %s", subject, why),
-			Hint: "mend the cause, and it catches up; each region needs starling audit enable",
+			Hint: "fix the cause and the trail will catch up; each region needs starling audit enable",
 		})
 	}
 	slices.SortFunc(out, func(a, b starling.Warning) int { return strings.Compare(a.Subject, b.Subject) })
@@ -266,7 +266,7 @@ func (s *Trail) copyAudit(ctx context.Context, region string) error {
 			return err
 		}
 		if blocks[i].Region() != region && have[blocks[i].Chain] == 0 {
-			return fmt.Errorf("it answered with chain %.120q: %w", blocks[i].Chain, starling.ErrForbidden)
+			return fmt.Errorf("it responded with chain %.120q: %w", blocks[i].Chain, starling.ErrForbidden)
 		}
 		if _, err := s.cfg.Propose(ctx, s.actor(), raftfsm.TypeAuditAppend, &blocks[i]); err != nil {
 			return err

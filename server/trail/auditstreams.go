@@ -118,7 +118,7 @@ func (s *Trail) streamChain(ctx context.Context, v raftfsm.View, k *raftfsm.Audi
 			return err
 		}
 		if seq > 0 && b.First > seq+1 {
-			s.cfg.Logger.Error("the retention dropped audit entries before a stream took them", "stream", k.Name, "chain", chain, "first", seq+1, "last", b.First-1)
+			s.cfg.Logger.Error("retention deleted audit entries before they were streamed", "stream", k.Name, "chain", chain, "first", seq+1, "last", b.First-1)
 		}
 		seq = b.Last
 	}

@@ -53,7 +53,7 @@ void test('the page shows what is ahead of what, and promotes what it has shown 
   const newest = await stage('Round the total once')
   await production.getByText('3 commits behind staging').waitFor()
   await dialog.getByRole('button', { name: 'Promote' }).click()
-  await dialog.getByText('staging runs another release than you expect').waitFor()
+  await dialog.getByText('staging runs a different release than expected').waitFor()
   await page.keyboard.press('Escape')
   await promote.click()
   await dialog.getByRole('button', { name: 'Promote' }).click()

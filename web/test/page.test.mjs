@@ -181,7 +181,7 @@ test('an approval is given by keyboard, after a question that Escape takes back;
   const d = await submit('ledger', 'v3')
   await page.goto(`${addr}/ui/deployments/${d.id}`)
   await phase(page, 'awaiting_approval')
-  await page.locator('.waits').filter({ hasText: 'somebody with a token of role approver or operator' }).waitFor()
+  await page.locator('.waits').filter({ hasText: 'someone with an approver or operator token' }).waitFor()
   assert.equal(await page.locator('.waits code').innerText(), `starling approve ${d.id}`)
   await page.locator('.heat-cell').first().waitFor()
   const waitsSince = (await api(addr, 'GET', `/v1/deployments/${d.id}`)).phase_at

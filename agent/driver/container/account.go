@@ -37,12 +37,12 @@ func lookUpAccount(layers []string, name string) (account, error) {
 	}
 	u, err := user.GetExecUser(name, &user.ExecUser{Home: "/"}, bytes.NewReader(passwd), bytes.NewReader(group))
 	if err != nil {
-		return account{}, fmt.Errorf("user %.80q of the image: %w", name, err)
+		return account{}, fmt.Errorf("image user %.80q: %w", name, err)
 	}
 	a := account{User: specs.User{UID: uint32(u.Uid), GID: uint32(u.Gid)}, home: u.Home}
 	for _, id := range append([]int{u.Gid}, u.Sgids...) {
 		if min(id, u.Uid) < 0 || max(id, u.Uid) >= IDs.Count {
-			return account{}, fmt.Errorf("user %.80q of the image has an ID that is not below %d", name, IDs.Count)
+			return account{}, fmt.Errorf("image user %.80q must have an ID below %d", name, IDs.Count)
 		}
 		a.AdditionalGids = append(a.AdditionalGids, uint32(id))
 	}

@@ -125,7 +125,7 @@ func (c *Container) launch(cmd proc.Command, o order) proc.Command {
 	o.Keeper = c.keeper[min(1, len(c.keeper)):]
 	text, err := json.Marshal(o)
 	if err != nil {
-		panic("starling: a container's order cannot be marshalled: " + err.Error()) // plain data: unreachable
+		panic("starling: cannot marshal the container's launch spec: " + err.Error()) // plain data: unreachable
 	}
 	cmd.Launcher = &proc.Launcher{Argv: slices.Concat(c.keeper, []string{Arg, string(text)})}
 	return cmd

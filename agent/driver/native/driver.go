@@ -85,7 +85,7 @@ func (d *Driver) Cleanup(how *starling.DeploySpec, spare ...uint64) error {
 	n, err := all.End(proc.StopOf(how))
 	all.LeaveCgroups()
 	if n > 0 {
-		d.conf.Log.Warn("processes that the app had left in the background were ended", "processes", n)
+		d.conf.Log.Warn("stopped background processes left by the app", "processes", n)
 	}
 	return err
 }

@@ -235,7 +235,7 @@ func (m *member) awaitPrivateListener(ctx context.Context, p *proc.Process) erro
 	case err != nil:
 		return err
 	case len(groups) == 0:
-		return fmt.Errorf(`it did not listen on $PORT within %s, which switch = "proxy" needs`, listenTimeout)
+		return fmt.Errorf(`it did not listen on $PORT within %s, which switch = "proxy" requires`, listenTimeout)
 	case !m.gated.Load():
 		m.driver.proxies.swap(nil, members{m})
 	}

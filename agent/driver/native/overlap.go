@@ -68,7 +68,7 @@ func (d *Driver) overlapOf(spec *driver.Spec, p *driver.Part, rivals members) (*
 		case isProxied(p) && old.ListenAddress != deploy.ListenAddress:
 			return nil, errors.New("listen_address has changed")
 		case !isProxied(p) && !m.sharesPortWith(deploy):
-			return nil, errors.New("sharing a port needs an agent that is root on Linux 5.6 or later")
+			return nil, errors.New("sharing a port requires an agent running as root on Linux 5.6 or later")
 		}
 		if err := d.conflictOf(m, spec.Dir, deploy.Health != nil && deploy.Health.HTTP != ""); err != nil {
 			return nil, err
@@ -80,7 +80,7 @@ func (d *Driver) overlapOf(spec *driver.Spec, p *driver.Part, rivals members) (*
 	ports := publicPorts(p)
 	checked := checkedPort(spec.Checker(p, p.Env), ports)
 	if deploy.Health != nil && checked == 0 {
-		return nil, errors.New("the health check does not ask one of the release's own ports")
+		return nil, errors.New("the health check does not target one of the release's own ports")
 	}
 	return findSharedPort(rivals, ports, checked)
 }

@@ -105,7 +105,7 @@ func (s *proxies) watch(ctx context.Context, port uint16, public *publicPort) {
 		}
 		s.mu.Lock()
 		if _, err := public.client.Status(); err != nil && ctx.Err() == nil {
-			s.conf.Log.Error("the proxy has ended; starting it again", "port", port)
+			s.conf.Log.Error("the proxy exited; restarting it", "port", port)
 			if err := s.launch(port, public.address); err != nil {
 				s.conf.Log.Error("the app's port stays closed", "port", port, "error", err)
 			}

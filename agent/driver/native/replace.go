@@ -27,7 +27,7 @@ type replacement struct {
 func (d *Driver) Replace(ctx context.Context, old driver.Instance, spec *driver.Spec) (driver.Instance, error) {
 	previous, ours := old.(*group)
 	if !ours || d.conf.Keeper == nil {
-		return nil, fmt.Errorf("%w: no keeper runs it", driver.ErrStopFirst)
+		return nil, fmt.Errorf("%w: it is not run by a keeper", driver.ErrStopFirst)
 	}
 	plan, err := d.planOverlap(previous, spec)
 	if err != nil {
@@ -120,7 +120,7 @@ func (r *replacement) awaitTrial(ctx context.Context) error {
 		return cause
 	}
 	if errors.Is(err, proc.ErrExited) {
-		return fmt.Errorf("%w\nIt ran beside the previous release. If that caused the failure, set alone = true", err)
+		return fmt.Errorf("%w\nIt ran alongside the previous release. If that caused the failure, set alone = true", err)
 	}
 	return err
 }

@@ -214,19 +214,19 @@ func (s *service) run(ctx context.Context, p *proc.Process, err error) error {
 		often := s.Fall(time.Now(), time.Since(began), applog.WithOutput(err, s.last))
 		pause, again := turns.Next(time.Since(began))
 		if !again {
-			s.log.Error("the release has ended by itself too often and stays down", "error", err, "restarts", turns.Made)
+			s.log.Error("the release exited too often and will not be restarted", "error", err, "restarts", turns.Made)
 			if s.ports != nil {
 				s.ports.givenUp()
 			}
-			s.Set(driver.Ended, applog.WithOutput(fmt.Errorf("%w; given up after %d restarts", err, turns.Made), s.last).Error())
+			s.Set(driver.Ended, applog.WithOutput(fmt.Errorf("%w; gave up after %d restarts", err, turns.Made), s.last).Error())
 			<-ctx.Done()
 			return nil
 		}
 		if s.ports != nil {
 			s.ports.crashed()
 		}
-		s.log.Warn("the release has ended by itself; it will be started again", "error", err, "in", pause)
-		s.Set(driver.Down, applog.WithOutput(fmt.Errorf("%w%s; started again after %s", err, often, pause), s.last).Error())
+		s.log.Warn("the release exited unexpectedly; it will be restarted", "error", err, "in", pause)
+		s.Set(driver.Down, applog.WithOutput(fmt.Errorf("%w%s; restarting after %s", err, often, pause), s.last).Error())
 		if retry.Sleep(ctx, pause) != nil {
 			return nil
 		}
@@ -245,8 +245,8 @@ func (s *service) begin(ctx context.Context) (*proc.Process, error) {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
-		s.log.Error("the release cannot be started; trying again", "error", err, "in", pause)
-		s.Set(driver.Down, fmt.Sprintf("%s; tried again after %s", err, pause))
+		s.log.Error("cannot start the release; retrying", "error", err, "in", pause)
+		s.Set(driver.Down, fmt.Sprintf("%s; retrying after %s", err, pause))
 		if err := retry.Sleep(ctx, pause); err != nil {
 			return nil, err
 		}
@@ -284,7 +284,7 @@ func (s *service) oversee(ctx context.Context, p *proc.Process) error {
 		cancel() // what it has left behind may still answer
 		<-p.Done
 		if p.Stuck != nil {
-			s.log.Error("a release that has ended has left processes behind", "error", p.Stuck)
+			s.log.Error("an exited release left processes behind", "error", p.Stuck)
 		}
 		return proc.ExitError(p)
 	case <-s.staysUnhealthy(watching):
@@ -389,7 +389,7 @@ func (s *service) overseen(ctx context.Context, run func() error) error {
 	}
 	if p := s.runs.Load(); p != nil {
 		if stuck := fault.Safely(func() error { return p.Stop(s.cmd.Signal, s.cmd.Grace) }); stuck != nil {
-			s.log.Error("a release does not end", "error", stuck)
+			s.log.Error("release did not stop", "error", stuck)
 		}
 	}
 	if !s.endTrial() {

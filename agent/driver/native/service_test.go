@@ -32,7 +32,7 @@ func TestServiceThatIsGivenUpStaysDown(t *testing.T) {
 		t.Errorf("await: %v", err)
 	}
 	now, reason := s.Status()
-	if now != driver.Ended || !strings.Contains(reason, "given up after 2 restarts") || !strings.Contains(reason, "exit status 5") {
+	if now != driver.Ended || !strings.Contains(reason, "gave up after 2 restarts") || !strings.Contains(reason, "exit status 5") {
 		t.Errorf("%d: %s", now, reason)
 	}
 	if n := strings.Count(out.Lines(), "run"); n != 3 {

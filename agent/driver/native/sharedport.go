@@ -30,7 +30,7 @@ func findSharedPort(rivals members, ports []uint16, checked uint16) (*sharedPort
 	}
 	for _, g := range old {
 		if g.Others > 0 {
-			return nil, fmt.Errorf("another program listens at %s too", g.At)
+			return nil, fmt.Errorf("another program is also listening on %s", g.At)
 		}
 		if _, err := g.Binding(); err != nil {
 			return nil, err
@@ -65,7 +65,7 @@ func (s *sharedPort) verify() error {
 		}
 		for _, l := range all {
 			if sockets.IndexOf(s.old, sockets.Address{At: l.At, V6: l.V6}) < 0 {
-				return fmt.Errorf("%w: the new release listens at %s instead of %s", driver.ErrStopFirst, l.At, g.At)
+				return fmt.Errorf("%w: the new release listens on %s instead of %s", driver.ErrStopFirst, l.At, g.At)
 			}
 		}
 		for _, inode := range g.Inodes {
@@ -75,7 +75,7 @@ func (s *sharedPort) verify() error {
 				continue
 			}
 			if again, err := sockets.Listeners(g.At.Port()); err != nil || !slices.ContainsFunc(again, has) {
-				return errors.Join(fmt.Errorf("%w: it has closed a listener at %s", driver.ErrStopFirst, g.At), err)
+				return errors.Join(fmt.Errorf("%w: it closed a listener on %s", driver.ErrStopFirst, g.At), err)
 			}
 		}
 	}
@@ -123,7 +123,7 @@ func endSteering(alone members) {
 				continue
 			}
 			if err := g.Steer(nil); err != nil {
-				m.log.Warn("cannot restore the kernel's choice among the release's listeners", "error", err)
+				m.log.Warn("cannot restore the kernel's load balancing across the release's listeners", "error", err)
 			}
 		}
 		m.sharing.Store(false)

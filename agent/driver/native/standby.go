@@ -64,7 +64,7 @@ func joinListeners(b sockets.Binding, expected int) (*standbySocket, error) {
 		return nil, err
 	}
 	if len(slices.DeleteFunc(all, func(l sockets.Listener) bool { return l.At != b.At || l.V6 != b.V6 })) != expected {
-		return nil, errors.New("another program listens there too")
+		return nil, errors.New("another program is also listening there")
 	}
 	f, err := b.Listen()
 	if err != nil {
@@ -209,7 +209,7 @@ func (s *standby) handOver(k *standbySocket, groups []sockets.Group) {
 	}
 	s.closeAndRelay(k)
 	if err := groups[i].Steer(nil); err != nil {
-		s.log.Warn("cannot restore the kernel's choice among the release's listeners", "error", err)
+		s.log.Warn("cannot restore the kernel's load balancing across the release's listeners", "error", err)
 	}
 }
 
@@ -234,7 +234,7 @@ func (s *standby) acceptAll(k *standbySocket) (conns []net.Conn) {
 		}
 		if err != nil {
 			if !errors.Is(err, unix.EAGAIN) {
-				s.log.Warn("connections that waited for the release are lost", "error", err)
+				s.log.Warn("connections queued for the release were lost", "error", err)
 			}
 			break
 		}
@@ -256,7 +256,7 @@ func (s *standby) relay(clients []net.Conn) {
 					return
 				}
 				if !errors.Is(err, syscall.ECONNREFUSED) || !waiting() { // a proxy may be about to bind
-					s.log.Warn("a connection that waited for the release is lost", "error", err)
+					s.log.Warn("a connection queued for the release was lost", "error", err)
 					return
 				}
 			}

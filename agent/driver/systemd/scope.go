@@ -96,7 +96,7 @@ func (s Bus) ShuttingDown(ctx context.Context) (bool, error) {
 	defer c.Close()
 	state, err := c.SystemStateContext(ctx)
 	if err != nil {
-		return false, fmt.Errorf("ask for systemd's state: %w", err)
+		return false, fmt.Errorf("query systemd's state: %w", err)
 	}
 	return state.Value.Value() == "stopping", nil
 }

@@ -73,7 +73,7 @@ func (s Bus) connect(ctx context.Context) (*dbus.Conn, error) {
 		c, err = dbus.NewConnection(func() (*godbus.Conn, error) { return DialBus(ctx, s.Address) })
 	}
 	if err != nil {
-		return nil, fmt.Errorf("systemd cannot be reached over D-Bus: %w: a systemd_unit needs a machine that systemd runs, and an agent that may speak to it", err)
+		return nil, fmt.Errorf("systemd cannot be reached over D-Bus: %w: systemd_unit requires a machine that runs systemd and an agent with permission to access it", err)
 	}
 	return c, nil
 }
@@ -124,7 +124,7 @@ func (s Bus) job(ctx context.Context, verb, unit string) error {
 		if serr != nil {
 			return fmt.Errorf("%s %s: systemd: %s", verb, unit, r)
 		}
-		return fmt.Errorf("%s %s: systemd: %s: it is %s; journalctl -u %s says more", verb, unit, r, state, unit)
+		return fmt.Errorf("%s %s: systemd: %s: it is %s; see journalctl -u %s", verb, unit, r, state, unit)
 	case <-ctx.Done():
 		return fmt.Errorf("%s %s: %w", verb, unit, ctx.Err())
 	}
@@ -162,11 +162,11 @@ func lookAt(ctx context.Context, c *dbus.Conn, unit string) (unitState, error) {
 	var s unitState
 	props, err := c.GetUnitPropertiesContext(ctx, unit)
 	if err != nil {
-		return s, fmt.Errorf("look at %s: systemd: %w", unit, err)
+		return s, fmt.Errorf("inspect %s: systemd: %w", unit, err)
 	}
 	service, err := c.GetUnitTypePropertiesContext(ctx, unit, "Service")
 	if err != nil {
-		return s, fmt.Errorf("look at %s: systemd: %w", unit, err)
+		return s, fmt.Errorf("inspect %s: systemd: %w", unit, err)
 	}
 	text := func(from map[string]any, name string) string { t, _ := from[name].(string); return t }
 	s.load, s.active, s.sub = text(props, "LoadState"), text(props, "ActiveState"), text(props, "SubState")

@@ -87,7 +87,7 @@ func (u *unitService) run(ctx context.Context, adopt bool) {
 		return // stop or leave comes
 	}
 	for err, pause := u.err, unitRetryMin; err != nil; pause = min(2*pause, unitRetryMax) {
-		u.Set(driver.Down, fmt.Sprintf("%s; tried again after %s", err, pause))
+		u.Set(driver.Down, fmt.Sprintf("%s; retrying after %s", err, pause))
 		if retry.Sleep(ctx, pause) != nil {
 			return
 		}
@@ -113,7 +113,7 @@ func (u *unitService) start(ctx context.Context) error {
 	if resetErr == nil {
 		s.restarts = 0 // those that there are have come since: the next look shows them
 	} else {
-		u.log.Warn("the failures of a unit are not reset, so that its limit of starts may end this release for the one before", "error", resetErr)
+		u.log.Warn("cannot reset the unit's failure count; the previous release's failures may make this one hit the start limit", "error", resetErr)
 	}
 	u.saw(s)
 	return nil
@@ -157,13 +157,13 @@ func (u *unitService) look(ctx context.Context) error {
 	}
 	ran := time.Since(u.begun)
 	u.saw(s)
-	said := fmt.Errorf("unit %s has ended by itself and was started again by systemd; journalctl -u %s says more", u.unit, u.unit)
+	said := fmt.Errorf("unit %s exited unexpectedly and was restarted by systemd; see journalctl -u %s", u.unit, u.unit)
 	for range min(again, driver.MaxFalls) {
 		u.Fall(time.Now(), ran, said)
 	}
 	switch {
 	case s.active == "failed":
-		return fmt.Errorf("unit %s is %s; systemd has %w; journalctl -u %s says more", u.unit, s, driver.ErrGivenUp, u.unit)
+		return fmt.Errorf("unit %s is %s; systemd has %w; see journalctl -u %s", u.unit, s, driver.ErrGivenUp, u.unit)
 	case !s.running():
 		return fmt.Errorf("unit %s is %s", u.unit, s)
 	case again > 0:
@@ -257,11 +257,11 @@ func (u *unitService) fellOnTrial(ctx context.Context) error {
 	case err != nil:
 		return err
 	case !s.running():
-		return fmt.Errorf("unit %s has ended: it is %s; journalctl -u %s says more", u.unit, s, u.unit)
+		return fmt.Errorf("unit %s has exited: it is %s; see journalctl -u %s", u.unit, s, u.unit)
 	case s.restarts > u.seen.restarts:
-		return fmt.Errorf("unit %s has crashed since it was started, and systemd has started it again (%d in all); journalctl -u %s says more", u.unit, s.restarts-u.seen.restarts, u.unit)
+		return fmt.Errorf("unit %s has crashed since it was started, and systemd has restarted it (%d in total); see journalctl -u %s", u.unit, s.restarts-u.seen.restarts, u.unit)
 	case s.invocation != u.seen.invocation:
-		return fmt.Errorf("unit %s was started again while it was on trial; journalctl -u %s says more", u.unit, u.unit)
+		return fmt.Errorf("unit %s was restarted while its health was being verified; see journalctl -u %s", u.unit, u.unit)
 	}
 	return nil
 }
@@ -281,7 +281,7 @@ func (u *unitService) Stop() {
 	u.Leave()
 	// Whatever else ends: the next release needs its place. The job has a bound of its own.
 	if err := u.bus.job(context.Background(), "stop", u.unit); err != nil {
-		u.log.Error("a unit cannot be stopped", "error", err)
+		u.log.Error("cannot stop unit", "error", err)
 	}
 }
 
