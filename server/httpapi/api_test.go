@@ -443,7 +443,7 @@ func TestProblems(t *testing.T) {
 		{name: "revision of letters", method: "PUT", path: "/v1/apps/new", body: app, header: []string{"If-Match", "abc"}, status: 400, kind: "invalid", field: "If-Match"},
 		{name: "revision of the past", method: "PUT", path: "/v1/apps/hello?if_revision=77", body: `{"source":{"git":"g"},"build":{"command":["x"]}}`, status: 412, kind: "conflict", field: "If-Match", text: "is at revision"},
 		{name: "new app that exists", method: "PUT", path: "/v1/apps/hello", body: "{}", header: []string{"If-Match", `"0"`}, status: 412, kind: "conflict", field: "If-Match", text: "already exists"},
-		{name: "change of no app", method: "PUT", path: "/v1/apps/other", body: "{}", header: []string{"If-Match", `"4"`}, status: 412, kind: "conflict", field: "If-Match", text: "does not exist"},
+		{name: "change of no app", method: "PUT", path: "/v1/apps/other", body: "{}", header: []string{"If-Match", `"4"`}, status: 412, kind: "conflict", field: "If-Match", text: "there is no app other"},
 		{name: "plan of an unknown app", method: "POST", path: "/v1/apps/none/plan", status: 404, kind: "not_found"},
 		{name: "plan of a word", method: "POST", path: "/v1/apps/hello/plan", body: `{"sha":"main"}`, status: 400, kind: "invalid", field: "sha"},
 		{name: "plan of no app name", method: "POST", path: "/v1/apps/HELLO/plan", status: 400, kind: "invalid", field: "app"},

@@ -22,7 +22,7 @@ func TestRightsOfEnvironments(t *testing.T) {
 		words                      string
 	}{
 		{testers, "POST", path + "/check", spec, 403, "on app shop-production"},
-		{testers, "PUT", "/v1/apps/mine", spec, 400, "is named shop-production or shop"},
+		{testers, "PUT", "/v1/apps/mine", spec, 400, "must be named shop-production or shop"},
 		{team, "POST", path + "/check", spec, 204, ""},
 		{team, "GET", path, "", 404, ""},
 		{team, "PUT", path, spec, 200, ""},
