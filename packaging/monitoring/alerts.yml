@@ -8,8 +8,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.instance }} in {{ $labels.region }} does not answer.'
-          description: 'Start it, and read why it ended in its log.'
+          summary: '{{ $labels.instance }} in {{ $labels.region }} is unreachable.'
+          description: 'Check its log for the reason that it stopped, and start it.'
 
       - alert: StarlingNoLeader
         expr: >-
@@ -19,8 +19,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'Nobody leads {{ $labels.region }}, so nothing is deployed there. Apps run on.'
-          description: 'Bring most of its servers back. If they are gone for good, see "Quorum is lost" in docs/operate.md.'
+          summary: '{{ $labels.region }} has no leader, so nothing can be deployed there. Apps keep running.'
+          description: 'Restore a majority of its servers. If they are gone for good, see "Quorum is lost" in docs/operate.md.'
 
       - alert: StarlingNoSpareServer
         expr: min by (region) (starling_server_failure_tolerance and starling_raft_voters > 1) == 0
@@ -28,7 +28,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'The next server that fails stops {{ $labels.region }}.'
+          summary: '{{ $labels.region }} will lose its quorum if one more server fails.'
           description: 'Start or replace the server that `starling operator autopilot health` names.'
 
       - alert: StarlingLeaderFlaps
@@ -37,7 +37,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.region }} has had {{ $value }} elections in 10 minutes.'
-          description: 'Look at the latencies of Raft, and at the disks, network and load of the servers.'
+          description: 'Check the Raft latencies, and the disks, network and load of the servers.'
 
       - alert: StarlingServerDiskLow
         expr: starling_disk_free_bytes < 2 * starling_disk_reserve_bytes
@@ -46,7 +46,7 @@ groups:
           severity: critical
         annotations:
           summary: 'Server {{ $labels.instance }} has {{ $value | humanize1024 }}B of disk left.'
-          description: 'Free some. Below server.disk_reserve it stops leading, and then writing.'
+          description: 'Free disk space. Below server.disk_reserve, the server gives up leadership and then stops writing.'
 
       - alert: StarlingServerDiskSlow
         expr: histogram_quantile(0.9, rate(starling_raft_write_duration_seconds_bucket[2m])) > 0.25
@@ -55,7 +55,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Server {{ $labels.instance }} takes {{ $value | humanizeDuration }} to write to its log.'
-          description: 'Give its data_dir a faster disk, or one of its own.'
+          description: 'Move its data_dir to a faster or dedicated disk.'
 
       - alert: StarlingRegionSilent
         expr: min by (region, peer_region) (starling_region_seen) == 0
@@ -63,8 +63,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ $labels.region }} does not hear {{ $labels.peer_region }}.'
-          description: 'Bring it or the link back, or see "A region is lost" in docs/operate.md.'
+          summary: '{{ $labels.region }} cannot reach {{ $labels.peer_region }}.'
+          description: 'Restore the region or the link, or see "A region is lost" in docs/operate.md.'
 
       - alert: StarlingCacheAlmostFull
         expr: starling_cache_fill_ratio >= 0.9 < 1
@@ -73,7 +73,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Cache {{ $labels.instance }} is {{ $value | humanizePercentage }} full.'
-          description: 'Give it room. `starling status` tells whether its disk or cache.max_bytes is too small.'
+          description: 'Add space. `starling status` shows whether its disk or cache.max_bytes is too small.'
 
       - alert: StarlingCacheFull
         expr: starling_cache_fill_ratio >= 1
@@ -82,7 +82,7 @@ groups:
           severity: critical
         annotations:
           summary: 'Cache {{ $labels.instance }} is full, so deployments to {{ $labels.region }} may fail.'
-          description: 'Give it room. `starling status` tells whether its disk or cache.max_bytes is too small.'
+          description: 'Add space. `starling status` shows whether its disk or cache.max_bytes is too small.'
 
       - alert: StarlingMachinesAbsent
         expr: max by (region) (starling_machines_absent) > 0
@@ -109,7 +109,7 @@ groups:
           severity: critical
         annotations:
           summary: '{{ $labels.app }} crashes or fails its check on {{ $value }} of the machines in {{ $labels.region }}.'
-          description: 'Read the reason in `starling why {{ $labels.app }}`. Nothing is rolled back by itself.'
+          description: 'Read the reason in `starling why {{ $labels.app }}`. There is no automatic rollback.'
 
       - alert: StarlingAppCrashLooping
         expr: count by (region, app) (increase(starling_app_crashes_total[10m]) > 3)
@@ -117,8 +117,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.app }} crashes again and again on {{ $value }} of the machines in {{ $labels.region }}.'
-          description: 'Read its last words in `starling why {{ $labels.app }}`.'
+          summary: '{{ $labels.app }} crashes repeatedly on {{ $value }} of the machines in {{ $labels.region }}.'
+          description: 'Read its last output in `starling why {{ $labels.app }}`.'
 
       - alert: StarlingDeploymentsFail
         expr: >-
