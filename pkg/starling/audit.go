@@ -76,13 +76,13 @@ func (m AuditMark) Region() string {
 
 // AuditRetention says how much of the trail servers keep.
 type AuditRetention struct {
-	MaxAge   Duration `json:"max_age,omitempty" doc:"a day at least; leave it out for what it is, at first 9600h"`
-	MaxBytes int64    `json:"max_bytes,omitempty" doc:"compressed, 1 MB to 8 GB; leave it out for what it is, at first 256 MB"`
+	MaxAge   Duration `json:"max_age,omitempty" doc:"Maximum age of entries, at least one day. Omit to keep the current value (initially 9600h)"`
+	MaxBytes int64    `json:"max_bytes,omitempty" doc:"Maximum compressed size, 1 MB to 8 GB. Omit to keep the current value (initially 256 MB)"`
 }
 
 // NewAuditStream is where an operator wants the trail to go.
 type NewAuditStream struct {
-	Name string `json:"name" doc:"lower-case letters, digits and dashes, 63 at most"`
+	Name string `json:"name" doc:"Up to 63 lowercase letters, digits and dashes"`
 	Kind string `json:"kind" doc:"file, syslog or webhook"`
 	URL  string `json:"url,omitempty" doc:"tls://HOST:PORT or tcp://HOST:PORT for syslog, an https URL for a webhook"`
 }
@@ -94,16 +94,16 @@ type AuditStreamStatus struct {
 	To      string `json:"to"`
 	Pending uint64 `json:"pending"`
 	Error   string `json:"error,omitempty"`
-	Secret  string `json:"secret,omitempty" doc:"What signs the messages of a webhook; shown when it is made"`
+	Secret  string `json:"secret,omitempty" doc:"Secret that signs a webhook's messages; returned on creation"`
 }
 
 // AuditStatus tells of a region's trail.
 type AuditStatus struct {
 	Region    string              `json:"region"`
-	Chain     string              `json:"chain" doc:"That new entries join; empty: the trail is off"`
+	Chain     string              `json:"chain" doc:"Chain that new entries are appended to; empty if the audit trail is disabled"`
 	Retention AuditRetention      `json:"retention"`
 	Bytes     int64               `json:"bytes"`
-	Chains    []AuditMark         `json:"chains,omitempty" doc:"Copies from other regions too"`
+	Chains    []AuditMark         `json:"chains,omitempty" doc:"Audit chains, including copies from other regions"`
 	Streams   []AuditStreamStatus `json:"streams,omitempty"`
 }
 

@@ -22,6 +22,6 @@ func (m *Machine) Ephemeral() bool { return m.RemoveAfter > 0 }
 
 // NodeRemoval selects machines to remove. Only those that are neither alive nor revoked are removed.
 type NodeRemoval struct {
-	Selector string `json:"selector" doc:"As an app's targets, such as role == web"`
-	DryRun   bool   `json:"dry_run,omitempty" doc:"Only list them"`
+	Selector string `json:"selector" doc:"Selector in the same syntax as an app's targets, such as role == web"`
+	DryRun   bool   `json:"dry_run,omitempty" doc:"List the machines without removing them"`
 }

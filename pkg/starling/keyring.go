@@ -18,7 +18,7 @@ func GossipKeyID(key []byte) string {
 
 // Keyring is what the servers, caches and workers of a region say of their gossip keys.
 type Keyring struct {
-	Members  int         `json:"members" doc:"That were asked"`
+	Members  int         `json:"members" doc:"Number of members queried"`
 	Keys     []GossipKey `json:"keys"`
 	Warnings []string    `json:"warnings"`
 }
@@ -26,9 +26,9 @@ type Keyring struct {
 // GossipKey is one key of a Keyring.
 type GossipKey struct {
 	ID         string `json:"id"`
-	Installed  int    `json:"installed" doc:"Members that hold it"`
-	InUse      int    `json:"in_use" doc:"Members that encrypt with it"`
-	Configured int    `json:"configured" doc:"Members whose agent file names it"`
+	Installed  int    `json:"installed" doc:"Number of members that have the key installed"`
+	InUse      int    `json:"in_use" doc:"Number of members that encrypt with the key"`
+	Configured int    `json:"configured" doc:"Number of members whose agent file specifies the key"`
 }
 
 // KeyStep is a step of a gossip key's rotation.
@@ -44,7 +44,7 @@ const (
 // KeyringChange is what an operator asks of a keyring.
 type KeyringChange struct {
 	Step KeyStep `json:"step" doc:"install, use or remove"`
-	Key  string  `json:"key" doc:"base64 of 16, 24 or 32 bytes, or the ID of a key that is installed"`
+	Key  string  `json:"key" doc:"A base64-encoded key of 16, 24 or 32 bytes, or the ID of an installed key"`
 }
 
 // Bounds of the time for which the old secret of a webhook or a sink counts beside the new one.
@@ -55,9 +55,9 @@ const (
 
 // SecretRotation asks for another secret of a webhook or a sink.
 type SecretRotation struct {
-	Secret  string `json:"secret,omitempty" doc:"the new secret or token, for a slack sink the new URL; leave it out to have one made"`
-	Overlap string `json:"overlap,omitempty" doc:"for how long the old secret counts too, 0s to 720h; leave it out for 24h"`
-	Finish  bool   `json:"finish,omitempty" doc:"true to end the overlap now, and keep the secret"`
+	Secret  string `json:"secret,omitempty" doc:"The new secret or token, or the new URL for a slack sink. Omit to generate a secret"`
+	Overlap string `json:"overlap,omitempty" doc:"How long the old secret remains valid, 0s to 720h. Defaults to 24h"`
+	Finish  bool   `json:"finish,omitempty" doc:"If true, end the overlap now and keep the current secret"`
 }
 
 // Check refuses what is no rotation, and returns its overlap.
@@ -81,6 +81,6 @@ func (r *SecretRotation) Check() (time.Duration, error) {
 
 // RotatedSecret is what became of a SecretRotation.
 type RotatedSecret struct {
-	Secret   string    `json:"secret,omitempty" doc:"Shown this once; empty if it was given"`
-	OldUntil time.Time `json:"old_until,omitzero" doc:"Until when the old secret counts; absent: no longer"`
+	Secret   string    `json:"secret,omitempty" doc:"The new secret, returned only once; empty if the caller supplied it"`
+	OldUntil time.Time `json:"old_until,omitzero" doc:"When the old secret expires; absent if it is no longer valid"`
 }

@@ -88,9 +88,9 @@ type NewJoinToken struct {
 	Zone string            `json:"zone,omitempty"`
 	Tags map[string]string `json:"tags,omitempty"`
 
-	RemoveAfter Duration `json:"remove_after,omitzero" doc:"Makes its machines ephemeral: they are removed after this absence"`
-	Roles       []Role   `json:"roles,omitempty" doc:"Roles of the hosts that join with it; the machine role unless given"`
-	Sealed      []byte   `json:"sealed,omitempty" doc:"For starling cluster token --new-region: the encrypted authorities of that region"`
+	RemoveAfter Duration `json:"remove_after,omitzero" doc:"Makes machines that join with this token ephemeral: they are removed after being absent for this long"`
+	Roles       []Role   `json:"roles,omitempty" doc:"Roles of the hosts that join with this token. Defaults to the machine role"`
+	Sealed      []byte   `json:"sealed,omitempty" doc:"The new region's encrypted certificate authorities; used by starling cluster token --new-region"`
 }
 
 // The defaults of a NewJoinToken.

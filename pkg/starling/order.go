@@ -33,7 +33,7 @@ func (o *OrderOptions) Check(order Order) error {
 
 // OrderOptions are how an order is carried out.
 type OrderOptions struct {
-	AtOnce bool `json:"at_once,omitempty" doc:"On all machines at once, not in the waves of the app's strategy"`
-	Force  bool `json:"force,omitempty" doc:"Delete the app even if a deployment of it has not ended: that is cancelled"`
-	Data   bool `json:"data,omitempty" doc:"Delete with the app what it has written to its data folder on its machines"`
+	AtOnce bool `json:"at_once,omitempty" doc:"Apply to all machines at once instead of in the waves of the app's strategy"`
+	Force  bool `json:"force,omitempty" doc:"Delete the app even if it has an unfinished deployment, which is cancelled"`
+	Data   bool `json:"data,omitempty" doc:"When deleting the app, also delete the contents of its data folder on its machines"`
 }

@@ -25,11 +25,11 @@ func (a *App) Moving() bool { return a.Upkeep.Move.To != "" }
 
 // Quota bounds what is kept of an app; the oldest goes first. A zero field is no bound.
 type Quota struct {
-	ArtifactBytes int64    `json:"artifact_bytes,omitempty" doc:"Sum of the sizes of its artifacts; 0: no bound"`
-	Artifacts     int      `json:"artifacts,omitempty" doc:"How many artifacts are kept; 0: no bound"`
-	Logs          int      `json:"logs,omitempty" doc:"How many ended deployments keep the logs of their builds and hooks; 0: no bound"`
-	History       int      `json:"history,omitempty" doc:"How many ended deployments are kept; 0: no bound"`
-	MaxAge        Duration `json:"max_age,omitempty" doc:"How long any of these is kept, 1h at least; 0s: no bound"`
+	ArtifactBytes int64    `json:"artifact_bytes,omitempty" doc:"Maximum total size of the app's artifacts; 0 means no limit"`
+	Artifacts     int      `json:"artifacts,omitempty" doc:"Maximum number of artifacts to keep; 0 means no limit"`
+	Logs          int      `json:"logs,omitempty" doc:"Maximum number of finished deployments whose build and hook logs are kept; 0 means no limit"`
+	History       int      `json:"history,omitempty" doc:"Maximum number of finished deployments to keep; 0 means no limit"`
+	MaxAge        Duration `json:"max_age,omitempty" doc:"How long artifacts, logs and finished deployments are kept, at least 1h; 0s means no limit"`
 }
 
 // Check refuses what is no bound.

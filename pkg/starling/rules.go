@@ -65,13 +65,13 @@ const (
 
 // Grant allows acts on apps in regions. What is left out does not narrow it.
 type Grant struct {
-	Role    ACLRole           `json:"role,omitempty" doc:"Stands for all its acts, unless acts are named"`
+	Role    ACLRole           `json:"role,omitempty" doc:"Grants all of the role's permissions, unless acts is set"`
 	Acts    []Act             `json:"acts,omitempty"`
-	Apps    []string          `json:"apps,omitempty" doc:"Names, in which * stands for any text"`
-	Labels  map[string]string `json:"labels,omitempty" doc:"An app must have all of them"`
-	Regions []string          `json:"regions,omitempty" doc:"An app's targets must keep it within them"`
+	Apps    []string          `json:"apps,omitempty" doc:"App names; * matches any text"`
+	Labels  map[string]string `json:"labels,omitempty" doc:"Only match apps that have all of these labels"`
+	Regions []string          `json:"regions,omitempty" doc:"Only match apps whose targets are restricted to these regions"`
 
-	MachineTags map[string]string `json:"machine_tags,omitempty" doc:"An app's targets must require each of these tags with this value"`
+	MachineTags map[string]string `json:"machine_tags,omitempty" doc:"Only match apps whose targets require each of these tags with the given value"`
 }
 
 // Whole reports whether g is a role that nothing narrows.
@@ -174,7 +174,7 @@ type Rule struct {
 	People []string `json:"people,omitempty"`
 	Grant
 
-	Private bool `json:"private,omitempty" doc:"Reading the apps that this rule selects takes the act inspect, which this rule grants"`
+	Private bool `json:"private,omitempty" doc:"Reading the apps that this rule selects requires the inspect permission, which this rule grants"`
 }
 
 // CheckRules returns the first mistake, whose field begins with rules[N].
@@ -238,16 +238,16 @@ type Verdict struct {
 type RightsQuery struct {
 	Act        Act     `json:"act"`
 	App        string  `json:"app,omitempty"`
-	Deployment string  `json:"deployment,omitempty" doc:"In place of an app"`
-	Region     string  `json:"region,omitempty" doc:"Whose machines and servers are meant, in place of an app"`
-	Person     *Person `json:"person,omitempty" doc:"Whom to judge in place of the caller"`
-	Token      string  `json:"token,omitempty" doc:"Likewise, by its ID; for operators"`
+	Deployment string  `json:"deployment,omitempty" doc:"Deployment to check instead of an app"`
+	Region     string  `json:"region,omitempty" doc:"Region whose machines and servers to check instead of an app"`
+	Person     *Person `json:"person,omitempty" doc:"Person whose permissions to check instead of the caller's"`
+	Token      string  `json:"token,omitempty" doc:"ID of a token whose permissions to check instead of the caller's; operators only"`
 }
 
 // RightsAnswer is the verdict on whom a RightsQuery is about, and everybody who may.
 type RightsAnswer struct {
 	Verdict
-	Holders []Verdict `json:"holders" doc:"Groups and people; for operators, tokens too"`
+	Holders []Verdict `json:"holders" doc:"Groups and people that have the permission; includes tokens if the caller is an operator"`
 }
 
 // Regions returns the regions outside which s chooses no machine; false if it names none.

@@ -33,10 +33,10 @@ type Secret struct {
 // SecretStatus is what anybody is told of a secret.
 type SecretStatus struct {
 	Name    string    `json:"name"`
-	Version uint64    `json:"version" doc:"Of its newest value: a deployment keeps the one that is the newest when it is submitted"`
+	Version uint64    `json:"version" doc:"Version of the latest value. A deployment keeps the version that was the latest when it was submitted"`
 	SetAt   time.Time `json:"set_at"`
 	Actor   string    `json:"actor,omitempty"`
-	Named   bool      `json:"named" doc:"Whether the app's present spec names it"`
+	Named   bool      `json:"named" doc:"Whether the app's current spec references the secret"`
 }
 
 var secretNameRE = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$`)
@@ -150,6 +150,6 @@ func MissingSecrets(app string, names []string) error {
 
 // Resealed says what became of a region's secrets when they were sealed with a new key.
 type Resealed struct {
-	Resealed int      `json:"resealed" doc:"Values that are sealed with the newest key now, and were not"`
-	Closed   []string `json:"closed,omitempty" doc:"What the leader has no key for: set it again, or give the servers its key"`
+	Resealed int      `json:"resealed" doc:"Number of values that this request re-encrypted with the newest key"`
+	Closed   []string `json:"closed,omitempty" doc:"Secrets that the leader has no key for. Set them again, or give the servers their key"`
 }

@@ -78,13 +78,13 @@ type SinkStatus struct {
 
 // NewSink is what an operator asks for.
 type NewSink struct {
-	Name     string   `json:"name" doc:"lower-case letters, digits and dashes, 63 at most"`
+	Name     string   `json:"name" doc:"Up to 63 lowercase letters, digits and dashes"`
 	Kind     SinkKind `json:"kind" doc:"webhook, slack, github or gitlab"`
-	URL      string   `json:"url,omitempty" doc:"an https URL; {app}, {deployment}, {sha}, {state}, {phase}, {owner}, {repo} and {project} in it are replaced; leave it out for github.com and gitlab.com"`
-	Template string   `json:"template,omitempty" doc:"a JSON text for github and gitlab, in which the same words and {text} are replaced; leave it out for a commit status"`
-	Notices  []string `json:"notices,omitempty" doc:"submitted, building, replicating, staging, awaiting_approval, rolling_out, paused, resumed, succeeded, failed, reverted, cancelled; leave it out for a fitting choice"`
-	Apps     []string `json:"apps,omitempty" doc:"names of apps; leave it out for all that are homed in the region"`
-	Secret   string   `json:"secret,omitempty" doc:"what signs a webhook (leave it out to have one made), or a token of GitHub or GitLab; 8 to 1024 bytes"`
+	URL      string   `json:"url,omitempty" doc:"An https URL. The placeholders {app}, {deployment}, {sha}, {state}, {phase}, {owner}, {repo} and {project} are expanded. Omit for github.com and gitlab.com"`
+	Template string   `json:"template,omitempty" doc:"JSON template for github and gitlab sinks. The placeholders of url, and {text}, are expanded. Omit to send a commit status"`
+	Notices  []string `json:"notices,omitempty" doc:"Events to send: submitted, building, replicating, staging, awaiting_approval, rolling_out, paused, resumed, succeeded, failed, reverted, cancelled. The default depends on the kind"`
+	Apps     []string `json:"apps,omitempty" doc:"App names. Defaults to all apps whose home is this region"`
+	Secret   string   `json:"secret,omitempty" doc:"A webhook's signing secret (omit to generate one), or a GitHub or GitLab token; 8 to 1024 bytes"`
 }
 
 // IssuedSink shows a sink's secret, this once.
@@ -96,8 +96,8 @@ type IssuedSink struct {
 // SinkTrial is what became of a message that a sink was sent to try it.
 type SinkTrial struct {
 	ID    string `json:"id"`
-	Text  string `json:"text" doc:"What it was told"`
-	Error string `json:"error,omitempty" doc:"Why it did not take it; empty: it did"`
+	Text  string `json:"text" doc:"Text of the test message"`
+	Error string `json:"error,omitempty" doc:"Why delivery failed; empty on success"`
 }
 
 // Check refuses what is no sink, after SetDefaults.

@@ -40,10 +40,10 @@ type Webhook struct {
 
 // NewWebhook is what an operator asks for.
 type NewWebhook struct {
-	Name   string      `json:"name" doc:"lower-case letters, digits and dashes, 63 at most; it is in the URL that pushes are sent to"`
+	Name   string      `json:"name" doc:"Up to 63 lowercase letters, digits and dashes; part of the URL that receives push events"`
 	Kind   WebhookKind `json:"kind" doc:"github, gitlab or generic"`
-	Apps   []string    `json:"apps,omitempty" doc:"names of apps that it may deploy; leave it out for all whose source is what was pushed to"`
-	Secret string      `json:"secret,omitempty" doc:"16 to 1024 bytes that the other side has made, such as GitLab's signing token; leave it out to have one made"`
+	Apps   []string    `json:"apps,omitempty" doc:"Names of the apps that the webhook may deploy. Defaults to all apps whose source matches the push"`
+	Secret string      `json:"secret,omitempty" doc:"A secret of 16 to 1024 bytes created by the sender, such as GitLab's signing token. Omit to generate one"`
 }
 
 // Check refuses what is no webhook.

@@ -17,7 +17,7 @@ type tokenDoc struct {
 	Name      string           `json:"name"`
 	Role      starling.ACLRole `json:"role"`
 	Region    string           `json:"region"`
-	Grant     *starling.Grant  `json:"grant,omitempty" doc:"All that it may do, if its role is narrowed"`
+	Grant     *starling.Grant  `json:"grant,omitempty" doc:"The token's complete permissions, if its role is narrowed"`
 	CreatedAt time.Time        `json:"created_at"`
 	ExpiresAt time.Time        `json:"expires_at,omitzero"`
 	Revoked   bool             `json:"revoked"`
@@ -35,12 +35,12 @@ func documentToken(t *starling.Token) tokenDoc {
 
 // selfDoc is what a caller may know of itself.
 type selfDoc struct {
-	Name      string           `json:"name" doc:"Of the token"`
+	Name      string           `json:"name" doc:"Name of the token"`
 	Role      starling.ACLRole `json:"role"`
-	Tokens    bool             `json:"tokens" doc:"False: this server runs without tokens, and everybody may do everything"`
+	Tokens    bool             `json:"tokens" doc:"False if this server runs without tokens, in which case every caller has full access"`
 	ExpiresAt time.Time        `json:"expires_at,omitzero"`
-	Region    string           `json:"region" doc:"Of this server"`
-	Version   string           `json:"version" doc:"Of this server"`
+	Region    string           `json:"region" doc:"Region of this server"`
+	Version   string           `json:"version" doc:"Version of this server"`
 }
 
 type tokenID struct {
@@ -49,11 +49,11 @@ type tokenID struct {
 
 type revocation struct {
 	ID    string `path:"id"`
-	Force bool   `query:"force" doc:"true: even if it is the last operator token"`
+	Force bool   `query:"force" doc:"If true, revoke the token even if it is the last operator token"`
 }
 
 type resetBody struct {
-	Proof string `json:"proof" doc:"Text whose digest is in the file acl-reset of this server's data_dir"`
+	Proof string `json:"proof" doc:"Text whose digest is stored in the acl-reset file in this server's data_dir"`
 }
 
 func (a *api) registerACL() {

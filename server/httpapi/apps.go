@@ -70,21 +70,21 @@ type (
 	appWrite struct {
 		App string `path:"app"`
 		Conditional
-		IfRevision string `query:"if_revision" doc:"In place of If-Match: the app's present revision; 0: it must not exist"`
+		IfRevision string `query:"if_revision" doc:"Alternative to If-Match: the app's current revision, or 0 to require that the app does not exist"`
 	}
 	newAppWrite struct {
 		Conditional
-		IfRevision string `query:"if_revision" doc:"In place of If-Match: the app's present revision; 0: it must not exist"`
+		IfRevision string `query:"if_revision" doc:"Alternative to If-Match: the app's current revision, or 0 to require that the app does not exist"`
 	}
 	appOrder struct {
 		App string `path:"app"`
-		Key string `header:"Idempotency-Key" doc:"Makes a retry safe; 128 bytes at most"`
+		Key string `header:"Idempotency-Key" doc:"Makes the request safe to retry; at most 128 bytes"`
 	}
 )
 
 type rollbackBody struct {
-	To        uint64 `json:"to,omitempty" doc:"Number of the release, or sequence of its generation; 0: the one before the present"`
-	SkipHooks bool   `json:"skip_hooks,omitempty" doc:"Run none of that release's hooks, on workers or on machines"`
+	To        uint64 `json:"to,omitempty" doc:"Release number, or the sequence number of its generation; 0 selects the release before the current one"`
+	SkipHooks bool   `json:"skip_hooks,omitempty" doc:"Skip all of the release's hooks, on both workers and machines"`
 }
 
 func (a *api) registerApps() {

@@ -10,14 +10,14 @@ import (
 
 type (
 	appStatusRead struct {
-		App string `query:"app" doc:"Only this app"`
+		App string `query:"app" doc:"Filter by app"`
 	}
 	repositoryRead struct {
 		App string `path:"app"`
-		Ref string `query:"ref" doc:"A branch, a tag or a commit's id; the app's branch unless given"`
+		Ref string `query:"ref" doc:"A branch, tag or commit ID. Defaults to the app's branch"`
 	}
 	commitsRead struct {
-		Deployments string `query:"deployments" doc:"IDs with commas between them, 100 at most"`
+		Deployments string `query:"deployments" doc:"Comma-separated list of up to 100 deployment IDs"`
 	}
 )
 

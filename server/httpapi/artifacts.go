@@ -27,7 +27,7 @@ type (
 )
 
 type missingBody struct {
-	Chunks []starling.Digest `json:"chunks" doc:"4096 at most"`
+	Chunks []starling.Digest `json:"chunks" doc:"Up to 4096 chunk digests"`
 }
 
 type missingAnswer struct {
@@ -35,15 +35,15 @@ type missingAnswer struct {
 }
 
 type registerBody struct {
-	App      string `json:"app,omitempty" doc:"The app that it belongs to; empty: any"`
+	App      string `json:"app,omitempty" doc:"App that the artifact belongs to; empty means any app"`
 	Manifest []byte `json:"manifest" doc:"The manifest's bytes, in base64; their SHA-256 is the artifact's digest"`
 }
 
 type artifactsRead struct {
 	Blocking
-	Bytes  int64 `query:"bytes" default:"-1" minimum:"-1" doc:"Only those of this size; -1: any"`
-	Chunks int   `query:"chunks" default:"-1" minimum:"-1" doc:"Only those with this many chunks; -1: any"`
-	Newest int   `query:"newest" minimum:"0" doc:"At most this many; 0: all"`
+	Bytes  int64 `query:"bytes" default:"-1" minimum:"-1" doc:"Filter by size in bytes; -1 matches any size"`
+	Chunks int   `query:"chunks" default:"-1" minimum:"-1" doc:"Filter by number of chunks; -1 matches any number"`
+	Newest int   `query:"newest" minimum:"0" doc:"Maximum number of artifacts to return; 0 returns all"`
 }
 
 // filter returns the artifacts that the query selects.

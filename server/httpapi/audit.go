@@ -25,20 +25,20 @@ type Auditor interface {
 
 type auditQuery struct {
 	Stale
-	App     string    `query:"app" doc:"Only those of this app"`
-	Who     string    `query:"who" doc:"A person, or the name or ID of a token"`
-	Refused bool      `query:"refused" doc:"Only refusals"`
-	Since   time.Time `query:"since" doc:"A time as in RFC 3339"`
-	Limit   int       `query:"limit" default:"50" minimum:"1" maximum:"1000" doc:"1 to 1000; an export has all"`
+	App     string    `query:"app" doc:"Filter by app"`
+	Who     string    `query:"who" doc:"Filter by person, or by token name or ID"`
+	Refused bool      `query:"refused" doc:"Only return refused requests"`
+	Since   time.Time `query:"since" doc:"Start time, in RFC 3339 format"`
+	Limit   int       `query:"limit" default:"50" minimum:"1" maximum:"1000" doc:"Maximum number of entries to return, 1 to 1000. Use an export to get all entries"`
 }
 
 type auditExport struct {
 	Stale
-	Head bool `query:"head" doc:"Only a signed line that says how far this region's chains go"`
+	Head bool `query:"head" doc:"Only return a signed line that records the heads of this region's chains"`
 }
 
 type auditStreamName struct {
-	Name string `path:"name" doc:"The name of a stream: starling audit status shows them"`
+	Name string `path:"name" doc:"Name of the stream, as shown by starling audit status"`
 }
 
 func (a *api) registerAudit() {

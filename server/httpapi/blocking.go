@@ -9,19 +9,19 @@ import (
 
 // Blocking are the parameters of a read that waits for a change.
 type Blocking struct {
-	Index uint64 `query:"index" doc:"Answer only once the index is above this one, that of an earlier answer's X-Starling-Index"`
-	Wait  string `query:"wait" doc:"But no later than after this time, 30s unless given, 60s at most"`
+	Index uint64 `query:"index" doc:"Block until the index exceeds this value, taken from the X-Starling-Index of an earlier response"`
+	Wait  string `query:"wait" doc:"Maximum time to block. Defaults to 30s; at most 60s"`
 }
 
 // Stale is the parameter of a read that any region may answer.
 type Stale struct {
-	Stale string `query:"stale" doc:"When present, this region's copy will do"`
+	Stale string `query:"stale" doc:"If present, allow the response to come from this region's copy, which may be stale"`
 }
 
 // Consistent is the parameter of a read that must show every change that was answered
 // before it began.
 type Consistent struct {
-	Consistent string `query:"consistent" doc:"When present, the answer shows every change that was acknowledged before; it costs a log entry, shared by the reads of a moment"`
+	Consistent string `query:"consistent" doc:"If present, the response reflects every change acknowledged before the request. This costs one log entry, shared among concurrent reads"`
 }
 
 // block waits until the applied index is above that of b, or b's time is over. It

@@ -12,11 +12,11 @@ import (
 )
 
 type regionPath struct {
-	Region string `path:"region" doc:"Its name"`
+	Region string `path:"region" doc:"Name of the region"`
 }
 
 type takeoverBody struct {
-	Force bool `json:"force,omitempty" doc:"Even if it is still heard, or another region has seen more of it"`
+	Force bool `json:"force,omitempty" doc:"Take over even if the lost region is still reachable, or another region has seen more of its log"`
 }
 
 type textAnswer struct {

@@ -25,8 +25,8 @@ const (
 // Conditional are the parameters of an operation whose handler evaluates preconditions (RFC 9110, section 13). It finds
 // them in its call, since a header may have several lines.
 type Conditional struct {
-	IfMatch     string `header:"If-Match" doc:"Only if it has one of these entity tags, as in \"7\", \"8\"; *: only if it exists"`
-	IfNoneMatch string `header:"If-None-Match" doc:"Only if it has none of these entity tags; *: only if it does not exist"`
+	IfMatch     string `header:"If-Match" doc:"Proceed only if the resource has one of these comma-separated, quoted entity tags; * requires that it exists"`
+	IfNoneMatch string `header:"If-None-Match" doc:"Proceed only if the resource has none of these entity tags; * requires that it does not exist"`
 }
 
 // version is a resource as preconditions see it.

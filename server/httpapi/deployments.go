@@ -31,10 +31,10 @@ func document(d *starling.Deployment) deploymentDoc {
 type (
 	deploymentList struct {
 		Blocking
-		App    string `query:"app" doc:"Only this app"`
-		Active bool   `query:"active" doc:"Only those that have not ended"`
-		Before string `query:"before" doc:"Go on after this deployment"`
-		Limit  int    `query:"limit" doc:"1 to 1000; 100 unless given"`
+		App    string `query:"app" doc:"Filter by app"`
+		Active bool   `query:"active" doc:"Only return unfinished deployments"`
+		Before string `query:"before" doc:"Continue the list after this deployment"`
+		Limit  int    `query:"limit" doc:"Maximum number of results, 1 to 1000. Defaults to 100"`
 		Consistent
 	}
 	deploymentRead struct {
@@ -48,13 +48,13 @@ type (
 	}
 	whyRead struct {
 		ID      string `path:"id"`
-		Machine string `query:"machine" doc:"Also ask this machine how the artifact came to it, chunk by chunk"`
-		Region  string `query:"region" doc:"Of the machine, where several regions have one of its name"`
+		Machine string `query:"machine" doc:"Also ask this machine how it received the artifact, chunk by chunk"`
+		Region  string `query:"region" doc:"Region of the machine, if several regions have a machine with that name"`
 		Stale
 	}
 	cellsRead struct {
 		ID     string `path:"id"`
-		Region string `query:"region" doc:"Only the cells of this region"`
+		Region string `query:"region" doc:"Filter cells by region"`
 		Stale
 	}
 	curveRead struct {
@@ -62,7 +62,7 @@ type (
 		Stale
 	}
 	submitWrite struct {
-		Key string `header:"Idempotency-Key" doc:"Makes a retry safe; 128 bytes at most"`
+		Key string `header:"Idempotency-Key" doc:"Makes the request safe to retry; at most 128 bytes"`
 	}
 )
 

@@ -13,19 +13,19 @@ import (
 )
 
 type endpointRead struct {
-	App     string `path:"app" doc:"Its name"`
-	Index   uint64 `query:"index" doc:"Answer only once the list is another than that of this X-Starling-Index"`
-	Wait    string `query:"wait" doc:"But no later than after this time, 30s unless given, 60s at most"`
-	Region  string `query:"region" doc:"Machines of this region only; otherwise of all"`
-	Process string `query:"process" doc:"Endpoints of this process only, of an app that has several"`
-	Port    string `query:"port" doc:"The port of this name instead of $PORT; machines without it are left out"`
-	Format  string `query:"format" doc:"http_sd: as Prometheus and others read it. Otherwise a list of endpoints"`
+	App     string `path:"app" doc:"Name of the app"`
+	Index   uint64 `query:"index" doc:"Block until the list differs from the one with this X-Starling-Index"`
+	Wait    string `query:"wait" doc:"Maximum time to block. Defaults to 30s; at most 60s"`
+	Region  string `query:"region" doc:"Filter machines by region. Defaults to all regions"`
+	Process string `query:"process" doc:"Filter by process, for apps with several processes"`
+	Port    string `query:"port" doc:"Return the port with this name instead of $PORT; machines without it are omitted"`
+	Format  string `query:"format" doc:"Set to http_sd for the service discovery format read by Prometheus and others. Defaults to a list of endpoints"`
 }
 
 // endpointAnswer is a list in one of two forms.
 type endpointAnswer struct {
 	Index  uint64 `header:"X-Starling-Index"`
-	Silent string `header:"X-Starling-Silent" doc:"Regions that have never answered this server: their machines are missing"`
+	Silent string `header:"X-Starling-Silent" doc:"Regions that have never responded to this server; their machines are missing from the list"`
 	Body   any
 }
 

@@ -17,7 +17,7 @@ type Families interface {
 }
 
 type familyRead struct {
-	App string `path:"app" doc:"The family, or one of its apps"`
+	App string `path:"app" doc:"Name of the app family, or of one of its apps"`
 	Stale
 }
 

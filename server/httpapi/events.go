@@ -16,12 +16,12 @@ import (
 )
 
 type eventsRead struct {
-	LastEventID string `header:"Last-Event-ID" doc:"Go on after this event, by its id; without it: from now on"`
-	After       string `query:"after" doc:"The same, for callers that cannot set headers"`
-	App         string `query:"app" doc:"Only what is about this app"`
-	Deployment  string `query:"deployment" doc:"Only what is about this deployment"`
-	Progress    bool   `query:"progress" doc:"Also how deployments under way stand: events named progress, at most two a second for each; with deployment also by region"`
-	Leader      bool   `query:"leader" doc:"Also who leads this region, at first and when that changes: events named leader, as /v1/status/leader answers"`
+	LastEventID string `header:"Last-Event-ID" doc:"Resume after the event with this ID. If omitted, only new events are sent"`
+	After       string `query:"after" doc:"Alternative to Last-Event-ID for clients that cannot set headers"`
+	App         string `query:"app" doc:"Filter by app"`
+	Deployment  string `query:"deployment" doc:"Filter by deployment"`
+	Progress    bool   `query:"progress" doc:"Also send progress events for active deployments, at most two per second for each. If deployment is set, they include progress by region"`
+	Leader      bool   `query:"leader" doc:"Also send leader events, initially and whenever this region's leader changes, in the format of /v1/status/leader"`
 }
 
 // position is a place in a region's order of events. The region is empty in what watchers

@@ -13,12 +13,12 @@ type (
 		Blocking
 		Stale
 		Consistent
-		Readiness bool `query:"readiness" doc:"true: also ask the regions which machines hold each release, and how long a rollback would take"`
+		Readiness bool `query:"readiness" doc:"If true, also ask the regions which machines hold each release and how long a rollback would take"`
 	}
 	historyRead struct {
 		App    string `path:"app"`
-		Before string `query:"before" doc:"Go on after this deployment"`
-		Limit  int    `query:"limit" doc:"1 to 1000; 100 unless given"`
+		Before string `query:"before" doc:"Continue the list after this deployment"`
+		Limit  int    `query:"limit" doc:"Maximum number of results, 1 to 1000. Defaults to 100"`
 		Stale
 		Consistent
 	}

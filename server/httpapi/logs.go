@@ -23,12 +23,12 @@ const (
 
 type logRead struct {
 	ID     string `path:"id"`
-	Offset int64  `query:"offset" doc:"In bytes of the text"`
-	Follow bool   `query:"follow" doc:"Go on until nothing will be added any more"`
-	Accept string `header:"Accept" doc:"With text/event-stream the sections come as server-sent events: chunk {section, offset, text}, lost {section, reason}, and end"`
+	Offset int64  `query:"offset" doc:"Byte offset into the log text"`
+	Follow bool   `query:"follow" doc:"Keep streaming until the log is complete"`
+	Accept string `header:"Accept" doc:"With text/event-stream, the sections are sent as server-sent events: chunk {section, offset, text}, lost {section, reason}, and end"`
 	// For event streams.
-	LastEventID string `header:"Last-Event-ID" doc:"Of an event stream: go on after this piece, by its id"`
-	After       string `query:"after" doc:"The same, for callers that cannot set headers"`
+	LastEventID string `header:"Last-Event-ID" doc:"For event streams, resume after the event with this ID"`
+	After       string `query:"after" doc:"Alternative to Last-Event-ID for clients that cannot set headers"`
 	Stale
 }
 

@@ -13,25 +13,25 @@ type (
 		Blocking
 		Stale
 		Role  string `query:"role" doc:"server, cache, worker or machine"`
-		Cell  string `query:"cell" doc:"Machines of this cell only"`
-		Zone  string `query:"zone" doc:"Of this zone only"`
+		Cell  string `query:"cell" doc:"Filter machines by cell"`
+		Zone  string `query:"zone" doc:"Filter by zone"`
 		State string `query:"state" doc:"alive, dead, active, draining or revoked"`
-		After string `query:"after" doc:"Go on after this name: that of the last one of the page before"`
-		Limit int    `query:"limit" doc:"1 to 1000; 1000 unless given"`
+		After string `query:"after" doc:"Continue the list after this name, the last one on the previous page"`
+		Limit int    `query:"limit" doc:"Maximum number of results, 1 to 1000. Defaults to 1000"`
 	}
 	nodeName struct {
-		Name string `path:"name" doc:"Its name"`
+		Name string `path:"name" doc:"Name of the node"`
 	}
 	nodeRemoval struct {
-		Name  string `path:"name" doc:"Its name"`
-		Force bool   `query:"force" doc:"Even if it is revoked: its old certificates are good again until they expire"`
+		Name  string `path:"name" doc:"Name of the machine"`
+		Force bool   `query:"force" doc:"Remove the machine even if it is revoked. Its old certificates become valid again until they expire"`
 	}
 	standingBody struct {
-		Off     bool `json:"off,omitempty" doc:"Take it back"`
-		Unknown bool `json:"unknown,omitempty" doc:"Revoke it also if no machine of that name is known: it has a certificate made by hand and never registered"`
+		Off     bool `json:"off,omitempty" doc:"Undo the drain, cordon or revocation"`
+		Unknown bool `json:"unknown,omitempty" doc:"Revoke even if no machine with this name is known, for a machine that has a manually issued certificate and never registered"`
 	}
 	rotateBody struct {
-		Cell string `json:"cell,omitempty" doc:"Its name"`
+		Cell string `json:"cell,omitempty" doc:"Name of the cell"`
 		All  bool   `json:"all,omitempty" doc:"All cells"`
 	}
 )
@@ -48,14 +48,14 @@ type joinTokenDoc struct {
 	ExpiresAt time.Time         `json:"expires_at"`
 	Revoked   bool              `json:"revoked"`
 
-	RemoveAfter starling.Duration `json:"remove_after,omitzero" doc:"Set if its machines are ephemeral"`
-	Roles       []starling.Role   `json:"roles,omitempty" doc:"Of the hosts that join with it; the machine role unless given"`
+	RemoveAfter starling.Duration `json:"remove_after,omitzero" doc:"Set if machines that join with this token are ephemeral"`
+	Roles       []starling.Role   `json:"roles,omitempty" doc:"Roles of the hosts that join with this token. Defaults to the machine role"`
 }
 
 // issuedJoinDoc shows a join token, this once.
 type issuedJoinDoc struct {
 	joinTokenDoc
-	Text string `json:"text" doc:"What machines are given, shown only now"`
+	Text string `json:"text" doc:"The join token to give to machines; returned only once"`
 }
 
 func documentJoinToken(k *starling.JoinToken) joinTokenDoc {

@@ -110,7 +110,7 @@ func describeParameters(r route, op *huma.Operation) {
 type (
 	noData struct{}
 	logEnd struct {
-		Whole bool `json:"whole" doc:"Nothing will be added to the log any more"`
+		Whole bool `json:"whole" doc:"Whether the log is complete, so that nothing more will be appended"`
 	}
 )
 

@@ -14,15 +14,15 @@ type peerName struct {
 }
 
 type transferTo struct {
-	To string `query:"to" doc:"Name of the server; the one that is furthest along unless given"`
+	To string `query:"to" doc:"Name of the server. Defaults to the most up-to-date follower"`
 }
 
 type joinBody struct {
-	Addrs []string `json:"addrs" doc:"Gossip addresses, host or host:port; 64 at most"`
+	Addrs []string `json:"addrs" doc:"Up to 64 gossip addresses, as host or host:port"`
 }
 
 type joinAnswer struct {
-	Joined int `json:"joined" doc:"How many answered"`
+	Joined int `json:"joined" doc:"Number of addresses that responded"`
 }
 
 type leaveBody struct {

@@ -22,15 +22,15 @@ type outputRead struct {
 	App        string    `path:"app"`
 	Follow     bool      `query:"follow" doc:"Keep sending new lines"`
 	Tail       int       `query:"tail" default:"100" doc:"Number of recent lines from each machine: 0 to 10000"`
-	Machine    string    `query:"machine" doc:"Only this machine"`
-	Region     string    `query:"region" doc:"Only machines in this region"`
-	Process    string    `query:"process" doc:"Only this process or copy, such as web or web.2"`
+	Machine    string    `query:"machine" doc:"Filter by machine"`
+	Region     string    `query:"region" doc:"Filter machines by region"`
+	Process    string    `query:"process" doc:"Filter by process or process copy, such as web or web.2"`
 	Timestamps bool      `query:"timestamps" doc:"Start each line with its time, in UTC"`
-	Since      time.Time `query:"since" doc:"Leave out lines that were written before this time"`
-	Accept     string    `header:"Accept" doc:"With text/event-stream it comes as server-sent events: machines {machines}, text {region, machine, text}, note {region, machine, note}, and end"`
+	Since      time.Time `query:"since" doc:"Omit lines written before this time"`
+	Accept     string    `header:"Accept" doc:"With text/event-stream, the output is sent as server-sent events: machines {machines}, text {region, machine, text}, note {region, machine, note}, and end"`
 	// For event streams.
-	LastEventID string `header:"Last-Event-ID" doc:"Of an event stream: go on after this piece, by its id"`
-	After       string `query:"after" doc:"The same, for callers that cannot set headers"`
+	LastEventID string `header:"Last-Event-ID" doc:"For event streams, resume after the event with this ID"`
+	After       string `query:"after" doc:"Alternative to Last-Event-ID for clients that cannot set headers"`
 }
 
 type runWrite struct {

@@ -19,7 +19,7 @@ type (
 
 // approvalBody names what was approved.
 type approvalBody struct {
-	Plan starling.Digest `json:"plan,omitzero" doc:"Hash of the plan that was shown; without it only what has not changed since the submission can be approved"`
+	Plan starling.Digest `json:"plan,omitzero" doc:"Hash of the reviewed plan. If omitted, the deployment can be approved only if its plan has not changed since submission"`
 }
 
 func (a *api) registerPlans() {

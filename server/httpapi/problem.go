@@ -15,17 +15,17 @@ import (
 
 // Problem is the answer to a request that failed (RFC 9457, "application/problem+json").
 type Problem struct {
-	Title  string `json:"title" doc:"What kind of problem this is"`
+	Title  string `json:"title" doc:"Summary of the problem type"`
 	Status int    `json:"status" doc:"HTTP status code"`
-	Detail string `json:"detail" doc:"What is wrong this time"`
-	Kind   string `json:"kind" enum:"invalid,not_found,conflict,fenced,unauthorized,forbidden,corrupt,not_leader,unavailable,too_large,rate_limited,method,internal" doc:"For programs"`
-	Field  string `json:"field,omitempty" doc:"Part of the input that is wrong: a parameter's name, or a dotted path in the body"`
-	In     string `json:"in,omitempty" enum:"body,query,path,header" doc:"Where that field is"`
+	Detail string `json:"detail" doc:"Explanation of this occurrence of the problem"`
+	Kind   string `json:"kind" enum:"invalid,not_found,conflict,fenced,unauthorized,forbidden,corrupt,not_leader,unavailable,too_large,rate_limited,method,internal" doc:"Machine-readable problem type"`
+	Field  string `json:"field,omitempty" doc:"The invalid part of the input: a parameter name, or a dotted path in the body"`
+	In     string `json:"in,omitempty" enum:"body,query,path,header" doc:"Location of the field in the request"`
 	// Pointer is "#" for the body as a whole.
-	Pointer string `json:"pointer,omitempty" doc:"If it is in a JSON body: the field as a JSON pointer in URI fragment form (RFC 6901), e.g. #/deploy/strategy/waves/1"`
-	Hint    string `json:"hint" doc:"What to do about it"`
+	Pointer string `json:"pointer,omitempty" doc:"For a field in a JSON body, its JSON pointer in URI fragment form (RFC 6901), e.g. #/deploy/strategy/waves/1"`
+	Hint    string `json:"hint" doc:"Suggestion for resolving the problem"`
 
-	UnreachableHome string `json:"unreachable_home,omitempty" doc:"With 503 to a rollback, stop, cancel or abort: the app's home region, in which no leader answers"`
+	UnreachableHome string `json:"unreachable_home,omitempty" doc:"In a 503 response to a rollback, stop, cancel or abort: the app's home region, where no leader is responding"`
 }
 
 // Error implements error.

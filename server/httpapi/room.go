@@ -10,17 +10,17 @@ import (
 type (
 	artifactRemoval struct {
 		Digest starling.Digest `path:"digest"`
-		Force  bool            `query:"force" doc:"true: even if a rollback could return to it; those releases go too"`
+		Force  bool            `query:"force" doc:"If true, delete the artifact even if a rollback could return to it; the releases that use it are also deleted"`
 	}
 	quotaChange struct {
 		App    string `path:"app"`
-		DryRun bool   `query:"dry_run" doc:"true: only tell what it would delete"`
+		DryRun bool   `query:"dry_run" doc:"If true, only report what would be deleted"`
 	}
 	roomOf struct {
 		App string `path:"app"`
 	}
 	moveBody struct {
-		To string `json:"to" doc:"The region that is to be its home"`
+		To string `json:"to" doc:"The app's new home region"`
 	}
 )
 

@@ -15,19 +15,19 @@ import (
 
 type (
 	rulesBody struct {
-		Rules []starling.Rule `json:"rules" doc:"All of them: those that are left out end"`
+		Rules []starling.Rule `json:"rules" doc:"The complete set of rules; existing rules that are omitted are removed"`
 	}
 	rulesWrite struct {
 		Conditional
-		IfRevision string `query:"if_revision" doc:"In place of If-Match: the present revision of the rules"`
+		IfRevision string `query:"if_revision" doc:"Alternative to If-Match: the current revision of the rules"`
 	}
 	allowedRead struct {
-		App        string `query:"app" doc:"The app that the operations are for"`
-		Deployment string `query:"deployment" doc:"Or the deployment"`
+		App        string `query:"app" doc:"App to list the allowed operations for"`
+		Deployment string `query:"deployment" doc:"Deployment to list the allowed operations for, instead of an app"`
 	}
 	emergencyBody struct {
-		Reason string          `json:"reason" doc:"Why it cannot wait; it stays in the record"`
-		Plan   starling.Digest `json:"plan,omitzero" doc:"Hash of the plan that was shown"`
+		Reason string          `json:"reason" doc:"Why the deployment cannot wait for approval; kept on record"`
+		Plan   starling.Digest `json:"plan,omitzero" doc:"Hash of the reviewed plan"`
 	}
 )
 

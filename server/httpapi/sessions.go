@@ -11,11 +11,11 @@ import (
 const maxProofBytes = 64 << 10
 
 type browserBody struct {
-	RedirectURI string `json:"redirect_uri" doc:"Where the provider sends the browser back to; it must know that address"`
+	RedirectURI string `json:"redirect_uri" doc:"URI that the provider redirects the browser to; it must be registered with the provider"`
 }
 
 type signOutBody struct {
-	Secret string `json:"secret" doc:"The session's renewal, or its secret if it has none"`
+	Secret string `json:"secret" doc:"The session's renewal token, or its secret if it has no renewal token"`
 }
 
 func (a *api) registerSessions() {

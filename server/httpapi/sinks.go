@@ -12,29 +12,29 @@ import (
 type sinkDoc struct {
 	Name        string            `json:"name"`
 	Kind        starling.SinkKind `json:"kind"`
-	To          string            `json:"to" doc:"Its URL without what is secret in it"`
+	To          string            `json:"to" doc:"The sink's URL, with secret parts removed"`
 	Template    string            `json:"template,omitempty"`
 	Notices     []starling.Notice `json:"notices"`
 	Apps        []string          `json:"apps"`
 	CreatedAt   time.Time         `json:"created_at"`
 	Actor       string            `json:"actor,omitempty"`
 	Delivered   uint64            `json:"delivered"`
-	Dropped     uint64            `json:"dropped" doc:"Given up"`
-	Pending     int               `json:"pending" doc:"Events that it is still to be told of"`
+	Dropped     uint64            `json:"dropped" doc:"Number of events for which delivery was abandoned"`
+	Pending     int               `json:"pending" doc:"Number of events awaiting delivery"`
 	LastSuccess time.Time         `json:"last_success,omitzero"`
 	LastError   string            `json:"last_error,omitempty"`
 	LastErrorAt time.Time         `json:"last_error_at,omitzero"`
-	Waiting     string            `json:"waiting,omitempty" doc:"ID of the event that is tried again"`
-	Attempt     int               `json:"attempt,omitempty" doc:"How often it has failed"`
+	Waiting     string            `json:"waiting,omitempty" doc:"ID of the event being retried"`
+	Attempt     int               `json:"attempt,omitempty" doc:"Number of failed attempts to deliver the event being retried"`
 	NextTry     time.Time         `json:"next_try,omitzero"`
-	Unsealed    string            `json:"unsealed,omitempty" doc:"Why its secret cannot be read"`
-	OldUntil    time.Time         `json:"old_until,omitzero" doc:"Until when the secret before the last rotation counts"`
+	Unsealed    string            `json:"unsealed,omitempty" doc:"Why the sink's secret cannot be read"`
+	OldUntil    time.Time         `json:"old_until,omitzero" doc:"When the secret replaced by the last rotation expires"`
 }
 
 // issuedSinkDoc shows a sink's secret, this once.
 type issuedSinkDoc struct {
 	sinkDoc
-	Secret string `json:"secret,omitempty" doc:"What its messages are signed with; empty if it was given"`
+	Secret string `json:"secret,omitempty" doc:"Secret that signs the sink's messages; empty if the caller supplied it"`
 }
 
 func documentSink(s *starling.SinkStatus) sinkDoc {
@@ -46,7 +46,7 @@ func documentSink(s *starling.SinkStatus) sinkDoc {
 }
 
 type sinkName struct {
-	Name string `path:"name" doc:"The name of a sink: starling notify list shows them"`
+	Name string `path:"name" doc:"Name of the sink, as shown by starling notify list"`
 }
 
 func (a *api) registerSinks() {

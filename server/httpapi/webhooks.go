@@ -114,13 +114,13 @@ type webhookDoc struct {
 	Apps      []string             `json:"apps"`
 	CreatedAt time.Time            `json:"created_at"`
 	Actor     string               `json:"actor,omitempty"`
-	OldUntil  time.Time            `json:"old_until,omitzero" doc:"Until when the secret before the last rotation counts"`
+	OldUntil  time.Time            `json:"old_until,omitzero" doc:"When the secret replaced by the last rotation expires"`
 }
 
 // issuedWebhookDoc shows a webhook's secret, this once.
 type issuedWebhookDoc struct {
 	webhookDoc
-	Path   string `json:"path" doc:"That pushes are sent to, below any server's address"`
+	Path   string `json:"path" doc:"Path that receives push events, relative to any server's address"`
 	Secret string `json:"secret"`
 }
 
@@ -129,7 +129,7 @@ func documentWebhook(w *starling.Webhook) webhookDoc {
 }
 
 type webhookName struct {
-	Name string `path:"name" doc:"The name of a webhook: starling webhook list shows them"`
+	Name string `path:"name" doc:"Name of the webhook, as shown by starling webhook list"`
 }
 
 func (a *api) registerWebhooks() {
