@@ -26,9 +26,9 @@ function Logo() {
 function LiveMark() {
   const s = standing.value === 'live' && awayFor(path.value) ? 'old' : standing.value
   const waits = retryAt.value > 0 ? Math.max(0, Math.ceil((retryAt.value - now.value) / 1000)) : 0
-  const text = s === 'live' ? 'live' : s === 'old' ? 'old: no leader' : s === 'connecting' ? 'connecting' : waits > 0 ? `reconnecting in ${waits} s` : 'reconnecting'
+  const text = s === 'live' ? 'live' : s === 'old' ? 'stale: no leader' : s === 'connecting' ? 'connecting' : waits > 0 ? `reconnecting in ${waits} s` : 'reconnecting'
   return (
-    <span class={`live live-${s}`} role="status" data-standing={s} title={`events up to ${position.value || 'none yet'}`}>
+    <span class={`live live-${s}`} role="status" data-standing={s} title={`last event: ${position.value || 'none yet'}`}>
       <i aria-hidden="true" />
       {text}
       {gaps.value > 0 && <span class="gapmark" title="Some events were missed while disconnected; the page has reloaded its data">{gaps.value} gap{gaps.value > 1 ? 's' : ''}</span>}
@@ -56,7 +56,7 @@ function Page() {
   if (kind === 'apps') return <AppsPage />
   if (kind === 'cluster') return <ClusterPage />
   if (!kind) return <Overview />
-  return <div class="page"><h1>There is no page {p}</h1><p><Link to="/">Go to the overview</Link></p></div>
+  return <div class="page"><h1>Page not found: {p}</h1><p><Link to="/">Go to the overview</Link></p></div>
 }
 
 export function Shell() {
@@ -68,7 +68,7 @@ export function Shell() {
   const here = regions.value.find((r) => r.local)?.name ?? self.value?.region ?? ''
   return (
     <>
-      <a class="skip" href="#main">Skip to the content</a>
+      <a class="skip" href="#main">Skip to content</a>
       <header class="top">
         <Link to="/" class="brand"><Logo /><span>Starling</span></Link>
         <nav aria-label="Pages">

@@ -30,7 +30,7 @@ export function useRead<T>(path: string, everyMS: number, key: unknown = 0): { v
         return everyMS
       } catch (err) {
         if (stop.signal.aborted) return 0
-        const problem = err instanceof Problem ? err : new Problem(0, 'the answer broke off')
+        const problem = err instanceof Problem ? err : new Problem(0, 'the response was interrupted')
         const told = problem.status === 0 || awayFor(path) !== '' // at the top of the page
         if (known.current !== path) {
           known.current = ''

@@ -130,7 +130,7 @@ test('buttons are those of the role that signs in', { timeout: 120_000 }, async 
   const [d] = await api(addr, 'GET', '/v1/deployments?active=true&limit=1', undefined, auth)
   const { context, page, seen } = await open(browser)
   await signIn(page, 'st_wrong')
-  await page.getByRole('alert').filter({ hasText: 'not known' }).waitFor()
+  await page.getByRole('alert').filter({ hasText: 'invalid, expired or revoked' }).waitFor()
   for (const [name, app] of [['mine', d.app], ['theirs', 'another']]) tokens[name] = (await api(addr, 'POST', '/v1/acl/tokens', { name, role: 'approver', grant: { acts: ['approve'], apps: [app] } }, auth)).secret
   const want = { mine: ['pause'], theirs: [], viewer: [], deployer: ['cancel'], operator: ['pause', 'cancel'] }
   for (const [role, names] of Object.entries(want)) {
@@ -184,7 +184,7 @@ test('a hundred thousand machines in ten regions fit on the page', { timeout: 18
     assert.match(await page.locator('[data-step=rolling_out] b').innerText(), /^[2-5]:\d\d$/, 'the wait for the approval is no part of the roll-out')
     assert.match(await page.locator('.byline a').getAttribute('href'), /^https:\/\/github.com\/example\/gateway\/commit\/\w{40}$/)
     assert.match(await page.locator('.waves li').first().textContent(), /no health recorded/, 'a wave is healthy only by its record')
-    assert.match(await page.locator('main').textContent(), /3 machines failed: wave 2 of 3.*What is failing.*What comes next/)
+    assert.match(await page.locator('main').textContent(), /3 machines failed: wave 2 of 3.*What is failing.*Next steps/)
     await page.goto(`${addr}/ui/apps`)
     await page.locator('[aria-rowindex="1"] [data-condition=ailing]').waitFor()
     assert.deepEqual(await problems(page), [], `apps, ${scheme}`)
@@ -237,7 +237,7 @@ test('over its rate the page waits and goes on', { timeout: 180_000 }, async () 
     await page.locator('.grid-row').first().waitFor()
     return refused > 0
   })
-  assert.equal(await page.getByText('reads a second').count(), 0)
+  assert.equal(await page.getByText('reads per second').count(), 0)
   stayedHome(seen, addr)
   await context.close()
 })

@@ -213,7 +213,7 @@ void test('without a leader pages show the last known state as old, and recover 
     assert.deepEqual(await tab.getByRole('alert').allInnerTexts(), [], tab.url())
   }
   await old(page, '.history')
-  assert.match(await page.locator('[data-old]').innerText(), /state, of .*\d:\d\d/)
+  assert.match(await page.locator('[data-old]').innerText(), /state as of .*\d:\d\d/)
   assert.deepEqual(await findings(page), [])
   assert.ok(await held.isVisible(), 'what only the leader knew stays')
   await shoot(page, 'old-light')
@@ -223,7 +223,7 @@ void test('without a leader pages show the last known state as old, and recover 
     await fresh.goto(`${addr}/ui${url}`)
     await old(fresh, what)
   }
-  await fresh.locator('[data-region=r2]').filter({ hasText: 'not known' }).waitFor()
+  await fresh.locator('[data-region=r2]').filter({ hasText: 'unknown' }).waitFor()
   const abroad = await open(browser)
   await abroad.page.goto(`${far}/ui/apps/checkout`)
   await old(abroad.page, 'tr.present')

@@ -40,7 +40,7 @@ test('metrics hold a wave, are overruled, and fail one', async (t) => {
   const panel = page.getByRole('region', { name: 'Metrics' })
 
   await deploy('Keep carts for a week')
-  await page.getByText('No verdict on metric latency').waitFor()
+  await page.getByText('Metric latency is inconclusive').waitFor()
   await panel.locator('[data-state=passed]').waitFor()
   await page.getByText('the deployment fails in').waitFor()
   await panel.locator('summary').first().click()

@@ -75,7 +75,7 @@ test('a person signs in, stays, and is signed out', { timeout: 240_000 }, async 
   }
 
   await page.goto(`${addr}/ui/signed-in?code=anothers&state=anothers`)
-  await says('not begun in this tab')
+  await says('not started in this tab')
   await signIn('eve') // no rule names her
   await says('eve@example.com')
 

@@ -47,7 +47,7 @@ export async function open(path: string, init: RequestInit = {}): Promise<Respon
     return await (reads ? read : send)(path, { ...init, headers })
   } catch (err) {
     if (err instanceof Problem && err.status === 401) {
-      if (secret && await starting()) throw new Problem(0, 'this server has just started and waits for a leader', 'the page will update automatically')
+      if (secret && await starting()) throw new Problem(0, 'this server has just started and is waiting for a leader', 'the page will update automatically')
       if (secret === session()?.secret) endSession(err)
       needsToken.value = true
     }
@@ -79,7 +79,7 @@ async function read(path: string, init: RequestInit): Promise<Response> {
   try {
     return await send(url.href, { ...init, headers })
   } catch (err) {
-    throw err instanceof Problem && err.status === 503 ? new Problem(503, 'Not known without a leader.', '', err.kind) : err
+    throw err instanceof Problem && err.status === 503 ? new Problem(503, 'Unavailable without a leader.', '', err.kind) : err
   }
 }
 
@@ -110,7 +110,7 @@ export async function send(path: string, init: RequestInit): Promise<Response> {
     res = await patientFetch(path, { ...init, cache: 'no-store' })
   } catch (err) {
     if (init.signal?.aborted) throw err
-    throw new Problem(0, 'this server cannot be reached', 'is it running? the page will update automatically')
+    throw new Problem(0, 'this server is unreachable', 'is it running? the page will update automatically')
   }
   if (res.ok) return res
   throw await problemOf(res)

@@ -17,7 +17,7 @@ export async function leave(): Promise<void> {
     sessionStorage.setItem(key, JSON.stringify({ ...begun, from: path.value }))
     location.assign(begun.url)
   } catch (err) {
-    notice.value = `The sign-in did not begin: ${why(err)}`
+    notice.value = `Could not start sign-in: ${why(err)}`
   }
 }
 
@@ -30,14 +30,14 @@ export async function comeBack(): Promise<void> {
   path.value = begun?.from ?? '/'
   history.replaceState(null, '', `/ui${path.value}`)
   try {
-    if (!begun || begun.state !== told.get('state')) throw new Error('it was not begun in this tab')
-    if (told.has('error')) throw new Error(`the identity provider says ${told.get('error_description') ?? told.get('error')}`)
+    if (!begun || begun.state !== told.get('state')) throw new Error('it was not started in this tab')
+    if (told.has('error')) throw new Error(`the identity provider returned an error: ${told.get('error_description') ?? told.get('error')}`)
     const s = await exchange<Session>('/v1/sessions', { code: told.get('code'), verifier: begun.verifier, redirect_uri: redirect })
     await send('/v1/regions', { headers: { Authorization: `Bearer ${s.secret}` } }) // whom no rule names is told so, not shown an empty fleet
     keep(s)
     setToken(s.secret)
   } catch (err) {
-    notice.value = `The sign-in failed: ${why(err)}`
+    notice.value = `Sign-in failed: ${why(err)}`
   }
 }
 

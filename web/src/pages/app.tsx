@@ -41,9 +41,9 @@ function Held({ r }: { r: Readiness | undefined }) {
   if (!r || r.machines === undefined || r.held === undefined) return <span class="dim">–</span>
   const share = percent(r.held, r.machines)
   return (
-    <span class="machines" title={`${count(r.held)} of ${count(r.machines)} machines hold it${r.basis ? `; ${r.basis}` : ''}`}>
+    <span class="machines" title={`${count(r.held)} of ${count(r.machines)} machines have it${r.basis ? `; ${r.basis}` : ''}`}>
       <span class="machines-track" aria-hidden="true"><i class="bar-healthy" style={{ width: `${share}%` }} /></span>
-      <span class="num">{share === 100 ? '100 %' : `${share.toFixed(1)} %`}{r.rollback_ms && !r.current ? <span class="dim"> back in {span(r.rollback_ms)}</span> : null}</span>
+      <span class="num">{share === 100 ? '100 %' : `${share.toFixed(1)} %`}{r.rollback_ms && !r.current ? <span class="dim"> rollback {span(r.rollback_ms)}</span> : null}</span>
     </span>
   )
 }
@@ -58,13 +58,13 @@ function Releases({ app, goal }: { app: string; goal: Goal | null }) {
   return (
     <Panel title="Releases">
       <table class="plain cards">
-        <thead><tr><th scope="col">Release</th><th scope="col">Commit</th><th scope="col">Held by machines</th><th scope="col">Since</th><th scope="col"><span class="hidden">Roll back</span></th></tr></thead>
+        <thead><tr><th scope="col">Release</th><th scope="col">Commit</th><th scope="col">On machines</th><th scope="col">Since</th><th scope="col"><span class="hidden">Roll back</span></th></tr></thead>
         <tbody>
           {value.map((r) => {
             const here = r === present
             return (
               <tr key={`${r.generation.epoch}.${r.generation.sequence}`} class={here ? 'present' : ''}>
-                <td class="num" title={`artifact ${digest(r.artifact)}`}><Link to={`/deployments/${r.deployment}`}>{release(r.generation)}</Link>{here && <span class="pill good">runs now</span>}</td>
+                <td class="num" title={`artifact ${digest(r.artifact)}`}><Link to={`/deployments/${r.deployment}`}>{release(r.generation)}</Link>{here && <span class="pill good">current</span>}</td>
                 <td class="what"><CommitOf d={{ ...r, id: r.deployment }} stacked /></td>
                 <td class="held"><Held r={r.readiness} /></td>
                 <td class="num dim" title={day(r.at)}>{ago(r.at, now.value)}</td>
@@ -77,7 +77,7 @@ function Releases({ app, goal }: { app: string; goal: Goal | null }) {
       {back && (
         <RollBack app={app} to={back.generation.sequence} close={() => setBack(null)}>
           <CommitOf d={{ ...back, id: back.deployment }} />
-          {back.readiness?.machines ? <p>{count(back.readiness.held ?? 0)} of {count(back.readiness.machines)} machines hold it{back.readiness.rollback_ms ? `; it would take about ${span(back.readiness.rollback_ms)}` : ''}.</p> : null}
+          {back.readiness?.machines ? <p>{count(back.readiness.held ?? 0)} of {count(back.readiness.machines)} machines have it{back.readiness.rollback_ms ? `; the rollback would take about ${span(back.readiness.rollback_ms)}` : ''}.</p> : null}
         </RollBack>
       )}
     </Panel>
@@ -97,10 +97,10 @@ function History({ app }: { app: string }) {
   const phases = list.value.filter((d) => d.app === app).map((d) => d.id + d.phase).join()
   const { value, problem } = useRead<Entry[]>(`/v1/apps/${app}/history?limit=${maxHistory}`, 0, phases)
   if (!value) return <Empty>{problem?.message ?? 'Loading…'}</Empty>
-  if (value.length === 0) return <Empty>It was not deployed yet: <code>starling deploy {app}</code></Empty>
+  if (value.length === 0) return <Empty>Not deployed yet: <code>starling deploy {app}</code></Empty>
   return (
     <table class="plain cards history">
-      <thead><tr><th scope="col">Phase</th><th scope="col">Commit</th><th scope="col">Took</th><th scope="col">By</th><th scope="col">When</th></tr></thead>
+      <thead><tr><th scope="col">Phase</th><th scope="col">Commit</th><th scope="col">Duration</th><th scope="col">By</th><th scope="col">When</th></tr></thead>
       <tbody>
         {value.map((e) => (
           <tr key={e.id}>
@@ -119,9 +119,9 @@ function History({ app }: { app: string }) {
 function Running({ a }: { a: AppStatus }): VNode | null {
   if (!a.release) return null
   return (
-    <section class="panel padded" aria-label="What runs">
+    <section class="panel padded" aria-label="Current release">
       <dl class="running">
-        <div><dt>{a.condition === 'stopped' ? 'Ran' : 'Runs'}</dt><dd><CommitOf d={a.release} link stacked /></dd></div>
+        <div><dt>{a.condition === 'stopped' ? 'Last release' : 'Running'}</dt><dd><CommitOf d={a.release} link stacked /></dd></div>
         <div><dt>Since</dt><dd title={day(a.release.phase_at)}>{ago(a.release.phase_at, now.value)}{a.release.actor && <div class="sub">by {who(a.release.actor)}</div>}</dd></div>
         {a.regions.length > 0 && <div><dt>Machines</dt><dd><ul>{a.regions.map((r) => <li key={r.name} class={r.ailing ? 'bad' : ''}><b>{r.name}</b> <span class="num">{machinesText([r])}</span></li>)}</ul></dd></div>}
       </dl>
@@ -171,7 +171,7 @@ export function AppPage({ name }: { name: string }) {
       {standing && <Running a={standing} />}
       <Ailing of={ailments.value.filter((a) => a.app === name)} />
       {app.value.environment && <Environments app={name} family={app.value.environment.family} changes={n} />}
-      {flying.length > 0 && <Panel title="Under way"><ul class="flights">{flying.map((d) => <Flight key={d.id} d={d} />)}</ul></Panel>}
+      {flying.length > 0 && <Panel title="In progress"><ul class="flights">{flying.map((d) => <Flight key={d.id} d={d} />)}</ul></Panel>}
       <div class="two">
         <div class="stack">
           <Releases app={name} goal={goal.value} />

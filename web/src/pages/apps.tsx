@@ -18,7 +18,7 @@ const maxRegions = 3 // that a row names
 const held = ({ next }: AppStatus): boolean => Boolean(next && (next.phase === 'awaiting_approval' || next.paused || next.frozen))
 
 const filters: Record<string, (a: AppStatus) => boolean> = {
-  all: () => true, 'not well': unwell, waiting: held, deploying: (a) => a.next !== undefined && !held(a), failed: (a) => a.failed !== undefined,
+  all: () => true, unhealthy: unwell, waiting: held, deploying: (a) => a.next !== undefined && !held(a), failed: (a) => a.failed !== undefined,
 }
 
 /** What needs somebody stands first. */
@@ -81,14 +81,14 @@ export function AppsPage(): VNode {
           <div class="tabs" role="group" aria-label="Show">
             {Object.entries(filters).map(([name, fits]) => <button key={name} type="button" aria-pressed={name === filter} onClick={() => { chosen.value = { text, filter: name } }}>{name} <b class="num">{count(found.filter(fits).length)}</b></button>)}
           </div>
-          <input id="filter" type="search" aria-label="Filter by app, commit, person or region" placeholder="filter  /" value={text} onInput={(e) => { chosen.value = { text: e.currentTarget.value, filter } }} />
+          <input id="filter" type="search" aria-label="Filter by app, commit, user or region" placeholder="filter  /" value={text} onInput={(e) => { chosen.value = { text: e.currentTarget.value, filter } }} />
         </div>
       </header>
       <Unheard regions={value?.unheard ?? []} />
       {!value && problem ? <p class="problem" role="alert"><b>{problem.message}</b><span>{problem.hint}</span></p> : (
         <div class="panel">
-          {items.length === 0 ? <Empty>{!value ? 'Loading…' : all.length === 0 ? <>There are no apps yet. Start with <code>starling app apply</code>.</> : 'No app is like that.'}</Empty> : <>
-            <div class="grid-head" aria-hidden="true"><span>App</span><span>Now</span><span>Machines</span><span>Runs</span><span>Deployed</span><span>Next</span></div>
+          {items.length === 0 ? <Empty>{!value ? 'Loading…' : all.length === 0 ? <>There are no apps yet. Start with <code>starling app apply</code>.</> : 'No matching apps.'}</Empty> : <>
+            <div class="grid-head" aria-hidden="true"><span>App</span><span>Status</span><span>Machines</span><span>Release</span><span>Deployed</span><span>Next</span></div>
             <VirtualList items={items} rowHeight={narrow.value ? 104 : 56} label="Apps" keyOf={(a) => a.name} open={(a) => navigate(`/apps/${a.name}`)} row={(a) => <Row a={a} />} />
           </>}
         </div>

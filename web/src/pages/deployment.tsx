@@ -60,8 +60,8 @@ function useDeployment(id: string): { d: Deployment | undefined; problem: Proble
 }
 
 const moments: Record<string, string> = {
-  build_began: 'build began', first_chunk_uploaded: 'first chunk uploaded', manifest_known: 'artifact known', first_byte: 'first byte from another region', placed: 'caches hold everything',
-  first_fetch: 'first machine fetches', first_staged: 'first machine holds everything', all_staged: 'all machines hold everything', gate_open: 'gate open', rollout_began: 'roll-out began', ended: 'ended',
+  build_began: 'build started', first_chunk_uploaded: 'first chunk uploaded', manifest_known: 'manifest ready', first_byte: 'first byte from another region', placed: 'replicated to caches',
+  first_fetch: 'first fetch started', first_staged: 'first machine staged', all_staged: 'all machines staged', gate_open: 'gate open', rollout_began: 'rollout started', ended: 'ended',
 }
 
 function Timeline({ list, home }: { list: Moment[]; home: string }) {
@@ -88,7 +88,7 @@ function Waits({ why, d }: { why: Why | null; d: Deployment }) {
   if (terminal(d.phase) || lines.length === 0) return null
   return (
     <div class="waits" role="status">
-      {answer.length === 0 && <b>Waits for</b>}
+      {answer.length === 0 && <b>Waiting for</b>}
       <ul>{lines.slice(0, maxReasons).map((w, i) => <li key={i}><Sentence text={w} /></li>)}{lines.length > maxReasons && <li class="dim">and {lines.length - maxReasons} more: <code>starling why {d.id}</code></li>}</ul>
     </div>
   )
@@ -105,8 +105,8 @@ function Facts({ d }: { d: Deployment }) {
       {d.worker && <div><dt>Worker</dt><dd class="mono">{d.worker}{d.attempt > 1 ? `, attempt ${d.attempt}` : ''}</dd></div>}
       {d.superseded_by && <div><dt>Superseded by</dt><dd><Link to={`/deployments/${d.superseded_by}`} class="mono">{d.superseded_by}</Link></dd></div>}
       {d.hold && <div><dt>Held</dt><dd>since log entry <span class="num">{d.hold.index}</span>{d.hold.by ? ` by ${who(d.hold.by)}` : ''}</dd></div>}
-      {d.ignore_freeze && <div><dt>Freezes</dt><dd>passed over by {who(d.ignore_freeze.by)}</dd></div>}
-      {d.fence && <div><dt>Fenced</dt><dd>late results of this deployment are ignored, since log entry {d.fence.index}</dd></div>}
+      {d.ignore_freeze && <div><dt>Freezes</dt><dd>overridden by {who(d.ignore_freeze.by)}</dd></div>}
+      {d.fence && <div><dt>Fenced</dt><dd>late results are ignored since log entry {d.fence.index}</dd></div>}
       {d.cache_hit && <div><dt>Build</dt><dd>reused</dd></div>}
       {d.rollback_of && <div><dt>Rolls back to</dt><dd><Link to={`/deployments/${d.rollback_of}`} class="mono">{d.rollback_of}</Link></dd></div>}
     </dl>
@@ -134,9 +134,9 @@ function Ending({ d }: { d: Deployment }): VNode {
   const back = list.value.find((o) => o.app === d.app && o.artifact === d.reverted_to && o.phase === 'succeeded' && o.created_at < d.created_at)
   return (
     <div class="ending" role="status">
-      <b>{reason || `It was ${d.phase}.`}</b>
+      <b>{reason || `Deployment ${d.phase}.`}</b>
       {output.length > 0 && <code>{output.join('\n')}</code>}
-      {d.reverted_to && d.timings.rollout_ms > 0 && <span class="went-back">{d.rollback_of ? 'Machines keep or return to' : 'Machines went back to'} {back ? <CommitOf d={back} link /> : <code>{digest(d.reverted_to)}</code>}</span>}
+      {d.reverted_to && d.timings.rollout_ms > 0 && <span class="went-back">{d.rollback_of ? 'Machines stay on or revert to' : 'Machines reverted to'} {back ? <CommitOf d={back} link /> : <code>{digest(d.reverted_to)}</code>}</span>}
     </div>
   )
 }
@@ -166,7 +166,7 @@ function Slowest({ d }: { d: Deployment }): VNode | null {
   if (slow.length === 0) return null
   return (
     <Panel title="Slowest to fetch">
-      <table class="plain"><thead><tr><th scope="col">Machine</th><th scope="col">Took</th><th scope="col">Bounded by</th></tr></thead>
+      <table class="plain"><thead><tr><th scope="col">Machine</th><th scope="col">Duration</th><th scope="col">Bottleneck</th></tr></thead>
         <tbody>{slow.map((s) => <tr key={s.region + s.node}><td class="mono">{s.region}/{s.node}</td><td class="num">{span(s.fetch_ms)}</td><td>{words(s.bound)}</td></tr>)}</tbody>
       </table>
     </Panel>
@@ -189,7 +189,7 @@ function Swarm({ d }: { d: Deployment }) {
   const points = curve.value ?? []
   if (kept.length === 0 && points.length < 2) return null
   return (
-    <Panel title="How the artifact spreads">
+    <Panel title="Artifact distribution">
       {kept.length > 0 && <HeatStrip cells={kept} />}
       {points.length > 1 && <Curve points={points} target={d.machines.target} />}
     </Panel>
@@ -211,7 +211,7 @@ export function DeploymentPage({ id }: { id: string }) {
         <div class="title-right" aria-live="polite"><PhaseBadge phase={d.phase} paused={d.paused} large /></div>
         <Actions d={d} />
       </header>
-      <section class="panel padded" aria-label="How it is going">
+      <section class="panel padded" aria-label="Progress">
         <Verdict d={d} why={why.value} ailing={ailing} />
         <Phases d={d} now={now.value} />
         {d.phase === 'cancelled' && <Ending d={d} />}
@@ -222,7 +222,7 @@ export function DeploymentPage({ id }: { id: string }) {
       <Failing d={d} />
       <div class="two">
         <div class="stack">
-          {under && <Panel title="What comes next" class="next"><Waits why={why.value} d={d} /><p class="then">Then {nextOf(d)}.</p><Waves d={d} now={now.value} /></Panel>}
+          {under && <Panel title="Next steps" class="next"><Waits why={why.value} d={d} /><p class="then">Then {nextOf(d)}.</p><Waves d={d} now={now.value} /></Panel>}
           {!under && d.timings.rollout_ms > 0 && <Panel title="Waves"><Waves d={d} now={now.value} /></Panel>}
           <Metrics d={d} />
           {spreads && <Panel title="Regions and stages"><Matrix d={d} why={why.value?.regions ?? []} /></Panel>}

@@ -32,10 +32,10 @@ function Numbers() {
   const budget = oldest ? Date.parse(oldest.deadline) - Date.parse(oldest.created_at) : 1
   return (
     <ul class="numbers" aria-label="Now">
-      <li><span class="label">In flight</span><b class="num">{count(flying.length)}</b><span class="dim">{waits > 0 ? `${waits} wait${waits === 1 ? 's' : ''} for approval` : flying.filter((d) => d.phase === 'queued').length + ' queued'}</span></li>
-      <li class={oldest && age > budget * 0.8 ? 'warn' : ''}><span class="label">Oldest not ended</span><b class="num">{oldest ? clock(age) : '–'}</b><span class="dim">{oldest ? <Link to={`/deployments/${oldest.id}`}>{oldest.app}, {clock(Math.max(0, budget - age))} left</Link> : 'nothing is under way'}</span></li>
-      <li class="wide"><span class="label">Throughput now</span><b class="num">{bytes(r.wan + r.cache + r.peer)}/s</b><span class="dim num">peers {bytes(r.peer)} · caches {bytes(r.cache)} · WAN {bytes(r.wan)}</span><Spark values={rates.value.map((x) => x.total)} label="Throughput of the last minute" /></li>
-      <li><span class="label">Ended in 24 h</span><b class="num">{count(ended.length)}</b><span class="dim num"><span class="good">✓ {count(good)}</span> · <span class={bad ? 'bad' : ''}>✕ {count(bad)}</span></span></li>
+      <li><span class="label">In flight</span><b class="num">{count(flying.length)}</b><span class="dim">{waits > 0 ? `${waits} awaiting approval` : flying.filter((d) => d.phase === 'queued').length + ' queued'}</span></li>
+      <li class={oldest && age > budget * 0.8 ? 'warn' : ''}><span class="label">Oldest active</span><b class="num">{oldest ? clock(age) : '–'}</b><span class="dim">{oldest ? <Link to={`/deployments/${oldest.id}`}>{oldest.app}, {clock(Math.max(0, budget - age))} left</Link> : 'none in progress'}</span></li>
+      <li class="wide"><span class="label">Throughput now</span><b class="num">{bytes(r.wan + r.cache + r.peer)}/s</b><span class="dim num">peers {bytes(r.peer)} · caches {bytes(r.cache)} · WAN {bytes(r.wan)}</span><Spark values={rates.value.map((x) => x.total)} label="Throughput over the last minute" /></li>
+      <li><span class="label">Finished in 24 h</span><b class="num">{count(ended.length)}</b><span class="dim num"><span class="good">✓ {count(good)}</span> · <span class={bad ? 'bad' : ''}>✕ {count(bad)}</span></span></li>
     </ul>
   )
 }
@@ -82,12 +82,12 @@ function List() {
           <div class="tabs" role="group" aria-label="Show">
             {(Object.keys(filters) as Filter[]).map((f) => <button key={f} type="button" aria-pressed={f === filter} onClick={() => setFilter(f)}>{f}</button>)}
           </div>
-          <input id="filter" type="search" aria-label="Filter by app, commit, person or id" placeholder="filter  /" value={text} onInput={(e) => setText(e.currentTarget.value)} />
+          <input id="filter" type="search" aria-label="Filter by app, commit, user or ID" placeholder="filter  /" value={text} onInput={(e) => setText(e.currentTarget.value)} />
           <span class="num dim" role="status">{count(items.length)}</span>
         </>
       }
     >
-      {items.length === 0 ? <Empty>{!loaded.value ? 'Loading…' : all.length === 0 ? <>Nothing has been deployed yet. Start with <code>starling app apply</code> and <code>starling deploy</code>.</> : 'No deployment matches.'}</Empty> : (
+      {items.length === 0 ? <Empty>{!loaded.value ? 'Loading…' : all.length === 0 ? <>Nothing has been deployed yet. Start with <code>starling app apply</code> and <code>starling deploy</code>.</> : 'No matching deployments.'}</Empty> : (
         <VirtualList items={items} rowHeight={narrow.value ? 82 : 36} label="Deployments" keyOf={(d) => d.id} open={(d) => navigate(`/deployments/${d.id}`)} row={(d) => <Row d={d} />} />
       )}
     </Panel>

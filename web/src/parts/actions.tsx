@@ -33,12 +33,12 @@ function bodyOf(name: string, d: Deployment, plan: Plan | null, reason: string):
 }
 
 const actions: Action[] = [
-  { name: 'approve', primary: true, fits: (d) => d.phase === 'awaiting_approval', title: 'Approve this roll-out?', text: (d) => <p>All regions hold the artifact, and {d.machines.staged} of {d.machines.target} machines have it on disk. After {(d.spec.deploy.strategy.approvers?.count ?? 1) > 1 ? 'the last approval' : 'your approval'} the first wave begins: <b>{(d.spec.deploy.strategy.waves ?? [])[0] ?? '100%'}</b>.</p> },
-  { name: 'resume', primary: true, fits: (d) => d.paused && !terminal(d.phase), title: 'Resume the roll-out?', text: () => <p>It continues from its current wave.</p> },
+  { name: 'approve', primary: true, fits: (d) => d.phase === 'awaiting_approval', title: 'Approve this rollout?', text: (d) => <p>All regions have the artifact, and {d.machines.staged} of {d.machines.target} machines have it on disk. After {(d.spec.deploy.strategy.approvers?.count ?? 1) > 1 ? 'the last approval' : 'your approval'} the first wave begins: <b>{(d.spec.deploy.strategy.waves ?? [])[0] ?? '100%'}</b>.</p> },
+  { name: 'resume', primary: true, fits: (d) => d.paused && !terminal(d.phase), title: 'Resume the rollout?', text: () => <p>It continues from its current wave.</p> },
   { name: 'pause', fits: (d) => !d.paused && !terminal(d.phase), title: 'Pause this deployment?', text: () => <p>No further wave starts until it is resumed. Its deadline still applies.</p> },
-  { name: 'promote', fits: (d) => rolling(d) && nextStep(d) !== undefined, title: 'Promote to the next wave now?', text: (d) => <p>The current wave does not have to finish or bake{d.spec.deploy.strategy.metric && ', nor pass its metrics'}: next are <b>{nextStep(d)?.share}</b> of the machines{nextStep(d)?.regions ? ` in ${nextStep(d)!.regions}` : ''}.</p> },
+  { name: 'promote', fits: (d) => rolling(d) && nextStep(d) !== undefined, title: 'Promote to the next wave now?', text: (d) => <p>The current wave does not have to finish or bake{d.spec.deploy.strategy.metric && ', or pass canary analysis'}. The next wave covers <b>{nextStep(d)?.share}</b> of the machines{nextStep(d)?.regions ? ` in ${nextStep(d)!.regions}` : ''}.</p> },
   { name: 'emergency', danger: true, fits: (d) => d.phase === 'awaiting_approval', title: 'Roll out without approvals?', text: () => <p>The first wave begins now. Your name and reason are recorded and included in notifications.</p> },
-  { name: 'abort', danger: true, fits: (d) => rolling(d), title: 'Abort the roll-out?', text: (d) => <p>It fails now, {d.spec.deploy.strategy.auto_revert ? 'and the machines return to the previous release' : 'and the machines keep their current release, because auto_revert is off'}.</p> },
+  { name: 'abort', danger: true, fits: (d) => rolling(d), title: 'Abort the rollout?', text: (d) => <p>The deployment fails immediately, {d.spec.deploy.strategy.auto_revert ? 'and the machines return to the previous release' : 'and the machines keep their current release, because auto_revert is off'}.</p> },
   { name: 'cancel', danger: true, fits: (d) => !terminal(d.phase), title: 'Cancel this deployment?', text: () => <p>Machines that have switched return to the previous release. Late results of its builds and hooks are ignored.</p> },
 ]
 
@@ -112,7 +112,7 @@ export function RollBack({ app, to, children, close }: { app: string; to?: numbe
         put([d])
         navigate(`/deployments/${d.id}`)
       }}>
-      <p>{to ? <>Release <b class="num">{release({ sequence: to })}</b> of <b>{app}</b> is deployed again.</> : <>The release of <b>{app}</b> before the present one is deployed again.</>} Machines that still have it download nothing.</p>
+      <p>{to ? <>Release <b class="num">{release({ sequence: to })}</b> of <b>{app}</b> is redeployed.</> : <>The previous release of <b>{app}</b> is redeployed.</>} Machines that still have it download nothing.</p>
       {children}
     </Confirm>
   )

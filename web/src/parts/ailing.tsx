@@ -11,7 +11,7 @@ const shown = 12 // apps and regions
 export function Ailing({ of }: { of: Ailment[] }): VNode | null {
   if (of.length === 0) return null
   return (
-    <Panel title="Not well now" class="ailing">
+    <Panel title="Unhealthy" class="ailing">
       <ul class="samples" aria-live="polite">
         {of.slice(0, shown).map((a) => (
           <li key={`${a.app} ${a.region} ${a.deployment}`}>

@@ -8,7 +8,7 @@ export function Approvals({ d }: { d: Deployment }): VNode | null {
   const given = d.approvals ?? (d.approval && !d.approval.emergency ? [d.approval] : [])
   const missing = (want?.count ?? 0) - given.length
   const all = given.map((a) => `✓ ${who(a.by)}`)
-  if (missing > 0) all.push(`${missing} missing${want?.groups ? ` of ${want.groups.join(' or ')}` : ''}`)
+  if (missing > 0) all.push(`${missing} more needed${want?.groups ? ` from ${want.groups.join(' or ')}` : ''}`)
   return all.length > 0 ? <div class="approvals"><dt>Approvals</dt><dd>{all.join(', ')}</dd></div> : null
 }
 
@@ -17,7 +17,7 @@ export function Emergency({ d }: { d: Deployment }): VNode | null {
   return (
     <div class="ending problem emergency" role="status">
       <b>Emergency: {d.approval.emergency}</b>
-      <span>{who(d.approval.by)} let it roll out without its approvals, {day(d.approval.at)}.</span>
+      <span>{who(d.approval.by)} bypassed the required approvals on {day(d.approval.at)}.</span>
     </div>
   )
 }

@@ -56,7 +56,7 @@ export function Phases({ d, now }: { d: Deployment; now: number }): VNode {
           return (
             <li key={p.phase} class={p.state === 'ahead' ? 'dim' : `phase-${like}`} data-step={p.phase} aria-current={p.state === 'now' ? 'step' : undefined}>
               <span><PhaseIcon phase={like} />{p.phase === 'awaiting_approval' ? 'approval' : words(p.phase)}</span>
-              {p.state === 'ahead' && p.ms === 0 ? (terminal(d.phase) ? 'not begun' : 'to come') : <b class="num">{span(p.ms)}</b>}
+              {p.state === 'ahead' && p.ms === 0 ? (terminal(d.phase) ? 'not started' : 'pending') : <b class="num">{span(p.ms)}</b>}
             </li>
           )
         })}
@@ -65,8 +65,8 @@ export function Phases({ d, now }: { d: Deployment; now: number }): VNode {
         {toGo > 0 && <li>about {span(toGo)} to go</li>}
         <li class={short ? 'warn' : ''}>{!terminal(d.phase) && 'deadline: '}{label}</li>
         {d.overhead && (
-          <li class="budget-overhead" title={`All but the build command (${span(d.overhead.command_ms)}), health windows (${span(d.overhead.windows_ms)}) and the wait for an approval`}>
-            of that, overhead <b>{span(d.overhead.overhead_ms)}</b>
+          <li class="budget-overhead" title={`Total time excluding the build command (${span(d.overhead.command_ms)}), health windows (${span(d.overhead.windows_ms)}) and the wait for approval`}>
+            including overhead <b>{span(d.overhead.overhead_ms)}</b>
           </li>
         )}
       </ul>

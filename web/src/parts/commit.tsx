@@ -48,7 +48,7 @@ export function News({ log, changes = [], most }: { log?: CommitLog | undefined;
     <ul class="news">
       {commits.slice(0, most).map((c) => <li key={c.sha}><CommitOf d={{ id: '', sha: c.sha, commit: c }} /></li>)}
       {more > 0 && <li class="dim">and {count(more)} more</li>}
-      {log?.removed ? <li class="warn">Takes back {count(log.removed)} commit{log.removed > 1 && 's'} of the release before.</li> : null}
+      {log?.removed ? <li class="warn">Removes {count(log.removed)} commit{log.removed > 1 && 's'} of the previous release.</li> : null}
       {changes.slice(0, most).map((c) => <li key={c.field} class="mono">{c.field}: <del>{c.old || '–'}</del> <ins>{c.new || '–'}</ins></li>)}
       {changes.length > most && <li class="dim">and {changes.length - most} more</li>}
     </ul>

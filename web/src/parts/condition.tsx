@@ -6,7 +6,7 @@ import { PhaseIcon } from './phase'
 
 /** The conditions of apps, each with the shape and colour of a phase. */
 const looks = {
-  down: ['failed', 'no machines'], ailing: ['failed', 'not well'], mixed: ['awaiting_approval', 'half rolled out'], unknown: ['queued', 'not known'],
+  down: ['failed', 'no machines'], ailing: ['failed', 'unhealthy'], mixed: ['awaiting_approval', 'partial rollout'], unknown: ['queued', 'unknown'],
   updating: ['rolling_out', 'updating'], healthy: ['succeeded', 'healthy'], stopped: ['cancelled', 'stopped'], undeployed: ['queued', 'not deployed'],
 } satisfies Record<string, [Phase, string]>
 
@@ -38,5 +38,5 @@ export function machinesText(regions: AppRegion[]): string {
 }
 
 export function Unheard({ regions }: { regions: string[] }): VNode | null {
-  return regions.length > 0 ? <p class="unheard" role="status"><b>No answer from {regions.join(', ')}.</b> Machines there are not counted, and may be unhealthy.</p> : null
+  return regions.length > 0 ? <p class="unheard" role="status"><b>Unreachable: {regions.join(', ')}.</b> Machines there are not counted, and may be unhealthy.</p> : null
 }

@@ -6,7 +6,7 @@ import { clock } from '../format'
 
 const height = 190 // CSS pixels
 // Twentieths of the artifact from which on a machine is counted in each band, most first.
-const bands = [{ from: 20, label: 'all of it' }, { from: 15, label: '75 % and more' }, { from: 10, label: 'half and more' }, { from: 5, label: '25 % and more' }, { from: 1, label: '5 % and more' }]
+const bands = [{ from: 20, label: '100 %' }, { from: 15, label: '75 % or more' }, { from: 10, label: '50 % or more' }, { from: 5, label: '25 % or more' }, { from: 1, label: '5 % or more' }]
 const shades = [95, 66, 46, 30, 16] // of the colour, in per cent
 
 function series(points: CurvePoint[], target: number): uPlot.AlignedData {
@@ -65,7 +65,7 @@ export function Curve({ points, target }: { points: CurvePoint[]; target: number
   const held = last ? last.progress[20] ?? 0 : 0
   return (
     <div>
-      <div class="curve" ref={box} role="img" aria-label={`${held} of ${target} machines hold all of the artifact`} />
+      <div class="curve" ref={box} role="img" aria-label={`${held} of ${target} machines have the full artifact`} />
       <ul class="curve-legend" aria-hidden="true">{bands.map((b, i) => <li key={b.from}><i style={{ background: `color-mix(in srgb, var(--staging) ${shades[i]}%, var(--panel))` }} />{b.label}</li>)}</ul>
     </div>
   )

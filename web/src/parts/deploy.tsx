@@ -84,7 +84,7 @@ function Choose({ app, running, close }: { app: string; running: string | undefi
   const deploy = async (): Promise<void> => {
     if ((await post<Plan>(`/v1/apps/${app}/plan`, { sha })).hash !== plan.value?.hash) {
       setPlans(plans + 1)
-      throw new Problem(412, 'The plan has changed since it was shown.', 'Read the new one, then deploy.')
+      throw new Problem(412, 'The plan has changed since it was shown.', 'Review the new plan, then deploy.')
     }
     const res = await open('/v1/deployments', { method: 'POST', body: JSON.stringify({ app, sha }), headers: { ...json, 'Idempotency-Key': `page-${key}-${sha}` } })
     const d: Deployment = await res.json()
@@ -106,7 +106,7 @@ function Choose({ app, running, close }: { app: string; running: string | undefi
                 <label key={c.sha}>
                   <input type="radio" name="commit" checked={c.sha === sha} onChange={() => pick(c.sha)} />
                   <CommitOf d={{ id: '', sha: c.sha, commit: c }} stacked />
-                  {c.sha === running && <span class="pill good">runs now</span>}
+                  {c.sha === running && <span class="pill good">current</span>}
                   <span class="num small" title={day(c.at)}>{ago(c.at, now.value)}</span>
                 </label>
               ))}
@@ -116,7 +116,7 @@ function Choose({ app, running, close }: { app: string; running: string | undefi
         <div class="choose-plan" aria-live="polite">
           {plan.value ? <><h3>Plan</h3><PlanFacts plan={plan.value} log={between(commits, plan.value.previous.sha, sha)} /></>
             : plan.problem ? <Refused problem={plan.problem} again={() => setPlans(plans + 1)} />
-              : sha ? 'Planning…' : !found.problem && (ref || !selected) && 'A worker reads the repository…'}
+              : sha ? 'Planning…' : !found.problem && (ref || !selected) && 'Reading the repository…'}
         </div>
       </div>
     </Confirm>

@@ -40,7 +40,7 @@ export function Confirm({ title, children, confirm, danger = false, ready = true
         <div class="dialog-text">{children}</div>
         {problem && <p class="problem" role="alert"><b>{problem.message}</b>{problem.hint && <span>{problem.hint}</span>}</p>}
         <div class="dialog-buttons">
-          <button ref={no} type="button" class="button" onClick={close} disabled={busy}>Keep it as it is</button>
+          <button ref={no} type="button" class="button" onClick={close} disabled={busy}>Dismiss</button>
           <button type="submit" class={`button ${danger ? 'danger' : 'primary'}`} disabled={busy || !ready} onClick={(e) => { if (e.detail > 1) e.preventDefault() }}>{confirm}</button>
         </div>
       </form>

@@ -21,7 +21,7 @@ interface Environment {
   follows?: string; relation?: keyof typeof relations; commits?: CommitLog
 }
 
-const relations = { same: 'same as', behind: 'behind', ahead: 'ahead of', apart: 'apart from' }
+const relations = { same: 'same as', behind: 'behind', ahead: 'ahead of', apart: 'diverged from' }
 const everyMS = 3000
 const maxCommits = 3
 
@@ -36,7 +36,7 @@ function Promote({ to, release, close }: { to: Environment; release: Release; cl
   const promote = async (): Promise<void> => {
     if ((await post<Plan>(`/v1/apps/${to.app}/plan`, what)).hash !== plan.value?.hash) {
       setPlans(plans + 1)
-      throw new Problem(412, 'The plan has changed since it was shown.', 'Read the new one, then promote.')
+      throw new Problem(412, 'The plan has changed since it was shown.', 'Review the new plan, then promote.')
     }
     const headers = { 'Content-Type': 'application/json', 'Idempotency-Key': `page-${key}` }
     const d: Deployment = await (await open('/v1/deployments', { method: 'POST', body: JSON.stringify({ app: to.app, ...what }), headers })).json()
@@ -46,8 +46,8 @@ function Promote({ to, release, close }: { to: Environment; release: Release; cl
   return (
     <Confirm title={`Promote ${to.family} to ${to.name}?`} confirm="Promote" danger={to.relation !== 'behind'} ready={plan.value !== undefined} act={promote} close={close}>
       <CommitOf d={{ ...release, id: release.deployment }} stacked />
-      <p>Artifact <span class="mono">{digest(release.artifact)}</span> goes from {to.follows} to {to.name} as it is, with the settings and secrets of {to.name}.</p>
-      {to.relation !== 'behind' && <p class="warn">This {to.relation === 'ahead' ? 'is older than' : 'may lack some of'} what {to.name} runs now.</p>}
+      <p>Artifact <span class="mono">{digest(release.artifact)}</span> is promoted unchanged from {to.follows} to {to.name}, with the settings and secrets of {to.name}.</p>
+      {to.relation !== 'behind' && <p class="warn">This release {to.relation === 'ahead' ? 'is older than' : 'may lack commits from'} the current release in {to.name}.</p>}
       <div aria-live="polite">
         {plan.value ? <PlanFacts plan={plan.value} log={to.relation === 'ahead' ? { removed: distance(to) } : to.commits} />
           : plan.problem ? <Refused problem={plan.problem} again={() => setPlans(plans + 1)} /> : 'Planning…'}
@@ -91,7 +91,7 @@ function Card({ e, all, here }: { e: Environment; all: Environment[]; here: bool
       {!r ? <p class="dim">No release yet.</p> : <>
         <CommitOf d={{ ...r, id: r.deployment }} link stacked />
         <p class="env-facts num" title={day(r.at)}>Release {r.number}, artifact <span class="mono">{digest(r.artifact)}</span>, {r.promotion && `from ${r.promotion.environment} `}{ago(r.at, now.value)}</p>
-        {followed && (e.unproven ? <p class="warn">Not proven: {e.unproven}.</p> : <p class="good">✓ Proven: it succeeded here and is healthy now.</p>)}
+        {followed && (e.unproven ? <p class="warn">Not proven: {e.unproven}.</p> : <p class="good">✓ Proven: deployed here and healthy.</p>)}
       </>}
       {from && <Gap e={e} from={from} />}
     </li>

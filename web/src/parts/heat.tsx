@@ -15,9 +15,9 @@ const silentMS = 10_000
 
 function text(c: CellProgress): string {
   const n = c.counts
-  return `${c.region}, cell ${c.cell}: ${Math.floor(100 * share(c))} % held, ${count(n.staged)} of ${count(n.target)} staged, ${count(n.healthy)} healthy` +
+  return `${c.region}, cell ${c.cell}: ${Math.floor(100 * share(c))} % fetched, ${count(n.staged)} of ${count(n.target)} staged, ${count(n.healthy)} healthy` +
     (n.failed ? `, ${count(n.failed)} failed` : '') + (n.absent ? `, ${count(n.absent)} absent` : '') +
-    (c.silent_ms < 0 ? ', not heard' : c.silent_ms > silentMS ? `, silent for ${span(c.silent_ms)}` : '') +
+    (c.silent_ms < 0 ? ', no report' : c.silent_ms > silentMS ? `, no report for ${span(c.silent_ms)}` : '') +
     (c.fetch_ms ? `; fetched in ${span(c.fetch_ms.p50)} (median), ${span(c.fetch_ms.p99)} (p99)` : '')
 }
 
@@ -53,7 +53,7 @@ export function HeatStrip({ cells }: { cells: CellProgress[] }) {
           </div>
         )
       })}
-      <p class="heat-text num" aria-hidden="true">{shown ? text(shown) : `${count(cells.length)} cell${cells.length === 1 ? '' : 's'}; point at one`}</p>
+      <p class="heat-text num" aria-hidden="true">{shown ? text(shown) : `${count(cells.length)} cell${cells.length === 1 ? '' : 's'}; hover for details`}</p>
     </div>
   )
 }

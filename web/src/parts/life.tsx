@@ -10,9 +10,9 @@ import { Confirm } from './dialog'
 interface Order { name: 'start' | 'restart' | 'stop' | 'delete'; danger?: boolean; title(app: string): string; text: ComponentChildren }
 
 const orders: Record<Order['name'], Order> = {
-  start: { name: 'start', title: (app) => `Start ${app}?`, text: <p>Its last release runs again where it ran, in waves.</p> },
+  start: { name: 'start', title: (app) => `Start ${app}?`, text: <p>Its last release is started on the same machines, in waves.</p> },
   restart: { name: 'restart', title: (app) => `Restart ${app}?`, text: <p>It is restarted on all its machines, in waves.</p> },
-  stop: { name: 'stop', danger: true, title: (app) => `Stop ${app}?`, text: <p>It is taken away from <b>all</b> its machines, in waves, until it is started or deployed. Its data is kept.</p> },
+  stop: { name: 'stop', danger: true, title: (app) => `Stop ${app}?`, text: <p>It is stopped on <b>all</b> its machines, in waves, and stays stopped until it is started or deployed. Its data is kept.</p> },
   delete: { name: 'delete', danger: true, title: (app) => `Delete ${app}?`, text: <p>It is stopped on all machines, and then deleted with its secrets. Its data stays on the machines.</p> },
 }
 

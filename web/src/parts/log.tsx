@@ -57,8 +57,8 @@ export function Log({ id, growing }: { id: string; growing: boolean }) {
   }, [id, growing, outage.value])
   return (
     <>
-      {cut && <p class="empty">Only the end of the log is shown; all of it: <code>starling logs {id}</code></p>}
-      <LogText text={text} empty={growing ? 'nothing yet…' : problem || 'this build wrote nothing'} />
+      {cut && <p class="empty">Only the end of the log is shown. Full log: <code>starling logs {id}</code></p>}
+      <LogText text={text} empty={growing ? 'no output yet…' : problem || 'this build produced no output'} />
     </>
   )
 }

@@ -22,7 +22,7 @@ export function Matrix({ d, why }: { d: Deployment; why: RegionWhy[] }) {
   return (
     <div class="scroll" tabIndex={0}>
       <table class="matrix">
-        <caption class="hidden">How far each region is with each stage</caption>
+        <caption class="hidden">Progress by region and stage</caption>
         <thead><tr><th scope="col">Region</th><th scope="col">Replicated</th><th scope="col">Staged</th><th scope="col">Healthy</th></tr></thead>
         <tbody>
           {(d.regions ?? []).map((p) => {
@@ -32,8 +32,8 @@ export function Matrix({ d, why }: { d: Deployment; why: RegionWhy[] }) {
             const whole = over && !known
             return (
               <tr key={p.name}>
-                <th scope="row">{p.name}{p.name === d.home && <span class="pill">home</span>}{w && known && w.silent_ms > 10_000 && <span class="pill warn">silent {span(w.silent_ms)}</span>}</th>
-                <Stage cell={{ share: p.placed ? 1 : ratio(p.chunks_done, p.chunks_total), text: p.placed ? 'placed' : p.chunks_total > 0 ? `${percent(p.chunks_done, p.chunks_total).toFixed(0)} % of ${count(p.chunks_total)} chunks` : '–', at: t?.placed_ms }} />
+                <th scope="row">{p.name}{p.name === d.home && <span class="pill">home</span>}{w && known && w.silent_ms > 10_000 && <span class="pill warn">no report {span(w.silent_ms)}</span>}</th>
+                <Stage cell={{ share: p.placed ? 1 : ratio(p.chunks_done, p.chunks_total), text: p.placed ? 'complete' : p.chunks_total > 0 ? `${percent(p.chunks_done, p.chunks_total).toFixed(0)} % of ${count(p.chunks_total)} chunks` : '–', at: t?.placed_ms }} />
                 <Stage cell={{ share: whole ? 1 : known ? ratio(w.staged, w.target) : t?.all_staged_ms ? 1 : 0, text: known ? `${count(w.staged)} / ${count(w.target)}` : whole || t?.all_staged_ms ? 'all' : '–', at: t?.all_staged_ms ?? t?.staged_ms }} />
                 <Stage cell={{ share: whole ? 1 : known ? ratio(w.healthy, w.target) : 0, text: known ? `${count(w.healthy)} / ${count(w.target)}${w.failed ? `, ✕ ${count(w.failed)}` : ''}` : whole ? 'all' : '–', at: undefined, kind: known && w.failed > 0 ? 'stage-bad' : '' }} />
               </tr>

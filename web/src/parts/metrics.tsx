@@ -11,12 +11,12 @@ import { Panel } from './panel'
 import { steps } from './waves'
 
 const states: Record<MetricVerdict['state'], [tone: string, word: string]> = {
-  measuring: ['dim', '… measuring'], good: ['good', '✓ good so far'], breached: ['bad', '! breached'], unknown: ['warn', '? unknown'],
+  measuring: ['dim', '… measuring'], good: ['good', '✓ passing'], breached: ['bad', '! breached'], unknown: ['warn', '? unknown'],
   passed: ['good', '✓ passed'], failed: ['bad', '✕ failed'], skipped: ['dim', '– skipped'],
 }
 
 function bounds(m: Metric): string {
-  const old = (sign: string): string => ` × old${m.margin ? ` ${sign} ${m.margin}` : ''}`
+  const old = (sign: string): string => ` × previous${m.margin ? ` ${sign} ${m.margin}` : ''}`
   const all = [['≥', m.min, ''], ['≤', m.max, ''], ['≥', m.min_ratio, old('−')], ['≤', m.max_ratio, old('+')]] as const
   return all.flatMap(([sign, n, of]) => (n === undefined ? [] : `${sign} ${n}${of}`)).join(' and ')
 }
@@ -26,7 +26,7 @@ export function metricTrouble(d: Deployment): [tone: string, word: string] | und
   const first = (state: string): MetricVerdict | undefined => d.verdicts?.find((v) => v.wave === d.wave && v.state === state)
   const breached = first('breached'), unknown = first('unknown')
   if (breached) return ['bad', `Metric ${breached.metric} is out of bounds`]
-  return unknown && ['warn', `No verdict on metric ${unknown.metric}`]
+  return unknown && ['warn', `Metric ${unknown.metric} is inconclusive`]
 }
 
 function Ignore({ d }: { d: Deployment }): VNode | null {
@@ -37,9 +37,9 @@ function Ignore({ d }: { d: Deployment }): VNode | null {
     <>
       <button type="button" class="button danger-quiet" onClick={() => ask(true)}>Ignore metrics…</button>
       {asked && (
-        <Confirm title="Go on without metrics?" confirm="Ignore metrics" danger close={() => ask(false)}
+        <Confirm title="Skip canary analysis?" confirm="Ignore metrics" danger close={() => ask(false)}
           act={async () => { put([await post<Deployment>(`/v1/deployments/${d.id}/resume`, { ignore_metrics: reason })]) }}>
-          <p>Canary analysis is skipped for this wave and all later ones{d.paused && ', and the pause ends'}. Your name and reason are recorded.</p>
+          <p>Canary analysis is skipped for this wave and all later ones{d.paused && ', and the rollout resumes'}. Your name and reason are recorded.</p>
           <label class="field">Reason<input required value={reason} autocomplete="off" onInput={(e) => setReason(e.currentTarget.value)} /></label>
         </Confirm>
       )}

@@ -10,11 +10,11 @@ export function Old(): VNode | null {
   if (own) {
     return (
       <p class="broken" role="status" data-old={own.region}>
-        <b>Last known state{own.since > 0 && <>, of {day(new Date(own.since).toISOString())}</>}.</b> Region {own.region} has no leader: nothing can be changed in it, and
-        the health of machines is not known. They keep running what they have. The page goes on by itself.
+        <b>Last known state{own.since > 0 && <> as of {day(new Date(own.since).toISOString())}</>}.</b> Region {own.region} has no leader: changes are unavailable, and
+        machine health is unknown. Machines keep running their current releases. This page will update automatically.
       </p>
     )
   }
   if (!outage.value) return null
-  return <p class="broken" role="status" data-old={outage.value}><b>Last known state of the apps at home in {outage.value}.</b> That region's leader is unreachable. This page will update automatically.</p>
+  return <p class="broken" role="status" data-old={outage.value}><b>Last known state of apps whose home region is {outage.value}.</b> That region's leader is unreachable. This page will update automatically.</p>
 }

@@ -15,7 +15,7 @@ export function Output({ app }: { app: string }): VNode {
   const [machine, setMachine] = useState('')
   return (
     <Panel title="Output" aside={<>
-      {shown && <input type="search" aria-label="Of one machine" placeholder="all machines" spellcheck={false} onChange={(e) => setMachine(e.currentTarget.value.trim())} />}
+      {shown && <input type="search" aria-label="Filter by machine" placeholder="all machines" spellcheck={false} onChange={(e) => setMachine(e.currentTarget.value.trim())} />}
       <button type="button" class="button quiet" aria-expanded={shown} onClick={() => setShown(!shown)}>{shown ? 'Hide' : 'Follow'}</button>
     </>}>
       {shown && <Followed key={machine} app={app} machine={machine} />}
@@ -68,7 +68,7 @@ function Followed({ app, machine }: { app: string; machine: string }): VNode {
   return (
     <>
       {problem && <p class="problem" role="alert">{problem}</p>}
-      <LogText text={text} empty="nothing yet…" />
+      <LogText text={text} empty="no output yet…" />
     </>
   )
 }

@@ -14,8 +14,8 @@ export interface Plan {
 const maxCommits = 5
 
 function machinesOf(r: Plan['regions'][number]): string {
-  if (r.machines < 0) return `${r.name} does not answer`
-  const notes = [r.held > 0 && `${count(r.held)} hold it`, r.leaving && `${count(r.leaving)} others would stop it`].filter(Boolean).join(', ')
+  if (r.machines < 0) return `${r.name} is unreachable`
+  const notes = [r.held > 0 && `${count(r.held)} already have it`, r.leaving && `${count(r.leaving)} others would stop it`].filter(Boolean).join(', ')
   return `${count(r.machines)} in ${r.name}${notes && ` (${notes})`}`
 }
 
@@ -27,14 +27,14 @@ export function PlanFacts({ plan, log }: { plan: Plan; log: CommitLog | undefine
       {!plan.change && <p><b>This release is already running: nothing would change.</b></p>}
       {(plan.warnings ?? []).map((w) => <p key={w} class="problem">{w}</p>)}
       <dl class="pairs">
-        <div><dt>Replaces</dt><dd>{previous.deployment ? <CommitOf d={{ ...previous, id: previous.deployment }} /> : 'nothing: it is the first release'}</dd></div>
+        <div><dt>Replaces</dt><dd>{previous.deployment ? <CommitOf d={{ ...previous, id: previous.deployment }} /> : 'nothing (first release)'}</dd></div>
         {log?.commits?.length || log?.removed ? <div><dt>Commits</dt><dd><News log={log} most={maxCommits} /></dd></div> : null}
         {previous.deployment && plan.changes.length > 0 && <div><dt>Settings</dt><dd><News changes={plan.changes} most={Infinity} /></dd></div>}
         <div><dt>Machines</dt><dd>{plan.regions.map(machinesOf).join(', ')}</dd></div>
-        <div><dt>Waves</dt><dd>{(strategy.waves ?? ['100%']).join(' → ')}; after a failure machines {strategy.auto_revert ? 'go back' : 'stay as they are'}</dd></div>
-        <div><dt>Artifact</dt><dd>{b.cached ? 'is built' : 'is to be built'}{b.artifact > 0 && `: ${b.estimated ? 'about ' : ''}${bytes(b.artifact)}, ${bytes(b.new)} of it new`}</dd></div>
-        {plan.total_ms > 0 && <div><dt>Takes</dt><dd>about {span(plan.total_ms)}</dd></div>}
-        {waits.length > 0 && <div><dt>Waits</dt><dd>{waits.map((w) => <p key={w.text}>{w.text}</p>)}</dd></div>}
+        <div><dt>Waves</dt><dd>{(strategy.waves ?? ['100%']).join(' → ')}; on failure, machines {strategy.auto_revert ? 'revert' : 'are not reverted'}</dd></div>
+        <div><dt>Artifact</dt><dd>{b.cached ? 'already built' : 'not built yet'}{b.artifact > 0 && `: ${b.estimated ? 'about ' : ''}${bytes(b.artifact)}, ${bytes(b.new)} new`}</dd></div>
+        {plan.total_ms > 0 && <div><dt>Duration</dt><dd>about {span(plan.total_ms)}</dd></div>}
+        {waits.length > 0 && <div><dt>Waits for</dt><dd>{waits.map((w) => <p key={w.text}>{w.text}</p>)}</dd></div>}
       </dl>
     </div>
   )

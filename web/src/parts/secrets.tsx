@@ -20,14 +20,14 @@ export function Secrets({ app }: { app: string }): VNode | null {
   if (problem?.status === 404) return null // an older server
   return (
     <Panel title="Secrets" aside={able && <button type="button" class="button quiet" onClick={() => setGiven({ name: '' })}>Set a secret…</button>}>
-      {!value?.length ? <Empty>{problem?.message ?? (value ? 'None. An app names those that it needs in its file: secrets = ["NAME"].' : 'Loading…')}</Empty> : (
+      {!value?.length ? <Empty>{problem?.message ?? (value ? 'None. Declare secrets in the app file: secrets = ["NAME"].' : 'Loading…')}</Empty> : (
         <div class="scroll" tabIndex={0}>
           <table class="plain">
             <thead><tr><th scope="col">Name</th><th scope="col">Set</th><th scope="col">By</th><th scope="col"><span class="hidden">Change</span></th></tr></thead>
             <tbody>
               {value.map((s) => (
                 <tr key={s.name}>
-                  <td class="mono">{s.name}{!s.named && <span class="pill" title="The app's file does not name it: nothing runs with it">not used</span>}</td>
+                  <td class="mono">{s.name}{!s.named && <span class="pill" title="Not declared in the app file, so no process receives it">unused</span>}</td>
                   <td class="num dim" title={day(s.set_at)}>{ago(s.set_at, now.value)}</td>
                   <td class="dim">{who(s.actor ?? '')}</td>
                   <td>{able && <>

@@ -17,7 +17,7 @@ export function Serving({ app }: { app: string }): VNode | null {
   const shown = [...ill, ...value.filter((e) => e.health === 'healthy')].slice(0, maxShown)
   const mixed = new Set(value.map((e) => e.release)).size > 1 // while they are switched
   return (
-    <Panel title="Serves at" aside={<span class="num dim">{count(value.length)}{ill.length > 0 && `, ${count(ill.length)} not well`}</span>}>
+    <Panel title="Endpoints" aside={<span class="num dim">{count(value.length)}{ill.length > 0 && `, ${count(ill.length)} unhealthy`}</span>}>
       <div class="scroll" tabIndex={0}>
         <table class="plain">
           <thead><tr><th scope="col">Machine</th><th scope="col">Address</th><th scope="col">Zone</th><th scope="col">Health</th>{mixed && <th scope="col">Release</th>}</tr></thead>
@@ -27,7 +27,7 @@ export function Serving({ app }: { app: string }): VNode | null {
                 <td class="mono">{e.machine}{e.process && <span class="dim"> {e.process}</span>}</td>
                 <td class="mono num">{e.address.includes(':') ? `[${e.address}]` : e.address}:{e.port}</td>
                 <td class="dim">{e.zone || e.region}</td>
-                <td>{e.health === 'healthy' ? e.health : <span class="pill bad">{e.health}</span>}</td>
+                <td>{e.health === 'healthy' ? e.health : <span class="pill bad">{e.health === 'ailing' ? 'unhealthy' : 'unreachable'}</span>}</td>
                 {mixed && <td class="mono"><Link to={`/deployments/${e.release}`}>{e.release}</Link></td>}
               </tr>
             ))}

@@ -17,12 +17,12 @@ export function SignIn() {
       <h1>Sign in</h1>
       {notice.value && <p class="problem" role="alert">{notice.value}</p>}
       {issuer && <button class="button primary" type="button" onClick={() => void leave()}>Sign in with {new URL(issuer).host}</button>}
-      <p>{issuer ? 'Or use a token.' : 'This server asks for a token.'} It is kept in this tab only, and sent to this server only.</p>
+      <p>{issuer ? 'Or use a token.' : 'This server requires a token.'} It is kept in this tab only, and sent to this server only.</p>
       <label for="token">Token</label>
       <input id="token" type="password" autocomplete="off" spellcheck={false} placeholder="st_…" value={text} onInput={(e) => setText(e.currentTarget.value)} autofocus />
-      {refused && needsToken.value && <p class="problem" role="alert">That token is not known here, has expired or was revoked.</p>}
+      {refused && needsToken.value && <p class="problem" role="alert">That token is invalid, expired or revoked.</p>}
       <button class={issuer ? 'button' : 'button primary'} type="submit" disabled={!text.trim()}>Sign in</button>
-      <p class="dim">An operator makes one: <code>starling acl token create</code></p>
+      <p class="dim">An operator can create one: <code>starling acl token create</code></p>
     </form>
   )
 }

@@ -2,7 +2,7 @@ import type { Bytes } from '../api/types'
 import { bytes, percent } from '../format'
 
 const kinds = (b: Bytes): [string, string, number][] => [
-  ['local', 'held already (cloned from other releases)', b.local],
+  ['local', 'already on disk (cloned from other releases)', b.local],
   ['rack', 'peers in the rack', b.peer_rack],
   ['zone', 'peers in the zone', b.peer_zone],
   ['region', 'peers in the region', b.peer_region],
@@ -27,7 +27,7 @@ export function Sources({ b }: { b: Bytes }) {
       </table>
       <dl class="facts">
         <div><dt>Artifact</dt><dd class="num">{bytes(b.artifact)}</dd></div>
-        <div><dt>New in it</dt><dd class="num">{bytes(b.new)}</dd></div>
+        <div><dt>New data</dt><dd class="num">{bytes(b.new)}</dd></div>
         <div><dt>Between regions</dt><dd class="num">{bytes(b.wan)}</dd></div>
       </dl>
     </div>

@@ -28,8 +28,8 @@ function Squares({ n, alive, shape }: { n: number; alive: number; shape: string 
 function standingOf(r: Region): { word: string; kind: string } {
   const alive = r.servers_alive ?? r.servers.length
   if (r.lost) return { word: 'lost: taken over', kind: 'bad' }
-  if (!r.local && leaderless.value) return { word: 'not known here', kind: 'warn' }
-  if (!r.seen) return { word: r.local ? 'no leader' : 'not heard', kind: 'bad' }
+  if (!r.local && leaderless.value) return { word: 'unknown', kind: 'warn' }
+  if (!r.seen) return { word: r.local ? 'no leader' : 'unreachable', kind: 'bad' }
   if (alive <= r.servers.length / 2) return { word: 'no quorum', kind: 'bad' }
   if (alive < r.servers.length) return { word: 'degraded', kind: 'warn' }
   return { word: 'quorum', kind: 'good' }

@@ -14,11 +14,11 @@ function doing(d: Deployment): string {
   const c = d.machines
   const all = steps(d)
   switch (d.phase) {
-    case 'building': return d.attempt > 1 ? `it is being built, attempt ${d.attempt}` : 'it is being built'
-    case 'replicating': return `${d.regions.filter((r) => r.placed).length} of ${d.regions.length} regions hold the artifact`
-    case 'rolling_out': return `wave ${all.findIndex((s) => s.index === d.wave) + 1} of ${all.length}, ${count(c.healthy)} of ${machines(c.target)} run it`
-    case 'queued': return 'it has not begun'
-    default: return `${count(c.staged)} of ${machines(c.target)} hold the artifact`
+    case 'building': return d.attempt > 1 ? `building, attempt ${d.attempt}` : 'building'
+    case 'replicating': return `${d.regions.filter((r) => r.placed).length} of ${d.regions.length} regions have the artifact`
+    case 'rolling_out': return `wave ${all.findIndex((s) => s.index === d.wave) + 1} of ${all.length}, ${count(c.healthy)} of ${machines(c.target)} healthy`
+    case 'queued': return 'not started yet'
+    default: return `${count(c.staged)} of ${machines(c.target)} have the artifact`
   }
 }
 
@@ -27,26 +27,26 @@ function judge(d: Deployment, why: Why | null, ailing: Ailment[]): [tone: string
   const ill = ailing.reduce((n, a) => n + a.machines, 0)
   const failed = c.failed + (c.leaving?.failed ?? 0)
   if (d.phase === 'succeeded') {
-    if (ill > 0) return ['bad', 'Not well now', `it succeeded, and is now unhealthy on ${machines(ill)} since`]
-    if (d.order === 'stop' || d.order === 'delete') return ['good', 'It went well', 'the app was stopped on its machines']
-    return [failed ? 'warn' : 'good', failed ? `It succeeded but for ${machines(failed)}` : 'It went well', `${count(c.healthy)} of ${machines(c.target)} became healthy`]
+    if (ill > 0) return ['bad', 'Unhealthy', `the deployment succeeded, but the app is now unhealthy on ${machines(ill)}`]
+    if (d.order === 'stop' || d.order === 'delete') return ['good', 'Succeeded', 'the app was stopped on its machines']
+    return [failed ? 'warn' : 'good', failed ? `Succeeded except on ${machines(failed)}` : 'Succeeded', `${count(c.healthy)} of ${machines(c.target)} became healthy`]
   }
   if (terminal(d.phase)) {
     const during = parts(d, 0).find((p) => p.state === 'ended')!.phase
-    const left = during !== 'rolling_out' ? 'no machine was switched' : d.reverted_to ? 'machines were reverted to the previous release' : d.fence?.goal ? 'there is no release to go back to, so machines stop it' : 'machines stay as they are'
-    return [d.phase === 'failed' ? 'bad' : '', `${d.phase === 'failed' ? 'It failed' : 'It was cancelled'} while ${words(during)}`, left]
+    const left = during !== 'rolling_out' ? 'no machines were updated' : d.reverted_to ? 'machines were reverted to the previous release' : d.fence?.goal ? 'there is no previous release, so the app is stopped' : 'machines were not reverted'
+    return [d.phase === 'failed' ? 'bad' : '', `${d.phase === 'failed' ? 'Failed' : 'Cancelled'} while ${words(during)}`, left]
   }
   const silent = (why?.regions ?? []).filter((r) => (r.heard ? r.silent_ms : d.generation.sequence ? why!.phase_ms : 0) > silentMS).map((r) => r.name)
   if (failed > 0) return ['bad', `${machines(failed)} failed`, doing(d)]
-  if (ill > 0) return ['bad', `Not well on ${machines(ill)}`, doing(d)]
+  if (ill > 0) return ['bad', `Unhealthy on ${machines(ill)}`, doing(d)]
   if (d.paused) return ['warn', 'Paused', doing(d)]
   const trouble = metricTrouble(d)
   if (trouble) return [...trouble, doing(d)]
-  if (silent.length > 0) return ['warn', `No word from ${silent.join(', ')}`, doing(d)]
-  if (c.target === 0 && c.absent > 0) return ['warn', 'Waits for its machines', 'all are absent']
-  if (d.phase === 'awaiting_approval') return ['warn', 'Ready, waits for approval', doing(d)]
-  if (why?.answer?.some((s) => s.includes('--ignore-freeze'))) return ['warn', 'Held by a freeze', doing(d)]
-  return d.phase === 'queued' ? ['', 'Waits for its turn', doing(d)] : ['good', 'Going well', doing(d)]
+  if (silent.length > 0) return ['warn', `No report from ${silent.join(', ')}`, doing(d)]
+  if (c.target === 0 && c.absent > 0) return ['warn', 'Waiting for machines', 'all are absent']
+  if (d.phase === 'awaiting_approval') return ['warn', 'Awaiting approval', doing(d)]
+  if (why?.answer?.some((s) => s.includes('--ignore-freeze'))) return ['warn', 'Blocked by a freeze', doing(d)]
+  return d.phase === 'queued' ? ['', 'Queued', doing(d)] : ['good', 'On track', doing(d)]
 }
 
 /** Whether a deployment is going well, in one sentence. */
@@ -62,12 +62,12 @@ export function Verdict({ d, why, ailing }: { d: Deployment; why: Why | null; ai
 
 /** nextOf says what follows the present phase or wave of a deployment under way. */
 export function nextOf(d: Deployment): string {
-  const wave = (s: Step | undefined): string => (s ? `${s.share.endsWith('%') ? `${s.share} of the machines` : machines(+s.share)}${s.regions && ` in ${s.regions}`} switch` : 'it has succeeded')
+  const wave = (s: Step | undefined): string => (s ? `the rollout reaches ${s.share.endsWith('%') ? `${s.share} of the machines` : machines(+s.share)}${s.regions && ` in ${s.regions}`}` : 'the deployment is complete')
   switch (parts(d, 0).find((p) => p.state === 'ahead')?.phase) {
     case 'building': return 'a worker builds it'
     case 'replicating': return 'the regions copy the artifact'
     case 'staging': return 'machines fetch the artifact'
-    case 'awaiting_approval': return 'it needs an approval'
+    case 'awaiting_approval': return 'it needs approval'
     case 'rolling_out': return wave(steps(d)[0])
     default: return wave(nextStep(d))
   }

@@ -41,7 +41,7 @@ export function Waves({ d, now }: { d: Deployment; now: number }) {
             <li key={i} class={proven ? 'wave-done' : here ? 'wave-here' : broke ? 'wave-bad' : ''} aria-current={here ? 'step' : undefined}>
               <b class="num">{step.share}</b>
               {step.regions && <span class="wave-regions">{step.regions}</span>}
-              <span>{proven ? '✓ healthy' : done ? 'ended, no health recorded' : here && c.due === 0 ? 'no machine runs it' : here ? `${count(c.healthy)} of ${count(c.due)} healthy` : broke ? (c.failed ? `✕ ${count(c.failed)} failed` : '✕ ended here') : terminal(d.phase) ? 'not begun' : 'to come'}</span>
+              <span>{proven ? '✓ healthy' : done ? 'ended, no health recorded' : here && c.due === 0 ? 'no machines' : here ? `${count(c.healthy)} of ${count(c.due)} healthy` : broke ? (c.failed ? `✕ ${count(c.failed)} failed` : '✕ ended here') : terminal(d.phase) ? 'not started' : 'pending'}</span>
               {here && bake > 0 && <span class="dim num">for {clock(bake)}</span>}
             </li>
           )
@@ -50,9 +50,9 @@ export function Waves({ d, now }: { d: Deployment; now: number }) {
       <dl class="facts">
         <div><dt>Gate</dt><dd>{s.gate.replaceAll('_', ' ')}</dd></div>
         <div><dt>Bake</dt><dd class="num">{s.bake}</dd></div>
-        <div><dt>May fail</dt><dd class="num">{s.max_failed}</dd></div>
+        <div><dt>Max failed</dt><dd class="num">{s.max_failed}</dd></div>
         <div><dt>Auto-revert</dt><dd>{s.auto_revert ? 'yes' : 'no'}</dd></div>
-        <div><dt>Approval</dt><dd>{s.approval ? 'needed' : 'no'}</dd></div>
+        <div><dt>Approval</dt><dd>{s.approval ? 'required' : 'no'}</dd></div>
       </dl>
     </>
   )
