@@ -66,7 +66,7 @@ func TestOnlyServersOfTheRegionAskAboutApps(t *testing.T) {
 		{asServer(), rpc.RouteMachineOutput, "machine=m1&app=hello&tail=1", http.StatusOK, "starting 1 as hello"},
 		{elsewhere, rpc.RouteMachineOutput, "machine=m1&app=hello&tail=1", http.StatusForbidden, "not a server of region here"},
 		{machine, rpc.RouteMachineRun, "machine=m1&app=hello", http.StatusForbidden, "not a server"},
-		{asServer(), rpc.RouteMachineApp, "machine=m2&app=hello", http.StatusServiceUnavailable, "machine m1 answers"},
+		{asServer(), rpc.RouteMachineApp, "machine=m2&app=hello", http.StatusServiceUnavailable, "machine m1 received a request meant for"},
 		{asServer(), rpc.RouteMachineApp, "machine=m1&app=nope", http.StatusNotFound, "never run"},
 		{asServer(), rpc.RouteMachineApp, "machine=m1&app=..", http.StatusBadRequest, "app"},
 		{asServer(), rpc.RouteMachineOutput, "machine=m1&app=hello&tail=-1", http.StatusBadRequest, "tail"},

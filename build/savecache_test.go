@@ -150,7 +150,7 @@ func TestABuildBeginsColdWhereTheCacheIsNoGood(t *testing.T) {
 			job := next(job, saved)
 			tt.damage(blobs, job)
 			_, text := onAnother(t, blobs, job)
-			if !strings.Contains(text, "it is COLD") || strings.Count(text, "begins with an empty cache: ") != 1 || !strings.Contains(text, tt.says) {
+			if !strings.Contains(text, "it is COLD") || strings.Count(text, "starts with an empty cache: ") != 1 || !strings.Contains(text, tt.says) {
 				t.Errorf("want one line with %q, and a cold build:\n%s", tt.says, text)
 			}
 		})

@@ -97,7 +97,7 @@ func ExampleError() {
 	fmt.Println("not found:", errors.Is(err, starling.ErrNotFound))
 	// Output:
 	// 400 invalid #/deploy/keep
-	// 99 is not within 1 and 20
+	// 99 is not between 1 and 20
 	// hint: how many releases machines keep for rolling back, 1 to 20; 3 by default
 	// not found: true
 }

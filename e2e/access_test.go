@@ -95,7 +95,7 @@ func TestManualNeverLockedOut(t *testing.T) {
 	m = readManualOf(t, "recovery.md", "Another leader")
 	refuses(t, "see list-peers for the names")(m.try("starling operator raft transfer-leadership s2"))
 	for range 2 {
-		if out := m.run("starling operator raft transfer-leadership s2", "s2", follower.Name); !strings.HasPrefix(out, follower.Name+" is the leader") {
+		if out := m.run("starling operator raft transfer-leadership s2", "s2", follower.Name); !strings.HasPrefix(out, follower.Name+" leads") {
 			t.Errorf("to %s: %s", follower.Name, out)
 		}
 	}

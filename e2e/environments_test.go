@@ -247,7 +247,7 @@ func gainsEnvironments(f *familyRig) {
 
 	apply(text, exitFailed, "omits app blog,")
 	_, err = f.api.ApplyApp(f.t.Context(), starling.App{Name: "blog-production", Environment: &starling.Environment{Family: "blog", Name: "production", Order: 2}}, nil)
-	testenv.WantError(f.t, err, starling.ErrConflict, "is app blog already")
+	testenv.WantError(f.t, err, starling.ErrConflict, "already exists as app blog")
 	_, err = f.api.ApplyApp(f.t.Context(), starling.App{Name: "blog-staging", Environment: &starling.Environment{Family: "blog-staging", Name: "eu", Order: 1}}, nil)
 	testenv.WantError(f.t, err, starling.ErrConflict, "is environment staging of blog")
 	apply(plain+"}", exitFailed, "starling app delete blog-staging")

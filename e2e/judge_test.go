@@ -183,7 +183,7 @@ func TestPrometheusJudgesWaves(t *testing.T) {
 	s.told("parse error", "app", "apply", s.file("", "/ sum", "/ ) sum"))
 	s.told(`no prometheus block "other"; available: default`, "app", "apply", s.file("", "margin ", "source = \"other\"\nmargin "))
 	s.apply(s.file("", "http_requests_total", "misspelt_total"))
-	testenv.WantLines(t, s.told("metric errors has no data of the release that runs", "plan", "shop", "--artifact="+s.push("v2")),
+	testenv.WantLines(t, s.told("metric errors has no data for the running release", "plan", "shop", "--artifact="+s.push("v2")),
 		"waits for: metric errors, 1s in each wave: at most 0.05, at most 2 × old + 0.001")
 
 	// It waits while Prometheus is away, loses its leader, and goes on.

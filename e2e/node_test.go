@@ -43,7 +43,7 @@ func checkNodeMistakes(t *testing.T) {
 		args []string
 	}{
 		{exitUsage, "KEY=VALUE", []string{"node", "token", "create", "--tag", "web"}},
-		{exitUsage, "as web and as db", []string{"node", "token", "create", "--tag", "role=web", "--tag", "role=db"}},
+		{exitUsage, "conflicting values web and db", []string{"node", "token", "create", "--tag", "role=web", "--tag", "role=db"}},
 		{exitUsage, "366 days", []string{"node", "token", "create", "--ttl", "9000h"}},
 		{exitUsage, "150000", []string{"node", "token", "create", "--uses", "200000"}},
 		{exitUsage, "is not a valid tag name", []string{"node", "token", "create", "--tag", "zone=a"}},

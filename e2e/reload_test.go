@@ -131,9 +131,9 @@ func TestReloadOnEveryRole(t *testing.T) {
 
 	// What is good in a bad file is not taken either.
 	for says, edit := range map[string][]string{
-		"agent.hcl:3: limits.download": {`"1Gbit"`, `"fast"`},
-		"machine.tags: the servers":    {`role = "web"`, `rank = "old"`},
-		"agent.hcl:3,1":                {"download", "downlode"},
+		"agent.hcl:3: limits.download":          {`"1Gbit"`, `"fast"`},
+		"machine.tags: rejected by the servers": {`role = "web"`, `rank = "old"`},
+		"agent.hcl:3,1":                         {"download", "downlode"},
 	} {
 		undo := editAgentFile(t, machine, append(edit, "", "log_level = \"error\"\n")...)
 		if _, errs, code := doc.try(reloadLine, usualAgentFile, machine.Config); code != exitUsage || !strings.Contains(errs, says) {

@@ -127,7 +127,7 @@ func TestClusterInitAndJoin(t *testing.T) {
 	refuses(t, "already belongs")(s.try("h3", "cluster", "init"))
 	refuses(t, "used up")(s.try("h4", "cluster", "join", token))
 	refuses(t, "cut off")(s.try("h4", "cluster", "join", token[:70]))
-	refuses(t, "lasts 2h")(cli(t, "cluster", "token", "--role=server", "--ttl=24h"))
+	refuses(t, "at most 2h")(cli(t, "cluster", "token", "--role=server", "--ttl=24h"))
 	if _, err := os.Stat(s.etc("h4", "agent.hcl")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a refused host has an agent file: %v", err)
 	}

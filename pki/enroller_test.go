@@ -220,7 +220,7 @@ func TestLoadEnrollerErrors(t *testing.T) {
 		"no key":            {cert, nil, "no PEM block"},
 		"a node's":          {node, nodeKey, "starling tls ca enrol"},
 		"the CA's":          {ca.CertPEM(), key, "starling tls ca enrol"},
-		"of another region": {euCert, euKey, "it is for region eu-west of cluster prod, this is region us-east"},
+		"of another region": {euCert, euKey, "it is for region eu-west of cluster prod, but this is region us-east"},
 		"another key":       {cert, anotherKey, "does not belong"},
 		"another CA":        {otherCert, otherKey, "not signed by a CA that this process trusts"},
 	} {

@@ -36,11 +36,11 @@ func TestAnswersInTheQueue(t *testing.T) {
 	b.submit("d-web2", "web", starling.Digest{})
 	b.must(raftfsm.TypeSubmit, raftfsm.Submit{ID: "d-hot2", App: "hot", SHA: strings.Repeat("c", 40), Priority: 50, Regions: []string{"us"}})
 	b.elect()
-	if text := says(t, b, "d-web", "number 2 of 3", "d-hot2 of app hot (priority 50 before 0)"); strings.Contains(text, "d-api of app") {
+	if text := says(t, b, "d-web", "number 2 of 3", "d-hot2 of app hot (priority 50 is higher than 0)"); strings.Contains(text, "d-api of app") {
 		t.Errorf("one that comes later is named: %s", text)
 	}
 	says(t, b, "d-api", "number 3 of 3", "d-web of app web (submitted earlier)")
-	says(t, b, "d-hot", "d-hot2 of the same app goes first: priority 50 before 0")
+	says(t, b, "d-hot", "d-hot2 of the same app runs first: priority 50 is higher than 0")
 	b.members.set(node("us", "s1", starling.RoleServer), node("us", "c1", starling.RoleCache))
 	b.elect()
 	says(t, b, "d-api", "It cannot be built: region us has no live worker")

@@ -149,7 +149,7 @@ func TestSilenceNeverPasses(t *testing.T) {
 	c.wantStates(c.sit(time.Minute), "rolling_out unknown")
 	c.term = c.elect()
 	d := c.sit(2 * time.Minute)
-	if c.wantStates(d, "failed failed"); !strings.HasSuffix(d.Reason, "no verdict within 5m (patience): no data of the new release") {
+	if c.wantStates(d, "failed failed"); !strings.HasSuffix(d.Reason, "no verdict within 5m (patience): no data for the new release") {
 		t.Error(d.Reason)
 	}
 }

@@ -220,7 +220,7 @@ func TestCellsTellWhatTheirMachinesRun(t *testing.T) {
 	b.look(term)
 	tickets := b.enlist(3)
 	b.look(term)
-	if d, err := b.server.Node(t.Context(), "m1"); err != nil || !strings.Contains(d.Unasked, "silent") {
+	if d, err := b.server.Node(t.Context(), "m1"); err != nil || !strings.Contains(d.Unasked, "is not reporting") {
 		t.Errorf("nobody speaks for the cell yet: %+v, %v", d, err)
 	}
 	b.cellReport(term, "m0", tickets[0].Cell, []int{tickets[0].Slot, tickets[1].Slot})

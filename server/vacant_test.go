@@ -37,7 +37,7 @@ func TestNoMachineAtAll(t *testing.T) {
 	term := toStaging(t, b, nil)
 	b.run(term, control.VacantWithin+second, second, func() bool { return b.deployment("d1").Phase.Terminal() })
 	wantPhase(t, b.deployment("d1"), starling.PhaseFailed)
-	contains(t, b.deployment("d1").Reason, "there is no machine in us that takes part")
+	contains(t, b.deployment("d1").Reason, "there is no machine in us that can be deployed to")
 }
 
 // Targets that are all away are awaited. The reason names them.
@@ -266,7 +266,7 @@ func TestPushTakesTheAppFromNobody(t *testing.T) {
 		d := b.deployment(tc.id)
 		wantPhase(t, d, tc.want)
 		if d.Phase.Terminal() {
-			contains(t, d.Reason, "away from all 2 machines that run it", "--stop-all")
+			contains(t, d.Reason, "remove the app from all 2 machines that run it", "--stop-all")
 		}
 	}
 }

@@ -134,7 +134,7 @@ func TestExpiredCertificate(t *testing.T) {
 		t.Errorf("%d refusals counted", n)
 	}
 	_, err = b.Dial(ctx, slow.Addr(), KindSwarm)
-	if !errors.Is(err, starling.ErrForbidden) || !strings.Contains(err.Error(), "that of r/late expired at") {
+	if !errors.Is(err, starling.ErrForbidden) || !strings.Contains(err.Error(), "the certificate of r/late expired at") {
 		t.Errorf("dialling to it: %v", err)
 	}
 }

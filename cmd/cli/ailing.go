@@ -73,7 +73,7 @@ func whyOf(ctx context.Context, c *client.Client, name, machine, region string) 
 			if _, appErr := c.App(ctx, name); appErr != nil || derr != nil {
 				return nil, cmp.Or(appErr, derr)
 			}
-			return nil, starling.Advise(fmt.Errorf("app %s has no deployment", name), "create one with starling deploy %s", name)
+			return nil, starling.Advise(fmt.Errorf("app %s has no deployment", name), "starling deploy %s creates one", name)
 		}
 		return nil, err
 	}

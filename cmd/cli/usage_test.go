@@ -119,7 +119,7 @@ func TestHintsNameTheSetting(t *testing.T) {
 	defer foreign.Close()
 	host := strings.TrimPrefix(mute, "http://")
 	t.Setenv("STARLING_ADDR", mute)
-	for addr, want := range map[string]string{mute: "that STARLING_ADDR names", mute + "/": "that --addr names", host: "with http://", foreign.URL: "STARLING_CACERT"} {
+	for addr, want := range map[string]string{mute: "the server in STARLING_ADDR", mute + "/": "the server in --addr", host: "with http://", foreign.URL: "STARLING_CACERT"} {
 		if _, errs, code := cli(t, "status", "--addr", addr); code != exitFailed || !strings.Contains(errs, want) || strings.Count(errs, "\n") != 2 {
 			t.Errorf("%s: exit %d: %s", addr, code, errs)
 		}
