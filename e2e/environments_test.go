@@ -293,7 +293,7 @@ func TestEnvironmentsAtServersOfTheVersionBefore(t *testing.T) {
 	f.says("app apply "+f.write("plain.hcl", `app "shop" {}`), 0)
 	f.says("app apply "+f.write("shop.hcl", f.documented()), exitFailed, "upgrade the servers")
 	f.name, f.at = "blog", "--addr=http://"+f.w.Named("r2-server-1").HTTP
-	f.says("app apply "+f.write("blog.hcl", f.documented()), exitFailed, "region r1 knows no environments")
+	f.says("app apply "+f.write("blog.hcl", f.documented()), exitFailed, "region r1 does not support environments")
 }
 
 // Who may change only staging applies the whole file, as long as that leaves production as it is.
