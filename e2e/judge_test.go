@@ -240,7 +240,7 @@ func TestMetricsBesideTheFirstRelease(t *testing.T) {
 	}
 	copied("plain", 0, testenv.WriteFile(t, "plain.hcl", `app "plain" {}`))
 	file := testenv.WriteFile(t, "shop.hcl", "app \"shop\" {\ndeploy {\nstrategy {\n"+judgeExample(t, `metric "errors"`)+"}\n}\n}")
-	s.told("region r2 knows no metrics", "app", "apply", file)
+	s.told("region r2 does not support metrics", "app", "apply", file)
 	if _, errs, code := cli(t, "app", "apply", file, "--addr=http://"+s.far.HTTP); code == 0 || !strings.Contains(errs, "metric") {
 		t.Errorf("at the old server: exit %d: %s", code, errs)
 	}

@@ -264,7 +264,7 @@ func TestVersionBeforeRefusesSessions(t *testing.T) {
 	c.bootstrap()
 	c.login("ada", "starling login")
 	_, err := c.at(c.far, c.secret()).Apps(t.Context())
-	testenv.WantError(t, err, starling.ErrForbidden, "unknown token")
+	testenv.WantError(t, err, starling.ErrForbidden, "the token is not known")
 }
 
 func TestSignInBlockIsChecked(t *testing.T) {

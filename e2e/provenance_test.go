@@ -110,7 +110,7 @@ func TestProvenance(t *testing.T) {
 	apply("bank", onNew, signers())
 	pushed := strings.Fields(mustCLI(t, "artifact", "push", filepath.Join(dir, "proof"), at))[0]
 	refuses(t, "it was pushed")(cli(t, "artifact", "provenance", pushed, at))
-	refuses(t, "no worker has attested")(cli(t, "deploy", "bank", "--artifact", pushed, at))
+	refuses(t, "no worker has signed provenance")(cli(t, "deploy", "bank", "--artifact", pushed, at))
 	refuses(t, "built for app shop")(cli(t, "deploy", "bank", "--artifact", one.Artifact.String(), at))
 	apply("bank", onNew, &starling.ProvenanceDemand{Required: true, BuiltFor: []string{"shop"}})
 	ends(c.submit(api, starling.Submission{App: "bank", Artifact: one.Artifact}), starling.PhaseSucceeded, "")

@@ -280,7 +280,7 @@ func TestRightsBesideTheFirstRelease(t *testing.T) {
 	c.soon(c.near, elder.Secret, nil)
 	c.soon(c.far, later.Secret, nil) // so it has seen all before
 	_, err = c.at(c.far, narrow.Secret).Apps(t.Context())
-	testenv.WantError(t, err, starling.ErrForbidden, "unknown token")
+	testenv.WantError(t, err, starling.ErrForbidden, "the token is not known")
 
 	c.ok(c.far.Kill())
 	c.run(c.far)
