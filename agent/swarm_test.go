@@ -40,7 +40,7 @@ func TestFiveMachinesShareOneCopy(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	r := newRegion(t)
-	r.startCache()
+	cache := r.startCache()
 	var machines []*machine
 	for i := range 5 {
 		machines = append(machines, r.machine(fmt.Sprintf("m%d", i+1)))
@@ -87,9 +87,11 @@ func TestFiveMachinesShareOneCopy(t *testing.T) {
 	}
 
 	// One that comes late gets all from its peers, even without the cache.
+	cache.Alive = false
+	r.roster.set(cache)
 	late := r.machine("m6")
 	late.await(3, starling.MachineHealthy)
-	if rep := late.report(); rep.Bytes.Peer < rep.Bytes.Artifact/2 {
+	if rep := late.report(); rep.Bytes.CacheOut != 0 || rep.Bytes.Peer < rep.Bytes.Artifact {
 		t.Errorf("the late machine got %+v", rep.Bytes)
 	}
 }

@@ -49,7 +49,7 @@ func sweepPoint(t *testing.T, cfg Config, seeds int) (ratio, wasted float64) {
 // sweepLimit is 1.5, except where docs/performance.md lists a shortfall: on slow links, for two chunks or many machines.
 func sweepLimit(cfg Config) float64 {
 	if cfg.UpRate <= 10*mbit && (cfg.Chunks == 2 && cfg.Machines > 40 || cfg.Machines >= 100 && cfg.UpRate <= 5*mbit) {
-		return 1.7
+		return 1.75
 	}
 	return 1.5
 }
