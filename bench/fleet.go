@@ -160,7 +160,7 @@ type fleet struct {
 	cells    map[string]*fleetCell
 	homes    map[*robot]*fleetCell        // of machines that have moved
 	verified map[starling.Digest]verified // by what was signed
-	polls    map[string]int               // under way, by server
+	polls    map[*robotWire]string        // the server at which each relay waits
 	leader   *rpc.Client
 	noted    error
 }
@@ -212,7 +212,7 @@ func (c FleetConfig) Run(ctx context.Context) (*FleetResult, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		f := &fleet{
 			cfg: c, ctx: ctx, world: w, res: res, leaving: make(chan struct{}, registerInFlight), servers: w.WithRole(starling.RoleServer),
-			cells: map[string]*fleetCell{}, homes: map[*robot]*fleetCell{}, verified: map[starling.Digest]verified{}, polls: map[string]int{},
+			cells: map[string]*fleetCell{}, homes: map[*robot]*fleetCell{}, verified: map[starling.Digest]verified{}, polls: map[*robotWire]string{},
 		}
 		f.region = f.servers[0].Region
 		err := f.run(ctx, api)

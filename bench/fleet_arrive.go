@@ -85,9 +85,6 @@ func (f *fleet) arrive(ctx context.Context, api *client.Client) error {
 	}
 	e.RaftEntries, e.RSSMBMax = after.index-before.index, after.rssMB
 	e.CPUS, _ = after.cpuSince(&before)
-	f.mu.Lock()
-	f.res.Cells = len(f.cells)
-	f.mu.Unlock()
 	return nil
 }
 
@@ -231,6 +228,7 @@ func (f *fleet) forward(from *fleetCell, r *robot, ev cell.Event) {
 
 // leave takes a robot out of the pool, in good order.
 func (c *fleetCell) leave(r *robot) {
+	c.retire(r)
 	delete(c.robots, r.node.Name)
 	delete(c.words, r.node.Name)
 	c.nodes = slices.DeleteFunc(c.nodes, func(n starling.Node) bool { return n.Name == r.node.Name })

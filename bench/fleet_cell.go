@@ -182,11 +182,19 @@ func (c *fleetCell) look(now time.Time) {
 
 // unwire gives up the connections of a robot that is no relay.
 func (c *fleetCell) unwire(r *robot) {
-	if r.wire == nil || slices.Contains(c.relays, r.node.Name) {
+	if c.robots[r.node.Name] == r && !slices.Contains(c.relays, r.node.Name) {
+		c.retire(r)
+	}
+}
+
+// retire closes a robot's connections once its last poll has ended.
+func (c *fleetCell) retire(r *robot) {
+	wire := r.wire
+	if wire == nil {
 		return
 	}
-	wire := r.wire
 	r.wire = nil
+	wire.retired.Store(true)
 	c.f.work.Go(func() { wire.retire(c.f.ctx) })
 }
 

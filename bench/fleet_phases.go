@@ -115,16 +115,13 @@ func (f *fleet) rest(ctx context.Context, _ *client.Client) error {
 	}
 	seconds := after.at.Sub(before.at).Seconds()
 	sum, most := after.cpuSince(&before)
-	connections := 0
-	f.mu.Lock()
-	for _, n := range f.polls {
-		connections = max(connections, n)
-	}
-	f.mu.Unlock()
 	f.res.Steady = FleetUse{
-		Seconds: seconds, Cores: most / seconds, CoresMean: sum / seconds / float64(len(f.servers)), RSSMB: after.rssMB, Connections: connections,
+		Seconds: seconds, Cores: most / seconds, CoresMean: sum / seconds / float64(len(f.servers)), RSSMB: after.rssMB, Connections: f.mostRelays(),
 		RaftEntries: after.index - before.index, AsksPerS: float64(f.asks.Load()-asks) / seconds,
 	}
+	f.mu.Lock()
+	f.res.Cells = len(f.cells) // after counting the relays, because a cell may split until then
+	f.mu.Unlock()
 	f.res.BenchRSSMB = ownAfter.rssMB
 	f.res.BenchCores = max(0, ownAfter.cpuS-ownBefore.cpuS-sum) / seconds // the servers are its children
 	return nil

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/cell"
@@ -35,6 +36,8 @@ type robotWire struct {
 	endpoint *transport.Endpoint // nil: not opened yet
 	clients  map[string]*rpc.Client
 	closed   bool
+
+	retired atomic.Bool // its robot is no longer a relay, but a last poll may still be in progress
 }
 
 func newRobotWire(f *fleet, node starling.Node) *robotWire {
@@ -104,10 +107,9 @@ func (w *robotWire) poll(ctx context.Context, e cell.PollServer) cell.Event {
 	wait := time.Duration(0)
 	if e.Wait {
 		wait = rpc.MaxWait
+		defer w.f.waiting(w, e.Server)()
 	}
-	w.f.polling(e.Server, 1)
 	r, err := c.Feed(ctx, e.Have, wait)
-	w.f.polling(e.Server, -1)
 	ev := cell.ServerSaid{Signed: r.Signed, Cell: r.Cell, Err: err}
 	if err == nil && len(r.Signed) > 0 {
 		ev.Signed, ev.Feed, ev.Err = w.f.verify(r.Signed)
@@ -155,10 +157,31 @@ type verified struct {
 	feed   *rpc.Feed
 }
 
-func (f *fleet) polling(server string, n int) {
+// waiting records a long poll until done is called.
+func (f *fleet) waiting(w *robotWire, server string) (done func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.polls[server] += n
+	f.polls[w] = server
+	return func() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		delete(f.polls, w)
+	}
+}
+
+// mostRelays returns the largest number of relays that wait at one server. The last polls of former
+// relays are left out: their number depends on the order in which machines joined.
+func (f *fleet) mostRelays() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	byServer, most := map[string]int{}, 0
+	for w, server := range f.polls {
+		if !w.retired.Load() {
+			byServer[server]++
+			most = max(most, byServer[server])
+		}
+	}
+	return most
 }
 
 func (f *fleet) issue(name string, role starling.Role) (*pki.Credentials, error) {
