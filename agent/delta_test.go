@@ -114,34 +114,36 @@ func TestDeltas(t *testing.T) {
 // before give a machine with nothing on disk what the new one shares with it.
 func TestNewcomerIsServedByThoseWithTheOldRelease(t *testing.T) {
 	testenv.Slow(t)
-	r := newRegion(t)
-	r.startCache()
-	machines := []*machine{r.machine("m1"), r.machine("m2"), r.machine("m3")}
-	const size = 40 << 20
-	big := noise(3, size)
-	r.leader.setGoal(goal(1, r.push(map[string][]byte{"big": big}), func(g *starling.Goal) { g.Deploy.Targets = "name != m4" }))
-	for _, m := range machines {
-		m.await(1, starling.MachineHealthy)
-	}
-	before := r.bytesOut()
-	newcomer := r.machine("m4")
-	changed := size / 8
-	copy(big, noise(4, changed)) // the rest is as it was
-	files := map[string][]byte{"big": big}
-	r.leader.setGoal(goal(2, r.push(files)))
-	for _, m := range append(machines, newcomer) {
-		m.await(2, starling.MachineHealthy)
-		checkTree(t, m, files)
-	}
-	// The others announce what they share once they have the manifest; until then the
-	// newcomer asks the cache for its own share, which on a slow computer may be all of it.
-	b := newcomer.report().Bytes
-	if b.Local != 0 || b.CacheOut+b.Peer < b.Artifact || b.Peer < size/2 {
-		t.Errorf("the newcomer counts %+v", b)
-	}
-	if out := r.bytesOut() - before; out > size*2/3 {
-		t.Errorf("%d bytes of %d left the cache for a change of %d", out, size, changed)
-	}
+	onVirtualTime(t, func(t *testing.T, r *region) {
+		r.startCache()
+		machines := []*machine{r.machine("m1"), r.machine("m2"), r.machine("m3")}
+		const size = 40 << 20
+		big := noise(3, size)
+		r.leader.setGoal(goal(1, r.push(map[string][]byte{"big": big}), func(g *starling.Goal) { g.Deploy.Targets = "name != m4" }))
+		for _, m := range machines {
+			m.await(1, starling.MachineHealthy)
+		}
+		before := r.bytesOut()
+		// The rate makes the fetch take virtual time, in which the others announce their chunks.
+		newcomer := r.machine("m4", func(c *Config) { c.DownloadBytesPerSecond = 8 << 20 })
+		changed := size / 8
+		copy(big, noise(4, changed)) // the rest is as it was
+		files := map[string][]byte{"big": big}
+		r.leader.setGoal(goal(2, r.push(files)))
+		for _, m := range append(machines, newcomer) {
+			m.await(2, starling.MachineHealthy)
+			checkTree(t, m, files)
+		}
+		// The others announce what they share once they have the manifest; until then the
+		// newcomer asks the cache for its own share.
+		b := newcomer.report().Bytes
+		if b.Local != 0 || b.CacheOut+b.Peer < b.Artifact || b.Peer < size/2 {
+			t.Errorf("the newcomer counts %+v", b)
+		}
+		if out := r.bytesOut() - before; out > size*2/3 {
+			t.Errorf("%d bytes of %d left the cache for a change of %d", out, size, changed)
+		}
+	})
 }
 
 // makeRelease lays out a release of one file, with all its chunks or none, and returns

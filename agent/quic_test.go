@@ -70,8 +70,7 @@ func TestMachinesOverQUIC(t *testing.T) {
 
 	var mu sync.Mutex
 	var trace []swarm.Record // of m1
-	var machines []*machine
-	for _, name := range []string{"m1", "m2", "m3"} {
+	start := func(name string) *machine {
 		m := &machine{r: r, node: machineNode(name), dir: t.TempDir()}
 		e := listen(m.node)
 		m.node.Addr = e.Addr()
@@ -92,18 +91,25 @@ func TestMachinesOverQUIC(t *testing.T) {
 			AcceptBlob: accept(e, transport.KindBlob), AcceptSwarm: accept(e, transport.KindSwarm),
 		})
 		t.Cleanup(m.stop)
-		machines = append(machines, m)
+		return m
 	}
 	files := map[string][]byte{"version": []byte("v1"), "big": noise(40, 6<<20)}
 	r.leader.setGoal(goal(1, r.push(files)))
-	var sum starling.Bytes
-	for _, m := range machines {
-		rep := m.await(1, starling.MachineHealthy)
-		sum = sum.Add(rep.Bytes)
-		checkTree(t, m, files)
+	first := start("m3")
+	if b := first.await(1, starling.MachineHealthy).Bytes; b.CacheOut < b.Artifact {
+		t.Errorf("the first machine counts %+v", b)
 	}
-	if sum.Peer == 0 || r.bytesOut() > 2*6<<20 {
-		t.Errorf("machines count %+v, the cache %d", sum, r.bytesOut())
+	checkTree(t, first, files)
+
+	// While a cache is available, the share that comes from peers depends on the host's load.
+	cacheNode.Alive = false
+	r.roster.set(cacheNode)
+	machines := []*machine{start("m1"), start("m2")}
+	for _, m := range machines {
+		if b := m.await(1, starling.MachineHealthy).Bytes; b.CacheOut != 0 || b.Peer < b.Artifact {
+			t.Errorf("%s counts %+v", m.node.Name, b)
+		}
+		checkTree(t, m, files)
 	}
 	machines[0].stop()
 	mu.Lock()

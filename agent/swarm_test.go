@@ -38,62 +38,64 @@ func checkTree(t *testing.T, m *machine, files map[string][]byte) {
 
 func TestFiveMachinesShareOneCopy(t *testing.T) {
 	testenv.Slow(t)
-	t.Parallel()
-	r := newRegion(t)
-	cache := r.startCache()
-	var machines []*machine
-	for i := range 5 {
-		machines = append(machines, r.machine(fmt.Sprintf("m%d", i+1)))
-	}
-	files := map[string][]byte{"version": []byte("v1"), "big": noise(3, 50<<20), "small/one": []byte("1")}
-	v1 := r.push(files)
-	r.leader.setGoal(goal(1, v1))
-	var sum starling.Bytes
-	for _, m := range machines {
-		rep := m.await(1, starling.MachineHealthy)
-		sum = sum.Add(rep.Bytes)
-		sum.Artifact = rep.Bytes.Artifact
-		checkTree(t, m, files)
-	}
-	if copies := float64(r.bytesOut()) / float64(sum.Artifact); copies > 1.5 {
-		t.Errorf("%.2f copies left the cache", copies)
-	}
-	if sum.CacheOut+sum.Peer < 5*sum.Artifact || sum.Peer < 3*sum.Artifact {
-		t.Errorf("bytes %+v", sum)
-	}
-	t.Logf("cache sent %.2f copies; machines count %+v", float64(r.bytesOut())/float64(sum.Artifact), sum)
-
-	// A delta: only what changed moves, and again about one copy of it leaves the cache.
-	before := r.bytesOut()
-	files["version"] = []byte("v2")
-	r.leader.setGoal(goal(2, r.push(files)))
-	for _, m := range machines {
-		m.await(2, starling.MachineHealthy)
-		checkTree(t, m, files)
-	}
-	if moved := r.bytesOut() - before; moved > sum.Artifact/5 {
-		t.Errorf("the delta took %d bytes out of the cache", moved)
-	}
-	// Back: nothing moves.
-	before = r.bytesOut()
-	r.leader.setGoal(goal(3, v1))
-	for _, m := range machines {
-		if rep := m.await(3, starling.MachineHealthy); rep.Bytes.CacheOut+rep.Bytes.Peer+rep.Bytes.Local != 0 {
-			t.Errorf("%s moved %+v for the rollback", m.node.Name, rep.Bytes)
+	onVirtualTime(t, func(t *testing.T, r *region) {
+		cache := r.startCache()
+		// Without a rate, transfers take no virtual time, and a machine can finish before the others have the goal.
+		capped := func(c *Config) { c.DownloadBytesPerSecond = 8 << 20 }
+		var machines []*machine
+		for i := range 5 {
+			machines = append(machines, r.machine(fmt.Sprintf("m%d", i+1), capped))
 		}
-	}
-	if r.bytesOut() != before {
-		t.Error("the rollback took bytes out of the cache")
-	}
+		files := map[string][]byte{"version": []byte("v1"), "big": noise(3, 50<<20), "small/one": []byte("1")}
+		v1 := r.push(files)
+		r.leader.setGoal(goal(1, v1))
+		var sum starling.Bytes
+		for _, m := range machines {
+			rep := m.await(1, starling.MachineHealthy)
+			sum = sum.Add(rep.Bytes)
+			sum.Artifact = rep.Bytes.Artifact
+			checkTree(t, m, files)
+		}
+		if copies := float64(r.bytesOut()) / float64(sum.Artifact); copies > 1.5 {
+			t.Errorf("%.2f copies left the cache", copies)
+		}
+		if sum.CacheOut+sum.Peer < 5*sum.Artifact || sum.Peer < 3*sum.Artifact {
+			t.Errorf("bytes %+v", sum)
+		}
+		t.Logf("cache sent %.2f copies; machines count %+v", float64(r.bytesOut())/float64(sum.Artifact), sum)
 
-	// One that comes late gets all from its peers, even without the cache.
-	cache.Alive = false
-	r.roster.set(cache)
-	late := r.machine("m6")
-	late.await(3, starling.MachineHealthy)
-	if rep := late.report(); rep.Bytes.CacheOut != 0 || rep.Bytes.Peer < rep.Bytes.Artifact {
-		t.Errorf("the late machine got %+v", rep.Bytes)
-	}
+		// A delta: only what changed moves, and again about one copy of it leaves the cache.
+		before := r.bytesOut()
+		files["version"] = []byte("v2")
+		r.leader.setGoal(goal(2, r.push(files)))
+		for _, m := range machines {
+			m.await(2, starling.MachineHealthy)
+			checkTree(t, m, files)
+		}
+		if moved := r.bytesOut() - before; moved > sum.Artifact/5 {
+			t.Errorf("the delta took %d bytes out of the cache", moved)
+		}
+		// Back: nothing moves.
+		before = r.bytesOut()
+		r.leader.setGoal(goal(3, v1))
+		for _, m := range machines {
+			if rep := m.await(3, starling.MachineHealthy); rep.Bytes.CacheOut+rep.Bytes.Peer+rep.Bytes.Local != 0 {
+				t.Errorf("%s moved %+v for the rollback", m.node.Name, rep.Bytes)
+			}
+		}
+		if r.bytesOut() != before {
+			t.Error("the rollback took bytes out of the cache")
+		}
+
+		// One that comes late gets all from its peers, even without the cache.
+		cache.Alive = false
+		r.roster.set(cache)
+		late := r.machine("m6")
+		late.await(3, starling.MachineHealthy)
+		if rep := late.report(); rep.Bytes.CacheOut != 0 || rep.Bytes.Peer < rep.Bytes.Artifact {
+			t.Errorf("the late machine got %+v", rep.Bytes)
+		}
+	})
 }
 
 // asked has the loop do something between two events.

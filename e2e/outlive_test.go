@@ -169,21 +169,20 @@ func TestAgentsComeAndGoUnderTheirApps(t *testing.T) {
 	if n := ticksOf(t, still) - used; n > 4 { // one that looks at its app now and then would need more
 		t.Errorf("a keeper used %d hundredths of a second at rest", n)
 	}
-	output, err := os.ReadFile(filepath.Join(filepath.Dir(m.Config), "data", "machine", "apps", "outliving", "output.log"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	var output string
+	testenv.Until(t, time.Minute, "the app has printed 200 lines", func() bool {
+		output = textOf(t, filepath.Join(filepath.Dir(m.Config), "data", "machine", "apps", "outliving", "output.log"))
+		output = output[:strings.LastIndexByte(output, '\n')+1] // the last line may be incomplete
+		return strings.Count(output, "\nline ") >= 200
+	})
 	next := 0
-	for line := range strings.Lines(string(output)) {
+	for line := range strings.Lines(output) {
 		if rest, ok := strings.CutPrefix(line, "line "); ok {
 			if n, err := strconv.Atoi(strings.TrimSpace(rest)); err != nil || n != next {
 				t.Fatalf("line %d is %q", next, line)
 			}
 			next++
 		}
-	}
-	if next < 200 {
-		t.Errorf("%d lines in\n%s", next, output)
 	}
 	t.Logf("%d requests, %d lines, a keeper of %d kB", asked.Load(), next, statusOf(t, still, "VmRSS"))
 }

@@ -135,10 +135,11 @@ func TestStallDoesNotEndADial(t *testing.T) {
 	ctx, cancel := withTickTimeout(3*dialTick, func(time.Duration) <-chan time.Time { return ticks })
 	defer cancel()
 	for i := range 3 {
-		if ctx.Err() != nil {
+		select {
+		case ticks <- time.Now().Add(time.Duration(i+1) * time.Hour):
+		case <-ctx.Done():
 			t.Fatalf("the timeout expired after %d of 3 ticks", i)
 		}
-		ticks <- time.Now().Add(time.Duration(i+1) * time.Hour)
 	}
 	<-ctx.Done()
 }

@@ -317,9 +317,8 @@ func TestSeedsThatRestartFindTheOthers(t *testing.T) {
 	if took := time.Since(began); took > 10*time.Second { // memberlist's next exchange is 30 s away
 		t.Errorf("found after %s", took)
 	}
-	if alive(c) != 3 {
-		t.Errorf("c sees %d", alive(c))
-	}
+	// If c had declared the seeds dead, their refutations may still be on the way.
+	awaitPool(t, c, "three members at c", func() bool { return alive(c) == 3 })
 }
 
 func TestOwnAddressIsNoJoin(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-metrics"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 // Every packet of gossip fits a path with an MTU of 1,280, also where there is much to tell.
@@ -33,14 +35,23 @@ func TestGossipFitsSmallPaths(t *testing.T) {
 		awaitPool(t, p, "all members", func() bool { return alive(p) == members })
 	}
 	largest := 0.0
-	for _, interval := range sink.Data() {
-		for name, c := range interval.Counters {
-			if strings.HasPrefix(name, "size.memberlist.udp.sent") {
-				largest = max(largest, c.Max)
+	// Joins fill a packet only if they happen close together, so add events until one is full.
+	testenv.Until(t, time.Minute, "a packet is nearly full", func() bool {
+		for range 20 {
+			if err := pools[0].serf.UserEvent("filler", make([]byte, 20), false); err != nil {
+				t.Fatal(err)
 			}
 		}
-	}
-	if largest < 1100 || largest > leastMTU-headers {
+		for _, interval := range sink.Data() {
+			for name, c := range interval.Counters {
+				if strings.HasPrefix(name, "size.memberlist.udp.sent") {
+					largest = max(largest, c.Max)
+				}
+			}
+		}
+		return largest >= 1100
+	})
+	if largest > leastMTU-headers {
 		t.Errorf("the largest packet has %.0f bytes, want about as much as there is room for, %d", largest, leastMTU-headers)
 	}
 	t.Logf("the largest packet has %.0f bytes", largest)

@@ -5,8 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -29,22 +27,9 @@ func TestHeartbeatsNotedOutOfOrder(t *testing.T) {
 // A region whose leader has stalled votes for nobody until it has listened for as long as any.
 func TestAStalledLeaderTakesNobodyOver(t *testing.T) {
 	const after = 12 * time.Second
-	fsm, at := raftfsm.New("a"), time.Unix(1_700_000_000, 0)
+	at := time.Unix(1_700_000_000, 0)
+	v := viewOfThreeRegions(t, at)
 	r := NewLeaderState(LeaderConfig{Region: "a", Replicas: 1, TakeoverAfter: after, Term: "s1/1"}, at)
-	for _, name := range []string{"a", "b", "c"} {
-		cmd, err := raftfsm.NewCommand(raftfsm.TypeRegionUpsert, at, "test", raftfsm.RegionUpsert{Region: raftfsm.Region{Name: name}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		b, err := raftfsm.Encode([]raftfsm.Command{cmd})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := fsm.Apply(&raft.Log{Index: fsm.View().Index() + 1, Data: b}).([]raftfsm.Result)[0].Err; err != nil {
-			t.Fatal(err)
-		}
-	}
-	v := fsm.View()
 	r.Stalls.Watch(at)
 	hear := func() {
 		r.Ran(at)
@@ -61,7 +46,9 @@ func TestAStalledLeaderTakesNobodyOver(t *testing.T) {
 	if vote, due := r.Election.Due(v, at); due {
 		t.Errorf("it campaigns at once: %+v", vote)
 	}
-	if err := r.Election.May(v, raftfsm.Vote{Lost: "b", Candidate: "c", Regions: []string{"a", "b", "c"}, Epoch: v.NextEpoch("b")}, at); !errors.Is(err, starling.ErrConflict) {
+	// The epochs of c are two above those of a. Any other epoch is refused regardless of the time.
+	request := raftfsm.Vote{Lost: "b", Candidate: "c", Regions: v.KnownRegions(), Epoch: v.NextEpoch("b") + 2}
+	if err := r.Election.May(v, request, at); !errors.Is(err, starling.ErrConflict) {
 		t.Errorf("it would vote at once: %v", err)
 	}
 	for range 4 * int(after/time.Second) { // silence that it has listened to is silence
@@ -70,6 +57,9 @@ func TestAStalledLeaderTakesNobodyOver(t *testing.T) {
 	}
 	if _, due := r.Election.Due(v, at); !due {
 		t.Error("it never campaigns")
+	}
+	if err := r.Election.May(v, request, at); err != nil {
+		t.Errorf("it never votes: %v", err)
 	}
 }
 

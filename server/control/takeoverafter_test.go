@@ -4,25 +4,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
 func TestNoRegionIsTakenOverWithoutTakeoverAfter(t *testing.T) {
-	fsm, start := raftfsm.New("a"), time.Unix(1_700_000_000, 0)
-	for _, name := range []string{"a", "b", "c"} {
-		cmd, err := raftfsm.NewCommand(raftfsm.TypeRegionUpsert, start, "test", raftfsm.RegionUpsert{Region: raftfsm.Region{Name: name}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		b, err := raftfsm.Encode([]raftfsm.Command{cmd})
-		if err != nil {
-			t.Fatal(err)
-		}
-		fsm.Apply(&raft.Log{Index: fsm.View().Index() + 1, Data: b})
-	}
-	v := fsm.View()
+	start := time.Unix(1_700_000_000, 0)
+	v := viewOfThreeRegions(t, start)
 	vote := raftfsm.Vote{Lost: "b", Candidate: "a", Regions: []string{"a", "b", "c"}, Epoch: v.NextEpoch("b")}
 	for after, want := range map[time.Duration]bool{0: false, time.Hour: true} {
 		r, at := NewLeaderState(LeaderConfig{Region: "a", Replicas: 1, TakeoverAfter: after, Term: "s1/1"}, start), start
