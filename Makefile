@@ -40,6 +40,13 @@ test-images: tools
 	PATH=$(CURDIR)/bin:$$PATH e2e/testdata/images/make.sh $(DEBIAN_ROOT) $(IMAGES)
 	PATH=$(CURDIR)/bin:$$PATH STARLING_TEST_IMAGES=$(abspath $(IMAGES)) go test ./e2e -v -run TestRealImages -count=1 -timeout 30m
 
+# Containers and limits on an emulated machine with cgroups v2. VM_ARCH=amd64 chooses the other architecture.
+VM_ARCH ?= arm64
+.PHONY: test-vm
+test-vm:
+	@packaging/need.sh mmdebstrap cpio qemu-system-aarch64:qemu-system-arm qemu-system-x86_64:qemu-system-x86
+	packaging/vm.sh $(VM_ARCH) 'TestContainer|TestReleasesHaveLimits|TestDriverConformance'
+
 # The web page, which servers show under /ui; `make build` makes it too where npm is. Commit web/dist with its sources.
 web:
 	@packaging/need.sh npm

@@ -162,6 +162,41 @@ func TestContainerRestartsAfterItsRuntimeIsKilledAndAtItsMemoryLimit(t *testing.
 	}
 }
 
+// make test-vm runs this test where the host cannot.
+func TestContainerLimitsAreEnforcedByTheKernel(t *testing.T) {
+	m := containerMachine(t)
+	cgroup := proc.MakeLimitedCgroup(m.app())
+	if cgroup == "" {
+		t.Skip("needs cgroups v2 with the cpu and memory controllers")
+	}
+	limited := func(g *starling.Goal) {
+		g.Deploy.Limits, g.Deploy.Restart = &starling.Limits{CPU: 0.5, MemoryMB: 128}, &starling.Restart{Delay: testapp.Dur(5 * time.Second)}
+	}
+	m.deploy(helperImage(t, "v1", "ok", nil), starling.MachineHealthy, limited, script(`echo started > $STARLING_DATA_DIR/loop; while :; do :; done`))
+	m.awaitData("loop", "started\n")
+	throttled := func() (periods int) {
+		stats, err := filepath.Glob(filepath.Join(cgroup, "*", "cpu.stat"))
+		if err != nil || len(stats) != 1 {
+			t.Fatalf("the release's cgroups: %v, %v", stats, err)
+		}
+		_, rest, _ := strings.Cut(testapp.ReadFileOr(stats[0], ""), "nr_throttled ")
+		if _, err := fmt.Sscan(rest, &periods); err != nil {
+			t.Fatal(err)
+		}
+		return periods
+	}
+	atStart := throttled()
+	testenv.Until(t, time.Minute, "the loop is throttled", func() bool { return throttled() >= atStart+10 })
+
+	m.deploy(helperImage(t, "v2", "ok", nil), starling.MachineHealthy, limited, inContainer)
+	if answer, err := m.get("/eat"); err == nil {
+		t.Fatalf("the container exceeded its memory limit and answered %q", answer)
+	}
+	m.awaitReport("that the release ran out of memory", func(r starling.MachineReport) bool {
+		return strings.Contains(r.Reason, "it ran out of memory: deploy.limits.memory_mb is 128")
+	})
+}
+
 func TestBadImagesLeaveTheRunningRelease(t *testing.T) {
 	m := containerMachine(t)
 	m.deploy(helperImage(t, "v1", "ok", nil), starling.MachineHealthy, inContainer)

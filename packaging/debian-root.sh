@@ -5,11 +5,7 @@ set -eu
 root=$1
 [ ! -d "$root" ] || exit 0
 release=$(. /etc/os-release && echo "$VERSION_CODENAME")
-mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' "Codename: $release" | head -n 1)
-if [ -z "$mirror" ]; then
-	echo "apt knows no mirror of Debian $release: run this on Debian, after apt-get update" >&2
-	exit 1
-fi
+mirror=$("$(dirname "$0")/debian-mirror.sh")
 rm -rf "$root.new"
 mkdir -p "$root.new"
 unshare --mount --pid --fork --mount-proc debootstrap --variant=minbase \
