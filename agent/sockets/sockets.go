@@ -130,6 +130,14 @@ func Query(states uint32, port, far uint16) (out []Listener, err error) {
 	return out, nil
 }
 
+// diagError describes an error that the kernel has reported in its response.
+func diagError(errno unix.Errno) error {
+	if errno == unix.ENOENT {
+		return errors.New("query the machine's sockets: the kernel has no socket diagnostics: run modprobe tcp_diag")
+	}
+	return fmt.Errorf("query the machine's sockets: %w", errno)
+}
+
 // readDiag adds the sockets that an answer of sock_diag names. done: it is the last one.
 func readDiag(b []byte, out []Listener) (all []Listener, done bool, err error) {
 	messages, err := syscall.ParseNetlinkMessage(b)
@@ -138,10 +146,10 @@ func readDiag(b []byte, out []Listener) (all []Listener, done bool, err error) {
 	}
 	for _, m := range messages {
 		switch d := m.Data; {
+		case (m.Header.Type == unix.NLMSG_ERROR || m.Header.Type == unix.NLMSG_DONE) && len(d) >= 4 && binary.NativeEndian.Uint32(d) != 0:
+			return nil, false, diagError(unix.Errno(-int32(binary.NativeEndian.Uint32(d))))
 		case m.Header.Type == unix.NLMSG_DONE:
 			return out, true, nil
-		case m.Header.Type == unix.NLMSG_ERROR && len(d) >= 4:
-			return nil, false, fmt.Errorf("query the machine's sockets: %w", unix.Errno(-int32(binary.NativeEndian.Uint32(d))))
 		case len(d) < diagAnswerBytes:
 			return nil, false, fmt.Errorf("query the machine's sockets: unexpected response of %d bytes", len(d))
 		default:
