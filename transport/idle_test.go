@@ -40,18 +40,21 @@ func TestOnlyMachinesWaitForAStalledPeer(t *testing.T) {
 }
 
 func TestBlackHoleBetweenMachines(t *testing.T) {
-	for _, acceptorSends := range []bool{false, true} {
+	for _, c := range []struct {
+		acceptorSends bool
+		size          int // 2,000 bytes do not fill a congestion window
+	}{{false, 100_000}, {true, 100_000}, {false, 2000}, {true, 2000}} {
 		bubble.Test(t, func(t *testing.T) {
 			w := &wire{}
 			ends := nodesApart(t, w, 10*time.Millisecond, starling.RoleMachine, Config{})
-			send := func() error { return transfer(t.Context(), ends[0], ends[1], KindBlob, acceptorSends, 100_000) }
+			send := func() error { return transfer(t.Context(), ends[0], ends[1], KindBlob, c.acceptorSends, c.size) }
 			if err := send(); err != nil {
 				t.Fatal(err)
 			}
 			w.bound(1100, "")
 			began := time.Now()
 			if err := send(); !errors.Is(err, starling.ErrUnavailable) || time.Since(began) > 45*time.Second {
-				t.Errorf("after %s: %v", time.Since(began), err)
+				t.Errorf("%+v: after %s: %v", c, time.Since(began), err)
 			}
 			w.bound(0, "")
 			time.Sleep(backoffMost)

@@ -15,7 +15,10 @@ import (
 // again (RFC 8899, section 4.3, calls that a black hole). So a side that has sent something asks the other by a datagram
 // that fills a packet whether it comes. If no answer does, the connection is closed, and the next one finds out
 // what the path takes now. Datagrams are not subject to flow control: a reader who falls behind is no reason.
-// Nor is a peer too overloaded to answer: it still acknowledges packets, and none is declared lost.
+//
+// An overloaded peer does not answer either, and may acknowledge nothing for a long time. To tell the two apart, a
+// small ping follows each repeated question. In a black hole the ping is acknowledged, and QUIC then declares the question lost.
+// Missing acknowledgements count only if the congestion window may be full, which keeps the ping from being sent.
 //
 // A message is its type (1 byte) and the question's number (4, big endian); a question is padded.
 // Unknown types are passed over. Endpoints of the first version take no datagrams and are not asked.
@@ -31,7 +34,7 @@ const (
 const LostPathMessage = "closed a connection: its network path is dropping large packets"
 
 // Pace and bounds of questions. A path is given up in two cases: pathUnanswered questions have no answer and half
-// as many packets are lost, or nothing is acknowledged for pathAckGrace longer than the connection's idle timeout.
+// as many packets are lost, or a congestion window goes unacknowledged for pathAckGrace longer than the idle timeout.
 const (
 	pathTick       = time.Second     // between two questions, at least
 	pathPause      = 5 * time.Second // after an answer
@@ -47,6 +50,7 @@ type path struct {
 	first    uint32        // the number of the first that is still to be answered
 	waiting  int           // questions since then; 0: there is none
 	sent     int64         // bytes that this side had sent by then, or by the last answer
+	settled  int64         // bytes sent before the last answered question: none of them is in flight
 	lost     int64         // packets declared lost before the first question
 	rtt      time.Duration // the latest sample; it changes with each acknowledgement
 	ackedAt  time.Time
@@ -78,7 +82,8 @@ func (e *Endpoint) watchPaths() {
 			for _, l := range links {
 				if l.pathLost(now) {
 					e.counters.lostPaths.Add(1)
-					e.warn(LostPathMessage, slog.Any("peer", l.peer), slog.Any("remote", l.quic.RemoteAddr()))
+					e.warn(LostPathMessage, slog.Any("peer", l.peer), slog.Any("remote", l.quic.RemoteAddr()),
+						slog.Int("unanswered_probes", l.path.waiting), slog.Duration("since_last_ack", now.Sub(l.path.ackedAt)))
 					l.close(codePath, "large packets are being dropped: the path MTU has shrunk")
 				}
 			}
@@ -98,6 +103,7 @@ func (l *link) pathLost(now time.Time) bool {
 		p.rtt, p.ackedAt = stats.LatestRTT, now
 	}
 	if p.waiting > 0 && int32(p.answered.Load()-p.first) >= 0 {
+		p.settled = p.sent
 		p.sent += int64(p.waiting) * maxPacketBytes // the questions themselves
 		p.waiting, p.pause = 0, now.Add(pathPause)
 	}
@@ -108,11 +114,17 @@ func (l *link) pathLost(now time.Time) bool {
 		p.first, p.sent, p.lost, p.ackedAt = p.asked+1, sent, int64(stats.PacketsLost), now
 	} else {
 		dropped := p.waiting >= pathUnanswered && int64(stats.PacketsLost)-p.lost >= int64(p.waiting/2)
-		if dropped || now.Sub(p.ackedAt) >= max(idleTimeout(l.self, l.peer)+pathAckGrace, pathPatience*stats.SmoothedRTT) {
+		silent := now.Sub(p.ackedAt) >= max(idleTimeout(l.self, l.peer)+pathAckGrace, pathPatience*stats.SmoothedRTT)
+		if dropped || silent && sent-p.settled >= int64(stats.CongestionWindow) {
 			return true
 		}
 		// Further questions would only lengthen the queue of a peer that is behind.
 		if stats.PacketsReceived == p.received || now.Sub(p.askedAt) < stats.SmoothedRTT {
+			return false
+		}
+		if silent { // more questions would fill the window
+			p.askedAt, p.received = now, stats.PacketsReceived
+			l.ping()
 			return false
 		}
 	}
@@ -120,10 +132,13 @@ func (l *link) pathLost(now time.Time) bool {
 	p.asked++
 	p.askedAt, p.received = now, stats.PacketsReceived
 	if !p.busy.Swap(true) { // a datagram may have to wait for others, and this goroutine serves all connections
-		number := p.asked
+		number, repeated := p.asked, p.waiting > 1
 		go func() {
 			defer p.busy.Store(false)
 			l.ask(number)
+			if repeated {
+				l.ping()
+			}
 		}()
 	}
 	return false

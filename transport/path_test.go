@@ -25,10 +25,12 @@ type wire struct {
 	net simnet.Simnet
 
 	mu     sync.Mutex
-	most   int     // bytes of a packet that come through; 0: any
-	only   string  // the one address whose packets that bounds; empty: all
-	loss   float64 // part of the packets that is lost
-	pace   float64 // bytes per second; 0: any
+	most   int           // bytes of a packet that come through; 0: any
+	only   string        // the one address whose packets that bounds; empty: all
+	loss   float64       // part of the packets that is lost
+	pace   float64       // bytes per second; 0: any
+	slow   string        // the address whose packets a slow reader takes from an unbounded queue
+	each   time.Duration // for each of those packets
 	chance *rand.Rand
 	free   map[string]time.Time // when an address's link has sent all that it was given
 }
@@ -49,17 +51,21 @@ func (w *wire) SendPacket(p simnet.Packet) error {
 	if w.most > 0 && len(p.Data) > w.most && (w.only == "" || w.only == from) || w.chance.Float64() < w.loss {
 		return nil
 	}
-	if w.pace == 0 {
+	if w.pace == 0 && from != w.slow {
 		return w.PerfectRouter.SendPacket(p)
 	}
 	free := time.Now()
 	if w.free[from].After(free) {
 		free = w.free[from]
 	}
-	if time.Until(free) > queueFor {
+	switch {
+	case from == w.slow:
+		free = free.Add(w.each)
+	case time.Until(free) > queueFor:
 		return nil
+	default:
+		free = free.Add(time.Duration(float64(len(p.Data)) / w.pace * float64(time.Second)))
 	}
-	free = free.Add(time.Duration(float64(len(p.Data)) / w.pace * float64(time.Second)))
 	w.free[from] = free
 	time.AfterFunc(time.Until(free), func() { _ = w.PerfectRouter.SendPacket(p) }) // fails where nobody is left
 	return nil
@@ -249,6 +255,41 @@ func TestLateAnswersAreNoBlackHole(t *testing.T) {
 		}
 		if l.path.waiting <= pathUnanswered {
 			t.Errorf("only %d questions were asked", l.path.waiting)
+		}
+	})
+}
+
+// An overloaded peer keeps sending while it works through a long receive queue, so that it acknowledges nothing new.
+func TestReceiveBacklogIsNoBlackHole(t *testing.T) {
+	onWire(t, func(t *testing.T, w *wire, a, b *Endpoint) {
+		near, err := a.Dial(t.Context(), b.Addr(), KindControl)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer near.Close()
+		far, err := b.Accept(t.Context(), KindControl)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer far.Close()
+		time.Sleep(time.Minute)
+		w.mu.Lock()
+		w.slow, w.each = a.Addr(), 2*time.Second
+		w.mu.Unlock()
+		const backlog = 15 // acknowledgements, which are ahead of the request
+		for range backlog {
+			if _, err := far.Write([]byte{1}); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(50 * time.Millisecond)
+		}
+		request, began := make([]byte, 2000), time.Now()
+		if _, err := near.Write(request); err != nil {
+			t.Fatal(err)
+		}
+		_, err = io.ReadFull(far, request)
+		if took := time.Since(began); err != nil || took < 2*(defaultIdleTimeout+pathAckGrace) || a.Stats().LostPaths+b.Stats().LostPaths > 0 {
+			t.Errorf("after %s: %v; %d and %d paths were given up", took, err, a.Stats().LostPaths, b.Stats().LostPaths)
 		}
 	})
 }
