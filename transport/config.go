@@ -71,10 +71,11 @@ const (
 	protocolVersion = 1
 
 	handshakeIdleTimeout = 5 * time.Second
-	dialTimeout          = 10 * time.Second // of one attempt, all addresses of a host name
-	welcomeTimeout       = 5 * time.Second
-	defaultKindTimeout   = 5 * time.Second
-	defaultIdleTimeout   = 6 * time.Second
+	// machineHandshakeTimeout is how long a machine waits for the caller's side of a handshake, and the most that handshakeTimeout returns.
+	machineHandshakeTimeout = 20 * time.Second
+	dialTimeout             = 2 * handshakeIdleTimeout // of one attempt, all addresses of a host name
+	defaultKindTimeout      = 5 * time.Second
+	defaultIdleTimeout      = 6 * time.Second
 	// machineIdleTimeout applies where both ends are only machines, because a connection has the shorter timeout of its
 	// ends. Machines have dozens of idle connections, whose keep-alives would be most of their load, and
 	// gossip and the swarm's own timeouts already detect a dead peer.
@@ -90,8 +91,8 @@ const (
 	maxPendingPerConnection = 64  // streams whose kind is not yet read
 	maxBindTries            = 10  // for port 0
 	maxWelcomeBytes         = 64
-	maxAddresses            = 4   // of one host name, tried one after the other
-	maxUnverifiedPerSecond  = 500 // handshakes; above, a client must first prove its address
+	maxAddresses            = 4    // of one host name, tried one after the other
+	maxUnverified           = 2500 // handshakes within acceptTimeout; above, a client must first prove its address
 	maxReceiveCoalesce      = 5 * time.Millisecond
 	connectionIDBytes       = 8
 	// initialPacketBytes is the least that QUIC works with, and what fits a path with IPv6's least MTU of 1,280, as
@@ -169,12 +170,21 @@ func idleTimeout(ends ...starling.Identity) time.Duration {
 	return machineIdleTimeout
 }
 
+// acceptTimeout returns how long a handshake that a peer began may be idle.
+func (c *Config) acceptTimeout() time.Duration {
+	if hasAny(c.Credentials.Identity, beyondMachine()) {
+		return handshakeIdleTimeout
+	}
+	return machineHandshakeTimeout
+}
+
 // accepting and dialling differ in who may open streams: the dialling side opens those
 // of the application, the accepting side only the welcome.
 func (c *Config) accepting(b *windowBudget) *quic.Config {
 	q := c.common(b)
 	q.MaxIncomingStreams = int64(c.MaxStreamsPerConnection)
 	q.MaxIncomingUniStreams = -1
+	q.HandshakeIdleTimeout = c.acceptTimeout()
 	return q
 }
 

@@ -83,7 +83,7 @@ func (e *Endpoint) dial(ctx context.Context, addr string, k Kind) (*Conn, error)
 	key := slotKey{addr, e.lane(k)}
 	var last error
 	for range 2 { // once more, if the pooled connection turns out dead
-		l, err := e.connect(ctx, key)
+		l, err := e.connect(ctx, key, k)
 		if err != nil {
 			return nil, both(last, err)
 		}
@@ -126,7 +126,7 @@ func openStream(ctx context.Context, l *link, k Kind) (*quic.Stream, error) {
 }
 
 // connect returns the slot's live connection, entered once, or makes it.
-func (e *Endpoint) connect(ctx context.Context, key slotKey) (*link, error) {
+func (e *Endpoint) connect(ctx context.Context, key slotKey, k Kind) (*link, error) {
 	e.mu.Lock()
 	if e.ended {
 		e.mu.Unlock()
@@ -155,7 +155,8 @@ func (e *Endpoint) connect(ctx context.Context, key slotKey) (*link, error) {
 			return nil, fmt.Errorf("next attempt in %s: %w", wait.Round(time.Millisecond), err)
 		}
 		s.attempt = &attempt{done: make(chan struct{})}
-		e.work.Go(func() { e.try(key, s, s.attempt) })
+		timeout := handshakeTimeout(k, s.failures)
+		e.work.Go(func() { e.try(key, s, s.attempt, timeout) })
 	}
 	a := s.attempt
 	e.mu.Unlock()
@@ -195,11 +196,21 @@ func (e *Endpoint) drop(key slotKey, l *link) {
 	}
 }
 
+// handshakeTimeout returns how long an attempt waits for each response, after some failed attempts in a row.
+// It grows for machines: an overloaded relay would otherwise spend its CPU time on handshakes that have been abandoned.
+// It does not for servers and caches, because the caller has others to try.
+func handshakeTimeout(k Kind, failures int) time.Duration {
+	if k != KindCell && k != KindSwarm {
+		return handshakeIdleTimeout
+	}
+	return min(time.Duration(1+failures)*handshakeIdleTimeout, machineHandshakeTimeout)
+}
+
 // try makes one attempt and settles the slot.
-func (e *Endpoint) try(key slotKey, s *slot, a *attempt) {
-	ctx, cancel := context.WithTimeout(e.ctx, dialTimeout)
+func (e *Endpoint) try(key slotKey, s *slot, a *attempt, timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(e.ctx, 2*timeout)
 	defer cancel()
-	a.link, a.err = e.dialAddress(ctx, key.addr, key.lane)
+	a.link, a.err = e.dialAddress(ctx, key.addr, key.lane, timeout)
 	if a.err != nil {
 		e.counters.failedDials.Add(1)
 	}
@@ -221,7 +232,7 @@ func (e *Endpoint) try(key slotKey, s *slot, a *attempt) {
 }
 
 // dialAddress tries the addresses of a host one after the other.
-func (e *Endpoint) dialAddress(ctx context.Context, addr string, lane int) (*link, error) {
+func (e *Endpoint) dialAddress(ctx context.Context, addr string, lane int, timeout time.Duration) (*link, error) {
 	self := e.credentials.Load()
 	if err := self.Valid(e.cfg.now()); err != nil {
 		return nil, fmt.Errorf("this node's own certificate: %w", err)
@@ -233,6 +244,7 @@ func (e *Endpoint) dialAddress(ctx context.Context, addr string, lane int) (*lin
 	var failed error
 	for _, remote := range remotes {
 		cfg, window := e.windowConfig(lane)
+		cfg.HandshakeIdleTimeout = timeout
 		q, err := e.transport.Dial(ctx, net.UDPAddrFromAddrPort(remote), e.tls.Client(), cfg)
 		if err != nil {
 			failed = both(failed, e.attemptError(err))
@@ -241,7 +253,7 @@ func (e *Endpoint) dialAddress(ctx context.Context, addr string, lane int) (*lin
 		l, err := newLink(q, self, true)
 		if err == nil {
 			e.attachWindow(l, window)
-			err = e.welcomed(ctx, l)
+			err = e.welcomed(ctx, l, timeout)
 		}
 		if err == nil {
 			return l, nil
@@ -266,14 +278,14 @@ func (e *Endpoint) attemptError(err error) error {
 	case e.ctx.Err() != nil:
 		return net.ErrClosed
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("%w: no response within %s", starling.ErrUnavailable, dialTimeout)
+		return fmt.Errorf("%w: no response in time", starling.ErrUnavailable)
 	}
 	return connError(err)
 }
 
 // welcomed waits for the word that the far side has verified this side and has room for it.
-func (e *Endpoint) welcomed(ctx context.Context, l *link) error {
-	features, err := awaitWelcome(ctx, l.quic)
+func (e *Endpoint) welcomed(ctx context.Context, l *link, timeout time.Duration) error {
+	features, err := awaitWelcome(ctx, l.quic, timeout)
 	if err != nil {
 		return err
 	}
@@ -294,14 +306,14 @@ func (e *Endpoint) welcomed(ctx context.Context, l *link) error {
 	}
 }
 
-func awaitWelcome(ctx context.Context, q *quic.Conn) (features byte, err error) {
-	ctx, cancel := context.WithTimeout(ctx, welcomeTimeout)
+func awaitWelcome(ctx context.Context, q *quic.Conn, timeout time.Duration) (features byte, err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	stream, err := q.AcceptUniStream(ctx)
 	if err != nil {
 		return 0, err
 	}
-	if err := stream.SetReadDeadline(time.Now().Add(welcomeTimeout)); err != nil {
+	if err := stream.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		return 0, err
 	}
 	// To its end: to cancel it would cross with the far side's closing it.

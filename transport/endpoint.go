@@ -156,7 +156,8 @@ func listen(cfg Config, s port) (*Endpoint, error) {
 	for k := range e.queues {
 		e.queues[k] = make(chan *Conn, cfg.AcceptQueueStreams)
 	}
-	unverified := rate.NewLimiter(maxUnverifiedPerSecond, maxUnverifiedPerSecond)
+	perSecond := maxUnverified / int(cfg.acceptTimeout().Seconds())
+	unverified := rate.NewLimiter(rate.Limit(perSecond), perSecond)
 	e.transport = &quic.Transport{
 		Conn:                s,
 		ConnectionIDLength:  connectionIDBytes,

@@ -110,7 +110,7 @@ func (d *EnrolDialer) dial(ctx context.Context, remote netip.AddrPort, cas []sta
 }
 
 func (d *EnrolDialer) open(ctx context.Context, l *link) (*quic.Stream, error) {
-	if _, err := awaitWelcome(ctx, l.quic); err != nil {
+	if _, err := awaitWelcome(ctx, l.quic, handshakeIdleTimeout); err != nil {
 		return nil, err
 	}
 	return openStream(ctx, l, KindEnrol)

@@ -82,3 +82,22 @@ func TestMachineUsesTheTimeoutOfAServer(t *testing.T) {
 		}
 	})
 }
+
+// An overloaded machine responds later than the first attempts wait. Only dials to machines get more patient.
+func TestDialsToMachinesWaitLongerAfterFailures(t *testing.T) {
+	for k, connects := range map[Kind]bool{KindCell: true, KindSwarm: true, KindBlob: false} {
+		bubble.Test(t, func(t *testing.T) {
+			ends := nodesApart(t, &wire{}, 8*time.Second, starling.RoleMachine, Config{})
+			var err error
+			for range 4 {
+				if err = transfer(t.Context(), ends[0], ends[1], k, false, 10); err == nil {
+					break
+				}
+				time.Sleep(backoffMost)
+			}
+			if failed := ends[0].Stats().FailedDials; (err == nil) != connects || failed == 0 {
+				t.Errorf("%s: %d dials failed, and then: %v", k, failed, err)
+			}
+		})
+	}
+}

@@ -130,7 +130,7 @@ func wantRefusal(t *testing.T, err error, why code) {
 func dialPast(t *testing.T, e *Endpoint, addr string, k Kind) *Conn {
 	t.Helper()
 	ctx := testContext(t)
-	l, err := e.connect(ctx, slotKey{addr, laneSmall})
+	l, err := e.connect(ctx, slotKey{addr, laneSmall}, KindControl)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -162,7 +162,7 @@ func TestSilentStream(t *testing.T) {
 		ends := nodesApart(t, &wire{}, 10*time.Millisecond, starling.RoleMachine, Config{kindTimeout: 50 * time.Millisecond})
 		a, b := ends[0], ends[1]
 		ctx := testContext(t)
-		l, err := a.connect(ctx, slotKey{b.Addr(), laneSmall})
+		l, err := a.connect(ctx, slotKey{b.Addr(), laneSmall}, KindControl)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -78,7 +78,7 @@ func (e *Endpoint) firstByte(l *link, k Kind) Kind {
 func (e *Endpoint) dialSubflow(ctx context.Context, primary *link) (stripe.Subflow, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	l, err := e.dialAddress(ctx, primary.quic.RemoteAddr().String(), laneBlob)
+	l, err := e.dialAddress(ctx, primary.quic.RemoteAddr().String(), laneBlob, handshakeIdleTimeout)
 	if err != nil {
 		return stripe.Subflow{}, err
 	}

@@ -39,12 +39,12 @@ type adaptiveWindow struct {
 
 // windowConfig returns the QUIC settings for a new connection of a lane, and its window; nil if that is not adaptive.
 func (e *Endpoint) windowConfig(lane int) (*quic.Config, *adaptiveWindow) {
+	q := e.diallingCfg.Clone()
 	if !e.cfg.AdaptiveWindow || lane < laneBlob {
-		return e.diallingCfg, nil
+		return q, nil
 	}
 	w := &adaptiveWindow{budget: e.budget, coalesce: e.cfg.ReceiveCoalesce}
 	w.sizeBytes.Store(uint64(e.cfg.MaxStreamWindowBytes))
-	q := e.diallingCfg.Clone()
 	q.InitialStreamReceiveWindow, q.MaxStreamReceiveWindow = maxStreamWindowBytes, maxStreamWindowBytes
 	q.InitialConnectionReceiveWindow, q.MaxConnectionReceiveWindow = w.sizeBytes.Load(), maxStreamWindowBytes
 	q.AllowConnectionWindowIncrease = w.grow

@@ -33,7 +33,7 @@ const (
 const (
 	cellForgetAfter  = 15 * time.Minute       // reconnectTimeout and tombstoneTimeout of machines, which the roster knows
 	cellPushPull     = time.Minute            // times 7 with 1,500 members, see memberlist's pushPullScale: 4 kB/s for whole states of 450 kB
-	cellProbeGrace   = 6 * time.Second        // for a member that accepts a connection to answer a probe
+	cellProbeGrace   = 20 * time.Second       // for a member that accepts a connection to answer a probe
 	cellEventBuffer  = 64                     // events and queries that are recognised when they come again; each push/pull carries them
 	cellRetransmit   = 6                      // RetransmitMult: memberlist's 4 leaves one in 160,000 untold, who polls for its goals up to 75 s later
 	regionSuspicion  = 3                      // SuspicionMult: one more member must agree, not two
