@@ -90,7 +90,7 @@ export function fleet(now) {
       const target = mine.reduce((n, c) => n + c.counts.target, 0)
       return { ...p, heard: true, silent_ms: 900, target, staged: mine.reduce((n, c) => n + Math.round(c.counts.target * share(c.progress)), 0), healthy: 0, failed: mine.reduce((n, c) => n + c.counts.failed, 0) }
     })
-    const slow = { 'sa-east': ' Slowest to fetch: web-09120 (2m28.3s, bound by its disk).', 'us-west': ' Slowest to fetch: web-07754 (2m11.2s, bound by its peer links).' }
+    const slow = { 'sa-east': ' Slowest to fetch: web-09120 (2m28.3s, bound by its disk).', 'us-west': " Slowest to fetch: web-07754 (2m11.2s, bound by its peers' links)." }
     const answer = told.map((r) => `${r.staged} of ${r.target} machines staged in ${r.name}.${slow[r.name] ?? ''}`)
     return { phase_ms: 98_000, waits_for: [], answer, regions: told }
   }

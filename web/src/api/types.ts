@@ -62,7 +62,7 @@ export interface Approval { by: string; at: string; emergency?: string }
 export interface AppSpec {
   environment?: { family: string; name: string; promote_from?: string }
   name: string; home: string; revision: number
-  source: { git?: string; branch?: string }
+  source: { git?: string; branch?: string; image?: string }
   build?: { command: string[]; output: string; timeout: string } | null
   deploy: { targets: string; run?: string[]; deadline: string; keep: number; strategy: Strategy; hooks?: Hooks & { region?: Hooks; deployment?: Hooks } }
 }
@@ -73,7 +73,7 @@ export interface CommitLog { commits?: Commit[]; omitted?: number; removed?: num
 export interface FieldChange { field: string; old?: string; new?: string }
 
 /** What a deployment brings. */
-export interface Brought { id: string; sha?: string; ref?: string; artifact?: string; rollback_of?: string; order?: string; commit?: Commit; commits?: CommitLog }
+export interface Brought { id: string; sha?: string; ref?: string; image?: string; artifact?: string; rollback_of?: string; order?: string; commit?: Commit; commits?: CommitLog }
 
 export interface Deployment extends Brought {
   promotion?: Promotion
@@ -106,7 +106,7 @@ export interface CellProgress {
 /** How the machines' shares have grown: progress[i] counts those that hold i twentieths of the artifact. */
 export interface CurvePoint { at_ms: number; progress: number[] }
 
-export interface Release { app: string; home: string; generation: Generation; deployment: string; sha?: string; artifact: string; at: string }
+export interface Release { app: string; home: string; generation: Generation; deployment: string; sha?: string; image?: string; artifact: string; at: string }
 
 export interface Node {
   name: string; region: string; zone?: string; rack?: string; roles: string[]; alive: boolean; addr: string; http?: string

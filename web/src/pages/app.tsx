@@ -11,6 +11,7 @@ import { Serving } from '../parts/serving'
 import { CommitOf, News } from '../parts/commit'
 import { Condition, machinesText, statusEveryMS, Unheard, type AppStatus, type AppStatusList } from '../parts/condition'
 import { Deploy } from '../parts/deploy'
+import { DeployImage } from '../parts/deployimage'
 import { Environments } from '../parts/environments'
 import { Flight } from '../parts/flight'
 import { Output } from '../parts/output'
@@ -164,6 +165,7 @@ export function AppPage({ name }: { name: string }) {
         {standing && <Condition a={standing} large />}
         <div class="actions">
           <Deploy app={app.value} running={standing?.release?.sha} />
+          <DeployImage app={app.value} />
           {goal.value && <Life app={name} stopped={!goal.value.artifact || goal.value.deploy.targets === stoppedTargets} />}
         </div>
       </header>

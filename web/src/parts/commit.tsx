@@ -9,6 +9,7 @@ export const refName = (ref: string): string => ref.replace(/^refs\/(heads|tags)
 /** titleOf names what a deployment brings, as well as that is known. */
 export function titleOf(d: Brought, c: Commit | undefined): string {
   if (c) return c.subject || '(no subject)'
+  if (d.image) return d.image.replace(/^.*\//, '').replace(/(@sha256:\w{12})\w+$/, '$1')
   return d.sha ? sha(d.sha) : d.ref ? refName(d.ref) : d.artifact ? `artifact ${digest(d.artifact)}` : 'no release'
 }
 
@@ -32,7 +33,7 @@ export function CommitOf({ d, link = false, stacked = false }: { d: Brought; lin
   const c = useCommit(d)
   const title = <bdi class={c ? '' : 'mono'}>{titleOf(d, c)}</bdi>
   return (
-    <span class={`commit${stacked ? ' commit-stacked' : ''}`} title={[c?.subject, c?.author, d.sha].filter(Boolean).join('\n')}>
+    <span class={`commit${stacked ? ' commit-stacked' : ''}`} title={[c?.subject, c?.author, d.sha, d.image].filter(Boolean).join('\n')}>
       <span class="commit-subject"><Kind d={d} />{link ? <Link to={`/deployments/${d.id}`}>{title}</Link> : title}</span>
       {c && <span class="commit-by"><span class="mono">{sha(c.sha)}</span> <bdi>{c.author}</bdi></span>}
     </span>

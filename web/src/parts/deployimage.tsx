@@ -1,0 +1,52 @@
+import type { VNode } from 'preact'
+import { useState } from 'preact/hooks'
+import { useAllowed } from '../allowed'
+import { open } from '../api/http'
+import type { AppSpec, Deployment } from '../api/types'
+import { navigate } from '../route'
+import { put } from '../store'
+import { Confirm } from './dialog'
+
+/** referenceOf completes a tag or a digest with the repository. A pasted reference stays as it is. */
+function referenceOf(repository: string, typed: string): string {
+  if (typed.startsWith('sha256:')) return `${repository}@${typed}`
+  return /[/:]/.test(typed) ? typed : `${repository}:${typed}`
+}
+
+function ChooseImage({ app, repository, close }: { app: string; repository: string; close(): void }): VNode {
+  const [typed, setTyped] = useState('')
+  const [key, setKey] = useState('')
+  const image = referenceOf(repository, typed.trim())
+  const edit = (text: string): void => {
+    setTyped(text)
+    setKey(crypto.getRandomValues(new Uint32Array(3)).join('-')) // a retry keeps its key; another image gets a new one
+  }
+  const deploy = async (): Promise<void> => {
+    const headers = { 'Content-Type': 'application/json', 'Idempotency-Key': `page-${key}` }
+    const res = await open('/v1/deployments', { method: 'POST', body: JSON.stringify({ app, image }), headers })
+    const d: Deployment = await res.json()
+    put([d])
+    navigate(`/deployments/${d.id}`)
+  }
+  return (
+    <Confirm title={`Deploy ${app}`} confirm="Deploy" ready={typed.trim() !== ''} act={deploy} close={close}>
+      <p>A worker imports the image from <bdi class="mono">{repository}</bdi>.</p>
+      <label class="field">Tag or digest<input value={typed} spellcheck={false} autocomplete="off" onInput={(e) => edit(e.currentTarget.value)} /></label>
+    </Confirm>
+  )
+}
+
+/** Deploys an image from the app's repository. */
+export function DeployImage({ app }: { app: AppSpec }): VNode | null {
+  const [asked, setAsked] = useState(false)
+  const allowed = useAllowed('app', app.name)
+  const repository = app.source.image
+  // get-repository needs the same permission as a submission, which the list of an app's operations does not include.
+  if (!repository || app.environment?.promote_from || !allowed?.includes('get-repository')) return null
+  return (
+    <>
+      <button type="button" class="button primary" data-action="deploy-image" onClick={() => setAsked(true)}>Deploy image…</button>
+      {asked && <ChooseImage app={app.name} repository={repository} close={() => setAsked(false)} />}
+    </>
+  )
+}
