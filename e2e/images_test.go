@@ -120,6 +120,12 @@ func TestManualContainerImages(t *testing.T) {
 	}
 	mustCLI(t, "rollback", "shop")
 	wantVersion("v1")
+	if out := mustCLI(t, "status", "shop"); !strings.Contains(out, "image "+registry.Host+"/shop:1.4") {
+		t.Errorf("status after the rollback:\n%s", out)
+	}
+	if out := mustCLI(t, "app", "releases", "shop"); !regexp.MustCompile(`(?s)\* [^\n]*/shop:1\.4.*/shop:1\.5.*/shop:1\.4`).MatchString(out) {
+		t.Errorf("releases:\n%s", out)
+	}
 	if out := mustCLI(t, "history", "shop"); !strings.Contains(out, "image "+registry.Host+"/shop:1.5") {
 		t.Errorf("history:\n%s", out)
 	}

@@ -56,6 +56,18 @@ func TestAnswersInTheQueue(t *testing.T) {
 	says(t, b, "d-hot", "is waiting for deployment d-hot2 of the same app, which has been building for 1m30s")
 }
 
+func TestAnswerNamesTheImageBeingImported(t *testing.T) {
+	b := oneRegion(t, 0)
+	b.app("shop", func(a *starling.App) { a.Source, a.Build = starling.SourceSpec{Image: "registry.example/shop"}, nil })
+	b.must(raftfsm.TypeSubmit, raftfsm.Submit{ID: "d1", App: "shop", Image: "registry.example/shop:1.4", Regions: []string{"us"}})
+	b.members.set(node("us", "s1", starling.RoleServer), usWorker)
+	b.elect()
+	if job, err := clientOf(b.server, usWorker).Lease(t.Context(), rpc.LeaseRequest{Refs: true, Images: true}); err != nil || job == nil {
+		t.Fatal(job, err)
+	}
+	says(t, b, "d1", "importing registry.example/shop:1.4", "starling logs d1")
+}
+
 func TestAnswersUnderWay(t *testing.T) {
 	b := oneRegion(t, 3)
 	b.app("web", func(a *starling.App) { a.Deploy.Strategy.Approval = true })
@@ -74,7 +86,7 @@ func TestAnswersUnderWay(t *testing.T) {
 		starling.MachineReport{Node: "m0", App: "web", State: starling.MachineStaged, FetchMS: 900, Bound: starling.BoundCache},
 		starling.MachineReport{Node: "m1", App: "web", State: starling.MachineFetching, FetchMS: 5000, Bound: starling.BoundPeerLink})
 	staging.look(term)
-	says(t, staging, "d1", "1 of 3 machines staged in us", "m1 (5s, bound by its peer links)", "m0 (900ms, bound by the caches)")
+	says(t, staging, "d1", "1 of 3 machines staged in us", "m1 (5s, bound by its peers' links)", "m0 (900ms, bound by the caches)")
 	staging.report(term, "web", starling.MachineStaged, "m0", "m1", "m2")
 	staging.look(term)
 	staging.look(term)

@@ -125,7 +125,7 @@ func activeByApp(v raftfsm.View, app string) map[string][]*starling.Deployment {
 func briefOf(v raftfsm.View, d *starling.Deployment) *starling.DeploymentBrief {
 	return &starling.DeploymentBrief{
 		ID: d.ID, Phase: d.Phase, PhaseAt: d.PhaseAt, Paused: d.Paused, Actor: d.Actor,
-		SHA: d.SHA, Ref: d.Ref, Image: d.Image, Commit: recordedCommit(v, d), Artifact: d.Artifact, RollbackOf: d.RollbackOf, Order: d.Order,
+		SHA: d.SHA, Ref: d.Ref, Image: recordedImage(v, d), Commit: recordedCommit(v, d), Artifact: d.Artifact, RollbackOf: d.RollbackOf, Order: d.Order,
 	}
 }
 

@@ -177,7 +177,13 @@ func (s *Server) Readiness(ctx context.Context, app string) ([]starling.ReleaseS
 		one.Share = share(one.Held, one.Machines)
 		one.RollbackMS, one.Basis = before.Rollback(one)
 		one.RollbackMS, one.Basis = control.WithHealthWindow(one.RollbackMS, one.Basis, &r.Deploy)
-		out = append(out, starling.ReleaseStatus{Release: *r, Number: r.Generation.Number(), Readiness: one})
+		status := starling.ReleaseStatus{Release: *r, Number: r.Generation.Number(), Readiness: one}
+		if r.Deploy.Container != nil {
+			if d, ok := s.deployment(v, r.Deployment); ok {
+				status.Image = recordedImage(v, d)
+			}
+		}
+		out = append(out, status)
 	}
 	return out, nil
 }

@@ -77,6 +77,16 @@ func recordedCommit(v raftfsm.View, d *starling.Deployment) *starling.Commit {
 	return nil
 }
 
+// recordedImage returns the image that a deployment was submitted with, or that its artifact was imported from; or "".
+func recordedImage(v raftfsm.View, d *starling.Deployment) string {
+	if a, ok := v.Artifact(d.Artifact); ok && a.Built != nil && d.Image == "" {
+		if imported, ok := v.Deployment(a.Built.Deployment); ok {
+			return imported.Image
+		}
+	}
+	return d.Image
+}
+
 // Commits implements httpapi.Backend.
 func (s *Server) Commits(ctx context.Context, deployments []string) []starling.Commit {
 	v := s.cfg.FSM.View()

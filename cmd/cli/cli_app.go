@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -178,7 +179,7 @@ func appReleasesCommand() *cobra.Command {
 					case r.Readiness.RollbackMS == 0:
 						back = "-"
 					}
-					row(name, r.Artifact.Short(), shortSHA(r.SHA), r.At.Local().Format(time.DateTime),
+					row(name, r.Artifact.Short(), cmp.Or(shortSHA(r.SHA), r.Image), r.At.Local().Format(time.DateTime),
 						fmt.Sprintf("%d/%d", r.Readiness.Held, r.Readiness.Machines), percent(int64(r.Readiness.Held), int64(r.Readiness.Machines)), byRegion(r.Readiness), back)
 				}
 			})

@@ -170,7 +170,8 @@ type DeploymentDiff struct {
 // ReleaseStatus is a release with what a rollback to it would take, where that was asked for.
 type ReleaseStatus struct {
 	Release
-	Number    uint64     `json:"number"` // Generation.Number
+	Number    uint64     `json:"number"`          // Generation.Number
+	Image     string     `json:"image,omitempty"` // that it was imported from; set only together with Readiness
 	Readiness *Readiness `json:"readiness,omitempty"`
 }
 

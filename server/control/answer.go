@@ -39,6 +39,9 @@ func (c *Deciding) answer(s *AnswerInput) []string {
 	case starling.PhaseBuilding:
 		say("Build attempt %d of %d has been running on worker %s for %s (timeout %s)%s.", c.Dep.Attempt, starling.MaxBuildAttempts, c.Dep.Worker,
 			c.ago(c.Dep.PhaseAt), Brief(c.buildTimeout()), c.lastSign(s.heard))
+		if c.Dep.Image != "" {
+			say("The worker is importing %s, and gives up on a request if the registry sends nothing for a minute: `starling logs %s` shows its progress.", c.Dep.Image, c.Dep.ID)
+		}
 	case starling.PhaseReplicating:
 		out = append(out, c.whyReplicating(s)...)
 	case starling.PhaseAwaitingApproval:
@@ -243,7 +246,7 @@ func boundText(b starling.Bound) string {
 	case starling.BoundOwnLink:
 		return "its own link"
 	case starling.BoundPeerLink:
-		return "its peer links"
+		return "its peers' links"
 	case starling.BoundCache:
 		return "the caches"
 	case starling.BoundDisk:
@@ -255,7 +258,7 @@ func boundText(b starling.Bound) string {
 	case starling.BoundPrepare:
 		return "preparing"
 	}
-	return "an unknown cause"
+	return "a cause that is not known yet"
 }
 
 func slowest(all []starling.SlowMachine) string {
