@@ -56,10 +56,10 @@ const (
 // Check refuses what cannot be measured.
 func (c *BuildConfig) Check() error {
 	if c.Rounds < 1 || c.Rounds > maxBuildRounds {
-		return starling.Invalidf("--rounds", "%d is not within 1 and %d", c.Rounds, maxBuildRounds)
+		return starling.Invalidf("--rounds", "%d is not between 1 and %d", c.Rounds, maxBuildRounds)
 	}
 	if c.Bytes < 0 || c.Bytes > maxBuildDataBytes {
-		return starling.Invalidf("--bytes", "%d is not within 0 and %d", c.Bytes, maxBuildDataBytes)
+		return starling.Invalidf("--bytes", "%d is not between 0 and %d", c.Bytes, maxBuildDataBytes)
 	}
 	return nil
 }

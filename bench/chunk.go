@@ -47,7 +47,7 @@ const maxChunkBenchBytes = 64 << 30
 // Check refuses what cannot be measured.
 func (c *ChunkConfig) Check() error {
 	if c.Bytes < 1 || c.Bytes > maxChunkBenchBytes {
-		return starling.Invalidf("--bytes", "%d is not within 1 and %d", c.Bytes, int64(maxChunkBenchBytes))
+		return starling.Invalidf("--bytes", "%d is not between 1 and %d", c.Bytes, int64(maxChunkBenchBytes))
 	}
 	return nil
 }

@@ -181,17 +181,17 @@ type watch struct {
 func (c *FleetConfig) Check() error {
 	switch {
 	case c.Machines < 1 || c.Machines > MaxFleetMachines:
-		return starling.Invalidf("--machines", "%d is not within 1 and %d", c.Machines, MaxFleetMachines)
+		return starling.Invalidf("--machines", "%d is not between 1 and %d", c.Machines, MaxFleetMachines)
 	case c.Enrol < 0 || c.Enrol > c.Machines:
-		return starling.Invalidf("--enrol", "%d is not within 0 and the %d machines", c.Enrol, c.Machines)
+		return starling.Invalidf("--enrol", "%d is not between 0 and the %d machines", c.Enrol, c.Machines)
 	case c.Churn < 0 || c.Churn > 0.5:
-		return starling.Invalidf("--churn", "%g is not within 0 and 0.5", c.Churn)
+		return starling.Invalidf("--churn", "%g is not between 0 and 0.5", c.Churn)
 	case c.Replace < 0 || c.Replace > maxReplacements || c.Replace > 0 && c.Machines > MaxFleetMachines/4:
 		return starling.Invalidf("--replace", "want 0 to %d times, and at most %d machines", maxReplacements, MaxFleetMachines/4)
 	case c.Steady < time.Second || c.Steady > time.Hour:
-		return starling.Invalidf("--steady", "%s is not within 1s and 1h", c.Steady)
+		return starling.Invalidf("--steady", "%s is not between 1s and 1h", c.Steady)
 	case c.CellMax < 0 || c.CellMax > starling.MaxCellMachines:
-		return starling.Invalidf("--cell", "%d is not within 0 and %d", c.CellMax, starling.MaxCellMachines)
+		return starling.Invalidf("--cell", "%d is not between 0 and %d", c.CellMax, starling.MaxCellMachines)
 	}
 	size := c.size()
 	return size.Check()

@@ -86,13 +86,13 @@ func (c *QueueConfig) Check() error {
 	case len(c.Clients) == 0:
 		return starling.Invalidf("--clients", "is empty: name numbers of clients, like 1,16,64,512")
 	case c.Duration < 100*time.Millisecond || c.Duration > 10*time.Minute:
-		return starling.Invalidf("--duration", "%s of each measurement is not within 100ms and 10m", c.Duration)
+		return starling.Invalidf("--duration", "%s of each measurement is not between 100ms and 10m", c.Duration)
 	case c.Rounds < 1 || c.Rounds > maxQueueRounds:
-		return starling.Invalidf("--rounds", "%d is not within 1 and %d", c.Rounds, maxQueueRounds)
+		return starling.Invalidf("--rounds", "%d is not between 1 and %d", c.Rounds, maxQueueRounds)
 	}
 	for _, n := range c.Clients {
 		if n < 1 || n > MaxQueueClients {
-			return starling.Invalidf("--clients", "%d is not within 1 and %d", n, MaxQueueClients)
+			return starling.Invalidf("--clients", "%d is not between 1 and %d", n, MaxQueueClients)
 		}
 	}
 	return nil

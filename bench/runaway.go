@@ -63,11 +63,11 @@ type RunawayPhase struct {
 func (c *RunawayConfig) Check() error {
 	switch {
 	case c.Load < 1 || c.Load > 100:
-		return starling.Invalidf("--load", "%d is not within 1 and 100", c.Load)
+		return starling.Invalidf("--load", "%d is not between 1 and 100", c.Load)
 	case c.Loops < 2 || c.Loops > 1024:
-		return starling.Invalidf("--loops", "%d is not within 2 and 1024", c.Loops)
+		return starling.Invalidf("--loops", "%d is not between 2 and 1024", c.Loops)
 	case c.Phase < time.Second || c.Phase > 10*time.Minute:
-		return starling.Invalidf("--phase", "%s is not within 1s and 10m", c.Phase)
+		return starling.Invalidf("--phase", "%s is not between 1s and 10m", c.Phase)
 	}
 	return nil
 }

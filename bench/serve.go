@@ -67,13 +67,13 @@ type ServeResult struct {
 func (c *ServeConfig) Check() error {
 	switch {
 	case c.Clients < 2 || c.Clients > 1000:
-		return starling.Invalidf("--clients", "%d is not within 2 and 1000", c.Clients)
+		return starling.Invalidf("--clients", "%d is not between 2 and 1000", c.Clients)
 	case c.Rounds < 1 || c.Rounds > 100:
-		return starling.Invalidf("--rounds", "%d is not within 1 and 100", c.Rounds)
+		return starling.Invalidf("--rounds", "%d is not between 1 and 100", c.Rounds)
 	case c.Round < 100*time.Millisecond || c.Round > time.Hour:
-		return starling.Invalidf("--round", "%s is not within 100ms and 1h", c.Round)
+		return starling.Invalidf("--round", "%s is not between 100ms and 1h", c.Round)
 	case c.Switches < 0 || c.Switches > 1000:
-		return starling.Invalidf("--switches", "%d is not within 0 and 1000", c.Switches)
+		return starling.Invalidf("--switches", "%d is not between 0 and 1000", c.Switches)
 	case c.Content != "" && len(c.Command) == 0:
 		return starling.Invalidf("--command", "is missing: say what of the folder serves at $PORT")
 	case !slices.Contains([]starling.SwitchMethod{"", starling.SwitchProxy, starling.SwitchSockets, starling.SwitchStopFirst}, starling.SwitchMethod(c.Switch)):
@@ -83,7 +83,7 @@ func (c *ServeConfig) Check() error {
 	case slices.ContainsFunc(c.Compare, func(name string) bool { return name != traefik }):
 		return starling.Invalidf("--compare", "%.40q: use traefik", strings.Join(c.Compare, ","))
 	case c.Idle < 0 || c.Idle > time.Hour:
-		return starling.Invalidf("--idle", "%s is not within 0s and 1h", c.Idle)
+		return starling.Invalidf("--idle", "%s is not between 0s and 1h", c.Idle)
 	}
 	return nil
 }

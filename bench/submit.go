@@ -60,7 +60,7 @@ const maxSubmissions = 10_000
 // Check refuses what cannot be measured.
 func (c *SubmitConfig) Check() error {
 	if c.Count < 1 || c.Count > maxSubmissions {
-		return starling.Invalidf("--count", "%d is not within 1 and %d", c.Count, maxSubmissions)
+		return starling.Invalidf("--count", "%d is not between 1 and %d", c.Count, maxSubmissions)
 	}
 	size := world.Size{Regions: 1, Servers: c.Servers, Machines: 1}
 	return size.Check()

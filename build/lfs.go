@@ -85,7 +85,7 @@ func (c *checkout) fillLFS(ctx context.Context, t *worktree, p *part) (err error
 		found = slices.DeleteFunc(found, func(f pointer) bool { return slices.Contains(left, f) })
 	}
 	if err := place(root, t, found); err != nil {
-		return fmt.Errorf("fetch Git LFS files: %w", err)
+		return fmt.Errorf("check out Git LFS files: %w", err)
 	}
 	var names strings.Builder
 	for _, f := range found {

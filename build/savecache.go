@@ -136,7 +136,7 @@ func (w *Worker) saveCache(ctx context.Context, c builtCache) (*buildcache.Saved
 	}
 	state, err := w.states.read(c.App)
 	if err != nil {
-		w.log.Debug("all of a build cache is saved anew", "app", c.App, "err", err)
+		w.log.Debug("saving the build cache in full", "app", c.App, "err", err)
 		state = cacheState{}
 	}
 	state.BuildCache = c.BuildCache

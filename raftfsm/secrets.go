@@ -121,7 +121,7 @@ func (t *tx) secretSet(p *SecretSet) (Result, error) {
 	switch {
 	case p.IfExists == nil || *p.IfExists == known:
 	case known:
-		return Result{}, &starling.StaleError{Field: "If-None-Match", Detail: "secret " + p.Name + " exists already", Hint: "omit the condition to replace its value"}
+		return Result{}, &starling.StaleError{Field: "If-None-Match", Detail: "secret " + p.Name + " already exists", Hint: "omit the condition to replace its value"}
 	default:
 		return Result{}, &starling.StaleError{Field: "If-Match", Detail: "there is no secret " + p.Name, Hint: "omit the condition to create it"}
 	}

@@ -50,7 +50,7 @@ func (s *Server) serveRenewMember(w http.ResponseWriter, r *http.Request, c *cal
 	}
 	switch {
 	case s.cfg.Renew == nil:
-		return fmt.Errorf("server %s has no renewal CA: %w", s.cfg.Name, starling.ErrUnavailable)
+		return fmt.Errorf("server %s has no renewal authority: %w", s.cfg.Name, starling.ErrUnavailable)
 	case control.HolderKind(s.cfg.FSM.View(), c.Name, c.Roles) != starling.HolderMember:
 		return fmt.Errorf("%w: only cache and worker certificates are renewed here, but %s has roles %v", starling.ErrForbidden, c.Name, c.Roles)
 	case !slices.ContainsFunc(s.cfg.Members.Members(), func(n starling.Node) bool { return n.Name == c.Name && n.Alive }):

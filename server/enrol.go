@@ -250,7 +250,7 @@ func (s *Server) serveRenew(w http.ResponseWriter, r *http.Request, c *caller) e
 
 func (s *Server) renew(req *rpc.RenewRequest, c *caller) (*rpc.RenewResponse, error) {
 	if s.cfg.Enrolment == nil {
-		return nil, fmt.Errorf("server %s has no enrolment CA to renew certificates with: %w", s.cfg.Name, starling.ErrUnavailable)
+		return nil, fmt.Errorf("server %s has no enrolment authority to renew certificates with: %w", s.cfg.Name, starling.ErrUnavailable)
 	}
 	key, err := pki.ParseCSR(req.CSR)
 	if err != nil {

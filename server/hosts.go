@@ -212,7 +212,7 @@ func (t *term) introduce(ctx context.Context, client *rpc.Client) error {
 		cancel()
 		if !errors.Is(err, starling.ErrUnavailable) && !errors.Is(err, starling.ErrNotLeader) {
 			if err != nil {
-				t.s.cfg.Logger.Debug("a region takes no introductions", "err", err)
+				t.s.cfg.Logger.Debug("region does not accept introductions", "err", err)
 			}
 			return nil
 		}

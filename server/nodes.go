@@ -186,7 +186,7 @@ func (s *Server) RotateCells(ctx context.Context, actor, cell string, all bool) 
 
 func (s *Server) CreateJoinToken(ctx context.Context, actor string, n starling.NewJoinToken) (*starling.IssuedJoinToken, error) {
 	if s.cfg.Enrolment == nil || s.cfg.CA == nil {
-		return nil, fmt.Errorf("server %s has no enrolment CA, so no machine could use a join token: create one with starling tls ca enrol and set it in tls { enrol_cert, enrol_key }: %w",
+		return nil, fmt.Errorf("server %s has no enrolment authority, so no machine could use a join token: create one with starling tls ca enrol and set it in tls { enrol_cert, enrol_key }: %w",
 			s.cfg.Name, starling.ErrConflict)
 	}
 	if n.TTL < 0 || n.TTL.D() > raftfsm.MaxJoinTokenLife {

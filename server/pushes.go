@@ -40,7 +40,7 @@ func (s *Server) deployPush(ctx context.Context, actor string, req rpc.PushReque
 	case err != nil:
 		return out, err
 	case had != nil && had.SHA != req.SHA && had.Ref != req.SHA:
-		return out, &starling.ReusedKeyError{Deployment: had.ID, Had: "of " + broughtBy(had), Asked: "a deployment of commit " + req.SHA}
+		return out, &starling.ReusedKeyError{Deployment: had.ID, Had: broughtBy(had), Asked: "a deployment of commit " + req.SHA}
 	case had != nil && !unbuilt(had):
 		out.ID = had.ID
 		return out, nil
@@ -49,7 +49,7 @@ func (s *Server) deployPush(ctx context.Context, actor string, req rpc.PushReque
 		out.ID = newest.ID
 		return out, nil
 	} else if newest != nil {
-		out.Ignored = fmt.Sprintf("the branch has moved on: deployment %s of app %s has since deployed commit %s", newest.ID, req.App, newest.SHA)
+		out.Ignored = fmt.Sprintf("the branch has moved on: deployment %s of app %s is for the newer commit %s", newest.ID, req.App, newest.SHA)
 		return out, nil
 	}
 	if err := s.checkPorts(ctx, v, req.App); err != nil {

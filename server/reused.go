@@ -21,7 +21,7 @@ func (s *Server) reusedElsewhere(v raftfsm.View, sub *raftfsm.Submit) error {
 	if err != nil || ds[0].IdempotencyKey != sub.IdempotencyKey {
 		return nil // its own app's retries hold it to the key; here it is a guess by a hash
 	}
-	return &starling.ReusedKeyError{Deployment: ds[0].ID, Had: "of app " + ds[0].App, Asked: "a deployment of app " + sub.App}
+	return &starling.ReusedKeyError{Deployment: ds[0].ID, Had: "app " + ds[0].App, Asked: "a deployment of app " + sub.App}
 }
 
 // reused refuses an idempotency key that comes with other content than that of d, which has
@@ -34,7 +34,7 @@ func (s *Server) reused(v raftfsm.View, d *starling.Deployment, sub *raftfsm.Sub
 	case sub.Order != "":
 		return nil
 	case sub.Rollback && d.RollbackOf == "":
-		e.Had, e.Asked = "of "+broughtBy(d), "a rollback"
+		e.Had, e.Asked = broughtBy(d), "a rollback"
 	case !sub.Rollback && d.RollbackOf != "":
 		e.Had, e.Asked = "a rollback", askedFor(sub)
 	case sub.SkipHooks && (d.Spec.Deploy.Hooks.Once() || len(d.Spec.Deploy.Hooks.Pre)+len(d.Spec.Deploy.Hooks.Post) > 0):
@@ -48,9 +48,9 @@ func (s *Server) reused(v raftfsm.View, d *starling.Deployment, sub *raftfsm.Sub
 		}
 		e.Had, e.Asked = fmt.Sprintf("a rollback to release %d", before.Generation.Number()), fmt.Sprintf("one to release %d", starling.Generation{Sequence: sub.RollbackTo}.Number())
 	case sub.PromoteFrom != "" && (d.Promotion == nil || d.Promotion.Environment != sub.PromoteFrom):
-		e.Had, e.Asked = "of "+broughtBy(d), "a promotion from "+sub.PromoteFrom
+		e.Had, e.Asked = broughtBy(d), "a promotion from "+sub.PromoteFrom
 	case sub.Image != d.Image, sub.SHA != "" && sub.SHA != d.SHA && sub.SHA != d.Ref, sub.Ref != "" && sub.Ref != d.Ref, !sub.Artifact.IsZero() && sub.Artifact != d.Artifact:
-		e.Had, e.Asked = "of "+broughtBy(d), askedFor(sub)
+		e.Had, e.Asked = broughtBy(d), askedFor(sub)
 	case sub.IgnoreFreeze && d.IgnoreFreeze == nil:
 		e.Had, e.Asked = "one that respects freezes", "one that ignores them"
 	default:
@@ -85,7 +85,7 @@ func askedFor(sub *raftfsm.Submit) string {
 	case sub.Image != "":
 		return "a deployment of image " + sub.Image
 	case sub.Ref != "":
-		return "one of " + sub.Ref
+		return "a deployment of " + sub.Ref
 	case sub.SHA != "":
 		return "a deployment of commit " + sub.SHA
 	case sub.PromoteFrom != "" && sub.Artifact.IsZero():

@@ -28,7 +28,7 @@ func TestNoMachineIsNoSuccess(t *testing.T) {
 	wantPhase(t, b.deployment("d1"), starling.PhaseStaging) // machines of a new region may be on their way
 	b.run(term, 3*second, second, func() bool { return b.deployment("d1").Phase.Terminal() })
 	wantPhase(t, b.deployment("d1"), starling.PhaseFailed)
-	contains(t, b.deployment("d1").Reason, "no machine of us is a target", "role == wbe", "starling plan web")
+	contains(t, b.deployment("d1").Reason, "no machine in us matches the targets", "role == wbe", "starling plan web")
 }
 
 // Where there are no machines at all, the targets are not to blame.

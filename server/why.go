@@ -149,8 +149,8 @@ func (s *Server) account(ctx context.Context, machine string, artifact starling.
 	}
 	a, err := starling.DecodeAccount(b, machine, artifact)
 	if err != nil {
-		s.cfg.Logger.Warn("machine sent an invalid fetch report", "machine", machine, "err", err)
-		return nil, fmt.Errorf("machine %s sent an invalid fetch report: %w", machine, starling.ErrUnavailable)
+		s.cfg.Logger.Warn("machine sent invalid download statistics", "machine", machine, "err", err)
+		return nil, fmt.Errorf("machine %s sent invalid download statistics: %w", machine, starling.ErrUnavailable)
 	}
 	a.Region = s.cfg.Region
 	return a, nil

@@ -63,7 +63,7 @@ func TestWhyOfMachinesInTwoRegions(t *testing.T) {
 		{"nobody", "", "", starling.ErrNotFound, "eu: "},
 		{"m0", "asia", "", starling.ErrNotFound, "is not part of"},
 		{"m2", "us", "", starling.ErrNotFound, "has no record of"},
-		{"m3", "us", "", starling.ErrUnavailable, "invalid fetch report"},
+		{"m3", "us", "", starling.ErrUnavailable, "invalid download statistics"},
 		{"m4", "us", "", starling.ErrUnavailable, "the stream broke"},
 		{"m5", "us", "", starling.ErrUnavailable, "is unreachable"},
 		{"c1", "us", "", starling.ErrNotFound, "no machine"},

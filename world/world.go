@@ -106,13 +106,13 @@ type Host struct {
 func (s Size) Check() error {
 	switch {
 	case s.Regions < 1 || s.Regions > 10:
-		return starling.Invalidf("regions", "%d is not within 1 and 10", s.Regions)
+		return starling.Invalidf("regions", "%d is not between 1 and 10", s.Regions)
 	case s.Servers != 1 && s.Servers != 3 && s.Servers != 5:
 		return starling.Invalidf("servers", "%d: use 1, 3 or 5", s.Servers)
 	case s.Caches < 0 || s.Caches > 10 || s.Workers < 0 || s.Workers > 10:
 		return starling.Invalidf("caches", "caches and workers must be within 0 and 10")
 	case s.Machines < 0 || s.Machines > 200:
-		return starling.Invalidf("machines", "%d is not within 0 and 200", s.Machines)
+		return starling.Invalidf("machines", "%d is not between 0 and 200", s.Machines)
 	}
 	return nil
 }

@@ -59,7 +59,7 @@ func (c *Config) Check() error {
 	case c.Caches < 1 || c.Workers < 1 || c.Machines < c.Regions:
 		return starling.Invalidf("--machines", "each region needs a cache, a worker and a machine")
 	case c.Duration < time.Second || c.Duration > MaxDuration:
-		return starling.Invalidf("--duration", "%s is not within 1s and %s", c.Duration, MaxDuration)
+		return starling.Invalidf("--duration", "%s is not between 1s and %s", c.Duration, MaxDuration)
 	}
 	return nil
 }

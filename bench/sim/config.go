@@ -174,7 +174,7 @@ func (c *Config) validate() error {
 	case c.UpRate < 1 || c.DownRate < 1 || c.CacheRate < 1 || c.RackRate < 0 || c.ZoneRate < 0 || c.Faults.SlowFactor <= 0:
 		return errors.New("sim: a rate is not positive")
 	case c.Held < 0 || c.Held > 1:
-		return fmt.Errorf("sim: share held %g is not within 0 and 1", c.Held)
+		return fmt.Errorf("sim: share held %g is not between 0 and 1", c.Held)
 	case c.Faults.From < 0 || c.Faults.To < c.Faults.From:
 		return errors.New("sim: faults end before they begin")
 	}

@@ -56,7 +56,7 @@ func tokenCreateCommand() *cobra.Command {
 			}
 			given := cmd.Flags().Changed("ttl")
 			if t.Grant = grant(); t.Grant != nil && given && ttl == 0 {
-				return starling.Invalidf("--ttl", "a scoped token must expire: specify a duration of at most 3650d")
+				return starling.Invalidf("--ttl", "a narrowed token must expire: specify a duration of at most 3650d")
 			}
 			create := c.CreateTokenWithDefaultTTL
 			if given {

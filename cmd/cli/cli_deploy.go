@@ -62,7 +62,7 @@ func deployCommand() *cobra.Command {
 		})
 	f := c.Flags()
 	f.BoolVar(&sub.AllowEmpty, "stop-all", false, "allow changed targets to stop the app on every machine that runs it")
-	f.StringVar(&sub.SHA, "sha", "", "commit to build (default: HEAD of the repository in this folder)")
+	f.StringVar(&sub.SHA, "sha", "", "commit to build (default: HEAD of the repository in this directory)")
 	f.StringVar(&sub.Ref, "ref", "", "tag, branch or short id to build instead of a full SHA; the worker resolves it in the app's repository")
 	f.StringVar(&artifact, "artifact", "", "digest of an existing artifact to deploy")
 	f.StringVar(&sub.Image, "image", "", "container image to import and deploy, from the repository in the app's source.image")
@@ -246,7 +246,7 @@ func fenceText(f *starling.Fence) string {
 		s += fmt.Sprintf("; the worker's lease %d is revoked", f.Lease)
 	}
 	if !f.Goal.IsZero() {
-		s += fmt.Sprintf("; release %d was replaced by release %d", f.Generation.Number(), f.Goal.Number())
+		s += fmt.Sprintf("; release %d was withdrawn", f.Generation.Number())
 	}
 	return s
 }

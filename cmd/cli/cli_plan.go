@@ -39,7 +39,7 @@ func planCommand() *cobra.Command {
 			return nil
 		})
 	f := c.Flags()
-	f.StringVar(&req.SHA, "sha", "", "commit to build (default: HEAD of the repository in this folder, if it is one, else the release that runs)")
+	f.StringVar(&req.SHA, "sha", "", "commit to build (default: HEAD of the repository in this directory, or else the running release)")
 	f.StringVar(&req.Ref, "ref", "", "tag, branch or short id to build instead of a full SHA")
 	f.StringVar(&artifact, "artifact", "", "digest of an existing artifact to deploy")
 	f.StringVar(&file, "file", "", "app file, as if it had been applied before (- for standard input)")

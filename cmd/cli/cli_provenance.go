@@ -45,7 +45,7 @@ func artifactProvenanceCommand() *cobra.Command {
 				}
 			})
 		})
-	c.Flags().StringVar(&dir, "dir", "", "write it to this folder, with the manifest and the signer's certificates")
+	c.Flags().StringVar(&dir, "dir", "", "write it to this directory, with the manifest and the signer's certificates")
 	c.Flags().BoolVar(&list, "list", false, "list the builds that produced the artifact, newest first")
 	return c
 }

@@ -65,7 +65,7 @@ func caCreateCommand() *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().StringVar(&dir, "dir", ".", "folder to write to")
+	c.Flags().StringVar(&dir, "dir", ".", "directory to write to")
 	c.Flags().StringVar(&cluster, "cluster", "starling", "name of the cluster")
 	return c
 }
@@ -110,8 +110,8 @@ func authorityCommand(certName, keyName string, life time.Duration, sign func(*p
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&dir, "dir", ".", "folder to write to")
-	f.StringVar(&caDir, "ca-dir", ".", "folder with "+caFile+" and "+caKeyFile)
+	f.StringVar(&dir, "dir", ".", "directory to write to")
+	f.StringVar(&caDir, "ca-dir", ".", "directory with "+caFile+" and "+caKeyFile)
 	f.StringVar(&region, "region", "", "region for which it signs")
 	f.DurationVar(&ttl, "ttl", life, "how long it is valid; no certificate that it signs is valid for longer")
 	return c
@@ -166,8 +166,8 @@ func certCreateCommand() *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&dir, "dir", ".", "folder to write to")
-	f.StringVar(&caDir, "ca-dir", ".", "folder with "+caFile+" and "+caKeyFile)
+	f.StringVar(&dir, "dir", ".", "directory to write to")
+	f.StringVar(&caDir, "ca-dir", ".", "directory with "+caFile+" and "+caKeyFile)
 	f.StringVar(&region, "region", "", "region of the process")
 	f.StringVar(&name, "name", "", "name of the process, unique in its region")
 	f.StringSliceVar(&roles, "role", nil, "server, cache, worker, machine; may be given several times")

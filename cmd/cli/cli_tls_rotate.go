@@ -48,8 +48,8 @@ func caRotateCommand() *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().StringVar(&dir, "dir", ".", "folder to write to")
-	c.Flags().StringVar(&caDir, "ca-dir", ".", "folder with the present "+caFile+" and "+caKeyFile)
+	c.Flags().StringVar(&dir, "dir", ".", "directory to write to")
+	c.Flags().StringVar(&caDir, "ca-dir", ".", "directory with the present "+caFile+" and "+caKeyFile)
 	c.Flags().BoolVar(&lostKey, "lost-key", false, "rotate without the old key: join tokens become invalid, and offline machines need a new one")
 	return c
 }
@@ -72,7 +72,7 @@ func caRetireCommand() *cobra.Command {
 			return rewriteTrust(cmd, caDir, trust)
 		},
 	}
-	c.Flags().StringVar(&caDir, "ca-dir", ".", "folder of the new CA")
+	c.Flags().StringVar(&caDir, "ca-dir", ".", "directory of the new CA")
 	return c
 }
 
@@ -97,7 +97,7 @@ func caRevokeCommand() *cobra.Command {
 			return rewriteTrust(cmd, caDir, trust)
 		},
 	}
-	c.Flags().StringVar(&caDir, "ca-dir", ".", "folder with "+caFile)
+	c.Flags().StringVar(&caDir, "ca-dir", ".", "directory with "+caFile)
 	return c
 }
 

@@ -186,7 +186,7 @@ func nameOf(node string, cache bool) string {
 
 // printAccount shows how an artifact came to one machine.
 func printAccount(out io.Writer, a *starling.Account) error {
-	state := "still under way"
+	state := "still in progress"
 	if !a.EndedAt.IsZero() {
 		state = "done " + a.EndedAt.Local().Format(time.DateTime)
 	}

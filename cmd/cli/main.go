@@ -146,7 +146,7 @@ func atMostOneArg(cmd *cobra.Command, args []string) error {
 func exactArgs(n int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) != n {
-			return &exitError{exitUsage, fmt.Sprintf("expected %d arguments, got %d: %s", n, len(args), cmd.UseLine())}
+			return &exitError{exitUsage, fmt.Sprintf("wrong number of arguments: expected %d, got %d: %s", n, len(args), cmd.UseLine())}
 		}
 		return nil
 	}

@@ -85,7 +85,7 @@ func devCommand() *cobra.Command {
 	f.IntVar(&size.Machines, "machines", 6, "number of machines, spread over the regions")
 	f.BoolVar(&once, "once", false, "run the tour and exit")
 	f.BoolVar(&empty, "empty", false, "do not create the example app")
-	f.StringVar(&dir, "dir", "", "directory of the cluster (default: .starling/dev, then dev-2 and so on; a temporary folder with --once)")
+	f.StringVar(&dir, "dir", "", "directory of the cluster (default: .starling/dev, then dev-2 and so on; a temporary directory with --once)")
 	f.StringVar(&example, "example", "examples/hello", "the app that the tour deploys")
 	c.AddCommand(devServeCommand())
 	return c

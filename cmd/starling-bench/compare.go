@@ -35,7 +35,7 @@ Exit code: 0 the same or better, 1 worse, 2 wrong usage, also if the two should 
 				return err
 			}
 			if unlike := pair.Unlike(); len(unlike) > 0 && !force {
-				return starling.Invalidf("compare", "the two differ in what was measured, or where; --force compares them all the same:\n  %s", strings.Join(unlike, "\n  "))
+				return starling.Invalidf("compare", "the results differ in workload or environment; --force compares them anyway:\n  %s", strings.Join(unlike, "\n  "))
 			} else if len(unlike) > 0 {
 				fmt.Fprintf(os.Stderr, "compared although they differ:\n  %s\n", strings.Join(unlike, "\n  "))
 			}

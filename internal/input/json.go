@@ -53,5 +53,5 @@ func colonFollows(rest []byte) bool {
 
 // Twice returns the *Error about a key that stands at two offsets.
 func Twice(text []byte, key string, first, second int) error {
-	return At(text, second, fmt.Sprintf("key %.80q is given twice, first on line %d", key, lineOf(text[:first])), "take one out")
+	return At(text, second, fmt.Sprintf("key %.80q is given twice, first on line %d", key, lineOf(text[:first])), "remove one")
 }

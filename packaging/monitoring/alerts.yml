@@ -20,7 +20,7 @@ groups:
           severity: critical
         annotations:
           summary: '{{ $labels.region }} has no leader, so nothing can be deployed there. Apps keep running.'
-          description: 'Restore a majority of its servers. If they are gone for good, see "Quorum is lost" in docs/operate.md.'
+          description: 'Restore a majority of its servers. If they are permanently lost, see "Quorum is lost" in docs/operate.md.'
 
       - alert: StarlingNoSpareServer
         expr: min by (region) (starling_server_failure_tolerance and starling_raft_voters > 1) == 0

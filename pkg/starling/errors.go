@@ -70,7 +70,7 @@ func (e *ReusedKeyError) Unwrap() error { return e.field() }
 func (e *ReusedKeyError) field() *FieldError {
 	return &FieldError{
 		Field:   "Idempotency-Key",
-		Problem: fmt.Sprintf("deployment %s already uses this key (%s); this request would be %s", e.Deployment, e.Had, e.Asked),
+		Problem: fmt.Sprintf("deployment %s (%s) already uses this key; this request would be %s", e.Deployment, e.Had, e.Asked),
 		Hint:    "use a new key for a different deployment; a retry must repeat the original request",
 	}
 }

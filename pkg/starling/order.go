@@ -35,5 +35,5 @@ func (o *OrderOptions) Check(order Order) error {
 type OrderOptions struct {
 	AtOnce bool `json:"at_once,omitempty" doc:"Apply to all machines at once instead of in the waves of the app's strategy"`
 	Force  bool `json:"force,omitempty" doc:"Delete the app even if it has an unfinished deployment, which is cancelled"`
-	Data   bool `json:"data,omitempty" doc:"When deleting the app, also delete the contents of its data folder on its machines"`
+	Data   bool `json:"data,omitempty" doc:"When deleting the app, also delete the contents of its data directory on its machines"`
 }

@@ -148,7 +148,7 @@ func (s *Strategy) Cutoffs() ([]Cutoff, error) {
 	for _, w := range s.Waves {
 		if n, ok := waveCount(w); ok {
 			if n <= count || share == CutoffAll {
-				return nil, Invalidf("deploy.strategy.waves", "%q must be larger than the previous wave", w)
+				return nil, Invalidf("deploy.strategy.waves", "%q: waves must increase from above zero and end at 100%%", w)
 			}
 			count, out = n, append(out, share)
 			continue
@@ -159,7 +159,7 @@ func (s *Strategy) Cutoffs() ([]Cutoff, error) {
 		}
 		c := Cutoff(f * float64(CutoffAll))
 		if c <= share {
-			return nil, Invalidf("deploy.strategy.waves", "%q must be larger than the previous wave", w)
+			return nil, Invalidf("deploy.strategy.waves", "%q: waves must increase from above zero and end at 100%%", w)
 		}
 		share, out = c, append(out, c)
 	}

@@ -62,13 +62,13 @@ func (c *Deciding) vacant(t *tally) bool {
 
 func (c *Deciding) vacantReason() string {
 	if c.Dep.RollbackOf != "" && c.Dep.Spec.Deploy.Targets != "" {
-		return fmt.Sprintf("no machine of %s is a target (`%s`), and a rollback does not restore targets: apply different targets and deploy",
+		return fmt.Sprintf("no machine in %s matches the targets (`%s`), and a rollback does not restore targets: apply different targets and deploy",
 			regionsText(c.Dep.Regions), c.Dep.Spec.Deploy.Targets)
 	}
 	if c.Dep.Spec.Deploy.Targets == "" {
 		return fmt.Sprintf("there is no machine in %s that can be deployed to: `starling node status` lists them", regionsText(c.Dep.Regions))
 	}
-	return fmt.Sprintf("no machine of %s is a target (`%s`): correct deploy.targets; `starling plan %s` shows what it chooses",
+	return fmt.Sprintf("no machine in %s matches the targets (`%s`): correct deploy.targets; `starling plan %s` shows what it chooses",
 		regionsText(c.Dep.Regions), c.Dep.Spec.Deploy.Targets, c.Dep.App)
 }
 

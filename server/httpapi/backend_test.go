@@ -111,7 +111,7 @@ func (b *backend) submit(actor string, s raftfsm.Submit) (*starling.Deployment, 
 	s.ID, s.Regions = fmt.Sprintf("d-%d", b.fsm.View().Index()+1), []string{b.region}
 	r, err := b.propose(actor, raftfsm.TypeSubmit, s)
 	if d := r.Deployment; err == nil && !r.Created && d.SHA != s.SHA {
-		return nil, false, &starling.ReusedKeyError{Deployment: d.ID, Had: "of commit " + d.SHA, Asked: "a deployment of commit " + s.SHA}
+		return nil, false, &starling.ReusedKeyError{Deployment: d.ID, Had: "commit " + d.SHA, Asked: "a deployment of commit " + s.SHA}
 	}
 	return r.Deployment, r.Created, err
 }

@@ -46,7 +46,7 @@ func (a *api) describe(r route) {
 	}
 	switch {
 	case ok.Headers["Location"] != nil:
-		op.Responses["201"] = &huma.Response{Description: "It is new", Headers: ok.Headers, Content: ok.Content}
+		op.Responses["201"] = &huma.Response{Description: "Created", Headers: ok.Headers, Content: ok.Content}
 		ok.Description = "Already created by an earlier request"
 	case ok.Headers["ETag"] == nil:
 	case r.method == http.MethodGet:

@@ -153,7 +153,7 @@ func TestWhatIsWrongInASpec(t *testing.T) {
 	tests := []struct{ body, pointer, detail, hint string }{
 		{`{"name":"x","deploy":{"strategy":{"wavs":["100%"]}}}`, "#/deploy/strategy/wavs", "is not a known field", "did you mean waves?"},
 		{`{"name":"x","deploy":{"strategy":{"waves":["1%",2]}}}`, "#/deploy/strategy/waves/1", "unexpected number: want a string", "percentages"},
-		{`{"name":"x","deploy":{"strategy":{"waves":["50%","10%"]}}}`, "#/deploy/strategy/waves", "must be larger than the previous wave", "percentages that increase"},
+		{`{"name":"x","deploy":{"strategy":{"waves":["50%","10%"]}}}`, "#/deploy/strategy/waves", "waves must increase", "percentages that increase"},
 		{`{"name":"x","deploy":{"health":{"interval":"soon","tcp":"x"}}}`, "#/deploy/health/interval", "soon", "a duration"},
 		{`{"name":"x","deploy":{"keep":1.5}}`, "#/deploy/keep", "want a whole number", "1 to 20"},
 		{`{"name":"x","build":{"command":"make"}}`, "#/build/command", "want a list", "a program and its arguments"},

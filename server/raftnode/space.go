@@ -189,7 +189,7 @@ func (n *Node) measure() {
 	case roomEnough:
 		n.logger.Info("the disk has enough free space again", attrs...)
 	case roomLow:
-		n.logger.Warn("the disk is filling up: this server is giving up leadership", attrs...)
+		n.logger.Warn("the disk is filling up: this server will avoid being the leader", attrs...)
 	case roomFull:
 		n.logger.Error("the disk is almost full: this server has stopped writing", attrs...)
 	}
