@@ -182,3 +182,15 @@ func TestBuildInAnImageForEachArchitecture(t *testing.T) {
 		t.Errorf("the machine has %q", got)
 	}
 }
+
+// Goals reach other regions with a guard against older servers, which must not reach the machines twice.
+func TestImagesRunInOtherRegions(t *testing.T) {
+	testimage.NeedRuntime(t, "runc")
+	t.Parallel()
+	c := asProcesses(t, world.Size{Regions: 2, Servers: 1, Together: true, Workers: 1, Machines: 2})
+	api, registry := c.apis["r1"], testimage.NewRegistry(t)
+	registry.Push("1.4", shellImage(t, "", "v1"))
+	c.apply(api, starling.App{Name: "shop", Source: starling.SourceSpec{Image: registry.Host + "/shop", ImageSecret: "LOGIN"}})
+	mustCLI(t, "secret", "set", "shop", "LOGIN", "--addr=http://"+c.w.Named("r1-server-1").HTTP, "--file", testenv.WriteFile(t, "login", testimage.Credentials))
+	c.succeeds(api, c.submit(api, starling.Submission{App: "shop", Image: registry.Host + "/shop:1.4"}), 2)
+}

@@ -180,7 +180,7 @@ func (t *tx) mirrorGoal(from string, g *starling.Goal) {
 		old != nil && (!g.Supersedes(old.rec) || old.rec.Home != from && g.Generation.Epoch == old.rec.Generation.Epoch) {
 		return
 	}
-	if g.Deploy.Provenance != nil || g.Deploy.UsesSwitchSettings() {
+	if g.Deploy.NeedsGuard() {
 		g = new(g.Understood())
 	}
 	put(t, tableGoals, old, &row[starling.Goal]{rec: g})

@@ -132,13 +132,18 @@ func GoalsIn(goals []*Goal, region string) []*Goal {
 			told.Deploy.Targets = common
 			out[i] = &told
 		}
-		if d := &g.Deploy; d.Provenance != nil || d.UsesSwitchSettings() || d.UsesImageSettings() {
+		if d := &g.Deploy; d.NeedsGuard() {
 			out[i] = out[i].Guarded()
 		} else if d.Surrounded() || d.User != "" {
 			out[i] = out[i].needing(needsNewAgent)
 		}
 	}
 	return out
+}
+
+// NeedsGuard reports whether Goal.Guarded changes a goal with this spec.
+func (d *DeploySpec) NeedsGuard() bool {
+	return d.Provenance != nil || d.UsesSwitchSettings() || d.UsesImageSettings()
 }
 
 // Guarded returns the goal in a form that fails on machines if they, or servers on the way, forget its demand for provenance
