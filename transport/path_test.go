@@ -262,16 +262,7 @@ func TestLateAnswersAreNoBlackHole(t *testing.T) {
 // An overloaded peer keeps sending while it works through a long receive queue, so that it acknowledges nothing new.
 func TestReceiveBacklogIsNoBlackHole(t *testing.T) {
 	onWire(t, func(t *testing.T, w *wire, a, b *Endpoint) {
-		near, err := a.Dial(t.Context(), b.Addr(), KindControl)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer near.Close()
-		far, err := b.Accept(t.Context(), KindControl)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer far.Close()
+		near, far := pair(t, a, b, KindControl)
 		time.Sleep(time.Minute)
 		w.mu.Lock()
 		w.slow, w.each = a.Addr(), 2*time.Second
@@ -287,7 +278,7 @@ func TestReceiveBacklogIsNoBlackHole(t *testing.T) {
 		if _, err := near.Write(request); err != nil {
 			t.Fatal(err)
 		}
-		_, err = io.ReadFull(far, request)
+		_, err := io.ReadFull(far, request)
 		if took := time.Since(began); err != nil || took < 2*(defaultIdleTimeout+pathAckGrace) || a.Stats().LostPaths+b.Stats().LostPaths > 0 {
 			t.Errorf("after %s: %v; %d and %d paths were given up", took, err, a.Stats().LostPaths, b.Stats().LostPaths)
 		}
