@@ -126,7 +126,7 @@ func TestManualContainerImages(t *testing.T) {
 	if out := mustCLI(t, "app", "releases", "shop"); !regexp.MustCompile(`(?s)\* [^\n]*/shop:1\.4.*/shop:1\.5.*/shop:1\.4`).MatchString(out) {
 		t.Errorf("releases:\n%s", out)
 	}
-	if out := mustCLI(t, "history", "shop"); !strings.Contains(out, "image "+registry.Host+"/shop:1.5") {
+	if out := mustCLI(t, "history", "shop"); !strings.Contains(out, "image "+registry.Host+"/shop:1.5") || !strings.Contains(out, ", image "+registry.Host+"/shop:1.4") {
 		t.Errorf("history:\n%s", out)
 	}
 

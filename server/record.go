@@ -30,7 +30,7 @@ func (s *Server) History(f starling.DeploymentFilter) ([]starling.HistoryEntry, 
 	for i, d := range ds[:min(len(ds), limit)] {
 		e := starling.HistoryEntry{
 			ID: d.ID, Actor: d.Actor, From: d.From, CreatedAt: d.CreatedAt, EndedAt: d.EndedAt, Phase: d.Phase, Reason: d.Reason,
-			SHA: d.SHA, Ref: d.Ref, Image: d.Image, Artifact: d.Artifact, Generation: d.Generation, Release: d.Generation.Number(), RollbackOf: d.RollbackOf, Order: d.Order, Revision: d.Spec.Revision,
+			SHA: d.SHA, Ref: d.Ref, Image: recordedImage(v, d), Artifact: d.Artifact, Generation: d.Generation, Release: d.Generation.Number(), RollbackOf: d.RollbackOf, Order: d.Order, Revision: d.Spec.Revision,
 			Approval: d.Approval, ApprovedBy: d.ApprovedBy(), Commits: d.Commits, Promotion: d.Promotion, Changes: []starling.FieldChange{},
 		}
 		if i+1 < len(ds) {

@@ -78,7 +78,7 @@ func (s *Source) Import(ctx context.Context, arch, dir string) (*Image, error) {
 	case len(img.DiffIDs) != len(doc.Layers):
 		return nil, fmt.Errorf("the image's manifest has %d layers, and its configuration %d", len(doc.Layers), len(img.DiffIDs))
 	case arch != "" && img.Arch != arch:
-		return nil, img.CheckArch(arch)
+		return nil, fmt.Errorf("%w: the image is for %.20s, not %s", starling.ErrWrongArch, img.Arch, arch)
 	}
 	if err := errors.Join(os.Mkdir(dir, 0o700), os.Mkdir(filepath.Join(dir, layersDir), 0o700),
 		os.WriteFile(filepath.Join(dir, manifestName), manifest, 0o600), os.WriteFile(filepath.Join(dir, ConfigName), config, 0o600)); err != nil {
