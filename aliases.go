@@ -77,6 +77,10 @@ const (
 	DefaultStopTimeout        = starling.DefaultStopTimeout
 	DefaultTailLines          = starling.DefaultTailLines
 	DefaultTokenTTL           = starling.DefaultTokenTTL
+	Defaults1                 = starling.Defaults1
+	Defaults2                 = starling.Defaults2
+	Defaults3                 = starling.Defaults3
+	Defaults4                 = starling.Defaults4
 	EndpointAiling            = starling.EndpointAiling
 	EndpointHealthy           = starling.EndpointHealthy
 	EndpointSilent            = starling.EndpointSilent
@@ -437,6 +441,7 @@ type (
 	Counts             = starling.Counts
 	CurvePoint         = starling.CurvePoint
 	Cutoff             = starling.Cutoff
+	Defaults           = starling.Defaults
 	DeploySpec         = starling.DeploySpec
 	Deployment         = starling.Deployment
 	DeploymentBrief    = starling.DeploymentBrief
@@ -450,6 +455,7 @@ type (
 	Duration           = starling.Duration
 	Durations          = starling.Durations
 	Endpoint           = starling.Endpoint
+	EndpointCopy       = starling.EndpointCopy
 	EndpointHealth     = starling.EndpointHealth
 	EndpointList       = starling.EndpointList
 	EnvFor             = starling.EnvFor
@@ -555,6 +561,7 @@ type (
 	Provenance         = starling.Provenance
 	ProvenanceDemand   = starling.ProvenanceDemand
 	Proxy              = starling.Proxy
+	ProxyErrors        = starling.ProxyErrors
 	PushDeployment     = starling.PushDeployment
 	PushOutcome        = starling.PushOutcome
 	Quantiles          = starling.Quantiles

@@ -133,7 +133,7 @@ func (a *activation) preHook(ctx context.Context) error {
 	return err
 }
 
-// replace switches with overlap. The link moves only when the new release is healthy.
+// replace switches with overlap. The driver decides when the link moves.
 func (a *activation) replace(ctx context.Context) (driver.Instance, error) {
 	switch {
 	case a.inUse && !a.sound(ctx, a.spec.Goal):
@@ -143,12 +143,9 @@ func (a *activation) replace(ctx context.Context) (driver.Instance, error) {
 	}
 	a.spec.Previous = &a.was.goal.Deploy
 	a.spec.Promote = func() error { return a.dir.switchTo(a.spec.Goal.Artifact) }
+	a.spec.Demote = func() error { return a.dir.switchTo(a.was.goal.Artifact) }
 	a.spec.Commit = func(ctx context.Context) error { return a.commit(ctx, a.spec.Tree) }
-	svc, err := a.driver.Replace(ctx, a.was.svc, a.spec)
-	if err != nil {
-		err = errors.Join(err, a.dir.switchTo(a.was.goal.Artifact))
-	}
-	return svc, err
+	return a.driver.Replace(ctx, a.was.svc, a.spec)
 }
 
 // commit runs the post-hook in a process tree, and records that the switch will not be undone.

@@ -48,6 +48,7 @@ type Agent struct {
 	users     *userBook // nil: apps run as this agent's user
 	appRoutes *appRoutes
 	crashes   sums[string]              // by app
+	drivers   sync.Map                  // *native.Driver by app, for metrics
 	fetched   sums[starling.SourceKind] // bytes
 
 	upload, download *blobcache.Limit
@@ -267,7 +268,8 @@ func (a *Agent) app(name string) *app {
 		out:     applog.NewFile(p.dir.join(outputName), starling.DefaultLogMB<<20, starling.DefaultLogFiles, p.log),
 		systemd: systemd.Driver{Bus: systemd.Bus{Address: a.conf.SystemBus}},
 		native: native.New(native.Config{AppDir: string(p.dir), DataDir: p.dir.data(), LogFile: p.dir.join(outputName),
-			Keeper: a.conf.Keeper, KeeperEnv: a.conf.KeeperEnv, Scope: a.scopeFunc(), PrivatePort: a.ports.private, Log: p.log,
+			Keeper: a.conf.Keeper, KeeperEnv: a.conf.KeeperEnv, Scope: a.scopeFunc(), Private: privatePorts{a.ports}, Log: p.log,
+			CurrentLink: p.dir.join(currentName), Changed: func() { a.run.post(serviceChanged{p: p}) },
 			StandbyWithoutCheck: a.conf.standbyWithoutCheck}),
 		vault:   &vault{dir: vaultDir(a.conf.DataDir, name), owner: a.conf.DataDir, ask: a.conf.Secrets, app: name, log: p.log},
 		notify:  func() { a.run.post(serviceChanged{p: p}) },
@@ -282,6 +284,7 @@ func (a *Agent) app(name string) *app {
 		p.log.Error("cannot move the app's secrets out of "+sharedMemoryDir, "error", err)
 	}
 	a.apps[name] = p
+	a.drivers.Store(name, p.ops.native)
 	return p
 }
 

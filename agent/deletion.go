@@ -79,6 +79,7 @@ func (e clearedAway) apply() {
 	case p.rec.Goal.Deleted:
 		p.log.Info("the app was deleted", "with_its_data", p.rec.Goal.Wipe)
 		p.a.reports.drop(p.name)
+		p.a.drivers.Delete(p.name)
 		delete(p.a.apps, p.name) // and p does nothing any more
 	default: // another one has got its name meanwhile
 		p.cleared = false

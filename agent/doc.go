@@ -18,7 +18,7 @@
 //   - metrics.go: what Prometheus is told.
 //   - operator.go: selects a release's driver (package driver), restores and withdraws it. activate.go: hooks, the current
 //     link, and the way back. switchrecord.go: the commit of a switch. reserve.go: disk space for records.
-//   - parts.go, ports.go, machineport.go, user.go, users.go: a release's processes, ports and user.
+//   - parts.go, ports.go, machineport.go, proxyports.go, user.go, users.go: a release's processes, ports and user.
 //   - host.go: scopes of systemd, and the host's shutdown. passwd.go: accounts for the users of apps.
 //   - upgrade.go: the behaviour of earlier agents that apps keep.
 //   - environ.go, vault.go: variables and secrets. vaultplace.go, vaultfiles.go: where secret files are kept, and their repair.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/starlingdeploy/starling/agent/driver/native"
 	"github.com/starlingdeploy/starling/internal/metric"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -42,6 +43,11 @@ func (a *Agent) Metrics() prometheus.Collector {
 			out.Flag("starling_app_healthy", "1 if this machine runs the desired release and it is healthy.", m.State == starling.MachineHealthy, "app", m.App)
 			out.Gauge("starling_app_state", "1 for the app's current state on this machine: fetching, staged, activating, healthy, failed.", 1, "app", m.App, "state", string(m.State))
 			out.Counter("starling_app_crashes_total", "Number of times a release exited unexpectedly after being healthy.", float64(crashes[m.App]), "app", m.App)
+			if d, ok := a.drivers.Load(m.App); ok {
+				for e, n := range d.(*native.Driver).ProxyErrorTotals() {
+					out.Counter("starling_proxy_errors_total", "Errors that the app's proxies have returned themselves.", float64(n), "app", m.App, "kind", e.Kind, "status", e.Outcome)
+				}
+			}
 		}
 		fetched := a.fetched.all()
 		for _, source := range []starling.SourceKind{starling.SourceCache, starling.SourceRack, starling.SourceZone, starling.SourceRegion, starling.SourceLocal} {

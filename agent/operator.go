@@ -54,6 +54,7 @@ type operator struct {
 	scopes    bool       // see Config.Systemd
 	ports     *portBook
 	literal   map[string]bool                 // see inherited.Literal
+	defaults  starling.Defaults               // see inherited.Defaults
 	users     *userBook                       // nil: apps run as the agent's user
 	gone      func(*release, starling.Digest) // a release, which may have been open, is not on disk any more
 }
@@ -128,6 +129,7 @@ func (o *operator) goBack(ctx context.Context, was standing) (standing, error) {
 	now := standing{goal: was.goal}
 	secrets, err := o.vault.fetch(ctx, was.goal)
 	if err != nil { // a program without its secrets does worse than none
+		o.native.ClosePorts()
 		return now, err
 	}
 	spec, err := o.resume(was.goal, secrets)
@@ -167,6 +169,9 @@ func (o *operator) withdraw(life context.Context, was standing) outcome {
 	if was.svc != nil {
 		if o.ending(); len(o.listens(was.goal)) > 0 {
 			_ = retry.Sleep(life, leaveFirst) // cut short where the agent ends
+		}
+		if was.svc.Drain(life, &was.goal.Deploy); life.Err() != nil { // the next agent goes on
+			return outcome{now: was, err: life.Err(), broken: true}
 		}
 		was.svc.Stop()
 		was.svc = nil
@@ -270,7 +275,10 @@ func stopApps(dir string, log *slog.Logger) error {
 				running = rec.Running
 			}
 			o := &operator{native: native.New(native.Config{AppDir: string(app), Log: log})}
-			all[i] = o.stopAll(running)
+			if running != nil {
+				all[i] = o.native.DrainKept(context.Background(), &running.Deploy)
+			}
+			all[i] = errors.Join(all[i], o.stopAll(running))
 		})
 	}
 	ending.Wait()

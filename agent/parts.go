@@ -56,6 +56,9 @@ func (o *operator) partsWith(goal *starling.Goal, base map[string]string, ports 
 		own := *goal
 		own.Deploy = p.Deploy
 		own.Deploy.DollarEscapes = goal.Deploy.ExpandsArguments() // a part's spec does not show that it is one of several
+		if recorded := &own.Deploy.RecordedDefaults; o.defaults != 0 && *recorded < starling.Defaults4 { // else it is a new app of that name
+			*recorded = min(o.defaults, cmp.Or(*recorded, o.defaults))
+		}
 		node := o.node()
 		envWith := func(ports map[string]int) (proc.Env, error) {
 			return environmentOf(ofProcess(base, &p), node, &own, o.dir, ports)
@@ -64,7 +67,7 @@ func (o *operator) partsWith(goal *starling.Goal, base map[string]string, ports 
 		if err != nil && first == nil {
 			first = driver.OfPart(p.Name(), err)
 		}
-		out = append(out, driver.Part{Name: p.Name(), Process: p.Process, Goal: &own, Env: env, Ports: ports.of(&p), EnvWith: envWith,
+		out = append(out, driver.Part{Name: p.Name(), Process: p.Process, Copy: p.Copy, Goal: &own, Env: env, Ports: ports.of(&p), CopyPorts: ports.ofCopy(&p), EnvWith: envWith,
 			Serves: p.Serves(), Main: p.Process == starling.MainProcess && p.Copy == 1})
 	}
 	if !slices.ContainsFunc(out, func(p driver.Part) bool { return p.Main }) {

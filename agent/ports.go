@@ -35,6 +35,7 @@ type portBook struct {
 	mu       sync.Mutex
 	apps     map[string]bookedPorts
 	cursor   int             // offset in the range of the last private port
+	private  map[int]bool    // see proxyports.go
 	listened map[string]bool // apps that held the machine's port while it had a listener
 
 	usesMu sync.Mutex
@@ -74,6 +75,7 @@ func (b *portBook) open(dir, ports string, env map[string]string, running []stri
 	}
 	b.cursor = rand.IntN(b.to - b.from + 1)
 	b.path, b.apps = filepath.Join(dir, portsName), map[string]bookedPorts{}
+	b.private = map[int]bool{}
 	b.uses, b.listened = map[string]portUse{}, map[string]bool{}
 	b.machine, _ = strconv.Atoi(env["PORT"]) // what is no number is not shared out either
 	text, err := os.ReadFile(b.path)
@@ -158,6 +160,9 @@ func (b *portBook) assign(app string, d *starling.DeploySpec) (appPorts, error) 
 			if other := taken[port]; other != "" {
 				return nil, fmt.Errorf("port %d is assigned to app %s on this machine: give one of the two apps another port, or omit the port to get one from the machine's range", port, other)
 			}
+			if b.private[port] {
+				return nil, fmt.Errorf("port %d is the private port of a process behind a proxy: choose a port outside the machine's range, %d-%d", port, b.from, b.to)
+			}
 			booked.Asked = append(booked.Asked, port)
 		} else {
 			var err error
@@ -168,6 +173,7 @@ func (b *portBook) assign(app string, d *starling.DeploySpec) (appPorts, error) 
 		}
 		out[name], taken[port] = port, app
 	}
+	b.assignCopyPorts(app, d, taken, booked.Given, out)
 	if maps.Equal(booked.Given, had.Given) && slices.Equal(booked.Asked, had.Asked) {
 		return out, nil
 	}
@@ -198,7 +204,7 @@ func (b *portBook) fromRange(app, name string, taken map[int]string) (int, error
 	n := b.to - b.from + 1
 	for i := range n {
 		port := b.from + (int(h.Sum32()%uint32(n))+i)%n
-		if taken[port] != "" {
+		if taken[port] != "" || b.private[port] {
 			continue
 		}
 		if used, err := sockets.Listeners(uint16(port)); err == nil && len(used) == 0 {
@@ -206,26 +212,6 @@ func (b *portBook) fromRange(app, name string, taken map[int]string) (int, error
 		}
 	}
 	return 0, fmt.Errorf("no port from %d to %d is free on this machine: machine.ports in its agent file sets the range available to apps", b.from, b.to)
-}
-
-// private returns a port of the range for a process behind a proxy. Its keeper remembers it, so it is not booked.
-// Ports are used in turn, so that one is not given out again before its process listens.
-func (b *portBook) private() (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	booked := []int{b.machine}
-	for _, app := range b.apps {
-		booked = append(booked, app.all()...)
-	}
-	n := b.to - b.from + 1
-	for range n {
-		b.cursor = (b.cursor + 1) % n
-		port := b.from + b.cursor
-		if used, err := sockets.Listeners(uint16(port)); err == nil && len(used) == 0 && !slices.Contains(booked, port) {
-			return port, nil
-		}
-	}
-	return 0, fmt.Errorf("no port from %d to %d is free for the release behind the proxy: widen machine.ports in the agent file", b.from, b.to)
 }
 
 // of returns the ports that an app has by a spec that was assigned them; none if none was.
@@ -240,6 +226,11 @@ func (b *portBook) of(app string, d *starling.DeploySpec) appPorts {
 	for name, port := range out {
 		if port == 0 {
 			out[name] = booked.Given[name]
+		}
+	}
+	for _, name := range copyPortNames(d) {
+		if port := booked.Given[name]; port != 0 {
+			out[name] = port
 		}
 	}
 	return out

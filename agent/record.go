@@ -151,7 +151,7 @@ func sameRunning(a, b *starling.DeploySpec) bool {
 		a.LogsOrDefault() == b.LogsOrDefault() && signalA == signalB && graceA == graceB &&
 		a.Container.Equal(b.Container) && (a.Container == nil || a.StopSignal == b.StopSignal) && // an image has its own default
 		a.User == b.User && a.PassesSockets() == b.PassesSockets() && a.ListenAddress == b.ListenAddress &&
-		(a.Switch == starling.SwitchProxy) == (b.Switch == starling.SwitchProxy) && a.ProxyProtocolOf("") == b.ProxyProtocolOf("") &&
+		(a.Switch == starling.SwitchProxy) == (b.Switch == starling.SwitchProxy) && a.ProxyProtocolOf("").Equal(b.ProxyProtocolOf("")) && a.Defaults == b.Defaults &&
 		(a.StopScope == starling.StopMain) == (b.StopScope == starling.StopMain) && a.LimitsOrNone() == b.LimitsOrNone() &&
 		slices.Equal(a.Secrets, b.Secrets) && slices.Equal(a.SecretFiles, b.SecretFiles) && maps.Equal(a.SecretVersions, b.SecretVersions) &&
 		maps.Equal(a.Env, b.Env) && a.Port == b.Port && maps.Equal(a.Ports, b.Ports) &&

@@ -98,7 +98,7 @@ func isOutcome(was, is *starling.MachineReport) bool {
 }
 
 func sameState(a, b *starling.MachineReport) bool {
-	return a.Generation == b.Generation && a.State == b.State && a.Running == b.Running && a.Reason == b.Reason && a.Ailing == b.Ailing && a.Serves.Equal(b.Serves) &&
+	return a.Generation == b.Generation && a.State == b.State && a.Running == b.Running && a.Reason == b.Reason && a.Ailing == b.Ailing && a.ProxyErrorText == b.ProxyErrorText && a.Serves.Equal(b.Serves) &&
 		slices.Equal(a.Kept, b.Kept) && slices.Equal(a.Distrusted, b.Distrusted)
 }
 

@@ -27,6 +27,8 @@ type listening struct {
 	part    string
 	process string
 	ports   map[string]int // by name
+	copy    int
+	own     map[string]int // see driver.Part.CopyPorts
 }
 
 // serving returns what can be reached. While an operation is under way that is what was before, until that ends it.
@@ -55,9 +57,12 @@ func (p *app) serving() *starling.Serving {
 		default:
 			if i := len(now.Processes) - 1; i >= 0 && now.Processes[i].Name == l.process && maps.Equal(now.Processes[i].Ports, l.ports) {
 				now.Processes[i].Ailing = now.Processes[i].Ailing && does == driver.Down // copies behind one proxy
-				continue
+			} else {
+				now.Processes = append(now.Processes, starling.ServingProcess{Name: l.process, Ports: l.ports, Ailing: does == driver.Down})
 			}
-			now.Processes = append(now.Processes, starling.ServingProcess{Name: l.process, Ports: l.ports, Ailing: does == driver.Down})
+			if last := &now.Processes[len(now.Processes)-1]; len(l.own) > 0 {
+				last.Copies = append(last.Copies, starling.EndpointCopy{Copy: l.copy, Ports: l.own, Ailing: does == driver.Down})
+			}
 		}
 	}
 	if len(now.Ports) > 0 || len(now.Processes) > 0 {
@@ -90,10 +95,13 @@ func (o *operator) listens(goal *starling.Goal) []listening {
 		if p.Goal.Deploy.Port != 0 || len(names) == 0 || heard(p.Env[portVariable("")]) {
 			names = append(names, "") // one that only names ports may leave $PORT alone
 		}
-		l := listening{part: p.Name, process: p.Process, ports: map[string]int{}}
+		l := listening{part: p.Name, process: p.Process, copy: p.Copy, ports: map[string]int{}, own: map[string]int{}}
 		for _, name := range names {
 			if port, err := strconv.Atoi(p.Env[portVariable(name)]); err == nil && port > 0 && port <= 65535 {
 				l.ports[name] = port
+			}
+			if port := p.CopyPorts[name]; port != 0 {
+				l.own[name] = port
 			}
 		}
 		if len(l.ports) > 0 {

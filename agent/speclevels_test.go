@@ -15,7 +15,7 @@ import (
 // A server drops the fields that it does not know. So an app that sets a field must need a log level above
 // that of every release without the field.
 func TestEveryDeployFieldHasALevel(t *testing.T) {
-	setByServers := map[string]bool{"DeploySpec.Attestation": true, "DeploySpec.SecretVersions": true}
+	setByServers := map[string]bool{"DeploySpec.Attestation": true, "DeploySpec.SecretVersions": true, "DeploySpec.RecordedDefaults": true}
 	for _, release := range released.All(t) {
 		api, err := os.ReadFile("../packaging/compat/testdata/" + release.Commit + ".txt")
 		if err != nil {

@@ -36,6 +36,7 @@ func (p *app) publish() {
 		Bytes: p.bytes, Kept: p.rec.kept(), Distrusted: p.a.swarm.accused.list(),
 		Ailing: ailing, Serves: p.serving(), User: p.a.runsApps, RankLimits: true,
 	}
+	m.ProxyErrors, m.ProxyErrorText = p.ops.native.ProxyErrors()
 	if p.rec.Running != nil {
 		m.Running = p.rec.Running.Artifact
 	}

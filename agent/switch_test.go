@@ -338,7 +338,7 @@ func TestProxyBalancesOutlivesTheAgentAndIsRestarted(t *testing.T) {
 	}
 	m.start()
 	m.deploy(smallFiles("v2", "ok"), starling.MachineHealthy, proxied, copies) // the idle connection does not hold up the drain
-	status, err := proxy.Client(m.app(fmt.Sprint("proxy-", m.port))).Status()
+	status, err := proxy.Client(m.app(fmt.Sprint("proxy-", m.port))).Status(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

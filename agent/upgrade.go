@@ -18,6 +18,8 @@ type inherited struct {
 	// SurvivesDrain: the first release kept apps running on a draining machine. It lasts until the app stops or takes a new goal.
 	// Absence from the list of draining machines does not end it: the feed that the previous agent saved may be outdated.
 	SurvivesDrain bool `json:"survives_drain,omitempty"`
+	// Defaults are those of that agent, if it was older than df3a4fba. They count where servers have recorded none, or later ones.
+	Defaults starling.Defaults `json:"defaults,omitempty"`
 	// UnmaskedLogs is set if the app's log files may hold secrets that this machine no longer knows.
 	UnmaskedLogs bool `json:"unmasked_logs,omitempty"`
 }
@@ -35,7 +37,7 @@ func (p *app) inherit() error {
 			err = writeDurably(p.dir.join(recordName), b)
 		}
 	}
-	p.ops.literal = p.rec.Inherited.Literal
+	p.ops.literal, p.ops.defaults = p.rec.Inherited.Literal, p.rec.Inherited.Defaults
 	if unstamped && len(slices.Concat(running.Deploy.Hooks.Pre, running.Deploy.Hooks.Post)) > 0 {
 		// The first release did not record which files its hooks changed.
 		err = errors.Join(err, p.releases[running.Artifact].tree.ExemptChanged())
@@ -45,6 +47,9 @@ func (p *app) inherit() error {
 
 func inheritedFrom(running *starling.Goal, firstRelease bool) *inherited {
 	in := &inherited{SurvivesDrain: firstRelease, UnmaskedLogs: true, Literal: map[string]bool{}}
+	if in.Defaults = starling.Defaults2; firstRelease {
+		in.Defaults = starling.Defaults1
+	}
 	if running != nil && !running.Deploy.ExpandsArguments() {
 		for _, arg := range running.Deploy.ExpandableArguments() {
 			in.Literal[arg] = firstRelease

@@ -228,11 +228,13 @@ func stateAt(ctx context.Context, api *client.Client) (map[string]string, error)
 	for _, d := range ds {
 		d.Machines.AbsentSamples, d.Machines.Leaving, d.Machines.Joining = nil, starling.Leaving{}, 0 // which the version before passes over, as no transition reads them
 		d.AppTime = starling.AppTime{}                                                                // likewise
+		d.Spec.Deploy.RecordedDefaults = 0                                                            // likewise
 		if d.Phase.Terminal() {
 			err = errors.Join(err, add(d.ID, d))
 		}
 	}
 	for _, a := range apps {
+		a.Deploy.RecordedDefaults = 0
 		err = errors.Join(err, add(a.Name, a))
 	}
 	return out, err

@@ -52,9 +52,14 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	if err != nil {
 		return err
 	}
+	raftDir := filepath.Join(p.cfg.dataDir, "raft")
+	upgraded, err := raftnode.UpgradedFromLevel4(raftDir)
+	if err != nil {
+		return err
+	}
 	raft, err := raftnode.Open(raftnode.Config{
 		Name: p.cfg.name, Region: p.cfg.region,
-		DataDir: filepath.Join(p.cfg.dataDir, "raft"),
+		DataDir: raftDir,
 		Layer:   p.endpoint.RaftLayer(), FSM: fsm,
 		Level:      func() int { return fsm.View().Level() },
 		Recoveries: func() int { return fsm.View().Recoveries() },
@@ -75,7 +80,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 		return errors.Join(err, raft.Close())
 	}
 	server, err := server.New(server.Config{
-		Region: p.cfg.region, Name: p.cfg.name,
+		Region: p.cfg.region, Name: p.cfg.name, UpgradedFromLevel4: upgraded,
 		Raft: raft, CaughtUp: raft.CaughtUp, FSM: fsm, Members: p.pool, Blobs: p.Caches, Session: sessions.Authenticate,
 		Left:    func(member string) bool { return p.pool.State(member) == membership.StateLeft },
 		Regions: p.cfg.regions, DialControl: p.dialControl, AwaitSilence: p.endpoint.AwaitSilence, Sign: p.sign, SignedBy: p.signedBy, Account: p.blobs.GetAccount, Stop: p.stop,

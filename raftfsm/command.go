@@ -211,6 +211,9 @@ func NewCommand(t Type, at time.Time, actor string, payload any) (Command, error
 	if NeedsTeams(payload) {
 		c.Level = LevelTeams
 	}
+	if anySpec(payload, (*starling.DeploySpec).UsesLevel6Settings) {
+		c.Level = LevelDefaults
+	}
 	return c, nil
 }
 
@@ -450,6 +453,8 @@ type Region struct {
 	// Nodes are this region's own servers and caches, sorted by name, as machines are told
 	// of them. No transition reads them.
 	Nodes []starling.Node `json:"nodes,omitempty"`
+	// Defaults, in this region's own record, are recorded with every app that has none.
+	Defaults starling.Defaults `json:"defaults,omitempty"`
 }
 
 // RegionUpsert records a region.

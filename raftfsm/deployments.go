@@ -74,6 +74,7 @@ func (t *tx) submit(p *Submit) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	inheritDefaults(d, app)
 	if t.meta.Level >= LevelScope {
 		t.scope(d)
 	}

@@ -17,8 +17,8 @@ import (
 // transition reads: servers of the version before pass over them.
 //
 //	1, 2  the first release: see FirstLevel
-//	3-5   what says so itself, by Command.Level or LevelOf
-const Level = 5
+//	3-6   what says so itself, by Command.Level or LevelOf
+const Level = 6
 
 // LevelUpkeep is what a program must speak to rotate the secrets of webhooks and sinks, keep quotas, delete an
 // artifact and move an app.

@@ -31,11 +31,14 @@ func (t *tx) regionUpsert(p *RegionUpsert) (Result, error) {
 			}
 		}
 	}
+	if g.Name == t.region && g.Defaults != 0 {
+		t.recordDefaults(g.Defaults)
+	}
 	old := get[Region](t.reader, tableRegions, byID, strKey(g.Name))
 	switch {
 	case old == nil && len(t.regions()) >= MaxRegions:
 		return Result{}, fmt.Errorf("%w: there are already %d regions", starling.ErrConflict, MaxRegions)
-	case old != nil && slices.Equal(old.rec.Servers, g.Servers) && reflect.DeepEqual(old.rec.Nodes, g.Nodes):
+	case old != nil && slices.Equal(old.rec.Servers, g.Servers) && reflect.DeepEqual(old.rec.Nodes, g.Nodes) && old.rec.Defaults == g.Defaults:
 		return Result{}, nil
 	}
 	put(t, tableRegions, old, &row[Region]{rec: &g})

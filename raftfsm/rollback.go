@@ -149,7 +149,7 @@ func (r reader) placeOf(d *starling.Deployment) starling.Generation {
 // steps, or until when.
 func runsHow(s starling.DeploySpec) []byte {
 	s.Targets, s.Strategy, s.Deadline, s.Keep = "", starling.Strategy{}, 0, 0
-	s.Provenance, s.Attestation, s.DollarEscapes = nil, "", false
+	s.Provenance, s.Attestation, s.DollarEscapes, s.RecordedDefaults = nil, "", false, 0
 	b, err := json.Marshal(s)
 	if err != nil { // cannot be: it came out of JSON
 		return nil

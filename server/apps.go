@@ -38,8 +38,9 @@ func (s *Server) ApplyApp(ctx context.Context, actor string, app starling.App, i
 		return nil, err
 	}
 	var stored *starling.DeploySpec
+	app.Deploy.RecordedDefaults = starling.Defaults4
 	if old, ok := s.App(app.Name); ok {
-		stored = &old.Deploy
+		stored, app.Deploy.RecordedDefaults = &old.Deploy, old.Deploy.RecordedDefaults
 	}
 	app.Deploy.MarkDollarEscapes(stored)
 	res, err := s.propose(ctx, actor, raftfsm.TypeAppApply, raftfsm.AppApply{App: app, IfRevision: ifRevision})
@@ -84,6 +85,11 @@ func (s *Server) checkSpec(ctx context.Context, app *starling.App) error {
 	var before raftfsm.AppApply
 	if old, ok := s.App(app.Name); ok {
 		before.App = *old
+	}
+	if app.Deploy.UsesLevel6Settings() && !before.App.Deploy.UsesLevel6Settings() {
+		if err := s.allRegionsAt(ctx, raftfsm.LevelDefaults, app.Name); err != nil {
+			return fmt.Errorf("%w: defaults, trusted and buffer_requests can be used %v", starling.ErrConflict, err)
+		}
 	}
 	if err := s.checkTeams(ctx, before, raftfsm.AppApply{App: *app}); err != nil {
 		return err

@@ -35,6 +35,8 @@ type Config struct {
 	Left    func(member string) bool // it has said goodbye, so nobody misses it; nil: none has
 	Blobs   Blobs
 
+	UpgradedFromLevel4 bool // see raftnode.UpgradedFromLevel4
+
 	// Regions holds the QUIC addresses of the other regions' servers, by region.
 	Regions map[string][]string
 	// AwaitSilence returns true when the server at addr ignores pings, and false when ctx ends; nil: only timeouts tell.

@@ -104,7 +104,7 @@ func namesOf(all []*starling.Machine) []string {
 func (s *Server) signFeed(index uint64, leader string, t *feedContent) (rpc.Edition, json.RawMessage, error) {
 	feed := rpc.Feed{
 		Index: index, Region: s.cfg.Region, Reign: leader, At: s.cfg.Now().UTC(),
-		Goals:   slices.Concat([]*starling.Goal{}, starling.GoalsIn(t.goals, s.cfg.Region)),
+		Goals:   slices.Concat([]*starling.Goal{}, starling.GoalsIn(s.cfg.FSM.View().WithRecordedDefaults(t.goals), s.cfg.Region)),
 		Servers: []starling.Node{}, Caches: []starling.Node{},
 		Revoked: namesOf(t.revoked), Machines: s.cfg.FSM.View().CountMachines(),
 	}

@@ -12,7 +12,7 @@ import (
 
 // allRegionsAt checks that every other region supports a level. Its error completes a sentence, beginning with
 // "once". app only fills the request, and need not exist.
-func (s *Server) allRegionsAt(ctx context.Context, level int, app string) error { //nolint:unparam // callers name different features, which share a level
+func (s *Server) allRegionsAt(ctx context.Context, level int, app string) error {
 	v := s.cfg.FSM.View()
 	for _, region := range slices.DeleteFunc(s.otherRegions(v), v.Lost) {
 		switch w, err := askOfMove(ctx, s, region, (*rpc.Client).Whereabouts, rpc.MoveAsk{App: app}); {

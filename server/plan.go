@@ -162,6 +162,7 @@ func decidedOf(v raftfsm.View, d *starling.Deployment) *starling.Plan {
 		Deployment: d.ID, Home: d.Home, Strategy: d.Spec.Deploy.Strategy, Revision: d.Spec.Revision, User: d.Spec.Deploy.User,
 		Container: d.Spec.Deploy.Container != nil,
 		Switches:  d.Spec.Deploy.SwitchPlans(),
+		Defaults:  d.Spec.Deploy.EffectiveDefaults(),
 		Promotion: d.Promotion,
 	}
 	if app, ok := v.App(d.App); ok && d.ID != "" {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 
@@ -46,6 +47,7 @@ func (s *Server) Why(ctx context.Context, id, machine, region string) (*starling
 		w.Answer = s.lastKnown(d)
 	}
 	s.explainAilments(w)
+	s.explainProxyErrors(ctx, d, w)
 	if machine == "" {
 		return w, nil
 	}
@@ -63,6 +65,22 @@ func (s *Server) explainAilments(w *starling.Why) {
 		if a.App == w.App {
 			w.Ailments = append(w.Ailments, a)
 			w.Answer = append(w.Answer, ailmentText(&a, s.cfg.Now()))
+		}
+	}
+}
+
+// explainProxyErrors adds the errors that the app's proxies have recently returned, whichever release ran.
+func (s *Server) explainProxyErrors(ctx context.Context, d *starling.Deployment, w *starling.Why) {
+	if !slices.ContainsFunc(d.Spec.Deploy.Parts(), func(p starling.Part) bool { return p.Deploy.Switch == starling.SwitchProxy }) {
+		return
+	}
+	list, err := s.AppStatuses(ctx, d.App)
+	if err != nil {
+		return // the app is deleted
+	}
+	for _, r := range list.Apps[0].Regions {
+		if r.ProxyErrors != nil {
+			w.Answer = append(w.Answer, fmt.Sprintf("In region %s, %s.", r.Name, r.ProxyErrors))
 		}
 	}
 }

@@ -37,6 +37,8 @@ type Instance interface {
 	PartCondition(name string) Condition
 	// UID returns the user that the release runs as, or -1 if that is not known.
 	UID() int
+	// Drain turns new clients away, and waits as running says for requests in progress. Stop or Leave must follow.
+	Drain(ctx context.Context, running *starling.DeploySpec)
 	// Stop stops the release and closes its ports.
 	Stop()
 	// StopFor drains the release as running says, and stops it. Where possible, new connections wait

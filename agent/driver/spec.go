@@ -41,8 +41,8 @@ type Spec struct {
 
 	// Verify repairs the release's files. Drivers call it before they start an accepted release.
 	Verify func(context.Context) error
-	// Promote is called by Replace when the release is healthy, before it gets traffic.
-	Promote func() error
+	// Promote moves the link "current" to the release. Replace calls it before the release gets traffic, and Demote to move it back.
+	Promote, Demote func() error
 	// Commit is called by Replace when the release has the traffic, before the previous one is stopped.
 	// After it has succeeded, the switch is never undone.
 	Commit func(context.Context) error
@@ -66,11 +66,14 @@ type Launcher interface {
 type Part struct {
 	Name    string         // see starling.Part; empty: the whole release
 	Process string         // Name without the copy's number
+	Copy    int            // from 1 on
 	Goal    *starling.Goal // as if the part were the whole release
 	Env     proc.Env
 	Main    bool           // hooks and one-off commands get its environment
 	Serves  bool           // it is meant to be reached
 	Ports   map[string]int // its public ports by name; $PORT has the name ""
+	// CopyPorts reach this copy alone through the proxy, by the names of Ports. Nil if it has none.
+	CopyPorts map[string]int
 	// EnvWith returns Env as it would be with other ports.
 	EnvWith func(ports map[string]int) (proc.Env, error)
 }

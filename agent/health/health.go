@@ -49,6 +49,10 @@ type Checker struct {
 	PassedSockets bool
 	// FirstPass is called when the first check of an Await has passed. It may be nil.
 	FirstPass func()
+	// Observe is called after each check that passes, and after each that fails as its predecessor did. It may be nil.
+	Observe func(passed bool)
+	// Greeting returns what is sent first on the connection of an HTTP or TCP check. It may be nil.
+	Greeting func(from, to netip.AddrPort) string
 	// Suspended makes checks pass without running. It is set while the next release shares the port.
 	Suspended atomic.Bool
 
@@ -183,6 +187,9 @@ func (c *Checker) once(ctx context.Context) error {
 		return nil
 	}
 	err := c.probe(ctx)
+	if c.Observe != nil && (err == nil || ctx.Err() == nil && c.failingSince.Load() != nil) {
+		c.Observe(err == nil)
+	}
 	if err == nil {
 		c.failingSince.Store(nil)
 		c.passedAt.Store(new(time.Now()))
@@ -240,6 +247,9 @@ func (c *Checker) ask(address string, check func(string, dialFunc) (netip.AddrPo
 	if shared {
 		dial = c.dialRelease
 	}
+	if c.Greeting != nil {
+		dial = c.greeted(dial)
+	}
 	peer, err := check(full, dial)
 	if peer.IsValid() && !shared {
 		note, stranger := c.Owner.checkAnswer(question{to: peer, meant: !strings.Contains(authorityOf(address), "$"), http: c.Spec.HTTP != ""})
@@ -255,6 +265,19 @@ func (c *Checker) ask(address string, check func(string, dialFunc) (netip.AddrPo
 		return fmt.Errorf("health check: %w", err)
 	}
 	return nil
+}
+
+func (c *Checker) greeted(dial dialFunc) dialFunc {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := dial(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		if _, err := io.WriteString(conn, c.Greeting(conn.LocalAddr().(*net.TCPAddr).AddrPort(), peerOf(conn))); err != nil {
+			return nil, errors.Join(err, conn.Close())
+		}
+		return conn, nil
+	}
 }
 
 // authorityOf returns the part of a URL or an address that says who is asked.

@@ -108,11 +108,12 @@ func auditArch() uint32 {
 
 // arrival is what enterRelease needs to know.
 type arrival struct {
-	Call      int                 `json:"call"`                 // that is heard of
-	User      *syscall.Credential `json:"user,omitempty"`       // to become; nil: none
-	Serves    bool                `json:"serves,omitempty"`     // that user listens at ports that are root's as a rule
-	OpenFiles int                 `json:"open_files,omitempty"` // 0: no limit of its own
-	Sockets   []string            `json:"sockets,omitempty"`    // names of those that are passed on; see listenfds.go
+	Call        int                 `json:"call"`                    // that is heard of
+	User        *syscall.Credential `json:"user,omitempty"`          // to become; nil: none
+	Serves      bool                `json:"serves,omitempty"`        // that user listens at ports that are root's as a rule
+	OpenFiles   int                 `json:"open_files,omitempty"`    // 0: no limit of its own
+	DataLimitMB int64               `json:"data_limit_mb,omitempty"` // see Command
+	Sockets     []string            `json:"sockets,omitempty"`       // names of those that are passed on; see listenfds.go
 }
 
 // enterRelease becomes the program args[1] with the arguments args[2:], as the arrival args[0] says.
@@ -143,7 +144,9 @@ func enterRelease(args []string) error {
 		return fmt.Errorf("enter a release: the keeper is gone: %w", err)
 	}
 	unix.CloseOnExec(keeper)
-	err = a.take(parent)
+	if err = a.take(parent); err == nil {
+		err = limitData(0, a.DataLimitMB) // last, because this program may already use more
+	}
 	if err == nil {
 		err = unix.Exec(args[1], args[2:], append(os.Environ(), env...))
 	}
@@ -245,7 +248,7 @@ func startEntered(cmd *exec.Cmd, by *Entrance, a arrival, hold func(pid int)) er
 		_, n, _, _, err = unix.Recvmsg(pair[0], make([]byte, 1), rights, unix.MSG_CMSG_CLOEXEC)
 	}
 	if err == nil {
-		if fd, ok := passedFD(rights[:n]); ok {
+		if fd, ok := PassedFD(rights[:n]); ok {
 			go hearCalls(fd, by)
 		}
 		_, err = unix.Write(pair[0], []byte{0})
@@ -264,7 +267,8 @@ func startEntered(cmd *exec.Cmd, by *Entrance, a arrival, hold func(pid int)) er
 	return err
 }
 
-func passedFD(rights []byte) (fd int, ok bool) {
+// PassedFD returns the one descriptor in a socket's control message.
+func PassedFD(rights []byte) (fd int, ok bool) {
 	messages, err := unix.ParseSocketControlMessage(rights)
 	if err != nil || len(messages) != 1 {
 		return 0, false
@@ -278,11 +282,12 @@ func passedFD(rights []byte) (fd int, ok bool) {
 
 // bindGuard looks after the binds of a release.
 type bindGuard struct {
-	ports []uint16 // at which the next release is to be able to listen as well
-	app   string
-	tree  uint64   // of the release
-	ours  []uint64 // listeners that are in nobody's way
-	log   *slog.Logger
+	ports    []uint16 // at which the next release is to be able to listen as well
+	app      string
+	tree     uint64                         // of the release
+	ours     []uint64                       // listeners that are in nobody's way
+	announce func(sockets.Binding) []uint64 // see Command.BeforeBind
+	log      *slog.Logger
 }
 
 // hearCalls calls heard before each call, and lets the kernel go on with it. It ends with the last process of the program.
@@ -343,6 +348,8 @@ func (g *bindGuard) share(n *seccompNotice) {
 	// Only sockets of one owner may share a port, and the next release may run as another user.
 	if err := errors.Join(unix.Fchown(fd, os.Geteuid(), -1), unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEPORT, 1)); err != nil {
 		g.log.Warn("the next release will not be able to listen alongside this one", "port", port, "error", err)
+	} else if b, err := sockets.BindingOf(fd, at); err == nil {
+		g.ours = append(g.ours, g.announce(b)...)
 	}
 }
 

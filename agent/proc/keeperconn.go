@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/agent/sockets"
 )
 
 const (
@@ -38,6 +40,8 @@ type keeperLink struct {
 	conn  net.Conn
 	tails chan string // answers; room for one
 
+	beforeBind func(sockets.Binding) []uint64 // see Command
+
 	mu   sync.Mutex // of one question at a time, and of left
 	left bool       // this agent ends; the next one finds the keeper
 	tail string     // what the release had printed last when it ended; read after the process's done
@@ -57,6 +61,7 @@ func tryKept(program []string, c Command, order KeeperOrder) (*Process, error) {
 	order.Argv, order.Dir, order.Env, order.Ask, order.Grace = c.Argv, c.Dir, c.Env, int(c.Signal), c.Grace
 	order.Ports, order.User, order.Limits = PortsOf(c.Env), c.User, c.Limits
 	order.Secrets, order.MainOnly, order.Launcher = c.Secrets, c.MainOnly, c.Launcher
+	order.DataLimitMB = c.DataLimitMB
 	if order.Tree = c.TreeID; order.Tree == 0 {
 		order.Tree = NewTree(app)
 	}
@@ -74,7 +79,7 @@ func tryKept(program []string, c Command, order KeeperOrder) (*Process, error) {
 	if err = errors.Join(err, ln.Close()); err != nil {
 		return nil, errors.Join(err, os.Remove(order.Socket))
 	}
-	p, _, err := findKeeper(order.Socket, c.Log)
+	p, _, err := findKeeper(order.Socket, c.BeforeBind, c.Log)
 	return p, err
 }
 
@@ -128,7 +133,7 @@ func AtShortPath(path string, do func(string) error) error {
 }
 
 // findKeeper connects to a keeper and returns the process that it holds, and what it says of it.
-func findKeeper(socket string, log *slog.Logger) (*Process, *keptRun, error) {
+func findKeeper(socket string, beforeBind func(sockets.Binding) []uint64, log *slog.Logger) (*Process, *keptRun, error) {
 	var conn net.Conn
 	err := AtShortPath(socket, func(path string) (err error) {
 		conn, err = net.DialTimeout("unix", path, wordWithin)
@@ -148,7 +153,7 @@ func findKeeper(socket string, log *slog.Logger) (*Process, *keptRun, error) {
 	}
 	p := &Process{
 		Pid: w.Runs.Pid, Tree: Tree{App: filepath.Dir(socket), TreeID: w.Runs.Tree, alone: w.Runs.Alone},
-		Exited: make(chan struct{}), Done: make(chan struct{}), Keeper: &keeperLink{conn: conn, tails: make(chan string, 1)},
+		Exited: make(chan struct{}), Done: make(chan struct{}), Keeper: &keeperLink{conn: conn, tails: make(chan string, 1), beforeBind: beforeBind},
 	}
 	go p.follow(r, log)
 	return p, w.Runs, nil
@@ -184,6 +189,8 @@ func (p *Process) follow(r lineReader, log *slog.Logger) {
 			case l.tails <- *w.Tail:
 			default: // nobody has waited for the one before
 			}
+		case w.Binding != nil:
+			l.answerBind(*w.Binding)
 		case w.Exited:
 			exited()
 		case w.Ended != nil:
@@ -290,6 +297,8 @@ type Kept struct {
 	*Process
 	Release KeptRelease
 	Private map[string]int // see KeeperOrder
+	Ports   []uint16       // likewise
+	Beside  bool           // likewise
 }
 
 // FindKept connects to the keepers of an app, except those of the trees in spare.
@@ -304,7 +313,7 @@ func FindKept(dir string, spare []uint64, log *slog.Logger) ([]Kept, error) {
 		if slices.ContainsFunc(spare, func(tree uint64) bool { return socket == keeperSocket(dir, tree) }) {
 			continue
 		}
-		p, run, err := findKeeper(socket, log)
+		p, run, err := findKeeper(socket, nil, log)
 		switch {
 		case errors.Is(err, unix.ECONNREFUSED): // it has died
 			if err := os.Remove(socket); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -313,7 +322,7 @@ func FindKept(dir string, spare []uint64, log *slog.Logger) ([]Kept, error) {
 		case err != nil:
 			log.Warn("a keeper is not responding", "socket", socket, "error", err)
 		default:
-			found = append(found, Kept{p, run.Release, run.Private})
+			found = append(found, Kept{p, run.Release, run.Private, run.ports(), run.Beside})
 			if run.Restarts > 0 {
 				log.Warn("the release exited while the agent was down and was restarted", "restarts", run.Restarts)
 			}

@@ -48,6 +48,9 @@ type releaseKeeper struct {
 	agent   net.Conn    // nil: none is there
 	ordered bool        // the release is to end, for good
 	over    bool
+
+	agents int          // that have connected so far
+	bind   *pendingBind // nil: none
 }
 
 // KeepRelease is the life of a keeper, a process of its own: it reads from in what to run, and serves agents at the
@@ -74,10 +77,10 @@ func KeepRelease(ctx context.Context, args []string, in io.Reader) error {
 	k := &releaseKeeper{order: order, log: log, last: &applog.Tail{}, turns: Restarts{Policy: order.Restart}, todo: make(chan func(), maxKeeperEvents)}
 	k.cmd = Command{
 		Argv: order.Argv, Dir: order.Dir, Env: order.Env, TreeID: order.Tree, Log: log, Signal: unix.Signal(order.Ask), Grace: order.Grace,
-		MainOnly: order.MainOnly, User: order.User, Limits: order.Limits, InScope: order.InScope, Secrets: order.Secrets, Launcher: order.Launcher,
+		DataLimitMB: order.DataLimitMB, MainOnly: order.MainOnly, User: order.User, Limits: order.Limits, InScope: order.InScope, Secrets: order.Secrets, Launcher: order.Launcher,
 		Out: io.MultiWriter(applog.Labelled(order.Release.Part, applog.NewFile(order.Log, order.LogMax, order.Logs, log)), k.last),
 	}
-	guard := &bindGuard{ports: order.Ports, app: filepath.Dir(order.Socket), tree: order.Tree, ours: order.Ours, log: log}
+	guard := &bindGuard{ports: order.Ports, app: filepath.Dir(order.Socket), tree: order.Tree, ours: order.Ours, announce: k.announceBind, log: log}
 	k.cmd.Entrance = &Entrance{Keeper: []string{"/proc/self/exe", os.Args[1]}, Call: HearsNothing}
 	switch {
 	case order.ListenFDs:
@@ -193,7 +196,7 @@ func (k *releaseKeeper) finish() {
 func (k *releaseKeeper) welcome(c net.Conn) {
 	k.part()
 	k.agent = c
-	run := &keptRun{Release: k.order.Release, Tree: k.order.Tree, Restarts: k.turns.Made, Private: k.order.Private}
+	run := &keptRun{Release: k.order.Release, Tree: k.order.Tree, Restarts: k.turns.Made, Private: k.order.Private, Ports: k.order.Ports, Beside: k.order.Beside}
 	if k.p != nil {
 		run.Pid, run.Tree, run.Alone = k.p.Pid, k.p.Tree.TreeID, k.p.Tree.alone
 	}
@@ -202,6 +205,8 @@ func (k *releaseKeeper) welcome(c net.Conn) {
 		k.finish()
 		return
 	}
+	k.agents++
+	k.tellBind()
 	go func() {
 		defer func() {
 			k.todo <- func() {
@@ -239,6 +244,9 @@ func (k *releaseKeeper) obey(ask keeperAsk) {
 	if ask.Tail {
 		text := k.last.Lines()
 		k.tell(keeperWord{Tail: &text})
+	}
+	if ask.Bind != nil {
+		k.allowBind(*ask.Bind)
 	}
 	if ask.Stop {
 		k.stop(unix.Signal(ask.Ask), ask.Grace)

@@ -6,8 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
+	"strings"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/sockets"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -40,6 +43,9 @@ type KeeperOrder struct {
 	User    string          `json:"user,omitempty"`  // see lookUpUser
 	Limits  starling.Limits `json:"limits,omitzero"`
 
+	DataLimitMB int64 `json:"data_limit_mb,omitempty"` // see Command
+	Beside      bool  `json:"beside,omitempty"`        // the program has started beside a previous release
+
 	Launcher *Launcher `json:"launcher,omitempty"`
 
 	SharePorts    bool           `json:"share_ports,omitempty"`    // set SO_REUSEPORT when the program binds one of Ports
@@ -68,6 +74,7 @@ type keeperAsk struct {
 	Ask   int           `json:"ask,omitempty"`
 	Grace time.Duration `json:"grace,omitempty"`
 	Tail  bool          `json:"tail,omitempty"` // say what the release printed last
+	Bind  *[]uint64     `json:"bind,omitempty"` // the answer to Binding: further sockets for KeeperOrder.Ours
 }
 
 // keeperWord is a line of a keeper's. The first of a connection has Runs.
@@ -76,6 +83,8 @@ type keeperWord struct {
 	Tail   *string     `json:"tail,omitempty"`
 	Exited bool        `json:"exited,omitempty"` // the first process has ended
 	Ended  *keptEnding `json:"ended,omitempty"`  // nothing is left; the keeper's last word
+	// Binding is about to be bound, and waits for an answer. Only the agent that started the keeper is told.
+	Binding *sockets.Binding `json:"binding,omitempty"`
 }
 
 // keptRun is what a keeper holds.
@@ -86,6 +95,17 @@ type keptRun struct {
 	Alone    int            `json:"alone,omitempty"` // see kin
 	Restarts int            `json:"restarts,omitempty"`
 	Private  map[string]int `json:"private,omitempty"` // see KeeperOrder
+	Ports    []uint16       `json:"ports,omitempty"`   // likewise
+	Beside   bool           `json:"beside,omitempty"`  // likewise
+}
+
+// ports falls back on the process's environment, because keepers of df3a4fba and earlier do not tell.
+func (r *keptRun) ports() []uint16 {
+	if r.Ports != nil {
+		return r.Ports
+	}
+	env, _ := os.ReadFile(File(r.Pid, "environ")) // a process that has exited has no ports
+	return PortsOf(strings.Split(string(env), "\x00"))
 }
 
 // keptEnding says how a run has ended.

@@ -1,7 +1,6 @@
 package proc
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -57,18 +56,20 @@ func openSockets(env []string, address string, taken func(port uint16) bool) (ou
 	return out, nil
 }
 
-// listenAt opens a socket that the next release can share. An empty address means all addresses.
+// PassedBinding returns where a passed socket listens. An empty address means all addresses.
+func PassedBinding(address string, port uint16) sockets.Binding {
+	ip, err := netip.ParseAddr(address)
+	if err != nil { // servers accept no other text
+		ip = netip.IPv6Unspecified()
+	}
+	return sockets.Binding{Address: sockets.Address{At: netip.AddrPortFrom(ip, port), V6: ip.Is6()}, UID: os.Geteuid()}
+}
+
+// listenAt opens a socket that the next release can share.
 func listenAt(address string, port uint16) (*os.File, error) {
-	ip, err := netip.ParseAddr(cmp.Or(address, "::"))
-	if err != nil {
-		return nil, err
-	}
-	listen := func(ip netip.Addr) (*os.File, error) {
-		return sockets.Binding{Address: sockets.Address{At: netip.AddrPortFrom(ip, port), V6: ip.Is6()}, UID: os.Geteuid()}.Listen()
-	}
-	f, err := listen(ip)
+	f, err := PassedBinding(address, port).Listen()
 	if address == "" && errors.Is(err, unix.EAFNOSUPPORT) { // a kernel without IPv6
-		return listen(netip.IPv4Unspecified())
+		return PassedBinding("0.0.0.0", port).Listen()
 	}
 	return f, err
 }

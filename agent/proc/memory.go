@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/starlingdeploy/starling/agent/fault"
 )
 
@@ -18,6 +20,20 @@ const (
 	// a child shares its parent's address space between vfork and exec.
 	memoryRecheck = 100 * time.Millisecond
 )
+
+// LimitEachProcessWithoutCgroups applies memory_mb as 41ffba1 did: where no cgroup enforces it, to each process by itself.
+func (c *Command) LimitEachProcessWithoutCgroups() {
+	if os.Geteuid() != 0 || limitedCgroupOf(ValueOf(c.Env, EnvAppDir)) == "" {
+		c.DataLimitMB, c.Limits.MemoryMB = c.Limits.MemoryMB, 0
+	}
+}
+
+func limitData(pid int, limitMB int64) error {
+	if limitMB == 0 {
+		return nil
+	}
+	return setLimit(pid, unix.RLIMIT_DATA, uint64(limitMB)<<20)
+}
 
 // watchMemory kills the tree as soon as exceeded reports true. The channel says whether it did, once the first process has exited.
 func (p *Process) watchMemory(c Command, exceeded func() bool) <-chan bool {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/fault"
+	"github.com/starlingdeploy/starling/agent/sockets"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -48,6 +49,10 @@ type Command struct {
 
 	User   string          // that it runs as; see lookUpUser
 	Limits starling.Limits // of what it may take
+	// DataLimitMB is the RLIMIT_DATA of each process; zero: none. See LimitEachProcessWithoutCgroups.
+	DataLimitMB int64
+	// BeforeBind is called before a kept process binds one of its shared ports, and returns KeeperOrder.Ours anew. It may be nil.
+	BeforeBind func(sockets.Binding) []uint64
 	// InScope is set in a keeper whose own scope was given Limits.
 	InScope bool
 
@@ -186,7 +191,7 @@ func (p *Process) launch(c Command, out *os.File) (*exec.Cmd, error) {
 		}
 		if c.Entrance != nil && (os.Geteuid() == 0 || c.Entrance.taken != nil) && cmd.Err == nil {
 			low := func(port uint16) bool { return port < 1024 }
-			a := arrival{Call: c.Entrance.Call, User: who, Serves: slices.ContainsFunc(PortsOf(c.Env), low), OpenFiles: c.Limits.OpenFiles}
+			a := arrival{Call: c.Entrance.Call, User: who, Serves: slices.ContainsFunc(PortsOf(c.Env), low), OpenFiles: c.Limits.OpenFiles, DataLimitMB: c.DataLimitMB}
 			return cmd, startEntered(cmd, c.Entrance, a, func(pid int) { p.Pid = pid; p.Tree.mark(pid) })
 		}
 		cmd.SysProcAttr.Credential = who
@@ -198,7 +203,7 @@ func (p *Process) launch(c Command, out *os.File) (*exec.Cmd, error) {
 			awaitHeld(p.Pid)
 		}
 		p.Tree.mark(p.Pid)
-		err := p.limit(cmd, c.Limits)
+		err := p.limit(cmd, &c)
 		if held && err == nil {
 			letGo(p.Pid)
 		}
@@ -254,8 +259,8 @@ func lend(who *syscall.Credential, out *os.File, std *Stdio) error {
 }
 
 // limit sets the limits of a process that has just started. One that cannot have them does not run.
-func (p *Process) limit(cmd *exec.Cmd, l starling.Limits) error {
-	err := limitProcess(p.Pid, l)
+func (p *Process) limit(cmd *exec.Cmd, c *Command) error {
+	err := errors.Join(limitProcess(p.Pid, c.Limits), limitData(p.Pid, c.DataLimitMB))
 	if err != nil {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait() // it was never the release

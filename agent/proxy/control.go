@@ -1,12 +1,19 @@
 package proxy
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"syscall"
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/proc"
@@ -25,27 +32,47 @@ type Routes struct {
 	Protocol      string   `json:"protocol"` // starling.ProxyHTTP or starling.ProxyTCP
 	ProxyProtocol bool     `json:"proxy_protocol,omitempty"`
 	Backends      []string `json:"backends"` // host:port; without any, clients wait
+	// FailFast makes clients fail instead of wait, because no backend is expected.
+	FailFast bool `json:"fail_fast,omitempty"`
+	// Copies are further ports, each for one backend alone. An empty address means that the copy is down.
+	Copies map[int]string `json:"copies,omitempty"`
+
+	// Trusted may send forwarding headers. Nil: all addresses.
+	Trusted []netip.Prefix `json:"trusted,omitzero"`
+	// AcceptProxyProtocol requires a PROXY protocol header from trusted addresses.
+	AcceptProxyProtocol bool `json:"accept_proxy_protocol,omitempty"`
+	// BufferBytes, if positive, is the largest HTTP/1 request body, and each is received before the app is involved.
+	BufferBytes int64 `json:"buffer_bytes,omitempty"`
 }
 
 // request has at most one field set. An empty one only asks for the Status.
 type request struct {
-	Routes *Routes `json:"routes,omitempty"`
-	Drain  int     `json:"drain,omitempty"`
-	Watch  bool    `json:"watch,omitempty"`
-	Close  bool    `json:"close,omitempty"`
+	Routes   *Routes `json:"routes,omitempty"`
+	Drain    int     `json:"drain,omitempty"`
+	Watch    bool    `json:"watch,omitempty"`
+	Close    bool    `json:"close,omitempty"`
+	Retire   bool    `json:"retire,omitempty"`
+	Listener bool    `json:"listener,omitempty"` // the answer carries the public socket
 }
 
 // Status is the answer to every request.
 type Status struct {
 	PID     int    `json:"pid"`
 	Address string `json:"address"` // as in Launch
+	// Program identifies the proxy's executable. It is empty for a proxy of df3a4fba, which has none of the fields
+	// below, and knows neither Retire nor Listener.
+	Program        string       `json:"program,omitempty"`
+	Retired        bool         `json:"retired,omitempty"`
+	Problem        string       `json:"problem,omitempty"`         // why it accepts no connections
+	UnopenedCopies []int        `json:"unopened_copies,omitempty"` // ports of Routes.Copies; the next Route tries them again
+	Errors         []ErrorCount `json:"errors,omitempty"`
 }
 
 // Client controls the proxy whose control socket has this path.
 type Client string
 
-// Status fails if the proxy does not run.
-func (c Client) Status() (Status, error) { return c.promptly(request{}) }
+// Status fails if the proxy does not run, or does not answer before ctx ends.
+func (c Client) Status(ctx context.Context) (Status, error) { return c.call(ctx, request{}, nil) }
 
 // Route replaces the routes. When it returns, new requests go only to the new backends.
 func (c Client) Route(r Routes) error {
@@ -55,16 +82,23 @@ func (c Client) Route(r Routes) error {
 
 // Drain returns when the removed backend with that port has no request or connection left, or fails when ctx ends.
 func (c Client) Drain(ctx context.Context, port int) error {
-	_, err := c.call(ctx, request{Drain: port})
+	_, err := c.call(ctx, request{Drain: port}, nil)
 	return err
 }
 
-// Watch returns when the proxy has closed or died, or when ctx ends.
+// Watch returns when the proxy has retired, closed or died, or when ctx ends.
 func (c Client) Watch(ctx context.Context) {
-	_, _ = c.call(ctx, request{Watch: true}) // an answer and an error both mean that it is over
+	_, _ = c.call(ctx, request{Watch: true}, nil) // an answer and an error both mean that it is over
 }
 
-// Close frees the public port. The proxy exits once its connections have ended.
+// Retire makes the proxy stop accepting connections, and tell its HTTP clients to reconnect. It keeps following
+// routes, and exits once its connections have ended.
+func (c Client) Retire() error {
+	_, err := c.promptly(request{Retire: true})
+	return err
+}
+
+// Close frees the public port. The proxy exits once its requests have ended.
 func (c Client) Close() error {
 	_, err := c.promptly(request{Close: true})
 	return err
@@ -73,10 +107,17 @@ func (c Client) Close() error {
 func (c Client) promptly(req request) (Status, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), controlTimeout)
 	defer cancel()
-	return c.call(ctx, req)
+	return c.call(ctx, req, nil)
 }
 
-func (c Client) call(ctx context.Context, req request) (status Status, err error) {
+// Gone reports whether an error of a Client means that no proxy is there.
+func Gone(err error) bool {
+	return slices.ContainsFunc([]error{fs.ErrNotExist, syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.EPIPE, io.EOF},
+		func(gone error) bool { return errors.Is(err, gone) })
+}
+
+// call makes one request. If passed is not nil, it gets a descriptor that comes with the answer.
+func (c Client) call(ctx context.Context, req request, passed **os.File) (status Status, err error) {
 	var conn net.Conn
 	err = proc.AtShortPath(string(c), func(path string) (err error) {
 		conn, err = new(net.Dialer).DialContext(ctx, "unix", path)
@@ -87,11 +128,15 @@ func (c Client) call(ctx context.Context, req request) (status Status, err error
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // interrupts the read below
-	if err = json.NewEncoder(conn).Encode(req); err == nil {
-		err = json.NewDecoder(io.LimitReader(conn, maxMessageBytes)).Decode(&status)
+	var start []byte
+	if err = json.NewEncoder(conn).Encode(req); err == nil && passed != nil {
+		start, *passed, err = receiveFile(conn.(*net.UnixConn))
+	}
+	if err == nil {
+		err = json.NewDecoder(io.MultiReader(bytes.NewReader(start), io.LimitReader(conn, maxMessageBytes))).Decode(&status)
 	}
 	if err != nil {
-		return status, fmt.Errorf("the proxy did not answer: %w", errors.Join(ctx.Err(), err))
+		return status, fmt.Errorf("the proxy did not answer: %w", cmp.Or(ctx.Err(), err))
 	}
 	return status, nil
 }

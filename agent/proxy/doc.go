@@ -1,10 +1,21 @@
 // Package proxy owns one public port of an app and forwards to the private ports of its releases.
 // It runs as a process of its own, so it keeps serving while the agent is stopped or upgraded.
 //
-//   - pool.go: the backends, how one is chosen, and how requests wait while there is none.
-//   - http.go: HTTP/1.1, h2c and upgrades, routed by request. tcp.go: plain TCP, routed by connection.
-//   - server.go: the public listener and the control socket. control.go: the control protocol and its client.
-//   - process.go: starting the process, and its main function.
+// An app and its client must see the same bytes, order and errors as on a direct connection; docs/proxy.md lists the
+// exceptions, and the differential tests check the rule. net/http rewrites messages, so this package does not use it:
+// it finds where HTTP/1 messages end and forwards their bytes, and it forwards HTTP/2 frame by frame.
+// A connection to the app is never shared between clients.
 //
-// The process has one goroutine for each listener and for each connection, and a second for each TCP connection.
+//   - server.go: the listeners and the life of the process. control.go: the control protocol and its client. answer.go: its server.
+//   - process.go: starting the process, and its main function. handover.go: replacing it without closing the port.
+//   - pool.go: the backends, how one is chosen, and how requests wait while there is none. dial.go: connecting to one.
+//   - conn.go: a TCP connection that tells a reset from a close. tcp.go: plain TCP and upgraded connections.
+//   - http1.go: a client's HTTP/1 connection. http1exchange.go: one request and its response.
+//     http1head.go, http1body.go: their syntax. spool.go: buffered request bodies.
+//   - http2.go: a client's HTTP/2 connection and its routing. http2peer.go: frames. http2stream.go: flow control.
+//   - origin.go: the client's address, forwarding headers and the PROXY protocol.
+//   - failures.go: the errors that the proxy itself returns.
+//
+// The process has one goroutine for each listener, one or two for each TCP or HTTP/1 client, and two for each
+// HTTP/2 connection on either side.
 package proxy

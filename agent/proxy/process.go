@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"net"
-	"net/netip"
 	"os"
 	"os/exec"
 	"runtime"
@@ -43,20 +42,20 @@ type Launch struct {
 	Scope   proc.ScopeFunc // nil: it stays in this process's cgroup
 }
 
-// Start opens the public port and starts a proxy for it, which holds connections until it has routes.
-// It returns the process ID.
-func (c Client) Start(l Launch) (pid int, err error) {
-	var config net.ListenConfig
-	config.SetMultipathTCP(false) // such listeners do not appear in the TCP socket tables of every kernel
-	network := "tcp"
-	if at, err := netip.ParseAddrPort(l.Address); err == nil && at.Addr().Is4() {
-		network = "tcp4" // or 0.0.0.0 would include IPv6
+// Start starts a proxy, which holds connections until it has routes, and returns its process ID.
+// It opens the public port, unless it is given the socket of another proxy.
+func (c Client) Start(l Launch, public *os.File) (pid int, err error) {
+	if public == nil {
+		ln, err := listenTCP(l.Address)
+		if err != nil {
+			return 0, err
+		}
+		public, err = ln.File()
+		if err = errors.Join(err, ln.Close()); err != nil {
+			return 0, err
+		}
+		defer public.Close() // the proxy has its own
 	}
-	public, err := config.Listen(context.Background(), network, l.Address)
-	if err != nil {
-		return 0, err
-	}
-	defer public.Close()
 	if err := os.Remove(string(c)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return 0, err
 	}
@@ -73,16 +72,15 @@ func (c Client) Start(l Launch) (pid int, err error) {
 	if err := os.Chmod(string(c), 0o600); err != nil {
 		return 0, err
 	}
-	publicFile, errPublic := public.(*net.TCPListener).File()
 	controlFile, errControl := control.File()
 	log, errLog := os.OpenFile(l.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
-	defer func() { _, _, _ = publicFile.Close(), controlFile.Close(), log.Close() }() // the proxy has its own
-	if err := errors.Join(errPublic, errControl, errLog); err != nil {
+	defer func() { _, _ = controlFile.Close(), log.Close() }() // the proxy has its own
+	if err := errors.Join(errControl, errLog); err != nil {
 		return 0, err
 	}
 	cmd := exec.Command(l.Program[0], append(slices.Clone(l.Program[1:]), Arg, l.App, l.Address)...)
 	cmd.Args[0] = "starling"
-	cmd.Dir, cmd.Env, cmd.Stderr, cmd.ExtraFiles = "/", append([]string{}, l.Env...), log, []*os.File{publicFile, controlFile}
+	cmd.Dir, cmd.Env, cmd.Stderr, cmd.ExtraFiles = "/", append([]string{}, l.Env...), log, []*os.File{public, controlFile}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return 0, err
@@ -105,6 +103,7 @@ func Main(ctx context.Context, args []string) error {
 	if err := errors.Join(errPublic, errControl); err != nil {
 		return fmt.Errorf("open the proxy's sockets: %w", err)
 	}
+	s := newServer(args[1], public, log) // as root it can identify its executable, whoever owns that
 	if os.Geteuid() == 0 {
 		if err := errors.Join(syscall.Setgroups(nil), syscall.Setgid(nobody), syscall.Setuid(nobody)); err != nil {
 			log.Warn("the proxy could not drop root privileges", "error", err) // as in a user namespace with a single user
@@ -113,7 +112,7 @@ func Main(ctx context.Context, args []string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go trimWhenIdle(ctx)
-	Serve(ctx, args[1], public, control, log)
+	s.run(ctx, control)
 	return nil
 }
 

@@ -42,14 +42,19 @@ func start(t *testing.T) *running {
 	p := &running{Client: Client(filepath.Join(t.TempDir(), "c")), t: t, address: public.Addr().String()}
 	control := must(net.Listen("unix", string(p.Client)))
 	var serving sync.WaitGroup
-	serving.Go(func() { Serve(t.Context(), p.address, public, control, testapp.NewLog()) })
+	serving.Go(func() { newServer(p.address, public, testapp.NewLog()).run(t.Context(), control) })
 	t.Cleanup(serving.Wait)
 	return p
 }
 
 func (p *running) route(backends ...string) {
 	p.t.Helper()
-	if err := p.Route(Routes{Protocol: starling.ProxyHTTP, Backends: backends}); err != nil {
+	p.set(Routes{Protocol: starling.ProxyHTTP, Backends: backends})
+}
+
+func (p *running) set(routes Routes) {
+	p.t.Helper()
+	if err := p.Route(routes); err != nil {
 		p.t.Fatal(err)
 	}
 }
@@ -247,8 +252,8 @@ func TestWaitingIsBounded(t *testing.T) {
 		waited := make(chan time.Duration)
 		for range maxWaiting + 1 {
 			go func() {
-				if _, err := p.use(t.Context(), nil); !errors.Is(err, errNoBackend) {
-					t.Error(err)
+				if _, f := p.use(nil); f == nil || f.status != http.StatusServiceUnavailable {
+					t.Error(f)
 				}
 				waited <- time.Since(began)
 			}()
@@ -257,7 +262,7 @@ func TestWaitingIsBounded(t *testing.T) {
 		for range maxWaiting + 1 {
 			count[<-waited]++
 		}
-		if count[0] != 1 || count[holdTimeout] != maxWaiting {
+		if count[0] != 1 || count[HoldTimeout] != maxWaiting {
 			t.Errorf("requests by the time they waited: %v", count)
 		}
 	})

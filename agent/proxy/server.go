@@ -2,161 +2,283 @@ package proxy
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"log/slog"
 	"net"
+	"net/netip"
 	"os"
+	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 const (
 	acceptPause = 50 * time.Millisecond // after an error such as too many open files
+	exitPoll    = 20 * time.Millisecond
+	// routesTimeout ends a proxy whose agent was killed before it sent routes.
+	routesTimeout = 10 * time.Minute
+	// retiredIdleTimeout is how long a retired proxy waits for idle clients to send a last request, whose response
+	// tells them to reconnect. Closing a connection without notice can fail a request that is on its way.
+	retiredIdleTimeout = time.Minute
 	// closeTimeout is how long a closed proxy lets connections finish. The app's own stop ends them sooner.
 	closeTimeout = starling.MaxStopTimeout
+	// reservedFiles are not for clients, so that the agent can always connect.
+	reservedFiles = 64
 )
 
 // server is a running proxy.
 type server struct {
-	address string // as in Launch
-	public  net.Listener
-	pool    *pool
-	log     *slog.Logger
-	close   context.CancelFunc
+	address  string // as in Launch
+	program  string // see Status
+	failures *failureLog
+	public   *listener
+
+	retiring      context.Context // ends when it stops accepting connections
+	retire, close context.CancelFunc
+	routed        func() // starts accepting connections
+
+	busy       atomic.Int64 // requests, streams and TCP connections
+	spooled    atomic.Int64 // see spool
+	maxClients int
+
+	mu      sync.Mutex
+	clients map[*client]bool
+	copies  map[int]*listener // by port; see Routes.Copies
 }
 
-// Serve forwards connections of public as requests on control say, until ctx ends or a request closes the proxy.
-// It then closes both listeners and returns when the last connection has ended.
-func Serve(ctx context.Context, address string, public, control net.Listener, log *slog.Logger) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	s := &server{address: address, public: public, pool: newPool(), log: log, close: cancel}
-	web, requests := newHTTPServer(s.pool, log), &connQueue{conns: make(chan net.Conn), done: ctx.Done(), addr: public.Addr()}
-	var work sync.WaitGroup
-	work.Go(func() { _ = web.Serve(requests) }) // fails only once the queue is closed
-	work.Go(func() {
-		s.accept(control, func(c net.Conn) { work.Go(func() { s.answer(ctx, c) }) })
-	})
-	work.Go(func() {
-		s.awaitRoutes(ctx)
-		s.accept(public, func(c net.Conn) {
-			if r := s.pool.currentRoutes(); r.Protocol == starling.ProxyHTTP {
-				requests.put(c)
-			} else {
-				work.Go(func() { forwardTCP(s.pool, c, r.ProxyProtocol) })
-			}
-		})
-	})
-	<-ctx.Done()
-	s.pool.close()
-	_, _ = public.Close(), control.Close() // a request may have closed them already
-	grace, stop := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
-	defer stop()
-	if err := web.Shutdown(grace); err != nil {
-		log.Warn("requests were still running when the proxy exited", "error", err)
+// listener is a port with its backends.
+type listener struct {
+	net.Listener // nil if it is closed or could not be opened
+	pool         *pool
+	problem      atomic.Pointer[string] // why it accepts no connections
+}
+
+// client is an accepted connection.
+type client struct {
+	*conn
+	server *server
+	pool   *pool
+	origin origin
+}
+
+func newServer(address string, public net.Listener, log *slog.Logger) *server {
+	files := unix.Rlimit{Cur: 1024}
+	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &files) // Go has raised it to the hard limit
+	return &server{
+		address: address, program: programID("/proc/self/exe"), failures: newFailureLog(log),
+		public: &listener{Listener: public, pool: newPool()}, maxClients: max(1, (int(min(files.Cur, 1<<30))-reservedFiles)/2),
+		clients: map[*client]bool{}, copies: map[int]*listener{},
 	}
-	go func() { work.Wait(); s.awaitIdle(grace); stop() }()
-	<-grace.Done()
 }
 
-// awaitRoutes leaves connections in the listen queue until the protocol is known.
-func (s *server) awaitRoutes(ctx context.Context) {
+// run forwards connections as requests on control say, until ctx ends or a request retires or closes the proxy.
+// It then stops listening, and returns when the last request has ended.
+func (s *server) run(ctx context.Context, control net.Listener) {
+	closing, closeProxy := context.WithCancel(ctx)
+	defer closeProxy()
+	s.close = closeProxy
+	s.retiring, s.retire = context.WithCancel(closing)
+	unrouted := time.AfterFunc(routesTimeout, closeProxy)
+	defer unrouted.Stop()
+	var accepting sync.WaitGroup
+	accepting.Add(1)
+	begin := sync.OnceFunc(func() { // until now, connections wait in the listen queue
+		unrouted.Stop()
+		go func() { defer accepting.Done(); s.serve(s.public, s.public.Listener) }()
+	})
+	s.routed = begin
+	life, end := context.WithCancel(context.WithoutCancel(ctx))
+	var answering sync.WaitGroup
+	defer answering.Wait()
+	defer end()
+	defer control.Close()
+	answering.Go(func() { s.answerAll(life, control, &answering) })
+
+	<-s.retiring.Done()
+	s.stopListening()
+	begin()
+	accepting.Wait()
+	s.awaitClients(closing)
+	s.failures.flush()
+}
+
+// stopListening frees the ports. Closing a listener fails only if it is closed.
+func (s *server) stopListening() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.retire()
+	_ = s.public.Close()
+	for _, l := range s.copies {
+		l.stop()
+	}
+}
+
+func (l *listener) stop() {
+	if l.Listener != nil {
+		_ = l.Close()
+		l.Listener = nil
+	}
+}
+
+// awaitClients returns when the proxy may exit, and closes the connections that are left.
+func (s *server) awaitClients(closing context.Context) {
+	retiredAt, openAt := time.Now(), time.Now()
+	for pause := exitPoll; s.clientCount() > 0 && time.Since(openAt) < closeTimeout; time.Sleep(pause) {
+		if closing.Err() == nil {
+			openAt, pause = time.Now(), min(2*pause, time.Second)
+		}
+		if s.busy.Load() == 0 && (closing.Err() != nil || time.Since(retiredAt) > retiredIdleTimeout) {
+			break
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.clients {
+		c.conn.close()
+	}
+}
+
+func (s *server) clientCount() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.clients)
+}
+
+// serve accepts clients until ln is closed.
+func (s *server) serve(l *listener, ln net.Listener) {
 	for {
-		s.pool.mu.Lock()
-		known, changed := s.pool.routes.Protocol != "", s.pool.changed
-		s.pool.mu.Unlock()
-		if known {
+		accepted := s.accept(l, ln)
+		if accepted == nil {
 			return
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return
-		}
+		c := &client{conn: newConn(accepted.(*net.TCPConn)), server: s, pool: l.pool, origin: originOf(accepted)}
+		s.mu.Lock()
+		s.clients[c] = true
+		s.mu.Unlock()
+		go func() {
+			c.serve()
+			c.close()
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			delete(s.clients, c)
+		}()
 	}
 }
 
-// awaitIdle waits for upgraded connections, which http.Server.Shutdown does not track.
-func (s *server) awaitIdle(ctx context.Context) {
-	s.pool.route(Routes{})
-	s.pool.awaitDrained(ctx, "")
+var errClientLimit = errors.New("it has as many connections as its limit of open files allows")
+
+// accept returns the next connection, or nil once ln is closed. At the limit, connections wait in the listen queue.
+func (s *server) accept(l *listener, ln net.Listener) net.Conn {
+	for {
+		c, err := net.Conn(nil), errClientLimit
+		if s.clientCount() < s.maxClients || s.retiring.Err() != nil {
+			l.problem.Store(nil)
+			c, err = ln.Accept()
+		}
+		if err == nil || errors.Is(err, net.ErrClosed) {
+			return c
+		}
+		l.problem.Store(new(err.Error()))
+		time.Sleep(acceptPause)
+	}
 }
 
-func (s *server) accept(ln net.Listener, handle func(net.Conn)) {
-	for failing := false; ; {
-		c, err := ln.Accept()
-		switch {
-		case err == nil:
-			failing = false
-			handle(c)
-		case errors.Is(err, net.ErrClosed):
-			return
-		default:
-			if !failing {
-				s.log.Error("the proxy cannot accept connections", "error", err)
+func (c *client) serve() {
+	routes := c.pool.currentRoutes()
+	if routes.AcceptProxyProtocol && routes.trusts(c.origin.from.Addr()) {
+		c.readUntil(time.Now().Add(headTimeout))
+		if err := c.origin.readProxyHeader(c.conn); err != nil {
+			if errors.Is(err, errBadProxyHeader) || errors.Is(err, io.ErrUnexpectedEOF) {
+				c.server.failures.add(errBadProxyHeader)
 			}
-			failing = true
-			time.Sleep(acceptPause)
+			return
+		}
+		c.readUntil(time.Time{})
+	}
+	if routes.Protocol == starling.ProxyHTTP {
+		c.serveHTTP()
+	} else {
+		c.forwardTCP(routes.ProxyProtocol)
+	}
+}
+
+// route applies new routes, and opens and closes the ports of copies.
+func (s *server) route(r Routes) {
+	s.public.pool.route(r)
+	s.routed()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for port := range r.Copies {
+		if s.copies[port] == nil {
+			s.copies[port] = &listener{pool: newPool()}
+		}
+	}
+	host, _, _ := net.SplitHostPort(s.address) // the public listener has that address
+	for port, l := range s.copies {
+		address, wanted := r.Copies[port]
+		own := Routes{Protocol: r.Protocol, ProxyProtocol: r.ProxyProtocol, Trusted: r.Trusted, FailFast: true}
+		if address != "" {
+			own.Backends = []string{address}
+		}
+		switch l.pool.route(own); {
+		case !wanted:
+			l.stop()
+			l.problem.Store(nil)
+		case l.Listener == nil && s.retiring.Err() == nil:
+			ln, err := listenTCP(net.JoinHostPort(host, strconv.Itoa(port)))
+			if err != nil {
+				l.problem.Store(new(err.Error()))
+				continue
+			}
+			l.Listener = ln
+			go s.serve(l, ln)
 		}
 	}
 }
 
-// answer serves one control request. Its connection ends early if the agent goes away or the proxy closes.
-func (s *server) answer(life context.Context, c net.Conn) {
-	defer c.Close()
-	var req request
-	if c.SetReadDeadline(time.Now().Add(controlTimeout)) != nil || json.NewDecoder(io.LimitReader(c, maxMessageBytes)).Decode(&req) != nil ||
-		c.SetReadDeadline(time.Time{}) != nil {
-		return // the agent reports the missing answer
+func listenTCP(address string) (*net.TCPListener, error) {
+	var config net.ListenConfig
+	config.SetMultipathTCP(false) // such listeners do not appear in the TCP socket tables of every kernel
+	network := "tcp"
+	if at, err := netip.ParseAddrPort(address); err == nil && at.Addr().Is4() {
+		network = "tcp4" // or 0.0.0.0 would include IPv6
 	}
-	ctx, cancel := context.WithCancel(life)
-	defer cancel()
-	go func() {
-		_, _ = io.Copy(io.Discard, c) // only its end matters
-		cancel()
-	}()
-	switch {
-	case req.Routes != nil:
-		s.pool.route(*req.Routes)
-	case req.Drain != 0:
-		s.pool.awaitDrained(ctx, strconv.Itoa(req.Drain))
-	case req.Watch:
-		<-ctx.Done()
-	case req.Close:
-		_ = s.public.Close() // before the answer, so that the port is free; fails only if it is closed
-		s.close()
+	ln, err := config.Listen(context.Background(), network, address)
+	if err != nil {
+		return nil, err
 	}
-	_ = json.NewEncoder(c).Encode(Status{PID: os.Getpid(), Address: s.address}) // fails only if the agent is gone
+	return ln.(*net.TCPListener), nil
 }
 
-// connQueue is a net.Listener for connections that were accepted elsewhere.
-type connQueue struct {
-	conns chan net.Conn
-	done  <-chan struct{}
-	addr  net.Addr
-}
-
-func (q *connQueue) put(c net.Conn) {
-	select {
-	case q.conns <- c:
-	case <-q.done:
-		_ = c.Close() // nothing was read or written
+func (s *server) pools() []*pool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := []*pool{s.public.pool}
+	for _, l := range s.copies {
+		all = append(all, l.pool)
 	}
+	return all
 }
 
-func (q *connQueue) Accept() (net.Conn, error) {
-	select {
-	case c := <-q.conns:
-		return c, nil
-	case <-q.done:
-		return nil, net.ErrClosed
+func (s *server) status() Status {
+	st := Status{PID: os.Getpid(), Address: s.address, Program: s.program, Retired: s.retiring.Err() != nil, Errors: s.failures.counts()}
+	if problem := s.public.problem.Load(); problem != nil {
+		st.Problem = *problem
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for port, l := range s.copies {
+		if l.Listener == nil && l.problem.Load() != nil {
+			st.UnopenedCopies = append(st.UnopenedCopies, port)
+		}
+	}
+	slices.Sort(st.UnopenedCopies)
+	return st
 }
-
-func (q *connQueue) Close() error   { return nil }
-func (q *connQueue) Addr() net.Addr { return q.addr }

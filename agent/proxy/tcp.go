@@ -1,60 +1,68 @@
 package proxy
 
 import (
-	"context"
-	"fmt"
+	"errors"
 	"io"
 	"net"
-	"net/netip"
 	"sync"
+	"time"
 )
 
-// forwardTCP connects a client to a backend. If none can be reached, the client's connection is closed.
-func forwardTCP(p *pool, client net.Conn, header bool) {
-	defer client.Close()
-	var server net.Conn
-	b, err := p.use(context.Background(), func(b *backend) (err error) {
-		server, err = b.dial(context.Background())
+// forwardTCP connects a client to a backend. If none can be reached, the client's connection is reset.
+func (c *client) forwardTCP(sendHeader bool) {
+	c.server.busy.Add(1)
+	defer c.server.busy.Add(-1)
+	var app *conn
+	b, f := c.pool.use(func(b *backend) (err error) {
+		app, err = b.dial()
 		return err
 	})
-	if err != nil {
+	if f != nil {
+		c.server.failures.add(f.withoutResponse())
+		c.reset()
 		return
 	}
-	defer p.release(b)
-	defer server.Close()
-	if header {
-		if _, err := io.WriteString(server, proxyHeader(client)); err != nil {
-			return
-		}
+	defer c.pool.release(b)
+	defer app.close()
+	if sendHeader {
+		_, _ = io.WriteString(app, ProxyHeader(c.origin.from, c.origin.to)) // splice passes a broken connection on
 	}
-	Splice(client, server)
+	splice(c.conn, app)
 }
 
-// proxyHeader returns the PROXY protocol (version 1) line for a client's connection.
-func proxyHeader(client net.Conn) string {
-	plain := func(a net.Addr) netip.AddrPort {
-		at := a.(*net.TCPAddr).AddrPort()
-		return netip.AddrPortFrom(at.Addr().Unmap().WithZone(""), at.Port())
+// Splice copies between two TCP connections until both directions have ended. A half-close or a reset is passed on.
+func Splice(a, b net.Conn) { splice(newConn(a.(*net.TCPConn)), newConn(b.(*net.TCPConn))) }
+
+func splice(a, b *conn) {
+	var copying sync.WaitGroup
+	var backErr error
+	copying.Go(func() { backErr = pass(a, b) })
+	err := pass(b, a)
+	copying.Wait()
+	if err != nil {
+		a.reset()
 	}
-	from, to, family := plain(client.RemoteAddr()), plain(client.LocalAddr()), "TCP6"
-	if from.Addr().Is4() {
-		family = "TCP4"
+	if backErr != nil {
+		b.reset()
 	}
-	return fmt.Sprintf("PROXY %s %s %s %d %d\r\n", family, from.Addr(), to.Addr(), from.Port(), to.Port())
 }
 
-// Splice copies between two TCP connections until both directions have ended. A half-close is passed on.
-func Splice(a, b net.Conn) {
-	pass := func(to, from net.Conn) {
-		if _, err := io.Copy(to, from); err == nil && to.(*net.TCPConn).CloseWrite() == nil {
-			return
-		}
-		// One side has failed, so end the other direction too.
-		_ = to.Close()
-		_ = from.Close()
+// writeError is the failure of a copy's destination.
+type writeError struct{ error }
+
+func isWriteError(err error) bool {
+	_, ok := errors.AsType[writeError](err)
+	return ok
+}
+
+// pass copies until from's stream ends, and ends to's stream in the same way.
+// It fails if to has gone. The caller then resets from, once the opposite direction has delivered to's last bytes.
+func pass(to, from *conn) error {
+	err := copyBody(to, from, nil, &body{kind: untilClose})
+	if isWriteError(err) {
+		from.writeUntil(time.Now().Add(lingerTimeout)) // it may be blocked in a write, and never read
+		return err
 	}
-	var back sync.WaitGroup
-	back.Go(func() { pass(a, b) })
-	pass(b, a)
-	back.Wait()
+	to.end(err)
+	return nil
 }

@@ -28,6 +28,11 @@ type Address struct {
 	V6 bool // the socket's family
 }
 
+// Shadows reports whether the kernel prefers a listener at a to one at other, for connections that both could take.
+func (a Address) Shadows(other Address) bool {
+	return a.At.Port() == other.At.Port() && other.At.Addr().IsUnspecified() && (!a.At.Addr().IsUnspecified() || other.V6 && !a.V6)
+}
+
 // Group is the listeners that a set of processes has at one address.
 type Group struct {
 	Address
@@ -82,14 +87,19 @@ func HeldBy(pids []int) map[uint64]string {
 	return held
 }
 
+// DuplicateAt is Duplicate for the path of a descriptor under /proc.
+func DuplicateAt(path string) (int, error) {
+	var pid, n int
+	if _, err := fmt.Sscanf(path, "/proc/%d/fd/%d", &pid, &n); err != nil {
+		return -1, fmt.Errorf("%s is not a descriptor: %w", path, err)
+	}
+	return Duplicate(pid, n)
+}
+
 // borrow calls use with a duplicate of one of the group's sockets. The duplicate is closed at once,
 // because it would keep the socket listening after the program has closed it.
 func (g Group) borrow(use func(fd int) error) error {
-	var pid, n int
-	if _, err := fmt.Sscanf(g.path, "/proc/%d/fd/%d", &pid, &n); err != nil {
-		return fmt.Errorf("find the listener at %s: %w", g.At, err)
-	}
-	fd, err := Duplicate(pid, n)
+	fd, err := DuplicateAt(g.path)
 	if err != nil {
 		return fmt.Errorf("access the listener at %s: %w", g.At, err)
 	}
@@ -125,23 +135,30 @@ type Binding struct {
 }
 
 // Binding describes the group's sockets. It fails unless they have SO_REUSEPORT.
-func (g Group) Binding() (Binding, error) {
-	b := Binding{Address: g.Address}
-	err := g.borrow(func(fd int) error {
-		if shared, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEPORT); err != nil || shared == 0 {
-			return errors.Join(fmt.Errorf("the listener at %s does not have SO_REUSEPORT", g.At), err)
-		}
-		var st unix.Stat_t
-		if err := unix.Fstat(fd, &st); err != nil {
-			return err
-		}
-		if b.UID = int(st.Uid); !g.V6 {
-			return nil
-		}
-		only, err := unix.GetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_V6ONLY)
-		b.V6Only = only != 0
+func (g Group) Binding() (b Binding, err error) {
+	err = g.borrow(func(fd int) (err error) {
+		b, err = BindingOf(fd, g.At)
 		return err
 	})
+	return b, err
+}
+
+// BindingOf describes a socket that is bound to an address, or is about to be. It fails unless it has SO_REUSEPORT.
+func BindingOf(fd int, at netip.AddrPort) (Binding, error) {
+	b := Binding{Address: Address{At: at}}
+	if shared, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEPORT); err != nil || shared == 0 {
+		return b, errors.Join(fmt.Errorf("the listener at %s does not have SO_REUSEPORT", at), err)
+	}
+	var st unix.Stat_t
+	domain, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_DOMAIN)
+	if err = errors.Join(err, unix.Fstat(fd, &st)); err != nil {
+		return b, err
+	}
+	if b.UID, b.V6 = int(st.Uid), domain == unix.AF_INET6; !b.V6 {
+		return b, nil
+	}
+	only, err := unix.GetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_V6ONLY)
+	b.V6Only = only != 0
 	return b, err
 }
 

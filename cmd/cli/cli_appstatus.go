@@ -109,10 +109,36 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 	}
 	for _, r := range s.Regions {
 		fmt.Fprintf(&b, "  region %s: %s healthy, %d unhealthy, %d absent\n", r.Name, healthyOf(r), r.Ailing, r.Absent)
+		if r.ProxyErrors != nil {
+			fmt.Fprintf(&b, "    %s\n", oneLine(r.ProxyErrors.String()))
+		}
 	}
 	for _, region := range list.Unheard {
 		fmt.Fprintf(&b, "  region %s: unreachable\n", region)
 	}
 	_, err = fmt.Fprint(cmd.OutOrStdout(), b.String())
 	return errors.Join(err, showAilments(cmd, c, func(x *starling.Ailment) bool { return x.App == app }))
+}
+
+// showProxyErrors lists the errors that proxies have recently returned, of one app or of all.
+func showProxyErrors(cmd *cobra.Command, c *client.Client, app string) error {
+	list, err := c.AppStatuses(cmd.Context(), app)
+	if errors.Is(err, starling.ErrNotFound) { // no such app, or a server of an earlier release
+		return nil
+	} else if err != nil {
+		cmd.PrintErrln("cannot check for proxy errors:", err)
+		return nil
+	}
+	var b strings.Builder
+	for _, s := range list.Apps {
+		for _, r := range s.Regions {
+			if r.ProxyErrors != nil {
+				fmt.Fprintf(&b, "  %s in %s: %s\n", s.Name, r.Name, oneLine(r.ProxyErrors.String()))
+			}
+		}
+	}
+	if b.Len() > 0 {
+		_, err = fmt.Fprint(cmd.OutOrStdout(), "\nProxy errors:\n", b.String())
+	}
+	return err
 }

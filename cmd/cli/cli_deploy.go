@@ -307,7 +307,7 @@ func statusCommand() *cobra.Command {
 			if err != nil || a.json {
 				return err
 			}
-			return errors.Join(showAilments(cmd, c, func(x *starling.Ailment) bool { return app == "" || x.App == app }), listWarnings(cmd, c))
+			return errors.Join(showAilments(cmd, c, func(x *starling.Ailment) bool { return app == "" || x.App == app }), showProxyErrors(cmd, c, app), listWarnings(cmd, c))
 		})
 	c.Flags().StringVar(&app, "app", "", "only deployments of this app")
 	c.Flags().BoolVar(&all, "all", false, "include finished deployments")

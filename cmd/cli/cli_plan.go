@@ -132,6 +132,9 @@ func printPlan(w io.Writer, p *starling.Plan) error {
 	fmt.Fprintf(w, "  bytes: artifact %s, new on each machine %s (%s)\n", humanBytes(p.Bytes.Artifact), humanBytes(p.Bytes.New), p.Bytes.Basis)
 	fmt.Fprintf(w, "  strategy: gate %s, waves %s, bake %s, max_failed %s\n", p.Strategy.Gate, strings.Join(p.Strategy.Waves, " "), p.Strategy.Bake, p.Strategy.MaxFailed)
 	fmt.Fprintf(w, "  runs as: %s\n", runsAs(p))
+	if p.Defaults != 0 {
+		fmt.Fprintf(w, "  defaults: %s\n", p.Defaults.Describe())
+	}
 	for _, s := range p.Switches {
 		fmt.Fprintf(w, "  switch: %s\n", switchText(s))
 	}

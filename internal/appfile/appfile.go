@@ -82,6 +82,7 @@ type deployBlock struct {
 	ListenAddress string      `hcl:"listen_address,optional"`
 	Proxy         *proxyBlock `hcl:"proxy,block"`
 	StopScope     string      `hcl:"stop_scope,optional"`
+	Defaults      int         `hcl:"defaults,optional"`
 
 	Secrets     []string `hcl:"secrets,optional"`
 	SecretFiles []string `hcl:"secret_files,optional"`

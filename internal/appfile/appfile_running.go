@@ -28,6 +28,11 @@ type limitsBlock struct {
 type proxyBlock struct {
 	Protocol      string `hcl:"protocol,optional"`
 	ProxyProtocol bool   `hcl:"proxy_protocol,optional"`
+
+	Trusted             *[]string `hcl:"trusted,optional"`
+	AcceptProxyProtocol bool      `hcl:"accept_proxy_protocol,optional"`
+	BufferRequests      bool      `hcl:"buffer_requests,optional"`
+	MaxRequestMB        int64     `hcl:"max_request_mb,optional"`
 }
 
 type hooksBlock struct {
@@ -73,6 +78,7 @@ func (b *deployBlock) surroundings(out *starling.DeploySpec, d *durations) {
 func (b *deployBlock) running(out *starling.DeploySpec, d *durations) {
 	out.SystemdUnit, out.StopSignal = b.SystemdUnit, b.StopSignal
 	out.Switch, out.ListenAddress, out.Proxy, out.StopScope = starling.SwitchMethod(b.Switch), b.ListenAddress, (*starling.Proxy)(b.Proxy), b.StopScope
+	out.Defaults = starling.Defaults(b.Defaults)
 	out.StopTimeout = d.read("deploy.stop_timeout", b.StopTimeout)
 	out.Restart = b.Restart.restart("deploy.restart", d)
 	if l := b.Logs; l != nil {

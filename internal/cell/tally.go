@@ -192,6 +192,7 @@ func clean(r *starling.MachineReport) {
 		r.Bytes = starling.Bytes{}
 	}
 	r.FetchMS = max(0, r.FetchMS)
+	r.ProxyErrorText = starling.Clip(r.ProxyErrorText, starling.MaxReasonBytes)
 	r.Serves = r.Serves.Plain()
 	r.User = starling.Clip(r.User, maxUserBytes)
 	if !r.Bound.Valid() {
@@ -319,6 +320,7 @@ func (a *appTally) recount(region string) {
 		if m.due {
 			c.Due++
 		}
+		out.ProxyErrors = out.ProxyErrors.Add(r.ProxyErrorsIn(region))
 		if r.Generation != a.goal.Generation {
 			out.Unheard++
 			continue

@@ -219,6 +219,8 @@ type CellApp struct {
 	// Ailing are targets where the release was well and is not any more; those that are counted as
 	// failed are not among them. nil: none, or a cell whose speaker does not tell.
 	Ailing *starling.Ailing `json:"ailing,omitempty"`
+	// ProxyErrors are those of the targets, whichever release they run.
+	ProxyErrors *starling.ProxyErrors `json:"proxy_errors,omitempty"`
 	// Serving changes when what machines serve does; 0: none has reported, or the speaker does not tell.
 	Serving uint64 `json:"serving,omitempty"`
 	// RankLimits says that the speaker and all counted machines follow Goal.RankLimits. Zoneless says that

@@ -68,6 +68,9 @@ func (a *App) writeWeb(line func(string, ...any)) {
 	} else {
 		line("# port = 8080 # where clients connect; by default each machine picks a free port")
 		line("switch = \"proxy\" # a new release gets traffic only when it is healthy")
+		if a.health == "" {
+			line("proxy { protocol = \"http\" } # use \"tcp\" if the program does not speak plain HTTP")
+		}
 	}
 	if a.health != "" {
 		line("\nhealth {\nhttp = %s\n}", quote("http://127.0.0.1:$PORT"+a.health))

@@ -122,6 +122,9 @@ type DeploySpec struct {
 	StopScope string `json:"stop_scope,omitempty"`
 	// DollarEscapes is set by servers: $$ in the spec's commands means one dollar. See MarkDollarEscapes.
 	DollarEscapes bool `json:"dollar_escapes,omitempty"`
+	// Defaults overrides RecordedDefaults, which servers set. See EffectiveDefaults.
+	Defaults         Defaults `json:"defaults,omitempty"`
+	RecordedDefaults Defaults `json:"recorded_defaults,omitempty"`
 
 	Container *Container `json:"container,omitempty"` // nil: the artifact is a tree of files
 	// Architectures are built or imported one by one, and each machine fetches its own. Empty: one artifact for all machines.
@@ -309,6 +312,9 @@ func (d *DeploySpec) validate() error {
 	}
 	if d.Keep < 1 || d.Keep > 20 {
 		return Invalidf("deploy.keep", "%d is not between 1 and 20", d.Keep)
+	}
+	if err := d.validateDefaults(); err != nil {
+		return err
 	}
 	if err := d.validatePart(); err != nil {
 		return err

@@ -45,6 +45,8 @@ type AppRegion struct {
 	Healthy  int    `json:"healthy"`
 	Ailing   int    `json:"ailing,omitempty"`
 	Absent   int    `json:"absent,omitempty"`
+
+	ProxyErrors *ProxyErrors `json:"proxy_errors,omitempty"`
 }
 
 // DeploymentBrief is what a list of apps tells of a deployment.

@@ -24,10 +24,21 @@ type ServingProcess struct {
 	Name   string         `json:"name"`
 	Ports  map[string]int `json:"ports"`
 	Ailing bool           `json:"ailing,omitempty"`
+	Copies []EndpointCopy `json:"copies,omitempty"` // if they share Ports behind the proxy
+}
+
+// EndpointCopy is one of several copies behind a proxy. Its ports reach it alone, so that it can be scraped.
+type EndpointCopy struct {
+	Copy   int            `json:"copy"`  // from 1 on
+	Ports  map[string]int `json:"ports"` // by name; that of $PORT has none
+	Ailing bool           `json:"ailing,omitempty"`
 }
 
 func (p *ServingProcess) equal(o *ServingProcess) bool {
-	return p.Name == o.Name && p.Ailing == o.Ailing && maps.Equal(p.Ports, o.Ports)
+	return p.Name == o.Name && p.Ailing == o.Ailing && maps.Equal(p.Ports, o.Ports) &&
+		slices.EqualFunc(p.Copies, o.Copies, func(a, b EndpointCopy) bool {
+			return a.Copy == b.Copy && a.Ailing == b.Ailing && maps.Equal(a.Ports, b.Ports)
+		})
 }
 
 // Equal reports whether two machines, or one at two times, serve the same; nil: nothing.
@@ -59,6 +70,10 @@ func (s *Serving) Sum(machine string) uint64 {
 		for _, p := range s.Processes {
 			add("process", p.Name, strconv.FormatBool(p.Ailing))
 			addPorts(p.Ports)
+			for _, c := range p.Copies {
+				add("copy", strconv.Itoa(c.Copy), strconv.FormatBool(c.Ailing))
+				addPorts(c.Ports)
+			}
 		}
 	}
 	return h.Sum64() | 1
@@ -70,7 +85,8 @@ func (s *Serving) Plain() *Serving {
 		return nil
 	}
 	for _, p := range s.Processes {
-		if !processNameRE.MatchString(p.Name) || !plainPorts(p.Ports) {
+		if !processNameRE.MatchString(p.Name) || !plainPorts(p.Ports) || len(p.Copies) > MaxCopies ||
+			slices.ContainsFunc(p.Copies, func(c EndpointCopy) bool { return !plainPorts(c.Ports) }) {
 			return nil
 		}
 	}
@@ -112,14 +128,31 @@ func (s *Serving) Endpoints() []Endpoint {
 	}
 	out := make([]Endpoint, 0, len(all))
 	for _, p := range all {
-		e := Endpoint{Process: p.Name, Port: mainPort(p.Ports), Ports: maps.Clone(p.Ports), Health: EndpointHealthy, Release: s.Deployment}
-		delete(e.Ports, "")
-		if p.Ailing {
-			e.Health = EndpointAiling
-		}
-		out = append(out, e)
+		out = append(out, Endpoint{Process: p.Name, Health: EndpointHealthy, Release: s.Deployment, Copies: p.Copies}.at(p.Ports, p.Ailing))
 	}
 	return out
+}
+
+func (e Endpoint) at(ports map[string]int, ailing bool) Endpoint {
+	e.Port, e.Ports = mainPort(ports), maps.Clone(ports)
+	delete(e.Ports, "")
+	if ailing {
+		e.Health = EndpointAiling
+	}
+	return e
+}
+
+// EachCopy returns an endpoint for each copy behind the proxy, with that copy alone in Copies. Without copies it returns e.
+func (e Endpoint) EachCopy() []Endpoint {
+	if len(e.Copies) == 0 {
+		return []Endpoint{e}
+	}
+	all := make([]Endpoint, len(e.Copies))
+	for i, c := range e.Copies {
+		all[i] = e.at(c.Ports, c.Ailing && e.Health != EndpointSilent)
+		all[i].Copies = e.Copies[i : i+1]
+	}
+	return all
 }
 
 // EndpointHealth is how an endpoint does.
@@ -150,5 +183,6 @@ type Endpoint struct {
 	Region  string         `json:"region"`
 	Zone    string         `json:"zone,omitempty"`
 	Health  EndpointHealth `json:"health"`
-	Release string         `json:"release"` // the deployment that brought it
+	Release string         `json:"release"`          // the deployment that brought it
+	Copies  []EndpointCopy `json:"copies,omitempty"` // that share the ports behind the proxy
 }

@@ -143,7 +143,7 @@ func GoalsIn(goals []*Goal, region string) []*Goal {
 
 // NeedsGuard reports whether Goal.Guarded changes a goal with this spec.
 func (d *DeploySpec) NeedsGuard() bool {
-	return d.Provenance != nil || d.UsesSwitchSettings() || d.UsesImageSettings()
+	return d.Provenance != nil || d.UsesSwitchSettings() || d.UsesImageSettings() || d.UsesLevel6Settings()
 }
 
 // Guarded returns the goal in a form that fails on machines if they, or servers on the way, forget its demand for provenance
@@ -157,6 +157,9 @@ func (g *Goal) Guarded() *Goal {
 	}
 	if g.Deploy.UsesImageSettings() {
 		g = g.needing(needsImages)
+	}
+	if g.Deploy.UsesLevel6Settings() {
+		g = g.needing(needsLevel6Settings)
 	}
 	return g
 }
@@ -178,6 +181,9 @@ const needsProvenance = "this machine's agent, or a server of its region, is too
 // Understood returns a machine's goal without what GoalsIn has added for programs that do not understand it.
 func (g Goal) Understood() Goal {
 	for _, argv := range []*[]string{&g.Deploy.Hooks.Pre, &g.Deploy.Run} {
+		if len(*argv) > 0 && (*argv)[0] == needsLevel6Settings && g.Deploy.UsesLevel6Settings() {
+			*argv = (*argv)[1:]
+		}
 		if len(*argv) > 0 && (*argv)[0] == needsImages && g.Deploy.UsesImageSettings() {
 			*argv = (*argv)[1:]
 		}

@@ -52,6 +52,7 @@ type Plan struct {
 	Promotion *Promotion `json:"promotion,omitempty"`
 
 	Switches []SwitchPlan `json:"switches,omitempty"` // how machines replace each process
+	Defaults Defaults     `json:"defaults,omitempty"` // that the app follows
 }
 
 // PlanRelease is the release that a plan's would follow; zero: there is none.
@@ -166,7 +167,7 @@ func (p *Plan) Hash() Digest {
 func (a *App) spec() []byte {
 	s := *a
 	s.Home, s.Epoch, s.Line, s.Revision, s.DeletedAt, s.Upkeep = "", 0, "", 0, time.Time{}, Upkeep{}
-	s.Deploy.Attestation, s.Deploy.DollarEscapes = "", false
+	s.Deploy.Attestation, s.Deploy.DollarEscapes, s.Deploy.RecordedDefaults = "", false, 0
 	b, err := json.Marshal(&s)
 	if err != nil {
 		panic("starling: failed to marshal spec: " + err.Error()) // plain data: unreachable

@@ -43,6 +43,9 @@ type MachineReport struct {
 	User string `json:"user,omitempty"`
 	// Serves is what can be reached on the machine; nil: nothing, or a program that does not tell.
 	Serves *Serving `json:"serves,omitempty"`
+	// ProxyErrors counts the errors that the app's proxies have recently returned themselves. ProxyErrorText describes them.
+	ProxyErrors    int64  `json:"proxy_errors,omitempty"`
+	ProxyErrorText string `json:"proxy_error_text,omitempty"`
 }
 
 // Bounds of what a merged report names.

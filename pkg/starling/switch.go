@@ -24,20 +24,6 @@ const (
 	SwitchSharedPort SwitchMethod = "shared-port"
 )
 
-// Proxy configures the proxy of SwitchProxy.
-type Proxy struct {
-	// Protocol is ProxyHTTP or ProxyTCP, for $PORT. Empty: see DeploySpec.ProxyProtocolOf.
-	Protocol string `json:"protocol,omitempty"`
-	// ProxyProtocol starts each TCP connection to $PORT with a PROXY protocol (version 1) header.
-	ProxyProtocol bool `json:"proxy_protocol,omitempty"`
-}
-
-// Values of Proxy.Protocol.
-const (
-	ProxyHTTP = "http"
-	ProxyTCP  = "tcp"
-)
-
 // Values of DeploySpec.StopScope.
 const (
 	StopAll  = "all"
@@ -74,6 +60,9 @@ func (d *DeploySpec) SwitchPlans() []SwitchPlan {
 func (d *DeploySpec) SwitchPlan() SwitchPlan {
 	const needsRoot = "where the agent is root on Linux 5.6 or later"
 	plan := SwitchPlan{Method: SwitchSharedPort, Reason: "switch is not set, and the health check shows an HTTP service"}
+	if d.OverlapsByDefault() {
+		plan.Reason = "switch is not set, and the app follows defaults 2"
+	}
 	switch {
 	case d.Switch == SwitchProxy:
 		plan.Method, plan.Reason = SwitchProxy, `switch = "proxy"`
@@ -114,6 +103,9 @@ func (d *DeploySpec) overlapObstacle(method SwitchMethod) string {
 		return `switch = "stop-first"`
 	case d.Alone:
 		return "alone = true"
+	case d.OverlapsByDefault():
+	case method == SwitchSharedPort && d.EffectiveDefaults() == Defaults1:
+		return "switch is not set, and the app follows defaults 1"
 	case method == SwitchSharedPort && (h == nil || h.HTTP == ""):
 		return "switch is not set, and no HTTP health check shows an HTTP service"
 	case h != nil && !d.ChecksOwnPort():
@@ -256,11 +248,8 @@ func (d *DeploySpec) validateSwitch() error {
 }
 
 func (d *DeploySpec) validateProxy() error {
-	switch p := d.ProxyProtocolOf(""); {
-	case p.Protocol != ProxyHTTP && p.Protocol != ProxyTCP:
-		return Invalidf("deploy.proxy.protocol", "%.40q: use http or tcp", p.Protocol)
-	case p.ProxyProtocol && p.Protocol == ProxyHTTP:
-		return Invalidf("deploy.proxy.proxy_protocol", `needs protocol = "tcp"; HTTP requests carry X-Forwarded-For`)
+	if err := d.ProxyProtocolOf("").validate(); err != nil {
+		return err
 	}
 	if h := d.Health; h != nil && len(h.Exec) == 0 && !d.ChecksOwnPort() {
 		return Invalidf("deploy.health", `with switch = "proxy" each release has a private port: write $PORT instead of %.40q`, h.checkedPort())

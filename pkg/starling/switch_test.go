@@ -48,7 +48,7 @@ func TestSwitchSettingsAreValidated(t *testing.T) {
 		"deploy.listen_fds":           func(d *DeploySpec) { d.Switch, d.ListenFDs = SwitchProxy, true },
 		"deploy.proxy:":               func(d *DeploySpec) { d.Proxy = &Proxy{} },
 		"deploy.proxy.protocol":       func(d *DeploySpec) { d.Switch, d.Proxy = SwitchProxy, &Proxy{Protocol: "udp"} },
-		"deploy.proxy.proxy_protocol": func(d *DeploySpec) { d.Switch, d.Proxy = SwitchProxy, &Proxy{ProxyHTTP, true} },
+		"deploy.proxy.proxy_protocol": func(d *DeploySpec) { d.Switch, d.Proxy = SwitchProxy, &Proxy{Protocol: ProxyHTTP, ProxyProtocol: true} },
 		"needs switch":                func(d *DeploySpec) { d.ListenAddress = "127.0.0.1" },
 		"not an IP address":           func(d *DeploySpec) { d.Switch, d.ListenAddress = SwitchSockets, "localhost" },
 		"write $PORT":                 func(d *DeploySpec) { d.Switch, d.Health.HTTP = SwitchProxy, "http://127.0.0.1:8080/?p=$PORT" },

@@ -25,7 +25,7 @@ func (r *LeaderState) AppCounts(v raftfsm.View, now time.Time) (map[string]rpc.A
 		}
 		fleet := r.Cells.Count(g.In(r.Conf.Region), now)
 		c := &fleet.Counts
-		n := starling.AppRegion{Name: r.Conf.Region, Machines: c.Target, Healthy: c.Healthy, Absent: c.Absent}
+		n := starling.AppRegion{Name: r.Conf.Region, Machines: c.Target, Healthy: c.Healthy, Absent: c.Absent, ProxyErrors: fleet.ProxyErrors}
 		if fleet.Ailing != nil {
 			n.Ailing = fleet.Ailing.Machines
 		}

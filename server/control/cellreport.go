@@ -47,6 +47,11 @@ func checkCellReport(r *rpc.CellReport, region string) error {
 			}
 			a.Ailing.Samples = boundSamples(a.Ailing.Samples, region, starling.MaxReasonBytes)
 		}
+		if e := a.ProxyErrors; e != nil && (e.Count <= 0 || e.Machines <= 0 || e.Machines > starling.MaxCellMachines) {
+			a.ProxyErrors = nil
+		} else if e != nil {
+			e.Example = starling.FailureSample{Node: starling.Clip(e.Example.Node, 63), Region: region, Reason: starling.Clip(e.Example.Reason, starling.MaxReasonBytes)}
+		}
 		if !a.Bytes.Within(maxMachineBytes * starling.MaxCellMachines) {
 			a.Bytes = starling.Bytes{} // nonsense must not spoil the sums
 		}

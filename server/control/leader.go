@@ -101,6 +101,8 @@ type LeaderConfig struct {
 	TakeoverAfter time.Duration
 	Term          string    // of this leader, different from the region's other leaders'
 	Settled       time.Time // before this the membership may be incomplete: nothing is reported
+
+	UpgradedFromLevel4 bool // see raftnode.UpgradedFromLevel4
 }
 
 // NewLeaderState returns what a leader knows at the beginning of its term: nothing.

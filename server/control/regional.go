@@ -75,22 +75,23 @@ func (r *LeaderState) regionUpserts(v raftfsm.View) []Decision {
 		known[r.Name] = r
 	}
 	var out []Decision
-	upsert := func(name string, servers []string, nodes []starling.Node) {
+	upsert := func(name string, servers []string, nodes []starling.Node, defaults starling.Defaults) {
 		servers = boundServers(servers)
 		have, ok := known[name]
-		if ok && (len(servers) == 0 || slices.Equal(have.Servers, servers)) && sameNodes(have.Nodes, nodes) {
+		if ok && (len(servers) == 0 || slices.Equal(have.Servers, servers)) && sameNodes(have.Nodes, nodes) &&
+			have.Defaults == defaults && (defaults == 0 || !v.LacksDefaults()) {
 			return
 		}
-		out = append(out, Decision{raftfsm.TypeRegionUpsert, raftfsm.RegionUpsert{Region: raftfsm.Region{Name: name, Servers: servers, Nodes: nodes}}})
+		out = append(out, Decision{raftfsm.TypeRegionUpsert, raftfsm.RegionUpsert{Region: raftfsm.Region{Name: name, Servers: servers, Nodes: nodes, Defaults: defaults}}})
 	}
 	own, nodes := r.ownRecord()
-	upsert(r.Conf.Region, own, r.certificates.stamp(nodes, known[r.Conf.Region].Nodes))
+	upsert(r.Conf.Region, own, r.certificates.stamp(nodes, known[r.Conf.Region].Nodes), r.inheritedDefaults(known[r.Conf.Region]))
 	for _, name := range r.otherRegions(v) {
 		servers := r.Dirs.Servers(name)
 		if _, ok := known[name]; !ok && len(servers) == 0 {
 			servers = slices.Clone(r.configuredRegions()[name])
 		}
-		upsert(name, servers, nil)
+		upsert(name, servers, nil, 0)
 	}
 	return out
 }

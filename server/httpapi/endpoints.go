@@ -62,6 +62,13 @@ func (a *api) listEndpoints(ctx context.Context, in *endpointRead) (*endpointAns
 	if in.Process != "" {
 		all.List = slices.DeleteFunc(slices.Clone(all.List), func(e starling.Endpoint) bool { return e.Process != in.Process })
 	}
+	if in.Format != "" { // a scrape target must always be the same process
+		var copies []starling.Endpoint
+		for _, e := range all.List {
+			copies = append(copies, e.EachCopy()...)
+		}
+		all.List = copies
+	}
 	some := withPort(all.List, in.Port)
 	if out.Body = some; in.Format != "" {
 		out.Body = targetGroups(in.App, some)
@@ -94,6 +101,9 @@ func targetGroups(app string, all []starling.Endpoint) []targetGroup {
 		}}
 		if e.Process != "" {
 			out[i].Labels["__meta_starling_process"] = e.Process
+		}
+		if len(e.Copies) > 0 {
+			out[i].Labels["__meta_starling_copy"] = strconv.Itoa(e.Copies[0].Copy)
 		}
 		for _, name := range slices.Sorted(maps.Keys(e.Ports)) {
 			out[i].Labels["__meta_starling_port_"+name] = strconv.Itoa(e.Ports[name])

@@ -34,6 +34,9 @@ func (d *Driver) Adopt(ctx context.Context, spec *driver.Spec) (driver.Instance,
 	for _, p := range spec.Parts {
 		if held[p.Name].Process != nil {
 			running = append(running, p)
+			if err := sockets.IgnoreNewConnections(held[p.Name].Pids(), publicPorts(&p), false); err != nil { // a drain may have been interrupted
+				d.conf.Log.Debug("cannot inspect the release's listeners", "error", err)
+			}
 		} else {
 			missing = append(missing, p)
 		}

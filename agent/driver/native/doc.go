@@ -5,8 +5,10 @@
 //     stop.go: draining and stopping it.
 //   - replace.go: the steps of a switch with overlap. overlap.go: which processes may overlap.
 //     conflicts.go: what a running process holds that a second copy could not share.
-//   - proxies.go: switch = "proxy". sharedport.go: two releases on one port.
-//   - standby.go: where connections wait while no release listens.
+//     current.go: a new process that reaches the previous release's files.
+//   - proxies.go: the routes of switch = "proxy". readiness.go: which processes get clients.
+//     proxywatch.go: restarting and replacing proxies. proxyhealth.go: their problems and errors.
+//   - sharedport.go: two releases on one port. standby.go: where connections wait while no release listens.
 //
 // Long-lived goroutines: two for each process (its supervisor and its health checks), one for each proxy,
 // and two for each connection that waited at a standby socket.

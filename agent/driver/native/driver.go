@@ -10,23 +10,34 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/agent/proxy"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Config describes one app on one machine.
 type Config struct {
-	AppDir  string
-	DataDir string // the app's own data
-	LogFile string
+	AppDir      string
+	DataDir     string // the app's own data
+	CurrentLink string // leads to the running release
+	LogFile     string
 	// Keeper is the program that runs keepers and proxies. Nil: processes are children of the agent, and never overlap.
 	Keeper    []string
 	KeeperEnv []string
 	Scope     proc.ScopeFunc // for keepers and proxies; nil: they get none
-	// PrivatePort returns a free port for a process behind the proxy.
-	PrivatePort func() (int, error)
+	Private   PrivatePorts
+	// Changed is called when the proxies' health or errors have changed. It may be nil.
+	Changed func()
 	// StandbyWithoutCheck is how long connections wait for a process without a health check to listen. Zero: one minute.
 	StandbyWithoutCheck time.Duration
 	Log                 *slog.Logger
+}
+
+// PrivatePorts gives out the ports of processes behind the proxy. A port stays reserved while its process is down,
+// so that clients cannot reach another app through it.
+type PrivatePorts interface {
+	Take() (int, error)
+	Reserve(port int) // that a process of an earlier agent has
+	Free(port int)
 }
 
 // Driver implements driver.Driver.
@@ -121,8 +132,10 @@ func (d *Driver) Leave() {
 
 // HasProxy reports whether a proxy of this app owns a port.
 func (d *Driver) HasProxy(port uint16) bool {
-	_, err := d.proxies.client(port).Status()
-	return err == nil
+	ctx, cancel := context.WithTimeout(context.Background(), proxyAnswerTimeout)
+	defer cancel()
+	_, err := d.proxies.client(port).Status(ctx)
+	return !proxy.Gone(err)
 }
 
 var errNoKeeper = errors.New(`switch = "proxy" needs an agent that runs keepers`)

@@ -153,6 +153,16 @@ func (g *group) UID() int {
 	return -1
 }
 
+// Drain implements driver.Instance.
+func (g *group) Drain(ctx context.Context, running *starling.DeploySpec) {
+	g.each(func(m *member) { m.retire(true) })
+	g.driver.standby.close(func(uint16) bool { return true })
+	g.driver.proxies.refuse()
+	g.where((*member).running).each(func(m *member) {
+		g.driver.drainForGood(ctx, m.runs.Load(), m.private, m.listens, specOfPart(running, m.part.Name))
+	})
+}
+
 // Stop implements driver.Instance.
 func (g *group) Stop() {
 	g.each(func(m *member) { m.retire(true) })
@@ -168,6 +178,7 @@ func (g *group) stopProcesses() {
 // StopFor implements driver.Instance.
 func (g *group) StopFor(ctx context.Context, running, next *starling.DeploySpec) {
 	if next == nil || !next.Supervised() {
+		g.Drain(ctx, running)
 		g.Stop()
 		return
 	}

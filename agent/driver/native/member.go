@@ -17,6 +17,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/health"
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/agent/proxy"
 	"github.com/starlingdeploy/starling/agent/sockets"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -41,6 +42,13 @@ type member struct {
 	listens []uint16       // the ports that it is told to listen on
 	checked uint16         // the one of listens at which the agent itself checks it, or 0
 
+	joins []uint16 // the ones of listens on which the previous release listened when it started
+	// overlapped is set if it has started beside a previous release, which shows that the program can.
+	overlapped bool
+
+	reach reachability // behind the proxy
+	freed sync.Once    // see freePorts
+
 	gated    atomic.Bool // it gets no clients, because the previous release has them
 	sharing  atomic.Bool // another release listens on its ports
 	retiring atomic.Bool // the next release takes its ports, so a crash opens no standby socket
@@ -51,10 +59,11 @@ type member struct {
 }
 
 type startOptions struct {
-	accepted bool                 // past its trial
-	gated    bool                 // see member
-	sharing  bool                 // see member
-	held     map[string]proc.Kept // processes that already run, by part
+	accepted bool                   // past its trial
+	gated    bool                   // see member
+	sharing  bool                   // see member
+	held     map[string]proc.Kept   // processes that already run, by part
+	shared   map[string]*sharedPort // where the previous release listens, by part
 }
 
 func isProxied(p *driver.Part) bool { return p.Goal.Deploy.Switch == starling.SwitchProxy }
@@ -82,11 +91,15 @@ func intersect(a, b []uint16) bool {
 
 func (d *Driver) startMember(spec *driver.Spec, part driver.Part, how startOptions) (*member, error) {
 	held := how.held[part.Name]
-	m := &member{driver: d, spec: spec, part: part, listens: publicPorts(&part), private: held.Private}
+	m := &member{driver: d, spec: spec, part: part, listens: publicPorts(&part), private: held.Private, overlapped: how.gated || held.Beside}
 	m.gated.Store(how.gated)
 	m.sharing.Store(how.sharing && !isProxied(&part))
+	if s := how.shared[part.Name]; s != nil {
+		m.joins = s.listening()
+	}
 	env, err := m.environment()
 	if err != nil {
+		m.freePorts()
 		return nil, err
 	}
 	deploy := &part.Goal.Deploy
@@ -94,12 +107,12 @@ func (d *Driver) startMember(spec *driver.Spec, part driver.Part, how startOptio
 		cmd: spec.Command(deploy, deploy.Run, env), out: applog.Labelled(part.Name, spec.Output), log: spec.LogOf(&part),
 		check: spec.Checker(&part, env), deploy: deploy, kept: how.accepted, held: held.Process, ready: spec.Verify,
 		crashed: spec.Crashed, ports: m,
-		changed: func() {
-			d.proxies.sync()
-			spec.Changed()
-		},
+		changed: spec.Changed,
 	}
 	c.cmd.Log, c.cmd.Limits = c.log, deploy.LimitsOrNone()
+	if deploy.EffectiveDefaults() == starling.Defaults2 && spec.Launcher == nil {
+		c.cmd.LimitEachProcessWithoutCgroups()
+	}
 	if part.Main && !how.accepted {
 		c.cmd.TreeID = spec.Tree
 	}
@@ -114,15 +127,54 @@ func (d *Driver) startMember(spec *driver.Spec, part driver.Part, how startOptio
 		c.check.FirstPass = func() { m.healthy(m.runs.Load()) }
 		c.check.PassedSockets = deploy.PassesSockets()
 		c.check.Shared = func() bool { return m.checked != 0 && (m.sharing.Load() || d.standby.holds([]uint16{m.checked})) }
+		if m.private != nil {
+			c.check.Observe = m.observeCheck
+		}
+		if m.private != nil && deploy.ProxyProtocolOf("").ProxyProtocol && int(m.checked) == m.private[""] {
+			c.check.Greeting = proxy.ProxyHeader
+		}
 	}
 	if d.conf.Keeper != nil {
 		c.launch = m.launchKept
 	}
+	if held.Process != nil && m.private != nil { // it keeps its clients until its first check
+		m.setReadiness(held.Process, lastResort)
+	}
 	m.service = newService(c)
-	if how.accepted { // as after a crash, it gets clients as soon as it listens
+	if m.expect(0); !how.gated {
 		d.proxies.swap(nil, members{m})
 	}
-	return m, m.start()
+	if err := m.start(); err != nil {
+		d.proxies.swap(members{m}, nil)
+		m.freePorts()
+		return nil, err
+	}
+	return m, nil
+}
+
+// Stop stops the process, which must have no clients left, and frees its private ports.
+func (m *member) Stop() {
+	m.service.Stop()
+	m.freePorts()
+}
+
+func (m *member) freePorts() {
+	m.freed.Do(func() {
+		for _, port := range m.private {
+			m.driver.conf.Private.Free(port)
+		}
+	})
+}
+
+// Status also considers the proxies in front of the process.
+func (m *member) Status() (driver.Condition, string) {
+	now, text := m.service.Status()
+	if now == driver.Up && m.private != nil {
+		if problem := m.driver.proxies.health.problemOf(portList(m.part.Ports)); problem != "" {
+			return driver.Down, problem
+		}
+	}
+	return now, text
 }
 
 // checkedPort returns the port of an HTTP or TCP check if it is one of ports, else 0.
@@ -140,10 +192,13 @@ func (m *member) environment() (proc.Env, error) {
 	if !isProxied(&m.part) {
 		return m.part.Env, nil
 	}
+	for _, port := range m.private {
+		m.driver.conf.Private.Reserve(port)
+	}
 	if m.private == nil {
 		m.private = map[string]int{}
 		for name := range m.part.Ports {
-			port, err := m.driver.conf.PrivatePort()
+			port, err := m.driver.conf.Private.Take()
 			if err != nil {
 				return nil, err
 			}
@@ -161,13 +216,34 @@ func (m *member) environment() (proc.Env, error) {
 func (m *member) launchKept(cmd proc.Command) (*proc.Process, error) {
 	conf, goal := &m.driver.conf, m.part.Goal
 	logs := goal.Deploy.LogsOrDefault()
+	if goal.Deploy.PassesSockets() {
+		for _, port := range m.listens {
+			m.beforeBind(proc.PassedBinding(goal.Deploy.ListenAddress, port))
+		}
+	}
+	cmd.BeforeBind = m.beforeBind
 	return proc.StartKept(conf.Keeper, cmd, proc.KeeperOrder{
 		Release: proc.KeptRelease{Generation: goal.Generation, Artifact: goal.Artifact, Part: m.part.Name},
 		Restart: goal.Deploy.RestartOrDefault(), With: conf.KeeperEnv, Scope: conf.Scope,
 		Log: conf.LogFile, LogMax: int64(logs.MaxMB) << 20, Logs: logs.Files,
 		ListenFDs: goal.Deploy.PassesSockets(), ListenAddress: goal.Deploy.ListenAddress,
 		SharePorts: m.private == nil && proc.CanSharePorts(), Ours: m.driver.standby.inodes(), Private: m.private,
+		Beside: m.overlapped,
 	})
+}
+
+// beforeBind keeps clients from a process that has yet to pass its check, and is about to listen at another address than the
+// previous release. The kernel prefers 0.0.0.0 to [::], and a specific address to both, whatever steers the other sockets.
+// It returns the standby sockets.
+func (m *member) beforeBind(b sockets.Binding) []uint64 {
+	standby, port := m.driver.standby, []uint16{b.At.Port()}
+	if m.gated.Load() && slices.Contains(m.joins, port[0]) || m.checked != 0 && standby.holds(port) {
+		all, err := sockets.Listeners(port[0])
+		if err == nil && !slices.ContainsFunc(all, func(l sockets.Listener) bool { return l.At == b.At && l.V6 == b.V6 }) && standby.open(b, 0) {
+			standby.expect(port)
+		}
+	}
+	return standby.inodes()
 }
 
 // retire suspends the process's checks, which might reach its successor, or resumes them.
@@ -207,9 +283,9 @@ func (m *member) awaitListening(ctx context.Context, p *proc.Process) error {
 	switch {
 	case m.private != nil:
 		return m.awaitPrivateListener(ctx, p)
-	case m.gated.Load() && deploy.Health == nil:
+	case m.gated.Load() && m.checked == 0:
 		return m.awaitAccepting(ctx)
-	case !standby.holds(m.listens):
+	case m.gated.Load(), !standby.holds(m.listens):
 		return nil
 	}
 	ports := m.listens
@@ -219,34 +295,29 @@ func (m *member) awaitListening(ctx context.Context, p *proc.Process) error {
 		standby.extend(ports, cmp.Or(m.driver.conf.StandbyWithoutCheck, listenTimeout))
 	}
 	groups, err := awaitListener(ctx, p, ports, func() bool { return standby.holds(ports) })
-	if err == nil && (m.checked == 0 || !standby.coversExactly(groups)) {
+	switch {
+	case err != nil:
+	case m.checked != 0 && standby.guards(groups):
+		standby.uncover(groups)
+	case m.checked == 0 || !standby.coversExactly(groups):
 		m.admitClients(p)
 	}
 	return err
 }
 
-func (m *member) awaitPrivateListener(ctx context.Context, p *proc.Process) error {
-	deploy := &m.part.Goal.Deploy
-	if deploy.ChecksOwnPort() {
+// awaitAccepting stands in for a health check that cannot be directed at the process while the previous release shares its port.
+// Listening proves nothing, because passed sockets do before the program has done anything.
+func (m *member) awaitAccepting(ctx context.Context) error {
+	if len(m.joins) == 0 {
 		return nil
 	}
-	groups, err := awaitListener(ctx, p, m.listens, within(listenTimeout))
-	switch {
-	case err != nil:
-		return err
-	case len(groups) == 0:
-		return fmt.Errorf(`it did not listen on $PORT within %s, which switch = "proxy" requires`, listenTimeout)
-	case !m.gated.Load():
-		m.driver.proxies.swap(nil, members{m})
-	}
-	return nil
-}
-
-// awaitAccepting stands in for the health check of a process with passed sockets, which listen before it has done anything.
-func (m *member) awaitAccepting(ctx context.Context) error {
 	var last error
-	for waiting := within(listenTimeout); waiting(); {
-		for _, port := range m.listens {
+	timeout := listenTimeout
+	if h := m.part.Goal.Deploy.Health; h != nil {
+		timeout = h.Deadline.D()
+	}
+	for waiting := within(timeout); waiting(); {
+		for _, port := range m.joins {
 			second := starling.Duration(time.Second)
 			probe := health.Checker{
 				Spec:  starling.Health{TCP: localAddress(m.runs.Load(), port), Interval: second, Timeout: second, Deadline: second},
@@ -257,7 +328,7 @@ func (m *member) awaitAccepting(ctx context.Context) error {
 			}
 		}
 	}
-	return fmt.Errorf("it accepted no connection within %s: %w", listenTimeout, errors.Unwrap(last))
+	return fmt.Errorf("it accepted no connection within %s: %w", timeout, errors.Unwrap(last))
 }
 
 // localAddress returns where this machine reaches a process on a port. Until it listens, that is the IPv4 loopback address.
@@ -282,12 +353,11 @@ func localAddress(p *proc.Process, port uint16) string {
 // healthy implements portHandler.
 func (m *member) healthy(p *proc.Process) {
 	if m.private != nil {
-		if !m.gated.Load() && !m.retiring.Load() {
-			m.driver.proxies.swap(nil, members{m})
-		}
-		return
+		return // see observeCheck
 	}
-	m.admitClients(p)
+	if !m.gated.Load() {
+		m.admitClients(p)
+	}
 	bindings, _ := m.shareableListeners()
 	m.bindings.Store(&bindings)
 }
@@ -315,8 +385,20 @@ func (m *member) shareableListeners() (bindings []sockets.Binding, groups []sock
 	return bindings, groups
 }
 
+// exiting implements portHandler.
+func (m *member) exiting() {
+	if m.private != nil {
+		m.withdraw()
+		m.driver.proxies.sync()
+	}
+}
+
 // crashed implements portHandler. Connections wait once: a process that never becomes healthy again refuses them.
-func (m *member) crashed() {
+func (m *member) crashed(pause time.Duration) {
+	if m.private != nil {
+		m.expectRestart(pause)
+		m.driver.proxies.sync()
+	}
 	if bindings := m.bindings.Swap(nil); bindings != nil && !m.retiring.Load() {
 		for _, b := range *bindings {
 			m.driver.standby.open(b, 0)
@@ -327,5 +409,9 @@ func (m *member) crashed() {
 
 // givenUp implements portHandler.
 func (m *member) givenUp() {
+	if m.private != nil {
+		m.expect(proxy.HoldTimeout)
+		m.driver.proxies.sync()
+	}
 	m.driver.standby.close(func(port uint16) bool { return slices.Contains(m.listens, port) })
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/starlingdeploy/starling/agent/driver"
+	"github.com/starlingdeploy/starling/agent/sockets"
 )
 
 // overlapPlan divides a switch into parts that start beside the previous release and parts that stop it first.
@@ -52,7 +53,7 @@ func (d *Driver) planOverlap(old *group, spec *driver.Spec) (*overlapPlan, error
 }
 
 // overlapOf returns why a part must not start beside its rivals: the processes of the previous release with its name or ports.
-// The sharedPort is nil behind a proxy.
+// The sharedPort is nil behind a proxy, and for a process that listens nowhere.
 func (d *Driver) overlapOf(spec *driver.Spec, p *driver.Part, rivals members) (*sharedPort, error) {
 	deploy := &p.Goal.Deploy
 	if plan := deploy.SwitchPlan(); !plan.Overlap {
@@ -65,7 +66,7 @@ func (d *Driver) overlapOf(spec *driver.Spec, p *driver.Part, rivals members) (*
 		switch old := &m.part.Goal.Deploy; {
 		case isProxied(p) != isProxied(&m.part):
 			return nil, errors.New("only one of the releases uses the proxy")
-		case isProxied(p) && old.ListenAddress != deploy.ListenAddress:
+		case old.ListenAddress != deploy.ListenAddress:
 			return nil, errors.New("listen_address has changed")
 		case !isProxied(p) && !m.sharesPortWith(deploy):
 			return nil, errors.New("sharing a port requires an agent running as root on Linux 5.6 or later")
@@ -79,7 +80,12 @@ func (d *Driver) overlapOf(spec *driver.Spec, p *driver.Part, rivals members) (*
 	}
 	ports := publicPorts(p)
 	checked := checkedPort(spec.Checker(p, p.Env), ports)
-	if deploy.Health != nil && checked == 0 {
+	if deploy.OverlapsByDefault() && p.Name != "" && checked == 0 {
+		if groups, err := sockets.GroupsOf(rivals.pids(), ports); err != nil || len(groups) == 0 {
+			return nil, err // a worker, which has no clients to steer
+		}
+	}
+	if deploy.Health != nil && checked == 0 && !deploy.OverlapsByDefault() {
 		return nil, errors.New("the health check does not target one of the release's own ports")
 	}
 	return findSharedPort(rivals, ports, checked)

@@ -8,43 +8,72 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/proxy"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // proxyPrefix starts the name of a proxy's control socket in the app's directory. Its port follows.
+// A proxy that has been replaced, but still has connections, keeps a socket with the suffix ".PID".
 const proxyPrefix = "proxy-"
 
 // proxies runs one proxy for each public port of an app, and tells it which processes get clients.
 type proxies struct {
-	conf Config
+	conf   Config
+	health *proxyHealth
 
 	mu     sync.Mutex
 	ports  map[uint16]*publicPort
-	routed map[*member]map[string]string // the addresses of each process that gets clients, by port name
+	routed map[*member]bool // the processes of the release that has the traffic, whether or not they can serve now
 }
 
 type publicPort struct {
+	number  uint16
 	client  proxy.Client
-	address string
+	launch  proxy.Launch
 	routes  proxy.Routes
 	sent    bool // the proxy has routes
+	current bool // it runs this agent's program
 	unwatch context.CancelFunc
 }
 
 func newProxies(conf Config) *proxies {
-	return &proxies{conf: conf, ports: map[uint16]*publicPort{}, routed: map[*member]map[string]string{}}
+	return &proxies{conf: conf, health: newProxyHealth(conf), ports: map[uint16]*publicPort{}, routed: map[*member]bool{}}
 }
 
 func (s *proxies) client(port uint16) proxy.Client {
 	return proxy.Client(filepath.Join(s.conf.AppDir, proxyPrefix+strconv.Itoa(int(port))))
+}
+
+// proxySocket is the control socket of a proxy, which may have exited.
+type proxySocket struct {
+	proxy.Client
+	port     uint16
+	replaced bool
+	pid      int // of a replaced one
+}
+
+// sockets lists the app's proxies, including those of an earlier agent.
+func (s *proxies) sockets() (all []proxySocket) {
+	entries, err := os.ReadDir(s.conf.AppDir)
+	if !errors.Is(err, fs.ErrNotExist) {
+		s.logFailure(err)
+	}
+	for _, e := range entries {
+		name, isProxy := strings.CutPrefix(e.Name(), proxyPrefix)
+		number, suffix, replaced := strings.Cut(name, ".")
+		if port, err := strconv.ParseUint(number, 10, 16); isProxy && err == nil {
+			pid, _ := strconv.Atoi(suffix) // zero for a successor whose start was interrupted
+			all = append(all, proxySocket{proxy.Client(filepath.Join(s.conf.AppDir, e.Name())), uint16(port), replaced, pid})
+		}
+	}
+	return all
 }
 
 // open makes sure that the ports of a part have proxies. One that already runs at the right address is kept.
@@ -59,91 +88,86 @@ func (s *proxies) open(p *driver.Part) error {
 	defer s.mu.Unlock()
 	for name, number := range p.Ports {
 		port, address := uint16(number), net.JoinHostPort(p.Goal.Deploy.ListenAddress, strconv.Itoa(number))
-		if known := s.ports[port]; known != nil && known.address == address {
+		if known := s.ports[port]; known != nil && known.launch.Address == address {
 			continue
-		}
-		if status, err := s.client(port).Status(); err != nil || status.Address != address {
+		} else if known != nil {
 			s.close(port)
-			if err := s.launch(port, address); err != nil {
-				return err
-			}
+		}
+		public := &publicPort{number: port, client: s.client(port), routes: routesOf(p, name), launch: proxy.Launch{
+			Program: s.conf.Keeper, Env: s.conf.KeeperEnv, App: filepath.Base(s.conf.AppDir), Address: address, Log: s.conf.LogFile, Scope: s.conf.Scope,
+		}}
+		if err := s.ensure(public); err != nil {
+			return fmt.Errorf("start the proxy: %w", err)
 		}
 		ctx, cancel := context.WithCancel(context.Background())
-		public := &publicPort{client: s.client(port), address: address, routes: routesOf(p, name), unwatch: cancel}
-		s.ports[port] = public
-		go s.watch(ctx, port, public)
+		s.ports[port], public.unwatch = public, cancel
+		go s.watch(ctx, public)
 	}
 	return nil
 }
 
 func routesOf(p *driver.Part, port string) proxy.Routes {
 	how := p.Goal.Deploy.ProxyProtocolOf(port)
-	return proxy.Routes{Protocol: how.Protocol, ProxyProtocol: how.ProxyProtocol}
-}
-
-func (s *proxies) launch(port uint16, address string) error {
-	_, err := s.client(port).Start(proxy.Launch{
-		Program: s.conf.Keeper, Env: s.conf.KeeperEnv, App: filepath.Base(s.conf.AppDir), Address: address, Log: s.conf.LogFile,
-		Scope: s.conf.Scope,
-	})
-	if err != nil {
-		return fmt.Errorf("start the proxy: %w", err)
-	}
-	return nil
-}
-
-// watch starts a proxy again whenever it ends, until ctx does.
-func (s *proxies) watch(ctx context.Context, port uint16, public *publicPort) {
-	pause := retry.Backoff{Min: 50 * time.Millisecond, Max: 5 * time.Second}
-	for {
-		began := time.Now()
-		if public.client.Watch(ctx); time.Since(began) > pause.Max {
-			pause.Reset()
-		}
-		if pause.Wait(ctx) != nil {
-			return
-		}
-		s.mu.Lock()
-		if _, err := public.client.Status(); err != nil && ctx.Err() == nil {
-			s.conf.Log.Error("the proxy exited; restarting it", "port", port)
-			if err := s.launch(port, public.address); err != nil {
-				s.conf.Log.Error("the app's port stays closed", "port", port, "error", err)
-			}
-			public.sent = false
-			s.logFailure(s.send())
-		}
-		s.mu.Unlock()
+	trusted, _ := how.TrustedNetworks() // servers have validated them; one that is unreadable is not trusted
+	return proxy.Routes{
+		Protocol: how.Protocol, ProxyProtocol: how.ProxyProtocol,
+		Trusted: trusted, AcceptProxyProtocol: how.AcceptProxyProtocol, BufferBytes: how.BufferBytes(),
 	}
 }
 
-// close ends the proxy of a port, if there is one. The caller holds mu.
-func (s *proxies) close(port uint16) {
+// forget stops watching a port's proxy. The caller holds mu.
+func (s *proxies) forget(port uint16) {
 	if public := s.ports[port]; public != nil {
 		public.unwatch()
 		delete(s.ports, port)
-	}
-	client := s.client(port)
-	if _, err := client.Status(); err == nil {
-		s.logFailure(client.Close())
-	}
-	if err := os.Remove(string(client)); !errors.Is(err, fs.ErrNotExist) {
-		s.logFailure(err)
+		s.health.forget(port)
 	}
 }
 
-// keepOnly closes all other proxies of the app, including those of an earlier agent.
+// close ends the proxies of a port, if there are any. The caller holds mu.
+func (s *proxies) close(port uint16) {
+	s.forget(port)
+	for _, socket := range s.sockets() {
+		if socket.port != port {
+			continue
+		}
+		if _, err := s.awaitAnswer(socket.Client, port); err == nil {
+			s.logUnlessGone(socket.Close())
+		}
+		if err := os.Remove(string(socket.Client)); !errors.Is(err, fs.ErrNotExist) {
+			s.logFailure(err)
+		}
+	}
+}
+
+// keepOnly closes all other proxies of the app.
 func (s *proxies) keepOnly(keep []uint16) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	entries, err := os.ReadDir(s.conf.AppDir)
-	if !errors.Is(err, fs.ErrNotExist) {
-		s.logFailure(err)
-	}
-	for _, e := range entries {
-		number, isProxy := strings.CutPrefix(e.Name(), proxyPrefix)
-		if port, err := strconv.ParseUint(number, 10, 16); isProxy && err == nil && !slices.Contains(keep, uint16(port)) {
-			s.close(uint16(port))
+	for _, socket := range s.sockets() {
+		if !slices.Contains(keep, socket.port) {
+			s.close(socket.port)
 		}
+	}
+}
+
+// refuse makes all proxies refuse new clients, because the app stops. Requests in progress go on.
+func (s *proxies) refuse() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	clear(s.routed)
+	for _, socket := range s.sockets() {
+		routes := proxy.Routes{Protocol: starling.ProxyHTTP}
+		if public := s.ports[socket.port]; public != nil {
+			routes.Protocol = public.routes.Protocol
+		}
+		routes.FailFast = true
+		if _, err := s.awaitAnswer(socket.Client, socket.port); err == nil {
+			s.logUnlessGone(errors.Join(socket.Retire(), socket.Route(routes)))
+		}
+	}
+	for port := range s.ports {
+		s.forget(port)
 	}
 }
 
@@ -151,10 +175,9 @@ func (s *proxies) keepOnly(keep []uint16) {
 func (s *proxies) leave() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, public := range s.ports {
-		public.unwatch()
+	for port := range s.ports {
+		s.forget(port)
 	}
-	clear(s.ports)
 	clear(s.routed)
 }
 
@@ -162,68 +185,93 @@ func (s *proxies) leave() {
 func (s *proxies) swap(from, to members) { s.logFailure(s.trySwap(from, to)) }
 
 // trySwap takes clients from some processes and gives them to others, in one step for each port.
-func (s *proxies) trySwap(from, to members) error {
+func (s *proxies) trySwap(from, to members) (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, m := range from {
 		delete(s.routed, m)
 	}
 	for _, m := range to.where(func(m *member) bool { return m.private != nil && !m.retiring.Load() }) {
-		s.routed[m] = map[string]string{}
-		for name, port := range m.private {
-			s.routed[m][name] = localAddress(m.runs.Load(), uint16(port))
-		}
+		s.routed[m] = true
 	}
-	return s.send()
+	for _, public := range s.ports {
+		err = errors.Join(err, s.send(public))
+	}
+	return err
 }
 
-// sync updates the routes after the health of a process has changed.
+// sync updates the routes after the readiness of a process has changed.
 func (s *proxies) sync() { s.swap(nil, nil) }
 
-// send tells each proxy its routes if they have changed. Unhealthy copies get clients only if no copy is healthy.
-func (s *proxies) send() (err error) {
-	for port, public := range s.ports {
-		routes := public.routes
-		var healthy, all []string
-		for m, addresses := range s.routed {
-			for name, number := range m.part.Ports {
-				if uint16(number) != port {
-					continue
-				}
-				routes, all = routesOf(&m.part, name), append(all, addresses[name])
-				if now, _ := m.Status(); now == driver.Up {
-					healthy = append(healthy, addresses[name])
-				}
+// routesFor decides who gets the clients of a port. The caller holds mu.
+func (s *proxies) routesFor(public *publicPort) proxy.Routes {
+	routes, backends, copies := public.routes, map[readiness][]string{}, map[int]string{}
+	for m := range s.routed {
+		for name, number := range m.part.Ports {
+			if uint16(number) != public.number {
+				continue
+			}
+			state, addresses := m.readiness()
+			routes, backends[state] = routesOf(&m.part, name), append(backends[state], addresses[name])
+			if own := m.part.CopyPorts[name]; own != 0 {
+				copies[own] = addresses[name]
 			}
 		}
-		if routes.Backends = healthy; len(healthy) == 0 {
-			routes.Backends = all
-		}
-		slices.Sort(routes.Backends)
-		if public.sent && routes.Protocol == public.routes.Protocol && routes.ProxyProtocol == public.routes.ProxyProtocol &&
-			slices.Equal(routes.Backends, public.routes.Backends) {
-			continue
-		}
-		failure := public.client.Route(routes)
-		public.routes, public.sent, err = routes, failure == nil, errors.Join(err, failure)
 	}
+	if routes.Backends = backends[ready]; len(routes.Backends) == 0 {
+		routes.Backends = backends[lastResort]
+	}
+	slices.Sort(routes.Backends)
+	routes.FailFast = len(backends) == 1 && len(backends[unavailable]) > 0 // without any process, a switch is under way
+	if routes.Copies = nil; len(copies) > 0 {
+		routes.Copies = copies
+	}
+	return routes
+}
+
+// send tells a port's proxies their routes if those have changed. The caller holds mu.
+func (s *proxies) send(public *publicPort) error {
+	routes := s.routesFor(public)
+	if public.sent && reflect.DeepEqual(routes, public.routes) {
+		return nil
+	}
+	public.routes = routes
+	err := public.client.Route(routes)
+	if proxy.Gone(err) {
+		if err = s.ensure(public); err == nil {
+			err = public.client.Route(routes)
+		}
+	}
+	for _, socket := range s.sockets() {
+		if socket.port == public.number && socket.replaced {
+			if _, err := s.awaitAnswer(socket.Client, socket.port); err == nil {
+				s.logUnlessGone(socket.Route(routes))
+			}
+		}
+	}
+	if !public.current && err == nil && (routes.Trusted != nil || routes.BufferBytes > 0) { // an earlier proxy would ignore these
+		err = s.renew(public)
+	}
+	public.sent = err == nil
 	return err
 }
 
 // drain returns when no proxy has a request for one of these private ports, or when ctx ends.
 func (s *proxies) drain(ctx context.Context, private map[string]int) {
-	s.mu.Lock()
-	var clients []proxy.Client
-	for _, public := range s.ports {
-		clients = append(clients, public.client)
-	}
-	s.mu.Unlock()
-	for _, client := range clients {
+	for _, socket := range s.sockets() {
 		for _, port := range private {
-			if err := client.Drain(ctx, port); ctx.Err() == nil {
+			if err := socket.Drain(ctx, port); proxy.Gone(err) {
+				s.awaitExit(ctx, socket)
+			} else if ctx.Err() == nil {
 				s.logFailure(err)
 			}
 		}
+	}
+}
+
+func (s *proxies) logUnlessGone(err error) {
+	if !proxy.Gone(err) {
+		s.logFailure(err)
 	}
 }
 

@@ -1,11 +1,13 @@
 package native
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/proc"
@@ -18,9 +20,11 @@ type replacement struct {
 	driver    *Driver
 	spec      *driver.Spec
 	old, next *group
-	gated     members // of next: the processes of beside
-	replacing bool    // the processes in stopped were stopped
-	turned    bool    // next may have clients
+	gated     members       // of next: the processes of beside
+	replacing bool          // the processes in stopped were stopped
+	turned    bool          // next may have clients
+	promoted  bool          // the link "current" leads to next
+	current   *currentWatch // nil if the link moves before next starts
 }
 
 // Replace implements driver.Driver.
@@ -33,20 +37,35 @@ func (d *Driver) Replace(ctx context.Context, old driver.Instance, spec *driver.
 	if err != nil {
 		return nil, err
 	}
-	r := &replacement{overlapPlan: plan, driver: d, spec: spec, old: previous, next: &group{driver: d}}
-	if err := r.takeOver(ctx); err != nil {
-		if undoErr := r.undo(); undoErr != nil {
-			err = fmt.Errorf("%w; and the previous release: %w", err, undoErr)
+	promoteFirst := slices.ContainsFunc(plan.beside, func(p driver.Part) bool { return p.Goal.Deploy.OverlapsByDefault() })
+	for ; ; promoteFirst = true {
+		r := &replacement{overlapPlan: plan, driver: d, spec: spec, old: previous, next: &group{driver: d}}
+		err := r.takeOver(ctx, promoteFirst)
+		if err == nil {
+			r.finish()
+			return r.next, nil
 		}
-		return nil, err
+		if undoErr := r.undo(); undoErr != nil {
+			return nil, fmt.Errorf("%w; and the previous release: %w", err, undoErr)
+		}
+		if !errors.Is(err, errUsedCurrent) || ctx.Err() != nil {
+			return nil, err
+		}
+		spec.Log.Warn("starting the release again after moving the link", "reason", err)
 	}
-	r.finish()
-	return r.next, nil
 }
 
 // takeOver returns nil once the switch is committed.
-func (r *replacement) takeOver(ctx context.Context) error {
+func (r *replacement) takeOver(ctx context.Context, promoteFirst bool) (err error) {
 	r.setRetiring(true)
+	if previous := r.old.members[0].spec.Dir; promoteFirst {
+		err = r.promote()
+	} else if previous != r.spec.Dir && r.spec.Launcher == nil {
+		r.current, err = watchCurrent(r.driver.conf.CurrentLink, previous)
+	}
+	if err != nil {
+		return err
+	}
 	if err := r.startBeside(); err != nil {
 		return err
 	}
@@ -59,7 +78,7 @@ func (r *replacement) takeOver(ctx context.Context) error {
 	if err := errors.Join(r.verify(), r.next.Keep()); err != nil {
 		return err
 	}
-	if err := r.spec.Promote(); err != nil {
+	if err := r.promote(); err != nil {
 		return err
 	}
 	r.turned = true
@@ -67,7 +86,28 @@ func (r *replacement) takeOver(ctx context.Context) error {
 	if err := errors.Join(r.driver.proxies.trySwap(r.drained, r.gated), r.turn(true)); err != nil {
 		return err
 	}
+	if err := r.gated.all(ctx, r.confirm); err != nil {
+		return err
+	}
 	return r.spec.Commit(ctx)
+}
+
+func (r *replacement) promote() error {
+	if r.promoted {
+		return nil
+	}
+	r.promoted = true
+	return r.spec.Promote()
+}
+
+// confirm repeats a check that the previous release may have answered, now that new connections reach only m.
+func (r *replacement) confirm(ctx context.Context, m *member) error {
+	if r.shared[m.part.Name] == nil || m.checked != 0 || m.part.Goal.Deploy.Health == nil {
+		return nil
+	}
+	check := r.spec.Checker(&m.part, m.part.Env)
+	check.Spec.HealthyAfter, check.Owner.Pids = 0, func() ([]int, error) { return members{m}.pids(), nil }
+	return check.Await(ctx)
 }
 
 // setRetiring suspends or resumes the checks and standby sockets of processes that share a port with the new release.
@@ -92,7 +132,7 @@ func (r *replacement) startBeside() error {
 			return driver.OfPart(p.Name, err)
 		}
 	}
-	err := r.next.start(r.spec, r.beside, startOptions{gated: true, sharing: true})
+	err := r.next.start(r.spec, r.beside, startOptions{gated: true, sharing: true, shared: r.shared})
 	r.gated = slices.Clone(r.next.members)
 	return err
 }
@@ -108,6 +148,13 @@ func (r *replacement) awaitTrial(ctx context.Context) error {
 			}
 		}
 	})
+	watching.Go(func() {
+		for r.current != nil && retry.Sleep(ctx, time.Second) == nil {
+			if err := r.current.usedBy(r.gated); err != nil {
+				cancel(err)
+			}
+		}
+	})
 	err := r.gated.all(ctx, func(ctx context.Context, m *member) error {
 		if err := m.AwaitTrial(ctx); err != nil || r.shared[m.part.Name] == nil {
 			return err
@@ -116,13 +163,26 @@ func (r *replacement) awaitTrial(ctx context.Context) error {
 	})
 	cancel(nil)
 	watching.Wait()
-	if cause := context.Cause(ctx); errors.Is(cause, driver.ErrStopFirst) {
+	switch cause := context.Cause(ctx); {
+	case errors.Is(cause, driver.ErrStopFirst), errors.Is(cause, errUsedCurrent):
 		return cause
+	case err == nil:
+		return cmp.Or(r.current.usedBy(r.gated), r.current.followed())
+	case !errors.Is(err, proc.ErrExited):
+		return cmp.Or(r.current.usedBy(r.gated), err)
+	case r.mayRetryAlone(err):
+		return fmt.Errorf("%w: the new one exited beside it: %w", driver.ErrStopFirst, err)
 	}
-	if errors.Is(err, proc.ErrExited) {
-		return fmt.Errorf("%w\nIt ran alongside the previous release. If that caused the failure, set alone = true", err)
-	}
-	return err
+	return fmt.Errorf("%w\nIt ran alongside the previous release. If that caused the failure, set alone = true", err)
+}
+
+// mayRetryAlone reports whether a process that has exited gets a second chance, as under 41ffba1:
+// nothing has shown yet that the program can run twice.
+func (r *replacement) mayRetryAlone(exit error) bool {
+	of, ok := errors.AsType[*driver.PartError](exit)
+	i := slices.IndexFunc(r.beside, func(p driver.Part) bool { return ok && p.Name == of.Part })
+	return i >= 0 && r.beside[i].Goal.Deploy.OverlapsByDefault() &&
+		slices.ContainsFunc(r.drained, func(m *member) bool { return m.part.Process == r.beside[i].Process && !m.overlapped })
 }
 
 func (r *replacement) verify() error {
@@ -144,6 +204,9 @@ func (r *replacement) replaceStopped(ctx context.Context) error {
 	r.replacing = true
 	r.driver.stopFor(r.spec.Patience, r.stopped, r.spec.Previous, &r.spec.Goal.Deploy)
 	if err := r.driver.preparePorts(r.after, r.drained, r.gated); err != nil {
+		return err
+	}
+	if err := r.promote(); err != nil {
 		return err
 	}
 	if err := r.next.start(r.spec, r.after, startOptions{}); err != nil {
@@ -207,15 +270,18 @@ func (r *replacement) undo() error {
 		r.gated.each(func(m *member) { m.Leave() })
 	} else {
 		r.gated.each(func(m *member) { m.Stop() })
+		for _, m := range r.gated {
+			r.driver.standby.vacate(m.joins) // see beforeBind
+		}
 		endSteering(r.drained)
 	}
 	r.setRetiring(false)
 	if !r.replacing {
-		return errors.Join(err, r.driver.preparePorts(nil, r.old.members))
+		return errors.Join(err, r.spec.Demote(), r.driver.preparePorts(nil, r.old.members))
 	}
 	r.driver.stopFor(r.spec.Patience, r.ungated(), &r.spec.Goal.Deploy, r.spec.Previous)
 	r.old.members = slices.Clone(r.drained)
-	err = errors.Join(err, r.driver.preparePorts(r.stopped.parts(), r.drained))
+	err = errors.Join(err, r.spec.Demote(), r.driver.preparePorts(r.stopped.parts(), r.drained))
 	for _, m := range r.stopped {
 		err = errors.Join(err, r.old.start(m.spec, []driver.Part{m.part}, startOptions{accepted: true}))
 	}

@@ -49,7 +49,8 @@ type service struct {
 type portHandler interface {
 	awaitListening(ctx context.Context, p *proc.Process) error // before the health check
 	healthy(p *proc.Process)
-	crashed() // it will be started again
+	exiting()                    // by itself, or because of restart_after
+	crashed(pause time.Duration) // it will be started again after the pause
 	givenUp()
 }
 
@@ -223,7 +224,7 @@ func (s *service) run(ctx context.Context, p *proc.Process, err error) error {
 			return nil
 		}
 		if s.ports != nil {
-			s.ports.crashed()
+			s.ports.crashed(pause)
 		}
 		s.log.Warn("the release exited unexpectedly; it will be restarted", "error", err, "in", pause)
 		s.Set(driver.Down, applog.WithOutput(fmt.Errorf("%w%s; restarting after %s", err, often, pause), s.last).Error())
@@ -278,17 +279,23 @@ func (s *service) oversee(ctx context.Context, p *proc.Process) error {
 		cancel()
 		<-watched
 	}()
+	exiting := func() {
+		cancel()
+		if <-watched; s.ports != nil {
+			s.ports.exiting()
+		}
+	}
 	select {
 	case <-p.Exited:
 		s.endTrial()
-		cancel() // what it has left behind may still answer
+		exiting() // what it has left behind may still answer
 		<-p.Done
 		if p.Stuck != nil {
 			s.log.Error("an exited release left processes behind", "error", p.Stuck)
 		}
 		return proc.ExitError(p)
 	case <-s.staysUnhealthy(watching):
-		cancel()
+		exiting()
 		s.stopProcess(p)
 		return fmt.Errorf("it was stopped because its health check failed for %s (restart_after)", s.restartAfter())
 	case <-ctx.Done():

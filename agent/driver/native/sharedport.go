@@ -39,6 +39,14 @@ func findSharedPort(rivals members, ports []uint16, checked uint16) (*sharedPort
 	return &sharedPort{ports: ports, rivals: rivals, old: old}, nil
 }
 
+// listening returns the ports on which the previous release listens.
+func (s *sharedPort) listening() (ports []uint16) {
+	for _, g := range s.old {
+		ports = append(ports, g.At.Port())
+	}
+	return slices.Compact(ports)
+}
+
 // steerOld attaches a program through the previous release's listeners. program gets their number.
 func (s *sharedPort) steerOld(program func(n int) sockets.Program) error {
 	groups, err := sockets.GroupsOf(s.rivals.pids(), s.ports)

@@ -139,6 +139,26 @@ func (s *standby) coversExactly(groups []sockets.Group) bool {
 	return exact
 }
 
+// guards reports whether each group has a standby socket at its address, which keeps clients from it.
+func (s *standby) guards(groups []sockets.Group) bool {
+	return len(groups) > 0 && !slices.ContainsFunc(groups, func(g sockets.Group) bool {
+		guarded := false
+		s.each([]uint16{g.At.Port()}, func(k *standbySocket) { guarded = guarded || k.Address == g.Address })
+		return !guarded
+	})
+}
+
+// uncover closes the standby sockets at other addresses that the kernel prefers to those of the groups, so that health checks
+// arrive. Their connections go on waiting at the groups' own standby sockets.
+func (s *standby) uncover(groups []sockets.Group) {
+	for _, k := range s.take(func(k *standbySocket) bool {
+		return sockets.IndexOf(groups, k.Address) < 0 &&
+			slices.ContainsFunc(groups, func(g sockets.Group) bool { return k.Shadows(g.Address) })
+	}) {
+		s.closeAndRelay(k)
+	}
+}
+
 func (s *standby) inodes() (all []uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

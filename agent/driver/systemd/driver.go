@@ -48,3 +48,6 @@ func (u *unitService) UID() int { return -1 }
 
 // StopFor implements driver.Instance.
 func (u *unitService) StopFor(context.Context, *starling.DeploySpec, *starling.DeploySpec) { u.Stop() }
+
+// Drain does nothing: the unit decides what happens to its connections when it stops.
+func (*unitService) Drain(context.Context, *starling.DeploySpec) {}

@@ -1,0 +1,276 @@
+package proxy
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"sync"
+	"time"
+)
+
+// settleTimeout is how long the last write of a request may take to return after the app has read it.
+const settleTimeout = 100 * time.Millisecond
+
+// exchange is one HTTP/1 request and its response. The session's goroutine forwards the request and then watches the
+// client, while a second goroutine forwards the response. So both bodies flow at once, and each side's end is passed on.
+type exchange struct {
+	*http1Session
+	request *request1
+	spool   *spool // nil: the body comes from the client
+
+	sent     chan struct{} // closed when the request is forwarded as far as it can be
+	complete bool          // all of it was; read after sent
+	headed   chan struct{} // closed when the final response has begun, or none will
+	response response1     // read after headed
+	over     chan struct{} // closed when the response's goroutine has ended
+	kept     bool          // the client can send another request; read after over
+	aborted  bool          // the client has gone during the response; read after over
+
+	mu          sync.Mutex
+	app         *upstream
+	directions  int   // that are still forwarded; at zero the backend is released
+	watching    bool  // see awaitRequestEnd
+	clientEnded error // how the client's stream has ended; nil: it has not
+}
+
+// run reports whether the client may send another request.
+func (x *exchange) run() bool {
+	x.sent, x.headed, x.over, x.directions = make(chan struct{}), make(chan struct{}), make(chan struct{}), 2
+	app := x.app
+	go x.respond(app)
+	err := x.sendRequest(app)
+	var appGone bool
+	switch {
+	case err == nil, isWriteError(err) && x.request.repeatable():
+		appGone = x.watchClient()
+	case isWriteError(err): // the app may have answered early, and the client reads that only once it has sent everything
+		x.endRequest(x.discard())
+	default:
+		x.endRequest(err)
+	}
+	<-x.over
+	if x.response.tunnel {
+		x.endDirection()
+	}
+	switch {
+	case x.kept && x.clientEnded == nil:
+		x.idle = append(x.idle, x.app)
+		return true
+	case x.aborted:
+		x.app.reset()
+	case appGone:
+		x.reset()
+	case errors.Is(err, errBadChunk):
+		x.linger()
+	}
+	x.app.close()
+	return false
+}
+
+func (x *exchange) sendRequest(app *upstream) (err error) {
+	if x.spool != nil {
+		err = x.spool.sendTo(app, x.request.head)
+	} else {
+		body := x.request.body
+		err = copyBody(app, x.conn, x.request.head, &body)
+	}
+	x.mu.Lock()
+	x.complete = err == nil || isWriteError(err) && x.request.repeatable()
+	if close(x.sent); x.watching {
+		x.app.readUntil(time.Unix(1, 0))
+	}
+	x.mu.Unlock()
+	x.endDirection()
+	return err
+}
+
+// endDirection is called for the request, the response, and the client's side of a tunnel. The last call ends the
+// exchange, and sets the deadline that ends the wait in watchClient.
+func (x *exchange) endDirection() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.directions--; x.directions > 0 {
+		return
+	}
+	x.pool.release(x.app.backend)
+	x.server.busy.Add(-1)
+	x.app.idleSince = time.Now()
+	if x.kept {
+		x.readUntil(x.app.idleSince.Add(appIdleTimeout))
+	} else {
+		x.readUntil(x.app.idleSince.Add(lingerTimeout))
+	}
+}
+
+// watchClient follows a complete request. It reports whether the app has gone while it was a tunnel's destination.
+func (x *exchange) watchClient() (appGone bool) {
+	next, err := x.peek()
+	for ; err == nil && !x.request.upgrade && len(bytes.TrimLeft(next, "\r\n")) == 0; next, err = x.peek() {
+		x.consume(len(next))
+	}
+	if err != nil {
+		x.endRequest(err)
+		return false
+	}
+	switch <-x.headed; {
+	case x.response.tunnel:
+		return pass(x.app.conn, x.conn) != nil
+	case !x.response.persistent:
+		x.endRequest(x.discard())
+	}
+	return false // the next request waits for the end of this response
+}
+
+// endRequest passes the end of the client's stream on to the app.
+func (x *exchange) endRequest(how error) {
+	if isTimeout(how) { // set by endDirection
+		return
+	}
+	x.mu.Lock()
+	x.clientEnded = how
+	app := x.app
+	x.mu.Unlock()
+	app.end(how)
+}
+
+func (x *exchange) respond(app *upstream) {
+	defer close(x.over)
+	defer x.endDirection()
+	head, app, err := x.finalHead(app)
+	last := err == nil && x.response.persistent && (x.request.last || x.server.retiring.Err() != nil)
+	if last {
+		head, x.response.persistent = withConnectionClose(head), false
+	}
+	if x.response.tunnel {
+		x.mu.Lock()
+		x.directions++
+		x.mu.Unlock()
+	}
+	if close(x.headed); err != nil {
+		x.fail(app, err)
+		return
+	}
+	rest := x.response.body
+	err = copyBody(x.conn, app.conn, head, &rest)
+	if x.kept = err == nil && x.response.persistent && x.awaitRequestEnd(app); x.kept {
+		return
+	}
+	if err == nil && !last || errors.Is(err, errBadChunk) { // the client judges what follows
+		err = copyBody(x.conn, app.conn, nil, &body{kind: untilClose})
+	}
+	switch {
+	case isWriteError(err):
+		x.abort(app)
+	case rest.done(): // a reset could destroy the complete response
+		x.closeWrite()
+	default:
+		x.end(err)
+	}
+}
+
+// abort lets the request's goroutine deliver what the client had sent, and then reset the app's connection.
+func (x *exchange) abort(app *upstream) {
+	x.aborted = true
+	app.writeUntil(time.Now().Add(lingerTimeout))
+}
+
+// finalHead forwards interim responses. It returns the head of the final one, and the connection that it came on.
+func (x *exchange) finalHead(app *upstream) ([]byte, *upstream, error) {
+	for first := true; ; first = false {
+		head, err := readHead(app.conn, plausibleResponse, errBadResponse)
+		if first && len(head) == 0 && app.reused && x.request.repeatable() && x.clientError() == nil {
+			if app, err = x.repeat(app); err == nil {
+				continue
+			}
+		}
+		if errors.Is(err, errHeadTooLarge) {
+			err = errBadResponse
+		}
+		if err != nil {
+			return nil, app, err
+		}
+		response, ok := parseResponse(head, x.request)
+		if !ok {
+			return nil, app, errBadResponse
+		}
+		if !response.interim {
+			x.response = response
+			return head, app, nil
+		}
+		if _, err := x.Write(head); err != nil {
+			return nil, app, writeError{err}
+		}
+	}
+}
+
+func (x *exchange) clientError() error {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.clientEnded
+}
+
+// repeat sends the request on a new connection, because the app has closed an idle one just as it was used.
+func (x *exchange) repeat(old *upstream) (*upstream, error) {
+	<-x.sent
+	app, f := x.connect(false)
+	if f != nil {
+		return old, f
+	} else if app == nil {
+		return old, writeError{io.ErrClosedPipe}
+	}
+	old.close()
+	x.pool.release(old.backend)
+	_, _ = app.Write(x.request.head) // a failure shows as a missing response
+	x.mu.Lock()
+	x.app = app
+	ended := x.clientEnded
+	x.mu.Unlock()
+	if ended != nil {
+		app.end(ended)
+	}
+	return app, nil
+}
+
+// fail ends an exchange that has no final response.
+func (x *exchange) fail(app *upstream, err error) {
+	f, known := errors.AsType[*failure](err)
+	switch ended := x.clientError(); {
+	case isWriteError(err):
+		x.abort(app)
+		return
+	case errors.Is(ended, errBadChunk):
+		f = errBadRequest
+	case ended != nil && !known: // the app has reacted to the client's own close
+		x.end(err)
+		return
+	case !known:
+		f = errNoResponse
+	}
+	app.close()
+	x.answer(f, x.request.method)
+	x.closeWrite()
+}
+
+// awaitRequestEnd follows a complete response. It reports whether the request ends before the app closes or sends more.
+func (x *exchange) awaitRequestEnd(app *upstream) bool {
+	x.mu.Lock()
+	select {
+	case <-x.sent:
+		x.mu.Unlock()
+		return x.complete
+	default:
+		x.watching = true
+		x.mu.Unlock()
+	}
+	_, _ = app.peek() // whatever it finds, the next peek finds again
+	x.mu.Lock()
+	x.watching = false
+	x.mu.Unlock()
+	app.readUntil(time.Time{})
+	select {
+	case <-x.sent:
+		return x.complete
+	case <-time.After(settleTimeout):
+		return false
+	}
+}

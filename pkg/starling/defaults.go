@@ -1,0 +1,56 @@
+package starling
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// Defaults names the release whose default behaviour an app follows. Servers record it when the app is created or
+// the cluster is upgraded, so that an upgrade changes no app. docs/upgrade.md lists the differences.
+type Defaults int
+
+// The versions of defaults.
+const (
+	Defaults1 Defaults = 1 + iota // of commit 2effe5a: the previous release always stops first
+	Defaults2                     // of commit 41ffba1: releases overlap whatever their check, and memory_mb may be per process
+	Defaults3                     // of commit df3a4fba: releases overlap with an HTTP check
+	Defaults4                     // the proxy sends no client to a process that fails its check
+)
+
+// Describe returns the number, and what tells it from the others.
+func (d Defaults) Describe() string {
+	return fmt.Sprintf("%d (%s)", int(d), map[Defaults]string{
+		Defaults1: "as in release 2effe5a", Defaults2: "as in release 41ffba1", Defaults3: "as in release df3a4fba", Defaults4: "those of new apps",
+	}[d])
+}
+
+// EffectiveDefaults returns the app file's setting, or else what servers have recorded.
+// Without a record the spec was last handled by df3a4fba.
+func (d *DeploySpec) EffectiveDefaults() Defaults {
+	return cmp.Or(d.Defaults, d.RecordedDefaults, Defaults3)
+}
+
+// OverlapsByDefault reports whether the spec switches as in 41ffba1: any process starts beside the previous release, and the
+// link "current" moves before it does.
+func (d *DeploySpec) OverlapsByDefault() bool {
+	return d.EffectiveDefaults() == Defaults2 && d.Switch == "" && d.Container == nil
+}
+
+func (d *DeploySpec) validateDefaults() error {
+	if d.Defaults < 0 || d.Defaults > Defaults4 {
+		return Invalidf("deploy.defaults", "%d is not between %d and %d", d.Defaults, Defaults1, Defaults4)
+	}
+	return nil
+}
+
+// UsesLevel6Settings reports whether the spec has a setting that commit df3a4fba and earlier would ignore.
+func (d *DeploySpec) UsesLevel6Settings() bool {
+	if d.Defaults != 0 || d.Proxy.usesLevel6Settings() {
+		return true
+	}
+	return len(d.Processes) > 0 && slices.ContainsFunc(d.Parts(), func(p Part) bool { return p.Deploy.Proxy.usesLevel6Settings() })
+}
+
+// needsLevel6Settings is the guard command for UsesLevel6Settings; see needsNewAgent.
+const needsLevel6Settings = "this machine's agent, or a server of its region, is too old for defaults, or for trusted and buffer_requests in a proxy block: upgrade it, and deploy again"

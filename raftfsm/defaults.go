@@ -1,0 +1,50 @@
+package raftfsm
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// LevelDefaults is the level needed to store the settings of DeploySpec.UsesLevel6Settings, which older servers would drop.
+//
+// DeploySpec.RecordedDefaults needs no level, so that recording it does not prevent a downgrade. No transition depends on
+// it, and if an older server drops it, the next leader records it again.
+const LevelDefaults = 6
+
+func lacksDefaults(a *starling.App) bool { return !a.Deleted && a.Deploy.RecordedDefaults == 0 }
+
+// LacksDefaults reports whether some app has no recorded defaults.
+func (v View) LacksDefaults() bool { return slices.ContainsFunc(v.Apps(), lacksDefaults) }
+
+// recordDefaults marks the apps that an earlier release stored. Their revisions stay, because nobody has changed them.
+func (t *tx) recordDefaults(defaults starling.Defaults) {
+	for _, old := range slices.Collect(scan[starling.App](t.reader, tableApps, byID, nil)) {
+		if lacksDefaults(old.rec) {
+			app, now := *old.rec, *old
+			app.Deploy.RecordedDefaults, now.rec = defaults, &app
+			put(t, tableApps, old, &now)
+		}
+	}
+}
+
+// WithRecordedDefaults returns the goals, each with the recorded defaults of its app if it has none of its own.
+func (v View) WithRecordedDefaults(goals []*starling.Goal) []*starling.Goal {
+	goals = slices.Clone(goals)
+	for i, g := range goals {
+		if g.Deploy.RecordedDefaults != 0 {
+			continue
+		}
+		if app, ok := v.App(g.App); ok && app.Deploy.RecordedDefaults != 0 {
+			marked := *g
+			marked.Deploy.RecordedDefaults, goals[i] = app.Deploy.RecordedDefaults, &marked
+		}
+	}
+	return goals
+}
+
+// inheritDefaults gives a deployment of an earlier release's spec the defaults that have since been recorded.
+func inheritDefaults(d *starling.Deployment, app *starling.App) {
+	d.Spec.Deploy.RecordedDefaults = cmp.Or(app.Deploy.RecordedDefaults, d.Spec.Deploy.RecordedDefaults)
+}

@@ -1,0 +1,21 @@
+package control
+
+import (
+	"slices"
+
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// inheritedDefaults returns the defaults of the release from which the region was upgraded, or 0 if that is df3a4fba or later.
+// own is the region's record, which keeps the answer from the first time on.
+func (r *LeaderState) inheritedDefaults(own raftfsm.Region) starling.Defaults {
+	switch {
+	case own.Defaults != 0 || !r.Conf.UpgradedFromLevel4:
+		return own.Defaults
+	case slices.ContainsFunc(own.Nodes, func(n starling.Node) bool { return n.Tags[rpc.TagCertificates] != "" }): // 2effe5a wrote no tags
+		return starling.Defaults2
+	}
+	return starling.Defaults1
+}
