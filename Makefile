@@ -74,6 +74,11 @@ test-switching: build
 	go -C bench/switching/testdata/programs build -o $(CURDIR)/bin/switching-programs .
 	go test ./bench/switching -v -count=1 -parallel 12 -timeout 30m -switching.bin $(CURDIR)/bin -switching.only '$(ONLY)'
 
+# What CI runs of it: every server behind the proxy, one for each other method, and gRPC's interoperability cases.
+.PHONY: test-switching-short
+test-switching-short:
+	$(MAKE) test-switching ONLY='-proxy-root$$$$|^(gunicorn-(proxy-user|sockets-user|unset-root)|redis-stop-first-root)$$$$'
+
 # The Go API, flags and OpenAPI document against those of each release in packaging/previous: docs/testing.md.
 .PHONY: compat
 compat: build

@@ -55,7 +55,7 @@ func (o *operator) partsWith(goal *starling.Goal, base map[string]string, ports 
 	for _, p := range goal.Deploy.Parts() {
 		own := *goal
 		own.Deploy = p.Deploy
-		own.Deploy.DollarEscapes = goal.Deploy.ExpandsArguments() // a part's spec does not show that it is one of several
+		own.Deploy.DollarEscapes = goal.Deploy.ExpandsArguments()                                        // a part's spec does not show that it is one of several
 		if recorded := &own.Deploy.RecordedDefaults; o.defaults != 0 && *recorded < starling.Defaults4 { // else it is a new app of that name
 			*recorded = min(o.defaults, cmp.Or(*recorded, o.defaults))
 		}

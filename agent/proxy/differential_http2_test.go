@@ -172,6 +172,7 @@ type framedConn struct {
 	window, credit int64 // initial, for each stream; for the connection
 	ready          bool  // the peer's settings have arrived
 
+	socket  net.Conn
 	writing sync.Mutex
 	framer  *http2.Framer
 	encoded bytes.Buffer
@@ -180,7 +181,7 @@ type framedConn struct {
 }
 
 func (s *framedSide) open(conn net.Conn) *framedConn {
-	c := &framedConn{framedSide: s, byID: map[uint32]*streamView{}, window: 65535, credit: 65535, nextID: 1}
+	c := &framedConn{framedSide: s, socket: conn, byID: map[uint32]*streamView{}, window: 65535, credit: 65535, nextID: 1}
 	c.framer, c.encoder = http2.NewFramer(conn, bufio.NewReader(conn)), hpack.NewEncoder(&c.encoded)
 	c.framer.ReadMetaHeaders = hpack.NewDecoder(4096, nil)
 	c.framer.ReadMetaHeaders.SetAllowedMaxDynamicTableSize(65536)

@@ -159,7 +159,7 @@ func parseRequest(head []byte, forwarded forwarding, answerExpect bool) (*reques
 	var f framing
 	var h2c bool
 	for h := range fields {
-		folded := strings.Contains(h.value, "\n")
+		folded := strings.Count(h.raw, "\n") > 1
 		if h.name == "" || strings.ContainsFunc(h.name, func(c rune) bool { return c <= ' ' }) ||
 			folded && (h.name == "content-length" || h.name == "transfer-encoding" || h.name == forwardedFor) {
 			return r, errBadRequest

@@ -38,7 +38,10 @@ type running struct {
 func start(t *testing.T) *running {
 	t.Helper()
 	t.Parallel()
-	public := must(net.Listen("tcp", "127.0.0.1:0"))
+	return serveOn(t, must(net.Listen("tcp", "127.0.0.1:0")))
+}
+
+func serveOn(t *testing.T, public net.Listener) *running {
 	p := &running{Client: Client(filepath.Join(t.TempDir(), "c")), t: t, address: public.Addr().String()}
 	control := must(net.Listen("unix", string(p.Client)))
 	var serving sync.WaitGroup

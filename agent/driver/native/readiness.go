@@ -71,13 +71,17 @@ func (m *member) expect(pause time.Duration) {
 	}
 }
 
-// withdraw takes the clients from a process that ends. They wait for its restart, but only once:
-// a process that never becomes ready again refuses them.
+// withdraw takes the clients from a process that ends. They wait for its restart, but only once: a process that never
+// becomes ready again refuses them. After a failed trial they wait for the previous release.
 func (m *member) withdraw() {
+	pause := time.Duration(0)
 	m.reach.mu.Lock()
-	pause := proxy.HoldTimeout
-	if m.reach.process != nil {
-		pause = 0
+	select {
+	case <-m.well:
+		if m.reach.process == nil {
+			pause = proxy.HoldTimeout
+		}
+	default:
 	}
 	m.reach.process = nil
 	m.reach.mu.Unlock()

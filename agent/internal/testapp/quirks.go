@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -82,4 +83,31 @@ func handleQuirks(mux *http.ServeMux, version string) {
 			w.WriteHeader(http.StatusForbidden)
 		}
 	})
+}
+
+// proxyProtocolListener closes connections that do not start with a PROXY protocol header.
+type proxyProtocolListener struct{ net.Listener }
+
+func (l proxyProtocolListener) Accept() (net.Conn, error) {
+	for {
+		conn, err := l.Listener.Accept()
+		if err != nil {
+			return nil, err
+		}
+		var from, to string
+		var fromPort, toPort int
+		if _, err := fmt.Fscanf(conn, "PROXY TCP4 %s %s %d %d\n", &from, &to, &fromPort, &toPort); err == nil {
+			return conn, nil
+		}
+		conn.Close()
+	}
+}
+
+// KeepsAccessTimes reports whether the file system of temporary directories records access times.
+func KeepsAccessTimes(t *testing.T) bool {
+	var fs unix.Statfs_t
+	if err := unix.Statfs(t.TempDir(), &fs); err != nil {
+		t.Fatal(err)
+	}
+	return fs.Flags&unix.ST_NOATIME == 0
 }

@@ -102,9 +102,12 @@ func helperServe() {
 	mux.HandleFunc("/env", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, strings.Join(os.Environ(), "\n")) })
 	// The release before may still be letting go of the port.
 	var ln net.Listener
-	host := "127.0.0.1"
-	if mode == "all-addresses" {
+	network, host := "tcp", "127.0.0.1"
+	switch mode {
+	case "all-addresses":
 		host = ""
+	case "all-ipv4":
+		network, host = "tcp4", ""
 	}
 	if mode == "given" {
 		if os.Getenv("LISTEN_PID") != strconv.Itoa(os.Getpid()) || os.Getenv("LISTEN_FDS") != "2" {
@@ -121,7 +124,7 @@ func helperServe() {
 	}
 	for deadline := time.Now().Add(5 * time.Second); ln == nil; time.Sleep(5 * time.Millisecond) {
 		var err error
-		if ln, err = net.Listen("tcp", host+":"+os.Getenv("PORT")); err == nil {
+		if ln, err = net.Listen(network, host+":"+os.Getenv("PORT")); err == nil {
 			break
 		}
 		if !errors.Is(err, syscall.EADDRINUSE) || time.Now().After(deadline) {
@@ -134,6 +137,9 @@ func helperServe() {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
+	}
+	if mode == "proxy-protocol" {
+		ln = proxyProtocolListener{ln}
 	}
 	fmt.Fprintln(os.Stderr, http.Serve(ln, mux))
 	os.Exit(1)

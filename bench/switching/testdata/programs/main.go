@@ -1,4 +1,5 @@
-// Command programs is the gRPC server, its health check and the WebSocket server of the switching matrix.
+// Command programs is the gRPC server, its health check and the WebSocket server of the switching matrix,
+// and both ends of gRPC's interoperability tests.
 package main
 
 import (
@@ -28,9 +29,12 @@ func run(args []string) error {
 	if len(args) == 2 && args[0] == "grpc-check" {
 		return checkGRPC(args[1])
 	}
-	servers := map[string]func(context.Context, net.Listener) error{"grpc-go": serveGRPC, "websocket": serveWebSocket}
+	if len(args) == 2 && args[0] == "grpc-interop" {
+		return runInterop(args[1])
+	}
+	servers := map[string]func(context.Context, net.Listener) error{"grpc-go": serveGRPC, "websocket": serveWebSocket, "grpc-interop-server": serveInterop}
 	if len(args) != 1 || servers[args[0]] == nil {
-		return errors.New("usage: programs grpc-go | websocket | grpc-check ADDRESS")
+		return errors.New("usage: programs grpc-go | websocket | grpc-interop-server | grpc-check ADDRESS | grpc-interop ADDRESS")
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
