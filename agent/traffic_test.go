@@ -1,7 +1,9 @@
 package agent
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -286,5 +288,25 @@ func TestDefaults2ConfirmACheckThatThePreviousReleaseMayHaveAnswered(t *testing.
 	m.deploy(sick, starling.MachineFailed, script, failsSoon)
 	if m.fresh("/pid") != pid || m.current("version") != "v1" || !m.overlaps(smallFiles("v2", "ok"), script) {
 		t.Error("v1 was stopped, or v2 did not start beside it")
+	}
+}
+
+// A close would make a truncated stream look complete.
+func TestKilledProxyResetsItsTCPConnections(t *testing.T) {
+	_, m := sharing(t)
+	m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, proxied, tcpCheck)
+	conn, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", m.port))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	fmt.Fprint(conn, "GET /version HTTP/1.1\r\nHost: a\r\n\r\n")
+	_, readErr := conn.Read(make([]byte, 1))
+	status, err := proxy.Client(m.app(fmt.Sprint("proxy-", m.port))).Status(t.Context())
+	if err != nil || readErr != nil || syscall.Kill(status.PID, syscall.SIGKILL) != nil {
+		t.Fatal(status, err, readErr)
+	}
+	if _, err := io.ReadAll(conn); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("the connection ended with %v", err)
 	}
 }

@@ -24,9 +24,18 @@ const (
 
 // lock opens a file of dir and takes its lock, which is the descriptor's.
 func lock(dir, name string, how int) (fd int, err error) {
-	if fd, err = unix.Open(filepath.Join(dir, name), unix.O_CREAT|unix.O_RDWR|unix.O_CLOEXEC, 0o600); err != nil {
+	if fd, err = openLock(dir, name); err != nil {
 		return -1, err
 	}
+	return takeLock(fd, how)
+}
+
+func openLock(dir, name string) (int, error) {
+	return unix.Open(filepath.Join(dir, name), unix.O_CREAT|unix.O_RDWR|unix.O_CLOEXEC, 0o600)
+}
+
+// takeLock closes the descriptor if it fails.
+func takeLock(fd, how int) (_ int, err error) {
 	for {
 		if err = unix.Flock(fd, how); !errors.Is(err, unix.EINTR) {
 			break
@@ -44,10 +53,14 @@ func While(ctx context.Context, dir string) (context.Context, error) {
 	if _, err := lock(dir, appsLock, unix.LOCK_SH); err != nil {
 		return nil, fmt.Errorf("join the world: %w", err)
 	}
+	alive, err := openLock(dir, aliveLock) // now, because a proxy is about to drop its privileges
+	if err != nil {
+		return nil, fmt.Errorf("join the world: %w", err)
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
 		defer cancel()
-		_, _ = lock(dir, aliveLock, unix.LOCK_SH) // a world whose files are gone has ended, too
+		_, _ = takeLock(alive, unix.LOCK_SH) // a failure ends the process too
 	}()
 	return ctx, nil
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/internal/retry"
 )
 
 // answerAll serves control requests until the socket is closed.
@@ -55,11 +57,12 @@ func (s *server) answer(life context.Context, c *net.UnixConn) {
 		}
 	case req.Retire:
 		s.stopListening() // before the answer, so that the port is free
+	case req.Finish:
+		s.finish()
+		for s.busy.Load() > 0 && retry.Sleep(ctx, exitPoll) == nil {
+		}
 	case req.Close:
-		last := *s.public.pool.currentRoutes()
-		last.FailFast = true
-		s.public.pool.route(last)
-		s.stopListening()
+		s.finish()
 		s.close()
 	}
 	answer, _ := json.Marshal(s.status()) // plain data
@@ -76,4 +79,11 @@ func (s *server) sendListener(c *net.UnixConn, answer []byte) error {
 	var sendErr error
 	err = raw.Control(func(fd uintptr) { _, _, sendErr = c.WriteMsgUnix(answer, unix.UnixRights(int(fd)), nil) })
 	return errors.Join(err, sendErr)
+}
+
+func (s *server) finish() {
+	last := *s.public.pool.currentRoutes()
+	last.FailFast = true
+	s.public.pool.route(last)
+	s.stopListening()
 }

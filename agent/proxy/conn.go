@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -30,6 +31,7 @@ type conn struct {
 
 	buffer *[readBufferBytes]byte
 	unread []byte
+	resets atomic.Bool // see resetOnClose
 
 	mu     sync.Mutex // held during system calls, which do not block
 	broken error
@@ -143,7 +145,20 @@ func (c *conn) readUntil(t time.Time)  { _ = c.socket.SetReadDeadline(t) }
 func (c *conn) writeUntil(t time.Time) { _ = c.socket.SetWriteDeadline(t) }
 func (c *conn) close()                 { _ = c.socket.Close() }
 
+// resetOnClose makes the kernel reset the connection when it is closed, even by the death of this process.
+// Where only its end delimits a stream, a truncated one would otherwise look complete. closeWrite undoes it.
+func (c *conn) resetOnClose(on bool) {
+	var linger unix.Linger
+	if c.resets.Swap(on) == on {
+		return
+	} else if on {
+		linger.Onoff = 1
+	}
+	_ = c.raw.Control(func(fd uintptr) { _ = unix.SetsockoptLinger(int(fd), unix.SOL_SOCKET, unix.SO_LINGER, &linger) })
+}
+
 func (c *conn) closeWrite() {
+	c.resetOnClose(false)
 	_ = c.raw.Control(func(fd uintptr) { _ = unix.Shutdown(int(fd), unix.SHUT_WR) })
 }
 
@@ -164,9 +179,7 @@ func (c *conn) reset() {
 			left, since = now, time.Now()
 		}
 	}
-	_ = c.raw.Control(func(fd uintptr) {
-		_ = unix.SetsockoptLinger(int(fd), unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
-	})
+	c.resetOnClose(true)
 	c.close()
 }
 

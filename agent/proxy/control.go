@@ -52,6 +52,7 @@ type request struct {
 	Watch    bool    `json:"watch,omitempty"`
 	Close    bool    `json:"close,omitempty"`
 	Retire   bool    `json:"retire,omitempty"`
+	Finish   bool    `json:"finish,omitempty"`
 	Listener bool    `json:"listener,omitempty"` // the answer carries the public socket
 }
 
@@ -60,7 +61,7 @@ type Status struct {
 	PID     int    `json:"pid"`
 	Address string `json:"address"` // as in Launch
 	// Program identifies the proxy's executable. It is empty for a proxy of df3a4fba, which has none of the fields
-	// below, and knows neither Retire nor Listener.
+	// below, and ignores Retire, Finish and Listener.
 	Program        string       `json:"program,omitempty"`
 	Retired        bool         `json:"retired,omitempty"`
 	Problem        string       `json:"problem,omitempty"`         // why it accepts no connections
@@ -95,6 +96,13 @@ func (c Client) Watch(ctx context.Context) {
 // routes, and exits once its connections have ended.
 func (c Client) Retire() error {
 	_, err := c.promptly(request{Retire: true})
+	return err
+}
+
+// Finish is Retire for an app that stops. Clients do not wait for a backend any more. It returns when no request is
+// in progress, including those that have not reached a backend yet, or fails when ctx ends.
+func (c Client) Finish(ctx context.Context) error {
+	_, err := c.call(ctx, request{Finish: true}, nil)
 	return err
 }
 

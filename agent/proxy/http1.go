@@ -72,44 +72,53 @@ func (s *http1Session) awaitRequest(timeout time.Duration) bool {
 
 // serveRequest reports whether the client may send another request.
 func (s *http1Session) serveRequest() bool {
-	s.readUntil(time.Now().Add(headTimeout))
-	head, err := readHead(s.conn, plausibleRequest, errBadRequest)
-	if f, refused := errors.AsType[*failure](err); refused {
-		s.refuse(f, "")
-	}
-	if err != nil {
-		return false
-	}
-	if bytes.HasPrefix(head, []byte(http2PrefaceLine)) {
-		s.serveHTTP2(head)
-		return false
-	}
-	s.readUntil(time.Time{})
-	bufferBytes := s.pool.currentRoutes().BufferBytes
-	r, f := parseRequest(head, s.forwarding(), bufferBytes > 0)
-	if f != nil {
-		s.refuse(f, r.method)
-		return false
-	}
-	x := &exchange{http1Session: s, request: r}
-	s.server.busy.Add(1)
-	if bufferBytes > 0 && !r.body.done() {
-		x.spool = &spool{limit: bufferBytes, disk: &s.server.spooled}
-		if err = x.bufferBody(); err != nil {
-			f, _ = errors.AsType[*failure](err)
-		}
-	}
-	if err == nil {
-		x.app, f = s.connect(true)
-	}
+	x := &exchange{http1Session: s}
+	s.server.busy.Add(1) // until the exchange ends
+	err := x.prepare()
 	if x.app != nil {
 		return x.run()
 	}
-	if x.spool.close(); f != nil {
-		s.refuse(f, r.method)
+	x.spool.close()
+	f, refused := errors.AsType[*failure](err)
+	if refused {
+		s.answer(f, x.request)
 	}
-	s.server.busy.Add(-1)
+	if s.server.busy.Add(-1); refused {
+		s.linger()
+	} else if err == errHTTP2 {
+		s.serveHTTP2()
+	}
 	return false
+}
+
+var errHTTP2 = errors.New("the client speaks HTTP/2")
+
+// prepare reads the request as far as the proxy must, and connects to the app.
+func (x *exchange) prepare() error {
+	x.readUntil(time.Now().Add(headTimeout))
+	head, err := readHead(x.conn, plausibleRequest, errBadRequest)
+	if err != nil {
+		return err
+	}
+	if bytes.HasPrefix(head, []byte(http2PrefaceLine)) {
+		return errHTTP2
+	}
+	x.readUntil(time.Time{})
+	bufferBytes := x.pool.currentRoutes().BufferBytes
+	var f *failure
+	if x.request, f = parseRequest(head, x.forwarding(), bufferBytes > 0); f != nil {
+		return f
+	}
+	if bufferBytes > 0 && !x.request.body.done() {
+		x.spool = &spool{limit: bufferBytes, disk: &x.server.spooled}
+		if err := x.bufferBody(); err != nil {
+			return err
+		}
+	}
+	if x.app, f = x.connect(true); f != nil {
+		return f
+	}
+	return nil
 }
 
 // bufferBody reads the whole body before the app is involved.
@@ -164,14 +173,9 @@ func (s *http1Session) connect(reuse bool) (u *upstream, f *failure) {
 	return u, nil
 }
 
-// refuse answers with an error of the proxy's own, and ends the connection.
-func (s *http1Session) refuse(f *failure, method string) {
-	s.answer(f, method)
-	s.linger()
-}
-
-func (s *http1Session) answer(f *failure, method string) {
+// answer sends an error of the proxy's own. The request is nil if it could not be read.
+func (s *http1Session) answer(f *failure, to *request1) {
 	s.server.failures.add(f)
 	s.writeUntil(time.Now().Add(lingerTimeout))
-	_, _ = s.Write(f.http1Response(method != "HEAD")) // the connection ends in any case
+	_, _ = s.Write(f.http1Response(to == nil || to.method != "HEAD")) // the connection ends in any case
 }

@@ -3,7 +3,9 @@ package proxy
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -280,3 +282,38 @@ type endedConn struct{}
 func (endedConn) Control(func(uintptr)) error    { return io.EOF }
 func (endedConn) Read(func(uintptr) bool) error  { return io.EOF }
 func (endedConn) Write(func(uintptr) bool) error { return io.EOF }
+
+func TestAppLearnsOfACloseBehindAPipelinedRequest(t *testing.T) {
+	for _, how := range []ending{fullClose, reset} {
+		for _, answer := range []string{"", "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"} {
+			t.Run(fmt.Sprint(how, len(answer)), func(t *testing.T) {
+				p, app := start(t), newObserver()
+				p.route(listen(t, func(conn *net.TCPConn) { fmt.Fprint(conn, answer); app.read(conn, 0) }))
+				conn, in := p.dial()
+				fmt.Fprint(conn, "GET /events HTTP/1.1\r\n\r\nGET / HTTP/1.1\r\n\r\n")
+				must(io.ReadFull(in, make([]byte, len(answer))))
+				app.await(func() bool { return len(app.data) > 0 })
+				if err := how.apply(conn.(*net.TCPConn)); err != nil || !app.await(func() bool { return app.ending != "" }) {
+					t.Error("the app's connection stays open", err)
+				}
+			})
+		}
+	}
+}
+
+func TestStopWaitsForARequestThatHasNotReachedTheApp(t *testing.T) {
+	p := start(t)
+	p.set(Routes{Protocol: starling.ProxyHTTP, Backends: []string{mirror(t)}, BufferBytes: 10})
+	conn, in := p.dial()
+	fmt.Fprint(conn, "PUT / HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n")
+	response(t, in)
+	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+	defer cancel()
+	if err := p.Finish(ctx); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("the stop did not wait: %v", err)
+	}
+	fmt.Fprint(conn, "x")
+	if got := response(t, in); !strings.HasPrefix(got, "200 PUT") {
+		t.Errorf("got %q", got)
+	}
+}

@@ -6,10 +6,15 @@ import (
 	"io"
 	"sync"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
-// settleTimeout is how long the last write of a request may take to return after the app has read it.
-const settleTimeout = 100 * time.Millisecond
+const (
+	// settleTimeout is how long the last write of a request may take to return after the app has read it.
+	settleTimeout = 100 * time.Millisecond
+	hangUpPoll    = time.Second
+)
 
 // exchange is one HTTP/1 request and its response. The session's goroutine forwards the request and then watches the
 // client, while a second goroutine forwards the response. So both bodies flow at once, and each side's end is passed on.
@@ -64,7 +69,7 @@ func (x *exchange) run() bool {
 		x.linger()
 	}
 	x.app.close()
-	return false
+	return x.kept && x.clientEnded == io.EOF && len(x.unread) > 0 // it has pipelined more before its half-close
 }
 
 func (x *exchange) sendRequest(app *upstream) (err error) {
@@ -112,13 +117,33 @@ func (x *exchange) watchClient() (appGone bool) {
 		x.endRequest(err)
 		return false
 	}
-	switch <-x.headed; {
+	switch x.awaitBehindUnread(x.headed); {
 	case x.response.tunnel:
 		return pass(x.app.conn, x.conn) != nil
 	case !x.response.persistent:
 		x.endRequest(x.discard())
+	default: // the next request waits for the end of this response
+		x.awaitBehindUnread(x.over)
 	}
-	return false // the next request waits for the end of this response
+	return false
+}
+
+// awaitBehindUnread waits for an event while the client's further bytes cannot be read yet. If the client's stream
+// ends behind them, that is passed on, because the app may be waiting for it.
+func (x *exchange) awaitBehindUnread(event <-chan struct{}) {
+	for x.clientError() == nil {
+		select {
+		case <-event:
+			return
+		case <-time.After(hangUpPoll):
+		}
+		if pending := x.poll(unix.POLLRDHUP); pending == unix.POLLRDHUP {
+			x.endRequest(io.EOF)
+		} else if pending != 0 {
+			x.endRequest(unix.ECONNRESET)
+		}
+	}
+	<-event
 }
 
 // endRequest passes the end of the client's stream on to the app.
@@ -151,6 +176,9 @@ func (x *exchange) respond(app *upstream) {
 		return
 	}
 	rest := x.response.body
+	if rest.kind == untilClose {
+		x.resetOnClose(true)
+	}
 	err = copyBody(x.conn, app.conn, head, &rest)
 	if x.kept = err == nil && x.response.persistent && x.awaitRequestEnd(app); x.kept {
 		return
@@ -247,7 +275,7 @@ func (x *exchange) fail(app *upstream, err error) {
 		f = errNoResponse
 	}
 	app.close()
-	x.answer(f, x.request.method)
+	x.answer(f, x.request)
 	x.closeWrite()
 }
 

@@ -42,9 +42,9 @@ type http2Session struct {
 }
 
 // serveHTTP2 takes over a connection that began with the first two lines of the preface.
-func (c *client) serveHTTP2(start []byte) {
-	rest := make([]byte, max(0, len(http2.ClientPreface)-len(start)))
-	if _, err := io.ReadFull(c.conn, rest); err != nil || string(start)+string(rest) != http2.ClientPreface {
+func (c *client) serveHTTP2() {
+	rest := make([]byte, len(http2.ClientPreface)-len(http2PrefaceLine+"\r\n\r\n"))
+	if _, err := io.ReadFull(c.conn, rest); err != nil || !strings.HasSuffix(http2.ClientPreface, string(rest)) {
 		c.server.failures.add(errBadRequest.withoutResponse())
 		return
 	}

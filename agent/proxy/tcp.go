@@ -58,6 +58,7 @@ func isWriteError(err error) bool {
 // pass copies until from's stream ends, and ends to's stream in the same way.
 // It fails if to has gone. The caller then resets from, once the opposite direction has delivered to's last bytes.
 func pass(to, from *conn) error {
+	to.resetOnClose(true)
 	err := copyBody(to, from, nil, &body{kind: untilClose})
 	if isWriteError(err) {
 		from.writeUntil(time.Now().Add(lingerTimeout)) // it may be blocked in a write, and never read

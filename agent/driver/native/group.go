@@ -157,8 +157,8 @@ func (g *group) UID() int {
 func (g *group) Drain(ctx context.Context, running *starling.DeploySpec) {
 	g.each(func(m *member) { m.retire(true) })
 	g.driver.standby.close(func(uint16) bool { return true })
-	g.driver.proxies.refuse()
-	g.where((*member).running).each(func(m *member) {
+	g.driver.proxies.leave()
+	g.where(func(m *member) bool { return m.private != nil || m.running() }).each(func(m *member) {
 		g.driver.drainForGood(ctx, m.runs.Load(), m.private, m.listens, specOfPart(running, m.part.Name))
 	})
 }

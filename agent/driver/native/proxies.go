@@ -151,24 +151,22 @@ func (s *proxies) keepOnly(keep []uint16) {
 	}
 }
 
-// refuse makes all proxies refuse new clients, because the app stops. Requests in progress go on.
-func (s *proxies) refuse() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	clear(s.routed)
+// finish makes all proxies refuse new clients, because the app stops, and waits for their requests until ctx ends.
+// The caller has called leave, so nothing restarts them.
+func (s *proxies) finish(ctx context.Context) {
+	var finishing sync.WaitGroup
 	for _, socket := range s.sockets() {
-		routes := proxy.Routes{Protocol: starling.ProxyHTTP}
-		if public := s.ports[socket.port]; public != nil {
-			routes.Protocol = public.routes.Protocol
-		}
-		routes.FailFast = true
-		if _, err := s.awaitAnswer(socket.Client, socket.port); err == nil {
-			s.logUnlessGone(errors.Join(socket.Retire(), socket.Route(routes)))
-		}
+		finishing.Go(func() {
+			err := socket.Finish(ctx)
+			if err == nil { // a proxy of df3a4fba has ignored it
+				err = socket.Route(proxy.Routes{Protocol: starling.ProxyHTTP, FailFast: true})
+			}
+			if ctx.Err() == nil {
+				s.logUnlessGone(err)
+			}
+		})
 	}
-	for port := range s.ports {
-		s.forget(port)
-	}
+	finishing.Wait()
 }
 
 // leave stops watching. The proxies keep their routes.

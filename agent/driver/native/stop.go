@@ -36,7 +36,6 @@ func (d *Driver) stopFor(ctx context.Context, stopping members, running, next *s
 // DrainKept is Instance.Drain for whatever the app's keepers run, when no agent supervises them.
 func (d *Driver) DrainKept(ctx context.Context, running *starling.DeploySpec) error {
 	found, err := proc.FindKept(d.conf.AppDir, nil, d.conf.Log)
-	d.proxies.refuse()
 	var draining sync.WaitGroup
 	for _, k := range found {
 		draining.Go(func() {
@@ -50,10 +49,12 @@ func (d *Driver) DrainKept(ctx context.Context, running *starling.DeploySpec) er
 
 // drainForGood drains a process that has no successor. Without a proxy, new connections are ignored until it stops, and then refused.
 func (d *Driver) drainForGood(ctx context.Context, p *proc.Process, private map[string]int, ports []uint16, deploy *starling.DeploySpec) {
-	if private == nil {
-		if err := sockets.IgnoreNewConnections(p.Pids(), ports, true); err != nil {
-			d.conf.Log.Warn("the release gets new connections until it stops", "error", err)
-		}
+	ctx, cancel := context.WithTimeout(ctx, max(deploy.DrainOrDefault(), handshakeTime))
+	defer cancel()
+	if private != nil {
+		d.proxies.finish(ctx)
+	} else if err := sockets.IgnoreNewConnections(p.Pids(), ports, true); err != nil {
+		d.conf.Log.Warn("the release gets new connections until it stops", "error", err)
 	}
 	d.drain(ctx, p, private, ports, deploy.DrainOrDefault())
 }
