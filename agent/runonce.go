@@ -113,6 +113,8 @@ func (o *operator) once(ctx context.Context, goal *starling.Goal, ask *starling.
 	}
 	if c := o.containerOf(goal); c != nil {
 		cmd = c.OneOff(cmd)
+	} else if beside.Goal.Deploy.EffectiveDefaults() == starling.Defaults2 {
+		cmd.LimitEachProcessWithoutCgroups()
 	}
 	return cmd, nil
 }

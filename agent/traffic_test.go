@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -285,7 +287,16 @@ func TestDefaults2ConfirmACheckThatThePreviousReleaseMayHaveAnswered(t *testing.
 	m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, script)
 	pid, sick := m.fresh("/pid"), smallFiles("sick", "ok")
 	sick["sick"] = nil
+	stop := m.watch(m.version, "v1")
 	m.deploy(sick, starling.MachineFailed, script, failsSoon)
+	stop()
+	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if !strings.HasPrefix(m.fresh("/healthz"), "v") {
+			w.WriteHeader(http.StatusBadGateway)
+		}
+	}))
+	defer front.Close()
+	m.deploy(sick, starling.MachineFailed, script, failsSoon, func(g *starling.Goal) { g.Deploy.Health.Exec[2] = front.URL })
 	if m.fresh("/pid") != pid || m.current("version") != "v1" || !m.overlaps(smallFiles("v2", "ok"), script) {
 		t.Error("v1 was stopped, or v2 did not start beside it")
 	}
@@ -308,5 +319,49 @@ func TestKilledProxyResetsItsTCPConnections(t *testing.T) {
 	}
 	if _, err := io.ReadAll(conn); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("the connection ended with %v", err)
+	}
+}
+
+func TestReleaseThatStopsListeningOnItsPortFails(t *testing.T) {
+	for name, edit := range map[string]func(*starling.Goal){"proxy": proxied, "direct": defaults} {
+		t.Run(name, func(t *testing.T) {
+			_, m := sharing(t)
+			elsewhere := func(g *starling.Goal) { g.Deploy.Health.HTTP, g.Deploy.Health.Exec = "", []string{"true", "$PORT"} }
+			m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, edit, elsewhere)
+			m.until("v1 listens", func() bool { return m.version() == "v1" })
+			m.deploy(smallFiles("stuck", "stuck"), starling.MachineFailed, edit, elsewhere, failsSoon)
+			m.until("v1 serves", func() bool { return m.version() == "v1" })
+		})
+	}
+}
+
+func TestRestartedAgentSendsNoClientToAFailingProcess(t *testing.T) {
+	_, m := sharing(t)
+	m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, proxied, follows(starling.Defaults4))
+	m.fresh("/sicken")
+	m.until("clients are refused", func() bool { return m.version() == notReady })
+	defer m.watch(m.version, notReady)()
+	m.stop()
+	m.r.leader.forget()
+	m.start()
+	m.until("the next agent has checked it", func() bool { return m.report().Ailing })
+	time.Sleep(time.Second)
+}
+
+func TestPreviousReleaseDoesNotRestartWithTheNextOnesCode(t *testing.T) {
+	_, m := sharing(t)
+	files := func(version string) map[string][]byte {
+		all := smallFiles(version, "ok")
+		all["start"] = []byte(`cd "$STARLING_APP_DIR/current" && exec ` + testapp.Helper(t) + " helper-serve")
+		return all
+	}
+	script := func(g *starling.Goal) {
+		g.Deploy.Run, g.Deploy.Restart = []string{"sh", "start"}, &starling.Restart{Delay: testapp.Dur(time.Millisecond)}
+	}
+	m.deploy(files("v1"), starling.MachineHealthy, proxied, script)
+	kill := "kill -9 " + m.fresh("/pid") + "; sleep 2; exit 1"
+	m.deploy(files("v2"), starling.MachineFailed, proxied, script, func(g *starling.Goal) { g.Deploy.Hooks.Post = []string{"sh", "-c", kill} })
+	if got := m.version(); got != "v1" {
+		t.Errorf("%s serves", got)
 	}
 }

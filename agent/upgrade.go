@@ -47,8 +47,10 @@ func (p *app) inherit() error {
 
 func inheritedFrom(running *starling.Goal, firstRelease bool) *inherited {
 	in := &inherited{SurvivesDrain: firstRelease, UnmaskedLogs: true, Literal: map[string]bool{}}
-	if in.Defaults = starling.Defaults2; firstRelease {
+	if firstRelease {
 		in.Defaults = starling.Defaults1
+	} else if running != nil { // df3a4fba left the record of a stopped app as it was
+		in.Defaults = starling.Defaults2
 	}
 	if running != nil && !running.Deploy.ExpandsArguments() {
 		for _, arg := range running.Deploy.ExpandableArguments() {

@@ -100,6 +100,9 @@ func appsKeepTheirBehaviour(t *testing.T, from released.Release, defaults starli
 		}
 	}
 	wantPlan(late.name, defaults)
+	if plan, err := api.Plan(t.Context(), starling.PlanRequest{App: late.name, Spec: new(late.spec())}); err != nil || plan.Defaults != defaults {
+		t.Errorf("the plan of the same file: %+v, %v", plan, err)
+	}
 	if in := levelInUse(t, c.w.WithRole(starling.RoleServer)[0]); in > fmt.Sprint(from.Level) {
 		t.Errorf("level %s prevents a downgrade", in)
 	}

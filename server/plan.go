@@ -21,8 +21,8 @@ func (s *Server) Plan(ctx context.Context, req starling.PlanRequest) (*starling.
 		if spec.Home == "" && known {
 			spec.Home = app.Home
 		}
-		if known {
-			spec.Revision, spec.Epoch, spec.Line = app.Revision, app.Epoch, app.Line
+		if spec.Deploy.RecordedDefaults = starling.Defaults4; known {
+			spec.Revision, spec.Epoch, spec.Line, spec.Deploy.RecordedDefaults = app.Revision, app.Epoch, app.Line, app.Deploy.RecordedDefaults
 		}
 		app = &spec
 	case !known:

@@ -51,6 +51,8 @@ type Checker struct {
 	FirstPass func()
 	// Observe is called after each check that passes, and after each that fails as its predecessor did. It may be nil.
 	Observe func(passed bool)
+	// Also is a further condition for a check that has passed. It may be nil.
+	Also func() error
 	// Greeting returns what is sent first on the connection of an HTTP or TCP check. It may be nil.
 	Greeting func(from, to netip.AddrPort) string
 	// Suspended makes checks pass without running. It is set while the next release shares the port.
@@ -187,6 +189,9 @@ func (c *Checker) once(ctx context.Context) error {
 		return nil
 	}
 	err := c.probe(ctx)
+	if err == nil && c.Also != nil {
+		err = c.Also()
+	}
 	if c.Observe != nil && (err == nil || ctx.Err() == nil && c.failingSince.Load() != nil) {
 		c.Observe(err == nil)
 	}

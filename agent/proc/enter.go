@@ -71,7 +71,7 @@ type seccompAnswer struct {
 // Entrance has a program start by way of enterRelease, so that this process hears of its calls before they are made.
 type Entrance struct {
 	Keeper  []string // a program that calls KeepRelease
-	Call    int      // SYS_BIND or HearsNothing
+	Call    int      // SYS_BIND, SYS_CONNECT or HearsNothing
 	heard   func(*seccompNotice)
 	handle  func(*seccompNotice) (bool, error) // may make the call in the program's place, after heard; nil: never
 	address string                             // of passed sockets; empty: all addresses

@@ -77,8 +77,7 @@ func (c Client) Status(ctx context.Context) (Status, error) { return c.call(ctx,
 
 // Route replaces the routes. When it returns, new requests go only to the new backends.
 func (c Client) Route(r Routes) error {
-	_, err := c.promptly(request{Routes: &r})
-	return err
+	return c.promptly(request{Routes: &r})
 }
 
 // Drain returns when the removed backend with that port has no request or connection left, or fails when ctx ends.
@@ -95,8 +94,7 @@ func (c Client) Watch(ctx context.Context) {
 // Retire makes the proxy stop accepting connections, and tell its HTTP clients to reconnect. It keeps following
 // routes, and exits once its connections have ended.
 func (c Client) Retire() error {
-	_, err := c.promptly(request{Retire: true})
-	return err
+	return c.promptly(request{Retire: true})
 }
 
 // Finish is Retire for an app that stops. Clients do not wait for a backend any more. It returns when no request is
@@ -108,14 +106,14 @@ func (c Client) Finish(ctx context.Context) error {
 
 // Close frees the public port. The proxy exits once its requests have ended.
 func (c Client) Close() error {
-	_, err := c.promptly(request{Close: true})
-	return err
+	return c.promptly(request{Close: true})
 }
 
-func (c Client) promptly(req request) (Status, error) {
+func (c Client) promptly(req request) error {
 	ctx, cancel := context.WithTimeout(context.Background(), controlTimeout)
 	defer cancel()
-	return c.call(ctx, req, nil)
+	_, err := c.call(ctx, req, nil)
+	return err
 }
 
 // Gone reports whether an error of a Client means that no proxy is there.

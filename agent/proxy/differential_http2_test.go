@@ -323,7 +323,7 @@ func (s *framedSide) listen() string {
 	})
 }
 
-func (s *framedSide) connect(address string) *framedConn {
+func (s *framedSide) connect(address string) {
 	conn := must(net.Dial("tcp", address))
 	s.t.Cleanup(func() { conn.Close() })
 	must(io.WriteString(conn, http2.ClientPreface))
@@ -335,7 +335,6 @@ func (s *framedSide) connect(address string) *framedConn {
 	if !c.await(func() bool { return c.ready }) {
 		s.t.Fatal("no settings arrived")
 	}
-	return c
 }
 
 // play returns each side's view of each stream, through p or directly if p is nil.

@@ -47,6 +47,9 @@ func (d *Driver) Adopt(ctx context.Context, spec *driver.Spec) (driver.Instance,
 			d.proxies.logFailure(d.proxies.open(&p)) // tried again below
 		}
 	}
+	if len(others)+len(missing) > 0 {
+		d.proxies.distrustRoutes()
+	}
 	err = g.start(spec, running, startOptions{accepted: true, sharing: len(others) > 0, held: held})
 	d.retireOthers(ctx, g, missing, others, spec)
 	if err = errors.Join(err, ctx.Err()); err == nil {

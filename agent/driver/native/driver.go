@@ -46,6 +46,7 @@ type Driver struct {
 	conf    Config
 	standby *standby
 	proxies *proxies
+	served  map[string]bool // see noteServed
 }
 
 // New returns the driver of an app. It touches nothing yet.
@@ -120,6 +121,7 @@ func (d *Driver) stopKept(k proc.Kept, how *starling.DeploySpec) {
 
 // ClosePorts closes the app's proxies and standby sockets.
 func (d *Driver) ClosePorts() {
+	d.served = nil
 	d.standby.close(func(uint16) bool { return true })
 	d.proxies.keepOnly(nil)
 }

@@ -42,16 +42,18 @@ type member struct {
 	listens []uint16       // the ports that it is told to listen on
 	checked uint16         // the one of listens at which the agent itself checks it, or 0
 
-	joins []uint16 // the ones of listens on which the previous release listened when it started
+	joins  []uint16 // the ones of listens on which the previous release listened when it started
+	marked bool     // the connections of its exec check are steered to it, as under 41ffba1
 	// overlapped is set if it has started beside a previous release, which shows that the program can.
 	overlapped bool
 
 	reach reachability // behind the proxy
 	freed sync.Once    // see freePorts
 
-	gated    atomic.Bool // it gets no clients, because the previous release has them
-	sharing  atomic.Bool // another release listens on its ports
-	retiring atomic.Bool // the next release takes its ports, so a crash opens no standby socket
+	gated     atomic.Bool // it gets no clients, because the previous release has them
+	sharing   atomic.Bool // another release listens on its ports
+	displaced atomic.Bool // the link "current" leads to the next release, whose code a restart might run
+	retiring  atomic.Bool // the next release takes its ports, so a crash opens no standby socket
 
 	bindings atomic.Pointer[[]sockets.Binding] // where it listened when it last became healthy
 
@@ -105,7 +107,7 @@ func (d *Driver) startMember(spec *driver.Spec, part driver.Part, how startOptio
 	deploy := &part.Goal.Deploy
 	c := serviceConfig{
 		cmd: spec.Command(deploy, deploy.Run, env), out: applog.Labelled(part.Name, spec.Output), log: spec.LogOf(&part),
-		check: spec.Checker(&part, env), deploy: deploy, kept: how.accepted, held: held.Process, ready: spec.Verify,
+		check: spec.Checker(&part, env), deploy: deploy, kept: how.accepted, held: held.Process, ready: m.mayStart,
 		crashed: spec.Crashed, ports: m,
 		changed: spec.Changed,
 	}
@@ -119,26 +121,14 @@ func (d *Driver) startMember(spec *driver.Spec, part driver.Part, how startOptio
 	if spec.Launcher != nil {
 		c.cmd = spec.Launcher.Service(c.cmd, deploy)
 	}
-	if c.check != nil && spec.Launcher != nil {
-		c.check.Wrap = func(cmd proc.Command) proc.Command { return spec.Launcher.Beside(cmd, m.runs.Load().Pid) }
-	}
 	if c.check != nil {
-		m.checked = checkedPort(c.check, m.listens)
-		c.check.FirstPass = func() { m.healthy(m.runs.Load()) }
-		c.check.PassedSockets = deploy.PassesSockets()
-		c.check.Shared = func() bool { return m.checked != 0 && (m.sharing.Load() || d.standby.holds([]uint16{m.checked})) }
-		if m.private != nil {
-			c.check.Observe = m.observeCheck
-		}
-		if m.private != nil && deploy.ProxyProtocolOf("").ProxyProtocol && int(m.checked) == m.private[""] {
-			c.check.Greeting = proxy.ProxyHeader
-		}
+		m.setUpCheck(c.check, how.accepted)
 	}
 	if d.conf.Keeper != nil {
 		c.launch = m.launchKept
 	}
-	if held.Process != nil && m.private != nil { // it keeps its clients until its first check
-		m.setReadiness(held.Process, lastResort)
+	if held.Process != nil && m.private != nil {
+		m.setReadiness(held.Process, unchecked)
 	}
 	m.service = newService(c)
 	if m.expect(0); !how.gated {
@@ -150,6 +140,16 @@ func (d *Driver) startMember(spec *driver.Spec, part driver.Part, how startOptio
 		return nil, err
 	}
 	return m, nil
+}
+
+// mayStart precedes each start of an accepted process.
+func (m *member) mayStart(ctx context.Context) error {
+	for m.displaced.Load() {
+		if err := retry.Sleep(ctx, pollPause); err != nil {
+			return err
+		}
+	}
+	return m.spec.Verify(ctx)
 }
 
 // Stop stops the process, which must have no clients left, and frees its private ports.
@@ -175,16 +175,6 @@ func (m *member) Status() (driver.Condition, string) {
 		}
 	}
 	return now, text
-}
-
-// checkedPort returns the port of an HTTP or TCP check if it is one of ports, else 0.
-func checkedPort(check *health.Checker, ports []uint16) uint16 {
-	if check != nil {
-		if port := check.CheckedPort(context.Background()); slices.Contains(ports, port) {
-			return port
-		}
-	}
-	return 0
 }
 
 // environment returns the process's variables. Behind a proxy it first chooses private ports.
@@ -237,7 +227,7 @@ func (m *member) launchKept(cmd proc.Command) (*proc.Process, error) {
 // It returns the standby sockets.
 func (m *member) beforeBind(b sockets.Binding) []uint64 {
 	standby, port := m.driver.standby, []uint16{b.At.Port()}
-	if m.gated.Load() && slices.Contains(m.joins, port[0]) || m.checked != 0 && standby.holds(port) {
+	if m.gated.Load() && slices.Contains(m.joins, port[0]) || m.steersCheck() && standby.holds(port) {
 		all, err := sockets.Listeners(port[0])
 		if err == nil && !slices.ContainsFunc(all, func(l sockets.Listener) bool { return l.At == b.At && l.V6 == b.V6 }) && standby.open(b, 0) {
 			standby.expect(port)
@@ -297,9 +287,9 @@ func (m *member) awaitListening(ctx context.Context, p *proc.Process) error {
 	groups, err := awaitListener(ctx, p, ports, func() bool { return standby.holds(ports) })
 	switch {
 	case err != nil:
-	case m.checked != 0 && standby.guards(groups):
+	case m.steersCheck() && standby.guards(groups):
 		standby.uncover(groups)
-	case m.checked == 0 || !standby.coversExactly(groups):
+	case !m.steersCheck() || !standby.coversExactly(groups):
 		m.admitClients(p)
 	}
 	return err

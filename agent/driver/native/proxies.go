@@ -39,6 +39,7 @@ type publicPort struct {
 	launch  proxy.Launch
 	routes  proxy.Routes
 	sent    bool // the proxy has routes
+	adopted bool // it still has the routes of the previous agent
 	current bool // it runs this agent's program
 	unwatch context.CancelFunc
 }
@@ -201,8 +202,17 @@ func (s *proxies) trySwap(from, to members) (err error) {
 // sync updates the routes after the readiness of a process has changed.
 func (s *proxies) sync() { s.swap(nil, nil) }
 
-// routesFor decides who gets the clients of a port. The caller holds mu.
-func (s *proxies) routesFor(public *publicPort) proxy.Routes {
+// distrustRoutes makes adopted proxies get new routes at once, because theirs may lead to processes that are gone or must go.
+func (s *proxies) distrustRoutes() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, public := range s.ports {
+		public.adopted = false
+	}
+}
+
+// routesFor decides who gets the clients of a port, and says whether each of its processes has been checked. The caller holds mu.
+func (s *proxies) routesFor(public *publicPort) (_ proxy.Routes, known bool) {
 	routes, backends, copies := public.routes, map[readiness][]string{}, map[int]string{}
 	for m := range s.routed {
 		for name, number := range m.part.Ports {
@@ -224,13 +234,13 @@ func (s *proxies) routesFor(public *publicPort) proxy.Routes {
 	if routes.Copies = nil; len(copies) > 0 {
 		routes.Copies = copies
 	}
-	return routes
+	return routes, len(backends) > 0 && len(backends[unchecked]) == 0
 }
 
 // send tells a port's proxies their routes if those have changed. The caller holds mu.
 func (s *proxies) send(public *publicPort) error {
-	routes := s.routesFor(public)
-	if public.sent && reflect.DeepEqual(routes, public.routes) {
+	routes, known := s.routesFor(public)
+	if public.adopted = public.adopted && !known; public.adopted || public.sent && reflect.DeepEqual(routes, public.routes) {
 		return nil
 	}
 	public.routes = routes

@@ -71,13 +71,13 @@ func (s *proxies) listenersOf(port uint16) []int {
 func (s *proxies) ensure(public *publicPort) error {
 	status, err := s.awaitAnswer(public.client, public.number)
 	if err == nil && status.Address == public.launch.Address && !status.Retired {
-		public.current = !public.launch.Outdated(status)
+		public.adopted, public.current = !public.sent, !public.launch.Outdated(status)
 		return nil
 	}
 	if err == nil {
 		s.logFailure(errors.Join(s.setAside(public, status), retire(public.client, status)))
 	}
-	public.sent, public.current = false, true
+	public.adopted, public.sent, public.current = false, false, true
 	for waiting := within(time.Second); ; time.Sleep(pollPause) { // a killed proxy takes a moment to free the port
 		if err = start(public.client, public.launch, nil); !errors.Is(err, unix.EADDRINUSE) || !waiting() {
 			return err
@@ -213,8 +213,8 @@ func (s *proxies) tend(public *publicPort, status proxy.Status, err error, renew
 		return
 	}
 	s.health.observe(public.number, status)
-	if !public.sent && len(s.routed) == 0 {
-		return // an adopted proxy keeps its routes until the release's processes are known
+	if public.adopted {
+		return
 	}
 	public.sent = public.sent && len(status.UnopenedCopies) == 0
 	s.logFailure(s.send(public)) // the wait for a process may have expired

@@ -18,6 +18,7 @@ type readiness int
 const (
 	unavailable readiness = iota // no, and they need not wait for it
 	expected                     // no, but it is starting
+	unchecked                    // as the previous agent decided
 	lastResort                   // only while no copy is ready
 	ready                        // its last health check has passed
 )
@@ -36,10 +37,10 @@ func (m *member) readiness() (readiness, map[string]string) {
 	r := &m.reach
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	switch {
-	case r.process != nil && !r.process.Ended():
+	switch patient := time.Now().Before(r.expectedUntil); {
+	case r.process != nil && !r.process.Ended() && (r.state != unchecked || patient):
 		return r.state, r.addresses
-	case time.Now().Before(r.expectedUntil):
+	case patient:
 		return expected, nil
 	}
 	return unavailable, nil

@@ -33,6 +33,7 @@ func (d *Driver) Replace(ctx context.Context, old driver.Instance, spec *driver.
 	if !ours || d.conf.Keeper == nil {
 		return nil, fmt.Errorf("%w: it is not run by a keeper", driver.ErrStopFirst)
 	}
+	d.noteServed(previous.members)
 	plan, err := d.planOverlap(previous, spec)
 	if err != nil {
 		return nil, err
@@ -97,7 +98,15 @@ func (r *replacement) promote() error {
 		return nil
 	}
 	r.promoted = true
+	for _, m := range r.drained {
+		m.displaced.Store(!m.part.Goal.Deploy.OverlapsByDefault()) // else the link moves for the whole trial of every release
+	}
 	return r.spec.Promote()
+}
+
+func (r *replacement) demote() error {
+	defer r.drained.each(func(m *member) { m.displaced.Store(false) })
+	return r.spec.Demote()
 }
 
 // confirm repeats a check that the previous release may have answered, now that new connections reach only m.
@@ -277,11 +286,11 @@ func (r *replacement) undo() error {
 	}
 	r.setRetiring(false)
 	if !r.replacing {
-		return errors.Join(err, r.spec.Demote(), r.driver.preparePorts(nil, r.old.members))
+		return errors.Join(err, r.demote(), r.driver.preparePorts(nil, r.old.members))
 	}
 	r.driver.stopFor(r.spec.Patience, r.ungated(), &r.spec.Goal.Deploy, r.spec.Previous)
 	r.old.members = slices.Clone(r.drained)
-	err = errors.Join(err, r.spec.Demote(), r.driver.preparePorts(r.stopped.parts(), r.drained))
+	err = errors.Join(err, r.demote(), r.driver.preparePorts(r.stopped.parts(), r.drained))
 	for _, m := range r.stopped {
 		err = errors.Join(err, r.old.start(m.spec, []driver.Part{m.part}, startOptions{accepted: true}))
 	}

@@ -1,0 +1,92 @@
+package native
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/starlingdeploy/starling/agent/health"
+	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/agent/proxy"
+	"github.com/starlingdeploy/starling/agent/sockets"
+)
+
+// setUpCheck directs a health check at this process, and has its results decide on clients.
+func (m *member) setUpCheck(check *health.Checker, accepted bool) {
+	d, deploy, proxied := m.driver, &m.part.Goal.Deploy, m.private != nil
+	m.checked = checkedPort(check, m.listens)
+	m.marked = deploy.OverlapsByDefault() && len(check.Spec.Exec) > 0 && d.conf.Keeper != nil && proc.CanSharePorts()
+	check.FirstPass = func() { m.healthy(m.runs.Load()) }
+	check.PassedSockets = deploy.PassesSockets()
+	check.Shared = func() bool { return m.checked != 0 && (m.sharing.Load() || d.standby.holds([]uint16{m.checked})) }
+	switch {
+	case m.spec.Launcher != nil:
+		check.Wrap = func(cmd proc.Command) proc.Command { return m.spec.Launcher.Beside(cmd, m.runs.Load().Pid) }
+	case m.marked:
+		check.Wrap = func(cmd proc.Command) proc.Command {
+			if m.sharing.Load() || d.standby.holds(m.listens) {
+				cmd.MarkConnections(d.conf.Keeper)
+			}
+			return cmd
+		}
+	}
+	if proxied {
+		check.Observe = m.observeCheck
+	}
+	if proxied && deploy.ProxyProtocolOf("").ProxyProtocol && m.checked == m.mainPort() {
+		check.Greeting = proxy.ProxyHeader
+	}
+	// A program may leave $PORT alone, so it must listen there only if clients are known to come.
+	if deploy.Health != nil && m.checked != m.mainPort() && (!accepted && d.served[m.part.Process] || proxied && deploy.Port != 0) {
+		check.Also = m.listensOnMainPort
+	}
+}
+
+// checkedPort returns the port of an HTTP or TCP check if it is one of ports, else 0.
+func checkedPort(check *health.Checker, ports []uint16) uint16 {
+	if check != nil {
+		if port := check.CheckedPort(context.Background()); slices.Contains(ports, port) {
+			return port
+		}
+	}
+	return 0
+}
+
+// steersCheck reports whether the check reaches the process while its clients wait at a standby socket.
+func (m *member) steersCheck() bool { return m.checked != 0 || m.marked }
+
+// mainPort returns the process's $PORT, or 0.
+func (m *member) mainPort() uint16 {
+	if m.private != nil {
+		return uint16(m.private[""])
+	}
+	port, _ := strconv.ParseUint(m.part.Env["PORT"], 10, 16) // zero unless it is a port
+	return uint16(port)
+}
+
+func (m *member) servesMainPort() (bool, error) {
+	if m.mainPort() == 0 {
+		return false, nil
+	}
+	groups, err := sockets.GroupsOf(members{m}.pids(), []uint16{m.mainPort()})
+	return len(groups) > 0, err
+}
+
+// listensOnMainPort complements a check that asks elsewhere.
+func (m *member) listensOnMainPort() error {
+	if serves, err := m.servesMainPort(); serves || err != nil || m.mainPort() == 0 {
+		return nil // if the sockets cannot be listed, the check alone decides
+	}
+	return fmt.Errorf("its health check passes, but it does not listen on $PORT (%d), where its clients go", m.mainPort())
+}
+
+// noteServed remembers which processes of the running release listen on $PORT, because their successors must too.
+func (d *Driver) noteServed(running members) {
+	d.served = map[string]bool{}
+	for _, m := range running {
+		if serves, _ := m.servesMainPort(); serves { // without evidence nothing is required
+			d.served[m.part.Process] = true
+		}
+	}
+}
