@@ -145,6 +145,7 @@ func (a *activation) replace(ctx context.Context) (driver.Instance, error) {
 	a.spec.Promote = func() error { return a.dir.switchTo(a.spec.Goal.Artifact) }
 	a.spec.Demote = func() error { return a.dir.switchTo(a.was.goal.Artifact) }
 	a.spec.Commit = func(ctx context.Context) error { return a.commit(ctx, a.spec.Tree) }
+	a.spec.Switched = func(c driver.Conditions) { a.serves(a.spec.Goal, c) }
 	return a.driver.Replace(ctx, a.was.svc, a.spec)
 }
 
@@ -169,7 +170,7 @@ func (a *activation) stopFirst(ctx context.Context) outcome {
 		previous = &was.goal.Deploy
 	}
 	if was.svc != nil {
-		a.ending()
+		a.serves(nil, nil)
 		was.svc.StopFor(a.spec.Patience, previous, &goal.Deploy)
 		was.svc = nil
 	}

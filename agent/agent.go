@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling/agent/applog"
+	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/driver/container"
 	"github.com/starlingdeploy/starling/agent/driver/native"
 	"github.com/starlingdeploy/starling/agent/driver/systemd"
@@ -274,7 +275,7 @@ func (a *Agent) app(name string) *app {
 		vault:   &vault{dir: vaultDir(a.conf.DataDir, name), owner: a.conf.DataDir, ask: a.conf.Secrets, app: name, log: p.log},
 		notify:  func() { a.run.post(serviceChanged{p: p}) },
 		crashed: func() { a.crashes.add(name, 1) },
-		ending:  func() { a.run.post(endsServing{p: p}) },
+		serves:  func(g *starling.Goal, c driver.Conditions) { a.run.post(servingChanged{p: p, goal: g, conditions: c}) },
 		gone:    func(rel *release, d starling.Digest) { a.run.post(releaseGone{p: p, rel: rel, artifact: d}) },
 		mender: &mender{node: &a.conf.Node, members: a.conf.Members, blobs: a.swarm.blobs, catalog: a.catalog,
 			mended: func(r *release) { a.run.post(releaseMended{a: a, rel: r}) }},

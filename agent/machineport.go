@@ -45,7 +45,7 @@ func (p *app) notePortUse() {
 	}
 	use := portUse{named: !p.wanted().IsZero() && !p.failed() && namesPort(&p.rec.Goal.Deploy)}
 	if p.now.svc != nil {
-		now, _ := p.now.svc.Status()
+		now, _ := p.now.conditions().Status()
 		use.up = now == driver.Up && !namesPort(&p.now.goal.Deploy)
 	}
 	p.a.ports.note(p.name, use)

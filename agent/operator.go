@@ -45,9 +45,9 @@ type operator struct {
 	images    *container.Store
 	vault     *vault
 	log       *slog.Logger
-	notify    func() // a service's status has changed
-	crashed   func() // a kept release has ended by itself
-	ending    func() // what runs is about to be stopped
+	notify    func()                                  // a service's status has changed
+	crashed   func()                                  // a kept release has ended by itself
+	serves    func(*starling.Goal, driver.Conditions) // another release has the clients; nil: what runs is about to be stopped
 	mender    *mender
 	repairing sync.Mutex // held while a release is made sure of before it starts again
 	keeper    []string   // see Config.Keeper
@@ -167,7 +167,7 @@ func (o *operator) withdraw(life context.Context, was standing) outcome {
 		return outcome{now: was, err: err}
 	}
 	if was.svc != nil {
-		if o.ending(); len(o.listens(was.goal)) > 0 {
+		if o.serves(nil, nil); len(o.listens(was.goal)) > 0 {
 			_ = retry.Sleep(life, leaveFirst) // cut short where the agent ends
 		}
 		if was.svc.Drain(life, &was.goal.Deploy); life.Err() != nil { // the next agent goes on

@@ -1,10 +1,12 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
 
+	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -66,7 +68,12 @@ func (p *app) notReady() string {
 		return "the agent has failed for this app"
 	}
 	if p.rec.Running != nil && p.resumed && p.op == nil {
-		return p.ails()
+		if c := p.now.conditions(); c != nil {
+			if now, why := c.Status(); now != driver.Up {
+				return cmp.Or(why, "it is starting, and has not passed its health check yet")
+			}
+		}
+		return ""
 	}
 	switch state, reason, _ := p.state(); {
 	case reason != "":

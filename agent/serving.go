@@ -17,9 +17,10 @@ const leaveFirst = 2 * time.Second
 
 // reachable is what can be reached of an app on this machine.
 type reachable struct {
-	of    standing
-	parts []listening
-	now   *starling.Serving // as last told; nil: nothing
+	of         standing
+	conditions driver.Conditions // nil: it has no process
+	parts      []listening
+	now        *starling.Serving // as last told; nil: nothing
 }
 
 // listening says where a part of a release was told to listen.
@@ -31,25 +32,30 @@ type listening struct {
 	own     map[string]int // see driver.Part.CopyPorts
 }
 
-// serving returns what can be reached. While an operation is under way that is what was before, until that ends it.
+// serving returns what can be reached. While an operation is under way that is what was before, until it says otherwise.
 func (p *app) serving() *starling.Serving {
 	if p.a.hostStopping.Load() {
 		return nil
 	}
-	if p.op != nil {
-		return p.reach.now
+	r := &p.reach
+	if p.op == nil {
+		if r.of != p.now {
+			*r = reachable{of: p.now}
+		}
+		r.conditions = p.now.conditions()
 	}
-	was := p.reach
-	p.reach = reachable{of: p.now}
-	if p.now.goal == nil {
+	if r.of.goal == nil {
 		return nil
 	}
-	if p.reach.parts = was.parts; was.now == nil || was.of != p.now {
-		p.reach.parts = p.ops.listens(p.now.goal)
+	if r.now == nil {
+		r.parts = p.ops.listens(r.of.goal)
 	}
-	now := &starling.Serving{Deployment: p.now.goal.Deployment}
-	for _, l := range p.reach.parts {
-		does := p.now.conditionOf(l.part)
+	now := &starling.Serving{Deployment: r.of.goal.Deployment}
+	for _, l := range r.parts {
+		does := driver.Up
+		if r.conditions != nil {
+			does = r.conditions.PartCondition(l.part)
+		}
 		switch {
 		case does == driver.Ended:
 		case l.process == "":
@@ -65,18 +71,18 @@ func (p *app) serving() *starling.Serving {
 			}
 		}
 	}
-	if len(now.Ports) > 0 || len(now.Processes) > 0 {
-		p.reach.now = now
+	if r.now = nil; len(now.Ports) > 0 || len(now.Processes) > 0 {
+		r.now = now
 	}
-	return p.reach.now
+	return r.now
 }
 
-// conditionOf tells how a part of what runs does.
-func (s *standing) conditionOf(part string) driver.Condition {
+// conditions is nil for a release without a process.
+func (s *standing) conditions() driver.Conditions {
 	if s.svc == nil {
-		return driver.Up
+		return nil
 	}
-	return s.svc.PartCondition(part)
+	return s.svc.Conditions()
 }
 
 // listens returns where the parts of a release that are to be reached were told to listen.
@@ -121,17 +127,19 @@ func heard(port string) bool {
 	return err == nil && len(found) > 0
 }
 
-// endsServing says that what runs is about to be stopped.
-type endsServing struct {
+// servingChanged says which release has the clients, during an operation. Without a goal, none has.
+type servingChanged struct {
 	light
-	p *app
+	p          *app
+	goal       *starling.Goal
+	conditions driver.Conditions
 }
 
-func (e endsServing) apply() {
+func (e servingChanged) apply() {
 	if e.p.op != nil {
-		e.p.reach = reachable{}
+		e.p.reach = reachable{of: standing{goal: e.goal}, conditions: e.conditions}
 		e.p.publish()
 	}
 }
 
-func (e endsServing) owner() *app { return e.p }
+func (e servingChanged) owner() *app { return e.p }

@@ -63,8 +63,12 @@ func (p *app) reached() bool {
 
 // ails tells what is wrong with what runs; empty if nothing is, or nothing is known yet.
 func (p *app) ails() string {
-	if p.now.svc != nil {
-		if now, why := p.now.svc.Status(); now != driver.Up {
+	conditions := p.now.conditions()
+	if p.op != nil {
+		conditions = p.reach.conditions
+	}
+	if conditions != nil {
+		if now, why := conditions.Status(); now != driver.Up {
 			return why
 		}
 	}
@@ -82,7 +86,7 @@ func (p *app) state() (state starling.MachineState, reason string, ok bool) {
 			return starling.MachineActivating, p.problem, true
 		}
 		if p.now.svc != nil {
-			switch now, why := p.now.svc.Status(); now {
+			switch now, why := p.now.conditions().Status(); now {
 			case driver.Down:
 				return starling.MachineActivating, why, true
 			case driver.Ended:

@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
@@ -252,6 +253,8 @@ func TestSucceededReleaseNeverRunsThePreviousCode(t *testing.T) {
 	}
 }
 
+var filters = regexp.MustCompile(`(?m)^Seccomp_filters:.*`).FindString
+
 func TestDefaultsDecideOnOverlap(t *testing.T) {
 	noCheck := func(g *starling.Goal) { g.Deploy.Health = nil }
 	for name, c := range map[string]struct {
@@ -270,7 +273,11 @@ func TestDefaultsDecideOnOverlap(t *testing.T) {
 			_, m := sharing(t)
 			m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, follows(c.defaults), c.edit)
 			m.until("v1 listens", func() bool { return m.version() == "v1" })
-			defer m.watch(m.version, "v1", "v2")()
+			if name != "1" {
+				defer m.watch(m.version, "v1", "v2")()
+			} else if status := testapp.ReadFileOr("/proc/"+m.fresh("/pid")+"/status", ""); filters(status) != filters(testapp.ReadFileOr("/proc/self/status", "")) {
+				t.Errorf("its system calls are filtered:\n%s", status)
+			}
 			if got := m.overlaps(smallFiles("v2", "ok"), follows(c.defaults), c.edit); got != c.overlap {
 				t.Errorf("overlap: %t", got)
 			}
@@ -337,7 +344,9 @@ func TestReleaseThatStopsListeningOnItsPortFails(t *testing.T) {
 
 func TestRestartedAgentSendsNoClientToAFailingProcess(t *testing.T) {
 	_, m := sharing(t)
-	m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, proxied, follows(starling.Defaults4))
+	m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, proxied, follows(starling.Defaults4), func(g *starling.Goal) {
+		g.Deploy.Health.Deadline = testapp.Dur(10 * time.Minute)
+	})
 	m.fresh("/sicken")
 	m.until("clients are refused", func() bool { return m.version() == notReady })
 	defer m.watch(m.version, notReady)()
@@ -364,4 +373,50 @@ func TestPreviousReleaseDoesNotRestartWithTheNextOnesCode(t *testing.T) {
 	if got := m.version(); got != "v1" {
 		t.Errorf("%s serves", got)
 	}
+}
+
+func TestEndpointsFollowHealthDuringADeployment(t *testing.T) {
+	ailing := func(m *machine) func() bool {
+		return func() bool {
+			r := m.report()
+			return r.State == starling.MachineActivating && r.Ailing && r.Serves != nil && r.Serves.Ailing
+		}
+	}
+	t.Run("pre-hook", func(t *testing.T) {
+		_, m := sharing(t)
+		m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, proxied)
+		m.submit(smallFiles("v2", "ok"), proxied, func(g *starling.Goal) { g.Deploy.Hooks.Pre = []string{"sleep", "600"} })
+		m.until("the hook runs", func() bool { return m.report().State == starling.MachineActivating })
+		m.fresh("/sicken")
+		m.until("the previous release is unhealthy", ailing(m))
+	})
+	t.Run("drain", func(t *testing.T) {
+		_, m := sharing(t)
+		long := func(g *starling.Goal) { g.Deploy.Drain = testapp.Dur(10 * time.Minute) }
+		m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, proxied, long)
+		finish := m.holdRequest()
+		m.submit(smallFiles("v2", "ok"), proxied, long, func(g *starling.Goal) { g.Deployment = "d-next" })
+		m.until("the next release is listed", func() bool { s := m.report().Serves; return s != nil && s.Deployment == "d-next" })
+		m.fresh("/sicken")
+		m.until("it is unhealthy", ailing(m))
+		if err := finish(); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestRestartAfterFinishesRequests(t *testing.T) {
+	_, m := sharing(t)
+	m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, proxied, follows(starling.Defaults4), func(g *starling.Goal) {
+		g.Deploy.Drain, g.Deploy.Health.RestartAfter = testapp.Dur(time.Minute), testapp.Dur(time.Second)
+	})
+	pid, _ := strconv.Atoi(m.fresh("/pid"))
+	finish := m.holdRequest()
+	m.fresh("/sicken")
+	m.until("the app is unhealthy", func() bool { return m.report().Ailing })
+	time.Sleep(3 * time.Second)
+	if err := finish(); err != nil {
+		t.Error(err)
+	}
+	m.until("the process has stopped", func() bool { return !testapp.Alive(pid) })
 }

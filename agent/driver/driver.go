@@ -31,10 +31,8 @@ type Instance interface {
 	Keep() error
 	// AwaitUp waits until an accepted release is healthy.
 	AwaitUp(ctx context.Context) error
-	// Status returns the condition of the least healthy part, and the reason or a remark.
-	Status() (Condition, string)
-	// PartCondition returns the condition of one part.
-	PartCondition(name string) Condition
+	// Conditions returns a view of the processes that it has now.
+	Conditions() Conditions
 	// UID returns the user that the release runs as, or -1 if that is not known.
 	UID() int
 	// Drain turns new clients away, and waits as running says for requests in progress. Stop or Leave must follow.
@@ -46,6 +44,14 @@ type Instance interface {
 	StopFor(ctx context.Context, running, next *starling.DeploySpec)
 	// Leave ends the supervision because the agent exits. The release keeps running if it can.
 	Leave()
+}
+
+// Conditions says how the processes of a release do. Any goroutine may ask, also while the Instance is being replaced.
+type Conditions interface {
+	// Status returns the condition of the least healthy part, and the reason or a remark.
+	Status() (Condition, string)
+	// PartCondition returns the condition of one part.
+	PartCondition(name string) Condition
 }
 
 var (

@@ -46,6 +46,8 @@ type Spec struct {
 	// Commit is called by Replace when the release has the traffic, before the previous one is stopped.
 	// After it has succeeded, the switch is never undone.
 	Commit func(context.Context) error
+	// Switched is called by Replace after Commit, because the previous release may drain for long.
+	Switched func(Conditions)
 	// Patience bounds Replace's waits for the previous release. It outlasts an interrupted activation.
 	Patience context.Context
 	// Life ends when the agent exits.

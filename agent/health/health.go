@@ -50,7 +50,7 @@ type Checker struct {
 	// FirstPass is called when the first check of an Await has passed. It may be nil.
 	FirstPass func()
 	// Observe is called after each check that passes, and after each that fails as its predecessor did. It may be nil.
-	Observe func(passed bool)
+	Observe func(err error)
 	// Also is a further condition for a check that has passed. It may be nil.
 	Also func() error
 	// Greeting returns what is sent first on the connection of an HTTP or TCP check. It may be nil.
@@ -193,7 +193,7 @@ func (c *Checker) once(ctx context.Context) error {
 		err = c.Also()
 	}
 	if c.Observe != nil && (err == nil || ctx.Err() == nil && c.failingSince.Load() != nil) {
-		c.Observe(err == nil)
+		c.Observe(err)
 	}
 	if err == nil {
 		c.failingSince.Store(nil)

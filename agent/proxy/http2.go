@@ -39,6 +39,7 @@ type http2Session struct {
 	headerBytes int    // in the queues of streams
 	leaving     bool   // the final GOAWAY is sent
 	idleTimer   *time.Timer
+	ending      *clientEnd // nil: the client may still send
 }
 
 // serveHTTP2 takes over a connection that began with the first two lines of the preface.
@@ -59,7 +60,7 @@ func (c *client) serveHTTP2() {
 	var writing sync.WaitGroup
 	writing.Go(func() { s.front.writeTo(c.conn) })
 	err := s.front.readFrom(c.conn)
-	s.locked(func() { s.clientLost(err) })
+	s.clientEnded(err)
 	c.writeUntil(time.Now().Add(lingerTimeout))
 	writing.Wait()
 	c.linger()
@@ -68,7 +69,9 @@ func (c *client) serveHTTP2() {
 func (s *http2Session) locked(do func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	do()
+	if do(); s.ending != nil {
+		s.passOnEnd()
+	}
 }
 
 // retire asks the client to use a new connection, in the two steps of RFC 9113, section 6.8.
@@ -85,22 +88,6 @@ func (s *http2Session) leave() {
 	}
 	if len(s.front.streams) == 0 {
 		s.front.close()
-	}
-}
-
-func (s *http2Session) clientLost(err error) {
-	if code, ok := violation(err); ok {
-		s.server.failures.add(errFlood)
-		s.front.goAway(s.lastID, code)
-	}
-	s.leaving = true
-	s.front.close()
-	for _, app := range slices.Clone(s.apps) {
-		app.close()
-	}
-	for _, e := range s.front.streams {
-		e.other.close()
-		e.close()
 	}
 }
 
@@ -166,6 +153,10 @@ func (s *http2Session) route(st *stream) {
 }
 
 func (s *http2Session) hold(st *stream) {
+	if st.client.closed { // it was cancelled
+		st.app.close()
+		return
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	st.stopWaiting = cancel
 	go func() {
@@ -276,7 +267,12 @@ func (s *http2Session) appLost(app *peer, err error) {
 		}
 	}
 	for _, e := range app.streams {
-		e.stream.fail(f)
+		if app.halfClosed { // the app has followed the client's close, which is no error
+			e.close()
+			e.other.abandon()
+		} else {
+			e.stream.fail(f)
+		}
 	}
 }
 

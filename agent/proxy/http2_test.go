@@ -2,10 +2,12 @@ package proxy
 
 import (
 	"fmt"
+	"io"
 	"net"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
@@ -97,5 +99,56 @@ func TestAppWithoutHTTP2Gets502AtOnce(t *testing.T) {
 	p.route(listen(t, func(conn *net.TCPConn) { fmt.Fprint(conn, "HTTP/1.1 400 Bad Request\r\n\r\n") }))
 	if got := p.post(p.client(true)); !strings.HasPrefix(got, "502 ") {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestRequestArrivesThoughTheClientLeavesAtOnce(t *testing.T) {
+	for name, leave := range map[string]func(*framedSide){
+		"close":      func(client *framedSide) { client.streams[0].conn.socket.Close() },
+		"half-close": func(client *framedSide) { client.streams[0].conn.socket.(*net.TCPConn).CloseWrite() },
+		"cancel": func(client *framedSide) {
+			v := client.streams[0]
+			v.conn.write(func() error { return v.conn.framer.WriteRSTStream(v.id, http2.ErrCodeCancel) })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := start(t)
+			arrived, release := make(chan string, 1), make(chan struct{})
+			p.route(listen(t, func(conn *net.TCPConn) {
+				<-release // its settings come after the client has left
+				io.ReadFull(conn, make([]byte, len(http2.ClientPreface)))
+				framer := http2.NewFramer(conn, conn)
+				framer.WriteSettings()
+				for f, err := framer.ReadFrame(); err == nil; f, err = framer.ReadFrame() {
+					if data, ok := f.(*http2.DataFrame); ok {
+						arrived <- string(data.Data())
+					}
+				}
+				framer.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, EndHeaders: true, EndStream: true, BlockFragment: []byte{0x88}}) // status 200
+			}))
+			client := newFramedSide(t, 1)
+			client.connect(p.address)
+			client.request(0, false)
+			v := client.streams[0]
+			v.conn.write(func() error { return v.conn.framer.WriteData(v.id, true, []byte("event")) })
+			time.Sleep(100 * time.Millisecond)
+			leave(client)
+			time.Sleep(100 * time.Millisecond)
+			close(release)
+			select {
+			case got := <-arrived:
+				if got != "event" {
+					t.Errorf("got %q", got)
+				}
+			case <-time.After(time.Minute):
+				t.Fatal("the request was lost")
+			}
+			if name == "half-close" {
+				client.expect(0, `":status" = "200"`)
+			}
+			if got := p.errors(); len(got) > 0 {
+				t.Errorf("counts: %v", got)
+			}
+		})
 	}
 }

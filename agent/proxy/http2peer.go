@@ -30,13 +30,15 @@ type peer struct {
 	session *http2Session
 	backend *backend // nil: the client
 
-	framer  *http2.Framer // only writes
-	out     bytes.Buffer
-	wake    chan struct{}
-	encoder *hpack.Encoder
-	encoded bytes.Buffer
-	unsent  bool // out has frames for the client, and counts in server.busy
-	closed  bool
+	framer      *http2.Framer // only writes
+	out         bytes.Buffer
+	wake        chan struct{}
+	encoder     *hpack.Encoder
+	encoded     bytes.Buffer
+	unsent      bool // out has frames for the client, and counts in server.busy
+	closed      bool
+	halfClosed  bool // nothing more is sent, but frames are still received
+	writeFailed bool
 
 	streams map[uint32]*streamEnd
 	blocked []*streamEnd // by sendWindow
@@ -97,6 +99,14 @@ func (p *peer) close() {
 	p.wrote(nil)
 }
 
+// closeWrite ends the sending direction after what has been written.
+func (p *peer) closeWrite() {
+	if !p.halfClosed {
+		p.halfClosed = true
+		p.wrote(nil)
+	}
+}
+
 func (p *peer) goAway(lastID uint32, code http2.ErrCode) {
 	p.wrote(p.framer.WriteGoAway(lastID, code, nil))
 }
@@ -133,13 +143,22 @@ func (p *peer) takePending() []*stream {
 func (p *peer) writeTo(c *conn) {
 	s, borrowed := p.session, map[*peer]int64{}
 	var sending bytes.Buffer
-	for closed, counted := false, false; !closed; {
+	for closed, halfClosed, counted := false, false, false; !closed; {
 		<-p.wake
+		open := !halfClosed
 		s.locked(func() {
-			sending, p.out, closed = p.out, sending, p.closed
+			sending, p.out, closed, halfClosed = p.out, sending, p.closed, p.halfClosed
 			borrowed, p.borrowed, counted, p.unsent = p.borrowed, borrowed, p.unsent, false
 		})
-		if _, _ = c.Write(sending.Bytes()); counted {
+		if open {
+			if _, err := c.Write(sending.Bytes()); err != nil {
+				s.locked(func() { p.writeFailed = true })
+			}
+			if halfClosed {
+				c.closeWrite()
+			}
+		}
+		if counted {
 			s.server.busy.Add(-1)
 		}
 		if sending.Reset(); sending.Cap() > maxSpareBytes {

@@ -55,7 +55,9 @@ func (st *stream) start() {
 	if p.nextID += 2; p.nextID > 1<<30 { // stream numbers end at 2^31
 		p.draining = true
 	}
-	st.app.flush()
+	if st.app.flush(); st.client.closed && !st.app.closed { // it was cancelled, and flow control holds up its reset
+		st.app.sendReset(http2.ErrCodeCancel)
+	}
 }
 
 // streamEnd is a stream on one of its two connections.
@@ -115,6 +117,13 @@ func (e *streamEnd) close() {
 	e.detach()
 }
 
+// abandon closes the stream without a word, unless a complete response is still being sent.
+func (e *streamEnd) abandon() {
+	if !e.other.received {
+		e.close()
+	}
+}
+
 func (e *streamEnd) dropQueue() {
 	for _, f := range e.queue {
 		e.stream.session.headerBytes -= f.headerBytes()
@@ -151,9 +160,10 @@ func (e *streamEnd) receiveReset(code http2.ErrCode) {
 // sendReset resets the stream. NO_ERROR follows a complete response, so it waits for what is queued.
 func (e *streamEnd) sendReset(code http2.ErrCode) {
 	switch {
-	case e.id == 0:
+	case e.peer == nil:
 		e.close()
 		return
+	case e.id == 0: // the connection to the app is being opened, and the app sees the request before its reset
 	case code != http2.ErrCodeNo:
 		e.dropQueue()
 	}

@@ -37,6 +37,12 @@ func (d *DeploySpec) OverlapsByDefault() bool {
 	return d.EffectiveDefaults() == Defaults2 && d.Switch == "" && d.Container == nil
 }
 
+// KeepsPlainSockets reports whether the program binds its ports as in 2effe5a: Starling neither filters its
+// system calls nor sets SO_REUSEPORT for it.
+func (d *DeploySpec) KeepsPlainSockets() bool {
+	return d.EffectiveDefaults() == Defaults1 && d.Switch == "" && !d.ListenFDs && d.Container == nil
+}
+
 func (d *DeploySpec) validateDefaults() error {
 	if d.Defaults < 0 || d.Defaults > Defaults4 {
 		return Invalidf("deploy.defaults", "%d is not between %d and %d", d.Defaults, Defaults1, Defaults4)

@@ -78,6 +78,8 @@ func (d *DeploySpec) SwitchPlan() SwitchPlan {
 	switch {
 	case d.SystemdUnit != "":
 		plan.Method, plan.Connections = SwitchStopFirst, "new connections are refused unless the service has a socket unit"
+	case d.KeepsPlainSockets():
+		plan.Method, plan.Connections = SwitchStopFirst, "new connections are refused"
 	case plan.Method == SwitchSharedPort && plan.Overlap:
 		plan.Connections = "new connections are served " + needsRoot + "; elsewhere the previous release stops first and they are refused"
 	case plan.Method == SwitchSharedPort:

@@ -131,7 +131,7 @@ func (d *Driver) holdFor(missing []driver.Part, others []proc.Kept) (held []uint
 		pids = append(pids, k.Pids()...)
 	}
 	for _, p := range missing {
-		if !proc.CanSharePorts() && !p.Goal.Deploy.PassesSockets() {
+		if !setsReusePort(&p.Goal.Deploy) && !p.Goal.Deploy.PassesSockets() {
 			continue
 		}
 		groups, err := sockets.GroupsOf(pids, publicPorts(&p))

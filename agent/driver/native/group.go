@@ -111,14 +111,17 @@ func (g *group) start(spec *driver.Spec, parts []driver.Part, how startOptions) 
 	return nil
 }
 
-// Status implements driver.Instance. Remarks of healthier members are left out.
-func (g *group) Status() (driver.Condition, string) {
+// Conditions implements driver.Instance.
+func (g *group) Conditions() driver.Conditions { return slices.Clone(g.members) }
+
+// Status implements driver.Conditions. Remarks of healthier members are left out.
+func (ms members) Status() (driver.Condition, string) {
 	rank := func(c driver.Condition) int {
 		return slices.Index([]driver.Condition{driver.Up, driver.Down, driver.Ended}, c)
 	}
 	worst := driver.Up
 	var reasons []string
-	for _, m := range g.members {
+	for _, m := range ms {
 		now, text := m.Status()
 		if rank(now) > rank(worst) {
 			worst, reasons = now, nil
@@ -130,11 +133,11 @@ func (g *group) Status() (driver.Condition, string) {
 	return worst, strings.Join(reasons, "; ")
 }
 
-// PartCondition implements driver.Instance.
-func (g *group) PartCondition(name string) driver.Condition {
-	status := g.Status
-	if i := slices.IndexFunc(g.members, func(m *member) bool { return m.part.Name == name }); i >= 0 {
-		status = g.members[i].Status
+// PartCondition implements driver.Conditions.
+func (ms members) PartCondition(name string) driver.Condition {
+	status := ms.Status
+	if i := slices.IndexFunc(ms, func(m *member) bool { return m.part.Name == name }); i >= 0 {
+		status = ms[i].Status
 	}
 	now, _ := status()
 	return now

@@ -217,7 +217,7 @@ func (m *member) launchKept(cmd proc.Command) (*proc.Process, error) {
 		Restart: goal.Deploy.RestartOrDefault(), With: conf.KeeperEnv, Scope: conf.Scope,
 		Log: conf.LogFile, LogMax: int64(logs.MaxMB) << 20, Logs: logs.Files,
 		ListenFDs: goal.Deploy.PassesSockets(), ListenAddress: goal.Deploy.ListenAddress,
-		SharePorts: m.private == nil && proc.CanSharePorts(), Ours: m.driver.standby.inodes(), Private: m.private,
+		SharePorts: m.private == nil && setsReusePort(&goal.Deploy), Ours: m.driver.standby.inodes(), Private: m.private,
 		Beside: m.overlapped,
 	})
 }
@@ -380,6 +380,13 @@ func (m *member) exiting() {
 	if m.private != nil {
 		m.withdraw()
 		m.driver.proxies.sync()
+	}
+}
+
+// finishRequests implements portHandler. Earlier defaults do not wait, because a hung process would delay its own restart.
+func (m *member) finishRequests(ctx context.Context) {
+	if deploy := &m.part.Goal.Deploy; m.private != nil && deploy.EffectiveDefaults() >= starling.Defaults4 {
+		m.drain(ctx, drainWhileClientsWait(deploy))
 	}
 }
 

@@ -266,12 +266,21 @@ func (s *proxies) send(public *publicPort) error {
 
 // drain returns when no proxy has a request for one of these private ports, or when ctx ends.
 func (s *proxies) drain(ctx context.Context, private map[string]int) {
-	for _, socket := range s.sockets() {
-		for _, port := range private {
-			if err := socket.Drain(ctx, port); proxy.Gone(err) {
-				s.awaitExit(ctx, socket)
-			} else if ctx.Err() == nil {
-				s.logFailure(err)
+	for asked := map[proxySocket]bool{}; ctx.Err() == nil; {
+		s.mu.Lock() // a proxy that is replaced meanwhile keeps its requests, under another socket name
+		sockets := slices.DeleteFunc(s.sockets(), func(socket proxySocket) bool { return asked[socket] })
+		s.mu.Unlock()
+		if len(sockets) == 0 {
+			return
+		}
+		for _, socket := range sockets {
+			asked[socket] = true
+			for _, port := range private {
+				if err := socket.Drain(ctx, port); proxy.Gone(err) {
+					s.awaitExit(ctx, socket)
+				} else if ctx.Err() == nil {
+					s.logFailure(err)
+				}
 			}
 		}
 	}

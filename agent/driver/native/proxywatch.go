@@ -217,8 +217,9 @@ func (s *proxies) tend(public *publicPort, status proxy.Status, err error, renew
 		return
 	}
 	public.sent = public.sent && len(status.UnopenedCopies) == 0
-	s.logFailure(s.send(public)) // the wait for a process may have expired
-	if !public.current && time.Now().After(*renewAt) {
+	s.logFailure(s.send(public))                                                // the wait for a process may have expired
+	holdsClients := len(public.routes.Backends) == 0 && !public.routes.FailFast // a proxy of df3a4fba would fail them
+	if !public.current && !holdsClients && time.Now().After(*renewAt) {
 		*renewAt = time.Now().Add(proxyRenewPause)
 		s.logFailure(s.renew(public))
 	}

@@ -97,13 +97,13 @@ func (m *member) expectRestart(pause time.Duration) {
 }
 
 // observeCheck follows the health checks of a process behind the proxy.
-func (m *member) observeCheck(passed bool) {
+func (m *member) observeCheck(err error) {
 	p, deploy := m.runs.Load(), &m.part.Goal.Deploy
 	m.reach.mu.Lock()
 	listened := m.reach.process == p
 	m.reach.mu.Unlock()
 	switch {
-	case passed:
+	case err == nil:
 		m.setReadiness(p, ready)
 	case !listened:
 	case !deploy.ChecksOwnPort(), deploy.EffectiveDefaults() < starling.Defaults4: // the former may go through the proxy

@@ -43,6 +43,7 @@ func (d *Driver) Replace(ctx context.Context, old driver.Instance, spec *driver.
 		r := &replacement{overlapPlan: plan, driver: d, spec: spec, old: previous, next: &group{driver: d}}
 		err := r.takeOver(ctx, promoteFirst)
 		if err == nil {
+			spec.Switched(r.next.Conditions())
 			r.finish()
 			return r.next, nil
 		}

@@ -30,6 +30,7 @@ type service struct {
 	ready   func(context.Context) error // nil: always
 	launch  func(proc.Command) (*proc.Process, error)
 	ports   portHandler
+	adopted *proc.Process // of an earlier agent; nil: none
 	*driver.Board
 
 	mu     sync.Mutex
@@ -49,8 +50,9 @@ type service struct {
 type portHandler interface {
 	awaitListening(ctx context.Context, p *proc.Process) error // before the health check
 	healthy(p *proc.Process)
-	exiting()                    // by itself, or because of restart_after
-	crashed(pause time.Duration) // it will be started again after the pause
+	exiting()                           // by itself, or because of restart_after
+	finishRequests(ctx context.Context) // before a stop because of restart_after
+	crashed(pause time.Duration)        // it will be started again after the pause
 	givenUp()
 }
 
@@ -76,7 +78,7 @@ type serviceConfig struct {
 }
 
 func newService(c serviceConfig) *service {
-	s := &service{cmd: c.cmd, check: c.check, ready: c.ready, launch: c.launch, ports: c.ports, log: c.log, last: &applog.Tail{}, Board: driver.NewBoard(c.changed),
+	s := &service{cmd: c.cmd, check: c.check, ready: c.ready, launch: c.launch, ports: c.ports, adopted: c.held, log: c.log, last: &applog.Tail{}, Board: driver.NewBoard(c.changed),
 		well: make(chan struct{}), fell: make(chan struct{}), done: make(chan struct{}), restart: c.deploy.RestartOrDefault()}
 	s.cmd.Signal, s.cmd.Grace = proc.StopOf(c.deploy)
 	s.cmd.MainOnly = c.deploy.StopScope == starling.StopMain
@@ -87,6 +89,12 @@ func newService(c serviceConfig) *service {
 	}
 	if c.check != nil {
 		c.check.Owner = &health.PortOwnerCheck{Pids: s.pids, Env: c.check.Env}
+		observe := c.check.Observe
+		c.check.Observe = func(err error) {
+			if s.observeAdopted(err); observe != nil {
+				observe(err)
+			}
+		}
 	}
 	s.cmd.Out = io.MultiWriter(c.out, s.last)
 	if s.launch == nil {
@@ -174,6 +182,13 @@ func (s *service) becomesWell(ctx context.Context) error {
 		s.ports.healthy(s.runs.Load())
 	}
 	return err
+}
+
+// observeAdopted reports at once that an adopted process fails its check. Unlike one that is starting, it has no deadline to use.
+func (s *service) observeAdopted(err error) {
+	if now, why := s.Status(); err != nil && s.adopted != nil && s.runs.Load() == s.adopted && now == driver.Down && why == "" {
+		s.Set(driver.Down, s.withReason(err).Error())
+	}
 }
 
 // restartAfter returns how long checks may fail before the process is restarted; zero: without limit.
@@ -295,7 +310,9 @@ func (s *service) oversee(ctx context.Context, p *proc.Process) error {
 		}
 		return proc.ExitError(p)
 	case <-s.staysUnhealthy(watching):
-		exiting()
+		if exiting(); s.ports != nil {
+			s.ports.finishRequests(ctx)
+		}
 		s.stopProcess(p)
 		return fmt.Errorf("it was stopped because its health check failed for %s (restart_after)", s.restartAfter())
 	case <-ctx.Done():

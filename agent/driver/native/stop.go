@@ -85,7 +85,12 @@ func (m *member) holdConnections(next *starling.DeploySpec) (held bool) {
 func (m *member) sharesPortWith(next *starling.DeploySpec) bool {
 	own := &m.part.Goal.Deploy
 	return m.driver.conf.Keeper != nil &&
-		(proc.CanSharePorts() || next.PassesSockets() || !own.PassesSockets() && slices.Equal(own.Run, next.Run))
+		(setsReusePort(next) || next.PassesSockets() || !own.PassesSockets() && slices.Equal(own.Run, next.Run))
+}
+
+// setsReusePort reports whether Starling sets SO_REUSEPORT on the sockets that a program binds.
+func setsReusePort(d *starling.DeploySpec) bool {
+	return proc.CanSharePorts() && !d.KeepsPlainSockets()
 }
 
 // drain waits until a process that gets no new connections has finished its present ones, or for timeout.

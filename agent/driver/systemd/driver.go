@@ -37,7 +37,10 @@ func (d Driver) watch(spec *driver.Spec, adopt bool) *unitService {
 	return startUnit(d.Bus, spec.Goal.Deploy.SystemdUnit, spec.Checker(p, p.Env), spec.LogOf(p), spec.Accepted, adopt, spec.Changed, spec.Crashed)
 }
 
-// PartCondition implements driver.Instance.
+// Conditions implements driver.Instance.
+func (u *unitService) Conditions() driver.Conditions { return u }
+
+// PartCondition implements driver.Conditions.
 func (u *unitService) PartCondition(string) driver.Condition {
 	now, _ := u.Status()
 	return now
