@@ -21,7 +21,7 @@ type followNames struct {
 func (f followNames) RoundTrip(req *http.Request) (*http.Response, error) {
 	res, err := oneServer{f.p.toServers, f.addr}.RoundTrip(req)
 	for _, name := range f.names() {
-		if !errors.Is(err, errUndelivered) || req.Context().Err() != nil {
+		if !errors.Is(err, errUndelivered) && !errors.Is(err, errSilent) || req.Context().Err() != nil {
 			break
 		}
 		res, err = oneServer{f.p.toServers, name}.RoundTrip(req)

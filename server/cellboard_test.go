@@ -291,6 +291,10 @@ func TestHalvesOfACellCountOnce(t *testing.T) {
 		t.Errorf("the other half is told of %v, want %v", seeds, want)
 	}
 	f.want("the first has not noticed", starling.Counts{Target: 6, Staged: 6})
+	m0, _ := f.term.s.cfg.FSM.View().Machine("m0")
+	if relays := f.term.state.Cells.RelaysFor(m0, f.term.now()); len(relays) != 2 || relays[1].Name != first[1] {
+		t.Errorf("if the first speaker cannot be reached, the second is not asked: %v", relays)
+	}
 	f.say(one[0], starling.MachineStaged, one...)
 	f.want("two halves", starling.Counts{Target: 6, Staged: 3})
 	f.say(one[0], starling.MachineStaged, all...)

@@ -235,6 +235,28 @@ func TestRelaysGoToAnotherServer(t *testing.T) {
 	})
 }
 
+func TestRelaysFallBackToConfiguredServers(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		defer w.close()
+		all, g := rollout(w, "c1", 4)
+		setDown := func(down bool, addrs ...string) {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			for _, addr := range addrs {
+				w.down[addr] = down
+			}
+		}
+		setDown(true, servers[1:]...)
+		w.tell(12, "s1/1", g)
+		w.await(time.Minute, "a feed with one server", func() bool { return knows(all, 12) })
+		setDown(true, servers[0])
+		setDown(false, servers[2])
+		w.tell(13, "s3/2", g)
+		w.await(30*time.Second, "a goal from the server that the feed did not name", func() bool { return knows(all, 13) })
+	})
+}
+
 func TestRelayWithoutServersStandsBack(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)

@@ -1,6 +1,7 @@
 package cell
 
 import (
+	"slices"
 	"time"
 )
 
@@ -84,6 +85,9 @@ func (b *Brain) serverFailed() {
 	u := &b.up
 	u.fails++
 	u.shift++
+	if u.fails >= len(b.servers) { // all may have moved, and only a configured name leads to them
+		b.servers = boundServers(slices.Concat(b.servers, b.place.Servers))
+	}
 	if u.since.IsZero() {
 		u.since = b.now
 	}

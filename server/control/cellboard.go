@@ -385,7 +385,8 @@ func (b *CellBoard) Speakers(m *starling.Machine) []string {
 	return out
 }
 
-// RelaysFor lists those who report for a machine's cell, those first who see it.
+// RelaysFor lists those who report for a machine's cell, those first who see it. Speakers whose reports
+// do not count come last: the one that counts may be behind NAT, where a server cannot ask it.
 func (b *CellBoard) RelaysFor(m *starling.Machine, now time.Time) []starling.Node {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -397,6 +398,11 @@ func (b *CellBoard) RelaysFor(m *starling.Machine, now time.Time) []starling.Nod
 			case e.Alive.Has(m.Slot):
 				near = append(near, e.Relay)
 			default:
+				far = append(far, e.Relay)
+			}
+		}
+		for _, name := range SortedKeys(c.reports) {
+			if e := c.reports[name]; !slices.Contains(c.accepted, e) && now.Sub(e.at) <= rpc.CellSilentAfter {
 				far = append(far, e.Relay)
 			}
 		}
