@@ -420,3 +420,27 @@ func TestRestartAfterFinishesRequests(t *testing.T) {
 	}
 	m.until("the process has stopped", func() bool { return !testapp.Alive(pid) })
 }
+
+func TestProcessIsRestartedThoughTheAgentStopsDuringTheDelay(t *testing.T) {
+	delay := func(g *starling.Goal) { g.Deploy.Restart = &starling.Restart{Delay: testapp.Dur(3 * time.Second)} }
+	for method, edit := range map[string]func(*starling.Goal){"proxy": proxied, "direct": defaults} {
+		t.Run(method, func(t *testing.T) {
+			_, m := sharing(t)
+			m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, edit, delay)
+			pid, _ := strconv.Atoi(m.fresh("/pid"))
+			if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
+				t.Fatal(err)
+			}
+			m.until("the crash is reported", func() bool { return m.report().Ailing })
+			m.stop()
+			m.until("the app serves without an agent", func() bool { return m.version() == "v1" })
+			restarted := m.fresh("/pid")
+			m.r.leader.forget()
+			m.start()
+			m.until("the next agent has checked it", func() bool { return m.report().State == starling.MachineHealthy })
+			if got := m.fresh("/pid"); got != restarted {
+				t.Errorf("process %s has replaced %s", got, restarted)
+			}
+		})
+	}
+}

@@ -229,6 +229,9 @@ func (p *Process) endKept(ask unix.Signal, grace time.Duration) {
 	<-p.Done
 }
 
+// Dismiss ends a backup keeper, which has no process.
+func (p *Process) Dismiss() { p.endKept(unix.SIGKILL, 0) }
+
 // LeaveKept lets the process go on without this agent.
 func (p *Process) LeaveKept() {
 	l := p.Keeper
@@ -321,6 +324,8 @@ func FindKept(dir string, spare []uint64, log *slog.Logger) ([]Kept, error) {
 			}
 		case err != nil:
 			log.Warn("a keeper is not responding", "socket", socket, "error", err)
+		case run.Backup:
+			p.Dismiss()
 		default:
 			found = append(found, Kept{p, run.Release, run.Private, run.ports(), run.Beside})
 			if run.Restarts > 0 {

@@ -49,6 +49,8 @@ type releaseKeeper struct {
 	ordered bool        // the release is to end, for good
 	over    bool
 
+	backupAt time.Time // zero unless it is a backup keeper that has not taken over; see KeeperOrder.Backup
+
 	agents int          // that have connected so far
 	bind   *pendingBind // nil: none
 }
@@ -111,7 +113,11 @@ func (k *releaseKeeper) accept(ln net.Listener) {
 }
 
 func (k *releaseKeeper) run(ctx context.Context) {
-	k.start()
+	if k.order.Backup > 0 {
+		k.backupAt, k.ending = time.Now().Add(k.order.Backup), &keptEnding{Error: "it exited just before the agent stopped"}
+	} else {
+		k.start()
+	}
 	idle := time.NewTimer(keeperTrimAfter)
 	defer idle.Stop()
 	var trimmed [][2]uintptr // nil: there was work since
@@ -196,12 +202,12 @@ func (k *releaseKeeper) finish() {
 func (k *releaseKeeper) welcome(c net.Conn) {
 	k.part()
 	k.agent = c
-	run := &keptRun{Release: k.order.Release, Tree: k.order.Tree, Restarts: k.turns.Made, Private: k.order.Private, Ports: k.order.Ports, Beside: k.order.Beside}
+	run := &keptRun{Release: k.order.Release, Tree: k.order.Tree, Restarts: k.turns.Made, Private: k.order.Private, Ports: k.order.Ports, Beside: k.order.Beside, Backup: !k.backupAt.IsZero()}
 	if k.p != nil {
 		run.Pid, run.Tree, run.Alone = k.p.Pid, k.p.Tree.TreeID, k.p.Tree.alone
 	}
 	k.tell(keeperWord{Runs: run})
-	if k.ending != nil {
+	if k.ending != nil && (k.backupAt.IsZero() || k.agents > 0) {
 		k.finish()
 		return
 	}
@@ -212,6 +218,7 @@ func (k *releaseKeeper) welcome(c net.Conn) {
 			k.todo <- func() {
 				if k.agent == c {
 					k.part()
+					k.takeOver()
 				}
 			}
 		}()
@@ -223,6 +230,15 @@ func (k *releaseKeeper) welcome(c net.Conn) {
 			k.todo <- func() { k.obey(ask) }
 		}
 	}()
+}
+
+// takeOver makes a backup keeper restart the program, because its agent has gone.
+func (k *releaseKeeper) takeOver() {
+	if at := k.backupAt; !at.IsZero() {
+		k.backupAt, k.began = time.Time{}, time.Now()
+		k.log.Warn("the agent stopped before it could restart the release; the keeper restarts it")
+		time.AfterFunc(time.Until(at), func() { k.todo <- k.start })
+	}
 }
 
 // part lets the present agent go.

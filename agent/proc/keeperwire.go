@@ -46,6 +46,9 @@ type KeeperOrder struct {
 	DataLimitMB int64 `json:"data_limit_mb,omitempty"` // see Command
 	Beside      bool  `json:"beside,omitempty"`        // the program has started beside a previous release
 
+	// Backup, if positive, makes a backup keeper: it starts the program only if its agent goes away, and not before this pause is over.
+	Backup time.Duration `json:"backup,omitempty"`
+
 	Launcher *Launcher `json:"launcher,omitempty"`
 
 	SharePorts    bool           `json:"share_ports,omitempty"`    // set SO_REUSEPORT when the program binds one of Ports
@@ -97,6 +100,7 @@ type keptRun struct {
 	Private  map[string]int `json:"private,omitempty"` // see KeeperOrder
 	Ports    []uint16       `json:"ports,omitempty"`   // likewise
 	Beside   bool           `json:"beside,omitempty"`  // likewise
+	Backup   bool           `json:"backup,omitempty"`  // it is a backup keeper that has not taken over
 }
 
 // ports falls back on the process's environment, because keepers of df3a4fba and earlier do not tell.

@@ -37,6 +37,7 @@ func (s *server) answer(life context.Context, c *net.UnixConn) {
 		c.SetReadDeadline(time.Time{}) != nil {
 		return // the agent reports the missing answer
 	}
+	s.silence.Reset(agentSilence)
 	ctx, cancel := context.WithCancel(life)
 	defer cancel()
 	go func() {

@@ -34,6 +34,8 @@ type Routes struct {
 	Backends      []string `json:"backends"` // host:port; without any, clients wait
 	// FailFast makes clients fail instead of wait, because no backend is expected.
 	FailFast bool `json:"fail_fast,omitempty"`
+	// Restarting become backends if the agent goes silent, because their keepers restart them and nobody checks them.
+	Restarting []string `json:"restarting,omitempty"`
 	// Copies are further ports, each for one backend alone. An empty address means that the copy is down.
 	Copies map[int]string `json:"copies,omitempty"`
 
@@ -64,6 +66,7 @@ type Status struct {
 	// below, and ignores Retire, Finish and Listener.
 	Program        string       `json:"program,omitempty"`
 	Retired        bool         `json:"retired,omitempty"`
+	Unattended     bool         `json:"unattended,omitempty"`      // it has added Routes.Restarting to its backends
 	Problem        string       `json:"problem,omitempty"`         // why it accepts no connections
 	UnopenedCopies []int        `json:"unopened_copies,omitempty"` // ports of Routes.Copies; the next Route tries them again
 	Errors         []ErrorCount `json:"errors,omitempty"`

@@ -29,6 +29,8 @@ const (
 	retiredIdleTimeout = time.Minute
 	// closeTimeout is how long a closed proxy lets connections finish. The app's own stop ends them sooner.
 	closeTimeout = starling.MaxStopTimeout
+	// agentSilence without a control request means that the agent is down. It asks every 2 s.
+	agentSilence = 6 * time.Second
 	// reservedFiles are not for clients, so that the agent can always connect.
 	reservedFiles = 64
 )
@@ -43,6 +45,10 @@ type server struct {
 	retiring      context.Context // ends when it stops accepting connections
 	retire, close context.CancelFunc
 	routed        func() // starts accepting connections
+
+	silence    *time.Timer // fires when the agent has made no request for agentSilence
+	unattended atomic.Bool // see Status
+	routing    sync.Mutex  // orders changes of the public routes
 
 	busy       atomic.Int64 // requests, streams and TCP connections
 	spooled    atomic.Int64 // see spool
@@ -87,6 +93,8 @@ func (s *server) run(ctx context.Context, control net.Listener) {
 	s.retiring, s.retire = context.WithCancel(closing)
 	unrouted := time.AfterFunc(routesTimeout, closeProxy)
 	defer unrouted.Stop()
+	s.silence = time.AfterFunc(agentSilence, s.routeUnattended)
+	defer s.silence.Stop()
 	var accepting sync.WaitGroup
 	accepting.Add(1)
 	begin := sync.OnceFunc(func() { // until now, connections wait in the listen queue
@@ -211,7 +219,10 @@ func (c *client) serve() {
 
 // route applies new routes, and opens and closes the ports of copies.
 func (s *server) route(r Routes) {
+	s.routing.Lock()
+	s.unattended.Store(false)
 	s.public.pool.route(r)
+	s.routing.Unlock()
 	s.routed()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -243,6 +254,17 @@ func (s *server) route(r Routes) {
 	}
 }
 
+// routeUnattended sends clients to the processes that were restarting when the agent went silent.
+func (s *server) routeUnattended() {
+	s.routing.Lock()
+	defer s.routing.Unlock()
+	if r := *s.public.pool.currentRoutes(); len(r.Restarting) > 0 && s.retiring.Err() == nil {
+		r.Backends, r.Restarting = slices.Concat(r.Backends, r.Restarting), nil
+		s.unattended.Store(true)
+		s.public.pool.route(r)
+	}
+}
+
 func listenTCP(address string) (*net.TCPListener, error) {
 	var config net.ListenConfig
 	config.SetMultipathTCP(false) // such listeners do not appear in the TCP socket tables of every kernel
@@ -268,7 +290,7 @@ func (s *server) pools() []*pool {
 }
 
 func (s *server) status() Status {
-	st := Status{PID: os.Getpid(), Address: s.address, Program: s.program, Retired: s.retiring.Err() != nil, Errors: s.failures.counts()}
+	st := Status{PID: os.Getpid(), Address: s.address, Program: s.program, Retired: s.retiring.Err() != nil, Unattended: s.unattended.Load(), Errors: s.failures.counts()}
 	if problem := s.public.problem.Load(); problem != nil {
 		st.Problem = *problem
 	}

@@ -125,7 +125,7 @@ func (d *Driver) startMember(spec *driver.Spec, part driver.Part, how startOptio
 		m.setUpCheck(c.check, how.accepted)
 	}
 	if d.conf.Keeper != nil {
-		c.launch = m.launchKept
+		c.launch, c.backup = m.launchKept, m.launchBackup
 	}
 	if held.Process != nil && m.private != nil {
 		m.setReadiness(held.Process, unchecked)
@@ -204,22 +204,37 @@ func (m *member) environment() (proc.Env, error) {
 }
 
 func (m *member) launchKept(cmd proc.Command) (*proc.Process, error) {
-	conf, goal := &m.driver.conf, m.part.Goal
-	logs := goal.Deploy.LogsOrDefault()
+	goal := m.part.Goal
 	if goal.Deploy.PassesSockets() {
 		for _, port := range m.listens {
 			m.beforeBind(proc.PassedBinding(goal.Deploy.ListenAddress, port))
 		}
 	}
 	cmd.BeforeBind = m.beforeBind
-	return proc.StartKept(conf.Keeper, cmd, proc.KeeperOrder{
+	return proc.StartKept(m.driver.conf.Keeper, cmd, m.keeperOrder())
+}
+
+// launchBackup starts a keeper that restarts the process after pause if the agent has gone by then.
+func (m *member) launchBackup(cmd proc.Command, pause time.Duration) (*proc.Process, error) {
+	if m.displaced.Load() || m.retiring.Load() {
+		return nil, nil
+	}
+	order := m.keeperOrder()
+	order.Backup, cmd.TreeID = pause, 0
+	return proc.StartKept(m.driver.conf.Keeper, cmd, order)
+}
+
+func (m *member) keeperOrder() proc.KeeperOrder {
+	conf, goal := &m.driver.conf, m.part.Goal
+	logs := goal.Deploy.LogsOrDefault()
+	return proc.KeeperOrder{
 		Release: proc.KeptRelease{Generation: goal.Generation, Artifact: goal.Artifact, Part: m.part.Name},
 		Restart: goal.Deploy.RestartOrDefault(), With: conf.KeeperEnv, Scope: conf.Scope,
 		Log: conf.LogFile, LogMax: int64(logs.MaxMB) << 20, Logs: logs.Files,
 		ListenFDs: goal.Deploy.PassesSockets(), ListenAddress: goal.Deploy.ListenAddress,
 		SharePorts: m.private == nil && setsReusePort(&goal.Deploy), Ours: m.driver.standby.inodes(), Private: m.private,
 		Beside: m.overlapped,
-	})
+	}
 }
 
 // beforeBind keeps clients from a process that has yet to pass its check, and is about to listen at another address than the

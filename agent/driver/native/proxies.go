@@ -214,6 +214,7 @@ func (s *proxies) distrustRoutes() {
 // routesFor decides who gets the clients of a port, and says whether each of its processes has been checked. The caller holds mu.
 func (s *proxies) routesFor(public *publicPort) (_ proxy.Routes, known bool) {
 	routes, backends, copies := public.routes, map[readiness][]string{}, map[int]string{}
+	var restarting []string
 	for m := range s.routed {
 		for name, number := range m.part.Ports {
 			if uint16(number) != public.number {
@@ -221,6 +222,9 @@ func (s *proxies) routesFor(public *publicPort) (_ proxy.Routes, known bool) {
 			}
 			state, addresses := m.readiness()
 			routes, backends[state] = routesOf(&m.part, name), append(backends[state], addresses[name])
+			if address := m.restartAddress(name); state == expected && address != "" {
+				restarting = append(restarting, address)
+			}
 			if own := m.part.CopyPorts[name]; own != 0 {
 				copies[own] = addresses[name]
 			}
@@ -230,6 +234,8 @@ func (s *proxies) routesFor(public *publicPort) (_ proxy.Routes, known bool) {
 		routes.Backends = backends[lastResort]
 	}
 	slices.Sort(routes.Backends)
+	slices.Sort(restarting)
+	routes.Restarting = restarting
 	routes.FailFast = len(backends) == 1 && len(backends[unavailable]) > 0 // without any process, a switch is under way
 	if routes.Copies = nil; len(copies) > 0 {
 		routes.Copies = copies

@@ -216,7 +216,7 @@ func (s *proxies) tend(public *publicPort, status proxy.Status, err error, renew
 	if public.adopted {
 		return
 	}
-	public.sent = public.sent && len(status.UnopenedCopies) == 0
+	public.sent = public.sent && len(status.UnopenedCopies) == 0 && !status.Unattended
 	s.logFailure(s.send(public))                                                // the wait for a process may have expired
 	holdsClients := len(public.routes.Backends) == 0 && !public.routes.FailFast // a proxy of df3a4fba would fail them
 	if !public.current && !holdsClients && time.Now().After(*renewAt) {

@@ -46,6 +46,18 @@ func (m *member) readiness() (readiness, map[string]string) {
 	return unavailable, nil
 }
 
+// restartAddress returns where an accepted process last listened, or "".
+func (m *member) restartAddress(port string) string {
+	m.reach.mu.Lock()
+	defer m.reach.mu.Unlock()
+	select {
+	case <-m.well:
+		return m.reach.addresses[port]
+	default:
+		return ""
+	}
+}
+
 // setReadiness records the state of a process that listens.
 func (m *member) setReadiness(p *proc.Process, state readiness) {
 	r := &m.reach

@@ -29,6 +29,7 @@ type service struct {
 	restart starling.Restart
 	ready   func(context.Context) error // nil: always
 	launch  func(proc.Command) (*proc.Process, error)
+	backup  backupFunc
 	ports   portHandler
 	adopted *proc.Process // of an earlier agent; nil: none
 	*driver.Board
@@ -73,12 +74,13 @@ type serviceConfig struct {
 	ready func(context.Context) error
 	// launch starts the command; nil: as a child of this process, which ends with it.
 	launch func(proc.Command) (*proc.Process, error)
+	backup backupFunc    // nil: there are no keepers
 	held   *proc.Process // runs already, past its trial; nil: none does
 	ports  portHandler   // nil: it has none
 }
 
 func newService(c serviceConfig) *service {
-	s := &service{cmd: c.cmd, check: c.check, ready: c.ready, launch: c.launch, ports: c.ports, adopted: c.held, log: c.log, last: &applog.Tail{}, Board: driver.NewBoard(c.changed),
+	s := &service{cmd: c.cmd, check: c.check, ready: c.ready, launch: c.launch, backup: c.backup, ports: c.ports, adopted: c.held, log: c.log, last: &applog.Tail{}, Board: driver.NewBoard(c.changed),
 		well: make(chan struct{}), fell: make(chan struct{}), done: make(chan struct{}), restart: c.deploy.RestartOrDefault()}
 	s.cmd.Signal, s.cmd.Grace = proc.StopOf(c.deploy)
 	s.cmd.MainOnly = c.deploy.StopScope == starling.StopMain
@@ -243,7 +245,7 @@ func (s *service) run(ctx context.Context, p *proc.Process, err error) error {
 		}
 		s.log.Warn("the release exited unexpectedly; it will be restarted", "error", err, "in", pause)
 		s.Set(driver.Down, applog.WithOutput(fmt.Errorf("%w%s; restarting after %s", err, often, pause), s.last).Error())
-		if retry.Sleep(ctx, pause) != nil {
+		if s.awaitRestart(ctx, pause) != nil {
 			return nil
 		}
 		p, err = s.begin(ctx)
