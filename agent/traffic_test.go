@@ -444,3 +444,21 @@ func TestProcessIsRestartedThoughTheAgentStopsDuringTheDelay(t *testing.T) {
 		})
 	}
 }
+
+func TestRestartedProcessThatFailsItsCheck(t *testing.T) {
+	_, m := sharing(t)
+	gate, files := testenv.WriteFile(t, "gate", ""), smallFiles("v1", "ok")
+	files["gate"] = []byte(gate)
+	m.deploy(files, starling.MachineHealthy, proxied, follows(starling.Defaults3), func(g *starling.Goal) {
+		g.Deploy.Health.Deadline = testapp.Dur(10 * time.Minute)
+	})
+	if err := os.Remove(gate); err != nil {
+		t.Fatal(err)
+	}
+	pid, _ := strconv.Atoi(m.fresh("/pid"))
+	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	m.until("the check is given as the reason", func() bool { return strings.Contains(m.report().Reason, "has not passed its check") })
+	m.until("defaults 3 let clients reach it", func() bool { return m.version() == "v1" })
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/agent/proxy"
+	"github.com/starlingdeploy/starling/agent/sockets"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -117,12 +118,17 @@ func (m *member) observeCheck(err error) {
 	switch {
 	case err == nil:
 		m.setReadiness(p, ready)
-	case !listened:
+	case !listened && (deploy.EffectiveDefaults() >= starling.Defaults4 || !m.failsSinceStart() || !m.listening(p)):
 	case !deploy.ChecksOwnPort(), deploy.EffectiveDefaults() < starling.Defaults4: // the former may go through the proxy
 		m.setReadiness(p, lastResort)
 	default:
 		m.setReadiness(p, unavailable)
 	}
+}
+
+func (m *member) listening(p *proc.Process) bool {
+	groups, _ := sockets.GroupsOf(p.Pids(), m.listens) // none if they cannot be listed
+	return len(groups) > 0
 }
 
 // awaitPrivateListener lets clients reach a process as soon as it listens, unless its check can be relied on instead.

@@ -34,13 +34,15 @@ type service struct {
 	adopted *proc.Process // of an earlier agent; nil: none
 	*driver.Board
 
-	mu     sync.Mutex
-	kept   bool                         // past its trial: restart from now on
-	failed bool                         // the trial has ended by itself
-	well   chan struct{}                // closed with kept
-	fell   chan struct{}                // closed with failed; what the release has left behind may still be ending
-	runs   atomic.Pointer[proc.Process] // the present process; nil before the first
-	leaves atomic.Bool                  // what a keeper holds goes on without this agent
+	mu       sync.Mutex
+	kept     bool                         // past its trial: restart from now on
+	failed   bool                         // the trial has ended by itself
+	well     chan struct{}                // closed with kept
+	fell     chan struct{}                // closed with failed; what the release has left behind may still be ending
+	began    atomic.Pointer[time.Time]    // of the present process under this agent; nil before the first
+	runs     atomic.Pointer[proc.Process] // the present process; nil before the first
+	reported atomic.Pointer[proc.Process] // see reportFailing
+	leaves   atomic.Bool                  // what a keeper holds goes on without this agent
 
 	cancel context.CancelFunc
 	done   chan struct{} // closed when the process is gone for good
@@ -93,7 +95,7 @@ func newService(c serviceConfig) *service {
 		c.check.Owner = &health.PortOwnerCheck{Pids: s.pids, Env: c.check.Env}
 		observe := c.check.Observe
 		c.check.Observe = func(err error) {
-			if s.observeAdopted(err); observe != nil {
+			if s.reportFailing(err); observe != nil {
 				observe(err)
 			}
 		}
@@ -186,13 +188,6 @@ func (s *service) becomesWell(ctx context.Context) error {
 	return err
 }
 
-// observeAdopted reports at once that an adopted process fails its check. Unlike one that is starting, it has no deadline to use.
-func (s *service) observeAdopted(err error) {
-	if now, why := s.Status(); err != nil && s.adopted != nil && s.runs.Load() == s.adopted && now == driver.Down && why == "" {
-		s.Set(driver.Down, s.withReason(err).Error())
-	}
-}
-
 // restartAfter returns how long checks may fail before the process is restarted; zero: without limit.
 func (s *service) restartAfter() time.Duration {
 	if s.check == nil {
@@ -277,6 +272,7 @@ func (s *service) begin(ctx context.Context) (*proc.Process, error) {
 // told how the process does.
 func (s *service) oversee(ctx context.Context, p *proc.Process) error {
 	s.runs.Store(p)
+	s.began.Store(new(time.Now()))
 	if p.Keeper != nil {
 		s.last.SetSource(p.LastLines)
 	}
