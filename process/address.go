@@ -20,6 +20,17 @@ const addressCheckEvery = 3 * time.Second
 // with a newly finished Config. Apps keep running.
 var ErrAddressChanged = errors.New("this host's address has changed")
 
+// missingInterface is a field error that may pass, because interfaces can appear late in a boot.
+type missingInterface struct{ error }
+
+func (e missingInterface) Unwrap() error { return e.error }
+
+// Temporary reports whether an error of Run can pass without a change of the settings, although it has the exit code of a refusal.
+func Temporary(err error) bool {
+	_, late := errors.AsType[missingInterface](err)
+	return late || errors.Is(err, starling.ErrClock)
+}
+
 // resolveAdvertise turns an advertise setting that is not an address into one. A failure is kept for Run and
 // Validate to report, because the file may be meant for another host.
 func (c *Config) resolveAdvertise(s *settings) {
@@ -30,7 +41,7 @@ func (c *Config) resolveAdvertise(s *settings) {
 	addr, err := s.detectAddress()
 	switch {
 	case errors.Is(err, hostaddr.ErrNoInterface):
-		s.advertiseErr = c.located(starling.Invalidf("advertise", "%v", err))
+		s.advertiseErr = missingInterface{c.located(starling.Invalidf("advertise", "%v", err))}
 	case err != nil:
 		s.advertiseErr = fmt.Errorf("advertise: %w", err) // not a usage error, so systemd retries
 	default:

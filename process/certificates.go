@@ -65,12 +65,12 @@ func (s *settings) readRenewed(file string) ([]byte, error) {
 }
 
 // loadCertificates reads all files, and refuses those that the process cannot start with. A server that renews can with an
-// expired certificate.
+// expired certificate, and so can a machine that enrols.
 func (s *settings) loadCertificates(now time.Time) (c certificates, err error) {
 	if c.identity, err = s.loadIdentity(); err != nil {
 		return c, err
 	}
-	if err := c.node.Valid(now); err != nil && (c.renewer == nil || now.Before(c.node.Leaf.NotAfter)) {
+	if err := c.node.Valid(now); err != nil && !s.enrols && (c.renewer == nil || now.Before(c.node.Leaf.NotAfter)) {
 		return c, fmt.Errorf("tls.cert: %s: %w", s.certFile, err)
 	}
 	c.https, err = s.loadHTTPS()

@@ -54,7 +54,7 @@ func (p *Process) openWallet() error {
 	}
 	c.node = c.node.WithRevocations(p.revoked)
 	p.wallet.held.Store(&c)
-	if expired := c.node.Valid(time.Now()); expired != nil {
+	if expired := c.node.Valid(time.Now()); expired != nil && !p.cfg.enrols {
 		if err := p.renewNode(context.Background()); err != nil { // with its own authority: it asks nobody
 			return errors.Join(expired, err)
 		}

@@ -98,7 +98,7 @@ func becomeMachine(ctx context.Context, cfg *settings, log *slog.Logger) (*enrol
 			return nil, ofField("identity.ca", err)
 		}
 	}
-	if _, err := e.Credentials(ctx); err != nil {
+	if err := e.Start(ctx); err != nil {
 		return nil, refusal(err)
 	}
 	return e, nil
@@ -153,16 +153,24 @@ func refusal(err error) error {
 
 // renewCertificate keeps the certificate and the ca.pem of a machine that enrolled fresh.
 func (p *Process) renewCertificate(ctx context.Context, e *enrol.Config) error {
-	have, err := e.Credentials(ctx)
+	have, err := e.AwaitValid(ctx)
+	if ctx.Err() != nil {
+		return nil
+	}
 	if err != nil {
 		return refusal(err)
 	}
-	e.Servers, e.Early = p.ownServers, p.wallet.renew
-	return e.Renew(ctx, have, p.Servers, func(next *pki.Credentials) {
+	use := func(next *pki.Credentials) {
 		p.wallet.mu.Lock()
 		defer p.wallet.mu.Unlock()
 		p.holdLocked(certificates{identity: identity{node: next}})
-	})
+	}
+	if !have.Leaf.Equal(p.Credentials().Leaf) { // it has started with an expired one
+		use(have)
+		p.place.move()
+	}
+	e.Servers, e.Early = p.ownServers, p.wallet.renew
+	return e.Renew(ctx, have, p.Servers, use)
 }
 
 // revoke makes this process refuse machines, those that are connected as well.

@@ -148,7 +148,7 @@ func (p *Process) node(roles ...starling.Role) starling.Node {
 // listenQUIC opens the one UDP port of this process.
 func (p *Process) listenQUIC() (*transport.Endpoint, error) {
 	conf := transport.Config{
-		Bind: p.cfg.quicAddr, Advertise: p.cfg.advertise, Credentials: p.Credentials(),
+		Bind: p.cfg.quicAddr, Advertise: p.cfg.advertise, Credentials: p.Credentials(), AwaitCredentials: p.cfg.enrols,
 		DisableGRO: p.cfg.disableGRO, ReceiveCoalesce: p.cfg.receiveCoalesce, MaxStreamWindowBytes: p.cfg.streamWindowBytes,
 		AdaptiveWindow: p.cfg.adaptiveWindow, TCP: p.cfg.tcp, MergeWrites: p.cfg.server == nil && !p.cfg.disableGRO,
 		Logger: p.log.With("part", "transport"),

@@ -55,7 +55,7 @@ func Run(ctx context.Context, conf *Config, log *slog.Logger, ready func(*Proces
 	g.Go(func() error { p.tracer.Run(ctx); return nil })
 	g.Go(func() error { return p.watchAddress(ctx) })
 	starting := p.startRoles(ctx, g)
-	if enrolment != nil {
+	if enrolment != nil && starting == nil {
 		g.Go(func() error { return p.renewCertificate(ctx, enrolment) })
 	}
 	if starting == nil {

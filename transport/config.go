@@ -20,7 +20,9 @@ type Config struct {
 	Bind        string // host:port of the UDP socket; port 0 takes a free one
 	Advertise   string // host or host:port that others dial; needed if Bind's host is a wildcard
 	Credentials *pki.Credentials
-	Logger      *slog.Logger
+	// AwaitCredentials lets Listen succeed with credentials that are not valid now. Connections fail until they are, or are replaced.
+	AwaitCredentials bool
+	Logger           *slog.Logger
 
 	MaxConnections          int   // dialled and accepted together
 	MaxStreamsPerConnection int   // that a far side may have open at a time

@@ -104,7 +104,7 @@ func Listen(cfg Config) (*Endpoint, error) {
 	if err := cfg.setDefaults(); err != nil {
 		return nil, fmt.Errorf("listen on %s: %w", cfg.Bind, err)
 	}
-	if err := cfg.Credentials.Valid(cfg.now()); err != nil {
+	if err := cfg.Credentials.Valid(cfg.now()); err != nil && !cfg.AwaitCredentials {
 		return nil, fmt.Errorf("listen on %s: this node's own certificate: %w", cfg.Bind, err)
 	}
 	for tries := 1; ; tries++ {

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -36,6 +37,7 @@ func agentCommand() *cobra.Command {
 			hangups := make(chan os.Signal, 1) // one that comes during the start waits here
 			signal.Notify(hangups, syscall.SIGHUP)
 			defer signal.Stop(hangups)
+			started := time.Now()
 			if launched, err := launchUpgrade(cmd, cmp.Or(*flags.text["data-dir"], process.DataDirOf(files)), hangups); launched || err != nil {
 				return err
 			}
@@ -67,6 +69,9 @@ func agentCommand() *cobra.Command {
 			}
 			if errors.Is(err, upgrade.ErrRestart) {
 				return restartAgent()
+			}
+			if err != nil && underSystemd(envOf(cmd.Context())) {
+				err = serviceExit(cmd.Context(), err, started, log)
 			}
 			if err != nil && cfg.LogJSON {
 				log.Error("the agent ends", "error", err)

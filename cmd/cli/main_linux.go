@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
+	"os"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/process"
@@ -11,6 +13,11 @@ import (
 // prepareProcess reports done if this process is a container's init, and the program has run as its child.
 func prepareProcess() (code int, done bool) {
 	process.Version = programVersion()
+	if len(os.Args) > 1 && os.Args[1] == "agent" {
+		if err := abortOnCrash(os.Getenv); err != nil {
+			fmt.Fprintln(os.Stderr, "starling: a crash may write a core file with secrets:", err)
+		}
+	}
 	return runBelow()
 }
 

@@ -1,0 +1,44 @@
+package cli
+
+import (
+	"context"
+	"log/slog"
+	"runtime/debug"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/process"
+)
+
+// Installed units never restart an agent after exit codes 2, 4, 5 and 6, or after five starts within 10 s.
+// Packages do not replace those units, so the agent avoids these outcomes unless it is meant to stay down.
+
+// minServiceLife keeps a failing agent below systemd's default start limit.
+const minServiceLife = 3 * time.Second
+
+// underSystemd reports whether this process belongs to a unit.
+func underSystemd(env Env) bool { return env("INVOCATION_ID") != "" && env("JOURNAL_STREAM") != "" }
+
+// abortOnCrash makes a panic or a fatal error end the process with SIGABRT instead of exit code 2.
+// A service writes no core file, which would hold its keys and its apps' secrets. Programs that it starts are not affected.
+func abortOnCrash(env Env) error {
+	debug.SetTraceback("crash")
+	if !underSystemd(env) {
+		return nil
+	}
+	return unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0)
+}
+
+// serviceExit returns the error with which an agent ends under systemd, so that its unit starts it again if that can help.
+func serviceExit(ctx context.Context, err error, started time.Time, log *slog.Logger) error {
+	if process.Temporary(err) {
+		err = &exitError{exitFailed, err.Error()}
+	}
+	if exitCode(err) == exitFailed && ctx.Err() == nil {
+		log.Warn("the agent cannot run now; systemd starts it again", "reason", err)
+		_ = retry.Sleep(ctx, minServiceLife-time.Since(started)) // a stop ends the pause
+	}
+	return err
+}
