@@ -42,7 +42,8 @@ func TestSameAsDirect(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			eachSeed(t, func(t *testing.T, random *rand.Rand) {
-				s, p := generate(random), start(t)
+				// Closing idle connections is a documented difference, which a pause between two steps must not bring about.
+				s, p := generate(random), start(t, func(s *server) { s.appIdle = time.Hour })
 				direct := s.play(t, nil)
 				s.compare(t, direct, s.play(t, p))
 			})

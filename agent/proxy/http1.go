@@ -54,8 +54,8 @@ func (s *http1Session) closeIdle(age time.Duration) {
 // awaitRequest reports whether a request has begun. Empty lines before it are skipped.
 func (s *http1Session) awaitRequest(timeout time.Duration) bool {
 	for deadline := time.Now().Add(timeout); ; {
-		if s.closeIdle(appIdleTimeout); len(s.idle) > 0 {
-			s.readUntil(s.idle[0].idleSince.Add(appIdleTimeout))
+		if s.closeIdle(s.server.appIdle); len(s.idle) > 0 {
+			s.readUntil(s.idle[0].idleSince.Add(s.server.appIdle))
 		} else {
 			s.readUntil(deadline)
 		}
@@ -149,7 +149,7 @@ func (x *exchange) bufferBody() error {
 func (s *http1Session) connect(reuse bool) (u *upstream, f *failure) {
 	began := time.Now()
 	b, f := s.pool.use(func(b *backend) error {
-		s.closeIdle(appIdleTimeout)
+		s.closeIdle(s.server.appIdle)
 		if i := slices.IndexFunc(s.idle, func(u *upstream) bool { return u.backend == b }); i >= 0 {
 			u = s.idle[i]
 			if s.idle = slices.Delete(s.idle, i, i+1); reuse && u.quiet() {

@@ -101,7 +101,7 @@ func (x *exchange) endDirection() {
 	x.server.busy.Add(-1)
 	x.app.idleSince = time.Now()
 	if x.kept {
-		x.readUntil(x.app.idleSince.Add(appIdleTimeout))
+		x.readUntil(x.app.idleSince.Add(x.server.appIdle))
 	} else {
 		x.readUntil(x.app.idleSince.Add(lingerTimeout))
 	}

@@ -104,8 +104,12 @@ func TestAppWithoutHTTP2Gets502AtOnce(t *testing.T) {
 
 func TestRequestArrivesThoughTheClientLeavesAtOnce(t *testing.T) {
 	for name, leave := range map[string]func(*framedSide){
-		"close":      func(client *framedSide) { client.streams[0].conn.socket.Close() },
-		"half-close": func(client *framedSide) { client.streams[0].conn.socket.(*net.TCPConn).CloseWrite() },
+		"close": func(client *framedSide) { client.streams[0].conn.socket.Close() },
+		"half-close": func(client *framedSide) {
+			if err := client.streams[0].conn.socket.(*net.TCPConn).CloseWrite(); err != nil {
+				client.t.Error(err)
+			}
+		},
 		"cancel": func(client *framedSide) {
 			v := client.streams[0]
 			v.conn.write(func() error { return v.conn.framer.WriteRSTStream(v.id, http2.ErrCodeCancel) })
@@ -116,15 +120,18 @@ func TestRequestArrivesThoughTheClientLeavesAtOnce(t *testing.T) {
 			arrived, release := make(chan string, 1), make(chan struct{})
 			p.route(listen(t, func(conn *net.TCPConn) {
 				<-release // its settings come after the client has left
-				io.ReadFull(conn, make([]byte, len(http2.ClientPreface)))
+				must(io.ReadFull(conn, make([]byte, len(http2.ClientPreface))))
 				framer := http2.NewFramer(conn, conn)
-				framer.WriteSettings()
+				if err := framer.WriteSettings(); err != nil {
+					t.Error(err)
+				}
 				for f, err := framer.ReadFrame(); err == nil; f, err = framer.ReadFrame() {
 					if data, ok := f.(*http2.DataFrame); ok {
 						arrived <- string(data.Data())
 					}
 				}
-				framer.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, EndHeaders: true, EndStream: true, BlockFragment: []byte{0x88}}) // status 200
+				// Status 200. Only the client that has half-closed can get it.
+				_ = framer.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, EndHeaders: true, EndStream: true, BlockFragment: []byte{0x88}})
 			}))
 			client := newFramedSide(t, 1)
 			client.connect(p.address)

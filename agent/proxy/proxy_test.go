@@ -35,17 +35,21 @@ type running struct {
 	address string
 }
 
-func start(t *testing.T) *running {
+func start(t *testing.T, edits ...func(*server)) *running {
 	t.Helper()
 	t.Parallel()
-	return serveOn(t, must(net.Listen("tcp", "127.0.0.1:0")))
+	return serveOn(t, must(net.Listen("tcp", "127.0.0.1:0")), edits...)
 }
 
-func serveOn(t *testing.T, public net.Listener) *running {
+func serveOn(t *testing.T, public net.Listener, edits ...func(*server)) *running {
 	p := &running{Client: Client(filepath.Join(t.TempDir(), "c")), t: t, address: public.Addr().String()}
 	control := must(net.Listen("unix", string(p.Client)))
 	var serving sync.WaitGroup
-	serving.Go(func() { newServer(p.address, public, testapp.NewLog()).run(t.Context(), control) })
+	s := newServer(p.address, public, testapp.NewLog())
+	for _, edit := range edits {
+		edit(s)
+	}
+	serving.Go(func() { s.run(t.Context(), control) })
 	t.Cleanup(serving.Wait)
 	return p
 }

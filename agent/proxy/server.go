@@ -53,6 +53,7 @@ type server struct {
 	busy       atomic.Int64 // requests, streams and TCP connections
 	spooled    atomic.Int64 // see spool
 	maxClients int
+	appIdle    time.Duration // see appIdleTimeout
 
 	mu      sync.Mutex
 	clients map[*client]bool
@@ -80,7 +81,7 @@ func newServer(address string, public net.Listener, log *slog.Logger) *server {
 	return &server{
 		address: address, program: programID("/proc/self/exe"), failures: newFailureLog(log),
 		public: &listener{Listener: public, pool: newPool()}, maxClients: max(1, (int(min(files.Cur, 1<<30))-reservedFiles)/2),
-		clients: map[*client]bool{}, copies: map[int]*listener{},
+		clients: map[*client]bool{}, copies: map[int]*listener{}, appIdle: appIdleTimeout,
 	}
 }
 
