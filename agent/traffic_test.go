@@ -342,6 +342,15 @@ func TestReleaseThatStopsListeningOnItsPortFails(t *testing.T) {
 	}
 }
 
+func TestReleaseWithoutAPortNeedNotListenOnTheChosenOne(t *testing.T) {
+	_, m := sharing(t)
+	port := testenv.PortBlock(t)
+	elsewhere := func(g *starling.Goal) { g.Deploy.Health.HTTP, g.Deploy.Health.Exec = "", []string{"true"} }
+	m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, elsewhere, func(g *starling.Goal) { g.Deploy.Port = port })
+	m.until("v1 listens", func() bool { return askPort(port, "/version") == "v1" })
+	m.deploy(smallFiles("stuck", "stuck"), starling.MachineHealthy, elsewhere)
+}
+
 func TestRestartedAgentSendsNoClientToAFailingProcess(t *testing.T) {
 	_, m := sharing(t)
 	m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, proxied, follows(starling.Defaults4), func(g *starling.Goal) {

@@ -38,7 +38,10 @@ func (m *member) setUpCheck(check *health.Checker, accepted bool) {
 		check.Greeting = proxy.ProxyHeader
 	}
 	// A program may leave $PORT alone, so it must listen there only if clients are known to come.
-	if deploy.Health != nil && m.checked != m.mainPort() && (!accepted && d.served[m.part.Process] || proxied && deploy.Port != 0) {
+	// They do not come to a port that the machine has newly chosen, as for an earlier release with a port of its own.
+	previous, served := d.served[m.part.Process]
+	served = served && (deploy.Port != 0 || previous == m.part.Ports[""])
+	if deploy.Health != nil && m.checked != m.mainPort() && (!accepted && served || proxied && deploy.Port != 0) {
 		check.Also = m.listensOnMainPort
 	}
 }
@@ -81,12 +84,12 @@ func (m *member) listensOnMainPort() error {
 	return fmt.Errorf("its health check passes, but it does not listen on $PORT (%d), where its clients go", m.mainPort())
 }
 
-// noteServed remembers which processes of the running release listen on $PORT, because their successors must too.
+// noteServed remembers which processes of the running release listen on $PORT, and at which public port, because their successors must too.
 func (d *Driver) noteServed(running members) {
-	d.served = map[string]bool{}
+	d.served = map[string]int{}
 	for _, m := range running {
 		if serves, _ := m.servesMainPort(); serves { // without evidence nothing is required
-			d.served[m.part.Process] = true
+			d.served[m.part.Process] = m.part.Ports[""]
 		}
 	}
 }

@@ -46,7 +46,7 @@ type Driver struct {
 	conf    Config
 	standby *standby
 	proxies *proxies
-	served  map[string]bool // see noteServed
+	served  map[string]int // see noteServed
 }
 
 // New returns the driver of an app. It touches nothing yet.
