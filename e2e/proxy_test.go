@@ -95,7 +95,9 @@ func TestUpgradeReplacesTheProxyUnderLoad(t *testing.T) {
 				}
 				return pids
 			}
-			old := listeners()[0]
+			var first []int // df3a4fba does not wait for its proxy before it reports success
+			testenv.Until(t, time.Minute, "a proxy has the port", func() bool { first = listeners(); return len(first) == 1 })
+			old := first[0]
 			upload, err := net.Dial("tcp", address)
 			if err != nil {
 				t.Fatal(err)
