@@ -382,6 +382,7 @@ const (
 	WarningMachineAbsent      = starling.WarningMachineAbsent
 	WarningMachineUnreachable = starling.WarningMachineUnreachable
 	WarningMemberAbsent       = starling.WarningMemberAbsent
+	WarningVersions           = starling.WarningVersions
 	WebhookGeneric            = starling.WebhookGeneric
 	WebhookGitHub             = starling.WebhookGitHub
 	WebhookGitLab             = starling.WebhookGitLab
@@ -584,6 +585,7 @@ type (
 	Relation           = starling.Relation
 	Release            = starling.Release
 	ReleaseStatus      = starling.ReleaseStatus
+	RemovedRegion      = starling.RemovedRegion
 	Repository         = starling.Repository
 	Resealed           = starling.Resealed
 	Restart            = starling.Restart

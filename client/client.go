@@ -273,6 +273,11 @@ func (c *Client) TakeOver(ctx context.Context, region string, force bool) (*star
 	return fetch[*starling.Takeover](ctx, c, http.MethodPost, "/v1/regions/"+url.PathEscape(region)+"/takeover", nil, map[string]bool{"force": force})
 }
 
+// RemoveRegion removes a region that is unreachable and is the home of no app, and revokes the tokens that it created.
+func (c *Client) RemoveRegion(ctx context.Context, region string) (*starling.RemovedRegion, error) {
+	return fetch[*starling.RemovedRegion](ctx, c, http.MethodDelete, "/v1/regions/"+url.PathEscape(region), nil, nil)
+}
+
 // Leader says who leads the server's region.
 func (c *Client) Leader(ctx context.Context) (starling.LeaderStatus, error) {
 	return fetch[starling.LeaderStatus](ctx, c, http.MethodGet, "/v1/status/leader", nil, nil)

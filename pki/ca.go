@@ -65,7 +65,7 @@ func NewCA(cluster string, now time.Time) (*CA, error) {
 	}
 	template := &x509.Certificate{
 		Subject:               pkix.Name{Organization: []string{"Starling"}, CommonName: "Starling CA of " + cluster},
-		NotBefore:             now.Add(-ClockSlack),
+		NotBefore:             time.Unix(0, 0), // so that it stays valid if the clock was ahead
 		NotAfter:              now.Add(CALifetime),
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 		BasicConstraintsValid: true,

@@ -25,12 +25,6 @@ type missingInterface struct{ error }
 
 func (e missingInterface) Unwrap() error { return e.error }
 
-// Temporary reports whether an error of Run can pass without a change of the settings, although it has the exit code of a refusal.
-func Temporary(err error) bool {
-	_, late := errors.AsType[missingInterface](err)
-	return late || errors.Is(err, starling.ErrClock)
-}
-
 // resolveAdvertise turns an advertise setting that is not an address into one. A failure is kept for Run and
 // Validate to report, because the file may be meant for another host.
 func (c *Config) resolveAdvertise(s *settings) {
@@ -50,11 +44,14 @@ func (c *Config) resolveAdvertise(s *settings) {
 }
 
 func (s *settings) detectAddress() (netip.Addr, error) {
-	peers := slices.DeleteFunc(slices.Clone(s.servers), func(peer string) bool {
+	return hostaddr.Resolve(s.advertiseFrom, s.routeTargets())
+}
+
+func (s *settings) routeTargets() []string {
+	return slices.DeleteFunc(slices.Clone(s.servers), func(peer string) bool {
 		host, _, err := net.SplitHostPort(peer)
 		return err != nil || host == s.name // a host's own name often resolves to loopback
 	})
-	return hostaddr.Resolve(s.advertiseFrom, peers)
 }
 
 // watchAddress returns ErrAddressChanged, or nil when ctx ends.
@@ -63,7 +60,14 @@ func (p *Process) watchAddress(ctx context.Context) error {
 		return nil
 	}
 	have := netip.MustParseAddr(p.cfg.advertise)
+	confirmed := p.cfg.advertiseFrom != hostaddr.Auto
 	for retry.Sleep(ctx, addressCheckEvery) == nil {
+		if !confirmed { // without a route it may have taken the address of a local bridge that was up first
+			var routed netip.Addr
+			if routed, confirmed = hostaddr.Routed(p.cfg.routeTargets()); confirmed && routed != have {
+				return fmt.Errorf("%w from %s to %s", ErrAddressChanged, have, routed)
+			}
+		}
 		if hostaddr.Assigned(have) {
 			continue
 		}

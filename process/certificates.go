@@ -64,13 +64,13 @@ func (s *settings) readRenewed(file string) ([]byte, error) {
 	return b, nil
 }
 
-// loadCertificates reads all files, and refuses those that the process cannot start with. A server that renews can with an
-// expired certificate, and so can a machine that enrols.
+// loadCertificates reads all files, and refuses those that the process cannot start with. A server that renews can with a
+// certificate that is not valid now, and so can a machine that enrols.
 func (s *settings) loadCertificates(now time.Time) (c certificates, err error) {
 	if c.identity, err = s.loadIdentity(); err != nil {
 		return c, err
 	}
-	if err := c.node.Valid(now); err != nil && !s.enrols && (c.renewer == nil || now.Before(c.node.Leaf.NotAfter)) {
+	if err := c.node.Valid(now); err != nil && !s.enrols && (c.renewer == nil || now.Before(c.renewer.Certificate().NotBefore)) {
 		return c, fmt.Errorf("tls.cert: %s: %w", s.certFile, err)
 	}
 	c.https, err = s.loadHTTPS()
@@ -94,7 +94,7 @@ func (s *settings) loadIdentity() (id identity, err error) {
 	id.node, err = pki.Load(ca, cert, key)
 	// The operator's certificate may be of a CA that was retired since.
 	if renewed, unfit := pki.Load(ca, kept, key); unfit == nil &&
-		(errors.Is(err, starling.ErrForbidden) || err == nil && !renewed.Leaf.NotBefore.Before(id.node.Leaf.NotBefore)) {
+		(errors.Is(err, starling.ErrForbidden) || err == nil && supersedes(renewed.Leaf, id.node.Leaf, time.Now())) {
 		id.node, err = renewed, nil
 	}
 	if err != nil {
@@ -117,6 +117,14 @@ func (s *settings) loadIdentity() (id identity, err error) {
 		}
 	}
 	return id, nil
+}
+
+// supersedes reports whether a renewed certificate replaces the operator's. The later one does, unless only it is dated in the future.
+func supersedes(renewed, given *x509.Certificate, now time.Time) bool {
+	if early := now.Before(given.NotBefore); early != now.Before(renewed.NotBefore) {
+		return early
+	}
+	return !renewed.NotBefore.Before(given.NotBefore)
 }
 
 // checkIdentity sees that a certificate is for this process.
@@ -145,7 +153,7 @@ func (s *settings) loadHTTPS() (h https, err error) {
 		return h, fmt.Errorf("tls.http_cert: %s, %s: %w", s.server.httpCertFile, s.server.httpKeyFile, err)
 	}
 	kept, err := s.readRenewed(renewedHTTPFile)
-	if renewed, top, unfit := pki.LoadHTTP(kept, key); unfit == nil && !renewed.Leaf.NotBefore.Before(h.http.Leaf.NotBefore) {
+	if renewed, top, unfit := pki.LoadHTTP(kept, key); unfit == nil && supersedes(renewed.Leaf, h.http.Leaf, time.Now()) {
 		h.http, h.httpTop = renewed, top
 	}
 	return h, err

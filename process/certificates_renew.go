@@ -6,7 +6,9 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/google/renameio/v2"
@@ -18,10 +20,12 @@ import (
 )
 
 const (
-	lookAtLifeEvery = time.Second // no timer for months: clocks are set, and computers sleep
-	renewWithin     = 20 * time.Second
-	renewPauseMax   = 10 * time.Minute
-	minNodeTTL      = 10 * time.Second
+	lookAtLifeEvery  = time.Second // no timer for months: clocks are set, and computers sleep
+	renewWithin      = 20 * time.Second
+	renewPauseMax    = 10 * time.Minute
+	invalidPauseMax  = 5 * time.Second
+	maxHTTPAddresses = 16 // that a certificate keeps when the server gets another
+	minNodeTTL       = 10 * time.Second
 )
 
 var errNoRenewal = fmt.Errorf("%w: the server has no renewal authority: create one with `starling tls ca renewal`, and set it in tls { renew_cert, renew_key }", starling.ErrUnavailable)
@@ -51,9 +55,9 @@ func (c *Config) readRenewal(s *settings) (err error) {
 	return nil
 }
 
-// due reports whether two thirds of a certificate's life are over.
+// due reports whether two thirds of a certificate's life are over, or whether it was issued by a clock that was ahead.
 func due(cert *x509.Certificate, now time.Time) bool {
-	return cert.NotAfter.Sub(now) <= pki.Life(cert)/3
+	return cert.NotAfter.Sub(now) <= pki.Life(cert)/3 || now.Before(cert.NotBefore)
 }
 
 // httpDue reports whether the server should renew its HTTPS certificate: it is the cluster's own, and old, or from an earlier
@@ -64,7 +68,7 @@ func (c *certificates) httpDue(now time.Time) bool {
 	}
 	trust, own := c.node.Trust(), c.renewer.Certificate()
 	if c.httpTop.Equal(own) {
-		return due(c.http.Leaf, now) && own.NotAfter.After(c.http.Leaf.NotAfter)
+		return due(c.http.Leaf, now) && own.NotAfter.After(c.http.Leaf.NotAfter) || now.Before(c.http.Leaf.NotBefore) && now.After(own.NotBefore)
 	}
 	ca := trust.SignerOf(c.httpTop)
 	if ca == nil {
@@ -90,7 +94,7 @@ func (p *Process) renewCertificates(ctx context.Context) error {
 		if asked || due(c.node.Leaf, time.Now()) {
 			err = p.renewNode(ctx)
 		}
-		if c.httpDue(time.Now()) {
+		if c.httpDue(time.Now()) || p.lacksAddress(c) {
 			err = errors.Join(err, p.replaceCertificates(p.renewHTTP))
 		}
 		if wait = lookAtLifeEvery; err == nil || ctx.Err() != nil {
@@ -101,6 +105,9 @@ func (p *Process) renewCertificates(ctx context.Context) error {
 			p.log.Warn("cannot renew the certificate yet; retrying", "until", c.node.Leaf.NotAfter, "error", err)
 		}
 		wait = retry.Pause(failures, wait, max(wait, min(renewPauseMax, pki.Life(c.node.Leaf)/30)))
+		if c.node.Valid(time.Now()) != nil { // the clock may be set at any moment
+			wait = min(wait, invalidPauseMax)
+		}
 		failures++
 	}
 }
@@ -119,7 +126,7 @@ func (p *Process) renewNode(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("the new certificate: %w", err)
 		}
-		if by := next.Issuer(); by.Equal(c.node.Issuer()) && !by.NotAfter.After(c.node.Leaf.NotAfter) {
+		if by := next.Issuer(); by.Equal(c.node.Issuer()) && !by.NotAfter.After(c.node.Leaf.NotAfter) && !time.Now().Before(c.node.Leaf.NotBefore) {
 			return errors.New("the renewal authority expires no later than the certificate: give the servers a new one from `starling tls ca renewal`")
 		}
 		c.node = next
@@ -146,11 +153,20 @@ func (p *Process) nextCertificate(ctx context.Context) (chainPEM []byte, err err
 	return res.Cert, err
 }
 
+// lacksAddress reports whether the server's own HTTPS certificate is for an address that it no longer has.
+func (p *Process) lacksAddress(c *certificates) bool {
+	return p.cfg.advertiseFrom != "" && c.http != nil && c.renewer != nil && c.httpTop.Equal(c.renewer.Certificate()) &&
+		c.http.Leaf.VerifyHostname(p.cfg.advertise) != nil
+}
+
 func (p *Process) renewHTTP(c *certificates) error {
-	if !c.httpDue(time.Now()) { // the files have been read again meanwhile
+	like := *c.http.Leaf
+	if p.lacksAddress(c) {
+		like.IPAddresses = append(slices.Clone(like.IPAddresses[:min(len(like.IPAddresses), maxHTTPAddresses)]), net.ParseIP(p.cfg.advertise))
+	} else if !c.httpDue(time.Now()) { // the files have been read again meanwhile
 		return nil
 	}
-	chain, err := c.renewer.Extend(c.http.Leaf, p.cfg.server.nodeTTL, time.Now())
+	chain, err := c.renewer.Extend(&like, p.cfg.server.nodeTTL, time.Now())
 	if err == nil {
 		c.http, c.httpTop, err = pki.LoadHTTP(chain, c.httpKey)
 	}

@@ -149,5 +149,5 @@ func ofField(field string, err error) error {
 	if err == nil || starling.IsInvalid(err) {
 		return err
 	}
-	return starling.WithHint(field, "check that it is the right file and that the agent's user can read it", "%s", strings.TrimPrefix(err.Error(), field+": "))
+	return starling.WithHint(field, fileHint, "%s", strings.TrimPrefix(err.Error(), field+": "))
 }

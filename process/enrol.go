@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -153,6 +154,7 @@ func refusal(err error) error {
 
 // renewCertificate keeps the certificate and the ca.pem of a machine that enrolled fresh.
 func (p *Process) renewCertificate(ctx context.Context, e *enrol.Config) error {
+	e.Servers, e.Early = p.enrolServers, p.wallet.renew
 	have, err := e.AwaitValid(ctx)
 	if ctx.Err() != nil {
 		return nil
@@ -169,8 +171,16 @@ func (p *Process) renewCertificate(ctx context.Context, e *enrol.Config) error {
 		use(have)
 		p.place.move()
 	}
-	e.Servers, e.Early = p.ownServers, p.wallet.renew
 	return e.Renew(ctx, have, p.Servers, use)
+}
+
+// enrolServers adds the servers of the saved cell assignment, which needs no valid certificate to be read.
+func (p *Process) enrolServers() []string {
+	addrs := p.ownServers()
+	if t, err := readTicket(p.cfg.dataDir); err == nil { // without one there is nothing to add
+		addrs = append(addrs, t.Servers...)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(addrs)))
 }
 
 // revoke makes this process refuse machines, those that are connected as well.

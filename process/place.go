@@ -29,7 +29,7 @@ import (
 const (
 	registerWithin     = 30 * time.Second // servers may wait for two thirds of it, for a machine that has moved
 	registerBackoffMin = 250 * time.Millisecond
-	registerBackoffMax = 30 * time.Second
+	registerBackoffMax = 10 * time.Second
 	aloneRetry         = 30 * time.Second // of a machine that finds nobody of its cell
 	companyWithin      = 10 * time.Second // members of the cell before are kept for so long
 	maxPortTries       = 20               // for one that is free for TCP and UDP
@@ -266,7 +266,7 @@ func (pl *place) openCell(t rpc.Ticket, fresh bool) (*membership.Pool, error) {
 	}
 	dir := cellDir(p.cfg.dataDir, t.Cell)
 	pool, err := membership.Start(membership.Config{
-		Cluster: p.Credentials().Identity.Cluster, Cell: t.Cell, Node: pl.node,
+		Cluster: p.Credentials().Identity.Cluster, Cell: t.Cell, Node: pl.node, Reserved: map[string]string{rpc.TagVersion: Version},
 		Bind: net.JoinHostPort(p.cfg.bind, pl.port), Advertise: p.cfg.advertise,
 		Key: t.Key, Plaintext: len(t.Key) == 0, KeyringFile: filepath.Join(dir, "keyring.json"), Join: t.Seeds,
 		PeersFile: filepath.Join(dir, "peers.json"), Logger: p.log.With("part", "gossip", "cell", t.Cell),

@@ -21,6 +21,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/tracing"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
+	"github.com/starlingdeploy/starling/server/removal"
 	"github.com/starlingdeploy/starling/transport"
 )
 
@@ -61,6 +62,9 @@ type Process struct {
 
 	serverWarnedAt atomic.Int64 // Unix time; see followNames
 
+	removals *removal.List // of a server
+	leaving  atomic.Bool   // the server is stopping because it has left
+
 	caughtUp   func() bool   // of the server role, if it has one
 	restart    chan struct{} // asks Run to end with upgrade.ErrRestart
 	restarting atomic.Bool
@@ -83,6 +87,12 @@ func New(conf *Config, log *slog.Logger) (_ *Process, err error) {
 		}
 	}()
 	if cfg.server != nil {
+		if p.removals, err = removal.Open(filepath.Join(cfg.dataDir, raftDirName)); err != nil {
+			return nil, err
+		}
+		if err := p.removals.Check(); err != nil {
+			return nil, err
+		}
 		if p.public, err = p.listenHTTP(); err != nil {
 			return nil, err
 		}
@@ -120,9 +130,13 @@ func (p *Process) ownRoles() []starling.Role {
 
 // openRegion begins to take part in the region's gossip.
 func (p *Process) openRegion(key []byte, roles ...starling.Role) (*membership.Pool, error) {
+	reserved := map[string]string{rpc.TagVersion: Version}
+	if p.removals != nil {
+		reserved[tagServerID] = p.removals.ID()
+	}
 	return membership.Start(membership.Config{
 		Cluster: p.Credentials().Identity.Cluster, Node: p.node(roles...), Bind: p.cfg.gossipAddr, Advertise: p.cfg.advertise,
-		Key: key, KeyringFile: p.cfg.keyringFile(), Join: p.live.Load().join,
+		Key: key, KeyringFile: p.cfg.keyringFile(), Join: p.live.Load().join, Reserved: reserved,
 		PeersFile: filepath.Join(p.cfg.dataDir, "peers.json"), Logger: p.log.With("part", "gossip"),
 	})
 }

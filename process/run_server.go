@@ -29,6 +29,8 @@ import (
 	"github.com/starlingdeploy/starling/web"
 )
 
+const raftDirName = "raft" // in data_dir
+
 // Bounds of the HTTP servers.
 const (
 	readHeaderWithin = 10 * time.Second
@@ -52,7 +54,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	if err != nil {
 		return err
 	}
-	raftDir := filepath.Join(p.cfg.dataDir, "raft")
+	raftDir := filepath.Join(p.cfg.dataDir, raftDirName)
 	upgraded, err := raftnode.UpgradedFromLevel4(raftDir)
 	if err != nil {
 		return err
@@ -83,7 +85,8 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 		Region: p.cfg.region, Name: p.cfg.name, UpgradedFromLevel4: upgraded,
 		Raft: raft, CaughtUp: raft.CaughtUp, FSM: fsm, Members: p.pool, Blobs: p.Caches, Session: sessions.Authenticate,
 		Left:    func(member string) bool { return p.pool.State(member) == membership.StateLeft },
-		Regions: p.cfg.regions, DialControl: p.dialControl, AwaitSilence: p.endpoint.AwaitSilence, Sign: p.sign, SignedBy: p.signedBy, Account: p.blobs.GetAccount, Stop: p.stop,
+		Regions: p.cfg.regions, DialControl: p.dialControl, AwaitSilence: p.endpoint.AwaitSilence, Sign: p.sign, SignedBy: p.signedBy, Account: p.blobs.GetAccount, Stop: p.leaveRegion,
+		Removals: p.removals, Versions: p.memberVersions,
 		CA: func() starling.Digest { return pki.Fingerprint(p.Credentials().Root()) }, Renew: p.signMember, Expiries: p.knownExpiries,
 		History: cfg.history, Replicas: p.cfg.replicas, TakeoverAfter: cfg.takeoverAfter,
 		Drop: p.Caches.Drop, VerifyAttestation: p.verifyAttestation, ResetFile: filepath.Join(p.cfg.dataDir, starling.ResetFile),
@@ -124,6 +127,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	p.apps.Handle(rpc.ViaServer+"/", server.AppIO.Handler())
 	g.Go(func() error { return serveHTTP(ctx, p.public, api, p.log) })
 	g.Go(func() error { return keepHeapRoomy(ctx) })
+	g.Go(func() error { return p.followRemovals(ctx) })
 	g.Go(func() error { // the process ends with the disk, and whoever restarts it has it look again
 		select {
 		case <-raft.Failed():
@@ -177,9 +181,20 @@ func (p *Process) raftPeers() []raftnode.Peer {
 		case membership.StateLeft:
 			state = raftnode.PeerLeft
 		}
+		if p.removals.Has(reserved[n.Name][tagServerID]) {
+			state = raftnode.PeerLeft
+		}
 		peers = append(peers, raftnode.Peer{Name: n.Name, Addr: n.Addr, State: state, Tags: reserved[n.Name]})
 	}
 	return peers
+}
+
+func (p *Process) memberVersions() map[string]string {
+	versions := map[string]string{}
+	for name, tags := range p.pool.Reserved() {
+		versions[name] = tags[rpc.TagVersion]
+	}
+	return versions
 }
 
 func (p *Process) dialCell(ctx context.Context, addr string) (net.Conn, error) {

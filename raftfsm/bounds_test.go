@@ -265,8 +265,8 @@ func TestTooMuchInput(t *testing.T) {
 		"bytes":          d.cmd(TypeFinish, Finish{ID: "d1", Phase: starling.PhaseFailed, Bytes: starling.Bytes{WAN: -1}}),
 		"placing":        d.cmd(TypePlaced, Placed{ID: "d1", Placing: starling.Placing{Name: "east", ChunksDone: -1}}),
 		"phase":          d.cmd(TypeFinish, Finish{ID: "d1", Phase: starling.PhaseSucceeded}),
-		"servers":        d.cmd(TypeRegionUpsert, RegionUpsert{Region{Name: "west", Servers: make([]string, MaxServersPerRegion+1)}}),
-		"address":        d.cmd(TypeRegionUpsert, RegionUpsert{Region{Name: "west", Servers: []string{long}}}),
+		"servers":        d.cmd(TypeRegionUpsert, RegionUpsert{Region: Region{Name: "west", Servers: make([]string, MaxServersPerRegion+1)}}),
+		"address":        d.cmd(TypeRegionUpsert, RegionUpsert{Region: Region{Name: "west", Servers: []string{long}}}),
 		"token name":     d.cmd(TypeTokenCreate, TokenCreate{starling.Token{ID: "t", Role: starling.ACLViewer, Hash: starling.DigestOf(nil), Name: long}}),
 		"mirror":         d.cmd(TypeMirror, Mirror{starling.Mirror{Home: "west", Index: 1, Apps: make([]*starling.App, MaxMirrorRecordsApplied+1)}}),
 		"no lost one":    d.cmd(TypeArtifactPlaced, ArtifactPlaced{}),
@@ -304,7 +304,7 @@ func TestTheLargestBatchFits(t *testing.T) {
 		cmds = append(cmds, d.cmd(TypeSubmit, Submit{ID: fmt.Sprintf("d%d", i), App: "a", SHA: strings.Repeat("a", 40)}))
 	}
 	d.must(cmds...)
-	d.must(d.cmd(TypeRegionUpsert, RegionUpsert{Region{Name: "east"}}))
+	d.must(d.cmd(TypeRegionUpsert, RegionUpsert{Region: Region{Name: "east"}}))
 	m := d.fsm.View().ChangedSince("east", from)
 	if len(m.Deployments) != MaxEntryCommands || m.Index != from+1 {
 		t.Fatalf("%d deployments up to %d", len(m.Deployments), m.Index)

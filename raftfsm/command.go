@@ -455,11 +455,15 @@ type Region struct {
 	Nodes []starling.Node `json:"nodes,omitempty"`
 	// Defaults, in this region's own record, are recorded with every app that has none.
 	Defaults starling.Defaults `json:"defaults,omitempty"`
+	// Removed is set by TypeRegionRemove.
+	Removed bool `json:"removed,omitempty"`
 }
 
 // RegionUpsert records a region.
 type RegionUpsert struct {
 	Region Region `json:"region"`
+	// Introduced says that the region itself has called, which undoes its removal.
+	Introduced bool `json:"introduced,omitempty"`
 }
 
 // Mirror applies a batch of records from their home region. Goals obey

@@ -43,6 +43,7 @@ var commands = map[Type]struct {
 	TypeArtifactRegister: {1, on((*tx).artifactRegister)},
 	TypeArtifactPlaced:   {1, on((*tx).artifactPlaced)},
 	TypeRegionUpsert:     {1, on((*tx).regionUpsert)},
+	TypeRegionRemove:     {LevelRegionRemoval, on((*tx).regionRemove)},
 	TypeMirror:           {1, on((*tx).mirror)},
 	TypeTokenBootstrap:   {1, on((*tx).tokenBootstrap)},
 	TypeTokenCreate:      {1, on((*tx).tokenCreate)},

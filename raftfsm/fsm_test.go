@@ -142,7 +142,7 @@ func TestEntriesThatCannotBeRead(t *testing.T) {
 
 func TestChanged(t *testing.T) {
 	f := New("east")
-	c, err := NewCommand(TypeRegionUpsert, epoch, "", RegionUpsert{Region{Name: "east"}})
+	c, err := NewCommand(TypeRegionUpsert, epoch, "", RegionUpsert{Region: Region{Name: "east"}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,7 +18,7 @@ import (
 // proposer says that its payload means something new.
 func newer(t testing.TB) Command {
 	t.Helper()
-	c, err := NewCommand(TypeRegionUpsert, epoch, "", RegionUpsert{Region{Name: "west"}})
+	c, err := NewCommand(TypeRegionUpsert, epoch, "", RegionUpsert{Region: Region{Name: "west"}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -215,7 +215,7 @@ func (g *generator) rare(id string, lease uint64) (Type, any) {
 	case 1:
 		return TypeArtifactPlaced, ArtifactPlaced{Artifact: g.digest(), Lost: g.one(2)}
 	case 2:
-		return TypeRegionUpsert, RegionUpsert{Region{Name: g.pick("east", "west")}}
+		return TypeRegionUpsert, RegionUpsert{Region: Region{Name: g.pick("east", "west")}}
 	case 3:
 		name := g.pick("t1", "t2")
 		return TypeTokenBootstrap, TokenBootstrap{starling.Token{ID: name, Role: starling.ACLOperator, Hash: starling.DigestOf([]byte(name))}}

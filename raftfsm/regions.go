@@ -38,7 +38,9 @@ func (t *tx) regionUpsert(p *RegionUpsert) (Result, error) {
 	switch {
 	case old == nil && len(t.regions()) >= MaxRegions:
 		return Result{}, fmt.Errorf("%w: there are already %d regions", starling.ErrConflict, MaxRegions)
-	case old != nil && slices.Equal(old.rec.Servers, g.Servers) && reflect.DeepEqual(old.rec.Nodes, g.Nodes) && old.rec.Defaults == g.Defaults:
+	case old != nil && old.rec.Removed && !p.Introduced: // decided before the removal
+		return Result{}, nil
+	case old != nil && !old.rec.Removed && slices.Equal(old.rec.Servers, g.Servers) && reflect.DeepEqual(old.rec.Nodes, g.Nodes) && old.rec.Defaults == g.Defaults:
 		return Result{}, nil
 	}
 	put(t, tableRegions, old, &row[Region]{rec: &g})

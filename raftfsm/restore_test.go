@@ -244,7 +244,7 @@ func TestTakeoverIsRepeatedAfterARestore(t *testing.T) {
 	west.fsm = New("west")
 	east.must(east.cmd(TypeAppApply, AppApply{App: starling.App{Name: "a"}}))
 	east.release("a", "a1", starling.PhaseSucceeded)
-	west.must(west.cmd(TypeRegionUpsert, RegionUpsert{Region{Name: "east"}}))
+	west.must(west.cmd(TypeRegionUpsert, RegionUpsert{Region: Region{Name: "east"}}))
 	east.pull(west)
 	taken := snapshotOf(t, west.fsm)
 	takeOver := func() {

@@ -161,7 +161,7 @@ func (m *model) begin(b modelBounds) *world {
 	}
 	for i := range w.fsms {
 		for _, n := range m.names {
-			w.must(i, TypeRegionUpsert, RegionUpsert{Region{Name: n}})
+			w.must(i, TypeRegionUpsert, RegionUpsert{Region: Region{Name: n}})
 		}
 	}
 	art := starling.DigestOf([]byte("v1"))

@@ -33,7 +33,7 @@ func regionsOf(t testing.TB, names ...string) map[string]*driver {
 	for _, n := range names {
 		d := &driver{t: t, fsm: New(n), clock: epoch}
 		for _, other := range names {
-			d.must(d.cmd(TypeRegionUpsert, RegionUpsert{Region{Name: other}}))
+			d.must(d.cmd(TypeRegionUpsert, RegionUpsert{Region: Region{Name: other}}))
 		}
 		out[n] = d
 	}
@@ -175,7 +175,7 @@ func TestTakeoverDoesNotWalkHistory(t *testing.T) {
 	apply := west.timed(cmd)
 	mirror := time.Duration(0)
 	for range 5 { // what a command costs that does nothing
-		mirror = max(mirror, west.timed(west.cmd(TypeRegionUpsert, RegionUpsert{Region{Name: "east"}})))
+		mirror = max(mirror, west.timed(west.cmd(TypeRegionUpsert, RegionUpsert{Region: Region{Name: "east"}})))
 	}
 	t.Logf("takeover with %d ended deployments: %s; a command that changes nothing: %s", ended, apply, mirror)
 	if n := len(west.fsm.View().ChangedSince("west", west.index-6).Deployments); n != 0 {

@@ -21,6 +21,7 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/artifacts"
 	"github.com/starlingdeploy/starling/server/raftnode"
+	"github.com/starlingdeploy/starling/server/removal"
 	"github.com/starlingdeploy/starling/server/seal"
 )
 
@@ -34,6 +35,11 @@ type Config struct {
 	Members Members
 	Left    func(member string) bool // it has said goodbye, so nobody misses it; nil: none has
 	Blobs   Blobs
+
+	// Versions returns the versions of the members by name. Nil: they are not known.
+	Versions func() map[string]string
+	// Removals keeps servers out that an operator has removed. Nil: they may return.
+	Removals *removal.List
 
 	UpgradedFromLevel4 bool // see raftnode.UpgradedFromLevel4
 

@@ -31,18 +31,19 @@ const (
 func (t *term) federate(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
-		running := map[string]bool{}
+		running := map[string]context.CancelFunc{}
 		for {
-			for _, region := range t.s.otherRegions(t.s.cfg.FSM.View()) {
-				if running[region] {
-					continue
+			regions := t.s.otherRegions(t.s.cfg.FSM.View())
+			for region, stop := range running {
+				if !slices.Contains(regions, region) {
+					stop()
+					delete(running, region)
 				}
-				running[region] = true
-				client := &rpc.Client{HTTP: &http.Client{Transport: t.s.Router.ToRegion(region, t.state.Dirs)}}
-				g.Go(func() error { return t.introduce(ctx, client) })
-				g.Go(func() error { return t.pull(ctx, region, client) })
-				g.Go(func() error { return t.measureLoop(ctx, region, client) })
-				g.Go(func() error { return t.report(ctx, region, client) })
+			}
+			for _, region := range regions {
+				if running[region] == nil {
+					running[region] = t.federateWith(ctx, g, region)
+				}
 			}
 			if err := retry.Sleep(ctx, time.Second); err != nil {
 				return err
@@ -50,6 +51,21 @@ func (t *term) federate(ctx context.Context) error {
 		}
 	})
 	return g.Wait()
+}
+
+// federateWith starts the loops for one region, and returns what stops them.
+func (t *term) federateWith(ctx context.Context, g *errgroup.Group, region string) context.CancelFunc {
+	ctx, stop := context.WithCancel(ctx)
+	client := &rpc.Client{HTTP: &http.Client{Transport: t.s.Router.ToRegion(region, t.state.Dirs)}}
+	for _, loop := range []func(context.Context, string, *rpc.Client) error{t.introduce, t.pull, t.measureLoop, t.report} {
+		g.Go(func() error {
+			if err := loop(ctx, region, client); ctx.Err() == nil {
+				return err
+			}
+			return nil
+		})
+	}
+	return stop
 }
 
 // pull keeps this region's copies of the records homed at another. They are asynchronous, so
@@ -102,6 +118,7 @@ func (t *term) pullOnce(ctx context.Context, region string, client *rpc.Client, 
 	if news {
 		t.poke()
 	}
+	t.adoptRemovals(call, region, batch.Directory.Removed)
 	if err := t.adoptRules(call, region, client, batch.Mirror.Rules); err != nil {
 		return 0, err
 	}

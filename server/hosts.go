@@ -20,9 +20,10 @@ import (
 )
 
 const (
-	newTokenWait         = time.Second // for a follower to learn of a token
-	introduceRetry       = 2 * time.Second
-	maxIntroducedServers = 16
+	newTokenWait          = time.Second // for a follower to learn of a token
+	introduceInterval     = 3 * time.Second
+	introduceRefusedPause = 10 * time.Minute
+	maxIntroducedServers  = 16
 )
 
 // HostJoins lets hosts join with `starling cluster join`.
@@ -89,8 +90,12 @@ func (s *Server) checkHost(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if m, taken := s.cfg.FSM.View().Machine(req.Host); taken && !m.Ephemeral() && slices.Contains(k.HostRoles(), starling.RoleMachine) {
+		return nil, fmt.Errorf("%w: region %s already has a machine %s: choose another --name, or replace it with `starling cluster token --replace %[3]s`",
+			starling.ErrConflict, s.cfg.Region, req.Host)
+	}
 	res, err := s.probe(r, req.Ports)
-	res.Roles = k.HostRoles()
+	res.Roles, res.Region = k.HostRoles(), s.cfg.Region
 	return res, err
 }
 
@@ -165,7 +170,7 @@ func (s *Server) admitHost(ctx context.Context, a rpc.HostAdmission) error {
 	taken = taken || slices.ContainsFunc(peers, func(p starling.RaftPeer) bool { return p.Name == a.Host.Name }) ||
 		slices.ContainsFunc(s.cfg.Members.Members(), func(n starling.Node) bool { return n.Name == a.Host.Name && n.Alive })
 	if taken && len(k.Sealed) == 0 && !slices.Contains(k.Hosts, a.Host) {
-		return fmt.Errorf("%w: region %s already has a member %s: choose another --name, or remove that one first", starling.ErrConflict, s.cfg.Region, a.Host.Name)
+		return fmt.Errorf("%w: region %s already has a member %s: choose another --name, or replace that host with `starling cluster token --replace`", starling.ErrConflict, s.cfg.Region, a.Host.Name)
 	}
 	_, err = s.propose(ctx, "host:"+a.Host.Name, raftfsm.TypeHostJoin, raftfsm.HostJoin(a))
 	return err
@@ -200,23 +205,24 @@ func (s *Server) regionServers() map[string][]string {
 	for name, servers := range s.configuredRegions() {
 		all[name] = slices.Compact(slices.Sorted(slices.Values(slices.Concat(all[name], servers))))
 	}
-	delete(all, s.cfg.Region)
+	for _, name := range append(s.cfg.FSM.View().RemovedRegions(), s.cfg.Region) {
+		delete(all, name)
+	}
 	return all
 }
 
-// introduce makes this region known to another, which a new region's founder cannot configure.
-func (t *term) introduce(ctx context.Context, client *rpc.Client) error {
+// introduce tells another region where this one's servers are, again and again: it may be new, or all of them may have moved.
+func (t *term) introduce(ctx context.Context, region string, client *rpc.Client) error {
 	for t.s.cfg.HostJoins.Privileged {
 		call, cancel := context.WithTimeout(ctx, enrolWithin)
 		err := client.Introduce(call, t.s.ownServers())
 		cancel()
-		if !errors.Is(err, starling.ErrUnavailable) && !errors.Is(err, starling.ErrNotLeader) {
-			if err != nil {
-				t.s.cfg.Logger.Debug("region does not accept introductions", "err", err)
-			}
-			return nil
+		pause := introduceInterval
+		if errors.Is(err, starling.ErrForbidden) || errors.Is(err, starling.ErrNotFound) {
+			t.s.cfg.Logger.Debug("region does not accept introductions", "other", region, "err", err)
+			pause = introduceRefusedPause
 		}
-		if err := retry.Sleep(ctx, introduceRetry); err != nil {
+		if err := retry.Sleep(ctx, pause); err != nil {
 			return err
 		}
 	}
@@ -228,16 +234,22 @@ func (s *Server) serveIntroduce(w http.ResponseWriter, r *http.Request, c *calle
 	if err := decode(r, &servers); err != nil {
 		return err
 	}
-	switch known := s.otherRegions(s.cfg.FSM.View()); {
-	case c.Region == s.cfg.Region || slices.Contains(known, c.Region):
+	servers = slices.Sorted(slices.Values(servers[:min(len(servers), maxIntroducedServers)]))
+	known := s.otherRegions(s.cfg.FSM.View())
+	isKnown := slices.Contains(known, c.Region)
+	addrs := s.Router.ServersOf(c.Region, c.term.state.Dirs)
+	moved := slices.ContainsFunc(servers, func(addr string) bool { return !slices.Contains(addrs, addr) })
+	switch status, _ := c.term.state.Dirs.Status(c.Region, c.term.now()); {
+	case c.Region == s.cfg.Region || isKnown && (status.Seen || !moved):
 		return answerNothing(w)
-	case !s.cfg.HostJoins.Privileged || len(known) >= control.MaxRegions:
+	case !isKnown && (!s.cfg.HostJoins.Privileged || len(known) >= control.MaxRegions):
 		return fmt.Errorf("%w: add region %s to `regions` in the agent files of region %s", starling.ErrForbidden, c.Region, s.cfg.Region)
 	}
-	region := raftfsm.Region{Name: c.Region, Servers: servers[:min(len(servers), maxIntroducedServers)]}
-	if _, err := s.propose(r.Context(), c.String(), raftfsm.TypeRegionUpsert, raftfsm.RegionUpsert{Region: region}); err != nil {
+	c.term.state.Dirs.Forget(c.Region)
+	upsert := raftfsm.RegionUpsert{Region: raftfsm.Region{Name: c.Region, Servers: servers}, Introduced: slices.Contains(s.cfg.FSM.View().RemovedRegions(), c.Region)}
+	if _, err := s.propose(r.Context(), c.String(), raftfsm.TypeRegionUpsert, upsert); err != nil {
 		return err
 	}
-	s.cfg.Logger.Info("a new region has joined", "other", c.Region)
+	s.cfg.Logger.Info("a region has joined or moved", "other", c.Region, "servers", servers)
 	return answerNothing(w)
 }

@@ -118,6 +118,7 @@ func (s *Server) runTerm(ctx context.Context, changed <-chan struct{}) error {
 	g.Go(func() error { return t.watchMembers(ctx) })
 	g.Go(func() error { return t.federate(ctx) })
 	g.Go(func() error { return t.succeed(ctx) })
+	g.Go(func() error { return t.callSilentCells(ctx) })
 	g.Go(func() error { return t.keepHistory(ctx) })
 	g.Go(func() error { return t.chore(ctx, "cannot delete data that exceeds a quota; retrying", t.keepQuotas) })
 	g.Go(func() error {

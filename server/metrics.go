@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -15,6 +16,7 @@ import (
 
 // metrics tells prometheus how the deployments homed here are doing.
 type metrics struct {
+	agents               *prometheus.Desc
 	s                    *Server
 	registry             prometheus.Registerer // nil: none
 	ended                *prometheus.CounterVec
@@ -74,6 +76,7 @@ func newMetrics(s *Server, registry prometheus.Registerer) (*metrics, error) {
 		silence: prometheus.NewDesc("starling_cell_silence_seconds",
 			"Longest time since any cell last reported; from the leader only.", nil, nil),
 	}
+	m.agents = prometheus.NewDesc("starling_agents", "Live agents in this region, by version; from the leader only.", []string{"version"}, nil)
 	m.ailing = prometheus.NewDesc("starling_ailing_machines",
 		"Machines in this region where an app is unhealthy after a successful deployment, by app; from the leader only.", []string{"app"}, nil)
 	for _, p := range []starling.Phase{starling.PhaseSucceeded, starling.PhaseFailed, starling.PhaseCancelled} {
@@ -138,6 +141,7 @@ func (m *metrics) Describe(out chan<- *prometheus.Desc) {
 	out <- m.silence
 	out <- m.ailing
 	out <- m.absent
+	out <- m.agents
 	out <- m.seen
 	m.links.describe(out)
 	m.outcomes.took.Describe(out)
@@ -146,6 +150,9 @@ func (m *metrics) Describe(out chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (m *metrics) Collect(out chan<- prometheus.Metric) {
+	for version, n := range m.s.agentVersions() {
+		out <- prometheus.MustNewConstMetric(m.agents, prometheus.GaugeValue, float64(n), strings.ToValidUTF8(version, "?"))
+	}
 	m.ended.Collect(out)
 	m.enrolments.Collect(out)
 	m.renewals.Collect(out)

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"sync"
@@ -77,6 +78,7 @@ func tellOf(n *starling.NodeStatus, m *rpc.CellMember) {
 	if n.Addr == "" {
 		n.Addr = m.Node.Addr
 	}
+	n.Version = cmp.Or(n.Version, m.Version)
 	if m.SeenAt.After(n.SeenAt) {
 		n.SeenAt = m.SeenAt
 	}

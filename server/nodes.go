@@ -82,9 +82,13 @@ func both(member, machine starling.NodeStatus) starling.NodeStatus {
 func (s *Server) memberStatuses() []starling.NodeStatus {
 	members := s.cfg.Members.Members()
 	out := make([]starling.NodeStatus, 0, len(members))
+	var versions map[string]string
+	if s.cfg.Versions != nil {
+		versions = s.cfg.Versions()
+	}
 	for i := range members {
 		if !slices.Equal(members[i].Roles, []starling.Role{starling.RoleMachine}) { // it only looked for servers here: its cell tells of it
-			out = append(out, starling.NodeStatus{Node: members[i]})
+			out = append(out, starling.NodeStatus{Node: members[i], Version: versions[members[i].Name]})
 		}
 	}
 	return out

@@ -12,6 +12,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/reconnect"
 )
 
 const (
@@ -26,7 +27,15 @@ func (s *Server) RemovePeer(ctx context.Context, actor, name string) error {
 	if err := s.cfg.Raft.RemovePeer(ctx, name); err != nil {
 		return fmt.Errorf("remove %s: %w", name, err)
 	}
-	return nil
+	return s.keepOut(name)
+}
+
+// keepOut keeps a removed server from returning with its data.
+func (s *Server) keepOut(name string) error {
+	if s.cfg.Removals == nil {
+		return nil
+	}
+	return s.cfg.Removals.Remove(name)
 }
 
 func (s *Server) TransferLeadership(ctx context.Context, actor, to string) error {
@@ -58,7 +67,7 @@ func (s *Server) ForceLeave(_ context.Context, name string) error {
 	if err := s.cfg.Members.ForceLeave(name); err != nil {
 		return fmt.Errorf("force %s to leave: %w", name, err)
 	}
-	return nil
+	return s.keepOut(name)
 }
 
 // LeaveServer implements httpapi.Backend: this server hands the lead over, leaves the
@@ -204,5 +213,15 @@ func (s *Server) planRestore(ctx context.Context, actor string, b raftfsm.Backup
 	if err := s.cfg.Raft.Barrier(ctx); err != nil {
 		return raftfsm.View{}, nil, fmt.Errorf("restore: %w", err)
 	}
-	return s.cfg.FSM.View().Restore(b, s.cfg.Now(), actor)
+	live := s.cfg.FSM.View()
+	var orphans []starling.RestoreChange
+	if s.toCells != nil {
+		orphans = reconnect.Orphans(ctx, s.toCells, b.View, live, s.ownServers())
+	}
+	next, changes, err := s.cfg.FSM.View().Restore(b, s.cfg.Now(), actor)
+	if err != nil {
+		return next, nil, err
+	}
+	unreadable, err := UnreadableSecrets(next, s.sealer)
+	return next, slices.Concat(changes, unreadable, orphans), err
 }

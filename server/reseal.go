@@ -39,7 +39,7 @@ func (s *Server) Reseal(ctx context.Context, actor string) (*starling.Resealed, 
 		out.Resealed++
 		return nil
 	}
-	err := s.resealAll(v, one)
+	err := eachSealed(v, s.cfg.Region, one)
 	if errors.Is(err, raftnode.ErrServerTooOld) {
 		err = fmt.Errorf("secrets can be resealed once every server is upgraded: %w", err)
 	}
@@ -49,9 +49,25 @@ func (s *Server) Reseal(ctx context.Context, actor string) (*starling.Resealed, 
 	return out, nil
 }
 
-func (s *Server) resealAll(v raftfsm.View, one func(what, region, name string, sealed []byte, is raftfsm.Reseal) error) error {
+// UnreadableSecrets lists what a region keeps sealed and the keys of a sealer cannot open.
+func UnreadableSecrets(v raftfsm.View, sealer *seal.Sealer) (out []starling.RestoreChange, _ error) {
+	err := eachSealed(v, sealer.Region, func(what, region, name string, sealed []byte, _ raftfsm.Reseal) error {
+		_, err := sealer.OpenOf(region, name, sealed, new(json.RawMessage))
+		if !errors.Is(err, seal.ErrOtherKey) {
+			return err
+		}
+		if len(out) < starling.MaxRestoreChanges {
+			out = append(out, starling.RestoreChange{Effect: starling.RestoreUnknown, Kind: "key", Detail: what + " is unreadable until the servers have the seal key of the snapshot"})
+		}
+		return nil
+	})
+	return out, err
+}
+
+// eachSealed calls one for everything that a region keeps sealed.
+func eachSealed(v raftfsm.View, home string, one func(what, region, name string, sealed []byte, is raftfsm.Reseal) error) error {
 	for _, secret := range v.AllSecrets() {
-		if app, ok := v.App(secret.App); !ok || app.Home != s.cfg.Region || len(secret.Sealed) == 0 {
+		if app, ok := v.App(secret.App); !ok || app.Home != home || len(secret.Sealed) == 0 {
 			continue
 		}
 		is := raftfsm.Reseal{App: secret.App, Name: secret.Name, Version: secret.Version}
@@ -64,17 +80,17 @@ func (s *Server) resealAll(v raftfsm.View, one func(what, region, name string, s
 		if len(k.Sealed) == 0 {
 			continue
 		}
-		if err := one("audit stream "+k.Name, s.cfg.Region, trail.StreamSubject(k), k.Sealed, raftfsm.Reseal{Stream: k.Name}); err != nil {
+		if err := one("audit stream "+k.Name, home, trail.StreamSubject(k), k.Sealed, raftfsm.Reseal{Stream: k.Name}); err != nil {
 			return err
 		}
 	}
 	for _, w := range v.Webhooks() {
-		if err := one("webhook "+w.Name, s.cfg.Region, "webhook "+w.Name, w.Sealed, raftfsm.Reseal{Webhook: w.Name}); err != nil {
+		if err := one("webhook "+w.Name, home, "webhook "+w.Name, w.Sealed, raftfsm.Reseal{Webhook: w.Name}); err != nil {
 			return err
 		}
 	}
 	for _, k := range v.Sinks() {
-		if err := one("sink "+k.Name, s.cfg.Region, "sink "+k.Name, k.Sealed, raftfsm.Reseal{Sink: k.Name}); err != nil {
+		if err := one("sink "+k.Name, home, "sink "+k.Name, k.Sealed, raftfsm.Reseal{Sink: k.Name}); err != nil {
 			return err
 		}
 	}

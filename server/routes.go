@@ -228,7 +228,7 @@ func blocking(r *http.Request) (index uint64, wait time.Duration, err error) {
 	return index, max(0, min(wait, rpc.MaxWait)), nil
 }
 
-func (s *Server) serveStatus(w http.ResponseWriter, _ *http.Request, _ *caller) error {
+func (s *Server) serveStatus(w http.ResponseWriter, _ *http.Request, c *caller) error {
 	st := rpc.Status{
 		Name: s.cfg.Name, Region: s.cfg.Region, Bootstrapped: s.cfg.Raft.Bootstrapped(),
 		Index: s.cfg.FSM.View().Index(),
@@ -238,6 +238,9 @@ func (s *Server) serveStatus(w http.ResponseWriter, _ *http.Request, _ *caller) 
 	}
 	t, _ := s.leading()
 	st.IsLeader = t != nil
+	if s.cfg.Removals != nil && c.Region == s.cfg.Region {
+		st.Removed = s.cfg.Removals.Removed()
+	}
 	own := s.cfg.Raft.PeerStats()
 	st.LastContactMS, st.LastTerm, st.LastIndex = own.LastContact.Milliseconds(), own.LastTerm, own.LastIndex
 	if own.LastContact < 0 {
@@ -342,7 +345,7 @@ func (s *Server) serveMirror(w http.ResponseWriter, r *http.Request, c *caller) 
 	}
 	batch.Drafts, _ = c.term.state.Drafts.All()
 	batch.Directory.Ailments = c.term.state.ToldAilments(s.cfg.FSM.View(), c.term.now())
-	batch.Directory.Warnings = c.term.tellWarnings()
+	batch.Directory.Warnings, batch.Directory.Removed = c.term.tellWarnings(), s.cfg.FSM.View().RemovedRegions()
 	batch.Directory.Links = c.term.state.Caches.Links(s.cfg.Region, c.term.now())
 	batch.Standing = c.term.state.Election.Standing(s.cfg.FSM.View(), c.term.now())
 	return answer(w, c.term.lists.Mirror(c.Region, r.URL.Query(), batch))

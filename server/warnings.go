@@ -9,7 +9,7 @@ import (
 
 // warningSources lists all that warns. A source answers from memory, is called on followers too, and leaves the region out.
 func (s *Server) warningSources() []func() []starling.Warning {
-	return []func() []starling.Warning{s.reportedWarnings, s.memberWarnings, s.expiryWarnings, s.Trail.Warnings}
+	return []func() []starling.Warning{s.reportedWarnings, s.memberWarnings, s.versionWarnings, s.expiryWarnings, s.Trail.Warnings}
 }
 
 // Warnings implements httpapi.Backend: this region's, and at a leader then those of the others.

@@ -2,13 +2,16 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"os"
 	"runtime/debug"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/setup"
 	"github.com/starlingdeploy/starling/process"
 )
 
@@ -32,8 +35,8 @@ func abortOnCrash(env Env) error {
 }
 
 // serviceExit returns the error with which an agent ends under systemd, so that its unit starts it again if that can help.
-func serviceExit(ctx context.Context, err error, started time.Time, log *slog.Logger) error {
-	if process.Temporary(err) {
+func serviceExit(ctx context.Context, err error, dataDir string, started time.Time, log *slog.Logger) error {
+	if _, late := errors.AsType[unreadableConfig](err); late || process.Temporary(err, dataDir) {
 		err = &exitError{exitFailed, err.Error()}
 	}
 	if exitCode(err) == exitFailed && ctx.Err() == nil {
@@ -41,4 +44,21 @@ func serviceExit(ctx context.Context, err error, started time.Time, log *slog.Lo
 		_ = retry.Sleep(ctx, minServiceLife-time.Since(started)) // a stop ends the pause
 	}
 	return err
+}
+
+// unreadableConfig is the error of an agent file that may still appear, as on a disk that is mounted late.
+type unreadableConfig struct{ error }
+
+func (e unreadableConfig) Unwrap() error { return e.error }
+
+// refreshUnits brings the fixes of this release to the host's units, if this agent may write them.
+func refreshUnits(ctx context.Context, log *slog.Logger) {
+	if os.Geteuid() != 0 {
+		return
+	}
+	if updated, err := setup.RefreshUnits(ctx); err != nil {
+		log.Warn("cannot update the systemd units", "error", err)
+	} else if len(updated) > 0 {
+		log.Info("updated the systemd units", "units", updated)
+	}
 }

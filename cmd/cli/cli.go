@@ -45,11 +45,16 @@ func apiCommand(use, short string, args cobra.PositionalArgs, run func(cmd *cobr
 	return a.register(&cobra.Command{
 		Use: use, Short: short, Args: args,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			envFile := a.withFailover(cmd, envOf(cmd.Context()))
 			c, err := a.client(envOf(cmd.Context()))
 			if err != nil {
 				return err
 			}
-			return a.explain(cmd.Context(), inEnvironment(cmd, c, args, func() error { return run(cmd, c, &a, args) }))
+			err = inEnvironment(cmd, c, args, func() error { return run(cmd, c, &a, args) })
+			if err == nil && envFile != nil {
+				saveServers(cmd, c, envFile)
+			}
+			return a.explain(cmd.Context(), err)
 		},
 	})
 }

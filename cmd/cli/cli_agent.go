@@ -37,19 +37,34 @@ func agentCommand() *cobra.Command {
 			hangups := make(chan os.Signal, 1) // one that comes during the start waits here
 			signal.Notify(hangups, syscall.SIGHUP)
 			defer signal.Stop(hangups)
-			started := time.Now()
-			if launched, err := launchUpgrade(cmd, cmp.Or(*flags.text["data-dir"], process.DataDirOf(files)), hangups); launched || err != nil {
-				return err
+			started, service := time.Now(), underSystemd(envOf(cmd.Context()))
+			dataDir := cmp.Or(*flags.text["data-dir"], process.DataDirOf(files))
+			early := func(err error) error { // before there is a configured log
+				if !service {
+					return err
+				}
+				return serviceExit(cmd.Context(), err, dataDir, started, slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil)))
+			}
+			if service && dataDir != "" {
+				if err := process.CheckMounted(dataDir); err != nil {
+					return early(err)
+				}
+			}
+			if launched, err := launchUpgrade(cmd, dataDir, hangups); launched || err != nil {
+				return early(err)
 			}
 			read := func() (*process.Config, error) { return flags.read(cmd, files, dev) }
 			cfg, err := read()
 			if err != nil {
-				return err
+				return early(err)
 			}
 			cfg.ReloadBy(process.Reloads{Read: read, Signals: hangups})
 			log := cfg.Logger(cmd.ErrOrStderr())
 			if cfg.LogJSON {
 				slog.SetDefault(log) // libraries that print by package log
+			}
+			if service {
+				refreshUnits(cmd.Context(), log)
 			}
 			if n := cfg.Cores(); n > 0 {
 				runtime.GOMAXPROCS(n)
@@ -62,7 +77,7 @@ func agentCommand() *cobra.Command {
 				log.Warn("restarting the agent", "reason", err)
 				next, readErr := read()
 				if readErr != nil {
-					return readErr
+					return early(readErr)
 				}
 				next.ReloadBy(process.Reloads{Read: read, Signals: hangups})
 				err = process.Run(cmd.Context(), next, next.Logger(cmd.ErrOrStderr()), nil)
@@ -70,8 +85,8 @@ func agentCommand() *cobra.Command {
 			if errors.Is(err, upgrade.ErrRestart) {
 				return restartAgent()
 			}
-			if err != nil && underSystemd(envOf(cmd.Context())) {
-				err = serviceExit(cmd.Context(), err, started, log)
+			if err != nil && service {
+				err = serviceExit(cmd.Context(), err, cfg.DataDir, started, log)
 			}
 			if err != nil && cfg.LogJSON {
 				log.Error("the agent ends", "error", err)
@@ -135,9 +150,15 @@ func (f *agentFlags) read(cmd *cobra.Command, files []string, dev bool) (*proces
 	for i, file := range files {
 		names[i] = inputName(file)
 	}
+	var unread error
 	cfg, err := process.LoadBy(func(name string) ([]byte, error) {
-		return readInput(cmdline.Stdin(cmd), files[slices.Index(names, name)])
+		text, err := readInput(cmdline.Stdin(cmd), files[slices.Index(names, name)])
+		unread = err
+		return text, err
 	}, names)
+	if err != nil && unread != nil {
+		return nil, unreadableConfig{&exitError{exitUsage, err.Error()}}
+	}
 	if err != nil {
 		return nil, &exitError{exitUsage, err.Error()}
 	}

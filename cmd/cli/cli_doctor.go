@@ -22,6 +22,7 @@ import (
 func doctorCommand() *cobra.Command {
 	var files, roles []string
 	var asJSON bool
+	var offline string
 	c := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check this host and its network, and say how to fix each problem",
@@ -36,7 +37,7 @@ Run it as root. It changes nothing, and exits 1 if a check fails.`,
 			if len(files)+len(roles) == 0 {
 				roles = allRoles
 			}
-			found, err := diagnose(cmd.Context(), files, asRoles(roles))
+			found, err := diagnose(cmd.Context(), files, asRoles(roles), offline)
 			if err != nil {
 				return err
 			}
@@ -53,11 +54,12 @@ Run it as root. It changes nothing, and exits 1 if a check fails.`,
 	}
 	c.Flags().StringArrayVar(&files, "config", nil, "file of an agent to check; may be repeated for several agents (default: those in /etc/starling)")
 	c.Flags().StringSliceVar(&roles, "role", nil, "also check for these roles (default without an agent file: all)")
+	c.Flags().StringVar(&offline, "offline", "", "offline folder, to check that it has this server's keys")
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return c
 }
 
-func diagnose(ctx context.Context, files []string, roles []starling.Role) (doctor.Findings, error) {
+func diagnose(ctx context.Context, files []string, roles []starling.Role, offline string) (doctor.Findings, error) {
 	var agents doctor.Findings
 	worker := "starling"
 	for _, file := range files {
@@ -69,6 +71,9 @@ func diagnose(ctx context.Context, files []string, roles []starling.Role) (docto
 		if owner := ownerName(cfg.DataDir); owner != "" && slices.Contains(cfg.Roles(), starling.RoleWorker) {
 			worker = owner
 		}
+		if cfg.Server != nil && (cfg.Server.HostJoins || offline != "") {
+			agents = append(agents, regionKeys(cfg, file).Check(offline))
+		}
 		network, err := process.Network(ctx, cfg.DataDir)
 		if err != nil {
 			agents = append(agents, doctor.Finding{Check: "agent", Status: doctor.Failed, Detail: file + ": " + err.Error(), Fix: "start the agent, and run this as root"})
@@ -78,6 +83,11 @@ func diagnose(ctx context.Context, files []string, roles []starling.Role) (docto
 	}
 	if _, err := os.Stat(filepath.Join(setup.OfflineDir, setup.CAKeyFile)); err == nil {
 		agents = append(agents, doctor.Finding{Check: "CA key", Status: doctor.Warning, Detail: "it is still on this host", Fix: "move " + setup.OfflineDir + " offline"})
+	}
+	if outdated, err := setup.UnitsOutdated(); err != nil {
+		return nil, err
+	} else if outdated {
+		agents = append(agents, doctor.Finding{Check: "units", Status: doctor.Warning, Detail: "they are of an earlier release", Fix: "starling cluster refresh-units"})
 	}
 	return append(doctor.Host(ctx, roles, worker), agents...), nil
 }

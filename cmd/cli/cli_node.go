@@ -15,7 +15,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-const nodeColumns = "NAME\tREGION\tZONE\tRACK\tROLES\tADDRESS\tALIVE\tCELL\tSTANDING\tRUNS\tPROBLEM"
+const nodeColumns = "NAME\tREGION\tZONE\tRACK\tROLES\tADDRESS\tALIVE\tCELL\tSTANDING\tRUNS\tPROBLEM\tVERSION"
 
 func nodeCommand() *cobra.Command {
 	return group("node", "Manage a region's servers, caches, workers and machines",
@@ -70,7 +70,7 @@ func showNodes(cmd *cobra.Command, a *apiFlags, nodes []starling.NodeStatus) err
 			for _, app := range slices.Sorted(maps.Keys(n.Running)) {
 				runs = append(runs, app+"@"+n.Running[app].Short())
 			}
-			row(n.Name, n.Region, n.Zone, n.Rack, strings.Join(roles, ","), n.Addr, n.Alive, n.Cell, shownStanding(n.Standing, n.Cordoned), strings.Join(runs, " "), n.Problem)
+			row(n.Name, n.Region, n.Zone, n.Rack, strings.Join(roles, ","), n.Addr, n.Alive, n.Cell, shownStanding(n.Standing, n.Cordoned), strings.Join(runs, " "), n.Problem, n.Version)
 		}
 	})
 }

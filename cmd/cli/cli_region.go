@@ -30,7 +30,19 @@ func regionCommand() *cobra.Command {
 				})
 			}),
 		apiCommand("show REGION", "Show a region's apps and takeover; its own servers also list the deployments that were lost", exactArgs(1), showRegion),
-		takeoverCommand())
+		takeoverCommand(),
+		apiCommand("remove REGION", "Remove a region that is gone, and revoke the tokens that it created", exactArgs(1),
+			func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
+				removed, err := c.RemoveRegion(cmd.Context(), args[0])
+				if err != nil {
+					return err
+				}
+				if a.json {
+					return printJSON(cmd.OutOrStdout(), removed)
+				}
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "region %s is removed, and its tokens are revoked\n", removed.Name)
+				return err
+			}))
 }
 
 // takenText says who took over a region's apps and how that stands.

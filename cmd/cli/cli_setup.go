@@ -3,8 +3,12 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
+	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,7 +25,8 @@ import (
 var allRoles = []string{"server", "cache", "worker", "machine"}
 
 func clusterCommand() *cobra.Command {
-	return group("cluster", "Set up a cluster with one command on each host", clusterInitCommand(), clusterJoinCommand(), clusterTokenCommand())
+	return group("cluster", "Set up a cluster with one command on each host", clusterInitCommand(), clusterJoinCommand(), clusterTokenCommand(),
+		clusterSaveKeysCommand(), clusterRefreshUnitsCommand())
 }
 
 func asRoles(names []string) (roles []starling.Role) {
@@ -45,7 +50,17 @@ func hostCommand(c *cobra.Command, run func(*cobra.Command, *setup.Host, []strin
 		if h.Root, err = filepath.Abs(h.Root); err != nil {
 			return err
 		}
-		h.Out = cmd.OutOrStdout()
+		h.Out, h.Flags = cmd.OutOrStdout(), map[string]string{}
+		for _, name := range []string{"name", "advertise", "bind", "zone", "rack", "tag", "host", "cluster", "region", "role"} {
+			if f := cmd.Flags().Lookup(name); f != nil {
+				if h.Flags[name] = f.Value.String(); f.Changed {
+					h.Given = append(h.Given, name)
+				}
+			}
+		}
+		if err := standardEnvironment(); err != nil {
+			return err
+		}
 		return run(cmd, h, args)
 	}
 	f := c.Flags()
@@ -61,19 +76,32 @@ func hostCommand(c *cobra.Command, run func(*cobra.Command, *setup.Host, []strin
 	return c
 }
 
+// standardEnvironment makes the set-up independent of the shell's umask, PATH and locale.
+func standardEnvironment() error {
+	syscall.Umask(0o022)
+	const system = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+	return errors.Join(os.Setenv("PATH", strings.TrimPrefix(os.Getenv("PATH")+":"+system, ":")), os.Setenv("LC_ALL", "C"))
+}
+
 func clusterInitCommand() *cobra.Command {
+	var restore clusterRestoreFlags
 	var cluster, region string
 	var roles []string
 	c := hostCommand(&cobra.Command{
 		Use: "init", Short: "Create a cluster on this host, and print the command that adds more hosts", Args: exactArgs(0),
 		Long: `Creates the cluster's keys, writes agent files to /etc/starling, and starts the agents with
-systemd. Run it as root. If you run it again, it starts what is not running and prints a new token.`,
+systemd. Run it as root. If you run it again, it starts what is not running and prints a new token.
+With --restore it brings back a region that has lost all its servers.`,
 	}, func(cmd *cobra.Command, h *setup.Host, _ []string) error {
+		if restore.used(cmd) {
+			return restore.run(cmd, h, asRoles(roles))
+		}
 		return h.Init(cmd.Context(), cluster, region, asRoles(roles))
 	})
 	c.Flags().StringVar(&cluster, "cluster", "starling", "name of the cluster")
 	c.Flags().StringVar(&region, "region", "main", "name of the first region")
 	c.Flags().StringSliceVar(&roles, "role", allRoles, "roles of this host and the next two")
+	restore.register(c)
 	return c
 }
 
@@ -104,7 +132,7 @@ func clusterTokenCommand() *cobra.Command {
 	var roles, tags []string
 	var ttl time.Duration
 	var ephemeral bool
-	var region, caDir string
+	var region, caDir, replace string
 	c := apiCommand("token", "Print a command that adds hosts to this region, or that creates another region", exactArgs(0),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) (err error) {
 			n.Roles, n.TTL = asRoles(roles), starling.Duration(ttl)
@@ -115,6 +143,30 @@ func clusterTokenCommand() *cobra.Command {
 				return err
 			}
 			create := func() (setup.Token, time.Time, error) { return setup.NewToken(cmd.Context(), c, n) }
+			joinFlags := ""
+			if replace != "" {
+				if f := cmd.Flags(); region != "" || f.Changed("uses") || ephemeral {
+					return starling.Invalidf("--replace", "is for a single host, and accepts only --role, --tag and --ttl")
+				}
+				dead, err := setup.FindDeadHost(cmd.Context(), c, replace)
+				if err != nil {
+					return err
+				}
+				if !cmd.Flags().Changed("role") {
+					n.Roles = dead.Roles
+				}
+				if !cmd.Flags().Changed("tag") {
+					n.Tags = dead.Tags
+				}
+				joinFlags = " --name " + replace + quotedFlag("zone", dead.Zone) + quotedFlag("rack", dead.Rack)
+				create = func() (setup.Token, time.Time, error) {
+					token, expires, err := setup.NewToken(cmd.Context(), c, n) // first, so that a refusal removes nothing
+					if err == nil {
+						err = dead.Remove(cmd.Context(), c)
+					}
+					return token, expires, err
+				}
+			}
 			if region != "" {
 				if f := cmd.Flags(); f.Changed("role") || f.Changed("uses") || f.Changed("tag") || ephemeral {
 					return starling.Invalidf("--new-region", "is for a single host with all roles, and accepts only --ca-dir and --ttl")
@@ -123,7 +175,9 @@ func clusterTokenCommand() *cobra.Command {
 				if err != nil {
 					return starling.Advise(err, "a new region needs the CA key: specify its directory with --ca-dir")
 				}
-				create = func() (setup.Token, time.Time, error) { return setup.NewRegionToken(cmd.Context(), c, ca, region, ttl) }
+				create = func() (setup.Token, time.Time, error) {
+					return setup.NewRegionToken(cmd.Context(), c, ca, region, ttl, cmd.ErrOrStderr())
+				}
 			}
 			token, expires, err := create()
 			if err != nil {
@@ -132,7 +186,7 @@ func clusterTokenCommand() *cobra.Command {
 			if a.json {
 				return printJSON(cmd.OutOrStdout(), map[string]any{"token": token.Text(), "expires_at": expires})
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "Run this as root before %s:\n\n    %s\n", expires.Local().Format(time.DateTime+" MST"), setup.JoinCommand(token))
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "Run this as root before %s:\n\n    %s\n", expires.Local().Format(time.DateTime+" MST"), setup.JoinCommand(token)+joinFlags)
 			return err
 		})
 	f := c.Flags()
@@ -141,7 +195,16 @@ func clusterTokenCommand() *cobra.Command {
 	f.DurationVar(&ttl, "ttl", starling.DefaultHostTokenTTL, "how long it is valid; at most 2h unless it is only for machines")
 	f.StringArrayVar(&tags, "tag", nil, "KEY=VALUE: a tag that its machines get, and cannot change; may be repeated")
 	f.BoolVar(&ephemeral, "ephemeral", false, "remove its machines automatically when they are gone")
-	f.StringVar(&region, "new-region", "", "name of a region that the host creates")
+	f.StringVar(&replace, "replace", "", "name of a dead host, which is removed; the new one gets its name, roles and tags")
+	f.StringVar(&region, "new-region", "", "name of a region that the host creates; a lost region of that name is removed")
 	f.StringVar(&caDir, "ca-dir", setup.OfflineDir, "with --new-region: directory with "+caFile+" and "+caKeyFile)
 	return c
+}
+
+// quotedFlag returns a flag for a shell, or nothing for an empty value.
+func quotedFlag(name, value string) string {
+	if value == "" {
+		return ""
+	}
+	return " --" + name + " '" + strings.ReplaceAll(value, "'", `'\''`) + "'"
 }

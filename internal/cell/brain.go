@@ -82,6 +82,8 @@ func (b *Brain) Step(now time.Time, ev Event) []Effect {
 		b.reportsPulled(ev)
 	case CellTaken:
 		b.cellTaken(ev)
+	case Pushed:
+		b.pushed(ev)
 	case Rotated:
 		b.rotated(ev)
 	}
@@ -236,6 +238,9 @@ func (b *Brain) learnServers() {
 		alive = all
 	}
 	if len(alive) > 0 {
+		if !slices.ContainsFunc(alive, func(addr string) bool { return slices.Contains(b.servers, addr) }) {
+			b.up.at = time.Time{} // the pause was for other servers
+		}
 		b.servers = boundServers(alive)
 	}
 }

@@ -234,13 +234,16 @@ func (m *Member) until(l *looks) time.Duration {
 
 // look makes a view of the pool.
 func look(cell string, g Gossip, revoked []string) *View {
-	words := map[string]Word{}
+	words, versions := map[string]Word{}, map[string]string{}
 	for name, tags := range g.Reserved() {
+		versions[name] = tags[rpc.TagVersion]
 		if w := ParseWord(tags[wordTag]); w != (Word{}) {
 			words[name] = w
 		}
 	}
-	return NewView(cell, g.Members(), words, barring(revoked)).WithLeft(g.Left())
+	view := NewView(cell, g.Members(), words, barring(revoked)).WithLeft(g.Left())
+	view.versions = versions
+	return view
 }
 
 func barring(names []string) func(string) bool {

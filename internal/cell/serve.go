@@ -31,13 +31,18 @@ func (m *Member) Handler() http.Handler {
 		rpc.RouteCellSecrets: {starling.RoleMachine, m.serveSecrets},
 		rpc.RouteCellMachine: {starling.RoleServer, m.serveMachine},
 		rpc.RouteCellMembers: {starling.RoleServer, m.serveMembers},
+		rpc.RouteCellPush:    {starling.RoleServer, m.servePush},
 		rpc.RouteCellServing: {starling.RoleServer, m.serveServing},
 	} {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			answer, err := any(nil), m.authorize(r, rt.role)
 			if err == nil {
 				id, _ := starling.IdentityFrom(r.Context())
-				r.Body = http.MaxBytesReader(w, r.Body, maxReportsBytes)
+				limit := int64(maxReportsBytes)
+				if pattern == rpc.RouteCellPush {
+					limit = maxPushBytes
+				}
+				r.Body = http.MaxBytesReader(w, r.Body, limit)
 				answer, err = rt.serve(r, id)
 			}
 			if err != nil {

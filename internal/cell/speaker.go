@@ -23,6 +23,7 @@ type speakerState struct {
 	tally       *Tally
 	stale       bool // the tally's members and goals are not the present ones
 	alive       starling.Slots
+	versions    map[string]int       // of those alive
 	countedView *View                // from which the tally has its members; nil: they must be set again
 	suspected   map[string]time.Time // when gossip declared a member dead, for rpc.SuspectGrace
 	pullAt      time.Time            // of the next round of pulls; zero: no report is awaited
@@ -166,7 +167,7 @@ func (b *Brain) recount() {
 func (b *Brain) countMembers() {
 	o := b.speaker
 	wasAlive := o.alive
-	o.countedView, o.alive = b.view, nil
+	o.countedView, o.alive, o.versions = b.view, nil, map[string]int{}
 	var nodes []starling.Node
 	for i := range b.view.nodes {
 		n := &b.view.nodes[i]
@@ -177,6 +178,9 @@ func (b *Brain) countMembers() {
 		nodes = append(nodes, *n)
 		if n.Alive {
 			o.alive.Set(slot)
+			if v := b.view.versions[n.Name]; v != "" && (o.versions[v] > 0 || len(o.versions) < rpc.MaxCellVersions) {
+				o.versions[v]++
+			}
 			delete(o.suspected, n.Name)
 		} else if wasAlive.Has(slot) {
 			o.suspected[n.Name] = b.now
@@ -230,6 +234,7 @@ func (b *Brain) speak() {
 	r := rpc.CellReport{
 		Cell: b.place.Cell, Version: o.version, Relay: b.node, Gossip: b.place.Gossip, Alive: o.alive, Apps: []rpc.CellApp{},
 		Seq: b.seq, Base: o.base, Suspected: o.slotsOf(maps.Keys(o.suspected)), Left: o.slotsOf(slices.Values(b.view.left)),
+		Versions: o.versions,
 	}
 	unheard := b.addChanges(&r)
 	o.posting, o.spoken, o.postedAt = true, true, b.now
@@ -361,7 +366,7 @@ func (b *Brain) Member(name string) (rpc.CellMember, bool) {
 	if n == nil {
 		return rpc.CellMember{}, false
 	}
-	m := rpc.CellMember{Node: *n}
+	m := rpc.CellMember{Node: *n, Version: b.view.versions[name]}
 	if o := b.speaker; o != nil && o.speaking {
 		m.Reports, m.SeenAt = o.tally.Last(name)
 	}

@@ -42,13 +42,14 @@ func ParseWord(s string) Word {
 // View is one look at the pool, and who relays and speaks by it. It is not changed once
 // made, and may be shared by members that see the same.
 type View struct {
-	nodes  []starling.Node // sorted by name
-	words  map[string]Word
-	relays []string // best first
-	left   []string // members that announced their shutdown
-	alive  int
-	moves  uint64
-	muted  int
+	nodes    []starling.Node // sorted by name
+	words    map[string]Word
+	relays   []string          // best first
+	left     []string          // members that announced their shutdown
+	versions map[string]string // by member
+	alive    int
+	moves    uint64
+	muted    int
 }
 
 // WithLeft returns the view with the members that announced their shutdown.

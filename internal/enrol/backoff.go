@@ -11,7 +11,7 @@ import (
 // Pauses between attempts.
 const (
 	pauseMin = 200 * time.Millisecond
-	pauseMax = time.Minute
+	pauseMax = 15 * time.Second
 )
 
 // backoff is decorrelated jitter (Brooker: Exponential Backoff And Jitter, AWS Architecture Blog,

@@ -18,6 +18,9 @@ import (
 // maxServers is how many addresses are tried in turn.
 const maxServers = 64
 
+// ErrNoToken is the field error of a machine that has neither a certificate nor a means to enrol.
+var ErrNoToken = starling.Invalidf("join_token", "this machine has no certificate: give it a join token (--join-token, join_token or join_token_file), created with `starling node token create`")
+
 // Config says who enrols, and where.
 type Config struct {
 	Dir     string // data_dir, which exists
@@ -82,7 +85,7 @@ func (c *Config) Credentials(ctx context.Context) (*pki.Credentials, error) {
 // same machine which asks again.
 func (c *Config) enrolAndKeep(ctx context.Context, kept *Kept) error {
 	if (kept == nil || kept.CA == nil) && c.Token == "" && c.IDToken == nil {
-		return starling.Invalidf("join_token", "this machine has no certificate: give it a join token (--join-token, join_token or join_token_file), created with `starling node token create`")
+		return ErrNoToken
 	}
 	if kept == nil {
 		keyPEM, err := pki.NewKey()

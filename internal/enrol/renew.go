@@ -22,10 +22,7 @@ func (c *Config) Renew(ctx context.Context, have *pki.Credentials, client *rpc.C
 	var pause backoff
 	wait := untilRenewal(have, c.now())
 	for told := false; ; {
-		select {
-		case <-time.After(wait):
-		case <-c.Early:
-		case <-ctx.Done():
+		if !c.pause(ctx, have, wait) {
 			return context.Cause(ctx)
 		}
 		next, err := c.renew(ctx, have, client)
@@ -49,6 +46,25 @@ func (c *Config) Renew(ctx context.Context, have *pki.Credentials, client *rpc.C
 			wait = pauseMax/2 + rand.N(pauseMax)
 		}
 	}
+}
+
+// pause waits until it is time to renew, which is also when the certificate becomes or ceases to be valid: timers do not
+// follow a clock that is set. It returns false if ctx ends.
+func (c *Config) pause(ctx context.Context, have *pki.Credentials, wait time.Duration) bool {
+	over := time.NewTimer(wait)
+	defer over.Stop()
+	for valid := have.Valid(c.now()) == nil; valid == (have.Valid(c.now()) == nil); {
+		select {
+		case <-time.After(clockPoll):
+		case <-over.C:
+			return true
+		case <-c.Early:
+			return true
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
 }
 
 // untilRenewal is a moment near two thirds of a certificate's life, another for each machine.

@@ -2,16 +2,21 @@ package enrol
 
 import (
 	"context"
+	"errors"
+	"math/rand/v2"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 )
 
 const (
 	// startTimeout is how long a machine with an expired certificate asks for a new one before it starts its apps.
 	startTimeout = 3 * time.Second
-	clockPoll    = time.Second
+	clockPoll    = 2 * time.Second
+	// attemptTimeout ends a request for a certificate, so that a clock which was set meanwhile is noticed.
+	attemptTimeout = 15 * time.Second
 )
 
 // Start returns when the machine has a certificate with which it can run its apps. That of an enrolled machine need not
@@ -30,21 +35,42 @@ func (c *Config) Start(ctx context.Context) error {
 	attempt, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	_, err := c.Credentials(attempt)
-	if err == nil || verdict(err) || ctx.Err() != nil {
+	if err == nil || verdict(err) && !errors.Is(err, starling.ErrClock) || ctx.Err() != nil {
 		return err
 	}
 	c.Logger.Warn("the certificate has expired; starting the apps, and waiting for a server", "error", err)
 	return nil
 }
 
-// AwaitValid is Credentials, but it waits for a clock that is behind.
+// AwaitValid returns valid credentials, for a machine that Start has let start. While its certificate is not valid it asks
+// for another, since the clock that was wrong may have been the issuer's. Only a refusal that no clock explains ends it.
 func (c *Config) AwaitValid(ctx context.Context) (*pki.Credentials, error) {
-	for have := c.own(); have != nil && c.now().Before(have.Leaf.NotBefore); {
-		if err := retry.Sleep(ctx, clockPoll); err != nil {
+	for logged := false; ; logged = true {
+		have := c.own()
+		if have == nil || have.Valid(c.now()) == nil {
+			return c.Credentials(ctx)
+		}
+		kept, err := Read(c.Dir)
+		if err != nil {
+			return nil, err
+		}
+		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
+		if c.now().Before(have.Leaf.NotBefore) {
+			_, err = c.enrolAgain(attempt, kept)
+		} else if _, err = c.Credentials(attempt); verdict(err) && !errors.Is(err, starling.ErrClock) && have.Valid(c.now()) != nil {
+			cancel()
+			return nil, err
+		}
+		if cancel(); err == nil {
+			continue
+		}
+		if !logged {
+			c.Logger.Warn("waiting for a correct clock or a new certificate", "valid_from", have.Leaf.NotBefore, "valid_until", have.Leaf.NotAfter, "error", err)
+		}
+		if err := retry.Sleep(ctx, clockPoll+rand.N(clockPoll)); err != nil {
 			return nil, err
 		}
 	}
-	return c.Credentials(ctx)
 }
 
 // own returns the saved credentials if they are this machine's, or nil. Credentials reports what is wrong with others.

@@ -73,17 +73,39 @@ func usable(addrs []net.Addr) (out []netip.Addr) {
 	return out
 }
 
-// detect tries the routes to the peers, then the default route, and then the host's only address.
-func detect(peers []string) (netip.Addr, error) {
+// Routed returns this host's address on the route to the first peer that has one, or on the default route.
+func Routed(peers []string) (netip.Addr, bool) {
 	for _, peer := range slices.Concat(peers, documentationAddrs) {
 		conn, err := net.Dial("udp", peer)
 		if err != nil {
 			continue // no route, or no such name
 		}
 		local := conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()
-		if err := conn.Close(); err != nil || !local.IsLinkLocalUnicast() {
-			return local, err
+		if conn.Close() == nil && !local.IsLinkLocalUnicast() {
+			return local, true
 		}
+	}
+	return netip.Addr{}, false
+}
+
+// InterfaceOf returns a setting that resolves to addr now and follows its interface later, or else addr itself.
+func InterfaceOf(addr string) string {
+	all, err := net.Interfaces()
+	if err != nil {
+		return addr
+	}
+	for _, iface := range all {
+		if first, err := Resolve(iface.Name, nil); err == nil && Dynamic(iface.Name) && first.String() == addr {
+			return iface.Name
+		}
+	}
+	return addr
+}
+
+// detect tries the routes, and then the host's only address.
+func detect(peers []string) (netip.Addr, error) {
+	if addr, ok := Routed(peers); ok {
+		return addr, nil
 	}
 	all, err := net.InterfaceAddrs()
 	if err != nil {

@@ -38,6 +38,9 @@ const (
 
 // Config says how to take part in a pool: a region's, or that of one of its cells.
 type Config struct {
+	// Reserved are the reserved tags to start with.
+	Reserved map[string]string
+
 	Cluster string        // members of another cluster are refused
 	Cell    string        // the cell whose pool it is; empty: the region's
 	Node    starling.Node // what this process announces; Alive is ignored

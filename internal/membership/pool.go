@@ -78,6 +78,7 @@ func open(conf Config, sc *serf.Config) (*Pool, error) {
 		failed:   make(chan struct{}),
 	}
 	p.node.Tags = maps.Clone(conf.Node.Tags)
+	maps.Copy(p.reserved, conf.Reserved)
 	if conf.Cell == "" && conf.KeyringFile != "" && len(conf.Key) > 0 {
 		p.reserved[tagConfigured] = starling.GossipKeyID(conf.Key)
 	}

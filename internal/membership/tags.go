@@ -3,6 +3,7 @@ package membership
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/serf/serf"
 
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -23,6 +25,7 @@ const (
 	tagAddr     = "q"
 	tagHTTP     = "h"
 	tagCell     = "l"
+	tagVersion  = rpc.TagVersion // a reserved tag
 	prefixFree  = "."
 	prefixOwned = "_"
 )
@@ -71,6 +74,11 @@ func encodeTags(cluster, cell string, n *starling.Node, reserved map[string]stri
 	size, err := encodedTagBytes(tags)
 	if err != nil {
 		return nil, err
+	}
+	if size > memberlist.MetaMaxSize && reserved[tagVersion] != "" { // optional, so that tags which fitted before still do
+		reserved = maps.Clone(reserved)
+		delete(reserved, tagVersion)
+		return encodeTags(cluster, cell, n, reserved)
 	}
 	if size > memberlist.MetaMaxSize {
 		return nil, starling.Invalidf("tags", "zone, rack, addresses and tags of %s take %d bytes, over the gossip limit of %d: shorten or remove some",

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"context"
 	"encoding/json"
 	"time"
 
@@ -25,6 +26,9 @@ const (
 	RouteCellMachine = "GET /cell/v1/machine"  // any relay; callers: server; ?name=: a member, and what it last reported
 	RouteCellMembers = "GET /cell/v1/members"  // any relay; callers: server; all members, and what they last reported
 )
+
+// RouteCellPush gives a signed feed to a member of a silent cell.
+const RouteCellPush = "POST /cell/v1/push" // any member; callers: server
 
 // RouteCellServing asks who serves an app.
 const RouteCellServing = "GET /cell/v1/serving" // the cell's speaker; callers: server; ?app=
@@ -201,7 +205,15 @@ type CellReport struct {
 	// Suspected are members that gossip declared dead within SuspectGrace. Left are those that announced their shutdown.
 	Suspected starling.Slots `json:"suspected,omitempty"`
 	Left      starling.Slots `json:"left,omitempty"`
+	// Versions counts the members in Alive that announce a version, MaxCellVersions different ones at most.
+	Versions map[string]int `json:"versions,omitempty"`
 }
+
+// MaxCellVersions bounds CellReport.Versions.
+const MaxCellVersions = 16
+
+// TagVersion is the reserved gossip tag with an agent's version.
+const TagVersion = "v"
 
 // CellApp is the merged state of those machines of a cell that a goal targets.
 type CellApp struct {
@@ -241,6 +253,12 @@ type CellReportResponse struct {
 // CellMember is one member of a cell and its last word on each app.
 type CellMember struct {
 	Node    starling.Node            `json:"node"`
+	Version string                   `json:"version,omitempty"`
 	Reports []starling.MachineReport `json:"reports,omitempty"`
 	SeenAt  time.Time                `json:"seen_at,omitzero"` // of the last report
+}
+
+// PushFeed gives a signed feed to a machine. nil only tests that it would accept one.
+func (c *Client) PushFeed(ctx context.Context, signed json.RawMessage) error {
+	return c.call(ctx, RouteCellPush, "", nil, signed, &struct{}{})
 }

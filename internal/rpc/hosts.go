@@ -20,6 +20,7 @@ const (
 // ProbeRequest asks a server to test ports at the address from which the request comes.
 type ProbeRequest struct {
 	Token string           `json:"token,omitempty"` // for RouteCheckHost
+	Host  string           `json:"host,omitempty"`  // for RouteCheckHost: a name that must be free
 	Ports []portcheck.Port `json:"ports,omitempty"`
 }
 
@@ -28,7 +29,8 @@ type ProbeResponse struct {
 	SeenAs string           `json:"seen_as"` // IP address
 	Closed []portcheck.Port `json:"closed,omitempty"`
 	Now    time.Time        `json:"now"`
-	Roles  []starling.Role  `json:"roles,omitempty"` // of the token
+	Roles  []starling.Role  `json:"roles,omitempty"`  // of the token
+	Region string           `json:"region,omitempty"` // of the token
 }
 
 // JoinHostRequest asks for what a host needs to run the roles of its token.

@@ -60,6 +60,8 @@ type Status struct {
 	LastContactMS int64  `json:"last_contact_ms,omitempty"` // since the leader was heard; -1: never
 	LastTerm      uint64 `json:"last_term,omitempty"`       // of the last entry in the log
 	LastIndex     uint64 `json:"last_index,omitempty"`
+	// Removed are the IDs of servers that an operator has removed; for the servers of the same region.
+	Removed []string `json:"removed,omitempty"`
 }
 
 // LeaseRequest asks for a job. The worker's name is that of its certificate.
@@ -331,6 +333,8 @@ type Directory struct {
 	Ailments []starling.Ailment `json:"ailments,omitempty"`
 	// Warnings are its own; not all if there are many.
 	Warnings []starling.Warning `json:"warnings,omitempty"`
+	// Removed are the regions that it has removed.
+	Removed []string `json:"removed,omitempty"`
 	// Links are what its caches receive from other regions.
 	Links []starling.RegionLink `json:"links,omitempty"`
 }

@@ -17,7 +17,10 @@ import (
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/zclconf/go-cty/cty"
 
+	"github.com/starlingdeploy/starling/internal/hostaddr"
+	"github.com/starlingdeploy/starling/internal/operatorenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/raftnode"
 )
 
 // Where a host's files are.
@@ -31,7 +34,7 @@ const (
 	agentFile     = "agent.hcl"
 	machineFile   = "machine.hcl" // of a machine that shares its host
 	recordFile    = "setup.json"
-	operatorFile  = "operator.env"
+	operatorFile  = operatorenv.Name
 	joinTokenFile = "join-token"
 	caFile        = "ca.pem"
 	nodeKeyFile   = "node-key.pem"
@@ -98,6 +101,10 @@ func (h *Host) files(p *plan) []file {
 			all = append(all, file{h.etc(name), content, 0o640})
 		}
 	}
+	if p.has(starling.RoleServer) {
+		keys := strings.Fields(string(p.GossipKey) + " " + string(p.SealKeys))
+		all = append(all, file{h.etc(savedKeysFile), lines(keyDigests(keys)), 0o600})
+	}
 	if p.has(starling.RoleMachine) {
 		config, _ := h.machinePaths(&p.record)
 		all = append(all, file{config, h.machineConfig(p), 0o644}, file{h.etc(joinTokenFile), []byte(p.joinToken), 0o600})
@@ -112,10 +119,15 @@ func (h *Host) install(ctx context.Context, p *plan) (err error) {
 			return err
 		}
 	}
-	if len(p.offline) > 0 {
-		if _, err := os.Stat(h.offline(CAKeyFile)); err == nil {
-			return fmt.Errorf("%w: %s exists: move it away first", starling.ErrConflict, h.offline(CAKeyFile))
+	if err := os.Chmod(h.etc(""), 0o755); err != nil { // it may exist already, and the service user reads from it
+		return err
+	}
+	for name := range p.offline {
+		if _, err := os.Stat(h.offline(name)); err == nil {
+			return fmt.Errorf("%w: %s exists: move it away first", starling.ErrConflict, h.offline(name))
 		}
+	}
+	if len(p.offline) > 0 {
 		if err := os.MkdirAll(h.offline(""), 0o700); err != nil {
 			return err
 		}
@@ -128,7 +140,18 @@ func (h *Host) install(ctx context.Context, p *plan) (err error) {
 	if err := h.installUnits(ctx, &p.record); err != nil {
 		return err
 	}
-	text, err := json.Marshal(p.record)
+	if p.state != nil { // systemd gives the directory to the service user
+		if err := raftnode.Seed(h.raftDir(), starling.MemberName(h.Name, p.Roles), hostPort(p.Address, quicPort), *p.state); err != nil {
+			return err
+		}
+	}
+	return h.writeRecord(&p.record)
+}
+
+func (h *Host) raftDir() string { return h.path(dataDir + "/raft") }
+
+func (h *Host) writeRecord(r *record) error {
+	text, err := json.Marshal(r)
 	if err != nil {
 		return err
 	}
@@ -138,6 +161,9 @@ func (h *Host) install(ctx context.Context, p *plan) (err error) {
 // uninstall removes what install wrote, except the key by which the servers know this host.
 func (h *Host) uninstall(ctx context.Context, p *plan) error {
 	errs := []error{h.removeUnits(ctx)}
+	if p.state != nil {
+		errs = append(errs, os.RemoveAll(h.raftDir()))
+	}
 	for _, f := range h.files(p) {
 		if have, err := os.ReadFile(f.path); err == nil && slices.Equal(have, f.content) && f.path != h.etc(nodeKeyFile) {
 			errs = append(errs, os.Remove(f.path))
@@ -191,7 +217,11 @@ func (t *hclText) finish(p *plan) []byte {
 }
 
 func (h *Host) memberConfig(p *plan) []byte {
-	t := h.commonConfig(p, starling.MemberName(h.Name, p.Roles), h.path(dataDir), p.Address)
+	advertise := h.Advertise
+	if advertise == hostaddr.Auto { // a member has no servers to route by, and must follow a change of its address
+		advertise = hostaddr.InterfaceOf(p.Address)
+	}
+	t := h.commonConfig(p, starling.MemberName(h.Name, p.Roles), h.path(dataDir), advertise)
 	t.set("join", list(p.join))
 	tls := `ca = "ca.pem"` + "\n" + `cert = "node.pem"` + "\n" + `key = "node-key.pem"`
 	if p.has(starling.RoleServer) {

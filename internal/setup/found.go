@@ -4,14 +4,17 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
+	"maps"
 	"net"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/process/upgrade"
+	"github.com/starlingdeploy/starling/raftfsm"
 )
 
 // plan is everything that a host is given.
@@ -23,6 +26,7 @@ type plan struct {
 	joinToken                  string            // for its machine; empty: the host creates one
 	servers, join              []string
 	regions                    map[string][]string
+	state                      *raftfsm.View // with which its server starts; nil: none
 }
 
 func (h *Host) planCluster(ctx context.Context, cluster, region string, roles []starling.Role) (*plan, error) {
@@ -34,7 +38,7 @@ func (h *Host) planCluster(ctx context.Context, cluster, region string, roles []
 	if err := h.preflight(ctx, &p.record, nil); err != nil {
 		return nil, err
 	}
-	ca, err := pki.NewCA(cluster, time.Now())
+	ca, err := pki.NewCA(cluster, latestKnownTime())
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +57,15 @@ func (h *Host) planCluster(ctx context.Context, cluster, region string, roles []
 func (h *Host) found(p *plan, r newRegion) error {
 	newKey := func() []byte { return base64.StdEncoding.AppendEncode(nil, randomBytes(32)) }
 	p.Region, p.Founder, p.HostFiles = r.Name, true, r.Files
-	p.GossipKey, p.SealKeys = newKey(), newKey()
+	if p.GossipKey == nil {
+		p.GossipKey = newKey()
+	}
+	if p.SealKeys == nil {
+		p.SealKeys = newKey()
+	}
+	earlier := p.offline
+	p.offline = p.regionKeyFiles()
+	maps.Copy(p.offline, earlier)
 	p.servers = []string{hostPort(p.Address, quicPort)}
 	renewer, err := p.renewer()
 	if err != nil {
@@ -72,6 +84,13 @@ func (h *Host) found(p *plan, r newRegion) error {
 		return err
 	}
 	return h.issueHTTP(p)
+}
+
+func (p *plan) regionKeyFiles() map[string][]byte {
+	return map[string][]byte{
+		gossipKeysFile(p.Region): lines(strings.Fields(string(p.GossipKey))),
+		sealKeysFile(p.Region):   lines(strings.Fields(string(p.SealKeys))),
+	}
 }
 
 func (p *plan) renewer() (*pki.Renewer, error) {

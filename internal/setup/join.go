@@ -17,6 +17,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
+	"github.com/starlingdeploy/starling/raftfsm"
 )
 
 const joinRounds = 3 // over all servers, as during an election
@@ -44,7 +45,7 @@ func (h *Host) planJoin(ctx context.Context, t Token) (*plan, error) {
 	p := &plan{record: record{Address: address}}
 	check := func() (rpc.ProbeResponse, error) {
 		return ask(ctx, h, t, func(ctx context.Context, c *rpc.Client) (rpc.ProbeResponse, error) {
-			return c.CheckHost(ctx, rpc.ProbeRequest{Token: t.join.Text(), Ports: p.portsToProbe(t)})
+			return c.CheckHost(ctx, rpc.ProbeRequest{Token: t.join.Text(), Host: h.Name, Ports: p.portsToProbe(t)})
 		})
 	}
 	seen, err := check() // without roles it names no ports yet
@@ -123,6 +124,13 @@ func (h *Host) foundFrom(p *plan, t Token, res *rpc.JoinHostResponse) error {
 		return fmt.Errorf("%w: region %s already exists: create a token there with `starling cluster token`", starling.ErrConflict, r.Name)
 	}
 	r.Files.CA, r.Files.Upgrade = res.Files.CA, res.Files.Upgrade
+	if r.After != nil {
+		state, err := raftfsm.EmptyAfter(r.Name, *r.After, time.Now())
+		if err != nil {
+			return err
+		}
+		p.state = &state
+	}
 	return h.found(p, r)
 }
 

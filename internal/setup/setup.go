@@ -39,6 +39,10 @@ type Host struct {
 	DNSNames         []string // for a server's HTTPS certificate
 	Tags             map[string]string
 
+	// Flags has the values of the flags that describe the host, and Given the names of those on the command line.
+	Flags map[string]string
+	Given []string
+
 	Root    string // below which all files go
 	NoStart bool   // leave users and systemd alone
 	Dial    func(bind string) enrol.Dial
@@ -52,6 +56,10 @@ type record struct {
 	Address string          `json:"address"`
 	Founder bool            `json:"founder,omitempty"` // the first host of its region
 	OwnsCA  bool            `json:"owns_ca,omitempty"` // and of its cluster
+	// Restored says that the region continues from an earlier state. LostMachines are still to be removed from that.
+	Restored     bool              `json:"restored,omitempty"`
+	LostMachines []string          `json:"lost_machines,omitempty"`
+	Flags        map[string]string `json:"flags,omitempty"` // see Host
 }
 
 func (r *record) has(role starling.Role) bool { return slices.Contains(r.Roles, role) }
@@ -81,24 +89,33 @@ func (r *record) ports() (ports []portcheck.Port) {
 	return ports
 }
 
-// Init founds a cluster.
-func (h *Host) Init(ctx context.Context, cluster, region string, roles []starling.Role) error {
+func checkFirstRoles(roles []starling.Role) error {
 	if !slices.Contains(roles, starling.RoleServer) || slices.ContainsFunc(roles, func(r starling.Role) bool { return !slices.Contains(starling.Roles[:], r) }) {
 		return starling.Invalidf("--role", "the first host is a server, and may also be a cache, worker and machine")
 	}
-	if err := errors.Join(starling.CheckName("--cluster", cluster), starling.CheckName("--region", region)); err != nil {
+	return nil
+}
+
+// Init founds a cluster.
+func (h *Host) Init(ctx context.Context, cluster, region string, roles []starling.Role) error {
+	if err := errors.Join(checkFirstRoles(roles), starling.CheckName("--cluster", cluster), starling.CheckName("--region", region)); err != nil {
 		return err
 	}
-	return h.run(ctx, func(r *record) bool { return r.OwnsCA }, func() (*plan, error) { return h.planCluster(ctx, cluster, region, roles) })
+	return h.run(ctx, func(r *record) error {
+		if !r.OwnsCA {
+			return errOtherCluster(r)
+		}
+		return nil
+	}, func() (*plan, error) { return h.planCluster(ctx, cluster, region, roles) })
 }
 
 // Join adds this host to a region, or founds the region that the token is for.
 func (h *Host) Join(ctx context.Context, t Token) error {
-	return h.run(ctx, func(*record) bool { return h.trusts(t.join.CA) }, func() (*plan, error) { return h.planJoin(ctx, t) })
+	return h.run(ctx, func(r *record) error { return h.checkSameToken(ctx, r, t) }, func() (*plan, error) { return h.planJoin(ctx, t) })
 }
 
 // run sets the host up, or resumes if same accepts the record of an earlier run.
-func (h *Host) run(ctx context.Context, same func(*record) bool, makePlan func() (*plan, error)) (err error) {
+func (h *Host) run(ctx context.Context, same func(*record) error, makePlan func() (*plan, error)) (err error) {
 	if err := h.checkSettings(); err != nil {
 		return err
 	}
@@ -114,18 +131,19 @@ func (h *Host) run(ctx context.Context, same func(*record) bool, makePlan func()
 	switch {
 	case err != nil:
 		return err
-	case r != nil && !same(r):
-		return fmt.Errorf("%w: this host already belongs to region %s of a cluster; to start again, remove it as the installation guide describes", starling.ErrConflict, r.Region)
-	case r != nil:
-		return h.start(ctx, r)
-	}
-	if err := h.checkUnused(); err != nil {
+	case r == nil:
+		err = h.checkUnused()
+	case r.isMember() || h.enrolled(r) == nil || h.checkSameFlags(r) == nil && same(r) == nil:
+		return h.resume(ctx, r, same)
+	} // otherwise a machine that has never enrolled starts again, with other flags or another token
+	if err != nil {
 		return err
 	}
 	p, err := makePlan()
 	if err != nil {
 		return err
 	}
+	p.Flags = h.Flags
 	if err := h.install(ctx, p); err != nil {
 		return errors.Join(err, h.uninstall(context.WithoutCancel(ctx), p))
 	}
@@ -139,6 +157,9 @@ func (h *Host) checkSettings() error {
 			return err
 		}
 		h.Name, _, _ = strings.Cut(strings.ToLower(name), ".")
+	}
+	if h.Flags != nil {
+		h.Flags["name"] = h.Name
 	}
 	if net.ParseIP(h.Bind) == nil {
 		return starling.Invalidf("--bind", "%q is not an IP address", h.Bind)

@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -14,7 +17,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/enrol"
+	"github.com/starlingdeploy/starling/internal/operatorenv"
 	"github.com/starlingdeploy/starling/internal/portcheck"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -52,6 +55,7 @@ func (h *Host) start(ctx context.Context, r *record) error {
 
 // await starts an agent's unit and repeats ready until it succeeds.
 func (h *Host) await(ctx context.Context, unit, config, quic string, ready func() error) error {
+	began := time.Now()
 	listening := func() error { return portcheck.UDP(ctx, quic, portcheck.SmallPacket) }
 	if !h.NoStart {
 		if err := command(ctx, "systemctl", "enable", "--now", unit); err != nil {
@@ -70,16 +74,26 @@ func (h *Host) await(ctx context.Context, unit, config, quic string, ready func(
 			return nil
 		}
 		if !h.NoStart && command(ctx, "systemctl", "is-failed", "--quiet", unit) == nil {
-			return fmt.Errorf("%s has failed", unit)
+			return fmt.Errorf("%s has failed%s", unit, logTail(ctx, unit, began))
 		}
 		if retry.Sleep(ctx, startPoll) != nil {
+			if !h.NoStart {
+				err = fmt.Errorf("%w%s", err, logTail(ctx, unit, began))
+			}
 			return fmt.Errorf("%s is not ready: %w", unit, err)
 		}
 	}
 }
 
 func (h *Host) client(r *record, token string) (*client.Client, error) {
-	return client.New(client.Config{Addr: "https://" + hostPort(r.Address, httpPort), CACert: h.etc(caFile), Token: token})
+	ca, err := os.ReadFile(h.etc(caFile))
+	if err != nil {
+		return nil, err
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(ca)
+	direct := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true} // the shell's proxy cannot reach this host
+	return client.New(client.Config{Addr: "https://" + hostPort(r.Address, httpPort), Token: token, HTTP: &http.Client{Transport: direct}})
 }
 
 func (h *Host) startMember(ctx context.Context, r *record) (api *client.Client, _ error) {
@@ -125,8 +139,15 @@ func (h *Host) finishFounding(ctx context.Context, r *record, anonymous *client.
 	if err != nil || !founding {
 		return api, err
 	}
-	if _, err := api.EnableAudit(ctx, starling.AuditRetention{}); err != nil {
-		return nil, err
+	for _, name := range r.LostMachines {
+		if err := api.RemoveNode(ctx, name, false); err != nil && !errors.Is(err, starling.ErrNotFound) {
+			return nil, err
+		}
+	}
+	if !r.Restored {
+		if _, err := api.EnableAudit(ctx, starling.AuditRetention{}); err != nil {
+			return nil, err
+		}
 	}
 	return api, writeFile(h.etc(agentFile), bytes.Replace(config, []byte("\n\n  "+foundingLine), nil, 1), 0o644, -1)
 }
@@ -140,21 +161,21 @@ func (h *Host) saveOperatorToken(ctx context.Context, r *record, anonymous *clie
 		if err = writeFile(filepath.Join(h.path(dataDir), starling.ResetFile), []byte(starling.DigestOf([]byte(proof)).String()), 0o644, -1); err == nil {
 			token, err = anonymous.ResetToken(ctx, proof)
 		}
-		if err == nil && r.OwnsCA {
+		if err == nil && r.OwnsCA && !r.Restored {
 			_, err = fmt.Fprintln(h.Out, "warning: the first operator token was already issued. If this command was not interrupted before, check `starling acl token list`.")
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	env := fmt.Appendf(nil, "export STARLING_ADDR=https://%s\nexport STARLING_CACERT=%s\nexport STARLING_TOKEN=%s\n", hostPort(r.Address, httpPort), h.etc(caFile), token.Secret)
+	env := operatorenv.Text("https://"+hostPort(r.Address, httpPort), h.etc(caFile), token.Secret)
 	return env, writeFile(h.etc(operatorFile), env, 0o600, -1)
 }
 
 // startMachine deletes the join token once the machine has enrolled: it may be good for servers too.
 func (h *Host) startMachine(ctx context.Context, r *record, api *client.Client) error {
-	config, data := h.machinePaths(r)
-	enrolled := func() error { _, err := os.Stat(filepath.Join(data, enrol.CertFile)); return err }
+	config, _ := h.machinePaths(r)
+	enrolled := func() error { return h.enrolled(r) }
 	if _, err := os.Stat(h.etc(joinTokenFile)); err != nil && enrolled() != nil && api != nil {
 		issued, err := api.CreateJoinToken(ctx, starling.NewJoinToken{Name: h.Name, TTL: starling.Duration(starling.DefaultHostTokenTTL), Tags: h.Tags})
 		if err == nil {
@@ -182,8 +203,14 @@ func (h *Host) summarize(ctx context.Context, r *record, api *client.Client) err
 		fmt.Fprintf(&text, "\nFor high availability, run this on two more hosts before %s:\n\n    %s\n", expires.Local().Format("15:04 MST"), JoinCommand(token))
 		fmt.Fprintf(&text, "\nTo use the cluster as an operator:\n\n    . %s\n    starling node status\n", h.etc(operatorFile))
 	}
-	if _, err := os.Stat(h.offline(CAKeyFile)); err == nil {
-		fmt.Fprintf(&text, "\nMove %s off this host and keep it offline. It holds the CA key, which can\nissue any certificate, and the key that signs upgrades. You need it to add a region and to upgrade.\n", h.offline(""))
+	if r.Restored {
+		text.WriteString("\nSurviving machines reconnect by themselves. Artifacts were not in the backup: deploy each app again before you add machines.\n")
+	}
+	if _, err := os.Stat(h.offline(sealKeysFile(r.Region))); err == nil && !r.OwnsCA || err == nil && r.Restored {
+		fmt.Fprintf(&text, "\nMove the files in %s to the cluster's offline folder. A restore of this region needs its gossip key and seal key.\n", h.offline(""))
+	} else if _, err := os.Stat(h.offline(CAKeyFile)); err == nil {
+		fmt.Fprintf(&text, "\nMove %s off this host and keep it offline. It holds the CA key, which can issue any certificate,\n"+
+			"the key that signs upgrades, and the gossip and seal keys. Together with a recent\n`starling operator snapshot save FILE` it is the cluster's backup.\n", h.offline(""))
 	}
 	_, err := fmt.Fprint(h.Out, text.String())
 	return err

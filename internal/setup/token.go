@@ -9,7 +9,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
+	"net/http"
+	"os"
 	"strings"
 	"time"
 
@@ -79,13 +82,26 @@ func NewToken(ctx context.Context, api *client.Client, n starling.NewJoinToken) 
 type newRegion struct {
 	Name  string        `json:"name"`
 	Files rpc.HostFiles `json:"files"`
+	// After is the last index of a removed region of that name; nil: there was none.
+	After *uint64 `json:"after,omitempty"`
 }
 
+// latestKnownTime is now, or when this program was built or installed if the clock is behind that.
+func latestKnownTime() time.Time {
+	if info, err := os.Stat("/proc/self/exe"); err == nil && info.ModTime().After(time.Now()) {
+		return info.ModTime()
+	}
+	return time.Now()
+}
+
+// authorities are valid from the start of the CA, so that they stay valid if this host's clock is ahead and is then corrected.
 func authorities(ca *pki.CA, region string) (r newRegion, _ error) {
 	var enrolErr, renewErr error
+	from := time.Unix(0, 0).Add(pki.ClockSlack)
+	elapsed := latestKnownTime().Sub(from)
 	r.Name = region
-	r.Files.EnrolCert, r.Files.EnrolKey, enrolErr = ca.IssueEnroller(region, pki.DefaultTTL, time.Now())
-	r.Files.RenewCert, r.Files.RenewKey, renewErr = ca.IssueRenewer(region, pki.DefaultRenewerTTL, time.Now())
+	r.Files.EnrolCert, r.Files.EnrolKey, enrolErr = ca.IssueEnroller(region, elapsed+pki.DefaultTTL, from)
+	r.Files.RenewCert, r.Files.RenewKey, renewErr = ca.IssueRenewer(region, elapsed+pki.DefaultRenewerTTL, from)
 	return r, errors.Join(enrolErr, renewErr)
 }
 
@@ -98,10 +114,13 @@ func regionCipher(key []byte) (cipher.AEAD, error) {
 }
 
 // NewRegionToken returns a token with which one host founds a region. The servers keep the region's authorities until
-// then, and cannot read them.
-func NewRegionToken(ctx context.Context, api *client.Client, ca *pki.CA, region string, ttl time.Duration) (t Token, expires time.Time, err error) {
+// then, and cannot read them. A lost region of that name is removed, which is reported to notices.
+func NewRegionToken(ctx context.Context, api *client.Client, ca *pki.CA, region string, ttl time.Duration, notices io.Writer) (t Token, expires time.Time, err error) {
 	r, err := authorities(ca, region)
 	if err != nil {
+		return t, expires, err
+	}
+	if r.After, err = removeLostRegion(ctx, api, region, notices); err != nil {
 		return t, expires, err
 	}
 	plain, err := json.Marshal(r)
@@ -116,6 +135,30 @@ func NewRegionToken(ctx context.Context, api *client.Client, ca *pki.CA, region 
 	t, expires, err = NewToken(ctx, api, starling.NewJoinToken{Name: "region " + region, TTL: starling.Duration(ttl), Sealed: aead.Seal(nil, nil, plain, nil)})
 	t.regionKey = key
 	return t, expires, err
+}
+
+// removeLostRegion returns the last index of an earlier region of that name, or nil if there was none.
+func removeLostRegion(ctx context.Context, api *client.Client, region string, notices io.Writer) (*uint64, error) {
+	earlier, err := api.Region(ctx, region)
+	listed := err == nil
+	switch {
+	case !listed && !errors.Is(err, starling.ErrNotFound):
+		return nil, err
+	case listed && !earlier.Lost:
+		return nil, starling.Advise(fmt.Errorf("%w: region %s already exists", starling.ErrConflict, region),
+			"to add hosts, create a token there; if it is gone, run `starling region takeover %s` first", region)
+	}
+	removed, err := api.RemoveRegion(ctx, region)
+	if e, ok := errors.AsType[*client.Error](err); ok && !listed && (e.Status == http.StatusNotFound || e.Status == http.StatusMethodNotAllowed) {
+		return nil, nil
+	}
+	if err == nil && listed {
+		_, err = fmt.Fprintf(notices, "removed the lost region %s, and revoked the tokens that it created\n", region)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &removed.Index, nil
 }
 
 func (t Token) openRegion(sealed []byte) (r newRegion, _ error) {

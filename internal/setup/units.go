@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/starlingdeploy/starling/internal/doctor"
 	"github.com/starlingdeploy/starling/packaging/units"
@@ -59,6 +60,17 @@ func raiseBuffers() {
 	}
 }
 
+// logTail returns the end of a unit's log since a time, for an error message.
+func logTail(ctx context.Context, unit string, since time.Time) string {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, "journalctl", "--quiet", "--output=cat", "--lines=5", fmt.Sprint("--since=@", since.Unix()), "_SYSTEMD_UNIT="+unit).Output()
+	if err != nil || len(out) == 0 {
+		return "" // the caller's advice names the journal
+	}
+	return "; its log ends with:\n" + strings.TrimSpace(string(out))
+}
+
 func (h *Host) unitPath(unit string) string { return h.path("/etc/systemd/system/" + unit) }
 
 // installBinary returns the binary for the units. One that is not installed is copied, with the package's kernel settings.
@@ -92,8 +104,7 @@ func (h *Host) installUnits(ctx context.Context, r *record) error {
 		return err
 	}
 	write := func(unit string, text []byte, config string) error {
-		paths := strings.NewReplacer(packagedBinary, binary, h.etc(agentFile), config)
-		return writeFile(h.unitPath(unit), []byte(generatedHeader+paths.Replace(string(text))), 0o644, -1)
+		return writeFile(h.unitPath(unit), []byte(renderUnit(text, binary, config)), 0o644, -1)
 	}
 	if r.isMember() {
 		err = write(memberUnit, units.Member, h.etc(agentFile))

@@ -7,6 +7,7 @@ systemd-sysusers starling.conf
 # From all files, so that the host's own values count.
 /lib/systemd/systemd-sysctl --prefix=net.core.rmem_max --prefix=net.core.wmem_max ||
 	echo "starling: the socket buffers stay as they are; in a container, set those of /usr/lib/sysctl.d/50-starling.conf on its host" >&2
+/usr/bin/starling cluster refresh-units || echo "starling: the units in /etc/systemd/system stay as they are" >&2
 systemctl daemon-reload
 for unit in starling.service starling-machine.service; do
 	case $(systemctl show --property=ExecStart "$unit") in

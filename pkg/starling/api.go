@@ -145,6 +145,12 @@ type RegionStatus struct {
 	Links []RegionLink `json:"links,omitempty"`
 }
 
+// RemovedRegion is the result of removing a region.
+type RemovedRegion struct {
+	Name  string `json:"name"`
+	Index uint64 `json:"index"` // the last one of its log that was seen; a new region of that name must start above it
+}
+
 // RegionDetail is all that a server knows of a region.
 type RegionDetail struct {
 	RegionStatus
@@ -210,6 +216,7 @@ type SnapshotInfo struct {
 // NodeStatus is a member of a region with what it last reported, for node status.
 type NodeStatus struct {
 	Node
+	Version  string            `json:"version,omitempty"`  // of its agent; empty: not known, as of earlier releases
 	Cell     string            `json:"cell,omitempty"`     // of a machine
 	Standing Standing          `json:"standing,omitempty"` // of a machine that is enrolled
 	Cordoned bool              `json:"cordoned,omitempty"` // it is draining, but keeps its apps

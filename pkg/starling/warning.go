@@ -10,6 +10,7 @@ const (
 	WarningMachineAbsent      WarningKind = "machine_absent"      // machines that are expected are not heard
 	WarningMemberAbsent       WarningKind = "member_absent"       // the same of a server, a cache or a worker
 	WarningMachineUnreachable WarningKind = "machine_unreachable" // machines reach the servers, but their peers cannot reach them
+	WarningVersions           WarningKind = "versions"            // agents of one region run different versions
 	WarningAudit              WarningKind = "audit"               // a stream, a copy or the chain of the audit trail is held up
 )
 

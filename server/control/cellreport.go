@@ -30,6 +30,9 @@ func checkCellReport(r *rpc.CellReport, region string) error {
 		return starling.Invalidf("apps", "%d exceeds the limit of %d", len(r.Apps), rpc.MaxReports)
 	}
 	boundSlots(&r.Alive, &r.Suspected, &r.Left)
+	if len(r.Versions) > rpc.MaxCellVersions {
+		r.Versions = nil
+	}
 	r.Gossip = starling.Clip(r.Gossip, maxGossipAddrBytes)
 	for i := range r.Apps {
 		a := &r.Apps[i]

@@ -64,6 +64,14 @@ func (d *Directories) Learn(b rpc.MirrorBatch, at time.Time) {
 	}
 }
 
+// Forget drops what a region said of itself, because it is gone or has other servers.
+func (d *Directories) Forget(region string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.regions, region)
+	d.version++
+}
+
 // Measured notes how far a region is and who leads it.
 func (d *Directories) Measured(region, leader string, rtt time.Duration) {
 	d.mu.Lock()

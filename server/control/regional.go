@@ -141,11 +141,14 @@ func OtherRegions(v raftfsm.View, self string, configured map[string][]string) [
 	for name := range configured {
 		out = append(out, name)
 	}
+	var removed []string
 	for _, r := range v.Regions() {
-		out = append(out, r.Name)
+		if out = append(out, r.Name); r.Removed {
+			removed = append(removed, r.Name)
+		}
 	}
 	slices.Sort(out)
-	out = slices.DeleteFunc(slices.Compact(out), func(n string) bool { return n == self })
+	out = slices.DeleteFunc(slices.Compact(out), func(n string) bool { return n == self || slices.Contains(removed, n) })
 	return out[:min(len(out), MaxRegions)]
 }
 

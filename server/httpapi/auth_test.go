@@ -41,6 +41,7 @@ func operations() []operation {
 		{"POST", "/v1/artifacts/missing", deployer}, {"GET", "/v1/artifacts/{digest}/provenance", viewer},
 		{"PUT", "/v1/artifacts/chunks/{digest}", deployer}, {"GET", "/v1/artifacts/chunks/{digest}", viewer},
 		{"GET", "/v1/regions", viewer}, {"GET", "/v1/regions/{region}", viewer}, {"POST", "/v1/regions/{region}/takeover", operator},
+		{"DELETE", "/v1/regions/{region}", operator},
 		{"GET", "/v1/nodes", viewer}, {"GET", "/v1/nodes/{name}", viewer}, {"DELETE", "/v1/nodes/{name}", operator},
 		{"POST", "/v1/nodes/{name}/drain", operator}, {"POST", "/v1/nodes/{name}/cordon", operator}, {"POST", "/v1/nodes/{name}/revoke", operator}, {"POST", "/v1/node-removals", operator},
 		{"GET", "/v1/cells", viewer}, {"GET", "/v1/ailments", viewer}, {"GET", "/v1/warnings", viewer}, {"POST", "/v1/operator/gossip/rotate-cell", operator},

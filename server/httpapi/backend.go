@@ -126,6 +126,8 @@ type Backend interface {
 	// Warnings lists what an operator should see to.
 	Warnings() []starling.Warning
 	Region(name string) (*starling.RegionDetail, bool)
+	// RemoveRegion removes a region that is unreachable and is the home of no app.
+	RemoveRegion(ctx context.Context, actor, region string) (*starling.RemovedRegion, error)
 	// TakeOver makes this region the home of another's apps. Without force it is refused
 	// while any region hears that one or has seen more of it than this one.
 	TakeOver(ctx context.Context, actor, region string, force bool) (*starling.Takeover, error)

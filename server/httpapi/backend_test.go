@@ -409,6 +409,11 @@ func (b *backend) TakeOver(_ context.Context, actor, region string, force bool) 
 	return r.Takeover, err
 }
 
+func (b *backend) RemoveRegion(_ context.Context, actor, region string) (*starling.RemovedRegion, error) {
+	_, err := b.propose(actor, raftfsm.TypeRegionRemove, raftfsm.RegionRemove{Name: region})
+	return &starling.RemovedRegion{Name: region}, err
+}
+
 func (b *backend) Warnings() []starling.Warning { return nil }
 
 func (b *backend) Ailments() []starling.Ailment {

@@ -66,6 +66,18 @@ func (a *api) registerCluster() {
 		return &answer[*starling.Takeover]{a.Backend.Leader().Index, tk}, nil
 	})
 	register(a, route{
+		method: http.MethodDelete, path: "/v1/regions/{region}", id: "remove-region",
+		summary: "Remove a region that is gone, and revoke its tokens",
+		role:    starling.ACLOperator, place: atLeader,
+		demand: needsRole(),
+	}, func(ctx context.Context, in *regionPath) (*answer[*starling.RemovedRegion], error) {
+		removed, err := a.Backend.RemoveRegion(ctx, callOf(ctx).actor, in.Region)
+		if err != nil {
+			return nil, err
+		}
+		return &answer[*starling.RemovedRegion]{a.Backend.Leader().Index, removed}, nil
+	})
+	register(a, route{
 		method: http.MethodGet, path: "/v1/warnings", id: "list-warnings", summary: "List warnings for operators",
 		role: starling.ACLViewer, place: atLeader,
 		demand: needsRead(),

@@ -138,13 +138,7 @@ func (r *Recovery) recover(st *stores, at time.Time) (Survivor, error) {
 	if err != nil {
 		return s, fmt.Errorf("recover: %w", err)
 	}
-	addr, trans := raft.NewInmemTransport(raft.ServerAddress(r.Addr))
-	conf := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(r.Name), Address: addr}}}
-	sink, err := st.snaps.Create(raft.SnapshotVersionMax, view.Index()+1, s.LastTerm, conf, 1, trans)
-	if err == nil {
-		err = persist(view, sink)
-	}
-	if err != nil {
+	if err := snapshotAlone(st, r.Name, r.Addr, view, s.LastTerm); err != nil {
 		return s, fmt.Errorf("recover: write a snapshot: %w", err)
 	}
 	first, err := st.logs.FirstIndex()

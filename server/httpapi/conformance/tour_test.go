@@ -361,6 +361,7 @@ func (r *tour) regions() {
 	r.stop["r2-server-1"]()
 	r.do(200, "POST /v1/regions/r2/takeover", `{"force":true}`)
 	r.readAll("/v1/regions", "", "")
+	r.await("DELETE /v1/regions/r2", "", "")
 	r.do(200, "PUT /v1/operator/snapshot/preview", r.do(200, "GET /v1/operator/snapshot", "").body, asBytes)
 	r.do(200, "PUT /v1/operator/snapshot", r.do(200, "GET /v1/operator/snapshot", "").body, asBytes)
 }

@@ -17,6 +17,10 @@ function Alive({ alive, word }: { alive: boolean; word?: string }) {
   return <span class={alive ? 'good' : 'bad'}>{alive ? '●' : '✕'} {word ?? (alive ? 'alive' : 'down')}</span>
 }
 
+function Version({ of }: { of?: Node }) {
+  return of?.version ? <span class="dim small" title="Starling version">{of.version}</span> : null
+}
+
 function Servers({ nodes, leader }: { nodes: Node[]; leader: string }) {
   const able = may('operator')
   const health = useRead<RaftHealth>('/v1/operator/autopilot/health', able ? everyMS : 0, able)
@@ -34,7 +38,7 @@ function Servers({ nodes, leader }: { nodes: Node[]; leader: string }) {
               const lags = s ? most - s.last_index : 0
               return (
                 <tr key={n.name} data-server={n.name}>
-                  <td class="mono strong">{n.name}</td>
+                  <td><span class="mono strong">{n.name}</span> <Version of={n} /></td>
                   <td>{n.name === leader ? <span class="leader">◆ leader</span> : s && !s.voter ? 'non-voter' : 'follower'}</td>
                   <td><Alive alive={n.alive} />{s && !s.healthy && n.alive && <span class="warn"> unhealthy</span>}</td>
                   {h && <><td class="num">{s ? count(s.last_index) : '–'}{lags > 0 && <span class="dim"> −{count(lags)}</span>}</td><td class="num">{s?.last_term ?? '–'}</td><td class="num dim">{!s || s.last_contact_ms < 0 ? '–' : n.name === leader ? 'self' : `${span(s.last_contact_ms)} ago`}</td></>}
@@ -49,6 +53,7 @@ function Servers({ nodes, leader }: { nodes: Node[]; leader: string }) {
 }
 
 function Caches() {
+  const nodes = useRead<Node[]>('/v1/nodes?role=cache', everyMS * 2)
   const { value } = useRead<Cache[]>('/v1/caches', everyMS)
   return (
     <Panel title="Caches">
@@ -60,7 +65,7 @@ function Caches() {
               const share = percent(c.used_bytes, c.max_bytes)
               return (
                 <tr key={c.name} data-cache={c.name}>
-                  <td><span class="mono strong">{c.name}</span> {!c.alive ? <Alive alive={false} /> : c.zone ? <span class="dim">zone {c.zone}</span> : null}{c.problem && <div class="bad small">{c.problem}</div>}</td>
+                  <td><span class="mono strong">{c.name}</span> <Version of={nodes.value?.find((n) => n.name === c.name)} /> {!c.alive ? <Alive alive={false} /> : c.zone ? <span class="dim">zone {c.zone}</span> : null}{c.problem && <div class="bad small">{c.problem}</div>}</td>
                   <td class="disk">{c.heard ? <><span class="meter" role="img" aria-label={`${share.toFixed(0)} % full`}><i class={share > 90 ? 'meter-bad' : share > 75 ? 'meter-warn' : ''} style={{ width: `${Math.max(share, 0.5)}%` }} /></span><span class="num">{bytes(c.used_bytes)}{c.max_bytes > 0 && <span class="dim"> of {bytes(c.max_bytes)}</span>}</span></> : <span class="dim">no report yet</span>}</td>
                   <td class="num">{count(c.artifacts)}{c.pulling > 0 && <span class="dim">, {c.pulling} incoming</span>}</td>
                   <td class="num">{bytes(c.out_bytes)}</td>
@@ -87,7 +92,7 @@ function Workers({ nodes }: { nodes: Node[] }) {
           <tbody>
             {workers.map((n) => (
               <tr key={n.name} data-worker={n.name}>
-                <td><span class="mono strong">{n.name}</span> {!n.alive && <Alive alive={false} />}</td>
+                <td><span class="mono strong">{n.name}</span> <Version of={n} /> {!n.alive && <Alive alive={false} />}</td>
                 <td>{of(n).length === 0 ? <span class="dim">idle</span> : of(n).map((d) => <div key={d.id}><Link to={`/deployments/${d.id}`}>{d.app}</Link> <span class="num dim">for {clock(now.value - Date.parse(d.phase_at))}{d.attempt > 1 ? `, attempt ${d.attempt}` : ''}</span></div>)}</td>
               </tr>
             ))}
@@ -120,7 +125,7 @@ function Machines() {
         <ul class="members" aria-label="Machines">
           {value.map((n) => (
             <li key={n.name} class={n.alive ? '' : 'gone'} title={[n.zone && `zone ${n.zone}`, n.rack && `rack ${n.rack}`, n.cell && `cell ${n.cell}`, n.problem].filter(Boolean).join(', ')}>
-              <Alive alive={n.alive} word="" /> <span class="mono">{n.name}</span>
+              <Alive alive={n.alive} word="" /> <span class="mono">{n.name}</span> <Version of={n} />
               {n.standing && n.standing !== 'active' && <span class="pill warn">{n.standing}</span>}
               {n.problem && <span class="bad small">{n.problem}</span>}
             </li>

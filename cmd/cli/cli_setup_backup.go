@@ -1,0 +1,117 @@
+//go:build linux
+
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling/internal/setup"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/process"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// clusterRestoreFlags are those of `cluster init --restore`.
+type clusterRestoreFlags struct {
+	setup.Restore
+	snapshot, feed string
+}
+
+func (r *clusterRestoreFlags) register(c *cobra.Command) {
+	f := c.Flags()
+	f.StringVar(&r.Dir, "restore", "", "offline folder of a cluster whose region has lost all servers; needs --snapshot")
+	f.StringVar(&r.snapshot, "snapshot", "", "with --restore: the region's latest snapshot")
+	f.StringVar(&r.feed, "feed", "", "with --restore: a machine's feed.json, to keep newer apps and revoked machines")
+	f.BoolVar(&r.DryRun, "dry-run", false, "with --restore: list the effects, and change nothing")
+	f.BoolVar(&r.Force, "force", false, "with --restore: accept unreadable secrets and orphaned machines")
+}
+
+func (r *clusterRestoreFlags) used(cmd *cobra.Command) bool {
+	return slices.ContainsFunc([]string{"restore", "snapshot", "feed", "dry-run", "force"}, cmd.Flags().Changed)
+}
+
+func (r *clusterRestoreFlags) run(cmd *cobra.Command, h *setup.Host, roles []starling.Role) (err error) {
+	if r.Dir == "" || r.snapshot == "" {
+		return usageError{errors.New("a restore needs both --restore DIR and --snapshot FILE")}
+	}
+	if cmd.Flags().Changed("cluster") || cmd.Flags().Changed("region") {
+		return usageError{errors.New("a restore takes the names of the cluster and the region from the backup: omit --cluster and --region")}
+	}
+	if r.CA, err = loadCA(r.Dir); err != nil {
+		return starling.Advise(err, "--restore needs the offline folder that `starling cluster init` wrote")
+	}
+	if r.Backup, err = r.readBackup(); err != nil {
+		return err
+	}
+	r.Risks = process.RestoreRisks
+	r.Print = func(changes []starling.RestoreChange) error { return printRestoreChanges(h.Out, changes) }
+	return h.Restore(cmd.Context(), r.Restore, roles)
+}
+
+func (r *clusterRestoreFlags) readBackup() (b raftfsm.Backup, err error) {
+	read := func(file *os.File, err error) (raftfsm.Backup, error) {
+		if err != nil {
+			return raftfsm.Backup{}, err
+		}
+		b, err := raftfsm.ReadBackup(fromStart(file), "")
+		return b, errors.Join(err, file.Close())
+	}
+	if b, err = read(os.Open(r.snapshot)); err != nil {
+		return b, fmt.Errorf("%s cannot be restored: %w", r.snapshot, err)
+	}
+	if r.feed == "" {
+		return b, nil
+	}
+	if b, err = read((&restoreFlags{feed: r.feed, ca: filepath.Join(r.Dir, caFile)}).addFeed(b)); err != nil {
+		return b, fmt.Errorf("--feed %s: %w", r.feed, err)
+	}
+	return b, nil
+}
+
+func regionKeys(cfg *process.Config, file string) setup.RegionKeys {
+	k := setup.RegionKeys{Region: cfg.Region, AgentFile: file}
+	k.Gossip, k.Seal = cfg.KeyFiles()
+	return k
+}
+
+func clusterSaveKeysCommand() *cobra.Command {
+	var file string
+	c := &cobra.Command{
+		Use: "save-keys DIR", Short: "Add this server's gossip and seal keys to the offline folder", Args: exactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			cfg, err := process.Load([]string{file})
+			if err != nil {
+				return usageError{err}
+			}
+			if !slices.Contains(cfg.Roles(), starling.RoleServer) {
+				return usageError{fmt.Errorf("%s is not the file of a server: run this on one", file)}
+			}
+			if err := regionKeys(cfg, file).Save(args[0]); err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "saved the keys of region %s in %s; keep them offline with the CA key\n", cfg.Region, args[0])
+			return err
+		},
+	}
+	c.Flags().StringVar(&file, "config", setup.ConfigDir+"/agent.hcl", "agent file of the server")
+	return c
+}
+
+func clusterRefreshUnitsCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "refresh-units", Short: "Update the systemd units that init or join wrote, unless they were edited", Args: exactArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			updated, err := setup.RefreshUnits(cmd.Context())
+			if err == nil && len(updated) > 0 {
+				_, err = fmt.Fprintln(cmd.OutOrStdout(), "updated", updated)
+			}
+			return err
+		},
+	}
+}

@@ -1,0 +1,47 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/operatorenv"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+const serverListTimeout = time.Second
+
+// withFailover adds the servers that operator.env lists, unless the command is meant for one server.
+// It returns that file if it is found.
+func (a *apiFlags) withFailover(cmd *cobra.Command, env Env) *operatorenv.File {
+	addr := env("STARLING_ADDR")
+	if cmd.Flags().Changed("addr") || a.cfg.Addr != addr || cmd.Name() == "leave" || cmd.Name() == "reset" {
+		return nil
+	}
+	list, file := env(operatorenv.Variable), operatorenv.Find(addr, a.cfg.CACert, env("STARLING_TOKEN"))
+	if file != nil && file.Servers() != "" {
+		list = file.Servers()
+	}
+	a.cfg.Addr = operatorenv.Failover(addr, list)
+	return file
+}
+
+// saveServers brings the servers in operator.env up to date. If they cannot be listed now, a later command does it.
+func saveServers(cmd *cobra.Command, c *client.Client, file *operatorenv.File) {
+	ctx, cancel := context.WithTimeout(cmd.Context(), serverListTimeout)
+	defer cancel()
+	servers, err := c.FindNodes(ctx, starling.NodeFilter{Role: starling.RoleServer})
+	if err != nil {
+		return
+	}
+	var urls []string
+	for _, s := range servers[:min(len(servers), client.MaxAddrs-1)] {
+		urls = append(urls, "https://"+s.HTTP)
+	}
+	if err := file.Save(urls); err != nil {
+		_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "warning: cannot list the other servers in %s: %v\n", operatorenv.Name, err) // the command has succeeded
+	}
+}

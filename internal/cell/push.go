@@ -1,0 +1,45 @@
+package cell
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// maxPushBytes bounds a feed that a server sends.
+const maxPushBytes = 64 << 20
+
+// Pushed is the event of a verified feed that a server has sent because the cell is silent.
+type Pushed struct {
+	Feed   *rpc.Feed
+	Signed json.RawMessage
+}
+
+func (Pushed) event() {}
+
+// pushed takes the feed, announces it whether or not this member is a relay, and ends the pauses between calls to servers.
+func (b *Brain) pushed(ev Pushed) {
+	if b.accept(ev.Feed, ev.Signed) && b.rank < 0 && b.place.Cell != "" {
+		b.do(Announce{ev.Feed.Index})
+	}
+	b.up.at = time.Time{}
+}
+
+// servePush answers a request without a feed too, with which a server tests the connection.
+func (m *Member) servePush(r *http.Request, caller starling.Identity) (any, error) {
+	signed, err := io.ReadAll(r.Body)
+	if signed = bytes.TrimSpace(signed); err != nil || len(signed) == 0 || string(signed) == "null" {
+		return struct{}{}, err
+	}
+	feed, err := m.verified(signed, caller.Name)
+	if err != nil {
+		return nil, err
+	}
+	m.step(Pushed{feed, signed})
+	return struct{}{}, nil
+}

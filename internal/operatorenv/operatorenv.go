@@ -1,0 +1,77 @@
+// Package operatorenv keeps a region's servers in operator.env, so that the file works when the first host is gone.
+//
+// They are in a variable of their own, because scripts use STARLING_ADDR as one URL.
+package operatorenv
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/google/renameio/v2/maybe"
+)
+
+const (
+	// Name is that of the file, which lies beside the CA certificate.
+	Name = "operator.env"
+	// Variable lists servers, separated by commas. It applies only if STARLING_ADDR is the first of them.
+	Variable = "STARLING_SERVERS"
+)
+
+var (
+	serversLine = regexp.MustCompile(`(?m)^export ` + Variable + `='(.*)'\n`)
+	plainURL    = regexp.MustCompile(`^https://[\w.:\[\]-]+$`) // safe within a shell's quotes
+)
+
+// Text returns a new file.
+func Text(addr, caFile, token string) []byte {
+	return fmt.Appendf(nil, "export STARLING_ADDR=%s\nexport STARLING_CACERT=%s\nexport STARLING_TOKEN=%s\n", addr, caFile, token)
+}
+
+// File is an operator.env that a command's settings came from.
+type File struct {
+	path, text, addr string
+}
+
+// Find returns the file beside a CA certificate if it has this address and token, and nil otherwise.
+func Find(addr, caFile, token string) *File {
+	path := filepath.Join(filepath.Dir(caFile), Name)
+	if caFile == "" || token == "" {
+		return nil
+	}
+	text, err := os.ReadFile(path) // most users have none, or may not read it
+	if err != nil || !strings.Contains(string(text), "STARLING_ADDR="+addr+"\n") || !strings.Contains(string(text), "STARLING_TOKEN="+token+"\n") {
+		return nil
+	}
+	return &File{path, string(text), addr}
+}
+
+// Servers returns the list in the file, or "".
+func (f *File) Servers() string {
+	if m := serversLine.FindStringSubmatch(f.text); m != nil {
+		return m[1]
+	}
+	return ""
+}
+
+// Save records the servers' URLs, unless they are there already.
+func (f *File) Save(urls []string) error {
+	others := slices.DeleteFunc(slices.Sorted(slices.Values(urls)), func(u string) bool { return u == f.addr || !plainURL.MatchString(u) })
+	list := strings.Join(append([]string{f.addr}, others...), ",")
+	if len(others) == 0 || list == f.Servers() || !plainURL.MatchString(f.addr) {
+		return nil
+	}
+	text := strings.TrimRight(serversLine.ReplaceAllLiteralString(f.text, ""), "\n")
+	return maybe.WriteFile(f.path, fmt.Appendf(nil, "%s\nexport %s='%s'\n", text, Variable, list), 0o600)
+}
+
+// Failover returns the addresses to try for addr: the list, if that begins with it.
+func Failover(addr, list string) string {
+	if strings.HasPrefix(list, addr+",") {
+		return list
+	}
+	return addr
+}

@@ -1,0 +1,126 @@
+package setup
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/starlingdeploy/starling/internal/doctor"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// The offline folder has two files for each region, with one key on each line and the current one first.
+func gossipKeysFile(region string) string { return region + ".gossip.key" }
+func sealKeysFile(region string) string   { return region + ".seal.key" }
+
+// savedKeysFile, beside a server's agent file, has the digests of the keys that are known to be in the offline folder.
+const savedKeysFile = "saved-keys"
+
+// RegionKeys names the files of a server with the keys that a restore needs.
+type RegionKeys struct {
+	Region       string
+	AgentFile    string
+	Gossip, Seal string // Seal may be empty
+}
+
+// readKeys returns the keys in a file, or none if it does not exist.
+func readKeys(file string) ([]string, error) {
+	text, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return strings.Fields(string(text)), err
+}
+
+func lines(items []string) []byte { return []byte(strings.Join(items, "\n") + "\n") }
+
+func keyDigests(keys []string) (digests []string) {
+	for _, key := range keys {
+		digests = append(digests, starling.DigestOf([]byte(key)).String())
+	}
+	return digests
+}
+
+// current returns the server's keys by the name of their file in the offline folder.
+func (k RegionKeys) current() (map[string][]string, error) {
+	gossip, gossipErr := readKeys(k.Gossip)
+	seal, sealErr := readKeys(k.Seal)
+	if err := errors.Join(gossipErr, sealErr); err != nil {
+		return nil, err
+	}
+	if len(gossip) == 0 || k.Seal != "" && len(seal) == 0 {
+		return nil, fmt.Errorf("a key file of %s is missing or empty, or it has no gossip.key_file", k.AgentFile)
+	}
+	return map[string][]string{gossipKeysFile(k.Region): gossip, sealKeysFile(k.Region): seal}, nil
+}
+
+// Save adds the keys to an offline folder. Earlier keys stay there, because earlier snapshots need them.
+func (k RegionKeys) Save(dir string) error {
+	files, err := k.current()
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	var saved []string
+	for name, keys := range files {
+		earlier, err := readKeys(filepath.Join(dir, name))
+		if err != nil {
+			return err
+		}
+		saved = append(saved, keys...)
+		all := slices.Concat(keys, slices.DeleteFunc(earlier, func(key string) bool { return slices.Contains(keys, key) }))
+		if len(all) == 0 {
+			continue
+		}
+		if err := writeFile(filepath.Join(dir, name), lines(all), 0o600, -1); err != nil {
+			return err
+		}
+	}
+	return writeFile(filepath.Join(filepath.Dir(k.AgentFile), savedKeysFile), lines(keyDigests(saved)), 0o600, -1)
+}
+
+// Check tells whether an offline folder has all that a restore needs. Without dir it goes by what was last saved on this host.
+func (k RegionKeys) Check(dir string) doctor.Finding {
+	missing, err := k.missing(dir)
+	switch {
+	case err != nil:
+		return doctor.Finding{Check: "backup", Status: doctor.Warning, Detail: err.Error(), Fix: "run this as root"}
+	case len(missing) > 0:
+		return doctor.Finding{
+			Check: "backup", Status: doctor.Warning, Detail: "a restore would lose secrets or hosts: the offline folder may lack " + strings.Join(missing, ", "),
+			Fix: "run `starling cluster save-keys DIR` here, and keep its files with the CA key",
+		}
+	}
+	return doctor.Finding{Check: "backup", Status: doctor.OK, Detail: "the gossip and seal keys were saved"}
+}
+
+func (k RegionKeys) missing(dir string) (names []string, _ error) {
+	files, err := k.current()
+	if err != nil {
+		return nil, err
+	}
+	saved, err := readKeys(filepath.Join(filepath.Dir(k.AgentFile), savedKeysFile))
+	if err != nil {
+		return nil, err
+	}
+	for name, keys := range files {
+		if dir != "" {
+			inDir, err := readKeys(filepath.Join(dir, name))
+			if err != nil {
+				return nil, err
+			}
+			saved = keyDigests(inDir)
+		}
+		if slices.ContainsFunc(keyDigests(keys), func(d string) bool { return !slices.Contains(saved, d) }) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names, nil
+}

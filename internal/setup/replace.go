@@ -1,0 +1,73 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// DeadHost is what a region knows of a host that no longer runs.
+type DeadHost struct {
+	Roles      []starling.Role
+	Zone, Rack string
+	Tags       map[string]string
+	members    []string // its servers, caches and workers
+	machine    string
+}
+
+// FindDeadHost looks a host's agents up. ErrConflict: one of them is alive. ErrNotFound: there is none.
+func FindDeadHost(ctx context.Context, api *client.Client, name string) (*DeadHost, error) {
+	names, d := []string{name}, &DeadHost{}
+	for _, role := range starling.MemberRoles(starling.Roles) {
+		names = append(names, starling.MemberName(name, []starling.Role{role, starling.RoleMachine}))
+	}
+	peers, err := api.RaftPeers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, agent := range names {
+		n, err := api.Node(ctx, agent)
+		switch {
+		case errors.Is(err, starling.ErrNotFound):
+			if slices.ContainsFunc(peers, func(p starling.RaftPeer) bool { return p.Name == agent }) { // gossip has forgotten it
+				d.members, d.Roles = append(d.members, agent), append(d.Roles, starling.RoleServer)
+			}
+			continue
+		case err != nil:
+			return nil, err
+		case n.Alive:
+			return nil, fmt.Errorf("%w: %s is alive: stop it first; if it has just failed, try again in 30 s", starling.ErrConflict, agent)
+		case n.Standing == starling.StandingRevoked:
+			return nil, fmt.Errorf("%w: %s is revoked, and its certificates would be valid again: give the new host another name", starling.ErrConflict, agent)
+		}
+		d.Roles, d.Zone, d.Rack = append(d.Roles, n.Roles...), n.Zone, n.Rack
+		if len(starling.MemberRoles(n.Roles)) > 0 {
+			d.members = append(d.members, agent)
+		}
+		if n.Machine != nil {
+			d.machine, d.Tags = agent, n.Machine.Tags
+			delete(d.Tags, starling.TagSelfUpgrade) // the agent sets it
+		}
+	}
+	if len(d.Roles) == 0 {
+		return nil, fmt.Errorf("host %.80q: %w in this region: create an ordinary token", name, starling.ErrNotFound)
+	}
+	d.Roles = slices.DeleteFunc(slices.Clone(starling.Roles), func(r starling.Role) bool { return !slices.Contains(d.Roles, r) })
+	return d, nil
+}
+
+// Remove takes the host's agents out of the region, which frees its name.
+func (d *DeadHost) Remove(ctx context.Context, api *client.Client) error {
+	var errs []error
+	for _, name := range d.members {
+		errs = append(errs, api.ForceLeave(ctx, name), api.RemovePeer(ctx, name))
+	}
+	if d.machine != "" {
+		errs = append(errs, api.RemoveNode(ctx, d.machine, false))
+	}
+	return errors.Join(slices.DeleteFunc(errs, func(err error) bool { return errors.Is(err, starling.ErrNotFound) })...)
+}

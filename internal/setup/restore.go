@@ -1,0 +1,209 @@
+package setup
+
+import (
+	"context"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/portcheck"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/pki"
+	"github.com/starlingdeploy/starling/process/upgrade"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// maxSealKeys is the limit of a server's seal_key_file.
+const maxSealKeys = 16
+
+// Restore describes how a region is brought back after all its servers are lost.
+type Restore struct {
+	Dir           string // the offline folder
+	CA            *pki.CA
+	Backup        raftfsm.Backup
+	DryRun, Force bool
+	// Risks lists unreadable secrets and orphaned machines; see process.RestoreRisks.
+	Risks func(ctx context.Context, state raftfsm.View, as *pki.Credentials, bind, addr string, keys []string) ([]starling.RestoreChange, error)
+	// Print shows the effects before anything is written.
+	Print func([]starling.RestoreChange) error
+}
+
+// Restore makes this host the first server of a region, with the state of a snapshot.
+func (h *Host) Restore(ctx context.Context, r Restore, roles []starling.Role) error {
+	if err := checkFirstRoles(roles); err != nil {
+		return err
+	}
+	makePlan := func() (*plan, error) { return h.planRestore(ctx, r, roles) }
+	if !r.DryRun {
+		return h.run(ctx, func(have *record) error {
+			if !have.Restored {
+				return errOtherCluster(have)
+			}
+			return nil
+		}, makePlan)
+	}
+	if err := h.checkSettings(); err != nil {
+		return err
+	}
+	if _, err := makePlan(); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(h.Out, "dry run: nothing was changed")
+	return err
+}
+
+func (h *Host) planRestore(ctx context.Context, r Restore, roles []starling.Role) (*plan, error) {
+	address, err := h.address(nil)
+	if err != nil {
+		return nil, err
+	}
+	p := &plan{record: record{Roles: roles, Address: address, OwnsCA: true, Restored: true}}
+	if err := h.preflight(ctx, &p.record, nil); err != nil {
+		return nil, err
+	}
+	info, err := r.Backup.Summary()
+	if err != nil {
+		return nil, err
+	}
+	state, changes, err := r.Backup.Refound(time.Now(), "cluster init")
+	if err != nil {
+		return nil, err
+	}
+	region, risks, keys, err := r.readKeys(info.Region)
+	if err != nil {
+		return nil, err
+	}
+	if p.nodeKey, err = pki.NewKey(); err != nil {
+		return nil, err
+	}
+	if err := h.found(p, region); err != nil {
+		return nil, err
+	}
+	p.state, p.offline = &state, nil
+	if len(risks) > 0 { // some keys are new
+		p.offline = p.regionKeyFiles()
+	}
+	if err := h.findSurvivors(ctx, p, state); err != nil {
+		return nil, err
+	}
+	as, err := pki.Load(p.CA, p.Cert, p.nodeKey)
+	if err != nil {
+		return nil, err
+	}
+	more, err := r.Risks(ctx, state, as, h.Bind, hostPort(address, quicPort), keys)
+	if err != nil {
+		return nil, err
+	}
+	risks = append(risks, slices.DeleteFunc(more, func(c starling.RestoreChange) bool { return c.Kind == "machines" && p.allLost(state, c.Name) })...)
+	for _, name := range p.LostMachines {
+		changes = append(changes, starling.RestoreChange{Effect: starling.RestoreLost, Kind: "machine", Name: name, Detail: "its host does not answer; it is removed, so that a new host can take its name"})
+	}
+	if err := r.Print(slices.Concat(changes, risks)); err != nil {
+		return nil, err
+	}
+	if len(risks) > 0 && !r.Force {
+		return nil, starling.Advise(fmt.Errorf("%w: the restore would leave secrets unreadable or hosts orphaned, as listed; nothing was changed", starling.ErrConflict),
+			"complete %s and check the network, or accept this with --force", r.Dir)
+	}
+	return p, nil
+}
+
+// readKeys returns the region's files as far as the offline folder has them, the risk of lacking some, and all keys for secrets.
+func (r *Restore) readKeys(name string) (region newRegion, risks []starling.RestoreChange, keys []string, _ error) {
+	region, regionErr := authorities(r.CA, name)
+	gossip, gossipErr := readKeys(filepath.Join(r.Dir, gossipKeysFile(name)))
+	seal, sealErr := readKeys(filepath.Join(r.Dir, sealKeysFile(name)))
+	ca, caErr := os.ReadFile(filepath.Join(r.Dir, caFile))
+	public, publicErr := upgradePublicKey(r.Dir)
+	if err := errors.Join(regionErr, gossipErr, sealErr, caErr, publicErr); err != nil {
+		return region, nil, nil, err
+	}
+	region.Files.CA, region.Files.Upgrade = ca, public
+	if len(gossip) == 0 {
+		risks = append(risks, starling.RestoreChange{
+			Effect: starling.RestoreUnknown, Kind: "key", Name: gossipKeysFile(name), Detail: "the file is missing: surviving caches and workers cannot rejoin",
+		})
+	} else {
+		region.Files.GossipKey = []byte(gossip[0])
+	}
+	keys = slices.Concat(seal, gossip) // a gossip key seals secrets where there is no seal key
+	if len(seal) > 0 || len(gossip) > 1 {
+		keys = keys[:min(len(keys), maxSealKeys)]
+		region.Files.SealKeys = lines(slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return len(seal) > 0 && key == string(region.Files.GossipKey) }))
+	} else if len(gossip) > 0 {
+		region.Files.SealKeys = lines(gossip)
+	}
+	return region, risks, keys, nil
+}
+
+// upgradePublicKey derives it from the private key. Without that, the host takes no part in self-upgrades.
+func upgradePublicKey(dir string) ([]byte, error) {
+	text, err := os.ReadFile(filepath.Join(dir, UpgradeKeyFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	private, err := upgrade.ParsePrivateKey(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", UpgradeKeyFile, err)
+	}
+	der, err := x509.MarshalPKIXPublicKey(private.Public())
+	return pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}), err
+}
+
+// findSurvivors has the new server join the earlier members, and lists the machines that were lost with the servers' hosts.
+func (h *Host) findSurvivors(ctx context.Context, p *plan, state raftfsm.View) error {
+	p.regions = map[string][]string{}
+	for _, r := range state.Regions() {
+		if r.Name != p.Region && len(r.Servers) > 0 {
+			p.regions[r.Name] = r.Servers
+		}
+	}
+	serverHosts := map[string]bool{}
+	if d := state.Directory(); d != nil {
+		for _, n := range d.Nodes {
+			host, _, err := net.SplitHostPort(n.Addr)
+			if err != nil {
+				return err
+			}
+			if serverHosts[host] = n.Has(starling.RoleServer); host == p.Address {
+				continue
+			}
+			if serverHosts[host] && portcheck.UDP(ctx, n.Addr, portcheck.SmallPacket) == nil {
+				return fmt.Errorf("%w: an agent answers at %s, the address of server %s: stop the region's earlier servers first", starling.ErrConflict, n.Addr, n.Name)
+			}
+			p.join = append(p.join, hostPort(host, gossipPort))
+		}
+	}
+	for m := range state.Machines("") {
+		host, _, _ := net.SplitHostPort(m.Gossip) // empty if it never registered
+		ownName := m.Name == h.Name && p.has(starling.RoleMachine)
+		switch {
+		case !serverHosts[host] && !ownName || m.Standing == starling.StandingRevoked:
+		case host == p.Address || len(answering(ctx, []string{hostPort(host, sharedMachineQUIC), hostPort(host, quicPort)})) == 0:
+			p.LostMachines = append(p.LostMachines, m.Name)
+		case ownName:
+			return fmt.Errorf("%w: machine %s still runs at %s: choose another --name", starling.ErrConflict, m.Name, host)
+		}
+	}
+	return nil
+}
+
+// allLost reports whether a cell has only machines that were lost with the servers.
+func (p *plan) allLost(state raftfsm.View, cell string) bool {
+	for m := range state.MachinesOf(cell) {
+		if !slices.Contains(p.LostMachines, m.Name) {
+			return false
+		}
+	}
+	return true
+}

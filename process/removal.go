@@ -1,0 +1,68 @@
+package process
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/membership"
+	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+const (
+	tagServerID      = "id" // see package removal
+	removalPoll      = 2 * time.Second
+	removalCallLimit = time.Second
+)
+
+// followRemovals copies removals from the other servers. It returns an error if this server is among them.
+func (p *Process) followRemovals(ctx context.Context) error {
+	for logged := ""; ; {
+		var errs []error
+		tags := p.pool.Reserved()
+		for _, n := range p.pool.Members() {
+			switch id := tags[n.Name][tagServerID]; {
+			case !n.Has(starling.RoleServer) || n.Name == p.cfg.name || id == "":
+			case p.removals.Has(id):
+				if p.pool.State(n.Name) == membership.StateFailed { // it has started again, and stopped
+					errs = append(errs, p.pool.ForceLeave(n.Name))
+				}
+			case n.Alive:
+				errs = append(errs, p.removals.Note(n.Name, id), p.removals.Add(p.removalsAt(ctx, n.Addr)...))
+			}
+		}
+		if err := errors.Join(errs...); err != nil && err.Error() != logged {
+			logged = err.Error()
+			p.log.Warn("cannot record removed servers", "error", err)
+		}
+		if retry.Sleep(ctx, removalPoll) != nil {
+			return nil
+		}
+		if err := p.removals.Check(); err != nil && !p.leaving.Load() {
+			return err
+		}
+	}
+}
+
+// removalsAt returns nothing if the server does not answer; it is asked again.
+func (p *Process) removalsAt(ctx context.Context, addr string) []string {
+	ctx, cancel := context.WithTimeout(ctx, removalCallLimit)
+	defer cancel()
+	status, err := (&rpc.Client{HTTP: &http.Client{Transport: oneServer{p.toServers, addr}}}).Status(ctx)
+	if err != nil || status.Region != p.cfg.region {
+		return nil
+	}
+	return status.Removed
+}
+
+// leaveRegion stops a server that has left, and keeps it from starting again.
+func (p *Process) leaveRegion() {
+	p.leaving.Store(true)
+	if err := p.removals.Add(p.removals.ID()); err != nil {
+		p.log.Error("cannot record that this server has left: disable its unit, or it joins again", "error", err)
+	}
+	p.stop()
+}

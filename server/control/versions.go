@@ -1,0 +1,34 @@
+package control
+
+import (
+	"math/bits"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+const maxVersionBytes = 64
+
+// Versions counts the live machines by version. "" stands for those that do not tell theirs, or whose speaker does not.
+func (b *CellBoard) Versions() map[string]int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	counts := map[string]int{}
+	for _, c := range b.cells {
+		for _, e := range c.accepted {
+			rest := 0
+			for _, slots := range e.Alive {
+				rest += bits.OnesCount8(slots)
+			}
+			for version, n := range e.Versions {
+				if n = min(n, rest); n > 0 {
+					counts[starling.Clip(version, maxVersionBytes)] += n
+					rest -= n
+				}
+			}
+			if rest > 0 {
+				counts[""] += rest
+			}
+		}
+	}
+	return counts
+}

@@ -1,0 +1,117 @@
+// Package reconnect tells machines where their region's servers are after all servers have changed their address.
+//
+// Machines normally call the servers. A cell that knows no current address cannot, so the leader sends its signed feed,
+// which lists the servers, to some members of each silent cell. They pass it on to the others.
+package reconnect
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/route"
+)
+
+const (
+	// Interval is the pause between two rounds of Tell.
+	Interval       = 3 * time.Second
+	callTimeout    = 3 * time.Second
+	membersPerCell = 8
+	maxCalls       = 128
+)
+
+// quicPorts maps a gossip port to the QUIC port that goes with it by default, or after `starling cluster join`.
+// The roster has only gossip addresses.
+var quicPorts = map[string]string{"7472": "7471", "7473": "7475"}
+
+var errUnknownPort = errors.New("their QUIC ports are not known")
+
+// sample returns the QUIC addresses of some members of a cell.
+func sample(v raftfsm.View, cell string) (addrs []string) {
+	for m := range v.MachinesOf(cell) {
+		if host, port, err := net.SplitHostPort(m.Gossip); err == nil && quicPorts[port] != "" {
+			addrs = append(addrs, net.JoinHostPort(host, quicPorts[port]))
+		}
+	}
+	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
+	return addrs[:min(len(addrs), membersPerCell)]
+}
+
+// Tell sends a signed feed to members of each cell. It returns the reason for each cell in which no member took it.
+// Without a feed it only tests whether they would.
+func Tell(ctx context.Context, via *http.Transport, v raftfsm.View, cells []string, feed json.RawMessage) map[string]error {
+	var mu sync.Mutex
+	results := map[string][]error{}
+	var calls errgroup.Group
+	calls.SetLimit(maxCalls)
+	for _, cell := range cells {
+		for _, addr := range sample(v, cell) {
+			calls.Go(func() error {
+				ctx, cancel := context.WithTimeout(ctx, callTimeout)
+				defer cancel()
+				err := (&rpc.Client{HTTP: &http.Client{Transport: route.To(via, addr)}}).PushFeed(ctx, feed)
+				mu.Lock()
+				defer mu.Unlock()
+				results[cell] = append(results[cell], err)
+				return nil
+			})
+		}
+	}
+	_ = calls.Wait() // errors are in results
+	failed := map[string]error{}
+	for _, cell := range cells {
+		if !slices.Contains(results[cell], nil) {
+			failed[cell] = cmp.Or(cmp.Or(results[cell]...), errUnknownPort)
+		}
+	}
+	return failed
+}
+
+// Orphans lists the cells of a backup whose machines would not find new servers. live is the state of those servers,
+// and servers are their QUIC addresses.
+func Orphans(ctx context.Context, via *http.Transport, backup, live raftfsm.View, servers []string) (out []starling.RestoreChange) {
+	var cells []string
+	for _, c := range backup.Cells() {
+		known := false
+		for m := range backup.MachinesOf(c.Name) {
+			if now, ok := live.Machine(m.Name); ok && now.Gossip == m.Gossip {
+				known = true
+			}
+		}
+		if c.Machines > 0 && !known {
+			cells = append(cells, c.Name)
+		}
+	}
+	failed := Tell(ctx, via, backup, cells, nil)
+	d := backup.Directory()
+	sameAddress := d != nil && slices.ContainsFunc(d.Servers, func(addr string) bool { return slices.Contains(servers, addr) })
+	for _, cell := range cells {
+		err := failed[cell]
+		earlierRelease := errors.Is(err, starling.ErrNotFound)
+		if err == nil || sameAddress && (earlierRelease || errors.Is(err, errUnknownPort)) {
+			continue
+		}
+		detail := "they are down, or do not accept this server's CA: " + err.Error()
+		if earlierRelease || errors.Is(err, errUnknownPort) {
+			detail = "they cannot be told the new address: name a new server in `servers` on one of them, and restart its agent"
+		}
+		out = append(out, starling.RestoreChange{
+			Effect: starling.RestoreUnknown, Kind: "machines", Name: cell,
+			Detail: starling.Clip(fmt.Sprintf("the machines of this cell may be orphaned; %s", detail), starling.MaxReasonBytes),
+		})
+	}
+	return out
+}

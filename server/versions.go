@@ -1,0 +1,49 @@
+package server
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// unknownVersion stands for agents of releases that do not announce their version.
+const unknownVersion = "unknown"
+
+// agentVersions counts the region's live agents by version. Only a leader can.
+func (s *Server) agentVersions() map[string]int {
+	t := s.leaderTerm()
+	if t == nil || s.cfg.Versions == nil {
+		return nil
+	}
+	counts, v := map[string]int{}, s.cfg.FSM.View()
+	for version, n := range t.state.Cells.Versions() {
+		counts[cmp.Or(version, unknownVersion)] += n
+	}
+	for _, n := range s.memberStatuses() {
+		if _, inCell := v.Machine(n.Name); n.Alive && !inCell {
+			counts[cmp.Or(n.Version, unknownVersion)]++
+		}
+	}
+	return counts
+}
+
+// versionWarnings warns if agents run different versions, except during a self-upgrade.
+func (s *Server) versionWarnings() []starling.Warning {
+	counts := s.agentVersions()
+	upgrading := slices.ContainsFunc(s.cfg.FSM.View().Active(), func(d *starling.Deployment) bool { return d.Spec.Deploy.Upgrade })
+	if len(counts) < 2 || upgrading {
+		return nil
+	}
+	var parts []string
+	for _, version := range slices.Sorted(maps.Keys(counts)) {
+		parts = append(parts, fmt.Sprintf("%s on %d", version, counts[version]))
+	}
+	return []starling.Warning{{
+		Kind: starling.WarningVersions, Text: starling.Clip("some agents have missed an upgrade; their versions are "+strings.Join(parts, ", "), starling.MaxReasonBytes),
+		Hint: "`starling node list` shows each agent's version; repeat the upgrade for the older ones",
+	}}
+}
