@@ -28,7 +28,18 @@ DEBIAN_ROOT ?= bin/_debian
 test-package:
 	@packaging/need.sh git debootstrap systemd-nspawn:systemd-container ip:iproute2
 	packaging/debian-root.sh $(DEBIAN_ROOT)
-	STARLING_DEBIAN_ROOT=$(abspath $(DEBIAN_ROOT)) go test ./packaging -v -count=1 -timeout 30m
+	STARLING_DEBIAN_ROOT=$(abspath $(DEBIAN_ROOT)) go test ./packaging -v -count=1 -timeout 30m -skip TestCampaign
+
+# Faults of hosts with systemd, and a restore from the backup: docs/testing.md. It needs root. HOST_FAULTS=0 plays each kind once.
+HOST_FAULTS ?= 0
+.PHONY: test-hosts test-hosts-short
+test-hosts:
+	@packaging/need.sh debootstrap systemd-nspawn:systemd-container ip:iproute2
+	packaging/debian-root.sh $(DEBIAN_ROOT)
+	STARLING_DEBIAN_ROOT=$(abspath $(DEBIAN_ROOT)) go test ./packaging -v -count=1 -timeout 0 -run TestCampaign \
+		-campaign.seed $(SEED) -campaign.faults $(HOST_FAULTS) -campaign.only '$(ONLY)'
+test-hosts-short:
+	$(MAKE) test-hosts SEED=1 ONLY='crash|power-cut|late-network|wrong-clock|full-disk|replaced'
 
 # Images that buildah and Docker make of Debian's packages, deployed from docker-registry under load. It needs root.
 IMAGES ?= bin/_images

@@ -199,7 +199,7 @@ func (w *Worker) deliver(ctx context.Context, f func(context.Context) error) err
 	for {
 		err := w.call(ctx, f)
 		switch {
-		case err == nil, isLost(err), starling.IsInvalid(err), errors.Is(err, starling.ErrConflict), errors.Is(err, starling.ErrForbidden):
+		case err == nil, isLost(err), starling.IsInvalid(err), errors.Is(err, starling.ErrConflict), rpc.Refused(err):
 			return err
 		}
 		if werr := b.Wait(ctx); werr != nil {

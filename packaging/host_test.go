@@ -2,13 +2,9 @@ package packaging
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 )
@@ -16,7 +12,6 @@ import (
 const (
 	rootVariable     = "STARLING_DEBIAN_ROOT" // made by debian-root.sh
 	stepTimeout      = 3 * time.Minute
-	shutdownTimeout  = time.Minute
 	sharedFolder     = "/srv/shared" // the same on all hosts, and where their scripts begin
 	variablesOfShell = "/root/variables"
 )
@@ -44,78 +39,6 @@ func eventually(t *testing.T, try func() error) {
 			t.Fatal(err)
 		}
 	}
-}
-
-// host is a container in which systemd has booted a fresh Debian. It reaches other hosts and nothing else.
-type host struct {
-	t          *testing.T
-	name, addr string
-	pid        string // of its systemd
-}
-
-// bootScript runs in a mount namespace of its own. systemd-nspawn begins in a new cgroup and sees version 2 only,
-// so that it needs no systemd outside, and makes all its cgroups below that one.
-const bootScript = `
-root=$1 dir=$2 cgroup=$3 name=$4 shared=$5
-mount -t tmpfs tmpfs "$dir"
-mkdir "$dir"/{changes,work,root}
-mount -t overlay overlay -o "lowerdir=$root,upperdir=$dir/changes,workdir=$dir/work" "$dir/root"
-echo "$name" >"$dir/root/etc/hostname"
-echo "127.0.0.1 localhost" >"$dir/root/etc/hosts"
-rm -f "$dir/root/etc/resolv.conf"
-echo $$ >"$cgroup/cgroup.procs"
-mount --bind "$(findmnt -fnt cgroup2 -o TARGET)" /sys/fs/cgroup
-mount -t tmpfs tmpfs /run
-exec systemd-nspawn --boot --directory "$dir/root" --machine "$name" --bind "$shared" \
-	--register=no --keep-unit --private-network --link-journal=no --console=read-only \
-	--system-call-filter=pidfd_getfd # with which agents switch releases at one port
-`
-
-// boot starts a host, which is shut down when the test ends. The first one has no hub, and is that of the others.
-func boot(t *testing.T, hub *host, shared, name, addr string) *host {
-	t.Helper()
-	h := &host{t: t, name: name, addr: addr}
-	cgroup := sh(t, `d=$(mktemp -d "$(findmnt -fnt cgroup2 -o TARGET)$(sed -n 's/^0:://p' /proc/self/cgroup)/host-XXXXXX"); chmod 755 "$d"; echo "$d"`)
-	t.Cleanup(func() { sh(t, `find "$1" -type d -delete`, cgroup) })
-	cmd := exec.CommandContext(t.Context(), "unshare", "--mount", "bash", "-euc", bootScript, "bash",
-		os.Getenv(rootVariable), t.TempDir(), cgroup, name, shared+":"+sharedFolder)
-	var console strings.Builder
-	cmd.Stdout, cmd.Stderr = &console, &console
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.WaitDelay = shutdownTimeout
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	var result error
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		result = cmd.Wait()
-	}()
-	t.Cleanup(func() { <-ended })
-	eventually(t, func() error {
-		select {
-		case <-ended:
-			t.Fatalf("%s has ended: %v\n%s", name, result, &console)
-		default:
-		}
-		b, err := os.ReadFile(filepath.Join(cgroup, "payload/init.scope/cgroup.procs"))
-		if pids := strings.Fields(string(b)); len(pids) == 1 {
-			h.pid = pids[0]
-			return nil
-		}
-		return errors.Join(fmt.Errorf("%s does not boot", name), err)
-	})
-	h.await("systemctl is-active multi-user.target")
-	h.run("mkdir /run/proc; mount -t proc proc /run/proc") // bubblewrap needs a whole one, as real hosts have
-	if hub == nil {
-		h.run("ip link add eth0 address 02:00:00:00:00:01 type bridge")
-	} else {
-		sh(t, `nsenter --target $1 --net ip link add $2 up master eth0 type veth peer name eth0 netns $3`, hub.pid, name, h.pid)
-	}
-	h.run("ip address add " + addr + "/24 dev eth0; ip link set eth0 up")
-	return h
 }
 
 // try runs a script as root. What it exports holds for later ones, as in one terminal.

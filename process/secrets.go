@@ -37,7 +37,11 @@ func (p *Process) secretsVia(m *cell.Member) func(context.Context, string, map[s
 		if err != nil {
 			return nil, err
 		}
-		return read(told, p.endpoint.Credentials(), time.Now())
+		values, err := read(told, p.endpoint.Credentials(), time.Now())
+		if err != nil { // this machine's clock may be wrong
+			return nil, rpc.Unavailable(err)
+		}
+		return values, nil
 	}
 }
 

@@ -218,7 +218,7 @@ func (t *term) introduce(ctx context.Context, region string, client *rpc.Client)
 		err := client.Introduce(call, t.s.ownServers())
 		cancel()
 		pause := introduceInterval
-		if errors.Is(err, starling.ErrForbidden) || errors.Is(err, starling.ErrNotFound) {
+		if rpc.Refused(err) || errors.Is(err, starling.ErrNotFound) {
 			t.s.cfg.Logger.Debug("region does not accept introductions", "other", region, "err", err)
 			pause = introduceRefusedPause
 		}

@@ -41,6 +41,9 @@ func (s *Server) serveSecrets(w http.ResponseWriter, r *http.Request, _ *caller)
 		return fmt.Errorf("server %s cannot serve secrets: %w", s.cfg.Name, starling.ErrUnavailable)
 	}
 	id, want, err := s.cfg.Confidant.OpenAsk(ask)
+	if errors.Is(err, starling.ErrForbidden) { // this server's clock may be wrong, or the machine may renew its certificate
+		return rpc.Unavailable(err)
+	}
 	if err != nil {
 		return err
 	}

@@ -37,11 +37,11 @@ func saveServers(cmd *cobra.Command, c *client.Client, file *operatorenv.File) {
 	if err != nil {
 		return
 	}
-	var urls []string
+	urls := map[bool][]string{}
 	for _, s := range servers[:min(len(servers), client.MaxAddrs-1)] {
-		urls = append(urls, "https://"+s.HTTP)
+		urls[s.Alive] = append(urls[s.Alive], "https://"+s.HTTP)
 	}
-	if err := file.Save(urls); err != nil {
+	if err := file.Save(urls[true], urls[false]); err != nil {
 		_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "warning: cannot list the other servers in %s: %v\n", operatorenv.Name, err) // the command has succeeded
 	}
 }

@@ -122,7 +122,7 @@ func (m *Member) Secrets(ctx context.Context, ask rpc.SignedText) (rpc.SignedTex
 	}
 	told, err := m.askServers(ctx, ask)
 	if err != nil && !isVerdict(err) {
-		err = errors.Join(failed, err)
+		err = rpc.Unavailable(errors.Join(failed, err))
 	}
 	return told, err
 }
@@ -157,7 +157,7 @@ func within(ctx context.Context, ask func(context.Context) (rpc.SignedText, erro
 
 // isVerdict reports whether a server has decided that there are no secrets for who asks.
 func isVerdict(err error) bool {
-	return errors.Is(err, starling.ErrForbidden) || errors.Is(err, starling.ErrConflict) || starling.IsInvalid(err)
+	return rpc.Refused(err) || errors.Is(err, starling.ErrConflict) || starling.IsInvalid(err)
 }
 
 // serveSecrets passes a question on, and what a server answers.
@@ -172,5 +172,9 @@ func (m *Member) serveSecrets(r *http.Request, _ starling.Identity) (any, error)
 	if err := json.NewDecoder(r.Body).Decode(&ask); err != nil {
 		return nil, starling.Invalidf("body", "not valid JSON: %v", err)
 	}
-	return m.askServers(r.Context(), ask)
+	told, err := m.askServers(r.Context(), ask)
+	if rpc.Refused(err) || !errors.Is(err, starling.ErrForbidden) {
+		return told, err
+	}
+	return nil, rpc.Unavailable(err)
 }

@@ -70,7 +70,7 @@ func (c *Config) Credentials(ctx context.Context) (*pki.Credentials, error) {
 		c.Logger.Warn("the certificate expired while this machine was offline; enrolling again with its key", "expired", have.Leaf.NotAfter)
 	}
 	if err := c.enrolAndKeep(ctx, kept); err != nil {
-		if have != nil && c.Token == "" && c.IDToken == nil && errors.Is(err, starling.ErrForbidden) {
+		if have != nil && c.Token == "" && c.IDToken == nil && errors.Is(err, starling.ErrForbidden) && !errors.Is(err, starling.ErrClock) {
 			err = fmt.Errorf("the machine's certificate has expired and its key was rejected: remove the machine (starling node remove %s) and give it a new join_token: %w", c.Machine.Name, err)
 		}
 		return nil, err

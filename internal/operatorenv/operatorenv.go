@@ -5,6 +5,7 @@ package operatorenv
 
 import (
 	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -18,6 +19,7 @@ const (
 	// Name is that of the file, which lies beside the CA certificate.
 	Name = "operator.env"
 	// Variable lists servers, separated by commas. It applies only if STARLING_ADDR is the first of them.
+	// If that server is down, it is repeated at the end and tried last.
 	Variable = "STARLING_SERVERS"
 )
 
@@ -57,10 +59,14 @@ func (f *File) Servers() string {
 	return ""
 }
 
-// Save records the servers' URLs, unless they are there already.
-func (f *File) Save(urls []string) error {
-	others := slices.DeleteFunc(slices.Sorted(slices.Values(urls)), func(u string) bool { return u == f.addr || !plainURL.MatchString(u) })
-	list := strings.Join(append([]string{f.addr}, others...), ",")
+// Save records the URLs of the servers that are up and down, unless they are there already.
+func (f *File) Save(up, down []string) error {
+	others := slices.Concat(slices.Sorted(slices.Values(up)), slices.Sorted(slices.Values(down)))
+	others = slices.DeleteFunc(others, func(u string) bool { return u == f.addr || !plainURL.MatchString(u) })
+	list := f.addr + "," + strings.Join(others, ",")
+	if !slices.Contains(up, f.addr) && f.firstIsAddress() {
+		list += "," + f.addr
+	}
 	if len(others) == 0 || list == f.Servers() || !plainURL.MatchString(f.addr) {
 		return nil
 	}
@@ -68,10 +74,20 @@ func (f *File) Save(urls []string) error {
 	return maybe.WriteFile(f.path, fmt.Appendf(nil, "%s\nexport %s='%s'\n", text, Variable, list), 0o600)
 }
 
-// Failover returns the addresses to try for addr: the list, if that begins with it.
+// firstIsAddress reports whether the file names a server by IP address. A name may be that of a load balancer.
+func (f *File) firstIsAddress() bool {
+	_, err := netip.ParseAddrPort(strings.TrimPrefix(f.addr, "https://"))
+	return err == nil
+}
+
+// Failover returns the addresses to try for addr, in order.
 func Failover(addr, list string) string {
-	if strings.HasPrefix(list, addr+",") {
-		return list
+	rest, applies := strings.CutPrefix(list, addr+",")
+	switch {
+	case !applies:
+		return addr
+	case strings.HasSuffix(rest, ","+addr):
+		return rest
 	}
-	return addr
+	return list
 }

@@ -1,0 +1,19 @@
+package rpc
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// Refused reports whether the other side has answered a call with ErrForbidden. A failed TLS handshake is ErrForbidden too,
+// but it can pass, as when a clock is corrected.
+func Refused(err error) bool {
+	return errors.Is(err, starling.ErrForbidden) && !errors.Is(err, starling.ErrUnavailable)
+}
+
+// Unavailable returns an error with the text of err that is only ErrUnavailable, so that callers try again.
+func Unavailable(err error) error {
+	return fmt.Errorf("%w: %s", starling.ErrUnavailable, err.Error())
+}
