@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -28,12 +29,18 @@ type site struct {
 	subnet string
 	roots  map[string]string    // by host
 	agents map[string]*exec.Cmd // by agent file
+
+	addresses map[string]string // last byte by host; default: the number in its name
+	binary    string            // for agents; default: this version
 }
 
 func newSite(t *testing.T) *site {
 	testenv.Integration(t)
 	block := testenv.PortBlock(t) // unique among running tests
-	return &site{&company{cluster: &cluster{t: t}}, fmt.Sprintf("127.%d.%d.", block>>8, block&255), map[string]string{}, map[string]*exec.Cmd{}}
+	return &site{
+		company: &company{cluster: &cluster{t: t}}, subnet: fmt.Sprintf("127.%d.%d.", block>>8, block&255),
+		roots: map[string]string{}, agents: map[string]*exec.Cmd{},
+	}
 }
 
 // try runs a command for host hN once.
@@ -41,7 +48,7 @@ func (s *site) try(host string, args ...string) (out, errs string, code int) {
 	if s.roots[host] == "" {
 		s.roots[host] = s.t.TempDir()
 	}
-	return cli(s.t, append(args, "--no-start", "--root", s.roots[host], "--name", host, "--bind", s.subnet+host[1:])...)
+	return cli(s.t, append(args, "--no-start", "--root", s.roots[host], "--name", host, "--bind", s.subnet+cmp.Or(s.addresses[host], host[1:]))...)
 }
 
 // setUp repeats a command and starts the agents that it asks for.
@@ -67,7 +74,7 @@ func (s *site) setUp(host string, args ...string) (out string) {
 func (s *site) startAgent(file string) {
 	log, err := os.OpenFile(file+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	s.ok(err)
-	cmd := exec.CommandContext(s.t.Context(), testenv.Starling(s.t), "agent", "--config", file)
+	cmd := exec.CommandContext(s.t.Context(), cmp.Or(s.binary, testenv.Starling(s.t)), "agent", "--config", file)
 	cmd.Stderr, s.agents[file] = log, cmd
 	s.ok(errors.Join(cmd.Start(), log.Close()))
 	s.t.Cleanup(func() {
@@ -75,8 +82,9 @@ func (s *site) startAgent(file string) {
 			text := textOf(s.t, file+".log")
 			s.t.Logf("%s ended with %v:\n%s", file, err, text[max(0, len(text)-3000):])
 		}
-		if filepath.Base(file) == "machine.hcl" {
-			s.ok(agent.EndApps(filepath.Join(file, "../../../var/lib/starling-machine/machine"), logTo(s.t, file+".end")))
+		data := map[string]string{"machine.hcl": "starling-machine", "agent.hcl": "starling"}[filepath.Base(file)]
+		if dir := filepath.Join(file, "../../../var/lib", data, "machine"); strings.Contains(textOf(s.t, file), "machine {") {
+			s.ok(agent.EndApps(dir, logTo(s.t, file+".end")))
 		}
 	})
 }

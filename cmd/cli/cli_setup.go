@@ -80,7 +80,8 @@ func hostCommand(c *cobra.Command, run func(*cobra.Command, *setup.Host, []strin
 func standardEnvironment() error {
 	syscall.Umask(0o022)
 	const system = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-	return errors.Join(os.Setenv("PATH", strings.TrimPrefix(os.Getenv("PATH")+":"+system, ":")), os.Setenv("LC_ALL", "C"))
+	path := strings.TrimPrefix(strings.TrimSuffix(os.Getenv("PATH"), ":"+system)+":"+system, ":")
+	return errors.Join(os.Setenv("PATH", path), os.Setenv("LC_ALL", "C"))
 }
 
 func clusterInitCommand() *cobra.Command {
