@@ -41,7 +41,7 @@ var floors = map[string]int{
 	"internal/scaffold":    0,
 	"internal/hostaddr":    0,
 	"internal/mounts":      0,
-	"internal/operatorenv": 0,
+	"internal/operatorenv": 1,
 	"process/upgrade":      1,
 	"internal/portcheck":   0,
 	"internal/doctor":      4,

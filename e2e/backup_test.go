@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -35,6 +36,20 @@ func (s *site) wantNotSetUp(host string) {
 	if _, err := os.Stat(s.etc(host, "agent.hcl")); !errors.Is(err, fs.ErrNotExist) {
 		s.t.Errorf("%s has an agent file: %v", host, err)
 	}
+}
+
+// staysOut starts a server as its unit would, until it exits with the code that ends the restarts.
+func (s *site) staysOut(file string) {
+	s.t.Helper()
+	s.eventually(time.Minute, func() error {
+		ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
+		defer cancel()
+		cmd := exec.CommandContext(ctx, testenv.Starling(s.t), "agent", "--config", file)
+		if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != 2 || !strings.Contains(string(out), "was removed from its region") {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		return nil
+	})
 }
 
 func TestRestoreOntoNewHosts(t *testing.T) {
@@ -82,9 +97,18 @@ func TestRestoreOntoNewHosts(t *testing.T) {
 		s.wantNotSetUp("h3")
 	}
 
+	s.ok(os.WriteFile(filepath.Join(incomplete, "main.seal.key"), []byte(textOf(t, complete+"/main.seal.key")), 0o600))
+	s.ok(os.WriteFile(filepath.Join(incomplete, "main.gossip.key"), []byte(mustCLI(t, "operator", "gossip", "keyring", "generate")), 0o600))
+	if out, errs, code := s.try("h3", restore(incomplete)...); code == 0 || !strings.Contains(out, "it lacks key") {
+		t.Errorf("with another gossip key: exit %d: %s%s", code, out, errs)
+	}
+
 	s.setUp("h3", restore(complete)...)
 	api = s.operate("h3")
 	s.shows("h2 ", "node", "list", "--role=machine", "--state=alive")
+	if _, err := os.Stat(s.roots["h3"] + "/var/lib/starling/raft/upgraded-from-level-4"); err == nil {
+		t.Error("the restored server is taken for one that was upgraded from 41ffba1")
+	}
 	if now := s.appProcesses(); len(apps) != 1 || !slices.Equal(now, apps) {
 		t.Errorf("the app was %v, and is %v", apps, now)
 	}
@@ -98,6 +122,16 @@ func TestRestoreOntoNewHosts(t *testing.T) {
 	if got := textOf(t, s.roots["h2"]+"/var/lib/starling/machine/apps/web/current/version"); got != "v2\n" {
 		t.Errorf("after the restore the machine has %q", got)
 	}
+
+	// The machine follows a second restore of the same snapshot, and the first server stays out.
+	s.destroy("h3")
+	s.setUp("h4", restore(complete)...)
+	s.operate("h4")
+	testenv.Until(t, time.Minute, "the machine runs the snapshot's release", func() bool {
+		text, err := os.ReadFile(s.roots["h2"] + "/var/lib/starling/machine/apps/web/current/version")
+		return err == nil && string(text) == "v1\n"
+	})
+	s.staysOut(s.etc("h1", "agent.hcl"))
 }
 
 func TestHostsAreReplacedAndRemoved(t *testing.T) {
@@ -107,6 +141,12 @@ func TestHostsAreReplacedAndRemoved(t *testing.T) {
 	refuses(t, "is alive")(cli(t, "cluster", "token", "--replace", "h1"))
 	refuses(t, "was set up with --zone")(s.try("h1", "cluster", "init", "--zone=b"))
 	refuses(t, "the token is for")(s.try("h2", "cluster", "join", tokenIn(mustCLI(t, "cluster", "token", "--role=machine"))))
+
+	forWeb := tokenIn(mustCLI(t, "cluster", "token", "--role=machine", "--tag=role=web"))
+	refuses(t, "the token is for role=web")(s.try("h5", "cluster", "join", forWeb, "--tag=role=db"))
+	s.addresses = map[string]string{"h2-server": "5"}
+	refuses(t, "already has a member")(s.try("h2-server", "cluster", "join", forWeb))
+	s.wantNotSetUp("h5")
 
 	s.destroy("h1") // whose address is the one in operator.env
 	var token string
@@ -127,19 +167,9 @@ func TestHostsAreReplacedAndRemoved(t *testing.T) {
 		return string(text), fmt.Sprint(err), 0
 	})
 
-	staysOut := func(file string) {
-		t.Helper()
-		s.eventually(time.Minute, func() error { // until its last process has released the ports
-			cmd := exec.CommandContext(t.Context(), testenv.Starling(t), "agent", "--config", file)
-			if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != 2 || !strings.Contains(string(out), "was removed from its region") {
-				return fmt.Errorf("%v: %s", err, out)
-			}
-			return nil
-		})
-	}
-	staysOut(old)
+	s.staysOut(old)
 	mustCLI(t, "server", "leave", "--addr", "https://"+s.subnet+"3:7470")
-	staysOut(s.etc("h3", "agent.hcl"))
+	s.staysOut(s.etc("h3", "agent.hcl"))
 	s.eventually(time.Minute, func() error {
 		out, errs, _ := cli(t, "operator", "raft", "list-peers")
 		if strings.Count(out, s.subnet) != 2 || !strings.Contains(out, s.subnet+"4:") {
@@ -188,6 +218,7 @@ func TestLostRegionIsRemovedAndFoundedAgain(t *testing.T) {
 	found("h3")
 	api := s.operate("h3")
 	s.shows("web", "app", "list")
+	s.shows("web", "app", "list", "--addr", "https://"+s.subnet+"1:7470") // the home knows the new region's token
 	(&scalingGroup{company: s.company, api: api}).deployVersion("v3")
 	for _, host := range []string{"h1", "h3"} {
 		if got := textOf(t, s.roots[host]+"/var/lib/starling-machine/machine/apps/web/current/version"); got != "v3\n" {

@@ -209,7 +209,17 @@ func (c *campaign) await(fault string, back func() error) {
 	eventually(c.t, back)
 }
 
-func (c *campaign) allBack() error { return errors.Join(c.appsAnswer(), c.agentsRun()) }
+func (c *campaign) allBack() error { return errors.Join(c.appsAnswer(), c.agentsRun(), c.endpointsAreRight()) }
+
+func (c *campaign) endpointsAreRight() error {
+	out, err := c.own.try("timeout 15 starling app endpoints page")
+	for _, h := range c.hosts {
+		if err == nil && !regexp.MustCompile(h.name+` +main +`+regexp.QuoteMeta(h.addr)+` +8080 +healthy`).MatchString(out) {
+			err = fmt.Errorf("%s is not a healthy endpoint at %s:\n%s", h.name, h.addr, out)
+		}
+	}
+	return err
+}
 
 // load sends requests to both apps on some hosts. stop fails the test if one was not answered.
 func (c *campaign) load(hosts []*host) (stop func(during string)) {

@@ -47,6 +47,7 @@ var faultKinds = []faultKind{
 		defer hosts[0].connect()
 		return c.last()
 	}},
+	{"late-disk", aServer, true, (*campaign).lateDisk},
 	{"link-down", aHost, true, func(c *campaign, hosts []*host) string {
 		hosts[0].run("ip link set eth0 down")
 		defer hosts[0].run("ip link set eth0 up")
@@ -56,6 +57,11 @@ var faultKinds = []faultKind{
 		cutPower(hosts)
 		hosts[0].addr = c.newAddr()
 		powerOn(hosts)
+		return "to " + hosts[0].addr
+	}},
+	{"new-address-while-running", aHost, true, func(c *campaign, hosts []*host) string {
+		hosts[0].addr = c.newAddr()
+		hosts[0].run("ip address flush dev eth0; ip address add " + hosts[0].addr + "/24 dev eth0")
 		return "to " + hosts[0].addr
 	}},
 	{"clock-step", aHost, false, func(c *campaign, hosts []*host) string {
@@ -142,8 +148,24 @@ func (c *campaign) remove(hosts []*host) string {
 	if peers := c.own.run("starling operator raft list-peers"); strings.Contains(peers, h.name+"-server") {
 		c.t.Errorf("%s was removed, but the peers are:\n%s", h.name, peers)
 	}
+	h.run("! umount /var/lib/starling || rm -r /disk /etc/fstab") // of lateDisk
 	h.run("(" + c.doc.block("systemctl disable") + ")")
 	c.own.run(c.doc.block("node remove", "h3", h.name))
 	h.run("./" + joinCommand.FindString(c.own.run("starling cluster token --role server,cache,worker,machine")))
 	return ""
+}
+
+// lateDisk boots a server whose data directory fails to mount, and mounts it later.
+func (c *campaign) lateDisk(hosts []*host) string {
+	h := hosts[0]
+	h.run(`systemctl stop starling; umount /var/lib/starling || { mv /var/lib/starling /disk; mkdir /var/lib/starling; }
+		echo "none /var/lib/starling latefs nofail 0 0" >/etc/fstab`)
+	cutPower(hosts)
+	powerOn(hosts)
+	lasted := c.last()
+	if files := h.run("ls -A /var/lib/starling"); files != "" {
+		c.t.Errorf("%s has written to the mount point: %s", h.name, files)
+	}
+	h.run(`mount --bind /disk /var/lib/starling; echo "/disk /var/lib/starling none bind 0 0" >/etc/fstab`)
+	return lasted
 }

@@ -19,7 +19,8 @@ import (
 
 // RestoreRisks lists the secrets that a new server could not read, and the machines that would not find it.
 // addr is its QUIC address, and keys are its seal and gossip keys as their files have them.
-func RestoreRisks(ctx context.Context, state raftfsm.View, as *pki.Credentials, bind, addr string, keys []string) (_ []starling.RestoreChange, err error) {
+// newest is the highest index that a surviving machine has seen.
+func RestoreRisks(ctx context.Context, state raftfsm.View, as *pki.Credentials, bind, addr string, keys []string) (_ []starling.RestoreChange, newest uint64, err error) {
 	region := as.Identity.Region
 	unreadable, err := server.UnreadableSecrets(state, &seal.Sealer{Region: region, Keys: func(region string) (derived [][]byte, _ error) {
 		for _, text := range keys {
@@ -35,21 +36,22 @@ func RestoreRisks(ctx context.Context, state raftfsm.View, as *pki.Credentials, 
 		return derived, nil
 	}})
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	endpoint, err := transport.Listen(transport.Config{Bind: net.JoinHostPort(bind, "0"), Advertise: host, Credentials: as, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	defer func() { err = errors.Join(err, endpoint.Close()) }()
 	via := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 		return endpoint.Dial(ctx, addr, transport.KindCell)
 	}}
-	return slices.Concat(unreadable, reconnect.Orphans(ctx, via, state, raftfsm.New(region).View(), []string{addr})), nil
+	orphans, newest := reconnect.Orphans(ctx, via, state, raftfsm.New(region).View(), []string{addr})
+	return slices.Concat(unreadable, orphans), newest, nil
 }
 
 // KeyFiles returns the files with a server's gossip key and seal keys. Either may be empty.

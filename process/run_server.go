@@ -86,7 +86,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 		Raft: raft, CaughtUp: raft.CaughtUp, FSM: fsm, Members: p.pool, Blobs: p.Caches, Session: sessions.Authenticate,
 		Left:    func(member string) bool { return p.pool.State(member) == membership.StateLeft },
 		Regions: p.cfg.regions, DialControl: p.dialControl, AwaitSilence: p.endpoint.AwaitSilence, Sign: p.sign, SignedBy: p.signedBy, Account: p.blobs.GetAccount, Stop: p.leaveRegion,
-		Removals: p.removals, Versions: p.memberVersions,
+		Removals: p.removals, Versions: p.memberVersions, GossipKeyID: p.gossipKeyID,
 		CA: func() starling.Digest { return pki.Fingerprint(p.Credentials().Root()) }, Renew: p.signMember, Expiries: p.knownExpiries,
 		History: cfg.history, Replicas: p.cfg.replicas, TakeoverAfter: cfg.takeoverAfter,
 		Drop: p.Caches.Drop, VerifyAttestation: p.verifyAttestation, ResetFile: filepath.Join(p.cfg.dataDir, starling.ResetFile),
@@ -131,10 +131,15 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	g.Go(func() error { // the process ends with the disk, and whoever restarts it has it look again
 		select {
 		case <-raft.Failed():
-			return raft.Err()
 		case <-ctx.Done():
+		}
+		if _, left := errors.AsType[raftnode.LeftBehindError](raft.Err()); left { // it must not disturb the region at each restart
+			return errors.Join(raft.Err(), p.removals.Add(p.removals.ID()))
+		}
+		if ctx.Err() != nil {
 			return nil
 		}
+		return raft.Err()
 	})
 	return nil
 }
@@ -187,6 +192,13 @@ func (p *Process) raftPeers() []raftnode.Peer {
 		peers = append(peers, raftnode.Peer{Name: n.Name, Addr: n.Addr, State: state, Tags: reserved[n.Name]})
 	}
 	return peers
+}
+
+func (p *Process) gossipKeyID() string {
+	if keys := p.pool.OwnKeys(); len(keys) > 0 {
+		return starling.GossipKeyID(keys[0])
+	}
+	return ""
 }
 
 func (p *Process) memberVersions() map[string]string {

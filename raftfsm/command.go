@@ -455,6 +455,8 @@ type Region struct {
 	Nodes []starling.Node `json:"nodes,omitempty"`
 	// Defaults, in this region's own record, are recorded with every app that has none.
 	Defaults starling.Defaults `json:"defaults,omitempty"`
+	// GossipKeyID, in this region's own record, tells a restore which key it needs.
+	GossipKeyID string `json:"gossip_key_id,omitempty"`
 	// Removed is set by TypeRegionRemove.
 	Removed bool `json:"removed,omitempty"`
 }

@@ -3,7 +3,6 @@ package raftfsm
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -50,28 +49,4 @@ func (v View) RemovedRegions() (names []string) {
 		names = append(names, r.Name)
 	}
 	return names
-}
-
-// maxRefoundSteps keeps indexes below 2^53, which JavaScript can represent.
-const maxRefoundSteps = 1 << 19
-
-// Refound returns the state with which new servers continue from a backup after all earlier ones are lost.
-// Those stop if they return. The index grows with the backup's age, so that machines also follow a second restore of it.
-func (b Backup) Refound(at time.Time, actor string) (View, []starling.RestoreChange, error) {
-	empty := New(b.region).View()
-	age := uint64(min(max(0, at.Sub(b.meta.Clock)/time.Minute), maxRefoundSteps))
-	empty.meta.Recovered, empty.meta.Index = b.meta.Recovered+1, b.meta.Index+age*IndexStep
-	next, changes, err := empty.Restore(b, at, actor)
-	if err != nil {
-		return View{}, nil, err
-	}
-	next, err = next.WithTrailOf(New(b.region).View(), starling.AuditEntry{At: at, Action: "region.restore", Actor: actor})
-	return next, changes, err
-}
-
-// EmptyAfter returns the state with which a removed region is founded again. index is the last one that another region saw of it.
-func EmptyAfter(region string, index uint64, at time.Time) (View, error) {
-	earlier := New(region).View()
-	earlier.meta.Index = index
-	return earlier.Recovered(at, "cluster join")
 }

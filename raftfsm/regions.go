@@ -21,6 +21,9 @@ func (t *tx) regionUpsert(p *RegionUpsert) (Result, error) {
 			return Result{}, err
 		}
 	}
+	if err := checkText("region.gossip_key_id", g.GossipKeyID, MaxServerAddrBytes); err != nil {
+		return Result{}, err
+	}
 	if len(g.Nodes) > MaxRegionNodes {
 		return Result{}, starling.Invalidf("region.nodes", "%d nodes exceed the limit of %d", len(g.Nodes), MaxRegionNodes)
 	}
@@ -40,7 +43,8 @@ func (t *tx) regionUpsert(p *RegionUpsert) (Result, error) {
 		return Result{}, fmt.Errorf("%w: there are already %d regions", starling.ErrConflict, MaxRegions)
 	case old != nil && old.rec.Removed && !p.Introduced: // decided before the removal
 		return Result{}, nil
-	case old != nil && !old.rec.Removed && slices.Equal(old.rec.Servers, g.Servers) && reflect.DeepEqual(old.rec.Nodes, g.Nodes) && old.rec.Defaults == g.Defaults:
+	case old != nil && !old.rec.Removed && slices.Equal(old.rec.Servers, g.Servers) && reflect.DeepEqual(old.rec.Nodes, g.Nodes) && old.rec.Defaults == g.Defaults &&
+		old.rec.GossipKeyID == g.GossipKeyID:
 		return Result{}, nil
 	}
 	put(t, tableRegions, old, &row[Region]{rec: &g})

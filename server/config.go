@@ -38,6 +38,8 @@ type Config struct {
 
 	// Versions returns the versions of the members by name. Nil: they are not known.
 	Versions func() map[string]string
+	// GossipKeyID returns that of the key in use. Nil: snapshots do not name it.
+	GossipKeyID func() string
 	// Removals keeps servers out that an operator has removed. Nil: they may return.
 	Removals *removal.List
 

@@ -94,8 +94,14 @@ func (s *Server) checkHost(r *http.Request) (any, error) {
 		return nil, fmt.Errorf("%w: region %s already has a machine %s: choose another --name, or replace it with `starling cluster token --replace %[3]s`",
 			starling.ErrConflict, s.cfg.Region, req.Host)
 	}
+	ofMember := slices.ContainsFunc(s.cfg.Members.Members(), func(n starling.Node) bool {
+		return n.Name == req.Host && n.Alive && len(starling.MemberRoles(n.Roles)) > 0
+	})
+	if ofMember && slices.Contains(k.HostRoles(), starling.RoleMachine) {
+		return nil, fmt.Errorf("%w: region %s already has a member %s: choose another --name", starling.ErrConflict, s.cfg.Region, req.Host)
+	}
 	res, err := s.probe(r, req.Ports)
-	res.Roles, res.Region = k.HostRoles(), s.cfg.Region
+	res.Roles, res.Region, res.Zone, res.Tags = k.HostRoles(), s.cfg.Region, k.Zone, k.Tags
 	return res, err
 }
 

@@ -55,6 +55,7 @@ func newTerm(ctx context.Context, s *Server) *term {
 		state: control.NewLeaderState(control.LeaderConfig{
 			Region: s.cfg.Region, Regions: s.cfg.Regions, Replicas: s.cfg.Replicas, CellMax: s.cfg.CellMax, CellQuiet: s.cfg.CellQuiet, TakeoverAfter: s.cfg.TakeoverAfter,
 			Term: fmt.Sprintf("%s/%d", s.cfg.Name, since.UnixNano()), Settled: since.Add(s.unsettled()), UpgradedFromLevel4: s.cfg.UpgradedFromLevel4,
+			GossipKeyID: s.cfg.GossipKeyID,
 		}, since),
 		s: s, ctx: ctx,
 		asks: make(chan *control.LeaseWaiter, maxGrantEntries*raftfsm.MaxEntryCommands),

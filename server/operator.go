@@ -216,7 +216,7 @@ func (s *Server) planRestore(ctx context.Context, actor string, b raftfsm.Backup
 	live := s.cfg.FSM.View()
 	var orphans []starling.RestoreChange
 	if s.toCells != nil {
-		orphans = reconnect.Orphans(ctx, s.toCells, b.View, live, s.ownServers())
+		orphans, _ = reconnect.Orphans(ctx, s.toCells, b.View, live, s.ownServers())
 	}
 	next, changes, err := s.cfg.FSM.View().Restore(b, s.cfg.Now(), actor)
 	if err != nil {

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"sync"
 
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
@@ -21,9 +22,15 @@ func (t *term) callSilentCells(ctx context.Context) error {
 		if len(silent) == 0 || feed.Signed == nil {
 			continue
 		}
-		for cell, err := range reconnect.Tell(ctx, t.s.toCells, t.s.cfg.FSM.View(), silent, feed.Signed) {
+		var beside sync.WaitGroup
+		for _, addr := range reconnect.Beside(t.s.cfg.Members.Members()) {
+			beside.Go(func() { _, _ = reconnect.Push(ctx, t.s.toCells, addr, feed.Signed) }) // many hosts have none
+		}
+		failed, _ := reconnect.Tell(ctx, t.s.toCells, t.s.cfg.FSM.View(), silent, feed.Signed)
+		for cell, err := range failed {
 			t.s.cfg.Logger.Debug("cannot reach a silent cell", "cell", cell, "error", err)
 		}
+		beside.Wait()
 	}
 	return nil
 }

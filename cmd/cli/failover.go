@@ -26,6 +26,9 @@ func (a *apiFlags) withFailover(cmd *cobra.Command, env Env) *operatorenv.File {
 		list = file.Servers()
 	}
 	a.cfg.Addr = operatorenv.Failover(addr, list)
+	if file != nil && file.HostHasMoved() {
+		a.cfg.Addr = operatorenv.Local + "," + a.cfg.Addr
+	}
 	return file
 }
 
@@ -38,7 +41,7 @@ func saveServers(cmd *cobra.Command, c *client.Client, file *operatorenv.File) {
 		return
 	}
 	urls := map[bool][]string{}
-	for _, s := range servers[:min(len(servers), client.MaxAddrs-1)] {
+	for _, s := range servers[:min(len(servers), client.MaxAddrs-2)] {
 		urls[s.Alive] = append(urls[s.Alive], "https://"+s.HTTP)
 	}
 	if err := file.Save(urls[true], urls[false]); err != nil {

@@ -32,14 +32,20 @@ func (b *Brain) pushed(ev Pushed) {
 
 // servePush answers a request without a feed too, with which a server tests the connection.
 func (m *Member) servePush(r *http.Request, caller starling.Identity) (any, error) {
+	var res rpc.PushResponse
+	m.mu.Lock()
+	if m.feed != nil {
+		res.Index = m.feed.Index
+	}
+	m.mu.Unlock()
 	signed, err := io.ReadAll(r.Body)
 	if signed = bytes.TrimSpace(signed); err != nil || len(signed) == 0 || string(signed) == "null" {
-		return struct{}{}, err
+		return res, err
 	}
 	feed, err := m.verified(signed, caller.Name)
 	if err != nil {
 		return nil, err
 	}
 	m.step(Pushed{feed, signed})
-	return struct{}{}, nil
+	return res, nil
 }

@@ -59,6 +59,7 @@ type entry struct {
 	at       time.Time
 	aimed    *starling.Goal // that the machine was last counted for
 	serves   uint64         // sum of what it serves; 0: it has not reported
+	addr     string         // of the machine, in that sum
 }
 
 // target is one live machine that a goal selects.
@@ -85,17 +86,19 @@ func NewTally(region string) *Tally { return &Tally{region: region, apps: map[st
 // SetMembers takes the present members, sorted by name, and forgets those that left. Dead
 // ones count as absent where a goal selects them. The slice is kept.
 func (t *Tally) SetMembers(nodes []starling.Node) {
-	known := make(map[string]bool, len(nodes))
+	known := make(map[string]*starling.Node, len(nodes))
 	for i := range nodes {
-		known[nodes[i].Name] = true
+		known[nodes[i].Name] = &nodes[i]
 	}
 	t.nodes = nodes
 	t.version++
 	for _, a := range t.apps {
 		for name := range a.entries {
-			if e := a.entries[name]; !known[name] {
+			if e, n := a.entries[name], known[name]; n == nil {
 				a.serving -= e.serves
 				delete(a.entries, name)
+			} else if e.serves != 0 && e.addr != n.Addr {
+				a.sumServing(e, n.Addr)
 			}
 		}
 	}
@@ -148,7 +151,8 @@ func (t *Tally) seq(app, node string) uint64 {
 
 func (t *Tally) record(r starling.MachineReport, seq uint64, at time.Time) (Change, error) {
 	clean(&r)
-	if _, ok := slices.BinarySearchFunc(t.nodes, r.Node, compareName); !ok {
+	member, ok := slices.BinarySearchFunc(t.nodes, r.Node, compareName)
+	if !ok {
 		return Same, fmt.Errorf("machine %.80q is not in gossip yet: %w", r.Node, starling.ErrUnavailable)
 	}
 	a := t.app(r.App)
@@ -165,9 +169,8 @@ func (t *Tally) record(r starling.MachineReport, seq uint64, at time.Time) (Chan
 	if a.goal != nil && len(a.goal.RankLimits) > 0 && e.ignoresRankLimits() == r.RankLimits {
 		a.version = 0 // the machine was counted by the wrong rule
 	}
-	a.serving -= e.serves // entries may come and go in any order
-	e.report, e.seq, e.at, e.serves = r, seq, at, r.Serves.Sum(r.Node)
-	a.serving += e.serves
+	e.report, e.seq, e.at = r, seq, at
+	a.sumServing(e, t.nodes[member].Addr)
 	if change != Same {
 		a.fresh = false
 	}
@@ -175,6 +178,13 @@ func (t *Tally) record(r starling.MachineReport, seq uint64, at time.Time) (Chan
 		a.version = 0 // nobody knew that it runs the app: look at all again
 	}
 	return change, nil
+}
+
+// sumServing updates the checksum by which the leader notices that endpoints have changed.
+func (a *appTally) sumServing(e *entry, addr string) {
+	a.serving -= e.serves // entries may come and go in any order
+	e.addr, e.serves = addr, e.report.Serves.Sum(e.node+" "+addr)
+	a.serving += e.serves
 }
 
 // clean bounds what a machine says: nonsense must not spoil the sums.

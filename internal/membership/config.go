@@ -26,7 +26,7 @@ const (
 	maxJoinAddrs       = 64                    // addresses in Config.Join
 	changeCoalesce     = 20 * time.Millisecond // one signal for events that come together
 	joinRetryMin       = 500 * time.Millisecond
-	joinRetryMax       = 30 * time.Second
+	joinRetryMax       = 10 * time.Second
 	rejoinEvery        = time.Minute     // look at Join addresses that are not alive members
 	lookAgain          = 2 * time.Second // from when a cell's member has company until it compares lists with one
 	looksAgain         = 3               // times, each after four times the pause before

@@ -19,7 +19,10 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	// A probe of memberlist outlives its shutdown until it times out.
+	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
+}
 
 var testKey = bytes.Repeat([]byte{7}, 32)
 

@@ -16,7 +16,10 @@ func Pending(dir string) (string, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
-	mounted, mountedErr := os.ReadFile("/proc/self/mounts")
+	mounted, mountedErr := os.ReadFile("/proc/1/mounts") // systemd mounts a unit's state directory onto itself
+	if mountedErr != nil {
+		mounted, mountedErr = os.ReadFile("/proc/self/mounts")
+	}
 	dir, dirErr := filepath.Abs(dir)
 	if err := errors.Join(err, mountedErr, dirErr); err != nil {
 		return "", err

@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"github.com/google/renameio/v2/maybe"
+
+	"github.com/starlingdeploy/starling/internal/hostaddr"
 )
 
 const (
@@ -21,6 +23,8 @@ const (
 	// Variable lists servers, separated by commas. It applies only if STARLING_ADDR is the first of them.
 	// If that server is down, it is repeated at the end and tried last.
 	Variable = "STARLING_SERVERS"
+	// Local is the server on this host.
+	Local = "https://localhost:7470"
 )
 
 var (
@@ -75,9 +79,17 @@ func (f *File) Save(up, down []string) error {
 }
 
 // firstIsAddress reports whether the file names a server by IP address. A name may be that of a load balancer.
-func (f *File) firstIsAddress() bool {
-	_, err := netip.ParseAddrPort(strings.TrimPrefix(f.addr, "https://"))
-	return err == nil
+func (f *File) firstIsAddress() bool { return f.first().IsValid() }
+
+func (f *File) first() netip.Addr {
+	addr, _ := netip.ParseAddrPort(strings.TrimPrefix(f.addr, "https://")) // not valid for a name
+	return addr.Addr()
+}
+
+// HostHasMoved reports whether the file is still beside its server's agent file, on a host that no longer has its address.
+func (f *File) HostHasMoved() bool {
+	_, err := os.Stat(filepath.Join(filepath.Dir(f.path), "agent.hcl"))
+	return err == nil && f.firstIsAddress() && !f.first().IsLoopback() && !hostaddr.Assigned(f.first())
 }
 
 // Failover returns the addresses to try for addr, in order.

@@ -258,7 +258,13 @@ type CellMember struct {
 	SeenAt  time.Time                `json:"seen_at,omitzero"` // of the last report
 }
 
+// PushResponse has the index of the newest feed that a machine had before a push.
+type PushResponse struct {
+	Index uint64 `json:"index"`
+}
+
 // PushFeed gives a signed feed to a machine. nil only tests that it would accept one.
-func (c *Client) PushFeed(ctx context.Context, signed json.RawMessage) error {
-	return c.call(ctx, RouteCellPush, "", nil, signed, &struct{}{})
+func (c *Client) PushFeed(ctx context.Context, signed json.RawMessage) (res PushResponse, err error) {
+	err = c.call(ctx, RouteCellPush, "", nil, signed, &res)
+	return res, err
 }

@@ -26,11 +26,13 @@ type ProbeRequest struct {
 
 // ProbeResponse is how a server sees the caller.
 type ProbeResponse struct {
-	SeenAs string           `json:"seen_as"` // IP address
-	Closed []portcheck.Port `json:"closed,omitempty"`
-	Now    time.Time        `json:"now"`
-	Roles  []starling.Role  `json:"roles,omitempty"`  // of the token
-	Region string           `json:"region,omitempty"` // of the token
+	SeenAs string            `json:"seen_as"` // IP address
+	Closed []portcheck.Port  `json:"closed,omitempty"`
+	Now    time.Time         `json:"now"`
+	Roles  []starling.Role   `json:"roles,omitempty"`  // of the token
+	Region string            `json:"region,omitempty"` // of the token
+	Zone   string            `json:"zone,omitempty"`   // of the token
+	Tags   map[string]string `json:"tags,omitempty"`   // of the token
 }
 
 // JoinHostRequest asks for what a host needs to run the roles of its token.

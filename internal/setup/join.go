@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"net"
 	"os"
 	"slices"
 	"time"
@@ -52,6 +53,9 @@ func (h *Host) planJoin(ctx context.Context, t Token) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := h.checkAgainst(&seen, address); err != nil {
+		return nil, err
+	}
 	if founds := len(seen.Roles) == 0; founds != (t.regionKey != nil) {
 		return nil, starling.Invalidf("TOKEN", "is cut off or damaged: copy it again")
 	} else if p.Roles = seen.Roles; founds {
@@ -79,6 +83,22 @@ func (h *Host) planJoin(ctx context.Context, t Token) (*plan, error) {
 		return p, h.issueHTTP(p)
 	}
 	return p, nil
+}
+
+// checkAgainst refuses flags that contradict the token, and an address that no other host can reach.
+func (h *Host) checkAgainst(seen *rpc.ProbeResponse, address string) error {
+	if seen.Zone != "" && h.Zone != "" && h.Zone != seen.Zone {
+		return starling.Invalidf("--zone", "the token is for zone %s", seen.Zone)
+	}
+	for name, value := range seen.Tags {
+		if given, ok := h.Tags[name]; ok && given != value {
+			return starling.Invalidf("--tag", "the token is for %s=%s", name, value)
+		}
+	}
+	if net.ParseIP(address).IsLoopback() && !net.ParseIP(seen.SeenAs).IsLoopback() {
+		return starling.Invalidf("--advertise", "other hosts cannot reach %s; the servers see this host as %s", address, seen.SeenAs)
+	}
+	return nil
 }
 
 // portsToProbe returns those that the token's servers must reach. Another region needs only a server's QUIC port.

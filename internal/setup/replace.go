@@ -5,10 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
+
+const removeTimeout = 30 * time.Second
 
 // DeadHost is what a region knows of a host that no longer runs.
 type DeadHost struct {
@@ -60,8 +64,23 @@ func FindDeadHost(ctx context.Context, api *client.Client, name string) (*DeadHo
 	return d, nil
 }
 
-// Remove takes the host's agents out of the region, which frees its name.
+// Remove takes the host's agents out of the region, which frees its name. It retries, because the host may have been the
+// leader, and because a later lookup would miss the agents that are removed already.
 func (d *DeadHost) Remove(ctx context.Context, api *client.Client) error {
+	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
+	defer cancel()
+	for {
+		err := d.removeOnce(ctx, api)
+		if err == nil {
+			return nil
+		}
+		if errors.Is(err, starling.ErrForbidden) || retry.Sleep(ctx, time.Second) != nil {
+			return starling.Advise(err, "the host may be partly removed: repeat the command with --role and --tag; its roles were %v", d.Roles)
+		}
+	}
+}
+
+func (d *DeadHost) removeOnce(ctx context.Context, api *client.Client) error {
 	var errs []error
 	for _, name := range d.members {
 		errs = append(errs, api.ForceLeave(ctx, name), api.RemovePeer(ctx, name))

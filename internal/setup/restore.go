@@ -3,6 +3,7 @@ package setup
 import (
 	"context"
 	"crypto/x509"
+	"encoding/base64"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -30,7 +31,7 @@ type Restore struct {
 	Backup        raftfsm.Backup
 	DryRun, Force bool
 	// Risks lists unreadable secrets and orphaned machines; see process.RestoreRisks.
-	Risks func(ctx context.Context, state raftfsm.View, as *pki.Credentials, bind, addr string, keys []string) ([]starling.RestoreChange, error)
+	Risks func(ctx context.Context, state raftfsm.View, as *pki.Credentials, bind, addr string, keys []string) ([]starling.RestoreChange, uint64, error)
 	// Print shows the effects before anything is written.
 	Print func([]starling.RestoreChange) error
 }
@@ -72,10 +73,6 @@ func (h *Host) planRestore(ctx context.Context, r Restore, roles []starling.Role
 	if err != nil {
 		return nil, err
 	}
-	state, changes, err := r.Backup.Refound(time.Now(), "cluster init")
-	if err != nil {
-		return nil, err
-	}
 	region, risks, keys, err := r.readKeys(info.Region)
 	if err != nil {
 		return nil, err
@@ -86,26 +83,32 @@ func (h *Host) planRestore(ctx context.Context, r Restore, roles []starling.Role
 	if err := h.found(p, region); err != nil {
 		return nil, err
 	}
-	p.state, p.offline = &state, nil
+	p.offline = nil
 	if len(risks) > 0 { // some keys are new
 		p.offline = p.regionKeyFiles()
 	}
-	if err := h.findSurvivors(ctx, p, state); err != nil {
-		return nil, err
+	stillRunning := h.findSurvivors(ctx, p, r.Backup.View)
+	if stillRunning != nil && !errors.Is(stillRunning, starling.ErrConflict) {
+		return nil, stillRunning
 	}
 	as, err := pki.Load(p.CA, p.Cert, p.nodeKey)
 	if err != nil {
 		return nil, err
 	}
-	more, err := r.Risks(ctx, state, as, h.Bind, hostPort(address, quicPort), keys)
+	more, newest, err := r.Risks(ctx, r.Backup.View, as, h.Bind, hostPort(address, quicPort), keys)
 	if err != nil {
 		return nil, err
 	}
+	state, changes, err := r.Backup.Refound(time.Now(), "cluster init", newest)
+	if err != nil {
+		return nil, err
+	}
+	p.state = &state
 	risks = append(risks, slices.DeleteFunc(more, func(c starling.RestoreChange) bool { return c.Kind == "machines" && p.allLost(state, c.Name) })...)
 	for _, name := range p.LostMachines {
 		changes = append(changes, starling.RestoreChange{Effect: starling.RestoreLost, Kind: "machine", Name: name, Detail: "its host does not answer; it is removed, so that a new host can take its name"})
 	}
-	if err := r.Print(slices.Concat(changes, risks)); err != nil {
+	if err := errors.Join(r.Print(slices.Concat(changes, risks)), stillRunning); err != nil { // a rehearsal sees the list too
 		return nil, err
 	}
 	if len(risks) > 0 && !r.Force {
@@ -133,6 +136,12 @@ func (r *Restore) readKeys(name string) (region newRegion, risks []starling.Rest
 	} else {
 		region.Files.GossipKey = []byte(gossip[0])
 	}
+	if d := r.Backup.Directory(); len(gossip) > 0 && d != nil && d.GossipKeyID != "" && !slices.ContainsFunc(gossip, hasKeyID(d.GossipKeyID)) {
+		risks = append(risks, starling.RestoreChange{
+			Effect: starling.RestoreUnknown, Kind: "key", Name: gossipKeysFile(name),
+			Detail: "it lacks key " + d.GossipKeyID + ", which the region used: surviving caches and workers cannot rejoin, and earlier servers that return would not stop",
+		})
+	}
 	keys = slices.Concat(seal, gossip) // a gossip key seals secrets where there is no seal key
 	if len(seal) > 0 || len(gossip) > 1 {
 		keys = keys[:min(len(keys), maxSealKeys)]
@@ -141,6 +150,13 @@ func (r *Restore) readKeys(name string) (region newRegion, risks []starling.Rest
 		region.Files.SealKeys = lines(gossip)
 	}
 	return region, risks, keys, nil
+}
+
+func hasKeyID(id string) func(string) bool {
+	return func(text string) bool {
+		key, err := base64.StdEncoding.DecodeString(text)
+		return err == nil && starling.GossipKeyID(key) == id
+	}
 }
 
 // upgradePublicKey derives it from the private key. Without that, the host takes no part in self-upgrades.

@@ -102,7 +102,8 @@ type LeaderConfig struct {
 	Term          string    // of this leader, different from the region's other leaders'
 	Settled       time.Time // before this the membership may be incomplete: nothing is reported
 
-	UpgradedFromLevel4 bool // see raftnode.UpgradedFromLevel4
+	UpgradedFromLevel4 bool          // see raftnode.UpgradedFromLevel4
+	GossipKeyID        func() string // of the key in use; may be nil
 }
 
 // NewLeaderState returns what a leader knows at the beginning of its term: nothing.

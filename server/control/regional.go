@@ -78,11 +78,15 @@ func (r *LeaderState) regionUpserts(v raftfsm.View) []Decision {
 	upsert := func(name string, servers []string, nodes []starling.Node, defaults starling.Defaults) {
 		servers = boundServers(servers)
 		have, ok := known[name]
-		if ok && (len(servers) == 0 || slices.Equal(have.Servers, servers)) && sameNodes(have.Nodes, nodes) &&
+		var keyID string
+		if name == r.Conf.Region && r.Conf.GossipKeyID != nil {
+			keyID = r.Conf.GossipKeyID()
+		}
+		if ok && have.GossipKeyID == keyID && (len(servers) == 0 || slices.Equal(have.Servers, servers)) && sameNodes(have.Nodes, nodes) &&
 			have.Defaults == defaults && (defaults == 0 || !v.LacksDefaults()) {
 			return
 		}
-		out = append(out, Decision{raftfsm.TypeRegionUpsert, raftfsm.RegionUpsert{Region: raftfsm.Region{Name: name, Servers: servers, Nodes: nodes, Defaults: defaults}}})
+		out = append(out, Decision{raftfsm.TypeRegionUpsert, raftfsm.RegionUpsert{Region: raftfsm.Region{Name: name, Servers: servers, Nodes: nodes, Defaults: defaults, GossipKeyID: keyID}}})
 	}
 	own, nodes := r.ownRecord()
 	upsert(r.Conf.Region, own, r.certificates.stamp(nodes, known[r.Conf.Region].Nodes), r.inheritedDefaults(known[r.Conf.Region]))

@@ -17,6 +17,11 @@ import (
 // What is left is the time until gossip has found the others, in which old servers
 // cannot yet commit over the new ones: an election takes longer.
 
+// LeftBehindError is the error of a server whose region was recovered or restored without it.
+type LeftBehindError struct{ error }
+
+func (e LeftBehindError) Unwrap() error { return e.error }
+
 // recoveries returns what a server announces.
 func (p *Peer) recoveries() int {
 	n, err := strconv.Atoi(p.Tags[tagRecovered])
@@ -41,8 +46,8 @@ func (n *Node) leftBehind(peers []Peer) error {
 	own := n.recoveries()
 	for i := range peers {
 		if p := &peers[i]; p.State == PeerAlive && p.Name != n.conf.Name && p.recoveries() > own {
-			return fmt.Errorf("%w: region %s was recovered without server %s, according to %s: stop it, erase %s and start it again, so that it joins as a new server",
-				starling.ErrUnavailable, n.conf.Region, n.conf.Name, p.Name, n.conf.DataDir)
+			return LeftBehindError{fmt.Errorf("%w: region %s was recovered without server %s, according to %s: stop it, erase %s and start it again, so that it joins as a new server",
+				starling.ErrUnavailable, n.conf.Region, n.conf.Name, p.Name, n.conf.DataDir)}
 		}
 	}
 	return nil

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 
+	"github.com/google/renameio/v2"
 	"github.com/hashicorp/raft"
 
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -26,7 +28,7 @@ func Seed(dir, name, addr string, state raftfsm.View) (err error) {
 	if err := snapshotAlone(st, name, addr, state, term); err != nil {
 		return fmt.Errorf("write a snapshot: %w", err)
 	}
-	return nil
+	return renameio.WriteFile(filepath.Join(dir, appliedFile), nil, 0o600) // see UpgradedFromLevel4
 }
 
 // snapshotAlone writes a snapshot of a state with a configuration of one server.

@@ -50,9 +50,27 @@ func sample(v raftfsm.View, cell string) (addrs []string) {
 	return addrs[:min(len(addrs), membersPerCell)]
 }
 
+// Beside returns the QUIC addresses that machines would have on the hosts of servers. Such a machine moves with its server,
+// so the roster has only its old address.
+func Beside(members []starling.Node) (addrs []string) {
+	for _, n := range members {
+		if host, _, err := net.SplitHostPort(n.Addr); err == nil && n.Alive && n.Has(starling.RoleServer) {
+			addrs = append(addrs, net.JoinHostPort(host, quicPorts["7473"]))
+		}
+	}
+	return addrs
+}
+
+// Push sends a signed feed to one machine.
+func Push(ctx context.Context, via *http.Transport, addr string, feed json.RawMessage) (rpc.PushResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	return (&rpc.Client{HTTP: &http.Client{Transport: route.To(via, addr)}}).PushFeed(ctx, feed)
+}
+
 // Tell sends a signed feed to members of each cell. It returns the reason for each cell in which no member took it.
-// Without a feed it only tests whether they would.
-func Tell(ctx context.Context, via *http.Transport, v raftfsm.View, cells []string, feed json.RawMessage) map[string]error {
+// Without a feed it only tests whether they would. newest is the highest index that one of them had.
+func Tell(ctx context.Context, via *http.Transport, v raftfsm.View, cells []string, feed json.RawMessage) (failed map[string]error, newest uint64) {
 	var mu sync.Mutex
 	results := map[string][]error{}
 	var calls errgroup.Group
@@ -60,29 +78,27 @@ func Tell(ctx context.Context, via *http.Transport, v raftfsm.View, cells []stri
 	for _, cell := range cells {
 		for _, addr := range sample(v, cell) {
 			calls.Go(func() error {
-				ctx, cancel := context.WithTimeout(ctx, callTimeout)
-				defer cancel()
-				err := (&rpc.Client{HTTP: &http.Client{Transport: route.To(via, addr)}}).PushFeed(ctx, feed)
+				res, err := Push(ctx, via, addr, feed)
 				mu.Lock()
 				defer mu.Unlock()
-				results[cell] = append(results[cell], err)
+				results[cell], newest = append(results[cell], err), max(newest, res.Index)
 				return nil
 			})
 		}
 	}
 	_ = calls.Wait() // errors are in results
-	failed := map[string]error{}
+	failed = map[string]error{}
 	for _, cell := range cells {
 		if !slices.Contains(results[cell], nil) {
 			failed[cell] = cmp.Or(cmp.Or(results[cell]...), errUnknownPort)
 		}
 	}
-	return failed
+	return failed, newest
 }
 
 // Orphans lists the cells of a backup whose machines would not find new servers. live is the state of those servers,
-// and servers are their QUIC addresses.
-func Orphans(ctx context.Context, via *http.Transport, backup, live raftfsm.View, servers []string) (out []starling.RestoreChange) {
+// and servers are their QUIC addresses. newest is as for Tell.
+func Orphans(ctx context.Context, via *http.Transport, backup, live raftfsm.View, servers []string) (out []starling.RestoreChange, newest uint64) {
 	var cells []string
 	for _, c := range backup.Cells() {
 		known := false
@@ -95,7 +111,7 @@ func Orphans(ctx context.Context, via *http.Transport, backup, live raftfsm.View
 			cells = append(cells, c.Name)
 		}
 	}
-	failed := Tell(ctx, via, backup, cells, nil)
+	failed, newest := Tell(ctx, via, backup, cells, nil)
 	d := backup.Directory()
 	sameAddress := d != nil && slices.ContainsFunc(d.Servers, func(addr string) bool { return slices.Contains(servers, addr) })
 	for _, cell := range cells {
@@ -113,5 +129,5 @@ func Orphans(ctx context.Context, via *http.Transport, backup, live raftfsm.View
 			Detail: starling.Clip(fmt.Sprintf("the machines of this cell may be orphaned; %s", detail), starling.MaxReasonBytes),
 		})
 	}
-	return out
+	return out, newest
 }

@@ -1,0 +1,39 @@
+package raftfsm
+
+import (
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// New servers cannot know which indexes earlier ones have used, as after another restore. So they start from an index that
+// grows with the time: one IndexStep for each refoundInterval since refoundEpoch.
+const (
+	refoundEpoch    = 1767225600 // 2026-01-01
+	refoundInterval = 600        // seconds
+	maxRefoundSteps = 1 << 20    // keeps indexes below 2^53, which JavaScript can represent
+)
+
+// lostState stands for the state of a region's earlier servers, which stop if they return. index is the highest one known.
+func lostState(region string, index uint64, recovered int, at time.Time) View {
+	v := New(region).View()
+	steps := uint64(min(max(0, at.Unix()-refoundEpoch)/refoundInterval, maxRefoundSteps))
+	v.meta.Index, v.meta.Recovered = max(index, steps*IndexStep), max(recovered+1, int(at.Unix()))
+	return v
+}
+
+// Refound returns the state with which new servers continue from a backup after all earlier ones are lost.
+// seen is the highest index that a surviving machine has.
+func (b Backup) Refound(at time.Time, actor string, seen uint64) (View, []starling.RestoreChange, error) {
+	next, changes, err := lostState(b.region, seen, b.meta.Recovered, at).Restore(b, at, actor)
+	if err != nil {
+		return View{}, nil, err
+	}
+	next, err = next.WithTrailOf(New(b.region).View(), starling.AuditEntry{At: at, Action: "region.restore", Actor: actor})
+	return next, changes, err
+}
+
+// EmptyAfter returns the state with which a removed region is founded again. index is the last one that another region saw of it.
+func EmptyAfter(region string, index uint64, at time.Time) (View, error) {
+	return lostState(region, index, 0, at).Recovered(at, "cluster join")
+}
