@@ -191,15 +191,13 @@ func (c *campaign) await(fault string, back func() error) {
 	c.t.Helper()
 	lifted := time.Now()
 	for {
-		asked := time.Since(lifted)
 		err := back()
-		if err == nil {
-			c.t.Logf("back after %4.1f s: %s", asked.Seconds(), fault)
-			return
-		}
-		if asked > recoveryLimit {
+		if took := time.Since(lifted); took > recoveryLimit {
 			c.t.Errorf("not back %s after %s: %v", recoveryLimit, fault, err)
 			break
+		} else if err == nil {
+			c.t.Logf("back after %4.1f s: %s", took.Seconds(), fault)
+			return
 		}
 		time.Sleep(500 * time.Millisecond)
 	}
@@ -209,7 +207,9 @@ func (c *campaign) await(fault string, back func() error) {
 	eventually(c.t, back)
 }
 
-func (c *campaign) allBack() error { return errors.Join(c.appsAnswer(), c.agentsRun(), c.endpointsAreRight()) }
+func (c *campaign) allBack() error {
+	return errors.Join(c.appsAnswer(), c.agentsRun(), c.endpointsAreRight())
+}
 
 func (c *campaign) endpointsAreRight() error {
 	out, err := c.own.try("timeout 15 starling app endpoints page")

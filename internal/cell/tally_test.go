@@ -143,3 +143,19 @@ func TestNewEphemeralMachinesCountOnceTheyHaveCaughtUp(t *testing.T) {
 		}
 	}
 }
+
+func TestEndpointsChangeWithAMachinesAddress(t *testing.T) {
+	tally := NewTally("us")
+	sumAt := func(addr string) uint64 {
+		tally.SetMembers([]starling.Node{{Name: "m1", Addr: addr, Alive: true}})
+		merged, _ := tally.Count(&starling.Goal{App: "web"}, time.Time{})
+		return merged.Serving
+	}
+	sumAt("10.0.0.1:7471")
+	if _, err := tally.Record(starling.MachineReport{Node: "m1", App: "web", Serves: &starling.Serving{Deployment: "d1"}}, time.Time{}); err != nil {
+		t.Fatal(err)
+	}
+	if first, same, moved := sumAt("10.0.0.1:7471"), sumAt("10.0.0.1:7471"), sumAt("10.0.0.2:7471"); first != same || first == moved {
+		t.Errorf("checksums: %x, then %x, and at another address %x", first, same, moved)
+	}
+}

@@ -20,7 +20,8 @@ const (
 	conflictRounds   = 5       // in a row in which the others see the name elsewhere
 	conflictPause    = 6 * time.Second
 	conflictPauseLAN = 500 * time.Millisecond // with ProfileLocal
-	maxWitnesses     = 7                      // members that are asked; their names go into one packet
+	reannouncePause  = 3 * time.Second
+	maxWitnesses     = 7 // members that are asked; their names go into one packet
 )
 
 // ErrClone says that another process takes part under the same name.
@@ -54,9 +55,29 @@ func (p *Pool) noteDouble(m *serf.Member) {
 	if self == nil || m.Name != p.conf.Node.Name || gossipAddr(m) == *self {
 		return
 	}
-	select {
-	case p.doubled <- struct{}{}:
-	default:
+	for _, signal := range []chan struct{}{p.doubled, p.misplaced} {
+		select {
+		case signal <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// keepAddress announces this member again while others list it at another address. They ignore its new one until they have
+// found the old one dead, and nothing else would repeat it before the next periodic exchange.
+func (p *Pool) keepAddress(ctx context.Context) {
+	for {
+		select {
+		case <-p.misplaced:
+		case <-ctx.Done():
+			return
+		}
+		select {
+		case <-time.After(reannouncePause):
+			p.compare() // whose answer signals again, as long as it has the old address
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 

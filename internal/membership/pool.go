@@ -43,10 +43,11 @@ type Pool struct {
 	seeds   []string // to join when alone
 	news    news     // of cells; news.nudge is not guarded
 
-	self    atomic.Pointer[string] // addr, once it is known
-	doubled chan struct{}          // room for one: somebody else goes by this process's name
-	failed  chan struct{}
-	failure error // set before failed is closed
+	self      atomic.Pointer[string] // addr, once it is known
+	doubled   chan struct{}          // room for one: somebody else goes by this process's name
+	misplaced chan struct{}          // the same, for keepAddress
+	failed    chan struct{}
+	failure   error // set before failed is closed
 
 	tagMu    sync.Mutex    // held while an announcement waits to be sent
 	node     starling.Node // what is announced, beside reserved
@@ -65,17 +66,18 @@ func Start(conf Config) (*Pool, error) {
 
 func open(conf Config, sc *serf.Config) (*Pool, error) {
 	p := &Pool{
-		conf:     conf,
-		logger:   conf.Logger,
-		joined:   make(chan struct{}),
-		changed:  make(chan struct{}),
-		node:     conf.Node,
-		reserved: make(map[string]string),
-		seeds:    conf.Join,
-		news:     news{next: make(chan struct{}), nudge: make(chan struct{}, 1)},
-		reseeded: make(chan struct{}, 1),
-		doubled:  make(chan struct{}, 1),
-		failed:   make(chan struct{}),
+		conf:      conf,
+		logger:    conf.Logger,
+		joined:    make(chan struct{}),
+		changed:   make(chan struct{}),
+		node:      conf.Node,
+		reserved:  make(map[string]string),
+		seeds:     conf.Join,
+		news:      news{next: make(chan struct{}), nudge: make(chan struct{}, 1)},
+		reseeded:  make(chan struct{}, 1),
+		doubled:   make(chan struct{}, 1),
+		misplaced: make(chan struct{}, 1),
+		failed:    make(chan struct{}),
 	}
 	p.node.Tags = maps.Clone(conf.Node.Tags)
 	maps.Copy(p.reserved, conf.Reserved)
@@ -121,6 +123,7 @@ func open(conf Config, sc *serf.Config) (*Pool, error) {
 		p.owned.Go(func() { p.keepAnnouncing(ctx) })
 		p.owned.Go(func() { p.watchDouble(ctx) })
 	}
+	p.owned.Go(func() { p.keepAddress(ctx) })
 	remembered := p.peers // keepPeers owns the field from here on
 	p.owned.Go(func() { p.keepJoined(ctx, remembered) })
 	if conf.PeersFile != "" {
