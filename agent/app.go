@@ -28,20 +28,21 @@ type app struct {
 	saved   uint64 // the version that is on disk
 	saving  bool
 
-	now      standing // what runs; lent to op while that is under way
-	reach    reachable
-	cleared  bool // it was deleted, and what it has left is being removed or gone
-	resumed  bool // what ran before the start of the agent runs again
-	pausing  bool // later is under way
-	op       *operation
-	revert   *replacedRevert
-	download *download
-	releases map[starling.Digest]*release // complete ones
-	removing map[starling.Digest]bool     // being removed from disk
-	bytes    starling.Bytes               // moved for the goal
-	stats    *downloadStats               // of the goal's download; nil: none yet
-	problem  string                       // with the record, for people
-	broken   *breakdown                   // nil: it works
+	now       standing // what runs; lent to op while that is under way
+	reach     reachable
+	cleared   bool  // it was deleted, and what it has left is being removed or gone
+	resumed   bool  // what ran before the start of the agent runs again
+	unresumed error // why not, after an attempt
+	pausing   bool  // later is under way
+	op        *operation
+	revert    *replacedRevert
+	download  *download
+	releases  map[starling.Digest]*release // complete ones
+	removing  map[starling.Digest]bool     // being removed from disk
+	bytes     starling.Bytes               // moved for the goal
+	stats     *downloadStats               // of the goal's download; nil: none yet
+	problem   string                       // with the record, for people
+	broken    *breakdown                   // nil: it works
 
 	trace goalTrace
 
@@ -262,7 +263,7 @@ func (e operationDone) apply() {
 	}
 	switch {
 	case e.goal == nil:
-		p.resumed = out.err == nil
+		p.resumed, p.unresumed = out.err == nil, out.err
 		if out.err != nil {
 			p.log.Error("cannot restore the last running release; retrying", "error", out.err)
 			p.later()

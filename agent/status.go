@@ -82,6 +82,9 @@ func (p *app) state() (state starling.MachineState, reason string, ok bool) {
 	case p.failed():
 		return starling.MachineFailed, p.rec.Failed.Reason, true
 	case p.reached():
+		if !p.resumed && p.unresumed != nil {
+			return starling.MachineActivating, "cannot start the release; retrying: " + p.unresumed.Error(), true
+		}
 		if p.saved < p.version || !p.resumed {
 			return starling.MachineActivating, p.problem, true
 		}

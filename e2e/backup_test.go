@@ -84,6 +84,14 @@ func TestRestoreOntoNewHosts(t *testing.T) {
 		t.Errorf("doctor warns before, after, of the complete folder and of the other: %v", got)
 	}
 
+	withoutKey := t.TempDir()
+	s.ok(errors.Join(os.CopyFS(withoutKey, os.DirFS(complete)), os.Remove(withoutKey+"/ca-key.pem")))
+	for dir, want := range map[string]string{complete: "keys were saved", withoutKey: "would fail"} {
+		if out, _, _ := cli(t, "doctor", "--config", s.etc("h1", "agent.hcl"), "--offline", dir); !strings.Contains(out, want) {
+			t.Errorf("doctor does not say %q:\n%s", want, out)
+		}
+	}
+
 	restore := func(dir string) []string {
 		return []string{"cluster", "init", "--role=server,cache", "--restore", dir, "--snapshot", snapshot}
 	}

@@ -104,19 +104,22 @@ func (c *campaign) newHost(name string) *host {
 	return boot(c.t, c.own, c.own.shared, name, c.newAddr())
 }
 
-// setUp creates the cluster on a host whose clock is wrong, and keeps only what `cluster init` says to keep.
+// setUp creates the cluster on a host whose clock is 2 days ahead, and keeps only what `cluster init` says to keep.
 func (c *campaign) setUp() {
 	for _, name := range []string{"h1", "h2", "h3", "m1"} {
 		c.hosts = append(c.hosts, c.newHost(name))
 	}
 	c.own.run("cp starling /usr/local/bin")
 	first := c.hosts[0]
-	correct := first.stepClock(48 * time.Hour)
+	correct := func() {}
+	if regexp.MustCompile(*campaignOnly).MatchString("init-with-wrong-clock") {
+		correct = first.stepClock(48 * time.Hour)
+	}
 	first.run("systemd-run --quiet --wait --pipe $PWD/starling cluster init")
 	correct()
 	first.run("mv /etc/starling/offline .")
 	c.useCredentialsOf(first)
-	c.await("a clock that was 2 days ahead during init", func() error { _, err := c.own.try("starling node list"); return err })
+	c.await("cluster init", func() error { _, err := c.own.try("starling node list"); return err })
 	join := joinCommand.FindString(c.own.run("starling cluster token --role server,cache,worker,machine --uses 2"))
 	for _, h := range c.hosts[1:3] {
 		h.run("./" + join)

@@ -54,13 +54,19 @@ func RestoreRisks(ctx context.Context, state raftfsm.View, as *pki.Credentials, 
 	return slices.Concat(unreadable, orphans), newest, nil
 }
 
-// KeyFiles returns the files with a server's gossip key and seal keys. Either may be empty.
-func (c *Config) KeyFiles() (gossip, seal string) {
+// KeyFiles returns the files with a server's gossip key and seal keys, its CA, and the public keys of upgrades. Each may be empty.
+func (c *Config) KeyFiles() (gossip, seal, ca, upgrade string) {
+	if c.TLS != nil {
+		ca = c.TLS.CA
+	}
+	if c.Upgrade != nil {
+		upgrade = c.Upgrade.PublicKey
+	}
 	if c.Gossip != nil {
 		gossip = c.Gossip.KeyFile
 	}
 	if c.Server != nil {
 		seal = c.Server.SealKeyFile
 	}
-	return gossip, seal
+	return gossip, seal, ca, upgrade
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -51,7 +52,10 @@ func (s *Server) Reseal(ctx context.Context, actor string) (*starling.Resealed, 
 
 // UnreadableSecrets lists what a region keeps sealed and the keys of a sealer cannot open.
 func UnreadableSecrets(v raftfsm.View, sealer *seal.Sealer) (out []starling.RestoreChange, _ error) {
-	err := eachSealed(v, sealer.Region, func(what, region, name string, sealed []byte, _ raftfsm.Reseal) error {
+	err := eachSealed(v, sealer.Region, func(what, region, name string, sealed []byte, is raftfsm.Reseal) error {
+		if superseded(v, is) {
+			return nil
+		}
 		_, err := sealer.OpenOf(region, name, sealed, new(json.RawMessage))
 		if !errors.Is(err, seal.ErrOtherKey) {
 			return err
@@ -62,6 +66,14 @@ func UnreadableSecrets(v raftfsm.View, sealer *seal.Sealer) (out []starling.Rest
 		return nil
 	})
 	return out, err
+}
+
+// superseded reports whether a secret has a newer value, and its app no longer runs with this one.
+func superseded(v raftfsm.View, is raftfsm.Reseal) bool {
+	if g, ok := v.Goal(is.App); is.App == "" || ok && g.Deploy.SecretVersions[is.Name] == is.Version {
+		return false
+	}
+	return slices.ContainsFunc(v.Secrets(is.App), func(s *starling.Secret) bool { return s.Name == is.Name && s.Version != is.Version })
 }
 
 // eachSealed calls one for everything that a region keeps sealed.

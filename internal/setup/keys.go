@@ -1,6 +1,9 @@
 package setup
 
 import (
+	"bytes"
+	"cmp"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +14,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/doctor"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/pki"
 )
 
 // The offline folder has two files for each region, with one key on each line and the current one first.
@@ -25,6 +29,7 @@ type RegionKeys struct {
 	Region       string
 	AgentFile    string
 	Gossip, Seal string // Seal may be empty
+	CA, Upgrade  string // the CA certificates that it trusts; the public keys of upgrades, which may be empty
 }
 
 // readKeys returns the keys in a file, or none if it does not exist.
@@ -87,6 +92,9 @@ func (k RegionKeys) Save(dir string) error {
 
 // Check tells whether an offline folder has all that a restore needs. Without dir it goes by what was last saved on this host.
 func (k RegionKeys) Check(dir string) doctor.Finding {
+	if err := k.checkAuthority(dir); err != nil {
+		return doctor.Finding{Check: "backup", Status: doctor.Warning, Detail: err.Error(), Fix: "find the offline folder that `starling cluster init` wrote"}
+	}
 	missing, err := k.missing(dir)
 	switch {
 	case err != nil:
@@ -100,6 +108,46 @@ func (k RegionKeys) Check(dir string) doctor.Finding {
 	return doctor.Finding{Check: "backup", Status: doctor.OK, Detail: "the gossip and seal keys were saved"}
 }
 
+// checkAuthority verifies that an offline folder has the keys of this cluster's CA and upgrades. dir may be empty.
+func (k RegionKeys) checkAuthority(dir string) error {
+	if dir == "" {
+		return nil
+	}
+	cert, certErr := os.ReadFile(filepath.Join(dir, caFile))
+	key, keyErr := os.ReadFile(filepath.Join(dir, CAKeyFile))
+	trusted, trustedErr := os.ReadFile(k.CA)
+	err := cmp.Or(certErr, keyErr, trustedErr)
+	if err == nil {
+		_, err = pki.LoadCA(cert, key)
+	}
+	if err == nil && !hasFirstBlock(trusted, cert) {
+		err = errors.New("its CA is not this cluster's")
+	}
+	if err != nil {
+		return fmt.Errorf("a restore from %s would fail: %w", dir, err)
+	}
+	if k.Upgrade == "" {
+		return nil
+	}
+	public, publicErr := upgradePublicKey(dir)
+	accepted, acceptedErr := os.ReadFile(k.Upgrade)
+	if err := cmp.Or(publicErr, acceptedErr); err != nil || hasFirstBlock(accepted, public) {
+		return err
+	}
+	return fmt.Errorf("%s lacks this cluster's %s: restored hosts could not upgrade themselves", dir, UpgradeKeyFile)
+}
+
+// hasFirstBlock reports whether a PEM file contains the first block of another.
+func hasFirstBlock(file, other []byte) bool {
+	want, _ := pem.Decode(other)
+	for block, rest := pem.Decode(file); block != nil && want != nil; block, rest = pem.Decode(rest) {
+		if bytes.Equal(block.Bytes, want.Bytes) {
+			return true
+		}
+	}
+	return false
+}
+
 func (k RegionKeys) missing(dir string) (names []string, _ error) {
 	files, err := k.current()
 	if err != nil {
@@ -109,14 +157,15 @@ func (k RegionKeys) missing(dir string) (names []string, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	for name, keys := range files {
-		if dir != "" {
-			inDir, err := readKeys(filepath.Join(dir, name))
-			if err != nil {
-				return nil, err
-			}
-			saved = keyDigests(inDir)
+	if dir != "" {
+		gossip, gossipErr := readKeys(filepath.Join(dir, gossipKeysFile(k.Region)))
+		seal, sealErr := readKeys(filepath.Join(dir, sealKeysFile(k.Region)))
+		if err := errors.Join(gossipErr, sealErr); err != nil {
+			return nil, err
 		}
+		saved = keyDigests(slices.Concat(gossip, seal)) // a restore tries both on secrets
+	}
+	for name, keys := range files {
 		if slices.ContainsFunc(keyDigests(keys), func(d string) bool { return !slices.Contains(saved, d) }) {
 			names = append(names, name)
 		}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -47,7 +48,7 @@ func (h *Host) Restore(ctx context.Context, r Restore, roles []starling.Role) er
 			if !have.Restored {
 				return errOtherCluster(have)
 			}
-			return nil
+			return h.checkSameKeys(r.Dir, have.Region)
 		}, makePlan)
 	}
 	if err := h.checkSettings(); err != nil {
@@ -58,6 +59,16 @@ func (h *Host) Restore(ctx context.Context, r Restore, roles []starling.Role) er
 	}
 	_, err := fmt.Fprintln(h.Out, "dry run: nothing was changed")
 	return err
+}
+
+// checkSameKeys refuses to repeat a restore with a seal key that the first one lacked, because it would be ignored.
+func (h *Host) checkSameKeys(dir, region string) error {
+	given, givenErr := readKeys(filepath.Join(dir, sealKeysFile(region)))
+	have, haveErr := readKeys(h.etc("seal.key"))
+	if err := errors.Join(givenErr, haveErr); err != nil || len(given) == 0 || slices.Contains(have, given[0]) {
+		return err
+	}
+	return fmt.Errorf("%w: this host is restored already, without the keys in %s: append them to %s on every server", starling.ErrConflict, sealKeysFile(region), h.etc("seal.key"))
 }
 
 func (h *Host) planRestore(ctx context.Context, r Restore, roles []starling.Role) (*plan, error) {
@@ -107,6 +118,14 @@ func (h *Host) planRestore(ctx context.Context, r Restore, roles []starling.Role
 	risks = append(risks, slices.DeleteFunc(more, func(c starling.RestoreChange) bool { return c.Kind == "machines" && p.allLost(state, c.Name) })...)
 	for _, name := range p.LostMachines {
 		changes = append(changes, starling.RestoreChange{Effect: starling.RestoreLost, Kind: "machine", Name: name, Detail: "its host does not answer; it is removed, so that a new host can take its name"})
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.regions)) {
+		if len(answering(ctx, p.regions[name])) == 0 {
+			changes = append(changes, starling.RestoreChange{
+				Effect: starling.RestoreUnknown, Kind: "region", Name: name,
+				Detail: "it does not answer; if it gets new addresses too, put one into `regions` in " + h.etc(agentFile) + ", and restart this server",
+			})
+		}
 	}
 	if err := errors.Join(r.Print(slices.Concat(changes, risks)), stillRunning); err != nil { // a rehearsal sees the list too
 		return nil, err
@@ -177,31 +196,35 @@ func upgradePublicKey(dir string) ([]byte, error) {
 }
 
 // findSurvivors has the new server join the earlier members, and lists the machines that were lost with the servers' hosts.
-func (h *Host) findSurvivors(ctx context.Context, p *plan, state raftfsm.View) error {
+func (h *Host) findSurvivors(ctx context.Context, p *plan, state raftfsm.View) (stillRunning error) {
 	p.regions = map[string][]string{}
 	for _, r := range state.Regions() {
 		if r.Name != p.Region && len(r.Servers) > 0 {
 			p.regions[r.Name] = r.Servers
 		}
 	}
-	serverHosts := map[string]bool{}
+	serverHosts, hostOfServer := map[string]bool{}, map[string]string{}
 	if d := state.Directory(); d != nil {
 		for _, n := range d.Nodes {
 			host, _, err := net.SplitHostPort(n.Addr)
 			if err != nil {
 				return err
 			}
+			hostOfServer[n.Name] = host
 			if serverHosts[host] = n.Has(starling.RoleServer); host == p.Address {
 				continue
 			}
 			if serverHosts[host] && portcheck.UDP(ctx, n.Addr, portcheck.SmallPacket) == nil {
-				return fmt.Errorf("%w: an agent answers at %s, the address of server %s: stop the region's earlier servers first", starling.ErrConflict, n.Addr, n.Name)
+				stillRunning = fmt.Errorf("%w: an agent answers at %s, the address of server %s: stop the region's earlier servers first", starling.ErrConflict, n.Addr, n.Name)
 			}
 			p.join = append(p.join, hostPort(host, gossipPort))
 		}
 	}
 	for m := range state.Machines("") {
 		host, _, _ := net.SplitHostPort(m.Gossip) // empty if it never registered
+		if beside, ok := hostOfServer[starling.MemberName(m.Name, []starling.Role{starling.RoleServer, starling.RoleMachine})]; ok {
+			host = beside // the roster follows a change of address later
+		}
 		ownName := m.Name == h.Name && p.has(starling.RoleMachine)
 		switch {
 		case !serverHosts[host] && !ownName || m.Standing == starling.StandingRevoked:
@@ -211,7 +234,7 @@ func (h *Host) findSurvivors(ctx context.Context, p *plan, state raftfsm.View) e
 			return fmt.Errorf("%w: machine %s still runs at %s: choose another --name", starling.ErrConflict, m.Name, host)
 		}
 	}
-	return nil
+	return stillRunning
 }
 
 // allLost reports whether a cell has only machines that were lost with the servers.

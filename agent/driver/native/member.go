@@ -29,6 +29,8 @@ const (
 	listenTimeout = time.Minute
 	// otherPortsTimeout is how long a process that listens on one port may take for its others.
 	otherPortsTimeout = 10 * time.Second
+	// restoreTimeout is how long the next release waits for a process that has just been restored.
+	restoreTimeout = 10 * time.Second
 )
 
 // member is one supervised process of a release, with its ports. It implements portHandler.
@@ -46,6 +48,9 @@ type member struct {
 	marked bool     // the connections of its exec check are steered to it, as under 41ffba1
 	// overlapped is set if it has started beside a previous release, which shows that the program can.
 	overlapped bool
+
+	// restoredAt is when it was started as an accepted release, as after a boot; zero if it was not.
+	restoredAt time.Time
 
 	reach reachability // behind the proxy
 	freed sync.Once    // see freePorts
@@ -94,6 +99,9 @@ func intersect(a, b []uint16) bool {
 func (d *Driver) startMember(spec *driver.Spec, part driver.Part, how startOptions) (*member, error) {
 	held := how.held[part.Name]
 	m := &member{driver: d, spec: spec, part: part, listens: publicPorts(&part), private: held.Private, overlapped: how.gated || held.Beside}
+	if how.accepted && held.Process == nil {
+		m.restoredAt = time.Now()
+	}
 	m.gated.Store(how.gated)
 	m.sharing.Store(how.sharing && !isProxied(&part))
 	if s := how.shared[part.Name]; s != nil {
@@ -140,6 +148,15 @@ func (d *Driver) startMember(spec *driver.Spec, part driver.Part, how startOptio
 		return nil, err
 	}
 	return m, nil
+}
+
+// awaitRestored gives a process that has just been restored the time to serve, so that the next release can start beside it.
+func (m *member) awaitRestored(ctx context.Context) {
+	for time.Since(m.restoredAt) < restoreTimeout {
+		if now, _ := m.Status(); now != driver.Down || retry.Sleep(ctx, pollPause) != nil {
+			return
+		}
+	}
 }
 
 // mayStart precedes each start of an accepted process.

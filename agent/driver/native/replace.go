@@ -33,6 +33,11 @@ func (d *Driver) Replace(ctx context.Context, old driver.Instance, spec *driver.
 	if !ours || d.conf.Keeper == nil {
 		return nil, fmt.Errorf("%w: it is not run by a keeper", driver.ErrStopFirst)
 	}
+	for _, m := range previous.members {
+		if m.part.Goal.Deploy.SwitchPlan().Overlap {
+			m.awaitRestored(spec.Patience)
+		}
+	}
 	d.noteServed(previous.members)
 	plan, err := d.planOverlap(previous, spec)
 	if err != nil {
