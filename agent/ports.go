@@ -92,7 +92,7 @@ func (b *portBook) open(dir, ports string, env map[string]string, running []stri
 		err = json.Unmarshal(text, &b.apps)
 	}
 	if err != nil {
-		return fmt.Errorf("read the apps' ports: %w", err)
+		return fmt.Errorf("read the apps' ports from %s: %w", b.path, err)
 	}
 	return nil
 }

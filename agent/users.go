@@ -42,7 +42,7 @@ func (b *userBook) open(dir string) error {
 		err = json.Unmarshal(text, &b.apps)
 	}
 	if err != nil {
-		return fmt.Errorf("read the apps' users: %w", err)
+		return fmt.Errorf("read the apps' users from %s: %w", b.path, err)
 	}
 	return nil
 }

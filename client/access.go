@@ -14,6 +14,11 @@ func (c *Client) RevokeLastToken(ctx context.Context, id string) error {
 	return c.do(ctx, http.MethodDelete, "/v1/acl/tokens/"+url.PathEscape(id)+"?force=true", nil, nil, nil)
 }
 
+// RevokeTokenCopy revokes the called region's copy of another region's token, as when that region has lost it.
+func (c *Client) RevokeTokenCopy(ctx context.Context, id string) error {
+	return c.do(ctx, http.MethodDelete, "/v1/acl/tokens/"+url.PathEscape(id)+"?copy=true", nil, nil, nil)
+}
+
 // ResetToken returns a new operator's token, if the called server's starling.ResetFile holds the digest of proof.
 func (c *Client) ResetToken(ctx context.Context, proof string) (*starling.IssuedToken, error) {
 	return fetch[*starling.IssuedToken](ctx, c, http.MethodPost, "/v1/acl/reset", nil, map[string]string{"proof": proof})

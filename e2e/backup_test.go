@@ -204,6 +204,10 @@ func TestLostRegionIsRemovedAndFoundedAgain(t *testing.T) {
 	(&scalingGroup{company: s.company, api: s.operate("h2")}).deployVersion("v1")
 	ofLostRegion := append(environ(t), "STARLING_ADDR=https://"+s.subnet+"1:7470")
 	s.passes("web", func() (string, string, int) { return cliWith(t, ofLostRegion, "app", "list") })
+	ci, err := s.operate("h2").CreateToken(t.Context(), starling.NewToken{Name: "ci", Role: starling.ACLViewer})
+	s.ok(err)
+	asCI := append(slices.Clone(ofLostRegion), "STARLING_TOKEN="+ci.Secret)
+	s.passes("web", func() (string, string, int) { return cliWith(t, asCI, "app", "list") })
 	s.operate("h1")
 	refuses(t, "responded within")(cli(t, "region", "remove", "eu"))
 	s.destroy("h2")
@@ -213,6 +217,9 @@ func TestLostRegionIsRemovedAndFoundedAgain(t *testing.T) {
 		}
 		return nil
 	})
+	refuses(t, "revoke it there")(cli(t, "acl", "token", "revoke", ci.ID))
+	mustCLI(t, "acl", "token", "revoke", ci.ID, "--copy")
+	refuses(t, "token")(cliWith(t, asCI, "app", "list"))
 	s.shows("", "region", "takeover", "eu")
 	readManual(t, "Remove a region").run("starling region remove us-east", "us-east", "eu")
 	if out := mustCLI(t, "region", "list"); strings.Contains(out, "eu") {

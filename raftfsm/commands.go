@@ -47,6 +47,7 @@ var commands = map[Type]struct {
 	TypeMirror:           {1, on((*tx).mirror)},
 	TypeTokenBootstrap:   {1, on((*tx).tokenBootstrap)},
 	TypeTokenCreate:      {1, on((*tx).tokenCreate)},
+	TypeTokenRevokeCopy:  {LevelRegionRemoval, on((*tx).tokenRevokeCopy)},
 	TypeTokenRevoke:      {1, on((*tx).tokenRevoke)},
 	TypeRulesApply:       {LevelAccess, on((*tx).rulesApply)},
 	TypeRulesAdopt:       {LevelAccess, on((*tx).rulesAdopt)},

@@ -50,3 +50,6 @@ func (v View) RemovedRegions() (names []string) {
 	}
 	return names
 }
+
+// TypeTokenRevokeCopy is TypeTokenRevoke, also for this region's copy of another region's token. That region may have lost it.
+const TypeTokenRevokeCopy Type = "token.revoke_copy"

@@ -77,13 +77,17 @@ func (t *tx) pruneTokens(region string) {
 	}
 }
 
-func (t *tx) tokenRevoke(p *TokenRevoke) (Result, error) {
+func (t *tx) tokenRevoke(p *TokenRevoke) (Result, error) { return t.revokeToken(p, false) }
+
+func (t *tx) tokenRevokeCopy(p *TokenRevoke) (Result, error) { return t.revokeToken(p, true) }
+
+func (t *tx) revokeToken(p *TokenRevoke, copyToo bool) (Result, error) {
 	old := get[starling.Token](t.reader, tableTokens, byID, strKey(p.ID))
 	switch {
 	case old == nil:
 		return Result{}, fmt.Errorf("%w: there is no token %.80q", starling.ErrNotFound, p.ID)
-	case old.mod == 0:
-		return Result{}, fmt.Errorf("%w: token %s was created in region %s: revoke it there", starling.ErrConflict, p.ID, old.rec.Region)
+	case old.mod == 0 && !copyToo:
+		return Result{}, fmt.Errorf("%w: token %s was created in region %s: revoke it there, or with --copy if that region has lost it", starling.ErrConflict, p.ID, old.rec.Region)
 	case old.rec.Revoked:
 		return Result{Token: old.rec}, nil
 	}

@@ -53,3 +53,9 @@ func (t *term) adoptRemovals(ctx context.Context, from string, removed []string)
 		}
 	}
 }
+
+// RevokeTokenCopy implements httpapi.Backend.
+func (s *Server) RevokeTokenCopy(ctx context.Context, actor, id string) error {
+	_, err := s.propose(ctx, actor, raftfsm.TypeTokenRevokeCopy, raftfsm.TokenRevoke{ID: id})
+	return err
+}

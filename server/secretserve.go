@@ -3,6 +3,8 @@ package server
 import (
 	"bytes"
 	"context"
+	"crypto/ed25519"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"maps"
@@ -15,6 +17,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/route"
 	"github.com/starlingdeploy/starling/server/seal"
@@ -49,9 +52,13 @@ func (s *Server) serveSecrets(w http.ResponseWriter, r *http.Request, _ *caller)
 	}
 	machine := id.Name
 	entitled := func(v raftfsm.View) bool {
-		return !v.Superseded(id) && mayKnow(v, s.cfg.Region, machine, &want.SecretVersions)
+		m, ok := v.Machine(machine)
+		return ok && !v.Superseded(id) && !replaced(m, ask.Chain) && mayKnow(v, s.cfg.Region, machine, &want.SecretVersions)
 	}
 	if v := s.cfg.FSM.View(); !entitled(v) && !s.waitView(r.Context(), route.MirrorWait, entitled) { // it may be ahead of this server
+		if s.cfg.CaughtUp != nil && !s.cfg.CaughtUp() {
+			return fmt.Errorf("server %s has not applied its log yet: %w", s.cfg.Name, starling.ErrUnavailable)
+		}
 		return fmt.Errorf("machine %s runs no release of app %.80q with these secrets: %w", machine, want.App, starling.ErrForbidden)
 	}
 	values, err := s.secretValues(r.Context(), &want.SecretVersions)
@@ -63,6 +70,19 @@ func (s *Server) serveSecrets(w http.ResponseWriter, r *http.Request, _ *caller)
 		return err
 	}
 	return answer(w, told)
+}
+
+// replaced reports whether m has enrolled with another key since a verified certificate was issued for its name.
+func replaced(m *starling.Machine, chain [][]byte) bool {
+	if m.Key.IsZero() || len(chain) == 0 {
+		return false
+	}
+	leaf, err := x509.ParseCertificate(chain[0])
+	if err != nil {
+		return true
+	}
+	key, _ := leaf.PublicKey.(ed25519.PublicKey)
+	return pki.KeyDigest(key) != m.Key && leaf.NotBefore.Add(pki.ClockSlack).Before(m.EnrolledAt)
 }
 
 // mayKnow reports whether a machine is to run the app with all of these values: by the goal, by the release before it, which the

@@ -48,8 +48,11 @@ func askFirst(cmd *cobra.Command, question string) error {
 }
 
 func tokenRevokeCommand() *cobra.Command {
-	var yes bool
+	var yes, onlyCopy bool
 	c := apiCommand("revoke ID", "Revoke a token immediately", exactArgs(1), func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
+		if onlyCopy {
+			return c.RevokeTokenCopy(cmd.Context(), args[0])
+		}
 		if !yes {
 			tokens, err := c.Tokens(cmd.Context())
 			if err != nil {
@@ -65,6 +68,7 @@ func tokenRevokeCommand() *cobra.Command {
 		return c.RevokeLastToken(cmd.Context(), args[0])
 	})
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask, even if it is the last operator token")
+	c.Flags().BoolVar(&onlyCopy, "copy", false, "revoke this region's copy of another region's token, which stays valid elsewhere")
 	return c
 }
 

@@ -105,7 +105,7 @@ func (k RegionKeys) Check(dir string) doctor.Finding {
 			Fix: "run `starling cluster save-keys DIR` here, and keep its files with the CA key",
 		}
 	}
-	return doctor.Finding{Check: "backup", Status: doctor.OK, Detail: "the gossip and seal keys were saved"}
+	return doctor.Finding{Check: "backup", Status: doctor.OK, Detail: "the gossip and seal keys were saved for region " + k.Region + "; check any other region on one of its servers"}
 }
 
 // checkAuthority verifies that an offline folder has the keys of this cluster's CA and upgrades. dir may be empty.

@@ -50,6 +50,7 @@ type tokenID struct {
 type revocation struct {
 	ID    string `path:"id"`
 	Force bool   `query:"force" doc:"If true, revoke the token even if it is the last operator token"`
+	Copy  bool   `query:"copy" doc:"Revoke this region's copy of another region's token, which stays valid elsewhere"`
 }
 
 type resetBody struct {
@@ -120,6 +121,9 @@ func (a *api) registerACL() {
 		if a.ACLEnabled && !in.Force && starling.LastOperator(a.Backend.Tokens(), in.ID, time.Now()) {
 			return nil, starling.Advise(fmt.Errorf("%w: %s is the last operator token", starling.ErrConflict, in.ID),
 				"create another first, or send force=true: after that, only starling acl reset on a server can create one")
+		}
+		if in.Copy {
+			return nothing(a.Backend.RevokeTokenCopy(ctx, callOf(ctx).actor, in.ID))
 		}
 		return nothing(a.Backend.RevokeToken(ctx, callOf(ctx).actor, in.ID))
 	})

@@ -196,6 +196,8 @@ type Backend interface {
 	CreateToken(ctx context.Context, actor string, t starling.NewToken) (*starling.IssuedToken, error)
 	Tokens() []*starling.Token
 	RevokeToken(ctx context.Context, actor, id string) error
+	// RevokeTokenCopy also accepts another region's token, which then stops working in this region only.
+	RevokeTokenCopy(ctx context.Context, actor, id string) error
 
 	// Consistent reads.
 

@@ -383,6 +383,11 @@ func (b *backend) CreateToken(_ context.Context, actor string, n starling.NewTok
 
 func (b *backend) Tokens() []*starling.Token { return b.fsm.View().Tokens() }
 
+func (b *backend) RevokeTokenCopy(_ context.Context, actor, id string) error {
+	_, err := b.propose(actor, raftfsm.TypeTokenRevokeCopy, raftfsm.TokenRevoke{ID: id})
+	return err
+}
+
 func (b *backend) RevokeToken(_ context.Context, actor, id string) error {
 	_, err := b.propose(actor, raftfsm.TypeTokenRevoke, raftfsm.TokenRevoke{ID: id})
 	return err
