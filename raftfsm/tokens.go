@@ -87,7 +87,7 @@ func (t *tx) revokeToken(p *TokenRevoke, copyToo bool) (Result, error) {
 	case old == nil:
 		return Result{}, fmt.Errorf("%w: there is no token %.80q", starling.ErrNotFound, p.ID)
 	case old.mod == 0 && !copyToo:
-		return Result{}, fmt.Errorf("%w: token %s was created in region %s: revoke it there, or with --copy if that region has lost it", starling.ErrConflict, p.ID, old.rec.Region)
+		return Result{}, fmt.Errorf("%w: token %s was created in region %s: revoke it there", starling.ErrConflict, p.ID, old.rec.Region)
 	case old.rec.Revoked:
 		return Result{Token: old.rec}, nil
 	}
