@@ -102,7 +102,7 @@ func (q *quickStart) upgrade() {
 		systemd-run --unit write -E STARLING_ADDR -E STARLING_CACERT -E STARLING_TOKEN sh -c \
 			'while sleep 1; do date | starling secret set site TICK >/dev/null && echo written || echo failed; done >/root/writes'`)
 	const upgrade = "starling operator upgrade --key offline/upgrade-key.pem --bake 0s "
-	for _, c := range [][2]string{{"foreign", "no binary for linux-"}, {"crashes", "exited with code 2"}, {"hangs", "not healthy within 30s"}} {
+	for _, c := range [][2]string{{"foreign", "no binary for linux-"}, {"crashes", "exited with code 134"}, {"hangs", "not healthy within 30s"}} {
 		q.own.says("! "+upgrade+c[0], c[1])
 		q.own.await("starling operator autopilot health", healthy)
 	}
