@@ -274,7 +274,7 @@ func (r *region) restore() {
 	}
 	r.own.await(ready)
 	withNewToken := "STARLING_TOKEN=" + lastWord(r.own.run("starling acl bootstrap")) + " "
-	r.own.run(withNewToken + doc.block("snapshot restore"))
+	r.own.run("(export " + withNewToken + "\n" + doc.block("snapshot restore") + ")")
 	r.own.await("starling app show site")
 	if _, err := r.own.try(withNewToken + "starling app show site"); err == nil {
 		r.t.Error("the token for the restore outlasts it")
