@@ -165,6 +165,8 @@ func TestHostsAreReplacedAndRemoved(t *testing.T) {
 		}
 		return nil
 	})
+	s.shows("revoked", "node", "status", "h1")
+	token = tokenIn(mustCLI(t, "cluster", "token", "--replace", "h1")) // as after the first has expired
 	old := s.etc("h1", "agent.hcl")
 	s.roots["h1"] = ""
 	s.addresses = map[string]string{"h1": "4"}

@@ -213,6 +213,12 @@ func (s *Server) admit(ctx context.Context, t *term, a rpc.Admission) (rpc.Ticke
 	if a.Token == "" && a.Grant == nil {
 		return rpc.Ticket{}, fmt.Errorf("%w: region %s has no machine %s with this key: it needs a join token", starling.ErrForbidden, s.cfg.Region, a.Name)
 	}
+	if k, err := v.ProvenToken(a.Token, a.Hash, t.now()); taken && err == nil && replaces(k, holder) { // MayEnrol reports a bad token
+		if err := s.RemoveMachine(ctx, "machine:"+a.Name, a.Name, true); err != nil {
+			return rpc.Ticket{}, err
+		}
+		v, taken = s.cfg.FSM.View(), false
+	}
 	enrol := raftfsm.MachineEnrol{MachineFacts: facts, Key: a.Key, Token: a.Token, Hash: a.Hash, Max: s.cfg.CellMax, Grant: a.Grant}
 	if taken && holder.Ephemeral() {
 		enrol.Replaces = holder.Key

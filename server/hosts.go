@@ -90,7 +90,7 @@ func (s *Server) checkHost(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if m, taken := s.cfg.FSM.View().Machine(req.Host); taken && !m.Ephemeral() && slices.Contains(k.HostRoles(), starling.RoleMachine) {
+	if m, taken := s.cfg.FSM.View().Machine(req.Host); taken && !m.Ephemeral() && !replaces(k, m) && slices.Contains(k.HostRoles(), starling.RoleMachine) {
 		return nil, fmt.Errorf("%w: region %s already has a machine %s: choose another --name, or replace it with `starling cluster token --replace %[3]s`",
 			starling.ErrConflict, s.cfg.Region, req.Host)
 	}
@@ -103,6 +103,11 @@ func (s *Server) checkHost(r *http.Request) (any, error) {
 	res, err := s.probe(r, req.Ports)
 	res.Roles, res.Region, res.Zone, res.Tags = k.HostRoles(), s.cfg.Region, k.Zone, k.Tags
 	return res, err
+}
+
+// replaces reports whether a token was created to replace a machine, which stays revoked until then.
+func replaces(k *starling.JoinToken, m *starling.Machine) bool {
+	return k.Name == rpc.ReplacementToken(m.Name) && m.Standing == starling.StandingRevoked && m.EnrolledAt.Before(k.CreatedAt)
 }
 
 func (s *Server) joinHost(r *http.Request) (any, error) {

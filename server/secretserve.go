@@ -56,6 +56,9 @@ func (s *Server) serveSecrets(w http.ResponseWriter, r *http.Request, _ *caller)
 		return ok && !v.Superseded(id) && !replaced(m, ask.Chain) && mayKnow(v, s.cfg.Region, machine, &want.SecretVersions)
 	}
 	if v := s.cfg.FSM.View(); !entitled(v) && !s.waitView(r.Context(), route.MirrorWait, entitled) { // it may be ahead of this server
+		if _, known := s.cfg.FSM.View().Machine(machine); !known { // a removed machine registers again
+			return fmt.Errorf("machine %s is not registered: %w", machine, starling.ErrUnavailable)
+		}
 		if s.cfg.CaughtUp != nil && !s.cfg.CaughtUp() {
 			return fmt.Errorf("server %s has not applied its log yet: %w", s.cfg.Name, starling.ErrUnavailable)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -33,6 +34,10 @@ func FindDeadHost(ctx context.Context, api *client.Client, name string) (*DeadHo
 	if err != nil {
 		return nil, err
 	}
+	tokens, err := api.JoinTokens(ctx)
+	if err != nil {
+		return nil, err
+	}
 	for _, agent := range names {
 		n, err := api.Node(ctx, agent)
 		switch {
@@ -45,12 +50,15 @@ func FindDeadHost(ctx context.Context, api *client.Client, name string) (*DeadHo
 			return nil, err
 		case n.Alive:
 			return nil, fmt.Errorf("%w: %s is alive: stop it first; if it has just failed, try again in 30 s", starling.ErrConflict, agent)
-		case n.Standing == starling.StandingRevoked:
+		case n.Standing == starling.StandingRevoked && earlierReplacement(n.Machine, tokens) == nil:
 			return nil, fmt.Errorf("%w: %s is revoked, and its certificates would be valid again: give the new host another name", starling.ErrConflict, agent)
 		}
 		d.Roles, d.Zone, d.Rack = append(d.Roles, n.Roles...), n.Zone, n.Rack
 		if len(starling.MemberRoles(n.Roles)) > 0 {
 			d.members = append(d.members, agent)
+		}
+		if k := earlierReplacement(n.Machine, tokens); k != nil { // its members may be forgotten by now
+			d.Roles = append(d.Roles, k.Roles...)
 		}
 		if n.Machine != nil {
 			d.machine, d.Tags = agent, n.Machine.Tags
@@ -64,7 +72,18 @@ func FindDeadHost(ctx context.Context, api *client.Client, name string) (*DeadHo
 	return d, nil
 }
 
-// Remove takes the host's agents out of the region, which frees its name. It retries, because the host may have been the
+// earlierReplacement returns the token of a replacement of a machine that was begun and not finished, or nil.
+func earlierReplacement(m *starling.Machine, tokens []*starling.JoinToken) *starling.JoinToken {
+	for _, k := range tokens {
+		if m != nil && k.Name == rpc.ReplacementToken(m.Name) && m.EnrolledAt.Before(k.CreatedAt) {
+			return k
+		}
+	}
+	return nil
+}
+
+// Remove takes the host's members out of the region, and revokes its machine until a successor enrols.
+// It retries, because the host may have been the
 // leader, and because a later lookup would miss the agents that are removed already.
 func (d *DeadHost) Remove(ctx context.Context, api *client.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
@@ -86,7 +105,8 @@ func (d *DeadHost) removeOnce(ctx context.Context, api *client.Client) error {
 		errs = append(errs, api.ForceLeave(ctx, name), api.RemovePeer(ctx, name))
 	}
 	if d.machine != "" {
-		errs = append(errs, api.RemoveNode(ctx, d.machine, false))
+		_, err := api.RevokeNode(ctx, d.machine, false)
+		errs = append(errs, err)
 	}
 	return errors.Join(slices.DeleteFunc(errs, func(err error) bool { return errors.Is(err, starling.ErrNotFound) })...)
 }
