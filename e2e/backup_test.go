@@ -84,6 +84,13 @@ func TestRestoreOntoNewHosts(t *testing.T) {
 		t.Errorf("doctor warns before, after, of the complete folder and of the other: %v", got)
 	}
 
+	ring := s.roots["h1"] + "/var/lib/starling/keyring.json"
+	inUse := textOf(t, ring)
+	s.ok(os.WriteFile(ring, []byte(`["c2l4dGVlbiBieXRlcyBvaw=="]`), 0o600)) // as during a rotation
+	if out, _, _ := cli(t, "doctor", "--config", s.etc("h1", "agent.hcl")); !strings.Contains(out, "may lack main.gossip.key") {
+		t.Errorf("with another key in use:\n%s", out)
+	}
+	s.ok(os.WriteFile(ring, []byte(inUse), 0o600))
 	withoutKey := t.TempDir()
 	s.ok(errors.Join(os.CopyFS(withoutKey, os.DirFS(complete)), os.Remove(withoutKey+"/ca-key.pem")))
 	for dir, want := range map[string]string{complete: "keys were saved", withoutKey: "would fail"} {

@@ -10,6 +10,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/raftnode"
 )
 
 const (
@@ -31,7 +32,7 @@ func (p *Process) followRemovals(ctx context.Context) error {
 					errs = append(errs, p.pool.ForceLeave(n.Name))
 				}
 			case n.Alive:
-				errs = append(errs, p.removals.Note(n.Name, id), p.removals.Add(p.removalsAt(ctx, n.Addr)...))
+				errs = append(errs, p.removals.Note(n.Name, id), p.removals.Add(p.statusAt(ctx, n.Addr).Removed...))
 			}
 		}
 		if err := errors.Join(errs...); err != nil && err.Error() != logged {
@@ -47,15 +48,24 @@ func (p *Process) followRemovals(ctx context.Context) error {
 	}
 }
 
-// removalsAt returns nothing if the server does not answer; it is asked again.
-func (p *Process) removalsAt(ctx context.Context, addr string) []string {
+// statusAt returns an empty status if the server does not answer, or is of another region.
+func (p *Process) statusAt(ctx context.Context, addr string) rpc.Status {
 	ctx, cancel := context.WithTimeout(ctx, removalCallLimit)
 	defer cancel()
 	status, err := (&rpc.Client{HTTP: &http.Client{Transport: oneServer{p.toServers, addr}}}).Status(ctx)
 	if err != nil || status.Region != p.cfg.region {
+		return rpc.Status{}
+	}
+	return status
+}
+
+// stayOutIfConfirmed keeps a server that was left behind from disturbing its region at each restart. It asks the witness itself,
+// because gossip may still have the tags of a server whose data was erased.
+func (p *Process) stayOutIfConfirmed(ctx context.Context, left raftnode.LeftBehindError) error {
+	if p.statusAt(ctx, left.Witness).Recoveries <= left.Recoveries {
 		return nil
 	}
-	return status.Removed
+	return p.removals.Add(p.removals.ID())
 }
 
 // leaveRegion stops a server that has left, and keeps it from starting again.

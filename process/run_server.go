@@ -133,8 +133,8 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 		case <-raft.Failed():
 		case <-ctx.Done():
 		}
-		if _, left := errors.AsType[raftnode.LeftBehindError](raft.Err()); left { // it must not disturb the region at each restart
-			return errors.Join(raft.Err(), p.removals.Add(p.removals.ID()))
+		if left, ok := errors.AsType[raftnode.LeftBehindError](raft.Err()); ok {
+			return errors.Join(left, p.stayOutIfConfirmed(context.WithoutCancel(ctx), left))
 		}
 		if ctx.Err() != nil {
 			return nil

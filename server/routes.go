@@ -231,7 +231,7 @@ func blocking(r *http.Request) (index uint64, wait time.Duration, err error) {
 func (s *Server) serveStatus(w http.ResponseWriter, _ *http.Request, c *caller) error {
 	st := rpc.Status{
 		Name: s.cfg.Name, Region: s.cfg.Region, Bootstrapped: s.cfg.Raft.Bootstrapped(),
-		Index: s.cfg.FSM.View().Index(),
+		Index: s.cfg.FSM.View().Index(), Recoveries: s.cfg.FSM.View().Recoveries(),
 	}
 	if p, ok := s.cfg.Raft.Leader(); ok {
 		st.Leader = p.Addr

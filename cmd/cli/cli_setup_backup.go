@@ -75,7 +75,7 @@ func (r *clusterRestoreFlags) readBackup() (b raftfsm.Backup, err error) {
 }
 
 func regionKeys(cfg *process.Config, file string) setup.RegionKeys {
-	k := setup.RegionKeys{Region: cfg.Region, AgentFile: file}
+	k := setup.RegionKeys{Region: cfg.Region, AgentFile: file, Keyring: filepath.Join(cfg.DataDir, "keyring.json")}
 	k.Gossip, k.Seal, k.CA, k.Upgrade = cfg.KeyFiles()
 	return k
 }

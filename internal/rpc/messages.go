@@ -60,6 +60,8 @@ type Status struct {
 	LastContactMS int64  `json:"last_contact_ms,omitempty"` // since the leader was heard; -1: never
 	LastTerm      uint64 `json:"last_term,omitempty"`       // of the last entry in the log
 	LastIndex     uint64 `json:"last_index,omitempty"`
+	// Recoveries is raftfsm.View.Recoveries of the server.
+	Recoveries int `json:"recoveries,omitempty"`
 	// Removed are the IDs of servers that an operator has removed; for the servers of the same region.
 	Removed []string `json:"removed,omitempty"`
 }

@@ -3,6 +3,7 @@ package setup
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -29,6 +30,7 @@ type RegionKeys struct {
 	Region       string
 	AgentFile    string
 	Gossip, Seal string // Seal may be empty
+	Keyring      string // of the running server, whose first key is in use; it need not exist
 	CA, Upgrade  string // the CA certificates that it trusts; the public keys of upgrades, which may be empty
 }
 
@@ -59,6 +61,17 @@ func (k RegionKeys) current() (map[string][]string, error) {
 	}
 	if len(gossip) == 0 || k.Seal != "" && len(seal) == 0 {
 		return nil, fmt.Errorf("a key file of %s is missing or empty, or it has no gossip.key_file", k.AgentFile)
+	}
+	var ring []string
+	text, err := os.ReadFile(k.Keyring)
+	if err == nil {
+		err = json.Unmarshal(text, &ring)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%s: %w", k.Keyring, err)
+	}
+	if len(ring) > 0 && ring[0] != gossip[0] { // a rotation has not reached the key file
+		gossip = append([]string{ring[0]}, gossip...)
 	}
 	return map[string][]string{gossipKeysFile(k.Region): gossip, sealKeysFile(k.Region): seal}, nil
 }

@@ -150,7 +150,7 @@ func (r *Restore) readKeys(name string) (region newRegion, risks []starling.Rest
 	region.Files.CA, region.Files.Upgrade = ca, public
 	if len(gossip) == 0 {
 		risks = append(risks, starling.RestoreChange{
-			Effect: starling.RestoreUnknown, Kind: "key", Name: gossipKeysFile(name), Detail: "the file is missing: surviving caches and workers cannot rejoin",
+			Effect: starling.RestoreUnknown, Kind: "key", Name: gossipKeysFile(name), Detail: "the file is missing: surviving caches and workers cannot rejoin, and machines may be orphaned",
 		})
 	} else {
 		region.Files.GossipKey = []byte(gossip[0])
@@ -158,7 +158,7 @@ func (r *Restore) readKeys(name string) (region newRegion, risks []starling.Rest
 	if d := r.Backup.Directory(); len(gossip) > 0 && d != nil && d.GossipKeyID != "" && !slices.ContainsFunc(gossip, hasKeyID(d.GossipKeyID)) {
 		risks = append(risks, starling.RestoreChange{
 			Effect: starling.RestoreUnknown, Kind: "key", Name: gossipKeysFile(name),
-			Detail: "it lacks key " + d.GossipKeyID + ", which the region used: surviving caches and workers cannot rejoin, and earlier servers that return would not stop",
+			Detail: "it lacks key " + d.GossipKeyID + ", which the region used: surviving caches and workers cannot rejoin, machines may be orphaned, and earlier servers that return would not stop",
 		})
 	}
 	keys = slices.Concat(seal, gossip) // a gossip key seals secrets where there is no seal key

@@ -18,7 +18,12 @@ import (
 // cannot yet commit over the new ones: an election takes longer.
 
 // LeftBehindError is the error of a server whose region was recovered or restored without it.
-type LeftBehindError struct{ error }
+// Gossip may be out of date, so this can be wrong.
+type LeftBehindError struct {
+	error
+	Witness    string // address of the server that announces more recoveries
+	Recoveries int    // of this server
+}
 
 func (e LeftBehindError) Unwrap() error { return e.error }
 
@@ -47,7 +52,7 @@ func (n *Node) leftBehind(peers []Peer) error {
 	for i := range peers {
 		if p := &peers[i]; p.State == PeerAlive && p.Name != n.conf.Name && p.recoveries() > own {
 			return LeftBehindError{fmt.Errorf("%w: region %s was recovered without server %s, according to %s: stop it, erase %s and start it again, so that it joins as a new server",
-				starling.ErrUnavailable, n.conf.Region, n.conf.Name, p.Name, n.conf.DataDir)}
+				starling.ErrUnavailable, n.conf.Region, n.conf.Name, p.Name, n.conf.DataDir), p.Addr, own}
 		}
 	}
 	return nil
