@@ -78,7 +78,7 @@ var faultKinds = []faultKind{
 	}},
 	{"full-disk", aHost, false, func(c *campaign, hosts []*host) string {
 		defer hosts[0].fillDisk()()
-		c.own.run("date | starling secret set page TICK") // so that servers must write
+		c.own.await("date | starling secret set page TICK") // so that servers must write; a full leader refuses once
 		sh(c.t, `nsenter --target $1 --all --root systemctl kill --kill-whom=main --signal=KILL 'starling*.service'`, hosts[0].pid)
 		return c.last()
 	}},
