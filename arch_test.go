@@ -22,6 +22,7 @@ var floors = map[string]int{
 	"internal/input":       0,
 	"internal/metric":      0,
 	"internal/retry":       0,
+	"internal/broadcast":   0,
 	"raftfsm":              1,
 	"swarm":                1,
 	"internal/units":       1,

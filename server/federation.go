@@ -200,7 +200,7 @@ func (t *term) measure(ctx context.Context, region string, client *rpc.Client) b
 // decide loop, and rests the longer the more its own look has cost, decideEvery at most.
 func (t *term) report(ctx context.Context, home string, client *rpc.Client) error {
 	var (
-		looked = t.looked.next()
+		looked = t.looked.Next()
 		cost   time.Duration
 		last   []starling.RegionReport
 		sent   time.Time
@@ -216,7 +216,7 @@ func (t *term) report(ctx context.Context, home string, client *rpc.Client) erro
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		looked = t.looked.next()
+		looked = t.looked.Next()
 		begin := t.now()
 		reports := t.state.ReportsFor(t.s.cfg.FSM.View(), home, begin)
 		cost = t.now().Sub(begin)

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/starlingdeploy/starling/internal/broadcast"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -34,7 +35,7 @@ type term struct {
 	kick  chan struct{}             // asks the decide loop for another look
 	named namedOnce                 // sources that the log has called distrusted
 
-	looked signal // after each look of the decide loop
+	looked broadcast.Signal // after each look of the decide loop
 
 	questions chan []control.Question // from the decide loop to judge
 
@@ -189,7 +190,7 @@ func (t *term) decideLoop(ctx context.Context) error {
 		v := t.s.cfg.FSM.View()
 		decisions := t.state.Decide(v, begin)
 		cost := t.now().Sub(begin)
-		t.looked.raise()
+		t.looked.Notify()
 		t.offerQuestions()
 		if err := t.proposeAll(ctx, decisions); err != nil && ctx.Err() == nil {
 			t.s.cfg.Logger.Warn("cannot commit decisions", "err", err)

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/broadcast"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -24,7 +25,7 @@ const (
 type lookBoard struct {
 	mu      sync.Mutex
 	open    []*openLook
-	offered signal
+	offered broadcast.Signal
 }
 
 type openLook struct {
@@ -111,7 +112,7 @@ func (b *lookBoard) offer(l *openLook) bool {
 		b.open = append(b.open, l)
 	}
 	l.offers++
-	b.offered.raise()
+	b.offered.Notify()
 	return true
 }
 
@@ -153,7 +154,7 @@ func (s *Server) serveLookLease(w http.ResponseWriter, r *http.Request, c *calle
 	ctx, cancel := s.whileLeading(r.Context(), c.term)
 	defer cancel()
 	for over := time.After(wait); ; {
-		offered := c.term.looks.offered.next()
+		offered := c.term.looks.offered.Next()
 		if l := c.term.looks.take(c.Name); l != nil {
 			return answer(w, l)
 		}

@@ -1,28 +1,32 @@
-package server
+// Package broadcast notifies any number of goroutines of a change, through a channel that they can select on.
+package broadcast
 
 import "sync"
 
-// signal wakes all who wait for it. The zero value is ready for use.
-type signal struct {
-	mu     sync.Mutex
-	raised chan struct{} // nil: nobody waits
+// Signal wakes all goroutines that wait for it. The zero value is ready for concurrent use.
+//
+// To miss no change, call Next before reading the state that the signal is about, or under that state's lock.
+type Signal struct {
+	mu   sync.Mutex
+	next chan struct{} // nil: no goroutine waits
 }
 
-// next returns what the next raise closes.
-func (s *signal) next() <-chan struct{} {
+// Next returns a channel that the next call of Notify closes.
+func (s *Signal) Next() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.raised == nil {
-		s.raised = make(chan struct{})
+	if s.next == nil {
+		s.next = make(chan struct{})
 	}
-	return s.raised
+	return s.next
 }
 
-func (s *signal) raise() {
+// Notify closes the channel that Next has returned since the previous call.
+func (s *Signal) Notify() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.raised != nil {
-		close(s.raised)
-		s.raised = nil
+	if s.next != nil {
+		close(s.next)
+		s.next = nil
 	}
 }
