@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"os"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -142,4 +143,42 @@ func TestStallDoesNotEndADial(t *testing.T) {
 		}
 	}
 	<-ctx.Done()
+}
+
+// Probes run one at a time, so a frozen member that got a grace each time would delay the detection of other failures.
+func TestFrozenMemberGetsOneGrace(t *testing.T) {
+	sockets, err := bind(net.IPv4(127, 0, 0, 1), 0, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	sockets.grace = time.Hour
+	dial := func(addr string) (graceConn, bool) {
+		conn, err := sockets.DialTimeout(addr, time.Minute)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { conn.Close() })
+		c, ok := conn.(graceConn)
+		return c, ok
+	}
+	frozen, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	first, _ := dial(frozen.Addr().String())
+	if err := first.Conn.SetDeadline(time.Now()); err != nil { // the grace has passed
+		t.Fatal(err)
+	}
+	if _, err := first.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Fatal(err)
+	}
+	if _, again := dial(frozen.Addr().String()); again {
+		t.Error("the frozen member got a second grace")
+	}
+	if _, ok := dial(sockets.tcp.Addr().String()); !ok {
+		t.Error("another member lost its grace")
+	}
+	if err := errors.Join(frozen.Close(), sockets.Shutdown()); err != nil {
+		t.Fatal(err)
+	}
 }

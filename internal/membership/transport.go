@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"os"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -41,7 +42,8 @@ type socketTransport struct {
 	once    sync.Once
 	readers sync.WaitGroup
 
-	received atomic.Uint64 // packets
+	received atomic.Uint64                // packets
+	expired  atomic.Pointer[expiredGrace] // the latest
 }
 
 // listenSockets opens both ports. With port 0, the UDP port of the number that TCP was given may be in use.
@@ -161,7 +163,10 @@ func (t *socketTransport) DialTimeout(addr string, timeout time.Duration) (net.C
 	if err != nil {
 		return nil, err
 	}
-	return graceConn{conn, t.grace}, nil
+	if e := t.expired.Load(); e != nil && e.addr == addr && time.Since(e.at) < t.grace {
+		return conn, nil
+	}
+	return graceConn{conn, t.grace, func() { t.expired.Store(&expiredGrace{addr, time.Now()}) }}, nil
 }
 
 // withTickTimeout returns a context that ends after timeout, counted in consecutive sleeps of dialTick. A stall of
@@ -188,7 +193,23 @@ func withTickTimeout(timeout time.Duration, after func(time.Duration) <-chan tim
 // would only add load. A killed process and an unreachable host fail to connect, and get no grace.
 type graceConn struct {
 	net.Conn
-	grace time.Duration
+	grace     time.Duration
+	onTimeout func()
+}
+
+// expiredGrace records a member that did not answer within the grace. It gets no further grace for the same time:
+// probes run one at a time, so waiting for it again would delay the detection of other failures.
+type expiredGrace struct {
+	addr string
+	at   time.Time
+}
+
+func (c graceConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		c.onTimeout()
+	}
+	return n, err
 }
 
 func (c graceConn) SetDeadline(t time.Time) error {
