@@ -238,12 +238,12 @@ func (c *queueClient) cycle(ctx context.Context, n int) (submitted time.Duration
 	}
 	for lease.Job == nil {
 		ask := rpc.LeaseRequest{Slot: c.place % slotsPerWorker, WaitMS: 5000}
-		if err := c.worker.post(ctx, pathOf(rpc.RouteLease, ""), ask, &lease); err != nil {
+		if err := c.worker.post(ctx, pathOf(rpc.RouteLease.Pattern, ""), ask, &lease); err != nil {
 			return 0, err
 		}
 	}
 	end := rpc.FailRequest{Lease: lease.Job.Lease, Reason: "the job has ended"}
-	return submitted, c.worker.post(ctx, pathOf(rpc.RouteFail, lease.Job.Deployment), end, nil)
+	return submitted, c.worker.post(ctx, pathOf(rpc.RouteFail.Pattern, lease.Job.Deployment), end, nil)
 }
 
 // pathOf returns the path of a route of the internal protocol.

@@ -149,7 +149,7 @@ func (p *Process) nextCertificate(ctx context.Context) (chainPEM []byte, err err
 	}
 	ctx, cancel := context.WithTimeout(ctx, renewWithin)
 	defer cancel()
-	res, err := p.Servers.RenewMember(ctx, rpc.RenewRequest{CSR: csr})
+	res, err := rpc.RouteRenewMember.Call(ctx, p.Servers, rpc.RenewRequest{CSR: csr})
 	return res.Cert, err
 }
 

@@ -79,7 +79,7 @@ func (p *Process) reportOnce(ctx context.Context) (done bool) {
 	ctx, cancel := context.WithTimeout(ctx, reportWithin)
 	defer cancel()
 	c := p.wallet.held.Load()
-	advice, err := p.Servers.ReportCertificates(ctx, rpc.CertificateReport{Holding: c.holding(), Expiries: c.expiries(p.cfg.enrols)})
+	advice, err := rpc.RouteCertificates.Call(ctx, p.Servers, rpc.CertificateReport{Holding: c.holding(), Expiries: c.expiries(p.cfg.enrols)})
 	if advice.Renew || p.cfg.enrols && errors.Is(err, starling.ErrForbidden) {
 		if c == p.wallet.held.Load() {
 			p.wallet.renew.ring()

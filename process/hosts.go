@@ -74,7 +74,7 @@ func (p *Process) network(ctx context.Context) doctor.Network {
 		return err == nil && host != p.cfg.advertise
 	}
 	for _, addr := range slices.DeleteFunc(servers, func(addr string) bool { return !elsewhere(addr) }) {
-		res, err := (&rpc.Client{HTTP: &http.Client{Transport: oneServer{p.toServers, addr}}}).Probe(ctx, rpc.ProbeRequest{Ports: ports})
+		res, err := rpc.RouteProbe.Call(ctx, rpc.NewClient(oneServer{p.toServers, addr}), rpc.ProbeRequest{Ports: ports})
 		if err == nil {
 			n.Seen, n.ClockOffset, n.ProbeError = &res, time.Since(res.Now), ""
 			break

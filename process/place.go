@@ -199,7 +199,7 @@ func (pl *place) pause(ctx context.Context, wait time.Duration) error {
 func (pl *place) tellLeaving(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dialServerWithin)
 	defer cancel()
-	if err := pl.p.Servers.Leave(ctx); err != nil {
+	if err := rpc.RouteLeave.Send(ctx, pl.p.Servers, rpc.None{}); err != nil {
 		pl.log.Warn("cannot tell the servers that this machine is leaving; they will remove it later", "error", err)
 	}
 }

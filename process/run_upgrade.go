@@ -189,7 +189,7 @@ func (p *Process) followUpgrades(ctx context.Context) {
 	var binary starling.Digest
 	for pause := upgradePoll; retry.Sleep(ctx, pause) == nil; {
 		call, cancel := context.WithTimeout(ctx, upgradeCallTimeout)
-		order, err := p.Servers.Upgrade(call, report)
+		order, err := rpc.RouteUpgrade.Call(call, p.Servers, report)
 		cancel()
 		switch pause = upgradePoll; {
 		case err != nil:

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -178,27 +177,21 @@ func (s *Server) countIn(ctx context.Context, region string) (map[string]rpc.App
 	if t := s.leaderTerm(); t != nil && region == s.cfg.Region {
 		return t.state.AppCounts(s.cfg.FSM.View(), t.now())
 	}
-	return askAnyLeader(ctx, s, region, func(ctx context.Context, leader *rpc.Client) (map[string]rpc.AppCount, error) {
-		return leader.AppCounts(ctx)
-	})
+	return callLeader(ctx, s, region, rpc.RouteAppCounts, rpc.None{})
 }
 
-// askAnyLeader is askLeader for this region too, whose leader Raft names.
-func askAnyLeader[T any](ctx context.Context, s *Server, region string, f func(context.Context, *rpc.Client) (T, error)) (out T, err error) {
+// callLeader sends a request to the leader of any region, including this one.
+func callLeader[Request, Response any](ctx context.Context, s *Server, region string, rt rpc.Route[Request, Response], req Request) (out Response, err error) {
 	if region != s.cfg.Region {
-		return route.AskLeader(ctx, s.Router, region, f)
+		return route.Call(ctx, s.Router, region, rt, req)
 	}
 	leader, ok := s.cfg.Raft.Leader()
 	if !ok {
 		return out, fmt.Errorf("region %s has no leader: %w", region, starling.ErrUnavailable)
 	}
-	return f(ctx, &rpc.Client{HTTP: &http.Client{Transport: s.Router.At(leader.Addr)}})
+	return rt.Call(ctx, rpc.NewClient(s.Router.At(leader.Addr)), req)
 }
 
-func (s *Server) serveAppCounts(w http.ResponseWriter, _ *http.Request, c *caller) error {
-	out, err := c.term.state.AppCounts(s.cfg.FSM.View(), c.term.now())
-	if err != nil {
-		return err
-	}
-	return answer(w, out)
+func (s *Server) serveAppCounts(_ context.Context, c *caller, _ rpc.None) (map[string]rpc.AppCount, error) {
+	return c.term.state.AppCounts(s.cfg.FSM.View(), c.term.now())
 }

@@ -1,25 +1,18 @@
 package server
 
 import (
-	"net/http"
+	"context"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // serveBuildCache hears that a worker has saved what a build left in its app's cache.
-func (s *Server) serveBuildCache(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var saved rpc.BuildCache
-	if err := decode(r, &saved); err != nil {
-		return err
-	}
-	if saved.Deployment != r.PathValue("id") {
+func (s *Server) serveBuildCache(_ context.Context, c *caller, saved rpc.BuildCache) error {
+	if saved.Deployment != c.ID {
 		return starling.Invalidf("deployment", "does not match the deployment in the URL")
 	}
-	if err := c.term.state.SavedCache(s.cfg.FSM.View(), c.Name, saved); err != nil {
-		return err
-	}
-	return answerNothing(w)
+	return c.term.state.SavedCache(s.cfg.FSM.View(), c.Name, saved)
 }
 
 // hearCaches hears of all that a worker has saved. What the log does not bear out, or no longer, is left out: the next build is

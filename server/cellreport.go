@@ -1,23 +1,19 @@
 package server
 
 import (
-	"net/http"
+	"context"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-func (s *Server) serveCellReport(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var report rpc.CellReport
-	if err := decode(r, &report); err != nil {
-		return err
-	}
+func (s *Server) serveCellReport(_ context.Context, c *caller, report rpc.CellReport) (rpc.CellReportResponse, error) {
 	if report.Relay.Name != c.Name {
-		return starling.Invalidf("relay.name", "%.80q does not match the reporting machine %s", report.Relay.Name, c.Name)
+		return rpc.CellReportResponse{}, starling.Invalidf("relay.name", "%.80q does not match the reporting machine %s", report.Relay.Name, c.Name)
 	}
 	res, news, err := c.term.state.CellReport(s.cfg.FSM.View(), report, c.term.now())
 	if err != nil {
-		return err
+		return rpc.CellReportResponse{}, err
 	}
 	for i := range report.Apps {
 		for _, a := range report.Apps[i].Counts.Distrusted {
@@ -28,5 +24,5 @@ func (s *Server) serveCellReport(w http.ResponseWriter, r *http.Request, c *call
 		c.term.poke()
 	}
 	res.Reign = s.leadership()
-	return answer(w, res)
+	return res, nil
 }

@@ -2,8 +2,8 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"time"
 
@@ -19,14 +19,9 @@ const (
 	expiredTokenFor   = 24 * time.Hour // that one is still listed
 )
 
-func (s *Server) serveCertificates(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var report rpc.CertificateReport
-	r.Body = http.MaxBytesReader(w, r.Body, rpc.MaxCertificateReportBytes)
-	if err := decode(r, &report); err != nil {
-		return err
-	}
+func (s *Server) serveCertificates(_ context.Context, c *caller, report rpc.CertificateReport) (rpc.CertificateAdvice, error) {
 	if len(report.Expiries) > rpc.MaxExpiries {
-		return starling.Invalidf("expiries", "%d exceeds the limit of %d", len(report.Expiries), rpc.MaxExpiries)
+		return rpc.CertificateAdvice{}, starling.Invalidf("expiries", "%d exceeds the limit of %d", len(report.Expiries), rpc.MaxExpiries)
 	}
 	report.Expiries = slices.DeleteFunc(report.Expiries, func(e starling.Expiry) bool {
 		switch e.Kind { // what the caller can hold, and no more
@@ -38,34 +33,30 @@ func (s *Server) serveCertificates(w http.ResponseWriter, r *http.Request, c *ca
 			return true
 		}
 	})
-	return answer(w, c.term.state.CertificateReport(s.cfg.FSM.View(), c.Identity, report, c.term.now()))
+	return c.term.state.CertificateReport(s.cfg.FSM.View(), c.Identity, report, c.term.now()), nil
 }
 
 // serveRenewMember signs the next certificate of a cache or worker, with the name, region and roles of the one that it has shown.
 // It must be in the region's gossip: the files of a computer that was taken out of service do not last for ever.
-func (s *Server) serveRenewMember(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var req rpc.RenewRequest
-	if err := decode(r, &req); err != nil {
-		return err
-	}
+func (s *Server) serveRenewMember(_ context.Context, c *caller, req rpc.RenewRequest) (rpc.RenewResponse, error) {
 	switch {
 	case s.cfg.Renew == nil:
-		return fmt.Errorf("server %s has no renewal authority: %w", s.cfg.Name, starling.ErrUnavailable)
+		return rpc.RenewResponse{}, fmt.Errorf("server %s has no renewal authority: %w", s.cfg.Name, starling.ErrUnavailable)
 	case control.HolderKind(s.cfg.FSM.View(), c.Name, c.Roles) != starling.HolderMember:
-		return fmt.Errorf("%w: only cache and worker certificates are renewed here, but %s has roles %v", starling.ErrForbidden, c.Name, c.Roles)
+		return rpc.RenewResponse{}, fmt.Errorf("%w: only cache and worker certificates are renewed here, but %s has roles %v", starling.ErrForbidden, c.Name, c.Roles)
 	case !slices.ContainsFunc(s.cfg.Members.Members(), func(n starling.Node) bool { return n.Name == c.Name && n.Alive }):
-		return fmt.Errorf("%w: %s is not a live member of region %s", starling.ErrForbidden, c.Name, s.cfg.Region)
+		return rpc.RenewResponse{}, fmt.Errorf("%w: %s is not a live member of region %s", starling.ErrForbidden, c.Name, s.cfg.Region)
 	}
 	key, err := pki.ParseCSR(req.CSR)
 	if err != nil {
-		return err
+		return rpc.RenewResponse{}, err
 	}
 	cert, err := s.cfg.Renew(c.Identity, key)
 	if err != nil {
-		return fmt.Errorf("renew %s: %w", c.Name, err)
+		return rpc.RenewResponse{}, fmt.Errorf("renew %s: %w", c.Name, err)
 	}
 	s.cfg.Logger.Info("renewed a certificate", "of", c.Name, "roles", c.Roles)
-	return answer(w, rpc.RenewResponse{Cert: cert})
+	return rpc.RenewResponse{Cert: cert}, nil
 }
 
 // Certificates implements httpapi.Backend.

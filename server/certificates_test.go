@@ -44,7 +44,7 @@ func TestOnlyLiveCachesAndWorkersAreRenewed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	method, path, _ := strings.Cut(rpc.RouteRenewMember, " ")
+	method, path, _ := strings.Cut(rpc.RouteRenewMember.Pattern, " ")
 	for i, n := range append(members, node("c1", "eu", starling.RoleCache, true), node("w2", "us", starling.RoleWorker, true)) {
 		ctx, w := starling.WithIdentity(t.Context(), starling.Identity{Region: n.Region, Name: n.Name, Roles: n.Roles}), httptest.NewRecorder()
 		b.server.RPC().ServeHTTP(w, httptest.NewRequestWithContext(ctx, method, path, bytes.NewReader(body)))

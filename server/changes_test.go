@@ -137,7 +137,7 @@ func TestCacheReportIsWholeAfterAChangeOfLeader(t *testing.T) {
 	}
 
 	earlierRelease, holds := http.NewServeMux(), 0
-	earlierRelease.HandleFunc(rpc.RouteCacheReport, func(w http.ResponseWriter, r *http.Request) {
+	earlierRelease.HandleFunc(rpc.RouteCacheReport.Pattern, func(w http.ResponseWriter, r *http.Request) {
 		var got rpc.CacheReport
 		if err := decode(r, &got); err != nil {
 			t.Error(err)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -40,7 +39,7 @@ func (s *Server) cellMember(ctx context.Context, name string) (rpc.CellMember, e
 	if t, _ := s.leading(); t != nil {
 		return t.askCell(ctx, m)
 	}
-	client := rpc.Client{HTTP: &http.Client{Transport: s.Router.ToLeader(s.cfg.Region)}}
+	client := rpc.NewClient(s.Router.ToLeader(s.cfg.Region))
 	return client.Member(ctx, name)
 }
 
@@ -55,7 +54,7 @@ func (t *term) askCell(ctx context.Context, m *starling.Machine) (rpc.CellMember
 	}
 	var errs []error
 	for _, relay := range relays {
-		client := rpc.Client{HTTP: &http.Client{Transport: route.To(t.s.toCells, relay.Addr)}}
+		client := rpc.NewClient(route.To(t.s.toCells, relay.Addr))
 		one, cancel := context.WithTimeout(ctx, appio.AskWithin)
 		member, err := client.CellMachine(one, m.Name)
 		cancel()
@@ -67,17 +66,13 @@ func (t *term) askCell(ctx context.Context, m *starling.Machine) (rpc.CellMember
 	return rpc.CellMember{}, errors.Join(errs...)
 }
 
-func (s *Server) serveMember(w http.ResponseWriter, r *http.Request, c *caller) error {
-	name := r.URL.Query().Get("name")
+func (s *Server) serveMember(ctx context.Context, c *caller, _ rpc.None) (rpc.CellMember, error) {
+	name := c.Query.Get("name")
 	m, ok := s.cfg.FSM.View().Machine(name)
 	if !ok || m.Cell == "" {
-		return fmt.Errorf("region %s has no machine %.80q: %w", s.cfg.Region, name, starling.ErrNotFound)
+		return rpc.CellMember{}, fmt.Errorf("region %s has no machine %.80q: %w", s.cfg.Region, name, starling.ErrNotFound)
 	}
-	member, err := c.term.askCell(r.Context(), m)
-	if err != nil {
-		return err
-	}
-	return answer(w, member)
+	return c.term.askCell(ctx, m)
 }
 
 // DeploymentCells implements httpapi.Backend: how the cells of the regions that take part
@@ -113,14 +108,10 @@ func (s *Server) cellsIn(ctx context.Context, region, id string) ([]starling.Cel
 	}
 	ctx, cancel := context.WithTimeout(ctx, accountWithin)
 	defer cancel()
-	client := rpc.Client{HTTP: &http.Client{Transport: s.Router.ToLeader(region)}}
+	client := rpc.NewClient(s.Router.ToLeader(region))
 	return client.Cells(ctx, id)
 }
 
-func (s *Server) serveCells(w http.ResponseWriter, r *http.Request, c *caller) error {
-	cells, err := c.term.state.DeploymentCells(s.cfg.FSM.View(), r.URL.Query().Get("deployment"), c.term.now())
-	if err != nil {
-		return err
-	}
-	return answer(w, cells)
+func (s *Server) serveCells(_ context.Context, c *caller, _ rpc.None) ([]starling.CellProgress, error) {
+	return c.term.state.DeploymentCells(s.cfg.FSM.View(), c.Query.Get("deployment"), c.term.now())
 }

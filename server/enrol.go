@@ -19,11 +19,10 @@ import (
 
 // Bounds of enrolment.
 const (
-	maxEnrolling      = 64                     // requests under way at one server
-	enrolQueueWithin  = 500 * time.Millisecond // that a request waits for its turn
-	enrolWithin       = 10 * time.Second       // that it then may take, a vacant lead included
-	maxEnrolBodyBytes = 64 << 10
-	revokedEvery      = 250 * time.Millisecond // between two looks at who is revoked
+	maxEnrolling     = 64                     // requests under way at one server
+	enrolQueueWithin = 500 * time.Millisecond // that a request waits for its turn
+	enrolWithin      = 10 * time.Second       // that it then may take, a vacant lead included
+	revokedEvery     = 250 * time.Millisecond // between two looks at who is revoked
 )
 
 // Enrolment lets machines without a certificate in.
@@ -64,42 +63,13 @@ func (e *Enrolment) sign(name string, key ed25519.PublicKey, ephemeral bool, now
 
 // EnrolHandler answers callers without a certificate, who may ask for one and nothing else.
 func (s *Server) EnrolHandler() http.Handler {
-	mux := http.NewServeMux()
-	for pattern, serve := range map[string]func(*http.Request) (any, error){
-		rpc.RouteCheckHost: s.checkHost,
-		rpc.RouteJoinHost:  s.joinHost,
-		rpc.RouteEnrol: func(r *http.Request) (any, error) {
-			res, err := s.enrol(r)
-			s.metrics.enrolled(err)
-			return res, err
-		},
-	} {
-		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
-			w.Header().Set("Connection", "close")
-			r.Body = http.MaxBytesReader(w, r.Body, maxEnrolBodyBytes)
-			res, err := serve(r)
-			if err == nil {
-				err = answer(w, res)
-			}
-			if err != nil {
-				if rpc.ProblemOf(err).Status == http.StatusInternalServerError {
-					s.cfg.Logger.Error("enrolment failed", "err", err)
-				}
-				s.Trail.NotePeer(r, err)
-				rpc.WriteProblem(w, err)
-			}
-		})
-	}
-	return mux
+	return s.anonymous(handle(rpc.RouteCheckHost, s.checkHost), handle(rpc.RouteJoinHost, s.joinHost), handle(rpc.RouteEnrol, s.enrol).Wrap(s.queueEnrolment))
 }
 
-// enrol does what is costly here, handshake and signature, at whatever server the machine has come
-// to, and asks the leader only whether it may be let in: some 300 bytes.
-func (s *Server) enrol(r *http.Request) (*rpc.EnrolResponse, error) {
-	if s.cfg.Enrolment == nil {
-		return nil, fmt.Errorf("server %s cannot enrol machines: %w", s.cfg.Name, starling.ErrForbidden)
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), enrolWithin)
+// queueEnrolment bounds the number and duration of enrolments, and counts their results.
+func (s *Server) queueEnrolment(ctx context.Context, serve func(context.Context) error) (err error) {
+	defer func() { s.metrics.enrolled(err) }()
+	ctx, cancel := context.WithTimeout(ctx, enrolWithin)
 	defer cancel()
 	turn := time.NewTimer(enrolQueueWithin)
 	defer turn.Stop()
@@ -107,33 +77,38 @@ func (s *Server) enrol(r *http.Request) (*rpc.EnrolResponse, error) {
 	case s.enrolling <- struct{}{}:
 		defer func() { <-s.enrolling }()
 	case <-turn.C:
-		return nil, &starling.BusyError{What: "too many machines are enrolling at this server", After: 2*enrolQueueWithin + rand.N(4*enrolQueueWithin)}
+		return &starling.BusyError{What: "too many machines are enrolling at this server", After: 2*enrolQueueWithin + rand.N(4*enrolQueueWithin)}
 	case <-ctx.Done():
-		return nil, fmt.Errorf("enrol: %w", starling.ErrUnavailable)
+		return fmt.Errorf("enrol: %w", starling.ErrUnavailable)
 	}
-	var req rpc.EnrolRequest
-	if err := decode(r, &req); err != nil {
-		return nil, err
+	return serve(ctx)
+}
+
+// enrol does what is costly here, handshake and signature, at whatever server the machine has come
+// to, and asks the leader only whether it may be let in: some 300 bytes.
+func (s *Server) enrol(ctx context.Context, _ *caller, req rpc.EnrolRequest) (rpc.EnrolResponse, error) {
+	if s.cfg.Enrolment == nil {
+		return rpc.EnrolResponse{}, fmt.Errorf("server %s cannot enrol machines: %w", s.cfg.Name, starling.ErrForbidden)
 	}
 	key, admission, err := s.admission(&req)
 	if err != nil {
-		return nil, err
+		return rpc.EnrolResponse{}, err
 	}
 	if identify := s.cfg.Enrolment.Identify; req.IDToken != "" && identify != nil {
 		if admission.Grant, err = identify(ctx, req.IDToken, req.Name); err != nil {
-			return nil, err
+			return rpc.EnrolResponse{}, err
 		}
 	}
 	ticket, err := s.askLeader(ctx, admission)
 	if err != nil {
-		return nil, err
+		return rpc.EnrolResponse{}, err
 	}
 	now := s.cfg.Now()
 	cert, err := s.cfg.Enrolment.sign(req.Name, key, ticket.Ephemeral, now)
 	if err != nil {
-		return nil, fmt.Errorf("enrol %s: %w", req.Name, err)
+		return rpc.EnrolResponse{}, fmt.Errorf("enrol %s: %w", req.Name, err)
 	}
-	return &rpc.EnrolResponse{CA: s.cfg.Enrolment.CA(), Cert: cert, Now: now, Ticket: ticket}, nil
+	return rpc.EnrolResponse{CA: s.cfg.Enrolment.CA(), Cert: cert, Now: now, Ticket: ticket}, nil
 }
 
 // admission checks what this server can by itself.
@@ -185,20 +160,12 @@ func (s *Server) askLeader(ctx context.Context, a rpc.Admission) (rpc.Ticket, er
 	case t != nil:
 		return s.admit(ctx, t, a)
 	}
-	c := rpc.Client{HTTP: &http.Client{Transport: s.Router.ToLocalLeader(leader)}}
+	c := rpc.NewClient(s.Router.ToLocalLeader(leader))
 	return c.Admit(ctx, a)
 }
 
-func (s *Server) serveAdmit(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var a rpc.Admission
-	if err := decode(r, &a); err != nil {
-		return err
-	}
-	ticket, err := s.admit(r.Context(), c.term, a)
-	if err != nil {
-		return err
-	}
-	return answer(w, ticket)
+func (s *Server) serveAdmit(ctx context.Context, c *caller, a rpc.Admission) (rpc.Ticket, error) {
+	return s.admit(ctx, c.term, a)
 }
 
 // admit is the leader's word on a machine. One whose key is on the roster has enrolled before:
@@ -241,43 +208,39 @@ func (s *Server) admit(ctx context.Context, t *term, a rpc.Admission) (rpc.Ticke
 
 // serveRenew signs a new certificate for a machine that has enrolled, and for the key that it
 // enrolled with: any server can, and nothing is written.
-func (s *Server) serveRenew(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var req rpc.RenewRequest
-	if err := decode(r, &req); err != nil {
-		return err
-	}
+func (s *Server) serveRenew(_ context.Context, c *caller, req rpc.RenewRequest) (rpc.RenewResponse, error) {
 	res, err := s.renew(&req, c)
 	s.metrics.renewed(err)
 	if err != nil {
-		return err
+		return rpc.RenewResponse{}, err
 	}
-	return answer(w, res)
+	return res, nil
 }
 
-func (s *Server) renew(req *rpc.RenewRequest, c *caller) (*rpc.RenewResponse, error) {
+func (s *Server) renew(req *rpc.RenewRequest, c *caller) (rpc.RenewResponse, error) {
 	if s.cfg.Enrolment == nil {
-		return nil, fmt.Errorf("server %s has no enrolment authority to renew certificates with: %w", s.cfg.Name, starling.ErrUnavailable)
+		return rpc.RenewResponse{}, fmt.Errorf("server %s has no enrolment authority to renew certificates with: %w", s.cfg.Name, starling.ErrUnavailable)
 	}
 	key, err := pki.ParseCSR(req.CSR)
 	if err != nil {
-		return nil, err
+		return rpc.RenewResponse{}, err
 	}
 	m, ok := s.cfg.FSM.View().Machine(c.Name)
 	switch {
 	case !slices.Equal(c.Roles, []starling.Role{starling.RoleMachine}), ok && m.Key.IsZero():
-		return nil, fmt.Errorf("%w: the certificate of %s was made by hand: create a new one with `starling tls cert create`", starling.ErrForbidden, c)
+		return rpc.RenewResponse{}, fmt.Errorf("%w: the certificate of %s was made by hand: create a new one with `starling tls cert create`", starling.ErrForbidden, c)
 	case !ok:
-		return nil, fmt.Errorf("%w: machine %s was removed from region %s: enrol it again", starling.ErrForbidden, c.Name, s.cfg.Region)
+		return rpc.RenewResponse{}, fmt.Errorf("%w: machine %s was removed from region %s: enrol it again", starling.ErrForbidden, c.Name, s.cfg.Region)
 	case m.Standing == starling.StandingRevoked:
-		return nil, fmt.Errorf("%w: machine %s was revoked", starling.ErrForbidden, c.Name)
+		return rpc.RenewResponse{}, fmt.Errorf("%w: machine %s was revoked", starling.ErrForbidden, c.Name)
 	case m.Key != pki.KeyDigest(key):
-		return nil, fmt.Errorf("%w: machine %s enrolled with a different key", starling.ErrForbidden, c.Name)
+		return rpc.RenewResponse{}, fmt.Errorf("%w: machine %s enrolled with a different key", starling.ErrForbidden, c.Name)
 	}
 	cert, err := s.cfg.Enrolment.sign(c.Name, key, m.Ephemeral(), s.cfg.Now())
 	if err != nil {
-		return nil, fmt.Errorf("renew %s: %w", c.Name, err)
+		return rpc.RenewResponse{}, fmt.Errorf("renew %s: %w", c.Name, err)
 	}
-	return &rpc.RenewResponse{Cert: cert, CA: s.cfg.Enrolment.CA()}, nil
+	return rpc.RenewResponse{Cert: cert, CA: s.cfg.Enrolment.CA()}, nil
 }
 
 // watchRevoked tells whoever refuses connections which machines are revoked, as soon as this

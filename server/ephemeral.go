@@ -3,9 +3,9 @@ package server
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -15,11 +15,11 @@ func (t *term) removeExpired(ctx context.Context) error {
 	return t.s.prune(ctx, t.actor(), t.state.Cells.Expired(t.now()))
 }
 
-func (s *Server) serveLeave(w http.ResponseWriter, _ *http.Request, c *caller) error {
+func (s *Server) serveLeave(_ context.Context, c *caller, _ rpc.None) error {
 	if m, ok := s.cfg.FSM.View().Machine(c.Name); ok && m.Ephemeral() {
 		c.term.state.Cells.Leaving(m, c.term.now())
 	}
-	return answerNothing(w)
+	return nil
 }
 
 func (s *Server) prune(ctx context.Context, actor string, machines []*starling.Machine) error {

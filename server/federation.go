@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"time"
 
@@ -56,7 +55,7 @@ func (t *term) federate(ctx context.Context) error {
 // federateWith starts the loops for one region, and returns what stops them.
 func (t *term) federateWith(ctx context.Context, g *errgroup.Group, region string) context.CancelFunc {
 	ctx, stop := context.WithCancel(ctx)
-	client := &rpc.Client{HTTP: &http.Client{Transport: t.s.Router.ToRegion(region, t.state.Dirs)}}
+	client := rpc.NewClient(t.s.Router.ToRegion(region, t.state.Dirs))
 	for _, loop := range []func(context.Context, string, *rpc.Client) error{t.introduce, t.pull, t.measureLoop, t.report} {
 		g.Go(func() error {
 			if err := loop(ctx, region, client); ctx.Err() == nil {
@@ -228,7 +227,7 @@ func (t *term) report(ctx context.Context, home string, client *rpc.Client) erro
 		for i := range stamped {
 			stamped[i].Marks.Now = t.now()
 		}
-		err := client.ReportRegion(call, stamped)
+		err := rpc.RouteRegionReports.Send(call, client, stamped)
 		cancel()
 		if err == nil {
 			last, sent = reports, t.now()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -135,20 +134,16 @@ func (s *Server) signFeed(index uint64, leader string, t *feedContent) (rpc.Edit
 
 // serveFeed answers a cell's relay as soon as there is a feed that it does not have, or
 // news of the cell, which may be a second late: while a fleet enrols they change all the time.
-func (s *Server) serveFeed(w http.ResponseWriter, r *http.Request, c *caller) error {
-	_, wait, err := blocking(r)
+func (s *Server) serveFeed(ctx context.Context, c *caller, _ rpc.None) (rpc.FeedResponse, error) {
+	_, wait, err := c.Blocking()
 	if err != nil {
-		return err
+		return rpc.FeedResponse{}, err
 	}
-	have, err := rpc.ParseFeedCursor(r.URL.Query())
+	have, err := rpc.ParseFeedCursor(c.Query)
 	if err != nil {
-		return err
+		return rpc.FeedResponse{}, err
 	}
-	answered, err := s.awaitFeed(r.Context(), c.Name, have, wait)
-	if err != nil {
-		return err
-	}
-	return answer(w, answered)
+	return s.awaitFeed(ctx, c.Name, have, wait)
 }
 
 func (s *Server) awaitFeed(ctx context.Context, machine string, have rpc.FeedCursor, wait time.Duration) (rpc.FeedResponse, error) {

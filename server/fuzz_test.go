@@ -4,11 +4,9 @@ import (
 	"context"
 	"crypto/ed25519"
 	"errors"
-	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -44,9 +42,9 @@ func FuzzEveryRoute(f *testing.F) {
 					t.Errorf("%s: %s", route, res.Body)
 				}
 			}
-			send(b.server.EnrolHandler(), rpc.RouteEnrol)
-			for _, route := range slices.Sorted(maps.Keys(b.server.routeTable())) {
-				send(b.server.RPC(), route)
+			send(b.server.EnrolHandler(), rpc.RouteEnrol.Pattern)
+			for _, route := range b.server.routeTable() {
+				send(b.server.RPC(), route.Pattern)
 			}
 			b.look(term)
 		})

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -26,19 +27,20 @@ func TestEachCertificateReachesItsRoutesOnly(t *testing.T) {
 	hurry, cancel := context.WithCancel(t.Context())
 	cancel() // no long poll waits
 	for who, own := range map[*starling.Node][]string{
-		nil: nil, &euMachine: {rpc.RouteStatus}, &euWorker: {rpc.RouteStatus}, &euCache: {rpc.RouteStatus},
-		&usMachine: {rpc.RouteStatus, rpc.RouteProbe, rpc.RouteCertificates, rpc.RouteFeed, rpc.RouteRegister, rpc.RouteLeave, rpc.RouteCellReport, rpc.RouteSecrets, rpc.RouteRenew},
-		&usCache:   {rpc.RouteStatus, rpc.RouteProbe, rpc.RouteUpgrade, rpc.RouteCertificates, rpc.RouteRenewMember, rpc.RouteWants, rpc.RouteCacheReport, rpc.RouteCacheChanges},
+		nil: nil, &euMachine: {rpc.RouteStatus.Pattern}, &euWorker: {rpc.RouteStatus.Pattern}, &euCache: {rpc.RouteStatus.Pattern},
+		&usMachine: {rpc.RouteStatus.Pattern, rpc.RouteProbe.Pattern, rpc.RouteCertificates.Pattern, rpc.RouteFeed.Pattern, rpc.RouteRegister.Pattern, rpc.RouteLeave.Pattern, rpc.RouteCellReport.Pattern, rpc.RouteSecrets.Pattern, rpc.RouteRenew.Pattern},
+		&usCache:   {rpc.RouteStatus.Pattern, rpc.RouteProbe.Pattern, rpc.RouteUpgrade.Pattern, rpc.RouteCertificates.Pattern, rpc.RouteRenewMember.Pattern, rpc.RouteWants.Pattern, rpc.RouteCacheReport.Pattern, rpc.RouteCacheChanges.Pattern},
 		&usWorker: {
-			rpc.RouteStatus, rpc.RouteProbe, rpc.RouteUpgrade, rpc.RouteCertificates, rpc.RouteRenewMember, rpc.RouteLease, rpc.RouteHeartbeat, rpc.RouteJobLog, rpc.RouteComplete,
-			rpc.RouteBuildCache, rpc.RouteFail, rpc.RouteHookLease, rpc.RouteHookHeartbeat, rpc.RouteHookLog, rpc.RouteHookEnd, rpc.RouteLookLease, rpc.RouteLookEnd,
+			rpc.RouteStatus.Pattern, rpc.RouteProbe.Pattern, rpc.RouteUpgrade.Pattern, rpc.RouteCertificates.Pattern, rpc.RouteRenewMember.Pattern, rpc.RouteLease.Pattern, rpc.RouteHeartbeat.Pattern, rpc.RouteJobLog.Pattern, rpc.RouteComplete.Pattern,
+			rpc.RouteBuildCache.Pattern, rpc.RouteFail.Pattern, rpc.RouteHookLease.Pattern, rpc.RouteHookHeartbeat.Pattern, rpc.RouteHookLog.Pattern, rpc.RouteHookEnd.Pattern, rpc.RouteLookLease.Pattern, rpc.RouteLookEnd.Pattern,
 		},
 	} {
 		body := "{}"
 		if who != nil {
 			body = fmt.Sprintf(`{"name": %q}`, who.Name)
 		}
-		for route := range b.server.routeTable() {
+		for _, h := range b.server.routeTable() {
+			route := h.Pattern
 			if code, text := callCtx(hurry, b.server, route, body, who); (code != http.StatusForbidden) != slices.Contains(own, route) {
 				t.Errorf("%s as %+v: %d %s", route, who, code, text)
 			}
@@ -55,13 +57,13 @@ func TestWhatAServersCertificateOpens(t *testing.T) {
 		t.Fatal(err)
 	}
 	abroad := clientOf(b.server, euServer)
-	if got, err := abroad.SecretValues(t.Context(), rpc.SecretVersions{App: "shop", Versions: map[string]uint64{"KEY": set.Version}}); string(got["KEY"]) != "correct horse" {
+	if got, err := rpc.RouteSecretValues.Call(t.Context(), abroad, rpc.SecretVersions{App: "shop", Versions: map[string]uint64{"KEY": set.Version}}); string(got["KEY"]) != "correct horse" {
 		t.Errorf("a secret, for another region's server: %s, %v", got, err)
 	}
-	if _, err := abroad.ResetToken(t.Context()); !errors.Is(err, starling.ErrForbidden) {
+	if _, err := rpc.RouteReset.Call(t.Context(), abroad, struct{}{}); !errors.Is(err, starling.ErrForbidden) {
 		t.Errorf("a token, for another region's server: %v", err)
 	}
-	token, err := clientOf(b.server, usServer).ResetToken(t.Context())
+	token, err := rpc.RouteReset.Call(t.Context(), clientOf(b.server, usServer), struct{}{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -170,11 +172,31 @@ func TestAMachineReportsNoCertificatesOfItsNamesake(t *testing.T) {
 	b.look(term)
 	for _, who := range []starling.Node{usCache, node("us", usCache.Name, starling.RoleMachine)} {
 		report := rpc.CertificateReport{Holding: starling.Holding{Trust: string(who.Roles[0])}}
-		if _, err := clientOf(b.server, who).ReportCertificates(t.Context(), report); err != nil {
+		if _, err := rpc.RouteCertificates.Call(t.Context(), clientOf(b.server, who), report); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if got := term.state.Holding(usCache.Name).Trust; got != "cache" {
 		t.Errorf("the cache is said to trust what the %s has told", got)
+	}
+}
+
+// Earlier releases rely on these paths and permissions. A new route adds a line to the file.
+func TestRoutesKeepTheirCallers(t *testing.T) {
+	golden, err := os.ReadFile("testdata/routes.golden")
+	if err != nil {
+		t.Fatal(err)
+	}
+	missing := slices.Collect(strings.Lines(string(golden)))
+	for _, h := range newBench(t, "us", nil).server.routeTable() {
+		line := fmt.Sprintf("%s role=%s any-region=%t leader=%t\n", h.Pattern, h.Role, h.AnyRegion, h.Leader)
+		if i := slices.Index(missing, line); i >= 0 {
+			missing = slices.Delete(missing, i, i+1)
+		} else {
+			t.Errorf("not in routes.golden: %s", line)
+		}
+	}
+	if len(missing) > 0 {
+		t.Errorf("not served: %q", missing)
 	}
 }

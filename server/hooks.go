@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 	"time"
 
@@ -29,20 +28,16 @@ const (
 // sandbox, the lease and the live log already, while a machine reaches the leader only through
 // its cell, which merges what it says. The deployment's home grants all leases, so that their
 // tokens have one order; this leader asks there, since workers reach no other region.
-func (s *Server) serveHookLease(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var req rpc.HookLeaseRequest
-	if err := decode(r, &req); err != nil {
-		return err
-	}
-	ctx, cancel := s.whileLeading(r.Context(), c.term)
+func (s *Server) serveHookLease(ctx context.Context, c *caller, req rpc.HookLeaseRequest) (rpc.HookLeaseResponse, error) {
+	wait, cancel := s.whileLeading(ctx, c.term)
 	defer cancel()
-	ctx, done := context.WithTimeout(ctx, time.Duration(max(0, min(req.WaitMS, rpc.MaxWait.Milliseconds())))*time.Millisecond)
+	wait, done := context.WithTimeout(wait, time.Duration(max(0, min(req.WaitMS, rpc.MaxWait.Milliseconds())))*time.Millisecond)
 	defer done()
 	for {
 		v := s.cfg.FSM.View()
-		job, asked := s.takeHook(r.Context(), c, v, req.Secrets)
+		job, asked := s.takeHook(ctx, c, v, req.Secrets)
 		if job != nil {
-			return answer(w, rpc.HookLeaseResponse{Job: job})
+			return rpc.HookLeaseResponse{Job: job}, nil
 		}
 		var again <-chan time.Time
 		if asked {
@@ -51,11 +46,11 @@ func (s *Server) serveHookLease(w http.ResponseWriter, r *http.Request, c *calle
 		select {
 		case <-s.cfg.FSM.Changed(v.Index()):
 		case <-again:
-		case <-ctx.Done():
-			return answer(w, rpc.HookLeaseResponse{})
+		case <-wait.Done():
+			return rpc.HookLeaseResponse{}, nil
 		}
-		if retry.Sleep(ctx, hookLookEvery) != nil {
-			return answer(w, rpc.HookLeaseResponse{})
+		if retry.Sleep(wait, hookLookEvery) != nil {
+			return rpc.HookLeaseResponse{}, nil
 		}
 	}
 }
@@ -89,25 +84,20 @@ func (s *Server) askForHook(ctx context.Context, c *caller, d *starling.Deployme
 	if d.Home == s.cfg.Region {
 		return s.grantHook(ctx, c.term, d.ID, hook, s.cfg.Region, c.Name)
 	}
-	return route.AskLeader(ctx, s.Router, d.Home, func(ctx context.Context, home *rpc.Client) (*rpc.HookJob, error) {
-		return home.HookGrant(ctx, d.ID, rpc.HookGrantRequest{Hook: hook, Worker: c.Name})
-	})
+	res, err := route.Call(ctx, s.Router, d.Home, rpc.RouteHookGrant.WithID(d.ID), rpc.HookGrantRequest{Hook: hook, Worker: c.Name})
+	return res.Job, err
 }
 
 // serveHookGrant leases a hook to a worker of the region that asks.
-func (s *Server) serveHookGrant(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var req rpc.HookGrantRequest
-	if err := decode(r, &req); err != nil {
-		return err
-	}
+func (s *Server) serveHookGrant(ctx context.Context, c *caller, req rpc.HookGrantRequest) (rpc.HookLeaseResponse, error) {
 	if err := starling.CheckName("worker", req.Worker); err != nil {
-		return err
+		return rpc.HookLeaseResponse{}, err
 	}
-	job, err := s.grantHook(r.Context(), c.term, r.PathValue("id"), req.Hook, c.Region, req.Worker)
+	job, err := s.grantHook(ctx, c.term, c.ID, req.Hook, c.Region, req.Worker)
 	if err != nil {
-		return err
+		return rpc.HookLeaseResponse{}, err
 	}
-	return answer(w, rpc.HookLeaseResponse{Job: job})
+	return rpc.HookLeaseResponse{Job: job}, nil
 }
 
 // grantHook commits the lease of a hook of a deployment homed here.
@@ -176,82 +166,56 @@ func (s *Server) leasedHook(c *caller, id string, call rpc.HookCall) (*starling.
 	}
 }
 
-func (s *Server) serveHookHeartbeat(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var req rpc.HookCall
-	if err := decode(r, &req); err != nil {
-		return err
-	}
-	id := r.PathValue("id")
+func (s *Server) serveHookHeartbeat(ctx context.Context, c *caller, req rpc.HookCall) error {
+	id := c.ID
 	home, err := s.elsewhere(c, id, &req)
 	if err != nil {
 		return err
 	}
 	if home != "" {
-		_, err = route.AskLeader(r.Context(), s.Router, home, func(ctx context.Context, cl *rpc.Client) (struct{}, error) {
-			return struct{}{}, cl.HookHeartbeat(ctx, id, req)
-		})
+		_, err = route.Call(ctx, s.Router, home, rpc.RouteHookHeartbeat.WithID(id), req)
 	} else if _, err = s.leasedHook(c, id, req); err == nil {
 		c.term.state.Hooks.Beat(control.HookKey(id, req.Hook), req.Lease, c.term.now())
 	}
-	if err != nil {
-		return err
-	}
-	return answerNothing(w)
+	return err
 }
 
-func (s *Server) serveHookLog(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var req rpc.HookLogRequest
-	if err := decode(r, &req); err != nil {
-		return err
-	}
+func (s *Server) serveHookLog(ctx context.Context, c *caller, req rpc.HookLogRequest) (rpc.LogResponse, error) {
 	if len(req.Data) > rpc.MaxLogPostBytes {
-		return starling.Invalidf("data", "%d bytes exceed the limit of %d", len(req.Data), rpc.MaxLogPostBytes)
+		return rpc.LogResponse{}, starling.Invalidf("data", "%d bytes exceed the limit of %d", len(req.Data), rpc.MaxLogPostBytes)
 	}
-	id := r.PathValue("id")
+	id := c.ID
 	home, err := s.elsewhere(c, id, &req.HookCall)
 	if err != nil {
-		return err
+		return rpc.LogResponse{}, err
 	}
-	var next int64
 	if home != "" {
-		next, err = route.AskLeader(r.Context(), s.Router, home, func(ctx context.Context, cl *rpc.Client) (int64, error) { return cl.HookLog(ctx, id, req) })
-	} else if h, herr := s.leasedHook(c, id, req.HookCall); herr != nil {
-		err = herr
-	} else {
-		now, key := c.term.now(), control.HookKey(id, req.Hook)
-		c.term.state.Hooks.Beat(key, req.Lease, now)
-		next = c.term.state.Logs.Append(id, starling.HookSection(req.Hook, h.Attempt), req.Lease, req.Offset, req.Data, now)
+		return route.Call(ctx, s.Router, home, rpc.RouteHookLog.WithID(id), req)
 	}
+	h, err := s.leasedHook(c, id, req.HookCall)
 	if err != nil {
-		return err
+		return rpc.LogResponse{}, err
 	}
-	return answer(w, rpc.LogResponse{Next: next})
+	now, key := c.term.now(), control.HookKey(id, req.Hook)
+	c.term.state.Hooks.Beat(key, req.Lease, now)
+	return rpc.LogResponse{Next: c.term.state.Logs.Append(id, starling.HookSection(req.Hook, h.Attempt), req.Lease, req.Offset, req.Data, now)}, nil
 }
 
-func (s *Server) serveHookEnd(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var req rpc.HookEndRequest
-	if err := decode(r, &req); err != nil {
-		return err
-	}
+func (s *Server) serveHookEnd(ctx context.Context, c *caller, req rpc.HookEndRequest) error {
 	if len(req.Output) > 2*starling.MaxHookLogBytes {
 		return starling.Invalidf("output", "%d bytes exceed the limit of %d", len(req.Output), 2*starling.MaxHookLogBytes)
 	}
-	id := r.PathValue("id")
+	id := c.ID
 	home, err := s.elsewhere(c, id, &req.HookCall)
 	switch {
 	case err != nil:
 		return err
 	case home != "":
-		_, err = route.AskLeader(r.Context(), s.Router, home, func(ctx context.Context, cl *rpc.Client) (struct{}, error) {
-			return struct{}{}, cl.HookEnd(ctx, id, req)
-		})
+		_, err = route.Call(ctx, s.Router, home, rpc.RouteHookEnd.WithID(id), req)
 	default:
-		err = s.endHook(r.Context(), c, id, &req)
+		err = s.endHook(ctx, c, id, &req)
 	}
-	if err != nil {
-		return err
-	}
-	return answerNothing(w)
+	return err
 }
 
 // endHook keeps a hook's output in the caches and commits its end. What the state machine

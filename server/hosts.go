@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"slices"
 	"time"
 
@@ -60,47 +59,35 @@ func (s *Server) provenToken(ctx context.Context, text string) (*starling.JoinTo
 }
 
 // probe tests ports at the caller's own address only, so it cannot be aimed at another host.
-func (s *Server) probe(r *http.Request, ports []portcheck.Port) (rpc.ProbeResponse, error) {
-	host, _, err := net.SplitHostPort(r.RemoteAddr)
+func (s *Server) probe(ctx context.Context, c *caller, ports []portcheck.Port) (rpc.ProbeResponse, error) {
+	host, _, err := net.SplitHostPort(c.RemoteAddr)
 	if err != nil || len(ports) > portcheck.MaxPorts {
 		return rpc.ProbeResponse{}, starling.Invalidf("ports", "must be at most %d, and the caller must have an address", portcheck.MaxPorts)
 	}
-	closed := portcheck.Probe(r.Context(), host, ports)
+	closed := portcheck.Probe(ctx, host, ports)
 	return rpc.ProbeResponse{SeenAs: host, Closed: closed, Now: s.cfg.Now()}, nil
 }
 
-func (s *Server) serveProbe(w http.ResponseWriter, r *http.Request, _ *caller) error {
-	var req rpc.ProbeRequest
-	if err := decode(r, &req); err != nil {
-		return err
-	}
-	res, err := s.probe(r, req.Ports)
-	if err != nil {
-		return err
-	}
-	return answer(w, res)
+func (s *Server) serveProbe(ctx context.Context, c *caller, req rpc.ProbeRequest) (rpc.ProbeResponse, error) {
+	return s.probe(ctx, c, req.Ports)
 }
 
-func (s *Server) checkHost(r *http.Request) (any, error) {
-	var req rpc.ProbeRequest
-	if err := decode(r, &req); err != nil {
-		return nil, err
-	}
-	k, err := s.provenToken(r.Context(), req.Token)
+func (s *Server) checkHost(ctx context.Context, c *caller, req rpc.ProbeRequest) (rpc.ProbeResponse, error) {
+	k, err := s.provenToken(ctx, req.Token)
 	if err != nil {
-		return nil, err
+		return rpc.ProbeResponse{}, err
 	}
 	if m, taken := s.cfg.FSM.View().Machine(req.Host); taken && !m.Ephemeral() && !replaces(k, m) && slices.Contains(k.HostRoles(), starling.RoleMachine) {
-		return nil, fmt.Errorf("%w: region %s already has a machine %s: choose another --name, or replace it with `starling cluster token --replace %[3]s`",
+		return rpc.ProbeResponse{}, fmt.Errorf("%w: region %s already has a machine %s: choose another --name, or replace it with `starling cluster token --replace %[3]s`",
 			starling.ErrConflict, s.cfg.Region, req.Host)
 	}
 	ofMember := slices.ContainsFunc(s.cfg.Members.Members(), func(n starling.Node) bool {
 		return n.Name == req.Host && n.Alive && len(starling.MemberRoles(n.Roles)) > 0
 	})
 	if ofMember && slices.Contains(k.HostRoles(), starling.RoleMachine) {
-		return nil, fmt.Errorf("%w: region %s already has a member %s: choose another --name", starling.ErrConflict, s.cfg.Region, req.Host)
+		return rpc.ProbeResponse{}, fmt.Errorf("%w: region %s already has a member %s: choose another --name", starling.ErrConflict, s.cfg.Region, req.Host)
 	}
-	res, err := s.probe(r, req.Ports)
+	res, err := s.probe(ctx, c, req.Ports)
 	res.Roles, res.Region, res.Zone, res.Tags = k.HostRoles(), s.cfg.Region, k.Zone, k.Tags
 	return res, err
 }
@@ -110,25 +97,21 @@ func replaces(k *starling.JoinToken, m *starling.Machine) bool {
 	return k.Name == rpc.ReplacementToken(m.Name) && m.Standing == starling.StandingRevoked && m.EnrolledAt.Before(k.CreatedAt)
 }
 
-func (s *Server) joinHost(r *http.Request) (any, error) {
-	var req rpc.JoinHostRequest
-	if err := decode(r, &req); err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(r.Context(), enrolWithin)
+func (s *Server) joinHost(ctx context.Context, _ *caller, req rpc.JoinHostRequest) (rpc.JoinHostResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, enrolWithin)
 	defer cancel()
 	k, err := s.provenToken(ctx, req.Token)
 	if err != nil {
-		return nil, err
+		return rpc.JoinHostResponse{}, err
 	}
 	key, err := pki.ParseCSR(req.CSR)
 	if err != nil {
-		return nil, err
+		return rpc.JoinHostResponse{}, err
 	}
 	roles := starling.MemberRoles(k.Roles)
 	res := rpc.JoinHostResponse{Region: s.cfg.Region, Servers: s.ownServers(), Sealed: k.Sealed}
 	if s.cfg.HostJoins.Files == nil {
-		return nil, fmt.Errorf("server %s does not allow hosts to join: %w", s.cfg.Name, starling.ErrForbidden)
+		return rpc.JoinHostResponse{}, fmt.Errorf("server %s does not allow hosts to join: %w", s.cfg.Name, starling.ErrForbidden)
 	}
 	if res.Files, err = s.cfg.HostJoins.Files(roles); err != nil || !k.Privileged() {
 		return res, err
@@ -153,18 +136,11 @@ func (s *Server) admitMember(ctx context.Context, k *starling.JoinToken, name st
 	case t != nil:
 		return cert, s.admitHost(ctx, a)
 	}
-	return cert, (&rpc.Client{HTTP: &http.Client{Transport: s.Router.ToLocalLeader(leader)}}).AdmitHost(ctx, a)
+	return cert, rpc.RouteAdmitHost.Send(ctx, rpc.NewClient(s.Router.ToLocalLeader(leader)), a)
 }
 
-func (s *Server) serveAdmitHost(w http.ResponseWriter, r *http.Request, _ *caller) error {
-	var a rpc.HostAdmission
-	if err := decode(r, &a); err != nil {
-		return err
-	}
-	if err := s.admitHost(r.Context(), a); err != nil {
-		return err
-	}
-	return answerNothing(w)
+func (s *Server) serveAdmitHost(ctx context.Context, _ *caller, a rpc.HostAdmission) error {
+	return s.admitHost(ctx, a)
 }
 
 func (s *Server) admitHost(ctx context.Context, a rpc.HostAdmission) error {
@@ -226,7 +202,7 @@ func (s *Server) regionServers() map[string][]string {
 func (t *term) introduce(ctx context.Context, region string, client *rpc.Client) error {
 	for t.s.cfg.HostJoins.Privileged {
 		call, cancel := context.WithTimeout(ctx, enrolWithin)
-		err := client.Introduce(call, t.s.ownServers())
+		err := rpc.RouteIntroduce.Send(call, client, t.s.ownServers())
 		cancel()
 		pause := introduceInterval
 		if rpc.Refused(err) || errors.Is(err, starling.ErrNotFound) {
@@ -240,11 +216,7 @@ func (t *term) introduce(ctx context.Context, region string, client *rpc.Client)
 	return nil
 }
 
-func (s *Server) serveIntroduce(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var servers []string
-	if err := decode(r, &servers); err != nil {
-		return err
-	}
+func (s *Server) serveIntroduce(ctx context.Context, c *caller, servers []string) error {
 	servers = slices.Sorted(slices.Values(servers[:min(len(servers), maxIntroducedServers)]))
 	known := s.otherRegions(s.cfg.FSM.View())
 	isKnown := slices.Contains(known, c.Region)
@@ -252,15 +224,15 @@ func (s *Server) serveIntroduce(w http.ResponseWriter, r *http.Request, c *calle
 	moved := slices.ContainsFunc(servers, func(addr string) bool { return !slices.Contains(addrs, addr) })
 	switch status, _ := c.term.state.Dirs.Status(c.Region, c.term.now()); {
 	case c.Region == s.cfg.Region || isKnown && (status.Seen || !moved):
-		return answerNothing(w)
+		return nil
 	case !isKnown && (!s.cfg.HostJoins.Privileged || len(known) >= control.MaxRegions):
 		return fmt.Errorf("%w: add region %s to `regions` in the agent files of region %s", starling.ErrForbidden, c.Region, s.cfg.Region)
 	}
 	c.term.state.Dirs.Forget(c.Region)
 	upsert := raftfsm.RegionUpsert{Region: raftfsm.Region{Name: c.Region, Servers: servers}, Introduced: slices.Contains(s.cfg.FSM.View().RemovedRegions(), c.Region)}
-	if _, err := s.propose(r.Context(), c.String(), raftfsm.TypeRegionUpsert, upsert); err != nil {
+	if _, err := s.propose(ctx, c.String(), raftfsm.TypeRegionUpsert, upsert); err != nil {
 		return err
 	}
 	s.cfg.Logger.Info("a region has joined or moved", "other", c.Region, "servers", servers)
-	return answerNothing(w)
+	return nil
 }

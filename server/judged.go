@@ -15,6 +15,7 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/promquery"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 // tryMetricsWithin is how long apply and plan wait for Prometheus.
@@ -65,7 +66,7 @@ func (s *Server) checkMetrics(ctx context.Context, app starling.App) error {
 func (s *Server) regionsKeep(ctx context.Context, app, block string) error {
 	v := s.cfg.FSM.View()
 	for _, region := range slices.DeleteFunc(s.otherRegions(v), v.Lost) {
-		switch w, err := askOfMove(ctx, s, region, (*rpc.Client).Whereabouts, rpc.MoveAsk{App: app}); {
+		switch w, err := route.Call(ctx, s.Router, region, rpc.RouteWhereabouts, rpc.MoveAsk{App: app}); {
 		case errors.Is(err, starling.ErrNotFound): // the route
 			return fmt.Errorf("%w: region %s does not support %ss: upgrade its servers first", starling.ErrConflict, region, block)
 		case err != nil:

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"sync"
 	"time"
 
@@ -114,21 +113,17 @@ func (t *term) lease(wait context.Context, worker string, req rpc.LeaseRequest, 
 }
 
 // serveLease hands the next job to a worker as soon as there is one.
-func (s *Server) serveLease(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var req rpc.LeaseRequest
-	if err := decode(r, &req); err != nil {
-		return err
-	}
+func (s *Server) serveLease(ctx context.Context, c *caller, req rpc.LeaseRequest) (rpc.LeaseResponse, error) {
 	if req.Slot < 0 || req.Slot > 1023 || len(req.Holding) > raftfsm.MaxHolding {
-		return starling.Invalidf("slot", "slot %d with %d jobs is out of bounds", req.Slot, len(req.Holding))
+		return rpc.LeaseResponse{}, starling.Invalidf("slot", "slot %d with %d jobs is out of bounds", req.Slot, len(req.Holding))
 	}
 	if len(req.Caches) > rpc.MaxBuildCaches {
-		return starling.Invalidf("caches", "%d exceeds the limit of %d", len(req.Caches), rpc.MaxBuildCaches)
+		return rpc.LeaseResponse{}, starling.Invalidf("caches", "%d exceeds the limit of %d", len(req.Caches), rpc.MaxBuildCaches)
 	}
 	c.term.unsandboxed.hear(c.Name, req.Unsandboxed)
 	s.hearCaches(c, req.Caches)
 	wait := time.Duration(max(0, min(req.WaitMS, rpc.MaxWait.Milliseconds()))) * time.Millisecond
-	ctx, cancel := s.whileLeading(r.Context(), c.term)
+	ctx, cancel := s.whileLeading(ctx, c.term)
 	defer cancel()
 	if wait > 0 {
 		var done context.CancelFunc
@@ -138,7 +133,7 @@ func (s *Server) serveLease(w http.ResponseWriter, r *http.Request, c *caller) e
 	worker := fmt.Sprintf("%s/%d", c.Name, req.Slot)
 	d, err := c.term.lease(ctx, worker, req, wait == 0)
 	if err != nil {
-		return err
+		return rpc.LeaseResponse{}, err
 	}
 	var res rpc.LeaseResponse
 	if d != nil {
@@ -147,7 +142,7 @@ func (s *Server) serveLease(w http.ResponseWriter, r *http.Request, c *caller) e
 		res.Job.Cache = c.term.state.CacheFor(&d.Spec)
 		res.Job.Secrets = s.newestSecrets(d.App, d.Spec.JobSecretNames())
 	}
-	return answer(w, res)
+	return res, nil
 }
 
 func jobOf(v raftfsm.View, d *starling.Deployment) *rpc.Job {
@@ -169,40 +164,25 @@ func jobOf(v raftfsm.View, d *starling.Deployment) *rpc.Job {
 	}
 }
 
-func (s *Server) serveHeartbeat(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var req rpc.HeartbeatRequest
-	if err := decode(r, &req); err != nil {
-		return err
-	}
-	if err := c.term.state.Heartbeat(s.cfg.FSM.View(), c.Name, r.PathValue("id"), req, c.term.now()); err != nil {
-		return err
-	}
-	return answerNothing(w)
+func (s *Server) serveHeartbeat(_ context.Context, c *caller, req rpc.HeartbeatRequest) error {
+	return c.term.state.Heartbeat(s.cfg.FSM.View(), c.Name, c.ID, req, c.term.now())
 }
 
-func (s *Server) serveJobLog(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var req rpc.LogRequest
-	if err := decode(r, &req); err != nil {
-		return err
-	}
+func (s *Server) serveJobLog(_ context.Context, c *caller, req rpc.LogRequest) (rpc.LogResponse, error) {
 	if len(req.Data) > rpc.MaxLogPostBytes {
-		return starling.Invalidf("data", "%d bytes exceed the limit of %d", len(req.Data), rpc.MaxLogPostBytes)
+		return rpc.LogResponse{}, starling.Invalidf("data", "%d bytes exceed the limit of %d", len(req.Data), rpc.MaxLogPostBytes)
 	}
-	d, err := c.term.state.Leased(s.cfg.FSM.View(), c.Name, r.PathValue("id"), req.Lease)
+	d, err := c.term.state.Leased(s.cfg.FSM.View(), c.Name, c.ID, req.Lease)
 	if err != nil {
-		return err
+		return rpc.LogResponse{}, err
 	}
 	now := c.term.now()
 	c.term.state.Builds.Beat(d.ID, d.Lease, now)
-	return answer(w, rpc.LogResponse{Next: c.term.state.Logs.Append(d.ID, starling.BuildSection(d.Attempt), d.Lease, req.Offset, req.Data, now)})
+	return rpc.LogResponse{Next: c.term.state.Logs.Append(d.ID, starling.BuildSection(d.Attempt), d.Lease, req.Offset, req.Data, now)}, nil
 }
 
-func (s *Server) serveComplete(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var req rpc.CompleteRequest
-	if err := decode(r, &req); err != nil {
-		return err
-	}
-	done, inForce, err := c.term.state.Complete(s.cfg.FSM.View(), c.Name, r.PathValue("id"), req)
+func (s *Server) serveComplete(ctx context.Context, c *caller, req rpc.CompleteRequest) error {
+	done, inForce, err := c.term.state.Complete(s.cfg.FSM.View(), c.Name, c.ID, req)
 	if err != nil {
 		return err
 	}
@@ -210,19 +190,16 @@ func (s *Server) serveComplete(w http.ResponseWriter, r *http.Request, c *caller
 		if err := s.Artifacts.TakeAttestation(&done, req.Attestation); err != nil {
 			return err
 		}
-		if err := s.checkBuilt(r.Context(), req.Artifact.Digest); err != nil {
+		if err := s.checkBuilt(ctx, req.Artifact.Digest); err != nil {
 			return err
 		}
 	}
-	_, err = s.propose(r.Context(), "worker:"+c.Name, raftfsm.TypeJobComplete, done)
+	_, err = s.propose(ctx, "worker:"+c.Name, raftfsm.TypeJobComplete, done)
 	if errors.Is(err, raftnode.ErrServerTooOld) && done.SHA != "" && done.Artifact.SHA != "" {
 		done.SHA = "" // the record keeps the id of the tag, as it did before
-		_, err = s.propose(r.Context(), "worker:"+c.Name, raftfsm.TypeJobComplete, done)
+		_, err = s.propose(ctx, "worker:"+c.Name, raftfsm.TypeJobComplete, done)
 	}
-	if err != nil {
-		return err
-	}
-	return answerNothing(w)
+	return err
 }
 
 // checkBuilt refuses a result whose manifest the caches lack: without it the artifact
@@ -243,23 +220,16 @@ func (s *Server) checkBuilt(ctx context.Context, artifact starling.Digest) error
 	return nil
 }
 
-func (s *Server) serveFail(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var req rpc.FailRequest
-	if err := decode(r, &req); err != nil {
-		return err
-	}
-	d, err := c.term.state.Leased(s.cfg.FSM.View(), c.Name, r.PathValue("id"), req.Lease)
+func (s *Server) serveFail(ctx context.Context, c *caller, req rpc.FailRequest) error {
+	d, err := c.term.state.Leased(s.cfg.FSM.View(), c.Name, c.ID, req.Lease)
 	if err != nil {
 		return err
 	}
 	if req.Newer != "" {
-		return s.serveLate(w, r, d, req.Newer)
+		return s.cancelLate(ctx, d, req.Newer)
 	}
-	_, err = s.propose(r.Context(), "worker:"+c.Name, raftfsm.TypeJobFail, raftfsm.JobFail{
+	_, err = s.propose(ctx, "worker:"+c.Name, raftfsm.TypeJobFail, raftfsm.JobFail{
 		ID: d.ID, Lease: req.Lease, Reason: starling.Clip(req.Reason, starling.MaxReasonBytes), Log: req.Log, Sandboxed: req.Sandboxed,
 	})
-	if err != nil {
-		return err
-	}
-	return answerNothing(w)
+	return err
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 // allRegionsAt checks that every other region supports a level. Its error completes a sentence, beginning with
@@ -15,7 +16,7 @@ import (
 func (s *Server) allRegionsAt(ctx context.Context, level int, app string) error {
 	v := s.cfg.FSM.View()
 	for _, region := range slices.DeleteFunc(s.otherRegions(v), v.Lost) {
-		switch w, err := askOfMove(ctx, s, region, (*rpc.Client).Whereabouts, rpc.MoveAsk{App: app}); {
+		switch w, err := route.Call(ctx, s.Router, region, rpc.RouteWhereabouts, rpc.MoveAsk{App: app}); {
 		case err != nil:
 			return fmt.Errorf("once region %s confirms that it is upgraded (%w)", region, err)
 		case w.Level < level:

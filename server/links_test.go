@@ -65,7 +65,7 @@ func TestLinkMeasurementsReachOperators(t *testing.T) {
 		us.submit("d1", "web", art, "eu")
 		us.look(home)
 		goal, _ := us.fsm.View().Goal("web")
-		check(clientOf(us.server, node("eu", "s1", starling.RoleServer)).ReportRegion(t.Context(), []starling.RegionReport{{
+		check(rpc.RouteRegionReports.Send(t.Context(), clientOf(us.server, node("eu", "s1", starling.RoleServer)), []starling.RegionReport{{
 			Region: "eu", App: "web", Generation: goal.Generation, Revision: goal.Revision,
 			Placing: starling.Placing{Name: "eu", ChunksDone: 8200, ChunksTotal: 10_000},
 		}}))

@@ -1,11 +1,9 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -146,33 +144,29 @@ func (b *lookBoard) end(worker, id string, r rpc.LookResult) {
 	}
 }
 
-func (s *Server) serveLookLease(w http.ResponseWriter, r *http.Request, c *caller) error {
-	_, wait, err := blocking(r)
-	if err := cmp.Or(err, decode(r, &struct{}{})); err != nil { // only past the body is it noticed that the worker has gone
-		return err
+func (s *Server) serveLookLease(ctx context.Context, c *caller, _ struct{}) (*rpc.Look, error) {
+	_, wait, err := c.Blocking()
+	if err != nil {
+		return nil, err
 	}
-	ctx, cancel := s.whileLeading(r.Context(), c.term)
+	ctx, cancel := s.whileLeading(ctx, c.term)
 	defer cancel()
 	for over := time.After(wait); ; {
 		offered := c.term.looks.offered.Next()
 		if l := c.term.looks.take(c.Name); l != nil {
-			return answer(w, l)
+			return l, nil
 		}
 		select {
 		case <-offered:
 		case <-over:
-			return answer(w, nil)
+			return nil, nil
 		case <-ctx.Done():
-			return answer(w, nil)
+			return nil, nil
 		}
 	}
 }
 
-func (s *Server) serveLookEnd(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var result rpc.LookResult
-	if err := decode(r, &result); err != nil {
-		return err
-	}
-	c.term.looks.end(c.Name, r.PathValue("id"), result)
-	return answerNothing(w)
+func (s *Server) serveLookEnd(_ context.Context, c *caller, result rpc.LookResult) error {
+	c.term.looks.end(c.Name, c.ID, result)
+	return nil
 }

@@ -66,7 +66,7 @@ func TestMoveWaitsForEveryRegion(t *testing.T) {
 		if err := eu.leaderTerm().welcome(ctx); err == nil || !strings.Contains(err.Error(), "region ap") {
 			t.Fatalf("it does not wait for ap: %v", err)
 		}
-		if _, err := clientOf(us.Server, ap.node).MovedHooks(w.ctx, rpc.MoveAsk{App: "web"}); !errors.Is(err, starling.ErrConflict) {
+		if _, err := rpc.RouteMovedHooks.Call(w.ctx, clientOf(us.Server, ap.node), rpc.MoveAsk{App: "web"}); !errors.Is(err, starling.ErrConflict) {
 			t.Errorf("a third region asks for its webhooks: %v", err)
 		}
 

@@ -10,6 +10,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/route"
 )
 
 // Bounds of an arrival.
@@ -34,7 +35,7 @@ func (t *term) welcome(ctx context.Context) (failed error) {
 func (t *term) arrive(ctx context.Context, a *starling.App) (err error) {
 	v := t.s.cfg.FSM.View()
 	for _, region := range slices.DeleteFunc(t.s.otherRegions(v), v.Lost) {
-		w, err := askOfMove(ctx, t.s, region, (*rpc.Client).Whereabouts, rpc.MoveAsk{App: a.Name})
+		w, err := route.Call(ctx, t.s.Router, region, rpc.RouteWhereabouts, rpc.MoveAsk{App: a.Name})
 		if err != nil {
 			return err
 		}
@@ -64,7 +65,7 @@ func (t *term) fetchSecrets(ctx context.Context, v raftfsm.View, a *starling.App
 		if s.App != a.Name || len(s.Sealed) == 0 {
 			continue
 		}
-		value, err := askOfMove(ctx, t.s, a.Home, (*rpc.Client).MovedSecret, rpc.MoveAsk{App: a.Name, Secret: s.Name, Version: s.Version})
+		value, err := route.Call(ctx, t.s.Router, a.Home, rpc.RouteMovedSecret, rpc.MoveAsk{App: a.Name, Secret: s.Name, Version: s.Version})
 		if errors.Is(err, starling.ErrNotFound) {
 			continue
 		}
@@ -82,7 +83,7 @@ func (t *term) fetchSecrets(ctx context.Context, v raftfsm.View, a *starling.App
 
 // fetchWebhooks copies the webhooks that name an app, where the name is free. Those of the old home go on passing pushes on.
 func (t *term) fetchWebhooks(ctx context.Context, a *starling.App) error {
-	hooks, err := askOfMove(ctx, t.s, a.Home, (*rpc.Client).MovedHooks, rpc.MoveAsk{App: a.Name})
+	hooks, err := route.Call(ctx, t.s.Router, a.Home, rpc.RouteMovedHooks, rpc.MoveAsk{App: a.Name})
 	if err != nil {
 		return err
 	}
@@ -104,7 +105,7 @@ func (t *term) fetchWebhooks(ctx context.Context, a *starling.App) error {
 func (t *term) fetchHistory(ctx context.Context, a *starling.App) error {
 	room := func(v raftfsm.View) bool { return v.HistoryOf(t.s.cfg.Region).Ended < raftfsm.MaxEndedDeployments }
 	for q, logs := (rpc.MoveAsk{App: a.Name}), maxMovedLogs; ; {
-		page, err := askOfMove(ctx, t.s, a.Home, (*rpc.Client).MovedHistory, q)
+		page, err := route.Call(ctx, t.s.Router, a.Home, rpc.RouteMovedHistory, q)
 		if err != nil || len(page) == 0 {
 			return err
 		}
@@ -124,7 +125,7 @@ func (t *term) fetchHistory(ctx context.Context, a *starling.App) error {
 func (t *term) fetchLogs(ctx context.Context, a *starling.App, ds []*starling.Deployment) error {
 	for _, d := range ds {
 		for _, log := range d.StoredLogs() {
-			text, err := askOfMove(ctx, t.s, a.Home, (*rpc.Client).MovedLog, rpc.MoveAsk{App: a.Name, Log: log})
+			text, err := route.Call(ctx, t.s.Router, a.Home, rpc.RouteMovedLog, rpc.MoveAsk{App: a.Name, Log: log})
 			if err == nil {
 				err = t.s.Artifacts.PutChunk(ctx, log, text)
 			}

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -49,7 +48,7 @@ func (s *Server) mayMove(ctx context.Context, v raftfsm.View, app, to string) er
 		return err
 	}
 	for _, region := range slices.DeleteFunc(s.otherRegions(v), v.Lost) {
-		switch w, err := askOfMove(ctx, s, region, (*rpc.Client).Whereabouts, rpc.MoveAsk{App: app}); {
+		switch w, err := route.Call(ctx, s.Router, region, rpc.RouteWhereabouts, rpc.MoveAsk{App: app}); {
 		case err != nil:
 			return fmt.Errorf("every region must be reachable and upgraded, or have been taken over: region %s: %w", region, err)
 		case w.Old != "":
@@ -61,23 +60,14 @@ func (s *Server) mayMove(ctx context.Context, v raftfsm.View, app, to string) er
 	return nil
 }
 
-// askOfMove is askLeader for one of the client's methods.
-func askOfMove[T any](ctx context.Context, s *Server, region string, f func(*rpc.Client, context.Context, rpc.MoveAsk) (T, error), q rpc.MoveAsk) (T, error) {
-	return route.AskLeader(ctx, s.Router, region, func(ctx context.Context, c *rpc.Client) (T, error) { return f(c, ctx, q) })
-}
-
-func (s *Server) serveWhereabouts(w http.ResponseWriter, r *http.Request, _ *caller) error {
-	var q rpc.MoveAsk
-	if err := decode(r, &q); err != nil {
-		return err
-	}
+func (s *Server) serveWhereabouts(_ context.Context, _ *caller, q rpc.MoveAsk) (rpc.Whereabouts, error) {
 	keys, err := s.sealer.KeysOf(s.cfg.Region)
 	if err != nil {
-		return err
+		return rpc.Whereabouts{}, err
 	}
 	peers, err := s.cfg.Raft.Peers()
 	if err != nil {
-		return err
+		return rpc.Whereabouts{}, err
 	}
 	out := rpc.Whereabouts{Sealer: len(keys) > 0, Level: raftfsm.Level}
 	for _, p := range peers {
@@ -89,35 +79,27 @@ func (s *Server) serveWhereabouts(w http.ResponseWriter, r *http.Request, _ *cal
 	if a, ok := s.App(q.App); ok {
 		out.Move = a.Upkeep.Move
 	}
-	return answer(w, out)
+	return out, nil
 }
 
-// toHeir is a route that answers only the region to which the app is moving.
-func toHeir[T any](s *Server, f func(context.Context, rpc.MoveAsk) (T, error)) rpcRoute {
-	return rpcRoute{role: starling.RoleServer, foreign: true, atLeader: true, serve: func(w http.ResponseWriter, r *http.Request, c *caller) error {
-		var q rpc.MoveAsk
-		if err := decode(r, &q); err != nil {
-			return err
-		}
+// newHomeOnly restricts a handler to the region to which the app is moving.
+func newHomeOnly[T any](s *Server, f func(context.Context, rpc.MoveAsk) (T, error)) func(context.Context, *caller, rpc.MoveAsk) (T, error) {
+	return func(ctx context.Context, c *caller, q rpc.MoveAsk) (none T, _ error) {
 		if a, ok := s.App(q.App); !ok || a.Home != s.cfg.Region || a.Upkeep.Move.To != c.Region {
-			return fmt.Errorf("%w: app %.80q is not moving from %s to %s", starling.ErrConflict, q.App, s.cfg.Region, c.Region)
+			return none, fmt.Errorf("%w: app %.80q is not moving from %s to %s", starling.ErrConflict, q.App, s.cfg.Region, c.Region)
 		}
-		out, err := f(r.Context(), q)
-		if err != nil {
-			return err
-		}
-		return answer(w, out)
-	}}
+		return f(ctx, q)
+	}
 }
 
-func (s *Server) movedHistory(_ context.Context, q rpc.MoveAsk) (page []json.RawMessage, _ error) {
+func (s *Server) movedHistory(_ context.Context, q rpc.MoveAsk) (page []*starling.Deployment, _ error) {
 	size := 0
 	for _, d := range s.Deployments(starling.DeploymentFilter{App: q.App, Before: q.Before, Limit: raftfsm.MaxImported}) {
 		b, err := json.Marshal(d)
 		if err != nil {
 			return nil, fmt.Errorf("deployment %s: %w", d.ID, err)
 		}
-		page = append(page, b)
+		page = append(page, d)
 		if size += len(b); size >= maxMovedBytes {
 			break
 		}

@@ -24,7 +24,7 @@ func threeAbroad(t *testing.T, leader *atomic.Value, change func(addr string) ht
 	leader.Store("eu1:1")
 	for _, addr := range addrs {
 		mux := http.NewServeMux()
-		mux.HandleFunc(rpc.RouteStatus, func(rw http.ResponseWriter, _ *http.Request) {
+		mux.HandleFunc(rpc.RouteStatus.Pattern, func(rw http.ResponseWriter, _ *http.Request) {
 			at := leader.Load().(string)
 			_ = answer(rw, rpc.Status{Name: addr, Region: "eu", Leader: at, IsLeader: at == addr})
 		})

@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"net/http"
 	"sync"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
@@ -59,7 +58,7 @@ func (t *term) fillProblems(page []starling.NodeStatus) {
 // knows its own.
 func (t *term) askAll(ctx context.Context, cell string, members map[string]rpc.CellMember) {
 	for _, relay := range t.state.Cells.RelaysOf(cell, t.now()) {
-		client := rpc.Client{HTTP: &http.Client{Transport: route.To(t.s.toCells, relay.Addr)}}
+		client := rpc.NewClient(route.To(t.s.toCells, relay.Addr))
 		all, err := client.CellMembers(ctx)
 		if err != nil {
 			t.s.cfg.Logger.Debug("cannot query a cell", "cell", cell, "relay", relay.Name, "error", err)

@@ -1,7 +1,7 @@
 package server
 
 import (
-	"net/http"
+	"context"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -9,60 +9,32 @@ import (
 
 // The routes of the internal protocol that belong to the subpackages.
 
-func (s *Server) serveReadBlob(w http.ResponseWriter, r *http.Request, _ *caller) error {
-	var q rpc.BlobRequest
-	if err := decode(r, &q); err != nil {
-		return err
-	}
-	data, err := s.Artifacts.ReadLocalBlob(r.Context(), q)
-	if err != nil {
-		return err
-	}
-	return answer(w, data)
+func (s *Server) serveReadBlob(ctx context.Context, _ *caller, q rpc.BlobRequest) ([]byte, error) {
+	return s.Artifacts.ReadLocalBlob(ctx, q)
 }
 
-func (s *Server) serveAuditNotes(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var notes raftfsm.AuditNotes
-	if err := decode(r, &notes); err != nil {
+func (s *Server) serveAuditNotes(ctx context.Context, c *caller, notes raftfsm.AuditNotes) error {
+	if _, err := s.propose(ctx, "server:"+c.Name, raftfsm.TypeAuditNote, notes); err != nil {
 		return err
 	}
-	if _, err := s.propose(r.Context(), "server:"+c.Name, raftfsm.TypeAuditNote, notes); err != nil {
-		return err
-	}
-	return answerNothing(w)
+	return nil
 }
 
-func (s *Server) serveAuditBlocks(w http.ResponseWriter, r *http.Request, _ *caller) error {
-	var have map[string]uint64
-	if err := decode(r, &have); err != nil {
-		return err
-	}
-	blocks, err := s.Trail.BlocksAfter(have)
-	if err != nil {
-		return err
-	}
-	return answer(w, blocks)
+func (s *Server) serveAuditBlocks(_ context.Context, _ *caller, have map[string]uint64) ([]raftfsm.AuditBlock, error) {
+	return s.Trail.BlocksAfter(have)
 }
 
-func (s *Server) serveAppMachines(w http.ResponseWriter, r *http.Request, c *caller) error {
-	q := r.URL.Query()
-	out, err := c.term.appIO.AppMachines(s.cfg.FSM.View(), q.Get("app"), q.Get("machine"))
-	if err != nil {
-		return err
-	}
-	return answer(w, out)
+func (s *Server) serveAppMachines(_ context.Context, c *caller, _ rpc.None) (rpc.AppMachines, error) {
+	q := c.Query
+	return c.term.appIO.AppMachines(s.cfg.FSM.View(), q.Get("app"), q.Get("machine"))
 }
 
-func (s *Server) serveEndpoints(w http.ResponseWriter, r *http.Request, c *caller) error {
-	index, wait, err := blocking(r)
+func (s *Server) serveEndpoints(ctx context.Context, c *caller, _ rpc.None) (rpc.Endpoints, error) {
+	index, wait, err := c.Blocking()
 	if err != nil {
-		return err
+		return rpc.Endpoints{}, err
 	}
-	ctx, cancel := s.whileLeading(r.Context(), c.term)
+	ctx, cancel := s.whileLeading(ctx, c.term)
 	defer cancel()
-	out, err := c.term.appIO.AwaitEndpoints(ctx, r.URL.Query().Get("app"), index, wait)
-	if err != nil {
-		return err
-	}
-	return answer(w, out)
+	return c.term.appIO.AwaitEndpoints(ctx, c.Query.Get("app"), index, wait)
 }

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"sync"
 	"time"
 
@@ -31,22 +30,22 @@ const (
 )
 
 // serveProgress answers another server as soon as there is news, or after a while without.
-func (s *Server) serveProgress(w http.ResponseWriter, r *http.Request, c *caller) error {
-	version, wait, err := blocking(r)
+func (s *Server) serveProgress(ctx context.Context, c *caller, _ rpc.None) (rpc.ProgressResponse, error) {
+	version, wait, err := c.Blocking()
 	if err != nil {
-		return err
+		return rpc.ProgressResponse{}, err
 	}
 	out := rpc.ProgressResponse{Term: c.term.state.Conf.Term, Deployments: []starling.DeploymentProgress{}}
-	if r.URL.Query().Get("term") != out.Term {
+	if c.Query.Get("term") != out.Term {
 		version = 0
 	}
-	ctx, cancel := s.whileLeading(r.Context(), c.term)
+	ctx, cancel := s.whileLeading(ctx, c.term)
 	defer cancel()
 	ctx, stop := context.WithTimeout(ctx, min(wait, progressWait))
 	defer stop()
 	news, next := c.term.awaitProgress(ctx, version)
 	out.Deployments, out.Version = append(out.Deployments, news...), next
-	return answer(w, out)
+	return out, nil
 }
 
 // awaitProgress returns what is newer than a version, nothing once ctx ends.
@@ -91,7 +90,7 @@ func (s *Server) FollowProgress(ctx context.Context, tell func([]starling.Deploy
 // followProgressOf follows the deployments homed in one region, over its changes of leader.
 func (s *Server) followProgressOf(ctx context.Context, region string, tell func([]starling.DeploymentProgress)) {
 	pause := retry.Backoff{Min: retryMin, Max: time.Second}
-	client := rpc.Client{HTTP: &http.Client{Transport: s.Router.ToLeader(region)}}
+	client := rpc.NewClient(s.Router.ToLeader(region))
 	var at rpc.ProgressResponse
 	for ctx.Err() == nil {
 		if t, _ := s.leading(); t != nil && region == s.cfg.Region {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -60,7 +59,7 @@ func (s *Server) promote(ctx context.Context, v raftfsm.View, app *starling.App,
 	if from.Home == s.cfg.Region {
 		proof, err = s.proof(ctx, q)
 	} else { // the copy here may lack a rollback
-		proof, err = route.AskLeader(ctx, s.Router, from.Home, func(ctx context.Context, home *rpc.Client) (rpc.Proof, error) { return home.Proof(ctx, q) })
+		proof, err = route.Call(ctx, s.Router, from.Home, rpc.RouteProof, q)
 	}
 	rel := proof.Release
 	switch {
@@ -168,16 +167,8 @@ func (s *Server) proof(ctx context.Context, q rpc.ProofRequest) (out rpc.Proof, 
 	return out, err
 }
 
-func (s *Server) serveProof(w http.ResponseWriter, r *http.Request, _ *caller) error {
-	var q rpc.ProofRequest
-	if err := decode(r, &q); err != nil {
-		return err
-	}
-	out, err := s.proof(r.Context(), q)
-	if err != nil {
-		return err
-	}
-	return answer(w, out)
+func (s *Server) serveProof(ctx context.Context, _ *caller, q rpc.ProofRequest) (rpc.Proof, error) {
+	return s.proof(ctx, q)
 }
 
 // planCarried does for a plan what carry does for a submission.

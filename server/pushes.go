@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -151,21 +150,18 @@ func toldBefore(v raftfsm.View, d *starling.Deployment) []string {
 	return told
 }
 
-// serveLate cancels the deployment of a push that was told after that of a newer commit.
-func (s *Server) serveLate(w http.ResponseWriter, r *http.Request, d *starling.Deployment, newer string) error {
+// cancelLate cancels the deployment of a push that was told after that of a newer commit.
+func (s *Server) cancelLate(ctx context.Context, d *starling.Deployment, newer string) error {
 	if err := starling.CheckSHA(newer); err != nil {
 		return err
 	}
-	if err := s.bringBack(r.Context(), d, newer); err != nil {
+	if err := s.bringBack(ctx, d, newer); err != nil {
 		return err
 	}
-	_, err := s.propose(r.Context(), d.Actor, raftfsm.TypeFinish, raftfsm.Finish{
+	_, err := s.propose(ctx, d.Actor, raftfsm.TypeFinish, raftfsm.Finish{
 		ID: d.ID, Phase: starling.PhaseCancelled, Reason: "the branch has moved on: commit " + newer + " is newer, and its push was received earlier",
 	})
-	if err != nil {
-		return err
-	}
-	return answerNothing(w)
+	return err
 }
 
 // bringBack submits a commit again that late, told after it, has superseded in the queue.

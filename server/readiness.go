@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"net/http"
 	"sync"
 	"time"
 
@@ -21,9 +20,7 @@ func (s *Server) readinessIn(ctx context.Context, region string, q *rpc.Readines
 	}
 	ctx, cancel := context.WithTimeout(ctx, readinessWithin)
 	defer cancel()
-	return route.AskLeader(ctx, s.Router, region, func(ctx context.Context, leader *rpc.Client) (rpc.Readiness, error) {
-		return leader.Readiness(ctx, *q)
-	})
+	return route.Call(ctx, s.Router, region, rpc.RouteReadiness, *q)
 }
 
 // readinessOf asks regions side by side. A region that does not answer in time is missing.
@@ -48,20 +45,12 @@ func (s *Server) readinessOf(ctx context.Context, regions []string, q *rpc.Readi
 	return out
 }
 
-func (s *Server) serveReadiness(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var q rpc.ReadinessRequest
-	if err := decode(r, &q); err != nil {
-		return err
-	}
+func (s *Server) serveReadiness(_ context.Context, c *caller, q rpc.ReadinessRequest) (rpc.Readiness, error) {
 	if len(q.Artifacts) > rpc.MaxReadinessArtifacts {
-		return starling.Invalidf("artifacts", "%d exceeds the limit of %d", len(q.Artifacts), rpc.MaxReadinessArtifacts)
+		return rpc.Readiness{}, starling.Invalidf("artifacts", "%d exceeds the limit of %d", len(q.Artifacts), rpc.MaxReadinessArtifacts)
 	}
 	if len(q.Ports) > rpc.MaxReadinessPorts {
-		return starling.Invalidf("ports", "%d exceeds the limit of %d", len(q.Ports), rpc.MaxReadinessPorts)
+		return rpc.Readiness{}, starling.Invalidf("ports", "%d exceeds the limit of %d", len(q.Ports), rpc.MaxReadinessPorts)
 	}
-	out, err := c.term.state.Readiness(s.cfg.FSM.View(), &q, c.term.now())
-	if err != nil {
-		return err
-	}
-	return answer(w, out)
+	return c.term.state.Readiness(s.cfg.FSM.View(), &q, c.term.now())
 }

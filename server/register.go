@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"time"
 
@@ -18,13 +17,9 @@ const moveWithin = 20 * time.Second // that a cell may take to see that a member
 
 // serveRegister gives a machine with a certificate its place in a cell. One that is as it
 // was recorded costs nothing.
-func (s *Server) serveRegister(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var req rpc.RegisterRequest
-	if err := decode(r, &req); err != nil {
-		return err
-	}
+func (s *Server) serveRegister(ctx context.Context, c *caller, req rpc.RegisterRequest) (rpc.Ticket, error) {
 	if req.Name != c.Name {
-		return fmt.Errorf("%s cannot register machine %.80q: %w", c, req.Name, starling.ErrForbidden)
+		return rpc.Ticket{}, fmt.Errorf("%s cannot register machine %.80q: %w", c, req.Name, starling.ErrForbidden)
 	}
 	facts := raftfsm.MachineFacts{Name: req.Name, Zone: req.Zone, Rack: req.Rack, Tags: req.Tags, Gossip: req.Gossip}
 	lost, err := s.lostEnrolment(c.Name, req.Receipt)
@@ -32,17 +27,17 @@ func (s *Server) serveRegister(w http.ResponseWriter, r *http.Request, c *caller
 		s.cfg.Logger.Warn("ignoring an invalid enrolment receipt", "machine", c.Name, "err", err)
 	}
 	if err := checkEphemeral(s.cfg.FSM.View(), c.Identity, lost); err != nil {
-		return err
+		return rpc.Ticket{}, err
 	}
-	t, err := s.register(r.Context(), c.term, facts, req.Addr, lost)
+	t, err := s.register(ctx, c.term, facts, req.Addr, lost)
 	if lost != nil && errors.Is(err, starling.ErrConflict) { // as from older servers; a conflict would end the agent
-		return fmt.Errorf("%w: cannot restore the enrolment of %s: %v", starling.ErrUnavailable, c.Name, err)
+		return rpc.Ticket{}, fmt.Errorf("%w: cannot restore the enrolment of %s: %v", starling.ErrUnavailable, c.Name, err)
 	}
 	if err != nil {
-		return err
+		return rpc.Ticket{}, err
 	}
 	c.term.state.Cells.Registered(c.Name, req.Unreachable, c.term.now())
-	return answer(w, t)
+	return t, nil
 }
 
 // register records a machine. addr is its QUIC address, or empty if it did not tell.

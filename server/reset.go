@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/subtle"
 	"fmt"
-	"net/http"
 	"os"
 	"time"
 
@@ -26,8 +25,8 @@ func (s *Server) ResetToken(ctx context.Context, proof string) (*starling.Issued
 	if t, _ := s.leading(); t != nil {
 		return s.resetBy(ctx, s.cfg.Name)
 	}
-	leader := rpc.Client{HTTP: &http.Client{Transport: s.Router.ToLeader(s.cfg.Region)}}
-	return leader.ResetToken(ctx)
+	leader := rpc.NewClient(s.Router.ToLeader(s.cfg.Region))
+	return rpc.RouteReset.Call(ctx, leader, struct{}{})
 }
 
 // spendProof accepts a proof once: of several at a time, only one removes the file.
@@ -54,10 +53,6 @@ func (s *Server) resetBy(ctx context.Context, server string) (*starling.IssuedTo
 	return s.CreateToken(ctx, "reset:"+server, starling.NewToken{Name: "reset", Role: starling.ACLOperator})
 }
 
-func (s *Server) serveReset(w http.ResponseWriter, r *http.Request, c *caller) error {
-	t, err := s.resetBy(r.Context(), c.Name)
-	if err != nil {
-		return err
-	}
-	return answer(w, t)
+func (s *Server) serveReset(ctx context.Context, c *caller, _ struct{}) (*starling.IssuedToken, error) {
+	return s.resetBy(ctx, c.Name)
 }

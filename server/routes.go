@@ -16,6 +16,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/route"
+	"github.com/starlingdeploy/starling/server/trail"
 )
 
 const (
@@ -23,86 +24,72 @@ const (
 	maxPeerHeaderBytes = 4 << 10
 )
 
-// rpcRoute says who may call a route and where it is answered.
-type rpcRoute struct {
-	role     starling.Role // empty: any
-	foreign  bool          // callers of other regions, too
-	atLeader bool
-	serve    func(w http.ResponseWriter, r *http.Request, c *caller) error
-}
-
-// caller is who calls, verified, and the term that answers it.
-type caller struct {
-	starling.Identity
-	term *term // nil on routes that any server answers
-}
-
-func (s *Server) routeTable() map[string]rpcRoute {
-	return map[string]rpcRoute{
-		rpc.RouteStatus:        {foreign: true, serve: s.serveStatus},
-		rpc.RouteFeed:          {role: starling.RoleMachine, serve: s.serveFeed},
-		rpc.RouteRegister:      {role: starling.RoleMachine, atLeader: true, serve: s.serveRegister},
-		rpc.RouteLeave:         {role: starling.RoleMachine, atLeader: true, serve: s.serveLeave},
-		rpc.RouteCellReport:    {role: starling.RoleMachine, atLeader: true, serve: s.serveCellReport},
-		rpc.RouteMember:        {role: starling.RoleServer, atLeader: true, serve: s.serveMember},
-		rpc.RouteCells:         {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveCells},
-		rpc.RouteLease:         {role: starling.RoleWorker, atLeader: true, serve: s.serveLease},
-		rpc.RouteHeartbeat:     {role: starling.RoleWorker, atLeader: true, serve: s.serveHeartbeat},
-		rpc.RouteJobLog:        {role: starling.RoleWorker, atLeader: true, serve: s.serveJobLog},
-		rpc.RouteComplete:      {role: starling.RoleWorker, atLeader: true, serve: s.serveComplete},
-		rpc.RouteBuildCache:    {role: starling.RoleWorker, atLeader: true, serve: s.serveBuildCache},
-		rpc.RouteFail:          {role: starling.RoleWorker, atLeader: true, serve: s.serveFail},
-		rpc.RouteHookLease:     {role: starling.RoleWorker, atLeader: true, serve: s.serveHookLease},
-		rpc.RouteHookGrant:     {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveHookGrant},
-		rpc.RouteHookHeartbeat: {foreign: true, atLeader: true, serve: s.serveHookHeartbeat},
-		rpc.RouteHookLog:       {foreign: true, atLeader: true, serve: s.serveHookLog},
-		rpc.RouteHookEnd:       {foreign: true, atLeader: true, serve: s.serveHookEnd},
-		rpc.RouteLookLease:     {role: starling.RoleWorker, atLeader: true, serve: s.serveLookLease},
-		rpc.RouteLookEnd:       {role: starling.RoleWorker, atLeader: true, serve: s.serveLookEnd},
-		rpc.RouteSubjects:      {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveSubjects},
-		rpc.RouteAppCounts:     {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveAppCounts},
-		rpc.RoutePush:          {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.servePush},
-		rpc.RouteSecrets:       {role: starling.RoleMachine, serve: s.serveSecrets},
-		rpc.RouteSecretValues:  {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveSecretValues},
-		rpc.RouteAdmit:         {role: starling.RoleServer, atLeader: true, serve: s.serveAdmit},
-		rpc.RouteRenew:         {role: starling.RoleMachine, serve: s.serveRenew},
-		rpc.RouteRenewMember:   {serve: s.serveRenewMember},
-		rpc.RouteUpgrade:       {atLeader: true, serve: s.serveUpgrade},
-		rpc.RouteProbe:         {serve: s.serveProbe},
-		rpc.RouteAdmitHost:     {role: starling.RoleServer, atLeader: true, serve: s.serveAdmitHost},
-		rpc.RouteIntroduce:     {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveIntroduce},
-		rpc.RouteCertificates:  {atLeader: true, serve: s.serveCertificates},
-		rpc.RouteWants:         {role: starling.RoleCache, atLeader: true, serve: s.serveWants},
-		rpc.RouteCacheReport:   {role: starling.RoleCache, atLeader: true, serve: s.serveCacheReport},
-		rpc.RouteCacheChanges:  {role: starling.RoleCache, atLeader: true, serve: s.serveCacheChanges},
-		rpc.RouteMirror:        {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveMirror},
-		rpc.RouteReset:         {role: starling.RoleServer, atLeader: true, serve: s.serveReset},
-		rpc.RouteWhereabouts:   {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveWhereabouts},
-		rpc.RouteMovedHistory:  toHeir(s, s.movedHistory),
-		rpc.RouteMovedLog:      toHeir(s, s.movedLog),
-		rpc.RouteMovedSecret:   toHeir(s, s.movedSecret),
-		rpc.RouteMovedHooks:    toHeir(s, s.movedHooks),
-		rpc.RouteAuditNotes:    {role: starling.RoleServer, atLeader: true, serve: s.serveAuditNotes},
-		rpc.RouteAuditBlocks:   {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveAuditBlocks},
-		rpc.RouteVote:          {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveVote},
-		rpc.RouteReadiness:     {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveReadiness},
-		rpc.RouteReadBlob:      {role: starling.RoleServer, foreign: true, serve: s.serveReadBlob},
-		rpc.RouteProof:         {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveProof},
-		rpc.RouteAppMachines:   {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveAppMachines},
-		rpc.RouteEndpoints:     {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveEndpoints},
-		rpc.RouteAccount:       {role: starling.RoleServer, foreign: true, serve: s.serveAccount},
-		rpc.RouteProgress:      {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveProgress},
-		rpc.RouteRegionReports: {role: starling.RoleServer, foreign: true, atLeader: true, serve: s.serveRegionReports},
+func (s *Server) routeTable() []handler {
+	return []handler{
+		handle(rpc.RouteStatus, s.serveStatus),
+		handle(rpc.RouteProbe, s.serveProbe),
+		handle(rpc.RouteCertificates, s.serveCertificates),
+		handle(rpc.RouteRenewMember, s.serveRenewMember),
+		handle(rpc.RouteUpgrade, s.serveUpgrade),
+		handle(rpc.RouteRegister, s.serveRegister),
+		handle(rpc.RouteRenew, s.serveRenew),
+		handleNoContent(rpc.RouteLeave, s.serveLeave),
+		handle(rpc.RouteFeed, s.serveFeed),
+		handle(rpc.RouteCellReport, s.serveCellReport),
+		handle(rpc.RouteSecrets, s.serveSecrets),
+		handle(rpc.RouteLease, s.serveLease),
+		handleNoContent(rpc.RouteHeartbeat, s.serveHeartbeat),
+		handle(rpc.RouteJobLog, s.serveJobLog),
+		handleNoContent(rpc.RouteComplete, s.serveComplete),
+		handleNoContent(rpc.RouteFail, s.serveFail),
+		handleNoContent(rpc.RouteBuildCache, s.serveBuildCache),
+		handle(rpc.RouteHookLease, s.serveHookLease),
+		handle(rpc.RouteLookLease, s.serveLookLease),
+		handleNoContent(rpc.RouteLookEnd, s.serveLookEnd),
+		handleNoContent(rpc.RouteHookHeartbeat, s.serveHookHeartbeat),
+		handle(rpc.RouteHookLog, s.serveHookLog),
+		handleNoContent(rpc.RouteHookEnd, s.serveHookEnd),
+		handle(rpc.RouteWants, s.serveWants),
+		handle(rpc.RouteCacheReport, s.serveCacheReport),
+		handle(rpc.RouteCacheChanges, s.serveCacheChanges),
+		handle(rpc.RouteMember, s.serveMember),
+		handle(rpc.RouteAdmit, s.serveAdmit),
+		handleNoContent(rpc.RouteAdmitHost, s.serveAdmitHost),
+		handle(rpc.RouteReset, s.serveReset),
+		handle(rpc.RouteMirror, s.serveMirror),
+		handleNoContent(rpc.RouteRegionReports, s.serveRegionReports),
+		handleNoContent(rpc.RouteIntroduce, s.serveIntroduce),
+		handleNoContent(rpc.RouteVote, s.serveVote),
+		handle(rpc.RouteHookGrant, s.serveHookGrant),
+		handle(rpc.RoutePush, s.servePush),
+		handle(rpc.RouteSecretValues, s.serveSecretValues),
+		handle(rpc.RouteProof, s.serveProof),
+		handle(rpc.RouteReadiness, s.serveReadiness),
+		handle(rpc.RouteSubjects, s.serveSubjects),
+		handle(rpc.RouteAppCounts, s.serveAppCounts),
+		handle(rpc.RouteAppMachines, s.serveAppMachines),
+		handle(rpc.RouteEndpoints, s.serveEndpoints),
+		handle(rpc.RouteProgress, s.serveProgress),
+		handle(rpc.RouteCells, s.serveCells),
+		handle(rpc.RouteAccount, s.serveAccount),
+		handle(rpc.RouteReadBlob, s.serveReadBlob),
+		handle(rpc.RouteWhereabouts, s.serveWhereabouts),
+		handle(rpc.RouteMovedHistory, newHomeOnly(s, s.movedHistory)),
+		handle(rpc.RouteMovedLog, newHomeOnly(s, s.movedLog)),
+		handle(rpc.RouteMovedSecret, newHomeOnly(s, s.movedSecret)),
+		handle(rpc.RouteMovedHooks, newHomeOnly(s, s.movedHooks)),
+		handleNoContent(trail.RouteNotes, s.serveAuditNotes),
+		handle(trail.RouteBlocks, s.serveAuditBlocks),
 	}
 }
 
 func (s *Server) routes() http.Handler {
 	mux := http.NewServeMux()
-	for pattern, rt := range s.routeTable() {
-		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+	for _, rt := range s.routeTable() {
+		mux.HandleFunc(rt.Pattern, func(w http.ResponseWriter, r *http.Request) {
 			if err := s.serveRoute(w, r, rt); err != nil {
 				if rpc.ProblemOf(err).Status == http.StatusInternalServerError {
-					s.cfg.Logger.Error("request failed", "route", pattern, "err", err)
+					s.cfg.Logger.Error("request failed", "route", rt.Pattern, "err", err)
 				}
 				s.Trail.NotePeer(r, err)
 				rpc.WriteProblem(w, err)
@@ -114,20 +101,20 @@ func (s *Server) routes() http.Handler {
 
 // serveRoute checks the caller, passes the request on to the leader where that is
 // the place, and otherwise answers it. An error is returned before anything is written.
-func (s *Server) serveRoute(w http.ResponseWriter, r *http.Request, rt rpcRoute) error {
+func (s *Server) serveRoute(w http.ResponseWriter, r *http.Request, rt handler) error {
 	id, passedOn, err := s.identify(r)
 	if err != nil {
 		return err
 	}
-	if rt.role != "" && !id.Has(rt.role) {
-		return fmt.Errorf("%s is not a %s: %w", id, rt.role, starling.ErrForbidden)
+	if rt.Role != "" && !id.Has(rt.Role) {
+		return fmt.Errorf("%s is not a %s: %w", id, rt.Role, starling.ErrForbidden)
 	}
-	if !rt.foreign && id.Region != s.cfg.Region {
+	if !rt.AnyRegion && id.Region != s.cfg.Region {
 		return fmt.Errorf("%s is not in region %s: %w", id, s.cfg.Region, starling.ErrForbidden)
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, rpc.MaxBodyBytes)
 	c := &caller{Identity: id}
-	if rt.atLeader {
+	if rt.Leader {
 		t, _ := s.leading()
 		if t == nil && passedOn { // one hop is enough: our leader would ask us back
 			return fmt.Errorf("%s: %w", s.cfg.Name, starling.ErrNotLeader)
@@ -148,7 +135,7 @@ func (s *Server) serveRoute(w http.ResponseWriter, r *http.Request, rt rpcRoute)
 			}
 		}
 		c.term = t
-		if r.Pattern != rpc.RouteRegister && s.cfg.FSM.View().Superseded(id) {
+		if r.Pattern != rpc.RouteRegister.Pattern && s.cfg.FSM.View().Superseded(id) {
 			return fmt.Errorf("another machine has taken the name %s: %w", id.Name, starling.ErrFenced)
 		}
 	}
@@ -198,23 +185,14 @@ func answer(w http.ResponseWriter, body any) error {
 	if err != nil {
 		return fmt.Errorf("answer: %w", err)
 	}
-	return answerBytes(w, b)
-}
-
-func answerBytes(w http.ResponseWriter, b []byte) error {
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = w.Write(b) // the caller is gone: nobody is left to tell
 	return nil
 }
 
-func answerNothing(w http.ResponseWriter) error {
-	w.WriteHeader(http.StatusNoContent)
-	return nil
-}
-
-// blocking reads ?index= and ?wait=, the wait bounded by rpc.MaxWait.
-func blocking(r *http.Request) (index uint64, wait time.Duration, err error) {
-	q := r.URL.Query()
+// Blocking reads ?index= and ?wait=, the wait bounded by rpc.MaxWait.
+func (c *caller) Blocking() (index uint64, wait time.Duration, err error) {
+	q := c.Query
 	if v := q.Get("index"); v != "" {
 		if index, err = strconv.ParseUint(v, 10, 64); err != nil {
 			return 0, 0, starling.Invalidf("index", "%.40q is not a number", v)
@@ -228,7 +206,7 @@ func blocking(r *http.Request) (index uint64, wait time.Duration, err error) {
 	return index, max(0, min(wait, rpc.MaxWait)), nil
 }
 
-func (s *Server) serveStatus(w http.ResponseWriter, _ *http.Request, c *caller) error {
+func (s *Server) serveStatus(_ context.Context, c *caller, _ rpc.None) (rpc.Status, error) {
 	st := rpc.Status{
 		Name: s.cfg.Name, Region: s.cfg.Region, Bootstrapped: s.cfg.Raft.Bootstrapped(),
 		Index: s.cfg.FSM.View().Index(), Recoveries: s.cfg.FSM.View().Recoveries(),
@@ -246,48 +224,36 @@ func (s *Server) serveStatus(w http.ResponseWriter, _ *http.Request, c *caller) 
 	if own.LastContact < 0 {
 		st.LastContactMS = -1
 	}
-	return answer(w, st)
+	return st, nil
 }
 
-func (s *Server) serveWants(w http.ResponseWriter, r *http.Request, c *caller) error {
-	index, wait, err := blocking(r)
+func (s *Server) serveWants(ctx context.Context, c *caller, _ rpc.None) (rpc.WantsResponse, error) {
+	index, wait, err := c.Blocking()
 	if err != nil {
-		return err
+		return rpc.WantsResponse{}, err
 	}
-	ctx, cancel := s.whileLeading(r.Context(), c.term)
+	ctx, cancel := s.whileLeading(ctx, c.term)
 	defer cancel()
-	return answer(w, c.term.lists.Wants(c.Name, r.URL.Query(), c.term.awaitWants(ctx, index, wait)))
+	return c.term.lists.Wants(c.Name, c.Query, c.term.awaitWants(ctx, index, wait)), nil
 }
 
-func (s *Server) serveCacheReport(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var report rpc.CacheReport
-	if err := decode(r, &report); err != nil {
-		return err
-	}
-	return recordCacheReport(w, c, report)
-}
-
-func (s *Server) serveCacheChanges(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var changes rpc.CacheChanges
-	if err := decode(r, &changes); err != nil {
-		return err
-	}
-	report, err := c.term.lists.Report(c.Name, changes)
-	if err != nil {
-		return err
-	}
-	return recordCacheReport(w, c, report)
-}
-
-func recordCacheReport(w http.ResponseWriter, c *caller, report rpc.CacheReport) error {
+func (s *Server) serveCacheReport(_ context.Context, c *caller, report rpc.CacheReport) (rpc.CacheReportResponse, error) {
 	if report.Name != c.Name {
-		return fmt.Errorf("%s cannot report for cache %.80q: %w", c, report.Name, starling.ErrForbidden)
+		return rpc.CacheReportResponse{}, fmt.Errorf("%s cannot report for cache %.80q: %w", c, report.Name, starling.ErrForbidden)
 	}
 	if err := c.term.state.CacheReport(report, c.term.now()); err != nil {
-		return err
+		return rpc.CacheReportResponse{}, err
 	}
 	c.term.poke()
-	return answer(w, c.term.lists.Acknowledge(report))
+	return c.term.lists.Acknowledge(report), nil
+}
+
+func (s *Server) serveCacheChanges(ctx context.Context, c *caller, changes rpc.CacheChanges) (rpc.CacheReportResponse, error) {
+	report, err := c.term.lists.Report(c.Name, changes)
+	if err != nil {
+		return rpc.CacheReportResponse{}, err
+	}
+	return s.serveCacheReport(ctx, c, report)
 }
 
 // awaitWants returns what the caches are to hold as soon as that is another list than the one with index, or after wait.
@@ -310,17 +276,17 @@ func (t *term) awaitWants(ctx context.Context, index uint64, wait time.Duration)
 
 // serveMirror answers as soon as there is something new, and otherwise soon enough
 // for the directory and the placed list to be fresh.
-func (s *Server) serveMirror(w http.ResponseWriter, r *http.Request, c *caller) error {
-	index, wait, err := blocking(r)
+func (s *Server) serveMirror(ctx context.Context, c *caller, _ rpc.None) (rpc.MirrorResponse, error) {
+	index, wait, err := c.Blocking()
 	if err != nil {
-		return err
+		return rpc.MirrorResponse{}, err
 	}
-	echo, err := echoOf(r)
+	echo, err := echoOf(c.Query)
 	if err != nil {
-		return err
+		return rpc.MirrorResponse{}, err
 	}
 	c.term.state.Election.Echoed(c.Region, echo, index)
-	ctx, cancel := s.whileLeading(r.Context(), c.term)
+	ctx, cancel := s.whileLeading(ctx, c.term)
 	defer cancel()
 	var batch rpc.MirrorBatch
 	had := s.cfg.FSM.View().PlacedAll()
@@ -348,14 +314,10 @@ func (s *Server) serveMirror(w http.ResponseWriter, r *http.Request, c *caller) 
 	batch.Directory.Warnings, batch.Directory.Removed = c.term.tellWarnings(), s.cfg.FSM.View().RemovedRegions()
 	batch.Directory.Links = c.term.state.Caches.Links(s.cfg.Region, c.term.now())
 	batch.Standing = c.term.state.Election.Standing(s.cfg.FSM.View(), c.term.now())
-	return answer(w, c.term.lists.Mirror(c.Region, r.URL.Query(), batch))
+	return c.term.lists.Mirror(c.Region, c.Query, batch), nil
 }
 
-func (s *Server) serveRegionReports(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var reports []starling.RegionReport
-	if err := decode(r, &reports); err != nil {
-		return err
-	}
+func (s *Server) serveRegionReports(_ context.Context, c *caller, reports []starling.RegionReport) error {
 	if len(reports) > rpc.MaxReports {
 		return starling.Invalidf("reports", "%d exceeds the limit of %d", len(reports), rpc.MaxReports)
 	}
@@ -368,7 +330,7 @@ func (s *Server) serveRegionReports(w http.ResponseWriter, r *http.Request, c *c
 		return err
 	}
 	c.term.poke()
-	return answerNothing(w)
+	return nil
 }
 
 // whileLeading returns a context that also ends with the term.

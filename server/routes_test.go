@@ -54,25 +54,25 @@ func TestWhoMayCallWhat(t *testing.T) {
 		route, body string
 		may         []*starling.Node
 	}{
-		{rpc.RouteStatus, "", everybody[1:]},
-		{rpc.RouteCellReport, `{"relay":{"name":"m0"}}`, []*starling.Node{&usMachine}},
-		{rpc.RouteWants, "", []*starling.Node{&usCache}},
-		{rpc.RouteCacheReport, `{"name":"c1"}`, []*starling.Node{&usCache}},
-		{rpc.RouteLease, "{}", []*starling.Node{&usWorker}},
-		{rpc.RouteHeartbeat, "{}", []*starling.Node{&usWorker}},
-		{rpc.RouteJobLog, "{}", []*starling.Node{&usWorker}},
-		{rpc.RouteComplete, "{}", []*starling.Node{&usWorker}},
-		{rpc.RouteFail, "{}", []*starling.Node{&usWorker}},
-		{rpc.RouteHookLease, "{}", []*starling.Node{&usWorker}},
-		{rpc.RouteHookGrant, `{"worker":"w9"}`, []*starling.Node{&usServer, &euServer}},
-		{rpc.RouteHookHeartbeat, "{}", []*starling.Node{&usWorker, &euServer}},
-		{rpc.RouteHookLog, "{}", []*starling.Node{&usWorker, &euServer}},
-		{rpc.RouteHookEnd, "{}", []*starling.Node{&usWorker, &euServer}},
-		{rpc.RoutePush, "{}", []*starling.Node{&usServer, &euServer}},
-		{rpc.RouteMirror, "", []*starling.Node{&usServer, &euServer}},
-		{rpc.RouteAccount + "?machine=m0", "", []*starling.Node{&usServer, &euServer}},
-		{rpc.RouteRegionReports, "[]", []*starling.Node{&usServer, &euServer}},
-		{rpc.RouteProgress, "", []*starling.Node{&usServer, &euServer}},
+		{rpc.RouteStatus.Pattern, "", everybody[1:]},
+		{rpc.RouteCellReport.Pattern, `{"relay":{"name":"m0"}}`, []*starling.Node{&usMachine}},
+		{rpc.RouteWants.Pattern, "", []*starling.Node{&usCache}},
+		{rpc.RouteCacheReport.Pattern, `{"name":"c1"}`, []*starling.Node{&usCache}},
+		{rpc.RouteLease.Pattern, "{}", []*starling.Node{&usWorker}},
+		{rpc.RouteHeartbeat.Pattern, "{}", []*starling.Node{&usWorker}},
+		{rpc.RouteJobLog.Pattern, "{}", []*starling.Node{&usWorker}},
+		{rpc.RouteComplete.Pattern, "{}", []*starling.Node{&usWorker}},
+		{rpc.RouteFail.Pattern, "{}", []*starling.Node{&usWorker}},
+		{rpc.RouteHookLease.Pattern, "{}", []*starling.Node{&usWorker}},
+		{rpc.RouteHookGrant.Pattern, `{"worker":"w9"}`, []*starling.Node{&usServer, &euServer}},
+		{rpc.RouteHookHeartbeat.Pattern, "{}", []*starling.Node{&usWorker, &euServer}},
+		{rpc.RouteHookLog.Pattern, "{}", []*starling.Node{&usWorker, &euServer}},
+		{rpc.RouteHookEnd.Pattern, "{}", []*starling.Node{&usWorker, &euServer}},
+		{rpc.RoutePush.Pattern, "{}", []*starling.Node{&usServer, &euServer}},
+		{rpc.RouteMirror.Pattern, "", []*starling.Node{&usServer, &euServer}},
+		{rpc.RouteAccount.Pattern + "?machine=m0", "", []*starling.Node{&usServer, &euServer}},
+		{rpc.RouteRegionReports.Pattern, "[]", []*starling.Node{&usServer, &euServer}},
+		{rpc.RouteProgress.Pattern, "", []*starling.Node{&usServer, &euServer}},
 	}
 	for _, tt := range tests {
 		for _, who := range everybody {
@@ -112,18 +112,18 @@ func TestNobodySpeaksForOthers(t *testing.T) {
 		header            []string
 		status            int
 	}{
-		{"a machine for another", rpc.RouteCellReport, `{"relay":{"name":"m1"}}`, usMachine, nil, 400},
-		{"a cache for another", rpc.RouteCacheReport, `{"name":"c2"}`, usCache, nil, 403},
-		{"a region for another", rpc.RouteRegionReports, `[{"region":"us"}]`, euServer, nil, 403},
-		{"a worker with another's lease", rpc.RouteHeartbeat, string(lease), other, nil, 403},
-		{"the worker itself", rpc.RouteHeartbeat, string(lease), usWorker, nil, 204},
-		{"a worker that claims to pass on", rpc.RouteHeartbeat, string(lease), other, []string{peer(usWorker, "test")}, 403},
-		{"a foreign server that claims to pass on", rpc.RouteHeartbeat, string(lease), euServer, []string{peer(usWorker, "test")}, 403},
-		{"a server that passes on", rpc.RouteHeartbeat, string(lease), usServer, []string{peer(usWorker, "test")}, 204},
-		{"a server with another cluster's peer", rpc.RouteHeartbeat, string(lease), usServer, []string{peer(usWorker, "evil")}, 400},
-		{"a server with two peers", rpc.RouteHeartbeat, string(lease), usServer, []string{peer(usWorker, "test"), peer(usWorker, "test")}, 400},
-		{"a server with nonsense", rpc.RouteHeartbeat, string(lease), usServer, []string{"{"}, 400},
-		{"a server with a long peer", rpc.RouteHeartbeat, string(lease), usServer, []string{strings.Repeat(" ", maxPeerHeaderBytes) + peer(usWorker, "test")}, 400},
+		{"a machine for another", rpc.RouteCellReport.Pattern, `{"relay":{"name":"m1"}}`, usMachine, nil, 400},
+		{"a cache for another", rpc.RouteCacheReport.Pattern, `{"name":"c2"}`, usCache, nil, 403},
+		{"a region for another", rpc.RouteRegionReports.Pattern, `[{"region":"us"}]`, euServer, nil, 403},
+		{"a worker with another's lease", rpc.RouteHeartbeat.Pattern, string(lease), other, nil, 403},
+		{"the worker itself", rpc.RouteHeartbeat.Pattern, string(lease), usWorker, nil, 204},
+		{"a worker that claims to pass on", rpc.RouteHeartbeat.Pattern, string(lease), other, []string{peer(usWorker, "test")}, 403},
+		{"a foreign server that claims to pass on", rpc.RouteHeartbeat.Pattern, string(lease), euServer, []string{peer(usWorker, "test")}, 403},
+		{"a server that passes on", rpc.RouteHeartbeat.Pattern, string(lease), usServer, []string{peer(usWorker, "test")}, 204},
+		{"a server with another cluster's peer", rpc.RouteHeartbeat.Pattern, string(lease), usServer, []string{peer(usWorker, "evil")}, 400},
+		{"a server with two peers", rpc.RouteHeartbeat.Pattern, string(lease), usServer, []string{peer(usWorker, "test"), peer(usWorker, "test")}, 400},
+		{"a server with nonsense", rpc.RouteHeartbeat.Pattern, string(lease), usServer, []string{"{"}, 400},
+		{"a server with a long peer", rpc.RouteHeartbeat.Pattern, string(lease), usServer, []string{strings.Repeat(" ", maxPeerHeaderBytes) + peer(usWorker, "test")}, 400},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -143,14 +143,14 @@ func TestBadRequests(t *testing.T) {
 		route, body string
 		as          starling.Node
 	}{
-		{rpc.RouteLease, "{", usWorker},
-		{rpc.RouteLease, `{"slot":-1}`, usWorker},
-		{rpc.RouteLease, strings.Repeat(" ", rpc.MaxBodyBytes+1), usWorker},
-		{rpc.RouteCellReport, long, usMachine},
-		{rpc.RouteJobLog, string(log), usWorker},
-		{rpc.RouteRegionReports, `[{"region":"eu","counts":{"failed":-1}}]`, euServer},
-		{strings.Replace(rpc.RouteFeed, "feed", "feed?index=x", 1), "", usMachine},
-		{strings.Replace(rpc.RouteWants, "wants", "wants?wait=1y", 1), "", usCache},
+		{rpc.RouteLease.Pattern, "{", usWorker},
+		{rpc.RouteLease.Pattern, `{"slot":-1}`, usWorker},
+		{rpc.RouteLease.Pattern, strings.Repeat(" ", rpc.MaxBodyBytes+1), usWorker},
+		{rpc.RouteCellReport.Pattern, long, usMachine},
+		{rpc.RouteJobLog.Pattern, string(log), usWorker},
+		{rpc.RouteRegionReports.Pattern, `[{"region":"eu","counts":{"failed":-1}}]`, euServer},
+		{strings.Replace(rpc.RouteFeed.Pattern, "feed", "feed?index=x", 1), "", usMachine},
+		{strings.Replace(rpc.RouteWants.Pattern, "wants", "wants?wait=1y", 1), "", usCache},
 	} {
 		if code, body := call(b.server, tt.route, tt.body, &tt.as); code != http.StatusBadRequest {
 			t.Errorf("%s %.40s: status %d (%.100s), want 400", tt.route, tt.body, code, body)
@@ -360,9 +360,9 @@ func FuzzRoutes(f *testing.F) {
 		route string
 		as    starling.Node
 	}{
-		{rpc.RouteLease, usWorker}, {rpc.RouteHeartbeat, usWorker}, {rpc.RouteJobLog, usWorker},
-		{rpc.RouteComplete, usWorker}, {rpc.RouteFail, usWorker}, {rpc.RouteCellReport, usMachine},
-		{rpc.RouteCacheReport, usCache}, {rpc.RouteRegionReports, euServer}, {rpc.RouteHeartbeat, usServer},
+		{rpc.RouteLease.Pattern, usWorker}, {rpc.RouteHeartbeat.Pattern, usWorker}, {rpc.RouteJobLog.Pattern, usWorker},
+		{rpc.RouteComplete.Pattern, usWorker}, {rpc.RouteFail.Pattern, usWorker}, {rpc.RouteCellReport.Pattern, usMachine},
+		{rpc.RouteCacheReport.Pattern, usCache}, {rpc.RouteRegionReports.Pattern, euServer}, {rpc.RouteHeartbeat.Pattern, usServer},
 	}
 	f.Add(0, []byte(`{"slot":1}`), "")
 	f.Add(2, []byte(`{"lease":3,"offset":-1,"data":"aGk="}`), "")

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -35,44 +34,36 @@ type Confidant interface {
 
 // serveSecrets tells a machine the secrets of a release that it is to run, or may go back to. Any server can: nothing
 // is proposed, and the values of an app that is homed elsewhere are asked for once.
-func (s *Server) serveSecrets(w http.ResponseWriter, r *http.Request, _ *caller) error {
-	var ask rpc.SignedText
-	if err := decode(r, &ask); err != nil {
-		return err
-	}
+func (s *Server) serveSecrets(ctx context.Context, _ *caller, ask rpc.SignedText) (rpc.SignedText, error) {
 	if s.cfg.Confidant == nil {
-		return fmt.Errorf("server %s cannot serve secrets: %w", s.cfg.Name, starling.ErrUnavailable)
+		return rpc.SignedText{}, fmt.Errorf("server %s cannot serve secrets: %w", s.cfg.Name, starling.ErrUnavailable)
 	}
 	id, want, err := s.cfg.Confidant.OpenAsk(ask)
 	if errors.Is(err, starling.ErrForbidden) { // this server's clock may be wrong, or the machine may renew its certificate
-		return rpc.Unavailable(err)
+		return rpc.SignedText{}, rpc.Unavailable(err)
 	}
 	if err != nil {
-		return err
+		return rpc.SignedText{}, err
 	}
 	machine := id.Name
 	entitled := func(v raftfsm.View) bool {
 		m, ok := v.Machine(machine)
 		return ok && !v.Superseded(id) && !replaced(m, ask.Chain) && mayKnow(v, s.cfg.Region, machine, &want.SecretVersions)
 	}
-	if v := s.cfg.FSM.View(); !entitled(v) && !s.waitView(r.Context(), route.MirrorWait, entitled) { // it may be ahead of this server
+	if v := s.cfg.FSM.View(); !entitled(v) && !s.waitView(ctx, route.MirrorWait, entitled) { // it may be ahead of this server
 		if _, known := s.cfg.FSM.View().Machine(machine); !known { // a removed machine registers again
-			return fmt.Errorf("machine %s is not registered: %w", machine, starling.ErrUnavailable)
+			return rpc.SignedText{}, fmt.Errorf("machine %s is not registered: %w", machine, starling.ErrUnavailable)
 		}
 		if s.cfg.CaughtUp != nil && !s.cfg.CaughtUp() {
-			return fmt.Errorf("server %s has not applied its log yet: %w", s.cfg.Name, starling.ErrUnavailable)
+			return rpc.SignedText{}, fmt.Errorf("server %s has not applied its log yet: %w", s.cfg.Name, starling.ErrUnavailable)
 		}
-		return fmt.Errorf("machine %s runs no release of app %.80q with these secrets: %w", machine, want.App, starling.ErrForbidden)
+		return rpc.SignedText{}, fmt.Errorf("machine %s runs no release of app %.80q with these secrets: %w", machine, want.App, starling.ErrForbidden)
 	}
-	values, err := s.secretValues(r.Context(), &want.SecretVersions)
+	values, err := s.secretValues(ctx, &want.SecretVersions)
 	if err != nil {
-		return elsewherePerhaps(err)
+		return rpc.SignedText{}, elsewherePerhaps(err)
 	}
-	told, err := s.cfg.Confidant.Tell(machine, &want, values)
-	if err != nil {
-		return err
-	}
-	return answer(w, told)
+	return s.cfg.Confidant.Tell(machine, &want, values)
 }
 
 // replaced reports whether m has enrolled with another key since a verified certificate was issued for its name.
@@ -141,9 +132,7 @@ func (s *Server) secretValues(ctx context.Context, want *rpc.SecretVersions) (rp
 	}
 	// One question for all machines that wait for the same, and for as long as any of them may.
 	got, err, _ := s.borrowed.asking.Do(fmt.Sprint(want.App, want.Versions), func() (any, error) {
-		values, err := route.AskLeader(context.WithoutCancel(ctx), s.Router, app.Home, func(ctx context.Context, home *rpc.Client) (rpc.SecretValues, error) {
-			return home.SecretValues(ctx, *want)
-		})
+		values, err := route.Call(context.WithoutCancel(ctx), s.Router, app.Home, rpc.RouteSecretValues, *want)
 		if err == nil {
 			s.borrowed.keep(want, values)
 		}
@@ -234,19 +223,15 @@ func (s *Server) checkSealed(v raftfsm.View, name string) error {
 }
 
 // serveSecretValues tells another region's server what machines there are to have.
-func (s *Server) serveSecretValues(w http.ResponseWriter, r *http.Request, _ *caller) error {
-	var want rpc.SecretVersions
-	if err := decode(r, &want); err != nil {
-		return err
-	}
+func (s *Server) serveSecretValues(_ context.Context, _ *caller, want rpc.SecretVersions) (rpc.SecretValues, error) {
 	if len(want.Versions) > 2*starling.MaxSecretsPerApp {
-		return starling.Invalidf("versions", "%d secrets exceed the limit for a release", len(want.Versions))
+		return nil, starling.Invalidf("versions", "%d secrets exceed the limit for a release", len(want.Versions))
 	}
 	values, err := s.openSecrets(&want)
 	if err != nil {
-		return elsewherePerhaps(err)
+		return nil, elsewherePerhaps(err)
 	}
-	return answer(w, values)
+	return values, nil
 }
 
 // borrowed are values of apps that are homed in other regions, in this server's memory only: machines there get them

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -131,9 +130,7 @@ func (s *Server) subjectsAtHome(ctx context.Context, q rpc.SubjectsRequest) ([]s
 	if t := s.leaderTerm(); t != nil && app.Home == s.cfg.Region {
 		return t.subjectsOf(ctx, app, q.SHAs), nil
 	}
-	return askAnyLeader(ctx, s, app.Home, func(ctx context.Context, leader *rpc.Client) ([]starling.Commit, error) {
-		return leader.Subjects(ctx, q)
-	})
+	return callLeader(ctx, s, app.Home, rpc.RouteSubjects, q)
 }
 
 func (t *term) subjectsOf(ctx context.Context, app *starling.App, shas []string) []starling.Commit {
@@ -149,20 +146,16 @@ func (t *term) subjectsOf(ctx context.Context, app *starling.App, shas []string)
 	return append(known, found.Commits...)
 }
 
-func (s *Server) serveSubjects(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var q rpc.SubjectsRequest
-	if err := decode(r, &q); err != nil {
-		return err
-	}
+func (s *Server) serveSubjects(ctx context.Context, c *caller, q rpc.SubjectsRequest) ([]starling.Commit, error) {
 	if len(q.SHAs) > starling.MaxAskedCommits || slices.ContainsFunc(q.SHAs, func(sha string) bool { return !starling.IsSHA(sha) }) {
-		return starling.Invalidf("shas", "must be at most %d full commit SHAs", starling.MaxAskedCommits)
+		return nil, starling.Invalidf("shas", "must be at most %d full commit SHAs", starling.MaxAskedCommits)
 	}
 	app, err := s.builtApp(q.App)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if app.Home != s.cfg.Region {
-		return starling.Invalidf("app", "the home region of %s is %s", app.Name, app.Home)
+		return nil, starling.Invalidf("app", "the home region of %s is %s", app.Name, app.Home)
 	}
-	return answer(w, c.term.subjectsOf(r.Context(), app, q.SHAs))
+	return c.term.subjectsOf(ctx, app, q.SHAs), nil
 }

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
+	"net/url"
 	"sync"
 	"time"
 
@@ -44,8 +44,8 @@ func (s *Server) supported(ctx context.Context, t *term, kind raftfsm.Type) erro
 }
 
 // echoOf reads what a question from another region says.
-func echoOf(r *http.Request) (*rpc.Echo, error) {
-	text := r.URL.Query().Get("echo")
+func echoOf(query url.Values) (*rpc.Echo, error) {
+	text := query.Get("echo")
 	if text == "" {
 		return nil, nil
 	}
@@ -57,11 +57,7 @@ func echoOf(r *http.Request) (*rpc.Echo, error) {
 }
 
 // serveVote commits this region's vote before it answers.
-func (s *Server) serveVote(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var req rpc.VoteRequest
-	if err := decode(r, &req); err != nil {
-		return err
-	}
+func (s *Server) serveVote(ctx context.Context, c *caller, req rpc.VoteRequest) error {
 	if req.Candidate != c.Region {
 		return fmt.Errorf("%s cannot request votes for %.80q: %w", c, req.Candidate, starling.ErrForbidden)
 	}
@@ -70,12 +66,9 @@ func (s *Server) serveVote(w http.ResponseWriter, r *http.Request, c *caller) er
 		if err := c.term.state.Election.May(s.cfg.FSM.View(), vote, c.term.now()); err != nil {
 			return err
 		}
-		return answerNothing(w)
+		return nil
 	}
-	if err := c.term.cast(r.Context(), vote); err != nil {
-		return err
-	}
-	return answerNothing(w)
+	return c.term.cast(ctx, vote)
 }
 
 // cast commits this region's vote, if it may be given.
@@ -164,8 +157,8 @@ func (t *term) ask(ctx context.Context, vote raftfsm.Vote, dry bool) ([]string, 
 			continue
 		}
 		all.Go(func() {
-			client := &rpc.Client{HTTP: &http.Client{Transport: t.s.Router.ToRegion(region, t.state.Dirs)}}
-			err := client.Vote(ctx, rpc.VoteRequest{Lost: vote.Lost, Epoch: vote.Epoch, Candidate: vote.Candidate,
+			client := rpc.NewClient(t.s.Router.ToRegion(region, t.state.Dirs))
+			err := rpc.RouteVote.Send(ctx, client, rpc.VoteRequest{Lost: vote.Lost, Epoch: vote.Epoch, Candidate: vote.Candidate,
 				Regions: vote.Regions, Mirror: vote.Mirror, Dry: dry})
 			mu.Lock()
 			defer mu.Unlock()

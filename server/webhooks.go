@@ -122,28 +122,18 @@ func (s *Server) pushTo(ctx context.Context, app *starling.App, req rpc.PushRequ
 	if app.Home == s.cfg.Region {
 		return s.deployPush(ctx, pushActor+req.Webhook, req)
 	}
-	return route.AskLeader(ctx, s.Router, app.Home, func(ctx context.Context, home *rpc.Client) (rpc.PushAnswer, error) {
-		return home.Push(ctx, req)
-	})
+	return route.Call(ctx, s.Router, app.Home, rpc.RoutePush, req)
 }
 
 // servePush deploys an app that is homed here, after a push that another region's webhook has verified.
-func (s *Server) servePush(w http.ResponseWriter, r *http.Request, c *caller) error {
-	var req rpc.PushRequest
-	if err := decode(r, &req); err != nil {
-		return err
-	}
+func (s *Server) servePush(ctx context.Context, c *caller, req rpc.PushRequest) (rpc.PushAnswer, error) {
 	if err := starling.CheckName("webhook", req.Webhook); err != nil {
-		return err
+		return rpc.PushAnswer{}, err
 	}
 	if err := starling.CheckSHA(req.SHA); err != nil {
-		return err
+		return rpc.PushAnswer{}, err
 	}
-	d, err := s.deployPush(r.Context(), pushActor+c.Region+"/"+req.Webhook, req)
-	if err != nil {
-		return err
-	}
-	return answer(w, d)
+	return s.deployPush(ctx, pushActor+c.Region+"/"+req.Webhook, req)
 }
 
 // pushedTo returns the apps that a push deploys, or why there is none.

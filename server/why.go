@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -140,7 +139,7 @@ func (s *Server) accountIn(ctx context.Context, region, machine string, artifact
 	}
 	ctx, cancel := context.WithTimeout(ctx, accountWithin+route.StatusWithin)
 	defer cancel()
-	client := rpc.Client{HTTP: &http.Client{Transport: s.Router.At(addr)}}
+	client := rpc.NewClient(s.Router.At(addr))
 	return client.Account(ctx, machine, artifact)
 }
 
@@ -174,19 +173,15 @@ func (s *Server) account(ctx context.Context, machine string, artifact starling.
 	return a, nil
 }
 
-func (s *Server) serveAccount(w http.ResponseWriter, r *http.Request, _ *caller) error {
-	q := r.URL.Query()
+func (s *Server) serveAccount(ctx context.Context, c *caller, _ rpc.None) (*starling.Account, error) {
+	q := c.Query
 	machine := q.Get("machine")
 	if err := starling.CheckName("machine", machine); err != nil {
-		return err
+		return nil, err
 	}
 	artifact, err := starling.ParseDigest(q.Get("artifact"))
 	if err != nil {
-		return starling.Invalidf("artifact", "%v", err)
+		return nil, starling.Invalidf("artifact", "%v", err)
 	}
-	a, err := s.account(r.Context(), machine, artifact)
-	if err != nil {
-		return err
-	}
-	return answer(w, a)
+	return s.account(ctx, machine, artifact)
 }

@@ -6,9 +6,6 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// RouteBuildCache tells that what a build has left in its app's cache is in the caches of the region.
-const RouteBuildCache = "POST /rpc/v1/jobs/{id}/cache" // leader; callers: worker
-
 // MaxBuildCaches bounds those that a worker lists, the newest first.
 const MaxBuildCaches = 256
 
@@ -23,5 +20,5 @@ type BuildCache struct {
 // SavedCache tells the leader of a copy, also when the build's lease is over. ErrNotFound: the leader runs a program of
 // before, or has forgotten the deployment.
 func (c *Client) SavedCache(ctx context.Context, saved BuildCache) error {
-	return c.call(ctx, RouteBuildCache, saved.Deployment, nil, saved, nil)
+	return RouteBuildCache.WithID(saved.Deployment).Send(ctx, c, saved)
 }

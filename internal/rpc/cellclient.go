@@ -12,8 +12,7 @@ import (
 // Register tells where a machine is and returns its place in the region. ErrConflict:
 // another machine answers by its name. ErrNotFound: the servers are of a program without cells.
 func (c *Client) Register(ctx context.Context, req RegisterRequest) (Ticket, error) {
-	var out Ticket
-	return out, c.call(ctx, RouteRegister, "", nil, req, &out)
+	return RouteRegister.Call(ctx, c, req)
 }
 
 // FeedCursor says what a relay has.
@@ -39,14 +38,12 @@ func (f FeedCursor) query(wait time.Duration) url.Values {
 // Feed returns what machines are told as soon as there is anything that the relay does not
 // have, or after wait. ErrFenced: the caller is not of that cell, and registers again.
 func (c *Client) Feed(ctx context.Context, have FeedCursor, wait time.Duration) (FeedResponse, error) {
-	var out FeedResponse
-	return out, c.call(ctx, RouteFeed, "", have.query(wait), nil, &out)
+	return RouteFeed.WithQuery(have.query(wait)).Call(ctx, c, None{})
 }
 
 // ReportCell delivers a cell's report. ErrFenced: the caller does not speak for that cell.
 func (c *Client) ReportCell(ctx context.Context, r CellReport) (CellReportResponse, error) {
-	var out CellReportResponse
-	return out, c.call(ctx, RouteCellReport, "", nil, r, &out)
+	return RouteCellReport.Call(ctx, c, r)
 }
 
 // CellFeed asks a member of the own cell for what is newer than the caller has. It does not wait.
@@ -82,12 +79,10 @@ func (c *Client) CellServing(ctx context.Context, app string) (CellServing, erro
 
 // Member asks a region's leader for a machine, as its cell knows it.
 func (c *Client) Member(ctx context.Context, name string) (CellMember, error) {
-	var out CellMember
-	return out, c.call(ctx, RouteMember, "", url.Values{"name": {name}}, nil, &out)
+	return RouteMember.WithQuery(url.Values{"name": {name}}).Call(ctx, c, None{})
 }
 
 // Cells asks a region's leader how its cells stand with a deployment.
 func (c *Client) Cells(ctx context.Context, deployment string) ([]starling.CellProgress, error) {
-	var out []starling.CellProgress
-	return out, c.call(ctx, RouteCells, "", url.Values{"deployment": {deployment}}, nil, &out)
+	return RouteCells.WithQuery(url.Values{"deployment": {deployment}}).Call(ctx, c, None{})
 }

@@ -8,17 +8,6 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Routes between machines and the servers of their region.
-const (
-	// RouteEnrol is the only one for callers without a certificate, on streams of a kind
-	// of its own.
-	RouteEnrol      = "POST /rpc/v1/enrol"             // any server; callers: nobody yet
-	RouteRenew      = "POST /rpc/v1/machines/renew"    // any server; callers: machine
-	RouteRegister   = "POST /rpc/v1/machines/register" // leader; callers: machine
-	RouteFeed       = "GET /rpc/v1/feed"               // any server; callers: machine (a cell's relays); a FeedCursor, ?wait=
-	RouteCellReport = "POST /rpc/v1/cells/report"      // leader; callers: machine (a cell's relays)
-)
-
 // Routes that a machine serves within its cell, and to the servers of its region.
 const (
 	RouteCellFeed    = "GET /cell/v1/feed"     // any member; callers: machine; a FeedCursor, answered at once

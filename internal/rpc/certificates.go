@@ -1,15 +1,7 @@
 package rpc
 
 import (
-	"context"
-
 	"github.com/starlingdeploy/starling/pkg/starling"
-)
-
-// Routes about certificates.
-const (
-	RouteCertificates = "POST /rpc/v1/certificates"       // leader; callers: any of the region
-	RouteRenewMember  = "POST /rpc/v1/certificates/renew" // any server; callers: cache, worker
 )
 
 // TagCertificates is the tag of a server in a Feed that changes with its certificates. So every change makes a new edition,
@@ -32,16 +24,4 @@ type CertificateReport struct {
 type CertificateAdvice struct {
 	Renew bool `json:"renew,omitempty"` // now: the servers have another authority, or another ca.pem
 	Again bool `json:"again,omitempty"` // report once more: the leader is new, and cannot tell yet
-}
-
-// ReportCertificates delivers the report.
-func (c *Client) ReportCertificates(ctx context.Context, r CertificateReport) (CertificateAdvice, error) {
-	var out CertificateAdvice
-	return out, c.call(ctx, RouteCertificates, "", nil, r, &out)
-}
-
-// RenewMember asks for a new certificate with the caller's name, region and roles.
-func (c *Client) RenewMember(ctx context.Context, req RenewRequest) (RenewResponse, error) {
-	var out RenewResponse
-	return out, c.call(ctx, RouteRenewMember, "", nil, req, &out)
 }

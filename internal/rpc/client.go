@@ -31,61 +31,62 @@ type Client struct {
 
 // Status asks a server for its state.
 func (c *Client) Status(ctx context.Context) (Status, error) {
-	var out Status
-	return out, c.call(ctx, RouteStatus, "", nil, nil, &out)
+	return RouteStatus.Call(ctx, c, None{})
 }
 
 // Lease waits up to req.WaitMS for a job; the result is nil if there is none.
 func (c *Client) Lease(ctx context.Context, req LeaseRequest) (*Job, error) {
-	var out LeaseResponse
-	err := c.call(ctx, RouteLease, "", nil, req, &out)
+	out, err := RouteLease.Call(ctx, c, req)
 	return out.Job, err
 }
 
 // Heartbeat renews a lease. ErrFenced or ErrNotFound: stop the build at once.
 func (c *Client) Heartbeat(ctx context.Context, id string, req HeartbeatRequest) error {
-	return c.call(ctx, RouteHeartbeat, id, nil, req, nil)
+	return RouteHeartbeat.WithID(id).Send(ctx, c, req)
 }
 
 // JobLog appends to the log of a job and returns the offset to go on from.
 func (c *Client) JobLog(ctx context.Context, id string, req LogRequest) (int64, error) {
-	var out LogResponse
-	err := c.call(ctx, RouteJobLog, id, nil, req, &out)
+	out, err := RouteJobLog.WithID(id).Call(ctx, c, req)
 	return out.Next, err
 }
 
 // Complete ends a job well. Calling it again with the same lease and artifact is no error.
 func (c *Client) Complete(ctx context.Context, id string, req CompleteRequest) error {
-	return c.call(ctx, RouteComplete, id, nil, req, nil)
+	return RouteComplete.WithID(id).Send(ctx, c, req)
 }
 
 // Fail ends a job badly.
 func (c *Client) Fail(ctx context.Context, id string, req FailRequest) error {
-	return c.call(ctx, RouteFail, id, nil, req, nil)
+	return RouteFail.WithID(id).Send(ctx, c, req)
 }
 
 // Wants returns what the caches are to hold as soon as it is newer than index, or after wait.
 func (c *Client) Wants(ctx context.Context, index uint64, wait time.Duration) (Wants, error) {
 	var out WantsResponse
 	query := blocking(index, wait)
-	err := c.wants.fetch(query, &out.ListUpdate, &out.Wants.Wants, func() error { return c.call(ctx, RouteWants, "", query, nil, &out) })
+	err := c.wants.fetch(query, &out.ListUpdate, &out.Wants.Wants, func() (err error) {
+		out, err = RouteWants.WithQuery(query).Call(ctx, c, None{})
+		return err
+	})
 	return out.Wants, err
 }
 
 // ReportCache delivers a cache's report.
-func (c *Client) ReportCache(ctx context.Context, r CacheReport) error {
+func (c *Client) ReportCache(ctx context.Context, r CacheReport) (err error) {
 	var out CacheReportResponse
 	defer func() { c.holds.set(out.Tag, r.Holds) }() // after a failure there is no tag, so the next report is whole
 	if base := c.holds.get(); base.tag != "" {
 		changes := CacheChanges{CacheReport: r, Patch: *base.diff(r.Holds, func(h CacheHold) starling.Digest { return h.Artifact })}
 		changes.Holds = nil
-		err := c.call(ctx, RouteCacheChanges, "", nil, changes, &out)
+		out, err = RouteCacheChanges.Call(ctx, c, changes)
 		if err == nil || errors.Is(err, starling.ErrUnavailable) {
 			return err
 		}
 		// The leader lacks the base, or a server lacks the route.
 	}
-	return c.call(ctx, RouteCacheReport, "", nil, r, &out)
+	out, err = RouteCacheReport.Call(ctx, c, r)
+	return err
 }
 
 // Mirror returns the records homed at the called region that changed after index, or
@@ -96,33 +97,21 @@ func (c *Client) Mirror(ctx context.Context, index uint64, wait time.Duration, e
 	if echo != nil {
 		b, err := json.Marshal(echo)
 		if err != nil {
-			return MirrorBatch{}, fmt.Errorf("%s: %w", RouteMirror, err)
+			return MirrorBatch{}, fmt.Errorf("%s: %w", RouteMirror.Pattern, err)
 		}
 		query.Set("echo", string(b))
 	}
-	err := c.placed.fetch(query, &out.ListUpdate, &out.Placed, func() error { return c.call(ctx, RouteMirror, "", query, nil, &out) })
+	err := c.placed.fetch(query, &out.ListUpdate, &out.Placed, func() (err error) {
+		out, err = RouteMirror.WithQuery(query).Call(ctx, c, None{})
+		return err
+	})
 	return out.MirrorBatch, err
-}
-
-// Vote asks the called region for its vote; nil: it was given.
-func (c *Client) Vote(ctx context.Context, r VoteRequest) error {
-	return c.call(ctx, RouteVote, "", nil, r, nil)
-}
-
-// ReportRegion delivers a region's reports to the home of the apps.
-func (c *Client) ReportRegion(ctx context.Context, reports []starling.RegionReport) error {
-	return c.call(ctx, RouteRegionReports, "", nil, reports, nil)
 }
 
 // Account returns how an artifact came to a machine of the called region. ErrNotFound:
 // there is no such machine, or it does not know.
 func (c *Client) Account(ctx context.Context, machine string, artifact starling.Digest) (*starling.Account, error) {
-	var out starling.Account
-	err := c.call(ctx, RouteAccount, "", url.Values{"machine": {machine}, "artifact": {artifact.String()}}, nil, &out)
-	if err != nil {
-		return nil, err
-	}
-	return &out, nil
+	return RouteAccount.WithQuery(url.Values{"machine": {machine}, "artifact": {artifact.String()}}).Call(ctx, c, None{})
 }
 
 func blocking(index uint64, wait time.Duration) url.Values {

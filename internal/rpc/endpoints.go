@@ -7,9 +7,6 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// RouteEndpoints asks the leader of a region who serves an app there; callers: server of any region; ?app=, ?index=, ?wait=.
-const RouteEndpoints = "GET /rpc/v1/endpoints"
-
 // Endpoints is the answer.
 type Endpoints struct {
 	Index uint64              `json:"index"` // another one once the list is another
@@ -19,8 +16,7 @@ type Endpoints struct {
 
 // Endpoints returns who serves an app in the called region as soon as that is not what index stands for, or after wait.
 func (c *Client) Endpoints(ctx context.Context, app string, index uint64, wait time.Duration) (Endpoints, error) {
-	var out Endpoints
 	q := blocking(index, wait)
 	q.Set("app", app)
-	return out, c.call(ctx, RouteEndpoints, "", q, nil, &out)
+	return RouteEndpoints.WithQuery(q).Call(ctx, c, None{})
 }

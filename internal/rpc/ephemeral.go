@@ -1,16 +1,12 @@
 package rpc
 
 import (
-	"context"
 	"maps"
 	"strconv"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
-
-// RouteLeave tells the leader that an ephemeral machine's agent is stopping.
-const RouteLeave = "POST /rpc/v1/machines/leave" // leader; callers: machine
 
 // tagEnrolled is the Unix time of an ephemeral machine's enrolment. It is only in tickets and in gossip.
 const tagEnrolled = "enrolled"
@@ -34,6 +30,3 @@ func EnrolledAfter(n *starling.Node, t time.Time) bool {
 	at, err := strconv.ParseInt(text, 10, 64)
 	return err == nil && at > t.Unix()
 }
-
-// Leave is best effort: without it the machine is removed later.
-func (c *Client) Leave(ctx context.Context) error { return c.call(ctx, RouteLeave, "", nil, nil, nil) }

@@ -7,16 +7,6 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Routes of hooks that workers run once. A worker speaks to the leader of its own region, which
-// passes on to the leader of the deployment's home what is the home's to decide.
-const (
-	RouteHookLease     = "POST /rpc/v1/hooks/lease"          // leader; callers: worker; waits
-	RouteHookGrant     = "POST /rpc/v1/hooks/{id}/grant"     // leader of the home; callers: server of any region
-	RouteHookHeartbeat = "POST /rpc/v1/hooks/{id}/heartbeat" // leader; callers: worker, or server of another region
-	RouteHookLog       = "POST /rpc/v1/hooks/{id}/log"       // as above
-	RouteHookEnd       = "POST /rpc/v1/hooks/{id}/end"       // as above
-)
-
 // Timing of hooks' leases, which may reach from one region to another.
 const (
 	HookHeartbeatEvery = time.Second      // a cancelled hook frees its worker for a rollback this soon
@@ -78,31 +68,22 @@ type HookEndRequest struct {
 
 // HookLease waits for a hook; the result is nil if there is none.
 func (c *Client) HookLease(ctx context.Context, req HookLeaseRequest) (*HookJob, error) {
-	var out HookLeaseResponse
-	err := c.call(ctx, RouteHookLease, "", nil, req, &out)
-	return out.Job, err
-}
-
-// HookGrant asks the home for the lease of a hook. ErrConflict: somebody else has it.
-func (c *Client) HookGrant(ctx context.Context, id string, req HookGrantRequest) (*HookJob, error) {
-	var out HookLeaseResponse
-	err := c.call(ctx, RouteHookGrant, id, nil, req, &out)
+	out, err := RouteHookLease.Call(ctx, c, req)
 	return out.Job, err
 }
 
 // HookHeartbeat renews the lease of a hook. ErrFenced or ErrNotFound: stop it at once.
 func (c *Client) HookHeartbeat(ctx context.Context, id string, req HookCall) error {
-	return c.call(ctx, RouteHookHeartbeat, id, nil, req, nil)
+	return RouteHookHeartbeat.WithID(id).Send(ctx, c, req)
 }
 
 // HookLog appends to the output of a hook and returns the offset to go on from.
 func (c *Client) HookLog(ctx context.Context, id string, req HookLogRequest) (int64, error) {
-	var out LogResponse
-	err := c.call(ctx, RouteHookLog, id, nil, req, &out)
+	out, err := RouteHookLog.WithID(id).Call(ctx, c, req)
 	return out.Next, err
 }
 
 // HookEnd ends a hook. Calling it again with the same lease is no error.
 func (c *Client) HookEnd(ctx context.Context, id string, req HookEndRequest) error {
-	return c.call(ctx, RouteHookEnd, id, nil, req, nil)
+	return RouteHookEnd.WithID(id).Send(ctx, c, req)
 }

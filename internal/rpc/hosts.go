@@ -1,20 +1,10 @@
 package rpc
 
 import (
-	"context"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/portcheck"
 	"github.com/starlingdeploy/starling/pkg/starling"
-)
-
-// Routes by which hosts and regions join. The first two are on enrolment streams, and take a join token.
-const (
-	RouteCheckHost = "POST /rpc/v1/hosts/check"
-	RouteJoinHost  = "POST /rpc/v1/hosts/join"
-	RouteAdmitHost = "POST /rpc/v1/hosts/admit"       // leader; callers: server
-	RouteProbe     = "POST /rpc/v1/probe"             // callers: any
-	RouteIntroduce = "POST /rpc/v1/regions/introduce" // leader; callers: server of any region
 )
 
 // ReplacementToken returns the name of a join token whose holder may take the name of a revoked machine.
@@ -75,32 +65,4 @@ type HostAdmission struct {
 	Token string              `json:"token"` // ID
 	Hash  starling.Digest     `json:"hash"`
 	Host  starling.JoinedHost `json:"host"`
-}
-
-// CheckHost is Probe for a host that has only a join token. It uses nothing up.
-func (c *Client) CheckHost(ctx context.Context, r ProbeRequest) (ProbeResponse, error) {
-	var out ProbeResponse
-	return out, c.call(ctx, RouteCheckHost, "", nil, r, &out)
-}
-
-// Probe has a server test the caller's ports.
-func (c *Client) Probe(ctx context.Context, r ProbeRequest) (ProbeResponse, error) {
-	var out ProbeResponse
-	return out, c.call(ctx, RouteProbe, "", nil, r, &out)
-}
-
-// JoinHost may be repeated with the same key.
-func (c *Client) JoinHost(ctx context.Context, r JoinHostRequest) (JoinHostResponse, error) {
-	var out JoinHostResponse
-	return out, c.call(ctx, RouteJoinHost, "", nil, r, &out)
-}
-
-// AdmitHost asks the leader.
-func (c *Client) AdmitHost(ctx context.Context, a HostAdmission) error {
-	return c.call(ctx, RouteAdmitHost, "", nil, a, nil)
-}
-
-// Introduce tells another region the QUIC addresses of the caller's servers.
-func (c *Client) Introduce(ctx context.Context, servers []string) error {
-	return c.call(ctx, RouteIntroduce, "", nil, servers, nil)
 }

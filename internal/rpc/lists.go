@@ -6,10 +6,6 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// RouteCacheChanges takes CacheChanges at the leader; callers: cache. It is separate from RouteCacheReport
-// because a leader of an earlier release would read a patch as a report of an empty cache.
-const RouteCacheChanges = "POST /rpc/v1/cache/changes"
-
 // WantsResponse is Wants on the wire. The update is that of Wants.Wants.
 type WantsResponse struct {
 	Wants

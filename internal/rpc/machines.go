@@ -17,10 +17,6 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// RouteAppMachines asks the leader of a region which machines run an app there; callers: server of any region; ?app=.
-// With ?machine= the answer has that one if the region knows it, whatever it runs.
-const RouteAppMachines = "GET /rpc/v1/apps/machines"
-
 // Routes that a machine serves to the servers of its region, on streams of a kind of their own. A server passes on what comes
 // from servers of other regions below ViaServer. All take ?machine= and ?app=, and answer with lines of JSON.
 const (
@@ -64,12 +60,11 @@ type OutputPart struct {
 
 // AppMachines asks a region's leader which machines run an app, or for one machine if that is not empty.
 func (c *Client) AppMachines(ctx context.Context, app, machine string) (AppMachines, error) {
-	var out AppMachines
 	q := url.Values{"app": {app}}
 	if machine != "" {
 		q.Set("machine", machine)
 	}
-	return out, c.call(ctx, RouteAppMachines, "", q, nil, &out)
+	return RouteAppMachines.WithQuery(q).Call(ctx, c, None{})
 }
 
 // Lines is a stream of lines of JSON. Whoever has one closes it.

@@ -6,25 +6,6 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Routes. {id} is a deployment.
-const (
-	RouteStatus        = "GET /rpc/v1/status"               // any server; callers: any role
-	RouteLease         = "POST /rpc/v1/jobs/lease"          // leader; callers: worker; waits
-	RouteHeartbeat     = "POST /rpc/v1/jobs/{id}/heartbeat" // leader; callers: worker
-	RouteJobLog        = "POST /rpc/v1/jobs/{id}/log"       // leader; callers: worker
-	RouteComplete      = "POST /rpc/v1/jobs/{id}/complete"  // leader; callers: worker
-	RouteFail          = "POST /rpc/v1/jobs/{id}/fail"      // leader; callers: worker
-	RouteWants         = "GET /rpc/v1/wants"                // leader; callers: cache; ?index=&wait=
-	RouteCacheReport   = "POST /rpc/v1/cache/report"        // leader; callers: cache
-	RouteMirror        = "GET /rpc/v1/mirror"               // leader; callers: server of any region; ?index=&wait=
-	RouteAccount       = "GET /rpc/v1/account"              // any server; callers: server of any region; ?machine=&artifact=
-	RouteVote          = "POST /rpc/v1/regions/vote"        // leader; callers: server of any region
-	RouteMember        = "GET /rpc/v1/member"               // leader; callers: server; ?name=: a machine, as its cell knows it
-	RouteCells         = "GET /rpc/v1/cells"                // leader; callers: server of any region; ?deployment=
-	RouteProgress      = "GET /rpc/v1/progress"             // leader; callers: server of any region; ?index=&wait=&term=
-	RouteRegionReports = "POST /rpc/v1/regions/reports"     // leader; callers: server of any region
-)
-
 // HeaderPeer carries the JSON of the caller's starling.Identity when a server passes a request on.
 const HeaderPeer = "X-Starling-Peer"
 

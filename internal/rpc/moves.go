@@ -1,20 +1,9 @@
 package rpc
 
 import (
-	"context"
 	"encoding/json"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
-)
-
-// Routes to the leader of a region, for an app that moves; callers: server of any region. But for the first, only the
-// region that it moves to is answered.
-const (
-	RouteWhereabouts  = "POST /rpc/v1/moves/whereabouts"
-	RouteMovedHistory = "POST /rpc/v1/moves/history"
-	RouteMovedLog     = "POST /rpc/v1/moves/log"
-	RouteMovedSecret  = "POST /rpc/v1/moves/secret"
-	RouteMovedHooks   = "POST /rpc/v1/moves/webhooks"
 )
 
 // MoveAsk is a question about an app that moves.
@@ -38,34 +27,4 @@ type Whereabouts struct {
 type OpenWebhook struct {
 	Webhook starling.Webhook `json:"webhook"`
 	Secrets json.RawMessage  `json:"secrets"`
-}
-
-// Whereabouts asks the called region where an app is.
-func (c *Client) Whereabouts(ctx context.Context, q MoveAsk) (out Whereabouts, err error) {
-	err = c.call(ctx, RouteWhereabouts, "", nil, q, &out)
-	return out, err
-}
-
-// MovedHistory returns the next of an app's deployments, newest first; none: that was all.
-func (c *Client) MovedHistory(ctx context.Context, q MoveAsk) (out []*starling.Deployment, err error) {
-	err = c.call(ctx, RouteMovedHistory, "", nil, q, &out)
-	return out, err
-}
-
-// MovedLog returns a section of a log from the called region's caches.
-func (c *Client) MovedLog(ctx context.Context, q MoveAsk) (out []byte, err error) {
-	err = c.call(ctx, RouteMovedLog, "", nil, q, &out)
-	return out, err
-}
-
-// MovedHooks returns the called region's webhooks that name an app.
-func (c *Client) MovedHooks(ctx context.Context, q MoveAsk) (out []OpenWebhook, err error) {
-	err = c.call(ctx, RouteMovedHooks, "", nil, q, &out)
-	return out, err
-}
-
-// MovedSecret returns one value of a secret.
-func (c *Client) MovedSecret(ctx context.Context, q MoveAsk) (out []byte, err error) {
-	err = c.call(ctx, RouteMovedSecret, "", nil, q, &out)
-	return out, err
 }

@@ -17,8 +17,7 @@ type ProgressResponse struct {
 // Progress asks a region's leader what has changed since a version of a term, "" and 0 for
 // all that is under way. It answers after wait at the latest.
 func (c *Client) Progress(ctx context.Context, term string, version uint64, wait time.Duration) (ProgressResponse, error) {
-	var out ProgressResponse
 	q := blocking(version, wait)
 	q.Set("term", term)
-	return out, c.call(ctx, RouteProgress, "", q, nil, &out)
+	return RouteProgress.WithQuery(q).Call(ctx, c, None{})
 }

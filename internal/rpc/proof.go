@@ -1,13 +1,8 @@
 package rpc
 
 import (
-	"context"
-
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
-
-// RouteProof asks the leader of an app's home; callers: server of any region.
-const RouteProof = "POST /rpc/v1/proof"
 
 // ProofRequest asks what may be promoted from an app.
 type ProofRequest struct {
@@ -30,10 +25,4 @@ type GoalHealth struct {
 	Targets    int                 `json:"targets"`
 	Healthy    int                 `json:"healthy"`
 	Unwell     int                 `json:"unwell"` // failed or ailing
-}
-
-// Proof asks the called region what is proven of one of its apps.
-func (c *Client) Proof(ctx context.Context, r ProofRequest) (out Proof, err error) {
-	err = c.call(ctx, RouteProof, "", nil, r, &out)
-	return out, err
 }

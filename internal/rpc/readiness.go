@@ -1,13 +1,8 @@
 package rpc
 
 import (
-	"context"
-
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
-
-// RouteReadiness asks the leader of a region; callers: server of any region.
-const RouteReadiness = "POST /rpc/v1/readiness"
 
 // MaxReadinessArtifacts bounds what is asked about at a time.
 const MaxReadinessArtifacts = 64
@@ -46,10 +41,4 @@ type Readiness struct {
 	Taken   []PortTaken     `json:"taken,omitempty"`
 	Users   map[string]int  `json:"users,omitempty"` // of the goal in force; see CellApp
 	Health  GoalHealth      `json:"health,omitzero"`
-}
-
-// Readiness asks the called region what its machines hold.
-func (c *Client) Readiness(ctx context.Context, r ReadinessRequest) (Readiness, error) {
-	var out Readiness
-	return out, c.call(ctx, RouteReadiness, "", nil, r, &out)
 }

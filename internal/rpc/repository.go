@@ -7,13 +7,6 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Routes by which servers, which have neither git nor its credentials, have a worker look at a repository.
-const (
-	RouteSubjects  = "POST /rpc/v1/looks/subjects" // leader of the home; callers: server of any region
-	RouteLookLease = "POST /rpc/v1/looks/lease"    // leader; callers: worker; waits
-	RouteLookEnd   = "POST /rpc/v1/looks/{id}/end" // leader; callers: worker
-)
-
 // Look asks for some commits of a repository or, without SHAs, for its refs and the newest commits of one.
 type Look struct {
 	ID   string   `json:"id"`
@@ -36,19 +29,10 @@ type SubjectsRequest struct {
 
 // LookLease waits for a look; the result is nil if there is none.
 func (c *Client) LookLease(ctx context.Context, wait time.Duration) (*Look, error) {
-	var out *Look
-	err := c.call(ctx, RouteLookLease, "", blocking(0, wait), struct{}{}, &out)
-	return out, err
+	return RouteLookLease.WithQuery(blocking(0, wait)).Call(ctx, c, struct{}{})
 }
 
 // LookEnd answers a look.
 func (c *Client) LookEnd(ctx context.Context, id string, r LookResult) error {
-	return c.call(ctx, RouteLookEnd, id, nil, r, nil)
-}
-
-// Subjects returns those of the commits that can be found.
-func (c *Client) Subjects(ctx context.Context, r SubjectsRequest) ([]starling.Commit, error) {
-	var out []starling.Commit
-	err := c.call(ctx, RouteSubjects, "", nil, r, &out)
-	return out, err
+	return RouteLookEnd.WithID(id).Send(ctx, c, r)
 }

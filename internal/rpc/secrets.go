@@ -2,13 +2,9 @@ package rpc
 
 import "context"
 
-// Routes by which secrets reach the machines that need them. What passes through a relay only the machine
-// that asked can read, and only a server can have said.
-const (
-	RouteSecrets      = "POST /rpc/v1/secrets"        // any server; callers: machine, for itself or for one of its cell
-	RouteCellSecrets  = "POST /cell/v1/secrets"       // any member, which asks a server; callers: machine
-	RouteSecretValues = "POST /rpc/v1/secrets/values" // leader of the app's home; callers: server of any region
-)
+// RouteCellSecrets asks any member of the caller's cell to forward a request to RouteSecrets. The member can neither
+// read nor forge the response.
+const RouteCellSecrets = "POST /cell/v1/secrets"
 
 // SignedText is signed with the certificate of who says it, for whoever passes it on.
 type SignedText struct {
@@ -35,18 +31,11 @@ type SecretValues map[string][]byte
 
 // Secrets asks a server for what the ask names. ErrForbidden: they are not for the machine that has signed it.
 func (c *Client) Secrets(ctx context.Context, ask SignedText) (out SignedText, err error) {
-	err = c.call(ctx, RouteSecrets, "", nil, ask, &out)
-	return out, err
+	return RouteSecrets.Call(ctx, c, ask)
 }
 
 // CellSecrets has a member of the cell ask a server.
 func (c *Client) CellSecrets(ctx context.Context, ask SignedText) (out SignedText, err error) {
 	err = c.call(ctx, RouteCellSecrets, "", nil, ask, &out)
-	return out, err
-}
-
-// SecretValues asks an app's home for values. ErrNotFound: one is gone.
-func (c *Client) SecretValues(ctx context.Context, want SecretVersions) (out SecretValues, err error) {
-	err = c.call(ctx, RouteSecretValues, "", nil, want, &out)
 	return out, err
 }

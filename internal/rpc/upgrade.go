@@ -1,13 +1,8 @@
 package rpc
 
 import (
-	"context"
-
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
-
-// RouteUpgrade is polled by the servers, caches and workers that take part in self-upgrades.
-const RouteUpgrade = "POST /rpc/v1/upgrade" // leader; callers: any but machines
 
 // UpgradeState is how far a process is with an upgrade.
 type UpgradeState string
@@ -36,9 +31,3 @@ type UpgradeOrder struct {
 
 // UpgradeAttempt names one try to run a goal's binary.
 func UpgradeAttempt(g *starling.Goal) string { return g.App + "/" + g.Generation.String() }
-
-// Upgrade reports to the leader, and returns what to do.
-func (c *Client) Upgrade(ctx context.Context, r UpgradeReport) (UpgradeOrder, error) {
-	var out UpgradeOrder
-	return out, c.call(ctx, RouteUpgrade, "", nil, r, &out)
-}

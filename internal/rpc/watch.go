@@ -51,7 +51,7 @@ func (c *cancelOnClose) Close() error {
 // Repeatable reports whether a request to the region's servers may be abandoned and sent to another server.
 func Repeatable(req *http.Request) bool {
 	switch req.Method + " " + req.URL.Path {
-	case RouteCacheReport, RouteCacheChanges, RouteCellReport:
+	case RouteCacheReport.Pattern, RouteCacheChanges.Pattern, RouteCellReport.Pattern:
 		return true
 	}
 	return req.Method == http.MethodGet

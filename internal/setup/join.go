@@ -46,7 +46,7 @@ func (h *Host) planJoin(ctx context.Context, t Token) (*plan, error) {
 	p := &plan{record: record{Address: address}}
 	check := func() (rpc.ProbeResponse, error) {
 		return ask(ctx, h, t, func(ctx context.Context, c *rpc.Client) (rpc.ProbeResponse, error) {
-			return c.CheckHost(ctx, rpc.ProbeRequest{Token: t.join.Text(), Host: h.Name, Ports: p.portsToProbe(t)})
+			return rpc.RouteCheckHost.Call(ctx, c, rpc.ProbeRequest{Token: t.join.Text(), Host: h.Name, Ports: p.portsToProbe(t)})
 		})
 	}
 	seen, err := check() // without roles it names no ports yet
@@ -129,7 +129,7 @@ func (h *Host) requestFiles(ctx context.Context, t Token, p *plan) (res rpc.Join
 		return res, err
 	}
 	return ask(ctx, h, t, func(ctx context.Context, c *rpc.Client) (rpc.JoinHostResponse, error) {
-		return c.JoinHost(ctx, rpc.JoinHostRequest{Token: t.join.Text(), Host: h.Name, CSR: csr})
+		return rpc.RouteJoinHost.Call(ctx, c, rpc.JoinHostRequest{Token: t.join.Text(), Host: h.Name, CSR: csr})
 	})
 }
 

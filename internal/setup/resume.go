@@ -77,7 +77,7 @@ func (h *Host) checkSameToken(ctx context.Context, r *record, t Token) error {
 	ctx, cancel := context.WithTimeout(ctx, tokenCheckTimeout)
 	defer cancel()
 	seen, err := ask(ctx, h, t, func(ctx context.Context, c *rpc.Client) (rpc.ProbeResponse, error) {
-		return c.CheckHost(ctx, rpc.ProbeRequest{Token: t.join.Text()})
+		return rpc.RouteCheckHost.Call(ctx, c, rpc.ProbeRequest{Token: t.join.Text()})
 	})
 	sameRoles := slices.Equal(slices.Sorted(slices.Values(seen.Roles)), slices.Sorted(slices.Values(r.Roles)))
 	if err == nil && (!sameRoles || seen.Region != "" && seen.Region != r.Region) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"time"
 
@@ -25,8 +24,8 @@ func (s *Store) ReadBlob(ctx context.Context, q rpc.BlobRequest) ([]byte, error)
 	ctx, cancel := context.WithTimeout(ctx, remoteBlobWithin)
 	defer cancel()
 	for _, region := range s.blobRegions(q) {
-		client := &rpc.Client{HTTP: &http.Client{Transport: s.cfg.Router.ToRegion(region, nil)}}
-		switch data, err := client.ReadBlob(ctx, q); {
+		client := rpc.NewClient(s.cfg.Router.ToRegion(region, nil))
+		switch data, err := rpc.RouteReadBlob.Call(ctx, client, q); {
 		case errors.Is(err, starling.ErrNotFound):
 		case err != nil: // still "not found" for callers that can do without it
 			failure = fmt.Errorf("%w; region %s may have it but did not respond: %v", failure, region, err)

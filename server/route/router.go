@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/raftnode"
@@ -75,4 +76,9 @@ func (s *Router) ToLocalLeader(addr string) http.RoundTripper { return toLocalLe
 // ToRegion returns a transport to any responsive server of another region, for idempotent calls. dirs may be nil.
 func (s *Router) ToRegion(region string, dirs *control.Directories) http.RoundTripper {
 	return &regionTransport{s: s, region: region, dirs: dirs}
+}
+
+// Call sends a request to the leader of another region, as AskLeader does.
+func Call[Request, Response any](ctx context.Context, s *Router, region string, r rpc.Route[Request, Response], req Request) (Response, error) {
+	return AskLeader(ctx, s, region, func(ctx context.Context, c *rpc.Client) (Response, error) { return r.Call(ctx, c, req) })
 }

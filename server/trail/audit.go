@@ -118,7 +118,7 @@ func (s *Trail) flushNotes(ctx context.Context, all bool) error {
 		if s.cfg.Leader() != nil {
 			_, err = s.cfg.Propose(ctx, s.actor(), raftfsm.TypeAuditNote, notes)
 		} else {
-			err = (&rpc.Client{HTTP: &http.Client{Transport: s.cfg.Router.ToLeader(s.cfg.Region)}}).NoteAudit(ctx, notes)
+			err = RouteNotes.Send(ctx, rpc.NewClient(s.cfg.Router.ToLeader(s.cfg.Region)), *notes)
 		}
 		if err != nil {
 			return err
@@ -256,9 +256,9 @@ func (s *Trail) copyAudit(ctx context.Context, region string) error {
 	delete(have, trail.Chain)
 	call, cancel := context.WithTimeout(ctx, route.RegionCallWithin)
 	defer cancel()
-	var blocks []raftfsm.AuditBlock
-	there := &rpc.Client{HTTP: &http.Client{Transport: s.cfg.Router.ToRegion(region, state.Dirs)}}
-	if err := there.AuditBlocks(call, have, &blocks); err != nil {
+	there := rpc.NewClient(s.cfg.Router.ToRegion(region, state.Dirs))
+	blocks, err := RouteBlocks.Call(call, there, have)
+	if err != nil {
 		return err
 	}
 	for i := range blocks {

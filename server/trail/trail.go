@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/audit"
@@ -67,3 +69,11 @@ func (s *Trail) PauseCommits() (resume func()) {
 
 // actor names this server in the commands that it proposes.
 func (s *Trail) actor() string { return "server:" + s.cfg.Name }
+
+// The trail's internal routes. They are declared here because package rpc does not import raftfsm.
+var (
+	// RouteNotes asks the leader to commit a follower's entries.
+	RouteNotes = rpc.Route[raftfsm.AuditNotes, rpc.None]{Pattern: "POST /rpc/v1/audit/notes", Role: starling.RoleServer, Leader: true}
+	// RouteBlocks returns the blocks after the given positions, of the region's own chains and of those that the request names.
+	RouteBlocks = rpc.Route[map[string]uint64, []raftfsm.AuditBlock]{Pattern: "POST /rpc/v1/audit/blocks", Role: starling.RoleServer, AnyRegion: true, Leader: true}
+)

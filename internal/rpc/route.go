@@ -1,0 +1,61 @@
+package rpc
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// Endpoint declares where a route is served and who may call it.
+type Endpoint struct {
+	Pattern   string        // method and path, as http.ServeMux takes them
+	Role      starling.Role // that the caller's certificate must have; empty: any
+	AnyRegion bool          // callers from other regions are admitted
+	Leader    bool          // a follower forwards the request to its leader
+	MaxBytes  int64         // of the request's body; 0: MaxBodyBytes
+
+	id    string
+	query url.Values
+}
+
+// Route is an Endpoint with the types of its JSON bodies. Both the client's call and the server's handler derive from it.
+type Route[Request, Response any] Endpoint
+
+// None is the type of an absent body.
+type None struct{}
+
+// WithID returns the route with a value for {id} in its path.
+func (r Route[Request, Response]) WithID(id string) Route[Request, Response] {
+	r.id = id
+	return r
+}
+
+// WithQuery returns the route with query parameters.
+func (r Route[Request, Response]) WithQuery(q url.Values) Route[Request, Response] {
+	r.query = q
+	return r
+}
+
+// Call sends a request once. ErrNotFound may also mean that the server is of an earlier release and lacks the route.
+func (r Route[Request, Response]) Call(ctx context.Context, c *Client, req Request) (res Response, err error) {
+	var in, out any = req, &res
+	if _, none := in.(None); none {
+		in = nil
+	}
+	if _, none := out.(*None); none {
+		out = nil
+	}
+	err = c.call(ctx, r.Pattern, r.id, r.query, in, out)
+	return res, err
+}
+
+// Send is Call for callers that need only the error.
+func (r Route[Request, Response]) Send(ctx context.Context, c *Client, req Request) error {
+	_, err := r.Call(ctx, c, req)
+	return err
+}
+
+// NewClient returns a client that sends its requests through a transport.
+func NewClient(via http.RoundTripper) *Client { return &Client{HTTP: &http.Client{Transport: via}} }
