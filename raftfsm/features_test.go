@@ -1,0 +1,242 @@
+package raftfsm
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// emptyPayloads has the payload type of every command.
+var emptyPayloads = map[Type]any{
+	TypeAuditEnable:       starling.AuditRetention{},
+	TypeAuditNote:         AuditNotes{},
+	TypeAuditAppend:       AuditBlock{},
+	TypeAuditPrune:        struct{}{},
+	TypeAuditStreamCreate: AuditStream{},
+	TypeAuditStreamDelete: AuditStream{},
+	TypeAuditStreamSent:   AuditStream{},
+	TypeAppApply:          AppApply{},
+	TypeSubmit:            Submit{},
+	TypeStart:             Start{},
+	TypePlaced:            Placed{},
+	TypeAdvance:           Advance{},
+	TypeWave:              Wave{},
+	TypeWiden:             Widen{},
+	TypeCheckpoint:        Checkpoint{},
+	TypeFinish:            Finish{},
+	TypeApprove:           Approve{},
+	TypePause:             Pause{},
+	TypePromote:           Promote{},
+	TypeIgnoreFreeze:      IgnoreFreeze{},
+	TypeJudge:             Judge{},
+	TypeIgnoreMetrics:     IgnoreMetrics{},
+	TypeJobLease:          JobLease{},
+	TypeJobRequeue:        JobRequeue{},
+	TypeJobComplete:       JobComplete{},
+	TypeJobFail:           JobFail{},
+	TypeArtifactRegister:  ArtifactRegister{},
+	TypeArtifactPlaced:    ArtifactPlaced{},
+	TypeRegionUpsert:      RegionUpsert{},
+	TypeRegionRemove:      RegionRemove{},
+	TypeMirror:            Mirror{},
+	TypeTokenBootstrap:    TokenBootstrap{},
+	TypeTokenCreate:       TokenCreate{},
+	TypeTokenRevokeCopy:   TokenRevoke{},
+	TypeTokenRevoke:       TokenRevoke{},
+	TypeRulesApply:        RulesApply{},
+	TypeRulesAdopt:        &starling.RuleSet{},
+	TypeSignOut:           starling.SessionChoice{},
+	TypeHistoryArchive:    HistoryArchive{},
+	TypeHistoryDrop:       HistoryDrop{},
+	TypeVote:              Vote{},
+	TypeTakeover:          Takeover{},
+	TypeReturned:          Returned{},
+	TypeMachineEnrol:      MachineEnrol{},
+	TypeMachineRegister:   MachineRegister{},
+	TypeMachineStanding:   MachineStanding{},
+	TypeHostJoin:          HostJoin{},
+	TypeMachinePrune:      MachinePrune{},
+	TypeMachineRemove:     MachineRemove{},
+	TypeCellSplit:         CellSplit{},
+	TypeCellMerge:         CellMerge{},
+	TypeCellRotate:        CellRotate{},
+	TypeJoinTokenCreate:   JoinTokenCreate{},
+	TypeJoinTokenRevoke:   JoinTokenRevoke{},
+	TypeWebhookCreate:     WebhookCreate{},
+	TypeWebhookDelete:     WebhookDelete{},
+	TypeWebhookRotate:     SecretRotate{},
+	TypeSinkRotate:        SecretRotate{},
+	TypeSinkCreate:        SinkCreate{},
+	TypeSinkDelete:        SinkDelete{},
+	TypeSinkProgress:      SinkProgress{},
+	TypeSecretSet:         SecretSet{},
+	TypeSecretDelete:      SecretDelete{},
+	TypeReseal:            Reseal{},
+	TypeHookBegin:         HookBegin{},
+	TypeHookLease:         HookLease{},
+	TypeHookRequeue:       HookRequeue{},
+	TypeHookDrop:          HookDrop{},
+	TypeHookEnd:           HookEnd{},
+	TypeLogStored:         LogStored{},
+	TypeAppRan:            AppRan{},
+	TypeArtifactDelete:    ArtifactDelete{},
+	TypeSwept:             Swept{},
+	TypeQuotaSet:          QuotaSet{},
+	TypePrune:             Prune{},
+	TypeAppLeave:          AppLeave{},
+	TypeHistoryImport:     HistoryImport{},
+	TypeAppArrive:         AppArrive{},
+}
+
+// specialValues lists, by field name, the strings whose content can affect the level.
+var specialValues = map[string][]string{
+	"Targets": {"pair == 'a,b'"},
+	"Waves":   {"3", "50%"},
+	"Acts":    {string(starling.ActInspect)},
+}
+
+// fieldEdit sets one field of a payload, at any depth.
+type fieldEdit struct {
+	path  string
+	apply func(reflect.Value)
+}
+
+// fieldEdits returns an edit for each field within typ. Lists and pointers are also tried with an empty element.
+func fieldEdits(typ reflect.Type, field string) (edits []fieldEdit) {
+	set := func(path string, x any) {
+		edits = append(edits, fieldEdit{path, func(v reflect.Value) { v.Set(reflect.ValueOf(x).Convert(typ)) }})
+	}
+	descend := func(path string, inner []fieldEdit, enter func(reflect.Value) reflect.Value) {
+		for _, e := range inner {
+			edits = append(edits, fieldEdit{path + e.path, func(v reflect.Value) { e.apply(enter(v)) }})
+		}
+	}
+	elements := func() []fieldEdit {
+		return append(fieldEdits(typ.Elem(), field), fieldEdit{"=zero", func(reflect.Value) {}})
+	}
+	switch kind := typ.Kind(); {
+	case typ == reflect.TypeFor[time.Time]():
+		set("", epoch)
+	case kind == reflect.Slice && typ.Elem().Kind() == reflect.Uint8:
+		set("", []byte("1"))
+	case kind == reflect.Bool:
+		set("", true)
+	case kind == reflect.String:
+		set("", "x")
+		for _, s := range specialValues[field] {
+			set("="+s, s)
+		}
+	case kind == reflect.Struct:
+		for i := range typ.NumField() {
+			if f := typ.Field(i); f.IsExported() {
+				descend("."+f.Name, fieldEdits(f.Type, f.Name), func(v reflect.Value) reflect.Value { return v.Field(i) })
+			}
+		}
+	case kind == reflect.Pointer:
+		descend("*", elements(), func(v reflect.Value) reflect.Value {
+			if v.IsNil() {
+				v.Set(reflect.New(typ.Elem()))
+			}
+			return v.Elem()
+		})
+	case kind == reflect.Array:
+		descend("", fieldEdits(typ.Elem(), field), func(v reflect.Value) reflect.Value { return v.Index(0) })
+	case kind == reflect.Slice:
+		descend("[]", elements(), func(v reflect.Value) reflect.Value {
+			v.Set(reflect.Append(v, reflect.Zero(typ.Elem())))
+			return v.Index(v.Len() - 1)
+		})
+	case kind == reflect.Map:
+		for _, e := range elements() {
+			edits = append(edits, fieldEdit{"[]" + e.path, func(v reflect.Value) {
+				if v.IsNil() {
+					v.Set(reflect.MakeMap(typ))
+				}
+				value := reflect.New(typ.Elem()).Elem()
+				e.apply(value)
+				v.SetMapIndex(reflect.ValueOf(fmt.Sprint("k", v.Len())).Convert(typ.Key()), value)
+			}})
+		}
+	default:
+		set("", 1)
+	}
+	return edits
+}
+
+func editedCommand(t *testing.T, typ Type, edits ...fieldEdit) *Command {
+	t.Helper()
+	payload := reflect.New(reflect.TypeOf(emptyPayloads[typ])).Elem()
+	if payload.Kind() == reflect.Pointer {
+		payload.Set(reflect.New(payload.Type().Elem()))
+	}
+	for _, e := range edits {
+		e.apply(payload)
+	}
+	c, err := NewCommand(typ, epoch, "", payload.Interface())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &c
+}
+
+// The golden file has the level of each command type, and of each field that raises it. A lower level lets older
+// servers drop data, and a higher one prevents a downgrade, so -rewrite should only ever add lines.
+func TestCommandLevelsAreStable(t *testing.T) {
+	const golden = "testdata/levels.golden"
+	var got []string
+	fields, pairs := 0, 0
+	for _, typ := range slices.Sorted(maps.Keys(commands)) {
+		if emptyPayloads[typ] == nil {
+			t.Fatalf("add %s to emptyPayloads", typ)
+		}
+		got = append(got, fmt.Sprintf("%d %s", editedCommand(t, typ).Needs(), typ))
+		var raising []fieldEdit
+		var levels []int
+		for _, e := range fieldEdits(reflect.TypeOf(emptyPayloads[typ]), "") {
+			fields++
+			level := editedCommand(t, typ, e).Level
+			if level == 0 {
+				continue
+			}
+			got = append(got, fmt.Sprintf("%d %s %s", level, typ, e.path))
+			for i, other := range raising {
+				if levels[i] == level {
+					continue
+				}
+				pairs++
+				if both, want := editedCommand(t, typ, other, e).Level, max(levels[i], level); both != want {
+					t.Fatalf("%s with %s and %s: level %d, want %d", typ, other.path, e.path, both, want)
+				}
+			}
+			raising, levels = append(raising, e), append(levels, level)
+		}
+	}
+	t.Logf("%d types, %d fields, %d pairs", len(commands), fields, pairs)
+	if *rewrite {
+		if err := os.WriteFile(golden, []byte(strings.Join(got, "\n")+"\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	text, err := os.ReadFile(golden)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := strings.Split(strings.TrimSpace(string(text)), "\n")
+	for _, line := range want {
+		if !slices.Contains(got, line) {
+			t.Errorf("no longer true: %s", line)
+		}
+	}
+	for _, line := range got {
+		if !slices.Contains(want, line) {
+			t.Errorf("not in %s: %s", golden, line)
+		}
+	}
+}
