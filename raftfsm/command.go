@@ -3,7 +3,6 @@ package raftfsm
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -91,130 +90,13 @@ const (
 	TypeReseal           Type = "region.reseal"
 )
 
-// NewCommand marshals a payload into a command.
+// NewCommand marshals a payload into a command, with the highest level among the features that it uses.
 func NewCommand(t Type, at time.Time, actor string, payload any) (Command, error) {
 	b, err := json.Marshal(payload)
 	if err != nil {
 		return Command{}, fmt.Errorf("command %s: %w", t, err)
 	}
-	c := Command{Type: t, At: at, Actor: actor, Data: b}
-	switch p := payload.(type) {
-	case AppApply:
-		if newQuotes(&p.App) {
-			c.Level = LevelQuotes
-		}
-		if newSurroundings(&p.App) {
-			c.Level = LevelSurroundings
-		}
-	case JoinTokenCreate:
-		if len(p.Token.Roles)+len(p.Token.Sealed) > 0 {
-			c.Level = LevelHosts
-		}
-	case MachineStanding:
-		if p.Cordon {
-			c.Level = LevelCordon
-		}
-	case MachineRegister:
-		if p.Lost != nil {
-			c.Level = LevelLostEnrolment
-		}
-	case MachineRemove:
-		if p.Remember {
-			c.Level = LevelLostEnrolment
-		}
-	case SecretSet:
-		if p.IfExists != nil {
-			c.Level = LevelConditions
-		}
-	case Mirror:
-		if slices.ContainsFunc(p.Batch.Deployments, func(d *starling.Deployment) bool { return d != nil && d.Ref != "" }) {
-			c.Level = LevelRefs
-		}
-		if slices.ContainsFunc(p.Batch.Deployments, func(d *starling.Deployment) bool { return d != nil && d.Order != "" }) ||
-			slices.ContainsFunc(p.Batch.Goals, func(g *starling.Goal) bool { return g != nil && (g.Anew != "" || g.Deleted) }) ||
-			slices.ContainsFunc(p.Batch.Apps, func(a *starling.App) bool { return a != nil && !a.DeletedAt.IsZero() }) {
-			c.Level = LevelOrders
-		}
-		if slices.ContainsFunc(p.Batch.Apps, newQuotes) {
-			c.Level = LevelQuotes
-		}
-		if slices.ContainsFunc(p.Batch.Apps, newSurroundings) || len(p.Batch.Secrets) > 0 {
-			c.Level = LevelSurroundings
-		}
-		if len(p.Batch.Discards) > 0 || slices.ContainsFunc(p.Batch.Apps, func(a *starling.App) bool { return a != nil && a.Upkeep != starling.Upkeep{} }) {
-			c.Level = LevelUpkeep
-		}
-		if len(p.Batch.SignOuts) > 0 {
-			c.Level = LevelAccess
-		}
-	case Submit:
-		if p.Ref != "" {
-			c.Level = LevelRefs
-		}
-		if p.AllowEmpty {
-			c.Level = LevelAllowEmpty
-		}
-		if p.Stepwise {
-			c.Level = LevelStepwise
-		}
-		if p.Order != "" {
-			c.Level = LevelOrders
-		}
-	case JobLease:
-		if p.NoRefs {
-			c.Level = LevelRefs
-		}
-	case JobComplete:
-		if p.SHA != "" {
-			c.Level = LevelRefs
-		}
-	}
-	if usesEnvironments(payload) {
-		c.Level = LevelEnvironments
-	}
-	if carriesMetrics(payload) {
-		c.Level = LevelMetrics
-	}
-	if newRights(payload) || demandsProvenance(payload) {
-		c.Level = LevelAccess
-	}
-	if p, ok := payload.(Submit); ok && p.Preempt {
-		c.Level = LevelPreempt
-	}
-	if p, ok := payload.(AppApply); ok && p.App.Deploy.DollarEscapes {
-		c.Level = LevelDollarEscapes
-	}
-	if anySpec(payload, func(d *starling.DeploySpec) bool { return d.Upgrade }) {
-		c.Level = LevelUpgrade
-	}
-	if anySpec(payload, (*starling.DeploySpec).UsesSwitchSettings) {
-		c.Level = LevelSwitch
-	}
-	if needsReuse(payload) {
-		c.Level = LevelReuse
-	}
-	if needsImages(payload) {
-		c.Level = LevelImages
-	}
-	if needsExactWaves(payload) {
-		c.Level = LevelExactWaves
-	}
-	if needsScope(payload) {
-		c.Level = LevelScope
-	}
-	if skipsHooks(payload) {
-		c.Level = LevelSkipHooks
-	}
-	if needsEphemeral(payload) {
-		c.Level = LevelEphemeral
-	}
-	if NeedsTeams(payload) {
-		c.Level = LevelTeams
-	}
-	if anySpec(payload, (*starling.DeploySpec).UsesLevel6Settings) {
-		c.Level = LevelDefaults
-	}
-	return c, nil
+	return Command{Type: t, Level: requiredLevel(features, payload), At: at, Actor: actor, Data: b}, nil
 }
 
 // AppApply creates or changes an app whose home is this region (empty: this one).

@@ -7,12 +7,6 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// LevelDefaults is the level needed to store the settings of DeploySpec.UsesLevel6Settings, which older servers would drop.
-//
-// DeploySpec.RecordedDefaults needs no level, so that recording it does not prevent a downgrade. No transition depends on
-// it, and if an older server drops it, the next leader records it again.
-const LevelDefaults = 6
-
 func lacksDefaults(a *starling.App) bool { return !a.Deleted && a.Deploy.RecordedDefaults == 0 }
 
 // LacksDefaults reports whether some app has no recorded defaults.

@@ -12,7 +12,7 @@
 // The parts:
 //
 //   - command.go, commands.go, entry.go: the commands, what each does, and log entries made of them.
-//   - level.go: which commands a program of the version before cannot apply. Servers check
+//   - level.go, features.go: which commands a program of the version before cannot apply. Servers check
 //     that before the commit (package raftnode); upgrade_test.go runs the releases in
 //     packaging/previous.
 //   - schema.go, store.go, state.go: the tables, the B-trees below them, and the transaction of

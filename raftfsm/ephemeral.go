@@ -6,9 +6,6 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// LevelEphemeral is the level needed for ephemeral machines, enrolment by identity token, and MachinePrune.
-const LevelEphemeral = 5
-
 // TypeMachinePrune removes many machines.
 const TypeMachinePrune Type = "machine.prune"
 
@@ -25,16 +22,6 @@ type PrunedMachine struct {
 	Name     string          `json:"name"`
 	Key      starling.Digest `json:"key,omitzero"`
 	Remember bool            `json:"remember,omitempty"` // as in MachineRemove
-}
-
-func needsEphemeral(payload any) bool {
-	switch p := payload.(type) {
-	case JoinTokenCreate:
-		return p.Token.RemoveAfter != 0
-	case MachineEnrol:
-		return p.Grant != nil || !p.Replaces.IsZero()
-	}
-	return false
 }
 
 func (t *tx) machinePrune(p *MachinePrune) (Result, error) {

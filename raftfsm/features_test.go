@@ -240,3 +240,15 @@ func TestCommandLevelsAreStable(t *testing.T) {
 		}
 	}
 }
+
+func TestHighestLevelWinsInAnyOrder(t *testing.T) {
+	payload := Submit{Ref: "main", Carried: &Carried{}, Preempt: true} // levels 3, 4 and 5
+	for i, f := range features {
+		if got := requiredLevel(slices.Concat(features[i:], features[:i]), payload); got != 5 {
+			t.Errorf("with %q first: level %d, want 5", f.name, got)
+		}
+		if f.level <= FirstLevel || f.level > Level {
+			t.Errorf("%q has level %d", f.name, f.level)
+		}
+	}
+}

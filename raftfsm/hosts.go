@@ -8,9 +8,6 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// LevelHosts is the level needed for join tokens with roles.
-const LevelHosts = 5
-
 // TypeHostJoin admits a server, cache or worker.
 const TypeHostJoin Type = "host.join"
 

@@ -20,48 +20,8 @@ import (
 //	3-6   what says so itself, by Command.Level or LevelOf
 const Level = 6
 
-// LevelUpkeep is what a program must speak to rotate the secrets of webhooks and sinks, keep quotas, delete an
-// artifact and move an app.
-const LevelUpkeep = 4
-
-// LevelAccess is what a program must speak to keep rules of access, sessions, approvals by several, and the audit trail.
-const LevelAccess = 4
-
 // FirstLevel is what the first release speaks. No server speaks less, so nothing of this level is ever refused.
 const FirstLevel = 2
-
-// LevelAllowEmpty is what a program must speak to let a deployment end well without a machine: one of
-// before would forget that it may, and the next leader would take it back.
-const LevelAllowEmpty = 3
-
-// LevelStepwise is what a program must speak to find the release before the present one by their
-// order, and to leave the targets: one of before takes the newest with another artifact.
-const LevelStepwise = 3
-
-// LevelSurroundings is what a program must speak to keep an app's variables and ports, how its releases follow each other,
-// as whom they run, what they may take, and of which processes they are.
-const LevelSurroundings = 3
-
-// newSurroundings reports whether programs of level 2 would forget some of an app's spec.
-func newSurroundings(a *starling.App) bool {
-	return a != nil && (a.Deploy.Surrounded() || a.Deploy.Drain != 0 || a.Deploy.Alone || a.Deploy.ListenFDs || a.Deploy.User != "" || a.Deploy.Limits != nil || len(a.WorkerSecretNames()) > 0)
-}
-
-// LevelDollarEscapes is the level needed to apply an app with DeploySpec.DollarEscapes, which older servers would drop.
-const LevelDollarEscapes = 5
-
-// LevelQuotes is what a program must speak to accept selectors with quoted values that
-// programs of before refuse.
-const LevelQuotes = 3
-
-// newQuotes reports whether programs of level 2 would refuse an app for its selector.
-func newQuotes(a *starling.App) bool {
-	if a == nil {
-		return false
-	}
-	_, ok := starling.RuledSelector(a.Deploy.Targets)
-	return !ok
-}
 
 // ErrTooNew says that an entry or a snapshot needs a newer program than this one. To
 // apply it in part would silently make this server's state differ from the others'.

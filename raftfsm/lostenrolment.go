@@ -7,9 +7,6 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// LevelLostEnrolment is the level needed to apply MachineRegister.Lost and MachineRemove.Remember.
-const LevelLostEnrolment = 5
-
 // lostEnrolmentWithin is how long after a restore a machine may have its enrolment recorded again.
 const lostEnrolmentWithin = 7 * 24 * time.Hour
 

@@ -6,9 +6,6 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// LevelOrders is what a program must speak to restart, stop and start an app.
-const LevelOrders = 3
-
 // submitOrder makes d do something with what the app runs. It goes by the waves of the app's present spec, but
 // waits for no freeze or metric: nothing new comes with it. Only a stop can need approval.
 func (t *tx) submitOrder(d *starling.Deployment, p *Submit) error {

@@ -7,9 +7,6 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// LevelPreempt is the level from which a rollback starts in the log entry that submits it.
-const LevelPreempt = 5
-
 // TypeHookDrop names the command HookDrop.
 const TypeHookDrop Type = "hook.drop"
 

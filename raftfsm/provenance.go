@@ -2,22 +2,9 @@ package raftfsm
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
-
-// demandsProvenance reports whether a command carries an app's demand for provenance, which programs before LevelAccess forget.
-func demandsProvenance(payload any) bool {
-	switch p := payload.(type) {
-	case AppApply:
-		return p.App.Deploy.Provenance != nil
-	case Mirror:
-		return slices.ContainsFunc(p.Batch.Apps, func(a *starling.App) bool { return a != nil && a.Deploy.Provenance != nil }) ||
-			slices.ContainsFunc(p.Batch.Goals, func(g *starling.Goal) bool { return g != nil && g.Deploy.Provenance != nil })
-	}
-	return false
-}
 
 // attest holds a submission to what its app demands now. The leader has looked for a statement, and machines verify it.
 func attest(d *starling.Deployment, app *starling.App, p *Submit) error {

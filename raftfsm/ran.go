@@ -5,9 +5,6 @@ import "github.com/starlingdeploy/starling/pkg/starling"
 // TypeAppRan names the command AppRan.
 const TypeAppRan Type = "app.ran"
 
-// LevelRan is what a program must speak to note that.
-const LevelRan = 3
-
 const maxProgramBytes = 256
 
 // AppRan notes that somebody runs a command beside an app that is homed here. It changes nothing but the events.

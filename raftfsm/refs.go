@@ -2,10 +2,6 @@ package raftfsm
 
 import "github.com/starlingdeploy/starling/pkg/starling"
 
-// LevelRefs is what a program must speak to deploy a tag or a branch, and to take the commit
-// from the worker that has found it.
-const LevelRefs = 3
-
 // submitRef makes d build what a ref names when a worker fetches it. sha is the commit that it
 // is taken for until then, if any.
 func (t *tx) submitRef(d *starling.Deployment, sha, ref string) error {

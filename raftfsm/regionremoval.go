@@ -7,9 +7,6 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// LevelRegionRemoval is the level needed to remove a region.
-const LevelRegionRemoval = 6
-
 // TypeRegionRemove removes a region that is gone.
 const TypeRegionRemove Type = "region.remove"
 

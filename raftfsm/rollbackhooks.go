@@ -2,29 +2,10 @@ package raftfsm
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
-
-// LevelSkipHooks is the level from which rollbacks can skip hooks.
-const LevelSkipHooks = 5
-
-// skipsHooks reports whether a command needs LevelSkipHooks.
-func skipsHooks(payload any) bool {
-	lists := func(d *starling.DeploySpec) bool { return len(d.Hooks.SkippedOnRollback()) > 0 }
-	switch p := payload.(type) {
-	case Submit:
-		return p.SkipHooks
-	case AppApply:
-		return lists(&p.App.Deploy)
-	case Mirror:
-		return slices.ContainsFunc(p.Batch.Apps, func(a *starling.App) bool { return a != nil && lists(&a.Deploy) }) ||
-			slices.ContainsFunc(p.Batch.Releases, func(r *starling.Release) bool { return r != nil && lists(&r.Deploy) })
-	}
-	return false
-}
 
 // failedRollbackReason puts what machines are left with, and the way past a hook, before the cause
 // of a rollback's failure. It is called after the goal was reverted, if it is.

@@ -1,8 +1,6 @@
 package raftfsm
 
-import (
-	"github.com/starlingdeploy/starling/pkg/starling"
-)
+import "github.com/starlingdeploy/starling/pkg/starling"
 
 // The roster is who the machines of a region are and which cell each belongs to. It is
 // the region's own: other regions get no copy, and a takeover does not move it. A machine
@@ -76,9 +74,6 @@ type MachineStanding struct {
 	Cordon   bool              `json:"cordon,omitempty"` // with StandingDraining; needs LevelCordon
 	Evict    bool              `json:"evict,omitempty"`  // with StandingDraining; no transition depends on it
 }
-
-// LevelCordon is the level from which a machine can be cordoned. Older servers would drain it.
-const LevelCordon = 5
 
 // MachineRemove forgets a machine. One that still runs, and whose certificate is good,
 // comes back when it registers. To forget a revoked one makes its certificates good again

@@ -2,7 +2,6 @@ package raftfsm
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -70,24 +69,4 @@ func (v View) offerRules(index uint64) *starling.RulesOffer {
 		offer.Set = r.rec
 	}
 	return offer
-}
-
-// newRights reports whether programs below LevelAccess would forget labels, approvers, an emergency or a grant of a payload.
-func newRights(payload any) bool {
-	app := func(a *starling.App) bool {
-		return a != nil && (len(a.Labels) > 0 || a.Deploy.Strategy.Approvers != nil)
-	}
-	switch p := payload.(type) {
-	case AppApply:
-		return app(&p.App)
-	case Approve:
-		return p.Emergency != ""
-	case TokenCreate:
-		return p.Token.Grant != nil
-	case Mirror:
-		return slices.ContainsFunc(p.Batch.Apps, app) ||
-			slices.ContainsFunc(p.Batch.Deployments, func(d *starling.Deployment) bool { return d != nil && app(&d.Spec) }) ||
-			slices.ContainsFunc(p.Batch.Tokens, func(k *starling.Token) bool { return k != nil && k.Grant != nil })
-	}
-	return false
 }

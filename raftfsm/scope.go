@@ -6,9 +6,6 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// LevelScope is the level from which a deployment omits the regions that its targets exclude.
-const LevelScope = 5
-
 // Scope divides the regions of a deployment that has no goal yet into Regions, LeavingRegions and
 // ExcludedRegions, as a submission would now.
 func (v View) Scope(d *starling.Deployment) { v.scope(d) }
@@ -80,17 +77,6 @@ func (v View) Excludes(app, region string) bool {
 
 func isScoped(d *starling.Deployment) bool {
 	return d != nil && len(d.LeavingRegions)+len(d.ExcludedRegions) > 0
-}
-
-// needsScope reports whether a command's payload requires LevelScope.
-func needsScope(payload any) bool {
-	switch p := payload.(type) {
-	case Submit:
-		return p.Scoped
-	case Mirror:
-		return slices.ContainsFunc(p.Batch.Deployments, isScoped)
-	}
-	return false
 }
 
 // StripScopes removes from a batch what servers below LevelScope would drop, and reports whether

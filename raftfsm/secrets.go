@@ -21,9 +21,6 @@ type SecretSet struct {
 	IfExists *bool `json:"if_exists,omitempty"`
 }
 
-// LevelConditions is what a program must speak to set a secret on a condition: one of before would set it anyway.
-const LevelConditions = 4
-
 // SecretDelete forgets a secret with all its values. Refused while the app's spec, its goal or a deployment under
 // way names it. Result: Secret, its newest value.
 type SecretDelete struct {

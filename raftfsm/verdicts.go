@@ -8,9 +8,6 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// LevelMetrics is what a program must speak to judge waves by metrics: one of before would forget them, and roll on.
-const LevelMetrics = 4
-
 // The commands about metrics.
 const (
 	TypeJudge         Type = "deployment.judge"
@@ -34,21 +31,6 @@ type Judge struct {
 type IgnoreMetrics struct {
 	ID     string `json:"id"`
 	Reason string `json:"reason"`
-}
-
-// carriesMetrics reports whether a command has a spec with metrics.
-func carriesMetrics(payload any) bool {
-	has := func(d *starling.DeploySpec) bool { return len(d.Strategy.Metrics) > 0 }
-	switch p := payload.(type) {
-	case AppApply:
-		return has(&p.App.Deploy)
-	case Mirror:
-		return slices.ContainsFunc(p.Batch.Apps, func(a *starling.App) bool { return a != nil && has(&a.Deploy) }) ||
-			slices.ContainsFunc(p.Batch.Deployments, func(d *starling.Deployment) bool { return d != nil && has(&d.Spec.Deploy) }) ||
-			slices.ContainsFunc(p.Batch.Releases, func(r *starling.Release) bool { return r != nil && has(&r.Deploy) }) ||
-			slices.ContainsFunc(p.Batch.Goals, func(g *starling.Goal) bool { return g != nil && has(&g.Deploy) })
-	}
-	return false
 }
 
 func (t *tx) judge(p *Judge) (Result, error) {

@@ -4,13 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"slices"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
-
-// LevelExactWaves is the level from which the leader sizes waves, and waves may be counts.
-const LevelExactWaves = 5
 
 // TypeWiden is the type of Widen.
 const TypeWiden Type = "deployment.widen"
@@ -69,21 +65,6 @@ func completeRegions(all starling.Cutoff, ahead map[string]starling.Cutoff) (sta
 		return 0, nil
 	}
 	return 0, ahead
-}
-
-// needsExactWaves reports whether a command's payload requires LevelExactWaves.
-func needsExactWaves(payload any) bool {
-	switch p := payload.(type) {
-	case Submit:
-		return p.ExactWaves
-	case AppApply:
-		return p.App.Deploy.Strategy.HasCounts()
-	case Mirror:
-		return slices.ContainsFunc(p.Batch.Apps, func(a *starling.App) bool { return a != nil && a.Deploy.Strategy.HasCounts() }) ||
-			slices.ContainsFunc(p.Batch.Deployments, func(d *starling.Deployment) bool { return d != nil && d.ExactWaves }) ||
-			slices.ContainsFunc(p.Batch.Goals, func(g *starling.Goal) bool { return g != nil && len(g.RankLimits) > 0 })
-	}
-	return false
 }
 
 // stripExactWaves removes from a batch what servers below LevelExactWaves would drop, and reports whether

@@ -2,7 +2,6 @@ package control
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
@@ -213,12 +212,12 @@ func (r *LeaderState) Commands(decisions []Decision, now time.Time, actor string
 	}
 	var cmds []raftfsm.Command
 	for _, d := range decisions {
-		data, err := json.Marshal(d.Payload)
+		c, err := raftfsm.NewCommand(d.Type, now, actor, d.Payload)
 		if err != nil {
-			return nil, fmt.Errorf("command %s: %w", d.Type, err)
+			return nil, err
 		}
-		if _, ok := r.Refusals[string(d.Type)+string(data)]; !ok {
-			cmds = append(cmds, raftfsm.Command{Type: d.Type, At: now, Actor: actor, Data: data})
+		if _, ok := r.Refusals[string(c.Type)+string(c.Data)]; !ok {
+			cmds = append(cmds, c)
 		}
 	}
 	return cmds, nil
