@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/internal/broadcast"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -19,7 +20,7 @@ const DraftKeptFor = 30 * time.Second // that a draft is believed which its regi
 type DraftBoard struct {
 	mu      sync.Mutex
 	Builds  map[string]buildProgress // by deployment
-	changed chan struct{}            // closed when a draft has grown
+	changed broadcast.Signal         // notified when a draft has grown
 }
 
 // buildProgress is a worker's word on its upload.
@@ -30,7 +31,7 @@ type buildProgress struct {
 }
 
 func newDraftBoard() *DraftBoard {
-	return &DraftBoard{Builds: map[string]buildProgress{}, changed: make(chan struct{})}
+	return &DraftBoard{Builds: map[string]buildProgress{}}
 }
 
 // heard takes what a heartbeat under the lease in force says. A draft never shrinks.
@@ -50,8 +51,7 @@ func (b *DraftBoard) heard(id string, q rpc.HeartbeatRequest, at time.Time) erro
 	p.heardAt = at
 	if q.Draft.Pages > p.Pages {
 		p.Draft = q.Draft
-		close(b.changed)
-		b.changed = make(chan struct{})
+		b.changed.Notify()
 	}
 	b.Builds[id] = p
 	return nil
@@ -89,7 +89,7 @@ func (b *DraftBoard) All() ([]rpc.BuildDraft, <-chan struct{}) {
 		}
 	}
 	slices.SortFunc(out, func(x, y rpc.BuildDraft) int { return cmp.Compare(x.Lease, y.Lease) }) // the oldest first
-	return out[:min(len(out), rpc.MaxDrafts)], b.changed
+	return out[:min(len(out), rpc.MaxDrafts)], b.changed.Next()
 }
 
 // uploadAt returns when the first chunk of a build was up, zero if that is not known.

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/broadcast"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -26,7 +27,7 @@ type LogBoard struct {
 type liveLog struct {
 	sections []*liveSection // in the order in which they began
 	touched  time.Time
-	changed  chan struct{} // closed at the next change
+	changed  broadcast.Signal // notified at the next change
 }
 
 // liveSection is one build's or hook's text.
@@ -51,7 +52,7 @@ func (b *LogBoard) Append(id, section string, lease uint64, offset int64, data [
 	l := b.logs[id]
 	if l == nil {
 		b.evict()
-		l = &liveLog{changed: make(chan struct{})}
+		l = &liveLog{}
 		b.logs[id] = l
 	}
 	l.touched = at
@@ -74,8 +75,7 @@ func (b *LogBoard) Append(id, section string, lease uint64, offset int64, data [
 		data = data[fresh:]
 		s.written += int64(len(data))
 		s.data = append(s.data, data[:min(len(data), l.room(), starling.MaxLogSectionBytes-len(s.data))]...)
-		close(l.changed)
-		l.changed = make(chan struct{})
+		l.changed.Notify()
 	}
 	return s.written
 }
@@ -129,7 +129,7 @@ func (b *LogBoard) Read(id string) ([]LiveCopy, <-chan struct{}) {
 	for i, s := range l.sections {
 		out[i] = LiveCopy{s.name, s.data[:len(s.data):len(s.data)], s.whole()}
 	}
-	return out, l.changed
+	return out, l.changed.Next()
 }
 
 // Ids lists the deployments whose logs are here.

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/broadcast"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -25,7 +26,7 @@ const (
 type WantList struct {
 	mu      sync.Mutex
 	wants   rpc.Wants
-	changed chan struct{} // closed at the next change
+	changed broadcast.Signal // notified at the next change
 
 	fsm, dirs uint64 // the state and directories it was made from
 	made      bool
@@ -37,8 +38,7 @@ type WantList struct {
 // grow from leader to leader; readers only compare for difference.
 func newWantList(leader string, since time.Time) *WantList {
 	return &WantList{
-		wants:   rpc.Wants{Index: uint64(max(since.UnixMilli(), 1)), Replicas: 1, Wants: []rpc.Want{}, Reign: leader},
-		changed: make(chan struct{}),
+		wants: rpc.Wants{Index: uint64(max(since.UnixMilli(), 1)), Replicas: 1, Wants: []rpc.Want{}, Reign: leader},
 	}
 }
 
@@ -72,8 +72,7 @@ func (w *WantList) Update(v raftfsm.View, dirs *Directories, self string, replic
 	for _, x := range wants {
 		w.set[x.Artifact] = true
 	}
-	close(w.changed)
-	w.changed = make(chan struct{})
+	w.changed.Notify()
 }
 
 // digests returns the wanted artifacts, read only, and the list's version; false before the
@@ -88,7 +87,7 @@ func (w *WantList) digests() (set map[starling.Digest]bool, index uint64, made b
 func (w *WantList) After(index uint64) (wants rpc.Wants, news bool, changed <-chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.wants, w.made && w.wants.Index != index, w.changed
+	return w.wants, w.made && w.wants.Index != index, w.changed.Next()
 }
 
 // UnderWay lists the deployments of all regions that have not ended.
