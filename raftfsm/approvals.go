@@ -7,7 +7,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// countApproval adds an approval to d, and reports whether d may roll out. Nobody counts twice, nor for another plan.
+// countApproval adds an approval to d, and reports whether d may roll out. Each approver counts once, and approvals of
+// a different plan are dropped.
 func (t *tx) countApproval(d *starling.Deployment, p *Approve) bool {
 	want := d.Spec.Deploy.Strategy.Approvers
 	switch {
@@ -25,7 +26,8 @@ func (t *tx) countApproval(d *starling.Deployment, p *Approve) bool {
 	return len(d.Approvals) >= want.Count
 }
 
-// respecified tells of a change of how an app is approved, and voids approvals of the plan that a new spec has changed.
+// respecified emits an event if an app's approval policy has changed. If its spec has changed, it clears the approvals
+// of the deployment that awaits approval.
 func (t *tx) respecified(old, now *starling.App) {
 	if t.meta.Level < LevelAccess {
 		return

@@ -10,10 +10,10 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// The commands of the audit trail. A change writes its entry in its own transaction, where it waits until a leader appends it
-// to the chain. What is hashed is thus one server's text, though programs of two versions may word an entry differently.
+// The audit trail commands. A change writes a pending entry in its own transaction, and a leader later appends it to
+// the hash chain. So all servers hash the leader's text, even if two versions would word the entry differently.
 const (
-	TypeAuditEnable       Type = "audit.enable" // a starling.AuditRetention; again it changes only that
+	TypeAuditEnable       Type = "audit.enable" // payload starling.AuditRetention; if already enabled, only the retention changes
 	TypeAuditNote         Type = "audit.note"   // AuditNotes
 	TypeAuditAppend       Type = "audit.append" // an AuditBlock, of this region or a copy
 	TypeAuditPrune        Type = "audit.prune"
@@ -41,20 +41,20 @@ const (
 	minAuditBytes, defAuditBytes, maxAuditBytes = 1e6, 256e6, 8e9
 )
 
-// AuditTrail exists once the trail has begun.
+// AuditTrail is the state of the audit trail. The record exists once auditing is enabled.
 type AuditTrail struct {
-	Chain string `json:"chain"` // that new entries join
+	Chain string `json:"chain"` // the chain that new entries are appended to
 	starling.AuditRetention
 	Batches []string `json:"batches,omitempty"` // the IDs of the newest AuditNotes
 }
 
-// AuditChain is what is kept of a chain.
+// AuditChain describes the retained range of a hash chain, and its size.
 type AuditChain struct {
 	starling.AuditMark
 	Bytes int64 `json:"bytes"`
 }
 
-// AuditStream is sent the chains of this region.
+// AuditStream is an external destination for this region's audit entries.
 type AuditStream struct {
 	Name   string            `json:"name"`
 	Kind   string            `json:"kind,omitempty"`
@@ -64,7 +64,7 @@ type AuditStream struct {
 	Sent   map[string]uint64 `json:"sent,omitempty"`   // the last entry, by chain
 }
 
-// AuditNotes records what has changed no record, such as refusals. The same ID again changes nothing.
+// AuditNotes records actions that changed no state, such as refused requests. A repeated ID is ignored.
 type AuditNotes struct {
 	ID      string                `json:"id"`
 	Entries []starling.AuditEntry `json:"entries"`
@@ -78,7 +78,7 @@ func auditTables(s map[string]*tableSchema) {
 	table(s, tableAuditStreams, func(r *row[AuditStream]) []byte { return strKey(r.rec.Name) }, nil)
 }
 
-// insertChain is insertLine for chains, after which files are named.
+// insertChain is insertLine for chains. It validates their names, which are used in file names.
 func insertChain(x *txn, l *line) error {
 	if err := insertLine[AuditChain](x, l); err != nil {
 		return err
@@ -117,7 +117,7 @@ func (v View) AuditTrail() (*AuditTrail, bool) { return find(v.auditTrail()) }
 // AuditChain returns a chain, which is empty if it is not known.
 func (v View) AuditChain(name string) AuditChain { return v.auditChain(name) }
 
-// AuditMarks returns the chains of a region, with "" of all, oldest first.
+// AuditMarks returns the chains of a region, oldest first. An empty region selects all regions.
 func (v View) AuditMarks(region string) []starling.AuditMark { return v.auditMarks(region) }
 
 // AuditStreams returns the streams, by name.
@@ -148,7 +148,7 @@ func recordsOf[T any](all iter.Seq[*row[T]]) iter.Seq[*T] {
 	return func(yield func(*T) bool) { all(func(r *row[T]) bool { return yield(r.rec) }) }
 }
 
-// CheckAuditRetention refuses one that is out of bounds.
+// CheckAuditRetention returns an error if the maximum age or size is out of bounds.
 func CheckAuditRetention(r starling.AuditRetention) error {
 	switch {
 	case r.MaxAge != 0 && r.MaxAge < minAuditAge:
@@ -177,7 +177,7 @@ func (t *tx) newChain() string {
 	return t.region + "." + t.now.Format("20060102T150405") + "-" + starling.DigestOf(newKey().time(t.at).uint(t.index)).Hex()[:6]
 }
 
-// write lets an entry wait for its place in the chain.
+// write stores a pending entry, which a leader will append to the chain.
 func (t *tx) write(e *starling.AuditEntry) {
 	put(t, tableAuditWaiting, nil, &row[starling.AuditEntry]{rec: e, seq: t.nextSeq()})
 }
@@ -234,9 +234,9 @@ func (t *tx) auditStreamSent(p *AuditStream) (Result, error) {
 	return Result{}, nil
 }
 
-// WithTrailOf returns v, a state fresh from Restored, with the audit trail of the one that it replaces, and an entry that tells
-// of that: a restore takes back changes, never their record. Where that state has no trail, v's own may have gone on beyond
-// the snapshot, so a new chain follows it: no two entries ever share a number.
+// WithTrailOf returns v, a state just returned by Restored, with the audit trail of the live state that it replaces,
+// plus the entry e for the restore. A restore thus undoes changes but never their audit entries. If the live state has
+// no trail, v's chain may have continued after the snapshot, so a new chain starts to keep entry numbers unique.
 func (v View) WithTrailOf(live View, e starling.AuditEntry) (View, error) {
 	was, is := v.auditTrail(), live.auditTrail()
 	if was == nil && is == nil {
@@ -251,7 +251,7 @@ func (v View) WithTrailOf(live View, e starling.AuditEntry) (View, error) {
 	case is == nil:
 		trail.Chain = t.newChain()
 	case was == nil:
-	case was.rec.Chain == trail.Chain || live.auditChain(was.rec.Chain).Last >= max(1, t.auditChain(was.rec.Chain).Last): // its own past
+	case was.rec.Chain == trail.Chain || live.auditChain(was.rec.Chain).Last >= max(1, t.auditChain(was.rec.Chain).Last): // the snapshot's trail is an earlier part of the live one
 		dropAll[starling.AuditEntry](t, tableAuditWaiting, nil)
 		dropAll[AuditStream](t, tableAuditStreams, nil)
 	default:

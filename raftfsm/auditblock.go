@@ -21,19 +21,19 @@ const (
 
 var chainRE = regexp.MustCompile(`^[a-z0-9-]{1,63}\.[0-9A-Za-z-]{1,40}$`)
 
-// AuditBlock is the entries First to Last of a chain. Their hashes, which would take more room than all the rest, are
-// computed when they are read.
+// AuditBlock holds the entries First to Last of a chain. Entry hashes are computed on reading, because they would take
+// more space than the rest.
 type AuditBlock struct {
 	starling.AuditMark
 	Prev   starling.Digest `json:"prev"`             // hash of the entry before First
 	At     time.Time       `json:"at"`               // when it was made
 	Size   int             `json:"size"`             // of the text
-	Packed bool            `json:"packed,omitempty"` // no later block takes it in
+	Packed bool            `json:"packed,omitempty"` // final: it will not be merged into a later block
 	Data   []byte          `json:"data"`             // lines of JSON, deflated (RFC 1951)
-	Head   json.RawMessage `json:"head"`             // the line by which a server vouches for Last
+	Head   json.RawMessage `json:"head"`             // the line with a server's signature for Last
 }
 
-// Bytes is what a block counts for in the retention.
+// Bytes returns the size that counts towards the retention limit.
 func (b *AuditBlock) Bytes() int64 { return int64(len(b.Data) + len(b.Head)) }
 
 // Text returns the entries without their hashes, one a line.
@@ -48,8 +48,8 @@ func (b *AuditBlock) Text() ([]byte, error) {
 	return text, nil
 }
 
-// Lines calls f with each entry as it is exported; line is good until f returns. A line ends with the SHA-256 of all
-// that stands before `,"hash"`, and that ends with the hash of the line before.
+// Lines calls f with each entry in export format; line is valid until f returns. A line ends with the SHA-256 of
+// everything before `,"hash"`, which in turn ends with the previous line's hash.
 func (b *AuditBlock) Lines(f func(seq uint64, hash starling.Digest, line []byte)) error {
 	text, err := b.Text()
 	if err != nil {
@@ -96,7 +96,8 @@ func (b *AuditBlock) continues(end starling.AuditMark) error {
 	return nil
 }
 
-// auditAppend adds a block in place of those that it takes in. Of the chain in use, the entries that are new in it wait no longer.
+// auditAppend adds a block and drops the blocks that it contains. For the current chain, it also removes the newly
+// appended entries from the pending table.
 func (t *tx) auditAppend(b *AuditBlock) (Result, error) {
 	trail, own := t.auditTrail(), b.Region() == t.region
 	if trail == nil {
@@ -106,7 +107,7 @@ func (t *tx) auditAppend(b *AuditBlock) (Result, error) {
 	if err := b.continues(chain.AuditMark); err != nil {
 		return Result{}, err
 	}
-	gap := b.First > chain.Last+1 // in a copy: its region has let go of what is missing, and of all before it
+	gap := b.First > chain.Last+1 // only in a copy: its region has pruned the missing entries and all earlier ones
 	if own && (gap || old == nil && b.Chain != trail.rec.Chain) {
 		return Result{}, fmt.Errorf("%w: the audit trail does not continue at entry %d of %s", starling.ErrConflict, b.First, b.Chain)
 	}
@@ -161,7 +162,8 @@ func (t *tx) auditPrune(*struct{}) (Result, error) {
 // AuditExceeds reports whether there is something to prune.
 func (v View) AuditExceeds(now time.Time) bool { return len(v.auditExcess(now)) > 0 }
 
-// auditExcess returns the blocks to drop, oldest first. Age waits for the streams; size cannot.
+// auditExcess returns the blocks to drop, oldest first. The age limit spares blocks that a stream has yet to receive.
+// The size limit does not.
 func (r reader) auditExcess(now time.Time) (excess []*row[AuditBlock]) {
 	trail := r.auditTrail()
 	if trail == nil {

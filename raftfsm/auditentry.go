@@ -15,11 +15,11 @@ import (
 
 // Bounds of an entry.
 const (
-	maxAuditChanges     = 256 // and events
+	maxAuditChanges     = 256 // changes and events together
 	maxAuditChangeBytes = 512 << 10
 )
 
-// Audited reports whether commands of a type leave an entry. All do but those by which servers keep their books.
+// Audited reports whether commands of a type get an audit entry. All do, except the servers' internal bookkeeping.
 func Audited(t Type) bool {
 	return !slices.Contains([]Type{
 		TypeCheckpoint, TypeJudge, TypePlaced, TypeArtifactPlaced, TypeJobLease, TypeHookLease, TypeLogStored, TypeSwept, TypeSinkProgress,
@@ -27,8 +27,8 @@ func Audited(t Type) bool {
 	}, t)
 }
 
-// told reports whether entries tell of changes to a table.
-func told(table string) bool {
+// auditedTable reports whether audit entries include changes to a table.
+func auditedTable(table string) bool {
 	switch table {
 	case tableHomes, tableHistory, tableBuilds, tablePlaced, tableAuditBlocks:
 		return false
@@ -41,7 +41,8 @@ type recorded interface{ record() any }
 
 func (r *row[T]) record() any { return r.rec }
 
-// audit writes the entry of a command that was just applied. It reads what would undo it, so no transition has to do anything for it.
+// audit writes the audit entry of the command that was just applied. It reads the transaction's undo log, so
+// transitions need no audit code.
 func (t *tx) audit(c *Command, res *Result) {
 	if c.By == nil || t.auditTrail() == nil {
 		return
@@ -54,14 +55,14 @@ func (t *tx) audit(c *Command, res *Result) {
 	for _, u := range t.undo {
 		event, _ := u.now.(*row[starling.Event])
 		switch {
-		case !told(u.table), u.table == tableEvents && event == nil:
+		case !auditedTable(u.table), u.table == tableEvents && event == nil:
 		case len(e.Changes)+len(e.Events) >= maxAuditChanges:
 			e.Omitted++
 		case event != nil:
 			apps[event.rec.App] = true
 			e.Events = append(e.Events, starling.AuditText(words(event.rec.Type, event.rec.Deployment, event.rec.Detail)))
 		default:
-			ch, app, err := u.told()
+			ch, app, err := u.describe()
 			apps[app] = true
 			if size := len(ch.Before) + len(ch.After); err != nil || size > room {
 				e.Changes = append(e.Changes, starling.AuditChange{Kind: ch.Kind, Name: ch.Name})
@@ -84,13 +85,13 @@ func words(all ...string) string {
 	return strings.Join(slices.DeleteFunc(all, func(s string) bool { return s == "" }), " ")
 }
 
-// told describes a write, and says of which app the record is.
-func (u change) told() (ch starling.AuditChange, app string, err error) {
+// describe returns the audit form of a write, and the app that the record belongs to.
+func (u change) describe() (ch starling.AuditChange, app string, err error) {
 	var sides [2]fields
 	var whole fields
 	for i, r := range []any{u.before, u.now} {
 		if r != nil {
-			sides[i], _ = shown(reflect.ValueOf(r.(recorded).record()), "").(fields)
+			sides[i], _ = auditValue(reflect.ValueOf(r.(recorded).record()), "").(fields)
 			whole = sides[i]
 		}
 	}
@@ -137,15 +138,15 @@ func dropCommon(a, b fields) {
 	}
 }
 
-// shown returns the value of a field as entries tell it. Bytes are hidden, and so are digests unless they are known to be of
-// something public: a record that somebody adds is safe before anybody has thought of the trail.
-func shown(v reflect.Value, name string) any {
+// auditValue returns a field's value for an audit entry. It masks bytes, and digests that are not known to be public,
+// so that new record types are safe by default.
+func auditValue(v reflect.Value, name string) any {
 	kind := v.Kind()
 	if kind == reflect.Pointer || kind == reflect.Interface {
 		if v.IsNil() {
 			return nil
 		}
-		return shown(v.Elem(), name)
+		return auditValue(v.Elem(), name)
 	}
 	list := kind == reflect.Slice || kind == reflect.Array
 	switch {
@@ -159,25 +160,25 @@ func shown(v reflect.Value, name string) any {
 	case list:
 		out := make([]any, v.Len())
 		for i := range out {
-			out[i] = shown(v.Index(i), name)
+			out[i] = auditValue(v.Index(i), name)
 		}
 		return out
 	case kind == reflect.Map:
 		out := fields{}
 		for k, value := range v.Seq2() {
 			key := fmt.Sprint(k)
-			out[key] = shown(value, strings.ToLower(key))
+			out[key] = auditValue(value, strings.ToLower(key))
 		}
 		return out
 	case kind == reflect.Struct:
-		return shownFields(v, fields{})
+		return auditFields(v, fields{})
 	}
 	return v.Interface()
 }
 
-// shownFields adds a struct's fields to out by their names in JSON. It leaves out all that is empty, in whichever way:
-// a snapshot does not keep the ways apart.
-func shownFields(v reflect.Value, out fields) fields {
+// auditFields adds a struct's fields to out under their JSON names. It omits nil and empty values alike, because a
+// snapshot does not preserve the difference.
+func auditFields(v reflect.Value, out fields) fields {
 	for i := range v.NumField() {
 		value := v.Field(i)
 		if k := value.Kind(); value.IsZero() || (k == reflect.Slice || k == reflect.Map) && value.Len() == 0 {
@@ -190,9 +191,9 @@ func shownFields(v reflect.Value, out fields) fields {
 		case name == "unreachable_regions" || f.Type == reflect.TypeFor[*starling.RollbackSummary](): // likewise; the summary arrives in mirrors
 		case name == "passed_waves" || name == "skipped_hooks": // these arrive in mirrors at any level too
 		case f.Anonymous && name == "" && value.Kind() == reflect.Struct:
-			shownFields(value, out)
+			auditFields(value, out)
 		default:
-			x := shown(value, name)
+			x := auditValue(value, name)
 			if inner, ok := x.(fields); !ok || len(inner) > 0 || value.Kind() == reflect.Pointer {
 				out[cmp.Or(name, f.Name)] = x
 			}

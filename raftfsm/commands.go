@@ -6,9 +6,9 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// commands says which level a program must speak to apply a command, and what that does. A new one takes a new level, see
-// Level. Those of level 1 leave the level in use as it is: the state keeps it, so servers of the first release, which go by
-// the same list, and this one's must find the same.
+// commands gives each command type its minimum level and its handler. A new type needs a new level; see Level. Level 1
+// commands do not raise the level in use. That level is replicated state, so these numbers must match those of the
+// first release.
 var commands = map[Type]struct {
 	level int
 	apply handler

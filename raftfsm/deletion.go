@@ -7,10 +7,11 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// takesAway reports whether an order leaves an app on no machine.
-func takesAway(o starling.Order) bool { return o == starling.OrderStop || o == starling.OrderDelete }
+// stopsApp reports whether an order leaves an app on no machine.
+func stopsApp(o starling.Order) bool { return o == starling.OrderStop || o == starling.OrderDelete }
 
-// submitDelete makes way for d, which deletes its app, and reports whether machines are to stop that first.
+// submitDelete prepares d, which deletes its app. Unfinished deployments are cancelled with Force, and are an error
+// without it. It reports whether machines must stop the app first.
 func (t *tx) submitDelete(d *starling.Deployment, p *Submit) (stops bool, err error) {
 	d.Wipe = p.Wipe
 	for _, r := range collect(scan[starling.Deployment](t.reader, tableDeployments, byLane, newKey().str(d.App))) {
@@ -29,7 +30,7 @@ func (t *tx) submitDelete(d *starling.Deployment, p *Submit) (stops bool, err er
 	return g != nil && !g.rec.Artifact.IsZero() && !g.rec.Stopped(), nil
 }
 
-// notGoing refuses what would change an app that is being deleted.
+// notGoing returns ErrConflict if the app is being deleted.
 func (t *tx) notGoing(app string) error {
 	for _, part := range []byte{laneUnderWay, laneQueued, laneHeld} {
 		if r := t.firstInLane(app, part); r != nil && r.rec.Order == starling.OrderDelete {
@@ -50,13 +51,13 @@ func (t *tx) deleteAtOnce(d *starling.Deployment) *starling.Deployment {
 	return &ended
 }
 
-// bury forgets the app that d has deleted. What stays for a while is its name, so that machines and other regions
-// hear of it, and an app that gets the name goes on above its generations.
+// bury replaces the app that d has deleted with a tombstone. The tombstone propagates the deletion to machines and
+// other regions, and lets a new app of the same name continue with higher generations.
 func (t *tx) bury(d *starling.Deployment) {
 	old := get[starling.App](t.reader, tableApps, byID, strKey(d.App))
 	put(t, tableApps, old, &row[starling.App]{mod: t.index, rec: &starling.App{
 		Name: d.App, Home: t.region, Epoch: old.rec.Epoch, Line: old.rec.Line, Revision: t.index, DeletedAt: t.now, Deleted: true,
-		Upkeep: old.rec.Upkeep, // or who may delete an app could shed its quota
+		Upkeep: old.rec.Upkeep, // otherwise deleting and recreating an app would remove its quota
 	}})
 	if g := get[starling.Goal](t.reader, tableGoals, byID, strKey(d.App)); g != nil {
 		put(t, tableGoals, g, &row[starling.Goal]{mod: t.index, rec: &starling.Goal{
@@ -77,7 +78,7 @@ func (t *tx) forgetReleases(app string) {
 	}
 }
 
-// pruneDeleted drops what is kept of a home's deleted apps beyond the bound, the oldest first.
+// pruneDeleted drops a home region's oldest app tombstone if it has more than the limit.
 func (t *tx) pruneDeleted(home string) {
 	var oldest *row[starling.App]
 	n := 0
@@ -99,7 +100,7 @@ func (t *tx) pruneDeleted(home string) {
 	}
 }
 
-// deletedBy returns the deployment that has deleted an app, if p is the same request again; nil: it is not.
+// deletedBy returns the deployment that deleted the app if p is a retry of that request, and nil otherwise.
 func (t *tx) deletedBy(p *Submit) *starling.Deployment {
 	if p.Order != starling.OrderDelete || p.IdempotencyKey == "" {
 		return nil
@@ -112,7 +113,7 @@ func (t *tx) deletedBy(p *Submit) *starling.Deployment {
 	return nil
 }
 
-// outlived reports whether something of an app is from one that was deleted, and had the same name.
+// outlived reports whether a record created at the given time belongs to a deleted app of the same name.
 func (r reader) outlived(app string, at time.Time) bool {
 	a := get[starling.App](r, tableApps, byID, strKey(app))
 	return a != nil && at.Before(a.rec.DeletedAt)

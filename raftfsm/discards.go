@@ -8,7 +8,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Bounds of what is kept of deletions.
+// Bounds on deletion records.
 const (
 	MaxDiscardsKept = 10_000 // the oldest go first; a cache that still has them evicts them when it needs room
 	MaxSwept        = 256    // in one command
@@ -25,14 +25,15 @@ const (
 	byUnswept     = "unswept"
 )
 
-// ArtifactDelete forgets an artifact in all regions. Refused while machines run it or are about to, and without Force while
-// a rollback could return to it; with Force those releases go too. Result: Artifact.
+// ArtifactDelete deletes an artifact in all regions. It is refused while machines run it or are about to. If a
+// rollback could restore it, Force is required, and those releases are deleted too. Result: Artifact.
 type ArtifactDelete struct {
 	Artifact starling.Digest `json:"artifact"`
 	Force    bool            `json:"force,omitempty"`
 }
 
-// Swept records that this region's caches have dropped what was deleted. What was deleted again since is passed over.
+// Swept records that this region's caches have removed deleted artifacts and logs. Any that were deleted again in the
+// meantime are skipped.
 type Swept struct {
 	Discards []*starling.Discard `json:"discards"`
 }
@@ -46,7 +47,7 @@ func discardTables(s map[string]*tableSchema) {
 		})
 }
 
-// Unswept returns what was deleted and may still be in this region's caches, the oldest first.
+// Unswept returns the deleted artifacts and logs that may still be in this region's caches, oldest first.
 func (v View) Unswept() []*starling.Discard {
 	return records(scan[starling.Discard](v.reader, tableDiscards, byUnswept, nil))
 }
@@ -54,8 +55,8 @@ func (v View) Unswept() []*starling.Discard {
 // InUse reports whether a goal, a kept release or a deployment under way names an artifact.
 func (v View) InUse(d starling.Digest) bool { return v.inUse(d) }
 
-// needed says for which app and why an artifact must stay; "": it need not.
-func (r reader) needed(d starling.Digest) (app, why string) {
+// neededBy returns an app that still needs an artifact, and the reason. Both are empty if none does.
+func (r reader) neededBy(d starling.Digest) (app, why string) {
 	if x := get[starling.Deployment](r, tableDeployments, byArtifact, digKey(d)); x != nil {
 		return x.rec.App, fmt.Sprintf("deployment %s of app %s uses it: wait for it to finish, or cancel it", x.rec.ID, x.rec.App)
 	}
@@ -76,7 +77,7 @@ func (t *tx) artifactDelete(p *ArtifactDelete) (Result, error) {
 	if a == nil {
 		return Result{}, fmt.Errorf("%w: there is no artifact %s", starling.ErrNotFound, p.Artifact)
 	}
-	if _, why := t.needed(p.Artifact); why != "" {
+	if _, why := t.neededBy(p.Artifact); why != "" {
 		return Result{}, fmt.Errorf("%w: artifact %s cannot be deleted: %s", starling.ErrConflict, p.Artifact.Short(), why)
 	}
 	if rel := get[starling.Release](t.reader, tableReleases, byArtifact, digKey(p.Artifact)); rel != nil && !p.Force {
@@ -94,7 +95,8 @@ func latest(a, b time.Time) time.Time {
 	return a
 }
 
-// discard forgets an artifact and the releases of it, but for an app's newest: a copy may lag behind the one that replaces it.
+// discard deletes an artifact and its releases. An app's newest release stays, because its successor may not have been
+// mirrored yet.
 func (t *tx) discard(x *starling.Discard, mod uint64) {
 	if a := get[starling.Artifact](t.reader, tableArtifacts, byID, digKey(x.Digest)); a != nil {
 		t.dropArtifact(a)
@@ -116,7 +118,7 @@ func (t *tx) putDiscard(x *starling.Discard, mod uint64) {
 	}
 }
 
-// undiscard forgets that something was deleted.
+// undiscard removes a deletion record.
 func (t *tx) undiscard(d starling.Digest) {
 	if r := get[starling.Discard](t.reader, tableDiscards, byID, digKey(d)); r != nil {
 		drop(t, tableDiscards, r)
@@ -124,7 +126,7 @@ func (t *tx) undiscard(d starling.Digest) {
 	}
 }
 
-// discarded reports whether a copy is of an artifact whose deletion has come first, from another region.
+// discarded reports whether a mirrored artifact is covered by a deletion that arrived earlier from another region.
 func (r reader) discarded(a *starling.Artifact) bool {
 	x := get[starling.Discard](r, tableDiscards, byID, digKey(a.Digest))
 	return x != nil && !x.rec.Log && !a.CreatedAt.After(x.rec.At)
@@ -136,7 +138,7 @@ func (t *tx) mirrorDiscard(_ string, x *starling.Discard) {
 	if a := get[starling.Artifact](t.reader, tableArtifacts, byID, digKey(x.Digest)); x.Log || x.Digest.IsZero() || a != nil && a.rec.CreatedAt.After(x.At) {
 		return
 	}
-	if app, _ := t.needed(x.Digest); app != "" && !t.foreign(t.region, app) {
+	if app, _ := t.neededBy(x.Digest); app != "" && !t.foreign(t.region, app) {
 		return
 	}
 	t.discard(&starling.Discard{Digest: x.Digest, Made: x.Made, At: x.At}, 0)
@@ -149,7 +151,7 @@ func (t *tx) swept(p *Swept) (Result, error) {
 	for _, x := range p.Discards {
 		switch r := get[starling.Discard](t.reader, tableDiscards, byID, digKey(x.Digest)); {
 		case r == nil || !r.rec.At.Equal(x.At):
-		case r.rec.Log: // no other region is to hear of it
+		case r.rec.Log: // log deletions are not mirrored
 			t.undiscard(x.Digest)
 		default:
 			done := *r.rec

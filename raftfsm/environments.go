@@ -2,15 +2,15 @@ package raftfsm
 
 import "github.com/starlingdeploy/starling/pkg/starling"
 
-// Carried is what comes along with an artifact from a release of it. Several commits may give one artifact, whose record
-// names only the first.
+// Carried is the metadata that a deployment inherits from an earlier release of its artifact. Several commits can
+// produce the same artifact, and its record names only the first.
 type Carried struct {
 	SHA       string              `json:"sha,omitempty"`
 	Promotion *starling.Promotion `json:"promotion,omitempty"`
 	Commits   *starling.CommitLog `json:"commits,omitempty"`
 }
 
-// Into gives a deployment what is carried. c may be nil.
+// Into copies the metadata to d. c may be nil.
 func (c *Carried) Into(d *starling.Deployment) {
 	if c != nil {
 		d.SHA, d.Promotion, d.Commits = c.SHA, c.Promotion, c.Commits

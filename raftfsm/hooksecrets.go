@@ -7,11 +7,11 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// SecretRotate gives a webhook or a sink another secret, sealed together with the one before. ErrConflict: what it keeps
-// sealed has changed since it was read.
+// SecretRotate replaces the secret of a webhook or sink. Sealed holds both the new and the previous secret. It fails
+// with ErrConflict if the stored value has changed since it was read.
 type SecretRotate struct {
 	Name     string          `json:"name"`
-	Was      starling.Digest `json:"was"` // of what is sealed now
+	Was      starling.Digest `json:"was"` // digest of the sealed value to replace
 	Sealed   []byte          `json:"sealed"`
 	OldUntil time.Time       `json:"old_until,omitzero"`
 }

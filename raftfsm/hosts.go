@@ -13,14 +13,14 @@ const TypeHostJoin Type = "host.join"
 
 const maxSealedRegionBytes = 16 << 10
 
-// HostJoin uses up a join token for a host. The same host again uses nothing. Result: JoinToken.
+// HostJoin consumes one use of a join token for a host. A retry by the same host consumes none. Result: JoinToken.
 type HostJoin struct {
 	Token string              `json:"token"`
 	Hash  starling.Digest     `json:"hash"`
 	Host  starling.JoinedHost `json:"host"`
 }
 
-// ProvenToken returns the valid join token whose secret has a hash.
+// ProvenToken returns a join token if it is valid and hash matches its secret.
 func (v View) ProvenToken(id string, hash starling.Digest, now time.Time) (*starling.JoinToken, error) {
 	k, err := proven(v.reader, id, hash, now)
 	if err != nil {

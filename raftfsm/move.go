@@ -7,9 +7,10 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// The commands by which one app gets another home. The old one gives it up for good before the new one takes it, so there
-// are never two. In between, no takeover of the old home takes the app along, and the new one waits until every
-// region knows that. If the new one is lost meanwhile, an operator's takeover of it brings the app.
+// The commands that move an app to another home region. The old home releases the app irrevocably before the new one
+// adopts it, so it never has two homes. In between, a takeover of the old home excludes the app, and the new home
+// waits until every region knows that. If the new home is lost meanwhile, an operator's takeover of it includes the
+// app.
 const (
 	TypeAppLeave      Type = "app.leave"
 	TypeHistoryImport Type = "history.import"
@@ -19,13 +20,13 @@ const (
 // MaxImported bounds the deployments of one HistoryImport.
 const MaxImported = 256
 
-// AppLeave gives up an app that is homed here and has no deployment that has not ended. Result: App.
+// AppLeave starts moving an app away from this region. It is refused while the app has unfinished deployments. Result: App.
 type AppLeave struct {
 	App string `json:"app"`
 	To  string `json:"to"`
 }
 
-// HistoryImport makes ended deployments of an app that is on its way here this region's own. Again it changes nothing.
+// HistoryImport adopts finished deployments of an app that is moving to this region. It is idempotent.
 type HistoryImport struct {
 	App         string                 `json:"app"`
 	Epoch       uint64                 `json:"epoch"` // of the move
@@ -56,7 +57,7 @@ func (t *tx) appLeave(p *AppLeave) (Result, error) {
 			return Result{}, fmt.Errorf("%w: deployment %s of app %s is %s: wait for it to finish, or cancel it", starling.ErrConflict, r.rec.ID, p.App, r.rec.Phase)
 		}
 	}
-	t.adoptSecrets(p.App) // told again, for a region that was too old when they were set
+	t.adoptSecrets(p.App) // mirror them again, for a region that did not support secrets when they were set
 	t.emit(starling.Event{Type: starling.EventAppMoving, App: p.App, Detail: p.To})
 	move := starling.Move{To: p.To, Epoch: t.epochFrom(a.CurrentEpoch()+1, p.To)}
 	return Result{App: t.changeUpkeep(p.App, func(u *starling.Upkeep) { u.Move = move })}, nil

@@ -6,10 +6,10 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// submitOrder makes d do something with what the app runs. It goes by the waves of the app's present spec, but
-// waits for no freeze or metric: nothing new comes with it. Only a stop can need approval.
+// submitOrder makes d restart, stop, start or delete the app. It uses the waves of the app's current spec, but ignores
+// freezes and metrics, because it deploys nothing new. Only a stop can need approval.
 func (t *tx) submitOrder(d *starling.Deployment, p *Submit) error {
-	d.Order, d.AllowEmpty = p.Order, takesAway(p.Order)
+	d.Order, d.AllowEmpty = p.Order, stopsApp(p.Order)
 	s := &d.Spec.Deploy.Strategy
 	s.Freeze, s.Metrics = nil, nil
 	if d.Order != starling.OrderStop || s.Approvers == nil || !s.Approvers.Stop {
@@ -18,7 +18,7 @@ func (t *tx) submitOrder(d *starling.Deployment, p *Submit) error {
 	if p.AtOnce {
 		s.Waves, s.Regions, s.Bake, s.MinHealthyTime = []string{"100%"}, nil, 0, 0
 	}
-	if takesAway(d.Order) { // machines need nothing for that
+	if stopsApp(d.Order) { // machines need no artifact to stop an app
 		d.Priority, s.Gate = starling.MaxPriority, starling.GateEach
 	}
 	switch d.Order {
@@ -34,8 +34,8 @@ func (t *tx) submitOrder(d *starling.Deployment, p *Submit) error {
 	return t.takeOrdered(d)
 }
 
-// takeOrdered gives d the release that its order is about. It is asked again when d starts: what was under way until
-// then may have brought another.
+// takeOrdered copies into d the release that its order applies to. It runs again when d starts, because an earlier
+// deployment may have made a new release by then.
 func (t *tx) takeOrdered(d *starling.Deployment) error {
 	rel, err := t.ordered(d)
 	if err != nil {
@@ -57,9 +57,9 @@ func (t *tx) takeOrdered(d *starling.Deployment) error {
 	return t.giveSecrets(d)
 }
 
-// ordered returns the release that d's order is about, or why there is nothing to do.
+// ordered returns the release that d's order applies to, or an error if the app's state does not allow the order.
 func (t *tx) ordered(d *starling.Deployment) (*starling.Release, error) {
-	busy := t.firstInLane(d.App, laneUnderWay) != nil // then how the app stands is looked at when d starts
+	busy := t.firstInLane(d.App, laneUnderWay) != nil // if so, the app's state is checked when d starts
 	g := get[starling.Goal](t.reader, tableGoals, byID, strKey(d.App))
 	rel := t.release(d.App)
 	switch {
@@ -80,13 +80,13 @@ func (t *tx) ordered(d *starling.Deployment) (*starling.Release, error) {
 	}
 	// No deployment has ever succeeded. To stop the app, what was tried last will do.
 	last := t.deployment(g.rec.Deployment)
-	if last == nil || last.rec.Artifact.IsZero() || !takesAway(d.Order) {
+	if last == nil || last.rec.Artifact.IsZero() || !stopsApp(d.Order) {
 		return nil, fmt.Errorf("%w: app %s has no release to %s", starling.ErrConflict, d.App, d.Order)
 	}
 	return &starling.Release{SHA: last.rec.SHA, Artifact: last.rec.Artifact, Deployment: last.rec.ID, Deploy: last.rec.Spec.Deploy}, nil
 }
 
-// targetsBeforeStop returns where an app ran last or, if that is not known, where its spec wants it.
+// targetsBeforeStop returns the targets of the app's newest release that is not a stop, or else those of its spec.
 func (t *tx) targetsBeforeStop(name string) string {
 	for r := range scanBack[starling.Release](t.reader, tableReleases, byID, strKey(name)) {
 		if r.rec.Deploy.Targets != starling.StoppedTargets {

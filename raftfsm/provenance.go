@@ -6,14 +6,15 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// attest holds a submission to what its app demands now. The leader has looked for a statement, and machines verify it.
+// attest applies the app's current provenance requirement to a submission. The leader has already looked up the
+// attestation, and machines verify it.
 func attest(d *starling.Deployment, app *starling.App, p *Submit) error {
 	spec := &d.Spec.Deploy
 	spec.Provenance = app.Deploy.Provenance
 	switch {
 	case spec.Provenance == nil:
 		spec.Attestation = ""
-	case d.Artifact.IsZero(), spec.Attestation != "": // its build will bring one, or its release has
+	case d.Artifact.IsZero(), spec.Attestation != "": // the build will produce an attestation, or the release has one
 	case p.Attested == d.Artifact:
 		spec.Attestation = p.Attestation
 	case d.CacheHit:

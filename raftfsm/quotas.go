@@ -16,7 +16,7 @@ const (
 	TypePrune    Type = "app.prune"
 )
 
-// MaxPruned bounds the artifacts, and the deployments, that one Prune is about.
+// MaxPruned bounds the artifacts, and separately the deployments, in one Prune.
 const MaxPruned = 100
 
 // QuotaSet replaces the quota of an app that is homed here. Result: App.
@@ -25,14 +25,15 @@ type QuotaSet struct {
 	Quota starling.Quota `json:"quota"`
 }
 
-// Prune deletes some of what exceeds an app's quota. Refused if that is another by now.
+// Prune deletes one batch of the artifacts, logs and history that exceed an app's quota. It is refused if the quota
+// has changed.
 type Prune struct {
 	App           string            `json:"app"`
 	Quota         starling.Quota    `json:"quota"`
-	Artifacts     []starling.Digest `json:"artifacts,omitempty"` // those that are needed by now stay
+	Artifacts     []starling.Digest `json:"artifacts,omitempty"` // any that have come into use are kept
 	LogsBefore    time.Time         `json:"logs_before,omitzero"`
 	HistoryBefore time.Time         `json:"history_before,omitzero"`
-	// Logs are the sections that go with LogsBefore: the state cannot read its archive.
+	// Logs lists the log sections that LogsBefore deletes, because the state machine cannot read archived deployments.
 	Logs []starling.Discard `json:"logs,omitempty"`
 }
 
@@ -65,7 +66,7 @@ func (t *tx) prune(p *Prune) (Result, error) {
 		return Result{}, fmt.Errorf("%w: the quota of app %s has changed", starling.ErrConflict, p.App)
 	}
 	for _, d := range p.Artifacts {
-		if t.spared(p.App, d) {
+		if t.exemptFromQuota(p.App, d) {
 			continue
 		}
 		if _, err := t.artifactDelete(&ArtifactDelete{Artifact: d, Force: true}); err != nil {
@@ -81,7 +82,8 @@ func (t *tx) prune(p *Prune) (Result, error) {
 	return Result{}, nil
 }
 
-// pruneHistory forgets the ended deployments of an app, of any home, that its quota has let go.
+// pruneHistory drops an app's finished deployments from before Upkeep.HistoryBefore, whatever their home, except those
+// that inForce returns.
 func (t *tx) pruneHistory(a *starling.App) {
 	before := a.Upkeep.HistoryBefore
 	if before.IsZero() {
@@ -111,7 +113,7 @@ func (r reader) inForce(app string) (ids []string) {
 	return ids
 }
 
-// unarchive takes deployments out of the archive. A segment's bytes go with the last of its deployments.
+// unarchive removes deployments from the archive's index. A segment's data is freed when its last deployment is removed.
 func (t *tx) unarchive(gone func(Head) bool) {
 	for _, r := range collect(scan[Segment](t.reader, tableHistory, byID, nil)) {
 		if !slices.ContainsFunc(r.rec.Heads, gone) {
@@ -131,18 +133,19 @@ func (t *tx) unarchive(gone func(Head) bool) {
 	}
 }
 
-// spared reports whether an app's quota must leave an artifact: it is needed, or another app can roll back to it.
-func (r reader) spared(app string, d starling.Digest) bool {
+// exemptFromQuota reports whether pruning must keep an artifact: it is needed, or another app can roll back to it.
+func (r reader) exemptFromQuota(app string, d starling.Digest) bool {
 	for rel := range scan[starling.Release](r, tableReleases, byArtifact, digKey(d)) {
 		if rel.rec.App != app {
 			return true
 		}
 	}
-	_, why := r.needed(d)
+	_, why := r.neededBy(d)
 	return why != ""
 }
 
-// artifactsOf returns what counts against an app's quota, the oldest first: its own artifacts, and nobody's that it has released.
+// artifactsOf returns the artifacts that count against an app's quota, oldest first: its own, and unowned ones that it
+// has released.
 func (r reader) artifactsOf(app string) []*starling.Artifact {
 	rows := collect(scan[starling.Artifact](r, tableArtifacts, byApp, strKey(app)))
 	for rel := range scan[starling.Release](r, tableReleases, byID, strKey(app)) {
@@ -156,7 +159,7 @@ func (r reader) artifactsOf(app string) []*starling.Artifact {
 	return records(slices.Values(rows))
 }
 
-// overQuota says why an app has no room for an artifact, even if all goes that can once it runs; "": it has.
+// overQuota returns a refusal message if an artifact and the app's current release together exceed its quota, and "" otherwise.
 func (r reader) overQuota(name string, a *starling.Artifact) string {
 	app := get[starling.App](r, tableApps, byID, strKey(name))
 	if app == nil || app.rec.Upkeep.Quota.ArtifactBytes == 0 {
@@ -178,8 +181,8 @@ func (r reader) overQuota(name string, a *starling.Artifact) string {
 		a.Bytes, running, name, quota, name)
 }
 
-// Retention tells what a quota would delete of an app at a time. next is the first step of that, without its Logs: they are those of
-// the deployments in unlogged.
+// Retention returns everything that quota q would delete from an app at a time. next is the first batch of that. The
+// caller fills in next.Logs from the deployments in unlogged.
 func (v View) Retention(app *starling.App, q starling.Quota, now time.Time) (all *starling.Retention, next Prune, unlogged []Listed) {
 	all, next = &starling.Retention{App: app.Name, Quota: q}, Prune{App: app.Name, Quota: q}
 	var oldest time.Time
@@ -241,7 +244,7 @@ func (v View) retainArtifacts(r *starling.Retention, oldest time.Time) {
 	for _, a := range own[:max(0, len(own)-1)] {
 		many := r.Quota.Artifacts > 0 && r.Used.Artifacts-r.Excess.Artifacts > r.Quota.Artifacts
 		large := r.Quota.ArtifactBytes > 0 && r.Used.ArtifactBytes-r.Excess.ArtifactBytes > r.Quota.ArtifactBytes
-		if (many || large || a.CreatedAt.Before(oldest)) && !v.spared(r.App, a.Digest) {
+		if (many || large || a.CreatedAt.Before(oldest)) && !v.exemptFromQuota(r.App, a.Digest) {
 			r.Artifacts = append(r.Artifacts, a)
 			r.Excess.Artifacts++
 			r.Excess.ArtifactBytes += a.Bytes
@@ -279,7 +282,7 @@ func (v View) LogsKept() (out []starling.Digest) {
 	return out
 }
 
-// LogDeleted reports whether its app's quota has taken a deployment's log.
+// LogDeleted reports whether a deployment's log was pruned under its app's quota.
 func (v View) LogDeleted(d *starling.Deployment) bool {
 	a, ok := v.App(d.App)
 	return ok && d.CreatedAt.Before(a.Upkeep.LogsBefore)

@@ -7,7 +7,7 @@ const TypeAppRan Type = "app.ran"
 
 const maxProgramBytes = 256
 
-// AppRan notes that somebody runs a command beside an app that is homed here. It changes nothing but the events.
+// AppRan records that a user ran a one-off command for an app homed here. It only emits an event.
 type AppRan struct {
 	App     string `json:"app"`
 	Program string `json:"program"` // without arguments, which may be secret

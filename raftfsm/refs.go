@@ -2,8 +2,8 @@ package raftfsm
 
 import "github.com/starlingdeploy/starling/pkg/starling"
 
-// submitRef makes d build what a ref names when a worker fetches it. sha is the commit that it
-// is taken for until then, if any.
+// submitRef makes d build the commit that ref points to when a worker fetches it. sha, if set, is the provisional
+// commit until then.
 func (t *tx) submitRef(d *starling.Deployment, sha, ref string) error {
 	if d.Spec.Build == nil {
 		return starling.Invalidf("ref", "app %s has no build block: deploy an artifact, or add one", d.App)
@@ -12,13 +12,14 @@ func (t *tx) submitRef(d *starling.Deployment, sha, ref string) error {
 	return nil
 }
 
-// beyond reports whether a worker cannot build a deployment, since its program is too old or it is none of the app's signers.
+// beyond reports whether a worker cannot build a deployment, because its version is too old or it is not one of the
+// app's signers.
 func (t *tx) beyond(p *JobLease, id string) bool {
 	d := t.deployment(id).rec
 	return p.NoRefs && d.NeedsNewWorker() || !p.Images && d.Spec.UsesImageSettings() || !d.MayBeBuiltBy(p.Worker)
 }
 
-// found gives d the commit that its worker has found.
+// found records in d the commit that its worker resolved.
 func found(d *starling.Deployment, sha string) error {
 	switch {
 	case sha != "":

@@ -55,7 +55,7 @@ func (b Backup) WithFeed(goals []*starling.Goal, revoked, draining []string) (Ba
 	return Backup{View{reader: reader{txn: b.txn.db.read(), region: b.region}, meta: t.meta}}, nil
 }
 
-// adoptGoal stores a goal with the least that orders need: an app, an artifact and a release.
+// adoptGoal stores a goal with the records needed to stop, start or restart it: an app, an artifact and a release.
 func (t *tx) adoptGoal(g *starling.Goal) error {
 	t.step()
 	app := &starling.App{Name: g.App, Home: t.region, Epoch: g.Generation.Epoch, Revision: t.index, Deploy: g.Deploy}

@@ -69,8 +69,8 @@ func (t *tx) keepRevocations(live View) {
 	}
 }
 
-// continues reports whether v grew out of a backup's state with no restore in between. A token of this region that
-// both know tells it from an unrelated cluster.
+// continues reports whether v descends from a backup's state with no restore in between. A token of this region that
+// both contain rules out an unrelated cluster.
 func (v View) continues(backup View) bool {
 	if v.meta.Floor != backup.meta.Floor || v.meta.Index < backup.meta.Index {
 		return false

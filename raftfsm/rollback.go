@@ -21,7 +21,7 @@ func (t *tx) submitRollback(d *starling.Deployment, p *Submit) error {
 	}
 	current := d.Spec.Deploy.Hooks
 	d.Priority = starling.MaxPriority
-	approvers := d.Spec.Deploy.Strategy.Approvers // today's, who may never have seen that release
+	approvers := d.Spec.Deploy.Strategy.Approvers // the current approvers, who may never have approved that release
 	d.Spec.Deploy = rel.Deploy
 	if t.meta.Level >= LevelSkipHooks {
 		d.Spec.Deploy = t.withOriginalHooks(d.App, rel.Restores, rel.Deploy)
@@ -34,12 +34,12 @@ func (t *tx) submitRollback(d *starling.Deployment, p *Submit) error {
 	d.Spec.Deploy.Hooks, d.SkippedHooks = d.Spec.Deploy.Hooks.ForRollback(&current, p.SkipHooks)
 	s := &d.Spec.Deploy.Strategy
 	s.Waves, s.Regions, s.Bake, s.Approval, s.Approvers = []string{"100%"}, nil, 0, approvers != nil, approvers
-	s.Freeze, s.Metrics, s.MinHealthyTime = nil, nil, 0 // nothing else holds up the way back
+	s.Freeze, s.Metrics, s.MinHealthyTime = nil, nil, 0 // only approval may delay a rollback
 	return nil
 }
 
-// rollbackTarget returns the release that is asked for. Without a number, programs of level 2 go back to the
-// newest with another artifact than the goal's.
+// rollbackTarget returns the release that p asks for. With no release number, Preempt or Stepwise, it follows the rule
+// of level 2: the newest release whose artifact differs from the goal's.
 func (t *tx) rollbackTarget(app string, p *Submit) (*starling.Release, error) {
 	to := p.RollbackTo
 	switch v := (View{reader: t.reader}); {
@@ -64,8 +64,8 @@ func (t *tx) rollbackTarget(app string, p *Submit) (*starling.Release, error) {
 	return nil, fmt.Errorf("%w: app %s has no earlier release to go back to", starling.ErrConflict, app)
 }
 
-// keepTargets has a rollback run where the app runs now or, if it is stopped, where it ran. It is asked again when the rollback starts:
-// what was under way until then may have had other targets, and have been taken back.
+// keepTargets gives a rollback the app's current targets, or its last ones if it is stopped. It runs again when the
+// rollback starts, because a deployment with other targets may have been reverted by then.
 func (t *tx) keepTargets(d *starling.Deployment) {
 	g := get[starling.Goal](t.reader, tableGoals, byID, strKey(d.App))
 	switch {
@@ -77,9 +77,9 @@ func (t *tx) keepTargets(d *starling.Deployment) {
 	}
 }
 
-// releaseBefore returns the last release that was good before what the goal has machines run. What a
-// rollback has brought back stands where it stood at first, so that the next one goes further back. Releases
-// that run the same in the same way are no way back. With originalHooks, skipped hooks make no difference.
+// releaseBefore returns the last successful release before the one that g runs. A restored release keeps its original
+// position, so that repeated rollbacks go further back. Releases with the same artifact and runtime settings are
+// skipped. With originalHooks, hooks that a rollback skipped do not count as a difference.
 func (r reader) releaseBefore(app string, g *starling.Goal, originalHooks bool) (*starling.Release, error) {
 	if g == nil {
 		return nil, fmt.Errorf("%w: app %s has no release to go back to", starling.ErrConflict, app)
@@ -94,7 +94,7 @@ func (r reader) releaseBefore(app string, g *starling.Goal, originalHooks bool) 
 		if originalHooks {
 			s = r.withOriginalHooks(app, original, s)
 		}
-		return runsHow(s)
+		return runtimeSettings(s)
 	}
 	now := runs(place, how)
 	for rel := range scanBack[starling.Release](r, tableReleases, byID, strKey(app)) {
@@ -122,8 +122,7 @@ func (r reader) releaseOf(app, deployment string) *starling.Release {
 	return nil
 }
 
-// placeOfRelease returns where a release stands among the others: that of what it brought back, if it
-// was a rollback.
+// placeOfRelease returns a release's position in rollback order. A rollback has the position of the release that it restored.
 func (r reader) placeOfRelease(rel *starling.Release) starling.Generation {
 	if !rel.Restores.IsZero() {
 		return rel.Restores
@@ -134,8 +133,8 @@ func (r reader) placeOfRelease(rel *starling.Release) starling.Generation {
 	return rel.Generation
 }
 
-// placeOf returns where the release of a deployment stands among the others. What a rollback has brought
-// back, or an order was about, is older than itself, so this ends.
+// placeOf returns the position of a deployment's release in rollback order. The recursion ends because a rollback or
+// order always refers to an older release.
 func (r reader) placeOf(d *starling.Deployment) starling.Generation {
 	if of := cmp.Or(d.RollbackOf, d.Repeats); of != "" {
 		if rel := r.releaseOf(d.App, of); rel != nil && rel.Generation.Compare(d.Generation) < 0 {
@@ -145,13 +144,13 @@ func (r reader) placeOf(d *starling.Deployment) starling.Generation {
 	return d.Generation
 }
 
-// runsHow returns what a spec says of how machines run a release, to compare it: not where, in which
-// steps, or until when.
-func runsHow(s starling.DeploySpec) []byte {
+// runtimeSettings serializes, for comparison, the settings that affect how machines run a release. It omits others, such as
+// targets, strategy and deadline.
+func runtimeSettings(s starling.DeploySpec) []byte {
 	s.Targets, s.Strategy, s.Deadline, s.Keep = "", starling.Strategy{}, 0, 0
 	s.Provenance, s.Attestation, s.DollarEscapes, s.RecordedDefaults = nil, "", false, 0
 	b, err := json.Marshal(s)
-	if err != nil { // cannot be: it came out of JSON
+	if err != nil { // impossible: the spec was decoded from JSON
 		return nil
 	}
 	return b

@@ -7,8 +7,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// failedRollbackReason puts what machines are left with, and the way past a hook, before the cause
-// of a rollback's failure. It is called after the goal was reverted, if it is.
+// failedRollbackReason prefixes the cause of a rollback's failure with what machines still run and, if a hook failed,
+// how to skip it. It is called after any revert of the goal.
 func (t *tx) failedRollbackReason(d *starling.Deployment, cause string) string {
 	text := "the rollback failed: the bad release is still running on machines that have not switched"
 	if rel := t.release(d.App); rel != nil && !d.RevertedTo.IsZero() && rel.Deployment != d.RollbackOf {

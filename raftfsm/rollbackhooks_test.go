@@ -93,7 +93,7 @@ func TestHooksAfterARollbackThatSkippedThem(t *testing.T) {
 
 func TestAuditOmitsFieldsThatOlderServersDrop(t *testing.T) {
 	d := starling.Deployment{SkippedHooks: []string{"pre"}, PassedWaves: []starling.PassedWave{{Healthy: 1}}}
-	if got := shownFields(reflect.ValueOf(d), fields{}); len(got) > 0 {
+	if got := auditFields(reflect.ValueOf(d), fields{}); len(got) > 0 {
 		t.Errorf("the entry has %v", got)
 	}
 }

@@ -57,8 +57,8 @@ func (t *tx) rulesAdopt(set *starling.RuleSet) (Result, error) {
 	return Result{}, nil
 }
 
-// offerRules is part of every mirror batch, so that a region that was restored, or knew no rules when they were applied,
-// gets them from any other.
+// offerRules returns the offer of access rules that every mirror batch includes. A region that was restored, or did
+// not support rules when they were applied, can thus get them from any other.
 func (v View) offerRules(index uint64) *starling.RulesOffer {
 	r := v.rules()
 	if r == nil {

@@ -25,7 +25,7 @@ func (r reader) scope(d *starling.Deployment) {
 		return slices.ContainsFunc(running, func(s *starling.DeploySpec) bool { return !s.ExcludesRegion(region) })
 	}
 	targeted := func(region string) bool {
-		if takesAway(d.Order) { // the home opens the gate, so the order succeeds even if the app's regions are down
+		if stopsApp(d.Order) { // the home opens the gate, so the order succeeds even if the app's regions are down
 			return region == d.Home || len(running) == 0 || runs(region)
 		}
 		return !d.Spec.Deploy.ExcludesRegion(region)

@@ -8,12 +8,12 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// maxCopiedValues bounds the values of a secret that a region which is not its home keeps though no release that it
-// has heard of needs them: a release may come after the values of later ones.
+// maxCopiedValues bounds the unused versions of a secret that a region other than its home keeps. It keeps some
+// because a release may be mirrored after newer versions of its secrets.
 const maxCopiedValues = 10
 
-// Reseal puts another seal on what this region keeps sealed for its own apps: a value of a secret, or what a webhook or a sink keeps. What
-// has changed since it was read is passed over.
+// Reseal replaces a sealed value that this region owns with a re-encrypted one: a version of a secret, or the
+// credentials of a webhook, sink or audit stream. It does nothing if the value has changed since it was read.
 type Reseal struct {
 	App     string `json:"app,omitempty"`
 	Name    string `json:"name,omitempty"` // of the secret
@@ -23,7 +23,7 @@ type Reseal struct {
 	Sink    string `json:"sink,omitempty"`
 	Stream  string `json:"stream,omitempty"` // of the audit trail
 
-	Was    starling.Digest `json:"was"` // of what is sealed now
+	Was    starling.Digest `json:"was"` // digest of the sealed value to replace
 	Sealed []byte          `json:"sealed"`
 }
 
@@ -60,8 +60,8 @@ func (t *tx) reseal(p *Reseal) (Result, error) {
 	return Result{}, nil
 }
 
-// mirrorSecret keeps a copy, sealed as it is: servers that have its region's key go on with it when they take the app over.
-// A region whose servers were too old for secrets when this one was set gets its copy when it is set again.
+// mirrorSecret stores a copy of another region's secret, still sealed. Servers that have that region's key can use it
+// after a takeover. A region that did not support secrets when this one was set gets its copy when it is set again.
 func (t *tx) mirrorSecret(from string, s *starling.Secret) {
 	a := get[starling.App](t.reader, tableApps, byID, strKey(s.App))
 	if a == nil || a.rec.Deleted || a.rec.Home != from || s.Version == 0 || starling.CheckSecretName("name", s.Name) != nil || len(s.Sealed) > MaxSealedSecretBytes {
@@ -79,7 +79,7 @@ func (t *tx) mirrorSecret(from string, s *starling.Secret) {
 	}
 }
 
-// dropOlderSecrets drops all values of a secret before one.
+// dropOlderSecrets drops all versions of a secret that precede the given one.
 func (t *tx) dropOlderSecrets(than *starling.Secret) {
 	for _, r := range collect(scan[starling.Secret](t.reader, tableSecrets, byID, secretKey(than.App, than.Name))) {
 		if r.rec.Version < than.Version {
@@ -88,7 +88,7 @@ func (t *tx) dropOlderSecrets(than *starling.Secret) {
 	}
 }
 
-// pruneDeletedSecrets forgets the longest deleted secrets of an app, so that there is room for one more.
+// pruneDeletedSecrets drops an app's oldest secret tombstones to make room for one more.
 func (t *tx) pruneDeletedSecrets(app string) {
 	deleted := collect(scan[starling.Secret](t.reader, tableSecrets, byID, newKey().str(app)))
 	deleted = slices.DeleteFunc(deleted, func(r *row[starling.Secret]) bool { return len(r.rec.Sealed) > 0 })
@@ -98,8 +98,8 @@ func (t *tx) pruneDeletedSecrets(app string) {
 	}
 }
 
-// adoptSecrets makes an app's secrets this region's to tell others, and returns how many records they are worth: a long
-// value is as much as several.
+// adoptSecrets marks an app's secrets for mirroring from this region. It returns their weight in records: one each,
+// plus one per 4 KiB.
 func (t *tx) adoptSecrets(app string) (worth int) {
 	for _, r := range collect(scan[starling.Secret](t.reader, tableSecrets, byID, newKey().str(app))) {
 		put(t, tableSecrets, r, &row[starling.Secret]{rec: r.rec, mod: t.index})
@@ -108,14 +108,15 @@ func (t *tx) adoptSecrets(app string) (worth int) {
 	return worth
 }
 
-// forgetSecrets drops all of an app that is gone.
+// forgetSecrets drops all secrets of a deleted app.
 func (t *tx) forgetSecrets(app string) {
 	for _, r := range collect(scan[starling.Secret](t.reader, tableSecrets, byID, strKey(app))) {
 		drop(t, tableSecrets, r)
 	}
 }
 
-// leaveSecrets forgets an app's secrets, which its new home tells again, and notes what it has not seen of them.
+// leaveSecrets drops an app's secrets, which its new home will mirror back, and records the values that the new home
+// never received.
 func (t *tx) leaveSecrets(app, to string, seen, epoch uint64) {
 	for _, r := range collect(scan[starling.Secret](t.reader, tableSecrets, byID, newKey().str(app))) {
 		if r.mod > seen && len(r.rec.Sealed) > 0 {

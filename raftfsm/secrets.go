@@ -9,10 +9,10 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// MaxSealedSecretBytes bounds a secret's value as the state keeps it: sealed, out of JSON.
+// MaxSealedSecretBytes bounds a secret's stored value, which is JSON-encoded and then sealed.
 const MaxSealedSecretBytes = starling.MaxSecretBytes*4/3 + 1<<10
 
-// SecretSet gives a secret of an app that is homed here another value, which comes sealed. Result: Secret.
+// SecretSet stores a new, already sealed version of a secret of an app homed here. Result: Secret.
 type SecretSet struct {
 	App    string `json:"app"`
 	Name   string `json:"name"`
@@ -43,8 +43,8 @@ func (v View) Secret(app, name string, version uint64) (*starling.Secret, bool) 
 // Secrets returns the newest value of each secret of an app, by name.
 func (v View) Secrets(app string) []*starling.Secret { return v.secrets(app) }
 
-// SecretVersions returns which values machines would be given by a deployment of this spec that was submitted now. The
-// error names what is missing, for machines, builds or hooks.
+// SecretVersions returns the secret versions that machines would get if this spec were deployed now. The error names
+// any missing secrets that machines, builds or hooks need.
 func (v View) SecretVersions(app *starling.App) (map[string]uint64, error) {
 	return v.secretVersions(app)
 }
@@ -79,11 +79,11 @@ func (r reader) secretVersions(app *starling.App) (map[string]uint64, error) {
 	return newest, nil
 }
 
-// giveSecrets notes which values machines run a new deployment with: the newest ones, or those of the release that it
-// brings back or starts. Workers always get the newest.
+// giveSecrets pins the secret versions that machines use for a new deployment: the newest, or those of the release
+// that it restores or starts. Workers always get the newest.
 func (t *tx) giveSecrets(d *starling.Deployment) error {
 	switch {
-	case takesAway(d.Order):
+	case stopsApp(d.Order):
 		return nil
 	case d.Order == "" && d.RollbackOf == "":
 		versions, err := t.secretVersions(&d.Spec)
@@ -134,7 +134,7 @@ func (t *tx) secretSet(p *SecretSet) (Result, error) {
 func (t *tx) putSecret(app, name string, sealed []byte) *starling.Secret {
 	s := &starling.Secret{App: app, Name: name, Version: t.index, SetAt: t.now, Actor: t.actor, Region: t.region, Sealed: sealed}
 	for r := range scanBack[starling.Secret](t.reader, tableSecrets, byID, secretKey(app, name)) {
-		s.Version = max(s.Version, r.rec.Version+1) // two in one entry, or one of another home's
+		s.Version = max(s.Version, r.rec.Version+1) // the index is too low after a write in the same log entry, or by another home
 		break
 	}
 	put(t, tableSecrets, nil, &row[starling.Secret]{rec: s, mod: t.index})
@@ -142,7 +142,7 @@ func (t *tx) putSecret(app, name string, sealed []byte) *starling.Secret {
 	return s
 }
 
-// pruneSecret drops the values before the newest that nothing runs with, or could go back to.
+// pruneSecret drops the unused versions of a secret, except the newest.
 func (t *tx) pruneSecret(newest *starling.Secret) {
 	for _, r := range t.unusedValues(newest) {
 		if r.rec.Version != newest.Version {
@@ -151,7 +151,7 @@ func (t *tx) pruneSecret(newest *starling.Secret) {
 	}
 }
 
-// unusedValues returns the values of a secret that nothing runs with, or could go back to, the oldest first.
+// unusedValues returns the versions of a secret that no goal, release or unfinished deployment uses, oldest first.
 func (t *tx) unusedValues(of *starling.Secret) []*row[starling.Secret] {
 	used := map[uint64]bool{}
 	for _, d := range t.runnable(of.App) {
@@ -161,7 +161,7 @@ func (t *tx) unusedValues(of *starling.Secret) []*row[starling.Secret] {
 	return slices.DeleteFunc(all, func(r *row[starling.Secret]) bool { return used[r.rec.Version] })
 }
 
-// runnable returns the specs of an app's releases and of what is in force or under way.
+// runnable returns the specs of an app's releases, goal and unfinished deployments.
 func (t *tx) runnable(app string) []*starling.DeploySpec {
 	out := t.wanted(app)
 	for r := range scan[starling.Release](t.reader, tableReleases, byID, strKey(app)) {
@@ -199,7 +199,7 @@ func (t *tx) secretDelete(p *SecretDelete) (Result, error) {
 		return Result{}, fmt.Errorf("%w: the file of app %s names the secret %s: remove it from the file, apply the file and deploy first", starling.ErrConflict, p.App, p.Name)
 	}
 	wanted := t.wanted(p.App)
-	if rel := t.release(p.App); rel != nil { // what fails goes back to it
+	if rel := t.release(p.App); rel != nil { // a failed deployment reverts to this release
 		wanted = append(wanted, &rel.Deploy)
 	}
 	for _, d := range wanted {

@@ -10,15 +10,15 @@ import (
 // TypeSignOut ends the sessions that its starling.SessionChoice names.
 const TypeSignOut Type = "session.end"
 
-// MaxSignOutsPerRegion bounds those of single sessions, and apart from them those of persons: however many sign themselves
-// out, an operator can still end somebody's sessions.
+// MaxSignOutsPerRegion bounds sign-outs of single sessions and, separately, sign-outs of persons. So an operator can
+// end a person's sessions however many users have signed out.
 const MaxSignOutsPerRegion = 20_000
 
 const (
-	maxSignOutsPerActor = 500 // of single sessions: nobody takes the room of all others
+	maxSignOutsPerActor = 500 // of single sessions, so that one actor cannot exhaust the region's limit
 
 	tableSignOuts = "sign_outs"
-	signOutKept   = starling.MaxSessionAge + time.Hour // by then no clock takes its sessions for valid
+	signOutKept   = starling.MaxSessionAge + time.Hour // by then the sessions have expired, even with clock skew
 )
 
 func signOutTables(s map[string]*tableSchema) {
@@ -74,7 +74,7 @@ func (t *tx) signOut(c *starling.SessionChoice) (Result, error) {
 
 func (t *tx) putSignOut(o *starling.SignOut) {
 	old := get[starling.SignOut](t.reader, tableSignOuts, byID, signOutKey(o))
-	if old == nil || !o.At.Before(old.rec.At) { // a region that was restored takes nothing back
+	if old == nil || !o.At.Before(old.rec.At) { // a restored region must not undo a later sign-out
 		put(t, tableSignOuts, old, &row[starling.SignOut]{rec: o, mod: t.modOf(o.Region)})
 	}
 }

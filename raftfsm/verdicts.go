@@ -16,12 +16,12 @@ const (
 
 // Bounds of a deployment's verdicts.
 const (
-	maxVerdicts     = 8 * starling.MaxMetrics // the oldest give way
+	maxVerdicts     = 8 * starling.MaxMetrics // the oldest are dropped
 	maxVerdictBytes = 512                     // of a reason
 )
 
-// Judge records a verdict on the step under way. It counts only as the look after the one recorded, so that an
-// answer that comes late or twice changes nothing. Result: Deployment.
+// Judge records a metric verdict for the current step. Verdict.Looks must be one more than the recorded count, so that
+// a late or duplicate result changes nothing. Result: Deployment.
 type Judge struct {
 	ID      string                 `json:"id"`
 	Verdict starling.MetricVerdict `json:"verdict"`
@@ -63,7 +63,7 @@ func (t *tx) setVerdict(d *starling.Deployment, v starling.MetricVerdict) {
 	}
 }
 
-// overrule notes that a person ends the step under way before its metrics have passed. The caller puts d.
+// overrule marks the current step's open metrics as skipped by a user. The caller stores d.
 func (t *tx) overrule(d *starling.Deployment, how string) {
 	for _, name := range d.OpenMetrics() {
 		v, begun := d.Verdict(name)

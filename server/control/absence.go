@@ -145,7 +145,7 @@ func (b *CellBoard) expiredOf(c *cellState, now time.Time) (expired []*starling.
 	return expired
 }
 
-// sameInstance tells a machine from one that has taken its name.
+// sameInstance reports whether two records are the same machine, as opposed to a replacement with the same name.
 func sameInstance(was, now *starling.Machine) bool {
 	return was.Name == now.Name && (!was.Ephemeral() || was.Key == now.Key)
 }
@@ -159,8 +159,8 @@ func (b *CellBoard) missing(c *cellState, slot int, now time.Time) bool {
 	return !now.Before(c.awaitedUntil(slot)) || m.Ephemeral() && c.announcedLeave(slot)
 }
 
-// Gone reports whether a machine is known not to run. While its cell looks partitioned that takes its own
-// announcement, or addressReused: another machine now has its address.
+// Gone reports whether a machine is known to have stopped. While its cell looks partitioned, that requires the
+// machine's own announcement, or addressReused: another machine now has its address.
 func (b *CellBoard) Gone(m *starling.Machine, addressReused bool, now time.Time) bool {
 	if !b.Known(now) {
 		return false
@@ -201,7 +201,7 @@ func (b *CellBoard) Unreachable(now time.Time) []string {
 	return slices.DeleteFunc(SortedKeys(b.unreachable), func(name string) bool { return !b.isUnreachable(name, now) })
 }
 
-// UnreachableWarnings has one warning for all such machines.
+// UnreachableWarnings returns one warning that covers all unreachable machines, or nil.
 func (b *CellBoard) UnreachableWarnings(now time.Time) []starling.Warning {
 	names := b.Unreachable(now)
 	if len(names) == 0 {

@@ -11,25 +11,24 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// Bounds of what a region tells others with each answer, about once a second.
+// Bounds on the ailments that a region sends to other regions in each response, about once a second.
 const (
-	MaxToldAilments    = 64 // those with most machines
+	MaxToldAilments    = 64 // those that affect the most machines are sent
 	MaxToldSamples     = 3
 	MaxToldReasonBytes = 240
 )
 
-// ailmentBoard remembers since when apps are not well in this region. It lives in a leader's
-// memory, for one term.
+// ailmentBoard records when each app became unhealthy in this region. The leader keeps it in memory for one term.
 type ailmentBoard struct {
 	mu    sync.Mutex
 	since map[string]time.Time // by app
 }
 
-// OwnAilments lists the apps that are not well on machines of this region though their deployments
-// went well, by name. Nothing of that is committed: machines' reports say it anew at any time.
+// OwnAilments lists the apps that are unhealthy on this region's machines after their deployment, sorted by name. The
+// list is derived from machine reports and never committed to the log.
 func (r *LeaderState) OwnAilments(v raftfsm.View, now time.Time) []starling.Ailment {
 	var out []starling.Ailment
-	for _, app := range r.Cells.ill() {
+	for _, app := range r.Cells.unhealthyApps() {
 		g, ok := v.Goal(app)
 		if !ok || g.Artifact.IsZero() || len(out) >= starling.MaxAilments {
 			continue
@@ -37,7 +36,7 @@ func (r *LeaderState) OwnAilments(v raftfsm.View, now time.Time) []starling.Ailm
 		g = g.In(r.Conf.Region)
 		fleet := r.Cells.Count(g, now)
 		sick := fleet.Ailing
-		// While a deployment is under way, it tells itself of machines that fail.
+		// A deployment in progress reports its failed machines itself.
 		if d, ok := v.Deployment(g.Deployment); fleet.Counts.Failed > 0 && (!ok || d.Phase.Terminal()) {
 			sick = sick.Add(&starling.Ailing{Machines: fleet.Counts.Failed, Samples: fleet.Counts.Samples})
 		}
@@ -49,12 +48,12 @@ func (r *LeaderState) OwnAilments(v raftfsm.View, now time.Time) []starling.Ailm
 			Machines: sick.Machines, Targets: fleet.Counts.Target, Samples: sick.Samples,
 		})
 	}
-	r.ailments.date(out, now)
+	r.ailments.setSince(out, now)
 	return out
 }
 
-// date adds since when each app is not well.
-func (b *ailmentBoard) date(all []starling.Ailment, now time.Time) {
+// setSince fills in when each app became unhealthy, and forgets apps that have recovered.
+func (b *ailmentBoard) setSince(all []starling.Ailment, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	since := make(map[string]time.Time, len(all))
@@ -68,14 +67,14 @@ func (b *ailmentBoard) date(all []starling.Ailment, now time.Time) {
 	b.since = since
 }
 
-// ToldAilments is what other regions hear of this one's.
+// ToldAilments returns this region's ailments, truncated for sending to other regions.
 func (r *LeaderState) ToldAilments(v raftfsm.View, now time.Time) []starling.Ailment {
 	all := r.OwnAilments(v, now)
 	slices.SortStableFunc(all, func(a, b starling.Ailment) int { return cmp.Compare(b.Machines, a.Machines) })
 	return boundAilments(all, r.Conf.Region)
 }
 
-// AllAilments lists those of all regions, by app and region.
+// AllAilments lists the ailments of all regions, sorted by app and region.
 func (r *LeaderState) AllAilments(v raftfsm.View, now time.Time) []starling.Ailment {
 	out := append(r.OwnAilments(v, now), r.Dirs.ailments(now)...)
 	slices.SortFunc(out, func(a, b starling.Ailment) int {
@@ -84,8 +83,8 @@ func (r *LeaderState) AllAilments(v raftfsm.View, now time.Time) []starling.Ailm
 	return out
 }
 
-// ill names the apps of which any report that counts says that machines are not well, in order.
-func (b *CellBoard) ill() []string {
+// unhealthyApps returns the sorted names of apps with unhealthy or failed machines in any accepted report.
+func (b *CellBoard) unhealthyApps() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	found := map[string]bool{}
@@ -101,7 +100,7 @@ func (b *CellBoard) ill() []string {
 	return slices.Sorted(maps.Keys(found))
 }
 
-// Problems returns what cells have named of some machines, by machine: a few of each cell.
+// Problems returns failure messages by machine name. Each cell reports only a few samples.
 func (b *CellBoard) Problems() map[string]string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -129,7 +128,7 @@ func ProblemText(app, reason string) string {
 	return starling.Clip(app+": "+reason, starling.MaxReasonBytes)
 }
 
-// boundAilments bounds what a region tells others, on both sides.
+// boundAilments truncates the ailments exchanged between regions. Both sender and receiver apply it.
 func boundAilments(all []starling.Ailment, region string) []starling.Ailment {
 	out := slices.Clone(all[:min(len(all), MaxToldAilments)])
 	for i := range out {
@@ -140,7 +139,7 @@ func boundAilments(all []starling.Ailment, region string) []starling.Ailment {
 	return out
 }
 
-// boundSamples bounds what others say of machines.
+// boundSamples truncates reported failure samples and sets their region.
 func boundSamples(all []starling.FailureSample, region string, reasonBytes int) []starling.FailureSample {
 	out := slices.Clone(all[:min(len(all), starling.MaxFailureSamples)])
 	for i := range out {
@@ -150,7 +149,7 @@ func boundSamples(all []starling.FailureSample, region string, reasonBytes int) 
 	return out
 }
 
-// ailments lists those of the other regions that were heard of late.
+// ailments lists the ailments of the other regions seen within RegionSeenWithin.
 func (d *Directories) ailments(now time.Time) []starling.Ailment {
 	d.mu.Lock()
 	defer d.mu.Unlock()

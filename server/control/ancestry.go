@@ -10,11 +10,11 @@ import (
 
 const maxAncestry = 200 // deployments of each environment that are looked at
 
-// Ancestry is what the builds of a family have told of its commits: for each, what it brought since others. Servers have
-// no repository to ask.
+// Ancestry maps a commit to the commit logs that a family's builds reported for it. It stands in for the repository,
+// which servers cannot access.
 type Ancestry map[string][]*starling.CommitLog
 
-// AncestryOf collects that from the newest deployments.
+// AncestryOf collects the commit logs of a family's newest deployments.
 func AncestryOf(v raftfsm.View, f starling.Family) Ancestry {
 	a := Ancestry{}
 	for _, app := range f {
@@ -27,7 +27,7 @@ func AncestryOf(v raftfsm.View, f starling.Family) Ancestry {
 	return a
 }
 
-// Commit returns a commit's subject and author; nil: no build has told them.
+// Commit returns a commit's subject and author, or nil if no build reported them.
 func (a Ancestry) Commit(sha string) *starling.Commit {
 	for _, l := range a[sha] {
 		if strings.HasPrefix(sha, l.Commits[0].SHA) {
@@ -37,7 +37,7 @@ func (a Ancestry) Commit(sha string) *starling.Commit {
 	return nil
 }
 
-// Between lists the commits that head has on top of since; nil: it is not known to follow from it.
+// Between lists the commits in since..head. It returns nil if head is not known to descend from since.
 func (a Ancestry) Between(since, head string) *starling.CommitLog {
 	if since == "" {
 		return nil
@@ -70,7 +70,7 @@ func (a Ancestry) between(since, head string, seen map[string]bool) *starling.Co
 	return nil
 }
 
-// Relate tells how an app's release stands to that of the app from which it is promoted, and by which commits.
+// Relate compares an app's release with that of the app it is promoted from, and returns the commits between them if known.
 func (a Ancestry) Relate(v raftfsm.View, app, from string) (starling.Relation, *starling.CommitLog) {
 	theirs := v.Releases(from)
 	own, ok := v.Release(app)
@@ -91,9 +91,10 @@ func (a Ancestry) Relate(v raftfsm.View, app, from string) (starling.Relation, *
 	return byReleases(own, theirs), nil
 }
 
-// byReleases goes by the order in which the other environment first ran each: pushed artifacts have no commits.
+// byReleases compares releases by the order in which the other environment first ran them, because pushed artifacts
+// have no commits.
 func byReleases(own *starling.Release, theirs []*starling.Release) starling.Relation {
-	passed := false // what it runs now
+	passed := false // whether the loop has passed the other environment's current code
 	for _, r := range slices.Backward(theirs) {
 		switch {
 		case sameCode(r, own) && passed:

@@ -61,7 +61,7 @@ func TestProofNeedsHealthyMachines(t *testing.T) {
 		{Generation: now, Targets: 100}:                         false,
 		{Generation: now.Next(), Targets: 100, Healthy: 100}:    false,
 	} {
-		if why := unwell(g, map[string]rpc.Readiness{"r1": {Health: health}}); (why == "") != proven {
+		if why := unhealthyReason(g, map[string]rpc.Readiness{"r1": {Health: health}}); (why == "") != proven {
 			t.Errorf("%+v: %q", health, why)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// AppCounts tells how each app does on this region's machines.
+// AppCounts returns each app's machine counts and health in this region.
 func (r *LeaderState) AppCounts(v raftfsm.View, now time.Time) (map[string]rpc.AppCount, error) {
 	if now.Before(r.Conf.Settled) || !r.Cells.Known(now) {
 		return nil, fmt.Errorf("the leader of region %s has not heard from all its machines yet: %w", r.Conf.Region, starling.ErrUnavailable)
@@ -32,7 +32,7 @@ func (r *LeaderState) AppCounts(v raftfsm.View, now time.Time) (map[string]rpc.A
 		if d, ok := v.Deployment(g.Deployment); !ok || d.Phase.Terminal() {
 			n.Ailing += c.Failed
 		}
-		if !g.Previous.IsZero() { // those whose turn has not come run the release before, unless they are new to the app
+		if !g.Previous.IsZero() { // machines of later waves run the previous release, unless they are new to the app
 			n.Healthy += max(0, c.Target-c.Due-c.Joining)
 		}
 		n.Healthy = max(0, min(n.Healthy, n.Machines-n.Ailing))
@@ -45,7 +45,7 @@ func (r *LeaderState) AppCounts(v raftfsm.View, now time.Time) (map[string]rpc.A
 	return out, nil
 }
 
-// ConditionOf judges an app whose machines are counted; allHeard: in all regions.
+// ConditionOf derives an app's condition from its machine counts. allHeard says that every region has reported.
 func ConditionOf(v raftfsm.View, a *starling.AppStatus, allHeard bool) starling.Condition {
 	g, ok := v.Goal(a.Name)
 	if !ok || g.Artifact.IsZero() {

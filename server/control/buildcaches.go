@@ -10,9 +10,9 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// BuildCacheBoard is where each app's newest saved build cache is. It lives in a leader's memory: workers say with each
-// question for a job what they have saved, so the next leader knows it within one long poll, and a log entry for each build
-// would buy nothing but a warm build right after an election.
+// BuildCacheBoard tracks each app's newest saved build cache in the leader's memory. Workers list their saved caches
+// in every job request, so a new leader learns them within one long poll. A log entry per build would only avoid a
+// cold build right after an election.
 type BuildCacheBoard struct {
 	mu     sync.Mutex
 	newest map[string]savedCache // by app
@@ -20,20 +20,20 @@ type BuildCacheBoard struct {
 
 type savedCache struct {
 	rpc.BuildCache
-	submitted time.Time // the deployment that it is of
+	submitted time.Time // when its deployment was created
 }
 
 func newBuildCacheBoard() *BuildCacheBoard {
 	return &BuildCacheBoard{newest: map[string]savedCache{}}
 }
 
-// SavedCache takes a worker's word that the cache of a build is saved. It counts only if the log says that this worker had that
-// lease of a build of that app, and that the build was a success: what a failed one has left may be the cause.
+// SavedCache records a worker's report that it saved a build cache. The state must show that this worker held that
+// lease for that app, and that the build succeeded: a failed build's cache may have caused the failure.
 func (r *LeaderState) SavedCache(v raftfsm.View, worker string, c rpc.BuildCache) error {
 	d, ok := v.Deployment(c.Deployment)
 	lease := uint64(0)
 	if ok {
-		if lease = d.Lease; d.Fence != nil { // the roll-out has failed since, say
+		if lease = d.Lease; d.Fence != nil { // for example, the roll-out has since failed
 			lease = d.Fence.Lease
 		}
 	}
@@ -52,8 +52,8 @@ func (r *LeaderState) SavedCache(v raftfsm.View, worker string, c rpc.BuildCache
 	return nil
 }
 
-// CacheFor returns the app's newest saved cache; the zero value if there is none, or only one of an app before it that
-// had its name.
+// CacheFor returns the app's newest saved cache. It returns the zero value if there is none, or if it belongs to a
+// deleted app of the same name.
 func (r *LeaderState) CacheFor(app *starling.App) rpc.BuildCache {
 	b := r.BuildCaches
 	b.mu.Lock()

@@ -13,18 +13,18 @@ import (
 )
 
 const (
-	certificateSlack    = 1024        // reports of processes that are gone that may be kept
-	serversReportWithin = time.Minute // to a new leader
+	certificateSlack    = 1024        // reports of departed processes that may accumulate before pruning
+	serversReportWithin = time.Minute // time for all servers to report to a new leader
 )
 
-// certificateBoard is what processes have told this leader of their certificates, by name.
+// certificateBoard holds the certificate reports that this leader has received, by process name.
 type certificateBoard struct {
 	mu       sync.Mutex
-	holdings map[string]unique.Handle[starling.Holding] // a fleet has few different ones
-	expiries map[string][]starling.Expiry               // not of machines that enrolled
+	holdings map[string]unique.Handle[starling.Holding] // interned: a fleet has few distinct values
+	expiries map[string][]starling.Expiry               // omits enrolled machines
 }
 
-// HolderKind tells how a process with these roles comes to its certificates.
+// HolderKind returns how a process with these roles obtains its certificates.
 func HolderKind(v raftfsm.View, name string, roles []starling.Role) starling.HolderKind {
 	switch m, known := v.Machine(name); {
 	case slices.Contains(roles, starling.RoleServer):
@@ -37,8 +37,9 @@ func HolderKind(v raftfsm.View, name string, roles []starling.Role) starling.Hol
 	return starling.HolderByHand
 }
 
-// CertificateReport takes a process's report, and says whether it should renew before its time. It should only once all live
-// servers would give it the same, and a member only once all members have the ca.pem by which they accept that.
+// CertificateReport records a process's report and advises whether to renew early. Renewal waits until all live
+// servers have the same trust bundle and issuers. A member also waits until all live members have the ca.pem that
+// accepts the new certificate.
 func (r *LeaderState) CertificateReport(v raftfsm.View, from starling.Identity, report rpc.CertificateReport, now time.Time) (advice rpc.CertificateAdvice) {
 	kind, members, b := HolderKind(v, from.Name, from.Roles), r.nodes(), &r.certificates
 	if slices.ContainsFunc(members, func(n starling.Node) bool { return isNamesake(from, n) }) {
@@ -67,7 +68,7 @@ func (r *LeaderState) CertificateReport(v raftfsm.View, from starling.Identity, 
 	servers, agreed := b.ofServers(members)
 	switch {
 	case kind == starling.HolderByHand:
-	case !agreed: // later, a machine hears of their agreeing by the feed
+	case !agreed: // after that time, the feed notifies machines when the servers agree
 		advice.Again = kind == starling.HolderEnrolled && now.Sub(r.Since) < serversReportWithin
 	case kind == starling.HolderEnrolled:
 		advice.Renew = servers.Enrolment != "" && (report.Trust != servers.Trust || report.Issuer != servers.Enrolment)
@@ -83,7 +84,7 @@ func isNamesake(from starling.Identity, n starling.Node) bool {
 	return n.Alive && n.Name == from.Name && slices.ContainsFunc(n.Roles, func(r starling.Role) bool { return r != starling.RoleMachine && !from.Has(r) })
 }
 
-// presentIn tells whether a name is that of a live member, or of a machine of the region.
+// presentIn returns a function that reports whether a name belongs to a live member or an unrevoked machine.
 func presentIn(v raftfsm.View, members []starling.Node) func(name string) bool {
 	alive := make(map[string]bool, len(members))
 	for _, n := range members {
@@ -118,14 +119,15 @@ func (b *certificateBoard) ofServers(members []starling.Node) (all starling.Hold
 	return all, agreed
 }
 
-// Holding returns what a process has told; zero: nothing yet.
+// Holding returns the certificate state that a process reported, or the zero value if it has not reported.
 func (r *LeaderState) Holding(name string) starling.Holding {
 	r.certificates.mu.Lock()
 	defer r.certificates.mu.Unlock()
 	return r.certificates.of(name)
 }
 
-// Expiries returns what the region's processes have told, in no order, and what several hold several times.
+// Expiries returns the certificate expiries that the region's processes reported, unsorted. A shared certificate
+// appears once per holder.
 func (r *LeaderState) Expiries(v raftfsm.View) []starling.Expiry {
 	present := presentIn(v, r.nodes())
 	r.certificates.mu.Lock()
@@ -139,7 +141,8 @@ func (r *LeaderState) Expiries(v raftfsm.View) []starling.Expiry {
 	return out
 }
 
-// stamp returns nodes with rpc.TagCertificates on the servers. One that has not told this leader yet keeps the tag that it had.
+// stamp returns nodes with rpc.TagCertificates set on the servers. A server that has not reported to this leader keeps
+// its previous tag.
 func (b *certificateBoard) stamp(nodes, before []starling.Node) []starling.Node {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// Explain adds what the leader of the home knows of a deployment under way. It reads w.Links.
+// Explain fills in w with the home leader's view of a deployment in progress. It reads w.Links.
 func (r *LeaderState) Explain(v raftfsm.View, d *starling.Deployment, w *starling.Why, now time.Time) {
 	c := r.look(v, d, now)
 	w.WaitsFor = append(w.WaitsFor, c.waits()...)
@@ -24,7 +24,7 @@ func (r *LeaderState) Explain(v raftfsm.View, d *starling.Deployment, w *starlin
 	}
 }
 
-// look is a look at one deployment homed here, to tell of it and not to decide.
+// look returns a Deciding for a deployment homed here. It is for status queries only, not for decisions.
 func (r *LeaderState) look(v raftfsm.View, d *starling.Deployment, now time.Time) *Deciding {
 	return &Deciding{View: v, Dep: d, goal: goalOf(v, d), Obs: &Observations{
 		Now: now, Reports: map[string]map[string]Report{d.App: r.HomeReports.Of(d.App)}, Workers: r.LiveWorkers(), Zone: r.zones.find,
@@ -67,7 +67,7 @@ func (r *LeaderState) Live(v raftfsm.View, d *starling.Deployment, now time.Time
 	return &out
 }
 
-// Frozen says which freeze holds a deployment that is homed here; "": none does.
+// Frozen describes the freeze that blocks a deployment homed here, or returns "" if none does.
 func (r *LeaderState) Frozen(v raftfsm.View, d *starling.Deployment, now time.Time) string {
 	return r.look(v, d, now).frozen()
 }

@@ -17,27 +17,27 @@ const MaxLeaseAsks = 8192
 type LeaseWaiter struct {
 	Worker   string
 	Holding  []string
-	Once     bool        // it does not wait: no job now is an answer, too
-	Refs     bool        // its program resolves branches and tags
-	noRefs   bool        // it does not, and some wait
-	Images   bool        // its program knows images and architectures
-	images   bool        // and its Pick needs that
-	known    bool        // it has been looked for a job that this slot has lost
-	behind   int         // leases that were under way then and have no answer yet: their jobs may count twice
-	Pick     string      // the deployment that it is to get; "": the first that waits
+	Once     bool        // answer without waiting, even if there is no job
+	Refs     bool        // the worker can resolve branches and tags
+	noRefs   bool        // it cannot, and such jobs are queued
+	Images   bool        // the worker supports images and architectures
+	images   bool        // Pick needs that support
+	known    bool        // the queue has checked whether this slot lost a job
+	behind   int         // leases in flight at that check and still unanswered; their jobs may count twice
+	Pick     string      // the deployment to lease; "" means the first in the queue
 	Warm     Warmth      // of its worker
 	taken    atomic.Bool // by the queue, or by its caller giving up
 	Answered chan LeaseAnswer
 }
 
-// NewLeaseWaiter returns the question of a worker's slot for a job; holding lists those that
-// it has. With once no job now is an answer, too.
+// NewLeaseWaiter returns a job request for a worker slot. holding lists the jobs that the slot already has. With once,
+// the request does not wait for a job to appear.
 func NewLeaseWaiter(worker string, holding []string, once bool) *LeaseWaiter {
 	return &LeaseWaiter{Worker: worker, Holding: holding, Once: once, Refs: true, Answered: make(chan LeaseAnswer, 1)}
 }
 
-// Answer returns the answer, if it is there: a job or none, or an error; again if another
-// slot was faster and the question is to be asked anew.
+// Answer returns the result without blocking; ok is false if there is none yet. job is nil if none was leased. again
+// means that another slot took the job and the request should be repeated.
 func (a *LeaseWaiter) Answer() (job *starling.Deployment, again, ok bool, err error) {
 	select {
 	case got := <-a.Answered:
@@ -53,27 +53,24 @@ type LeaseAnswer struct {
 	Again bool // another was faster: ask again
 }
 
-// Withdraw gives up waiting. False: a lease is under way, and its answer will come.
+// Withdraw cancels the request. It returns false if a lease is already in flight, in which case an answer will arrive.
 func (a *LeaseWaiter) Withdraw() bool { return a.taken.CompareAndSwap(false, true) }
 
-// LeaseQueue decides which workers' questions become commands: no more than there are
-// jobs, first come, first served, so that the idle cost no log entries however many they
-// are; and as many at once as there are, so that an entry grants leases to all of them.
-// Where there are more jobs than workers it also picks which: see jobLine. Who gets which of
-// the jobs that are given out it decides by who has built the app before: see warmth.go. It is for one
-// goroutine.
+// LeaseQueue decides which job requests become commands, first come, first served. It proposes no more leases than
+// there are jobs, so idle workers cost no log entries, and batches them into one entry. If jobs outnumber workers,
+// jobLine picks the jobs. Workers that have built an app before are preferred for it; see warmth.go. It is not safe
+// for concurrent use.
 type LeaseQueue struct {
 	Waiting  []*LeaseWaiter
 	Busy     map[string]bool // workers whose lease is under way
-	UnderWay int             // leases that are; the state may still show their jobs as free
+	UnderWay int             // leases in flight; the state may still show their jobs as free
 	Line     jobLine
 }
 
 // NewLeaseQueue returns an empty queue.
 func NewLeaseQueue() *LeaseQueue { return &LeaseQueue{Busy: map[string]bool{}, Line: NewJobLine()} }
 
-// Add queues a question. A newer one of the same slot replaces the older,
-// whose caller must have gone.
+// Add queues a request. It replaces an earlier request of the same slot, whose caller must have gone.
 func (d *LeaseQueue) Add(a *LeaseWaiter) {
 	d.Waiting = slices.DeleteFunc(d.Waiting, func(old *LeaseWaiter) bool {
 		if old.Worker != a.Worker {
@@ -91,8 +88,8 @@ func (d *LeaseQueue) Add(a *LeaseWaiter) {
 	d.Waiting = append(d.Waiting, a)
 }
 
-// Take removes those whose questions are to be proposed now, in one entry. The view must
-// not be older than the last call of Done.
+// Take removes and returns the requests to propose now, in one log entry. The view must not be older than the last
+// call of Done.
 func (d *LeaseQueue) Take(v raftfsm.View) []*LeaseWaiter {
 	if len(d.Waiting) == 0 {
 		return nil
@@ -103,7 +100,7 @@ func (d *LeaseQueue) Take(v raftfsm.View) []*LeaseWaiter {
 	if free > len(d.Waiting) {
 		picks = d.Line.Order(v)
 	}
-	refs, plain := map[string]bool(nil), free // what programs of before cannot build, and how much they can
+	refs, plain := map[string]bool(nil), free // jobs that older workers cannot build, and the number that they can
 	if v.Level() >= raftfsm.LevelRefs && slices.ContainsFunc(d.Waiting, func(a *LeaseWaiter) bool { return !a.Refs }) {
 		refs, plain = refsAmong(v.Buildable())
 		plain -= d.UnderWay
@@ -156,7 +153,7 @@ func (d *LeaseQueue) Take(v raftfsm.View) []*LeaseWaiter {
 	return batch
 }
 
-// refsAmong returns the jobs that programs of before cannot build, and how many others there are.
+// refsAmong returns the jobs that older workers cannot build, and the number of other jobs.
 func refsAmong(jobs []*starling.Deployment) (refs map[string]bool, others int) {
 	refs = map[string]bool{}
 	for _, j := range jobs {
@@ -179,13 +176,12 @@ func (d *LeaseQueue) Done(batch []*LeaseWaiter) {
 	}
 }
 
-// lostJob reports whether the state says that a slot builds what it says it does not.
+// lostJob reports whether the state assigns a job to a slot that the slot does not list in holding.
 func lostJob(v raftfsm.View, worker string, holding []string) bool {
 	return slices.ContainsFunc(v.BuiltBy(worker), func(d *starling.Deployment) bool { return !slices.Contains(holding, d.ID) })
 }
 
-// Grant gives those in a batch their answers: the results of their commands, or why there
-// are none.
+// Grant answers each request in a batch with the result of its command, or with err.
 func (r *LeaderState) Grant(batch []*LeaseWaiter, results []raftfsm.Result, err error, now time.Time) {
 	for i, a := range batch {
 		switch {
@@ -203,7 +199,7 @@ func (r *LeaderState) Grant(batch []*LeaseWaiter, results []raftfsm.Result, err 
 	}
 }
 
-// LeaseCommands makes one command of each question.
+// LeaseCommands returns one JobLease command per request.
 func LeaseCommands(batch []*LeaseWaiter, now time.Time) ([]raftfsm.Command, error) {
 	cmds := make([]raftfsm.Command, len(batch))
 	for i, a := range batch {

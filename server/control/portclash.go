@@ -10,8 +10,8 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// portsTaken tells which of the asked ports other apps' goals have on live machines that a selector chooses: of
-// each port the first app, and a machine. Ports out of a machine's range are not known here; agents see to those.
+// portsTaken returns the requested ports that other apps' goals use on live machines that match sel, each with the
+// first such app and one machine. Ports allocated from a machine's range are not known here; agents check those.
 func (r *LeaderState) portsTaken(v raftfsm.View, q *rpc.ReadinessRequest, sel starling.Selector, now time.Time) []rpc.PortTaken {
 	if len(q.Ports) == 0 {
 		return nil
@@ -26,7 +26,7 @@ func (r *LeaderState) portsTaken(v raftfsm.View, q *rpc.ReadinessRequest, sel st
 			continue
 		}
 		targets, err := starling.StoredSelector(g.Deploy.Targets)
-		if err != nil { // machines leave what runs alone, and refuse the port themselves
+		if err != nil { // machines keep the app running, and detect the conflict themselves
 			continue
 		}
 		for _, port := range g.Deploy.FixedPorts() {

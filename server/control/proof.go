@@ -8,7 +8,8 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// Unproven says why an app's newest release may not be promoted; "": it may. said is what regions have told of the app.
+// Unproven returns the reason why an app's newest release may not be promoted, or "" if it may. said holds each
+// region's report on the app.
 func Unproven(v raftfsm.View, app string, said map[string]rpc.Readiness) string {
 	rel, released := v.Release(app)
 	g, ok := v.Goal(app)
@@ -32,7 +33,7 @@ func Unproven(v raftfsm.View, app string, said map[string]rpc.Readiness) string 
 	if id := failedRollback(v, rel); id != "" {
 		return fmt.Sprintf("rollback %s tried to replace it and failed", id)
 	}
-	return unwell(g, said)
+	return unhealthyReason(g, said)
 }
 
 // maxProofLookBack bounds the deployments that failedRollback examines.
@@ -52,8 +53,9 @@ func failedRollback(v raftfsm.View, rel *starling.Release) string {
 	return ""
 }
 
-// unwell wants machines to say that they are healthy: a leader that has just begun knows of no ailment either.
-func unwell(g *starling.Goal, said map[string]rpc.Readiness) string {
+// unhealthyReason returns why a goal does not count as healthy, or "". It requires a healthy machine, because a new
+// leader may not have received failure reports yet.
+func unhealthyReason(g *starling.Goal, said map[string]rpc.Readiness) string {
 	var all rpc.GoalHealth
 	for _, r := range said {
 		if h := r.Health; h.Generation == g.Generation {

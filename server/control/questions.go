@@ -9,36 +9,38 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// Bounds of asking for metrics.
+// Bounds on metric queries.
 const (
-	AnswerWithin  = 30 * time.Second // all queries of one look
-	askAgainAfter = 10 * time.Second // a look without a usable answer, or a window if that is shorter
-	maxFailedPast = 20               // deployments among which those that failed are looked for
+	AnswerWithin  = 30 * time.Second // timeout for all queries of one check
+	askAgainAfter = 10 * time.Second // retry delay after an unusable result, capped at the metric's window
+	maxFailedPast = 20               // recent deployments searched for failed roll-outs
 )
 
-// Question is one look at a metric that is due. The server asks Prometheus, and proposes what Judge makes of the answer.
+// Question is a metric check that is due. The server queries Prometheus and proposes the verdict that Judge returns.
 type Question struct {
 	Deployment string
 	Metric     starling.Metric
 	Last       starling.MetricVerdict
 
 	New, Old string // PromQL about each release
-	// OldAt are the times to ask about the old release, the best first; zero: now. None: there is nothing to compare.
+	// OldAt lists the times at which to query the old release, best first. The zero time means now. It is empty if there
+	// is nothing to compare.
 	OldAt []time.Time
 
 	regions []string // where machines of this step run the new release
-	baked   bool     // so a good answer ends the matter
+	baked   bool     // the bake time is over, so a good result is final
 }
 
-// Questions hands over those of the last Decide, to the goroutine that has called it. One comes again until its verdict is committed.
+// Questions returns and clears the checks that the last Decide found due. Call it from the same goroutine. A check
+// recurs until its verdict is committed.
 func (r *LeaderState) Questions() []Question {
 	out := r.Decider.questions
 	r.Decider.questions = nil
 	return out
 }
 
-// measure moves the metrics of the step under way on, and says why one has failed it. All its times are in the log:
-// neither an election nor a machine that comes or goes begins a window anew.
+// measure advances the current step's metric checks, and returns the reason if one has failed. It uses only committed
+// times, so neither an election nor a machine joining or leaving restarts a window.
 func (c *Deciding) measure(settled, baked bool) (failure string) {
 	if c.Dep.Paused {
 		return ""
@@ -51,7 +53,7 @@ func (c *Deciding) measure(settled, baked bool) (failure string) {
 		case v.State == starling.VerdictFailed:
 			return "metric " + c.Dep.VerdictText(v)
 		case begun:
-			if c.Obs.Now.Sub(v.At) >= restAfter(&m, v.State, baked) {
+			if c.Obs.Now.Sub(v.At) >= nextCheckDelay(&m, v.State, baked) {
 				c.decider.questions = append(c.decider.questions, c.question(m, v, baked))
 			}
 		case settled && len(regions) > 0:
@@ -65,8 +67,9 @@ func (c *Deciding) measure(settled, baked bool) (failure string) {
 	return ""
 }
 
-// restAfter is the time from a verdict to the next look. The window after a breach shares no moment with it.
-func restAfter(m *starling.Metric, s starling.VerdictState, baked bool) time.Duration {
+// nextCheckDelay returns the delay between a verdict and the next check. The window after a breach does not overlap the
+// breached one.
+func nextCheckDelay(m *starling.Metric, s starling.VerdictState, baked bool) time.Duration {
 	switch {
 	case s == starling.VerdictMeasuring:
 		return m.Takes()
@@ -91,8 +94,8 @@ func (c *Deciding) switched() (regions []string, others bool) {
 	return regions, others
 }
 
-// question chooses machines by three labels, so a query is as long for 100,000 of them as for one. Regions that have had
-// their turn are left out: their traffic would hide what goes wrong in this step.
+// question builds the queries for a metric. They select machines by three labels, so their length does not depend on
+// the fleet's size. Regions of earlier steps are excluded, because their traffic would mask errors in this step.
 func (c *Deciding) question(m starling.Metric, last starling.MetricVerdict, baked bool) Question {
 	d := c.Dep
 	regions, others := c.switched()
@@ -109,7 +112,7 @@ func (c *Deciding) question(m starling.Metric, last starling.MetricVerdict, bake
 		q.OldAt = []time.Time{{}}
 	}
 	q.OldAt = append(q.OldAt, d.PhaseAt)
-	// The old release goes by several IDs, one for each restart, so it is named by what it is not.
+	// The old release has one ID per restart, so the query selects it by excluding newer IDs.
 	not, undisturbed := d.ID, time.Time{}
 	for _, o := range c.View.Deployments(starling.DeploymentFilter{App: d.App, Limit: maxFailedPast}) {
 		if o.Fence != nil && o.Order == "" && o.Timings.RolloutMS > 0 && o.Generation.Compare(rel.Generation) > 0 {
@@ -117,7 +120,7 @@ func (c *Deciding) question(m starling.Metric, last starling.MetricVerdict, bake
 			undisturbed = o.EndedAt.Add(-time.Duration(o.Timings.RolloutMS) * time.Millisecond)
 		}
 	}
-	if !undisturbed.IsZero() { // a fix may follow so soon that the old release has no figures since
+	if !undisturbed.IsZero() { // a fix may follow a failed roll-out too soon for the old release to have new samples
 		q.OldAt = append(q.OldAt, undisturbed)
 	}
 	q.Old = m.PromQL(fmt.Sprintf("%s,%s!~%q", here, labelRelease, not))
@@ -133,7 +136,7 @@ func Running(v raftfsm.View, app string) (*starling.Release, bool) {
 	return rel, ok && rel.Deploy.Targets != starling.StoppedTargets
 }
 
-// missingMetrics tells of the verdicts that the step waits for.
+// missingMetrics describes the verdicts that the step waits for.
 func (c *Deciding) missingMetrics() (out []string) {
 	for _, name := range c.Dep.OpenMetrics() {
 		if v, begun := c.Dep.Verdict(name); begun {
@@ -143,7 +146,8 @@ func (c *Deciding) missingMetrics() (out []string) {
 	return out
 }
 
-// whyMetrics is missingMetrics in sentences, with what comes of silence and what can change it.
+// whyMetrics returns missingMetrics as sentences. For a metric without data, it adds when the deployment will fail and
+// how to override that.
 func (c *Deciding) whyMetrics() (out []string) {
 	for _, name := range c.Dep.OpenMetrics() {
 		v, begun := c.Dep.Verdict(name)
@@ -162,7 +166,7 @@ func (c *Deciding) whyMetrics() (out []string) {
 	return out
 }
 
-// measured returns for how long the app has had the step's metrics measured.
+// measured returns the longest measurement time among the step's metrics that have been checked.
 func (c *Deciding) measured() (longest time.Duration) {
 	for name, m := range c.Dep.Spec.Deploy.Strategy.Metrics {
 		if v, _ := c.Dep.Verdict(name); v.Looks > 0 {

@@ -7,19 +7,19 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// ServingCell is what a cell's reports say of who serves an app.
+// ServingCell summarizes a cell's reports on which machines serve an app.
 type ServingCell struct {
-	Speakers map[string]ServingSpeaker // by name, those that count
+	Speakers map[string]ServingSpeaker // speakers with accepted reports, by name
 	Alive    starling.Slots
 }
 
 type ServingSpeaker struct {
 	starling.Node
-	Serving uint64 // 0: no machine has reported to it, or it does not tell
+	Serving uint64 // 0 if no machine has reported to the speaker, or the speaker omits the field
 	Unheard int    // targets that have not reported to it yet
 }
 
-// Serving looks at the reports of all cells.
+// Serving returns an app's serving state in every cell, by cell name.
 func (b *CellBoard) Serving(app string) map[string]ServingCell {
 	b.mu.Lock()
 	defer b.mu.Unlock()

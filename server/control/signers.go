@@ -15,8 +15,8 @@ func waitsForSigner(v raftfsm.View) bool {
 		})
 }
 
-// takeMatched gives each job in turn, free of them at most, to the warmest slot that may build it. To count jobs is not enough
-// here: a slot that may build none of them would cost one log entry after the other.
+// takeMatched assigns up to free jobs, in order, each to the eligible slot with the newest build cache. Counting jobs
+// is not enough here: a slot that is eligible for none would cause an endless series of log entries.
 func (d *LeaseQueue) takeMatched(v raftfsm.View, free int) (batch []*LeaseWaiter) {
 	for _, id := range d.Line.Order(v) {
 		if len(batch) == min(free, len(d.Waiting), raftfsm.MaxEntryCommands) {

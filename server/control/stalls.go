@@ -6,22 +6,21 @@ import (
 	"time"
 )
 
-// A term's clock is read at least every pulseEvery. Where nobody read it for stalledAfter,
-// the leader's process did not run.
+// The server reads a term's clock at least every pulseEvery. A gap of stalledAfter means that the leader's process was
+// not running.
 const (
 	stalledAfter = time.Second
-	maxStalls    = 16 // that are remembered apart; the oldest two become one
+	maxStalls    = 16 // beyond this, the oldest two are merged
 )
 
-// stall is a time in which the leader's process did not run: it was stopped, or got no turn
-// on a busy computer.
+// stall is a period in which the leader's process did not run, because it was suspended or starved of CPU.
 type stall struct {
 	until time.Time
 	took  time.Duration
 }
 
-// Stalls remembers those of a term. What workers, cells and regions said meanwhile waits in
-// the leader's sockets, so a stall is nobody's silence.
+// Stalls records the leader's stalls during a term. Messages from workers, cells and regions wait in its sockets
+// during a stall, so that time must not count towards their timeouts.
 type Stalls struct {
 	mu   sync.Mutex
 	ran  time.Time // when the clock was last read; zero: it is not read regularly, as on virtual time
@@ -35,16 +34,15 @@ func (s *Stalls) all() []stall {
 	return s.past
 }
 
-// Watch begins to look out for stalls: from here on Ran is called every pulseEvery.
+// Watch enables stall detection. From then on, the caller must call Ran every pulseEvery.
 func (s *Stalls) Watch(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ran = now
 }
 
-// Ran notes that the leader runs. After a stall it moves on what was heard before that, so
-// that nobody seems to have been silent meanwhile; whoever reads the clock first does
-// this, before anybody can judge by it.
+// Ran records that the leader is running. After a stall it shifts last-heard times forward, so that no peer appears to
+// have timed out. The first goroutine to read the clock does this, before any timeout is evaluated.
 func (r *LeaderState) Ran(now time.Time) {
 	s := &r.Stalls
 	s.mu.Lock()
@@ -64,7 +62,7 @@ func (r *LeaderState) Ran(now time.Time) {
 	s.ran = now
 }
 
-// moved returns when something was heard, moved on by a stall that ends now; zero stays zero.
+// moved shifts a timestamp forward by a stall's duration, to now at most. The zero time stays zero.
 func moved(at, now time.Time, took time.Duration) time.Time {
 	if at.IsZero() {
 		return at
@@ -75,8 +73,8 @@ func moved(at, now time.Time, took time.Duration) time.Time {
 	return at
 }
 
-// since is how long ago something was, without the time in which the leader did not run. Now
-// was read before the rest was gathered: what is newer than that is of this moment.
+// since returns the time elapsed since at, excluding stalls. Now is read before the other observations, so a later
+// timestamp gives 0.
 func (o *Observations) since(at time.Time) time.Duration {
 	ago := o.Now.Sub(at)
 	for _, s := range o.stalls {

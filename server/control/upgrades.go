@@ -15,8 +15,8 @@ import (
 // upgradeReportFor is how long a member's report counts as a sign of life. Members report every second during an upgrade.
 const upgradeReportFor = 10 * time.Second
 
-// upgradeBoard decides which server, cache or worker restarts next. It keeps no turn: that follows from the members'
-// reports, and a member stops reporting as soon as it is told to restart. So a new leader cannot start a second one.
+// upgradeBoard decides which server, cache or worker restarts next. It derives that from members' reports alone, and a
+// member stops reporting once it is told to restart. So a new leader cannot start a second, concurrent restart.
 type upgradeBoard struct {
 	mu      sync.Mutex
 	attempt string
@@ -62,7 +62,7 @@ func (r *LeaderState) upgradeMembers() []starling.Node {
 	return slices.DeleteFunc(slices.Clone(r.members), func(n starling.Node) bool { return n.Tags[starling.TagSelfUpgrade] != "true" })
 }
 
-// memberUpgrades is for the region's report on a goal.
+// memberUpgrades returns the upgrade status to include in the region's report on a goal.
 func (r *LeaderState) memberUpgrades(g *starling.Goal, now time.Time) starling.MemberUpgrades {
 	if !g.Deploy.Upgrade {
 		return starling.MemberUpgrades{}

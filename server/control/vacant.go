@@ -15,9 +15,9 @@ func TakesAllText(running int) string {
 	return fmt.Sprintf("the targets remove the app from all %s that run it", CountMachines(running))
 }
 
-// takesAll returns how many machines run the app, if the deployment would leave it on none of them and
-// nobody has said that it may; 0 otherwise, and while a region has not spoken. checkReach refuses most of
-// these, but not what pushes submit, nor what it could not ask.
+// takesAll returns the number of machines that run the app, if the deployment would remove it from all of them without
+// AllowEmpty. It returns 0 otherwise, and until every region has reported. The server refuses most such deployments at
+// submission, but not those from pushes, or when it could not query the regions.
 func (c *Deciding) takesAll() int {
 	var all starling.Counts
 	for _, p := range c.countedRegions() {
@@ -33,18 +33,17 @@ func (c *Deciding) takesAll() int {
 	return all.Leaving.Target
 }
 
-// VacantWithin is how long a deployment waits for a first machine that its targets choose, where none
-// is known, alive or not: those of a new region may be on their way.
+// VacantWithin is how long a deployment waits if its targets match no known machine, alive or not. A new region's
+// machines may still be joining.
 const VacantWithin = 10 * time.Second
 
-// manned reports whether a machine is there to run the deployment's release, or none is wanted.
-// The machines may all be in a skipped region.
+// manned reports whether the deployment has a live target or needs none. Its targets may all be in a skipped region.
 func (t *tally) manned() bool {
 	return t.counts.Target > 0 || t.skipped || t.dep.AllowEmpty && t.counts.Absent == 0
 }
 
-// vacant reports whether the machines of all regions are known, and the targets have chosen none
-// of them for a while. Absent ones may come back: they are awaited until a deadline.
+// vacant reports whether all regions' machines are known and none has matched the targets for VacantWithin. Absent
+// targets may return, so they are awaited until a deadline instead.
 func (c *Deciding) vacant(t *tally) bool {
 	empty := t.all && t.current && t.stragglers == 0 && t.counts.Target == 0 && t.counts.Absent == 0
 	unknown := t.silent > 0 && !c.Dep.GateOpen() // the targets may all be in the regions that the gate waits for
@@ -80,7 +79,7 @@ func regionsText(all []starling.Placing) string {
 	return Named(names, "any region")
 }
 
-// nobody says that no target is alive, and names some of those that are not there.
+// nobody returns a message if the deployment has no live target, naming some of the absent ones.
 func (c *Deciding) nobody() []string {
 	t := c.tally()
 	switch n := &t.counts; {

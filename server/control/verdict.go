@@ -24,16 +24,16 @@ const (
 type Reading struct {
 	New []starling.Sample
 	Old [][]starling.Sample // for the first few of OldAt
-	Err error               // why there is no more
+	Err error               // the error that ended the queries
 }
 
-// Compared reports whether every series has its like of the old release, so that no more need be asked.
+// Compared reports whether every series has a baseline from the old release, so that no further query is needed.
 func (r *Reading) Compared() bool {
 	old := r.baselines()
 	return !slices.ContainsFunc(r.New, func(s starling.Sample) bool { return old[seriesOf(s)] == nil })
 }
 
-// baseline is a value of the old release, and of which of Reading.Old.
+// baseline is a value of the old release, with its index in Reading.Old.
 type baseline struct {
 	value float64
 	from  int
@@ -51,7 +51,8 @@ func (r *Reading) baselines() map[string]*baseline {
 	return out
 }
 
-// seriesOf names a series alike in both releases: " for {path="/"}", or nothing if it has no labels.
+// seriesOf returns a series name that is the same for both releases, such as ` for {path="/"}`, or "" if it has no
+// other labels.
 func seriesOf(s starling.Sample) string {
 	var pairs []string
 	for _, name := range slices.Sorted(maps.Keys(s.Labels)) {
@@ -65,10 +66,11 @@ func seriesOf(s starling.Sample) string {
 	return " for {" + strings.Join(pairs, ",") + "}"
 }
 
-// Judge returns the verdict after q.Last. A breach in any series counts, whatever else is missing; to pass, nothing may be.
+// Judge returns the verdict that follows q.Last. A breach in any series counts even if other data is missing. Passing
+// requires complete data.
 func (q *Question) Judge(r *Reading, now time.Time) starling.MetricVerdict {
 	m, last := &q.Metric, &q.Last
-	worst, missing := q.weigh(r)
+	worst, missing := q.worstSeries(r)
 	v := starling.MetricVerdict{Metric: last.Metric, Wave: last.Wave, Looks: last.Looks + 1, Value: worst.value, Old: worst.old, Reason: worst.text}
 	switch {
 	case worst.room < 0:
@@ -97,14 +99,14 @@ func (q *Question) Judge(r *Reading, now time.Time) starling.MetricVerdict {
 	return v
 }
 
-// finding is how one series stands to its bounds.
+// finding is the result of comparing one series with its bounds.
 type finding struct {
-	room             float64 // to the nearest; negative: beyond it
+	room             float64 // distance to the nearest bound; negative if it is breached
 	value, old, text string
 }
 
-// weigh returns the series with the least room, and the first thing that is missing.
-func (q *Question) weigh(r *Reading) (worst finding, missing string) {
+// worstSeries returns the series with the smallest margin, and a description of the first missing data.
+func (q *Question) worstSeries(r *Reading) (worst finding, missing string) {
 	if r.Err != nil {
 		missing = fmt.Sprintf("Prometheus %q: %v", q.Metric.Source, r.Err)
 	} else if len(r.New) == 0 {
@@ -138,7 +140,7 @@ func (q *Question) find(series string, value float64, old *baseline) finding {
 	least, most := *cmp.Or(m.Min, new(-math.MaxFloat64)), *cmp.Or(m.Max, new(math.MaxFloat64))
 	f, beside := finding{value: figure(value)}, ""
 	if old != nil {
-		// By the distance from the old value, so that a ratio above 1 lies above a negative one, too.
+		// Scale by the old value's magnitude, so that a ratio above 1 also raises a negative value.
 		times := func(ratio float64) float64 { return old.value + (ratio-1)*math.Abs(old.value) }
 		if m.MinRatio != nil {
 			least = max(least, times(*m.MinRatio)-m.Margin)

@@ -8,7 +8,8 @@ import (
 
 const maxVersionBytes = 64
 
-// Versions counts the live machines by version. "" stands for those that do not tell theirs, or whose speaker does not.
+// Versions counts the live machines by version. The key "" counts those for which the machine or its speaker reports
+// no version.
 func (b *CellBoard) Versions() map[string]int {
 	b.mu.Lock()
 	defer b.mu.Unlock()

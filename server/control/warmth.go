@@ -8,11 +8,11 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// Warmth is which apps a worker has built, with the lease of its last good build of each: the higher, the more of
-// what the next one needs is there.
+// Warmth maps each app that a worker has built to the lease of its last successful build. A higher lease means a more
+// recent build cache.
 type Warmth map[string]uint64
 
-// WarmthOf returns what a worker says of itself.
+// WarmthOf returns the Warmth of the caches that a worker reports.
 func WarmthOf(caches []rpc.BuildCache) Warmth {
 	if len(caches) == 0 {
 		return nil
@@ -24,12 +24,12 @@ func WarmthOf(caches []rpc.BuildCache) Warmth {
 	return w
 }
 
-// maxWarmLooks bounds the looks at pairs of a job and a slot in one Take: what is beyond goes to whoever has waited longest.
-const maxWarmLooks = 100_000
+// maxWarmComparisons bounds the job and slot pairs that one Take compares. Remaining jobs go to the slots that have waited longest.
+const maxWarmComparisons = 100_000
 
-// takeWarm takes those who have built the app of a job before, with that job. It hands out only jobs that are handed
-// out now in any case, free of them at most, so none ever waits for a warm worker. order is theirs, empty where there
-// are enough slots for all.
+// takeWarm assigns up to free jobs to slots that have built their app before. It considers only jobs that would be
+// leased now anyway, so no job waits for a warm worker. order is the job order, or empty if there are enough slots for
+// all.
 func (d *LeaseQueue) takeWarm(v raftfsm.View, order []string, free int) (batch []*LeaseWaiter) {
 	idle := slices.DeleteFunc(slices.Clone(d.Waiting), func(a *LeaseWaiter) bool { return d.Busy[a.Worker] })
 	if free <= 0 || !slices.ContainsFunc(idle, func(a *LeaseWaiter) bool { return len(a.Warm) > 0 }) {
@@ -44,7 +44,7 @@ func (d *LeaseQueue) takeWarm(v raftfsm.View, order []string, free int) (batch [
 			}
 		}
 	}
-	looks := maxWarmLooks
+	looks := maxWarmComparisons
 	for _, j := range jobs {
 		if looks -= len(idle); looks < 0 || len(batch) == min(free, raftfsm.MaxEntryCommands) {
 			break
@@ -62,7 +62,7 @@ func (d *LeaseQueue) takeWarm(v raftfsm.View, order []string, free int) (batch [
 	return batch
 }
 
-// warmest returns who has built the job's app last, the first of equals, or nil if nobody has.
+// warmest returns the slot that built the job's app most recently, the first on a tie, or nil if none has.
 func warmest(idle []*LeaseWaiter, j *starling.Deployment) (best *LeaseWaiter) {
 	for _, a := range idle {
 		if a.Pick == "" && a.Warm[j.App] > 0 && (best == nil || a.Warm[j.App] > best.Warm[j.App]) && (a.Refs || !j.NeedsNewWorker()) {

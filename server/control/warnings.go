@@ -7,14 +7,14 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// MaxToldWarnings bounds the warnings of each kind that a region tells others; maxToldKinds, the kinds.
+// MaxToldWarnings bounds the warnings of each kind that a region sends to others. maxToldKinds bounds the number of kinds.
 const (
 	MaxToldWarnings = 8
 	maxToldKinds    = 16
 )
 
-// Absent names the machines that should be there and that no cell sees, in the order of cells and slots. Drained and
-// ephemeral ones may be away. False: the term is too young to tell.
+// Absent lists the active, non-ephemeral machines that no cell sees, ordered by cell and slot. known is false early in
+// a term, before the cells have reported.
 func (b *CellBoard) Absent(now time.Time) (names []string, known bool) {
 	if !b.Known(now) {
 		return nil, false
@@ -32,7 +32,7 @@ func (b *CellBoard) Absent(now time.Time) (names []string, known bool) {
 	return names, true
 }
 
-// Warnings has one for all machines that are absent, however many they are.
+// Warnings returns one warning that covers all absent machines, or nil.
 func (b *CellBoard) Warnings(now time.Time) []starling.Warning {
 	w := starling.Warning{Kind: starling.WarningMachineAbsent}
 	switch names, _ := b.Absent(now); len(names) {
@@ -74,7 +74,8 @@ func (b *CacheBoard) Warnings() []starling.Warning {
 	return out
 }
 
-// BoundWarnings bounds what a region tells others, on both sides. Many of one kind crowd out none of another.
+// BoundWarnings truncates the warnings exchanged between regions. Both sender and receiver apply it. The limit is per
+// kind, so that one kind cannot displace another.
 func BoundWarnings(all []starling.Warning, region string) []starling.Warning {
 	var out []starling.Warning
 	told := map[starling.WarningKind]int{}
@@ -91,7 +92,7 @@ func BoundWarnings(all []starling.Warning, region string) []starling.Warning {
 	return out
 }
 
-// Warnings lists those of the other regions that were heard of late, by region.
+// Warnings lists the warnings of the other regions seen within RegionSeenWithin, sorted by region.
 func (d *Directories) Warnings(now time.Time) []starling.Warning {
 	d.mu.Lock()
 	defer d.mu.Unlock()

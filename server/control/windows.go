@@ -7,8 +7,9 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// windows adds the step that ends now, after a bake, to those before. Its health window counts only if some machine has
-// sat through it: a wave may choose none, and machines that run the release already are healthy at once.
+// windows adds the bake time and health window of the step that is ending to the deployment's totals. The health
+// window counts only if a machine waited for it: a wave may be empty, and machines that already run the release are
+// healthy at once.
 func (c *Deciding) windows(healthy int, bake time.Duration) starling.Windows {
 	bake = max(bake, c.measured())
 	w := c.Dep.AppTime.Windows
@@ -21,7 +22,7 @@ func (c *Deciding) windows(healthy int, bake time.Duration) starling.Windows {
 	return w
 }
 
-// runsAlready reports whether the deployment brings the app's present release once more.
+// runsAlready reports whether the deployment redeploys the app's current release.
 func (c *Deciding) runsAlready() bool {
 	r, ok := c.View.Release(c.Dep.App)
 	return ok && c.Dep.Order == "" && r.Artifact == c.Dep.Artifact && reflect.DeepEqual(r.Deploy, c.Dep.Spec.Deploy)
