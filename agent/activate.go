@@ -19,9 +19,9 @@ var errSuperseded = errors.New("superseded by a newer goal")
 func (o *operator) activate(life, ctx, rollbackDue context.Context, goal *starling.Goal, was standing) outcome {
 	before := was.goal
 	out := o.changeOver(life, ctx, rollbackDue, goal, was)
-	out.err = o.vault.hideIn(out.err)
+	out.err = o.vault.MaskError(out.err)
 	if out.err == nil && !out.broken {
-		o.vault.keep(goal, before)
+		o.vault.Retain(goal, before)
 	}
 	return out
 }
@@ -57,7 +57,7 @@ func (o *operator) changeOver(life, ctx, rollbackDue context.Context, goal *star
 		case !errors.Is(err, driver.ErrStopFirst) || ctx.Err() != nil:
 			return outcome{now: was, err: err, broken: ctx.Err() != nil, moved: a.moved}
 		}
-		o.log.Info("switching without overlap", "reason", o.vault.hideIn(err))
+		o.log.Info("switching without overlap", "reason", o.vault.MaskError(err))
 	}
 	out := a.stopFirst(ctx)
 	out.moved = a.moved
@@ -72,7 +72,7 @@ func (a *activation) prepare(ctx context.Context, goal *starling.Goal) error {
 	if err := a.prepareImage(ctx, goal); err != nil {
 		return err
 	}
-	secrets, err := a.vault.fetch(ctx, goal)
+	secrets, err := a.vault.Fetch(ctx, goal)
 	if err != nil {
 		return err
 	}

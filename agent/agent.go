@@ -20,6 +20,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/driver/native"
 	"github.com/starlingdeploy/starling/agent/driver/systemd"
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/agent/vault"
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/fsutil"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -136,7 +137,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		}
 	}()
 
-	forgetAbandoned(a.log)
+	vault.RemoveAbandoned(a.log)
 	group, inner := errgroup.WithContext(ctx)
 	client := a.setUp(inner)
 	close(a.appRoutes.ready)
@@ -194,7 +195,7 @@ func (a *Agent) loop(ctx context.Context) {
 	defer a.tearDown()
 	tick := time.NewTicker(loopTick)
 	defer tick.Stop()
-	restore := time.NewTicker(restoreInterval)
+	restore := time.NewTicker(vault.RestoreInterval)
 	defer restore.Stop()
 	members := time.NewTimer(0)
 	members.Stop()
@@ -221,7 +222,7 @@ func (a *Agent) loop(ctx context.Context) {
 		case <-members.C:
 			changed = a.lookAtMembers()
 		case <-restore.C:
-			a.each(func(p *app) { p.ops.vault.restoreOrLog() })
+			a.each(func(p *app) { p.ops.vault.RestoreOrLog() })
 		case now := <-tick.C:
 			a.meter.tick()
 			a.of(nil, func() { a.swarm.rest(now) })
@@ -272,7 +273,6 @@ func (a *Agent) app(name string) *app {
 			Keeper: a.conf.Keeper, KeeperEnv: a.conf.KeeperEnv, Scope: a.scopeFunc(), Private: privatePorts{a.ports}, Log: p.log,
 			CurrentLink: p.dir.join(currentName), Changed: func() { a.run.post(serviceChanged{p: p}) },
 			StandbyWithoutCheck: a.conf.standbyWithoutCheck}),
-		vault:   &vault{dir: vaultDir(a.conf.DataDir, name), owner: a.conf.DataDir, ask: a.conf.Secrets, app: name, log: p.log},
 		notify:  func() { a.run.post(serviceChanged{p: p}) },
 		crashed: func() { a.crashes.add(name, 1) },
 		serves:  func(g *starling.Goal, c driver.Conditions) { a.run.post(servingChanged{p: p, goal: g, conditions: c}) },
@@ -280,10 +280,7 @@ func (a *Agent) app(name string) *app {
 		mender: &mender{node: &a.conf.Node, members: a.conf.Members, blobs: a.swarm.blobs, catalog: a.catalog,
 			mended: func(r *release) { a.run.post(releaseMended{a: a, rel: r}) }},
 	}
-	p.ops.vault.user, p.ops.vault.output = p.ops.userOf, p.ops.out
-	if err := p.ops.vault.leaveSharedMemory(); err != nil {
-		p.log.Error("cannot move the app's secrets out of "+sharedMemoryDir, "error", err)
-	}
+	p.ops.vault = vault.Open(vault.Config{DataDir: a.conf.DataDir, App: name, Request: a.conf.Secrets, User: p.ops.userOf, Output: p.ops.out, Log: p.log})
 	a.apps[name] = p
 	a.drivers.Store(name, p.ops.native)
 	return p

@@ -127,7 +127,7 @@ func (d *appRoutes) look(ctx context.Context, name string) (*glimpse, error) {
 }
 
 func (d *appRoutes) state(w http.ResponseWriter, _ *http.Request, g *glimpse) error {
-	s := rpc.AppState{Well: g.well, Reason: starling.Clip(g.app.ops.vault.hide(g.reason), starling.MaxReasonBytes)}
+	s := rpc.AppState{Well: g.well, Reason: starling.Clip(g.app.ops.vault.Mask(g.reason), starling.MaxReasonBytes)}
 	if g.running != nil {
 		s.Deployment = g.running.Deployment
 	}
@@ -185,7 +185,7 @@ func (d *appRoutes) output(w http.ResponseWriter, r *http.Request, g *glimpse) e
 	defer context.AfterFunc(d.a.run.ctx, cancel)()
 	out := rpc.WriteLines(w)
 	defer out.End()
-	if err := d.copyOutput(ctx, out, in, &applog.Masker{Dir: g.app.ops.vault.dir}, rpc.OutputPart{Note: note, Masked: g.masked}, q.Get("follow") == "true"); err != nil && ctx.Err() == nil {
+	if err := d.copyOutput(ctx, out, in, g.app.ops.vault.Masker(), rpc.OutputPart{Note: note, Masked: g.masked}, q.Get("follow") == "true"); err != nil && ctx.Err() == nil {
 		g.app.log.Warn("cannot continue reading output", "error", err)
 	}
 	return nil

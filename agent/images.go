@@ -56,7 +56,7 @@ func (o *operator) prepareImage(ctx context.Context, goal *starling.Goal) error 
 func (o *operator) openImage(goal *starling.Goal) (*container.Container, error) {
 	var secrets string
 	if len(goal.Deploy.SecretFiles) > 0 {
-		secrets = filepath.Join(o.vault.folder(&goal.Deploy), "files")
+		secrets = o.vault.FilesDir(&goal.Deploy)
 	}
 	return o.images.Open(o.dir.tree(goal.Artifact), o.dir.data(), secrets, goal.Deploy.Container)
 }

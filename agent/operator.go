@@ -18,6 +18,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/driver/systemd"
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/agent/proxy"
+	"github.com/starlingdeploy/starling/agent/vault"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -43,7 +44,7 @@ type operator struct {
 	native    *native.Driver
 	systemd   systemd.Driver
 	images    *container.Store
-	vault     *vault
+	vault     *vault.Vault
 	log       *slog.Logger
 	notify    func()                                  // a service's status has changed
 	crashed   func()                                  // a kept release has ended by itself
@@ -83,7 +84,7 @@ func (o *operator) specOf(goal *starling.Goal, secrets map[string]string) (*driv
 	parts, err := o.partsOf(goal, secrets)
 	spec := &driver.Spec{
 		Goal: goal, Parts: parts, Dir: o.dir.tree(goal.Artifact), User: o.userOf(&goal.Deploy), Literal: o.literal,
-		Output: o.out, Log: o.log, Secrets: o.vault.maskedLines, Changed: o.notify, Crashed: o.crashed,
+		Output: o.out, Log: o.log, Secrets: o.vault.SecretLines, Changed: o.notify, Crashed: o.crashed,
 		Verify: func(ctx context.Context) error {
 			o.repairing.Lock() // several parts may start again at once
 			defer o.repairing.Unlock()
@@ -91,7 +92,7 @@ func (o *operator) specOf(goal *starling.Goal, secrets map[string]string) (*driv
 			if err == nil {
 				err = o.unpackImage(ctx, goal)
 			}
-			return errors.Join(err, o.vault.restore())
+			return errors.Join(err, o.vault.Restore())
 		},
 	}
 	if c := o.containerOf(goal); c != nil {
@@ -127,7 +128,7 @@ func (o *operator) goBack(ctx context.Context, was standing) (standing, error) {
 		return standing{}, o.dir.removeCurrent()
 	}
 	now := standing{goal: was.goal}
-	secrets, err := o.vault.fetch(ctx, was.goal)
+	secrets, err := o.vault.Fetch(ctx, was.goal)
 	if err != nil { // a program without its secrets does worse than none
 		o.native.ClosePorts()
 		return now, err
@@ -176,7 +177,7 @@ func (o *operator) withdraw(life context.Context, was standing) outcome {
 		was.svc.Stop()
 		was.svc = nil
 	}
-	if err := errors.Join(o.stopAll(was.goal), o.dir.removeCurrent(), o.ports.release(filepath.Base(string(o.dir))), o.vault.forget()); err != nil {
+	if err := errors.Join(o.stopAll(was.goal), o.dir.removeCurrent(), o.ports.release(filepath.Base(string(o.dir))), o.vault.Clear()); err != nil {
 		now, backErr := o.goBack(life, was)
 		return outcome{now: now, err: errors.Join(err, backErr)}
 	}
@@ -189,13 +190,13 @@ func (o *operator) restore(ctx context.Context, running *starling.Goal, since st
 		return outcome{err: errors.Join(o.stopAll(nil), o.dir.removeCurrent())}
 	}
 	svc, err := o.adopt(ctx, running, since)
-	o.vault.scrubOutput()
-	if errors.Is(err, errRefused) && errors.Is(err, driver.ErrNotRunning) { // waiting changes nothing, and the goal may be another by now
+	o.vault.ScrubOutput()
+	if errors.Is(err, vault.ErrRefused) && errors.Is(err, driver.ErrNotRunning) { // waiting changes nothing, and the goal may be another by now
 		o.log.Error("not restarting the last running release", "error", err)
 		o.native.ClosePorts()
 		return outcome{}
 	}
-	return outcome{now: standing{goal: running, svc: svc}, err: o.vault.hideIn(err)}
+	return outcome{now: standing{goal: running, svc: svc}, err: o.vault.MaskError(err)}
 }
 
 func (o *operator) adopt(ctx context.Context, running *starling.Goal, since starling.Generation) (driver.Instance, error) {
@@ -204,11 +205,11 @@ func (o *operator) adopt(ctx context.Context, running *starling.Goal, since star
 		return nil, ctx.Err()
 	} else if err != nil {
 		if _, unusable := o.openImage(running); unusable != nil { // the goal is activated anew, which reports the reason
-			return nil, errors.Join(err, errRefused, driver.ErrNotRunning, o.native.Cleanup(d))
+			return nil, errors.Join(err, vault.ErrRefused, driver.ErrNotRunning, o.native.Cleanup(d))
 		}
 		o.log.Error("the release could not be restarted", "error", err)
 	}
-	secrets, secretsErr := o.vault.fetch(ctx, running)
+	secrets, secretsErr := o.vault.Fetch(ctx, running)
 	start := o.driverOf(d).Adopt
 	if !d.Supervised() {
 		o.native.ClosePorts() // an interrupted activation may have started programs
@@ -256,7 +257,7 @@ func EndApps(dataDir string, log *slog.Logger) error {
 	if err != nil {
 		return fmt.Errorf("end apps: %w", err)
 	}
-	return errors.Join(stopApps(dir, log), removeVaults(dir))
+	return errors.Join(stopApps(dir, log), vault.RemoveAll(dir))
 }
 
 // stopApps stops all apps of a data directory at once, each as its record says.

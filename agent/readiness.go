@@ -54,7 +54,7 @@ func (e readinessAsked) apply() {
 			continue
 		}
 		if why := p.notReady(); why != "" {
-			r.Waiting = append(r.Waiting, name+": "+starling.Clip(p.ops.vault.hide(why), starling.MaxReasonBytes))
+			r.Waiting = append(r.Waiting, name+": "+starling.Clip(p.ops.vault.Mask(why), starling.MaxReasonBytes))
 		} else {
 			r.Healthy = append(r.Healthy, name)
 		}

@@ -62,7 +62,7 @@ func (d *appRoutes) run(w http.ResponseWriter, r *http.Request, g *glimpse) erro
 	out := &runWriter{to: rpc.WriteLines(w), gone: gone}
 	defer out.to.End()
 	out.say(starling.RunEvent{Began: &starling.RunBegan{Region: d.a.conf.Node.Region, Machine: d.a.conf.Node.Name, Deployment: g.running.Deployment}})
-	t := &talk{command: c, out: out, veil: &applog.Masker{Dir: g.app.ops.vault.dir}}
+	t := &talk{command: c, out: out, veil: g.app.ops.vault.Masker()}
 	heard := false // until it ended; from then on the request's context may end with the reading
 	ended := t.hold(ctx, body, gone, func() {
 		heard = ctx.Err() == nil
@@ -86,7 +86,7 @@ func timeoutOf(ask *starling.RunRequest) time.Duration {
 
 // once returns a command with the environment of a release that runs, or of one of its processes.
 func (o *operator) once(ctx context.Context, goal *starling.Goal, ask *starling.RunRequest) (proc.Command, error) {
-	secrets, err := o.vault.fetch(ctx, goal)
+	secrets, err := o.vault.Fetch(ctx, goal)
 	if err != nil {
 		return proc.Command{}, fmt.Errorf("%w: %w", starling.ErrUnavailable, err)
 	}

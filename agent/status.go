@@ -32,7 +32,7 @@ func (p *app) publish() {
 		reason, ailing = driver.Join(reason, "the release still running: "+why), true
 	}
 	m := starling.MachineReport{
-		Node: p.a.conf.Node.Name, App: p.name, Generation: g.Generation, State: state, Reason: starling.Clip(p.ops.vault.hide(reason), starling.MaxReasonBytes),
+		Node: p.a.conf.Node.Name, App: p.name, Generation: g.Generation, State: state, Reason: starling.Clip(p.ops.vault.Mask(reason), starling.MaxReasonBytes),
 		Bytes: p.bytes, Kept: p.rec.kept(), Distrusted: p.a.swarm.accused.list(),
 		Ailing: ailing, Serves: p.serving(), User: p.a.runsApps, RankLimits: true,
 	}

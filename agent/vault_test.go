@@ -2,17 +2,15 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"log/slog"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/agent/vault"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -23,7 +21,7 @@ func TestLogFilesHoldNoSecrets(t *testing.T) {
 	r.startCache()
 	m := r.machine("m1", kept(t), func(c *Config) { c.Secrets = secretsTold })
 	t.Cleanup(func() {
-		if err := os.RemoveAll(vaultOf(m.dir)); err != nil {
+		if err := vault.RemoveAll(m.dir); err != nil {
 			t.Error(err)
 		}
 	})
@@ -81,7 +79,7 @@ func TestReleasesHaveTheirSecrets(t *testing.T) {
 		}
 	})
 	t.Cleanup(func() {
-		if err := os.RemoveAll(vaultOf(m.dir)); err != nil {
+		if err := vault.RemoveAll(m.dir); err != nil {
 			t.Error(err)
 		}
 	})
@@ -134,65 +132,7 @@ func TestReleasesHaveTheirSecrets(t *testing.T) {
 	}
 	r.leader.setGoal(goal(5, starling.Digest{}, running(t)))
 	m.await(5, starling.MachineHealthy)
-	if _, err := os.Stat(vaultDir(m.dir, "hello")); !os.IsNotExist(err) {
+	if _, err := os.Stat(vaultOf(dir + "/tls.key")); !os.IsNotExist(err) {
 		t.Errorf("they are kept after the app: %v", err)
-	}
-}
-
-func TestSecretsOfAbandonedAgentsAreForgotten(t *testing.T) {
-	t.Parallel()
-	d := &starling.DeploySpec{Secrets: []string{"TOKEN"}, SecretVersions: map[string]uint64{"TOKEN": 1}}
-	var dirs [2]string
-	for i := range dirs {
-		owner := filepath.Join(t.TempDir(), "data")
-		if err := os.Mkdir(owner, 0o700); err != nil {
-			t.Fatal(err)
-		}
-		v := &vault{dir: vaultDir(owner, "x"), owner: owner, user: func(*starling.DeploySpec) string { return "" }}
-		if err := v.write(d, map[string][]byte{"TOKEN": []byte("correct horse")}); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() {
-			if err := os.RemoveAll(vaultOf(owner)); err != nil {
-				t.Error(err)
-			}
-		})
-		if dirs[i] = v.dir; i == 0 {
-			if err := os.Remove(owner); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	forgetAbandoned(slog.New(slog.DiscardHandler))
-	if _, err := os.Stat(dirs[0]); !os.IsNotExist(err) {
-		t.Errorf("kept: %v", err)
-	}
-	if _, err := os.Stat(dirs[1]); err != nil {
-		t.Errorf("another agent's are gone: %v", err)
-	}
-}
-
-func TestReasonsHideSecrets(t *testing.T) {
-	t.Parallel()
-	v := &vault{dir: vaultDir(t.TempDir(), "x"), owner: t.TempDir(), user: func(*starling.DeploySpec) string { return "" }}
-	t.Cleanup(func() {
-		if err := os.RemoveAll(filepath.Dir(v.dir)); err != nil {
-			t.Error(err)
-		}
-	})
-	if got := v.hide("plain"); got != "plain" {
-		t.Error(got)
-	}
-	d := &starling.DeploySpec{Secrets: []string{"PIN", "TOKEN"}, SecretVersions: map[string]uint64{"PIN": 1, "TOKEN": 1}}
-	err := v.write(d, map[string][]byte{"PIN": []byte("1"), "TOKEN": []byte("correct horse\n")})
-	if err == nil {
-		_, err = v.read(d)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	cause := fmt.Errorf("GET http://x/?t=correct horse: 1 of 10: %w", starling.ErrUnavailable)
-	if got := v.hideIn(cause); got.Error() != "GET http://x/?t=***: 1 of 10: unavailable" || !errors.Is(got, starling.ErrUnavailable) {
-		t.Error(got)
 	}
 }

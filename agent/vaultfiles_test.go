@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,11 +12,24 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/agent/vault"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-const keyValue = "tls.key-value-1"
+const (
+	keyValue        = "tls.key-value-1"
+	runDir          = "/run"
+	sharedMemoryDir = "/dev/shm"
+)
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// vaultOf returns the directory with all secrets of the app that has this secret file.
+func vaultOf(file string) string { return filepath.Join(file, "../../..") }
 
 // secretFile returns the path at which the running release reads tls.key.
 func (m *machine) secretFile() string {
@@ -59,7 +73,7 @@ func TestMissingSecretFilesAreRestored(t *testing.T) {
 	r.leader.setGoal(goal(1, r.push(versionFiles("v1", "ok")), running(t), withSecrets(1)))
 	m.await(1, starling.MachineHealthy)
 	file := m.secretFile()
-	awaitRestored(t, file, vaultDir(m.dir, "hello"))
+	awaitRestored(t, file, vaultOf(file))
 
 	pid := m.pid()
 	if err := os.Remove(file); err != nil {
@@ -120,14 +134,15 @@ func TestSecretsMoveOutOfSharedMemory(t *testing.T) {
 		}
 	}
 	check()
-	awaitRestored(t, old, vaultIn(sharedMemoryDir, m.dir))
+	root := filepath.Dir(vaultOf(old))
+	awaitRestored(t, old, root)
 	awaitRestored(t, old, filepath.Dir(old))
 	check()
 
 	r.leader.setGoal(goal(2, starling.Digest{}))
 	m.await(2, starling.MachineHealthy)
 	for _, place := range []string{runDir, sharedMemoryDir} {
-		if left := filepath.Join(vaultIn(place, m.dir), "hello"); exists(left) {
+		if left := filepath.Join(place, filepath.Base(root), "hello"); exists(left) {
 			t.Errorf("%s is left", left)
 		}
 	}
@@ -141,13 +156,14 @@ func TestSecretsUseTheRuntimeDirectory(t *testing.T) {
 	mount(t, "tmpfs", dir, "")
 	mount(t, "tmpfs", runDir, "")
 	t.Setenv("RUNTIME_DIRECTORY", dir+":/other")
-	if got := vaultOf("/data"); !within(runDir, got) {
+	conf := vault.Config{DataDir: "/data", App: "hello", User: func(*starling.DeploySpec) string { return "" }, Log: slog.New(slog.DiscardHandler)}
+	if got := vault.Open(conf).FilesDir(&starling.DeploySpec{}); !within(runDir, got) {
 		t.Errorf("root uses %s", got)
 	}
 	if err := syscall.Mount("", runDir, "", syscall.MS_REMOUNT|syscall.MS_RDONLY, ""); err != nil {
 		t.Fatal(err)
 	}
-	if got := vaultOf("/data"); !within(dir, got) {
+	if got := vault.Open(conf).FilesDir(&starling.DeploySpec{}); !within(dir, got) {
 		t.Errorf("without /run it uses %s", got)
 	}
 }

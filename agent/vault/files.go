@@ -1,4 +1,4 @@
-package agent
+package vault
 
 import (
 	"errors"
@@ -13,8 +13,8 @@ import (
 
 const (
 	unfinishedPrefix = "new-" // of files and folders that are being written
-	// restoreInterval is how often the agent looks for missing secret files.
-	restoreInterval = 5 * time.Second
+	// RestoreInterval is how often the agent looks for missing secret files.
+	RestoreInterval = 5 * time.Second
 )
 
 // secretSet is the content of one folder of a vault: "all" has every value, for the agent, and "files" those that the app reads as files.
@@ -69,14 +69,14 @@ func (s secretSet) fill(folder string) error {
 }
 
 // store writes what a folder lacks. A new folder appears only when it is complete.
-func (v *vault) store(folder string, set secretSet) error {
+func (v *Vault) store(folder string, set secretSet) error {
 	if len(set.missingIn(folder)) == 0 {
 		return nil
 	}
-	if err := makeVault(filepath.Dir(v.dir), v.owner); err != nil {
+	if err := makeRoot(filepath.Dir(v.dir), v.conf.DataDir); err != nil {
 		return err
 	}
-	if err := makePassable(v.dir); err != nil {
+	if err := makeSearchable(v.dir); err != nil {
 		return err
 	}
 	if exists(folder) {
@@ -87,14 +87,14 @@ func (v *vault) store(folder string, set secretSet) error {
 		return err
 	}
 	defer os.RemoveAll(tmp) // still there only after an error
-	if err := errors.Join(set.fill(tmp), os.Chmod(tmp, passable)); err != nil {
+	if err := errors.Join(set.fill(tmp), os.Chmod(tmp, searchOnlyMode)); err != nil {
 		return err
 	}
 	return os.Rename(tmp, folder)
 }
 
 // hold stores a folder and remembers its content for restore.
-func (v *vault) hold(folder string, set secretSet) error {
+func (v *Vault) hold(folder string, set secretSet) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if err := v.store(folder, set); err != nil {
@@ -107,8 +107,8 @@ func (v *vault) hold(folder string, set secretSet) error {
 	return nil
 }
 
-// restore writes missing files again. It needs no server.
-func (v *vault) restore() error {
+// Restore writes missing files again. It needs no server.
+func (v *Vault) Restore() error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if len(v.held) == 0 {
@@ -119,7 +119,7 @@ func (v *vault) restore() error {
 		if missing := set.missingIn(folder); len(missing) > 0 {
 			failure := v.store(folder, set)
 			if err = errors.Join(err, failure); failure == nil {
-				v.log.Warn("restored missing secret files", "folder", folder, "entries", missing)
+				v.conf.Log.Warn("restored missing secret files", "folder", folder, "entries", missing)
 			}
 		}
 	}
@@ -129,11 +129,11 @@ func (v *vault) restore() error {
 	return nil
 }
 
-// restoreOrLog is restore for the agent's loop. It logs the first failure of a series.
-func (v *vault) restoreOrLog() {
-	err := v.restore()
+// RestoreOrLog is restore for the agent's loop. It logs the first failure of a series.
+func (v *Vault) RestoreOrLog() {
+	err := v.Restore()
 	if err != nil && !v.restoreFails {
-		v.log.Error("secret files are missing; retrying", "error", err)
+		v.conf.Log.Error("secret files are missing; retrying", "error", err)
 	}
 	v.restoreFails = err != nil
 }

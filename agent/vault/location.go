@@ -1,9 +1,12 @@
-package agent
+package vault
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -20,8 +23,8 @@ const (
 	sharedMemoryDir = "/dev/shm"
 )
 
-// vaultPlaces lists the directories in which this process may keep secrets, the best first.
-func vaultPlaces() []string {
+// locations lists the directories in which this process may keep secrets, the best first.
+func locations() []string {
 	var places []string
 	if os.Geteuid() == 0 {
 		places = append(places, runDir)
@@ -44,29 +47,86 @@ func checkInMemory(dir string) error {
 	return nil
 }
 
-// removeVaults removes an agent's secrets from every place.
-func removeVaults(dataDir string) (err error) {
-	for _, place := range vaultPlaces() {
-		err = errors.Join(err, os.RemoveAll(vaultIn(place, dataDir)))
+// rootOf returns the directory that holds all vaults of the agent with that data directory.
+func rootOf(dataDir string) string { return rootIn(locations()[0], dataDir) }
+
+func rootIn(place, dataDir string) string {
+	of := sha256.Sum256([]byte(dataDir))
+	return filepath.Join(place, fmt.Sprintf("starling-%d-%s", os.Getuid(), hex.EncodeToString(of[:6])))
+}
+
+// RemoveAbandoned removes the secrets of agents whose data directories are gone: nobody else would before the next boot.
+func RemoveAbandoned(log *slog.Logger) {
+	var owners []string
+	var err error
+	for _, place := range locations() {
+		found, globErr := filepath.Glob(filepath.Join(place, fmt.Sprintf("starling-%d-*", os.Getuid()), ownerLink))
+		owners, err = append(owners, found...), errors.Join(err, globErr)
+	}
+	for _, owner := range owners {
+		if _, statErr := os.Stat(owner); errors.Is(statErr, fs.ErrNotExist) {
+			err = errors.Join(err, os.RemoveAll(filepath.Dir(owner)))
+		}
+	}
+	if err != nil {
+		log.Warn("cannot remove a former agent's secrets from memory", "error", err)
+	}
+}
+
+// makeRoot makes the folder of this agent's secrets, if the place is in memory and nobody else's.
+func makeRoot(dir, owner string) error {
+	if err := checkInMemory(filepath.Dir(dir)); err != nil {
+		return err
+	}
+	if err := makeSearchable(dir); err != nil {
+		return err
+	}
+	var is unix.Stat_t
+	if err := unix.Lstat(dir, &is); err != nil {
+		return fmt.Errorf("%s: %w", dir, err)
+	}
+	if is.Mode&unix.S_IFMT != unix.S_IFDIR || int(is.Uid) != os.Getuid() || is.Mode&0o022 != 0 {
+		return fmt.Errorf("%s is not a directory owned and writable only by this user: remove it", dir)
+	}
+	if err := os.Symlink(owner, filepath.Join(dir, ownerLink)); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return nil
+}
+
+// makeSearchable makes a folder, whatever the umask, unless there is one.
+func makeSearchable(dir string) error {
+	if err := os.Mkdir(dir, 0o700); errors.Is(err, fs.ErrExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return os.Chmod(dir, searchOnlyMode)
+}
+
+// RemoveAll removes an agent's secrets from every place.
+func RemoveAll(dataDir string) (err error) {
+	for _, place := range locations() {
+		err = errors.Join(err, os.RemoveAll(rootIn(place, dataDir)))
 	}
 	return err
 }
 
 // leaveSharedMemory moves the app's secrets out of /dev/shm if there is a better place. A link stays behind,
 // because running releases have the old path in their environment. It can be repeated after an interruption.
-func (v *vault) leaveSharedMemory() error {
-	old := filepath.Join(vaultIn(sharedMemoryDir, v.owner), v.app)
+func (v *Vault) leaveSharedMemory() error {
+	old := filepath.Join(rootIn(sharedMemoryDir, v.conf.DataDir), v.conf.App)
 	st, err := os.Lstat(old)
 	if old == v.dir || errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err == nil {
-		err = makeVault(filepath.Dir(old), v.owner) // refuses a directory that another user has made
+		err = makeRoot(filepath.Dir(old), v.conf.DataDir) // refuses a directory that another user has made
 	}
 	if err != nil {
 		return err
 	}
-	link := filepath.Join(filepath.Dir(old), "."+v.app)
+	link := filepath.Join(filepath.Dir(old), "."+v.conf.App)
 	if st.IsDir() {
 		if err := v.copyFrom(old); err != nil {
 			return err
@@ -83,7 +143,7 @@ func (v *vault) leaveSharedMemory() error {
 }
 
 // copyFrom copies the folders of another directory. It reads values only from "all", which the app cannot change.
-func (v *vault) copyFrom(dir string) error {
+func (v *Vault) copyFrom(dir string) error {
 	folders, err := os.ReadDir(dir)
 	if err != nil {
 		return err
@@ -105,8 +165,10 @@ func (v *vault) copyFrom(dir string) error {
 				set.files = append(set.files, e.Name())
 			}
 		}
-		if st, err := os.Lstat(filepath.Join(from, "files")); err == nil && int(ownerOf(st)) != os.Geteuid() {
-			set.reader = &syscall.Credential{Uid: ownerOf(st), Gid: st.Sys().(*syscall.Stat_t).Gid}
+		if st, err := os.Lstat(filepath.Join(from, "files")); err == nil {
+			if owner := st.Sys().(*syscall.Stat_t); int(owner.Uid) != os.Geteuid() {
+				set.reader = &syscall.Credential{Uid: owner.Uid, Gid: owner.Gid}
+			}
 		}
 		if err := v.store(filepath.Join(v.dir, folder.Name()), set); err != nil {
 			return err
@@ -116,11 +178,11 @@ func (v *vault) copyFrom(dir string) error {
 }
 
 // restoreLink puts back the link of leaveSharedMemory if it is missing.
-func (v *vault) restoreLink() error {
+func (v *Vault) restoreLink() error {
 	if v.link == "" || exists(v.link) {
 		return nil
 	}
-	if err := makeVault(filepath.Dir(v.link), v.owner); err != nil {
+	if err := makeRoot(filepath.Dir(v.link), v.conf.DataDir); err != nil {
 		return err
 	}
 	return os.Symlink(v.dir, v.link)

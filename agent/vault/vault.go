@@ -1,4 +1,4 @@
-package agent
+package vault
 
 import (
 	"context"
@@ -18,83 +18,65 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// maskedLines returns the lines of all values in the vault, separated by newlines.
-func (v *vault) maskedLines() []byte {
-	all := &applog.Masker{Dir: v.dir}
-	all.Look()
-	return []byte(strings.Join(all.Lines, "\n"))
-}
-
-// scrubOutput overwrites the vault's values in the app's log files. Agents of earlier releases wrote
-// them unmasked, and their keepers go on doing so after an upgrade until the app restarts.
-func (v *vault) scrubOutput() {
-	secrets := starling.SecretLines(v.maskedLines())
-	if len(secrets) == 0 || v.output == nil {
-		return
-	}
-	err := applog.ScrubFile(v.output.Path, secrets)
-	for i := range starling.MaxLogFiles { // in the direction of rotation, so that none is missed
-		err = errors.Join(err, applog.ScrubFile(v.output.Name(i+1), secrets))
-	}
-	if err != nil {
-		v.log.Error("cannot remove secrets from the app's log files", "error", err)
-	}
-}
-
 const (
-	ownerLink       = ".owner"    // to the data directory of the agent whose secrets these are
-	secretsFor      = time.Minute // that servers are asked, while none can answer
-	secretsPauseMin = 250 * time.Millisecond
-	secretsPauseMax = 5 * time.Second
-	passable        = 0o711 // of folders that users of apps go through and cannot list
+	ownerLink      = ".owner"    // to the data directory of the agent whose secrets these are
+	fetchTimeout   = time.Minute // that servers are asked, while none can answer
+	fetchPauseMin  = 250 * time.Millisecond
+	fetchPauseMax  = 5 * time.Second
+	searchOnlyMode = 0o711 // of folders that users of apps go through and cannot list
 )
 
-// errRefused says that there are no secrets for this machine, whenever it asks.
-var errRefused = errors.New("the region denies this machine access to them")
+// ErrRefused says that there are no secrets for this machine, whenever it asks.
+var ErrRefused = errors.New("the region denies this machine access to them")
 
-// vault keeps an app's secrets in a file system in memory: they outlive the agent, not the machine, and are on no disk
-// of it, where the key to them would have to lie beside them. So a machine that boots needs one server that answers.
-// Each set of values has a folder, which releases with the same ones share.
-type vault struct {
-	dir   string
-	owner string // the agent's data directory
-	app   string
-	ask   SecretsFunc // nil: there are none to be had
-	// user returns whom a release runs as, who may read what it has as files.
-	user func(*starling.DeploySpec) string
-	log  *slog.Logger
+// Config describes one app on one machine.
+type Config struct {
+	DataDir string // the agent's absolute data directory, which separates the agents of one host
+	App     string
+	// Request gets values from the servers, given their versions by name. starling.ErrForbidden, starling.ErrConflict
+	// and validation errors are final; others are retried. Nil: releases that need secrets are refused.
+	Request func(ctx context.Context, app string, versions map[string]uint64) (map[string][]byte, error)
+	// User returns the user that a release runs as, who owns its secret files; see proc.LookUpUser.
+	User   func(*starling.DeploySpec) string
+	Output *applog.File // the app's log, which is scrubbed before values are removed; may be nil
+	Log    *slog.Logger
+}
 
-	output *applog.File                     // scrubbed before values are forgotten; nil: none
-	hidden atomic.Pointer[strings.Replacer] // of values in texts; nil: there are none
+// Vault holds the secrets of one app.
+type Vault struct {
+	conf Config
+	dir  string
+	mask atomic.Pointer[strings.Replacer] // nil: no secrets are loaded
 
-	restoreFails bool // belongs to the agent's loop
+	restoreFails bool // only RestoreOrLog uses it
 
 	mu   sync.Mutex           // held while folders are written
 	held map[string]secretSet // by folder
-	link string               // to dir; see leaveSharedMemory
+	link string               // symlink to dir; see leaveSharedMemory
 }
 
-// vaultDir returns where the secrets of an app are, one place for each agent on this computer.
-func vaultDir(dataDir, app string) string { return filepath.Join(vaultOf(dataDir), app) }
-
-func vaultOf(dataDir string) string { return vaultIn(vaultPlaces()[0], dataDir) }
-
-func vaultIn(place, dataDir string) string {
-	of := sha256.Sum256([]byte(dataDir))
-	return filepath.Join(place, fmt.Sprintf("starling-%d-%s", os.Getuid(), hex.EncodeToString(of[:6])))
+// Open returns an app's vault, with the secrets that a previous run of the agent has stored.
+// It moves them out of /dev/shm if there is a better location, and logs a failure to do so.
+func Open(conf Config) *Vault {
+	v := &Vault{conf: conf, dir: filepath.Join(rootOf(conf.DataDir), conf.App)}
+	if err := v.leaveSharedMemory(); err != nil {
+		conf.Log.Error("cannot move the app's secrets out of "+sharedMemoryDir, "error", err)
+	}
+	return v
 }
+
+// FilesDir returns the directory in which Fetch puts a release's secret files.
+func (v *Vault) FilesDir(d *starling.DeploySpec) string { return filepath.Join(v.folder(d), "files") }
 
 // folder returns where the secrets of a release are.
-func (v *vault) folder(d *starling.DeploySpec) string {
-	b, err := json.Marshal([]any{d.Secrets, d.SecretFiles, d.SecretVersions, v.user(d)})
+func (v *Vault) folder(d *starling.DeploySpec) string {
+	b, err := json.Marshal([]any{d.Secrets, d.SecretFiles, d.SecretVersions, v.conf.User(d)})
 	if err != nil {
 		panic("starling: cannot marshal names: " + err.Error()) // unreachable
 	}
@@ -102,15 +84,15 @@ func (v *vault) folder(d *starling.DeploySpec) string {
 	return filepath.Join(v.dir, hex.EncodeToString(of[:8]))
 }
 
-// fetch returns what a release's environment has of its secrets. Those that are not in memory yet are asked for, until it is
+// Fetch returns what a release's environment has of its secrets. Those that are not in memory yet are asked for, until it is
 // clear that there are none, for a minute at most.
-func (v *vault) fetch(ctx context.Context, goal *starling.Goal) (map[string]string, error) {
+func (v *Vault) Fetch(ctx context.Context, goal *starling.Goal) (map[string]string, error) {
 	d := &goal.Deploy
 	if len(d.SecretNames()) == 0 {
 		return nil, nil
 	}
-	if v.ask == nil {
-		return nil, fmt.Errorf("the release needs secrets, which this machine cannot get: %w", errRefused)
+	if v.conf.Request == nil {
+		return nil, fmt.Errorf("the release needs secrets, which this machine cannot get: %w", ErrRefused)
 	}
 	env, err := v.read(d)
 	if err == nil || !errors.Is(err, fs.ErrNotExist) {
@@ -126,20 +108,20 @@ func (v *vault) fetch(ctx context.Context, goal *starling.Goal) (map[string]stri
 	return v.read(d)
 }
 
-func (v *vault) await(ctx context.Context, d *starling.DeploySpec) (map[string][]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, secretsFor)
+func (v *Vault) await(ctx context.Context, d *starling.DeploySpec) (map[string][]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	pause := retry.Backoff{Min: secretsPauseMin, Max: secretsPauseMax}
+	pause := retry.Backoff{Min: fetchPauseMin, Max: fetchPauseMax}
 	for warned := false; ; warned = true {
-		values, err := v.ask(ctx, v.app, d.SecretVersions)
+		values, err := v.conf.Request(ctx, v.conf.App, d.SecretVersions)
 		switch {
 		case err == nil:
 			return values, nil
 		case errors.Is(err, starling.ErrForbidden), errors.Is(err, starling.ErrConflict), starling.IsInvalid(err):
-			return nil, fmt.Errorf("%w: %w", errRefused, err)
+			return nil, fmt.Errorf("%w: %w", ErrRefused, err)
 		}
 		if !warned {
-			v.log.Warn("cannot fetch the release's secrets; retrying", "error", err)
+			v.conf.Log.Warn("cannot fetch the release's secrets; retrying", "error", err)
 		}
 		if pause.Wait(ctx) != nil {
 			return nil, err
@@ -148,7 +130,7 @@ func (v *vault) await(ctx context.Context, d *starling.DeploySpec) (map[string][
 }
 
 // read returns what is in memory. fs.ErrNotExist: nothing is.
-func (v *vault) read(d *starling.DeploySpec) (map[string]string, error) {
+func (v *Vault) read(d *starling.DeploySpec) (map[string]string, error) {
 	dir := v.folder(d)
 	env, values := map[string]string{}, map[string][]byte{}
 	for _, name := range d.SecretNames() {
@@ -167,15 +149,15 @@ func (v *vault) read(d *starling.DeploySpec) (map[string]string, error) {
 	if len(d.SecretFiles) > 0 {
 		env[starling.SecretsDirVariable] = filepath.Join(dir, "files")
 	}
-	all := &applog.Masker{Dir: v.dir} // those of another release, which may run just now, stay hidden
+	all := v.Masker() // those of another release, which may run just now, stay hidden
 	all.Look()
-	v.hidden.Store(all.Mask)
+	v.mask.Store(all.Mask)
 	return env, nil
 }
 
 // write puts values into memory, all or none.
-func (v *vault) write(d *starling.DeploySpec, values map[string][]byte) error {
-	who, err := proc.LookUpUser(v.user(d))
+func (v *Vault) write(d *starling.DeploySpec, values map[string][]byte) error {
+	who, err := proc.LookUpUser(v.conf.User(d))
 	if err != nil {
 		return err
 	}
@@ -183,64 +165,15 @@ func (v *vault) write(d *starling.DeploySpec, values map[string][]byte) error {
 	for _, name := range d.SecretNames() {
 		value, ok := values[name]
 		if !ok {
-			return fmt.Errorf("%s was not provided: %w", name, errRefused)
+			return fmt.Errorf("%s was not provided: %w", name, ErrRefused)
 		}
 		set.values[name] = value
 	}
 	return v.hold(v.folder(d), set)
 }
 
-// forgetAbandoned removes the secrets of agents whose data directories are gone: nobody else would before the next boot.
-func forgetAbandoned(log *slog.Logger) {
-	var owners []string
-	var err error
-	for _, place := range vaultPlaces() {
-		found, globErr := filepath.Glob(filepath.Join(place, fmt.Sprintf("starling-%d-*", os.Getuid()), ownerLink))
-		owners, err = append(owners, found...), errors.Join(err, globErr)
-	}
-	for _, owner := range owners {
-		if _, statErr := os.Stat(owner); errors.Is(statErr, fs.ErrNotExist) {
-			err = errors.Join(err, os.RemoveAll(filepath.Dir(owner)))
-		}
-	}
-	if err != nil {
-		log.Warn("cannot remove a former agent's secrets from memory", "error", err)
-	}
-}
-
-// makeVault makes the folder of this agent's secrets, if the place is in memory and nobody else's.
-func makeVault(dir, owner string) error {
-	if err := checkInMemory(filepath.Dir(dir)); err != nil {
-		return err
-	}
-	if err := makePassable(dir); err != nil {
-		return err
-	}
-	var is unix.Stat_t
-	if err := unix.Lstat(dir, &is); err != nil {
-		return fmt.Errorf("%s: %w", dir, err)
-	}
-	if is.Mode&unix.S_IFMT != unix.S_IFDIR || int(is.Uid) != os.Getuid() || is.Mode&0o022 != 0 {
-		return fmt.Errorf("%s is not a directory owned and writable only by this user: remove it", dir)
-	}
-	if err := os.Symlink(owner, filepath.Join(dir, ownerLink)); err != nil && !errors.Is(err, fs.ErrExist) {
-		return err
-	}
-	return nil
-}
-
-// makePassable makes a folder, whatever the umask, unless there is one.
-func makePassable(dir string) error {
-	if err := os.Mkdir(dir, 0o700); errors.Is(err, fs.ErrExist) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	return os.Chmod(dir, passable)
-}
-
-// keep forgets what none of these goals' releases needs. nil is no goal.
-func (v *vault) keep(goals ...*starling.Goal) {
+// Retain forgets what none of these goals' releases needs. nil is no goal.
+func (v *Vault) Retain(goals ...*starling.Goal) {
 	needed := map[string]bool{}
 	for _, g := range goals {
 		if g != nil {
@@ -254,50 +187,24 @@ func (v *vault) keep(goals ...*starling.Goal) {
 	if err != nil {
 		return // there are none
 	}
-	scrub := sync.OnceFunc(v.scrubOutput)
+	scrub := sync.OnceFunc(v.ScrubOutput)
 	for _, e := range all {
 		if dir := filepath.Join(v.dir, e.Name()); !needed[dir] {
 			scrub()
 			if err := os.RemoveAll(dir); err != nil {
-				v.log.Warn("cannot remove unused secrets from memory", "error", err)
+				v.conf.Log.Warn("cannot remove unused secrets from memory", "error", err)
 			}
 		}
 	}
 }
 
-// forget removes all of the app's secrets.
-func (v *vault) forget() error {
-	v.scrubOutput()
-	v.hidden.Store(nil)
+// Clear removes all of the app's secrets.
+func (v *Vault) Clear() error {
+	v.ScrubOutput()
+	v.mask.Store(nil)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	link := v.link
 	v.held, v.link = nil, ""
 	return errors.Join(os.RemoveAll(v.dir), os.RemoveAll(link)) // an empty path is no error
 }
-
-// hide masks the app's secrets in a text that is to leave this machine, or to be logged.
-func (v *vault) hide(text string) string {
-	if r := v.hidden.Load(); r != nil {
-		return r.Replace(text)
-	}
-	return text
-}
-
-// hideIn is hide for an error.
-func (v *vault) hideIn(err error) error {
-	if err == nil || v.hide(err.Error()) == err.Error() {
-		return err
-	}
-	return &hiddenError{err, v.hide(err.Error())}
-}
-
-// hiddenError is an error whose text had a secret in it.
-type hiddenError struct {
-	error
-	text string
-}
-
-func (e *hiddenError) Error() string { return e.text }
-
-func (e *hiddenError) Unwrap() error { return e.error }
