@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/broadcast"
 )
 
 // Bounds of waiting for a backend.
@@ -32,15 +34,10 @@ type pool struct {
 	draining []*backend
 	next     int
 	waiting  int
-	changed  chan struct{} // closed and replaced when the routes change or a backend has drained
+	changed  broadcast.Signal // notified under mu when the routes change or a backend has drained
 }
 
-func newPool() *pool { return &pool{routes: &Routes{}, changed: make(chan struct{})} }
-
-func (p *pool) notify() {
-	close(p.changed)
-	p.changed = make(chan struct{})
-}
+func newPool() *pool { return &pool{routes: &Routes{}} }
 
 func (p *pool) currentRoutes() *Routes {
 	p.mu.Lock()
@@ -69,7 +66,7 @@ func (p *pool) route(r Routes) {
 			p.draining = append(p.draining, b)
 		}
 	}
-	p.notify()
+	p.changed.Notify()
 }
 
 // attempt is one request's search for a backend.
@@ -90,7 +87,7 @@ func (p *pool) acquire(a *attempt) (best *backend) {
 			best = b
 		}
 	}
-	if a.changed = p.changed; best != nil {
+	if a.changed = p.changed.Next(); best != nil {
 		best.active++
 	}
 	return best
@@ -102,7 +99,7 @@ func (p *pool) release(b *backend) {
 	b.active--
 	if i := slices.Index(p.draining, b); i >= 0 && b.active == 0 {
 		p.draining = slices.Delete(p.draining, i, i+1)
-		p.notify()
+		p.changed.Notify()
 	}
 }
 
@@ -154,7 +151,7 @@ func (p *pool) beginWait(a *attempt, pause time.Duration) *failure {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case p.routes.FailFast && a.changed == p.changed:
+	case p.routes.FailFast && a.changed == p.changed.Next():
 		return errUnavailable
 	case pause <= 0:
 		return errHoldTimeout
@@ -169,7 +166,7 @@ func (p *pool) beginWait(a *attempt, pause time.Duration) *failure {
 func (p *pool) awaitDrained(ctx context.Context, port string) {
 	for ctx.Err() == nil {
 		p.mu.Lock()
-		changed := p.changed
+		changed := p.changed.Next()
 		busy := slices.ContainsFunc(p.draining, func(b *backend) bool { return strings.HasSuffix(b.address, ":"+port) })
 		p.mu.Unlock()
 		if !busy {
