@@ -13,19 +13,19 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Of what servers ask for people.
+// Limits of the user requests that servers forward.
 const (
 	maxOutputReaders = 64
-	maxRuns          = 8 // commands beside apps at a time
+	maxRuns          = 8 // concurrent one-off commands
 	outputPoll       = 200 * time.Millisecond
 )
 
-// appRoutes answers servers about this machine's apps, for people who want to know what they print or to run a command beside them.
+// appRoutes serves the user requests that servers forward to this machine: an app's state, its output, and one-off commands.
 type appRoutes struct {
 	a       *Agent
-	ready   chan struct{} // closed once the agent has a loop to ask
-	readers chan struct{} // holds a token for each
-	runs    chan struct{} // likewise
+	ready   chan struct{} // closed once events can be posted to the agent's loop
+	readers chan struct{} // semaphore for output readers
+	runs    chan struct{} // semaphore for one-off commands
 }
 
 func newAppRoutes(a *Agent) *appRoutes {
@@ -53,7 +53,7 @@ func (a *Agent) AppHandler() http.Handler {
 	return mux
 }
 
-// admit sees that a server of the region asks, and asks for this machine, and looks at the app.
+// admit checks that the caller is a server of this region and that the request is for this machine. It returns the app's state.
 func (d *appRoutes) admit(r *http.Request) (*glimpse, error) {
 	id, ok := starling.IdentityFrom(r.Context())
 	node, q := &d.a.conf.Node, r.URL.Query()
@@ -74,22 +74,22 @@ func (d *appRoutes) admit(r *http.Request) (*glimpse, error) {
 	return d.look(r.Context(), q.Get("app"))
 }
 
-// glimpse is how an app does at a moment.
+// glimpse is the state of an app at one moment.
 type glimpse struct {
 	app     *app
 	running *starling.Goal // nil: none
 	well    bool
-	reason  string // why it is not
+	reason  string // why the app is not healthy
 	masked  bool   // its log files were masked when they were written
-	changes bool   // what runs is just being changed
+	changes bool   // an operation is in progress
 }
 
-// glance has the loop look at an app.
+// glance asks the agent's loop for an appSnapshot.
 type glance struct {
 	light
 	a    *Agent
 	name string
-	told chan *glimpse // has room
+	told chan *glimpse // buffered
 }
 
 func (e glance) owner() *app { return e.a.apps[e.name] }
@@ -109,7 +109,7 @@ func (e glance) apply() {
 	e.told <- g
 }
 
-// look returns how an app does. ErrNotFound: this machine has never had it.
+// look returns an app's state, or ErrNotFound if this machine does not know the app.
 func (d *appRoutes) look(ctx context.Context, name string) (*glimpse, error) {
 	told := make(chan *glimpse, 1)
 	d.a.run.post(glance{a: d.a, name: name, told: told})
@@ -131,11 +131,11 @@ func (d *appRoutes) state(w http.ResponseWriter, _ *http.Request, g *glimpse) er
 	if g.running != nil {
 		s.Deployment = g.running.Deployment
 	}
-	_ = rpc.WriteLines(w).Write(s) // the caller is gone: nobody is left to tell
+	_ = rpc.WriteLines(w).Write(s) // fails only if the caller has disconnected
 	return nil
 }
 
-// enter takes one of a number of places; the caller gives it back.
+// enter acquires a semaphore without waiting. The caller releases it with leave.
 func enter(places chan struct{}, what string) (leave func(), err error) {
 	select {
 	case places <- struct{}{}:
@@ -145,7 +145,7 @@ func enter(places chan struct{}, what string) (leave func(), err error) {
 	}
 }
 
-// output tells what an app has printed, and goes on if it is asked to.
+// output streams an app's output, and follows it if requested.
 func (d *appRoutes) output(w http.ResponseWriter, r *http.Request, g *glimpse) error {
 	leave, err := enter(d.readers, "clients reading output")
 	if err != nil {
@@ -191,10 +191,10 @@ func (d *appRoutes) output(w http.ResponseWriter, r *http.Request, g *glimpse) e
 	return nil
 }
 
-// copyOutput sends what in reads from now on, to its end or, with follow, until ctx ends or the reader is gone.
+// copyOutput sends the output from in's position to its end or, with follow, until ctx ends or the client disconnects.
 func (d *appRoutes) copyOutput(ctx context.Context, out *rpc.LineWriter, in *applog.Reader, veil *applog.Masker, first rpc.OutputPart, follow bool) error {
 	first.At = in.Place()
-	if err := out.Write(first); err != nil { // that it has begun, at least
+	if err := out.Write(first); err != nil { // shows the client that the stream has started
 		return err
 	}
 	said := time.Now()
@@ -207,7 +207,7 @@ func (d *appRoutes) copyOutput(ctx context.Context, out *rpc.LineWriter, in *app
 			text = text[:min(int64(len(text)), in.Left)]
 		}
 		veil.Look()
-		n := veil.Whole(text) // of a line without an end the rest may show that it is a secret
+		n := veil.Whole(text) // an incomplete line may end with the start of a secret
 		if n == 0 {
 			n = len(text)
 		}

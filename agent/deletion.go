@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// clearAway removes what a deleted app has left on this machine, once nothing of it runs and its releases are gone.
-// Its data goes only where the goal says so.
+// clearAway removes a deleted app's files, once it has stopped and its releases are gone. The data directory is removed
+// only if the goal sets Wipe.
 func (p *app) clearAway() {
 	if !p.rec.Goal.Deleted || p.op != nil || !p.resumed || p.now.goal != nil || p.download != nil || p.saving || p.saved < p.version ||
 		len(p.rec.Releases) > 0 || len(p.removing) > 0 {
@@ -20,7 +20,8 @@ func (p *app) clearAway() {
 	p.a.run.work(func() { p.a.run.post(clearedAway{p: p, err: errors.Join(p.ops.out.Close(), p.dir.clear(wipe))}) })
 }
 
-// clear removes all of an app but, without wipe, its data. The record goes last: what is interrupted is tried again.
+// clear removes an app's directory, but keeps its data unless wipe is set. The record is removed last, so that an
+// interrupted removal is retried.
 func (d appDir) clear(wipe bool) error {
 	all, err := os.ReadDir(string(d))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -43,12 +44,11 @@ func (d appDir) clear(wipe bool) error {
 	if err := os.Remove(d.join(recordName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	_ = os.Remove(string(d)) // it stays for as long as there is data in it
+	_ = os.Remove(string(d)) // fails while the directory still holds data
 	return nil
 }
 
-// removeData removes what an app has written. It follows no link, and of a disk that is mounted there it removes what
-// is on it.
+// removeData removes an app's data directory without following symlinks. A mount point is only emptied.
 func removeData(dir string) error {
 	err := os.RemoveAll(dir)
 	if errors.Is(err, fs.ErrPermission) {
@@ -60,7 +60,7 @@ func removeData(dir string) error {
 	return err
 }
 
-// clearedAway ends what clearAway has begun.
+// clearedAway carries the result of clearAway.
 type clearedAway struct {
 	light
 	p   *app
@@ -80,8 +80,8 @@ func (e clearedAway) apply() {
 		p.log.Info("the app was deleted", "with_its_data", p.rec.Goal.Wipe)
 		p.a.reports.drop(p.name)
 		p.a.drivers.Delete(p.name)
-		delete(p.a.apps, p.name) // and p does nothing any more
-	default: // another one has got its name meanwhile
+		delete(p.a.apps, p.name) // p.cleared keeps p inactive
+	default: // a new app with this name was created meanwhile
 		p.cleared = false
 		p.changedRecord()
 		p.reconcile()

@@ -9,13 +9,13 @@ import (
 // errDrained interrupts an activation.
 var errDrained = errors.New("this machine is being drained")
 
-// stood is how an app stood on a machine that was drained then.
+// stood is an app's state from before the machine was drained.
 type stood struct {
 	Running *starling.Goal `json:"running,omitempty"`
 	Failed  *failure       `json:"failed,omitempty"`
 }
 
-// drain takes the app away from this machine, which is to run nothing, or lets it come back.
+// drain stops the app because the machine is being drained, or lets it run again.
 func (p *app) drain(drained bool) {
 	if p.rec.Drained == drained {
 		return
@@ -24,7 +24,7 @@ func (p *app) drain(drained bool) {
 	p.rec.Drained = drained
 	p.endInheritedDrain()
 	if drained {
-		p.rec.Stood, p.rec.Failed = &stood{p.rec.Running, p.rec.Failed}, nil // to stop is tried in any case
+		p.rec.Stood, p.rec.Failed = &stood{p.rec.Running, p.rec.Failed}, nil // an earlier failure must not prevent the stop
 	} else if p.rec.Stood != nil {
 		p.rec.Failed = p.rec.Stood.Failed
 	}
@@ -37,8 +37,8 @@ func (p *app) drain(drained bool) {
 	p.reconcile()
 }
 
-// comesBack reports whether an app is to run as before the machine was drained: it would otherwise run nothing until
-// the wave of the release that is on its way, or for good if that had failed here.
+// comesBack reports whether to restart the release that ran before the drain. Otherwise the machine would run nothing
+// until the current rollout's wave reaches it, or indefinitely if that release has failed here.
 func (p *app) comesBack() bool {
 	if p.rec.Drained || p.rec.Stood == nil || p.rec.Running != nil || !p.chosen || p.due() {
 		return false

@@ -8,24 +8,24 @@ import (
 	"github.com/starlingdeploy/starling/swarm"
 )
 
-// A bug that is met in what is done for one app must not end the agent, and with it the processes of all apps.
-// So a panic is caught where it can be told what it may have left half done, and that is then given up:
+// A panic in the work for one app must not end the agent, which supervises all apps. So panics are recovered wherever
+// the affected state is known, and that state is abandoned:
 //
-//   - in a worker, which owns what it works on: its app's goal fails;
-//   - in the loop, in what it does for an app: the app is left as it is until its next generation;
-//   - in the swarm's shell or brain, which all apps share: both are thrown away and begin anew, without the
-//     artifact that it was about. After maxSwarmFaults this machine does without a swarm, and fetches nothing.
+//   - in a worker, which owns its data: the app's goal fails;
+//   - in the loop, while it handles an app: the app is left unchanged until its next generation;
+//   - in the swarm runner or swarm.Peer, which all apps share: both are reset, and the artifact involved
+//     is excluded. After maxSwarmFaults panics, this machine leaves all swarms and fetches nothing.
 //
-// What else panics ends the agent: nobody could tell what is still right.
+// Any other panic ends the agent, because its state can no longer be trusted.
 
-const maxSwarmFaults = 5 // in an agent's life
+const maxSwarmFaults = 5 // per run of the agent
 
-// of does something in the loop for an app, or for the swarm if p is nil.
+// of calls do in the loop and recovers a panic, which it attributes to p, or to the swarm if p is nil.
 func (a *Agent) of(p *app, do func()) {
 	err := fault.Catch(do)
 	switch {
 	case err == nil:
-	case p == nil || a.swarm.busy: // an app may have asked for the step, it is the swarm that is broken
+	case p == nil || a.swarm.busy: // a panic during a swarm step is the swarm's, even if an app caused the step
 		fault.Log(a.log, err)
 		a.renewFlock(err)
 	default:
@@ -36,7 +36,7 @@ func (a *Agent) of(p *app, do func()) {
 	}
 }
 
-// each does something for all apps.
+// each calls do for every app, and recovers panics.
 func (a *Agent) each(do func(*app)) {
 	for _, name := range sortedKeys(a.apps) {
 		p := a.apps[name]
@@ -44,15 +44,15 @@ func (a *Agent) each(do func(*app)) {
 	}
 }
 
-// breakdown is why nothing is done for an app: neither for its goal, which would meet the same fault again, nor
-// for what runs, which goes on.
+// breakdown records why the agent has stopped managing an app. Its goal would cause the same fault again. The running
+// release is left running.
 type breakdown struct {
 	err        error
-	generation starling.Generation // whose goal it was; a newer one is tried
-	forever    bool                // for as long as the agent lives
+	generation starling.Generation // of the goal that caused it; a newer one is tried
+	forever    bool                // no goal is tried until the agent restarts
 }
 
-// breakDown leaves the app as it is because of a goal.
+// breakDown stops managing the app, and reports the goal as failed.
 func (p *app) breakDown(g *starling.Goal, err error) {
 	p.broken = &breakdown{err: err, generation: g.Generation}
 	if d := p.download; d != nil {
@@ -61,7 +61,7 @@ func (p *app) breakDown(g *starling.Goal, err error) {
 	p.reportFailed(g, err)
 }
 
-// learn takes in a goal from the servers and does what it asks for.
+// learn accepts a goal from the servers and reconciles the app.
 func (p *app) learn(g *starling.Goal) {
 	if b := p.broken; b != nil {
 		if b.forever {
@@ -87,10 +87,10 @@ func (p *app) fail(err error) {
 	p.changedRecord()
 }
 
-// reportFailed is publish for an app whose state is in doubt.
+// reportFailed replaces publish for an app whose state may be inconsistent.
 func (p *app) reportFailed(g *starling.Goal, err error) {
 	chosen := true
-	_ = fault.Catch(func() { // the targets may be what it is about
+	_ = fault.Catch(func() { // the targets may have caused the panic
 		sel, err := starling.StoredSelector(g.Deploy.Targets)
 		chosen = err != nil || sel.Matches(p.a.node())
 	})
@@ -106,8 +106,7 @@ func (p *app) reportFailed(g *starling.Goal, err error) {
 	p.a.reports.put(m)
 }
 
-// operated carries out an operation on what runs. After a fault in it whatever it had started is ended, and
-// what stood comes back.
+// operated runs an operation. If that panics, it stops the app's processes and restores the previous release.
 func (p *app) operated(restoring bool, was standing, do func() outcome) (out outcome) {
 	bug := fault.Catch(func() { out = do() })
 	if bug == nil {
@@ -133,7 +132,7 @@ func (p *app) operated(restoring bool, was standing, do func() outcome) (out out
 	return out
 }
 
-// renewFlock has the swarm begin anew: nobody knows what a fault has left of it.
+// renewFlock resets the swarm runner, whose state is unknown after a panic.
 func (a *Agent) renewFlock(err error) {
 	f := a.swarm
 	if f.faults++; f.faults >= maxSwarmFaults {
@@ -152,7 +151,7 @@ func (a *Agent) renewFlock(err error) {
 	a.each((*app).reconcile)
 }
 
-// refuses says why this machine takes no part in an artifact's swarm; nil: it does.
+// refuses returns why this machine does not join an artifact's swarm, or nil.
 func (f *swarmRunner) refuses(artifact starling.Digest) error {
 	if f.off != nil {
 		return f.off
@@ -181,7 +180,7 @@ func (f *swarmRunner) reset() {
 	f.step(swarm.Origins{Names: sortedKeys(f.caches)})
 }
 
-// aboutOf returns the artifact that an event is about; zero: all, or none.
+// aboutOf returns the artifact of an event, or zero if the event is not specific to one.
 func aboutOf(ev swarm.Event) starling.Digest {
 	switch ev := ev.(type) {
 	case swarm.Begin:

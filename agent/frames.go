@@ -11,33 +11,33 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// frames keeps the chunks of a release compressed, as they came, so that this machine passes them on
-// without compressing them again: until it rests, since hardly anybody asks later. They lie in
-// a file without a name, which is gone with the process. Safe for concurrent use.
+// frames caches a release's chunks in the compressed form in which they arrived, so that this machine can serve them
+// without compressing them again. The cache is dropped when the swarm goes idle, because later requests are rare. It is
+// an unlinked file, which disappears with the process. Safe for concurrent use.
 type frames struct {
 	dir  string // where the file is made
-	most int64  // bytes that are kept: the rest is sent longer than it came
+	most int64  // capacity in bytes; further chunks are served less compactly
 
 	mu   sync.RWMutex // held for reading while file is in use
 	file *os.File     // nil: nothing is kept, or not any more
 	end  int64
 	at   map[starling.Digest]frameAt
-	over bool // nothing more is kept
+	over bool // the cache accepts no more frames
 }
 
-// frameAt is where a frame is.
+// frameAt locates a frame in the file.
 type frameAt struct {
 	from  int64
 	bytes int
 	sum   uint32 // CRC-32C
 }
 
-// warmFrameBytes written last stay in the page cache, which belongs to what else runs on the machine.
+// warmFrameBytes is how much of the newest data stays in the page cache. The rest is evicted to leave room for apps.
 const warmFrameBytes = 32 << 20
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// keep keeps the frame of a chunk. An error does no harm but that the chunk is sent longer than it came.
+// keep stores a chunk's frame. After an error the chunk is still served, only less compactly.
 func (f *frames) keep(d starling.Digest, frame []byte) error {
 	from, ok, err := f.room(len(frame))
 	if !ok || err != nil {
@@ -63,7 +63,7 @@ func (f *frames) keep(d starling.Digest, frame []byte) error {
 	return nil
 }
 
-// cool takes n bytes out of the page cache, those of them that are in the file. The caller holds mu.
+// cool evicts n bytes from the page cache, ignoring negative offsets. The caller holds mu.
 func (f *frames) cool(from int64, n int) error {
 	if end := from + int64(n); end > 0 {
 		from = max(0, from)
@@ -72,7 +72,7 @@ func (f *frames) cool(from int64, n int) error {
 	return nil
 }
 
-// room finds a place for n bytes; false: nothing more is kept.
+// room allocates n bytes in the file. It returns false if the cache is full or dropped.
 func (f *frames) room(n int) (from int64, ok bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -107,7 +107,7 @@ func (f *frames) read(d starling.Digest, buf []byte) ([]byte, bool) {
 	}
 	buf = buf[:w.bytes]
 	if _, err := f.file.ReadAt(buf, w.from); err != nil || crc32.Checksum(buf, castagnoli) != w.sum {
-		return nil, false // the chunk itself does as well
+		return nil, false // the caller falls back on the chunk itself
 	}
 	if w.from+warmFrameBytes < f.end && f.cool(w.from, w.bytes) != nil {
 		return nil, false
@@ -115,7 +115,7 @@ func (f *frames) read(d starling.Digest, buf []byte) ([]byte, bool) {
 	return buf, true
 }
 
-// drop lets go of all frames, and keeps no more.
+// drop discards all frames and disables the cache.
 func (f *frames) drop() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

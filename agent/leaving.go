@@ -2,8 +2,8 @@ package agent
 
 import "github.com/starlingdeploy/starling/pkg/starling"
 
-// noteLeaving notes whether the goal takes the app away from this machine. The servers await that, so
-// it is reported until another generation comes. was: the goal before had chosen this machine.
+// noteLeaving records whether the goal removes the app from this machine. The servers wait for the removal, so it is
+// reported until the next generation. was is set if the previous goal targeted this machine.
 func (p *app) noteLeaving(isNew, was bool) {
 	switch {
 	case p.chosen:
@@ -13,7 +13,7 @@ func (p *app) noteLeaving(isNew, was bool) {
 	}
 }
 
-// publishLeaving reports how far this machine is with stopping the app.
+// publishLeaving reports the progress of stopping the app.
 func (p *app) publishLeaving() {
 	g := p.rec.Goal
 	state, reason := starling.MachineStaged, p.problem

@@ -91,7 +91,7 @@ func (b *portBook) showsUse(d *starling.DeploySpec) bool {
 		d.Health != nil && (strings.Contains(d.Health.HTTP+"/", suffix+"/") || strings.HasSuffix(d.Health.TCP, suffix))
 }
 
-// noteListener reports whether the machine's port has a listener, and remembers that of its holders.
+// noteListener reports whether the machine's port has a listener, and records that for the apps that the port is assigned to.
 func (b *portBook) noteListener() bool {
 	maps.DeleteFunc(b.listened, func(app string, _ bool) bool { return b.apps[app].Given[""] != b.machine })
 	if !heard(strconv.Itoa(b.machine)) {

@@ -11,7 +11,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// sums are counters by a name, which any goroutine may use.
+// sums is a set of counters by key. It is safe for concurrent use.
 type sums[K comparable] struct {
 	mu sync.Mutex
 	of map[K]int64
@@ -32,13 +32,13 @@ func (s *sums[K]) all() map[K]int64 {
 	return maps.Clone(s.of)
 }
 
-// Metrics returns a collector of how this machine's apps do. It never waits for the loop.
+// Metrics returns a Prometheus collector for this machine's apps. It never waits for the loop.
 func (a *Agent) Metrics() prometheus.Collector {
 	return metric.Readings(func(out metric.Out) {
 		crashes := a.crashes.all()
 		for _, m := range a.reports.latest() {
 			if m.Leaving || m.State == starling.MachineHealthy && m.Running.IsZero() {
-				continue // it is not to run here
+				continue // the app should not run here
 			}
 			out.Flag("starling_app_healthy", "1 if this machine runs the desired release and it is healthy.", m.State == starling.MachineHealthy, "app", m.App)
 			out.Gauge("starling_app_state", "1 for the app's current state on this machine: fetching, staged, activating, healthy, failed.", 1, "app", m.App, "state", string(m.State))

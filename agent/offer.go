@@ -9,7 +9,7 @@ import (
 // Copying takes time in proportion to the artifact's size. Peers would treat a machine that is silent for so long as
 // stalled, and fetch its share from the caches. The preparing worker calls offer.
 func (d *download) offer(m *starling.Manifest) {
-	if m.MultiArch() { // only a part of the swarm may hear of it, and that is known once the machine has joined
+	if m.MultiArch() { // only some peers may get the offer, and they are known only after joining
 		return
 	}
 	have, found := swarm.NewBitmap(len(m.Chunks)), false

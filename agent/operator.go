@@ -31,8 +31,8 @@ type standing struct {
 	svc  driver.Instance // nil: placed on disk only
 }
 
-// operator changes what an app runs. Its methods are the only code that moves the
-// current link and starts or stops children; one runs at a time for an app. Beside it only once is called, which changes nothing.
+// operator changes what an app runs. Only its methods move the link "current" and start or stop child processes. They
+// run one at a time for each app, except oneOffCommand, which changes nothing.
 type operator struct {
 	upgrade func(ctx context.Context, dir, attempt string) error // see Config.Upgrade
 
@@ -47,25 +47,25 @@ type operator struct {
 	vault     *vault.Vault
 	log       *slog.Logger
 	notify    func()                                  // a service's status has changed
-	crashed   func()                                  // a kept release has ended by itself
-	serves    func(*starling.Goal, driver.Conditions) // another release has the clients; nil: what runs is about to be stopped
+	crashed   func()                                  // an accepted release has exited unexpectedly
+	serves    func(*starling.Goal, driver.Conditions) // reports which release has the clients; nil arguments: the running one is about to stop
 	mender    *mender
-	repairing sync.Mutex // held while a release is made sure of before it starts again
+	repairing sync.Mutex // held while a release is verified before a restart
 	keeper    []string   // see Config.Keeper
 	scopes    bool       // see Config.Systemd
 	ports     *portBook
 	literal   map[string]bool                 // see inherited.Literal
 	defaults  starling.Defaults               // see inherited.Defaults
 	users     *userBook                       // nil: apps run as the agent's user
-	gone      func(*release, starling.Digest) // a release, which may have been open, is not on disk any more
+	gone      func(*release, starling.Digest) // reports that a release is missing from disk; *release is nil unless it was open
 }
 
-// outcome ends an operation.
+// outcome is the result of an operation.
 type outcome struct {
 	now    standing
 	err    error          // why the goal failed here; nil: it is reached
 	broken bool           // interrupted by a newer goal or the end of the agent: neither reached nor failed
-	moved  starling.Bytes // to repair the release
+	moved  starling.Bytes // transferred to repair the release
 }
 
 // driverOf selects the driver that runs a spec's releases.
@@ -101,7 +101,7 @@ func (o *operator) specOf(goal *starling.Goal, secrets map[string]string) (*driv
 	return spec, err
 }
 
-// boundOutput keeps as much of the output as a goal says.
+// boundOutput applies a goal's log size limits.
 func (o *operator) boundOutput(goal *starling.Goal) {
 	if goal.Deploy.Supervised() {
 		bounds := goal.Deploy.LogsOrDefault()
@@ -119,7 +119,7 @@ func (o *operator) stopAll(running *starling.Goal) error {
 	return o.native.Cleanup(how)
 }
 
-// goBack restores what stood before a failed activation.
+// goBack restores the release that ran before a failed activation.
 func (o *operator) goBack(ctx context.Context, was standing) (standing, error) {
 	if was.goal == nil || !was.goal.Deploy.Supervised() {
 		o.native.ClosePorts()
@@ -129,7 +129,7 @@ func (o *operator) goBack(ctx context.Context, was standing) (standing, error) {
 	}
 	now := standing{goal: was.goal}
 	secrets, err := o.vault.Fetch(ctx, was.goal)
-	if err != nil { // a program without its secrets does worse than none
+	if err != nil { // never start a program without its secrets
 		o.native.ClosePorts()
 		return now, err
 	}
@@ -162,16 +162,16 @@ func (o *operator) resume(goal *starling.Goal, secrets map[string]string) (*driv
 	return spec, o.dir.switchTo(goal.Artifact)
 }
 
-// withdraw stops what runs and leaves nothing current.
+// withdraw stops the running release and removes the link "current".
 func (o *operator) withdraw(life context.Context, was standing) outcome {
 	if err := o.dir.forgetSwitch(); err != nil {
 		return outcome{now: was, err: err}
 	}
 	if was.svc != nil {
 		if o.serves(nil, nil); len(o.listens(was.goal)) > 0 {
-			_ = retry.Sleep(life, leaveFirst) // cut short where the agent ends
+			_ = retry.Sleep(life, leaveFirst) // cut short if the agent exits
 		}
-		if was.svc.Drain(life, &was.goal.Deploy); life.Err() != nil { // the next agent goes on
+		if was.svc.Drain(life, &was.goal.Deploy); life.Err() != nil { // the next agent continues
 			return outcome{now: was, err: life.Err(), broken: true}
 		}
 		was.svc.Stop()
@@ -184,14 +184,14 @@ func (o *operator) withdraw(life context.Context, was standing) outcome {
 	return outcome{}
 }
 
-// restore brings back what the record says runs, after a start of the agent. What was started for since is as good.
+// restore adopts or restarts the recorded release after the agent has started. Processes of generation since are adopted too.
 func (o *operator) restore(ctx context.Context, running *starling.Goal, since starling.Generation) outcome {
 	if running == nil {
 		return outcome{err: errors.Join(o.stopAll(nil), o.dir.removeCurrent())}
 	}
 	svc, err := o.adopt(ctx, running, since)
 	o.vault.ScrubOutput()
-	if errors.Is(err, vault.ErrRefused) && errors.Is(err, driver.ErrNotRunning) { // waiting changes nothing, and the goal may be another by now
+	if errors.Is(err, vault.ErrRefused) && errors.Is(err, driver.ErrNotRunning) { // retrying cannot help, and the goal may have changed
 		o.log.Error("not restarting the last running release", "error", err)
 		o.native.ClosePorts()
 		return outcome{}
@@ -250,8 +250,8 @@ func KeepRelease(ctx context.Context, args []string, in io.Reader) error {
 	return proc.KeepRelease(ctx, args, in)
 }
 
-// EndApps ends all that keepers and releases of the agent of a data directory have running, which nobody may
-// use meanwhile. A machine that is given up wants that; an agent that ends leaves apps alone.
+// EndApps stops all keepers and releases of a data directory, and removes their secrets. No agent may use the directory
+// meanwhile. It is for decommissioning a machine: an agent that merely exits leaves its apps running.
 func EndApps(dataDir string, log *slog.Logger) error {
 	dir, err := filepath.Abs(dataDir)
 	if err != nil {

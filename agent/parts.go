@@ -11,19 +11,19 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// partsOf returns what goal's release consists of, each part with its own environment and a goal as if it were the whole. With an error, as
-// of a variable that is not set, come all parts nevertheless.
+// partsOf returns the parts of a goal's release. Each has its own environment, and a goal that describes it as if it
+// were the whole release. All parts are returned even with an error, such as an unset variable.
 func (o *operator) partsOf(goal *starling.Goal, secrets map[string]string) ([]driver.Part, error) {
 	var ports appPorts
 	var err error
-	if d := &goal.Deploy; d.Supervised() || d.Port != 0 || len(d.Ports) > 0 { // ports are for those that Starling runs
+	if d := &goal.Deploy; d.Supervised() || d.Port != 0 || len(d.Ports) > 0 { // a release that Starling does not run gets ports only on request
 		ports, err = o.ports.assign(goal.App, d)
 	}
 	out, missing := o.partsWith(goal, o.baseOf(goal, secrets), ports)
 	return out, cmp.Or(err, missing)
 }
 
-// baseOf returns the variables that all parts of a release have of the machine, and its secrets.
+// baseOf returns the variables that all parts of a release share: the machine's, and the secrets.
 func (o *operator) baseOf(goal *starling.Goal, secrets map[string]string) map[string]string {
 	base := maps.Clone(o.env)
 	if base == nil {
@@ -50,7 +50,7 @@ func (o *operator) baseOf(goal *starling.Goal, secrets map[string]string) map[st
 	return base
 }
 
-// partsWith is partsOf for a base of variables and ports that are known.
+// partsWith is partsOf with the base variables and ports given.
 func (o *operator) partsWith(goal *starling.Goal, base map[string]string, ports appPorts) (out []driver.Part, first error) {
 	for _, p := range goal.Deploy.Parts() {
 		own := *goal
@@ -76,7 +76,7 @@ func (o *operator) partsWith(goal *starling.Goal, base map[string]string, ports 
 	return out, first
 }
 
-// ofProcess adds to a base of variables what tells processes of a release apart.
+// ofProcess returns base with the variables that identify one process of a release.
 func ofProcess(base map[string]string, p *starling.Part) map[string]string {
 	if p.Process == "" {
 		return base

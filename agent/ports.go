@@ -26,11 +26,11 @@ const DefaultPorts = "20000-29999"
 
 const portsName = "ports.json" // in the data directory
 
-// portBook knows which app of the machine has which ports. An app keeps its own from release to release.
+// portBook records which ports are assigned to which app. An app keeps its ports across releases.
 type portBook struct {
 	path     string
 	from, to int
-	machine  int // that the machine's env sets for all; 0: none
+	machine  int // PORT in the machine's env; 0: not set
 
 	mu       sync.Mutex
 	apps     map[string]bookedPorts
@@ -42,12 +42,12 @@ type portBook struct {
 	uses   map[string]portUse // by app; see machineport.go
 }
 
-// appPorts are an app's, by name; that of $PORT has none.
+// appPorts are an app's ports by name. $PORT has the name "".
 type appPorts map[string]int
 
-// bookedPorts are those that no other app may have.
+// bookedPorts are the ports reserved for one app.
 type bookedPorts struct {
-	// Given are those that the app did not ask for by number. It keeps them when it asks for others: it may go back.
+	// Given are the ports that the machine chose. They stay reserved when the app changes to fixed ports, because it may roll back.
 	Given appPorts `json:"given,omitempty"`
 	Asked []int    `json:"asked,omitempty"`
 }
@@ -67,8 +67,8 @@ func parsePorts(text string) (from, to int, err error) {
 	return from, to, nil
 }
 
-// open reads the assigned ports from disk. Where there is no file yet, the apps that run have the machine's port, each of them: one of them listens
-// there, and nobody knows which.
+// open reads the assigned ports from disk. If the file does not exist yet, every running app is assigned the machine's
+// port, because it is unknown which of them listens there.
 func (b *portBook) open(dir, ports string, env map[string]string, running []string) (err error) {
 	if b.from, b.to, err = parsePorts(ports); err != nil {
 		return err
@@ -77,7 +77,7 @@ func (b *portBook) open(dir, ports string, env map[string]string, running []stri
 	b.path, b.apps = filepath.Join(dir, portsName), map[string]bookedPorts{}
 	b.private = map[int]bool{}
 	b.uses, b.listened = map[string]portUse{}, map[string]bool{}
-	b.machine, _ = strconv.Atoi(env["PORT"]) // what is no number is not shared out either
+	b.machine, _ = strconv.Atoi(env["PORT"]) // a PORT that is not a number is not assigned
 	text, err := os.ReadFile(b.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		if b.machine == 0 {
@@ -97,8 +97,7 @@ func (b *portBook) open(dir, ports string, env map[string]string, running []stri
 	return nil
 }
 
-// nameOf returns the name under which an app has a port of one of its parts. The main process has those that the app had while it
-// was one.
+// nameOf returns the key of a part's port in appPorts. The main process uses the same keys as a single-process app.
 func nameOf(p *starling.Part, port string) string {
 	if p.Deploy.Switch == starling.SwitchProxy { // copies share the ports of the first
 		p = &starling.Part{Process: p.Process, Copy: 1}
@@ -109,7 +108,7 @@ func nameOf(p *starling.Part, port string) string {
 	return p.Name() + "/" + port
 }
 
-// wantedPorts lists the ports of all parts of a release, 0 for those of the machine's choice.
+// wantedPorts lists the ports of all parts of a release. 0 means that the machine chooses.
 func wantedPorts(d *starling.DeploySpec) appPorts {
 	out := appPorts{}
 	for _, p := range d.Parts() {
@@ -133,7 +132,7 @@ func (p appPorts) of(part *starling.Part) appPorts {
 	return out
 }
 
-// assign returns an app's ports as its spec asks for them. One that another app has is refused.
+// assign reserves and returns the ports that a spec requests. It fails if another app has one of them.
 func (b *portBook) assign(app string, d *starling.DeploySpec) (appPorts, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -150,7 +149,7 @@ func (b *portBook) assign(app string, d *starling.DeploySpec) (appPorts, error) 
 	}
 	wanted := wantedPorts(d)
 	names := slices.Sorted(maps.Keys(wanted))
-	slices.SortStableFunc(names, func(a, b string) int { return min(wanted[b], 1) - min(wanted[a], 1) }) // first those asked for by number
+	slices.SortStableFunc(names, func(a, b string) int { return min(wanted[b], 1) - min(wanted[a], 1) }) // fixed ports first
 	had := b.apps[app]
 	booked, out := bookedPorts{Given: appPorts{}}, appPorts{}
 	maps.Copy(booked.Given, had.Given)
@@ -182,13 +181,13 @@ func (b *portBook) assign(app string, d *starling.DeploySpec) (appPorts, error) 
 	return out, b.save(all)
 }
 
-// choose returns a port for an app that asks for none: the one that it has, the machine's if that is free, or one of the range.
+// choose picks a port for an app without a fixed one: its previous port, the machine's if that is free, or one from the range.
 func (b *portBook) choose(app, name string, taken map[int]string) (int, error) {
 	had, ok := b.apps[app].Given[name]
 	if ok && taken[had] == "" && (had == b.machine || had >= b.from && had <= b.to) {
 		return had, nil
 	}
-	if ok && had == b.machine && name == "" && taken[had] != app { // from before ports were assigned
+	if ok && had == b.machine && name == "" && taken[had] != app { // several apps may share it; see open
 		return had, nil
 	}
 	if name == "" && b.machine != 0 && taken[b.machine] == "" && !b.reservedForOther(app) {
@@ -200,7 +199,7 @@ func (b *portBook) choose(app, name string, taken map[int]string) (int, error) {
 // fromRange returns a free port of the machine's range.
 func (b *portBook) fromRange(app, name string, taken map[int]string) (int, error) {
 	h := fnv.New32a()
-	fmt.Fprintf(h, "%s/%s", app, name) // the same on all machines, as a rule
+	fmt.Fprintf(h, "%s/%s", app, name) // so that an app usually gets the same port on all machines
 	n := b.to - b.from + 1
 	for i := range n {
 		port := b.from + (int(h.Sum32()%uint32(n))+i)%n
@@ -214,7 +213,7 @@ func (b *portBook) fromRange(app, name string, taken map[int]string) (int, error
 	return 0, fmt.Errorf("no port from %d to %d is free on this machine: machine.ports in its agent file sets the range available to apps", b.from, b.to)
 }
 
-// of returns the ports that an app has by a spec that was assigned them; none if none was.
+// of returns the ports already assigned for a spec, or nil if the app has none.
 func (b *portBook) of(app string, d *starling.DeploySpec) appPorts {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -260,7 +259,7 @@ func (b *portBook) save(all map[string]bookedPorts) error {
 	return nil
 }
 
-// variables names the ports: PORT, and PORT_NAME.
+// variables sets PORT and PORT_NAME in env.
 func (p appPorts) variables(env map[string]string) {
 	for name, port := range p {
 		env[portVariable(name)] = strconv.Itoa(port)
@@ -274,7 +273,7 @@ func portVariable(name string) string {
 	return "PORT_" + strings.ToUpper(name)
 }
 
-// checkPorts refuses a port that the app's file asks for by number and that a stranger has.
+// checkPorts fails if a process outside the app listens on one of the spec's fixed ports.
 func (o *operator) checkPorts(d *starling.DeploySpec) error {
 	if !d.Supervised() {
 		return nil
@@ -282,7 +281,7 @@ func (o *operator) checkPorts(d *starling.DeploySpec) error {
 	for _, port := range d.FixedPorts() {
 		all, err := sockets.Listeners(uint16(port))
 		if err != nil || len(all) == 0 || o.native.HasProxy(uint16(port)) {
-			continue // the release finds out, or the port is the app's own
+			continue // free, the app's own, or unknown, in which case bind reports a conflict
 		}
 		own, err := (&proc.Tree{App: string(o.dir)}).Look()
 		if err != nil {

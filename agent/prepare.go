@@ -9,8 +9,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// prepareRelease opens what an earlier run has begun, or gets the manifest from
-// one of the sources and makes the directory.
+// prepareRelease opens a partly downloaded release, or gets the manifest from one of the sources and creates the directory.
 func prepareRelease(ctx context.Context, d *download, sources []starling.Node) (*release, error) {
 	rel, err := openRelease(d.dir, d.artifact)
 	switch {
@@ -62,8 +61,8 @@ func manifestFrom(ctx context.Context, d *download, n starling.Node) (m *starlin
 	return m, payload, envelope, nil
 }
 
-// manifestSources lists whom to ask for a manifest: caches first, then some of
-// the machines that sel chooses, each in random order so that the load is spread.
+// manifestSources lists the nodes to ask for a manifest: caches first, then some machines that match sel. Each group is
+// shuffled to spread the load.
 func (f *swarmRunner) manifestSources(sel starling.Selector) []starling.Node {
 	var caches, machines []starling.Node
 	for _, n := range f.caches {
@@ -77,13 +76,13 @@ func (f *swarmRunner) manifestSources(sel starling.Selector) []starling.Node {
 	for _, nodes := range [][]starling.Node{caches, machines} {
 		rand.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	}
-	// Half of the places at most for caches: with all of them away, machines help.
+	// At most half of the slots go to caches, so that machines are tried if all caches are down.
 	out := append(caches[:min(len(caches), maxManifestSources/2)], machines...)
 	return out[:min(len(out), maxManifestSources)]
 }
 
-// cloneChunks fills what other releases on this machine hold, and returns how many
-// bytes that was. A copy that turns out spoiled is left to the swarm, and damaged is called.
+// cloneChunks copies the chunks that other local releases hold, and returns their size in bytes. For a corrupt copy it
+// calls damaged, and leaves the chunk to the swarm.
 func cloneChunks(ctx context.Context, rel *release, c *catalog, pool *buffers, damaged func()) (int64, error) {
 	var local int64
 	others := c.all()

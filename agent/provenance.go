@@ -22,8 +22,8 @@ func (p *app) enforceProvenance() {
 	p.attested = g.Generation
 }
 
-// checkProvenance accepts what was signed under a retired CA or a revoked authority. Servers let that into no new release, and
-// an old one must still reach a new machine.
+// checkProvenance accepts attestations signed under a retired CA or a revoked authority. Servers reject those for new
+// releases, but an existing release must still be able to start on a new machine.
 func (p *app) checkProvenance(g *starling.Goal) error {
 	if p.a.conf.VerifyAttestation == nil {
 		return errors.New("it cannot verify attestations")

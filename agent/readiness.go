@@ -12,11 +12,11 @@ import (
 
 // Readiness says whether a machine runs what it should.
 type Readiness struct {
-	Waiting []string `json:"waiting"` // why it does not; empty: it is ready
-	Healthy []string `json:"healthy"` // apps
+	Waiting []string `json:"waiting"` // reasons why the machine is not ready; empty if it is
+	Healthy []string `json:"healthy"` // names of the healthy apps
 }
 
-// Readiness asks the agent's loop.
+// Readiness returns the machine's current readiness. It waits for the agent's loop.
 func (a *Agent) Readiness(ctx context.Context) Readiness {
 	select {
 	case <-a.appRoutes.ready:
@@ -37,7 +37,7 @@ type readinessAsked struct {
 	light
 	common
 	a    *Agent
-	told chan Readiness // has room
+	told chan Readiness // buffered
 }
 
 func (e readinessAsked) apply() {

@@ -24,14 +24,14 @@ import (
 )
 
 const (
-	runGrace      = 5 * time.Second // that a command has to end when nobody wants it any more
+	runGrace      = 5 * time.Second // between SIGTERM and SIGKILL for a cancelled command
 	runLinger     = time.Second     // for output that is still in the pipes when it has ended
 	runPieceBytes = 32 << 10
-	runRest       = 50 * time.Millisecond // that the possible beginning of a secret waits for more
+	runRest       = 50 * time.Millisecond // how long output that may be the start of a secret is held back
 )
 
-// run runs a command beside an app, with what its release has, for as long as somebody listens. It belongs to the app: what ends
-// the release, or puts another in its place, ends it.
+// run runs a one-off command in the environment of the app's release, for as long as the client stays connected. The
+// command counts as a process of the app, so stopping or replacing the release ends it.
 func (d *appRoutes) run(w http.ResponseWriter, r *http.Request, g *glimpse) error {
 	leave, err := enter(d.runs, "one-off commands running")
 	if err != nil {
@@ -63,10 +63,10 @@ func (d *appRoutes) run(w http.ResponseWriter, r *http.Request, g *glimpse) erro
 	defer out.to.End()
 	out.say(starling.RunEvent{Began: &starling.RunBegan{Region: d.a.conf.Node.Region, Machine: d.a.conf.Node.Name, Deployment: g.running.Deployment}})
 	t := &talk{command: c, out: out, veil: g.app.ops.vault.Masker()}
-	heard := false // until it ended; from then on the request's context may end with the reading
+	heard := false // ctx was live when the command ended; interrupting the read may cancel it afterwards
 	ended := t.hold(ctx, body, gone, func() {
 		heard = ctx.Err() == nil
-		_ = rc.SetReadDeadline(time.Now()) // or whoever reads the body would wait for more; a connection that is gone needs none
+		_ = rc.SetReadDeadline(time.Now()) // interrupts the read of the body; fails only if the connection is gone
 	})
 	if heard && ended.Status > 128 {
 		if now, err := d.look(d.a.run.ctx, g.app.name); err == nil && (now.changes || now.running != g.running) {
@@ -84,7 +84,7 @@ func timeoutOf(ask *starling.RunRequest) time.Duration {
 	return ask.Timeout.D()
 }
 
-// once returns a command with the environment of a release that runs, or of one of its processes.
+// oneOffCommand returns a command with the environment of a running release, or of one of its processes.
 func (o *operator) once(ctx context.Context, goal *starling.Goal, ask *starling.RunRequest) (proc.Command, error) {
 	secrets, err := o.vault.Fetch(ctx, goal)
 	if err != nil {
@@ -103,7 +103,7 @@ func (o *operator) once(ctx context.Context, goal *starling.Goal, ask *starling.
 		beside = &parts[i]
 	}
 	var by *proc.Entrance
-	if o.keeper != nil { // which takes its limits and its user itself: not every root may give limits to another user's process
+	if o.keeper != nil { // the child sets its own limits and user, because root may lack the capability to set another user's limits
 		by = &proc.Entrance{Keeper: o.keeper, Call: proc.HearsNothing}
 	}
 	cmd := proc.Command{
@@ -119,7 +119,7 @@ func (o *operator) once(ctx context.Context, goal *starling.Goal, ask *starling.
 	return cmd, nil
 }
 
-// runWriter sends what a command says. With a listener that is gone, the command ends.
+// runWriter sends a command's events to the client. A failed write cancels the command.
 type runWriter struct {
 	gone context.CancelCauseFunc
 
@@ -135,7 +135,7 @@ func (w *runWriter) say(e starling.RunEvent) {
 	}
 }
 
-// talk is a command under way with somebody who listens.
+// talk connects a one-off command to its client.
 type talk struct {
 	command proc.Command
 	out     *runWriter
@@ -209,7 +209,7 @@ func closeFiles(all ...[]*os.File) {
 	}
 }
 
-// tell passes on what comes from a pipe, without the secrets that are in it.
+// tell forwards the output from a pipe, with secrets masked.
 func (t *talk) tell(from *os.File, say func([]byte)) {
 	buf, n := make([]byte, runPieceBytes), 0
 	for {
@@ -237,7 +237,7 @@ func (t *talk) tell(from *os.File, say func([]byte)) {
 	}
 }
 
-// statusUnrun is what shells give for a command that could not be started.
+// statusUnrun returns the exit status that shells use for a command that could not be started.
 func statusUnrun(err error) int {
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
 		return 127
@@ -245,7 +245,7 @@ func statusUnrun(err error) int {
 	return 126
 }
 
-// endedAs says how a command has ended; cause: why it was made to, nil if it was not.
+// endedAs describes a command's exit. cause is why it was cancelled, or nil.
 func endedAs(err, cause error) *starling.RunEnded {
 	e := &starling.RunEnded{}
 	if cause != nil {

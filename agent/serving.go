@@ -11,19 +11,19 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// leaveFirst is how long an app that is taken from this machine goes on after the servers were told that it ends: who
-// asks them where to send requests knows by then.
+// leaveFirst is how long an app keeps running after this machine has reported that it will stop. Clients of the endpoint
+// list learn of the removal in that time.
 const leaveFirst = 2 * time.Second
 
-// reachable is what can be reached of an app on this machine.
+// reachable holds an app's endpoints on this machine.
 type reachable struct {
 	of         standing
 	conditions driver.Conditions // nil: it has no process
 	parts      []listening
-	now        *starling.Serving // as last told; nil: nothing
+	now        *starling.Serving // as last reported; nil: no endpoints
 }
 
-// listening says where a part of a release was told to listen.
+// listening holds the ports assigned to one part of a release.
 type listening struct {
 	part    string
 	process string
@@ -32,7 +32,7 @@ type listening struct {
 	own     map[string]int // see driver.Part.CopyPorts
 }
 
-// serving returns what can be reached. While an operation is under way that is what was before, until it says otherwise.
+// serving returns the app's endpoints. During an operation it returns the previous ones, until a servingChanged event replaces them.
 func (p *app) serving() *starling.Serving {
 	if p.a.hostStopping.Load() {
 		return nil
@@ -85,13 +85,13 @@ func (s *standing) conditions() driver.Conditions {
 	return s.svc.Conditions()
 }
 
-// listens returns where the parts of a release that are to be reached were told to listen.
+// listens returns the assigned ports of those parts of a release that serve clients.
 func (o *operator) listens(goal *starling.Goal) []listening {
 	d := &goal.Deploy
 	if !d.Supervised() && d.SystemdUnit == "" && d.Port == 0 && len(d.Ports) == 0 {
 		return nil
 	}
-	parts, _ := o.partsWith(goal, o.env, o.ports.of(goal.App, d)) // what is missing was told at the activation
+	parts, _ := o.partsWith(goal, o.env, o.ports.of(goal.App, d)) // the activation has already reported unset variables
 	var out []listening
 	for _, p := range parts {
 		if !p.Serves {
@@ -99,7 +99,7 @@ func (o *operator) listens(goal *starling.Goal) []listening {
 		}
 		names := slices.Collect(maps.Keys(p.Goal.Deploy.Ports))
 		if p.Goal.Deploy.Port != 0 || len(names) == 0 || heard(p.Env[portVariable("")]) {
-			names = append(names, "") // one that only names ports may leave $PORT alone
+			names = append(names, "") // a part that only declares named ports may not use $PORT
 		}
 		l := listening{part: p.Name, process: p.Process, copy: p.Copy, ports: map[string]int{}, own: map[string]int{}}
 		for _, name := range names {
@@ -117,7 +117,7 @@ func (o *operator) listens(goal *starling.Goal) []listening {
 	return out
 }
 
-// heard reports whether anybody listens at a port of this machine.
+// heard reports whether a local port has a listener.
 func heard(port string) bool {
 	n, err := strconv.ParseUint(port, 10, 16)
 	if err != nil || n == 0 {

@@ -12,15 +12,15 @@ func CheckPorts(ports string) error {
 	return err
 }
 
-// SetLimits changes the caps of Config, also for chunks that are under way.
+// SetLimits changes the bandwidth limits of Config, including for transfers in progress.
 func (a *Agent) SetLimits(uploadBytesPerSecond, downloadBytesPerSecond int64) {
 	a.upload.Adjust(uploadBytesPerSecond)
 	a.download.Adjust(downloadBytesPerSecond)
 	a.meter.limit.Store(downloadBytesPerSecond)
 }
 
-// SetTags gives this machine other tags, and keeps the map. Apps that choose it now come, those that no longer do go; the
-// others run on with the variables that they were started with.
+// SetTags replaces this machine's tags, and takes ownership of the map. Apps that now target the machine start, and
+// those that no longer do stop. The others keep running with their original variables.
 func (a *Agent) SetTags(tags map[string]string) {
 	node := a.conf.Node
 	node.Tags = tags
@@ -34,7 +34,7 @@ func (a *Agent) SetTags(tags map[string]string) {
 // node is this machine with the tags that it has now.
 func (a *Agent) node() *starling.Node { return cmp.Or(a.tagged.Load(), &a.conf.Node) }
 
-// chooseAgain holds all goals against new tags.
+// chooseAgain matches the targets of all goals against the new tags.
 func (a *Agent) chooseAgain() {
 	a.each(func(p *app) {
 		if p.rec.Goal == nil {
@@ -45,7 +45,7 @@ func (a *Agent) chooseAgain() {
 		p.noteLeaving(was != p.chosen, was)
 		p.reconcile()
 	})
-	if a.learned != nil { // with those of apps that have never been here
+	if a.learned != nil { // includes the goals of apps that have never run here
 		a.of(nil, a.learned.apply)
 	}
 }

@@ -10,21 +10,20 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// goalTrace follows a machine to one generation of a goal, with a span for each state on the way. The zero value follows none.
+// goalTrace traces a machine's progress to one generation of a goal, with a span for each state. The zero value traces nothing.
 type goalTrace struct {
 	whole, step *tracing.Span
 	state       starling.MachineState
 }
 
-// beginTrace traces the way to a new goal, if this machine is one of the few that do. One that comes after the
-// deployment's deadline does not.
+// beginTrace starts the trace of a new goal, if this machine is sampled and the deployment's deadline has not passed.
 func (p *app) beginTrace() {
 	p.trace.end("", slog.Bool("superseded", true))
 	g, tracer := p.rec.Goal, p.a.conf.Tracer
 	if !tracer.On() || !p.chosen || time.Now().After(g.Deadline) {
 		return
 	}
-	sel, _ := starling.StoredSelector(g.Deploy.Targets) // parsed well: it chose this machine
+	sel, _ := starling.StoredSelector(g.Deploy.Targets) // cannot fail: the selector has matched this machine
 	targets := func(yield func(string) bool) {
 		for name, n := range p.a.swarm.machines {
 			if sel.Matches(&n) && !yield(name) {

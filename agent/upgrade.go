@@ -18,7 +18,7 @@ type inherited struct {
 	// SurvivesDrain: the first release kept apps running on a draining machine. It lasts until the app stops or takes a new goal.
 	// Absence from the list of draining machines does not end it: the feed that the previous agent saved may be outdated.
 	SurvivesDrain bool `json:"survives_drain,omitempty"`
-	// Defaults are those of that agent, if it was older than df3a4fba. They count where servers have recorded none, or later ones.
+	// Defaults are that agent's, if it predates release df3a4fba. They apply if the servers have recorded no defaults, or later ones.
 	Defaults starling.Defaults `json:"defaults,omitempty"`
 	// UnmaskedLogs is set if the app's log files may hold secrets that this machine no longer knows.
 	UnmaskedLogs bool `json:"unmasked_logs,omitempty"`

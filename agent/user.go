@@ -16,8 +16,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// userOf returns whom the processes of a spec's release run as. What only hooks start, or a unit, has the agent's user unless the spec
-// names another: it mostly changes the machine.
+// userOf returns the user that a release's processes run as. Releases with only hooks or a systemd unit default to the
+// agent's user, because they usually change the machine.
 func (o *operator) userOf(d *starling.DeploySpec) string {
 	if d.User != "" || o.users == nil || !d.Supervised() || d.Container != nil {
 		return d.User
@@ -36,7 +36,7 @@ func (o *operator) loginOf(user string) string {
 	return user
 }
 
-// appUserID returns the number of a user if it is an app's own.
+// appUserID returns the UID of a user that the machine has allocated for an app.
 func appUserID(user string) (id int, ok bool) {
 	number, ok := strings.CutPrefix(user, proc.NumberedUser)
 	id, err := strconv.Atoi(number)
@@ -55,7 +55,7 @@ func (o *operator) register(user string) {
 	}
 }
 
-// ranAs returns the number of the user that a release runs as; -1: none does.
+// ranAs returns the UID of the running release, or -1 if there is none.
 func (o *operator) ranAs(was standing) int {
 	if was.svc == nil {
 		return -1
@@ -66,14 +66,14 @@ func (o *operator) ranAs(was standing) int {
 	return was.svc.UID()
 }
 
-// succession is between two releases that may run as different users.
+// succession describes the users of two consecutive releases.
 type succession struct {
 	to     string
-	before int  // the number of the user that the release before runs as; -1: none does
-	change bool // to is another
+	before int  // UID of the previous release; -1 if none is running
+	change bool // the users differ
 }
 
-// makeRoom sees to it that a goal's release can run on this machine: as its user, with a folder for data, and within limits.
+// makeRoom prepares the user and data directory of a goal's release, and checks its resource limits.
 func (o *operator) makeRoom(goal *starling.Goal, was standing) (succession, error) {
 	s := succession{to: o.dataOwnerOf(goal), before: o.ranAs(was)}
 	who, err := proc.LookUpUser(s.to)
@@ -97,12 +97,12 @@ func (o *operator) makeRoom(goal *starling.Goal, was standing) (succession, erro
 		return s, err
 	}
 	if s.change && s.before != -1 && s.before != os.Geteuid() {
-		return s, nil // the release before needs its data while it runs
+		return s, nil // the previous release needs its data while it runs
 	}
 	return s, o.own(s.to, s.change)
 }
 
-// admit sees to it that a release's user can run what is in the app's directory.
+// admit gives a release's user access to the app's directory.
 func (o *operator) admit(name string) error {
 	who, err := proc.LookUpUser(name)
 	if err != nil || who == nil {
@@ -120,7 +120,7 @@ func (o *operator) admit(name string) error {
 	return nil
 }
 
-// end gives the data folder to the next release once the one before has ended.
+// end transfers the data directory to the next release's user, after the previous release has stopped.
 func (o *operator) end(s succession) error {
 	if !s.change {
 		return nil
@@ -128,11 +128,11 @@ func (o *operator) end(s succession) error {
 	return o.own(s.to, true)
 }
 
-// own makes the data folder a user's, and with all whatever is new in it.
+// own makes a user the owner of the data directory. See appDir.give for all.
 func (o *operator) own(name string, all bool) error {
 	who, err := proc.LookUpUser(name)
 	if err != nil || who == nil || o.dir.managesOwners(who.Uid) {
-		return err // the agent's may do all
+		return err // the agent's user and a container's root already have access
 	}
 	return o.dir.give(who, all)
 }
@@ -145,7 +145,7 @@ func (d appDir) hasData() bool {
 
 func within(dir, path string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
 
-// letThrough lets others than its owner go through a folder, which does not let them see what is in it.
+// letThrough lets other users traverse a directory, but not list it (chmod o+x).
 func letThrough(dir string) error {
 	st, err := os.Stat(dir)
 	if err != nil || st.Mode()&0o001 != 0 {
@@ -154,8 +154,9 @@ func letThrough(dir string) error {
 	return os.Chmod(dir, st.Mode()|0o001)
 }
 
-// give makes the data folder with what is in it a user's; without all nothing is done where the folder itself is. What belongs to
-// others than the agent and the folder's owner so far, somebody has given them, and a file with more names may be anybody's.
+// give changes the owner of the data directory recursively. Unless all is set, it does nothing if the user already owns
+// the directory itself. It skips files of users other than the agent and the previous owner, which were assigned
+// deliberately, and files with several hard links, which may be anyone's.
 func (d appDir) give(who *syscall.Credential, all bool) error {
 	root, err := os.OpenRoot(d.data())
 	if err != nil {
@@ -184,7 +185,7 @@ func (d appDir) give(who *syscall.Credential, all bool) error {
 		}
 		return root.Lchown(path, int(who.Uid), int(who.Gid))
 	})
-	if err == nil { // last: it says that all is done
+	if err == nil { // last, because the directory's owner marks the change as complete
 		err = root.Lchown(".", int(who.Uid), int(who.Gid))
 	}
 	if err != nil {

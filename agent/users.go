@@ -14,7 +14,7 @@ import (
 	"sync"
 )
 
-// Users of apps are numbers that nothing else gives out: neither useradd, for people and their containers, nor systemd.
+// Apps get UIDs from a range that neither useradd, for users and their subordinate IDs, nor systemd allocates.
 const (
 	firstAppUser = 2_000_000_000
 	maxAppUsers  = 1 << 16
@@ -22,7 +22,7 @@ const (
 	usersName = "users.json" // in the data directory
 )
 
-// userBook knows which app of the machine has which user. It keeps that when it is gone: so do its files.
+// userBook records the UID of each app. An entry outlives its app, because the app's files may too.
 type userBook struct {
 	path     string
 	log      *slog.Logger
@@ -47,7 +47,8 @@ func (b *userBook) open(dir string) error {
 	return nil
 }
 
-// of returns an app's user. One that cannot be noted is as a rule found again, by the app's name.
+// of returns an app's UID, and allocates one if needed. It is derived from the app's name, so it usually stays the same
+// even if it cannot be saved.
 func (b *userBook) of(app string) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()

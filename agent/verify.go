@@ -21,20 +21,20 @@ import (
 	"github.com/starlingdeploy/starling/swarm"
 )
 
-// Bounds of bringing a release back to what was built.
+// Limits of repairing a release.
 const (
-	mendWithin     = 2 * time.Minute // for one chunk; the next attempt to start begins anew
+	mendWithin     = 2 * time.Minute // per chunk; the next start of the release tries again
 	mendRetryMin   = 250 * time.Millisecond
 	mendRetryMax   = 10 * time.Second
 	mendPeers      = 4 // machines that are asked for a chunk before the caches are
-	mendRefusals   = 3 // rounds in which everybody said that they do not have it
+	mendRefusals   = 3 // rounds in which no source has the chunk, before giving up
 	maxAsideSets   = 3
-	asideName      = "aside" // in a release's directory: what was not built
+	asideName      = "aside" // in a release's directory; holds files that are not part of the build
 	maxNamesLogged = 5
 )
 
-// mender brings what a release has lost: from other releases on this machine, from machines and from caches.
-// It does not use the swarm, which only those take part in whose goal the artifact is.
+// mender fetches a release's damaged chunks from other local releases, machines and caches. It does not use the swarm,
+// which includes only machines whose goal is that artifact.
 type mender struct {
 	node    *starling.Node
 	members Members
@@ -43,9 +43,9 @@ type mender struct {
 	mended  func(*release) // a release holds all of its chunks again
 }
 
-// verify makes sure that goal's release is what was built, before it is started: what has changed, is missing or has rotted
-// is repaired. With anew it is activated, not started again: then what it has written to its own folder is moved aside.
-// It returns what moved for that.
+// verify checks a release against its manifest before it starts, and repairs changed, missing or corrupt files. anew is
+// set for an activation, as opposed to a restart: files that the release has added to its directory are then moved
+// aside. It returns the bytes transferred.
 func (o *operator) verify(ctx context.Context, goal *starling.Goal, anew bool) (starling.Bytes, error) {
 	rel, done, err := o.open(goal.Artifact)
 	var d *artifact.Damage
@@ -67,7 +67,7 @@ func (o *operator) verify(ctx context.Context, goal *starling.Goal, anew bool) (
 		return starling.Bytes{}, err
 	}
 	job := mendJob{mender: o.mender, rel: rel, sel: sel}
-	fetch := func(ctx context.Context, i int, buf []byte) ([]byte, error) { // by goroutines of its own
+	fetch := func(ctx context.Context, i int, buf []byte) ([]byte, error) { // Mend calls it on other goroutines
 		return fault.Try(func() ([]byte, error) { return job.fetch(ctx, i, buf) })
 	}
 	if err := rel.tree.Mend(ctx, d, aside, fetch); err != nil {
@@ -94,7 +94,7 @@ func tellMended(log *slog.Logger, changed, extra, stayed []string) {
 	}
 }
 
-// open returns an app's release, which is open as long as it is known, and what to do when it is no longer used.
+// open returns an app's release, from the catalog if it is already open. The caller calls done after use.
 func (o *operator) open(digest starling.Digest) (rel *release, done func(), err error) {
 	path := o.dir.release(digest)
 	for _, r := range o.mender.catalog.all() {
@@ -112,8 +112,8 @@ func (o *operator) open(digest starling.Digest) (rel *release, done func(), err 
 	}, nil
 }
 
-// asideFor returns the directory, within a release's, for what is moved aside now. The first two sets stay: of a release
-// that crashes again and again the later ones are worth little. All go with the release.
+// asideFor returns the subdirectory of a release for the next files that are moved aside. The first two sets are kept
+// and the third is reused, because later sets of a crash loop add little. All are removed with the release.
 func asideFor(release string) string {
 	n := 1
 	for ; n < maxAsideSets; n++ {
@@ -124,7 +124,7 @@ func asideFor(release string) string {
 	return filepath.Join(asideName, strconv.Itoa(n))
 }
 
-// someOf lists a few names for people.
+// someOf formats up to maxNamesLogged names for a message.
 func someOf(names []string) string {
 	if len(names) <= maxNamesLogged {
 		return strings.Join(names, ", ")
@@ -132,11 +132,11 @@ func someOf(names []string) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamesLogged], ", "), len(names)-maxNamesLogged)
 }
 
-// mendJob mends one release.
+// mendJob repairs one release.
 type mendJob struct {
 	*mender
 	rel *release
-	sel starling.Selector // who is to run it, and so may have it
+	sel starling.Selector // the release's targets, which may have its chunks
 
 	mu    sync.Mutex
 	moved starling.Bytes
@@ -175,7 +175,7 @@ func (j *mendJob) fetch(ctx context.Context, i int, buf []byte) ([]byte, error) 
 
 // ask asks some machines and then the caches for a chunk. ErrNotFound: nobody has it.
 func (j *mendJob) ask(ctx context.Context, want starling.Chunk, buf []byte) ([]byte, error) {
-	var other error // that somebody may have it after all
+	var other error // a failure of a source that may have the chunk
 	sources := j.sources()
 	for _, n := range sources {
 		b, err := j.askOne(ctx, n, want, buf)
@@ -206,8 +206,8 @@ func (j *mendJob) askOne(ctx context.Context, n starling.Node, want starling.Chu
 	return j.blobs.Fetch(ctx, n.Addr, blobcache.Fetch{Digest: want.Digest, Artifact: j.rel.artifact}, buf)
 }
 
-// sources lists whom to ask, in random order, so that a fleet whose releases all change the same file spreads it
-// among itself: a few machines, then all caches.
+// sources lists a few machines and then all caches, each in random order. If a release changes the same file on every
+// machine, the fleet then shares the load of the repair.
 func (j *mendJob) sources() []starling.Node {
 	var caches, machines []starling.Node
 	for _, n := range j.members.Members() {
@@ -246,7 +246,7 @@ func (e releaseMended) apply() {
 	}
 }
 
-// releaseGone says that somebody has removed a release; rel is what was open of it, if anything.
+// releaseGone reports that a release was removed from disk externally. rel is nil unless it was open.
 type releaseGone struct {
 	light
 	p        *app
@@ -259,7 +259,7 @@ func (e releaseGone) owner() *app { return e.p }
 func (e releaseGone) apply() {
 	p, known := e.p, e.p.rec.release(e.artifact)
 	if known == nil || !known.Complete || p.releases[e.artifact] != e.rel || p.removing[e.artifact] {
-		return // that is known, or it is there again
+		return // already handled, or fetched again
 	}
 	p.log.Error("a release has been removed from this machine; it will be fetched again if needed", "artifact", e.artifact.Short())
 	known.Complete = false

@@ -21,28 +21,28 @@ import (
 )
 
 const (
-	maxReadBytes  = 64 << 10 // of the output, at a time
-	tailBlock     = 64 << 10 // in which the beginning of the last lines is looked for
-	labelEnd      = " | "    // between the name of a process and what it prints
+	maxReadBytes  = 64 << 10 // per read
+	tailBlock     = 64 << 10 // block size of the backward search for the last lines
+	labelEnd      = " | "    // separates a process's name from its output
 	maxLabelBytes = 64
-	lateAfter     = 2 * time.Second // without having been at the end, a reader may have missed files
+	lateAfter     = 2 * time.Second // a reader that has not caught up for this long may have missed files
 )
 
-// Reader reads what an app's processes have printed: the files of its log one after the other, also while they are written
-// and rotated. It holds nobody up: whoever reads too slowly misses files.
+// Reader reads an app's log files in order, even while they are written and rotated. It never blocks the writer, so a
+// slow reader misses files.
 type Reader struct {
 	Path  string
-	F     *os.File // nil: there is none yet
+	F     *os.File // the current file; nil if there is none yet
 	at    int64
-	atEnd time.Time // when it last was there
+	atEnd time.Time // when the reader last reached the end of the log
 	buf   []byte
-	Only  string    // process whose lines are counted by tail and left by sift; empty: all
-	Since time.Time // Sift leaves out what was written before; zero: nothing
+	Only  string    // limits Tail and Sift to the lines of this process; empty: all
+	Since time.Time // Sift drops earlier lines; zero: no limit
 	Stamp bool      // Sift puts the time before each line
-	Left  int64     // bytes that there were ahead when the reader was set
-	Half  int       // bytes of a line that was not whole at the last look
+	Left  int64     // unread bytes of the output that existed at Tail or Resume
+	Half  int       // length of the incomplete line that Next last saw
 
-	midLine, wanted bool // of the line that sift was given last: whether it goes on, and is left
+	midLine, wanted bool // whether the last line passed to Sift was incomplete, and whether it was kept
 }
 
 func (r *Reader) Close() {
@@ -51,7 +51,7 @@ func (r *Reader) Close() {
 	}
 }
 
-// Place tells where the reader is: in which file, whatever that is called by now, and how far in it.
+// Place returns the reader's position, for Resume. It consists of a file ID, which survives rotation, and an offset.
 func (r *Reader) Place() string {
 	if r.F == nil {
 		return ""
@@ -59,7 +59,7 @@ func (r *Reader) Place() string {
 	return markOf(r.F) + "." + strconv.FormatInt(r.at, 16)
 }
 
-// markOf tells a file from others, also from one that gets its inode after it.
+// markOf identifies a file, and distinguishes it from a later file that reuses its inode.
 func markOf(f *os.File) string {
 	var st unix.Statx_t
 	if err := unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_INO|unix.STATX_BTIME, &st); err != nil {
@@ -111,7 +111,7 @@ func closeBut(one *os.File, all []*os.File) {
 	}
 }
 
-// Resume goes to a place; false: its file is gone, and the oldest that is there comes next.
+// Resume seeks to a position from Place. If that file is gone, it seeks to the oldest file and returns false.
 func (r *Reader) Resume(place string) (found bool, err error) {
 	mark, offset, _ := strings.Cut(place, ".")
 	at, err := strconv.ParseInt(offset, 16, 64)
@@ -138,7 +138,7 @@ func (r *Reader) Resume(place string) (found bool, err error) {
 	return false, nil
 }
 
-// Tail goes to where the last n lines begin.
+// Tail seeks to the start of the last n lines.
 func (r *Reader) Tail(n int) error {
 	all, err := r.files()
 	if err != nil {
@@ -166,20 +166,20 @@ func (r *Reader) Tail(n int) error {
 	return nil
 }
 
-// lastLines returns where the last n lines of a file of some size begin, or the file if it has fewer, and how many these are.
+// lastLines returns the offset of a file's last n lines, or 0 if it has fewer, and the number of lines found.
 func (r *Reader) lastLines(f *os.File, size int64, n int) (at int64, found int, err error) {
 	if size == 0 {
 		return 0, 0, nil
 	}
 	buf := make([]byte, tailBlock+maxLabelBytes)
-	if n == 0 { // one that is just being written comes whole
+	if n == 0 { // include all of a line that is still being written
 		from := max(0, size-tailBlock)
 		if _, err := f.ReadAt(buf[:size-from], from); err != nil {
 			return 0, 0, fmt.Errorf("read the output: %w", err)
 		}
 		return from + int64(bytes.LastIndexByte(buf[:size-from], '\n')) + 1, 0, nil
 	}
-	for end := size - 1; end >= 0; { // what is last begins no line
+	for end := size - 1; end >= 0; { // a final newline starts no line
 		from := max(0, end-tailBlock)
 		b := buf[:min(end-from+maxLabelBytes, size-from)]
 		if _, err := f.ReadAt(b, from); err != nil {
@@ -204,7 +204,7 @@ func (r *Reader) lastLines(f *os.File, size int64, n int) (at int64, found int, 
 	return 0, found, nil
 }
 
-// wants reports whether a line is of the process that is asked for.
+// wants reports whether a line matches r.Only.
 func (r *Reader) wants(line []byte) bool {
 	if r.Only == "" {
 		return true
@@ -217,7 +217,7 @@ func (r *Reader) wants(line []byte) bool {
 	return string(who) == r.Only || process == r.Only
 }
 
-// Sift leaves the wanted lines of text, which starts at the reader's place.
+// Sift applies Only, Since and Stamp to text, which must start at the reader's position.
 func (r *Reader) Sift(text []byte) []byte {
 	timed := r.Stamp || !r.Since.IsZero()
 	if r.Only == "" && !timed {
@@ -231,7 +231,7 @@ func (r *Reader) Sift(text []byte) []byte {
 	var out []byte
 	offset := r.at
 	for line := range bytes.Lines(text) {
-		if !r.midLine { // else its beginning has told
+		if !r.midLine { // a continued line keeps the decision made at its start
 			at := times.timeOf(offset)
 			r.wanted = r.wants(line) && !cmp.Or(at, times.modified).Before(r.Since)
 			switch {
@@ -250,8 +250,8 @@ func (r *Reader) Sift(text []byte) []byte {
 	return out
 }
 
-// Next returns what follows, whole lines if there are any, without going on to after it: see skip. Nothing means that it is
-// at the end for now. lost: what came before it may be missing in part.
+// Next returns the next output, in whole lines if possible. It does not consume it: see Skip. Empty text means that
+// there is no more output for now. lost reports that output before text may be missing.
 func (r *Reader) Next() (text []byte, lost bool, err error) {
 	if r.buf == nil {
 		r.buf = make([]byte, maxReadBytes)
@@ -283,7 +283,7 @@ func (r *Reader) Next() (text []byte, lost bool, err error) {
 	}
 }
 
-// wholeRunes returns how many bytes of b are without the beginning of a character at the end; all, if that is no text.
+// wholeRunes returns the length of b without a trailing incomplete UTF-8 sequence.
 func wholeRunes(b []byte) int {
 	for i := len(b) - 1; i > 0 && i >= len(b)-utf8.UTFMax; i-- {
 		if utf8.RuneStart(b[i]) {
@@ -306,7 +306,7 @@ func (r *Reader) advance() (moved, lost bool, err error) {
 			return false, false, err
 		}
 		if now, err := os.Stat(r.Path); err != nil || os.SameFile(now, ours) {
-			return false, false, nil // there will be another one, or not
+			return false, false, nil // no newer file exists yet
 		}
 		if ours, err = r.F.Stat(); err != nil || ours.Size() > r.at { // written just before it was renamed
 			return err == nil, false, err

@@ -66,7 +66,7 @@ type timeline struct {
 	records  int
 	modified time.Time // of the log file
 
-	from, to int64 // offsets that were written at
+	from, to int64 // the range of offsets that the cached time applies to
 	at       time.Time
 }
 

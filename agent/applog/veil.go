@@ -10,20 +10,19 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Masker masks an app's secrets in what its processes print: all values that are in this machine's memory, those of the release
-// before among them.
+// Masker masks secrets in an app's output. It covers all values in the app's vault, including those of the previous release.
 type Masker struct {
-	Dir   string   // of the app's secrets
-	seen  []string // folders of the vault that values are of
-	Lines []string // of the values
+	Dir   string   // the app's vault
+	seen  []string // the vault's folders at the last Look
+	Lines []string // the lines of all secret values
 	Mask  *strings.Replacer
 }
 
-// Look takes in the secrets of a release that has come meanwhile: they are in memory before it runs.
+// Look loads the secrets that were added since the last call. A release's secrets are stored before it starts.
 func (v *Masker) Look() {
 	entries, err := os.ReadDir(v.Dir)
 	if err != nil {
-		return // there are none, and what there was may still be printed
+		return // keep the known values, which the app may still print
 	}
 	var folders []string
 	for _, e := range entries {
@@ -52,7 +51,7 @@ func (v *Masker) Look() {
 	v.Lines, v.Mask = starling.SecretLines(values...), starling.MaskSecrets(values...)
 }
 
-// Hide masks what b has of secrets.
+// Hide returns b with its secrets masked.
 func (v *Masker) Hide(b []byte) []byte {
 	if len(v.Lines) == 0 {
 		return b
@@ -60,8 +59,8 @@ func (v *Masker) Hide(b []byte) []byte {
 	return []byte(v.Mask.Replace(string(b)))
 }
 
-// Whole returns how much of b comes before what may be the beginning of a secret that goes on after it.
-// It never cuts through a complete secret, whose end may look like the beginning of another.
+// Whole returns the length of b without a suffix that may be the start of a secret. It never cuts through a complete
+// secret, whose end may look like the start of another.
 func (v *Masker) Whole(b []byte) int {
 	at := v.partial(b)
 	if at == len(b) {

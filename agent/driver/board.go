@@ -14,32 +14,32 @@ import (
 	"github.com/starlingdeploy/starling/internal/retry"
 )
 
-// Condition is how a release that is kept does.
+// Condition is the health of an accepted release, which is one that has passed its trial.
 type Condition int
 
 // The conditions.
 const (
-	Down  Condition = iota // for now
-	Up                     // well
-	Ended                  // it was given up
+	Down  Condition = iota // unhealthy, but may recover
+	Up                     // healthy
+	Ended                  // will not be restarted
 )
 
-// Board holds a release's condition for those who ask and those who wait.
+// Board holds a release's condition, which callers can read or wait for.
 type Board struct {
-	changed func() // called at each change, by whom sets it
-	Crashed func() // called at each fall; nil: nobody counts
+	changed func() // called by Set on each change
+	Crashed func() // called on each crash; may be nil
 
 	mu      sync.Mutex
 	now     Condition
 	reason  string
-	news    chan struct{} // room for one
+	news    chan struct{} // capacity 1
 	Crashes falls
-	bug     sync.Once // logs the first fault
+	bug     sync.Once // logs only the first panic
 }
 
 func NewBoard(changed func()) *Board { return &Board{changed: changed, news: make(chan struct{}, 1)} }
 
-// Status tells how a kept release does and what there is to say of it.
+// Status returns the release's condition, with a reason or remark.
 func (b *Board) Status() (Condition, string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -61,7 +61,7 @@ func (b *Board) Set(c Condition, reason string) {
 	b.changed()
 }
 
-// Await waits until a release that is kept does well, at most for a limit.
+// Await waits up to limit for the release to become healthy.
 func (b *Board) Await(ctx context.Context, limit time.Duration) error {
 	t := time.NewTimer(limit)
 	defer t.Stop()
@@ -83,19 +83,19 @@ func (b *Board) Await(ctx context.Context, limit time.Duration) error {
 	}
 }
 
-// pulse is how a driver finds out how a kept release does.
+// pulse is a driver's way to check the health of an accepted release.
 type pulse interface {
-	ComesUp(ctx context.Context) error // nil as soon as it does well, or the reason why it does not come to that
-	Beats(ctx context.Context) error   // nil while it goes on doing well
-	Pause() time.Duration              // between two looks at one that does well
-	Remark() string                    // what is to be known though it does well
+	ComesUp(ctx context.Context) error // waits until the release is healthy, or returns why it is not
+	Beats(ctx context.Context) error   // checks that it is still healthy
+	Pause() time.Duration              // the interval between checks of a healthy release
+	Remark() string                    // a note to report even though it is healthy
 }
 
-// ErrGivenUp says that a release will not be started again by itself.
+// ErrGivenUp means that a release will not be restarted automatically.
 var ErrGivenUp = errors.New("given up")
 
-// Tend tells how a kept release does until ctx ends. One that has crashed again and again is
-// not well before it has gone on for a while: it would be well and ill in turn.
+// Tend keeps the condition up to date until ctx ends. After crashes, a release must stay up for a while before it counts
+// as healthy, so that a crash loop does not make the condition flap.
 func (b *Board) Tend(ctx context.Context, p pulse) {
 	for ctx.Err() == nil {
 		var err error
@@ -137,8 +137,8 @@ func Join(a, b string) string {
 	return a + b
 }
 
-// Fall notes that a kept release has ended by itself after a while. It returns how often that has happened of
-// late, for people; empty if it is the first time.
+// Fall records a crash of an accepted release, whose uptime was ran. It returns a message suffix with the number of
+// recent crashes, or "" for the first.
 func (b *Board) Fall(now time.Time, ran time.Duration, how error) string {
 	if b.Crashed != nil {
 		b.Crashed()
@@ -152,15 +152,14 @@ func (b *Board) Fall(now time.Time, ran time.Duration, how error) string {
 	return ""
 }
 
-// fallen says how often a release has crashed of late, empty if it has not, and for how long it
-// must still go on to count as well.
+// fallen describes the recent crashes, if any, and returns how much longer the release must run to count as healthy.
 func (b *Board) fallen(now time.Time) (text string, rest time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.Crashes.tell(now)
 }
 
-// AwaitLimit is how long a kept release may take to do well.
+// AwaitLimit is how long an accepted release may take to become healthy.
 func AwaitLimit(check *health.Checker) time.Duration {
 	if check == nil {
 		return 2 * health.SettleTime
@@ -168,7 +167,7 @@ func AwaitLimit(check *health.Checker) time.Duration {
 	return 2*health.SettleTime + check.Spec.Deadline.D()
 }
 
-// UntilWell waits until a release's check passes or, without one, for settleTime.
+// UntilWell waits until a release's check passes or, without one, for health.SettleTime.
 func UntilWell(ctx context.Context, check *health.Checker) error {
 	if check != nil {
 		return check.Await(ctx)
@@ -182,7 +181,7 @@ const (
 	ReadyRetryMax = 30 * time.Second
 )
 
-// Guard is safely for what looks after a release, time and again: only the first fault is logged.
+// Guard is fault.Safely for supervision code that runs repeatedly. It logs only the first panic.
 func (b *Board) Guard(log *slog.Logger, do func() error) error {
 	err := fault.Safely(do)
 	if fault.Is(err) {

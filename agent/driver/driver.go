@@ -35,7 +35,7 @@ type Instance interface {
 	Conditions() Conditions
 	// UID returns the user that the release runs as, or -1 if that is not known.
 	UID() int
-	// Drain turns new clients away, and waits as running says for requests in progress. Stop or Leave must follow.
+	// Drain turns new clients away, and waits for requests in progress up to running's drain timeout. Stop or Leave must follow.
 	Drain(ctx context.Context, running *starling.DeploySpec)
 	// Stop stops the release and closes its ports.
 	Stop()
@@ -46,7 +46,7 @@ type Instance interface {
 	Leave()
 }
 
-// Conditions says how the processes of a release do. Any goroutine may ask, also while the Instance is being replaced.
+// Conditions reports the health of a release's processes. It is safe for concurrent use, even while the Instance is being replaced.
 type Conditions interface {
 	// Status returns the condition of the least healthy part, and the reason or a remark.
 	Status() (Condition, string)

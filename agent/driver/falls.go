@@ -5,18 +5,18 @@ import (
 	"time"
 )
 
-// Bounds of what is remembered of crashes.
+// Limits of the crash history.
 const (
-	fallWindow = 10 * time.Minute // for which a crash is told, as "the last 10 minutes"
+	fallWindow = 10 * time.Minute // how long a crash is reported; messages say "the last 10 minutes"
 	MaxFalls   = 999
 )
 
-// falls are the moments of late at which a kept release has ended by itself.
+// falls holds the times of an accepted release's recent crashes.
 type falls struct {
-	Steady time.Duration // that a release must go on after a crash at most, and after the second at least
+	Steady time.Duration // uptime needed to count as healthy: the maximum after one crash, the minimum after more
 	at     []time.Time
-	ran    time.Duration // before the last
-	last   string        // how it ended last
+	ran    time.Duration // uptime before the last crash
+	last   string        // error of the last crash
 }
 
 func (f *falls) add(now time.Time, ran time.Duration, how error) {
@@ -31,10 +31,9 @@ func (f *falls) forget(now time.Time) {
 	}
 }
 
-// tell says how often a release has crashed of late, and for how long it must still run to be
-// taken for well. After one crash that is twice as long as it had run before, up to steady; after
-// more, twice the longest time that it took to crash again. So, however slowly a loop turns, the
-// release is not well and ill in turn.
+// tell describes the recent crashes, and returns how much longer the release must run to count as healthy. After one
+// crash it needs twice its previous uptime, up to Steady. After more, it needs twice the longest interval between
+// crashes, from Steady up to fallWindow. So even a slow crash loop does not make the condition flap.
 func (f *falls) tell(now time.Time) (text string, rest time.Duration) {
 	f.forget(now)
 	n := len(f.at)

@@ -1,6 +1,6 @@
 package driver
 
-// PartError says which part of a release something is about.
+// PartError attributes an error to one part of a release.
 type PartError struct {
 	Part string
 	err  error
@@ -17,7 +17,7 @@ func (e *PartError) Error() string { return PartText(e.Part, e.err.Error()) }
 
 func (e *PartError) Unwrap() error { return e.err }
 
-// PartText names a part in what is said of it, unless it is the whole.
+// PartText prefixes a message with a part's name, unless either is empty.
 func PartText(name, text string) string {
 	if name == "" || text == "" {
 		return text

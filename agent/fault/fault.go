@@ -11,7 +11,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// fault is a bug that was met.
+// fault is a recovered panic.
 type fault struct {
 	what  string
 	where string // file:line
@@ -34,7 +34,7 @@ func Catch(do func()) (err error) {
 	return nil
 }
 
-// Try is safely for what has a result.
+// Try is Safely for a function that also returns a value.
 func Try[T any](do func() (T, error)) (out T, err error) {
 	if bug := Catch(func() { out, err = do() }); bug != nil {
 		var none T
@@ -43,13 +43,13 @@ func Try[T any](do func() (T, error)) (out T, err error) {
 	return out, err
 }
 
-// Safely is caught for what may fail as well.
+// Safely is Catch for a function that returns an error.
 func Safely(do func() error) error {
 	_, err := Try(func() (struct{}, error) { return struct{}{}, do() })
 	return err
 }
 
-// panicked returns where this module's code has panicked, for a deferred function of caught.
+// panicked returns the file and line of the current panic. It must be called from a deferred function.
 func panicked() string {
 	pcs := make([]uintptr, 64)
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(1, pcs)])
@@ -68,7 +68,7 @@ func Is(err error) bool {
 	return errors.As(err, &f)
 }
 
-// Log writes what err has of a fault's stack; other errors are of no concern here.
+// Log logs a recovered panic with its stack trace. It ignores other errors.
 func Log(log *slog.Logger, err error) {
 	if f, ok := errors.AsType[*fault](err); ok {
 		log.Error("internal error: please report this bug", "fault", f.what, "at", f.where, "stack", string(f.stack))

@@ -14,7 +14,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/retry"
 )
 
-// Pauses between two looks at a connection. Each look makes the kernel walk its connection table.
+// Intervals for polling a connection's state. Each poll makes the kernel walk its connection table.
 const minAcceptPoll, maxAcceptPoll = time.Millisecond, 50 * time.Millisecond
 
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)

@@ -19,45 +19,44 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// PortOwnerCheck tells whether a health check was answered by the release that it is about. Another
-// app on the same port, a daemon that an earlier release left behind or any server of the
-// machine would pass it as well. It belongs to one checker, which asks it one question at a time.
+// PortOwnerCheck verifies that the release itself answered a health check. Otherwise another app on the same port, a
+// daemon left by an earlier release or any other local server could pass it. It belongs to one Checker, and is not safe
+// for concurrent use.
 //
-// What is asked at another machine is not its business, nor what no socket of this network
-// namespace takes: the kernel has passed that on, mostly to a container.
+// It ignores checks of other machines, and addresses without a listener in this network namespace: the kernel has
+// forwarded those connections, usually to a container.
 type PortOwnerCheck struct {
-	Pids      func() ([]int, error) // the release's processes; nil: only its hooks know them, and other apps' alone are strangers
-	Activated func() bool           // systemd listens for the release; nil: it does not
-	Env       proc.Env              // the release's, by which processes are known that its tree lost
+	Pids      func() ([]int, error) // the release's processes; nil if hooks start them, and then only other apps' processes are rejected
+	Activated func() bool           // reports whether the release uses systemd socket activation; nil: it does not
+	Env       proc.Env              // the release's environment, which identifies processes that have left its tree
 
-	// Where a listener's holder was found last, by the socket's inode: a path under /proc. So a
-	// check costs two questions to the kernel and one link, and no look at all processes.
+	// own and others cache the /proc path of each listener's descriptor, by inode. A check then costs two kernel queries and
+	// one readlink, instead of a scan of all processes.
 	own    map[uint64]string
 	others map[uint64]foundHolder
-	proxy  uint64 // the listener of one that has passed questions on to the release; it may have kept the answer
+	proxy  uint64 // inode of a proxy that has forwarded a check to the release; it may answer later ones from its cache
 }
 
-// foundHolder is where a listener's holder was found among all processes; an empty path: nowhere.
+// foundHolder is the result of scanning all processes for a listener. The path is empty if none holds it.
 type foundHolder struct {
 	path string
 	at   time.Time
 }
 
-// Bounds of what a witness remembers and how often it looks at all processes.
+// Limits of a PortOwnerCheck's caches, and of how often it scans all processes.
 const (
-	maxHolders = 64 // listeners: an app has a few, one after the other
+	maxHolders = 64 // listeners per cache; an app has only a few at a time
 	searchEach = 30 * time.Second
 )
 
-// question is what a health check has asked, and where.
+// question describes the connection that a health check has made.
 type question struct {
 	to    netip.AddrPort
-	meant bool // the app's file names the port in figures: a proxy may be there
-	http  bool // a proxy has passed it on; a mere connection it may keep to itself
+	meant bool // the app file gives a literal port number, so a proxy may be listening there
+	http  bool // an HTTP check, which a proxy must forward; it need not forward a bare TCP connection
 }
 
-// checkAnswer returns an error if another than the release has answered. note says what could not be
-// told, or was taken on trust.
+// checkAnswer fails if a process outside the release has answered. note describes what could not be verified or was assumed.
 func (w *PortOwnerCheck) checkAnswer(q question) (note string, err error) {
 	if w == nil || !isLocal(q.to.Addr()) {
 		return "", nil
@@ -78,8 +77,7 @@ func (w *PortOwnerCheck) checkAnswer(q question) (note string, err error) {
 	return note, nil
 }
 
-// checkHolder returns an error if others than the release listen at a port, and it does not. A proxy that passes
-// questions on to it may.
+// checkHolder fails if only processes outside the release listen on a port. A proxy in front of the release is accepted.
 func (w *PortOwnerCheck) checkHolder(port uint16) (note string, err error) {
 	if w == nil {
 		return "", nil
@@ -99,7 +97,7 @@ func (w *PortOwnerCheck) checkHolder(port uint16) (note string, err error) {
 	return "", stranger
 }
 
-// checkListener returns an error if a socket belongs to another than the release.
+// checkListener fails if a socket belongs to a process outside the release.
 func (w *PortOwnerCheck) checkListener(q question, l sockets.Listener) (note string, err error) {
 	if n, ok := sockets.InodeAt(w.own[l.Inode]); ok && n == l.Inode {
 		return "", nil
@@ -189,7 +187,7 @@ func isLocal(ip netip.Addr) bool {
 type holder struct {
 	pid                     int
 	name                    string
-	app, appDir, generation string // what Starling has told it, if it is of a release
+	app, appDir, generation string // from its environment, if it belongs to a release
 }
 
 func (h holder) String() string {
@@ -211,14 +209,14 @@ func HolderAt(path string) holder {
 	h := holder{name: processName(parts[2])}
 	h.pid, _ = strconv.Atoi(parts[2]) // it came from a number
 	b, err := os.ReadFile(filepath.Join("/proc", parts[2], "environ"))
-	if err != nil { // another user's, which is none of ours
+	if err != nil { // another user's process, so not one of a release
 		return h
 	}
 	for entry := range bytes.SplitSeq(b, []byte{0}) {
 		name, value, _ := strings.Cut(string(entry), "=")
 		switch name {
 		case "STARLING_APP":
-			if starling.CheckName("app", value) == nil { // else it is no word of ours
+			if starling.CheckName("app", value) == nil { // otherwise Starling did not set it
 				h.app = value
 			}
 		case proc.EnvAppDir:
@@ -243,19 +241,19 @@ func processName(pid string) string {
 	}, string(b))
 }
 
-// Programs that run containers, by the names of their processes: what a release starts by them
-// is not among its own, since it is a daemon's child.
+// Process names of container tools. A container that a release starts with them is a daemon's child, and so is outside
+// the release's process tree.
 var (
 	containerClients = []string{"docker", "docker-compose", "podman", "podman-compose", "nerdctl", "ctr", "crictl"}
 	containerKeepers = []string{"docker-proxy", "dockerd", "containerd-shim", "conmon", "rootlessport", "rootlesskit", "slirp4netns", "pasta", "passt"}
 )
 
-// runsContainers reports whether any of a release's processes is a container's client.
+// runsContainers reports whether any of a release's processes is one of containerClients.
 func runsContainers(pids []int) bool {
 	return slices.ContainsFunc(pids, func(pid int) bool { return slices.Contains(containerClients, processName(strconv.Itoa(pid))) })
 }
 
-// contained reports whether a process passes a container's port on, or runs in one.
+// contained reports whether a process forwards a container's port, or runs in a container.
 func (h holder) contained() bool {
 	const maxAncestors = 32
 	for pid, n := h.pid, 0; pid > 1 && n < maxAncestors; pid, n = proc.ParentOf(pid), n+1 {
@@ -267,9 +265,9 @@ func (h holder) contained() bool {
 	return false
 }
 
-// passesOn reports whether a process may be a proxy before a release: it has passed the question on, so that
-// somebody has connected to the release of late. What cannot be seen is believed if the release takes connections
-// at all: at a Unix socket, and what a proxy does with a mere connection; but an app of ours has one for itself.
+// passesOn reports whether a process may be a proxy in front of the release. The evidence is a recent connection to the
+// release. Where none can be observed, it is enough that the release listens: on a Unix socket, or for a check that is
+// not HTTP, unless the process belongs to a Starling app.
 func passesOn(other holder, http bool, pids []int) bool {
 	unixOnes, err := sockets.UnixListeners()
 	if err != nil {
@@ -284,7 +282,7 @@ func passesOn(other holder, http bool, pids []int) bool {
 		ports[l.Inode] = l.At.Port()
 	}
 	return slices.ContainsFunc(pids, func(pid int) bool {
-		found, _ := sockets.Each(pid, func(_ string, inode uint64) bool { // one that has ended has none
+		found, _ := sockets.Each(pid, func(_ string, inode uint64) bool { // a process that has exited has no sockets
 			port, ok := ports[inode]
 			if !ok || !http && other.app == "" {
 				return ok || unixOnes[inode]

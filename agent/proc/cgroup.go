@@ -11,11 +11,11 @@ import (
 	"time"
 )
 
-// Cgroups (v2) hold the processes of a tree together, and end them at once. They are made below the agent's
-// own: starling-<app>/<tree>; those of releases with limits see limits.go. Where that is not allowed, or not there, trees do
-// without.
+// A cgroup (v2) tracks the processes of a tree and kills them atomically. It is created below the agent's own, as
+// starling-<app>/<tree>; see limits.go for releases with limits. If cgroups are unavailable or not writable, trees run
+// without them.
 
-// cgroupOf returns the cgroup of an app's processes; empty: this process is in none that has a place in the file system.
+// cgroupOf returns the directory of an app's cgroup, or "" if this process's cgroup is not mounted.
 func cgroupOf(app string) string {
 	own, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
@@ -34,13 +34,13 @@ func cgroupOf(app string) string {
 
 func cgroupName(app string) string { return fmt.Sprintf("starling-%x", appMark(app)>>treeBits) }
 
-// cgroupsOf lists the cgroups that may hold those of an app's trees.
+// cgroupsOf lists the possible parent cgroups of an app's trees.
 func cgroupsOf(app string) []string {
 	return slices.DeleteFunc([]string{cgroupOf(app), limitedCgroupOf(app)}, func(dir string) bool { return dir == "" })
 }
 
-// cgroupIn finds the directory of the cgroup that own, of the form of /proc/self/cgroup, names, among mounts, of the
-// form of /proc/self/mountinfo. Beside the hierarchies of v1 that of v2 may stand anywhere.
+// cgroupIn returns a v2 cgroup's directory, given the contents of /proc/self/cgroup and /proc/self/mountinfo. On a host
+// that also has v1 hierarchies, the v2 one may be mounted anywhere.
 func cgroupIn(own, mounts string) string {
 	path := ""
 	for line := range strings.Lines(own) {
@@ -61,15 +61,15 @@ func cgroupIn(own, mounts string) string {
 	return ""
 }
 
-// enterCgroup makes the cgroup of a new tree in that of its app, for its first process to be started in; nil: there is none.
+// enterCgroup creates and opens a tree's cgroup below the app's, for starting its first process. It returns nil on failure.
 func (k *Tree) enterCgroup(app string) *os.File {
 	if app == "" {
 		return nil
 	}
 	dir := filepath.Join(app, strconv.FormatUint(k.TreeID, 16))
-	_ = os.Mkdir(app, 0o755) // whether it is there, the next line tells
+	_ = os.Mkdir(app, 0o755) // a failure shows in the next Mkdir
 	if err := os.Mkdir(dir, 0o755); err != nil {
-		return nil // not ours to divide
+		return nil // the cgroup is not delegated to this user
 	}
 	forgetPressure(app, dir)
 	f, err := os.Open(dir)
@@ -79,15 +79,15 @@ func (k *Tree) enterCgroup(app string) *os.File {
 	return f
 }
 
-// forgetPressure ends the kernel's account of who waits for what in some cgroups: it costs a busy server five percent, and nobody
-// here reads it.
+// forgetPressure turns off pressure stall information (PSI) for cgroups. It costs a busy server five percent, and
+// Starling does not read it.
 func forgetPressure(dirs ...string) {
 	for _, dir := range dirs {
-		_ = os.WriteFile(filepath.Join(dir, "cgroup.pressure"), []byte("0"), 0) // since Linux 6.1, and only where it keeps one
+		_ = os.WriteFile(filepath.Join(dir, "cgroup.pressure"), []byte("0"), 0) // needs Linux 6.1 with PSI enabled
 	}
 }
 
-// cgroups lists those of k.
+// cgroups lists the directories of k's cgroups.
 func (k *Tree) cgroups() []string {
 	var out []string
 	for _, app := range cgroupsOf(k.App) {
@@ -108,7 +108,7 @@ func (k *Tree) cgroups() []string {
 	return out
 }
 
-// inCgroup lists who is in k's cgroups, and in those that they have made below.
+// inCgroup lists the processes in k's cgroups and their descendants.
 func (k *Tree) inCgroup() []int {
 	var out []int
 	for _, top := range k.cgroups() {
@@ -131,19 +131,19 @@ func (k *Tree) inCgroup() []int {
 	return out
 }
 
-// killCgroup kills all that are in k's cgroups at one instant, which no fork escapes. Linux before 5.14 has no file for that.
+// killCgroup kills all processes in k's cgroups atomically, so no fork escapes. It does nothing before Linux 5.14.
 func (k *Tree) killCgroup() {
 	for _, dir := range k.cgroups() {
 		_ = os.WriteFile(filepath.Join(dir, "cgroup.kill"), []byte("1"), 0)
 	}
 }
 
-// LeaveCgroups removes those of k's cgroups that are empty. The last process may count for a moment after its end.
+// LeaveCgroups removes k's empty cgroups. It retries, because a cgroup stays busy briefly after its last process exits.
 func (k *Tree) LeaveCgroups() {
 	for _, top := range k.cgroups() {
 		for tries := 1; !removeCgroup(top) && tries < maxBusyTries; tries++ {
 			if len(k.inCgroup()) > 0 {
-				return // they stay
+				return // still in use
 			}
 			time.Sleep(time.Millisecond)
 		}
@@ -153,7 +153,7 @@ func (k *Tree) LeaveCgroups() {
 	}
 }
 
-// removeCgroup removes a cgroup with those below, and reports whether it is gone.
+// removeCgroup removes a cgroup and its descendants, and reports whether it is gone.
 func removeCgroup(top string) bool {
 	var dirs []string
 	_ = filepath.WalkDir(top, func(path string, e os.DirEntry, err error) error {
@@ -163,7 +163,7 @@ func removeCgroup(top string) bool {
 		return nil
 	})
 	for _, dir := range slices.Backward(dirs) {
-		_ = os.Remove(dir) // whether it worked, the next line tells
+		_ = os.Remove(dir) // a failure shows in the Stat below
 	}
 	_, err := os.Stat(top)
 	return errors.Is(err, os.ErrNotExist)

@@ -23,18 +23,17 @@ import (
 	"github.com/starlingdeploy/starling/agent/sockets"
 )
 
-// Two releases of an app listen at one port while one takes over from the other. The kernel allows that to sockets with
-// SO_REUSEPORT, which few programs set. So a keeper hears of every bind(2) of its release, by seccomp's user
-// notifications, and sets it before the kernel goes on with the call. A program is started by way of this one, which
-// asks for that and becomes it.
+// During a switch, two releases of an app listen on one port. That requires SO_REUSEPORT, which few programs set. So the
+// keeper intercepts each bind(2) of its release with a seccomp user notification, and sets the option before the call
+// continues. The program is started through this executable, which installs the filter and then calls exec.
 
-// Of the way into a release.
+// Parameters of enterRelease.
 const (
 	enterArg     = "--enter"
 	enterFD      = 3 // a socket to the keeper
 	enterWithin  = 30 * time.Second
-	maxSockaddrs = 28 // bytes of an address of the internet
-	HearsNothing = -1 // in place of a call
+	maxSockaddrs = 28 // size of struct sockaddr_in6 in bytes
+	HearsNothing = -1 // as Entrance.Call: intercept no system call
 )
 
 // seccomp's ioctls and structures, of linux/seccomp.h; the same on amd64 and arm64.
@@ -68,7 +67,7 @@ type seccompAnswer struct {
 	flags uint32
 }
 
-// Entrance has a program start by way of enterRelease, so that this process hears of its calls before they are made.
+// Entrance starts a program through enterRelease, so that this process can intercept one of its system calls.
 type Entrance struct {
 	Keeper  []string // a program that calls KeepRelease
 	Call    int      // SYS_BIND, SYS_CONNECT or HearsNothing
@@ -106,17 +105,17 @@ func auditArch() uint32 {
 	return 0
 }
 
-// arrival is what enterRelease needs to know.
+// arrival holds the parameters of enterRelease.
 type arrival struct {
-	Call        int                 `json:"call"`                    // that is heard of
-	User        *syscall.Credential `json:"user,omitempty"`          // to become; nil: none
-	Serves      bool                `json:"serves,omitempty"`        // that user listens at ports that are root's as a rule
+	Call        int                 `json:"call"`                    // the system call to intercept
+	User        *syscall.Credential `json:"user,omitempty"`          // the user to switch to; nil: no change
+	Serves      bool                `json:"serves,omitempty"`        // the user may bind ports below 1024
 	OpenFiles   int                 `json:"open_files,omitempty"`    // 0: no limit of its own
 	DataLimitMB int64               `json:"data_limit_mb,omitempty"` // see Command
-	Sockets     []string            `json:"sockets,omitempty"`       // names of those that are passed on; see listenfds.go
+	Sockets     []string            `json:"sockets,omitempty"`       // names of the passed sockets; see listenfds.go
 }
 
-// enterRelease becomes the program args[1] with the arguments args[2:], as the arrival args[0] says.
+// enterRelease applies the arrival in args[0], and then executes the program args[1] with the arguments args[2:].
 func enterRelease(args []string) error {
 	if len(args) < 3 {
 		return errors.New("enter a release: the program is missing")
@@ -130,10 +129,10 @@ func enterRelease(args []string) error {
 	if err != nil {
 		return fmt.Errorf("enter a release: take its sockets: %w", err)
 	}
-	runtime.LockOSThread() // whose filter it is
+	runtime.LockOSThread() // a seccomp filter applies to one thread
 	var rights []byte
 	if a.Call != HearsNothing {
-		if fd, err := filterCalls(uint32(a.Call)); err == nil { // else it runs as well, but stops before the next one starts
+		if fd, err := filterCalls(uint32(a.Call)); err == nil { // without the filter the release still runs, but cannot overlap with the next
 			rights = unix.UnixRights(fd)
 		}
 	}
@@ -152,12 +151,12 @@ func enterRelease(args []string) error {
 	}
 	var number unix.Errno
 	errors.As(err, &number)
-	_, _ = unix.Write(keeper, binary.NativeEndian.AppendUint32(nil, uint32(number))) // who reads it says so
+	_, _ = unix.Write(keeper, binary.NativeEndian.AppendUint32(nil, uint32(number))) // the keeper reports the error
 	os.Exit(127)
 	return nil
 }
 
-// take gives the present thread what an arrival says. A change of user ends the kernel's promise to kill it with its parent.
+// take applies the open-file limit and switches the calling thread's user. That clears PR_SET_PDEATHSIG, so it is set again.
 func (a *arrival) take(parent int) error {
 	if a.OpenFiles > 0 {
 		if err := setLimit(0, unix.RLIMIT_NOFILE, uint64(a.OpenFiles)); err != nil {
@@ -176,8 +175,9 @@ func (a *arrival) take(parent int) error {
 	return nil
 }
 
-// filterCalls has all that this thread becomes ask before each call of a kind, and returns where to hear of it. It also hides Multipath
-// TCP, whose sockets cannot be steered: programs that try it, as those in Go, go on with TCP.
+// filterCalls installs a seccomp filter that intercepts one system call of this thread and its descendants, and returns
+// the notification descriptor. The filter also disables Multipath TCP, whose sockets cannot be steered. Programs that
+// try it, as Go programs do, fall back on TCP.
 func filterCalls(call uint32) (fd int, err error) {
 	const nr, arch, protocol = 0, 4, 32 // in struct seccomp_data; the last is the third argument's lower half
 	filter := []unix.SockFilter{
@@ -255,14 +255,14 @@ func startEntered(cmd *exec.Cmd, by *Entrance, a arrival, hold func(pid int)) er
 	}
 	failed := make([]byte, 4)
 	if err == nil {
-		n, err = unix.Read(pair[0], failed) // nothing, once the program has begun
+		n, err = unix.Read(pair[0], failed) // end of file after a successful exec
 	}
 	if err == nil && n == 4 {
 		err = &fs.PathError{Op: "fork/exec", Path: file, Err: unix.Errno(binary.NativeEndian.Uint32(failed))}
 	}
 	if err != nil {
 		_ = cmd.Process.Kill()
-		_ = cmd.Wait() // it was never the release
+		_ = cmd.Wait() // only reaps it; err is reported
 	}
 	return err
 }
@@ -280,17 +280,18 @@ func PassedFD(rights []byte) (fd int, ok bool) {
 	return fds[0], true
 }
 
-// bindGuard looks after the binds of a release.
+// bindGuard handles a release's intercepted bind calls.
 type bindGuard struct {
-	ports    []uint16 // at which the next release is to be able to listen as well
+	ports    []uint16 // ports that the next release must be able to share
 	app      string
 	tree     uint64                         // of the release
-	ours     []uint64                       // listeners that are in nobody's way
+	ours     []uint64                       // inodes of Starling's own listeners, which are no conflict
 	announce func(sockets.Binding) []uint64 // see Command.BeforeBind
 	log      *slog.Logger
 }
 
-// hearCalls calls heard before each call, and lets the kernel go on with it. It ends with the last process of the program.
+// hearCalls serves seccomp notifications until the program's last process exits. It calls by.heard for each, and lets
+// the system call continue unless by.handle has performed it.
 func hearCalls(fd int, by *Entrance) {
 	defer unix.Close(fd)
 	for {
@@ -314,7 +315,7 @@ func hearCalls(fd int, by *Entrance) {
 				}
 			}
 		}
-		_ = ioctl(fd, seccompSend, unsafe.Pointer(&a)) // or it has ended meanwhile
+		_ = ioctl(fd, seccompSend, unsafe.Pointer(&a)) // fails if the caller has exited
 	}
 }
 
@@ -325,8 +326,8 @@ func ioctl(fd int, what uintptr, at unsafe.Pointer) error {
 	return nil
 }
 
-// share sets SO_REUSEPORT on a socket that is about to be bound to one of the ports. It does not where another app or a
-// server of the machine listens: then the program is to hear so.
+// share sets SO_REUSEPORT on a socket that is about to be bound to one of the ports. It does nothing if a process
+// outside the app listens there, so that the program's bind fails.
 func (g *bindGuard) share(n *seccompNotice) {
 	at, ok := boundAddress(int(n.Pid), uintptr(n.Args[1]), int(n.Args[2]))
 	port := at.Port()
@@ -371,7 +372,7 @@ func (g *bindGuard) boundTwice(at netip.AddrPort) bool {
 	})
 }
 
-// taken reports whether anybody else than the app listens at a port.
+// taken reports whether a process outside the app listens on a port.
 func (g *bindGuard) taken(port uint16) bool {
 	all, err := sockets.Listeners(port)
 	if err != nil || len(all) == 0 {

@@ -11,7 +11,7 @@ import (
 
 type pendingBind struct {
 	binding sockets.Binding
-	answer  chan []uint64 // room for one
+	answer  chan []uint64 // capacity 1
 }
 
 // announceBind returns the agent's answer, or nothing if none comes in time.
@@ -29,7 +29,8 @@ func (k *releaseKeeper) announceBind(b sockets.Binding) []uint64 {
 	}
 }
 
-// tellBind asks the agent that started this keeper, once it has connected. A later one has no switch under way.
+// tellBind sends the pending bind to the agent that started this keeper, once it has connected. A later agent has no
+// switch in progress, so the bind is allowed at once.
 func (k *releaseKeeper) tellBind() {
 	switch {
 	case k.bind == nil, k.agents == 0:

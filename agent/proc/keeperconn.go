@@ -23,9 +23,9 @@ import (
 )
 
 const (
-	KeeperPrefix = "keeper-"              // of a keeper's socket in the app's directory; its tree follows
-	keeperLinger = 200 * time.Millisecond // in which it ends after its last word
-	keeperAwake  = time.Minute            // for its first one: a busy computer takes long to load a program; one that dies is noticed at once
+	KeeperPrefix = "keeper-"              // starts the name of a keeper's socket in the app's directory; the tree ID follows
+	keeperLinger = 200 * time.Millisecond // for a keeper to exit after its last message
+	keeperAwake  = time.Minute            // for its first message: a busy host loads programs slowly, and a crash is noticed at once
 )
 
 var errKeeperDied = errors.New("the release's keeper process died, and the release with it")
@@ -38,16 +38,16 @@ func (e unrunError) Error() string { return string(e) }
 // keeperLink is this agent's connection to the keeper of a process.
 type keeperLink struct {
 	conn  net.Conn
-	tails chan string // answers; room for one
+	tails chan string // replies to Tail requests; capacity 1
 
 	beforeBind func(sockets.Binding) []uint64 // see Command
 
-	mu   sync.Mutex // of one question at a time, and of left
-	left bool       // this agent ends; the next one finds the keeper
-	tail string     // what the release had printed last when it ended; read after the process's done
+	mu   sync.Mutex // serializes Tail requests and guards left
+	left bool       // this agent has detached; the next one reconnects
+	tail string     // the release's final output; read after Process.Done is closed
 }
 
-// StartKept starts c for a release in a new keeper, which program is.
+// StartKept starts c under a new keeper. program is the command that runs a keeper.
 func StartKept(program []string, c Command, order KeeperOrder) (*Process, error) {
 	p, err := tryKept(program, c, order)
 	if err != nil {
@@ -83,7 +83,7 @@ func tryKept(program []string, c Command, order KeeperOrder) (*Process, error) {
 	return p, err
 }
 
-// spawnKeeper starts the process of a keeper. Nothing but its socket ties it to this one.
+// spawnKeeper starts a detached keeper process. Its socket is its only link to this process.
 func spawnKeeper(program []string, ln *net.UnixListener, order KeeperOrder) error {
 	socket, err := ln.File()
 	if err != nil {
@@ -95,11 +95,11 @@ func spawnKeeper(program []string, ln *net.UnixListener, order KeeperOrder) erro
 		return err
 	}
 	defer said.Close()
-	cmd := exec.Command(program[0], append(slices.Clone(program[1:]), filepath.Base(filepath.Dir(order.Socket)))...) // the app's name is for people who look
+	cmd := exec.Command(program[0], append(slices.Clone(program[1:]), filepath.Base(filepath.Dir(order.Socket)))...) // the app's name is only for process listings
 	cmd.Args[0] = "starling"
 	cmd.Dir, cmd.Stderr, cmd.ExtraFiles = "/", said, []*os.File{socket}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	// It needs none of the agent's variables. By this one an agent of a version that knows no keepers ends it with its release.
+	// The keeper needs none of the agent's variables. EnvAppDir lets an agent that predates keepers stop it with its release.
 	cmd.Env = append([]string{EnvAppDir + "=" + filepath.Dir(order.Socket)}, order.With...)
 	in, err := cmd.StdinPipe()
 	if err != nil {
@@ -115,14 +115,14 @@ func spawnKeeper(program []string, ln *net.UnixListener, order KeeperOrder) erro
 			App: filepath.Base(of.App), ID: strconv.Itoa(cmd.Process.Pid), Pid: cmd.Process.Pid, Limits: order.Limits, Grace: order.Grace,
 		})
 	}
-	go func() { // what has become of the keeper, its socket tells. Both may outlive all else here
+	go func() { // errors show on the keeper's socket; this goroutine lasts as long as the keeper
 		_, _ = json.NewEncoder(in).Encode(order), in.Close()
 		_ = cmd.Wait()
 	}()
 	return nil
 }
 
-// AtShortPath calls do with a path to a socket that is short enough for the kernel, however long it is.
+// AtShortPath calls do with an alias of path that fits the kernel's length limit for Unix socket addresses.
 func AtShortPath(path string, do func(string) error) error {
 	dir, err := os.Open(filepath.Dir(path))
 	if err != nil {
@@ -132,7 +132,7 @@ func AtShortPath(path string, do func(string) error) error {
 	return do(fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), filepath.Base(path)))
 }
 
-// findKeeper connects to a keeper and returns the process that it holds, and what it says of it.
+// findKeeper connects to a keeper, and returns its process and its description of that process.
 func findKeeper(socket string, beforeBind func(sockets.Binding) []uint64, log *slog.Logger) (*Process, *keptRun, error) {
 	var conn net.Conn
 	err := AtShortPath(socket, func(path string) (err error) {
@@ -159,7 +159,7 @@ func findKeeper(socket string, beforeBind func(sockets.Binding) []uint64, log *s
 	return p, w.Runs, nil
 }
 
-// follow hears how a kept process does. It ends with the process, or when this agent leaves it.
+// follow handles the keeper's messages until the process ends or this agent detaches.
 func (p *Process) follow(r lineReader, log *slog.Logger) {
 	l := p.Keeper
 	defer l.conn.Close()
@@ -187,7 +187,7 @@ func (p *Process) follow(r lineReader, log *slog.Logger) {
 		case w.Tail != nil:
 			select {
 			case l.tails <- *w.Tail:
-			default: // nobody has waited for the one before
+			default: // the previous reply is still unread
 			}
 		case w.Binding != nil:
 			l.answerBind(*w.Binding)
@@ -206,14 +206,14 @@ func (p *Process) follow(r lineReader, log *slog.Logger) {
 			}
 			exited()
 			_ = l.conn.SetReadDeadline(time.Now().Add(keeperLinger))
-			_ = r.next(&w) // the keeper closes the connection by its end; it is none of what the app has left behind
+			_ = r.next(&w) // wait for the keeper to exit, so that it is not taken for a leftover process of the app
 			close(p.Done)
 			return
 		}
 	}
 }
 
-// endKept has the keeper end its process, and sees to it if the keeper does not.
+// endKept asks the keeper to stop its process, and kills the tree if the keeper does not.
 func (p *Process) endKept(ask unix.Signal, grace time.Duration) {
 	l := p.Keeper
 	if sayLine(l.conn, keeperAsk{Stop: true, Ask: int(ask), Grace: grace}) == nil {
@@ -225,14 +225,14 @@ func (p *Process) endKept(ask unix.Signal, grace time.Duration) {
 		case <-late.C:
 		}
 	}
-	_ = l.conn.Close() // follow takes it for dead
+	_ = l.conn.Close() // follow then treats the keeper as dead
 	<-p.Done
 }
 
 // Dismiss ends a backup keeper, which has no process.
 func (p *Process) Dismiss() { p.endKept(unix.SIGKILL, 0) }
 
-// LeaveKept lets the process go on without this agent.
+// LeaveKept detaches from the keeper and leaves the process running.
 func (p *Process) LeaveKept() {
 	l := p.Keeper
 	l.mu.Lock()
@@ -247,7 +247,7 @@ func (l *keeperLink) hasLeft() bool {
 	return l.left
 }
 
-// LastLines returns what a kept process has printed last.
+// LastLines returns the latest output of a process that runs under a keeper.
 func (p *Process) LastLines() string {
 	l := p.Keeper
 	select {
@@ -258,7 +258,7 @@ func (p *Process) LastLines() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	select {
-	case <-l.tails: // of a question that nobody waited for
+	case <-l.tails: // discard the reply to a request that timed out
 	default:
 	}
 	if sayLine(l.conn, keeperAsk{Tail: true}) != nil {

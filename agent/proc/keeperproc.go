@@ -18,22 +18,22 @@ import (
 	"github.com/starlingdeploy/starling/agent/applog"
 )
 
-// Of a keeper's life.
+// Parameters of a keeper process.
 const (
 	keeperFD        = 3                // its socket
-	keeperPatience  = 24 * time.Hour   // for an agent to hear how a release that is not started again has ended
+	keeperPatience  = 24 * time.Hour   // how long it waits to report the exit of a release that will not be restarted
 	keeperHeapBytes = 24 << 20         // soft limit; it includes the runtime's own memory, so a lower one keeps the collector running
-	keeperTrimAfter = time.Second      // without anything to do
+	keeperTrimAfter = time.Second      // idle time before it releases memory
 	keeperTrimEvery = 10 * time.Second // from then on: each garbage collection brings pages of the program back
-	maxKeeperEvents = 16               // that wait for the loop
+	maxKeeperEvents = 16               // capacity of the loop's queue
 )
 
-// releaseKeeper runs one release for an agent that may come and go: it holds the first process, its output and its
-// log. To an agent that is connected it leaves what is to become of a release that has ended, and ends with it. While none
-// is, it starts the release again by itself, as its policy says. All fields belong to the loop.
+// releaseKeeper runs one release across restarts of the agent. It owns the first process, its output and its log. If the
+// release exits while an agent is connected, the keeper reports that and exits too. Otherwise it restarts the release
+// according to the restart policy. Only the loop accesses the fields.
 //
-// It decides as little as possible, like containerd's shims, so that it hardly ever has to change: it may have to serve
-// agents of later versions, and does not end before its release does.
+// Like a containerd shim, it decides as little as possible so that it rarely has to change: it lives as long as its
+// release, and may have to serve agents of later versions.
 type releaseKeeper struct {
 	order KeeperOrder
 	cmd   Command
@@ -42,22 +42,22 @@ type releaseKeeper struct {
 	turns Restarts
 	todo  chan func()
 
-	p       *Process    // that runs; nil: none does
-	began   time.Time   // when it did
-	ending  *keptEnding // how the last one has ended, while none runs
-	agent   net.Conn    // nil: none is there
-	ordered bool        // the release is to end, for good
+	p       *Process    // the running process, or nil
+	began   time.Time   // when p started
+	ending  *keptEnding // how the last process exited; nil while one runs
+	agent   net.Conn    // nil: no agent is connected
+	ordered bool        // a stop was requested, so the release is not restarted
 	over    bool
 
 	backupAt time.Time // zero unless it is a backup keeper that has not taken over; see KeeperOrder.Backup
 
-	agents int          // that have connected so far
+	agents int          // number of agent connections so far
 	bind   *pendingBind // nil: none
 }
 
-// KeepRelease is the life of a keeper, a process of its own: it reads from in what to run, and serves agents at the
-// socket that it has inherited. It returns when the release has ended and nothing more is to be done for it. args are those
-// of the process, after the one that says that it is a keeper.
+// KeepRelease is the main function of a keeper process. It reads a KeeperOrder from in, and serves agents on the
+// inherited socket. It returns when the release has exited and this keeper will not restart it. args are the process's
+// arguments after the keeper subcommand.
 func KeepRelease(ctx context.Context, args []string, in io.Reader) error {
 	if len(args) > 0 && args[0] == enterArg {
 		return enterRelease(args[1:])
@@ -100,7 +100,7 @@ func KeepRelease(ctx context.Context, args []string, in io.Reader) error {
 	return nil
 }
 
-// accept lets agents in. It ends with the process, as all that waits for somebody else here.
+// accept accepts connections from agents. Like the keeper's other blocking goroutines, it ends only with the process.
 func (k *releaseKeeper) accept(ln net.Listener) {
 	for {
 		c, err := ln.Accept()
@@ -120,7 +120,7 @@ func (k *releaseKeeper) run(ctx context.Context) {
 	}
 	idle := time.NewTimer(keeperTrimAfter)
 	defer idle.Stop()
-	var trimmed [][2]uintptr // nil: there was work since
+	var trimmed [][2]uintptr // nil: not trimmed since the last event
 	for !k.over {
 		select {
 		case do := <-k.todo:
@@ -156,7 +156,7 @@ func (k *releaseKeeper) start() {
 	}()
 }
 
-// endingOf says how a process has ended that is gone.
+// endingOf describes how a process has exited.
 func endingOf(p *Process) *keptEnding {
 	e := &keptEnding{Left: p.left}
 	if p.Err != nil {
@@ -168,7 +168,7 @@ func endingOf(p *Process) *keptEnding {
 	return e
 }
 
-// ended decides what comes after the end of a run.
+// ended handles the release's exit: it reports it, or applies the restart policy.
 func (k *releaseKeeper) ended(e *keptEnding) {
 	if k.over {
 		return
@@ -189,7 +189,7 @@ func (k *releaseKeeper) ended(e *keptEnding) {
 	time.AfterFunc(pause, func() { k.todo <- k.start })
 }
 
-// finish says how the release has ended, and ends the keeper.
+// finish reports the release's exit to the agent, and ends the keeper.
 func (k *releaseKeeper) finish() {
 	if err := os.Remove(k.order.Socket); err != nil && !errors.Is(err, os.ErrNotExist) {
 		k.log.Warn("cannot remove the keeper's socket", "error", err)
@@ -198,7 +198,7 @@ func (k *releaseKeeper) finish() {
 	k.over = true
 }
 
-// welcome serves a new agent. There is only one at a time, so the one before is gone, whether it knows or not.
+// welcome serves a new agent connection. Only one agent runs at a time, so it closes the previous connection.
 func (k *releaseKeeper) welcome(c net.Conn) {
 	k.part()
 	k.agent = c
@@ -241,15 +241,15 @@ func (k *releaseKeeper) takeOver() {
 	}
 }
 
-// part lets the present agent go.
+// part closes the connection to the agent.
 func (k *releaseKeeper) part() {
 	if k.agent != nil {
-		_ = k.agent.Close() // nothing is written that way any more
+		_ = k.agent.Close() // no write is pending
 		k.agent = nil
 	}
 }
 
-// tell says something to the agent, if there is one. One that does not take it is none.
+// tell sends a message to the agent, if one is connected. It disconnects if the write fails.
 func (k *releaseKeeper) tell(w keeperWord) {
 	if k.agent != nil && sayLine(k.agent, w) != nil {
 		k.part()
@@ -269,7 +269,7 @@ func (k *releaseKeeper) obey(ask keeperAsk) {
 	}
 }
 
-// stop has the release end for good.
+// stop stops the release without restarting it.
 func (k *releaseKeeper) stop(ask unix.Signal, grace time.Duration) {
 	k.ordered = true
 	if k.p == nil {
@@ -277,7 +277,7 @@ func (k *releaseKeeper) stop(ask unix.Signal, grace time.Duration) {
 		return
 	}
 	go func(p *Process) {
-		if err := p.Stop(ask, grace); err != nil { // it may never be gone
+		if err := p.Stop(ask, grace); err != nil { // p.Done may never close
 			k.todo <- func() { k.ended(endingOf(p)) }
 		}
 	}(k.p)

@@ -14,10 +14,10 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// What agents and keepers say to each other, a line of JSON each. An agent of a later version finds the keepers
-// of this one: fields are only ever added.
+// Agents and keepers exchange one line of JSON per message. Later agents talk to the keepers of this version, so fields
+// are only ever added.
 
-// Bounds of what they say.
+// Limits of the protocol.
 const (
 	maxOrderBytes = 64 << 20 // an environment of the kernel's greatest size and the secrets of several releases, as JSON
 	maxWordBytes  = 64 << 10
@@ -39,8 +39,8 @@ type KeeperOrder struct {
 	Env     []string        `json:"env"`
 	Tree    uint64          `json:"tree"`
 	Ports   []uint16        `json:"ports,omitempty"` // see enter.go
-	Ours    []uint64        `json:"ours,omitempty"`  // sockets of Starling's own that listen there as well
-	User    string          `json:"user,omitempty"`  // see lookUpUser
+	Ours    []uint64        `json:"ours,omitempty"`  // inodes of Starling's own listeners on Ports
+	User    string          `json:"user,omitempty"`  // see LookUpUser
 	Limits  starling.Limits `json:"limits,omitzero"`
 
 	DataLimitMB int64 `json:"data_limit_mb,omitempty"` // see Command
@@ -60,42 +60,42 @@ type KeeperOrder struct {
 
 	// ListenFDs: the program is given its sockets; see listenfds.go.
 	ListenFDs bool             `json:"listen_fds,omitempty"`
-	Ask       int              `json:"ask"`   // the signal that asks the release to end
-	Grace     time.Duration    `json:"grace"` // which it then has
+	Ask       int              `json:"ask"`   // the stop signal
+	Grace     time.Duration    `json:"grace"` // time between the stop signal and SIGKILL
 	Restart   starling.Restart `json:"restart"`
-	Socket    string           `json:"socket"` // the path of its socket
-	With      []string         `json:"-"`      // its own environment
+	Socket    string           `json:"socket"` // path of the keeper's socket
+	With      []string         `json:"-"`      // the keeper's own environment
 	Log       string           `json:"log"`
 	LogMax    int64            `json:"log_max_bytes"`
 	Logs      int              `json:"logs"`
 	Secrets   []byte           `json:"secrets,omitempty"` // lines to mask in the output
 }
 
-// keeperAsk is a line of an agent's.
+// keeperAsk is a message from the agent to a keeper.
 type keeperAsk struct {
-	Stop  bool          `json:"stop,omitempty"` // end the release, by Ask and Grace
+	Stop  bool          `json:"stop,omitempty"` // stop the release, with Ask and Grace as in KeeperOrder
 	Ask   int           `json:"ask,omitempty"`
 	Grace time.Duration `json:"grace,omitempty"`
-	Tail  bool          `json:"tail,omitempty"` // say what the release printed last
+	Tail  bool          `json:"tail,omitempty"` // return the release's latest output
 	Bind  *[]uint64     `json:"bind,omitempty"` // the answer to Binding: further sockets for KeeperOrder.Ours
 }
 
-// keeperWord is a line of a keeper's. The first of a connection has Runs.
+// keeperWord is a message from a keeper to the agent. The first on each connection has Runs.
 type keeperWord struct {
 	Runs   *keptRun    `json:"runs,omitempty"`
 	Tail   *string     `json:"tail,omitempty"`
 	Exited bool        `json:"exited,omitempty"` // the first process has ended
-	Ended  *keptEnding `json:"ended,omitempty"`  // nothing is left; the keeper's last word
+	Ended  *keptEnding `json:"ended,omitempty"`  // all processes have exited; the keeper's last message
 	// Binding is about to be bound, and waits for an answer. Only the agent that started the keeper is told.
 	Binding *sockets.Binding `json:"binding,omitempty"`
 }
 
-// keptRun is what a keeper holds.
+// keptRun describes the process that a keeper runs.
 type keptRun struct {
 	Release  KeptRelease    `json:"release"`
 	Pid      int            `json:"pid"`
 	Tree     uint64         `json:"tree"`
-	Alone    int            `json:"alone,omitempty"` // see kin
+	Alone    int            `json:"alone,omitempty"` // see Tree.alone
 	Restarts int            `json:"restarts,omitempty"`
 	Private  map[string]int `json:"private,omitempty"` // see KeeperOrder
 	Ports    []uint16       `json:"ports,omitempty"`   // likewise
@@ -103,7 +103,7 @@ type keptRun struct {
 	Backup   bool           `json:"backup,omitempty"`  // it is a backup keeper that has not taken over
 }
 
-// ports falls back on the process's environment, because keepers of df3a4fba and earlier do not tell.
+// ports falls back on the process's environment, because keepers of release df3a4fba and earlier do not report them.
 func (r *keptRun) ports() []uint16 {
 	if r.Ports != nil {
 		return r.Ports

@@ -18,29 +18,29 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Pace and bounds of ending processes.
+// Intervals and limits for stopping processes.
 const (
-	killWithin      = 10 * time.Second // from SIGKILL on; who is there still hangs in the kernel, or belongs to another user
+	killWithin      = 10 * time.Second // after SIGKILL; a survivor is stuck in the kernel or belongs to another user
 	lookPause       = 50 * time.Millisecond
-	askLooks        = 2 // during which who is found is asked to end: what starts later belongs to somebody's way to end
-	clearLooks      = 2 // in a row that find nobody: one process may fork and end during a look
+	askLooks        = 2 // scans that send the stop signal; processes that start later are part of the app's shutdown
+	clearLooks      = 2 // consecutive empty scans required, because a process may fork and exit during one
 	maxEnvironBytes = 1 << 20
-	treeBits        = 22 // of a mark; those above are the app's
+	treeBits        = 22 // low bits of a tree ID; the higher bits identify the app
 	treeMask        = 1<<treeBits - 1
 )
 
-// Tree says which processes belong together: a tree, which is a command and all that it has started, or all
-// trees of an app. They are known by a limit that every descendant inherits, whatever session, parent,
-// environment or user it takes: RLIMIT_LOCKS, which has limited nothing since Linux 2.4.25. The soft limit names
-// the tree, the hard one the app. Where there is a cgroup for them, who is in it belongs to them as well.
+// Tree identifies a process tree, which is a command and all its descendants, or all trees of an app. Processes are
+// marked with RLIMIT_LOCKS, which has had no effect since Linux 2.4.25, and which descendants keep even if they change
+// their session, parent, environment or user. The soft limit identifies the tree, and the hard limit the app. Processes
+// in the tree's cgroup, if it has one, are members too.
 type Tree struct {
-	App    string   // its directory, which the environment names in envAppDir
-	TreeID uint64   // 0: all of the app's
-	Spare  []uint64 // trees that do not count as the app's
-	alone  int      // the first process of a tree that could not be marked; 0: it was
+	App    string   // the app's directory, as in EnvAppDir
+	TreeID uint64   // 0: all trees of the app
+	Spare  []uint64 // trees to exclude if TreeID is 0
+	alone  int      // PID of the first process if it could not be marked, otherwise 0
 }
 
-// NewTree returns what names a new tree of an app.
+// NewTree returns a random ID for a new tree of an app.
 func NewTree(app string) uint64 {
 	return appMark(app)&^(1<<treeBits-1) | 1 + rand.Uint64N(1<<treeBits-2)
 }
@@ -48,7 +48,7 @@ func NewTree(app string) uint64 {
 // appMark is the hard limit of an app's processes, above the soft limits of all its trees.
 func appMark(app string) uint64 {
 	h := sha256.Sum256([]byte(app))
-	return binary.BigEndian.Uint64(h[:])>>2 | treeMask // no limit at all would be the highest number
+	return binary.BigEndian.Uint64(h[:])>>2 | treeMask // stays below RLIM_INFINITY
 }
 
 // mark makes a process that has just started, and what it may have started, part of the tree.
@@ -65,7 +65,7 @@ func (k *Tree) mark(pid int) {
 	}
 }
 
-// Look returns the living processes that belong to k, but for this one.
+// Look returns the live processes of k, except the calling process.
 func (k *Tree) Look() ([]int, error) {
 	proc, err := os.Open("/proc")
 	if err != nil {
@@ -101,7 +101,7 @@ func (k *Tree) has(pid int) bool {
 	return namesApp(pid, k.App) // started by an agent that did not set limits, or where it could not
 }
 
-// lineage lists the children, and theirs, of a tree that could not be marked.
+// lineage lists the first process and its descendants, for a tree that could not be marked.
 func (k *Tree) lineage() []int {
 	if k.alone == 0 {
 		return nil
@@ -113,15 +113,15 @@ func (k *Tree) lineage() []int {
 	return all
 }
 
-// End has all of k end: a signal asks each process once, and who is there after grace is killed. It returns
-// when nobody is left, and how many there were at first.
+// End sends the signal ask once to each process of k, and kills those that remain after grace. It waits until all have
+// exited, and returns how many there were at first.
 func (k *Tree) End(ask unix.Signal, grace time.Duration) (found int, err error) {
 	asked := map[int]bool{}
 	due := time.Now().Add(grace)
 	if ask == unix.SIGKILL {
 		due = time.Now()
 	}
-	var killing time.Time // since when
+	var killing time.Time // when SIGKILL was first sent
 	pause := time.Millisecond
 	for looks, clear := 0, 0; ; looks++ {
 		left, err := k.Look()
@@ -154,8 +154,8 @@ func (k *Tree) End(ask unix.Signal, grace time.Duration) (found int, err error) 
 	}
 }
 
-// tell sends a signal to processes that have not had it, by groups: so one that is just being forked has
-// it, too. Whether somebody was still there to hear it, the next look tells.
+// tell signals the processes that were not signalled yet. It signals process groups, to include children that are being
+// forked. Errors are ignored, because the next scan finds any survivors.
 func tell(s unix.Signal, pids []int, told map[int]bool) {
 	for _, pid := range pids {
 		group, err := unix.Getpgid(pid)
@@ -164,7 +164,7 @@ func tell(s unix.Signal, pids []int, told map[int]bool) {
 		}
 		to := -group
 		if group == unix.Getpgrp() || !slices.Contains(pids, group) && Living(group) {
-			to = pid // it has joined a group of others
+			to = pid // its process group is outside the tree
 		}
 		if !told[to] {
 			told[to] = true
@@ -173,7 +173,7 @@ func tell(s unix.Signal, pids []int, told map[int]bool) {
 	}
 }
 
-// kill kills processes. Whether it did, the next look tells.
+// kill sends SIGKILL. Errors are ignored, because the next scan finds any survivors.
 func (k *Tree) kill(pids []int) {
 	k.killCgroup()
 	for _, pid := range pids {
@@ -184,14 +184,14 @@ func (k *Tree) kill(pids []int) {
 		if err != nil {
 			continue // it has ended
 		}
-		if Living(pid) { // the number is still its own: the descriptor was there before
+		if Living(pid) { // the pidfd was opened first, so a reuse of the PID after this check is harmless
 			_ = unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0)
 		}
 		_ = unix.Close(fd)
 	}
 }
 
-// locksOf returns a process's limits that mark it; zeros if it has ended.
+// locksOf returns a process's RLIMIT_LOCKS, or zeros if it has exited.
 func locksOf(pid int) (soft, hard uint64) {
 	var limit unix.Rlimit
 	if err := unix.Prlimit(pid, unix.RLIMIT_LOCKS, nil, &limit); err == nil {
@@ -199,7 +199,7 @@ func locksOf(pid int) (soft, hard uint64) {
 	} else if !errors.Is(err, unix.EPERM) {
 		return 0, 0
 	}
-	b, err := os.ReadFile(File(pid, "limits")) // of another user's process everybody may read them
+	b, err := os.ReadFile(File(pid, "limits")) // readable even for another user's process
 	if err != nil {
 		return 0, 0
 	}
@@ -210,7 +210,7 @@ func locksOf(pid int) (soft, hard uint64) {
 	return soft, hard
 }
 
-// Living reports whether a process is there and no zombie.
+// Living reports whether a process exists and is not a zombie.
 func Living(pid int) bool {
 	b, err := os.ReadFile(File(pid, "stat"))
 	if err != nil {

@@ -16,14 +16,14 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// What a release may take is set by its cgroup (v2) where that has the controllers: for all of its processes together. Without,
-// memory is measured (memory.go), and there is no limit for the CPU.
+// A release's cgroup (v2) limits all its processes together, if the cpu and memory controllers are available. Otherwise
+// memory use is polled (memory.go), and CPU use cannot be limited.
 
-const cpuPeriod = 100_000 // µs; cpu.max counts in it
+const cpuPeriod = 100_000 // the period of cpu.max, in µs
 
 var errNoCPULimit = errors.New("deploy.limits.cpu: this machine cannot limit it: that requires cgroups (v2) with the cpu and memory controllers, and an agent running as root")
 
-// CheckLimits refuses limits that this machine does not have. With scopes, systemd makes the cgroups.
+// CheckLimits refuses limits that this machine cannot provide or enforce. With scopes, systemd creates the cgroups.
 func CheckLimits(l starling.Limits, app string, scopes bool) error {
 	if cores := runtime.NumCPU(); l.CPU > float64(cores) {
 		return fmt.Errorf("deploy.limits.cpu is %g, but this machine has %d cores", l.CPU, cores)
@@ -59,8 +59,9 @@ func maxOpenFiles() (uint64, error) {
 	return limit.Max, err
 }
 
-// limitedCgroupOf returns the cgroup for those of an app's trees that have limits; empty: this machine has none. The agent's own
-// cgroup cannot pass limits on, since the agent is in it. So it is at the top, as that of containers.
+// limitedCgroupOf returns the parent cgroup of an app's trees that have limits, or "" if the machine lacks the
+// controllers. A cgroup with processes, such as the agent's, cannot enable controllers for its children. So this one is
+// below the root, like those of containers.
 func limitedCgroupOf(app string) string {
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
@@ -73,7 +74,7 @@ func limitedCgroupOf(app string) string {
 	return filepath.Join(top, "starling", cgroupName(app))
 }
 
-// offers reports whether a cgroup has the controllers of limits.
+// offers reports whether a cgroup has the cpu and memory controllers.
 func offers(dir string) bool {
 	b, err := os.ReadFile(filepath.Join(dir, "cgroup.controllers"))
 	has := strings.Fields(string(b))
@@ -87,7 +88,7 @@ func MakeLimitedCgroup(app string) string {
 		return ""
 	}
 	all := filepath.Dir(dir)
-	for _, d := range []string{filepath.Dir(all), all, dir} { // whether it all worked, the last line tells
+	for _, d := range []string{filepath.Dir(all), all, dir} { // a failure shows in the check below
 		_ = os.Mkdir(d, 0o755)
 		_ = os.WriteFile(filepath.Join(d, "cgroup.subtree_control"), []byte("+cpu +memory"), 0)
 	}
@@ -116,7 +117,7 @@ func limitCgroup(dir string, l starling.Limits) error {
 	set := func(name, value string) error { return os.WriteFile(filepath.Join(dir, name), []byte(value), 0o644) }
 	var err error
 	if l.MemoryMB > 0 {
-		err = errors.Join(set("memory.max", strconv.FormatInt(l.MemoryMB<<20, 10)), set("memory.oom.group", "1")) // half an app is none
+		err = errors.Join(set("memory.max", strconv.FormatInt(l.MemoryMB<<20, 10)), set("memory.oom.group", "1")) // an OOM kill ends the whole tree
 		if swapErr := set("memory.swap.max", "0"); swapErr != nil {
 			if _, statErr := os.Stat(filepath.Join(dir, "memory.swap.max")); statErr == nil { // kernels without swap accounting lack the file
 				err = errors.Join(err, swapErr)
@@ -129,7 +130,7 @@ func limitCgroup(dir string, l starling.Limits) error {
 	return err
 }
 
-// ranOut reports whether the kernel has ended processes of k's cgroup since that had no memory left.
+// ranOut reports whether the OOM killer has killed a process in k's cgroups.
 func (k *Tree) ranOut() bool {
 	for _, dir := range k.cgroups() {
 		b, err := os.ReadFile(filepath.Join(dir, "memory.events"))
@@ -142,7 +143,7 @@ func (k *Tree) ranOut() bool {
 
 var killedRE = regexp.MustCompile(`(?m)^oom_kill [1-9]\d*`)
 
-// limitProcess sets the limits of a process that no cgroup sets.
+// limitProcess sets the open-file limit, which cgroups do not cover.
 func limitProcess(pid int, l starling.Limits) error {
 	if l.OpenFiles == 0 {
 		return nil
@@ -150,7 +151,7 @@ func limitProcess(pid int, l starling.Limits) error {
 	return setLimit(pid, unix.RLIMIT_NOFILE, uint64(l.OpenFiles))
 }
 
-// setLimit sets a limit of a process; 0: of this one, whichever user the present thread has become.
+// setLimit sets a process's resource limit. PID 0 means this process, and works even after the thread has changed its user.
 func setLimit(pid, which int, most uint64) error {
 	if err := unix.Prlimit(pid, which, &unix.Rlimit{Cur: most, Max: most}, nil); err != nil && !errors.Is(err, unix.ESRCH) { // it has ended
 		return fmt.Errorf("apply the release's resource limits: %w", err)

@@ -14,18 +14,18 @@ import (
 	"github.com/starlingdeploy/starling/agent/sockets"
 )
 
-// A program that knows the protocol of sd_listen_fds(3) is given the sockets at which it is to listen: descriptors from 3 on. So it may
-// listen at ports for which its user has no right, and shares them with the next release also where the agent is not root.
+// A program that supports sd_listen_fds(3) is passed its listening sockets as descriptors from 3 on. It can then use
+// ports that its user may not bind, and share them with the next release even if the agent is not root.
 
 const firstListenFD = 3
 
-// passedSocket is one of them, with its name.
+// passedSocket is a listening socket and its name in LISTEN_FDNAMES.
 type passedSocket struct {
 	name string
 	file *os.File
 }
 
-// openSockets opens a socket for each port in an environment. taken says whether somebody else has a port.
+// openSockets opens a socket for each port in an environment. taken reports whether another program uses a port.
 func openSockets(env []string, address string, taken func(port uint16) bool) (out []passedSocket, err error) {
 	defer func() {
 		if err != nil {
@@ -80,8 +80,8 @@ func closeSockets(all []passedSocket) {
 	}
 }
 
-// takeSockets moves the sockets that came after the keeper's to where a program looks for them, and returns where the keeper's is now,
-// and the variables that go with them.
+// takeSockets renumbers the passed sockets to start at firstListenFD. It returns the new descriptor of the connection to
+// the keeper, and the LISTEN_* variables.
 func takeSockets(names []string) (keeper int, env []string, err error) {
 	if len(names) == 0 {
 		return enterFD, nil, nil

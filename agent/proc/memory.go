@@ -21,7 +21,8 @@ const (
 	memoryRecheck = 100 * time.Millisecond
 )
 
-// LimitEachProcessWithoutCgroups applies memory_mb as 41ffba1 did: where no cgroup enforces it, to each process by itself.
+// LimitEachProcessWithoutCgroups applies memory_mb to each process separately if no cgroup enforces it, as
+// starling.Defaults2 requires.
 func (c *Command) LimitEachProcessWithoutCgroups() {
 	if os.Geteuid() != 0 || limitedCgroupOf(ValueOf(c.Env, EnvAppDir)) == "" {
 		c.DataLimitMB, c.Limits.MemoryMB = c.Limits.MemoryMB, 0

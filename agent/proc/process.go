@@ -32,7 +32,7 @@ const (
 	busyPause     = 20 * time.Millisecond
 )
 
-const usualTimerSlackNS = 50_000 // Linux's own, see prctl(2)
+const usualTimerSlackNS = 50_000 // the Linux default; see prctl(2)
 
 // Command is what to run: a release's run command, a hook or an exec health check.
 type Command struct {
@@ -40,15 +40,15 @@ type Command struct {
 	Dir    string
 	Env    []string
 	Out    io.Writer // standard output and error; writes must not fail
-	Std    *Stdio    // in place of out; nil: none
-	TreeID uint64    // that the processes belong to; 0: a new one
+	Std    *Stdio    // replaces Out if not nil
+	TreeID uint64    // the process tree to join; 0: a new one
 	Log    *slog.Logger
 
 	// JoinsRunningTree is set if a release runs in TreeID. RunToEnd then kills only the command's process group.
 	JoinsRunningTree bool
 
-	User   string          // that it runs as; see lookUpUser
-	Limits starling.Limits // of what it may take
+	User   string          // the user to run as; see LookUpUser
+	Limits starling.Limits // resource limits
 	// DataLimitMB is the RLIMIT_DATA of each process; zero: none. See LimitEachProcessWithoutCgroups.
 	DataLimitMB int64
 	// BeforeBind is called before a kept process binds one of its shared ports, and returns KeeperOrder.Ours anew. It may be nil.
@@ -56,13 +56,13 @@ type Command struct {
 	// InScope is set in a keeper whose own scope was given Limits.
 	InScope bool
 
-	Secrets []byte // lines that are masked before they reach out
+	Secrets []byte // lines that are masked before they reach Out
 
 	Entrance *Entrance // nil: none
 	Launcher *Launcher // nil: the command runs on the host
 
-	// Signal is the signal that asks what the first process leaves behind to end, which is killed after grace. Zero
-	// is for hooks and checks: their group is killed at once, and what has left it stays until the release ends.
+	// Signal is sent to the processes that remain when the first one exits. They are killed after Grace. Hooks and checks
+	// use zero: their process group is killed at once, and processes that have left it run until the release stops.
 	Signal unix.Signal
 	Grace  time.Duration
 	// MainOnly sends Signal to the first process alone. The others get it when that one has exited.
@@ -76,25 +76,24 @@ type Process struct {
 	Pid    int
 	Tree   Tree
 	Exited chan struct{} // closed when the first process has ended
-	Done   chan struct{} // closed when nothing is left of it
-	Err    error         // how the first process ended; read after done
+	Done   chan struct{} // closed when its remaining processes and its output are cleaned up too
+	Err    error         // the first process's exit error; read after Done
 
-	Keeper *keeperLink // that holds it; nil: this agent does
+	Keeper *keeperLink // nil: it is a direct child of this process
 
 	stopSignal unix.Signal // see Launcher
 	mainOnly   bool        // see Command
 	limited    bool        // its own cgroup enforces its limits
 
 	ending sync.Once
-	left   int   // processes that were there when ending began; read after that, as is stuck
-	Stuck  error // why some do not end
+	left   int   // number of processes when the stop began; like Stuck, valid after ending has run
+	Stuck  error // why some processes could not be killed
 }
 
 // Start starts c.
 //
-// A process that this one is just forking holds, until its exec, what was open at
-// the time, perhaps a file of the release for writing; then the kernel refuses to
-// run that file (go.dev/issue/22315), and it is tried again.
+// It retries on ETXTBSY. A child that is being forked holds all of this process's descriptors until its exec. If one is
+// the release's executable, open for writing, the kernel refuses to run that file (go.dev/issue/22315).
 func Start(c Command) (*Process, error) {
 	for tries := 1; ; tries++ {
 		p, err := startOnce(c)
@@ -138,7 +137,7 @@ func startOnce(c Command) (*Process, error) {
 			defer close(copied)
 			if err := fault.Catch(func() { copyOutput(c.Out, r, c.Secrets) }); err != nil {
 				c.met(err)
-				_, _ = io.Copy(io.Discard, r) // or the process would wait for ever; it ends as copyOutput does
+				_, _ = io.Copy(io.Discard, r) // keep draining the pipe, or the process would block forever
 			}
 		}()
 		var killed <-chan bool
@@ -149,10 +148,10 @@ func startOnce(c Command) (*Process, error) {
 		}
 		awaitExit(p.Pid)
 		close(p.Exited)
-		starved := killed != nil && <-killed || scopeKills != nil && scopeKills() || p.Tree.ranOut() // as long as its cgroup is there
-		c.met(fault.Catch(func() { p.clear(c) }))                                                    // the first process is not yet reaped: its number cannot name another group
+		starved := killed != nil && <-killed || scopeKills != nil && scopeKills() || p.Tree.ranOut() // before the cgroup is removed
+		c.met(fault.Catch(func() { p.clear(c) }))                                                    // the first process is not reaped yet, so its group ID cannot be reused
 		p.Err = c.explain(cmd.Wait())
-		// Something that was not ended may still hold the pipe.
+		// A surviving process may still hold the pipe.
 		_ = r.SetReadDeadline(time.Now().Add(outputLinger)) // a pipe supports deadlines
 		<-copied
 		r.Close()
@@ -165,13 +164,13 @@ func startOnce(c Command) (*Process, error) {
 	return p, nil
 }
 
-// launch starts the first process, in a cgroup of its own if there may be one, and marks it.
+// launch starts the first process, in its own cgroup if possible, and marks it as part of the tree.
 func (p *Process) launch(c Command, out *os.File) (*exec.Cmd, error) {
 	who, err := LookUpUser(c.User)
 	if err == nil {
 		err = lend(who, out, c.Std)
 	}
-	if err == nil { // what this process does with its own timers is not for apps, which take it over from this thread
+	if err == nil { // apps must not inherit this process's timer slack
 		err = unix.Prctl(unix.PR_SET_TIMERSLACK, usualTimerSlackNS, 0, 0, 0)
 	}
 	if err != nil {
@@ -230,7 +229,7 @@ func (p *Process) launch(c Command, out *os.File) (*exec.Cmd, error) {
 			if err == nil {
 				return cmd, nil
 			}
-			p.Tree.LeaveCgroups() // perhaps it failed for its sake
+			p.Tree.LeaveCgroups() // the cgroup may have caused the failure, so retry without it
 		}
 	}
 	if c.Entrance == nil && mayBeHeld(c.Dir, file) {
@@ -241,7 +240,7 @@ func (p *Process) launch(c Command, out *os.File) (*exec.Cmd, error) {
 	return start(nil, false)
 }
 
-// lend makes a command's pipes its user's, who may then open them by name, as /dev/stderr.
+// lend makes a command's user the owner of its pipes, so that it can open them by name, such as /dev/stderr.
 func lend(who *syscall.Credential, out *os.File, std *Stdio) error {
 	if who == nil {
 		return nil
@@ -258,18 +257,19 @@ func lend(who *syscall.Credential, out *os.File, std *Stdio) error {
 	return nil
 }
 
-// limit sets the limits of a process that has just started. One that cannot have them does not run.
+// limit sets the resource limits of a new process, and kills it if that fails.
 func (p *Process) limit(cmd *exec.Cmd, c *Command) error {
 	err := errors.Join(limitProcess(p.Pid, c.Limits), limitData(p.Pid, c.DataLimitMB))
 	if err != nil {
 		_ = cmd.Process.Kill()
-		_ = cmd.Wait() // it was never the release
+		_ = cmd.Wait() // only reaps it; err is reported
 	}
 	return err
 }
 
-// mayBeHeld reports whether a program may be held, as by a debugger, before its first instruction, so that it cannot start
-// anything before it is marked. One that changes its user or gets capabilities would do without them.
+// mayBeHeld reports whether a program can be stopped with ptrace before its first instruction, so that it cannot fork
+// before it is marked. Unless root traces it, a program with setuid, setgid or file capabilities would lose those
+// privileges.
 func mayBeHeld(dir, file string) bool {
 	if os.Geteuid() == 0 {
 		return true
@@ -285,16 +285,16 @@ func mayBeHeld(dir, file string) bool {
 	return err != nil
 }
 
-// awaitHeld waits until a process that is to be held is, or has been killed.
+// awaitHeld waits until a traced process has stopped or exited.
 func awaitHeld(pid int) {
 	for errors.Is(unix.Waitid(unix.P_PID, pid, nil, unix.WSTOPPED|unix.WEXITED|unix.WNOWAIT, nil), unix.EINTR) {
 	}
 }
 
-// letGo lets a held process run. Only the thread that has started it may do that.
+// letGo resumes a traced process. Only the thread that started it may call this.
 func letGo(pid int) {
 	if err := unix.PtraceDetach(pid); err != nil {
-		_ = unix.Kill(pid, unix.SIGKILL) // it has been killed already, or would be held for good
+		_ = unix.Kill(pid, unix.SIGKILL) // it is already dead, or would stay stopped forever
 	}
 }
 
@@ -304,10 +304,10 @@ func (p *Process) clear(c Command) {
 		p.end(c.Signal, c.Grace)
 		return
 	}
-	_ = unix.Kill(-p.Pid, unix.SIGKILL) // mostly nobody is left to hear it
+	_ = unix.Kill(-p.Pid, unix.SIGKILL) // the group is usually empty by now
 }
 
-// end has all processes end, once: who comes second waits for the first.
+// end stops all processes, once. Concurrent callers wait for the first.
 func (p *Process) end(ask unix.Signal, grace time.Duration) {
 	p.ending.Do(func() {
 		if p.Keeper != nil {
@@ -317,7 +317,7 @@ func (p *Process) end(ask unix.Signal, grace time.Duration) {
 		if p.stopSignal != 0 && ask != unix.SIGKILL {
 			ask = p.stopSignal
 		}
-		if p.mainOnly && !p.Ended() { // it is not reaped before this returns, so its number is still its own
+		if p.mainOnly && !p.Ended() { // it is not reaped before this returns, so its PID cannot be reused
 			due := time.Now().Add(grace)
 			_ = unix.Kill(p.Pid, ask) // if this fails, End reports the process
 			select {
@@ -358,8 +358,8 @@ func copyOutput(to io.Writer, r *os.File, secrets []byte) {
 	}
 }
 
-// Stop asks all processes to end by a signal, and kills those that are still there after grace. It returns
-// when they are gone; an error says which cannot be killed.
+// Stop sends the signal ask, and kills the processes that remain after grace. It returns when all have exited, or with
+// an error if some cannot be killed.
 func (p *Process) Stop(ask unix.Signal, grace time.Duration) error {
 	p.end(ask, grace)
 	if p.Stuck != nil {
@@ -373,7 +373,7 @@ func (p *Process) Stop(ask unix.Signal, grace time.Duration) error {
 func (p *Process) Pids() []int {
 	all, err := p.Tree.Look()
 	if err != nil {
-		return []int{p.Pid} // without /proc nobody asks further
+		return []int{p.Pid} // descendants cannot be found without /proc
 	}
 	return all
 }
@@ -388,8 +388,8 @@ func (p *Process) Ended() bool {
 	}
 }
 
-// program returns the file that a command's name stands for: looked for where the command's own PATH says,
-// else where the agent's does. A name with a slash stands for itself.
+// program resolves a command name in the command's own PATH. A name that has a slash or is not found is returned
+// unchanged, and exec.Command then searches the agent's PATH for the latter.
 func program(name, dir string, env []string) string {
 	if strings.Contains(name, "/") {
 		return name
@@ -406,7 +406,7 @@ func program(name, dir string, env []string) string {
 	return name
 }
 
-// met logs a fault in what is done beside a process, which goes on.
+// met logs a recovered panic of the supervising code. The process keeps running.
 func (c *Command) met(err error) {
 	if c.Log != nil {
 		fault.Log(c.Log, err)
@@ -447,7 +447,7 @@ func RunToEnd(ctx context.Context, what string, c Command, out io.Writer) error 
 	return nil
 }
 
-// Stdio are the files of a command that talks to somebody.
+// Stdio holds the standard streams of an interactive command.
 type Stdio struct{ In, Out, Err *os.File }
 
 var ErrExited = errors.New("the process has exited")

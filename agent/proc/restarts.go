@@ -8,22 +8,21 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// StopOf returns the signal that asks a release to end, and how long it then has.
+// StopOf returns a release's stop signal and grace period.
 func StopOf(d *starling.DeploySpec) (unix.Signal, time.Duration) {
 	name, grace := d.StopOrDefault()
 	return unix.SignalNum(name), grace
 }
 
-// Restarts counts how often a child was started again without running for a while. Its pauses are exactly those
-// that the app file sets, which package retry would shorten by chance.
+// Restarts applies a restart policy, and counts the restarts since the last long run. It does not use package retry,
+// whose jitter would shorten the delays that the app file sets.
 type Restarts struct {
-	Policy starling.Restart // without zero fields
+	Policy starling.Restart // with defaults applied
 	Made   int
-	pause  time.Duration // the last
+	pause  time.Duration // the previous delay
 }
 
-// Next returns after what pause a child that has run for a while is started again, and
-// whether it is at all.
+// Next returns the delay before restarting a process whose uptime was ran, and whether to restart it at all.
 func (r *Restarts) Next(ran time.Duration) (pause time.Duration, again bool) {
 	p := &r.Policy
 	if ran >= p.Interval.D() {

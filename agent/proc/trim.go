@@ -9,11 +9,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TrimMemory gives back what this process can do without: its free heap, and the pages of the program itself, most of
-// which it needed once, at its start. Those that it needs again come from the page cache, where all keepers share them.
-// It returns the pages, for dropPages.
+// TrimMemory releases this process's free heap and the pages of its executable, most of which are needed only at
+// startup. Pages that are needed again come from the page cache, which all keepers share. It returns the ranges, for
+// dropPages.
 func TrimMemory() [][2]uintptr {
-	maps, _ := os.ReadFile("/proc/self/smaps") // without, it runs as well with more
+	maps, _ := os.ReadFile("/proc/self/smaps") // on failure the process only uses more memory
 	pages := programPages(string(maps))
 	debug.FreeOSMemory()
 	dropPages(pages)
@@ -26,8 +26,8 @@ func dropPages(pages [][2]uintptr) {
 	}
 }
 
-// programPages returns where mappings of files begin, and how long they are, whose pages are the file's: of others, as those that
-// the dynamic linker has written to before it made them read-only, the kernel would bring back the state of before.
+// programPages returns the address and length of each unmodified read-only file mapping. Dropping a modified one, such
+// as one that the dynamic linker has relocated, would lose the changes.
 func programPages(smaps string) (out [][2]uintptr) {
 	var at [2]uintptr
 	file := false

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A user is named as in an app's file, or by its number after numberedUser if the machine has it for one app.
-// Empty is that of the agent.
+// NumberedUser is the prefix of a user that is given by UID, such as one that the machine has allocated for an app.
+// Other users are given by name, as in the app file. An empty name means the agent's user.
 const NumberedUser = "#"
 
 // LookUpUser finds the user that processes are to run as; nil: the agent's.
@@ -55,7 +55,7 @@ func LookUpUser(name string) (*syscall.Credential, error) {
 	return &syscall.Credential{Uid: ids[0], Gid: ids[1], Groups: ids[2:]}, nil
 }
 
-// HomeOf returns the home of a user; empty: it has none.
+// HomeOf returns a user's home directory, or "" if it does not exist.
 func HomeOf(name string) string {
 	u, err := user.Lookup(name)
 	if err != nil {
@@ -67,7 +67,7 @@ func HomeOf(name string) string {
 	return u.HomeDir
 }
 
-// InThreadOf calls do in a thread that is another user's, and ends with it.
+// InThreadOf calls do on an OS thread with another user's credentials. The thread is then discarded.
 func InThreadOf(who *syscall.Credential, do func() error) error {
 	done := make(chan error)
 	go func() {
@@ -81,7 +81,7 @@ func InThreadOf(who *syscall.Credential, do func() error) error {
 	return <-done
 }
 
-// become makes the present thread another user's, for good. With serves that may still listen at the ports below 1024, as root may.
+// become permanently switches the calling thread to another user. With serves, it can still bind ports below 1024.
 func become(who *syscall.Credential, serves bool) error {
 	if serves {
 		if err := unix.Prctl(unix.PR_SET_KEEPCAPS, 1, 0, 0, 0); err != nil {
@@ -89,7 +89,7 @@ func become(who *syscall.Credential, serves bool) error {
 		}
 	}
 	groups := append([]uint32{who.Gid}, who.Groups...)
-	// The functions of package unix are about all threads.
+	// The wrappers in package unix would change all threads.
 	_, _, number := unix.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(&groups[0])), 0)
 	if number == 0 {
 		_, _, number = unix.RawSyscall(unix.SYS_SETRESGID, uintptr(who.Gid), uintptr(who.Gid), uintptr(who.Gid))

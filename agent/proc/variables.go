@@ -15,11 +15,10 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// maxTypoEdits is how many letters the name of a variable may differ by from one that is
-// suggested in its place: two, since swapped letters count as two.
+// maxTypoEdits is the largest edit distance at which a variable name is suggested. Swapped letters count as two edits.
 const maxTypoEdits = 2
 
-// Env is what a release's processes see.
+// Env is the environment of a release's processes.
 type Env map[string]string
 
 func (e Env) List() []string {
@@ -30,11 +29,11 @@ func (e Env) List() []string {
 	return out
 }
 
-// portRE finds the variable that is all of an address's port.
+// portRE matches a variable that makes up the whole port of an address.
 var portRE = regexp.MustCompile(`:\$\{?([A-Za-z0-9_]+)\}?(?:$|[/?#])`)
 
-// Expand replaces $NAME and ${NAME} in an address from e alone. A name that is not set there
-// is an error, and so is a port that is set to nothing: the address would lead to somebody else.
+// Expand replaces $NAME and ${NAME} in an address, using only e. An unset variable or an empty port is an error, because
+// the address would reach another server.
 func (e Env) Expand(address string) (string, error) {
 	var missing error
 	out := os.Expand(address, func(name string) string {
@@ -69,8 +68,9 @@ func (e Env) notSet(name string) error {
 	return fmt.Errorf("%s is not set on this machine: set it under env in its agent file", name)
 }
 
-// CheckVariables refuses a goal whose health check names a variable that env lacks, and with all also one whose commands do. Of the addresses Starling
-// replaces variables itself; of a command a shell does, which would have nothing in place of one that is not set.
+// CheckVariables fails if the health check uses a variable that env lacks. With all, it also checks the run command and
+// the hooks. Starling expands addresses itself, but scripts are expanded by a shell, which would silently substitute an
+// empty string.
 func CheckVariables(d *starling.DeploySpec, env Env, all bool) error {
 	for _, c := range []struct {
 		what string
@@ -99,13 +99,13 @@ var ownOfShells = []string{"_", "EUID", "HOSTNAME", "HOSTTYPE", "IFS", "LINENO",
 	"PPID", "PS1", "PS2", "PS4", "PWD", "RANDOM", "REPLY", "SECONDS", "SHELL", "SHLVL", "TERM", "UID"}
 
 var (
-	readsOthersRE = regexp.MustCompile(`(?:^|[\s;&|({])(?:\.|source|eval)\s`) // which may set anything
+	readsOthersRE = regexp.MustCompile(`(?:^|[\s;&|({])(?:\.|source|eval)\s`) // sourced or evaluated code may set any variable
 	variableRE    = regexp.MustCompile(`^\$(?:([A-Za-z_]\w*)|\{([A-Za-z_]\w*)\})`)
 	testedRE      = regexp.MustCompile(`-[nz]\s+"?$`)
 )
 
-// lacks returns a variable that a shell's script reads and nobody sets; empty: there is none. What the script
-// names in any other way than by reading it, or tests, it knows of.
+// lacks returns an unset variable that a shell script reads, or "". It ignores variables that the script tests, or
+// mentions other than by reading them.
 func (e Env) lacks(script string) string {
 	if readsOthersRE.MatchString(script) {
 		return ""
@@ -125,8 +125,8 @@ func (e Env) lacks(script string) string {
 
 // replacedIn returns where a shell's script has a $ that is neither in single quotes, nor escaped, nor in a comment.
 func replacedIn(script string) (at []int) {
-	quoted := false   // by "
-	var around []bool // quoted, outside of each open parenthesis or backtick
+	quoted := false   // inside double quotes
+	var around []bool // stack of quoted, with an entry for each open parenthesis or backtick
 	var open []byte
 	enter := func(c byte) { around, open, quoted = append(around, quoted), append(open, c), false }
 	leave := func() {
@@ -166,12 +166,12 @@ func replacedIn(script string) (at []int) {
 	return at
 }
 
-// namedOtherwise reports whether a script names a variable not only to read it, as where it sets one.
+// namedOtherwise reports whether a script mentions a variable other than by reading it, such as in an assignment.
 func namedOtherwise(script, name string) bool {
 	return regexp.MustCompile(`(?:^|[^\w${])` + name + `\b|\$\{` + name + `[^\w}]`).MatchString(script)
 }
 
-// explain adds to a command's failure what variables may have to do with it.
+// explain adds a hint about unset or unexpanded variables to a command's error.
 func (c *Command) explain(err error) error {
 	var exit *exec.ExitError
 	if err == nil || errors.As(err, &exit) && !exit.Exited() {
@@ -198,8 +198,7 @@ func (c *Command) explain(err error) error {
 	return err
 }
 
-// AsksForPort reports whether a command names the variable PORT, which is the machine's word for where a
-// release listens.
+// AsksForPort reports whether a command refers to $PORT.
 func AsksForPort(argv []string) bool {
 	return slices.ContainsFunc(argv, func(arg string) bool {
 		return slices.ContainsFunc(readRE.FindAllStringSubmatch(arg, -1), func(m []string) bool { return m[1] == "PORT" })
@@ -208,14 +207,14 @@ func AsksForPort(argv []string) bool {
 
 var readRE = regexp.MustCompile(`\$\{?([A-Za-z_]\w*)`)
 
-// EnvAppDir names the directory of an app on this machine. Every process of a
-// release carries it, so that what an agent that was killed left behind is known.
+// EnvAppDir is the variable that holds an app's directory. Every process of a release has it, which identifies the
+// processes that a killed agent has left behind.
 const EnvAppDir = "STARLING_APP_DIR"
 
-// UsualPath is where programs are looked for if the agent itself was told of no place.
+// UsualPath is the default PATH if the agent has none.
 const UsualPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-// ValueOf returns the value of a variable in a list of them; empty: it is not there.
+// ValueOf returns a variable's value in a list of NAME=value entries, or "".
 func ValueOf(env []string, name string) string {
 	for _, e := range env {
 		if value, ok := strings.CutPrefix(e, name+"="); ok {

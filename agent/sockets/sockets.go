@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Duplicate returns this process's own descriptor of another's, whose thread tid is.
+// Duplicate copies a descriptor of another process into this one. tid is any thread of that process.
 func Duplicate(tid, fd int) (int, error) {
 	pid := tid
 	if b, err := os.ReadFile("/proc/" + strconv.Itoa(tid) + "/status"); err == nil {
@@ -37,16 +37,16 @@ func Duplicate(tid, fd int) (int, error) {
 	return unix.PidfdGetfd(of, fd, 0)
 }
 
-// Listener is a TCP socket of this machine that takes connections.
+// Listener is a listening TCP socket of this machine.
 type Listener struct {
-	At    netip.AddrPort // the address may be that of all of the machine's
-	V6    bool           // of the table of IPv6, which may take connections of IPv4 too
+	At    netip.AddrPort // may be a wildcard address
+	V6    bool           // an IPv6 socket, which may accept IPv4 connections too
 	Inode uint64
 	UID   int
-	Queue int // connections that nobody has taken yet; 0 where sock_diag is not to be had
+	Queue int // length of the accept queue; 0 if sock_diag is unavailable
 }
 
-// Listeners returns the sockets that take connections on a port; 0: on any.
+// Listeners returns the listening sockets on a port, or on all ports if it is 0.
 func Listeners(port uint16) ([]Listener, error) {
 	out, err := Query(1<<tcpListen, port, 0)
 	if err == nil {
@@ -55,7 +55,7 @@ func Listeners(port uint16) ([]Listener, error) {
 	return readListeners(port) // a container or a sandbox may have no sock_diag
 }
 
-// distinct leaves each socket in once: the kernel lists in pieces, and repeats itself when sockets come and go between them.
+// distinct removes duplicates. The kernel lists sockets in batches, and may repeat one if the table changes between them.
 func distinct(all []Listener) []Listener {
 	seen := map[uint64]bool{}
 	return slices.DeleteFunc(all, func(l Listener) bool {
@@ -74,11 +74,10 @@ const (
 	diagWithin       = time.Second
 )
 
-// Connected reports whether anybody of this machine has, or had in the last minute, a connection to a
-// port of it.
+// Connected reports whether a local port has a connection, or had one in the last minute.
 func Connected(port uint16) (bool, error) {
-	const any = 1<<12 - 1                                   // states there are
-	for _, end := range [][2]uint16{{port, 0}, {0, port}} { // who closes first keeps the socket for a while
+	const any = 1<<12 - 1                                   // all TCP states
+	for _, end := range [][2]uint16{{port, 0}, {0, port}} { // the side that closes first stays in TIME_WAIT
 		found, err := Query(any&^(1<<tcpListen), end[0], end[1])
 		if err != nil || len(found) > 0 {
 			return err == nil, err
@@ -87,9 +86,8 @@ func Connected(port uint16) (bool, error) {
 	return false, nil
 }
 
-// Query asks the kernel for sockets in some states, by their own port and that of the far side; 0: any.
-// For those that listen that is far cheaper than the tables under /proc, which take it through all places
-// for connections.
+// Query lists TCP sockets with sock_diag, by a mask of states, the local port and the remote port. Port 0 matches any.
+// For listeners it is much cheaper than the tables in /proc, which walk the whole connection hash table.
 func Query(states uint32, port, far uint16) (out []Listener, err error) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
 	if err != nil {
@@ -138,7 +136,7 @@ func diagError(errno unix.Errno) error {
 	return fmt.Errorf("query the machine's sockets: %w", errno)
 }
 
-// readDiag adds the sockets that an answer of sock_diag names. done: it is the last one.
+// readDiag appends the sockets in a sock_diag response to out. done is set for the last response.
 func readDiag(b []byte, out []Listener) (all []Listener, done bool, err error) {
 	messages, err := syscall.ParseNetlinkMessage(b)
 	if err != nil {
@@ -165,7 +163,7 @@ func readDiag(b []byte, out []Listener) (all []Listener, done bool, err error) {
 	return out, false, nil
 }
 
-// readListeners asks for listeners by the kernel's tables under /proc.
+// readListeners reads the listeners from the tables in /proc/net.
 func readListeners(port uint16) ([]Listener, error) {
 	four, err := listenersIn("/proc/net/tcp", false, port)
 	if err != nil {
@@ -178,7 +176,7 @@ func readListeners(port uint16) ([]Listener, error) {
 	return distinct(append(four, six...)), err
 }
 
-// listenersIn reads one of the tables, which has those first that listen.
+// listenersIn reads one table, in which listeners come first.
 func listenersIn(path string, v6 bool, port uint16) ([]Listener, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -216,8 +214,7 @@ func listenersIn(path string, v6 bool, port uint16) ([]Listener, error) {
 	return out, lines.Err()
 }
 
-// socketAddress reads an address as the kernel prints it: words of 32 bits in the order of
-// this machine's memory, and the port.
+// socketAddress parses an address in /proc/net: hexadecimal 32-bit words in native byte order, and the port.
 func socketAddress(s string) (netip.AddrPort, error) {
 	words, port, _ := strings.Cut(s, ":")
 	b, err := hex.DecodeString(words)
@@ -235,9 +232,8 @@ func socketAddress(s string) (netip.AddrPort, error) {
 	return netip.AddrPortFrom(ip.Unmap(), uint16(n)), nil
 }
 
-// Receivers returns those of the listeners on a port to which the kernel may give a
-// connection to an address: those of the very address, else those of all addresses of its
-// family, else those of IPv6 that take both. Several share the port by SO_REUSEPORT.
+// Receivers returns the listeners on a port that may get a connection to an address. The kernel prefers an exact match,
+// then a wildcard of the same family, then a dual-stack IPv6 wildcard. With SO_REUSEPORT there may be several.
 func Receivers(all []Listener, to netip.Addr) []Listener {
 	to = to.Unmap().WithZone("")
 	for _, takes := range []func(Listener) bool{
@@ -253,8 +249,8 @@ func Receivers(all []Listener, to netip.Addr) []Listener {
 	return nil
 }
 
-// Find returns the descriptor, as a path under /proc, by which one of some processes
-// holds a socket; empty if none does. hidden: some of them may not be looked into.
+// Find returns the /proc path of the descriptor with which one of the processes holds a socket, or "". hidden reports
+// that permission to inspect some of them was denied.
 func Find(pids []int, inode uint64) (path string, hidden bool) {
 	for _, pid := range pids {
 		found, err := Each(pid, func(at string, n uint64) bool {
@@ -292,7 +288,7 @@ func Each(pid int, stop func(path string, inode uint64) bool) (stopped bool, err
 	return false, nil
 }
 
-// InodeAt returns the inode of the socket that a descriptor leads to; false: it is none.
+// InodeAt returns the inode for a descriptor's /proc path, or false if it is not a socket.
 func InodeAt(path string) (uint64, bool) {
 	to, err := os.Readlink(path)
 	if err != nil {

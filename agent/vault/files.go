@@ -93,7 +93,7 @@ func (v *Vault) store(folder string, set secretSet) error {
 	return os.Rename(tmp, folder)
 }
 
-// hold stores a folder and remembers its content for restore.
+// hold stores a folder and remembers its content for Restore.
 func (v *Vault) hold(folder string, set secretSet) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -129,7 +129,7 @@ func (v *Vault) Restore() error {
 	return nil
 }
 
-// RestoreOrLog is restore for the agent's loop. It logs the first failure of a series.
+// RestoreOrLog is Restore for periodic calls from one goroutine. It logs only the first of consecutive failures.
 func (v *Vault) RestoreOrLog() {
 	err := v.Restore()
 	if err != nil && !v.restoreFails {

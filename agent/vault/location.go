@@ -55,7 +55,7 @@ func rootIn(place, dataDir string) string {
 	return filepath.Join(place, fmt.Sprintf("starling-%d-%s", os.Getuid(), hex.EncodeToString(of[:6])))
 }
 
-// RemoveAbandoned removes the secrets of agents whose data directories are gone: nobody else would before the next boot.
+// RemoveAbandoned removes the secrets of agents whose data directories are gone. They would otherwise stay until a reboot.
 func RemoveAbandoned(log *slog.Logger) {
 	var owners []string
 	var err error
@@ -73,7 +73,7 @@ func RemoveAbandoned(log *slog.Logger) {
 	}
 }
 
-// makeRoot makes the folder of this agent's secrets, if the place is in memory and nobody else's.
+// makeRoot creates an agent's root directory. It fails if that would be on disk, or if another user owns it or can write to it.
 func makeRoot(dir, owner string) error {
 	if err := checkInMemory(filepath.Dir(dir)); err != nil {
 		return err
@@ -94,7 +94,7 @@ func makeRoot(dir, owner string) error {
 	return nil
 }
 
-// makeSearchable makes a folder, whatever the umask, unless there is one.
+// makeSearchable creates a directory with searchOnlyMode, regardless of the umask. An existing one is left unchanged.
 func makeSearchable(dir string) error {
 	if err := os.Mkdir(dir, 0o700); errors.Is(err, fs.ErrExist) {
 		return nil
@@ -104,7 +104,7 @@ func makeSearchable(dir string) error {
 	return os.Chmod(dir, searchOnlyMode)
 }
 
-// RemoveAll removes an agent's secrets from every place.
+// RemoveAll removes the secrets of all apps of an agent, from every location.
 func RemoveAll(dataDir string) (err error) {
 	for _, place := range locations() {
 		err = errors.Join(err, os.RemoveAll(rootIn(place, dataDir)))

@@ -34,7 +34,7 @@ func (v *Vault) ScrubOutput() {
 	}
 }
 
-// Mask masks the app's secrets in a text that is to leave this machine, or to be logged.
+// Mask masks the app's secrets in text that will be logged or sent off this machine.
 func (v *Vault) Mask(text string) string {
 	if r := v.mask.Load(); r != nil {
 		return r.Replace(text)
@@ -42,7 +42,7 @@ func (v *Vault) Mask(text string) string {
 	return text
 }
 
-// MaskError is hide for an error.
+// MaskError applies Mask to an error's message. The result still matches err in errors.Is.
 func (v *Vault) MaskError(err error) error {
 	if err == nil || v.Mask(err.Error()) == err.Error() {
 		return err

@@ -25,14 +25,14 @@ import (
 )
 
 const (
-	ownerLink      = ".owner"    // to the data directory of the agent whose secrets these are
-	fetchTimeout   = time.Minute // that servers are asked, while none can answer
+	ownerLink      = ".owner"    // symlink to the data directory of the agent that owns a root
+	fetchTimeout   = time.Minute // how long Fetch retries while no server can answer
 	fetchPauseMin  = 250 * time.Millisecond
 	fetchPauseMax  = 5 * time.Second
-	searchOnlyMode = 0o711 // of folders that users of apps go through and cannot list
+	searchOnlyMode = 0o711 // for directories that apps' users can traverse but not list
 )
 
-// ErrRefused says that there are no secrets for this machine, whenever it asks.
+// ErrRefused means that this machine cannot get the secrets, and that retrying will not help.
 var ErrRefused = errors.New("the region denies this machine access to them")
 
 // Config describes one app on one machine.
@@ -74,7 +74,7 @@ func Open(conf Config) *Vault {
 // FilesDir returns the directory in which Fetch puts a release's secret files.
 func (v *Vault) FilesDir(d *starling.DeploySpec) string { return filepath.Join(v.folder(d), "files") }
 
-// folder returns where the secrets of a release are.
+// folder returns the directory of a release's secrets.
 func (v *Vault) folder(d *starling.DeploySpec) string {
 	b, err := json.Marshal([]any{d.Secrets, d.SecretFiles, d.SecretVersions, v.conf.User(d)})
 	if err != nil {
@@ -84,8 +84,8 @@ func (v *Vault) folder(d *starling.DeploySpec) string {
 	return filepath.Join(v.dir, hex.EncodeToString(of[:8]))
 }
 
-// Fetch returns what a release's environment has of its secrets. Those that are not in memory yet are asked for, until it is
-// clear that there are none, for a minute at most.
+// Fetch stores the secrets of a goal's release and returns the environment variables that they add. If they are not
+// stored yet, it requests them from the servers, and retries temporary errors for up to a minute.
 func (v *Vault) Fetch(ctx context.Context, goal *starling.Goal) (map[string]string, error) {
 	d := &goal.Deploy
 	if len(d.SecretNames()) == 0 {
@@ -129,7 +129,7 @@ func (v *Vault) await(ctx context.Context, d *starling.DeploySpec) (map[string][
 	}
 }
 
-// read returns what is in memory. fs.ErrNotExist: nothing is.
+// read is Fetch for secrets that are already stored. It fails with fs.ErrNotExist if one is missing.
 func (v *Vault) read(d *starling.DeploySpec) (map[string]string, error) {
 	dir := v.folder(d)
 	env, values := map[string]string{}, map[string][]byte{}
@@ -149,13 +149,13 @@ func (v *Vault) read(d *starling.DeploySpec) (map[string]string, error) {
 	if len(d.SecretFiles) > 0 {
 		env[starling.SecretsDirVariable] = filepath.Join(dir, "files")
 	}
-	all := v.Masker() // those of another release, which may run just now, stay hidden
+	all := v.Masker() // also masks the secrets of other releases, which may still be running
 	all.Look()
 	v.mask.Store(all.Mask)
 	return env, nil
 }
 
-// write puts values into memory, all or none.
+// write stores a release's secrets. It stores nothing if values lacks one of them.
 func (v *Vault) write(d *starling.DeploySpec, values map[string][]byte) error {
 	who, err := proc.LookUpUser(v.conf.User(d))
 	if err != nil {
@@ -172,7 +172,7 @@ func (v *Vault) write(d *starling.DeploySpec, values map[string][]byte) error {
 	return v.hold(v.folder(d), set)
 }
 
-// Retain forgets what none of these goals' releases needs. nil is no goal.
+// Retain removes all secrets except those of the goals' releases. Nil goals are ignored.
 func (v *Vault) Retain(goals ...*starling.Goal) {
 	needed := map[string]bool{}
 	for _, g := range goals {
@@ -185,7 +185,7 @@ func (v *Vault) Retain(goals ...*starling.Goal) {
 	all, err := os.ReadDir(v.dir)
 	v.mu.Unlock()
 	if err != nil {
-		return // there are none
+		return // no secrets are stored
 	}
 	scrub := sync.OnceFunc(v.ScrubOutput)
 	for _, e := range all {

@@ -13,7 +13,7 @@ var capabilities = []string{
 	"CAP_NET_BIND_SERVICE", "CAP_NET_RAW", "CAP_SETFCAP", "CAP_SETGID", "CAP_SETPCAP", "CAP_SETUID", "CAP_SYS_CHROOT",
 }
 
-// bind shows a directory or file of the host in the container.
+// bind is a bind mount of a host directory or file into the container.
 type bind struct {
 	name   string // in the bundle
 	target string

@@ -146,7 +146,7 @@ func sharedObjects(program string) (map[string]string, error) {
 	return files, nil
 }
 
-// replaceFile leaves the previous file to the containers that run it.
+// replaceFile copies source to name by way of a rename, so running containers keep the previous file.
 func replaceFile(name, source string) error {
 	from, err := os.Open(source)
 	if err != nil {

@@ -88,7 +88,7 @@ func (m *mounter) overlay(scratch string, layers int) {
 	}
 }
 
-// bind shows a directory at each target that is not empty.
+// bind mounts a directory at each non-empty target.
 func (m *mounter) bind(source, name string, flags uintptr, targets ...string) {
 	dir := m.mkdir(name)
 	m.mount(source, dir, "", unix.MS_BIND, "")
@@ -100,7 +100,7 @@ func (m *mounter) bind(source, name string, flags uintptr, targets ...string) {
 	}
 }
 
-// copyFile shows a copy of a host's file, if it exists, at the same path.
+// copyFile mounts a copy of a host file, if it exists, at the same path in the container.
 func (m *mounter) copyFile(source, name string) {
 	if _, err := os.Stat(source); !errors.Is(err, fs.ErrNotExist) {
 		m.copy(source, name)
@@ -118,7 +118,7 @@ func (m *mounter) copy(source, name string) {
 	m.err = errors.Join(err, os.WriteFile(to, content, 0o444), os.Chmod(to, 0o444))
 }
 
-// copySecrets shows copies of the secret files at their usual path. Images often read them after changing their user.
+// copySecrets mounts copies of the secret files at their usual path. Images often read them after changing their user.
 func (m *mounter) copySecrets(dir string) {
 	if dir == "" || m.err != nil {
 		return

@@ -16,7 +16,7 @@ import (
 func (d *Driver) Adopt(ctx context.Context, spec *driver.Spec) (driver.Instance, error) {
 	found, err := proc.FindKept(d.conf.AppDir, nil, d.conf.Log)
 	held, others := sortKept(found, spec)
-	if err == nil && spec.SecretsErr != nil && len(held) < len(spec.Parts) { // a program without its secrets does worse than none
+	if err == nil && spec.SecretsErr != nil && len(held) < len(spec.Parts) { // never start a program without its secrets
 		if err = spec.SecretsErr; len(held) == 0 {
 			for _, k := range others {
 				d.stopKept(k, &spec.Goal.Deploy)

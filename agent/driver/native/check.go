@@ -12,7 +12,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/sockets"
 )
 
-// setUpCheck directs a health check at this process, and has its results decide on clients.
+// setUpCheck directs a health check at this process. Its results decide whether the process gets clients.
 func (m *member) setUpCheck(check *health.Checker, accepted bool) {
 	d, deploy, proxied := m.driver, &m.part.Goal.Deploy, m.private != nil
 	m.checked = checkedPort(check, m.listens)
@@ -37,7 +37,7 @@ func (m *member) setUpCheck(check *health.Checker, accepted bool) {
 	if proxied && deploy.ProxyProtocolOf("").ProxyProtocol && m.checked == m.mainPort() {
 		check.Greeting = proxy.ProxyHeader
 	}
-	// A program may leave $PORT alone, so it must listen there only if clients are known to come.
+	// A program may ignore $PORT, so it must listen there only if clients are known to use it.
 	// They do not come to a port that the machine has newly chosen, as for an earlier release with a port of its own.
 	previous, served := d.served[m.part.Process]
 	served = served && (deploy.Port != 0 || previous == m.part.Ports[""])
@@ -76,7 +76,7 @@ func (m *member) servesMainPort() (bool, error) {
 	return len(groups) > 0, err
 }
 
-// listensOnMainPort complements a check that asks elsewhere.
+// listensOnMainPort complements a health check that does not target $PORT.
 func (m *member) listensOnMainPort() error {
 	if serves, err := m.servesMainPort(); serves || err != nil || m.mainPort() == 0 {
 		return nil // if the sockets cannot be listed, the check alone decides

@@ -17,7 +17,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/sockets"
 )
 
-// lockRecheck tells the lock of a transaction from one that a program holds for its lifetime.
+// lockRecheck is the delay that distinguishes a transaction's lock from one that a program holds for its lifetime.
 const lockRecheck = 100 * time.Millisecond
 
 var (

@@ -36,7 +36,7 @@ type Config struct {
 // so that clients cannot reach another app through it.
 type PrivatePorts interface {
 	Take() (int, error)
-	Reserve(port int) // that a process of an earlier agent has
+	Reserve(port int) // for the port of an adopted process
 	Free(port int)
 }
 

@@ -45,7 +45,7 @@ type member struct {
 	checked uint16         // the one of listens at which the agent itself checks it, or 0
 
 	joins  []uint16 // the ones of listens on which the previous release listened when it started
-	marked bool     // the connections of its exec check are steered to it, as under 41ffba1
+	marked bool     // the connections of its exec check are steered to it, as under starling.Defaults2
 	// overlapped is set if it has started beside a previous release, which shows that the program can.
 	overlapped bool
 

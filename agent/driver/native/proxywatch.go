@@ -93,7 +93,7 @@ func start(client proxy.Client, launch proxy.Launch, socket *os.File) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), proxyStartTimeout)
 	defer cancel()
-	if _, err = client.Status(ctx); err != nil && ctx.Err() != nil { // it still runs, so the number is its own
+	if _, err = client.Status(ctx); err != nil && ctx.Err() != nil { // it still runs, so its PID has not been reused
 		err = errors.Join(err, unix.Kill(pid, unix.SIGKILL))
 	}
 	return err
@@ -108,7 +108,7 @@ func (s *proxies) setAside(public *publicPort, old proxy.Status) error {
 	return os.Link(string(public.client), aside)
 }
 
-// retire makes a proxy stop accepting connections. One of df3a4fba can only be closed.
+// retire makes a proxy stop accepting connections. A proxy of release df3a4fba can only be closed.
 func retire(client proxy.Client, status proxy.Status) error {
 	if status.Program == "" {
 		return client.Close()

@@ -17,10 +17,10 @@ import (
 type readiness int
 
 const (
-	unavailable readiness = iota // no, and they need not wait for it
-	expected                     // no, but it is starting
-	unchecked                    // as the previous agent decided
-	lastResort                   // only while no copy is ready
+	unavailable readiness = iota // gets no clients, and they do not wait for it
+	expected                     // is starting, so clients wait for it
+	unchecked                    // keeps the routing that the previous agent chose
+	lastResort                   // gets clients only while no copy is ready
 	ready                        // its last health check has passed
 )
 

@@ -191,8 +191,8 @@ func (r *replacement) awaitTrial(ctx context.Context) error {
 	return fmt.Errorf("%w\nIt ran alongside the previous release. If that caused the failure, set alone = true", err)
 }
 
-// mayRetryAlone reports whether a process that has exited gets a second chance, as under 41ffba1:
-// nothing has shown yet that the program can run twice.
+// mayRetryAlone reports whether a process that has exited is retried without overlap. That applies under
+// starling.Defaults2, if the program has never been seen to run beside another copy.
 func (r *replacement) mayRetryAlone(exit error) bool {
 	of, ok := errors.AsType[*driver.PartError](exit)
 	i := slices.IndexFunc(r.beside, func(p driver.Part) bool { return ok && p.Name == of.Part })
