@@ -35,7 +35,7 @@ func newAppRoutes(a *Agent) *appRoutes {
 // AppHandler answers the servers of the region about this machine's apps. The caller's identity must be in the request's context.
 func (a *Agent) AppHandler() http.Handler {
 	mux := http.NewServeMux()
-	for pattern, serve := range map[string]func(http.ResponseWriter, *http.Request, *glimpse) error{
+	for pattern, serve := range map[string]func(http.ResponseWriter, *http.Request, *appSnapshot) error{
 		rpc.RouteMachineApp:    a.appRoutes.state,
 		rpc.RouteMachineOutput: a.appRoutes.output,
 		rpc.RouteMachineRun:    a.appRoutes.run,
@@ -54,7 +54,7 @@ func (a *Agent) AppHandler() http.Handler {
 }
 
 // admit checks that the caller is a server of this region and that the request is for this machine. It returns the app's state.
-func (d *appRoutes) admit(r *http.Request) (*glimpse, error) {
+func (d *appRoutes) admit(r *http.Request) (*appSnapshot, error) {
 	id, ok := starling.IdentityFrom(r.Context())
 	node, q := &d.a.conf.Node, r.URL.Query()
 	switch {
@@ -74,8 +74,8 @@ func (d *appRoutes) admit(r *http.Request) (*glimpse, error) {
 	return d.look(r.Context(), q.Get("app"))
 }
 
-// glimpse is the state of an app at one moment.
-type glimpse struct {
+// appSnapshot is the state of an app at one moment.
+type appSnapshot struct {
 	app     *app
 	running *starling.Goal // nil: none
 	well    bool
@@ -84,37 +84,37 @@ type glimpse struct {
 	changes bool   // an operation is in progress
 }
 
-// glance asks the agent's loop for an appSnapshot.
-type glance struct {
+// snapshotRequest asks the agent's loop for an appSnapshot.
+type snapshotRequest struct {
 	light
-	a    *Agent
-	name string
-	told chan *glimpse // buffered
+	a     *Agent
+	name  string
+	reply chan *appSnapshot // buffered
 }
 
-func (e glance) owner() *app { return e.a.apps[e.name] }
+func (e snapshotRequest) owner() *app { return e.a.apps[e.name] }
 
-func (e glance) apply() {
+func (e snapshotRequest) apply() {
 	p := e.a.apps[e.name]
 	if p == nil {
-		e.told <- nil
+		e.reply <- nil
 		return
 	}
-	g := &glimpse{app: p, running: p.rec.Running, reason: p.ails(), changes: p.op != nil}
+	g := &appSnapshot{app: p, running: p.rec.Running, reason: p.ails(), changes: p.op != nil}
 	g.masked = p.rec.Inherited != nil && !p.rec.Inherited.UnmaskedLogs
 	if g.changes && g.reason == "" {
 		g.reason = "a change is in progress"
 	}
 	g.well = g.reason == "" && p.broken == nil
-	e.told <- g
+	e.reply <- g
 }
 
 // look returns an app's state, or ErrNotFound if this machine does not know the app.
-func (d *appRoutes) look(ctx context.Context, name string) (*glimpse, error) {
-	told := make(chan *glimpse, 1)
-	d.a.run.post(glance{a: d.a, name: name, told: told})
+func (d *appRoutes) look(ctx context.Context, name string) (*appSnapshot, error) {
+	reply := make(chan *appSnapshot, 1)
+	d.a.run.post(snapshotRequest{a: d.a, name: name, reply: reply})
 	select {
-	case g := <-told:
+	case g := <-reply:
 		if g == nil {
 			return nil, fmt.Errorf("app %s has never run on machine %s: %w", name, d.a.conf.Node.Name, starling.ErrNotFound)
 		}
@@ -126,7 +126,7 @@ func (d *appRoutes) look(ctx context.Context, name string) (*glimpse, error) {
 	}
 }
 
-func (d *appRoutes) state(w http.ResponseWriter, _ *http.Request, g *glimpse) error {
+func (d *appRoutes) state(w http.ResponseWriter, _ *http.Request, g *appSnapshot) error {
 	s := rpc.AppState{Well: g.well, Reason: starling.Clip(g.app.ops.vault.Mask(g.reason), starling.MaxReasonBytes)}
 	if g.running != nil {
 		s.Deployment = g.running.Deployment
@@ -146,7 +146,7 @@ func enter(places chan struct{}, what string) (leave func(), err error) {
 }
 
 // output streams an app's output, and follows it if requested.
-func (d *appRoutes) output(w http.ResponseWriter, r *http.Request, g *glimpse) error {
+func (d *appRoutes) output(w http.ResponseWriter, r *http.Request, g *appSnapshot) error {
 	leave, err := enter(d.readers, "clients reading output")
 	if err != nil {
 		return err
@@ -192,7 +192,7 @@ func (d *appRoutes) output(w http.ResponseWriter, r *http.Request, g *glimpse) e
 }
 
 // copyOutput sends the output from in's position to its end or, with follow, until ctx ends or the client disconnects.
-func (d *appRoutes) copyOutput(ctx context.Context, out *rpc.LineWriter, in *applog.Reader, veil *applog.Masker, first rpc.OutputPart, follow bool) error {
+func (d *appRoutes) copyOutput(ctx context.Context, out *rpc.LineWriter, in *applog.Reader, masker *applog.Masker, first rpc.OutputPart, follow bool) error {
 	first.At = in.Place()
 	if err := out.Write(first); err != nil { // shows the client that the stream has started
 		return err
@@ -206,8 +206,8 @@ func (d *appRoutes) copyOutput(ctx context.Context, out *rpc.LineWriter, in *app
 		if !follow {
 			text = text[:min(int64(len(text)), in.Left)]
 		}
-		veil.Look()
-		n := veil.Whole(text) // an incomplete line may end with the start of a secret
+		masker.Look()
+		n := masker.Whole(text) // an incomplete line may end with the start of a secret
 		if n == 0 {
 			n = len(text)
 		}
@@ -218,7 +218,7 @@ func (d *appRoutes) copyOutput(ctx context.Context, out *rpc.LineWriter, in *app
 		}
 		part := rpc.OutputPart{Masked: first.Masked}
 		if n > 0 {
-			part.Text = string(veil.Hide(in.Sift(text[:n])))
+			part.Text = string(masker.Hide(in.Sift(text[:n])))
 			in.Skip(n)
 			part.At = in.Place()
 		}

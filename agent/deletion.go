@@ -17,7 +17,7 @@ func (p *app) clearAway() {
 	}
 	p.cleared = true
 	wipe := p.rec.Goal.Wipe
-	p.a.run.work(func() { p.a.run.post(clearedAway{p: p, err: errors.Join(p.ops.out.Close(), p.dir.clear(wipe))}) })
+	p.a.run.work(func() { p.a.run.post(appRemoved{p: p, err: errors.Join(p.ops.out.Close(), p.dir.clear(wipe))}) })
 }
 
 // clear removes an app's directory, but keeps its data unless wipe is set. The record is removed last, so that an
@@ -60,16 +60,16 @@ func removeData(dir string) error {
 	return err
 }
 
-// clearedAway carries the result of clearAway.
-type clearedAway struct {
+// appRemoved carries the result of clearAway.
+type appRemoved struct {
 	light
 	p   *app
 	err error
 }
 
-func (e clearedAway) owner() *app { return e.p }
+func (e appRemoved) owner() *app { return e.p }
 
-func (e clearedAway) apply() {
+func (e appRemoved) apply() {
 	p := e.p
 	switch {
 	case e.err != nil:

@@ -27,7 +27,7 @@ func (a *Agent) of(p *app, do func()) {
 	case err == nil:
 	case p == nil || a.swarm.busy: // a panic during a swarm step is the swarm's, even if an app caused the step
 		fault.Log(a.log, err)
-		a.renewFlock(err)
+		a.resetSwarm(err)
 	default:
 		fault.Log(p.log, err)
 		if p.broken == nil && p.rec.Goal != nil {
@@ -132,8 +132,8 @@ func (p *app) operated(restoring bool, was standing, do func() outcome) (out out
 	return out
 }
 
-// renewFlock resets the swarm runner, whose state is unknown after a panic.
-func (a *Agent) renewFlock(err error) {
+// resetSwarm resets the swarm runner, whose state is unknown after a panic.
+func (a *Agent) resetSwarm(err error) {
 	f := a.swarm
 	if f.faults++; f.faults >= maxSwarmFaults {
 		a.log.Error("downloads are disabled on this machine until its agent restarts", "faults", f.faults)

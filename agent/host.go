@@ -44,7 +44,7 @@ func (a *Agent) BeforeStop(ctx context.Context) {
 	a.hostStopping.Store(true)
 	if slices.ContainsFunc(a.reports.latest(), func(m starling.MachineReport) bool { return m.Serves != nil }) {
 		a.run.post(hostStops{a: a})
-		_ = retry.Sleep(ctx, leaveFirst) // cut short only if the agent has failed
+		_ = retry.Sleep(ctx, deregisterDelay) // cut short only if the agent has failed
 	}
 }
 

@@ -94,7 +94,7 @@ func (b *portBook) showsUse(d *starling.DeploySpec) bool {
 // noteListener reports whether the machine's port has a listener, and records that for the apps that the port is assigned to.
 func (b *portBook) noteListener() bool {
 	maps.DeleteFunc(b.listened, func(app string, _ bool) bool { return b.apps[app].Given[""] != b.machine })
-	if !heard(strconv.Itoa(b.machine)) {
+	if !hasListener(strconv.Itoa(b.machine)) {
 		return false
 	}
 	for app, booked := range b.apps {

@@ -169,7 +169,7 @@ func (o *operator) withdraw(life context.Context, was standing) outcome {
 	}
 	if was.svc != nil {
 		if o.serves(nil, nil); len(o.listens(was.goal)) > 0 {
-			_ = retry.Sleep(life, leaveFirst) // cut short if the agent exits
+			_ = retry.Sleep(life, deregisterDelay) // cut short if the agent exits
 		}
 		if was.svc.Drain(life, &was.goal.Deploy); life.Err() != nil { // the next agent continues
 			return outcome{now: was, err: life.Err(), broken: true}

@@ -20,10 +20,10 @@ type Readiness struct {
 func (a *Agent) Readiness(ctx context.Context) Readiness {
 	select {
 	case <-a.appRoutes.ready:
-		told := make(chan Readiness, 1)
-		a.run.post(readinessAsked{a: a, told: told})
+		reply := make(chan Readiness, 1)
+		a.run.post(readinessAsked{a: a, reply: reply})
 		select {
-		case r := <-told:
+		case r := <-reply:
 			return r
 		case <-ctx.Done():
 		case <-a.run.ctx.Done():
@@ -36,8 +36,8 @@ func (a *Agent) Readiness(ctx context.Context) Readiness {
 type readinessAsked struct {
 	light
 	common
-	a    *Agent
-	told chan Readiness // buffered
+	a     *Agent
+	reply chan Readiness // buffered
 }
 
 func (e readinessAsked) apply() {
@@ -59,7 +59,7 @@ func (e readinessAsked) apply() {
 			r.Healthy = append(r.Healthy, name)
 		}
 	}
-	e.told <- r
+	e.reply <- r
 }
 
 // notReady is empty if a release of the app runs and is healthy, even the previous one during a rollout.

@@ -27,12 +27,12 @@ const (
 	runGrace      = 5 * time.Second // between SIGTERM and SIGKILL for a cancelled command
 	runLinger     = time.Second     // for output that is still in the pipes when it has ended
 	runPieceBytes = 32 << 10
-	runRest       = 50 * time.Millisecond // how long output that may be the start of a secret is held back
+	runHoldBack   = 50 * time.Millisecond // how long output that may be the start of a secret is held back
 )
 
 // run runs a one-off command in the environment of the app's release, for as long as the client stays connected. The
 // command counts as a process of the app, so stopping or replacing the release ends it.
-func (d *appRoutes) run(w http.ResponseWriter, r *http.Request, g *glimpse) error {
+func (d *appRoutes) run(w http.ResponseWriter, r *http.Request, g *appSnapshot) error {
 	leave, err := enter(d.runs, "one-off commands running")
 	if err != nil {
 		return err
@@ -45,7 +45,7 @@ func (d *appRoutes) run(w http.ResponseWriter, r *http.Request, g *glimpse) erro
 	if g.running == nil || g.running.Artifact.IsZero() {
 		return fmt.Errorf("app %s does not run on machine %s: %w", g.app.name, d.a.conf.Node.Name, starling.ErrConflict)
 	}
-	c, err := g.app.ops.once(r.Context(), g.running, ask)
+	c, err := g.app.ops.oneOffCommand(r.Context(), g.running, ask)
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func (d *appRoutes) run(w http.ResponseWriter, r *http.Request, g *glimpse) erro
 	out := &runWriter{to: rpc.WriteLines(w), gone: gone}
 	defer out.to.End()
 	out.say(starling.RunEvent{Began: &starling.RunBegan{Region: d.a.conf.Node.Region, Machine: d.a.conf.Node.Name, Deployment: g.running.Deployment}})
-	t := &talk{command: c, out: out, veil: g.app.ops.vault.Masker()}
+	t := &runSession{command: c, out: out, masker: g.app.ops.vault.Masker()}
 	heard := false // ctx was live when the command ended; interrupting the read may cancel it afterwards
 	ended := t.hold(ctx, body, gone, func() {
 		heard = ctx.Err() == nil
@@ -85,7 +85,7 @@ func timeoutOf(ask *starling.RunRequest) time.Duration {
 }
 
 // oneOffCommand returns a command with the environment of a running release, or of one of its processes.
-func (o *operator) once(ctx context.Context, goal *starling.Goal, ask *starling.RunRequest) (proc.Command, error) {
+func (o *operator) oneOffCommand(ctx context.Context, goal *starling.Goal, ask *starling.RunRequest) (proc.Command, error) {
 	secrets, err := o.vault.Fetch(ctx, goal)
 	if err != nil {
 		return proc.Command{}, fmt.Errorf("%w: %w", starling.ErrUnavailable, err)
@@ -135,15 +135,15 @@ func (w *runWriter) say(e starling.RunEvent) {
 	}
 }
 
-// talk connects a one-off command to its client.
-type talk struct {
+// runSession connects a one-off command to its client.
+type runSession struct {
 	command proc.Command
 	out     *runWriter
-	veil    *applog.Masker
+	masker  *applog.Masker
 }
 
 // hold runs the command until it ends or ctx does. stopReading ends a read of in that is under way.
-func (t *talk) hold(ctx context.Context, in io.Reader, gone context.CancelCauseFunc, stopReading func()) *starling.RunEnded {
+func (t *runSession) hold(ctx context.Context, in io.Reader, gone context.CancelCauseFunc, stopReading func()) *starling.RunEnded {
 	var theirs, ours [3]*os.File // standard input, output and error
 	for i := range theirs {
 		r, w, err := os.Pipe()
@@ -157,11 +157,11 @@ func (t *talk) hold(ctx context.Context, in io.Reader, gone context.CancelCauseF
 	}
 	defer closeFiles(ours[:])
 	t.command.Std = &proc.Stdio{In: theirs[0], Out: theirs[1], Err: theirs[2]}
-	t.veil.Look()
+	t.masker.Look()
 	p, err := proc.Start(t.command)
 	closeFiles(theirs[:])
 	if err != nil {
-		return &starling.RunEnded{Status: statusUnrun(err), Reason: string(t.veil.Hide([]byte(err.Error())))}
+		return &starling.RunEnded{Status: startFailureStatus(err), Reason: string(t.masker.Hide([]byte(err.Error())))}
 	}
 	fed := make(chan struct{})
 	go func() {
@@ -210,12 +210,12 @@ func closeFiles(all ...[]*os.File) {
 }
 
 // tell forwards the output from a pipe, with secrets masked.
-func (t *talk) tell(from *os.File, say func([]byte)) {
+func (t *runSession) tell(from *os.File, say func([]byte)) {
 	buf, n := make([]byte, runPieceBytes), 0
 	for {
 		var until time.Time
 		if n > 0 { // perhaps the beginning of a secret, perhaps a prompt
-			until = time.Now().Add(runRest)
+			until = time.Now().Add(runHoldBack)
 		}
 		err := from.SetReadDeadline(until)
 		if err == nil {
@@ -223,12 +223,12 @@ func (t *talk) tell(from *os.File, say func([]byte)) {
 			more, err = from.Read(buf[n:])
 			n += more
 		}
-		whole := t.veil.Whole(buf[:n])
+		whole := t.masker.Whole(buf[:n])
 		if err != nil || n == len(buf) && whole == 0 {
 			whole = n
 		}
 		if whole > 0 {
-			say(t.veil.Hide(buf[:whole]))
+			say(t.masker.Hide(buf[:whole]))
 			n = copy(buf, buf[whole:n])
 		}
 		if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -237,8 +237,8 @@ func (t *talk) tell(from *os.File, say func([]byte)) {
 	}
 }
 
-// statusUnrun returns the exit status that shells use for a command that could not be started.
-func statusUnrun(err error) int {
+// startFailureStatus returns the exit status that shells use for a command that could not be started.
+func startFailureStatus(err error) int {
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
 		return 127
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// leaveFirst is how long an app keeps running after this machine has reported that it will stop. Clients of the endpoint
+// deregisterDelay is how long an app keeps running after this machine has reported that it will stop. Clients of the endpoint
 // list learn of the removal in that time.
-const leaveFirst = 2 * time.Second
+const deregisterDelay = 2 * time.Second
 
 // reachable holds an app's endpoints on this machine.
 type reachable struct {
@@ -98,7 +98,7 @@ func (o *operator) listens(goal *starling.Goal) []listening {
 			continue
 		}
 		names := slices.Collect(maps.Keys(p.Goal.Deploy.Ports))
-		if p.Goal.Deploy.Port != 0 || len(names) == 0 || heard(p.Env[portVariable("")]) {
+		if p.Goal.Deploy.Port != 0 || len(names) == 0 || hasListener(p.Env[portVariable("")]) {
 			names = append(names, "") // a part that only declares named ports may not use $PORT
 		}
 		l := listening{part: p.Name, process: p.Process, copy: p.Copy, ports: map[string]int{}, own: map[string]int{}}
@@ -117,8 +117,8 @@ func (o *operator) listens(goal *starling.Goal) []listening {
 	return out
 }
 
-// heard reports whether a local port has a listener.
-func heard(port string) bool {
+// hasListener reports whether a local port has a listener.
+func hasListener(port string) bool {
 	n, err := strconv.ParseUint(port, 10, 16)
 	if err != nil || n == 0 {
 		return false

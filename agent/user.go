@@ -110,7 +110,7 @@ func (o *operator) admit(name string) error {
 	}
 	o.register(name)
 	for dir := string(o.dir); within(o.root, dir); dir = filepath.Dir(dir) {
-		if err := letThrough(dir); err != nil {
+		if err := makeSearchable(dir); err != nil {
 			return fmt.Errorf("give user %s access to the app's directory: %w", name, err)
 		}
 	}
@@ -145,8 +145,8 @@ func (d appDir) hasData() bool {
 
 func within(dir, path string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
 
-// letThrough lets other users traverse a directory, but not list it (chmod o+x).
-func letThrough(dir string) error {
+// makeSearchable lets other users traverse a directory, but not list it (chmod o+x).
+func makeSearchable(dir string) error {
 	st, err := os.Stat(dir)
 	if err != nil || st.Mode()&0o001 != 0 {
 		return err

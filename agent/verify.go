@@ -23,11 +23,11 @@ import (
 
 // Limits of repairing a release.
 const (
-	mendWithin     = 2 * time.Minute // per chunk; the next start of the release tries again
-	mendRetryMin   = 250 * time.Millisecond
-	mendRetryMax   = 10 * time.Second
-	mendPeers      = 4 // machines that are asked for a chunk before the caches are
-	mendRefusals   = 3 // rounds in which no source has the chunk, before giving up
+	repairTimeout  = 2 * time.Minute // per chunk; the next start of the release tries again
+	repairRetryMin = 250 * time.Millisecond
+	repairRetryMax = 10 * time.Second
+	repairPeers    = 4 // machines that are asked for a chunk before the caches are
+	repairRefusals = 3 // rounds in which no source has the chunk, before giving up
 	maxAsideSets   = 3
 	asideName      = "aside" // in a release's directory; holds files that are not part of the build
 	maxNamesLogged = 5
@@ -66,7 +66,7 @@ func (o *operator) verify(ctx context.Context, goal *starling.Goal, anew bool) (
 	if err != nil {
 		return starling.Bytes{}, err
 	}
-	job := mendJob{mender: o.mender, rel: rel, sel: sel}
+	job := repairJob{mender: o.mender, rel: rel, sel: sel}
 	fetch := func(ctx context.Context, i int, buf []byte) ([]byte, error) { // Mend calls it on other goroutines
 		return fault.Try(func() ([]byte, error) { return job.fetch(ctx, i, buf) })
 	}
@@ -74,7 +74,7 @@ func (o *operator) verify(ctx context.Context, goal *starling.Goal, anew bool) (
 		return job.moved, fmt.Errorf("the release differs from what was built (%s) and cannot be repaired: %w", someOf(changed), err)
 	}
 	log := o.log.With("artifact", goal.Artifact.Short(), "aside", o.dir.join(releasesDir, goal.Artifact.Hex()[:idDigits], aside))
-	tellMended(log, changed, extra, d.Extra)
+	logRepair(log, changed, extra, d.Extra)
 	o.mender.mended(rel)
 	return job.moved, nil
 }
@@ -82,7 +82,7 @@ func (o *operator) verify(ctx context.Context, goal *starling.Goal, anew bool) (
 // errGone says that a release is not on disk any more; then it is fetched like a new one.
 var errGone = errors.New("the release has been removed from this machine")
 
-func tellMended(log *slog.Logger, changed, extra, stayed []string) {
+func logRepair(log *slog.Logger, changed, extra, stayed []string) {
 	if len(changed) > 0 {
 		log.Warn("repaired release files that differed from the build; apps should store their own files in STARLING_DATA_DIR", "files", someOf(changed))
 	}
@@ -132,8 +132,8 @@ func someOf(names []string) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamesLogged], ", "), len(names)-maxNamesLogged)
 }
 
-// mendJob repairs one release.
-type mendJob struct {
+// repairJob repairs one release.
+type repairJob struct {
 	*mender
 	rel *release
 	sel starling.Selector // the release's targets, which may have its chunks
@@ -143,7 +143,7 @@ type mendJob struct {
 }
 
 // fetch returns chunk i of the release.
-func (j *mendJob) fetch(ctx context.Context, i int, buf []byte) ([]byte, error) {
+func (j *repairJob) fetch(ctx context.Context, i int, buf []byte) ([]byte, error) {
 	want := j.rel.manifest.Chunks[i]
 	for _, r := range j.catalog.all() {
 		if r == j.rel {
@@ -154,7 +154,7 @@ func (j *mendJob) fetch(ctx context.Context, i int, buf []byte) ([]byte, error) 
 			return b, nil
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, mendWithin)
+	ctx, cancel := context.WithTimeout(ctx, repairTimeout)
 	defer cancel()
 	var err error
 	for failures, refusals := 0, 0; ; failures++ {
@@ -163,18 +163,18 @@ func (j *mendJob) fetch(ctx context.Context, i int, buf []byte) ([]byte, error) 
 			return b, nil
 		}
 		if errors.Is(err, starling.ErrNotFound) {
-			if refusals++; refusals == mendRefusals {
+			if refusals++; refusals == repairRefusals {
 				return nil, err
 			}
 		}
-		if retry.Sleep(ctx, max(blobcache.AskAgainAfter(err), retry.Pause(failures, mendRetryMin, mendRetryMax))) != nil {
+		if retry.Sleep(ctx, max(blobcache.AskAgainAfter(err), retry.Pause(failures, repairRetryMin, repairRetryMax))) != nil {
 			return nil, err
 		}
 	}
 }
 
 // ask asks some machines and then the caches for a chunk. ErrNotFound: nobody has it.
-func (j *mendJob) ask(ctx context.Context, want starling.Chunk, buf []byte) ([]byte, error) {
+func (j *repairJob) ask(ctx context.Context, want starling.Chunk, buf []byte) ([]byte, error) {
 	var other error // a failure of a source that may have the chunk
 	sources := j.sources()
 	for _, n := range sources {
@@ -200,7 +200,7 @@ func (j *mendJob) ask(ctx context.Context, want starling.Chunk, buf []byte) ([]b
 	return nil, fmt.Errorf("none of %d machines and caches has it: %w", len(sources), starling.ErrNotFound)
 }
 
-func (j *mendJob) askOne(ctx context.Context, n starling.Node, want starling.Chunk, buf []byte) ([]byte, error) {
+func (j *repairJob) askOne(ctx context.Context, n starling.Node, want starling.Chunk, buf []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, manifestTimeout)
 	defer cancel()
 	return j.blobs.Fetch(ctx, n.Addr, blobcache.Fetch{Digest: want.Digest, Artifact: j.rel.artifact}, buf)
@@ -208,7 +208,7 @@ func (j *mendJob) askOne(ctx context.Context, n starling.Node, want starling.Chu
 
 // sources lists a few machines and then all caches, each in random order. If a release changes the same file on every
 // machine, the fleet then shares the load of the repair.
-func (j *mendJob) sources() []starling.Node {
+func (j *repairJob) sources() []starling.Node {
 	var caches, machines []starling.Node
 	for _, n := range j.members.Members() {
 		switch {
@@ -222,10 +222,10 @@ func (j *mendJob) sources() []starling.Node {
 	for _, nodes := range [][]starling.Node{caches, machines} {
 		rand.Shuffle(len(nodes), func(i, k int) { nodes[i], nodes[k] = nodes[k], nodes[i] })
 	}
-	return append(machines[:min(len(machines), mendPeers)], caches...)
+	return append(machines[:min(len(machines), repairPeers)], caches...)
 }
 
-func (j *mendJob) count(kind starling.SourceKind, n int) {
+func (j *repairJob) count(kind starling.SourceKind, n int) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.moved = j.moved.From(kind, int64(n))

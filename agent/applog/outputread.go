@@ -56,11 +56,11 @@ func (r *Reader) Place() string {
 	if r.F == nil {
 		return ""
 	}
-	return markOf(r.F) + "." + strconv.FormatInt(r.at, 16)
+	return fileID(r.F) + "." + strconv.FormatInt(r.at, 16)
 }
 
-// markOf identifies a file, and distinguishes it from a later file that reuses its inode.
-func markOf(f *os.File) string {
+// fileID identifies a file, and distinguishes it from a later file that reuses its inode.
+func fileID(f *os.File) string {
 	var st unix.Statx_t
 	if err := unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_INO|unix.STATX_BTIME, &st); err != nil {
 		return strconv.FormatUint(inodeOf(f), 16)
@@ -90,11 +90,11 @@ func (r *Reader) files() (out []*os.File, err error) {
 			continue
 		}
 		if err != nil {
-			closeBut(nil, out)
+			closeExcept(nil, out)
 			return nil, fmt.Errorf("read the output: %w", err)
 		}
 		if n := len(out); n > 0 && inodeOf(out[n-1]) == inodeOf(f) { // it was just renamed
-			closeBut(nil, []*os.File{f})
+			closeExcept(nil, []*os.File{f})
 			continue
 		}
 		out = append(out, f)
@@ -102,8 +102,8 @@ func (r *Reader) files() (out []*os.File, err error) {
 	return out, nil
 }
 
-// closeBut closes all files but one. They were only read.
-func closeBut(one *os.File, all []*os.File) {
+// closeExcept closes all files but one. They were only read.
+func closeExcept(one *os.File, all []*os.File) {
 	for _, f := range all {
 		if f != one {
 			_ = f.Close()
@@ -122,7 +122,7 @@ func (r *Reader) Resume(place string) (found bool, err error) {
 	if err != nil || len(all) == 0 {
 		return false, err
 	}
-	defer func() { closeBut(r.F, all) }()
+	defer func() { closeExcept(r.F, all) }()
 	r.atEnd = time.Now()
 	for _, f := range all {
 		st, err := f.Stat()
@@ -130,7 +130,7 @@ func (r *Reader) Resume(place string) (found bool, err error) {
 			return false, fmt.Errorf("read the output: %w", err)
 		}
 		r.F, r.at, r.Left = f, 0, r.Left+st.Size()
-		if markOf(f) == mark && st.Size() >= at {
+		if fileID(f) == mark && st.Size() >= at {
 			r.at, r.Left = at, r.Left-at
 			return true, nil
 		}
@@ -148,13 +148,13 @@ func (r *Reader) Tail(n int) error {
 	for _, f := range all {
 		st, err := f.Stat()
 		if err != nil {
-			closeBut(nil, all)
+			closeExcept(nil, all)
 			return fmt.Errorf("read the output: %w", err)
 		}
 		r.F = f
 		var found int
 		if r.at, found, err = r.lastLines(f, st.Size(), n); err != nil {
-			closeBut(f, all)
+			closeExcept(f, all)
 			return err
 		}
 		r.Left += st.Size() - r.at
@@ -162,7 +162,7 @@ func (r *Reader) Tail(n int) error {
 			break
 		}
 	}
-	closeBut(r.F, all)
+	closeExcept(r.F, all)
 	return nil
 }
 
@@ -320,14 +320,14 @@ func (r *Reader) advance() (moved, lost bool, err error) {
 	if r.F != nil {
 		ours := slices.IndexFunc(all, func(f *os.File) bool { return inodeOf(f) == inodeOf(r.F) })
 		if ours == 0 {
-			closeBut(nil, all)
+			closeExcept(nil, all)
 			return false, false, nil
 		}
 		if lost = ours < 0 && time.Since(r.atEnd) > lateAfter; ours > 0 {
 			next = ours - 1
 		}
 	}
-	closeBut(all[next], all)
+	closeExcept(all[next], all)
 	r.Close()
 	r.F, r.at, r.Half, r.midLine = all[next], 0, 0, r.midLine && !lost
 	return true, lost, nil

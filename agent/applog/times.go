@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// A log file holds exactly what the app printed. Times are in an index for each file, named by markOf so that it survives rotation.
+// A log file holds exactly what the app printed. Times are in an index for each file, named by fileID so that it survives rotation.
 // A record is added for the first write in each second: the offset and the Unix time, as big-endian 64-bit numbers.
 const (
 	timesDir        = "output-times"
@@ -19,7 +19,7 @@ const (
 )
 
 func timesPath(log string, f *os.File) string {
-	return filepath.Join(filepath.Dir(log), timesDir, markOf(f))
+	return filepath.Join(filepath.Dir(log), timesDir, fileID(f))
 }
 
 // noteTime records that the next bytes are written now.
@@ -51,9 +51,9 @@ func pruneTimes(log string) error {
 		return nil
 	}
 	files, listErr := (&Reader{Path: log}).files()
-	defer closeBut(nil, files)
+	defer closeExcept(nil, files)
 	for _, index := range indexes {
-		if listErr == nil && !slices.ContainsFunc(files, func(f *os.File) bool { return markOf(f) == index.Name() }) {
+		if listErr == nil && !slices.ContainsFunc(files, func(f *os.File) bool { return fileID(f) == index.Name() }) {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, index.Name())))
 		}
 	}

@@ -33,7 +33,7 @@ type Board struct {
 	now     Condition
 	reason  string
 	news    chan struct{} // capacity 1
-	Crashes falls
+	Crashes crashHistory
 	bug     sync.Once // logs only the first panic
 }
 
@@ -83,8 +83,8 @@ func (b *Board) Await(ctx context.Context, limit time.Duration) error {
 	}
 }
 
-// pulse is a driver's way to check the health of an accepted release.
-type pulse interface {
+// healthProbe is a driver's way to check the health of an accepted release.
+type healthProbe interface {
 	ComesUp(ctx context.Context) error // waits until the release is healthy, or returns why it is not
 	Beats(ctx context.Context) error   // checks that it is still healthy
 	Pause() time.Duration              // the interval between checks of a healthy release
@@ -96,7 +96,7 @@ var ErrGivenUp = errors.New("given up")
 
 // Tend keeps the condition up to date until ctx ends. After crashes, a release must stay up for a while before it counts
 // as healthy, so that a crash loop does not make the condition flap.
-func (b *Board) Tend(ctx context.Context, p pulse) {
+func (b *Board) Tend(ctx context.Context, p healthProbe) {
 	for ctx.Err() == nil {
 		var err error
 		if now, _ := b.Status(); now == Up {
@@ -106,7 +106,7 @@ func (b *Board) Tend(ctx context.Context, p pulse) {
 		} else {
 			err = p.ComesUp(ctx)
 		}
-		fallen, rest := b.fallen(time.Now())
+		recentCrashes, rest := b.recentCrashes(time.Now())
 		switch {
 		case ctx.Err() != nil:
 			return
@@ -115,9 +115,9 @@ func (b *Board) Tend(ctx context.Context, p pulse) {
 		case err != nil:
 			b.Set(Down, err.Error())
 		case rest > 0:
-			b.Set(Down, "it is running again, but "+fallen)
+			b.Set(Down, "it is running again, but "+recentCrashes)
 		default:
-			b.Set(Up, Join(fallen, p.Remark()))
+			b.Set(Up, Join(recentCrashes, p.Remark()))
 			continue
 		}
 		pause := watchPause
@@ -152,11 +152,11 @@ func (b *Board) Fall(now time.Time, ran time.Duration, how error) string {
 	return ""
 }
 
-// fallen describes the recent crashes, if any, and returns how much longer the release must run to count as healthy.
-func (b *Board) fallen(now time.Time) (text string, rest time.Duration) {
+// recentCrashes describes the recent crashes, if any, and returns how much longer the release must run to count as healthy.
+func (b *Board) recentCrashes(now time.Time) (text string, rest time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.Crashes.tell(now)
+	return b.Crashes.summary(now)
 }
 
 // AwaitLimit is how long an accepted release may take to become healthy.

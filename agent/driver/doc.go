@@ -3,5 +3,5 @@
 //
 //   - driver.go: the interfaces. spec.go, part.go: what a driver is told about a release.
 //   - files.go: the driver of releases that only have files and hooks.
-//   - board.go, falls.go: the condition of a running release, and its recent crashes.
+//   - board.go, crashes.go: the condition of a running release, and its recent crashes.
 package driver

@@ -7,34 +7,34 @@ import (
 
 // Limits of the crash history.
 const (
-	fallWindow = 10 * time.Minute // how long a crash is reported; messages say "the last 10 minutes"
-	MaxFalls   = 999
+	crashWindow = 10 * time.Minute // how long a crash is reported; messages say "the last 10 minutes"
+	MaxFalls    = 999
 )
 
-// falls holds the times of an accepted release's recent crashes.
-type falls struct {
+// crashHistory holds the times of an accepted release's recent crashes.
+type crashHistory struct {
 	Steady time.Duration // uptime needed to count as healthy: the maximum after one crash, the minimum after more
 	at     []time.Time
 	ran    time.Duration // uptime before the last crash
 	last   string        // error of the last crash
 }
 
-func (f *falls) add(now time.Time, ran time.Duration, how error) {
+func (f *crashHistory) add(now time.Time, ran time.Duration, how error) {
 	f.forget(now)
 	f.at = append(f.at[max(0, len(f.at)-MaxFalls+1):], now)
 	f.ran, f.last = ran, how.Error()
 }
 
-func (f *falls) forget(now time.Time) {
-	for len(f.at) > 0 && now.Sub(f.at[0]) > fallWindow {
+func (f *crashHistory) forget(now time.Time) {
+	for len(f.at) > 0 && now.Sub(f.at[0]) > crashWindow {
 		f.at = f.at[1:]
 	}
 }
 
-// tell describes the recent crashes, and returns how much longer the release must run to count as healthy. After one
+// summary describes the recent crashes, and returns how much longer the release must run to count as healthy. After one
 // crash it needs twice its previous uptime, up to Steady. After more, it needs twice the longest interval between
-// crashes, from Steady up to fallWindow. So even a slow crash loop does not make the condition flap.
-func (f *falls) tell(now time.Time) (text string, rest time.Duration) {
+// crashes, from Steady up to crashWindow. So even a slow crash loop does not make the condition flap.
+func (f *crashHistory) summary(now time.Time) (text string, rest time.Duration) {
 	f.forget(now)
 	n := len(f.at)
 	if n == 0 {
@@ -47,7 +47,7 @@ func (f *falls) tell(now time.Time) (text string, rest time.Duration) {
 	for i := 1; i < n; i++ {
 		need = max(need, 2*f.at[i].Sub(f.at[i-1]))
 	}
-	need = min(need, fallWindow)
+	need = min(need, crashWindow)
 	rest = max(0, need-now.Sub(f.at[n-1]))
 	if rest > 0 {
 		text = fmt.Sprintf(" and will be healthy after running for %s", max(need.Round(time.Second), time.Second))

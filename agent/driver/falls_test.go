@@ -54,7 +54,7 @@ func TestACrashLoopDoesNotFlicker(t *testing.T) {
 			if now, why := b.Status(); now != Up || !strings.Contains(why, "crashed") {
 				t.Errorf("mended after runs of %s: %d, %s", run, now, why)
 			}
-			turn(fallWindow)
+			turn(crashWindow)
 			if now, why := b.Status(); now != Up || why != "" {
 				t.Errorf("long after runs of %s: %d, %s", run, now, why)
 			}

@@ -45,8 +45,8 @@ type foundHolder struct {
 
 // Limits of a PortOwnerCheck's caches, and of how often it scans all processes.
 const (
-	maxHolders = 64 // listeners per cache; an app has only a few at a time
-	searchEach = 30 * time.Second
+	maxHolders     = 64 // listeners per cache; an app has only a few at a time
+	searchInterval = 30 * time.Second
 )
 
 // question describes the connection that a health check has made.
@@ -132,7 +132,7 @@ func (w *PortOwnerCheck) checkListener(q question, l sockets.Listener) (note str
 		return "", nil
 	case other.contained() && runsContainers(pids):
 		return "", nil
-	case q.meant && other.pid != os.Getpid() && (hidden || w.proxy == l.Inode || passesOn(other, q.http, pids)):
+	case q.meant && other.pid != os.Getpid() && (hidden || w.proxy == l.Inode || mayBeProxy(other, q.http, pids)):
 		if q.http {
 			w.proxy = l.Inode
 		}
@@ -147,7 +147,7 @@ func (w *PortOwnerCheck) checkListener(q question, l sockets.Listener) (note str
 // search finds a listener's holder among all processes of the machine.
 func (w *PortOwnerCheck) search(inode uint64) string {
 	was, known := w.others[inode]
-	if n, ok := sockets.InodeAt(was.path); ok && n == inode || known && was.path == "" && time.Since(was.at) < searchEach {
+	if n, ok := sockets.InodeAt(was.path); ok && n == inode || known && was.path == "" && time.Since(was.at) < searchInterval {
 		return was.path
 	}
 	path, _ := sockets.Find(sockets.AllProcesses(), inode)
@@ -265,10 +265,10 @@ func (h holder) contained() bool {
 	return false
 }
 
-// passesOn reports whether a process may be a proxy in front of the release. The evidence is a recent connection to the
+// mayBeProxy reports whether a process may be a proxy in front of the release. The evidence is a recent connection to the
 // release. Where none can be observed, it is enough that the release listens: on a Unix socket, or for a check that is
 // not HTTP, unless the process belongs to a Starling app.
-func passesOn(other holder, http bool, pids []int) bool {
+func mayBeProxy(other holder, http bool, pids []int) bool {
 	unixOnes, err := sockets.UnixListeners()
 	if err != nil {
 		return false

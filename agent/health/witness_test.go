@@ -219,7 +219,7 @@ func TestAConnectionToAProxy(t *testing.T) {
 	t.Parallel()
 	own := neighbour(t, testapp.Exe(t), nil, "127.0.0.1:"+strconv.Itoa(testenv.FreePort(t)))
 	for app, want := range map[string]bool{"": true, "other": false} {
-		if got := passesOn(holder{app: app}, false, []int{own}); got != want {
+		if got := mayBeProxy(holder{app: app}, false, []int{own}); got != want {
 			t.Errorf("app %q: %v", app, got)
 		}
 	}

@@ -71,7 +71,7 @@ func (k *Tree) enterCgroup(app string) *os.File {
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return nil // the cgroup is not delegated to this user
 	}
-	forgetPressure(app, dir)
+	disablePSI(app, dir)
 	f, err := os.Open(dir)
 	if err != nil {
 		return nil
@@ -79,9 +79,9 @@ func (k *Tree) enterCgroup(app string) *os.File {
 	return f
 }
 
-// forgetPressure turns off pressure stall information (PSI) for cgroups. It costs a busy server five percent, and
+// disablePSI turns off pressure stall information (PSI) for cgroups. It costs a busy server five percent, and
 // Starling does not read it.
-func forgetPressure(dirs ...string) {
+func disablePSI(dirs ...string) {
 	for _, dir := range dirs {
 		_ = os.WriteFile(filepath.Join(dir, "cgroup.pressure"), []byte("0"), 0) // needs Linux 6.1 with PSI enabled
 	}

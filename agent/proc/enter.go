@@ -31,7 +31,7 @@ import (
 const (
 	enterArg     = "--enter"
 	enterFD      = 3 // a socket to the keeper
-	enterWithin  = 30 * time.Second
+	enterTimeout = 30 * time.Second
 	maxSockaddrs = 28 // size of struct sockaddr_in6 in bytes
 	HearsNothing = -1 // as Entrance.Call: intercept no system call
 )
@@ -71,8 +71,8 @@ type seccompAnswer struct {
 type Entrance struct {
 	Keeper  []string // a program that calls KeepRelease
 	Call    int      // SYS_BIND, SYS_CONNECT or HearsNothing
-	heard   func(*seccompNotice)
-	handle  func(*seccompNotice) (bool, error) // may make the call in the program's place, after heard; nil: never
+	observe func(*seccompNotice)
+	handle  func(*seccompNotice) (bool, error) // may make the call in the program's place, after observe; nil: never
 	address string                             // of passed sockets; empty: all addresses
 	taken   func(port uint16) bool             // nil: the program opens its sockets itself; see listenfds.go
 }
@@ -105,8 +105,8 @@ func auditArch() uint32 {
 	return 0
 }
 
-// arrival holds the parameters of enterRelease.
-type arrival struct {
+// enterOptions holds the parameters of enterRelease.
+type enterOptions struct {
 	Call        int                 `json:"call"`                    // the system call to intercept
 	User        *syscall.Credential `json:"user,omitempty"`          // the user to switch to; nil: no change
 	Serves      bool                `json:"serves,omitempty"`        // the user may bind ports below 1024
@@ -115,12 +115,12 @@ type arrival struct {
 	Sockets     []string            `json:"sockets,omitempty"`       // names of the passed sockets; see listenfds.go
 }
 
-// enterRelease applies the arrival in args[0], and then executes the program args[1] with the arguments args[2:].
+// enterRelease applies the enterOptions in args[0], and then executes the program args[1] with the arguments args[2:].
 func enterRelease(args []string) error {
 	if len(args) < 3 {
 		return errors.New("enter a release: the program is missing")
 	}
-	var a arrival
+	var a enterOptions
 	if err := json.Unmarshal([]byte(args[0]), &a); err != nil {
 		return fmt.Errorf("enter a release: %w", err)
 	}
@@ -157,7 +157,7 @@ func enterRelease(args []string) error {
 }
 
 // take applies the open-file limit and switches the calling thread's user. That clears PR_SET_PDEATHSIG, so it is set again.
-func (a *arrival) take(parent int) error {
+func (a *enterOptions) take(parent int) error {
 	if a.OpenFiles > 0 {
 		if err := setLimit(0, unix.RLIMIT_NOFILE, uint64(a.OpenFiles)); err != nil {
 			return err
@@ -204,7 +204,7 @@ func filterCalls(call uint32) (fd int, err error) {
 }
 
 // startEntered starts cmd by way of enterRelease; hold is called before the program begins.
-func startEntered(cmd *exec.Cmd, by *Entrance, a arrival, hold func(pid int)) error {
+func startEntered(cmd *exec.Cmd, by *Entrance, a enterOptions, hold func(pid int)) error {
 	file, argv := cmd.Path, cmd.Args
 	var sockets []passedSocket
 	if by.taken != nil {
@@ -240,7 +240,7 @@ func startEntered(cmd *exec.Cmd, by *Entrance, a arrival, hold func(pid int)) er
 		return err
 	}
 	hold(cmd.Process.Pid)
-	limit := unix.NsecToTimeval(int64(enterWithin))
+	limit := unix.NsecToTimeval(int64(enterTimeout))
 	err = unix.SetsockoptTimeval(pair[0], unix.SOL_SOCKET, unix.SO_RCVTIMEO, &limit)
 	rights := make([]byte, unix.CmsgSpace(4))
 	var n int
@@ -249,7 +249,7 @@ func startEntered(cmd *exec.Cmd, by *Entrance, a arrival, hold func(pid int)) er
 	}
 	if err == nil {
 		if fd, ok := PassedFD(rights[:n]); ok {
-			go hearCalls(fd, by)
+			go serveNotifications(fd, by)
 		}
 		_, err = unix.Write(pair[0], []byte{0})
 	}
@@ -290,9 +290,9 @@ type bindGuard struct {
 	log      *slog.Logger
 }
 
-// hearCalls serves seccomp notifications until the program's last process exits. It calls by.heard for each, and lets
+// serveNotifications serves seccomp notifications until the program's last process exits. It calls by.observe for each, and lets
 // the system call continue unless by.handle has performed it.
-func hearCalls(fd int, by *Entrance) {
+func serveNotifications(fd int, by *Entrance) {
 	defer unix.Close(fd)
 	for {
 		polled := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
@@ -305,7 +305,7 @@ func hearCalls(fd int, by *Entrance) {
 		if err := ioctl(fd, seccompRecv, unsafe.Pointer(&n)); err != nil {
 			continue // the caller has just ended
 		}
-		by.heard(&n)
+		by.observe(&n)
 		a := seccompAnswer{id: n.id, flags: seccompContinue}
 		if by.handle != nil {
 			if handled, err := by.handle(&n); handled {

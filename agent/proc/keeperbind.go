@@ -19,23 +19,23 @@ func (k *releaseKeeper) announceBind(b sockets.Binding) []uint64 {
 	bind := &pendingBind{b, make(chan []uint64, 1)}
 	k.todo <- func() {
 		k.bind = bind
-		k.tellBind()
+		k.sendBind()
 	}
 	select {
 	case ours := <-bind.answer:
 		return ours
-	case <-time.After(wordWithin):
+	case <-time.After(messageTimeout):
 		return nil
 	}
 }
 
-// tellBind sends the pending bind to the agent that started this keeper, once it has connected. A later agent has no
+// sendBind sends the pending bind to the agent that started this keeper, once it has connected. A later agent has no
 // switch in progress, so the bind is allowed at once.
-func (k *releaseKeeper) tellBind() {
+func (k *releaseKeeper) sendBind() {
 	switch {
 	case k.bind == nil, k.agents == 0:
 	case k.agents == 1 && k.agent != nil:
-		k.tell(keeperWord{Binding: &k.bind.binding})
+		k.send(keeperMessage{Binding: &k.bind.binding})
 	default:
 		k.allowBind(nil)
 	}
@@ -53,5 +53,5 @@ func (l *keeperLink) answerBind(b sockets.Binding) {
 	if l.beforeBind != nil {
 		ours = append(ours, l.beforeBind(b)...)
 	}
-	_ = sayLine(l.conn, keeperAsk{Bind: &ours}) // follow notices a keeper that is gone
+	_ = writeLine(l.conn, keeperRequest{Bind: &ours}) // follow notices a keeper that is gone
 }

@@ -23,17 +23,17 @@ import (
 )
 
 const (
-	KeeperPrefix = "keeper-"              // starts the name of a keeper's socket in the app's directory; the tree ID follows
-	keeperLinger = 200 * time.Millisecond // for a keeper to exit after its last message
-	keeperAwake  = time.Minute            // for its first message: a busy host loads programs slowly, and a crash is noticed at once
+	KeeperPrefix       = "keeper-"              // starts the name of a keeper's socket in the app's directory; the tree ID follows
+	keeperLinger       = 200 * time.Millisecond // for a keeper to exit after its last message
+	keeperStartTimeout = time.Minute            // for its first message: a busy host loads programs slowly, and a crash is noticed at once
 )
 
 var errKeeperDied = errors.New("the release's keeper process died, and the release with it")
 
-// unrunError says why a keeper could not start a release at all.
-type unrunError string
+// startError says why a keeper could not start a release at all.
+type startError string
 
-func (e unrunError) Error() string { return string(e) }
+func (e startError) Error() string { return string(e) }
 
 // keeperLink is this agent's connection to the keeper of a process.
 type keeperLink struct {
@@ -136,15 +136,15 @@ func AtShortPath(path string, do func(string) error) error {
 func findKeeper(socket string, beforeBind func(sockets.Binding) []uint64, log *slog.Logger) (*Process, *keptRun, error) {
 	var conn net.Conn
 	err := AtShortPath(socket, func(path string) (err error) {
-		conn, err = net.DialTimeout("unix", path, wordWithin)
+		conn, err = net.DialTimeout("unix", path, messageTimeout)
 		return err
 	})
 	if err != nil {
 		return nil, nil, err
 	}
 	r := readLines(conn)
-	var w keeperWord
-	err = errors.Join(conn.SetReadDeadline(time.Now().Add(keeperAwake)), r.next(&w), conn.SetReadDeadline(time.Time{}))
+	var w keeperMessage
+	err = errors.Join(conn.SetReadDeadline(time.Now().Add(keeperStartTimeout)), r.next(&w), conn.SetReadDeadline(time.Time{}))
 	if err == nil && w.Runs == nil {
 		err = errors.New("the keeper did not report what it is running")
 	}
@@ -171,7 +171,7 @@ func (p *Process) follow(r lineReader, log *slog.Logger) {
 		}
 	}
 	for {
-		var w keeperWord
+		var w keeperMessage
 		if err := r.next(&w); err != nil {
 			if l.hasLeft() {
 				return
@@ -199,7 +199,7 @@ func (p *Process) follow(r lineReader, log *slog.Logger) {
 				p.Err = errors.New(w.Ended.Error)
 			}
 			if w.Ended.Unrun {
-				p.Err = unrunError(w.Ended.Error)
+				p.Err = startError(w.Ended.Error)
 			}
 			if w.Ended.Stuck != "" {
 				p.Stuck = errors.New(w.Ended.Stuck)
@@ -216,8 +216,8 @@ func (p *Process) follow(r lineReader, log *slog.Logger) {
 // endKept asks the keeper to stop its process, and kills the tree if the keeper does not.
 func (p *Process) endKept(ask unix.Signal, grace time.Duration) {
 	l := p.Keeper
-	if sayLine(l.conn, keeperAsk{Stop: true, Ask: int(ask), Grace: grace}) == nil {
-		late := time.NewTimer(grace + killWithin + wordWithin)
+	if writeLine(l.conn, keeperRequest{Stop: true, Ask: int(ask), Grace: grace}) == nil {
+		late := time.NewTimer(grace + killTimeout + messageTimeout)
 		defer late.Stop()
 		select {
 		case <-p.Done:
@@ -261,10 +261,10 @@ func (p *Process) LastLines() string {
 	case <-l.tails: // discard the reply to a request that timed out
 	default:
 	}
-	if sayLine(l.conn, keeperAsk{Tail: true}) != nil {
+	if writeLine(l.conn, keeperRequest{Tail: true}) != nil {
 		return ""
 	}
-	late := time.NewTimer(wordWithin)
+	late := time.NewTimer(messageTimeout)
 	defer late.Stop()
 	select {
 	case text := <-l.tails:

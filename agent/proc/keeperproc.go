@@ -20,12 +20,12 @@ import (
 
 // Parameters of a keeper process.
 const (
-	keeperFD        = 3                // its socket
-	keeperPatience  = 24 * time.Hour   // how long it waits to report the exit of a release that will not be restarted
-	keeperHeapBytes = 24 << 20         // soft limit; it includes the runtime's own memory, so a lower one keeps the collector running
-	keeperTrimAfter = time.Second      // idle time before it releases memory
-	keeperTrimEvery = 10 * time.Second // from then on: each garbage collection brings pages of the program back
-	maxKeeperEvents = 16               // capacity of the loop's queue
+	keeperFD            = 3                // its socket
+	keeperReportTimeout = 24 * time.Hour   // how long it waits to report the exit of a release that will not be restarted
+	keeperHeapBytes     = 24 << 20         // soft limit; it includes the runtime's own memory, so a lower one keeps the collector running
+	keeperTrimAfter     = time.Second      // idle time before it releases memory
+	keeperTrimEvery     = 10 * time.Second // from then on: each garbage collection brings pages of the program back
+	maxKeeperEvents     = 16               // capacity of the loop's queue
 )
 
 // releaseKeeper runs one release across restarts of the agent. It owns the first process, its output and its log. If the
@@ -88,7 +88,7 @@ func KeepRelease(ctx context.Context, args []string, in io.Reader) error {
 	case order.ListenFDs:
 		k.cmd.Entrance.taken, k.cmd.Entrance.address = guard.taken, order.ListenAddress
 	case order.SharePorts:
-		k.cmd.Entrance.Call, k.cmd.Entrance.heard = unix.SYS_BIND, guard.share
+		k.cmd.Entrance.Call, k.cmd.Entrance.observe = unix.SYS_BIND, guard.share
 		if order.Launcher != nil {
 			k.cmd.Entrance.handle = guard.bindPrivileged
 		}
@@ -108,7 +108,7 @@ func (k *releaseKeeper) accept(ln net.Listener) {
 			k.log.Error("this keeper is no longer reachable by any agent", "error", err)
 			return
 		}
-		k.todo <- func() { k.welcome(c) }
+		k.todo <- func() { k.serveAgent(c) }
 	}
 }
 
@@ -150,7 +150,7 @@ func (k *releaseKeeper) start() {
 	k.p, k.began, k.ending = p, time.Now(), nil
 	go func() {
 		<-p.Exited
-		k.todo <- func() { k.tell(keeperWord{Exited: true}) }
+		k.todo <- func() { k.send(keeperMessage{Exited: true}) }
 		<-p.Done
 		k.todo <- func() { k.ended(endingOf(p)) }
 	}()
@@ -182,7 +182,7 @@ func (k *releaseKeeper) ended(e *keptEnding) {
 	pause, again := k.turns.Next(time.Since(k.began))
 	if !again {
 		k.log.Error("the release exited too often and will not be restarted", "error", e.Error)
-		time.AfterFunc(keeperPatience, func() { k.todo <- k.finish })
+		time.AfterFunc(keeperReportTimeout, func() { k.todo <- k.finish })
 		return
 	}
 	k.log.Warn("the release exited while the agent is down; it will be restarted", "error", e.Error, "in", pause)
@@ -194,40 +194,40 @@ func (k *releaseKeeper) finish() {
 	if err := os.Remove(k.order.Socket); err != nil && !errors.Is(err, os.ErrNotExist) {
 		k.log.Warn("cannot remove the keeper's socket", "error", err)
 	}
-	k.tell(keeperWord{Ended: k.ending})
+	k.send(keeperMessage{Ended: k.ending})
 	k.over = true
 }
 
-// welcome serves a new agent connection. Only one agent runs at a time, so it closes the previous connection.
-func (k *releaseKeeper) welcome(c net.Conn) {
-	k.part()
+// serveAgent serves a new agent connection. Only one agent runs at a time, so it closes the previous connection.
+func (k *releaseKeeper) serveAgent(c net.Conn) {
+	k.disconnect()
 	k.agent = c
 	run := &keptRun{Release: k.order.Release, Tree: k.order.Tree, Restarts: k.turns.Made, Private: k.order.Private, Ports: k.order.Ports, Beside: k.order.Beside, Backup: !k.backupAt.IsZero()}
 	if k.p != nil {
 		run.Pid, run.Tree, run.Alone = k.p.Pid, k.p.Tree.TreeID, k.p.Tree.alone
 	}
-	k.tell(keeperWord{Runs: run})
+	k.send(keeperMessage{Runs: run})
 	if k.ending != nil && (k.backupAt.IsZero() || k.agents > 0) {
 		k.finish()
 		return
 	}
 	k.agents++
-	k.tellBind()
+	k.sendBind()
 	go func() {
 		defer func() {
 			k.todo <- func() {
 				if k.agent == c {
-					k.part()
+					k.disconnect()
 					k.takeOver()
 				}
 			}
 		}()
 		for r := readLines(c); ; {
-			var ask keeperAsk
+			var ask keeperRequest
 			if r.next(&ask) != nil {
 				return
 			}
-			k.todo <- func() { k.obey(ask) }
+			k.todo <- func() { k.handleRequest(ask) }
 		}
 	}()
 }
@@ -241,25 +241,25 @@ func (k *releaseKeeper) takeOver() {
 	}
 }
 
-// part closes the connection to the agent.
-func (k *releaseKeeper) part() {
+// disconnect closes the connection to the agent.
+func (k *releaseKeeper) disconnect() {
 	if k.agent != nil {
 		_ = k.agent.Close() // no write is pending
 		k.agent = nil
 	}
 }
 
-// tell sends a message to the agent, if one is connected. It disconnects if the write fails.
-func (k *releaseKeeper) tell(w keeperWord) {
-	if k.agent != nil && sayLine(k.agent, w) != nil {
-		k.part()
+// send sends a message to the agent, if one is connected. It disconnects if the write fails.
+func (k *releaseKeeper) send(w keeperMessage) {
+	if k.agent != nil && writeLine(k.agent, w) != nil {
+		k.disconnect()
 	}
 }
 
-func (k *releaseKeeper) obey(ask keeperAsk) {
+func (k *releaseKeeper) handleRequest(ask keeperRequest) {
 	if ask.Tail {
 		text := k.last.Lines()
-		k.tell(keeperWord{Tail: &text})
+		k.send(keeperMessage{Tail: &text})
 	}
 	if ask.Bind != nil {
 		k.allowBind(*ask.Bind)

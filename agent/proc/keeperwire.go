@@ -19,9 +19,9 @@ import (
 
 // Limits of the protocol.
 const (
-	maxOrderBytes = 64 << 20 // an environment of the kernel's greatest size and the secrets of several releases, as JSON
-	maxWordBytes  = 64 << 10
-	wordWithin    = 5 * time.Second // for one line to be written, or an answer to come
+	maxOrderBytes   = 64 << 20 // an environment of the kernel's greatest size and the secrets of several releases, as JSON
+	maxMessageBytes = 64 << 10
+	messageTimeout  = 5 * time.Second // for one line to be written, or an answer to come
 )
 
 // KeptRelease says which goal's release a keeper runs.
@@ -71,8 +71,8 @@ type KeeperOrder struct {
 	Secrets   []byte           `json:"secrets,omitempty"` // lines to mask in the output
 }
 
-// keeperAsk is a message from the agent to a keeper.
-type keeperAsk struct {
+// keeperRequest is a message from the agent to a keeper.
+type keeperRequest struct {
 	Stop  bool          `json:"stop,omitempty"` // stop the release, with Ask and Grace as in KeeperOrder
 	Ask   int           `json:"ask,omitempty"`
 	Grace time.Duration `json:"grace,omitempty"`
@@ -80,8 +80,8 @@ type keeperAsk struct {
 	Bind  *[]uint64     `json:"bind,omitempty"` // the answer to Binding: further sockets for KeeperOrder.Ours
 }
 
-// keeperWord is a message from a keeper to the agent. The first on each connection has Runs.
-type keeperWord struct {
+// keeperMessage is a message from a keeper to the agent. The first on each connection has Runs.
+type keeperMessage struct {
 	Runs   *keptRun    `json:"runs,omitempty"`
 	Tail   *string     `json:"tail,omitempty"`
 	Exited bool        `json:"exited,omitempty"` // the first process has ended
@@ -121,13 +121,13 @@ type keptEnding struct {
 	Tail  string `json:"tail,omitempty"`
 }
 
-// sayLine writes one line within wordWithin.
-func sayLine(c net.Conn, v any) error {
+// writeLine writes one line within messageTimeout.
+func writeLine(c net.Conn, v any) error {
 	b, err := json.Marshal(v)
 	if err != nil {
 		return err
 	}
-	if err := c.SetWriteDeadline(time.Now().Add(wordWithin)); err != nil {
+	if err := c.SetWriteDeadline(time.Now().Add(messageTimeout)); err != nil {
 		return err
 	}
 	_, err = c.Write(append(b, '\n'))
@@ -139,15 +139,15 @@ type lineReader struct{ *bufio.Scanner }
 
 func readLines(c net.Conn) lineReader {
 	s := bufio.NewScanner(c)
-	s.Buffer(nil, maxWordBytes)
+	s.Buffer(nil, maxMessageBytes)
 	return lineReader{s}
 }
 
-var errSilent = errors.New("the other side has disconnected")
+var errDisconnected = errors.New("the other side has disconnected")
 
 func (r lineReader) next(v any) error {
 	if !r.Scan() {
-		return errors.Join(errSilent, r.Err())
+		return errors.Join(errDisconnected, r.Err())
 	}
 	if err := json.Unmarshal(r.Bytes(), v); err != nil {
 		return fmt.Errorf("malformed line: %w", err)

@@ -20,10 +20,10 @@ import (
 
 // Intervals and limits for stopping processes.
 const (
-	killWithin      = 10 * time.Second // after SIGKILL; a survivor is stuck in the kernel or belongs to another user
-	lookPause       = 50 * time.Millisecond
-	askLooks        = 2 // scans that send the stop signal; processes that start later are part of the app's shutdown
-	clearLooks      = 2 // consecutive empty scans required, because a process may fork and exit during one
+	killTimeout     = 10 * time.Second // after SIGKILL; a survivor is stuck in the kernel or belongs to another user
+	scanPause       = 50 * time.Millisecond
+	signalScans     = 2 // scans that send the stop signal; processes that start later are part of the app's shutdown
+	emptyScans      = 2 // consecutive empty scans required, because a process may fork and exit during one
 	maxEnvironBytes = 1 << 20
 	treeBits        = 22 // low bits of a tree ID; the higher bits identify the app
 	treeMask        = 1<<treeBits - 1
@@ -132,7 +132,7 @@ func (k *Tree) End(ask unix.Signal, grace time.Duration) (found int, err error) 
 			found = len(left)
 		}
 		if len(left) == 0 {
-			if clear++; clear == clearLooks {
+			if clear++; clear == emptyScans {
 				return found, nil
 			}
 			continue
@@ -142,21 +142,21 @@ func (k *Tree) End(ask unix.Signal, grace time.Duration) (found int, err error) 
 			killing, pause = time.Now(), time.Millisecond
 		}
 		switch {
-		case !killing.IsZero() && time.Since(killing) > killWithin:
+		case !killing.IsZero() && time.Since(killing) > killTimeout:
 			return found, fmt.Errorf("%d processes cannot be killed, the first is %d", len(left), left[0])
 		case !killing.IsZero():
 			k.kill(left)
-		case looks < askLooks:
-			tell(ask, left, asked)
+		case looks < signalScans:
+			signalOnce(ask, left, asked)
 		}
 		time.Sleep(pause)
-		pause = min(2*pause, lookPause)
+		pause = min(2*pause, scanPause)
 	}
 }
 
-// tell signals the processes that were not signalled yet. It signals process groups, to include children that are being
+// signalOnce signals the processes that were not signalled yet. It signals process groups, to include children that are being
 // forked. Errors are ignored, because the next scan finds any survivors.
-func tell(s unix.Signal, pids []int, told map[int]bool) {
+func signalOnce(s unix.Signal, pids []int, told map[int]bool) {
 	for _, pid := range pids {
 		group, err := unix.Getpgid(pid)
 		if err != nil {

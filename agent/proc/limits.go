@@ -68,14 +68,14 @@ func limitedCgroupOf(app string) string {
 		return ""
 	}
 	top := cgroupIn("0::/\n", string(mounts))
-	if top == "" || !offers(top) {
+	if top == "" || !hasControllers(top) {
 		return ""
 	}
 	return filepath.Join(top, "starling", cgroupName(app))
 }
 
-// offers reports whether a cgroup has the cpu and memory controllers.
-func offers(dir string) bool {
+// hasControllers reports whether a cgroup has the cpu and memory controllers.
+func hasControllers(dir string) bool {
 	b, err := os.ReadFile(filepath.Join(dir, "cgroup.controllers"))
 	has := strings.Fields(string(b))
 	return err == nil && slices.Contains(has, "cpu") && slices.Contains(has, "memory")
@@ -92,10 +92,10 @@ func MakeLimitedCgroup(app string) string {
 		_ = os.Mkdir(d, 0o755)
 		_ = os.WriteFile(filepath.Join(d, "cgroup.subtree_control"), []byte("+cpu +memory"), 0)
 	}
-	if !offers(dir) {
+	if !hasControllers(dir) {
 		return ""
 	}
-	forgetPressure(all)
+	disablePSI(all)
 	return dir
 }
 
@@ -130,8 +130,8 @@ func limitCgroup(dir string, l starling.Limits) error {
 	return err
 }
 
-// ranOut reports whether the OOM killer has killed a process in k's cgroups.
-func (k *Tree) ranOut() bool {
+// oomKilled reports whether the OOM killer has killed a process in k's cgroups.
+func (k *Tree) oomKilled() bool {
 	for _, dir := range k.cgroups() {
 		b, err := os.ReadFile(filepath.Join(dir, "memory.events"))
 		if err == nil && killedRE.Match(b) {
@@ -159,8 +159,8 @@ func setLimit(pid, which int, most uint64) error {
 	return nil
 }
 
-// blame adds the memory limit to the error of a release that was killed for exceeding it.
-func (c *Command) blame(err error, killed bool) error {
+// explainOOM adds the memory limit to the error of a release that was killed for exceeding it.
+func (c *Command) explainOOM(err error, killed bool) error {
 	if err == nil || c.Limits.MemoryMB == 0 || !killed {
 		return err
 	}

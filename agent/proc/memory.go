@@ -43,7 +43,7 @@ func (p *Process) watchMemory(c Command, exceeded func() bool) <-chan bool {
 		defer close(killed)
 		tick := time.NewTicker(memoryInterval)
 		defer tick.Stop()
-		c.met(fault.Catch(func() {
+		c.logPanic(fault.Catch(func() {
 			for {
 				select {
 				case <-p.Exited:

@@ -136,7 +136,7 @@ func startOnce(c Command) (*Process, error) {
 		go func() {
 			defer close(copied)
 			if err := fault.Catch(func() { copyOutput(c.Out, r, c.Secrets) }); err != nil {
-				c.met(err)
+				c.logPanic(err)
 				_, _ = io.Copy(io.Discard, r) // keep draining the pipe, or the process would block forever
 			}
 		}()
@@ -148,14 +148,14 @@ func startOnce(c Command) (*Process, error) {
 		}
 		awaitExit(p.Pid)
 		close(p.Exited)
-		starved := killed != nil && <-killed || scopeKills != nil && scopeKills() || p.Tree.ranOut() // before the cgroup is removed
-		c.met(fault.Catch(func() { p.clear(c) }))                                                    // the first process is not reaped yet, so its group ID cannot be reused
+		starved := killed != nil && <-killed || scopeKills != nil && scopeKills() || p.Tree.oomKilled() // before the cgroup is removed
+		c.logPanic(fault.Catch(func() { p.clear(c) }))                                                  // the first process is not reaped yet, so its group ID cannot be reused
 		p.Err = c.explain(cmd.Wait())
 		// A surviving process may still hold the pipe.
 		_ = r.SetReadDeadline(time.Now().Add(outputLinger)) // a pipe supports deadlines
 		<-copied
 		r.Close()
-		p.Err = c.blame(p.Err, starved)
+		p.Err = c.explainOOM(p.Err, starved)
 		close(p.Done)
 	}()
 	if err := <-started; err != nil {
@@ -168,7 +168,7 @@ func startOnce(c Command) (*Process, error) {
 func (p *Process) launch(c Command, out *os.File) (*exec.Cmd, error) {
 	who, err := LookUpUser(c.User)
 	if err == nil {
-		err = lend(who, out, c.Std)
+		err = chownPipes(who, out, c.Std)
 	}
 	if err == nil { // apps must not inherit this process's timer slack
 		err = unix.Prctl(unix.PR_SET_TIMERSLACK, usualTimerSlackNS, 0, 0, 0)
@@ -190,7 +190,7 @@ func (p *Process) launch(c Command, out *os.File) (*exec.Cmd, error) {
 		}
 		if c.Entrance != nil && (os.Geteuid() == 0 || c.Entrance.taken != nil) && cmd.Err == nil {
 			low := func(port uint16) bool { return port < 1024 }
-			a := arrival{Call: c.Entrance.Call, User: who, Serves: slices.ContainsFunc(PortsOf(c.Env), low), OpenFiles: c.Limits.OpenFiles, DataLimitMB: c.DataLimitMB}
+			a := enterOptions{Call: c.Entrance.Call, User: who, Serves: slices.ContainsFunc(PortsOf(c.Env), low), OpenFiles: c.Limits.OpenFiles, DataLimitMB: c.DataLimitMB}
 			return cmd, startEntered(cmd, c.Entrance, a, func(pid int) { p.Pid = pid; p.Tree.mark(pid) })
 		}
 		cmd.SysProcAttr.Credential = who
@@ -199,12 +199,12 @@ func (p *Process) launch(c Command, out *os.File) (*exec.Cmd, error) {
 		}
 		p.Pid = cmd.Process.Pid
 		if held {
-			awaitHeld(p.Pid)
+			awaitTraceStop(p.Pid)
 		}
 		p.Tree.mark(p.Pid)
 		err := p.limit(cmd, &c)
 		if held && err == nil {
-			letGo(p.Pid)
+			detachTrace(p.Pid)
 		}
 		return cmd, err
 	}
@@ -232,7 +232,7 @@ func (p *Process) launch(c Command, out *os.File) (*exec.Cmd, error) {
 			p.Tree.LeaveCgroups() // the cgroup may have caused the failure, so retry without it
 		}
 	}
-	if c.Entrance == nil && mayBeHeld(c.Dir, file) {
+	if c.Entrance == nil && canTrace(c.Dir, file) {
 		if cmd, err := start(nil, true); err == nil {
 			return cmd, nil
 		}
@@ -240,8 +240,8 @@ func (p *Process) launch(c Command, out *os.File) (*exec.Cmd, error) {
 	return start(nil, false)
 }
 
-// lend makes a command's user the owner of its pipes, so that it can open them by name, such as /dev/stderr.
-func lend(who *syscall.Credential, out *os.File, std *Stdio) error {
+// chownPipes makes a command's user the owner of its pipes, so that it can open them by name, such as /dev/stderr.
+func chownPipes(who *syscall.Credential, out *os.File, std *Stdio) error {
 	if who == nil {
 		return nil
 	}
@@ -267,10 +267,10 @@ func (p *Process) limit(cmd *exec.Cmd, c *Command) error {
 	return err
 }
 
-// mayBeHeld reports whether a program can be stopped with ptrace before its first instruction, so that it cannot fork
+// canTrace reports whether a program can be stopped with ptrace before its first instruction, so that it cannot fork
 // before it is marked. Unless root traces it, a program with setuid, setgid or file capabilities would lose those
 // privileges.
-func mayBeHeld(dir, file string) bool {
+func canTrace(dir, file string) bool {
 	if os.Geteuid() == 0 {
 		return true
 	}
@@ -285,14 +285,14 @@ func mayBeHeld(dir, file string) bool {
 	return err != nil
 }
 
-// awaitHeld waits until a traced process has stopped or exited.
-func awaitHeld(pid int) {
+// awaitTraceStop waits until a traced process has stopped or exited.
+func awaitTraceStop(pid int) {
 	for errors.Is(unix.Waitid(unix.P_PID, pid, nil, unix.WSTOPPED|unix.WEXITED|unix.WNOWAIT, nil), unix.EINTR) {
 	}
 }
 
-// letGo resumes a traced process. Only the thread that started it may call this.
-func letGo(pid int) {
+// detachTrace resumes a traced process. Only the thread that started it may call this.
+func detachTrace(pid int) {
 	if err := unix.PtraceDetach(pid); err != nil {
 		_ = unix.Kill(pid, unix.SIGKILL) // it is already dead, or would stay stopped forever
 	}
@@ -406,8 +406,8 @@ func program(name, dir string, env []string) string {
 	return name
 }
 
-// met logs a recovered panic of the supervising code. The process keeps running.
-func (c *Command) met(err error) {
+// logPanic logs a recovered panic of the supervising code. The process keeps running.
+func (c *Command) logPanic(err error) {
 	if c.Log != nil {
 		fault.Log(c.Log, err)
 	}
@@ -433,7 +433,7 @@ func RunToEnd(ctx context.Context, what string, c Command, out io.Writer) error 
 		} else if p.Ended() || unix.Kill(-p.Pid, unix.SIGKILL) == nil {
 			select {
 			case <-p.Done:
-			case <-time.After(killWithin): // it ends with the release
+			case <-time.After(killTimeout): // it ends with the release
 			}
 		}
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
@@ -454,7 +454,7 @@ var ErrExited = errors.New("the process has exited")
 
 // ExitError says how a release's first process has ended.
 func ExitError(p *Process) error {
-	if unrun, ok := errors.AsType[unrunError](p.Err); ok {
+	if unrun, ok := errors.AsType[startError](p.Err); ok {
 		return unrun
 	}
 	if p.Err != nil {

@@ -94,8 +94,8 @@ func CheckVariables(d *starling.DeploySpec, env Env, all bool) error {
 	return nil
 }
 
-// ownOfShells are variables that shells set by themselves.
-var ownOfShells = []string{"_", "EUID", "HOSTNAME", "HOSTTYPE", "IFS", "LINENO", "MACHTYPE", "OLDPWD", "OPTARG", "OPTIND", "OSTYPE",
+// shellVariables are variables that shells set by themselves.
+var shellVariables = []string{"_", "EUID", "HOSTNAME", "HOSTTYPE", "IFS", "LINENO", "MACHTYPE", "OLDPWD", "OPTARG", "OPTIND", "OSTYPE",
 	"PPID", "PS1", "PS2", "PS4", "PWD", "RANDOM", "REPLY", "SECONDS", "SHELL", "SHLVL", "TERM", "UID"}
 
 var (
@@ -116,7 +116,7 @@ func (e Env) lacks(script string) string {
 			continue
 		}
 		name := m[1] + m[2]
-		if _, ok := e[name]; !ok && !slices.Contains(ownOfShells, name) && !testedRE.MatchString(script[:at]) && !namedOtherwise(script, name) {
+		if _, ok := e[name]; !ok && !slices.Contains(shellVariables, name) && !testedRE.MatchString(script[:at]) && !namedOtherwise(script, name) {
 			return name
 		}
 	}
