@@ -13,9 +13,9 @@ import (
 
 const minBufferBytes = 256 << 10
 
-// buffers hands out buffers for chunks, in sizes from minBufferBytes doubling up to
+// Buffers hands out buffers for chunks, in sizes from minBufferBytes doubling up to
 // MaxChunkBytes, never more than a budget of bytes at once.
-type buffers struct {
+type Buffers struct {
 	budgetBytes int64
 	budget      *semaphore.Weighted
 	patient     time.Duration // how long to wait for the budget
@@ -50,13 +50,14 @@ func (p *pools) put(buf *[]byte) {
 	p[class].Put(buf)
 }
 
-func newBuffers(budgetBytes int64, patience time.Duration) *buffers {
+// NewBuffers returns Buffers whose Take waits at most patience for room in the budget.
+func NewBuffers(budgetBytes int64, patience time.Duration) *Buffers {
 	budgetBytes = max(budgetBytes, starling.MaxChunkBytes)
-	return &buffers{budgetBytes: budgetBytes, budget: semaphore.NewWeighted(budgetBytes), patient: patience}
+	return &Buffers{budgetBytes: budgetBytes, budget: semaphore.NewWeighted(budgetBytes), patient: patience}
 }
 
-// take returns a buffer of n bytes, ErrUnavailable if the budget is spent for long.
-func (b *buffers) take(ctx context.Context, n int) (*[]byte, error) {
+// Take returns a buffer of n bytes, ErrUnavailable if the budget is spent for long.
+func (b *Buffers) Take(ctx context.Context, n int) (*[]byte, error) {
 	_, size := classOf(n)
 	if err := b.reserve(ctx, int64(size)); err != nil {
 		return nil, err
@@ -66,7 +67,7 @@ func (b *buffers) take(ctx context.Context, n int) (*[]byte, error) {
 
 // reserve takes n bytes out of the budget for memory that comes from elsewhere; the
 // caller gives them back with unreserve.
-func (b *buffers) reserve(ctx context.Context, n int64) error {
+func (b *Buffers) reserve(ctx context.Context, n int64) error {
 	ctx, cancel := context.WithTimeout(ctx, b.patient)
 	defer cancel()
 	if err := b.budget.Acquire(ctx, min(n, b.budgetBytes)); err != nil {
@@ -75,10 +76,17 @@ func (b *buffers) reserve(ctx context.Context, n int64) error {
 	return nil
 }
 
-func (b *buffers) unreserve(n int64) { b.budget.Release(min(n, b.budgetBytes)) }
+func (b *Buffers) unreserve(n int64) { b.budget.Release(min(n, b.budgetBytes)) }
 
-func (b *buffers) give(buf *[]byte) {
+// Give releases a buffer that Take returned.
+func (b *Buffers) Give(buf *[]byte) {
 	size := int64(cap(*buf))
 	b.pools.put(buf)
 	b.unreserve(size)
 }
+
+// TakeUnbudgeted returns a buffer of n bytes without waiting. The caller must bound its own memory use.
+func (b *Buffers) TakeUnbudgeted(n int) *[]byte { return b.pools.get(n) }
+
+// GiveUnbudgeted releases a buffer that TakeUnbudgeted returned.
+func (b *Buffers) GiveUnbudgeted(buf *[]byte) { b.pools.put(buf) }

@@ -259,7 +259,7 @@ func TestFramesTravel(t *testing.T) {
 			server := NewServer(ServerConfig{Region: "eu", Source: s, Store: s, Logger: quiet()})
 			stop := w.serve("c", server)
 			defer stop()
-			dial, refused := w.dialer(identity("eu", "w", starling.RoleWorker)), 0
+			dial, refused := w.Dialer(identity("eu", "w", starling.RoleWorker)), 0
 			client := NewClient(func(ctx context.Context, addr string) (net.Conn, error) {
 				conn, err := dial(ctx, addr)
 				if err == nil && old {
@@ -317,4 +317,25 @@ func zerosFrame(size uint32) []byte {
 		frame = binary.LittleEndian.AppendUint32(frame, header) // three bytes, then the zero to repeat
 	}
 	return frame
+}
+
+// brokenWrites is a connection on which every write fails.
+type brokenWrites struct{ net.Conn }
+
+func (brokenWrites) Write([]byte) (int, error) { return 0, starling.ErrUnavailable }
+
+func TestBrokenConnectionDoesNotDisableCompression(t *testing.T) {
+	var dials int
+	client := NewClient(func(context.Context, string) (net.Conn, error) {
+		if dials++; dials > 1 {
+			return nil, starling.ErrUnavailable
+		}
+		near, far := net.Pipe()
+		t.Cleanup(func() { far.Close() })
+		return brokenWrites{near}, nil
+	})
+	defer client.Close()
+	if _, err := client.Get(t.Context(), "a", starling.Digest{1}, nil); !errors.Is(err, starling.ErrUnavailable) || client.elders.has("a") {
+		t.Errorf("the peer was taken for an old release: %v", err)
+	}
 }

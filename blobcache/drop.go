@@ -35,8 +35,8 @@ func (r *Region) Drop(ctx context.Context, ds []starling.Digest, idle time.Durat
 		}
 	}
 	if len(errs) < r.replicas { // else the caller may have missed a manifest that shares these chunks
-		for _, name := range c.names {
-			if err := r.client.drop(ctx, c.addrs[name], ds, idle); err != nil {
+		for _, name := range c.Names {
+			if err := r.client.drop(ctx, c.Addrs[name], ds, idle); err != nil {
 				errs[name] = err
 			}
 		}

@@ -35,8 +35,8 @@ func NewEgress(total, own int64) *Egress {
 // Limit is what the cache may send.
 func (e *Egress) Limit() *Limit { return e.limit }
 
-// live notes how many live caches the region has, this one included.
-func (e *Egress) live(caches int) {
+// SetCaches notes how many live caches the region has, this one included.
+func (e *Egress) SetCaches(caches int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.caches = max(caches, 1)

@@ -12,8 +12,6 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/retry"
-	"github.com/starlingdeploy/starling/internal/rpc"
-	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -54,87 +52,6 @@ func TestShareMovesOnlyWhatItMust(t *testing.T) {
 			}
 		}
 		names = grown
-	}
-}
-
-// chunksBetween is how many chunks the caches of a region have sent to each other.
-func (r *testRegion) chunksBetween() (n int64) {
-	for _, c := range r.caches {
-		for _, t := range c.server.Traffic() {
-			if t.Region == r.name && t.Role == starling.RoleCache {
-				n += t.Chunks
-			}
-		}
-	}
-	return n
-}
-
-func (r *testRegion) held(chunks []starling.Chunk) map[string]int {
-	out := map[string]int{}
-	for name, store := range r.stores() {
-		for _, c := range chunks {
-			if _, ok := store.Stat(c.Digest); ok {
-				out[name]++
-			}
-		}
-	}
-	return out
-}
-
-// Six real caches hold two artifacts; a seventh comes and one of the six dies. What is
-// copied is the share of the one that comes, then the share of the one that went; nothing
-// crosses from another region again.
-func TestCacheFleetCopiesOnlyShares(t *testing.T) {
-	testenv.Integration(t)
-	w := newWorld(t, false)
-	home, away := w.region("eu", 2), w.region("us", 6)
-	first, m1 := home.release(t, 0, 100, nil)
-	second, m2 := home.release(t, 1000, 100, nil)
-	chunks := slices.Concat(m1.Chunks, m2.Chunks)
-	away.want(rpc.Want{Artifact: first, Sources: []rpc.Source{home.source()}}, rpc.Want{Artifact: second, Sources: []rpc.Source{home.source()}})
-	complete := func() {
-		away.awaitComplete(t, first)
-		away.awaitComplete(t, second)
-		away.checkPlaced(t, m1)
-		away.checkPlaced(t, m2)
-	}
-	complete()
-	wan, lan, before := away.wanBytes(first)+away.wanBytes(second), away.chunksBetween(), away.held(chunks)
-
-	away.add("us-6")
-	complete()
-	after := away.held(chunks)
-	if copied := away.chunksBetween() - lan; copied != int64(after["us-6"]) {
-		t.Errorf("%d chunks were copied for the %d of the one that came", copied, after["us-6"])
-	}
-	if share := len(chunks) * 2 / 7; after["us-6"] < share*6/10 || after["us-6"] > share*14/10 {
-		t.Errorf("the one that came holds %d chunks, want about %d", after["us-6"], share)
-	}
-	for name, n := range before {
-		if after[name] != n {
-			t.Errorf("%s held %d chunks and now %d", name, n, after[name])
-		}
-	}
-
-	names := cachesOf(away.members()).names
-	share := 0 // of the one that goes
-	for _, c := range chunks {
-		if slices.Contains(starling.Rendezvous(c.Digest, names, 2), "us-1") {
-			share++
-		}
-	}
-	delete(after, "us-1")
-	away.lose("us-1")
-	complete()
-	copies := 0
-	for name, n := range away.held(chunks) {
-		copies += n - after[name]
-	}
-	if copies > share { // fewer: some of it is still where it was before the seventh came
-		t.Errorf("%d chunks were copied for a share of %d", copies, share)
-	}
-	if now := away.wanBytes(first) + away.wanBytes(second); now > wan {
-		t.Errorf("%d bytes crossed again", now-wan)
 	}
 }
 
@@ -265,7 +182,7 @@ func TestEgressIsSharedByTheCaches(t *testing.T) {
 			for i := range caches {
 				for range 3 { // far more than the cap
 					wg.Go(func() {
-						c := NewClient(n.dialer(worker))
+						c := NewClient(n.Dialer(worker))
 						defer c.Close()
 						d, _ := chunkOf(t, 1, chunk)
 						for ctx.Err() == nil {
@@ -288,12 +205,12 @@ func TestEgressIsSharedByTheCaches(t *testing.T) {
 		}
 		measure(4, total*4/unknownCaches, "before they know how many they are")
 		for _, e := range shares {
-			e.live(4)
+			e.SetCaches(4)
 		}
 		measure(4, total, "four")
 		stops[3]()
 		for _, e := range shares {
-			e.live(3)
+			e.SetCaches(3)
 		}
 		measure(3, total, "three")
 		for _, stop := range stops {

@@ -81,6 +81,14 @@ func (s *MemStore) Pin(artifact starling.Digest, chunks []starling.Digest) {
 // Usage implements Store.
 func (s *MemStore) Usage() Usage { return s.index.usage() }
 
+// Lose removes a chunk, even a pinned one, and counts it in Usage.Lost, as a DiskStore does with a damaged chunk.
+func (s *MemStore) Lose(d starling.Digest) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.index.lose(key{d, false})
+	delete(s.data, key{d, false})
+}
+
 func (s *MemStore) read(k key) ([]byte, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

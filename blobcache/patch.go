@@ -70,7 +70,7 @@ func (s *Server) makePatch(ctx context.Context, q request, stored []byte, frame 
 		}
 	}
 	bases, used, _ := s.heldBases(digests, s.cfg.ReadBase != nil)
-	read := ReadChunk(s.cfg.Source.Chunk).orElse(s.cfg.ReadBase)
+	read := ReadChunk(s.cfg.Source.Chunk).OrElse(s.cfg.ReadBase)
 	made, err = s.cfg.Patcher.make(ctx, read, q.digest, chunk, bases, whole)
 	if err != nil && s.cfg.ReadBase != nil { // then with what is here
 		if bases, used, _ = s.heldBases(digests, false); used != 0 {
@@ -135,11 +135,11 @@ func (s *Server) withStored(ctx context.Context, to reply, size int, f func(data
 	if to.q.op != opGetFrame {
 		return s.withChunk(ctx, to.conn, to.q, size, func(data []byte) error { return f(data, false) })
 	}
-	buf, err := s.buffers.take(ctx, size)
+	buf, err := s.buffers.Take(ctx, size)
 	if err != nil {
 		return s.answer(ctx, to.conn, err)
 	}
-	defer s.buffers.give(buf)
+	defer s.buffers.Give(buf)
 	data, frame, err := Stored(ctx, s.cfg.Source, to.q.digest, (*buf)[:0])
 	if err != nil {
 		return s.answerUnread(to.conn, to.q, err)

@@ -29,8 +29,8 @@ const (
 // ReadChunk reads a chunk into buf, or into a larger one if buf is too short, and checks it.
 type ReadChunk func(ctx context.Context, d starling.Digest, buf []byte) ([]byte, error)
 
-// orElse reads with other, if there is one, what read does not find.
-func (read ReadChunk) orElse(other ReadChunk) ReadChunk {
+// OrElse reads with other, if there is one, what read does not find.
+func (read ReadChunk) OrElse(other ReadChunk) ReadChunk {
 	if other == nil {
 		return read
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-const maxAskedCaches = 16 // caches asked at the same time for what they hold
+const MaxAskedCaches = 16 // caches asked at the same time for what they hold
 
 // Region uses the caches of a region as one. Each chunk has its responsible caches:
 // the first of its rendezvous order over those alive. Safe for concurrent use.
@@ -29,34 +29,35 @@ func NewRegion(client *Client, members func() []starling.Node, replicas int) *Re
 	return &Region{client: client, members: members, replicas: max(replicas, 1), patcher: NewPatcher()}
 }
 
-// caches are the live caches of a region at one moment.
-type caches struct {
-	names []string // sorted
-	addrs map[string]string
+// Caches are the live caches of a region at one moment.
+type Caches struct {
+	Names []string          // sorted
+	Addrs map[string]string // by name
 }
 
-func cachesOf(nodes []starling.Node) caches {
-	c := caches{addrs: map[string]string{}}
+// CachesOf returns the live caches among nodes.
+func CachesOf(nodes []starling.Node) Caches {
+	c := Caches{Addrs: map[string]string{}}
 	for i := range nodes {
 		if n := &nodes[i]; n.Alive && n.Addr != "" && n.Has(starling.RoleCache) {
-			if _, twice := c.addrs[n.Name]; !twice {
-				c.names = append(c.names, n.Name)
+			if _, twice := c.Addrs[n.Name]; !twice {
+				c.Names = append(c.Names, n.Name)
 			}
-			c.addrs[n.Name] = n.Addr
+			c.Addrs[n.Name] = n.Addr
 		}
 	}
-	slices.Sort(c.names)
+	slices.Sort(c.Names)
 	return c
 }
 
-// order returns all caches in a blob's rendezvous order.
-func (c caches) order(d starling.Digest) []string {
-	return starling.Rendezvous(d, c.names, len(c.names))
+// Order returns all caches in a blob's rendezvous order.
+func (c Caches) Order(d starling.Digest) []string {
+	return starling.Rendezvous(d, c.Names, len(c.Names))
 }
 
-func (r *Region) caches() (caches, error) {
-	c := cachesOf(r.members())
-	if len(c.names) == 0 {
+func (r *Region) caches() (Caches, error) {
+	c := CachesOf(r.members())
+	if len(c.Names) == 0 {
 		return c, fmt.Errorf("%w: the region has no live cache", starling.ErrUnavailable)
 	}
 	return c, nil
@@ -109,15 +110,15 @@ func (r *Region) missing(ctx context.Context, ds []starling.Digest) ([]starling.
 	// First those that should hold it, then, for what membership has moved, the others.
 	responsible, others := map[string][]starling.Digest{}, map[string][]starling.Digest{}
 	for _, d := range missing {
-		for _, name := range starling.Rendezvous(d, c.names, r.replicas) {
+		for _, name := range starling.Rendezvous(d, c.Names, r.replicas) {
 			responsible[name] = append(responsible[name], d)
 		}
 	}
 	held, errs := r.ask(ctx, c, responsible)
 	missing = slices.DeleteFunc(missing, func(d starling.Digest) bool { return held[d] })
-	if len(missing) > 0 && len(c.names) > r.replicas {
+	if len(missing) > 0 && len(c.Names) > r.replicas {
 		for _, d := range missing {
-			for _, name := range c.order(d)[r.replicas:] {
+			for _, name := range c.Order(d)[r.replicas:] {
 				others[name] = append(others[name], d)
 			}
 		}
@@ -130,21 +131,21 @@ func (r *Region) missing(ctx context.Context, ds []starling.Digest) ([]starling.
 	if err := ctx.Err(); err != nil {
 		return nil, nil, err
 	}
-	if len(errs) == len(c.names) {
+	if len(errs) == len(c.Names) {
 		return nil, nil, fmt.Errorf("ask caches for missing chunks: %w", joinErrors(errs))
 	}
 	return missing, errs, nil
 }
 
 // ask asks each named cache for its digests, in parallel.
-func (r *Region) ask(ctx context.Context, c caches, digests map[string][]starling.Digest) (held map[starling.Digest]bool, errs map[string]error) {
+func (r *Region) ask(ctx context.Context, c Caches, digests map[string][]starling.Digest) (held map[starling.Digest]bool, errs map[string]error) {
 	var mu sync.Mutex
 	held, errs = map[starling.Digest]bool{}, map[string]error{}
 	var g errgroup.Group
-	g.SetLimit(maxAskedCaches)
+	g.SetLimit(MaxAskedCaches)
 	for name, ds := range digests {
 		g.Go(func() error {
-			has, err := r.client.Has(ctx, c.addrs[name], ds)
+			has, err := r.client.Has(ctx, c.Addrs[name], ds)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
@@ -206,7 +207,7 @@ func (r *Region) spread(ctx context.Context, d starling.Digest, put func(ctx con
 	if err != nil {
 		return err
 	}
-	order := c.order(d)
+	order := c.Order(d)
 	var mu sync.Mutex
 	next, copies := 0, 0
 	errs := map[string]error{}
@@ -223,7 +224,7 @@ func (r *Region) spread(ctx context.Context, d starling.Digest, put func(ctx con
 	for range min(r.replicas, len(order)) {
 		g.Go(func() error {
 			for name, ok := take(); ok && ctx.Err() == nil; name, ok = take() {
-				err := put(ctx, c.addrs[name])
+				err := put(ctx, c.Addrs[name])
 				mu.Lock()
 				if err == nil {
 					copies++
@@ -285,8 +286,8 @@ func (r *Region) first(ctx context.Context, d starling.Digest, get func(addr str
 	}
 	missing := true
 	errs := map[string]error{}
-	for _, name := range c.order(d) {
-		b, err := get(c.addrs[name])
+	for _, name := range c.Order(d) {
+		b, err := get(c.Addrs[name])
 		if err == nil {
 			return b, nil
 		}

@@ -27,20 +27,6 @@ func startCaches(net *network, region string, n int) (stores map[string]*MemStor
 	return stores, stop, nodes
 }
 
-func cacheNode(region, name string) starling.Node {
-	return starling.Node{Name: name, Region: region, Roles: []starling.Role{starling.RoleCache}, Addr: name, Alive: true}
-}
-
-func holders(stores map[string]*MemStore, d starling.Digest) (names []string) {
-	for name, s := range stores {
-		if _, ok := s.Stat(d); ok {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	return names
-}
-
 func sorted(s []string) []string {
 	s = slices.Clone(s)
 	slices.Sort(s)

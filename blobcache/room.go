@@ -39,8 +39,8 @@ func (u Usage) fill() (share float64, disk bool) {
 	return share, false
 }
 
-// shortage is what the leader is told; nil: there is room.
-func (u Usage) shortage() *rpc.Shortage {
+// Shortage is what the leader is told; nil: there is room.
+func (u Usage) Shortage() *rpc.Shortage {
 	share, disk := u.fill()
 	if share < tightFill {
 		return nil

@@ -26,7 +26,7 @@ func TestShortage(t *testing.T) {
 		"over a quota":                     {1, 1, Disk{Known: true, FreeBytes: 500 * gib, Refuses: true}, &rpc.Shortage{Full: true, Disk: true}},
 	} {
 		u := Usage{MaxBytes: 100 * gib, UsedBytes: c.used * gib, PinnedBytes: c.pinned * gib, Disk: c.disk}
-		if got := u.shortage(); !reflect.DeepEqual(got, c.want) {
+		if got := u.Shortage(); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
 		}
 	}

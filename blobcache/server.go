@@ -71,7 +71,7 @@ type ServerConfig struct {
 // decides, not what the peer says. Chunks are sent in turn, see turns.
 type Server struct {
 	cfg     ServerConfig
-	buffers *buffers
+	buffers *Buffers
 	turns   *turns
 	streams chan struct{}
 	traffic *traffic
@@ -99,7 +99,7 @@ func NewServer(cfg ServerConfig) *Server {
 	return &Server{
 		cfg:     cfg,
 		turns:   newTurns(cfg.MaxUploads, cfg.MaxUploadsQueued, cfg.Upload),
-		buffers: newBuffers(cfg.MaxBufferBytes, bufferPatience),
+		buffers: NewBuffers(cfg.MaxBufferBytes, bufferPatience),
 		streams: make(chan struct{}, cfg.MaxStreams),
 		traffic: newTraffic(),
 
@@ -282,11 +282,11 @@ func (s *Server) send(ctx context.Context, conn net.Conn, peer starling.Identity
 // withChunk calls f with the chunk that q asks for, which is gone afterwards, or answers
 // why there is none.
 func (s *Server) withChunk(ctx context.Context, conn net.Conn, q request, size int, f func(data []byte) error) error {
-	buf, err := s.buffers.take(ctx, size)
+	buf, err := s.buffers.Take(ctx, size)
 	if err != nil {
 		return s.answer(ctx, conn, err)
 	}
-	defer s.buffers.give(buf)
+	defer s.buffers.Give(buf)
 	data, err := s.cfg.Source.Chunk(ctx, q.digest, (*buf)[:0])
 	if err != nil {
 		return s.answerUnread(conn, q, err)
@@ -347,14 +347,14 @@ func (s *Server) answer(ctx context.Context, conn net.Conn, err error) error {
 }
 
 func (s *Server) put(ctx context.Context, conn net.Conn, q request) error {
-	buf, err := s.buffers.take(ctx, int(q.arg))
+	buf, err := s.buffers.Take(ctx, int(q.arg))
 	if err != nil {
 		if err := discard(conn, q.bodyBytes()); err != nil {
 			return err
 		}
 		return respondError(conn, err)
 	}
-	defer s.buffers.give(buf)
+	defer s.buffers.Give(buf)
 	if _, err := io.ReadFull(conn, *buf); err != nil {
 		return fmt.Errorf("upload of %s was interrupted: %w", q.digest.Short(), err)
 	}

@@ -251,7 +251,7 @@ func TestHostileUploads(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			n := newNetwork(t, true)
 			store, _ := startServer(n, nil)
-			conn, err := n.dialer(worker)(within(t, 20*time.Second), "cache")
+			conn, err := n.Dialer(worker)(within(t, 20*time.Second), "cache")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -319,7 +319,7 @@ func TestServerBounds(t *testing.T) {
 	}
 	var open []net.Conn
 	for range 2 { // one of these is one too many: c keeps one
-		conn, err := n.dialer(machine)(ctx, "cache")
+		conn, err := n.Dialer(machine)(ctx, "cache")
 		if err != nil {
 			t.Fatal(err)
 		}

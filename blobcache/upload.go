@@ -146,7 +146,7 @@ func (s *Server) putPatch(ctx context.Context, conn net.Conn, q request) error {
 	}
 	chunk := between.get(int(size))
 	defer between.put(chunk)
-	read := ReadChunk(s.cfg.Source.Chunk).orElse(s.cfg.ReadBase)
+	read := ReadChunk(s.cfg.Source.Chunk).OrElse(s.cfg.ReadBase)
 	made, sound, err := s.cfg.Patcher.Apply(ctx, read, starling.Chunk{Digest: q.digest, Size: int(size)}, p, *chunk)
 	if err != nil && !sound {
 		s.cfg.Logger.Debug("an uploaded patch cannot be used", "digest", q.digest.String(), "error", err)

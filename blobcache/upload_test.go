@@ -122,7 +122,7 @@ func TestUploadWithoutAPatch(t *testing.T) {
 func TestUploadToTheFirstRelease(t *testing.T) {
 	testenv.Integration(t)
 	w := newUploadWorld(t)
-	dial, refused := w.dialer(identity("eu", "w", starling.RoleWorker)), 0
+	dial, refused := w.Dialer(identity("eu", "w", starling.RoleWorker)), 0
 	client := NewClient(func(ctx context.Context, addr string) (net.Conn, error) {
 		conn, err := dial(ctx, addr)
 		if err == nil {

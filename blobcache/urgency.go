@@ -6,14 +6,14 @@ import (
 )
 
 // Urgency says whose chunks go first: those of the higher priority; of equal ones those with
-// the nearer deadline, though not all the time (see turns and Replicator.startPulls).
+// the nearer deadline, though not all the time (see turns and package replicator).
 type Urgency struct {
 	Priority int
 	Deadline time.Time // zero: none, later than all others
 }
 
-// compare returns -1 where u goes before o.
-func (u Urgency) compare(o Urgency) int {
+// Compare returns -1 where u goes before o.
+func (u Urgency) Compare(o Urgency) int {
 	return cmp.Or(cmp.Compare(o.Priority, u.Priority), u.compareDeadline(o))
 }
 
@@ -31,7 +31,7 @@ func (u Urgency) compareDeadline(o Urgency) int {
 
 // Max returns the more urgent of both.
 func (u Urgency) Max(o Urgency) Urgency {
-	if u.compare(o) <= 0 {
+	if u.Compare(o) <= 0 {
 		return u
 	}
 	return o

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/blobcache/replicator"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/transport"
 )
@@ -37,7 +38,7 @@ func (p *Process) runCache(ctx context.Context, g *errgroup.Group) error {
 		egress.SetRegions(s.cache.egressTo)
 		return nil
 	}, "cache.egress", "cache.egress_to", "limits.upload")
-	var replicator *blobcache.Replicator
+	var replication *replicator.Replicator
 	server := blobcache.NewServer(blobcache.ServerConfig{
 		Region: p.cfg.region, Source: source, Store: store, Account: p.account, Logger: log,
 		VerifyManifest: func(envelope []byte, artifact starling.Digest) error {
@@ -45,13 +46,13 @@ func (p *Process) runCache(ctx context.Context, g *errgroup.Group) error {
 			return err
 		},
 		Patcher: patcher, ReadBase: others.Chunk, Upload: egress.Limit(), UploadTo: egress.LimitTo,
-		Urgency: func(artifact starling.Digest) (blobcache.Urgency, bool) { return replicator.Urgency(artifact) },
+		Urgency: func(artifact starling.Digest) (blobcache.Urgency, bool) { return replication.Urgency(artifact) },
 	})
 	var revoked func([]string)
 	if p.cfg.server == nil && p.cfg.machine == nil { // those have the roster, or the feed
 		revoked = p.revoke
 	}
-	replicator = blobcache.NewReplicator(blobcache.ReplicatorConfig{
+	replication = replicator.New(replicator.Config{
 		Name: p.cfg.name, Region: p.cfg.region, Path: p.endpoint.BlobPath, Store: store, Client: p.blobs, Control: p.Servers, Revoked: revoked,
 		Members: p.members.Members, Changed: p.members.Changed,
 		Verify: func(envelope []byte, artifact starling.Digest) (*starling.Manifest, error) {
@@ -63,7 +64,7 @@ func (p *Process) runCache(ctx context.Context, g *errgroup.Group) error {
 	g.Go(func() error {
 		parts, ctx := errgroup.WithContext(ctx)
 		parts.Go(func() error { return server.Serve(ctx, p.accept(transport.KindBlob)) })
-		parts.Go(func() error { return replicator.Run(ctx) })
+		parts.Go(func() error { return replication.Run(ctx) })
 		return errors.Join(parts.Wait(), store.Close())
 	})
 	if p.cfg.server == nil {

@@ -39,7 +39,7 @@ type waiting struct {
 	gen   uint32
 }
 
-// puller brings a cache its share, as blobcache.Replicator does.
+// puller brings a cache its share, as replicator.Replicator does.
 type puller struct {
 	port   int32
 	chunks []haul // to come, in the manifest's order

@@ -75,7 +75,7 @@ const MaxRegions = 100
 const (
 	fleetCacheSlots = 8    // as blobcache.Server has
 	fleetCacheQueue = 1024 // likewise
-	fleetPulling    = 16   // chunks of 1 MiB, that a cache asks of one place at once, as blobcache.Replicator has
+	fleetPulling    = 16   // chunks of 1 MiB, that a cache asks of one place at once, as replicator.Replicator has
 	quanta          = 4    // of a chunk; links take turns between them
 	quantumLeast    = 64 << 10
 )

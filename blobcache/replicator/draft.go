@@ -1,4 +1,4 @@
-package blobcache
+package replicator
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -24,7 +25,7 @@ func (r *Replicator) wantDraft(w rpc.WantDraft, wanted map[starling.Digest]bool)
 		j = &job{artifact: key, build: w.Deployment, total: -1}
 		r.jobs[key] = j
 	}
-	j.sources, j.urgency = []rpc.Source{w.Source}, Urgency{Priority: w.Priority}
+	j.sources, j.urgency = []rpc.Source{w.Source}, blobcache.Urgency{Priority: w.Priority}
 	if len(w.Sources) > 0 {
 		j.sources = w.Sources
 	}
@@ -87,8 +88,8 @@ func (t planTask) page(ctx context.Context, at rpc.Draft) (*artifact.DraftPage, 
 	last := fmt.Errorf("page %d of the draft of %s: %w", at.Pages, t.build, starling.ErrNotFound)
 	for _, s := range t.sources {
 		place := sourceCaches(s)
-		for _, name := range place.order(at.Head) {
-			b, err := t.cfg.Client.Get(ctx, place.addrs[name], at.Head, nil)
+		for _, name := range place.Order(at.Head) {
+			b, err := t.cfg.Client.Get(ctx, place.Addrs[name], at.Head, nil)
 			if ctx.Err() != nil {
 				return nil, ctx.Err()
 			}

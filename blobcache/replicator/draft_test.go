@@ -1,4 +1,4 @@
-package blobcache
+package replicator
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -18,13 +19,13 @@ import (
 type testBuild struct {
 	t      testing.TB
 	region *testRegion
-	caches *Region
+	caches *blobcache.Region
 	draft  rpc.Draft
 	m      *starling.Manifest
 }
 
 func (r *testRegion) build(t testing.TB) *testBuild {
-	return &testBuild{t: t, region: r, caches: NewRegion(r.world.client(identity(r.name, "worker", starling.RoleWorker)), r.members, 2),
+	return &testBuild{t: t, region: r, caches: blobcache.NewRegion(r.world.client(identity(r.name, "worker", starling.RoleWorker)), r.members, 2),
 		m: &starling.Manifest{Version: starling.ManifestVersion, Chunker: "test",
 			Files: []starling.File{{Path: "a", Kind: starling.KindFile, Mode: 0o644}}}}
 }
@@ -191,7 +192,7 @@ func TestAbandonedDraft(t *testing.T) {
 	})
 	for i := range testStoreBytes>>20 + 1 { // more than the store takes
 		d, data := chunkOf(t, 10_000+i, 1<<20)
-		if err := away.caches["us-0"].store.Put(context.Background(), d, data); err != nil && !errors.Is(err, ErrFull) {
+		if err := away.caches["us-0"].store.Put(context.Background(), d, data); err != nil && !errors.Is(err, blobcache.ErrFull) {
 			t.Fatal(err)
 		}
 	}
@@ -210,7 +211,7 @@ func TestBadDraftPages(t *testing.T) {
 	if err := b.caches.Put(within(t, 30*time.Second), d, data); err != nil {
 		t.Fatal(err)
 	}
-	task := planTask{cfg: &ReplicatorConfig{Client: w.client(identity("us", "us-9", starling.RoleCache)), Logger: quiet()},
+	task := planTask{cfg: &Config{Client: w.client(identity("us", "us-9", starling.RoleCache)), Logger: quiet()},
 		build: "d-1", sources: []rpc.Source{home.source()}}
 	grow := func(draft rpc.Draft) error {
 		task.draft = draft

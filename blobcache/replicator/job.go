@@ -1,10 +1,11 @@
-package blobcache
+package replicator
 
 import (
 	"context"
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/tracing"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -20,7 +21,7 @@ type job struct {
 	draft    rpc.Draft       // how far to read; of a draft
 	read     rpc.Draft       // how far it was read
 	sources  []rpc.Source
-	urgency  Urgency
+	urgency  blobcache.Urgency
 	base     starling.Digest // the artifact that this one follows; zero: none
 
 	chunks []starling.Chunk // of the manifest or draft, each digest once; nil: not had

@@ -1,4 +1,4 @@
-package blobcache
+package replicator
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -116,28 +117,28 @@ func (r *Replicator) finishPoll(p polled) {
 }
 
 // poll asks each cache of a region about the chunks that it is the first to fetch.
-func poll(ctx context.Context, client *Client, source rpc.Source, chunks []starling.Digest) (map[starling.Digest]bool, error) {
+func poll(ctx context.Context, client *blobcache.Client, source rpc.Source, chunks []starling.Digest) (map[starling.Digest]bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	place := sourceCaches(source)
 	shares := map[string][]starling.Digest{}
 	for _, d := range chunks {
-		for _, name := range starling.Rendezvous(d, place.names, 1) {
+		for _, name := range starling.Rendezvous(d, place.Names, 1) {
 			shares[name] = append(shares[name], d)
 		}
 	}
-	answers := make([][]bool, len(place.names))
+	answers := make([][]bool, len(place.Names))
 	var g errgroup.Group
-	g.SetLimit(maxAskedCaches)
-	for i, name := range place.names {
+	g.SetLimit(blobcache.MaxAskedCaches)
+	for i, name := range place.Names {
 		g.Go(func() (err error) {
-			answers[i], err = client.Has(ctx, place.addrs[name], shares[name])
+			answers[i], err = client.Has(ctx, place.Addrs[name], shares[name])
 			return err
 		})
 	}
 	err := g.Wait()
 	held := map[starling.Digest]bool{}
-	for i, name := range place.names {
+	for i, name := range place.Names {
 		for k, has := range answers[i] {
 			if has {
 				held[shares[name][k]] = true

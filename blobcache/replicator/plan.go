@@ -1,4 +1,4 @@
-package blobcache
+package replicator
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/delta"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -18,7 +19,7 @@ import (
 // planTask finds out what a cache's share of an artifact is, what of it is missing,
 // and where to get that.
 type planTask struct {
-	cfg      *ReplicatorConfig
+	cfg      *Config
 	job      *job // to know it again; not touched
 	artifact starling.Digest
 	base     starling.Digest
@@ -53,7 +54,7 @@ func (r *Replicator) planTask(j *job) planTask {
 
 func (t planTask) run(ctx context.Context) plan {
 	p := plan{job: t.job, artifact: t.artifact, chunks: t.chunks, read: t.read}
-	near := cachesOf(t.cfg.Members())
+	near := blobcache.CachesOf(t.cfg.Members())
 	if t.build != "" {
 		if p.chunks, p.read, p.err = t.grow(ctx); p.err != nil {
 			return p
@@ -63,15 +64,15 @@ func (t planTask) run(ctx context.Context) plan {
 			return p
 		}
 	}
-	if !slices.Contains(near.names, t.cfg.Name) {
+	if !slices.Contains(near.Names, t.cfg.Name) {
 		p.err = fmt.Errorf("%w: this cache is not in the region's member list", starling.ErrUnavailable)
 		return p
 	}
-	p.caches = near.names
+	p.caches = near.Names
 	share := []starling.Digest{}
 	var missing []pull
 	for _, c := range p.chunks {
-		line := starling.Rendezvous(c.Digest, near.names, t.replicas)
+		line := starling.Rendezvous(c.Digest, near.Names, t.replicas)
 		place := slices.Index(line, t.cfg.Name)
 		if place < 0 {
 			continue
@@ -143,7 +144,7 @@ func (t planTask) stored(ctx context.Context, artifact starling.Digest) *starlin
 
 // manifest returns the artifact's chunks, each digest once, from the store, or from
 // the first peer that has a good envelope, which it then stores.
-func (t planTask) manifest(ctx context.Context, near caches) ([]starling.Chunk, error) {
+func (t planTask) manifest(ctx context.Context, near blobcache.Caches) ([]starling.Chunk, error) {
 	envelope, err := t.cfg.Store.Manifest(ctx, t.artifact)
 	if err == nil {
 		m, err := t.cfg.Verify(envelope, t.artifact)
@@ -154,17 +155,17 @@ func (t planTask) manifest(ctx context.Context, near caches) ([]starling.Chunk, 
 	} else if !errors.Is(err, starling.ErrNotFound) && !errors.Is(err, starling.ErrCorrupt) {
 		return nil, err
 	}
-	places := []caches{near}
+	places := []blobcache.Caches{near}
 	for _, s := range t.sources {
 		places = append(places, sourceCaches(s))
 	}
 	errs := fmt.Errorf("manifest %s: %w", t.artifact.Short(), starling.ErrNotFound)
 	for _, place := range places {
-		for _, name := range place.order(t.artifact) {
-			if name == t.cfg.Name && place.addrs[name] == near.addrs[name] {
+		for _, name := range place.Order(t.artifact) {
+			if name == t.cfg.Name && place.Addrs[name] == near.Addrs[name] {
 				continue
 			}
-			m, err := t.manifestFrom(ctx, place.addrs[name])
+			m, err := t.manifestFrom(ctx, place.Addrs[name])
 			if err == nil {
 				return unique(m.Chunks), nil
 			}
@@ -194,7 +195,7 @@ func (t planTask) manifestFrom(ctx context.Context, addr string) (*starling.Mani
 
 // findHolders asks the region's other caches which of the missing chunks they hold.
 // One that does not answer is left out.
-func (t planTask) findHolders(ctx context.Context, near caches, pulls []pull) {
+func (t planTask) findHolders(ctx context.Context, near blobcache.Caches, pulls []pull) {
 	if len(pulls) == 0 {
 		return
 	}
@@ -204,13 +205,13 @@ func (t planTask) findHolders(ctx context.Context, near caches, pulls []pull) {
 	}
 	var mu sync.Mutex
 	var g errgroup.Group
-	g.SetLimit(maxAskedCaches)
-	for _, name := range near.names {
+	g.SetLimit(blobcache.MaxAskedCaches)
+	for _, name := range near.Names {
 		if name == t.cfg.Name {
 			continue
 		}
 		g.Go(func() error {
-			has, err := t.cfg.Client.Has(ctx, near.addrs[name], digests)
+			has, err := t.cfg.Client.Has(ctx, near.Addrs[name], digests)
 			if err != nil {
 				t.cfg.Logger.Log(ctx, slog.LevelDebug, "a cache did not report which chunks it has", "cache", name, "error", err)
 				return nil
@@ -230,15 +231,15 @@ func (t planTask) findHolders(ctx context.Context, near caches, pulls []pull) {
 
 // sourceCaches are the caches of another region. Whether they are alive is known
 // there; here they are just tried.
-func sourceCaches(s rpc.Source) caches {
-	c := caches{addrs: map[string]string{}}
+func sourceCaches(s rpc.Source) blobcache.Caches {
+	c := blobcache.Caches{Addrs: map[string]string{}}
 	for i := range s.Caches {
-		if n := &s.Caches[i]; n.Addr != "" && c.addrs[n.Name] == "" {
-			c.names = append(c.names, n.Name)
-			c.addrs[n.Name] = n.Addr
+		if n := &s.Caches[i]; n.Addr != "" && c.Addrs[n.Name] == "" {
+			c.Names = append(c.Names, n.Name)
+			c.Addrs[n.Name] = n.Addr
 		}
 	}
-	slices.Sort(c.names)
+	slices.Sort(c.Names)
 	return c
 }
 

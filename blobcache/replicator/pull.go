@@ -1,4 +1,4 @@
-package blobcache
+package replicator
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -19,8 +20,8 @@ const (
 
 // pullTask gets one chunk.
 type pullTask struct {
-	cfg      *ReplicatorConfig
-	buffers  *buffers
+	cfg      *Config
+	buffers  *blobcache.Buffers
 	follow   *progress
 	job      *job            // to know it again; not touched
 	artifact starling.Digest // zero: of a draft
@@ -66,7 +67,7 @@ func (t pullTask) run(ctx context.Context) pulled {
 // near gets the chunk from a cache of the region: from one that holds it, or from
 // the ones before this cache in line as soon as they hold it.
 func (t pullTask) near(ctx context.Context) (stalled bool, err error) {
-	addrs := cachesOf(t.cfg.Members()).addrs
+	addrs := blobcache.CachesOf(t.cfg.Members()).Addrs
 	for _, name := range t.pull.holders {
 		if _, err := t.from(ctx, addrs[name], 0, nil); err == nil || !t.elsewhere(ctx, err) {
 			return false, err
@@ -83,7 +84,7 @@ func (t pullTask) near(ctx context.Context) (stalled bool, err error) {
 			case !t.elsewhere(ctx, err):
 				return false, err
 			case !errors.Is(err, starling.ErrNotFound):
-				_ = retry.Sleep(ctx, max(retry.Pause(failures, minBackoff, maxBackoff), AskAgainAfter(err))) // unreachable, busy or worse: not in a tight loop
+				_ = retry.Sleep(ctx, max(retry.Pause(failures, minBackoff, maxBackoff), blobcache.AskAgainAfter(err))) // unreachable, busy or worse: not in a tight loop
 				failures++
 			}
 		}
@@ -114,8 +115,8 @@ func (t pullTask) far(ctx context.Context, out *pulled) (err error) {
 	lines := make([][]string, len(t.sources)) // addresses, by source, best first
 	for i, s := range t.sources {
 		c := sourceCaches(s)
-		for _, name := range c.order(t.pull.chunk.Digest) {
-			lines[i] = append(lines[i], c.addrs[name])
+		for _, name := range c.Order(t.pull.chunk.Digest) {
+			lines[i] = append(lines[i], c.Addrs[name])
 		}
 	}
 	for source, line := range lines {
@@ -124,7 +125,7 @@ func (t pullTask) far(ctx context.Context, out *pulled) (err error) {
 			if try(source, addr, 0) {
 				return err
 			}
-			busy = max(busy, AskAgainAfter(err))
+			busy = max(busy, blobcache.AskAgainAfter(err))
 		}
 		if source == 0 && busy > 0 { // the scheduler asks again, or asks another region
 			out.busy = busy
@@ -157,12 +158,12 @@ func (t pullTask) from(ctx context.Context, addr string, wait time.Duration, bas
 	c := t.pull.chunk
 	var buf *[]byte // taken when the answer arrives, so that waiting requests need no memory
 	memory := func(n int) []byte {
-		buf = t.buffers.pools.get(n)
+		buf = t.buffers.TakeUnbudgeted(n)
 		return *buf
 	}
-	p, err := t.cfg.Client.FetchPatch(ctx, addr, Fetch{Digest: c.Digest, Artifact: t.artifact, Wait: wait, Memory: memory}, bases, nil)
+	p, err := t.cfg.Client.FetchPatch(ctx, addr, blobcache.Fetch{Digest: c.Digest, Artifact: t.artifact, Wait: wait, Memory: memory}, bases, nil)
 	if buf != nil {
-		defer t.buffers.pools.put(buf)
+		defer t.buffers.GiveUnbudgeted(buf)
 	}
 	if err != nil {
 		return 0, err
@@ -174,12 +175,12 @@ func (t pullTask) from(ctx context.Context, addr string, wait time.Duration, bas
 		}
 		return len(p.Data), t.store(ctx, addr, put, p.Data)
 	}
-	whole, err := t.buffers.take(ctx, c.Size)
+	whole, err := t.buffers.Take(ctx, c.Size)
 	if err != nil {
 		return len(p.Data), err
 	}
-	defer t.buffers.give(whole)
-	read := ReadChunk(t.cfg.Store.Chunk).orElse(t.cfg.ReadBase)
+	defer t.buffers.Give(whole)
+	read := blobcache.ReadChunk(t.cfg.Store.Chunk).OrElse(t.cfg.ReadBase)
 	data, sound, err := t.cfg.Patcher.Apply(ctx, read, c, p, *whole)
 	switch {
 	case err != nil && !sound: // a base is gone

@@ -1,4 +1,4 @@
-package blobcache
+package replicator
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/tracing"
@@ -29,6 +30,7 @@ const (
 	lanInFlight      = 16       // chunks on their way, or waited for, from caches of the region
 	maxMisses        = 16       // failures in a row, of one artifact's chunks, before it pauses
 	patchBufferBytes = 32 << 20 // for chunks being rebuilt from patches
+	patchBufferWait  = 60 * time.Second
 	plansInFlight    = 2
 	reportEvery      = 250 * time.Millisecond // when something changed
 	reportIdle       = 5 * time.Second        // when nothing did
@@ -38,12 +40,12 @@ const (
 	defaultPatience  = 20 * time.Second
 )
 
-// ReplicatorConfig says what a Replicator works with.
-type ReplicatorConfig struct {
+// Config says what a Replicator works with.
+type Config struct {
 	Name    string // of this cache
 	Region  string
-	Store   Store
-	Client  *Client
+	Store   blobcache.Store
+	Client  *blobcache.Client
 	Control Control
 	// Members tells the nodes of the region, this one included; Changed gives a channel
 	// that closes at the next change of them.
@@ -58,12 +60,12 @@ type ReplicatorConfig struct {
 	// Revoked is told which machines the leader has revoked, at each change; nil: nobody is.
 	Revoked func(names []string)
 	// Egress is told how many caches share it; nil: there is none.
-	Egress *Egress
+	Egress *blobcache.Egress
 	// Patcher applies patches from other regions, and gives them to the Server that
 	// shares it; nil: an own one.
-	Patcher *Patcher
+	Patcher *blobcache.Patcher
 	// ReadBase reads an older chunk that Store lacks from nearby; nil: there is nowhere.
-	ReadBase ReadChunk
+	ReadBase blobcache.ReadChunk
 	Logger   *slog.Logger
 	// FollowPatience is how long a cache that is second in line for a chunk waits for
 	// signs of life of the first before it pulls from another region itself; 0: 20 s.
@@ -82,8 +84,8 @@ type ReplicatorConfig struct {
 // One loop, Run, owns all state; planning, transfers and reports run in a bounded
 // number of goroutines that send back results.
 type Replicator struct {
-	cfg     ReplicatorConfig
-	buffers *buffers
+	cfg     Config
+	buffers *blobcache.Buffers
 	follow  progress
 
 	replicas int
@@ -118,17 +120,17 @@ type sent struct {
 	err    error
 }
 
-// NewReplicator returns a replicator; Run runs it.
-func NewReplicator(cfg ReplicatorConfig) *Replicator {
+// New returns a replicator; Run runs it.
+func New(cfg Config) *Replicator {
 	if cfg.FollowPatience == 0 {
 		cfg.FollowPatience = defaultPatience
 	}
 	if cfg.Patcher == nil {
-		cfg.Patcher = NewPatcher()
+		cfg.Patcher = blobcache.NewPatcher()
 	}
 	return &Replicator{
 		cfg:     cfg,
-		buffers: newBuffers(patchBufferBytes, exchangeTimeout),
+		buffers: blobcache.NewBuffers(patchBufferBytes, patchBufferWait),
 		follow:  progress{at: map[string]time.Time{}},
 		jobs:    map[starling.Digest]*job{},
 		active:  map[starling.Digest]bool{},
@@ -142,10 +144,10 @@ func NewReplicator(cfg ReplicatorConfig) *Replicator {
 }
 
 // Urgency returns how urgently the region's servers want an artifact, and false if
-// they do not. Safe for concurrent use; it fits ServerConfig.Urgency.
-func (r *Replicator) Urgency(artifact starling.Digest) (u Urgency, known bool) {
+// they do not. Safe for concurrent use; it fits blobcache.ServerConfig.Urgency.
+func (r *Replicator) Urgency(artifact starling.Digest) (u blobcache.Urgency, known bool) {
 	v, known := r.urgency.Load(artifact)
-	u, _ = v.(Urgency)
+	u, _ = v.(blobcache.Urgency)
 	return u, known
 }
 
@@ -245,7 +247,7 @@ func (r *Replicator) want(w rpc.Wants) {
 		if j == nil {
 			j = r.built(one)
 		}
-		j.sources, j.urgency, j.base = one.Sources, Urgency{one.Priority, one.Deadline}, one.Base
+		j.sources, j.urgency, j.base = one.Sources, blobcache.Urgency{Priority: one.Priority, Deadline: one.Deadline}, one.Base
 		r.traceFor(j, one.Deployment)
 		r.urgency.Store(one.Artifact, j.urgency)
 	}
@@ -270,7 +272,7 @@ func (r *Replicator) want(w rpc.Wants) {
 // shareEgress takes this cache's part among those that live, once it can know them.
 func (r *Replicator) shareEgress() {
 	if r.informed && r.cfg.Egress != nil {
-		r.cfg.Egress.live(len(cachesOf(r.cfg.Members()).names))
+		r.cfg.Egress.SetCaches(len(blobcache.CachesOf(r.cfg.Members()).Names))
 	}
 }
 
@@ -362,7 +364,7 @@ func (r *Replicator) fail(j *job, err error) {
 	}
 	j.problem = starling.Clip(err.Error(), starling.MaxReasonBytes)
 	j.failed = true
-	j.again = max(j.again, AskAgainAfter(err))
+	j.again = max(j.again, blobcache.AskAgainAfter(err))
 	var own *storeError
 	if j.misses++; j.misses >= maxMisses || errors.As(err, &own) {
 		j.clearQueues()
@@ -381,7 +383,7 @@ func (r *Replicator) start(ctx context.Context, g *errgroup.Group) {
 		}
 	}
 	slices.SortFunc(jobs, func(a, b *job) int {
-		return cmp.Or(a.urgency.compare(b.urgency), slices.Compare(a.artifact[:], b.artifact[:]))
+		return cmp.Or(a.urgency.Compare(b.urgency), slices.Compare(a.artifact[:], b.artifact[:]))
 	})
 	now := time.Now()
 	for _, j := range jobs {

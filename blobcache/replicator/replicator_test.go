@@ -1,6 +1,7 @@
-package blobcache
+package replicator
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -40,8 +42,8 @@ type testRegion struct {
 
 type testCache struct {
 	name   string
-	store  *MemStore
-	server *Server
+	store  *blobcache.MemStore
+	server *blobcache.Server
 	stop   func() // server and replicator, as when the process dies
 }
 
@@ -120,14 +122,14 @@ func (r *testRegion) edit(change func(nodes []starling.Node) []starling.Node) {
 
 // add starts a cache and lets gossip show it.
 func (r *testRegion) add(name string) *testCache {
-	store := NewMemStore(testStoreBytes)
+	store := blobcache.NewMemStore(testStoreBytes)
 	client := r.world.client(identity(r.name, name, starling.RoleCache))
-	others := NewRegion(client, func() []starling.Node {
+	others := blobcache.NewRegion(client, func() []starling.Node {
 		return slices.DeleteFunc(r.members(), func(n starling.Node) bool { return n.Name == name })
 	}, 2)
-	server := NewServer(ServerConfig{Region: r.name, Source: store, Store: store, Logger: quiet(), ReadBase: others.Chunk})
+	server := blobcache.NewServer(blobcache.ServerConfig{Region: r.name, Source: store, Store: store, Logger: quiet(), ReadBase: others.Chunk})
 	stopServer := r.world.serve(name, server)
-	replicator := NewReplicator(ReplicatorConfig{
+	replicator := New(Config{
 		Name: name, Region: r.name, Store: store, Client: client, Control: r, Members: r.members, Changed: r.membersChanged,
 		Verify: decodeUnsigned, OutBytes: server.OutBytes, ReadBase: others.Chunk, Logger: quiet(), FollowPatience: r.world.patience,
 	})
@@ -162,8 +164,8 @@ func (r *testRegion) lose(name string) {
 	})
 }
 
-func (r *testRegion) stores() map[string]*MemStore {
-	out := map[string]*MemStore{}
+func (r *testRegion) stores() map[string]*blobcache.MemStore {
+	out := map[string]*blobcache.MemStore{}
 	for name, c := range r.caches {
 		out[name] = c.store
 	}
@@ -173,7 +175,7 @@ func (r *testRegion) stores() map[string]*MemStore {
 // complete reports whether every cache reports to hold its share, computed with the
 // membership as it is.
 func (r *testRegion) complete(artifact starling.Digest) bool {
-	names := cachesOf(r.members()).names
+	names := blobcache.CachesOf(r.members()).Names
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, name := range names {
@@ -217,7 +219,7 @@ func (r *testRegion) problem(artifact starling.Digest) string {
 // checkPlaced fails the test unless every chunk is on its replicas.
 func (r *testRegion) checkPlaced(t testing.TB, m *starling.Manifest) {
 	t.Helper()
-	names := cachesOf(r.members()).names
+	names := blobcache.CachesOf(r.members()).Names
 	stores := r.stores()
 	for i, c := range m.Chunks {
 		for _, name := range starling.Rendezvous(c.Digest, names, 2) {
@@ -247,7 +249,7 @@ func (r *testRegion) release(t testing.TB, seed, n int, skip func(i int) bool) (
 	t.Helper()
 	m := &starling.Manifest{Version: starling.ManifestVersion, Chunker: "test",
 		Files: []starling.File{{Path: "a", Kind: starling.KindFile, Mode: 0o644}}}
-	region := NewRegion(r.world.client(identity(r.name, "worker", starling.RoleWorker)), r.members, 2)
+	region := blobcache.NewRegion(r.world.client(identity(r.name, "worker", starling.RoleWorker)), r.members, 2)
 	ctx := within(t, 60*time.Second)
 	for i := range n {
 		d, data := chunkOf(t, seed+i, 20_000+i)
@@ -297,7 +299,7 @@ func TestReplicationCrossesOnce(t *testing.T) {
 			}
 
 			// A machine of the region can now get all of it there.
-			region := NewRegion(w.client(identity("us", "m", starling.RoleMachine)), away.members, 2)
+			region := blobcache.NewRegion(w.client(identity("us", "m", starling.RoleMachine)), away.members, 2)
 			for _, c := range m.Chunks {
 				if _, err := region.Get(within(t, 30*time.Second), c.Digest); err != nil {
 					t.Error(err)
@@ -389,7 +391,7 @@ func TestReplicationMendsDamage(t *testing.T) {
 	away.awaitComplete(t, artifact)
 	for _, c := range away.caches { // what a disk store does on finding damage
 		for _, chunk := range m.Chunks[:10] {
-			c.store.index.lose(key{chunk.Digest, false})
+			c.store.Lose(chunk.Digest)
 		}
 	}
 	testenv.Until(t, time.Minute, "lost chunks are back", func() bool {
@@ -439,7 +441,7 @@ func TestReplicationPinsItsShare(t *testing.T) {
 		t.Helper()
 		for i := range testStoreBytes>>20 + 1 { // more than the store takes
 			d, data := chunkOf(t, 10_000+i, 1<<20)
-			if err := away.caches["us-0"].store.Put(context.Background(), d, data); err != nil && !errors.Is(err, ErrFull) {
+			if err := away.caches["us-0"].store.Put(context.Background(), d, data); err != nil && !errors.Is(err, blobcache.ErrFull) {
 				t.Fatal(err)
 			}
 		}
@@ -468,4 +470,166 @@ func TestNewLeaderIsReportedTo(t *testing.T) {
 	if r.want(rpc.Wants{Reign: "s2"}); !r.reportedAt.IsZero() {
 		t.Error("the new leader is told nothing before something changes")
 	}
+}
+
+// chunksBetween is how many chunks the caches of a region have sent to each other.
+func (r *testRegion) chunksBetween() (n int64) {
+	for _, c := range r.caches {
+		for _, t := range c.server.Traffic() {
+			if t.Region == r.name && t.Role == starling.RoleCache {
+				n += t.Chunks
+			}
+		}
+	}
+	return n
+}
+
+func (r *testRegion) held(chunks []starling.Chunk) map[string]int {
+	out := map[string]int{}
+	for name, store := range r.stores() {
+		for _, c := range chunks {
+			if _, ok := store.Stat(c.Digest); ok {
+				out[name]++
+			}
+		}
+	}
+	return out
+}
+
+// Six real caches hold two artifacts; a seventh comes and one of the six dies. What is
+// copied is the share of the one that comes, then the share of the one that went; nothing
+// crosses from another region again.
+func TestCacheFleetCopiesOnlyShares(t *testing.T) {
+	testenv.Integration(t)
+	w := newWorld(t, false)
+	home, away := w.region("eu", 2), w.region("us", 6)
+	first, m1 := home.release(t, 0, 100, nil)
+	second, m2 := home.release(t, 1000, 100, nil)
+	chunks := slices.Concat(m1.Chunks, m2.Chunks)
+	away.want(rpc.Want{Artifact: first, Sources: []rpc.Source{home.source()}}, rpc.Want{Artifact: second, Sources: []rpc.Source{home.source()}})
+	complete := func() {
+		away.awaitComplete(t, first)
+		away.awaitComplete(t, second)
+		away.checkPlaced(t, m1)
+		away.checkPlaced(t, m2)
+	}
+	complete()
+	wan, lan, before := away.wanBytes(first)+away.wanBytes(second), away.chunksBetween(), away.held(chunks)
+
+	away.add("us-6")
+	complete()
+	after := away.held(chunks)
+	if copied := away.chunksBetween() - lan; copied != int64(after["us-6"]) {
+		t.Errorf("%d chunks were copied for the %d of the one that came", copied, after["us-6"])
+	}
+	if share := len(chunks) * 2 / 7; after["us-6"] < share*6/10 || after["us-6"] > share*14/10 {
+		t.Errorf("the one that came holds %d chunks, want about %d", after["us-6"], share)
+	}
+	for name, n := range before {
+		if after[name] != n {
+			t.Errorf("%s held %d chunks and now %d", name, n, after[name])
+		}
+	}
+
+	names := blobcache.CachesOf(away.members()).Names
+	share := 0 // of the one that goes
+	for _, c := range chunks {
+		if slices.Contains(starling.Rendezvous(c.Digest, names, 2), "us-1") {
+			share++
+		}
+	}
+	delete(after, "us-1")
+	away.lose("us-1")
+	complete()
+	copies := 0
+	for name, n := range away.held(chunks) {
+		copies += n - after[name]
+	}
+	if copies > share { // fewer: some of it is still where it was before the seventh came
+		t.Errorf("%d chunks were copied for a share of %d", copies, share)
+	}
+	if now := away.wanBytes(first) + away.wanBytes(second); now > wan {
+		t.Errorf("%d bytes crossed again", now-wan)
+	}
+}
+
+// publish uploads an artifact of one file, cut into the given chunks, into the region.
+func (r *testRegion) publish(t *testing.T, chunks [][]byte) (starling.Digest, int64) {
+	t.Helper()
+	m := &starling.Manifest{Version: starling.ManifestVersion, Chunker: "test",
+		Files: []starling.File{{Path: "a", Kind: starling.KindFile, Mode: 0o644}}}
+	region := blobcache.NewRegion(r.world.client(identity(r.name, "worker", starling.RoleWorker)), r.members, 2)
+	ctx := within(t, 60*time.Second)
+	for _, data := range chunks {
+		d := starling.DigestOf(data)
+		if err := region.Put(ctx, d, data); err != nil {
+			t.Fatal(err)
+		}
+		m.Chunks = append(m.Chunks, starling.Chunk{Digest: d, Size: len(data)})
+		m.Files[0].Size += int64(len(data))
+	}
+	envelope, err := m.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	artifact := starling.DigestOf(envelope)
+	if err := region.PutManifest(ctx, artifact, envelope); err != nil {
+		t.Fatal(err)
+	}
+	return artifact, m.Files[0].Size
+}
+
+func TestPatchesCrossBetweenRegions(t *testing.T) {
+	testenv.Integration(t)
+	for _, caches := range []int{2, 3} { // of three each lacks a third of the chunks that patches are against
+		t.Run(fmt.Sprint(caches, " caches"), func(t *testing.T) { patchesCross(t, caches) })
+	}
+}
+
+func patchesCross(t *testing.T, caches int) {
+	w := newWorld(t, false)
+	eu, us := w.region("eu", caches), w.region("us", caches)
+	var chunks [][]byte
+	for i := range 20 {
+		_, data := chunkOf(t, 500+i, 200_000)
+		chunks = append(chunks, data)
+	}
+	v1, size := eu.publish(t, chunks)
+	want := rpc.Want{Artifact: v1, Sources: []rpc.Source{eu.source()}}
+	us.want(want)
+	us.awaitComplete(t, v1)
+	for i := range chunks { // 5 % of each chunk changes
+		chunks[i] = slices.Clone(chunks[i])
+		_, piece := chunkOf(t, 600+i, 10_000)
+		copy(chunks[i][i*5000:], piece)
+	}
+	v2, _ := eu.publish(t, chunks)
+	us.want(want, rpc.Want{Artifact: v2, Sources: []rpc.Source{eu.source()}, Base: v1})
+	us.awaitComplete(t, v2)
+	stores := us.stores()
+	for i, data := range chunks {
+		d := starling.DigestOf(data)
+		for _, name := range holders(stores, d) {
+			if got, err := stores[name].Chunk(t.Context(), d, nil); err != nil || !bytes.Equal(got, data) {
+				t.Errorf("chunk %d at %s: %v", i, name, err)
+			}
+		}
+		if n := len(holders(stores, d)); n != 2 {
+			t.Errorf("chunk %d is on %d caches", i, n)
+		}
+	}
+	testenv.Until(t, time.Minute, "the bytes are reported", func() bool { return us.wanBytes(v2) > 0 })
+	if n := us.wanBytes(v2); n < size/20 || n > size/20*3/2 {
+		t.Errorf("%d bytes crossed for a change of %d", n, size/20)
+	}
+	// A release that none came before crosses whole.
+	v3, _ := eu.publish(t, [][]byte{noiseOf(t, 700), noiseOf(t, 701)})
+	us.want(want, rpc.Want{Artifact: v3, Sources: []rpc.Source{eu.source()}, Base: starling.Digest{9}})
+	us.awaitComplete(t, v3)
+}
+
+func noiseOf(t *testing.T, seed int) []byte {
+	t.Helper()
+	_, data := chunkOf(t, seed, 100_000)
+	return data
 }

@@ -1,4 +1,4 @@
-package blobcache
+package replicator
 
 import "log/slog"
 

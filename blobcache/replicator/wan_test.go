@@ -1,9 +1,8 @@
-package blobcache
+package replicator
 
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/testenv"
@@ -21,13 +21,14 @@ const (
 	wanTestRate       = 4 << 20 // bytes per second
 	wanTestChunkBytes = 256 << 10
 	wanTestRTT        = 100 * time.Millisecond
+	wireOverhead      = 1494.0 / 1413.0 // bytes that a blobcache.Limit counts for each byte of payload
 )
 
 // wanWorld has regions r0, r1, ... of one cache each, on virtual time. r0 is the origin.
 type wanWorld struct {
 	*world
 	all    []*testRegion
-	egress []*Egress
+	egress []*blobcache.Egress
 	cut    atomic.Value // the regions between which no stream can be opened, as "r0 r2"
 }
 
@@ -50,21 +51,21 @@ func newWANWorld(t *testing.T, regions int) *wanWorld {
 	for i := range regions {
 		r := w.region(fmt.Sprint("r", i), 0)
 		r.nodes = []starling.Node{cacheNode(r.name, r.name)}
-		dial := w.dialer(identity(r.name, r.name, starling.RoleCache))
-		client := NewClient(func(ctx context.Context, addr string) (net.Conn, error) {
+		dial := w.Dialer(identity(r.name, r.name, starling.RoleCache))
+		client := blobcache.NewClient(func(ctx context.Context, addr string) (net.Conn, error) {
 			conn, err := dial(ctx, addr)
 			return delayedWrites{conn, func() bool {
 				cut := w.cut.Load().(string)
 				return strings.Contains(cut, addr) && strings.Contains(cut, r.name)
 			}}, err
 		})
-		store, egress := NewMemStore(1<<30), NewEgress(0, 0)
-		egress.live(1)
-		replicator := NewReplicator(ReplicatorConfig{
+		store, egress := blobcache.NewMemStore(1<<30), blobcache.NewEgress(0, 0)
+		egress.SetCaches(1)
+		replicator := New(Config{
 			Name: r.name, Region: r.name, Store: store, Client: client, Control: r, Members: r.members, Changed: r.membersChanged,
 			Verify: decodeUnsigned, Logger: quiet(), Path: func(string) (time.Duration, float64, int) { return wanTestRTT, 0, 1 },
 		})
-		server := NewServer(ServerConfig{Region: r.name, Source: store, Logger: quiet(), Upload: egress.Limit(), UploadTo: egress.LimitTo, Urgency: replicator.Urgency})
+		server := blobcache.NewServer(blobcache.ServerConfig{Region: r.name, Source: store, Logger: quiet(), Upload: egress.Limit(), UploadTo: egress.LimitTo, Urgency: replicator.Urgency})
 		w.serve(r.name, server)
 		r.caches[r.name] = &testCache{store: store, server: server}
 		done := make(chan error)
@@ -171,7 +172,7 @@ func TestRegionCapIsKeptAndMeasured(t *testing.T) {
 		const chunks = 120
 		w := newWANWorld(t, 2)
 		w.egress[0].SetRegions(map[string]int64{"r1": 2 * wanTestRate})
-		w.egress[0].live(2)
+		w.egress[0].SetCaches(2)
 		if took, least := w.await(t, w.publish(t, chunks, 0)), secondsAtTestRate(chunks); took < least || took > 1.1*least {
 			t.Errorf("took %.1f s; the cap allows %.1f s", took, least)
 		}
@@ -222,20 +223,4 @@ func TestReplicationResumesSoonAfterACut(t *testing.T) {
 			t.Errorf("%d bytes crossed, want one copy", got)
 		}
 	})
-}
-
-func TestBrokenConnectionDoesNotDisableCompression(t *testing.T) {
-	var dials int
-	client := NewClient(func(context.Context, string) (net.Conn, error) {
-		if dials++; dials > 1 {
-			return nil, starling.ErrUnavailable
-		}
-		near, far := net.Pipe()
-		t.Cleanup(func() { far.Close() })
-		return delayedWrites{near, func() bool { return true }}, nil
-	})
-	defer client.Close()
-	if _, err := client.Get(t.Context(), "a", starling.Digest{1}, nil); !errors.Is(err, starling.ErrUnavailable) || client.elders.has("a") {
-		t.Errorf("the peer was taken for an old release: %v", err)
-	}
 }
