@@ -107,10 +107,6 @@ type Config struct {
 	Path string
 	// Env is set for every build; an app's own env wins.
 	Env map[string]string
-	// CgroupDir is a cgroup v2 directory delegated to this worker, in which it makes one
-	// group per build; empty: none. No process may be in it itself (systemd: Delegate=yes
-	// and DelegateSubgroup=, with this the directory of the unit).
-	CgroupDir string
 
 	// AllowFileRepos lets apps name repositories by absolute path or file:// URL. Whoever
 	// may apply an app can then read any git repository that the worker's user can:

@@ -56,8 +56,7 @@
 // memory by summing the resident sets of the build's processes four times a second,
 // since address-space limits (RLIMIT_AS, RLIMIT_DATA) break runtimes that reserve far
 // more than they use, as Go, Java and the race detector do. Builds are also the
-// kernel's first choice when memory runs out. With Config.CgroupDir memory and
-// processes are exact too.
+// kernel's first choice when memory runs out.
 //
 // # Sources
 //

@@ -203,9 +203,6 @@ func (w *Worker) doHook(ctx context.Context, job *rpc.HookJob, out *buildLog) (f
 		argv: argv, ws: ws, env: env, mark: w.newMark(), network: !hooks.NoNetwork,
 		memoryBytes: limits.MemoryMB << 20, diskBytes: guard.limitBytes,
 	}
-	if err := w.confine(&c); err != nil {
-		return err
-	}
 	out.printf("hook %s on worker %s of region %s, attempt %d: %s", job.Run.Name(), w.cfg.Name, w.cfg.Region, job.Run.Attempt, strings.Join(argv, " "))
 	return w.runBounded(ctx, &c, hooks.Timeout.D(), out)
 }

@@ -306,9 +306,6 @@ func (w *Worker) runCommand(ctx context.Context, spec *starling.BuildSpec, ws wo
 		argv: spec.Command, ws: ws, env: env, mark: w.newMark(), network: spec.Network,
 		memoryBytes: spec.MemoryMB << 20, diskBytes: spec.DiskMB << 20,
 	}
-	if err := w.confine(&c); err != nil {
-		return err
-	}
 	out.printf("running %s", strings.Join(spec.Command, " "))
 	out.begin()
 	timeout := spec.Timeout.D()
@@ -359,14 +356,6 @@ func (w *Worker) envWith(own map[string]string) map[string]string {
 	maps.Copy(env, w.cfg.Env)
 	maps.Copy(env, own)
 	return env
-}
-
-// confine gives a command a cgroup of its own, if the worker may make any.
-func (w *Worker) confine(c *command) (err error) {
-	if w.cfg.CgroupDir != "" {
-		c.cgroup, err = newCgroup(w.cfg.CgroupDir, c.mark, w.controllers, c.memoryBytes, maxProcesses)
-	}
-	return err
 }
 
 // withLog adds the last lines of the log to a reason.

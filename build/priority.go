@@ -13,7 +13,6 @@ import (
 // ordinary ones. Nothing slows it down while nobody else wants to run.
 const (
 	buildNice    = 5
-	buildWeight  = "33"      // the same as a cgroup's cpu.weight, of which others have 100
 	buildIOPrio  = 2<<13 | 7 // linux/ioprio.h: best effort, the lowest; "idle" could wait for ever
 	ioprioThread = 1         // IOPRIO_WHO_PROCESS, which means a thread
 	lowestNice   = 19

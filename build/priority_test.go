@@ -77,18 +77,3 @@ func niceIn(t *testing.T, stat []byte) int {
 	}
 	return n
 }
-
-func TestCgroupsOfBuildsHaveALowWeight(t *testing.T) {
-	g, err := newCgroup(t.TempDir(), "b", []string{"cpu"}, 1<<30, 10) // a plain folder: what is written can be read
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer g.dir.Close()
-	weight := filepath.Join(g.path, "cpu.weight")
-	if err := os.Chmod(weight, 0o600); err != nil { // it was created without permissions, which only root may ignore
-		t.Fatal(err)
-	}
-	if b, err := os.ReadFile(weight); err != nil || string(b) != buildWeight {
-		t.Errorf("%q, %v", b, err)
-	}
-}

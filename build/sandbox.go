@@ -161,17 +161,16 @@ type command struct {
 	network     bool
 	memoryBytes int64
 	diskBytes   int64
-	cgroup      *cgroup
 }
 
-// run runs the command with its output going to log, and removes its cgroup. See
+// run runs the command with its output going to log. See
 // task.run for its errors.
 func (b *box) run(ctx context.Context, c *command, log *buildLog) error {
-	t := task{mark: c.mark, output: log, memoryBytes: c.memoryBytes, maxProcesses: maxProcesses, cgroup: c.cgroup}
+	t := task{mark: c.mark, output: log, memoryBytes: c.memoryBytes, maxProcesses: maxProcesses}
 	if b.prlimit != "" {
 		var fsize unix.Rlimit // a hard limit cannot be raised
 		if err := unix.Getrlimit(unix.RLIMIT_FSIZE, &fsize); err != nil {
-			return errors.Join(fmt.Errorf("sandbox: %w", err), c.cgroup.remove())
+			return fmt.Errorf("sandbox: %w", err)
 		}
 		t.argv = []string{b.prlimit, "--core=0", fmt.Sprintf("--fsize=%d", min(uint64(c.diskBytes), fsize.Max)), "--"}
 	}
@@ -182,7 +181,7 @@ func (b *box) run(ctx context.Context, c *command, log *buildLog) error {
 		}
 		program, err := lookPath(c.argv[0], c.ws.src(), env["PATH"])
 		if err != nil {
-			return errors.Join(err, c.cgroup.remove())
+			return err
 		}
 		t.dir = c.ws.src()
 		t.argv = append(append(t.argv, program), c.argv[1:]...)
@@ -190,7 +189,7 @@ func (b *box) run(ctx context.Context, c *command, log *buildLog) error {
 	}
 	args, err := memfile(b.bwrapArgs(c))
 	if err != nil {
-		return errors.Join(err, c.cgroup.remove())
+		return err
 	}
 	defer args.Close()
 	t.args, t.info, t.dir = args, true, "/"

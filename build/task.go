@@ -23,7 +23,6 @@ type task struct {
 	mark   string   // value of markVar, unique
 	args   *os.File // descriptor 3 of the command, or nil
 	info   bool     // bubblewrap: tells its child's pid on descriptor 4
-	cgroup *cgroup  // or nil
 	output io.Writer
 
 	memoryBytes  int64
@@ -57,7 +56,7 @@ func (e *exitError) tooBig() bool {
 func (t *task) run(ctx context.Context) error {
 	running, err := t.start()
 	if err != nil {
-		return errors.Join(err, t.cgroup.remove())
+		return err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -80,15 +79,11 @@ func (t *task) run(ctx context.Context) error {
 	<-watched
 	killErr := running.kill()
 	state, waitErr := running.wait()
-	oom := t.cgroup.ranOutOfMemory()
-	killErr = errors.Join(killErr, t.cgroup.remove())
 	switch {
 	case killErr != nil:
 		return errors.Join(stopped, killErr)
 	case stopped != nil:
 		return stopped
-	case oom:
-		return &limitError{what: "memory", allowed: fmt.Sprintf("%d MB", t.memoryBytes>>20)}
 	case waitErr != nil:
 		return fmt.Errorf("running the build: %w", waitErr)
 	}
@@ -112,7 +107,6 @@ func exitOf(state *os.ProcessState) error {
 type runningTask struct {
 	cmd     *exec.Cmd
 	mark    string
-	cgroup  *cgroup
 	family  *family
 	initFD  int           // pidfd of the sandbox's first process, -1 without
 	broken  error         // the sandbox did not come up
@@ -132,7 +126,7 @@ func (t *task) start() (*runningTask, error) {
 	}
 	defer in.Close()
 	r := &runningTask{
-		mark: t.mark, cgroup: t.cgroup, initFD: -1, output: out,
+		mark: t.mark, initFD: -1, output: out,
 		ended: make(chan struct{}), reap: make(chan struct{}),
 		reaped: make(chan error, 1), drained: make(chan error, 1),
 	}
@@ -141,10 +135,6 @@ func (t *task) start() (*runningTask, error) {
 		Env:    append(append([]string{}, t.env...), markVar+"="+t.mark),
 		Stdout: in, Stderr: in,
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL},
-	}
-	if t.cgroup != nil {
-		r.cmd.SysProcAttr.UseCgroupFD = true
-		r.cmd.SysProcAttr.CgroupFD = int(t.cgroup.dir.Fd())
 	}
 	var infoOut, infoIn *os.File
 	if t.args != nil {
@@ -242,7 +232,6 @@ func (r *runningTask) kill() error {
 	if err := syscall.Kill(-r.cmd.Process.Pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
 		errs = append(errs, fmt.Errorf("killing the build: %w", err))
 	}
-	errs = append(errs, r.cgroup.kill())
 	if r.initFD >= 0 {
 		// The kernel kills a PID namespace with its first process, and lets that one
 		// end only when the others are gone.

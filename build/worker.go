@@ -23,16 +23,15 @@ import (
 
 // Worker builds commits. Make one with New, then call Run once.
 type Worker struct {
-	cfg         Config
-	log         *slog.Logger
-	box         *box
-	mirrors     *mirrors
-	caches      *locks // one per app
-	states      *cacheStates
-	saver       *cacheSaver
-	took        *prometheus.HistogramVec
-	controllers []string // of cgroups, if CgroupDir is set
-	markPrefix  string   // of the marks of all builds below DataDir
+	cfg        Config
+	log        *slog.Logger
+	box        *box
+	mirrors    *mirrors
+	caches     *locks // one per app
+	states     *cacheStates
+	saver      *cacheSaver
+	took       *prometheus.HistogramVec
+	markPrefix string // of the marks of all builds below DataDir
 
 	// Set to other values by tests only.
 	heartbeatEvery time.Duration
@@ -93,11 +92,6 @@ func New(ctx context.Context, cfg Config) (*Worker, error) {
 		slotsChanged:   make(chan struct{}),
 	}
 	w.leasing <- struct{}{}
-	if cfg.CgroupDir != "" {
-		if w.controllers, err = enableControllers(cfg.CgroupDir); err != nil {
-			return nil, fmt.Errorf("build: %w", err)
-		}
-	}
 	return w, nil
 }
 
@@ -159,11 +153,6 @@ func lockDir(dir string) (*os.File, error) {
 func (w *Worker) sweep() error {
 	if err := killAll(func(all []proc) []proc { return marked(all, w.markPrefix) }); err != nil {
 		return fmt.Errorf("build: stale builds: %w", err)
-	}
-	if w.cfg.CgroupDir != "" {
-		if err := removeStale(w.cfg.CgroupDir, w.markPrefix); err != nil {
-			return fmt.Errorf("build: stale builds: %w", err)
-		}
 	}
 	if err := emptyDir(filepath.Join(w.cfg.DataDir, "work")); err != nil {
 		return fmt.Errorf("build: stale workspaces: %w", err)

@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -354,7 +353,6 @@ func TestConfigIsChecked(t *testing.T) {
 		"worker.sandbox": func(c *Config) { c.Sandbox = "maybe" },
 		"read_only":      func(c *Config) { c.ReadOnlyPaths = []string{"/"} },
 		"no-such-path":   func(c *Config) { c.ReadOnlyPaths = []string{"/no-such-path"} },
-		"cgroup":         func(c *Config) { c.CgroupDir = "/no-such-path" },
 	} {
 		cfg := good
 		change(&cfg)
@@ -362,57 +360,6 @@ func TestConfigIsChecked(t *testing.T) {
 			t.Errorf("%s: %v", want, err)
 		}
 	}
-}
-
-// TestCgroup needs a cgroup v2 hierarchy that it may write to.
-func TestCgroup(t *testing.T) {
-	parent := ""
-	for _, root := range []string{"/sys/fs/cgroup", "/sys/fs/cgroup/unified"} {
-		if _, err := os.Stat(filepath.Join(root, "cgroup.controllers")); err == nil {
-			parent = filepath.Join(root, fmt.Sprintf("starling-test-%d", os.Getpid()))
-		}
-	}
-	if parent == "" || os.Mkdir(parent, 0o755) != nil {
-		t.Skip("no writable cgroup v2 hierarchy here")
-	}
-	t.Cleanup(func() {
-		if err := os.Remove(parent); err != nil {
-			t.Error(err)
-		}
-	})
-	controllers, err := enableControllers(parent)
-	if err != nil {
-		t.Skipf("no controllers to use here: %v", err)
-	}
-	t.Logf("controllers: %v", controllers)
-	modes(t, func(t *testing.T, mode SandboxMode) {
-		repo := newRepo(t)
-		arg := fmt.Sprintf("3000.%d", time.Now().UnixNano())
-		// Leaves its session, its parent and its environment.
-		job := jobFor(repo.dir, repo.commit("f", "x"), "env -i setsid sh -c 'sleep "+arg+" &' ; mkdir out; cat /proc/self/cgroup >out/x")
-		r := newRig(t, mode, job)
-		r.cfg.CgroupDir = parent
-		r.open(t)
-		if err := os.Mkdir(filepath.Join(parent, r.worker.newMark()), 0o755); err != nil { // stale
-			t.Fatal(err)
-		}
-		stop := r.start(t)
-		r.wait(t)
-		stop()
-		r.mustComplete(t)
-		if left := findArg(t, arg); len(left) > 0 {
-			t.Errorf("processes %v are left", left)
-			for _, pid := range left {
-				if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
-					t.Error(err)
-				}
-			}
-		}
-		entries, err := filepath.Glob(filepath.Join(parent, "*-*"))
-		if err != nil || len(entries) > 0 {
-			t.Errorf("groups are left: %v, %v", entries, err)
-		}
-	})
 }
 
 func TestParseStat(t *testing.T) {
