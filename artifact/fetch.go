@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -16,12 +17,17 @@ const fetchDownloads = 4 // chunks at a time
 
 // Source serves manifests and chunks, as a region's caches do.
 type Source interface {
+	// Manifest returns the signed envelope of an artifact's manifest.
 	Manifest(ctx context.Context, artifact starling.Digest) (envelope []byte, err error)
+	// Chunk returns a chunk's content. It may reuse buf, which can be nil. Fetch calls it concurrently.
 	Chunk(ctx context.Context, d starling.Digest, buf []byte) ([]byte, error)
 }
 
-// Fetch writes an artifact's files to FilesDir in an existing directory, and checks each chunk. verify is Verify with the
-// caller's credentials. Each request is retried for retryFor while the source is unavailable.
+// Fetch downloads an artifact to [FilesDir] in the existing directory dir, and verifies each chunk. verify is
+// [Verify] with the caller's credentials.
+//
+// Each request is retried for retryFor if the source fails or sends a corrupt chunk, or if writing fails
+// temporarily, as for lack of file descriptors. Other errors, such as a full disk, are returned at once.
 func Fetch(ctx context.Context, dir string, digest starling.Digest, from Source,
 	verify func(envelope []byte, want starling.Digest) (*starling.Manifest, []byte, error), retryFor time.Duration,
 ) (_ *starling.Manifest, err error) {
@@ -48,19 +54,35 @@ func Fetch(ctx context.Context, dir string, digest starling.Digest, from Source,
 	defer func() { err = errors.Join(err, tree.Close()) }()
 	g, fetching := errgroup.WithContext(ctx)
 	g.SetLimit(fetchDownloads)
-	for i, chunk := range m.Chunks {
-		g.Go(func() error {
-			return retry.For(fetching, retryFor, func(ctx context.Context) error {
-				data, err := from.Chunk(ctx, chunk.Digest, nil)
-				if err != nil {
-					return err
-				}
-				return tree.WriteChunk(i, data)
-			})
-		})
+	for i := range m.Chunks {
+		g.Go(func() error { return fetchChunk(fetching, tree, i, from, retryFor) })
 	}
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
 	return m, tree.Finish(ctx)
+}
+
+// fetchChunk downloads chunk i into tree, with retries.
+func fetchChunk(ctx context.Context, tree *Tree, i int, from Source, retryFor time.Duration) error {
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	return retry.For(ctx, retryFor, func(ctx context.Context) error {
+		data, err := from.Chunk(ctx, tree.manifest.Chunks[i].Digest, nil)
+		if err != nil {
+			return err
+		}
+		if err = tree.WriteChunk(i, data); err != nil && !retryableWrite(err) {
+			abort(err) // retry.For returns the cause
+		}
+		return err
+	})
+}
+
+// retryableWrite reports whether another attempt may succeed after an error of Tree.WriteChunk.
+func retryableWrite(err error) bool {
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
+		return errno.Temporary() || errno == syscall.ENOMEM
+	}
+	return errors.Is(err, starling.ErrCorrupt)
 }
