@@ -11,8 +11,8 @@ import (
 	"github.com/starlingdeploy/starling/pki"
 )
 
-// SignBuild is Sign for a manifest that a worker has built. With the same key it signs a statement of the build, which it
-// returns and also puts into the manifest's envelope.
+// SignBuild is [Sign] for a manifest that a worker has built. It also signs a provenance statement for b with the same
+// key. That attestation is returned and embedded in the manifest's envelope.
 func SignBuild(manifest []byte, b *Build, c *pki.Credentials) (env, attestation []byte, err error) {
 	payload, err := json.Marshal(b.statement(builderID(c.Identity.Cluster, c.Identity.Region+"/"+c.Identity.Name)))
 	if err != nil {
@@ -28,13 +28,14 @@ func SignBuild(manifest []byte, b *Build, c *pki.Credentials) (env, attestation 
 	return env, attestation, err
 }
 
-// builderID is the URI by which its certificate names a worker, given as region/name.
+// builderID returns the SPIFFE URI in a worker's certificate. signer has the form region/name.
 func builderID(cluster, signer string) string {
 	region, name, _ := strings.Cut(signer, "/")
 	return "spiffe://" + cluster + "/region/" + region + "/role/worker/" + name
 }
 
-// Attestations returns the statements in a manifest's envelope, newest first, none of them verified.
+// Attestations returns the signed provenance statements in a manifest's envelope, newest first. It does not verify
+// them: see [VerifyAttestation].
 func Attestations(env []byte) ([]json.RawMessage, error) {
 	e, err := openEnvelope(env, PayloadType)
 	if err != nil {
@@ -43,10 +44,11 @@ func Attestations(env []byte) ([]json.RawMessage, error) {
 	return e.Attestations, nil
 }
 
-// Inherit returns env with the statements of old, an envelope of the same manifest that it is to replace: several builds may
-// give one artifact. Beyond starling.MaxAttestationBytes the oldest are left out.
+// Inherit returns env with the attestations of old appended. old is an earlier envelope of the same manifest, since
+// several builds may produce the same artifact. The oldest attestations beyond [starling.MaxAttestationBytes] are
+// dropped.
 func Inherit(env, old []byte) ([]byte, error) {
-	earlier, _ := Attestations(old) // one that is missing or damaged has none, and env mends it
+	earlier, _ := Attestations(old) // a missing or damaged envelope has none, and env replaces it
 	if len(earlier) == 0 {
 		return env, nil
 	}
@@ -65,8 +67,9 @@ func Inherit(env, old []byte) ([]byte, error) {
 	return json.Marshal(e)
 }
 
-// VerifyAttestation checks that a statement from an untrusted source is about artifact want, and signed by the worker of c's
-// cluster that it names as the builder, whose certificate was valid then. Its errors are those of Verify.
+// VerifyAttestation checks an untrusted provenance statement. It must describe artifact want, and be signed by the
+// worker that it names as the builder, with a certificate of c's cluster that was valid at the time of signing. It
+// returns the same errors as [Verify].
 func VerifyAttestation(attestation []byte, want starling.Digest, c *pki.Credentials) (*starling.Attestation, error) {
 	if n := len(attestation); n == 0 || n > starling.MaxAttestationBytes {
 		return nil, fmt.Errorf("%w: a statement of %d bytes, want 1 to %d", starling.ErrCorrupt, n, starling.MaxAttestationBytes)
@@ -101,8 +104,8 @@ func VerifyAttestation(attestation []byte, want starling.Digest, c *pki.Credenti
 	}, nil
 }
 
-// SplitAttestation takes a statement's envelope apart for tools that know no DSSE. The signer's certificate comes first in
-// chainPEM. It verifies nothing.
+// SplitAttestation returns the parts of an attestation, for tools that do not support DSSE. The signer's certificate
+// comes first in chainPEM. Nothing is verified.
 func SplitAttestation(attestation []byte) (payload, sig, chainPEM []byte, err error) {
 	e, err := openEnvelope(attestation, StatementPayloadType)
 	if err != nil {

@@ -17,20 +17,20 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Damage is how a finished tree differs from what was built.
+// Damage describes how a finished tree differs from its manifest. [Tree.Check] returns it, and [Tree.Mend] repairs it.
 type Damage struct {
-	// Extra are entries that the artifact does not have, of a directory that is extra only itself.
+	// Extra lists the paths that are not in the artifact. An extra directory is listed without its contents.
 	Extra []string
 
 	t      *Tree
-	wrong  map[int]bool // entries that are missing, of another kind or size, or lead elsewhere
-	touch  map[int]bool // entries whose time or mode may be another
-	chunks []int        // those that the files do not hold any more
+	wrong  map[int]bool // entries that are missing, or have the wrong kind, size or link target
+	touch  map[int]bool // entries whose time or mode may have changed
+	chunks []int        // chunks whose content on disk is wrong
 	now    []found
 	stamps []stamp
 }
 
-// Changed lists the built files that are missing or not what they were, so far as that is known before they are mended.
+// Changed returns the sorted paths of the missing or modified entries, as far as they are known before the repair.
 func (d *Damage) Changed() []string {
 	bad := map[int]bool{}
 	for i := range d.wrong {
@@ -51,21 +51,21 @@ func (d *Damage) Changed() []string {
 	return out
 }
 
-// suspect reports whether a file is not known to be what it was.
+// suspect reports whether entry i may have changed: its stamp differs, and it is not exempt.
 func (d *Damage) suspect(i int) bool {
 	return d.stamps[i].inode != freeInode && d.stamps[i] != d.now[i].stamp
 }
 
-// found is what stands at an entry's place; zero: nothing.
+// found is the metadata on disk at an entry's path. It is zero if the path does not exist.
 type found struct {
 	stamp
 	size int64
-	mode uint32 // with the kind, as stat(2) has it
+	mode uint32 // st_mode of stat(2), including the file type
 }
 
 func (f found) kind() uint32 { return f.mode & unix.S_IFMT }
 
-// kinds are the bits of stat(2) for the kinds of entry.
+// kindBits returns the stat(2) file type for a kind of entry.
 func kindBits(k starling.FileKind) uint32 {
 	switch k {
 	case starling.KindDir:
@@ -77,7 +77,7 @@ func kindBits(k starling.FileKind) uint32 {
 	}
 }
 
-// survey looks at every entry, and with extra at what else there is.
+// survey stats every manifest entry. If extra is set, it also lists the paths that are not in the manifest.
 func (t *Tree) survey(extra bool) (now []found, extras []string, err error) {
 	now = make([]found, len(t.manifest.Files))
 	dirs := []string{"."}
@@ -90,7 +90,7 @@ func (t *Tree) survey(extra bool) (now []found, extras []string, err error) {
 			case listed:
 				now[i] = found{stamp: stampOf(st), size: st.Size, mode: st.Mode}
 				if t.manifest.Files[i].Kind != starling.KindDir {
-					return // one in a file's place is moved as a whole
+					return // a directory in place of a file is moved aside as a whole
 				}
 			case !t.leadsTo(name):
 				if extra {
@@ -109,11 +109,11 @@ func (t *Tree) survey(extra bool) (now []found, extras []string, err error) {
 	return now, extras, nil
 }
 
-const surveyEntries = 1024 // of a directory, read at once
+const surveyEntries = 1024 // directory entries read per call
 
 func (t *Tree) surveyDir(dir string, see func(string, *unix.Stat_t)) (err error) {
 	d, err := t.root.Open(dir)
-	if errors.Is(err, fs.ErrPermission) { // an artifact may shut a directory to everybody
+	if errors.Is(err, fs.ErrPermission) { // an artifact may contain a directory that even its owner cannot read
 		info, statErr := t.root.Stat(dir)
 		if err = errors.Join(statErr, t.root.Chmod(dir, workDirMode)); err == nil {
 			defer func() { err = errors.Join(err, t.root.Chmod(dir, info.Mode())) }()
@@ -143,21 +143,23 @@ func (t *Tree) surveyDir(dir string, see func(string, *unix.Stat_t)) (err error)
 	}
 }
 
-// entry returns the index of a path in the manifest, or where it would stand.
+// entry returns the index of a path in the manifest, or its insertion point and false.
 func (t *Tree) entry(name string) (int, bool) {
 	return slices.BinarySearchFunc(t.manifest.Files, name, func(f starling.File, name string) int { return cmp.Compare(f.Path, name) })
 }
 
-// leadsTo reports whether a directory that is not listed holds entries that are.
+// leadsTo reports whether the manifest has entries below the directory name.
 func (t *Tree) leadsTo(name string) bool {
-	i, _ := t.entry(name + "/") // "a-b" stands between "a" and "a/b"
+	i, _ := t.entry(name + "/") // "a-b" sorts between "a" and "a/b"
 	return i < len(t.manifest.Files) && strings.HasPrefix(t.manifest.Files[i].Path, name+"/")
 }
 
-// Check looks for what is not as it was built, and reads files only if they have changed since they were last known to
-// be right. Anew is for a release that is activated: extra entries are looked for, and what a hook has changed
-// (see Exempt) counts as well. It returns nil if there is nothing to mend, and ErrNotFound if the tree itself has been
-// removed. The tree must be finished. Of 1 GB in 10,000 files that takes 0.07 s, or 8.4 s if all must be read (2 busy cores, ext4).
+// Check compares a finished tree with its manifest. It reads only the files whose metadata changed since they were last
+// verified. Set anew when activating a release: Check then also reports extra entries, and the changes accepted by
+// [Tree.Exempt].
+//
+// It returns nil if there is nothing to repair, and [starling.ErrNotFound] if the tree has been removed. Checking 1 GB
+// in 10,000 files takes 0.07 s, or 8.4 s if all must be read (2 busy cores, ext4).
 func (t *Tree) Check(ctx context.Context, anew bool) (*Damage, error) {
 	t.checkMu.Lock()
 	defer t.checkMu.Unlock()
@@ -204,8 +206,9 @@ func (t *Tree) check(ctx context.Context, anew bool) (*Damage, error) {
 	return d, t.checkContent(ctx, d)
 }
 
-// isRenewed reports whether Python has compiled a module anew, as it does where the compiled file that was built names
-// another time of its source. It would do so after each repair, and checks the file against the source by itself.
+// isRenewed reports whether entry i is a .pyc file that Python has rewritten, which it does if the file records a
+// different mtime for its source. Python would rewrite it after every repair, and validates it against the source
+// itself.
 func (t *Tree) isRenewed(i int, now found, noted stamp) bool {
 	name := t.manifest.Files[i].Path
 	return path.Ext(name) == ".pyc" && path.Base(path.Dir(name)) == "__pycache__" &&
@@ -239,7 +242,7 @@ func (t *Tree) checkEntry(d *Damage, i int) error {
 	return nil
 }
 
-// checkContent reads the chunks of files that are not known to be what they were.
+// checkContent verifies the chunks of the files that may have changed.
 func (t *Tree) checkContent(ctx context.Context, d *Damage) error {
 	var buf []byte
 	for i, c := range t.manifest.Chunks {
@@ -260,7 +263,7 @@ func (t *Tree) checkContent(ctx context.Context, d *Damage) error {
 				continue
 			}
 		}
-		// Whatever keeps it from being read, a new file will do.
+		// Replacing the file also fixes a read error, whatever its cause.
 		t.forget(i)
 		d.chunks = append(d.chunks, i)
 	}

@@ -14,26 +14,26 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Bounds of content. To open a small file takes longer than to read it, so several goroutines
-// do that ahead, a batch of files at a time.
+// Read-ahead limits. Opening a small file takes longer than reading it, so several goroutines read small files ahead,
+// in batches.
 const (
 	contentReaders = 4
 	batchesAhead   = 2 * contentReaders
 	batchBytes     = 256 << 10
 	batchFiles     = 128
-	smallFileBytes = 64 << 10 // longer ones are read when it is their turn
+	smallFileBytes = 64 << 10 // larger files are not read ahead
 )
 
-// content reads the regular files of a walked tree one after the other, and fails
-// if one is not what the walk saw.
+// content is an io.Reader over the concatenated regular files of a tree. It fails if a file no longer matches what the
+// walk recorded.
 type content struct {
 	ctx   context.Context
-	files []starling.File // those that no batch has yet
+	files []starling.File // files not yet assigned to a batch
 	lost  *losses
 
 	jobs  chan *batch // to the readers
 	ahead []*batch    // in the order of the files; the first is being read from
-	free  [][]byte    // memory of batches
+	free  [][]byte    // batch buffers for reuse
 	large largeFile
 }
 
@@ -41,13 +41,13 @@ type content struct {
 type batch struct {
 	files []starling.File
 	large bool
-	data  []byte        // of small files: what is not given out yet
-	buf   []byte        // data's memory
-	err   error         // of reading them
-	ready chan struct{} // closed once data and err are there
+	data  []byte        // unconsumed content of the small files
+	buf   []byte        // backing buffer of data
+	err   error         // error from reading the files
+	ready chan struct{} // closed once data and err are set
 }
 
-// newContent begins to read files of root, with readers that belong to g. They end when ctx does, or after close.
+// newContent starts the reader goroutines in g. They stop reading when ctx ends, and exit after close.
 func newContent(ctx context.Context, g *errgroup.Group, root *os.Root, files []starling.File, lost *losses) *content {
 	c := &content{ctx: ctx, files: files, lost: lost, jobs: make(chan *batch, batchesAhead)}
 	c.large = largeFile{at: openat{root: root}, lost: lost}
@@ -88,7 +88,7 @@ func (c *content) Read(p []byte) (int, error) {
 	}
 }
 
-// giveTo reads on in a batch; 0: it is at its end.
+// giveTo copies the batch's next bytes to p. It returns 0 at the end of the batch.
 func (b *batch) giveTo(c *content, p []byte) (int, error) {
 	if b.large {
 		return c.large.read(&b.files, p)
@@ -102,7 +102,7 @@ func (b *batch) giveTo(c *content, p []byte) (int, error) {
 	return n, nil
 }
 
-// plan gives the readers batches, as far ahead as they may be.
+// plan queues batches until batchesAhead are pending.
 func (c *content) plan() {
 	for len(c.ahead) < batchesAhead {
 		n, bytes := 0, int64(0)
@@ -117,7 +117,7 @@ func (c *content) plan() {
 				b.buf, c.free = c.free[last], c.free[:last]
 			}
 			c.ahead = append(c.ahead, b)
-			c.jobs <- b // there is room
+			c.jobs <- b // never blocks: the capacity is batchesAhead
 		case len(c.files) > 0:
 			n = 1
 			c.ahead = append(c.ahead, &batch{files: c.files[:1], large: true})
@@ -154,7 +154,7 @@ func (b *batch) read(at *openat, lost *losses) error {
 	return nil
 }
 
-// readSmall reads a whole file into buf, which has room for a byte more, by which it shows that the file has grown.
+// readSmall reads a whole file into buf, which needs one spare byte to detect that the file has grown.
 func readSmall(at *openat, f *starling.File, buf []byte, lost *losses) (err error) {
 	fd, err := openToRead(at, f.Path)
 	if err != nil {
@@ -178,7 +178,7 @@ func readSmall(at *openat, f *starling.File, buf []byte, lost *losses) (err erro
 	}
 }
 
-// openToRead opens an entry, and does not hang on a pipe that has taken its place.
+// openToRead opens a file without blocking, in case it has been replaced by a FIFO.
 func openToRead(at *openat, name string) (fd int, err error) {
 	return at.open(name, unix.O_RDONLY|unix.O_NONBLOCK, 0)
 }
@@ -194,7 +194,7 @@ func readFrom(fd int, name string, p []byte) (n int, err error) {
 	return n, nil
 }
 
-// largeFile reads one file after the other, by piece.
+// largeFile streams large files, one at a time.
 type largeFile struct {
 	at   openat
 	lost *losses
@@ -203,7 +203,7 @@ type largeFile struct {
 	left int64  // bytes of it still to come
 }
 
-// read reads on in the open file, or opens that in next; 0: the file is at its end.
+// read continues the open file, or opens the file in next. It returns 0 at the end of the file.
 func (l *largeFile) read(next *[]starling.File, p []byte) (int, error) {
 	if l.fd == 0 {
 		if len(*next) == 0 {
@@ -214,7 +214,7 @@ func (l *largeFile) read(next *[]starling.File, p []byte) (int, error) {
 		}
 		*next = nil
 	}
-	want := min(int64(len(p)), l.left+1) // with one byte more its end shows
+	want := min(int64(len(p)), l.left+1) // the extra byte detects EOF or growth
 	n, err := readFrom(l.fd, l.name, p[:want])
 	if err != nil {
 		return 0, err

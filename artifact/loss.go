@@ -11,14 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxLostNames bounds the names that a Loss gives.
+// maxLostNames bounds Loss.Names.
 const maxLostNames = 5
 
-// Loss is something that files of a tree had and an artifact does not carry, so that they
-// are without it on machines.
+// Loss describes one kind of file metadata, such as setuid bits, that the packed files had but an artifact cannot
+// store. The deployed files lack it. What names the metadata, and Count is the number of affected entries.
 type Loss struct {
 	What  string
-	Names []string // the first of them
+	Names []string // the first five affected paths, sorted
 	Count int
 }
 
@@ -30,7 +30,7 @@ func (l Loss) String() string {
 	return l.What + ": " + names
 }
 
-// What is told as lost.
+// Values of Loss.What.
 const (
 	lostSetID        = "setuid, setgid and sticky bits"
 	lostCapabilities = "file capabilities"
@@ -40,9 +40,10 @@ const (
 	lostHardLinks    = "hard links, which become copies"
 )
 
-// losses gathers what a walk passes over. Safe for concurrent use: what it tells does not depend on who comes first.
+// losses collects the metadata that packing drops. It is safe for concurrent use, and its result does not depend on the
+// order of calls.
 type losses struct {
-	top unix.Stat_t // of the tree's root: what all have in common is no loss
+	top unix.Stat_t // the tree's root; an owner or setgid bit shared with it is not reported
 
 	mu     sync.Mutex
 	byWhat map[string]*Loss
@@ -76,12 +77,12 @@ func (l *losses) add(what, name string) {
 	}
 }
 
-// look notes what the entry base of the open directory dir, name in the tree, has beside its content and permissions.
+// look records the unsupported metadata of the entry base in the open directory dir. name is its path in the tree.
 func (l *losses) look(dir int, name, base string, st *unix.Stat_t) {
 	special := st.Mode & (unix.S_ISUID | unix.S_ISGID | unix.S_ISVTX)
 	kind := st.Mode & unix.S_IFMT
 	if kind == unix.S_IFDIR {
-		special &^= l.top.Mode & unix.S_ISGID // folders have it from the one above
+		special &^= l.top.Mode & unix.S_ISGID // directories inherit setgid from their parent
 	}
 	if special != 0 {
 		l.add(lostSetID, name)
@@ -94,7 +95,7 @@ func (l *losses) look(dir int, name, base string, st *unix.Stat_t) {
 		l.links = append(l.links, hardLink{st.Dev, st.Ino, name})
 		l.mu.Unlock()
 	}
-	if kind == unix.S_IFREG && st.Size == 0 { // others are looked at when they are read
+	if kind == unix.S_IFREG && st.Size == 0 { // other files are inspected when they are read
 		l.lookAtEntry(dir, name, base)
 	}
 }
@@ -102,7 +103,7 @@ func (l *losses) look(dir int, name, base string, st *unix.Stat_t) {
 // lookAtEntry notes the attributes of the entry base of the open directory dir.
 func (l *losses) lookAtEntry(dir int, name, base string) {
 	var buf [4096]byte
-	// By the directory's descriptor: one component, which cannot lead elsewhere.
+	// Going through the directory's descriptor leaves one path component, which cannot escape the tree.
 	n, err := unix.Llistxattr(fmt.Sprintf("/proc/self/fd/%d/%s", dir, base), buf[:])
 	l.lookAtAttributes(name, buf[:], n, err)
 }
@@ -114,10 +115,10 @@ func (l *losses) lookAtFile(fd int, name string) {
 	l.lookAtAttributes(name, buf[:], n, err)
 }
 
-// lookAtAttributes takes an answer of listxattr(2). It passes over those that a machine gives every file by itself, such as
-// SELinux' labels.
+// lookAtAttributes records the result of listxattr(2). It ignores attributes that the system sets on every file, such
+// as SELinux labels.
 func (l *losses) lookAtAttributes(name string, buf []byte, n int, err error) {
-	if err != nil || n <= 0 { // an error is that of a file system without attributes
+	if err != nil || n <= 0 { // an error means that the file system has no extended attributes
 		return
 	}
 	found := map[string]bool{}
@@ -136,7 +137,7 @@ func (l *losses) lookAtAttributes(name string, buf []byte, n int, err error) {
 	}
 }
 
-// list returns what was noted, once all is.
+// list returns the losses. Call it after all entries have been inspected.
 func (l *losses) list() []Loss {
 	order := func(a, b hardLink) int {
 		return cmp.Or(cmp.Compare(a.dev, b.dev), cmp.Compare(a.inode, b.inode), cmp.Compare(a.name, b.name))

@@ -18,14 +18,16 @@ import (
 )
 
 const (
-	mendDir      = "mending" // where files are made before they take their places
+	mendDir      = "mending" // staging directory for replacement files
 	mendFetches  = 4         // chunks that are fetched at once
 	salvageBytes = 1 << 20
 )
 
-// Mend makes the tree what was built again. fetch returns the content of a chunk; it is called by several goroutines
-// and is checked here. What stood in the way is moved to the directory aside, beside the tree, and so is what is
-// extra, of which d then lists only what could not be moved. Nothing may run from the tree meanwhile; reading chunks goes on.
+// Mend repairs the damage that [Tree.Check] found. fetch returns the content of chunk i. It is called concurrently, and
+// Mend verifies its results.
+//
+// Replaced and extra entries are moved to the directory aside, next to the tree. Afterwards d.Extra lists only those
+// that could not be moved. No process may run from the tree during the repair, but chunks may still be read.
 func (t *Tree) Mend(ctx context.Context, d *Damage, aside string, fetch func(ctx context.Context, i int, buf []byte) ([]byte, error)) error {
 	t.checkMu.Lock()
 	defer t.checkMu.Unlock()
@@ -42,7 +44,7 @@ type mending struct {
 	aside string
 
 	mu   sync.Mutex
-	made map[int]bool // files that stand in mendDir
+	made map[int]bool // entries that have a replacement file in mendDir
 }
 
 func (m *mending) run(ctx context.Context, fetch func(context.Context, int, []byte) ([]byte, error)) error {
@@ -50,7 +52,7 @@ func (m *mending) run(ctx context.Context, fetch func(context.Context, int, []by
 	if err := errors.Join(t.dir.RemoveAll(mendDir), t.dir.Mkdir(mendDir, workDirMode)); err != nil {
 		return err
 	}
-	for i := range m.d.wrong { // also those that only have another size, and empty ones, of which no chunk tells
+	for i := range m.d.wrong { // includes resized and empty files, which may have no damaged chunk
 		if t.manifest.Files[i].Kind == starling.KindFile {
 			if err := m.begin(i); err != nil {
 				return err
@@ -81,7 +83,7 @@ func (m *mending) run(ctx context.Context, fetch func(context.Context, int, []by
 	return m.place(ctx)
 }
 
-// begin makes the new file for an entry out of what stands there.
+// begin creates the replacement file for entry i, as a copy of the damaged file if there is one.
 func (m *mending) begin(i int) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -119,7 +121,7 @@ func (m *mending) salvage(to *os.File, f *starling.File) error {
 
 func (m *mending) name(i int) string { return path.Join(mendDir, strconv.Itoa(i)) }
 
-// fill writes the right content of chunk i to the new files of those that it differs from.
+// fill writes chunk i to the replacements of the files whose content differs from it.
 func (m *mending) fill(i int, data []byte) error {
 	for _, e := range m.t.layout.Extents(nil, i) {
 		part := data[:e.Length]
@@ -133,7 +135,7 @@ func (m *mending) fill(i int, data []byte) error {
 		if !made {
 			old := make([]byte, e.Length)
 			if err := m.t.readExtent(e, old); err == nil && string(old) == string(part) {
-				continue // it is another file of the chunk
+				continue // the damage is in another file of this chunk
 			}
 			if err := m.begin(e.File); err != nil {
 				return err
@@ -151,12 +153,12 @@ func (m *mending) fill(i int, data []byte) error {
 	return nil
 }
 
-// place puts everything in its place, and notes how it stands.
+// place moves extra entries aside, installs the replacements and records the new stamps.
 func (m *mending) place(ctx context.Context) error {
 	t := m.t
 	var stay []string
 	for _, name := range m.d.Extra {
-		if err := m.moveAside(name); err != nil { // somebody has mounted it, or another user owns it
+		if err := m.moveAside(name); err != nil { // it is a mount point, or another user owns it
 			stay = append(stay, name)
 		}
 	}
@@ -168,7 +170,7 @@ func (m *mending) place(ctx context.Context) error {
 			}
 		}
 	}
-	if err := t.files.reopen(os.O_RDONLY); err != nil { // those that were replaced
+	if err := t.files.reopen(os.O_RDONLY); err != nil { // drop the descriptors of replaced files
 		return err
 	}
 	fresh := func(i int) bool {
@@ -193,10 +195,10 @@ func (m *mending) place(ctx context.Context) error {
 	return errors.Join(t.writeStamps(m.d.stamps), t.dir.RemoveAll(mendDir))
 }
 
-// placeEntry puts an entry where something else stands, or nothing.
+// placeEntry installs entry i, after moving aside anything at its path.
 func (m *mending) placeEntry(i int) error {
 	t, f := m.t, &m.t.manifest.Files[i]
-	for dir := path.Dir(f.Path); dir != "."; dir = path.Dir(dir) { // one that is not listed may be missing, too
+	for dir := path.Dir(f.Path); dir != "."; dir = path.Dir(dir) { // parents that the manifest does not list may be damaged too
 		if info, err := t.root.Lstat(dir); err == nil && !info.IsDir() {
 			if err := m.moveAside(dir); err != nil {
 				return err
@@ -261,7 +263,7 @@ func (m *mending) verify(ctx context.Context) error {
 			continue
 		}
 		if slices.ContainsFunc(extents, func(e starling.Extent) bool { return m.d.stamps[e.File].inode == freeInode }) {
-			continue // a hook's
+			continue // the chunk covers a file that a hook has changed
 		}
 		var err error
 		if buf, err = t.read(i, c, buf); err != nil || starling.DigestOf(buf) != c.Digest {
@@ -272,7 +274,7 @@ func (m *mending) verify(ctx context.Context) error {
 	return nil
 }
 
-// hold has a chunk that was lost held again.
+// hold marks a repaired chunk as held.
 func (t *Tree) hold(i int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -282,10 +284,10 @@ func (t *Tree) hold(i int) {
 	}
 }
 
-// Moment is how a tree stood at some time.
+// Moment is a snapshot of a tree's file metadata, taken by [Tree.Look].
 type Moment struct{ now []found }
 
-// Look remembers how the tree stands, for Exempt.
+// Look takes a snapshot of the tree's file metadata, for a later call of [Tree.Exempt].
 func (t *Tree) Look() (Moment, error) {
 	now, _, err := t.survey(false)
 	if err != nil {
@@ -294,8 +296,8 @@ func (t *Tree) Look() (Moment, error) {
 	return Moment{now}, nil
 }
 
-// Exempt notes which entries have changed since a moment, and returns them: a hook has made them what this machine
-// needs. They are left alone until the release is activated anew.
+// Exempt accepts the changes made since a snapshot, such as those of a hook that adapts files to this machine, and
+// returns the changed paths. [Tree.Check] ignores them unless it is called with anew.
 func (t *Tree) Exempt(since Moment) ([]string, error) {
 	t.checkMu.Lock()
 	defer t.checkMu.Unlock()

@@ -11,15 +11,16 @@ import (
 	"github.com/starlingdeploy/starling/internal/fsutil"
 )
 
-// openat works on a tree's entries by the directory that holds them, which it keeps open for the next one: entries
-// come in path order. os.Root opens each directory on the way for each entry anew, which takes most of the time of a tree
-// of small files. It stays below the root all the same: os.Root opens the directory, and a link in an entry's place is not
-// followed. The zero value but for root is ready. Not safe for concurrent use.
+// openat runs *at system calls on a tree's entries. It keeps the last parent directory open, since entries come in path
+// order. os.Root reopens every path component for each entry, which dominates the time for a tree of small files.
+//
+// It cannot escape the root: openDir confines the parent, and a symlink in the last component is not followed. Only
+// root must be set. It is not safe for concurrent use.
 type openat struct {
 	root *os.Root
-	top  *os.File // root; nil: none yet
-	name string   // of dir
-	dir  int      // 0: none yet
+	top  *os.File // the root directory; nil until opened
+	name string   // path of dir
+	dir  int      // descriptor of the last parent; 0 if none is open
 }
 
 // parent returns the directory that holds an entry, and the entry's name there.
@@ -41,8 +42,8 @@ func (o *openat) parent(name string) (dir int, base string, err error) {
 	return o.dir, path.Base(name), nil
 }
 
-// openDir opens a directory below root, whose own is top: by one call where the kernel keeps it below the root, and that is
-// allowed.
+// openDir opens a directory below root, which top refers to as well. It uses a single openat2 call where that is
+// available and permitted, and otherwise os.Root.
 func openDir(root *os.Root, top *os.File, name string, flags uint64) (dir int, err error) {
 	how := unix.OpenHow{Flags: flags | unix.O_DIRECTORY | unix.O_CLOEXEC, Resolve: unix.RESOLVE_BENEATH}
 	if dir, err = unix.Openat2(int(top.Fd()), name, &how); err == nil {
@@ -77,7 +78,7 @@ func (o *openat) do(op, name string, call func(dir int, base string) error) erro
 	return nil
 }
 
-// open opens an entry that is no link, and returns its descriptor.
+// open returns a descriptor for an entry. It fails on a symlink.
 func (o *openat) open(name string, flags int, mode uint32) (fd int, err error) {
 	err = o.do("open", name, func(dir int, base string) (err error) {
 		fd, err = unix.Openat(dir, base, flags|unix.O_NOFOLLOW|unix.O_CLOEXEC, mode)
@@ -94,7 +95,7 @@ func (o *openat) symlink(target, name string) error {
 	return o.do("symlink", name, func(dir int, base string) error { return unix.Symlinkat(target, dir, base) })
 }
 
-// touch gives an entry, also a link, its time, in seconds since 1970.
+// touch sets an entry's atime and mtime, in Unix seconds, without following a symlink.
 func (o *openat) touch(name string, seconds int64) error {
 	at := unix.Timespec{Sec: seconds}
 	return o.do("utimensat", name, func(dir int, base string) error {
@@ -102,7 +103,7 @@ func (o *openat) touch(name string, seconds int64) error {
 	})
 }
 
-// stat looks at an entry, also at a link.
+// stat returns an entry's metadata without following a symlink.
 func (o *openat) stat(name string) (st unix.Stat_t, err error) {
 	err = o.do("stat", name, func(dir int, base string) error { return unix.Fstatat(dir, base, &st, unix.AT_SYMLINK_NOFOLLOW) })
 	return st, err
@@ -121,7 +122,7 @@ func (o *openat) close() error {
 	return err
 }
 
-// writeAll writes all of b at at.
+// writeAll writes all of b at the given offset.
 func writeAll(fd int, b []byte, at int64) error {
 	for len(b) > 0 {
 		n := 0

@@ -17,8 +17,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// stampsFile says how the regular files of a finished tree stood when their content was last known to be
-// right, so that only what has changed since need be read to check it.
+// stampsFile records the metadata of a finished tree's files at the time they were last verified, so that a check reads
+// only the files that have changed since.
 //
 //	magic    4 bytes  "SST1"
 //	artifact 32 bytes
@@ -30,19 +30,19 @@ const (
 	stampBytes  = 24
 )
 
-// stamp changes with whatever is done to a file: the kernel sets the time of change, and no program can.
+// stamp identifies a version of a file. Every modification changes it, because programs cannot set the ctime.
 type stamp struct {
 	inode             uint64
-	modified, changed int64 // nanoseconds since 1970
+	modified, changed int64 // mtime and ctime, in Unix nanoseconds
 }
 
-// fileTick is the longest for which the kernel gives all changes of files the same time.
+// fileTick is the coarsest granularity of the kernel's file timestamps.
 const fileTick = 10 * time.Millisecond
 
-// Inodes that no file has.
+// Sentinel values of stamp.inode.
 const (
-	freeInode     = 0              // the entry need not be what was built: a hook has changed it
-	doubtfulInode = math.MaxUint64 // its content was found to be wrong without a change
+	freeInode     = 0              // the entry is exempt from checks, because a hook has changed it
+	doubtfulInode = math.MaxUint64 // the content must be verified even if the metadata is unchanged
 )
 
 func stampOf(st *unix.Stat_t) stamp {
@@ -79,8 +79,8 @@ func decodeStamps(b []byte, artifact starling.Digest, n int) ([]stamp, error) {
 	return stamps, nil
 }
 
-// readStamps returns what was noted of a finished tree. For one that has no notes, of an earlier program or for a crash, those
-// files count as right that have not changed since it was finished.
+// readStamps returns the recorded stamps of a finished tree. If an earlier release or a crash left no stamps file,
+// files that have not changed since the tree was finished count as intact.
 func (t *Tree) readStamps(now []found) ([]stamp, error) {
 	f, err := t.dir.Open(stampsFile)
 	if err == nil {
@@ -91,7 +91,7 @@ func (t *Tree) readStamps(now []found) ([]stamp, error) {
 		if stamps, err := decodeStamps(b, t.artifact, len(now)); err == nil {
 			return stamps, nil
 		}
-		return slices.Repeat([]stamp{{inode: doubtfulInode}}, len(now)), nil // damaged: nothing is known
+		return slices.Repeat([]stamp{{inode: doubtfulInode}}, len(now)), nil // corrupt stamps: verify every file
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -111,7 +111,7 @@ func (t *Tree) readStamps(now []found) ([]stamp, error) {
 	return stamps, nil
 }
 
-// stampAll notes how everything stands in a tree that has just been finished.
+// stampAll records the stamps of a tree that has just been finished.
 func (t *Tree) stampAll() error {
 	stamps, err := t.stampsNow()
 	if err != nil {
@@ -120,13 +120,14 @@ func (t *Tree) stampAll() error {
 	return t.writeStamps(stamps)
 }
 
-// stampsNow looks at all entries but the small files that this process has made, which nobody has touched since.
+// stampsNow returns the current stamps. It reuses those of the small files that this process created, which have not
+// changed since.
 func (t *Tree) stampsNow() ([]stamp, error) {
 	t.mu.Lock()
 	stamps := t.made
 	t.made = nil
 	t.mu.Unlock()
-	if stamps == nil || t.resumed { // sealed anew since they were made
+	if stamps == nil || t.resumed { // a resumed tree seals its small files again, which changes their stamps
 		stamps = make([]stamp, len(t.manifest.Files))
 	}
 	at := openat{root: t.root}
@@ -135,7 +136,7 @@ func (t *Tree) stampsNow() ([]stamp, error) {
 			continue
 		}
 		st, err := at.stat(t.manifest.Files[i].Path)
-		if errors.Is(err, fs.ErrPermission) { // an artifact may shut a directory to everybody
+		if errors.Is(err, fs.ErrPermission) { // an artifact may contain a directory that even its owner cannot read
 			return t.surveyStamps(at.close())
 		}
 		if err != nil {
@@ -155,7 +156,8 @@ func (t *Tree) surveyStamps(err error) ([]stamp, error) {
 	return stamps, errors.Join(err, surveyErr)
 }
 
-// writeStamps returns when whatever is done to a file from now on changes its stamp.
+// writeStamps saves the stamps. If necessary it waits for fileTick, so that any later modification gets a different
+// ctime.
 func (t *Tree) writeStamps(stamps []stamp) error {
 	if err := replaceFile(t.dir, stampsFile, encodeStamps(t.artifact, stamps)); err != nil {
 		return err
@@ -170,10 +172,11 @@ func (t *Tree) writeStamps(stamps []stamp) error {
 	return nil
 }
 
-// doubt notes that chunk i has other content than it had although nobody has changed its files: the disk has lost it.
+// doubt marks the files of the corrupt chunk i for verification if their metadata is unchanged, which indicates disk
+// corruption.
 func (t *Tree) doubt(i int) error {
 	if !t.checkMu.TryLock() {
-		return nil // it is being mended, perhaps with the help of this very read
+		return nil // a check or repair is running, and may be the source of this read
 	}
 	defer t.checkMu.Unlock()
 	now, _, err := t.survey(false)
@@ -187,7 +190,7 @@ func (t *Tree) doubt(i int) error {
 	extents := t.layout.Extents(nil, i)
 	for _, e := range extents {
 		if now[e.File].stamp != stamps[e.File] {
-			return nil // that is why
+			return nil // the file was modified, which Check detects anyway
 		}
 	}
 	for _, e := range extents {

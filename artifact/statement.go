@@ -8,7 +8,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// What a statement says that it is.
+// Type identifiers of a provenance statement. StatementPayloadType is the payload type of its DSSE envelope.
 const (
 	StatementPayloadType = "application/vnd.in-toto+json"
 	statementType        = "https://in-toto.io/Statement/v1"
@@ -16,7 +16,7 @@ const (
 	buildType            = "https://github.com/starlingdeploy/starling/blob/main/docs/provenance.md#build-type-v1"
 )
 
-// Build is what a worker knows of a build that it has done.
+// Build describes a finished build, for the provenance statement that [SignBuild] signs.
 type Build struct {
 	Artifact           starling.Digest
 	Deployment         string

@@ -10,12 +10,13 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// smallBytes is the length below which a file that lies in one chunk is made when that comes, at once with its mode and time: a
-// tree of 100,000 files would take three times as long if each was made, opened to be written, and opened to be sealed. The
-// others are made first, with their blocks.
+// smallBytes is the size limit for small files. A small file lies within one chunk, and is created, written and given
+// its mode and time in one step when that chunk arrives. Separate steps would take three times as long for a tree of
+// 100,000 files. Other files are created and preallocated in advance.
 const smallBytes = earlyBytes
 
-// findSmall lists those files. Few files are flushed one by one, so there are none then.
+// findSmall returns the set of small files. It is empty for a tree of up to MaxFsyncFiles entries, which are synced one
+// by one.
 func (t *Tree) findSmall() bitset {
 	small := newBitset(len(t.manifest.Files))
 	if len(t.manifest.Files) <= MaxFsyncFiles {
@@ -65,7 +66,7 @@ func (t *Tree) makeSmall(at *openat, i int, data []byte) error {
 	return nil
 }
 
-// stampFile gives an open file its mode, and its time in seconds since 1970; 0: it has it.
+// stampFile sets an open file's mode, and its time in Unix seconds. If seconds is 0, the time is left unchanged.
 func stampFile(fd int, mode uint32, seconds int64) error {
 	if seconds > 0 {
 		at := unix.Timeval{Sec: seconds}

@@ -10,7 +10,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Unstamped reports whether a finished tree has no record of its files' state, like those of the first release.
+// Unstamped reports whether a finished tree lacks the record of file metadata that [Tree.Check] uses. Trees written by
+// the first release have none.
 func (t *Tree) Unstamped() bool {
 	_, err := t.dir.Stat(stampsFile)
 	return errors.Is(err, fs.ErrNotExist)

@@ -9,16 +9,16 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Chunks of programs and scripts travel and rest as zstd frames, of a third to a half of the
-// size. Whoever cuts a chunk compresses it, once; caches keep the frame, and machines pass it on.
-// Digests are always those of the content.
+// Chunks of programs and scripts are sent and stored as zstd frames, at a third to a half of their size. The producer
+// of a chunk compresses it once, caches store the frame, and machines forward it. Digests always refer to the
+// uncompressed content.
 const (
-	minSavedPercent = 3        // a frame that saves less is not worth its unpacking
-	sampleBytes     = 32 << 10 // looked at in two places, before all of a chunk is compressed
-	leastContent    = 256      // of a frame: the library does not read the length of a shorter one
+	minSavedPercent = 3        // a smaller saving is not worth the decompression
+	sampleBytes     = 32 << 10 // size of each of the two samples that test whether a chunk is compressible
+	leastContent    = 256      // minimum content size: the library does not report the size of a shorter frame
 )
 
-// The encoders and decoders of a process, which make their tables when they are first used.
+// The process shares one encoder and one decoder, which are initialized on first use.
 var (
 	encoder = sync.OnceValue(func() *zstd.Encoder {
 		e, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedDefault), zstd.WithEncoderCRC(false), zstd.WithWindowSize(starling.MaxChunkBytes), zstd.WithLowerEncoderMem(true))
@@ -30,26 +30,26 @@ var (
 	})
 )
 
-// maxFrameContent is the longest that a frame may hold: a chunk, or a patch that is as long.
+// maxFrameContent bounds the uncompressed size of a frame, which holds a chunk or a patch.
 const maxFrameContent = starling.MaxChunkBytes
 
-// between holds memory for the other form of a chunk, while that is made or read.
+// between pools the temporary buffers for compressing, decompressing and patching chunks.
 var between pools
 
 func must[T any](v T, err error) T {
-	if err != nil { // of options, which are constants
+	if err != nil { // only invalid options fail, and they are constants
 		panic(err)
 	}
 	return v
 }
 
-// compress returns data as a zstd frame, or nil if that saves too little. What is random already, or compressed, is told by
-// samples. The frame is gone once done is called, which it must be.
+// compress returns data as a zstd frame, or nil if that saves too little. It detects incompressible data by sampling.
+// The caller must call done, which invalidates the frame.
 func compress(data []byte) (frame []byte, done func()) {
 	if len(data) < leastContent || len(data) > 4*sampleBytes && !sampleSaves(data[:sampleBytes]) && !sampleSaves(data[len(data)/2:][:sampleBytes]) {
 		return nil, func() {}
 	}
-	buf := between.get(max(len(data)/2, 1)) // most take less; for the others the encoder finds more
+	buf := between.get(max(len(data)/2, 1)) // usually enough; otherwise the encoder allocates
 	done = func() { between.put(buf) }
 	if frame = encoder().EncodeAll(data, (*buf)[:0]); !saves(len(frame), len(data)) {
 		done()
@@ -66,8 +66,8 @@ func sampleSaves(data []byte) bool {
 
 func saves(frame, content int) bool { return frame <= content*(100-minSavedPercent)/100 }
 
-// decompress returns what a frame holds, size bytes, in dst's memory if that is long enough. The frame may be
-// hostile: whatever is wrong with it is ErrCorrupt, and no more than size bytes are made of it.
+// decompress decodes an untrusted frame to exactly size bytes, reusing dst if it is large enough. It never decodes more
+// than that, and returns ErrCorrupt for any invalid frame.
 func decompress(dst, frame []byte, size int) ([]byte, error) {
 	if size > maxFrameContent {
 		return nil, fmt.Errorf("unpack: %w: %d bytes exceed the maximum chunk size", starling.ErrCorrupt, size)
@@ -85,8 +85,8 @@ func decompress(dst, frame []byte, size int) ([]byte, error) {
 	return out, nil
 }
 
-// contentBytes returns how long the content of a frame is, by its head; false if that does not tell,
-// as frames made here do, or tells of more than a chunk.
+// contentBytes returns the uncompressed size from a frame's header. It returns false if the size is absent or exceeds
+// that of a chunk. Frames from compress always state it.
 func contentBytes(frame []byte) (int, bool) {
 	var h zstd.Header
 	if err := h.Decode(frame); err != nil || !h.HasFCS || h.FrameContentSize > maxFrameContent {

@@ -11,10 +11,10 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// frameSuffix ends the name of a chunk's file that is a zstd frame.
+// frameSuffix is the file name suffix of compressed chunks.
 const frameSuffix = ".zst"
 
-// size is how long the chunk is itself.
+// size returns the chunk's uncompressed size.
 func (b *blob) size() int {
 	if b.content > 0 {
 		return b.content
@@ -22,7 +22,7 @@ func (b *blob) size() int {
 	return int(b.bytes)
 }
 
-// name is that of a chunk's file.
+// name returns the chunk's file name.
 func (b *blob) name() string {
 	if b.content == 0 {
 		return b.key.digest.Hex()
@@ -30,13 +30,13 @@ func (b *blob) name() string {
 	return b.key.digest.Hex() + "." + strconv.Itoa(b.content) + frameSuffix
 }
 
-// blobNamed tells from the name of a chunk's file what it is.
+// blobNamed parses a chunk's file name.
 func blobNamed(name string) (blob, bool) {
 	hex, rest, framed := strings.Cut(name, ".")
 	d, ok := digestOfName(hex)
 	b := blob{key: key{digest: d}}
 	if framed {
-		b.content, _ = strconv.Atoi(strings.TrimSuffix(rest, frameSuffix)) // what is no number gives another name
+		b.content, _ = strconv.Atoi(strings.TrimSuffix(rest, frameSuffix)) // an invalid number fails the name comparison below
 	}
 	return b, ok && b.content <= maxFrameContent && b.name() == name
 }
@@ -82,7 +82,7 @@ func (s *DiskStore) Stored(_ context.Context, d starling.Digest, buf []byte) (da
 	return data, b.content > 0, nil
 }
 
-// isChunk reports whether a file holds the chunk that it should.
+// isChunk reports whether the file content data matches the digest of b.
 func isChunk(b blob, data []byte) bool {
 	if b.content == 0 {
 		return starling.DigestOf(data) == b.key.digest
@@ -128,10 +128,10 @@ func (s *DiskStore) PutFrame(_ context.Context, d starling.Digest, frame []byte)
 	return s.putChunk(b, frame)
 }
 
-// has reports whether a blob is held; with that comes an error if it may not survive a crash.
+// has reports whether a blob is stored. If so, it makes the blob durable, and returns any error from that.
 func (s *DiskStore) has(k key) (held bool, err error) {
 	b, held := s.index.get(k)
-	if held && !b.durable { // another Put of the same chunk is still at it
+	if held && !b.durable { // a concurrent Put of the same chunk has not synced it yet
 		err = s.settle(k)
 	}
 	return held, err

@@ -15,14 +15,16 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// MaxPromise is the longest that an upload may take from being told that a cache has a chunk to the record of its artifact.
+// MaxPromise is the longest that a chunk is protected from Drop after an uploader learns that a cache has it. The
+// upload must record its artifact within that time.
 const MaxPromise = time.Hour
 
-// errKept says that not all was dropped.
+// errKept reports that some blobs were not dropped.
 var errKept = errors.New("some blobs are pinned or needed by an upload")
 
-// Drop deletes chunks and envelopes from all caches. What is pinned stays, as does what an uploader has sent or
-// asked about within idle, MaxPromise at most: then it fails, as it does while a cache is away, and may be repeated.
+// Drop deletes chunks and envelopes from all caches. It keeps pinned blobs, and those that an uploader sent or queried
+// within idle, which is capped at MaxPromise. It fails if a blob was kept or a cache is unreachable, and can be
+// retried.
 func (r *Region) Drop(ctx context.Context, ds []starling.Digest, idle time.Duration) error {
 	c, err := r.caches()
 	if err != nil {
@@ -74,7 +76,7 @@ func (s *Server) drop(conn net.Conn, q request) error {
 	return respond(conn, statusOK, nil)
 }
 
-// promise notes that a peer, if it is one that uploads artifacts, may count on a blob.
+// promise protects a blob from Drop if the peer is an uploader (a worker or server), which may rely on it.
 func (s *Server) promise(peer starling.Identity, d starling.Digest) {
 	if s.cfg.Store != nil && (peer.Has(starling.RoleWorker) || peer.Has(starling.RoleServer)) {
 		s.cfg.Store.Promise(d)
@@ -117,7 +119,8 @@ func (x *index) promise(d starling.Digest) {
 	}
 }
 
-// giveUp forgets the chunk and the envelope of a digest, which the caller deletes.
+// giveUp removes a digest's chunk and envelope from the index, for the caller to delete. It returns errKept if one is
+// pinned or was promised after since.
 func (x *index) giveUp(d starling.Digest, since time.Time) (victims []blob, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -8,21 +8,22 @@ import (
 
 // Bounds of elders.
 const (
-	elderFor  = 10 * time.Minute // then it is asked again: it may have been upgraded
-	maxElders = 4_096            // known at once
+	elderFor  = 10 * time.Minute // then the newer request is tried again, in case the peer was upgraded
+	maxElders = 4_096            // addresses remembered
 )
 
 // errUnanswered says that a peer took a request and closed the stream without an answer.
 var errUnanswered = errors.New("the peer closed the stream without an answer")
 
-// elders are peers that do not know a request, as those of commit 2effe5a do not that for frames.
+// elders remembers the peers that do not support a request type. For example, the first release does not support
+// requests for frames.
 type elders struct {
 	mu    sync.Mutex
 	until map[string]time.Time // by address
 }
 
-// either calls the first function, or for a peer that does not answer that one the second, which it then
-// calls at once for a while.
+// either calls now, and falls back to before if the peer closes the stream without an answer. For such a peer it then
+// calls before directly, until elderFor has passed.
 func (e *elders) either(addr string, now, before func() error) error {
 	if !e.has(addr) {
 		err := now()
@@ -52,7 +53,7 @@ func (e *elders) has(addr string) bool {
 func (e *elders) add(addr string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.until == nil || len(e.until) >= maxElders { // who is forgotten is found out again
+	if e.until == nil || len(e.until) >= maxElders { // forgotten peers are detected again
 		e.until = map[string]time.Time{}
 	}
 	e.until[addr] = time.Now().Add(elderFor)

@@ -12,12 +12,12 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Fetch says what to get, beyond the digest.
+// Fetch describes a request for a chunk.
 type Fetch struct {
 	Digest   starling.Digest
-	Artifact starling.Digest // what it is for; zero: not said
+	Artifact starling.Digest // the artifact that needs the chunk; optional
 	Wait     time.Duration   // how long the peer may wait for the chunk to arrive, 30 s at most
-	// Memory, if not nil, gives what comes a place, of n bytes or more, if buf is too short.
+	// Memory, if not nil, allocates at least n bytes for the response when the caller's buffer is too small.
 	Memory func(n int) []byte
 	// Answered, if not nil, is set to the time at which the first bytes of the chunk came.
 	Answered *time.Time
@@ -31,11 +31,11 @@ type Progress struct{ Bytes, Total atomic.Int64 }
 // Patch is what a peer sent for a chunk.
 type Patch struct {
 	Data  []byte            // a patch, or the chunk itself
-	Frame bool              // Data is a zstd frame of that
-	Bases []starling.Digest // what the patch is against; none: it is the chunk
+	Frame bool              // Data is compressed as a zstd frame
+	Bases []starling.Digest // the patch's base chunks; empty if Data is the chunk itself
 }
 
-// ContentBytes is how long the patch or the chunk is; 0 for a frame that does not tell.
+// ContentBytes returns the uncompressed size of Data, or 0 for a frame that does not state it.
 func (p *Patch) ContentBytes() int {
 	if !p.Frame {
 		return len(p.Data)
@@ -49,7 +49,7 @@ func (c *Client) Get(ctx context.Context, addr string, d starling.Digest, buf []
 	return c.Fetch(ctx, addr, Fetch{Digest: d}, buf)
 }
 
-// Fetch is Get with more to say. ErrCorrupt: the peer sent something else.
+// Fetch is Get with options. It returns ErrCorrupt if the response does not match the digest.
 func (c *Client) Fetch(ctx context.Context, addr string, f Fetch, buf []byte) ([]byte, error) {
 	p, err := c.FetchPatch(ctx, addr, f, nil, buf)
 	if err != nil {
@@ -71,10 +71,9 @@ func (c *Client) Fetch(ctx context.Context, addr string, f Fetch, buf []byte) ([
 	return buf, nil
 }
 
-// FetchPatch fetches a chunk for a caller that holds other chunks, delta.MaxBases at most, of
-// which the wanted one may be made with little: the peer sends a patch against some of
-// them, or else the chunk. What comes is in buf's memory, or in new if that is too short. Nothing is checked:
-// the caller must check what it makes of it.
+// FetchPatch fetches a chunk, offering up to delta.MaxBases similar chunks that the caller holds. The peer sends a
+// patch against some of them, or the whole chunk. The result reuses buf if that is large enough. It is not verified:
+// the caller must check the digest of the resulting chunk.
 func (c *Client) FetchPatch(ctx context.Context, addr string, f Fetch, bases []starling.Digest, buf []byte) (Patch, error) {
 	wait := min(max(f.Wait, 0), maxWaitMS*time.Millisecond)
 	bases = bases[:min(len(bases), delta.MaxBases)]
@@ -97,7 +96,7 @@ func (c *Client) FetchPatch(ctx context.Context, addr string, f Fetch, bases []s
 	return p, nil
 }
 
-// patch asks for a chunk by a get, getp or getz.
+// patch performs one opGet, opGetPatch or opGetFrame request.
 func (c *Client) patch(ctx context.Context, addr string, f Fetch, q request, bases []starling.Digest, buf []byte) (Patch, error) {
 	body := make([]byte, 0, len(bases)*digestBytes)
 	for _, d := range bases {
@@ -127,7 +126,7 @@ func (c *Client) patch(ctx context.Context, addr string, f Fetch, q request, bas
 	if err != nil {
 		return Patch{}, err
 	}
-	form = form[:2] // what did not come is zero
+	form = form[:2] // bytes that this operation does not send are zero
 	if int(form[0]) >= 1<<len(bases) || form[1] > 1 {
 		return Patch{}, fmt.Errorf("%w: patch uses bases that were not requested, or an unknown format", errors.Join(errProtocol, starling.ErrCorrupt))
 	}

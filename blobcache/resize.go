@@ -17,8 +17,8 @@ func CheckMaxBytes(maxBytes int64) error {
 	return nil
 }
 
-// Resize gives the store another size, and deletes what no longer fits, the least recently used first. What is pinned stays, even
-// above that size: the store is full then.
+// Resize changes the store's capacity, and evicts the least recently used blobs that no longer fit. Pinned blobs stay
+// even if they exceed the capacity, in which case the store is full.
 func (s *DiskStore) Resize(maxBytes int64) error {
 	for {
 		if more, err := s.shrinkByOne(maxBytes); err != nil || !more {
@@ -27,7 +27,7 @@ func (s *DiskStore) Resize(maxBytes int64) error {
 	}
 }
 
-// shrinkByOne deletes one blob at most, so that those which arrive meanwhile wait for no more than that.
+// shrinkByOne evicts at most one blob, so that concurrent puts wait for only one deletion.
 func (s *DiskStore) shrinkByOne(maxBytes int64) (more bool, err error) {
 	s.placing.Lock()
 	defer s.placing.Unlock()
@@ -41,7 +41,8 @@ func (s *DiskStore) shrinkByOne(maxBytes int64) (more bool, err error) {
 	return true, nil
 }
 
-// shrinkByOne forgets a blob, which the caller deletes, or takes the new size if none has to go or none may.
+// shrinkByOne removes one blob from the index, for the caller to delete. Once no eviction is needed or possible, it
+// applies maxBytes and returns false.
 func (x *index) shrinkByOne(maxBytes int64) (blob, bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -12,19 +12,20 @@ import (
 )
 
 const (
-	tightFill  = 0.9         // from which a cache says that it will soon be full
-	refusedFor = time.Minute // that a disk counts as full after it refused a blob, unless it takes another
+	tightFill  = 0.9         // fill ratio from which a cache reports that it is nearly full
+	refusedFor = time.Minute // how long a disk counts as full after a put failed for lack of space, unless another succeeds
 )
 
-// Disk is what a store knows of the disk that it is on.
+// Disk describes the file system that holds a store.
 type Disk struct {
-	Known     bool // false: it is on none, or that does not tell what is free
+	Known     bool // false if the store is in memory, or the free space is unknown
 	FreeBytes int64
-	Refuses   bool // it had no space a moment ago; with a quota that happens while much is free
+	Refuses   bool // a recent put failed for lack of space, which a quota can cause despite FreeBytes
 }
 
-// fill returns how near a store is to refusing chunks, from 0 to 1, and whether the disk is why. At its own bound a
-// store evicts, so only what is pinned counts there. A disk that ends before that bound makes it evict nothing.
+// fill returns how close a store is to refusing chunks, from 0 to 1, and whether the disk is the limit. Only pinned
+// bytes count against MaxBytes, since the rest can be evicted. All bytes count against a smaller disk, since a full
+// disk causes no eviction.
 func (u Usage) fill() (share float64, disk bool) {
 	switch {
 	case u.Disk.Refuses, u.Disk.Known && u.Disk.FreeBytes < starling.MaxChunkBytes:
@@ -39,7 +40,7 @@ func (u Usage) fill() (share float64, disk bool) {
 	return share, false
 }
 
-// Shortage is what the leader is told; nil: there is room.
+// Shortage returns the lack of space to report to the leader, or nil if there is enough.
 func (u Usage) Shortage() *rpc.Shortage {
 	share, disk := u.fill()
 	if share < tightFill {
@@ -52,10 +53,10 @@ func (u Usage) Shortage() *rpc.Shortage {
 type refusals struct {
 	mu     sync.Mutex
 	count  uint64
-	byDisk time.Time // the last; zero: a put has succeeded since
+	byDisk time.Time // when the disk last had no space; zero if a put has succeeded since
 }
 
-// note takes the outcome of a put.
+// note records the result of a put.
 func (r *refusals) note(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -14,25 +14,25 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// surelyShort is the part of a chunk, one in so many bytes, that its frame is hardly shorter than: a patch that
-// is gets sent without a look at the frame.
+// surelyShort is a compression ratio that zstd rarely exceeds. A patch that reaches it is sent without compressing the
+// chunk for comparison.
 const surelyShort = 4
 
-// upload is a chunk on its way to several caches: as a patch, as a frame, or as it is.
+// upload sends one chunk to several caches: as a patch, as a zstd frame, or uncompressed.
 type upload struct {
 	client *Client
 	digest starling.Digest
 	data   []byte
-	patch  *Patch // nil: none is worth it
+	patch  *Patch // nil if the whole chunk is sent
 
 	once  sync.Once
 	frame []byte // see whole
 	free  func()
 
-	sent atomic.Int64 // bytes to one cache, the most of all
+	sent atomic.Int64 // the most bytes sent to any one cache
 }
 
-// makePatch makes the patch, if it can. Whatever stands in the way, the chunk does as well.
+// makePatch sets u.patch if a patch is worthwhile. It ignores errors, because the whole chunk can be sent instead.
 func (u *upload) makePatch(ctx context.Context, p *Patcher, older []starling.Digest, read ReadChunk) {
 	older = older[:min(len(older), delta.MaxBases)]
 	made, err := p.make(ctx, read, u.digest, u.data, older, len(u.data))
@@ -47,7 +47,7 @@ func (u *upload) makePatch(ctx context.Context, p *Patcher, older []starling.Dig
 	u.patch = &Patch{Data: made.data, Frame: made.frame, Bases: older}
 }
 
-// whole returns the chunk's frame, made when it is first needed; nil: none is worth it.
+// whole returns the compressed chunk, or nil if compression saves too little. It compresses on first use.
 func (u *upload) whole() []byte {
 	u.once.Do(func() { u.frame, u.free = compress(u.data) })
 	return u.frame
@@ -59,7 +59,7 @@ func (u *upload) done() {
 	}
 }
 
-// put brings the chunk to one cache.
+// put uploads the chunk to one cache.
 func (u *upload) put(ctx context.Context, addr string) error {
 	if u.patch == nil {
 		return u.putWhole(ctx, addr)
@@ -71,8 +71,8 @@ func (u *upload) put(ctx context.Context, addr string) error {
 			u.count(len(u.patch.Data))
 			return nil
 		case ctx.Err() != nil, errors.Is(err, starling.ErrUnavailable), errors.Is(err, starling.ErrForbidden), errors.Is(err, ErrFull):
-			return err // the chunk would fare no better
-		default: // it lacks an older chunk, or its own is damaged
+			return err // sending the whole chunk would fail too
+		default: // the cache lacks a base chunk, or has a damaged copy
 			return u.putWhole(ctx, addr)
 		}
 	}, func() error { return u.putWhole(ctx, addr) })
@@ -96,7 +96,7 @@ func (u *upload) count(n int) {
 	}
 }
 
-// putPatch uploads a patch that makes chunk c. ErrNotFound: the peer lacks a chunk that it is against.
+// putPatch uploads a chunk as a patch. It returns ErrNotFound if the peer lacks a base chunk.
 func (c *Client) putPatch(ctx context.Context, addr string, chunk starling.Chunk, p *Patch) error {
 	q := request{op: opPutPatch, arg: uint32(len(p.Data)), digest: chunk.Digest, bases: uint8(len(p.Bases))}
 	body := make([]byte, 0, q.bodyBytes())
@@ -114,10 +114,11 @@ func (c *Client) putPatch(ctx context.Context, addr string, chunk starling.Chunk
 	return nil
 }
 
-// putPatchBytes is the memory that taking a patch may need: for itself, what it is against, and the chunk in both forms.
+// putPatchBytes bounds the memory for receiving a patch: the patch, its bases, and the chunk both compressed and
+// uncompressed.
 const putPatchBytes = delta.MaxBaseBytes + 3*starling.MaxChunkBytes
 
-// putPatch answers a putp.
+// putPatch handles an opPutPatch request.
 func (s *Server) putPatch(ctx context.Context, conn net.Conn, q request) error {
 	if err := s.buffers.reserve(ctx, putPatchBytes); err != nil {
 		if err := discard(conn, q.bodyBytes()); err != nil {
@@ -158,13 +159,13 @@ func (s *Server) putPatch(ctx context.Context, conn net.Conn, q request) error {
 	if err == nil {
 		err = s.keep(ctx, q.digest, made)
 	}
-	if err == nil { // for those who ask by the same older chunks
+	if err == nil { // reuse the patch for requests with the same bases
 		s.cfg.Patcher.Remember(q.digest, p)
 	}
 	return s.answerPut(ctx, conn, q, err)
 }
 
-// keep stores a chunk, which the store checks, as whoever cut it would have sent it.
+// keep stores a chunk, compressed as its producer would have sent it. The store verifies the digest.
 func (s *Server) keep(ctx context.Context, d starling.Digest, data []byte) error {
 	frame, done := compress(data)
 	defer done()

@@ -10,8 +10,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// sign returns the envelope of a manifest, which holds the statements of this build and of earlier ones that gave the same, and
-// the statement of this one.
+// sign returns the signed envelope of a manifest, and this build's attestation. The envelope also includes the
+// attestations of earlier builds that produced the same artifact.
 func (w *Worker) sign(ctx context.Context, manifest []byte, b *artifact.Build) (envelope, attestation []byte, err error) {
 	if b == nil || w.cfg.SignBuild == nil || w.cfg.Artifacts == nil {
 		envelope, err = w.cfg.Sign(manifest)
@@ -24,7 +24,7 @@ func (w *Worker) sign(ctx context.Context, manifest []byte, b *artifact.Build) (
 	ctx, cancel := context.WithTimeout(ctx, runningWithin)
 	defer cancel()
 	old, err := w.cfg.Artifacts.Manifest(ctx, b.Artifact)
-	if err != nil && !errors.Is(err, starling.ErrNotFound) { // builds go on while a cache is away
+	if err != nil && !errors.Is(err, starling.ErrNotFound) { // an unreachable cache must not fail the build
 		w.log.Warn("cannot look for the provenance of earlier builds", "artifact", b.Artifact, "err", err)
 	}
 	if envelope, err = artifact.Inherit(envelope, old); err != nil {

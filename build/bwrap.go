@@ -16,13 +16,13 @@ import (
 
 const shmBytes = 64 << 20 // of /dev/shm
 
-// Options that not every bubblewrap has. All others that a build needs are as old as 0.4.
+// Options that older versions of bubblewrap lack. All other options in use exist since 0.4.
 const (
 	optionNoUserns = "--disable-userns" // since 0.8
 	optionSize     = "--size"           // since 0.7
 )
 
-// extras are those options, and what a build is not kept from without them.
+// extras lists those options, each with the protection that is lost without it.
 var extras = [...]struct{ option, loss string }{
 	{optionNoUserns, "builds can create their own user namespaces, which exposes more kernel attack surface"},
 	{optionSize, "files in /dev/shm are not limited to 64 MB and can fill the machine's memory"},
@@ -31,7 +31,7 @@ var extras = [...]struct{ option, loss string }{
 // obstacles are settings of the kernel, below /proc/sys, that keep bubblewrap from working.
 var obstacles = [...]struct {
 	file, value string
-	root        bool // for root as well
+	root        bool // the setting also restricts root
 	remedy      string
 }{
 	{"kernel/apparmor_restrict_unprivileged_userns", "1", false,
@@ -43,7 +43,7 @@ var obstacles = [...]struct {
 // SandboxRemedy names the kernel setting that keeps bubblewrap from working and how to change it, or returns "".
 func SandboxRemedy(root bool) string { return strings.TrimPrefix(remedy("/proc/sys", root), "; ") }
 
-// remedy returns what to do about an obstacle, as the end of a sentence; empty if there is none.
+// remedy returns advice for the first obstacle found, prefixed with "; ", or "" if there is none.
 func remedy(sysctl string, root bool) string {
 	for _, o := range obstacles {
 		b, err := os.ReadFile(filepath.Join(sysctl, o.file))
@@ -59,7 +59,7 @@ func (b *box) bwrapArgs(c *command) []string {
 	args := []string{
 		"--unshare-user", "--unshare-pid", "--unshare-ipc", "--unshare-uts", "--unshare-cgroup-try",
 		"--uid", buildUID, "--gid", buildUID, "--hostname", buildHost,
-		"--die-with-parent", "--new-session", "--unsetenv", markVar, // of what bubblewrap was given nothing else stays
+		"--die-with-parent", "--new-session", "--unsetenv", markVar, // the only inherited variable that is not overwritten
 	}
 	if b.offers[optionNoUserns] {
 		args = append(args, optionNoUserns)
@@ -76,9 +76,8 @@ func (b *box) bwrapArgs(c *command) []string {
 	for name, file := range c.ws.accounts(c.network) {
 		args = append(args, "--ro-bind-try", file, "/etc/"+name)
 	}
-	// What a build can write lies on disk and is counted, or is small, or is read-only.
-	// So is /proc: under a worker that is root, the build's user may write the kernel's
-	// settings in /proc/sys, and bubblewrap leaves them open.
+	// Every mount is on disk and counted, or small, or read-only. /proc is read-only because under a root worker the build
+	// could write kernel settings in /proc/sys, which bubblewrap leaves writable.
 	args = append(args, "--proc", "/proc", "--remount-ro", "/proc", "--dev", "/dev")
 	if b.offers[optionSize] {
 		args = append(args, optionSize, fmt.Sprint(shmBytes))
@@ -98,7 +97,7 @@ func (b *box) bwrapArgs(c *command) []string {
 	return args
 }
 
-// hostMounts returns the options that show the worker's programs.
+// hostMounts returns the options that mount the worker's programs in the sandbox.
 func (b *box) hostMounts() []string {
 	args := []string{"--ro-bind", "/usr", "/usr"}
 	for _, p := range []string{"/bin", "/sbin", "/lib", "/lib32", "/lib64", "/libx32"} {

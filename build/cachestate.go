@@ -16,8 +16,8 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 )
 
-// cacheState is what a worker knows of an app's folder in cache: which build has left it, and the copy in the region's
-// caches that it was saved as or restored from. It is a file in saved: a line of JSON and the copy's listing.
+// cacheState describes an app's local build cache: the build that produced it, and the shared copy that it was saved as
+// or restored from. It is stored in saved/<app> as one line of JSON, followed by the copy's listing.
 type cacheState struct {
 	rpc.BuildCache
 	ColdMS  int64               `json:"cold_ms,omitempty"` // see buildcache.Index
@@ -25,7 +25,8 @@ type cacheState struct {
 	listing *buildcache.Listing // nil: no copy is known
 }
 
-// cacheStates are those of all apps. Their heads stay in memory, for each question for a job.
+// cacheStates stores the cacheState of every app. The headers stay in memory, because every lease request includes
+// them.
 type cacheStates struct {
 	dir string
 
@@ -33,7 +34,7 @@ type cacheStates struct {
 	heads map[string]rpc.BuildCache // by app
 }
 
-// openCacheStates reads what was known before the worker was restarted.
+// openCacheStates loads the states saved in dir.
 func openCacheStates(dir string) (*cacheStates, error) {
 	s := &cacheStates{dir: dir, heads: map[string]rpc.BuildCache{}}
 	entries, err := os.ReadDir(dir)
@@ -42,7 +43,7 @@ func openCacheStates(dir string) (*cacheStates, error) {
 	}
 	for _, e := range entries {
 		state, rest, err := s.open(e.Name())
-		if err != nil { // cut off by a crash: it only saves time
+		if err != nil { // truncated by a crash; the state is only an optimization
 			if err := os.Remove(filepath.Join(dir, e.Name())); err != nil {
 				return nil, fmt.Errorf("build: saved caches: %w", err)
 			}
@@ -79,7 +80,7 @@ func (s *cacheStates) open(app string) (state cacheState, rest io.ReadCloser, er
 	}{r, f}, nil
 }
 
-// read returns an app's state. Without one there is more to save, no more.
+// read returns an app's state, or the zero state if there is none. That only makes the next save larger.
 func (s *cacheStates) read(app string) (cacheState, error) {
 	state, rest, err := s.open(app)
 	if err != nil {
@@ -112,14 +113,14 @@ func (s *cacheStates) write(state *cacheState) error {
 	return os.WriteFile(filepath.Join(s.dir, state.App), b, 0o600)
 }
 
-// note has the leader hear of a folder.
+// note records a local cache, to be reported to the leader.
 func (s *cacheStates) note(c rpc.BuildCache) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.heads[c.App] = c
 }
 
-// lease returns which build's cache an app's folder is; 0: not known.
+// lease returns the lease of the build that produced an app's local cache, or 0 if unknown.
 func (s *cacheStates) lease(app string) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -134,7 +135,7 @@ func (s *cacheStates) forget(app string) error {
 	return ignoreMissing(os.Remove(filepath.Join(s.dir, app)))
 }
 
-// all lists the folders for the leader, newest first.
+// all returns the local caches to report to the leader, newest first.
 func (s *cacheStates) all() []rpc.BuildCache {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -25,14 +25,13 @@ const (
 // source is what to check out.
 type source struct {
 	repo string
-	id   string // of a commit or an annotated tag; empty: what ref names
+	id   string // ID of a commit or an annotated tag; if empty, ref is resolved
 	ref  string
-	// What the app's own environment asks to leave out, by the names that git-lfs and GitLab
-	// have for it.
+	// Set from the app's build environment, by the variables that git-lfs and GitLab use: see skipsOf.
 	noLFS, noSubmodules bool
 }
 
-// commit is what a source turned out to be.
+// commit is the commit that a source resolved to.
 type commit struct {
 	id string
 	at time.Time
@@ -40,7 +39,7 @@ type commit struct {
 
 // part is one repository of a checkout: the app's, or that of a submodule.
 type part struct {
-	path  string   // in the checkout; empty: the app's
+	path  string   // relative to the checkout; empty for the app's repository
 	repos []string // URLs of one repository, the best first
 	id    string
 }
@@ -52,7 +51,7 @@ func (p *part) wrap(err error) error {
 	return fmt.Errorf("submodule %s: %w", p.path, err)
 }
 
-// checkout is a commit on its way into a workspace.
+// checkout holds the state of checking out one commit into a workspace.
 type checkout struct {
 	*mirrors
 	source
@@ -61,12 +60,11 @@ type checkout struct {
 	out     *buildLog
 
 	mu    sync.Mutex
-	parts int // whose objects are lent
+	parts int // number of repositories linked into ws.objects()
 }
 
-// checkout writes the files of a commit, of its submodules and from Git LFS into the empty
-// ws.src(), with a .git for the build to ask. Its errors are fit for people and hold no
-// secret.
+// run writes the files of a commit, its submodules and Git LFS into the empty ws.src(), with a .git that the build can
+// query. Its errors can be shown to users and contain no secrets.
 func (c *checkout) run(ctx context.Context) (commit, error) {
 	id := c.id
 	if id == "" {
@@ -97,7 +95,7 @@ func limitGit(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeoutCause(ctx, gitTimeout, fmt.Errorf("git took longer than %s", gitTimeout))
 }
 
-// layAll lays submodules out and returns those that they have in turn.
+// layAll checks out submodules and returns their nested submodules.
 func (c *checkout) layAll(ctx context.Context, modules []*part) (nested []*part, err error) {
 	var mu sync.Mutex
 	g, ctx := errgroup.WithContext(ctx)
@@ -120,7 +118,7 @@ func (c *checkout) lay(ctx context.Context, p *part) (got commit, modules []*par
 	defer cancel()
 	err = c.patiently(ctx, c.out, func() error {
 		var failed error
-		for _, known := range []bool{true, false} { // what a mirror has needs no network
+		for _, known := range []bool{true, false} { // first try mirrors that have the commit, to avoid the network
 			for _, repo := range p.repos {
 				err := c.use(ctx, repo, p.id, func(mirror string) (err error) {
 					if known && !c.has(ctx, mirror, p.id) {
@@ -148,7 +146,7 @@ func (c *checkout) lay(ctx context.Context, p *part) (got commit, modules []*par
 	return got, modules, err
 }
 
-// errNotHere has the next URL tried, or the network.
+// errNotHere reports that a mirror lacks the commit, so the next URL or a fetch should be tried.
 var errNotHere = errors.New("not in the mirror")
 
 // fill writes one repository's files from its mirror, which is locked.
@@ -202,7 +200,7 @@ type worktree struct {
 
 func (t *worktree) gitDir() string { return filepath.Join(t.dir, ".git") }
 
-// env leads git from the mirror to the files.
+// env returns the variables that point git at the worktree and its index.
 func (t *worktree) env() []string {
 	return []string{"GIT_INDEX_FILE=" + filepath.Join(t.gitDir(), "index"), "GIT_WORK_TREE=" + t.dir}
 }
@@ -218,13 +216,13 @@ func (t *worktree) write(ctx context.Context) error {
 	return err
 }
 
-// list calls f with each record, ended by a zero byte, that git prints of the files.
+// list runs git in the worktree and calls f with each NUL-terminated record of its output.
 func (t *worktree) list(ctx context.Context, f func(record string), args ...string) error {
 	_, err := t.git.call(ctx, gitCall{repo: t.mirror, dir: t.dir, env: t.env(), output: &records{f: f}}, args...)
 	return err
 }
 
-// records is a writer that cuts what it is given at zero bytes.
+// records is a writer that calls f with each NUL-terminated record.
 type records struct {
 	f    func(string)
 	rest []byte
@@ -242,7 +240,7 @@ func (w *records) Write(p []byte) (int, error) {
 	}
 }
 
-// skipsOf reads from a build's variables what its app does without.
+// skipsOf reports whether a build's environment disables Git LFS or submodules.
 func skipsOf(env map[string]string) (noLFS, noSubmodules bool) {
 	skip, err := strconv.ParseBool(env["GIT_LFS_SKIP_SMUDGE"])
 	return err == nil && skip, env["GIT_SUBMODULE_STRATEGY"] == "none"

@@ -17,18 +17,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A checkout has a .git of its own, for builds that ask git which version they are. It is
-// small: the objects are the mirror's, lent as hard links in a directory of the build's, so
-// that neither a later build nor the janitor takes them away. In the sandbox that directory
-// is read-only, and holds this app's repositories only.
+// Each checkout has a small .git, for builds that query git for their version. The objects are hard links to the
+// mirror's in a per-build directory, so neither a later build nor the janitor can remove them. In the sandbox that
+// directory is read-only and contains only this app's repositories.
 const (
 	inObjects = "/git-objects"
-	// lentFile in a .git says that it is one of these, wherever the build has copied it.
+	// lentFile marks a generated .git, so that it is recognized even if the build copies it.
 	lentFile = "starling"
 	lentText = "Made for one build. Its objects are gone when the build has ended, so no artifact holds it.\n"
 )
 
-// objects is where the objects of a build's repositories are lent.
+// objects returns the directory for the hard-linked git objects of a build.
 func (w workspace) objects() string { return w.dir + "-git" }
 
 const lentConfig = `[core]
@@ -48,7 +47,7 @@ const lentConfig = `[core]
 	required = false
 `
 
-// lend completes the .git of a worktree: what is checked out, the tags, and the objects.
+// lend completes a worktree's .git with HEAD, the tags and links to the objects.
 func (c *checkout) lend(ctx context.Context, t *worktree) error {
 	c.mu.Lock()
 	c.parts++
@@ -119,14 +118,14 @@ func (m *mirrors) packedTags(ctx context.Context, mirror string) ([]byte, error)
 	}
 	defer f.Close()
 	var out bytes.Buffer
-	taken := true // of the head, and then of the last ref
+	taken := true // whether to keep the line: true for the header, then decided per ref
 	lines := bufio.NewScanner(f)
 	for lines.Scan() {
 		line := lines.Text()
 		if _, ref, ok := strings.Cut(line, " "); ok && line[0] != '#' {
 			taken = strings.HasPrefix(ref, "refs/tags/")
 		}
-		if taken { // also "^id", what the tag before leads to
+		if taken { // includes a tag's peeled "^id" line
 			out.WriteString(line + "\n")
 		}
 	}

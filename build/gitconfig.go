@@ -12,9 +12,8 @@ import (
 	"strings"
 )
 
-// gitConfig is all the configuration that git reads where it talks to nobody: no hooks, no
-// helpers, no filters, no work in the background. Who owns a repository on disk does not
-// matter, since nothing in it is run.
+// gitConfig is git's entire configuration for local operations: no hooks, helpers, filters or background work.
+// Repository ownership is not checked, since nothing in a repository is executed.
 const gitConfig = `[core]
 	hooksPath = /dev/null
 	fsmonitor = false
@@ -51,8 +50,8 @@ const gitConfig = `[core]
 	detachedHead = false
 `
 
-// remoteDefaults come before the worker's own settings, which may say otherwise. Nobody is
-// there to answer a question.
+// remoteDefaults disables prompts and sets timeouts for remote operations. The worker's own git settings can override
+// it.
 const remoteDefaults = `[core]
 	askPass = /bin/false
 	sshCommand = ssh -oBatchMode=yes -oConnectTimeout=20 -oServerAliveInterval=15
@@ -62,11 +61,11 @@ const remoteDefaults = `[core]
 	lowSpeedTime = 60
 `
 
-// git runs the git program with settings of our own and, where it talks to others, the
-// worker's access: its keys, credential helpers and proxies.
+// git runs the git program with Starling's configuration. Remote operations also use the worker's keys, credential
+// helpers and proxies.
 type git struct {
 	program string
-	local   []string // environment where it talks to nobody
+	local   []string // environment for local operations
 	remote  []string
 	minFree int64
 	// fileRepos: URLs may name repositories on this disk.
@@ -86,7 +85,7 @@ func newGit(dir string, cfg *Config) (*git, error) {
 	ours := fmt.Sprintf(gitConfig, file)
 	home := os.Getenv("HOME")
 	if u, err := user.Current(); home == "" && err == nil {
-		home = u.HomeDir // a service of the system may have none in its environment
+		home = u.HomeDir // a system service may run without HOME
 	}
 	var remote strings.Builder
 	remote.WriteString(remoteDefaults)
@@ -97,7 +96,7 @@ func newGit(dir string, cfg *Config) (*git, error) {
 			cfg.Logger.Warn("cannot read the git configuration; fetching without it", "file", path, "err", err)
 			continue
 		}
-		remote.WriteString(include(path)) // also one that comes into being later
+		remote.WriteString(include(path)) // even if missing, since it may be created later
 	}
 	remote.WriteString(ours)
 	if cfg.GitConfigFile != "" {
@@ -121,7 +120,7 @@ func newGit(dir string, cfg *Config) (*git, error) {
 
 func include(path string) string { return fmt.Sprintf("[include]\n\tpath = %q\n", path) }
 
-// ownGitConfigs lists the files that git would read for the worker's user, the weightiest last.
+// ownGitConfigs lists the configuration files of the worker's user, in increasing order of precedence.
 func ownGitConfigs(home string) []string {
 	files := []string{"/etc/gitconfig"}
 	if path := os.Getenv("GIT_CONFIG_GLOBAL"); path != "" {
@@ -137,8 +136,8 @@ func ownGitConfigs(home string) []string {
 	return append(files, filepath.Join(xdg, "git", "config"), filepath.Join(home, ".gitconfig"))
 }
 
-// ownAccess returns what ssh, proxies and credential helpers may need of the worker's
-// environment, and nothing that would lead git to another repository.
+// ownAccess filters the worker's environment. It keeps what ssh, proxies and credential helpers may need, and drops the
+// variables that could point git at another repository.
 func ownAccess(env []string) []string {
 	access := []string{"GIT_SSH", "GIT_SSL_", "GIT_HTTP_", "GIT_PROXY_", "GIT_ASKPASS", "GIT_CONFIG_COUNT", "GIT_CONFIG_KEY_", "GIT_CONFIG_VALUE_"}
 	return slices.DeleteFunc(slices.Clone(env), func(v string) bool {
@@ -146,7 +145,7 @@ func ownAccess(env []string) []string {
 	})
 }
 
-// environment returns the variables of a git that talks to others, or to nobody.
+// environment returns the environment for a remote or a local git operation.
 func (g *git) environment(remote bool) []string {
 	if remote {
 		return slices.Clone(g.remote)

@@ -9,23 +9,23 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// lateError ends the build of a commit whose push was told after that of a newer one.
+// lateError ends the build of a commit whose push notification arrived after that of a newer commit.
 type lateError struct{ id, newer, branch string }
 
 func (e *lateError) Error() string {
 	return fmt.Sprintf("%s has moved on from commit %s: the newer commit %s was deployed first", e.branch, e.id, e.newer)
 }
 
-// asideError says that a branch does not have a commit that was pushed to it: the git host's
-// answer may be old, or the branch was moved since.
+// asideError reports that a pushed commit is not on its branch. The git host's answer may be stale, or the branch was
+// moved since.
 type asideError struct{ id, branch, repo, head string }
 
 func (e *asideError) Error() string {
 	return fmt.Sprintf("commit %s is not on %s of %s, which is at %s", e.id, e.branch, starling.MaskURLs(e.repo), e.head)
 }
 
-// inTime returns a *lateError if the branch of a job has one of job.Told after the job's
-// commit. Where that cannot be found out, the commit is built: it was asked for.
+// inTime returns a *lateError if a commit in job.Told is newer than the job's commit on the job's branch. If that
+// cannot be determined, the commit is built as requested.
 func (c *checkout) inTime(ctx context.Context, job *rpc.Job) error {
 	if len(job.Told) == 0 || c.id == "" {
 		return nil
@@ -82,14 +82,13 @@ func (c *checkout) inTime(ctx context.Context, job *rpc.Job) error {
 	return nil
 }
 
-// follows reports whether a branch whose head is given has commit b after commit a. What is
-// not on it any more came before what is.
+// follows reports whether commit b is newer than commit a on the branch at head. A commit that is no longer on the
+// branch counts as older than any that is.
 func (m *mirrors) follows(ctx context.Context, mirror, head, a, b string) bool {
 	return a != b && m.contains(ctx, mirror, head, b) && (!m.contains(ctx, mirror, head, a) || m.contains(ctx, mirror, b, a))
 }
 
-// contains reports whether a commit is another one or comes before it; false for one that the
-// mirror does not have.
+// contains reports whether earlier is id or one of its ancestors. It returns false if the mirror lacks either.
 func (m *mirrors) contains(ctx context.Context, mirror, id, earlier string) bool {
 	_, err := m.git.run(ctx, mirror, nil, "merge-base", "--is-ancestor", earlier, id)
 	return err == nil

@@ -21,14 +21,14 @@ import (
 
 // Git LFS commits a pointer in place of a large file; git-lfs fetches the file itself.
 const (
-	lfsDir          = "lfs" // in a mirror, what was fetched
+	lfsDir          = "lfs" // subdirectory of a mirror for fetched LFS objects
 	lfsUnusedFor    = 7 * 24 * time.Hour
 	maxPointerBytes = 1024 // github.com/git-lfs/git-lfs/blob/main/docs/spec.md
 )
 
 var pointerRE = regexp.MustCompile(`^version https?://[^\n]*/spec/[^\n]*\n(?:[^\n]*\n)*?oid sha256:([0-9a-f]{64})\nsize ([0-9]+)\n`)
 
-// pointer is a file that stands for a larger one.
+// pointer is a parsed Git LFS pointer file.
 type pointer struct {
 	name string // in its repository
 	oid  string
@@ -40,7 +40,7 @@ func (p *pointer) stored(mirror string) string {
 	return filepath.Join(mirror, lfsDir, "objects", p.oid[:2], p.oid[2:4], p.oid)
 }
 
-// isHere reports whether the file was fetched and is what it was: a disk may rot.
+// isHere reports whether the mirror has the object. It verifies the hash to detect disk corruption.
 func (p *pointer) isHere(mirror string) bool {
 	f, err := os.Open(p.stored(mirror))
 	if err != nil {
@@ -57,7 +57,7 @@ func notHere(mirror string, files []pointer) []pointer {
 	return slices.DeleteFunc(slices.Clone(files), func(f pointer) bool { return f.isHere(mirror) })
 }
 
-// fillLFS puts files in place of the pointers that .gitattributes says are some.
+// fillLFS replaces the pointer files that .gitattributes assigns to Git LFS with their content.
 func (c *checkout) fillLFS(ctx context.Context, t *worktree, p *part) (err error) {
 	root, err := os.OpenRoot(t.dir)
 	if err != nil {
@@ -91,7 +91,7 @@ func (c *checkout) fillLFS(ctx context.Context, t *worktree, p *part) (err error
 	for _, f := range found {
 		names.WriteString(f.name + "\x00")
 	}
-	// Their content is not that of the index, which would call the checkout dirty.
+	// The files now differ from the index, so git would report the checkout as dirty.
 	_, err = c.git.call(ctx, gitCall{repo: t.mirror, dir: t.dir, env: t.env(), input: strings.NewReader(names.String())},
 		"update-index", "--assume-unchanged", "-z", "--stdin")
 	return errors.Join(err, pruneLFS(t.mirror))
@@ -105,7 +105,7 @@ func namesOf(p *part, files []pointer) string {
 	return listed(names)
 }
 
-// readPointer reports whether a file of the checkout is a pointer: it may have been committed as it is.
+// readPointer parses a pointer file. It returns false for other files, such as those committed without Git LFS.
 func readPointer(root *os.Root, name string) (pointer, bool) {
 	info, err := root.Lstat(name)
 	if err != nil || !info.Mode().IsRegular() || info.Size() > maxPointerBytes {
@@ -123,9 +123,8 @@ func readPointer(root *os.Root, name string) (pointer, bool) {
 	return pointer{name: name, oid: string(said[1]), size: size}, err == nil
 }
 
-// fetchLFS has git-lfs bring what a worktree's pointers stand for into the mirror. It gets a
-// git directory of its own, since it writes into the configuration what it learns, URLs and all.
-// left are the files that the repository itself excludes.
+// fetchLFS fetches missing LFS objects into the mirror, and returns those that .lfsconfig excludes. git-lfs gets a
+// temporary git directory, because it writes to the configuration, including URLs.
 func (c *checkout) fetchLFS(ctx context.Context, t *worktree, p *part, missing []pointer) (left []pointer, err error) {
 	if _, err := exec.LookPath("git-lfs"); err != nil {
 		return nil, fmt.Errorf("%d files are in Git LFS (%s), but git-lfs is not installed on this worker: install it there (Debian: apt-get install git-lfs), "+
@@ -134,7 +133,7 @@ func (c *checkout) fetchLFS(ctx context.Context, t *worktree, p *part, missing [
 	var bytes int64
 	for i := range missing {
 		bytes += missing[i].size
-		// A damaged one would do for git-lfs.
+		// git-lfs would not fetch an object again if a damaged copy exists.
 		if err := os.Remove(missing[i].stored(t.mirror)); ignoreMissing(err) != nil {
 			return nil, err
 		}
@@ -169,8 +168,7 @@ func (c *checkout) fetchLFS(ctx context.Context, t *worktree, p *part, missing [
 	return left, nil
 }
 
-// checkLFSConfig holds the servers that a repository names in its .lfsconfig to the rules for
-// sources, and reports whether it leaves files out.
+// checkLFSConfig validates the URLs in .lfsconfig like repository URLs, and reports whether it excludes files.
 func (c *checkout) checkLFSConfig(ctx context.Context, t *worktree) (excludes bool, err error) {
 	if _, err := os.Lstat(filepath.Join(t.dir, ".lfsconfig")); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -211,7 +209,7 @@ func place(root *os.Root, t *worktree, files []pointer) error {
 	return nil
 }
 
-// pruneLFS removes fetched files that no build has wanted for long.
+// pruneLFS removes the objects that no build has used for lfsUnusedFor.
 func pruneLFS(mirror string) error {
 	return filepath.WalkDir(filepath.Join(mirror, lfsDir, "objects"), func(p string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {

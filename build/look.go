@@ -16,14 +16,14 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Bounds of looks at repositories.
+// Bounds of repository queries (rpc.Look).
 const (
 	looksAtOnce    = 4
-	lookTurnWithin = 10 * time.Second // that one waits for another at the same repository
-	lookWithin     = 2 * time.Minute  // builds of the repository wait meanwhile
-	listWithin     = 15 * time.Second // for the names of branches and tags
-	maxListBytes   = 8 << 20          // kept of a list that git prints
-	maxLookFetches = 3                // of commits that the mirror lacks; each brings those before it
+	lookTurnWithin = 10 * time.Second // wait for another query of the same repository
+	lookWithin     = 2 * time.Minute  // timeout of a query, during which builds of the repository wait
+	listWithin     = 15 * time.Second // timeout for listing branches and tags
+	maxListBytes   = 8 << 20          // git output beyond this is dropped
+	maxLookFetches = 3                // fetches of missing commits; each also fetches the ancestors
 )
 
 // LookLeader is what a worker needs of the leader of its region to answer questions about repositories; *rpc.Client
@@ -33,7 +33,7 @@ type LookLeader interface {
 	LookEnd(ctx context.Context, id string, r rpc.LookResult) error
 }
 
-// looks answers questions about repositories until ctx ends: beside the builds, since somebody waits at a screen.
+// looks answers repository queries until ctx ends. They do not queue behind builds, because a user is waiting.
 func (w *Worker) looks(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -52,7 +52,7 @@ func (w *Worker) looks(ctx context.Context) {
 		}
 		<-room
 		if err != nil {
-			w.log.Debug("cannot lease looks at repositories", "err", err) // that of builds says so louder
+			w.log.Debug("cannot lease looks at repositories", "err", err) // the lease loop for builds logs this at a higher level
 		}
 		if time.Since(began) >= time.Second {
 			b.Reset()
@@ -82,7 +82,7 @@ func (w *Worker) look(ctx context.Context, q *rpc.Look) (found starling.Reposito
 	}
 	turn, done := context.WithTimeoutCause(ctx, lookTurnWithin, errors.New("the worker is still fetching from the repository: try again"))
 	defer done()
-	unlock, err := w.mirrors.locks.lock(turn, "look at "+q.Git) // one slow repository must not take all the room
+	unlock, err := w.mirrors.locks.lock(turn, "look at "+q.Git) // one slow repository must not occupy every query slot
 	if err != nil {
 		return found, err
 	}
@@ -189,7 +189,7 @@ func (w *firstBytes) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// lines returns the lines that are whole.
+// lines returns the output up to the last complete line.
 func (w *firstBytes) lines() string {
 	s := w.b.String()
 	return s[:strings.LastIndexByte(s, '\n')+1]

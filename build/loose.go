@@ -11,12 +11,12 @@ import (
 	"strings"
 )
 
-// maxLooseObjects are copied for one commit; more are better off in a pack.
+// maxLooseObjects bounds the objects copied for one commit. More are fetched as a pack.
 const maxLooseObjects = 500
 
-// copyLoose copies into a mirror what it lacks of a commit in a repository on this disk, if all of that lies there in
-// files of its own, as it does after git commit. The fetch that follows then only sets refs. It would else inflate each
-// changed file, look for a delta and hash the result, which takes seconds for a large one.
+// copyLoose copies a commit's missing objects from a local repository into a mirror, if all of them are loose, as they
+// are after git commit. The following fetch then only sets refs. Otherwise it would inflate each changed file, search
+// for a delta and hash the result, which takes seconds for a large file.
 func (m *mirrors) copyLoose(ctx context.Context, mirror, repo, id string) error {
 	dir := strings.TrimPrefix(repo, "file://")
 	if !m.git.fileRepos || !filepath.IsAbs(dir) {
@@ -28,7 +28,7 @@ func (m *mirrors) copyLoose(ctx context.Context, mirror, repo, id string) error 
 			return nil
 		}
 	}
-	// Commits come last, parents first: a mirror that has a commit has all of it, wherever this is interrupted.
+	// Copy commits last, parents first, so that an interruption never leaves a commit without its objects.
 	for _, object := range slices.Backward(m.looseOf(ctx, mirror, from, id)) {
 		if err := copyObject(from, filepath.Join(mirror, "objects"), object); errors.Is(err, os.ErrNotExist) {
 			return nil // packed meanwhile
@@ -44,7 +44,7 @@ func (m *mirrors) looseOf(ctx context.Context, mirror, from, id string) []string
 	list := shortText{mostBytes: maxLooseObjects * (len(id) + 1)}
 	call := gitCall{repo: mirror, env: []string{"GIT_ALTERNATE_OBJECT_DIRECTORIES=" + strconv.Quote(from)}, output: &list}
 	if _, err := m.git.call(ctx, call, "rev-list", "--objects", "--no-object-names", "--topo-order", id, "--not", "--all"); err != nil {
-		return nil // too many, or a shallow history: the fetch copes, or says what is wrong
+		return nil // too many objects, or a shallow history: the fetch handles it or reports the error
 	}
 	objects := strings.Fields(string(list.text))
 	if slices.ContainsFunc(objects, func(object string) bool { return !isLoose(from, object) }) {

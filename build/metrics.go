@@ -6,7 +6,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/metric"
 )
 
-// How builds end.
+// Values of the result label.
 const (
 	buildDone    = "done"
 	buildFailed  = "failed"
@@ -16,7 +16,7 @@ const (
 func newBuildDurations() *prometheus.HistogramVec {
 	h := metric.Durations("starling_worker_build_duration_seconds", "Duration of this worker's builds, by result: done, failed, given_up.", "result")
 	for _, result := range []string{buildDone, buildFailed, buildGivenUp} {
-		h.WithLabelValues(result) // a rate needs the zero
+		h.WithLabelValues(result) // export the series at zero, so that rate() sees the first build
 	}
 	return h
 }

@@ -13,23 +13,22 @@ import (
 
 // Bounds of older.
 const (
-	olderChunks = 16              // in memory, of 1.15 MiB on average: neighbours are made of the same
-	olderWithin = 5 * time.Second // to read one; a chunk need not wait longer for its patch
+	olderChunks = 16              // cached in memory, 1.15 MiB each on average: adjacent chunks share bases
+	olderWithin = 5 * time.Second // timeout for reading one base chunk
 )
 
-// older is the release that runs while the next is uploaded. The caches hold its chunks, so those of the new one can go
-// there as patches. Whether this worker built it makes no difference: it reads older chunks from the caches, by the direction of
-// its link that is idle.
+// older provides the chunks of the running release as patch bases for uploading the next one. The caches already hold
+// them. Any worker can use them, because it reads them from the caches over its otherwise idle downlink.
 type older struct {
 	from    Artifacts
 	release *starling.Manifest // nil: there is none
-	packing *artifact.Packing  // of the next
+	packing *artifact.Packing  // the release being uploaded
 	local   map[starling.Digest]localChunk
 
 	align func() *delta.Alignment
 
 	mu     sync.Mutex
-	recent []*olderChunk // used last at the end
+	recent []*olderChunk // least recently used first
 }
 
 type olderChunk struct {
@@ -45,12 +44,12 @@ func newOlder(from Artifacts, release *starling.Manifest, packing *artifact.Pack
 	return o
 }
 
-// like returns the chunks that a patch for p is best made against.
+// like returns the best base chunks for a patch of p.
 func (o *older) like(p *artifact.Piece) []starling.Digest {
 	if o.release == nil {
 		return nil
 	}
-	all := func(int) bool { return true } // caches keep what runs
+	all := func(int) bool { return true } // caches keep every chunk of the running release
 	var out []starling.Digest
 	for _, i := range o.align().BasesAt(p.Offset, p.Offset+int64(len(p.Data)), all) {
 		out = append(out, o.release.Chunks[i].Digest)
@@ -58,7 +57,7 @@ func (o *older) like(p *artifact.Piece) []starling.Digest {
 	return out
 }
 
-// read returns an older chunk, which must not be changed. It needs no buffer: the chunk is shared.
+// read returns a base chunk. The result is shared and must not be modified.
 func (o *older) read(ctx context.Context, d starling.Digest, _ []byte) ([]byte, error) {
 	o.mu.Lock()
 	i := slices.IndexFunc(o.recent, func(c *olderChunk) bool { return c.digest == d })

@@ -7,13 +7,13 @@ import (
 
 // Bounds of pace.
 const (
-	patchesFirst = 20 * time.Second // of an upload: so long patches need not prove themselves
-	paceProbe    = 64               // chunks, of which one goes the way that was slower
-	paceMemory   = 8                // chunks that a rate is an average of, about
+	patchesFirst = 20 * time.Second // an upload always uses patches for this long
+	paceProbe    = 64               // one in this many chunks probes the slower method
+	paceMemory   = 8                // approximate number of chunks in the moving average
 )
 
-// pace finds out how chunks are sooner with the caches: as patches, which takes processors, or whole, which takes the link.
-// So a long upload over a fast link ends no later for being small. Safe for concurrent use.
+// pace measures whether chunks upload faster as patches, which cost CPU, or whole, which costs bandwidth. This keeps
+// patches from slowing down a long upload over a fast link. It is safe for concurrent use.
 type pace struct {
 	mu      sync.Mutex
 	began   time.Time // zero: no chunk was uploaded yet
@@ -22,7 +22,7 @@ type pace struct {
 	whole   float64
 }
 
-// patches tells how the next chunk is to be uploaded.
+// patches reports whether to upload the next chunk as a patch.
 func (p *pace) patches(now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -38,7 +38,7 @@ func (p *pace) patches(now time.Time) bool {
 	return p.patched >= p.whole != (p.asked%paceProbe == 0)
 }
 
-// note takes in how long a chunk took.
+// note records the duration of a chunk's upload.
 func (p *pace) note(patched bool, bytes int, took time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

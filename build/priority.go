@@ -8,9 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A build gives way to the agent beside it, whose heartbeats and transfers many wait for: of
-// a processor that both want it gets a quarter, and its reads and writes are the last of the
-// ordinary ones. Nothing slows it down while nobody else wants to run.
+// Builds run at a lower priority than the agent, whose heartbeats and transfers other nodes wait for. A build gets a
+// quarter of a contended CPU, and the lowest best-effort I/O priority. Without contention it runs at full speed.
 const (
 	buildNice    = 5
 	buildIOPrio  = 2<<13 | 7 // linux/ioprio.h: best effort, the lowest; "idle" could wait for ever
@@ -18,10 +17,10 @@ const (
 	lowestNice   = 19
 )
 
-// giveWay lowers the priority of the calling thread, and so of all that it starts from now
-// on. There is no way back for users who are not root: the thread must end after that.
+// giveWay lowers the priority of the calling thread and of the processes that it starts afterwards. Only root can undo
+// this, so the thread must not be reused.
 func giveWay() error {
-	raw, err := unix.Getpriority(unix.PRIO_PROCESS, 0) // 20 less what it is
+	raw, err := unix.Getpriority(unix.PRIO_PROCESS, 0) // the system call returns 20 minus the nice value
 	if err == nil {
 		err = unix.Setpriority(unix.PRIO_PROCESS, 0, min(20-raw+buildNice, lowestNice))
 	}
@@ -37,14 +36,14 @@ func giveWay() error {
 // sessions lowers the share of sessions that builds begin. Where the kernel groups processes
 // by session (sched_autogroup_enabled) a process's own priority counts within its session
 // only, and a new session starts with a full share.
-type sessions map[int]bool // those that are done
+type sessions map[int]bool // true once a session has been handled
 
 func (s sessions) lower(p proc) {
 	if s[p.session] {
 		return
 	}
-	// An error is one of: no such grouping; the process has ended; or, for users who are not
-	// root, another change a moment ago, after which the next look tries again.
+	// The write fails if autogroups are unsupported, the process has exited, or the kernel rate-limits a non-root user. In
+	// the last case the next scan retries.
 	err := os.WriteFile(fmt.Sprintf("/proc/%d/autogroup", p.pid), fmt.Append(nil, buildNice), 0)
 	s[p.session] = err == nil || errors.Is(err, os.ErrNotExist) && unix.Kill(p.pid, 0) == nil
 }

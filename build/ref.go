@@ -13,15 +13,15 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// commitPatience is how long a build waits for a commit that its repository does not have: a
-// push may be told before all servers of the git host know it.
+// commitPatience is how long a build waits for a missing commit. A push notification may arrive before all servers of
+// the git host have the commit.
 const commitPatience = 45 * time.Second
 
 const maxRefBytes = 250
 
 var (
 	shortIDRE = regexp.MustCompile(`^[0-9a-f]{4,63}$`)
-	// badRefRE matches what git allows in no name (git-check-ref-format) or takes for an expression.
+	// badRefRE matches names that git rejects (git-check-ref-format) or parses as a revision expression.
 	badRefRE = regexp.MustCompile(`^[-/.]|[\x00-\x20\x7f~^:?*\[\\]|\.\.|@\{|//|[/.]$`)
 )
 
@@ -32,9 +32,8 @@ func checkRef(ref string) error {
 	return nil
 }
 
-// resolve returns the object that ref names in a repository as it is now: a branch's commit,
-// a tag, or the commit of a shortened id. Of a tag and a branch of one name it takes the
-// tag, as git does, and says so.
+// resolve returns the ID that ref currently names in a repository. ref is a branch, a tag or a commit ID, which may be
+// abbreviated. If a tag and a branch have the same name, resolve prefers the tag, as git does, and logs that.
 func (m *mirrors) resolve(ctx context.Context, repo, ref string, out *buildLog) (string, error) {
 	if err := checkRef(ref); err != nil {
 		return "", err
@@ -51,7 +50,7 @@ func (m *mirrors) resolve(ctx context.Context, repo, ref string, out *buildLog) 
 	if err != nil {
 		return "", fmt.Errorf("cannot query repository %s for %s: %w%s", starling.MaskURLs(repo), ref, err, accessHint(err))
 	}
-	at, anyID := make(map[string]string), strings.Repeat("0", 40) // of a repository whose HEAD leads nowhere
+	at, anyID := make(map[string]string), strings.Repeat("0", 40) // assume SHA-1 if the repository lists no ref
 	for line := range strings.Lines(said) {
 		if id, name, ok := strings.Cut(strings.TrimSpace(line), "\t"); ok && starling.CheckSHA(id) == nil {
 			at[name], anyID = id, id
@@ -76,7 +75,7 @@ func (m *mirrors) resolve(ctx context.Context, repo, ref string, out *buildLog) 
 	return "", fmt.Errorf("%s has no branch or tag named %s", starling.MaskURLs(repo), ref)
 }
 
-// resolveShort finds the one commit whose id begins with short; anyID is an id of the repository.
+// resolveShort finds the only commit whose ID starts with short. anyID is any ID in the repository's object format.
 func (m *mirrors) resolveShort(ctx context.Context, repo, short, anyID string) (id string, err error) {
 	err = m.use(ctx, repo, anyID, func(mirror string) error {
 		if err := m.fetchRefs(ctx, mirror, repo, allBranches, allTags); err != nil {
@@ -113,7 +112,7 @@ func (m *mirrors) resolveShort(ctx context.Context, repo, short, anyID string) (
 	return id, err
 }
 
-// hostIllRE matches what git says of a host that asks to come again: HTTP's 429 and 5xx.
+// hostIllRE matches git's message for a transient HTTP error: 429 or 5xx.
 var hostIllRE = regexp.MustCompile(`returned error: (429|5\d\d)`)
 
 func hostIsIll(err error) bool {
@@ -121,10 +120,10 @@ func hostIsIll(err error) bool {
 	return ok && hostIllRE.MatchString(g.said)
 }
 
-// patiently calls f again as long as it misses a commit, in the repository or on its branch, or the git host is not well, for
-// m.patience and with growing pauses.
+// patiently retries f with backoff, for up to m.patience, while a commit is missing from the repository or its branch,
+// or the git host returns a transient error.
 func (m *mirrors) patiently(ctx context.Context, out *buildLog, f func() error) error {
-	var end time.Time // from the first failure on: a large repository takes its time
+	var end time.Time // counted from the first failure, since fetching a large repository is slow
 	pause := m.patience / 64
 	for {
 		err := f()

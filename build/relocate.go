@@ -14,30 +14,30 @@ import (
 	"strings"
 )
 
-// A release runs in another folder than the one that it was built in, and on each machine in
-// one of its own. Much that tools install does not care; a virtual environment of Python does:
-// its scripts begin with the build's folder, and its interpreter is a link to the system's.
-// relocation mends such files before the output is packed, so that they find each other by
-// where they are: machines and their checks know nothing of it, and a process of an old
-// release never loads a file of the new one, as it could through a path that both have.
+// relocation rewrites references to the build directory as relative paths, before the output is packed.
+//
+// A release runs in a different directory on each machine. That breaks Python virtual environments: their shebang lines
+// name the build directory, and their interpreter is a symlink to the system's. Relative paths need no support from
+// machines or their checks. Unlike a path that releases share, they never let a process of an old release load a file
+// of the new one.
 type relocation struct {
 	root    *os.Root                 // the output
-	folder  string                   // where the build saw it
-	gone    []string                 // folders of the build that no machine has
-	system  func(target string) bool // whether machines have a file, too
-	scripts int                      // mended
+	folder  string                   // path of the output during the build
+	gone    []string                 // build directories that do not exist on machines
+	system  func(target string) bool // reports whether a path also exists on machines
+	scripts int                      // number of rewritten files
 	notes   []string
 }
 
 const (
-	relocateHeadBytes = 4 << 10  // of a script, in which its interpreter stands
-	relocateTextBytes = 64 << 10 // of a file that is mended as a whole
-	maxFirstLineBytes = 255      // what Linux reads; 127 before 5.1
+	relocateHeadBytes = 4 << 10  // prefix of a script that is searched for its interpreter
+	relocateTextBytes = 64 << 10 // largest file that is rewritten in memory
+	maxFirstLineBytes = 255      // Linux's limit for a shebang line; 127 before 5.1
 	maxRelocateNotes  = 10
 )
 
-// relocate makes a build's output run wherever it is laid out, and says in the log what it
-// could not mend. Call it when no process of the build is left.
+// relocate makes a build's output independent of its directory, and logs the files that it could not rewrite. Call it
+// after all processes of the build have exited.
 func (w *Worker) relocate(ctx context.Context, ws workspace, output string, log *buildLog) (err error) {
 	src, err := filepath.EvalSymlinks(ws.src())
 	if err != nil {
@@ -45,10 +45,10 @@ func (w *Worker) relocate(ctx context.Context, ws workspace, output string, log 
 	}
 	dir, err := filepath.EvalSymlinks(filepath.Join(src, output))
 	if err != nil || dir != src && !strings.HasPrefix(dir, src+"/") {
-		return nil // packing it says what is wrong
+		return nil // packing reports the error
 	}
 	if st, err := os.Stat(dir); err != nil || !st.IsDir() {
-		return nil // a single file has nothing beside it to find
+		return nil // a single file cannot refer to other files of the output
 	}
 	r := relocation{system: w.box.sees, gone: []string{src, ws.src(), ws.cache, ws.home(), ws.tmp()}}
 	seen := src
@@ -87,7 +87,7 @@ func (r *relocation) note(format string, args ...any) {
 	r.notes = append(r.notes, fmt.Sprintf(format, args...))
 }
 
-// inside returns where in the output a path of the build is.
+// inside converts an absolute build path to one relative to the output. ok is false if it lies outside.
 func (r *relocation) inside(p string) (name string, ok bool) {
 	p = path.Clean(p)
 	if p == r.folder {
@@ -96,7 +96,7 @@ func (r *relocation) inside(p string) (name string, ok bool) {
 	return strings.CutPrefix(p, r.folder+"/")
 }
 
-// lost reports whether a path of the build is one that no machine has.
+// lost reports whether p is in a build directory that does not exist on machines.
 func (r *relocation) lost(p string) bool {
 	for _, dir := range r.gone {
 		if strings.HasPrefix(p, dir+"/") {
@@ -126,9 +126,9 @@ func (r *relocation) mend(name string, d fs.DirEntry) error {
 	return r.mendScript(name, info.Mode().Perm())
 }
 
-// mendLink makes an absolute link within the output relative. One to a program of the system,
-// which a release cannot hold, becomes a script that runs it under the link's own name:
-// Python knows by that name which environment it is in.
+// mendLink makes an absolute symlink within the output relative. A symlink to a system program, which a release cannot
+// contain, becomes a script that runs the program with the link's path as argv[0]. Python finds its virtual environment
+// from that path.
 func (r *relocation) mendLink(name string) error {
 	target, err := r.root.Readlink(name)
 	if err != nil || !path.IsAbs(target) {
@@ -154,12 +154,12 @@ func isProgram(file string) bool {
 	return err == nil && st.Mode().IsRegular() && st.Mode()&0o111 != 0 && !strings.Contains(path.Base(file), ".so")
 }
 
-// What pip writes where a first line would be too long: a shell script that Python takes for a text.
+// longFirstLine matches pip's replacement for an overlong shebang line: a shell command that Python parses as a string.
 var longFirstLine = regexp.MustCompile(`^#!/bin/sh\n'''exec' ("[^"\n]+"|[^\s"]+)([^"\n]*) "\$0" "\$@"\n`)
 
 var firstLine = regexp.MustCompile(`^#![ \t]*(/\S+)([^\n]*)\n`)
 
-// mendScript has a script find its interpreter by its own place.
+// mendScript rewrites a shebang line to find the interpreter relative to the script.
 func (r *relocation) mendScript(name string, mode fs.FileMode) (err error) {
 	f, err := r.root.Open(name)
 	if err != nil {
@@ -170,7 +170,7 @@ func (r *relocation) mendScript(name string, mode fs.FileMode) (err error) {
 	if begin, _ := in.Peek(2); string(begin) != "#!" {
 		return nil
 	}
-	head, _ := in.Peek(relocateHeadBytes) // an error says that it is shorter
+	head, _ := in.Peek(relocateHeadBytes) // an error means that the file is shorter
 	m := longFirstLine.FindSubmatch(head)
 	if m == nil {
 		m = firstLine.FindSubmatch(head)
@@ -203,7 +203,7 @@ func (r *relocation) mendScript(name string, mode fs.FileMode) (err error) {
 	return r.replace(name, mode, io.MultiReader(strings.NewReader(line+"\n"), in))
 }
 
-// mendText changes a whole text, if it names the output's folder.
+// mendText applies change to the content of a file of up to relocateTextBytes.
 func (r *relocation) mendText(name string, change func(name, text string) string) error {
 	info, err := r.root.Lstat(name)
 	if err != nil || info.Size() > relocateTextBytes {
@@ -221,8 +221,8 @@ func (r *relocation) mendText(name string, change func(name, text string) string
 	return r.replace(name, info.Mode().Perm(), strings.NewReader(text))
 }
 
-// activate mends what a shell reads to enter a virtual environment. Only bash tells such a
-// file where it is; other shells find it from the release's folder, in which apps start.
+// activate rewrites the activate script of a virtual environment. Only bash gives a sourced script its own path. Other
+// shells use a path relative to the release directory, in which apps start.
 func (r *relocation) activate(name, text string) string {
 	set := regexp.MustCompile(`(?m)^(\s*(?:export )?VIRTUAL_ENV=)["']?` + regexp.QuoteMeta(r.folder) + `(?:/[^"'\n]*)?["']?$`)
 	return set.ReplaceAllStringFunc(text, func(line string) string {
@@ -230,7 +230,7 @@ func (r *relocation) activate(name, text string) string {
 	})
 }
 
-// pathFile mends a list of folders for Python: it takes relative ones from the list's own.
+// pathFile rewrites a .pth file. Python resolves its relative entries against the file's directory.
 func (r *relocation) pathFile(name, text string) string {
 	lines := strings.SplitAfter(text, "\n")
 	for i, line := range lines {
@@ -243,8 +243,8 @@ func (r *relocation) pathFile(name, text string) string {
 	return strings.Join(lines, "")
 }
 
-// finder mends what setuptools writes for `pip install --editable`: a module with the folders
-// of packages in it as texts.
+// finder rewrites the module that setuptools generates for `pip install --editable`, which has package directories as
+// string literals.
 func (r *relocation) finder(name, text string) string {
 	quoted := regexp.MustCompile(`'` + regexp.QuoteMeta(r.folder) + `(?:/[^'\\\n]*)?'`)
 	return quoted.ReplaceAllStringFunc(text, func(s string) string {
@@ -260,7 +260,8 @@ func (r *relocation) finder(name, text string) string {
 	})
 }
 
-// replace puts a new file in the place of one that may have other names, in the build's cache for one.
+// replace renames a new file over name. Writing in place would also change its hard links, such as those in the build
+// cache.
 func (r *relocation) replace(name string, mode fs.FileMode, content io.Reader) error {
 	fresh := name + ".starling"
 	f, err := r.root.OpenFile(fresh, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)

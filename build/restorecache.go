@@ -14,16 +14,16 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// A restore may take as long as the build did without a cache, within these bounds. Whatever it would have saved,
-// giving up then costs no more than that once again.
+// The timeout of a restore is the duration of a build without a cache, clamped to these bounds. An abandoned restore
+// thus wastes at most the time of one such build.
 const (
 	restoreAtLeast = 5 * time.Second
 	restoreAtMost  = 3 * time.Minute
-	restoreUnknown = time.Minute // where it is not known how long that was
+	restoreUnknown = time.Minute // if that duration is unknown
 )
 
-// prepare brings the job's commit into the workspace and, at the same time, its app's cache, if this worker has none.
-// cold: the build begins with an empty one.
+// prepare checks out the job's commit and concurrently restores the app's build cache if necessary. cold reports
+// whether the build starts with an empty cache.
 func (w *Worker) prepare(ctx context.Context, job *rpc.Job, ws workspace, out *buildLog) (got commit, cold bool, err error) {
 	restoring, stop := context.WithCancel(ctx)
 	defer stop()
@@ -36,8 +36,8 @@ func (w *Worker) prepare(ctx context.Context, job *rpc.Job, ws workspace, out *b
 	return got, cold, err
 }
 
-// warmUp lays out the app's newest saved cache where the worker has none, or one that is out of date. What is in the way
-// costs time, not the build.
+// warmUp restores the app's newest saved cache if the local one is empty or outdated. A failure only makes the build
+// slower.
 func (w *Worker) warmUp(ctx context.Context, job *rpc.Job, ws workspace, out *buildLog) (cold bool) {
 	entries, err := os.ReadDir(ws.cache)
 	if err != nil {
@@ -74,19 +74,19 @@ func (w *Worker) warmUp(ctx context.Context, job *rpc.Job, ws workspace, out *bu
 	return cold
 }
 
-// spare is where a cache is laid out, and where the one before it waits for the build's end. It lies beside the workspace,
-// since two caches may take all of a build's disk allowance.
+// spare returns the directory that stages a restored cache, and holds the replaced one until the build ends. It is
+// outside the workspace, since two caches could use up the build's disk limit.
 func (w workspace) spare() string { return w.dir + ".cache" }
 
-// errSlowRestore ends a restore that has taken as long as it could save.
+// errSlowRestore is the cause of a restore's timeout.
 var errSlowRestore = errors.New("restoring the saved cache took longer than it would save")
 
-// outdatedShare is the part of the newest cache that a worker's own must lack to be replaced: for less, compiling what
-// others have changed is as fast.
+// outdatedShare is the fraction of the newest cache that the local one must lack to be replaced. Below it, recompiling
+// the difference is as fast.
 const outdatedShare = 1. / 8
 
-// restoreCache puts the saved cache in the place of the worker's own, of which had tells; nil: that is empty, or was never
-// saved. It returns 0 if it has left that as it was.
+// restoreCache replaces the local cache with the saved one and returns its size, or 0 if it keeps the local one. had
+// lists the local cache, and is nil if that is empty or was never saved.
 func (w *Worker) restoreCache(ctx context.Context, job *rpc.Job, ws workspace, had *buildcache.Listing) (bytes int64, err error) {
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
@@ -111,7 +111,7 @@ func (w *Worker) restoreCache(ctx context.Context, job *rpc.Job, ws workspace, h
 	}
 	fresh := filepath.Join(ws.spare(), "new")
 	err = buildcache.Restore(ctx, fresh, listing, w.cfg.Artifacts)
-	if err == nil { // no crash leaves half a cache, and the build does not wait until the old one is removed
+	if err == nil { // rename, so that a crash leaves no partial cache and the build does not wait for the old one's removal
 		err = errors.Join(w.states.forget(job.App.Name), os.Rename(ws.cache, filepath.Join(ws.spare(), "old")), os.Rename(fresh, ws.cache))
 	}
 	if err != nil {
@@ -124,7 +124,8 @@ func (w *Worker) restoreCache(ctx context.Context, job *rpc.Job, ws workspace, h
 	return x.Bytes, nil
 }
 
-// openIndex reads what the leader has named, which must be a cache that a worker has signed for this app, and that fits.
+// openIndex fetches the index that the job names. It checks that a worker signed it for this app, and that the cache
+// fits on disk.
 func (w *Worker) openIndex(ctx context.Context, job *rpc.Job, ws workspace) (*buildcache.Index, error) {
 	envelope, err := w.cfg.Artifacts.Chunk(ctx, job.Cache.Index, nil)
 	if err != nil {

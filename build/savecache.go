@@ -15,21 +15,21 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-const saveWithin = 10 * time.Minute // of one cache; what is not saved by then waits for the next build
+const saveWithin = 10 * time.Minute // timeout of one save; the next build triggers another
 
-// cacheSaver saves what successful builds have left in their app's cache, one after the other and beside other
-// builds. No build waits for it: one that needs the folder ends the save, and asks for another when it has succeeded.
+// cacheSaver queues the caches of successful builds, to be saved one at a time in the background. Builds never wait for
+// it: a build that needs the directory cancels the save, and requests another when it succeeds.
 type cacheSaver struct {
-	news chan struct{} // room for one: something is due
+	news chan struct{} // signals a new entry in due; capacity 1
 
 	mu     sync.Mutex
 	due    map[string]builtCache // by app
-	inUse  map[string]int        // by builds that have the folder or wait for it
-	saving string                // app; empty: none
-	stop   context.CancelFunc    // of that
+	inUse  map[string]int        // by app, the number of builds that use or wait for its cache
+	saving string                // the app being saved, or ""
+	stop   context.CancelFunc    // cancels the running save
 }
 
-// builtCache is a folder as a build has left it.
+// builtCache describes a cache directory after a successful build.
 type builtCache struct {
 	rpc.BuildCache
 	cold time.Duration // how long the command took, if it began with an empty folder; otherwise 0
@@ -39,7 +39,7 @@ func newCacheSaver() *cacheSaver {
 	return &cacheSaver{news: make(chan struct{}, 1), due: map[string]builtCache{}, inUse: map[string]int{}}
 }
 
-// take has an app's folder left alone until release is called.
+// take cancels any save of an app's cache, and prevents new ones until release is called.
 func (s *cacheSaver) take(app string) (release func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -57,7 +57,7 @@ func (s *cacheSaver) take(app string) (release func()) {
 	}
 }
 
-// ask has a folder saved soon, unless a build uses it again already.
+// ask queues a cache for saving, unless another build already uses it.
 func (s *cacheSaver) ask(c builtCache) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -67,11 +67,11 @@ func (s *cacheSaver) ask(c builtCache) {
 	s.due[c.App] = c
 	select {
 	case s.news <- struct{}{}:
-	default: // the word is out
+	default: // a signal is already pending
 	}
 }
 
-// next begins to save the oldest of what is due; false: nothing is.
+// next dequeues the oldest cache and marks it as being saved. ok is false if the queue is empty.
 func (s *cacheSaver) next(ctx context.Context) (saveCtx context.Context, c builtCache, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -112,7 +112,7 @@ func (w *Worker) saveCaches(ctx context.Context) {
 			began := time.Now()
 			saved, err := w.saveCache(saveCtx, c)
 			switch {
-			case saveCtx.Err() != nil && !errors.Is(saveCtx.Err(), context.DeadlineExceeded): // a build needs it, or the worker ends
+			case saveCtx.Err() != nil && !errors.Is(saveCtx.Err(), context.DeadlineExceeded): // cancelled by a build or by shutdown
 			case err != nil:
 				w.log.Warn("the build cache could not be saved: other workers build with an older one, or none", "app", c.App, "err", err)
 			case saved != nil:
@@ -123,16 +123,17 @@ func (w *Worker) saveCaches(ctx context.Context) {
 	}
 }
 
-// saveCache brings an app's folder into the region's caches, and tells the leader. Nil: it stays here.
+// saveCache uploads an app's build cache to the region's caches and notifies the leader. The result is nil if the cache
+// was not shared.
 func (w *Worker) saveCache(ctx context.Context, c builtCache) (*buildcache.Saved, error) {
 	unlock, ok := w.caches.tryLock(c.App)
 	if !ok {
-		return nil, nil // the janitor has it
+		return nil, nil // the janitor holds the lock
 	}
 	defer unlock()
 	dir := filepath.Join(w.cfg.DataDir, "cache", c.App)
 	if _, err := os.Stat(dir); err != nil {
-		return nil, ignoreMissing(errors.Join(err, w.states.forget(c.App))) // it had grown too large
+		return nil, ignoreMissing(errors.Join(err, w.states.forget(c.App))) // the cache was removed for being too large
 	}
 	state, err := w.states.read(c.App)
 	if err != nil {
@@ -162,7 +163,7 @@ func (w *Worker) saveCache(ctx context.Context, c builtCache) (*buildcache.Saved
 		return nil, err
 	}
 	err = w.call(ctx, func(ctx context.Context) error { return w.cfg.Leader.SavedCache(ctx, state.BuildCache) })
-	if err != nil { // the next question for a job tells as well
+	if err != nil { // the next lease request reports it too
 		w.log.Debug("the leader was not told of a saved build cache", "app", c.App, "err", err)
 	}
 	return saved, nil
@@ -189,11 +190,11 @@ func (w *Worker) storeIndex(ctx context.Context, state *cacheState, store cacheS
 	return d, store.Put(ctx, d, envelope)
 }
 
-// cacheStore is the region's caches as a build cache is saved there. Chunks of it are never pinned: they are the first to go
-// when a cache is full.
+// cacheStore adapts the region's caches to buildcache.Store, with retries. Its chunks are never pinned, so a full cache
+// evicts them first.
 type cacheStore struct {
 	blobs Blobs
-	span  time.Duration // to retry one call
+	span  time.Duration // how long to retry one call
 }
 
 func (s cacheStore) Missing(ctx context.Context, ds []starling.Digest) (missing []starling.Digest, err error) {

@@ -2,8 +2,8 @@ package build
 
 import "context"
 
-// SetSlots changes how many builds run at once, 1 to MaxSlots. A slot that is one too many finishes its build, or the
-// one that it has asked for already.
+// SetSlots sets the number of concurrent builds, from 1 to MaxSlots. A surplus slot first finishes the build that it is
+// running or has already requested.
 func (w *Worker) SetSlots(n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

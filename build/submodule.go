@@ -63,7 +63,7 @@ func (c *checkout) submodules(ctx context.Context, t *worktree, p *part) ([]*par
 	return out, nil
 }
 
-// checkPlace makes sure that a submodule's files go where its name says, and below the checkout.
+// checkPlace checks that every component of a submodule's path is a real directory inside the checkout.
 func (c *checkout) checkPlace(name string) error {
 	root, err := os.OpenRoot(c.ws.src())
 	if err != nil {
@@ -115,8 +115,8 @@ func gitmodules(ctx context.Context, t *worktree) (map[string]submodule, error) 
 	return byPath, nil
 }
 
-// urlsOf returns the URLs to try for a submodule of parent: on the same host first by the
-// parent's way in, since that is the one that is known to work, and then as it is written.
+// urlsOf returns the URLs to try for a submodule of parent. On the same host, the first uses the parent's scheme and
+// credentials, which are known to work. The URL as written comes next.
 func (c *checkout) urlsOf(parent, written string) ([]string, error) {
 	if strings.HasPrefix(written, "./") || strings.HasPrefix(written, "../") {
 		written = relativeURL(parent, written)
@@ -195,7 +195,7 @@ func parseShort(s string) (*url.URL, bool) {
 	return u, true
 }
 
-// listed names a few of many.
+// listed joins the first five names for a message, and counts the rest.
 func listed(names []string) string {
 	const few = 5
 	if more := len(names) - few; more > 0 {

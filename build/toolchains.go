@@ -8,11 +8,10 @@ import (
 	"strings"
 )
 
-// toolSettings lists what a build sees of the system's /etc: what the C library and its like
-// read in every process, and what compilers, interpreters and build tools read. Packages of
-// Debian link to it from /usr, so that those programs do not even start without it. Settings
-// of services are not in the list, nor are those that hold passwords by their nature, as npmrc
-// and pip.conf do: an operator adds what is missing with read_only_paths.
+// toolSettings lists the parts of the host's /etc that builds can see: the configuration of system libraries,
+// compilers, interpreters and build tools. Debian's packages link to these from /usr, and do not start without them.
+// The list omits the configuration of services, and files that typically hold passwords, such as npmrc and pip.conf.
+// Operators can add paths with read_only_paths.
 var toolSettings = [...]string{
 	"ld.so.cache", "ld.so.conf", "ld.so.conf.d", "localtime", "timezone", "locale.alias", "locale.conf",
 	"host.conf", "gai.conf", "networks", "protocols", "services", "rpc", "netconfig",
@@ -28,14 +27,14 @@ var toolSettings = [...]string{
 // toolchainData is what Debian's compilers keep outside /usr and /etc.
 var toolchainData = [...]string{"/var/lib/ghc", "/var/lib/texmf", "/var/lib/gems"}
 
-// settings returns bubblewrap's options that show toolSettings of dir as /etc. What not
-// every user may read is left out: a worker that is root could, and so could its builds.
+// settings returns the bubblewrap options that mount the toolSettings of dir under /etc. Files that are not
+// world-readable are hidden, because the builds of a root worker could read them.
 func (b *box) settings(dir string) []string {
 	var args []string
 	for _, pattern := range toolSettings {
 		found, err := filepath.Glob(filepath.Join(dir, pattern))
 		if err != nil {
-			panic("build: toolSettings: " + err.Error()) // every build would, the first test too
+			panic("build: toolSettings: " + err.Error()) // the patterns are constants, so any test catches this
 		}
 		for _, p := range found {
 			args = append(args, b.showSetting(p, "/etc"+strings.TrimPrefix(p, dir))...)
@@ -44,23 +43,23 @@ func (b *box) settings(dir string) []string {
 	return args
 }
 
-// showSetting returns the options that show from, a file or folder, as to.
+// showSetting returns the options that mount the file or directory from at the path to.
 func (b *box) showSetting(from, to string) []string {
 	if link, err := os.Readlink(from); err == nil {
 		target := link
 		if !filepath.IsAbs(target) {
 			target = filepath.Join(filepath.Dir(to), target)
 		}
-		if b.sees(filepath.Clean(target)) { // Java tells the time zone by where localtime leads
+		if b.sees(filepath.Clean(target)) { // Java derives the time zone from the target of localtime
 			return []string{"--symlink", link, to}
 		}
 	}
 	from, err := filepath.EvalSymlinks(from)
 	if err != nil {
-		return nil // it leads nowhere
+		return nil // a dangling symlink
 	}
 	var args []string
-	_ = filepath.WalkDir(from, func(p string, d fs.DirEntry, err error) error { // it returns none
+	_ = filepath.WalkDir(from, func(p string, d fs.DirEntry, err error) error { // the callback returns no error
 		if err != nil {
 			return nil // the worker's user may not read it, so a build may not either
 		}
@@ -98,11 +97,11 @@ func readableByAll(mode fs.FileMode) bool {
 // default both are in the home of the worker's user, of which a build sees nothing else.
 type rustup struct{ home, bin string }
 
-// findRustup returns the worker's, or nothing if there is none.
+// findRustup returns the worker's rustup directories, or the zero value if rustup is not installed.
 func findRustup() rustup {
 	user, err := os.UserHomeDir()
 	if err != nil {
-		user = "/nonexistent" // a service need not have any
+		user = "/nonexistent" // a service may have no home directory
 	}
 	r := rustup{
 		home: cmp.Or(os.Getenv("RUSTUP_HOME"), filepath.Join(user, ".rustup")),

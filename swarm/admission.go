@@ -37,7 +37,8 @@ func (a *Admission) Completed(now time.Duration) {
 	a.completed, a.latestAt = a.completed+1, now
 }
 
-// Admits reports whether a server with so many upload slots should take on size bytes beside its backlog.
+// Admits reports whether a server with the given number of upload slots and backlog b should accept another upload of
+// size bytes. now is on the same clock as for [Admission.Completed].
 func (a *Admission) Admits(now time.Duration, slots int, b Backlog, size int64) bool {
 	if b.uploads == 0 && now-a.latestAt > rampResetAfter {
 		a.completed = 0
@@ -60,7 +61,7 @@ func (b *Backlog) AddWaiting(size int64) {
 	b.bytes += size
 }
 
-// AddRunning adds an upload of size bytes, of which sent have left in the elapsed time.
+// AddRunning adds a running upload of size bytes that has transferred sent bytes in the elapsed time.
 func (b *Backlog) AddRunning(pace *SendPace, size, sent int64, elapsed time.Duration) {
 	b.AddWaiting(size - sent)
 	b.lagging = b.lagging || (elapsed-AdmissionEvery).Seconds() >= float64(sent)/minSoloRate

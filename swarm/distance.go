@@ -48,6 +48,6 @@ func (p *Peer) responded(after time.Duration) {
 	p.response += (after - p.response) / 8
 }
 
-// slack is the least time for which silence means nothing. Asking a second source sooner would add load
-// to hosts that are slow because they have too much.
+// slack returns the minimum time to wait for a silent source. Asking a second source sooner would add load to hosts
+// that are already overloaded.
 func (p *Peer) slack() time.Duration { return slackResponses * p.response }

@@ -5,7 +5,7 @@ import "time"
 const (
 	// worthSleep is the shortest delay: timers are no finer.
 	worthSleep = 50 * time.Microsecond
-	// fastBytes in one direction for each delay mark a fast path: 320 Mbit/s at 2 ms.
+	// A path is fast if it moves fastBytes in one direction per delay interval: 320 Mbit/s at 2 ms.
 	fastBytes = 80_000
 	// delaySample is the shortest interval over which the rate is measured.
 	delaySample = 20 * time.Millisecond

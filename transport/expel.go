@@ -8,8 +8,8 @@ import (
 	"github.com/starlingdeploy/starling/pki"
 )
 
-// Streams last, those of Raft for ever. If they outlived the certificates that they began with, a leader whom nobody can dial any
-// more would go on leading.
+// Streams are long-lived, and Raft's never end. If they outlived their certificates, a leader that no peer can dial any
+// more would remain the leader.
 
 func (e *Endpoint) openLinks() []*link {
 	e.mu.Lock()
@@ -29,8 +29,8 @@ func (e *Endpoint) expelExpired() {
 	}
 }
 
-// expelOutdated closes the connections of peers that are trusted no more, and those of Raft if other servers have yet to judge
-// this one's new certificate.
+// expelOutdated closes the connections of peers that are no longer trusted. If this node's certificate has changed, it
+// also closes Raft connections, so that the other servers verify the new one.
 func (e *Endpoint) expelOutdated(old, now *pki.Credentials) {
 	otherTrust, otherLeaf := old.Trust().ID() != now.Trust().ID(), !old.Leaf.Equal(now.Leaf)
 	for _, l := range e.openLinks() {

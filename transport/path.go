@@ -10,33 +10,33 @@ import (
 	"github.com/quic-go/quic-go"
 )
 
-// A path may lose large packets and let small ones through, once its MTU has shrunk. QUIC's keep-alives are
-// small: the connection lives on while its data stands still, and quic-go never makes its packets smaller
-// again (RFC 8899, section 4.3, calls that a black hole). So a side that has sent something asks the other by a datagram
-// that fills a packet whether it comes. If no answer does, the connection is closed, and the next one finds out
-// what the path takes now. Datagrams are not subject to flow control: a reader who falls behind is no reason.
+// After its MTU shrinks, a path may drop large packets and still deliver small ones (a black hole: RFC 8899, section
+// 4.3). QUIC's small keep-alives then keep a stalled connection open, and quic-go never reduces its packet size. An
+// endpoint that has sent data therefore probes the path with a datagram that fills a packet. If no answer arrives, it
+// closes the connection, and the next one discovers the new MTU. Datagrams are not subject to flow control, so a slow
+// reader does not block probes.
 //
 // An overloaded peer does not answer either, and may acknowledge nothing for a long time. To tell the two apart, a
-// small ping follows each repeated question. In a black hole the ping is acknowledged, and QUIC then declares the question lost.
-// Missing acknowledgements count only if the congestion window may be full, which keeps the ping from being sent.
+// small ping follows each repeated probe. In a black hole the ping is acknowledged, and QUIC then declares the probe
+// lost. Missing acknowledgements count only if the congestion window may be full, which keeps the ping from being sent.
 //
-// A message is its type (1 byte) and the question's number (4, big endian); a question is padded.
-// Unknown types are passed over. Endpoints of the first version take no datagrams and are not asked.
+// A message is its type (1 byte) and the probe's number (4 bytes, big endian). A probe is padded. Unknown types are
+// ignored. Endpoints of the first release do not accept datagrams and are not probed.
 const (
 	pathQuestion = 1
 	pathAnswer   = 2
 
 	pathMessageBytes = 5
-	maxPacketBytes   = 1452 // that quic-go sends
+	maxPacketBytes   = 1452 // the largest packet that quic-go sends
 )
 
 // LostPathMessage is logged when a connection is closed because of a black hole.
 const LostPathMessage = "closed a connection: its network path is dropping large packets"
 
-// Pace and bounds of questions. A path is given up in two cases: pathUnanswered questions have no answer and half
-// as many packets are lost, or a congestion window goes unacknowledged for pathAckGrace longer than the idle timeout.
+// Timing and bounds of probes. A path is given up in two cases: pathUnanswered probes have no answer and half as many
+// packets are lost, or a congestion window goes unacknowledged for pathAckGrace longer than the idle timeout.
 const (
-	pathTick       = time.Second     // between two questions, at least
+	pathTick       = time.Second     // minimum interval between probes
 	pathPause      = 5 * time.Second // after an answer
 	pathUnanswered = 12
 	pathAckGrace   = 6 * time.Second
@@ -44,22 +44,22 @@ const (
 	pathLeastBytes = initialPacketBytes
 )
 
-// path is what a connection's side knows of the way to the other. All but the atomics is the watcher's.
+// path is the probing state of one connection. The watchPaths goroutine owns all fields except the atomics.
 type path struct {
-	asked    uint32        // the last question's number
-	first    uint32        // the number of the first that is still to be answered
-	waiting  int           // questions since then; 0: there is none
-	sent     int64         // bytes that this side had sent by then, or by the last answer
-	settled  int64         // bytes sent before the last answered question: none of them is in flight
-	lost     int64         // packets declared lost before the first question
+	asked    uint32        // number of the latest probe
+	first    uint32        // number of the first unanswered probe
+	waiting  int           // count of unanswered probes
+	sent     int64         // bytes sent before the first unanswered probe, or by the last answer
+	settled  int64         // bytes sent before the last answered probe: none of them is in flight
+	lost     int64         // packets declared lost before the first unanswered probe
 	rtt      time.Duration // the latest sample; it changes with each acknowledgement
 	ackedAt  time.Time
 	askedAt  time.Time
-	received uint64    // packets, when the last question was asked
-	pause    time.Time // no question before
+	received uint64    // packets received when the latest probe was sent
+	pause    time.Time // earliest time of the next probe
 
-	answered atomic.Uint32 // the newest question that the other side has answered
-	busy     atomic.Bool   // a question waits for room to be sent
+	answered atomic.Uint32 // number of the latest answered probe
+	busy     atomic.Bool   // a probe is waiting to be sent
 }
 
 // watchPaths gives up connections whose path has become a black hole.
@@ -93,8 +93,8 @@ func (e *Endpoint) watchPaths() {
 	}
 }
 
-// pathLost looks at a connection once in a pathTick: it asks if that is due, and reports
-// whether that has been in vain for too long.
+// pathLost sends a probe if one is due, and reports whether probes have gone unanswered for too long. It is called once
+// per pathTick.
 func (l *link) pathLost(now time.Time) bool {
 	p := &l.path
 	stats := l.quic.ConnectionStats()
@@ -104,7 +104,7 @@ func (l *link) pathLost(now time.Time) bool {
 	}
 	if p.waiting > 0 && int32(p.answered.Load()-p.first) >= 0 {
 		p.settled = p.sent
-		p.sent += int64(p.waiting) * maxPacketBytes // the questions themselves
+		p.sent += int64(p.waiting) * maxPacketBytes // the probes themselves
 		p.waiting, p.pause = 0, now.Add(pathPause)
 	}
 	if p.waiting == 0 {
@@ -118,11 +118,11 @@ func (l *link) pathLost(now time.Time) bool {
 		if dropped || silent && sent-p.settled >= int64(stats.CongestionWindow) {
 			return true
 		}
-		// Further questions would only lengthen the queue of a peer that is behind.
+		// Further probes would only lengthen the queue of a peer that is behind.
 		if stats.PacketsReceived == p.received || now.Sub(p.askedAt) < stats.SmoothedRTT {
 			return false
 		}
-		if silent { // more questions would fill the window
+		if silent { // more probes would fill the window
 			p.askedAt, p.received = now, stats.PacketsReceived
 			l.ping()
 			return false
@@ -144,7 +144,7 @@ func (l *link) pathLost(now time.Time) bool {
 	return false
 }
 
-// ask sends a question as large as fits a packet, but for some bytes. An error ends with the connection.
+// ask sends a probe that nearly fills a packet. It ignores send errors, which mean that the connection is closing.
 func (l *link) ask(number uint32) {
 	message := make([]byte, maxPacketBytes)
 	message[0] = pathQuestion
@@ -155,7 +155,7 @@ func (l *link) ask(number uint32) {
 	}
 }
 
-// answerPath answers the other side's questions, and takes in its answers, until the connection ends.
+// answerPath answers the peer's probes and records its answers, until the connection ends.
 func (l *link) answerPath() {
 	for {
 		message, err := l.quic.ReceiveDatagram(l.quic.Context())

@@ -10,8 +10,8 @@ const (
 	pathPing = 3
 
 	silenceTick      = 250 * time.Millisecond
-	silenceTicks     = 4 // with an unanswered ping each, and
-	silenceRoundTrip = 4 // so many round trips, make a peer silent
+	silenceTicks     = 4 // a peer is silent after this many ticks with unanswered pings,
+	silenceRoundTrip = 4 // plus this many round trips
 )
 
 // AwaitSilence returns true when the control connection to addr has received nothing for about a second despite

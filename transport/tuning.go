@@ -6,7 +6,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// CheckTuning refuses, in the words of an agent file, a Config.ReceiveCoalesce or MaxStreamWindowBytes that Listen would refuse.
+// CheckTuning validates Config.ReceiveCoalesce and Config.MaxStreamWindowBytes as Listen does. Its errors name the
+// settings of the agent file.
 func CheckTuning(coalesce time.Duration, windowBytes int) error {
 	if coalesce < 0 || coalesce > maxReceiveCoalesce {
 		return starling.Invalidf("transport.receive_coalesce", "%s is not between 0s and %s", coalesce, maxReceiveCoalesce)

@@ -30,7 +30,7 @@ import (
 const (
 	parallelLayers = 3
 	layerAttempts  = 3
-	maxIndexes     = 16 // that one image may lead through
+	maxIndexes     = 16 // maximum nesting of indexes
 	maxZstdWindow  = 128 << 20
 )
 
@@ -254,7 +254,7 @@ func writeLayer(ctx context.Context, r io.Reader, diffID digest.Digest, to strin
 
 const bufferBytes = 256 << 10
 
-// decompress goes by content, because tools label layers inconsistently.
+// decompress detects the compression from the content, because tools label layers inconsistently.
 func decompress(r io.Reader) (io.ReadCloser, error) {
 	buffered := bufio.NewReaderSize(r, bufferBytes)
 	magic, err := buffered.Peek(4)

@@ -25,7 +25,7 @@ const (
 // offer is what one source has of the chunks that a job lacks.
 type offer struct {
 	held        map[starling.Digest]bool
-	queue       []starling.Digest // of held, not requested yet
+	queue       []starling.Digest // chunks in held that have not been requested yet
 	unreachable bool              // the last poll failed
 	polling     bool
 	pollAfter   time.Time

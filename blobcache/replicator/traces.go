@@ -2,7 +2,7 @@ package replicator
 
 import "log/slog"
 
-// traceFor begins a job's span when a deployment comes to want its artifact, and ends that of the one before.
+// traceFor starts a span when a different deployment wants the job's artifact, and ends the previous span.
 func (r *Replicator) traceFor(j *job, deployment string) {
 	if j.deployment != deployment {
 		j.endSpan()
@@ -10,7 +10,7 @@ func (r *Replicator) traceFor(j *job, deployment string) {
 	}
 }
 
-// endSpans ends the spans of jobs whose share is here.
+// endSpans ends the spans of completed jobs.
 func (r *Replicator) endSpans() {
 	if !r.cfg.Tracer.On() {
 		return

@@ -13,18 +13,21 @@ import (
 // MaxIndexBytes bounds an encoded index.
 const MaxIndexBytes = 64 << 10
 
-// Index is what a worker signs of a saved cache, and what its digest stands for.
+// Index is the root record of a saved cache. A worker signs it, and the digest of the signed index identifies the
+// cache.
 type Index struct {
-	App     string           `json:"app"` // that the cache may be restored for
+	App     string           `json:"app"` // the only app that may restore the cache
 	Listing []starling.Chunk `json:"listing"`
-	Bytes   int64            `json:"bytes"` // of all files
-	// ColdMS is how long the command took when it last began with an empty cache: a restore is not worth more. 0: not known.
+	Bytes   int64            `json:"bytes"` // total size of the files
+	// ColdMS is the duration of the last build command that started with an empty cache, or 0 if unknown. A restore should
+	// not take longer.
 	ColdMS int64 `json:"cold_ms,omitempty"`
-	// Begun is the lease of the build that last began the cache anew: folders from before are not to be used. 0: not known.
+	// Begun is the lease of the build that last reset the cache, or 0 if unknown. Older local copies must not be used.
 	Begun uint64 `json:"begun,omitempty"`
 }
 
-// DecodeIndex reads the index of an app's cache, whose signature is checked. ErrForbidden: it is of another app.
+// DecodeIndex parses an index whose signature the caller has verified. It returns ErrForbidden if the index belongs to
+// another app.
 func DecodeIndex(b []byte, app string) (*Index, error) {
 	var x Index
 	if len(b) > MaxIndexBytes {
@@ -49,7 +52,7 @@ func DecodeIndex(b []byte, app string) (*Index, error) {
 	return &x, nil
 }
 
-// StoreListing brings a listing into a store and returns its parts for an Index.
+// StoreListing uploads a listing and returns its chunks, for Index.Listing.
 func StoreListing(ctx context.Context, l *Listing, to Store) ([]starling.Chunk, error) {
 	b := l.Encode()
 	if len(b) > MaxListingBytes {
@@ -89,7 +92,7 @@ func FetchListing(ctx context.Context, x *Index, from Source) (*Listing, error) 
 			if len(data) != len(part) {
 				return fmt.Errorf("%w: a part of %d bytes, want %d", starling.ErrCorrupt, len(data), len(part))
 			}
-			copy(part, data) // nothing where it was read there
+			copy(part, data) // a no-op if the source read into part
 			return nil
 		})
 	}
@@ -97,7 +100,7 @@ func FetchListing(ctx context.Context, x *Index, from Source) (*Listing, error) 
 		return nil, fmt.Errorf("saved cache: %w", err)
 	}
 	l, err := Decode(all)
-	if err == nil && l.Bytes() > x.Bytes { // by which the caller has judged that it fits
+	if err == nil && l.Bytes() > x.Bytes { // the caller has checked the disk space against x.Bytes
 		return nil, fmt.Errorf("saved cache: %w: its files total %d bytes, but its index says %d", starling.ErrCorrupt, l.Bytes(), x.Bytes)
 	}
 	return l, err

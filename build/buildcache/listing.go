@@ -13,33 +13,34 @@ import (
 
 // Bounds of a saved cache.
 const (
-	MaxFiles        = 400_000  // and directories and links
+	MaxFiles        = 400_000  // including directories and symlinks
 	MaxListingBytes = 64 << 20 // encoded
 	maxPacks        = 64 << 10
-	maxPathsBytes   = 128 << 20 // of all paths and targets of links, as they are in memory
+	maxPathsBytes   = 128 << 20 // total size of the decoded paths and symlink targets
 	maxIdle         = math.MaxUint8
 )
 
 // sharedBytes is the length up to which files share packs; longer ones have packs of their own.
 const sharedBytes = starling.MaxChunkBytes / 4
 
-// Listing says what a saved cache holds, and where.
+// Listing describes the entries of a saved cache and the packs that hold their content. Its encoding is:
 //
 //	listing
 //	 "SBC1"
 //	 number of packs, then of each: digest (32), bytes
 //	 number of entries, then of each, in the byte order of their paths:
 //	   bytes that its path shares with the one before; length of the rest, rest
-//	   mode, as Linux has it; time of change (ns since 1970, signed)
+//	   st_mode; mtime (ns since 1970, signed)
 //	   of a link: length of the target, target
 //	   of a file: bytes; unless that is 0: sum (8), pack, offset in it, saves since the last use
 //
-// Numbers are varints as encoding/binary has them.
+// Numbers are encoding/binary varints.
 type Listing struct {
 	Packs []starling.Chunk
 	Files []File
-	// TrueAt is when a folder was last known to be as listed, by the clock of its file system, in ns since 1970; 0: not known.
-	// It is of one worker, and not encoded. Save reads what has been touched since: a tool may give new content the old time.
+	// TrueAt is when the directory last matched the listing, in Unix nanoseconds by its file system's clock, or 0 if
+	// unknown. It is local to a worker and not encoded. Save rereads files with a later ctime, because a tool may change
+	// content and keep the mtime.
 	TrueAt int64
 }
 
@@ -47,17 +48,17 @@ const listingMagic = "SBC1"
 
 // File is an entry of a saved cache: a regular file, a directory or a symlink.
 type File struct {
-	Path     string // clean, below the cache; any bytes
+	Path     string // clean and relative to the cache; need not be UTF-8
 	Mode     uint32 // unix.S_IFREG, S_IFDIR or S_IFLNK, and permissions
 	Modified int64  // ns since 1970
 	Link     string // target of a symlink, as it was
 
 	Size int64
-	Sum  uint64 // of the content: tells whether a file that was touched is another
+	Sum  uint64 // content hash, to detect whether a touched file has changed
 	// Pack is where the content begins, at offset At. A file longer than sharedBytes begins at 0
 	// and goes on in the packs that follow.
 	Pack, At int
-	Idle     int // saves in a row since a build has read or written it
+	Idle     int // consecutive saves since a build last read or wrote the file
 }
 
 func (f *File) kind() uint32 { return f.Mode & unix.S_IFMT }
@@ -125,9 +126,8 @@ func appendText(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-// Decode reads a listing from whoever sent it. ErrCorrupt: it breaks the format or a bound. What it
-// returns can be laid out: paths are below the cache, directories come before what is in them, and
-// files lie within their packs.
+// Decode parses an untrusted listing. It returns ErrCorrupt if the format or a bound is violated. The result is safe to
+// restore: paths stay inside the cache, directories precede their contents, and files lie within their packs.
 func Decode(b []byte) (*Listing, error) {
 	r := &reader{rest: b}
 	if len(b) > MaxListingBytes || string(r.take(uint64(len(listingMagic)))) != listingMagic {
@@ -163,7 +163,7 @@ func Decode(b []byte) (*Listing, error) {
 	return l, nil
 }
 
-// problem returns what is wrong with an entry, if anything is. It adds to the directories.
+// problem returns why an entry is invalid, or "". It adds a valid directory to dirs.
 func (l *Listing) problem(f *File, before string, dirs map[string]bool) string {
 	if starling.CheckPath(f.Path) != nil || f.Path <= before || !dirs[parent(f.Path)] {
 		return "the path is invalid, out of order or has no parent entry"
@@ -204,7 +204,7 @@ func (l *Listing) problem(f *File, before string, dirs map[string]bool) string {
 	return ""
 }
 
-// reader reads a listing up to the first thing that is wrong with it; then all is 0.
+// reader decodes a listing. After the first error, its methods return zero values.
 type reader struct {
 	rest []byte
 	bad  string
@@ -227,7 +227,7 @@ func (r *reader) take(n uint64) []byte {
 	return out
 }
 
-// number reads a number of at most most.
+// number reads an unsigned varint with an upper bound.
 func (r *reader) number(most uint64) uint64 {
 	v, n := binary.Uvarint(r.rest)
 	if n <= 0 || v > most {

@@ -8,16 +8,17 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// keptIdle is for how many saves in a row a file that a tool would miss without harm stays although no build has used it:
-// branches take turns, and what one of them needs is idle while others build.
+// keptIdle is the number of consecutive saves for which an unused file in forgiving is kept. Builds of different
+// branches alternate, so a file that one build does not use may still be needed.
 const keptIdle = 5
 
-// forgiving are the folders, named by the variables that builds are given, of tools for which a missing file is only work
-// to be done again, or a download. Elsewhere files belong together: Go, say, takes a module whose folder exists for complete.
+// forgiving lists the tool directories, as set in the build's environment, in which a missing file is simply rebuilt or
+// downloaded again. Elsewhere files depend on each other: for example, Go assumes that a module is complete if its
+// directory exists.
 var forgiving = [...]string{"go-build/", "npm/_cacache/", "ccache/", "pip/"}
 
-// match takes over from the listing before what has not changed. Both are in order. same decides about files of the same length that
-// have been touched. It tells for each entry whether its content lies in packs of old.
+// match copies the pack locations of unchanged files from old to now, which are both sorted by path. same compares
+// files that were touched but kept their size. held reports for each entry whether old's packs have its content.
 func match(old *Listing, now []seen, same func(now, old *File) (bool, error)) (held []bool, err error) {
 	held = make([]bool, len(now))
 	at := 0
@@ -61,19 +62,19 @@ func worthKeeping(f *File) bool {
 	return true
 }
 
-// settle decides which packs of old go on being used, and returns the listing as it stands without those entries
-// of now whose content must be packed, which fresh has by their places in the listing.
+// settle chooses the packs of old to keep, and returns the new listing. fresh has the indexes in l.Files of the entries
+// whose content must still be packed.
 //
-// Shared packs that are less than half in use are not kept: what is left of them is packed anew, with what else is
-// new. So a cache that changes a little with every build neither drags along what is gone, nor ends in ever more small packs,
-// and a build costs half a pack at most beside its own changes.
+// A shared pack that is less than half used is dropped, and its remaining files are repacked with the new ones. A cache
+// that changes a little with every build therefore accumulates neither dead data nor small packs, and a build uploads
+// at most half a pack beyond its own changes.
 func settle(old *Listing, now []seen, held []bool, lost map[starling.Digest]bool) (l *Listing, fresh []int) {
 	inUse := make([]int64, len(old.Packs))
 	for i := range now {
 		if held[i] && worthKeeping(&now[i].File) {
 			f, bytes := &now[i], now[i].Size
 			if bytes > sharedBytes {
-				bytes = starling.MaxChunkBytes // nothing else is in there
+				bytes = starling.MaxChunkBytes // an unshared pack counts as fully used
 			}
 			for p := f.Pack; p < f.Pack+f.packs(); p++ {
 				inUse[p] += bytes
@@ -81,7 +82,7 @@ func settle(old *Listing, now []seen, held []bool, lost map[starling.Digest]bool
 		}
 	}
 	l = &Listing{}
-	place := make([]int, len(old.Packs)) // in l, or -1
+	place := make([]int, len(old.Packs)) // index in l.Packs, or -1 if dropped
 	for p, c := range old.Packs {
 		place[p] = -1
 		if inUse[p] >= starling.MaxChunkBytes/2 && !lost[c.Digest] {
@@ -106,7 +107,7 @@ func settle(old *Listing, now []seen, held []bool, lost map[starling.Digest]bool
 	return l, fresh
 }
 
-// kept reports whether all packs of a file have a place.
+// kept reports whether all packs of a file are kept.
 func kept(place []int, f *File) bool {
 	for p := f.Pack; p < f.Pack+f.packs(); p++ {
 		if place[p] < 0 {

@@ -17,7 +17,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-const downloads = 4 // packs at once, of which a processor lays out one while others are on their way
+const downloads = 4 // concurrent packs, so that downloading overlaps with writing
 
 // Source is where packs are read.
 type Source interface {
@@ -25,8 +25,8 @@ type Source interface {
 	Chunk(ctx context.Context, d starling.Digest, buf []byte) ([]byte, error)
 }
 
-// Restore lays a saved cache out in dir, which it makes. After an error dir is of no use: tools take a folder that is
-// there for complete.
+// Restore creates dir and writes a saved cache into it. After an error dir must be discarded, because tools would treat
+// partial directories as complete.
 func Restore(ctx context.Context, dir string, l *Listing, from Source) error {
 	if err := restore(ctx, dir, l, from); err != nil {
 		return fmt.Errorf("restore cache: %w", err)
@@ -39,7 +39,7 @@ func restore(ctx context.Context, dir string, l *Listing, from Source) error {
 		return err
 	}
 	var links, dirs []*File
-	short, long := make([][]*File, len(l.Packs)), []*File(nil) // by the packs that they share, and others
+	short, long := make([][]*File, len(l.Packs)), []*File(nil) // small files by pack; files with their own packs
 	r := &restorer{dir: dir, packs: l.Packs, from: from}
 	for i := range l.Files {
 		switch f := &l.Files[i]; {
@@ -73,7 +73,8 @@ func restore(ctx context.Context, dir string, l *Listing, from Source) error {
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	// Links come when no more files do, which could follow them; directories last, as what is made in them moves their times.
+	// Create symlinks after the files, so that no write follows one. Finish directories last, since creating entries
+	// changes their mtimes.
 	for _, f := range links {
 		if err := errors.Join(os.Symlink(f.Link, r.path(f)), markUnused(dir, f)); err != nil {
 			return err
@@ -87,7 +88,7 @@ func restore(ctx context.Context, dir string, l *Listing, from Source) error {
 	return nil
 }
 
-// restorer makes files below a directory that nobody else knows yet.
+// restorer creates files in a new directory that no other process uses yet.
 type restorer struct {
 	dir   string
 	packs []starling.Chunk
@@ -129,7 +130,7 @@ func (r *restorer) short(ctx context.Context, c starling.Chunk, files []*File) e
 	})
 }
 
-// write makes a file as it was.
+// write creates a file with its content, mode and times.
 func (r *restorer) write(f *File, data []byte) error {
 	w, err := r.create(f)
 	if err != nil {
@@ -154,7 +155,7 @@ func (r *restorer) long(ctx context.Context, f *File) error {
 	return r.finish(w, f)
 }
 
-// create opens a new file by its descriptor: there may be 100,000, and os.File costs as much again.
+// create returns the raw descriptor of a new file. There may be 100,000 files, and os.File would double the cost.
 func (r *restorer) create(f *File) (fd int, err error) {
 	err = fsutil.IgnoringEINTR(func() error {
 		fd, err = unix.Open(r.path(f), unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)

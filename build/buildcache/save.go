@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	uploads    = 2    // packs on their way to the caches at once, 4 MiB each
-	askedPacks = 1024 // whether they are still there, by one question
+	uploads    = 2    // concurrent pack uploads, of 4 MiB each
+	askedPacks = 1024 // digests per call of Store.Missing
 )
 
 // Store is where packs are kept.
@@ -31,15 +31,15 @@ type Store interface {
 	Put(ctx context.Context, d starling.Digest, data []byte) error
 }
 
-// Saved is what a Save has done.
+// Saved is the result of Save.
 type Saved struct {
 	Listing  *Listing
-	NewBytes int64 // packed: new, changed, or moved to better packs
-	Anew     bool  // nothing is left as it was: the folder is new, or a build has emptied it
+	NewBytes int64 // bytes of new, changed and repacked files
+	Anew     bool  // no entry is untouched since the previous listing: the directory is new, or a build emptied it
 }
 
-// Save brings the folder dir, in which nothing may run, into a store: what has changed since old, a listing of it from before, and all
-// if old is nil. Then it marks the files that builds have used, so that the next Save can tell which are used again.
+// Save uploads the changes in dir since its previous listing old, or everything if old is nil. No build may use dir
+// meanwhile. Save then resets the atimes of used files, so that the next Save can detect which were used again.
 func Save(ctx context.Context, dir string, old *Listing, to Store) (*Saved, error) {
 	if old == nil {
 		old = &Listing{}
@@ -101,7 +101,7 @@ func lostPacks(ctx context.Context, l *Listing, at Store) (map[starling.Digest]b
 	return lost, nil
 }
 
-// sameContent reads a file that has been touched: Go, for one, touches what it uses.
+// sameContent compares a touched file with its recorded hash. Some tools, such as Go, touch every file that they use.
 func sameContent(ctx context.Context, dir string, now, old *File) (same bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return false, err
@@ -118,7 +118,7 @@ func sameContent(ctx context.Context, dir string, now, old *File) (same bool, er
 	return binary.BigEndian.Uint64(h.Sum(nil)) == old.Sum, nil
 }
 
-// open opens a file without it counting as used.
+// open opens a file without updating its atime.
 func open(dir string, f *File) (*os.File, error) {
 	return os.OpenFile(filepath.Join(dir, f.Path), os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_NOATIME, 0)
 }
@@ -145,7 +145,7 @@ func pack(ctx context.Context, dir string, l *Listing, fresh []int, to Store) (b
 	p.sending, p.ctx = errgroup.WithContext(ctx)
 	p.sending.SetLimit(uploads)
 	err = p.all(fresh)
-	if sent := p.sending.Wait(); sent != nil { // the cause, if there is one
+	if sent := p.sending.Wait(); sent != nil { // an upload error is the root cause
 		err = sent
 	}
 	if len(l.Packs) > maxPacks {
@@ -154,7 +154,7 @@ func pack(ctx context.Context, dir string, l *Listing, fresh []int, to Store) (b
 	return p.bytes, err
 }
 
-// all packs long files first, so that they do not end the packs of the others.
+// all packs the given files. Large files go first, so that they do not interrupt a shared pack.
 func (p *packer) all(fresh []int) error {
 	for _, i := range fresh {
 		if f := &p.list.Files[i]; f.Size > sharedBytes {
@@ -253,7 +253,7 @@ func readAll(r io.Reader, buf []byte) error {
 	return err
 }
 
-// send lists a pack and stores it, while the next is filled. It takes the buffer.
+// send adds a pack to the listing and uploads it in the background. It takes ownership of data.
 func (p *packer) send(data []byte) {
 	c := starling.Chunk{Digest: starling.DigestOf(data), Size: len(data)}
 	p.list.Packs = append(p.list.Packs, c)

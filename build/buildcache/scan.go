@@ -17,11 +17,11 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// seen is an entry of a folder as it stands on disk.
+// seen is a directory entry with its current metadata.
 type seen struct {
 	File
 	used    bool  // written or read since it was marked as unused, see markUnused
-	touched int64 // when its inode last changed, which no tool can set; ns since 1970
+	touched int64 // ctime in Unix nanoseconds, which tools cannot set
 }
 
 // scan lists a folder in the order of a Listing. Sockets, pipes and devices are left out: they mean nothing elsewhere.
@@ -60,7 +60,7 @@ func scan(ctx context.Context, dir string) ([]seen, error) {
 	return all, nil
 }
 
-// look returns an entry; false for what is not carried.
+// look stats an entry. ok is false for file types that are not saved.
 func look(dir, name string) (s seen, ok bool, err error) {
 	full := filepath.Join(dir, name)
 	var st unix.Stat_t
@@ -87,16 +87,16 @@ func look(dir, name string) (s seen, ok bool, err error) {
 
 func parent(name string) string { return path.Dir(name) }
 
-// unusedBefore is by how much a file's time of access lies before that of its change while no build has
-// read it. Linux moves the first at the first read then, also with relatime, the default.
+// unusedBefore is how far an unused file's atime is set before its mtime. Linux then updates the atime at the first
+// read, even with the default mount option relatime.
 const unusedBefore = 1e9 // ns
 
-// times returns the access and change times of a file that no build has used yet.
+// times returns the atime and mtime that mark a file as unused.
 func times(modified int64) []unix.Timespec {
 	return []unix.Timespec{unix.NsecToTimespec(modified - unusedBefore), unix.NsecToTimespec(modified)}
 }
 
-// markUnused has the next read or write of a file show.
+// markUnused sets a file's times so that its next use can be detected.
 func markUnused(dir string, f *File) error {
 	full := filepath.Join(dir, f.Path)
 	if err := unix.UtimesNanoAt(unix.AT_FDCWD, full, times(f.Modified), unix.AT_SYMLINK_NOFOLLOW); err != nil {
@@ -105,9 +105,9 @@ func markUnused(dir string, f *File) error {
 	return nil
 }
 
-// TellsUse reports whether reads show on the file system of dir: it may be mounted without times of access.
+// TellsUse reports whether reads update atimes on the file system of dir, which may be mounted with noatime.
 func TellsUse(dir string) (tells bool, err error) {
-	before, err := os.Stat(dir) // its time stays: that tells when a build last used it
+	before, err := os.Stat(dir) // preserve the mtime, which records when a build last used dir
 	if err != nil {
 		return false, err
 	}
