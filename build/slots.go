@@ -8,15 +8,14 @@ func (w *Worker) SetSlots(n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.slots = n
-	close(w.slotsChanged)
-	w.slotsChanged = make(chan struct{})
+	w.slotsChanged.Notify()
 }
 
 // inUse reports whether a slot may ask for jobs; the channel is closed when that may have changed.
 func (w *Worker) inUse(slot int) (bool, <-chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slot < w.slots, w.slotsChanged
+	return slot < w.slots, w.slotsChanged.Next()
 }
 
 // awaitUse waits until a slot may ask for jobs; false: ctx has ended.

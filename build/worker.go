@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/starlingdeploy/starling/internal/broadcast"
 	"github.com/starlingdeploy/starling/internal/fsutil"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
@@ -44,7 +45,7 @@ type Worker struct {
 	holding map[string]struct{} // deployments being built
 
 	slots        int // in use, see SetSlots; mu guards both
-	slotsChanged chan struct{}
+	slotsChanged broadcast.Signal
 }
 
 // New checks the configuration, makes the data directory and tries the sandbox, for
@@ -89,7 +90,6 @@ func New(ctx context.Context, cfg Config) (*Worker, error) {
 		leasing:        make(chan struct{}, 1),
 		holding:        make(map[string]struct{}),
 		slots:          cfg.Slots,
-		slotsChanged:   make(chan struct{}),
 	}
 	w.leasing <- struct{}{}
 	return w, nil
