@@ -53,7 +53,7 @@ func (d *Damage) Changed() []string {
 
 // suspect reports whether entry i may have changed: its stamp differs, and it is not exempt.
 func (d *Damage) suspect(i int) bool {
-	return d.stamps[i].inode != freeInode && d.stamps[i] != d.now[i].stamp
+	return d.stamps[i].inode != exemptInode && d.stamps[i] != d.now[i].stamp
 }
 
 // found is the metadata on disk at an entry's path. It is zero if the path does not exist.
@@ -92,7 +92,7 @@ func (t *Tree) survey(extra bool) (now []found, extras []string, err error) {
 				if t.manifest.Files[i].Kind != starling.KindDir {
 					return // a directory in place of a file is moved aside as a whole
 				}
-			case !t.leadsTo(name):
+			case !t.hasEntriesBelow(name):
 				if extra {
 					extras = append(extras, name)
 				}
@@ -148,8 +148,8 @@ func (t *Tree) entry(name string) (int, bool) {
 	return slices.BinarySearchFunc(t.manifest.Files, name, func(f starling.File, name string) int { return cmp.Compare(f.Path, name) })
 }
 
-// leadsTo reports whether the manifest has entries below the directory name.
-func (t *Tree) leadsTo(name string) bool {
+// hasEntriesBelow reports whether the manifest has entries below the directory name.
+func (t *Tree) hasEntriesBelow(name string) bool {
 	i, _ := t.entry(name + "/") // "a-b" sorts between "a" and "a/b"
 	return i < len(t.manifest.Files) && strings.HasPrefix(t.manifest.Files[i].Path, name+"/")
 }
@@ -189,14 +189,14 @@ func (t *Tree) check(ctx context.Context, anew bool) (*Damage, error) {
 	}
 	d := &Damage{t: t, Extra: extra, wrong: map[int]bool{}, touch: map[int]bool{}, now: now, stamps: stamps}
 	for i := range t.manifest.Files {
-		if stamps[i].inode == freeInode {
+		if stamps[i].inode == exemptInode {
 			if !anew {
 				continue
 			}
-			stamps[i].inode = doubtfulInode
+			stamps[i].inode = unverifiedInode
 		}
-		if !anew && t.isRenewed(i, now[i], stamps[i]) {
-			stamps[i] = stamp{inode: freeInode}
+		if !anew && t.isRecompiledPyc(i, now[i], stamps[i]) {
+			stamps[i] = stamp{inode: exemptInode}
 			continue
 		}
 		if err := t.checkEntry(d, i); err != nil {
@@ -206,13 +206,13 @@ func (t *Tree) check(ctx context.Context, anew bool) (*Damage, error) {
 	return d, t.checkContent(ctx, d)
 }
 
-// isRenewed reports whether entry i is a .pyc file that Python has rewritten, which it does if the file records a
+// isRecompiledPyc reports whether entry i is a .pyc file that Python has rewritten, which it does if the file records a
 // different mtime for its source. Python would rewrite it after every repair, and validates it against the source
 // itself.
-func (t *Tree) isRenewed(i int, now found, noted stamp) bool {
+func (t *Tree) isRecompiledPyc(i int, now found, noted stamp) bool {
 	name := t.manifest.Files[i].Path
 	return path.Ext(name) == ".pyc" && path.Base(path.Dir(name)) == "__pycache__" &&
-		now.kind() == unix.S_IFREG && noted.inode != doubtfulInode && now.stamp != noted
+		now.kind() == unix.S_IFREG && noted.inode != unverifiedInode && now.stamp != noted
 }
 
 // checkEntry compares all but the content of an entry.

@@ -77,7 +77,7 @@ func (c *content) Read(p []byte) (int, error) {
 		if len(c.ahead) == 0 {
 			return 0, io.EOF
 		}
-		n, err := c.ahead[0].giveTo(c, p)
+		n, err := c.ahead[0].copyTo(c, p)
 		if n > 0 || err != nil {
 			return n, err
 		}
@@ -88,8 +88,8 @@ func (c *content) Read(p []byte) (int, error) {
 	}
 }
 
-// giveTo copies the batch's next bytes to p. It returns 0 at the end of the batch.
-func (b *batch) giveTo(c *content, p []byte) (int, error) {
+// copyTo copies the batch's next bytes to p. It returns 0 at the end of the batch.
+func (b *batch) copyTo(c *content, p []byte) (int, error) {
 	if b.large {
 		return c.large.read(&b.files, p)
 	}

@@ -126,7 +126,7 @@ func (m *mending) fill(i int, data []byte) error {
 	for _, e := range m.t.layout.Extents(nil, i) {
 		part := data[:e.Length]
 		data = data[e.Length:]
-		if m.d.stamps[e.File].inode == freeInode {
+		if m.d.stamps[e.File].inode == exemptInode {
 			continue
 		}
 		m.mu.Lock()
@@ -174,7 +174,7 @@ func (m *mending) place(ctx context.Context) error {
 		return err
 	}
 	fresh := func(i int) bool {
-		return m.d.stamps[i].inode != freeInode && (m.d.wrong[i] || m.made[i] || m.d.touch[i] || t.manifest.Files[i].Kind == starling.KindDir)
+		return m.d.stamps[i].inode != exemptInode && (m.d.wrong[i] || m.made[i] || m.d.touch[i] || t.manifest.Files[i].Kind == starling.KindDir)
 	}
 	if err := t.seal(ctx, fresh); err != nil {
 		return err
@@ -215,7 +215,7 @@ func (m *mending) placeEntry(i int) error {
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := m.openUp(path.Dir(f.Path)); err != nil {
+	if err := m.makeWritable(path.Dir(f.Path)); err != nil {
 		return err
 	}
 	switch f.Kind {
@@ -231,7 +231,7 @@ func (m *mending) placeEntry(i int) error {
 // moveAside takes an entry out of the tree.
 func (m *mending) moveAside(name string) error {
 	t := m.t
-	if err := m.openUp(path.Dir(name)); err != nil {
+	if err := m.makeWritable(path.Dir(name)); err != nil {
 		return err
 	}
 	to := path.Join(m.aside, name)
@@ -241,8 +241,8 @@ func (m *mending) moveAside(name string) error {
 	return t.dir.Rename(path.Join(FilesDir, name), to)
 }
 
-// openUp lets the owner write to a directory; sealing gives it its mode back.
-func (m *mending) openUp(dir string) error {
+// makeWritable lets the owner write to a directory; sealing gives it its mode back.
+func (m *mending) makeWritable(dir string) error {
 	info, err := m.t.root.Stat(dir)
 	if err != nil || info.Mode().Perm()&0o300 == 0o300 {
 		return err
@@ -262,7 +262,7 @@ func (m *mending) verify(ctx context.Context) error {
 		if !slices.ContainsFunc(extents, func(e starling.Extent) bool { return m.made[e.File] }) && !slices.Contains(m.d.chunks, i) {
 			continue
 		}
-		if slices.ContainsFunc(extents, func(e starling.Extent) bool { return m.d.stamps[e.File].inode == freeInode }) {
+		if slices.ContainsFunc(extents, func(e starling.Extent) bool { return m.d.stamps[e.File].inode == exemptInode }) {
 			continue // the chunk covers a file that a hook has changed
 		}
 		var err error
@@ -315,7 +315,7 @@ func (t *Tree) Exempt(since Moment) ([]string, error) {
 		if f.Kind == starling.KindDir && now[i].kind() == unix.S_IFDIR || now[i].stamp == since.now[i].stamp {
 			continue
 		}
-		stamps[i] = stamp{inode: freeInode}
+		stamps[i] = stamp{inode: exemptInode}
 		names = append(names, f.Path)
 	}
 	if len(names) == 0 {

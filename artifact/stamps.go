@@ -41,8 +41,8 @@ const fileTick = 10 * time.Millisecond
 
 // Sentinel values of stamp.inode.
 const (
-	freeInode     = 0              // the entry is exempt from checks, because a hook has changed it
-	doubtfulInode = math.MaxUint64 // the content must be verified even if the metadata is unchanged
+	exemptInode     = 0              // the entry is exempt from checks, because a hook has changed it
+	unverifiedInode = math.MaxUint64 // the content must be verified even if the metadata is unchanged
 )
 
 func stampOf(st *unix.Stat_t) stamp {
@@ -91,7 +91,7 @@ func (t *Tree) readStamps(now []found) ([]stamp, error) {
 		if stamps, err := decodeStamps(b, t.artifact, len(now)); err == nil {
 			return stamps, nil
 		}
-		return slices.Repeat([]stamp{{inode: doubtfulInode}}, len(now)), nil // corrupt stamps: verify every file
+		return slices.Repeat([]stamp{{inode: unverifiedInode}}, len(now)), nil // corrupt stamps: verify every file
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -105,7 +105,7 @@ func (t *Tree) readStamps(now []found) ([]stamp, error) {
 		if now[i].changed < finished.ModTime().UnixNano() {
 			stamps[i] = now[i].stamp
 		} else {
-			stamps[i].inode = doubtfulInode
+			stamps[i].inode = unverifiedInode
 		}
 	}
 	return stamps, nil
@@ -194,7 +194,7 @@ func (t *Tree) doubt(i int) error {
 		}
 	}
 	for _, e := range extents {
-		stamps[e.File] = stamp{inode: doubtfulInode}
+		stamps[e.File] = stamp{inode: unverifiedInode}
 	}
 	return t.writeStamps(stamps)
 }

@@ -34,7 +34,7 @@ func (t *Tree) ExemptChanged() error {
 			continue
 		}
 		if now[i].stamp != stamps[i] || f.Kind == starling.KindFile && now[i].size != f.Size {
-			stamps[i] = stamp{inode: freeInode}
+			stamps[i] = stamp{inode: exemptInode}
 		}
 	}
 	return t.writeStamps(stamps)

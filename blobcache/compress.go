@@ -15,7 +15,7 @@ import (
 const (
 	minSavedPercent = 3        // a smaller saving is not worth the decompression
 	sampleBytes     = 32 << 10 // size of each of the two samples that test whether a chunk is compressible
-	leastContent    = 256      // minimum content size: the library does not report the size of a shorter frame
+	minFrameContent = 256      // minimum content size: the library does not report the size of a shorter frame
 )
 
 // The process shares one encoder and one decoder, which are initialized on first use.
@@ -46,7 +46,7 @@ func must[T any](v T, err error) T {
 // compress returns data as a zstd frame, or nil if that saves too little. It detects incompressible data by sampling.
 // The caller must call done, which invalidates the frame.
 func compress(data []byte) (frame []byte, done func()) {
-	if len(data) < leastContent || len(data) > 4*sampleBytes && !sampleSaves(data[:sampleBytes]) && !sampleSaves(data[len(data)/2:][:sampleBytes]) {
+	if len(data) < minFrameContent || len(data) > 4*sampleBytes && !sampleSaves(data[:sampleBytes]) && !sampleSaves(data[len(data)/2:][:sampleBytes]) {
 		return nil, func() {}
 	}
 	buf := between.get(max(len(data)/2, 1)) // usually enough; otherwise the encoder allocates

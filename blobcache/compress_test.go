@@ -38,12 +38,12 @@ func TestCompress(t *testing.T) {
 		t.Error("random bytes are a frame")
 	}
 	for name, data := range map[string][]byte{
-		"prose": prose, "one byte": []byte("a"), "the most that is left as it is": prose[:leastContent-1], "the least that is not": prose[:leastContent], "prose before noise": slices.Concat(prose[:600_000], noise[:400_000]),
+		"prose": prose, "one byte": []byte("a"), "the most that is left as it is": prose[:minFrameContent-1], "the least that is not": prose[:minFrameContent], "prose before noise": slices.Concat(prose[:600_000], noise[:400_000]),
 		"noise, with prose in the middle": slices.Concat(noise[:300_000], prose[:400_000], noise[:300_000]),
 	} {
 		frame, done := compress(data)
 		defer done()
-		if (frame != nil) != (len(data) >= leastContent) {
+		if (frame != nil) != (len(data) >= minFrameContent) {
 			t.Errorf("%s: %d of %d bytes", name, len(frame), len(data))
 			continue
 		}

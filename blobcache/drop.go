@@ -93,7 +93,7 @@ func (s *MemStore) Promise(d starling.Digest) { s.index.promise(d) }
 func (s *DiskStore) Drop(d starling.Digest, since time.Time) error {
 	s.placing.Lock()
 	defer s.placing.Unlock()
-	victims, kept := s.index.giveUp(d, since)
+	victims, kept := s.index.dropUnprotected(d, since)
 	for _, v := range victims {
 		if err := os.Remove(s.path(v)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -106,7 +106,7 @@ func (s *DiskStore) Drop(d starling.Digest, since time.Time) error {
 func (s *MemStore) Drop(d starling.Digest, since time.Time) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	victims, kept := s.index.giveUp(d, since)
+	victims, kept := s.index.dropUnprotected(d, since)
 	for _, v := range victims {
 		delete(s.data, v.key)
 	}
@@ -119,9 +119,9 @@ func (x *index) promise(d starling.Digest) {
 	}
 }
 
-// giveUp removes a digest's chunk and envelope from the index, for the caller to delete. It returns errKept if one is
+// dropUnprotected removes a digest's chunk and envelope from the index, for the caller to delete. It returns errKept if one is
 // pinned or was promised after since.
-func (x *index) giveUp(d starling.Digest, since time.Time) (victims []blob, err error) {
+func (x *index) dropUnprotected(d starling.Digest, since time.Time) (victims []blob, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, k := range []key{{d, false}, {d, true}} {

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	tightFill  = 0.9         // fill ratio from which a cache reports that it is nearly full
-	refusedFor = time.Minute // how long a disk counts as full after a put failed for lack of space, unless another succeeds
+	nearlyFullRatio = 0.9         // fill ratio from which a cache reports that it is nearly full
+	refusedFor      = time.Minute // how long a disk counts as full after a put failed for lack of space, unless another succeeds
 )
 
 // Disk describes the file system that holds a store.
@@ -43,7 +43,7 @@ func (u Usage) fill() (share float64, disk bool) {
 // Shortage returns the lack of space to report to the leader, or nil if there is enough.
 func (u Usage) Shortage() *rpc.Shortage {
 	share, disk := u.fill()
-	if share < tightFill {
+	if share < nearlyFullRatio {
 		return nil
 	}
 	return &rpc.Shortage{Full: share >= 1, Disk: disk}

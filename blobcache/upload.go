@@ -14,9 +14,9 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// surelyShort is a compression ratio that zstd rarely exceeds. A patch that reaches it is sent without compressing the
+// goodPatchRatio is a compression ratio that zstd rarely exceeds. A patch that reaches it is sent without compressing the
 // chunk for comparison.
-const surelyShort = 4
+const goodPatchRatio = 4
 
 // upload sends one chunk to several caches: as a patch, as a zstd frame, or uncompressed.
 type upload struct {
@@ -39,7 +39,7 @@ func (u *upload) makePatch(ctx context.Context, p *Patcher, older []starling.Dig
 	if err != nil || made.data == nil {
 		return
 	}
-	if len(made.data) > len(u.data)/surelyShort {
+	if len(made.data) > len(u.data)/goodPatchRatio {
 		if frame := u.whole(); frame != nil && len(frame) <= len(made.data) {
 			return
 		}

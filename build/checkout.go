@@ -84,7 +84,7 @@ func (c *checkout) run(ctx context.Context) (commit, error) {
 		if total += len(modules); total > maxSubmodules {
 			return commit{}, fmt.Errorf("more than %d submodules", maxSubmodules)
 		}
-		if modules, err = c.layAll(ctx, modules); err != nil {
+		if modules, err = c.checkOutSubmodules(ctx, modules); err != nil {
 			return commit{}, err
 		}
 	}
@@ -95,8 +95,8 @@ func limitGit(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeoutCause(ctx, gitTimeout, fmt.Errorf("git took longer than %s", gitTimeout))
 }
 
-// layAll checks out submodules and returns their nested submodules.
-func (c *checkout) layAll(ctx context.Context, modules []*part) (nested []*part, err error) {
+// checkOutSubmodules checks out submodules and returns their nested submodules.
+func (c *checkout) checkOutSubmodules(ctx context.Context, modules []*part) (nested []*part, err error) {
 	var mu sync.Mutex
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(submodulesAtOnce)
@@ -116,19 +116,19 @@ func (c *checkout) layAll(ctx context.Context, modules []*part) (nested []*part,
 func (c *checkout) lay(ctx context.Context, p *part) (got commit, modules []*part, err error) {
 	ctx, cancel := limitGit(ctx)
 	defer cancel()
-	err = c.patiently(ctx, c.out, func() error {
+	err = c.retryTransient(ctx, c.out, func() error {
 		var failed error
 		for _, known := range []bool{true, false} { // first try mirrors that have the commit, to avoid the network
 			for _, repo := range p.repos {
 				err := c.use(ctx, repo, p.id, func(mirror string) (err error) {
 					if known && !c.has(ctx, mirror, p.id) {
-						return errNotHere
+						return errNotInMirror
 					}
 					got, modules, err = c.fill(ctx, mirror, repo, p)
 					return err
 				})
 				switch {
-				case errors.Is(err, errNotHere):
+				case errors.Is(err, errNotInMirror):
 				case err == nil || ctx.Err() != nil:
 					return err
 				case failed == nil:
@@ -146,8 +146,8 @@ func (c *checkout) lay(ctx context.Context, p *part) (got commit, modules []*par
 	return got, modules, err
 }
 
-// errNotHere reports that a mirror lacks the commit, so the next URL or a fetch should be tried.
-var errNotHere = errors.New("not in the mirror")
+// errNotInMirror reports that a mirror lacks the commit, so the next URL or a fetch should be tried.
+var errNotInMirror = errors.New("not in the mirror")
 
 // fill writes one repository's files from its mirror, which is locked.
 func (c *checkout) fill(ctx context.Context, mirror, repo string, p *part) (got commit, modules []*part, err error) {

@@ -22,15 +22,15 @@ import (
 // directory is read-only and contains only this app's repositories.
 const (
 	inObjects = "/git-objects"
-	// lentFile marks a generated .git, so that it is recognized even if the build copies it.
-	lentFile = "starling"
-	lentText = "Made for one build. Its objects are gone when the build has ended, so no artifact holds it.\n"
+	// markerFile marks a generated .git, so that it is recognized even if the build copies it.
+	markerFile = "starling"
+	markerText = "Made for one build. Its objects are gone when the build has ended, so no artifact holds it.\n"
 )
 
 // objects returns the directory for the hard-linked git objects of a build.
 func (w workspace) objects() string { return w.dir + "-git" }
 
-const lentConfig = `[core]
+const checkoutConfig = `[core]
 	repositoryformatversion = %d
 	filemode = true
 	bare = false
@@ -53,7 +53,7 @@ func (c *checkout) lend(ctx context.Context, t *worktree) error {
 	c.parts++
 	name := fmt.Sprint(c.parts)
 	c.mu.Unlock()
-	if err := lendObjects(filepath.Join(t.mirror, "objects"), filepath.Join(c.ws.objects(), name)); err != nil {
+	if err := linkObjects(filepath.Join(t.mirror, "objects"), filepath.Join(c.ws.objects(), name)); err != nil {
 		return fmt.Errorf("checkout: sharing git objects: %w", err)
 	}
 	tags, err := c.packedTags(ctx, t.mirror)
@@ -63,7 +63,7 @@ func (c *checkout) lend(ctx context.Context, t *worktree) error {
 	if err := makeGitDir(t.gitDir(), t.commit, path.Join(c.visible, name), publicURL(t.repo), tags); err != nil {
 		return fmt.Errorf("checkout: %w", err)
 	}
-	return os.WriteFile(filepath.Join(t.gitDir(), lentFile), []byte(lentText), 0o644)
+	return os.WriteFile(filepath.Join(t.gitDir(), markerFile), []byte(markerText), 0o644)
 }
 
 // makeGitDir writes what makes dir a repository at a commit, whose objects are elsewhere.
@@ -73,9 +73,9 @@ func makeGitDir(dir, commit, objects, remote string, packedRefs []byte) error {
 			return err
 		}
 	}
-	config := fmt.Sprintf(lentConfig, 0)
+	config := fmt.Sprintf(checkoutConfig, 0)
 	if objectFormat(commit) != "sha1" {
-		config = fmt.Sprintf(lentConfig, 1) + "[extensions]\n\tobjectFormat = " + objectFormat(commit) + "\n"
+		config = fmt.Sprintf(checkoutConfig, 1) + "[extensions]\n\tobjectFormat = " + objectFormat(commit) + "\n"
 	}
 	if remote != "" {
 		config += fmt.Sprintf("[remote \"origin\"]\n\turl = %q\n\tfetch = +refs/heads/*:refs/remotes/origin/*\n", remote)
@@ -132,8 +132,8 @@ func (m *mirrors) packedTags(ctx context.Context, mirror string) ([]byte, error)
 	return out.Bytes(), lines.Err()
 }
 
-// lendObjects links a repository's objects into a new directory.
-func lendObjects(from, to string) error {
+// linkObjects links a repository's objects into a new directory.
+func linkObjects(from, to string) error {
 	return filepath.WalkDir(from, func(p string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -177,6 +177,6 @@ func isLent(root *os.Root, name string) bool {
 	if path.Base(name) != ".git" {
 		return false
 	}
-	info, err := root.Lstat(path.Join(name, lentFile))
+	info, err := root.Lstat(path.Join(name, markerFile))
 	return err == nil && info.Mode().IsRegular()
 }

@@ -89,7 +89,7 @@ func newGit(dir string, cfg *Config) (*git, error) {
 	}
 	var remote strings.Builder
 	remote.WriteString(remoteDefaults)
-	for _, path := range ownGitConfigs(home) {
+	for _, path := range userGitConfigs(home) {
 		if f, err := os.Open(path); err == nil {
 			f.Close()
 		} else if !errors.Is(err, fs.ErrNotExist) { // git would refuse to run
@@ -113,15 +113,15 @@ func newGit(dir string, cfg *Config) (*git, error) {
 		"GIT_ATTR_NOSYSTEM=1", "GIT_OPTIONAL_LOCKS=0", "GIT_DEFAULT_REF_FORMAT=files", "LC_ALL=C",
 	}
 	g.local = append([]string{"PATH=" + os.Getenv("PATH"), "GIT_CONFIG_GLOBAL=" + filepath.Join(dir, "gitconfig")}, always...)
-	g.remote = append([]string{"SSH_ASKPASS=/bin/false"}, ownAccess(os.Environ())...)
+	g.remote = append([]string{"SSH_ASKPASS=/bin/false"}, remoteEnv(os.Environ())...)
 	g.remote = append(append(g.remote, "GIT_CONFIG_GLOBAL="+filepath.Join(dir, "gitconfig-remote")), always...)
 	return g, nil
 }
 
 func include(path string) string { return fmt.Sprintf("[include]\n\tpath = %q\n", path) }
 
-// ownGitConfigs lists the configuration files of the worker's user, in increasing order of precedence.
-func ownGitConfigs(home string) []string {
+// userGitConfigs lists the configuration files of the worker's user, in increasing order of precedence.
+func userGitConfigs(home string) []string {
 	files := []string{"/etc/gitconfig"}
 	if path := os.Getenv("GIT_CONFIG_GLOBAL"); path != "" {
 		return append(files, path)
@@ -136,9 +136,9 @@ func ownGitConfigs(home string) []string {
 	return append(files, filepath.Join(xdg, "git", "config"), filepath.Join(home, ".gitconfig"))
 }
 
-// ownAccess filters the worker's environment. It keeps what ssh, proxies and credential helpers may need, and drops the
+// remoteEnv filters the worker's environment. It keeps what ssh, proxies and credential helpers may need, and drops the
 // variables that could point git at another repository.
-func ownAccess(env []string) []string {
+func remoteEnv(env []string) []string {
 	access := []string{"GIT_SSH", "GIT_SSL_", "GIT_HTTP_", "GIT_PROXY_", "GIT_ASKPASS", "GIT_CONFIG_COUNT", "GIT_CONFIG_KEY_", "GIT_CONFIG_VALUE_"}
 	return slices.DeleteFunc(slices.Clone(env), func(v string) bool {
 		return strings.HasPrefix(v, "GIT_") && !slices.ContainsFunc(access, func(a string) bool { return strings.HasPrefix(v, a) })

@@ -16,11 +16,11 @@ func (e *lateError) Error() string {
 	return fmt.Sprintf("%s has moved on from commit %s: the newer commit %s was deployed first", e.branch, e.id, e.newer)
 }
 
-// asideError reports that a pushed commit is not on its branch. The git host's answer may be stale, or the branch was
+// notOnBranchError reports that a pushed commit is not on its branch. The git host's answer may be stale, or the branch was
 // moved since.
-type asideError struct{ id, branch, repo, head string }
+type notOnBranchError struct{ id, branch, repo, head string }
 
-func (e *asideError) Error() string {
+func (e *notOnBranchError) Error() string {
 	return fmt.Sprintf("commit %s is not on %s of %s, which is at %s", e.id, e.branch, starling.MaskURLs(e.repo), e.head)
 }
 
@@ -37,7 +37,7 @@ func (c *checkout) inTime(ctx context.Context, job *rpc.Job) error {
 		branch = "refs/heads/" + b
 	}
 	newer := ""
-	err := c.patiently(ctx, c.out, func() error {
+	err := c.retryTransient(ctx, c.out, func() error {
 		newer = ""
 		head, err := c.resolve(ctx, c.repo, branch, c.out)
 		if err != nil || head == c.id {
@@ -63,13 +63,13 @@ func (c *checkout) inTime(ctx context.Context, job *rpc.Job) error {
 			}
 			newer = latest
 			if !c.contains(ctx, mirror, head, c.id) {
-				return &asideError{c.id, branch, c.repo, head}
+				return &notOnBranchError{c.id, branch, c.repo, head}
 			}
 			return nil
 		})
 	})
 	missing, isMissing := errors.AsType[*missingError](err)
-	switch _, aside := errors.AsType[*asideError](err); {
+	switch _, aside := errors.AsType[*notOnBranchError](err); {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case isMissing && missing.id == c.id:

@@ -40,8 +40,8 @@ func (p *pointer) stored(mirror string) string {
 	return filepath.Join(mirror, lfsDir, "objects", p.oid[:2], p.oid[2:4], p.oid)
 }
 
-// isHere reports whether the mirror has the object. It verifies the hash to detect disk corruption.
-func (p *pointer) isHere(mirror string) bool {
+// isFetched reports whether the mirror has the object. It verifies the hash to detect disk corruption.
+func (p *pointer) isFetched(mirror string) bool {
 	f, err := os.Open(p.stored(mirror))
 	if err != nil {
 		return false
@@ -52,9 +52,9 @@ func (p *pointer) isHere(mirror string) bool {
 	return err == nil && n == p.size && hex.EncodeToString(sum.Sum(nil)) == p.oid
 }
 
-// notHere returns those of files that are still to be fetched.
-func notHere(mirror string, files []pointer) []pointer {
-	return slices.DeleteFunc(slices.Clone(files), func(f pointer) bool { return f.isHere(mirror) })
+// unfetched returns those of files that are still to be fetched.
+func unfetched(mirror string, files []pointer) []pointer {
+	return slices.DeleteFunc(slices.Clone(files), func(f pointer) bool { return f.isFetched(mirror) })
 }
 
 // fillLFS replaces the pointer files that .gitattributes assigns to Git LFS with their content.
@@ -77,7 +77,7 @@ func (c *checkout) fillLFS(ctx context.Context, t *worktree, p *part) (err error
 		c.out.printf("left as Git LFS pointers because of GIT_LFS_SKIP_SMUDGE: %s", namesOf(p, found))
 		return nil
 	}
-	if missing := notHere(t.mirror, found); len(missing) > 0 {
+	if missing := unfetched(t.mirror, found); len(missing) > 0 {
 		left, err := c.fetchLFS(ctx, t, p, missing)
 		if err != nil {
 			return err
@@ -156,7 +156,7 @@ func (c *checkout) fetchLFS(ctx context.Context, t *worktree, p *part, missing [
 		return nil, err
 	}
 	_, err = c.git.call(ctx, gitCall{repo: dir, dir: t.dir, url: t.repo, env: env}, "lfs", "fetch", "origin", t.commit)
-	left = notHere(t.mirror, missing)
+	left = unfetched(t.mirror, missing)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("%d Git LFS files could not be fetched (%s): %w%s", len(left), namesOf(p, left), err, accessHint(err))

@@ -18,12 +18,12 @@ import (
 
 // Bounds of repository queries (rpc.Look).
 const (
-	looksAtOnce    = 4
-	lookTurnWithin = 10 * time.Second // wait for another query of the same repository
-	lookWithin     = 2 * time.Minute  // timeout of a query, during which builds of the repository wait
-	listWithin     = 15 * time.Second // timeout for listing branches and tags
-	maxListBytes   = 8 << 20          // git output beyond this is dropped
-	maxLookFetches = 3                // fetches of missing commits; each also fetches the ancestors
+	maxConcurrentQueries = 4
+	queryLockTimeout     = 10 * time.Second // wait for another query of the same repository
+	queryTimeout         = 2 * time.Minute  // timeout of a query, during which builds of the repository wait
+	listRefsTimeout      = 15 * time.Second // timeout for listing branches and tags
+	maxListBytes         = 8 << 20          // git output beyond this is dropped
+	maxLookFetches       = 3                // fetches of missing commits; each also fetches the ancestors
 )
 
 // LookLeader is what a worker needs of the leader of its region to answer questions about repositories; *rpc.Client
@@ -37,7 +37,7 @@ type LookLeader interface {
 func (w *Worker) looks(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	room := make(chan struct{}, looksAtOnce)
+	room := make(chan struct{}, maxConcurrentQueries)
 	b := retry.Backoff{Min: 100 * time.Millisecond, Max: hookLeasePause}
 	for ctx.Err() == nil {
 		room <- struct{}{}
@@ -80,14 +80,14 @@ func (w *Worker) look(ctx context.Context, q *rpc.Look) (found starling.Reposito
 	if err := checkRepoURL(q.Git, w.cfg.AllowFileRepos); err != nil {
 		return found, err
 	}
-	turn, done := context.WithTimeoutCause(ctx, lookTurnWithin, errors.New("the worker is still fetching from the repository: try again"))
+	turn, done := context.WithTimeoutCause(ctx, queryLockTimeout, errors.New("the worker is still fetching from the repository: try again"))
 	defer done()
 	unlock, err := w.mirrors.locks.lock(turn, "look at "+q.Git) // one slow repository must not occupy every query slot
 	if err != nil {
 		return found, err
 	}
 	defer unlock()
-	ctx, cancel := context.WithTimeoutCause(ctx, lookWithin, fmt.Errorf("git took longer than %s", lookWithin))
+	ctx, cancel := context.WithTimeoutCause(ctx, queryTimeout, fmt.Errorf("git took longer than %s", queryTimeout))
 	defer cancel()
 	if len(q.SHAs) == 0 {
 		return w.mirrors.browse(ctx, q.Git, q.Ref)
@@ -121,9 +121,9 @@ func (m *mirrors) browse(ctx context.Context, repo, ref string) (starling.Reposi
 
 // refs asks for the branches and tags, and the default branch as Ref.
 func (m *mirrors) refs(ctx context.Context, repo string) (found starling.Repository, err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, listWithin, fmt.Errorf("no answer within %s", listWithin))
+	ctx, cancel := context.WithTimeoutCause(ctx, listRefsTimeout, fmt.Errorf("no answer within %s", listRefsTimeout))
 	defer cancel()
-	var said firstBytes
+	var said prefixBuffer
 	call := gitCall{dir: m.dir, url: repo, env: []string{"GIT_CEILING_DIRECTORIES=" + m.dir}, output: &said}
 	if _, err := m.git.call(ctx, call, "ls-remote", "--quiet", "--symref", "--sort=version:refname", "--end-of-options", repo, "HEAD", "refs/heads/*", "refs/tags/*"); err != nil {
 		return found, fmt.Errorf("cannot list the branches of repository %s: %w%s", starling.MaskURLs(repo), err, accessHint(err))
@@ -176,21 +176,21 @@ func (m *mirrors) subjects(ctx context.Context, repo string, shas []string) (fou
 
 // commits lists the commits that args choose, with their full ids.
 func (m *mirrors) commits(ctx context.Context, mirror string, args ...string) ([]starling.Commit, error) {
-	var said firstBytes
+	var said prefixBuffer
 	_, err := m.git.call(ctx, gitCall{repo: mirror, output: &said}, slices.Concat([]string{"log", "--no-color", "--no-abbrev", commitFormat}, args, []string{"--"})...)
 	return parseCommits(said.lines()), err
 }
 
-// firstBytes is a writer that keeps the first maxListBytes.
-type firstBytes struct{ b strings.Builder }
+// prefixBuffer is a writer that keeps the first maxListBytes.
+type prefixBuffer struct{ b strings.Builder }
 
-func (w *firstBytes) Write(p []byte) (int, error) {
+func (w *prefixBuffer) Write(p []byte) (int, error) {
 	w.b.Write(p[:min(len(p), maxListBytes-w.b.Len())])
 	return len(p), nil
 }
 
 // lines returns the output up to the last complete line.
-func (w *firstBytes) lines() string {
+func (w *prefixBuffer) lines() string {
 	s := w.b.String()
 	return s[:strings.LastIndexByte(s, '\n')+1]
 }

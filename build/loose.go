@@ -41,7 +41,7 @@ func (m *mirrors) copyLoose(ctx context.Context, mirror, repo, id string) error 
 
 // looseOf lists the objects of a commit that a mirror lacks, the newest commit first; none unless all are loose in from.
 func (m *mirrors) looseOf(ctx context.Context, mirror, from, id string) []string {
-	list := shortText{mostBytes: maxLooseObjects * (len(id) + 1)}
+	list := limitedBuffer{mostBytes: maxLooseObjects * (len(id) + 1)}
 	call := gitCall{repo: mirror, env: []string{"GIT_ALTERNATE_OBJECT_DIRECTORIES=" + strconv.Quote(from)}, output: &list}
 	if _, err := m.git.call(ctx, call, "rev-list", "--objects", "--no-object-names", "--topo-order", id, "--not", "--all"); err != nil {
 		return nil // too many objects, or a shallow history: the fetch handles it or reports the error
@@ -75,13 +75,13 @@ func copyObject(from, to, id string) error {
 	return os.Rename(temp, target)
 }
 
-// shortText is a writer that fails beyond a length.
-type shortText struct {
+// limitedBuffer is a writer that fails beyond a length.
+type limitedBuffer struct {
 	text      []byte
 	mostBytes int
 }
 
-func (w *shortText) Write(p []byte) (int, error) {
+func (w *limitedBuffer) Write(p []byte) (int, error) {
 	if len(w.text)+len(p) > w.mostBytes {
 		return 0, fmt.Errorf("more than %d bytes", w.mostBytes)
 	}

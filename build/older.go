@@ -13,8 +13,8 @@ import (
 
 // Bounds of older.
 const (
-	olderChunks = 16              // cached in memory, 1.15 MiB each on average: adjacent chunks share bases
-	olderWithin = 5 * time.Second // timeout for reading one base chunk
+	olderChunks     = 16              // cached in memory, 1.15 MiB each on average: adjacent chunks share bases
+	baseReadTimeout = 5 * time.Second // timeout for reading one base chunk
 )
 
 // older provides the chunks of the running release as patch bases for uploading the next one. The caches already hold
@@ -83,7 +83,7 @@ func (o *older) read(ctx context.Context, d starling.Digest, _ []byte) ([]byte, 
 			return c.data, nil
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, olderWithin)
+	ctx, cancel := context.WithTimeout(ctx, baseReadTimeout)
 	defer cancel()
 	c.data, c.err = o.from.Chunk(ctx, d, nil)
 	return c.data, c.err

@@ -112,17 +112,17 @@ func (m *mirrors) resolveShort(ctx context.Context, repo, short, anyID string) (
 	return id, err
 }
 
-// hostIllRE matches git's message for a transient HTTP error: 429 or 5xx.
-var hostIllRE = regexp.MustCompile(`returned error: (429|5\d\d)`)
+// transientHTTPRE matches git's message for a transient HTTP error: 429 or 5xx.
+var transientHTTPRE = regexp.MustCompile(`returned error: (429|5\d\d)`)
 
-func hostIsIll(err error) bool {
+func isTransientHostError(err error) bool {
 	g, ok := errors.AsType[*gitError](err)
-	return ok && hostIllRE.MatchString(g.said)
+	return ok && transientHTTPRE.MatchString(g.said)
 }
 
-// patiently retries f with backoff, for up to m.patience, while a commit is missing from the repository or its branch,
+// retryTransient retries f with backoff, for up to m.patience, while a commit is missing from the repository or its branch,
 // or the git host returns a transient error.
-func (m *mirrors) patiently(ctx context.Context, out *buildLog, f func() error) error {
+func (m *mirrors) retryTransient(ctx context.Context, out *buildLog, f func() error) error {
 	var end time.Time // counted from the first failure, since fetching a large repository is slow
 	pause := m.patience / 64
 	for {
@@ -130,7 +130,7 @@ func (m *mirrors) patiently(ctx context.Context, out *buildLog, f func() error) 
 		what := ""
 		if missing, ok := errors.AsType[*missingError](err); ok {
 			what = fmt.Sprintf("commit %s is not in %s yet", missing.id, starling.MaskURLs(missing.repo))
-		} else if _, aside := errors.AsType[*asideError](err); aside || hostIsIll(err) {
+		} else if _, aside := errors.AsType[*notOnBranchError](err); aside || isTransientHostError(err) {
 			what = err.Error()
 		}
 		if end.IsZero() {

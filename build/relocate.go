@@ -32,7 +32,7 @@ type relocation struct {
 const (
 	relocateHeadBytes = 4 << 10  // prefix of a script that is searched for its interpreter
 	relocateTextBytes = 64 << 10 // largest file that is rewritten in memory
-	maxFirstLineBytes = 255      // Linux's limit for a shebang line; 127 before 5.1
+	maxShebangBytes   = 255      // Linux's limit for a shebang line; 127 before 5.1
 	maxRelocateNotes  = 10
 )
 
@@ -154,10 +154,10 @@ func isProgram(file string) bool {
 	return err == nil && st.Mode().IsRegular() && st.Mode()&0o111 != 0 && !strings.Contains(path.Base(file), ".so")
 }
 
-// longFirstLine matches pip's replacement for an overlong shebang line: a shell command that Python parses as a string.
-var longFirstLine = regexp.MustCompile(`^#!/bin/sh\n'''exec' ("[^"\n]+"|[^\s"]+)([^"\n]*) "\$0" "\$@"\n`)
+// pipShebangRE matches pip's replacement for an overlong shebang line: a shell command that Python parses as a string.
+var pipShebangRE = regexp.MustCompile(`^#!/bin/sh\n'''exec' ("[^"\n]+"|[^\s"]+)([^"\n]*) "\$0" "\$@"\n`)
 
-var firstLine = regexp.MustCompile(`^#![ \t]*(/\S+)([^\n]*)\n`)
+var shebangRE = regexp.MustCompile(`^#![ \t]*(/\S+)([^\n]*)\n`)
 
 // mendScript rewrites a shebang line to find the interpreter relative to the script.
 func (r *relocation) mendScript(name string, mode fs.FileMode) (err error) {
@@ -171,9 +171,9 @@ func (r *relocation) mendScript(name string, mode fs.FileMode) (err error) {
 		return nil
 	}
 	head, _ := in.Peek(relocateHeadBytes) // an error means that the file is shorter
-	m := longFirstLine.FindSubmatch(head)
+	m := pipShebangRE.FindSubmatch(head)
 	if m == nil {
-		m = firstLine.FindSubmatch(head)
+		m = shebangRE.FindSubmatch(head)
 	}
 	if m == nil {
 		return nil
@@ -193,7 +193,7 @@ func (r *relocation) mendScript(name string, mode fs.FileMode) (err error) {
 		args += " "
 	}
 	line := fmt.Sprintf(`#!/usr/bin/env -S sh -c 'exec "$(dirname "$(readlink -f "$0")")/%s" %s"$0" "$@"'`, to, args)
-	if strings.ContainsAny(to+args, "'\"\\$`") || len(line) > maxFirstLineBytes {
+	if strings.ContainsAny(to+args, "'\"\\$`") || len(line) > maxShebangBytes {
 		return errors.New("the path to its interpreter is too long or has unusual characters")
 	}
 	if _, err := in.ReadString('\n'); err != nil { // the rest stays, and its lines keep their numbers

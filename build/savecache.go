@@ -15,7 +15,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-const saveWithin = 10 * time.Minute // timeout of one save; the next build triggers another
+const saveTimeout = 10 * time.Minute // timeout of one save; the next build triggers another
 
 // cacheSaver queues the caches of successful builds, to be saved one at a time in the background. Builds never wait for
 // it: a build that needs the directory cancels the save, and requests another when it succeeds.
@@ -85,7 +85,7 @@ func (s *cacheSaver) next(ctx context.Context) (saveCtx context.Context, c built
 	}
 	delete(s.due, c.App)
 	s.saving = c.App
-	saveCtx, s.stop = context.WithTimeout(ctx, saveWithin)
+	saveCtx, s.stop = context.WithTimeout(ctx, saveTimeout)
 	return saveCtx, c, true
 }
 

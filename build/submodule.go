@@ -122,7 +122,7 @@ func (c *checkout) urlsOf(parent, written string) ([]string, error) {
 		written = relativeURL(parent, written)
 	}
 	var out []string
-	if own := overAccessOf(parent, written); own != written && checkRepoURL(own, false) == nil {
+	if own := withParentAccess(parent, written); own != written && checkRepoURL(own, false) == nil {
 		out = append(out, own)
 	}
 	if err := checkRepoURL(written, c.git.fileRepos); err == nil {
@@ -156,9 +156,9 @@ func relativeURL(parent, rel string) string {
 	return strings.TrimRight(parent+"/"+rel, "/")
 }
 
-// overAccessOf returns the URL of another repository on parent's host with parent's scheme,
+// withParentAccess returns the URL of another repository on parent's host with parent's scheme,
 // user and password; "" if it is on another host.
-func overAccessOf(parent, other string) string {
+func withParentAccess(parent, other string) string {
 	to, err := url.Parse(other)
 	if err != nil || to.Host == "" {
 		var ok bool

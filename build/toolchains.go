@@ -37,14 +37,14 @@ func (b *box) settings(dir string) []string {
 			panic("build: toolSettings: " + err.Error()) // the patterns are constants, so any test catches this
 		}
 		for _, p := range found {
-			args = append(args, b.showSetting(p, "/etc"+strings.TrimPrefix(p, dir))...)
+			args = append(args, b.mountSetting(p, "/etc"+strings.TrimPrefix(p, dir))...)
 		}
 	}
 	return args
 }
 
-// showSetting returns the options that mount the file or directory from at the path to.
-func (b *box) showSetting(from, to string) []string {
+// mountSetting returns the options that mount the file or directory from at the path to.
+func (b *box) mountSetting(from, to string) []string {
 	if link, err := os.Readlink(from); err == nil {
 		target := link
 		if !filepath.IsAbs(target) {

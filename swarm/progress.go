@@ -9,8 +9,8 @@ const (
 	maxQueued = QueuePatience + 5*time.Second
 	// minSilence is the shortest pause in a transfer after which its source is no longer counted on.
 	minSilence = 500 * time.Millisecond
-	// slowTooks is how many usual chunk times a transfer may need before its source is no longer counted on.
-	slowTooks = 8
+	// slowChunkTimes is how many usual chunk times a transfer may need before its source is no longer counted on.
+	slowChunkTimes = 8
 )
 
 // flow is what FetchProgress events have shown of one fetch.
@@ -62,7 +62,7 @@ func (p *Peer) queued(s *source, f *fetch) {
 // It is 0 if there are none, or if the fetch is much slower than others.
 func (p *Peer) flowsUntil(f *fetch) time.Duration {
 	usual := float64(p.took) * max(1, float64(f.size)/float64(max(f.d.mean, 1)))
-	if f.flow.bytes == 0 || p.took > 0 && float64(f.flow.latestAt+f.flow.remaining-f.at) > slowTooks*usual {
+	if f.flow.bytes == 0 || p.took > 0 && float64(f.flow.latestAt+f.flow.remaining-f.at) > slowChunkTimes*usual {
 		return 0
 	}
 	return f.flow.latestAt + max(minSilence, p.slack(), (f.flow.latestAt-f.flow.startedAt)/2)

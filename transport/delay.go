@@ -3,8 +3,8 @@ package transport
 import "time"
 
 const (
-	// worthSleep is the shortest delay: timers are no finer.
-	worthSleep = 50 * time.Microsecond
+	// minSleep is the shortest delay: timers are no finer.
+	minSleep = 50 * time.Microsecond
 	// A path is fast if it moves fastBytes in one direction per delay interval: 320 Mbit/s at 2 ms.
 	fastBytes = 80_000
 	// delaySample is the shortest interval over which the rate is measured.
@@ -30,7 +30,7 @@ func (d *receiveDelay) next(now time.Time, in, out uint64) time.Duration {
 		d.fast = float64(moved)*float64(d.most)/float64(elapsed) >= fastBytes
 		d.sampleAt, d.sampleIn, d.sampleOut = now, in, out
 	}
-	if wait := d.most - now.Sub(d.readAt); !d.full && !d.fast && wait > worthSleep {
+	if wait := d.most - now.Sub(d.readAt); !d.full && !d.fast && wait > minSleep {
 		return wait
 	}
 	return 0

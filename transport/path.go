@@ -23,8 +23,8 @@ import (
 // A message is its type (1 byte) and the probe's number (4 bytes, big endian). A probe is padded. Unknown types are
 // ignored. Endpoints of the first release do not accept datagrams and are not probed.
 const (
-	pathQuestion = 1
-	pathAnswer   = 2
+	pathProbe  = 1
+	pathAnswer = 2
 
 	pathMessageBytes = 5
 	maxPacketBytes   = 1452 // the largest packet that quic-go sends
@@ -147,7 +147,7 @@ func (l *link) pathLost(now time.Time) bool {
 // ask sends a probe that nearly fills a packet. It ignores send errors, which mean that the connection is closing.
 func (l *link) ask(number uint32) {
 	message := make([]byte, maxPacketBytes)
-	message[0] = pathQuestion
+	message[0] = pathProbe
 	binary.BigEndian.PutUint32(message[1:], number)
 	var tooLarge *quic.DatagramTooLargeError
 	if err := l.quic.SendDatagram(message); errors.As(err, &tooLarge) && tooLarge.MaxDatagramPayloadSize >= pathMessageBytes {
@@ -166,7 +166,7 @@ func (l *link) answerPath() {
 			continue
 		}
 		switch message[0] {
-		case pathQuestion:
+		case pathProbe:
 			message[0] = pathAnswer
 			if err := l.quic.SendDatagram(message[:pathMessageBytes]); err != nil {
 				return

@@ -264,9 +264,9 @@ func TestWhatNobodyUsesIsDropped(t *testing.T) {
 		f.write(name, noise(1000))
 	}
 	l := f.save(nil, store).Listing
-	for i := range keptIdle + 1 {
+	for i := range maxIdleSaves + 1 {
 		f.read("go-build/used")
-		if l = f.save(l, store).Listing; len(l.Files) != 5 && i < keptIdle {
+		if l = f.save(l, store).Listing; len(l.Files) != 5 && i < maxIdleSaves {
 			t.Fatalf("%d entries after %d builds", len(l.Files), i+1)
 		}
 	}

@@ -8,14 +8,14 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// keptIdle is the number of consecutive saves for which an unused file in forgiving is kept. Builds of different
+// maxIdleSaves is the number of consecutive saves for which an unused file in prunableDirs is kept. Builds of different
 // branches alternate, so a file that one build does not use may still be needed.
-const keptIdle = 5
+const maxIdleSaves = 5
 
-// forgiving lists the tool directories, as set in the build's environment, in which a missing file is simply rebuilt or
+// prunableDirs lists the tool directories, as set in the build's environment, in which a missing file is simply rebuilt or
 // downloaded again. Elsewhere files depend on each other: for example, Go assumes that a module is complete if its
 // directory exists.
-var forgiving = [...]string{"go-build/", "npm/_cacache/", "ccache/", "pip/"}
+var prunableDirs = [...]string{"go-build/", "npm/_cacache/", "ccache/", "pip/"}
 
 // match copies the pack locations of unchanged files from old to now, which are both sorted by path. same compares
 // files that were touched but kept their size. held reports for each entry whether old's packs have its content.
@@ -51,10 +51,10 @@ func match(old *Listing, now []seen, same func(now, old *File) (bool, error)) (h
 
 // worthKeeping reports whether a file is to be saved again.
 func worthKeeping(f *File) bool {
-	if f.Idle <= keptIdle || f.kind() != unix.S_IFREG {
+	if f.Idle <= maxIdleSaves || f.kind() != unix.S_IFREG {
 		return true
 	}
-	for _, dir := range forgiving {
+	for _, dir := range prunableDirs {
 		if strings.HasPrefix(f.Path, dir) {
 			return false
 		}

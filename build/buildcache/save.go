@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	uploads    = 2    // concurrent pack uploads, of 4 MiB each
-	askedPacks = 1024 // digests per call of Store.Missing
+	uploads       = 2    // concurrent pack uploads, of 4 MiB each
+	packsPerQuery = 1024 // digests per call of Store.Missing
 )
 
 // Store is where packs are kept.
@@ -84,7 +84,7 @@ func Save(ctx context.Context, dir string, old *Listing, to Store) (*Saved, erro
 func lostPacks(ctx context.Context, l *Listing, at Store) (map[starling.Digest]bool, error) {
 	lost := map[starling.Digest]bool{}
 	for packs := l.Packs; len(packs) > 0; {
-		n := min(askedPacks, len(packs))
+		n := min(packsPerQuery, len(packs))
 		ask := make([]starling.Digest, n)
 		for i, p := range packs[:n] {
 			ask[i] = p.Digest

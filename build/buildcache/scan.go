@@ -87,13 +87,13 @@ func look(dir, name string) (s seen, ok bool, err error) {
 
 func parent(name string) string { return path.Dir(name) }
 
-// unusedBefore is how far an unused file's atime is set before its mtime. Linux then updates the atime at the first
+// unusedAtimeOffset is how far an unused file's atime is set before its mtime. Linux then updates the atime at the first
 // read, even with the default mount option relatime.
-const unusedBefore = 1e9 // ns
+const unusedAtimeOffset = 1e9 // ns
 
 // times returns the atime and mtime that mark a file as unused.
 func times(modified int64) []unix.Timespec {
-	return []unix.Timespec{unix.NsecToTimespec(modified - unusedBefore), unix.NsecToTimespec(modified)}
+	return []unix.Timespec{unix.NsecToTimespec(modified - unusedAtimeOffset), unix.NsecToTimespec(modified)}
 }
 
 // markUnused sets a file's times so that its next use can be detected.
