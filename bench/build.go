@@ -22,8 +22,8 @@ import (
 	"github.com/starlingdeploy/starling/world"
 )
 
-// BuildConfig measures builds of an app's next commit, which changes the file VERSION: on the worker that built the one
-// before, and on one that has neither the repository nor the app's cache.
+// BuildConfig configures a benchmark of incremental builds, in which each commit changes the file VERSION. It compares
+// the worker that built the previous commit with one that has neither the repository nor the build cache.
 type BuildConfig struct {
 	Bin, Dir        string // the starling binary; where the data goes
 	Source          string // folder with the app's files
@@ -34,7 +34,7 @@ type BuildConfig struct {
 	Tell            trial.Progress
 }
 
-// BuildResult is its result.
+// BuildResult is the result of BuildConfig.Run. The metrics in buildScenario describe its main fields.
 type BuildResult struct {
 	NewToWarm float64   `json:"new_to_warm"`
 	NewS      float64   `json:"new_s"`
@@ -53,7 +53,7 @@ const (
 	cacheSavedWithin  = 10 * time.Minute
 )
 
-// Check refuses what cannot be measured.
+// Check validates the configuration.
 func (c *BuildConfig) Check() error {
 	if c.Rounds < 1 || c.Rounds > maxBuildRounds {
 		return starling.Invalidf("--rounds", "%d is not between 1 and %d", c.Rounds, maxBuildRounds)
@@ -81,7 +81,7 @@ func (c *BuildConfig) Run(ctx context.Context) (*BuildResult, error) {
 	return res, err
 }
 
-// builds is a measurement under way.
+// builds is the state of one run.
 type builds struct {
 	*BuildConfig
 	w      *world.World
@@ -142,7 +142,7 @@ func (b *builds) makeApp(ctx context.Context) error {
 	if err := os.CopyFS(b.repo, os.DirFS(b.Source)); err != nil {
 		return fmt.Errorf("--source %s: %w", b.Source, err)
 	}
-	// That of a work tree leads to its repository, which must get no commits.
+	// In a git worktree, the copied .git points to the original repository, which must not get our commits.
 	if err := os.RemoveAll(filepath.Join(b.repo, ".git")); err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (b *builds) makeApp(ctx context.Context) error {
 			return err
 		}
 	}
-	// A git host keeps its objects packed, and does not compress them anew for each who asks.
+	// Repack, because a git host keeps its objects packed and does not recompress them for each client.
 	for _, args := range [][]string{{"init", "--initial-branch=main"}, {"add", "--all", "--force"}, {"commit", "--message=files"}, {"repack", "-ad"}} {
 		if _, err := b.git(ctx, args...); err != nil {
 			return err
@@ -168,7 +168,7 @@ func (b *builds) makeApp(ctx context.Context) error {
 	return err
 }
 
-// commit makes the next version.
+// commit commits a new VERSION file.
 func (b *builds) commit(ctx context.Context) (sha string, err error) {
 	if err := os.WriteFile(filepath.Join(b.repo, "VERSION"), fmt.Appendf(nil, "build-%d\n", b.done), 0o644); err != nil {
 		return "", err
@@ -223,8 +223,8 @@ func (b *builds) awaitSave(ctx context.Context) error {
 	}
 }
 
-// replaceWorker starts the worker again without its data. That is set aside, not removed: ext4 is slow to make files where many
-// have just been removed, which a new worker would not suffer.
+// replaceWorker restarts the worker without its data. The data is renamed, not removed: ext4 creates files slowly where
+// many have just been removed, which would not affect a new worker.
 func (b *builds) replaceWorker(ctx context.Context) error {
 	if err := b.worker.Signal(syscall.SIGTERM, 20*time.Second); err != nil {
 		return err

@@ -17,22 +17,22 @@ import (
 
 const (
 	maxReplacements = 100
-	replaceSteps    = 5                // in which the fleet is replaced once
+	replaceSteps    = 5                // steps per replacement of the whole fleet
 	replacePause    = 2 * time.Second  // between steps, at least
 	killedShare     = 50               // one machine in so many is killed; the others shut down
 	gossipForgets   = 30 * time.Second // a real cell takes 15 minutes, at a far lower rate of change
 )
 
-// FleetReplace is the replacement of all machines, several times over.
+// FleetReplace is the result of replacing all machines several times.
 type FleetReplace struct {
 	Machines    int            `json:"machines"` // that were replaced
 	Seconds     float64        `json:"seconds"`
-	Deployments int            `json:"deployments"` // that succeeded meanwhile; any other end fails the run
+	Deployments int            `json:"deployments"` // successful deployments meanwhile; any other outcome fails the run
 	Before      FleetFootprint `json:"before"`
 	After       FleetFootprint `json:"after"`
 }
 
-// FleetFootprint is what the fleet costs the largest server at rest.
+// FleetFootprint is the resource usage of the largest server while the fleet is idle.
 type FleetFootprint struct {
 	MemoryMB      float64 `json:"memory_mb"` // resident and anonymous, so without the mapped Raft log
 	SnapshotBytes int     `json:"snapshot_bytes"`
@@ -76,7 +76,7 @@ func (f *fleet) replace(ctx context.Context, api *client.Client) (err error) {
 	return err
 }
 
-// replaceStep starts the successors of the machines from first to end, and then stops those.
+// replaceStep starts successors for the machines in [first, end), and then stops the old machines.
 func (f *fleet) replaceStep(ctx context.Context, first, end int) error {
 	g, starting := errgroup.WithContext(ctx)
 	g.SetLimit(registerInFlight)
@@ -99,7 +99,7 @@ func (f *fleet) replaceStep(ctx context.Context, first, end int) error {
 	f.mu.Unlock()
 	for _, c := range cells {
 		c.post(ctx, func() {
-			for i := max(0, 2*first-end); i < end; i++ { // one of the step before may have been between two cells
+			for i := max(0, 2*first-end); i < end; i++ { // includes the previous step, whose machines may have been changing cells
 				c.terminate(robotNode(f.region, i).Name, i%killedShare != 0)
 			}
 		})
@@ -128,7 +128,7 @@ func (c *fleetCell) terminate(name string, announced bool) {
 	})
 }
 
-// tellLeaving is best effort, as on a real machine.
+// tellLeaving notifies the leader that a machine shuts down. It is best effort, as on a real machine.
 func (f *fleet) tellLeaving(name string) {
 	select {
 	case f.leaving <- struct{}{}:
@@ -147,7 +147,7 @@ func (f *fleet) tellLeaving(name string) {
 }
 
 func (f *fleet) keepDeploying(ctx context.Context, api *client.Client, stop <-chan struct{}, succeeded *int) error {
-	const firstSeed = 1 << 33 // of no other deployment
+	const firstSeed = 1 << 33 // no other deployment uses these seeds
 	for ; ; *succeeded++ {
 		select {
 		case <-stop:

@@ -19,7 +19,8 @@ import (
 	"github.com/starlingdeploy/starling/world"
 )
 
-// imageConfig measures a container image's way from a registry to machines. Every process has a host of its own.
+// imageConfig configures a benchmark that distributes a container image from a registry to machines. Every process has
+// its own host.
 type imageConfig struct {
 	bin, dir           string
 	machines, rateMbit int

@@ -29,21 +29,21 @@ const (
 	usualReadsPerSecond       = 50
 
 	runawayEngineers = 50   // tokens and apps that the load is spread over
-	runawayMaxOpen   = 1024 // of their requests of a kind; more wait, and that counts
+	runawayMaxOpen   = 1024 // concurrent requests of one kind; time spent queueing counts as latency
 
 	runawayBurst = 25 * time.Second // in which the script uses up the default burst
 )
 
-// RunawayConfig measures what one script that asks without a pause does to everybody else.
+// RunawayConfig configures a benchmark of how one script that floods the API affects other callers.
 type RunawayConfig struct {
 	Bin   string        // the starling binary
-	Load  int           // times the usual
-	Loops int           // of the script at once: half submit, half list deployments
-	Phase time.Duration // of each but the burst
+	Load  int           // multiple of the usual load
+	Loops int           // the script's concurrent loops: half submit, half list deployments
+	Phase time.Duration // length of each phase except the burst
 	Tell  trial.Progress
 }
 
-// RunawayResult is its result, with the default limits and with none.
+// RunawayResult is the result of RunawayConfig.Run, with the default rate limits (On) and without limits (Off).
 type RunawayResult struct {
 	OnQuiet    RunawayPhase `json:"on_quiet"`
 	OnBurst    RunawayPhase `json:"on_burst"` // the script begins, and uses up its burst
@@ -52,14 +52,14 @@ type RunawayResult struct {
 	OffRunaway RunawayPhase `json:"off_runaway"`
 }
 
-// RunawayPhase is how long the others waited, from when each request was due, and how much the script got.
+// RunawayPhase holds the other callers' latencies, measured from when each request was due, and the script's throughput.
 type RunawayPhase struct {
 	ReadMS     Quantile `json:"read_ms"`
 	SubmitMS   Quantile `json:"submit_ms"`
 	ScriptPerS float64  `json:"script_per_s"`
 }
 
-// Check refuses what cannot be measured.
+// Check validates the configuration.
 func (c *RunawayConfig) Check() error {
 	switch {
 	case c.Load < 1 || c.Load > 100:
@@ -72,7 +72,7 @@ func (c *RunawayConfig) Check() error {
 	return nil
 }
 
-// Run starts three servers with tokens, measures, and stops them. A request of the others that is refused ends it.
+// Run starts three servers that require tokens, measures, and stops them. It fails if any caller but the script is refused.
 func (c RunawayConfig) Run(ctx context.Context) (_ *RunawayResult, err error) {
 	if err := c.Check(); err != nil {
 		return nil, err
@@ -124,7 +124,7 @@ func (c RunawayConfig) measure(ctx context.Context, o *office, loops int, span t
 			for time.Since(began) < span {
 				if err := o.ask(ctx, runawayEngineers, i%2 == 0); err == nil {
 					served.Add(1)
-				} else if !errors.Is(err, errLimited) { // of which it takes no notice
+				} else if !errors.Is(err, errLimited) { // the script ignores rate limiting
 					return err
 				}
 			}
@@ -144,7 +144,8 @@ func (c RunawayConfig) measure(ctx context.Context, o *office, loops int, span t
 	return p, err
 }
 
-// office is engineers at one address, each with a token, an app and a server to call. The last one has the script.
+// office simulates engineers who share one IP address. Each has a token, an app and a server to call. The last one runs
+// the script.
 type office struct {
 	w       *world.World
 	http    *http.Client
@@ -221,7 +222,7 @@ func (o *office) liftLimits(ctx context.Context, bin string) error {
 	return nil
 }
 
-// work has the engineers ask in turn, at a rate that does not depend on the answers.
+// work sends the engineers' requests round-robin at a fixed rate (open loop), and returns their latencies.
 func (o *office) work(ctx context.Context, span time.Duration, perSecond float64, submit bool) (Quantile, error) {
 	var mu sync.Mutex
 	h, began := newLatencies(), time.Now()
@@ -245,7 +246,8 @@ func (o *office) work(ctx context.Context, span time.Duration, perSecond float64
 	return quantileMS(h), err
 }
 
-// ask submits a commit of an engineer's app, or lists its deployments. Package client would hide a refusal by waiting.
+// ask submits a commit of an engineer's app, or lists its deployments. It avoids package client, which would hide rate
+// limiting by retrying.
 func (o *office) ask(ctx context.Context, engineer int, submit bool) error {
 	method, query, body := http.MethodGet, fmt.Sprintf("?app=app-%d&limit=20", engineer), ""
 	if submit {

@@ -22,19 +22,19 @@ import (
 	"github.com/starlingdeploy/starling/world"
 )
 
-// ServeConfig measures what a program's clients notice of Starling: in turns the same program by itself and as an app,
-// and then requests while its releases are switched.
+// ServeConfig configures a benchmark of Starling's effect on an app's clients. It alternates between the same program
+// standalone and deployed as an app, and then measures requests during release switches.
 type ServeConfig struct {
 	Bin      string   // the starling binary
-	Self     string   // a program that answers AnswerCommand; served unless Content says another
+	Self     string   // a program that implements AnswerCommand; deployed unless Content is set
 	Content  string   // a folder with the program to serve; empty: Self
-	Command  []string // that serves at $PORT, in that folder
-	Clients  int      // each asks again as soon as it is answered, half of them by new connections
+	Command  []string // runs in that folder and listens on $PORT
+	Clients  int      // closed-loop clients; half of them connect anew for each request
 	Rounds   int      // of each system
 	Round    time.Duration
 	Switches int
-	Given    bool          // the program takes its sockets as sd_listen_fds(3) says
-	Drain    time.Duration // that a release has to end what it has under way
+	Given    bool          // the program uses socket activation, see sd_listen_fds(3)
+	Drain    time.Duration // time for an old release to finish its requests
 	Switch   string        // the app's switch setting; empty: not set
 	Compare  []string      // proxies to measure in front of the program by itself: only "traefik"
 	Idle     time.Duration // without requests, before the memory of proxies is read
@@ -44,26 +44,26 @@ type ServeConfig struct {
 // AnswerCommand is the command of Self that calls Answer.
 const AnswerCommand = "answer"
 
-// ServeResult is its result. The ratios are of medians over the rounds: as an app to by itself.
+// ServeResult is the result of ServeConfig.Run. Each ratio is App divided by Direct, using medians over the rounds.
 type ServeResult struct {
 	Direct          Served  `json:"direct"`
 	App             Served  `json:"app"`
 	ThroughputRatio float64 `json:"throughput_ratio"`
 	P99Ratio        float64 `json:"p99_ratio"`
-	// Switching is while releases are switched.
+	// Switching covers the requests during release switches.
 	Switching Served  `json:"switching"`
 	Switches  int     `json:"switches"`
-	SwitchS   float64 `json:"switch_s"` // of one, in the mean, from the submission to its end
+	SwitchS   float64 `json:"switch_s"` // mean time from a submission to the end of its deployment
 
 	// ProxyIdleMB is the resident memory of Starling's proxy after the idle time, if the app has one.
 	ProxyIdleMB float64 `json:"proxy_idle_mb,omitempty"`
-	// Traefik is the program behind Traefik, if that was compared. TraefikRatio is the app's throughput to that.
+	// Traefik is the result for the program behind Traefik, if requested. TraefikRatio is App's throughput divided by Traefik's.
 	Traefik       *Served `json:"traefik,omitempty"`
 	TraefikRatio  float64 `json:"traefik_ratio,omitempty"`
 	TraefikIdleMB float64 `json:"traefik_idle_mb,omitempty"`
 }
 
-// Check refuses what cannot be measured.
+// Check validates the configuration.
 func (c *ServeConfig) Check() error {
 	switch {
 	case c.Clients < 2 || c.Clients > 1000:
@@ -118,7 +118,7 @@ func (c ServeConfig) Run(ctx context.Context) (*ServeResult, error) {
 	return res, err
 }
 
-// serving is under way.
+// serving is the state of one run.
 type serving struct {
 	ServeConfig
 	api      *client.Client
@@ -176,7 +176,7 @@ type target struct {
 func (s *serving) measureInTurns(ctx context.Context, targets []target) error {
 	for round := range s.Rounds {
 		for i := range targets {
-			t := &targets[(i+round)%len(targets)] // each begins as often
+			t := &targets[(i+round)%len(targets)] // rotate which target goes first
 			s.Tell.Tell("asking "+t.at, float64(round), float64(s.Rounds), "rounds")
 			l := startLoad(ctx, t.at, s.method(), s.Clients)
 			wait(ctx, s.Round)
@@ -210,7 +210,7 @@ func (s *serving) measureSwitches(ctx context.Context, res *ServeResult) error {
 	return err
 }
 
-// layOut makes the program's folder, and two releases of it.
+// layOut copies the program into its folder, pushes two releases of it, and creates the app.
 func (s *serving) layOut(ctx context.Context) error {
 	if s.Content == "" {
 		s.Command = []string{"./program", AnswerCommand}

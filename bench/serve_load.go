@@ -17,11 +17,11 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// Answer serves a short text at $PORT until it is killed, as programs do that know nothing of Starling.
+// Answer serves a short text on $PORT until it is killed. It represents a program that is unaware of Starling.
 func Answer() error {
 	signal.Reset()
 	s := &http.Server{Addr: "127.0.0.1:" + os.Getenv("PORT"), ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = io.WriteString(w, "hello\n") // or the client has gone
+		_, _ = io.WriteString(w, "hello\n") // fails only if the client has disconnected
 	})}
 	if os.Getenv("LISTEN_PID") != strconv.Itoa(os.Getpid()) {
 		return s.ListenAndServe()
@@ -34,19 +34,19 @@ func Answer() error {
 	return s.Serve(l)
 }
 
-// Served is what clients met.
+// Served summarizes the clients' requests.
 type Served struct {
 	Requests int64    `json:"requests"`
 	Failed   int64    `json:"failed"`
 	First    string   `json:"first_failure,omitempty"`
-	PerS     float64  `json:"per_s"` // the median of the rounds, as the latencies
+	PerS     float64  `json:"per_s"` // median over the rounds, like the latency percentiles
 	MS       Quantile `json:"ms"`
 	// Again is how many of the failed requests were sent on a kept connection that was closed before the answer began.
 	// Some clients would send those again, which is safe only for idempotent requests.
 	Again int64 `json:"again"`
 }
 
-// load is clients that ask one address, each again as soon as it is answered.
+// load is a group of closed-loop clients of one address: each sends its next request when it has a response.
 type load struct {
 	began   time.Time
 	cancel  context.CancelFunc
@@ -129,7 +129,7 @@ func (a *asker) ask() error {
 	return err
 }
 
-// try reports whether an answer had begun when it failed.
+// try makes one request. begun reports whether any byte of the response arrived.
 func (a *asker) try() (begun bool, err error) {
 	defer func() {
 		if err != nil || a.fresh {

@@ -12,10 +12,10 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// With SwarmConfig.Tree programs are distributed in place of random bytes. Rivals, which take one file, then
-// distribute what their users would: a .tar.zst, which each machine unpacks.
+// SwarmConfig.Tree distributes a directory of programs instead of random bytes. The compared tools transfer a single
+// file, so they get what their users would send: a .tar.zst, which each machine unpacks.
 
-// measureTree sets the size of what is distributed, and refuses what only random bytes are good for.
+// measureTree sets c.Bytes to the size of c.Tree, and rejects options that require random content.
 func (c *SwarmConfig) measureTree() error {
 	if c.Tree == "" {
 		return nil
@@ -51,7 +51,7 @@ func (c *SwarmConfig) push(ctx context.Context, api *client.Client, dir string, 
 	return pushRandom(ctx, api, dir, c.Bytes, seed, nil)
 }
 
-// write writes the file that rivals distribute.
+// write creates the file that the compared tools distribute.
 func (c *SwarmConfig) write(ctx context.Context, file string, seed uint64) error {
 	if c.Tree == "" {
 		return writeRandom(file, c.Bytes, seed)
@@ -63,7 +63,7 @@ func (c *SwarmConfig) write(ctx context.Context, file string, seed uint64) error
 	return os.Chmod(file, 0o644)
 }
 
-// unpack is the command by which a rival's machine makes use of the file; empty: it is used as it is.
+// unpack returns the shell command that extracts the file after a compared tool has delivered it, or "" if none is needed.
 func (c *SwarmConfig) unpack() string {
 	if c.Tree == "" {
 		return ""

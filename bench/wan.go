@@ -31,7 +31,7 @@ type WANConfig struct {
 	Tell                           trial.Progress
 }
 
-// Check refuses what cannot be measured.
+// Check validates the configuration.
 func (c *WANConfig) Check() error {
 	const maxMbit = 10_000
 	switch {
@@ -71,7 +71,7 @@ func (c *WANConfig) link(from, to int) lab.Link {
 	return l
 }
 
-// wanRun is a measurement under way.
+// wanRun is the state of one run.
 type wanRun struct {
 	*WANConfig
 	net    *lab.WAN
@@ -80,7 +80,7 @@ type wanRun struct {
 	caches [][]cacheGauge // by region
 }
 
-// Run measures. The process must have come through lab.Isolate.
+// Run runs the benchmark. The process must have been isolated by lab.Isolate.
 func (c *WANConfig) Run(ctx context.Context) (res *WANResult, err error) {
 	if err := c.Check(); err != nil {
 		return nil, err

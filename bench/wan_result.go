@@ -41,7 +41,7 @@ type WANResult struct {
 	lines []trial.Line
 }
 
-// WANRegion is one region's part.
+// WANRegion is the result for one region.
 type WANRegion struct {
 	Name string `json:"name"`
 	Goodput
@@ -73,7 +73,7 @@ func (c progressCurve) reached(share float64) float64 {
 	return c.last().seconds
 }
 
-// sustainedMbit is the sustained rate if the curve's growth stands for so many bytes.
+// sustainedMbit returns the sustained rate, with the curve's total growth scaled to bytes.
 func (c progressCurve) sustainedMbit(bytes float64) float64 {
 	return (sustainedTo - sustainedFrom) * bytes / bytesPerMbit / (c.reached(sustainedTo) - c.reached(sustainedFrom))
 }

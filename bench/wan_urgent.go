@@ -11,7 +11,7 @@ import (
 
 const (
 	urgentApp    = "urgent"
-	urgentRounds = 3 // alone, and at most as many beside the transfer
+	urgentRounds = 3 // rounds on idle links, and the maximum during the bulk transfer
 )
 
 // UrgentResult compares small deployments of the highest priority on idle links and beside the bulk transfer.

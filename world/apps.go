@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Apps outlive the agents of their machines, but not the world. What keeps them finds its directory in EnvWorld:
-// it holds a share of appsLock while it lives, and ends when it can have one of aliveLock, which is the world's
-// for as long as that lives, however it ends.
+// Apps outlive their machines' agents, but must stop with the world. Keepers and proxies find the world's directory in
+// EnvWorld, and hold a shared lock on appsLock while they run. They exit once they can lock aliveLock, which the world
+// holds until it is closed or its process dies.
 const (
 	EnvWorld  = "STARLING_WORLD"
 	aliveLock = "alive.lock"
@@ -22,7 +22,7 @@ const (
 	appsPause = 10 * time.Millisecond
 )
 
-// lock opens a file of dir and takes its lock, which is the descriptor's.
+// lock opens and flocks a file in dir. The lock lasts until the descriptor is closed.
 func lock(dir, name string, how int) (fd int, err error) {
 	if fd, err = openLock(dir, name); err != nil {
 		return -1, err
@@ -34,7 +34,7 @@ func openLock(dir, name string) (int, error) {
 	return unix.Open(filepath.Join(dir, name), unix.O_CREAT|unix.O_RDWR|unix.O_CLOEXEC, 0o600)
 }
 
-// takeLock closes the descriptor if it fails.
+// takeLock flocks fd, and closes it on failure.
 func takeLock(fd, how int) (_ int, err error) {
 	for {
 		if err = unix.Flock(fd, how); !errors.Is(err, unix.EINTR) {
@@ -47,8 +47,8 @@ func takeLock(fd, how int) (_ int, err error) {
 	return fd, nil
 }
 
-// While returns a context that ends with ctx, and with the world of a directory. It is for a process that ends then:
-// nothing is given back before.
+// While returns a context that is cancelled when ctx ends or the world in dir stops. The process must exit then,
+// because only that releases its locks.
 func While(ctx context.Context, dir string) (context.Context, error) {
 	if _, err := lock(dir, appsLock, unix.LOCK_SH); err != nil {
 		return nil, fmt.Errorf("join the world: %w", err)
@@ -65,7 +65,7 @@ func While(ctx context.Context, dir string) (context.Context, error) {
 	return ctx, nil
 }
 
-// endApps waits until all that were kept for the world have ended.
+// endApps releases aliveLock and waits until the world's keepers and proxies have exited.
 func (w *World) endApps() error {
 	if err := unix.Close(w.alone); err != nil {
 		return err

@@ -18,7 +18,7 @@ var (
 	historySeed = flag.Uint64("history.seed", 0, "of the clients and the faults; 0: a new one")
 )
 
-// Span returns how long a test records, and its seed: as the flags say, or short and new.
+// Span returns a test's recording time and seed from the flags. They default to short and a random seed.
 func Span(short time.Duration) (time.Duration, uint64) {
 	span, seed := *historyFor, *historySeed
 	if span == 0 {
@@ -30,10 +30,10 @@ func Span(short time.Duration) (time.Duration, uint64) {
 	return span, seed
 }
 
-// judgeWithin bounds the judgement of one app.
+// judgeWithin bounds the linearizability check of one app.
 const judgeWithin = 6 * time.Second
 
-// fewestCalls are the fewest that are worth a judgement: a busy computer takes longer for them.
+// fewestCalls is the smallest history worth checking. On a busy host, recording is extended to reach it.
 const fewestCalls = 50
 
 // Judge runs a load with faults for a while and checks what was recorded.
@@ -77,8 +77,8 @@ func Judge(t *testing.T, load *Load, seed uint64, span time.Duration, faults fun
 	}
 }
 
-// falsified falsifies a history that was found good, and wants it to be found bad: an
-// acknowledged deployment that is not listed, a goal that was in force before.
+// falsified corrupts a valid history and fails the test if the checker still accepts it. It either drops an
+// acknowledged deployment from a list, or makes a read return a stale goal.
 func falsified(t *testing.T, app string, ops []porcupine.Operation) {
 	t.Helper()
 	slices.SortFunc(ops, func(a, b porcupine.Operation) int { return cmp.Compare(a.Return, b.Return) })
@@ -100,7 +100,7 @@ func falsified(t *testing.T, app string, ops []porcupine.Operation) {
 		default:
 			continue
 		}
-		bad := slices.Clone(ops[:i+1]) // what comes after makes it no truer
+		bad := slices.Clone(ops[:i+1]) // later operations cannot make it valid
 		bad[i].Output = a
 		if err := CheckOperations(app, bad, judgeWithin, ""); err == nil {
 			t.Errorf("a falsified %s of %s passes", o.Input.(Call).Kind, app)

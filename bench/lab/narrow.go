@@ -5,12 +5,12 @@ import (
 	"fmt"
 )
 
-// Narrow bounds the packets on a host's link to an MTU, in both directions. Larger ones are lost silently, and no
-// host knows: the link is one in the middle, behind which nobody answers.
+// Narrow limits the MTU of a host's link in both directions. It emulates a path MTU black hole: larger packets are
+// dropped silently, and no host is notified.
 func (l *Lab) Narrow(h Host, mtu int) error {
 	var errs []error
 	for _, o := range l.hosts {
-		// Hosts hand over packets in bunches, which a link takes whatever its MTU.
+		// Disable GSO, because a link accepts batched packets regardless of its MTU.
 		errs = append(errs, run("ip -n "+o.Name+" link set eth0 gso_max_segs 1"))
 	}
 	return errors.Join(append(errs, run(fmt.Sprintf("ip link set %s mtu %d", h.port, mtu)))...)

@@ -31,7 +31,7 @@ type bottleneck struct {
 	idle  time.Duration // when the queue will be empty
 }
 
-// transmit returns when a packet that arrives at a time has left, or false if the queue is full.
+// transmit queues a packet and returns its departure time, or false if the queue is full.
 func (b *bottleneck) transmit(at time.Duration, bytes int) (time.Duration, bool) {
 	if b.mbit == 0 {
 		return at, true

@@ -44,7 +44,7 @@ type WAN struct {
 	paths [][]path // by sender, then receiver
 }
 
-// NewWAN makes the hosts and starts forwarding. The process must have come through Isolate.
+// NewWAN creates the hosts and starts forwarding. The process must have been isolated by Isolate.
 func NewWAN(cfg WANConfig) (*WAN, error) {
 	switch {
 	case cfg.Hosts < 2 || cfg.Hosts > maxWANHosts:
@@ -140,7 +140,7 @@ func (w *WAN) forward() error {
 	return nil
 }
 
-// step delivers what is due and takes in what was sent. It reports whether there was either, and when more is due.
+// step delivers due frames and reads newly sent ones. It reports whether there were any, and when the next is due.
 func (w *WAN) step(now time.Duration, buf []byte) (busy bool, next time.Duration, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

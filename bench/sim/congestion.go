@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// These follow package transport/stripe and quic-go.
+// These constants mirror package transport/stripe and quic-go.
 const (
 	payloadShare       = 0.95 // of a link's bytes; the rest is headers and acknowledgements
 	packetPayloadBytes = 1400
@@ -33,7 +33,7 @@ type congestion struct {
 	mostSubflows float64
 }
 
-// newCongestion is for a cache that exchanges chunks with so many others.
+// newCongestion returns the initial state for a cache that exchanges chunks with the given number of peers.
 func newCongestion(loss float64, peers int) congestion {
 	most := float64(min(maxSubflows, max(1, cacheSubflows/peers)))
 	c := congestion{window: initialWindowBytes, subflows: min(initialSubflows, most), mostSubflows: most}

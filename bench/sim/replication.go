@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// These follow package blobcache.
+// These constants mirror package blobcache.
 const (
 	maxRequestedBytes     = 80 << 20 // by one cache, from all regions
 	initialRequestedBytes = 10 << 20 // divided among the regions
@@ -121,7 +121,8 @@ func (r *replicationRun) connect(from, to int) error {
 	return nil
 }
 
-// homeOrder is a region's own share by rendezvous hashing, then the others' shares, each backwards.
+// homeOrder returns the order in which a region requests chunks from the home: its own share by rendezvous hashing,
+// then the other shares, each in reverse.
 func (r *replicationRun) homeOrder(region int) []request {
 	byRank := make([][]request, r.Regions)
 	for chunk := range r.Chunks {

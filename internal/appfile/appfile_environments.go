@@ -15,7 +15,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// environmentBlock says in what one environment differs from its app block. It has no build: all run one artifact.
+// environmentBlock holds one environment's overrides of its app block. It has no build block, because all environments
+// run the same artifact.
 type environmentBlock struct {
 	Name        string            `hcl:"name,label"`
 	PromoteFrom string            `hcl:"promote_from,optional"`
@@ -26,12 +27,12 @@ type environmentBlock struct {
 	Deploy      *partialBlock     `hcl:"deploy,block"`
 }
 
-// partialBlock is decoded once it is laid over another.
+// partialBlock is a block whose decoding is deferred until it has been merged with the block that it overrides.
 type partialBlock struct {
 	Body hcl.Body `hcl:",remain"`
 }
 
-// apps returns the apps of block number i of a file: one for each environment, or itself.
+// apps returns the apps that the file's i-th block defines: one per environment, or a single app if there are no environments.
 func (b *appBlock) apps(f *hclfile.File, i int) ([]starling.App, error) {
 	alone, shared := b.app()
 	if len(b.Environments) == 0 {
@@ -67,7 +68,7 @@ func placeInEnvironment(f *hclfile.File, app, environment int, err error) string
 	return f.Place(path)
 }
 
-// over returns the app block as this environment has it.
+// over returns a copy of the app block with this environment's overrides applied.
 func (e *environmentBlock) over(b appBlock, first bool) (*appBlock, error) {
 	if !e.KeepName {
 		b.Name += "-" + e.Name
@@ -103,7 +104,7 @@ func (e *environmentBlock) over(b appBlock, first bool) (*appBlock, error) {
 	return &b, nil
 }
 
-// app makes the environment's app of its block, after those before it.
+// app converts the merged block b into the environment's app. before holds the apps of the preceding environments.
 func (e *environmentBlock) app(family string, b *appBlock, before []starling.App) (app starling.App, err error) {
 	earlier := func(name string) bool {
 		return slices.ContainsFunc(before, func(a starling.App) bool { return a.Environment.Name == name })
@@ -122,7 +123,7 @@ func (e *environmentBlock) app(family string, b *appBlock, before []starling.App
 		return app, err
 	}
 	app.Environment = &starling.Environment{Family: family, Name: e.Name, Order: len(before) + 1, PromoteFrom: e.PromoteFrom}
-	for i := range before { // statements name the app that built
+	for i := range before { // provenance names the app that built the artifact
 		if p := app.Deploy.Provenance; p != nil && !slices.Contains(p.BuiltFor, before[i].Name) {
 			p.BuiltFor = append(slices.Clip(p.BuiltFor), before[i].Name)
 		}

@@ -30,7 +30,7 @@ type Finding struct {
 // Findings are in the order of their checks.
 type Findings []Finding
 
-// Failed reports whether any check did.
+// Failed reports whether any check failed.
 func (all Findings) Failed() bool {
 	return slices.ContainsFunc(all, func(f Finding) bool { return f.Status == Failed })
 }

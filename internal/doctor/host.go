@@ -29,7 +29,7 @@ const (
 	nobodyID = 65534
 )
 
-// Host checks this host for some roles. workerUser runs the worker; empty: the caller.
+// Host checks that this host can run the given roles. workerUser is the worker's account; empty means the current user.
 func Host(ctx context.Context, roles []starling.Role, workerUser string) Findings {
 	all := Findings{kernel(), buffers(), clockSync()}
 	if slices.Contains(roles, starling.RoleWorker) {
@@ -40,7 +40,7 @@ func Host(ctx context.Context, roles []starling.Role, workerUser string) Finding
 
 var versionPattern = regexp.MustCompile(`(\d+)\.(\d+)`)
 
-// atLeast compares the first version number in a text.
+// atLeast reports whether the first version number in text is major.minor or later.
 func atLeast(text string, major, minor int) bool {
 	var have [2]int
 	if _, err := fmt.Sscanf(versionPattern.FindString(text), "%d.%d", &have[0], &have[1]); err != nil {

@@ -29,7 +29,7 @@ type Network struct {
 	ClockOffset time.Duration      `json:"clock_offset"`
 }
 
-// Check tests the outbound paths, and judges the server's test of the inbound ones.
+// Check probes the outbound paths, and evaluates the server's probe of the inbound paths and the clock offset.
 func (n *Network) Check(ctx context.Context) Findings {
 	all := append(n.outbound(ctx), n.inbound())
 	switch offset := n.ClockOffset.Abs().Round(time.Millisecond); {

@@ -16,13 +16,13 @@ func Evict(f *os.File, at, n int64) error {
 		switch {
 		case errors.Is(err, unix.EINTR):
 			continue
-		case errors.Is(err, unix.ENOSYS), errors.Is(err, unix.ESPIPE), errors.Is(err, unix.EINVAL): // no file system for that
+		case errors.Is(err, unix.ENOSYS), errors.Is(err, unix.ESPIPE), errors.Is(err, unix.EINVAL): // not supported for this file
 			return nil
 		case err != nil:
 			return &os.PathError{Op: "sync_file_range", Path: f.Name(), Err: err}
 		}
 		break
 	}
-	_ = unix.Fadvise(int(f.Fd()), at, n, unix.FADV_DONTNEED) // advice
+	_ = unix.Fadvise(int(f.Fd()), at, n, unix.FADV_DONTNEED) // only a hint
 	return nil
 }

@@ -4,5 +4,5 @@ package fsutil
 
 import "os"
 
-// Evict does nothing where there is no way to.
+// Evict does nothing on this platform.
 func Evict(*os.File, int64, int64) error { return nil }

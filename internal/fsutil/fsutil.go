@@ -1,5 +1,4 @@
-// Package fsutil has what several packages need alike of files: locks between processes, directories that survive
-// the loss of power, and the page cache.
+// Package fsutil provides file locks between processes, durable directory updates, and page cache eviction.
 package fsutil
 
 import (
@@ -12,12 +11,12 @@ import (
 // ErrLocked says that another process holds a lock.
 var ErrLocked = errors.New("another process holds the lock")
 
-// lockEvery is the pause between two looks at a lock that is waited for.
+// lockEvery is the polling interval while waiting for a lock.
 const lockEvery = 20 * time.Millisecond
 
-// Lock takes the lock of a file, which it creates if need be, for as long as this process lives and keeps the file open.
-// If another process has it, that is waited for no longer than patience: it may be just ending, or have been killed while
-// it started another one, which has the lock for a moment. Then it fails with ErrLocked.
+// Lock takes an exclusive lock on a file, which it creates if necessary. The lock lasts until the file is closed or the
+// process exits. If another process holds it, Lock waits up to patience and then returns ErrLocked. Waiting helps if
+// the holder is exiting, or was killed while starting a child, which briefly inherits the lock.
 func Lock(name string, patience time.Duration) (*os.File, error) {
 	f, err := os.OpenFile(name, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -40,7 +39,7 @@ func Lock(name string, patience time.Duration) (*os.File, error) {
 	return nil, errors.Join(err, f.Close())
 }
 
-// Unlock gives a lock up at once. To close the file alone would leave it to a process that is just being started.
+// Unlock releases a lock and closes its file. Closing alone would leave the lock held by a child between fork and exec.
 func Unlock(f *os.File) error {
 	if err := errors.Join(unlock(f), f.Close()); err != nil {
 		return fmt.Errorf("unlock %s: %w", f.Name(), err)
@@ -48,7 +47,7 @@ func Unlock(f *os.File) error {
 	return nil
 }
 
-// SyncDir makes the names in a directory survive the loss of power: files that were created there, renamed or removed.
+// SyncDir fsyncs a directory, so that files created, renamed or removed in it stay so after a power loss.
 func SyncDir(dir string) error {
 	f, err := os.Open(dir)
 	if err != nil {

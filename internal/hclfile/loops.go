@@ -15,12 +15,12 @@ const (
 	maxLoopCost = 16 << 20 // of all loops of a file
 )
 
-// cost is that of one node, while its children are visited.
+// cost accumulates the cost of one node while its children are visited.
 type cost struct {
 	node     hclsyntax.Node
 	total    float64
 	largest  float64 // of its children
-	elements float64 // that its value has at most
+	elements float64 // upper bound on the number of elements in its value
 
 	collection *cost // of a loop; nil until it has been visited
 }

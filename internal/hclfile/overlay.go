@@ -9,8 +9,8 @@ import (
 	"github.com/zclconf/go-cty/cty"
 )
 
-// Overlay returns a body that says what over says, and for the rest what base does. Blocks of the same type and labels are laid
-// over each other likewise, and so are maps, key by key. A null takes a field or a key away.
+// Overlay merges two bodies, with over taking precedence over base. Blocks of the same type and labels are merged
+// recursively, and maps are merged key by key. A null in over removes a field or a key.
 func Overlay(base, over hcl.Body) hcl.Body { return overlay{base, over} }
 
 type overlay struct{ base, over hcl.Body }
@@ -36,7 +36,7 @@ func (o overlay) PartialContent(schema *hcl.BodySchema) (*hcl.BodyContent, hcl.B
 	return out, overlay{restOfBase, restOfOver}, diags
 }
 
-// optional returns a schema for one of two bodies: the other may have what is required.
+// optional returns a copy of schema without required attributes, because either of the two bodies may supply them.
 func optional(schema *hcl.BodySchema) *hcl.BodySchema {
 	out := &hcl.BodySchema{Blocks: schema.Blocks}
 	for _, a := range schema.Attributes {
@@ -73,7 +73,7 @@ func layAttributes(base, over hcl.Attributes) hcl.Attributes {
 	for name, a := range over {
 		out[name] = a
 		switch v, diags := a.Expr.Value(nil); {
-		case diags.HasErrors(): // decoding tells
+		case diags.HasErrors(): // reported during decoding
 		case v.IsNull():
 			delete(out, name)
 		case v.Type().IsObjectType():

@@ -1,6 +1,6 @@
-// Package hclfile parses the HCL that people write: app files, agent files, rules and scenarios. It refuses what
-// would cost the parser minutes (parse.go), finds what HCL would misread in silence (values.go), and knows the line
-// of a field (place.go). overlay.go lays one block over another.
+// Package hclfile parses user-written HCL: app files, agent files, rules and scenarios. It rejects input that would
+// take minutes to parse (parse.go), detects values that HCL would silently change (values.go), and finds the line of a
+// field (place.go). overlay.go merges blocks.
 package hclfile
 
 import (
@@ -20,11 +20,11 @@ import (
 	"github.com/starlingdeploy/starling/internal/input"
 )
 
-// maxOperators bounds those of a file: they nest without brackets.
+// maxOperators bounds the operators in a file, because they nest without brackets and so escape the depth limit.
 const maxOperators = 1000
 
 var (
-	jsonStart    = regexp.MustCompile(`^(\s|(//|#).*\n)*[{\[]`) // also after comments, so that they are named as the mistake
+	jsonStart    = regexp.MustCompile(`^(\s|(//|#).*\n)*[{\[]`) // skips comments, so that the error can say that JSON forbids them
 	looseHeredoc = regexp.MustCompile(`^<<-?[\w-]+[ \t]+\n`)
 )
 
@@ -34,8 +34,8 @@ type File struct {
 	name string
 }
 
-// Decode reads HCL or its JSON syntax, whichever src is, into a struct with the tags of gohcl. A number that becomes
-// text stays as it is written, and a key that is given twice is an error. Errors begin with name and the place.
+// Decode decodes src, in HCL's native or JSON syntax, into a struct with gohcl tags. A number decoded into a string
+// keeps its original spelling, and a duplicate key is an error. Errors begin with name and the position.
 func Decode(name string, src []byte, into any) (*File, error) {
 	text, err := input.Read(name, bytes.NewReader(src))
 	if err != nil {
@@ -55,7 +55,8 @@ func Decode(name string, src []byte, into any) (*File, error) {
 	return f, nil
 }
 
-// Parse reads HCL's own syntax, and leaves values as HCL reads them. The file's Body is a *hclsyntax.Body.
+// Parse parses HCL's native syntax. Unlike Decode, it leaves values as HCL interprets them. The file's Body is a
+// *hclsyntax.Body.
 func Parse(name string, src []byte) (*File, error) {
 	text, err := input.Read(name, bytes.NewReader(src))
 	if err != nil {
@@ -97,7 +98,7 @@ func checkTokens(text []byte) error {
 		hclsyntax.TokenOBrace: hclsyntax.TokenCBrace, hclsyntax.TokenOBrack: hclsyntax.TokenCBrack, hclsyntax.TokenOParen: hclsyntax.TokenCParen,
 		hclsyntax.TokenTemplateInterp: hclsyntax.TokenTemplateSeqEnd, hclsyntax.TokenTemplateControl: hclsyntax.TokenTemplateSeqEnd,
 	}
-	tokens, _ := hclsyntax.LexConfig(text, "", hcl.InitialPos) // the parser tells the same
+	tokens, _ := hclsyntax.LexConfig(text, "", hcl.InitialPos) // the parser reports the same errors
 	var open []hclsyntax.TokenType
 	operators, checked := 0, 0
 	for _, t := range tokens {
@@ -134,7 +135,8 @@ func checkTokens(text []byte) error {
 	return input.CheckUTF8(text, checked, len(text))
 }
 
-// parseJSON leaves keys that come twice to HCL, which takes them for blocks and refuses them for values.
+// parseJSON parses HCL's JSON syntax. Duplicate keys are left to HCL, which accepts them for blocks and rejects them
+// for values.
 func parseJSON(name string, text []byte) (*File, error) {
 	text, err := quoteNumbers(text)
 	if err != nil {
@@ -147,7 +149,7 @@ func parseJSON(name string, text []byte) (*File, error) {
 	return &File{f, name}, nil
 }
 
-// quoteNumbers checks JSON, and makes strings of the numbers that HCL would write otherwise.
+// quoteNumbers validates JSON and quotes the numbers whose spelling HCL would change, such as 1.10.
 func quoteNumbers(text []byte) ([]byte, error) {
 	if err := input.CheckUTF8(text, 0, len(text)); err != nil {
 		return nil, err
@@ -170,7 +172,7 @@ func quoteNumbers(text []byte) ([]byte, error) {
 			out, copied = fmt.Appendf(out, "%s%q", text[copied:end-len(n)], n), end
 		}
 	}
-	// Of the error that has ended the tokens, only Unmarshal tells the offset in the whole text.
+	// Parse again: unlike Token, Unmarshal reports a syntax error's offset in the whole text.
 	if wrong, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(json.RawMessage))); ok {
 		return nil, input.At(text, max(0, int(wrong.Offset)-1), wrong.Error(), "JSON does not allow comments, trailing commas or numbers like 010; strings need double quotes")
 	}

@@ -12,8 +12,8 @@ import (
 	hcljson "github.com/hashicorp/hcl/v2/json"
 )
 
-// Place returns FILE:LINE of a field, or of what is nearest around it if the file leaves it out. In its path a block
-// goes by its label or its number: app[0].deploy.process.web.run.
+// Place returns FILE:LINE of a field, or of its nearest enclosing element if the file omits the field. The path selects
+// a block by label or index: app[0].deploy.process.web.run.
 func (f *File) Place(field string) string {
 	path := strings.FieldsFunc(strings.ReplaceAll(field, "[", ".["), func(r rune) bool { return r == '.' })
 	line := 0

@@ -14,17 +14,17 @@ import (
 	"github.com/starlingdeploy/starling/internal/input"
 )
 
-const maxDoubts = 20 // that are told of one file
+const maxDoubts = 20 // reported per file
 
 var (
 	number      = regexp.MustCompile(`^-?[0-9][0-9.eE+-]*$`)
-	plainNumber = regexp.MustCompile(`^-?(0|[1-9][0-9]{0,30})(\.[0-9]{0,30}[1-9])?$`) // which HCL writes as it has read it
-	date        = regexp.MustCompile(`^[0-9]{4}-[0-9]{2}-[0-9]{2}$`)                  // which HCL takes for two subtractions
+	plainNumber = regexp.MustCompile(`^-?(0|[1-9][0-9]{0,30})(\.[0-9]{0,30}[1-9])?$`) // HCL preserves the spelling of these
+	date        = regexp.MustCompile(`^[0-9]{4}-[0-9]{2}-[0-9]{2}$`)                  // HCL evaluates a date as two subtractions
 )
 
-// KeepNumbers makes numbers such as 1.10 and 010 stay as they are written, in the fields for whose dotted path in is
-// true. They become strings, which HCL turns back where a number is wanted. It returns what is still read otherwise
-// than it is written: such numbers in other fields, and keys that are given twice. f is one of Parse.
+// KeepNumbers preserves the spelling of numbers such as 1.10 and 010 in each field for whose dotted path in returns
+// true. They become strings, which HCL converts back where a number is needed. It returns errors for the remaining
+// ambiguities: such numbers in other fields, and duplicate keys. f must come from Parse.
 func (f *File) KeepNumbers(in func(field string) bool) []error {
 	w := &walk{file: f, in: in}
 	w.body("", f.Body.(*hclsyntax.Body))
@@ -52,7 +52,7 @@ func (w *walk) body(path string, b *hclsyntax.Body) {
 	}
 }
 
-// value goes through the parts of an expression that become its value as they are. Operands are numbers for good.
+// value visits the subexpressions that appear unchanged in an expression's value. Operands of arithmetic remain numbers.
 func (w *walk) value(field string, at *hclsyntax.Expression) {
 	switch e := (*at).(type) {
 	case *hclsyntax.LiteralValueExpr:
@@ -108,7 +108,7 @@ func (w *walk) object(field string, e *hclsyntax.ObjectConsExpr) {
 		w.value(field, &item.ValueExpr)
 		key, ok := textOf(item.KeyExpr)
 		if !ok {
-			continue // decoding says why
+			continue // reported during decoding
 		}
 		offset := item.KeyExpr.Range().Start.Byte
 		if first, twice := seen[key]; twice {

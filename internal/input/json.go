@@ -6,8 +6,8 @@ import (
 	"fmt"
 )
 
-// JSON is Decode for JSON. It refuses what encoding/json would take in silence, bytes that are not UTF-8 and a key
-// that an object has twice, and nesting beyond MaxDepth. The syntax is for that package to judge. The error is an *Error.
+// JSON is Decode for JSON text. It also rejects input that encoding/json would silently accept: invalid UTF-8,
+// duplicate keys, and nesting beyond MaxDepth. It does not check the syntax. The error is an *Error.
 func JSON(b []byte) ([]byte, error) {
 	text, err := Decode(b)
 	if err != nil {
@@ -16,7 +16,7 @@ func JSON(b []byte) ([]byte, error) {
 	if err := CheckUTF8(text, 0, len(text)); err != nil {
 		return nil, err
 	}
-	var open []map[string]int // of each level, its keys and their offsets
+	var open []map[string]int // for each open level, the offsets of its keys
 	for i := 0; i < len(text); i++ {
 		switch text[i] {
 		case '{', '[':
@@ -51,7 +51,7 @@ func colonFollows(rest []byte) bool {
 	return bytes.HasPrefix(bytes.TrimLeft(rest, " \t\r\n"), []byte(":"))
 }
 
-// Twice returns the *Error about a key that stands at two offsets.
+// Twice returns the *Error for a duplicate key at the offsets first and second.
 func Twice(text []byte, key string, first, second int) error {
 	return At(text, second, fmt.Sprintf("key %.80q is given twice, first on line %d", key, lineOf(text[:first])), "remove one")
 }

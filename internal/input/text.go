@@ -1,6 +1,6 @@
-// Package input reads text as people's editors and shells save it. What has one reading is read that way: byte-order
-// marks, UTF-16, the line ends of any system (text.go). What has several is refused with its place: 8-bit code pages,
-// a key that is given twice (json.go).
+// Package input reads text as editors and shells save it. It normalizes unambiguous variations: byte-order marks,
+// UTF-16 and line endings (text.go). It rejects ambiguous input and reports its position: 8-bit code pages, and
+// duplicate keys (json.go).
 package input
 
 import (
@@ -15,7 +15,7 @@ import (
 	"unicode/utf8"
 )
 
-// Bounds of what people write.
+// Limits on user-written input.
 const (
 	MaxFileBytes = 4 << 20
 	MaxDepth     = 32 // levels of lists, objects and blocks
@@ -26,13 +26,13 @@ const (
 	saveAsUTF8 = "save it as UTF-8"
 )
 
-// Error is a mistake at a place of a text. It quotes no value: that may be a secret.
+// Error is a problem at a position in a text. It never quotes a value, which may be a secret.
 type Error struct {
 	Line, Column  int // from 1; columns in characters
 	Problem, Hint string
 }
 
-// Error is made to follow a file's name and a colon.
+// Error returns the message, in a form that can be appended to "FILE:".
 func (e *Error) Error() string {
 	return fmt.Sprintf("%d,%d: %s: %s", e.Line, e.Column, e.Problem, e.Hint)
 }
@@ -45,7 +45,7 @@ func At(text []byte, offset int, problem, hint string) error {
 
 func lineOf(before []byte) int { return 1 + bytes.Count(before, []byte("\n")) }
 
-// TooDeep returns the *Error about what opens a level beyond MaxDepth.
+// TooDeep returns the *Error for a bracket at offset that exceeds MaxDepth.
 func TooDeep(text []byte, offset int) error {
 	return At(text, offset, fmt.Sprintf("is nested more than %d levels deep", MaxDepth), "no field needs that depth; check for unclosed brackets")
 }
@@ -60,7 +60,8 @@ func ReadFile(name string) ([]byte, error) {
 	return Read(name, f)
 }
 
-// Read returns the text of MaxFileBytes at most as Decode does, with \n for every line end. name is for errors.
+// Read reads a text of at most MaxFileBytes, decodes it with Decode, and converts all line endings to \n. name is used
+// in errors.
 func Read(name string, r io.Reader) ([]byte, error) {
 	b, err := io.ReadAll(io.LimitReader(r, MaxFileBytes+1))
 	if err != nil {
@@ -75,13 +76,13 @@ func Read(name string, r io.Reader) ([]byte, error) {
 	b = bytes.ReplaceAll(b, []byte("\r\r\n"), []byte("\n")) // converted twice
 	b = bytes.ReplaceAll(b, []byte("\r\n"), []byte("\n"))
 	b = bytes.ReplaceAll(b, []byte("\r"), []byte("\n"))
-	b = bytes.TrimSuffix(b, []byte("\x1a"))                          // what Windows' copy puts behind files that it joins
-	return bytes.ReplaceAll(b, []byte("\n"+mark), []byte("\n")), nil // of files that were joined
+	b = bytes.TrimSuffix(b, []byte("\x1a"))                          // Windows' copy appends Ctrl-Z when it concatenates files
+	return bytes.ReplaceAll(b, []byte("\n"+mark), []byte("\n")), nil // byte-order marks inside concatenated files
 }
 
-// Decode drops byte-order marks from the beginning, and turns UTF-16 into UTF-8. Without a mark, UTF-16 is known by
-// a first character of ASCII. Other bytes stay as they are: in a comment they do no harm, and for the rest there is
-// CheckUTF8. The error is an *Error.
+// Decode removes leading byte-order marks and converts UTF-16 to UTF-8. UTF-16 without a mark is detected if its first
+// character is ASCII. Invalid UTF-8 is left unchanged, because it is harmless in comments; use CheckUTF8 for the rest.
+// The error is an *Error.
 func Decode(b []byte) (_ []byte, err error) {
 	begins := func(s string) bool { return bytes.HasPrefix(b, []byte(s)) }
 	ascii := func(low, high byte) bool { return high == 0 && low != 0 && low < utf8.RuneSelf }
@@ -100,7 +101,7 @@ func Decode(b []byte) (_ []byte, err error) {
 	return bytes.TrimLeft(b, mark), nil
 }
 
-// Marked reports whether b begins with a byte-order mark, for who must take bytes as they are.
+// Marked reports whether b begins with a byte-order mark. It is for callers that must not re-encode their input.
 func Marked(b []byte) bool {
 	return bytes.HasPrefix(b, []byte(mark)) || bytes.HasPrefix(b, []byte("\xff\xfe")) || bytes.HasPrefix(b, []byte("\xfe\xff"))
 }
@@ -139,11 +140,11 @@ func CheckUTF8(text []byte, from, to int) error {
 	return nil
 }
 
-// Word returns a token, an address or an ID without what $(cat FILE) and pasting leave around it.
+// Word trims the white space and byte-order marks that $(cat FILE) or pasting leaves around a token, address or ID.
 func Word(s string) string {
-	s = strings.TrimPrefix(s, "\xff\xfe") // of UTF-16 a shell drops only the zeros
+	s = strings.TrimPrefix(s, "\xff\xfe") // a shell drops the NUL bytes of UTF-16, but not its byte-order mark
 	return strings.TrimFunc(s, func(r rune) bool { return unicode.IsSpace(r) || r == '\uFEFF' || r == '\u200B' })
 }
 
-// SHA returns a commit's ID as git writes it.
+// SHA normalizes a commit ID: trimmed and in lower case.
 func SHA(s string) string { return strings.ToLower(Word(s)) }

@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Requests counts and times HTTP requests by the pattern of their route, so that no caller can make up a label.
+// Requests counts and times HTTP requests. It labels them by route pattern, so that clients cannot create label values.
 type Requests struct {
 	Readings
 	count *prometheus.CounterVec
@@ -26,14 +26,14 @@ func NewRequests() *Requests {
 	return q
 }
 
-// Measure wraps a handler that notes the pattern in the request, as http.ServeMux does. A nil q measures nothing.
+// Measure instruments a handler, which must set Request.Pattern as http.ServeMux does. A nil q measures nothing.
 func (q *Requests) Measure(mux http.Handler) http.Handler {
 	if q == nil {
 		return mux
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		a := &answer{ResponseWriter: w, asked: time.Now()}
-		defer func() { // also of a stream that is aborted
+		defer func() { // deferred, so that aborted streams count too
 			a.begin(http.StatusOK)
 			route := cmp.Or(r.Pattern, "/")
 			q.count.WithLabelValues(route, strconv.Itoa(a.status)).Inc()
@@ -43,7 +43,8 @@ func (q *Requests) Measure(mux http.Handler) http.Handler {
 	})
 }
 
-// answer notes how and when an answer began. Unlike promhttp's wrapper it hides no error of a flush from a stream.
+// answer records a response's status and time to first byte. Unlike promhttp's wrapper, it does not hide flush errors
+// from streaming handlers.
 type answer struct {
 	http.ResponseWriter
 	asked  time.Time

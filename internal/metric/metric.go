@@ -1,5 +1,5 @@
-// Package metric is what all roles measure with, on top of Prometheus' client: readings that are taken at a scrape
-// (metric.go), and HTTP requests by route (http.go). docs/monitor.md lists every metric.
+// Package metric has the Prometheus helpers that all roles share: values computed at scrape time (metric.go), and HTTP
+// request metrics by route (http.go). docs/monitor.md lists every metric.
 package metric
 
 import (
@@ -8,29 +8,30 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Readings is a collector that is called at each scrape, also by several at once. It leaves out what it does not know.
+// Readings adapts a function to prometheus.Collector. It is called for each scrape, possibly concurrently, and omits
+// unknown values.
 type Readings func(Out)
 
-// Describe implements prometheus.Collector. It promises nothing: what there is depends on the moment.
+// Describe implements prometheus.Collector. It sends no descriptors, because the set of metrics varies between scrapes.
 func (Readings) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
 func (r Readings) Collect(out chan<- prometheus.Metric) { r(out) }
 
-// Out takes readings. Labels are given as name, value, name, value.
+// Out receives the metrics of one scrape. Its methods take labels as alternating names and values.
 type Out chan<- prometheus.Metric
 
-// Gauge tells a value that goes up and down.
+// Gauge emits a gauge.
 func (o Out) Gauge(name, help string, v float64, labels ...string) {
 	o.tell(prometheus.GaugeValue, name, help, v, labels)
 }
 
-// Counter tells a sum since the process began.
+// Counter emits a counter: a total since the process started.
 func (o Out) Counter(name, help string, v float64, labels ...string) {
 	o.tell(prometheus.CounterValue, name, help, v, labels)
 }
 
-// Flag tells a gauge that is 1 or 0.
+// Flag emits a gauge that is 1 if set is true, and 0 otherwise.
 func (o Out) Flag(name, help string, set bool, labels ...string) {
 	v := 0.0
 	if set {
@@ -39,7 +40,7 @@ func (o Out) Flag(name, help string, set bool, labels ...string) {
 	o.Gauge(name, help, v, labels...)
 }
 
-// All tells what other collectors hold.
+// All emits the metrics of other collectors.
 func (o Out) All(collectors ...prometheus.Collector) {
 	for _, c := range collectors {
 		c.Collect(o)
@@ -54,7 +55,7 @@ func (o Out) tell(kind prometheus.ValueType, name, help string, v float64, pairs
 	desc := prometheus.NewDesc(name, help, nil, labels)
 	m, err := prometheus.NewConstMetric(desc, kind, v)
 	if err != nil {
-		m = prometheus.NewInvalidMetric(desc, err) // whoever gathers gets the error
+		m = prometheus.NewInvalidMetric(desc, err) // Gather reports the error
 	}
 	o <- m
 }
@@ -64,13 +65,13 @@ func Counts(name, help string, labels ...string) *prometheus.CounterVec {
 	return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
 }
 
-// Latencies returns a histogram of seconds, for what takes from half a millisecond to a minute.
+// Latencies returns a histogram in seconds, with buckets from 0.5 ms to one minute.
 func Latencies(name, help string, labels ...string) *prometheus.HistogramVec {
 	buckets := []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 10, 60}
 	return prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets}, labels)
 }
 
-// Durations returns a histogram of seconds, for what takes up to an hour.
+// Durations returns a histogram in seconds, with buckets from 100 ms to one hour.
 func Durations(name, help string, labels ...string) *prometheus.HistogramVec {
 	buckets := []float64{.1, .25, .5, 1, 2.5, 5, 10, 30, 60, 120, 300, 600, 900, 1800, 3600}
 	return prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets}, labels)

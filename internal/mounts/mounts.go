@@ -1,4 +1,4 @@
-// Package mounts tells whether a directory's file system is still to be mounted.
+// Package mounts detects directories whose file system is not mounted yet.
 package mounts
 
 import (

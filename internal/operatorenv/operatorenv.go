@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// Name is that of the file, which lies beside the CA certificate.
+	// Name is the file's name. The file is in the directory of the CA certificate.
 	Name = "operator.env"
 	// Variable lists servers, separated by commas. It applies only if STARLING_ADDR is the first of them.
 	// If that server is down, it is repeated at the end and tried last.
@@ -32,7 +32,7 @@ var (
 	plainURL    = regexp.MustCompile(`^https://[\w.:\[\]-]+$`) // safe within a shell's quotes
 )
 
-// Text returns a new file.
+// Text returns the content of a new operator.env.
 func Text(addr, caFile, token string) []byte {
 	return fmt.Appendf(nil, "export STARLING_ADDR=%s\nexport STARLING_CACERT=%s\nexport STARLING_TOKEN=%s\n", addr, caFile, token)
 }

@@ -40,7 +40,7 @@ func (c ClientCert) TLS(roots *x509.CertPool) *tls.Config {
 	config.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 		cert, err := c.Load()
 		if err == nil && request.SupportsCertificate(cert) != nil {
-			return &tls.Certificate{}, nil // the server wants another CA's, and may go on without one
+			return &tls.Certificate{}, nil // the server requires another CA, but may accept no certificate
 		}
 		return cert, err
 	}

@@ -68,8 +68,8 @@ func TCP(ctx context.Context, addr string) error {
 	return conn.Close()
 }
 
-// UDP sends an unfragmented packet of a size and waits for any answer. The packet has a reserved QUIC version, to which
-// every QUIC endpoint replies (RFC 9000, sections 6 and 15).
+// UDP sends an unfragmented datagram of size bytes and waits for any reply. The packet has a reserved QUIC version, to
+// which every QUIC endpoint replies (RFC 9000, sections 6 and 15).
 func UDP(ctx context.Context, addr string, size int) (err error) {
 	conn, err := (&net.Dialer{Timeout: timeout, Control: dontFragment}).DialContext(ctx, "udp", addr)
 	if err != nil {
@@ -98,7 +98,7 @@ type Listeners struct {
 	running sync.WaitGroup
 }
 
-// Listen fails if a port is in use.
+// Listen binds the ports on ip and answers probes until Close. It fails if a port is in use.
 func Listen(ip string, ports []Port) (*Listeners, error) {
 	l := &Listeners{}
 	for _, p := range ports {

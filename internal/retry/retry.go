@@ -1,5 +1,4 @@
-// Package retry spaces attempts that fail: pauses double, and chance keeps many who have lost the same server from
-// coming back together.
+// Package retry implements exponential backoff. Jitter keeps clients that lost the same server from retrying in step.
 package retry
 
 import (
@@ -11,31 +10,31 @@ import (
 // maxDoublings keeps pauses from overflowing.
 const maxDoublings = 20
 
-// Pause returns how long to wait after a failure that had so many in a row before it: from least on it doubles up to
-// most, and up to a half of it is left out by chance.
+// Pause returns the delay after a failure, where before counts the consecutive failures that preceded it. The delay
+// doubles from least up to most, and jitter shortens it by up to half.
 func Pause(before int, least, most time.Duration) time.Duration {
 	d := min(least<<min(before, maxDoublings), most)
 	return d/2 + rand.N(d/2+1)
 }
 
-// Backoff is the pauses of one loop, from Min to Max. Its zero value, but for these two, is ready.
+// Backoff is the state of one retry loop, with delays that grow from Min to Max. Only these two fields need to be set.
 type Backoff struct {
 	Min, Max time.Duration
 	failures int
 }
 
-// Wait pauses after a failure, longer each time, or until ctx ends, whose cause it returns then.
+// Wait sleeps after a failure, longer each time. If ctx ends first, it returns the context's cause.
 func (b *Backoff) Wait(ctx context.Context) error {
 	d := Pause(b.failures, b.Min, b.Max)
 	b.failures++
 	return Sleep(ctx, d)
 }
 
-// Reset begins anew after a success.
+// Reset returns to the shortest delay. Call it after a success.
 func (b *Backoff) Reset() { b.failures = 0 }
 
-// For calls f until it succeeds, or span has passed since the first call: then it returns f's last error. If ctx ends it
-// returns the cause.
+// For retries f with backoff until it succeeds. Once span has passed since the first call, it returns f's last error.
+// If ctx ends, it returns the context's cause.
 func For(ctx context.Context, span time.Duration, f func(context.Context) error) error {
 	end := time.Now().Add(span)
 	b := Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}
@@ -55,7 +54,7 @@ func For(ctx context.Context, span time.Duration, f func(context.Context) error)
 	}
 }
 
-// Sleep waits for d, or until ctx ends, whose cause it returns then.
+// Sleep waits for d. If ctx ends first, it returns the context's cause.
 func Sleep(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

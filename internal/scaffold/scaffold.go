@@ -17,7 +17,7 @@ const (
 	maxSourceBytes = 256 << 10 // of one file
 )
 
-// App is what was detected.
+// App describes how to build and run a detected app.
 type App struct {
 	Kind string // such as "Go" or "Next.js"
 	// Notes say what the user has to check or change.

@@ -1,9 +1,9 @@
 // Package tracing sends the spans of deployments to an OpenTelemetry collector, by OTLP/HTTP in JSON.
 //
-// No context travels between processes. The IDs of a trace and of its root span come from the deployment's ID, which all that
-// work for it know: so a trace holds together over gossip, changes of leader, and processes that do not trace.
+// No trace context is propagated. Each process derives the IDs of the trace and its root span from the deployment's ID,
+// so a trace stays connected across gossip, leader changes, and processes that do not trace.
 //
-// It does without OpenTelemetry's SDK, whose exporter brings gRPC into a program that is executed for each start of an app.
+// It avoids OpenTelemetry's SDK, whose exporter would link gRPC into a binary that is executed for each start of an app.
 //
-// span.go: what processes record. tracer.go: the queue, and Run, the one goroutine. otlp.go: the wire format.
+// span.go: recording spans. tracer.go: the queue, and Run, the only goroutine. otlp.go: the wire format.
 package tracing

@@ -38,7 +38,7 @@ type wireAttr struct {
 	Value object `json:"value"`
 }
 
-// wireAttrs leaves out empty texts.
+// wireAttrs converts attributes to OTLP, prefixing their keys and omitting empty strings.
 func wireAttrs(prefix string, attrs []slog.Attr) (out []wireAttr) {
 	for _, a := range attrs {
 		switch v := a.Value; {

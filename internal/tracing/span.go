@@ -11,8 +11,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Span is a stretch of work for a deployment. It is sent when it ends. A nil Span, which is what a Tracer gives that is off,
-// does nothing. Safe for concurrent use.
+// Span is a timed operation of a deployment. It is sent when it ends. A disabled Tracer returns nil spans, whose
+// methods do nothing. It is safe for concurrent use.
 type Span struct {
 	tracer            *Tracer
 	trace, id, parent string // in hex
@@ -20,7 +20,7 @@ type Span struct {
 	began             time.Time
 }
 
-// TraceID is the ID of a deployment's trace: the first half of the SHA-256 of its own.
+// TraceID returns a deployment's trace ID: the first half of the SHA-256 of the deployment's ID.
 func TraceID(deployment string) string {
 	sum := sha256.Sum256([]byte(deployment))
 	return hex.EncodeToString(sum[:16])
@@ -35,15 +35,15 @@ func (t *Tracer) Root(deployment, name string, began time.Time) *Span {
 	return &Span{tracer: t, trace: trace, id: trace[:16], name: name, began: began}
 }
 
-// Begin begins a span below a deployment's root.
+// Begin starts a child of a deployment's root span.
 func (t *Tracer) Begin(deployment, name string) *Span {
 	return t.Root(deployment, "", time.Time{}).Begin(name)
 }
 
-// Begin begins a span below s.
+// Begin starts a child of s.
 func (s *Span) Begin(name string) *Span { return s.BeginAt(name, time.Now()) }
 
-// BeginAt is Begin for what began at another time than now.
+// BeginAt is Begin with an explicit start time.
 func (s *Span) BeginAt(name string, at time.Time) *Span {
 	if s == nil {
 		return nil
@@ -53,10 +53,11 @@ func (s *Span) BeginAt(name string, at time.Time) *Span {
 	return &Span{tracer: s.tracer, trace: s.trace, id: hex.EncodeToString(id[:]), parent: s.id, name: name, began: at}
 }
 
-// End sends s, without waiting. failure says why the work failed; empty: it did not. Keys of attributes get "starling." before them.
+// End queues s for export without blocking. failure is the error message, or empty for success. Attribute keys get the
+// prefix "starling.".
 func (s *Span) End(failure string, attrs ...slog.Attr) { s.EndAt(time.Now(), failure, attrs...) }
 
-// EndAt is End for what ended at another time than now.
+// EndAt is End with an explicit end time.
 func (s *Span) EndAt(at time.Time, failure string, attrs ...slog.Attr) {
 	if s == nil {
 		return
@@ -71,7 +72,8 @@ func (s *Span) EndAt(at time.Time, failure string, attrs ...slog.Attr) {
 	s.tracer.add(out)
 }
 
-// Failed is the failure of work whose error may quote what an app has printed, which is not for collectors.
+// Failed returns a generic failure message for End, or "" if err is nil. Use it if err may quote an app's output, which
+// must not reach collectors.
 func Failed(err error) string {
 	if err == nil {
 		return ""
@@ -81,10 +83,10 @@ func Failed(err error) string {
 
 type spanKey struct{}
 
-// With returns a context whose steps are below s.
+// With returns a context that carries s as the parent for Step.
 func With(ctx context.Context, s *Span) context.Context { return context.WithValue(ctx, spanKey{}, s) }
 
-// Step begins a span below the one of ctx.
+// Step starts a child of the span in ctx.
 func Step(ctx context.Context, name string) *Span {
 	s, _ := ctx.Value(spanKey{}).(*Span)
 	return s.Begin(name)

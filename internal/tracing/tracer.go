@@ -36,26 +36,26 @@ const (
 
 // Collector says where spans go.
 type Collector struct {
-	URL             string // whole, with /v1/traces
+	URL             string // including /v1/traces
 	Headers         map[string]string
 	Transport       http.RoundTripper
-	MachinesPerCell int // that trace each deployment
+	MachinesPerCell int // how many machines of a cell trace each deployment
 }
 
-// Tracer is one process's way to a collector. It is off until it has one, and if it is nil. Safe for concurrent use.
+// Tracer exports the spans of one process. It is disabled if it is nil or has no collector. It is safe for concurrent use.
 type Tracer struct {
 	resource  []wireAttr
 	log       *slog.Logger
 	collector atomic.Pointer[Collector]
-	wake      chan struct{} // room for one
-	warned    time.Time     // Run's
+	wake      chan struct{} // capacity 1
+	warned    time.Time     // time of the last warning; owned by Run
 
 	mu      sync.Mutex
 	queue   []wireSpan
 	dropped int // since the last warning
 }
 
-// New returns a tracer for the process that resource describes, in OpenTelemetry's names.
+// New returns a disabled tracer. resource describes the process with OpenTelemetry's attribute names.
 func New(log *slog.Logger, resource ...slog.Attr) *Tracer {
 	return &Tracer{resource: wireAttrs("", resource), log: log, wake: make(chan struct{}, 1)}
 }
@@ -66,8 +66,8 @@ func (t *Tracer) SendTo(c *Collector) { t.collector.Store(c) }
 // On reports whether spans are sent.
 func (t *Tracer) On() bool { return t != nil && t.collector.Load() != nil }
 
-// Samples reports whether a machine is among the few of its cell's targets that trace a deployment: the first by a hash, so
-// that they agree without a word, and are others each time.
+// Samples reports whether a machine should trace a deployment. The first MachinesPerCell of its cell's targets do,
+// ranked by a hash, so the choice needs no coordination and varies between deployments.
 func (t *Tracer) Samples(deployment, machine string, targets iter.Seq[string]) bool {
 	if t == nil {
 		return false
@@ -102,12 +102,12 @@ func (t *Tracer) add(s wireSpan) {
 	}
 }
 
-// Run sends spans until ctx ends, and then for a moment those that are left.
+// Run exports spans until ctx ends, and then flushes the queue for at most flushWithin.
 func (t *Tracer) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {
 		case <-t.wake:
-			_ = retry.Sleep(ctx, gatherFor) // an error is ctx's, at which flush does nothing
+			_ = retry.Sleep(ctx, gatherFor) // fails only if ctx has ended, and then flush does nothing
 			t.flush(ctx)
 		case <-ctx.Done():
 		}
@@ -132,7 +132,7 @@ func (t *Tracer) flush(ctx context.Context) {
 	}
 }
 
-// done takes spans off the queue, and warns now and then of those that were lost.
+// done removes spans from the queue. It warns of dropped spans at most once per warnEvery.
 func (t *Tracer) done(spans int, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -164,8 +164,8 @@ func (t *Tracer) send(ctx context.Context, spans []wireSpan) error {
 	}
 }
 
-// post makes one request. again is the least pause before another; 0: none is needed, or of use. It follows no
-// redirection, which would take the headers elsewhere.
+// post makes one export request. again is the minimum delay before a retry, or 0 after success or a permanent error.
+// Redirects are not followed, because they could leak the headers to another host.
 func (c *Collector) post(ctx context.Context, body []byte) (again time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, postWithin)
 	defer cancel()
@@ -185,13 +185,13 @@ func (c *Collector) post(ctx context.Context, body []byte) (again time.Duration,
 	switch res.StatusCode {
 	case http.StatusOK, http.StatusAccepted, http.StatusNoContent:
 		var answer wireAnswer
-		_ = json.NewDecoder(io.LimitReader(res.Body, maxAnswerBytes)).Decode(&answer) // some answer with nothing
+		_ = json.NewDecoder(io.LimitReader(res.Body, maxAnswerBytes)).Decode(&answer) // some collectors send an empty body
 		if p := answer.PartialSuccess; p.Rejected != "" && p.Rejected != "0" {
 			return 0, fmt.Errorf("the collector rejected %.20s spans: %.200q", p.Rejected, p.Message)
 		}
 		return 0, nil
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-		seconds, _ := strconv.Atoi(res.Header.Get("Retry-After")) // or none
+		seconds, _ := strconv.Atoi(res.Header.Get("Retry-After")) // 0 if missing or invalid
 		again = min(max(time.Duration(seconds)*time.Second, pauseMin), pauseMax)
 	}
 	return again, fmt.Errorf("the collector returned status %d", res.StatusCode)

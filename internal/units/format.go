@@ -2,7 +2,7 @@ package units
 
 import "fmt"
 
-// FormatRate writes a rate in the unit in which network links are sold, such as "240.0 Mbit/s".
+// FormatRate formats a rate in bits per second, such as "240.0 Mbit/s".
 func FormatRate(bytesPerSecond int64) string {
 	switch bits := 8 * float64(bytesPerSecond); {
 	case bits >= 1e9:

@@ -15,7 +15,7 @@ import (
 // Release is a version that this one must stay compatible with.
 type Release struct {
 	Commit string
-	Level  int // of its state machine
+	Level  int // compatibility level of its state machine
 }
 
 // All returns the releases, oldest first.

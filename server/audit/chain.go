@@ -14,7 +14,7 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// Small blocks are packed into one when they are so much, so many or so old.
+// Small blocks are merged into one when their total size, number or age reaches these limits.
 const (
 	packBytes  = 512 << 10
 	packBlocks = 512
@@ -26,15 +26,15 @@ const (
 	headPrefix  = `{"head":`
 )
 
-// head is a server's word for how far chains go.
+// head is a checkpoint of the last entry of one or more chains, which a server signs.
 type head struct {
 	At     time.Time            `json:"at"`
 	Chains []starling.AuditMark `json:"chains"`
-	End    bool                 `json:"end,omitempty"` // there was no more at that time
-	Sum    starling.Digest      `json:"sum,omitzero"`  // of all that an export has before this line
+	End    bool                 `json:"end,omitempty"` // the chains had no later entries at that time
+	Sum    starling.Digest      `json:"sum,omitzero"`  // SHA-256 of the export up to this line
 }
 
-// headLine is a head as it is written.
+// headLine is the encoding of a signed head.
 type headLine struct {
 	Head         json.RawMessage `json:"head"`
 	Signature    []byte          `json:"signature"`
@@ -50,7 +50,7 @@ func (h head) sign(c *pki.Credentials) ([]byte, error) {
 	return json.Marshal(headLine{text, c.SignText(headContext, text), c.Chain()})
 }
 
-// NextBlock chains and signs the oldest entries that wait. It returns nil if none does.
+// NextBlock hash-chains the oldest pending entries into a signed block. It returns nil if none are pending.
 func NextBlock(v raftfsm.View, c *pki.Credentials, now time.Time) (*raftfsm.AuditBlock, error) {
 	trail, ok := v.AuditTrail()
 	if !ok {
@@ -88,7 +88,7 @@ func NextBlock(v raftfsm.View, c *pki.Credentials, now time.Time) (*raftfsm.Audi
 	return b, err
 }
 
-// pack lets b take in the small blocks before it, if it is time, and returns its whole text.
+// pack merges the preceding small blocks into b if they have reached a limit, and returns b's complete text.
 func pack(v raftfsm.View, b *raftfsm.AuditBlock, fresh []byte) ([]byte, error) {
 	var small []*raftfsm.AuditBlock
 	size, since := len(fresh), b.At

@@ -1,7 +1,8 @@
-// Package audit is the audit trail outside the state machine, which writes its entries (raftfsm/audit.go). It starts no goroutine.
+// Package audit signs, exports, streams and verifies the audit trail. The state machine creates the entries
+// (raftfsm/audit.go). The package starts no goroutine.
 //
-//   - chain.go: entries become signed blocks. read.go: blocks become an export, or a list.
-//   - verify.go: what an auditor runs.
-//   - queue.go: refusals on their way to the log.
-//   - stream.go, file.go: the trail goes to syslog, a webhook or files.
+//   - chain.go: builds signed blocks from entries. read.go: exports and lists them.
+//   - verify.go: offline verification.
+//   - queue.go: buffers entries, such as refused requests, until they are committed.
+//   - stream.go, file.go: streams to syslog, a webhook or files.
 package audit

@@ -15,9 +15,10 @@ import (
 	"github.com/starlingdeploy/starling/internal/fsutil"
 )
 
-const maxFileBytes = 32 << 20 // then the next one begins
+const maxFileBytes = 32 << 20 // size at which a new file is started
 
-// Files writes chains to a directory, each entry once. The files themselves say how far they go, so no crash leaves a gap.
+// Files writes chains to a directory, each entry exactly once. It recovers its position from the files, so a crash
+// leaves no gap.
 type Files struct {
 	Dir  string
 	ends map[string]fileEnd // by chain
@@ -29,7 +30,7 @@ type fileEnd struct {
 	seq  uint64
 }
 
-// Last returns the last entry that was written of a chain. It cuts off what a crash left of a batch.
+// Last returns the sequence number of a chain's last written entry. It truncates a partial batch left by a crash.
 func (f *Files) Last(chain string) (uint64, error) {
 	end, ok := f.ends[chain]
 	if ok {
@@ -57,7 +58,7 @@ func (f *Files) Last(chain string) (uint64, error) {
 	return end.seq, nil
 }
 
-// mend lets a file end with its last head.
+// mend truncates a file after its last complete head line.
 func mend(path string) (fileEnd, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -82,7 +83,7 @@ func mend(path string) (fileEnd, error) {
 // Append writes the batch that follows Last, durably.
 func (f *Files) Append(b *Batch) (err error) {
 	end := f.ends[b.Chain]
-	delete(f.ends, b.Chain) // after a failure, Last looks again
+	delete(f.ends, b.Chain) // after a failure, Last rereads the file
 	if end.path == "" || end.size >= maxFileBytes {
 		end = fileEnd{path: filepath.Join(f.Dir, fmt.Sprintf("%s.%012d.jsonl", b.Chain, b.First))}
 		err = errors.Join(renameio.WriteFile(end.path, b.Lines, 0o640, renameio.WithTempDir(f.Dir)), fsutil.SyncDir(f.Dir))

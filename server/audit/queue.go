@@ -15,15 +15,15 @@ import (
 // Bounds of one server's queue.
 const (
 	maxQueued  = 4096
-	maxCallers = 1024 // with an allowance of their own
+	maxCallers = 1024 // callers with their own rate limiter
 	noteBurst  = 200
-	noteEvery  = 5 * time.Second // of one token, and of all strangers together
-	maxCounts  = 16              // told apart, of strangers and as many of tokens
+	noteEvery  = 5 * time.Second // sustained rate per token; unauthenticated callers share one limiter
+	maxCounts  = 16              // separate counters for unauthenticated callers, and as many for tokens
 	countFor   = time.Minute
 )
 
-// Queue holds entries until they are in the log. What a caller causes beyond an allowance is counted instead, so that a
-// flood neither fills the log nor hides what others do. The zero Queue is ready, and safe for concurrent use.
+// Queue buffers entries until they are committed to the Raft log. Entries above a caller's rate limit are only counted,
+// so that a flood neither fills the log nor hides other callers' entries. The zero value is ready for concurrent use.
 type Queue struct {
 	mu      sync.Mutex
 	allowed map[string]*rate.Limiter // by token
@@ -32,7 +32,7 @@ type Queue struct {
 	batch   *raftfsm.AuditNotes
 }
 
-// Add takes an entry, at its time.
+// Add queues or counts an entry. The rate limit uses e.At as the current time.
 func (q *Queue) Add(e starling.AuditEntry) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -61,7 +61,8 @@ func (q *Queue) Add(e starling.AuditEntry) {
 // ActionPeer is the action of an entry about another process of the cluster.
 const ActionPeer = "peer"
 
-// allowanceOf says whose allowance an entry takes from. Processes share one, which strangers cannot use up.
+// allowanceOf returns the key of an entry's rate limiter. Cluster processes share one, which unauthenticated callers
+// cannot exhaust.
 func allowanceOf(e *starling.AuditEntry) string {
 	if e.Action == ActionPeer {
 		return ActionPeer
@@ -79,7 +80,8 @@ func (q *Queue) allow(token string, now time.Time) bool {
 	return q.allowed[token].AllowN(now, 1)
 }
 
-// Next returns what to commit, the same until it is Done; nil if there is nothing. Counts go on for a minute, unless all is wanted.
+// Next returns the batch to commit, or nil if there is none. It returns the same batch until Done is called. Flood
+// counters accumulate for a minute before they are included, unless all is set.
 func (q *Queue) Next(now time.Time, all bool) *raftfsm.AuditNotes {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -95,7 +97,7 @@ func (q *Queue) Next(now time.Time, all bool) *raftfsm.AuditNotes {
 	return q.batch
 }
 
-// Done says that a batch is in the log.
+// Done marks a batch as committed.
 func (q *Queue) Done(batch *raftfsm.AuditNotes) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

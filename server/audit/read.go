@@ -15,15 +15,15 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-const batchBytes = 256 << 10 // a batch takes no further block once it has so many
+const batchBytes = 256 << 10 // no more blocks are added to a batch of this size
 
-// Batch is the entries First to Last of a chain, one a line, and a last line with the head that signs them.
+// Batch holds the entries First to Last of a chain, one per line, followed by the head that signs them.
 type Batch struct {
 	starling.AuditMark
 	Lines []byte
 }
 
-// NextBatch returns the oldest entries after seq that are kept of a chain; nil if there are none.
+// NextBatch returns a chain's oldest retained entries after seq, or nil if there are none.
 func NextBatch(v raftfsm.View, chain string, seq uint64) (*Batch, error) {
 	var out Batch
 	var signed []byte
@@ -51,7 +51,7 @@ func NextBatch(v raftfsm.View, chain string, seq uint64) (*Batch, error) {
 	return &out, nil
 }
 
-// Export writes all chains that a state has, and a signed last line which says that this is all.
+// Export writes all chains in v, followed by a signed head that proves the export complete.
 func Export(w io.Writer, v raftfsm.View, c *pki.Credentials, now time.Time) error {
 	sum, chains := sha256.New(), v.AuditMarks("")
 	for _, m := range chains {
@@ -72,7 +72,7 @@ func Export(w io.Writer, v raftfsm.View, c *pki.Credentials, now time.Time) erro
 	return head{At: now, Chains: chains, End: true, Sum: starling.Digest(sum.Sum(nil))}.write(w, c)
 }
 
-// Head writes a signed line that says how far the chains of the signer's region go.
+// Head writes a signed line that identifies the last entry of each chain of the signer's region.
 func Head(w io.Writer, v raftfsm.View, c *pki.Credentials, now time.Time) error {
 	return head{At: now, Chains: v.AuditMarks(c.Identity.Region), End: true}.write(w, c)
 }
@@ -85,7 +85,7 @@ func (h head) write(w io.Writer, c *pki.Credentials) error {
 	return err
 }
 
-// List returns the newest f.Limit entries that f picks, of all chains, newest first.
+// List returns the newest f.Limit entries of all chains that match f, newest first.
 func List(ctx context.Context, v raftfsm.View, f starling.AuditFilter) ([]starling.AuditEntry, error) {
 	var out []starling.AuditEntry
 	for _, m := range v.AuditMarks("") {

@@ -26,7 +26,7 @@ const (
 	syslogPriority = 13*8 + 6 // facility "log audit", severity "informational"
 )
 
-// CheckStream refuses what is no stream, and returns where it goes without what may be secret.
+// CheckStream validates a stream. It returns the destination without the URL's path and query, which may be secret.
 func CheckStream(n starling.NewAuditStream) (to string, err error) {
 	if err := starling.CheckName("name", n.Name); err != nil {
 		return "", err
@@ -53,15 +53,16 @@ func CheckStream(n starling.NewAuditStream) (to string, err error) {
 	return u.Scheme + "://" + u.Host, nil
 }
 
-// Syslog sends lines as messages of RFC 5424, each after its length (RFC 5425, 6587).
+// Syslog sends lines as RFC 5424 messages with octet-counting framing (RFC 5425, 6587).
 type Syslog struct {
 	URL    string
-	Host   string // that sends
+	Host   string // the sender's host name
 	Dialer *net.Dialer
-	TLS    *tls.Config // nil: this host's authorities
+	TLS    *tls.Config // nil: trust the system's CAs
 }
 
-// Send uses a connection of its own. Syslog acknowledges nothing, but a receiver that closes in good order after the sender has read all.
+// Send delivers lines over a new connection. Syslog has no acknowledgements, so Send half-closes the connection and
+// treats the receiver's clean close as proof that it has read everything.
 func (s Syslog) Send(ctx context.Context, lines []byte, now time.Time) error {
 	u, err := url.Parse(s.URL)
 	if err != nil {
@@ -99,7 +100,8 @@ func (s Syslog) Send(ctx context.Context, lines []byte, now time.Time) error {
 	return nil
 }
 
-// hangUpWithin is how soon a receiver closes that takes connections but no messages, as a proxy with nobody behind it.
+// hangUpWithin is the time allowed to detect a receiver that accepts a connection and then closes it, such as a proxy
+// without a backend.
 const hangUpWithin = 250 * time.Millisecond
 
 func stillOpen(conn net.Conn) error {

@@ -19,37 +19,38 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// Verifier checks exports, streams and heads, each by itself and against each other. It needs no server, and 32 bytes for each entry.
+// Verifier checks exports, streams and heads, individually and against each other. It works offline, and uses 32 bytes
+// of memory per entry.
 type Verifier struct {
 	Trust   *pki.Trust
-	Repeats bool // a file may have an entry again, as a receiver gets it after a retry
-	Open    bool // nothing needs to say where the trail ends
+	Repeats bool // allow duplicate entries, which a receiver gets after a retry
+	Open    bool // do not require a head that confirms the end of the trail
 
 	chains map[string]*chain
 	claims []claim
 }
 
-// Span is what was found of one chain.
+// Span is the verified range of one chain.
 type Span struct {
 	starling.AuditMark
-	CompleteAt time.Time `json:"complete_at,omitzero"` // when a server said that it had no more than these; zero: none did
-	Retired    bool      `json:"retired,omitempty"`    // its end is signed only under an authority that is trusted no longer
+	CompleteAt time.Time `json:"complete_at,omitzero"` // when a server confirmed that it had no later entries; zero: never
+	Retired    bool      `json:"retired,omitempty"`    // its end is signed only under a retired CA
 	Known      uint64    `json:"known,omitempty"`      // an entry beyond Last that a takeover or restore has seen
 }
 
 type chain struct {
 	Span
-	hashes  []starling.Digest // from that of the entry before First
+	hashes  []starling.Digest // starting with the entry before First
 	signed  uint64            // the last entry that its own region has signed
-	current uint64            // and that anybody has, under an authority in force
-	where   string            // of entry Last
+	current uint64            // the last entry signed under a current CA, by any region
+	where   string            // FILE:LINE of entry Last
 }
 
-// claim is what a line says of a chain; it is judged when all is read.
+// claim is a line's assertion about a chain. Finish checks it after all input has been read.
 type claim struct {
 	starling.AuditMark
 	where   string
-	end     time.Time // zero: it is a link from an entry
+	end     time.Time // time of the head; zero: the claim comes from an entry's follows field
 	current bool
 }
 
@@ -57,7 +58,7 @@ func broken(where string, err error) error {
 	return starling.Advise(fmt.Errorf("%s: %w", where, err), "keep the files as they are, and compare them with another copy: a new export, or what a stream has received")
 }
 
-// Read checks one file. Of several, the one that begins earliest comes first.
+// Read verifies one file. Pass several files oldest first.
 func (v *Verifier) Read(name string, r io.Reader) error {
 	if v.chains == nil {
 		v.chains = map[string]*chain{}
@@ -79,7 +80,7 @@ func (v *Verifier) Read(name string, r io.Reader) error {
 			err = v.entry(where, line, seen)
 		}
 		if err != nil {
-			return broken(where, cmp.Or(in.Err(), err)) // half a line is all that a broken connection leaves
+			return broken(where, cmp.Or(in.Err(), err)) // prefer the read error: a broken connection leaves a partial line
 		}
 		sum.Write(line)
 		sum.Write([]byte{'\n'})
@@ -93,7 +94,7 @@ func (v *Verifier) Read(name string, r io.Reader) error {
 	return nil
 }
 
-// entry checks one; seen has the last one of each chain in this file.
+// entry verifies an entry line. seen holds each chain's last sequence number in this file.
 func (v *Verifier) entry(where string, line []byte, seen map[string]uint64) error {
 	var e struct {
 		Chain   string               `json:"chain"`
@@ -143,7 +144,7 @@ func (c *chain) has(seq uint64, hash starling.Digest) bool {
 	return seq >= c.First-1 && seq <= c.Last && c.hashes[seq-(c.First-1)] == hash
 }
 
-// head checks one, and reports whether it ends an export; sum is of the file before it.
+// head verifies a head line, and reports whether it ends an export. sum is the hash of the file's preceding lines.
 func (v *Verifier) head(where string, line []byte, sum starling.Digest) (ended bool, err error) {
 	var l headLine
 	var h head
@@ -181,7 +182,7 @@ func (v *Verifier) head(where string, line []byte, sum starling.Digest) (ended b
 	return !h.Sum.IsZero(), nil
 }
 
-// Finish checks that nothing is missing from all that was read, and returns what that is.
+// Finish checks that no entries are missing from the files read, and returns the verified range of each chain.
 func (v *Verifier) Finish() ([]Span, error) {
 	for _, m := range v.claims {
 		if err := m.judge(v.chains[m.Chain]); err != nil {
@@ -204,7 +205,7 @@ func (v *Verifier) Finish() ([]Span, error) {
 	return spans, nil
 }
 
-// judge holds a claim against what was read of its chain, nil if nothing.
+// judge checks a claim against its chain. c is nil if no entry of that chain was read.
 func (m claim) judge(c *chain) error {
 	kept := !m.end.IsZero() && m.First <= m.Last
 	switch {

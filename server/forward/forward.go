@@ -1,6 +1,5 @@
-// Package forward has a request answered by the leader of a region: at this server, if it leads, or at the one that
-// does. A leader that dies or is deposed meanwhile costs the caller a wait and no error. Nothing else on a request's
-// way tries again.
+// Package forward routes a request to a region's leader, which may be this server. It retries if the leader dies or is
+// deposed, so the caller sees a delay instead of an error. No other layer on the request's path retries.
 package forward
 
 import (
@@ -16,7 +15,7 @@ import (
 // Timeout is how long a request may wait for a leader, all attempts together.
 const Timeout = 10 * time.Second
 
-// headerTimeout tells the next server how much of a request's timeout is left. One that is older starts anew.
+// headerTimeout passes the remaining timeout to the next server. Earlier releases ignore it and start a full timeout.
 const headerTimeout = "X-Starling-Timeout"
 
 // Pauses between attempts: a deposed leader takes a moment to notice.
@@ -27,19 +26,19 @@ const (
 
 // Route says how a request reaches its leader and is answered there.
 type Route struct {
-	// Find returns a transport to the leader, or nil if this server leads. It waits until ctx ends for there to be
-	// one. Its errors are final.
+	// Find returns a transport to the leader, or nil if this server leads. It waits for a leader until ctx ends. Its errors
+	// are not retried.
 	Find func(ctx context.Context) (http.RoundTripper, error)
-	// Here answers at this server. An error means that it has lost the lead, that nothing was answered yet, and that
-	// the request may be tried again.
+	// Here handles the request locally. An error means that this server lost leadership before responding, and the request
+	// may be retried.
 	Here func() error
-	// There sends the request through a transport. An error means that nothing was answered yet.
+	// There forwards the request through a transport. An error means that no response has been written.
 	There func(http.RoundTripper) error
 }
 
-// Do finds the leader for a request and has it answered, until that succeeds or timeout has passed; then it returns the
-// last error. Servers that the request passes share one timeout; an answer itself may take longer. What was sent, and
-// may have arrived, is only sent again if that is harmless.
+// Do routes a request to the leader, retrying until it succeeds or timeout has passed; then it returns the last error.
+// All servers on the path share the timeout, which does not limit the response itself. A request that may have arrived
+// is resent only if it is Harmless.
 func Do(req *http.Request, timeout time.Duration, r Route) error {
 	if left, ok := Left(req); ok {
 		timeout = min(timeout, left)
@@ -70,7 +69,7 @@ func Do(req *http.Request, timeout time.Duration, r Route) error {
 	}
 }
 
-// Left returns how long a request's sender would wait for a leader, if it says so.
+// Left returns the sender's remaining time to wait for a leader, and whether the request specifies it.
 func Left(req *http.Request) (time.Duration, bool) {
 	left, err := time.ParseDuration(req.Header.Get(headerTimeout))
 	return left, err == nil
@@ -81,7 +80,8 @@ func Harmless(req *http.Request) bool {
 	return req.Method == http.MethodGet || req.Method == http.MethodHead || req.Header.Get("Idempotency-Key") != ""
 }
 
-// tracked is a transport that notes whether it had a connection to send on, and tells how much time is left.
+// tracked is a transport that sets headerTimeout and records whether it got a connection, after which the request may
+// have arrived.
 type tracked struct {
 	via  http.RoundTripper
 	end  time.Time

@@ -46,7 +46,8 @@ func (r *router) RoundTrip(req *http.Request) (*http.Response, error) {
 	return r.proxied.RoundTrip(req) // which also reports a malformed proxy setting
 }
 
-// forbids reports whether a host is known to be forbidden. A name that only the proxy can resolve is the proxy's to judge.
+// forbids reports whether a host is known to be forbidden. Names that only the proxy can resolve are left to the
+// proxy's policy.
 func (r *router) forbids(ctx context.Context, host string) bool {
 	bad := func(a netip.Addr) bool { return forbidden(a.Unmap().WithZone("")) }
 	host = strings.TrimSuffix(strings.ToLower(host), ".")

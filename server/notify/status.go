@@ -18,12 +18,12 @@ import (
 const maxRedirects = 3
 
 var (
-	// GitLab refuses to say again that a commit is under way. Ends may be repeated.
+	// underWay matches GitLab's error for a repeated pending or running status. Final statuses may be repeated.
 	underWay    = regexp.MustCompile(`Cannot transition status via :(enqueue|run) from :(pending|running)`)
 	projectPath = regexp.MustCompile(`^([^?]*/api/v4/projects/)([^/?]+)(/.*)$`)
 )
 
-// postStatus gives a commit its status at GitHub or GitLab.
+// postStatus sets a commit status at GitHub or GitLab.
 func (p *Poster) postStatus(ctx context.Context, kind starling.SinkKind, to string, body []byte, h http.Header, now time.Time) error {
 	a, err := p.follow(ctx, http.MethodPost, to, body, h)
 	if err == nil && kind == starling.SinkGitLab && a.status == http.StatusMethodNotAllowed && a.says("moved projects") && projectPath.MatchString(to) {
@@ -36,7 +36,7 @@ func (p *Poster) postStatus(ctx context.Context, kind starling.SinkKind, to stri
 		return nil
 	}
 	r := a.refusal(now)
-	r.passing = kind == starling.SinkGitLab && a.status == http.StatusConflict // somebody else gives the commit a status just now
+	r.passing = kind == starling.SinkGitLab && a.status == http.StatusConflict // a concurrent update of the commit's status
 	if kind == starling.SinkGitHub && r.After == 0 && (a.status == http.StatusTooManyRequests || a.status == http.StatusForbidden && a.says("rate limit")) {
 		r.After = secondaryWait
 	}
@@ -45,8 +45,9 @@ func (p *Poster) postStatus(ctx context.Context, kind starling.SinkKind, to stri
 
 func (a *answer) says(words string) bool { return bytes.Contains(a.body, []byte(words)) }
 
-// follow repeats a request where a redirect points, as for a repository that was renamed. The token stays with its
-// scheme, host and port. net/http would make a GET of it after 301, which succeeds and sets nothing.
+// follow sends a request and follows redirects, such as for a renamed repository. It stays on the same scheme, host and
+// port, to protect the token. net/http would change the method to GET after a 301, which succeeds without setting a
+// status.
 func (p *Poster) follow(ctx context.Context, method, to string, body []byte, h http.Header) (*answer, error) {
 	from, err := url.Parse(to)
 	if err != nil {
@@ -67,7 +68,7 @@ func (p *Poster) follow(ctx context.Context, method, to string, body []byte, h h
 	}
 }
 
-// postToMoved posts to a project of GitLab by its ID, which only a GET of its old name tells.
+// postToMoved posts to a moved GitLab project by its ID. Only a GET of the old name can resolve that ID.
 func (p *Poster) postToMoved(ctx context.Context, to string, body []byte, h http.Header) (*answer, error) {
 	parts := projectPath.FindStringSubmatch(to)
 	a, err := p.follow(ctx, http.MethodGet, parts[1]+parts[2], nil, h)
@@ -81,7 +82,8 @@ func (p *Poster) postToMoved(ctx context.Context, to string, body []byte, h http
 	return p.follow(ctx, http.MethodPost, fmt.Sprintf("%s%d%s", parts[1], project.ID, parts[3]), body, h)
 }
 
-// statusText is a text as GitHub takes it for a status: short, and without characters beyond U+FFFF, as most emoji are.
+// statusText adapts text to GitHub's limits for a status. It truncates it and drops characters above U+FFFF, which
+// include most emoji.
 func statusText(text string) string {
 	return starling.Clip(strings.Map(func(r rune) rune {
 		if r > 0xFFFF {

@@ -8,12 +8,13 @@ import (
 )
 
 const (
-	maxWait       = time.Hour + time.Minute // that a receiver may ask for: GitHub counts by the hour
-	secondaryWait = time.Minute             // after a limit of GitHub's that names no time
+	maxWait       = time.Hour + time.Minute // longest delay that a receiver may request; GitHub's quotas are hourly
+	secondaryWait = time.Minute             // after a GitHub rate limit that specifies no delay
 )
 
-// waitOf returns how long a receiver wants to be left alone, 0 to maxWait: as Retry-After says (RFC 9110, section
-// 10.2.3), and until a quota that is used up is reset. Instants are by the receiver's clock, if it tells its Date.
+// waitOf returns the retry delay that a receiver requests, from 0 to maxWait. It honours Retry-After (RFC 9110, section
+// 10.2.3) and the reset time of an exhausted quota. Absolute times are relative to the response's Date header, if
+// present.
 func waitOf(h http.Header, now time.Time) time.Duration {
 	if theirs, err := http.ParseTime(h.Get("Date")); err == nil {
 		now = theirs
@@ -30,7 +31,7 @@ func waitOf(h http.Header, now time.Time) time.Duration {
 	return time.Duration(min(max(seconds, 0), int64(maxWait/time.Second))) * time.Second
 }
 
-// secondsOf reads digits, too many of them as 2^48-1, and all else as 0.
+// secondsOf parses a decimal number. It returns 2^48-1 on overflow, and 0 for invalid input.
 func secondsOf(text string) int64 {
 	n, err := strconv.ParseUint(text, 10, 48)
 	if err != nil && !errors.Is(err, strconv.ErrRange) {

@@ -1,5 +1,5 @@
-// Package promquery asks instant queries of Prometheus, and of whatever speaks its HTTP API. Answers are bounded,
-// redirects are not followed, and errors carry no credentials: whoever may read a deployment reads them.
+// Package promquery runs instant queries against the Prometheus HTTP API. Response sizes are bounded, and redirects are
+// not followed. Errors contain no credentials, because anyone who may read a deployment sees them.
 package promquery
 
 import (
@@ -24,20 +24,20 @@ const (
 	maxSeries      = 1000
 )
 
-// ErrQuery says that the query is at fault, not who was asked.
+// ErrQuery marks an error caused by the query rather than the server.
 var ErrQuery = errors.New("invalid query")
 
 var errTooMany = fmt.Errorf("the response has more than %d series or %d KiB: aggregate it, for example with sum or max", maxSeries, maxAnswerBytes>>10)
 
-// Source is one Prometheus.
+// Source is a server that implements the Prometheus HTTP API.
 type Source struct {
-	URL       *url.URL // below which /api/v1 is
+	URL       *url.URL // base URL, without /api/v1
 	Headers   map[string]string
 	TokenFile string // holds a bearer token, and is read for each query; empty: none
 	Transport http.RoundTripper
 }
 
-// Query evaluates PromQL at a time; zero: now, by the source's own clock.
+// Query evaluates a PromQL expression at the given time. A zero time means now, by the source's clock.
 func (s *Source) Query(ctx context.Context, query string, at time.Time) ([]starling.Sample, error) {
 	req, err := s.request(ctx, query, at)
 	if err != nil {
@@ -88,7 +88,7 @@ func (s *Source) request(ctx context.Context, query string, at time.Time) (*http
 	return req, nil
 }
 
-// ReadToken returns the one word that a file holds.
+// ReadToken reads a bearer token from a file, which must contain exactly one word.
 func ReadToken(file string) (string, error) {
 	text, err := input.ReadFile(file)
 	if err != nil {
@@ -121,7 +121,7 @@ func decode(status int, body []byte) ([]starling.Sample, error) {
 	case a.IsPartial:
 		return nil, errors.New("the response is incomplete (isPartial)")
 	}
-	for _, w := range a.Warnings { // as when one of several stores is away, perhaps that with the errors
+	for _, w := range a.Warnings { // a store may be down, and it may hold the series that show errors
 		if !strings.HasPrefix(w, "PromQL info:") {
 			return nil, fmt.Errorf("the response may be incomplete: %.300s", w)
 		}

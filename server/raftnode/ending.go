@@ -9,13 +9,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// TagEnding is the reserved tag of a process whose certificate is about to expire, or has: when, in Unix seconds. Such a server
-// leads only while no other can.
+// TagEnding is the reserved tag of a process whose certificate has expired or is about to. Its value is the expiry in
+// Unix seconds. Such a server leads only while no other can.
 const TagEnding = "ending"
 
 func ending(p Peer) bool { return p.Tags[TagEnding] != "" }
 
-// leaveBeforeEnd hands leadership over while the others still accept this server.
+// leaveBeforeEnd transfers leadership if this server's certificate is about to expire, while its peers still accept it.
 func (n *Node) leaveBeforeEnd(ctx context.Context) {
 	peers := n.directory.peers()
 	if n.IsLeader() && slices.ContainsFunc(peers, func(p Peer) bool { return p.Name == n.conf.Name && ending(p) }) {
@@ -23,8 +23,8 @@ func (n *Node) leaveBeforeEnd(ctx context.Context) {
 	}
 }
 
-// AppendEntries implements raft.Transport. When a certificate is replaced, the streams in Raft's pool are closed. Finding that out
-// by one heartbeat each would take most of the leader's lease.
+// AppendEntries implements raft.Transport, and retries at once on a closed stream. Replacing a certificate closes all
+// streams in Raft's pool, and spending a heartbeat on each would take most of the leader's lease.
 func (t *electoral) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) (err error) {
 	for range poolConnsPerPeer + 1 {
 		err = t.NetworkTransport.AppendEntries(id, to, q, a)

@@ -10,11 +10,11 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// sightWithin is how long a server may take to say how it is.
+// sightWithin bounds the wait for the other servers' Raft statistics.
 const sightWithin = 2 * time.Second
 
-// StaleHealth is Health for any server, whether or not somebody leads: it asks the others of its configuration itself.
-// One that has not heard a leader lately is not healthy.
+// StaleHealth is like Health, but works on any server and without a leader: it queries the servers in its Raft
+// configuration directly. A server without recent contact with a leader is unhealthy.
 func (n *Node) StaleHealth(ctx context.Context) (starling.RaftHealth, error) {
 	peers, err := n.Peers()
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/fsutil"
 )
 
-// upgradedFile is empty. It exists if the directory was last used by commit 41ffba1 or earlier before this release opened it.
+// upgradedFile is an empty marker file. It exists if the directory was upgraded directly from commit 41ffba1 or earlier.
 const upgradedFile = "upgraded-from-level-4"
 
 // UpgradedFromLevel4 reports whether the server in dir was upgraded directly from commit 41ffba1 or earlier.

@@ -8,12 +8,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// pipelineTimeout bounds the wait of an entry for its turn in a pipeline: longer than any answer may take.
+// pipelineTimeout bounds the wait for room in a pipeline. It exceeds the timeout of any response.
 const pipelineTimeout = 2 * rpcTimeout
 
-// AppendEntriesPipeline implements raft.Transport, with pipelines that end when they are stuck. In Raft 1.7 the reader of a pipeline
-// ends at the first entry that a follower refuses, without telling the sender. If that waits for room just then, it does so for
-// ever: the follower gets no more entries, and Shutdown does not return.
+// AppendEntriesPipeline implements raft.Transport, with pipelines that close when they are stuck. In Raft 1.7 a
+// pipeline's reader exits at the first entry that a follower rejects, without notifying the sender. A sender that is
+// waiting for room then blocks forever: the follower gets no more entries, and Shutdown does not return.
 func (t *electoral) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
 	p, err := t.NetworkTransport.AppendEntriesPipeline(id, target)
 	if err != nil {
@@ -38,7 +38,7 @@ func newBoundedPipeline(inner raft.AppendPipeline) *boundedPipeline {
 	return p
 }
 
-// relay passes responses on until the pipeline is closed, and then leaves a refusal, at which the reader stops.
+// relay forwards responses until the pipeline is closed. It then queues a failed response, which stops Raft's reader.
 func (p *boundedPipeline) relay() {
 	for open := true; open; {
 		select {
@@ -78,7 +78,7 @@ func (abortedAppend) Response() *raft.AppendEntriesResponse { return &raft.Appen
 
 // AppendEntries implements raft.AppendPipeline. After an error Raft goes on without a pipeline, and opens another later.
 func (p *boundedPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	late := time.AfterFunc(pipelineTimeout, func() { _ = p.Close() }) // it has no error to tell that the sender would not hear
+	late := time.AfterFunc(pipelineTimeout, func() { _ = p.Close() }) // the blocked call below returns the error
 	defer late.Stop()
 	f, err := p.AppendPipeline.AppendEntries(args, resp)
 	if err != nil {

@@ -42,7 +42,7 @@ func (f *replayFSM) replay(dir string, st *stores) (err error) {
 	}
 	last := f.lastApplied(st.logs)
 	if last == 0 {
-		return f.file.Truncate(0) // it must not be taken for an entry of a later log
+		return f.file.Truncate(0) // a stale record must not match an entry of a later log
 	}
 	snapshots, err := st.snaps.List()
 	if err != nil {

@@ -12,7 +12,8 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// Seed writes the files with which a server starts as the only one of its region, with a state. dir must not exist.
+// Seed creates a Raft directory from which a server starts with the given state, as the only server of its region. dir
+// must not exist.
 func Seed(dir, name, addr string, state raftfsm.View) (err error) {
 	conf := Config{Name: name, DataDir: dir, Logger: slog.New(slog.DiscardHandler)}
 	conf.withDefaults()

@@ -10,13 +10,13 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Need is one thing that a request takes: an act on an object or, without an act, a role that nothing narrows.
+// Need is one permission that a request requires: an act on an object or, if Act is empty, an unrestricted role.
 type Need struct {
 	Act starling.Act
-	On  *Object // nil: on anything at all
-	// Role is what is needed where there is no act. Beside an act it is what suffices for a token that is not narrowed.
+	On  *Object // nil: permission on any object suffices
+	// Role is the required role if Act is empty. Otherwise an unrestricted token with this role also satisfies the need.
 	Role      starling.ACLRole
-	For       string               // what it is needed for, where that is not plain
+	For       string               // the purpose, for messages; empty if obvious
 	Approving *starling.Deployment // the caller must be one of its approvers, too
 }
 
@@ -28,11 +28,11 @@ func (n Need) String() string {
 	return strings.TrimSpace(text + " " + n.For)
 }
 
-// held is a grant and where it comes from: a rule by a group or a name, or without a rule the token itself.
+// held is a caller's grant with its origin: a rule that names the caller or their group or, if rule is empty, the token itself.
 type held struct {
 	*starling.Grant
 	rule, to string
-	private  bool // the rule is
+	private  bool // the rule makes its apps private
 }
 
 func (h held) String() string {
@@ -68,7 +68,7 @@ func among(t *starling.Token, groups []string) string {
 	return ""
 }
 
-// Role returns the highest role that a caller has without any narrowing; "" if none.
+// Role returns the caller's highest unrestricted role, or "" if there is none.
 func Role(rules []starling.Rule, t *starling.Token) starling.ACLRole {
 	var best starling.ACLRole
 	for _, h := range grantsOf(rules, t) {
@@ -79,7 +79,7 @@ func Role(rules []starling.Rule, t *starling.Token) starling.ACLRole {
 	return best
 }
 
-// Decide tells whether the holder of a live token has all that is needed. Each region may be allowed by another rule.
+// Decide reports whether the holder of a valid token satisfies all needs, and why. Different rules may cover different regions.
 func Decide(rules []starling.Rule, t *starling.Token, needs ...Need) starling.Verdict {
 	return decide(rules, grantsOf(rules, t), t, needs)
 }
@@ -102,7 +102,7 @@ func decide(rules []starling.Rule, grants []held, t *starling.Token, needs []Nee
 			i := slices.IndexFunc(grants, func(h held) bool { return h.allows(n, region) })
 			if i < 0 {
 				v.Why = fmt.Sprintf("%s; this needs %s", holdings(t, grants), n)
-				if t.Person == nil && t.Grant == nil && n.Act != "" && n.Act != starling.ActInspect { // its holder knows roles, not acts
+				if t.Person == nil && t.Grant == nil && n.Act != "" && n.Act != starling.ActInspect { // users of plain tokens know roles, not acts
 					v.Why += fmt.Sprintf(" (role %s)", cmp.Or(n.Role, n.Act.Role()))
 				}
 				return v
@@ -188,7 +188,7 @@ func holdings(t *starling.Token, grants []held) string {
 	return strings.Join(texts, "; ")
 }
 
-// noApprover says why t's approval of d does not count; "" if it does, or d is nil.
+// noApprover returns the reason why t may not approve d, or "" if it may or d is nil.
 func noApprover(t *starling.Token, d *starling.Deployment) string {
 	if d == nil || !d.Spec.Deploy.Strategy.Approval {
 		return ""
@@ -212,7 +212,7 @@ func nameOf(t *starling.Token) string {
 	return t.Name
 }
 
-// Holders lists the groups and people of the rules, and those of tokens, who by themselves have what is needed.
+// Holders lists the groups and people named in rules, and the tokens, that each satisfy all needs on their own.
 func Holders(rules []starling.Rule, tokens []*starling.Token, needs ...Need) []starling.Verdict {
 	groups, people := map[string][]starling.Rule{}, map[string][]starling.Rule{}
 	for _, r := range rules {

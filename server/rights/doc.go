@@ -1,8 +1,8 @@
-// Package rights decides who may do what. It does no I/O and reads no clock.
+// Package rights makes authorization decisions. It does no I/O and reads no clock.
 //
-//	decide.go  whether a caller has what is needed, and why
-//	needs.go   what a change of an app needs
-//	reach.go   as whom it has commands run
+//   - decide.go: whether a caller has the required permissions, and why.
+//   - needs.go: the permissions that each operation on an app requires.
+//   - reach.go: the permission to choose which user an app's commands run as.
 //
-// Rules and tokens only allow; what none allows is refused.
+// Rules and tokens only grant permissions. Everything else is denied.
 package rights

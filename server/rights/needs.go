@@ -9,10 +9,10 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// everywhere is no region's name, so only a grant that names no regions allows it.
+// everywhere stands for all regions. It is not a valid region name, so only a grant without a region restriction matches it.
 const everywhere = "*"
 
-// Object is what an act is done to: an app or, without one, the machines and servers of regions.
+// Object is the target of an act: an app or, if App is empty, the machines and servers of regions.
 type Object struct {
 	App     string
 	Labels  map[string]string
@@ -48,14 +48,15 @@ func (o *Object) String() string {
 	return text
 }
 
-// App is an app as rights see it. Its home does not count, so a move or a takeover changes nobody's rights.
+// App holds the properties of an app that affect authorization. Its home region is ignored, so a move or a takeover
+// changes no permissions.
 type App struct {
 	Spec *starling.App
-	// Targets are those beside the spec's: where it runs, ran before it was stopped, and is about to run.
+	// Targets are selectors in addition to the spec's: where the app runs, ran before it was stopped, and is about to run.
 	Targets []string
 }
 
-// To returns what an act on a needs.
+// To returns the permission required to perform act on the app.
 func (a App) To(act starling.Act) Need {
 	n := Need{Act: act, On: &Object{App: a.Spec.Name, Labels: a.Spec.Labels, Upgrade: a.Spec.Deploy.Upgrade}}
 	n.On.Targets = slices.DeleteFunc(append([]string{a.Spec.Deploy.Targets}, a.Targets...), func(text string) bool { return text == starling.StoppedTargets })
@@ -73,7 +74,7 @@ func (a App) To(act starling.Act) Need {
 	return n
 }
 
-// guarded is an act that a deployer's token does without, until the app names approvers.
+// guarded is like To, but an unrestricted deployer token also suffices unless the app names approvers.
 func (a App) guarded(act starling.Act, purpose string) Need {
 	n := a.To(act)
 	if n.For = purpose; a.Spec.Deploy.Strategy.Approvers == nil {
@@ -82,13 +83,13 @@ func (a App) guarded(act starling.Act, purpose string) Need {
 	return n
 }
 
-// ToCreate returns what it needs to create a.
+// ToCreate returns the permissions required to create the app.
 func (a App) ToCreate() []Need {
 	needs := []Need{a.To(starling.ActChangeSpec), a.To(starling.ActChangeTargets), a.To(starling.ActDeploy)}
 	return append(needs, a.toReach(reach{}, reachOf(&a.Spec.Deploy))...)
 }
 
-// ToChange returns what it needs to give a another spec, whose defaults are set.
+// ToChange returns the permissions required to replace the app's spec with next, whose defaults must be set.
 func (a App) ToChange(next *starling.App) []Need {
 	var needs []Need
 	rest := *next
@@ -120,10 +121,11 @@ func (a App) ToChange(next *starling.App) []Need {
 	return append(needs, a.toReach(reachOf(&a.Spec.Deploy), reachOf(&next.Deploy))...)
 }
 
-// ToDelete returns what it needs to delete a: whoever creates it again chooses its labels and approvers.
+// ToDelete returns the permissions required to delete the app. Deletion is privileged, because whoever recreates the
+// app chooses its labels and approvers.
 func (a App) ToDelete() []Need { return []Need{a.guarded(starling.ActOperate, "to delete it")} }
 
-// ToRun returns what it needs to run a command beside a.
+// ToRun returns the permissions required to run a one-off command for the app.
 func (a App) ToRun() []Need {
 	needs := []Need{a.To(starling.ActRun)}
 	if a.Spec.Deploy.Strategy.Approval {
@@ -132,7 +134,7 @@ func (a App) ToRun() []Need {
 	return append(needs, a.toReach(reach{}, reach{asAgent: runsAsAgent(&a.Spec.Deploy)})...)
 }
 
-// ToRollBack returns what it needs to bring back a release of a. Where a names approvers, the rollback waits for them.
+// ToRollBack returns the permissions required to roll the app back. If the app names approvers, the rollback waits for them.
 func (a App) ToRollBack() []Need {
 	needs := []Need{a.To(starling.ActDeploy)}
 	if s := &a.Spec.Deploy.Strategy; s.Approval && s.Approvers == nil {
@@ -141,7 +143,7 @@ func (a App) ToRollBack() []Need {
 	return needs
 }
 
-// ToListSecrets returns what it needs to list the secrets of a, which may be private.
+// ToListSecrets returns the permissions required to list the secrets of the app, which may be private.
 func (a App) ToListSecrets() []Need {
 	return []Need{a.To(starling.ActListSecrets), a.To(starling.ActInspect)}
 }

@@ -2,10 +2,10 @@ package rights
 
 import "github.com/starlingdeploy/starling/pkg/starling"
 
-// reach is what a spec gets of a machine beyond the user that the machine gives to apps.
+// reach is the access to a machine that a spec requests beyond that of the machine's default user for apps.
 type reach struct {
 	user, unit string
-	asAgent    bool // it has commands but no process, and these run as the agent does
+	asAgent    bool // the app has commands but no supervised process, so they run as the agent's user
 }
 
 func reachOf(d *starling.DeploySpec) reach {
@@ -15,7 +15,8 @@ func reachOf(d *starling.DeploySpec) reach {
 
 func runsAsAgent(d *starling.DeploySpec) bool { return d.User == "" && !d.Supervised() }
 
-// toReach returns what it needs to give a another reach: as root, its team could read every other app on the machine.
+// toReach returns the permissions required to change the app's privileges on machines. As root, its team could read
+// every other app there.
 func (a App) toReach(was, next reach) []Need {
 	if next == was || next == (reach{}) {
 		return nil

@@ -17,11 +17,11 @@ const SecretBytes = 32
 // SharedSecret is the secret of a webhook or a sink, with its predecessor during a rotation. Webhooks store it sealed.
 type SharedSecret struct {
 	Secret string `json:"secret"`
-	Old    string `json:"old,omitempty"` // counts until the webhook's OldUntil
+	Old    string `json:"old,omitempty"` // valid until the webhook's OldUntil
 }
 
-// Rotate changes secrets as r says. During an overlap it is the newer secret that is replaced: so a rotation whose answer was lost
-// can be repeated without cutting off those who still have the old one.
+// Rotate applies the rotation r. During an overlap it replaces the newer secret and keeps the old one, so a rotation
+// whose response was lost can be repeated without locking out users of the old secret.
 func (secrets *SharedSecret) Rotate(now, oldUntil time.Time, r starling.SecretRotation, newSecret func() (string, error)) (*starling.RotatedSecret, error) {
 	overlap, err := r.Check()
 	if err != nil {

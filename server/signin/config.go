@@ -23,17 +23,17 @@ const (
 
 	maxSkew         = time.Minute // between an issuer's clock and a server's
 	askWithin       = 10 * time.Second
-	rediscoverEvery = time.Hour // so long a key counts that its issuer has withdrawn
+	rediscoverEvery = time.Hour // how long a key stays trusted after its issuer has withdrawn it
 	maxIssuerConns  = 16
-	maxAnswerBytes  = 1 << 20 // of an issuer
+	maxAnswerBytes  = 1 << 20 // size of an issuer's response
 	maxPassBytes    = 32 << 10
 	maxVerified     = 4096
-	verifiedFor     = 10 * time.Second // so long a signer counts whose CA was retired
+	verifiedFor     = 10 * time.Second // how long a cached verification can outlast the retirement of the signer's CA
 )
 
-// Config is what Sessions stands on.
+// Config holds the dependencies of Sessions.
 type Config struct {
-	Credentials func() *pki.Credentials    // of this server, as they are now
+	Credentials func() *pki.Credentials    // returns this server's current credentials
 	Ended       func(*starling.Token) bool // whether a session was signed out or revoked
 	Now         func() time.Time
 	Logger      *slog.Logger
@@ -43,11 +43,11 @@ type Config struct {
 	UsedGroups func() map[string]bool
 }
 
-// Trust says whom a server believes.
+// Trust configures the issuers that a server trusts, and the lifetimes of sessions.
 type Trust struct {
 	Provider *Provider // nil: people cannot sign in
 	CI       []CI
-	Roots    *x509.CertPool // behind the issuers' certificates; nil: the system's
+	Roots    *x509.CertPool // CAs of the issuers' TLS certificates; nil: the system's
 	TTL      time.Duration  // of a session's secret
 	MaxAge   time.Duration  // of a session
 
@@ -65,7 +65,7 @@ type Provider struct {
 	Prompt                             *string // of the authorization request; nil: see client.authOptions
 }
 
-// Finish fills in defaults and checks the rest. Errors name fields below block.
+// Finish sets defaults and validates the configuration. Field names in errors are prefixed with block.
 func (p *Provider) Finish(block string) error {
 	p.NameClaim, p.GroupsClaim = cmp.Or(p.NameClaim, "email"), cmp.Or(p.GroupsClaim, "groups")
 	if p.ClientID == "" {
@@ -74,17 +74,17 @@ func (p *Provider) Finish(block string) error {
 	return checkURL(block+".issuer", p.Issuer)
 }
 
-// CI says which jobs of one CI system are believed.
+// CI configures which jobs of one CI system are trusted.
 type CI struct {
 	Name                   string
 	Kind                   string // github or gitlab; empty: Name
 	Issuer, Audience       string
-	OwnerID                string   // empty: any that has the repository's name
+	OwnerID                string   // without this and OwnerIDs, only the repository's name is checked
 	OwnerIDs               []string // further ones: each GitLab subgroup has its own ID
 	Repositories, Branches []string // patterns of path.Match
 }
 
-// Finish fills in defaults and checks the rest. Errors name fields below block.
+// Finish sets defaults and validates the configuration. Field names in errors are prefixed with block.
 func (c *CI) Finish(block string) error {
 	if err := starling.CheckName(block, c.Name); err != nil {
 		return err
@@ -120,7 +120,7 @@ func checkPatterns(field string, patterns []string) error {
 	return nil
 }
 
-// checkURL refuses an address on the way to which others could read or change something.
+// checkURL requires an HTTPS URL, or HTTP on loopback, so that traffic cannot be read or modified in transit.
 func checkURL(field, text string) error {
 	u, err := url.Parse(text)
 	if err == nil && u.Host != "" && u.User == nil &&

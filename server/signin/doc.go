@@ -1,14 +1,15 @@
-// Package signin gives sessions to those for whom an identity provider vouches, by OpenID Connect.
+// Package signin issues sessions to people and CI jobs that authenticate with OpenID Connect.
 //
-// A session is a text that a server has signed with its certificate's key. So it holds at once at every server of
-// every region, and takes no room in any log. It says who somebody is; what they may do is decided elsewhere.
+// A session is a token that a server signs with its certificate's key. It is therefore valid immediately at every
+// server of every region, and is not stored in any log. It carries only an identity; package rights handles
+// authorization.
 //
-//   - config.go: whom a server believes.
-//   - sessions.go: a session's beginning, renewal and end. pass.go: its signed form.
-//   - people.go: the company's provider, whose client the server is. jobs.go: tokens of GitHub Actions and GitLab CI.
-//   - providers.go: where Entra ID, Google and Okta differ from each other.
+//   - config.go: the trusted issuers.
+//   - sessions.go: creating, renewing and ending sessions. pass.go: their signed encoding.
+//   - people.go: the OAuth client of the company's provider. jobs.go: tokens of GitHub Actions and GitLab CI.
+//   - providers.go: the differences between Entra ID, Google and Okta.
 //   - machines.go: identity tokens with which machines enrol.
-//   - issuer.go: an issuer's keys, and what every token of it must fulfil.
+//   - issuer.go: discovery, and verification of ID tokens.
 //
 // It has no long-lived goroutines.
 package signin

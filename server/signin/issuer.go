@@ -14,7 +14,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// issuer signs ID tokens. It is first asked when somebody signs in: a server starts without it.
+// issuer is an OpenID Connect issuer. Discovery waits until the first sign-in, so a server can start while the issuer is down.
 type issuer struct {
 	url   string
 	http  *http.Client
@@ -22,7 +22,7 @@ type issuer struct {
 	known atomic.Pointer[discovered]
 }
 
-// discovered is what an issuer has said of itself.
+// discovered is an issuer's cached discovery document.
 type discovered struct {
 	provider *oidc.Provider
 	at       time.Time
@@ -32,7 +32,7 @@ type discovered struct {
 	Scopes      []string `json:"scopes_supported"`
 }
 
-// guarded sends nothing in the clear and bounds what comes back.
+// guarded is a transport that rejects insecure URLs and limits the size of responses.
 type guarded struct{ next http.RoundTripper }
 
 // RoundTrip implements http.RoundTripper.
@@ -69,7 +69,7 @@ func (i *issuer) discover(ctx context.Context) (*discovered, error) {
 	return d, nil
 }
 
-// away is the error of an issuer that has said neither yes nor no.
+// away returns the ErrUnavailable for an issuer that gave no usable response.
 func (i *issuer) away(err error) error {
 	return starling.Advise(fmt.Errorf("%w: the identity provider %s: %.300s", starling.ErrUnavailable, i.url, err.Error()),
 		"try again; if the problem persists, an operator should check server.sign_in and that the servers can reach the provider")
@@ -81,10 +81,10 @@ func (i *issuer) verify(ctx context.Context, raw, audience string) (*oidc.IDToke
 	if err != nil {
 		return nil, err
 	}
-	// The library allows no skew at a token's end and five minutes at its beginning.
+	// Times are checked below, because the library allows no clock skew for exp and five minutes for nbf.
 	t, err := d.provider.Verifier(&oidc.Config{ClientID: audience, SkipExpiryCheck: true}).Verify(ctx, raw)
 	if err != nil {
-		if strings.HasPrefix(err.Error(), "failed to verify signature: fetching keys") { // it has no type
+		if strings.HasPrefix(err.Error(), "failed to verify signature: fetching keys") { // go-oidc has no type for this error
 			return nil, i.away(err)
 		}
 		return nil, refusedf("the ID token is invalid: %.300s", err)

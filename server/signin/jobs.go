@@ -16,10 +16,10 @@ const (
 	kindGitHub = "github"
 	kindGitLab = "gitlab"
 
-	jobPrefix = "ci:" // begins the names and groups of jobs, and of nobody else
+	jobPrefix = "ci:" // reserved for the names and groups of CI jobs
 )
 
-// jobClaims is what a CI system says of a job.
+// jobClaims holds the claims of a CI job's ID token.
 type jobClaims struct {
 	Issuer  string `json:"iss"`
 	Ref     string `json:"ref"`
@@ -37,7 +37,7 @@ type jobClaims struct {
 	Source      string `json:"pipeline_source"`
 }
 
-// claimedIssuer reads who a token says has signed it. That only chooses among the issuers that are configured.
+// claimedIssuer returns a token's unverified iss claim. It is used only to select among the configured issuers.
 func claimedIssuer(raw string) string {
 	_, rest, _ := strings.Cut(raw, ".")
 	payload, _, _ := strings.Cut(rest, ".")
@@ -48,7 +48,7 @@ func claimedIssuer(raw string) string {
 	return c.Issuer
 }
 
-// job returns the session of a job's ID token, by the first CI that believes it.
+// job returns the session for a job's ID token, from the first CI configuration that accepts it.
 func (t *trusted) job(ctx context.Context, raw string) (*pass, error) {
 	claimed := claimedIssuer(raw)
 	var refusals []error
@@ -68,7 +68,8 @@ func (t *trusted) job(ctx context.Context, raw string) (*pass, error) {
 	return nil, errors.Join(refusals...)
 }
 
-// session gives the same token the same session, so that one that was revoked cannot be had again.
+// session verifies a job's ID token. The session ID is derived from its claims, so replaying the token cannot undo a
+// revocation.
 func (ci *CI) session(ctx context.Context, i *issuer, raw string) (*pass, error) {
 	id, err := i.verify(ctx, raw, ci.Audience)
 	if err != nil {
@@ -86,8 +87,8 @@ func (ci *CI) session(ctx context.Context, i *issuer, raw string) (*pass, error)
 	return &pass{ID: sessionID(string(signed)), Person: who, Began: id.IssuedAt.UTC(), Expires: id.Expiry.Add(maxSkew)}, nil
 }
 
-// person names a job that runs for a branch. The events are listed because others, such as pull_request_target, name a
-// branch although a stranger has caused them.
+// person returns the identity of a trusted job that runs for a branch. Only listed events are accepted, because others,
+// such as pull_request_target, name a branch even when an outsider triggered them.
 func (ci *CI) person(c *jobClaims) (who starling.Person, err error) {
 	repo, owner, ref, event, events := c.Repository, c.OwnerID, c.Ref, c.Event, []string{"push", "workflow_dispatch", "schedule"}
 	if ci.Kind == kindGitLab {

@@ -25,7 +25,7 @@ type MachineIssuer struct {
 	RemoveAfter time.Duration
 }
 
-// Check returns an error that names a field below block.
+// Check validates the configuration. Field names in errors are prefixed with block.
 func (m *MachineIssuer) Check(block string) error {
 	switch {
 	case m.Audience == "":
@@ -41,7 +41,7 @@ func (m *MachineIssuer) Check(block string) error {
 	return errors.Join(starling.CheckName(block, m.Name), checkURL(block+".issuer", m.Issuer), starling.CheckRemoveAfter(block+".remove_after", m.RemoveAfter))
 }
 
-// Machine returns what an identity token grants the machine of a name, by the first issuer that accepts it.
+// Machine verifies the named machine's identity token, and returns the enrolment settings of the first issuer that accepts it.
 func (s *Sessions) Machine(ctx context.Context, raw, name string) (*starling.JoinToken, error) {
 	t, claimed := s.trust.Load(), claimedIssuer(raw)
 	refusals := []string{fmt.Sprintf("no machine block accepts this identity token from %.200q", claimed)}

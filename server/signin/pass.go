@@ -12,20 +12,21 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// renewalPrefix begins what renews a session. The prefix is signed, so that neither kind passes for the other.
+// renewalPrefix marks a renewal token. The signature covers the prefix, so renewal tokens and session secrets are not
+// interchangeable.
 const renewalPrefix = "str_"
 
 const passContext = "starling/1 session "
 
-// pass is what a server says of a session. Its text is a prefix, then in base64 and apart by dots its JSON, the signature, and
-// the server's certificates.
+// pass is the signed payload of a session secret or renewal token. It is encoded as a prefix followed by dot-separated
+// base64 parts: its JSON, the signature, and the server's certificates.
 type pass struct {
 	ID      string          `json:"id"`
 	Person  starling.Person `json:"person"`
 	Began   time.Time       `json:"began"`
 	Expires time.Time       `json:"expires"`
 
-	// Of a renewal.
+	// Set only in renewal tokens.
 	Issuer  string `json:"issuer,omitempty"`
 	Subject string `json:"subject,omitempty"`
 	Refresh string `json:"refresh,omitempty"`
@@ -55,7 +56,7 @@ func (s *Sessions) write(prefix string, p *pass) (string, error) {
 	return out, nil
 }
 
-// read returns what a server of this cluster has signed, if it still holds.
+// read decodes a token. It must be signed by a server of this cluster, and be neither expired nor revoked.
 func (s *Sessions) read(prefix, text string) (_ *pass, err error) {
 	rest, ok := strings.CutPrefix(text, prefix)
 	if !ok || len(text) > maxPassBytes {
@@ -117,7 +118,7 @@ func verificationTime(prefix string, leaf []byte, now time.Time) time.Time {
 	return now
 }
 
-// verified remembers passes for a moment, since their signatures cost more than most requests.
+// verified briefly caches verified tokens, because checking their signatures costs more than most requests.
 type verified struct {
 	mu     sync.Mutex
 	since  time.Time

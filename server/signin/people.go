@@ -20,8 +20,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// client is a server as the provider's client, for one request. People's ID tokens come from the provider itself and are never
-// taken from a caller.
+// client is the server's OAuth client for one request. It gets people's ID tokens directly from the provider, never
+// from a caller.
 type client struct {
 	*Provider
 	issuer    *issuer
@@ -49,7 +49,7 @@ func (t *trusted) client(ctx context.Context) (*client, error) {
 
 func (c *client) configure() {
 	at := c.known.provider.Endpoint()
-	at.AuthStyle = oauth2.AuthStyleInHeader // left open, each refusal would be asked for twice
+	at.AuthStyle = oauth2.AuthStyleInHeader // auto-detection would send each rejected request twice
 	if c.ClientSecret == "" || len(c.known.AuthMethods) > 0 && !slices.Contains(c.known.AuthMethods, "client_secret_basic") {
 		at.AuthStyle = oauth2.AuthStyleInParams
 	}
@@ -71,7 +71,7 @@ func (c *client) via(ctx context.Context) context.Context {
 	return oidc.ClientContext(ctx, c.issuer.http)
 }
 
-// failed tells a provider's no from its failure. Only the first ends a session.
+// failed classifies an error as a rejection by the provider or as an outage. Only a rejection ends a session.
 func (c *client) failed(err error) error {
 	if no, ok := errors.AsType[*oauth2.RetrieveError](err); ok && slices.Contains([]string{"invalid_grant", "access_denied", "expired_token"}, no.ErrorCode) {
 		return refusedf("the identity provider returned %s", no.ErrorCode) // its description may quote a secret
@@ -79,7 +79,7 @@ func (c *client) failed(err error) error {
 	return c.issuer.away(err)
 }
 
-// Browser begins a sign-in at whose end the provider sends the browser to redirectURI, if it knows that address.
+// Browser starts the authorization code flow. redirectURI must be registered with the provider.
 func (s *Sessions) Browser(ctx context.Context, redirectURI string) (*starling.BrowserSignIn, error) {
 	if err := checkURL("redirect_uri", redirectURI); err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func (s *Sessions) Browser(ctx context.Context, redirectURI string) (*starling.B
 	return b, nil
 }
 
-// nonceOf binds the ID token to the verifier, also at a provider that passes over PKCE.
+// nonceOf derives a nonce that binds the ID token to the verifier, even if the provider ignores PKCE.
 func nonceOf(verifier string) string { return oauth2.S256ChallengeFromVerifier("nonce " + verifier) }
 
 func (c *client) redeemCode(ctx context.Context, proof starling.SessionProof, p *pass) error {
@@ -115,7 +115,7 @@ func (c *client) redeemCode(ctx context.Context, proof starling.SessionProof, p 
 // verifierSeparator joins a device code and its PKCE verifier, so that the caller holds both and servers keep no state.
 const verifierSeparator = " pkce "
 
-// Device begins a sign-in without a browser.
+// Device starts the device authorization flow, for signing in without a browser.
 func (s *Sessions) Device(ctx context.Context) (*starling.DeviceSignIn, error) {
 	c, err := s.trust.Load().client(ctx)
 	if err != nil {
@@ -146,7 +146,8 @@ func (s *Sessions) Device(ctx context.Context) (*starling.DeviceSignIn, error) {
 	}, nil
 }
 
-// redeemDevice asks once: the waiting is the caller's. Package oauth2 has no single try, but lets this grant be another.
+// redeemDevice polls the token endpoint once; the caller repeats it. Package oauth2 cannot poll just once, so this uses
+// clientcredentials with the grant type overridden.
 func (c *client) redeemDevice(ctx context.Context, code string, p *pass) (pending *starling.Session, err error) {
 	p.Device = c.useDeviceClient()
 	code, verifier, withPKCE := strings.Cut(code, verifierSeparator)
@@ -167,7 +168,7 @@ func (c *client) redeemDevice(ctx context.Context, code string, p *pass) (pendin
 	return nil, c.identify(ctx, t, "", p)
 }
 
-// renew asks the provider whether the session goes on, and with which groups.
+// renew uses the refresh token to confirm that the session is still valid, and updates its groups.
 func (c *client) renew(ctx context.Context, p *pass) error {
 	if p.Issuer != c.Issuer {
 		return refusedf("session %s belongs to a different identity provider", p.ID)
@@ -189,10 +190,10 @@ func (c *client) renew(ctx context.Context, p *pass) error {
 	return nil
 }
 
-// identify writes into p whom the provider's answer is about.
+// identify verifies the provider's token response and stores the person's identity in p.
 func (c *client) identify(ctx context.Context, t *oauth2.Token, nonce string, p *pass) (err error) {
 	claims := map[string]any{}
-	if raw, _ := t.Extra("id_token").(string); raw != "" || p.Subject == "" { // a renewal need not bring one
+	if raw, _ := t.Extra("id_token").(string); raw != "" || p.Subject == "" { // a refresh response may omit the ID token
 		id, err := c.issuer.verify(ctx, raw, c.ClientID)
 		if err != nil {
 			return err
@@ -216,7 +217,8 @@ func (c *client) identify(ctx context.Context, t *oauth2.Token, nonce string, p 
 	return err
 }
 
-// person reads name and groups. Nobody becomes a job of CI by the name of an account or a group.
+// person reads the name and groups from claims. It rejects a name and drops groups with jobPrefix, so that no account
+// can impersonate a CI job.
 func (p *Provider) person(claims map[string]any) (who starling.Person, err error) {
 	who.Name, _ = claims[p.NameClaim].(string)
 	switch {
@@ -229,7 +231,7 @@ func (p *Provider) person(claims map[string]any) (who starling.Person, err error
 	}
 	groups, ok := claims[p.GroupsClaim].([]any)
 	if !ok {
-		groups = []any{claims[p.GroupsClaim]} // some write a single one without a list
+		groups = []any{claims[p.GroupsClaim]} // some providers send a single group as a string
 	}
 	for _, g := range groups {
 		if name, _ := g.(string); name != "" && !strings.HasPrefix(name, jobPrefix) {
@@ -239,7 +241,7 @@ func (p *Provider) person(claims map[string]any) (who starling.Person, err error
 	return who, nil
 }
 
-// revoke makes a session's refresh token void, where the provider offers that (RFC 7009).
+// revoke revokes a session's refresh token, if the provider supports that (RFC 7009).
 func (c *client) revoke(ctx context.Context, p *pass) error {
 	if c.known.Revocation == "" || p.Issuer != c.Issuer {
 		return nil

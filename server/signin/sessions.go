@@ -15,8 +15,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Sessions begins, renews and recognizes sessions. Refusals wrap starling.ErrForbidden, an issuer's silence
-// starling.ErrUnavailable. Safe for concurrent use.
+// Sessions creates, renews and authenticates sessions. Rejections wrap starling.ErrForbidden, and outages of an issuer
+// wrap starling.ErrUnavailable. It is safe for concurrent use.
 type Sessions struct {
 	cfg      Config
 	trust    atomic.Pointer[trusted]
@@ -26,19 +26,19 @@ type Sessions struct {
 type trusted struct {
 	Trust
 	issuers map[string]*issuer // by URL
-	// strangers asks the provider for callers who have proven nothing yet: however many they are, renewals do not wait behind them.
+	// strangers contacts the provider for unauthenticated callers. It has its own connection limit, so they cannot delay renewals.
 	strangers *http.Client
 	log       *slog.Logger
 }
 
-// New returns Sessions that recognize those of other servers, and begin none before Believe.
+// New returns a Sessions that accepts the sessions of other servers. It creates none until Believe is called.
 func New(cfg Config) *Sessions {
 	s := &Sessions{cfg: cfg}
 	s.Believe(Trust{})
 	return s
 }
 
-// Believe puts t, whose parts are finished, in force for all sign-ins and renewals to come.
+// Believe applies t to all later sign-ins and renewals. Finish must have been called on its Provider and each CI.
 func (s *Sessions) Believe(t Trust) {
 	issuers, client := map[string]*issuer{}, s.newHTTP(t.Roots)
 	add := func(url string) { issuers[url] = &issuer{url: url, http: client, now: s.cfg.Now} }
@@ -54,7 +54,7 @@ func (s *Sessions) Believe(t Trust) {
 	s.trust.Store(&trusted{t, issuers, s.newHTTP(t.Roots), s.cfg.Logger})
 }
 
-// Offer says how people sign in.
+// Offer returns the issuer at which people sign in, if one is configured.
 func (s *Sessions) Offer() starling.SignInOffer {
 	if p := s.trust.Load().Provider; p != nil {
 		return starling.SignInOffer{Issuer: p.Issuer}
@@ -62,7 +62,7 @@ func (s *Sessions) Offer() starling.SignInOffer {
 	return starling.SignInOffer{}
 }
 
-// Authenticate returns the token of a live session: it has a Person and no role. It asks nobody.
+// Authenticate returns the token of a valid session, which has a Person and no role. It makes no network request.
 func (s *Sessions) Authenticate(secret string) (*starling.Token, error) {
 	p, err := s.read(starling.SessionSecretPrefix, secret)
 	if err != nil {
@@ -129,7 +129,7 @@ func (s *Sessions) issue(t *trusted, p *pass) (*starling.Session, error) {
 	}
 	out := &starling.Session{ID: p.ID, Person: p.Person, Secret: secret, ExpiresIn: starling.Duration(left)}
 	if p.Refresh != "" {
-		p.Person.Groups = nil // the provider is asked for them anew
+		p.Person.Groups = nil // each renewal fetches them from the provider
 		if out.Renewal, err = s.write(renewalPrefix, p); err != nil {
 			return nil, err
 		}
@@ -146,7 +146,8 @@ func (s *Sessions) trimGroups(who *starling.Person) {
 	who.Groups = slices.DeleteFunc(who.Groups, func(g string) bool { return !used[g] })
 }
 
-// Close has end record the end of the session whose secret or renewal is shown. Then it hands the refresh token back to the provider.
+// Close ends a session, given its secret or renewal token. It calls end to record that, and then revokes the refresh
+// token, if any, at the provider.
 func (s *Sessions) Close(ctx context.Context, shown string, end func(*starling.Token) error) error {
 	prefix := starling.SessionSecretPrefix
 	if strings.HasPrefix(shown, renewalPrefix) {

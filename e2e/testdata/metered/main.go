@@ -1,5 +1,5 @@
-// Command metered counts 100 requests at each scrape. One of them fails, or four while the folder of its argument
-// has a file with the name of its deployment.
+// Command metered adds 100 requests to its metrics at each scrape. One counts as failed, or four if the directory given
+// as its argument contains a file named after its deployment.
 package main
 
 import (

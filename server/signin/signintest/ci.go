@@ -12,7 +12,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// What jobs have, unless a test says otherwise.
+// Defaults for the jobs of the mock CI system.
 const (
 	Audience    = "https://starling.example"
 	RunnerToken = "the-runners-token" // for /runner, which answers as ACTIONS_ID_TOKEN_REQUEST_URL does
@@ -24,7 +24,7 @@ type CI struct {
 	key *rsa.PrivateKey
 }
 
-// NewCI starts one; the caller closes it.
+// NewCI starts a mock CI issuer. The caller must close it.
 func NewCI() (*CI, error) {
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
@@ -50,17 +50,17 @@ func (c *CI) serve(w http.ResponseWriter, r *http.Request) {
 		answer = map[string]string{"value": token}
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(answer) // the caller is gone: nobody is left to tell
+	_ = json.NewEncoder(w).Encode(answer) // fails only if the client has disconnected
 }
 
-// GitHub returns the token of a push to main of acme/shop, but for some claims.
+// GitHub returns the ID token for a push to main of acme/shop. The given claims override the defaults.
 func (c *CI) GitHub(but map[string]any) (string, error) {
 	return c.token(but, map[string]any{
 		"sub": "repo:acme/shop:ref:refs/heads/main", "repository": "acme/shop", "repository_owner_id": "4711", "ref": "refs/heads/main", "event_name": "push",
 	})
 }
 
-// GitLab is GitHub for GitLab CI.
+// GitLab is like GitHub, with the claims of GitLab CI.
 func (c *CI) GitLab(but map[string]any) (string, error) {
 	return c.token(but, map[string]any{
 		"sub": "project_path:acme/shop:ref_type:branch:ref:main", "project_path": "acme/shop", "namespace_id": "4711",

@@ -28,7 +28,7 @@ const (
 	ClientSecret = "the client's secret"
 )
 
-// Provider knows everybody: who gives the name ada is ada@example.com, of the group engineers.
+// Provider is an OpenID provider that accepts any user name. The user ada is ada@example.com, in the group engineers.
 type Provider struct {
 	*httptest.Server
 	Down    atomic.Bool                         // it answers 503
@@ -39,7 +39,7 @@ type Provider struct {
 
 type store struct {
 	*storage.Storage
-	claims sync.Map // by user: what is said beside or in place of the usual
+	claims sync.Map // by user: claims that extend or override the defaults
 	locked sync.Map // users
 }
 
@@ -49,7 +49,7 @@ func (everybody) ExampleClientID() string                    { return "service" 
 func (e everybody) GetUserByUsername(n string) *storage.User { return e.GetUserByID(n) }
 func (everybody) GetUserByID(n string) *storage.User         { return &storage.User{ID: n, Username: n} }
 
-// client may use every grant that Starling does, and come back to any port of loopback.
+// client allows every grant type that Starling uses, and redirects to any loopback port.
 type client struct{ op.Client }
 
 func (client) RedirectURIGlobs() []string {
@@ -93,7 +93,7 @@ func (s *store) TokenRequestByRefreshToken(ctx context.Context, token string) (o
 	return r, nil
 }
 
-// deviceRequest shows the example's storage whose refresh token it makes for a device code.
+// deviceRequest converts a device grant to a request type for which zitadel's example storage can issue a refresh token.
 func deviceRequest(r op.TokenRequest) op.TokenRequest {
 	if d, ok := r.(*op.DeviceAuthorizationState); ok {
 		return &storage.AuthRequest{ApplicationID: d.ClientID, UserID: d.Subject, Scopes: d.Scopes}
@@ -105,7 +105,7 @@ func (s *store) CreateAccessAndRefreshTokens(ctx context.Context, r op.TokenRequ
 	return s.Storage.CreateAccessAndRefreshTokens(ctx, deviceRequest(r), current)
 }
 
-// NewProvider starts one; the caller closes it.
+// NewProvider starts a provider. The caller must close it.
 func NewProvider() (*Provider, error) {
 	back := []string{"http://127.0.0.1/callback", "http://127.0.0.1/ui/signed-in"}
 	p := &Provider{Server: httptest.NewUnstartedServer(nil), store: &store{Storage: storage.NewStorageWithClients(everybody{}, map[string]*storage.Client{
@@ -119,7 +119,7 @@ func NewProvider() (*Provider, error) {
 	if err != nil {
 		return nil, errors.Join(err, p.Listener.Close())
 	}
-	var one sync.Mutex // the example's storage is not for two requests at a time
+	var one sync.Mutex // zitadel's example storage is not safe for concurrent use
 	p.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if before := p.Before.Load(); before != nil {
 			(*before)(r)
@@ -145,7 +145,7 @@ func NewProvider() (*Provider, error) {
 	return p, nil
 }
 
-// form asks for a name. Who gives none at a device refuses.
+// form serves the login form. In the device flow, an empty user name denies the request.
 func (p *Provider) form(w http.ResponseWriter, r *http.Request) {
 	var err error
 	switch user, code, id := r.FormValue("user"), r.FormValue("user_code"), r.FormValue("authRequestID"); {
@@ -165,13 +165,13 @@ func (p *Provider) form(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// Say changes some of a user's claims from now on.
+// Say overrides some of a user's claims in later responses.
 func (p *Provider) Say(user string, claims map[string]any) { p.store.claims.Store(user, claims) }
 
 // Lock refuses a user's refresh tokens from now on.
 func (p *Provider) Lock(user string) { p.store.locked.Store(user, true) }
 
-// Visit fills in the form at an address of the provider. It returns where the browser is sent back to, if anywhere, and does not go there.
+// Visit submits the login form at address as user. It returns the redirect back to the client, if any, without following it.
 func (p *Provider) Visit(address, user string) (*url.URL, error) {
 	browser := &http.Client{Transport: p.Client().Transport, CheckRedirect: func(r *http.Request, _ []*http.Request) error {
 		if r.URL.Host != p.Listener.Addr().String() {

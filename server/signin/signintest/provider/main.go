@@ -1,5 +1,5 @@
-// Command provider runs the identity provider for the web page's tests. It prints its issuer, locks each user whose name it
-// reads, and ends with its input.
+// Command provider runs the identity provider for the web page's tests. It prints its issuer URL, locks each user named
+// on standard input, and exits at EOF.
 package main
 
 import (
