@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/broadcast"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -26,7 +27,7 @@ type board struct {
 
 	mu       sync.Mutex
 	phases   map[string]map[starling.Phase]bool // by deployment, those that it has entered
-	changed  chan struct{}                      // closed and replaced at each new phase
+	changed  broadcast.Signal                   // notified at each new phase
 	leaders  map[string]string                  // by region, the last server that said it leads
 	answered map[string]time.Time               // by region, when
 	gaps     []gap
@@ -39,7 +40,7 @@ type gap struct {
 }
 
 func newBoard(l *ledger) *board {
-	return &board{ledger: l, phases: map[string]map[starling.Phase]bool{}, changed: make(chan struct{}),
+	return &board{ledger: l, phases: map[string]map[starling.Phase]bool{},
 		leaders: map[string]string{}, answered: map[string]time.Time{}}
 }
 
@@ -77,8 +78,7 @@ func (b *board) enter(id string, p starling.Phase) {
 	}
 	if !b.phases[id][p] {
 		b.phases[id][p] = true
-		close(b.changed)
-		b.changed = make(chan struct{})
+		b.changed.Notify()
 	}
 }
 
@@ -86,7 +86,7 @@ func (b *board) enter(id string, p starling.Phase) {
 func (b *board) entered(ctx context.Context, id string, p starling.Phase) bool {
 	for {
 		b.mu.Lock()
-		there, over, changed := b.phases[id][p], b.overLocked(id), b.changed
+		there, over, changed := b.phases[id][p], b.overLocked(id), b.changed.Next()
 		b.mu.Unlock()
 		if there || over {
 			return there
@@ -112,7 +112,7 @@ func (b *board) overLocked(id string) bool {
 func (b *board) ended(ctx context.Context, id string) {
 	for {
 		b.mu.Lock()
-		over, changed := b.overLocked(id), b.changed
+		over, changed := b.overLocked(id), b.changed.Next()
 		b.mu.Unlock()
 		if over {
 			return

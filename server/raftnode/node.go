@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	autopilot "github.com/hashicorp/raft-autopilot"
 
+	"github.com/starlingdeploy/starling/internal/broadcast"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -45,10 +46,11 @@ type Node struct {
 	owned  sync.WaitGroup  // the loops
 	closed sync.Once
 
-	mu       sync.Mutex
-	closing  bool
-	waiting  sync.WaitGroup // futures that are waited for; not begun once closing
-	leaderCh chan struct{}  // closed and replaced at each change
+	mu      sync.Mutex
+	closing bool
+	waiting sync.WaitGroup // futures that are waited for; not begun once closing
+
+	leaderChanged broadcast.Signal
 
 	snapshotMu sync.Mutex // one Snapshot at a time: Raft names them by the millisecond
 	snapshotAt uint64     // applied index at the last one
@@ -97,7 +99,6 @@ func Open(conf Config) (*Node, error) {
 		proposals: make(chan *proposal, maxQueuedProposals),
 		inFlight:  make(chan struct{}, maxInFlightEntries),
 		wake:      make(chan struct{}, 1),
-		leaderCh:  make(chan struct{}),
 		announced: make(map[string]string),
 		layer:     newLayer(conf.Layer),
 		fresh:     newFresh(),
@@ -218,23 +219,14 @@ func (n *Node) watchLeadership(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		n.leadershipChanged()
+		n.leaderChanged.Notify()
 	}
-}
-
-func (n *Node) leadershipChanged() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	close(n.leaderCh)
-	n.leaderCh = make(chan struct{})
 }
 
 // Leadership returns a channel that is closed at the next change of leader. Take it
 // before asking Leader or IsLeader.
 func (n *Node) Leadership() <-chan struct{} {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.leaderCh
+	return n.leaderChanged.Next()
 }
 
 // Leader returns the leader that this server knows, and false if there is none.

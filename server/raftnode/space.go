@@ -131,7 +131,7 @@ func (n *Node) watchDisk(ctx context.Context) {
 	if err := n.raft.Shutdown().Error(); err != nil {
 		n.logger.Error("stop raft", "error", err)
 	}
-	n.leadershipChanged()
+	n.leaderChanged.Notify()
 	close(n.failed)
 }
 
