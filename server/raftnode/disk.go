@@ -9,12 +9,10 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
-
-// keyNotFound is how a stable store says that it has no value; Raft knows the text.
-const keyNotFound = "not found"
 
 // files is a store of log entries and of Raft's own values; *raftboltdb.BoltStore is one.
 type files interface {
@@ -110,7 +108,7 @@ func (d *disk) do(what string, op func() error) (err error) {
 		}
 	}()
 	err = op()
-	if err == nil || errors.Is(err, raft.ErrLogNotFound) || err.Error() == keyNotFound {
+	if err == nil || errors.Is(err, raft.ErrLogNotFound) || errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		return err
 	}
 	return d.fail(fmt.Errorf("%s: %w", what, err))

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 
 	"github.com/hashicorp/raft"
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -169,7 +170,7 @@ func (s stable) Set(key, value []byte) error {
 func (s stable) Get(key []byte) ([]byte, error) {
 	stored, err := s.disk.Get(key)
 	if err != nil {
-		if err.Error() == keyNotFound {
+		if errors.Is(err, raftboltdb.ErrKeyNotFound) {
 			return nil, err // Raft compares the text
 		}
 		return nil, s.disk.halt(err)

@@ -110,7 +110,7 @@ func (s *stores) check(exists bool) error {
 		return damaged("the log begins at entry %d but the newest intact snapshot ends at %d", first, whole)
 	}
 	term, err := s.stable.GetUint64([]byte("CurrentTerm"))
-	if err != nil && err.Error() != keyNotFound {
+	if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		return err
 	}
 	unsealed := 0
