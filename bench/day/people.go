@@ -22,6 +22,7 @@ type fate struct {
 
 	phase, was starling.Phase
 	over       bool
+	behindApp  bool                 // it failed while queued behind another deployment of its app
 	dep        *starling.Deployment // as it ended
 	parts      []*part
 	revision   uint64 // of its goal, as the regions were told

@@ -2,7 +2,6 @@ package day
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -75,7 +74,7 @@ func spread(s []float64) Spread {
 func lateIn(f *fate) string {
 	switch f.was {
 	case starling.PhaseQueued:
-		if strings.Contains(f.dep.Reason, "of the same app") {
+		if f.behindApp {
 			return "an earlier deployment of the app"
 		}
 		return "a free worker"

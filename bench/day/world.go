@@ -178,11 +178,22 @@ func (w *world) decide() {
 			if r.Err != nil {
 				w.leader.Refused(part[i], w.wall())
 				w.refusedNow++
+			} else if d := r.Deployment; d != nil && d.Phase == starling.PhaseFailed {
+				w.recordQueueCause(v, d)
 			}
 		}
 	}
 	w.reportCaches()
 	w.grant()
+}
+
+// recordQueueCause records whether d was queued behind another deployment of its app in v, the state in which the leader failed it.
+func (w *world) recordQueueCause(v raftfsm.View, d *starling.Deployment) {
+	if f := w.byID[d.ID]; f != nil && f.was == starling.PhaseQueued {
+		_, busy := v.UnderWay(d.App)
+		next, queued := v.NextForApp(d.App)
+		f.behindApp = busy || queued && next.ID != d.ID
+	}
 }
 
 // reportCaches lets the home's caches say that they hold what was built, which they do from
