@@ -20,7 +20,7 @@ const (
 	replaceSteps    = 5                // steps per replacement of the whole fleet
 	replacePause    = 2 * time.Second  // between steps, at least
 	killedShare     = 50               // one machine in so many is killed; the others shut down
-	gossipForgets   = 30 * time.Second // a real cell takes 15 minutes, at a far lower rate of change
+	gossipReapAfter = 30 * time.Second // a real cell takes 15 minutes, at a far lower rate of change
 )
 
 // FleetReplace is the result of replacing all machines several times.
@@ -117,9 +117,9 @@ func (c *fleetCell) terminate(name string, announced bool) {
 		n := r.node
 		n.Alive, c.left[name] = false, true
 		c.setNode(n)
-		c.f.work.Go(func() { c.f.tellLeaving(name) })
+		c.f.work.Go(func() { c.f.announceLeave(name) })
 	}
-	c.after(gossipForgets, func() {
+	c.after(gossipReapAfter, func() {
 		delete(c.left, name)
 		c.leave(r)
 		c.f.mu.Lock()
@@ -128,8 +128,8 @@ func (c *fleetCell) terminate(name string, announced bool) {
 	})
 }
 
-// tellLeaving notifies the leader that a machine shuts down. It is best effort, as on a real machine.
-func (f *fleet) tellLeaving(name string) {
+// announceLeave notifies the leader that a machine shuts down. It is best effort, as on a real machine.
+func (f *fleet) announceLeave(name string) {
 	select {
 	case f.leaving <- struct{}{}:
 		defer func() { <-f.leaving }()

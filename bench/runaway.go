@@ -87,7 +87,7 @@ func (c RunawayConfig) Run(ctx context.Context) (_ *RunawayResult, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, w.Close()) }()
-	o := &office{w: w, http: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 2 * runawayMaxOpen}}}
+	o := &apiCallers{w: w, http: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 2 * runawayMaxOpen}}}
 	defer o.http.CloseIdleConnections()
 	if err := o.open(ctx); err != nil {
 		return nil, err
@@ -115,7 +115,7 @@ func (c RunawayConfig) Run(ctx context.Context) (_ *RunawayResult, err error) {
 	return res, nil
 }
 
-func (c RunawayConfig) measure(ctx context.Context, o *office, loops int, span time.Duration) (p RunawayPhase, err error) {
+func (c RunawayConfig) measure(ctx context.Context, o *apiCallers, loops int, span time.Duration) (p RunawayPhase, err error) {
 	g, ctx := errgroup.WithContext(ctx)
 	began := time.Now()
 	var served atomic.Int64
@@ -144,9 +144,9 @@ func (c RunawayConfig) measure(ctx context.Context, o *office, loops int, span t
 	return p, err
 }
 
-// office simulates engineers who share one IP address. Each has a token, an app and a server to call. The last one runs
+// apiCallers simulates engineers who share one IP address. Each has a token, an app and a server to call. The last one runs
 // the script.
-type office struct {
+type apiCallers struct {
 	w       *world.World
 	http    *http.Client
 	tokens  []string
@@ -155,7 +155,7 @@ type office struct {
 
 var errLimited = errors.New("refused for its rate")
 
-func (o *office) editFiles(from, to string) error {
+func (o *apiCallers) editFiles(from, to string) error {
 	for _, p := range o.w.Procs {
 		b, err := os.ReadFile(p.Config)
 		if err != nil {
@@ -168,7 +168,7 @@ func (o *office) editFiles(from, to string) error {
 	return nil
 }
 
-func (o *office) open(ctx context.Context) error {
+func (o *apiCallers) open(ctx context.Context) error {
 	if err := o.editFiles("acl = false", "acl = true"); err != nil {
 		return err
 	}
@@ -210,7 +210,7 @@ func (o *office) open(ctx context.Context) error {
 	return nil
 }
 
-func (o *office) liftLimits(ctx context.Context, bin string) error {
+func (o *apiCallers) liftLimits(ctx context.Context, bin string) error {
 	if err := o.editFiles("server {", "server {\n  rate_limits {\n    reads = 0\n    changes = 0\n    open = 0\n  }"); err != nil {
 		return err
 	}
@@ -223,7 +223,7 @@ func (o *office) liftLimits(ctx context.Context, bin string) error {
 }
 
 // work sends the engineers' requests round-robin at a fixed rate (open loop), and returns their latencies.
-func (o *office) work(ctx context.Context, span time.Duration, perSecond float64, submit bool) (Quantile, error) {
+func (o *apiCallers) work(ctx context.Context, span time.Duration, perSecond float64, submit bool) (Quantile, error) {
 	var mu sync.Mutex
 	h, began := newLatencies(), time.Now()
 	g, ctx := errgroup.WithContext(ctx)
@@ -248,7 +248,7 @@ func (o *office) work(ctx context.Context, span time.Duration, perSecond float64
 
 // ask submits a commit of an engineer's app, or lists its deployments. It avoids package client, which would hide rate
 // limiting by retrying.
-func (o *office) ask(ctx context.Context, engineer int, submit bool) error {
+func (o *apiCallers) ask(ctx context.Context, engineer int, submit bool) error {
 	method, query, body := http.MethodGet, fmt.Sprintf("?app=app-%d&limit=20", engineer), ""
 	if submit {
 		method, query, body = http.MethodPost, "", fmt.Sprintf(`{"app":"app-%d","sha":"%040x"}`, engineer, o.commits.Add(1))

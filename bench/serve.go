@@ -131,7 +131,7 @@ type serving struct {
 const servedApp = "served"
 
 func (s *serving) measure(ctx context.Context, res *ServeResult) (err error) {
-	if err := s.layOut(ctx); err != nil {
+	if err := s.prepareApp(ctx); err != nil {
 		return err
 	}
 	if err := s.switchTo(ctx, 0); err != nil {
@@ -210,8 +210,8 @@ func (s *serving) measureSwitches(ctx context.Context, res *ServeResult) error {
 	return err
 }
 
-// layOut copies the program into its folder, pushes two releases of it, and creates the app.
-func (s *serving) layOut(ctx context.Context) error {
+// prepareApp copies the program into its folder, pushes two releases of it, and creates the app.
+func (s *serving) prepareApp(ctx context.Context) error {
 	if s.Content == "" {
 		s.Command = []string{"./program", AnswerCommand}
 	}

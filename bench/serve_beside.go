@@ -26,7 +26,7 @@ type sideServer struct {
 
 // startDirect starts the program by itself.
 func (s *serving) startDirect(ctx context.Context) (*sideServer, error) {
-	return s.startBeside(ctx, func(string) []string { return s.Command })
+	return s.startSideServer(ctx, func(string) []string { return s.Command })
 }
 
 // startTraefik starts Traefik, with its default settings, in front of backend.
@@ -41,7 +41,7 @@ url = "http://%s"
 	if err := os.WriteFile(routes, []byte(text), 0o644); err != nil {
 		return nil, err
 	}
-	return s.startBeside(ctx, func(at string) []string {
+	return s.startSideServer(ctx, func(at string) []string {
 		return []string{
 			traefik, "--entrypoints.web.address=" + at, "--providers.file.filename=" + routes,
 			"--global.checknewversion=false", "--global.sendanonymoususage=false",
@@ -49,8 +49,8 @@ url = "http://%s"
 	})
 }
 
-// startBeside runs a command with a free port as $PORT, and waits until it answers a request there.
-func (s *serving) startBeside(ctx context.Context, command func(at string) []string) (*sideServer, error) {
+// startSideServer runs a command with a free port as $PORT, and waits until it answers a request there.
+func (s *serving) startSideServer(ctx context.Context, command func(at string) []string) (*sideServer, error) {
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
@@ -67,7 +67,7 @@ func (s *serving) startBeside(ctx context.Context, command func(at string) []str
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
-	server, probe := &sideServer{at, cmd}, asker{at: at, request: requestText(s.method(), at), fresh: true}
+	server, probe := &sideServer{at, cmd}, loadClient{at: at, request: requestText(s.method(), at), fresh: true}
 	for deadline := time.Now().Add(30 * time.Second); ; wait(ctx, 20*time.Millisecond) {
 		err := probe.ask()
 		if err == nil {

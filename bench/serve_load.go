@@ -51,11 +51,11 @@ type load struct {
 	began   time.Time
 	cancel  context.CancelFunc
 	all     sync.WaitGroup
-	askers  []*asker
+	clients []*loadClient
 	elapsed time.Duration
 }
 
-type asker struct {
+type loadClient struct {
 	at, request     string
 	fresh           bool // a new connection for each request
 	conn            net.Conn
@@ -66,7 +66,7 @@ type asker struct {
 	histogramFailed error
 }
 
-const askWithin = 30 * time.Second
+const loadRequestTimeout = 30 * time.Second
 
 // requestText returns an HTTP request. A POST has a body, so that no proxy may repeat it.
 func requestText(method, host string) string {
@@ -81,8 +81,8 @@ func startLoad(ctx context.Context, at, method string, clients int) *load {
 	l := &load{began: time.Now()}
 	ctx, l.cancel = context.WithCancel(ctx)
 	for i := range clients {
-		a := &asker{at: at, request: requestText(method, at), fresh: i%2 == 0, times: newLatencies()}
-		l.askers = append(l.askers, a)
+		a := &loadClient{at: at, request: requestText(method, at), fresh: i%2 == 0, times: newLatencies()}
+		l.clients = append(l.clients, a)
 		l.all.Go(func() {
 			for ctx.Err() == nil && a.histogramFailed == nil {
 				began := time.Now()
@@ -104,7 +104,7 @@ func (l *load) stop() error {
 	l.cancel()
 	l.all.Wait()
 	l.elapsed = time.Since(l.began)
-	for _, a := range l.askers {
+	for _, a := range l.clients {
 		if a.histogramFailed != nil {
 			return a.histogramFailed
 		}
@@ -112,7 +112,7 @@ func (l *load) stop() error {
 	return nil
 }
 
-func (a *asker) close() {
+func (a *loadClient) close() {
 	if a.conn != nil {
 		_ = a.conn.Close() // all was read
 		a.conn = nil
@@ -120,7 +120,7 @@ func (a *asker) close() {
 }
 
 // ask sends one request and reads its answer. It never sends the request again.
-func (a *asker) ask() error {
+func (a *loadClient) ask() error {
 	kept := a.conn != nil
 	begun, err := a.try()
 	if err != nil && kept && !begun {
@@ -130,19 +130,19 @@ func (a *asker) ask() error {
 }
 
 // try makes one request. begun reports whether any byte of the response arrived.
-func (a *asker) try() (begun bool, err error) {
+func (a *loadClient) try() (begun bool, err error) {
 	defer func() {
 		if err != nil || a.fresh {
 			a.close()
 		}
 	}()
 	if a.conn == nil {
-		if a.conn, err = net.DialTimeout("tcp", a.at, askWithin); err != nil {
+		if a.conn, err = net.DialTimeout("tcp", a.at, loadRequestTimeout); err != nil {
 			return false, err
 		}
 		a.in = bufio.NewReader(a.conn)
 	}
-	if err = a.conn.SetDeadline(time.Now().Add(askWithin)); err != nil {
+	if err = a.conn.SetDeadline(time.Now().Add(loadRequestTimeout)); err != nil {
 		return false, err
 	}
 	if _, err = io.WriteString(a.conn, a.request); err != nil {
@@ -174,7 +174,7 @@ func servedOf(rounds []*load) Served {
 	var perS, p50, p99 []float64
 	for _, l := range rounds {
 		all := newLatencies()
-		for _, a := range l.askers {
+		for _, a := range l.clients {
 			all.Merge(a.times)
 			out.Failed += a.failed
 			out.Again += a.again

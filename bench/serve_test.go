@@ -54,7 +54,7 @@ func TestRequestOnClosedConnectionFails(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { requests.Add(1) }))
 	defer server.Close()
 	at := server.Listener.Addr().String()
-	a := asker{at: at, request: requestText(http.MethodPost, at)}
+	a := loadClient{at: at, request: requestText(http.MethodPost, at)}
 	defer a.close()
 	if err := a.ask(); err != nil {
 		t.Fatal(err)

@@ -30,11 +30,11 @@ func Span(short time.Duration) (time.Duration, uint64) {
 	return span, seed
 }
 
-// judgeWithin bounds the linearizability check of one app.
-const judgeWithin = 6 * time.Second
+// checkTimeout bounds the linearizability check of one app.
+const checkTimeout = 6 * time.Second
 
-// fewestCalls is the smallest history worth checking. On a busy host, recording is extended to reach it.
-const fewestCalls = 50
+// minCalls is the smallest history worth checking. On a busy host, recording is extended to reach it.
+const minCalls = 50
 
 // Judge runs a load with faults for a while and checks what was recorded.
 func Judge(t *testing.T, load *Load, seed uint64, span time.Duration, faults func(context.Context)) {
@@ -48,7 +48,7 @@ func Judge(t *testing.T, load *Load, seed uint64, span time.Duration, faults fun
 			case <-ctx.Done():
 				return
 			}
-			if calls, _ := load.Record.Count(); calls >= fewestCalls {
+			if calls, _ := load.Record.Count(); calls >= minCalls {
 				cancel()
 			}
 		}
@@ -63,23 +63,23 @@ func Judge(t *testing.T, load *Load, seed uint64, span time.Duration, faults fun
 	}
 	calls, unknown := load.Record.Count()
 	begun := time.Now()
-	judged, err := load.Record.Check(load.Apps, judgeWithin, t.ArtifactDir())
+	judged, err := load.Record.Check(load.Apps, checkTimeout, t.ArtifactDir())
 	if err != nil || judged == 0 {
 		t.Errorf("seed %d: %d of %d apps judged: %v", seed, judged, len(load.Apps), err)
 	}
 	t.Logf("seed %d: %d calls, %d with an unknown outcome; %d of %d apps judged in %s",
 		seed, calls, unknown, judged, len(load.Apps), time.Since(begun).Round(time.Millisecond))
-	if calls < fewestCalls {
+	if calls < minCalls {
 		t.Errorf("only %d calls: there is nothing to judge", calls)
 	}
 	for _, app := range load.Apps {
-		falsified(t, app, load.Record.Operations(app))
+		checkCorruptionDetected(t, app, load.Record.Operations(app))
 	}
 }
 
-// falsified corrupts a valid history and fails the test if the checker still accepts it. It either drops an
+// checkCorruptionDetected corrupts a valid history and fails the test if the checker still accepts it. It either drops an
 // acknowledged deployment from a list, or makes a read return a stale goal.
-func falsified(t *testing.T, app string, ops []porcupine.Operation) {
+func checkCorruptionDetected(t *testing.T, app string, ops []porcupine.Operation) {
 	t.Helper()
 	slices.SortFunc(ops, func(a, b porcupine.Operation) int { return cmp.Compare(a.Return, b.Return) })
 	acked := func(key string, before int64) bool {
@@ -102,7 +102,7 @@ func falsified(t *testing.T, app string, ops []porcupine.Operation) {
 		}
 		bad := slices.Clone(ops[:i+1]) // later operations cannot make it valid
 		bad[i].Output = a
-		if err := CheckOperations(app, bad, judgeWithin, ""); err == nil {
+		if err := CheckOperations(app, bad, checkTimeout, ""); err == nil {
 			t.Errorf("a falsified %s of %s passes", o.Input.(Call).Kind, app)
 		}
 		return

@@ -20,19 +20,19 @@ func (o overlay) MissingItemRange() hcl.Range { return o.over.MissingItemRange()
 func (o overlay) JustAttributes() (hcl.Attributes, hcl.Diagnostics) {
 	base, diags := o.base.JustAttributes()
 	over, more := o.over.JustAttributes()
-	return layAttributes(base, over), diags.Extend(more)
+	return mergeAttributes(base, over), diags.Extend(more)
 }
 
 func (o overlay) Content(schema *hcl.BodySchema) (*hcl.BodyContent, hcl.Diagnostics) {
 	base, diags := o.base.Content(optional(schema))
 	over, more := o.over.Content(optional(schema))
-	return lay(schema, base, over, diags.Extend(more))
+	return mergeContent(schema, base, over, diags.Extend(more))
 }
 
 func (o overlay) PartialContent(schema *hcl.BodySchema) (*hcl.BodyContent, hcl.Body, hcl.Diagnostics) {
 	base, restOfBase, diags := o.base.PartialContent(optional(schema))
 	over, restOfOver, more := o.over.PartialContent(optional(schema))
-	out, diags := lay(schema, base, over, diags.Extend(more))
+	out, diags := mergeContent(schema, base, over, diags.Extend(more))
 	return out, overlay{restOfBase, restOfOver}, diags
 }
 
@@ -45,8 +45,8 @@ func optional(schema *hcl.BodySchema) *hcl.BodySchema {
 	return out
 }
 
-func lay(schema *hcl.BodySchema, base, over *hcl.BodyContent, diags hcl.Diagnostics) (*hcl.BodyContent, hcl.Diagnostics) {
-	out := &hcl.BodyContent{Attributes: layAttributes(base.Attributes, over.Attributes), MissingItemRange: over.MissingItemRange}
+func mergeContent(schema *hcl.BodySchema, base, over *hcl.BodyContent, diags hcl.Diagnostics) (*hcl.BodyContent, hcl.Diagnostics) {
+	out := &hcl.BodyContent{Attributes: mergeAttributes(base.Attributes, over.Attributes), MissingItemRange: over.MissingItemRange}
 	rest := slices.Clone(over.Blocks)
 	for _, b := range base.Blocks {
 		if i := slices.IndexFunc(rest, func(o *hcl.Block) bool { return o.Type == b.Type && slices.Equal(o.Labels, b.Labels) }); i >= 0 {
@@ -67,7 +67,7 @@ func lay(schema *hcl.BodySchema, base, over *hcl.BodyContent, diags hcl.Diagnost
 	return out, diags
 }
 
-func layAttributes(base, over hcl.Attributes) hcl.Attributes {
+func mergeAttributes(base, over hcl.Attributes) hcl.Attributes {
 	out := hcl.Attributes{}
 	maps.Copy(out, base)
 	for name, a := range over {

@@ -73,8 +73,8 @@ func parseExactly(name string, text []byte) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if doubts := f.KeepNumbers(func(string) bool { return true }); len(doubts) > 0 {
-		return nil, errors.Join(doubts...)
+	if ambiguities := f.KeepNumbers(func(string) bool { return true }); len(ambiguities) > 0 {
+		return nil, errors.Join(ambiguities...)
 	}
 	return f, nil
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/input"
 )
 
-const maxDoubts = 20 // reported per file
+const maxAmbiguities = 20 // reported per file
 
 var (
 	number      = regexp.MustCompile(`^-?[0-9][0-9.eE+-]*$`)
@@ -28,18 +28,18 @@ var (
 func (f *File) KeepNumbers(in func(field string) bool) []error {
 	w := &walk{file: f, in: in}
 	w.body("", f.Body.(*hclsyntax.Body))
-	return w.doubts
+	return w.ambiguities
 }
 
 type walk struct {
-	file   *File
-	in     func(field string) bool
-	doubts []error
+	file        *File
+	in          func(field string) bool
+	ambiguities []error
 }
 
-func (w *walk) doubt(err func(text []byte) error) {
-	if len(w.doubts) < maxDoubts {
-		w.doubts = append(w.doubts, fmt.Errorf("%s:%w", w.file.name, err(w.file.Bytes)))
+func (w *walk) report(err func(text []byte) error) {
+	if len(w.ambiguities) < maxAmbiguities {
+		w.ambiguities = append(w.ambiguities, fmt.Errorf("%s:%w", w.file.name, err(w.file.Bytes)))
 	}
 }
 
@@ -94,7 +94,7 @@ func (w *walk) number(field string, at *hclsyntax.Expression) {
 	case w.in(field):
 		*at = &hclsyntax.LiteralValueExpr{Val: cty.StringVal(string(written)), SrcRange: place}
 	default:
-		w.doubt(func(text []byte) error {
+		w.report(func(text []byte) error {
 			return input.At(text, place.Start.Byte, field+" is read as a number, so that 010 is 10 and 1.10 is 1.1", "put it in quotes")
 		})
 	}
@@ -112,7 +112,7 @@ func (w *walk) object(field string, e *hclsyntax.ObjectConsExpr) {
 		}
 		offset := item.KeyExpr.Range().Start.Byte
 		if first, twice := seen[key]; twice {
-			w.doubt(func(text []byte) error { return input.Twice(text, key, first, offset) })
+			w.report(func(text []byte) error { return input.Twice(text, key, first, offset) })
 		} else {
 			seen[key] = offset
 		}

@@ -32,7 +32,7 @@ func (q *Requests) Measure(mux http.Handler) http.Handler {
 		return mux
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		a := &answer{ResponseWriter: w, asked: time.Now()}
+		a := &responseRecorder{ResponseWriter: w, started: time.Now()}
 		defer func() { // deferred, so that aborted streams count too
 			a.begin(http.StatusOK)
 			route := cmp.Or(r.Pattern, "/")
@@ -43,30 +43,30 @@ func (q *Requests) Measure(mux http.Handler) http.Handler {
 	})
 }
 
-// answer records a response's status and time to first byte. Unlike promhttp's wrapper, it does not hide flush errors
+// responseRecorder records a response's status and time to first byte. Unlike promhttp's wrapper, it does not hide flush errors
 // from streaming handlers.
-type answer struct {
+type responseRecorder struct {
 	http.ResponseWriter
-	asked  time.Time
-	status int
-	took   time.Duration
+	started time.Time
+	status  int
+	took    time.Duration
 }
 
-func (a *answer) begin(status int) {
+func (a *responseRecorder) begin(status int) {
 	if a.status == 0 && status >= http.StatusOK {
-		a.status, a.took = status, time.Since(a.asked)
+		a.status, a.took = status, time.Since(a.started)
 	}
 }
 
-func (a *answer) WriteHeader(status int) {
+func (a *responseRecorder) WriteHeader(status int) {
 	a.begin(status)
 	a.ResponseWriter.WriteHeader(status)
 }
 
-func (a *answer) Write(b []byte) (int, error) {
+func (a *responseRecorder) Write(b []byte) (int, error) {
 	a.begin(http.StatusOK)
 	return a.ResponseWriter.Write(b)
 }
 
 // Unwrap is for http.ResponseController.
-func (a *answer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+func (a *responseRecorder) Unwrap() http.ResponseWriter { return a.ResponseWriter }

@@ -23,12 +23,12 @@ type Out chan<- prometheus.Metric
 
 // Gauge emits a gauge.
 func (o Out) Gauge(name, help string, v float64, labels ...string) {
-	o.tell(prometheus.GaugeValue, name, help, v, labels)
+	o.emit(prometheus.GaugeValue, name, help, v, labels)
 }
 
 // Counter emits a counter: a total since the process started.
 func (o Out) Counter(name, help string, v float64, labels ...string) {
-	o.tell(prometheus.CounterValue, name, help, v, labels)
+	o.emit(prometheus.CounterValue, name, help, v, labels)
 }
 
 // Flag emits a gauge that is 1 if set is true, and 0 otherwise.
@@ -47,7 +47,7 @@ func (o Out) All(collectors ...prometheus.Collector) {
 	}
 }
 
-func (o Out) tell(kind prometheus.ValueType, name, help string, v float64, pairs []string) {
+func (o Out) emit(kind prometheus.ValueType, name, help string, v float64, pairs []string) {
 	labels := prometheus.Labels{}
 	for i := 0; i+1 < len(pairs); i += 2 {
 		labels[pairs[i]] = pairs[i+1]

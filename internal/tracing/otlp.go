@@ -61,8 +61,8 @@ func encode(resource []wireAttr, spans []wireSpan) ([]byte, error) {
 	}}})
 }
 
-// wireAnswer is an ExportTraceServiceResponse.
-type wireAnswer struct {
+// wireResponse is an ExportTraceServiceResponse.
+type wireResponse struct {
 	PartialSuccess struct {
 		Rejected json.Number `json:"rejectedSpans"`
 		Message  string      `json:"errorMessage"`

@@ -26,11 +26,11 @@ const (
 	maxTextBytes   = 512
 	maxAnswerBytes = 64 << 10
 	maxTries       = 5
-	gatherFor      = time.Second
+	batchDelay     = time.Second
 	pauseMin       = time.Second
 	pauseMax       = 30 * time.Second
-	postWithin     = 10 * time.Second
-	flushWithin    = 2 * time.Second // when the process ends
+	postTimeout    = 10 * time.Second
+	flushTimeout   = 2 * time.Second // when the process ends
 	warnEvery      = time.Minute
 )
 
@@ -102,17 +102,17 @@ func (t *Tracer) add(s wireSpan) {
 	}
 }
 
-// Run exports spans until ctx ends, and then flushes the queue for at most flushWithin.
+// Run exports spans until ctx ends, and then flushes the queue for at most flushTimeout.
 func (t *Tracer) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {
 		case <-t.wake:
-			_ = retry.Sleep(ctx, gatherFor) // fails only if ctx has ended, and then flush does nothing
+			_ = retry.Sleep(ctx, batchDelay) // fails only if ctx has ended, and then flush does nothing
 			t.flush(ctx)
 		case <-ctx.Done():
 		}
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushWithin)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), flushTimeout)
 	defer cancel()
 	t.flush(ctx)
 }
@@ -167,7 +167,7 @@ func (t *Tracer) send(ctx context.Context, spans []wireSpan) error {
 // post makes one export request. again is the minimum delay before a retry, or 0 after success or a permanent error.
 // Redirects are not followed, because they could leak the headers to another host.
 func (c *Collector) post(ctx context.Context, body []byte) (again time.Duration, err error) {
-	ctx, cancel := context.WithTimeout(ctx, postWithin)
+	ctx, cancel := context.WithTimeout(ctx, postTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.URL, bytes.NewReader(body))
 	if err != nil {
@@ -184,7 +184,7 @@ func (c *Collector) post(ctx context.Context, body []byte) (again time.Duration,
 	defer res.Body.Close()
 	switch res.StatusCode {
 	case http.StatusOK, http.StatusAccepted, http.StatusNoContent:
-		var answer wireAnswer
+		var answer wireResponse
 		_ = json.NewDecoder(io.LimitReader(res.Body, maxAnswerBytes)).Decode(&answer) // some collectors send an empty body
 		if p := answer.PartialSuccess; p.Rejected != "" && p.Rejected != "0" {
 			return 0, fmt.Errorf("the collector rejected %.20s spans: %.200q", p.Rejected, p.Message)

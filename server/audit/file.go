@@ -45,7 +45,7 @@ func (f *Files) Last(chain string) (uint64, error) {
 	}
 	for _, file := range slices.Backward(files) {
 		if strings.HasPrefix(file.Name(), chain+".") && strings.HasSuffix(file.Name(), ".jsonl") {
-			if end, err = mend(filepath.Join(f.Dir, file.Name())); err != nil {
+			if end, err = truncateToLastHead(filepath.Join(f.Dir, file.Name())); err != nil {
 				return 0, err
 			}
 			break
@@ -58,8 +58,8 @@ func (f *Files) Last(chain string) (uint64, error) {
 	return end.seq, nil
 }
 
-// mend truncates a file after its last complete head line.
-func mend(path string) (fileEnd, error) {
+// truncateToLastHead truncates a file after its last complete head line.
+func truncateToLastHead(path string) (fileEnd, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return fileEnd{}, err

@@ -25,11 +25,11 @@ const (
 // Queue buffers entries until they are committed to the Raft log. Entries above a caller's rate limit are only counted,
 // so that a flood neither fills the log nor hides other callers' entries. The zero value is ready for concurrent use.
 type Queue struct {
-	mu      sync.Mutex
-	allowed map[string]*rate.Limiter // by token
-	entries []starling.AuditEntry
-	counts  []starling.AuditEntry
-	batch   *raftfsm.AuditNotes
+	mu       sync.Mutex
+	limiters map[string]*rate.Limiter // by token
+	entries  []starling.AuditEntry
+	counts   []starling.AuditEntry
+	batch    *raftfsm.AuditNotes
 }
 
 // Add queues or counts an entry. The rate limit uses e.At as the current time.
@@ -37,7 +37,7 @@ func (q *Queue) Add(e starling.AuditEntry) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	granted := e.Token != "" && (e.Outcome == starling.AuditDone || e.Outcome == starling.AuditBegun)
-	if len(q.entries) < maxQueued && (granted || q.allow(allowanceOf(&e), e.At)) {
+	if len(q.entries) < maxQueued && (granted || q.allow(limiterKey(&e), e.At)) {
 		q.entries = append(q.entries, e)
 		return
 	}
@@ -61,9 +61,9 @@ func (q *Queue) Add(e starling.AuditEntry) {
 // ActionPeer is the action of an entry about another process of the cluster.
 const ActionPeer = "peer"
 
-// allowanceOf returns the key of an entry's rate limiter. Cluster processes share one, which unauthenticated callers
+// limiterKey returns the key of an entry's rate limiter. Cluster processes share one, which unauthenticated callers
 // cannot exhaust.
-func allowanceOf(e *starling.AuditEntry) string {
+func limiterKey(e *starling.AuditEntry) string {
 	if e.Action == ActionPeer {
 		return ActionPeer
 	}
@@ -71,13 +71,13 @@ func allowanceOf(e *starling.AuditEntry) string {
 }
 
 func (q *Queue) allow(token string, now time.Time) bool {
-	if q.allowed[token] == nil {
-		if q.allowed == nil || len(q.allowed) >= maxCallers {
-			q.allowed = map[string]*rate.Limiter{}
+	if q.limiters[token] == nil {
+		if q.limiters == nil || len(q.limiters) >= maxCallers {
+			q.limiters = map[string]*rate.Limiter{}
 		}
-		q.allowed[token] = rate.NewLimiter(rate.Every(noteEvery), noteBurst)
+		q.limiters[token] = rate.NewLimiter(rate.Every(noteEvery), noteBurst)
 	}
-	return q.allowed[token].AllowN(now, 1)
+	return q.limiters[token].AllowN(now, 1)
 }
 
 // Next returns the batch to commit, or nil if there is none. It returns the same batch until Done is called. Flood

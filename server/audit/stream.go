@@ -22,7 +22,7 @@ const (
 )
 
 const (
-	syslogWithin   = 30 * time.Second
+	syslogTimeout  = 30 * time.Second
 	syslogPriority = 13*8 + 6 // facility "log audit", severity "informational"
 )
 
@@ -68,7 +68,7 @@ func (s Syslog) Send(ctx context.Context, lines []byte, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, syslogWithin)
+	ctx, cancel := context.WithTimeout(ctx, syslogTimeout)
 	defer cancel()
 	dial := s.Dialer.DialContext
 	if u.Scheme == "tls" {
@@ -100,12 +100,12 @@ func (s Syslog) Send(ctx context.Context, lines []byte, now time.Time) error {
 	return nil
 }
 
-// hangUpWithin is the time allowed to detect a receiver that accepts a connection and then closes it, such as a proxy
+// earlyCloseWait is the time allowed to detect a receiver that accepts a connection and then closes it, such as a proxy
 // without a backend.
-const hangUpWithin = 250 * time.Millisecond
+const earlyCloseWait = 250 * time.Millisecond
 
 func stillOpen(conn net.Conn) error {
-	if err := conn.SetReadDeadline(time.Now().Add(hangUpWithin)); err != nil {
+	if err := conn.SetReadDeadline(time.Now().Add(earlyCloseWait)); err != nil {
 		return err
 	}
 	_, err := conn.Read(make([]byte, 1))

@@ -185,7 +185,7 @@ func (v *Verifier) head(where string, line []byte, sum starling.Digest) (ended b
 // Finish checks that no entries are missing from the files read, and returns the verified range of each chain.
 func (v *Verifier) Finish() ([]Span, error) {
 	for _, m := range v.claims {
-		if err := m.judge(v.chains[m.Chain]); err != nil {
+		if err := m.check(v.chains[m.Chain]); err != nil {
 			return nil, broken(m.where, err)
 		}
 	}
@@ -205,8 +205,8 @@ func (v *Verifier) Finish() ([]Span, error) {
 	return spans, nil
 }
 
-// judge checks a claim against its chain. c is nil if no entry of that chain was read.
-func (m claim) judge(c *chain) error {
+// check checks a claim against its chain. c is nil if no entry of that chain was read.
+func (m claim) check(c *chain) error {
 	kept := !m.end.IsZero() && m.First <= m.Last
 	switch {
 	case c == nil && kept:

@@ -18,32 +18,32 @@ import (
 const maxRedirects = 3
 
 var (
-	// underWay matches GitLab's error for a repeated pending or running status. Final statuses may be repeated.
-	underWay    = regexp.MustCompile(`Cannot transition status via :(enqueue|run) from :(pending|running)`)
-	projectPath = regexp.MustCompile(`^([^?]*/api/v4/projects/)([^/?]+)(/.*)$`)
+	// repeatedStatus matches GitLab's error for a repeated pending or running status. Final statuses may be repeated.
+	repeatedStatus = regexp.MustCompile(`Cannot transition status via :(enqueue|run) from :(pending|running)`)
+	projectPath    = regexp.MustCompile(`^([^?]*/api/v4/projects/)([^/?]+)(/.*)$`)
 )
 
 // postStatus sets a commit status at GitHub or GitLab.
 func (p *Poster) postStatus(ctx context.Context, kind starling.SinkKind, to string, body []byte, h http.Header, now time.Time) error {
 	a, err := p.follow(ctx, http.MethodPost, to, body, h)
-	if err == nil && kind == starling.SinkGitLab && a.status == http.StatusMethodNotAllowed && a.says("moved projects") && projectPath.MatchString(to) {
+	if err == nil && kind == starling.SinkGitLab && a.status == http.StatusMethodNotAllowed && a.bodyContains("moved projects") && projectPath.MatchString(to) {
 		a, err = p.postToMoved(ctx, to, body, h)
 	}
 	switch {
 	case err != nil:
 		return err
-	case a.taken(), kind == starling.SinkGitLab && a.status == http.StatusBadRequest && underWay.Match(a.body):
+	case a.taken(), kind == starling.SinkGitLab && a.status == http.StatusBadRequest && repeatedStatus.Match(a.body):
 		return nil
 	}
 	r := a.refusal(now)
 	r.passing = kind == starling.SinkGitLab && a.status == http.StatusConflict // a concurrent update of the commit's status
-	if kind == starling.SinkGitHub && r.After == 0 && (a.status == http.StatusTooManyRequests || a.status == http.StatusForbidden && a.says("rate limit")) {
+	if kind == starling.SinkGitHub && r.After == 0 && (a.status == http.StatusTooManyRequests || a.status == http.StatusForbidden && a.bodyContains("rate limit")) {
 		r.After = secondaryWait
 	}
 	return r
 }
 
-func (a *answer) says(words string) bool { return bytes.Contains(a.body, []byte(words)) }
+func (a *answer) bodyContains(words string) bool { return bytes.Contains(a.body, []byte(words)) }
 
 // follow sends a request and follows redirects, such as for a renamed repository. It stays on the same scheme, host and
 // port, to protect the token. net/http would change the method to GET after a 301, which succeeds without setting a

@@ -10,8 +10,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// sightWithin bounds the wait for the other servers' Raft statistics.
-const sightWithin = 2 * time.Second
+// peerStatsTimeout bounds the wait for the other servers' Raft statistics.
+const peerStatsTimeout = 2 * time.Second
 
 // StaleHealth is like Health, but works on any server and without a leader: it queries the servers in its Raft
 // configuration directly. A server without recent contact with a leader is unhealthy.
@@ -20,7 +20,7 @@ func (n *Node) StaleHealth(ctx context.Context) (starling.RaftHealth, error) {
 	if err != nil {
 		return starling.RaftHealth{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, sightWithin)
+	ctx, cancel := context.WithTimeout(ctx, peerStatsTimeout)
 	defer cancel()
 	h := starling.RaftHealth{Healthy: len(peers) > 0, Servers: make([]starling.RaftServerHealth, len(peers))}
 	known, own := n.pilot.KnownServers(), n.PeerStats()

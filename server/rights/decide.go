@@ -28,38 +28,38 @@ func (n Need) String() string {
 	return strings.TrimSpace(text + " " + n.For)
 }
 
-// held is a caller's grant with its origin: a rule that names the caller or their group or, if rule is empty, the token itself.
-type held struct {
+// heldGrant is a caller's grant with its origin: a rule that names the caller or their group or, if rule is empty, the token itself.
+type heldGrant struct {
 	*starling.Grant
 	rule, to string
 	private  bool // the rule makes its apps private
 }
 
-func (h held) String() string {
+func (h heldGrant) String() string {
 	if h.rule == "" {
 		return fmt.Sprintf("token %s has %s", h.to, h.Grant)
 	}
 	return fmt.Sprintf("rule %s gives %s %s", h.rule, h.to, h.Grant)
 }
 
-func grantsOf(rules []starling.Rule, t *starling.Token) []held {
+func grantsOf(rules []starling.Rule, t *starling.Token) []heldGrant {
 	if t.Person == nil {
-		return []held{{Grant: cmp.Or(t.Grant, &starling.Grant{Role: t.Role}), to: t.Name}}
+		return []heldGrant{{Grant: cmp.Or(t.Grant, &starling.Grant{Role: t.Role}), to: t.Name}}
 	}
-	var all []held
+	var all []heldGrant
 	for i := range rules {
 		r := &rules[i]
-		if group := among(t, r.Groups); group != "" {
-			all = append(all, held{&r.Grant, r.Name, "group " + group, r.Private})
+		if group := firstGroupOf(t, r.Groups); group != "" {
+			all = append(all, heldGrant{&r.Grant, r.Name, "group " + group, r.Private})
 		} else if slices.Contains(r.People, t.Person.Name) {
-			all = append(all, held{&r.Grant, r.Name, t.Person.Name, r.Private})
+			all = append(all, heldGrant{&r.Grant, r.Name, t.Person.Name, r.Private})
 		}
 	}
 	return all
 }
 
-// among returns the first of groups that t's person is in, or "".
-func among(t *starling.Token, groups []string) string {
+// firstGroupOf returns the first of groups that t's person is in, or "".
+func firstGroupOf(t *starling.Token, groups []string) string {
 	for _, g := range groups {
 		if t.Person != nil && slices.Contains(t.Person.Groups, g) {
 			return g
@@ -84,7 +84,7 @@ func Decide(rules []starling.Rule, t *starling.Token, needs ...Need) starling.Ve
 	return decide(rules, grantsOf(rules, t), t, needs)
 }
 
-func decide(rules []starling.Rule, grants []held, t *starling.Token, needs []Need) starling.Verdict {
+func decide(rules []starling.Rule, grants []heldGrant, t *starling.Token, needs []Need) starling.Verdict {
 	v := starling.Verdict{Who: t.Actor()}
 	var reasons []string
 	for _, n := range needs {
@@ -99,9 +99,9 @@ func decide(rules []starling.Rule, grants []held, t *starling.Token, needs []Nee
 			regions = n.On.Regions
 		}
 		for _, region := range regions {
-			i := slices.IndexFunc(grants, func(h held) bool { return h.allows(n, region) })
+			i := slices.IndexFunc(grants, func(h heldGrant) bool { return h.allows(n, region) })
 			if i < 0 {
-				v.Why = fmt.Sprintf("%s; this needs %s", holdings(t, grants), n)
+				v.Why = fmt.Sprintf("%s; this needs %s", describeGrants(t, grants), n)
 				if t.Person == nil && t.Grant == nil && n.Act != "" && n.Act != starling.ActInspect { // users of plain tokens know roles, not acts
 					v.Why += fmt.Sprintf(" (role %s)", cmp.Or(n.Role, n.Act.Role()))
 				}
@@ -111,7 +111,7 @@ func decide(rules []starling.Rule, grants []held, t *starling.Token, needs []Nee
 				reasons = append(reasons, why)
 			}
 		}
-		if v.Why = noApprover(t, n.Approving); v.Why != "" {
+		if v.Why = approvalRefusal(t, n.Approving); v.Why != "" {
 			return v
 		}
 	}
@@ -119,7 +119,7 @@ func decide(rules []starling.Rule, grants []held, t *starling.Token, needs []Nee
 	return v
 }
 
-func (h held) allows(n Need, region string) bool {
+func (h heldGrant) allows(n Need, region string) bool {
 	switch {
 	case h.Whole() && h.Role.Allows(n.Role) && (n.Act == "" || h.rule == ""):
 		return true
@@ -132,11 +132,11 @@ func (h held) allows(n Need, region string) bool {
 	case len(h.Regions) > 0 && !slices.Contains(h.Regions, region):
 		return false
 	}
-	return selects(h.Grant, n.On) && n.On.staysOn(h.MachineTags)
+	return selects(h.Grant, n.On) && n.On.requiresTags(h.MachineTags)
 }
 
 // includes reports whether the grant has an act. Whoever may change an app could extract its data anyway, and so may inspect it.
-func (h held) includes(act starling.Act) bool {
+func (h heldGrant) includes(act starling.Act) bool {
 	switch {
 	case slices.Contains(h.Acts, act):
 		return true
@@ -171,15 +171,15 @@ func Private(rules []starling.Rule, o *Object) bool {
 	return false
 }
 
-const maxGrantsTold = 5
+const maxGrantsListed = 5
 
-func holdings(t *starling.Token, grants []held) string {
+func describeGrants(t *starling.Token, grants []heldGrant) string {
 	if len(grants) == 0 {
 		return "no rule names " + t.Actor() + " or any of their groups"
 	}
 	var texts []string
 	for i, h := range grants {
-		if i == maxGrantsTold {
+		if i == maxGrantsListed {
 			texts = append(texts, fmt.Sprintf("%d more rules grant other permissions", len(grants)-i))
 			break
 		}
@@ -188,8 +188,8 @@ func holdings(t *starling.Token, grants []held) string {
 	return strings.Join(texts, "; ")
 }
 
-// noApprover returns the reason why t may not approve d, or "" if it may or d is nil.
-func noApprover(t *starling.Token, d *starling.Deployment) string {
+// approvalRefusal returns the reason why t may not approve d, or "" if it may or d is nil.
+func approvalRefusal(t *starling.Token, d *starling.Deployment) string {
 	if d == nil || !d.Spec.Deploy.Strategy.Approval {
 		return ""
 	}
@@ -199,7 +199,7 @@ func noApprover(t *starling.Token, d *starling.Deployment) string {
 		return fmt.Sprintf("%s submitted deployment %s: someone else must approve it, unless the app sets deploy.strategy.approvers { submitter = true } before the submission", d.Actor, d.ID)
 	case a.ExcludePusher && d.From != nil && d.From.PushedBy(nameOf(t)):
 		return fmt.Sprintf("%s pushed the commit of deployment %s: someone else must approve it", t.Actor(), d.ID)
-	case len(a.Groups) > 0 && among(t, a.Groups) == "":
+	case len(a.Groups) > 0 && firstGroupOf(t, a.Groups) == "":
 		return fmt.Sprintf("app %s must be approved by a member of group %s, and %s is not a member", d.App, strings.Join(a.Groups, " or "), t.Actor())
 	}
 	return ""

@@ -2,7 +2,7 @@
 //
 //   - decide.go: whether a caller has the required permissions, and why.
 //   - needs.go: the permissions that each operation on an app requires.
-//   - reach.go: the permission to choose which user an app's commands run as.
+//   - privileges.go: the permission to choose which user an app's commands run as.
 //
 // Rules and tokens only grant permissions. Everything else is denied.
 package rights

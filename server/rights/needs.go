@@ -21,8 +21,8 @@ type Object struct {
 	Upgrade bool     // the app upgrades Starling itself
 }
 
-// staysOn reports whether all targets require the tags.
-func (o *Object) staysOn(tags map[string]string) bool {
+// requiresTags reports whether all targets require the tags.
+func (o *Object) requiresTags(tags map[string]string) bool {
 	if len(tags) == 0 {
 		return true
 	}
@@ -86,7 +86,7 @@ func (a App) guarded(act starling.Act, purpose string) Need {
 // ToCreate returns the permissions required to create the app.
 func (a App) ToCreate() []Need {
 	needs := []Need{a.To(starling.ActChangeSpec), a.To(starling.ActChangeTargets), a.To(starling.ActDeploy)}
-	return append(needs, a.toReach(reach{}, reachOf(&a.Spec.Deploy))...)
+	return append(needs, a.toChangePrivileges(privileges{}, privilegesOf(&a.Spec.Deploy))...)
 }
 
 // ToChange returns the permissions required to replace the app's spec with next, whose defaults must be set.
@@ -118,7 +118,7 @@ func (a App) ToChange(next *starling.App) []Need {
 	if was, is := a.Spec.Environment, next.Environment; was.PromotionsOnly() && (is == nil || is.Family != was.Family || is.PromoteFrom != was.PromoteFrom) {
 		needs = append(needs, a.guarded(starling.ActOperate, "to change where it is promoted from"))
 	}
-	return append(needs, a.toReach(reachOf(&a.Spec.Deploy), reachOf(&next.Deploy))...)
+	return append(needs, a.toChangePrivileges(privilegesOf(&a.Spec.Deploy), privilegesOf(&next.Deploy))...)
 }
 
 // ToDelete returns the permissions required to delete the app. Deletion is privileged, because whoever recreates the
@@ -131,7 +131,7 @@ func (a App) ToRun() []Need {
 	if a.Spec.Deploy.Strategy.Approval {
 		needs = append(needs, a.guarded(starling.ActEmergency, "to run an unapproved command"))
 	}
-	return append(needs, a.toReach(reach{}, reach{asAgent: runsAsAgent(&a.Spec.Deploy)})...)
+	return append(needs, a.toChangePrivileges(privileges{}, privileges{asAgent: runsAsAgent(&a.Spec.Deploy)})...)
 }
 
 // ToRollBack returns the permissions required to roll the app back. If the app names approvers, the rollback waits for them.

@@ -22,7 +22,7 @@ const (
 	DefaultMaxAge = 12 * time.Hour
 
 	maxSkew         = time.Minute // between an issuer's clock and a server's
-	askWithin       = 10 * time.Second
+	issuerTimeout   = 10 * time.Second
 	rediscoverEvery = time.Hour // how long a key stays trusted after its issuer has withdrawn it
 	maxIssuerConns  = 16
 	maxAnswerBytes  = 1 << 20 // size of an issuer's response

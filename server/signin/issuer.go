@@ -32,11 +32,11 @@ type discovered struct {
 	Scopes      []string `json:"scopes_supported"`
 }
 
-// guarded is a transport that rejects insecure URLs and limits the size of responses.
-type guarded struct{ next http.RoundTripper }
+// secureTransport is a transport that rejects insecure URLs and limits the size of responses.
+type secureTransport struct{ next http.RoundTripper }
 
 // RoundTrip implements http.RoundTripper.
-func (g guarded) RoundTrip(req *http.Request) (*http.Response, error) {
+func (g secureTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if err := checkURL("endpoint", req.URL.String()); err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func (g guarded) RoundTrip(req *http.Request) (*http.Response, error) {
 func (s *Sessions) newHTTP(roots *x509.CertPool) *http.Client {
 	transport := s.cfg.ClientCert.Transport(roots)
 	transport.MaxConnsPerHost = maxIssuerConns
-	return &http.Client{Timeout: askWithin, Transport: guarded{transport}}
+	return &http.Client{Timeout: issuerTimeout, Transport: secureTransport{transport}}
 }
 
 func (i *issuer) discover(ctx context.Context) (*discovered, error) {
@@ -59,18 +59,18 @@ func (i *issuer) discover(ctx context.Context) (*discovered, error) {
 	}
 	p, err := oidc.NewProvider(oidc.ClientContext(ctx, i.http), i.url)
 	if err != nil {
-		return nil, i.away(err)
+		return nil, i.unavailable(err)
 	}
 	d := &discovered{provider: p, at: i.now()}
 	if err := p.Claims(d); err != nil {
-		return nil, i.away(err)
+		return nil, i.unavailable(err)
 	}
 	i.known.Store(d)
 	return d, nil
 }
 
-// away returns the ErrUnavailable for an issuer that gave no usable response.
-func (i *issuer) away(err error) error {
+// unavailable returns the ErrUnavailable for an issuer that gave no usable response.
+func (i *issuer) unavailable(err error) error {
 	return starling.Advise(fmt.Errorf("%w: the identity provider %s: %.300s", starling.ErrUnavailable, i.url, err.Error()),
 		"try again; if the problem persists, an operator should check server.sign_in and that the servers can reach the provider")
 }
@@ -85,7 +85,7 @@ func (i *issuer) verify(ctx context.Context, raw, audience string) (*oidc.IDToke
 	t, err := d.provider.Verifier(&oidc.Config{ClientID: audience, SkipExpiryCheck: true}).Verify(ctx, raw)
 	if err != nil {
 		if strings.HasPrefix(err.Error(), "failed to verify signature: fetching keys") { // go-oidc has no type for this error
-			return nil, i.away(err)
+			return nil, i.unavailable(err)
 		}
 		return nil, refusedf("the ID token is invalid: %.300s", err)
 	}

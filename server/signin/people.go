@@ -25,7 +25,7 @@ import (
 type client struct {
 	*Provider
 	issuer    *issuer
-	strangers *http.Client
+	anonymous *http.Client
 	known     *discovered
 	oauth     oauth2.Config
 	log       *slog.Logger
@@ -42,7 +42,7 @@ func (t *trusted) client(ctx context.Context) (*client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &client{Provider: p, issuer: i, strangers: t.strangers, known: d, log: t.log}
+	c := &client{Provider: p, issuer: i, anonymous: t.anonymous, known: d, log: t.log}
 	c.configure()
 	return c, nil
 }
@@ -67,16 +67,16 @@ func (c *client) useDeviceClient() bool {
 	return true
 }
 
-func (c *client) via(ctx context.Context) context.Context {
+func (c *client) withHTTPClient(ctx context.Context) context.Context {
 	return oidc.ClientContext(ctx, c.issuer.http)
 }
 
-// failed classifies an error as a rejection by the provider or as an outage. Only a rejection ends a session.
-func (c *client) failed(err error) error {
+// classifyError classifies an error as a rejection by the provider or as an outage. Only a rejection ends a session.
+func (c *client) classifyError(err error) error {
 	if no, ok := errors.AsType[*oauth2.RetrieveError](err); ok && slices.Contains([]string{"invalid_grant", "access_denied", "expired_token"}, no.ErrorCode) {
 		return refusedf("the identity provider returned %s", no.ErrorCode) // its description may quote a secret
 	}
-	return c.issuer.away(err)
+	return c.issuer.unavailable(err)
 }
 
 // Browser starts the authorization code flow. redirectURI must be registered with the provider.
@@ -89,7 +89,7 @@ func (s *Sessions) Browser(ctx context.Context, redirectURI string) (*starling.B
 		return nil, err
 	}
 	if err := checkURL("authorization_endpoint", c.oauth.Endpoint.AuthURL); err != nil {
-		return nil, c.issuer.away(err)
+		return nil, c.issuer.unavailable(err)
 	}
 	b := &starling.BrowserSignIn{State: rand.Text(), Verifier: oauth2.GenerateVerifier()}
 	c.oauth.RedirectURL = redirectURI
@@ -105,9 +105,9 @@ func (c *client) redeemCode(ctx context.Context, proof starling.SessionProof, p 
 		return starling.WithHint("verifier", "send the verifier that was returned with the sign-in URL", "is missing")
 	}
 	c.oauth.RedirectURL = proof.RedirectURI
-	t, err := c.oauth.Exchange(oidc.ClientContext(ctx, c.strangers), proof.Code, oauth2.VerifierOption(proof.Verifier))
+	t, err := c.oauth.Exchange(oidc.ClientContext(ctx, c.anonymous), proof.Code, oauth2.VerifierOption(proof.Verifier))
 	if err != nil {
-		return c.failed(err)
+		return c.classifyError(err)
 	}
 	return c.identify(ctx, t, nonceOf(proof.Verifier), p)
 }
@@ -129,15 +129,15 @@ func (s *Sessions) Device(ctx context.Context) (*starling.DeviceSignIn, error) {
 	if c.ClientSecret != "" {
 		secret = append(secret, oauth2.SetAuthURLParam("client_secret", c.ClientSecret))
 	}
-	d, err := c.oauth.DeviceAuth(oidc.ClientContext(ctx, c.strangers), secret...)
+	d, err := c.oauth.DeviceAuth(oidc.ClientContext(ctx, c.anonymous), secret...)
 	if no, ok := errors.AsType[*oauth2.RetrieveError](err); ok && no.ErrorCode == "invalid_request" { // Keycloak may require PKCE here too
 		verifier := oauth2.GenerateVerifier()
-		if d, err = c.oauth.DeviceAuth(oidc.ClientContext(ctx, c.strangers), append(secret, oauth2.S256ChallengeOption(verifier))...); err == nil {
+		if d, err = c.oauth.DeviceAuth(oidc.ClientContext(ctx, c.anonymous), append(secret, oauth2.S256ChallengeOption(verifier))...); err == nil {
 			d.DeviceCode += verifierSeparator + verifier
 		}
 	}
 	if err != nil {
-		return nil, c.failed(err)
+		return nil, c.classifyError(err)
 	}
 	return &starling.DeviceSignIn{
 		URL: cmp.Or(d.VerificationURIComplete, d.VerificationURI), UserCode: d.UserCode, DeviceCode: d.DeviceCode,
@@ -158,12 +158,12 @@ func (c *client) redeemDevice(ctx context.Context, code string, p *pass) (pendin
 	if withPKCE {
 		grant.EndpointParams.Set("code_verifier", verifier)
 	}
-	t, err := grant.Token(oidc.ClientContext(ctx, c.strangers))
+	t, err := grant.Token(oidc.ClientContext(ctx, c.anonymous))
 	if no, ok := errors.AsType[*oauth2.RetrieveError](err); ok && (no.ErrorCode == "authorization_pending" || no.ErrorCode == "slow_down") {
 		return &starling.Session{Pending: true, SlowDown: no.ErrorCode == "slow_down"}, nil
 	}
 	if err != nil {
-		return nil, c.failed(err)
+		return nil, c.classifyError(err)
 	}
 	return nil, c.identify(ctx, t, "", p)
 }
@@ -176,9 +176,9 @@ func (c *client) renew(ctx context.Context, p *pass) error {
 	if p.Device {
 		c.useDeviceClient()
 	}
-	t, err := c.oauth.TokenSource(c.via(ctx), &oauth2.Token{RefreshToken: p.Refresh}).Token()
+	t, err := c.oauth.TokenSource(c.withHTTPClient(ctx), &oauth2.Token{RefreshToken: p.Refresh}).Token()
 	if err != nil {
-		return c.failed(err)
+		return c.classifyError(err)
 	}
 	before := *p
 	if err := c.identify(ctx, t, "", p); err != nil {
@@ -199,7 +199,7 @@ func (c *client) identify(ctx context.Context, t *oauth2.Token, nonce string, p 
 			return err
 		}
 		if err := id.Claims(&claims); err != nil {
-			return c.issuer.away(err)
+			return c.issuer.unavailable(err)
 		}
 		if party, ok := claims["azp"]; ok && party != c.ClientID || nonce != "" && id.Nonce != nonce {
 			return refusedf("the ID token belongs to a different sign-in")

@@ -73,12 +73,12 @@ func (c *client) addUserInfo(ctx context.Context, t *oauth2.Token, subject strin
 		return nil
 	}
 	more := map[string]any{}
-	info, err := c.known.provider.UserInfo(c.via(ctx), oauth2.StaticTokenSource(t))
+	info, err := c.known.provider.UserInfo(c.withHTTPClient(ctx), oauth2.StaticTokenSource(t))
 	if err == nil {
 		err = info.Claims(&more)
 	}
 	if err != nil {
-		return c.issuer.away(err)
+		return c.issuer.unavailable(err)
 	}
 	if info.Subject != subject {
 		return refusedf("the provider's user info belongs to a different person")
@@ -116,19 +116,19 @@ func (c *client) addOverageGroups(ctx context.Context, t *oauth2.Token, claims m
 	t.SetAuthHeader(req)
 	res, err := c.issuer.http.Do(req)
 	if err != nil {
-		return c.issuer.away(err)
+		return c.issuer.unavailable(err)
 	}
 	defer res.Body.Close()
 	switch {
 	case res.StatusCode == http.StatusTooManyRequests || res.StatusCode >= http.StatusInternalServerError:
-		return c.issuer.away(fmt.Errorf("listing groups: %s", res.Status))
+		return c.issuer.unavailable(fmt.Errorf("listing groups: %s", res.Status))
 	case res.StatusCode != http.StatusOK: // rules that name the person still work
 		c.log.Warn("a person has too many groups for an ID token, and Microsoft Graph does not list them: grant the client User.Read", "status", res.Status, "subject", claims["sub"])
 		return nil
 	}
 	var groups struct{ Value []any }
 	if err := json.NewDecoder(res.Body).Decode(&groups); err != nil {
-		return c.issuer.away(fmt.Errorf("listing groups: %w", err))
+		return c.issuer.unavailable(fmt.Errorf("listing groups: %w", err))
 	}
 	claims[c.GroupsClaim] = groups.Value
 	return nil

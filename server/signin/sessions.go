@@ -26,8 +26,8 @@ type Sessions struct {
 type trusted struct {
 	Trust
 	issuers map[string]*issuer // by URL
-	// strangers contacts the provider for unauthenticated callers. It has its own connection limit, so they cannot delay renewals.
-	strangers *http.Client
+	// anonymous contacts the provider for unauthenticated callers. It has its own connection limit, so they cannot delay renewals.
+	anonymous *http.Client
 	log       *slog.Logger
 }
 

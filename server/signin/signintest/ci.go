@@ -54,24 +54,24 @@ func (c *CI) serve(w http.ResponseWriter, r *http.Request) {
 }
 
 // GitHub returns the ID token for a push to main of acme/shop. The given claims override the defaults.
-func (c *CI) GitHub(but map[string]any) (string, error) {
-	return c.token(but, map[string]any{
+func (c *CI) GitHub(overrides map[string]any) (string, error) {
+	return c.token(overrides, map[string]any{
 		"sub": "repo:acme/shop:ref:refs/heads/main", "repository": "acme/shop", "repository_owner_id": "4711", "ref": "refs/heads/main", "event_name": "push",
 	})
 }
 
 // GitLab is like GitHub, with the claims of GitLab CI.
-func (c *CI) GitLab(but map[string]any) (string, error) {
-	return c.token(but, map[string]any{
+func (c *CI) GitLab(overrides map[string]any) (string, error) {
+	return c.token(overrides, map[string]any{
 		"sub": "project_path:acme/shop:ref_type:branch:ref:main", "project_path": "acme/shop", "namespace_id": "4711",
 		"ref": "main", "ref_path": "refs/heads/main", "pipeline_source": "push",
 	})
 }
 
-func (c *CI) token(but, claims map[string]any) (string, error) {
+func (c *CI) token(overrides, claims map[string]any) (string, error) {
 	now := time.Now().Unix()
 	maps.Copy(claims, map[string]any{"iss": c.URL, "aud": Audience, "iat": now, "nbf": now, "exp": now + 300, "jti": rand.Text(), "ref_type": "branch"})
-	maps.Copy(claims, but)
+	maps.Copy(claims, overrides)
 	return sign(c.key, "ci", claims)
 }
 

@@ -43,11 +43,11 @@ type store struct {
 	locked sync.Map // users
 }
 
-type everybody struct{}
+type anyUserStore struct{}
 
-func (everybody) ExampleClientID() string                    { return "service" }
-func (e everybody) GetUserByUsername(n string) *storage.User { return e.GetUserByID(n) }
-func (everybody) GetUserByID(n string) *storage.User         { return &storage.User{ID: n, Username: n} }
+func (anyUserStore) ExampleClientID() string                    { return "service" }
+func (e anyUserStore) GetUserByUsername(n string) *storage.User { return e.GetUserByID(n) }
+func (anyUserStore) GetUserByID(n string) *storage.User         { return &storage.User{ID: n, Username: n} }
 
 // client allows every grant type that Starling uses, and redirects to any loopback port.
 type client struct{ op.Client }
@@ -108,7 +108,7 @@ func (s *store) CreateAccessAndRefreshTokens(ctx context.Context, r op.TokenRequ
 // NewProvider starts a provider. The caller must close it.
 func NewProvider() (*Provider, error) {
 	back := []string{"http://127.0.0.1/callback", "http://127.0.0.1/ui/signed-in"}
-	p := &Provider{Server: httptest.NewUnstartedServer(nil), store: &store{Storage: storage.NewStorageWithClients(everybody{}, map[string]*storage.Client{
+	p := &Provider{Server: httptest.NewUnstartedServer(nil), store: &store{Storage: storage.NewStorageWithClients(anyUserStore{}, map[string]*storage.Client{
 		PublicClient: storage.NativeClient(PublicClient, back...), SecretClient: storage.WebClient(SecretClient, ClientSecret, back...),
 	})}}
 	cfg := &op.Config{
