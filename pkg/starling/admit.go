@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Admit is Validate for a spec that comes from people: it also writes the source as servers keep it, and refuses what
-// can never work. Specs that are stored already are not measured by it.
+// Admit validates a spec that a user submits. Unlike Validate, it also normalizes the source and rejects settings that
+// can never work. It is not applied to stored specs.
 func (a *App) Admit() error {
 	a.Source.Git, a.Source.Branch = strings.TrimSpace(a.Source.Git), a.Source.BranchName()
 	return cmp.Or(a.Validate(), a.Deploy.CheckAddresses(), a.Source.checkUsable(), a.Deploy.checkTimes())

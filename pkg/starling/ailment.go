@@ -6,16 +6,16 @@ import (
 	"time"
 )
 
-// MaxAilments bounds the ailments that one region tells others.
+// MaxAilments bounds the ailments that one region reports to the others.
 const MaxAilments = 256
 
-// Ailing are machines on which a release was well and is not any more, but has not been given up.
+// Ailing counts the machines on which a release has turned unhealthy but has not yet been declared failed.
 type Ailing struct {
 	Machines int             `json:"machines"`
 	Samples  []FailureSample `json:"samples,omitempty"` // MaxFailureSamples at most
 }
 
-// Add merges those of disjoint sets of machines; nil: there are none.
+// Add merges the counts of disjoint sets of machines. Nil means none.
 func (a *Ailing) Add(o *Ailing) *Ailing {
 	switch {
 	case a == nil:
@@ -35,16 +35,16 @@ func firstSamples(a, b []FailureSample) []FailureSample {
 	return s[:min(len(s), MaxFailureSamples)]
 }
 
-// Ailment is an app that is not well on machines of one region, though its deployment went well
-// there: its release crashes, fails its check, or was given up.
+// Ailment describes an app that is unhealthy on machines of one region after a successful deployment there: its
+// release crashes, fails its health check, or is no longer restarted.
 type Ailment struct {
 	App        string          `json:"app"`
 	Region     string          `json:"region"`
-	Deployment string          `json:"deployment"` // whose release is in force
+	Deployment string          `json:"deployment"` // the deployment of the current release
 	Generation Generation      `json:"generation"`
 	Artifact   Digest          `json:"artifact,omitzero"`
-	Machines   int             `json:"machines"`          // that are not well
-	Targets    int             `json:"targets"`           // that are to run it
-	Since      time.Time       `json:"since"`             // by the clock of the region's leader, which may have seen it later than it began
+	Machines   int             `json:"machines"`          // unhealthy machines
+	Targets    int             `json:"targets"`           // machines that should run the app
+	Since      time.Time       `json:"since"`             // when the region's leader first noticed, by its clock
 	Samples    []FailureSample `json:"samples,omitempty"` // some of the machines, with the reason
 }

@@ -7,11 +7,11 @@ import (
 	"strings"
 )
 
-// The events of rights and approvals.
+// Event types for access rules and approvals.
 const (
-	EventRulesApplied         = "rules.applied"         // Detail: which, by whom, where
-	EventAppApproval          = "app.approval_changed"  // Detail: from what to what
-	EventDeploymentApproved   = "deployment.approved"   // Detail: how many of how many, and the plan
+	EventRulesApplied         = "rules.applied"         // Detail: which rules were applied, by whom, and in which region
+	EventAppApproval          = "app.approval_changed"  // Detail: the old and the new requirement
+	EventDeploymentApproved   = "deployment.approved"   // Detail: approvals given and required, and the plan
 	EventDeploymentUnapproved = "deployment.unapproved" // its plan has changed
 	EventDeploymentEmergency  = "deployment.emergency"  // Detail: the reason
 )
@@ -22,8 +22,8 @@ const MaxApprovers = 10
 // Approvers says who must approve a deployment. All must name the same plan.
 type Approvers struct {
 	Count     int      `json:"count"`
-	Groups    []string `json:"groups,omitempty"`    // each is in one of them; empty: whoever may approve
-	Submitter bool     `json:"submitter,omitempty"` // who submitted may be one of them
+	Groups    []string `json:"groups,omitempty"`    // each approver must be in one of these; empty: anyone with the permission
+	Submitter bool     `json:"submitter,omitempty"` // the submitter may approve too
 
 	ExcludePusher bool `json:"exclude_pusher,omitempty"` // the person whose push caused the deployment may not approve it
 	Stop          bool `json:"stop,omitempty"`           // stopping the app needs approval too
@@ -53,7 +53,7 @@ func (s *Strategy) checkApprovers() error {
 	return checkItems(field+".groups", s.Approvers.Groups, checkSubject)
 }
 
-// ApprovalText says what s demands, for people.
+// ApprovalText describes the required approvals in human-readable form.
 func (s *Strategy) ApprovalText() string {
 	text := "one approval"
 	switch a := s.Approvers; {
@@ -76,7 +76,7 @@ func (a *Approvers) from() string {
 	return " of group " + strings.Join(a.Groups, " or ")
 }
 
-// ApprovedBy names those whose approvals are counted towards Approvers.
+// ApprovedBy returns the names of the approvers whose approvals count towards Approvers.
 func (d *Deployment) ApprovedBy() []string {
 	var names []string
 	for _, a := range d.Approvals {

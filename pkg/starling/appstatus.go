@@ -2,37 +2,37 @@ package starling
 
 import "time"
 
-// Condition is how an app does now, by its machines' last reports.
+// Condition is an app's current state, according to its machines' latest reports.
 type Condition string
 
-// The conditions. Of two that hold, an app has the first.
+// Values of Condition. If several apply, the first one is reported.
 const (
 	ConditionAiling     Condition = "ailing"     // it crashes or fails its check on some machine
-	ConditionUndeployed Condition = "undeployed" // no machine was let run it yet
+	ConditionUndeployed Condition = "undeployed" // no machine has been allowed to run it yet
 	ConditionStopped    Condition = "stopped"
-	ConditionUnknown    Condition = "unknown"  // it has no live machine in the regions that answer, and some do not
+	ConditionUnknown    Condition = "unknown"  // some regions do not answer, and the others have no live machine for it
 	ConditionDown       Condition = "down"     // it has no live machine
-	ConditionMixed      Condition = "mixed"    // a roll-out has failed and was left as it is
+	ConditionMixed      Condition = "mixed"    // a roll-out failed and was not reverted
 	ConditionUpdating   Condition = "updating" // machines switch to a release, or start it
 	ConditionHealthy    Condition = "healthy"
 )
 
-// AppStatusList tells how apps stand.
+// AppStatusList holds the status of several apps.
 type AppStatusList struct {
 	Apps    []AppStatus `json:"apps"`    // by name
 	Unheard []string    `json:"unheard"` // regions that did not answer: their machines are not counted
 }
 
-// AppStatus tells what runs of an app, where, how well, and what comes next.
+// AppStatus summarizes an app's release, its health in each region, and its pending deployments.
 type AppStatus struct {
 	Name        string       `json:"name"`
 	Home        string       `json:"home"`
 	Environment *Environment `json:"environment,omitempty"`
 	Condition   Condition    `json:"condition"`
 	AilingSince time.Time    `json:"ailing_since,omitzero"`
-	Regions     []AppRegion  `json:"regions"` // in which it has machines, by name
+	Regions     []AppRegion  `json:"regions"` // regions in which it has machines, sorted by name
 
-	Release *DeploymentBrief `json:"release,omitempty"` // that brought the newest release
+	Release *DeploymentBrief `json:"release,omitempty"` // the deployment of the newest release
 	Next    *DeploymentBrief `json:"next,omitempty"`    // under way, or first in the queue
 	Behind  int              `json:"behind,omitempty"`  // deployments that wait behind Next
 	Failed  *DeploymentBrief `json:"failed,omitempty"`  // the newest deployment, if it has failed
@@ -49,14 +49,14 @@ type AppRegion struct {
 	ProxyErrors *ProxyErrors `json:"proxy_errors,omitempty"`
 }
 
-// DeploymentBrief is what a list of apps tells of a deployment.
+// DeploymentBrief is the summary of a deployment in an AppStatus.
 type DeploymentBrief struct {
 	ID         string    `json:"id"`
 	Phase      Phase     `json:"phase"`
 	PhaseAt    time.Time `json:"phase_at"`
 	Paused     bool      `json:"paused,omitempty"`
-	Frozen     string    `json:"frozen,omitempty"` // which freeze holds it, for people
-	Actor      string    `json:"actor,omitempty"`  // empty: its record is kept no longer
+	Frozen     string    `json:"frozen,omitempty"` // describes the freeze window that blocks it
+	Actor      string    `json:"actor,omitempty"`  // empty if the deployment's record was deleted
 	SHA        string    `json:"sha,omitempty"`
 	Ref        string    `json:"ref,omitempty"`
 	Image      string    `json:"image,omitempty"`

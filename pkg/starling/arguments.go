@@ -52,7 +52,8 @@ func (d *DeploySpec) MarkDollarEscapes(stored *DeploySpec) {
 }
 
 // EscapeLiterals prepares a command of the spec for ExpandArgs, by escaping the arguments that must stay literal.
-// wasLiteral tells how an earlier agent passed an argument. Without an entry, an argument is literal if it contains $$.
+// wasLiteral records how an earlier agent passed an argument. Without an entry, an argument is literal if it contains
+// $$.
 func (d *DeploySpec) EscapeLiterals(argv []string, wasLiteral map[string]bool) []string {
 	if d.ExpandsArguments() {
 		return argv

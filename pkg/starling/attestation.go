@@ -15,7 +15,7 @@ const (
 	MaxDemandNames      = 64        // in each list of a ProvenanceDemand
 )
 
-// Attestation is a worker's signed statement of one build, with what was read from it when it was verified.
+// Attestation is a worker's signed provenance statement for one build, with the fields extracted during verification.
 type Attestation struct {
 	Envelope   string    `json:"envelope"` // DSSE, around an in-toto statement with SLSA provenance v1
 	Artifact   Digest    `json:"artifact"`
@@ -24,15 +24,15 @@ type Attestation struct {
 	Deployment string    `json:"deployment"`
 	Signer     string    `json:"signer"` // region/name
 	SignedAt   time.Time `json:"signed_at"`
-	// Past says that the signer's CA is retired by now, or its authority revoked.
+	// Past is true if the signer's CA has since been retired, or its issuing authority revoked.
 	Past bool `json:"past,omitempty"`
 }
 
-// ProvenanceDemand says that machines run only what a worker has built and signed a statement of.
+// ProvenanceDemand restricts an app to artifacts whose build provenance a worker has signed.
 type ProvenanceDemand struct {
-	Required bool     `json:"required"`            // always true, so that plans show a demand without lists
+	Required bool     `json:"required"`            // always true, so that plans show the requirement even if both lists are empty
 	Signers  []string `json:"signers,omitempty"`   // workers as region/name, in which * is any text; empty: all
-	BuiltFor []string `json:"built_for,omitempty"` // other apps whose builds count as well
+	BuiltFor []string `json:"built_for,omitempty"` // other apps whose builds are accepted too
 }
 
 var signerRE = regexp.MustCompile(`^[a-z0-9*-]{1,63}/[a-z0-9*-]{1,63}$`)
@@ -59,10 +59,10 @@ func (p *ProvenanceDemand) validate() error {
 	return nil
 }
 
-// NamesSigners reports whether only some workers count. p may be nil.
+// NamesSigners reports whether p restricts which workers may sign. p may be nil.
 func (p *ProvenanceDemand) NamesSigners() bool { return p != nil && len(p.Signers) > 0 }
 
-// Accepts reports whether the statements of a worker, given as region/name, count. p may be nil.
+// Accepts reports whether p accepts statements signed by a worker, given as region/name. p may be nil.
 func (p *ProvenanceDemand) Accepts(signer string) bool {
 	return !p.NamesSigners() || slices.ContainsFunc(p.Signers, func(pattern string) bool {
 		ok, err := path.Match(pattern, signer)
@@ -70,7 +70,7 @@ func (p *ProvenanceDemand) Accepts(signer string) bool {
 	})
 }
 
-// Check says why a verified statement does not meet the demand of an app.
+// Check returns an error if the verified statement a does not meet the app's requirement.
 func (p *ProvenanceDemand) Check(app string, a *Attestation) error {
 	switch {
 	case a.App != app && !slices.Contains(p.BuiltFor, a.App):

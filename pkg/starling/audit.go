@@ -11,18 +11,18 @@ import (
 	"time"
 )
 
-// AuditOutcome says what became of something that was asked for.
+// AuditOutcome is the result of an audited request.
 type AuditOutcome string
 
-// The outcomes.
+// Values of AuditOutcome.
 const (
 	AuditDone    AuditOutcome = "done"
 	AuditRefused AuditOutcome = "refused"
-	AuditFailed  AuditOutcome = "failed" // by the server's fault; if it took effect all the same, another entry says so
-	AuditBegun   AuditOutcome = "begun"  // written ahead of what may take effect outside the replicated log
+	AuditFailed  AuditOutcome = "failed" // a server error; if the request took effect anyway, another entry records that
+	AuditBegun   AuditOutcome = "begun"  // written before an operation that may take effect outside the replicated log
 )
 
-// AuditCaller says who asked for something, and from where.
+// AuditCaller identifies the caller and origin of a request.
 type AuditCaller struct {
 	Person  string `json:"person,omitempty"`
 	Token   string `json:"token,omitempty"` // its ID
@@ -31,7 +31,7 @@ type AuditCaller struct {
 	Request string `json:"request,omitempty"` // method and path
 }
 
-// AuditEntry is one change or refusal.
+// AuditEntry records one change or one refused request in the audit trail.
 type AuditEntry struct {
 	Chain   string       `json:"chain,omitempty"`
 	Seq     uint64       `json:"seq,omitempty"` // in its chain, from 1
@@ -41,15 +41,15 @@ type AuditEntry struct {
 	Actor   string       `json:"actor,omitempty"`
 	AuditCaller
 	App     string            `json:"app,omitempty"`
-	Asked   map[string]string `json:"asked,omitempty"`  // those parameters that are never secret
-	Server  string            `json:"server,omitempty"` // that answered
+	Asked   map[string]string `json:"asked,omitempty"`  // the request parameters that are never secret
+	Server  string            `json:"server,omitempty"` // the server that answered
 	Status  int               `json:"status,omitempty"`
 	Reason  string            `json:"reason,omitempty"`
-	Count   int               `json:"count,omitempty"` // it stands for so many requests of a flood, from At on
+	Count   int               `json:"count,omitempty"` // number of requests, starting at At, that this entry aggregates
 	Events  []string          `json:"events,omitempty"`
 	Changes []AuditChange     `json:"changes,omitempty"`
-	Omitted int               `json:"omitted,omitempty"` // changes and events for which there was no room
-	Follows []AuditMark       `json:"follows,omitempty"` // of a takeover or restore: what was known of other chains
+	Omitted int               `json:"omitted,omitempty"` // changes and events dropped to bound the entry's size
+	Follows []AuditMark       `json:"follows,omitempty"` // after a takeover or restore: the known ends of other chains
 }
 
 // AuditChange holds the fields of a record that differ. A new record has no Before, a deleted one no After.
@@ -60,7 +60,8 @@ type AuditChange struct {
 	After  json.RawMessage `json:"after,omitempty"`
 }
 
-// AuditMark says how far a chain goes. A region begins one with its trail, and another when it has lost the end of that.
+// AuditMark is the extent of a hash chain of audit entries. A region starts a chain when its trail is enabled, and a
+// new one when it has lost the end of the current one.
 type AuditMark struct {
 	Chain string `json:"chain"`           // the region, a dot, and when it began
 	First uint64 `json:"first,omitempty"` // the oldest entry that is kept
@@ -68,7 +69,7 @@ type AuditMark struct {
 	Hash  Digest `json:"hash"` // of entry Last
 }
 
-// Region returns whose chain it is.
+// Region returns the region that writes the chain.
 func (m AuditMark) Region() string {
 	region, _, _ := strings.Cut(m.Chain, ".")
 	return region
@@ -80,7 +81,7 @@ type AuditRetention struct {
 	MaxBytes int64    `json:"max_bytes,omitempty" doc:"Maximum compressed size, 1 MB to 8 GB. Omit to keep the current value (initially 256 MB)"`
 }
 
-// NewAuditStream is where an operator wants the trail to go.
+// NewAuditStream is a request to stream the audit trail to a destination.
 type NewAuditStream struct {
 	Name string `json:"name" doc:"Up to 63 lowercase letters, digits and dashes"`
 	Kind string `json:"kind" doc:"file, syslog or webhook"`
@@ -97,7 +98,7 @@ type AuditStreamStatus struct {
 	Secret  string `json:"secret,omitempty" doc:"Secret that signs a webhook's messages; returned on creation"`
 }
 
-// AuditStatus tells of a region's trail.
+// AuditStatus describes a region's audit trail.
 type AuditStatus struct {
 	Region    string              `json:"region"`
 	Chain     string              `json:"chain" doc:"Chain that new entries are appended to; empty if the audit trail is disabled"`
@@ -107,7 +108,7 @@ type AuditStatus struct {
 	Streams   []AuditStreamStatus `json:"streams,omitempty"`
 }
 
-// AuditFilter picks entries. What is empty picks all.
+// AuditFilter selects audit entries. Zero fields match all entries.
 type AuditFilter struct {
 	App     string
 	Who     string // a person, an actor, or a token's name or ID
@@ -116,13 +117,13 @@ type AuditFilter struct {
 	Limit   int
 }
 
-// Match reports whether f picks e.
+// Match reports whether f selects e.
 func (f AuditFilter) Match(e *AuditEntry) bool {
 	return (f.App == "" || f.App == e.App) && (!f.Refused || e.Outcome == AuditRefused) && !e.At.Before(f.Since) &&
 		(f.Who == "" || slices.Contains([]string{e.Person, e.Token, e.Actor, strings.TrimPrefix(e.Actor, "token:")}, f.Who))
 }
 
-// AuditCall goes with a request to whatever commits for it.
+// AuditCall carries the caller, in a request's context, to the code that commits the request's changes.
 type AuditCall struct {
 	AuditCaller
 	Recorded atomic.Bool // a change was committed with its entry
@@ -130,12 +131,12 @@ type AuditCall struct {
 
 type auditCallKey struct{}
 
-// WithAuditCall returns a context in which changes are recorded as those of c.
+// WithAuditCall returns a context whose changes are attributed to c.
 func WithAuditCall(ctx context.Context, c *AuditCall) context.Context {
 	return context.WithValue(ctx, auditCallKey{}, c)
 }
 
-// AuditCallFrom returns the call of a context; an empty one if the cluster acts by itself.
+// AuditCallFrom returns the AuditCall of ctx, or an empty one for actions that the cluster initiates.
 func AuditCallFrom(ctx context.Context) *AuditCall {
 	if c, ok := ctx.Value(auditCallKey{}).(*AuditCall); ok {
 		return c
@@ -147,10 +148,10 @@ const maxAuditTextBytes = 512
 
 var tokenRE = regexp.MustCompile(`\b(s[a-z]{1,2}_|sjt1\.|whsec_|eyJ)[\w.+=-]{24,}`)
 
-// MaskTokens hides in a text what looks like a token's secret, and what MaskURLs does.
+// MaskTokens applies MaskURLs to s, and also masks anything that looks like a token's secret.
 func MaskTokens(s string) string { return tokenRE.ReplaceAllLiteralString(MaskURLs(s), Mask) }
 
-// AuditText returns what a caller has said as an entry may hold it: short, printable, and without tokens.
+// AuditText sanitizes caller-supplied text for an audit entry: the result is short, printable and free of tokens.
 func AuditText(s string) string {
 	return textWithin(MaskTokens(s[:min(len(s), 4*maxAuditTextBytes)]), maxAuditTextBytes)
 }

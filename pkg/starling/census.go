@@ -14,11 +14,11 @@ const (
 	maxCensusNamed  = 5  // values that a warning names
 )
 
-// Census counts machines by the values that they have for the keys of a selector, so that whoever
-// misspells one is told. By key, then by value; machines without a tag have the empty value.
+// Census counts machines by selector key, then by value, so that misspelled values can be reported. Machines that lack
+// a tag count under the empty value.
 type Census map[string]map[string]int
 
-// Count adds a machine to a census, by the keys of terms that want something.
+// Count adds a machine to c, under the key of each term that is not negated.
 func (s Selector) Count(c Census, n *Node) {
 	for i, t := range s.terms {
 		if t.negate || slices.ContainsFunc(s.terms[:i], func(o term) bool { return !o.negate && o.key == t.key }) {
@@ -43,7 +43,7 @@ func (c Census) Add(o Census) {
 	}
 }
 
-// Bound keeps of each key the values that s asks for, those like them, and the most frequent others.
+// Bound limits the number of values per key in c. It keeps those that s names, similar ones, and the most frequent others.
 func (s Selector) Bound(c Census) {
 	for key, values := range c {
 		if len(values) <= maxCensusValues {
@@ -67,8 +67,8 @@ func (s Selector) Bound(c Census) {
 	}
 }
 
-// others lists the values of a key: the one that is most like a value which no machine has, then the
-// most frequent first.
+// others lists the values of a key: first the closest matches for values of s that no machine has, then the rest by
+// descending frequency.
 func (s Selector) others(key string, values map[string]int) []string {
 	all := slices.DeleteFunc(slices.Collect(maps.Keys(values)), func(v string) bool { return v == "" })
 	slices.SortFunc(all, func(a, b string) int {
@@ -85,8 +85,8 @@ func (s Selector) others(key string, values map[string]int) []string {
 	return all
 }
 
-// Misses says of each value that the selector wants and no machine has that it is so, and what there
-// is, the nearest first.
+// Misses returns a warning for each value that the selector requires and no machine has. Each warning lists existing
+// values, the most similar first.
 func (s Selector) Misses(c Census) []string {
 	var out []string
 	for _, t := range s.terms {
@@ -99,13 +99,13 @@ func (s Selector) Misses(c Census) []string {
 				continue
 			}
 			one := Selector{[]term{{key: t.key, values: []string{v}}}}
-			out = append(out, Clip(fmt.Sprintf("no machine has %s %s%s", t.key, quoted(v), there(one.others(t.key, values), values)), MaxReasonBytes))
+			out = append(out, Clip(fmt.Sprintf("no machine has %s %s%s", t.key, quoted(v), describeValues(one.others(t.key, values), values)), MaxReasonBytes))
 		}
 	}
 	return out
 }
 
-func there(all []string, values map[string]int) string {
+func describeValues(all []string, values map[string]int) string {
 	if len(all) == 0 {
 		return ", or any other value"
 	}
@@ -120,7 +120,7 @@ func there(all []string, values map[string]int) string {
 	return text
 }
 
-// Closest returns the one of names that name is most likely a slip of, empty if none is near.
+// Closest returns the element of names that name most likely misspells, or "" if none is similar.
 func Closest(name string, names []string) string {
 	best, beyond := "", 2+len(name)/4
 	for _, n := range names {
@@ -131,14 +131,14 @@ func Closest(name string, names []string) string {
 	return best
 }
 
-// maxSlipBytes is the longest name that Closest compares.
-const maxSlipBytes = 64
+// maxComparedBytes is the longest name that Closest compares.
+const maxComparedBytes = 64
 
-// distance is that of Damerau and Levenshtein, in its restricted form: how many bytes must be inserted,
-// removed, replaced or swapped with the next one to make b of a.
+// distance returns the restricted Damerau-Levenshtein distance: the number of byte insertions, deletions,
+// substitutions and adjacent swaps that turn a into b.
 func distance(a, b string) int {
-	if len(a) > maxSlipBytes || len(b) > maxSlipBytes {
-		return maxSlipBytes
+	if len(a) > maxComparedBytes || len(b) > maxComparedBytes {
+		return maxComparedBytes
 	}
 	var before []int
 	row := make([]int, len(b)+1)

@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// ExpiryKind says what it is that expires.
+// ExpiryKind is the kind of certificate or token that expires.
 type ExpiryKind string
 
-// The kinds.
+// Values of ExpiryKind.
 const (
 	ExpiryNode      ExpiryKind = "node"    // a process's certificate
-	ExpiryMachine   ExpiryKind = "machine" // that of a machine that enrolled, which gets another even afterwards
+	ExpiryMachine   ExpiryKind = "machine" // an enrolled machine's certificate, which can be renewed even after it expires
 	ExpiryHTTP      ExpiryKind = "http"
 	ExpiryCA        ExpiryKind = "ca"
 	ExpiryEnrolment ExpiryKind = "enrolment"
@@ -20,15 +20,15 @@ const (
 	ExpiryJoinToken ExpiryKind = "join_token"
 )
 
-// ExpiryNotice is how long before its end something is warned of, unless it is meant to be short-lived.
+// ExpiryNotice is how long before expiry warnings start, except for credentials that are meant to be short-lived.
 const ExpiryNotice = 28 * 24 * time.Hour
 
-// Expiry is the end of a certificate or a token.
+// Expiry describes when a certificate or token expires.
 type Expiry struct {
 	Kind   ExpiryKind `json:"kind"`
 	Name   string     `json:"name"` // of the process, the token's ID, or the authority's fingerprint
 	At     time.Time  `json:"at"`
-	WarnAt time.Time  `json:"warn_at"` // from then on somebody should act
+	WarnAt time.Time  `json:"warn_at"` // when warnings start
 }
 
 // Describe says what expires when.
@@ -46,7 +46,7 @@ func (e Expiry) Describe(now time.Time) string {
 	return fmt.Sprintf("%s %s %s at %s", what, e.Name, when, e.At.UTC().Format(time.RFC3339))
 }
 
-// Remedy says what to do about it.
+// Remedy returns instructions for renewing or replacing the certificate or token.
 func (e Expiry) Remedy() string {
 	switch e.Kind {
 	case ExpiryCA:
@@ -66,27 +66,27 @@ func (e Expiry) Remedy() string {
 	}
 }
 
-// Holding says whom a process trusts and who vouches for it, by short fingerprints.
+// Holding identifies a process's trust bundle and certificate issuers by short fingerprints.
 type Holding struct {
-	Trust     string `json:"trust,omitempty"`     // of all that its ca.pem says; empty: the process has not told
-	CA        string `json:"ca,omitempty"`        // the oldest on which one of its certificates or authorities depends
+	Trust     string `json:"trust,omitempty"`     // covers the whole ca.pem; empty if the process has not reported it
+	CA        string `json:"ca,omitempty"`        // the oldest CA on which one of its certificates or authorities depends
 	Issuer    string `json:"issuer,omitempty"`    // the authority or the CA that signed its certificate
 	Enrolment string `json:"enrolment,omitempty"` // the authorities that a server signs with
 	Renewal   string `json:"renewal,omitempty"`
 }
 
-// HolderKind says how a process comes to its certificates.
+// HolderKind classifies processes by how they obtain their certificates.
 type HolderKind string
 
-// The kinds.
+// Values of HolderKind.
 const (
 	HolderServer   HolderKind = "server"
 	HolderMember   HolderKind = "cache_or_worker"
 	HolderEnrolled HolderKind = "enrolled_machine"
-	HolderByHand   HolderKind = "machine" // whose certificate an operator has made
+	HolderByHand   HolderKind = "machine" // a machine whose certificate an operator created
 )
 
-// Holders are processes that hold the same.
+// Holders is a group of processes with the same Holding.
 type Holders struct {
 	Holding
 	Kind  HolderKind `json:"kind"`
@@ -95,7 +95,7 @@ type Holders struct {
 	Names []string   `json:"names"` // the first few
 }
 
-// CertificateStatus is what a region's leader knows of certificates.
+// CertificateStatus is a leader's view of the certificates in its region.
 type CertificateStatus struct {
 	Region   string    `json:"region"`
 	Holders  []Holders `json:"holders"`

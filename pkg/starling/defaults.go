@@ -18,7 +18,7 @@ const (
 	Defaults4                     // the proxy sends no client to a process that fails its check
 )
 
-// Describe returns the number, and what tells it from the others.
+// Describe returns the version number with a short explanation.
 func (d Defaults) Describe() string {
 	return fmt.Sprintf("%d (%s)", int(d), map[Defaults]string{
 		Defaults1: "as in release 2effe5a", Defaults2: "as in release 41ffba1", Defaults3: "as in release df3a4fba", Defaults4: "those of new apps",

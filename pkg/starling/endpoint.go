@@ -7,15 +7,16 @@ import (
 	"strconv"
 )
 
-// MaxEndpoints bounds the endpoints of one app that a region tells: the first by name.
+// MaxEndpoints bounds the endpoints that a region reports for one app. The first by name are kept.
 const MaxEndpoints = 100_000
 
-// Serving is what a machine runs of an app now, whichever goal it works on, and where that listens.
+// Serving describes the release of an app that a machine currently runs, and its ports. It may differ from the machine's goal.
 type Serving struct {
-	Deployment string         `json:"deployment"`       // whose release it is
-	Ports      map[string]int `json:"ports"`            // by name; that of $PORT has none
+	Deployment string         `json:"deployment"`       // the deployment of the running release
+	Ports      map[string]int `json:"ports"`            // by name; $PORT has the name ""
 	Ailing     bool           `json:"ailing,omitempty"` // it crashes, or fails its check
-	// Processes are in place of Ports and Ailing where the release is several: those that are to be reached, each copy by itself.
+	// Processes replaces Ports and Ailing for a release with several processes. It lists those that serve clients. Each
+	// copy with public ports of its own has its own entry.
 	Processes []ServingProcess `json:"processes,omitempty"`
 }
 
@@ -30,7 +31,7 @@ type ServingProcess struct {
 // EndpointCopy is one of several copies behind a proxy. Its ports reach it alone, so that it can be scraped.
 type EndpointCopy struct {
 	Copy   int            `json:"copy"`  // from 1 on
-	Ports  map[string]int `json:"ports"` // by name; that of $PORT has none
+	Ports  map[string]int `json:"ports"` // by name; $PORT has the name ""
 	Ailing bool           `json:"ailing,omitempty"`
 }
 
@@ -41,7 +42,7 @@ func (p *ServingProcess) equal(o *ServingProcess) bool {
 		})
 }
 
-// Equal reports whether two machines, or one at two times, serve the same; nil: nothing.
+// Equal compares s and o by value. Nil means that nothing is served.
 func (s *Serving) Equal(o *Serving) bool {
 	if s == nil || o == nil {
 		return s == o
@@ -50,7 +51,7 @@ func (s *Serving) Equal(o *Serving) bool {
 		slices.EqualFunc(s.Processes, o.Processes, func(a, b ServingProcess) bool { return a.equal(&b) })
 }
 
-// Sum tells what one machine serves from what it served before. It is not 0 for nothing either.
+// Sum returns a hash of s and the machine's name, for detecting changes. It is never 0, even if s is nil.
 func (s *Serving) Sum(machine string) uint64 {
 	h := fnv.New64a()
 	add := func(parts ...string) {
@@ -79,14 +80,14 @@ func (s *Serving) Sum(machine string) uint64 {
 	return h.Sum64() | 1
 }
 
-// Plain bounds what a machine says of what it serves; nil if that is nothing that can be reached.
+// Plain returns a bounded copy of a machine's report, or nil if it is invalid or has no ports.
 func (s *Serving) Plain() *Serving {
-	if s == nil || len(s.Processes) > MaxCopies || len(s.Processes) == 0 && !plainPorts(s.Ports) {
+	if s == nil || len(s.Processes) > MaxCopies || len(s.Processes) == 0 && !validPorts(s.Ports) {
 		return nil
 	}
 	for _, p := range s.Processes {
-		if !processNameRE.MatchString(p.Name) || !plainPorts(p.Ports) || len(p.Copies) > MaxCopies ||
-			slices.ContainsFunc(p.Copies, func(c EndpointCopy) bool { return !plainPorts(c.Ports) }) {
+		if !processNameRE.MatchString(p.Name) || !validPorts(p.Ports) || len(p.Copies) > MaxCopies ||
+			slices.ContainsFunc(p.Copies, func(c EndpointCopy) bool { return !validPorts(c.Ports) }) {
 			return nil
 		}
 	}
@@ -100,7 +101,7 @@ func (s *Serving) Plain() *Serving {
 
 const maxDeploymentID = 64
 
-func plainPorts(ports map[string]int) bool {
+func validPorts(ports map[string]int) bool {
 	for name, port := range ports {
 		if port < 1 || port > 65535 || name != "" && !portNameRE.MatchString(name) {
 			return false
@@ -109,7 +110,7 @@ func plainPorts(ports map[string]int) bool {
 	return len(ports) > 0 && len(ports) <= MaxPorts+1
 }
 
-// mainPort returns that of $PORT, or the first by name if the app's file only names ports.
+// mainPort returns $PORT, or the first port by name if the app has only named ports.
 func mainPort(ports map[string]int) int {
 	if port := ports[""]; port != 0 {
 		return port
@@ -120,7 +121,7 @@ func mainPort(ports map[string]int) int {
 	return 0
 }
 
-// Endpoints lists where it can be reached, by process and port. What has to do with the machine is left out.
+// Endpoints returns an endpoint for each process. The fields that describe the machine are left empty.
 func (s *Serving) Endpoints() []Endpoint {
 	all := s.Processes
 	if len(all) == 0 {
@@ -155,34 +156,34 @@ func (e Endpoint) EachCopy() []Endpoint {
 	return all
 }
 
-// EndpointHealth is how an endpoint does.
+// EndpointHealth is the health of an endpoint.
 type EndpointHealth string
 
-// The states of health.
+// Values of EndpointHealth.
 const (
 	EndpointHealthy EndpointHealth = "healthy"
 	EndpointAiling  EndpointHealth = "ailing" // its release crashes, or fails its check
-	// EndpointSilent: the machine's agent is not heard. The app may go on without it.
+	// EndpointSilent means that the machine's agent does not respond. The app may still be running.
 	EndpointSilent EndpointHealth = "silent"
 )
 
-// EndpointList is who serves an app in some regions at a moment.
+// EndpointList is a snapshot of an app's endpoints in one or more regions.
 type EndpointList struct {
-	Index  uint64     // another one once the list is another
+	Index  uint64     // changes when the list changes
 	List   []Endpoint // by region, machine and process
-	Silent []string   // regions that do not answer, and never have: theirs are missing
+	Silent []string   // regions that have never answered, whose endpoints are missing
 }
 
 // Endpoint is where a machine serves an app.
 type Endpoint struct {
 	Machine string         `json:"machine"`
-	Process string         `json:"process,omitempty"` // of several
+	Process string         `json:"process,omitempty"` // set if the release has several processes
 	Address string         `json:"address"`           // an IP address
 	Port    int            `json:"port"`
-	Ports   map[string]int `json:"ports,omitempty"` // those with names
+	Ports   map[string]int `json:"ports,omitempty"` // the named ports
 	Region  string         `json:"region"`
 	Zone    string         `json:"zone,omitempty"`
 	Health  EndpointHealth `json:"health"`
-	Release string         `json:"release"`          // the deployment that brought it
+	Release string         `json:"release"`          // the deployment of the running release
 	Copies  []EndpointCopy `json:"copies,omitempty"` // that share the ports behind the proxy
 }

@@ -11,13 +11,14 @@ import (
 // MaxEnvironments bounds the environments of a family.
 const MaxEnvironments = 16
 
-// Environment makes an app one of a family: the same code on other machines, with other settings. The app is named
-// FAMILY-NAME, or FAMILY. Rights go by names, so nobody joins a family under a name of their own.
+// Environment makes an app a member of a family: apps that run the same code on different machines, with different
+// settings. The app must be named FAMILY-NAME or FAMILY. Permissions match app names, so an arbitrary name must not be
+// able to join a family.
 type Environment struct {
 	Family string `json:"family"`
 	Name   string `json:"name"`
 	Order  int    `json:"order"` // from 1; releases are promoted to higher ones
-	// PromoteFrom is the environment whose promotions are the only way in for new code; empty: anything may be deployed.
+	// PromoteFrom restricts new code to promotions from this environment. If it is empty, anything may be deployed.
 	PromoteFrom string `json:"promote_from,omitempty"`
 }
 
@@ -53,10 +54,10 @@ func (a *App) validateEnvironment() error {
 	return CheckName("environment.promote_from", e.PromoteFrom)
 }
 
-// Family is the apps of environments that belong together, in their order.
+// Family lists the apps that are environments of one app block, in promotion order.
 type Family []*App
 
-// FamilyOf picks a family from apps, by its name.
+// FamilyOf returns the apps that belong to the named family.
 func FamilyOf(apps []*App, name string) Family {
 	var f Family
 	for _, a := range apps {
@@ -70,7 +71,7 @@ func FamilyOf(apps []*App, name string) Family {
 	return f
 }
 
-// Names lists the environments, for people.
+// Names returns the names of the environments, separated by commas.
 func (f Family) Names() string {
 	names := make([]string, len(f))
 	for i, a := range f {
@@ -79,7 +80,7 @@ func (f Family) Names() string {
 	return strings.Join(names, ", ")
 }
 
-// In returns the app of an environment, or an ErrNotFound that names those there are.
+// In returns the app of an environment, or an ErrNotFound that lists the existing environments.
 func (f Family) In(environment string) (*App, error) {
 	if i := slices.IndexFunc(f, func(a *App) bool { return a.Environment.Name == environment }); i >= 0 {
 		return f[i], nil
@@ -91,7 +92,7 @@ func (f Family) In(environment string) (*App, error) {
 	return nil, Advise(err, "%s has %s", f[0].Environment.Family, f.Names())
 }
 
-// Promotion says where a deployment's artifact was proven.
+// Promotion identifies the release from which a deployment's artifact was promoted.
 type Promotion struct {
 	Environment string `json:"environment"`
 	App         string `json:"app"`
@@ -99,35 +100,35 @@ type Promotion struct {
 	Release     uint64 `json:"release"`
 }
 
-// Relation is how an environment stands to the one from which it is promoted.
+// Relation compares an environment's release with that of the environment from which it is promoted.
 type Relation string
 
-// The relations.
+// Values of Relation.
 const (
 	RelationSame   Relation = "same"   // both run one artifact of one commit
 	RelationBehind Relation = "behind" // the other has something newer
 	RelationAhead  Relation = "ahead"  // a promotion would bring something older
-	RelationApart  Relation = "apart"  // neither is known to follow from the other
+	RelationApart  Relation = "apart"  // neither release is known to descend from the other
 )
 
-// EnvironmentStatus is what an environment runs, and how that stands to the one before it.
+// EnvironmentStatus describes an environment's release, and compares it with that of the preceding environment.
 type EnvironmentStatus struct {
 	Environment
 	App     string              `json:"app"`
 	Home    string              `json:"home"`
 	Release *EnvironmentRelease `json:"release,omitempty"` // the newest that succeeded; nil: none has
-	// Unproven says why nothing can be promoted from here now; empty: Release can.
+	// Unproven is the reason why Release cannot be promoted now, or empty if it can.
 	Unproven string `json:"unproven,omitempty"`
 	// Pending is the deployment that is under way, or else the next.
 	Pending      string `json:"pending,omitempty"`
 	PendingPhase Phase  `json:"pending_phase,omitempty"`
 
 	Follows  string     `json:"follows,omitempty"`  // PromoteFrom, or the environment before it
-	Relation Relation   `json:"relation,omitempty"` // to that; empty: that has no release
+	Relation Relation   `json:"relation,omitempty"` // relative to Follows; empty if Follows has no release
 	Commits  *CommitLog `json:"commits,omitempty"`  // by which it is behind or ahead; nil: not known
 }
 
-// EnvironmentRelease is a release in short.
+// EnvironmentRelease summarizes an environment's release.
 type EnvironmentRelease struct {
 	Number     uint64     `json:"number"`
 	Deployment string     `json:"deployment"`
@@ -138,7 +139,8 @@ type EnvironmentRelease struct {
 	Promotion  *Promotion `json:"promotion,omitempty"`
 }
 
-// CheckPromotion checks the form of a request that may be for a promotion. A commit or an artifact beside it is a condition.
+// CheckPromotion validates the promote_from and ref fields of a deployment request. A promotion takes no ref; a commit
+// or artifact in the request acts as a precondition.
 func CheckPromotion(from, ref string) error {
 	switch {
 	case from == "":

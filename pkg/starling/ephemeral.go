@@ -9,7 +9,7 @@ const (
 	MaxRemoveAfter     = 30 * 24 * time.Hour
 )
 
-// CheckRemoveAfter accepts 0, which means that machines are not ephemeral.
+// CheckRemoveAfter checks that d is between MinRemoveAfter and MaxRemoveAfter, or 0 for machines that are not ephemeral.
 func CheckRemoveAfter(field string, d time.Duration) error {
 	if d != 0 && (d < MinRemoveAfter || d > MaxRemoveAfter) {
 		return Invalidf(field, "%s is not between %s and %s", d, MinRemoveAfter, MaxRemoveAfter)

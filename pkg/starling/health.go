@@ -41,9 +41,8 @@ func (h *Health) validate() error {
 	return h.validateHeaders()
 }
 
-// CheckAddress refuses an address of a health check that no machine could ask, whatever its
-// variables are. It is for specs that come from people; those that are stored already are
-// not measured by it.
+// CheckAddress rejects a health check address that is invalid for any value of its variables. It applies to specs that
+// users submit, not to stored ones.
 func (h *Health) CheckAddress() error {
 	if h == nil {
 		return nil
@@ -75,7 +74,7 @@ func (h *Health) CheckAddress() error {
 
 var variableRE = regexp.MustCompile(`\$(?:\w+|\{\w+\})`)
 
-// withoutVariables puts a figure in the place of each variable, which suits a host and a port.
+// withoutVariables replaces each variable with a digit, which is valid in both a host and a port.
 func withoutVariables(field, text string) (string, error) {
 	plain := variableRE.ReplaceAllString(text, "1")
 	if strings.Contains(plain, "${") {
@@ -86,7 +85,7 @@ func withoutVariables(field, text string) (string, error) {
 
 func isPort(s string) bool {
 	n, err := strconv.Atoi(s)
-	if err != nil { // the name of a service, which the machine knows or not
+	if err != nil { // a service name, which only the machine can resolve
 		return s != "" && !strings.ContainsAny(s, "0123456789/ ")
 	}
 	return n > 0 && n < 1<<16

@@ -7,16 +7,16 @@ import (
 	"time"
 )
 
-// MaxGossipKeys bounds a region's keyring: each key is tried on what another has encrypted.
+// MaxGossipKeys bounds a region's keyring, because decrypting a message may try every key.
 const MaxGossipKeys = 8
 
-// GossipKeyID names a gossip key without telling it.
+// GossipKeyID returns an identifier for a gossip key that does not reveal the key.
 func GossipKeyID(key []byte) string {
 	sum := sha256.Sum256(append([]byte("starling/1 gossip key "), key...))
 	return hex.EncodeToString(sum[:6])
 }
 
-// Keyring is what the servers, caches and workers of a region say of their gossip keys.
+// Keyring summarizes the gossip keys that a region's servers, caches and workers report.
 type Keyring struct {
 	Members  int         `json:"members" doc:"Number of members queried"`
 	Keys     []GossipKey `json:"keys"`
@@ -34,33 +34,33 @@ type GossipKey struct {
 // KeyStep is a step of a gossip key's rotation.
 type KeyStep string
 
-// The steps, in their order.
+// Values of KeyStep, in the order of a rotation.
 const (
 	KeyInstall KeyStep = "install"
 	KeyUse     KeyStep = "use"
 	KeyRemove  KeyStep = "remove"
 )
 
-// KeyringChange is what an operator asks of a keyring.
+// KeyringChange is a request to install, use or remove a gossip key.
 type KeyringChange struct {
 	Step KeyStep `json:"step" doc:"install, use or remove"`
 	Key  string  `json:"key" doc:"A base64-encoded key of 16, 24 or 32 bytes, or the ID of an installed key"`
 }
 
-// Bounds of the time for which the old secret of a webhook or a sink counts beside the new one.
+// Default and maximum time for which the old secret of a webhook or sink stays valid after a rotation.
 const (
 	DefaultSecretOverlap = 24 * time.Hour
 	MaxSecretOverlap     = 30 * 24 * time.Hour
 )
 
-// SecretRotation asks for another secret of a webhook or a sink.
+// SecretRotation is a request to replace the secret of a webhook or sink.
 type SecretRotation struct {
 	Secret  string `json:"secret,omitempty" doc:"The new secret or token, or the new URL for a slack sink. Omit to generate a secret"`
 	Overlap string `json:"overlap,omitempty" doc:"How long the old secret remains valid, 0s to 720h. Defaults to 24h"`
 	Finish  bool   `json:"finish,omitempty" doc:"If true, end the overlap now and keep the current secret"`
 }
 
-// Check refuses what is no rotation, and returns its overlap.
+// Check validates the request, and returns how long the old secret stays valid.
 func (r *SecretRotation) Check() (time.Duration, error) {
 	switch {
 	case r.Finish && (r.Secret != "" || r.Overlap != ""):
@@ -79,7 +79,7 @@ func (r *SecretRotation) Check() (time.Duration, error) {
 	return d, nil
 }
 
-// RotatedSecret is what became of a SecretRotation.
+// RotatedSecret is the response to a SecretRotation.
 type RotatedSecret struct {
 	Secret   string    `json:"secret,omitempty" doc:"The new secret, returned only once; empty if the caller supplied it"`
 	OldUntil time.Time `json:"old_until,omitzero" doc:"When the old secret expires; absent if it is no longer valid"`

@@ -6,14 +6,14 @@ import (
 	"slices"
 )
 
-// Limits bound what a release may take on a machine. A field left zero sets none.
+// Limits bounds the resources that a release may use on a machine. A zero field means no limit.
 type Limits struct {
 	MemoryMB  int64   `json:"memory_mb,omitempty"`  // in MiB
 	CPU       float64 `json:"cpu,omitempty"`        // in cores
 	OpenFiles int     `json:"open_files,omitempty"` // of each process
 }
 
-// Bounds of limits.
+// Valid ranges of the fields of Limits.
 const (
 	MinMemoryMB  = 16
 	MaxMemoryMB  = 1 << 30
@@ -23,10 +23,10 @@ const (
 	MaxOpenFiles = 1 << 30
 )
 
-// OwnUser stands for a user that a machine has for one app alone.
+// OwnUser is reported in place of a user name if the machine runs the app as a dedicated user.
 const OwnUser = "its own"
 
-// MaxUsers bounds how many users a count of machines tells apart.
+// MaxUsers bounds the distinct users that AddUsers counts.
 const MaxUsers = 8
 
 // AddUsers merges counts of machines by the user that they run an app as. What is beyond MaxUsers is left out.
@@ -46,7 +46,7 @@ func AddUsers(a, b map[string]int) map[string]int {
 	return out
 }
 
-// userRE is the name of a user of a machine.
+// userRE matches a Unix user name.
 var userRE = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.-]{0,31}$`)
 
 // LimitsOrNone returns the limits, all zero where the spec has none.
@@ -57,7 +57,7 @@ func (d *DeploySpec) LimitsOrNone() Limits {
 	return *d.Limits
 }
 
-// validateLimits checks whom a release runs as, and how much it may take.
+// validateLimits checks the release's user and resource limits.
 func (d *DeploySpec) validateLimits() error {
 	l := d.LimitsOrNone()
 	switch {
@@ -69,7 +69,7 @@ func (d *DeploySpec) validateLimits() error {
 		return Invalidf("deploy.limits", "limits only apply to a child process of the agent, but run is not set")
 	case l.MemoryMB != 0 && (l.MemoryMB < MinMemoryMB || l.MemoryMB > MaxMemoryMB):
 		return Invalidf("deploy.limits.memory_mb", "%d is not between %d and %d", l.MemoryMB, MinMemoryMB, MaxMemoryMB)
-	case l.CPU != 0 && !(l.CPU >= MinCPU && l.CPU <= MaxCPU): // nor what is no number
+	case l.CPU != 0 && !(l.CPU >= MinCPU && l.CPU <= MaxCPU): // also rejects NaN
 		return Invalidf("deploy.limits.cpu", "%g is not between %g and %d cores", l.CPU, MinCPU, MaxCPU)
 	case l.OpenFiles != 0 && (l.OpenFiles < MinOpenFiles || l.OpenFiles > MaxOpenFiles):
 		return Invalidf("deploy.limits.open_files", "%d is not between %d and %d", l.OpenFiles, MinOpenFiles, MaxOpenFiles)

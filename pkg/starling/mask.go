@@ -7,13 +7,13 @@ import (
 	"strings"
 )
 
-// Mask stands where a text would tell a secret.
+// Mask replaces secrets in displayed text.
 const Mask = "***"
 
 var urlRE = regexp.MustCompile(`[A-Za-z][A-Za-z0-9+.-]*://\S+`)
 
-// MaskURLs hides in each URL of a text what may be a secret: user and password, of which
-// https takes either for a token, and the values of a query. The user of ssh alone is none.
+// MaskURLs masks possible secrets in each URL in s: query values, and both user and password, because either can be a
+// token over HTTPS. An SSH user without a password is kept.
 func MaskURLs(s string) string {
 	if !strings.Contains(s, "://") {
 		return s
@@ -29,7 +29,7 @@ func maskURL(s string) string {
 	}
 	at := strings.LastIndexByte(authority, '@')
 	if _, port, ok := strings.Cut(authority, ":"); at < 0 && ok && strings.Trim(port, "0123456789") != "" {
-		at = strings.LastIndexByte(rest, '@') // a password with a slash in it, which nobody wrote as %2F
+		at = strings.LastIndexByte(rest, '@') // a password with an unescaped slash
 	}
 	if at >= 0 {
 		if user := rest[:at]; !strings.HasSuffix(scheme, "ssh") || strings.ContainsAny(user, ":/") {
@@ -42,7 +42,7 @@ func maskURL(s string) string {
 	return scheme + "://" + rest
 }
 
-// maskQuery keeps the names of fields, and what may follow a URL in a sentence.
+// maskQuery masks the values of a query. It keeps field names and trailing punctuation.
 func maskQuery(query string) string {
 	query, end := strings.TrimRight(query, `'"/:,.)]`), query
 	fields := strings.Split(query, "&")
@@ -56,9 +56,8 @@ func maskQuery(query string) string {
 	return strings.Join(fields, "&") + end[len(query):]
 }
 
-// UnmaskURL returns the URL that stands behind one that was shown masked: known, if given is
-// what MaskURLs makes of it, else given itself. It fails if given is masked and not known:
-// the secret is to be given again.
+// UnmaskURL returns known if given is its masked form, and given if that is not masked. Any other masked URL is an
+// error: the caller must supply the secret again.
 func UnmaskURL(given, known string) (string, error) {
 	switch {
 	case given == known || !strings.Contains(given, Mask):
@@ -69,7 +68,7 @@ func UnmaskURL(given, known string) (string, error) {
 	return "", Invalidf("source.git", "%.200q contains a masked secret: replace %s with the secret, or use the worker's git credentials", MaskURLs(given), Mask)
 }
 
-// Masked returns the app as it may be shown: a itself, if its spec has no secret in a URL.
+// Masked returns a copy of the app with secrets in its git URL masked, or a itself if there are none.
 func (a *App) Masked() *App {
 	git := MaskURLs(a.Source.Git)
 	if git == a.Source.Git {
@@ -80,7 +79,7 @@ func (a *App) Masked() *App {
 	return &shown
 }
 
-// Masked returns the deployment as it may be shown: d itself, if its spec has no secret in a URL.
+// Masked returns a copy of the deployment with secrets in its git URL masked, or d itself if there are none.
 func (d *Deployment) Masked() *Deployment {
 	spec := d.Spec.Masked()
 	if spec == &d.Spec {
@@ -91,10 +90,10 @@ func (d *Deployment) Masked() *Deployment {
 	return &shown
 }
 
-// minMaskedBytes is the length of the shortest line that is masked: without shorter ones texts would be full of holes.
+// minMaskedBytes is the length of the shortest line that is masked. Shorter lines would match too much unrelated text.
 const minMaskedBytes = 4
 
-// SecretLines lists what is masked of some values, the longest first.
+// SecretLines returns the distinct lines of the secret values that are long enough to mask, the longest first.
 func SecretLines(values ...[]byte) (lines []string) {
 	for _, value := range values {
 		for line := range strings.Lines(string(value)) {
@@ -103,11 +102,11 @@ func SecretLines(values ...[]byte) (lines []string) {
 			}
 		}
 	}
-	slices.SortFunc(lines, func(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(a, b)) }) // one may begin with another
+	slices.SortFunc(lines, func(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(a, b)) }) // a line may be a prefix of another
 	return slices.Compact(lines)
 }
 
-// MaskSecrets returns what puts Mask in place of each line of the values.
+// MaskSecrets returns a replacer that substitutes Mask for each of the values' SecretLines.
 func MaskSecrets(values ...[]byte) *strings.Replacer {
 	var pairs []string
 	for _, line := range SecretLines(values...) {

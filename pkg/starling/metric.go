@@ -11,13 +11,13 @@ import (
 	"time"
 )
 
-// Metric is a question to Prometheus by which every wave is judged. Each series of the answer must keep all bounds.
+// Metric is a Prometheus query for canary analysis of every wave. Each series in the result must stay within all bounds.
 type Metric struct {
 	Source string `json:"source,omitempty"` // the name of a Prometheus in the servers' agent files
 	// Query is PromQL. $machines stands for the label matchers of one release's machines, $window for Window.
 	Query  string    `json:"query"`
 	Window Duration  `json:"window,omitempty"`
-	Delay  *Duration `json:"delay,omitempty"` // from a wave's healthy machines to the start of its first window
+	Delay  *Duration `json:"delay,omitempty"` // time between a wave becoming healthy and the start of its first window
 
 	Min *float64 `json:"min,omitempty"`
 	Max *float64 `json:"max,omitempty"`
@@ -27,7 +27,7 @@ type Metric struct {
 	Margin   float64  `json:"margin,omitempty"`
 
 	Failures int      `json:"failures,omitempty"` // windows in a row out of bounds that fail the deployment
-	Patience Duration `json:"patience,omitempty"` // time without a usable answer that does
+	Patience Duration `json:"patience,omitempty"` // the deployment fails after this long without a usable result
 }
 
 // Bounds of metrics.
@@ -42,15 +42,15 @@ var placeholderRE = regexp.MustCompile(`\$\{?[A-Za-z_]\w*\}?`)
 // Relative reports whether m compares with the old release.
 func (m *Metric) Relative() bool { return m.MinRatio != nil || m.MaxRatio != nil }
 
-// Takes returns the time from a wave's healthy machines to the first look.
+// Takes returns the time between a wave becoming healthy and the first evaluation.
 func (m *Metric) Takes() time.Duration { return m.Window.D() + cmp.Or(m.Delay, new(Duration)).D() }
 
-// PromQL returns the query about the machines that some label matchers choose.
+// PromQL returns the query with $machines replaced by the label matchers, and $window by Window.
 func (m *Metric) PromQL(matchers string) string {
 	return strings.NewReplacer("$machines", matchers, "$window", fmt.Sprintf("%dms", m.Window.D().Milliseconds())).Replace(m.Query)
 }
 
-// BoundsText names the bounds for people.
+// BoundsText describes the bounds in human-readable form.
 func (m *Metric) BoundsText() string {
 	var out []string
 	add := func(bound *float64, format, sign string) {

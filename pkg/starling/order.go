@@ -1,25 +1,25 @@
 package starling
 
-// Order is what a deployment does with a release that its app has already. A deployment without one brings
-// a release, and a stopped app runs again with it.
+// Order is a lifecycle operation that a deployment performs on the app's current release. A deployment without an
+// order rolls out a release, which also starts a stopped app.
 type Order string
 
-// The orders.
+// Values of Order.
 const (
-	OrderRestart Order = "restart" // start it anew on every machine
-	OrderStop    Order = "stop"    // take the app away from all machines
+	OrderRestart Order = "restart" // restart the release on every machine
+	OrderStop    Order = "stop"    // stop the app on all machines
 	OrderStart   Order = "start"   // undo a stop
-	OrderDelete  Order = "delete"  // take the app away from all machines, and then forget it
+	OrderDelete  Order = "delete"  // stop the app on all machines, then delete it
 )
 
-// StoppedTargets are the targets of a stopped app. They choose no machine, since no name begins with a dash, and
-// programs of every version read them so.
+// StoppedTargets is the selector of a stopped app. It matches no machine in any version of Starling, because no name
+// begins with a dash.
 const StoppedTargets = "name == -stopped-"
 
-// Stopped reports whether an app is stopped, whose goal this is.
+// Stopped reports whether the goal's app is stopped.
 func (g *Goal) Stopped() bool { return g.Deploy.Targets == StoppedTargets }
 
-// Check refuses options that an order does not have.
+// Check rejects options that do not apply to the order.
 func (o *OrderOptions) Check(order Order) error {
 	switch {
 	case order == OrderDelete:
@@ -31,7 +31,7 @@ func (o *OrderOptions) Check(order Order) error {
 	return nil
 }
 
-// OrderOptions are how an order is carried out.
+// OrderOptions holds the options of an Order.
 type OrderOptions struct {
 	AtOnce bool `json:"at_once,omitempty" doc:"Apply to all machines at once instead of in the waves of the app's strategy"`
 	Force  bool `json:"force,omitempty" doc:"Delete the app even if it has an unfinished deployment, which is cancelled"`

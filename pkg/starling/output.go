@@ -8,18 +8,18 @@ import (
 	"time"
 )
 
-// Bounds of reading what apps print on their machines.
+// Limits on reading apps' output.
 const (
-	DefaultTailLines     = 100    // of each machine
-	MaxTailLines         = 10_000 // likewise
-	MaxMachinesFollowed  = 32     // whose output one reader gets
+	DefaultTailLines     = 100    // per machine
+	MaxTailLines         = 10_000 // per machine
+	MaxMachinesFollowed  = 32     // per reader
 	maxOutputPlaceBytes  = MaxMachinesFollowed * (2*63 + 40)
 	maxMachinePlaceBytes = 40
 )
 
 var partRE = regexp.MustCompile(`^[a-z][a-z0-9-]{0,31}(\.[1-9][0-9]?)?$`)
 
-// checkPart refuses what cannot be the name of an app's process or of a copy of one; empty is none.
+// checkPart validates the name of a process or of one of its copies. The empty name is allowed.
 func checkPart(name string) error {
 	if name != "" && !partRE.MatchString(name) {
 		return WithHint("process", "use the name from the app file, or a name like web.2 for one copy", "%.80q is not a process name", name)
@@ -27,21 +27,21 @@ func checkPart(name string) error {
 	return nil
 }
 
-// OutputQuery says what to read of what an app's processes have printed.
+// OutputQuery selects the output of an app's processes to read.
 type OutputQuery struct {
 	App     string
 	Region  string // machines of this region only; empty: of all
 	Machine string // this one only; empty: all that run the app
 	Process string // only lines of this process of the app, as web, or of one of its copies, as web.2; empty: all
-	Tail    int    // lines before the present end, of each machine
-	Follow  bool   // go on with what is printed from now on
+	Tail    int    // number of most recent lines per machine
+	Follow  bool   // keep streaming new output
 	After   OutputPlace
 
 	Timestamps bool      // start each line with the second in which it was written
 	Since      time.Time // leave out earlier lines; zero: none
 }
 
-// Check refuses a query that makes no sense.
+// Check validates the query.
 func (q *OutputQuery) Check() error {
 	for field, name := range map[string]string{"region": q.Region, "machine": q.Machine} {
 		if name == "" {
@@ -64,25 +64,25 @@ func (q *OutputQuery) Check() error {
 type Output struct {
 	Region  string `json:"region,omitempty"`
 	Machine string `json:"machine,omitempty"`
-	Text    string `json:"text,omitempty"` // whole lines, but for a prompt and what is very long
+	Text    string `json:"text,omitempty"` // whole lines, except for prompts and very long lines
 	Note    string `json:"note,omitempty"` // in place of text: what is missing, and why
-	// Machines, in place of text, is how many are read from here on.
+	// Machines, set instead of Text, is the number of machines that are read from this point on.
 	Machines int    `json:"machines,omitempty"`
-	At       string `json:"-"` // the place after it; empty: where it was; OutputOver: the machine is not read any more
+	At       string `json:"-"` // the cursor after this piece; empty: unchanged; OutputOver: the machine is no longer read
 }
 
-// OutputOver is the place in an output that nobody reads on.
+// OutputOver is the value of Output.At when a machine's output is no longer read.
 const OutputOver = "over"
 
-// OutputText makes one text of the output of machines: with a machine's name before each line, where there are several.
+// OutputText merges the output of machines into one text. With several machines, each line starts with its machine's name.
 type OutputText struct {
 	several bool
-	last    string            // whose text came last
-	midLine bool              // and did not end its line
-	regions map[string]string // of each name; names are unique in a region only
+	last    string            // the machine that wrote last
+	midLine bool              // the last text did not end with a newline
+	regions map[string]string // by machine name, which is unique only within a region
 }
 
-// Add returns what o adds to the text.
+// Add returns the text to print for o.
 func (t *OutputText) Add(o *Output) string {
 	if o.Machines > 0 {
 		t.several = o.Machines > 1
@@ -130,11 +130,11 @@ func (t *OutputText) name(o *Output) string {
 	return o.Machine
 }
 
-// OutputPlace says how far the output of each machine has been read. As text, which is what Last-Event-ID carries, it is a list
-// like "eu/web-1=1a2b.300,us/web-1=3c4d.12". What stands after = only the machine understands.
+// OutputPlace holds a read cursor for each machine's output. Its text form, used in Last-Event-ID, is a list such as
+// "eu/web-1=1a2b.300,us/web-1=3c4d.12". Cursors are opaque except to their machine.
 type OutputPlace map[string]string
 
-// Move takes in the place of a piece.
+// Move advances the cursor of o's machine past o.
 func (p OutputPlace) Move(o *Output) {
 	switch machine := o.Region + "/" + o.Machine; o.At {
 	case "":
@@ -145,7 +145,7 @@ func (p OutputPlace) Move(o *Output) {
 	}
 }
 
-// Of returns the place in one machine's output; empty: none is known.
+// Of returns a machine's cursor, or "" if there is none.
 func (p OutputPlace) Of(region, machine string) string { return p[region+"/"+machine] }
 
 func (p OutputPlace) String() string {
@@ -156,7 +156,7 @@ func (p OutputPlace) String() string {
 	return strings.Join(parts, ",")
 }
 
-// ParseOutputPlace reads what String gave; "" is no place at all.
+// ParseOutputPlace parses the result of OutputPlace.String. An empty string yields no cursors.
 func ParseOutputPlace(field, s string) (OutputPlace, error) {
 	out := OutputPlace{}
 	if s == "" {

@@ -2,13 +2,13 @@ package starling
 
 import "time"
 
-// AppTime is the part of a deployment's time that its app has asked for, in milliseconds.
+// AppTime is the part of a deployment's duration that the app's own settings cause, in milliseconds.
 type AppTime struct {
 	CommandMS int64 `json:"command_ms,omitempty"` // the build command, in the attempt that gave the artifact
 	Windows
 }
 
-// Windows sums up the steps of a roll-out that have ended by themselves.
+// Windows holds totals for the roll-out steps that ended without manual intervention.
 type Windows struct {
 	WindowsMS int64 `json:"windows_ms,omitempty"` // health windows and bakes
 	Healthy   int   `json:"healthy,omitempty"`    // machines, after the last of these steps
@@ -16,12 +16,11 @@ type Windows struct {
 
 // Overhead splits the time of a deployment that has succeeded, in milliseconds. The parts add up to Timings.TotalMS.
 type Overhead struct {
-	// OverheadMS is all that the other parts are not: also the queue, git, moving bytes, hooks, pauses, and the time
-	// that releases take to start and stop.
+	// OverheadMS is the remainder. It includes queueing, git, transfers, hooks, pauses, and starting and stopping releases.
 	OverheadMS int64 `json:"overhead_ms"`
 	CommandMS  int64 `json:"command_ms"`  // the build command
 	WindowsMS  int64 `json:"windows_ms"`  // health windows and bakes
-	ApprovalMS int64 `json:"approval_ms"` // waiting for it
+	ApprovalMS int64 `json:"approval_ms"` // waiting for approval
 }
 
 // Overhead returns nil unless d has succeeded on some machine, with a worker and a leader that measure AppTime.
@@ -38,8 +37,8 @@ func (d *Deployment) Overhead() *Overhead {
 	return o
 }
 
-// HealthWindow returns for how long the app wants a release to do well before its machine counts as healthy: the
-// longest that any of its processes asks for.
+// HealthWindow returns how long a release must stay healthy before its machine counts as healthy: the maximum over its
+// processes.
 func (d *DeploySpec) HealthWindow() time.Duration {
 	var longest Duration
 	if d.Health != nil || d.Supervised() || d.SystemdUnit != "" {

@@ -9,11 +9,11 @@ import (
 	"strings"
 )
 
-// Process is one of several programs that a release runs side by side. What it does not say is as the spec around it says.
+// Process is one of several programs that a release runs side by side. Unset fields are inherited from the DeploySpec.
 type Process struct {
 	Run   []string          `json:"run"`
 	Count int               `json:"count,omitempty"` // copies of it on each machine; 0: one
-	Env   map[string]string `json:"env,omitempty"`   // over the app's
+	Env   map[string]string `json:"env,omitempty"`   // overrides the app's variables
 	// Port and Ports are as in DeploySpec. The second copy has the numbers after those of the first, and so on.
 	Port  int            `json:"port,omitempty"`
 	Ports map[string]int `json:"ports,omitempty"`
@@ -39,19 +39,19 @@ const (
 	MaxCopies    = 32 // of all processes together, on one machine
 )
 
-// MainProcess is the name of the process that has the ports which the app had while it was one process.
+// MainProcess names the process that keeps the app's ports when a single-process app is split into several.
 const MainProcess = "web"
 
 var processNameRE = regexp.MustCompile(`^[a-z][a-z0-9-]{0,31}$`)
 
-// Part is what a machine runs of a release with a keeper of its own: all of it, a process, or a copy of one.
+// Part is a separately supervised unit of a release: the whole release, one process, or one copy of a process.
 type Part struct {
 	Process string // empty: the release is one process
 	Copy    int    // from 1 on
 	Deploy  DeploySpec
 }
 
-// Name tells a release's parts apart; it is empty for a release that is one process, else as web, web.2, web.3.
+// Name identifies the part within its release, such as web or web.2. It is empty for a single-process release.
 func (p *Part) Name() string {
 	if p.Copy > 1 {
 		return p.Process + "." + strconv.Itoa(p.Copy)
@@ -59,7 +59,7 @@ func (p *Part) Name() string {
 	return p.Process
 }
 
-// Serves reports whether a part is meant to be reached by others.
+// Serves reports whether the part is meant to accept connections.
 func (p *Part) Serves() bool {
 	return servesPorts(p.Process, &p.Deploy) || p.Deploy.Switch == SwitchProxy || p.Deploy.Switch == SwitchSockets
 }
@@ -73,7 +73,7 @@ func (d *DeploySpec) Supervised() bool {
 	return len(d.Run) > 0 || len(d.Processes) > 0 || d.Container != nil
 }
 
-// Parts lists what a machine runs, by name. The spec of each is as if it were the whole release.
+// Parts lists the parts that a machine runs, sorted by process name. Each has a complete single-process spec.
 func (d *DeploySpec) Parts() []Part {
 	if len(d.Processes) == 0 {
 		return []Part{{Copy: 1, Deploy: *d}}
@@ -88,7 +88,7 @@ func (d *DeploySpec) Parts() []Part {
 	return out
 }
 
-// within returns the spec of a process's copy as if it were all that the spec around it runs.
+// within returns the single-process spec for one copy of p, with unset fields inherited from d.
 func (p *Process) within(d *DeploySpec, name string, copied int) DeploySpec {
 	out := *d
 	out.Processes, out.Run, out.Health, out.Port, out.Ports = nil, p.Run, p.Health, p.Port, p.Ports
@@ -129,7 +129,7 @@ func (p *Process) within(d *DeploySpec, name string, copied int) DeploySpec {
 	return out
 }
 
-// mapProcesses gives each process another value, in a map of its own.
+// mapProcesses replaces d.Processes with a new map that holds the result of f for each process.
 func (d *DeploySpec) mapProcesses(f func(Process) Process) {
 	if len(d.Processes) == 0 {
 		return
@@ -141,7 +141,7 @@ func (d *DeploySpec) mapProcesses(f func(Process) Process) {
 	d.Processes = all
 }
 
-// validateProcesses checks the processes of a spec that is sound otherwise.
+// validateProcesses checks the processes of an otherwise valid spec.
 func (d *DeploySpec) validateProcesses() error {
 	if len(d.Processes) == 0 {
 		return nil
@@ -191,7 +191,7 @@ func (d *DeploySpec) validateProcesses() error {
 	return nil
 }
 
-// validatePart checks what a process says of itself.
+// validatePart checks the settings that a process can override.
 func (d *DeploySpec) validatePart() error {
 	for _, check := range []func() error{d.Health.validate, d.validateRunning, d.validateSurroundings, d.validateLimits, d.validateSwitch} {
 		if err := check(); err != nil {
@@ -201,7 +201,7 @@ func (d *DeploySpec) validatePart() error {
 	return nil
 }
 
-// inProcess names a process's field in an error about that of a spec.
+// inProcess rewrites the field path of a FieldError to point into the named process block.
 func inProcess(name string, err error) error {
 	f, ok := errors.AsType[*FieldError](err)
 	if !ok {
@@ -212,7 +212,7 @@ func inProcess(name string, err error) error {
 	return &in
 }
 
-// CheckAddresses is Health.CheckAddress for all that a spec checks.
+// CheckAddresses calls Health.CheckAddress on every health check of the spec.
 func (d *DeploySpec) CheckAddresses() error {
 	if err := d.Health.CheckAddress(); err != nil {
 		return err

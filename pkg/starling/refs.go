@@ -5,9 +5,8 @@ import "strings"
 // MaxRefBytes bounds the name of a branch or tag.
 const MaxRefBytes = 255
 
-// CheckRef refuses what cannot name a commit of a repository: a branch, a tag, a full name
-// such as refs/heads/main, or the beginning of a commit's id. The rules are those of git
-// check-ref-format, and that none begins as an option does.
+// CheckRef validates a branch, a tag, a full ref such as refs/heads/main, or an abbreviated commit ID. It applies the
+// rules of git check-ref-format, and also rejects a leading dash, which git would read as an option.
 func CheckRef(s string) error {
 	const hint = "a tag, a branch, refs/heads/NAME, or an abbreviated commit SHA"
 	bad := len(s) == 0 || len(s) > MaxRefBytes || s == "@" || strings.HasPrefix(s, "-") || strings.HasSuffix(s, ".") ||

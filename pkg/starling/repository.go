@@ -5,22 +5,22 @@ import (
 	"strings"
 )
 
-// Bounds of a look at a repository.
+// Limits of a repository query.
 const (
 	MaxListedRefs    = 1000 // branches, and as many tags
 	MaxListedCommits = 30
-	MaxAskedCommits  = 100 // whose subjects are asked for at a time
+	MaxAskedCommits  = 100 // commits whose subjects one query may request
 )
 
-// Repository is what there is to deploy of an app, as a worker has just found it.
+// Repository lists the branches, tags and recent commits of an app's repository, as just read by a worker.
 type Repository struct {
-	Ref      string   `json:"ref"`      // that Commits lead to
+	Ref      string   `json:"ref"`      // the ref whose history Commits lists
 	Branches []string `json:"branches"` // by name
 	Tags     []string `json:"tags"`     // the highest version first
-	Commits  []Commit `json:"commits"`  // newest first, with their full ids; of a merge the first parent follows
+	Commits  []Commit `json:"commits"`  // first-parent history, newest first, with full IDs
 }
 
-// Plain returns r within its bounds, in text that is safe to print.
+// Plain returns r truncated to its limits, with text that is safe to print.
 func (r Repository) Plain() Repository {
 	names := func(all []string) []string {
 		return slices.DeleteFunc(append([]string{}, all[:min(len(all), MaxListedRefs)]...), func(name string) bool {

@@ -5,25 +5,25 @@ import (
 	"time"
 )
 
-// Upkeep is what operators and servers have decided about an app. It is no part of the spec: applying one leaves it as it is.
+// Upkeep is the administrative state of an app, set by operators and servers. Applying a spec does not change it.
 type Upkeep struct {
 	Quota Quota `json:"quota,omitzero"`
-	// Ended deployments that were created before these have lost their logs, or are forgotten.
+	// Finished deployments created before LogsBefore have no logs any more; those created before HistoryBefore are deleted.
 	LogsBefore    time.Time `json:"logs_before,omitzero"`
 	HistoryBefore time.Time `json:"history_before,omitzero"`
 	Move          Move      `json:"move,omitzero"`
 }
 
-// Move says that an app's home has given it up for another region, which has yet to take it. Nobody changes the app meanwhile.
+// Move records that an app's home has handed it over to a region that has not yet accepted it. The app is read-only meanwhile.
 type Move struct {
 	To    string `json:"to"`
-	Epoch uint64 `json:"epoch"` // that it will have there
+	Epoch uint64 `json:"epoch"` // the app's epoch in the new home
 }
 
 // Moving reports whether the app is between two homes.
 func (a *App) Moving() bool { return a.Upkeep.Move.To != "" }
 
-// Quota bounds what is kept of an app; the oldest goes first. A zero field is no bound.
+// Quota limits an app's stored artifacts, logs and history. The oldest are deleted first. A zero field means no limit.
 type Quota struct {
 	ArtifactBytes int64    `json:"artifact_bytes,omitempty" doc:"Maximum total size of the app's artifacts; 0 means no limit"`
 	Artifacts     int      `json:"artifacts,omitempty" doc:"Maximum number of artifacts to keep; 0 means no limit"`
@@ -32,7 +32,7 @@ type Quota struct {
 	MaxAge        Duration `json:"max_age,omitempty" doc:"How long artifacts, logs and finished deployments are kept, at least 1h; 0s means no limit"`
 }
 
-// Check refuses what is no bound.
+// Check validates the quota.
 func (q Quota) Check() error {
 	for _, f := range []struct {
 		name string
@@ -51,19 +51,19 @@ func (q Quota) Check() error {
 // MaxRetentionListed bounds each list of a Retention.
 const MaxRetentionListed = 1000
 
-// Retention tells what is kept of an app, and what of it a quota deletes.
+// Retention reports an app's storage use, and what its quota deletes.
 type Retention struct {
 	App    string `json:"app"`
 	Quota  Quota  `json:"quota"`
 	Used   Room   `json:"used"`
 	Excess Room   `json:"excess"`
-	// What the excess is, the oldest first, MaxRetentionListed of each at most. Logs and History are IDs of deployments.
+	// The items over quota, oldest first, at most MaxRetentionListed of each. Logs and History hold deployment IDs.
 	Artifacts []*Artifact `json:"artifacts,omitempty"`
 	Logs      []string    `json:"logs,omitempty"`
 	History   []string    `json:"history,omitempty"`
 }
 
-// Room is an amount of what a Quota bounds.
+// Room is an amount of storage, in the units of a Quota.
 type Room struct {
 	ArtifactBytes int64 `json:"artifact_bytes"`
 	Artifacts     int   `json:"artifacts"`
@@ -71,16 +71,17 @@ type Room struct {
 	History       int   `json:"history"`
 }
 
-// Discard says that an artifact, or a section of a log, was deleted: for other regions, and until the caches have dropped it.
+// Discard is the tombstone of a deleted artifact or log section. It informs other regions, and lasts until the caches
+// have dropped the data.
 type Discard struct {
 	Digest Digest    `json:"digest"`
 	Log    bool      `json:"log,omitempty"`
 	Made   time.Time `json:"made"`
 	At     time.Time `json:"at"`
-	Swept  bool      `json:"swept,omitempty"` // from the caches of the region that keeps this record
+	Swept  bool      `json:"swept,omitempty"` // removed from the caches of the region that stores this record
 }
 
-// StoredLogs returns the digests under which the caches were given the sections of a deployment's log.
+// StoredLogs returns the digests under which the caches store the sections of the deployment's log.
 func (d *Deployment) StoredLogs() []Digest {
 	out := []Digest{d.BuildLog}
 	for _, s := range d.Logs {

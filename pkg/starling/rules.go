@@ -10,12 +10,12 @@ import (
 	"time"
 )
 
-// Act is something that a rule or a token may allow.
+// Act is a permission that a rule or token can grant.
 type Act string
 
-// The acts.
+// Values of Act.
 const (
-	ActRead          Act = "read"    // comes with every rule and token, and is of the whole cluster
+	ActRead          Act = "read"    // implied by every rule and token, for the whole cluster
 	ActInspect       Act = "inspect" // read a private app; see Rule.Private
 	ActListSecrets   Act = "list-secrets"
 	ActDeploy        Act = "deploy"
@@ -27,7 +27,7 @@ const (
 	ActEmergency     Act = "emergency"
 )
 
-// Role returns the least role that includes a; "" if a is no act.
+// Role returns the lowest role that includes a, or "" if a is unknown.
 func (a Act) Role() ACLRole {
 	switch a {
 	case ActRead, ActInspect, ActListSecrets:
@@ -42,7 +42,7 @@ func (a Act) Role() ACLRole {
 	return ""
 }
 
-// Check refuses what is no act.
+// Check rejects an unknown act.
 func (a Act) Check(field string) error {
 	if a.Role() == "" {
 		return Invalidf(field, "%.40q: use read, inspect, list-secrets, deploy, change-spec, change-targets, run, approve, operate or emergency", a)
@@ -50,8 +50,8 @@ func (a Act) Check(field string) error {
 	return nil
 }
 
-// ACLNarrowed stands in place of the role of a token that has a Grant. It is no valid role, so a program that knows
-// no grants refuses the token.
+// ACLNarrowed replaces the role of a token that has a Grant. It is not a valid role, so releases that do not support
+// grants reject the token.
 const ACLNarrowed ACLRole = "narrowed"
 
 // Bounds of rules and labels, and the default lifetime of a narrowed token.
@@ -63,7 +63,7 @@ const (
 	DefaultTokenTTL = 90 * 24 * time.Hour
 )
 
-// Grant allows acts on apps in regions. What is left out does not narrow it.
+// Grant allows acts on apps in regions. An omitted field imposes no restriction.
 type Grant struct {
 	Role    ACLRole           `json:"role,omitempty" doc:"Grants all of the role's permissions, unless acts is set"`
 	Acts    []Act             `json:"acts,omitempty"`
@@ -74,7 +74,7 @@ type Grant struct {
 	MachineTags map[string]string `json:"machine_tags,omitempty" doc:"Only match apps whose targets require each of these tags with the given value"`
 }
 
-// Whole reports whether g is a role that nothing narrows.
+// Whole reports whether g grants a role without restrictions.
 func (g *Grant) Whole() bool {
 	return len(g.Acts)+len(g.Apps)+len(g.Labels)+len(g.Regions)+len(g.MachineTags) == 0
 }
@@ -103,7 +103,7 @@ func (g *Grant) String() string {
 	return text
 }
 
-// Check refuses a grant that makes no sense; at goes before the names of its fields.
+// Check validates the grant. at is the prefix for field names in errors.
 func (g *Grant) Check(at string) error {
 	switch {
 	case g.Role == "" && len(g.Acts) == 0:
@@ -133,7 +133,8 @@ func (g *Grant) Check(at string) error {
 		checkItems(at+"regions", g.Regions, CheckName))
 }
 
-// checkItems refuses an empty list too: who writes one means none, and would get all.
+// checkItems validates a list and its items. It rejects an empty, non-nil list, which reads as "none" but would match
+// everything.
 func checkItems[T any](field string, items []T, check func(string, T) error) error {
 	if items != nil && len(items) == 0 || len(items) > MaxRuleItems {
 		return Invalidf(field, "has %d entries: list 1 to %d, or leave it out", len(items), MaxRuleItems)
@@ -167,7 +168,7 @@ func checkLabels(field string, labels map[string]string) error {
 	return nil
 }
 
-// Rule gives a grant to persons, by their names or groups as they are spelt.
+// Rule gives a grant to people, who are matched by exact name or group.
 type Rule struct {
 	Name   string   `json:"name"`
 	Groups []string `json:"groups,omitempty"`
@@ -177,7 +178,7 @@ type Rule struct {
 	Private bool `json:"private,omitempty" doc:"Reading the apps that this rule selects requires the inspect permission, which this rule grants"`
 }
 
-// CheckRules returns the first mistake, whose field begins with rules[N].
+// CheckRules validates rules and returns the first error. For an invalid rule, the error's field begins with rules[N].
 func CheckRules(rules []Rule) error {
 	if len(rules) > MaxRules {
 		return Invalidf("rules", "%d rules exceed the limit of %d: select apps by label", len(rules), MaxRules)
@@ -201,7 +202,7 @@ func CheckRules(rules []Rule) error {
 	return nil
 }
 
-// RuleSet is all rules of a cluster. Each region keeps the latest that it has heard of.
+// RuleSet holds all access rules of a cluster. Each region keeps the latest set that it has received.
 type RuleSet struct {
 	RulesStamp
 	Revision uint64 `json:"revision"` // 0: none were ever applied
@@ -220,21 +221,21 @@ func (s RulesStamp) After(o RulesStamp) bool {
 	return cmp.Or(s.At.Compare(o.At), cmp.Compare(s.Region, o.Region)) > 0
 }
 
-// RulesOffer tells another region which rules a region has.
+// RulesOffer announces a region's current rules to another region.
 type RulesOffer struct {
 	RulesStamp
-	Index uint64   `json:"index"`         // since which it has them
-	Set   *RuleSet `json:"set,omitempty"` // for who asks from the index before; Index is 1 at least
+	Index uint64   `json:"index"`         // the log index since which the region has these rules
+	Set   *RuleSet `json:"set,omitempty"` // sent if the caller asks from an earlier index; Index is at least 1
 }
 
-// Verdict says whether somebody may do something, and why.
+// Verdict is an authorization decision with its reason.
 type Verdict struct {
 	Who     string `json:"who"`
 	Allowed bool   `json:"allowed"`
 	Why     string `json:"why"`
 }
 
-// RightsQuery asks who may do an act.
+// RightsQuery asks who has a permission.
 type RightsQuery struct {
 	Act        Act     `json:"act"`
 	App        string  `json:"app,omitempty"`
@@ -244,13 +245,13 @@ type RightsQuery struct {
 	Token      string  `json:"token,omitempty" doc:"ID of a token whose permissions to check instead of the caller's; operators only"`
 }
 
-// RightsAnswer is the verdict on whom a RightsQuery is about, and everybody who may.
+// RightsAnswer holds the decision for the subject of a RightsQuery, and lists everyone who has the permission.
 type RightsAnswer struct {
 	Verdict
 	Holders []Verdict `json:"holders" doc:"Groups and people that have the permission; includes tokens if the caller is an operator"`
 }
 
-// Regions returns the regions outside which s chooses no machine; false if it names none.
+// Regions returns the regions to which s is restricted, or false if it has no such restriction.
 func (s Selector) Regions() ([]string, bool) {
 	for _, t := range s.terms {
 		if t.key == "region" && !t.negate {

@@ -10,26 +10,26 @@ import (
 	"time"
 )
 
-// Bounds of commands that run once beside an app.
+// Limits of one-off commands; see RunRequest.
 const (
 	MaxRunBytes   = 64 << 10 // of a command with its arguments
 	MaxRunArgs    = 1024
 	MaxRunTimeout = 24 * time.Hour
-	maxRunProgram = 100 // bytes of its name, as events tell it
+	maxRunProgram = 100 // bytes of the program's name in events
 	maxRunRequest = 6*MaxRunBytes + 4<<10
 )
 
-// RunRequest asks for a command to run once on a machine that runs an app: as its user, in the folder and with the variables,
-// secrets and limits of its release.
+// RunRequest asks for a one-off command on a machine that runs an app. The command gets the user, working directory,
+// variables, secrets and limits of the app's release.
 type RunRequest struct {
-	Command []string `json:"command"`           // as it is: no variable is replaced in it
+	Command []string `json:"command"`           // passed literally, without variable expansion
 	Region  string   `json:"region,omitempty"`  // on a machine of this region
-	Machine string   `json:"machine,omitempty"` // on this one; empty: on any where the app is well
-	Process string   `json:"process,omitempty"` // with what this process of the app has; empty: with what its hooks have
-	Timeout Duration `json:"timeout,omitempty"` // after which it is ended; 0: MaxRunTimeout
+	Machine string   `json:"machine,omitempty"` // empty: any machine on which the app is healthy
+	Process string   `json:"process,omitempty"` // the process whose settings to use; empty: those of hooks
+	Timeout Duration `json:"timeout,omitempty"` // the command is terminated after this time; 0: MaxRunTimeout
 }
 
-// Check refuses a request that makes no sense.
+// Check validates the request.
 func (r *RunRequest) Check() error {
 	if len(r.Command) == 0 || r.Command[0] == "" {
 		return WithHint("command", "specify a program and its arguments, e.g. starling run APP -- ls -l", "is missing")
@@ -78,12 +78,12 @@ func ReadRunRequest(r io.Reader) (*RunRequest, io.Reader, error) {
 	return ask, in, ask.Check()
 }
 
-// Program returns the name of the program, without its arguments: these may hold what is not for everybody.
+// Program returns the program's name without its arguments, which may be confidential.
 func (r *RunRequest) Program() string {
 	return Clip(strings.ToValidUTF8(r.Command[0], "?"), maxRunProgram)
 }
 
-// RunEvent is a word of a command that runs. One field is set; with none it only says that it goes on.
+// RunEvent is one message in the stream of a running command. At most one field is set; an empty event is a keep-alive.
 type RunEvent struct {
 	Began  *RunBegan `json:"began,omitempty"` // the first
 	Stdout []byte    `json:"stdout,omitempty"`
@@ -95,11 +95,11 @@ type RunEvent struct {
 type RunBegan struct {
 	Region     string `json:"region"`
 	Machine    string `json:"machine"`
-	Deployment string `json:"deployment"` // whose release it runs beside
+	Deployment string `json:"deployment"` // the deployment of the release that the command uses
 }
 
 // RunEnded says how a command has ended.
 type RunEnded struct {
-	Status int    `json:"status"`           // its exit status; as in shells 128 and the signal's number if one has ended it, 127 if there is no such program, 126 if it cannot be run
-	Reason string `json:"reason,omitempty"` // why, where it is not the command's own doing
+	Status int    `json:"status"`           // exit status as in shells: 128+N after signal N, 127 if the program is not found, 126 if it cannot be run
+	Reason string `json:"reason,omitempty"` // set if the command did not exit by itself
 }

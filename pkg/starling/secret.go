@@ -12,25 +12,25 @@ import (
 // Bounds of secrets.
 const (
 	MaxSecretBytes   = 64 << 10 // of a value
-	MaxSecretsPerApp = 100      // by name
+	MaxSecretsPerApp = 100      // distinct names
 )
 
-// SecretsDirVariable names the folder in memory that holds the secrets which a release reads as files.
+// SecretsDirVariable is the environment variable with the path of the in-memory directory of a release's secret files.
 const SecretsDirVariable = "STARLING_SECRETS_DIR"
 
-// Secret is one value of a secret of an app. Its home keeps it sealed, and each value for as long as a release
-// names it, so that a rollback brings back what the release had. Other regions keep copies.
+// Secret is one version of an app's secret. The app's home stores it encrypted for as long as a release refers to it,
+// so that a rollback restores the release's values. Other regions keep copies.
 type Secret struct {
 	App     string    `json:"app"`
 	Name    string    `json:"name"`
 	Version uint64    `json:"version"` // grows with each value
 	SetAt   time.Time `json:"set_at"`
 	Actor   string    `json:"actor,omitempty"`
-	Region  string    `json:"region"`           // whose key has sealed it
-	Sealed  []byte    `json:"sealed,omitempty"` // empty: it was deleted, as other regions are to know
+	Region  string    `json:"region"`           // the region whose key encrypted it
+	Sealed  []byte    `json:"sealed,omitempty"` // the ciphertext; empty marks a deletion for other regions
 }
 
-// SecretStatus is what anybody is told of a secret.
+// SecretStatus is a secret's metadata, without its value.
 type SecretStatus struct {
 	Name    string    `json:"name"`
 	Version uint64    `json:"version" doc:"Version of the latest value. A deployment keeps the version that was the latest when it was submitted"`
@@ -41,7 +41,7 @@ type SecretStatus struct {
 
 var secretNameRE = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$`)
 
-// CheckSecretName refuses what can name neither a variable nor a file.
+// CheckSecretName rejects a name that is reserved, or valid for neither a variable nor a file.
 func CheckSecretName(field, name string) error {
 	if !secretNameRE.MatchString(name) {
 		return Invalidf(field, "%.80q: a secret name must be at most 128 letters, digits, underscores, dashes and dots, and must not start with a dash or a dot", name)
@@ -68,7 +68,7 @@ func (a *App) JobSecretNames() []string {
 	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
 }
 
-// WorkerSecretNames returns the secrets that builds, imports and hooks which run once are given.
+// WorkerSecretNames returns the secrets that workers need for builds, imports, and region and deployment hooks.
 func (a *App) WorkerSecretNames() []string {
 	names := a.JobSecretNames()
 	for _, o := range []*OnceHooks{a.Deploy.Hooks.Region, a.Deploy.Hooks.Deployment} {
@@ -80,13 +80,13 @@ func (a *App) WorkerSecretNames() []string {
 	return slices.Compact(names)
 }
 
-// NeedsNewWorker reports whether a worker of the version before could not build it: such a one knows commits only, and
-// would build without the secrets, and sign no provenance.
+// NeedsNewWorker reports whether the build needs a feature that workers of the first release lack: refs, build secrets
+// or provenance.
 func (d *Deployment) NeedsNewWorker() bool {
 	return d.Ref != "" || d.Spec.Deploy.Provenance != nil || d.Spec.Build != nil && len(d.Spec.Build.Secrets) > 0
 }
 
-// NamesSecret reports whether an app's spec names a secret for anything.
+// NamesSecret reports whether the app's spec refers to the secret anywhere.
 func (a *App) NamesSecret(name string) bool {
 	return slices.Contains(a.Deploy.SecretNames(), name) || slices.Contains(a.WorkerSecretNames(), name)
 }
@@ -111,7 +111,7 @@ func (d *DeploySpec) validateSecrets() error {
 	return nil
 }
 
-// validateSecretVariables checks the names of secrets that stand beside the variables of env.
+// validateSecretVariables checks that secret names are valid variable names and do not collide with env.
 func validateSecretVariables(field string, names []string, env map[string]string) error {
 	if err := validateSecretNames(field, names); err != nil {
 		return err
@@ -142,13 +142,13 @@ func validateSecretNames(field string, names []string) error {
 	return nil
 }
 
-// MissingSecrets says that an app names secrets that are not there.
+// MissingSecrets returns the error for an app that refers to unset secrets. names must not be empty.
 func MissingSecrets(app string, names []string) error {
 	return WithHint("deploy.secrets", fmt.Sprintf("starling secret set %s %s", app, names[0]),
 		"app %s names secrets that are not set: %s", app, strings.Join(names, ", "))
 }
 
-// Resealed says what became of a region's secrets when they were sealed with a new key.
+// Resealed is the result of re-encrypting a region's secrets with a new key.
 type Resealed struct {
 	Resealed int      `json:"resealed" doc:"Number of values that this request re-encrypted with the newest key"`
 	Closed   []string `json:"closed,omitempty" doc:"Secrets that the leader has no key for. Set them again, or give the servers their key"`

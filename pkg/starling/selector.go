@@ -8,10 +8,9 @@ import (
 	"unicode/utf8"
 )
 
-// Selector chooses machines by name, region, zone, rack and free tags. Its text is
-// terms joined by "and": `role == web and zone != b and rack in (r1, r2)`. Values may be in
-// single or double quotes, and must be where they hold more than letters, digits and _.:/-
-// The empty selector chooses every machine.
+// Selector matches machines by name, region, zone, rack and custom tags. Its text consists of terms joined by "and":
+// `role == web and zone != b and rack in (r1, r2)`. A value needs single or double quotes if it has characters other
+// than letters, digits and "_.:/-". The empty selector matches every machine.
 type Selector struct{ terms []term }
 
 type term struct {
@@ -29,8 +28,7 @@ const MaxSelectorBytes = 1000
 
 const selectorField = "deploy.targets"
 
-// ParseSelector reads a selector's text of MaxSelectorBytes at most. An error says where it
-// cannot go on, and why.
+// ParseSelector parses a selector of at most MaxSelectorBytes. A syntax error gives the position and the reason.
 func ParseSelector(s string) (Selector, error) {
 	var sel Selector
 	if len(s) > MaxSelectorBytes {
@@ -59,15 +57,15 @@ const (
 	tokenEnd      tokenKind = iota
 	tokenWord               // without quotes
 	tokenQuoted             // text is what stands between the quotes
-	tokenUnclosed           // a quote without its other end
+	tokenUnclosed           // an unterminated quote
 	tokenCompare            // == or !=
 	tokenOpen
 	tokenClose
 	tokenComma
-	tokenOther // nothing that a selector has here
+	tokenOther // any other character, or &&
 )
 
-// token is a piece of a selector's text, from byte at on.
+// token is a lexical token of a selector that starts at byte offset at.
 type token struct {
 	kind tokenKind
 	text string
@@ -80,14 +78,14 @@ func (t token) isAnd() bool {
 
 func (t token) is(word string) bool { return t.kind == tokenWord && t.text == word }
 
-// selectorParser reads a text once, from the left.
+// selectorParser is a single-pass parser for selectors.
 type selectorParser struct {
 	text string
 	at   int
 }
 
-// next returns the token after the last one. Words in lists may hold more than others: all but
-// spaces, commas, brackets, and quotes at their ends.
+// next returns the next token. In a list, a word may contain anything except spaces, commas, brackets, and a leading
+// or trailing quote.
 func (p *selectorParser) next(inList bool) token {
 	p.at = len(p.text) - len(strings.TrimLeftFunc(p.text[p.at:], unicode.IsSpace))
 	rest := p.text[p.at:]
@@ -129,7 +127,7 @@ func (p *selectorParser) next(inList bool) token {
 	return t
 }
 
-// lengthOf returns how many bytes of s are runes that belong, from the first on.
+// lengthOf returns the length in bytes of the longest prefix of s whose runes satisfy belongs.
 func lengthOf(s string, belongs func(rune) bool) int {
 	if n := strings.IndexFunc(s, func(r rune) bool { return !belongs(r) }); n >= 0 {
 		return n
@@ -142,7 +140,7 @@ func isWordRune(r rune) bool {
 	return 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || strings.ContainsRune("_.:/-", r)
 }
 
-// refuse returns an error that shows the text from a token on.
+// refuse returns a syntax error that quotes the text starting at t.
 func (p *selectorParser) refuse(t token, format string, args ...any) error {
 	why := fmt.Sprintf(format, args...)
 	if t.at >= len(p.text) {
@@ -151,7 +149,7 @@ func (p *selectorParser) refuse(t token, format string, args ...any) error {
 	return Invalidf(selectorField, "syntax error at character %d, %#.60q: %s", utf8.RuneCountInString(p.text[:t.at])+1, p.text[t.at:], why)
 }
 
-// term reads a term whose first token is had already.
+// term parses a term whose first token, key, has been read.
 func (p *selectorParser) term(key token) (term, error) {
 	t := term{key: key.text}
 	if key.kind != tokenWord {
@@ -209,8 +207,8 @@ func (p *selectorParser) list(t *term) error {
 	}
 }
 
-// add takes in a value. One with ` and ` in it is refused: as a rule its quote was to end
-// before that, and programs that know no quoted values end the term there.
+// add appends a value to t. It rejects a value that contains ` and `: usually the closing quote is misplaced, and
+// releases without quoted values would end the term there.
 func (p *selectorParser) add(t *term, v token) error {
 	next, _ := utf8.DecodeRuneInString(p.text[p.at:])
 	switch {
@@ -231,9 +229,9 @@ func (p *selectorParser) add(t *term, v token) error {
 	return nil
 }
 
-// joinsTerms reports whether a text has an `and`, or its other form, between spaces.
+// joinsTerms reports whether s contains `and` or `&&` between spaces.
 func joinsTerms(s string) bool {
-	words := strings.Fields("x" + s + "x") // at its ends none stands between spaces
+	words := strings.Fields("x" + s + "x") // the padding prevents a match at either end
 	return slices.Contains(words, "and") || slices.Contains(words, "&&")
 }
 
@@ -249,7 +247,7 @@ func (s Selector) Matches(n *Node) bool {
 
 func (t *term) matches(n *Node) bool { return slices.Contains(t.values, n.value(t.key)) != t.negate }
 
-// value returns what a selector's key stands for at n, empty if n has no such tag.
+// value returns n's value for a selector key, or "" if n has no such tag.
 func (n *Node) value(key string) string {
 	switch key {
 	case "name":
@@ -264,8 +262,8 @@ func (n *Node) value(key string) string {
 	return n.Tags[key]
 }
 
-// String returns the normal form of a parsed selector, which ParseSelector reads as s. Programs that know
-// no quoted values read it alike, but for values with commas, brackets or quotes in them.
+// String returns the selector's normal form, which ParseSelector parses back to s. Releases without quoted values
+// parse it the same way, unless a value contains commas, brackets or quotes.
 func (s Selector) String() string {
 	terms := make([]string, len(s.terms))
 	for i := range s.terms {
@@ -279,7 +277,7 @@ func (t *term) String() string {
 	if t.negate {
 		one, many = " != ", " not in ("
 	}
-	if len(t.values) == 0 { // only programs of level 2 accepted that
+	if len(t.values) == 0 { // only releases of level 2 accepted an empty list
 		return t.key + many + ")"
 	}
 	if v := t.values[0]; len(t.values) == 1 && (lengthOf(v, isWordRune) == len(v) || strings.ContainsAny(v, ",)]")) {
@@ -292,7 +290,7 @@ func (t *term) String() string {
 	return t.key + many + strings.Join(values, ", ") + ")"
 }
 
-// quoted writes a value, in quotes if it must be.
+// quoted returns v, in quotes if it needs them.
 func quoted(v string) string {
 	switch {
 	case lengthOf(v, isWordRune) == len(v):

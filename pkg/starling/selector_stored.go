@@ -6,9 +6,8 @@ import (
 	"strings"
 )
 
-// StoredSelector reads a selector that was accepted before: by the present rules or, where
-// those refuse it, by the ones that programs of level 2 go by (RuledSelector). So neither
-// servers nor machines lose what runs when they are upgraded.
+// StoredSelector parses a selector that was accepted earlier. If ParseSelector rejects it, it falls back to the
+// grammar of compatibility level 2 (RuledSelector), so that running apps keep their targets after an upgrade.
 func StoredSelector(s string) (Selector, error) {
 	sel, err := ParseSelector(s)
 	if err == nil {
@@ -20,17 +19,17 @@ func StoredSelector(s string) (Selector, error) {
 	return Selector{}, err
 }
 
-const ruledWord = `[A-Za-z0-9_.:/-]+`
+const legacyWord = `[A-Za-z0-9_.:/-]+`
 
 var (
-	ruledAndRE = regexp.MustCompile(`\s+(?:and|&&)\s+`)
-	ruledCmpRE = regexp.MustCompile(`^(` + ruledWord + `)\s*(==|!=)\s*"?(` + ruledWord + `)"?$`)
-	ruledInRE  = regexp.MustCompile(`^(` + ruledWord + `)\s+(not\s+)?in\s*[(\[]([^)\]]*)[)\]]$`)
+	legacyAndRE = regexp.MustCompile(`\s+(?:and|&&)\s+`)
+	legacyCmpRE = regexp.MustCompile(`^(` + legacyWord + `)\s*(==|!=)\s*"?(` + legacyWord + `)"?$`)
+	legacyInRE  = regexp.MustCompile(`^(` + legacyWord + `)\s+(not\s+)?in\s*[(\[]([^)\]]*)[)\]]$`)
 )
 
-// RuledSelector reads a selector as programs of level 2 do, false if they refuse it. Those know
-// no quotes but double ones at the ends of a value, take any bracket for any other, and a list
-// for what stands between commas. It is closed: nothing is to be added.
+// RuledSelector parses a selector with the legacy grammar of compatibility level 2, and reports whether it is valid.
+// That grammar has only double quotes at the ends of a value, treats round and square brackets alike, and splits lists
+// at every comma. It must not be extended.
 func RuledSelector(s string) (Selector, bool) {
 	var sel Selector
 	if len(s) > MaxSelectorBytes {
@@ -39,12 +38,12 @@ func RuledSelector(s string) (Selector, bool) {
 	if strings.TrimSpace(s) == "" {
 		return sel, true
 	}
-	for _, part := range ruledAndRE.Split(strings.TrimSpace(s), -1) {
-		if m := ruledCmpRE.FindStringSubmatch(part); m != nil {
+	for _, part := range legacyAndRE.Split(strings.TrimSpace(s), -1) {
+		if m := legacyCmpRE.FindStringSubmatch(part); m != nil {
 			sel.terms = append(sel.terms, term{m[1], m[2] == "!=", []string{m[3]}})
 			continue
 		}
-		m := ruledInRE.FindStringSubmatch(part)
+		m := legacyInRE.FindStringSubmatch(part)
 		if m == nil {
 			return Selector{}, false
 		}
@@ -59,13 +58,12 @@ func RuledSelector(s string) (Selector, bool) {
 	return sel, true
 }
 
-// CommonTargets returns a selector's text as programs of every level read it alike: the text
-// itself or, where programs of level 2 take it for something else, the normal form. A few
-// values, as those with commas, have no common form.
+// CommonTargets returns a form of the selector that all releases parse alike: s itself, or its normal form if
+// RuledSelector would read s differently. A few values, such as those with commas, have no common form.
 func CommonTargets(s string) string {
 	sel, err := ParseSelector(s)
 	if err != nil {
-		return s // stored long ago: all fall back to the same rules
+		return s // a legacy selector: all releases use the legacy grammar for it
 	}
 	before, ok := RuledSelector(s)
 	if ok && slices.EqualFunc(sel.terms, before.terms, func(a, b term) bool { return a.equal(b) }) {

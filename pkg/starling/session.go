@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Sessions are signed by a server and kept by their holders. All that a region stores is which have been ended.
+// Prefixes and limits of sessions. A server signs a session and the client stores it; regions store only sign-outs.
 const (
 	SessionSecretPrefix = "sts_"             // begins a session's bearer secret
 	SessionIDPrefix     = "s-"               // begins its ID
@@ -18,30 +18,30 @@ type SignInOffer struct {
 	Issuer string `json:"issuer,omitempty"` // of the identity provider; empty: there is none
 }
 
-// BrowserSignIn is a sign-in that goes on in a browser (RFC 6749, section 4.1, with RFC 7636).
+// BrowserSignIn is a pending authorization code flow with PKCE (RFC 6749, section 4.1, and RFC 7636).
 type BrowserSignIn struct {
-	URL      string `json:"url"`      // where the browser goes
-	State    string `json:"state"`    // comes back with the code; an answer with another is not this one's
-	Verifier string `json:"verifier"` // a secret, without which the code is of no use
+	URL      string `json:"url"`      // to open in the browser
+	State    string `json:"state"`    // must match the state that is returned with the code
+	Verifier string `json:"verifier"` // the secret PKCE verifier, needed to redeem the code
 }
 
-// DeviceSignIn is a sign-in that goes on at another device (RFC 8628).
+// DeviceSignIn is a pending device authorization flow (RFC 8628).
 type DeviceSignIn struct {
 	URL        string   `json:"url"`
-	UserCode   string   `json:"user_code"`   // to be typed in there
+	UserCode   string   `json:"user_code"`   // the user enters it at URL
 	DeviceCode string   `json:"device_code"` // a secret, for the SessionProof
-	Interval   Duration `json:"interval"`    // between two tries
+	Interval   Duration `json:"interval"`    // the polling interval
 	ExpiresIn  Duration `json:"expires_in"`
 }
 
-// SessionProof is what a session is given for: exactly one of Code, DeviceCode, Renewal and IDToken.
+// SessionProof is the credential to exchange for a session: exactly one of Code, DeviceCode, Renewal and IDToken.
 type SessionProof struct {
 	Code        string `json:"code,omitempty"`
 	Verifier    string `json:"verifier,omitempty"`     // with Code
 	RedirectURI string `json:"redirect_uri,omitempty"` // with Code
 	DeviceCode  string `json:"device_code,omitempty"`
 	Renewal     string `json:"renewal,omitempty"`
-	IDToken     string `json:"id_token,omitempty"` // of a job of CI
+	IDToken     string `json:"id_token,omitempty"` // a CI job's OpenID Connect token
 }
 
 // Session is the answer to a SessionProof.
@@ -49,20 +49,20 @@ type Session struct {
 	ID        string   `json:"id,omitempty"` // stays when it is renewed
 	Person    Person   `json:"person,omitzero"`
 	Secret    string   `json:"secret,omitempty"`     // the bearer token
-	ExpiresIn Duration `json:"expires_in,omitempty"` // of Secret; no time of day, for the holder's clock may be wrong
-	Renewal   string   `json:"renewal,omitempty"`    // gets the next Secret; empty: sign in again
+	ExpiresIn Duration `json:"expires_in,omitempty"` // lifetime of Secret; relative, because the client's clock may be wrong
+	Renewal   string   `json:"renewal,omitempty"`    // exchanged for the next Secret; empty: sign in again
 
 	Pending  bool `json:"pending,omitempty"`   // nobody has confirmed the device code yet: there is no session, ask again
 	SlowDown bool `json:"slow_down,omitempty"` // with Pending: wait 5 s longer from now on
 }
 
-// SessionChoice names either one session or all of one person.
+// SessionChoice selects either one session or all sessions of one person.
 type SessionChoice struct {
 	ID     string `json:"id,omitempty"`
 	Person string `json:"person,omitempty"`
 }
 
-// Check refuses a choice that no session can fit.
+// Check validates the selection.
 func (c SessionChoice) Check() error {
 	switch {
 	case (c.ID == "") == (c.Person == ""):
@@ -75,10 +75,10 @@ func (c SessionChoice) Check() error {
 	return nil
 }
 
-// SignOut records that a session has been ended, or all that a person had begun by then.
+// SignOut records the revocation of one session, or of all sessions that a person had started by At.
 type SignOut struct {
 	SessionChoice
-	Region string    `json:"region"` // that was told
+	Region string    `json:"region"` // the region that received the request
 	By     string    `json:"by,omitempty"`
 	At     time.Time `json:"at"`
 }

@@ -12,7 +12,7 @@ import (
 // SwitchMethod is how a release replaces the previous one on a machine.
 type SwitchMethod string
 
-// The methods. An app file can name the first three.
+// Values of SwitchMethod. An app file can name the first three.
 const (
 	// SwitchProxy gives each release private ports behind a proxy that owns the public ones.
 	SwitchProxy SwitchMethod = "proxy"

@@ -8,8 +8,8 @@ import (
 // clipMark stands for what Clip has cut out.
 const clipMark = " … "
 
-// Clip makes s valid text of at most n bytes. What it cuts is the middle: the beginning of
-// a reason names what failed, its last line mostly says why.
+// Clip returns s as valid UTF-8 of at most n bytes. It cuts out the middle, because an error text usually starts with
+// what failed and ends with why.
 func Clip(s string, n int) string {
 	s = strings.ToValidUTF8(strings.ReplaceAll(s, "\x00", ""), "")
 	if len(s) <= n {
@@ -27,7 +27,7 @@ func Clip(s string, n int) string {
 	return s[:head] + clipMark + s[tail:]
 }
 
-// runeStart returns the last place up to i at which a character of s begins.
+// runeStart returns the largest offset up to i at which a rune of s starts.
 func runeStart(s string, i int) int {
 	for i > 0 && !utf8.RuneStart(s[i]) {
 		i--

@@ -8,7 +8,7 @@ const TagSelfUpgrade = "self_upgrade"
 // MaxUpgradeTimeout is the longest that a new binary can be given to become healthy.
 const MaxUpgradeTimeout = 3 * time.Minute
 
-// MemberUpgrades is how far a region's servers, caches and workers are with an upgrade. Both are empty when they are done.
+// MemberUpgrades is the upgrade progress of a region's servers, caches and workers. Both fields are empty when it is complete.
 type MemberUpgrades struct {
 	Waiting string `json:"waiting,omitempty"`
 	Failed  string `json:"failed,omitempty"`

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// EnvFor are variables for the machines that a selector chooses.
+// EnvFor sets environment variables on the machines that a selector matches.
 type EnvFor struct {
 	Targets string            `json:"targets"`
 	Env     map[string]string `json:"env"`
@@ -31,11 +31,11 @@ const (
 
 var envNameRE = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
-// portNameRE is the name of a port, which makes $PORT_NAME.
+// portNameRE matches a port name, which becomes the variable $PORT_NAME.
 var portNameRE = regexp.MustCompile(`^[a-z][a-z0-9_]{0,31}$`)
 
-// Surrounded reports whether the app's file says in what surroundings a release runs. Then a variable that
-// is not set is a mistake wherever Starling replaces variables; before there was such a thing, it was left as it stood.
+// Surrounded reports whether the spec sets variables, secrets, ports or processes. If so, expanding an unset variable
+// is an error. Otherwise the reference stays literal, for compatibility with the first release.
 func (d *DeploySpec) Surrounded() bool {
 	return len(d.Env) > 0 || len(d.EnvFor) > 0 || len(d.Secrets) > 0 || len(d.SecretFiles) > 0 || d.Port != 0 || len(d.Ports) > 0 || len(d.Processes) > 0
 }
@@ -54,7 +54,7 @@ func (d *DeploySpec) FixedPorts() []int {
 	return slices.Compact(out)
 }
 
-// DrainOrDefault returns how long a release has for its connections when the next one has taken over.
+// DrainOrDefault returns how long a release may drain its connections after the next one has taken over.
 func (d *DeploySpec) DrainOrDefault() time.Duration {
 	if d.Drain == 0 {
 		return DefaultDrain
@@ -62,7 +62,7 @@ func (d *DeploySpec) DrainOrDefault() time.Duration {
 	return d.Drain.D()
 }
 
-// validateSurroundings checks variables, ports and how one release follows another.
+// validateSurroundings checks variables, secrets, ports and the drain time.
 func (d *DeploySpec) validateSurroundings() error {
 	if err := validateEnv("deploy.env", d.Env); err != nil {
 		return err
@@ -128,9 +128,9 @@ func validateEnv(field string, env map[string]string) error {
 	return nil
 }
 
-// Variables returns the environment of a release on a machine: base, and over it those of the app's file, in which
-// $NAME stands for any of the others. With an error come all the same the variables that have nothing to do with it; the others are
-// as in the file.
+// Variables returns a release's environment on a machine: base, overridden by the app file's variables, whose values
+// may refer to others as $NAME. If expansion fails, it returns the error together with the variables; references that
+// cannot be resolved stay literal.
 func (d *DeploySpec) Variables(node *Node, base map[string]string) (map[string]string, error) {
 	own := maps.Clone(d.Env)
 	for _, e := range d.EnvFor {
@@ -163,7 +163,7 @@ type resolver struct {
 	resolved        map[string]bool
 }
 
-// value returns a variable as the release sees it. within lists whose values are being made.
+// value returns a variable's expanded value. within is the stack of variables being expanded, to detect cycles.
 func (v *resolver) value(name string, within []string) (string, bool, error) {
 	text, isOwn := v.own[name]
 	if !isOwn || v.resolved[name] {
@@ -195,8 +195,8 @@ func (v *resolver) value(name string, within []string) (string, bool, error) {
 	return out, true, failed
 }
 
-// Expand replaces $NAME and ${NAME}, and $$ by a dollar. What is no name is left as it stands, and so is one that is
-// not set; missing is the first of those.
+// Expand replaces $NAME and ${NAME} with their values, and $$ with $. Invalid and unset names stay literal; missing is
+// the first unset one.
 func Expand(text string, lookup func(name string) (value string, ok bool)) (out, missing string) {
 	var b strings.Builder
 	for {
@@ -227,7 +227,8 @@ func Expand(text string, lookup func(name string) (value string, ok bool)) (out,
 	}
 }
 
-// nameAt reads the name behind the dollar that text begins with, and how long the whole is; empty: there is none.
+// nameAt parses the $NAME or ${NAME} at the start of text. It returns the name, or "" if there is none, and the length
+// of the reference.
 func nameAt(text string) (name string, size int) {
 	rest := text[1:]
 	if braced, ok := strings.CutPrefix(rest, "{"); ok {
@@ -244,7 +245,7 @@ func nameAt(text string) (name string, size int) {
 	return rest[:n], n + 1
 }
 
-// ExpandArgs replaces variables in a command's arguments, but for the script of a shell, which does that itself.
+// ExpandArgs expands variables in a command's arguments, except in a shell script, which the shell expands itself.
 func ExpandArgs(argv []string, lookup func(name string) (value string, ok bool)) (out []string, missing string) {
 	script := ShellScript(argv)
 	for _, arg := range argv {
@@ -261,7 +262,7 @@ func ExpandArgs(argv []string, lookup func(name string) (value string, ok bool))
 // shells replace variables in the text that follows -c.
 var shells = []string{"sh", "ash", "bash", "dash", "ksh", "mksh", "zsh"}
 
-// ShellScript returns the text that a command has a shell run; empty: it is not of that kind.
+// ShellScript returns the script of a command such as sh -c SCRIPT, or "" for any other command.
 func ShellScript(argv []string) string {
 	if len(argv) < 3 || !slices.Contains(shells, path.Base(argv[0])) {
 		return ""

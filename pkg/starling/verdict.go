@@ -5,23 +5,23 @@ import (
 	"time"
 )
 
-// Events about metrics.
+// Event types for canary analysis.
 const (
-	EventDeploymentMetric   = "deployment.metric"   // a verdict has another state; Detail: its text
-	EventDeploymentUnjudged = "deployment.unjudged" // no metric holds it from here on; Detail: by whom, and why
+	EventDeploymentMetric   = "deployment.metric"   // a verdict changed state; Detail: its text
+	EventDeploymentUnjudged = "deployment.unjudged" // its metrics are ignored from now on; Detail: by whom, and why
 )
 
 // WaitMetric is the kind of PlanWait for a metric that judges the waves.
 const WaitMetric = "metric"
 
-// VerdictState is where a wave stands with a metric.
+// VerdictState is the state of a metric's evaluation for one wave.
 type VerdictState string
 
 // The states of a verdict. The last three are final.
 const (
 	VerdictMeasuring VerdictState = "measuring" // its first window is not over
 	VerdictGood      VerdictState = "good"      // within bounds, while the wave bakes
-	VerdictBreached  VerdictState = "breached"  // out of bounds, less often than fails it
+	VerdictBreached  VerdictState = "breached"  // out of bounds, but fewer than Metric.Failures times
 	VerdictUnknown   VerdictState = "unknown"   // there is no usable answer
 	VerdictPassed    VerdictState = "passed"
 	VerdictFailed    VerdictState = "failed"
@@ -31,34 +31,34 @@ const (
 // Clears reports whether a wave may end.
 func (s VerdictState) Clears() bool { return s == VerdictPassed || s == VerdictSkipped }
 
-// Final reports whether no look follows.
+// Final reports whether the evaluation has ended.
 func (s VerdictState) Final() bool { return s.Clears() || s == VerdictFailed }
 
-// MetricVerdict is the last word on one metric in one step of a roll-out.
+// MetricVerdict is the latest result of one metric in one step of a roll-out.
 type MetricVerdict struct {
 	Metric string       `json:"metric"`
 	Wave   int          `json:"wave"` // as Deployment.Wave
 	State  VerdictState `json:"state"`
-	Reason string       `json:"reason"` // for people
+	Reason string       `json:"reason"` // human-readable
 	At     time.Time    `json:"at"`
-	// Value is that of the series nearest to a bound, or furthest beyond; Old that of the old release. They are text
-	// since JSON has no infinity.
+	// Value is from the series that is nearest to a bound, or furthest beyond it. Old is the old release's value. Both are
+	// strings because JSON has no infinity.
 	Value string `json:"value,omitempty"`
 	Old   string `json:"old,omitempty"`
 
 	Looks     int   `json:"looks,omitempty"`
-	Breaches  int   `json:"breaches,omitempty"`   // since the last look within bounds
-	UnknownMS int64 `json:"unknown_ms,omitempty"` // of the metric's patience that is used up
+	Breaches  int   `json:"breaches,omitempty"`   // since the last evaluation within bounds
+	UnknownMS int64 `json:"unknown_ms,omitempty"` // time counted against Metric.Patience
 }
 
-// Waiver says who lets a deployment go on without its metrics.
+// Waiver records who allowed a deployment to ignore its metrics, and why.
 type Waiver struct {
 	By     string    `json:"by"`
 	At     time.Time `json:"at"`
 	Reason string    `json:"reason"`
 }
 
-// Verdict returns that of a metric in the step under way; false: there is none yet.
+// Verdict returns a metric's verdict for the current step, or false if there is none yet.
 func (d *Deployment) Verdict(metric string) (MetricVerdict, bool) {
 	for _, v := range d.Verdicts {
 		if v.Wave == d.Wave && v.Metric == metric {
@@ -68,7 +68,7 @@ func (d *Deployment) Verdict(metric string) (MetricVerdict, bool) {
 	return MetricVerdict{Metric: metric, Wave: d.Wave}, false
 }
 
-// OpenMetrics names the metrics that keep the step under way from ending.
+// OpenMetrics returns the names of the metrics that block the current step.
 func (d *Deployment) OpenMetrics() (names []string) {
 	if d.IgnoreMetrics != nil {
 		return nil
@@ -81,7 +81,7 @@ func (d *Deployment) OpenMetrics() (names []string) {
 	return names
 }
 
-// VerdictText tells one of d's verdicts to people.
+// VerdictText describes one of d's verdicts in human-readable form.
 func (d *Deployment) VerdictText(v MetricVerdict) string {
 	then := *d
 	then.Wave = v.Wave
