@@ -9,7 +9,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// RevokeLastToken is RevokeToken even for the last token of an operator.
+// RevokeLastToken is like RevokeToken, but also revokes the last operator token.
 func (c *Client) RevokeLastToken(ctx context.Context, id string) error {
 	return c.do(ctx, http.MethodDelete, "/v1/acl/tokens/"+url.PathEscape(id)+"?force=true", nil, nil, nil)
 }
@@ -24,12 +24,14 @@ func (c *Client) ResetToken(ctx context.Context, proof string) (*starling.Issued
 	return fetch[*starling.IssuedToken](ctx, c, http.MethodPost, "/v1/acl/reset", nil, map[string]string{"proof": proof})
 }
 
-// TransferLeadershipTo asks the named server to take the lead; "": any other. Leader tells whether it has.
+// TransferLeadershipTo asks the named server, or any other one if name is empty, to become leader. Call Leader to see
+// the result.
 func (c *Client) TransferLeadershipTo(ctx context.Context, name string) error {
 	return c.do(ctx, http.MethodPost, "/v1/operator/raft/transfer-leadership?to="+url.QueryEscape(name), nil, nil, nil)
 }
 
-// staleIfAsked completes the path of a read that has a stale form and no consistent one.
+// staleIfAsked adds the stale parameter to path if the client allows stale reads. It is for endpoints without a
+// consistent mode.
 func (c *Client) staleIfAsked(path string) string {
 	switch {
 	case !c.stale:

@@ -11,12 +11,12 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// EnableAudit begins the region's audit trail, for good, or changes its retention.
+// EnableAudit permanently enables the region's audit trail, or changes its retention.
 func (c *Client) EnableAudit(ctx context.Context, r starling.AuditRetention) (starling.AuditStatus, error) {
 	return fetch[starling.AuditStatus](ctx, c, http.MethodPut, "/v1/audit", nil, r)
 }
 
-// AuditStatus tells of the region's audit trail.
+// AuditStatus returns the retention, chains and streams of the region's audit trail.
 func (c *Client) AuditStatus(ctx context.Context) (starling.AuditStatus, error) {
 	return fetch[starling.AuditStatus](ctx, c, http.MethodGet, "/v1/audit", nil, nil)
 }
@@ -33,7 +33,8 @@ func (c *Client) AuditEntries(ctx context.Context, f starling.AuditFilter) ([]st
 	return fetch[[]starling.AuditEntry](ctx, c, http.MethodGet, "/v1/audit/entries?"+q.Encode(), nil, nil)
 }
 
-// ExportAudit returns the audit trail as lines of JSON, or only a signed line that says where it ends. The caller closes it.
+// ExportAudit returns the audit trail as JSON lines, or with headOnly just a signed checkpoint of its end. The caller
+// must close the reader.
 func (c *Client) ExportAudit(ctx context.Context, headOnly bool) (io.ReadCloser, error) {
 	res, err := c.request(ctx, http.MethodGet, "/v1/audit/export?head="+strconv.FormatBool(headOnly), nil, nil)
 	if err != nil {
@@ -42,7 +43,7 @@ func (c *Client) ExportAudit(ctx context.Context, headOnly bool) (io.ReadCloser,
 	return res.Body, nil
 }
 
-// CreateAuditStream has the region's trail sent somewhere, from its oldest entry on.
+// CreateAuditStream streams the region's audit trail to a destination, starting at its oldest entry.
 func (c *Client) CreateAuditStream(ctx context.Context, n starling.NewAuditStream) (starling.AuditStreamStatus, error) {
 	return fetch[starling.AuditStreamStatus](ctx, c, http.MethodPost, "/v1/audit/streams", nil, n)
 }

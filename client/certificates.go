@@ -7,7 +7,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Certificates returns whom the region's processes trust, who signed for them, and what expires when.
+// Certificates returns the trusted CAs, issuers and expiry dates of the region's processes.
 func (c *Client) Certificates(ctx context.Context) (*starling.CertificateStatus, error) {
 	return fetch[*starling.CertificateStatus](ctx, c, http.MethodGet, "/v1/operator/certificates", nil, nil)
 }

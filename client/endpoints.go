@@ -14,12 +14,13 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Endpoints returns who serves an app now: in all regions, or in one if that is named.
+// Endpoints returns an app's current endpoints in one region, or in all if region is empty.
 func (c *Client) Endpoints(ctx context.Context, app, region string) (starling.EndpointList, error) {
 	return c.NextEndpoints(ctx, app, region, 0, 0)
 }
 
-// NextEndpoints is Endpoints, but waits until the list is another than that of an earlier answer's Index, a minute at most.
+// NextEndpoints is like Endpoints, but blocks until the list's Index differs from index. It blocks for at most wait,
+// which is limited to one minute.
 func (c *Client) NextEndpoints(ctx context.Context, app, region string, index uint64, wait time.Duration) (starling.EndpointList, error) {
 	var out starling.EndpointList
 	path := "/v1/apps/" + url.PathEscape(app) + "/endpoints?" + url.Values{

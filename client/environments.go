@@ -8,8 +8,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Environments tells what each environment of a family runs, in their order. name is the family's, or that of one of its
-// apps. To promote, Submit with PromoteFrom.
+// Environments returns the status of each environment of a family, in promotion order. name is the family or one of
+// its apps. To promote a release, call Submit with PromoteFrom.
 func (c *Client) Environments(ctx context.Context, name string) ([]starling.EnvironmentStatus, error) {
 	return fetch[[]starling.EnvironmentStatus](ctx, c, http.MethodGet, "/v1/apps/"+url.PathEscape(name)+"/environments", nil, nil)
 }

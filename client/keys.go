@@ -18,12 +18,12 @@ func (c *Client) ChangeKeyring(ctx context.Context, change starling.KeyringChang
 	return fetch[*starling.Keyring](ctx, c, http.MethodPost, "/v1/operator/gossip/keyring", nil, change)
 }
 
-// RotateWebhook gives a webhook another secret. One that the server made is in the answer and nowhere else.
+// RotateWebhook replaces a webhook's secret. A generated secret is returned only once.
 func (c *Client) RotateWebhook(ctx context.Context, name string, r starling.SecretRotation) (*starling.RotatedSecret, error) {
 	return fetch[*starling.RotatedSecret](ctx, c, http.MethodPost, "/v1/webhooks/"+url.PathEscape(name)+"/rotate", nil, r)
 }
 
-// RotateSink is RotateWebhook for a sink, which keeps what it is still to be told.
+// RotateSink replaces a sink's secret, like RotateWebhook. Pending notifications are kept.
 func (c *Client) RotateSink(ctx context.Context, name string, r starling.SecretRotation) (*starling.RotatedSecret, error) {
 	return fetch[*starling.RotatedSecret](ctx, c, http.MethodPost, "/v1/sinks/"+url.PathEscape(name)+"/rotate", nil, r)
 }

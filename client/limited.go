@@ -12,11 +12,11 @@ import (
 	"github.com/starlingdeploy/starling/internal/retry"
 )
 
-// MaxLimitedWait is how long one call waits in all for a server that answers 429.
+// MaxLimitedWait is the total time for which one call retries after HTTP 429 responses.
 const MaxLimitedWait = 2 * time.Minute
 
-// request is requestOnce that waits and asks again while the caller is over its rate. Nothing was done then, so that is safe for
-// every request whose body can be sent twice.
+// request calls requestOnce, and retries while the caller is rate limited. A rate-limited request has no effect, so
+// retrying is safe whenever the body can be replayed.
 func (c *Client) request(ctx context.Context, method, path string, h http.Header, body io.Reader) (*http.Response, error) {
 	_, replayable := body.(*bytes.Reader)
 	for end := time.Now().Add(MaxLimitedWait); ; {
@@ -29,7 +29,7 @@ func (c *Client) request(ctx context.Context, method, path string, h http.Header
 		if pause > time.Until(end) {
 			return nil, err
 		}
-		if ended := retry.Sleep(ctx, pause+rand.N(pause/4)); ended != nil { // those who were refused together come back apart
+		if ended := retry.Sleep(ctx, pause+rand.N(pause/4)); ended != nil { // jitter spreads out the retries of different clients
 			return nil, errors.Join(ended, err)
 		}
 	}

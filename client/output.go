@@ -17,9 +17,9 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// AppOutput calls f with what an app prints on its machines, one call at a time. It moves q.After on, which must not be nil if
-// a broken call is to go on from there; with q.Follow it goes on until ctx ends. A broken connection is resumed, with jittered
-// back-off: a server gives up who reads nothing for a while. An error of f ends it and is returned.
+// AppOutput calls f sequentially with the output of an app's machines. With q.Follow it continues until ctx ends. It
+// advances q.After, so pass a non-nil map to resume in a later call. Servers disconnect slow readers; broken
+// connections are resumed with jittered backoff. If f returns an error, AppOutput stops and returns it.
 func (c *Client) AppOutput(ctx context.Context, q starling.OutputQuery, f func(starling.Output) error) error {
 	if q.After == nil {
 		q.After = starling.OutputPlace{}
@@ -46,7 +46,8 @@ func (c *Client) AppOutput(ctx context.Context, q starling.OutputQuery, f func(s
 	}
 }
 
-// readOutput reads one connection's pieces. seen: there were any; ended: the server says that nothing follows.
+// readOutput reads output from one connection. seen reports whether any arrived, and ended whether the server marked
+// the end. ferr is the error returned by f.
 func (c *Client) readOutput(ctx context.Context, q *starling.OutputQuery, f func(starling.Output) error) (seen, ended bool, ferr, err error) {
 	query := url.Values{"follow": {strconv.FormatBool(q.Follow)}, "tail": {strconv.Itoa(q.Tail)}}
 	for name, value := range map[string]string{"machine": q.Machine, "region": q.Region, "process": q.Process} {
@@ -96,8 +97,9 @@ func (c *Client) readOutput(ctx context.Context, q *starling.OutputQuery, f func
 	return seen, false, nil, errors.Join(starling.ErrUnavailable, stream.lines.Err(), io.ErrUnexpectedEOF)
 }
 
-// Run runs a command once beside an app and returns how it has ended. It gets stdin, unless that is nil, to its end; what it
-// prints goes to stdout and stderr. It ends with ctx. A read of stdin may still be under way when Run returns.
+// Run runs a one-off command in an app's environment and returns its exit status. It sends stdin, if not nil, until
+// EOF, and copies the command's output to stdout and stderr. Cancelling ctx stops the command. A read of stdin may
+// still be in progress when Run returns.
 func (c *Client) Run(ctx context.Context, app string, ask starling.RunRequest, stdin io.Reader, stdout, stderr io.Writer) (*starling.RunEnded, error) {
 	line, err := json.Marshal(ask)
 	if err != nil {
@@ -107,7 +109,7 @@ func (c *Client) Run(ctx context.Context, app string, ask starling.RunRequest, s
 	defer cancel()
 	body, began := io.Reader(bytes.NewReader(append(line, '\n'))), make(chan struct{})
 	if stdin != nil {
-		body = io.MultiReader(body, &lateReader{stdin, ctx, began})
+		body = io.MultiReader(body, &delayedReader{stdin, ctx, began})
 	}
 	res, err := c.request(ctx, http.MethodPost, "/v1/apps/"+url.PathEscape(app)+"/run", http.Header{"Content-Type": {"application/octet-stream"}}, body)
 	if err != nil {
@@ -143,20 +145,21 @@ func (c *Client) Run(ctx context.Context, app string, ask starling.RunRequest, s
 	return nil, fmt.Errorf("lost the connection to the command: %w", errors.Join(starling.ErrUnavailable, stream.lines.Err()))
 }
 
-const lateWithin = 10 * time.Second
+const maxStdinDelay = 10 * time.Second
 
-// lateReader is read once its time has come: a server that refuses a request would not listen to the rest of it, and not be heard.
-type lateReader struct {
+// delayedReader delays reads until the response has begun. A server that rejects a request does not read its body, so
+// sending the body early could lose the response.
+type delayedReader struct {
 	io.Reader
 	ctx   context.Context
 	began <-chan struct{}
 }
 
-func (r *lateReader) Read(b []byte) (int, error) {
+func (r *delayedReader) Read(b []byte) (int, error) {
 	select {
 	case <-r.began:
 		return r.Reader.Read(b)
-	case <-time.After(lateWithin): // something in between may want all of a request before it passes on any of it
+	case <-time.After(maxStdinDelay): // a proxy may buffer the whole request before it forwards it
 		return r.Reader.Read(b)
 	case <-r.ctx.Done():
 		return 0, r.ctx.Err()

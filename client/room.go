@@ -9,7 +9,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// DeleteArtifact deletes an artifact from all regions. ErrConflict: machines need it, or without force, a rollback could.
+// DeleteArtifact deletes an artifact from all regions. It returns ErrConflict if machines need the artifact or, unless
+// force is set, if a rollback could need it.
 func (c *Client) DeleteArtifact(ctx context.Context, d starling.Digest, force bool) error {
 	return c.do(ctx, http.MethodDelete, "/v1/artifacts/"+d.String()+"?force="+strconv.FormatBool(force), nil, nil, nil)
 }
@@ -24,7 +25,7 @@ func (c *Client) SetQuota(ctx context.Context, app string, q starling.Quota, dry
 	return fetch[*starling.Retention](ctx, c, http.MethodPut, "/v1/apps/"+url.PathEscape(app)+"/quota?dry_run="+strconv.FormatBool(dryRun), nil, q)
 }
 
-// MoveApp begins to make another region an app's home; App tells when it is. Again it changes nothing.
+// MoveApp starts moving an app's home to another region. Poll App to see when the move is complete. It is idempotent.
 func (c *Client) MoveApp(ctx context.Context, app, to string) error {
 	return c.do(ctx, http.MethodPost, "/v1/apps/"+url.PathEscape(app)+"/move", nil, map[string]string{"to": to}, nil)
 }

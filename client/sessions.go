@@ -7,12 +7,12 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// TokenSource gives the bearer token for a request; empty: none. It is called concurrently.
+// TokenSource supplies the bearer token for a request, or "" for none. It must be safe for concurrent use.
 type TokenSource interface {
 	Token(ctx context.Context) (string, error)
 }
 
-// WithTokens returns a client that asks source before each request, as one must whose session is renewed.
+// WithTokens returns a client that gets a token from source before each request, as renewable sessions require.
 func (c *Client) WithTokens(source TokenSource) *Client {
 	out := *c
 	out.source = source
@@ -28,7 +28,7 @@ func (c *Client) Origins() []string {
 	return out
 }
 
-// SignInByBrowser begins a sign-in whose code the browser brings to redirectURI.
+// SignInByBrowser starts an authorization code flow that redirects the browser to redirectURI.
 func (c *Client) SignInByBrowser(ctx context.Context, redirectURI string) (*starling.BrowserSignIn, error) {
 	return fetch[*starling.BrowserSignIn](ctx, c, http.MethodPost, "/v1/sign-in/browser", nil, map[string]string{"redirect_uri": redirectURI})
 }
@@ -43,7 +43,7 @@ func (c *Client) OpenSession(ctx context.Context, proof starling.SessionProof) (
 	return fetch[*starling.Session](ctx, c, http.MethodPost, "/v1/sessions", nil, proof)
 }
 
-// SignOut ends the session whose renewal or secret is shown. ErrForbidden: it is over already.
+// SignOut ends the session with the given secret or renewal token. It returns ErrForbidden if the session has already ended.
 func (c *Client) SignOut(ctx context.Context, secret string) error {
 	return c.do(ctx, http.MethodPost, "/v1/sessions/end", nil, map[string]string{"secret": secret}, nil)
 }

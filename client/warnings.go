@@ -7,7 +7,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Warnings lists what an operator should see to. ErrNotFound: the server is of a version that has none.
+// Warnings lists the conditions that need an operator's attention. It returns ErrNotFound if the server is too old to
+// report them.
 func (c *Client) Warnings(ctx context.Context) ([]starling.Warning, error) {
 	return fetch[[]starling.Warning](ctx, c, http.MethodGet, "/v1/warnings", nil, nil)
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// VerifyPastText is Credentials.VerifyText for whoever has only the CA file, and for records that outlive authorities: it
-// accepts those that were retired or revoked since. current reports whether the signer's is neither.
+// VerifyPastText is like Credentials.VerifyText, but needs only the CA file and also accepts retired CAs and revoked
+// authorities, because records outlive them. current reports whether the signer's chain is still trusted.
 func (t *Trust) VerifyPastText(context string, text, signature []byte, chain [][]byte, at time.Time) (id starling.Identity, current bool, err error) {
 	c := &Credentials{Roots: x509.NewCertPool(), trust: *t}
 	for _, ca := range t.cas {

@@ -17,11 +17,12 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// DefaultRenewerTTL is the life of a renewal authority.
+// DefaultRenewerTTL is the default lifetime of a renewal authority.
 const DefaultRenewerTTL = 5 * DefaultTTL
 
-// Renewer signs the next certificates of one region's servers, caches and workers, and those of its HTTPS. The cluster's CA
-// signs its own. Whoever steals it can be any of these, but of no other region. Its key is ECDSA P-256, for browsers.
+// Renewer is an intermediate CA, signed by the cluster's CA, that renews one region's server, cache, worker and HTTPS
+// certificates. A stolen key can impersonate any of these, but only in that region. The key is ECDSA P-256, which
+// browsers support.
 type Renewer struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
@@ -85,7 +86,7 @@ func LoadRenewer(c *Credentials, certPEM, keyPEM []byte) (*Renewer, error) {
 	return &Renewer{cert, key}, nil
 }
 
-// checkAuthority refuses an authority whose certificates the holder's region would refuse.
+// checkAuthority rejects an intermediate CA whose certificates would not be accepted in c's region.
 func (c *Credentials) checkAuthority(cert *x509.Certificate, cluster, region string) error {
 	if cluster != c.Identity.Cluster || region != c.Identity.Region {
 		return fmt.Errorf("it is for region %s of cluster %s, but this is region %s of cluster %s", region, cluster, c.Identity.Region, c.Identity.Cluster)
@@ -101,11 +102,11 @@ func (c *Credentials) checkAuthority(cert *x509.Certificate, cluster, region str
 	return nil
 }
 
-// Certificate returns the Renewer's own.
+// Certificate returns the Renewer's own certificate.
 func (r *Renewer) Certificate() *x509.Certificate { return r.cert }
 
-// Sign makes the next certificate of a process that has proven its identity, for a key that ParseCSR has checked. The answer is
-// a chain in PEM. ttl as in Request.
+// Sign issues a new certificate to an authenticated process, for a key that ParseCSR has checked, and returns the
+// chain in PEM. ttl is as in Request.
 func (r *Renewer) Sign(id starling.Identity, key ed25519.PublicKey, ttl time.Duration, now time.Time) (chainPEM []byte, err error) {
 	if err := checkRenewed(r.cert, id); err != nil {
 		return nil, err
@@ -120,7 +121,7 @@ func (r *Renewer) Sign(id starling.Identity, key ed25519.PublicKey, ttl time.Dur
 	return r.Extend(like, ttl, now)
 }
 
-// Extend is Sign for the server's own certificates, that for HTTPS too: the next has the same key, names and hosts.
+// Extend renews one of the server's own certificates, including that for HTTPS, with the same key, names and hosts.
 func (r *Renewer) Extend(old *x509.Certificate, ttl time.Duration, now time.Time) (chainPEM []byte, err error) {
 	if !now.Before(r.cert.NotAfter) {
 		return nil, fmt.Errorf("%w: the renewal authority expired at %s: create a new one with `starling tls ca renewal`", starling.ErrUnavailable, stamp(r.cert.NotAfter))
@@ -137,7 +138,7 @@ func (r *Renewer) Extend(old *x509.Certificate, ttl time.Duration, now time.Time
 	return append(encode(pemCertificate, cert.Raw), encode(pemCertificate, r.cert.Raw)...), nil
 }
 
-// checkRenewed refuses what a Renewer may not sign. Machines are for the Enroller, which asks the roster.
+// checkRenewed rejects identities that a Renewer may not sign. Machines must use the Enroller, which is subject to the roster.
 func checkRenewed(renewer *x509.Certificate, id starling.Identity) error {
 	if cluster, region, _ := regionOf(renewer, renewURI); cluster != id.Cluster || region != id.Region {
 		return refusedf("%s/%s cannot be signed by the renewal authority of region %s of cluster %s", id.Region, id.Name, region, cluster)
@@ -148,7 +149,7 @@ func checkRenewed(renewer *x509.Certificate, id starling.Identity) error {
 	return nil
 }
 
-// LoadHTTP reads an HTTPS certificate of any issuer, and refuses a chain that is cut off. top is the last of the chain.
+// LoadHTTP parses an HTTPS key pair from any issuer, and rejects truncated PEM. top is the chain's last certificate.
 func LoadHTTP(certPEM, keyPEM []byte) (pair *tls.Certificate, top *x509.Certificate, err error) {
 	if _, err := decodePEM("certificate", certPEM); err != nil {
 		return nil, nil, err
@@ -161,7 +162,7 @@ func LoadHTTP(certPEM, keyPEM []byte) (pair *tls.Certificate, top *x509.Certific
 	return &loaded, top, err
 }
 
-// Life is how long a certificate was made to last.
+// Life returns a certificate's validity period, excluding ClockSlack.
 func Life(cert *x509.Certificate) time.Duration {
 	return max(0, cert.NotAfter.Sub(cert.NotBefore.Add(ClockSlack)))
 }
@@ -186,7 +187,7 @@ func (r *Renewer) Cluster() string {
 	return cluster
 }
 
-// IssueHTTP is CA.IssueHTTP by a Renewer. The certificate is a chain.
+// IssueHTTP is like CA.IssueHTTP, but returns a chain that includes the Renewer's certificate.
 func (r *Renewer) IssueHTTP(req Request, now time.Time) (chainPEM, keyPEM []byte, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

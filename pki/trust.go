@@ -13,7 +13,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Blocks of a ca.pem beside the CAs in force. Each holds a certificate. HTTPS clients pass over them.
+// PEM block types that a ca.pem may contain besides the active CAs. Each holds a certificate. HTTPS clients ignore them.
 const (
 	pemRetired    = "STARLING RETIRED CA"
 	pemSuccession = "STARLING CA SUCCESSION"
@@ -23,10 +23,10 @@ const (
 // maxSuccessions is how many changes of the CA a machine or a join token may have missed.
 const maxSuccessions = 4
 
-// Trust is what a ca.pem says. It is read only.
+// Trust is a parsed ca.pem: the cluster's active and retired CAs, and its revoked authorities. It is immutable.
 type Trust struct {
-	cas         []*x509.Certificate // in force, the newest first
-	retired     []*x509.Certificate // they count for the signatures of releases only
+	cas         []*x509.Certificate // active CAs, the newest first
+	retired     []*x509.Certificate // valid only for the signatures of releases
 	successions []*x509.Certificate // each signed by one CA, and naming the next
 	revoked     []*x509.Certificate // enrolment and renewal authorities
 }
@@ -71,7 +71,7 @@ func ParseTrust(caPEM []byte) (*Trust, error) {
 	return t, nil
 }
 
-// decodePEM refuses a block that is cut off or damaged, which package pem passes over.
+// decodePEM returns the blocks of b. It rejects truncated or corrupt blocks, which package pem silently skips.
 func decodePEM(what string, b []byte) ([]*pem.Block, error) {
 	begin := []byte("-----BEGIN")
 	var blocks []*pem.Block
@@ -89,7 +89,7 @@ func decodePEM(what string, b []byte) ([]*pem.Block, error) {
 	}
 }
 
-// PEM returns the file.
+// PEM encodes t as a ca.pem file.
 func (t *Trust) PEM() []byte {
 	var out []byte
 	for _, part := range t.parts() {
@@ -100,16 +100,16 @@ func (t *Trust) PEM() []byte {
 	return out
 }
 
-// ID is the same for files that say the same in the same order.
+// ID returns a short digest of t's certificates and their order.
 func (t *Trust) ID() string { return starling.DigestOf(t.PEM()).Short() }
 
-// ID names a certificate for people: the beginning of its fingerprint.
+// ID returns a certificate's abbreviated fingerprint, for display.
 func ID(cert *x509.Certificate) string { return Fingerprint(cert.Raw).Short() }
 
-// CAs returns those in force, the newest first.
+// CAs returns the active CAs, the newest first.
 func (t *Trust) CAs() []*x509.Certificate { return t.cas }
 
-// SignerOf returns the CA, in force or retired, that signed a certificate; nil: none did.
+// SignerOf returns the active or retired CA that signed cert, or nil.
 func (t *Trust) SignerOf(cert *x509.Certificate) *x509.Certificate {
 	return signerAmong(slices.Concat(t.cas, t.retired), cert)
 }
@@ -124,14 +124,14 @@ func signerAmong(cas []*x509.Certificate, cert *x509.Certificate) *x509.Certific
 }
 
 func (t *Trust) hasRevoked(authority *x509.Certificate) bool {
-	// By key: whoever has an ECDSA signature can make another of the same text, and so a certificate with other bytes.
+	// Compare keys: ECDSA signatures are malleable, so anyone can derive a valid certificate with different bytes.
 	return slices.ContainsFunc(t.revoked, func(c *x509.Certificate) bool {
 		return bytes.Equal(c.RawSubjectPublicKeyInfo, authority.RawSubjectPublicKeyInfo)
 	})
 }
 
-// Rotate makes the cluster's next CA, which is in force beside those of t. The old one signs that it is its successor, for
-// machines and join tokens that know only the old one; nil: its key is lost.
+// Rotate creates the cluster's next CA, which is active alongside those of t. old signs a succession certificate for
+// machines and join tokens that know only the old CA. Pass nil if its key is lost.
 func (t *Trust) Rotate(old *CA, now time.Time) (*CA, error) {
 	cluster, ok := clusterOf(t.cas[0])
 	if !ok {
@@ -159,7 +159,7 @@ func (t *Trust) Rotate(old *CA, now time.Time) (*CA, error) {
 	return next, nil
 }
 
-// Retire returns the trust in which no CA but this one is in force.
+// Retire returns a Trust in which all CAs except ca are retired.
 func (ca *CA) Retire() (*Trust, error) {
 	t := *ca.trust
 	if len(t.cas) == 1 {
@@ -170,7 +170,7 @@ func (ca *CA) Retire() (*Trust, error) {
 	return &t, nil
 }
 
-// Revoke returns the trust in which an enrolment or renewal authority counts no more, nor any certificate that it signed.
+// Revoke returns a Trust that rejects an enrolment or renewal authority, and every certificate that it signed.
 func (t *Trust) Revoke(authorityPEM []byte) (*Trust, error) {
 	cert, kind, err := ParseAuthority(authorityPEM)
 	switch {
@@ -188,7 +188,7 @@ func (t *Trust) Revoke(authorityPEM []byte) (*Trust, error) {
 	return &next, nil
 }
 
-// ParseAuthority reads the newest CA of a ca.pem, an enrolment authority or a renewal authority, and tells which it is.
+// ParseAuthority parses the newest CA of a ca.pem, an enrolment authority or a renewal authority, and returns it with its kind.
 func ParseAuthority(certPEM []byte) (*x509.Certificate, starling.ExpiryKind, error) {
 	t, err := ParseTrust(certPEM)
 	if err != nil {
@@ -209,7 +209,7 @@ func successorURI(ca *x509.Certificate) *url.URL {
 	return &url.URL{Scheme: scheme, Host: cluster, Path: "/successor/" + Fingerprint(ca.Raw).Hex()}
 }
 
-// lineage finds among certs the CAs before ca, the nearest first, and the successions that they signed.
+// lineage finds ca's predecessors in certs, the most recent first, and the succession certificates that they signed.
 func lineage(ca *x509.Certificate, certs []*x509.Certificate) (before, successions []*x509.Certificate) {
 	for range maxSuccessions {
 		uri := successorURI(ca).String()
@@ -225,7 +225,7 @@ func lineage(ca *x509.Certificate, certs []*x509.Certificate) (before, successio
 	return before, successions
 }
 
-// introduce returns what a stranger needs who knows the fingerprint of ca, or of one before it.
+// introduce returns the certificates that a peer needs to verify ca from the fingerprint of ca or of a predecessor.
 func (t *Trust) introduce(ca *x509.Certificate) [][]byte {
 	out := [][]byte{ca.Raw}
 	before, successions := lineage(ca, slices.Concat(t.cas, t.retired, t.successions))
@@ -235,14 +235,14 @@ func (t *Trust) introduce(ca *x509.Certificate) [][]byte {
 	return out
 }
 
-// Trust returns what the holder's ca.pem says.
+// Trust returns the parsed ca.pem of the credentials.
 func (c *Credentials) Trust() *Trust { return &c.trust }
 
 // Issuer returns the certificate that signed the holder's: an authority's, or the CA's.
 func (c *Credentials) Issuer() *x509.Certificate { return c.issuer }
 
-// WithPast returns credentials that also accept what retired CAs and revoked authorities signed. They are for content whose
-// digest the caller has from somebody who is trusted now.
+// WithPast returns credentials that also accept signatures under retired CAs and revoked authorities. Use them only
+// for content whose digest comes from a currently trusted source.
 func (c *Credentials) WithPast() *Credentials {
 	out := *c
 	out.trust.revoked, out.Roots = nil, c.Roots.Clone()

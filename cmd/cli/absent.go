@@ -48,7 +48,7 @@ func printWarnings(w io.Writer, warnings []string) error {
 	return nil
 }
 
-// warnOfTargets tells what a plan with an app's spec warns of. Where nobody can tell, deploying will.
+// warnOfTargets prints the warnings of a plan for the app's spec. It ignores a failure to plan: deploying warns too.
 func warnOfTargets(ctx context.Context, w io.Writer, api *client.Client, app *starling.App) error {
 	p, err := api.Plan(ctx, starling.PlanRequest{App: app.Name, Spec: app})
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// explain adds what to do to an error that says that no server was reached.
+// explain adds a hint to err if no server could be reached.
 func (a *apiFlags) explain(ctx context.Context, err error) error {
 	_, advised := errors.AsType[*starling.Advised](err)
 	if hint := a.unreachedHint(envOf(ctx), err); hint != "" && !advised && ctx.Err() == nil {
@@ -49,7 +49,7 @@ func (a *apiFlags) unreachedHint(env Env, err error) string {
 	return "check that the server in " + setting + " is running and reachable from this computer"
 }
 
-// goesOn is the end of a command that was interrupted while it followed a deployment.
+// goesOn returns the error for a command that was interrupted while following a deployment, which continues.
 func goesOn(cmd *cobra.Command, id string) error {
 	return &exitError{exitInterrupted, fmt.Sprintf("interrupted, but deployment %[1]s continues\n"+
 		"  to see it:    starling status %[1]s%[2]s\n"+
@@ -69,7 +69,7 @@ func serverFlags(cmd *cobra.Command) string {
 
 var plainWordRE = regexp.MustCompile(`^[\w@+:,./-]+$`)
 
-// shellWord writes a word such that it can be pasted into a shell.
+// shellWord quotes a word, if necessary, so that it can be pasted into a shell.
 func shellWord(word string) string {
 	switch {
 	case plainWordRE.MatchString(word):

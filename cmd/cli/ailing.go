@@ -15,8 +15,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// showAilments lists the apps that are not well now; nothing if
-// all are well. choose says which are of interest.
+// showAilments prints the unhealthy apps that choose selects, or nothing if there are none.
 func showAilments(cmd *cobra.Command, c *client.Client, choose func(*starling.Ailment) bool) error {
 	all, err := c.Ailments(cmd.Context())
 	switch {
@@ -53,8 +52,8 @@ func printAilments(out io.Writer, all []starling.Ailment, choose func(*starling.
 	})
 }
 
-// whyOf explains a deployment, or that of an app: where the app is not well the one whose release
-// runs there, else the newest.
+// whyOf explains the named deployment. If name is an app, it explains the deployment of its unhealthy release, or else
+// its newest one.
 func whyOf(ctx context.Context, c *client.Client, name, machine, region string) (*starling.Why, error) {
 	w, err := c.Why(ctx, name, machine, region)
 	if !errors.Is(err, starling.ErrNotFound) || starling.CheckName("app", name) != nil {

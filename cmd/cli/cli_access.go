@@ -23,13 +23,13 @@ import (
 )
 
 const (
-	transferWithin = 30 * time.Second // that another server leads
-	lookAgainAfter = 100 * time.Millisecond
-	looksPerAsk    = 50
+	transferWithin    = 30 * time.Second // timeout of a leadership transfer
+	statePollInterval = 100 * time.Millisecond
+	pollsPerRequest   = 50
 )
 
-// askFirst wants a yes from whoever sits at the terminal. Scripts say --yes.
-func askFirst(cmd *cobra.Command, question string) error {
+// askConfirmation asks for confirmation at the terminal, and returns an error unless the answer is yes. Scripts pass --yes.
+func askConfirmation(cmd *cobra.Command, question string) error {
 	refused := &exitError{exitFailed, "nothing was changed: answer yes, or pass --yes"}
 	if _, err := fmt.Fprintf(cmd.ErrOrStderr(), "%s [yes/no]\n", question); err != nil {
 		return err
@@ -61,7 +61,7 @@ func tokenRevokeCommand() *cobra.Command {
 			if !starling.LastOperator(tokens, args[0], time.Now()) {
 				return c.RevokeToken(cmd.Context(), args[0])
 			}
-			if err := askFirst(cmd, args[0]+" is the last operator token. Without it, a new one can only be created with starling acl reset on a server. Revoke it?"); err != nil {
+			if err := askConfirmation(cmd, args[0]+" is the last operator token. Without it, a new one can only be created with starling acl reset on a server. Revoke it?"); err != nil {
 				return err
 			}
 		}
@@ -91,7 +91,7 @@ func aclResetCommand() *cobra.Command {
 		})
 }
 
-// staleCommand is a question that the called server can answer by itself.
+// staleCommand is apiCommand with a --stale flag, which reads the contacted server's local state.
 func staleCommand(use, short string, args cobra.PositionalArgs, run func(*cobra.Command, *client.Client, *apiFlags, []string) error) *cobra.Command {
 	var stale bool
 	c := apiCommand(use, short, args, func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
@@ -108,7 +108,8 @@ func staleCommand(use, short string, args cobra.PositionalArgs, run func(*cobra.
 	return c
 }
 
-// transferLeadership judges by who leads afterwards: the answer of a leader that hands over may get lost with its lead.
+// transferLeadership requests a transfer and polls for the new leader, because the old leader's response may be lost
+// when it steps down.
 func transferLeadership(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 	before, err := c.Leader(cmd.Context())
 	if err != nil {
@@ -119,7 +120,7 @@ func transferLeadership(cmd *cobra.Command, c *client.Client, a *apiFlags, args 
 	defer cancel()
 	var asked error
 	for look := 0; ; look++ {
-		if look%looksPerAsk == 0 { // an election may go to another one
+		if look%pollsPerRequest == 0 { // ask again: a different server may have won the election
 			if asked = c.TransferLeadershipTo(ctx, to); asked != nil && !errors.Is(asked, starling.ErrUnavailable) {
 				return asked
 			}
@@ -132,7 +133,7 @@ func transferLeadership(cmd *cobra.Command, c *client.Client, a *apiFlags, args 
 			_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s leads region %s\n", now.Name, now.Region)
 			return err
 		}
-		if retry.Sleep(ctx, lookAgainAfter) != nil {
+		if retry.Sleep(ctx, statePollInterval) != nil {
 			return errors.Join(fmt.Errorf("%s has not become leader after %s: see starling operator autopilot health --stale", cmp.Or(to, "another server"), transferWithin), asked)
 		}
 	}

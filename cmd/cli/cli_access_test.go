@@ -14,7 +14,7 @@ func TestAskFirst(t *testing.T) {
 		cmd.SetIn(strings.NewReader(answer))
 		cmd.SetErr(io.Discard)
 		cmd.SetContext(t.Context())
-		if err := askFirst(cmd, "Sure?"); (err == nil) != yes {
+		if err := askConfirmation(cmd, "Sure?"); (err == nil) != yes {
 			t.Errorf("%q: %v", answer, err)
 		}
 	}

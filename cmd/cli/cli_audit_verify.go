@@ -75,7 +75,7 @@ func spanText(s audit.Span) string {
 	return text
 }
 
-// readTrails reads files, and of a directory those that a stream has written.
+// readTrails feeds files to v. For a directory it reads the *.jsonl files, as written by a file stream.
 func readTrails(v *audit.Verifier, stdin io.Reader, paths []string) error {
 	for _, path := range paths {
 		names, err := filepath.Glob(filepath.Join(path, "*.jsonl"))

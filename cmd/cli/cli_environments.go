@@ -14,7 +14,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// environmentFlag is --env. It refuses an empty name: an unset variable must not mean the app that has kept the family's.
+// environmentFlag is the value of --env. It rejects an empty name, so that an unset shell variable cannot select the
+// app that has the family's own name.
 type environmentFlag string
 
 func (e *environmentFlag) String() string { return string(*e) }
@@ -34,7 +35,7 @@ func environmentOf(cmd *cobra.Command) string {
 	return ""
 }
 
-// appArgument returns which argument of a command is an app; -1: none.
+// appArgument returns the index of the command's APP argument, or -1.
 func appArgument(cmd *cobra.Command) int {
 	return slices.IndexFunc(strings.Fields(cmd.Use)[1:], func(word string) bool { return strings.Contains(word, "APP") })
 }
@@ -50,7 +51,7 @@ func takeEnvironment(cmd *cobra.Command) {
 
 // inEnvironment calls run with the environment's app in place of the family's name.
 func inEnvironment(cmd *cobra.Command, c *client.Client, args []string, run func() error) error {
-	if cmd.Flags().Lookup("env") == nil || cmd.Name() == "apply" || cmd.Name() == "plan" { // these may name one that is to come
+	if cmd.Flags().Lookup("env") == nil || cmd.Name() == "apply" || cmd.Name() == "plan" { // these may name an environment that does not exist yet
 		return run()
 	}
 	name, set := "", func(app string) error { return cmd.Flags().Set("app", app) }
@@ -76,7 +77,7 @@ func inEnvironment(cmd *cobra.Command, c *client.Client, args []string, run func
 	return run()
 }
 
-// appOfEnvironment finds an environment's app. It asks first for the copies at hand, which need no leader.
+// appOfEnvironment returns the name of an environment's app. It tries stale reads first, which need no leader.
 func appOfEnvironment(ctx context.Context, c *client.Client, family, environment string) (string, error) {
 	own := family + "-" + environment
 	for _, try := range []struct {
@@ -117,7 +118,7 @@ func familyNamed(ctx context.Context, c *client.Client, name string) (starling.F
 	return starling.FamilyOf(apps, name), err
 }
 
-// whichEnvironment returns err, unless that is because a family was named where an app must be.
+// whichEnvironment replaces a not-found error with a hint to use --env if name is a family rather than an app.
 func whichEnvironment(ctx context.Context, c *client.Client, name string, err error) error {
 	if name == "" || !errors.Is(err, starling.ErrNotFound) {
 		return err

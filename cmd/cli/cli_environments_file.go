@@ -24,8 +24,8 @@ func blockOf(a *starling.App) string {
 
 func inFamily(a starling.App) bool { return a.Environment != nil }
 
-// checkNoneLeft refuses a file whose block would leave an app running that no file describes any more.
-func checkNoneLeft(ctx context.Context, c *client.Client, file string, apps []starling.App, block string) error {
+// checkNoOrphanedApps rejects a file that omits an existing app of the block, which would keep running with no file to describe it.
+func checkNoOrphanedApps(ctx context.Context, c *client.Client, file string, apps []starling.App, block string) error {
 	all, err := c.Environments(ctx, block)
 	switch {
 	case errors.Is(err, starling.ErrNotFound):
@@ -58,7 +58,8 @@ func ofEnvironment(cmd *cobra.Command, file string, apps []starling.App) ([]star
 	return apps, nil
 }
 
-// appsToApply returns what is to be applied of a file. Of one with environments, the home of each app has agreed by then.
+// appsToApply returns the file's apps that should be applied. If there are environments, it first validates each app
+// at its home.
 func appsToApply(cmd *cobra.Command, c *client.Client, file string, all []starling.App) ([]starling.App, error) {
 	ctx := cmd.Context()
 	apps, err := ofEnvironment(cmd, file, all)
@@ -67,7 +68,7 @@ func appsToApply(cmd *cobra.Command, c *client.Client, file string, all []starli
 	}
 	for i := range apps {
 		if block := blockOf(&apps[i]); i == 0 || block != blockOf(&apps[i-1]) {
-			if err := checkNoneLeft(ctx, c, file, all, block); err != nil {
+			if err := checkNoOrphanedApps(ctx, c, file, all, block); err != nil {
 				return nil, err
 			}
 		}
@@ -127,7 +128,7 @@ func appsToPlan(cmd *cobra.Command, c *client.Client, file, name string) ([]star
 	if len(apps) == 0 {
 		return nil, fmt.Errorf("%s: has no app %q", file, name)
 	}
-	if err := checkNoneLeft(cmd.Context(), c, file, all, blockOf(&apps[0])); err != nil {
+	if err := checkNoOrphanedApps(cmd.Context(), c, file, all, blockOf(&apps[0])); err != nil {
 		return nil, err
 	}
 	return ofEnvironment(cmd, file, apps)

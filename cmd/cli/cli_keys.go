@@ -51,7 +51,7 @@ func keyStepCommand(step starling.KeyStep, short string) *cobra.Command {
 	return c
 }
 
-// readKeyArgument returns the key or the ID that an argument is, or names the file of.
+// readKeyArgument returns a key or key ID from the file that arg names, from standard input, or from arg itself.
 func readKeyArgument(in io.Reader, arg string) (string, error) {
 	if arg != "-" {
 		f, err := os.Open(arg)
@@ -81,7 +81,7 @@ func showKeyring(cmd *cobra.Command, a *apiFlags, ring *starling.Keyring) error 
 	return err
 }
 
-// rotateSecretCommand is the rotate of webhooks and of sinks.
+// rotateSecretCommand returns the rotate subcommand for webhooks or sinks.
 func rotateSecretCommand(short string, rotate func(*client.Client, context.Context, string, starling.SecretRotation) (*starling.RotatedSecret, error)) *cobra.Command {
 	var r starling.SecretRotation
 	var overlap time.Duration
@@ -115,7 +115,7 @@ func rotateSecretCommand(short string, rotate func(*client.Client, context.Conte
 	return c
 }
 
-// oldSecretText is until when an old secret counts, for a table.
+// oldSecretText formats an old secret's expiry for a table.
 func oldSecretText(until time.Time) string {
 	if time.Now().After(until) {
 		return "none"

@@ -72,7 +72,7 @@ func loginCommand() *cobra.Command {
 	return c
 }
 
-// windowsOpener takes an address as it is, where the start of cmd.exe would split it at each &.
+// windowsOpener opens a URL unchanged, whereas cmd.exe's start would split it at each &.
 const windowsOpener = "rundll32"
 
 // browser returns the program that opens an address; empty: there is none.
@@ -130,7 +130,7 @@ func loginByBrowser(ctx context.Context, api *client.Client, port uint16, tell i
 	return api.OpenSession(ctx, starling.SessionProof{Code: q.Get("code"), Verifier: begun.Verifier, RedirectURI: redirect})
 }
 
-// awaitCallback returns the query of the first request that knows the state.
+// awaitCallback returns the query of the first request with the expected state parameter.
 func awaitCallback(ctx context.Context, l net.Listener, state string) (url.Values, error) {
 	came, failed := make(chan url.Values, 1), make(chan error, 1)
 	srv := &http.Server{ReadHeaderTimeout: callbackWithin, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

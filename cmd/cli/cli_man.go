@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra/doc"
 )
 
-// manCommand is for those who make packages.
+// manCommand returns the hidden command that generates manual pages for packaging.
 func manCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:    "man DIR",

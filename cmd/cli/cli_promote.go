@@ -67,7 +67,7 @@ func promoteArgs(cmd *cobra.Command, args []string) error {
 	if len(args) == 1 {
 		return nil
 	}
-	for _, name := range []string{"sha", "artifact"} { // an unset variable must not lift the condition
+	for _, name := range []string{"sha", "artifact"} { // an unset shell variable must not disable the precondition
 		if f := cmd.Flag(name); f.Changed && f.Value.String() == "" {
 			return &exitError{exitUsage, fmt.Sprintf("--%s is empty: specify the expected value, or omit the flag", name)}
 		}
@@ -75,7 +75,7 @@ func promoteArgs(cmd *cobra.Command, args []string) error {
 	return cmp.Or(starling.CheckName("FROM", args[1]), starling.CheckName("TO", args[2]))
 }
 
-// promotionText follows the name of a release. p may be nil.
+// promotionText returns a suffix that names the origin of a promoted release, or "" if p is nil.
 func promotionText(p *starling.Promotion) string {
 	if p == nil {
 		return ""

@@ -125,12 +125,12 @@ func aclCheckCommand() *cobra.Command {
 	return c
 }
 
-// grantFlags adds the flags that narrow a token, and returns what reads them: nil if none is given.
+// grantFlags adds the flags that restrict a token. The returned function yields their Grant, or nil if none was set.
 func grantFlags(c *cobra.Command) func() *starling.Grant {
 	var g starling.Grant
 	var acts []string
 	f := c.Flags()
-	// Arrays, not slices: an empty value, as of a variable that is not set, is kept and refused.
+	// StringArray, unlike StringSlice, keeps an empty value, so an unset shell variable is rejected rather than ignored.
 	f.StringArrayVar(&acts, "act", nil, "only this permission of its role, e.g. deploy; may be repeated")
 	f.StringArrayVar(&g.Apps, "app", nil, "only this app, with * for any text; may be repeated")
 	f.StringToStringVar(&g.Labels, "label", nil, "only apps with this label, as team=shop")
@@ -147,7 +147,7 @@ func grantFlags(c *cobra.Command) func() *starling.Grant {
 	}
 }
 
-// approvalLines tells of approvals that are missing, or were done without.
+// approvalLines describes missing approvals, or the emergency override that bypassed them.
 func approvalLines(d *starling.Deployment) string {
 	switch missing := d.MissingApprovals(); {
 	case d.Approval != nil && d.Approval.Emergency != "":

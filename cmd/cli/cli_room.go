@@ -41,14 +41,14 @@ func appQuotaCommand() *cobra.Command {
 			}))
 }
 
-// quotaFlags are the bounds of a quota as they are typed.
+// quotaFlags holds the flags of quota set.
 type quotaFlags struct {
 	size                     string
 	artifacts, logs, history int
 	maxAge                   time.Duration
 }
 
-// over returns q with those bounds that were given.
+// over returns q with its limits overridden by the flags that were set.
 func (f *quotaFlags) over(cmd *cobra.Command, q starling.Quota) (_ starling.Quota, err error) {
 	given := cmd.Flags().Changed
 	if given("artifacts") {
@@ -91,7 +91,7 @@ func quotaSetCommand() *cobra.Command {
 				return err
 			}
 			if !yes && r.Excess != (starling.Room{}) {
-				if err := askFirst(cmd, "Set this quota, and delete these permanently?"); err != nil {
+				if err := askConfirmation(cmd, "Set this quota, and delete these permanently?"); err != nil {
 					return err
 				}
 			}
@@ -159,7 +159,7 @@ func appMoveCommand() *cobra.Command {
 					return printApplied(cmd.OutOrStdout(), a, app, nil)
 				case err != nil && !errors.Is(err, starling.ErrUnavailable) && ctx.Err() == nil:
 					return err
-				case retry.Sleep(ctx, lookAgainAfter) != nil:
+				case retry.Sleep(ctx, statePollInterval) != nil:
 					return fmt.Errorf("app %s is not in region %s yet. The move continues; see the log of that region's leader for what it is waiting for", name, to)
 				}
 			}
@@ -168,7 +168,7 @@ func appMoveCommand() *cobra.Command {
 	return c
 }
 
-// homeText says where an app is at home, and where it is going.
+// homeText names an app's home region, and the destination of a move in progress.
 func homeText(a *starling.App) string {
 	if a.Moving() {
 		return a.Home + ", moving to " + a.Upkeep.Move.To

@@ -12,8 +12,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// exitUnrun is the exit code if the command did not run, or nobody knows how it has ended: as of docker run.
-const exitUnrun = 125
+// exitNotRun is the exit code if the command did not run or its status is unknown. docker run uses the same code.
+const exitNotRun = 125
 
 func runCommand() *cobra.Command {
 	var ask starling.RunRequest
@@ -34,7 +34,7 @@ func runCommand() *cobra.Command {
 			case cmd.Context().Err() != nil:
 				return &exitError{exitInterrupted, ""}
 			case err != nil && !starling.IsInvalid(err):
-				return &codeError{err, exitUnrun}
+				return &codeError{err, exitNotRun}
 			case err != nil:
 				return err
 			case ended.Reason != "":
@@ -58,7 +58,7 @@ func runCommand() *cobra.Command {
 	return c
 }
 
-const exitInterrupted = 130 // as shells say of what Ctrl-C has ended
+const exitInterrupted = 130 // 128 + SIGINT, as in shells
 
 func appAndCommand(cmd *cobra.Command, args []string) error {
 	if len(args) < 2 || cmd.ArgsLenAtDash() > 1 {

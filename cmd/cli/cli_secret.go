@@ -21,7 +21,7 @@ func secretCommand() *cobra.Command {
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			in := cmdline.Stdin(cmd)
 			if tty := terminalOf(cmd.InOrStdin()); tty != nil && file == "" {
-				line, err := readUnseen(cmd.Context(), tty, cmd.ErrOrStderr(), "Value of "+args[1]+", which is not shown: ")
+				line, err := readWithoutEcho(cmd.Context(), tty, cmd.ErrOrStderr(), "Value of "+args[1]+", which is not shown: ")
 				if err != nil {
 					return err
 				}

@@ -44,7 +44,7 @@ func caRotateCommand() *cobra.Command {
 				return err
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "wrote CA %s to %s: keep %s offline\n", pki.ID(next.Trust().CAs()[0]), dir, caKeyFile)
-			tellHandOut(cmd, dir)
+			printTrustInstructions(cmd, dir)
 			return nil
 		},
 	}
@@ -117,11 +117,11 @@ func rewriteTrust(cmd *cobra.Command, dir string, trust *pki.Trust) error {
 	if err := maybe.WriteFile(filepath.Join(dir, caFile), trust.PEM(), 0o644); err != nil {
 		return err
 	}
-	tellHandOut(cmd, dir)
+	printTrustInstructions(cmd, dir)
 	return nil
 }
 
-func tellHandOut(cmd *cobra.Command, dir string) {
+func printTrustInstructions(cmd *cobra.Command, dir string) {
 	fmt.Fprintf(cmd.OutOrStdout(), "copy the new %[1]s to every process that has a tls block, and to clients; then, in each region:\n  starling tls wait trusted %[1]s\n",
 		filepath.Join(dir, caFile))
 }

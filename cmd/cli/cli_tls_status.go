@@ -41,7 +41,7 @@ func tlsStatusCommand() *cobra.Command {
 		})
 }
 
-// warnOfExpiries adds what expires soon to a list that is of use without a leader, so it does not wait long for one.
+// warnOfExpiries prints expiry warnings. Its timeout is short, because the calling command must also work without a leader.
 func warnOfExpiries(cmd *cobra.Command, c *client.Client) error {
 	ctx, cancel := context.WithTimeout(cmd.Context(), 2*time.Second)
 	defer cancel()
@@ -70,7 +70,7 @@ func holderNames(h starling.Holders) string {
 	return names
 }
 
-// rotationStep says what processes lack for a step of a rotation to be complete; empty: nothing.
+// rotationStep returns what a group of processes still needs to complete a rotation step, or "" if nothing.
 type rotationStep func(starling.Holders) string
 
 func tlsWaitCommand() *cobra.Command {
@@ -116,7 +116,7 @@ func signedStep(file []byte) (rotationStep, error) {
 	}, nil
 }
 
-// behind lists who holds a step up, and who is away and will have missed it.
+// behind lists the processes that block the step, and the offline ones that will miss it.
 func (step rotationStep) behind(status *starling.CertificateStatus, skipAway bool) (waiting, away string) {
 	for _, h := range status.Holders {
 		switch lacks := step(h); {
@@ -171,7 +171,7 @@ func waitStepCommand(use, short string, read func(file []byte) (rotationStep, er
 				fmt.Fprintln(cmd.ErrOrStderr(), "waiting for"+waiting)
 				said = waiting
 			}
-			// Each answer walks the whole roster.
+			// Back off, because each request makes the leader scan all machines.
 			if err := retry.Sleep(cmd.Context(), min(250*time.Millisecond+time.Since(began)/20, 10*time.Second)); err != nil {
 				return err
 			}

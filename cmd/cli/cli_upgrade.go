@@ -133,7 +133,8 @@ func planUpgrade(cmd *cobra.Command, c *client.Client, a *apiFlags, app *starlin
 	return printPlan(cmd.OutOrStdout(), p)
 }
 
-// upgradeMembers describes who takes part in the region that is asked. It refuses to overwrite an ordinary app.
+// upgradeMembers describes which servers, caches and workers of the contacted region will be upgraded. It fails if an
+// ordinary app has the name upgradeApp.
 func upgradeMembers(ctx context.Context, c *client.Client) (string, error) {
 	switch app, err := c.App(ctx, upgradeApp); {
 	case err == nil && !app.Deploy.Upgrade:

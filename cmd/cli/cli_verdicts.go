@@ -7,7 +7,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// verdictLines tells how metrics have judged a deployment's waves.
+// verdictLines formats the metric verdicts of a deployment's waves.
 func verdictLines(d *starling.Deployment) string {
 	var b strings.Builder
 	for _, v := range d.Verdicts {

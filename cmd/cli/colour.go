@@ -10,7 +10,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// colour is a parameter of ECMA-48's SGR. All have two digits, so that painted cells of a table grow alike.
+// colour is an ECMA-48 SGR parameter. All have two digits, so that coloured table cells stay aligned.
 type colour string
 
 const (
@@ -22,10 +22,10 @@ const (
 	cyan       colour = "36"
 )
 
-// palette paints text, if it is true. Colour never says what the words do not.
+// palette colours text if it is true. Colour must never be the only carrier of information.
 type palette bool
 
-// paletteOf paints for a terminal that can show it, unless NO_COLOR is set.
+// paletteOf enables colour if w is a terminal that supports it and NO_COLOR is not set.
 func paletteOf(w io.Writer) palette {
 	f, ok := w.(*os.File)
 	return palette(ok && os.Getenv("NO_COLOR") == "" && canDraw(f))
@@ -38,7 +38,7 @@ func (p palette) paint(c colour, text string) string {
 	return "\x1b[" + string(c) + "m" + text + "\x1b[0m"
 }
 
-// value writes v on one line, in the colour of the state that it is.
+// value formats v on one line, and colours it if it is a notable phase or standing.
 func (p palette) value(v any) string {
 	c := uncoloured
 	switch v {
@@ -62,7 +62,7 @@ func (p palette) header(names string) string {
 	return headingRE.ReplaceAllStringFunc(names, func(name string) string { return p.paint(bold, name) })
 }
 
-// storyLine paints the word of a story's line that says what happened.
+// storyLine colours the phase in a line of a deployment's timeline.
 func (p palette) storyLine(line string) string {
 	m := storyLineRE.FindStringSubmatch(line)
 	if m == nil {
@@ -71,7 +71,7 @@ func (p palette) storyLine(line string) string {
 	return m[1] + p.value(starling.Phase(m[2])) + line[len(m[0]):]
 }
 
-// failure paints what told returns.
+// failure colours the "starling:" and "hint:" prefixes of an error message.
 func (p palette) failure(text string) string {
 	text = strings.Replace(text, "starling:", p.paint(red, "starling:"), 1)
 	return strings.Replace(text, "\nhint:", "\n"+p.paint(cyan, "hint:"), 1)

@@ -18,7 +18,7 @@ const (
 	maxCompletions = 200             // of deployments and of machines
 )
 
-// lister returns names, each with what a shell may show beside it; at least those that begin with prefix.
+// lister returns completion candidates, with optional descriptions. They include at least those that begin with prefix.
 type lister func(ctx context.Context, c *client.Client, prefix string) ([]cobra.Completion, error)
 
 // addCompletion lets shells complete a command's arguments, by the words of its usage line, and its flags, by their names.
@@ -33,13 +33,13 @@ func addCompletion(c *cobra.Command) {
 		if c.Flags().Lookup("addr") != nil && c.Flags().Lookup(name) != nil {
 			// It fails only for a flag that has a completion of its own, which then stays.
 			_ = c.RegisterFlagCompletionFunc(name, func(cmd *cobra.Command, _ []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
-				return askForNames(cmd, prefix, list)
+				return fetchCompletions(cmd, prefix, list)
 			})
 		}
 	}
 }
 
-// placeholders returns what a usage line lets stand as argument number n: APP and ID for the first of "logs APP|ID".
+// placeholders returns the placeholders for argument n in a usage line: APP and ID for argument 0 of "logs APP|ID".
 func placeholders(use string, n int) []string {
 	words := strings.Fields(strings.NewReplacer("[", "", "]", "", "...", "").Replace(use))[1:]
 	if n >= len(words) && !strings.Contains(use, "...") {
@@ -73,11 +73,11 @@ func completeArgument(cmd *cobra.Command, args []string, prefix string) ([]cobra
 			lists = append(lists, deploymentIDs(starling.DeploymentFilter{Active: !reads}))
 		}
 	}
-	return askForNames(cmd, prefix, lists...)
+	return fetchCompletions(cmd, prefix, lists...)
 }
 
-// askForNames asks the server that the command would ask. A prompt is no place for errors: they go to cobra's debug file.
-func askForNames(cmd *cobra.Command, prefix string, lists ...lister) ([]cobra.Completion, cobra.ShellCompDirective) {
+// fetchCompletions fetches completions from the command's server. Errors go to cobra's debug file, to keep the prompt clean.
+func fetchCompletions(cmd *cobra.Command, prefix string, lists ...lister) ([]cobra.Completion, cobra.ShellCompDirective) {
 	if cmd.Flag("addr") == nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
@@ -148,7 +148,7 @@ func machineNames(ctx context.Context, c *client.Client, prefix string) (names [
 		names = append(names, n.Name)
 	}
 	if len(names) == maxCompletions && strings.HasPrefix(names[len(names)-1], prefix) {
-		names = append(names, prefix+"...") // or the shell would fill in what only this page has in common
+		names = append(names, prefix+"...") // keeps the shell from completing a prefix that only this page shares
 	}
 	return names, err
 }

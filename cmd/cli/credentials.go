@@ -22,10 +22,10 @@ import (
 
 const (
 	renewWithin     = 30 * time.Second
-	renewAgainAfter = 15 * time.Second // while the provider is away and the secret still good
+	renewAgainAfter = 15 * time.Second // retry interval while the provider is unavailable and the secret is still valid
 )
 
-// credential is a session as its holder keeps it. Times are by the holder's clock.
+// credential is a session as the client stores it. Times use the client's clock.
 type credential struct {
 	Origins   []string  `json:"origins"` // the only servers that get to see it
 	Person    string    `json:"person"`
@@ -36,11 +36,11 @@ type credential struct {
 }
 
 func (c *credential) take(s *starling.Session) {
-	now, life := time.Now().Round(0), s.ExpiresIn.D() // the wall clock goes on while a laptop sleeps
+	now, life := time.Now().Round(0), s.ExpiresIn.D() // drop the monotonic reading, which stops while a laptop sleeps
 	c.Person, c.Secret, c.Renewal, c.RenewAt, c.ExpiresAt = s.Person.Name, s.Secret, s.Renewal, now.Add(life*2/3), now.Add(life)
 }
 
-// renew replaces the secret if that is due. One that is still good outlasts any failure but a refusal.
+// renew renews the secret when that is due. While the secret is still valid, it ignores all errors except ErrForbidden.
 func (c *credential) renew(ctx context.Context, open func(context.Context) (*starling.Session, error)) error {
 	if now := time.Now(); now.Before(c.RenewAt) && now.Before(c.ExpiresAt) {
 		return nil
@@ -97,7 +97,7 @@ func readCredentials(name string) (*credentials, error) {
 		return f, nil
 	case err != nil:
 		return nil, err
-	case info.Mode().Perm()&0o077 != 0 && runtime.GOOS != "windows": // which has no such bits: there the profile's folder keeps others out
+	case info.Mode().Perm()&0o077 != 0 && runtime.GOOS != "windows": // Windows has no such bits; the profile directory restricts access there
 		return nil, starling.Advise(fmt.Errorf("%s is accessible to other users", name), "chmod 600 it; if anyone may have read it, also run starling logout")
 	}
 	b, err := os.ReadFile(name)
@@ -134,7 +134,7 @@ func changeCredentials(name string, change func(*credentials) error) (err error)
 	return replaceFile(name, 0o600, copyFrom(bytes.NewReader(b)))
 }
 
-// savedSession is the session that starling login has left for a client's servers, if any.
+// savedSession is a token source for the session, if any, that starling login saved for a client's servers.
 type savedSession struct {
 	api  *client.Client
 	file string
@@ -162,7 +162,7 @@ func (s *savedSession) Token(ctx context.Context) (secret string, err error) {
 		}
 		if err := c.renew(ctx, func(ctx context.Context) (*starling.Session, error) {
 			return s.api.OpenSession(ctx, starling.SessionProof{Renewal: c.Renewal})
-		}); err != nil && !errors.Is(err, starling.ErrConflict) { // a server that no longer signs in may need no token
+		}); err != nil && !errors.Is(err, starling.ErrConflict) { // a server with sign-in disabled may need no token
 			return fmt.Errorf("renew the session of %s: %w", c.Person, err)
 		}
 		secret = c.Secret
@@ -171,12 +171,13 @@ func (s *savedSession) Token(ctx context.Context) (secret string, err error) {
 	return secret, err
 }
 
-// withSession returns a client for who has no STARLING_TOKEN: it calls as the job of CI that this is, or else as who has signed in.
+// withSession returns a client that authenticates as the current CI job, or else with the saved session. It is used
+// when STARLING_TOKEN is not set.
 func withSession(api *client.Client, env Env) *client.Client {
 	if env(envIDToken) != "" || env(envAudience) != "" {
 		return api.WithTokens(&jobSession{api: api, env: env})
 	}
-	if file, err := credentialsFile(env); err == nil { // without a home nobody has signed in
+	if file, err := credentialsFile(env); err == nil { // without a home directory there is no saved session
 		return api.WithTokens(&savedSession{api: api, file: file})
 	}
 	return api

@@ -98,9 +98,9 @@ func hclString(s string) string {
 	return strings.NewReplacer("${", "$${", "%{", "%%{").Replace(strconv.Quote(s))
 }
 
-// commit makes a repository in which commits work whatever its user's git is set to, and also if it is set to nothing.
+// commit creates the example's repository and first commit, independently of the user's git configuration.
 func (e *devExample) commit(ctx context.Context) error {
-	env := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "GIT_") }) // GIT_DIR would name another
+	env := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "GIT_") }) // GIT_DIR would select another repository
 	for _, args := range [][]string{
 		{"init", "--quiet", "--template="},
 		{"symbolic-ref", "HEAD", "refs/heads/main"},
@@ -120,8 +120,8 @@ func (e *devExample) commit(ctx context.Context) error {
 	return nil
 }
 
-// guide returns the three commands, for any folder of another terminal. Each names the server, because STARLING_ADDR
-// may name a real cluster there.
+// guide returns instructions to deploy, change and roll back the example from any directory of another terminal. Each
+// command has --addr, because STARLING_ADDR may name a real cluster there.
 func (e *devExample) guide(colours palette, addr string) string {
 	command := func(words string) string { return fmt.Sprintf("%s %s --addr %s", e.called(), words, addr) }
 	dir := shellWord(e.dir)
@@ -137,7 +137,7 @@ func (e *devExample) guide(colours palette, addr string) string {
 		command("app endpoints "+exampleName))
 }
 
-// called returns how a shell finds this very program.
+// called returns the shell command for this executable: "starling" if PATH resolves to it, or else its path.
 func (e *devExample) called() string {
 	if found, err := exec.LookPath("starling"); err == nil {
 		if found, err = filepath.EvalSymlinks(found); err == nil && found == e.program {
@@ -163,7 +163,7 @@ func devServeCommand() *cobra.Command {
 				w.Header().Set("Cache-Control", "no-store") // after a rollback the files are older than a browser's copy
 				files.ServeHTTP(w, r)
 			})}
-			srv.SetKeepAlivesEnabled(false) // a browser would stay with the release before
+			srv.SetKeepAlivesEnabled(false) // a kept-alive connection would stay with the previous release
 			failed := make(chan error, 1)
 			go func() { failed <- srv.Serve(l) }()
 			select {

@@ -11,10 +11,10 @@ import (
 	"github.com/starlingdeploy/starling/process"
 )
 
-// runBelow runs this program once more, below itself, if it is process 1, as in a container, and returns how that has
-// ended. The kernel makes process 1 the parent of every process that has lost its own, and each stays in the table of
-// processes until its parent has asked how it ended. Here that is asked of all; the agent is another process, so that it
-// alone hears of those that it has started. False: it is not process 1, or must do without.
+// runBelow acts as a minimal init if this is process 1, as in a container: it runs the program again as a child,
+// forwards signals, reaps orphans, and returns the child's exit code. The agent must be a separate process, so that
+// reaping does not consume the exit statuses of its own children. done is false if the caller should run the program
+// itself.
 func runBelow() (exitCode int, done bool) {
 	if os.Getpid() != 1 || len(os.Args) > 1 && os.Args[1] == process.KeeperCommand { // the init of an app's container
 		return 0, false
@@ -43,7 +43,7 @@ func runBelow() (exitCode int, done bool) {
 		case err != nil:
 			return exitFailed, true
 		case status.Signaled():
-			return 128 + int(status.Signal()), true // as shells say it
+			return 128 + int(status.Signal()), true // the shell convention
 		default:
 			return status.ExitStatus(), true
 		}

@@ -29,7 +29,7 @@ func runKeeper(ctx context.Context, args []string) (code int, done bool) {
 	return exitCode(process.KeepRelease(ctx, args[1:])), true
 }
 
-// notLetInCode returns the exit code of a machine that its region does not let in; 0 for any other error.
+// notLetInCode returns the exit code for a machine that its region refuses to admit, or 0 for any other error.
 func notLetInCode(err error) int {
 	switch out, ok := errors.AsType[*process.NotLetIn](err); {
 	case !ok:

@@ -36,7 +36,7 @@ func exportAttestation(context.Context, *client.Client, *starling.Attestation, s
 	return needsLinux("--dir")
 }
 
-// linuxCommand stands where the client lacks a command, so that who follows the manual learns why.
+// linuxCommand returns a stub for a Linux-only command, which explains why it is unavailable.
 func linuxCommand(name string) *cobra.Command {
 	return &cobra.Command{
 		Use: name, Short: "(on Linux only)", DisableFlagParsing: true,

@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// becomeOwner has root go on as the owner of a data directory: a server of another user could not read what root writes there.
+// becomeOwner switches from root to the owner of a data directory, so that the server can read the files written there.
 func becomeOwner(dir string) error {
 	if os.Geteuid() != 0 {
 		return nil

@@ -13,7 +13,7 @@ import (
 // stdio is the name of a file that stands for standard input or output.
 const stdio = "-"
 
-// inputName is what messages call a file.
+// inputName returns a file's name for use in messages.
 func inputName(name string) string {
 	if name == stdio {
 		return "<stdin>"
@@ -39,7 +39,7 @@ func readInput(stdin io.Reader, name string) ([]byte, error) {
 	return input.Read(inputName(name), f)
 }
 
-// writeOutput writes a file that the command line names, for its owner's eyes only.
+// writeOutput writes to the named file with mode 0600, or to stdout if name is "-".
 func writeOutput(stdout io.Writer, name string, write func(io.Writer) error) error {
 	if name == stdio {
 		return write(stdout)
@@ -47,7 +47,7 @@ func writeOutput(stdout io.Writer, name string, write func(io.Writer) error) err
 	return replaceFile(name, 0o600, write)
 }
 
-// replaceFile leaves a file whole, or as it was. Package renameio does not build for Windows.
+// replaceFile replaces a file atomically. Package renameio does not build for Windows.
 func replaceFile(name string, mode fs.FileMode, write func(io.Writer) error) error {
 	f, err := os.CreateTemp(filepath.Dir(name), "."+filepath.Base(name))
 	if err != nil {
@@ -62,7 +62,7 @@ func replaceFile(name string, mode fs.FileMode, write func(io.Writer) error) err
 	return nil
 }
 
-// copyFrom writes all that r has.
+// copyFrom returns a function that copies r to a writer.
 func copyFrom(r io.Reader) func(io.Writer) error {
 	return func(w io.Writer) error {
 		_, err := io.Copy(w, r)

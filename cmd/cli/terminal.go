@@ -14,10 +14,10 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// maxTypedBytes is what a terminal passes on of a line. Whatever is beyond it drops without a word.
+// maxTypedBytes is a terminal's line length limit. The terminal silently drops further input.
 const maxTypedBytes = 4094
 
-// terminalOf returns in if somebody sits at it, else nil.
+// terminalOf returns in as a file if it is a terminal, or else nil.
 func terminalOf(in io.Reader) *os.File {
 	if f, ok := in.(*os.File); ok && isTerminal(f) {
 		return f
@@ -33,8 +33,8 @@ func canDraw(f *os.File) bool {
 	return isTerminal(f) && os.Getenv("TERM") != "dumb" && enableEscapes(f)
 }
 
-// readUnseen asks for a line at a terminal, which does not show it.
-func readUnseen(ctx context.Context, tty *os.File, ask io.Writer, question string) (line []byte, err error) {
+// readWithoutEcho prompts for a line at a terminal, with echo turned off.
+func readWithoutEcho(ctx context.Context, tty *os.File, ask io.Writer, question string) (line []byte, err error) {
 	show, err := hideTyping(tty)
 	if err != nil {
 		return nil, fmt.Errorf("terminal: %w", err)

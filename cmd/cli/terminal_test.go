@@ -22,7 +22,7 @@ func TestTypedSecretsAreNotShown(t *testing.T) {
 		t.Fatal(err)
 	}
 	var asked bytes.Buffer
-	line, err := readUnseen(t.Context(), program, &asked, "Value: ")
+	line, err := readWithoutEcho(t.Context(), program, &asked, "Value: ")
 	if err != nil || string(line) != "correct horse\n" || asked.String() != "Value: \n" {
 		t.Errorf("%q, %v, asked %q", line, err, asked.String())
 	}
@@ -34,7 +34,7 @@ func TestTypedSecretsAreNotShown(t *testing.T) {
 		return err == nil && now.Lflag&unix.ECHO != 0
 	}
 	shown := make(chan bool, 1)
-	if _, err := readUnseen(ctx, program, writerFunc(func() { shown <- echo() }), "Value: "); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := readWithoutEcho(ctx, program, writerFunc(func() { shown <- echo() }), "Value: "); !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
 	}
 	if <-shown || !echo() {

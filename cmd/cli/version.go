@@ -11,7 +11,7 @@ import (
 // version is set by Main.
 var version string
 
-// programVersion is what the linker was told, or else the version of the module, which `go install` records.
+// programVersion returns the version set by the linker, or else the module version that `go install` records.
 func programVersion() string {
 	if version != "" {
 		return version

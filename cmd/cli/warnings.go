@@ -11,7 +11,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// listWarnings shows what an operator should see to, each with what to do; nothing if all is well.
+// listWarnings prints the cluster's warnings with their hints, or nothing if there are none.
 func listWarnings(cmd *cobra.Command, c *client.Client) error {
 	all, err := c.Warnings(cmd.Context())
 	switch {

@@ -1,5 +1,5 @@
-// Package cmdline has what the command lines of starling and starling-bench do otherwise than cobra would: a word
-// that is no command is an error at every depth, every duration may be given in days, and Ctrl-C ends a wait for input.
+// Package cmdline adapts cobra for starling and starling-bench: an unknown subcommand is an error at every depth,
+// duration flags accept days, and Ctrl-C interrupts reads of standard input.
 package cmdline
 
 import (
@@ -16,7 +16,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// UsageError is a command line that cannot be run as it stands.
+// UsageError reports an invalid command line.
 type UsageError struct{ error }
 
 func (e UsageError) Unwrap() error { return e.error }
@@ -29,7 +29,7 @@ func Walk(c *cobra.Command, visit func(*cobra.Command)) {
 	}
 }
 
-// Execute runs one command line, once for a tree. Wrong commands and arguments end it with a UsageError.
+// Execute runs one command line. Call it only once per command tree. Unknown commands and invalid arguments yield a UsageError.
 func Execute(ctx context.Context, root *cobra.Command, args []string) error {
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
@@ -37,7 +37,7 @@ func Execute(ctx context.Context, root *cobra.Command, args []string) error {
 		return UsageError{err}
 	}
 	Walk(root, func(c *cobra.Command) {
-		c.Flags().VisitAll(takeDays)
+		c.Flags().VisitAll(acceptDays)
 		if check := c.Args; check != nil {
 			c.Args = func(c *cobra.Command, args []string) error {
 				if err := check(c, args); err != nil {
@@ -51,7 +51,7 @@ func Execute(ctx context.Context, root *cobra.Command, args []string) error {
 	return root.ExecuteContext(ctx)
 }
 
-// checkCommand refuses a word where a command must stand. Below the root, cobra would print the help and succeed.
+// checkCommand rejects an unknown subcommand. Below the root, cobra would print the help and succeed.
 func checkCommand(root *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		switch args[0] {
@@ -88,14 +88,14 @@ func (v withDays) Set(text string) error {
 	return v.Value.Set(d.String())
 }
 
-func takeDays(f *pflag.Flag) {
+func acceptDays(f *pflag.Flag) {
 	d, err := time.ParseDuration(f.DefValue)
 	if f.Value.Type() != "duration" || err != nil {
 		return
 	}
 	f.Value = withDays{f.Value}
 	if d == 0 {
-		f.DefValue = "0" // which the help leaves out, also for a type that it does not know
+		f.DefValue = "0" // pflag omits the default "0" from the help, even for custom types
 	} else if d%units.Day == 0 {
 		f.DefValue = fmt.Sprintf("%dd", d/units.Day)
 	}

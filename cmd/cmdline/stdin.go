@@ -10,7 +10,7 @@ import (
 // Stdin returns standard input such that Ctrl-C ends a wait for it.
 func Stdin(cmd *cobra.Command) io.Reader { return Interruptible(cmd.Context(), cmd.InOrStdin()) }
 
-// Interruptible returns a reader that waits for in no longer than ctx lasts.
+// Interruptible wraps in so that a blocked read returns when ctx ends.
 func Interruptible(ctx context.Context, in io.Reader) io.Reader { return interruptible{ctx, in} }
 
 type interruptible struct {
