@@ -11,771 +11,2448 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
+// SourceKind says how near a source of chunks was to the machine that got them.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.SourceKind] for its definition and methods.
+type SourceKind = starling.SourceKind
+
+// The kinds. A place that is not named is no common place: two machines without a
+// rack are not in the same rack.
 const (
-	ACLApprover               = starling.ACLApprover
-	ACLDeployer               = starling.ACLDeployer
-	ACLNarrowed               = starling.ACLNarrowed
-	ACLOperator               = starling.ACLOperator
-	ACLViewer                 = starling.ACLViewer
-	ActApprove                = starling.ActApprove
-	ActChangeSpec             = starling.ActChangeSpec
-	ActChangeTargets          = starling.ActChangeTargets
-	ActDeploy                 = starling.ActDeploy
-	ActEmergency              = starling.ActEmergency
-	ActInspect                = starling.ActInspect
-	ActListSecrets            = starling.ActListSecrets
-	ActOperate                = starling.ActOperate
-	ActRead                   = starling.ActRead
-	ActRun                    = starling.ActRun
-	ActionAbort               = starling.ActionAbort
-	ActionApprove             = starling.ActionApprove
-	ActionCancel              = starling.ActionCancel
-	ActionPause               = starling.ActionPause
-	ActionPromote             = starling.ActionPromote
-	ActionResume              = starling.ActionResume
-	AuditBegun                = starling.AuditBegun
-	AuditDone                 = starling.AuditDone
-	AuditFailed               = starling.AuditFailed
-	AuditRefused              = starling.AuditRefused
-	BoundCPU                  = starling.BoundCPU
-	BoundCache                = starling.BoundCache
-	BoundDisk                 = starling.BoundDisk
-	BoundOwnLink              = starling.BoundOwnLink
-	BoundPeerLink             = starling.BoundPeerLink
-	BoundPrepare              = starling.BoundPrepare
-	BoundUnknown              = starling.BoundUnknown
-	BoundWaiting              = starling.BoundWaiting
-	CommitShortBytes          = starling.CommitShortBytes
-	ConditionAiling           = starling.ConditionAiling
-	ConditionDown             = starling.ConditionDown
-	ConditionHealthy          = starling.ConditionHealthy
-	ConditionMixed            = starling.ConditionMixed
-	ConditionStopped          = starling.ConditionStopped
-	ConditionUndeployed       = starling.ConditionUndeployed
-	ConditionUnknown          = starling.ConditionUnknown
-	ConditionUpdating         = starling.ConditionUpdating
-	CutoffAll                 = starling.CutoffAll
-	DefaultBuildTimeout       = starling.DefaultBuildTimeout
-	DefaultDeadline           = starling.DefaultDeadline
-	DefaultDiskMB             = starling.DefaultDiskMB
-	DefaultDrain              = starling.DefaultDrain
-	DefaultHookTimeout        = starling.DefaultHookTimeout
-	DefaultHostTokenTTL       = starling.DefaultHostTokenTTL
-	DefaultJoinTokenTTL       = starling.DefaultJoinTokenTTL
-	DefaultJoinTokenUses      = starling.DefaultJoinTokenUses
-	DefaultKeep               = starling.DefaultKeep
-	DefaultLogFiles           = starling.DefaultLogFiles
-	DefaultLogMB              = starling.DefaultLogMB
-	DefaultMemoryMB           = starling.DefaultMemoryMB
-	DefaultOnceHookTimeout    = starling.DefaultOnceHookTimeout
-	DefaultRemoveAfter        = starling.DefaultRemoveAfter
-	DefaultRestartDelay       = starling.DefaultRestartDelay
-	DefaultRestartInterval    = starling.DefaultRestartInterval
-	DefaultRestartMaxDelay    = starling.DefaultRestartMaxDelay
-	DefaultSecretOverlap      = starling.DefaultSecretOverlap
-	DefaultStopSignal         = starling.DefaultStopSignal
-	DefaultStopTimeout        = starling.DefaultStopTimeout
-	DefaultTailLines          = starling.DefaultTailLines
-	DefaultTokenTTL           = starling.DefaultTokenTTL
-	Defaults1                 = starling.Defaults1
-	Defaults2                 = starling.Defaults2
-	Defaults3                 = starling.Defaults3
-	Defaults4                 = starling.Defaults4
-	EndpointAiling            = starling.EndpointAiling
-	EndpointHealthy           = starling.EndpointHealthy
-	EndpointSilent            = starling.EndpointSilent
-	EventAppApplied           = starling.EventAppApplied
-	EventAppApproval          = starling.EventAppApproval
-	EventAppDeleted           = starling.EventAppDeleted
-	EventAppMoved             = starling.EventAppMoved
-	EventAppMoving            = starling.EventAppMoving
-	EventAppQuota             = starling.EventAppQuota
-	EventAppRan               = starling.EventAppRan
-	EventArtifactDeleted      = starling.EventArtifactDeleted
-	EventArtifactLost         = starling.EventArtifactLost
-	EventArtifactPlaced       = starling.EventArtifactPlaced
-	EventArtifactRegistered   = starling.EventArtifactRegistered
-	EventCellClosed           = starling.EventCellClosed
-	EventCellMerged           = starling.EventCellMerged
-	EventCellOpened           = starling.EventCellOpened
-	EventCellRotated          = starling.EventCellRotated
-	EventCellSplit            = starling.EventCellSplit
-	EventDeploymentApproved   = starling.EventDeploymentApproved
-	EventDeploymentEmergency  = starling.EventDeploymentEmergency
-	EventDeploymentHook       = starling.EventDeploymentHook
-	EventDeploymentMetric     = starling.EventDeploymentMetric
-	EventDeploymentPaused     = starling.EventDeploymentPaused
-	EventDeploymentPhase      = starling.EventDeploymentPhase
-	EventDeploymentPlaced     = starling.EventDeploymentPlaced
-	EventDeploymentPromoted   = starling.EventDeploymentPromoted
-	EventDeploymentQueued     = starling.EventDeploymentQueued
-	EventDeploymentResumed    = starling.EventDeploymentResumed
-	EventDeploymentUnapproved = starling.EventDeploymentUnapproved
-	EventDeploymentUnfrozen   = starling.EventDeploymentUnfrozen
-	EventDeploymentUnjudged   = starling.EventDeploymentUnjudged
-	EventDeploymentWave       = starling.EventDeploymentWave
-	EventJoinTokenCreated     = starling.EventJoinTokenCreated
-	EventJoinTokenRevoked     = starling.EventJoinTokenRevoked
-	EventMachineEnrolled      = starling.EventMachineEnrolled
-	EventMachineRemoved       = starling.EventMachineRemoved
-	EventMachineStanding      = starling.EventMachineStanding
-	EventRegionFenced         = starling.EventRegionFenced
-	EventRegionJoined         = starling.EventRegionJoined
-	EventRegionReturned       = starling.EventRegionReturned
-	EventRegionTakenOver      = starling.EventRegionTakenOver
-	EventRegionVoted          = starling.EventRegionVoted
-	EventRulesApplied         = starling.EventRulesApplied
-	EventSecretDeleted        = starling.EventSecretDeleted
-	EventSecretSet            = starling.EventSecretSet
-	EventSinkCreated          = starling.EventSinkCreated
-	EventSinkDeleted          = starling.EventSinkDeleted
-	EventSinkRotated          = starling.EventSinkRotated
-	EventTokenCreated         = starling.EventTokenCreated
-	EventTokenRevoked         = starling.EventTokenRevoked
-	EventWebhookCreated       = starling.EventWebhookCreated
-	EventWebhookDeleted       = starling.EventWebhookDeleted
-	EventWebhookRotated       = starling.EventWebhookRotated
-	ExpiryCA                  = starling.ExpiryCA
-	ExpiryEnrolment           = starling.ExpiryEnrolment
-	ExpiryHTTP                = starling.ExpiryHTTP
-	ExpiryJoinToken           = starling.ExpiryJoinToken
-	ExpiryMachine             = starling.ExpiryMachine
-	ExpiryNode                = starling.ExpiryNode
-	ExpiryNotice              = starling.ExpiryNotice
-	ExpiryRenewal             = starling.ExpiryRenewal
-	ExpiryToken               = starling.ExpiryToken
-	GateAllRegions            = starling.GateAllRegions
-	GateEach                  = starling.GateEach
-	GateQuorum                = starling.GateQuorum
-	HolderByHand              = starling.HolderByHand
-	HolderEnrolled            = starling.HolderEnrolled
-	HolderMember              = starling.HolderMember
-	HolderServer              = starling.HolderServer
-	HookDeployment            = starling.HookDeployment
-	HookDone                  = starling.HookDone
-	HookDropped               = starling.HookDropped
-	HookFailed                = starling.HookFailed
-	HookRegion                = starling.HookRegion
-	HookRunning               = starling.HookRunning
-	HookWaiting               = starling.HookWaiting
-	JoinTokenSecretBytes      = starling.JoinTokenSecretBytes
-	KeyInstall                = starling.KeyInstall
-	KeyRemove                 = starling.KeyRemove
-	KeyUse                    = starling.KeyUse
-	KindDir                   = starling.KindDir
-	KindFile                  = starling.KindFile
-	KindSymlink               = starling.KindSymlink
-	MachineActivating         = starling.MachineActivating
-	MachineFailed             = starling.MachineFailed
-	MachineFetching           = starling.MachineFetching
-	MachineHealthy            = starling.MachineHealthy
-	MachineStaged             = starling.MachineStaged
-	MainProcess               = starling.MainProcess
-	ManifestVersion           = starling.ManifestVersion
-	Mask                      = starling.Mask
-	MaxAbsentSamples          = starling.MaxAbsentSamples
-	MaxAccountBytes           = starling.MaxAccountBytes
-	MaxAccountSources         = starling.MaxAccountSources
-	MaxAccusedSamples         = starling.MaxAccusedSamples
-	MaxAilments               = starling.MaxAilments
-	MaxApprovers              = starling.MaxApprovers
-	MaxArtifactBytes          = starling.MaxArtifactBytes
-	MaxAskedCommits           = starling.MaxAskedCommits
-	MaxAttestationBytes       = starling.MaxAttestationBytes
-	MaxBuildAttempts          = starling.MaxBuildAttempts
-	MaxCPU                    = starling.MaxCPU
-	MaxCancelledListed        = starling.MaxCancelledListed
-	MaxCellMachines           = starling.MaxCellMachines
-	MaxChunkBytes             = starling.MaxChunkBytes
-	MaxChunks                 = starling.MaxChunks
-	MaxCommitBytes            = starling.MaxCommitBytes
-	MaxCommits                = starling.MaxCommits
-	MaxCommitsBytes           = starling.MaxCommitsBytes
-	MaxCopies                 = starling.MaxCopies
-	MaxCurvePoints            = starling.MaxCurvePoints
-	MaxDeadline               = starling.MaxDeadline
-	MaxDemandNames            = starling.MaxDemandNames
-	MaxDistrustBytes          = starling.MaxDistrustBytes
-	MaxDistrusted             = starling.MaxDistrusted
-	MaxDrain                  = starling.MaxDrain
-	MaxEndpoints              = starling.MaxEndpoints
-	MaxEnvBytes               = starling.MaxEnvBytes
-	MaxEnvFor                 = starling.MaxEnvFor
-	MaxEnvironments           = starling.MaxEnvironments
-	MaxFailureSamples         = starling.MaxFailureSamples
-	MaxFiles                  = starling.MaxFiles
-	MaxFreezes                = starling.MaxFreezes
-	MaxGossipKeys             = starling.MaxGossipKeys
-	MaxHealthHeaderBytes      = starling.MaxHealthHeaderBytes
-	MaxHealthHeaders          = starling.MaxHealthHeaders
-	MaxHookApps               = starling.MaxHookApps
-	MaxHookAttempts           = starling.MaxHookAttempts
-	MaxHookLogBytes           = starling.MaxHookLogBytes
-	MaxHookSecretBytes        = starling.MaxHookSecretBytes
-	MaxHostTokenTTL           = starling.MaxHostTokenTTL
-	MaxHostTokenUses          = starling.MaxHostTokenUses
-	MaxIdempotencyKeyBytes    = starling.MaxIdempotencyKeyBytes
-	MaxJoinTokens             = starling.MaxJoinTokens
-	MaxLabels                 = starling.MaxLabels
-	MaxListedCommits          = starling.MaxListedCommits
-	MaxListedNodes            = starling.MaxListedNodes
-	MaxListedRefs             = starling.MaxListedRefs
-	MaxLogFiles               = starling.MaxLogFiles
-	MaxLogMB                  = starling.MaxLogMB
-	MaxLogSectionBytes        = starling.MaxLogSectionBytes
-	MaxLogSections            = starling.MaxLogSections
-	MaxMachineTags            = starling.MaxMachineTags
-	MaxMachinesFollowed       = starling.MaxMachinesFollowed
-	MaxMachinesPerRegion      = starling.MaxMachinesPerRegion
-	MaxManifestBytes          = starling.MaxManifestBytes
-	MaxManifestTime           = starling.MaxManifestTime
-	MaxMemoryMB               = starling.MaxMemoryMB
-	MaxMetrics                = starling.MaxMetrics
-	MaxOpenFiles              = starling.MaxOpenFiles
-	MaxOriginBytes            = starling.MaxOriginBytes
-	MaxPathBytes              = starling.MaxPathBytes
-	MaxPersonNameBytes        = starling.MaxPersonNameBytes
-	MaxPorts                  = starling.MaxPorts
-	MaxPriority               = starling.MaxPriority
-	MaxProcesses              = starling.MaxProcesses
-	MaxPushBodyBytes          = starling.MaxPushBodyBytes
-	MaxPushDeploymentsOf      = starling.MaxPushDeploymentsOf
-	MaxReasonBytes            = starling.MaxReasonBytes
-	MaxRefBytes               = starling.MaxRefBytes
-	MaxRemoveAfter            = starling.MaxRemoveAfter
-	MaxRestartAttempts        = starling.MaxRestartAttempts
-	MaxRestoreChanges         = starling.MaxRestoreChanges
-	MaxRetentionListed        = starling.MaxRetentionListed
-	MaxRuleItems              = starling.MaxRuleItems
-	MaxRules                  = starling.MaxRules
-	MaxRunArgs                = starling.MaxRunArgs
-	MaxRunBytes               = starling.MaxRunBytes
-	MaxRunTimeout             = starling.MaxRunTimeout
-	MaxSecretBytes            = starling.MaxSecretBytes
-	MaxSecretOverlap          = starling.MaxSecretOverlap
-	MaxSecretsPerApp          = starling.MaxSecretsPerApp
-	MaxSelectorBytes          = starling.MaxSelectorBytes
-	MaxSessionAge             = starling.MaxSessionAge
-	MaxSinkBodyBytes          = starling.MaxSinkBodyBytes
-	MaxSinkErrorBytes         = starling.MaxSinkErrorBytes
-	MaxSinkURLBytes           = starling.MaxSinkURLBytes
-	MaxSinks                  = starling.MaxSinks
-	MaxSlowestMachines        = starling.MaxSlowestMachines
-	MaxSteps                  = starling.MaxSteps
-	MaxStopTimeout            = starling.MaxStopTimeout
-	MaxStrategyRegions        = starling.MaxStrategyRegions
-	MaxTailLines              = starling.MaxTailLines
-	MaxTraceChunks            = starling.MaxTraceChunks
-	MaxUpgradeTimeout         = starling.MaxUpgradeTimeout
-	MaxUsers                  = starling.MaxUsers
-	MaxWaves                  = starling.MaxWaves
-	MaxWebhooks               = starling.MaxWebhooks
-	MinCPU                    = starling.MinCPU
-	MinHookSecretBytes        = starling.MinHookSecretBytes
-	MinMemoryMB               = starling.MinMemoryMB
-	MinOpenFiles              = starling.MinOpenFiles
-	MinRemoveAfter            = starling.MinRemoveAfter
-	MomentAllStaged           = starling.MomentAllStaged
-	MomentBuildBegan          = starling.MomentBuildBegan
-	MomentEnded               = starling.MomentEnded
-	MomentFirstByte           = starling.MomentFirstByte
-	MomentFirstFetch          = starling.MomentFirstFetch
-	MomentFirstStaged         = starling.MomentFirstStaged
-	MomentFirstUpload         = starling.MomentFirstUpload
-	MomentGateOpen            = starling.MomentGateOpen
-	MomentManifest            = starling.MomentManifest
-	MomentPlaced              = starling.MomentPlaced
-	MomentRolloutBegan        = starling.MomentRolloutBegan
-	NodeAlive                 = starling.NodeAlive
-	NodeDead                  = starling.NodeDead
-	NoticePaused              = starling.NoticePaused
-	NoticeResumed             = starling.NoticeResumed
-	NoticeReverted            = starling.NoticeReverted
-	NoticeSubmitted           = starling.NoticeSubmitted
-	OrderDelete               = starling.OrderDelete
-	OrderRestart              = starling.OrderRestart
-	OrderStart                = starling.OrderStart
-	OrderStop                 = starling.OrderStop
-	OutputOver                = starling.OutputOver
-	OwnUser                   = starling.OwnUser
-	PhaseAwaitingApproval     = starling.PhaseAwaitingApproval
-	PhaseBuilding             = starling.PhaseBuilding
-	PhaseCancelled            = starling.PhaseCancelled
-	PhaseFailed               = starling.PhaseFailed
-	PhaseQueued               = starling.PhaseQueued
-	PhaseReplicating          = starling.PhaseReplicating
-	PhaseRollingOut           = starling.PhaseRollingOut
-	PhaseStaging              = starling.PhaseStaging
-	PhaseSucceeded            = starling.PhaseSucceeded
-	ProxyHTTP                 = starling.ProxyHTTP
-	ProxyTCP                  = starling.ProxyTCP
-	QueueEvery                = starling.QueueEvery
-	QueueLatest               = starling.QueueLatest
-	RelationAhead             = starling.RelationAhead
-	RelationApart             = starling.RelationApart
-	RelationBehind            = starling.RelationBehind
-	RelationSame              = starling.RelationSame
-	ResetFile                 = starling.ResetFile
-	RestartDelay              = starling.RestartDelay
-	RestartFail               = starling.RestartFail
-	RestoreKept               = starling.RestoreKept
-	RestoreLost               = starling.RestoreLost
-	RestoreReverted           = starling.RestoreReverted
-	RestoreUnknown            = starling.RestoreUnknown
-	RoleCache                 = starling.RoleCache
-	RoleMachine               = starling.RoleMachine
-	RoleServer                = starling.RoleServer
-	RoleWorker                = starling.RoleWorker
-	SecretsDirVariable        = starling.SecretsDirVariable
-	SessionIDPrefix           = starling.SessionIDPrefix
-	SessionSecretPrefix       = starling.SessionSecretPrefix
-	SinkGitHub                = starling.SinkGitHub
-	SinkGitLab                = starling.SinkGitLab
-	SinkSlack                 = starling.SinkSlack
-	SinkWebhook               = starling.SinkWebhook
-	SourceCache               = starling.SourceCache
-	SourceLocal               = starling.SourceLocal
-	SourceRack                = starling.SourceRack
-	SourceRegion              = starling.SourceRegion
-	SourceZone                = starling.SourceZone
-	StageActivate             = starling.StageActivate
-	StageBuild                = starling.StageBuild
-	StageFetch                = starling.StageFetch
-	StageQueued               = starling.StageQueued
-	StageReplicate            = starling.StageReplicate
-	StageRollout              = starling.StageRollout
-	StageStage                = starling.StageStage
-	StandingActive            = starling.StandingActive
-	StandingDraining          = starling.StandingDraining
-	StandingRevoked           = starling.StandingRevoked
-	StopAll                   = starling.StopAll
-	StopMain                  = starling.StopMain
-	StoppedTargets            = starling.StoppedTargets
-	SwitchProxy               = starling.SwitchProxy
-	SwitchSharedPort          = starling.SwitchSharedPort
-	SwitchSockets             = starling.SwitchSockets
-	SwitchStopFirst           = starling.SwitchStopFirst
-	TagArch                   = starling.TagArch
-	TagSelfUpgrade            = starling.TagSelfUpgrade
-	TakeoverBegun             = starling.TakeoverBegun
-	TakeoverDone              = starling.TakeoverDone
-	TakeoverReturned          = starling.TakeoverReturned
-	VerdictBreached           = starling.VerdictBreached
-	VerdictFailed             = starling.VerdictFailed
-	VerdictGood               = starling.VerdictGood
-	VerdictMeasuring          = starling.VerdictMeasuring
-	VerdictPassed             = starling.VerdictPassed
-	VerdictSkipped            = starling.VerdictSkipped
-	VerdictUnknown            = starling.VerdictUnknown
-	WaitApproval              = starling.WaitApproval
-	WaitDeployment            = starling.WaitDeployment
-	WaitFreeze                = starling.WaitFreeze
-	WaitGate                  = starling.WaitGate
-	WaitMetric                = starling.WaitMetric
-	WaitPaused                = starling.WaitPaused
-	WaitQueue                 = starling.WaitQueue
-	WaitRegion                = starling.WaitRegion
-	WaitWorker                = starling.WaitWorker
-	WarningAudit              = starling.WarningAudit
-	WarningCacheFull          = starling.WarningCacheFull
-	WarningExpiry             = starling.WarningExpiry
-	WarningMachineAbsent      = starling.WarningMachineAbsent
-	WarningMachineUnreachable = starling.WarningMachineUnreachable
-	WarningMemberAbsent       = starling.WarningMemberAbsent
-	WarningVersions           = starling.WarningVersions
-	WebhookGeneric            = starling.WebhookGeneric
-	WebhookGitHub             = starling.WebhookGitHub
-	WebhookGitLab             = starling.WebhookGitLab
+	SourceCache  SourceKind = starling.SourceCache
+	SourceRack   SourceKind = starling.SourceRack   // a machine of the same rack
+	SourceZone   SourceKind = starling.SourceZone   // a machine of the same zone
+	SourceRegion SourceKind = starling.SourceRegion // a machine elsewhere in the region
+	SourceLocal  SourceKind = starling.SourceLocal  // a release on the machine's own disk
 )
 
-type (
-	ACLRole            = starling.ACLRole
-	Account            = starling.Account
-	Accused            = starling.Accused
-	Act                = starling.Act
-	Action             = starling.Action
-	ActionOptions      = starling.ActionOptions
-	Advised            = starling.Advised
-	Ailing             = starling.Ailing
-	Ailment            = starling.Ailment
-	Allowance          = starling.Allowance
-	AnyOf              = starling.AnyOf
-	App                = starling.App
-	AppRegion          = starling.AppRegion
-	AppStatus          = starling.AppStatus
-	AppStatusList      = starling.AppStatusList
-	AppTime            = starling.AppTime
-	Approval           = starling.Approval
-	Approvers          = starling.Approvers
-	Artifact           = starling.Artifact
-	Attestation        = starling.Attestation
-	AuditCall          = starling.AuditCall
-	AuditCaller        = starling.AuditCaller
-	AuditChange        = starling.AuditChange
-	AuditEntry         = starling.AuditEntry
-	AuditFilter        = starling.AuditFilter
-	AuditMark          = starling.AuditMark
-	AuditOutcome       = starling.AuditOutcome
-	AuditRetention     = starling.AuditRetention
-	AuditStatus        = starling.AuditStatus
-	AuditStreamStatus  = starling.AuditStreamStatus
-	Bound              = starling.Bound
-	BoundTime          = starling.BoundTime
-	BrowserSignIn      = starling.BrowserSignIn
-	BuildSpec          = starling.BuildSpec
-	Built              = starling.Built
-	BusyError          = starling.BusyError
-	Bytes              = starling.Bytes
-	CacheStatus        = starling.CacheStatus
-	Cell               = starling.Cell
-	CellProgress       = starling.CellProgress
-	CellStatus         = starling.CellStatus
-	Census             = starling.Census
-	CertificateStatus  = starling.CertificateStatus
-	Chunk              = starling.Chunk
-	ChunkTrace         = starling.ChunkTrace
-	Claim              = starling.Claim
-	Commit             = starling.Commit
-	CommitLog          = starling.CommitLog
-	Condition          = starling.Condition
-	Container          = starling.Container
-	Counts             = starling.Counts
-	CurvePoint         = starling.CurvePoint
-	Cutoff             = starling.Cutoff
-	Defaults           = starling.Defaults
-	DeploySpec         = starling.DeploySpec
-	Deployment         = starling.Deployment
-	DeploymentBrief    = starling.DeploymentBrief
-	DeploymentDiff     = starling.DeploymentDiff
-	DeploymentFilter   = starling.DeploymentFilter
-	DeploymentProgress = starling.DeploymentProgress
-	DeviceSignIn       = starling.DeviceSignIn
-	Digest             = starling.Digest
-	Discard            = starling.Discard
-	Distrust           = starling.Distrust
-	Duration           = starling.Duration
-	Durations          = starling.Durations
-	Endpoint           = starling.Endpoint
-	EndpointCopy       = starling.EndpointCopy
-	EndpointHealth     = starling.EndpointHealth
-	EndpointList       = starling.EndpointList
-	EnvFor             = starling.EnvFor
-	Environment        = starling.Environment
-	EnvironmentRelease = starling.EnvironmentRelease
-	EnvironmentStatus  = starling.EnvironmentStatus
-	Event              = starling.Event
-	Expiry             = starling.Expiry
-	ExpiryKind         = starling.ExpiryKind
-	Extent             = starling.Extent
-	FailureSample      = starling.FailureSample
-	Family             = starling.Family
-	Fence              = starling.Fence
-	FieldChange        = starling.FieldChange
-	FieldError         = starling.FieldError
-	File               = starling.File
-	FileKind           = starling.FileKind
-	FleetProgress      = starling.FleetProgress
-	Freeze             = starling.Freeze
-	Gate               = starling.Gate
-	Generation         = starling.Generation
-	Goal               = starling.Goal
-	GossipKey          = starling.GossipKey
-	Grant              = starling.Grant
-	Health             = starling.Health
-	HistoryEntry       = starling.HistoryEntry
-	Hold               = starling.Hold
-	HolderKind         = starling.HolderKind
-	Holders            = starling.Holders
-	Holding            = starling.Holding
-	HookRun            = starling.HookRun
-	HookScope          = starling.HookScope
-	HookState          = starling.HookState
-	Hooks              = starling.Hooks
-	Identity           = starling.Identity
-	ImageRef           = starling.ImageRef
-	IssuedJoinToken    = starling.IssuedJoinToken
-	IssuedSink         = starling.IssuedSink
-	IssuedToken        = starling.IssuedToken
-	IssuedWebhook      = starling.IssuedWebhook
-	JoinToken          = starling.JoinToken
-	JoinTokenText      = starling.JoinTokenText
-	JoinedHost         = starling.JoinedHost
-	KeyStep            = starling.KeyStep
-	Keyring            = starling.Keyring
-	KeyringChange      = starling.KeyringChange
-	Layout             = starling.Layout
-	LeaderStatus       = starling.LeaderStatus
-	Leaving            = starling.Leaving
-	Limits             = starling.Limits
-	LogChunk           = starling.LogChunk
-	LogNews            = starling.LogNews
-	LogPart            = starling.LogPart
-	LogPlace           = starling.LogPlace
-	LogSection         = starling.LogSection
-	Logs               = starling.Logs
-	Machine            = starling.Machine
-	MachineName        = starling.MachineName
-	MachineReport      = starling.MachineReport
-	MachineState       = starling.MachineState
-	Manifest           = starling.Manifest
-	MemberUpgrades     = starling.MemberUpgrades
-	Metric             = starling.Metric
-	MetricVerdict      = starling.MetricVerdict
-	Mirror             = starling.Mirror
-	Moment             = starling.Moment
-	Move               = starling.Move
-	NewAuditStream     = starling.NewAuditStream
-	NewJoinToken       = starling.NewJoinToken
-	NewSink            = starling.NewSink
-	NewToken           = starling.NewToken
-	NewWebhook         = starling.NewWebhook
-	Node               = starling.Node
-	NodeDetail         = starling.NodeDetail
-	NodeFilter         = starling.NodeFilter
-	NodeRemoval        = starling.NodeRemoval
-	NodeStatus         = starling.NodeStatus
-	Notice             = starling.Notice
-	OnceHooks          = starling.OnceHooks
-	Order              = starling.Order
-	OrderOptions       = starling.OrderOptions
-	Origin             = starling.Origin
-	Output             = starling.Output
-	OutputPlace        = starling.OutputPlace
-	OutputQuery        = starling.OutputQuery
-	OutputText         = starling.OutputText
-	Overhead           = starling.Overhead
-	Override           = starling.Override
-	Part               = starling.Part
-	PassedWave         = starling.PassedWave
-	Person             = starling.Person
-	Phase              = starling.Phase
-	Placing            = starling.Placing
-	Plan               = starling.Plan
-	PlanBytes          = starling.PlanBytes
-	PlanRegion         = starling.PlanRegion
-	PlanRelease        = starling.PlanRelease
-	PlanRequest        = starling.PlanRequest
-	PlanWait           = starling.PlanWait
-	Process            = starling.Process
-	Progress           = starling.Progress
-	Promotion          = starling.Promotion
-	Provenance         = starling.Provenance
-	ProvenanceDemand   = starling.ProvenanceDemand
-	Proxy              = starling.Proxy
-	ProxyErrors        = starling.ProxyErrors
-	PushDeployment     = starling.PushDeployment
-	PushOutcome        = starling.PushOutcome
-	Quantiles          = starling.Quantiles
-	Queue              = starling.Queue
-	Quota              = starling.Quota
-	RaftHealth         = starling.RaftHealth
-	RaftPeer           = starling.RaftPeer
-	RaftServerHealth   = starling.RaftServerHealth
-	Rank               = starling.Rank
-	Readiness          = starling.Readiness
-	RegionDetail       = starling.RegionDetail
-	RegionHolding      = starling.RegionHolding
-	RegionLink         = starling.RegionLink
-	RegionMarks        = starling.RegionMarks
-	RegionProgress     = starling.RegionProgress
-	RegionReport       = starling.RegionReport
-	RegionStatus       = starling.RegionStatus
-	RegionTimes        = starling.RegionTimes
-	RegionWhy          = starling.RegionWhy
-	Relation           = starling.Relation
-	Release            = starling.Release
-	ReleaseStatus      = starling.ReleaseStatus
-	RemovedRegion      = starling.RemovedRegion
-	Repository         = starling.Repository
-	Resealed           = starling.Resealed
-	Restart            = starling.Restart
-	RestartMode        = starling.RestartMode
-	RestoreChange      = starling.RestoreChange
-	RestoreEffect      = starling.RestoreEffect
-	Retention          = starling.Retention
-	ReusedKeyError     = starling.ReusedKeyError
-	RightsAnswer       = starling.RightsAnswer
-	RightsQuery        = starling.RightsQuery
-	Role               = starling.Role
-	RollbackOptions    = starling.RollbackOptions
-	RollbackSummary    = starling.RollbackSummary
-	Room               = starling.Room
-	RotatedSecret      = starling.RotatedSecret
-	Rule               = starling.Rule
-	RuleSet            = starling.RuleSet
-	RulesOffer         = starling.RulesOffer
-	RulesStamp         = starling.RulesStamp
-	RunBegan           = starling.RunBegan
-	RunEnded           = starling.RunEnded
-	RunEvent           = starling.RunEvent
-	RunRequest         = starling.RunRequest
-	Sample             = starling.Sample
-	Secret             = starling.Secret
-	SecretRotation     = starling.SecretRotation
-	SecretStatus       = starling.SecretStatus
-	Selector           = starling.Selector
-	Serving            = starling.Serving
-	ServingProcess     = starling.ServingProcess
-	Session            = starling.Session
-	SessionChoice      = starling.SessionChoice
-	SessionProof       = starling.SessionProof
-	SignInOffer        = starling.SignInOffer
-	SignOut            = starling.SignOut
-	Signature          = starling.Signature
-	Sink               = starling.Sink
-	SinkKind           = starling.SinkKind
-	SinkProgress       = starling.SinkProgress
-	SinkStatus         = starling.SinkStatus
-	SinkTrial          = starling.SinkTrial
-	Slots              = starling.Slots
-	SlowMachine        = starling.SlowMachine
-	SnapshotInfo       = starling.SnapshotInfo
-	SourceAccount      = starling.SourceAccount
-	SourceKind         = starling.SourceKind
-	SourceSpec         = starling.SourceSpec
-	Stage              = starling.Stage
-	StageEstimate      = starling.StageEstimate
-	StaleError         = starling.StaleError
-	Standing           = starling.Standing
-	StandingChange     = starling.StandingChange
-	Step               = starling.Step
-	Strategy           = starling.Strategy
-	Submission         = starling.Submission
-	SwitchMethod       = starling.SwitchMethod
-	SwitchPlan         = starling.SwitchPlan
-	Takeover           = starling.Takeover
-	TakeoverStage      = starling.TakeoverStage
-	Timings            = starling.Timings
-	Token              = starling.Token
-	Unseen             = starling.Unseen
-	Upkeep             = starling.Upkeep
-	Verdict            = starling.Verdict
-	VerdictState       = starling.VerdictState
-	Waiver             = starling.Waiver
-	Warning            = starling.Warning
-	WarningKind        = starling.WarningKind
-	WavePool           = starling.WavePool
-	Webhook            = starling.Webhook
-	WebhookKind        = starling.WebhookKind
-	Why                = starling.Why
-	Windows            = starling.Windows
+// Nearness returns how near a machine is to another one of its region.
+func Nearness(a, b *Node) SourceKind { return starling.Nearness(a, b) }
+
+// Bound is what the speed of a chunk, or the time of a download, was bounded by.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Bound] for its definition and methods.
+type Bound = starling.Bound
+
+// The bounds. Only the machine itself measures: what it says of others is inferred
+// from what it saw of them, chunk by chunk: the first that fits of CPU, disk, own link and source. With one source, or
+// with sources that have all been slow since the machine started, its own slow link looks like theirs.
+const (
+	BoundOwnLink  Bound = starling.BoundOwnLink  // this machine's link, or its download cap
+	BoundPeerLink Bound = starling.BoundPeerLink // the sending machine, or the way from it
+	BoundCache    Bound = starling.BoundCache    // the sending cache, or the way from it
+	BoundDisk     Bound = starling.BoundDisk     // this machine's disk
+	BoundCPU      Bound = starling.BoundCPU      // this process's CPU
+	BoundWaiting  Bound = starling.BoundWaiting  // nothing was asked for: nobody in sight had what was missing, or its turn had not come
+	BoundPrepare  Bound = starling.BoundPrepare  // the manifest, the directory, and clones of other releases
+	BoundUnknown  Bound = starling.BoundUnknown  // chunks that are still on their way
 )
 
-var (
-	Architectures     = starling.Architectures
-	Bounds            = starling.Bounds
-	ErrClock          = starling.ErrClock
-	ErrConflict       = starling.ErrConflict
-	ErrCorrupt        = starling.ErrCorrupt
-	ErrFenced         = starling.ErrFenced
-	ErrForbidden      = starling.ErrForbidden
-	ErrNoAudit        = starling.ErrNoAudit
-	ErrNotFound       = starling.ErrNotFound
-	ErrNotLeader      = starling.ErrNotLeader
-	ErrOldProgram     = starling.ErrOldProgram
-	ErrOutcomeUnknown = starling.ErrOutcomeUnknown
-	ErrUnavailable    = starling.ErrUnavailable
-	ErrWrongArch      = starling.ErrWrongArch
-	Roles             = starling.Roles
-	StopSignals       = starling.StopSignals
+// Bounds lists all bounds in the order in which accounts show them.
+var Bounds = starling.Bounds
+
+// Bounds of an account. With all of them reached it is well under MaxAccountBytes.
+const (
+	MaxAccountBytes   = starling.MaxAccountBytes   // as JSON
+	MaxAccountSources = starling.MaxAccountSources // what others gave is added up by kind
+	MaxTraceChunks    = starling.MaxTraceChunks    // the first ones; the sums hold all
+	MaxDistrustBytes  = starling.MaxDistrustBytes  // of a reason
 )
 
-func AddUsers(a, b map[string]int) map[string]int { return starling.AddUsers(a, b) }
-func Advise(err error, format string, args ...any) error {
-	return starling.Advise(err, format, args...)
-}
-func AuditCallFrom(ctx context.Context) *AuditCall { return starling.AuditCallFrom(ctx) }
-func AuditText(s string) string                    { return starling.AuditText(s) }
-func BuildSection(attempt int) string              { return starling.BuildSection(attempt) }
-func CheckIdempotencyKey(field, key string) error  { return starling.CheckIdempotencyKey(field, key) }
-func CheckLink(p, target string) error             { return starling.CheckLink(p, target) }
-func CheckLogName(name string) error               { return starling.CheckLogName(name) }
-func CheckName(field, s string) error              { return starling.CheckName(field, s) }
-func CheckPath(p string) error                     { return starling.CheckPath(p) }
-func CheckPriority(p int) error                    { return starling.CheckPriority(p) }
-func CheckPromotion(from, ref string) error        { return starling.CheckPromotion(from, ref) }
-func CheckRef(s string) error                      { return starling.CheckRef(s) }
-func CheckRemoveAfter(field string, d time.Duration) error {
-	return starling.CheckRemoveAfter(field, d)
-}
-func CheckRules(rules []Rule) error              { return starling.CheckRules(rules) }
-func CheckSHA(s string) error                    { return starling.CheckSHA(s) }
-func CheckSecretName(field, name string) error   { return starling.CheckSecretName(field, name) }
-func Clip(s string, n int) string                { return starling.Clip(s, n) }
-func Closest(name string, names []string) string { return starling.Closest(name, names) }
-func CommonTargets(s string) string              { return starling.CommonTargets(s) }
+// Account is one machine's word on how one artifact came to it.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Account] for its definition and methods.
+type Account = starling.Account
+
+// BoundTime is the part of a download that was bounded by one thing.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.BoundTime] for its definition and methods.
+type BoundTime = starling.BoundTime
+
+// SourceAccount is what one source gave.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.SourceAccount] for its definition and methods.
+type SourceAccount = starling.SourceAccount
+
+// ChunkTrace tells, in columns of one length and in order of arrival, where each chunk
+// came from. Local clones are not in it.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.ChunkTrace] for its definition and methods.
+type ChunkTrace = starling.ChunkTrace
+
+// DecodeAccount reads what the machine node says of an artifact. It trusts nothing in it.
 func DecodeAccount(b []byte, node string, artifact Digest) (*Account, error) {
 	return starling.DecodeAccount(b, node, artifact)
 }
-func DecodeManifest(b []byte) (*Manifest, error) { return starling.DecodeManifest(b) }
-func DiffSpecs(before, after *App) []FieldChange { return starling.DiffSpecs(before, after) }
-func DigestOf(b []byte) Digest                   { return starling.DigestOf(b) }
-func Expand(text string, lookup func(name string) (value string, ok bool)) (out, missing string) {
-	return starling.Expand(text, lookup)
-}
-func ExpandArgs(argv []string, lookup func(name string) (value string, ok bool)) (out []string, missing string) {
-	return starling.ExpandArgs(argv, lookup)
-}
-func FamilyOf(apps []*App, name string) Family    { return starling.FamilyOf(apps, name) }
-func FirstAbsent(all []MachineName) []MachineName { return starling.FirstAbsent(all) }
-func Frozen(all []Freeze, now time.Time, zone func(string) (*time.Location, error)) (f *Freeze, until time.Time, err error) {
-	return starling.Frozen(all, now, zone)
-}
-func GoalsIn(goals []*Goal, region string) []*Goal      { return starling.GoalsIn(goals, region) }
-func GossipKeyID(key []byte) string                     { return starling.GossipKeyID(key) }
-func HintOf(field string) string                        { return starling.HintOf(field) }
-func HookSection(hook string, run int) string           { return starling.HookSection(hook, run) }
-func IdentityFrom(ctx context.Context) (Identity, bool) { return starling.IdentityFrom(ctx) }
-func Invalidf(field, format string, args ...any) error {
-	return starling.Invalidf(field, format, args...)
-}
-func IsInvalid(err error) bool                                { return starling.IsInvalid(err) }
-func IsSHA(s string) bool                                     { return starling.IsSHA(s) }
-func JoinArchs(trees map[string]*Manifest) (*Manifest, error) { return starling.JoinArchs(trees) }
-func KeepAccused(now, before []Accused) []Accused             { return starling.KeepAccused(now, before) }
+
+// Distrust is a machine's word that a source lies.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Distrust] for its definition and methods.
+type Distrust = starling.Distrust
+
+// MaxDistrusted bounds the sources that one machine's report names.
+const MaxDistrusted = starling.MaxDistrusted
+
+// Accused is a source that machines distrust. Accusers may lie as well: one that is
+// accused by many is more surely bad than one that is accused by one.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Accused] for its definition and methods.
+type Accused = starling.Accused
+
+// MergeAccused adds up what disjoint groups of machines say, those accused most
+// first, MaxAccusedSamples at most. It reorders all.
+func MergeAccused(all []Accused) []Accused { return starling.MergeAccused(all) }
+
+// KeepAccused returns now with those of before whom nobody accuses any more: whoever
+// did may have restarted, and nothing is forgiven.
+func KeepAccused(now, before []Accused) []Accused { return starling.KeepAccused(now, before) }
+
+// SlowMachine is a machine that took long to fetch an artifact.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.SlowMachine] for its definition and methods.
+type SlowMachine = starling.SlowMachine
+
+// SlowestOf returns the slowest, MaxSlowestMachines at most, the slowest first. It reorders all.
+func SlowestOf(all []SlowMachine) []SlowMachine { return starling.SlowestOf(all) }
+
+// Why answers why a deployment takes, or took, as long as it does.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Why] for its definition and methods.
+type Why = starling.Why
+
+// RegionWhy is one region's part in a deployment.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RegionWhy] for its definition and methods.
+type RegionWhy = starling.RegionWhy
+
+// ACLRole is what the holder of a token may do. Each role may do what the ones before it may.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.ACLRole] for its definition and methods.
+type ACLRole = starling.ACLRole
+
+// The roles of tokens.
+const (
+	ACLViewer   ACLRole = starling.ACLViewer   // read everything but tokens
+	ACLDeployer ACLRole = starling.ACLDeployer // apply apps, push artifacts, submit, cancel, roll back
+	ACLApprover ACLRole = starling.ACLApprover // approve, pause, resume
+	ACLOperator ACLRole = starling.ACLOperator // tokens, servers, regions, raft
+)
+
+// Token is the record of a bearer token. Only the SHA-256 of its secret is kept.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Token] for its definition and methods.
+type Token = starling.Token
+
+// Person is somebody, or a job of CI, for whom an identity provider has vouched.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Person] for its definition and methods.
+type Person = starling.Person
+
+// LastOperator reports whether the token with an ID is the only one of tokens with which an operator can act at a time.
 func LastOperator(tokens []*Token, id string, now time.Time) bool {
 	return starling.LastOperator(tokens, id, now)
 }
-func MaskSecrets(values ...[]byte) *strings.Replacer     { return starling.MaskSecrets(values...) }
-func MaskTokens(s string) string                         { return starling.MaskTokens(s) }
-func MaskURLs(s string) string                           { return starling.MaskURLs(s) }
-func MemberName(host string, roles []Role) string        { return starling.MemberName(host, roles) }
-func MemberRoles(roles []Role) []Role                    { return starling.MemberRoles(roles) }
-func MergeAccused(all []Accused) []Accused               { return starling.MergeAccused(all) }
-func MissingSecrets(app string, names []string) error    { return starling.MissingSecrets(app, names) }
-func Nearness(a, b *Node) SourceKind                     { return starling.Nearness(a, b) }
-func NewLayout(m *Manifest) *Layout                      { return starling.NewLayout(m) }
-func Notices() []Notice                                  { return starling.Notices() }
-func ParseAllowance(s string) (Allowance, error)         { return starling.ParseAllowance(s) }
-func ParseDigest(s string) (Digest, error)               { return starling.ParseDigest(s) }
-func ParseImageRef(field, text string) (ImageRef, error) { return starling.ParseImageRef(field, text) }
-func ParseJoinToken(s string) (JoinTokenText, error)     { return starling.ParseJoinToken(s) }
-func ParseLogPlace(field, s string) (LogPlace, error)    { return starling.ParseLogPlace(field, s) }
-func ParseOutputPlace(field, s string) (OutputPlace, error) {
-	return starling.ParseOutputPlace(field, s)
-}
-func ParsePercent(s string) (float64, error)   { return starling.ParsePercent(s) }
-func ParseSelector(s string) (Selector, error) { return starling.ParseSelector(s) }
-func PoolKey(region, zone string, leaving bool) string {
-	return starling.PoolKey(region, zone, leaving)
-}
-func RankOf(machine, deployment string) Rank                     { return starling.RankOf(machine, deployment) }
-func ReadRunRequest(r io.Reader) (*RunRequest, io.Reader, error) { return starling.ReadRunRequest(r) }
-func Rendezvous(key Digest, names []string, n int) []string {
-	return starling.Rendezvous(key, names, n)
-}
-func RuledSelector(s string) (Selector, bool)       { return starling.RuledSelector(s) }
-func SecretLines(values ...[]byte) (lines []string) { return starling.SecretLines(values...) }
-func ShellScript(argv []string) string              { return starling.ShellScript(argv) }
-func SlowestOf(all []SlowMachine) []SlowMachine     { return starling.SlowestOf(all) }
-func StoredSelector(s string) (Selector, error)     { return starling.StoredSelector(s) }
-func UnmaskURL(given, known string) (string, error) { return starling.UnmaskURL(given, known) }
+
+// ResetFile is the file in a server's data_dir that holds the digest of a proof, for which that server gives an operator's token.
+const ResetFile = starling.ResetFile
+
+// MaxAilments bounds the ailments that one region reports to the others.
+const MaxAilments = starling.MaxAilments
+
+// Ailing counts the machines on which a release has turned unhealthy but has not yet been declared failed.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Ailing] for its definition and methods.
+type Ailing = starling.Ailing
+
+// Ailment describes an app that is unhealthy on machines of one region after a successful deployment there: its
+// release crashes, fails its health check, or is no longer restarted.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Ailment] for its definition and methods.
+type Ailment = starling.Ailment
+
+// Submission is what an engineer sends to POST /v1/deployments: an app and
+// a commit, an image or an artifact.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Submission] for its definition and methods.
+type Submission = starling.Submission
+
+// MaxIdempotencyKeyBytes bounds the key that makes a retry safe.
+const MaxIdempotencyKeyBytes = starling.MaxIdempotencyKeyBytes
+
+// CheckIdempotencyKey refuses a key that is too long. An empty one is none.
+func CheckIdempotencyKey(field, key string) error { return starling.CheckIdempotencyKey(field, key) }
+
+// CheckPriority refuses a priority out of bounds.
+func CheckPriority(p int) error { return starling.CheckPriority(p) }
+
+// Action is what people do to a deployment under way.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Action] for its definition and methods.
+type Action = starling.Action
+
+// The actions.
+const (
+	ActionCancel  Action = starling.ActionCancel
+	ActionApprove Action = starling.ActionApprove
+	ActionPause   Action = starling.ActionPause
+	ActionResume  Action = starling.ActionResume
+	ActionPromote Action = starling.ActionPromote // the next step now, without waiting for machines or the bake
+	ActionAbort   Action = starling.ActionAbort   // fail now: back, or stay, as the strategy says
+)
+
+// ActionOptions say how an action is meant; the zero value is the plain one. It is the body
+// of POST /v1/deployments/{id}/{action}, and may be left out.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.ActionOptions] for its definition and methods.
+type ActionOptions = starling.ActionOptions
+
+// DeploymentFilter chooses deployments for a list, newest first.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.DeploymentFilter] for its definition and methods.
+type DeploymentFilter = starling.DeploymentFilter
+
+// LogPart is a piece of a build log.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.LogPart] for its definition and methods.
+type LogPart = starling.LogPart
+
+// RegionStatus is what a server knows of a region.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RegionStatus] for its definition and methods.
+type RegionStatus = starling.RegionStatus
+
+// RemovedRegion is the result of removing a region.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RemovedRegion] for its definition and methods.
+type RemovedRegion = starling.RemovedRegion
+
+// RegionDetail is all that a server knows of a region.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RegionDetail] for its definition and methods.
+type RegionDetail = starling.RegionDetail
+
+// LeaderStatus says who leads this server's region.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.LeaderStatus] for its definition and methods.
+type LeaderStatus = starling.LeaderStatus
+
+// RaftPeer is one server of the Raft configuration.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RaftPeer] for its definition and methods.
+type RaftPeer = starling.RaftPeer
+
+// RaftHealth is how a region's servers are, as their leader sees them.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RaftHealth] for its definition and methods.
+type RaftHealth = starling.RaftHealth
+
+// RaftServerHealth is how one server is.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RaftServerHealth] for its definition and methods.
+type RaftServerHealth = starling.RaftServerHealth
+
+// SnapshotInfo says what is in a snapshot of a region's state.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.SnapshotInfo] for its definition and methods.
+type SnapshotInfo = starling.SnapshotInfo
+
+// NodeStatus is a member of a region with what it last reported, for node status.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.NodeStatus] for its definition and methods.
+type NodeStatus = starling.NodeStatus
+
+// NewToken asks for a token.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.NewToken] for its definition and methods.
+type NewToken = starling.NewToken
+
+// IssuedToken is the only time that a token's secret is shown.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.IssuedToken] for its definition and methods.
+type IssuedToken = starling.IssuedToken
+
+// Duration is a time.Duration whose text form is that of time.ParseDuration ("15m").
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Duration] for its definition and methods.
+type Duration = starling.Duration
+
+// App is what is deployed. Its Home region orders its releases.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.App] for its definition and methods.
+type App = starling.App
+
+// SourceSpec says where the code is.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.SourceSpec] for its definition and methods.
+type SourceSpec = starling.SourceSpec
+
+// BuildSpec says how a commit becomes a tree of files.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.BuildSpec] for its definition and methods.
+type BuildSpec = starling.BuildSpec
+
+// DeploySpec says which machines run the app and how a new release reaches them.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.DeploySpec] for its definition and methods.
+type DeploySpec = starling.DeploySpec
+
+// Health is a check of a running release; exactly one of HTTP, TCP and Exec is set.
+// $NAME in HTTP and TCP is replaced from the environment of the release.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Health] for its definition and methods.
+type Health = starling.Health
+
+// Defaults of a spec, as a user would expect them.
+const (
+	DefaultBuildTimeout = starling.DefaultBuildTimeout
+	DefaultDeadline     = starling.DefaultDeadline
+	MaxDeadline         = starling.MaxDeadline
+	DefaultKeep         = starling.DefaultKeep
+	DefaultMemoryMB     = starling.DefaultMemoryMB
+	DefaultDiskMB       = starling.DefaultDiskMB
+)
+
+// CheckName refuses anything that is not a DNS label of at most 63 bytes.
+func CheckName(field, s string) error { return starling.CheckName(field, s) }
+
+// CheckSHA refuses anything that is not a full git object name.
+func CheckSHA(s string) error { return starling.CheckSHA(s) }
+
+// Event types for access rules and approvals.
+const (
+	EventRulesApplied         = starling.EventRulesApplied         // Detail: which rules were applied, by whom, and in which region
+	EventAppApproval          = starling.EventAppApproval          // Detail: the old and the new requirement
+	EventDeploymentApproved   = starling.EventDeploymentApproved   // Detail: approvals given and required, and the plan
+	EventDeploymentUnapproved = starling.EventDeploymentUnapproved // its plan has changed
+	EventDeploymentEmergency  = starling.EventDeploymentEmergency  // Detail: the reason
+)
+
+// MaxApprovers bounds Approvers.Count.
+const MaxApprovers = starling.MaxApprovers
+
+// Approvers says who must approve a deployment. All must name the same plan.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Approvers] for its definition and methods.
+type Approvers = starling.Approvers
+
+// Condition is an app's current state, according to its machines' latest reports.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Condition] for its definition and methods.
+type Condition = starling.Condition
+
+// Values of Condition. If several apply, the first one is reported.
+const (
+	ConditionAiling     Condition = starling.ConditionAiling     // it crashes or fails its check on some machine
+	ConditionUndeployed Condition = starling.ConditionUndeployed // no machine has been allowed to run it yet
+	ConditionStopped    Condition = starling.ConditionStopped
+	ConditionUnknown    Condition = starling.ConditionUnknown  // some regions do not answer, and the others have no live machine for it
+	ConditionDown       Condition = starling.ConditionDown     // it has no live machine
+	ConditionMixed      Condition = starling.ConditionMixed    // a roll-out failed and was not reverted
+	ConditionUpdating   Condition = starling.ConditionUpdating // machines switch to a release, or start it
+	ConditionHealthy    Condition = starling.ConditionHealthy
+)
+
+// AppStatusList holds the status of several apps.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.AppStatusList] for its definition and methods.
+type AppStatusList = starling.AppStatusList
+
+// AppStatus summarizes an app's release, its health in each region, and its pending deployments.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.AppStatus] for its definition and methods.
+type AppStatus = starling.AppStatus
+
+// AppRegion counts an app's machines in a region, whichever release they run.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.AppRegion] for its definition and methods.
+type AppRegion = starling.AppRegion
+
+// DeploymentBrief is the summary of a deployment in an AppStatus.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.DeploymentBrief] for its definition and methods.
+type DeploymentBrief = starling.DeploymentBrief
+
+// TagArch is the tag in which machines and workers report their architecture, as GOARCH names it.
+const TagArch = starling.TagArch
+
+// Architectures are the values of DeploySpec.Architectures.
+var Architectures = starling.Architectures
+
+// ErrWrongArch says that an artifact has nothing for a machine's architecture.
+var ErrWrongArch = starling.ErrWrongArch
+
+// JoinArchs returns one manifest that holds a tree for each architecture. A tree under the key "" is returned as it is.
+func JoinArchs(trees map[string]*Manifest) (*Manifest, error) { return starling.JoinArchs(trees) }
+
+// Bounds of provenance.
+const (
+	MaxAttestationBytes = starling.MaxAttestationBytes // of a signed statement, and of all that are kept with one artifact
+	MaxDemandNames      = starling.MaxDemandNames      // in each list of a ProvenanceDemand
+)
+
+// Attestation is a worker's signed provenance statement for one build, with the fields extracted during verification.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Attestation] for its definition and methods.
+type Attestation = starling.Attestation
+
+// ProvenanceDemand restricts an app to artifacts whose build provenance a worker has signed.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.ProvenanceDemand] for its definition and methods.
+type ProvenanceDemand = starling.ProvenanceDemand
+
+// AuditOutcome is the result of an audited request.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.AuditOutcome] for its definition and methods.
+type AuditOutcome = starling.AuditOutcome
+
+// Values of AuditOutcome.
+const (
+	AuditDone    AuditOutcome = starling.AuditDone
+	AuditRefused AuditOutcome = starling.AuditRefused
+	AuditFailed  AuditOutcome = starling.AuditFailed // a server error; if the request took effect anyway, another entry records that
+	AuditBegun   AuditOutcome = starling.AuditBegun  // written before an operation that may take effect outside the replicated log
+)
+
+// AuditCaller identifies the caller and origin of a request.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.AuditCaller] for its definition and methods.
+type AuditCaller = starling.AuditCaller
+
+// AuditEntry records one change or one refused request in the audit trail.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.AuditEntry] for its definition and methods.
+type AuditEntry = starling.AuditEntry
+
+// AuditChange holds the fields of a record that differ. A new record has no Before, a deleted one no After.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.AuditChange] for its definition and methods.
+type AuditChange = starling.AuditChange
+
+// AuditMark is the extent of a hash chain of audit entries. A region starts a chain when its trail is enabled, and a
+// new one when it has lost the end of the current one.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.AuditMark] for its definition and methods.
+type AuditMark = starling.AuditMark
+
+// AuditRetention says how much of the trail servers keep.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.AuditRetention] for its definition and methods.
+type AuditRetention = starling.AuditRetention
+
+// NewAuditStream is a request to stream the audit trail to a destination.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.NewAuditStream] for its definition and methods.
+type NewAuditStream = starling.NewAuditStream
+
+// AuditStreamStatus is a stream as one server sees it.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.AuditStreamStatus] for its definition and methods.
+type AuditStreamStatus = starling.AuditStreamStatus
+
+// AuditStatus describes a region's audit trail.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.AuditStatus] for its definition and methods.
+type AuditStatus = starling.AuditStatus
+
+// AuditFilter selects audit entries. Zero fields match all entries.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.AuditFilter] for its definition and methods.
+type AuditFilter = starling.AuditFilter
+
+// AuditCall carries the caller, in a request's context, to the code that commits the request's changes.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.AuditCall] for its definition and methods.
+type AuditCall = starling.AuditCall
+
+// WithAuditCall returns a context whose changes are attributed to c.
 func WithAuditCall(ctx context.Context, c *AuditCall) context.Context {
 	return starling.WithAuditCall(ctx, c)
 }
+
+// AuditCallFrom returns the AuditCall of ctx, or an empty one for actions that the cluster initiates.
+func AuditCallFrom(ctx context.Context) *AuditCall { return starling.AuditCallFrom(ctx) }
+
+// MaskTokens applies MaskURLs to s, and also masks anything that looks like a token's secret.
+func MaskTokens(s string) string { return starling.MaskTokens(s) }
+
+// AuditText sanitizes caller-supplied text for an audit entry: the result is short, printable and free of tokens.
+func AuditText(s string) string { return starling.AuditText(s) }
+
+// ErrNoAudit says that a region keeps no audit trail.
+var ErrNoAudit = starling.ErrNoAudit
+
+// Census counts machines by selector key, then by value, so that misspelled values can be reported. Machines that lack
+// a tag count under the empty value.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Census] for its definition and methods.
+type Census = starling.Census
+
+// Closest returns the element of names that name most likely misspells, or "" if none is similar.
+func Closest(name string, names []string) string { return starling.Closest(name, names) }
+
+// ExpiryKind is the kind of certificate or token that expires.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.ExpiryKind] for its definition and methods.
+type ExpiryKind = starling.ExpiryKind
+
+// Values of ExpiryKind.
+const (
+	ExpiryNode      ExpiryKind = starling.ExpiryNode    // a process's certificate
+	ExpiryMachine   ExpiryKind = starling.ExpiryMachine // an enrolled machine's certificate, which can be renewed even after it expires
+	ExpiryHTTP      ExpiryKind = starling.ExpiryHTTP
+	ExpiryCA        ExpiryKind = starling.ExpiryCA
+	ExpiryEnrolment ExpiryKind = starling.ExpiryEnrolment
+	ExpiryRenewal   ExpiryKind = starling.ExpiryRenewal
+	ExpiryToken     ExpiryKind = starling.ExpiryToken
+	ExpiryJoinToken ExpiryKind = starling.ExpiryJoinToken
+)
+
+// ExpiryNotice is how long before expiry warnings start, except for credentials that are meant to be short-lived.
+const ExpiryNotice = starling.ExpiryNotice
+
+// Expiry describes when a certificate or token expires.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Expiry] for its definition and methods.
+type Expiry = starling.Expiry
+
+// Holding identifies a process's trust bundle and certificate issuers by short fingerprints.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Holding] for its definition and methods.
+type Holding = starling.Holding
+
+// HolderKind classifies processes by how they obtain their certificates.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.HolderKind] for its definition and methods.
+type HolderKind = starling.HolderKind
+
+// Values of HolderKind.
+const (
+	HolderServer   HolderKind = starling.HolderServer
+	HolderMember   HolderKind = starling.HolderMember
+	HolderEnrolled HolderKind = starling.HolderEnrolled
+	HolderByHand   HolderKind = starling.HolderByHand // a machine whose certificate an operator created
+)
+
+// Holders is a group of processes with the same Holding.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Holders] for its definition and methods.
+type Holders = starling.Holders
+
+// CertificateStatus is a leader's view of the certificates in its region.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.CertificateStatus] for its definition and methods.
+type CertificateStatus = starling.CertificateStatus
+
+// Defaults names the release whose default behaviour an app follows. Servers record it when the app is created or
+// the cluster is upgraded, so that an upgrade changes no app. docs/upgrade.md lists the differences.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Defaults] for its definition and methods.
+type Defaults = starling.Defaults
+
+// The versions of defaults.
+const (
+	Defaults1 Defaults = starling.Defaults1 // of commit 2effe5a: the previous release always stops first
+	Defaults2 Defaults = starling.Defaults2 // of commit 41ffba1: releases overlap whatever their check, and memory_mb may be per process
+	Defaults3 Defaults = starling.Defaults3 // of commit df3a4fba: releases overlap with an HTTP check
+	Defaults4 Defaults = starling.Defaults4 // the proxy sends no client to a process that fails its check
+)
+
+// Phase is where a deployment stands.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Phase] for its definition and methods.
+type Phase = starling.Phase
+
+// The phases, in the order in which a deployment passes them.
+const (
+	PhaseQueued           Phase = starling.PhaseQueued
+	PhaseBuilding         Phase = starling.PhaseBuilding
+	PhaseReplicating      Phase = starling.PhaseReplicating
+	PhaseStaging          Phase = starling.PhaseStaging
+	PhaseAwaitingApproval Phase = starling.PhaseAwaitingApproval
+	PhaseRollingOut       Phase = starling.PhaseRollingOut
+	PhaseSucceeded        Phase = starling.PhaseSucceeded
+	PhaseFailed           Phase = starling.PhaseFailed
+	PhaseCancelled        Phase = starling.PhaseCancelled
+)
+
+// Bounds of a deployment.
+const (
+	MaxBuildAttempts = starling.MaxBuildAttempts
+	MaxPriority      = starling.MaxPriority // 0 is normal; higher goes first
+	MaxReasonBytes   = starling.MaxReasonBytes
+)
+
+// Deployment is one attempt to bring an app to one artifact. The home's Raft holds it.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Deployment] for its definition and methods.
+type Deployment = starling.Deployment
+
+// Fence says what ended with a deployment that failed or was cancelled. The log is one
+// order: whatever a worker, cache, machine or deposed leader still says in its name comes
+// after Index and is refused there.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Fence] for its definition and methods.
+type Fence = starling.Fence
+
+// Hold says where a paused deployment stands still. The log is one order: whatever would
+// let more machines activate comes after Index, and is refused there until it is resumed.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Hold] for its definition and methods.
+type Hold = starling.Hold
+
+// Placing is one region's replication status.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Placing] for its definition and methods.
+type Placing = starling.Placing
+
+// Timings says how long each stage took, in milliseconds; 0 while it has not ended.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Timings] for its definition and methods.
+type Timings = starling.Timings
+
+// Bytes says what moved.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Bytes] for its definition and methods.
+type Bytes = starling.Bytes
+
+// Artifact is the record of a built or pushed artifact.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Artifact] for its definition and methods.
+type Artifact = starling.Artifact
+
+// Digest is a SHA-256 of some content. Its text form is "sha256:<64 hex digits>".
+// The zero Digest means "none" and has the empty text form.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Digest] for its definition and methods.
+type Digest = starling.Digest
+
+// DigestOf returns the digest of b.
+func DigestOf(b []byte) Digest { return starling.DigestOf(b) }
+
+// ParseDigest reads the text form; an empty string gives the zero Digest.
+func ParseDigest(s string) (Digest, error) { return starling.ParseDigest(s) }
+
+// MaxEndpoints bounds the endpoints that a region reports for one app. The first by name are kept.
+const MaxEndpoints = starling.MaxEndpoints
+
+// Serving describes the release of an app that a machine currently runs, and its ports. It may differ from the machine's goal.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Serving] for its definition and methods.
+type Serving = starling.Serving
+
+// ServingProcess is one of several processes of a release.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.ServingProcess] for its definition and methods.
+type ServingProcess = starling.ServingProcess
+
+// EndpointCopy is one of several copies behind a proxy. Its ports reach it alone, so that it can be scraped.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.EndpointCopy] for its definition and methods.
+type EndpointCopy = starling.EndpointCopy
+
+// EndpointHealth is the health of an endpoint.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.EndpointHealth] for its definition and methods.
+type EndpointHealth = starling.EndpointHealth
+
+// Values of EndpointHealth.
+const (
+	EndpointHealthy EndpointHealth = starling.EndpointHealthy
+	EndpointAiling  EndpointHealth = starling.EndpointAiling // its release crashes, or fails its check
+	// EndpointSilent means that the machine's agent does not respond. The app may still be running.
+	EndpointSilent EndpointHealth = starling.EndpointSilent
+)
+
+// EndpointList is a snapshot of an app's endpoints in one or more regions.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.EndpointList] for its definition and methods.
+type EndpointList = starling.EndpointList
+
+// Endpoint is where a machine serves an app.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Endpoint] for its definition and methods.
+type Endpoint = starling.Endpoint
+
+// MaxEnvironments bounds the environments of a family.
+const MaxEnvironments = starling.MaxEnvironments
+
+// Environment makes an app a member of a family: apps that run the same code on different machines, with different
+// settings. The app must be named FAMILY-NAME or FAMILY. Permissions match app names, so an arbitrary name must not be
+// able to join a family.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Environment] for its definition and methods.
+type Environment = starling.Environment
+
+// Family lists the apps that are environments of one app block, in promotion order.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Family] for its definition and methods.
+type Family = starling.Family
+
+// FamilyOf returns the apps that belong to the named family.
+func FamilyOf(apps []*App, name string) Family { return starling.FamilyOf(apps, name) }
+
+// Promotion identifies the release from which a deployment's artifact was promoted.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Promotion] for its definition and methods.
+type Promotion = starling.Promotion
+
+// Relation compares an environment's release with that of the environment from which it is promoted.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Relation] for its definition and methods.
+type Relation = starling.Relation
+
+// Values of Relation.
+const (
+	RelationSame   Relation = starling.RelationSame   // both run one artifact of one commit
+	RelationBehind Relation = starling.RelationBehind // the other has something newer
+	RelationAhead  Relation = starling.RelationAhead  // a promotion would bring something older
+	RelationApart  Relation = starling.RelationApart  // neither release is known to descend from the other
+)
+
+// EnvironmentStatus describes an environment's release, and compares it with that of the preceding environment.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.EnvironmentStatus] for its definition and methods.
+type EnvironmentStatus = starling.EnvironmentStatus
+
+// EnvironmentRelease summarizes an environment's release.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.EnvironmentRelease] for its definition and methods.
+type EnvironmentRelease = starling.EnvironmentRelease
+
+// CheckPromotion validates the promote_from and ref fields of a deployment request. A promotion takes no ref; a commit
+// or artifact in the request acts as a precondition.
+func CheckPromotion(from, ref string) error { return starling.CheckPromotion(from, ref) }
+
+// Bounds and default of the absence after which an ephemeral machine is removed.
+const (
+	MinRemoveAfter     = starling.MinRemoveAfter
+	DefaultRemoveAfter = starling.DefaultRemoveAfter
+	MaxRemoveAfter     = starling.MaxRemoveAfter
+)
+
+// CheckRemoveAfter checks that d is between MinRemoveAfter and MaxRemoveAfter, or 0 for machines that are not ephemeral.
+func CheckRemoveAfter(field string, d time.Duration) error {
+	return starling.CheckRemoveAfter(field, d)
+}
+
+// NodeRemoval selects machines to remove. Only those that are neither alive nor revoked are removed.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.NodeRemoval] for its definition and methods.
+type NodeRemoval = starling.NodeRemoval
+
+// Sentinel errors. Callers test them with errors.Is; httpapi maps each to a status.
+var (
+	ErrNotFound    = starling.ErrNotFound
+	ErrConflict    = starling.ErrConflict    // illegal now; the state must change first
+	ErrFenced      = starling.ErrFenced      // an old lease token, epoch or generation
+	ErrNotLeader   = starling.ErrNotLeader   // try another server
+	ErrUnavailable = starling.ErrUnavailable // no leader or no quorum; retry with back-off
+	// ErrOutcomeUnknown says that a change failed so late that it may have been, or may yet
+	// be, made. Only what is harmless twice may be asked for again.
+	ErrOutcomeUnknown = starling.ErrOutcomeUnknown
+	// ErrOldProgram says that who was asked is of a version of Starling that does not know the question.
+	ErrOldProgram = starling.ErrOldProgram
+	ErrForbidden  = starling.ErrForbidden
+	ErrClock      = starling.ErrClock   // by more than certificates allow for
+	ErrCorrupt    = starling.ErrCorrupt // bytes do not match their digest
+)
+
+// BusyError says that a bound was reached, and when there may be room again. It wraps ErrUnavailable.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.BusyError] for its definition and methods.
+type BusyError = starling.BusyError
+
+// Advised is an error with what to do about it, for people.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Advised] for its definition and methods.
+type Advised = starling.Advised
+
+// Advise adds to err what to do about it.
+func Advise(err error, format string, args ...any) error {
+	return starling.Advise(err, format, args...)
+}
+
+// ReusedKeyError says that an idempotency key comes with other content than that of the
+// deployment which has it. It is a *FieldError, too.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.ReusedKeyError] for its definition and methods.
+type ReusedKeyError = starling.ReusedKeyError
+
+// FieldError says what is wrong with one field of the input, and what to do.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.FieldError] for its definition and methods.
+type FieldError = starling.FieldError
+
+// Invalidf returns a *FieldError.
+func Invalidf(field, format string, args ...any) error {
+	return starling.Invalidf(field, format, args...)
+}
+
+// WithHint returns a *FieldError that says what to do.
 func WithHint(field, hint, format string, args ...any) error {
 	return starling.WithHint(field, hint, format, args...)
 }
+
+// IsInvalid reports whether err is about bad input.
+func IsInvalid(err error) bool { return starling.IsInvalid(err) }
+
+// Event is one committed change, for watchers. Index and N together order the
+// events of a region without a gap in meaning: the same on each of its servers.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Event] for its definition and methods.
+type Event = starling.Event
+
+// The types of events.
+const (
+	EventAppApplied         = starling.EventAppApplied
+	EventAppDeleted         = starling.EventAppDeleted // Detail: who has ordered it
+	EventDeploymentQueued   = starling.EventDeploymentQueued
+	EventDeploymentPhase    = starling.EventDeploymentPhase // Phase; Detail: the reason
+	EventDeploymentWave     = starling.EventDeploymentWave
+	EventDeploymentHook     = starling.EventDeploymentHook     // Detail: which, and where it stands
+	EventDeploymentPlaced   = starling.EventDeploymentPlaced   // Detail: the region
+	EventDeploymentPromoted = starling.EventDeploymentPromoted // Detail: from which step to which
+	EventDeploymentUnfrozen = starling.EventDeploymentUnfrozen // no freeze holds it from here on
+	EventDeploymentPaused   = starling.EventDeploymentPaused
+	EventDeploymentResumed  = starling.EventDeploymentResumed
+	EventArtifactRegistered = starling.EventArtifactRegistered // Detail: the digest
+	EventArtifactPlaced     = starling.EventArtifactPlaced     // Detail: the digest
+	EventArtifactLost       = starling.EventArtifactLost       // Detail: the digest
+	EventTokenCreated       = starling.EventTokenCreated       // Detail: the token's ID
+	EventTokenRevoked       = starling.EventTokenRevoked       // Detail: the token's ID
+	EventRegionJoined       = starling.EventRegionJoined       // Detail: the region
+	EventRegionVoted        = starling.EventRegionVoted        // Detail: for whom, about whom
+	EventRegionTakenOver    = starling.EventRegionTakenOver    // Detail: which, by whom, how far
+	EventRegionReturned     = starling.EventRegionReturned     // Detail: the region
+	EventRegionFenced       = starling.EventRegionFenced       // Detail: by whom, and how much nobody else had seen
+	EventMachineEnrolled    = starling.EventMachineEnrolled    // Detail: the first of the entry, and how many more came in it
+	EventMachineStanding    = starling.EventMachineStanding    // Detail: the machine, and what it is now
+	EventMachineRemoved     = starling.EventMachineRemoved     // Detail: the machine
+	EventCellOpened         = starling.EventCellOpened         // Detail: the cell
+	EventCellClosed         = starling.EventCellClosed         // Detail: the cell, which has no machines any more
+	EventCellSplit          = starling.EventCellSplit          // Detail: the cell, and the new one
+	EventCellMerged         = starling.EventCellMerged         // Detail: the cell, and the one that took its machines
+	EventCellRotated        = starling.EventCellRotated        // Detail: the cell, or how many
+	EventJoinTokenCreated   = starling.EventJoinTokenCreated   // Detail: the token's ID
+	EventJoinTokenRevoked   = starling.EventJoinTokenRevoked   // Detail: the token's ID
+	EventWebhookCreated     = starling.EventWebhookCreated     // Detail: its name
+	EventWebhookDeleted     = starling.EventWebhookDeleted     // Detail: its name
+	EventWebhookRotated     = starling.EventWebhookRotated     // Detail: its name
+	EventSinkRotated        = starling.EventSinkRotated        // Detail: its name
+	EventSinkCreated        = starling.EventSinkCreated        // Detail: its name
+	EventSinkDeleted        = starling.EventSinkDeleted        // Detail: its name
+	EventAppMoving          = starling.EventAppMoving          // Detail: to which region
+	EventAppMoved           = starling.EventAppMoved           // Detail: from which region
+	EventAppQuota           = starling.EventAppQuota           // the app has the new one
+	EventArtifactDeleted    = starling.EventArtifactDeleted    // Detail: the digest
+	EventAppRan             = starling.EventAppRan             // Detail: the program, without its arguments, and where
+	EventSecretSet          = starling.EventSecretSet          // Detail: its name
+	EventSecretDeleted      = starling.EventSecretDeleted      // Detail: its name
+)
+
+// Freeze is a window in which no step of a roll-out begins. It recurs, every day or on some
+// Days from a time of day To another in Zone, or it is one span, From an instant Until
+// another.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Freeze] for its definition and methods.
+type Freeze = starling.Freeze
+
+// Override says who lets something pass that would be held up, and when.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Override] for its definition and methods.
+type Override = starling.Override
+
+// Frozen returns the window of several that holds now, and until when, windows that follow
+// it without a gap among them. zone finds the zone of a window; one that it does not find
+// holds until it does.
+func Frozen(all []Freeze, now time.Time, zone func(string) (*time.Location, error)) (f *Freeze, until time.Time, err error) {
+	return starling.Frozen(all, now, zone)
+}
+
+// Generation orders the goals of one app. It only ever grows. Epoch changes when
+// the app's home moves; Sequence counts within it.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Generation] for its definition and methods.
+type Generation = starling.Generation
+
+// Cutoff is a share of the machines, in 1/CutoffAll parts.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Cutoff] for its definition and methods.
+type Cutoff = starling.Cutoff
+
+// CutoffAll selects every machine.
+const CutoffAll Cutoff = starling.CutoffAll
+
+// Stage says how far machines may go with a goal.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Stage] for its definition and methods.
+type Stage = starling.Stage
+
+// The stages of a goal. Each allows what the one before it allows.
+const (
+	StageFetch    Stage = starling.StageFetch    // machines fetch and verify, while the caches still replicate
+	StageActivate Stage = starling.StageActivate // machines below the cutoff activate
+)
+
+// Goal is what machines should run for an app. Within a generation only Stage, Cutoff,
+// Ahead, RankLimits and Revision change, which only rise, and Held, which only shrinks.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Goal] for its definition and methods.
+type Goal = starling.Goal
+
+// AnyOf chooses the machines that any of its selectors chooses.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.AnyOf] for its definition and methods.
+type AnyOf = starling.AnyOf
+
+// GoalsIn returns goals as a region's machines get them: as they are there, with selectors that
+// machines of every level read alike.
+func GoalsIn(goals []*Goal, region string) []*Goal { return starling.GoalsIn(goals, region) }
+
+// Bounds of the headers of an HTTP health check.
+const (
+	MaxHealthHeaders     = starling.MaxHealthHeaders
+	MaxHealthHeaderBytes = starling.MaxHealthHeaderBytes // name and value
+)
+
+// HintOf says what belongs into a field of an app or a submission, by its dotted path
+// (deploy.strategy.waves[1]), or into the nearest one around it that is known; empty if it
+// is of neither. The paths are those of the JSON form; an app file spells them the same.
+func HintOf(field string) string { return starling.HintOf(field) }
+
+// Hooks are commands run around an activation: Pre and Post on each machine, in the
+// release's directory; Region once for each region and Deployment once in all, on a
+// worker.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Hooks] for its definition and methods.
+type Hooks = starling.Hooks
+
+// OnceHooks are commands that a worker runs, under a lease, in the sandbox of builds with
+// the artifact's files as working directory. They are run at least once: after the loss
+// of a worker another one runs the command again, MaxHookAttempts in all. What must not
+// happen twice is to be guarded by STARLING_HOOK_KEY, which is the same each time, or by
+// STARLING_HOOK_TOKEN, which grows from one to the next.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.OnceHooks] for its definition and methods.
+type OnceHooks = starling.OnceHooks
+
+// HookScope says how often a hook runs.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.HookScope] for its definition and methods.
+type HookScope = starling.HookScope
+
+// The scopes. Those of machines are not recorded.
+const (
+	HookRegion     HookScope = starling.HookRegion
+	HookDeployment HookScope = starling.HookDeployment
+)
+
+// HookState is where a hook stands.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.HookState] for its definition and methods.
+type HookState = starling.HookState
+
+// The states. Hooks that had not ended with their deployment are dropped.
+const (
+	HookWaiting HookState = starling.HookWaiting // for a worker of its region
+	HookRunning HookState = starling.HookRunning
+	HookDone    HookState = starling.HookDone
+	HookFailed  HookState = starling.HookFailed
+	HookDropped HookState = starling.HookDropped
+)
+
+// Bounds of hooks.
+const (
+	DefaultHookTimeout     = starling.DefaultHookTimeout     // on a machine
+	DefaultOnceHookTimeout = starling.DefaultOnceHookTimeout // on a worker
+	MaxHookAttempts        = starling.MaxHookAttempts
+	MaxHookLogBytes        = starling.MaxHookLogBytes // kept of the output of a hook that runs once
+)
+
+// HookRun is one hook that runs once, for a region or for a deployment.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.HookRun] for its definition and methods.
+type HookRun = starling.HookRun
+
+// RollbackOptions says how to roll back.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RollbackOptions] for its definition and methods.
+type RollbackOptions = starling.RollbackOptions
+
+// Bounds of join tokens that give more than the machine role.
+const (
+	DefaultHostTokenTTL = starling.DefaultHostTokenTTL
+	MaxHostTokenTTL     = starling.MaxHostTokenTTL
+	MaxHostTokenUses    = starling.MaxHostTokenUses
+)
+
+// JoinedHost is a server, cache or worker that a join token has admitted.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.JoinedHost] for its definition and methods.
+type JoinedHost = starling.JoinedHost
+
+// MemberRoles returns roles without the machine role, in the order of Roles.
+func MemberRoles(roles []Role) []Role { return starling.MemberRoles(roles) }
+
+// MemberName returns the name of a host's server, cache or worker process. A machine on the same host is a process
+// of its own, and has the host's name.
+func MemberName(host string, roles []Role) string { return starling.MemberName(host, roles) }
+
+// Container says that an app's artifacts are container images, and how machines run them.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Container] for its definition and methods.
+type Container = starling.Container
+
+// ImageRef is a parsed reference such as registry.example/shop:1.4.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.ImageRef] for its definition and methods.
+type ImageRef = starling.ImageRef
+
+// ParseImageRef parses a reference as Docker does: a name without a registry is on docker.io. field names it in errors.
+func ParseImageRef(field, text string) (ImageRef, error) { return starling.ParseImageRef(field, text) }
+
+// JoinTokenSecretBytes is how long the secret of a join token is.
+const JoinTokenSecretBytes = starling.JoinTokenSecretBytes
+
+// JoinTokenText is what an operator hands to machines: sjt1.ID.SECRET.CA, with the secret
+// in base64 for URLs and the CA in hexadecimal. It is a secret; print it with Text.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.JoinTokenText] for its definition and methods.
+type JoinTokenText = starling.JoinTokenText
+
+// ParseJoinToken reads a token as Text writes it, with white space around it or not. Its
+// errors show nothing of the secret.
+func ParseJoinToken(s string) (JoinTokenText, error) { return starling.ParseJoinToken(s) }
+
+// MaxGossipKeys bounds a region's keyring, because decrypting a message may try every key.
+const MaxGossipKeys = starling.MaxGossipKeys
+
+// GossipKeyID returns an identifier for a gossip key that does not reveal the key.
+func GossipKeyID(key []byte) string { return starling.GossipKeyID(key) }
+
+// Keyring summarizes the gossip keys that a region's servers, caches and workers report.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Keyring] for its definition and methods.
+type Keyring = starling.Keyring
+
+// GossipKey is one key of a Keyring.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.GossipKey] for its definition and methods.
+type GossipKey = starling.GossipKey
+
+// KeyStep is a step of a gossip key's rotation.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.KeyStep] for its definition and methods.
+type KeyStep = starling.KeyStep
+
+// Values of KeyStep, in the order of a rotation.
+const (
+	KeyInstall KeyStep = starling.KeyInstall
+	KeyUse     KeyStep = starling.KeyUse
+	KeyRemove  KeyStep = starling.KeyRemove
+)
+
+// KeyringChange is a request to install, use or remove a gossip key.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.KeyringChange] for its definition and methods.
+type KeyringChange = starling.KeyringChange
+
+// Default and maximum time for which the old secret of a webhook or sink stays valid after a rotation.
+const (
+	DefaultSecretOverlap = starling.DefaultSecretOverlap
+	MaxSecretOverlap     = starling.MaxSecretOverlap
+)
+
+// SecretRotation is a request to replace the secret of a webhook or sink.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.SecretRotation] for its definition and methods.
+type SecretRotation = starling.SecretRotation
+
+// RotatedSecret is the response to a SecretRotation.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RotatedSecret] for its definition and methods.
+type RotatedSecret = starling.RotatedSecret
+
+// Limits bounds the resources that a release may use on a machine. A zero field means no limit.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Limits] for its definition and methods.
+type Limits = starling.Limits
+
+// Valid ranges of the fields of Limits.
+const (
+	MinMemoryMB  = starling.MinMemoryMB
+	MaxMemoryMB  = starling.MaxMemoryMB
+	MinCPU       = starling.MinCPU
+	MaxCPU       = starling.MaxCPU
+	MinOpenFiles = starling.MinOpenFiles
+	MaxOpenFiles = starling.MaxOpenFiles
+)
+
+// OwnUser is reported in place of a user name if the machine runs the app as a dedicated user.
+const OwnUser = starling.OwnUser
+
+// MaxUsers bounds the distinct users that AddUsers counts.
+const MaxUsers = starling.MaxUsers
+
+// AddUsers merges counts of machines by the user that they run an app as. What is beyond MaxUsers is left out.
+func AddUsers(a, b map[string]int) map[string]int { return starling.AddUsers(a, b) }
+
+// RegionLink describes what the caches of one region receive from another
+// region. Leaders keep these measurements in memory only.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RegionLink] for its definition and methods.
+type RegionLink = starling.RegionLink
+
+// DeploymentProgress is how a deployment under way stands at one moment, by the word of
+// its home's leader: what GET /v1/events?progress sends beside the committed events.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.DeploymentProgress] for its definition and methods.
+type DeploymentProgress = starling.DeploymentProgress
+
+// RegionProgress is one region's part in a deployment under way.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RegionProgress] for its definition and methods.
+type RegionProgress = starling.RegionProgress
+
+// Bounds of a deployment's log.
+const (
+	MaxLogSections     = starling.MaxLogSections     // of a deployment
+	MaxLogSectionBytes = starling.MaxLogSectionBytes // of one: it is stored as one chunk
+)
+
+// LogSection is a piece of a deployment's log that the home's caches hold and that no other
+// record names: what a build or a hook had printed whose worker was lost.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.LogSection] for its definition and methods.
+type LogSection = starling.LogSection
+
+// BuildSection is the name of the log of a build: "build.1" for the first attempt.
+func BuildSection(attempt int) string { return starling.BuildSection(attempt) }
+
+// HookSection is the name of the log of a run, from 1, of a hook that runs once:
+// "pre.region.us-east", and "pre.region.us-east.2" for the second run.
+func HookSection(hook string, run int) string { return starling.HookSection(hook, run) }
+
+// LogPlace says how many bytes of each section of a log have been read. As text, which
+// is what Last-Event-ID carries, it is a list like "build.1=300,post.deployment=12".
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.LogPlace] for its definition and methods.
+type LogPlace = starling.LogPlace
+
+// ParseLogPlace reads what String gave; "" is the beginning.
+func ParseLogPlace(field, s string) (LogPlace, error) { return starling.ParseLogPlace(field, s) }
+
+// CheckLogName refuses what cannot be the name of a section: letters, digits, dots, dashes.
+func CheckLogName(name string) error { return starling.CheckLogName(name) }
+
+// LogChunk is a piece of one section of a log.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.LogChunk] for its definition and methods.
+type LogChunk = starling.LogChunk
+
+// LogNews is what there is of a log after a place.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.LogNews] for its definition and methods.
+type LogNews = starling.LogNews
+
+// Bounds of a region's fleet.
+const (
+	MaxMachinesPerRegion = starling.MaxMachinesPerRegion
+	MaxCellMachines      = starling.MaxCellMachines // of a cell, also while it waits to be split
+	MaxJoinTokens        = starling.MaxJoinTokens   // of a region
+	MaxMachineTags       = starling.MaxMachineTags
+)
+
+// Standing is what the region makes of a machine that it knows.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Standing] for its definition and methods.
+type Standing = starling.Standing
+
+// The standings. A machine that is removed is not known any more.
+const (
+	StandingActive   Standing = starling.StandingActive
+	StandingDraining Standing = starling.StandingDraining // is no goal's target, and runs nothing unless it is cordoned
+	StandingRevoked  Standing = starling.StandingRevoked  // its certificates are void
+)
+
+// Machine is a machine that a region knows: enrolled with a join token, or registered
+// with a certificate that an operator made. It is recorded in the region's Raft when it
+// comes, moves or goes, and never by a deployment.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Machine] for its definition and methods.
+type Machine = starling.Machine
+
+// Cell is a set of machines that gossip in one pool and swarm together, near each other
+// as far as their numbers allow. Its name is unique in its region.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Cell] for its definition and methods.
+type Cell = starling.Cell
+
+// JoinToken lets machines enrol. Its secret is shown once and kept hashed.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.JoinToken] for its definition and methods.
+type JoinToken = starling.JoinToken
+
+// Slots is a set of a cell's slots, as a bitmap of MaxCellMachines bits at most.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Slots] for its definition and methods.
+type Slots = starling.Slots
+
+// Progress counts machines by how much of an artifact they hold: place i those that hold
+// i twentieths at least and less than i+1, the last one those that hold it all. It is nil
+// or has progressSteps+1 places.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Progress] for its definition and methods.
+type Progress = starling.Progress
+
+// Durations is a mergeable sketch of durations with a relative error of 10 % at most: counts in
+// buckets of equal width on a logarithmic scale (Masson, Rim and Lee: DDSketch, VLDB
+// 2019). Its length is that of the highest bucket in use.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Durations] for its definition and methods.
+type Durations = starling.Durations
+
+// Quantiles are some of a distribution, in milliseconds.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Quantiles] for its definition and methods.
+type Quantiles = starling.Quantiles
+
+// FleetProgress is how far the machines of a region are with a deployment.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.FleetProgress] for its definition and methods.
+type FleetProgress = starling.FleetProgress
+
+// CellProgress is how one cell stands with a deployment.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.CellProgress] for its definition and methods.
+type CellProgress = starling.CellProgress
+
+// Bounds of a manifest. A peer's manifest is hostile until it passes Validate.
+const (
+	MaxManifestBytes = starling.MaxManifestBytes
+	MaxFiles         = starling.MaxFiles
+	MaxChunks        = starling.MaxChunks
+	MaxChunkBytes    = starling.MaxChunkBytes
+	MaxPathBytes     = starling.MaxPathBytes
+	MaxArtifactBytes = starling.MaxArtifactBytes
+	MaxManifestTime  = starling.MaxManifestTime // the year 2514: what every file system can hold
+)
+
+// ManifestVersion is the version that Encode writes and DecodeManifest accepts.
+const ManifestVersion = starling.ManifestVersion
+
+// FileKind tells what an entry of a tree is. Devices, sockets and pipes have no kind: they are refused.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.FileKind] for its definition and methods.
+type FileKind = starling.FileKind
+
+// The kinds of entry that an artifact may hold.
+const (
+	KindFile    FileKind = starling.KindFile
+	KindDir     FileKind = starling.KindDir
+	KindSymlink FileKind = starling.KindSymlink
+)
+
+// File is one entry of an artifact's tree.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.File] for its definition and methods.
+type File = starling.File
+
+// Chunk is one piece of the concatenated contents of a manifest's files.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Chunk] for its definition and methods.
+type Chunk = starling.Chunk
+
+// Manifest describes an artifact: a tree of files in path order and the ordered
+// chunks of their concatenated content. An artifact's digest is that of its encoded manifest.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Manifest] for its definition and methods.
+type Manifest = starling.Manifest
+
+// DecodeManifest parses and validates encoded manifest bytes from an untrusted source.
+func DecodeManifest(b []byte) (*Manifest, error) { return starling.DecodeManifest(b) }
+
+// CheckPath refuses names that are empty, absolute, unclean, or leave the tree.
+func CheckPath(p string) error { return starling.CheckPath(p) }
+
+// CheckLink refuses a symlink at p whose target is absolute or leaves the tree.
+func CheckLink(p, target string) error { return starling.CheckLink(p, target) }
+
+// Extent is a part of one file: Length bytes from Offset of Files[File].
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Extent] for its definition and methods.
+type Extent = starling.Extent
+
+// Layout maps chunks to places in files. It is immutable and safe for concurrent use.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Layout] for its definition and methods.
+type Layout = starling.Layout
+
+// NewLayout returns the layout of a valid manifest.
+func NewLayout(m *Manifest) *Layout { return starling.NewLayout(m) }
+
+// Mask replaces secrets in displayed text.
+const Mask = starling.Mask
+
+// MaskURLs masks possible secrets in each URL in s: query values, and both user and password, because either can be a
+// token over HTTPS. An SSH user without a password is kept.
+func MaskURLs(s string) string { return starling.MaskURLs(s) }
+
+// UnmaskURL returns known if given is its masked form, and given if that is not masked. Any other masked URL is an
+// error: the caller must supply the secret again.
+func UnmaskURL(given, known string) (string, error) { return starling.UnmaskURL(given, known) }
+
+// SecretLines returns the distinct lines of the secret values that are long enough to mask, the longest first.
+func SecretLines(values ...[]byte) (lines []string) { return starling.SecretLines(values...) }
+
+// MaskSecrets returns a replacer that substitutes Mask for each of the values' SecretLines.
+func MaskSecrets(values ...[]byte) *strings.Replacer { return starling.MaskSecrets(values...) }
+
+// Metric is a Prometheus query for canary analysis of every wave. Each series in the result must stay within all bounds.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Metric] for its definition and methods.
+type Metric = starling.Metric
+
+// Bounds of metrics.
+const (
+	MaxMetrics = starling.MaxMetrics // of an app
+)
+
+// Release is one goal that an app's machines were, or are, to run in full.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Release] for its definition and methods.
+type Release = starling.Release
+
+// Mirror is a batch of records that another region keeps as read-only copies: all
+// of Home's that changed after the batch before, up to Index.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Mirror] for its definition and methods.
+type Mirror = starling.Mirror
+
+// Role is a part that a process plays. One process may play several.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Role] for its definition and methods.
+type Role = starling.Role
+
+// The roles.
+const (
+	RoleServer  Role = starling.RoleServer
+	RoleCache   Role = starling.RoleCache
+	RoleWorker  Role = starling.RoleWorker
+	RoleMachine Role = starling.RoleMachine
+)
+
+// Roles lists all roles.
+var Roles = starling.Roles
+
+// Node is a member of a region, as gossip knows it.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Node] for its definition and methods.
+type Node = starling.Node
+
+// Identity is what a verified certificate says of its holder.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Identity] for its definition and methods.
+type Identity = starling.Identity
+
+// WithIdentity returns a context that carries the verified identity of the peer.
 func WithIdentity(ctx context.Context, id Identity) context.Context {
 	return starling.WithIdentity(ctx, id)
 }
+
+// IdentityFrom returns the peer's identity, and false if the caller was not authenticated.
+func IdentityFrom(ctx context.Context) (Identity, bool) { return starling.IdentityFrom(ctx) }
+
+// MaxListedNodes bounds a list of nodes.
+const MaxListedNodes = starling.MaxListedNodes
+
+// NodeFilter chooses among the members of a region and its machines; what is empty chooses all.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.NodeFilter] for its definition and methods.
+type NodeFilter = starling.NodeFilter
+
+// The states that a filter knows beside the standings.
+const (
+	NodeAlive = starling.NodeAlive
+	NodeDead  = starling.NodeDead
+)
+
+// StandingChange changes what a region makes of a machine.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.StandingChange] for its definition and methods.
+type StandingChange = starling.StandingChange
+
+// NodeDetail is all that a region knows of one node.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.NodeDetail] for its definition and methods.
+type NodeDetail = starling.NodeDetail
+
+// CellStatus is a cell with what it last reported of itself.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.CellStatus] for its definition and methods.
+type CellStatus = starling.CellStatus
+
+// NewJoinToken asks for a join token.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.NewJoinToken] for its definition and methods.
+type NewJoinToken = starling.NewJoinToken
+
+// The defaults of a NewJoinToken.
+const (
+	DefaultJoinTokenUses = starling.DefaultJoinTokenUses
+	DefaultJoinTokenTTL  = starling.DefaultJoinTokenTTL
+)
+
+// IssuedJoinToken is the only time that a join token is shown.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.IssuedJoinToken] for its definition and methods.
+type IssuedJoinToken = starling.IssuedJoinToken
+
+// Order is a lifecycle operation that a deployment performs on the app's current release. A deployment without an
+// order rolls out a release, which also starts a stopped app.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Order] for its definition and methods.
+type Order = starling.Order
+
+// Values of Order.
+const (
+	OrderRestart Order = starling.OrderRestart // restart the release on every machine
+	OrderStop    Order = starling.OrderStop    // stop the app on all machines
+	OrderStart   Order = starling.OrderStart   // undo a stop
+	OrderDelete  Order = starling.OrderDelete  // stop the app on all machines, then delete it
+)
+
+// StoppedTargets is the selector of a stopped app. It matches no machine in any version of Starling, because no name
+// begins with a dash.
+const StoppedTargets = starling.StoppedTargets
+
+// OrderOptions holds the options of an Order.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.OrderOptions] for its definition and methods.
+type OrderOptions = starling.OrderOptions
+
+// Limits on reading apps' output.
+const (
+	DefaultTailLines    = starling.DefaultTailLines    // per machine
+	MaxTailLines        = starling.MaxTailLines        // per machine
+	MaxMachinesFollowed = starling.MaxMachinesFollowed // per reader
+)
+
+// OutputQuery selects the output of an app's processes to read.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.OutputQuery] for its definition and methods.
+type OutputQuery = starling.OutputQuery
+
+// Output is a piece of what an app has printed on one machine.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Output] for its definition and methods.
+type Output = starling.Output
+
+// OutputOver is the value of Output.At when a machine's output is no longer read.
+const OutputOver = starling.OutputOver
+
+// OutputText merges the output of machines into one text. With several machines, each line starts with its machine's name.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.OutputText] for its definition and methods.
+type OutputText = starling.OutputText
+
+// OutputPlace holds a read cursor for each machine's output. Its text form, used in Last-Event-ID, is a list such as
+// "eu/web-1=1a2b.300,us/web-1=3c4d.12". Cursors are opaque except to their machine.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.OutputPlace] for its definition and methods.
+type OutputPlace = starling.OutputPlace
+
+// ParseOutputPlace parses the result of OutputPlace.String. An empty string yields no cursors.
+func ParseOutputPlace(field, s string) (OutputPlace, error) {
+	return starling.ParseOutputPlace(field, s)
+}
+
+// AppTime is the part of a deployment's duration that the app's own settings cause, in milliseconds.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.AppTime] for its definition and methods.
+type AppTime = starling.AppTime
+
+// Windows holds totals for the roll-out steps that ended without manual intervention.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Windows] for its definition and methods.
+type Windows = starling.Windows
+
+// Overhead splits the time of a deployment that has succeeded, in milliseconds. The parts add up to Timings.TotalMS.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Overhead] for its definition and methods.
+type Overhead = starling.Overhead
+
+// CacheStatus is a cache of a region and what it last said of itself.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.CacheStatus] for its definition and methods.
+type CacheStatus = starling.CacheStatus
+
+// MaxCurvePoints bounds a deployment's curve: a longer one loses every second point.
+const MaxCurvePoints = starling.MaxCurvePoints
+
+// CurvePoint is how much of an artifact the machines of all regions held at one moment.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.CurvePoint] for its definition and methods.
+type CurvePoint = starling.CurvePoint
+
+// Plan is what a submission would do, or what a deployment under way is about to do. The
+// first group of fields decides; Hash covers it and nothing else, so that an approval can
+// be bound to what was shown. The rest is for people, and flutters.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Plan] for its definition and methods.
+type Plan = starling.Plan
+
+// PlanRelease is the release that a plan's would follow; zero: there is none.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.PlanRelease] for its definition and methods.
+type PlanRelease = starling.PlanRelease
+
+// PlanRegion is a region that takes part, with its machines as its leader counts them.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.PlanRegion] for its definition and methods.
+type PlanRegion = starling.PlanRegion
+
+// PlanBytes says what would move.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.PlanBytes] for its definition and methods.
+type PlanBytes = starling.PlanBytes
+
+// StageEstimate is the median time of a stage in deployments that succeeded.
+// With the Basis "links" it is computed from the throughput measured between regions instead.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.StageEstimate] for its definition and methods.
+type StageEstimate = starling.StageEstimate
+
+// The stages of an estimate, in the order of Timings.
+const (
+	StageQueued    = starling.StageQueued
+	StageBuild     = starling.StageBuild
+	StageReplicate = starling.StageReplicate
+	StageStage     = starling.StageStage
+	StageRollout   = starling.StageRollout
+)
+
+// PlanWait is something that a deployment would wait for, or does.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.PlanWait] for its definition and methods.
+type PlanWait = starling.PlanWait
+
+// The kinds of PlanWait.
+const (
+	WaitDeployment = starling.WaitDeployment // another of the same app goes first
+	WaitQueue      = starling.WaitQueue      // builds of other apps go first
+	WaitWorker     = starling.WaitWorker     // nobody is there to build it
+	WaitRegion     = starling.WaitRegion     // a region does not answer
+	WaitGate       = starling.WaitGate       // until enough regions hold the artifact
+	WaitApproval   = starling.WaitApproval
+	WaitFreeze     = starling.WaitFreeze // a freeze window
+	WaitPaused     = starling.WaitPaused
+)
+
+// FieldChange is one field of a spec that differs. Old and New are JSON, empty where the
+// field is not set.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.FieldChange] for its definition and methods.
+type FieldChange = starling.FieldChange
+
+// Approval says who let a deployment roll out, and which plan they had seen.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Approval] for its definition and methods.
+type Approval = starling.Approval
+
+// DiffSpecs lists the fields in which two specs differ, by path. A nil spec has no fields.
+// Lists and maps of text are one field each. Secrets in URLs are masked, and a URL that one of
+// the specs has masked already is no difference.
+func DiffSpecs(before, after *App) []FieldChange { return starling.DiffSpecs(before, after) }
+
+// StaleError says that something has changed since the caller read what the request builds
+// on. It wraps ErrConflict.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.StaleError] for its definition and methods.
+type StaleError = starling.StaleError
+
+// PlanRequest asks what a submission would do.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.PlanRequest] for its definition and methods.
+type PlanRequest = starling.PlanRequest
+
+// Process is one of several programs that a release runs side by side. Unset fields are inherited from the DeploySpec.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Process] for its definition and methods.
+type Process = starling.Process
+
+// Bounds of processes.
+const (
+	MaxProcesses = starling.MaxProcesses
+	MaxCopies    = starling.MaxCopies // of all processes together, on one machine
+)
+
+// MainProcess names the process that keeps the app's ports when a single-process app is split into several.
+const MainProcess = starling.MainProcess
+
+// Part is a separately supervised unit of a release: the whole release, one process, or one copy of a process.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Part] for its definition and methods.
+type Part = starling.Part
+
+// Origin says from where a submission came.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Origin] for its definition and methods.
+type Origin = starling.Origin
+
+// Bounds of what is told of a submission and of a build.
+const (
+	MaxOriginBytes   = starling.MaxOriginBytes // of each field
+	MaxCommits       = starling.MaxCommits
+	MaxCommitBytes   = starling.MaxCommitBytes   // of a subject, and of an author
+	MaxCommitsBytes  = starling.MaxCommitsBytes  // of all subjects and authors together
+	CommitShortBytes = starling.CommitShortBytes // of a commit's name in a list
+)
+
+// CommitLog lists what a build's commit brings on top of the release that ran when it began.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.CommitLog] for its definition and methods.
+type CommitLog = starling.CommitLog
+
+// Commit is one commit of a list, newest first.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Commit] for its definition and methods.
+type Commit = starling.Commit
+
+// Built says by which build an artifact came to be.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Built] for its definition and methods.
+type Built = starling.Built
+
+// Signature is a verified signature of an artifact's manifest.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Signature] for its definition and methods.
+type Signature = starling.Signature
+
+// Provenance says where a deployment's artifact came from.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Provenance] for its definition and methods.
+type Provenance = starling.Provenance
+
+// HistoryEntry is one deployment of an app: who, what, when, from where, and what it changed.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.HistoryEntry] for its definition and methods.
+type HistoryEntry = starling.HistoryEntry
+
+// DeploymentDiff is what lies between two deployments of an app.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.DeploymentDiff] for its definition and methods.
+type DeploymentDiff = starling.DeploymentDiff
+
+// ReleaseStatus is a release with what a rollback to it would take, where that was asked for.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.ReleaseStatus] for its definition and methods.
+type ReleaseStatus = starling.ReleaseStatus
+
+// Readiness says what a rollback to a release would take.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Readiness] for its definition and methods.
+type Readiness = starling.Readiness
+
+// RegionHolding is a region's part in a release's readiness.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RegionHolding] for its definition and methods.
+type RegionHolding = starling.RegionHolding
+
+// Proxy configures the proxy of SwitchProxy.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Proxy] for its definition and methods.
+type Proxy = starling.Proxy
+
+// Values of Proxy.Protocol.
+const (
+	ProxyHTTP = starling.ProxyHTTP
+	ProxyTCP  = starling.ProxyTCP
+)
+
+// ProxyErrors counts the errors that an app's proxies themselves have returned in the last 10 minutes.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.ProxyErrors] for its definition and methods.
+type ProxyErrors = starling.ProxyErrors
+
+// MaxRefBytes bounds the name of a branch or tag.
+const MaxRefBytes = starling.MaxRefBytes
+
+// CheckRef validates a branch, a tag, a full ref such as refs/heads/main, or an abbreviated commit ID. It applies the
+// rules of git check-ref-format, and also rejects a leading dash, which git would read as an option.
+func CheckRef(s string) error { return starling.CheckRef(s) }
+
+// IsSHA reports whether s is the full id of a commit.
+func IsSHA(s string) bool { return starling.IsSHA(s) }
+
+// Rendezvous returns the n names that are responsible for key, best first, by
+// highest random weight (Thaler and Ravishankar, 1998): adding or losing one name
+// moves only its own share. It returns all names if there are n or fewer.
+func Rendezvous(key Digest, names []string, n int) []string {
+	return starling.Rendezvous(key, names, n)
+}
+
+// MachineState is where a machine stands with a goal.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.MachineState] for its definition and methods.
+type MachineState = starling.MachineState
+
+// The states, in the order in which a machine passes them.
+const (
+	MachineFetching   MachineState = starling.MachineFetching
+	MachineStaged     MachineState = starling.MachineStaged
+	MachineActivating MachineState = starling.MachineActivating
+	MachineHealthy    MachineState = starling.MachineHealthy
+	MachineFailed     MachineState = starling.MachineFailed // back on the release before
+)
+
+// MachineReport is one machine's word on one goal.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.MachineReport] for its definition and methods.
+type MachineReport = starling.MachineReport
+
+// Bounds of what a merged report names.
+const (
+	MaxFailureSamples  = starling.MaxFailureSamples
+	MaxAccusedSamples  = starling.MaxAccusedSamples
+	MaxSlowestMachines = starling.MaxSlowestMachines
+	MaxAbsentSamples   = starling.MaxAbsentSamples
+)
+
+// FailureSample is one machine's failure, for people.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.FailureSample] for its definition and methods.
+type FailureSample = starling.FailureSample
+
+// MachineName names a machine, for people.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.MachineName] for its definition and methods.
+type MachineName = starling.MachineName
+
+// Leaving counts the machines from which a change of targets takes an app away. They stop it in
+// the waves in which the targets activate, and a stop that fails counts as a failed machine.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Leaving] for its definition and methods.
+type Leaving = starling.Leaving
+
+// Counts is the merged state of the machines that a deployment targets. Staged and
+// Failed are disjoint; Staged includes Healthy.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Counts] for its definition and methods.
+type Counts = starling.Counts
+
+// FirstAbsent returns the first MaxAbsentSamples of machines, by region and name. It reorders all.
+func FirstAbsent(all []MachineName) []MachineName { return starling.FirstAbsent(all) }
+
+// RegionReport is a region's word to an app's home about one goal.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RegionReport] for its definition and methods.
+type RegionReport = starling.RegionReport
+
+// Limits of a repository query.
+const (
+	MaxListedRefs    = starling.MaxListedRefs // branches, and as many tags
+	MaxListedCommits = starling.MaxListedCommits
+	MaxAskedCommits  = starling.MaxAskedCommits // commits whose subjects one query may request
+)
+
+// Repository lists the branches, tags and recent commits of an app's repository, as just read by a worker.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Repository] for its definition and methods.
+type Repository = starling.Repository
+
+// MaxRestoreChanges bounds the changes of one kind and effect that a restore lists. One more entry counts the rest.
+const MaxRestoreChanges = starling.MaxRestoreChanges
+
+// RestoreEffect says what a restore does to something that differs from the snapshot.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RestoreEffect] for its definition and methods.
+type RestoreEffect = starling.RestoreEffect
+
+// The effects of a restore.
+const (
+	RestoreLost     RestoreEffect = starling.RestoreLost     // the snapshot lacks it
+	RestoreReverted RestoreEffect = starling.RestoreReverted // it becomes what the snapshot says
+	RestoreKept     RestoreEffect = starling.RestoreKept     // it stays as it is
+	RestoreUnknown  RestoreEffect = starling.RestoreUnknown  // the servers cannot tell, so the operator must check
+)
+
+// RestoreChange is one difference between a region's state and a snapshot.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RestoreChange] for its definition and methods.
+type RestoreChange = starling.RestoreChange
+
+// MaxCancelledListed bounds RollbackSummary.Cancelled.
+const MaxCancelledListed = starling.MaxCancelledListed
+
+// RollbackSummary describes what a rollback replaces.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RollbackSummary] for its definition and methods.
+type RollbackSummary = starling.RollbackSummary
+
+// Upkeep is the administrative state of an app, set by operators and servers. Applying a spec does not change it.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Upkeep] for its definition and methods.
+type Upkeep = starling.Upkeep
+
+// Move records that an app's home has handed it over to a region that has not yet accepted it. The app is read-only meanwhile.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Move] for its definition and methods.
+type Move = starling.Move
+
+// Quota limits an app's stored artifacts, logs and history. The oldest are deleted first. A zero field means no limit.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Quota] for its definition and methods.
+type Quota = starling.Quota
+
+// MaxRetentionListed bounds each list of a Retention.
+const MaxRetentionListed = starling.MaxRetentionListed
+
+// Retention reports an app's storage use, and what its quota deletes.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Retention] for its definition and methods.
+type Retention = starling.Retention
+
+// Room is an amount of storage, in the units of a Quota.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Room] for its definition and methods.
+type Room = starling.Room
+
+// Discard is the tombstone of a deleted artifact or log section. It informs other regions, and lasts until the caches
+// have dropped the data.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Discard] for its definition and methods.
+type Discard = starling.Discard
+
+// Act is a permission that a rule or token can grant.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Act] for its definition and methods.
+type Act = starling.Act
+
+// Values of Act.
+const (
+	ActRead          Act = starling.ActRead    // implied by every rule and token, for the whole cluster
+	ActInspect       Act = starling.ActInspect // read a private app; see Rule.Private
+	ActListSecrets   Act = starling.ActListSecrets
+	ActDeploy        Act = starling.ActDeploy
+	ActChangeSpec    Act = starling.ActChangeSpec
+	ActChangeTargets Act = starling.ActChangeTargets
+	ActRun           Act = starling.ActRun
+	ActApprove       Act = starling.ActApprove
+	ActOperate       Act = starling.ActOperate
+	ActEmergency     Act = starling.ActEmergency
+)
+
+// ACLNarrowed replaces the role of a token that has a Grant. It is not a valid role, so releases that do not support
+// grants reject the token.
+const ACLNarrowed ACLRole = starling.ACLNarrowed
+
+// Bounds of rules and labels, and the default lifetime of a narrowed token.
+const (
+	MaxRules        = starling.MaxRules
+	MaxRuleItems    = starling.MaxRuleItems // of each list
+	MaxLabels       = starling.MaxLabels
+	DefaultTokenTTL = starling.DefaultTokenTTL
+)
+
+// Grant allows acts on apps in regions. An omitted field imposes no restriction.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Grant] for its definition and methods.
+type Grant = starling.Grant
+
+// Rule gives a grant to people, who are matched by exact name or group.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Rule] for its definition and methods.
+type Rule = starling.Rule
+
+// CheckRules validates rules and returns the first error. For an invalid rule, the error's field begins with rules[N].
+func CheckRules(rules []Rule) error { return starling.CheckRules(rules) }
+
+// RuleSet holds all access rules of a cluster. Each region keeps the latest set that it has received.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RuleSet] for its definition and methods.
+type RuleSet = starling.RuleSet
+
+// RulesStamp says when and where rules were applied: always later than those that they replaced.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RulesStamp] for its definition and methods.
+type RulesStamp = starling.RulesStamp
+
+// RulesOffer announces a region's current rules to another region.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RulesOffer] for its definition and methods.
+type RulesOffer = starling.RulesOffer
+
+// Verdict is an authorization decision with its reason.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Verdict] for its definition and methods.
+type Verdict = starling.Verdict
+
+// RightsQuery asks who has a permission.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RightsQuery] for its definition and methods.
+type RightsQuery = starling.RightsQuery
+
+// RightsAnswer holds the decision for the subject of a RightsQuery, and lists everyone who has the permission.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RightsAnswer] for its definition and methods.
+type RightsAnswer = starling.RightsAnswer
+
+// Limits of one-off commands; see RunRequest.
+const (
+	MaxRunBytes   = starling.MaxRunBytes // of a command with its arguments
+	MaxRunArgs    = starling.MaxRunArgs
+	MaxRunTimeout = starling.MaxRunTimeout
+)
+
+// RunRequest asks for a one-off command on a machine that runs an app. The command gets the user, working directory,
+// variables, secrets and limits of the app's release.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RunRequest] for its definition and methods.
+type RunRequest = starling.RunRequest
+
+// ReadRunRequest reads a request from the first line of a stream, in JSON. What follows is the command's standard input.
+func ReadRunRequest(r io.Reader) (*RunRequest, io.Reader, error) { return starling.ReadRunRequest(r) }
+
+// RunEvent is one message in the stream of a running command. At most one field is set; an empty event is a keep-alive.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RunEvent] for its definition and methods.
+type RunEvent = starling.RunEvent
+
+// RunBegan says where a command runs.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RunBegan] for its definition and methods.
+type RunBegan = starling.RunBegan
+
+// RunEnded says how a command has ended.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RunEnded] for its definition and methods.
+type RunEnded = starling.RunEnded
+
+// RestartMode says what becomes of a release that has used up its restarts.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RestartMode] for its definition and methods.
+type RestartMode = starling.RestartMode
+
+// The modes.
+const (
+	RestartDelay RestartMode = starling.RestartDelay // it goes on, at the longest pause
+	RestartFail  RestartMode = starling.RestartFail  // it stays down, and the machine counts as failed
+)
+
+// Restart says how a release's child is started again when it has ended by itself, once
+// it has been healthy: before that, the first end fails the activation. Fields left zero
+// have the defaults below.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Restart] for its definition and methods.
+type Restart = starling.Restart
+
+// Logs bounds what is kept of a child's output on a machine. Fields left zero have the
+// defaults below.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Logs] for its definition and methods.
+type Logs = starling.Logs
+
+// Defaults and bounds of running releases.
+const (
+	DefaultRestartInterval = starling.DefaultRestartInterval
+	DefaultRestartDelay    = starling.DefaultRestartDelay
+	DefaultRestartMaxDelay = starling.DefaultRestartMaxDelay
+	MaxRestartAttempts     = starling.MaxRestartAttempts
+	DefaultStopSignal      = starling.DefaultStopSignal
+	DefaultStopTimeout     = starling.DefaultStopTimeout
+	MaxStopTimeout         = starling.MaxStopTimeout
+	DefaultLogMB           = starling.DefaultLogMB
+	DefaultLogFiles        = starling.DefaultLogFiles
+	MaxLogMB               = starling.MaxLogMB
+	MaxLogFiles            = starling.MaxLogFiles
+)
+
+// StopSignals are those that may ask a child to end.
+var StopSignals = starling.StopSignals
+
+// Bounds of secrets.
+const (
+	MaxSecretBytes   = starling.MaxSecretBytes   // of a value
+	MaxSecretsPerApp = starling.MaxSecretsPerApp // distinct names
+)
+
+// SecretsDirVariable is the environment variable with the path of the in-memory directory of a release's secret files.
+const SecretsDirVariable = starling.SecretsDirVariable
+
+// Secret is one version of an app's secret. The app's home stores it encrypted for as long as a release refers to it,
+// so that a rollback restores the release's values. Other regions keep copies.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Secret] for its definition and methods.
+type Secret = starling.Secret
+
+// SecretStatus is a secret's metadata, without its value.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.SecretStatus] for its definition and methods.
+type SecretStatus = starling.SecretStatus
+
+// CheckSecretName rejects a name that is reserved, or valid for neither a variable nor a file.
+func CheckSecretName(field, name string) error { return starling.CheckSecretName(field, name) }
+
+// MissingSecrets returns the error for an app that refers to unset secrets. names must not be empty.
+func MissingSecrets(app string, names []string) error { return starling.MissingSecrets(app, names) }
+
+// Resealed is the result of re-encrypting a region's secrets with a new key.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Resealed] for its definition and methods.
+type Resealed = starling.Resealed
+
+// Selector matches machines by name, region, zone, rack and custom tags. Its text consists of terms joined by "and":
+// `role == web and zone != b and rack in (r1, r2)`. A value needs single or double quotes if it has characters other
+// than letters, digits and "_.:/-". The empty selector matches every machine.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Selector] for its definition and methods.
+type Selector = starling.Selector
+
+// MaxSelectorBytes bounds a selector's text.
+const MaxSelectorBytes = starling.MaxSelectorBytes
+
+// ParseSelector parses a selector of at most MaxSelectorBytes. A syntax error gives the position and the reason.
+func ParseSelector(s string) (Selector, error) { return starling.ParseSelector(s) }
+
+// StoredSelector parses a selector that was accepted earlier. If ParseSelector rejects it, it falls back to the
+// grammar of compatibility level 2 (RuledSelector), so that running apps keep their targets after an upgrade.
+func StoredSelector(s string) (Selector, error) { return starling.StoredSelector(s) }
+
+// RuledSelector parses a selector with the legacy grammar of compatibility level 2, and reports whether it is valid.
+// That grammar has only double quotes at the ends of a value, treats round and square brackets alike, and splits lists
+// at every comma. It must not be extended.
+func RuledSelector(s string) (Selector, bool) { return starling.RuledSelector(s) }
+
+// CommonTargets returns a form of the selector that all releases parse alike: s itself, or its normal form if
+// RuledSelector would read s differently. A few values, such as those with commas, have no common form.
+func CommonTargets(s string) string { return starling.CommonTargets(s) }
+
+// Prefixes and limits of sessions. A server signs a session and the client stores it; regions store only sign-outs.
+const (
+	SessionSecretPrefix = starling.SessionSecretPrefix // begins a session's bearer secret
+	SessionIDPrefix     = starling.SessionIDPrefix     // begins its ID
+	MaxSessionAge       = starling.MaxSessionAge       // since the sign-in, however often it was renewed
+	MaxPersonNameBytes  = starling.MaxPersonNameBytes
+)
+
+// SignInOffer says how people sign in at a server.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.SignInOffer] for its definition and methods.
+type SignInOffer = starling.SignInOffer
+
+// BrowserSignIn is a pending authorization code flow with PKCE (RFC 6749, section 4.1, and RFC 7636).
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.BrowserSignIn] for its definition and methods.
+type BrowserSignIn = starling.BrowserSignIn
+
+// DeviceSignIn is a pending device authorization flow (RFC 8628).
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.DeviceSignIn] for its definition and methods.
+type DeviceSignIn = starling.DeviceSignIn
+
+// SessionProof is the credential to exchange for a session: exactly one of Code, DeviceCode, Renewal and IDToken.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.SessionProof] for its definition and methods.
+type SessionProof = starling.SessionProof
+
+// Session is the answer to a SessionProof.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Session] for its definition and methods.
+type Session = starling.Session
+
+// SessionChoice selects either one session or all sessions of one person.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.SessionChoice] for its definition and methods.
+type SessionChoice = starling.SessionChoice
+
+// SignOut records the revocation of one session, or of all sessions that a person had started by At.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.SignOut] for its definition and methods.
+type SignOut = starling.SignOut
+
+// SinkKind says in whose form a sink is told of deployments.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.SinkKind] for its definition and methods.
+type SinkKind = starling.SinkKind
+
+// The kinds of sinks.
+const (
+	SinkWebhook SinkKind = starling.SinkWebhook // JSON, signed as Standard Webhooks are
+	SinkSlack   SinkKind = starling.SinkSlack   // text and blocks, for Slack and what is compatible
+	SinkGitHub  SinkKind = starling.SinkGitHub  // a commit status
+	SinkGitLab  SinkKind = starling.SinkGitLab  // a commit status
+)
+
+// Notice is what a sink can be told of.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Notice] for its definition and methods.
+type Notice = starling.Notice
+
+// The notices: a deployment's phases, and what else becomes of it.
+const (
+	NoticeSubmitted Notice = starling.NoticeSubmitted
+	NoticePaused    Notice = starling.NoticePaused
+	NoticeResumed   Notice = starling.NoticeResumed
+	NoticeReverted  Notice = starling.NoticeReverted // it failed, and its app went back to the release before
+)
+
+// Notices lists all that a sink can be told of.
+func Notices() []Notice { return starling.Notices() }
+
+// Sink is told of what becomes of the deployments of apps that are homed in its region.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Sink] for its definition and methods.
+type Sink = starling.Sink
+
+// SinkProgress is how far a sink has been told.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.SinkProgress] for its definition and methods.
+type SinkProgress = starling.SinkProgress
+
+// SinkStatus is a sink as the region's leader sees it.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.SinkStatus] for its definition and methods.
+type SinkStatus = starling.SinkStatus
+
+// NewSink is what an operator asks for.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.NewSink] for its definition and methods.
+type NewSink = starling.NewSink
+
+// IssuedSink shows a sink's secret, this once.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.IssuedSink] for its definition and methods.
+type IssuedSink = starling.IssuedSink
+
+// SinkTrial is what became of a message that a sink was sent to try it.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.SinkTrial] for its definition and methods.
+type SinkTrial = starling.SinkTrial
+
+// Gate says when machines may begin.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Gate] for its definition and methods.
+type Gate = starling.Gate
+
+// The gates.
+const (
+	GateAllRegions Gate = starling.GateAllRegions
+	GateQuorum     Gate = starling.GateQuorum
+	GateEach       Gate = starling.GateEach
+)
+
+// Queue says what becomes of an app's queued deployments when a newer one is submitted.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Queue] for its definition and methods.
+type Queue = starling.Queue
+
+// The queues.
+const (
+	QueueLatest Queue = starling.QueueLatest // the newer one supersedes them, unless their priority is higher
+	QueueEvery  Queue = starling.QueueEvery  // each has its turn; also if empty. App files say latest unless told otherwise
+)
+
+// Strategy says how a release rolls out: in steps, each of which lets a greater share of the
+// machines of one group of regions activate.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Strategy] for its definition and methods.
+type Strategy = starling.Strategy
+
+// Bounds of a strategy.
+const (
+	MaxWaves           = starling.MaxWaves
+	MaxStrategyRegions = starling.MaxStrategyRegions
+	MaxSteps           = starling.MaxSteps // groups, the unnamed regions' among them, times waves
+	MaxFreezes         = starling.MaxFreezes
+)
+
+// Step is one rise of the cutoff.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Step] for its definition and methods.
+type Step = starling.Step
+
+// Allowance is how many machines may fail.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Allowance] for its definition and methods.
+type Allowance = starling.Allowance
+
+// ParseAllowance reads "5%" or "12".
+func ParseAllowance(s string) (Allowance, error) { return starling.ParseAllowance(s) }
+
+// ParsePercent reads "12.5%" as 0.125, within 0 and 1.
+func ParsePercent(s string) (float64, error) { return starling.ParsePercent(s) }
+
+// SwitchMethod is how a release replaces the previous one on a machine.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.SwitchMethod] for its definition and methods.
+type SwitchMethod = starling.SwitchMethod
+
+// Values of SwitchMethod. An app file can name the first three.
+const (
+	// SwitchProxy gives each release private ports behind a proxy that owns the public ones.
+	SwitchProxy SwitchMethod = starling.SwitchProxy
+	// SwitchSockets passes listening sockets to each release, as in sd_listen_fds(3).
+	SwitchSockets SwitchMethod = starling.SwitchSockets
+	// SwitchStopFirst stops the previous release before the next one starts.
+	SwitchStopFirst SwitchMethod = starling.SwitchStopFirst
+	// SwitchSharedPort lets two releases of an HTTP service bind the same port.
+	SwitchSharedPort SwitchMethod = starling.SwitchSharedPort
+)
+
+// Values of DeploySpec.StopScope.
+const (
+	StopAll  = starling.StopAll
+	StopMain = starling.StopMain
+)
+
+// SwitchPlan says how one process of a release will be replaced, as far as the spec decides it.
+// A machine still stops the previous release first if it finds that an overlap is unsafe.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.SwitchPlan] for its definition and methods.
+type SwitchPlan = starling.SwitchPlan
+
+// TakeoverStage says how far the takeover of a region's apps has come.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.TakeoverStage] for its definition and methods.
+type TakeoverStage = starling.TakeoverStage
+
+// The stages, in their order.
+const (
+	TakeoverBegun    TakeoverStage = starling.TakeoverBegun    // apps move, a bounded number in each log entry
+	TakeoverDone     TakeoverStage = starling.TakeoverDone     // all have moved; the region counts as lost
+	TakeoverReturned TakeoverStage = starling.TakeoverReturned // the region has caught up; it takes part again
+)
+
+// Takeover is one stage of one region taking over the apps of another. A region may
+// take over its own apps: it then renews its epoch after others had voted it lost.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Takeover] for its definition and methods.
+type Takeover = starling.Takeover
+
+// Claim says that a region acts as the home of the apps of a line: those whose home was
+// Line before Epoch. Every region claims its own line, and those of the regions that it
+// has taken over.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Claim] for its definition and methods.
+type Claim = starling.Claim
+
+// Unseen is what a region had when its apps were taken over and the region that took
+// them had not seen.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Unseen] for its definition and methods.
+type Unseen = starling.Unseen
+
+// Clip returns s as valid UTF-8 of at most n bytes. It cuts out the middle, because an error text usually starts with
+// what failed and ends with why.
+func Clip(s string, n int) string { return starling.Clip(s, n) }
+
+// RegionTimes says when a region came how far with a deployment, in milliseconds after
+// the deployment's creation; 0: not yet, or it was so before.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RegionTimes] for its definition and methods.
+type RegionTimes = starling.RegionTimes
+
+// RegionMarks are the instants of RegionTimes by the clock of the region that reports
+// them; Now is that clock when the report left, so that clocks need not agree.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RegionMarks] for its definition and methods.
+type RegionMarks = starling.RegionMarks
+
+// Moment is something that happened on a deployment's way. It is as exact as reports are frequent: within about a second.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Moment] for its definition and methods.
+type Moment = starling.Moment
+
+// The events of a timeline. Those up to MomentManifest, and the last three, are the home's.
+const (
+	MomentBuildBegan   = starling.MomentBuildBegan
+	MomentFirstUpload  = starling.MomentFirstUpload
+	MomentManifest     = starling.MomentManifest
+	MomentFirstByte    = starling.MomentFirstByte    // from another region
+	MomentPlaced       = starling.MomentPlaced       // the region's caches hold everything
+	MomentFirstFetch   = starling.MomentFirstFetch   // a machine has received a chunk
+	MomentFirstStaged  = starling.MomentFirstStaged  // a machine holds everything
+	MomentAllStaged    = starling.MomentAllStaged    // all of the region's machines do
+	MomentGateOpen     = starling.MomentGateOpen     // enough regions hold the artifact
+	MomentRolloutBegan = starling.MomentRolloutBegan // the first machines may activate
+	MomentEnded        = starling.MomentEnded
+)
+
+// TagSelfUpgrade is "true" on processes whose agent file has an upgrade block.
+const TagSelfUpgrade = starling.TagSelfUpgrade
+
+// MaxUpgradeTimeout is the longest that a new binary can be given to become healthy.
+const MaxUpgradeTimeout = starling.MaxUpgradeTimeout
+
+// MemberUpgrades is the upgrade progress of a region's servers, caches and workers. Both fields are empty when it is complete.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.MemberUpgrades] for its definition and methods.
+type MemberUpgrades = starling.MemberUpgrades
+
+// EnvFor sets environment variables on the machines that a selector matches.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.EnvFor] for its definition and methods.
+type EnvFor = starling.EnvFor
+
+// Bounds of an app's variables and ports.
+const (
+	MaxEnvBytes  = starling.MaxEnvBytes // of all names and values for one machine, before they are expanded
+	MaxEnvFor    = starling.MaxEnvFor   // blocks
+	MaxPorts     = starling.MaxPorts
+	MaxDrain     = starling.MaxDrain
+	DefaultDrain = starling.DefaultDrain
+)
+
+// Expand replaces $NAME and ${NAME} with their values, and $$ with $. Invalid and unset names stay literal; missing is
+// the first unset one.
+func Expand(text string, lookup func(name string) (value string, ok bool)) (out, missing string) {
+	return starling.Expand(text, lookup)
+}
+
+// ExpandArgs expands variables in a command's arguments, except in a shell script, which the shell expands itself.
+func ExpandArgs(argv []string, lookup func(name string) (value string, ok bool)) (out []string, missing string) {
+	return starling.ExpandArgs(argv, lookup)
+}
+
+// ShellScript returns the script of a command such as sh -c SCRIPT, or "" for any other command.
+func ShellScript(argv []string) string { return starling.ShellScript(argv) }
+
+// Event types for canary analysis.
+const (
+	EventDeploymentMetric   = starling.EventDeploymentMetric   // a verdict changed state; Detail: its text
+	EventDeploymentUnjudged = starling.EventDeploymentUnjudged // its metrics are ignored from now on; Detail: by whom, and why
+)
+
+// WaitMetric is the kind of PlanWait for a metric that judges the waves.
+const WaitMetric = starling.WaitMetric
+
+// VerdictState is the state of a metric's evaluation for one wave.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.VerdictState] for its definition and methods.
+type VerdictState = starling.VerdictState
+
+// The states of a verdict. The last three are final.
+const (
+	VerdictMeasuring VerdictState = starling.VerdictMeasuring // its first window is not over
+	VerdictGood      VerdictState = starling.VerdictGood      // within bounds, while the wave bakes
+	VerdictBreached  VerdictState = starling.VerdictBreached  // out of bounds, but fewer than Metric.Failures times
+	VerdictUnknown   VerdictState = starling.VerdictUnknown   // there is no usable answer
+	VerdictPassed    VerdictState = starling.VerdictPassed
+	VerdictFailed    VerdictState = starling.VerdictFailed
+	VerdictSkipped   VerdictState = starling.VerdictSkipped // there was nothing to judge, or a person has overruled it
+)
+
+// MetricVerdict is the latest result of one metric in one step of a roll-out.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.MetricVerdict] for its definition and methods.
+type MetricVerdict = starling.MetricVerdict
+
+// Waiver records who allowed a deployment to ignore its metrics, and why.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Waiver] for its definition and methods.
+type Waiver = starling.Waiver
+
+// Sample is one series in the answer to a metric's query.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Sample] for its definition and methods.
+type Sample = starling.Sample
+
+// WarningKind says what a Warning is about. Later versions may have more kinds.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.WarningKind] for its definition and methods.
+type WarningKind = starling.WarningKind
+
+// The kinds of warnings.
+const (
+	WarningExpiry             WarningKind = starling.WarningExpiry             // a certificate or token expires soon, or has expired
+	WarningCacheFull          WarningKind = starling.WarningCacheFull          // a cache is full or nearly full
+	WarningMachineAbsent      WarningKind = starling.WarningMachineAbsent      // expected machines do not respond
+	WarningMemberAbsent       WarningKind = starling.WarningMemberAbsent       // an expected server, cache or worker does not respond
+	WarningMachineUnreachable WarningKind = starling.WarningMachineUnreachable // machines reach the servers, but their peers cannot reach them
+	WarningVersions           WarningKind = starling.WarningVersions           // agents of one region run different versions
+	WarningAudit              WarningKind = starling.WarningAudit              // a stream, a copy or the chain of the audit trail is held up
+)
+
+// Warning is a condition that needs an operator's attention. Warnings are not stored: each is listed while its cause lasts.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Warning] for its definition and methods.
+type Warning = starling.Warning
+
+// Rank orders the machines of a deployment: waves take the lowest first. Its upper bits are the
+// place that a Cutoff compares, and the lower ones break ties.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Rank] for its definition and methods.
+type Rank = starling.Rank
+
+// RankOf returns a machine's rank in a deployment.
+func RankOf(machine, deployment string) Rank { return starling.RankOf(machine, deployment) }
+
+// PoolKey names a set of machines in Goal.RankLimits: the targets in one zone, or all machines of
+// a region that are to stop the app.
+func PoolKey(region, zone string, leaving bool) string {
+	return starling.PoolKey(region, zone, leaving)
+}
+
+// WavePool describes a set of live machines from which the home fills a wave.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.WavePool] for its definition and methods.
+type WavePool = starling.WavePool
+
+// PassedWave records a step that ended with healthy machines.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.PassedWave] for its definition and methods.
+type PassedWave = starling.PassedWave
+
+// WebhookKind says in whose form a webhook's pushes are told and signed.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.WebhookKind] for its definition and methods.
+type WebhookKind = starling.WebhookKind
+
+// The kinds of webhooks.
+const (
+	WebhookGitHub  WebhookKind = starling.WebhookGitHub  // X-Hub-Signature-256
+	WebhookGitLab  WebhookKind = starling.WebhookGitLab  // webhook-signature, or X-Gitlab-Token
+	WebhookGeneric WebhookKind = starling.WebhookGeneric // webhook-signature (Standard Webhooks)
+)
+
+// Bounds of webhooks and sinks.
+const (
+	MaxWebhooks          = starling.MaxWebhooks // of a region
+	MaxSinks             = starling.MaxSinks    // of a region
+	MinHookSecretBytes   = starling.MinHookSecretBytes
+	MaxHookSecretBytes   = starling.MaxHookSecretBytes
+	MaxHookApps          = starling.MaxHookApps // that one is restricted to
+	MaxSinkURLBytes      = starling.MaxSinkURLBytes
+	MaxSinkBodyBytes     = starling.MaxSinkBodyBytes     // of a template
+	MaxSinkErrorBytes    = starling.MaxSinkErrorBytes    // of what is kept of a delivery that failed
+	MaxPushBodyBytes     = starling.MaxPushBodyBytes     // of a webhook's request: as long as GitHub makes them
+	MaxPushDeploymentsOf = starling.MaxPushDeploymentsOf // apps that one push deploys
+)
+
+// Webhook lets pushes to repositories deploy the apps of its region: those whose source is
+// that repository and that branch.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Webhook] for its definition and methods.
+type Webhook = starling.Webhook
+
+// NewWebhook is what an operator asks for.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.NewWebhook] for its definition and methods.
+type NewWebhook = starling.NewWebhook
+
+// IssuedWebhook shows a webhook's secret, this once.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.IssuedWebhook] for its definition and methods.
+type IssuedWebhook = starling.IssuedWebhook
+
+// PushOutcome is what became of a webhook's request. Either Ignored says why nothing was to
+// be done, or there are deployments.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.PushOutcome] for its definition and methods.
+type PushOutcome = starling.PushOutcome
+
+// PushDeployment is one app's deployment of a push.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.PushDeployment] for its definition and methods.
+type PushDeployment = starling.PushDeployment
