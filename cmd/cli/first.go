@@ -11,11 +11,11 @@ import (
 	"github.com/starlingdeploy/starling/process"
 )
 
-// runBelow acts as a minimal init if this is process 1, as in a container: it runs the program again as a child,
+// runAsInit acts as a minimal init if this is process 1, as in a container: it runs the program again as a child,
 // forwards signals, reaps orphans, and returns the child's exit code. The agent must be a separate process, so that
 // reaping does not consume the exit statuses of its own children. done is false if the caller should run the program
 // itself.
-func runBelow() (exitCode int, done bool) {
+func runAsInit() (exitCode int, done bool) {
 	if os.Getpid() != 1 || len(os.Args) > 1 && os.Args[1] == process.KeeperCommand { // the init of an app's container
 		return 0, false
 	}

@@ -18,7 +18,7 @@ func prepareProcess() (code int, done bool) {
 			fmt.Fprintln(os.Stderr, "starling: a crash may write a core file with secrets:", err)
 		}
 	}
-	return runBelow()
+	return runAsInit()
 }
 
 // runKeeper reports done if args is the agent's internal keeper command, after running it.
