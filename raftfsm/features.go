@@ -75,6 +75,9 @@ const (
 	LevelRegionRemoval = 6
 )
 
+// levelHookCause is the level from which causedByHook uses hook states and labels. No command raises the level for it.
+const levelHookCause = 6
+
 // feature is payload content that servers below a level would drop or misread.
 type feature struct {
 	name   string

@@ -2,6 +2,7 @@ package raftfsm
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -17,12 +18,29 @@ func (t *tx) failedRollbackReason(d *starling.Deployment, cause string) string {
 			text = "the rollback failed: the app is still stopped"
 		}
 	}
-	// Machines and the leader report failed or overdue hooks only as text.
 	_, hooks := d.Spec.Deploy.Hooks.ForRollback(&starling.Hooks{}, true)
-	if to := t.releaseOf(d.App, d.RollbackOf); to != nil && len(hooks) > 0 && strings.Contains(cause, "hook") {
+	if to := t.releaseOf(d.App, d.RollbackOf); to != nil && len(hooks) > 0 && t.causedByHook(d, cause) {
 		text += fmt.Sprintf(". Run `starling rollback %s --to %d --skip-hooks`, or list the hook in skip_on_rollback and apply the app file", d.App, to.Generation.Number())
 	}
 	return text + ". Cause: " + cause
+}
+
+// machineHookRE matches the label that agents of every release put before a hook's error. They report failures only as text.
+var machineHookRE = regexp.MustCompile(`(^|: )(pre|post)-hook(: | \[)`)
+
+// causedByHook reports whether d fails because a hook has failed, or a worker's hook is unfinished at the deadline.
+func (t *tx) causedByHook(d *starling.Deployment, cause string) bool {
+	if t.meta.Level < levelHookCause {
+		return strings.Contains(cause, "hook") // older servers apply this entry too, and must store the same reason
+	}
+	overdue := !t.now.Before(d.Deadline)
+	for i := range d.Hooks {
+		h := &d.Hooks[i]
+		if h.State == starling.HookFailed || overdue && (h.State == starling.HookRunning || HookReady(d, h)) {
+			return true
+		}
+	}
+	return machineHookRE.MatchString(cause)
 }
 
 // withOriginalHooks returns s with the hooks of the release that it restores, if that is still kept.
