@@ -119,7 +119,7 @@ test-tools: tools
 	@packaging/need.sh --unpack promtool:prometheus $(OPTIONAL)
 	@packaging/need.sh --unpack prometheus:prometheus $(OPTIONAL) # which judges waves
 
-# aliases.go, after a change to the exported names of pkg/starling.
+# aliases.go, after a change to the public API or to comments in pkg/starling.
 generate:
 	go test ./pkg/starling -run TestRootAliases -count=1 -update
 

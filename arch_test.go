@@ -60,6 +60,7 @@ var floors = map[string]int{
 	"internal/cell":        2,
 	"world":                2,
 	"server/control":       3,
+	"blobcache/replicator": 3,
 	"server/audit":         3,
 	"build":                3,
 	"agent":                3,
@@ -78,7 +79,8 @@ var floors = map[string]int{
 	"internal/testenv":   0, // for tests only
 	"internal/testimage": 0, // for tests only
 
-	"server/internal/memnet": 0, // for tests only
+	"blobcache/internal/blobtest": 1, // for tests only
+	"server/internal/memnet":      0, // for tests only
 
 	"packaging/released": 8, // for tests only
 	"packaging/compat":   9,
@@ -112,6 +114,7 @@ var agentFloors = map[string]int{
 	"agent/internal/testapp": 1,
 	"agent/proc":             2,
 	"agent/health":           3,
+	"agent/vault":            3,
 	"agent/proxy":            3,
 	"agent/driver":           4,
 	"agent/driver/native":    5,
@@ -169,6 +172,7 @@ var forbidden = []struct{ pkg, imported, reason string }{
 	{"agent", module + "/transport", "only cmd and bench wire transport"},
 	{"server/httpapi", module + "/transport", "only cmd and bench wire transport"},
 	{"blobcache", "github.com/quic-go", "only transport speaks QUIC"},
+	{"blobcache/replicator", "github.com/quic-go", "only transport speaks QUIC"},
 	{"server", "github.com/quic-go", "only transport speaks QUIC"},
 	{"agent", "github.com/quic-go", "only transport speaks QUIC"},
 	{"bench/sim", module + "/transport", "the simulator stands on floors 0 and 1"},

@@ -11,7 +11,7 @@
 //
 // The files:
 //
-//   - server.go, config.go: New and Run. leader.go: a term as leader. routes.go: who may call what.
+//   - server.go, config.go: New and Run. leader.go: a term as leader. routes.go, handler.go: serving internal routes.
 //   - confirm.go: reads that miss nothing.
 //   - apps.go, actions.go, plan.go, record.go, why.go: deployments, for people. removal.go: targets
 //     that would leave an app on no machine. lastknown.go: what is said without a quorum.
