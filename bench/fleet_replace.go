@@ -12,6 +12,7 @@ import (
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -141,7 +142,7 @@ func (f *fleet) announceLeave(name string) {
 	f.mu.Lock()
 	leader := f.leader
 	f.mu.Unlock()
-	if err := leader.Leave(ctx); err != nil && f.ctx.Err() == nil {
+	if err := rpc.RouteLeave.Send(ctx, leader, rpc.None{}); err != nil && f.ctx.Err() == nil {
 		f.cfg.Tell.Tell("leaving: "+err.Error(), 0, 0, "")
 	}
 }

@@ -276,11 +276,11 @@ func (s *Trail) copyAudit(ctx context.Context, region string) error {
 }
 
 // BlocksAfter returns the next blocks for another region, which has each chain up to the sequence number in have.
-func (s *Trail) BlocksAfter(have map[string]uint64) ([]*raftfsm.AuditBlock, error) {
+func (s *Trail) BlocksAfter(have map[string]uint64) ([]raftfsm.AuditBlock, error) {
 	if !s.audits() {
 		return nil, starling.ErrNoAudit
 	}
-	var blocks []*raftfsm.AuditBlock
+	var blocks []raftfsm.AuditBlock
 	v, room := s.cfg.FSM.View(), int64(maxAuditCopyBytes)
 	for _, m := range v.AuditMarks("") {
 		if m.Region() != s.cfg.Region && have[m.Chain] < max(1, m.First-1) {
@@ -290,7 +290,7 @@ func (s *Trail) BlocksAfter(have map[string]uint64) ([]*raftfsm.AuditBlock, erro
 			if room <= 0 {
 				break
 			}
-			blocks, room = append(blocks, b), room-b.Bytes()
+			blocks, room = append(blocks, *b), room-b.Bytes()
 		}
 	}
 	return blocks, nil
