@@ -8,6 +8,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -190,6 +191,10 @@ func (p *app) steerRun() {
 		} else if p.op.goal != nil && p.rec.Drained {
 			p.op.cancel(errDrained)
 		}
+	case p.supersedesUnstarted() && want.IsZero():
+		p.startWithdrawal(g)
+	case p.supersedesUnstarted() && p.rec.holds(want):
+		p.startActivation(g)
 	case !p.resumed:
 		if !p.pausing {
 			p.operate(nil, func(ctx context.Context, _ standing) outcome { return p.ops.restore(ctx, running, since) })
@@ -213,6 +218,13 @@ func (p *app) steerRun() {
 	case p.rec.holds(want):
 		p.startActivation(g)
 	}
+}
+
+// supersedesUnstarted reports whether a newer goal is due while the recorded release could not be started. That goal
+// must not wait for the release, whose secrets may never become available.
+func (p *app) supersedesUnstarted() bool {
+	return !p.resumed && errors.Is(p.unresumed, driver.ErrNotRunning) && p.now.goal != nil &&
+		p.now.goal.Generation != p.rec.Goal.Generation && p.due() && p.saved == p.version
 }
 
 func (p *app) startWithdrawal(g *starling.Goal) {
@@ -283,6 +295,9 @@ func (e operationDone) apply() {
 	default:
 		p.rec.Since = starling.Generation{}
 		p.log.Info("goal reached", "generation", e.goal.Generation.String(), "artifact", e.goal.Artifact.Short())
+	}
+	if out.err == nil || out.now.svc != nil {
+		p.resumed, p.unresumed = true, nil
 	}
 	p.rec.Running = out.now.goal
 	if out.now.goal != nil && !p.rec.Drained {

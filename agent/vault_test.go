@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
 	"strings"
 	"sync/atomic"
@@ -135,4 +136,39 @@ func TestReleasesHaveTheirSecrets(t *testing.T) {
 	if _, err := os.Stat(vaultOf(dir + "/tls.key")); !os.IsNotExist(err) {
 		t.Errorf("they are kept after the app: %v", err)
 	}
+}
+
+func TestNewReleaseReplacesOneWhoseSecretsAreUnavailable(t *testing.T) {
+	testenv.Slow(t) // a fetch of secrets gives up after a minute
+	t.Parallel()
+	r := newRegion(t)
+	r.startCache()
+	var keyLost atomic.Bool
+	m := r.machine("m1", func(c *Config) {
+		c.Secrets = func(ctx context.Context, app string, versions map[string]uint64) (map[string][]byte, error) {
+			if keyLost.Load() && versions["DB_PASSWORD"] == 1 {
+				return nil, starling.ErrUnavailable
+			}
+			return secretsTold(ctx, app, versions)
+		}
+	})
+	endApps := func() {
+		if err := EndApps(m.dir, slog.New(slog.DiscardHandler)); err != nil {
+			t.Error(err)
+		}
+	}
+	r.leader.setGoal(goal(1, r.push(versionFiles("v1", "ok")), running(t), withSecrets(1)))
+	m.await(1, starling.MachineHealthy)
+	m.stop()
+	endApps() // as a reboot does
+	keyLost.Store(true)
+	m.start()
+	r.leader.setGoal(goal(2, r.push(versionFiles("v2", "ok")), running(t), withSecrets(2)))
+	testenv.Until(t, 100*time.Second, "the new release answers", func() bool {
+		env, err := m.get("/env")
+		return err == nil && strings.Contains(env, "DB_PASSWORD-value-2")
+	})
+	m.await(2, starling.MachineHealthy)
+	m.stop()
+	endApps()
 }
