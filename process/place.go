@@ -3,6 +3,8 @@ package process
 import (
 	"bytes"
 	"context"
+	"crypto/ed25519"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -23,6 +25,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/membership"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/pki"
 )
 
 // Pace of registering.
@@ -223,9 +226,14 @@ func (pl *place) register(ctx context.Context, tags map[string]string) (rpc.Tick
 	ctx, cancel := context.WithTimeout(ctx, registerWithin)
 	defer cancel()
 	cfg := pl.p.cfg
+	leaf, err := x509.ParseCertificate(pl.p.Credentials().Chain()[0])
+	if err != nil {
+		return rpc.Ticket{}, fmt.Errorf("read this machine's certificate: %w", err)
+	}
+	key, _ := leaf.PublicKey.(ed25519.PublicKey) // all enrolled machines have one
 	return pl.p.Servers.Register(ctx, rpc.RegisterRequest{
 		Name: cfg.name, Zone: cfg.zone, Rack: cfg.rack, Tags: tags, Gossip: pl.gossip, Receipt: pl.receipt.Load(),
-		Addr: pl.p.endpoint.Addr(), Unreachable: pl.unreachable.Load(),
+		Addr: pl.p.endpoint.Addr(), Unreachable: pl.unreachable.Load(), CertKey: pki.KeyDigest(key),
 	})
 }
 

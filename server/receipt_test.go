@@ -74,6 +74,19 @@ func TestReceiptRestoresALostEnrolment(t *testing.T) {
 
 	old.must(raftfsm.TypeMachineRemove, raftfsm.MachineRemove{Name: usMachine.Name})
 	register(old, ticket.Receipt, false)
+
+	// Another host enrols under the name, and the first one returns.
+	old.must(raftfsm.TypeMachineRemove, raftfsm.MachineRemove{Name: usMachine.Name})
+	old.clock.advance(time.Minute)
+	newKey := starling.DigestOf([]byte("new key"))
+	old.must(raftfsm.TypeJoinTokenCreate, raftfsm.JoinTokenCreate{Token: starling.JoinToken{ID: "jt2", Hash: newKey, MaxUses: 1, ExpiresAt: began.Add(time.Hour)}})
+	_, err = old.server.admit(t.Context(), old.server.leaderTerm(), rpc.Admission{RegisterRequest: rpc.RegisterRequest{Name: usMachine.Name}, Key: newKey, Token: "jt2", Hash: newKey})
+	check(err)
+	for certKey, want := range map[starling.Digest]error{key: starling.ErrConflict, newKey: nil} { // the second enrolled again on the old disk
+		if _, err := clientOf(old.server, usMachine).Register(t.Context(), rpc.RegisterRequest{Name: usMachine.Name, Receipt: ticket.Receipt, CertKey: certKey}); !errors.Is(err, want) {
+			t.Errorf("after a replacement: got %v, want %v", err, want)
+		}
+	}
 }
 
 func TestUnknownTokenIsUnavailableUntilCaughtUp(t *testing.T) {

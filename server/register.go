@@ -29,6 +29,9 @@ func (s *Server) serveRegister(ctx context.Context, c *caller, req rpc.RegisterR
 	if err := checkEphemeral(s.cfg.FSM.View(), c.Identity, lost); err != nil {
 		return rpc.Ticket{}, err
 	}
+	if err := checkNotReplaced(s.cfg.FSM.View(), &req); err != nil && lost == nil {
+		return rpc.Ticket{}, err
+	}
 	t, err := s.register(ctx, c.term, facts, req.Addr, lost)
 	if lost != nil && errors.Is(err, starling.ErrConflict) { // as from older servers; a conflict would end the agent
 		return rpc.Ticket{}, fmt.Errorf("%w: cannot restore the enrolment of %s: %v", starling.ErrUnavailable, c.Name, err)

@@ -87,7 +87,8 @@ type RegisterRequest struct {
 	Tags   map[string]string `json:"tags,omitempty"`
 	Gossip string            `json:"gossip"` // host:port
 
-	Receipt *SignedText `json:"receipt,omitempty"` // of its last Ticket
+	Receipt *SignedText     `json:"receipt,omitempty"` // of its last Ticket
+	CertKey starling.Digest `json:"cert_key,omitzero"` // of its certificate's public key; earlier releases omit it
 
 	Addr        string `json:"addr,omitempty"`        // host:port of its QUIC endpoint
 	Unreachable bool   `json:"unreachable,omitempty"` // it knows live members of its cell, but gets no packet from any

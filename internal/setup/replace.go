@@ -62,7 +62,8 @@ func FindDeadHost(ctx context.Context, api *client.Client, name string) (*DeadHo
 		}
 		if n.Machine != nil {
 			d.machine, d.Tags = agent, n.Machine.Tags
-			delete(d.Tags, starling.TagSelfUpgrade) // the agent sets it
+			delete(d.Tags, starling.TagSelfUpgrade) // the agent sets these two
+			delete(d.Tags, starling.TagArch)
 		}
 	}
 	if len(d.Roles) == 0 {
