@@ -83,7 +83,7 @@ func TestTextsKeepTheirEnd(t *testing.T) {
 		}),
 		"an answer between servers": answered(func(url string) error {
 			c := &rpc.Client{HTTP: &http.Client{Transport: to(url)}}
-			_, err := c.Push(t.Context(), rpc.PushRequest{})
+			_, err := rpc.RoutePush.Call(t.Context(), c, rpc.PushRequest{})
 			return err
 		}),
 	} {
