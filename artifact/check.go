@@ -158,8 +158,8 @@ func (t *Tree) hasEntriesBelow(name string) bool {
 // verified. Set anew when activating a release: Check then also reports extra entries, and the changes accepted by
 // [Tree.Exempt].
 //
-// It returns nil if there is nothing to repair, and [starling.ErrNotFound] if the tree has been removed. Checking 1 GB
-// in 10,000 files takes 0.07 s, or 8.4 s if all must be read (2 busy cores, ext4).
+// It returns nil if there is nothing to repair, and [starling.ErrNotFound] if the tree is unfinished or has been removed.
+// Checking 1 GB in 10,000 files takes 0.07 s, or 8.4 s if all must be read (2 busy cores, ext4).
 func (t *Tree) Check(ctx context.Context, anew bool) (*Damage, error) {
 	t.checkMu.Lock()
 	defer t.checkMu.Unlock()
@@ -174,6 +174,9 @@ func (t *Tree) Check(ctx context.Context, anew bool) (*Damage, error) {
 }
 
 func (t *Tree) check(ctx context.Context, anew bool) (*Damage, error) {
+	if !t.Finished() { // its files may have the right sizes but no content yet
+		return nil, fmt.Errorf("the download has not finished: %w", starling.ErrNotFound)
+	}
 	if own, err := t.root.Stat("."); err != nil {
 		return nil, err
 	} else if now, err := t.dir.Stat(FilesDir); errors.Is(err, fs.ErrNotExist) || err == nil && !os.SameFile(own, now) {

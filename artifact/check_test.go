@@ -378,3 +378,17 @@ func TestCheckOfManyFiles(t *testing.T) {
 		t.Errorf("the tree is not what it was: %v", err)
 	}
 }
+
+// The files of a download have their final sizes from the start, and must not be taken for verified.
+func TestUnfinishedTreeIsNotChecked(t *testing.T) {
+	tree, _, chunks := create(t, sample(t))
+	defer closeTree(t, tree)
+	if _, err := tree.Check(t.Context(), false); !errors.Is(err, starling.ErrNotFound) {
+		t.Errorf("before the first chunk: %v", err)
+	}
+	fill(t, tree, chunks)
+	must(t, tree.Finish(t.Context()))
+	if d, err := tree.Check(t.Context(), false); d != nil || err != nil {
+		t.Errorf("when finished: %+v, %v", d, err)
+	}
+}
