@@ -19,6 +19,7 @@ func (e *Endpoint) openLinks() []*link {
 
 // expelExpired closes the connections on which a certificate has expired.
 func (e *Endpoint) expelExpired() {
+	e.expelReplaced() // a handshake may have been in progress during SetCredentials
 	for _, l := range e.openLinks() {
 		if e.cfg.now().After(l.expires) {
 			if l.raft.Load() {
@@ -29,18 +30,23 @@ func (e *Endpoint) expelExpired() {
 	}
 }
 
-// expelOutdated closes the connections of peers that are no longer trusted. If this node's certificate has changed, it
-// also closes Raft connections, so that the other servers verify the new one.
-func (e *Endpoint) expelOutdated(old, now *pki.Credentials) {
-	otherTrust, otherLeaf := old.Trust().ID() != now.Trust().ID(), !old.Leaf.Equal(now.Leaf)
+// expelReplaced closes Raft connections that use a previous certificate of this node, so that the other servers verify
+// the current one.
+func (e *Endpoint) expelReplaced() {
 	for _, l := range e.openLinks() {
-		if otherLeaf && l.raft.Load() {
+		if l.raft.Load() && !l.leaf.Equal(e.credentials.Load().Leaf) {
 			l.close(codeExpired, "the certificate was replaced: reconnect")
-			continue
 		}
-		if !otherTrust {
-			continue
-		}
+	}
+}
+
+// expelOutdated closes what expelReplaced does, and the connections of peers that are no longer trusted.
+func (e *Endpoint) expelOutdated(old, now *pki.Credentials) {
+	e.expelReplaced()
+	if old.Trust().ID() == now.Trust().ID() {
+		return
+	}
+	for _, l := range e.openLinks() {
 		var chain [][]byte
 		for _, cert := range l.quic.ConnectionState().TLS.PeerCertificates {
 			chain = append(chain, cert.Raw)

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"crypto/x509"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -17,6 +18,7 @@ import (
 type link struct {
 	quic    *quic.Conn
 	self    starling.Identity
+	leaf    *x509.Certificate // of self
 	peer    starling.Identity
 	expires time.Time // when the first of the two certificates does
 	dialled bool
@@ -48,7 +50,7 @@ func newLink(q *quic.Conn, self *pki.Credentials, dialled bool) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &link{quic: q, self: self.Identity, peer: peer, expires: self.Leaf.NotAfter, dialled: dialled, asks: state.SupportsDatagrams.Remote}
+	l := &link{quic: q, self: self.Identity, leaf: self.Leaf, peer: peer, expires: self.Leaf.NotAfter, dialled: dialled, asks: state.SupportsDatagrams.Remote}
 	if certs[0].NotAfter.Before(l.expires) {
 		l.expires = certs[0].NotAfter
 	}
