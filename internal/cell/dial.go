@@ -31,8 +31,8 @@ func (f PeerClients) Feed(ctx context.Context, to starling.Node, have rpc.FeedCu
 }
 
 // Report implements Peers.
-func (f PeerClients) Report(ctx context.Context, to starling.Node, seq uint64, reports []starling.MachineReport) (rpc.CellReportsResponse, error) {
-	return f(to).ReportToCell(ctx, seq, reports)
+func (f PeerClients) Report(ctx context.Context, to starling.Node, from string, seq uint64, reports []starling.MachineReport) (rpc.CellReportsResponse, error) {
+	return f(to).ReportToCell(ctx, from, seq, reports)
 }
 
 // Pull implements Peers.

@@ -51,7 +51,7 @@ type Servers interface {
 // Peers are the other members. Who answers must be the node asked for.
 type Peers interface {
 	Feed(ctx context.Context, to starling.Node, have rpc.FeedCursor) (rpc.CellFeedResponse, error)
-	Report(ctx context.Context, to starling.Node, seq uint64, reports []starling.MachineReport) (rpc.CellReportsResponse, error)
+	Report(ctx context.Context, to starling.Node, from string, seq uint64, reports []starling.MachineReport) (rpc.CellReportsResponse, error)
 	Pull(ctx context.Context, from starling.Node, apps []string) (rpc.PulledReports, error)
 	Secrets(ctx context.Context, to starling.Node, ask rpc.SignedText) (rpc.SignedText, error)
 }
@@ -303,7 +303,7 @@ func (m *Member) perform(e Effect) {
 		m.call(callWithin, func(ctx context.Context) Event { return m.askPeer(ctx, e, base) })
 	case SendReports:
 		m.call(callWithin, func(ctx context.Context) Event {
-			r, err := m.conf.Peers.Report(ctx, e.To, e.Seq, e.Reports)
+			r, err := m.conf.Peers.Report(ctx, e.To, m.conf.Node.Addr, e.Seq, e.Reports)
 			return ReportsTaken{e, r, err}
 		})
 	case PullReports:

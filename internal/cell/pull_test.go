@@ -38,7 +38,7 @@ func TestPostsAreOrderedBySequenceNumber(t *testing.T) {
 			{"a post from before the clock was set back", future, starling.MachineHealthy, true},
 		} {
 			r := starling.MachineReport{Node: m.node.Name, App: g.App, Generation: g.Generation, State: post.state}
-			if _, err := peerClient(speaker, m.node.Name).ReportToCell(t.Context(), post.seq, []starling.MachineReport{r}); err != nil {
+			if _, err := peerClient(speaker, m.node.Name).ReportToCell(t.Context(), m.node.Addr, post.seq, []starling.MachineReport{r}); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Second)

@@ -102,7 +102,7 @@ func (m *Member) serveReports(r *http.Request, caller starling.Identity) (any, e
 	if err != nil {
 		return nil, starling.Invalidf("seq", "want a number from 0 to 2^63-1")
 	}
-	return m.take(caller.Name, seq, reports)
+	return m.take(caller.Name, r.URL.Query().Get("from"), seq, reports)
 }
 
 func (m *Member) servePull(r *http.Request, caller starling.Identity) (any, error) {
@@ -115,9 +115,14 @@ func (m *Member) ownReports(caller string, apps []string) (rpc.PulledReports, er
 	return m.brain.AnswerPull(time.Now(), caller, apps)
 }
 
-func (m *Member) take(caller string, seq uint64, reports []starling.MachineReport) (rpc.CellReportsResponse, error) {
+// take refuses a sender whose name is alive at another address: it is a replaced host or a copy, or gossip has not yet
+// seen it move. Older agents send no address.
+func (m *Member) take(caller, from string, seq uint64, reports []starling.MachineReport) (rpc.CellReportsResponse, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if n := m.brain.view.living(caller); n != nil && from != "" && n.Addr != from {
+		return rpc.CellReportsResponse{}, fmt.Errorf("machine %s is known at %s, not at %.80q: %w", caller, n.Addr, from, starling.ErrUnavailable)
+	}
 	res, err := m.brain.Take(time.Now(), caller, seq, reports)
 	m.nudge()
 	return res, err

@@ -366,7 +366,7 @@ func (c caller) Feed(ctx context.Context, to starling.Node, have rpc.FeedCursor)
 	return m.answer(c.name, have), nil
 }
 
-func (c caller) Report(ctx context.Context, to starling.Node, seq uint64, reports []starling.MachineReport) (rpc.CellReportsResponse, error) {
+func (c caller) Report(ctx context.Context, to starling.Node, from string, seq uint64, reports []starling.MachineReport) (rpc.CellReportsResponse, error) {
 	c.w.mu.Lock()
 	c.w.count.reports++
 	m, cut := c.w.members[to.Name], c.w.cutOff[to.Name] != c.w.cutOff[c.name]
@@ -374,7 +374,7 @@ func (c caller) Report(ctx context.Context, to starling.Node, seq uint64, report
 	if m == nil || cut {
 		return rpc.CellReportsResponse{}, errUnreached
 	}
-	return m.take(c.name, seq, reports)
+	return m.take(c.name, from, seq, reports)
 }
 
 func (c caller) Pull(_ context.Context, from starling.Node, apps []string) (rpc.PulledReports, error) {

@@ -53,10 +53,11 @@ func (c *Client) CellFeed(ctx context.Context, have FeedCursor) (CellFeedRespons
 }
 
 // ReportToCell delivers a machine's reports to the speaker of its cell, MaxReports at most.
-// Reports with a higher seq replace those with a lower one; those with 0 replace any.
-func (c *Client) ReportToCell(ctx context.Context, seq uint64, reports []starling.MachineReport) (CellReportsResponse, error) {
+// Reports with a higher seq replace those with a lower one; those with 0 replace any. from is the sender's
+// advertised address.
+func (c *Client) ReportToCell(ctx context.Context, from string, seq uint64, reports []starling.MachineReport) (CellReportsResponse, error) {
 	var out CellReportsResponse
-	return out, c.call(ctx, RouteCellReports, "", url.Values{"seq": {strconv.FormatUint(seq, 10)}}, reports, &out)
+	return out, c.call(ctx, RouteCellReports, "", url.Values{"from": {from}, "seq": {strconv.FormatUint(seq, 10)}}, reports, &out)
 }
 
 // CellMachine asks a relay about a member of its cell.
