@@ -174,6 +174,7 @@ func TestHostsAreReplacedAndRemoved(t *testing.T) {
 	})
 	s.shows("revoked", "node", "status", "h1")
 	token = tokenIn(mustCLI(t, "cluster", "token", "--replace", "h1")) // as after the first has expired
+	refuses(t, "the token is for host h1")(s.try("h5", "cluster", "join", token))
 	old := s.etc("h1", "agent.hcl")
 	s.roots["h1"] = ""
 	s.addresses = map[string]string{"h1": "4"}

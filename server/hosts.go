@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/portcheck"
@@ -76,6 +77,11 @@ func (s *Server) checkHost(ctx context.Context, c *caller, req rpc.ProbeRequest)
 	k, err := s.provenToken(ctx, req.Token)
 	if err != nil {
 		return rpc.ProbeResponse{}, err
+	}
+	if name, ok := strings.CutPrefix(k.Name, rpc.ReplacementToken("")); ok && req.Host != "" && req.Host != name {
+		if m, known := s.cfg.FSM.View().Machine(name); known && replaces(k, m) {
+			return rpc.ProbeResponse{}, starling.Invalidf("--name", "the token is for host %s", name)
+		}
 	}
 	if m, taken := s.cfg.FSM.View().Machine(req.Host); taken && !m.Ephemeral() && !replaces(k, m) && slices.Contains(k.HostRoles(), starling.RoleMachine) {
 		return rpc.ProbeResponse{}, fmt.Errorf("%w: region %s already has a machine %s: choose another --name, or replace it with `starling cluster token --replace %[3]s`",

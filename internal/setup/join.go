@@ -66,7 +66,8 @@ func (h *Host) planJoin(ctx context.Context, t Token) (*plan, error) {
 		if err != nil {
 			return nil, err
 		}
-		n := doctor.Network{Advertise: address, QUIC: answering(ctx, t.servers), Seen: &seen, ClockOffset: time.Since(seen.Now)}
+		n := doctor.Network{Advertise: address, Seen: &seen, ClockOffset: time.Since(seen.Now)}
+		n.QUIC = answering(ctx, t.servers) // waits for dead servers, so it must follow the clock reading
 		return n.Check(ctx), nil
 	}); err != nil {
 		return nil, err
