@@ -80,6 +80,7 @@ var floors = map[string]int{
 	"internal/testimage": 0, // for tests only
 
 	"blobcache/internal/blobtest": 1, // for tests only
+	"server/internal/servertest":  7, // for tests only
 	"server/internal/memnet":      0, // for tests only
 
 	"packaging/released": 8, // for tests only
@@ -125,15 +126,29 @@ var agentFloors = map[string]int{
 
 // serverFloors orders the server's own parts, which share its floor.
 var serverFloors = map[string]int{
-	"server/seal":      1,
-	"server/route":     1,
+	"server/archive":   1,
 	"server/removal":   1,
+	"server/route":     1,
+	"server/seal":      1,
 	"server/reconnect": 2,
-	"server/artifacts": 2,
-	"server/sinks":     2,
 	"server/trail":     2,
-	"server/appio":     2,
-	"server":           3,
+	"server/replica":   3,
+	"server/rpcapi":    4,
+	"server/access":    5,
+	"server/appio":     5,
+	"server/artifacts": 5,
+	"server/caches":    5,
+	"server/canary":    5,
+	"server/secrets":   5,
+	"server/sinks":     5,
+	"server/deploy":    6,
+	"server/fleet":     6,
+	"server/operator":  6,
+	"server/regions":   6,
+	"server/pushes":    7,
+	"server/status":    7,
+	"server/jobs":      8,
+	"server":           9,
 }
 
 // exceptions are imports within a floor, each with its reason.

@@ -162,14 +162,27 @@ func exampleServer() (stop func()) {
 	if _, err := b.ApplyApp(context.Background(), "ann", app, nil); err != nil {
 		log.Fatal(err)
 	}
-	srv := httptest.NewServer(httpapi.New(httpapi.Config{Backend: b, Router: b, Artifacts: b, Sinks: b, Auditor: b, AppIO: b}))
+	srv := httptest.NewServer(httpapi.New(httpapi.Config{Services: httpapi.Services{
+		State: b, Access: b, Secrets: b, Deploy: b, Pushes: b, Jobs: b, Fleet: b, Caches: b, Regions: b, Status: b, Operator: b,
+		Router: b, Artifacts: b, Sinks: b, Auditor: b, AppIO: b,
+	}}))
 	restore := setenv("STARLING_ADDR", srv.URL)
 	return func() { restore(); srv.CloseClientConnections(); srv.Close() }
 }
 
 // unimplemented supplies the methods that the examples do not need.
 type unimplemented interface {
-	httpapi.Backend
+	httpapi.State
+	httpapi.Access
+	httpapi.Secrets
+	httpapi.Deploy
+	httpapi.Pushes
+	httpapi.Jobs
+	httpapi.Fleet
+	httpapi.Caches
+	httpapi.Regions
+	httpapi.Status
+	httpapi.Operator
 	httpapi.Router
 	httpapi.Artifacts
 	httpapi.Sinks

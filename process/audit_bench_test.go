@@ -48,7 +48,7 @@ func TestAuditCost(t *testing.T) {
 		leaders[i], apis[i] = r.leader(), r.leader().api()
 	}
 	begun := time.Now()
-	export, err := leaders[1].control.Trail.ExportAudit(t.Context(), false)
+	export, err := leaders[1].control.Replica.Trail.ExportAudit(t.Context(), false)
 	ok(err)
 	lines, w := io.Pipe()
 	go func() { w.CloseWithError(export(w)) }()
@@ -57,7 +57,7 @@ func TestAuditCost(t *testing.T) {
 	ok(v.Read("export", lines))
 	spans, err := v.Finish()
 	ok(err)
-	t.Logf("%d entries in %d bytes, exported and verified in %s", spans[0].Last, leaders[1].control.Trail.AuditStatus().Bytes, time.Since(begun))
+	t.Logf("%d entries in %d bytes, exported and verified in %s", spans[0].Last, leaders[1].control.Replica.Trail.AuditStatus().Bytes, time.Since(begun))
 
 	var submit, save, size, heap [2][]float64
 	for n := range 1000 { // in turns, so that both meet the same machine

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/server/archive"
 )
 
 // HistoryBlock says how much of the past a region keeps.
@@ -14,11 +14,11 @@ type HistoryBlock struct {
 }
 
 // read returns the settings for server, which has the defaults and the bounds.
-func (b *HistoryBlock) read() (server.History, error) {
+func (b *HistoryBlock) read() (archive.History, error) {
 	if b == nil {
-		return server.History{}, nil
+		return archive.History{}, nil
 	}
-	h := server.History{Keep: b.Keep}
+	h := archive.History{Keep: b.Keep}
 	if b.MaxAge != "" {
 		d, err := time.ParseDuration(b.MaxAge)
 		if err != nil || d <= 0 {

@@ -4,7 +4,7 @@ import (
 	"net/url"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/server/canary"
 	"github.com/starlingdeploy/starling/server/promquery"
 )
 
@@ -67,7 +67,7 @@ func (s *settings) sources() (map[string]*promquery.Source, error) {
 }
 
 // followPrometheus gives a server its sources, now and after reloads.
-func (p *Process) followPrometheus(to *server.Server) error {
+func (p *Process) followPrometheus(to *canary.Service) error {
 	take := func(s *settings) error {
 		sources, err := s.sources()
 		if err == nil {

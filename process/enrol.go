@@ -18,7 +18,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
-	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/server/fleet"
 	"github.com/starlingdeploy/starling/server/signin"
 	"github.com/starlingdeploy/starling/transport"
 )
@@ -190,11 +190,11 @@ func (p *Process) revoke(names []string) {
 }
 
 // enrolment is with what a server lets machines in; nil: it does not.
-func (p *Process) enrolment(sessions *signin.Sessions) *server.Enrolment {
+func (p *Process) enrolment(sessions *signin.Sessions) *fleet.Enrolment {
 	if p.cfg.server.enrolCertFile == "" {
 		return nil
 	}
-	return &server.Enrolment{
+	return &fleet.Enrolment{
 		Sign: func(name string, key ed25519.PublicKey, ttl time.Duration, now time.Time) ([]byte, error) {
 			return p.wallet.held.Load().enroller.Sign(name, key, ttl, now)
 		},

@@ -11,9 +11,9 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server"
 	"github.com/starlingdeploy/starling/server/reconnect"
 	"github.com/starlingdeploy/starling/server/seal"
+	"github.com/starlingdeploy/starling/server/secrets"
 	"github.com/starlingdeploy/starling/transport"
 )
 
@@ -22,7 +22,7 @@ import (
 // newest is the highest index that a surviving machine has seen.
 func RestoreRisks(ctx context.Context, state raftfsm.View, as *pki.Credentials, bind, addr string, keys []string) (_ []starling.RestoreChange, newest uint64, err error) {
 	region := as.Identity.Region
-	unreadable, err := server.UnreadableSecrets(state, &seal.Sealer{Region: region, Keys: func(region string) (derived [][]byte, _ error) {
+	unreadable, err := secrets.Unreadable(state, &seal.Sealer{Region: region, Keys: func(region string) (derived [][]byte, _ error) {
 		for _, text := range keys {
 			key, err := parseKey("--restore", text)
 			if err == nil {

@@ -182,8 +182,8 @@ func (s *rigServer) open() (err error) {
 		return errors.Join(err, raft.Close(), endpoint.Close())
 	}
 	api := httpapi.New(httpapi.Config{
-		Backend: server, Router: server.Router, Artifacts: server.Artifacts, Sinks: server.Sinks, Auditor: server.Trail, AppIO: server.AppIO,
-		Metrics: promhttp.HandlerFor(metrics, promhttp.HandlerOpts{}),
+		Services: server.Services(),
+		Metrics:  promhttp.HandlerFor(metrics, promhttp.HandlerOpts{}),
 	})
 	public, err := net.Listen("tcp", s.http)
 	if err != nil {

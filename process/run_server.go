@@ -23,6 +23,7 @@ import (
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/server/fleet"
 	"github.com/starlingdeploy/starling/server/httpapi"
 	"github.com/starlingdeploy/starling/server/raftnode"
 	"github.com/starlingdeploy/starling/transport"
@@ -93,21 +94,21 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 		Credentials: p.Credentials, AuditDir: filepath.Join(p.cfg.dataDir, "audit"),
 		CellMax: cfg.cellMax, CellQuiet: cfg.cellQuiet, CellKey: p.cellKey, DialCell: p.dialCell, DialApp: p.dialApp, SignFeed: p.signFeed,
 		Keys: p.pool, Tracer: p.tracer, SealKeys: p.sealKeys, Confidant: confidant{p}, NotifyLocal: cfg.notifyLocal, ClientCert: p.cfg.clientCert,
-		HostJoins: server.HostJoins{Privileged: cfg.hostJoins, Files: p.hostFiles, Gossip: p.pool.Addr()},
+		HostJoins: fleet.HostJoins{Privileged: cfg.hostJoins, Files: p.hostFiles, Gossip: p.pool.Addr()},
 		Enrolment: enrolment, Revoked: p.revoke, Metrics: p.metrics, Logger: p.log.With("part", "control"),
 	})
 	if err == nil {
-		err = errors.Join(p.metrics.Register(newExpiryGauge(server.Expiries)), p.followPrometheus(server))
+		err = errors.Join(p.metrics.Register(newExpiryGauge(server.Fleet.Expiries)), p.followPrometheus(server.Canary))
 	}
 	if err != nil {
 		return errors.Join(err, raft.Close())
 	}
-	p.onReload(func(s *settings) error { server.SetRegions(s.regions); return nil }, "regions")
-	p.onReload(func(s *settings) error { return server.SetHistory(s.server.history) }, "server.history.keep", "server.history.max_age")
+	p.onReload(func(s *settings) error { server.Replica.SetRegions(s.regions); return nil }, "regions")
+	p.onReload(func(s *settings) error { return server.Replica.SetHistory(s.server.history) }, "server.history.keep", "server.history.max_age")
 	limiter := httpapi.NewLimiter(cfg.rates)
 	p.onReload(func(s *settings) error { limiter.Set(s.server.rates); return nil }, rateFields()...)
 	api := httpapi.New(httpapi.Config{
-		Backend: server, Router: server.Router, Artifacts: server.Artifacts, Sinks: server.Sinks, Auditor: server.Trail, AppIO: server.AppIO,
+		Services: server.Services(),
 		Sessions: sessions, ACLEnabled: !p.cfg.withoutACL, Version: Version, Ready: p.readyWith(raft.Ready), Page: web.Page(),
 		DefaultTokenTTL: cfg.defaultTokenTTL,
 		Metrics:         p.metricsHandler(), Requests: requests, Limiter: limiter, Logger: p.log.With("part", "http"),
@@ -121,7 +122,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	})
 	if enrolment != nil {
 		g.Go(func() error {
-			return serveHTTP(ctx, p.endpoint.Listener(transport.KindEnrol), server.EnrolHandler(), p.log)
+			return serveHTTP(ctx, p.endpoint.Listener(transport.KindEnrol), server.Fleet.EnrolHandler(), p.log)
 		})
 	}
 	p.apps.Handle(rpc.ViaServer+"/", server.AppIO.Handler())

@@ -13,15 +13,15 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// confidant is this process as a server that tells machines their secrets. It implements server.Confidant.
+// confidant is this process as a server that tells machines their secrets. It implements secrets.Codec.
 type confidant struct{ p *Process }
 
-// OpenAsk implements server.Confidant.
+// OpenAsk implements secrets.Codec.
 func (c confidant) OpenAsk(ask rpc.SignedText) (starling.Identity, rpc.SecretsAsk, error) {
 	return cell.OpenAsk(ask, c.p.cfg.region, c.p.endpoint.Credentials(), time.Now())
 }
 
-// Tell implements server.Confidant.
+// Tell implements secrets.Codec.
 func (c confidant) Tell(machine string, want *rpc.SecretsAsk, values rpc.SecretValues) (rpc.SignedText, error) {
 	return cell.TellSecrets(machine, want, values, c.p.endpoint.Credentials())
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/outbound"
 	"github.com/starlingdeploy/starling/internal/tracing"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/server/archive"
 	"github.com/starlingdeploy/starling/server/httpapi"
 	"github.com/starlingdeploy/starling/server/raftnode"
 )
@@ -76,7 +76,7 @@ type serverSettings struct {
 	autopilot        raftnode.Autopilot
 	signIn           signInSettings
 	prometheus       []prometheusSettings
-	history          server.History
+	history          archive.History
 	rates            httpapi.Rates
 	takeoverAfter    time.Duration // 0: never
 	defaultTokenTTL  time.Duration // 0: none

@@ -19,10 +19,13 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/archive"
 	"github.com/starlingdeploy/starling/server/artifacts"
-	"github.com/starlingdeploy/starling/server/raftnode"
+	"github.com/starlingdeploy/starling/server/fleet"
 	"github.com/starlingdeploy/starling/server/removal"
+	"github.com/starlingdeploy/starling/server/replica"
 	"github.com/starlingdeploy/starling/server/seal"
+	"github.com/starlingdeploy/starling/server/secrets"
 )
 
 // Config is what a server needs of the others. Fields without a default are required.
@@ -30,9 +33,9 @@ type Config struct {
 	Region string // this server's region
 	Name   string // this server's name, unique in the region
 
-	Raft    Raft
+	Raft    replica.Raft
 	FSM     *raftfsm.FSM
-	Members Members
+	Members replica.Members
 	Left    func(member string) bool // it has said goodbye, so nobody misses it; nil: none has
 	Blobs   Blobs
 
@@ -102,7 +105,7 @@ type Config struct {
 	// them to take over its apps, three regions at least. 0: only an operator orders it.
 	TakeoverAfter time.Duration
 	// History says how much of the past is kept.
-	History History
+	History archive.History
 	// Drop deletes blobs from the region's caches, as blobcache.Region.Drop does. Nil: they stay until they are evicted.
 	Drop func(ctx context.Context, ds []starling.Digest, idle time.Duration) error
 	// ResetFile is the path of this server's starling.ResetFile. Empty: there is no reset here.
@@ -121,19 +124,19 @@ type Config struct {
 	// SealKeys are for what apps, webhooks and sinks must keep secret. Nil: there are none.
 	SealKeys seal.Keys
 	// Keys is the keyring of the gossip. Nil: it cannot be changed here.
-	Keys Keys
+	Keys fleet.Keys
 	// Tracer gets the spans of deployments. Nil: nobody does.
 	Tracer *tracing.Tracer
 	// Confidant speaks with machines about secrets. Nil: they get none here.
-	Confidant Confidant
+	Confidant secrets.Codec
 	// NotifyLocal lets notifications go to this host, and by plain HTTP: for tests.
 	NotifyLocal bool
 	// ClientCert is presented to receivers of notifications and audit streams that request one.
 	ClientCert outbound.ClientCert
 
-	HostJoins HostJoins
+	HostJoins fleet.HostJoins
 	// Enrolment lets machines without a certificate in. Nil: nobody enrols here.
-	Enrolment *Enrolment
+	Enrolment *fleet.Enrolment
 	// Revoked is told of all machines whose certificates are void, by name, whenever they change. Nil:
 	// nobody is.
 	Revoked func(names []string)
@@ -142,54 +145,6 @@ type Config struct {
 	Logger  *slog.Logger          // nil: discard
 	Now     func() time.Time      // default time.Now
 	Rand    io.Reader             // source of IDs and secrets; default crypto/rand
-}
-
-// Raft is this server's part in its region's Raft group; *raftnode.Node is one.
-type Raft interface {
-	Proposer
-	Leading
-	Peering
-	Restorer
-}
-
-// Restorer puts another state in place of the cluster's.
-type Restorer interface {
-	Restore(ctx context.Context, index uint64, write func(io.Writer) error) error
-}
-
-// Proposer commits commands at the leader.
-type Proposer interface {
-	Propose(ctx context.Context, cmds ...raftfsm.Command) ([]raftfsm.Result, error)
-	Barrier(ctx context.Context) error
-}
-
-// Leading tells who leads.
-type Leading interface {
-	Leader() (raftnode.Peer, bool)
-	Term() uint64
-	IsLeader() bool
-	Leadership() <-chan struct{} // closed at the next change of leader
-	Bootstrapped() bool
-	PeerStats() raftnode.PeerStats
-}
-
-// Peering shows and changes the Raft configuration.
-type Peering interface {
-	Peers() ([]starling.RaftPeer, error)
-	Health() (starling.RaftHealth, error)
-	StaleHealth(ctx context.Context) (starling.RaftHealth, error)
-	RemovePeer(ctx context.Context, name string) error
-	TransferLeadership(ctx context.Context) error
-	TransferLeadershipTo(ctx context.Context, name string) error
-}
-
-// Members is the region's membership; *membership.Pool is one.
-type Members interface {
-	Members() []starling.Node // sorted by name, self included, dead ones with Alive false
-	Changed() <-chan struct{} // closed at the next change
-	Join(addrs []string) (int, error)
-	ForceLeave(name string) error
-	Leave() error
 }
 
 // Blobs is the region's caches as one; *blobcache.Region is one.
@@ -223,10 +178,10 @@ func (c *Config) setDefaults() error {
 	if c.CellMax < 2 || c.CellMax > starling.MaxCellMachines {
 		return starling.Invalidf("cells.max", "%d machines, must be 2 to %d", c.CellMax, starling.MaxCellMachines)
 	}
-	if err := c.History.setDefaults(); err != nil {
+	if err := c.History.SetDefaults(); err != nil {
 		return err
 	}
-	if err := c.Enrolment.setDefaults(); err != nil {
+	if err := c.Enrolment.SetDefaults(); err != nil {
 		return err
 	}
 	if c.Settle == 0 {

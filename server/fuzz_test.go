@@ -1,4 +1,4 @@
-package server
+package server_test
 
 import (
 	"context"
@@ -15,6 +15,10 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/server/archive"
+	"github.com/starlingdeploy/starling/server/fleet"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
 
 // FuzzEveryRoute sends a query and a body to each internal route, and to that of enrolment, at a fresh leader.
@@ -24,15 +28,15 @@ func FuzzEveryRoute(f *testing.F) {
 	f.Add("", `{"app":"web","versions":{"A":1},"secret":"A","version":1,"before":"d1","payload":"e30=","hook":"pre.deployment","worker":"w1"}`)
 	f.Fuzz(func(t *testing.T, query, body string) {
 		bubble.Test(t, func(t *testing.T) {
-			b := newBench(t, "us", func(c *Config) {
-				withCells(4)(c)
+			b := servertest.NewBench(t, "us", func(c *server.Config) {
+				servertest.WithCells(4)(c)
 				nowhere := func(context.Context, string) (net.Conn, error) { return nil, starling.ErrUnavailable }
 				c.DialControl, c.DialCell, c.DialApp = nowhere, nowhere, nowhere
-				c.Enrolment = &Enrolment{CA: func() []byte { return nil }, Sign: func(string, ed25519.PublicKey, time.Duration, time.Time) ([]byte, error) { return nil, nil }}
+				c.Enrolment = &fleet.Enrolment{CA: func() []byte { return nil }, Sign: func(string, ed25519.PublicKey, time.Duration, time.Time) ([]byte, error) { return nil, nil }}
 			})
-			b.app("web", nil)
-			b.submit("d1", "web", starling.Digest{})
-			term := b.elect()
+			b.App("web", nil)
+			b.Submit("d1", "web", starling.Digest{})
+			term := b.Elect()
 			ctx := starling.WithIdentity(t.Context(), starling.Identity{Cluster: "test", Region: "us", Name: "m0", Roles: starling.Roles})
 			send := func(h http.Handler, route string) {
 				method, path, _ := strings.Cut(route, " ")
@@ -42,23 +46,23 @@ func FuzzEveryRoute(f *testing.F) {
 					t.Errorf("%s: %s", route, res.Body)
 				}
 			}
-			send(b.server.EnrolHandler(), rpc.RouteEnrol.Pattern)
-			for _, route := range b.server.routeTable() {
-				send(b.server.RPC(), route.Pattern)
+			send(b.Server.Fleet.EnrolHandler(), rpc.RouteEnrol.Pattern)
+			for _, route := range b.Server.RouteTable() {
+				send(b.Server.RPC(), route.Pattern)
 			}
-			b.look(term)
+			b.Look(term)
 		})
 	})
 }
 
 // FuzzPacked is what is opened only after it has come with another region's state, or with a backup.
 func FuzzPacked(f *testing.F) {
-	s := newBench(f, "us", func(c *Config) { c.SealKeys = sealedWith("k") }).server
-	sealed, err := s.sealer.Seal("x", "value")
+	s := servertest.NewBench(f, "us", func(c *server.Config) { c.SealKeys = servertest.SealedWith("k") }).Server
+	sealed, err := s.Replica.Sealer.Seal("x", "value")
 	if err != nil {
 		f.Fatal(err)
 	}
-	segment, err := pack("us", []*starling.Deployment{{ID: "d1"}})
+	segment, err := archive.Pack("us", []*starling.Deployment{{ID: "d1"}})
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -66,10 +70,10 @@ func FuzzPacked(f *testing.F) {
 	f.Add(segment.Data)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var value string
-		if s.sealer.Open("x", b, &value) == nil && b[0] == sealed[0] && value != "value" {
+		if s.Replica.Sealer.Open("x", b, &value) == nil && b[0] == sealed[0] && value != "value" {
 			t.Errorf("%q was never sealed", value)
 		}
-		if got, err := unpack(&raftfsm.Segment{Data: b}, map[int]bool{0: true}); got[0] == nil && !errors.Is(err, starling.ErrCorrupt) {
+		if got, err := archive.Unpack(&raftfsm.Segment{Data: b}, map[int]bool{0: true}); got[0] == nil && !errors.Is(err, starling.ErrCorrupt) {
 			t.Errorf("no deployment, and %v", err)
 		}
 	})

@@ -2,7 +2,6 @@ package server
 
 import (
 	"errors"
-	"fmt"
 	"net/http"
 	"strings"
 
@@ -12,6 +11,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/replica"
 )
 
 // metrics tells prometheus how the deployments homed here are doing.
@@ -37,7 +37,7 @@ type metrics struct {
 	links                linkMetrics
 }
 
-func newMetrics(s *Server, registry prometheus.Registerer) (*metrics, error) {
+func newMetrics(s *Server, registry prometheus.Registerer) *metrics {
 	m := &metrics{
 		s: s, registry: registry, outcomes: newOutcomes(), links: newLinkMetrics(),
 		absent: prometheus.NewDesc("starling_machines_absent",
@@ -82,13 +82,7 @@ func newMetrics(s *Server, registry prometheus.Registerer) (*metrics, error) {
 	for _, p := range []starling.Phase{starling.PhaseSucceeded, starling.PhaseFailed, starling.PhaseCancelled} {
 		m.ended.WithLabelValues(string(p))
 	}
-	if registry == nil {
-		return m, nil
-	}
-	if err := registry.Register(m); err != nil {
-		return nil, fmt.Errorf("register metrics: %w", err)
-	}
-	return m, nil
+	return m
 }
 
 func (m *metrics) close() {
@@ -150,7 +144,7 @@ func (m *metrics) Describe(out chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (m *metrics) Collect(out chan<- prometheus.Metric) {
-	for version, n := range m.s.agentVersions() {
+	for version, n := range m.s.Fleet.AgentVersions() {
 		out <- prometheus.MustNewConstMetric(m.agents, prometheus.GaugeValue, float64(n), strings.ToValidUTF8(version, "?"))
 	}
 	m.ended.Collect(out)
@@ -163,9 +157,9 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 		starling.PhaseStaging: 0, starling.PhaseAwaitingApproval: 0, starling.PhaseRollingOut: 0,
 	}
 	now, age := m.s.cfg.Now(), 0.0
-	t, _ := m.s.leading()
+	t := m.s.Replica.LeaderTerm()
 	if t != nil {
-		now = t.now() // by which deployments are stamped
+		now = t.Now() // by which deployments are stamped
 	}
 	v := m.s.cfg.FSM.View()
 	for _, d := range v.Active() {
@@ -185,10 +179,10 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	leads := 0.0
 	if t != nil {
 		leads = 1
-		m.collectCells(out, t.state.Cells.Sums(now))
+		m.collectCells(out, t.State.Cells.Sums(now))
 		m.collectAbsent(out, t, v)
-		m.links.collect(out, t.state.Caches.Links(m.s.cfg.Region, now))
-		for _, a := range t.state.OwnAilments(v, now) {
+		m.links.collect(out, t.State.Caches.Links(m.s.cfg.Region, now))
+		for _, a := range t.State.OwnAilments(v, now) {
 			out <- prometheus.MustNewConstMetric(m.ailing, prometheus.GaugeValue, float64(a.Machines), a.App)
 		}
 	}
@@ -211,13 +205,13 @@ func (m *metrics) collectCells(out chan<- prometheus.Metric, s control.CellSums)
 }
 
 // collectAbsent tells which machines and regions a leader does not hear.
-func (m *metrics) collectAbsent(out chan<- prometheus.Metric, t *term, v raftfsm.View) {
-	if names, known := t.state.Cells.Absent(t.now()); known {
+func (m *metrics) collectAbsent(out chan<- prometheus.Metric, t *replica.Term, v raftfsm.View) {
+	if names, known := t.State.Cells.Absent(t.Now()); known {
 		out <- prometheus.MustNewConstMetric(m.absent, prometheus.GaugeValue, float64(len(names)))
 	}
-	for _, name := range m.s.otherRegions(v) {
+	for _, name := range m.s.Replica.OtherRegions(v) {
 		seen := 0.0
-		if st, _ := t.state.Dirs.Status(name, t.now()); st.Seen {
+		if st, _ := t.State.Dirs.Status(name, t.Now()); st.Seen {
 			seen = 1
 		}
 		if !v.Lost(name) {

@@ -1,74 +1,74 @@
 package server
 
 import (
-	"context"
-	"net"
-	"net/http"
+	"slices"
 
+	"github.com/starlingdeploy/starling/server/access"
 	"github.com/starlingdeploy/starling/server/appio"
 	"github.com/starlingdeploy/starling/server/artifacts"
-	"github.com/starlingdeploy/starling/server/control"
-	"github.com/starlingdeploy/starling/server/route"
-	"github.com/starlingdeploy/starling/server/seal"
+	"github.com/starlingdeploy/starling/server/caches"
+	"github.com/starlingdeploy/starling/server/canary"
+	"github.com/starlingdeploy/starling/server/deploy"
+	"github.com/starlingdeploy/starling/server/fleet"
+	"github.com/starlingdeploy/starling/server/httpapi"
+	"github.com/starlingdeploy/starling/server/jobs"
+	"github.com/starlingdeploy/starling/server/notify"
+	"github.com/starlingdeploy/starling/server/operator"
+	"github.com/starlingdeploy/starling/server/pushes"
+	"github.com/starlingdeploy/starling/server/regions"
+	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/rpcapi"
+	"github.com/starlingdeploy/starling/server/secrets"
 	"github.com/starlingdeploy/starling/server/sinks"
-	"github.com/starlingdeploy/starling/server/trail"
+	"github.com/starlingdeploy/starling/server/status"
 )
 
-// wireParts creates the types of the subpackages and gives each what it needs of the server.
+// wireParts creates the replica and the features, each after those that it uses.
 func (s *Server) wireParts() {
 	cfg := &s.cfg
-	leading := func() (*control.LeaderState, <-chan struct{}) {
-		t, changed := s.leading()
-		if t == nil {
-			return nil, changed
-		}
-		return t.state, changed
-	}
-	s.sealer = &seal.Sealer{Region: cfg.Region, Keys: cfg.SealKeys, Rand: cfg.Rand}
-	s.Router = route.New(route.Config{
-		Region: cfg.Region, Name: cfg.Name, Raft: cfg.Raft, FSM: cfg.FSM, Transport: s.transport, AwaitSilence: cfg.AwaitSilence,
-		Leading: leading, Regions: s.configuredRegions, LiveRegions: s.partaking, WaitView: s.waitView,
-		Logger: cfg.Logger, Now: cfg.Now,
+	r := replica.New(replica.Config{
+		Region: cfg.Region, Name: cfg.Name, Raft: cfg.Raft, FSM: cfg.FSM, Members: cfg.Members, CaughtUp: cfg.CaughtUp,
+		Regions: cfg.Regions, DialControl: cfg.DialControl, DialCell: cfg.DialCell, AwaitSilence: cfg.AwaitSilence,
+		Replicas: cfg.Replicas, CellMax: cfg.CellMax, CellQuiet: cfg.CellQuiet, Settle: cfg.Settle, TakeoverAfter: cfg.TakeoverAfter,
+		History: cfg.History, UpgradedFromLevel4: cfg.UpgradedFromLevel4, GossipKeyID: cfg.GossipKeyID,
+		Credentials: cfg.Credentials, SealKeys: cfg.SealKeys, AuditDir: cfg.AuditDir, Poster: notify.NewPoster(cfg.NotifyLocal, cfg.ClientCert.TLS(nil)),
+		Committed: s.metrics.committed, Logger: cfg.Logger, Now: cfg.Now, Rand: cfg.Rand,
 	})
-	s.Artifacts = artifacts.New(artifacts.Config{
-		Region: cfg.Region, FSM: cfg.FSM, Blobs: cfg.Blobs, Router: s.Router,
-		Propose: s.propose, Sign: cfg.Sign, VerifyAttestation: cfg.VerifyAttestation, Drop: cfg.Drop,
-		Logger: cfg.Logger, Now: cfg.Now,
+	s.Replica, s.Caches, s.Canary, s.Sinks = r, caches.New(r), canary.New(r), sinks.New(r)
+	s.Artifacts = artifacts.New(r, artifacts.Config{Blobs: cfg.Blobs, Sign: cfg.Sign, VerifyAttestation: cfg.VerifyAttestation, Drop: cfg.Drop})
+	s.Access = access.New(r, access.Config{ResetFile: cfg.ResetFile, Session: cfg.Session})
+	s.Secrets = secrets.New(r, secrets.Config{Codec: cfg.Confidant})
+	s.Operator = operator.New(r, operator.Config{Removals: cfg.Removals, Stop: cfg.Stop})
+	s.Deploy = deploy.New(r, deploy.Config{Canary: s.Canary, Secrets: s.Secrets, Artifacts: s.Artifacts, VerifyAttestation: cfg.VerifyAttestation})
+	s.Pushes = pushes.New(r, pushes.Config{Deploy: s.Deploy})
+	s.Jobs = jobs.New(r, jobs.Config{Secrets: s.Secrets, Pushes: s.Pushes, Artifacts: s.Artifacts, Blobs: cfg.Blobs})
+	s.Fleet = fleet.New(r, fleet.Config{
+		Secrets: s.Secrets, Operator: s.Operator, Jobs: s.Jobs,
+		CA: cfg.CA, CellKey: cfg.CellKey, Enrolment: cfg.Enrolment, Expiries: cfg.Expiries, HostJoins: cfg.HostJoins, Keys: cfg.Keys,
+		Renew: cfg.Renew, Revoked: cfg.Revoked, SignFeed: cfg.SignFeed, Versions: cfg.Versions,
+		Enrolled: s.metrics.enrolled, Renewed: s.metrics.renewed,
 	})
-	s.Sinks = sinks.New(sinks.Config{
-		Region: cfg.Region, FSM: cfg.FSM, Sealer: s.sealer, Poster: s.poster,
-		Propose: s.propose, Commit: s.commit, Deployment: s.deployment,
-		Term:   ofTerm(s, func(t *term) *sinks.Term { return t.sinks }),
-		Logger: cfg.Logger, Now: cfg.Now,
-	})
-	s.Trail = trail.New(trail.Config{
-		Region: cfg.Region, Name: cfg.Name, Dir: cfg.AuditDir, Raft: cfg.Raft, FSM: cfg.FSM,
-		Sealer: s.sealer, Router: s.Router, Poster: s.poster, Credentials: cfg.Credentials,
-		Propose: s.propose, OtherRegions: s.otherRegions, StateTime: s.stateTime,
-		Leader: ofTerm(s, func(t *term) *control.LeaderState { return t.state }),
-		Logger: cfg.Logger, Now: cfg.Now,
-	})
-	var toApps *http.Transport
-	if cfg.DialApp != nil {
-		toApps = &http.Transport{ // a stream for each question: an idle one would keep the connection
-			DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return cfg.DialApp(ctx, addr) },
-			DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10, DisableCompression: true,
-		}
-	}
-	s.AppIO = appio.New(appio.Config{
-		Region: cfg.Region, Name: cfg.Name, FSM: cfg.FSM, Router: s.Router, ToApps: toApps, ToCells: s.toCells,
-		Propose: s.propose, LiveRegions: s.partaking, Machine: s.machineNode, Secrets: s.secretValues,
-		Term:   ofTerm(s, func(t *term) *appio.Term { return t.appIO }),
-		Logger: cfg.Logger, Now: cfg.Now,
-	})
+	s.AppIO = appio.New(r, appio.Config{DialApp: cfg.DialApp, Machine: s.Fleet.MachineNode, Secrets: s.Secrets.Values})
+	s.Status = status.New(r, status.Config{Fleet: s.Fleet, Deploy: s.Deploy, Artifacts: s.Artifacts, Account: cfg.Account, Left: cfg.Left, SignedBy: cfg.SignedBy})
+	s.Regions = regions.New(r, regions.Config{Secrets: s.Secrets, Status: s.Status, Artifacts: s.Artifacts, Blobs: cfg.Blobs, Introductions: cfg.HostJoins.Privileged})
 }
 
-// ofTerm returns a getter for one part of the current term, which yields nil while the server does not lead.
-func ofTerm[T any](s *Server, part func(*term) *T) func() *T {
-	return func() *T {
-		if t := s.leaderTerm(); t != nil {
-			return part(t)
-		}
-		return nil
+func (s *Server) routeTable() []rpcapi.Handler {
+	return slices.Concat(
+		s.Access.Routes(), s.AppIO.Routes(), s.Artifacts.Routes(), s.Caches.Routes(), s.Deploy.Routes(), s.Fleet.Routes(),
+		s.Jobs.Routes(), s.Operator.Routes(), s.Pushes.Routes(), s.Regions.Routes(), s.Secrets.Routes(), s.Status.Routes(),
+	)
+}
+
+func (s *Server) leaderLoops() []replica.Loop {
+	return []replica.Loop{s.Artifacts.Lead, s.Canary.Lead, s.Deploy.Lead, s.Fleet.Lead, s.Jobs.Lead, s.Regions.Lead, s.Sinks.Lead, s.trace}
+}
+
+// Services returns what the HTTP API is served from.
+func (s *Server) Services() httpapi.Services {
+	return httpapi.Services{
+		State: s.Replica, Router: s.Replica.Router, Auditor: s.Replica.Trail,
+		Access: s.Access, AppIO: s.AppIO, Artifacts: s.Artifacts, Caches: s.Caches, Deploy: s.Deploy, Fleet: s.Fleet, Jobs: s.Jobs,
+		Operator: s.Operator, Pushes: s.Pushes, Regions: s.Regions, Secrets: s.Secrets, Sinks: s.Sinks, Status: s.Status,
 	}
 }

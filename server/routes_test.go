@@ -1,4 +1,4 @@
-package server
+package server_test
 
 import (
 	"context"
@@ -12,29 +12,22 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 	"github.com/starlingdeploy/starling/server/raftnode"
-)
-
-var (
-	usServer  = node("us", "s9", starling.RoleServer)
-	usWorker  = node("us", "w1", starling.RoleWorker)
-	usCache   = node("us", "c1", starling.RoleCache)
-	usMachine = node("us", "m0", starling.RoleMachine)
-	euServer  = node("eu", "s1", starling.RoleServer)
-	euMachine = node("eu", "m0", starling.RoleMachine)
-	euWorker  = node("eu", "w1", starling.RoleWorker)
+	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
 // call sends a request as a node and returns the status.
-func call(s *Server, route, body string, as *starling.Node, header ...string) (int, string) {
+func call(s *server.Server, route, body string, as *starling.Node, header ...string) (int, string) {
 	return callCtx(context.Background(), s, route, body, as, header...)
 }
 
-func callCtx(ctx context.Context, s *Server, route, body string, as *starling.Node, header ...string) (int, string) {
+func callCtx(ctx context.Context, s *server.Server, route, body string, as *starling.Node, header ...string) (int, string) {
 	method, path, _ := strings.Cut(route, " ")
 	req := httptest.NewRequest(method, strings.Replace(path, "{id}", "d1", 1), strings.NewReader(body))
 	if as != nil {
-		ctx = starling.WithIdentity(ctx, identity(*as))
+		ctx = starling.WithIdentity(ctx, servertest.Identity(*as))
 	}
 	req = req.WithContext(ctx)
 	for _, h := range header {
@@ -46,33 +39,33 @@ func callCtx(ctx context.Context, s *Server, route, body string, as *starling.No
 }
 
 func TestWhoMayCallWhat(t *testing.T) {
-	b := oneRegion(t, 1)
-	b.app("web", nil)
-	b.elect()
-	everybody := []*starling.Node{nil, &usServer, &usWorker, &usCache, &usMachine, &euServer, &euMachine, &euWorker}
+	b := servertest.OneRegion(t, 1)
+	b.App("web", nil)
+	b.Elect()
+	everybody := []*starling.Node{nil, &servertest.USServer, &servertest.USWorker, &servertest.USCache, &servertest.USMachine, &servertest.EUServer, &servertest.EUMachine, &servertest.EUWorker}
 	tests := []struct {
 		route, body string
 		may         []*starling.Node
 	}{
 		{rpc.RouteStatus.Pattern, "", everybody[1:]},
-		{rpc.RouteCellReport.Pattern, `{"relay":{"name":"m0"}}`, []*starling.Node{&usMachine}},
-		{rpc.RouteWants.Pattern, "", []*starling.Node{&usCache}},
-		{rpc.RouteCacheReport.Pattern, `{"name":"c1"}`, []*starling.Node{&usCache}},
-		{rpc.RouteLease.Pattern, "{}", []*starling.Node{&usWorker}},
-		{rpc.RouteHeartbeat.Pattern, "{}", []*starling.Node{&usWorker}},
-		{rpc.RouteJobLog.Pattern, "{}", []*starling.Node{&usWorker}},
-		{rpc.RouteComplete.Pattern, "{}", []*starling.Node{&usWorker}},
-		{rpc.RouteFail.Pattern, "{}", []*starling.Node{&usWorker}},
-		{rpc.RouteHookLease.Pattern, "{}", []*starling.Node{&usWorker}},
-		{rpc.RouteHookGrant.Pattern, `{"worker":"w9"}`, []*starling.Node{&usServer, &euServer}},
-		{rpc.RouteHookHeartbeat.Pattern, "{}", []*starling.Node{&usWorker, &euServer}},
-		{rpc.RouteHookLog.Pattern, "{}", []*starling.Node{&usWorker, &euServer}},
-		{rpc.RouteHookEnd.Pattern, "{}", []*starling.Node{&usWorker, &euServer}},
-		{rpc.RoutePush.Pattern, "{}", []*starling.Node{&usServer, &euServer}},
-		{rpc.RouteMirror.Pattern, "", []*starling.Node{&usServer, &euServer}},
-		{rpc.RouteAccount.Pattern + "?machine=m0", "", []*starling.Node{&usServer, &euServer}},
-		{rpc.RouteRegionReports.Pattern, "[]", []*starling.Node{&usServer, &euServer}},
-		{rpc.RouteProgress.Pattern, "", []*starling.Node{&usServer, &euServer}},
+		{rpc.RouteCellReport.Pattern, `{"relay":{"name":"m0"}}`, []*starling.Node{&servertest.USMachine}},
+		{rpc.RouteWants.Pattern, "", []*starling.Node{&servertest.USCache}},
+		{rpc.RouteCacheReport.Pattern, `{"name":"c1"}`, []*starling.Node{&servertest.USCache}},
+		{rpc.RouteLease.Pattern, "{}", []*starling.Node{&servertest.USWorker}},
+		{rpc.RouteHeartbeat.Pattern, "{}", []*starling.Node{&servertest.USWorker}},
+		{rpc.RouteJobLog.Pattern, "{}", []*starling.Node{&servertest.USWorker}},
+		{rpc.RouteComplete.Pattern, "{}", []*starling.Node{&servertest.USWorker}},
+		{rpc.RouteFail.Pattern, "{}", []*starling.Node{&servertest.USWorker}},
+		{rpc.RouteHookLease.Pattern, "{}", []*starling.Node{&servertest.USWorker}},
+		{rpc.RouteHookGrant.Pattern, `{"worker":"w9"}`, []*starling.Node{&servertest.USServer, &servertest.EUServer}},
+		{rpc.RouteHookHeartbeat.Pattern, "{}", []*starling.Node{&servertest.USWorker, &servertest.EUServer}},
+		{rpc.RouteHookLog.Pattern, "{}", []*starling.Node{&servertest.USWorker, &servertest.EUServer}},
+		{rpc.RouteHookEnd.Pattern, "{}", []*starling.Node{&servertest.USWorker, &servertest.EUServer}},
+		{rpc.RoutePush.Pattern, "{}", []*starling.Node{&servertest.USServer, &servertest.EUServer}},
+		{rpc.RouteMirror.Pattern, "", []*starling.Node{&servertest.USServer, &servertest.EUServer}},
+		{rpc.RouteAccount.Pattern + "?machine=m0", "", []*starling.Node{&servertest.USServer, &servertest.EUServer}},
+		{rpc.RouteRegionReports.Pattern, "[]", []*starling.Node{&servertest.USServer, &servertest.EUServer}},
+		{rpc.RouteProgress.Pattern, "", []*starling.Node{&servertest.USServer, &servertest.EUServer}},
 	}
 	for _, tt := range tests {
 		for _, who := range everybody {
@@ -80,7 +73,7 @@ func TestWhoMayCallWhat(t *testing.T) {
 			for _, m := range tt.may {
 				may = may || m == who
 			}
-			code, body := call(b.server, tt.route, tt.body, who)
+			code, body := call(b.Server, tt.route, tt.body, who)
 			if got := code != http.StatusForbidden; got != may {
 				t.Errorf("%s as %+v: status %d (%s), may call: %t", tt.route, who, code, body, may)
 			}
@@ -89,18 +82,18 @@ func TestWhoMayCallWhat(t *testing.T) {
 }
 
 func TestNobodySpeaksForOthers(t *testing.T) {
-	b := oneRegion(t, 2)
-	b.app("web", nil)
-	b.submit("d1", "web", starling.Digest{})
-	b.elect()
-	w1 := clientOf(b.server, usWorker)
+	b := servertest.OneRegion(t, 2)
+	b.App("web", nil)
+	b.Submit("d1", "web", starling.Digest{})
+	b.Elect()
+	w1 := servertest.ClientOf(b.Server, servertest.USWorker)
 	job, err := w1.Lease(t.Context(), rpc.LeaseRequest{})
 	if err != nil || job == nil {
 		t.Fatal(job, err)
 	}
-	other := node("us", "w10", starling.RoleWorker)
+	other := servertest.Node("us", "w10", starling.RoleWorker)
 	peer := func(n starling.Node, cluster string) string {
-		id := identity(n)
+		id := servertest.Identity(n)
 		id.Cluster = cluster
 		j, _ := json.Marshal(id)
 		return string(j)
@@ -112,22 +105,22 @@ func TestNobodySpeaksForOthers(t *testing.T) {
 		header            []string
 		status            int
 	}{
-		{"a machine for another", rpc.RouteCellReport.Pattern, `{"relay":{"name":"m1"}}`, usMachine, nil, 400},
-		{"a cache for another", rpc.RouteCacheReport.Pattern, `{"name":"c2"}`, usCache, nil, 403},
-		{"a region for another", rpc.RouteRegionReports.Pattern, `[{"region":"us"}]`, euServer, nil, 403},
+		{"a machine for another", rpc.RouteCellReport.Pattern, `{"relay":{"name":"m1"}}`, servertest.USMachine, nil, 400},
+		{"a cache for another", rpc.RouteCacheReport.Pattern, `{"name":"c2"}`, servertest.USCache, nil, 403},
+		{"a region for another", rpc.RouteRegionReports.Pattern, `[{"region":"us"}]`, servertest.EUServer, nil, 403},
 		{"a worker with another's lease", rpc.RouteHeartbeat.Pattern, string(lease), other, nil, 403},
-		{"the worker itself", rpc.RouteHeartbeat.Pattern, string(lease), usWorker, nil, 204},
-		{"a worker that claims to pass on", rpc.RouteHeartbeat.Pattern, string(lease), other, []string{peer(usWorker, "test")}, 403},
-		{"a foreign server that claims to pass on", rpc.RouteHeartbeat.Pattern, string(lease), euServer, []string{peer(usWorker, "test")}, 403},
-		{"a server that passes on", rpc.RouteHeartbeat.Pattern, string(lease), usServer, []string{peer(usWorker, "test")}, 204},
-		{"a server with another cluster's peer", rpc.RouteHeartbeat.Pattern, string(lease), usServer, []string{peer(usWorker, "evil")}, 400},
-		{"a server with two peers", rpc.RouteHeartbeat.Pattern, string(lease), usServer, []string{peer(usWorker, "test"), peer(usWorker, "test")}, 400},
-		{"a server with nonsense", rpc.RouteHeartbeat.Pattern, string(lease), usServer, []string{"{"}, 400},
-		{"a server with a long peer", rpc.RouteHeartbeat.Pattern, string(lease), usServer, []string{strings.Repeat(" ", maxPeerHeaderBytes) + peer(usWorker, "test")}, 400},
+		{"the worker itself", rpc.RouteHeartbeat.Pattern, string(lease), servertest.USWorker, nil, 204},
+		{"a worker that claims to pass on", rpc.RouteHeartbeat.Pattern, string(lease), other, []string{peer(servertest.USWorker, "test")}, 403},
+		{"a foreign server that claims to pass on", rpc.RouteHeartbeat.Pattern, string(lease), servertest.EUServer, []string{peer(servertest.USWorker, "test")}, 403},
+		{"a server that passes on", rpc.RouteHeartbeat.Pattern, string(lease), servertest.USServer, []string{peer(servertest.USWorker, "test")}, 204},
+		{"a server with another cluster's peer", rpc.RouteHeartbeat.Pattern, string(lease), servertest.USServer, []string{peer(servertest.USWorker, "evil")}, 400},
+		{"a server with two peers", rpc.RouteHeartbeat.Pattern, string(lease), servertest.USServer, []string{peer(servertest.USWorker, "test"), peer(servertest.USWorker, "test")}, 400},
+		{"a server with nonsense", rpc.RouteHeartbeat.Pattern, string(lease), servertest.USServer, []string{"{"}, 400},
+		{"a server with a long peer", rpc.RouteHeartbeat.Pattern, string(lease), servertest.USServer, []string{strings.Repeat(" ", rpcapi.MaxPeerHeaderBytes) + peer(servertest.USWorker, "test")}, 400},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if code, body := call(b.server, tt.route, tt.body, &tt.as, tt.header...); code != tt.status {
+			if code, body := call(b.Server, tt.route, tt.body, &tt.as, tt.header...); code != tt.status {
 				t.Errorf("status %d (%s), want %d", code, body, tt.status)
 			}
 		})
@@ -135,45 +128,45 @@ func TestNobodySpeaksForOthers(t *testing.T) {
 }
 
 func TestBadRequests(t *testing.T) {
-	b := oneRegion(t, 1)
-	b.elect()
+	b := servertest.OneRegion(t, 1)
+	b.Elect()
 	long := `{"relay":{"name":"m0"},"apps":[` + strings.Repeat(`{"app":"a"},`, rpc.MaxReports) + `{"app":"a"}]}`
 	log, _ := json.Marshal(rpc.LogRequest{Data: make([]byte, rpc.MaxLogPostBytes+1)})
 	for _, tt := range []struct {
 		route, body string
 		as          starling.Node
 	}{
-		{rpc.RouteLease.Pattern, "{", usWorker},
-		{rpc.RouteLease.Pattern, `{"slot":-1}`, usWorker},
-		{rpc.RouteLease.Pattern, strings.Repeat(" ", rpc.MaxBodyBytes+1), usWorker},
-		{rpc.RouteCellReport.Pattern, long, usMachine},
-		{rpc.RouteJobLog.Pattern, string(log), usWorker},
-		{rpc.RouteRegionReports.Pattern, `[{"region":"eu","counts":{"failed":-1}}]`, euServer},
-		{strings.Replace(rpc.RouteFeed.Pattern, "feed", "feed?index=x", 1), "", usMachine},
-		{strings.Replace(rpc.RouteWants.Pattern, "wants", "wants?wait=1y", 1), "", usCache},
+		{rpc.RouteLease.Pattern, "{", servertest.USWorker},
+		{rpc.RouteLease.Pattern, `{"slot":-1}`, servertest.USWorker},
+		{rpc.RouteLease.Pattern, strings.Repeat(" ", rpc.MaxBodyBytes+1), servertest.USWorker},
+		{rpc.RouteCellReport.Pattern, long, servertest.USMachine},
+		{rpc.RouteJobLog.Pattern, string(log), servertest.USWorker},
+		{rpc.RouteRegionReports.Pattern, `[{"region":"eu","counts":{"failed":-1}}]`, servertest.EUServer},
+		{strings.Replace(rpc.RouteFeed.Pattern, "feed", "feed?index=x", 1), "", servertest.USMachine},
+		{strings.Replace(rpc.RouteWants.Pattern, "wants", "wants?wait=1y", 1), "", servertest.USCache},
 	} {
-		if code, body := call(b.server, tt.route, tt.body, &tt.as); code != http.StatusBadRequest {
+		if code, body := call(b.Server, tt.route, tt.body, &tt.as); code != http.StatusBadRequest {
 			t.Errorf("%s %.40s: status %d (%.100s), want 400", tt.route, tt.body, code, body)
 		}
 	}
 }
 
 func TestJobProtocol(t *testing.T) {
-	b := oneRegion(t, 0)
-	b.app("web", nil)
-	b.submit("d1", "web", starling.Digest{})
-	b.elect()
+	b := servertest.OneRegion(t, 0)
+	b.App("web", nil)
+	b.Submit("d1", "web", starling.Digest{})
+	b.Elect()
 	ctx := t.Context()
-	w1 := clientOf(b.server, usWorker)
+	w1 := servertest.ClientOf(b.Server, servertest.USWorker)
 	job, err := w1.Lease(ctx, rpc.LeaseRequest{})
 	if err != nil || job == nil || job.Deployment != "d1" || job.Lease == 0 || job.BuildKey == "" {
 		t.Fatalf("job %+v, %v", job, err)
 	}
-	writes := b.raft.written(raftfsm.TypeJobLease)
+	writes := b.Raft.Written(raftfsm.TypeJobLease)
 	if again, err := w1.Lease(ctx, rpc.LeaseRequest{Slot: 1, Holding: []string{"d1"}}); err != nil || again != nil {
 		t.Fatalf("a second job: %+v, %v", again, err)
 	}
-	if n := b.raft.written(raftfsm.TypeJobLease); n != writes {
+	if n := b.Raft.Written(raftfsm.TypeJobLease); n != writes {
 		t.Error("an idle question cost a log entry")
 	}
 
@@ -188,7 +181,7 @@ func TestJobProtocol(t *testing.T) {
 	if next, err = w1.JobLog(ctx, "d1", rpc.LogRequest{Lease: job.Lease, Offset: 3, Data: []byte("lo world")}); err != nil || next != 11 {
 		t.Fatal(next, err)
 	}
-	part, err := b.server.BuildLog(ctx, "d1", 0)
+	part, err := b.Server.Jobs.BuildLog(ctx, "d1", 0)
 	if err != nil || string(part.Data) != "hello world" || part.Next != 11 || part.Done {
 		t.Fatalf("log %+v, %v", part, err)
 	}
@@ -205,7 +198,7 @@ func TestJobProtocol(t *testing.T) {
 		t.Fatal(next, err)
 	}
 	full := "hello world\n--- attempt 2 ---\nsecond"
-	if part, err = b.server.BuildLog(ctx, "d1", 0); err != nil || string(part.Data) != full {
+	if part, err = b.Server.Jobs.BuildLog(ctx, "d1", 0); err != nil || string(part.Data) != full {
 		t.Fatalf("log %q, %v", part.Data, err)
 	}
 
@@ -215,7 +208,7 @@ func TestJobProtocol(t *testing.T) {
 		t.Errorf("completing with the old lease: %v", err)
 	}
 	logData := []byte("second, from the caches")
-	_ = b.blobs.Put(ctx, starling.DigestOf(logData), logData)
+	_ = b.Blobs.Put(ctx, starling.DigestOf(logData), logData)
 	complete := func() error {
 		return w1.Complete(ctx, "d1", rpc.CompleteRequest{Lease: again.Lease, Artifact: art, Log: starling.DigestOf(logData)})
 	}
@@ -224,44 +217,44 @@ func TestJobProtocol(t *testing.T) {
 	if err := complete(); !starling.IsInvalid(err) {
 		t.Errorf("completing without a manifest: %v", err)
 	}
-	b.blobs.built("out")
-	b.blobs.away = errors.New("no cache answers")
+	b.Blobs.Built("out")
+	b.Blobs.Away = errors.New("no cache answers")
 	if err := complete(); !errors.Is(err, starling.ErrUnavailable) {
 		t.Errorf("completing while the caches are away: %v", err)
 	}
-	wantPhase(t, b.deployment("d1"), starling.PhaseBuilding)
-	b.blobs.away = nil
+	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseBuilding)
+	b.Blobs.Away = nil
 	for range 2 {
 		if err := complete(); err != nil {
 			t.Fatal(err)
 		}
-		b.blobs.away = errors.New("a retry needs no cache")
+		b.Blobs.Away = errors.New("a retry needs no cache")
 	}
-	b.blobs.away = nil
-	wantPhase(t, b.deployment("d1"), starling.PhaseReplicating)
-	if a, ok := b.server.Artifacts.Artifact(art.Digest); !ok || a.Region != "us" || a.App != "web" {
+	b.Blobs.Away = nil
+	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseReplicating)
+	if a, ok := b.Server.Artifacts.Artifact(art.Digest); !ok || a.Region != "us" || a.App != "web" {
 		t.Errorf("artifact %+v", a)
 	}
-	if part, err = b.server.BuildLog(ctx, "d1", 0); err != nil || string(part.Data) != full || !part.Done {
+	if part, err = b.Server.Jobs.BuildLog(ctx, "d1", 0); err != nil || string(part.Data) != full || !part.Done {
 		t.Fatalf("log at the end %+v, %v", part, err)
 	}
-	b.elect() // the next leader has no memory of it
-	if part, err = b.server.BuildLog(ctx, "d1", 8); err != nil || string(part.Data) != string(logData[8:]) || !part.Done {
+	b.Elect() // the next leader has no memory of it
+	if part, err = b.Server.Jobs.BuildLog(ctx, "d1", 8); err != nil || string(part.Data) != string(logData[8:]) || !part.Done {
 		t.Fatalf("log from the caches %+v, %v", part, err)
 	}
 }
 
 func TestCancelFencesTheWorker(t *testing.T) {
-	b := oneRegion(t, 0)
-	b.app("web", nil)
-	b.submit("d1", "web", starling.Digest{})
-	b.elect()
-	w1 := clientOf(b.server, usWorker)
+	b := servertest.OneRegion(t, 0)
+	b.App("web", nil)
+	b.Submit("d1", "web", starling.Digest{})
+	b.Elect()
+	w1 := servertest.ClientOf(b.Server, servertest.USWorker)
 	job, err := w1.Lease(t.Context(), rpc.LeaseRequest{})
 	if err != nil || job == nil {
 		t.Fatal(job, err)
 	}
-	d, err := b.server.Act(t.Context(), "ann", "d1", starling.ActionCancel, starling.ActionOptions{})
+	d, err := b.Server.Deploy.Act(t.Context(), "ann", "d1", starling.ActionCancel, starling.ActionOptions{})
 	if err != nil || d.Phase != starling.PhaseCancelled || d.Reason != "cancelled by ann" {
 		t.Fatal(d, err)
 	}
@@ -271,56 +264,56 @@ func TestCancelFencesTheWorker(t *testing.T) {
 	if err := w1.Fail(t.Context(), "d1", rpc.FailRequest{Lease: job.Lease}); !errors.Is(err, starling.ErrFenced) {
 		t.Errorf("fail: %v", err)
 	}
-	if part, err := b.server.BuildLog(t.Context(), "d1", 0); err != nil || !part.Done {
+	if part, err := b.Server.Jobs.BuildLog(t.Context(), "d1", 0); err != nil || !part.Done {
 		t.Errorf("log of a cancelled build: %+v, %v", part, err)
 	}
 }
 
 func TestOneJobGoesToOneOfManyWaiting(t *testing.T) {
-	b := oneRegion(t, 0)
-	b.app("web", nil)
-	b.elect()
+	b := servertest.OneRegion(t, 0)
+	b.App("web", nil)
+	b.Elect()
 	const workers = 20
 	got := make(chan *rpc.Job, workers)
 	for i := range workers {
 		go func() {
-			job, err := clientOf(b.server, usWorker).Lease(t.Context(), rpc.LeaseRequest{Slot: i, WaitMS: 300})
+			job, err := servertest.ClientOf(b.Server, servertest.USWorker).Lease(t.Context(), rpc.LeaseRequest{Slot: i, WaitMS: 300})
 			if err != nil {
 				t.Error(err)
 			}
 			got <- job
 		}()
 	}
-	b.submit("d1", "web", starling.Digest{})
+	b.Submit("d1", "web", starling.Digest{})
 	jobs := 0
 	for range workers {
 		if j := <-got; j != nil {
 			jobs++
 		}
 	}
-	if n := b.raft.written(raftfsm.TypeJobLease); jobs != 1 || n != 1 {
+	if n := b.Raft.Written(raftfsm.TypeJobLease); jobs != 1 || n != 1 {
 		t.Errorf("%d jobs, %d log entries; want one of each", jobs, n)
 	}
 }
 
 func TestFollowersPassOn(t *testing.T) {
-	w := newWire()
-	leader := oneRegion(t, 0)
-	leader.app("web", nil)
-	leader.submit("d1", "web", starling.Digest{})
-	leader.elect()
-	w.serve(t, leader.raft.addr, leader.server.RPC())
+	w := servertest.NewWire()
+	leader := servertest.OneRegion(t, 0)
+	leader.App("web", nil)
+	leader.Submit("d1", "web", starling.Digest{})
+	leader.Elect()
+	w.Serve(t, leader.Raft.Addr, leader.Server.RPC())
 
-	self := node("us", "s2", starling.RoleServer)
-	follower := newBench(t, "us", func(c *Config) {
+	self := servertest.Node("us", "s2", starling.RoleServer)
+	follower := servertest.NewBench(t, "us", func(c *server.Config) {
 		c.Name = self.Name
-		c.DialControl = w.dialer(identity(self))
+		c.DialControl = w.Dialer(servertest.Identity(self))
 	}, self)
-	follower.raft.name = self.Name
-	follower.raft.follow(false, raftnode.Peer{Name: "s1", Addr: leader.raft.addr})
-	defer follower.server.transport.CloseIdleConnections()
+	follower.Raft.Name = self.Name
+	follower.Raft.Follow(false, raftnode.Peer{Name: "s1", Addr: leader.Raft.Addr})
+	defer follower.Server.Replica.Transport.CloseIdleConnections()
 
-	w1 := clientOf(follower.server, usWorker)
+	w1 := servertest.ClientOf(follower.Server, servertest.USWorker)
 	job, err := w1.Lease(t.Context(), rpc.LeaseRequest{})
 	if err != nil || job == nil || job.Deployment != "d1" {
 		t.Fatalf("job %+v, %v", job, err)
@@ -328,22 +321,22 @@ func TestFollowersPassOn(t *testing.T) {
 	if err := w1.Heartbeat(t.Context(), "d1", rpc.HeartbeatRequest{Lease: job.Lease}); err != nil {
 		t.Fatal(err)
 	}
-	if err := clientOf(follower.server, node("us", "w2", starling.RoleWorker)).Heartbeat(t.Context(), "d1", rpc.HeartbeatRequest{Lease: job.Lease}); !errors.Is(err, starling.ErrForbidden) {
+	if err := servertest.ClientOf(follower.Server, servertest.Node("us", "w2", starling.RoleWorker)).Heartbeat(t.Context(), "d1", rpc.HeartbeatRequest{Lease: job.Lease}); !errors.Is(err, starling.ErrForbidden) {
 		t.Errorf("another worker through the follower: %v", err)
 	}
 	st, err := w1.Status(t.Context())
-	if err != nil || st.Name != "s2" || st.IsLeader || st.Leader != leader.raft.addr {
+	if err != nil || st.Name != "s2" || st.IsLeader || st.Leader != leader.Raft.Addr {
 		t.Errorf("status %+v, %v", st, err)
 	}
 
 	// Two followers that take each other for the leader must not pass on in circles.
-	leader.server.setTerm(nil)
-	leader.raft.follow(false, raftnode.Peer{Name: "s2", Addr: "nowhere"})
+	leader.Server.Replica.SetTerm(nil)
+	leader.Raft.Follow(false, raftnode.Peer{Name: "s2", Addr: "nowhere"})
 	err = w1.Heartbeat(t.Context(), "d1", rpc.HeartbeatRequest{Lease: job.Lease})
 	if !errors.Is(err, starling.ErrNotLeader) {
 		t.Errorf("without a leader: %v", err)
 	}
-	w.cut(leader.raft.addr)
+	w.Cut(leader.Raft.Addr)
 	if err = w1.Heartbeat(t.Context(), "d1", rpc.HeartbeatRequest{Lease: job.Lease}); !errors.Is(err, starling.ErrUnavailable) {
 		t.Errorf("with the leader cut off: %v", err)
 	}
@@ -351,18 +344,18 @@ func TestFollowersPassOn(t *testing.T) {
 
 // No bytes from a peer may bring a server down or make it answer "internal".
 func FuzzRoutes(f *testing.F) {
-	b := oneRegion(f, 1)
-	b.app("web", nil)
-	b.submit("d1", "web", starling.Digest{})
-	term := b.elect()
-	b.look(term)
+	b := servertest.OneRegion(f, 1)
+	b.App("web", nil)
+	b.Submit("d1", "web", starling.Digest{})
+	term := b.Elect()
+	b.Look(term)
 	routes := []struct {
 		route string
 		as    starling.Node
 	}{
-		{rpc.RouteLease.Pattern, usWorker}, {rpc.RouteHeartbeat.Pattern, usWorker}, {rpc.RouteJobLog.Pattern, usWorker},
-		{rpc.RouteComplete.Pattern, usWorker}, {rpc.RouteFail.Pattern, usWorker}, {rpc.RouteCellReport.Pattern, usMachine},
-		{rpc.RouteCacheReport.Pattern, usCache}, {rpc.RouteRegionReports.Pattern, euServer}, {rpc.RouteHeartbeat.Pattern, usServer},
+		{rpc.RouteLease.Pattern, servertest.USWorker}, {rpc.RouteHeartbeat.Pattern, servertest.USWorker}, {rpc.RouteJobLog.Pattern, servertest.USWorker},
+		{rpc.RouteComplete.Pattern, servertest.USWorker}, {rpc.RouteFail.Pattern, servertest.USWorker}, {rpc.RouteCellReport.Pattern, servertest.USMachine},
+		{rpc.RouteCacheReport.Pattern, servertest.USCache}, {rpc.RouteRegionReports.Pattern, servertest.EUServer}, {rpc.RouteHeartbeat.Pattern, servertest.USServer},
 	}
 	f.Add(0, []byte(`{"slot":1}`), "")
 	f.Add(2, []byte(`{"lease":3,"offset":-1,"data":"aGk="}`), "")
@@ -379,10 +372,10 @@ func FuzzRoutes(f *testing.F) {
 		if peer != "" {
 			header = append(header, peer)
 		}
-		if code, text := callCtx(hurry, b.server, r.route, string(body), &r.as, header...); code >= 500 && code != http.StatusServiceUnavailable {
+		if code, text := callCtx(hurry, b.Server, r.route, string(body), &r.as, header...); code >= 500 && code != http.StatusServiceUnavailable {
 			t.Errorf("%s: status %d: %s", r.route, code, text)
 		}
-		if err := term.proposeAll(t.Context(), term.state.Decide(b.fsm.View(), term.now())); err != nil {
+		if err := term.ProposeAll(t.Context(), term.State.Decide(b.FSM.View(), term.Now())); err != nil {
 			t.Fatal(err)
 		}
 	})

@@ -12,24 +12,25 @@ import (
 	"github.com/starlingdeploy/starling/internal/tracing"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/replica"
 )
 
 const traceEvery = time.Second
 
-// trace sends the spans of this region's deployments that end after an index. They are made from the record, so it does not
+// trace sends the spans of this region's deployments that end during a term. They are made from the record, so it does not
 // matter who led before.
-func (t *term) trace(ctx context.Context, after uint64) error {
-	for {
+func (s *Server) trace(ctx context.Context, t *replica.Term) error {
+	for after := t.FirstIndex; ; {
 		ended := retry.Sleep(ctx, traceEvery)
-		v := t.s.cfg.FSM.View()
-		if t.s.cfg.Tracer.On() {
+		v := s.Replica.View()
+		if s.cfg.Tracer.On() {
 			events, _ := v.EventsAfter(after, math.MaxInt32, raftfsm.MaxEventsKept)
 			for _, e := range events {
 				if e.Type != starling.EventDeploymentPhase || !e.Phase.Terminal() {
 					continue
 				}
-				if d, ok := t.s.deployment(v, e.Deployment); ok && d.Home == t.s.cfg.Region {
-					traceDeployment(t.s.cfg.Tracer, d)
+				if d, ok := s.Replica.FindDeployment(v, e.Deployment); ok && d.Home == s.cfg.Region {
+					traceDeployment(s.cfg.Tracer, d)
 				}
 			}
 		}

@@ -24,6 +24,7 @@ import (
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/server/fleet"
 	"github.com/starlingdeploy/starling/server/raftnode"
 	"github.com/starlingdeploy/starling/transport"
 )
@@ -167,7 +168,7 @@ func (w *world) start(s *regionServer, with shape, enrolCert, enrolKey []byte) {
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		cfg.Enrolment = &server.Enrolment{Sign: e.Sign, CA: w.ca.CertPEM, TTL: with.ttl}
+		cfg.Enrolment = &fleet.Enrolment{Sign: e.Sign, CA: w.ca.CertPEM, TTL: with.ttl}
 	}
 	if s.Server, err = server.New(cfg); err != nil {
 		w.t.Fatal(err)
@@ -180,7 +181,7 @@ func (w *world) start(s *regionServer, with shape, enrolCert, enrolKey []byte) {
 		}
 	})
 	var https []*http.Server
-	for kind, h := range map[transport.Kind]http.Handler{transport.KindControl: s.RPC(), transport.KindEnrol: s.EnrolHandler()} {
+	for kind, h := range map[transport.Kind]http.Handler{transport.KindControl: s.RPC(), transport.KindEnrol: s.Fleet.EnrolHandler()} {
 		srv := &http.Server{Handler: h, ErrorLog: slog.NewLogLogger(quiet.Handler(), slog.LevelDebug), ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			if q := c.(*transport.Conn); q.Kind() != transport.KindEnrol {
 				return starling.WithIdentity(ctx, q.Peer())

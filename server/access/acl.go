@@ -1,4 +1,4 @@
-package server
+package access
 
 import (
 	"context"
@@ -19,9 +19,9 @@ const (
 	maxTokenNameBytes = 128
 )
 
-// Authenticate implements httpapi.Backend. A token is found by the SHA-256 of its secret,
+// Authenticate implements httpapi.Access. A token is found by the SHA-256 of its secret,
 // so that how long the search takes says nothing about any secret.
-func (s *Server) Authenticate(secret string) (*starling.Token, error) {
+func (s *Service) Authenticate(secret string) (*starling.Token, error) {
 	if s.cfg.Session != nil && strings.HasPrefix(secret, starling.SessionSecretPrefix) {
 		return s.cfg.Session(secret)
 	}
@@ -29,16 +29,16 @@ func (s *Server) Authenticate(secret string) (*starling.Token, error) {
 		secret = secret[:maxSecret]
 	}
 	hash := starling.DigestOf([]byte(secret))
-	starting := s.cfg.CaughtUp != nil && !s.cfg.CaughtUp() // before the lookup, which must not see an older state
-	t, ok := s.cfg.FSM.View().TokenByHash(hash)
+	starting := s.replica.CaughtUp != nil && !s.replica.CaughtUp() // before the lookup, which must not see an older state
+	t, ok := s.replica.View().TokenByHash(hash)
 	switch {
 	case !ok && starting:
-		return nil, fmt.Errorf("server %s has not applied its log yet and cannot verify the token: %w", s.cfg.Name, starling.ErrUnavailable)
+		return nil, fmt.Errorf("server %s has not applied its log yet and cannot verify the token: %w", s.replica.Name, starling.ErrUnavailable)
 	case !ok || subtle.ConstantTimeCompare(t.Hash[:], hash[:]) != 1:
 		return nil, fmt.Errorf("unknown token: %w", starling.ErrForbidden)
 	case t.Revoked:
 		return nil, fmt.Errorf("token %s was revoked: %w", t.ID, starling.ErrForbidden)
-	case !t.ExpiresAt.IsZero() && !s.cfg.Now().Before(t.ExpiresAt):
+	case !t.ExpiresAt.IsZero() && !s.replica.Now().Before(t.ExpiresAt):
 		return nil, fmt.Errorf("token %s has expired: %w", t.ID, starling.ErrForbidden)
 	case !t.Role.Valid() && t.Grant == nil:
 		return nil, fmt.Errorf("token %s has an unknown role: %w", t.ID, starling.ErrForbidden)
@@ -46,25 +46,25 @@ func (s *Server) Authenticate(secret string) (*starling.Token, error) {
 	return t, nil
 }
 
-func (s *Server) BootstrapToken(ctx context.Context) (*starling.IssuedToken, error) {
+func (s *Service) BootstrapToken(ctx context.Context) (*starling.IssuedToken, error) {
 	t, err := s.newToken(starling.NewToken{Name: "bootstrap", Role: starling.ACLOperator})
 	if err != nil {
 		return nil, err
 	}
-	res, err := s.propose(ctx, "bootstrap", raftfsm.TypeTokenBootstrap, raftfsm.TokenBootstrap{Token: t.Token})
+	res, err := s.replica.Propose(ctx, "bootstrap", raftfsm.TypeTokenBootstrap, raftfsm.TokenBootstrap{Token: t.Token})
 	return issued(t, res, err)
 }
 
-func (s *Server) CreateToken(ctx context.Context, actor string, n starling.NewToken) (*starling.IssuedToken, error) {
+func (s *Service) CreateToken(ctx context.Context, actor string, n starling.NewToken) (*starling.IssuedToken, error) {
 	t, err := s.newToken(n)
 	if err != nil {
 		return nil, err
 	}
 	create := raftfsm.TokenCreate{Token: t.Token}
-	if err := s.checkTeams(ctx, s.Rules(), create); err != nil {
+	if err := s.replica.CheckTeams(ctx, s.Rules(), create); err != nil {
 		return nil, err
 	}
-	res, err := s.propose(ctx, actor, raftfsm.TypeTokenCreate, create)
+	res, err := s.replica.Propose(ctx, actor, raftfsm.TypeTokenCreate, create)
 	return issued(t, res, err)
 }
 
@@ -79,7 +79,7 @@ func issued(t *starling.IssuedToken, res raftfsm.Result, err error) (*starling.I
 	return t, nil
 }
 
-func (s *Server) newToken(n starling.NewToken) (*starling.IssuedToken, error) {
+func (s *Service) newToken(n starling.NewToken) (*starling.IssuedToken, error) {
 	switch {
 	case n.Name == "" || len(n.Name) > maxTokenNameBytes:
 		return nil, starling.Invalidf("name", "must be 1 to %d bytes", maxTokenNameBytes)
@@ -88,18 +88,18 @@ func (s *Server) newToken(n starling.NewToken) (*starling.IssuedToken, error) {
 	case n.TTL < 0 || n.TTL.D() > maxTokenTTL:
 		return nil, starling.Invalidf("ttl", "%s is not between 0 and %s", n.TTL, maxTokenTTL)
 	}
-	id, err := s.newID("t-")
+	id, err := s.replica.NewID("t-")
 	if err != nil {
 		return nil, err
 	}
-	text, err := s.random(secretBytes)
+	text, err := s.replica.Random(secretBytes)
 	if err != nil {
 		return nil, err
 	}
 	secret := secretPrefix + text
 	t := &starling.IssuedToken{Secret: secret, Token: starling.Token{
-		ID: id, Name: n.Name, Role: n.Role, Region: s.cfg.Region,
-		Hash: starling.DigestOf([]byte(secret)), CreatedAt: s.cfg.Now().UTC(),
+		ID: id, Name: n.Name, Role: n.Role, Region: s.replica.Region,
+		Hash: starling.DigestOf([]byte(secret)), CreatedAt: s.replica.Now().UTC(),
 	}}
 	t.FourEyes = true
 	if n.Grant != nil {
@@ -119,9 +119,15 @@ func (s *Server) newToken(n starling.NewToken) (*starling.IssuedToken, error) {
 	return t, nil
 }
 
-func (s *Server) Tokens() []*starling.Token { return s.cfg.FSM.View().Tokens() }
+func (s *Service) Tokens() []*starling.Token { return s.replica.View().Tokens() }
 
-func (s *Server) RevokeToken(ctx context.Context, actor, id string) error {
-	_, err := s.propose(ctx, actor, raftfsm.TypeTokenRevoke, raftfsm.TokenRevoke{ID: id})
+func (s *Service) RevokeToken(ctx context.Context, actor, id string) error {
+	_, err := s.replica.Propose(ctx, actor, raftfsm.TypeTokenRevoke, raftfsm.TokenRevoke{ID: id})
+	return err
+}
+
+// RevokeTokenCopy implements httpapi.Access.
+func (s *Service) RevokeTokenCopy(ctx context.Context, actor, id string) error {
+	_, err := s.replica.Propose(ctx, actor, raftfsm.TypeTokenRevokeCopy, raftfsm.TokenRevoke{ID: id})
 	return err
 }

@@ -1,4 +1,4 @@
-package server
+package access
 
 import (
 	"context"
@@ -9,34 +9,35 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
 // resetWithin is how long the proof of a reset is good.
 const resetWithin = 5 * time.Minute
 
-// ResetToken implements httpapi.Backend. The file holds a digest only, so who can read it but not write it gains nothing.
-func (s *Server) ResetToken(ctx context.Context, proof string) (*starling.IssuedToken, error) {
+// ResetToken implements httpapi.Access. The file holds a digest only, so who can read it but not write it gains nothing.
+func (s *Service) ResetToken(ctx context.Context, proof string) (*starling.IssuedToken, error) {
 	if err := s.spendProof(proof); err != nil {
-		s.cfg.Logger.Debug("refused a reset of tokens", "err", err)
-		return nil, starling.Advise(fmt.Errorf("the data_dir of server %s does not contain this proof: %w", s.cfg.Name, starling.ErrForbidden),
+		s.replica.Logger.Debug("refused a reset of tokens", "err", err)
+		return nil, starling.Advise(fmt.Errorf("the data_dir of server %s does not contain this proof: %w", s.replica.Name, starling.ErrForbidden),
 			"run starling acl reset on a server, with its data_dir and its own address as --addr")
 	}
-	s.cfg.Logger.Warn("issuing an operator token to a caller who proved write access to this server's disk")
-	if t, _ := s.leading(); t != nil {
-		return s.resetBy(ctx, s.cfg.Name)
+	s.replica.Logger.Warn("issuing an operator token to a caller who proved write access to this server's disk")
+	if t := s.replica.LeaderTerm(); t != nil {
+		return s.resetBy(ctx, s.replica.Name)
 	}
-	leader := rpc.NewClient(s.Router.ToLeader(s.cfg.Region))
+	leader := rpc.NewClient(s.replica.Router.ToLeader(s.replica.Region))
 	return rpc.RouteReset.Call(ctx, leader, struct{}{})
 }
 
 // spendProof accepts a proof once: of several at a time, only one removes the file.
-func (s *Server) spendProof(proof string) error {
+func (s *Service) spendProof(proof string) error {
 	info, err := os.Stat(s.cfg.ResetFile)
 	if err != nil {
 		return err
 	}
 	want := starling.DigestOf([]byte(proof)).String()
-	if info.Size() != int64(len(want)) || s.cfg.Now().Sub(info.ModTime()) > resetWithin {
+	if info.Size() != int64(len(want)) || s.replica.Now().Sub(info.ModTime()) > resetWithin {
 		return fmt.Errorf("%s does not contain a digest, or is older than %s", s.cfg.ResetFile, resetWithin)
 	}
 	have, err := os.ReadFile(s.cfg.ResetFile)
@@ -49,10 +50,10 @@ func (s *Server) spendProof(proof string) error {
 	return os.Remove(s.cfg.ResetFile)
 }
 
-func (s *Server) resetBy(ctx context.Context, server string) (*starling.IssuedToken, error) {
+func (s *Service) resetBy(ctx context.Context, server string) (*starling.IssuedToken, error) {
 	return s.CreateToken(ctx, "reset:"+server, starling.NewToken{Name: "reset", Role: starling.ACLOperator})
 }
 
-func (s *Server) serveReset(ctx context.Context, c *caller, _ struct{}) (*starling.IssuedToken, error) {
+func (s *Service) serveReset(ctx context.Context, c *rpcapi.Caller, _ struct{}) (*starling.IssuedToken, error) {
 	return s.resetBy(ctx, c.Name)
 }

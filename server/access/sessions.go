@@ -1,4 +1,4 @@
-package server
+package access
 
 import (
 	"context"
@@ -7,8 +7,8 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// EndSessions implements httpapi.Backend.
-func (s *Server) EndSessions(ctx context.Context, actor string, c starling.SessionChoice) error {
-	_, err := s.propose(ctx, actor, raftfsm.TypeSignOut, c)
+// EndSessions implements httpapi.Access.
+func (s *Service) EndSessions(ctx context.Context, actor string, c starling.SessionChoice) error {
+	_, err := s.replica.Propose(ctx, actor, raftfsm.TypeSignOut, c)
 	return err
 }

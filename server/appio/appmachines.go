@@ -96,11 +96,11 @@ func (t *Term) AppMachines(v raftfsm.View, app, machine string) (rpc.AppMachines
 // machinesOf asks regions where an app is to run, or where a machine is. An error says why there is nothing to go to, and what to
 // do about it.
 func (s *Service) machinesOf(ctx context.Context, app, region, machine string) (found []spot, total int, silent []string, err error) {
-	v := s.cfg.FSM.View()
+	v := s.replica.View()
 	if _, ok := v.App(app); !ok {
 		return nil, 0, nil, starling.Advise(fmt.Errorf("app %.80q: %w", app, starling.ErrNotFound), "starling app list shows the apps")
 	}
-	regions := s.cfg.LiveRegions(v)
+	regions := s.replica.LiveRegions(v)
 	if region != "" {
 		if !slices.Contains(regions, region) {
 			return nil, 0, nil, starling.Advise(fmt.Errorf("region %.80q: %w", region, starling.ErrNotFound), "use one of %s", strings.Join(regions, ", "))
@@ -147,10 +147,10 @@ func (s *Service) machinesOf(ctx context.Context, app, region, machine string) (
 }
 
 func (s *Service) appMachinesIn(ctx context.Context, region, app, machine string) (rpc.AppMachines, error) {
-	if t := s.cfg.Term(); t != nil && region == s.cfg.Region {
-		return t.AppMachines(s.cfg.FSM.View(), app, machine)
+	if t := s.leaderTerm(); t != nil && region == s.replica.Region {
+		return t.AppMachines(s.replica.View(), app, machine)
 	}
-	client := rpc.Client{HTTP: &http.Client{Transport: s.cfg.Router.ToLeader(region)}}
+	client := rpc.Client{HTTP: &http.Client{Transport: s.replica.Router.ToLeader(region)}}
 	return client.AppMachines(ctx, app, machine)
 }
 
@@ -168,10 +168,10 @@ func (s *Service) askMachine(ctx context.Context, at spot, pattern string, q url
 }
 
 func (s *Service) askAt(ctx context.Context, at spot, pattern string, q url.Values, body io.Reader) (*rpc.Lines, error) {
-	if at.region == s.cfg.Region {
+	if at.region == s.replica.Region {
 		return s.askHere(ctx, at.machine, pattern, q, body)
 	}
-	addr, err := s.cfg.Router.LeaderOf(ctx, at.region) // any server could; the leader is known to be alive
+	addr, err := s.replica.Router.LeaderOf(ctx, at.region) // any server could; the leader is known to be alive
 	if err != nil {
 		return nil, err
 	}
@@ -179,13 +179,13 @@ func (s *Service) askAt(ctx context.Context, at spot, pattern string, q url.Valu
 }
 
 func (s *Service) appClient(addr string) *rpc.Client {
-	return &rpc.Client{HTTP: &http.Client{Transport: route.To(s.cfg.ToApps, addr)}}
+	return &rpc.Client{HTTP: &http.Client{Transport: route.To(s.toApps, addr)}}
 }
 
 // askHere asks a machine of this region.
 func (s *Service) askHere(ctx context.Context, machine, pattern string, q url.Values, body io.Reader) (*rpc.Lines, error) {
-	if s.cfg.ToApps == nil {
-		return nil, fmt.Errorf("server %s cannot query machines: %w", s.cfg.Name, starling.ErrUnavailable)
+	if s.toApps == nil {
+		return nil, fmt.Errorf("server %s cannot query machines: %w", s.replica.Name, starling.ErrUnavailable)
 	}
 	node, err := s.cfg.Machine(ctx, machine)
 	if err != nil {

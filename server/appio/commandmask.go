@@ -22,7 +22,7 @@ var (
 
 // MaskedCommand implements httpapi.AppIO. If the app's secrets cannot be opened, it withholds the arguments.
 func (s *Service) MaskedCommand(ctx context.Context, app string, command []string) string {
-	v := s.cfg.FSM.View()
+	v := s.replica.View()
 	sets, latest := deployedSecrets(v, app), map[string]uint64{}
 	for _, secret := range v.Secrets(app) {
 		if len(secret.Sealed) > 0 {

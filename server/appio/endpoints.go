@@ -64,11 +64,11 @@ func (t *toldEndpoints) put(k toldKey, e rpc.Endpoints, now time.Time) {
 }
 
 func (s *Service) Endpoints(ctx context.Context, app, region string, index uint64, wait time.Duration) (starling.EndpointList, error) {
-	v := s.cfg.FSM.View()
+	v := s.replica.View()
 	if _, ok := v.App(app); !ok {
 		return starling.EndpointList{}, fmt.Errorf("app %.80q: %w", app, starling.ErrNotFound)
 	}
-	regions := s.cfg.LiveRegions(v)
+	regions := s.replica.LiveRegions(v)
 	if region != "" {
 		if !slices.Contains(regions, region) {
 			return starling.EndpointList{}, fmt.Errorf("region %.80q: %w", region, starling.ErrNotFound)
@@ -101,7 +101,7 @@ func (s *Service) Endpoints(ctx context.Context, app, region string, index uint6
 // awaitRegion returns true once a region's list is not that of an index, and false when ctx ends.
 func (s *Service) awaitRegion(ctx context.Context, k toldKey, index uint64) bool {
 	for ctx.Err() == nil {
-		if now, ok := s.told.get(k, s.cfg.Now()); ok && now.Index != index {
+		if now, ok := s.told.get(k, s.replica.Now()); ok && now.Index != index {
 			return true // somebody else has asked meanwhile
 		}
 		now, err := s.endpointsIn(ctx, k, endpointsPoll)
@@ -126,7 +126,7 @@ func (s *Service) endpointsOf(ctx context.Context, app string, regions []string)
 		wg.Go(func() {
 			k := toldKey{name, app}
 			if said[i], errs[i] = s.endpointsIn(ctx, k, 0); errs[i] != nil {
-				if before, ok := s.told.get(k, s.cfg.Now()); ok {
+				if before, ok := s.told.get(k, s.replica.Now()); ok {
 					said[i], errs[i] = before, nil
 				}
 			}
@@ -150,13 +150,13 @@ func (s *Service) endpointsOf(ctx context.Context, app string, regions []string)
 
 // endpointsIn asks one region, which answers when its list is another than the one that is known here, or after wait.
 func (s *Service) endpointsIn(ctx context.Context, k toldKey, wait time.Duration) (rpc.Endpoints, error) {
-	before, _ := s.told.get(k, s.cfg.Now())
+	before, _ := s.told.get(k, s.replica.Now())
 	var out rpc.Endpoints
 	var err error
-	if t := s.cfg.Term(); t != nil && k.region == s.cfg.Region {
+	if t := s.leaderTerm(); t != nil && k.region == s.replica.Region {
 		out, err = t.AwaitEndpoints(ctx, k.app, before.Index, wait)
 	} else {
-		client := rpc.Client{HTTP: &http.Client{Transport: s.cfg.Router.ToLeader(k.region)}}
+		client := rpc.Client{HTTP: &http.Client{Transport: s.replica.Router.ToLeader(k.region)}}
 		out, err = client.Endpoints(ctx, k.app, before.Index, wait)
 	}
 	switch {
@@ -166,6 +166,6 @@ func (s *Service) endpointsIn(ctx context.Context, k toldKey, wait time.Duration
 		return before, nil
 	}
 	out.List = out.List[:min(len(out.List), starling.MaxEndpoints)]
-	s.told.put(k, out, s.cfg.Now())
+	s.told.put(k, out, s.replica.Now())
 	return out, nil
 }

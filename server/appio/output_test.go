@@ -1,10 +1,8 @@
-package server
+package appio_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"strconv"
 	"strings"
@@ -16,30 +14,12 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/appio"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
-
-// appWorld is a region whose machines all answer by one handler.
-func appWorld(t *testing.T, machines int, answer http.HandlerFunc) *bench {
-	t.Helper()
-	w := newWire()
-	w.serve(t, "machine:1", answer)
-	nodes := []starling.Node{node("us", "c1", starling.RoleCache)}
-	for i := range machines {
-		nodes = append(nodes, node("us", fmt.Sprintf("m%02d", i), starling.RoleMachine))
-	}
-	b := newBench(t, "us", func(c *Config) {
-		c.DialApp = func(ctx context.Context, _ string) (net.Conn, error) {
-			return w.dialer(identity(usServer))(ctx, "machine:1")
-		}
-	}, nodes...)
-	term := toStaging(t, b, nil)
-	b.look(term)
-	return b
-}
 
 func TestOnlySomeOfManyMachinesAreFollowed(t *testing.T) {
 	var asked atomic.Int64
-	b := appWorld(t, starling.MaxMachinesFollowed+8, func(w http.ResponseWriter, r *http.Request) {
+	b := servertest.AppWorld(t, starling.MaxMachinesFollowed+8, func(w http.ResponseWriter, r *http.Request) {
 		asked.Add(1)
 		if r.URL.Query().Get("machine") == "m03" {
 			rpc.WriteProblem(w, fmt.Errorf("no disk: %w", starling.ErrUnavailable))
@@ -47,7 +27,7 @@ func TestOnlySomeOfManyMachinesAreFollowed(t *testing.T) {
 		}
 		_ = rpc.WriteLines(w).Write(rpc.OutputPart{Text: r.URL.Query().Get("tail") + " of " + r.URL.Query().Get("machine") + "\n", At: "a.1"}) // the test sees what is missing
 	})
-	read, err := b.server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web", Tail: 7})
+	read, err := b.Server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web", Tail: 7})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,13 +44,13 @@ func TestOnlySomeOfManyMachinesAreFollowed(t *testing.T) {
 		{App: "nope"}: starling.ErrNotFound, {App: "web", Machine: "nope"}: starling.ErrNotFound, {App: "web", Region: "nope"}: starling.ErrNotFound,
 		{App: "web", Machine: "m03"}: starling.ErrUnavailable,
 	} {
-		if _, err := b.server.AppIO.AppOutput(t.Context(), *q); !errors.Is(err, want) {
+		if _, err := b.Server.AppIO.AppOutput(t.Context(), *q); !errors.Is(err, want) {
 			t.Errorf("%+v: %v", q, err)
 		}
 	}
-	b.members.alive("m05", false)
-	b.speak(b.server.leaderTerm())
-	if _, err := b.server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web", Machine: "m05"}); !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "us/m05 is not alive") {
+	b.Members.Alive("m05", false)
+	b.Speak(b.Server.Replica.LeaderTerm())
+	if _, err := b.Server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web", Machine: "m05"}); !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "us/m05 is not alive") {
 		t.Errorf("a machine that is gone: %v", err)
 	}
 }
@@ -80,7 +60,7 @@ func TestSlowReadersLeaveTheirMachines(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		defer time.Sleep(time.Second) // lets the machine notice that its reader is gone
 		var streams atomic.Int64
-		b := appWorld(t, 1, func(w http.ResponseWriter, r *http.Request) {
+		b := servertest.AppWorld(t, 1, func(w http.ResponseWriter, r *http.Request) {
 			streams.Add(1)
 			_, after, _ := strings.Cut(r.URL.Query().Get("after"), ".")
 			n, err := strconv.Atoi(after)
@@ -94,7 +74,7 @@ func TestSlowReadersLeaveTheirMachines(t *testing.T) {
 				}
 			}
 		})
-		read, err := b.server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web", Follow: true})
+		read, err := b.Server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web", Follow: true})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -121,15 +101,15 @@ func TestSlowReadersLeaveTheirMachines(t *testing.T) {
 }
 
 func TestOldMachinesAreNamed(t *testing.T) {
-	b := appWorld(t, 1, func(w http.ResponseWriter, _ *http.Request) {
+	b := servertest.AppWorld(t, 1, func(w http.ResponseWriter, _ *http.Request) {
 		rpc.WriteProblem(w, fmt.Errorf("there are no such streams: %w", starling.ErrOldProgram))
 	})
-	_, err := b.server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web"})
+	_, err := b.Server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web"})
 	advised, ok := errors.AsType[*starling.Advised](err)
 	if !errors.Is(err, starling.ErrConflict) || !ok || !strings.Contains(advised.Hint, "upgrade") || !strings.Contains(err.Error(), "us/m00") {
 		t.Errorf("%v", err)
 	}
-	if _, err := b.server.AppIO.RunBeside(t.Context(), "ann", "web", starling.RunRequest{Command: []string{"ls"}}, nil); !errors.Is(err, starling.ErrOldProgram) {
+	if _, err := b.Server.AppIO.RunBeside(t.Context(), "ann", "web", starling.RunRequest{Command: []string{"ls"}}, nil); !errors.Is(err, starling.ErrOldProgram) {
 		t.Errorf("%v", err)
 	}
 }

@@ -23,7 +23,7 @@ const maxMaskedDeployments = 32
 // earlier releases wrote unmasked, on machines that no longer have the values. Unless it can open
 // every secret, it also returns an error, and such files must not be shown.
 func (s *Service) outputMask(ctx context.Context, app string) (*strings.Replacer, error) {
-	return s.maskOf(ctx, app, deployedSecrets(s.cfg.FSM.View(), app))
+	return s.maskOf(ctx, app, deployedSecrets(s.replica.View(), app))
 }
 
 // maskOf returns a replacer for sets of an app's secret versions.

@@ -1,4 +1,4 @@
-package server
+package appio_test
 
 import (
 	"errors"
@@ -9,32 +9,33 @@ import (
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
 
 func TestUnmaskedOutputIsWithheldWithoutTheSealKey(t *testing.T) {
-	b := appWorld(t, 1, func(w http.ResponseWriter, _ *http.Request) {
+	b := servertest.AppWorld(t, 1, func(w http.ResponseWriter, _ *http.Request) {
 		out := rpc.WriteLines(w)
 		if err := errors.Join(out.Write(rpc.OutputPart{Text: "old-value\n", At: "a.1"}), out.Write(rpc.OutputPart{Text: "masked\n", At: "a.2", Masked: true})); err != nil {
 			t.Error(err)
 		}
 	})
-	b.server.sealer.Keys = sealedWith("k")
-	b.app("web", func(a *starling.App) { a.Deploy.Secrets = []string{"DB"} })
-	b.setWebSecret("DB", "old-value")
-	b.submit("d2", "web", b.artifact("v2"))
+	b.Server.Replica.Sealer.Keys = servertest.SealedWith("k")
+	b.App("web", func(a *starling.App) { a.Deploy.Secrets = []string{"DB"} })
+	b.SetWebSecret("DB", "old-value")
+	b.Submit("d2", "web", b.Artifact("v2"))
 	logs := func() (text string, err error) {
-		read, err := b.server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web", Tail: 1})
+		read, err := b.Server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web", Tail: 1})
 		if err == nil {
 			err = read(func(o starling.Output) error { text += o.Note + o.Text; return nil })
 		}
 		return text, err
 	}
 
-	b.server.sealer.Keys = sealedWith("x")
+	b.Server.Replica.Sealer.Keys = servertest.SealedWith("x")
 	if text, err := logs(); err != nil || strings.Contains(text, "old-value") || !strings.Contains(text, "seal_key_file") || !strings.HasSuffix(text, "masked\n") {
 		t.Errorf("without the key: %q, %v", text, err)
 	}
-	b.server.sealer.Keys = sealedWith("x", "k")
+	b.Server.Replica.Sealer.Keys = servertest.SealedWith("x", "k")
 	if text, err := logs(); text != "***\nmasked\n" || err != nil {
 		t.Errorf("with the key: %q, %v", text, err)
 	}
@@ -42,20 +43,20 @@ func TestUnmaskedOutputIsWithheldWithoutTheSealKey(t *testing.T) {
 
 func TestOutputIsWithheldWhileSecretsAreSlow(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		b := appWorld(t, 1, func(w http.ResponseWriter, _ *http.Request) {
+		b := servertest.AppWorld(t, 1, func(w http.ResponseWriter, _ *http.Request) {
 			if err := rpc.WriteLines(w).Write(rpc.OutputPart{Text: "old-value\n", At: "a.1"}); err != nil {
 				t.Error(err)
 			}
 		})
-		b.server.sealer.Keys = sealedWith("k")
-		b.app("web", func(a *starling.App) { a.Deploy.Secrets = []string{"DB"} })
-		b.setWebSecret("DB", "old-value")
-		b.submit("d2", "web", b.artifact("v2"))
-		b.server.sealer.Keys = func(string) ([][]byte, error) {
+		b.Server.Replica.Sealer.Keys = servertest.SealedWith("k")
+		b.App("web", func(a *starling.App) { a.Deploy.Secrets = []string{"DB"} })
+		b.SetWebSecret("DB", "old-value")
+		b.Submit("d2", "web", b.Artifact("v2"))
+		b.Server.Replica.Sealer.Keys = func(string) ([][]byte, error) {
 			<-t.Context().Done()
 			return nil, t.Context().Err()
 		}
-		read, err := b.server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web", Tail: 1})
+		read, err := b.Server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web", Tail: 1})
 		text := ""
 		if err == nil {
 			err = read(func(o starling.Output) error { text += o.Note + o.Text; return nil })

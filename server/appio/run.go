@@ -30,7 +30,7 @@ func (s *Service) RunBeside(ctx context.Context, actor, app string, ask starling
 	if err != nil {
 		return nil, err
 	}
-	_, err = s.cfg.Propose(ctx, actor, raftfsm.TypeAppRan, raftfsm.AppRan{App: app, Program: ask.Program(), Region: at.region, Machine: at.machine})
+	_, err = s.replica.Propose(ctx, actor, raftfsm.TypeAppRan, raftfsm.AppRan{App: app, Program: ask.Program(), Region: at.region, Machine: at.machine})
 	if errors.Is(err, raftnode.ErrServerTooOld) {
 		return nil, starling.Advise(fmt.Errorf("commands can run alongside apps once every server is upgraded: %w", err), "upgrade every server first")
 	}

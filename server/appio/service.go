@@ -2,48 +2,65 @@ package appio
 
 import (
 	"context"
-	"log/slog"
+	"net"
 	"net/http"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
-	"github.com/starlingdeploy/starling/server/route"
+	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
 // Config is what a Service needs of its server.
 type Config struct {
-	Region, Name string
-	FSM          *raftfsm.FSM
-	Router       *route.Router
-	ToApps       *http.Transport // to machines, and to servers of other regions that pass on to theirs; nil: they cannot be asked
-	ToCells      *http.Transport // to the relays of cells; nil: likewise
-
-	// Propose commits one command at the leader.
-	Propose func(ctx context.Context, actor string, t raftfsm.Type, payload any) (raftfsm.Result, error)
-	// Term returns the current term, or nil if this server does not lead.
-	Term func() *Term
-	// LiveRegions lists the regions that are not lost, this one included, by name.
-	LiveRegions func(raftfsm.View) []string
+	// DialApp reaches machines, and servers of other regions that forward to theirs. Nil: they cannot be queried.
+	DialApp func(ctx context.Context, addr string) (net.Conn, error)
 	// Machine looks up a machine of this region.
 	Machine func(ctx context.Context, name string) (starling.Node, error)
 	// Secrets returns the values of secrets, which are masked in output.
 	Secrets func(ctx context.Context, want *rpc.SecretVersions) (rpc.SecretValues, error)
-
-	Logger *slog.Logger
-	Now    func() time.Time
 }
 
 // Service reaches apps on their machines, in all regions. It implements httpapi.AppIO.
 type Service struct {
-	cfg  Config
-	told toldEndpoints
+	replica *replica.Replica
+	cfg     Config
+	toApps  *http.Transport // nil without DialApp
+	told    toldEndpoints
 }
 
 // New returns a service.
-func New(cfg Config) *Service { return &Service{cfg: cfg} }
+func New(r *replica.Replica, cfg Config) *Service {
+	s := &Service{replica: r, cfg: cfg}
+	if cfg.DialApp != nil {
+		s.toApps = &http.Transport{ // one stream for each request: an idle one would keep the connection open
+			DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return cfg.DialApp(ctx, addr) },
+			DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10, DisableCompression: true,
+		}
+	}
+	return s
+}
+
+// Routes returns the handlers of its internal routes.
+func (s *Service) Routes() []rpcapi.Handler {
+	return []rpcapi.Handler{rpcapi.Handle(rpc.RouteAppMachines, s.serveAppMachines), rpcapi.Handle(rpc.RouteEndpoints, s.serveEndpoints)}
+}
+
+func (s *Service) serveAppMachines(_ context.Context, c *rpcapi.Caller, _ rpc.None) (rpc.AppMachines, error) {
+	return s.termOf(c.Term).AppMachines(s.replica.View(), c.Query.Get("app"), c.Query.Get("machine"))
+}
+
+func (s *Service) serveEndpoints(ctx context.Context, c *rpcapi.Caller, _ rpc.None) (rpc.Endpoints, error) {
+	index, wait, err := c.Blocking()
+	if err != nil {
+		return rpc.Endpoints{}, err
+	}
+	ctx, cancel := c.Term.Within(ctx)
+	defer cancel()
+	return s.termOf(c.Term).AwaitEndpoints(ctx, c.Query.Get("app"), index, wait)
+}
 
 // Term caches where apps run in this region, during one term of this server as leader.
 type Term struct {
@@ -54,7 +71,16 @@ type Term struct {
 	spots   spotBoard
 }
 
-// NewTerm returns an empty cache for the term with this state and clock.
-func (s *Service) NewTerm(state *control.LeaderState, now func() time.Time) *Term {
-	return &Term{s: s, state: state, now: now, serving: servingBoard{apps: map[string]*appServing{}}}
+func (s *Service) termOf(t *replica.Term) *Term {
+	return replica.Local(t, func() *Term {
+		return &Term{s: s, state: t.State, now: t.Now, serving: servingBoard{apps: map[string]*appServing{}}}
+	})
+}
+
+// leaderTerm returns nil if this server does not lead.
+func (s *Service) leaderTerm() *Term {
+	if t := s.replica.LeaderTerm(); t != nil {
+		return s.termOf(t)
+	}
+	return nil
 }

@@ -91,7 +91,7 @@ func (t *Term) endpoints(ctx context.Context, app string) (rpc.Endpoints, error)
 		return rpc.Endpoints{}, unheard
 	}
 	cells := t.state.Cells.Serving(app)
-	v := t.s.cfg.FSM.View()
+	v := t.s.replica.View()
 	t.askServing(ctx, v, app, a, cells)
 	if a.lookedAt.IsZero() && begun.Sub(a.since) < rpc.CellSilentAfter {
 		for name, c := range cells {
@@ -129,7 +129,7 @@ func (t *Term) askServing(ctx context.Context, v raftfsm.View, app string, a *ap
 		}
 	}
 	a.told = told
-	if t.s.cfg.ToCells == nil {
+	if t.s.replica.ToCells == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, AskWithin)
@@ -139,10 +139,10 @@ func (t *Term) askServing(ctx context.Context, v raftfsm.View, app string, a *ap
 	g.SetLimit(maxCellsAtOnce)
 	for _, q := range open {
 		g.Go(func() error {
-			client := rpc.Client{HTTP: &http.Client{Transport: route.To(t.s.cfg.ToCells, q.speaker.Addr)}}
+			client := rpc.Client{HTTP: &http.Client{Transport: route.To(t.s.replica.ToCells, q.speaker.Addr)}}
 			said, err := client.CellServing(ctx, app)
 			if err != nil { // the next look asks again
-				t.s.cfg.Logger.Debug("cannot ask a cell for an app's endpoints", "cell", q.cell, "speaker", q.speaker.Name, "app", app, "err", err)
+				t.s.replica.Logger.Debug("cannot ask a cell for an app's endpoints", "cell", q.cell, "speaker", q.speaker.Name, "app", app, "err", err)
 				return nil
 			}
 			mu.Lock()

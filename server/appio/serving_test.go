@@ -1,4 +1,4 @@
-package server
+package appio_test
 
 import (
 	"context"
@@ -13,7 +13,9 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server"
 	"github.com/starlingdeploy/starling/server/appio"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
 
 // cellServing is a cell's speaker that says who serves.
@@ -52,28 +54,28 @@ func TestEndpointsFollowTheirMachines(t *testing.T) {
 	relay := &cellServing{}
 	at := httptest.NewServer(relay)
 	t.Cleanup(at.Close)
-	with := withCells(4)
-	b := newBench(t, "us", func(c *Config) {
+	with := servertest.WithCells(4)
+	b := servertest.NewBench(t, "us", func(c *server.Config) {
 		with(c)
 		c.DialCell = func(ctx context.Context, _ string) (net.Conn, error) {
 			var d net.Dialer
 			return d.DialContext(ctx, "tcp", at.Listener.Addr().String())
 		}
-	}, node("us", "c1", starling.RoleCache))
-	t.Cleanup(func() { b.server.toCells.CloseIdleConnections() })
-	term := toStaging(t, b, nil)
-	tickets := b.enlist(3)
-	b.look(term)
-	g, _ := b.fsm.View().Goal("web")
+	}, servertest.Node("us", "c1", starling.RoleCache))
+	t.Cleanup(func() { b.Server.Replica.ToCells.CloseIdleConnections() })
+	term := servertest.ToStaging(t, b, nil)
+	tickets := b.Enlist(3)
+	b.Look(term)
+	g, _ := b.FSM.View().Goal("web")
 	slots := []int{tickets[0].Slot, tickets[1].Slot, tickets[2].Slot}
 	report := func(serving uint64, alive ...int) {
-		b.cellReport(term, "m0", tickets[0].Cell, alive, rpc.CellApp{App: "web", Generation: g.Generation, Revision: g.Revision, Serving: serving})
+		b.CellReport(term, "m0", tickets[0].Cell, alive, rpc.CellApp{App: "web", Generation: g.Generation, Revision: g.Revision, Serving: serving})
 	}
 	var index uint64
 	expect := func(when string, want ...string) starling.EndpointList {
 		t.Helper()
-		b.clock.advance(appio.ServeLookMax)
-		out, err := b.server.AppIO.Endpoints(t.Context(), "web", "", index, time.Second)
+		b.Clock.Advance(appio.ServeLookMax)
+		out, err := b.Server.AppIO.Endpoints(t.Context(), "web", "", index, time.Second)
 		got := []string{}
 		for _, e := range out.List {
 			got = append(got, e.Machine+" "+string(e.Health))
@@ -101,8 +103,8 @@ func TestEndpointsFollowTheirMachines(t *testing.T) {
 	}
 
 	asked := relay.asked
-	b.clock.advance(appio.ServeLookMax)
-	if out, err := b.server.AppIO.Endpoints(t.Context(), "web", "us", index, 300*time.Millisecond); err != nil || out.Index != index || relay.asked != asked {
+	b.Clock.Advance(appio.ServeLookMax)
+	if out, err := b.Server.AppIO.Endpoints(t.Context(), "web", "us", index, 300*time.Millisecond); err != nil || out.Index != index || relay.asked != asked {
 		t.Errorf("nothing has changed: %+v, %v, the cell was asked %d times", out, err, relay.asked-asked)
 	}
 
@@ -124,7 +126,7 @@ func TestEndpointsFollowTheirMachines(t *testing.T) {
 	report(10, slots...)
 	expect("and by one again", "m0 ailing", "m1 healthy", "m2 healthy")
 
-	if _, err := b.server.SetStanding(t.Context(), "ann", starling.StandingChange{Name: "m0", To: starling.StandingDraining}); err != nil {
+	if _, err := b.Server.Fleet.SetStanding(t.Context(), "ann", starling.StandingChange{Name: "m0", To: starling.StandingDraining}); err != nil {
 		t.Fatal(err)
 	}
 	expect("a machine drains, and still serves", "m1 healthy", "m2 healthy")
@@ -132,14 +134,14 @@ func TestEndpointsFollowTheirMachines(t *testing.T) {
 	relay.say(11, slots[:1]) // a new speaker, which has heard one machine so far
 	report(11, slots[0], slots[1])
 	expect("one is not seen, the others are not heard", "m1 healthy", "m2 silent")
-	b.clock.advance(appio.ServeSilentFor)
+	b.Clock.Advance(appio.ServeSilentFor)
 	report(11, slots[0], slots[1])
 	expect("for a minute")
 
-	if _, err := b.server.AppIO.Endpoints(t.Context(), "nope", "", 0, 0); !errors.Is(err, starling.ErrNotFound) {
+	if _, err := b.Server.AppIO.Endpoints(t.Context(), "nope", "", 0, 0); !errors.Is(err, starling.ErrNotFound) {
 		t.Errorf("an app that does not exist: %v", err)
 	}
-	if _, err := b.server.AppIO.Endpoints(t.Context(), "web", "eu", 0, 0); !errors.Is(err, starling.ErrNotFound) {
+	if _, err := b.Server.AppIO.Endpoints(t.Context(), "web", "eu", 0, 0); !errors.Is(err, starling.ErrNotFound) {
 		t.Errorf("a region that does not exist: %v", err)
 	}
 
@@ -148,14 +150,14 @@ func TestEndpointsFollowTheirMachines(t *testing.T) {
 	relay.deaf = true
 	relay.mu.Unlock()
 	before := index
-	term = b.elect()
-	b.look(term)
+	term = b.Elect()
+	b.Look(term)
 	report(9, slots...)
-	if out, err := b.server.AppIO.Endpoints(t.Context(), "web", "", 0, 0); err != nil || out.Index != before {
+	if out, err := b.Server.AppIO.Endpoints(t.Context(), "web", "", 0, 0); err != nil || out.Index != before {
 		t.Errorf("what was told last holds: %+v, %v", out, err)
 	}
-	b.server.wireParts() // forgets what regions have reported
-	if _, err := b.server.AppIO.Endpoints(t.Context(), "web", "", 0, 0); !errors.Is(err, starling.ErrUnavailable) {
+	b.Server.AppIO = appio.New(b.Server.Replica, appio.Config{}) // forgets what regions have reported
+	if _, err := b.Server.AppIO.Endpoints(t.Context(), "web", "", 0, 0); !errors.Is(err, starling.ErrUnavailable) {
 		t.Errorf("nothing was told before: %v", err)
 	}
 }

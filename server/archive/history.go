@@ -1,16 +1,14 @@
-package server
+package archive
 
 import (
 	"bufio"
 	"bytes"
 	"compress/gzip"
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -38,12 +36,9 @@ const (
 
 	// recentCopies stay as records of each other region's apps: a record may take 7 kB of memory.
 	recentCopies = 1_000
-
-	historyEvery      = time.Second // that the leader looks for something to archive
-	historyRetryAfter = time.Minute // once that is refused: some server is too old, say
 )
 
-func (h *History) setDefaults() error {
+func (h *History) SetDefaults() error {
 	if h.Keep == 0 {
 		h.Keep = DefaultHistoryKeep
 	}
@@ -66,50 +61,8 @@ func (h *History) Check() error {
 	return nil
 }
 
-// keepHistory moves what has ended long ago into the archive, and drops what retention
-// lets go.
-func (t *term) keepHistory(ctx context.Context) error {
-	told := "" // the last reason, not to be told again every minute
-	for {
-		pause := historyEvery
-		for {
-			more, err := t.archiveNext(ctx)
-			if err != nil && ctx.Err() == nil {
-				if told != err.Error() {
-					told = err.Error()
-					t.s.cfg.Logger.Warn("cannot archive deployments; retrying", "err", err)
-				}
-				pause = historyRetryAfter
-			}
-			if err != nil || !more {
-				break
-			}
-		}
-		if err := retry.Sleep(ctx, pause); err != nil {
-			return err
-		}
-	}
-}
-
-// archiveNext makes one step and reports whether there was one to make.
-func (t *term) archiveNext(ctx context.Context) (bool, error) {
-	typ, payload, err := t.s.configuredHistory().next(t.s.cfg.FSM.View(), t.s.cfg.Region, t.now())
-	if err != nil || payload == nil {
-		return false, err
-	}
-	cmd, err := raftfsm.NewCommand(typ, t.now(), t.actor(), payload)
-	if err != nil {
-		return false, err
-	}
-	results, err := t.s.commit(ctx, cmd)
-	if err != nil {
-		return false, err
-	}
-	return true, results[0].Err
-}
-
-// next returns the next command that keeps the history of a region in bounds, none if it is.
-func (h *History) next(v raftfsm.View, region string, now time.Time) (raftfsm.Type, any, error) {
+// Next returns the next command that keeps the history of a region in bounds, none if it is.
+func (h *History) Next(v raftfsm.View, region string, now time.Time) (raftfsm.Type, any, error) {
 	var before time.Time
 	if h.MaxAge > 0 {
 		before = now.Add(-h.MaxAge)
@@ -124,16 +77,16 @@ func (h *History) next(v raftfsm.View, region string, now time.Time) (raftfsm.Ty
 			return raftfsm.TypeHistoryDrop, raftfsm.HistoryDrop{Home: home, Through: through}, nil
 		}
 		if ds := v.Archivable(home, recent); ds != nil {
-			p, err := pack(home, ds)
+			p, err := Pack(home, ds)
 			return raftfsm.TypeHistoryArchive, p, err
 		}
 	}
 	return "", nil, nil
 }
 
-// pack makes the command that archives deployments of a home, as many of them as fit:
+// Pack makes the command that archives deployments of a home, as many of them as fit:
 // their JSON, one in a line, through gzip.
-func pack(home string, ds []*starling.Deployment) (*raftfsm.HistoryArchive, error) {
+func Pack(home string, ds []*starling.Deployment) (*raftfsm.HistoryArchive, error) {
 	for {
 		p := &raftfsm.HistoryArchive{Home: home}
 		var b bytes.Buffer
@@ -158,8 +111,8 @@ func pack(home string, ds []*starling.Deployment) (*raftfsm.HistoryArchive, erro
 // maxSegmentTextBytes bounds what is unpacked of one segment.
 const maxSegmentTextBytes = raftfsm.MaxSegmentDeployments * raftfsm.MaxMirroredRecordBytes
 
-// unpack reads some of a segment's deployments, by line.
-func unpack(s *raftfsm.Segment, lines map[int]bool) (map[int]*starling.Deployment, error) {
+// Unpack reads some of a segment's deployments, by line.
+func Unpack(s *raftfsm.Segment, lines map[int]bool) (map[int]*starling.Deployment, error) {
 	z, err := gzip.NewReader(bytes.NewReader(s.Data))
 	if err != nil {
 		return nil, fmt.Errorf("segment %d of %s: %w: %w", s.Seq, s.Home, starling.ErrCorrupt, err)
@@ -183,9 +136,9 @@ func unpack(s *raftfsm.Segment, lines map[int]bool) (map[int]*starling.Deploymen
 	return out, nil
 }
 
-// records returns the deployments of a list, those in the archive unpacked. What cannot
+// Records returns the deployments of a list, those in the archive unpacked. What cannot
 // be read is left out, and the error tells of it.
-func records(list []raftfsm.Listed) ([]*starling.Deployment, error) {
+func Records(list []raftfsm.Listed) ([]*starling.Deployment, error) {
 	wanted := map[*raftfsm.Segment]map[int]bool{}
 	for _, l := range list {
 		if l.Deployment == nil {
@@ -198,7 +151,7 @@ func records(list []raftfsm.Listed) ([]*starling.Deployment, error) {
 	var failed error
 	unpacked := map[*raftfsm.Segment]map[int]*starling.Deployment{}
 	for s, lines := range wanted {
-		ds, err := unpack(s, lines)
+		ds, err := Unpack(s, lines)
 		if err != nil {
 			failed = err
 		}
@@ -217,27 +170,10 @@ func records(list []raftfsm.Listed) ([]*starling.Deployment, error) {
 	return out, failed
 }
 
-// deployment returns a record, from the archive if it is there.
-func (s *Server) deployment(v raftfsm.View, id string) (*starling.Deployment, bool) {
-	if d, ok := v.Deployment(id); ok {
-		return d, true
-	}
-	l, ok := v.Archived(id)
-	if !ok {
-		return nil, false
-	}
-	ds, err := records([]raftfsm.Listed{l})
-	if err != nil {
-		s.cfg.Logger.Error("cannot read the archive", "deployment", id, "err", err)
-		return nil, false
-	}
-	return ds[0], true
-}
-
-// submittedLongAgo unpacks the deployment that the archive has for an idempotency key.
+// Submitted unpacks the deployment that the archive has for an idempotency key.
 // Nothing is deployed for that key while it cannot be read.
-func submittedLongAgo(l raftfsm.Listed, idempotencyKey string) (*starling.Deployment, error) {
-	ds, err := records([]raftfsm.Listed{l})
+func Submitted(l raftfsm.Listed, idempotencyKey string) (*starling.Deployment, error) {
+	ds, err := Records([]raftfsm.Listed{l})
 	if err != nil {
 		// Not as ErrCorrupt: that would tell the client to send better bytes.
 		return nil, fmt.Errorf("submit: deployment %s has this idempotency key but cannot be read: %v", l.Head.ID, err)
@@ -246,12 +182,4 @@ func submittedLongAgo(l raftfsm.Listed, idempotencyKey string) (*starling.Deploy
 		return d, nil
 	}
 	return nil, fmt.Errorf("%w: this idempotency key has the same hash as the key of deployment %s: use a different key", starling.ErrConflict, l.Head.ID)
-}
-
-func (s *Server) Deployments(f starling.DeploymentFilter) []*starling.Deployment {
-	ds, err := records(s.cfg.FSM.View().History(f))
-	if err != nil {
-		s.cfg.Logger.Error("some archived deployments cannot be read", "err", err)
-	}
-	return ds
 }

@@ -14,10 +14,10 @@ import (
 const missingBatchDigests = 8192
 
 func (s *Store) Artifact(d starling.Digest) (*starling.Artifact, bool) {
-	return s.cfg.FSM.View().Artifact(d)
+	return s.replica.View().Artifact(d)
 }
 
-func (s *Store) Artifacts() []*starling.Artifact { return s.cfg.FSM.View().Artifacts() }
+func (s *Store) Artifacts() []*starling.Artifact { return s.replica.View().Artifacts() }
 
 func (s *Store) MissingChunks(ctx context.Context, ds []starling.Digest) ([]starling.Digest, error) {
 	if len(ds) > starling.MaxChunks {
@@ -57,7 +57,7 @@ func (s *Store) RegisterArtifact(ctx context.Context, actor, app string, manifes
 		if err := starling.CheckName("app", app); err != nil {
 			return nil, err
 		}
-		if _, ok := s.cfg.FSM.View().App(app); !ok {
+		if _, ok := s.replica.View().App(app); !ok {
 			return nil, fmt.Errorf("app %s: %w", app, starling.ErrNotFound)
 		}
 	}
@@ -87,9 +87,9 @@ func (s *Store) RegisterArtifact(ctx context.Context, actor, app string, manifes
 			files++
 		}
 	}
-	res, err := s.cfg.Propose(ctx, actor, raftfsm.TypeArtifactRegister, raftfsm.ArtifactRegister{Artifact: starling.Artifact{
+	res, err := s.replica.Propose(ctx, actor, raftfsm.TypeArtifactRegister, raftfsm.ArtifactRegister{Artifact: starling.Artifact{
 		Digest: digest, App: app, Bytes: m.Bytes(), Files: files, Chunks: len(m.Chunks),
-		Region: s.cfg.Region, Actor: actor, CreatedAt: s.cfg.Now(),
+		Region: s.replica.Region, Actor: actor, CreatedAt: s.replica.Now(),
 	}})
 	if err != nil {
 		return nil, err

@@ -31,7 +31,7 @@ func (s *Store) attestationsIn(envelope []byte, d starling.Digest) (out []*starl
 	for _, raw := range all {
 		a, err := s.cfg.VerifyAttestation(raw, d)
 		if err != nil {
-			s.cfg.Logger.Warn("ignoring a provenance statement", "artifact", d, "err", err)
+			s.replica.Logger.Warn("ignoring a provenance statement", "artifact", d, "err", err)
 			continue
 		}
 		out = append(out, a)
@@ -101,7 +101,7 @@ func (s *Store) FindAttestation(ctx context.Context, v raftfsm.View, sub *raftfs
 
 // TakeAttestation puts a worker's statement into the end of its build, if the app demands one and this one is enough.
 func (s *Store) TakeAttestation(done *raftfsm.JobComplete, attestation string) error {
-	d, ok := s.cfg.FSM.View().Deployment(done.ID)
+	d, ok := s.replica.View().Deployment(done.ID)
 	if !ok || d.Spec.Deploy.Provenance == nil {
 		return nil
 	}
@@ -126,7 +126,7 @@ func (s *Store) signPushed(ctx context.Context, d starling.Digest, manifest []by
 	defer cancel()
 	old, err := s.cfg.Blobs.Manifest(ctx, d)
 	if err != nil && !errors.Is(err, starling.ErrNotFound) { // a push is how a lost artifact comes back
-		s.cfg.Logger.Warn("failed to look up the provenance of earlier builds", "artifact", d, "err", err)
+		s.replica.Logger.Warn("failed to look up the provenance of earlier builds", "artifact", d, "err", err)
 	}
 	return artifact.Inherit(envelope, old)
 }

@@ -24,7 +24,7 @@ func (s *Store) ReadBlob(ctx context.Context, q rpc.BlobRequest) ([]byte, error)
 	ctx, cancel := context.WithTimeout(ctx, remoteBlobWithin)
 	defer cancel()
 	for _, region := range s.blobRegions(q) {
-		client := rpc.NewClient(s.cfg.Router.ToRegion(region, nil))
+		client := rpc.NewClient(s.replica.Router.ToRegion(region, nil))
 		switch data, err := rpc.RouteReadBlob.Call(ctx, client, q); {
 		case errors.Is(err, starling.ErrNotFound):
 		case err != nil: // still "not found" for callers that can do without it
@@ -42,7 +42,7 @@ func (s *Store) ReadBlob(ctx context.Context, q rpc.BlobRequest) ([]byte, error)
 // blobRegions lists the regions to ask for a blob, the likeliest first: for a manifest its origin,
 // for a chunk the region that had the previous blob.
 func (s *Store) blobRegions(q rpc.BlobRequest) []string {
-	v := s.cfg.FSM.View()
+	v := s.replica.View()
 	var likeliest string
 	if q.Manifest {
 		a, ok := v.Artifact(q.Digest)

@@ -2,13 +2,13 @@ package artifacts
 
 import (
 	"context"
-	"log/slog"
 	"sync/atomic"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/route"
+	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
 // ManifestWithin is how long the caches may take to return a manifest.
@@ -16,20 +16,10 @@ const ManifestWithin = 5 * time.Second
 
 // Config is what a Store needs of its server. Sign, VerifyAttestation and Drop are described in server.Config.
 type Config struct {
-	Region string
-	FSM    *raftfsm.FSM
-	Blobs  Blobs
-	Router *route.Router
-
-	// Propose commits one command at the leader.
-	Propose func(ctx context.Context, actor string, t raftfsm.Type, payload any) (raftfsm.Result, error)
-
+	Blobs             Blobs
 	Sign              func(manifest []byte) (envelope []byte, err error)
 	VerifyAttestation func(attestation []byte, artifact starling.Digest) (*starling.Attestation, error)
 	Drop              func(ctx context.Context, ds []starling.Digest, idle time.Duration) error
-
-	Logger *slog.Logger
-	Now    func() time.Time
 }
 
 // Blobs is the region's caches as one; *blobcache.Region is one.
@@ -55,9 +45,24 @@ type Manifests interface {
 
 // Store gives access to a region's artifacts. It implements httpapi.Artifacts, which documents those methods.
 type Store struct {
+	replica        *replica.Replica
 	cfg            Config
 	lastBlobRegion atomic.Pointer[string] // see blobRegions
 }
 
 // New returns a store.
-func New(cfg Config) *Store { return &Store{cfg: cfg} }
+func New(r *replica.Replica, cfg Config) *Store { return &Store{replica: r, cfg: cfg} }
+
+// Routes returns the handlers of its internal routes.
+func (s *Store) Routes() []rpcapi.Handler {
+	return []rpcapi.Handler{rpcapi.Handle(rpc.RouteReadBlob, func(ctx context.Context, _ *rpcapi.Caller, q rpc.BlobRequest) ([]byte, error) {
+		return s.ReadLocalBlob(ctx, q)
+	})}
+}
+
+// Lead removes deleted data from the caches.
+func (s *Store) Lead(ctx context.Context, t *replica.Term) error {
+	return t.RunAll(ctx, replica.Repeated("the caches still hold deleted data; retrying", func(ctx context.Context, t *replica.Term) error {
+		return s.Sweep(ctx, t.Actor(), t.Now)
+	}))
+}

@@ -20,14 +20,14 @@ const (
 )
 
 func (s *Store) DeleteArtifact(ctx context.Context, actor string, d starling.Digest, force bool) error {
-	_, err := s.cfg.Propose(ctx, actor, raftfsm.TypeArtifactDelete, raftfsm.ArtifactDelete{Artifact: d, Force: force})
+	_, err := s.replica.Propose(ctx, actor, raftfsm.TypeArtifactDelete, raftfsm.ArtifactDelete{Artifact: d, Force: force})
 	return err
 }
 
 // Sweep has the region's caches drop what was deleted, but for chunks that something else has too. A manifest goes after
 // its chunks, so that the next leader can go on.
 func (s *Store) Sweep(ctx context.Context, actor string, now func() time.Time) (failed error) {
-	v := s.cfg.FSM.View()
+	v := s.replica.View()
 	var done, due []*starling.Discard
 	chunks, unshared := map[*starling.Discard][]starling.Digest{}, map[starling.Digest]bool{}
 	for _, x := range slices.Backward(v.Unswept()) {
@@ -70,7 +70,7 @@ func (s *Store) Sweep(ctx context.Context, actor string, now func() time.Time) (
 		done = append(done, x)
 	}
 	if len(done) > 0 {
-		if _, err := s.cfg.Propose(ctx, actor, raftfsm.TypeSwept, raftfsm.Swept{Discards: done}); err != nil {
+		if _, err := s.replica.Propose(ctx, actor, raftfsm.TypeSwept, raftfsm.Swept{Discards: done}); err != nil {
 			return err
 		}
 	}

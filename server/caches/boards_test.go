@@ -1,4 +1,4 @@
-package server
+package caches_test
 
 import (
 	"fmt"
@@ -8,15 +8,17 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
 
 func TestMirrorAnswers(t *testing.T) {
-	b := oneRegion(t, 0)
-	b.app("web", nil)
-	term := b.elect()
-	b.look(term)
-	c := clientOf(b.server, euServer)
+	b := servertest.OneRegion(t, 0)
+	b.App("web", nil)
+	term := b.Elect()
+	b.Look(term)
+	c := servertest.ClientOf(b.Server, servertest.EUServer)
 	m, err := c.Mirror(t.Context(), 0, 0, nil)
 	if err != nil || m.Mirror.Home != "us" || len(m.Mirror.Apps) != 1 || m.Mirror.Index == 0 {
 		t.Fatalf("%+v, %v", m, err)
@@ -36,27 +38,27 @@ func TestMirrorAnswers(t *testing.T) {
 		}
 		got <- m
 	}()
-	b.submit("d1", "web", b.artifact("v1"))
+	b.Submit("d1", "web", b.Artifact("v1"))
 	if m := <-got; control.EmptyMirror(&m.Mirror) {
 		t.Error("the change did not come through")
 	}
 }
 
 func TestLongPollsEndWithTheTerm(t *testing.T) {
-	b := oneRegion(t, 0)
-	term := b.elect()
-	b.look(term)
-	w := term.awaitWants(t.Context(), 0, 0)
+	b := servertest.OneRegion(t, 0)
+	term := b.Elect()
+	b.Look(term)
+	w := b.Server.Caches.AwaitWants(t.Context(), term, 0, 0)
 	done := make(chan error, 2)
 	go func() {
-		_, err := clientOf(b.server, usCache).Wants(t.Context(), w.Index, rpc.MaxWait)
+		_, err := servertest.ClientOf(b.Server, servertest.USCache).Wants(t.Context(), w.Index, rpc.MaxWait)
 		done <- err
 	}()
 	go func() {
-		_, err := clientOf(b.server, usWorker).Lease(t.Context(), rpc.LeaseRequest{WaitMS: rpc.MaxWait.Milliseconds()})
+		_, err := servertest.ClientOf(b.Server, servertest.USWorker).Lease(t.Context(), rpc.LeaseRequest{WaitMS: rpc.MaxWait.Milliseconds()})
 		done <- err
 	}()
-	b.depose()
+	b.Depose()
 	for range 2 {
 		select {
 		case err := <-done:
@@ -70,37 +72,37 @@ func TestLongPollsEndWithTheTerm(t *testing.T) {
 }
 
 func TestUnsettledMembershipSaysNothing(t *testing.T) {
-	b := newBench(t, "us", func(c *Config) { c.Settle = 3 * time.Second }, node("us", "c1", starling.RoleCache))
-	b.app("web", nil)
-	art := b.artifact("v1")
-	b.submit("d1", "web", art)
-	term := b.elect()
-	b.look(term)
-	b.place(term, art)
-	b.run(term, 2900*time.Millisecond, 100*time.Millisecond, func() bool { return false })
-	wantPhase(t, b.deployment("d1"), starling.PhaseReplicating) // "no machines" would have ended it
-	if !b.run(term, control.VacantWithin+time.Second, 100*time.Millisecond, func() bool { return b.deployment("d1").Phase.Terminal() }) {
-		t.Errorf("not ended: %+v", b.deployment("d1"))
+	b := servertest.NewBench(t, "us", func(c *server.Config) { c.Settle = 3 * time.Second }, servertest.Node("us", "c1", starling.RoleCache))
+	b.App("web", nil)
+	art := b.Artifact("v1")
+	b.Submit("d1", "web", art)
+	term := b.Elect()
+	b.Look(term)
+	b.Place(term, art)
+	b.Run(term, 2900*time.Millisecond, 100*time.Millisecond, func() bool { return false })
+	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseReplicating) // "no machines" would have ended it
+	if !b.Run(term, control.VacantWithin+time.Second, 100*time.Millisecond, func() bool { return b.Deployment("d1").Phase.Terminal() }) {
+		t.Errorf("not ended: %+v", b.Deployment("d1"))
 	}
 }
 
 func TestRegionsAreCommitted(t *testing.T) {
-	b := newBench(t, "us", func(c *Config) { c.Regions = map[string][]string{"eu": {"eu1:7471"}} })
-	term := b.elect()
-	b.look(term) // the region begins
-	b.look(term)
-	term.state.Dirs.Learn(rpc.MirrorBatch{Directory: rpc.Directory{Region: "eu", Servers: []starling.Node{euServer}}}, b.clock.Now())
-	b.look(term)
-	b.look(term)
-	v := b.fsm.View()
+	b := servertest.NewBench(t, "us", func(c *server.Config) { c.Regions = map[string][]string{"eu": {"eu1:7471"}} })
+	term := b.Elect()
+	b.Look(term) // the region begins
+	b.Look(term)
+	term.State.Dirs.Learn(rpc.MirrorBatch{Directory: rpc.Directory{Region: "eu", Servers: []starling.Node{servertest.EUServer}}}, b.Clock.Now())
+	b.Look(term)
+	b.Look(term)
+	v := b.FSM.View()
 	rs := v.Regions()
-	if len(rs) != 2 || rs[0].Servers[0] != euServer.Addr || rs[1].Name != "us" || len(rs[1].Servers) != 1 {
+	if len(rs) != 2 || rs[0].Servers[0] != servertest.EUServer.Addr || rs[1].Name != "us" || len(rs[1].Servers) != 1 {
 		t.Errorf("regions %+v", rs)
 	}
-	if n := b.raft.written(raftfsm.TypeRegionUpsert); n != 3 {
+	if n := b.Raft.Written(raftfsm.TypeRegionUpsert); n != 3 {
 		t.Errorf("%d writes, want 3", n)
 	}
-	if got := b.server.Router.ServersOf("eu", nil); len(got) != 2 || got[0] != euServer.Addr {
+	if got := b.Server.Replica.Router.ServersOf("eu", nil); len(got) != 2 || got[0] != servertest.EUServer.Addr {
 		t.Errorf("a follower knows %v", got)
 	}
 }
@@ -109,16 +111,16 @@ func TestRegionsAreCommitted(t *testing.T) {
 func BenchmarkLook(b *testing.B) {
 	for _, ended := range []int{0, 8000} {
 		b.Run(fmt.Sprintf("ended=%d", ended), func(b *testing.B) {
-			bench := oneRegion(b, 0)
-			bench.past(ended)
-			bench.app("web", nil)
-			term := bench.elect()
+			bench := servertest.OneRegion(b, 0)
+			bench.Past(ended)
+			bench.App("web", nil)
+			term := bench.Elect()
 			for i := range 1000 {
-				bench.submit(fmt.Sprintf("d%d", i), "web", starling.Digest{})
+				bench.Submit(fmt.Sprintf("d%d", i), "web", starling.Digest{})
 			}
-			bench.look(term)
+			bench.Look(term)
 			for b.Loop() {
-				bench.look(term)
+				bench.Look(term)
 			}
 		})
 	}

@@ -1,21 +1,19 @@
-package server
+package caches
 
-import (
-	"github.com/starlingdeploy/starling/pkg/starling"
-)
+import "github.com/starlingdeploy/starling/pkg/starling"
 
-// Caches implements httpapi.Backend: the caches of this region, by name. What they hold is
+// Caches implements httpapi.Caches: the caches of this region, by name. What they hold is
 // known to the leader.
-func (s *Server) Caches() []starling.CacheStatus {
+func (s *Service) Caches() []starling.CacheStatus {
 	out := []starling.CacheStatus{}
-	t := s.leaderTerm()
-	for _, n := range s.cfg.Members.Members() {
+	t := s.replica.LeaderTerm()
+	for _, n := range s.replica.Members.Members() {
 		if !n.Has(starling.RoleCache) {
 			continue
 		}
 		c := starling.CacheStatus{Name: n.Name, Zone: n.Zone, Addr: n.Addr, Alive: n.Alive}
 		if t != nil {
-			t.state.Caches.Tell(&c, t.now())
+			t.State.Caches.Tell(&c, t.Now())
 		}
 		out = append(out, c)
 	}

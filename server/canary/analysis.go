@@ -1,4 +1,4 @@
-package server
+package canary
 
 import (
 	"context"
@@ -14,54 +14,45 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/promquery"
+	"github.com/starlingdeploy/starling/server/replica"
 )
 
-// maxLooksPerSource bounds the looks under way at one Prometheus: one that hangs holds up no app that asks another.
-const maxLooksPerSource = 16
+// maxQueriesPerSource bounds the looks under way at one Prometheus: one that hangs holds up no app that asks another.
+const maxQueriesPerSource = 16
 
 // SetPrometheus replaces the sources that metrics may name, and keeps the map.
-func (s *Server) SetPrometheus(sources map[string]*promquery.Source) { s.sources.Store(&sources) }
+func (s *Service) SetPrometheus(sources map[string]*promquery.Source) { s.sources.Store(&sources) }
 
-func (s *Server) source(name string) (*promquery.Source, error) {
+func (s *Service) source(name string) (*promquery.Source, error) {
 	var all map[string]*promquery.Source
 	if p := s.sources.Load(); p != nil {
 		all = *p
 	}
 	if all[name] == nil {
-		return nil, fmt.Errorf("the agent file of server %s has no prometheus block %q; available: %s", s.cfg.Name, name, control.Named(slices.Sorted(maps.Keys(all)), "none"))
+		return nil, fmt.Errorf("the agent file of server %s has no prometheus block %q; available: %s", s.replica.Name, name, control.Named(slices.Sorted(maps.Keys(all)), "none"))
 	}
 	return all[name], nil
 }
 
-// offerQuestions passes on what the decide loop wants asked, without waiting: what is not taken comes again.
-func (t *term) offerQuestions() {
-	if due := t.state.Questions(); len(due) > 0 {
-		select {
-		case t.questions <- due:
-		default:
-		}
-	}
-}
-
-// judge owns a goroutine for each look at a metric.
-func (t *term) judge(ctx context.Context) error {
+// Lead owns a goroutine for each look at a metric.
+func (s *Service) Lead(ctx context.Context, t *replica.Term) error {
 	type look struct{ deployment, metric, source string }
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	open, load, done := map[look]bool{}, map[string]int{}, make(chan look)
 	for {
 		select {
-		case due := <-t.questions:
+		case due := <-t.Questions:
 			slices.SortStableFunc(due, func(a, b control.Question) int { return a.Last.At.Compare(b.Last.At) }) // so that none starves
 			for _, q := range due {
 				l := look{q.Deployment, q.Last.Metric, q.Metric.Source}
-				if open[l] || load[l.source] >= maxLooksPerSource {
+				if open[l] || load[l.source] >= maxQueriesPerSource {
 					continue
 				}
 				open[l] = true
 				load[l.source]++
 				wg.Go(func() {
-					t.judgeOnce(ctx, &q)
+					s.evaluate(ctx, t, &q)
 					select {
 					case done <- l:
 					case <-ctx.Done():
@@ -77,23 +68,23 @@ func (t *term) judge(ctx context.Context) error {
 	}
 }
 
-// judgeOnce asks Prometheus and commits the verdict.
-func (t *term) judgeOnce(ctx context.Context, q *control.Question) {
-	reading := t.s.readMetric(ctx, q)
+// evaluate asks Prometheus and commits the verdict.
+func (s *Service) evaluate(ctx context.Context, t *replica.Term, q *control.Question) {
+	reading := s.readMetric(ctx, q)
 	if ctx.Err() != nil {
 		return // the end of a term is not Prometheus' silence
 	}
-	_, err := t.s.propose(ctx, t.actor(), raftfsm.TypeJudge, raftfsm.Judge{ID: q.Deployment, Verdict: q.Judge(reading, t.now())})
+	_, err := s.replica.Propose(ctx, t.Actor(), raftfsm.TypeJudge, raftfsm.Judge{ID: q.Deployment, Verdict: q.Judge(reading, t.Now())})
 	if err == nil {
 		return
 	}
 	if !errors.Is(err, starling.ErrConflict) && ctx.Err() == nil { // a conflict: the deployment has moved on meanwhile
-		t.s.cfg.Logger.Warn("cannot commit a verdict; retrying", "deployment", q.Deployment, "metric", q.Last.Metric, "err", err)
+		s.replica.Logger.Warn("cannot commit a verdict; retrying", "deployment", q.Deployment, "metric", q.Last.Metric, "err", err)
 	}
 	_ = retry.Sleep(ctx, control.RefusedRetryAfter) // cut short with the term
 }
 
-func (s *Server) readMetric(ctx context.Context, q *control.Question) *control.Reading {
+func (s *Service) readMetric(ctx context.Context, q *control.Question) *control.Reading {
 	source, err := s.source(q.Metric.Source)
 	if err != nil {
 		return &control.Reading{Err: err}

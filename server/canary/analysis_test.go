@@ -1,4 +1,4 @@
-package server
+package canary_test
 
 import (
 	"errors"
@@ -10,34 +10,36 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
+	"github.com/starlingdeploy/starling/server/replica"
 )
 
 // court is a home on virtual time whose machines are in eu and ap, 50,000 each, and healthy as soon as it is their turn.
 type court struct {
-	*bench
-	term  *term
+	*servertest.Bench
+	term  *replica.Term
 	id    string
 	asked []control.Question
 }
 
 func newCourt(t *testing.T, change func(*starling.Strategy, *starling.Metric)) *court {
-	c := &court{bench: oneRegion(t, 0)}
-	c.app("web", func(a *starling.App) {
+	c := &court{Bench: servertest.OneRegion(t, 0)}
+	c.App("web", func(a *starling.App) {
 		s, m := &a.Deploy.Strategy, starling.Metric{Query: "e{$machines}[$window]", Max: new(5.0), MaxRatio: new(2.0)}
 		a.Deploy.Deadline, s.Waves, s.ProgressDeadline = starling.Duration(2*time.Hour), []string{"10%", "100%"}, starling.Duration(time.Minute)
 		change(s, &m)
 		s.Metrics = map[string]starling.Metric{"errors": m}
 	})
-	c.term = c.elect()
+	c.term = c.Elect()
 	return c
 }
 
 func (c *court) deploy(id string) {
 	c.id, c.asked = id, nil
-	art := c.artifact(id)
-	c.submit(id, "web", art, "eu", "ap")
-	c.look(c.term)
-	c.place(c.term, art)
+	art := c.Artifact(id)
+	c.Submit(id, "web", art, "eu", "ap")
+	c.Look(c.term)
+	c.Place(c.term, art)
 }
 
 // sit lets time pass, in which the old release has 1 and the new one these values.
@@ -46,31 +48,31 @@ func (c *court) sit(d time.Duration, values ...float64) *starling.Deployment {
 	for _, v := range values {
 		r.New = append(r.New, starling.Sample{Value: v})
 	}
-	c.run(c.term, d, 2*second, func() bool {
-		g, _ := c.fsm.View().Goal("web")
+	c.Run(c.term, d, 2*servertest.Second, func() bool {
+		g, _ := c.FSM.View().Goal("web")
 		for _, region := range []string{"eu", "ap"} {
-			report := foreign(g, region, 50_000)
+			report := servertest.Foreign(g, region, 50_000)
 			due := int(g.In(region).Cutoff) / 20
 			report.Counts = starling.Counts{Target: 50_000, Staged: 50_000, Due: due, Healthy: due}
-			c.term.state.HomeReports.Record(report, c.term.now())
+			c.term.State.HomeReports.Record(report, c.term.Now())
 		}
-		for _, q := range c.term.state.Questions() {
+		for _, q := range c.term.State.Questions() {
 			c.asked, r.Old = append(c.asked, q), slices.Repeat([][]starling.Sample{{{Value: 1}}}, len(q.OldAt))
-			c.must(raftfsm.TypeJudge, raftfsm.Judge{ID: c.id, Verdict: q.Judge(&r, c.term.now())})
+			c.Must(raftfsm.TypeJudge, raftfsm.Judge{ID: c.id, Verdict: q.Judge(&r, c.term.Now())})
 		}
-		return c.deployment(c.id).Phase.Terminal()
+		return c.Deployment(c.id).Phase.Terminal()
 	})
-	return c.deployment(c.id)
+	return c.Deployment(c.id)
 }
 
 func (c *court) wantStates(d *starling.Deployment, want string) {
-	c.t.Helper()
+	c.T.Helper()
 	got := []string{string(d.Phase)}
 	for _, v := range d.Verdicts {
 		got = append(got, string(v.State))
 	}
 	if strings.Join(got, " ") != want {
-		c.t.Fatalf("%v (%s), want %s: %+v", got, d.Reason, want, d.Verdicts)
+		c.T.Fatalf("%v (%s), want %s: %+v", got, d.Reason, want, d.Verdicts)
 	}
 }
 
@@ -90,7 +92,7 @@ func TestMetricsJudgeRegionByRegion(t *testing.T) {
 	}
 	c.deploy("d3")
 	again := c.sit(time.Minute, 1).PhaseAt
-	wantPhase(t, c.sit(time.Hour, 1), starling.PhaseSucceeded)
+	servertest.WantPhase(t, c.sit(time.Hour, 1), starling.PhaseSucceeded)
 	for i, at := range map[int][]time.Time{2: {{}, again, began}, 3: {again, began}} {
 		if q := c.asked[i]; !slices.EqualFunc(q.OldAt, at, time.Time.Equal) ||
 			q.New != `e{starling_app="web",starling_region=~"ap",starling_release="d3"}[120000ms]` ||
@@ -100,9 +102,9 @@ func TestMetricsJudgeRegionByRegion(t *testing.T) {
 	}
 	for _, sub := range []raftfsm.Submit{{ID: "restart", Order: starling.OrderRestart}, {ID: "back", Rollback: true}} {
 		sub.App, sub.Regions, c.id = "web", []string{"eu", "ap"}, sub.ID
-		art := c.must(raftfsm.TypeSubmit, sub).Deployment.Artifact
-		c.look(c.term)
-		c.place(c.term, art)
+		art := c.Must(raftfsm.TypeSubmit, sub).Deployment.Artifact
+		c.Look(c.term)
+		c.Place(c.term, art)
 		c.wantStates(c.sit(time.Minute), "succeeded")
 	}
 	copied, err := raftfsm.NewCommand(raftfsm.TypeMirror, began, "", raftfsm.Mirror{Batch: starling.Mirror{Deployments: []*starling.Deployment{first}}})
@@ -123,31 +125,31 @@ func TestMetricsWatchTheBakeAndCountOverElections(t *testing.T) {
 	c.deploy("d2")
 	c.wantStates(c.sit(21*time.Minute, 1), "rolling_out passed measuring")
 	c.wantStates(c.sit(3*time.Minute, 9), "rolling_out passed breached")
-	c.term = c.elect()
+	c.term = c.Elect()
 	c.wantStates(c.sit(2*time.Minute, 9), "failed passed failed")
 }
 
 func TestSilenceNeverPasses(t *testing.T) {
 	c := newCourt(t, func(*starling.Strategy, *starling.Metric) {})
-	if level := c.fsm.View().Level(); level != raftfsm.LevelMetrics {
+	if level := c.FSM.View().Level(); level != raftfsm.LevelMetrics {
 		t.Errorf("an app with a metric needs level %d", level)
 	}
 	c.deploy("d1")
 	c.wantStates(c.sit(5*time.Minute), "rolling_out unknown")
-	late := c.asked[0].Judge(&control.Reading{New: []starling.Sample{{Value: 1}}}, c.term.now())
+	late := c.asked[0].Judge(&control.Reading{New: []starling.Sample{{Value: 1}}}, c.term.Now())
 	for kind, payload := range map[raftfsm.Type]any{raftfsm.TypeWave: raftfsm.Wave{ID: "d1", Wave: 1}, raftfsm.TypeJudge: raftfsm.Judge{ID: "d1", Verdict: late}} {
-		if _, err := c.server.propose(t.Context(), "deposed", kind, payload); !errors.Is(err, starling.ErrConflict) {
+		if _, err := c.Server.Replica.Propose(t.Context(), "deposed", kind, payload); !errors.Is(err, starling.ErrConflict) {
 			t.Errorf("%s: %v", kind, err)
 		}
 	}
-	if _, err := c.server.Act(t.Context(), "deployer", "d1", starling.ActionAbort, starling.ActionOptions{IgnoreMetrics: "why not"}); !starling.IsInvalid(err) {
+	if _, err := c.Server.Deploy.Act(t.Context(), "deployer", "d1", starling.ActionAbort, starling.ActionOptions{IgnoreMetrics: "why not"}); !starling.IsInvalid(err) {
 		t.Errorf("overruled with a deployer's right: %v", err)
 	}
-	c.must(raftfsm.TypePause, raftfsm.Pause{ID: "d1", Paused: true})
+	c.Must(raftfsm.TypePause, raftfsm.Pause{ID: "d1", Paused: true})
 	c.sit(10 * time.Minute)
-	c.must(raftfsm.TypePause, raftfsm.Pause{ID: "d1"})
+	c.Must(raftfsm.TypePause, raftfsm.Pause{ID: "d1"})
 	c.wantStates(c.sit(time.Minute), "rolling_out unknown")
-	c.term = c.elect()
+	c.term = c.Elect()
 	d := c.sit(2 * time.Minute)
 	if c.wantStates(d, "failed failed"); !strings.HasSuffix(d.Reason, "no verdict within 5m (patience): no data for the new release") {
 		t.Error(d.Reason)

@@ -1,4 +1,4 @@
-package server
+package canary
 
 import (
 	"context"
@@ -10,19 +10,17 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/promquery"
-	"github.com/starlingdeploy/starling/server/route"
 )
 
 // tryMetricsWithin is how long apply and plan wait for Prometheus.
 const tryMetricsWithin = 2 * time.Second
 
 // tryMetrics asks some metrics of an app about all its machines.
-func (s *Server) tryMetrics(ctx context.Context, app *starling.App, names []string) []*control.Reading {
+func (s *Service) tryMetrics(ctx context.Context, app *starling.App, names []string) []*control.Reading {
 	ctx, cancel := context.WithTimeout(ctx, tryMetricsWithin)
 	defer cancel()
 	out := make([]*control.Reading, len(names))
@@ -37,8 +35,8 @@ func (s *Server) tryMetrics(ctx context.Context, app *starling.App, names []stri
 	return out
 }
 
-// checkMetrics refuses metrics that could not judge. A Prometheus that is away refuses nothing.
-func (s *Server) checkMetrics(ctx context.Context, app starling.App) error {
+// CheckMetrics refuses metrics that could not judge. A Prometheus that is away refuses nothing.
+func (s *Service) CheckMetrics(ctx context.Context, app starling.App) error {
 	names := app.Deploy.Strategy.MetricNames()
 	if len(names) == 0 {
 		return nil
@@ -56,30 +54,14 @@ func (s *Server) checkMetrics(ctx context.Context, app starling.App) error {
 			return starling.WithHint(field+".query", "try it in Prometheus, with "+control.OfApp(app.Name)+" for $machines", "%v", r.Err)
 		}
 	}
-	if old, ok := s.App(app.Name); ok && len(old.Deploy.Strategy.Metrics) > 0 {
+	if old, ok := s.replica.App(app.Name); ok && len(old.Deploy.Strategy.Metrics) > 0 {
 		return nil // their copies keep the other regions from going back
 	}
-	return s.regionsKeep(ctx, app.Name, "metric")
+	return s.replica.CheckBlockSupport(ctx, app.Name, "metric")
 }
 
-// regionsKeep refuses while some region would keep its copy of an app without a kind of block, and go by that after a takeover.
-func (s *Server) regionsKeep(ctx context.Context, app, block string) error {
-	v := s.cfg.FSM.View()
-	for _, region := range slices.DeleteFunc(s.otherRegions(v), v.Lost) {
-		switch w, err := route.Call(ctx, s.Router, region, rpc.RouteWhereabouts, rpc.MoveAsk{App: app}); {
-		case errors.Is(err, starling.ErrNotFound): // the route
-			return fmt.Errorf("%w: region %s does not support %ss: upgrade its servers first", starling.ErrConflict, region, block)
-		case err != nil:
-			return fmt.Errorf("%w: before an app gets its first %s, every region must confirm that it is upgraded: region %s: %v", starling.ErrConflict, block, region, err)
-		case w.Old != "":
-			return fmt.Errorf("%w: server %s in region %s does not support %ss: upgrade it first", starling.ErrConflict, w.Old, region, block)
-		}
-	}
-	return nil
-}
-
-// planMetrics adds what will judge a deployment, and warns of what gives no answer now.
-func (s *Server) planMetrics(ctx context.Context, v raftfsm.View, d *starling.Deployment, p *starling.Plan) {
+// PlanMetrics adds what will judge a deployment, and warns of what gives no answer now.
+func (s *Service) PlanMetrics(ctx context.Context, v raftfsm.View, d *starling.Deployment, p *starling.Plan) {
 	if d.Phase.Terminal() || d.IgnoreMetrics != nil {
 		return
 	}
@@ -107,9 +89,9 @@ func (s *Server) planMetrics(ctx context.Context, v raftfsm.View, d *starling.De
 	}
 }
 
-// ignoreMetrics commits a person's override, if an action has one.
-func (s *Server) ignoreMetrics(ctx context.Context, actor, id string, a starling.Action, reason string) error {
-	switch d, ok := s.cfg.FSM.View().Deployment(id); {
+// IgnoreMetrics commits a person's override, if an action has one.
+func (s *Service) IgnoreMetrics(ctx context.Context, actor, id string, a starling.Action, reason string) error {
+	switch d, ok := s.replica.View().Deployment(id); {
 	case reason == "":
 		return nil
 	case a != starling.ActionResume: // others take a lesser right
@@ -119,6 +101,6 @@ func (s *Server) ignoreMetrics(ctx context.Context, actor, id string, a starling
 	case !ok || len(d.Spec.Deploy.Strategy.Metrics) == 0:
 		return fmt.Errorf("%w: deployment %.80q has no canary analysis metrics", starling.ErrConflict, id)
 	}
-	_, err := s.propose(ctx, actor, raftfsm.TypeIgnoreMetrics, raftfsm.IgnoreMetrics{ID: id, Reason: reason})
+	_, err := s.replica.Propose(ctx, actor, raftfsm.TypeIgnoreMetrics, raftfsm.IgnoreMetrics{ID: id, Reason: reason})
 	return err
 }

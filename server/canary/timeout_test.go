@@ -1,4 +1,4 @@
-package server
+package canary
 
 import (
 	"net/http"
@@ -21,7 +21,7 @@ func (silentPrometheus) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func TestMetricQueryTimesOut(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		var s Server
+		var s Service
 		s.sources.Store(&map[string]*promquery.Source{"main": {URL: &url.URL{}, Transport: silentPrometheus{}}})
 		q, began := control.Question{New: "up"}, time.Now()
 		q.Metric.Source = "main"

@@ -1,4 +1,4 @@
-package server
+package deploy
 
 import (
 	"context"
@@ -10,16 +10,16 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-func (s *Server) Act(ctx context.Context, actor, id string, a starling.Action, o starling.ActionOptions) (*starling.Deployment, error) {
+func (s *Service) Act(ctx context.Context, actor, id string, a starling.Action, o starling.ActionOptions) (*starling.Deployment, error) {
 	if len(o.Reason) > starling.MaxReasonBytes {
 		return nil, starling.Invalidf("reason", "%d bytes exceed the limit of %d", len(o.Reason), starling.MaxReasonBytes)
 	}
 	if o.IgnoreFreeze {
-		if _, err := s.propose(ctx, actor, raftfsm.TypeIgnoreFreeze, raftfsm.IgnoreFreeze{ID: id}); err != nil {
+		if _, err := s.replica.Propose(ctx, actor, raftfsm.TypeIgnoreFreeze, raftfsm.IgnoreFreeze{ID: id}); err != nil {
 			return nil, err
 		}
 	}
-	if err := s.ignoreMetrics(ctx, actor, id, a, o.IgnoreMetrics); err != nil {
+	if err := s.cfg.Canary.IgnoreMetrics(ctx, actor, id, a, o.IgnoreMetrics); err != nil {
 		return nil, err
 	}
 	var (
@@ -43,9 +43,9 @@ func (s *Server) Act(ctx context.Context, actor, id string, a starling.Action, o
 	if err != nil {
 		return nil, err
 	}
-	res, err := s.propose(ctx, actor, t, payload)
+	res, err := s.replica.Propose(ctx, actor, t, payload)
 	if errors.Is(err, starling.ErrConflict) {
-		if d, ok := s.deployment(s.cfg.FSM.View(), id); ok && endedBy(d, a, actor) {
+		if d, ok := s.replica.FindDeployment(s.replica.View(), id); ok && endedBy(d, a, actor) {
 			return d, nil // a retry whose first try was done: its proof is in the record
 		} else if ok && o.IgnoreMetrics != "" && d.Phase == starling.PhaseSucceeded {
 			return d, nil // only its metrics had held it
@@ -63,12 +63,12 @@ func endedBy(d *starling.Deployment, a starling.Action, actor string) bool {
 	case starling.ActionCancel:
 		return d.Phase == starling.PhaseCancelled
 	case starling.ActionAbort:
-		return d.Phase == starling.PhaseFailed && strings.HasPrefix(d.Reason, endText(a, actor))
+		return d.Phase == starling.PhaseFailed && strings.HasPrefix(d.Reason, EndText(a, actor))
 	}
 	return false
 }
 
-func endText(a starling.Action, actor string) string {
+func EndText(a starling.Action, actor string) string {
 	word := "cancelled"
 	if a == starling.ActionAbort {
 		word = "aborted"
@@ -78,8 +78,8 @@ func endText(a starling.Action, actor string) string {
 
 // ending keeps the counts of the moment in the record. What is cancelled goes back in any
 // case, what is aborted as the strategy says.
-func (s *Server) ending(actor, id string, a starling.Action, reason string) raftfsm.Finish {
-	f := raftfsm.Finish{ID: id, Phase: starling.PhaseCancelled, Reason: endText(a, actor)}
+func (s *Service) ending(actor, id string, a starling.Action, reason string) raftfsm.Finish {
+	f := raftfsm.Finish{ID: id, Phase: starling.PhaseCancelled, Reason: EndText(a, actor)}
 	if a == starling.ActionAbort {
 		f.Phase = starling.PhaseFailed
 	}
@@ -87,35 +87,35 @@ func (s *Server) ending(actor, id string, a starling.Action, reason string) raft
 		f.Reason += ": " + reason
 	}
 	f.Reason = starling.Clip(f.Reason, starling.MaxReasonBytes)
-	if d, ok := s.Deployment(id); ok {
+	if d, ok := s.replica.Deployment(id); ok {
 		f.Counts, f.Bytes, f.Times, f.Unreachable = d.Machines, d.Bytes, d.Times, d.UnreachableRegions
 	}
 	return f
 }
 
 // promotion names the step that is to end: the one under way, unless the caller does.
-func (s *Server) promotion(id string, o starling.ActionOptions) (raftfsm.Promote, error) {
+func (s *Service) promotion(id string, o starling.ActionOptions) (raftfsm.Promote, error) {
 	p := raftfsm.Promote{ID: id, All: o.All}
 	if o.Wave != nil {
 		p.From = *o.Wave
-	} else if d, ok := s.deployment(s.cfg.FSM.View(), id); ok {
+	} else if d, ok := s.replica.FindDeployment(s.replica.View(), id); ok {
 		p.From = d.Wave
 	}
 	return p, s.unfrozen(id)
 }
 
 // unfrozen refuses what would begin a step while a freeze holds.
-func (s *Server) unfrozen(id string) error {
-	t, _ := s.leading()
+func (s *Service) unfrozen(id string) error {
+	t := s.replica.LeaderTerm()
 	if t == nil {
 		return nil // the proposal fails
 	}
-	v := s.cfg.FSM.View()
-	d, ok := s.deployment(v, id)
+	v := s.replica.View()
+	d, ok := s.replica.FindDeployment(v, id)
 	if !ok {
 		return nil // the state machine says so
 	}
-	if why := t.state.Frozen(v, d, t.now()); why != "" {
+	if why := t.State.Frozen(v, d, t.Now()); why != "" {
 		return fmt.Errorf("%w: deployment %s is %s: wait, or override the freeze (starling resume %s --ignore-freeze); the override is recorded", starling.ErrConflict, id, why, id)
 	}
 	return nil

@@ -1,36 +1,27 @@
-package server
+package deploy
 
 import (
 	"context"
-	"encoding/base32"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/archive"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/raftnode"
 )
 
 const artifactWait = 5 * time.Second // that a submission waits for its artifact to be mirrored
 
-func (s *Server) App(name string) (*starling.App, bool) { return s.cfg.FSM.View().App(name) }
-
-func (s *Server) Apps() []*starling.App { return s.cfg.FSM.View().Apps() }
-
-func (s *Server) Goal(app string) (*starling.Goal, bool) { return s.cfg.FSM.View().Goal(app) }
-
-func (s *Server) Releases(app string) []*starling.Release { return s.cfg.FSM.View().Releases(app) }
-
-// ApplyApp implements httpapi.Backend. An app without a home keeps the one it has, and a
+// ApplyApp implements httpapi.Deploy. An app without a home keeps the one it has, and a
 // new one gets this region.
-func (s *Server) ApplyApp(ctx context.Context, actor string, app starling.App, ifRevision *uint64) (*starling.App, error) {
+func (s *Service) ApplyApp(ctx context.Context, actor string, app starling.App, ifRevision *uint64) (*starling.App, error) {
 	if app.Home == "" {
-		app.Home = s.cfg.Region
-		if old, ok := s.App(app.Name); ok {
+		app.Home = s.replica.Region
+		if old, ok := s.replica.App(app.Name); ok {
 			app.Home = old.Home
 		}
 	}
@@ -39,14 +30,14 @@ func (s *Server) ApplyApp(ctx context.Context, actor string, app starling.App, i
 	}
 	var stored *starling.DeploySpec
 	app.Deploy.RecordedDefaults = starling.Defaults4
-	if old, ok := s.App(app.Name); ok {
+	if old, ok := s.replica.App(app.Name); ok {
 		stored, app.Deploy.RecordedDefaults = &old.Deploy, old.Deploy.RecordedDefaults
 	}
 	app.Deploy.MarkDollarEscapes(stored)
-	res, err := s.propose(ctx, actor, raftfsm.TypeAppApply, raftfsm.AppApply{App: app, IfRevision: ifRevision})
+	res, err := s.replica.Propose(ctx, actor, raftfsm.TypeAppApply, raftfsm.AppApply{App: app, IfRevision: ifRevision})
 	if app.Deploy.DollarEscapes && errors.Is(err, raftnode.ErrServerTooOld) { // ArgumentWarnings explains the unmarked spec
 		app.Deploy.DollarEscapes = false
-		res, err = s.propose(ctx, actor, raftfsm.TypeAppApply, raftfsm.AppApply{App: app, IfRevision: ifRevision})
+		res, err = s.replica.Propose(ctx, actor, raftfsm.TypeAppApply, raftfsm.AppApply{App: app, IfRevision: ifRevision})
 	}
 	if err != nil {
 		return nil, err
@@ -54,15 +45,15 @@ func (s *Server) ApplyApp(ctx context.Context, actor string, app starling.App, i
 	return res.App, nil
 }
 
-func (s *Server) CheckApp(ctx context.Context, app starling.App) error {
+func (s *Service) CheckApp(ctx context.Context, app starling.App) error {
 	if err := s.checkSpec(ctx, &app); err != nil {
 		return err
 	}
-	return s.cfg.FSM.View().MayApply(app)
+	return s.replica.View().MayApply(app)
 }
 
 // checkSpec refuses what the state machine does not look at.
-func (s *Server) checkSpec(ctx context.Context, app *starling.App) error {
+func (s *Service) checkSpec(ctx context.Context, app *starling.App) error {
 	if err := control.CheckZones(app.Deploy.Strategy.Freeze); err != nil {
 		return err
 	}
@@ -73,31 +64,31 @@ func (s *Server) checkSpec(ctx context.Context, app *starling.App) error {
 		return err
 	}
 	if app.Deploy.Upgrade {
-		if err := s.allRegionsAt(ctx, raftfsm.LevelUpgrade, app.Name); err != nil {
+		if err := s.replica.AllRegionsAt(ctx, raftfsm.LevelUpgrade, app.Name); err != nil {
 			return fmt.Errorf("%w: self-upgrade can be used %v", starling.ErrConflict, err)
 		}
 	}
 	if app.UsesImageSettings() {
-		if err := s.allRegionsAt(ctx, raftfsm.LevelImages, app.Name); err != nil {
+		if err := s.replica.AllRegionsAt(ctx, raftfsm.LevelImages, app.Name); err != nil {
 			return fmt.Errorf("%w: images and architectures can be used %v", starling.ErrConflict, err)
 		}
 	}
 	var before raftfsm.AppApply
-	if old, ok := s.App(app.Name); ok {
+	if old, ok := s.replica.App(app.Name); ok {
 		before.App = *old
 	}
 	if app.Deploy.UsesLevel6Settings() && !before.App.Deploy.UsesLevel6Settings() {
-		if err := s.allRegionsAt(ctx, raftfsm.LevelDefaults, app.Name); err != nil {
+		if err := s.replica.AllRegionsAt(ctx, raftfsm.LevelDefaults, app.Name); err != nil {
 			return fmt.Errorf("%w: defaults, trusted and buffer_requests can be used %v", starling.ErrConflict, err)
 		}
 	}
-	if err := s.checkTeams(ctx, before, raftfsm.AppApply{App: *app}); err != nil {
+	if err := s.replica.CheckTeams(ctx, before, raftfsm.AppApply{App: *app}); err != nil {
 		return err
 	}
-	return s.checkMetrics(ctx, *app)
+	return s.cfg.Canary.CheckMetrics(ctx, *app)
 }
 
-func (s *Server) Submit(ctx context.Context, actor string, sub starling.Submission) (*starling.Deployment, bool, error) {
+func (s *Service) Submit(ctx context.Context, actor string, sub starling.Submission) (*starling.Deployment, bool, error) {
 	if starling.IsSHA(sub.Ref) && sub.SHA == "" {
 		sub.SHA, sub.Ref = sub.Ref, "" // which every server understands
 	}
@@ -106,12 +97,12 @@ func (s *Server) Submit(ctx context.Context, actor string, sub starling.Submissi
 	}
 	if !sub.Artifact.IsZero() && sub.PromoteFrom == "" {
 		// Pushed in another region a moment ago, its record may still be on its way.
-		s.waitView(ctx, artifactWait, func(v raftfsm.View) bool {
+		s.replica.WaitView(ctx, artifactWait, func(v raftfsm.View) bool {
 			_, ok := v.Artifact(sub.Artifact)
 			return ok
 		})
 	}
-	warnings, err := s.checkReach(ctx, &sub)
+	warnings, err := s.checkTargets(ctx, &sub)
 	if err != nil {
 		return nil, false, err
 	}
@@ -128,11 +119,11 @@ func (s *Server) Submit(ctx context.Context, actor string, sub starling.Submissi
 }
 
 // ask submits for somebody who has chosen the idempotency key: it stands for one app.
-func (s *Server) ask(ctx context.Context, actor string, sub raftfsm.Submit) (*starling.Deployment, bool, error) {
-	if err := s.reusedElsewhere(s.cfg.FSM.View(), &sub); err != nil {
+func (s *Service) ask(ctx context.Context, actor string, sub raftfsm.Submit) (*starling.Deployment, bool, error) {
+	if err := s.reusedElsewhere(s.replica.View(), &sub); err != nil {
 		return nil, false, err
 	}
-	d, created, err := s.submit(ctx, actor, sub)
+	d, created, err := s.Enqueue(ctx, actor, sub)
 	switch {
 	case errors.Is(err, raftnode.ErrServerTooOld) && sub.Ref != "":
 		return nil, false, fmt.Errorf("deploying a branch or tag requires all servers to be upgraded; until then, use the commit's full SHA: %w", err)
@@ -141,7 +132,7 @@ func (s *Server) ask(ctx context.Context, actor string, sub raftfsm.Submit) (*st
 	case errors.Is(err, raftnode.ErrServerTooOld) && sub.AllowEmpty:
 		return nil, false, fmt.Errorf("an app can be removed from all its machines once every server is upgraded: %w", err)
 	case err == nil && !created:
-		err = s.reused(s.cfg.FSM.View(), d, &sub)
+		err = s.reused(s.replica.View(), d, &sub)
 	}
 	if err != nil {
 		return nil, false, err
@@ -149,7 +140,7 @@ func (s *Server) ask(ctx context.Context, actor string, sub raftfsm.Submit) (*st
 	return d, created, nil
 }
 
-func (s *Server) Rollback(ctx context.Context, actor, app string, o starling.RollbackOptions, key string, from starling.Origin) (*starling.Deployment, bool, error) {
+func (s *Service) Rollback(ctx context.Context, actor, app string, o starling.RollbackOptions, key string, from starling.Origin) (*starling.Deployment, bool, error) {
 	if err := starling.CheckName("app", app); err != nil {
 		return nil, false, err
 	}
@@ -157,7 +148,7 @@ func (s *Server) Rollback(ctx context.Context, actor, app string, o starling.Rol
 		return nil, false, err
 	}
 	to := o.To
-	for _, r := range s.Releases(app) { // the state knows a release by its sequence
+	for _, r := range s.replica.Releases(app) { // the state knows a release by its sequence
 		if to != 0 && r.Generation.Number() == to {
 			to = r.Generation.Sequence
 			break
@@ -167,7 +158,7 @@ func (s *Server) Rollback(ctx context.Context, actor, app string, o starling.Rol
 	return s.submitRollback(ctx, actor, sub)
 }
 
-func (s *Server) Order(ctx context.Context, actor, app string, order starling.Order, o starling.OrderOptions, key string, from starling.Origin) (*starling.Deployment, bool, error) {
+func (s *Service) Order(ctx context.Context, actor, app string, order starling.Order, o starling.OrderOptions, key string, from starling.Origin) (*starling.Deployment, bool, error) {
 	if err := starling.CheckName("app", app); err != nil {
 		return nil, false, err
 	}
@@ -180,16 +171,16 @@ func (s *Server) Order(ctx context.Context, actor, app string, order starling.Or
 	return d, created, err
 }
 
-// submit queues a deployment for the known regions that its targets do not exclude.
-func (s *Server) submit(ctx context.Context, actor string, sub raftfsm.Submit) (*starling.Deployment, bool, error) {
-	id, err := s.newID("d-")
+// Enqueue queues a deployment for the known regions that its targets do not exclude.
+func (s *Service) Enqueue(ctx context.Context, actor string, sub raftfsm.Submit) (*starling.Deployment, bool, error) {
+	id, err := s.replica.NewID("d-")
 	if err != nil {
 		return nil, false, err
 	}
-	v := s.cfg.FSM.View()
+	v := s.replica.View()
 	first, again := v.Submitted(sub.App, sub.IdempotencyKey)
 	if again = again && sub.IdempotencyKey != ""; again && sub.PromoteFrom != "" { // whatever is proven by now
-		d, err := submittedLongAgo(first, sub.IdempotencyKey)
+		d, err := archive.Submitted(first, sub.IdempotencyKey)
 		return d, false, err
 	}
 	if sub.Order == "" && !sub.Rollback && !again {
@@ -203,29 +194,29 @@ func (s *Server) submit(ctx context.Context, actor string, sub raftfsm.Submit) (
 		} else if sub.PromoteFrom != "" {
 			return nil, false, fmt.Errorf("app %s: %w", sub.App, starling.ErrNotFound)
 		}
-		if err := s.Artifacts.FindAttestation(ctx, v, &sub); err != nil {
+		if err := s.cfg.Artifacts.FindAttestation(ctx, v, &sub); err != nil {
 			return nil, false, err
 		}
-		if err := s.checkSealed(v, sub.App); err != nil {
+		if err := s.cfg.Secrets.CheckSealed(v, sub.App); err != nil {
 			return nil, false, err
 		}
 	}
 	sub.ID, sub.Supersede = id, sub.Order == "" && supersedes(v, sub.App) // an order brings nothing in place of what waits
-	sub.Regions = append(s.otherRegions(v), s.cfg.Region)
+	sub.Regions = append(s.replica.OtherRegions(v), s.replica.Region)
 	slices.Sort(sub.Regions)
 	sub.Scoped = v.ExcludesAny(sub.App, sub.Regions)
 	sub.ExactWaves = wantsExactWaves(v, &sub)
-	res, err := s.propose(ctx, actor, raftfsm.TypeSubmit, sub)
+	res, err := s.replica.Propose(ctx, actor, raftfsm.TypeSubmit, sub)
 	if (sub.Scoped || sub.ExactWaves) && errors.Is(err, raftnode.ErrServerTooOld) { // until the home is upgraded, every region takes part and waves are approximate
 		sub.Scoped, sub.ExactWaves = false, false
-		res, err = s.propose(ctx, actor, raftfsm.TypeSubmit, sub)
+		res, err = s.replica.Propose(ctx, actor, raftfsm.TypeSubmit, sub)
 	}
 	if err != nil {
 		return nil, false, err
 	}
 	d := res.Deployment
 	if res.Archived != nil {
-		if d, err = submittedLongAgo(*res.Archived, sub.IdempotencyKey); err != nil {
+		if d, err = archive.Submitted(*res.Archived, sub.IdempotencyKey); err != nil {
 			return nil, false, err
 		}
 	}
@@ -239,36 +230,4 @@ func (s *Server) submit(ctx context.Context, actor string, sub raftfsm.Submit) (
 func supersedes(v raftfsm.View, app string) bool {
 	a, ok := v.App(app)
 	return ok && a.Deploy.Strategy.Queue == starling.QueueLatest
-}
-
-var base32Lower = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
-
-// newID returns prefix and twelve random characters: 60 bits.
-func (s *Server) newID(prefix string) (string, error) {
-	text, err := s.random(8)
-	return prefix + text[:min(12, len(text))], err
-}
-
-// random returns n random bytes in lower-case base 32.
-func (s *Server) random(n int) (string, error) {
-	b := make([]byte, n)
-	if _, err := io.ReadFull(s.cfg.Rand, b); err != nil {
-		return "", fmt.Errorf("read randomness: %w", err)
-	}
-	return base32Lower.EncodeToString(b), nil
-}
-
-// Deployment implements httpapi.Backend. At the leader of the home, machines,
-// regions and bytes are those of the moment.
-func (s *Server) Deployment(id string) (*starling.Deployment, bool) {
-	v := s.cfg.FSM.View()
-	d, ok := s.deployment(v, id)
-	if !ok || d.Phase.Terminal() || d.Home != s.cfg.Region {
-		return d, ok
-	}
-	t, _ := s.leading()
-	if t == nil {
-		return d, true
-	}
-	return t.state.Live(v, d, t.now()), true
 }

@@ -1,4 +1,4 @@
-package server
+package deploy
 
 import (
 	"cmp"
@@ -13,9 +13,9 @@ import (
 	"github.com/starlingdeploy/starling/server/control"
 )
 
-// Environments implements httpapi.Backend, from this region's copies: a promotion asks the homes.
-func (s *Server) Environments(ctx context.Context, name string) ([]starling.EnvironmentStatus, error) {
-	v := s.cfg.FSM.View()
+// Environments implements httpapi.Deploy, from this region's copies: a promotion asks the homes.
+func (s *Service) Environments(ctx context.Context, name string) ([]starling.EnvironmentStatus, error) {
+	v := s.replica.View()
 	app, known := v.App(name)
 	if known && app.Environment != nil {
 		name = app.Environment.Family
@@ -30,7 +30,7 @@ func (s *Server) Environments(ctx context.Context, name string) ([]starling.Envi
 		e := &out[i]
 		*e = starling.EnvironmentStatus{Environment: *a.Environment, App: a.Name, Home: a.Home}
 		if rel, ok := v.Release(a.Name); ok {
-			e.Release = new(inShort(rel))
+			e.Release = new(summarizeRelease(rel))
 			e.Release.Commit = ancestry.Commit(rel.SHA)
 		}
 		d, ok := v.UnderWay(a.Name)
@@ -52,23 +52,23 @@ func (s *Server) Environments(ctx context.Context, name string) ([]starling.Envi
 	return out, nil
 }
 
-func inShort(r *starling.Release) starling.EnvironmentRelease {
+func summarizeRelease(r *starling.Release) starling.EnvironmentRelease {
 	return starling.EnvironmentRelease{Number: r.Generation.Number(), Deployment: r.Deployment, SHA: r.SHA, Artifact: r.Artifact, At: r.At, Promotion: r.Promotion}
 }
 
 // healthOf asks the regions in which an app may run.
-func (s *Server) healthOf(ctx context.Context, v raftfsm.View, app string) map[string]rpc.Readiness {
+func (s *Service) healthOf(ctx context.Context, v raftfsm.View, app string) map[string]rpc.Readiness {
 	g, ok := v.Goal(app)
 	if !ok {
 		return nil
 	}
 	regions := s.targetedRegions(v, &g.Deploy)
-	return s.readinessOf(ctx, regions, &rpc.ReadinessRequest{App: app, Targets: g.Deploy.Targets})
+	return s.ReadinessOf(ctx, regions, &rpc.ReadinessRequest{App: app, Targets: g.Deploy.Targets})
 }
 
 // checkFamily refuses one app in two families, two apps for one environment, and a family beyond its bound.
-func (s *Server) checkFamily(ctx context.Context, app *starling.App) error {
-	v, e := s.cfg.FSM.View(), app.Environment
+func (s *Service) checkFamily(ctx context.Context, app *starling.App) error {
+	v, e := s.replica.View(), app.Environment
 	if e == nil {
 		return nil
 	}
@@ -77,7 +77,7 @@ func (s *Server) checkFamily(ctx context.Context, app *starling.App) error {
 	}
 	family := v.Family(e.Family)
 	if len(family) == 0 {
-		return s.regionsKeep(ctx, app.Name, "environment")
+		return s.replica.CheckBlockSupport(ctx, app.Name, "environment")
 	}
 	others := slices.DeleteFunc(family, func(a *starling.App) bool { return a.Name == app.Name })
 	if twin, err := others.In(e.Name); err == nil {

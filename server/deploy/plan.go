@@ -1,4 +1,4 @@
-package server
+package deploy
 
 import (
 	"cmp"
@@ -10,10 +10,10 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// Plan implements httpapi.Backend: what a submission would do. A spec that comes with it
+// Plan implements httpapi.Deploy: what a submission would do. A spec that comes with it
 // is read as if it had been applied before.
-func (s *Server) Plan(ctx context.Context, req starling.PlanRequest) (*starling.Plan, error) {
-	v := s.cfg.FSM.View()
+func (s *Service) Plan(ctx context.Context, req starling.PlanRequest) (*starling.Plan, error) {
+	v := s.replica.View()
 	app, known := v.App(req.App)
 	switch {
 	case req.Spec != nil:
@@ -32,7 +32,7 @@ func (s *Server) Plan(ctx context.Context, req starling.PlanRequest) (*starling.
 	if err != nil {
 		return nil, err
 	}
-	v = s.cfg.FSM.View() // with the artifact that a promotion has waited for
+	v = s.replica.View() // with the artifact that a promotion has waited for
 	if err := checkPlanned(v, app, &req); err != nil {
 		return nil, err
 	}
@@ -42,7 +42,7 @@ func (s *Server) Plan(ctx context.Context, req starling.PlanRequest) (*starling.
 	}
 	carried.Into(d)
 	if d.Home == "" {
-		d.Home = s.cfg.Region
+		d.Home = s.replica.Region
 	}
 	switch rel, ok := v.Release(app.Name); {
 	case req.SHA != "":
@@ -53,7 +53,7 @@ func (s *Server) Plan(ctx context.Context, req starling.PlanRequest) (*starling.
 	case req.Artifact.IsZero() && ok: // the release that runs, with the present spec
 		d.SHA, d.Artifact = rel.SHA, rel.Artifact
 	}
-	if app.Home == "" || app.Home == s.cfg.Region {
+	if app.Home == "" || app.Home == s.replica.Region {
 		if d.Spec.Deploy.SecretVersions, err = v.SecretVersions(&d.Spec); err != nil {
 			return nil, err
 		}
@@ -77,31 +77,31 @@ func checkPlanned(v raftfsm.View, app *starling.App, req *starling.PlanRequest) 
 	return nil
 }
 
-// DeploymentPlan implements httpapi.Backend: what a deployment does, or what it did.
-func (s *Server) DeploymentPlan(ctx context.Context, id string) (*starling.Plan, error) {
-	d, ok := s.Deployment(id)
+// DeploymentPlan implements httpapi.Deploy: what a deployment does, or what it did.
+func (s *Service) DeploymentPlan(ctx context.Context, id string) (*starling.Plan, error) {
+	d, ok := s.replica.Deployment(id)
 	if !ok {
 		return nil, fmt.Errorf("deployment %.80q: %w", id, starling.ErrNotFound)
 	}
-	v := s.cfg.FSM.View()
+	v := s.replica.View()
 	p := decidedOf(v, d)
 	s.fillPlan(ctx, v, d, p)
 	return p, nil
 }
 
-// Approve implements httpapi.Backend. Without a plan's hash it counts only as long as the
+// Approve implements httpapi.Deploy. Without a plan's hash it counts only as long as the
 // spec is that of the submission, so that nobody lets through what they cannot have seen.
-func (s *Server) Approve(ctx context.Context, actor, id string, plan starling.Digest) (*starling.Deployment, error) {
+func (s *Service) Approve(ctx context.Context, actor, id string, plan starling.Digest) (*starling.Deployment, error) {
 	return s.approve(ctx, actor, raftfsm.Approve{ID: id, Plan: plan})
 }
 
-func (s *Server) Emergency(ctx context.Context, actor, id string, plan starling.Digest, reason string) (*starling.Deployment, error) {
+func (s *Service) Emergency(ctx context.Context, actor, id string, plan starling.Digest, reason string) (*starling.Deployment, error) {
 	return s.approve(ctx, actor, raftfsm.Approve{ID: id, Plan: plan, Emergency: reason})
 }
 
-func (s *Server) approve(ctx context.Context, actor string, approve raftfsm.Approve) (*starling.Deployment, error) {
-	v, id := s.cfg.FSM.View(), approve.ID
-	if d, ok := v.Deployment(id); ok && d.Phase == starling.PhaseAwaitingApproval && d.Home == s.cfg.Region {
+func (s *Service) approve(ctx context.Context, actor string, approve raftfsm.Approve) (*starling.Deployment, error) {
+	v, id := s.replica.View(), approve.ID
+	if d, ok := v.Deployment(id); ok && d.Phase == starling.PhaseAwaitingApproval && d.Home == s.replica.Region {
 		now := decidedOf(v, d)
 		if approve.Emergency != "" {
 			approve.Plan = cmp.Or(approve.Plan, now.ID)
@@ -116,7 +116,7 @@ func (s *Server) approve(ctx context.Context, actor string, approve raftfsm.Appr
 			return nil, err
 		}
 	}
-	res, err := s.propose(ctx, actor, raftfsm.TypeApprove, approve)
+	res, err := s.replica.Propose(ctx, actor, raftfsm.TypeApprove, approve)
 	if err != nil {
 		return nil, err
 	}

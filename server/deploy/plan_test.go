@@ -1,4 +1,4 @@
-package server
+package deploy_test
 
 import (
 	"errors"
@@ -9,46 +9,24 @@ import (
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
+	"github.com/starlingdeploy/starling/server/replica"
 )
 
 // awaiting brings a deployment of app web to awaiting_approval.
-func awaiting(t *testing.T, change func(*starling.App)) (*bench, *term) {
-	b := oneRegion(t, 2)
-	term := toStaging(t, b, func(a *starling.App) {
+func awaiting(t *testing.T, change func(*starling.App)) (*servertest.Bench, *replica.Term) {
+	b := servertest.OneRegion(t, 2)
+	term := servertest.ToStaging(t, b, func(a *starling.App) {
 		a.Deploy.Strategy.Approval = true
 		if change != nil {
 			change(a)
 		}
 	})
-	b.report(term, "web", starling.MachineStaged, "m0", "m1")
-	b.look(term)
-	wantPhase(t, b.deployment("d1"), starling.PhaseAwaitingApproval)
+	b.Report(term, "web", starling.MachineStaged, "m0", "m1")
+	b.Look(term)
+	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseAwaitingApproval)
 	return b, term
-}
-
-func (b *bench) planOf(id string) *starling.Plan {
-	b.t.Helper()
-	p, err := b.server.DeploymentPlan(b.t.Context(), id)
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	if p.ID != p.Hash() {
-		b.t.Fatalf("the hash in the plan is %s, of it %s", p.ID, p.Hash())
-	}
-	return p
-}
-
-// reapply changes the app's spec, to the same if change is nil.
-func (b *bench) reapply(change func(*starling.App)) {
-	b.t.Helper()
-	app, _ := b.server.App("web")
-	spec := *app
-	if change != nil {
-		change(&spec)
-	}
-	if _, err := b.server.ApplyApp(b.t.Context(), "bob", spec, nil); err != nil {
-		b.t.Fatal(err)
-	}
 }
 
 func wantStale(t *testing.T, err error, words ...string) {
@@ -66,33 +44,33 @@ func wantStale(t *testing.T, err error, words ...string) {
 
 func TestApprovalIsBoundToThePlanThatWasShown(t *testing.T) {
 	b, term := awaiting(t, nil)
-	shown := b.planOf("d1")
+	shown := b.PlanOf("d1")
 	if shown.Deployment != "d1" || !slices.ContainsFunc(shown.WaitsFor, func(w starling.PlanWait) bool { return w.Kind == starling.WaitApproval }) {
 		t.Errorf("%+v", shown)
 	}
 	if len(shown.Regions) != 1 || shown.Regions[0].Machines != 2 || shown.Regions[0].Held != 2 || !shown.Regions[0].Placed {
 		t.Errorf("regions %+v", shown.Regions)
 	}
-	b.reapply(func(a *starling.App) { a.Deploy.Keep = 7 })
-	_, err := b.server.Approve(t.Context(), "ann", "d1", shown.ID)
+	b.Reapply(func(a *starling.App) { a.Deploy.Keep = 7 })
+	_, err := b.Server.Deploy.Approve(t.Context(), "ann", "d1", shown.ID)
 	wantStale(t, err, "the spec of app web was changed")
-	_, err = b.server.Approve(t.Context(), "ann", "d1", starling.Digest{})
+	_, err = b.Server.Deploy.Approve(t.Context(), "ann", "d1", starling.Digest{})
 	wantStale(t, err, "has changed since it was submitted")
-	again := b.planOf("d1")
+	again := b.PlanOf("d1")
 	if again.ID == shown.ID || again.Spec != shown.Spec || again.ChangedTo.IsZero() {
 		t.Fatalf("the changed plan: %+v", again)
 	}
-	d, err := b.server.Approve(t.Context(), "ann", "d1", again.ID)
+	d, err := b.Server.Deploy.Approve(t.Context(), "ann", "d1", again.ID)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if d.Phase != starling.PhaseRollingOut || d.Approval == nil || d.Approval.By != "ann" || d.Approval.Plan != again.ID || d.Approval.At.IsZero() {
 		t.Errorf("%s, approval %+v", d.Phase, d.Approval)
 	}
-	b.report(term, "web", starling.MachineHealthy, "m0", "m1")
-	b.look(term)
-	wantPhase(t, b.deployment("d1"), starling.PhaseSucceeded)
-	if p := b.planOf("d1"); !p.Previous.Artifact.IsZero() || len(p.WaitsFor) != 0 {
+	b.Report(term, "web", starling.MachineHealthy, "m0", "m1")
+	b.Look(term)
+	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseSucceeded)
+	if p := b.PlanOf("d1"); !p.Previous.Artifact.IsZero() || len(p.WaitsFor) != 0 {
 		t.Errorf("after the end: %+v", p)
 	}
 }
@@ -100,37 +78,37 @@ func TestApprovalIsBoundToThePlanThatWasShown(t *testing.T) {
 // What changes between the leader's look and the commit is seen by the state machine.
 func TestApprovalOfAPlanThatChangesMeanwhile(t *testing.T) {
 	b, _ := awaiting(t, nil)
-	shown := b.planOf("d1")
+	shown := b.PlanOf("d1")
 	for _, stale := range []raftfsm.Approve{
 		{ID: "d1", Plan: shown.ID, Revision: shown.Revision + 1},
 		{ID: "d1", Plan: shown.ID, Revision: shown.Revision, Previous: starling.Generation{Epoch: 1, Sequence: 9}},
 	} {
-		cmd, err := raftfsm.NewCommand(raftfsm.TypeApprove, b.clock.Now(), "ann", stale)
+		cmd, err := raftfsm.NewCommand(raftfsm.TypeApprove, b.Clock.Now(), "ann", stale)
 		if err != nil {
 			t.Fatal(err)
 		}
-		results, err := b.raft.Propose(t.Context(), cmd)
+		results, err := b.Raft.Propose(t.Context(), cmd)
 		if err != nil {
 			t.Fatal(err)
 		}
 		wantStale(t, results[0].Err, "has changed")
 	}
-	wantPhase(t, b.deployment("d1"), starling.PhaseAwaitingApproval)
-	if _, err := b.server.Approve(t.Context(), "ann", "d1", shown.ID); err != nil {
+	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseAwaitingApproval)
+	if _, err := b.Server.Deploy.Approve(t.Context(), "ann", "d1", shown.ID); err != nil {
 		t.Fatal(err)
 	}
 }
 
 func TestApprovalWithoutAPlan(t *testing.T) {
 	b, _ := awaiting(t, func(a *starling.App) { a.Deploy.Strategy.ApprovalPlan = true })
-	_, err := b.server.Act(t.Context(), "ann", "d1", starling.ActionApprove, starling.ActionOptions{})
+	_, err := b.Server.Deploy.Act(t.Context(), "ann", "d1", starling.ActionApprove, starling.ActionOptions{})
 	wantStale(t, err, "must include the hash")
-	if _, err := b.server.Approve(t.Context(), "ann", "d1", b.planOf("d1").ID); err != nil {
+	if _, err := b.Server.Deploy.Approve(t.Context(), "ann", "d1", b.PlanOf("d1").ID); err != nil {
 		t.Error(err)
 	}
 	b, _ = awaiting(t, nil)
-	b.reapply(nil) // the same again is no change
-	d, err := b.server.Act(t.Context(), "ann", "d1", starling.ActionApprove, starling.ActionOptions{})
+	b.Reapply(nil) // the same again is no change
+	d, err := b.Server.Deploy.Act(t.Context(), "ann", "d1", starling.ActionApprove, starling.ActionOptions{})
 	if err != nil || d.Approval == nil || !d.Approval.Plan.IsZero() {
 		t.Errorf("%v, %v", d, err)
 	}
@@ -138,34 +116,34 @@ func TestApprovalWithoutAPlan(t *testing.T) {
 
 func TestPlanOfASubmission(t *testing.T) {
 	b, term := awaiting(t, nil)
-	if _, err := b.server.Approve(t.Context(), "ann", "d1", b.planOf("d1").ID); err != nil {
+	if _, err := b.Server.Deploy.Approve(t.Context(), "ann", "d1", b.PlanOf("d1").ID); err != nil {
 		t.Fatal(err)
 	}
-	busy, err := b.server.Plan(t.Context(), starling.PlanRequest{App: "web"})
+	busy, err := b.Server.Deploy.Plan(t.Context(), starling.PlanRequest{App: "web"})
 	if err != nil || len(busy.WaitsFor) == 0 || busy.WaitsFor[0].Kind != starling.WaitDeployment || !busy.Change {
 		t.Errorf("beside another deployment: %+v, %v", busy, err)
 	}
-	b.report(term, "web", starling.MachineHealthy, "m0", "m1")
-	b.look(term)
-	wantPhase(t, b.deployment("d1"), starling.PhaseSucceeded)
+	b.Report(term, "web", starling.MachineHealthy, "m0", "m1")
+	b.Look(term)
+	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseSucceeded)
 
 	plan := func(req starling.PlanRequest) *starling.Plan {
 		t.Helper()
 		req.App = "web"
-		p, err := b.server.Plan(t.Context(), req)
+		p, err := b.Server.Deploy.Plan(t.Context(), req)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return p
 	}
 	same := plan(starling.PlanRequest{})
-	if same.Change || len(same.Changes) != 0 || same.Artifact != b.deployment("d1").Artifact || same.Bytes.New != 0 || same.Regions[0].Held != 2 {
+	if same.Change || len(same.Changes) != 0 || same.Artifact != b.Deployment("d1").Artifact || same.Bytes.New != 0 || same.Regions[0].Held != 2 {
 		t.Errorf("of what runs: %+v", same)
 	}
 	if same.User != "" || same.Users["root"] != 2 {
 		t.Errorf("the plan says that it runs as %q, %v", same.User, same.Users)
 	}
-	app, _ := b.server.App("web")
+	app, _ := b.Server.Replica.App("web")
 	spec := *app
 	spec.Deploy.Targets = "name == m1"
 	narrowed := plan(starling.PlanRequest{Spec: &spec})
@@ -183,18 +161,18 @@ func TestPlanOfASubmission(t *testing.T) {
 	if waits(unbuilt, starling.WaitWorker) || waits(unbuilt, starling.WaitQueue) || !waits(unbuilt, starling.WaitGate) {
 		t.Errorf("with an idle worker: %+v", unbuilt.WaitsFor)
 	}
-	b.app("api", nil)
-	b.submit("d2", "api", starling.Digest{})
+	b.App("api", nil)
+	b.Submit("d2", "api", starling.Digest{})
 	if p := plan(starling.PlanRequest{SHA: sha}); !waits(p, starling.WaitQueue) {
 		t.Errorf("behind a build: %+v", p.WaitsFor)
 	}
-	b.members.alive("w1", false)
-	b.look(term)
+	b.Members.Alive("w1", false)
+	b.Look(term)
 	if p := plan(starling.PlanRequest{SHA: sha}); !waits(p, starling.WaitWorker) {
 		t.Errorf("without workers: %+v", p.WaitsFor)
 	}
 	for _, bad := range []starling.PlanRequest{{App: "none"}, {App: "web", Artifact: starling.DigestOf([]byte("none"))}} {
-		if _, err := b.server.Plan(t.Context(), bad); !errors.Is(err, starling.ErrNotFound) {
+		if _, err := b.Server.Deploy.Plan(t.Context(), bad); !errors.Is(err, starling.ErrNotFound) {
 			t.Errorf("%+v: %v", bad, err)
 		}
 	}
@@ -205,16 +183,16 @@ func TestPlanTellsOfRegionOrderAndFreezes(t *testing.T) {
 }
 
 func testPlanTellsOfRegionOrderAndFreezes(t *testing.T) {
-	b := newBench(t, "us", func(c *Config) { c.Regions = map[string][]string{"ap": {"ap1:1"}, "eu": {"eu1:1"}} })
-	term := b.elect()
+	b := servertest.NewBench(t, "us", func(c *server.Config) { c.Regions = map[string][]string{"ap": {"ap1:1"}, "eu": {"eu1:1"}} })
+	term := b.Elect()
 	frozen := starling.Freeze{Name: "year-end", From: "00:00", To: "24:00"}
-	b.app("web", func(a *starling.App) {
+	b.App("web", func(a *starling.App) {
 		a.Deploy.Strategy.Regions = [][]string{{"us"}, {"eu"}}
 		a.Deploy.Strategy.Freeze = []starling.Freeze{frozen}
 		a.Deploy.Strategy.Approval = true
 	})
-	b.look(term)
-	p, err := b.server.Plan(t.Context(), starling.PlanRequest{App: "web", SHA: strings.Repeat("ab", 20)})
+	b.Look(term)
+	p, err := b.Server.Deploy.Plan(t.Context(), starling.PlanRequest{App: "web", SHA: strings.Repeat("ab", 20)})
 	if err != nil || len(p.Regions) != 3 || p.Regions[0].Name != "us" || p.Regions[1].Name != "eu" || p.Regions[2].Name != "ap" {
 		t.Fatalf("%+v, %v", p, err)
 	}
@@ -230,14 +208,14 @@ func TestApprovalByPlanWaitsForTheFreeze(t *testing.T) {
 	b, _ := awaiting(t, func(a *starling.App) {
 		a.Deploy.Strategy.Freeze = []starling.Freeze{{Name: "later", From: "2027-01-01T00:00:00Z", Until: "2028-01-01T00:00:00Z"}}
 	})
-	shown := b.planOf("d1")
-	if _, err := b.server.Approve(t.Context(), "ann", "d1", shown.ID); err != nil {
+	shown := b.PlanOf("d1")
+	if _, err := b.Server.Deploy.Approve(t.Context(), "ann", "d1", shown.ID); err != nil {
 		t.Errorf("outside the window: %v", err)
 	}
 	b, _ = awaiting(t, func(a *starling.App) {
 		a.Deploy.Strategy.Freeze = []starling.Freeze{{Name: "now", From: "2000-01-01T00:00:00Z", Until: "2500-01-01T00:00:00Z"}}
 	})
-	if _, err := b.server.Approve(t.Context(), "ann", "d1", b.planOf("d1").ID); !errors.Is(err, starling.ErrConflict) || !strings.Contains(err.Error(), "frozen by now") {
+	if _, err := b.Server.Deploy.Approve(t.Context(), "ann", "d1", b.PlanOf("d1").ID); !errors.Is(err, starling.ErrConflict) || !strings.Contains(err.Error(), "frozen by now") {
 		t.Errorf("within it: %v", err)
 	}
 }

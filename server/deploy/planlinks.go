@@ -1,4 +1,4 @@
-package server
+package deploy
 
 import (
 	"slices"
@@ -11,14 +11,14 @@ import (
 )
 
 // planReplication revises a plan's estimate with the throughput measured between regions.
-func (s *Server) planReplication(v raftfsm.View, d *starling.Deployment, p *starling.Plan, past *control.Past, regions map[string]rpc.Readiness) {
-	t := s.leaderTerm()
+func (s *Service) planReplication(v raftfsm.View, d *starling.Deployment, p *starling.Plan, past *control.Past, regions map[string]rpc.Readiness) {
+	t := s.replica.LeaderTerm()
 	if t == nil || !beforeGate(d.Phase) {
 		return
 	}
-	now, left := t.now(), d.Spec.Deploy.Deadline.D()
+	now, left := t.Now(), d.Spec.Deploy.Deadline.D()
 	if d.ID != "" {
-		d, left = t.state.Live(v, d, now), max(d.Deadline.Sub(now), 0).Truncate(time.Second)
+		d, left = t.State.Live(v, d, now), max(d.Deadline.Sub(now), 0).Truncate(time.Second)
 	}
 	missing := map[string]int64{}
 	for _, r := range d.Regions {
@@ -38,7 +38,7 @@ func (s *Server) planReplication(v raftfsm.View, d *starling.Deployment, p *star
 		origin = a.Region
 	}
 	missing[origin] = 0
-	control.Replication{Missing: missing, Links: t.state.LinksInto(d.Regions, now)}.Estimate(d, p, left)
+	control.Replication{Missing: missing, Links: t.State.LinksInto(d.Regions, now)}.Estimate(d, p, left)
 }
 
 func beforeGate(p starling.Phase) bool {

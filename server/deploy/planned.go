@@ -1,4 +1,4 @@
-package server
+package deploy
 
 import (
 	"cmp"
@@ -15,7 +15,7 @@ import (
 )
 
 // fillPlan adds to a plan what people want to know and nobody decides by.
-func (s *Server) fillPlan(ctx context.Context, v raftfsm.View, d *starling.Deployment, p *starling.Plan) {
+func (s *Service) fillPlan(ctx context.Context, v raftfsm.View, d *starling.Deployment, p *starling.Plan) {
 	p.Changes = starling.DiffSpecs(s.runningSpec(v, p), &d.Spec)
 	p.Change = d.Artifact.IsZero() || d.Artifact != p.Previous.Artifact || len(p.Changes) > 0
 	names := s.surveyedRegions(v, d)
@@ -26,7 +26,7 @@ func (s *Server) fillPlan(ctx context.Context, v raftfsm.View, d *starling.Deplo
 			q.Artifacts = append(q.Artifacts, previous)
 		}
 	}
-	said := s.readinessOf(ctx, names, q)
+	said := s.ReadinessOf(ctx, names, q)
 	for i := range p.Regions {
 		r := &p.Regions[i]
 		if a, ok := said[r.Name]; ok {
@@ -39,13 +39,13 @@ func (s *Server) fillPlan(ctx context.Context, v raftfsm.View, d *starling.Deplo
 			}
 		}
 	}
-	if r, known := reachOf(d.Spec.Deploy.Targets, names, said); known && !d.Phase.Terminal() {
+	if r, known := targetEffectOf(d.Spec.Deploy.Targets, names, said); known && !d.Phase.Terminal() {
 		p.Warnings = r.warnings()
 	}
 	if text := clash(names, said); text != "" && !d.Phase.Terminal() {
 		p.Warnings = append(p.Warnings, text+": "+clashHint)
 	}
-	p.Warnings = append(p.Warnings, withdrawn(v, d)...)
+	p.Warnings = append(p.Warnings, sourceRollbackWarnings(v, d)...)
 	if text := d.DeadlineWarning(); text != "" && !d.Phase.Terminal() {
 		p.Warnings = append(p.Warnings, text)
 	}
@@ -54,16 +54,16 @@ func (s *Server) fillPlan(ctx context.Context, v raftfsm.View, d *starling.Deplo
 	p.Bytes = s.plannedBytes(ctx, v, d, p, &before)
 	s.planReplication(v, d, p, &before, said)
 	p.WaitsFor = s.waits(v, d, p)
-	s.planMetrics(ctx, v, d, p)
+	s.cfg.Canary.PlanMetrics(ctx, v, d, p)
 }
 
 // runningSpec returns the spec of the release that a plan's would follow, nil if there is
 // none. A rollback runs with what it restored, without that one's waves.
-func (s *Server) runningSpec(v raftfsm.View, p *starling.Plan) *starling.App {
+func (s *Service) runningSpec(v raftfsm.View, p *starling.Plan) *starling.App {
 	id := p.Previous.Deployment
 	var running *starling.Deployment
 	for range raftfsm.MaxReleasesPerApp {
-		d, ok := s.deployment(v, id)
+		d, ok := s.replica.FindDeployment(v, id)
 		if !ok {
 			break
 		}
@@ -79,7 +79,7 @@ func (s *Server) runningSpec(v raftfsm.View, p *starling.Plan) *starling.App {
 }
 
 // plannedBytes compares the manifests, or judges by earlier deployments.
-func (s *Server) plannedBytes(ctx context.Context, v raftfsm.View, d *starling.Deployment, p *starling.Plan, before *control.Past) starling.PlanBytes {
+func (s *Service) plannedBytes(ctx context.Context, v raftfsm.View, d *starling.Deployment, p *starling.Plan, before *control.Past) starling.PlanBytes {
 	var b starling.PlanBytes
 	if d.Artifact.IsZero() {
 		var n int
@@ -109,7 +109,7 @@ func (s *Server) plannedBytes(ctx context.Context, v raftfsm.View, d *starling.D
 	fresh, err := s.newBytes(ctx, p.Previous.Artifact, d.Artifact)
 	if err != nil {
 		b.Estimated, b.Basis = true, "full size: the caches did not return both manifests"
-		s.cfg.Logger.Debug("cannot compare manifests", "artifact", d.Artifact, "previous", p.Previous.Artifact, "err", err)
+		s.replica.Logger.Debug("cannot compare manifests", "artifact", d.Artifact, "previous", p.Previous.Artifact, "err", err)
 		return b
 	}
 	b.New, b.Basis = fresh, "calculated from the manifests of both releases"
@@ -123,7 +123,7 @@ func newPerMachine(d *starling.Deployment) (int64, bool) {
 }
 
 // newBytes sums up the distinct chunks of an artifact that another does not have.
-func (s *Server) newBytes(ctx context.Context, previous, artifact starling.Digest) (int64, error) {
+func (s *Service) newBytes(ctx context.Context, previous, artifact starling.Digest) (int64, error) {
 	if previous == artifact {
 		return 0, nil
 	}
@@ -149,8 +149,8 @@ func (s *Server) newBytes(ctx context.Context, previous, artifact starling.Diges
 	return sum, nil
 }
 
-func (s *Server) manifest(ctx context.Context, d starling.Digest) (*starling.Manifest, error) {
-	b, err := s.Artifacts.Manifest(ctx, d)
+func (s *Service) manifest(ctx context.Context, d starling.Digest) (*starling.Manifest, error) {
+	b, err := s.cfg.Artifacts.Manifest(ctx, d)
 	if err != nil {
 		return nil, err
 	}
@@ -158,7 +158,7 @@ func (s *Server) manifest(ctx context.Context, d starling.Digest) (*starling.Man
 }
 
 // waits lists what a deployment would wait for, or still will, in the order of its way.
-func (s *Server) waits(v raftfsm.View, d *starling.Deployment, p *starling.Plan) []starling.PlanWait {
+func (s *Service) waits(v raftfsm.View, d *starling.Deployment, p *starling.Plan) []starling.PlanWait {
 	out := []starling.PlanWait{}
 	if d.Phase.Terminal() {
 		return out
@@ -193,7 +193,7 @@ func (s *Server) waits(v raftfsm.View, d *starling.Deployment, p *starling.Plan)
 		}
 	}
 	if len(silent) > 0 {
-		add(starling.WaitRegion, "%s: no response within %s", strings.Join(silent, ", "), readinessWithin)
+		add(starling.WaitRegion, "%s: no response within %s", strings.Join(silent, ", "), ReadinessWithin)
 	}
 	st := &d.Spec.Deploy.Strategy
 	before := beforeGate(d.Phase)
@@ -203,8 +203,8 @@ func (s *Server) waits(v raftfsm.View, d *starling.Deployment, p *starling.Plan)
 	if st.Approval && (before || d.Phase == starling.PhaseStaging || d.Phase == starling.PhaseAwaitingApproval) {
 		add(starling.WaitApproval, "%s", cmp.Or(d.MissingApprovals(), "someone with the approver role must approve it"))
 	}
-	if t, _ := s.leading(); t != nil {
-		if why := t.state.Frozen(v, d, t.now()); why != "" {
+	if t := s.replica.LeaderTerm(); t != nil {
+		if why := t.State.Frozen(v, d, t.Now()); why != "" {
 			add(starling.WaitFreeze, "%s", why)
 		}
 	}
@@ -212,7 +212,7 @@ func (s *Server) waits(v raftfsm.View, d *starling.Deployment, p *starling.Plan)
 }
 
 // workerWaits tells of the queue for workers.
-func (s *Server) workerWaits(v raftfsm.View, d *starling.Deployment, add func(kind, format string, args ...any)) {
+func (s *Service) workerWaits(v raftfsm.View, d *starling.Deployment, add func(kind, format string, args ...any)) {
 	ahead := 0
 	for _, o := range v.Buildable() {
 		if o.ID == d.ID {
@@ -222,11 +222,11 @@ func (s *Server) workerWaits(v raftfsm.View, d *starling.Deployment, add func(ki
 			ahead++
 		}
 	}
-	t, _ := s.leading()
+	t := s.replica.LeaderTerm()
 	if t == nil {
 		return
 	}
-	switch workers := t.state.LiveWorkers(); {
+	switch workers := t.State.LiveWorkers(); {
 	case workers == 0:
 		add(starling.WaitWorker, "no worker is available to build it")
 	case ahead > 0:

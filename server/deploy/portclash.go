@@ -1,4 +1,4 @@
-package server
+package deploy
 
 import (
 	"context"
@@ -30,14 +30,14 @@ func refuseClash(regions []string, said map[string]rpc.Readiness) error {
 	return nil
 }
 
-// checkPorts refuses an app whose ports others have. A region that does not answer has no say.
-func (s *Server) checkPorts(ctx context.Context, v raftfsm.View, name string) error {
+// CheckPorts refuses an app whose ports others have. A region that does not answer has no say.
+func (s *Service) CheckPorts(ctx context.Context, v raftfsm.View, name string) error {
 	app, ok := v.App(name)
 	if !ok || samePorts(v, app) {
 		return nil
 	}
 	regions := s.targetedRegions(v, &app.Deploy)
-	return refuseClash(regions, s.readinessOf(ctx, regions, &rpc.ReadinessRequest{App: name, Targets: app.Deploy.Targets, Ports: app.Deploy.FixedPorts()}))
+	return refuseClash(regions, s.ReadinessOf(ctx, regions, &rpc.ReadinessRequest{App: name, Targets: app.Deploy.Targets, Ports: app.Deploy.FixedPorts()}))
 }
 
 // samePorts reports whether an app asks for no port that its goal in force does not ask for on the same machines.

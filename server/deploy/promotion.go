@@ -1,4 +1,4 @@
-package server
+package deploy
 
 import (
 	"cmp"
@@ -12,11 +12,12 @@ import (
 	"github.com/starlingdeploy/starling/server/artifacts"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/route"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
 // carry turns a submission for an environment into one of a release that exists, where it is one: a promotion from another
 // environment, or what runs already, with the present spec. It refuses all else where only promotions are taken.
-func (s *Server) carry(ctx context.Context, v raftfsm.View, app *starling.App, sub *raftfsm.Submit) error {
+func (s *Service) carry(ctx context.Context, v raftfsm.View, app *starling.App, sub *raftfsm.Submit) error {
 	if sub.PromoteFrom != "" {
 		return s.promote(ctx, v, app, sub)
 	}
@@ -46,7 +47,7 @@ func promotionsOnly(e *starling.Environment) error {
 }
 
 // promote gives a submission the release that is proven in the environment which it names.
-func (s *Server) promote(ctx context.Context, v raftfsm.View, app *starling.App, sub *raftfsm.Submit) error {
+func (s *Service) promote(ctx context.Context, v raftfsm.View, app *starling.App, sub *raftfsm.Submit) error {
 	from, err := s.sourceOf(ctx, app, sub.PromoteFrom)
 	if err != nil {
 		return err
@@ -56,10 +57,10 @@ func (s *Server) promote(ctx context.Context, v raftfsm.View, app *starling.App,
 		q.Since = rel.SHA
 	}
 	var proof rpc.Proof
-	if from.Home == s.cfg.Region {
+	if from.Home == s.replica.Region {
 		proof, err = s.proof(ctx, q)
 	} else { // the copy here may lack a rollback
-		proof, err = route.Call(ctx, s.Router, from.Home, rpc.RouteProof, q)
+		proof, err = route.Call(ctx, s.replica.Router, from.Home, rpc.RouteProof, q)
 	}
 	rel := proof.Release
 	switch {
@@ -72,12 +73,12 @@ func (s *Server) promote(ctx context.Context, v raftfsm.View, app *starling.App,
 		return starling.Advise(fmt.Errorf("%w: %s runs a different release than expected: artifact %s, commit %.12s",
 			starling.ErrConflict, sub.PromoteFrom, rel.Artifact.Short(), cmp.Or(rel.SHA, "none")), "promote that release, or deploy yours to %s first", sub.PromoteFrom)
 	}
-	mirrored := s.waitView(ctx, artifactWait, func(v raftfsm.View) bool {
+	mirrored := s.replica.WaitView(ctx, artifactWait, func(v raftfsm.View) bool {
 		_, ok := v.Artifact(rel.Artifact)
 		return ok
 	})
 	if !mirrored {
-		return fmt.Errorf("region %s does not know about artifact %s yet: %w", s.cfg.Region, rel.Artifact.Short(), starling.ErrUnavailable)
+		return fmt.Errorf("region %s does not know about artifact %s yet: %w", s.replica.Region, rel.Artifact.Short(), starling.ErrUnavailable)
 	}
 	sub.SHA, sub.Artifact, sub.Carried = "", rel.Artifact, &raftfsm.Carried{
 		SHA: rel.SHA, Commits: proof.Commits,
@@ -90,12 +91,12 @@ func (s *Server) promote(ctx context.Context, v raftfsm.View, app *starling.App,
 }
 
 // sourceOf returns the app of an environment from which app may be promoted.
-func (s *Server) sourceOf(ctx context.Context, app *starling.App, environment string) (from *starling.App, err error) {
+func (s *Service) sourceOf(ctx context.Context, app *starling.App, environment string) (from *starling.App, err error) {
 	e := app.Environment
 	if e == nil {
 		return nil, starling.WithHint("promote_from", "add environment blocks to its app file", "app %s has no environments", app.Name)
 	}
-	s.waitView(ctx, route.MirrorWait, func(v raftfsm.View) bool {
+	s.replica.WaitView(ctx, route.MirrorWait, func(v raftfsm.View) bool {
 		from, err = v.Family(e.Family).In(environment)
 		return err == nil
 	})
@@ -111,7 +112,7 @@ func (s *Server) sourceOf(ctx context.Context, app *starling.App, environment st
 }
 
 // attestCarried gives a submission the statement of its own commit's build that meets the app's demand.
-func (s *Server) attestCarried(app *starling.App, sub *raftfsm.Submit, envelopes []string) error {
+func (s *Service) attestCarried(app *starling.App, sub *raftfsm.Submit, envelopes []string) error {
 	why := errors.New("no worker has attested to building it from this commit")
 	for _, envelope := range envelopes {
 		a, err := s.cfg.VerifyAttestation([]byte(envelope), sub.Artifact)
@@ -129,8 +130,8 @@ func (s *Server) attestCarried(app *starling.App, sub *raftfsm.Submit, envelopes
 }
 
 // statementsOf returns the envelopes of provenance that this region has of a release, its own first.
-func (s *Server) statementsOf(ctx context.Context, rel *starling.Release) (envelopes []string, err error) {
-	all, err := s.Artifacts.Attestations(ctx, rel.Artifact)
+func (s *Service) statementsOf(ctx context.Context, rel *starling.Release) (envelopes []string, err error) {
+	all, err := s.cfg.Artifacts.Attestations(ctx, rel.Artifact)
 	if own := rel.Deploy.Attestation; own != "" {
 		envelopes, err = []string{own}, nil // which needs no cache
 	}
@@ -141,18 +142,18 @@ func (s *Server) statementsOf(ctx context.Context, rel *starling.Release) (envel
 }
 
 // proof tells what may be promoted from an app that is homed here, after all that was acknowledged before.
-func (s *Server) proof(ctx context.Context, q rpc.ProofRequest) (out rpc.Proof, err error) {
-	said := s.healthOf(ctx, s.cfg.FSM.View(), q.App)
-	if err := s.Confirm(ctx); err != nil {
+func (s *Service) proof(ctx context.Context, q rpc.ProofRequest) (out rpc.Proof, err error) {
+	said := s.healthOf(ctx, s.replica.View(), q.App)
+	if err := s.replica.Confirm(ctx); err != nil {
 		return out, err
 	}
-	v := s.cfg.FSM.View()
+	v := s.replica.View()
 	app, ok := v.App(q.App)
 	rel, released := v.Release(q.App)
 	switch {
 	case !ok || app.Environment == nil:
 		return out, fmt.Errorf("environment of app %.80q: %w", q.App, starling.ErrNotFound)
-	case app.Home != s.cfg.Region || app.Moving():
+	case app.Home != s.replica.Region || app.Moving():
 		return out, fmt.Errorf("the home region of app %s is changing: %w", q.App, starling.ErrUnavailable)
 	case released && len(said) == 0: // as just after an election
 		return out, fmt.Errorf("no region has reported machine health for app %s: %w", q.App, starling.ErrUnavailable)
@@ -160,19 +161,19 @@ func (s *Server) proof(ctx context.Context, q rpc.ProofRequest) (out rpc.Proof, 
 	if out.Unproven = control.Unproven(v, q.App, said); out.Unproven != "" {
 		return out, nil
 	}
-	out.Release, out.Commits = inShort(rel), control.AncestryOf(v, v.Family(app.Environment.Family)).Between(q.Since, rel.SHA)
+	out.Release, out.Commits = summarizeRelease(rel), control.AncestryOf(v, v.Family(app.Environment.Family)).Between(q.Since, rel.SHA)
 	if q.Attest {
 		out.Attestations, err = s.statementsOf(ctx, rel)
 	}
 	return out, err
 }
 
-func (s *Server) serveProof(ctx context.Context, _ *caller, q rpc.ProofRequest) (rpc.Proof, error) {
+func (s *Service) serveProof(ctx context.Context, _ *rpcapi.Caller, q rpc.ProofRequest) (rpc.Proof, error) {
 	return s.proof(ctx, q)
 }
 
 // planCarried does for a plan what carry does for a submission.
-func (s *Server) planCarried(ctx context.Context, v raftfsm.View, app *starling.App, req *starling.PlanRequest) (*raftfsm.Carried, error) {
+func (s *Service) planCarried(ctx context.Context, v raftfsm.View, app *starling.App, req *starling.PlanRequest) (*raftfsm.Carried, error) {
 	if req.PromoteFrom == "" && req.SHA == "" && req.Ref == "" && req.Artifact.IsZero() {
 		return nil, nil
 	}
@@ -182,8 +183,8 @@ func (s *Server) planCarried(ctx context.Context, v raftfsm.View, app *starling.
 	return sub.Carried, err
 }
 
-// withdrawn warns whoever is to approve a promotion that its source has gone back meanwhile.
-func withdrawn(v raftfsm.View, d *starling.Deployment) []string {
+// sourceRollbackWarnings warns whoever is to approve a promotion that its source has gone back meanwhile.
+func sourceRollbackWarnings(v raftfsm.View, d *starling.Deployment) []string {
 	p := d.Promotion
 	if p == nil || d.Phase.Terminal() {
 		return nil

@@ -1,4 +1,4 @@
-package server
+package deploy
 
 import (
 	"cmp"
@@ -10,68 +10,49 @@ import (
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/archive"
+	"github.com/starlingdeploy/starling/server/replica"
 )
 
-// The pace of a leader's chores.
-const (
-	choreEvery      = time.Second
-	choreRetryMax   = 30 * time.Second
-	choreRestFactor = 20 // so that looking at quotas takes a twentieth of a core
-)
+const quotaRestFactor = 20 // so that looking at quotas takes a twentieth of a core
 
-func (s *Server) Retention(app string, q *starling.Quota) (*starling.Retention, error) {
-	v := s.cfg.FSM.View()
+func (s *Service) Retention(app string, q *starling.Quota) (*starling.Retention, error) {
+	v := s.replica.View()
 	a, ok := v.App(app)
 	if !ok {
 		return nil, fmt.Errorf("app %.80q: %w", app, starling.ErrNotFound)
 	}
-	all, _, _ := v.Retention(a, *cmp.Or(q, &a.Upkeep.Quota), s.stateTime())
+	all, _, _ := v.Retention(a, *cmp.Or(q, &a.Upkeep.Quota), s.replica.StateTime())
 	return all, nil
 }
 
-func (s *Server) SetQuota(ctx context.Context, actor, app string, q starling.Quota) error {
-	_, err := s.propose(ctx, actor, raftfsm.TypeQuotaSet, raftfsm.QuotaSet{App: app, Quota: q})
+func (s *Service) SetQuota(ctx context.Context, actor, app string, q starling.Quota) error {
+	_, err := s.replica.Propose(ctx, actor, raftfsm.TypeQuotaSet, raftfsm.QuotaSet{App: app, Quota: q})
 	return err
 }
 
-// chore does something every choreEvery until ctx ends, less often while it fails. It complains when that lasts.
-func (t *term) chore(ctx context.Context, complaint string, do func(context.Context) error) error {
-	for failures := 0; ; {
-		if err := retry.Sleep(ctx, min(choreEvery*time.Duration(1+failures), choreRetryMax)); err != nil {
-			return err
-		}
-		err := do(ctx)
-		if failures++; err == nil {
-			failures = 0
-		}
-		if failures%10 == 3 && ctx.Err() == nil {
-			t.s.cfg.Logger.Warn(complaint, "err", err)
-		}
-	}
-}
-
-// keepQuotas takes each app of this region a step towards its quota.
-func (t *term) keepQuotas(ctx context.Context) (failed error) {
-	v := t.s.cfg.FSM.View()
+// enforceQuotas takes each app of this region a step towards its quota.
+func (s *Service) enforceQuotas(ctx context.Context, t *replica.Term) (failed error) {
+	v := s.replica.View()
 	var cost time.Duration
 	for _, a := range v.Apps() {
-		if a.Home != t.s.cfg.Region || a.Moving() || a.Upkeep.Quota == (starling.Quota{}) {
+		if a.Home != s.replica.Region || a.Moving() || a.Upkeep.Quota == (starling.Quota{}) {
 			continue
 		}
-		begin := t.now()
+		begin := t.Now()
 		all, next, unlogged := v.Retention(a, a.Upkeep.Quota, begin)
-		cost += t.now().Sub(begin)
+		cost += t.Now().Sub(begin)
 		if all.Excess == (starling.Room{}) {
 			continue
 		}
-		ds, unread := records(unlogged)
+		ds, unread := archive.Records(unlogged)
 		for _, d := range ds {
 			for _, log := range d.StoredLogs() {
 				next.Logs = append(next.Logs, starling.Discard{Digest: log, Made: d.EndedAt})
 			}
 		}
-		_, err := t.s.propose(ctx, t.actor(), raftfsm.TypePrune, next)
+		_, err := s.replica.Propose(ctx, t.Actor(), raftfsm.TypePrune, next)
 		failed = errors.Join(failed, unread, err)
 	}
-	return errors.Join(failed, retry.Sleep(ctx, choreRestFactor*cost))
+	return errors.Join(failed, retry.Sleep(ctx, quotaRestFactor*cost))
 }

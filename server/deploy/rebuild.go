@@ -1,4 +1,4 @@
-package server
+package deploy
 
 import (
 	"slices"
@@ -8,6 +8,9 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
+
+// MaxLookBack bounds the earlier deployments of an app that a submission or push is compared with.
+const MaxLookBack = 32
 
 // forceBuild keeps a submission from reusing an artifact if a rebuild was requested or a build
 // secret has changed. It names the commit as a ref too, because only a worker resolves a ref.
@@ -37,7 +40,7 @@ func buildSecretChanged(v raftfsm.View, app *starling.App, sha string, a *starli
 		started = a.Built.StartedAt
 	}
 	// The artifact records only its first build. A later one may have produced the same files.
-	for _, d := range v.Deployments(starling.DeploymentFilter{App: app.Name, Limit: maxLookBack}) {
+	for _, d := range v.Deployments(starling.DeploymentFilter{App: app.Name, Limit: MaxLookBack}) {
 		at := d.CreatedAt.Add(time.Duration(d.Timings.QueuedMS) * time.Millisecond)
 		if d.Attempt > 0 && d.Artifact == a.Digest && at.After(started) && d.Spec.BuildKey(d.SHA) == key {
 			started = at
@@ -51,13 +54,13 @@ func buildSecretChanged(v raftfsm.View, app *starling.App, sha string, a *starli
 // maxReusable bounds the earlier builds that a job lists.
 const maxReusable = 20
 
-// reusableBuilds lists the app's latest builds that d's worker may use again, newest first.
-func reusableBuilds(v raftfsm.View, d *starling.Deployment) []rpc.EarlierBuild {
+// ReusableBuilds lists the app's latest builds that d's worker may use again, newest first.
+func ReusableBuilds(v raftfsm.View, d *starling.Deployment) []rpc.EarlierBuild {
 	if v.Level() < raftfsm.LevelReuse || d.Rebuild || d.Ref != "" && d.Ref == d.SHA || d.Image != "" || d.Spec.Deploy.Provenance != nil {
 		return nil
 	}
 	var builds []rpc.EarlierBuild
-	for _, e := range v.Deployments(starling.DeploymentFilter{App: d.App, Limit: maxLookBack}) {
+	for _, e := range v.Deployments(starling.DeploymentFilter{App: d.App, Limit: MaxLookBack}) {
 		if e.SHA == "" || len(builds) == maxReusable || slices.ContainsFunc(builds, func(b rpc.EarlierBuild) bool { return b.SHA == e.SHA }) {
 			continue
 		}

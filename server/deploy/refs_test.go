@@ -1,4 +1,4 @@
-package server
+package deploy_test
 
 import (
 	"errors"
@@ -8,102 +8,96 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 	"github.com/starlingdeploy/starling/server/raftnode"
 )
 
 func TestABranchIsDeployedByName(t *testing.T) {
-	b := oneRegion(t, 0)
-	b.elect()
-	b.app("web", nil)
-	b.app("api", nil)
+	b := servertest.OneRegion(t, 0)
+	b.Elect()
+	b.App("web", nil)
+	b.App("api", nil)
 	sub := starling.Submission{App: "web", Ref: "main", IdempotencyKey: "k"}
 
 	// While a server of the version before is there, nothing can be said by name.
-	b.raft.speaks = raftfsm.LevelRefs - 1
-	if _, _, err := b.server.Submit(t.Context(), "ann", sub); !errors.Is(err, raftnode.ErrServerTooOld) || !strings.Contains(err.Error(), "full SHA") {
+	b.Raft.Speaks = raftfsm.LevelRefs - 1
+	if _, _, err := b.Server.Deploy.Submit(t.Context(), "ann", sub); !errors.Is(err, raftnode.ErrServerTooOld) || !strings.Contains(err.Error(), "full SHA") {
 		t.Fatalf("with an old server: %v", err)
 	}
-	b.raft.speaks = 0
-	d, created, err := b.server.Submit(t.Context(), "ann", sub)
+	b.Raft.Speaks = 0
+	d, created, err := b.Server.Deploy.Submit(t.Context(), "ann", sub)
 	if err != nil || !created || d.Ref != "main" || d.SHA != "" {
 		t.Fatalf("%+v, %v, %v", d, created, err)
 	}
 
 	// A worker of the version before would build nothing from a branch: it gets a commit, or nothing.
-	old := clientOf(b.server, node("us", "w0", starling.RoleWorker))
+	old := servertest.ClientOf(b.Server, servertest.Node("us", "w0", starling.RoleWorker))
 	if job, err := old.Lease(t.Context(), rpc.LeaseRequest{}); err != nil || job != nil {
 		t.Fatalf("%+v, %v", job, err)
 	}
 	plain := strings.Repeat("1", 40)
-	if _, _, err := b.server.Submit(t.Context(), "ann", starling.Submission{App: "api", SHA: plain}); err != nil {
+	if _, _, err := b.Server.Deploy.Submit(t.Context(), "ann", starling.Submission{App: "api", SHA: plain}); err != nil {
 		t.Fatal(err)
 	}
 	if job, err := old.Lease(t.Context(), rpc.LeaseRequest{}); err != nil || job == nil || job.SHA != plain || job.Ref != "" {
 		t.Fatalf("%+v, %v", job, err)
 	}
 
-	w := clientOf(b.server, node("us", "w1", starling.RoleWorker))
+	w := servertest.ClientOf(b.Server, servertest.Node("us", "w1", starling.RoleWorker))
 	job, err := w.Lease(t.Context(), rpc.LeaseRequest{Refs: true})
 	if err != nil || job == nil || job.Ref != "main" || job.SHA != "" || job.BuildKey != "" {
 		t.Fatalf("%+v, %v", job, err)
 	}
 	commit := strings.Repeat("c", 40)
-	if err := complete(t, b, w, job, commit); err != nil {
+	if err := servertest.Complete(t, b, w, job, commit); err != nil {
 		t.Fatal(err)
 	}
-	if got := b.deployment(d.ID); got.SHA != commit || got.Ref != "main" {
+	if got := b.Deployment(d.ID); got.SHA != commit || got.Ref != "main" {
 		t.Errorf("%+v", got)
 	}
-	if again, created, err := b.server.Submit(t.Context(), "ann", sub); err != nil || created || again.ID != d.ID {
+	if again, created, err := b.Server.Deploy.Submit(t.Context(), "ann", sub); err != nil || created || again.ID != d.ID {
 		t.Errorf("a retry: %+v, %v, %v", again, created, err)
 	}
 	sub.Ref = "v1"
-	if _, _, err := b.server.Submit(t.Context(), "ann", sub); !reusedKeyOf(err, d.ID) {
+	if _, _, err := b.Server.Deploy.Submit(t.Context(), "ann", sub); !servertest.ReusedKeyOf(err, d.ID) {
 		t.Errorf("its key with another ref: %v", err)
 	}
-}
-
-// complete ends a build well, of which the worker says that it is of a commit.
-func complete(t testing.TB, b *bench, w *rpc.Client, job *rpc.Job, commit string) error {
-	t.Helper()
-	built := starling.Artifact{Digest: b.blobs.built("out of " + commit), SHA: commit, Bytes: 5, Files: 1, Chunks: 1}
-	return w.Complete(t.Context(), job.Deployment, rpc.CompleteRequest{Lease: job.Lease, Artifact: built})
 }
 
 func TestATagsIDBecomesItsCommit(t *testing.T) {
 	tag, commit := strings.Repeat("7", 40), strings.Repeat("c", 40)
 	for speaks, want := range map[int][2]string{0: {commit, tag}, raftfsm.LevelRefs - 1: {tag, ""}} {
-		b := oneRegion(t, 0)
-		b.elect()
-		b.app("web", nil)
-		b.raft.speaks = speaks
+		b := servertest.OneRegion(t, 0)
+		b.Elect()
+		b.App("web", nil)
+		b.Raft.Speaks = speaks
 		sub := starling.Submission{App: "web", SHA: tag, IdempotencyKey: "k"}
-		d, _, err := b.server.Submit(t.Context(), "ann", sub)
+		d, _, err := b.Server.Deploy.Submit(t.Context(), "ann", sub)
 		if err != nil {
 			t.Fatal(err)
 		}
-		w := clientOf(b.server, node("us", "w1", starling.RoleWorker))
+		w := servertest.ClientOf(b.Server, servertest.Node("us", "w1", starling.RoleWorker))
 		job, err := w.Lease(t.Context(), rpc.LeaseRequest{Refs: true})
 		if err != nil || job == nil || job.SHA != tag {
 			t.Fatalf("%+v, %v", job, err)
 		}
-		if err := complete(t, b, w, job, commit); err != nil {
+		if err := servertest.Complete(t, b, w, job, commit); err != nil {
 			t.Fatal(err)
 		}
-		if got := b.deployment(d.ID); got.SHA != want[0] || got.Ref != want[1] || got.Phase != starling.PhaseReplicating {
+		if got := b.Deployment(d.ID); got.SHA != want[0] || got.Ref != want[1] || got.Phase != starling.PhaseReplicating {
 			t.Errorf("servers that speak %d: %+v", speaks, got)
 		}
-		if again, created, err := b.server.Submit(t.Context(), "ann", sub); err != nil || created || again.ID != d.ID {
+		if again, created, err := b.Server.Deploy.Submit(t.Context(), "ann", sub); err != nil || created || again.ID != d.ID {
 			t.Errorf("a retry: %+v, %v, %v", again, created, err)
 		}
 	}
 }
 
 func TestPlanOfARef(t *testing.T) {
-	b := oneRegion(t, 0)
-	b.elect()
-	b.app("web", nil)
-	p, err := b.server.Plan(t.Context(), starling.PlanRequest{App: "web", Ref: "v1"})
+	b := servertest.OneRegion(t, 0)
+	b.Elect()
+	b.App("web", nil)
+	p, err := b.Server.Deploy.Plan(t.Context(), starling.PlanRequest{App: "web", Ref: "v1"})
 	if err != nil || p.Ref != "v1" || p.SHA != "" || !p.Artifact.IsZero() || !p.Change {
 		t.Errorf("%+v, %v", p, err)
 	}

@@ -1,15 +1,16 @@
-package server
+package deploy
 
 import (
 	"fmt"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/archive"
 )
 
 // reusedElsewhere refuses an idempotency key that a deployment of another app has. What this
 // region does not know yet, made elsewhere a moment ago, it cannot hold against the key.
-func (s *Server) reusedElsewhere(v raftfsm.View, sub *raftfsm.Submit) error {
+func (s *Service) reusedElsewhere(v raftfsm.View, sub *raftfsm.Submit) error {
 	if sub.IdempotencyKey == "" {
 		return nil
 	}
@@ -17,7 +18,7 @@ func (s *Server) reusedElsewhere(v raftfsm.View, sub *raftfsm.Submit) error {
 	if !ok {
 		return nil
 	}
-	ds, err := records([]raftfsm.Listed{l})
+	ds, err := archive.Records([]raftfsm.Listed{l})
 	if err != nil || ds[0].IdempotencyKey != sub.IdempotencyKey {
 		return nil // its own app's retries hold it to the key; here it is a guess by a hash
 	}
@@ -26,31 +27,31 @@ func (s *Server) reusedElsewhere(v raftfsm.View, sub *raftfsm.Submit) error {
 
 // reused refuses an idempotency key that comes with other content than that of d, which has
 // it. The priority does not count, nor who asks: what runs in the end is the same.
-func (s *Server) reused(v raftfsm.View, d *starling.Deployment, sub *raftfsm.Submit) error {
+func (s *Service) reused(v raftfsm.View, d *starling.Deployment, sub *raftfsm.Submit) error {
 	e := &starling.ReusedKeyError{Deployment: d.ID}
 	switch {
 	case sub.Order != d.Order:
-		e.Had, e.Asked = did(d.Order, broughtBy(d)), did(sub.Order, askedFor(sub))
+		e.Had, e.Asked = describeOrder(d.Order, DescribeSource(d)), describeOrder(sub.Order, describeSubmission(sub))
 	case sub.Order != "":
 		return nil
 	case sub.Rollback && d.RollbackOf == "":
-		e.Had, e.Asked = broughtBy(d), "a rollback"
+		e.Had, e.Asked = DescribeSource(d), "a rollback"
 	case !sub.Rollback && d.RollbackOf != "":
-		e.Had, e.Asked = "a rollback", askedFor(sub)
+		e.Had, e.Asked = "a rollback", describeSubmission(sub)
 	case sub.SkipHooks && (d.Spec.Deploy.Hooks.Once() || len(d.Spec.Deploy.Hooks.Pre)+len(d.Spec.Deploy.Hooks.Post) > 0):
 		e.Had, e.Asked = "a rollback with hooks", "one without"
 	case sub.Rebuild && d.CacheHit:
 		e.Had, e.Asked = "one that reused a build", "a rebuild"
 	case sub.Rollback:
-		before, ok := s.deployment(v, d.RollbackOf)
+		before, ok := s.replica.FindDeployment(v, d.RollbackOf)
 		if sub.RollbackTo == 0 || !ok || before.Generation.Sequence == sub.RollbackTo {
 			return nil
 		}
 		e.Had, e.Asked = fmt.Sprintf("a rollback to release %d", before.Generation.Number()), fmt.Sprintf("one to release %d", starling.Generation{Sequence: sub.RollbackTo}.Number())
 	case sub.PromoteFrom != "" && (d.Promotion == nil || d.Promotion.Environment != sub.PromoteFrom):
-		e.Had, e.Asked = broughtBy(d), "a promotion from "+sub.PromoteFrom
+		e.Had, e.Asked = DescribeSource(d), "a promotion from "+sub.PromoteFrom
 	case sub.Image != d.Image, sub.SHA != "" && sub.SHA != d.SHA && sub.SHA != d.Ref, sub.Ref != "" && sub.Ref != d.Ref, !sub.Artifact.IsZero() && sub.Artifact != d.Artifact:
-		e.Had, e.Asked = broughtBy(d), askedFor(sub)
+		e.Had, e.Asked = DescribeSource(d), describeSubmission(sub)
 	case sub.IgnoreFreeze && d.IgnoreFreeze == nil:
 		e.Had, e.Asked = "one that respects freezes", "one that ignores them"
 	default:
@@ -59,16 +60,16 @@ func (s *Server) reused(v raftfsm.View, d *starling.Deployment, sub *raftfsm.Sub
 	return e
 }
 
-// did names what a deployment does: what its order says or, without one, what it brings.
-func did(o starling.Order, brings string) string {
+// describeOrder names what a deployment does: what its order says or, without one, what it brings.
+func describeOrder(o starling.Order, brings string) string {
 	if o != "" {
 		return "a " + string(o)
 	}
 	return brings
 }
 
-// broughtBy names what a deployment brings.
-func broughtBy(d *starling.Deployment) string {
+// DescribeSource names what a deployment brings.
+func DescribeSource(d *starling.Deployment) string {
 	switch {
 	case d.Image != "":
 		return "image " + d.Image
@@ -80,7 +81,7 @@ func broughtBy(d *starling.Deployment) string {
 	return "artifact " + d.Artifact.String()
 }
 
-func askedFor(sub *raftfsm.Submit) string {
+func describeSubmission(sub *raftfsm.Submit) string {
 	switch {
 	case sub.Image != "":
 		return "a deployment of image " + sub.Image

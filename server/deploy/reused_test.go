@@ -1,32 +1,26 @@
-package server
+package deploy_test
 
 import (
-	"errors"
 	"strings"
 	"testing"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
-
-// reusedKeyOf reports whether err says that a deployment has the idempotency key.
-func reusedKeyOf(err error, id string) bool {
-	var e *starling.ReusedKeyError
-	return errors.As(err, &e) && e.Deployment == id && strings.Contains(err.Error(), id) && starling.IsInvalid(err)
-}
 
 // A key stands for what it came with first: the same is answered with that deployment, and
 // anything else is refused, not answered with a deployment of something else.
 func TestAnIdempotencyKeyStandsForItsContent(t *testing.T) {
-	b := oneRegion(t, 0)
-	b.elect()
-	b.app("web", nil)
-	b.app("api", nil)
+	b := servertest.OneRegion(t, 0)
+	b.Elect()
+	b.App("web", nil)
+	b.App("api", nil)
 	one, two := strings.Repeat("1", 40), strings.Repeat("2", 40)
-	art, other := b.artifact("v1"), b.artifact("v2")
+	art, other := b.Artifact("v1"), b.Artifact("v2")
 	first := map[string]*starling.Deployment{}
 	for key, sub := range map[string]starling.Submission{"commit": {App: "web", SHA: one}, "artifact": {App: "web", Artifact: art}} {
 		sub.IdempotencyKey = key
-		d, created, err := b.server.Submit(t.Context(), "ann", sub)
+		d, created, err := b.Server.Deploy.Submit(t.Context(), "ann", sub)
 		if err != nil || !created {
 			t.Fatalf("%s: %v, %v", key, created, err)
 		}
@@ -49,52 +43,52 @@ func TestAnIdempotencyKeyStandsForItsContent(t *testing.T) {
 		"another app, with that artifact": {"artifact", starling.Submission{App: "api", Artifact: art}, false},
 	} {
 		tc.sub.IdempotencyKey = tc.key
-		d, created, err := b.server.Submit(t.Context(), "ann", tc.sub)
-		if want := first[tc.key].ID; created || tc.same && (err != nil || d.ID != want) || !tc.same && !reusedKeyOf(err, want) {
+		d, created, err := b.Server.Deploy.Submit(t.Context(), "ann", tc.sub)
+		if want := first[tc.key].ID; created || tc.same && (err != nil || d.ID != want) || !tc.same && !servertest.ReusedKeyOf(err, want) {
 			t.Errorf("%s: %+v, created %v, %v", what, d, created, err)
 		}
 	}
-	if _, _, err := b.server.Rollback(t.Context(), "ann", "web", starling.RollbackOptions{}, "commit", starling.Origin{}); !reusedKeyOf(err, first["commit"].ID) {
+	if _, _, err := b.Server.Deploy.Rollback(t.Context(), "ann", "web", starling.RollbackOptions{}, "commit", starling.Origin{}); !servertest.ReusedKeyOf(err, first["commit"].ID) {
 		t.Errorf("a rollback: %v", err)
 	}
-	if n := len(b.fsm.View().Deployments(starling.DeploymentFilter{Limit: 10})); n != 2 {
+	if n := len(b.FSM.View().Deployments(starling.DeploymentFilter{Limit: 10})); n != 2 {
 		t.Errorf("%d deployments", n)
 	}
 }
 
 func TestAnIdempotencyKeyStandsForARollbacksTarget(t *testing.T) {
-	b := oneRegion(t, 1)
-	term := b.elect()
-	b.app("web", nil)
+	b := servertest.OneRegion(t, 1)
+	term := b.Elect()
+	b.App("web", nil)
 	var releases []uint64
 	for _, v := range []string{"v1", "v2", "v3"} {
-		art := b.artifact(v)
-		b.submit(v, "web", art)
-		b.look(term)
-		b.place(term, art)
-		if !b.run(term, 20*second, second, func() bool {
+		art := b.Artifact(v)
+		b.Submit(v, "web", art)
+		b.Look(term)
+		b.Place(term, art)
+		if !b.Run(term, 20*servertest.Second, servertest.Second, func() bool {
 			state := starling.MachineStaged
-			if b.deployment(v).Phase == starling.PhaseRollingOut {
+			if b.Deployment(v).Phase == starling.PhaseRollingOut {
 				state = starling.MachineHealthy
 			}
-			b.report(term, "web", state, "m0")
-			return b.deployment(v).Phase == starling.PhaseSucceeded
+			b.Report(term, "web", state, "m0")
+			return b.Deployment(v).Phase == starling.PhaseSucceeded
 		}) {
-			t.Fatalf("%+v", b.deployment(v))
+			t.Fatalf("%+v", b.Deployment(v))
 		}
-		releases = append(releases, b.deployment(v).Generation.Sequence)
+		releases = append(releases, b.Deployment(v).Generation.Sequence)
 	}
-	d, created, err := b.server.Rollback(t.Context(), "ann", "web", starling.RollbackOptions{To: releases[0]}, "k", starling.Origin{})
+	d, created, err := b.Server.Deploy.Rollback(t.Context(), "ann", "web", starling.RollbackOptions{To: releases[0]}, "k", starling.Origin{})
 	if err != nil || !created || d.RollbackOf != "v1" {
 		t.Fatalf("%+v, %v", d, err)
 	}
-	if again, created, err := b.server.Rollback(t.Context(), "ann", "web", starling.RollbackOptions{To: releases[0]}, "k", starling.Origin{}); err != nil || created || again.ID != d.ID {
+	if again, created, err := b.Server.Deploy.Rollback(t.Context(), "ann", "web", starling.RollbackOptions{To: releases[0]}, "k", starling.Origin{}); err != nil || created || again.ID != d.ID {
 		t.Errorf("the same again: %+v, created %v, %v", again, created, err)
 	}
-	if _, _, err := b.server.Rollback(t.Context(), "ann", "web", starling.RollbackOptions{To: releases[1]}, "k", starling.Origin{}); !reusedKeyOf(err, d.ID) || !strings.Contains(err.Error(), "release") {
+	if _, _, err := b.Server.Deploy.Rollback(t.Context(), "ann", "web", starling.RollbackOptions{To: releases[1]}, "k", starling.Origin{}); !servertest.ReusedKeyOf(err, d.ID) || !strings.Contains(err.Error(), "release") {
 		t.Errorf("another release: %v", err)
 	}
-	if _, _, err := b.server.Submit(t.Context(), "ann", starling.Submission{App: "web", Artifact: d.Artifact, IdempotencyKey: "k"}); !reusedKeyOf(err, d.ID) {
+	if _, _, err := b.Server.Deploy.Submit(t.Context(), "ann", starling.Submission{App: "web", Artifact: d.Artifact, IdempotencyKey: "k"}); !servertest.ReusedKeyOf(err, d.ID) {
 		t.Errorf("a deployment of the same artifact: %v", err)
 	}
 }

@@ -1,4 +1,4 @@
-package server
+package deploy
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 )
 
 // submitRollback submits a rollback in the best form that all of the region's servers can apply.
-func (s *Server) submitRollback(ctx context.Context, actor string, sub raftfsm.Submit) (*starling.Deployment, bool, error) {
+func (s *Service) submitRollback(ctx context.Context, actor string, sub raftfsm.Submit) (*starling.Deployment, bool, error) {
 	preempting := sub
 	preempting.Preempt = true
 	d, created, err := s.ask(ctx, actor, preempting)
@@ -20,7 +20,7 @@ func (s *Server) submitRollback(ctx context.Context, actor string, sub raftfsm.S
 		d, created, err = s.queueRollback(ctx, actor, sub)
 	}
 	if _, advised := errors.AsType[*starling.Advised](err); errors.Is(err, starling.ErrConflict) && !advised {
-		if other, ok := s.cfg.FSM.View().UnderWay(sub.App); ok {
+		if other, ok := s.replica.View().UnderWay(sub.App); ok {
 			err = starling.Advise(err, "deployment %[1]s is still in progress: starling cancel %[1]s", other.ID)
 		}
 	}
@@ -29,8 +29,8 @@ func (s *Server) submitRollback(ctx context.Context, actor string, sub raftfsm.S
 
 // queueRollback is the fallback for servers below raftfsm.LevelPreempt. It queues a rollback to the
 // same release and then cancels the earlier deployments one by one.
-func (s *Server) queueRollback(ctx context.Context, actor string, sub raftfsm.Submit) (*starling.Deployment, bool, error) {
-	v := s.cfg.FSM.View()
+func (s *Service) queueRollback(ctx context.Context, actor string, sub raftfsm.Submit) (*starling.Deployment, bool, error) {
+	v := s.replica.View()
 	if _, retried := v.Submitted(sub.App, sub.IdempotencyKey); sub.RollbackTo == 0 && (!retried || sub.IdempotencyKey == "") {
 		rel, err := v.RollbackTarget(sub.App)
 		if err != nil {
@@ -54,7 +54,7 @@ func (s *Server) queueRollback(ctx context.Context, actor string, sub raftfsm.Su
 		}
 		finish := s.ending(actor, old.ID, starling.ActionCancel, "")
 		finish.Reason = raftfsm.CancelledByRollback(d.ID)
-		switch _, err := s.propose(ctx, actor, raftfsm.TypeFinish, finish); {
+		switch _, err := s.replica.Propose(ctx, actor, raftfsm.TypeFinish, finish); {
 		case errors.Is(err, starling.ErrConflict): // it has ended meanwhile
 		case err != nil:
 			return nil, false, fmt.Errorf("rollback %s is queued, but cancelling %s failed: %w", d.ID, old.ID, err)

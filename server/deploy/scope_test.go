@@ -1,4 +1,4 @@
-package server
+package deploy_test
 
 import (
 	"errors"
@@ -12,19 +12,9 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/deploy"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
-
-// wantScope compares a deployment's own, leaving and excluded regions.
-func wantScope(t *testing.T, d *starling.Deployment, want string) {
-	t.Helper()
-	var own []string
-	for _, p := range d.Regions {
-		own = append(own, p.Name)
-	}
-	if got := fmt.Sprint(own, d.LeavingRegions, d.ExcludedRegions); got != want {
-		t.Errorf("regions %s, want %s", got, want)
-	}
-}
 
 func TestExcludedRegionThatIsDownDelaysNothing(t *testing.T) {
 	testenv.Integration(t)
@@ -39,28 +29,28 @@ func TestExcludedRegionThatIsDownDelaysNothing(t *testing.T) {
 	} {
 		t.Run(c.targets, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				w := newFarWorld(t)
-				w.isolated.Store("ap")
-				w.apply(c.targets, starling.Strategy{Gate: c.gate, Bake: starling.Duration(time.Minute), Regions: [][]string{{"ap"}}})
-				begun, home := time.Now(), w.server("us")
-				p, err := home.Plan(w.ctx, starling.PlanRequest{App: "web"})
+				w := servertest.NewFarWorld(t)
+				w.Isolated.Store("ap")
+				w.Apply(c.targets, starling.Strategy{Gate: c.gate, Bake: starling.Duration(time.Minute), Regions: [][]string{{"ap"}}})
+				begun, home := time.Now(), w.Server("us")
+				p, err := home.Deploy.Plan(w.Ctx, starling.PlanRequest{App: "web"})
 				if err != nil {
 					t.Fatal(err)
 				}
-				d := w.await(w.deploy('1'), starling.PhaseSucceeded)
-				wantScope(t, d, c.scope)
-				if took := time.Since(begun); took >= readinessWithin || d.Machines.Healthy != len(d.Regions) || len(p.Regions) != len(d.Regions) {
+				d := w.Await(w.Deploy('1'), starling.PhaseSucceeded)
+				servertest.WantScope(t, d, c.scope)
+				if took := time.Since(begun); took >= deploy.ReadinessWithin || d.Machines.Healthy != len(d.Regions) || len(p.Regions) != len(d.Regions) {
 					t.Errorf("took %s, %d healthy, planned %+v", took, d.Machines.Healthy, p.Regions)
 				}
-				w.await(w.deploy('2'), starling.PhaseSucceeded)
-				back, _, err := home.Rollback(w.ctx, "ann", "web", starling.RollbackOptions{}, "", starling.Origin{})
+				w.Await(w.Deploy('2'), starling.PhaseSucceeded)
+				back, _, err := home.Deploy.Rollback(w.Ctx, "ann", "web", starling.RollbackOptions{}, "", starling.Origin{})
 				if err != nil {
 					t.Fatal(err)
 				}
-				wantScope(t, w.await(back.ID, starling.PhaseSucceeded), c.scope)
-				w.isolated.Store("")
+				servertest.WantScope(t, w.Await(back.ID, starling.PhaseSucceeded), c.scope)
+				w.Isolated.Store("")
 				time.Sleep(10 * time.Second)
-				if _, ok := w.server("ap").cfg.FSM.View().Goal("web"); !ok || w.wants("ap", d.Artifact) || !w.wants("us", d.Artifact) {
+				if _, ok := w.Server("ap").Replica.View().Goal("web"); !ok || w.Wants("ap", d.Artifact) || !w.Wants("us", d.Artifact) {
 					t.Error("ap must get the goal without the artifact, and the home must keep the artifact")
 				}
 			})
@@ -71,23 +61,23 @@ func TestExcludedRegionThatIsDownDelaysNothing(t *testing.T) {
 func TestTargetsChangeWhileARegionIsDown(t *testing.T) {
 	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		w := newFarWorld(t)
-		w.apply("region != eu", starling.Strategy{})
-		first := w.await(w.deploy('1'), starling.PhaseSucceeded)
-		w.isolated.Store("ap")
+		w := servertest.NewFarWorld(t)
+		w.Apply("region != eu", starling.Strategy{})
+		first := w.Await(w.Deploy('1'), starling.PhaseSucceeded)
+		w.Isolated.Store("ap")
 		time.Sleep(11 * time.Second)
-		w.apply("region != ap", starling.Strategy{})
-		d := w.await(w.deploy('2'), starling.PhaseSucceeded)
-		wantScope(t, d, "[eu us] [ap] []")
-		if d.Timings.TotalMS > 2000 || !w.wants("eu", d.Artifact) || !w.wants("eu", first.Artifact) {
+		w.Apply("region != ap", starling.Strategy{})
+		d := w.Await(w.Deploy('2'), starling.PhaseSucceeded)
+		servertest.WantScope(t, d, "[eu us] [ap] []")
+		if d.Timings.TotalMS > 2000 || !w.Wants("eu", d.Artifact) || !w.Wants("eu", first.Artifact) {
 			t.Errorf("took %d ms; eu must hold the release and the one to roll back to", d.Timings.TotalMS)
 		}
-		w.isolated.Store("")
+		w.Isolated.Store("")
 		time.Sleep(10 * time.Second)
-		if g, _ := w.server("ap").cfg.FSM.View().Goal("web"); g.Deployment != d.ID || g.Cutoff != starling.CutoffAll {
+		if g, _ := w.Server("ap").Replica.View().Goal("web"); g.Deployment != d.ID || g.Cutoff != starling.CutoffAll {
 			t.Errorf("ap did not get the goal that stops the app: %+v", g)
 		}
-		if w.wants("ap", d.Artifact) || w.wants("ap", first.Artifact) {
+		if w.Wants("ap", d.Artifact) || w.Wants("ap", first.Artifact) {
 			t.Error("ap still holds a release")
 		}
 	})
@@ -97,35 +87,35 @@ func TestTargetsChangeWhileARegionIsDown(t *testing.T) {
 func TestLeavingRegionIsAwaitedWhileItAnswers(t *testing.T) {
 	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		w := newFarWorld(t)
-		w.apply("", starling.Strategy{})
-		first := w.await(w.deploy('1'), starling.PhaseSucceeded)
-		w.apply("region == us", starling.Strategy{})
-		id := w.deploy('2')
+		w := servertest.NewFarWorld(t)
+		w.Apply("", starling.Strategy{})
+		first := w.Await(w.Deploy('1'), starling.PhaseSucceeded)
+		w.Apply("region == us", starling.Strategy{})
+		id := w.Deploy('2')
 		time.Sleep(15 * time.Second)
-		d := w.await(id, starling.PhaseRollingOut)
-		if d.Machines.Leaving.Target != 2 || w.wants("eu", d.Artifact) || !w.wants("eu", first.Artifact) {
+		d := w.Await(id, starling.PhaseRollingOut)
+		if d.Machines.Leaving.Target != 2 || w.Wants("eu", d.Artifact) || !w.Wants("eu", first.Artifact) {
 			t.Errorf("leaving %+v; eu must hold only the release that a revert needs", d.Machines.Leaving)
 		}
-		w.isolated.Store("us")
-		w.await(id, starling.PhaseSucceeded)
+		w.Isolated.Store("us")
+		w.Await(id, starling.PhaseSucceeded)
 	})
 }
 
 func TestStopWaitsForADistantRegion(t *testing.T) {
 	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		w := newFarWorld(t)
-		w.apply("region == eu", starling.Strategy{})
-		w.await(w.deploy('1'), starling.PhaseSucceeded)
-		d, _, err := w.server("us").Order(w.ctx, "ann", "web", starling.OrderStop, starling.OrderOptions{}, "", starling.Origin{})
+		w := servertest.NewFarWorld(t)
+		w.Apply("region == eu", starling.Strategy{})
+		w.Await(w.Deploy('1'), starling.PhaseSucceeded)
+		d, _, err := w.Server("us").Deploy.Order(w.Ctx, "ann", "web", starling.OrderStop, starling.OrderOptions{}, "", starling.Origin{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * time.Second)
-		d = w.await(d.ID, starling.PhaseRollingOut)
-		wantScope(t, d, "[eu us] [] [ap]")
-		if d.Machines.Leaving.Target != 1 || w.wants("ap", d.Artifact) {
+		d = w.Await(d.ID, starling.PhaseRollingOut)
+		servertest.WantScope(t, d, "[eu us] [] [ap]")
+		if d.Machines.Leaving.Target != 1 || w.Wants("ap", d.Artifact) {
 			t.Errorf("leaving %+v; ap must not fetch", d.Machines.Leaving)
 		}
 	})
@@ -135,14 +125,14 @@ func TestOnlyTargetedRegionIsAwaitedUnderEveryGate(t *testing.T) {
 	testenv.Integration(t)
 	for _, gate := range []starling.Gate{starling.GateAllRegions, starling.GateQuorum, starling.GateEach} {
 		bubble.Test(t, func(t *testing.T) {
-			w := newFarWorld(t)
-			w.apply("region == eu", starling.Strategy{Gate: gate})
-			w.isolated.Store("eu")
-			id := w.deploy('1')
+			w := servertest.NewFarWorld(t)
+			w.Apply("region == eu", starling.Strategy{Gate: gate})
+			w.Isolated.Store("eu")
+			id := w.Deploy('1')
 			time.Sleep(30 * time.Second)
-			w.await(id, starling.PhaseReplicating)
-			w.isolated.Store("")
-			w.await(id, starling.PhaseSucceeded)
+			w.Await(id, starling.PhaseReplicating)
+			w.Isolated.Store("")
+			w.Await(id, starling.PhaseSucceeded)
 		})
 	}
 }
@@ -151,57 +141,57 @@ func TestScopeWithOlderServers(t *testing.T) {
 	testenv.Integration(t)
 	for old, scope := range map[string]string{"us": "[ap eu us] [] []", "eu": "[eu] [] [ap us]"} {
 		bubble.Test(t, func(t *testing.T) {
-			w := newFarWorld(t)
-			r := w.rafts[old]
-			r.mu.Lock()
-			r.speaks = raftfsm.LevelScope - 1
-			r.mu.Unlock()
-			w.apply("region == eu", starling.Strategy{})
-			wantScope(t, w.await(w.deploy('1'), starling.PhaseSucceeded), scope)
+			w := servertest.NewFarWorld(t)
+			r := w.Rafts[old]
+			r.Mu.Lock()
+			r.Speaks = raftfsm.LevelScope - 1
+			r.Mu.Unlock()
+			w.Apply("region == eu", starling.Strategy{})
+			servertest.WantScope(t, w.Await(w.Deploy('1'), starling.PhaseSucceeded), scope)
 		})
 	}
 }
 
 func TestRegionsAreChosenAgainWhenADeploymentStarts(t *testing.T) {
-	b := oneRegion(t, 1)
+	b := servertest.OneRegion(t, 1)
 	submit := func(id, targets string, priority int) *starling.Deployment {
-		b.app("web", func(a *starling.App) {
+		b.App("web", func(a *starling.App) {
 			a.Deploy.Targets, a.Deploy.Strategy.AutoRevert = targets, false
 			a.Deploy.Hooks.Region = &starling.OnceHooks{Pre: []string{"true"}}
 		})
-		return b.must(raftfsm.TypeSubmit, raftfsm.Submit{
-			ID: id, App: "web", Artifact: b.artifact(id), Priority: priority, Regions: []string{"ap", "eu"}, Scoped: true,
+		return b.Must(raftfsm.TypeSubmit, raftfsm.Submit{
+			ID: id, App: "web", Artifact: b.Artifact(id), Priority: priority, Regions: []string{"ap", "eu"}, Scoped: true,
 		}).Deployment
 	}
-	wantScope(t, submit("d1", "region == ap", 0), "[ap] [] [eu us]")
+	servertest.WantScope(t, submit("d1", "region == ap", 0), "[ap] [] [eu us]")
 	submit("d2", "region == eu", 1)
-	b.must(raftfsm.TypeStart, raftfsm.Start{ID: "d2"})
-	b.must(raftfsm.TypePlaced, raftfsm.Placed{ID: "d2", Placing: starling.Placing{Name: "eu", Placed: true}})
-	b.must(raftfsm.TypeAdvance, raftfsm.Advance{ID: "d2", From: starling.PhaseReplicating, To: starling.PhaseStaging})
-	d := b.must(raftfsm.TypeAdvance, raftfsm.Advance{ID: "d2", From: starling.PhaseStaging, To: starling.PhaseRollingOut}).Deployment
+	b.Must(raftfsm.TypeStart, raftfsm.Start{ID: "d2"})
+	b.Must(raftfsm.TypePlaced, raftfsm.Placed{ID: "d2", Placing: starling.Placing{Name: "eu", Placed: true}})
+	b.Must(raftfsm.TypeAdvance, raftfsm.Advance{ID: "d2", From: starling.PhaseReplicating, To: starling.PhaseStaging})
+	d := b.Must(raftfsm.TypeAdvance, raftfsm.Advance{ID: "d2", From: starling.PhaseStaging, To: starling.PhaseRollingOut}).Deployment
 	if len(d.Hooks) != 1 || d.Hooks[0].Region != "eu" {
 		t.Errorf("hooks %+v, want only that of eu", d.Hooks)
 	}
-	b.must(raftfsm.TypeFinish, raftfsm.Finish{ID: "d2", Phase: starling.PhaseFailed, Reason: "test"})
-	wantScope(t, b.must(raftfsm.TypeStart, raftfsm.Start{ID: "d1"}).Deployment, "[ap] [eu] [us]")
-	wantScope(t, submit("d3", "region == misspelt", 0), "[us] [ap] [eu]")
+	b.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: "d2", Phase: starling.PhaseFailed, Reason: "test"})
+	servertest.WantScope(t, b.Must(raftfsm.TypeStart, raftfsm.Start{ID: "d1"}).Deployment, "[ap] [eu] [us]")
+	servertest.WantScope(t, submit("d3", "region == misspelt", 0), "[us] [ap] [eu]")
 }
 
 func TestExcludedRegionServesFilesFromTheHome(t *testing.T) {
 	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		w := newFarWorld(t)
-		w.apply("region == us", starling.Strategy{})
-		d := w.await(w.deploy('1'), starling.PhaseSucceeded)
+		w := servertest.NewFarWorld(t)
+		w.Apply("region == us", starling.Strategy{})
+		d := w.Await(w.Deploy('1'), starling.PhaseSucceeded)
 		time.Sleep(time.Second)
-		ap := w.server("ap")
-		if b, err := ap.Artifacts.Manifest(w.ctx, d.Artifact); err != nil || starling.DigestOf(b) != d.Artifact {
+		ap := w.Server("ap")
+		if b, err := ap.Artifacts.Manifest(w.Ctx, d.Artifact); err != nil || starling.DigestOf(b) != d.Artifact {
 			t.Errorf("manifest %q: %v", b, err)
 		}
-		if b, err := ap.Artifacts.Chunk(w.ctx, d.BuildLog); err != nil || starling.DigestOf(b) != d.BuildLog {
+		if b, err := ap.Artifacts.Chunk(w.Ctx, d.BuildLog); err != nil || starling.DigestOf(b) != d.BuildLog {
 			t.Errorf("chunk %q: %v", b, err)
 		}
-		if _, err := ap.Artifacts.Chunk(w.ctx, starling.Digest{1}); !errors.Is(err, starling.ErrNotFound) {
+		if _, err := ap.Artifacts.Chunk(w.Ctx, starling.Digest{1}); !errors.Is(err, starling.ErrNotFound) {
 			t.Errorf("unknown chunk: %v", err)
 		}
 	})
@@ -210,22 +200,22 @@ func TestExcludedRegionServesFilesFromTheHome(t *testing.T) {
 func TestTakeoverByAnExcludedRegion(t *testing.T) {
 	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		w := newFarWorld(t)
-		w.apply("region != ap", starling.Strategy{})
-		w.hold.Store(true)
-		id := w.deploy('1')
+		w := servertest.NewFarWorld(t)
+		w.Apply("region != ap", starling.Strategy{})
+		w.Hold.Store(true)
+		id := w.Deploy('1')
 		time.Sleep(2 * time.Second)
-		w.isolated.Store("us")
+		w.Isolated.Store("us")
 		time.Sleep(15 * time.Second)
-		if _, err := w.server("ap").TakeOver(w.ctx, "ann", "us", true); err != nil {
+		if _, err := w.Server("ap").Regions.TakeOver(w.Ctx, "ann", "us", true); err != nil {
 			t.Fatal(err)
 		}
-		w.hold.Store(false)
+		w.Hold.Store(false)
 		time.Sleep(5 * time.Second)
-		d, _ := w.server("ap").Deployment(id)
-		wantPhase(t, d, starling.PhaseSucceeded)
-		wantScope(t, d, "[eu] [] [ap]")
-		if !w.wants("ap", d.Artifact) {
+		d, _ := w.Server("ap").Replica.Deployment(id)
+		servertest.WantPhase(t, d, starling.PhaseSucceeded)
+		servertest.WantScope(t, d, "[eu] [] [ap]")
+		if !w.Wants("ap", d.Artifact) {
 			t.Error("the new home does not hold the artifact")
 		}
 	})
@@ -234,18 +224,18 @@ func TestTakeoverByAnExcludedRegion(t *testing.T) {
 func TestCommitIsRebuiltWhenItsOnlyRegionIsLost(t *testing.T) {
 	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		w := newFarWorld(t)
-		w.apply("region == us", starling.Strategy{})
-		first := w.await(w.deploy('1'), starling.PhaseSucceeded)
+		w := servertest.NewFarWorld(t)
+		w.Apply("region == us", starling.Strategy{})
+		first := w.Await(w.Deploy('1'), starling.PhaseSucceeded)
 		time.Sleep(time.Second)
-		w.isolated.Store("us")
-		w.regions["ap"].members.alive("c1", false) // the test's cache would claim to hold anything
+		w.Isolated.Store("us")
+		w.Regions["ap"].Members.Alive("c1", false) // the test's cache would claim to hold anything
 		time.Sleep(15 * time.Second)
-		if _, err := w.server("ap").TakeOver(w.ctx, "ann", "us", true); err != nil {
+		if _, err := w.Server("ap").Regions.TakeOver(w.Ctx, "ann", "us", true); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
-		d, _, err := w.server("ap").Submit(w.ctx, "ann", starling.Submission{App: "web", SHA: first.SHA})
+		d, _, err := w.Server("ap").Deploy.Submit(w.Ctx, "ann", starling.Submission{App: "web", SHA: first.SHA})
 		if err != nil || d.CacheHit {
 			t.Errorf("%+v, %v", d, err)
 		}
@@ -260,14 +250,14 @@ func TestDraftsGoOnlyToTargetedRegions(t *testing.T) {
 	d.Spec.Deploy.Targets = "region in (eu, sa)"
 	draft := rpc.BuildDraft{Deployment: "d1", Lease: 7, Draft: rpc.Draft{Head: starling.Digest{1}, Pages: 1}}
 	for self, want := range map[string]string{"eu": "[us sa]", "ap": "[]"} {
-		b, dirs := newBench(t, self, nil), control.NewDirectories()
-		b.must(raftfsm.TypeMirror, raftfsm.Mirror{Batch: starling.Mirror{Home: "us", Index: 1, Deployments: []*starling.Deployment{d}}})
+		b, dirs := servertest.NewBench(t, self, nil), control.NewDirectories()
+		b.Must(raftfsm.TypeMirror, raftfsm.Mirror{Batch: starling.Mirror{Home: "us", Index: 1, Deployments: []*starling.Deployment{d}}})
 		for region, drafts := range map[string][]rpc.BuildDraft{"ap": nil, "eu": nil, "sa": nil, "us": {draft}} {
-			caches := []starling.Node{node(region, "c1", starling.RoleCache)}
-			dirs.Learn(rpc.MirrorBatch{Directory: rpc.Directory{Region: region, Caches: caches}, Drafts: drafts}, b.clock.Now())
+			caches := []starling.Node{servertest.Node(region, "c1", starling.RoleCache)}
+			dirs.Learn(rpc.MirrorBatch{Directory: rpc.Directory{Region: region, Caches: caches}, Drafts: drafts}, b.Clock.Now())
 		}
 		var got []string
-		for _, w := range dirs.DraftsOf(b.fsm.View()) {
+		for _, w := range dirs.DraftsOf(b.FSM.View()) {
 			for _, s := range w.Sources {
 				got = append(got, s.Region)
 			}

@@ -1,4 +1,4 @@
-package server
+package deploy
 
 import (
 	"context"
@@ -10,8 +10,8 @@ import (
 	"github.com/starlingdeploy/starling/server/control"
 )
 
-// reach is what the targets of a spec mean for the machines that there are now.
-type reach struct {
+// targetEffect is what the targets of a spec mean for the machines that there are now.
+type targetEffect struct {
 	targets  string
 	machines int // alive and chosen
 	absent   int // chosen, but not seen
@@ -20,9 +20,9 @@ type reach struct {
 	misses   []string
 }
 
-// reachOf adds up what regions say; false if one has not, or is of a version that does not tell.
-func reachOf(targets string, regions []string, said map[string]rpc.Readiness) (reach, bool) {
-	r := reach{targets: targets}
+// targetEffectOf adds up what regions say; false if one has not, or is of a version that does not tell.
+func targetEffectOf(targets string, regions []string, said map[string]rpc.Readiness) (targetEffect, bool) {
+	r := targetEffect{targets: targets}
 	all := starling.Census{}
 	for _, name := range regions {
 		a, ok := said[name]
@@ -39,7 +39,7 @@ func reachOf(targets string, regions []string, said map[string]rpc.Readiness) (r
 }
 
 // warnings says what is probably not meant.
-func (r *reach) warnings() []string {
+func (r *targetEffect) warnings() []string {
 	out := r.misses
 	switch {
 	case r.machines+r.absent == 0 && r.targets == "":
@@ -56,9 +56,9 @@ func (r *reach) warnings() []string {
 }
 
 // takesAll reports whether no machine that runs the app would go on with it.
-func (r *reach) takesAll() bool { return r.running > 0 && r.leaving == r.running }
+func (r *targetEffect) takesAll() bool { return r.running > 0 && r.leaving == r.running }
 
-func (r *reach) takesAllText() string {
+func (r *targetEffect) takesAllText() string {
 	text := control.TakesAllText(r.running)
 	if r.machines+r.absent == 0 {
 		text += " and match no other machine"
@@ -66,28 +66,28 @@ func (r *reach) takesAllText() string {
 	return text
 }
 
-// checkReach looks at what a submission with other targets or ports than those in force does. It refuses ports that
+// checkTargets looks at what a submission with other targets or ports than those in force does. It refuses ports that
 // another app has, and to take the app away from all machines that run it unless the caller says so.
-func (s *Server) checkReach(ctx context.Context, sub *starling.Submission) (warnings []string, err error) {
-	v := s.cfg.FSM.View()
+func (s *Service) checkTargets(ctx context.Context, sub *starling.Submission) (warnings []string, err error) {
+	v := s.replica.View()
 	app, ok := v.App(sub.App)
-	if t, _ := s.leading(); t == nil || !ok || app.Home != s.cfg.Region {
+	if t := s.replica.LeaderTerm(); t == nil || !ok || app.Home != s.replica.Region {
 		return nil, nil // it is refused, or passed on
 	}
 	if _, ok := v.Submitted(sub.App, sub.IdempotencyKey); ok && sub.IdempotencyKey != "" {
 		return nil, nil // asked again: it was looked at the first time
 	}
 	if g, ok := v.Goal(sub.App); ok && !g.Artifact.IsZero() && g.Deploy.Targets == app.Deploy.Targets {
-		return nil, s.checkPorts(ctx, v, sub.App)
+		return nil, s.CheckPorts(ctx, v, sub.App)
 	}
 	planned := &starling.Deployment{App: app.Name, Home: app.Home, Spec: *app}
 	s.setRegions(v, planned)
 	regions := s.surveyedRegions(v, planned)
-	said := s.readinessOf(ctx, regions, &rpc.ReadinessRequest{App: sub.App, Targets: app.Deploy.Targets, Ports: app.Deploy.FixedPorts()})
+	said := s.ReadinessOf(ctx, regions, &rpc.ReadinessRequest{App: sub.App, Targets: app.Deploy.Targets, Ports: app.Deploy.FixedPorts()})
 	if err := refuseClash(regions, said); err != nil {
 		return nil, err
 	}
-	r, known := reachOf(app.Deploy.Targets, regions, said)
+	r, known := targetEffectOf(app.Deploy.Targets, regions, said)
 	switch {
 	case !known:
 		return nil, nil

@@ -1,4 +1,4 @@
-package server
+package deploy
 
 import (
 	"context"
@@ -19,12 +19,12 @@ func wantsExactWaves(v raftfsm.View, sub *raftfsm.Submit) bool {
 }
 
 // checkWaveCounts refuses an app's first wave that is a count while a region could not run it after a takeover.
-func (s *Server) checkWaveCounts(ctx context.Context, app *starling.App) error {
-	v := s.cfg.FSM.View()
+func (s *Service) checkWaveCounts(ctx context.Context, app *starling.App) error {
+	v := s.replica.View()
 	if old, ok := v.App(app.Name); !app.Deploy.Strategy.HasCounts() || ok && old.Deploy.Strategy.HasCounts() {
 		return nil
 	}
-	if err := s.allRegionsAt(ctx, raftfsm.LevelExactWaves, app.Name); err != nil {
+	if err := s.replica.AllRegionsAt(ctx, raftfsm.LevelExactWaves, app.Name); err != nil {
 		return fmt.Errorf("%w: waves can be given as counts %v; use percentages until then", starling.ErrConflict, err)
 	}
 	return nil

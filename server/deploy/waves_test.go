@@ -1,4 +1,4 @@
-package server
+package deploy_test
 
 import (
 	"errors"
@@ -13,15 +13,16 @@ import (
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
 
 // waveFleet is two regions with machines in three zones, stepped by hand. The first is the home.
 type waveFleet struct {
-	*bench
-	regions []*bench
+	*servertest.Bench
+	regions []*servertest.Bench
 	// oldAgents and oldLeader make the second region behave like the previous release.
 	oldAgents, oldLeader bool
-	unplaced             *bench                // whose caches lack the artifact
+	unplaced             *servertest.Bench     // whose caches lack the artifact
 	outcome              starling.MachineState // of a machine that switches
 	switched             []starling.Node       // live machines, as of the last step
 }
@@ -29,18 +30,18 @@ type waveFleet struct {
 func newWaveFleet(t *testing.T, us, eu int, strategy starling.Strategy) *waveFleet {
 	f := &waveFleet{outcome: starling.MachineHealthy}
 	for i, region := range []string{"us", "eu"} {
-		nodes := machineNodes(region, []int{us, eu}[i])
+		nodes := servertest.MachineNodes(region, []int{us, eu}[i])
 		for j := range nodes {
 			nodes[j].Name, nodes[j].Zone = region+nodes[j].Name, fmt.Sprint("z", j%3)
 		}
-		b := newBench(t, region, nil, append(nodes, node(region, "c1", starling.RoleCache))...)
-		b.look(b.elect())
+		b := servertest.NewBench(t, region, nil, append(nodes, servertest.Node(region, "c1", starling.RoleCache))...)
+		b.Look(b.Elect())
 		f.regions = append(f.regions, b)
 	}
-	f.bench = f.regions[0]
-	strategy.Bake = starling.Duration(15 * second)
-	f.app("web", func(a *starling.App) { a.Deploy.Strategy = strategy })
-	f.must(raftfsm.TypeSubmit, raftfsm.Submit{ID: "d1", App: "web", Artifact: f.artifact("v1"), Regions: []string{"eu", "us"}, ExactWaves: true})
+	f.Bench = f.regions[0]
+	strategy.Bake = starling.Duration(15 * servertest.Second)
+	f.App("web", func(a *starling.App) { a.Deploy.Strategy = strategy })
+	f.Must(raftfsm.TypeSubmit, raftfsm.Submit{ID: "d1", App: "web", Artifact: f.Artifact("v1"), Regions: []string{"eu", "us"}, ExactWaves: true})
 	return f
 }
 
@@ -49,30 +50,30 @@ func (f *waveFleet) pass(seconds int) {
 	eu := f.regions[1]
 	for range seconds {
 		f.switched = nil
-		if m := f.fsm.View().ChangedSince("us", eu.fsm.View().MirrorIndex("us")); len(m.Goals) > 0 {
-			eu.must(raftfsm.TypeMirror, raftfsm.Mirror{Batch: m})
+		if m := f.FSM.View().ChangedSince("us", eu.FSM.View().MirrorIndex("us")); len(m.Goals) > 0 {
+			eu.Must(raftfsm.TypeMirror, raftfsm.Mirror{Batch: m})
 		}
 		f.step(eu, f.oldAgents)
-		reports := eu.server.leaderTerm().state.ReportsFor(eu.fsm.View(), "us", eu.clock.Now())
+		reports := eu.Server.Replica.LeaderTerm().State.ReportsFor(eu.FSM.View(), "us", eu.Clock.Now())
 		if f.oldLeader && len(reports) > 0 {
 			reports[0].Pools = nil
 		}
-		if err := f.server.leaderTerm().state.RegionReports(f.fsm.View(), reports, f.clock.Now()); err != nil {
-			f.t.Fatal(err)
+		if err := f.Server.Replica.LeaderTerm().State.RegionReports(f.FSM.View(), reports, f.Clock.Now()); err != nil {
+			f.T.Fatal(err)
 		}
-		f.step(f.bench, false)
+		f.step(f.Bench, false)
 	}
 }
 
-func (f *waveFleet) step(b *bench, oldAgents bool) {
-	b.clock.advance(second)
-	term := b.server.leaderTerm()
-	for _, g := range starling.GoalsIn(b.fsm.View().Goals(), b.fsm.View().Region()) {
+func (f *waveFleet) step(b *servertest.Bench, oldAgents bool) {
+	b.Clock.Advance(servertest.Second)
+	term := b.Server.Replica.LeaderTerm()
+	for _, g := range starling.GoalsIn(b.FSM.View().Goals(), b.FSM.View().Region()) {
 		if b != f.unplaced {
-			b.place(term, g.Artifact)
+			b.Place(term, g.Artifact)
 		}
 		var reports []starling.MachineReport
-		for _, n := range b.members.Members() {
+		for _, n := range b.Members.Members() {
 			if !n.Alive || !n.Has(starling.RoleMachine) {
 				continue
 			}
@@ -82,22 +83,22 @@ func (f *waveFleet) step(b *bench, oldAgents bool) {
 			}
 			reports = append(reports, r)
 		}
-		b.say(term, reports...)
+		b.Say(term, reports...)
 	}
-	b.look(term)
+	b.Look(term)
 }
 
 func (f *waveFleet) want(wave, machines int) {
-	f.t.Helper()
-	if d := f.deployment("d1"); d.Phase != starling.PhaseRollingOut || d.Wave != wave || len(f.switched) != machines {
-		f.t.Fatalf("%s (%s) in step %d with %d machines, want step %d with %d", d.Phase, d.Reason, d.Wave, len(f.switched), wave, machines)
+	f.T.Helper()
+	if d := f.Deployment("d1"); d.Phase != starling.PhaseRollingOut || d.Wave != wave || len(f.switched) != machines {
+		f.T.Fatalf("%s (%s) in step %d with %d machines, want step %d with %d", d.Phase, d.Reason, d.Wave, len(f.switched), wave, machines)
 	}
 }
 
 func (f *waveFleet) kill(machines []starling.Node) {
 	for _, n := range machines {
 		for _, b := range f.regions {
-			b.members.alive(n.Name, false)
+			b.Members.Alive(n.Name, false)
 		}
 	}
 }
@@ -124,8 +125,8 @@ func TestWaveSizesAcrossRegions(t *testing.T) {
 				f.pass(18)
 				f.want(1, c.second)
 				f.pass(18)
-				d := f.deployment("d1")
-				wantPhase(t, d, starling.PhaseSucceeded)
+				d := f.Deployment("d1")
+				servertest.WantPhase(t, d, starling.PhaseSucceeded)
 				if !slices.Equal(d.PassedWaves, []starling.PassedWave{{Wave: 0, Healthy: c.first}, {Wave: 1, Healthy: c.second}}) {
 					t.Errorf("passed waves: %v", d.PassedWaves)
 				}
@@ -138,11 +139,11 @@ func TestWaveIsFilledInARegionWithAnOldLeader(t *testing.T) {
 	f := newWaveFleet(t, 0, 3, starling.Strategy{Waves: []string{"0.1%", "100%"}})
 	f.oldAgents, f.oldLeader = true, true
 	f.pass(18)
-	if d := f.deployment("d1"); d.Wave != 0 || len(f.switched) == 0 {
+	if d := f.Deployment("d1"); d.Wave != 0 || len(f.switched) == 0 {
 		t.Fatalf("step %d has %d machines", d.Wave, len(f.switched))
 	}
 	f.pass(20)
-	wantPhase(t, f.deployment("d1"), starling.PhaseSucceeded)
+	servertest.WantPhase(t, f.Deployment("d1"), starling.PhaseSucceeded)
 }
 
 func TestWaveReplacesADeadCanary(t *testing.T) {
@@ -152,9 +153,9 @@ func TestWaveReplacesADeadCanary(t *testing.T) {
 		f.want(0, 1)
 		f.kill(f.switched)
 		f.pass(1)
-		f.depose()
-		f.elect()
-		for range 3 * int(rpc.SuspectGrace/second) {
+		f.Depose()
+		f.Elect()
+		for range 3 * int(rpc.SuspectGrace/servertest.Second) {
 			if f.pass(1); len(f.switched) > 0 {
 				break
 			}
@@ -162,7 +163,7 @@ func TestWaveReplacesADeadCanary(t *testing.T) {
 		f.pass(13) // the replacement bakes in full
 		f.want(0, 1)
 		f.pass(10)
-		wantPhase(t, f.deployment("d1"), starling.PhaseSucceeded)
+		servertest.WantPhase(t, f.Deployment("d1"), starling.PhaseSucceeded)
 	}
 }
 
@@ -171,8 +172,8 @@ func TestWaveOfFailedMachinesDoesNotPass(t *testing.T) {
 		f := newWaveFleet(t, 6, 6, starling.Strategy{Waves: []string{"1", "100%"}, Regions: [][]string{{"eu"}}, MaxFailed: allowed})
 		f.outcome = starling.MachineFailed
 		f.pass(30)
-		d := f.deployment("d1")
-		wantPhase(t, d, starling.PhaseFailed)
+		d := f.Deployment("d1")
+		servertest.WantPhase(t, d, starling.PhaseFailed)
 		if want := map[string]int{"1": 2, "100%": 6}[allowed]; d.Wave != 0 || len(f.switched) != want {
 			t.Errorf("max_failed %s: ended in step %d on %d machines, want %d", allowed, d.Wave, len(f.switched), want)
 		}
@@ -184,14 +185,14 @@ func TestWaveWaitsWhileItsRegionHasNoLiveMachine(t *testing.T) {
 	f.kill([]starling.Node{{Name: "eum0"}, {Name: "eum1"}})
 	f.pass(90)
 	f.want(0, 0)
-	if d, _ := f.server.Deployment("d1"); !slices.Contains(d.WaitsFor, "wave 1 of 2 in eu has no live, healthy machine") {
+	if d, _ := f.Server.Replica.Deployment("d1"); !slices.Contains(d.WaitsFor, "wave 1 of 2 in eu has no live, healthy machine") {
 		t.Errorf("waits for %q", d.WaitsFor)
 	}
-	f.must(raftfsm.TypePause, raftfsm.Pause{ID: "d1", Paused: true})
-	f.regions[1].members.alive("eum1", true)
+	f.Must(raftfsm.TypePause, raftfsm.Pause{ID: "d1", Paused: true})
+	f.regions[1].Members.Alive("eum1", true)
 	f.pass(4)
 	f.want(0, 0)
-	f.must(raftfsm.TypePause, raftfsm.Pause{ID: "d1"})
+	f.Must(raftfsm.TypePause, raftfsm.Pause{ID: "d1"})
 	f.pass(4)
 	f.want(0, 1)
 }
@@ -209,34 +210,34 @@ func TestWaveWaitsForTheArtifactInItsOnlyRegion(t *testing.T) {
 func TestWaveOfAStopHasItsSize(t *testing.T) {
 	f := newWaveFleet(t, 5, 5, starling.Strategy{Waves: []string{"30%", "100%"}})
 	f.pass(30)
-	f.must(raftfsm.TypeSubmit, raftfsm.Submit{ID: "d2", App: "web", Order: starling.OrderStop, Regions: []string{"eu", "us"}, ExactWaves: true})
+	f.Must(raftfsm.TypeSubmit, raftfsm.Submit{ID: "d2", App: "web", Order: starling.OrderStop, Regions: []string{"eu", "us"}, ExactWaves: true})
 	if f.pass(12); len(f.switched) != 3 {
 		t.Errorf("stopped on %d of 10 machines", len(f.switched))
 	}
 	f.pass(18)
-	wantPhase(t, f.deployment("d2"), starling.PhaseSucceeded)
+	servertest.WantPhase(t, f.Deployment("d2"), starling.PhaseSucceeded)
 }
 
 func TestWavesWithAServerOfThePreviousLevel(t *testing.T) {
 	testenv.Integration(t)
 	for _, old := range []string{"us", "eu"} {
 		bubble.Test(t, func(t *testing.T) {
-			w := newFarWorld(t)
-			r := w.rafts[old]
-			r.mu.Lock()
-			r.speaks = raftfsm.LevelExactWaves - 1
-			r.mu.Unlock()
-			w.apply("", starling.Strategy{Waves: []string{"50%", "100%"}})
-			id := w.deploy('1')
-			time.Sleep(20 * second)
-			d, _ := w.server("us").Deployment(id)
-			wantPhase(t, d, starling.PhaseSucceeded)
-			if d.ExactWaves != (old != "us") || w.server(old).cfg.FSM.View().Level() >= raftfsm.LevelExactWaves {
-				t.Errorf("old server in %s: exact waves %t at level %d", old, d.ExactWaves, w.server(old).cfg.FSM.View().Level())
+			w := servertest.NewFarWorld(t)
+			r := w.Rafts[old]
+			r.Mu.Lock()
+			r.Speaks = raftfsm.LevelExactWaves - 1
+			r.Mu.Unlock()
+			w.Apply("", starling.Strategy{Waves: []string{"50%", "100%"}})
+			id := w.Deploy('1')
+			time.Sleep(20 * servertest.Second)
+			d, _ := w.Server("us").Replica.Deployment(id)
+			servertest.WantPhase(t, d, starling.PhaseSucceeded)
+			if d.ExactWaves != (old != "us") || w.Server(old).Replica.View().Level() >= raftfsm.LevelExactWaves {
+				t.Errorf("old server in %s: exact waves %t at level %d", old, d.ExactWaves, w.Server(old).Replica.View().Level())
 			}
 			app := d.Spec
 			app.Deploy.Strategy.Waves = []string{"1", "100%"}
-			if _, err := w.server("us").ApplyApp(t.Context(), "ann", app, nil); !errors.Is(err, starling.ErrConflict) {
+			if _, err := w.Server("us").Deploy.ApplyApp(t.Context(), "ann", app, nil); !errors.Is(err, starling.ErrConflict) {
 				t.Errorf("old server in %s: applying a count: %v", old, err)
 			}
 		})

@@ -1,4 +1,4 @@
-package server
+package fleet_test
 
 import (
 	"fmt"
@@ -8,73 +8,52 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/fleet"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
-
-// ailing lets a machine speak for its cell, of which some are not well.
-func (f *fleet) ailing(relay int, machines []int, ill map[int]string) {
-	f.t.Helper()
-	g := f.goal()
-	tally := cell.NewTally("us")
-	var nodes []starling.Node
-	for _, i := range machines {
-		nodes = append(nodes, node("us", fmt.Sprintf("m%d", i), starling.RoleMachine))
-	}
-	tally.SetMembers(nodes)
-	for _, i := range machines {
-		r := starling.MachineReport{Node: fmt.Sprintf("m%d", i), App: "web", Generation: g.Generation, State: starling.MachineHealthy}
-		if why := ill[i]; why != "" {
-			r.State, r.Reason, r.Ailing = starling.MachineActivating, why, true
-		}
-		if _, err := tally.Record(r, f.clock.Now()); err != nil {
-			f.t.Fatal(err)
-		}
-	}
-	app, _ := tally.Count(g, f.clock.Now())
-	f.cellReport(f.term, fmt.Sprintf("m%d", relay), f.tickets[relay].Cell, f.slotsOf(machines...), app)
-}
 
 // What begins to fail after a success is told at once, from machines in several cells, and again
 // when all is well.
 func TestAilmentsAfterASuccess(t *testing.T) {
-	f := newFleet(t, 4, 6)
-	f.place(f.term, f.goal().Artifact)
+	f := servertest.NewCellFleet(t, 4, 6)
+	f.Place(f.Term, f.Goal().Artifact)
 	for range 8 {
-		f.clock.advance(time.Second)
-		f.say(0, starling.MachineHealthy, 0, 1, 2, 3)
-		f.say(4, starling.MachineHealthy, 4, 5)
-		f.look(f.term)
+		f.Clock.Advance(time.Second)
+		f.Say(0, starling.MachineHealthy, 0, 1, 2, 3)
+		f.Say(4, starling.MachineHealthy, 4, 5)
+		f.Look(f.Term)
 	}
-	wantPhase(t, f.deployment("d1"), starling.PhaseSucceeded)
-	if all := f.server.Ailments(); len(all) != 0 {
+	servertest.WantPhase(t, f.Deployment("d1"), starling.PhaseSucceeded)
+	if all := f.Server.Status.Ailments(); len(all) != 0 {
 		t.Fatalf("all are well: %+v", all)
 	}
 	var version uint64
 	progress := func() []starling.DeploymentProgress {
-		f.clock.advance(control.ProgressEvery)
-		news, next := f.term.state.ProgressSince(f.fsm.View(), version, f.clock.Now())
+		f.Clock.Advance(control.ProgressEvery)
+		news, next := f.Term.State.ProgressSince(f.FSM.View(), version, f.Clock.Now())
 		version = next
 		return news
 	}
 	progress()
 
-	f.ailing(0, []int{0, 1, 2, 3}, map[int]string{1: "no database", 2: "no database"})
-	f.ailing(4, []int{4, 5}, map[int]string{5: "it crashed\nagain"})
-	f.clock.advance(time.Second)
-	all := f.server.Ailments()
+	f.Ailing(0, []int{0, 1, 2, 3}, map[int]string{1: "no database", 2: "no database"})
+	f.Ailing(4, []int{4, 5}, map[int]string{5: "it crashed\nagain"})
+	f.Clock.Advance(time.Second)
+	all := f.Server.Status.Ailments()
 	if len(all) != 1 || all[0].App != "web" || all[0].Region != "us" || all[0].Deployment != "d1" || all[0].Machines != 3 || all[0].Targets != 6 || len(all[0].Samples) != 3 {
 		t.Fatalf("%+v", all)
 	}
 	if news := progress(); len(news) != 1 || news[0].Phase != starling.PhaseSucceeded || len(news[0].Ailments) != 1 || news[0].Ailments[0].Machines != 3 {
 		t.Errorf("progress %+v", news)
 	}
-	f.clock.advance(time.Minute)
-	f.ailing(0, []int{0, 1, 2, 3}, map[int]string{1: "no database", 2: "no database"})
-	f.ailing(4, []int{4, 5}, map[int]string{5: "it crashed\nagain"})
-	w, err := f.server.Why(t.Context(), "d1", "", "")
+	f.Clock.Advance(time.Minute)
+	f.Ailing(0, []int{0, 1, 2, 3}, map[int]string{1: "no database", 2: "no database"})
+	f.Ailing(4, []int{4, 5}, map[int]string{5: "it crashed\nagain"})
+	w, err := f.Server.Status.Why(t.Context(), "d1", "", "")
 	if err != nil || len(w.Ailments) != 1 || len(w.Answer) != 1 {
 		t.Fatalf("%+v, %v", w, err)
 	}
@@ -84,26 +63,26 @@ func TestAilmentsAfterASuccess(t *testing.T) {
 		}
 	}
 
-	f.ailing(0, []int{0, 1, 2, 3}, nil)
-	f.ailing(4, []int{4, 5}, nil)
-	f.clock.advance(time.Second)
-	if all := f.server.Ailments(); len(all) != 0 {
+	f.Ailing(0, []int{0, 1, 2, 3}, nil)
+	f.Ailing(4, []int{4, 5}, nil)
+	f.Clock.Advance(time.Second)
+	if all := f.Server.Status.Ailments(); len(all) != 0 {
 		t.Errorf("all are well again: %+v", all)
 	}
 	if news := progress(); len(news) != 1 || len(news[0].Ailments) != 0 {
 		t.Errorf("progress %+v", news)
 	}
-	f.clock.advance(control.ProgressEndedFor)
-	if progress(); len(f.term.state.Progress.Told) != 0 {
-		t.Errorf("kept after the end: %+v", f.term.state.Progress.Told)
+	f.Clock.Advance(control.ProgressEndedFor)
+	if progress(); len(f.Term.State.Progress.Told) != 0 {
+		t.Errorf("kept after the end: %+v", f.Term.State.Progress.Told)
 	}
 }
 
 // Machines in more cells than are asked for a list are shown with what their cells have named.
 func TestProblemsInAListOfManyCells(t *testing.T) {
-	f := newFleet(t, 2, 2*(maxCellsAsked+1))
-	f.ailing(0, []int{0, 1}, map[int]string{1: "no database"})
-	for _, n := range f.server.Nodes(t.Context(), starling.NodeFilter{Role: starling.RoleMachine}) {
+	f := servertest.NewCellFleet(t, 2, 2*(fleet.MaxCellsAsked+1))
+	f.Ailing(0, []int{0, 1}, map[int]string{1: "no database"})
+	for _, n := range f.Server.Fleet.Nodes(t.Context(), starling.NodeFilter{Role: starling.RoleMachine}) {
 		want := ""
 		if n.Name == "m1" {
 			want = "web: no database"
@@ -116,21 +95,21 @@ func TestProblemsInAListOfManyCells(t *testing.T) {
 
 // Regions tell each other, within bounds.
 func TestAilmentsOfOtherRegions(t *testing.T) {
-	b := newBench(t, "us", nil)
-	term := b.elect()
+	b := servertest.NewBench(t, "us", nil)
+	term := b.Elect()
 	var many []starling.Ailment
 	for i := range 2 * control.MaxToldAilments {
 		many = append(many, starling.Ailment{App: fmt.Sprintf("app%03d", i), Region: "spoofed", Machines: 1, Targets: 2,
 			Samples: make([]starling.FailureSample, 100)})
 	}
 	many[0].Samples[0].Reason = strings.Repeat("x", 10000)
-	term.state.Dirs.Learn(rpc.MirrorBatch{Directory: rpc.Directory{Region: "eu", Ailments: many}}, b.clock.Now())
-	all := b.server.Ailments()
+	term.State.Dirs.Learn(rpc.MirrorBatch{Directory: rpc.Directory{Region: "eu", Ailments: many}}, b.Clock.Now())
+	all := b.Server.Status.Ailments()
 	if len(all) != control.MaxToldAilments || all[0].Region != "eu" || len(all[0].Samples) != control.MaxToldSamples || len(all[0].Samples[0].Reason) > control.MaxToldReasonBytes {
 		t.Errorf("%d, the first %+v", len(all), all[0])
 	}
-	b.clock.advance(control.RegionSeenWithin)
-	if all := b.server.Ailments(); len(all) != 0 {
+	b.Clock.Advance(control.RegionSeenWithin)
+	if all := b.Server.Status.Ailments(); len(all) != 0 {
 		t.Errorf("of a silent region: %d", len(all))
 	}
 }
@@ -138,18 +117,18 @@ func TestAilmentsOfOtherRegions(t *testing.T) {
 // A machine that failed counts once its deployment has ended: before that the deployment tells of it.
 func TestFailedMachinesAreAilmentsAfterTheEnd(t *testing.T) {
 	registry := prometheus.NewRegistry()
-	b := newBench(t, "us", func(c *Config) { c.Metrics = registry }, append(machineNodes("us", 3), node("us", "c1", starling.RoleCache))...)
-	term := toStaging(t, b, func(a *starling.App) { a.Deploy.Strategy.MaxFailed = "1" })
-	b.report(term, "web", starling.MachineFailed, "m0")
-	b.report(term, "web", starling.MachineStaged, "m1", "m2")
-	if all := b.server.Ailments(); len(all) != 0 {
+	b := servertest.NewBench(t, "us", func(c *server.Config) { c.Metrics = registry }, append(servertest.MachineNodes("us", 3), servertest.Node("us", "c1", starling.RoleCache))...)
+	term := servertest.ToStaging(t, b, func(a *starling.App) { a.Deploy.Strategy.MaxFailed = "1" })
+	b.Report(term, "web", starling.MachineFailed, "m0")
+	b.Report(term, "web", starling.MachineStaged, "m1", "m2")
+	if all := b.Server.Status.Ailments(); len(all) != 0 {
 		t.Errorf("during the deployment: %+v", all)
 	}
-	b.run(term, 5*second, 100*time.Millisecond, func() bool { return b.deployment("d1").Phase == starling.PhaseRollingOut })
-	b.report(term, "web", starling.MachineHealthy, "m1", "m2")
-	b.run(term, 5*second, 100*time.Millisecond, func() bool { return b.deployment("d1").Phase.Terminal() })
-	wantPhase(t, b.deployment("d1"), starling.PhaseSucceeded)
-	if all := b.server.Ailments(); len(all) != 1 || all[0].Machines != 1 || all[0].Targets != 3 || all[0].Samples[0].Reason != "because of m0" {
+	b.Run(term, 5*servertest.Second, 100*time.Millisecond, func() bool { return b.Deployment("d1").Phase == starling.PhaseRollingOut })
+	b.Report(term, "web", starling.MachineHealthy, "m1", "m2")
+	b.Run(term, 5*servertest.Second, 100*time.Millisecond, func() bool { return b.Deployment("d1").Phase.Terminal() })
+	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseSucceeded)
+	if all := b.Server.Status.Ailments(); len(all) != 1 || all[0].Machines != 1 || all[0].Targets != 3 || all[0].Samples[0].Reason != "because of m0" {
 		t.Errorf("afterwards: %+v", all)
 	}
 	if got := metricText(t, registry, "starling_ailing_machines"); got != `starling_ailing_machines{app="web"} 1` {
@@ -160,19 +139,19 @@ func TestFailedMachinesAreAilmentsAfterTheEnd(t *testing.T) {
 // What a release did well before and does not any more holds a wave up, and the reason says so; at home as well,
 // of whatever another region says.
 func TestAilmentsInWhatADeploymentWaitsFor(t *testing.T) {
-	b := oneRegion(t, 3)
-	term := toStaging(t, b, nil)
-	b.report(term, "web", starling.MachineStaged, "m0", "m1", "m2")
-	b.look(term)
-	b.report(term, "web", starling.MachineHealthy, "m0", "m1")
-	b.say(term, starling.MachineReport{Node: "m2", App: "web", State: starling.MachineActivating, Reason: "no\ndatabase", Ailing: true})
-	b.look(term)
-	y, err := b.server.Why(t.Context(), "d1", "", "")
+	b := servertest.OneRegion(t, 3)
+	term := servertest.ToStaging(t, b, nil)
+	b.Report(term, "web", starling.MachineStaged, "m0", "m1", "m2")
+	b.Look(term)
+	b.Report(term, "web", starling.MachineHealthy, "m0", "m1")
+	b.Say(term, starling.MachineReport{Node: "m2", App: "web", State: starling.MachineActivating, Reason: "no\ndatabase", Ailing: true})
+	b.Look(term)
+	y, err := b.Server.Status.Why(t.Context(), "d1", "", "")
 	const want = "2 of 3 machines of wave 1 healthy in us, 1 no longer healthy (m2: no database)"
 	if err != nil || len(y.WaitsFor) != 1 || y.WaitsFor[0] != want {
 		t.Errorf("waits for %q, %v", y.WaitsFor, err)
 	}
-	r, ok := term.state.ReportOn(b.fsm.View(), "web", b.clock.Now())
+	r, ok := term.State.ReportOn(b.FSM.View(), "web", b.Clock.Now())
 	if !ok || r.Ailing == nil || r.Ailing.Machines != 1 {
 		t.Errorf("told to the app's home: %+v", r)
 	}

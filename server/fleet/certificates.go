@@ -1,4 +1,4 @@
-package server
+package fleet
 
 import (
 	"cmp"
@@ -11,6 +11,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
 const (
@@ -19,7 +20,7 @@ const (
 	expiredTokenFor   = 24 * time.Hour // that one is still listed
 )
 
-func (s *Server) serveCertificates(_ context.Context, c *caller, report rpc.CertificateReport) (rpc.CertificateAdvice, error) {
+func (s *Service) serveCertificates(_ context.Context, c *rpcapi.Caller, report rpc.CertificateReport) (rpc.CertificateAdvice, error) {
 	if len(report.Expiries) > rpc.MaxExpiries {
 		return rpc.CertificateAdvice{}, starling.Invalidf("expiries", "%d exceeds the limit of %d", len(report.Expiries), rpc.MaxExpiries)
 	}
@@ -33,19 +34,19 @@ func (s *Server) serveCertificates(_ context.Context, c *caller, report rpc.Cert
 			return true
 		}
 	})
-	return c.term.state.CertificateReport(s.cfg.FSM.View(), c.Identity, report, c.term.now()), nil
+	return c.Term.State.CertificateReport(s.replica.View(), c.Identity, report, c.Term.Now()), nil
 }
 
 // serveRenewMember signs the next certificate of a cache or worker, with the name, region and roles of the one that it has shown.
 // It must be in the region's gossip: the files of a computer that was taken out of service do not last for ever.
-func (s *Server) serveRenewMember(_ context.Context, c *caller, req rpc.RenewRequest) (rpc.RenewResponse, error) {
+func (s *Service) serveRenewMember(_ context.Context, c *rpcapi.Caller, req rpc.RenewRequest) (rpc.RenewResponse, error) {
 	switch {
 	case s.cfg.Renew == nil:
-		return rpc.RenewResponse{}, fmt.Errorf("server %s has no renewal authority: %w", s.cfg.Name, starling.ErrUnavailable)
-	case control.HolderKind(s.cfg.FSM.View(), c.Name, c.Roles) != starling.HolderMember:
+		return rpc.RenewResponse{}, fmt.Errorf("server %s has no renewal authority: %w", s.replica.Name, starling.ErrUnavailable)
+	case control.HolderKind(s.replica.View(), c.Name, c.Roles) != starling.HolderMember:
 		return rpc.RenewResponse{}, fmt.Errorf("%w: only cache and worker certificates are renewed here, but %s has roles %v", starling.ErrForbidden, c.Name, c.Roles)
-	case !slices.ContainsFunc(s.cfg.Members.Members(), func(n starling.Node) bool { return n.Name == c.Name && n.Alive }):
-		return rpc.RenewResponse{}, fmt.Errorf("%w: %s is not a live member of region %s", starling.ErrForbidden, c.Name, s.cfg.Region)
+	case !slices.ContainsFunc(s.replica.Members.Members(), func(n starling.Node) bool { return n.Name == c.Name && n.Alive }):
+		return rpc.RenewResponse{}, fmt.Errorf("%w: %s is not a live member of region %s", starling.ErrForbidden, c.Name, s.replica.Region)
 	}
 	key, err := pki.ParseCSR(req.CSR)
 	if err != nil {
@@ -55,17 +56,17 @@ func (s *Server) serveRenewMember(_ context.Context, c *caller, req rpc.RenewReq
 	if err != nil {
 		return rpc.RenewResponse{}, fmt.Errorf("renew %s: %w", c.Name, err)
 	}
-	s.cfg.Logger.Info("renewed a certificate", "of", c.Name, "roles", c.Roles)
+	s.replica.Logger.Info("renewed a certificate", "of", c.Name, "roles", c.Roles)
 	return rpc.RenewResponse{Cert: cert}, nil
 }
 
-// Certificates implements httpapi.Backend.
-func (s *Server) Certificates() (*starling.CertificateStatus, error) {
-	t := s.leaderTerm()
+// Certificates implements httpapi.Fleet.
+func (s *Service) Certificates() (*starling.CertificateStatus, error) {
+	t := s.replica.LeaderTerm()
 	if t == nil {
 		return nil, fmt.Errorf("certificates: %w", starling.ErrNotLeader)
 	}
-	if now := t.now(); now.Before(t.state.Conf.Settled) || !t.state.Cells.Known(now) { // or all would seem to be away
+	if now := t.Now(); now.Before(t.State.Conf.Settled) || !t.State.Cells.Known(now) { // or all would seem to be away
 		return nil, fmt.Errorf("%w: the leader was just elected and does not know the live members yet", starling.ErrUnavailable)
 	}
 	type alike struct {
@@ -73,13 +74,13 @@ func (s *Server) Certificates() (*starling.CertificateStatus, error) {
 		kind starling.HolderKind
 		away bool
 	}
-	out := &starling.CertificateStatus{Region: s.cfg.Region, Holders: []starling.Holders{}, Expiries: s.Expiries()}
-	v, places := s.cfg.FSM.View(), map[alike]int{}
+	out := &starling.CertificateStatus{Region: s.replica.Region, Holders: []starling.Holders{}, Expiries: s.Expiries()}
+	v, places := s.replica.View(), map[alike]int{}
 	for n := range s.allNodes("") {
 		if n.Standing == starling.StandingRevoked {
 			continue
 		}
-		key := alike{t.state.Holding(n.Name), control.HolderKind(v, n.Name, n.Roles), !n.Alive}
+		key := alike{t.State.Holding(n.Name), control.HolderKind(v, n.Name, n.Roles), !n.Alive}
 		if _, ok := places[key]; !ok {
 			places[key] = len(out.Holders)
 			out.Holders = append(out.Holders, starling.Holders{Holding: key.Holding, Kind: key.kind, Away: key.away})
@@ -93,13 +94,13 @@ func (s *Server) Certificates() (*starling.CertificateStatus, error) {
 }
 
 // Expiries lists the soonest of each kind, each once, the soonest first: this server's, and at a leader the region's.
-func (s *Server) Expiries() []starling.Expiry {
+func (s *Service) Expiries() []starling.Expiry {
 	var all []starling.Expiry
 	if s.cfg.Expiries != nil {
 		all = s.cfg.Expiries()
 	}
-	if t := s.leaderTerm(); t != nil {
-		all = slices.Concat(all, t.state.Expiries(s.cfg.FSM.View()), s.tokenExpiries())
+	if t := s.replica.LeaderTerm(); t != nil {
+		all = slices.Concat(all, t.State.Expiries(s.replica.View()), s.tokenExpiries())
 	}
 	slices.SortFunc(all, func(a, b starling.Expiry) int {
 		return cmp.Or(a.At.Compare(b.At), a.WarnAt.Compare(b.WarnAt), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
@@ -115,20 +116,20 @@ func (s *Server) Expiries() []starling.Expiry {
 
 // tokenExpiries lists this region's tokens that are of use. One that was made for less than the notice is meant to end: it is
 // warned of in its last quarter, and forgotten at once.
-func (s *Server) tokenExpiries() []starling.Expiry {
+func (s *Service) tokenExpiries() []starling.Expiry {
 	var out []starling.Expiry
 	add := func(kind starling.ExpiryKind, id string, from, until time.Time) {
 		notice, after := starling.ExpiryNotice, expiredTokenFor
 		if life := until.Sub(from); life <= notice {
 			notice, after = life/4, 0
 		}
-		if !until.IsZero() && s.cfg.Now().Before(until.Add(after)) {
+		if !until.IsZero() && s.replica.Now().Before(until.Add(after)) {
 			out = append(out, starling.Expiry{Kind: kind, Name: id, At: until, WarnAt: until.Add(-notice)})
 		}
 	}
-	v := s.cfg.FSM.View()
+	v := s.replica.View()
 	for _, k := range v.Tokens() {
-		if !k.Revoked && k.Region == s.cfg.Region {
+		if !k.Revoked && k.Region == s.replica.Region {
 			add(starling.ExpiryToken, k.ID, k.CreatedAt, k.ExpiresAt)
 		}
 	}
@@ -140,15 +141,15 @@ func (s *Server) tokenExpiries() []starling.Expiry {
 	return out
 }
 
-func (s *Server) expiryWarnings() []starling.Warning {
+func (s *Service) ExpiryWarnings() []starling.Warning {
 	var out []starling.Warning
-	now := s.cfg.Now()
+	now := s.replica.Now()
 	for _, e := range s.Expiries() {
 		if now.Before(e.WarnAt) {
 			continue
 		}
 		subject := e.Name
-		if k, ok := s.cfg.FSM.View().Token(e.Name); ok && e.Kind == starling.ExpiryToken {
+		if k, ok := s.replica.View().Token(e.Name); ok && e.Kind == starling.ExpiryToken {
 			e.Name = fmt.Sprintf("%s (%s)", k.ID, k.Name)
 		}
 		out = append(out, starling.Warning{Kind: starling.WarningExpiry, Subject: subject, Text: e.Describe(now), Hint: e.Remedy()})

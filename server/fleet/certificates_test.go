@@ -1,4 +1,4 @@
-package server
+package fleet_test
 
 import (
 	"bytes"
@@ -15,6 +15,9 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
+	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/server/fleet"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
 
 func TestOnlyLiveCachesAndWorkersAreRenewed(t *testing.T) {
@@ -26,7 +29,7 @@ func TestOnlyLiveCachesAndWorkersAreRenewed(t *testing.T) {
 		node("c1", "us", starling.RoleCache, true), node("m1", "us", starling.RoleMachine, true), node("s9", "us", starling.RoleServer, true),
 		node("w1", "us", starling.RoleWorker, false),
 	}
-	b := newBench(t, "us", func(c *Config) {
+	b := servertest.NewBench(t, "us", func(c *server.Config) {
 		c.Renew = func(id starling.Identity, _ ed25519.PublicKey) ([]byte, error) {
 			signed = append(signed, fmt.Sprintf("%s/%s %v", id.Region, id.Name, id.Roles))
 			return nil, nil
@@ -47,7 +50,7 @@ func TestOnlyLiveCachesAndWorkersAreRenewed(t *testing.T) {
 	method, path, _ := strings.Cut(rpc.RouteRenewMember.Pattern, " ")
 	for i, n := range append(members, node("c1", "eu", starling.RoleCache, true), node("w2", "us", starling.RoleWorker, true)) {
 		ctx, w := starling.WithIdentity(t.Context(), starling.Identity{Region: n.Region, Name: n.Name, Roles: n.Roles}), httptest.NewRecorder()
-		b.server.RPC().ServeHTTP(w, httptest.NewRequestWithContext(ctx, method, path, bytes.NewReader(body)))
+		b.Server.RPC().ServeHTTP(w, httptest.NewRequestWithContext(ctx, method, path, bytes.NewReader(body)))
 		if (w.Code == http.StatusForbidden) != (i > 0) {
 			t.Errorf("%s/%s: %d %s", n.Region, n.Name, w.Code, w.Body)
 		}
@@ -62,8 +65,8 @@ func TestExpiriesAreTheSoonestOfEachKind(t *testing.T) {
 	for i := range int64(1000) {
 		all = append(all, starling.Expiry{Kind: starling.ExpiryNode, Name: fmt.Sprint("n", i/2), At: time.Unix(1000-i, 0)})
 	}
-	got := newBench(t, "us", func(c *Config) { c.Expiries = func() []starling.Expiry { return slices.Clone(all) } }).server.Expiries()
-	if len(got) != maxExpiriesOfKind+1 || got[0].Name != "n499" || got[1].Name != "n498" || got[maxExpiriesOfKind].Name != "ca" {
+	got := servertest.NewBench(t, "us", func(c *server.Config) { c.Expiries = func() []starling.Expiry { return slices.Clone(all) } }).Server.Fleet.Expiries()
+	if len(got) != fleet.MaxExpiriesOfKind+1 || got[0].Name != "n499" || got[1].Name != "n498" || got[fleet.MaxExpiriesOfKind].Name != "ca" {
 		t.Errorf("%v", got)
 	}
 }

@@ -1,4 +1,4 @@
-package server
+package fleet_test
 
 import (
 	"bytes"
@@ -14,6 +14,8 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
 // countingTransport adds up the bodies of requests and whole responses, by path.
@@ -40,42 +42,42 @@ func deploymentBytes(t *testing.T, apps int) map[string]int {
 			t.Fatal(err)
 		}
 	}
-	b := newBench(t, "us", withCells(4), usCache)
-	term, counted := b.elect(), map[string]int{}
+	b := servertest.NewBench(t, "us", servertest.WithCells(4), servertest.USCache)
+	term, counted := b.Elect(), map[string]int{}
 	client := func(n starling.Node) *rpc.Client {
-		return &rpc.Client{HTTP: &http.Client{Transport: countingTransport{direct{b.server.RPC(), identity(n)}, counted}}}
+		return &rpc.Client{HTTP: &http.Client{Transport: countingTransport{servertest.Direct{Handler: b.Server.RPC(), Caller: servertest.Identity(n)}, counted}}}
 	}
-	machine := node("us", "m0", starling.RoleMachine)
-	relay, cache, region := client(machine), client(usCache), client(euServer)
-	cell := b.enlist(1)[0].Cell
+	machine := servertest.Node("us", "m0", starling.RoleMachine)
+	relay, cache, region := client(machine), client(servertest.USCache), client(servertest.EUServer)
+	cell := b.Enlist(1)[0].Cell
 	deploy := func(app string) {
-		b.app(app, nil)
-		b.submit("d-"+app, app, b.artifact(app))
+		b.App(app, nil)
+		b.Submit("d-"+app, app, b.Artifact(app))
 	}
 	exchangeLists := func(artifacts int) {
-		b.look(term)
+		b.Look(term)
 		wants, err := cache.Wants(t.Context(), 0, 0)
 		check(err)
-		whole, err := clientOf(b.server, node("us", "c2", starling.RoleCache)).Wants(t.Context(), 0, 0)
+		whole, err := servertest.ClientOf(b.Server, servertest.Node("us", "c2", starling.RoleCache)).Wants(t.Context(), 0, 0)
 		check(err)
 		if !reflect.DeepEqual(wants, whole) {
 			t.Fatal("the patched want list differs from the whole one")
 		}
-		report := rpc.CacheReport{Name: usCache.Name}
+		report := rpc.CacheReport{Name: servertest.USCache.Name}
 		for _, w := range wants.Wants {
-			report.Holds = append(report.Holds, rpc.CacheHold{Artifact: w.Artifact, Complete: true, Caches: []string{usCache.Name}})
+			report.Holds = append(report.Holds, rpc.CacheHold{Artifact: w.Artifact, Complete: true, Caches: []string{servertest.USCache.Name}})
 		}
 		check(cache.ReportCache(t.Context(), report))
-		b.run(term, 20, 1, func() bool { return len(b.fsm.View().PlacedAll()) == artifacts })
-		batch, err := region.Mirror(t.Context(), b.fsm.View().Index(), 0, nil)
+		b.Run(term, 20, 1, func() bool { return len(b.FSM.View().PlacedAll()) == artifacts })
+		batch, err := region.Mirror(t.Context(), b.FSM.View().Index(), 0, nil)
 		check(err)
-		if len(batch.Placed) != artifacts || !slices.Equal(batch.Placed, b.fsm.View().PlacedAll()) {
+		if len(batch.Placed) != artifacts || !slices.Equal(batch.Placed, b.FSM.View().PlacedAll()) {
 			t.Fatalf("the other region knows of %d artifacts, want %d", len(batch.Placed), artifacts)
 		}
 	}
 	wholeFeed := func() rpc.FeedResponse {
 		synctest.Wait()
-		r, err := clientOf(b.server, machine).Feed(t.Context(), rpc.FeedCursor{Cell: cell}, 0)
+		r, err := servertest.ClientOf(b.Server, machine).Feed(t.Context(), rpc.FeedCursor{Cell: cell}, 0)
 		check(err)
 		return r
 	}
@@ -83,10 +85,10 @@ func deploymentBytes(t *testing.T, apps int) map[string]int {
 		deploy(fmt.Sprint("app-", i))
 	}
 	exchangeLists(apps)
-	b.run(term, 20, 1, func() bool { return len(b.look(term)) == 0 })
-	b.fed()
+	b.Run(term, 20, 1, func() bool { return len(b.Look(term)) == 0 })
+	b.Fed()
 	before := wholeFeed()
-	feed := feedOf(t, before)
+	feed := servertest.FeedOf(t, before)
 	if len(feed.Goals) != apps {
 		t.Fatalf("%d goals, want %d", len(feed.Goals), apps)
 	}
@@ -120,17 +122,17 @@ func TestServerTrafficDoesNotGrowWithApps(t *testing.T) {
 }
 
 func TestCacheReportIsWholeAfterAChangeOfLeader(t *testing.T) {
-	b := newBench(t, "us", nil, usCache)
-	cache := clientOf(b.server, usCache)
-	report := rpc.CacheReport{Name: usCache.Name, Holds: []rpc.CacheHold{{Artifact: b.artifact("a")}}}
+	b := servertest.NewBench(t, "us", nil, servertest.USCache)
+	cache := servertest.ClientOf(b.Server, servertest.USCache)
+	report := rpc.CacheReport{Name: servertest.USCache.Name, Holds: []rpc.CacheHold{{Artifact: b.Artifact("a")}}}
 	for range 2 {
-		term := b.elect()
-		b.look(term)
+		term := b.Elect()
+		b.Look(term)
 		for range 2 {
 			err := cache.ReportCache(t.Context(), report)
 			var status starling.CacheStatus
-			status.Name = usCache.Name
-			if term.state.Caches.Tell(&status, term.now()); err != nil || status.Artifacts != 1 {
+			status.Name = servertest.USCache.Name
+			if term.State.Caches.Tell(&status, term.Now()); err != nil || status.Artifacts != 1 {
 				t.Fatalf("the leader knows of %d artifacts: %v", status.Artifacts, err)
 			}
 		}
@@ -139,13 +141,13 @@ func TestCacheReportIsWholeAfterAChangeOfLeader(t *testing.T) {
 	earlierRelease, holds := http.NewServeMux(), 0
 	earlierRelease.HandleFunc(rpc.RouteCacheReport.Pattern, func(w http.ResponseWriter, r *http.Request) {
 		var got rpc.CacheReport
-		if err := decode(r, &got); err != nil {
+		if err := rpcapi.Decode(r, &got); err != nil {
 			t.Error(err)
 		}
 		holds += len(got.Holds)
 		w.WriteHeader(http.StatusNoContent)
 	})
-	cache.HTTP.Transport = direct{h: earlierRelease}
+	cache.HTTP.Transport = servertest.Direct{Handler: earlierRelease}
 	for i := range 2 {
 		if err := cache.ReportCache(t.Context(), report); err != nil || holds != i+1 {
 			t.Fatalf("report %d to a leader of an earlier release: %d holds, %v", i, holds, err)

@@ -1,9 +1,10 @@
-package server
+package fleet
 
 import (
 	"sync"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/replica"
 )
 
 const maxAccusedNamed = 1024 // of which the log told, in a term
@@ -41,10 +42,10 @@ func (n *namedOnce) first(d starling.Distrust) bool {
 }
 
 // accuse tells the operator of a source that a machine distrusts, once in a term.
-func (t *term) accuse(by string, all []starling.Distrust) {
+func (s *Service) accuse(t *replica.Term, by string, all []starling.Distrust) {
 	for _, d := range plainDistrust(all) {
-		if t.named.first(d) {
-			t.s.cfg.Logger.Warn("machine reported an untrusted source", "source", d.Node, "cache", d.Cache, "by", by, "reason", d.Reason)
+		if replica.Local(t, func() *namedOnce { return new(namedOnce) }).first(d) {
+			s.replica.Logger.Warn("machine reported an untrusted source", "source", d.Node, "cache", d.Cache, "by", by, "reason", d.Reason)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package server
+package fleet
 
 import (
 	"context"
@@ -12,14 +12,16 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/appio"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/replica"
 	"github.com/starlingdeploy/starling/server/route"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
-const accountWithin = 5 * time.Second // that a machine may take to give an account
+const AccountWithin = 5 * time.Second // that a machine may take to give an account
 
-// machineNode finds a machine of this region: in the region's own gossip, or by its cell.
-func (s *Server) machineNode(ctx context.Context, name string) (starling.Node, error) {
-	members := s.cfg.Members.Members()
+// MachineNode finds a machine of this region: in the region's own gossip, or by its cell.
+func (s *Service) MachineNode(ctx context.Context, name string) (starling.Node, error) {
+	members := s.replica.Members.Members()
 	i := slices.IndexFunc(members, func(n starling.Node) bool { return n.Name == name && n.Has(starling.RoleMachine) })
 	if i >= 0 {
 		return members[i], nil
@@ -29,32 +31,32 @@ func (s *Server) machineNode(ctx context.Context, name string) (starling.Node, e
 }
 
 // cellMember asks a machine's cell for it and what it last reported.
-func (s *Server) cellMember(ctx context.Context, name string) (rpc.CellMember, error) {
-	m, ok := s.cfg.FSM.View().Machine(name)
+func (s *Service) cellMember(ctx context.Context, name string) (rpc.CellMember, error) {
+	m, ok := s.replica.View().Machine(name)
 	if !ok || m.Cell == "" {
-		return rpc.CellMember{}, fmt.Errorf("region %s has no machine %.80q: %w", s.cfg.Region, name, starling.ErrNotFound)
+		return rpc.CellMember{}, fmt.Errorf("region %s has no machine %.80q: %w", s.replica.Region, name, starling.ErrNotFound)
 	}
-	ctx, cancel := context.WithTimeout(ctx, accountWithin)
+	ctx, cancel := context.WithTimeout(ctx, AccountWithin)
 	defer cancel()
-	if t, _ := s.leading(); t != nil {
-		return t.askCell(ctx, m)
+	if t := s.replica.LeaderTerm(); t != nil {
+		return s.askCell(ctx, t, m)
 	}
-	client := rpc.NewClient(s.Router.ToLeader(s.cfg.Region))
+	client := rpc.NewClient(s.replica.Router.ToLeader(s.replica.Region))
 	return client.Member(ctx, name)
 }
 
 // askCell asks those who report for a cell, one after the other, those first who see the machine.
-func (t *term) askCell(ctx context.Context, m *starling.Machine) (rpc.CellMember, error) {
-	if t.s.toCells == nil {
-		return rpc.CellMember{}, fmt.Errorf("server %s cannot query machines: %w", t.s.cfg.Name, starling.ErrUnavailable)
+func (s *Service) askCell(ctx context.Context, t *replica.Term, m *starling.Machine) (rpc.CellMember, error) {
+	if s.replica.ToCells == nil {
+		return rpc.CellMember{}, fmt.Errorf("server %s cannot query machines: %w", s.replica.Name, starling.ErrUnavailable)
 	}
-	relays := t.state.Cells.RelaysFor(m, t.now())
+	relays := t.State.Cells.RelaysFor(m, t.Now())
 	if len(relays) == 0 {
 		return rpc.CellMember{}, fmt.Errorf("cell %s of machine %s is not reporting: %w", m.Cell, m.Name, starling.ErrUnavailable)
 	}
 	var errs []error
 	for _, relay := range relays {
-		client := rpc.NewClient(route.To(t.s.toCells, relay.Addr))
+		client := rpc.NewClient(route.To(s.replica.ToCells, relay.Addr))
 		one, cancel := context.WithTimeout(ctx, appio.AskWithin)
 		member, err := client.CellMachine(one, m.Name)
 		cancel()
@@ -66,20 +68,20 @@ func (t *term) askCell(ctx context.Context, m *starling.Machine) (rpc.CellMember
 	return rpc.CellMember{}, errors.Join(errs...)
 }
 
-func (s *Server) serveMember(ctx context.Context, c *caller, _ rpc.None) (rpc.CellMember, error) {
+func (s *Service) serveMember(ctx context.Context, c *rpcapi.Caller, _ rpc.None) (rpc.CellMember, error) {
 	name := c.Query.Get("name")
-	m, ok := s.cfg.FSM.View().Machine(name)
+	m, ok := s.replica.View().Machine(name)
 	if !ok || m.Cell == "" {
-		return rpc.CellMember{}, fmt.Errorf("region %s has no machine %.80q: %w", s.cfg.Region, name, starling.ErrNotFound)
+		return rpc.CellMember{}, fmt.Errorf("region %s has no machine %.80q: %w", s.replica.Region, name, starling.ErrNotFound)
 	}
-	return c.term.askCell(ctx, m)
+	return s.askCell(ctx, c.Term, m)
 }
 
-// DeploymentCells implements httpapi.Backend: how the cells of the regions that take part
+// DeploymentCells implements httpapi.Fleet: how the cells of the regions that take part
 // stand, or those of one region. What a region that cannot be asked has is left out, unless
 // it is the one.
-func (s *Server) DeploymentCells(ctx context.Context, id, region string) ([]starling.CellProgress, error) {
-	d, ok := s.Deployment(id)
+func (s *Service) DeploymentCells(ctx context.Context, id, region string) ([]starling.CellProgress, error) {
+	d, ok := s.replica.Deployment(id)
 	if !ok {
 		return nil, fmt.Errorf("deployment %.80q: %w", id, starling.ErrNotFound)
 	}
@@ -102,16 +104,16 @@ func (s *Server) DeploymentCells(ctx context.Context, id, region string) ([]star
 	return out, nil
 }
 
-func (s *Server) cellsIn(ctx context.Context, region, id string) ([]starling.CellProgress, error) {
-	if t, _ := s.leading(); t != nil && region == s.cfg.Region {
-		return t.state.DeploymentCells(s.cfg.FSM.View(), id, t.now())
+func (s *Service) cellsIn(ctx context.Context, region, id string) ([]starling.CellProgress, error) {
+	if t := s.replica.LeaderTerm(); t != nil && region == s.replica.Region {
+		return t.State.DeploymentCells(s.replica.View(), id, t.Now())
 	}
-	ctx, cancel := context.WithTimeout(ctx, accountWithin)
+	ctx, cancel := context.WithTimeout(ctx, AccountWithin)
 	defer cancel()
-	client := rpc.NewClient(s.Router.ToLeader(region))
+	client := rpc.NewClient(s.replica.Router.ToLeader(region))
 	return client.Cells(ctx, id)
 }
 
-func (s *Server) serveCells(_ context.Context, c *caller, _ rpc.None) ([]starling.CellProgress, error) {
-	return c.term.state.DeploymentCells(s.cfg.FSM.View(), c.Query.Get("deployment"), c.term.now())
+func (s *Service) serveCells(_ context.Context, c *rpcapi.Caller, _ rpc.None) ([]starling.CellProgress, error) {
+	return c.Term.State.DeploymentCells(s.replica.View(), c.Query.Get("deployment"), c.Term.Now())
 }

@@ -1,4 +1,4 @@
-package server
+package fleet
 
 import (
 	"context"
@@ -15,6 +15,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
 // Bounds of enrolment.
@@ -38,7 +40,7 @@ type Enrolment struct {
 	TTL time.Duration // of a machine's certificate; 0: pki.DefaultMachineTTL
 }
 
-func (e *Enrolment) setDefaults() error {
+func (e *Enrolment) SetDefaults() error {
 	if e == nil {
 		return nil
 	}
@@ -62,13 +64,14 @@ func (e *Enrolment) sign(name string, key ed25519.PublicKey, ephemeral bool, now
 }
 
 // EnrolHandler answers callers without a certificate, who may ask for one and nothing else.
-func (s *Server) EnrolHandler() http.Handler {
-	return s.anonymous(handle(rpc.RouteCheckHost, s.checkHost), handle(rpc.RouteJoinHost, s.joinHost), handle(rpc.RouteEnrol, s.enrol).Wrap(s.queueEnrolment))
+func (s *Service) EnrolHandler() http.Handler {
+	return rpcapi.Anonymous(s.replica,
+		rpcapi.Handle(rpc.RouteCheckHost, s.checkHost), rpcapi.Handle(rpc.RouteJoinHost, s.joinHost), rpcapi.Handle(rpc.RouteEnrol, s.enrol).Wrap(s.queueEnrolment))
 }
 
 // queueEnrolment bounds the number and duration of enrolments, and counts their results.
-func (s *Server) queueEnrolment(ctx context.Context, serve func(context.Context) error) (err error) {
-	defer func() { s.metrics.enrolled(err) }()
+func (s *Service) queueEnrolment(ctx context.Context, serve func(context.Context) error) (err error) {
+	defer func() { s.cfg.Enrolled(err) }()
 	ctx, cancel := context.WithTimeout(ctx, enrolWithin)
 	defer cancel()
 	turn := time.NewTimer(enrolQueueWithin)
@@ -86,9 +89,9 @@ func (s *Server) queueEnrolment(ctx context.Context, serve func(context.Context)
 
 // enrol does what is costly here, handshake and signature, at whatever server the machine has come
 // to, and asks the leader only whether it may be let in: some 300 bytes.
-func (s *Server) enrol(ctx context.Context, _ *caller, req rpc.EnrolRequest) (rpc.EnrolResponse, error) {
+func (s *Service) enrol(ctx context.Context, _ *rpcapi.Caller, req rpc.EnrolRequest) (rpc.EnrolResponse, error) {
 	if s.cfg.Enrolment == nil {
-		return rpc.EnrolResponse{}, fmt.Errorf("server %s cannot enrol machines: %w", s.cfg.Name, starling.ErrForbidden)
+		return rpc.EnrolResponse{}, fmt.Errorf("server %s cannot enrol machines: %w", s.replica.Name, starling.ErrForbidden)
 	}
 	key, admission, err := s.admission(&req)
 	if err != nil {
@@ -103,7 +106,7 @@ func (s *Server) enrol(ctx context.Context, _ *caller, req rpc.EnrolRequest) (rp
 	if err != nil {
 		return rpc.EnrolResponse{}, err
 	}
-	now := s.cfg.Now()
+	now := s.replica.Now()
 	cert, err := s.cfg.Enrolment.sign(req.Name, key, ticket.Ephemeral, now)
 	if err != nil {
 		return rpc.EnrolResponse{}, fmt.Errorf("enrol %s: %w", req.Name, err)
@@ -112,9 +115,9 @@ func (s *Server) enrol(ctx context.Context, _ *caller, req rpc.EnrolRequest) (rp
 }
 
 // admission checks what this server can by itself.
-func (s *Server) admission(req *rpc.EnrolRequest) (ed25519.PublicKey, rpc.Admission, error) {
+func (s *Service) admission(req *rpc.EnrolRequest) (ed25519.PublicKey, rpc.Admission, error) {
 	a := rpc.Admission{RegisterRequest: rpc.RegisterRequest{Name: req.Name, Zone: req.Zone, Rack: req.Rack, Tags: req.Tags, Gossip: req.Gossip}}
-	if err := sameTime(req.At, s.cfg.Now(), s.cfg.Name); err != nil {
+	if err := sameTime(req.At, s.replica.Now(), s.replica.Name); err != nil {
 		return nil, a, err
 	}
 	if err := starling.CheckName("name", req.Name); err != nil {
@@ -150,93 +153,93 @@ func sameTime(machine, server time.Time, name string) error {
 }
 
 // askLeader has a machine admitted, here if this server leads.
-func (s *Server) askLeader(ctx context.Context, a rpc.Admission) (rpc.Ticket, error) {
+func (s *Service) askLeader(ctx context.Context, a rpc.Admission) (rpc.Ticket, error) {
 	look, cancel := context.WithTimeout(ctx, enrolWithin/2)
 	defer cancel()
-	t, leader, err := s.findLeader(look)
+	t, leader, err := s.replica.FindLeader(look)
 	switch {
 	case err != nil:
 		return rpc.Ticket{}, err
 	case t != nil:
-		return s.admit(ctx, t, a)
+		return s.Admit(ctx, t, a)
 	}
-	c := rpc.NewClient(s.Router.ToLocalLeader(leader))
+	c := rpc.NewClient(s.replica.Router.ToLocalLeader(leader))
 	return c.Admit(ctx, a)
 }
 
-func (s *Server) serveAdmit(ctx context.Context, c *caller, a rpc.Admission) (rpc.Ticket, error) {
-	return s.admit(ctx, c.term, a)
+func (s *Service) serveAdmit(ctx context.Context, c *rpcapi.Caller, a rpc.Admission) (rpc.Ticket, error) {
+	return s.Admit(ctx, c.Term, a)
 }
 
-// admit is the leader's word on a machine. One whose key is on the roster has enrolled before:
+// Admit is the leader's word on a machine. One whose key is on the roster has enrolled before:
 // its answer was lost, or its certificate expired while it was off. It needs no token.
-func (s *Server) admit(ctx context.Context, t *term, a rpc.Admission) (rpc.Ticket, error) {
+func (s *Service) Admit(ctx context.Context, t *replica.Term, a rpc.Admission) (rpc.Ticket, error) {
 	facts := raftfsm.MachineFacts{Name: a.Name, Zone: a.Zone, Rack: a.Rack, Tags: a.Tags, Gossip: a.Gossip}
-	v := s.cfg.FSM.View()
+	v := s.replica.View()
 	holder, taken := v.Machine(a.Name)
 	if taken && !a.Key.IsZero() && holder.Key == a.Key {
 		return s.register(ctx, t, facts, "", nil)
 	}
 	if a.Token == "" && a.Grant == nil {
-		return rpc.Ticket{}, fmt.Errorf("%w: region %s has no machine %s with this key: it needs a join token", starling.ErrForbidden, s.cfg.Region, a.Name)
+		return rpc.Ticket{}, fmt.Errorf("%w: region %s has no machine %s with this key: it needs a join token", starling.ErrForbidden, s.replica.Region, a.Name)
 	}
-	if k, err := v.ProvenToken(a.Token, a.Hash, t.now()); taken && err == nil && replaces(k, holder) { // MayEnrol reports a bad token
+	if k, err := v.ProvenToken(a.Token, a.Hash, t.Now()); taken && err == nil && replaces(k, holder) { // MayEnrol reports a bad token
 		if err := s.RemoveMachine(ctx, "machine:"+a.Name, a.Name, true); err != nil {
 			return rpc.Ticket{}, err
 		}
-		v, taken = s.cfg.FSM.View(), false
+		v, taken = s.replica.View(), false
 	}
-	enrol := raftfsm.MachineEnrol{MachineFacts: facts, Key: a.Key, Token: a.Token, Hash: a.Hash, Max: s.cfg.CellMax, Grant: a.Grant}
+	enrol := raftfsm.MachineEnrol{MachineFacts: facts, Key: a.Key, Token: a.Token, Hash: a.Hash, Max: s.replica.CellMax, Grant: a.Grant}
 	if taken && holder.Ephemeral() {
 		enrol.Replaces = holder.Key
 	}
 	// Checked before the proposal, so that nobody without a good token can fill the log.
-	if err := v.MayEnrol(&enrol, t.now()); err != nil {
+	if err := v.MayEnrol(&enrol, t.Now()); err != nil {
 		return rpc.Ticket{}, err
 	}
 	if !enrol.Replaces.IsZero() {
-		if err := t.checkTakeover(holder, a.Gossip); err != nil {
+		if err := s.checkTakeover(t, holder, a.Gossip); err != nil {
 			return rpc.Ticket{}, err
 		}
 	}
-	res, err := s.propose(ctx, "machine:"+a.Name, raftfsm.TypeMachineEnrol, enrol)
+	res, err := s.replica.Propose(ctx, "machine:"+a.Name, raftfsm.TypeMachineEnrol, enrol)
 	if err != nil {
 		return rpc.Ticket{}, err
 	}
-	return s.ticket(t, s.cfg.FSM.View(), res.Machine)
+	return s.ticket(t, s.replica.View(), res.Machine)
 }
 
 // serveRenew signs a new certificate for a machine that has enrolled, and for the key that it
 // enrolled with: any server can, and nothing is written.
-func (s *Server) serveRenew(_ context.Context, c *caller, req rpc.RenewRequest) (rpc.RenewResponse, error) {
+func (s *Service) serveRenew(_ context.Context, c *rpcapi.Caller, req rpc.RenewRequest) (rpc.RenewResponse, error) {
 	res, err := s.renew(&req, c)
-	s.metrics.renewed(err)
+	s.cfg.Renewed(err)
 	if err != nil {
 		return rpc.RenewResponse{}, err
 	}
 	return res, nil
 }
 
-func (s *Server) renew(req *rpc.RenewRequest, c *caller) (rpc.RenewResponse, error) {
+func (s *Service) renew(req *rpc.RenewRequest, c *rpcapi.Caller) (rpc.RenewResponse, error) {
 	if s.cfg.Enrolment == nil {
-		return rpc.RenewResponse{}, fmt.Errorf("server %s has no enrolment authority to renew certificates with: %w", s.cfg.Name, starling.ErrUnavailable)
+		return rpc.RenewResponse{}, fmt.Errorf("server %s has no enrolment authority to renew certificates with: %w", s.replica.Name, starling.ErrUnavailable)
 	}
 	key, err := pki.ParseCSR(req.CSR)
 	if err != nil {
 		return rpc.RenewResponse{}, err
 	}
-	m, ok := s.cfg.FSM.View().Machine(c.Name)
+	m, ok := s.replica.View().Machine(c.Name)
 	switch {
 	case !slices.Equal(c.Roles, []starling.Role{starling.RoleMachine}), ok && m.Key.IsZero():
 		return rpc.RenewResponse{}, fmt.Errorf("%w: the certificate of %s was made by hand: create a new one with `starling tls cert create`", starling.ErrForbidden, c)
 	case !ok:
-		return rpc.RenewResponse{}, fmt.Errorf("%w: machine %s was removed from region %s: enrol it again", starling.ErrForbidden, c.Name, s.cfg.Region)
+		return rpc.RenewResponse{}, fmt.Errorf("%w: machine %s was removed from region %s: enrol it again", starling.ErrForbidden, c.Name, s.replica.Region)
 	case m.Standing == starling.StandingRevoked:
 		return rpc.RenewResponse{}, fmt.Errorf("%w: machine %s was revoked", starling.ErrForbidden, c.Name)
 	case m.Key != pki.KeyDigest(key):
 		return rpc.RenewResponse{}, fmt.Errorf("%w: machine %s enrolled with a different key", starling.ErrForbidden, c.Name)
 	}
-	cert, err := s.cfg.Enrolment.sign(c.Name, key, m.Ephemeral(), s.cfg.Now())
+	cert, err := s.cfg.Enrolment.sign(c.Name, key, m.Ephemeral(), s.replica.Now())
 	if err != nil {
 		return rpc.RenewResponse{}, fmt.Errorf("renew %s: %w", c.Name, err)
 	}
@@ -245,10 +248,10 @@ func (s *Server) renew(req *rpc.RenewRequest, c *caller) (rpc.RenewResponse, err
 
 // watchRevoked tells whoever refuses connections which machines are revoked, as soon as this
 // server's state says so.
-func (s *Server) watchRevoked(ctx context.Context) error {
+func (s *Service) watchRevoked(ctx context.Context) error {
 	var told []string
 	for {
-		v := s.cfg.FSM.View()
+		v := s.replica.View()
 		var now []string
 		for _, m := range v.MachinesIn(starling.StandingRevoked) {
 			now = append(now, m.Name)
@@ -258,7 +261,7 @@ func (s *Server) watchRevoked(ctx context.Context) error {
 			told = now
 		}
 		select {
-		case <-s.cfg.FSM.Changed(v.Index()):
+		case <-s.replica.FSM.Changed(v.Index()):
 		case <-ctx.Done():
 			return nil
 		}

@@ -1,4 +1,4 @@
-package server
+package fleet
 
 import (
 	"context"
@@ -8,52 +8,54 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
 // removeExpired removes the ephemeral machines that have left or been absent for too long.
-func (t *term) removeExpired(ctx context.Context) error {
-	return t.s.prune(ctx, t.actor(), t.state.Cells.Expired(t.now()))
+func (s *Service) removeExpired(ctx context.Context, t *replica.Term) error {
+	return s.prune(ctx, t.Actor(), t.State.Cells.Expired(t.Now()))
 }
 
-func (s *Server) serveLeave(_ context.Context, c *caller, _ rpc.None) error {
-	if m, ok := s.cfg.FSM.View().Machine(c.Name); ok && m.Ephemeral() {
-		c.term.state.Cells.Leaving(m, c.term.now())
+func (s *Service) serveLeave(_ context.Context, c *rpcapi.Caller, _ rpc.None) error {
+	if m, ok := s.replica.View().Machine(c.Name); ok && m.Ephemeral() {
+		c.Term.State.Cells.Leaving(m, c.Term.Now())
 	}
 	return nil
 }
 
-func (s *Server) prune(ctx context.Context, actor string, machines []*starling.Machine) error {
-	v := s.cfg.FSM.View()
+func (s *Service) prune(ctx context.Context, actor string, machines []*starling.Machine) error {
+	v := s.replica.View()
 	for batch := range slices.Chunk(machines, raftfsm.MaxPrunedMachines) {
 		var prune raftfsm.MachinePrune
 		for _, m := range batch {
-			prune.Machines = append(prune.Machines, raftfsm.PrunedMachine{Name: m.Name, Key: m.Key, Remember: v.MustRememberRemoval(m.Name, s.cfg.Now())})
+			prune.Machines = append(prune.Machines, raftfsm.PrunedMachine{Name: m.Name, Key: m.Key, Remember: v.MustRememberRemoval(m.Name, s.replica.Now())})
 		}
-		if _, err := s.propose(ctx, actor, raftfsm.TypeMachinePrune, prune); err != nil {
+		if _, err := s.replica.Propose(ctx, actor, raftfsm.TypeMachinePrune, prune); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// RemoveMachines implements httpapi.Backend.
-func (s *Server) RemoveMachines(ctx context.Context, actor string, r starling.NodeRemoval) ([]string, error) {
+// RemoveMachines implements httpapi.Fleet.
+func (s *Service) RemoveMachines(ctx context.Context, actor string, r starling.NodeRemoval) ([]string, error) {
 	if r.Selector == "" {
-		return nil, starling.Invalidf("selector", "is required: use `region == %s` to select all machines that are gone", s.cfg.Region)
+		return nil, starling.Invalidf("selector", "is required: use `region == %s` to select all machines that are gone", s.replica.Region)
 	}
 	selector, err := starling.ParseSelector(r.Selector)
 	if err != nil {
 		return nil, err
 	}
-	t := s.leaderTerm()
-	if t == nil || !t.state.Cells.Known(t.now()) {
+	t := s.replica.LeaderTerm()
+	if t == nil || !t.State.Cells.Known(t.Now()) {
 		return nil, fmt.Errorf("%w: the leader does not know yet which machines are alive", starling.ErrUnavailable)
 	}
 	var gone []*starling.Machine
 	names := []string{}
-	for m := range s.cfg.FSM.View().Machines("") {
+	for m := range s.replica.View().Machines("") {
 		n := s.machineStatus(nil, m)
-		if m.Standing != starling.StandingRevoked && selector.Matches(&n.Node) && t.state.Cells.Gone(m, true, t.now()) {
+		if m.Standing != starling.StandingRevoked && selector.Matches(&n.Node) && t.State.Cells.Gone(m, true, t.Now()) {
 			gone, names = append(gone, m), append(names, m.Name)
 		}
 	}
@@ -65,8 +67,8 @@ func (s *Server) RemoveMachines(ctx context.Context, actor string, r starling.No
 
 // checkTakeover lets an enrolment take the name of a dead ephemeral machine. Gossip needs some seconds to notice
 // a death, so while the holder counts as alive the new machine is told to retry.
-func (t *term) checkTakeover(holder *starling.Machine, gossip string) error {
-	if t.state.Cells.Gone(holder, gossip != "" && gossip == holder.Gossip, t.now()) {
+func (s *Service) checkTakeover(t *replica.Term, holder *starling.Machine, gossip string) error {
+	if t.State.Cells.Gone(holder, gossip != "" && gossip == holder.Gossip, t.Now()) {
 		return nil
 	}
 	return fmt.Errorf("%w: ephemeral machine %s at %s may still be running: waiting until it is gone, or removed with `starling node remove %s`",
@@ -88,8 +90,8 @@ func checkEphemeral(v raftfsm.View, id starling.Identity, receipt *starling.Mach
 }
 
 // markUnreachable notes the problem of machines that their peers cannot reach.
-func (t *term) markUnreachable(nodes []starling.NodeStatus) {
-	names := t.state.Cells.Unreachable(t.now())
+func (s *Service) markUnreachable(t *replica.Term, nodes []starling.NodeStatus) {
+	names := t.State.Cells.Unreachable(t.Now())
 	for i := range nodes {
 		if _, ok := slices.BinarySearch(names, nodes[i].Name); ok {
 			nodes[i].Problem = "it is running, but its peers cannot reach it (NAT or a firewall)"

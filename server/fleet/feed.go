@@ -1,4 +1,4 @@
-package server
+package fleet
 
 import (
 	"context"
@@ -8,10 +8,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/broadcast"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/route"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
 const (
@@ -25,28 +27,16 @@ const (
 type machineFeed struct {
 	mu      sync.Mutex
 	edition rpc.Edition
-	signed  json.RawMessage // nil: nothing yet
-	log     rpc.FeedLog     // of signed
-	changed chan struct{}   // closed when the feed or any cell changes
+	signed  json.RawMessage  // nil: nothing yet
+	log     rpc.FeedLog      // of signed
+	changed broadcast.Signal // when the feed or any cell changes
 }
 
 func (f *machineFeed) set(e rpc.Edition, signed json.RawMessage, log rpc.FeedLog) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.edition, f.signed, f.log = e, signed, log
-	f.wakeLocked()
-}
-
-// wake lets those who wait look at the state again.
-func (f *machineFeed) wake() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.wakeLocked()
-}
-
-func (f *machineFeed) wakeLocked() {
-	close(f.changed)
-	f.changed = make(chan struct{})
+	f.changed.Notify()
 }
 
 // newer returns the feed, or its changes, if it is newer than the one that a relay has, and a channel that
@@ -55,12 +45,12 @@ func (f *machineFeed) newer(have rpc.FeedCursor) (rpc.FeedResponse, <-chan struc
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.signed == nil || f.edition.Compare(have.Edition()) <= 0 {
-		return rpc.FeedResponse{}, f.changed
+		return rpc.FeedResponse{}, f.changed.Next()
 	}
 	if changes := f.log.Since(have); changes != nil {
-		return rpc.FeedResponse{Changes: changes}, f.changed
+		return rpc.FeedResponse{Changes: changes}, f.changed.Next()
 	}
-	return rpc.FeedResponse{Signed: f.signed}, f.changed
+	return rpc.FeedResponse{Signed: f.signed}, f.changed.Next()
 }
 
 // feedContent is what of the state goes into the feed, and the cells whose relays get it. Records are never changed once
@@ -91,7 +81,7 @@ func (t *feedContent) same(o *feedContent) bool {
 		slices.Equal(t.draining, o.draining) && slices.Equal(t.revoked, o.revoked)
 }
 
-func namesOf(all []*starling.Machine) []string {
+func NamesOf(all []*starling.Machine) []string {
 	var out []string
 	for _, m := range all[:min(len(all), rpc.MaxRevoked)] {
 		out = append(out, m.Name)
@@ -100,12 +90,12 @@ func namesOf(all []*starling.Machine) []string {
 }
 
 // signFeed signs a feed whose content is that of an index.
-func (s *Server) signFeed(index uint64, leader string, t *feedContent) (rpc.Edition, json.RawMessage, error) {
+func (s *Service) signFeed(index uint64, leader string, t *feedContent) (rpc.Edition, json.RawMessage, error) {
 	feed := rpc.Feed{
-		Index: index, Region: s.cfg.Region, Reign: leader, At: s.cfg.Now().UTC(),
-		Goals:   slices.Concat([]*starling.Goal{}, starling.GoalsIn(s.cfg.FSM.View().WithRecordedDefaults(t.goals), s.cfg.Region)),
+		Index: index, Region: s.replica.Region, Reign: leader, At: s.replica.Now().UTC(),
+		Goals:   slices.Concat([]*starling.Goal{}, starling.GoalsIn(s.replica.View().WithRecordedDefaults(t.goals), s.replica.Region)),
 		Servers: []starling.Node{}, Caches: []starling.Node{},
-		Revoked: namesOf(t.revoked), Machines: s.cfg.FSM.View().CountMachines(),
+		Revoked: NamesOf(t.revoked), Machines: s.replica.View().CountMachines(),
 	}
 	for _, m := range t.draining {
 		switch {
@@ -134,7 +124,7 @@ func (s *Server) signFeed(index uint64, leader string, t *feedContent) (rpc.Edit
 
 // serveFeed answers a cell's relay as soon as there is a feed that it does not have, or
 // news of the cell, which may be a second late: while a fleet enrols they change all the time.
-func (s *Server) serveFeed(ctx context.Context, c *caller, _ rpc.None) (rpc.FeedResponse, error) {
+func (s *Service) serveFeed(ctx context.Context, c *rpcapi.Caller, _ rpc.None) (rpc.FeedResponse, error) {
 	_, wait, err := c.Blocking()
 	if err != nil {
 		return rpc.FeedResponse{}, err
@@ -146,7 +136,7 @@ func (s *Server) serveFeed(ctx context.Context, c *caller, _ rpc.None) (rpc.Feed
 	return s.awaitFeed(ctx, c.Name, have, wait)
 }
 
-func (s *Server) awaitFeed(ctx context.Context, machine string, have rpc.FeedCursor, wait time.Duration) (rpc.FeedResponse, error) {
+func (s *Service) awaitFeed(ctx context.Context, machine string, have rpc.FeedCursor, wait time.Duration) (rpc.FeedResponse, error) {
 	over := time.NewTimer(wait)
 	defer over.Stop()
 	rested := time.NewTimer(cellNewsEvery)
@@ -177,7 +167,7 @@ func (s *Server) awaitFeed(ctx context.Context, machine string, have rpc.FeedCur
 
 // cellOf returns a machine's cell, which must be the one that it names, and the state that it is
 // from. This server may not yet have heard of a machine that is new there.
-func (s *Server) cellOf(ctx context.Context, machine, name string) (at raftfsm.View, cell *starling.Cell, err error) {
+func (s *Service) cellOf(ctx context.Context, machine, name string) (at raftfsm.View, cell *starling.Cell, err error) {
 	found := func(v raftfsm.View) bool {
 		m, ok := v.Machine(machine)
 		if !ok || m.Cell != name || m.Standing == starling.StandingRevoked {
@@ -187,14 +177,14 @@ func (s *Server) cellOf(ctx context.Context, machine, name string) (at raftfsm.V
 		cell, ok = v.Cell(name)
 		return ok
 	}
-	if !found(s.cfg.FSM.View()) && !s.waitView(ctx, route.MirrorWait, found) {
+	if !found(s.replica.View()) && !s.replica.WaitView(ctx, route.MirrorWait, found) {
 		return at, nil, fmt.Errorf("machine %s is not in cell %.80q and must register again: %w", machine, name, starling.ErrFenced)
 	}
 	return at, cell, nil
 }
 
 // cellNews tells a relay of its cell. Those who belong to it are listed where that is news.
-func (s *Server) cellNews(v raftfsm.View, cell *starling.Cell, roster bool) (rpc.CellNews, error) {
+func (s *Service) cellNews(v raftfsm.View, cell *starling.Cell, roster bool) (rpc.CellNews, error) {
 	key, err := s.cellKey(cell)
 	if err != nil {
 		return rpc.CellNews{}, err
@@ -214,7 +204,7 @@ func (s *Server) cellNews(v raftfsm.View, cell *starling.Cell, roster bool) (rpc
 }
 
 // cellKey is the secret of a cell's gossip; empty: plain text.
-func (s *Server) cellKey(cell *starling.Cell) ([]byte, error) {
+func (s *Service) cellKey(cell *starling.Cell) ([]byte, error) {
 	if s.cfg.CellKey == nil {
 		return nil, nil
 	}

@@ -1,4 +1,4 @@
-package server
+package fleet
 
 import (
 	"context"
@@ -11,14 +11,14 @@ import (
 
 // feedGoals signs a new feed whenever its content or the leader has changed. Its index is that of the state in which the
 // change was seen, so that feeds of different servers can be compared.
-func (s *Server) feedGoals(ctx context.Context) error {
+func (s *Service) feedGoals(ctx context.Context) error {
 	var last feedContent
 	var index uint64
 	var log rpc.FeedLog
 	lastLeader, first, unsigned := "", true, false
 	for {
-		elected := s.cfg.Raft.Leadership()
-		v := s.cfg.FSM.View()
+		elected := s.replica.Raft.Leadership()
+		v := s.replica.View()
 		now, late := readFeedContent(v, &last, time.Now())
 		lead := s.leadership()
 		changed := first && v.Index() > 0 || !now.same(&last)
@@ -28,14 +28,14 @@ func (s *Server) feedGoals(ctx context.Context) error {
 		if v.Index() > 0 && (changed || unsigned || lead != lastLeader) {
 			edition, signed, err := s.signFeed(index, lead, &now)
 			if unsigned = err != nil; unsigned {
-				s.cfg.Logger.Error("cannot publish new goals to machines; they keep their previous goals", "err", err)
+				s.replica.Logger.Error("cannot publish new goals to machines; they keep their previous goals", "err", err)
 			} else {
 				log = log.Next(index, signed)
 				s.feed.set(edition, signed, log)
 			}
 		}
 		if !slices.Equal(now.cells, last.cells) {
-			s.feed.wake()
+			s.feed.changed.Notify()
 		}
 		last, lastLeader = now, lead
 		var again <-chan time.Time
@@ -44,7 +44,7 @@ func (s *Server) feedGoals(ctx context.Context) error {
 		}
 		select {
 		case <-again:
-		case <-s.cfg.FSM.Changed(v.Index()):
+		case <-s.replica.FSM.Changed(v.Index()):
 		case <-elected:
 		case <-ctx.Done():
 			return ctx.Err()
@@ -53,10 +53,10 @@ func (s *Server) feedGoals(ctx context.Context) error {
 }
 
 // leadership names the leader and its term, as rpc.Feed does.
-func (s *Server) leadership() string {
-	p, ok := s.cfg.Raft.Leader()
+func (s *Service) leadership() string {
+	p, ok := s.replica.Raft.Leader()
 	if !ok {
 		return ""
 	}
-	return fmt.Sprintf("%s/%d", p.Name, s.cfg.Raft.Term())
+	return fmt.Sprintf("%s/%d", p.Name, s.replica.Raft.Term())
 }

@@ -1,9 +1,8 @@
-package server
+package fleet
 
 import (
 	"context"
 	"crypto/ed25519"
-	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -11,19 +10,15 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/portcheck"
-	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
 const (
-	newTokenWait          = time.Second // for a follower to learn of a token
-	introduceInterval     = 3 * time.Second
-	introduceRefusedPause = 10 * time.Minute
-	maxIntroducedServers  = 16
+	newTokenWait = time.Second // for a follower to learn of a token
 )
 
 // HostJoins lets hosts join with `starling cluster join`.
@@ -36,21 +31,21 @@ type HostJoins struct {
 	Gossip string
 }
 
-func (s *Server) checkPrivileged(k *starling.JoinToken) error {
+func (s *Service) checkPrivileged(k *starling.JoinToken) error {
 	if k.Privileged() && !s.cfg.HostJoins.Privileged {
-		return fmt.Errorf("%w: server %s only allows machines to join: set server.host_joins on all servers", starling.ErrForbidden, s.cfg.Name)
+		return fmt.Errorf("%w: server %s only allows machines to join: set server.host_joins on all servers", starling.ErrForbidden, s.replica.Name)
 	}
 	return nil
 }
 
-func (s *Server) provenToken(ctx context.Context, text string) (*starling.JoinToken, error) {
+func (s *Service) provenToken(ctx context.Context, text string) (*starling.JoinToken, error) {
 	parsed, err := starling.ParseJoinToken(text)
 	if err != nil {
 		return nil, err
 	}
 	var k *starling.JoinToken
-	s.waitView(ctx, newTokenWait, func(v raftfsm.View) bool {
-		k, err = v.ProvenToken(parsed.ID, parsed.Hash(), s.stateTime())
+	s.replica.WaitView(ctx, newTokenWait, func(v raftfsm.View) bool {
+		k, err = v.ProvenToken(parsed.ID, parsed.Hash(), s.replica.StateTime())
 		return err == nil
 	})
 	if err != nil {
@@ -60,41 +55,41 @@ func (s *Server) provenToken(ctx context.Context, text string) (*starling.JoinTo
 }
 
 // probe tests ports at the caller's own address only, so it cannot be aimed at another host.
-func (s *Server) probe(ctx context.Context, c *caller, ports []portcheck.Port) (rpc.ProbeResponse, error) {
+func (s *Service) probe(ctx context.Context, c *rpcapi.Caller, ports []portcheck.Port) (rpc.ProbeResponse, error) {
 	host, _, err := net.SplitHostPort(c.RemoteAddr)
 	if err != nil || len(ports) > portcheck.MaxPorts {
 		return rpc.ProbeResponse{}, starling.Invalidf("ports", "must be at most %d, and the caller must have an address", portcheck.MaxPorts)
 	}
 	closed := portcheck.Probe(ctx, host, ports)
-	return rpc.ProbeResponse{SeenAs: host, Closed: closed, Now: s.cfg.Now()}, nil
+	return rpc.ProbeResponse{SeenAs: host, Closed: closed, Now: s.replica.Now()}, nil
 }
 
-func (s *Server) serveProbe(ctx context.Context, c *caller, req rpc.ProbeRequest) (rpc.ProbeResponse, error) {
+func (s *Service) serveProbe(ctx context.Context, c *rpcapi.Caller, req rpc.ProbeRequest) (rpc.ProbeResponse, error) {
 	return s.probe(ctx, c, req.Ports)
 }
 
-func (s *Server) checkHost(ctx context.Context, c *caller, req rpc.ProbeRequest) (rpc.ProbeResponse, error) {
+func (s *Service) checkHost(ctx context.Context, c *rpcapi.Caller, req rpc.ProbeRequest) (rpc.ProbeResponse, error) {
 	k, err := s.provenToken(ctx, req.Token)
 	if err != nil {
 		return rpc.ProbeResponse{}, err
 	}
 	if name, ok := strings.CutPrefix(k.Name, rpc.ReplacementToken("")); ok && req.Host != "" && req.Host != name {
-		if m, known := s.cfg.FSM.View().Machine(name); known && replaces(k, m) {
+		if m, known := s.replica.View().Machine(name); known && replaces(k, m) {
 			return rpc.ProbeResponse{}, starling.Invalidf("--name", "the token is for host %s", name)
 		}
 	}
-	if m, taken := s.cfg.FSM.View().Machine(req.Host); taken && !m.Ephemeral() && !replaces(k, m) && slices.Contains(k.HostRoles(), starling.RoleMachine) {
+	if m, taken := s.replica.View().Machine(req.Host); taken && !m.Ephemeral() && !replaces(k, m) && slices.Contains(k.HostRoles(), starling.RoleMachine) {
 		return rpc.ProbeResponse{}, fmt.Errorf("%w: region %s already has a machine %s: choose another --name, or replace it with `starling cluster token --replace %[3]s`",
-			starling.ErrConflict, s.cfg.Region, req.Host)
+			starling.ErrConflict, s.replica.Region, req.Host)
 	}
-	ofMember := slices.ContainsFunc(s.cfg.Members.Members(), func(n starling.Node) bool {
+	ofMember := slices.ContainsFunc(s.replica.Members.Members(), func(n starling.Node) bool {
 		return n.Name == req.Host && n.Alive && len(starling.MemberRoles(n.Roles)) > 0
 	})
 	if ofMember && slices.Contains(k.HostRoles(), starling.RoleMachine) {
-		return rpc.ProbeResponse{}, fmt.Errorf("%w: region %s already has a member %s: choose another --name", starling.ErrConflict, s.cfg.Region, req.Host)
+		return rpc.ProbeResponse{}, fmt.Errorf("%w: region %s already has a member %s: choose another --name", starling.ErrConflict, s.replica.Region, req.Host)
 	}
 	res, err := s.probe(ctx, c, req.Ports)
-	res.Roles, res.Region, res.Zone, res.Tags = k.HostRoles(), s.cfg.Region, k.Zone, k.Tags
+	res.Roles, res.Region, res.Zone, res.Tags = k.HostRoles(), s.replica.Region, k.Zone, k.Tags
 	return res, err
 }
 
@@ -103,7 +98,7 @@ func replaces(k *starling.JoinToken, m *starling.Machine) bool {
 	return k.Name == rpc.ReplacementToken(m.Name) && m.Standing == starling.StandingRevoked && m.EnrolledAt.Before(k.CreatedAt)
 }
 
-func (s *Server) joinHost(ctx context.Context, _ *caller, req rpc.JoinHostRequest) (rpc.JoinHostResponse, error) {
+func (s *Service) joinHost(ctx context.Context, _ *rpcapi.Caller, req rpc.JoinHostRequest) (rpc.JoinHostResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, enrolWithin)
 	defer cancel()
 	k, err := s.provenToken(ctx, req.Token)
@@ -115,9 +110,9 @@ func (s *Server) joinHost(ctx context.Context, _ *caller, req rpc.JoinHostReques
 		return rpc.JoinHostResponse{}, err
 	}
 	roles := starling.MemberRoles(k.Roles)
-	res := rpc.JoinHostResponse{Region: s.cfg.Region, Servers: s.ownServers(), Sealed: k.Sealed}
+	res := rpc.JoinHostResponse{Region: s.replica.Region, Servers: s.replica.OwnServers(), Sealed: k.Sealed}
 	if s.cfg.HostJoins.Files == nil {
-		return rpc.JoinHostResponse{}, fmt.Errorf("server %s does not allow hosts to join: %w", s.cfg.Name, starling.ErrForbidden)
+		return rpc.JoinHostResponse{}, fmt.Errorf("server %s does not allow hosts to join: %w", s.replica.Name, starling.ErrForbidden)
 	}
 	if res.Files, err = s.cfg.HostJoins.Files(roles); err != nil || !k.Privileged() {
 		return res, err
@@ -128,59 +123,49 @@ func (s *Server) joinHost(ctx context.Context, _ *caller, req rpc.JoinHostReques
 }
 
 // admitMember uses up the token, and returns the certificate for its roles, if it has any.
-func (s *Server) admitMember(ctx context.Context, k *starling.JoinToken, name string, key ed25519.PublicKey) (cert []byte, err error) {
+func (s *Service) admitMember(ctx context.Context, k *starling.JoinToken, name string, key ed25519.PublicKey) (cert []byte, err error) {
 	if roles := starling.MemberRoles(k.Roles); len(roles) > 0 { // first, so that a failure uses nothing up
-		if cert, err = s.cfg.Renew(starling.Identity{Cluster: s.cfg.Credentials().Identity.Cluster, Region: s.cfg.Region, Name: name, Roles: roles}, key); err != nil {
+		if cert, err = s.cfg.Renew(starling.Identity{Cluster: s.replica.Credentials().Identity.Cluster, Region: s.replica.Region, Name: name, Roles: roles}, key); err != nil {
 			return nil, err
 		}
 	}
 	a := rpc.HostAdmission{Token: k.ID, Hash: k.Hash, Host: starling.JoinedHost{Name: name, Key: pki.KeyDigest(key)}}
-	t, leader, err := s.findLeader(ctx)
+	t, leader, err := s.replica.FindLeader(ctx)
 	switch {
 	case err != nil:
 		return nil, err
 	case t != nil:
 		return cert, s.admitHost(ctx, a)
 	}
-	return cert, rpc.RouteAdmitHost.Send(ctx, rpc.NewClient(s.Router.ToLocalLeader(leader)), a)
+	return cert, rpc.RouteAdmitHost.Send(ctx, rpc.NewClient(s.replica.Router.ToLocalLeader(leader)), a)
 }
 
-func (s *Server) serveAdmitHost(ctx context.Context, _ *caller, a rpc.HostAdmission) error {
+func (s *Service) serveAdmitHost(ctx context.Context, _ *rpcapi.Caller, a rpc.HostAdmission) error {
 	return s.admitHost(ctx, a)
 }
 
-func (s *Server) admitHost(ctx context.Context, a rpc.HostAdmission) error {
-	v := s.cfg.FSM.View()
-	k, err := v.ProvenToken(a.Token, a.Hash, s.stateTime())
+func (s *Service) admitHost(ctx context.Context, a rpc.HostAdmission) error {
+	v := s.replica.View()
+	k, err := v.ProvenToken(a.Token, a.Hash, s.replica.StateTime())
 	if err != nil {
 		return err
 	}
-	peers, err := s.cfg.Raft.Peers()
+	peers, err := s.replica.Raft.Peers()
 	if err != nil {
 		return err
 	}
 	_, taken := v.Machine(a.Host.Name)
 	taken = taken || slices.ContainsFunc(peers, func(p starling.RaftPeer) bool { return p.Name == a.Host.Name }) ||
-		slices.ContainsFunc(s.cfg.Members.Members(), func(n starling.Node) bool { return n.Name == a.Host.Name && n.Alive })
+		slices.ContainsFunc(s.replica.Members.Members(), func(n starling.Node) bool { return n.Name == a.Host.Name && n.Alive })
 	if taken && len(k.Sealed) == 0 && !slices.Contains(k.Hosts, a.Host) {
-		return fmt.Errorf("%w: region %s already has a member %s: choose another --name, or replace that host with `starling cluster token --replace`", starling.ErrConflict, s.cfg.Region, a.Host.Name)
+		return fmt.Errorf("%w: region %s already has a member %s: choose another --name, or replace that host with `starling cluster token --replace`", starling.ErrConflict, s.replica.Region, a.Host.Name)
 	}
-	_, err = s.propose(ctx, "host:"+a.Host.Name, raftfsm.TypeHostJoin, raftfsm.HostJoin(a))
+	_, err = s.replica.Propose(ctx, "host:"+a.Host.Name, raftfsm.TypeHostJoin, raftfsm.HostJoin(a))
 	return err
 }
 
-// ownServers lists the QUIC addresses of the region's live servers.
-func (s *Server) ownServers() (addrs []string) {
-	for _, n := range s.cfg.Members.Members() {
-		if n.Alive && n.Has(starling.RoleServer) {
-			addrs = append(addrs, n.Addr)
-		}
-	}
-	return addrs
-}
-
 // gossipAddrs assumes that all servers use the gossip port of this one.
-func (s *Server) gossipAddrs(servers []string) (addrs []string) {
+func (s *Service) gossipAddrs(servers []string) (addrs []string) {
 	for _, addr := range servers {
 		host, _, hostErr := net.SplitHostPort(addr)
 		if _, port, err := net.SplitHostPort(s.cfg.HostJoins.Gossip); err == nil && hostErr == nil {
@@ -190,55 +175,16 @@ func (s *Server) gossipAddrs(servers []string) (addrs []string) {
 	return slices.Compact(addrs)
 }
 
-func (s *Server) regionServers() map[string][]string {
+func (s *Service) regionServers() map[string][]string {
 	all := map[string][]string{}
-	for _, r := range s.cfg.FSM.View().Regions() {
+	for _, r := range s.replica.View().Regions() {
 		all[r.Name] = r.Servers
 	}
-	for name, servers := range s.configuredRegions() {
+	for name, servers := range s.replica.ConfiguredRegions() {
 		all[name] = slices.Compact(slices.Sorted(slices.Values(slices.Concat(all[name], servers))))
 	}
-	for _, name := range append(s.cfg.FSM.View().RemovedRegions(), s.cfg.Region) {
+	for _, name := range append(s.replica.View().RemovedRegions(), s.replica.Region) {
 		delete(all, name)
 	}
 	return all
-}
-
-// introduce tells another region where this one's servers are, again and again: it may be new, or all of them may have moved.
-func (t *term) introduce(ctx context.Context, region string, client *rpc.Client) error {
-	for t.s.cfg.HostJoins.Privileged {
-		call, cancel := context.WithTimeout(ctx, enrolWithin)
-		err := rpc.RouteIntroduce.Send(call, client, t.s.ownServers())
-		cancel()
-		pause := introduceInterval
-		if rpc.Refused(err) || errors.Is(err, starling.ErrNotFound) {
-			t.s.cfg.Logger.Debug("region does not accept introductions", "other", region, "err", err)
-			pause = introduceRefusedPause
-		}
-		if err := retry.Sleep(ctx, pause); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (s *Server) serveIntroduce(ctx context.Context, c *caller, servers []string) error {
-	servers = slices.Sorted(slices.Values(servers[:min(len(servers), maxIntroducedServers)]))
-	known := s.otherRegions(s.cfg.FSM.View())
-	isKnown := slices.Contains(known, c.Region)
-	addrs := s.Router.ServersOf(c.Region, c.term.state.Dirs)
-	moved := slices.ContainsFunc(servers, func(addr string) bool { return !slices.Contains(addrs, addr) })
-	switch status, _ := c.term.state.Dirs.Status(c.Region, c.term.now()); {
-	case c.Region == s.cfg.Region || isKnown && (status.Seen || !moved):
-		return nil
-	case !isKnown && (!s.cfg.HostJoins.Privileged || len(known) >= control.MaxRegions):
-		return fmt.Errorf("%w: add region %s to `regions` in the agent files of region %s", starling.ErrForbidden, c.Region, s.cfg.Region)
-	}
-	c.term.state.Dirs.Forget(c.Region)
-	upsert := raftfsm.RegionUpsert{Region: raftfsm.Region{Name: c.Region, Servers: servers}, Introduced: slices.Contains(s.cfg.FSM.View().RemovedRegions(), c.Region)}
-	if _, err := s.propose(ctx, c.String(), raftfsm.TypeRegionUpsert, upsert); err != nil {
-		return err
-	}
-	s.cfg.Logger.Info("a region has joined or moved", "other", c.Region, "servers", servers)
-	return nil
 }

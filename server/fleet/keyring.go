@@ -1,4 +1,4 @@
-package server
+package fleet
 
 import (
 	"context"
@@ -16,17 +16,17 @@ type Keys interface {
 
 var errNoKeyring = fmt.Errorf("%w: this server has no keyring", starling.ErrConflict)
 
-// Keyring implements httpapi.Backend.
-func (s *Server) Keyring() (*starling.Keyring, error) {
+// Keyring implements httpapi.Fleet.
+func (s *Service) Keyring() (*starling.Keyring, error) {
 	if s.cfg.Keys == nil {
 		return nil, errNoKeyring
 	}
 	return s.cfg.Keys.Keyring()
 }
 
-// ChangeKeyring implements httpapi.Backend. The cells' keys come from the key in use, and without a seal_key_file so does the seal
+// ChangeKeyring implements httpapi.Fleet. The cells' keys come from the key in use, and without a seal_key_file so does the seal
 // of secrets: both follow it. Each step may be repeated, and then does what is left.
-func (s *Server) ChangeKeyring(ctx context.Context, actor string, c starling.KeyringChange) (*starling.Keyring, error) {
+func (s *Service) ChangeKeyring(ctx context.Context, actor string, c starling.KeyringChange) (*starling.Keyring, error) {
 	if s.cfg.Keys == nil {
 		return nil, errNoKeyring
 	}
@@ -39,25 +39,25 @@ func (s *Server) ChangeKeyring(ctx context.Context, actor string, c starling.Key
 		if c.Step != starling.KeyRemove {
 			return nil
 		}
-		return s.followKey(ctx, actor) // the use before may have broken off
+		return s.applyGossipKey(ctx, actor) // the use before may have broken off
 	})
 	if err != nil {
 		return nil, err
 	}
-	s.cfg.Logger.Info("changed the gossip keyring", "step", c.Step, "actor", actor)
+	s.replica.Logger.Info("changed the gossip keyring", "step", c.Step, "actor", actor)
 	if c.Step == starling.KeyUse {
-		if err := s.followKey(ctx, actor); err != nil {
+		if err := s.applyGossipKey(ctx, actor); err != nil {
 			return nil, fmt.Errorf("the key is in use, but cells and secrets may not have switched to it: run the command again: %w", err)
 		}
 	}
 	return s.cfg.Keys.Keyring()
 }
 
-// followKey makes anew what comes from the gossip key.
-func (s *Server) followKey(ctx context.Context, actor string) error {
+// applyGossipKey makes anew what comes from the gossip key.
+func (s *Service) applyGossipKey(ctx context.Context, actor string) error {
 	if err := s.RotateCells(ctx, actor, "", true); err != nil {
 		return err
 	}
-	_, err := s.Reseal(ctx, actor)
+	_, err := s.cfg.Secrets.Reseal(ctx, actor)
 	return err
 }

@@ -1,4 +1,4 @@
-package server
+package fleet
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/appio"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/replica"
 	"github.com/starlingdeploy/starling/server/route"
 )
 
@@ -18,22 +19,22 @@ const maxCellsAsked = 4
 
 // fill adds what cells last heard of their machines to a page of nodes. A cell that does not
 // answer in time adds nothing.
-func (t *term) fill(ctx context.Context, page []starling.NodeStatus) {
+func (s *Service) fill(ctx context.Context, t *replica.Term, page []starling.NodeStatus) {
 	cells := map[string]map[string]rpc.CellMember{}
 	for i := range page {
 		if cells[page[i].Cell] == nil && page[i].Cell != "" {
 			cells[page[i].Cell] = map[string]rpc.CellMember{}
 		}
 	}
-	if len(cells) > maxCellsAsked || t.s.toCells == nil {
-		t.fillProblems(page)
+	if len(cells) > maxCellsAsked || s.replica.ToCells == nil {
+		s.fillProblems(t, page)
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, appio.AskWithin)
 	defer cancel()
 	var wg sync.WaitGroup
 	for cell, members := range cells {
-		wg.Go(func() { t.askAll(ctx, cell, members) })
+		wg.Go(func() { s.askAll(ctx, t, cell, members) })
 	}
 	wg.Wait()
 	for i := range page {
@@ -45,8 +46,8 @@ func (t *term) fill(ctx context.Context, page []starling.NodeStatus) {
 
 // fillProblems adds what cells have named of their machines by themselves: a few of each cell that are
 // not well.
-func (t *term) fillProblems(page []starling.NodeStatus) {
-	problems := t.state.Cells.Problems()
+func (s *Service) fillProblems(t *replica.Term, page []starling.NodeStatus) {
+	problems := t.State.Cells.Problems()
 	for i := range page {
 		if page[i].Problem == "" {
 			page[i].Problem = problems[page[i].Name]
@@ -56,12 +57,12 @@ func (t *term) fillProblems(page []starling.NodeStatus) {
 
 // askAll gathers a cell's members from those who report for it: of a cell in parts each
 // knows its own.
-func (t *term) askAll(ctx context.Context, cell string, members map[string]rpc.CellMember) {
-	for _, relay := range t.state.Cells.RelaysOf(cell, t.now()) {
-		client := rpc.NewClient(route.To(t.s.toCells, relay.Addr))
+func (s *Service) askAll(ctx context.Context, t *replica.Term, cell string, members map[string]rpc.CellMember) {
+	for _, relay := range t.State.Cells.RelaysOf(cell, t.Now()) {
+		client := rpc.NewClient(route.To(s.replica.ToCells, relay.Addr))
 		all, err := client.CellMembers(ctx)
 		if err != nil {
-			t.s.cfg.Logger.Debug("cannot query a cell", "cell", cell, "relay", relay.Name, "error", err)
+			s.replica.Logger.Debug("cannot query a cell", "cell", cell, "relay", relay.Name, "error", err)
 			continue
 		}
 		for _, m := range all {

@@ -1,4 +1,4 @@
-package server
+package fleet
 
 import (
 	"cmp"
@@ -13,11 +13,12 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/raftnode"
+	"github.com/starlingdeploy/starling/server/replica"
 )
 
-// Nodes implements httpapi.Backend: the members of the region's own pool and the machines
+// Nodes implements httpapi.Fleet: the members of the region's own pool and the machines
 // of its roster, by name. What machines reported is known to the leader, or to their cells.
-func (s *Server) Nodes(ctx context.Context, f starling.NodeFilter) []starling.NodeStatus {
+func (s *Service) Nodes(ctx context.Context, f starling.NodeFilter) []starling.NodeStatus {
 	limit := cmp.Or(f.Limit, starling.MaxListedNodes)
 	out := []starling.NodeStatus{}
 	for n := range s.allNodes(f.After) {
@@ -27,21 +28,21 @@ func (s *Server) Nodes(ctx context.Context, f starling.NodeFilter) []starling.No
 			}
 		}
 	}
-	if t := s.leaderTerm(); t != nil {
-		t.fill(ctx, out)
-		t.markUnreachable(out)
+	if t := s.replica.LeaderTerm(); t != nil {
+		s.fill(ctx, t, out)
+		s.markUnreachable(t, out)
 		for i := range out {
-			t.unsandboxed.tell(&out[i])
+			s.cfg.Jobs.AnnotateWorker(t, &out[i])
 		}
 	}
 	return out
 }
 
 // allNodes merges members and machines, those whose names come after one.
-func (s *Server) allNodes(after string) iter.Seq[starling.NodeStatus] {
+func (s *Service) allNodes(after string) iter.Seq[starling.NodeStatus] {
 	return func(yield func(starling.NodeStatus) bool) {
-		members := s.memberStatuses()
-		v, t := s.cfg.FSM.View(), s.leaderTerm()
+		members := s.MemberStatuses()
+		v, t := s.replica.View(), s.replica.LeaderTerm()
 		next, stop := iter.Pull(v.Machines(after))
 		defer stop()
 		m, ok := next()
@@ -79,8 +80,8 @@ func both(member, machine starling.NodeStatus) starling.NodeStatus {
 	return member
 }
 
-func (s *Server) memberStatuses() []starling.NodeStatus {
-	members := s.cfg.Members.Members()
+func (s *Service) MemberStatuses() []starling.NodeStatus {
+	members := s.replica.Members.Members()
 	out := make([]starling.NodeStatus, 0, len(members))
 	var versions map[string]string
 	if s.cfg.Versions != nil {
@@ -94,27 +95,21 @@ func (s *Server) memberStatuses() []starling.NodeStatus {
 	return out
 }
 
-// leaderTerm returns this server's term as the leader, nil if it does not lead.
-func (s *Server) leaderTerm() *term {
-	t, _ := s.leading()
-	return t
-}
-
 // machineStatus is a machine as the roster and its cell's reports show it.
-func (s *Server) machineStatus(t *term, m *starling.Machine) starling.NodeStatus {
+func (s *Service) machineStatus(t *replica.Term, m *starling.Machine) starling.NodeStatus {
 	return starling.NodeStatus{
 		Node: starling.Node{
-			Name: m.Name, Region: s.cfg.Region, Zone: m.Zone, Rack: m.Rack, Tags: m.Tags,
-			Roles: []starling.Role{starling.RoleMachine}, Alive: t != nil && t.state.Cells.Sees(m, t.now()),
+			Name: m.Name, Region: s.replica.Region, Zone: m.Zone, Rack: m.Rack, Tags: m.Tags,
+			Roles: []starling.Role{starling.RoleMachine}, Alive: t != nil && t.State.Cells.Sees(m, t.Now()),
 		},
 		Cell: m.Cell, Standing: m.Standing, Cordoned: m.Cordoned,
 	}
 }
 
-func (s *Server) Node(ctx context.Context, name string) (*starling.NodeDetail, error) {
-	v := s.cfg.FSM.View()
+func (s *Service) Node(ctx context.Context, name string) (*starling.NodeDetail, error) {
+	v := s.replica.View()
 	m, known := v.Machine(name)
-	members, t := s.memberStatuses(), s.leaderTerm()
+	members, t := s.MemberStatuses(), s.replica.LeaderTerm()
 	i, member := slices.BinarySearchFunc(members, name, func(n starling.NodeStatus, name string) int { return cmp.Compare(n.Name, name) })
 	d := &starling.NodeDetail{Machine: m}
 	switch {
@@ -125,14 +120,14 @@ func (s *Server) Node(ctx context.Context, name string) (*starling.NodeDetail, e
 	case member:
 		d.NodeStatus = members[i]
 	default:
-		return nil, fmt.Errorf("node %.80q: %w in region %s", name, starling.ErrNotFound, s.cfg.Region)
+		return nil, fmt.Errorf("node %.80q: %w in region %s", name, starling.ErrNotFound, s.replica.Region)
 	}
 	if t != nil {
 		defer func() { // beside what its cell tells
 			one := []starling.NodeStatus{d.NodeStatus}
-			t.markUnreachable(one)
+			s.markUnreachable(t, one)
 			d.NodeStatus = one[0]
-			t.unsandboxed.tell(&d.NodeStatus)
+			s.cfg.Jobs.AnnotateWorker(t, &d.NodeStatus)
 		}()
 	}
 	if d.Cell == "" {
@@ -151,47 +146,47 @@ func (s *Server) Node(ctx context.Context, name string) (*starling.NodeDetail, e
 	return d, nil
 }
 
-func (s *Server) SetStanding(ctx context.Context, actor string, c starling.StandingChange) (*starling.Machine, error) {
+func (s *Service) SetStanding(ctx context.Context, actor string, c starling.StandingChange) (*starling.Machine, error) {
 	change := raftfsm.MachineStanding{Name: c.Name, Standing: c.To, From: c.From, Unknown: c.Unknown}
 	if c.To == starling.StandingDraining {
 		change.Cordon, change.Evict = c.Cordon, !c.Cordon
 	}
-	res, err := s.propose(ctx, actor, raftfsm.TypeMachineStanding, change)
+	res, err := s.replica.Propose(ctx, actor, raftfsm.TypeMachineStanding, change)
 	return res.Machine, err
 }
 
-func (s *Server) RemoveMachine(ctx context.Context, actor, name string, force bool) error {
-	remove := raftfsm.MachineRemove{Name: name, Force: force, Remember: s.cfg.FSM.View().MustRememberRemoval(name, s.cfg.Now())}
-	_, err := s.propose(ctx, actor, raftfsm.TypeMachineRemove, remove)
+func (s *Service) RemoveMachine(ctx context.Context, actor, name string, force bool) error {
+	remove := raftfsm.MachineRemove{Name: name, Force: force, Remember: s.replica.View().MustRememberRemoval(name, s.replica.Now())}
+	_, err := s.replica.Propose(ctx, actor, raftfsm.TypeMachineRemove, remove)
 	if remove.Remember && errors.Is(err, raftnode.ErrServerTooOld) {
 		remove.Remember = false
-		_, err = s.propose(ctx, actor, raftfsm.TypeMachineRemove, remove)
+		_, err = s.replica.Propose(ctx, actor, raftfsm.TypeMachineRemove, remove)
 	}
 	return err
 }
 
-func (s *Server) Cells() []starling.CellStatus {
+func (s *Service) Cells() []starling.CellStatus {
 	out := []starling.CellStatus{}
-	t := s.leaderTerm()
-	for _, c := range s.cfg.FSM.View().Cells() {
+	t := s.replica.LeaderTerm()
+	for _, c := range s.replica.View().Cells() {
 		st := starling.CellStatus{Cell: *c, SilentMS: -1}
 		if t != nil {
-			t.state.Cells.Tell(&st, t.now())
+			t.State.Cells.Tell(&st, t.Now())
 		}
 		out = append(out, st)
 	}
 	return out
 }
 
-func (s *Server) RotateCells(ctx context.Context, actor, cell string, all bool) error {
-	_, err := s.propose(ctx, actor, raftfsm.TypeCellRotate, raftfsm.CellRotate{Cell: cell, All: all})
+func (s *Service) RotateCells(ctx context.Context, actor, cell string, all bool) error {
+	_, err := s.replica.Propose(ctx, actor, raftfsm.TypeCellRotate, raftfsm.CellRotate{Cell: cell, All: all})
 	return err
 }
 
-func (s *Server) CreateJoinToken(ctx context.Context, actor string, n starling.NewJoinToken) (*starling.IssuedJoinToken, error) {
+func (s *Service) CreateJoinToken(ctx context.Context, actor string, n starling.NewJoinToken) (*starling.IssuedJoinToken, error) {
 	if s.cfg.Enrolment == nil || s.cfg.CA == nil {
 		return nil, fmt.Errorf("server %s has no enrolment authority, so no machine could use a join token: create one with starling tls ca enrol and set it in tls { enrol_cert, enrol_key }: %w",
-			s.cfg.Name, starling.ErrConflict)
+			s.replica.Name, starling.ErrConflict)
 	}
 	if n.TTL < 0 || n.TTL.D() > raftfsm.MaxJoinTokenLife {
 		return nil, starling.Invalidf("ttl", "%s is not between 0 and %d days", n.TTL, raftfsm.MaxJoinTokenLife/(24*time.Hour))
@@ -199,12 +194,12 @@ func (s *Server) CreateJoinToken(ctx context.Context, actor string, n starling.N
 	if n.Uses < 0 {
 		return nil, starling.Invalidf("uses", "%d machines: use 1 to %d", n.Uses, starling.MaxMachinesPerRegion)
 	}
-	id, err := s.newID("jt-")
+	id, err := s.replica.NewID("jt-")
 	if err != nil {
 		return nil, err
 	}
 	text := starling.JoinTokenText{ID: id, CA: s.cfg.CA()}
-	if _, err := io.ReadFull(s.cfg.Rand, text.Secret[:]); err != nil {
+	if _, err := io.ReadFull(s.replica.Rand, text.Secret[:]); err != nil {
 		return nil, fmt.Errorf("generate a secret: %w", err)
 	}
 	k := starling.JoinToken{
@@ -215,20 +210,20 @@ func (s *Server) CreateJoinToken(ctx context.Context, actor string, n starling.N
 	if k.Privileged() {
 		ttl = starling.DefaultHostTokenTTL
 	}
-	k.ExpiresAt = s.stateTime().UTC().Add(cmp.Or(n.TTL.D(), ttl))
+	k.ExpiresAt = s.replica.StateTime().UTC().Add(cmp.Or(n.TTL.D(), ttl))
 	if err := s.checkPrivileged(&k); err != nil {
 		return nil, err
 	}
-	res, err := s.propose(ctx, actor, raftfsm.TypeJoinTokenCreate, raftfsm.JoinTokenCreate{Token: k})
+	res, err := s.replica.Propose(ctx, actor, raftfsm.TypeJoinTokenCreate, raftfsm.JoinTokenCreate{Token: k})
 	if err != nil {
 		return nil, err
 	}
 	return &starling.IssuedJoinToken{JoinToken: *res.JoinToken, Text: text.Text()}, nil
 }
 
-func (s *Server) JoinTokens() []*starling.JoinToken { return s.cfg.FSM.View().JoinTokens() }
+func (s *Service) JoinTokens() []*starling.JoinToken { return s.replica.View().JoinTokens() }
 
-func (s *Server) RevokeJoinToken(ctx context.Context, actor, id string) error {
-	_, err := s.propose(ctx, actor, raftfsm.TypeJoinTokenRevoke, raftfsm.JoinTokenRevoke{ID: id})
+func (s *Service) RevokeJoinToken(ctx context.Context, actor, id string) error {
+	_, err := s.replica.Propose(ctx, actor, raftfsm.TypeJoinTokenRevoke, raftfsm.JoinTokenRevoke{ID: id})
 	return err
 }

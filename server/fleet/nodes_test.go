@@ -1,4 +1,4 @@
-package server
+package fleet_test
 
 import (
 	"context"
@@ -15,7 +15,10 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/fleet"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
 
 func namesOfNodes(all []starling.NodeStatus) (names []string) {
@@ -27,14 +30,14 @@ func namesOfNodes(all []starling.NodeStatus) (names []string) {
 
 // Members of the region's pool and machines of its roster are one list.
 func TestNodesOfPoolAndRoster(t *testing.T) {
-	b := newBench(t, "us", withCells(4), node("us", "m1", starling.RoleServer), node("us", "z-cache", starling.RoleCache))
-	term := b.elect()
-	b.look(term)
-	tickets := b.enlist(3)
-	b.look(term)
-	b.cellReport(term, "m0", tickets[0].Cell, []int{tickets[0].Slot, tickets[1].Slot})
+	b := servertest.NewBench(t, "us", servertest.WithCells(4), servertest.Node("us", "m1", starling.RoleServer), servertest.Node("us", "z-cache", starling.RoleCache))
+	term := b.Elect()
+	b.Look(term)
+	tickets := b.Enlist(3)
+	b.Look(term)
+	b.CellReport(term, "m0", tickets[0].Cell, []int{tickets[0].Slot, tickets[1].Slot})
 
-	all := b.server.Nodes(t.Context(), starling.NodeFilter{})
+	all := b.Server.Fleet.Nodes(t.Context(), starling.NodeFilter{})
 	if got := namesOfNodes(all); !slices.Equal(got, []string{"m0", "m1", "m2", "s1", "z-cache"}) {
 		t.Fatalf("%v", got)
 	}
@@ -54,55 +57,55 @@ func TestNodesOfPoolAndRoster(t *testing.T) {
 		"a cell":   {starling.NodeFilter{Cell: tickets[0].Cell, State: starling.NodeDead}, []string{"m2"}},
 		"servers":  {starling.NodeFilter{Role: starling.RoleServer}, []string{"m1", "s1"}},
 	} {
-		if got := namesOfNodes(b.server.Nodes(t.Context(), ask.f)); !slices.Equal(got, ask.want) {
+		if got := namesOfNodes(b.Server.Fleet.Nodes(t.Context(), ask.f)); !slices.Equal(got, ask.want) {
 			t.Errorf("%s: %v, want %v", what, got, ask.want)
 		}
 	}
-	if cells := b.server.Cells(); len(cells) != 1 || cells[0].Alive != 2 || !slices.Equal(cells[0].Speakers, []string{"m0"}) || cells[0].SilentMS != 0 {
+	if cells := b.Server.Fleet.Cells(); len(cells) != 1 || cells[0].Alive != 2 || !slices.Equal(cells[0].Speakers, []string{"m0"}) || cells[0].SilentMS != 0 {
 		t.Errorf("%+v", cells)
 	}
-	if rs := b.server.RegionStatuses(); rs[0].Machines != 2 { // m0, m1
+	if rs := b.Server.Status.RegionStatuses(); rs[0].Machines != 2 { // m0, m1
 		t.Errorf("%d machines", rs[0].Machines)
 	}
-	b.depose()
-	term = b.elect()
-	b.look(term)
-	if cells := b.server.Cells(); cells[0].SilentMS != -1 || cells[0].Alive != 0 {
+	b.Depose()
+	term = b.Elect()
+	b.Look(term)
+	if cells := b.Server.Fleet.Cells(); cells[0].SilentMS != -1 || cells[0].Alive != 0 {
 		t.Errorf("a new leader has not heard the cell: %+v", cells)
 	}
 }
 
 func TestDrainRevokeRemove(t *testing.T) {
-	b := newBench(t, "us", withCells(4))
-	b.look(b.elect())
-	b.enlist(2)
-	s, ctx := b.server, t.Context()
-	m, err := s.SetStanding(ctx, "ann", starling.StandingChange{Name: "m0", To: starling.StandingDraining})
+	b := servertest.NewBench(t, "us", servertest.WithCells(4))
+	b.Look(b.Elect())
+	b.Enlist(2)
+	s, ctx := b.Server, t.Context()
+	m, err := s.Fleet.SetStanding(ctx, "ann", starling.StandingChange{Name: "m0", To: starling.StandingDraining})
 	if err != nil || m.Standing != starling.StandingDraining {
 		t.Errorf("%+v, %v", m, err)
 	}
-	if _, err := s.SetStanding(ctx, "ann", starling.StandingChange{Name: "m0", To: starling.StandingActive, From: starling.StandingRevoked}); !errors.Is(err, starling.ErrConflict) {
+	if _, err := s.Fleet.SetStanding(ctx, "ann", starling.StandingChange{Name: "m0", To: starling.StandingActive, From: starling.StandingRevoked}); !errors.Is(err, starling.ErrConflict) {
 		t.Errorf("revoke --off of one that is draining: %v", err)
 	}
-	if _, err := s.SetStanding(ctx, "ann", starling.StandingChange{Name: "m0", To: starling.StandingRevoked}); err != nil {
+	if _, err := s.Fleet.SetStanding(ctx, "ann", starling.StandingChange{Name: "m0", To: starling.StandingRevoked}); err != nil {
 		t.Error(err)
 	}
-	if d, err := s.Node(ctx, "m0"); err != nil || d.Standing != starling.StandingRevoked || d.Cell != "" || d.Machine.Name != "m0" {
+	if d, err := s.Fleet.Node(ctx, "m0"); err != nil || d.Standing != starling.StandingRevoked || d.Cell != "" || d.Machine.Name != "m0" {
 		t.Errorf("%+v, %v", d, err)
 	}
-	if err := s.RemoveMachine(ctx, "ann", "m0", false); !errors.Is(err, starling.ErrConflict) {
+	if err := s.Fleet.RemoveMachine(ctx, "ann", "m0", false); !errors.Is(err, starling.ErrConflict) {
 		t.Errorf("a revoked machine: %v", err)
 	}
-	if err := errors.Join(s.RemoveMachine(ctx, "ann", "m0", true), s.RemoveMachine(ctx, "ann", "m1", false)); err != nil {
+	if err := errors.Join(s.Fleet.RemoveMachine(ctx, "ann", "m0", true), s.Fleet.RemoveMachine(ctx, "ann", "m1", false)); err != nil {
 		t.Error(err)
 	}
-	if _, err := s.Node(ctx, "m0"); !errors.Is(err, starling.ErrNotFound) {
+	if _, err := s.Fleet.Node(ctx, "m0"); !errors.Is(err, starling.ErrNotFound) {
 		t.Errorf("removed: %v", err)
 	}
-	if cells := s.Cells(); len(cells) != 0 {
+	if cells := s.Fleet.Cells(); len(cells) != 0 {
 		t.Errorf("an empty cell is left: %+v", cells)
 	}
-	events, _ := b.fsm.View().EventsAfter(0, 0, 100)
+	events, _ := b.FSM.View().EventsAfter(0, 0, 100)
 	var said []string
 	for _, e := range events {
 		if e.Type == starling.EventMachineStanding || e.Type == starling.EventMachineRemoved {
@@ -115,23 +118,23 @@ func TestDrainRevokeRemove(t *testing.T) {
 }
 
 func TestJoinTokensAreShownOnce(t *testing.T) {
-	b := newBench(t, "us", func(c *Config) {
+	b := servertest.NewBench(t, "us", func(c *server.Config) {
 		c.CA = func() starling.Digest { return starling.DigestOf([]byte("ca")) }
-		c.Enrolment = &Enrolment{CA: func() []byte { return []byte("ca") }, Sign: func(string, ed25519.PublicKey, time.Duration, time.Time) ([]byte, error) {
+		c.Enrolment = &fleet.Enrolment{CA: func() []byte { return []byte("ca") }, Sign: func(string, ed25519.PublicKey, time.Duration, time.Time) ([]byte, error) {
 			return nil, errors.New("nobody enrols in this test")
 		}}
 	})
-	b.look(b.elect())
-	s, ctx := b.server, t.Context()
-	k, err := s.CreateJoinToken(ctx, "ann", starling.NewJoinToken{})
+	b.Look(b.Elect())
+	s, ctx := b.Server, t.Context()
+	k, err := s.Fleet.CreateJoinToken(ctx, "ann", starling.NewJoinToken{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	text, err := starling.ParseJoinToken(k.Text)
-	if err != nil || text.CA != starling.DigestOf([]byte("ca")) || text.Hash() != k.Hash || k.MaxUses != 1 || k.ExpiresAt.Sub(b.clock.Now()) != 24*time.Hour {
+	if err != nil || text.CA != starling.DigestOf([]byte("ca")) || text.Hash() != k.Hash || k.MaxUses != 1 || k.ExpiresAt.Sub(b.Clock.Now()) != 24*time.Hour {
 		t.Errorf("%+v, %v", k, err)
 	}
-	other, err := s.CreateJoinToken(ctx, "ann", starling.NewJoinToken{Uses: 7, TTL: starling.Duration(time.Hour)})
+	other, err := s.Fleet.CreateJoinToken(ctx, "ann", starling.NewJoinToken{Uses: 7, TTL: starling.Duration(time.Hour)})
 	if err != nil || other.ID == k.ID || other.Hash == k.Hash || other.MaxUses != 7 {
 		t.Errorf("%+v, %v", other, err)
 	}
@@ -139,38 +142,38 @@ func TestJoinTokensAreShownOnce(t *testing.T) {
 		"uses": {Uses: -1}, "too many": {Uses: starling.MaxMachinesPerRegion + 1}, "ttl": {TTL: -1},
 		"long": {TTL: starling.Duration(400 * 24 * time.Hour)}, "a tag": {Tags: map[string]string{"name": "m1"}},
 	} {
-		if _, err := s.CreateJoinToken(ctx, "ann", n); !starling.IsInvalid(err) {
+		if _, err := s.Fleet.CreateJoinToken(ctx, "ann", n); !starling.IsInvalid(err) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if err := s.RevokeJoinToken(ctx, "ann", k.ID); err != nil || !s.JoinTokens()[0].Revoked && !s.JoinTokens()[1].Revoked {
+	if err := s.Fleet.RevokeJoinToken(ctx, "ann", k.ID); err != nil || !s.Fleet.JoinTokens()[0].Revoked && !s.Fleet.JoinTokens()[1].Revoked {
 		t.Errorf("%v", err)
 	}
 
-	without := newBench(t, "us", withCells(4))
-	without.look(without.elect())
-	if _, err := without.server.CreateJoinToken(ctx, "ann", starling.NewJoinToken{}); !errors.Is(err, starling.ErrConflict) || !strings.Contains(err.Error(), "starling tls ca enrol") {
+	without := servertest.NewBench(t, "us", servertest.WithCells(4))
+	without.Look(without.Elect())
+	if _, err := without.Server.Fleet.CreateJoinToken(ctx, "ann", starling.NewJoinToken{}); !errors.Is(err, starling.ErrConflict) || !strings.Contains(err.Error(), "starling tls ca enrol") {
 		t.Errorf("without an enrolment authority: %v", err)
 	}
 }
 
 // A leader splits and merges: the decisions reach the state.
 func TestALeaderSplitsFullCells(t *testing.T) {
-	b := newBench(t, "us", withCells(4))
-	term := b.elect()
-	b.look(term)
+	b := servertest.NewBench(t, "us", servertest.WithCells(4))
+	term := b.Elect()
+	b.Look(term)
 	for _, name := range []string{"a", "b", "c", "d"} {
-		if _, err := b.register(name, nil); err != nil {
+		if _, err := b.Register(name, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
-	b.look(term)
-	if n := len(b.server.Cells()); n != 1 {
+	b.Look(term)
+	if n := len(b.Server.Fleet.Cells()); n != 1 {
 		t.Fatalf("%d cells", n)
 	}
-	b.clock.advance(control.CellQuiet + time.Second)
-	b.look(term)
-	if cells := b.server.Cells(); len(cells) != 2 || cells[0].Machines != 2 || cells[1].Machines != 2 {
+	b.Clock.Advance(control.CellQuiet + time.Second)
+	b.Look(term)
+	if cells := b.Server.Fleet.Cells(); len(cells) != 2 || cells[0].Machines != 2 || cells[1].Machines != 2 {
 		t.Errorf("%+v", cells)
 	}
 }
@@ -205,30 +208,30 @@ func relayOf(t *testing.T, members ...rpc.CellMember) func(context.Context, stri
 func TestCellsTellWhatTheirMachinesRun(t *testing.T) {
 	runs := starling.DigestOf([]byte("v1"))
 	member := func(name string, state starling.MachineState, reason string) rpc.CellMember {
-		n := node("us", name, starling.RoleMachine)
-		return rpc.CellMember{Node: n, SeenAt: newFakeClock().Now(), Reports: []starling.MachineReport{
+		n := servertest.Node("us", name, starling.RoleMachine)
+		return rpc.CellMember{Node: n, SeenAt: servertest.NewFakeClock().Now(), Reports: []starling.MachineReport{
 			{Node: name, App: "web", State: state, Running: runs, Reason: reason},
 		}}
 	}
-	with := withCells(4)
-	b := newBench(t, "us", func(c *Config) {
+	with := servertest.WithCells(4)
+	b := servertest.NewBench(t, "us", func(c *server.Config) {
 		with(c)
 		c.DialCell = relayOf(t, member("m0", starling.MachineHealthy, ""), member("m1", starling.MachineFailed, "no disk"))
 	})
-	t.Cleanup(func() { b.server.toCells.CloseIdleConnections() })
-	term := b.elect()
-	b.look(term)
-	tickets := b.enlist(3)
-	b.look(term)
-	if d, err := b.server.Node(t.Context(), "m1"); err != nil || !strings.Contains(d.Unasked, "is not reporting") {
+	t.Cleanup(func() { b.Server.Replica.ToCells.CloseIdleConnections() })
+	term := b.Elect()
+	b.Look(term)
+	tickets := b.Enlist(3)
+	b.Look(term)
+	if d, err := b.Server.Fleet.Node(t.Context(), "m1"); err != nil || !strings.Contains(d.Unasked, "is not reporting") {
 		t.Errorf("nobody speaks for the cell yet: %+v, %v", d, err)
 	}
-	b.cellReport(term, "m0", tickets[0].Cell, []int{tickets[0].Slot, tickets[1].Slot})
-	all := b.server.Nodes(t.Context(), starling.NodeFilter{Role: starling.RoleMachine})
+	b.CellReport(term, "m0", tickets[0].Cell, []int{tickets[0].Slot, tickets[1].Slot})
+	all := b.Server.Fleet.Nodes(t.Context(), starling.NodeFilter{Role: starling.RoleMachine})
 	if len(all) != 3 || all[0].Running["web"] != runs || all[1].Problem != "web: no disk" || all[0].Addr == "" || all[2].Running != nil {
 		t.Errorf("%+v", all)
 	}
-	d, err := b.server.Node(t.Context(), "m1")
+	d, err := b.Server.Fleet.Node(t.Context(), "m1")
 	if err != nil || d.Unasked != "" || len(d.Reports) != 1 || d.Running["web"] != runs || d.SeenAt.IsZero() {
 		t.Errorf("%+v, %v", d, err)
 	}

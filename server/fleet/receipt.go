@@ -1,4 +1,4 @@
-package server
+package fleet
 
 import (
 	"encoding/json"
@@ -20,21 +20,21 @@ type receipt struct {
 }
 
 // signReceipt returns nil for a machine that did not enrol.
-func (s *Server) signReceipt(m *starling.Machine) (*rpc.SignedText, error) {
-	if s.cfg.Credentials == nil || m.Key.IsZero() {
+func (s *Service) signReceipt(m *starling.Machine) (*rpc.SignedText, error) {
+	if s.replica.Credentials == nil || m.Key.IsZero() {
 		return nil, nil
 	}
-	payload, err := json.Marshal(receipt{m, s.cfg.Now()})
+	payload, err := json.Marshal(receipt{m, s.replica.Now()})
 	if err != nil {
 		return nil, fmt.Errorf("enrolment receipt of %s: %w", m.Name, err)
 	}
-	c := s.cfg.Credentials()
+	c := s.replica.Credentials()
 	return &rpc.SignedText{Payload: payload, Signature: c.SignText(receiptContext, payload), Chain: c.Chain()}, nil
 }
 
 // lostEnrolment returns the entry in a machine's receipt if the state has lost it, and otherwise nil.
-func (s *Server) lostEnrolment(name string, signed *rpc.SignedText) (*starling.Machine, error) {
-	if signed == nil || s.cfg.Credentials == nil {
+func (s *Service) lostEnrolment(name string, signed *rpc.SignedText) (*starling.Machine, error) {
+	if signed == nil || s.replica.Credentials == nil {
 		return nil, nil
 	}
 	var r receipt
@@ -44,14 +44,14 @@ func (s *Server) lostEnrolment(name string, signed *rpc.SignedText) (*starling.M
 	if r.Machine == nil || r.Machine.Name != name {
 		return nil, fmt.Errorf("it is for a different machine: %w", starling.ErrForbidden)
 	}
-	if !s.cfg.FSM.View().LostEnrolment(r.Machine, s.cfg.Now()) {
+	if !s.replica.View().LostEnrolment(r.Machine, s.replica.Now()) {
 		return nil, nil
 	}
-	by, err := s.cfg.Credentials().VerifyText(receiptContext, signed.Payload, signed.Signature, signed.Chain, r.SignedAt)
+	by, err := s.replica.Credentials().VerifyText(receiptContext, signed.Payload, signed.Signature, signed.Chain, r.SignedAt)
 	if err != nil {
 		return nil, err
 	}
-	if !by.Has(starling.RoleServer) || by.Region != s.cfg.Region {
+	if !by.Has(starling.RoleServer) || by.Region != s.replica.Region {
 		return nil, fmt.Errorf("its signer %s is not a server of this region: %w", by, starling.ErrForbidden)
 	}
 	return r.Machine, nil

@@ -1,4 +1,4 @@
-package server
+package fleet
 
 import (
 	"context"
@@ -7,28 +7,29 @@ import (
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/server/reconnect"
+	"github.com/starlingdeploy/starling/server/replica"
 )
 
 // callSilentCells tells cells that do not report where the servers are.
-func (t *term) callSilentCells(ctx context.Context) error {
-	for t.s.toCells != nil && retry.Sleep(ctx, reconnect.Interval) == nil {
+func (s *Service) callSilentCells(ctx context.Context, t *replica.Term) error {
+	for s.replica.ToCells != nil && retry.Sleep(ctx, reconnect.Interval) == nil {
 		var silent []string
-		for _, c := range t.s.Cells() {
+		for _, c := range s.Cells() {
 			if c.Machines > 0 && len(c.Speakers) == 0 {
 				silent = append(silent, c.Name)
 			}
 		}
-		feed, _ := t.s.feed.newer(rpc.FeedCursor{})
+		feed, _ := s.feed.newer(rpc.FeedCursor{})
 		if len(silent) == 0 || feed.Signed == nil {
 			continue
 		}
 		var beside sync.WaitGroup
-		for _, addr := range reconnect.Beside(t.s.cfg.Members.Members()) {
-			beside.Go(func() { _, _ = reconnect.Push(ctx, t.s.toCells, addr, feed.Signed) }) // many hosts have none
+		for _, addr := range reconnect.Beside(s.replica.Members.Members()) {
+			beside.Go(func() { _, _ = reconnect.Push(ctx, s.replica.ToCells, addr, feed.Signed) }) // many hosts have none
 		}
-		failed, _ := reconnect.Tell(ctx, t.s.toCells, t.s.cfg.FSM.View(), silent, feed.Signed)
+		failed, _ := reconnect.Tell(ctx, s.replica.ToCells, s.replica.View(), silent, feed.Signed)
 		for cell, err := range failed {
-			t.s.cfg.Logger.Debug("cannot reach a silent cell", "cell", cell, "error", err)
+			s.replica.Logger.Debug("cannot reach a silent cell", "cell", cell, "error", err)
 		}
 		beside.Wait()
 	}

@@ -1,4 +1,4 @@
-package server
+package fleet
 
 import (
 	"context"
@@ -7,21 +7,22 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
 // serveUpgrade gives a server, cache or worker its turn. A leader hands over first, and gets its turn from the next one.
-func (s *Server) serveUpgrade(ctx context.Context, c *caller, report rpc.UpgradeReport) (rpc.UpgradeOrder, error) {
+func (s *Service) serveUpgrade(ctx context.Context, c *rpcapi.Caller, report rpc.UpgradeReport) (rpc.UpgradeOrder, error) {
 	if slices.Equal(c.Roles, []starling.Role{starling.RoleMachine}) {
 		return rpc.UpgradeOrder{}, fmt.Errorf("%s is a machine and is upgraded with its wave: %w", c, starling.ErrForbidden)
 	}
-	health, err := s.cfg.Raft.Health()
+	health, err := s.replica.Raft.Health()
 	if err != nil {
 		return rpc.UpgradeOrder{}, err
 	}
-	order := c.term.state.UpgradeReport(s.cfg.FSM.View(), c.Name, report, health, c.term.now())
-	if order.Restart && c.Name == s.cfg.Name && len(health.Servers) > 1 {
+	order := c.Term.State.UpgradeReport(s.replica.View(), c.Name, report, health, c.Term.Now())
+	if order.Restart && c.Name == s.replica.Name && len(health.Servers) > 1 {
 		order.Restart = false
-		if err := s.TransferLeadership(ctx, c.term.actor(), ""); err != nil {
+		if err := s.cfg.Operator.TransferLeadership(ctx, c.Term.Actor(), ""); err != nil {
 			return rpc.UpgradeOrder{}, err
 		}
 	}

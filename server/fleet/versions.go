@@ -1,4 +1,4 @@
-package server
+package fleet
 
 import (
 	"cmp"
@@ -13,17 +13,17 @@ import (
 // unknownVersion stands for agents of releases that do not announce their version.
 const unknownVersion = "unknown"
 
-// agentVersions counts the region's live agents by version. Only a leader can.
-func (s *Server) agentVersions() map[string]int {
-	t := s.leaderTerm()
+// AgentVersions counts the region's live agents by version. Only a leader can.
+func (s *Service) AgentVersions() map[string]int {
+	t := s.replica.LeaderTerm()
 	if t == nil || s.cfg.Versions == nil {
 		return nil
 	}
-	counts, v := map[string]int{}, s.cfg.FSM.View()
-	for version, n := range t.state.Cells.Versions() {
+	counts, v := map[string]int{}, s.replica.View()
+	for version, n := range t.State.Cells.Versions() {
 		counts[cmp.Or(version, unknownVersion)] += n
 	}
-	for _, n := range s.memberStatuses() {
+	for _, n := range s.MemberStatuses() {
 		if _, inCell := v.Machine(n.Name); n.Alive && !inCell {
 			counts[cmp.Or(n.Version, unknownVersion)]++
 		}
@@ -31,10 +31,10 @@ func (s *Server) agentVersions() map[string]int {
 	return counts
 }
 
-// versionWarnings warns if agents run different versions, except during a self-upgrade.
-func (s *Server) versionWarnings() []starling.Warning {
-	counts := s.agentVersions()
-	upgrading := slices.ContainsFunc(s.cfg.FSM.View().Active(), func(d *starling.Deployment) bool { return d.Spec.Deploy.Upgrade })
+// VersionWarnings warns if agents run different versions, except during a self-upgrade.
+func (s *Service) VersionWarnings() []starling.Warning {
+	counts := s.AgentVersions()
+	upgrading := slices.ContainsFunc(s.replica.View().Active(), func(d *starling.Deployment) bool { return d.Spec.Deploy.Upgrade })
 	if len(counts) < 2 || upgrading {
 		return nil
 	}

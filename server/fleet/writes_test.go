@@ -1,4 +1,4 @@
-package server
+package fleet_test
 
 import (
 	"fmt"
@@ -10,13 +10,15 @@ import (
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
+	"github.com/starlingdeploy/starling/server/replica"
 )
 
 // simCells are machines in cells that speak for themselves: so many hold the artifact as
 // time goes by, and activate some seconds after they are due.
 type simCells struct {
-	*bench
-	term    *term
+	*servertest.Bench
+	term    *replica.Term
 	cells   []*simCell
 	goalAt  map[uint64]time.Time // when each revision was seen
 	fetchIn time.Duration
@@ -32,25 +34,25 @@ type simCell struct {
 // newSimCells registers machines, 64 in each rack, and elects a leader that they all report to.
 func newSimCells(t *testing.T, machines int) *simCells {
 	t.Helper()
-	s := &simCells{bench: newBench(t, "us", withCells(0), usCache), goalAt: map[uint64]time.Time{}, fetchIn: time.Minute}
+	s := &simCells{Bench: servertest.NewBench(t, "us", servertest.WithCells(0), servertest.USCache), goalAt: map[uint64]time.Time{}, fetchIn: time.Minute}
 	for at := 0; at < machines; {
 		var cmds []raftfsm.Command
 		for ; at < machines && len(cmds) < raftfsm.MaxEntryCommands; at++ {
 			facts := raftfsm.MachineFacts{
 				Name: fmt.Sprintf("m%d", at), Zone: string(rune('a' + at/40_000)), Rack: fmt.Sprintf("r%d", at/64), Gossip: fmt.Sprintf("m%d:7473", at),
 			}
-			cmd, err := raftfsm.NewCommand(raftfsm.TypeMachineRegister, s.clock.Now(), "tester", raftfsm.MachineRegister{MachineFacts: facts, Max: starling.MaxCellMachines})
+			cmd, err := raftfsm.NewCommand(raftfsm.TypeMachineRegister, s.Clock.Now(), "tester", raftfsm.MachineRegister{MachineFacts: facts, Max: starling.MaxCellMachines})
 			if err != nil {
 				t.Fatal(err)
 			}
 			cmds = append(cmds, cmd)
 		}
-		res, err := s.raft.Propose(t.Context(), cmds...)
+		res, err := s.Raft.Propose(t.Context(), cmds...)
 		if err != nil || res[0].Err != nil {
 			t.Fatal(err, res[0].Err)
 		}
 	}
-	v := s.fsm.View()
+	v := s.FSM.View()
 	for _, record := range v.Cells() {
 		c := &simCell{name: record.Name, due: map[uint64]int{}}
 		for m := range v.MachinesOf(record.Name) {
@@ -60,26 +62,26 @@ func newSimCells(t *testing.T, machines int) *simCells {
 		c.relay = c.members[0]
 		s.cells = append(s.cells, c)
 	}
-	s.term = s.elect()
-	s.look(s.term)
+	s.term = s.Elect()
+	s.Look(s.term)
 	s.report()
 	return s
 }
 
 // report lets each cell say how it stands.
 func (s *simCells) report() {
-	s.t.Helper()
-	v, now := s.fsm.View(), s.clock.Now()
+	s.T.Helper()
+	v, now := s.FSM.View(), s.Clock.Now()
 	for _, c := range s.cells {
-		r := rpc.CellReport{Cell: c.name, Relay: node("us", c.relay, starling.RoleMachine), Gossip: c.relay, Alive: c.alive}
+		r := rpc.CellReport{Cell: c.name, Relay: servertest.Node("us", c.relay, starling.RoleMachine), Gossip: c.relay, Alive: c.alive}
 		for _, g := range v.Goals() {
 			if _, ok := s.goalAt[g.Revision]; !ok {
 				s.goalAt[g.Revision] = now
 			}
 			r.Apps = append(r.Apps, c.on(g, now.Sub(s.goalAt[1]), s.fetchIn, now.Sub(s.goalAt[g.Revision])))
 		}
-		if _, _, err := s.term.state.CellReport(v, r, now); err != nil {
-			s.t.Fatal(err)
+		if _, _, err := s.term.State.CellReport(v, r, now); err != nil {
+			s.T.Fatal(err)
 		}
 	}
 }
@@ -119,24 +121,24 @@ type writes struct {
 
 // deploy takes a deployment through all of its phases, a look each step, and counts.
 func (s *simCells) deploy(step time.Duration) writes {
-	s.t.Helper()
-	s.app("web", func(a *starling.App) {
+	s.T.Helper()
+	s.App("web", func(a *starling.App) {
 		a.Deploy.Strategy.Waves = []string{"1%", "10%", "100%"}
 		a.Deploy.Strategy.Bake = starling.Duration(10 * time.Second)
 	})
-	art := s.artifact("v1")
-	before, types := s.raft.index, maps.Clone(s.raft.writes)
-	s.submit("d1", "web", art)
-	s.look(s.term)
-	s.place(s.term, art)
-	if !s.run(s.term, 30*time.Minute, step, func() bool { s.report(); return s.deployment("d1").Phase.Terminal() }) {
-		s.t.Fatalf("%+v", s.deployment("d1"))
+	art := s.Artifact("v1")
+	before, types := s.Raft.Index, maps.Clone(s.Raft.Writes)
+	s.Submit("d1", "web", art)
+	s.Look(s.term)
+	s.Place(s.term, art)
+	if !s.Run(s.term, 30*time.Minute, step, func() bool { s.report(); return s.Deployment("d1").Phase.Terminal() }) {
+		s.T.Fatalf("%+v", s.Deployment("d1"))
 	}
-	d, machines := s.deployment("d1"), s.fsm.View().CountMachines()
+	d, machines := s.Deployment("d1"), s.FSM.View().CountMachines()
 	if d.Phase != starling.PhaseSucceeded || d.Machines.Healthy != machines {
-		s.t.Errorf("%d machines: %s, %+v", machines, d.Phase, d.Machines)
+		s.T.Errorf("%d machines: %s, %+v", machines, d.Phase, d.Machines)
 	}
-	w := writes{entries: s.raft.index - before, byType: maps.Clone(s.raft.writes)}
+	w := writes{entries: s.Raft.Index - before, byType: maps.Clone(s.Raft.Writes)}
 	for typ, n := range w.byType {
 		if n -= types[typ]; n == 0 {
 			delete(w.byType, typ)
@@ -145,9 +147,9 @@ func (s *simCells) deploy(step time.Duration) writes {
 			w.commands += n
 		}
 	}
-	s.t.Logf("%d machines in %d cells: %d commands in %d entries: %v", machines, len(s.cells), w.commands, w.entries, w.byType)
+	s.T.Logf("%d machines in %d cells: %d commands in %d entries: %v", machines, len(s.cells), w.commands, w.entries, w.byType)
 	if w.commands >= 50 || w.entries >= 50 {
-		s.t.Errorf("%d machines cost %d commands in %d entries", machines, w.commands, w.entries)
+		s.T.Errorf("%d machines cost %d commands in %d entries", machines, w.commands, w.entries)
 	}
 	return w
 }

@@ -66,17 +66,17 @@ func (a *api) registerACL() {
 		if !a.ACLEnabled {
 			return nil, fmt.Errorf("this server runs without tokens, so all requests are allowed: %w", starling.ErrConflict)
 		}
-		return issued(a.Backend.BootstrapToken(ctx))
+		return issued(a.Access.BootstrapToken(ctx))
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/acl/self", id: "get-self", summary: "Show the caller's identity and role",
 		role:   starling.ACLViewer,
 		demand: needsToken(),
 	}, func(ctx context.Context, _ *none) (*answer[selfDoc], error) {
-		l := a.Backend.Leader()
+		l := a.State.Leader()
 		self := selfDoc{Name: "anonymous", Role: starling.ACLOperator, Region: l.Region, Version: a.Version}
 		if t := callOf(ctx).token; t != nil {
-			self.Name, self.Role, self.Tokens, self.ExpiresAt = t.Name, cmp.Or(rights.Role(a.Backend.Rules().Rules, t), starling.ACLNarrowed), true, t.ExpiresAt
+			self.Name, self.Role, self.Tokens, self.ExpiresAt = t.Name, cmp.Or(rights.Role(a.Access.Rules().Rules, t), starling.ACLNarrowed), true, t.ExpiresAt
 		}
 		return &answer[selfDoc]{l.Index, self}, nil
 	})
@@ -90,7 +90,7 @@ func (a *api) registerACL() {
 			return nil, err
 		}
 		docs := []tokenDoc{}
-		for _, t := range a.Backend.Tokens() {
+		for _, t := range a.Access.Tokens() {
 			docs = append(docs, documentToken(t))
 		}
 		return &answer[[]tokenDoc]{index, docs}, nil
@@ -111,21 +111,21 @@ func (a *api) registerACL() {
 		case !t.Role.Valid():
 			return nil, starling.Invalidf("role", "%.40q: use viewer, deployer, approver or operator", string(t.Role))
 		}
-		return issued(a.Backend.CreateToken(ctx, c.actor, t))
+		return issued(a.Access.CreateToken(ctx, c.actor, t))
 	})
 	register(a, route{
 		method: http.MethodDelete, path: "/v1/acl/tokens/{id}", id: "revoke-token", summary: "Revoke a token",
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
 		demand: needsRole(),
 	}, func(ctx context.Context, in *revocation) (*none, error) {
-		if a.ACLEnabled && !in.Force && starling.LastOperator(a.Backend.Tokens(), in.ID, time.Now()) {
+		if a.ACLEnabled && !in.Force && starling.LastOperator(a.Access.Tokens(), in.ID, time.Now()) {
 			return nil, starling.Advise(fmt.Errorf("%w: %s is the last operator token", starling.ErrConflict, in.ID),
 				"create another first, or send force=true: after that, only starling acl reset on a server can create one")
 		}
 		if in.Copy {
-			return nothing(a.Backend.RevokeTokenCopy(ctx, callOf(ctx).actor, in.ID))
+			return nothing(a.Access.RevokeTokenCopy(ctx, callOf(ctx).actor, in.ID))
 		}
-		return nothing(a.Backend.RevokeToken(ctx, callOf(ctx).actor, in.ID))
+		return nothing(a.Access.RevokeToken(ctx, callOf(ctx).actor, in.ID))
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/acl/reset", id: "reset-acl", summary: "Create an operator token for a caller who can write to this server's data directory",
@@ -136,7 +136,7 @@ func (a *api) registerACL() {
 		if err := decode(callOf(ctx).body, &body); err != nil {
 			return nil, err
 		}
-		return issued(a.Backend.ResetToken(ctx, body.Proof))
+		return issued(a.Access.ResetToken(ctx, body.Proof))
 	})
 }
 

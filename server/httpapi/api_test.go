@@ -54,7 +54,7 @@ func (b *logBuffer) String() string {
 func serve(t testing.TB, conf Config) *httptest.Server {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
-	srv := httptest.NewUnstartedServer(newHandler(conf))
+	srv := httptest.NewUnstartedServer(New(conf))
 	srv.Config.BaseContext = func(net.Listener) context.Context { return ctx }
 	srv.Start()
 	t.Cleanup(func() {
@@ -104,7 +104,7 @@ func problemIn(t *testing.T, res *http.Response, body string) Problem {
 // The client and the API agree on every call.
 func TestClientSpeaksTheAPI(t *testing.T) {
 	b := newBackend("r1")
-	srv := serve(t, Config{Backend: b, Metrics: http.NotFoundHandler(), Version: "test"})
+	srv := serve(t, Config{Services: servicesOf(b), Metrics: http.NotFoundHandler(), Version: "test"})
 	c, err := client.New(client.Config{Addr: srv.URL, HTTP: srv.Client()})
 	if err != nil {
 		t.Fatal(err)
@@ -273,7 +273,7 @@ func TestClientSpeaksTheAPI(t *testing.T) {
 func TestDeploymentDocument(t *testing.T) {
 	b := newBackend("r1")
 	d := fixture(t, b)
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	res, body := request(t, srv, "GET", "/v1/deployments/"+d.ID, "")
 	if res.StatusCode != 200 || res.Header.Get(HeaderIndex) != "2" {
 		t.Fatalf("%s, index %q", res.Status, res.Header.Get(HeaderIndex))
@@ -369,7 +369,7 @@ func saved(t *testing.T, b *backend) string {
 // What the API saves, it takes back, while apps made since are kept.
 func TestSnapshotThereAndBack(t *testing.T) {
 	b := newBackend("r1")
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	request(t, srv, "POST", "/v1/apps", `{"name":"kept"}`)
 	res, body := request(t, srv, "GET", "/v1/operator/snapshot", "")
 	if res.StatusCode != 200 || body != saved(t, b) {
@@ -390,7 +390,7 @@ func TestSnapshotThereAndBack(t *testing.T) {
 func TestProblems(t *testing.T) {
 	b := newBackend("r1")
 	d := fixture(t, b)
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	app := toJSON(t, map[string]any{"name": "new"})
 	zero := starling.DigestOf(nil).String()
 	half, foreign := saved(t, b)[:80], saved(t, newBackend("r9"))
@@ -526,7 +526,7 @@ func TestBackendErrors(t *testing.T) {
 		fixture(t, b)
 		b.fail = tc.err
 		var logs logBuffer
-		h := newHandler(Config{Backend: b, Logger: slog.New(slog.NewTextHandler(&logs, nil)), Patience: time.Millisecond})
+		h := New(Config{Services: servicesOf(b), Logger: slog.New(slog.NewTextHandler(&logs, nil)), Patience: time.Millisecond})
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, httptest.NewRequest("POST", "/v1/deployments", strings.NewReader(`{"app":"hello","sha":"`+sha+`"}`)))
 		p := problemIn(t, w.Result(), w.Body.String())
@@ -545,7 +545,7 @@ func TestBackendErrors(t *testing.T) {
 func TestBlockingQuery(t *testing.T) {
 	b := newBackend("r1")
 	fixture(t, b)
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	began := time.Now()
 	res, _ := request(t, srv, "GET", "/v1/apps?index=2&wait=50ms", "")
 	if res.Header.Get(HeaderIndex) != "2" || time.Since(began) < 50*time.Millisecond {
@@ -576,7 +576,7 @@ func TestBlockingQuery(t *testing.T) {
 }
 
 func TestOpenAPINamesEveryOperation(t *testing.T) {
-	srv := serve(t, Config{Backend: newBackend("r1"), Version: "1.2.3"})
+	srv := serve(t, Config{Services: servicesOf(newBackend("r1")), Version: "1.2.3"})
 	res, body := request(t, srv, "GET", "/openapi.json", "")
 	if res.StatusCode != 200 {
 		t.Fatal(res.Status)
@@ -631,7 +631,7 @@ func TestOpenAPINamesEveryOperation(t *testing.T) {
 
 func TestHealth(t *testing.T) {
 	b := newBackend("r1")
-	srv := serve(t, Config{Backend: b, ACLEnabled: true})
+	srv := serve(t, Config{Services: servicesOf(b), ACLEnabled: true})
 	for path, want := range map[string]int{"/healthz": 200, "/readyz": 200, "/v1/status/leader": 200} {
 		if res, _ := request(t, srv, "GET", path, ""); res.StatusCode != want {
 			t.Errorf("%s: %s", path, res.Status)
@@ -649,7 +649,7 @@ func TestHealth(t *testing.T) {
 
 func TestReadyAsksTheServer(t *testing.T) {
 	why := fmt.Errorf("%w: the disk of server s1 is low", starling.ErrUnavailable)
-	srv := serve(t, Config{Backend: newBackend("r1"), Ready: func() error { return why }})
+	srv := serve(t, Config{Services: servicesOf(newBackend("r1")), Ready: func() error { return why }})
 	if res, body := request(t, srv, "GET", "/readyz", ""); res.StatusCode != 503 || !strings.Contains(body, "the disk of server s1 is low") {
 		t.Errorf("%s %q", res.Status, body)
 	}
@@ -664,7 +664,7 @@ func TestReadyAsksTheServer(t *testing.T) {
 
 func TestMetrics(t *testing.T) {
 	metrics := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("up 1\n")) })
-	srv := serve(t, Config{Backend: newBackend("r1"), Metrics: metrics})
+	srv := serve(t, Config{Services: servicesOf(newBackend("r1")), Metrics: metrics})
 	if res, body := request(t, srv, "GET", "/v1/metrics", ""); res.StatusCode != 200 || body != "up 1\n" {
 		t.Errorf("%s %q", res.Status, body)
 	}

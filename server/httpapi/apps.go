@@ -155,7 +155,7 @@ func (a *api) order(ctx context.Context, in *appOrder, order starling.Order) (*c
 	if err := errors.Join(decode(c.body, &o), checkKey(in.Key), o.Check(order)); err != nil {
 		return nil, err
 	}
-	d, isNew, err := a.Backend.Order(ctx, c.actor, in.App, order, o, in.Key, c.from)
+	d, isNew, err := a.Deploy.Order(ctx, c.actor, in.App, order, o, in.Key, c.from)
 	if err != nil {
 		return nil, err
 	}
@@ -168,7 +168,7 @@ func (a *api) listApps(ctx context.Context, in *appList) (*answer[[]*starling.Ap
 		return nil, err
 	}
 	all := []*starling.App{}
-	for _, app := range visible(ctx, a, a.Backend.Apps(), func(app *starling.App) string { return app.Name }) {
+	for _, app := range visible(ctx, a, a.State.Apps(), func(app *starling.App) string { return app.Name }) {
 		all = append(all, app.Masked())
 	}
 	return &answer[[]*starling.App]{index, all}, nil
@@ -179,7 +179,7 @@ func (a *api) getApp(ctx context.Context, in *specRead) (*tagged[starling.App], 
 	if err != nil {
 		return nil, err
 	}
-	app, ok := a.Backend.App(in.App)
+	app, ok := a.State.App(in.App)
 	if !ok {
 		return nil, noApp(in.App)
 	}
@@ -194,15 +194,15 @@ func (a *api) listReleases(ctx context.Context, in *releasesRead) (*answer[[]sta
 	if err != nil {
 		return nil, err
 	}
-	if _, ok := a.Backend.App(in.App); !ok {
+	if _, ok := a.State.App(in.App); !ok {
 		return nil, noApp(in.App)
 	}
 	if in.Readiness {
-		all, err := a.Backend.Readiness(ctx, in.App)
+		all, err := a.Status.Readiness(ctx, in.App)
 		return &answer[[]starling.ReleaseStatus]{index, list(all)}, err
 	}
 	all := []starling.ReleaseStatus{}
-	for _, r := range a.Backend.Releases(in.App) {
+	for _, r := range a.State.Releases(in.App) {
 		all = append(all, starling.ReleaseStatus{Release: *r, Number: r.Generation.Number()})
 	}
 	return &answer[[]starling.ReleaseStatus]{index, all}, nil
@@ -214,7 +214,7 @@ func (a *api) getGoal(ctx context.Context, in *appRead) (*answer[*starling.Goal]
 	if err != nil {
 		return nil, err
 	}
-	goal, ok := a.Backend.Goal(in.App)
+	goal, ok := a.State.Goal(in.App)
 	if !ok {
 		return nil, fmt.Errorf("goal of app %.80q: %w", in.App, starling.ErrNotFound)
 	}
@@ -232,7 +232,7 @@ func (a *api) applyApp(ctx context.Context, in *appWrite) (*tagged[starling.App]
 // unmask puts back what was masked when the spec was shown, for callers that change and return it.
 func (a *api) unmask(app *starling.App) (err error) {
 	known := ""
-	if now, ok := a.Backend.App(app.Name); ok {
+	if now, ok := a.State.App(app.Name); ok {
 		known = now.Source.Git
 	}
 	app.Source.Git, err = starling.UnmaskURL(app.Source.Git, known)
@@ -283,7 +283,7 @@ func (a *api) apply(ctx context.Context, name, ifRevision string) (*tagged[starl
 	if conditions.noneMatch != nil && conditions.noneMatch.star {
 		status = http.StatusCreated
 	}
-	return tag(status, a.Backend.Leader().Index, applied), nil
+	return tag(status, a.State.Leader().Index, applied), nil
 }
 
 // checkReplacement refuses a body that says nothing, as the failed half of a pipe sends it: it would
@@ -294,7 +294,7 @@ func (a *api) checkReplacement(body []byte, name string, conditional bool) error
 	case "", "null":
 		return starling.WithHint("body", hint, "is empty: the app was not changed")
 	case "{}":
-		if _, ok := a.Backend.App(name); ok && !conditional {
+		if _, ok := a.State.App(name); ok && !conditional {
 			return starling.WithHint("body", hint+"; to reset everything to defaults, send the app's revision in If-Match", "has no fields, but app %s already has a spec: it was not changed", name)
 		}
 	}
@@ -307,7 +307,7 @@ func (a *api) rollback(ctx context.Context, in *appOrder) (*created[deploymentDo
 	if err := errors.Join(decode(c.body, &body), checkKey(in.Key)); err != nil {
 		return nil, err
 	}
-	d, isNew, err := a.Backend.Rollback(ctx, c.actor, in.App, starling.RollbackOptions(body), in.Key, c.from)
+	d, isNew, err := a.Deploy.Rollback(ctx, c.actor, in.App, starling.RollbackOptions(body), in.Key, c.from)
 	if err != nil {
 		return nil, err
 	}

@@ -27,11 +27,11 @@ func (a *api) registerAppStatus() {
 		summary: "List each app's release, health and pending deployments",
 		demand:  needsRead(),
 	}, func(ctx context.Context, in *appStatusRead) (*answer[*starling.AppStatusList], error) {
-		all, err := a.Backend.AppStatuses(ctx, in.App)
+		all, err := a.Status.AppStatuses(ctx, in.App)
 		if err == nil {
 			all = &starling.AppStatusList{Apps: visible(ctx, a, all.Apps, func(s starling.AppStatus) string { return s.Name }), Unheard: all.Unheard}
 		}
-		return &answer[*starling.AppStatusList]{a.Backend.Leader().Index, all}, err
+		return &answer[*starling.AppStatusList]{a.State.Leader().Index, all}, err
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}/repository", id: "get-repository", role: starling.ACLDeployer, place: atApp,
@@ -51,8 +51,8 @@ func (a *api) repository(ctx context.Context, in *repositoryRead) (*answer[*star
 			return nil, err
 		}
 	}
-	found, err := a.Backend.Repository(ctx, in.App, in.Ref)
-	return &answer[*starling.Repository]{a.Backend.Leader().Index, found}, err
+	found, err := a.Jobs.Repository(ctx, in.App, in.Ref)
+	return &answer[*starling.Repository]{a.State.Leader().Index, found}, err
 }
 
 func (a *api) commits(ctx context.Context, in *commitsRead) (*answer[[]starling.Commit], error) {
@@ -62,11 +62,11 @@ func (a *api) commits(ctx context.Context, in *commitsRead) (*answer[[]starling.
 	}
 	if a.anyPrivate() {
 		ids = visible(ctx, a, ids, func(id string) string {
-			if d, ok := a.Backend.Deployment(id); ok {
+			if d, ok := a.State.Deployment(id); ok {
 				return d.App
 			}
 			return ""
 		})
 	}
-	return &answer[[]starling.Commit]{a.Backend.Leader().Index, list(a.Backend.Commits(ctx, ids))}, nil
+	return &answer[[]starling.Commit]{a.State.Leader().Index, list(a.Jobs.Commits(ctx, ids))}, nil
 }

@@ -83,7 +83,7 @@ func (a *api) registerArtifacts() {
 		role:   starling.ACLViewer,
 		demand: needsInspect((*api).onArtifact),
 	}, func(_ context.Context, in *artifactRead) (*answer[*starling.Artifact], error) {
-		index := a.Backend.Leader().Index
+		index := a.State.Leader().Index
 		art, ok := a.Artifacts.Artifact(in.Digest)
 		if !ok {
 			return nil, fmt.Errorf("artifact %s: %w", in.Digest, starling.ErrNotFound)
@@ -107,7 +107,7 @@ func (a *api) registerArtifacts() {
 		if err != nil {
 			return nil, err
 		}
-		return &answer[[]*starling.Attestation]{a.Backend.Leader().Index, list(all)}, nil
+		return &answer[[]*starling.Attestation]{a.State.Leader().Index, list(all)}, nil
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/artifacts/missing", id: "missing-chunks", summary: "List the chunks that are missing from the caches",
@@ -147,7 +147,7 @@ func (a *api) registerArtifact(ctx context.Context, _ *none) (*answer[*starling.
 	if err != nil {
 		return nil, err
 	}
-	return &answer[*starling.Artifact]{a.Backend.Leader().Index, art}, nil
+	return &answer[*starling.Artifact]{a.State.Leader().Index, art}, nil
 }
 
 // putChunk needs no lock around its condition: whoever comes between stores the same bytes.
@@ -182,7 +182,7 @@ func (a *api) missingChunks(ctx context.Context, _ *none) (*answer[missingAnswer
 	if err != nil {
 		return nil, err
 	}
-	return &answer[missingAnswer]{a.Backend.Leader().Index, missingAnswer{list(missing)}}, nil
+	return &answer[missingAnswer]{a.State.Leader().Index, missingAnswer{list(missing)}}, nil
 }
 
 func immutable(contentType string, b []byte, err error) (*bytesAnswer, error) {

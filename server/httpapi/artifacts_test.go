@@ -18,9 +18,9 @@ type artifactsBackend struct {
 func (b artifactsBackend) Artifacts() []*starling.Artifact { return b.all }
 
 func TestArtifactsAreFilteredAtTheServer(t *testing.T) {
-	srv := serve(t, Config{Backend: artifactsBackend{newBackend("r1"), []*starling.Artifact{
+	srv := serve(t, Config{Services: servicesOf(artifactsBackend{newBackend("r1"), []*starling.Artifact{
 		{App: "a", Bytes: 7, Chunks: 2}, {App: "b", Bytes: 7, Chunks: 1}, {App: "c"}, {App: "d", Bytes: 7, Chunks: 1},
-	}}})
+	}})})
 	for query, want := range map[string]string{"": "abcd", "bytes=0": "c", "bytes=7&chunks=1": "bd", "chunks=1&newest=1": "b", "bytes=8": ""} {
 		res, body := request(t, srv, http.MethodGet, "/v1/artifacts?"+query, "")
 		var found []starling.Artifact

@@ -11,7 +11,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Auditor is the part of a Backend that keeps the audit trail.
+// Auditor keeps the audit trail.
 type Auditor interface {
 	// NoteAudit records a request that no command has. It waits only for the outcome "begun", and not for long.
 	NoteAudit(ctx context.Context, e starling.AuditEntry)
@@ -47,7 +47,7 @@ func (a *api) registerAudit() {
 		role: starling.ACLOperator, place: atLeader,
 		demand: needsRole(),
 	}, func(context.Context, *Stale) (*answer[starling.AuditStatus], error) {
-		return &answer[starling.AuditStatus]{a.Backend.Leader().Index, a.Auditor.AuditStatus()}, nil
+		return &answer[starling.AuditStatus]{a.State.Leader().Index, a.Auditor.AuditStatus()}, nil
 	})
 	register(a, route{
 		method: http.MethodPut, path: "/v1/audit", id: "enable-audit", summary: "Enable this region's audit trail permanently, or change its retention",
@@ -59,7 +59,7 @@ func (a *api) registerAudit() {
 			return nil, err
 		}
 		err := a.Auditor.EnableAudit(ctx, callOf(ctx).actor, r)
-		return &answer[starling.AuditStatus]{a.Backend.Leader().Index, a.Auditor.AuditStatus()}, err
+		return &answer[starling.AuditStatus]{a.State.Leader().Index, a.Auditor.AuditStatus()}, err
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/audit/entries", id: "list-audit", summary: "List changes and denied requests, newest first",
@@ -67,7 +67,7 @@ func (a *api) registerAudit() {
 		demand: needsRole(),
 	}, func(ctx context.Context, in *auditQuery) (*answer[[]starling.AuditEntry], error) {
 		all, err := a.Auditor.AuditEntries(ctx, starling.AuditFilter{App: in.App, Who: in.Who, Refused: in.Refused, Since: in.Since, Limit: in.Limit})
-		return &answer[[]starling.AuditEntry]{a.Backend.Leader().Index, list(all)}, err
+		return &answer[[]starling.AuditEntry]{a.State.Leader().Index, list(all)}, err
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/audit/export", id: "export-audit", summary: "Export the audit trail as JSON lines, chained and signed",

@@ -79,7 +79,7 @@ func TestRoles(t *testing.T) {
 		secrets[role] = tok.Secret
 	}
 	var logs logBuffer
-	srv := serve(t, Config{Backend: b, ACLEnabled: true, Logger: slog.New(slog.NewTextHandler(&logs, &slog.HandlerOptions{Level: slog.LevelDebug}))})
+	srv := serve(t, Config{Services: servicesOf(b), ACLEnabled: true, Logger: slog.New(slog.NewTextHandler(&logs, &slog.HandlerOptions{Level: slog.LevelDebug}))})
 	for _, secret := range []string{"st_unknown", "bearer", strings.Repeat("x", 5000)} {
 		res, body := request(t, srv, "POST", "/v1/deployments", "", "Authorization", "Bearer "+secret)
 		unauthorized(t, "an unknown secret", res, body)
@@ -131,7 +131,7 @@ func unauthorized(t *testing.T, what string, res *http.Response, body string) {
 func TestActorsAndTokens(t *testing.T) {
 	b := newBackend("r1")
 	fixture(t, b)
-	srv := serve(t, Config{Backend: b, ACLEnabled: true})
+	srv := serve(t, Config{Services: servicesOf(b), ACLEnabled: true})
 	res, body := request(t, srv, "POST", "/v1/acl/bootstrap", "")
 	if res.StatusCode != 201 || !strings.Contains(body, `"secret":"st_`) || strings.Contains(body, "hash") || res.Header.Get("Cache-Control") != "no-store" {
 		t.Fatalf("bootstrap: %s %s", res.Status, body)
@@ -163,7 +163,7 @@ func TestTokenOnItsWay(t *testing.T) {
 	b := newBackend("r1")
 	fixture(t, b)
 	late := &lateToken{backend: b}
-	srv := serve(t, Config{Backend: late, ACLEnabled: true})
+	srv := serve(t, Config{Services: servicesOf(late), ACLEnabled: true})
 	if res, body := request(t, srv, "GET", "/v1/apps", "", "Authorization", "Bearer st_secret-of-late"); res.StatusCode != 200 {
 		t.Errorf("%s %s", res.Status, body)
 	}

@@ -43,8 +43,6 @@ type backend struct {
 	to func(app, deployment string) (http.RoundTripper, error) // nil: all is here
 }
 
-var _ Backend = (*backend)(nil)
-
 func newBackend(region string) *backend {
 	return &backend{
 		region: region, fsm: raftfsm.New(region), leader: "s1",
@@ -545,15 +543,26 @@ func toJSON(t *testing.T, v any) string {
 	return string(b)
 }
 
-// newHandler is New for a fake backend, which also stands in for all parts of a server.
-func newHandler(conf Config) http.Handler {
-	fake := conf.Backend.(interface {
-		Router
-		Artifacts
-		Sinks
-		Auditor
-		AppIO
-	})
-	conf.Router, conf.Artifacts, conf.Sinks, conf.Auditor, conf.AppIO = fake, fake, fake, fake, fake
-	return New(conf)
+// allServices is a fake that stands in for every part of a server.
+type allServices interface {
+	State
+	Access
+	Secrets
+	Deploy
+	Pushes
+	Jobs
+	Fleet
+	Caches
+	Regions
+	Status
+	Operator
+	Router
+	Artifacts
+	Sinks
+	Auditor
+	AppIO
+}
+
+func servicesOf(b allServices) Services {
+	return Services{b, b, b, b, b, b, b, b, b, b, b, b, b, b, b, b}
 }

@@ -32,7 +32,7 @@ func (a *api) block(ctx context.Context, b Blocking) (uint64, error) {
 		return 0, err
 	}
 	if b.Index == 0 {
-		return a.Backend.Leader().Index, nil
+		return a.State.Leader().Index, nil
 	}
 	return a.waitAbove(ctx, b.Index, wait), nil
 }
@@ -55,5 +55,5 @@ func (b *Blocking) wait() (time.Duration, error) {
 func (a *api) waitAbove(ctx context.Context, index uint64, wait time.Duration) uint64 {
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	return a.Backend.WaitIndex(ctx, index)
+	return a.State.WaitIndex(ctx, index)
 }

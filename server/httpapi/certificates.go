@@ -14,10 +14,10 @@ func (a *api) registerCertificates() {
 		role:    starling.ACLOperator, place: atLeader,
 		demand: needsRole(),
 	}, func(context.Context, *none) (*answer[*starling.CertificateStatus], error) {
-		status, err := a.Backend.Certificates()
+		status, err := a.Fleet.Certificates()
 		if err != nil {
 			return nil, err
 		}
-		return &answer[*starling.CertificateStatus]{a.Backend.Leader().Index, status}, nil
+		return &answer[*starling.CertificateStatus]{a.State.Leader().Index, status}, nil
 	})
 }

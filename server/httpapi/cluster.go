@@ -36,18 +36,18 @@ func (a *api) registerCluster() {
 		if err != nil {
 			return nil, err
 		}
-		return &answer[[]starling.RegionStatus]{index, list(a.Backend.RegionStatuses())}, nil
+		return &answer[[]starling.RegionStatus]{index, list(a.Status.RegionStatuses())}, nil
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/regions/{region}", id: "get-region", summary: "Show a region, as seen from this region",
 		role: starling.ACLViewer, place: atLeader,
 		demand: needsRead(),
 	}, func(_ context.Context, in *regionPath) (*answer[*starling.RegionDetail], error) {
-		d, ok := a.Backend.Region(in.Region)
+		d, ok := a.Status.Region(in.Region)
 		if !ok {
 			return nil, fmt.Errorf("region %.80q: %w", in.Region, starling.ErrNotFound)
 		}
-		return &answer[*starling.RegionDetail]{a.Backend.Leader().Index, d}, nil
+		return &answer[*starling.RegionDetail]{a.State.Leader().Index, d}, nil
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/regions/{region}/takeover", id: "take-over-region",
@@ -59,11 +59,11 @@ func (a *api) registerCluster() {
 		if err := decode(callOf(ctx).body, &body); err != nil {
 			return nil, err
 		}
-		tk, err := a.Backend.TakeOver(ctx, callOf(ctx).actor, in.Region, body.Force)
+		tk, err := a.Regions.TakeOver(ctx, callOf(ctx).actor, in.Region, body.Force)
 		if err != nil {
 			return nil, err
 		}
-		return &answer[*starling.Takeover]{a.Backend.Leader().Index, tk}, nil
+		return &answer[*starling.Takeover]{a.State.Leader().Index, tk}, nil
 	})
 	register(a, route{
 		method: http.MethodDelete, path: "/v1/regions/{region}", id: "remove-region",
@@ -71,11 +71,11 @@ func (a *api) registerCluster() {
 		role:    starling.ACLOperator, place: atLeader,
 		demand: needsRole(),
 	}, func(ctx context.Context, in *regionPath) (*answer[*starling.RemovedRegion], error) {
-		removed, err := a.Backend.RemoveRegion(ctx, callOf(ctx).actor, in.Region)
+		removed, err := a.Regions.RemoveRegion(ctx, callOf(ctx).actor, in.Region)
 		if err != nil {
 			return nil, err
 		}
-		return &answer[*starling.RemovedRegion]{a.Backend.Leader().Index, removed}, nil
+		return &answer[*starling.RemovedRegion]{a.State.Leader().Index, removed}, nil
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/warnings", id: "list-warnings", summary: "List warnings for operators",
@@ -86,7 +86,7 @@ func (a *api) registerCluster() {
 		if err != nil {
 			return nil, err
 		}
-		return &answer[[]starling.Warning]{index, list(a.Backend.Warnings())}, nil
+		return &answer[[]starling.Warning]{index, list(a.Status.Warnings())}, nil
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/events", id: "watch-events", summary: "Watch this region's events (server-sent events)",
@@ -114,7 +114,7 @@ func (a *api) registerOpen() {
 		method: http.MethodGet, path: "/v1/status/leader", id: "get-leader", summary: "Show this region's leader",
 		demand: public(),
 	}, func(context.Context, *none) (*answer[starling.LeaderStatus], error) {
-		l := a.Backend.Leader()
+		l := a.State.Leader()
 		return &answer[starling.LeaderStatus]{l.Index, l}, nil
 	})
 	register(a, route{
@@ -125,7 +125,7 @@ func (a *api) registerOpen() {
 		method: http.MethodGet, path: "/readyz", id: "readyz", summary: "Check that this region has a leader and this server is ready",
 		demand: public(),
 	}, func(context.Context, *none) (*textAnswer, error) {
-		if a.Backend.Leader().Name == "" {
+		if a.State.Leader().Name == "" {
 			return nil, fmt.Errorf("the region has no leader: %w", starling.ErrUnavailable)
 		}
 		if a.Ready != nil {

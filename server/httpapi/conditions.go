@@ -172,7 +172,7 @@ func (a *api) pin(ctx context.Context, c conditions, read func() version) (*uint
 	}
 	v := read()
 	if c.toChange(v) != nil { // a leader that is new, or deposed, may not have seen all
-		if err := a.Backend.Confirm(ctx); err != nil {
+		if err := a.State.Confirm(ctx); err != nil {
 			return nil, err
 		}
 		v = read()

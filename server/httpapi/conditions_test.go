@@ -35,7 +35,7 @@ func askIf(t *testing.T, h http.Handler, line, headers string) *httptest.Respons
 func TestPreconditions(t *testing.T) {
 	b := newBackend("r1")
 	fixture(t, b)
-	h := newHandler(Config{Backend: b})
+	h := New(Config{Services: servicesOf(b)})
 	try := func(line, headers string, want int) {
 		t.Helper()
 		_, path, _ := strings.Cut(line, " ")
@@ -126,7 +126,7 @@ func (m *meddler) ApplyApp(ctx context.Context, actor string, app starling.App, 
 
 func TestPreconditionsHoldAtTheWrite(t *testing.T) {
 	m := &meddler{backend: newBackend("r1")}
-	h := newHandler(Config{Backend: m})
+	h := New(Config{Services: servicesOf(m)})
 	for _, tc := range []struct {
 		app, headers string
 		want         int

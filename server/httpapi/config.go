@@ -58,13 +58,7 @@ const (
 
 // Config says what the API stands on.
 type Config struct {
-	// The server and its parts. All are required.
-	Backend   Backend
-	Router    Router
-	Artifacts Artifacts
-	Sinks     Sinks
-	Auditor   Auditor
-	AppIO     AppIO
+	Services
 
 	ACLEnabled bool             // false: everybody may do everything, as "anonymous"
 	Sessions   *signin.Sessions // nil: nobody can sign in
@@ -103,7 +97,7 @@ func New(conf Config) http.Handler {
 	if conf.Patience == 0 {
 		conf.Patience = forward.Timeout
 	}
-	a := &api{Config: conf, mux: newMux(), streams: make(chan struct{}, maxStreams), pushes: newTurnstile(), fanout: newFanout(conf.Backend, conf.Logger)}
+	a := &api{Config: conf, mux: newMux(), streams: make(chan struct{}, maxStreams), pushes: newTurnstile(), fanout: newFanout(conf.State, conf.Status, conf.Logger)}
 	a.schemas = newSchemas()
 	a.huma = humago.New(a.mux, a.humaConfig())
 	a.registerApps()

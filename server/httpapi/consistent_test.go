@@ -18,7 +18,7 @@ import (
 func TestConsistentReads(t *testing.T) {
 	b := newBackend("r1")
 	d := fixture(t, b)
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	for path, want := range map[string]int{
 		"/v1/apps?consistent": 1, "/v1/apps/hello?consistent": 1, "/v1/apps/hello/releases?consistent": 1,
 		"/v1/deployments?consistent=true": 1, "/v1/deployments/" + d.ID + "?consistent": 1,
@@ -47,7 +47,7 @@ func TestConsistentReads(t *testing.T) {
 func TestGoalIsShown(t *testing.T) {
 	b := newBackend("r1")
 	d := fixture(t, b)
-	c, err := client.New(client.Config{Addr: serve(t, Config{Backend: b}).URL})
+	c, err := client.New(client.Config{Addr: serve(t, Config{Services: servicesOf(b)}).URL})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,10 +75,10 @@ func TestRequestsMoveOnWithTheLead(t *testing.T) {
 	t.Parallel()
 	next := newBackend("r1")
 	d := fixture(t, next)
-	nextSrv := serve(t, Config{Backend: next})
+	nextSrv := serve(t, Config{Services: servicesOf(next)})
 	deposed := newBackend("r1")
 	fixture(t, deposed)
-	srv := serve(t, Config{Backend: deposed})
+	srv := serve(t, Config{Services: servicesOf(deposed)})
 	for name, tc := range map[string]struct {
 		method, path, body string
 		err                error
@@ -108,7 +108,7 @@ func TestRequestsMoveOnWithTheLead(t *testing.T) {
 	t.Run("not for ever", func(t *testing.T) {
 		deposed.fail = starling.ErrNotLeader
 		deposed.to = nil
-		brief := serve(t, Config{Backend: deposed, Patience: 200 * time.Millisecond})
+		brief := serve(t, Config{Services: servicesOf(deposed), Patience: 200 * time.Millisecond})
 		res, body := request(t, brief, "POST", "/v1/apps/hello/rollback", `{}`)
 		if p := problemIn(t, res, body); p.Status != 503 || p.Kind != "not_leader" {
 			t.Errorf("%s", body)
@@ -120,7 +120,7 @@ func TestRequestsMoveOnWithTheLead(t *testing.T) {
 func TestSubmissionsGetAKey(t *testing.T) {
 	b := newBackend("r1")
 	fixture(t, b)
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	for range 2 {
 		if res, body := request(t, srv, "POST", "/v1/deployments", `{"app":"hello","sha":"`+sha+`"}`); res.StatusCode != 201 {
 			t.Fatalf("%s %s", res.Status, body)

@@ -102,11 +102,11 @@ func (a *api) registerDeployments() {
 		role: starling.ACLViewer, place: atDeployment,
 		demand: needsInspect((*api).onDeploymentsApp),
 	}, func(ctx context.Context, in *curveRead) (*answer[[]starling.CurvePoint], error) {
-		points, err := a.Backend.DeploymentCurve(ctx, in.ID)
+		points, err := a.Status.DeploymentCurve(ctx, in.ID)
 		if err != nil {
 			return nil, err
 		}
-		return &answer[[]starling.CurvePoint]{a.Backend.Leader().Index, list(points)}, nil
+		return &answer[[]starling.CurvePoint]{a.State.Leader().Index, list(points)}, nil
 	})
 	for action, needed := range map[starling.Action]struct {
 		role starling.ACLRole
@@ -162,7 +162,7 @@ func (a *api) getDeployment(ctx context.Context, in *deploymentRead) (*answer[de
 	if err != nil {
 		return nil, err
 	}
-	d, ok := a.Backend.Deployment(in.ID)
+	d, ok := a.State.Deployment(in.ID)
 	if !ok {
 		return nil, noDeployment(in.ID)
 	}
@@ -190,7 +190,7 @@ func (a *api) submit(ctx context.Context, in *submitWrite) (*created[deploymentD
 	if err := s.Validate(); err != nil {
 		return nil, err
 	}
-	d, isNew, err := a.Backend.Submit(ctx, c.actor, s)
+	d, isNew, err := a.Deploy.Submit(ctx, c.actor, s)
 	if err != nil {
 		return nil, err
 	}
@@ -212,11 +212,11 @@ func (a *api) act(ctx context.Context, id string, action starling.Action) (*answ
 	if err := decode(c.body, &o); err != nil {
 		return nil, err
 	}
-	d, err := a.Backend.Act(ctx, c.actor, id, action, o)
+	d, err := a.Deploy.Act(ctx, c.actor, id, action, o)
 	if err != nil {
 		return nil, err
 	}
-	return &answer[deploymentDoc]{a.Backend.Leader().Index, document(d)}, nil
+	return &answer[deploymentDoc]{a.State.Leader().Index, document(d)}, nil
 }
 
 func (a *api) why(ctx context.Context, in *whyRead) (*answer[*starling.Why], error) {
@@ -231,11 +231,11 @@ func (a *api) why(ctx context.Context, in *whyRead) (*answer[*starling.Why], err
 	if in.Region != "" && in.Machine == "" {
 		return nil, starling.Invalidf("machine", "is missing: region can only be used together with machine")
 	}
-	w, err := a.Backend.Why(ctx, in.ID, in.Machine, in.Region)
+	w, err := a.Status.Why(ctx, in.ID, in.Machine, in.Region)
 	if err != nil {
 		return nil, err
 	}
-	return &answer[*starling.Why]{a.Backend.Leader().Index, w}, nil
+	return &answer[*starling.Why]{a.State.Leader().Index, w}, nil
 }
 
 func (a *api) deploymentCells(ctx context.Context, in *cellsRead) (*answer[[]starling.CellProgress], error) {
@@ -244,9 +244,9 @@ func (a *api) deploymentCells(ctx context.Context, in *cellsRead) (*answer[[]sta
 			return nil, err
 		}
 	}
-	cells, err := a.Backend.DeploymentCells(ctx, in.ID, in.Region)
+	cells, err := a.Fleet.DeploymentCells(ctx, in.ID, in.Region)
 	if err != nil {
 		return nil, err
 	}
-	return &answer[[]starling.CellProgress]{a.Backend.Leader().Index, cells}, nil
+	return &answer[[]starling.CellProgress]{a.State.Leader().Index, cells}, nil
 }

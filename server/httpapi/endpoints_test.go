@@ -27,7 +27,7 @@ func (b *backend) Endpoints(_ context.Context, app, region string, index uint64,
 
 func TestEndpoints(t *testing.T) {
 	b := newBackend("us")
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	if _, err := b.propose("ann", raftfsm.TypeAppApply, raftfsm.AppApply{App: starling.App{Name: "web", Home: "us"}}); err != nil {
 		t.Fatal(err)
 	}

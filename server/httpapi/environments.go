@@ -8,14 +8,6 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Families is what the handlers need for apps with environments.
-type Families interface {
-	// Environments tells what the environments of a family run, by its name or that of one of its apps.
-	Environments(ctx context.Context, name string) ([]starling.EnvironmentStatus, error)
-	// CheckApp returns the error with which ApplyApp would refuse an app.
-	CheckApp(ctx context.Context, app starling.App) error
-}
-
 type familyRead struct {
 	App string `path:"app" doc:"Name of the app family, or of one of its apps"`
 	Stale
@@ -32,8 +24,8 @@ func (a *api) registerEnvironments() {
 		role:    starling.ACLViewer, place: atLeader, anywhere: true,
 		demand: needsRead(),
 	}, func(ctx context.Context, in *familyRead) (*answer[[]starling.EnvironmentStatus], error) {
-		all, err := a.Backend.Environments(ctx, in.App)
-		return &answer[[]starling.EnvironmentStatus]{a.Backend.Leader().Index, visible(ctx, a, all, func(e starling.EnvironmentStatus) string { return e.App })}, err
+		all, err := a.Deploy.Environments(ctx, in.App)
+		return &answer[[]starling.EnvironmentStatus]{a.State.Leader().Index, visible(ctx, a, all, func(e starling.EnvironmentStatus) string { return e.App })}, err
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/apps/{app}/check", id: "check-app", summary: "Validate an app without changing anything",
@@ -47,7 +39,7 @@ func (a *api) registerEnvironments() {
 		if err != nil {
 			return nil, err
 		}
-		return &struct{}{}, a.Backend.CheckApp(ctx, app)
+		return &struct{}{}, a.Deploy.CheckApp(ctx, app)
 	})
 }
 

@@ -15,7 +15,7 @@ func TestRightsOfEnvironments(t *testing.T) {
 	)
 	lifted := strings.Replace(spec, `"staging"`, `""`, 1)
 	team, testers := personWith(`{"role":"deployer","apps":["shop-*"]}`), personWith(`{"role":"deployer","apps":["shop-staging","mine"]}`)
-	h := newHandler(Config{Backend: &ruled{backend: newBackend("r1")}, ACLEnabled: true})
+	h := New(Config{Services: servicesOf(&ruled{backend: newBackend("r1")}), ACLEnabled: true})
 	for _, c := range []struct {
 		caller, method, path, body string
 		status                     int

@@ -64,7 +64,7 @@ func parsePosition(field, s string) (position, error) {
 // package knows whole numbers as ids only.
 func (a *api) events(ctx context.Context, in *eventsRead) (*huma.StreamResponse, error) {
 	field, text := resumedAt(in.LastEventID, in.After)
-	at := position{a.Backend.Leader().Index, math.MaxInt32, a.fanout.region}
+	at := position{a.State.Leader().Index, math.MaxInt32, a.fanout.region}
 	if text != "" {
 		var err error
 		if at, err = parsePosition(field, text); err != nil {
@@ -120,7 +120,7 @@ func (w *watching) begin(ctx context.Context) {
 	w.at.region = region
 	if foreign || w.at.index > 0 && w.waitAbove(ctx, w.at.index-1, catchUpWithin) < w.at.index {
 		w.buf.WriteString(eventGap)
-		w.at = position{w.Backend.Leader().Index, math.MaxInt32, region}
+		w.at = position{w.State.Leader().Index, math.MaxInt32, region}
 	}
 	w.mark()
 }
@@ -134,7 +134,7 @@ func (w *watching) catchUp(ctx context.Context) (seen uint64, err error) {
 	seen, upTo, standing := w.fanout.join()
 	w.hidden = w.hiddenFrom(ctx)
 	for w.at.before(upTo) && ctx.Err() == nil {
-		fr, _ := readFrame(w.Backend, w.fanout.region, w.at, upTo.index, w.Logger)
+		fr, _ := readFrame(w.State, w.fanout.region, w.at, upTo.index, w.Logger)
 		if w.take(fr); fr.gap {
 			w.mark()
 		}
@@ -197,7 +197,7 @@ func (w *watching) takeLeader() error {
 	if !w.in.Leader {
 		return nil
 	}
-	now := w.Backend.Leader()
+	now := w.State.Leader()
 	if w.led != nil && *w.led == now.Name {
 		return nil
 	}

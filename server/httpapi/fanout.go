@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/broadcast"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -41,9 +42,10 @@ type frame struct {
 // fanout reads events and progress once for all who watch this server. Its two goroutines
 // begin with the first watcher and end with the last.
 type fanout struct {
-	backend Backend
-	logger  *slog.Logger
-	region  string
+	state  State
+	status Status
+	logger *slog.Logger
+	region string
 
 	mu       sync.Mutex
 	watchers int
@@ -52,12 +54,12 @@ type fanout struct {
 	at       position           // what the newest frame tells of, and all before
 	newest   uint64             // number of the newest frame, from 1
 	frames   [maxFrames]frame   // number n is at n % maxFrames
-	changed  chan struct{}      // closed by the next frame
+	changed  broadcast.Signal   // after each frame
 	standing map[string]note    // the last progress of each deployment under way
 }
 
-func newFanout(b Backend, logger *slog.Logger) *fanout {
-	return &fanout{backend: b, logger: logger, region: b.Leader().Region, changed: make(chan struct{}), standing: map[string]note{}}
+func newFanout(b State, status Status, logger *slog.Logger) *fanout {
+	return &fanout{state: b, status: status, logger: logger, region: b.Leader().Region, standing: map[string]note{}}
 }
 
 // enter counts a watcher in, and starts the readers for the first. The watcher calls leave.
@@ -75,7 +77,7 @@ func (f *fanout) start() {
 	ctx, stop := context.WithCancel(context.Background()) // until the last watcher leaves
 	before, ended := f.ended, make(chan struct{})
 	f.stop, f.ended = stop, ended
-	f.at = position{f.backend.Leader().Index, math.MaxInt32, f.region}
+	f.at = position{f.state.Leader().Index, math.MaxInt32, f.region}
 	clear(f.standing)
 	go func() {
 		defer close(ended)
@@ -84,7 +86,7 @@ func (f *fanout) start() {
 		}
 		var wg sync.WaitGroup
 		wg.Go(func() {
-			f.backend.FollowProgress(ctx, func(news []starling.DeploymentProgress) { f.tellProgress(ctx, news) })
+			f.status.FollowProgress(ctx, func(news []starling.DeploymentProgress) { f.tellProgress(ctx, news) })
 		})
 		f.readEvents(ctx)
 		wg.Wait()
@@ -106,21 +108,21 @@ func (f *fanout) readEvents(ctx context.Context) {
 	at := f.at
 	f.mu.Unlock()
 	for ctx.Err() == nil {
-		seen := f.backend.Leader().Index
-		fr, full := readFrame(f.backend, f.region, at, seen, f.logger)
+		seen := f.state.Leader().Index
+		fr, full := readFrame(f.state, f.region, at, seen, f.logger)
 		at = fr.upTo
 		f.tell(ctx, fr)
 		if full {
 			continue
 		}
-		f.backend.WaitIndex(ctx, seen)
+		f.state.WaitIndex(ctx, seen)
 		rest(ctx, fanoutRest)
 	}
 }
 
 // readFrame reads the events after a position. With full there may be more; otherwise it
 // has told all up to index seen, which was applied before the call.
-func readFrame(b Backend, region string, at position, seen uint64, logger *slog.Logger) (fr frame, full bool) {
+func readFrame(b State, region string, at position, seen uint64, logger *slog.Logger) (fr frame, full bool) {
 	events, lost := b.EventsAfter(at.index, at.n, maxEventsBatch)
 	fr = frame{gap: lost, upTo: at}
 	for i := range events {
@@ -159,8 +161,7 @@ func (f *fanout) tell(ctx context.Context, fr frame) {
 func (f *fanout) addLocked(fr frame) {
 	f.newest++
 	f.frames[f.newest%maxFrames] = fr
-	close(f.changed)
-	f.changed = make(chan struct{})
+	f.changed.Notify()
 }
 
 // tellProgress makes a frame of what deployments have come to, unless ctx is over.
@@ -202,12 +203,12 @@ func (f *fanout) after(seen uint64) (frames []frame, newest uint64, changed <-ch
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.newest-seen > maxFrames {
-		return nil, f.newest, f.changed, true
+		return nil, f.newest, f.changed.Next(), true
 	}
 	for n := seen + 1; n <= f.newest; n++ {
 		frames = append(frames, f.frames[n%maxFrames])
 	}
-	return frames, f.newest, f.changed, false
+	return frames, f.newest, f.changed.Next(), false
 }
 
 // join returns where the frames to come begin: their number, the position up to which

@@ -65,7 +65,7 @@ func (w *watcher) raw() (id, name, data string) {
 func TestAStreamBeginsWithItsPlace(t *testing.T) {
 	b := newBackend("r1")
 	applyApp(t, b, "before")
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	w := watch(t, srv, "")
 	id, name, data := w.raw()
 	if id != "1.2147483647@r1" || name != "" || data != "" {
@@ -83,7 +83,7 @@ func TestAnIDOfAnotherRegionIsAGap(t *testing.T) {
 	b := newBackend("r1")
 	applyApp(t, b, "one")
 	applyApp(t, b, "two")
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	w := watch(t, srv, "1.0@r2")
 	if _, name, _ := w.next(); name != "gap" {
 		t.Errorf("no gap but %q", name)
@@ -97,7 +97,7 @@ func TestAnIDOfAnotherRegionIsAGap(t *testing.T) {
 func TestWatchersOfAPart(t *testing.T) {
 	b := newBackend("r1")
 	d := fixture(t, b)
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	one, app := watchPath(t, srv, "deployment="+d.ID, "0.0"), watchPath(t, srv, "app=other", "0.0")
 	applyApp(t, b, "other")
 	if _, err := b.Act(t.Context(), "test", d.ID, starling.ActionCancel, starling.ActionOptions{}); err != nil {
@@ -118,7 +118,7 @@ func TestWatchersOfAPart(t *testing.T) {
 // deployment, and has no id; who comes later hears how things stand, unless they have ended.
 func TestWatchersHearOfProgress(t *testing.T) {
 	b := newBackend("r1")
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	all, one, none := watchPath(t, srv, "progress=true", ""), watchPath(t, srv, "progress=true&deployment=d1", ""), watch(t, srv, "")
 	for _, w := range []*watcher{all, one, none} {
 		w.raw() // its place: it is being served
@@ -161,7 +161,7 @@ func TestEveryWatcherSeesEveryEventOnce(t *testing.T) {
 	testenv.Integration(t)
 	const events, watchers = 400, 12
 	b := newBackend("r1")
-	a := &api{Config: Config{Backend: b, Logger: slog.New(slog.DiscardHandler)}, fanout: newFanout(b, slog.New(slog.DiscardHandler))}
+	a := &api{Config: Config{Services: servicesOf(b), Logger: slog.New(slog.DiscardHandler)}, fanout: newFanout(b, b, slog.New(slog.DiscardHandler))}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var wg sync.WaitGroup
@@ -244,7 +244,7 @@ func (c *cutOff) ids() []string {
 // A watcher that writes too slowly reads the ring again instead, and misses nothing.
 func TestASlowWatcherCatchesUp(t *testing.T) {
 	b := newBackend("r1")
-	f := newFanout(b, slog.New(slog.DiscardHandler))
+	f := newFanout(b, b, slog.New(slog.DiscardHandler))
 	seen, _, _ := f.join()
 	for range maxFrames {
 		f.tellProgress(t.Context(), nil)

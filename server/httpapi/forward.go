@@ -62,7 +62,7 @@ func (a *api) serve(r route, hctx huma.Context, next func(huma.Context), c *call
 			if !asked(req, "consistent") {
 				return handle()
 			}
-			err := a.Backend.Confirm(req.Context())
+			err := a.State.Confirm(req.Context())
 			switch {
 			case err == nil:
 				return handle()
@@ -106,7 +106,7 @@ func (a *api) leaderFor(ctx context.Context, r route, req *http.Request, body []
 		if app = req.PathValue("app"); app == "" {
 			app = nameIn(body, "name")
 		}
-		if _, ok := a.Backend.App(app); !ok {
+		if _, ok := a.State.App(app); !ok {
 			if home := environmentHome(body); home != "" {
 				return a.Router.RouteTo(ctx, home)
 			}

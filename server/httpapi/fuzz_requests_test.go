@@ -24,7 +24,7 @@ func FuzzRequests(f *testing.F) {
 		f.Add(uint8(i), "", "1", `{"name":"hello"}`)
 	}
 	f.Add(uint8(0), "index=1&wait=1s&app=hello&limit=2&tail=1&after=1", `"1"`, `{"app":"hello","sha":"`+sha+`"}`)
-	h := newHandler(Config{Backend: newBackend("r1"), Logger: slog.New(slog.DiscardHandler)})
+	h := New(Config{Services: servicesOf(newBackend("r1")), Logger: slog.New(slog.DiscardHandler)})
 	fill := regexp.MustCompile(`\{\w+\}`)
 	f.Fuzz(func(t *testing.T, which uint8, query, header, body string) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond) // of long polls and streams

@@ -58,11 +58,11 @@ func (a *api) history(_ context.Context, in *historyRead) (*answer[[]starling.Hi
 	if err != nil {
 		return nil, err
 	}
-	all, err := a.Backend.History(starling.DeploymentFilter{App: in.App, Before: in.Before, Limit: limit})
+	all, err := a.Status.History(starling.DeploymentFilter{App: in.App, Before: in.Before, Limit: limit})
 	if err != nil {
 		return nil, err
 	}
-	return &answer[[]starling.HistoryEntry]{a.Backend.Leader().Index, list(all)}, nil
+	return &answer[[]starling.HistoryEntry]{a.State.Leader().Index, list(all)}, nil
 }
 
 func (a *api) diff(_ context.Context, in *diffRead) (*answer[*starling.DeploymentDiff], error) {
@@ -71,17 +71,17 @@ func (a *api) diff(_ context.Context, in *diffRead) (*answer[*starling.Deploymen
 			return nil, starling.Invalidf(field, "is missing: specify a deployment from the app's history")
 		}
 	}
-	d, err := a.Backend.Diff(in.App, in.From, in.To)
+	d, err := a.Status.Diff(in.App, in.From, in.To)
 	if err != nil {
 		return nil, err
 	}
-	return &answer[*starling.DeploymentDiff]{a.Backend.Leader().Index, d}, nil
+	return &answer[*starling.DeploymentDiff]{a.State.Leader().Index, d}, nil
 }
 
 func (a *api) provenance(ctx context.Context, in *provenanceRead) (*answer[*starling.Provenance], error) {
-	p, err := a.Backend.Provenance(ctx, in.ID)
+	p, err := a.Status.Provenance(ctx, in.ID)
 	if err != nil {
 		return nil, err
 	}
-	return &answer[*starling.Provenance]{a.Backend.Leader().Index, p}, nil
+	return &answer[*starling.Provenance]{a.State.Leader().Index, p}, nil
 }

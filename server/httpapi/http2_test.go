@@ -34,14 +34,14 @@ func (l *onePipe) Close() error   { l.once.Do(func() { close(l.conns) }); return
 func (l *onePipe) Addr() net.Addr { return &net.TCPAddr{} }
 
 // overHTTP2 serves the API on a single connection, and returns its client.
-func overHTTP2(t *testing.T, b Backend) *http.Client {
+func overHTTP2(t *testing.T, b allServices) *http.Client {
 	t.Helper()
 	var h2 http.Protocols
 	h2.SetUnencryptedHTTP2(true)
 	near, far := net.Pipe()
 	l := &onePipe{conns: make(chan net.Conn, 1)}
 	l.conns <- far
-	srv := &http.Server{Handler: newHandler(Config{Backend: b}), Protocols: &h2, ReadHeaderTimeout: time.Hour}
+	srv := &http.Server{Handler: New(Config{Services: servicesOf(b)}), Protocols: &h2, ReadHeaderTimeout: time.Hour}
 	go func() { _ = srv.Serve(l) }() // until Close
 	t.Cleanup(func() { _ = srv.Close() })
 	return &http.Client{Transport: &http.Transport{Protocols: &h2, DialContext: func(context.Context, string, string) (net.Conn, error) { return near, nil }}}

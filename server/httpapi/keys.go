@@ -13,8 +13,8 @@ func (a *api) registerKeys() {
 		role:   starling.ACLOperator,
 		demand: needsRole(),
 	}, func(context.Context, *none) (*answer[*starling.Keyring], error) {
-		ring, err := a.Backend.Keyring()
-		return &answer[*starling.Keyring]{a.Backend.Leader().Index, ring}, err
+		ring, err := a.Fleet.Keyring()
+		return &answer[*starling.Keyring]{a.State.Leader().Index, ring}, err
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/operator/gossip/keyring", id: "change-gossip-keys", summary: "Install, use or remove a gossip key in the whole region",
@@ -26,15 +26,15 @@ func (a *api) registerKeys() {
 		if err := decode(c.body, &change); err != nil {
 			return nil, err
 		}
-		ring, err := a.Backend.ChangeKeyring(ctx, c.actor, change)
-		return &answer[*starling.Keyring]{a.Backend.Leader().Index, ring}, err
+		ring, err := a.Fleet.ChangeKeyring(ctx, c.actor, change)
+		return &answer[*starling.Keyring]{a.State.Leader().Index, ring}, err
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/webhooks/{name}/rotate", id: "rotate-webhook", summary: "Rotate a webhook's secret; both secrets are accepted during the overlap",
 		role: starling.ACLOperator, place: atLeader, body: starling.SecretRotation{},
 		demand: needsRole(),
 	}, func(ctx context.Context, in *webhookName) (*secret[*starling.RotatedSecret], error) {
-		return rotateSecret(ctx, in.Name, a.Backend.RotateWebhook)
+		return rotateSecret(ctx, in.Name, a.Pushes.RotateWebhook)
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/sinks/{name}/rotate", id: "rotate-sink", summary: "Rotate a sink's secret; both secrets sign during the overlap",

@@ -41,7 +41,7 @@ type logEvent struct {
 }
 
 func (a *api) readLog(ctx context.Context, in *logRead) (*huma.StreamResponse, error) {
-	if _, ok := a.Backend.Deployment(in.ID); !ok {
+	if _, ok := a.State.Deployment(in.ID); !ok {
 		return nil, noDeployment(in.ID)
 	}
 	if strings.Contains(in.Accept, "text/event-stream") {
@@ -165,11 +165,11 @@ func wholeRunes(b []byte) int {
 // logNews reads what is new; without follow it does not wait for it.
 func (a *api) logNews(ctx context.Context, in *logRead, at starling.LogPlace) (starling.LogNews, error) {
 	if !in.Follow {
-		return peekLog(ctx, func(ctx context.Context) (starling.LogNews, error) { return a.Backend.Log(ctx, in.ID, at) })
+		return peekLog(ctx, func(ctx context.Context) (starling.LogNews, error) { return a.Jobs.Log(ctx, in.ID, at) })
 	}
 	wait, cancel := context.WithTimeout(ctx, keepAliveEvery)
 	defer cancel()
-	news, err := a.Backend.Log(wait, in.ID, at)
+	news, err := a.Jobs.Log(wait, in.ID, at)
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		return starling.LogNews{}, nil
 	}
@@ -206,9 +206,9 @@ func (a *api) logText(ctx context.Context, in *logRead) (*huma.StreamResponse, e
 // logPart reads the next part; without follow it does not wait for one.
 func (a *api) logPart(ctx context.Context, in *logRead) (starling.LogPart, error) {
 	if !in.Follow {
-		return peekLog(ctx, func(ctx context.Context) (starling.LogPart, error) { return a.Backend.BuildLog(ctx, in.ID, in.Offset) })
+		return peekLog(ctx, func(ctx context.Context) (starling.LogPart, error) { return a.Jobs.BuildLog(ctx, in.ID, in.Offset) })
 	}
-	return a.Backend.BuildLog(ctx, in.ID, in.Offset)
+	return a.Jobs.BuildLog(ctx, in.ID, in.Offset)
 }
 
 // peekLog reads a log without waiting for new output. The timeout that ends this wait also interrupts

@@ -39,7 +39,7 @@ func TestSlowCacheNeverYieldsAnEmptyLog(t *testing.T) {
 			for _, accept := range []string{"text/plain", "text/event-stream"} {
 				req, res := httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil), httptest.NewRecorder()
 				req.Header.Set("Accept", accept)
-				newHandler(Config{Backend: &slowCache{b, delay}}).ServeHTTP(res, req)
+				New(Config{Services: servicesOf(&slowCache{b, delay})}).ServeHTTP(res, req)
 				if res.Code != want || strings.Contains(res.Body.String(), "compiled") != (want == http.StatusOK) {
 					t.Errorf("%s after %s: status %d: %s", accept, delay, res.Code, res.Body)
 				}

@@ -47,7 +47,7 @@ func TestLogOfSections(t *testing.T) {
 	b := newBackend("r1")
 	d := fixture(t, b)
 	texts := map[string]string{"build.2": strings.Repeat("héllo, wörld ☂\n", 40) + "\xff no newline", "post.deployment": "☂☂☂"}
-	srv := serve(t, Config{Backend: &sections{b, texts, map[string]string{"build.1": "was lost"}, 25}})
+	srv := serve(t, Config{Services: servicesOf(&sections{b, texts, map[string]string{"build.1": "was lost"}, 25})})
 	c, err := client.New(client.Config{Addr: srv.URL, HTTP: srv.Client()})
 	if err != nil {
 		t.Fatal(err)

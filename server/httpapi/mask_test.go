@@ -13,7 +13,7 @@ import (
 func TestSecretsOfSourcesAreMasked(t *testing.T) {
 	const source = "https://deploy:hunter2@git.example/x?private_token=hunter2"
 	b := newBackend("r1")
-	srv := serve(t, Config{Backend: b, Version: "test"})
+	srv := serve(t, Config{Services: servicesOf(b), Version: "test"})
 	c, err := client.New(client.Config{Addr: srv.URL, HTTP: srv.Client()})
 	if err != nil {
 		t.Fatal(err)

@@ -67,7 +67,7 @@ func (r route) checkDemand() error {
 
 // decide is the one place where a caller is refused for lack of a right.
 func (a *api) decide(t *starling.Token, needs ...rights.Need) error {
-	v := rights.Decide(a.Backend.Rules().Rules, t, needs...)
+	v := rights.Decide(a.Access.Rules().Rules, t, needs...)
 	if v.Allowed {
 		return nil
 	}
@@ -128,7 +128,7 @@ func judged[I, O any](a *api, r route, h func(context.Context, *I) (*O, error)) 
 func (a *api) applyJudged(ctx context.Context, app starling.App, want conditions) (*starling.App, error) {
 	c := callOf(ctx)
 	pinned, err := a.pin(ctx, want, func() version {
-		if now, ok := a.Backend.App(app.Name); ok {
+		if now, ok := a.State.App(app.Name); ok {
 			return appVersion(now)
 		}
 		return version{what: "app " + app.Name, tag: "0"}
@@ -139,7 +139,7 @@ func (a *api) applyJudged(ctx context.Context, app starling.App, want conditions
 	case pinned != nil && c.judged != nil && *pinned != *c.judged:
 		return nil, errOvertaken
 	}
-	applied, err := a.Backend.ApplyApp(ctx, c.actor, app, cmp.Or(pinned, c.judged))
+	applied, err := a.Deploy.ApplyApp(ctx, c.actor, app, cmp.Or(pinned, c.judged))
 	return applied, overtaken(err)
 }
 
@@ -153,7 +153,7 @@ func overtaken(err error) error {
 
 // subject returns an app as rights see it. One that is unknown has no labels, may be anywhere, and is at revision 0.
 func (a *api) subject(name string) rights.App {
-	spec, ok := a.Backend.App(name)
+	spec, ok := a.State.App(name)
 	if !ok {
 		return rights.App{Spec: &starling.App{Name: starling.Clip(name, 80)}}
 	}
@@ -161,16 +161,16 @@ func (a *api) subject(name string) rights.App {
 	if spec.Deploy.Targets == "" {
 		return app // everywhere already
 	}
-	if g, ok := a.Backend.Goal(name); ok && !g.Artifact.IsZero() {
+	if g, ok := a.State.Goal(name); ok && !g.Artifact.IsZero() {
 		app.Targets = append(app.Targets, g.Deploy.Targets)
 	}
-	for _, r := range a.Backend.Releases(name) {
+	for _, r := range a.State.Releases(name) {
 		if r.Deploy.Targets != starling.StoppedTargets {
 			app.Targets = append(app.Targets, r.Deploy.Targets)
 			break
 		}
 	}
-	for _, d := range a.Backend.Deployments(starling.DeploymentFilter{App: name, Active: true, Limit: maxDeploymentsList}) {
+	for _, d := range a.State.Deployments(starling.DeploymentFilter{App: name, Active: true, Limit: maxDeploymentsList}) {
 		app.Targets = append(app.Targets, d.Spec.Deploy.Targets)
 	}
 	return app
@@ -204,7 +204,7 @@ func (a *api) onDeployment(c *call, act starling.Act) ([]rights.Need, error) {
 }
 
 func (a *api) toApprove(c *call, act starling.Act) ([]rights.Need, error) {
-	d, ok := a.Backend.Deployment(c.id)
+	d, ok := a.State.Deployment(c.id)
 	if !ok {
 		return nil, noDeployment(c.id)
 	}
@@ -216,7 +216,7 @@ func (a *api) toApprove(c *call, act starling.Act) ([]rights.Need, error) {
 }
 
 func (a *api) onRegion(_ *call, act starling.Act) ([]rights.Need, error) {
-	return []rights.Need{{Act: act, On: &rights.Object{Regions: []string{a.Backend.Leader().Region}}}}, nil
+	return []rights.Need{{Act: act, On: &rights.Object{Regions: []string{a.State.Leader().Region}}}}, nil
 }
 
 // toMove wants the right in the new home too, whose workers will run the app's builds and hooks.

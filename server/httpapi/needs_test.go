@@ -80,7 +80,7 @@ func TestEveryRouteWithEveryRoleAndAct(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.fail = starling.ErrConflict // nothing changes
-	h := newHandler(Config{Backend: b, ACLEnabled: true})
+	h := New(Config{Services: servicesOf(b), ACLEnabled: true})
 	var doc struct {
 		Paths map[string]map[string]struct{ OperationID, Description string }
 	}
@@ -139,7 +139,7 @@ func TestNoRightLeadsToAnother(t *testing.T) {
 	writer, placer := personWith(`{"acts":["change-spec"]}`), personWith(`{"acts":["change-targets"]}`)
 	b := &ruled{backend: newBackend("r1")}
 	fixture(t, b.backend)
-	h := newHandler(Config{Backend: b, ACLEnabled: true})
+	h := New(Config{Services: servicesOf(b), ACLEnabled: true})
 	try := func(caller, method, path, body, refusal string) {
 		t.Helper()
 		w := askAs(t, h, caller, method, path, body)

@@ -72,7 +72,7 @@ func (a *api) registerNodes() {
 		if err != nil {
 			return nil, err
 		}
-		return &answer[[]starling.Ailment]{index, visible(ctx, a, a.Backend.Ailments(), func(x starling.Ailment) string { return x.App })}, nil
+		return &answer[[]starling.Ailment]{index, visible(ctx, a, a.Status.Ailments(), func(x starling.Ailment) string { return x.App })}, nil
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/nodes", id: "list-nodes", summary: "List the members of this region and its machines, by name",
@@ -87,7 +87,7 @@ func (a *api) registerNodes() {
 		if err != nil {
 			return nil, err
 		}
-		nodes, hidden := list(a.Backend.Nodes(ctx, f)), a.hiddenFrom(ctx)
+		nodes, hidden := list(a.Fleet.Nodes(ctx, f)), a.hiddenFrom(ctx)
 		for i := range nodes {
 			hideRunning(&nodes[i], hidden)
 		}
@@ -98,20 +98,20 @@ func (a *api) registerNodes() {
 		role: starling.ACLViewer, place: atLeader,
 		demand: needsRead(),
 	}, func(ctx context.Context, in *nodeName) (*answer[*starling.NodeDetail], error) {
-		d, err := a.Backend.Node(ctx, in.Name)
+		d, err := a.Fleet.Node(ctx, in.Name)
 		if err != nil {
 			return nil, err
 		}
 		hideRunning(&d.NodeStatus, a.hiddenFrom(ctx))
 		d.Reports = visible(ctx, a, d.Reports, func(r starling.MachineReport) string { return r.App })
-		return &answer[*starling.NodeDetail]{a.Backend.Leader().Index, d}, nil
+		return &answer[*starling.NodeDetail]{a.State.Leader().Index, d}, nil
 	})
 	register(a, route{
 		method: http.MethodDelete, path: "/v1/nodes/{name}", id: "remove-node", summary: "Remove a machine",
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
 		demand: needsRole(),
 	}, func(ctx context.Context, in *nodeRemoval) (*none, error) {
-		return nothing(a.Backend.RemoveMachine(ctx, callOf(ctx).actor, in.Name, in.Force))
+		return nothing(a.Fleet.RemoveMachine(ctx, callOf(ctx).actor, in.Name, in.Force))
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/node-removals", id: "remove-nodes", summary: "Remove the machines that match a selector and are gone, and list their names",
@@ -123,8 +123,8 @@ func (a *api) registerNodes() {
 		if err := decode(c.body, &r); err != nil {
 			return nil, err
 		}
-		names, err := a.Backend.RemoveMachines(ctx, c.actor, r)
-		return &answer[[]string]{a.Backend.Leader().Index, names}, err
+		names, err := a.Fleet.RemoveMachines(ctx, c.actor, r)
+		return &answer[[]string]{a.State.Leader().Index, names}, err
 	})
 	a.registerStanding("drain", "Stop all apps on a machine, and keep it empty until the drain is turned off", starling.StandingDraining, needsAct(starling.ActOperate, (*api).onRegion))
 	a.registerStanding("cordon", "Exclude a machine from deployments and leave its apps running", starling.StandingDraining, needsAct(starling.ActOperate, (*api).onRegion))
@@ -151,11 +151,11 @@ func (a *api) registerStanding(verb, summary string, to starling.Standing, deman
 		if body.Off {
 			change.To, change.From = starling.StandingActive, to
 		}
-		m, err := a.Backend.SetStanding(ctx, callOf(ctx).actor, change)
+		m, err := a.Fleet.SetStanding(ctx, callOf(ctx).actor, change)
 		if err != nil {
 			return nil, err
 		}
-		return &answer[*starling.Machine]{a.Backend.Leader().Index, m}, nil
+		return &answer[*starling.Machine]{a.State.Leader().Index, m}, nil
 	})
 }
 
@@ -169,7 +169,7 @@ func (a *api) registerCells() {
 		if err != nil {
 			return nil, err
 		}
-		return &answer[[]starling.CellStatus]{index, list(a.Backend.Cells())}, nil
+		return &answer[[]starling.CellStatus]{index, list(a.Fleet.Cells())}, nil
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/caches", id: "list-caches", summary: "List this region's caches, what they hold and how full they are",
@@ -180,7 +180,7 @@ func (a *api) registerCells() {
 		if err != nil {
 			return nil, err
 		}
-		return &answer[[]starling.CacheStatus]{index, list(a.Backend.Caches())}, nil
+		return &answer[[]starling.CacheStatus]{index, list(a.Caches.Caches())}, nil
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/operator/gossip/rotate-cell", id: "rotate-cell", summary: "Rotate the gossip key of one cell or of all",
@@ -192,7 +192,7 @@ func (a *api) registerCells() {
 		if err := decode(c.body, &body); err != nil {
 			return nil, err
 		}
-		return nothing(a.Backend.RotateCells(ctx, c.actor, body.Cell, body.All))
+		return nothing(a.Fleet.RotateCells(ctx, c.actor, body.Cell, body.All))
 	})
 }
 
@@ -207,7 +207,7 @@ func (a *api) registerJoining() {
 			return nil, err
 		}
 		docs := []joinTokenDoc{}
-		for _, k := range a.Backend.JoinTokens() {
+		for _, k := range a.Fleet.JoinTokens() {
 			docs = append(docs, documentJoinToken(k))
 		}
 		return &answer[[]joinTokenDoc]{index, docs}, nil
@@ -222,7 +222,7 @@ func (a *api) registerJoining() {
 		if err := decode(c.body, &n); err != nil {
 			return nil, err
 		}
-		k, err := a.Backend.CreateJoinToken(ctx, c.actor, n)
+		k, err := a.Fleet.CreateJoinToken(ctx, c.actor, n)
 		if err != nil {
 			return nil, err
 		}
@@ -233,6 +233,6 @@ func (a *api) registerJoining() {
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
 		demand: needsRole(),
 	}, func(ctx context.Context, in *tokenID) (*none, error) {
-		return nothing(a.Backend.RevokeJoinToken(ctx, callOf(ctx).actor, in.ID))
+		return nothing(a.Fleet.RevokeJoinToken(ctx, callOf(ctx).actor, in.ID))
 	})
 }

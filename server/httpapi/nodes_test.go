@@ -97,7 +97,7 @@ func (b *backend) machines(t *testing.T, n int) {
 func TestNodesByPage(t *testing.T) {
 	b := newBackend("r1")
 	b.machines(t, starling.MaxListedNodes+200)
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	c, err := client.New(client.Config{Addr: srv.URL, HTTP: srv.Client()})
 	if err != nil {
 		t.Fatal(err)
@@ -131,7 +131,7 @@ func TestNodesByPage(t *testing.T) {
 func TestStandings(t *testing.T) {
 	b := newBackend("r1")
 	b.machines(t, 2)
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	c, err := client.New(client.Config{Addr: srv.URL, HTTP: srv.Client()})
 	if err != nil {
 		t.Fatal(err)
@@ -196,7 +196,7 @@ func TestStandings(t *testing.T) {
 func TestCellsAndJoinTokens(t *testing.T) {
 	b := newBackend("r1")
 	b.machines(t, 3)
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	c, err := client.New(client.Config{Addr: srv.URL, HTTP: srv.Client()})
 	if err != nil {
 		t.Fatal(err)

@@ -35,25 +35,25 @@ func (a *api) registerOperator() {
 		role: starling.ACLOperator, place: atLeader,
 		demand: needsAct(starling.ActOperate, (*api).onRegion),
 	}, func(context.Context, *Stale) (*answer[[]starling.RaftPeer], error) {
-		peers, err := a.Backend.RaftPeers()
+		peers, err := a.Operator.RaftPeers()
 		if err != nil {
 			return nil, err
 		}
-		return &answer[[]starling.RaftPeer]{a.Backend.Leader().Index, list(peers)}, nil
+		return &answer[[]starling.RaftPeer]{a.State.Leader().Index, list(peers)}, nil
 	})
 	register(a, route{
 		method: http.MethodDelete, path: "/v1/operator/raft/{name}", id: "remove-raft-peer", summary: "Remove a dead server from Raft",
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
 		demand: needsRole(),
 	}, func(ctx context.Context, in *peerName) (*none, error) {
-		return nothing(a.Backend.RemovePeer(ctx, callOf(ctx).actor, in.Name))
+		return nothing(a.Operator.RemovePeer(ctx, callOf(ctx).actor, in.Name))
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/operator/raft/transfer-leadership", id: "transfer-leadership", summary: "Make another server the leader",
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
 		demand: needsAct(starling.ActOperate, (*api).onRegion),
 	}, func(ctx context.Context, in *transferTo) (*none, error) {
-		return nothing(a.Backend.TransferLeadership(ctx, callOf(ctx).actor, in.To))
+		return nothing(a.Operator.TransferLeadership(ctx, callOf(ctx).actor, in.To))
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/operator/join", id: "join-servers", summary: "Join gossip addresses",
@@ -67,11 +67,11 @@ func (a *api) registerOperator() {
 		if len(body.Addrs) == 0 || len(body.Addrs) > maxJoinAddrs {
 			return nil, starling.Invalidf("addrs", "%d addresses: want 1 to %d", len(body.Addrs), maxJoinAddrs)
 		}
-		n, err := a.Backend.JoinServers(ctx, body.Addrs)
+		n, err := a.Operator.JoinServers(ctx, body.Addrs)
 		if err != nil {
 			return nil, err
 		}
-		return &answer[joinAnswer]{a.Backend.Leader().Index, joinAnswer{n}}, nil
+		return &answer[joinAnswer]{a.State.Leader().Index, joinAnswer{n}}, nil
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/operator/force-leave", id: "force-leave", summary: "Permanently remove a failed member",
@@ -85,25 +85,25 @@ func (a *api) registerOperator() {
 		if err := starling.CheckName("name", body.Name); err != nil {
 			return nil, err
 		}
-		return nothing(a.Backend.ForceLeave(ctx, body.Name))
+		return nothing(a.Operator.ForceLeave(ctx, body.Name))
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/operator/leave", id: "leave", summary: "Permanently remove this server from its region, and stop it",
 		role: starling.ACLOperator, status: http.StatusNoContent,
 		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*none, error) {
-		return nothing(a.Backend.LeaveServer(ctx, callOf(ctx).actor))
+		return nothing(a.Operator.LeaveServer(ctx, callOf(ctx).actor))
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/operator/reseal", id: "reseal", summary: "Re-encrypt this region's secrets with the first key in seal_key_file",
 		role: starling.ACLOperator, place: atLeader,
 		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*answer[*starling.Resealed], error) {
-		r, err := a.Backend.Reseal(ctx, callOf(ctx).actor)
+		r, err := a.Secrets.Reseal(ctx, callOf(ctx).actor)
 		if err != nil {
 			return nil, err
 		}
-		return &answer[*starling.Resealed]{a.Backend.Leader().Index, r}, nil
+		return &answer[*starling.Resealed]{a.State.Leader().Index, r}, nil
 	})
 	a.registerRepair()
 }
@@ -115,14 +115,14 @@ func (a *api) registerRepair() {
 		role: starling.ACLOperator, place: atLeader,
 		demand: needsAct(starling.ActOperate, (*api).onRegion),
 	}, func(ctx context.Context, _ *Stale) (*answer[starling.RaftHealth], error) {
-		h, err := a.Backend.Health()
+		h, err := a.Operator.Health()
 		if err != nil && callOf(ctx).stale {
-			h, err = a.Backend.StaleHealth(ctx)
+			h, err = a.Operator.StaleHealth(ctx)
 		}
 		if err != nil {
 			return nil, err
 		}
-		return &answer[starling.RaftHealth]{a.Backend.Leader().Index, h}, nil
+		return &answer[starling.RaftHealth]{a.State.Leader().Index, h}, nil
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/operator/snapshot", id: "save-snapshot", summary: "Save this region's state; the last line is a checksum of the preceding data",
@@ -135,11 +135,11 @@ func (a *api) registerRepair() {
 		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*answer[*starling.SnapshotInfo], error) {
 		c := callOf(ctx)
-		info, err := a.Backend.RestoreSnapshot(ctx, c.actor, c.stream)
+		info, err := a.Operator.RestoreSnapshot(ctx, c.actor, c.stream)
 		if err != nil {
 			return nil, err
 		}
-		return &answer[*starling.SnapshotInfo]{a.Backend.Leader().Index, info}, nil
+		return &answer[*starling.SnapshotInfo]{a.State.Leader().Index, info}, nil
 	})
 	// A route of its own: an older server would ignore a parameter, and restore.
 	register(a, route{
@@ -148,18 +148,18 @@ func (a *api) registerRepair() {
 		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*answer[*starling.SnapshotInfo], error) {
 		c := callOf(ctx)
-		info, err := a.Backend.PreviewRestore(ctx, c.actor, c.stream)
+		info, err := a.Operator.PreviewRestore(ctx, c.actor, c.stream)
 		if err != nil {
 			return nil, err
 		}
-		return &answer[*starling.SnapshotInfo]{a.Backend.Leader().Index, info}, nil
+		return &answer[*starling.SnapshotInfo]{a.State.Leader().Index, info}, nil
 	})
 }
 
 // saveSnapshot streams the state. An error after the first byte can only cut it off,
 // which its reader sees by the missing checksum.
 func (a *api) saveSnapshot(ctx context.Context, _ *none) (*huma.StreamResponse, error) {
-	write, err := a.Backend.SaveSnapshot(ctx)
+	write, err := a.Operator.SaveSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}

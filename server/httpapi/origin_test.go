@@ -40,7 +40,7 @@ func TestSubmissionsTellWhereTheyCameFrom(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	srv := serve(t, Config{Backend: b, ACLEnabled: true})
+	srv := serve(t, Config{Services: servicesOf(b), ACLEnabled: true})
 	res, body := request(t, srv, "POST", "/v1/deployments", `{"app":"hello","sha":"`+sha+`"}`, "Authorization", "Bearer "+tok.Secret, "User-Agent", "robot/1", "Idempotency-Key", "k")
 	if res.StatusCode != http.StatusCreated {
 		t.Fatal(body)

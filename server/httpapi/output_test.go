@@ -52,7 +52,7 @@ func (b *backend) RunBeside(_ context.Context, actor, app string, ask starling.R
 
 func TestAppOutput(t *testing.T) {
 	b := newBackend("us")
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	if _, err := b.propose("ann", raftfsm.TypeAppApply, raftfsm.AppApply{App: starling.App{Name: "web", Home: "us"}}); err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +94,7 @@ func TestAppOutput(t *testing.T) {
 
 func TestRunByHTTP(t *testing.T) {
 	b := newBackend("us")
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	if _, err := b.propose("ann", raftfsm.TypeAppApply, raftfsm.AppApply{App: starling.App{Name: "web", Home: "us"}}); err != nil {
 		t.Fatal(err)
 	}

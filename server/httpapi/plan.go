@@ -56,11 +56,11 @@ func (a *api) plan(ctx context.Context, in *planAsk) (*answer[*starling.Plan], e
 			return nil, err
 		}
 	}
-	p, err := a.Backend.Plan(ctx, req)
+	p, err := a.Deploy.Plan(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	return &answer[*starling.Plan]{a.Backend.Leader().Index, p}, nil
+	return &answer[*starling.Plan]{a.State.Leader().Index, p}, nil
 }
 
 func checkPlanRequest(app string, req *starling.PlanRequest) error {
@@ -100,11 +100,11 @@ func checkPlanRequest(app string, req *starling.PlanRequest) error {
 }
 
 func (a *api) deploymentPlan(ctx context.Context, in *planRead) (*answer[*starling.Plan], error) {
-	p, err := a.Backend.DeploymentPlan(ctx, in.ID)
+	p, err := a.Deploy.DeploymentPlan(ctx, in.ID)
 	if err != nil {
 		return nil, err
 	}
-	return &answer[*starling.Plan]{a.Backend.Leader().Index, p}, nil
+	return &answer[*starling.Plan]{a.State.Leader().Index, p}, nil
 }
 
 func (a *api) approve(ctx context.Context, in *planRead) (*answer[deploymentDoc], error) {
@@ -113,9 +113,9 @@ func (a *api) approve(ctx context.Context, in *planRead) (*answer[deploymentDoc]
 	if err := decode(c.body, &body); err != nil {
 		return nil, err
 	}
-	d, err := a.Backend.Approve(ctx, c.actor, in.ID, body.Plan)
+	d, err := a.Deploy.Approve(ctx, c.actor, in.ID, body.Plan)
 	if err != nil {
 		return nil, err
 	}
-	return &answer[deploymentDoc]{a.Backend.Leader().Index, document(d)}, nil
+	return &answer[deploymentDoc]{a.State.Leader().Index, document(d)}, nil
 }

@@ -39,7 +39,7 @@ func awaiting(t *testing.T, b *backend) string {
 func TestApprovalByPlan(t *testing.T) {
 	b := newBackend("r1")
 	id := awaiting(t, b)
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	c, err := client.New(client.Config{Addr: srv.URL})
 	if err != nil {
 		t.Fatal(err)
@@ -62,7 +62,7 @@ func TestApprovalByPlan(t *testing.T) {
 func TestPlanChangesNothing(t *testing.T) {
 	b := newBackend("r1")
 	fixture(t, b)
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	c, err := client.New(client.Config{Addr: srv.URL})
 	if err != nil {
 		t.Fatal(err)
@@ -81,7 +81,7 @@ func TestPlanChangesNothing(t *testing.T) {
 func TestRevisionIsTheEntityTag(t *testing.T) {
 	b := newBackend("r1")
 	fixture(t, b)
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	res, body := request(t, srv, "GET", "/v1/apps/hello", "")
 	tag := res.Header.Get("ETag")
 	if tag != `"1"` {

@@ -13,7 +13,7 @@ import (
 // Routes about one app refuse callers who may not inspect it, and lists leave such apps out.
 
 func (a *api) anyPrivate() bool {
-	return slices.ContainsFunc(a.Backend.Rules().Rules, func(r starling.Rule) bool { return r.Private })
+	return slices.ContainsFunc(a.Access.Rules().Rules, func(r starling.Rule) bool { return r.Private })
 }
 
 // hiddenFrom returns a test for the apps that the caller may not inspect. It caches its answers, so use it briefly.
@@ -45,7 +45,7 @@ func (a *api) visibleDeployments(ctx context.Context, f starling.DeploymentFilte
 	hidden, want := a.hiddenFrom(ctx), f.Limit
 	var out []*starling.Deployment
 	for range maxHiddenPages {
-		page := a.Backend.Deployments(f)
+		page := a.State.Deployments(f)
 		for _, d := range page {
 			if len(out) < want && !hidden(d.App) && !a.hiddenSinceDeletion(ctx, d) {
 				out = append(out, d)
@@ -62,7 +62,7 @@ func (a *api) visibleDeployments(ctx context.Context, f starling.DeploymentFilte
 // hiddenSinceDeletion judges a deployment of a deleted app by the labels that it had.
 func (a *api) hiddenSinceDeletion(ctx context.Context, d *starling.Deployment) bool {
 	token := callOf(ctx).token
-	if _, exists := a.Backend.App(d.App); exists || token == nil {
+	if _, exists := a.State.App(d.App); exists || token == nil {
 		return false
 	}
 	return a.decide(token, rights.App{Spec: &d.Spec}.To(starling.ActInspect)) != nil
@@ -79,11 +79,11 @@ func hideRunning(n *starling.NodeStatus, hidden func(string) bool) {
 
 // onDeploymentsApp leaves an unknown deployment to the handler.
 func (a *api) onDeploymentsApp(c *call, act starling.Act) ([]rights.Need, error) {
-	d, ok := a.Backend.Deployment(c.id)
+	d, ok := a.State.Deployment(c.id)
 	if !ok {
 		return nil, nil
 	}
-	if _, exists := a.Backend.App(d.App); !exists {
+	if _, exists := a.State.App(d.App); !exists {
 		return []rights.Need{rights.App{Spec: &d.Spec}.To(act)}, nil
 	}
 	return []rights.Need{a.subject(d.App).To(act)}, nil
@@ -124,11 +124,11 @@ func withSource(needs needsOf) needsOf {
 		if c.app != "" {
 			body.App = c.app
 		}
-		to, ok := a.Backend.App(body.App)
+		to, ok := a.State.App(body.App)
 		if !ok || to.Environment == nil || body.PromoteFrom == "" {
 			return all, nil
 		}
-		for _, from := range a.Backend.Apps() {
+		for _, from := range a.State.Apps() {
 			if e := from.Environment; e != nil && e.Family == to.Environment.Family && (e.Name == body.PromoteFrom || from.Name == body.PromoteFrom) {
 				all = append(all, a.subject(from.Name).To(starling.ActInspect))
 			}

@@ -63,7 +63,7 @@ func fillPath(pattern string) string {
 func TestEveryRouteNamesWhatIsWrong(t *testing.T) {
 	b := newBackend("r1")
 	fixture(t, b)
-	srv := serve(t, Config{Backend: b, Metrics: http.NotFoundHandler()})
+	srv := serve(t, Config{Services: servicesOf(b), Metrics: http.NotFoundHandler()})
 	doc := describe(t, srv)
 	bodies, params := 0, 0
 	ask := func(what, method, path, body string) Problem {
@@ -123,7 +123,7 @@ func TestEveryRouteNamesWhatIsWrong(t *testing.T) {
 func TestEveryRouteHasHints(t *testing.T) {
 	b := newBackend("r1")
 	fixture(t, b)
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	for pattern, ops := range describe(t, srv).Paths {
 		path := fillPath(pattern)
 		res, body := request(t, srv, "PATCH", path, "")
@@ -149,7 +149,7 @@ func TestEveryRouteHasHints(t *testing.T) {
 func TestWhatIsWrongInASpec(t *testing.T) {
 	b := newBackend("r1")
 	fixture(t, b)
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	tests := []struct{ body, pointer, detail, hint string }{
 		{`{"name":"x","deploy":{"strategy":{"wavs":["100%"]}}}`, "#/deploy/strategy/wavs", "is not a known field", "did you mean waves?"},
 		{`{"name":"x","deploy":{"strategy":{"waves":["1%",2]}}}`, "#/deploy/strategy/waves/1", "unexpected number: want a string", "percentages"},

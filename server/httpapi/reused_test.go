@@ -14,7 +14,7 @@ import (
 func TestAnIdempotencyKeyWithOtherContentIs422(t *testing.T) {
 	b := newBackend("r1")
 	fixture(t, b)
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	first, _, err := b.Submit(t.Context(), "ann", starling.Submission{App: "hello", SHA: sha, IdempotencyKey: "nightly"})
 	if err != nil {
 		t.Fatal(err)

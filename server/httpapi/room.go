@@ -38,8 +38,8 @@ func (a *api) registerRoom() {
 		role: starling.ACLViewer, place: atApp,
 		demand: needsInspect((*api).onApp),
 	}, func(_ context.Context, in *roomOf) (*answer[*starling.Retention], error) {
-		r, err := a.Backend.Retention(in.App, nil)
-		return &answer[*starling.Retention]{a.Backend.Leader().Index, r}, err
+		r, err := a.Deploy.Retention(in.App, nil)
+		return &answer[*starling.Retention]{a.State.Leader().Index, r}, err
 	})
 	register(a, route{
 		method: http.MethodPut, path: "/v1/apps/{app}/quota", id: "set-quota", summary: "Replace an app's quota, and list what that deletes",
@@ -58,7 +58,7 @@ func (a *api) registerRoom() {
 		if body.To == "" {
 			return nil, starling.Invalidf("to", "is missing")
 		}
-		return nothing(a.Backend.MoveApp(ctx, callOf(ctx).actor, in.App, body.To))
+		return nothing(a.Regions.MoveApp(ctx, callOf(ctx).actor, in.App, body.To))
 	})
 }
 
@@ -70,18 +70,18 @@ func (a *api) setQuota(ctx context.Context, in *quotaChange) (*answer[*starling.
 	if err := q.Check(); err != nil {
 		return nil, err
 	}
-	r, err := a.Backend.Retention(in.App, &q)
+	r, err := a.Deploy.Retention(in.App, &q)
 	if err == nil && !in.DryRun {
-		err = a.Backend.SetQuota(ctx, callOf(ctx).actor, in.App, q)
+		err = a.Deploy.SetQuota(ctx, callOf(ctx).actor, in.App, q)
 	}
-	return &answer[*starling.Retention]{a.Backend.Leader().Index, r}, err
+	return &answer[*starling.Retention]{a.State.Leader().Index, r}, err
 }
 
 // ownerOf returns the app of the artifact with a digest, whose home knows best whether it is needed; "": it has none.
 func (a *api) ownerOf(digest string) string {
 	d, err := starling.ParseDigest(digest)
 	if art, ok := a.Artifacts.Artifact(d); err == nil && ok {
-		if _, ok := a.Backend.App(art.App); ok {
+		if _, ok := a.State.App(art.App); ok {
 			return art.App
 		}
 	}

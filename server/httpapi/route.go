@@ -180,13 +180,13 @@ func (a *api) authorize(r route, req *http.Request) (call, error) {
 			Hint: "send the header Authorization: Bearer SECRET; the CLI reads it from STARLING_TOKEN, or from starling login",
 		}
 	}
-	token, err := a.Backend.Authenticate(secret)
+	token, err := a.Access.Authenticate(secret)
 	if err != nil {
 		// Made a moment ago at the leader, it may not have arrived at this server.
 		ctx, cancel := context.WithTimeout(req.Context(), tokenLag)
-		a.Backend.WaitIndex(ctx, a.Backend.Leader().Index)
+		a.State.WaitIndex(ctx, a.State.Leader().Index)
 		cancel()
-		token, err = a.Backend.Authenticate(secret)
+		token, err = a.Access.Authenticate(secret)
 	}
 	switch {
 	case errors.Is(err, starling.ErrForbidden):

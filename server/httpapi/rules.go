@@ -70,7 +70,7 @@ func rulesVersion(set *starling.RuleSet) version {
 }
 
 func (a *api) taggedRules() *tagged[starling.RuleSet] {
-	index, set := a.Backend.Leader().Index, a.Backend.Rules()
+	index, set := a.State.Leader().Index, a.Access.Rules()
 	return &tagged[starling.RuleSet]{http.StatusOK, index, rulesVersion(set).etag(), set}
 }
 
@@ -94,9 +94,9 @@ func (a *api) applyRules(ctx context.Context, in *rulesWrite) (*tagged[starling.
 		return nil, starling.Advise(fmt.Errorf("%w: under these rules %s would no longer be an operator", starling.ErrConflict, c.actor),
 			"have them applied by someone who remains an operator, or use an operator token")
 	}
-	revision, err := a.pin(ctx, conditions, func() version { return rulesVersion(a.Backend.Rules()) })
+	revision, err := a.pin(ctx, conditions, func() version { return rulesVersion(a.Access.Rules()) })
 	if err == nil {
-		err = overtaken(a.Backend.ApplyRules(ctx, c.actor, body.Rules, revision))
+		err = overtaken(a.Access.ApplyRules(ctx, c.actor, body.Rules, revision))
 	}
 	return a.taggedRules(), err
 }
@@ -116,7 +116,7 @@ func (a *api) checkRights(ctx context.Context, _ *none) (*answer[starling.Rights
 		err = a.decide(c.token, rights.Need{Role: starling.ACLOperator, For: "to check a token's permissions"})
 	}
 	if err == nil {
-		tokens = slices.DeleteFunc(a.Backend.Tokens(), func(t *starling.Token) bool {
+		tokens = slices.DeleteFunc(a.Access.Tokens(), func(t *starling.Token) bool {
 			return t.Person != nil || t.Revoked || !t.ExpiresAt.IsZero() && !time.Now().Before(t.ExpiresAt)
 		})
 	}
@@ -134,12 +134,12 @@ func (a *api) checkRights(ctx context.Context, _ *none) (*answer[starling.Rights
 	default:
 		who = tokens[i]
 	}
-	rules := a.Backend.Rules().Rules
+	rules := a.Access.Rules().Rules
 	v := starling.Verdict{Who: c.actor, Allowed: true, Why: "this server runs without tokens"}
 	if who != nil {
 		v = rights.Decide(rules, who, needs...)
 	}
-	return &answer[starling.RightsAnswer]{a.Backend.Leader().Index, starling.RightsAnswer{Verdict: v, Holders: rights.Holders(rules, tokens, needs...)}}, nil
+	return &answer[starling.RightsAnswer]{a.State.Leader().Index, starling.RightsAnswer{Verdict: v, Holders: rights.Holders(rules, tokens, needs...)}}, nil
 }
 
 // queried returns what a request would need that does what q asks about.
@@ -148,7 +148,7 @@ func (a *api) queried(q *starling.RightsQuery) ([]rights.Need, error) {
 		return nil, err
 	}
 	c := &call{app: q.App, id: q.Deployment}
-	switch _, known := a.Backend.App(q.App); {
+	switch _, known := a.State.App(q.App); {
 	case q.App != "" && q.Deployment != "", q.Region != "" && q.App+q.Deployment != "":
 		return nil, starling.Invalidf("app", "specify only one of app, deployment and region: an app's regions come from its targets")
 	case q.Deployment != "" && q.Act == starling.ActApprove:
@@ -191,7 +191,7 @@ func (a *api) listAllowed(ctx context.Context, in *allowedRead) (*answer[[]strin
 		}
 	}
 	slices.Sort(names)
-	return &answer[[]string]{a.Backend.Leader().Index, names}, nil
+	return &answer[[]string]{a.State.Leader().Index, names}, nil
 }
 
 func (a *api) emergency(ctx context.Context, in *planRead) (*answer[deploymentDoc], error) {
@@ -203,10 +203,10 @@ func (a *api) emergency(ctx context.Context, in *planRead) (*answer[deploymentDo
 	if strings.TrimSpace(body.Reason) == "" || len(body.Reason) > starling.MaxReasonBytes || strings.ContainsFunc(body.Reason, unicode.IsControl) {
 		return nil, starling.Invalidf("reason", "explain the emergency in one line of at most %d bytes", starling.MaxReasonBytes)
 	}
-	d, err := a.Backend.Emergency(ctx, c.actor, in.ID, body.Plan, body.Reason)
+	d, err := a.Deploy.Emergency(ctx, c.actor, in.ID, body.Plan, body.Reason)
 	if err != nil {
 		return nil, err
 	}
 	a.Logger.Warn("emergency: deployment is rolling out without its approvals", "deployment", d.ID, "app", d.App, "actor", c.actor, "reason", body.Reason)
-	return &answer[deploymentDoc]{a.Backend.Leader().Index, document(d)}, nil
+	return &answer[deploymentDoc]{a.State.Leader().Index, document(d)}, nil
 }

@@ -34,10 +34,10 @@ func (a *api) registerSecrets() {
 		if err != nil {
 			return nil, err
 		}
-		if _, ok := a.Backend.App(in.App); !ok {
+		if _, ok := a.State.App(in.App); !ok {
 			return nil, noApp(in.App)
 		}
-		return &answer[[]starling.SecretStatus]{index, list(a.Backend.Secrets(in.App))}, nil
+		return &answer[[]starling.SecretStatus]{index, list(a.Secrets.Secrets(in.App))}, nil
 	})
 	register(a, route{
 		method: http.MethodPut, path: "/v1/apps/{app}/secrets/{name}", id: "set-secret",
@@ -49,14 +49,14 @@ func (a *api) registerSecrets() {
 		if err != nil {
 			return nil, err
 		}
-		return &answer[*starling.SecretStatus]{a.Backend.Leader().Index, s}, nil
+		return &answer[*starling.SecretStatus]{a.State.Leader().Index, s}, nil
 	})
 	register(a, route{
 		method: http.MethodDelete, path: "/v1/apps/{app}/secrets/{name}", id: "delete-secret", summary: "Delete a secret that is no longer in use",
 		role: starling.ACLDeployer, place: atApp, status: http.StatusNoContent,
 		demand: needsAct(starling.ActChangeSpec, (*api).onApp),
 	}, func(ctx context.Context, in *secretWrite) (*none, error) {
-		return nothing(a.Backend.DeleteSecret(ctx, callOf(ctx).actor, in.App, in.Name))
+		return nothing(a.Secrets.DeleteSecret(ctx, callOf(ctx).actor, in.App, in.Name))
 	})
 }
 
@@ -66,9 +66,9 @@ func (a *api) setSecret(ctx context.Context, app, name string) (*starling.Secret
 	ifKnown, ifNew := c.conditions.toChange(version{what: "the secret", exists: true}), c.conditions.toChange(version{what: "the secret"})
 	switch {
 	case ifKnown == nil && ifNew == nil:
-		return a.Backend.SetSecret(ctx, c.actor, app, name, c.body)
+		return a.Secrets.SetSecret(ctx, c.actor, app, name, c.body)
 	case ifKnown != nil && ifNew != nil:
 		return nil, ifKnown
 	}
-	return a.Backend.SetSecretIf(ctx, c.actor, app, name, c.body, ifKnown == nil)
+	return a.Secrets.SetSecretIf(ctx, c.actor, app, name, c.body, ifKnown == nil)
 }

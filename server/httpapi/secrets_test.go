@@ -8,7 +8,7 @@ import (
 func TestSecretsAreWrittenAndNeverRead(t *testing.T) {
 	b := newBackend("r1")
 	fixture(t, b)
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	const at = "/v1/apps/hello/secrets/DB_PASSWORD"
 	if res, body := request(t, srv, "PUT", at, "correct horse"); res.StatusCode != 200 || strings.Contains(body, "horse") || strings.Contains(body, "sealed") {
 		t.Errorf("%d: %s", res.StatusCode, body)

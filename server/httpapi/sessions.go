@@ -64,7 +64,7 @@ func (a *api) registerSessions() {
 		}
 		return nothing(a.Sessions.Close(ctx, body.Secret, func(t *starling.Token) error {
 			ofSession(ctx, t)
-			return a.Backend.EndSessions(ctx, t.Actor(), starling.SessionChoice{ID: t.ID})
+			return a.Access.EndSessions(ctx, t.Actor(), starling.SessionChoice{ID: t.ID})
 		}))
 	})
 	register(a, route{
@@ -80,7 +80,7 @@ func (a *api) registerSessions() {
 		if err := choice.Check(); err != nil {
 			return nil, err
 		}
-		return nothing(a.Backend.EndSessions(ctx, c.actor, choice))
+		return nothing(a.Access.EndSessions(ctx, c.actor, choice))
 	})
 }
 

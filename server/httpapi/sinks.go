@@ -95,7 +95,7 @@ func (a *api) registerSinks() {
 		if err != nil {
 			return nil, err
 		}
-		return &answer[*starling.SinkTrial]{a.Backend.Leader().Index, trial}, nil
+		return &answer[*starling.SinkTrial]{a.State.Leader().Index, trial}, nil
 	})
 	register(a, route{
 		method: http.MethodDelete, path: "/v1/sinks/{name}", id: "delete-sink", summary: "Delete a sink and discard its pending notifications",

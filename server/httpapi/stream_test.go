@@ -68,7 +68,7 @@ func applyApp(t testing.TB, b *backend, name string) {
 func TestEventsFromNowOnAndResumed(t *testing.T) {
 	b := newBackend("r1")
 	applyApp(t, b, "before")
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	w := watch(t, srv, "")
 	applyApp(t, b, "one")
 	applyApp(t, b, "two")
@@ -116,7 +116,7 @@ func TestEventsTellOfAGap(t *testing.T) {
 	for i := range 5 {
 		applyApp(t, b, fmt.Sprintf("a%d", i))
 	}
-	srv := serve(t, Config{Backend: &gapped{b, 3}})
+	srv := serve(t, Config{Services: servicesOf(&gapped{b, 3})})
 	w := watch(t, srv, "1.0")
 	if id, name, _ := w.next(); name != "gap" || id != "" {
 		t.Errorf("no gap but %q %q", id, name)
@@ -125,7 +125,7 @@ func TestEventsTellOfAGap(t *testing.T) {
 		t.Errorf("after the gap: %q %+v", name, ev)
 	}
 	// Everything that this watcher has not seen is gone.
-	srv = serve(t, Config{Backend: &gapped{b, 5}})
+	srv = serve(t, Config{Services: servicesOf(&gapped{b, 5})})
 	w = watch(t, srv, "1.0")
 	if _, name, _ := w.next(); name != "gap" {
 		t.Errorf("no gap but %q", name)
@@ -141,7 +141,7 @@ func TestEventsOfAnotherRegionAreAGap(t *testing.T) {
 	t.Parallel()
 	b := newBackend("r1")
 	applyApp(t, b, "one")
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	w := watch(t, srv, "900.0")
 	if _, name, _ := w.next(); name != "gap" {
 		t.Errorf("no gap but %q", name)
@@ -170,7 +170,7 @@ func TestStreamsAreBounded(t *testing.T) {
 func TestBuildLog(t *testing.T) {
 	b := newBackend("r1")
 	d := fixture(t, b)
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	b.writeLog(d.ID, "one\n", false)
 	path := "/v1/deployments/" + d.ID + "/logs"
 	if res, body := request(t, srv, "GET", path, ""); body != "one\n" || res.Header.Get("X-Content-Type-Options") != "nosniff" {
@@ -182,7 +182,7 @@ func TestBuildLog(t *testing.T) {
 	// Followed, it comes as it is written, also through another server.
 	far := newBackend("r2")
 	far.to = func(string, string) (http.RoundTripper, error) { return toServer(t, srv), nil }
-	for name, srv := range map[string]*httptest.Server{"direct": srv, "passed on": serve(t, Config{Backend: far})} {
+	for name, srv := range map[string]*httptest.Server{"direct": srv, "passed on": serve(t, Config{Services: servicesOf(far)})} {
 		res, err := srv.Client().Get(srv.URL + path + "?follow=true")
 		if err != nil {
 			t.Fatal(err)
@@ -228,7 +228,7 @@ func TestForwarding(t *testing.T) {
 	t.Parallel()
 	home := newBackend("r1")
 	d := fixture(t, home)
-	homeSrv := serve(t, Config{Backend: home, ACLEnabled: true})
+	homeSrv := serve(t, Config{Services: servicesOf(home), ACLEnabled: true})
 	tok, err := home.CreateToken(t.Context(), "test", starling.NewToken{Name: "ci", Role: starling.ACLOperator})
 	if err != nil {
 		t.Fatal(err)
@@ -245,7 +245,7 @@ func TestForwarding(t *testing.T) {
 		}
 		return toServer(t, homeSrv), nil
 	}
-	srv := serve(t, Config{Backend: far, ACLEnabled: true, Patience: time.Second})
+	srv := serve(t, Config{Services: servicesOf(far), ACLEnabled: true, Patience: time.Second})
 	auth := []string{"Authorization", "Bearer " + tok.Secret}
 
 	tests := []struct {
@@ -331,7 +331,7 @@ func TestForwardedRequestIsUnchanged(t *testing.T) {
 			return &http.Response{StatusCode: 201, Header: http.Header{"Location": {"/there"}}, Body: io.NopCloser(strings.NewReader("done")), Request: r}, err
 		}), nil
 	}
-	srv := serve(t, Config{Backend: far})
+	srv := serve(t, Config{Services: servicesOf(far)})
 	sent := `{"app":"hello", "sha":"x", "unknown": [1,2]}`
 	res, body := request(t, srv, "POST", "/v1/deployments?x=1&y=%20", sent, "Authorization", "Bearer st_x", "Idempotency-Key", "k")
 	if res.StatusCode != 201 || body != "done" || res.Header.Get("Location") != "/there" {
@@ -352,7 +352,7 @@ func TestForwardingEnds(t *testing.T) {
 		hops.Add(1)
 		return toServer(t, srv), nil // to itself
 	}
-	srv = serve(t, Config{Backend: b})
+	srv = serve(t, Config{Services: servicesOf(b)})
 	res, body := request(t, srv, "GET", "/v1/apps/hello", "")
 	p := problemIn(t, res, body)
 	if p.Status != 503 || hops.Load() != maxForwards+1 {

@@ -81,7 +81,7 @@ func (a *api) awaitTurn(r route, req *http.Request, p pass) (leave func()) {
 // address from signing in.
 func (a *api) countedAs(r route, req *http.Request, addr string) counted {
 	if _, secret, sent := strings.Cut(req.Header.Get("Authorization"), " "); sent && a.ACLEnabled {
-		switch token, err := a.Backend.Authenticate(strings.TrimSpace(secret)); {
+		switch token, err := a.Access.Authenticate(strings.TrimSpace(secret)); {
 		case err != nil: // authorize tells it
 		case token.Person != nil:
 			return counted{"person", token.Person.Name}

@@ -38,7 +38,7 @@ type limited struct {
 func limitedTo(t *testing.T, r Rates) *limited {
 	b := newBackend("r1")
 	fixture(t, b)
-	return &limited{newHandler(Config{Backend: anyToken{b}, ACLEnabled: true, Limiter: NewLimiter(r)}), t, "192.0.2.1:1"}
+	return &limited{New(Config{Services: servicesOf(anyToken{b}), ACLEnabled: true, Limiter: NewLimiter(r)}), t, "192.0.2.1:1"}
 }
 
 func (l *limited) record(req *http.Request) *httptest.ResponseRecorder {

@@ -23,7 +23,7 @@ func (b ttlRecorder) CreateToken(ctx context.Context, actor string, n starling.N
 func TestDefaultTokenTTLAppliesOnlyWithoutTTL(t *testing.T) {
 	for _, setting := range []time.Duration{0, time.Hour} {
 		b := ttlRecorder{newBackend("r1"), make(chan time.Duration, 2)}
-		c, err := client.New(client.Config{Addr: serve(t, Config{Backend: b, DefaultTokenTTL: setting}).URL})
+		c, err := client.New(client.Config{Addr: serve(t, Config{Services: servicesOf(b), DefaultTokenTTL: setting}).URL})
 		if err != nil {
 			t.Fatal(err)
 		}

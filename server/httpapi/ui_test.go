@@ -17,7 +17,7 @@ func TestPage(t *testing.T) {
 		"index.html":      {Data: []byte("<!doctype html><title>the page</title>")},
 		"assets/app-1.js": {Data: []byte(script)},
 	}
-	srv := serve(t, Config{Backend: b, ACLEnabled: true, Page: files})
+	srv := serve(t, Config{Services: servicesOf(b), ACLEnabled: true, Page: files})
 	for _, path := range []string{"/ui/", "/ui/index.html", "/ui/deployments/d-1", "/ui/apps/hello", "/ui/cluster"} {
 		res, body := request(t, srv, "GET", path, "")
 		if res.StatusCode != 200 || !strings.Contains(body, "the page") || !strings.HasPrefix(res.Header.Get("Content-Type"), "text/html") {
@@ -51,7 +51,7 @@ func TestPage(t *testing.T) {
 }
 
 func TestTheRootLeadsBrowsersToThePage(t *testing.T) {
-	srv := serve(t, Config{Backend: newBackend("r1"), Page: fstest.MapFS{"index.html": {Data: []byte("page")}}})
+	srv := serve(t, Config{Services: servicesOf(newBackend("r1")), Page: fstest.MapFS{"index.html": {Data: []byte("page")}}})
 	if res, body := request(t, srv, "GET", "/", "", "Accept", "text/html,*/*"); res.StatusCode != 200 || body != "page" {
 		t.Errorf("a browser: %s %s", res.Status, body)
 	}
@@ -61,7 +61,7 @@ func TestTheRootLeadsBrowsersToThePage(t *testing.T) {
 }
 
 func TestAProgramWithoutThePageSaysSo(t *testing.T) {
-	srv := serve(t, Config{Backend: newBackend("r1")})
+	srv := serve(t, Config{Services: servicesOf(newBackend("r1"))})
 	res, body := request(t, srv, "GET", "/ui/", "")
 	if p := problemIn(t, res, body); p.Status != http.StatusNotFound || !strings.Contains(p.Detail, "without the web UI") || p.Hint == "" {
 		t.Errorf("%s %s", res.Status, body)
@@ -70,11 +70,11 @@ func TestAProgramWithoutThePageSaysSo(t *testing.T) {
 
 func TestWhoAsks(t *testing.T) {
 	b := newBackend("r1")
-	open := serve(t, Config{Backend: b, Version: "v9"})
+	open := serve(t, Config{Services: servicesOf(b), Version: "v9"})
 	if res, body := request(t, open, "GET", "/v1/acl/self", ""); res.StatusCode != 200 || !strings.Contains(body, `"role":"operator","tokens":false`) || !strings.Contains(body, `"version":"v9"`) {
 		t.Errorf("without tokens: %s %s", res.Status, body)
 	}
-	closed := serve(t, Config{Backend: b, ACLEnabled: true})
+	closed := serve(t, Config{Services: servicesOf(b), ACLEnabled: true})
 	_, body := request(t, closed, "POST", "/v1/acl/bootstrap", "")
 	_, secret, _ := strings.Cut(body, `"secret":"`)
 	secret, _, _ = strings.Cut(secret, `"`)

@@ -20,7 +20,7 @@ func (lostHome) Route(ctx context.Context, _, _ string) (http.RoundTripper, erro
 }
 
 func TestAnUnreachableHomeIsNamedInThe503(t *testing.T) {
-	srv := serve(t, Config{Backend: lostHome{newBackend("r1")}})
+	srv := serve(t, Config{Services: servicesOf(lostHome{newBackend("r1")})})
 	for _, path := range []string{"apps/hello/rollback", "apps/hello/stop", "deployments/d1/cancel", "deployments/d1/abort"} {
 		res, body := request(t, srv, "POST", "/v1/"+path, "{}")
 		if p := problemIn(t, res, body); p.Status != 503 || p.UnreachableHome != "r2" {

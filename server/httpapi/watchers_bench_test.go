@@ -17,7 +17,7 @@ import (
 func BenchmarkWatchers(b *testing.B) {
 	const watchers = 500
 	back := newBackend("r1")
-	srv := serve(b, Config{Backend: back})
+	srv := serve(b, Config{Services: servicesOf(back)})
 	var mu sync.Mutex
 	var took []time.Duration
 	began := make([]atomic.Int64, b.N)

@@ -87,7 +87,7 @@ func (a *api) guardPush(req *http.Request) (func(), error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := a.Backend.PlausiblePush(req.PathValue("name"), req.Header); err != nil {
+	if err := a.Pushes.PlausiblePush(req.PathValue("name"), req.Header); err != nil {
 		leave()
 		return nil, notBelieved(err)
 	}
@@ -143,7 +143,7 @@ func (a *api) registerWebhooks() {
 			return nil, err
 		}
 		docs := []webhookDoc{}
-		for _, w := range a.Backend.Webhooks() {
+		for _, w := range a.Pushes.Webhooks() {
 			docs = append(docs, documentWebhook(w))
 		}
 		return &answer[[]webhookDoc]{index, docs}, nil
@@ -161,7 +161,7 @@ func (a *api) registerWebhooks() {
 		if err := n.Check(); err != nil {
 			return nil, err
 		}
-		w, err := a.Backend.CreateWebhook(ctx, c.actor, n)
+		w, err := a.Pushes.CreateWebhook(ctx, c.actor, n)
 		if err != nil {
 			return nil, err
 		}
@@ -172,7 +172,7 @@ func (a *api) registerWebhooks() {
 		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
 		demand: needsRole(),
 	}, func(ctx context.Context, in *webhookName) (*none, error) {
-		return nothing(a.Backend.DeleteWebhook(ctx, callOf(ctx).actor, in.Name))
+		return nothing(a.Pushes.DeleteWebhook(ctx, callOf(ctx).actor, in.Name))
 	})
 	// No token: the signature says who it is.
 	register(a, route{
@@ -186,11 +186,11 @@ func (a *api) registerWebhooks() {
 			h = h.Clone()
 			h.Del(headerKey)
 		}
-		out, err := a.Backend.ReceivePush(ctx, in.Name, h, c.body)
+		out, err := a.Pushes.ReceivePush(ctx, in.Name, h, c.body)
 		if err != nil {
 			return nil, notBelieved(err)
 		}
 		out.Deployments = list(out.Deployments)
-		return &answer[*starling.PushOutcome]{a.Backend.Leader().Index, out}, nil
+		return &answer[*starling.PushOutcome]{a.State.Leader().Index, out}, nil
 	})
 }

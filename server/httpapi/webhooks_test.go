@@ -18,7 +18,7 @@ import (
 func TestWebhooks(t *testing.T) {
 	b := newBackend("r1")
 	fixture(t, b)
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	res, body := request(t, srv, "POST", "/v1/webhooks", `{"name":"push","kind":"gitlab"}`)
 	if res.StatusCode != 201 || !strings.Contains(body, `"secret":"secret of push"`) || !strings.Contains(body, `"/v1/hooks/push"`) || res.Header.Get("Cache-Control") != "no-store" {
 		t.Fatalf("create: %s %s", res.Status, body)
@@ -132,13 +132,13 @@ func TestLargePushes(t *testing.T) {
 	testenv.Integration(t)
 	b := newBackend("r1")
 	fixture(t, b)
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	follower := newBackend("r1")
 	follower.to = func(string, string) (http.RoundTripper, error) { return toServer(t, srv), nil }
 	if res, body := request(t, srv, "POST", "/v1/webhooks", `{"name":"push","kind":"gitlab"}`); res.StatusCode != 201 {
 		t.Fatalf("%s %s", res.Status, body)
 	}
-	res, body := request(t, serve(t, Config{Backend: follower}), "POST", "/v1/hooks/push", strings.Repeat("x", starling.MaxPushBodyBytes), "X-Gitlab-Token", "good")
+	res, body := request(t, serve(t, Config{Services: servicesOf(follower)}), "POST", "/v1/hooks/push", strings.Repeat("x", starling.MaxPushBodyBytes), "X-Gitlab-Token", "good")
 	if res.StatusCode != 200 {
 		t.Errorf("%s %s", res.Status, body)
 	}
@@ -169,7 +169,7 @@ func TestLargePushes(t *testing.T) {
 func TestPushesHaveTheSendersKey(t *testing.T) {
 	b := newBackend("r1")
 	fixture(t, b)
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	request(t, srv, "POST", "/v1/webhooks", `{"name":"push","kind":"gitlab"}`)
 	for _, key := range []string{"", "908a6d9e"} {
 		if res, body := request(t, srv, "POST", "/v1/hooks/push", "x", "X-Gitlab-Token", "good", headerKey, key); res.StatusCode != 200 || b.heard.Get(headerKey) != key {
@@ -180,7 +180,7 @@ func TestPushesHaveTheSendersKey(t *testing.T) {
 
 func TestSinks(t *testing.T) {
 	b := newBackend("r1")
-	srv := serve(t, Config{Backend: b})
+	srv := serve(t, Config{Services: servicesOf(b)})
 	res, body := request(t, srv, "POST", "/v1/sinks", `{"name":"chat","kind":"slack","url":"https://hooks.slack.com/services/T0/B0/SECRET"}`)
 	if res.StatusCode != 201 || strings.Contains(body, "SECRET") || !strings.Contains(body, `"to":"https://hooks.slack.com/…"`) {
 		t.Fatalf("create: %s %s", res.Status, body)

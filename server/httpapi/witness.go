@@ -109,7 +109,7 @@ func callerOf(req *http.Request, token *starling.Token) starling.AuditCaller {
 func (a *api) entryOf(w *witness, outcome starling.AuditOutcome) starling.AuditEntry {
 	token, actor := w.call.token, w.call.actor
 	if _, secret, ok := strings.Cut(w.req.Header.Get("Authorization"), " "); ok && token == nil { // refused before anybody asked who it is
-		if known, err := a.Backend.Authenticate(strings.TrimSpace(secret)); err == nil {
+		if known, err := a.Access.Authenticate(strings.TrimSpace(secret)); err == nil {
 			token, actor = known, known.Actor()
 		}
 	}
@@ -118,7 +118,7 @@ func (a *api) entryOf(w *witness, outcome starling.AuditOutcome) starling.AuditE
 	case w.route.place == atApplied:
 		e.App = cmp.Or(e.App, e.Asked["name"])
 	case w.route.place == atDeployment && token != nil && w.status != http.StatusTooManyRequests:
-		if d, ok := a.Backend.Deployment(w.req.PathValue("id")); ok {
+		if d, ok := a.State.Deployment(w.req.PathValue("id")); ok {
 			e.App = d.App
 		}
 	}

@@ -52,7 +52,7 @@ func (*fakeAuditor) DeleteAuditStream(context.Context, string, string) error {
 func TestEveryRouteIsWitnessed(t *testing.T) {
 	t.Parallel()
 	b := newBackend("r1")
-	h := newHandler(Config{Backend: b, ACLEnabled: true})
+	h := New(Config{Services: servicesOf(b), ACLEnabled: true})
 	ask := func(method, path, secret string) *httptest.ResponseRecorder {
 		b.notes = nil
 		req, w := httptest.NewRequestWithContext(t.Context(), method, path, strings.NewReader(`{"name":"x"}`)), httptest.NewRecorder()

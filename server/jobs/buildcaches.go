@@ -1,30 +1,31 @@
-package server
+package jobs
 
 import (
 	"context"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
 // serveBuildCache hears that a worker has saved what a build left in its app's cache.
-func (s *Server) serveBuildCache(_ context.Context, c *caller, saved rpc.BuildCache) error {
+func (s *Service) serveBuildCache(_ context.Context, c *rpcapi.Caller, saved rpc.BuildCache) error {
 	if saved.Deployment != c.ID {
 		return starling.Invalidf("deployment", "does not match the deployment in the URL")
 	}
-	return c.term.state.SavedCache(s.cfg.FSM.View(), c.Name, saved)
+	return c.Term.State.SavedCache(s.replica.View(), c.Name, saved)
 }
 
-// hearCaches hears of all that a worker has saved. What the log does not bear out, or no longer, is left out: the next build is
+// recordBuildCaches hears of all that a worker has saved. What the log does not bear out, or no longer, is left out: the next build is
 // colder for it.
-func (s *Server) hearCaches(c *caller, caches []rpc.BuildCache) {
-	v := s.cfg.FSM.View()
+func (s *Service) recordBuildCaches(c *rpcapi.Caller, caches []rpc.BuildCache) {
+	v := s.replica.View()
 	for _, saved := range caches {
 		if saved.Index.IsZero() {
 			continue
 		}
-		if err := c.term.state.SavedCache(v, c.Name, saved); err != nil {
-			s.cfg.Logger.Debug("a saved build cache does not count", "worker", c.Name, "err", err)
+		if err := c.Term.State.SavedCache(v, c.Name, saved); err != nil {
+			s.replica.Logger.Debug("a saved build cache does not count", "worker", c.Name, "err", err)
 		}
 	}
 }

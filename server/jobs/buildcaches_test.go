@@ -1,4 +1,4 @@
-package server
+package jobs_test
 
 import (
 	"errors"
@@ -7,17 +7,18 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
 
 // What a worker has saved is told with the app's next job, also by the next leader once workers have asked it for jobs.
 func TestJobsTellWhereTheCacheIs(t *testing.T) {
-	b := oneRegion(t, 0)
-	b.app("web", nil)
-	b.elect()
-	w1, w2 := clientOf(b.server, node("us", "w1", starling.RoleWorker)), clientOf(b.server, node("us", "w2", starling.RoleWorker))
+	b := servertest.OneRegion(t, 0)
+	b.App("web", nil)
+	b.Elect()
+	w1, w2 := servertest.ClientOf(b.Server, servertest.Node("us", "w1", starling.RoleWorker)), servertest.ClientOf(b.Server, servertest.Node("us", "w2", starling.RoleWorker))
 	next := func(id string, by *rpc.Client, caches ...rpc.BuildCache) *rpc.Job {
 		t.Helper()
-		b.submit(id, "web", starling.Digest{})
+		b.Submit(id, "web", starling.Digest{})
 		job, err := by.Lease(t.Context(), rpc.LeaseRequest{Refs: true, Caches: caches})
 		if err != nil || job == nil || job.Deployment != id {
 			t.Fatalf("%+v, %v", job, err)
@@ -25,14 +26,14 @@ func TestJobsTellWhereTheCacheIs(t *testing.T) {
 		return job
 	}
 	end := func(id string) {
-		b.must(raftfsm.TypeFinish, raftfsm.Finish{ID: id, Phase: starling.PhaseCancelled})
+		b.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: id, Phase: starling.PhaseCancelled})
 	}
 
 	job := next("d1", w1)
 	if job.Cache != (rpc.BuildCache{}) {
 		t.Errorf("the first build has a cache: %+v", job.Cache)
 	}
-	if err := complete(t, b, w1, job, job.SHA); err != nil {
+	if err := servertest.Complete(t, b, w1, job, job.SHA); err != nil {
 		t.Fatal(err)
 	}
 	saved := rpc.BuildCache{App: "web", Deployment: "d1", Lease: job.Lease, Index: starling.DigestOf([]byte("index"))}
@@ -48,8 +49,8 @@ func TestJobsTellWhereTheCacheIs(t *testing.T) {
 	}
 	end("d2")
 
-	b.depose()
-	b.elect()
+	b.Depose()
+	b.Elect()
 	forged := rpc.BuildCache{App: "web", Deployment: "d2", Lease: job.Lease, Index: saved.Index}
 	if job = next("d3", w2, forged); job.Cache != (rpc.BuildCache{}) {
 		t.Errorf("a new leader believes in the cache of a build that did not succeed: %+v", job.Cache)

@@ -1,4 +1,4 @@
-package server
+package jobs
 
 import (
 	"context"
@@ -12,7 +12,9 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/replica"
 	"github.com/starlingdeploy/starling/server/route"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
 const (
@@ -28,13 +30,13 @@ const (
 // sandbox, the lease and the live log already, while a machine reaches the leader only through
 // its cell, which merges what it says. The deployment's home grants all leases, so that their
 // tokens have one order; this leader asks there, since workers reach no other region.
-func (s *Server) serveHookLease(ctx context.Context, c *caller, req rpc.HookLeaseRequest) (rpc.HookLeaseResponse, error) {
-	wait, cancel := s.whileLeading(ctx, c.term)
+func (s *Service) serveHookLease(ctx context.Context, c *rpcapi.Caller, req rpc.HookLeaseRequest) (rpc.HookLeaseResponse, error) {
+	wait, cancel := c.Term.Within(ctx)
 	defer cancel()
 	wait, done := context.WithTimeout(wait, time.Duration(max(0, min(req.WaitMS, rpc.MaxWait.Milliseconds())))*time.Millisecond)
 	defer done()
 	for {
-		v := s.cfg.FSM.View()
+		v := s.replica.View()
 		job, asked := s.takeHook(ctx, c, v, req.Secrets)
 		if job != nil {
 			return rpc.HookLeaseResponse{Job: job}, nil
@@ -44,7 +46,7 @@ func (s *Server) serveHookLease(ctx context.Context, c *caller, req rpc.HookLeas
 			again = time.After(hookRetryAfter)
 		}
 		select {
-		case <-s.cfg.FSM.Changed(v.Index()):
+		case <-s.replica.FSM.Changed(v.Index()):
 		case <-again:
 		case <-wait.Done():
 			return rpc.HookLeaseResponse{}, nil
@@ -57,43 +59,43 @@ func (s *Server) serveHookLease(ctx context.Context, c *caller, req rpc.HookLeas
 
 // takeHook tries to have a hook granted to a worker of this region. asked: there are some,
 // and the home gave none. secrets: the worker knows what they are.
-func (s *Server) takeHook(ctx context.Context, c *caller, v raftfsm.View, secrets bool) (job *rpc.HookJob, asked bool) {
-	for _, waiting := range v.HooksWaiting(s.cfg.Region, c.Name+hookSlot) {
+func (s *Service) takeHook(ctx context.Context, c *rpcapi.Caller, v raftfsm.View, secrets bool) (job *rpc.HookJob, asked bool) {
+	for _, waiting := range v.HooksWaiting(s.replica.Region, c.Name+hookSlot) {
 		d, hook := waiting.Deployment, waiting.Run.Name()
 		key := control.HookKey(d.ID, hook)
 		if _, needed := hookSpec(d.Spec, waiting.Run); !secrets && len(needed) > 0 {
 			continue
 		}
-		if !v.Placed(d.Artifact) || !c.term.state.Hooks.Claim(key) {
+		if !v.Placed(d.Artifact) || !c.Term.State.Hooks.Claim(key) {
 			continue
 		}
 		asked = true
 		job, err := s.askForHook(ctx, c, d, hook)
-		c.term.state.Hooks.Release(key)
+		c.Term.State.Hooks.Release(key)
 		if err == nil {
 			return job, true
 		}
 		if !errors.Is(err, starling.ErrConflict) && ctx.Err() == nil {
-			s.cfg.Logger.Warn("cannot lease a hook", "deployment", d.ID, "hook", hook, "home", d.Home, "err", err)
+			s.replica.Logger.Warn("cannot lease a hook", "deployment", d.ID, "hook", hook, "home", d.Home, "err", err)
 		}
 	}
 	return nil, asked
 }
 
-func (s *Server) askForHook(ctx context.Context, c *caller, d *starling.Deployment, hook string) (*rpc.HookJob, error) {
-	if d.Home == s.cfg.Region {
-		return s.grantHook(ctx, c.term, d.ID, hook, s.cfg.Region, c.Name)
+func (s *Service) askForHook(ctx context.Context, c *rpcapi.Caller, d *starling.Deployment, hook string) (*rpc.HookJob, error) {
+	if d.Home == s.replica.Region {
+		return s.grantHook(ctx, c.Term, d.ID, hook, s.replica.Region, c.Name)
 	}
-	res, err := route.Call(ctx, s.Router, d.Home, rpc.RouteHookGrant.WithID(d.ID), rpc.HookGrantRequest{Hook: hook, Worker: c.Name})
+	res, err := route.Call(ctx, s.replica.Router, d.Home, rpc.RouteHookGrant.WithID(d.ID), rpc.HookGrantRequest{Hook: hook, Worker: c.Name})
 	return res.Job, err
 }
 
 // serveHookGrant leases a hook to a worker of the region that asks.
-func (s *Server) serveHookGrant(ctx context.Context, c *caller, req rpc.HookGrantRequest) (rpc.HookLeaseResponse, error) {
+func (s *Service) serveHookGrant(ctx context.Context, c *rpcapi.Caller, req rpc.HookGrantRequest) (rpc.HookLeaseResponse, error) {
 	if err := starling.CheckName("worker", req.Worker); err != nil {
 		return rpc.HookLeaseResponse{}, err
 	}
-	job, err := s.grantHook(ctx, c.term, c.ID, req.Hook, c.Region, req.Worker)
+	job, err := s.grantHook(ctx, c.Term, c.ID, req.Hook, c.Region, req.Worker)
 	if err != nil {
 		return rpc.HookLeaseResponse{}, err
 	}
@@ -101,13 +103,13 @@ func (s *Server) serveHookGrant(ctx context.Context, c *caller, req rpc.HookGran
 }
 
 // grantHook commits the lease of a hook of a deployment homed here.
-func (s *Server) grantHook(ctx context.Context, t *term, id, hook, region, worker string) (*rpc.HookJob, error) {
-	if err := t.state.Election.Supported(s.cfg.FSM.View(), t.now()); err != nil {
+func (s *Service) grantHook(ctx context.Context, t *replica.Term, id, hook, region, worker string) (*rpc.HookJob, error) {
+	if err := t.State.Election.Supported(s.replica.View(), t.Now()); err != nil {
 		return nil, fmt.Errorf("hook: %w", err)
 	}
-	res, err := s.propose(ctx, "worker:"+worker, raftfsm.TypeHookLease, raftfsm.HookLease{ID: id, Hook: hook, Region: region, Worker: worker + hookSlot})
+	res, err := s.replica.Propose(ctx, "worker:"+worker, raftfsm.TypeHookLease, raftfsm.HookLease{ID: id, Hook: hook, Region: region, Worker: worker + hookSlot})
 	if err == nil {
-		err = t.state.Election.Supported(s.cfg.FSM.View(), t.now()) // committing may have taken long
+		err = t.State.Election.Supported(s.replica.View(), t.Now()) // committing may have taken long
 	}
 	if err != nil {
 		return nil, err
@@ -117,31 +119,31 @@ func (s *Server) grantHook(ctx context.Context, t *term, id, hook, region, worke
 	if h == nil {
 		return nil, fmt.Errorf("hook %s of deployment %s: %w", hook, id, starling.ErrNotFound)
 	}
-	t.state.Hooks.Beat(control.HookKey(id, hook), h.Lease, t.now())
+	t.State.Hooks.Beat(control.HookKey(id, hook), h.Lease, t.Now())
 	spec, secrets := hookSpec(d.Spec, h)
 	job := &rpc.HookJob{Deployment: d.ID, App: spec, SHA: d.SHA, Artifact: d.Artifact, RollbackOf: d.RollbackOf, Run: *h, Deadline: d.Deadline}
-	job.Secrets = s.newestSecrets(d.App, secrets)
+	job.Secrets = s.cfg.Secrets.Newest(d.App, secrets)
 	return job, nil
 }
 
 // elsewhere says whether a call about a hook is to be passed on to another region, having
 // checked that the caller may make it: a worker of this region, or a server of another
 // one, which speaks for a worker of its own.
-func (s *Server) elsewhere(c *caller, id string, call *rpc.HookCall) (home string, err error) {
-	d, ok := s.cfg.FSM.View().Deployment(id)
-	foreign := c.Region != s.cfg.Region
+func (s *Service) elsewhere(c *rpcapi.Caller, id string, call *rpc.HookCall) (home string, err error) {
+	d, ok := s.replica.View().Deployment(id)
+	foreign := c.Region != s.replica.Region
 	switch {
 	case !foreign && !c.Has(starling.RoleWorker), foreign && !c.Has(starling.RoleServer):
 		return "", fmt.Errorf("%s may not run hooks here: %w", c, starling.ErrForbidden)
 	case !ok:
 		return "", fmt.Errorf("deployment %.80q: %w", id, starling.ErrNotFound)
-	case foreign && d.Home != s.cfg.Region:
+	case foreign && d.Home != s.replica.Region:
 		return "", fmt.Errorf("the home region of deployment %s is %s: %w", id, d.Home, starling.ErrFenced)
 	}
 	if !foreign {
 		call.Worker = c.Name
 	}
-	if d.Home != s.cfg.Region {
+	if d.Home != s.replica.Region {
 		return d.Home, nil
 	}
 	return "", nil
@@ -149,8 +151,8 @@ func (s *Server) elsewhere(c *caller, id string, call *rpc.HookCall) (home strin
 
 // leasedHook returns a hook that runs, for a deployment homed here, under the lease that
 // its worker names, or ErrFenced if that is over.
-func (s *Server) leasedHook(c *caller, id string, call rpc.HookCall) (*starling.HookRun, error) {
-	d, ok := s.cfg.FSM.View().Deployment(id)
+func (s *Service) leasedHook(c *rpcapi.Caller, id string, call rpc.HookCall) (*starling.HookRun, error) {
+	d, ok := s.replica.View().Deployment(id)
 	if !ok {
 		return nil, fmt.Errorf("deployment %.80q: %w", id, starling.ErrNotFound)
 	}
@@ -166,21 +168,21 @@ func (s *Server) leasedHook(c *caller, id string, call rpc.HookCall) (*starling.
 	}
 }
 
-func (s *Server) serveHookHeartbeat(ctx context.Context, c *caller, req rpc.HookCall) error {
+func (s *Service) serveHookHeartbeat(ctx context.Context, c *rpcapi.Caller, req rpc.HookCall) error {
 	id := c.ID
 	home, err := s.elsewhere(c, id, &req)
 	if err != nil {
 		return err
 	}
 	if home != "" {
-		_, err = route.Call(ctx, s.Router, home, rpc.RouteHookHeartbeat.WithID(id), req)
+		_, err = route.Call(ctx, s.replica.Router, home, rpc.RouteHookHeartbeat.WithID(id), req)
 	} else if _, err = s.leasedHook(c, id, req); err == nil {
-		c.term.state.Hooks.Beat(control.HookKey(id, req.Hook), req.Lease, c.term.now())
+		c.Term.State.Hooks.Beat(control.HookKey(id, req.Hook), req.Lease, c.Term.Now())
 	}
 	return err
 }
 
-func (s *Server) serveHookLog(ctx context.Context, c *caller, req rpc.HookLogRequest) (rpc.LogResponse, error) {
+func (s *Service) serveHookLog(ctx context.Context, c *rpcapi.Caller, req rpc.HookLogRequest) (rpc.LogResponse, error) {
 	if len(req.Data) > rpc.MaxLogPostBytes {
 		return rpc.LogResponse{}, starling.Invalidf("data", "%d bytes exceed the limit of %d", len(req.Data), rpc.MaxLogPostBytes)
 	}
@@ -190,18 +192,18 @@ func (s *Server) serveHookLog(ctx context.Context, c *caller, req rpc.HookLogReq
 		return rpc.LogResponse{}, err
 	}
 	if home != "" {
-		return route.Call(ctx, s.Router, home, rpc.RouteHookLog.WithID(id), req)
+		return route.Call(ctx, s.replica.Router, home, rpc.RouteHookLog.WithID(id), req)
 	}
 	h, err := s.leasedHook(c, id, req.HookCall)
 	if err != nil {
 		return rpc.LogResponse{}, err
 	}
-	now, key := c.term.now(), control.HookKey(id, req.Hook)
-	c.term.state.Hooks.Beat(key, req.Lease, now)
-	return rpc.LogResponse{Next: c.term.state.Logs.Append(id, starling.HookSection(req.Hook, h.Attempt), req.Lease, req.Offset, req.Data, now)}, nil
+	now, key := c.Term.Now(), control.HookKey(id, req.Hook)
+	c.Term.State.Hooks.Beat(key, req.Lease, now)
+	return rpc.LogResponse{Next: c.Term.State.Logs.Append(id, starling.HookSection(req.Hook, h.Attempt), req.Lease, req.Offset, req.Data, now)}, nil
 }
 
-func (s *Server) serveHookEnd(ctx context.Context, c *caller, req rpc.HookEndRequest) error {
+func (s *Service) serveHookEnd(ctx context.Context, c *rpcapi.Caller, req rpc.HookEndRequest) error {
 	if len(req.Output) > 2*starling.MaxHookLogBytes {
 		return starling.Invalidf("output", "%d bytes exceed the limit of %d", len(req.Output), 2*starling.MaxHookLogBytes)
 	}
@@ -211,7 +213,7 @@ func (s *Server) serveHookEnd(ctx context.Context, c *caller, req rpc.HookEndReq
 	case err != nil:
 		return err
 	case home != "":
-		_, err = route.Call(ctx, s.Router, home, rpc.RouteHookEnd.WithID(id), req)
+		_, err = route.Call(ctx, s.replica.Router, home, rpc.RouteHookEnd.WithID(id), req)
 	default:
 		err = s.endHook(ctx, c, id, &req)
 	}
@@ -220,7 +222,7 @@ func (s *Server) serveHookEnd(ctx context.Context, c *caller, req rpc.HookEndReq
 
 // endHook keeps a hook's output in the caches and commits its end. What the state machine
 // must judge, a retry or a lease that is over, is left to it.
-func (s *Server) endHook(ctx context.Context, c *caller, id string, req *rpc.HookEndRequest) error {
+func (s *Service) endHook(ctx context.Context, c *rpcapi.Caller, id string, req *rpc.HookEndRequest) error {
 	end := raftfsm.HookEnd{
 		ID: id, Hook: req.Hook, Lease: req.Lease, Failed: req.Failed,
 		Reason: starling.Clip(req.Reason, starling.MaxReasonBytes-200), Sandboxed: req.Sandboxed,
@@ -233,15 +235,15 @@ func (s *Server) endHook(ctx context.Context, c *caller, id string, req *rpc.Hoo
 		if text := req.Output; len(text) > 0 {
 			digest := starling.DigestOf(text)
 			if perr := s.cfg.Blobs.Put(ctx, digest, text); perr != nil {
-				s.cfg.Logger.Warn("cannot store a hook's output", "deployment", id, "hook", req.Hook, "err", perr)
+				s.replica.Logger.Warn("cannot store a hook's output", "deployment", id, "hook", req.Hook, "err", perr)
 			} else {
 				end.Log, end.LogBytes = digest, int64(len(text))
 			}
 		}
 	}
-	if _, err := s.propose(ctx, "worker:"+req.Worker, raftfsm.TypeHookEnd, end); err != nil {
+	if _, err := s.replica.Propose(ctx, "worker:"+req.Worker, raftfsm.TypeHookEnd, end); err != nil {
 		return err
 	}
-	c.term.poke()
+	c.Term.Poke()
 	return nil
 }

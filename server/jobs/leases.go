@@ -1,4 +1,4 @@
-package server
+package jobs
 
 import (
 	"context"
@@ -12,40 +12,44 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/artifacts"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/deploy"
+	"github.com/starlingdeploy/starling/server/pushes"
 	"github.com/starlingdeploy/starling/server/raftnode"
+	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
 // maxGrantEntries is how many log entries that grant leases may be under way.
 const maxGrantEntries = 4
 
-// grantLoop grants leases to the workers in the queue until ctx ends.
-func (t *term) grantLoop(ctx context.Context) error {
+// GrantLoop grants leases to the workers in the queue until ctx ends.
+func (s *Service) GrantLoop(ctx context.Context, t *replica.Term) error {
 	queue := control.NewLeaseQueue()
 	answered := make(chan []*control.LeaseWaiter, maxGrantEntries)
 	granting := 0
 	var grants sync.WaitGroup
 	defer grants.Wait()
 	for {
-		v := t.s.cfg.FSM.View()
+		v := s.replica.View()
 		var changed <-chan struct{}
 		if granting < maxGrantEntries {
 			if batch := queue.Take(v); len(batch) > 0 {
 				granting++
 				grants.Go(func() {
-					t.grant(ctx, batch)
+					s.grant(ctx, t, batch)
 					answered <- batch
 				})
 				continue
 			}
 			if len(queue.Waiting) > 0 {
-				changed = t.s.cfg.FSM.Changed(v.Index())
+				changed = s.replica.FSM.Changed(v.Index())
 			}
 		}
 		select {
-		case a := <-t.asks:
+		case a := <-stateOf(t).asks:
 			queue.Add(a)
-			for range len(t.asks) {
-				queue.Add(<-t.asks)
+			for range len(stateOf(t).asks) {
+				queue.Add(<-stateOf(t).asks)
 			}
 		case batch := <-answered:
 			granting--
@@ -58,22 +62,22 @@ func (t *term) grantLoop(ctx context.Context) error {
 }
 
 // grant proposes leases in one entry and gives everybody their answer.
-func (t *term) grant(ctx context.Context, batch []*control.LeaseWaiter) {
-	results, err := t.proposeLeases(ctx, batch)
-	t.state.Grant(batch, results, err, t.now())
+func (s *Service) grant(ctx context.Context, t *replica.Term, batch []*control.LeaseWaiter) {
+	results, err := s.proposeLeases(ctx, t, batch)
+	t.State.Grant(batch, results, err, t.Now())
 }
 
-func (t *term) proposeLeases(ctx context.Context, batch []*control.LeaseWaiter) ([]raftfsm.Result, error) {
-	cmds, err := control.LeaseCommands(batch, t.now())
+func (s *Service) proposeLeases(ctx context.Context, t *replica.Term, batch []*control.LeaseWaiter) ([]raftfsm.Result, error) {
+	cmds, err := control.LeaseCommands(batch, t.Now())
 	if err != nil {
 		return nil, err
 	}
-	if err := t.state.Election.Supported(t.s.cfg.FSM.View(), t.now()); err != nil {
+	if err := t.State.Election.Supported(s.replica.View(), t.Now()); err != nil {
 		return nil, fmt.Errorf("lease: %w", err)
 	}
-	results, err := t.s.commit(ctx, cmds...)
+	results, err := s.replica.Commit(ctx, cmds...)
 	if err == nil {
-		err = t.state.Election.Supported(t.s.cfg.FSM.View(), t.now()) // committing may have taken long
+		err = t.State.Election.Supported(s.replica.View(), t.Now()) // committing may have taken long
 	}
 	switch {
 	case err != nil && ctx.Err() != nil && !errors.Is(err, starling.ErrOutcomeUnknown):
@@ -87,13 +91,13 @@ func (t *term) proposeLeases(ctx context.Context, batch []*control.LeaseWaiter) 
 // lease waits until wait ends, or only for a look if it is but once, for a job for a
 // worker's slot; nil: there was none. A lease that is under way is seen through even if
 // the wait ends.
-func (t *term) lease(wait context.Context, worker string, req rpc.LeaseRequest, once bool) (*starling.Deployment, error) {
+func (s *Service) lease(wait context.Context, t *replica.Term, worker string, req rpc.LeaseRequest, once bool) (*starling.Deployment, error) {
 	warm := control.WarmthOf(req.Caches)
 	for {
 		a := control.NewLeaseWaiter(worker, req.Holding, once)
 		a.Refs, a.Images, a.Warm = req.Refs, req.Images, warm
 		select {
-		case t.asks <- a:
+		case stateOf(t).asks <- a:
 		case <-wait.Done():
 			return nil, nil
 		}
@@ -113,17 +117,17 @@ func (t *term) lease(wait context.Context, worker string, req rpc.LeaseRequest, 
 }
 
 // serveLease hands the next job to a worker as soon as there is one.
-func (s *Server) serveLease(ctx context.Context, c *caller, req rpc.LeaseRequest) (rpc.LeaseResponse, error) {
+func (s *Service) serveLease(ctx context.Context, c *rpcapi.Caller, req rpc.LeaseRequest) (rpc.LeaseResponse, error) {
 	if req.Slot < 0 || req.Slot > 1023 || len(req.Holding) > raftfsm.MaxHolding {
 		return rpc.LeaseResponse{}, starling.Invalidf("slot", "slot %d with %d jobs is out of bounds", req.Slot, len(req.Holding))
 	}
 	if len(req.Caches) > rpc.MaxBuildCaches {
 		return rpc.LeaseResponse{}, starling.Invalidf("caches", "%d exceeds the limit of %d", len(req.Caches), rpc.MaxBuildCaches)
 	}
-	c.term.unsandboxed.hear(c.Name, req.Unsandboxed)
-	s.hearCaches(c, req.Caches)
+	stateOf(c.Term).unsandboxed.record(c.Name, req.Unsandboxed)
+	s.recordBuildCaches(c, req.Caches)
 	wait := time.Duration(max(0, min(req.WaitMS, rpc.MaxWait.Milliseconds()))) * time.Millisecond
-	ctx, cancel := s.whileLeading(ctx, c.term)
+	ctx, cancel := c.Term.Within(ctx)
 	defer cancel()
 	if wait > 0 {
 		var done context.CancelFunc
@@ -131,21 +135,21 @@ func (s *Server) serveLease(ctx context.Context, c *caller, req rpc.LeaseRequest
 		defer done()
 	}
 	worker := fmt.Sprintf("%s/%d", c.Name, req.Slot)
-	d, err := c.term.lease(ctx, worker, req, wait == 0)
+	d, err := s.lease(ctx, c.Term, worker, req, wait == 0)
 	if err != nil {
 		return rpc.LeaseResponse{}, err
 	}
 	var res rpc.LeaseResponse
 	if d != nil {
-		v := s.cfg.FSM.View()
-		res.Job = jobOf(v, d)
-		res.Job.Cache = c.term.state.CacheFor(&d.Spec)
-		res.Job.Secrets = s.newestSecrets(d.App, d.Spec.JobSecretNames())
+		v := s.replica.View()
+		res.Job = JobOf(v, d)
+		res.Job.Cache = c.Term.State.CacheFor(&d.Spec)
+		res.Job.Secrets = s.cfg.Secrets.Newest(d.App, d.Spec.JobSecretNames())
 	}
 	return res, nil
 }
 
-func jobOf(v raftfsm.View, d *starling.Deployment) *rpc.Job {
+func JobOf(v raftfsm.View, d *starling.Deployment) *rpc.Job {
 	since, running := "", starling.Digest{}
 	if rel, ok := v.Release(d.App); ok {
 		since, running = rel.SHA, rel.Artifact
@@ -158,46 +162,46 @@ func jobOf(v raftfsm.View, d *starling.Deployment) *rpc.Job {
 		sha, key = "", ""
 	}
 	return &rpc.Job{
-		Since: since, Running: running, Built: reusableBuilds(v, d),
-		Deployment: d.ID, App: d.Spec, SHA: sha, Ref: ref, Image: d.Image, BuildKey: key, Told: toldBefore(v, d),
+		Since: since, Running: running, Built: deploy.ReusableBuilds(v, d),
+		Deployment: d.ID, App: d.Spec, SHA: sha, Ref: ref, Image: d.Image, BuildKey: key, Told: pushes.EarlierCommits(v, d),
 		Attempt: d.Attempt, Lease: d.Lease, Deadline: d.Deadline,
 	}
 }
 
-func (s *Server) serveHeartbeat(_ context.Context, c *caller, req rpc.HeartbeatRequest) error {
-	return c.term.state.Heartbeat(s.cfg.FSM.View(), c.Name, c.ID, req, c.term.now())
+func (s *Service) serveHeartbeat(_ context.Context, c *rpcapi.Caller, req rpc.HeartbeatRequest) error {
+	return c.Term.State.Heartbeat(s.replica.View(), c.Name, c.ID, req, c.Term.Now())
 }
 
-func (s *Server) serveJobLog(_ context.Context, c *caller, req rpc.LogRequest) (rpc.LogResponse, error) {
+func (s *Service) serveJobLog(_ context.Context, c *rpcapi.Caller, req rpc.LogRequest) (rpc.LogResponse, error) {
 	if len(req.Data) > rpc.MaxLogPostBytes {
 		return rpc.LogResponse{}, starling.Invalidf("data", "%d bytes exceed the limit of %d", len(req.Data), rpc.MaxLogPostBytes)
 	}
-	d, err := c.term.state.Leased(s.cfg.FSM.View(), c.Name, c.ID, req.Lease)
+	d, err := c.Term.State.Leased(s.replica.View(), c.Name, c.ID, req.Lease)
 	if err != nil {
 		return rpc.LogResponse{}, err
 	}
-	now := c.term.now()
-	c.term.state.Builds.Beat(d.ID, d.Lease, now)
-	return rpc.LogResponse{Next: c.term.state.Logs.Append(d.ID, starling.BuildSection(d.Attempt), d.Lease, req.Offset, req.Data, now)}, nil
+	now := c.Term.Now()
+	c.Term.State.Builds.Beat(d.ID, d.Lease, now)
+	return rpc.LogResponse{Next: c.Term.State.Logs.Append(d.ID, starling.BuildSection(d.Attempt), d.Lease, req.Offset, req.Data, now)}, nil
 }
 
-func (s *Server) serveComplete(ctx context.Context, c *caller, req rpc.CompleteRequest) error {
-	done, inForce, err := c.term.state.Complete(s.cfg.FSM.View(), c.Name, c.ID, req)
+func (s *Service) serveComplete(ctx context.Context, c *rpcapi.Caller, req rpc.CompleteRequest) error {
+	done, inForce, err := c.Term.State.Complete(s.replica.View(), c.Name, c.ID, req)
 	if err != nil {
 		return err
 	}
 	if inForce {
-		if err := s.Artifacts.TakeAttestation(&done, req.Attestation); err != nil {
+		if err := s.cfg.Artifacts.TakeAttestation(&done, req.Attestation); err != nil {
 			return err
 		}
 		if err := s.checkBuilt(ctx, req.Artifact.Digest); err != nil {
 			return err
 		}
 	}
-	_, err = s.propose(ctx, "worker:"+c.Name, raftfsm.TypeJobComplete, done)
+	_, err = s.replica.Propose(ctx, "worker:"+c.Name, raftfsm.TypeJobComplete, done)
 	if errors.Is(err, raftnode.ErrServerTooOld) && done.SHA != "" && done.Artifact.SHA != "" {
 		done.SHA = "" // the record keeps the id of the tag, as it did before
-		_, err = s.propose(ctx, "worker:"+c.Name, raftfsm.TypeJobComplete, done)
+		_, err = s.replica.Propose(ctx, "worker:"+c.Name, raftfsm.TypeJobComplete, done)
 	}
 	return err
 }
@@ -205,10 +209,10 @@ func (s *Server) serveComplete(ctx context.Context, c *caller, req rpc.CompleteR
 // checkBuilt refuses a result whose manifest the caches lack: without it the artifact
 // would be replicated until the deadline. While they cannot be asked the worker is to
 // try again.
-func (s *Server) checkBuilt(ctx context.Context, artifact starling.Digest) error {
+func (s *Service) checkBuilt(ctx context.Context, artifact starling.Digest) error {
 	ctx, cancel := context.WithTimeout(ctx, artifacts.ManifestWithin)
 	defer cancel()
-	_, err := s.Artifacts.LocalManifest(ctx, artifact)
+	_, err := s.cfg.Artifacts.LocalManifest(ctx, artifact)
 	switch {
 	case errors.Is(err, starling.ErrNotFound):
 		return starling.Invalidf("artifact.digest", "the region's caches do not have the manifest of %s", artifact)
@@ -220,15 +224,15 @@ func (s *Server) checkBuilt(ctx context.Context, artifact starling.Digest) error
 	return nil
 }
 
-func (s *Server) serveFail(ctx context.Context, c *caller, req rpc.FailRequest) error {
-	d, err := c.term.state.Leased(s.cfg.FSM.View(), c.Name, c.ID, req.Lease)
+func (s *Service) serveFail(ctx context.Context, c *rpcapi.Caller, req rpc.FailRequest) error {
+	d, err := c.Term.State.Leased(s.replica.View(), c.Name, c.ID, req.Lease)
 	if err != nil {
 		return err
 	}
 	if req.Newer != "" {
-		return s.cancelLate(ctx, d, req.Newer)
+		return s.cfg.Pushes.CancelLate(ctx, d, req.Newer)
 	}
-	_, err = s.propose(ctx, "worker:"+c.Name, raftfsm.TypeJobFail, raftfsm.JobFail{
+	_, err = s.replica.Propose(ctx, "worker:"+c.Name, raftfsm.TypeJobFail, raftfsm.JobFail{
 		ID: d.ID, Lease: req.Lease, Reason: starling.Clip(req.Reason, starling.MaxReasonBytes), Log: req.Log, Sandboxed: req.Sandboxed,
 	})
 	return err

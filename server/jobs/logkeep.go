@@ -1,4 +1,4 @@
-package server
+package jobs
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/replica"
 )
 
 const (
@@ -17,34 +18,34 @@ const (
 
 // keepLogs stores the sections that have ended and that nobody else stores: those of
 // builds whose workers were lost. It does so from memory, once, so that they outlive this leader.
-func (t *term) keepLogs(ctx context.Context) error {
+func (s *Service) keepLogs(ctx context.Context, t *replica.Term) error {
 	for {
 		if err := retry.Sleep(ctx, keepLogsEvery); err != nil {
 			return err
 		}
-		v := t.s.cfg.FSM.View()
-		for _, id := range t.state.Logs.Ids() {
+		v := s.replica.View()
+		for _, id := range t.State.Logs.Ids() {
 			d, ok := v.Deployment(id)
-			if !ok || d.Home != t.s.cfg.Region {
+			if !ok || d.Home != s.replica.Region {
 				continue
 			}
-			for _, p := range t.state.Unstored(d) {
-				if err := t.storeLog(ctx, d.ID, &p); err != nil && ctx.Err() == nil {
-					t.s.cfg.Logger.Warn("cannot store a deployment's log", "deployment", d.ID, "section", p.Name, "err", err)
+			for _, p := range t.State.Unstored(d) {
+				if err := s.storeLog(ctx, t, d.ID, &p); err != nil && ctx.Err() == nil {
+					s.replica.Logger.Warn("cannot store a deployment's log", "deployment", d.ID, "section", p.Name, "err", err)
 				}
 			}
 		}
 	}
 }
 
-func (t *term) storeLog(ctx context.Context, id string, p *control.LogPiece) error {
+func (s *Service) storeLog(ctx context.Context, t *replica.Term, id string, p *control.LogPiece) error {
 	ctx, cancel := context.WithTimeout(ctx, storeLogWithin)
 	defer cancel()
 	log := starling.DigestOf(p.Live)
-	if err := t.s.cfg.Blobs.Put(ctx, log, p.Live); err != nil {
+	if err := s.cfg.Blobs.Put(ctx, log, p.Live); err != nil {
 		return err
 	}
-	_, err := t.s.propose(ctx, t.actor(), raftfsm.TypeLogStored, raftfsm.LogStored{
+	_, err := s.replica.Propose(ctx, t.Actor(), raftfsm.TypeLogStored, raftfsm.LogStored{
 		ID: id, Section: starling.LogSection{Name: p.Name, Log: log, Bytes: int64(len(p.Live))},
 	})
 	return err

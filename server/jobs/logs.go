@@ -1,4 +1,4 @@
-package server
+package jobs
 
 import (
 	"context"
@@ -24,7 +24,7 @@ func logEnds(d *starling.Deployment) bool {
 }
 
 // text returns what there is of a piece, from the caches where memory lacks any of it.
-func (s *Server) text(ctx context.Context, p *control.LogPiece) ([]byte, error) {
+func (s *Service) text(ctx context.Context, p *control.LogPiece) ([]byte, error) {
 	if p.Stored.IsZero() || p.Whole && len(p.Live) > 0 {
 		return p.Live, nil
 	}
@@ -37,9 +37,9 @@ func (s *Server) text(ctx context.Context, p *control.LogPiece) ([]byte, error) 
 
 // pieces returns a deployment, the sections of its log, and what is closed when there may
 // be more.
-func (s *Server) pieces(id string) (v raftfsm.View, d *starling.Deployment, all []control.LogPiece, more <-chan struct{}, err error) {
-	v = s.cfg.FSM.View()
-	d, ok := s.deployment(v, id)
+func (s *Service) pieces(id string) (v raftfsm.View, d *starling.Deployment, all []control.LogPiece, more <-chan struct{}, err error) {
+	v = s.replica.View()
+	d, ok := s.replica.FindDeployment(v, id)
 	if !ok {
 		return v, nil, nil, nil, fmt.Errorf("deployment %.80q: %w", id, starling.ErrNotFound)
 	}
@@ -47,15 +47,15 @@ func (s *Server) pieces(id string) (v raftfsm.View, d *starling.Deployment, all 
 		return v, nil, nil, nil, fmt.Errorf("%w: the log of deployment %s was deleted to meet the quota of app %s", starling.ErrNotFound, id, d.App)
 	}
 	var live []control.LiveCopy
-	if t, _ := s.leading(); t != nil && d.Home == s.cfg.Region {
-		live, more = t.state.Logs.Read(id)
+	if t := s.replica.LeaderTerm(); t != nil && d.Home == s.replica.Region {
+		live, more = t.State.Logs.Read(id)
 	}
 	return v, d, control.PiecesOf(d, live), more, nil
 }
 
-// Log implements httpapi.Backend: the sections of a log are read each for itself, so that
+// Log implements httpapi.Jobs: the sections of a log are read each for itself, so that
 // a reader goes on exactly where it was, at whatever server.
-func (s *Server) Log(ctx context.Context, id string, at starling.LogPlace) (starling.LogNews, error) {
+func (s *Service) Log(ctx context.Context, id string, at starling.LogPlace) (starling.LogNews, error) {
 	ctx, cancel := context.WithTimeout(ctx, logWait)
 	defer cancel()
 	for {
@@ -84,7 +84,7 @@ func (s *Server) Log(ctx context.Context, id string, at starling.LogPlace) (star
 		}
 		select {
 		case <-more: // nil: never
-		case <-s.cfg.FSM.Changed(v.Index()):
+		case <-s.replica.FSM.Changed(v.Index()):
 		case <-ctx.Done():
 			return news, nil
 		}
@@ -92,7 +92,7 @@ func (s *Server) Log(ctx context.Context, id string, at starling.LogPlace) (star
 }
 
 // chunkAfter returns what there is of a piece after some of its bytes, or why there is not.
-func (s *Server) chunkAfter(ctx context.Context, p *control.LogPiece, seen int64, room int) (starling.LogChunk, error) {
+func (s *Service) chunkAfter(ctx context.Context, p *control.LogPiece, seen int64, room int) (starling.LogChunk, error) {
 	c := starling.LogChunk{Section: p.Name, Offset: seen}
 	if p.Stored.IsZero() && p.Ended && len(p.Live) == 0 {
 		if seen == 0 {
@@ -120,9 +120,9 @@ func (s *Server) chunkAfter(ctx context.Context, p *control.LogPiece, seen int64
 	return c, nil
 }
 
-// BuildLog implements httpapi.Backend: the sections as one text. While it is written it is in the
+// BuildLog implements httpapi.Jobs: the sections as one text. While it is written it is in the
 // leader's memory; afterwards it is read from the caches, unless it is still here.
-func (s *Server) BuildLog(ctx context.Context, id string, offset int64) (starling.LogPart, error) {
+func (s *Service) BuildLog(ctx context.Context, id string, offset int64) (starling.LogPart, error) {
 	if offset < 0 {
 		return starling.LogPart{}, starling.Invalidf("offset", "%d is negative", offset)
 	}
@@ -143,7 +143,7 @@ func (s *Server) BuildLog(ctx context.Context, id string, offset int64) (starlin
 		}
 		select {
 		case <-more: // nil: never
-		case <-s.cfg.FSM.Changed(v.Index()):
+		case <-s.replica.FSM.Changed(v.Index()):
 		case <-ctx.Done():
 			return part, nil
 		}
@@ -153,7 +153,7 @@ func (s *Server) BuildLog(ctx context.Context, id string, offset int64) (starlin
 // partOf returns the text of all pieces from an offset on, maxLogPartBytes at most. A piece
 // follows the one before it once that has ended, so that an offset means the same to every
 // reader, whenever it reads.
-func (s *Server) partOf(ctx context.Context, pieces []control.LogPiece, offset int64) (starling.LogPart, error) {
+func (s *Service) partOf(ctx context.Context, pieces []control.LogPiece, offset int64) (starling.LogPart, error) {
 	part := starling.LogPart{Next: offset}
 	var before int64
 	for i := range pieces {
@@ -177,22 +177,4 @@ func (s *Server) partOf(ctx context.Context, pieces []control.LogPiece, offset i
 	part.Data = part.Data[:min(len(part.Data), maxLogPartBytes)]
 	part.Next = offset + int64(len(part.Data))
 	return part, nil
-}
-
-func (s *Server) WaitIndex(ctx context.Context, index uint64) uint64 {
-	for {
-		v := s.cfg.FSM.View()
-		if v.Index() > index {
-			return v.Index()
-		}
-		select {
-		case <-s.cfg.FSM.Changed(v.Index()):
-		case <-ctx.Done():
-			return s.cfg.FSM.View().Index()
-		}
-	}
-}
-
-func (s *Server) EventsAfter(index uint64, n, limit int) ([]starling.Event, bool) {
-	return s.cfg.FSM.View().EventsAfter(index, n, min(max(limit, 1), raftfsm.MaxListed))
 }

@@ -1,4 +1,4 @@
-package server
+package jobs_test
 
 import (
 	"context"
@@ -10,15 +10,17 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
 
 // readAll reads a log from a place on until there is no more for now.
-func readAll(t *testing.T, s *Server, id string, at starling.LogPlace) (got map[string]string, lost string, done bool) {
+func readAll(t *testing.T, s *server.Server, id string, at starling.LogPlace) (got map[string]string, lost string, done bool) {
 	t.Helper()
 	got = map[string]string{}
 	for {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-		news, err := s.Log(ctx, id, at)
+		news, err := s.Jobs.Log(ctx, id, at)
 		cancel()
 		if err != nil {
 			t.Fatal(err)
@@ -44,14 +46,14 @@ func readAll(t *testing.T, s *Server, id string, at starling.LogPlace) (got map[
 // nobody has any more is said.
 func TestALogOutlivesWorkersAndLeaders(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		b := oneRegion(t, 0)
-		b.app("web", nil)
-		b.submit("d1", "web", starling.Digest{})
-		b.must(raftfsm.TypeJoinTokenCreate, raftfsm.JoinTokenCreate{Token: starling.JoinToken{
-			ID: "jt", Hash: starling.DigestOf([]byte("x")), MaxUses: 1, CreatedAt: b.clock.Now(), ExpiresAt: b.clock.Now().Add(time.Hour),
+		b := servertest.OneRegion(t, 0)
+		b.App("web", nil)
+		b.Submit("d1", "web", starling.Digest{})
+		b.Must(raftfsm.TypeJoinTokenCreate, raftfsm.JoinTokenCreate{Token: starling.JoinToken{
+			ID: "jt", Hash: starling.DigestOf([]byte("x")), MaxUses: 1, CreatedAt: b.Clock.Now(), ExpiresAt: b.Clock.Now().Add(time.Hour),
 		}}) // level 2 is in use
-		term := b.elect()
-		w1 := clientOf(b.server, usWorker)
+		term := b.Elect()
+		w1 := servertest.ClientOf(b.Server, servertest.USWorker)
 		job, err := w1.Lease(t.Context(), rpc.LeaseRequest{})
 		if err != nil {
 			t.Fatal(err)
@@ -64,7 +66,7 @@ func TestALogOutlivesWorkersAndLeaders(t *testing.T) {
 		}
 		write(job.Lease, 0, "first\n")
 		at := starling.LogPlace{}
-		if got, _, done := readAll(t, b.server, "d1", at); got["build.1"] != "first\n" || done {
+		if got, _, done := readAll(t, b.Server, "d1", at); got["build.1"] != "first\n" || done {
 			t.Fatalf("%q, %v", got, done)
 		}
 		write(job.Lease, 6, "and last\n")
@@ -75,8 +77,8 @@ func TestALogOutlivesWorkersAndLeaders(t *testing.T) {
 		write(again.Lease, 0, "second\n")
 		ctx, cancel := context.WithCancel(t.Context())
 		kept := make(chan error, 1)
-		go func() { kept <- term.keepLogs(ctx) }()
-		stored := b.server.waitView(t.Context(), time.Minute, func(v raftfsm.View) bool {
+		go func() { kept <- b.Server.Jobs.KeepLogs(ctx, term) }()
+		stored := b.Server.Replica.WaitView(t.Context(), time.Minute, func(v raftfsm.View) bool {
 			d, _ := v.Deployment("d1")
 			return len(d.Logs) == 1
 		})
@@ -86,32 +88,32 @@ func TestALogOutlivesWorkersAndLeaders(t *testing.T) {
 			t.Fatal("the first attempt's log was not stored")
 		}
 
-		b.elect() // the next leader has no memory of it; the worker sends all of its own again
+		b.Elect() // the next leader has no memory of it; the worker sends all of its own again
 		write(again.Lease, 0, "second\nthird\n")
-		if got, lost, _ := readAll(t, b.server, "d1", at); got["build.1"] != "and last\n" || got["build.2"] != "second\nthird\n" || lost != "" {
+		if got, lost, _ := readAll(t, b.Server, "d1", at); got["build.1"] != "and last\n" || got["build.2"] != "second\nthird\n" || lost != "" {
 			t.Errorf("over attempts and leaders: %q, lost %q", got, lost)
 		}
 		final := "second\nthird\nthe end\n"
-		_ = b.blobs.Put(t.Context(), starling.DigestOf([]byte(final)), []byte(final))
+		_ = b.Blobs.Put(t.Context(), starling.DigestOf([]byte(final)), []byte(final))
 		if err := w1.Fail(t.Context(), "d1", rpc.FailRequest{Lease: again.Lease, Reason: "no", Log: starling.DigestOf([]byte(final))}); err != nil {
 			t.Fatal(err)
 		}
-		b.elect()
-		if got, lost, done := readAll(t, b.server, "d1", at); got["build.2"] != "the end\n" || got["build.1"] != "" || lost != "" || !done {
+		b.Elect()
+		if got, lost, done := readAll(t, b.Server, "d1", at); got["build.2"] != "the end\n" || got["build.1"] != "" || lost != "" || !done {
 			t.Errorf("after the end: %q, lost %q, done %v", got, lost, done)
 		}
-		if got, _, done := readAll(t, b.server, "d1", starling.LogPlace{}); got["build.1"] != "first\nand last\n" || got["build.2"] != final || !done {
+		if got, _, done := readAll(t, b.Server, "d1", starling.LogPlace{}); got["build.1"] != "first\nand last\n" || got["build.2"] != final || !done {
 			t.Errorf("all of it: %q, done %v", got, done)
 		}
-		part, err := b.server.BuildLog(t.Context(), "d1", 0)
+		part, err := b.Server.Jobs.BuildLog(t.Context(), "d1", 0)
 		if want := "first\nand last\n\n--- attempt 2 ---\n" + final; err != nil || string(part.Data) != want || !part.Done {
 			t.Errorf("as text: %q, %v", part.Data, err)
 		}
 
-		b.blobs.mu.Lock()
-		delete(b.blobs.chunks, starling.DigestOf([]byte(final)))
-		b.blobs.mu.Unlock()
-		if got, lost, done := readAll(t, b.server, "d1", starling.LogPlace{"build.2": 7}); got["build.1"] == "" || !strings.Contains(lost, "no longer in the caches") || !done {
+		b.Blobs.Mu.Lock()
+		delete(b.Blobs.Chunks, starling.DigestOf([]byte(final)))
+		b.Blobs.Mu.Unlock()
+		if got, lost, done := readAll(t, b.Server, "d1", starling.LogPlace{"build.2": 7}); got["build.1"] == "" || !strings.Contains(lost, "no longer in the caches") || !done {
 			t.Errorf("evicted: %q, lost %q, done %v", got, lost, done)
 		}
 	})
@@ -119,22 +121,22 @@ func TestALogOutlivesWorkersAndLeaders(t *testing.T) {
 
 // A worker and its leader that are lost together take what the build had printed with them.
 func TestALogThatNobodyHasIsSaidToBeLost(t *testing.T) {
-	b := oneRegion(t, 0)
-	b.app("web", nil)
-	b.submit("d1", "web", starling.Digest{})
-	b.elect()
-	w1 := clientOf(b.server, usWorker)
+	b := servertest.OneRegion(t, 0)
+	b.App("web", nil)
+	b.Submit("d1", "web", starling.Digest{})
+	b.Elect()
+	w1 := servertest.ClientOf(b.Server, servertest.USWorker)
 	if _, err := w1.Lease(t.Context(), rpc.LeaseRequest{}); err != nil {
 		t.Fatal(err)
 	}
-	b.elect()
+	b.Elect()
 	if _, err := w1.Lease(t.Context(), rpc.LeaseRequest{}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.server.Act(t.Context(), "ann", "d1", starling.ActionCancel, starling.ActionOptions{}); err != nil {
+	if _, err := b.Server.Deploy.Act(t.Context(), "ann", "d1", starling.ActionCancel, starling.ActionOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	if _, lost, done := readAll(t, b.server, "d1", starling.LogPlace{}); !strings.Contains(lost, "lost when its worker") || !done {
+	if _, lost, done := readAll(t, b.Server, "d1", starling.LogPlace{}); !strings.Contains(lost, "lost when its worker") || !done {
 		t.Errorf("lost %q, done %v", lost, done)
 	}
 }

@@ -1,4 +1,4 @@
-package server
+package jobs
 
 import (
 	"context"
@@ -11,22 +11,24 @@ import (
 	"github.com/starlingdeploy/starling/internal/broadcast"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
 const (
-	maxLooks   = 64              // at repositories, that wait for workers at a time
-	lookOffers = 4               // to so many workers at most, since one may be dead
-	offerEvery = 5 * time.Second // and the last has as long
+	maxRepositoryQueries = 64              // at repositories, that wait for workers at a time
+	maxQueryOffers       = 4               // to so many workers at most, since one may be dead
+	offerEvery           = 5 * time.Second // and the last has as long
 )
 
-// lookBoard passes questions about repositories to workers. The zero value is ready for use.
-type lookBoard struct {
+// repositoryQueries passes questions about repositories to workers. The zero value is ready for use.
+type repositoryQueries struct {
 	mu      sync.Mutex
-	open    []*openLook
+	open    []*repositoryQuery
 	offered broadcast.Signal
 }
 
-type openLook struct {
+type repositoryQuery struct {
 	rpc.Look
 	app    *starling.App
 	offers int      // workers that may have it by now
@@ -34,11 +36,11 @@ type openLook struct {
 	result chan rpc.LookResult
 }
 
-// Repository implements httpapi.Backend.
-func (s *Server) Repository(ctx context.Context, name, ref string) (*starling.Repository, error) {
-	t := s.leaderTerm()
+// Repository implements httpapi.Jobs.
+func (s *Service) Repository(ctx context.Context, name, ref string) (*starling.Repository, error) {
+	t := s.replica.LeaderTerm()
 	if t == nil {
-		return nil, fmt.Errorf("%s: %w", s.cfg.Name, starling.ErrNotLeader)
+		return nil, fmt.Errorf("%s: %w", s.replica.Name, starling.ErrNotLeader)
 	}
 	app, err := s.builtApp(name)
 	if err != nil {
@@ -47,11 +49,11 @@ func (s *Server) Repository(ctx context.Context, name, ref string) (*starling.Re
 	if ref == "" && app.Source.Branch != "" {
 		ref = "refs/heads/" + app.Source.Branch
 	}
-	return t.lookAt(ctx, app, rpc.Look{Ref: ref})
+	return s.queryRepository(ctx, t, app, rpc.Look{Ref: ref})
 }
 
-func (s *Server) builtApp(name string) (*starling.App, error) {
-	app, ok := s.App(name)
+func (s *Service) builtApp(name string) (*starling.App, error) {
+	app, ok := s.replica.App(name)
 	switch {
 	case !ok:
 		return nil, fmt.Errorf("app %.80q: %w", name, starling.ErrNotFound)
@@ -61,15 +63,15 @@ func (s *Server) builtApp(name string) (*starling.App, error) {
 	return app, nil
 }
 
-// lookAt has a worker look at an app's repository.
-func (t *term) lookAt(ctx context.Context, app *starling.App, q rpc.Look) (*starling.Repository, error) {
-	if t.state.LiveWorkers() == 0 {
+// queryRepository has a worker look at an app's repository.
+func (s *Service) queryRepository(ctx context.Context, t *replica.Term, app *starling.App, q rpc.Look) (*starling.Repository, error) {
+	if t.State.LiveWorkers() == 0 {
 		return nil, starling.Advise(fmt.Errorf("%w: region %s has no live worker to read the repository", starling.ErrConflict, app.Home), "start an agent with the worker role")
 	}
-	ctx, cancel := t.s.whileLeading(ctx, t)
+	ctx, cancel := t.Within(ctx)
 	defer cancel()
 	q.ID, q.Git = rand.Text(), app.Source.Git
-	r, err := t.looks.ask(ctx, &openLook{Look: q, app: app, result: make(chan rpc.LookResult, 1)})
+	r, err := stateOf(t).queries.ask(ctx, &repositoryQuery{Look: q, app: app, result: make(chan rpc.LookResult, 1)})
 	if err != nil {
 		return nil, err
 	}
@@ -77,13 +79,13 @@ func (t *term) lookAt(ctx context.Context, app *starling.App, q rpc.Look) (*star
 		return nil, starling.Advise(fmt.Errorf("%w: %s", starling.ErrConflict, starling.Clip(starling.MaskURLs(r.Problem), starling.MaxReasonBytes)), "check the name and the source of app %s", app.Name)
 	}
 	found := r.Plain()
-	t.subjects.keep(q.Git, found.Commits)
+	stateOf(t).commits.keep(q.Git, found.Commits)
 	return &found, nil
 }
 
-func (b *lookBoard) ask(ctx context.Context, l *openLook) (rpc.LookResult, error) {
+func (b *repositoryQueries) ask(ctx context.Context, l *repositoryQuery) (rpc.LookResult, error) {
 	defer b.withdraw(l)
-	for range lookOffers {
+	for range maxQueryOffers {
 		if !b.offer(l) {
 			return rpc.LookResult{}, &starling.BusyError{What: "too many repository lookups are waiting for workers"}
 		}
@@ -95,16 +97,16 @@ func (b *lookBoard) ask(ctx context.Context, l *openLook) (rpc.LookResult, error
 			return rpc.LookResult{}, fmt.Errorf("%w: %w", starling.ErrUnavailable, context.Cause(ctx))
 		}
 	}
-	return rpc.LookResult{}, starling.Advise(fmt.Errorf("%w: no worker read the repository within %s", starling.ErrConflict, lookOffers*offerEvery),
+	return rpc.LookResult{}, starling.Advise(fmt.Errorf("%w: no worker read the repository within %s", starling.ErrConflict, maxQueryOffers*offerEvery),
 		"try again: the first fetch can take longer and continues in the background; workers on an older version never respond")
 }
 
 // offer lets one more worker take a look; false: there is no room for it.
-func (b *lookBoard) offer(l *openLook) bool {
+func (b *repositoryQueries) offer(l *repositoryQuery) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if l.offers == 0 {
-		if len(b.open) >= maxLooks {
+		if len(b.open) >= maxRepositoryQueries {
 			return false
 		}
 		b.open = append(b.open, l)
@@ -114,14 +116,14 @@ func (b *lookBoard) offer(l *openLook) bool {
 	return true
 }
 
-func (b *lookBoard) withdraw(l *openLook) {
+func (b *repositoryQueries) withdraw(l *repositoryQuery) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.open = slices.DeleteFunc(b.open, func(o *openLook) bool { return o == l })
+	b.open = slices.DeleteFunc(b.open, func(o *repositoryQuery) bool { return o == l })
 }
 
 // take returns a look for a worker, or nil. One that may not build an app has no say in which commit people choose.
-func (b *lookBoard) take(worker string) *rpc.Look {
+func (b *repositoryQueries) take(worker string) *rpc.Look {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, l := range b.open {
@@ -134,7 +136,7 @@ func (b *lookBoard) take(worker string) *rpc.Look {
 }
 
 // end takes the first answer of a worker that was asked.
-func (b *lookBoard) end(worker, id string, r rpc.LookResult) {
+func (b *repositoryQueries) end(worker, id string, r rpc.LookResult) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, l := range b.open {
@@ -144,16 +146,16 @@ func (b *lookBoard) end(worker, id string, r rpc.LookResult) {
 	}
 }
 
-func (s *Server) serveLookLease(ctx context.Context, c *caller, _ struct{}) (*rpc.Look, error) {
+func (s *Service) serveLookLease(ctx context.Context, c *rpcapi.Caller, _ struct{}) (*rpc.Look, error) {
 	_, wait, err := c.Blocking()
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := s.whileLeading(ctx, c.term)
+	ctx, cancel := c.Term.Within(ctx)
 	defer cancel()
 	for over := time.After(wait); ; {
-		offered := c.term.looks.offered.Next()
-		if l := c.term.looks.take(c.Name); l != nil {
+		offered := stateOf(c.Term).queries.offered.Next()
+		if l := stateOf(c.Term).queries.take(c.Name); l != nil {
 			return l, nil
 		}
 		select {
@@ -166,7 +168,7 @@ func (s *Server) serveLookLease(ctx context.Context, c *caller, _ struct{}) (*rp
 	}
 }
 
-func (s *Server) serveLookEnd(_ context.Context, c *caller, result rpc.LookResult) error {
-	c.term.looks.end(c.Name, c.ID, result)
+func (s *Service) serveLookEnd(_ context.Context, c *rpcapi.Caller, result rpc.LookResult) error {
+	stateOf(c.Term).queries.end(c.Name, c.ID, result)
 	return nil
 }

@@ -1,4 +1,4 @@
-package server
+package jobs_test
 
 import (
 	"net/http"
@@ -11,23 +11,14 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
+	"github.com/starlingdeploy/starling/server/jobs"
 )
 
-func (b *bench) setWebSecret(name, value string) {
-	b.t.Helper()
-	sealed, err := b.server.sealer.Seal(sealedSecret("web", name), []byte(value))
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	b.clock.advance(time.Millisecond)
-	b.must(raftfsm.TypeSecretSet, raftfsm.SecretSet{App: "web", Name: name, Sealed: sealed})
-	b.clock.advance(time.Millisecond)
-}
-
 func TestChangedBuildSecretRebuilds(t *testing.T) {
-	b := oneRegion(t, 0)
-	b.elect()
-	b.app("web", func(a *starling.App) { a.Build.Secrets = []string{"KEY"} })
+	b := servertest.OneRegion(t, 0)
+	b.Elect()
+	b.App("web", func(a *starling.App) { a.Build.Secrets = []string{"KEY"} })
 	sha := strings.Repeat("1", 40)
 	for _, step := range []struct {
 		name, set, setDuringBuild string
@@ -42,25 +33,25 @@ func TestChangedBuildSecretRebuilds(t *testing.T) {
 		{name: "secret set during the last build", builds: true},
 	} {
 		if step.set != "" {
-			b.setWebSecret(step.set, step.name)
+			b.SetWebSecret(step.set, step.name)
 		}
-		d, _, err := b.server.Submit(t.Context(), "ann", starling.Submission{App: "web", SHA: sha, Rebuild: step.rebuild})
+		d, _, err := b.Server.Deploy.Submit(t.Context(), "ann", starling.Submission{App: "web", SHA: sha, Rebuild: step.rebuild})
 		if err != nil || d.CacheHit == step.builds {
 			t.Fatalf("%s: %+v, %v", step.name, d, err)
 		}
 		if step.builds {
-			d = b.must(raftfsm.TypeJobLease, raftfsm.JobLease{Worker: "w1"}).Deployment
-			if job := jobOf(b.fsm.View(), d); job.SHA != sha || job.Ref != "" {
+			d = b.Must(raftfsm.TypeJobLease, raftfsm.JobLease{Worker: "w1"}).Deployment
+			if job := jobs.JobOf(b.FSM.View(), d); job.SHA != sha || job.Ref != "" {
 				t.Errorf("%s: job %+v", step.name, job)
 			}
 			if step.setDuringBuild != "" {
-				b.setWebSecret(step.setDuringBuild, step.name)
+				b.SetWebSecret(step.setDuringBuild, step.name)
 			}
-			b.must(raftfsm.TypeJobComplete, raftfsm.JobComplete{ID: d.ID, Lease: d.Lease, Artifact: starling.Artifact{Digest: starling.DigestOf([]byte("out"))}})
+			b.Must(raftfsm.TypeJobComplete, raftfsm.JobComplete{ID: d.ID, Lease: d.Lease, Artifact: starling.Artifact{Digest: starling.DigestOf([]byte("out"))}})
 		}
-		b.must(raftfsm.TypeFinish, raftfsm.Finish{ID: d.ID, Phase: starling.PhaseCancelled})
+		b.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: d.ID, Phase: starling.PhaseCancelled})
 	}
-	if _, _, err := b.server.Submit(t.Context(), "ann", starling.Submission{App: "web", Artifact: b.artifact("v1"), Rebuild: true}); !starling.IsInvalid(err) {
+	if _, _, err := b.Server.Deploy.Submit(t.Context(), "ann", starling.Submission{App: "web", Artifact: b.Artifact("v1"), Rebuild: true}); !starling.IsInvalid(err) {
 		t.Errorf("rebuild of an artifact: %v", err)
 	}
 }
@@ -79,7 +70,7 @@ func TestHookGetsReferencedSecrets(t *testing.T) {
 	want := []string{"ARG", "DB", "LISTED", "OWN", "US"}
 	for _, scope := range []starling.HookScope{starling.HookRegion, starling.HookDeployment} {
 		run := &starling.HookRun{Scope: scope, Region: "us"}
-		spec, got := hookSpec(app, run)
+		spec, got := jobs.HookSpec(app, run)
 		if !slices.Equal(got, want) || !slices.Equal(run.Of(&spec.Deploy.Hooks).Secrets, want) || len(hook.Secrets) != 1 {
 			t.Errorf("%s: got %v, stored %v", scope, got, hook.Secrets)
 		}
@@ -87,15 +78,15 @@ func TestHookGetsReferencedSecrets(t *testing.T) {
 }
 
 func TestServerMasksOutputOfOlderAgents(t *testing.T) {
-	b := appWorld(t, 1, func(w http.ResponseWriter, _ *http.Request) {
+	b := servertest.AppWorld(t, 1, func(w http.ResponseWriter, _ *http.Request) {
 		_ = rpc.WriteLines(w).Write(rpc.OutputPart{Text: "old-value, new-value\n", At: "a.1"}) // a failure shows below
 	})
-	b.app("web", func(a *starling.App) { a.Deploy.Secrets = []string{"DB"} })
+	b.App("web", func(a *starling.App) { a.Deploy.Secrets = []string{"DB"} })
 	for _, value := range []string{"old-value", "new-value"} {
-		b.setWebSecret("DB", value)
-		b.submit(value, "web", b.artifact(value))
+		b.SetWebSecret("DB", value)
+		b.Submit(value, "web", b.Artifact(value))
 	}
-	read, err := b.server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web", Tail: 1})
+	read, err := b.Server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web", Tail: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,25 +97,25 @@ func TestServerMasksOutputOfOlderAgents(t *testing.T) {
 }
 
 func TestReleaseIsUnprovenAfterFailedRollback(t *testing.T) {
-	b := oneRegion(t, 0)
-	b.app("web", nil)
+	b := servertest.OneRegion(t, 0)
+	b.App("web", nil)
 	release := func(id, version string) {
-		b.clock.advance(time.Second)
-		b.submit(id, "web", b.artifact(version))
-		b.must(raftfsm.TypeStart, raftfsm.Start{ID: id})
-		b.must(raftfsm.TypePlaced, raftfsm.Placed{ID: id, Placing: starling.Placing{Name: "us", Placed: true}})
+		b.Clock.Advance(time.Second)
+		b.Submit(id, "web", b.Artifact(version))
+		b.Must(raftfsm.TypeStart, raftfsm.Start{ID: id})
+		b.Must(raftfsm.TypePlaced, raftfsm.Placed{ID: id, Placing: starling.Placing{Name: "us", Placed: true}})
 		for _, to := range []starling.Phase{starling.PhaseStaging, starling.PhaseRollingOut, starling.PhaseSucceeded} {
-			b.must(raftfsm.TypeAdvance, raftfsm.Advance{ID: id, From: b.deployment(id).Phase, To: to})
+			b.Must(raftfsm.TypeAdvance, raftfsm.Advance{ID: id, From: b.Deployment(id).Phase, To: to})
 		}
 	}
 	unproven := func() string {
-		g, _ := b.server.Goal("web")
-		return control.Unproven(b.fsm.View(), "web", map[string]rpc.Readiness{"us": {Health: rpc.GoalHealth{Generation: g.Generation, Targets: 1, Healthy: 1}}})
+		g, _ := b.Server.Replica.Goal("web")
+		return control.Unproven(b.FSM.View(), "web", map[string]rpc.Readiness{"us": {Health: rpc.GoalHealth{Generation: g.Generation, Targets: 1, Healthy: 1}}})
 	}
 	release("d1", "v1")
 	release("d2", "v2")
-	b.must(raftfsm.TypeSubmit, raftfsm.Submit{ID: "d3", App: "web", Rollback: true, Stepwise: true})
-	b.must(raftfsm.TypeFinish, raftfsm.Finish{ID: "d3", Phase: starling.PhaseFailed})
+	b.Must(raftfsm.TypeSubmit, raftfsm.Submit{ID: "d3", App: "web", Rollback: true, Stepwise: true})
+	b.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: "d3", Phase: starling.PhaseFailed})
 	if why := unproven(); !strings.Contains(why, "rollback d3") {
 		t.Errorf("after the rollback: %q", why)
 	}

@@ -1,10 +1,11 @@
-package server
+package jobs
 
 import (
 	"sync"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/replica"
 )
 
 // unsandboxed is why workers build without a sandbox, by their names. They say so whenever
@@ -14,8 +15,8 @@ type unsandboxed struct {
 	why map[string]string
 }
 
-// hear takes what a worker says; nothing: its builds have one, or it is of a version that does not tell.
-func (u *unsandboxed) hear(worker, why string) {
+// record takes what a worker says; nothing: its builds have one, or it is of a version that does not tell.
+func (u *unsandboxed) record(worker, why string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	switch {
@@ -29,8 +30,9 @@ func (u *unsandboxed) hear(worker, why string) {
 	}
 }
 
-// tell adds it to a worker's problem.
-func (u *unsandboxed) tell(n *starling.NodeStatus) {
+// AnnotateWorker adds to a worker's problem why its builds have no sandbox.
+func (s *Service) AnnotateWorker(t *replica.Term, n *starling.NodeStatus) {
+	u := &stateOf(t).unsandboxed
 	u.mu.Lock()
 	why := u.why[n.Name]
 	u.mu.Unlock()

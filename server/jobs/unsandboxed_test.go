@@ -1,4 +1,4 @@
-package server
+package jobs_test
 
 import (
 	"strings"
@@ -6,15 +6,16 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
 
 // A worker that cannot keep its builds in is seen in the list of nodes and by itself, until it can.
 func TestNodesTellOfWorkersWithoutASandbox(t *testing.T) {
-	b := newBench(t, "us", nil, node("us", "w1", starling.RoleWorker), node("us", "w2", starling.RoleWorker))
-	b.elect()
+	b := servertest.NewBench(t, "us", nil, servertest.Node("us", "w1", starling.RoleWorker), servertest.Node("us", "w2", starling.RoleWorker))
+	b.Elect()
 	problems := func() (all []string) {
-		for _, n := range b.server.Nodes(t.Context(), starling.NodeFilter{Role: starling.RoleWorker}) {
-			d, err := b.server.Node(t.Context(), n.Name)
+		for _, n := range b.Server.Fleet.Nodes(t.Context(), starling.NodeFilter{Role: starling.RoleWorker}) {
+			d, err := b.Server.Fleet.Node(t.Context(), n.Name)
 			if err != nil || d.Problem != n.Problem {
 				t.Errorf("%s by itself: %q, %v; in the list: %q", n.Name, d.Problem, err, n.Problem)
 			}
@@ -23,7 +24,7 @@ func TestNodesTellOfWorkersWithoutASandbox(t *testing.T) {
 		return all
 	}
 	ask := func(worker, why string) {
-		c := clientOf(b.server, node("us", worker, starling.RoleWorker))
+		c := servertest.ClientOf(b.Server, servertest.Node("us", worker, starling.RoleWorker))
 		if _, err := c.Lease(t.Context(), rpc.LeaseRequest{Unsandboxed: why}); err != nil {
 			t.Fatal(err)
 		}

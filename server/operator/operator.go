@@ -1,4 +1,4 @@
-package server
+package operator
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/reconnect"
+	"github.com/starlingdeploy/starling/server/secrets"
 )
 
 const (
@@ -20,76 +21,76 @@ const (
 	leaveLookEvery = 100 * time.Millisecond
 )
 
-func (s *Server) RaftPeers() ([]starling.RaftPeer, error) { return s.cfg.Raft.Peers() }
+func (s *Service) RaftPeers() ([]starling.RaftPeer, error) { return s.replica.Raft.Peers() }
 
-func (s *Server) RemovePeer(ctx context.Context, actor, name string) error {
-	s.cfg.Logger.Warn("removing a server from raft", "server", name, "actor", actor)
-	if err := s.cfg.Raft.RemovePeer(ctx, name); err != nil {
+func (s *Service) RemovePeer(ctx context.Context, actor, name string) error {
+	s.replica.Logger.Warn("removing a server from raft", "server", name, "actor", actor)
+	if err := s.replica.Raft.RemovePeer(ctx, name); err != nil {
 		return fmt.Errorf("remove %s: %w", name, err)
 	}
 	return s.keepOut(name)
 }
 
 // keepOut keeps a removed server from returning with its data.
-func (s *Server) keepOut(name string) error {
+func (s *Service) keepOut(name string) error {
 	if s.cfg.Removals == nil {
 		return nil
 	}
 	return s.cfg.Removals.Remove(name)
 }
 
-func (s *Server) TransferLeadership(ctx context.Context, actor, to string) error {
-	s.cfg.Logger.Warn("transferring leadership", "actor", actor, "to", to)
+func (s *Service) TransferLeadership(ctx context.Context, actor, to string) error {
+	s.replica.Logger.Warn("transferring leadership", "actor", actor, "to", to)
 	if to != "" {
-		return s.cfg.Raft.TransferLeadershipTo(ctx, to)
+		return s.replica.Raft.TransferLeadershipTo(ctx, to)
 	}
-	if err := s.cfg.Raft.TransferLeadership(ctx); err != nil {
+	if err := s.replica.Raft.TransferLeadership(ctx); err != nil {
 		return fmt.Errorf("transfer leadership: %w", err)
 	}
 	return nil
 }
 
-func (s *Server) JoinServers(_ context.Context, addrs []string) (int, error) {
+func (s *Service) JoinServers(_ context.Context, addrs []string) (int, error) {
 	if len(addrs) == 0 || len(addrs) > control.MaxServersPerRegion {
 		return 0, starling.Invalidf("addrs", "requires 1 to %d addresses", control.MaxServersPerRegion)
 	}
-	n, err := s.cfg.Members.Join(addrs)
+	n, err := s.replica.Members.Join(addrs)
 	if err != nil {
 		return n, fmt.Errorf("join: %w", err)
 	}
 	return n, nil
 }
 
-func (s *Server) ForceLeave(_ context.Context, name string) error {
+func (s *Service) ForceLeave(_ context.Context, name string) error {
 	if err := starling.CheckName("name", name); err != nil {
 		return err
 	}
-	if err := s.cfg.Members.ForceLeave(name); err != nil {
+	if err := s.replica.Members.ForceLeave(name); err != nil {
 		return fmt.Errorf("force %s to leave: %w", name, err)
 	}
 	return s.keepOut(name)
 }
 
-// LeaveServer implements httpapi.Backend: this server hands the lead over, leaves the
+// LeaveServer implements httpapi.Operator: this server hands the lead over, leaves the
 // gossip, waits until the others have taken it out of Raft, and stops.
-func (s *Server) LeaveServer(ctx context.Context, actor string) error {
+func (s *Service) LeaveServer(ctx context.Context, actor string) error {
 	if s.cfg.Stop == nil {
 		return fmt.Errorf("leave: %w: this server cannot stop itself", starling.ErrConflict)
 	}
 	if err := s.mayLeave(); err != nil {
 		return fmt.Errorf("leave: %w", err)
 	}
-	s.cfg.Logger.Warn("this server is leaving the cluster permanently", "actor", actor)
+	s.replica.Logger.Warn("this server is leaving the cluster permanently", "actor", actor)
 	ctx, cancel := context.WithTimeout(ctx, leaveWithin)
 	defer cancel()
 	if err := s.handOver(ctx); err != nil {
 		return fmt.Errorf("leave: %w", err)
 	}
-	if err := s.cfg.Members.Leave(); err != nil {
+	if err := s.replica.Members.Leave(); err != nil {
 		return fmt.Errorf("leave: %w", err)
 	}
 	for {
-		if peers, err := s.cfg.Raft.Peers(); err == nil && !slices.ContainsFunc(peers, s.isSelf) {
+		if peers, err := s.replica.Raft.Peers(); err == nil && !slices.ContainsFunc(peers, s.isSelf) {
 			s.cfg.Stop()
 			return nil
 		}
@@ -101,13 +102,13 @@ func (s *Server) LeaveServer(ctx context.Context, actor string) error {
 }
 
 // mayLeave refuses when the others would have no quorum by themselves.
-func (s *Server) mayLeave() error {
-	peers, err := s.cfg.Raft.Peers()
+func (s *Service) mayLeave() error {
+	peers, err := s.replica.Raft.Peers()
 	if err != nil {
 		return err
 	}
 	alive := map[string]bool{}
-	for _, n := range s.cfg.Members.Members() {
+	for _, n := range s.replica.Members.Members() {
 		alive[n.Name] = n.Alive
 	}
 	others, live := 0, 0
@@ -128,18 +129,18 @@ func (s *Server) mayLeave() error {
 	return nil
 }
 
-func (s *Server) isSelf(p starling.RaftPeer) bool { return p.Name == s.cfg.Name }
+func (s *Service) isSelf(p starling.RaftPeer) bool { return p.Name == s.replica.Name }
 
 // handOver sees that somebody else leads.
-func (s *Server) handOver(ctx context.Context) error {
+func (s *Service) handOver(ctx context.Context) error {
 	for {
-		changed := s.cfg.Raft.Leadership()
-		p, ok := s.cfg.Raft.Leader()
-		if ok && p.Name != s.cfg.Name {
+		changed := s.replica.Raft.Leadership()
+		p, ok := s.replica.Raft.Leader()
+		if ok && p.Name != s.replica.Name {
 			return nil
 		}
 		if ok {
-			if err := s.cfg.Raft.TransferLeadership(ctx); err != nil && !errors.Is(err, starling.ErrNotLeader) {
+			if err := s.replica.Raft.TransferLeadership(ctx); err != nil && !errors.Is(err, starling.ErrNotLeader) {
 				return err
 			}
 		}
@@ -151,38 +152,38 @@ func (s *Server) handOver(ctx context.Context) error {
 	}
 }
 
-func (s *Server) Health() (starling.RaftHealth, error) { return s.cfg.Raft.Health() }
+func (s *Service) Health() (starling.RaftHealth, error) { return s.replica.Raft.Health() }
 
-func (s *Server) StaleHealth(ctx context.Context) (starling.RaftHealth, error) {
-	return s.cfg.Raft.StaleHealth(ctx)
+func (s *Service) StaleHealth(ctx context.Context) (starling.RaftHealth, error) {
+	return s.replica.Raft.StaleHealth(ctx)
 }
 
-// SaveSnapshot implements httpapi.Backend: what was committed before the call is in it.
-func (s *Server) SaveSnapshot(ctx context.Context) (func(io.Writer) error, error) {
-	if err := s.cfg.Raft.Barrier(ctx); err != nil {
+// SaveSnapshot implements httpapi.Operator: what was committed before the call is in it.
+func (s *Service) SaveSnapshot(ctx context.Context) (func(io.Writer) error, error) {
+	if err := s.replica.Raft.Barrier(ctx); err != nil {
 		return nil, fmt.Errorf("save a snapshot: %w", err)
 	}
-	return s.cfg.FSM.View().WriteSnapshot, nil
+	return s.replica.View().WriteSnapshot, nil
 }
 
-// RestoreSnapshot implements httpapi.Backend. It reads the whole snapshot and checks it
+// RestoreSnapshot implements httpapi.Operator. It reads the whole snapshot and checks it
 // before anything changes.
-func (s *Server) RestoreSnapshot(ctx context.Context, actor string, rd io.Reader) (*starling.SnapshotInfo, error) {
-	if !s.cfg.Raft.IsLeader() {
+func (s *Service) RestoreSnapshot(ctx context.Context, actor string, rd io.Reader) (*starling.SnapshotInfo, error) {
+	if !s.replica.Raft.IsLeader() {
 		return nil, fmt.Errorf("restore: %w", starling.ErrNotLeader)
 	}
-	backup, err := raftfsm.ReadBackup(rd, s.cfg.Region)
+	backup, err := raftfsm.ReadBackup(rd, s.replica.Region)
 	if err != nil {
 		return nil, err
 	}
-	resume := s.Trail.PauseCommits()
+	resume := s.replica.Trail.PauseCommits()
 	defer resume()
 	view, changes, err := s.planRestore(ctx, actor, backup)
 	if err != nil {
 		return nil, err
 	}
-	s.cfg.Logger.Warn("replacing the region's state with a snapshot", "actor", actor, "index", view.Index())
-	if view, err = s.Trail.Restore(ctx, actor, view); err != nil {
+	s.replica.Logger.Warn("replacing the region's state with a snapshot", "actor", actor, "index", view.Index())
+	if view, err = s.replica.Trail.Restore(ctx, actor, view); err != nil {
 		return nil, err
 	}
 	info, err := view.Summary()
@@ -190,12 +191,12 @@ func (s *Server) RestoreSnapshot(ctx context.Context, actor string, rd io.Reader
 	return &info, err
 }
 
-// PreviewRestore implements httpapi.Backend.
-func (s *Server) PreviewRestore(ctx context.Context, actor string, rd io.Reader) (*starling.SnapshotInfo, error) {
-	if !s.cfg.Raft.IsLeader() {
+// PreviewRestore implements httpapi.Operator.
+func (s *Service) PreviewRestore(ctx context.Context, actor string, rd io.Reader) (*starling.SnapshotInfo, error) {
+	if !s.replica.Raft.IsLeader() {
 		return nil, fmt.Errorf("restore: %w", starling.ErrNotLeader)
 	}
-	backup, err := raftfsm.ReadBackup(rd, s.cfg.Region)
+	backup, err := raftfsm.ReadBackup(rd, s.replica.Region)
 	if err != nil {
 		return nil, err
 	}
@@ -209,19 +210,19 @@ func (s *Server) PreviewRestore(ctx context.Context, actor string, rd io.Reader)
 }
 
 // planRestore merges a backup with everything committed so far.
-func (s *Server) planRestore(ctx context.Context, actor string, b raftfsm.Backup) (raftfsm.View, []starling.RestoreChange, error) {
-	if err := s.cfg.Raft.Barrier(ctx); err != nil {
+func (s *Service) planRestore(ctx context.Context, actor string, b raftfsm.Backup) (raftfsm.View, []starling.RestoreChange, error) {
+	if err := s.replica.Raft.Barrier(ctx); err != nil {
 		return raftfsm.View{}, nil, fmt.Errorf("restore: %w", err)
 	}
-	live := s.cfg.FSM.View()
+	live := s.replica.View()
 	var orphans []starling.RestoreChange
-	if s.toCells != nil {
-		orphans, _ = reconnect.Orphans(ctx, s.toCells, b.View, live, s.ownServers())
+	if s.replica.ToCells != nil {
+		orphans, _ = reconnect.Orphans(ctx, s.replica.ToCells, b.View, live, s.replica.OwnServers())
 	}
-	next, changes, err := s.cfg.FSM.View().Restore(b, s.cfg.Now(), actor)
+	next, changes, err := s.replica.View().Restore(b, s.replica.Now(), actor)
 	if err != nil {
 		return next, nil, err
 	}
-	unreadable, err := UnreadableSecrets(next, s.sealer)
+	unreadable, err := secrets.Unreadable(next, s.replica.Sealer)
 	return next, slices.Concat(changes, unreadable, orphans), err
 }

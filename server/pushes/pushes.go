@@ -1,4 +1,4 @@
-package server
+package pushes
 
 import (
 	"context"
@@ -9,13 +9,14 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/archive"
+	"github.com/starlingdeploy/starling/server/deploy"
 )
 
 // Bounds of what is looked at for a push.
 const (
-	maxPushTries = 9  // deployments of one push, each after the one before could not be built
-	maxLookBack  = 32 // earlier deployments of its app
-	maxTold      = 16 // commits of them that a worker holds against the branch
+	maxPushTries      = 9  // deployments of one push, each after the one before could not be built
+	maxEarlierCommits = 16 // commits of them that a worker holds against the branch
 )
 
 const pushActor = "webhook:" // begins the actor of what pushes deploy
@@ -23,13 +24,13 @@ const pushActor = "webhook:" // begins the actor of what pushes deploy
 // deployPush deploys a commit that was pushed. Told again, a push finds its deployment; one
 // that could not be built is tried again. Pushes may be told out of order: the worker that
 // has the repository finds out, see toldBefore; of what was built before nobody asks one.
-func (s *Server) deployPush(ctx context.Context, actor string, req rpc.PushRequest) (rpc.PushAnswer, error) {
+func (s *Service) deployPush(ctx context.Context, actor string, req rpc.PushRequest) (rpc.PushAnswer, error) {
 	out := rpc.PushAnswer{PushDeployment: starling.PushDeployment{App: req.App}}
 	asked := starling.Submission{App: req.App, SHA: req.SHA, IdempotencyKey: req.IdempotencyKey}
 	if err := asked.Validate(); err != nil {
 		return out, err
 	}
-	v := s.cfg.FSM.View()
+	v := s.replica.View()
 	if app, ok := v.App(req.App); ok && !app.TakesPushes() { // the webhook's region may have an older copy
 		out.Ignored = fmt.Sprintf("app %s is an environment without a branch", req.App)
 		return out, nil
@@ -39,7 +40,7 @@ func (s *Server) deployPush(ctx context.Context, actor string, req rpc.PushReque
 	case err != nil:
 		return out, err
 	case had != nil && had.SHA != req.SHA && had.Ref != req.SHA:
-		return out, &starling.ReusedKeyError{Deployment: had.ID, Had: broughtBy(had), Asked: "a deployment of commit " + req.SHA}
+		return out, &starling.ReusedKeyError{Deployment: had.ID, Had: deploy.DescribeSource(had), Asked: "a deployment of commit " + req.SHA}
 	case had != nil && !unbuilt(had):
 		out.ID = had.ID
 		return out, nil
@@ -51,7 +52,7 @@ func (s *Server) deployPush(ctx context.Context, actor string, req rpc.PushReque
 		out.Ignored = fmt.Sprintf("the branch has moved on: deployment %s of app %s is for the newer commit %s", newest.ID, req.App, newest.SHA)
 		return out, nil
 	}
-	if err := s.checkPorts(ctx, v, req.App); err != nil {
+	if err := s.cfg.Deploy.CheckPorts(ctx, v, req.App); err != nil {
 		return out, err
 	}
 	// One push has one key for all apps that it deploys.
@@ -59,7 +60,7 @@ func (s *Server) deployPush(ctx context.Context, actor string, req rpc.PushReque
 	if app, ok := v.App(req.App); ok && app.Deploy.Strategy.Approvers != nil && app.Deploy.Strategy.Approvers.ExcludePusher {
 		sub.From = starling.Origin{Pusher: req.Pusher, PusherEmail: req.PusherEmail} // older servers would drop these of other apps
 	}
-	d, isNew, err := s.submit(ctx, actor, sub)
+	d, isNew, err := s.cfg.Deploy.Enqueue(ctx, actor, sub)
 	if err != nil {
 		return out, err
 	}
@@ -81,7 +82,7 @@ func pushTry(v raftfsm.View, req *rpc.PushRequest) (key string, had *starling.De
 		}
 		d := l.Deployment
 		if d == nil {
-			if d, err = submittedLongAgo(l, key); err != nil {
+			if d, err = archive.Submitted(l, key); err != nil {
 				return key, had, err
 			}
 		}
@@ -95,19 +96,19 @@ func pushTry(v raftfsm.View, req *rpc.PushRequest) (key string, had *starling.De
 // unbuilt reports whether a deployment failed before there was anything to deploy, as when the
 // git host did not serve its commit. What a person has cancelled or aborted stays so.
 func unbuilt(d *starling.Deployment) bool {
-	return d.Phase == starling.PhaseFailed && d.Artifact.IsZero() && !strings.HasPrefix(d.Reason, endText(starling.ActionAbort, ""))
+	return d.Phase == starling.PhaseFailed && d.Artifact.IsZero() && !strings.HasPrefix(d.Reason, deploy.EndText(starling.ActionAbort, ""))
 }
 
 // movedOn returns the newest deployment of an app if a push brings nothing after it: the same
 // commit, told by another webhook or under another ID, or one that was built before and came
 // earlier, since the branch's head until then is older than the newest. nil: it is to be
 // deployed; a worker looks at the branch if it has to build it.
-func (s *Server) movedOn(v raftfsm.View, req *rpc.PushRequest) *starling.Deployment {
+func (s *Service) movedOn(v raftfsm.View, req *rpc.PushRequest) *starling.Deployment {
 	app, ok := v.App(req.App)
 	if !ok || req.Before == "" {
 		return nil
 	}
-	earlier := bringing(s.Deployments(starling.DeploymentFilter{App: req.App, Limit: maxLookBack}))
+	earlier := effectiveDeployments(s.replica.Deployments(starling.DeploymentFilter{App: req.App, Limit: deploy.MaxLookBack}))
 	if len(earlier) == 0 {
 		return nil
 	}
@@ -121,27 +122,27 @@ func (s *Server) movedOn(v raftfsm.View, req *rpc.PushRequest) *starling.Deploym
 	return nil
 }
 
-// bringing returns those of ds that have brought a commit, or still may. It changes ds.
-func bringing(ds []*starling.Deployment) []*starling.Deployment {
+// effectiveDeployments returns those of ds that have brought a commit, or still may. It changes ds.
+func effectiveDeployments(ds []*starling.Deployment) []*starling.Deployment {
 	return slices.DeleteFunc(ds, func(d *starling.Deployment) bool {
 		gone := d.Phase == starling.PhaseFailed || d.Phase == starling.PhaseCancelled && d.SupersededBy == ""
 		return gone || d.SHA == "" || d.RollbackOf != ""
 	})
 }
 
-// toldBefore lists commits that an app was given before a push: if the branch has one of them
+// EarlierCommits lists commits that an app was given before a push: if the branch has one of them
 // after the push's, that was told late.
-func toldBefore(v raftfsm.View, d *starling.Deployment) []string {
+func EarlierCommits(v raftfsm.View, d *starling.Deployment) []string {
 	if !strings.HasPrefix(d.Actor, pushActor) || d.Ref != "" {
 		return nil
 	}
 	var told []string
 	add := func(sha string) {
-		if sha != "" && sha != d.SHA && !slices.Contains(told, sha) && len(told) < maxTold {
+		if sha != "" && sha != d.SHA && !slices.Contains(told, sha) && len(told) < maxEarlierCommits {
 			told = append(told, sha)
 		}
 	}
-	for _, e := range bringing(v.Deployments(starling.DeploymentFilter{App: d.App, Before: d.ID, Limit: maxLookBack})) {
+	for _, e := range effectiveDeployments(v.Deployments(starling.DeploymentFilter{App: d.App, Before: d.ID, Limit: deploy.MaxLookBack})) {
 		add(e.SHA)
 	}
 	for _, r := range v.Releases(d.App) { // whose deployments may be in the archive
@@ -150,28 +151,28 @@ func toldBefore(v raftfsm.View, d *starling.Deployment) []string {
 	return told
 }
 
-// cancelLate cancels the deployment of a push that was told after that of a newer commit.
-func (s *Server) cancelLate(ctx context.Context, d *starling.Deployment, newer string) error {
+// CancelLate cancels the deployment of a push that was told after that of a newer commit.
+func (s *Service) CancelLate(ctx context.Context, d *starling.Deployment, newer string) error {
 	if err := starling.CheckSHA(newer); err != nil {
 		return err
 	}
-	if err := s.bringBack(ctx, d, newer); err != nil {
+	if err := s.resubmit(ctx, d, newer); err != nil {
 		return err
 	}
-	_, err := s.propose(ctx, d.Actor, raftfsm.TypeFinish, raftfsm.Finish{
+	_, err := s.replica.Propose(ctx, d.Actor, raftfsm.TypeFinish, raftfsm.Finish{
 		ID: d.ID, Phase: starling.PhaseCancelled, Reason: "the branch has moved on: commit " + newer + " is newer, and its push was received earlier",
 	})
 	return err
 }
 
-// bringBack submits a commit again that late, told after it, has superseded in the queue.
-func (s *Server) bringBack(ctx context.Context, late *starling.Deployment, commit string) error {
-	v := s.cfg.FSM.View()
+// resubmit submits a commit again that late, told after it, has superseded in the queue.
+func (s *Service) resubmit(ctx context.Context, late *starling.Deployment, commit string) error {
+	v := s.replica.View()
 	if ds := v.Deployments(starling.DeploymentFilter{App: late.App, Limit: 1}); len(ds) == 0 || ds[0].ID != late.ID {
 		return nil // whatever came since decides
 	}
 	var from starling.Origin
-	for _, d := range bringing(v.Deployments(starling.DeploymentFilter{App: late.App, Before: late.ID, Limit: maxLookBack})) {
+	for _, d := range effectiveDeployments(v.Deployments(starling.DeploymentFilter{App: late.App, Before: late.ID, Limit: deploy.MaxLookBack})) {
 		if d.SHA == commit && d.SupersededBy == "" {
 			return nil
 		}
@@ -179,6 +180,6 @@ func (s *Server) bringBack(ctx context.Context, late *starling.Deployment, commi
 			from.Pusher, from.PusherEmail = d.From.Pusher, d.From.PusherEmail
 		}
 	}
-	_, _, err := s.submit(ctx, late.Actor, raftfsm.Submit{App: late.App, SHA: commit, IdempotencyKey: "newer-than-" + late.ID, From: from})
+	_, _, err := s.cfg.Deploy.Enqueue(ctx, late.Actor, raftfsm.Submit{App: late.App, SHA: commit, IdempotencyKey: "newer-than-" + late.ID, From: from})
 	return err
 }

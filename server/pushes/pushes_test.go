@@ -1,4 +1,4 @@
-package server
+package pushes_test
 
 import (
 	"fmt"
@@ -12,32 +12,35 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
+	"github.com/starlingdeploy/starling/server/pushes"
+	"github.com/starlingdeploy/starling/server/replica"
 )
 
 // pusher is a GitLab repository whose webhook a bench has, and a worker that builds for it.
 type pusher struct {
-	*bench
-	term   *term
+	*servertest.Bench
+	term   *replica.Term
 	hook   *starling.IssuedWebhook
 	worker *rpc.Client
 }
 
 func newPusher(t *testing.T, change func(*starling.App)) *pusher {
 	t.Helper()
-	b := oneRegion(t, 1)
-	t.Cleanup(b.server.poster.Close)
-	term := b.elect()
-	b.app("web", func(a *starling.App) {
+	b := servertest.OneRegion(t, 1)
+	t.Cleanup(b.Server.Replica.Poster.Close)
+	term := b.Elect()
+	b.App("web", func(a *starling.App) {
 		a.Source.Branch = "main"
 		if change != nil {
 			change(a)
 		}
 	})
-	hook, err := b.server.CreateWebhook(t.Context(), "ann", starling.NewWebhook{Name: "gl", Kind: starling.WebhookGitLab})
+	hook, err := b.Server.Pushes.CreateWebhook(t.Context(), "ann", starling.NewWebhook{Name: "gl", Kind: starling.WebhookGitLab})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &pusher{b, term, hook, clientOf(b.server, node("us", "w1", starling.RoleWorker))}
+	return &pusher{b, term, hook, servertest.ClientOf(b.Server, servertest.Node("us", "w1", starling.RoleWorker))}
 }
 
 // commit returns the ID of a commit by its number.
@@ -50,43 +53,43 @@ func (p *pusher) tell(key string, before, after int) (*starling.PushOutcome, err
 	h.Set("X-Gitlab-Token", p.hook.Secret)
 	h.Set("Idempotency-Key", key)
 	body := fmt.Sprintf(`{"ref":"refs/heads/main","before":%q,"after":%q,"project":{"git_http_url":"https://git.example/web"}}`, commit(before), commit(after))
-	return p.server.ReceivePush(p.t.Context(), "gl", h, []byte(body))
+	return p.Server.Pushes.ReceivePush(p.T.Context(), "gl", h, []byte(body))
 }
 
 // deploys tells of a push and returns its deployment.
 func (p *pusher) deploys(key string, before, after int) starling.PushDeployment {
-	p.t.Helper()
+	p.T.Helper()
 	out, err := p.tell(key, before, after)
 	if err != nil || len(out.Deployments) != 1 {
-		p.t.Fatalf("%d to %d: %+v, %v", before, after, out, err)
+		p.T.Fatalf("%d to %d: %+v, %v", before, after, out, err)
 	}
 	return out.Deployments[0]
 }
 
 func (p *pusher) job() *rpc.Job {
-	p.t.Helper()
-	job, err := p.worker.Lease(p.t.Context(), rpc.LeaseRequest{})
+	p.T.Helper()
+	job, err := p.worker.Lease(p.T.Context(), rpc.LeaseRequest{})
 	if err != nil || job == nil {
-		p.t.Fatalf("%+v, %v", job, err)
+		p.T.Fatalf("%+v, %v", job, err)
 	}
 	return job
 }
 
 // build has a worker build the next job, and all machines run it.
 func (p *pusher) build() {
-	p.t.Helper()
+	p.T.Helper()
 	job := p.job()
-	if err := complete(p.t, p.bench, p.worker, job, job.SHA); err != nil {
-		p.t.Fatal(err)
+	if err := servertest.Complete(p.T, p.Bench, p.worker, job, job.SHA); err != nil {
+		p.T.Fatal(err)
 	}
-	p.rollOut(p.term, job.Deployment, "m0")
+	p.RollOut(p.term, job.Deployment, "m0")
 }
 
 func (p *pusher) fail(job *rpc.Job, req rpc.FailRequest) {
-	p.t.Helper()
+	p.T.Helper()
 	req.Lease = job.Lease
-	if err := p.worker.Fail(p.t.Context(), job.Deployment, req); err != nil {
-		p.t.Fatal(err)
+	if err := p.worker.Fail(p.T.Context(), job.Deployment, req); err != nil {
+		p.T.Fatal(err)
 	}
 }
 
@@ -97,16 +100,16 @@ func TestPushesToldLate(t *testing.T) {
 	p.deploys("k3", 2, 3)
 	p.build()
 	for _, n := range []int{1, 2} {
-		p.depose()
-		p.term = p.elect()
+		p.Depose()
+		p.term = p.Elect()
 		late := p.deploys(fmt.Sprint("k", n), n-1, n)
 		job := p.job()
 		if job.SHA != commit(n) || !slices.Equal(job.Told, []string{commit(3)}) {
 			t.Fatalf("%+v", job)
 		}
 		p.fail(job, rpc.FailRequest{Reason: "late", Newer: commit(3)})
-		d := p.deployment(late.ID)
-		if wantPhase(t, d, starling.PhaseCancelled); !strings.Contains(d.Reason, commit(3)) {
+		d := p.Deployment(late.ID)
+		if servertest.WantPhase(t, d, starling.PhaseCancelled); !strings.Contains(d.Reason, commit(3)) {
 			t.Errorf("reason: %s", d.Reason)
 		}
 	}
@@ -128,7 +131,7 @@ func TestPushesOfBuiltCommits(t *testing.T) {
 		p.deploys(fmt.Sprint("k", n+1), n, n+1)
 		p.build()
 	}
-	newest := p.server.Deployments(starling.DeploymentFilter{App: "web", Limit: 1})[0]
+	newest := p.Server.Replica.Deployments(starling.DeploymentFilter{App: "web", Limit: 1})[0]
 	if again := p.deploys("another hook's", 2, 3); again.Created || again.ID != newest.ID {
 		t.Errorf("the newest, told by another webhook: %+v", again)
 	}
@@ -136,14 +139,14 @@ func TestPushesOfBuiltCommits(t *testing.T) {
 		t.Errorf("an older one under another key: %+v, %v", out, err)
 	}
 	back := p.deploys("back", 3, 2)
-	if d := p.deployment(back.ID); !back.Created || !d.CacheHit || d.SHA != commit(2) {
+	if d := p.Deployment(back.ID); !back.Created || !d.CacheHit || d.SHA != commit(2) {
 		t.Fatalf("the branch was forced back: %+v", d)
 	}
-	p.rollOut(p.term, back.ID, "m0")
+	p.RollOut(p.term, back.ID, "m0")
 	if forth := p.deploys("forth", 2, 3); !forth.Created {
 		t.Error("and forth again: nothing is deployed")
 	} else {
-		p.rollOut(p.term, forth.ID, "m0")
+		p.RollOut(p.term, forth.ID, "m0")
 	}
 	if anew := p.deploys("anew", 0, 1); !anew.Created {
 		t.Error("the branch was deleted and made anew of an old commit: nothing is deployed")
@@ -167,24 +170,24 @@ func TestPushesSentAgain(t *testing.T) {
 	if again := p.deploys("k", 0, 1); again.Created || again.ID != second.ID {
 		t.Errorf("after a success: %+v", again)
 	}
-	if _, err := p.tell("k", 1, 2); !reusedKeyOf(err, second.ID) {
+	if _, err := p.tell("k", 1, 2); !servertest.ReusedKeyOf(err, second.ID) {
 		t.Errorf("its key with another commit: %v", err)
 	}
 	for _, a := range []starling.Action{starling.ActionCancel, starling.ActionAbort} {
 		ended := p.deploys(string(a), 1, 2)
-		if _, err := p.server.Act(t.Context(), "ann", ended.ID, a, starling.ActionOptions{}); err != nil {
+		if _, err := p.Server.Deploy.Act(t.Context(), "ann", ended.ID, a, starling.ActionOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		if again := p.deploys(string(a), 1, 2); again.Created || again.ID != ended.ID {
 			t.Errorf("after %s: %+v", a, again)
 		}
 	}
-	for range maxPushTries + 1 {
+	for range pushes.MaxPushTries + 1 {
 		if d := p.deploys("never", 2, 9); d.Created {
 			p.fail(p.job(), rpc.FailRequest{Reason: "no such commit"})
 		}
 	}
-	if n := len(p.server.Deployments(starling.DeploymentFilter{App: "web"})); n != 2+2+maxPushTries {
+	if n := len(p.Server.Replica.Deployments(starling.DeploymentFilter{App: "web"})); n != 2+2+pushes.MaxPushTries {
 		t.Errorf("%d deployments", n)
 	}
 }
@@ -195,7 +198,7 @@ func TestALatePushSupersedesNothing(t *testing.T) {
 
 	newer := p.deploys("k2", 1, 2)
 	late := p.deploys("k1", 0, 1)
-	if d := p.deployment(newer.ID); d.SupersededBy != late.ID {
+	if d := p.Deployment(newer.ID); d.SupersededBy != late.ID {
 		t.Fatalf("%+v", d)
 	}
 	job := p.job()
@@ -203,7 +206,7 @@ func TestALatePushSupersedesNothing(t *testing.T) {
 		t.Fatalf("%+v", job)
 	}
 	p.fail(job, rpc.FailRequest{Reason: "late", Newer: commit(2)})
-	wantPhase(t, p.deployment(late.ID), starling.PhaseCancelled)
+	servertest.WantPhase(t, p.Deployment(late.ID), starling.PhaseCancelled)
 	if job := p.job(); job.SHA != commit(2) {
 		t.Errorf("%+v", job)
 	}
@@ -219,7 +222,7 @@ func TestTheNewestCommitWinsInAnyOrder(t *testing.T) {
 		p := newPusher(t, func(a *starling.App) {
 			a.Deploy.Strategy.Queue = rapid.SampledFrom([]starling.Queue{starling.QueueEvery, starling.QueueLatest}).Draw(rt, "queue")
 		})
-		defer p.depose()
+		defer p.Depose()
 
 		work := func() bool {
 			job, err := p.worker.Lease(t.Context(), rpc.LeaseRequest{})
@@ -237,10 +240,10 @@ func TestTheNewestCommitWinsInAnyOrder(t *testing.T) {
 				p.fail(job, rpc.FailRequest{Reason: "late", Newer: newest})
 				return true
 			}
-			if err := complete(t, p.bench, p.worker, job, job.SHA); err != nil {
+			if err := servertest.Complete(t, p.Bench, p.worker, job, job.SHA); err != nil {
 				rt.Fatal(err)
 			}
-			p.rollOut(p.term, job.Deployment, "m0")
+			p.RollOut(p.term, job.Deployment, "m0")
 			return true
 		}
 		for _, n := range rapid.Permutation([]int{1, 2, 3, 4, head}).Draw(rt, "told") {
@@ -255,7 +258,7 @@ func TestTheNewestCommitWinsInAnyOrder(t *testing.T) {
 		}
 		for work() {
 		}
-		if r, ok := p.fsm.View().Release("web"); !ok || r.SHA != commit(head) {
+		if r, ok := p.FSM.View().Release("web"); !ok || r.SHA != commit(head) {
 			rt.Fatalf("%+v runs", r)
 		}
 	})
@@ -266,18 +269,18 @@ func TestPushesSentAgainLongAfter(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	p := newPusher(t, nil)
-	p.server.cfg.History.Recent = 100
+	p.Server.Replica.History.Recent = 100
 	done := p.deploys("done", 0, 1)
 	p.build()
 	p.deploys("next", 1, 2) // what runs is not archived
 	p.build()
 	failed := p.deploys("failed", 2, 3)
 	p.fail(p.job(), rpc.FailRequest{Reason: "no such commit"})
-	p.past(700)
-	if p.tidy(p.term) == 0 {
+	p.Past(700)
+	if p.Tidy(p.term) == 0 {
 		t.Fatal("nothing was archived")
 	}
-	if _, ok := p.fsm.View().Deployment(done.ID); ok {
+	if _, ok := p.FSM.View().Deployment(done.ID); ok {
 		t.Fatal("the push's deployment is not in the archive")
 	}
 	if again := p.deploys("done", 0, 1); again.Created || again.ID != done.ID {

@@ -1,4 +1,4 @@
-package server
+package pushes
 
 import (
 	"context"
@@ -9,40 +9,40 @@ import (
 	"github.com/starlingdeploy/starling/server/seal"
 )
 
-// RotateWebhook implements httpapi.Backend.
-func (s *Server) RotateWebhook(ctx context.Context, actor, name string, r starling.SecretRotation) (*starling.RotatedSecret, error) {
-	hook, ok := s.cfg.FSM.View().Webhook(name)
+// RotateWebhook implements httpapi.Pushes.
+func (s *Service) RotateWebhook(ctx context.Context, actor, name string, r starling.SecretRotation) (*starling.RotatedSecret, error) {
+	hook, ok := s.replica.View().Webhook(name)
 	if !ok {
-		return nil, fmt.Errorf("webhook %.80q: %w in region %s", name, starling.ErrNotFound, s.cfg.Region)
+		return nil, fmt.Errorf("webhook %.80q: %w in region %s", name, starling.ErrNotFound, s.replica.Region)
 	}
 	asNew := starling.NewWebhook{Name: name, Kind: hook.Kind, Secret: r.Secret}
 	if err := asNew.Check(); err != nil {
 		return nil, err
 	}
 	var secrets seal.SharedSecret
-	if err := s.sealer.Open("webhook "+name, hook.Sealed, &secrets); err != nil {
+	if err := s.replica.Sealer.Open("webhook "+name, hook.Sealed, &secrets); err != nil {
 		return nil, err
 	}
-	out, err := secrets.Rotate(s.cfg.Now(), hook.OldUntil, r, func() (string, error) { return s.newHookSecret(hook.Kind) })
+	out, err := secrets.Rotate(s.replica.Now(), hook.OldUntil, r, func() (string, error) { return s.newHookSecret(hook.Kind) })
 	if err != nil {
 		return nil, err
 	}
-	sealed, err := s.sealer.Seal("webhook "+name, secrets)
+	sealed, err := s.replica.Sealer.Seal("webhook "+name, secrets)
 	if err != nil {
 		return nil, err
 	}
-	_, err = s.propose(ctx, actor, raftfsm.TypeWebhookRotate, raftfsm.SecretRotate{Name: name, Was: starling.DigestOf(hook.Sealed), Sealed: sealed, OldUntil: out.OldUntil})
+	_, err = s.replica.Propose(ctx, actor, raftfsm.TypeWebhookRotate, raftfsm.SecretRotate{Name: name, Was: starling.DigestOf(hook.Sealed), Sealed: sealed, OldUntil: out.OldUntil})
 	return out, err
 }
 
-// believe has verify try a webhook's secret and, during an overlap, the one before.
-func (s *Server) believe(hook *starling.Webhook, verify func(secret string) error) error {
+// verifyWithSecrets has verify try a webhook's secret and, during an overlap, the one before.
+func (s *Service) verifyWithSecrets(hook *starling.Webhook, verify func(secret string) error) error {
 	var secrets seal.SharedSecret
-	if err := s.sealer.Open("webhook "+hook.Name, hook.Sealed, &secrets); err != nil {
+	if err := s.replica.Sealer.Open("webhook "+hook.Name, hook.Sealed, &secrets); err != nil {
 		return err
 	}
 	err := verify(secrets.Secret)
-	if err != nil && secrets.Old != "" && s.cfg.Now().Before(hook.OldUntil) && verify(secrets.Old) == nil {
+	if err != nil && secrets.Old != "" && s.replica.Now().Before(hook.OldUntil) && verify(secrets.Old) == nil {
 		return nil
 	}
 	return err

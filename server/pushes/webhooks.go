@@ -1,4 +1,4 @@
-package server
+package pushes
 
 import (
 	"context"
@@ -11,13 +11,14 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/route"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 	"github.com/starlingdeploy/starling/server/seal"
 	"github.com/starlingdeploy/starling/webhook"
 )
 
-func (s *Server) Webhooks() []*starling.Webhook { return s.cfg.FSM.View().Webhooks() }
+func (s *Service) Webhooks() []*starling.Webhook { return s.replica.View().Webhooks() }
 
-func (s *Server) CreateWebhook(ctx context.Context, actor string, n starling.NewWebhook) (*starling.IssuedWebhook, error) {
+func (s *Service) CreateWebhook(ctx context.Context, actor string, n starling.NewWebhook) (*starling.IssuedWebhook, error) {
 	if err := n.Check(); err != nil {
 		return nil, err
 	}
@@ -29,11 +30,11 @@ func (s *Server) CreateWebhook(ctx context.Context, actor string, n starling.New
 		}
 		secret = text
 	}
-	sealed, err := s.sealer.Seal("webhook "+n.Name, seal.SharedSecret{Secret: secret})
+	sealed, err := s.replica.Sealer.Seal("webhook "+n.Name, seal.SharedSecret{Secret: secret})
 	if err != nil {
 		return nil, err
 	}
-	res, err := s.propose(ctx, actor, raftfsm.TypeWebhookCreate, raftfsm.WebhookCreate{
+	res, err := s.replica.Propose(ctx, actor, raftfsm.TypeWebhookCreate, raftfsm.WebhookCreate{
 		Webhook: starling.Webhook{Name: n.Name, Kind: n.Kind, Apps: n.Apps, Sealed: sealed},
 	})
 	if err != nil {
@@ -44,29 +45,29 @@ func (s *Server) CreateWebhook(ctx context.Context, actor string, n starling.New
 
 // newHookSecret makes a secret in the form that a kind's senders take. For GitLab, that of Standard Webhooks would
 // be a signing token, which only GitLab makes.
-func (s *Server) newHookSecret(kind starling.WebhookKind) (string, error) {
+func (s *Service) newHookSecret(kind starling.WebhookKind) (string, error) {
 	if kind == starling.WebhookGeneric {
-		return s.sealer.NewSigningSecret()
+		return s.replica.Sealer.NewSigningSecret()
 	}
-	return s.random(seal.SecretBytes)
+	return s.replica.Random(seal.SecretBytes)
 }
 
-func (s *Server) DeleteWebhook(ctx context.Context, actor, name string) error {
-	_, err := s.propose(ctx, actor, raftfsm.TypeWebhookDelete, raftfsm.WebhookDelete{Name: name})
+func (s *Service) DeleteWebhook(ctx context.Context, actor, name string) error {
+	_, err := s.replica.Propose(ctx, actor, raftfsm.TypeWebhookDelete, raftfsm.WebhookDelete{Name: name})
 	return err
 }
 
-// ReceivePush implements httpapi.Backend. A push that comes again, from whomever, finds the
+// ReceivePush implements httpapi.Pushes. A push that comes again, from whomever, finds the
 // deployments that it has made.
-func (s *Server) ReceivePush(ctx context.Context, name string, h http.Header, body []byte) (*starling.PushOutcome, error) {
-	v := s.cfg.FSM.View()
+func (s *Service) ReceivePush(ctx context.Context, name string, h http.Header, body []byte) (*starling.PushOutcome, error) {
+	v := s.replica.View()
 	hook, ok := v.Webhook(name)
 	if !ok {
-		return nil, fmt.Errorf("webhook %.80q: %w in region %s", name, starling.ErrNotFound, s.cfg.Region)
+		return nil, fmt.Errorf("webhook %.80q: %w in region %s", name, starling.ErrNotFound, s.replica.Region)
 	}
 	var id string
-	err := s.believe(hook, func(secret string) (err error) {
-		id, err = webhook.Verify(hook.Kind, secret, h, body, s.cfg.Now())
+	err := s.verifyWithSecrets(hook, func(secret string) (err error) {
+		id, err = webhook.Verify(hook.Kind, secret, h, body, s.replica.Now())
 		return err
 	})
 	if err != nil {
@@ -109,24 +110,24 @@ func (s *Server) ReceivePush(ctx context.Context, name string, h http.Header, bo
 	return out, nil
 }
 
-func (s *Server) PlausiblePush(name string, h http.Header) error {
-	hook, ok := s.cfg.FSM.View().Webhook(name)
+func (s *Service) PlausiblePush(name string, h http.Header) error {
+	hook, ok := s.replica.View().Webhook(name)
 	if !ok {
 		return nil // made a moment ago, it may not be known here yet: ReceivePush says so if there is none
 	}
-	return s.believe(hook, func(secret string) error { return webhook.Plausible(hook.Kind, secret, h, s.cfg.Now()) })
+	return s.verifyWithSecrets(hook, func(secret string) error { return webhook.Plausible(hook.Kind, secret, h, s.replica.Now()) })
 }
 
 // pushTo submits a verified push at the home of an app.
-func (s *Server) pushTo(ctx context.Context, app *starling.App, req rpc.PushRequest) (rpc.PushAnswer, error) {
-	if app.Home == s.cfg.Region {
+func (s *Service) pushTo(ctx context.Context, app *starling.App, req rpc.PushRequest) (rpc.PushAnswer, error) {
+	if app.Home == s.replica.Region {
 		return s.deployPush(ctx, pushActor+req.Webhook, req)
 	}
-	return route.Call(ctx, s.Router, app.Home, rpc.RoutePush, req)
+	return route.Call(ctx, s.replica.Router, app.Home, rpc.RoutePush, req)
 }
 
 // servePush deploys an app that is homed here, after a push that another region's webhook has verified.
-func (s *Server) servePush(ctx context.Context, c *caller, req rpc.PushRequest) (rpc.PushAnswer, error) {
+func (s *Service) servePush(ctx context.Context, c *rpcapi.Caller, req rpc.PushRequest) (rpc.PushAnswer, error) {
 	if err := starling.CheckName("webhook", req.Webhook); err != nil {
 		return rpc.PushAnswer{}, err
 	}
@@ -137,9 +138,9 @@ func (s *Server) servePush(ctx context.Context, c *caller, req rpc.PushRequest) 
 }
 
 // pushedTo returns the apps that a push deploys, or why there is none.
-func (s *Server) pushedTo(v raftfsm.View, hook *starling.Webhook, push *webhook.Push) ([]*starling.App, string) {
+func (s *Service) pushedTo(v raftfsm.View, hook *starling.Webhook, push *webhook.Push) ([]*starling.App, string) {
 	var apps []*starling.App
-	why := fmt.Sprintf("no app of region %s has this repository as its source.git and %.200q as its source.branch", s.cfg.Region, push.Branch)
+	why := fmt.Sprintf("no app of region %s has this repository as its source.git and %.200q as its source.branch", s.replica.Region, push.Branch)
 	for _, app := range v.Apps() {
 		switch {
 		case !push.Concerns(app):

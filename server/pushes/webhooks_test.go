@@ -1,4 +1,4 @@
-package server
+package pushes_test
 
 import (
 	"context"
@@ -13,34 +13,36 @@ import (
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 	"github.com/starlingdeploy/starling/webhook"
 )
 
 // pushTo sends a push to a generic webhook, signed.
-func pushTo(ctx context.Context, s *Server, at time.Time, hook *starling.IssuedWebhook, id, repo, ref, sha string) (*starling.PushOutcome, error) {
+func pushTo(ctx context.Context, s *server.Server, at time.Time, hook *starling.IssuedWebhook, id, repo, ref, sha string) (*starling.PushOutcome, error) {
 	body := []byte(fmt.Sprintf(`{"repository":%q,"ref":%q,"sha":%q}`, repo, ref, sha))
 	h := http.Header{}
 	h.Set(webhook.HeaderID, id)
 	h.Set(webhook.HeaderTimestamp, strconv.FormatInt(at.Unix(), 10))
 	h.Set(webhook.HeaderSignature, webhook.Sign(hook.Secret, id, at, body))
-	return s.ReceivePush(ctx, hook.Name, h, body)
+	return s.Pushes.ReceivePush(ctx, hook.Name, h, body)
 }
 
 func TestPushesDeploy(t *testing.T) {
-	b := newBench(t, "us", func(c *Config) { c.SealKeys = sealedWith("k") })
-	t.Cleanup(b.server.poster.Close)
-	b.elect()
-	b.app("web", func(a *starling.App) { a.Source.Branch = "main" })
-	b.app("api", func(a *starling.App) { a.Source = starling.SourceSpec{Git: "git@git.example:web.git", Branch: "main"} })
-	b.app("dev", func(a *starling.App) { a.Source = starling.SourceSpec{Git: "https://git.example/web", Branch: "dev"} })
-	b.app("files", func(a *starling.App) {
+	b := servertest.NewBench(t, "us", func(c *server.Config) { c.SealKeys = servertest.SealedWith("k") })
+	t.Cleanup(b.Server.Replica.Poster.Close)
+	b.Elect()
+	b.App("web", func(a *starling.App) { a.Source.Branch = "main" })
+	b.App("api", func(a *starling.App) { a.Source = starling.SourceSpec{Git: "git@git.example:web.git", Branch: "main"} })
+	b.App("dev", func(a *starling.App) { a.Source = starling.SourceSpec{Git: "https://git.example/web", Branch: "dev"} })
+	b.App("files", func(a *starling.App) {
 		a.Source, a.Build = starling.SourceSpec{Git: "https://git.example/files", Branch: "main"}, nil
 	})
-	all, err := b.server.CreateWebhook(t.Context(), "ann", starling.NewWebhook{Name: "all", Kind: starling.WebhookGeneric})
+	all, err := b.Server.Pushes.CreateWebhook(t.Context(), "ann", starling.NewWebhook{Name: "all", Kind: starling.WebhookGeneric})
 	if err != nil {
 		t.Fatal(err)
 	}
-	some, err := b.server.CreateWebhook(t.Context(), "ann", starling.NewWebhook{Name: "some", Kind: starling.WebhookGeneric, Apps: []string{"api"}})
+	some, err := b.Server.Pushes.CreateWebhook(t.Context(), "ann", starling.NewWebhook{Name: "some", Kind: starling.WebhookGeneric, Apps: []string{"api"}})
 	if err != nil || some.Secret == all.Secret || len(all.Secret) < 50 {
 		t.Fatalf("%+v, %v", some, err)
 	}
@@ -50,7 +52,7 @@ func TestPushesDeploy(t *testing.T) {
 			n++
 			id = strconv.Itoa(n)
 		}
-		return pushTo(t.Context(), b.server, b.clock.Now(), hook, id, repo, ref, sha)
+		return pushTo(t.Context(), b.Server, b.Clock.Now(), hook, id, repo, ref, sha)
 	}
 	const repo = "https://git.example/web.git"
 	sha := strings.Repeat("a", 40)
@@ -59,7 +61,7 @@ func TestPushesDeploy(t *testing.T) {
 		t.Fatalf("%+v, %v", out, err)
 	}
 	for _, p := range out.Deployments {
-		if d := b.deployment(p.ID); d.SHA != sha || d.App != p.App || d.Actor != "webhook:all" || !p.Created {
+		if d := b.Deployment(p.ID); d.SHA != sha || d.App != p.App || d.Actor != "webhook:all" || !p.Created {
 			t.Errorf("%+v: %+v", p, d)
 		}
 	}
@@ -96,7 +98,7 @@ func TestPushesDeploy(t *testing.T) {
 	if _, err := push(&starling.IssuedWebhook{Webhook: starling.Webhook{Name: "none"}}, "", repo, "refs/heads/main", sha); !errors.Is(err, starling.ErrNotFound) {
 		t.Errorf("no webhook: %v", err)
 	}
-	if err := b.server.DeleteWebhook(t.Context(), "ann", "all"); err != nil {
+	if err := b.Server.Pushes.DeleteWebhook(t.Context(), "ann", "all"); err != nil {
 		t.Error(err)
 	}
 	if _, err := push(all, "", repo, "refs/heads/main", sha); !errors.Is(err, starling.ErrNotFound) {
@@ -109,29 +111,29 @@ func TestPushesDeploy(t *testing.T) {
 func TestPushesDeployAtTheHome(t *testing.T) {
 	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		w := newWorld(t, map[string]int{"us": 1, "eu": 1})
-		us, eu := w.regions["us"], w.regions["eu"]
-		w.eventually("leaders", func() bool { return us.leader() != nil && eu.leader() != nil })
+		w := servertest.NewWorld(t, map[string]int{"us": 1, "eu": 1})
+		us, eu := w.Regions["us"], w.Regions["eu"]
+		w.Eventually("leaders", func() bool { return us.Leader() != nil && eu.Leader() != nil })
 		app := starling.App{Name: "web", Source: starling.SourceSpec{Git: "https://git.example/web", Branch: "main"}, Build: &starling.BuildSpec{Command: []string{"make"}}}
 		app.SetDefaults()
-		w.home(func(s *Server) error { _, err := s.ApplyApp(w.ctx, "ann", app, nil); return err })
+		w.Home(func(s *server.Server) error { _, err := s.Deploy.ApplyApp(w.Ctx, "ann", app, nil); return err })
 
-		abroad := eu.leader().Server
+		abroad := eu.Leader().Server
 		var hook *starling.IssuedWebhook
-		w.eventually("a webhook of eu, and the app known there", func() bool {
+		w.Eventually("a webhook of eu, and the app known there", func() bool {
 			if hook == nil {
-				hook, _ = abroad.CreateWebhook(w.ctx, "ann", starling.NewWebhook{Name: "all", Kind: starling.WebhookGeneric})
+				hook, _ = abroad.Pushes.CreateWebhook(w.Ctx, "ann", starling.NewWebhook{Name: "all", Kind: starling.WebhookGeneric})
 			}
-			_, known := abroad.cfg.FSM.View().App("web")
+			_, known := abroad.Replica.View().App("web")
 			return hook != nil && known
 		})
 		sha := strings.Repeat("a", 40)
 		var first starling.PushDeployment
 		for i := range 2 {
 			var out *starling.PushOutcome
-			w.eventually("a push", func() (ok bool) {
+			w.Eventually("a push", func() (ok bool) {
 				var err error
-				if out, err = pushTo(w.ctx, abroad, time.Now(), hook, "one", "git@git.example:web.git", "refs/heads/main", sha); err != nil && !errors.Is(err, starling.ErrUnavailable) {
+				if out, err = pushTo(w.Ctx, abroad, time.Now(), hook, "one", "git@git.example:web.git", "refs/heads/main", sha); err != nil && !errors.Is(err, starling.ErrUnavailable) {
 					t.Fatal(err)
 				}
 				return err == nil
@@ -145,7 +147,7 @@ func TestPushesDeployAtTheHome(t *testing.T) {
 				t.Errorf("the same again: %+v after %+v", again, first)
 			}
 		}
-		d := w.await(first.ID, starling.PhaseQueued, starling.PhaseBuilding)
+		d := w.Await(first.ID, starling.PhaseQueued, starling.PhaseBuilding)
 		if d.Home != "us" || d.App != "web" || d.SHA != sha || d.Actor != "webhook:eu/all" {
 			t.Errorf("%+v", d)
 		}

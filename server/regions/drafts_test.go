@@ -1,4 +1,4 @@
-package server
+package regions_test
 
 import (
 	"context"
@@ -15,7 +15,9 @@ import (
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
 
 // A build's upload, the other region's replication and the machines' staging overlap,
@@ -24,12 +26,12 @@ import (
 func TestBytesFlowBeforeTheirSourceIsComplete(t *testing.T) {
 	testenv.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		w := newWorld(t, map[string]int{"us": 1, "eu": 1})
-		us, eu := w.regions["us"], w.regions["eu"]
-		w.eventually("leaders", func() bool { return us.leader() != nil && eu.leader() != nil })
+		w := servertest.NewWorld(t, map[string]int{"us": 1, "eu": 1})
+		us, eu := w.Regions["us"], w.Regions["eu"]
+		w.Eventually("leaders", func() bool { return us.Leader() != nil && eu.Leader() != nil })
 		crossed, staged := make(chan struct{}), make(chan struct{})
 		head := rpc.Draft{Head: starling.DigestOf([]byte("page 1")), Pages: 1}
-		w.join(node("us", "w1", starling.RoleWorker), func(ctx context.Context, n starling.Node, c *rpc.Client) error {
+		w.Join(servertest.Node("us", "w1", starling.RoleWorker), func(ctx context.Context, n starling.Node, c *rpc.Client) error {
 			job, err := c.Lease(ctx, rpc.LeaseRequest{WaitMS: 5000})
 			if err != nil || job == nil {
 				return err
@@ -46,23 +48,23 @@ func TestBytesFlowBeforeTheirSourceIsComplete(t *testing.T) {
 				return err
 			}
 			return c.Complete(ctx, job.Deployment, rpc.CompleteRequest{Lease: job.Lease, NewBytes: 100, UploadMS: 1000,
-				Artifact: starling.Artifact{Digest: us.blobs.built(job.SHA), Bytes: 100, Files: 1, Chunks: 4}})
+				Artifact: starling.Artifact{Digest: us.Blobs.Built(job.SHA), Bytes: 100, Files: 1, Chunks: 4}})
 		})
-		w.join(node("us", "c1", starling.RoleCache), w.cacheActor())
-		w.join(node("eu", "c1", starling.RoleCache), farCache(head, crossed, staged))
+		w.Join(servertest.Node("us", "c1", starling.RoleCache), w.CacheActor())
+		w.Join(servertest.Node("eu", "c1", starling.RoleCache), farCache(head, crossed, staged))
 		for _, region := range []string{"us", "eu"} {
-			w.join(node(region, "m0", starling.RoleMachine), w.machineActor())
+			w.Join(servertest.Node(region, "m0", starling.RoleMachine), w.MachineActor())
 		}
 		app := starling.App{Name: "web", Source: starling.SourceSpec{Git: "https://git.example/web"}, Build: &starling.BuildSpec{Command: []string{"make"}}}
 		app.SetDefaults()
-		w.home(func(s *Server) error { _, err := s.ApplyApp(w.ctx, "ann", app, nil); return err })
-		id := w.submit(starling.Submission{App: "web", SHA: strings.Repeat("a", 40)})
-		w.eventually("machines hold it while a region still replicates", func() bool {
-			d, ok := w.led(us).Deployment(id)
+		w.Home(func(s *server.Server) error { _, err := s.Deploy.ApplyApp(w.Ctx, "ann", app, nil); return err })
+		id := w.Submit(starling.Submission{App: "web", SHA: strings.Repeat("a", 40)})
+		w.Eventually("machines hold it while a region still replicates", func() bool {
+			d, ok := w.Led(us).Replica.Deployment(id)
 			return ok && d.Phase == starling.PhaseReplicating && d.Machines.Staged == 2
 		})
 		close(staged)
-		d := w.await(id, starling.PhaseSucceeded)
+		d := w.Await(id, starling.PhaseSucceeded)
 
 		order := func(moments ...starling.Moment) {
 			t.Helper()
@@ -91,7 +93,7 @@ func TestBytesFlowBeforeTheirSourceIsComplete(t *testing.T) {
 		if d.Bytes.WAN != 100 {
 			t.Errorf("%d bytes crossed, want 100", d.Bytes.WAN)
 		}
-		kept, _ := w.led(us).cfg.FSM.View().Deployment(id)
+		kept, _ := w.Led(us).Replica.View().Deployment(id)
 		if !slices.Equal(kept.Times, d.Times) {
 			t.Errorf("the record holds %+v", kept.Times)
 		}
@@ -140,10 +142,10 @@ func farCache(head rpc.Draft, crossed chan<- struct{}, staged <-chan struct{}) f
 // What another region says of its builds counts only while the mirrored record says
 // that they are under way.
 func TestDraftsOfOtherRegions(t *testing.T) {
-	b := newBench(t, "eu", nil)
+	b := servertest.NewBench(t, "eu", nil)
 	dirs := control.NewDirectories()
-	at := b.clock.Now()
-	caches := []starling.Node{node("us", "c1", starling.RoleCache)}
+	at := b.Clock.Now()
+	caches := []starling.Node{servertest.Node("us", "c1", starling.RoleCache)}
 	offer := func(drafts ...rpc.BuildDraft) uint64 {
 		dirs.Learn(rpc.MirrorBatch{Directory: rpc.Directory{Region: "us", Caches: caches}, Drafts: drafts}, at)
 		return dirs.At()
@@ -156,13 +158,13 @@ func TestDraftsOfOtherRegions(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if res, err := b.server.commit(t.Context(), cmd); err != nil || res[0].Err != nil {
+		if res, err := b.Server.Replica.Commit(t.Context(), cmd); err != nil || res[0].Err != nil {
 			t.Fatal(err, res)
 		}
 	}
 	want := func(pages int) {
 		t.Helper()
-		got := dirs.DraftsOf(b.fsm.View())
+		got := dirs.DraftsOf(b.FSM.View())
 		switch {
 		case pages == 0 && len(got) == 0:
 		case len(got) != 1 || got[0].Pages != pages || got[0].Priority != control.WantDraft+3 || got[0].Source.Region != "us" || len(got[0].Source.Caches) != 1:

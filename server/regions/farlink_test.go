@@ -1,4 +1,4 @@
-package server
+package regions_test
 
 import (
 	"testing"
@@ -7,6 +7,8 @@ import (
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 	"github.com/starlingdeploy/starling/server/route"
 )
 
@@ -30,29 +32,32 @@ func TestDeploymentSurvivesACutWhileStaging(t *testing.T) {
 // survivesACut isolates a region for 30 s once a deployment has reached phase.
 func survivesACut(t *testing.T, phase starling.Phase) {
 	bubble.Test(t, func(t *testing.T) {
-		w := newFarWorld(t)
+		w := servertest.NewFarWorld(t)
 		approval := phase == starling.PhaseAwaitingApproval
-		w.apply("", starling.Strategy{Approval: approval})
-		w.hold.Store(phase == starling.PhaseStaging)
-		id := w.deploy('1')
-		for d, _ := w.server("us").Deployment(id); d.Phase != phase; d, _ = w.server("us").Deployment(id) {
+		w.Apply("", starling.Strategy{Approval: approval})
+		w.Hold.Store(phase == starling.PhaseStaging)
+		id := w.Deploy('1')
+		for d, _ := w.Server("us").Replica.Deployment(id); d.Phase != phase; d, _ = w.Server("us").Replica.Deployment(id) {
 			if d.Phase.Terminal() {
 				t.Fatalf("%s without passing through %s", d.Phase, phase)
 			}
 			time.Sleep(time.Millisecond)
 		}
-		w.isolated.Store("eu")
-		w.hold.Store(false)
+		w.Isolated.Store("eu")
+		w.Hold.Store(false)
 		if approval {
-			w.home(func(s *Server) error { _, err := s.Approve(w.ctx, "bob", id, starling.Digest{}); return err })
+			w.Home(func(s *server.Server) error {
+				_, err := s.Deploy.Approve(w.Ctx, "bob", id, starling.Digest{})
+				return err
+			})
 		}
 		time.Sleep(30 * time.Second)
-		if d, _ := w.server("us").Deployment(id); d.Phase.Terminal() {
+		if d, _ := w.Server("us").Replica.Deployment(id); d.Phase.Terminal() {
 			t.Fatalf("%s during the cut: %s", d.Phase, d.Reason)
 		}
-		w.isolated.Store("")
+		w.Isolated.Store("")
 		healed := time.Now()
-		d := w.await(id, starling.PhaseSucceeded)
+		d := w.Await(id, starling.PhaseSucceeded)
 		took := time.Since(healed)
 		t.Logf("succeeded %s after the cut", took)
 		if d.Machines.Healthy != 3 || took > 2*route.SilentWithin {
@@ -66,19 +71,19 @@ func TestRoundTripsOfADeployment(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
-		w := newFarWorld(t)
-		w.apply("", starling.Strategy{})
+		w := servertest.NewFarWorld(t)
+		w.Apply("", starling.Strategy{})
 		const commits = "0123456789abcdef"
 		var total time.Duration
 		for _, digit := range []byte(commits) {
 			time.Sleep(1370 * time.Millisecond)
-			d := w.await(w.deploy(digit), starling.PhaseSucceeded)
+			d := w.Await(w.Deploy(digit), starling.PhaseSucceeded)
 			total += d.EndedAt.Sub(d.CreatedAt)
 		}
 		mean := total / time.Duration(len(commits))
 		t.Logf("mean %s", mean)
-		if mean > 4*farRoundTrip {
-			t.Errorf("a deployment takes %s at a round trip of %s", mean, farRoundTrip)
+		if mean > 4*servertest.FarRoundTrip {
+			t.Errorf("a deployment takes %s at a round trip of %s", mean, servertest.FarRoundTrip)
 		}
 	})
 }

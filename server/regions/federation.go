@@ -1,4 +1,4 @@
-package server
+package regions
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/raftnode"
+	"github.com/starlingdeploy/starling/server/replica"
 	"github.com/starlingdeploy/starling/server/route"
 )
 
@@ -27,12 +28,12 @@ const (
 
 // federate keeps, for each other region, a loop that pulls its records, one that measures it and one that
 // reports to it. Regions learned later get theirs within a second.
-func (t *term) federate(ctx context.Context) error {
+func (s *Service) federate(ctx context.Context, t *replica.Term) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
 		running := map[string]context.CancelFunc{}
 		for {
-			regions := t.s.otherRegions(t.s.cfg.FSM.View())
+			regions := s.replica.OtherRegions(s.replica.View())
 			for region, stop := range running {
 				if !slices.Contains(regions, region) {
 					stop()
@@ -41,7 +42,7 @@ func (t *term) federate(ctx context.Context) error {
 			}
 			for _, region := range regions {
 				if running[region] == nil {
-					running[region] = t.federateWith(ctx, g, region)
+					running[region] = s.federateWith(ctx, t, g, region)
 				}
 			}
 			if err := retry.Sleep(ctx, time.Second); err != nil {
@@ -53,12 +54,12 @@ func (t *term) federate(ctx context.Context) error {
 }
 
 // federateWith starts the loops for one region, and returns what stops them.
-func (t *term) federateWith(ctx context.Context, g *errgroup.Group, region string) context.CancelFunc {
+func (s *Service) federateWith(ctx context.Context, t *replica.Term, g *errgroup.Group, region string) context.CancelFunc {
 	ctx, stop := context.WithCancel(ctx)
-	client := rpc.NewClient(t.s.Router.ToRegion(region, t.state.Dirs))
-	for _, loop := range []func(context.Context, string, *rpc.Client) error{t.introduce, t.pull, t.measureLoop, t.report} {
+	client := rpc.NewClient(s.replica.Router.ToRegion(region, t.State.Dirs))
+	for _, loop := range []func(context.Context, *replica.Term, string, *rpc.Client) error{s.introduce, s.pull, s.measureLoop, s.report} {
 		g.Go(func() error {
-			if err := loop(ctx, region, client); ctx.Err() == nil {
+			if err := loop(ctx, t, region, client); ctx.Err() == nil {
 				return err
 			}
 			return nil
@@ -71,23 +72,23 @@ func (t *term) federateWith(ctx context.Context, g *errgroup.Group, region strin
 // that no submission waits for a WAN. A takeover may therefore miss the newest ones; the old
 // home lists them when it returns and does not merge them, since the releases of two homes
 // have no common order.
-func (t *term) pull(ctx context.Context, region string, client *rpc.Client) error {
+func (s *Service) pull(ctx context.Context, t *replica.Term, region string, client *rpc.Client) error {
 	var (
-		pause  = retry.Backoff{Min: retryMin, Max: pullRetryMax}
+		pause  = retry.Backoff{Min: replica.RetryMin, Max: pullRetryMax}
 		cursor uint64 // what this term has seen; an empty batch is not worth a log entry
 		up     = true
 	)
 	for {
-		next, err := t.pullOnce(ctx, region, client, cursor)
+		next, err := s.pullOnce(ctx, t, region, client, cursor)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		if (err == nil) != up {
 			up = err == nil
 			if up {
-				t.s.cfg.Logger.Info("region is reachable again", "other", region)
+				s.replica.Logger.Info("region is reachable again", "other", region)
 			} else {
-				t.s.cfg.Logger.Warn("region is unreachable", "other", region, "err", err)
+				s.replica.Logger.Warn("region is unreachable", "other", region, "err", err)
 			}
 		}
 		if err != nil {
@@ -101,33 +102,33 @@ func (t *term) pull(ctx context.Context, region string, client *rpc.Client) erro
 	}
 }
 
-func (t *term) pullOnce(ctx context.Context, region string, client *rpc.Client, cursor uint64) (uint64, error) {
-	cursor = max(cursor, t.s.cfg.FSM.View().MirrorIndex(region))
+func (s *Service) pullOnce(ctx context.Context, t *replica.Term, region string, client *rpc.Client, cursor uint64) (uint64, error) {
+	cursor = max(cursor, s.replica.View().MirrorIndex(region))
 	call, cancel := context.WithTimeout(ctx, route.RegionCallWithin)
 	defer cancel()
-	batch, err := client.Mirror(call, cursor, mirrorAnswerWithin, t.state.Election.Echo(t.s.cfg.FSM.View(), region))
+	batch, err := client.Mirror(call, cursor, mirrorAnswerWithin, t.State.Election.Echo(s.replica.View(), region))
 	if err != nil {
 		return 0, err
 	}
 	if batch.Mirror.Home != region || batch.Directory.Region != region {
 		return 0, fmt.Errorf("region %s identified itself as %.80q: %w", region, batch.Mirror.Home, starling.ErrForbidden)
 	}
-	t.state.Election.Heard(t.s.cfg.FSM.View(), region, batch.Standing, t.now())
-	news, worth := t.state.Learn(batch, cursor, t.now())
+	t.State.Election.Heard(s.replica.View(), region, batch.Standing, t.Now())
+	news, worth := t.State.Learn(batch, cursor, t.Now())
 	if news {
-		t.poke()
+		t.Poke()
 	}
-	t.adoptRemovals(call, region, batch.Directory.Removed)
-	if err := t.adoptRules(call, region, client, batch.Mirror.Rules); err != nil {
+	s.adoptRemovals(call, t, region, batch.Directory.Removed)
+	if err := s.adoptRules(call, t, region, client, batch.Mirror.Rules); err != nil {
 		return 0, err
 	}
 	batch.Mirror.Rules = nil
 	if !worth {
 		return max(cursor, batch.Mirror.Index), nil
 	}
-	results, err := t.commitMirror(ctx, batch.Mirror)
+	results, err := s.commitMirror(ctx, t, batch.Mirror)
 	if err == nil && errors.Is(results[0].Err, raftnode.ErrServerTooOld) && raftfsm.StripScopes(&batch.Mirror) {
-		results, err = t.commitMirror(ctx, batch.Mirror)
+		results, err = s.commitMirror(ctx, t, batch.Mirror)
 	}
 	if err != nil {
 		return 0, err
@@ -158,20 +159,20 @@ func keepRevoked(v raftfsm.View, tokens []*starling.Token) []*starling.Token {
 	return tokens
 }
 
-func (t *term) commitMirror(ctx context.Context, m starling.Mirror) ([]raftfsm.Result, error) {
-	m.Tokens = keepRevoked(t.s.cfg.FSM.View(), m.Tokens)
-	cmd, err := raftfsm.NewCommand(raftfsm.TypeMirror, t.now(), t.actor(), raftfsm.Mirror{Batch: m})
+func (s *Service) commitMirror(ctx context.Context, t *replica.Term, m starling.Mirror) ([]raftfsm.Result, error) {
+	m.Tokens = keepRevoked(s.replica.View(), m.Tokens)
+	cmd, err := raftfsm.NewCommand(raftfsm.TypeMirror, t.Now(), t.Actor(), raftfsm.Mirror{Batch: m})
 	if err != nil {
 		return nil, err
 	}
-	return t.s.commit(ctx, cmd)
+	return s.replica.Commit(ctx, cmd)
 }
 
 // measureLoop runs beside pull, so that no record waits for a measurement's round trip.
-func (t *term) measureLoop(ctx context.Context, region string, client *rpc.Client) error {
+func (s *Service) measureLoop(ctx context.Context, t *replica.Term, region string, client *rpc.Client) error {
 	for {
 		pause := pullRetryMax
-		if t.measure(ctx, region, client) {
+		if s.measure(ctx, t, region, client) {
 			pause = control.RegionSeenWithin
 		}
 		if err := retry.Sleep(ctx, pause); err != nil {
@@ -182,31 +183,31 @@ func (t *term) measureLoop(ctx context.Context, region string, client *rpc.Clien
 
 // measure notes how far a region is and who leads it, if anybody does. That it fails
 // shows in pull.
-func (t *term) measure(ctx context.Context, region string, client *rpc.Client) bool {
+func (s *Service) measure(ctx context.Context, t *replica.Term, region string, client *rpc.Client) bool {
 	ctx, cancel := context.WithTimeout(ctx, route.StatusWithin)
 	defer cancel()
-	begin := t.now()
+	begin := t.Now()
 	st, err := client.Status(ctx)
 	if err != nil || st.Region != region {
 		return false
 	}
-	t.state.Dirs.Measured(region, st.Leader, t.now().Sub(begin).Round(10*time.Millisecond))
+	t.State.Dirs.Measured(region, st.Leader, t.Now().Sub(begin).Round(10*time.Millisecond))
 	return st.Leader != ""
 }
 
 // report tells a home how this region stands with the goals homed there that are not
 // settled: soon after a change, and regularly for the case that it was lost. It follows the looks of the
 // decide loop, and rests the longer the more its own look has cost, decideEvery at most.
-func (t *term) report(ctx context.Context, home string, client *rpc.Client) error {
+func (s *Service) report(ctx context.Context, t *replica.Term, home string, client *rpc.Client) error {
 	var (
-		looked = t.looked.Next()
+		looked = t.Looked.Next()
 		cost   time.Duration
 		last   []starling.RegionReport
 		sent   time.Time
-		pause  = retry.Backoff{Min: retryMin, Max: reportRetryMax}
+		pause  = retry.Backoff{Min: replica.RetryMin, Max: reportRetryMax}
 	)
 	for {
-		if err := retry.Sleep(ctx, min(max(reportRestFactor*cost, decideRestMin), decideEvery)); err != nil {
+		if err := retry.Sleep(ctx, min(max(reportRestFactor*cost, replica.DecideRestMin), replica.DecideEvery)); err != nil {
 			return err
 		}
 		select {
@@ -215,40 +216,28 @@ func (t *term) report(ctx context.Context, home string, client *rpc.Client) erro
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		looked = t.looked.Next()
-		begin := t.now()
-		reports := t.state.ReportsFor(t.s.cfg.FSM.View(), home, begin)
-		cost = t.now().Sub(begin)
-		if len(reports) == 0 || !control.WorthSending(reports, last, t.now().Sub(sent)) {
+		looked = t.Looked.Next()
+		begin := t.Now()
+		reports := t.State.ReportsFor(s.replica.View(), home, begin)
+		cost = t.Now().Sub(begin)
+		if len(reports) == 0 || !control.WorthSending(reports, last, t.Now().Sub(sent)) {
 			continue
 		}
 		call, cancel := context.WithTimeout(ctx, route.RegionCallWithin)
 		stamped := slices.Clone(reports)
 		for i := range stamped {
-			stamped[i].Marks.Now = t.now()
+			stamped[i].Marks.Now = t.Now()
 		}
 		err := rpc.RouteRegionReports.Send(call, client, stamped)
 		cancel()
 		if err == nil {
-			last, sent = reports, t.now()
+			last, sent = reports, t.Now()
 			pause.Reset()
 			continue
 		}
-		t.s.cfg.Logger.Debug("cannot report to an app's home region", "home", home, "err", err)
+		s.replica.Logger.Debug("cannot report to an app's home region", "home", home, "err", err)
 		if err := pause.Wait(ctx); err != nil {
 			return err
 		}
 	}
-}
-
-func (s *Server) otherRegions(v raftfsm.View) []string {
-	return control.OtherRegions(v, s.cfg.Region, s.configuredRegions())
-}
-
-// partaking lists the regions that would take part in a deployment now, this one among
-// them, by name.
-func (s *Server) partaking(v raftfsm.View) []string {
-	out := slices.DeleteFunc(append(s.otherRegions(v), s.cfg.Region), v.Lost)
-	slices.Sort(out)
-	return out
 }

@@ -1,4 +1,4 @@
-package server
+package regions_test
 
 import (
 	"bytes"
@@ -8,57 +8,58 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 	"github.com/starlingdeploy/starling/server/raftnode"
 )
 
 // A batch that one server cannot apply yet must come again once it can.
 func TestMirrorWaitsForTheLastServer(t *testing.T) {
-	home, other := oneRegion(t, 0), newBench(t, "eu", nil)
-	home.elect()
-	term := other.elect()
-	home.app("web", nil)
-	client := clientOf(home.server, node("eu", "s1", starling.RoleServer))
+	home, other := servertest.OneRegion(t, 0), servertest.NewBench(t, "eu", nil)
+	home.Elect()
+	term := other.Elect()
+	home.App("web", nil)
+	client := servertest.ClientOf(home.Server, servertest.Node("eu", "s1", starling.RoleServer))
 
-	other.raft.refuse = fmt.Errorf("%w: %w: s2 speaks level 1", starling.ErrConflict, raftnode.ErrServerTooOld)
-	if _, err := term.pullOnce(t.Context(), "us", client, 0); !errors.Is(err, raftnode.ErrServerTooOld) {
+	other.Raft.Refuse = fmt.Errorf("%w: %w: s2 speaks level 1", starling.ErrConflict, raftnode.ErrServerTooOld)
+	if _, err := other.Server.Regions.PullOnce(t.Context(), term, "us", client, 0); !errors.Is(err, raftnode.ErrServerTooOld) {
 		t.Fatalf("pulled while a server was too old: %v", err)
 	}
-	other.raft.refuse = nil
-	if next, err := term.pullOnce(t.Context(), "us", client, 0); err != nil || next == 0 {
+	other.Raft.Refuse = nil
+	if next, err := other.Server.Regions.PullOnce(t.Context(), term, "us", client, 0); err != nil || next == 0 {
 		t.Fatalf("pulled up to %d: %v", next, err)
 	}
-	if _, ok := other.fsm.View().App("web"); !ok {
+	if _, ok := other.FSM.View().App("web"); !ok {
 		t.Fatal("the app was passed over")
 	}
 }
 
 func TestMirrorOfARestoredRegionReadmitsNoToken(t *testing.T) {
-	us, eu := newBench(t, "us", nil), newBench(t, "eu", nil)
-	leader := eu.elect()
+	us, eu := servertest.NewBench(t, "us", nil), servertest.NewBench(t, "eu", nil)
+	leader := eu.Elect()
 	mirror := func(from raftfsm.View) {
 		t.Helper()
-		results, err := leader.commitMirror(t.Context(), from.ChangedSince("us", eu.fsm.View().MirrorIndex("us")))
+		results, err := eu.Server.Regions.CommitMirror(t.Context(), leader, from.ChangedSince("us", eu.FSM.View().MirrorIndex("us")))
 		if err != nil || results[0].Err != nil {
 			t.Fatal(results, err)
 		}
 	}
 	for _, id := range []string{"leaked", "valid"} {
-		us.must(raftfsm.TypeTokenCreate, raftfsm.TokenCreate{Token: starling.Token{ID: id, Name: id, Role: starling.ACLDeployer, Hash: starling.DigestOf([]byte(id))}})
+		us.Must(raftfsm.TypeTokenCreate, raftfsm.TokenCreate{Token: starling.Token{ID: id, Name: id, Role: starling.ACLDeployer, Hash: starling.DigestOf([]byte(id))}})
 	}
 	var snapshot bytes.Buffer
-	if err := us.fsm.View().WriteSnapshot(&snapshot); err != nil {
+	if err := us.FSM.View().WriteSnapshot(&snapshot); err != nil {
 		t.Fatal(err)
 	}
-	us.must(raftfsm.TypeTokenRevoke, raftfsm.TokenRevoke{ID: "leaked"})
-	mirror(us.fsm.View())
+	us.Must(raftfsm.TypeTokenRevoke, raftfsm.TokenRevoke{ID: "leaked"})
+	mirror(us.FSM.View())
 
-	restored, err := raftfsm.New("us").View().Restored(&snapshot, us.server.cfg.Now(), "ann")
+	restored, err := raftfsm.New("us").View().Restored(&snapshot, us.Server.Replica.Now(), "ann")
 	if err != nil {
 		t.Fatal(err)
 	}
 	mirror(restored)
 	for id, revoked := range map[string]bool{"leaked": true, "valid": false} {
-		if k, ok := eu.fsm.View().Token(id); !ok || k.Revoked != revoked {
+		if k, ok := eu.FSM.View().Token(id); !ok || k.Revoked != revoked {
 			t.Errorf("token %s in the other region: %+v, want revoked %t", id, k, revoked)
 		}
 	}

@@ -1,4 +1,4 @@
-package server
+package regions_test
 
 import (
 	"slices"
@@ -12,6 +12,8 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
 
 // A cache's measurement reaches its leader's metrics, and another region's API, plan and why.
@@ -23,66 +25,65 @@ func TestLinkMeasurementsReachOperators(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		cache := node("eu", "c1", starling.RoleCache)
-		us := newBench(t, "us", func(c *Config) { c.Regions = map[string][]string{"eu": {"eu-s1"}} }, node("us", "c1", starling.RoleCache))
-		eu := newBench(t, "eu", nil, cache)
-		home := us.elect()
-		eu.look(eu.elect())
-		us.app("web", nil)
+		cache := servertest.Node("eu", "c1", starling.RoleCache)
+		us := servertest.NewBench(t, "us", func(c *server.Config) { c.Regions = map[string][]string{"eu": {"eu-s1"}} }, servertest.Node("us", "c1", starling.RoleCache))
+		registry := prometheus.NewPedanticRegistry()
+		eu := servertest.NewBench(t, "eu", func(c *server.Config) { c.Metrics = registry }, cache)
+		home := us.Elect()
+		eu.Look(eu.Elect())
+		us.App("web", nil)
 		art := starling.DigestOf([]byte("large"))
-		us.must(raftfsm.TypeArtifactRegister, raftfsm.ArtifactRegister{Artifact: starling.Artifact{Digest: art, Bytes: 10e9, Files: 1, Chunks: 10_000}})
+		us.Must(raftfsm.TypeArtifactRegister, raftfsm.ArtifactRegister{Artifact: starling.Artifact{Digest: art, Bytes: 10e9, Files: 1, Chunks: 10_000}})
 		planAt := func(bytesPerSecond int64) *starling.Plan {
-			check(clientOf(eu.server, cache).ReportCache(t.Context(), rpc.CacheReport{Name: "c1", Links: []rpc.CacheLink{
+			check(servertest.ClientOf(eu.Server, cache).ReportCache(t.Context(), rpc.CacheReport{Name: "c1", Links: []rpc.CacheLink{
 				{From: "us", RTT: 160 * time.Millisecond, Loss: 0.001, BytesPerSecond: bytesPerSecond, Connections: 32, Active: true},
 			}}))
-			_, err := home.pullOnce(t.Context(), "eu", clientOf(eu.server, node("us", "s1", starling.RoleServer)), 0)
+			_, err := us.Server.Regions.PullOnce(t.Context(), home, "eu", servertest.ClientOf(eu.Server, servertest.Node("us", "s1", starling.RoleServer)), 0)
 			check(err)
-			p, err := us.server.Plan(t.Context(), starling.PlanRequest{App: "web", Artifact: art})
+			p, err := us.Server.Deploy.Plan(t.Context(), starling.PlanRequest{App: "web", Artifact: art})
 			check(err)
 			return p
 		}
 
-		writes := us.fsm.View().Index() + eu.fsm.View().Index()
+		writes := us.FSM.View().Index() + eu.FSM.View().Index()
 		fast, slow := planAt(40e6), planAt(500e3)
-		if us.fsm.View().Index()+eu.fsm.View().Index() != writes {
+		if us.FSM.View().Index()+eu.FSM.View().Index() != writes {
 			t.Error("a measurement was written to Raft")
 		}
 		if fast.TotalMS != 250_000 || len(fast.Warnings) > 0 || fast.ID != slow.ID {
 			t.Errorf("plan over a fast link: %+v", fast)
 		}
-		contains(t, strings.Join(slow.Warnings, "\n"), "deadline in 30m cannot be met", "region eu needs about 5h33m20s", "4.0 Mbit/s")
+		servertest.Contains(t, strings.Join(slow.Warnings, "\n"), "deadline in 30m cannot be met", "region eu needs about 5h33m20s", "4.0 Mbit/s")
 
 		want := []starling.RegionLink{{From: "us", To: "eu", RTTMS: 160, Loss: 0.001, BytesPerSecond: 500e3, Connections: 32, Active: true}}
-		for _, b := range []*bench{us, eu} {
-			if r, ok := b.server.Region("eu"); !ok || !slices.Equal(r.Links, want) {
-				t.Errorf("region eu as %s sees it: %+v", b.server.cfg.Region, r)
+		for _, b := range []*servertest.Bench{us, eu} {
+			if r, ok := b.Server.Status.Region("eu"); !ok || !slices.Equal(r.Links, want) {
+				t.Errorf("region eu as %s sees it: %+v", b.Server.Replica.Region, r)
 			}
 		}
-		wantLinkGauges(t, eu.server, map[string]float64{
+		wantLinkGauges(t, registry, map[string]float64{
 			"round_trip_seconds": 0.16, "loss_ratio": 0.001, "throughput_bytes_per_second": 500e3, "connections": 32, "active": 1,
 		})
 
-		us.submit("d1", "web", art, "eu")
-		us.look(home)
-		goal, _ := us.fsm.View().Goal("web")
-		check(rpc.RouteRegionReports.Send(t.Context(), clientOf(us.server, node("eu", "s1", starling.RoleServer)), []starling.RegionReport{{
+		us.Submit("d1", "web", art, "eu")
+		us.Look(home)
+		goal, _ := us.FSM.View().Goal("web")
+		check(rpc.RouteRegionReports.Send(t.Context(), servertest.ClientOf(us.Server, servertest.Node("eu", "s1", starling.RoleServer)), []starling.RegionReport{{
 			Region: "eu", App: "web", Generation: goal.Generation, Revision: goal.Revision,
 			Placing: starling.Placing{Name: "eu", ChunksDone: 8200, ChunksTotal: 10_000},
 		}}))
-		why, err := us.server.Why(t.Context(), "d1", "", "")
+		why, err := us.Server.Status.Why(t.Context(), "d1", "", "")
 		check(err)
 		if !slices.Equal(why.Links, want) {
 			t.Errorf("links in why: %+v", why.Links)
 		}
-		contains(t, strings.Join(why.Answer, "\n"), "4.0 Mbit/s from us (round trip 160.0 ms, loss 0.10 %)", "about 1h, but the deadline is in 30m")
-		contains(t, strings.Join(us.planOf("d1").Warnings, "\n"), "about 1h for 1800.0 MB")
+		servertest.Contains(t, strings.Join(why.Answer, "\n"), "4.0 Mbit/s from us (round trip 160.0 ms, loss 0.10 %)", "about 1h, but the deadline is in 30m")
+		servertest.Contains(t, strings.Join(us.PlanOf("d1").Warnings, "\n"), "about 1h for 1800.0 MB")
 	})
 }
 
-func wantLinkGauges(t *testing.T, s *Server, want map[string]float64) {
+func wantLinkGauges(t *testing.T, registry prometheus.Gatherer, want map[string]float64) {
 	t.Helper()
-	registry := prometheus.NewPedanticRegistry()
-	registry.MustRegister(s.metrics)
 	families, err := registry.Gather()
 	if err != nil {
 		t.Fatal(err)

@@ -1,4 +1,4 @@
-package server
+package regions_test
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
 
 // A move waits for a region that cannot hear of it, brings a history of several pages, and a later takeover of the
@@ -23,10 +24,10 @@ func TestMoveWaitsForEveryRegion(t *testing.T) {
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		const past = raftfsm.MaxImported + 10
-		w := newWorld(t, map[string]int{"us": 1, "eu": 1, "ap": 1})
-		us, eu, ap := w.led(w.regions["us"]), w.led(w.regions["eu"]), w.led(w.regions["ap"])
-		w.eventually("the regions know each other", func() bool {
-			return len(us.cfg.FSM.View().KnownRegions()) == 3 && len(eu.cfg.FSM.View().KnownRegions()) == 3
+		w := servertest.NewWorld(t, map[string]int{"us": 1, "eu": 1, "ap": 1})
+		us, eu, ap := w.Led(w.Regions["us"]), w.Led(w.Regions["eu"]), w.Led(w.Regions["ap"])
+		w.Eventually("the regions know each other", func() bool {
+			return len(us.Replica.View().KnownRegions()) == 3 && len(eu.Replica.View().KnownRegions()) == 3
 		})
 		var cmds []raftfsm.Command
 		add := func(typ raftfsm.Type, payload any) {
@@ -43,9 +44,9 @@ func TestMoveWaitsForEveryRegion(t *testing.T) {
 			add(raftfsm.TypeFinish, raftfsm.Finish{ID: id, Phase: starling.PhaseCancelled})
 		}
 		add(raftfsm.TypeAppLeave, raftfsm.AppLeave{App: "web", To: "eu"})
-		ap.stop() // just after it was asked
+		ap.Stop() // just after it was asked
 		for part := range slices.Chunk(cmds, raftfsm.MaxEntryCommands) {
-			results, err := us.commit(w.ctx, part...)
+			results, err := us.Replica.Commit(w.Ctx, part...)
 			for _, r := range results {
 				err = errors.Join(err, r.Err)
 			}
@@ -53,36 +54,36 @@ func TestMoveWaitsForEveryRegion(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		at := func(s *worldServer, home string, moving bool) {
+		at := func(s *servertest.WorldServer, home string, moving bool) {
 			t.Helper()
-			w.eventually("the app is in "+home, func() bool {
-				a, ok := s.App("web")
+			w.Eventually("the app is in "+home, func() bool {
+				a, ok := s.Replica.App("web")
 				return ok && a.Home == home && a.Moving() == moving
 			})
 		}
 		at(eu, "us", true)
-		ctx, cancel := context.WithTimeout(w.ctx, 300*time.Millisecond)
+		ctx, cancel := context.WithTimeout(w.Ctx, 300*time.Millisecond)
 		defer cancel()
-		if err := eu.leaderTerm().welcome(ctx); err == nil || !strings.Contains(err.Error(), "region ap") {
+		if err := eu.Regions.AcceptMovedApps(ctx, eu.Replica.LeaderTerm()); err == nil || !strings.Contains(err.Error(), "region ap") {
 			t.Fatalf("it does not wait for ap: %v", err)
 		}
-		if _, err := rpc.RouteMovedHooks.Call(w.ctx, clientOf(us.Server, ap.node), rpc.MoveAsk{App: "web"}); !errors.Is(err, starling.ErrConflict) {
+		if _, err := rpc.RouteMovedHooks.Call(w.Ctx, servertest.ClientOf(us.Server, ap.Node), rpc.MoveAsk{App: "web"}); !errors.Is(err, starling.ErrConflict) {
 			t.Errorf("a third region asks for its webhooks: %v", err)
 		}
 
-		if _, err := eu.TakeOver(w.ctx, "ann", "ap", true); err != nil {
+		if _, err := eu.Regions.TakeOver(w.Ctx, "ann", "ap", true); err != nil {
 			t.Fatal(err)
 		}
 		at(us, "eu", false)
-		if l, ok := eu.cfg.FSM.View().Submitted("web", "d0"); !ok || l.Deployment.Home != "eu" || eu.cfg.FSM.View().HistoryOf("eu").Ended != past {
-			t.Errorf("the new home's history is %+v", eu.cfg.FSM.View().HistoryOf("eu"))
+		if l, ok := eu.Replica.View().Submitted("web", "d0"); !ok || l.Deployment.Home != "eu" || eu.Replica.View().HistoryOf("eu").Ended != past {
+			t.Errorf("the new home's history is %+v", eu.Replica.View().HistoryOf("eu"))
 		}
-		moved, _ := us.App("web")
-		eu.stop()
-		if _, err := us.TakeOver(w.ctx, "ann", "eu", true); err != nil {
+		moved, _ := us.Replica.App("web")
+		eu.Stop()
+		if _, err := us.Regions.TakeOver(w.Ctx, "ann", "eu", true); err != nil {
 			t.Fatal(err)
 		}
-		if a, _ := us.App("web"); a.Home != "us" || a.Epoch <= moved.Epoch {
+		if a, _ := us.Replica.App("web"); a.Home != "us" || a.Epoch <= moved.Epoch {
 			t.Errorf("after epoch %d it is %+v", moved.Epoch, a)
 		}
 	})

@@ -1,4 +1,4 @@
-package server
+package regions
 
 import (
 	"context"
@@ -10,7 +10,9 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/replica"
 	"github.com/starlingdeploy/starling/server/route"
+	"github.com/starlingdeploy/starling/server/secrets"
 )
 
 // Bounds of an arrival.
@@ -19,23 +21,23 @@ const (
 	importRoomWithin = time.Minute
 )
 
-// welcome takes the apps that are on their way to this region. Every step is harmless twice, so any leader may begin anew.
-func (t *term) welcome(ctx context.Context) (failed error) {
-	for _, a := range t.s.Apps() {
-		if a.Upkeep.Move.To != t.s.cfg.Region {
+// acceptMovedApps takes the apps that are on their way to this region. Every step is harmless twice, so any leader may begin anew.
+func (s *Service) acceptMovedApps(ctx context.Context, t *replica.Term) (failed error) {
+	for _, a := range s.replica.Apps() {
+		if a.Upkeep.Move.To != s.replica.Region {
 			continue
 		}
-		if err := t.arrive(ctx, a); err != nil {
+		if err := s.acceptApp(ctx, t, a); err != nil {
 			failed = errors.Join(failed, fmt.Errorf("app %s from region %s: %w", a.Name, a.Home, err))
 		}
 	}
 	return failed
 }
 
-func (t *term) arrive(ctx context.Context, a *starling.App) (err error) {
-	v := t.s.cfg.FSM.View()
-	for _, region := range slices.DeleteFunc(t.s.otherRegions(v), v.Lost) {
-		w, err := route.Call(ctx, t.s.Router, region, rpc.RouteWhereabouts, rpc.MoveAsk{App: a.Name})
+func (s *Service) acceptApp(ctx context.Context, t *replica.Term, a *starling.App) (err error) {
+	v := s.replica.View()
+	for _, region := range slices.DeleteFunc(s.replica.OtherRegions(v), v.Lost) {
+		w, err := route.Call(ctx, s.replica.Router, region, rpc.RouteWhereabouts, rpc.MoveAsk{App: a.Name})
 		if err != nil {
 			return err
 		}
@@ -45,55 +47,55 @@ func (t *term) arrive(ctx context.Context, a *starling.App) (err error) {
 	}
 	arrival := raftfsm.AppArrive{App: a.Name, Epoch: a.Upkeep.Move.Epoch}
 	if !v.Lost(a.Home) { // else the copies must do, as after a takeover
-		if arrival.Secrets, err = t.fetchSecrets(ctx, v, a); err != nil {
+		if arrival.Secrets, err = s.fetchSecrets(ctx, t, v, a); err != nil {
 			return err
 		}
-		if err := errors.Join(t.fetchWebhooks(ctx, a), t.fetchHistory(ctx, a)); err != nil {
+		if err := errors.Join(s.fetchWebhooks(ctx, t, a), s.fetchHistory(ctx, t, a)); err != nil {
 			return err
 		}
 	}
-	if _, err := t.s.propose(ctx, t.actor(), raftfsm.TypeAppArrive, arrival); err != nil {
+	if _, err := s.replica.Propose(ctx, t.Actor(), raftfsm.TypeAppArrive, arrival); err != nil {
 		return err
 	}
-	t.s.cfg.Logger.Info("app moved to this region", "app", a.Name, "from", a.Home, "epoch", arrival.Epoch)
+	s.replica.Logger.Info("app moved to this region", "app", a.Name, "from", a.Home, "epoch", arrival.Epoch)
 	return nil
 }
 
 // fetchSecrets seals every value of an app's secrets with this region's key, those of older releases too.
-func (t *term) fetchSecrets(ctx context.Context, v raftfsm.View, a *starling.App) (out []raftfsm.Reseal, _ error) {
-	for _, s := range v.AllSecrets() {
-		if s.App != a.Name || len(s.Sealed) == 0 {
+func (s *Service) fetchSecrets(ctx context.Context, t *replica.Term, v raftfsm.View, a *starling.App) (out []raftfsm.Reseal, _ error) {
+	for _, secret := range v.AllSecrets() {
+		if secret.App != a.Name || len(secret.Sealed) == 0 {
 			continue
 		}
-		value, err := route.Call(ctx, t.s.Router, a.Home, rpc.RouteMovedSecret, rpc.MoveAsk{App: a.Name, Secret: s.Name, Version: s.Version})
+		value, err := route.Call(ctx, s.replica.Router, a.Home, rpc.RouteMovedSecret, rpc.MoveAsk{App: a.Name, Secret: secret.Name, Version: secret.Version})
 		if errors.Is(err, starling.ErrNotFound) {
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
-		sealed, err := t.s.sealer.Seal(sealedSecret(a.Name, s.Name), value)
+		sealed, err := s.replica.Sealer.Seal(secrets.Subject(a.Name, secret.Name), value)
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, raftfsm.Reseal{App: a.Name, Name: s.Name, Version: s.Version, Was: starling.DigestOf(s.Sealed), Sealed: sealed})
+		out = append(out, raftfsm.Reseal{App: a.Name, Name: secret.Name, Version: secret.Version, Was: starling.DigestOf(secret.Sealed), Sealed: sealed})
 	}
 	return out, nil
 }
 
 // fetchWebhooks copies the webhooks that name an app, where the name is free. Those of the old home go on passing pushes on.
-func (t *term) fetchWebhooks(ctx context.Context, a *starling.App) error {
-	hooks, err := route.Call(ctx, t.s.Router, a.Home, rpc.RouteMovedHooks, rpc.MoveAsk{App: a.Name})
+func (s *Service) fetchWebhooks(ctx context.Context, t *replica.Term, a *starling.App) error {
+	hooks, err := route.Call(ctx, s.replica.Router, a.Home, rpc.RouteMovedHooks, rpc.MoveAsk{App: a.Name})
 	if err != nil {
 		return err
 	}
 	for _, h := range hooks {
-		if h.Webhook.Sealed, err = t.s.sealer.Seal("webhook "+h.Webhook.Name, h.Secrets); err != nil {
+		if h.Webhook.Sealed, err = s.replica.Sealer.Seal("webhook "+h.Webhook.Name, h.Secrets); err != nil {
 			return err
 		}
-		_, err := t.s.propose(ctx, t.actor(), raftfsm.TypeWebhookCreate, raftfsm.WebhookCreate{Webhook: h.Webhook})
+		_, err := s.replica.Propose(ctx, t.Actor(), raftfsm.TypeWebhookCreate, raftfsm.WebhookCreate{Webhook: h.Webhook})
 		if errors.Is(err, starling.ErrConflict) {
-			t.s.cfg.Logger.Info("webhook was not copied with its app", "app", a.Name, "err", err)
+			s.replica.Logger.Info("webhook was not copied with its app", "app", a.Name, "err", err)
 		} else if err != nil {
 			return err
 		}
@@ -102,32 +104,32 @@ func (t *term) fetchWebhooks(ctx context.Context, a *starling.App) error {
 }
 
 // fetchHistory makes all ended deployments of an app this region's own, no faster than the archive takes them.
-func (t *term) fetchHistory(ctx context.Context, a *starling.App) error {
-	room := func(v raftfsm.View) bool { return v.HistoryOf(t.s.cfg.Region).Ended < raftfsm.MaxEndedDeployments }
+func (s *Service) fetchHistory(ctx context.Context, t *replica.Term, a *starling.App) error {
+	room := func(v raftfsm.View) bool { return v.HistoryOf(s.replica.Region).Ended < raftfsm.MaxEndedDeployments }
 	for q, logs := (rpc.MoveAsk{App: a.Name}), maxMovedLogs; ; {
-		page, err := route.Call(ctx, t.s.Router, a.Home, rpc.RouteMovedHistory, q)
+		page, err := route.Call(ctx, s.replica.Router, a.Home, rpc.RouteMovedHistory, q)
 		if err != nil || len(page) == 0 {
 			return err
 		}
-		if !t.s.waitView(ctx, importRoomWithin, room) {
+		if !s.replica.WaitView(ctx, importRoomWithin, room) {
 			return errors.New("the deployment archive is full: lower server.history.keep")
 		}
-		if _, err := t.s.propose(ctx, t.actor(), raftfsm.TypeHistoryImport, raftfsm.HistoryImport{App: a.Name, Epoch: a.Upkeep.Move.Epoch, Deployments: page}); err != nil {
+		if _, err := s.replica.Propose(ctx, t.Actor(), raftfsm.TypeHistoryImport, raftfsm.HistoryImport{App: a.Name, Epoch: a.Upkeep.Move.Epoch, Deployments: page}); err != nil {
 			return err
 		}
-		if err := t.fetchLogs(ctx, a, page[:min(len(page), logs)]); err != nil { // caches may lose logs at any time: no app waits for them
-			t.s.cfg.Logger.Warn("failed to move build logs with their app", "app", a.Name, "err", err)
+		if err := s.fetchLogs(ctx, t, a, page[:min(len(page), logs)]); err != nil { // caches may lose logs at any time: no app waits for them
+			s.replica.Logger.Warn("failed to move build logs with their app", "app", a.Name, "err", err)
 		}
 		q.Before, logs = page[len(page)-1].ID, max(0, logs-len(page))
 	}
 }
 
-func (t *term) fetchLogs(ctx context.Context, a *starling.App, ds []*starling.Deployment) error {
+func (s *Service) fetchLogs(ctx context.Context, t *replica.Term, a *starling.App, ds []*starling.Deployment) error {
 	for _, d := range ds {
 		for _, log := range d.StoredLogs() {
-			text, err := route.Call(ctx, t.s.Router, a.Home, rpc.RouteMovedLog, rpc.MoveAsk{App: a.Name, Log: log})
+			text, err := route.Call(ctx, s.replica.Router, a.Home, rpc.RouteMovedLog, rpc.MoveAsk{App: a.Name, Log: log})
 			if err == nil {
-				err = t.s.Artifacts.PutChunk(ctx, log, text)
+				err = s.cfg.Artifacts.PutChunk(ctx, log, text)
 			}
 			if err != nil && !errors.Is(err, starling.ErrNotFound) {
 				return err

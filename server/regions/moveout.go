@@ -1,4 +1,4 @@
-package server
+package regions
 
 import (
 	"cmp"
@@ -13,17 +13,18 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/route"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 	"github.com/starlingdeploy/starling/server/seal"
 )
 
 // maxMovedBytes bounds a page of history, rounded up to a whole deployment.
 const maxMovedBytes = 1 << 20
 
-// MoveApp implements httpapi.Backend. Giving an app up cannot be taken back, so all that could hold the move up is tried first.
-func (s *Server) MoveApp(ctx context.Context, actor, name, to string) error {
-	v := s.cfg.FSM.View()
+// MoveApp implements httpapi.Regions. Giving an app up cannot be taken back, so all that could hold the move up is tried first.
+func (s *Service) MoveApp(ctx context.Context, actor, name, to string) error {
+	v := s.replica.View()
 	a, ok := v.App(name)
-	switch regions := s.partaking(v); {
+	switch regions := s.replica.LiveRegions(v); {
 	case !ok:
 		return fmt.Errorf("app %.80q: %w", name, starling.ErrNotFound)
 	case cmp.Or(a.Upkeep.Move.To, a.Home) == to:
@@ -36,19 +37,19 @@ func (s *Server) MoveApp(ctx context.Context, actor, name, to string) error {
 	if err := s.mayMove(ctx, v, name, to); err != nil {
 		return fmt.Errorf("%w: app %s stays in region %s: %v", starling.ErrConflict, name, a.Home, err)
 	}
-	_, err := s.propose(ctx, actor, raftfsm.TypeAppLeave, raftfsm.AppLeave{App: name, To: to})
+	_, err := s.replica.Propose(ctx, actor, raftfsm.TypeAppLeave, raftfsm.AppLeave{App: name, To: to})
 	return err
 }
 
-func (s *Server) mayMove(ctx context.Context, v raftfsm.View, app, to string) error {
-	if err := s.checkSealed(v, app); err != nil {
+func (s *Service) mayMove(ctx context.Context, v raftfsm.View, app, to string) error {
+	if err := s.cfg.Secrets.CheckSealed(v, app); err != nil {
 		return err
 	}
 	if _, err := s.openWebhooks(app); err != nil {
 		return err
 	}
-	for _, region := range slices.DeleteFunc(s.otherRegions(v), v.Lost) {
-		switch w, err := route.Call(ctx, s.Router, region, rpc.RouteWhereabouts, rpc.MoveAsk{App: app}); {
+	for _, region := range slices.DeleteFunc(s.replica.OtherRegions(v), v.Lost) {
+		switch w, err := route.Call(ctx, s.replica.Router, region, rpc.RouteWhereabouts, rpc.MoveAsk{App: app}); {
 		case err != nil:
 			return fmt.Errorf("every region must be reachable and upgraded, or have been taken over: region %s: %w", region, err)
 		case w.Old != "":
@@ -60,12 +61,12 @@ func (s *Server) mayMove(ctx context.Context, v raftfsm.View, app, to string) er
 	return nil
 }
 
-func (s *Server) serveWhereabouts(_ context.Context, _ *caller, q rpc.MoveAsk) (rpc.Whereabouts, error) {
-	keys, err := s.sealer.KeysOf(s.cfg.Region)
+func (s *Service) serveWhereabouts(_ context.Context, _ *rpcapi.Caller, q rpc.MoveAsk) (rpc.Whereabouts, error) {
+	keys, err := s.replica.Sealer.KeysOf(s.replica.Region)
 	if err != nil {
 		return rpc.Whereabouts{}, err
 	}
-	peers, err := s.cfg.Raft.Peers()
+	peers, err := s.replica.Raft.Peers()
 	if err != nil {
 		return rpc.Whereabouts{}, err
 	}
@@ -76,25 +77,25 @@ func (s *Server) serveWhereabouts(_ context.Context, _ *caller, q rpc.MoveAsk) (
 			out.Old = p.Name
 		}
 	}
-	if a, ok := s.App(q.App); ok {
+	if a, ok := s.replica.App(q.App); ok {
 		out.Move = a.Upkeep.Move
 	}
 	return out, nil
 }
 
 // newHomeOnly restricts a handler to the region to which the app is moving.
-func newHomeOnly[T any](s *Server, f func(context.Context, rpc.MoveAsk) (T, error)) func(context.Context, *caller, rpc.MoveAsk) (T, error) {
-	return func(ctx context.Context, c *caller, q rpc.MoveAsk) (none T, _ error) {
-		if a, ok := s.App(q.App); !ok || a.Home != s.cfg.Region || a.Upkeep.Move.To != c.Region {
-			return none, fmt.Errorf("%w: app %.80q is not moving from %s to %s", starling.ErrConflict, q.App, s.cfg.Region, c.Region)
+func newHomeOnly[T any](s *Service, f func(context.Context, rpc.MoveAsk) (T, error)) func(context.Context, *rpcapi.Caller, rpc.MoveAsk) (T, error) {
+	return func(ctx context.Context, c *rpcapi.Caller, q rpc.MoveAsk) (none T, _ error) {
+		if a, ok := s.replica.App(q.App); !ok || a.Home != s.replica.Region || a.Upkeep.Move.To != c.Region {
+			return none, fmt.Errorf("%w: app %.80q is not moving from %s to %s", starling.ErrConflict, q.App, s.replica.Region, c.Region)
 		}
 		return f(ctx, q)
 	}
 }
 
-func (s *Server) movedHistory(_ context.Context, q rpc.MoveAsk) (page []*starling.Deployment, _ error) {
+func (s *Service) movedHistory(_ context.Context, q rpc.MoveAsk) (page []*starling.Deployment, _ error) {
 	size := 0
-	for _, d := range s.Deployments(starling.DeploymentFilter{App: q.App, Before: q.Before, Limit: raftfsm.MaxImported}) {
+	for _, d := range s.replica.Deployments(starling.DeploymentFilter{App: q.App, Before: q.Before, Limit: raftfsm.MaxImported}) {
 		b, err := json.Marshal(d)
 		if err != nil {
 			return nil, fmt.Errorf("deployment %s: %w", d.ID, err)
@@ -107,31 +108,31 @@ func (s *Server) movedHistory(_ context.Context, q rpc.MoveAsk) (page []*starlin
 	return page, nil
 }
 
-func (s *Server) movedLog(ctx context.Context, q rpc.MoveAsk) ([]byte, error) {
+func (s *Service) movedLog(ctx context.Context, q rpc.MoveAsk) ([]byte, error) {
 	return s.cfg.Blobs.Get(ctx, q.Log)
 }
 
 // movedSecret opens a value. ErrNotFound: it is of no use here either, since it is gone or its key is.
-func (s *Server) movedSecret(_ context.Context, q rpc.MoveAsk) ([]byte, error) {
-	values, err := s.openSecrets(&rpc.SecretVersions{App: q.App, Versions: map[string]uint64{q.Secret: q.Version}})
+func (s *Service) movedSecret(_ context.Context, q rpc.MoveAsk) ([]byte, error) {
+	values, err := s.cfg.Secrets.Open(&rpc.SecretVersions{App: q.App, Versions: map[string]uint64{q.Secret: q.Version}})
 	if errors.Is(err, starling.ErrConflict) || errors.Is(err, seal.ErrOtherKey) {
 		return nil, fmt.Errorf("%w: %v", starling.ErrNotFound, err)
 	}
 	return values[q.Secret], err
 }
 
-func (s *Server) movedHooks(_ context.Context, q rpc.MoveAsk) ([]rpc.OpenWebhook, error) {
+func (s *Service) movedHooks(_ context.Context, q rpc.MoveAsk) ([]rpc.OpenWebhook, error) {
 	return s.openWebhooks(q.App)
 }
 
 // openWebhooks returns the webhooks that name an app.
-func (s *Server) openWebhooks(app string) (out []rpc.OpenWebhook, _ error) {
-	for _, w := range s.Webhooks() {
+func (s *Service) openWebhooks(app string) (out []rpc.OpenWebhook, _ error) {
+	for _, w := range s.replica.View().Webhooks() {
 		if !slices.Contains(w.Apps, app) {
 			continue
 		}
 		open := rpc.OpenWebhook{Webhook: *w}
-		if err := s.sealer.Open("webhook "+w.Name, w.Sealed, &open.Secrets); err != nil {
+		if err := s.replica.Sealer.Open("webhook "+w.Name, w.Sealed, &open.Secrets); err != nil {
 			return nil, err
 		}
 		out = append(out, open)

@@ -1,4 +1,4 @@
-package server
+package regions
 
 import (
 	"context"
@@ -14,7 +14,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
-	"github.com/starlingdeploy/starling/server/route"
+	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
 const (
@@ -25,23 +26,6 @@ const (
 
 // maxEchoBytes bounds what another region's question says of lines.
 const maxEchoBytes = 8 << 10
-
-// supported waits, as for a leader, until a majority of the regions lets this one act. A
-// new leader has yet to hear from them.
-func (s *Server) supported(ctx context.Context, t *term, kind raftfsm.Type) error {
-	if !control.OfHome(kind) {
-		return nil
-	}
-	for end := t.now().Add(route.LeaderTimeout); ; {
-		err := t.state.Election.Supported(s.cfg.FSM.View(), t.now())
-		if err == nil || !t.now().Before(end) || t.ctx.Err() != nil {
-			return err
-		}
-		if retry.Sleep(ctx, decideEvery) != nil {
-			return err
-		}
-	}
-}
 
 // echoOf reads what a question from another region says.
 func echoOf(query url.Values) (*rpc.Echo, error) {
@@ -57,30 +41,30 @@ func echoOf(query url.Values) (*rpc.Echo, error) {
 }
 
 // serveVote commits this region's vote before it answers.
-func (s *Server) serveVote(ctx context.Context, c *caller, req rpc.VoteRequest) error {
+func (s *Service) serveVote(ctx context.Context, c *rpcapi.Caller, req rpc.VoteRequest) error {
 	if req.Candidate != c.Region {
 		return fmt.Errorf("%s cannot request votes for %.80q: %w", c, req.Candidate, starling.ErrForbidden)
 	}
 	vote := raftfsm.Vote{Lost: req.Lost, Epoch: req.Epoch, Candidate: req.Candidate, Regions: req.Regions, Mirror: req.Mirror}
 	if req.Dry {
-		if err := c.term.state.Election.May(s.cfg.FSM.View(), vote, c.term.now()); err != nil {
+		if err := c.Term.State.Election.May(s.replica.View(), vote, c.Term.Now()); err != nil {
 			return err
 		}
 		return nil
 	}
-	return c.term.cast(ctx, vote)
+	return s.cast(ctx, c.Term, vote)
 }
 
 // cast commits this region's vote, if it may be given.
-func (t *term) cast(ctx context.Context, vote raftfsm.Vote) error {
-	if err := t.state.Election.Promise(t.s.cfg.FSM.View(), vote, t.now()); err != nil {
+func (s *Service) cast(ctx context.Context, t *replica.Term, vote raftfsm.Vote) error {
+	if err := t.State.Election.Promise(s.replica.View(), vote, t.Now()); err != nil {
 		return err
 	}
-	cmd, err := raftfsm.NewCommand(raftfsm.TypeVote, t.now(), t.actor(), vote)
+	cmd, err := raftfsm.NewCommand(raftfsm.TypeVote, t.Now(), t.Actor(), vote)
 	if err != nil {
 		return err
 	}
-	results, err := t.s.commit(ctx, cmd)
+	results, err := s.replica.Commit(ctx, cmd)
 	if err != nil {
 		return err
 	}
@@ -89,53 +73,53 @@ func (t *term) cast(ctx context.Context, vote raftfsm.Vote) error {
 
 // succeed campaigns for the apps of regions that have fallen silent, and says when this
 // region itself may no longer act.
-func (t *term) succeed(ctx context.Context) error {
+func (s *Service) succeed(ctx context.Context, t *replica.Term) error {
 	acts := true
 	for {
 		if err := retry.Sleep(ctx, succeedEvery); err != nil {
 			return err
 		}
-		v := t.s.cfg.FSM.View()
-		if err := t.state.Election.Supported(v, t.now()); (err == nil) != acts {
+		v := s.replica.View()
+		if err := t.State.Election.Supported(v, t.Now()); (err == nil) != acts {
 			acts = err == nil
 			if acts {
-				t.s.cfg.Logger.Info("a majority of regions confirmed this region's lease: it manages its apps")
-				t.poke()
+				s.replica.Logger.Info("a majority of regions confirmed this region's lease: it manages its apps")
+				t.Poke()
 			} else {
-				t.s.cfg.Logger.Warn("waiting for a majority of regions to confirm this region's lease", "err", err)
+				s.replica.Logger.Warn("waiting for a majority of regions to confirm this region's lease", "err", err)
 			}
 		}
-		vote, due := t.state.Election.Due(v, t.now())
+		vote, due := t.State.Election.Due(v, t.Now())
 		if !due {
 			continue
 		}
-		votes, err := t.campaign(ctx, vote)
+		votes, err := s.campaign(ctx, t, vote)
 		if err == nil {
-			err = t.takeOver(ctx, t.actor(), raftfsm.Takeover{From: vote.Lost, Epoch: vote.Epoch, Votes: votes})
+			err = s.takeOver(ctx, t, t.Actor(), raftfsm.Takeover{From: vote.Lost, Epoch: vote.Epoch, Votes: votes})
 		}
 		if err != nil {
-			t.s.cfg.Logger.Info("cannot take over a region yet", "from", vote.Lost, "epoch", vote.Epoch, "err", err)
-			t.state.Election.Failed(vote.Lost, t.now())
+			s.replica.Logger.Info("cannot take over a region yet", "from", vote.Lost, "epoch", vote.Epoch, "err", err)
+			t.State.Election.Failed(vote.Lost, t.Now())
 			continue
 		}
-		t.s.cfg.Logger.Warn("took over a region's apps", "from", vote.Lost, "epoch", vote.Epoch, "votes", votes)
+		s.replica.Logger.Warn("took over a region's apps", "from", vote.Lost, "epoch", vote.Epoch, "votes", votes)
 	}
 }
 
 // campaign asks for votes and returns the regions that gave theirs, a majority. It first
 // asks who would, so that a region which hears nobody does not spend epochs.
-func (t *term) campaign(ctx context.Context, vote raftfsm.Vote) ([]string, error) {
-	if err := t.state.Election.May(t.s.cfg.FSM.View(), vote, t.now()); err != nil {
+func (s *Service) campaign(ctx context.Context, t *replica.Term, vote raftfsm.Vote) ([]string, error) {
+	if err := t.State.Election.May(s.replica.View(), vote, t.Now()); err != nil {
 		return nil, err
 	}
-	if votes, refusals := t.ask(ctx, vote, true); 2*(len(votes)+1) <= len(vote.Regions) {
+	if votes, refusals := s.ask(ctx, t, vote, true); 2*(len(votes)+1) <= len(vote.Regions) {
 		return nil, fmt.Errorf("%w: %d of %d regions would vote for %s: %w", starling.ErrUnavailable, len(votes)+1, len(vote.Regions), vote.Candidate, errors.Join(refusals...))
 	}
-	if err := t.cast(ctx, vote); err != nil {
+	if err := s.cast(ctx, t, vote); err != nil {
 		return nil, err
 	}
-	votes, refusals := t.ask(ctx, vote, false)
-	if votes = append(votes, t.s.cfg.Region); 2*len(votes) <= len(vote.Regions) {
+	votes, refusals := s.ask(ctx, t, vote, false)
+	if votes = append(votes, s.replica.Region); 2*len(votes) <= len(vote.Regions) {
 		return nil, fmt.Errorf("%w: %d of %d regions voted for %s: %w", starling.ErrUnavailable, len(votes), len(vote.Regions), vote.Candidate, errors.Join(refusals...))
 	}
 	return votes, nil
@@ -143,7 +127,7 @@ func (t *term) campaign(ctx context.Context, vote raftfsm.Vote) ([]string, error
 
 // ask asks all other regions at the same time and returns those that agree, and why the
 // others do not.
-func (t *term) ask(ctx context.Context, vote raftfsm.Vote, dry bool) ([]string, []error) {
+func (s *Service) ask(ctx context.Context, t *replica.Term, vote raftfsm.Vote, dry bool) ([]string, []error) {
 	ctx, cancel := context.WithTimeout(ctx, voteWithin)
 	defer cancel()
 	var (
@@ -153,11 +137,11 @@ func (t *term) ask(ctx context.Context, vote raftfsm.Vote, dry bool) ([]string, 
 		all      sync.WaitGroup
 	)
 	for _, region := range vote.Regions {
-		if region == t.s.cfg.Region || region == vote.Lost {
+		if region == s.replica.Region || region == vote.Lost {
 			continue
 		}
 		all.Go(func() {
-			client := rpc.NewClient(t.s.Router.ToRegion(region, t.state.Dirs))
+			client := rpc.NewClient(s.replica.Router.ToRegion(region, t.State.Dirs))
 			err := rpc.RouteVote.Send(ctx, client, rpc.VoteRequest{Lost: vote.Lost, Epoch: vote.Epoch, Candidate: vote.Candidate,
 				Regions: vote.Regions, Mirror: vote.Mirror, Dry: dry})
 			mu.Lock()
@@ -175,19 +159,19 @@ func (t *term) ask(ctx context.Context, vote raftfsm.Vote, dry bool) ([]string, 
 
 // takeOver begins a takeover and waits until all apps have moved; the decide loop of this
 // leader or the next carries it on.
-func (t *term) takeOver(ctx context.Context, actor string, p raftfsm.Takeover) error {
-	cmd, err := raftfsm.NewCommand(raftfsm.TypeTakeover, t.now(), actor, p)
+func (s *Service) takeOver(ctx context.Context, t *replica.Term, actor string, p raftfsm.Takeover) error {
+	cmd, err := raftfsm.NewCommand(raftfsm.TypeTakeover, t.Now(), actor, p)
 	if err != nil {
 		return err
 	}
-	results, err := t.s.commit(ctx, cmd)
+	results, err := s.replica.Commit(ctx, cmd)
 	if err != nil {
 		return err
 	}
 	if results[0].Err != nil {
 		return results[0].Err
 	}
-	done := t.s.waitView(ctx, takeoverWithin, func(v raftfsm.View) bool {
+	done := s.replica.WaitView(ctx, takeoverWithin, func(v raftfsm.View) bool {
 		tk, ok := v.Takeover(p.From)
 		return ok && (tk.Epoch != p.Epoch || tk.Stage != starling.TakeoverBegun)
 	})
@@ -197,28 +181,28 @@ func (t *term) takeOver(ctx context.Context, actor string, p raftfsm.Takeover) e
 	return nil
 }
 
-// TakeOver implements httpapi.Backend: it makes this region the home of another's apps.
+// TakeOver implements httpapi.Regions: it makes this region the home of another's apps.
 // Without force it is refused while any region hears that one, or has seen more of it.
-func (s *Server) TakeOver(ctx context.Context, actor, region string, force bool) (*starling.Takeover, error) {
+func (s *Service) TakeOver(ctx context.Context, actor, region string, force bool) (*starling.Takeover, error) {
 	if err := starling.CheckName("region", region); err != nil {
 		return nil, err
 	}
-	t, _ := s.leading()
+	t := s.replica.LeaderTerm()
 	if t == nil {
 		return nil, fmt.Errorf("take over: %w", starling.ErrNotLeader)
 	}
-	v := s.cfg.FSM.View()
-	vote := raftfsm.Vote{Lost: region, Epoch: v.NextEpoch(region), Candidate: s.cfg.Region, Regions: v.KnownRegions(), Mirror: v.MirrorIndex(region)}
+	v := s.replica.View()
+	vote := raftfsm.Vote{Lost: region, Epoch: v.NextEpoch(region), Candidate: s.replica.Region, Regions: v.KnownRegions(), Mirror: v.MirrorIndex(region)}
 	if !force {
-		if err := t.sound(ctx, v, vote); err != nil {
+		if err := s.sound(ctx, t, v, vote); err != nil {
 			return nil, fmt.Errorf("take over %s: %w: use --force to override", region, err)
 		}
 	}
-	if err := t.takeOver(ctx, actor, raftfsm.Takeover{From: region, Epoch: vote.Epoch}); err != nil {
+	if err := s.takeOver(ctx, t, actor, raftfsm.Takeover{From: region, Epoch: vote.Epoch}); err != nil {
 		return nil, fmt.Errorf("take over %s: %w", region, err)
 	}
-	s.cfg.Logger.Warn("took over a region's apps", "from", region, "epoch", vote.Epoch, "actor", actor)
-	tk, ok := s.cfg.FSM.View().Takeover(region)
+	s.replica.Logger.Warn("took over a region's apps", "from", region, "epoch", vote.Epoch, "actor", actor)
+	tk, ok := s.replica.View().Takeover(region)
 	if !ok {
 		return nil, fmt.Errorf("take over %s: %w", region, starling.ErrNotFound)
 	}
@@ -227,23 +211,23 @@ func (s *Server) TakeOver(ctx context.Context, actor, region string, force bool)
 
 // sound returns why an operator should not order a takeover: somebody hears the region, or
 // has seen more of it. Regions that cannot be asked do not count.
-func (t *term) sound(ctx context.Context, v raftfsm.View, vote raftfsm.Vote) error {
-	if tk, ok := v.Takeover(vote.Lost); ok && tk.To == t.s.cfg.Region && tk.Stage != starling.TakeoverReturned {
+func (s *Service) sound(ctx context.Context, t *replica.Term, v raftfsm.View, vote raftfsm.Vote) error {
+	if tk, ok := v.Takeover(vote.Lost); ok && tk.To == s.replica.Region && tk.Stage != starling.TakeoverReturned {
 		return fmt.Errorf("%w: it was already taken over at epoch %d", starling.ErrConflict, tk.Epoch)
 	}
-	if st, _ := t.state.Dirs.Status(vote.Lost, t.now()); st.Seen {
+	if st, _ := t.State.Dirs.Status(vote.Lost, t.Now()); st.Seen {
 		return fmt.Errorf("%w: it responded within the last %s", starling.ErrConflict, control.RegionSeenWithin)
 	}
-	if young := t.now().Sub(t.state.Since); young < control.RegionSeenWithin {
+	if young := t.Now().Sub(t.State.Since); young < control.RegionSeenWithin {
 		return fmt.Errorf("%w: this region's leader was elected only %s ago: try again in %s",
 			starling.ErrUnavailable, young.Round(time.Second), (control.RegionSeenWithin - young).Round(time.Second))
 	}
-	_, refusals := t.ask(ctx, vote, true)
+	_, refusals := s.ask(ctx, t, vote, true)
 	for _, err := range refusals {
 		if !errors.Is(err, starling.ErrUnavailable) {
 			return err
 		}
-		t.s.cfg.Logger.Warn("cannot query a region about a takeover", "from", vote.Lost, "err", err)
+		s.replica.Logger.Warn("cannot query a region about a takeover", "from", vote.Lost, "err", err)
 	}
 	return nil
 }

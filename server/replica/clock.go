@@ -1,13 +1,9 @@
-package server
+package replica
 
-import (
-	"time"
-)
+import "time"
 
-const (
-	retryMin = 200 * time.Millisecond
-	retryMax = 5 * time.Second
-)
+// RetryMin is the first pause of a leader's retries.
+const RetryMin = 200 * time.Millisecond
 
 // clockGivesUp is the share of elapsed time by which a clock that is ahead goes slower: a
 // deadline of half an hour passes 9 s late meanwhile.

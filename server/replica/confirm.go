@@ -1,4 +1,4 @@
-package server
+package replica
 
 import (
 	"context"
@@ -26,27 +26,27 @@ type confirmation struct {
 	err  error
 }
 
-// Confirm implements httpapi.Backend by a barrier: an entry that commits proves that this
+// Confirm implements httpapi.State by a barrier: an entry that commits proves that this
 // server led after the call began, and its application that all before it has been applied.
 // Raft's VerifyLeader proves less: hashicorp/raft counts the answers to heartbeats that were
 // sent before the question, which a server that was frozen finds in its socket when it wakes.
-func (s *Server) Confirm(ctx context.Context) error {
-	t, _ := s.leading()
+func (r *Replica) Confirm(ctx context.Context) error {
+	t := r.LeaderTerm()
 	if t == nil {
-		return fmt.Errorf("confirm: %s: %w", s.cfg.Name, starling.ErrNotLeader)
+		return fmt.Errorf("confirm: %s: %w", r.Name, starling.ErrNotLeader)
 	}
-	c := s.confirms.join()
+	c := r.confirms.join()
 	select {
-	case s.confirms.token <- struct{}{}:
-		defer func() { <-s.confirms.token }()
-		s.confirms.run(c, func() error {
+	case r.confirms.token <- struct{}{}:
+		defer func() { <-r.confirms.token }()
+		r.confirms.run(c, func() error {
 			// For the others' sake it is seen through even if this caller goes away.
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), barrierWithin)
 			defer cancel()
-			if err := s.cfg.Raft.Barrier(ctx); err != nil {
+			if err := r.Raft.Barrier(ctx); err != nil {
 				return err
 			}
-			return t.state.Election.Supported(s.cfg.FSM.View(), t.now()) // otherwise another region may be the home
+			return t.State.Election.Supported(r.View(), t.Now()) // otherwise another region may be the home
 		})
 	case <-c.done:
 	case <-ctx.Done():

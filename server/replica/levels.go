@@ -1,7 +1,8 @@
-package server
+package replica
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -11,12 +12,12 @@ import (
 	"github.com/starlingdeploy/starling/server/route"
 )
 
-// allRegionsAt checks that every other region supports a level. Its error completes a sentence, beginning with
+// AllRegionsAt checks that every other region supports a level. Its error completes a sentence, beginning with
 // "once". app only fills the request, and need not exist.
-func (s *Server) allRegionsAt(ctx context.Context, level int, app string) error {
-	v := s.cfg.FSM.View()
-	for _, region := range slices.DeleteFunc(s.otherRegions(v), v.Lost) {
-		switch w, err := route.Call(ctx, s.Router, region, rpc.RouteWhereabouts, rpc.MoveAsk{App: app}); {
+func (r *Replica) AllRegionsAt(ctx context.Context, level int, app string) error {
+	v := r.View()
+	for _, region := range slices.DeleteFunc(r.OtherRegions(v), v.Lost) {
+		switch w, err := route.Call(ctx, r.Router, region, rpc.RouteWhereabouts, rpc.MoveAsk{App: app}); {
 		case err != nil:
 			return fmt.Errorf("once region %s confirms that it is upgraded (%w)", region, err)
 		case w.Level < level:
@@ -26,14 +27,30 @@ func (s *Server) allRegionsAt(ctx context.Context, level int, app string) error 
 	return nil
 }
 
-// checkTeams refuses the first use of a restriction that a region of an older release would ignore. before is the
+// CheckTeams refuses the first use of a restriction that a region of an older release would ignore. before is the
 // payload that stored the present state, or nil. Later changes work while a region is unreachable.
-func (s *Server) checkTeams(ctx context.Context, before, payload any) error {
+func (r *Replica) CheckTeams(ctx context.Context, before, payload any) error {
 	if !raftfsm.NeedsTeams(payload) || raftfsm.NeedsTeams(before) {
 		return nil
 	}
-	if err := s.allRegionsAt(ctx, raftfsm.LevelTeams, "any"); err != nil {
+	if err := r.AllRegionsAt(ctx, raftfsm.LevelTeams, "any"); err != nil {
 		return fmt.Errorf("%w: private, inspect, machine_tags, exclude_pusher and stop can be used %v", starling.ErrConflict, err)
+	}
+	return nil
+}
+
+// CheckBlockSupport refuses while some region would keep its copy of an app without a kind of block, and go by that after a takeover.
+func (r *Replica) CheckBlockSupport(ctx context.Context, app, block string) error {
+	v := r.View()
+	for _, region := range slices.DeleteFunc(r.OtherRegions(v), v.Lost) {
+		switch w, err := route.Call(ctx, r.Router, region, rpc.RouteWhereabouts, rpc.MoveAsk{App: app}); {
+		case errors.Is(err, starling.ErrNotFound): // the route
+			return fmt.Errorf("%w: region %s does not support %ss: upgrade its servers first", starling.ErrConflict, region, block)
+		case err != nil:
+			return fmt.Errorf("%w: before an app gets its first %s, every region must confirm that it is upgraded: region %s: %v", starling.ErrConflict, block, region, err)
+		case w.Old != "":
+			return fmt.Errorf("%w: server %s in region %s does not support %ss: upgrade it first", starling.ErrConflict, w.Old, region, block)
+		}
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package server
+package replica_test
 
 import (
 	"context"
@@ -13,13 +13,15 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
+	"github.com/starlingdeploy/starling/server/replica"
 )
 
 // crowd is a region with many deployments at once: state machine, lease queue, decisions and boards
 // are the real ones; workers, caches and machines take the time that chance gives them.
 type crowd struct {
-	*bench
-	term     *term
+	*servertest.Bench
+	term     *replica.Term
 	rng      *rand.Rand
 	machines []string
 	workers  map[string]*crowdJob
@@ -33,75 +35,75 @@ type crowdJob struct {
 }
 
 func newCrowd(t *testing.T, machines, workers int) *crowd {
-	nodes := machineNodes("us", machines)
-	c := &crowd{rng: rand.New(rand.NewPCG(1, 2)), machines: names(nodes), workers: map[string]*crowdJob{}, placedAt: map[starling.Digest]time.Time{}}
-	nodes = append(nodes, node("us", "c1", starling.RoleCache), node("us", "c2", starling.RoleCache))
+	nodes := servertest.MachineNodes("us", machines)
+	c := &crowd{rng: rand.New(rand.NewPCG(1, 2)), machines: servertest.Names(nodes), workers: map[string]*crowdJob{}, placedAt: map[starling.Digest]time.Time{}}
+	nodes = append(nodes, servertest.Node("us", "c1", starling.RoleCache), servertest.Node("us", "c2", starling.RoleCache))
 	for i := range workers {
 		w := fmt.Sprintf("w%02d", i)
 		c.workers[w] = nil
-		nodes = append(nodes, node("us", w, starling.RoleWorker))
+		nodes = append(nodes, servertest.Node("us", w, starling.RoleWorker))
 	}
-	c.bench = newBench(t, "us", nil, nodes...)
-	c.term = c.elect()
+	c.Bench = servertest.NewBench(t, "us", nil, nodes...)
+	c.term = c.Elect()
 	return c
 }
 
 // step is two seconds of everybody's work, and a look.
 func (c *crowd) step() {
-	now := c.clock.Now()
+	now := c.Clock.Now()
 	for _, w := range control.SortedKeys(c.workers) {
-		client, job := clientOf(c.server, node("us", w, starling.RoleWorker)), c.workers[w]
+		client, job := servertest.ClientOf(c.Server, servertest.Node("us", w, starling.RoleWorker)), c.workers[w]
 		switch {
 		case job == nil:
 			got, err := client.Lease(context.Background(), rpc.LeaseRequest{})
 			if err != nil {
-				c.t.Fatal(err)
+				c.T.Fatal(err)
 			}
 			if got != nil {
 				c.workers[w] = &crowdJob{got, now.Add(time.Duration(20+c.rng.IntN(30)) * time.Second)}
 			}
 		case now.Before(job.ends):
 			if err := client.Heartbeat(context.Background(), job.Deployment, rpc.HeartbeatRequest{Lease: job.Lease}); err != nil {
-				c.t.Fatal(err)
+				c.T.Fatal(err)
 			}
 		default:
-			art := starling.Artifact{Digest: c.blobs.built(job.Deployment), Bytes: 10, Files: 1, Chunks: 10}
+			art := starling.Artifact{Digest: c.Blobs.Built(job.Deployment), Bytes: 10, Files: 1, Chunks: 10}
 			if err := client.Complete(context.Background(), job.Deployment, rpc.CompleteRequest{Lease: job.Lease, Artifact: art}); err != nil {
-				c.t.Fatal(err)
+				c.T.Fatal(err)
 			}
 			c.workers[w] = nil
 		}
 	}
 	c.caches(now)
 	c.activate()
-	c.look(c.term)
+	c.Look(c.term)
 	under := 0
-	for _, d := range c.fsm.View().Active() {
+	for _, d := range c.FSM.View().Active() {
 		if d.Phase != starling.PhaseQueued {
 			under++
 		}
 	}
 	c.busiest = max(c.busiest, under)
 	c.checkWants()
-	c.clock.advance(2 * time.Second)
+	c.Clock.Advance(2 * time.Second)
 }
 
 // checkWants holds that what is looked at again only where it has changed is what one finds who
 // looks at everything.
 func (c *crowd) checkWants() {
-	c.t.Helper()
+	c.T.Helper()
 	var fresh control.Claims
-	fresh.Take(c.fsm.View())
-	c.term.state.WantList.Update(c.fsm.View(), c.term.state.Dirs, "us", 2)
-	if want := fresh.Wants(c.term.state.Dirs, "us"); !reflect.DeepEqual(c.term.state.Wants().Wants, want) {
-		c.t.Fatalf("wanted are %d artifacts, not those %d:\n%+v\n%+v", len(c.term.state.Wants().Wants), len(want), c.term.state.Wants().Wants, want)
+	fresh.Take(c.FSM.View())
+	c.term.State.WantList.Update(c.FSM.View(), c.term.State.Dirs, "us", 2)
+	if want := fresh.Wants(c.term.State.Dirs, "us"); !reflect.DeepEqual(c.term.State.Wants().Wants, want) {
+		c.T.Fatalf("wanted are %d artifacts, not those %d:\n%+v\n%+v", len(c.term.State.Wants().Wants), len(want), c.term.State.Wants().Wants, want)
 	}
 }
 
 // caches hold an artifact half a minute after it is wanted.
 func (c *crowd) caches(now time.Time) {
 	var holds []rpc.CacheHold
-	for _, w := range c.term.state.Wants().Wants {
+	for _, w := range c.term.State.Wants().Wants {
 		at, known := c.placedAt[w.Artifact]
 		if !known {
 			at = now.Add(30 * time.Second)
@@ -114,15 +116,15 @@ func (c *crowd) caches(now time.Time) {
 		holds = append(holds, hold)
 	}
 	for _, name := range []string{"c1", "c2"} {
-		if err := c.term.state.CacheReport(rpc.CacheReport{Name: name, Holds: holds}, now); err != nil {
-			c.t.Fatal(err)
+		if err := c.term.State.CacheReport(rpc.CacheReport{Name: name, Holds: holds}, now); err != nil {
+			c.T.Fatal(err)
 		}
 	}
 }
 
 // activate lets one machine in three come along with each of its goals.
 func (c *crowd) activate() {
-	v := c.fsm.View()
+	v := c.FSM.View()
 	var reports []starling.MachineReport
 	for _, m := range c.machines {
 		for _, d := range v.Active() {
@@ -137,7 +139,7 @@ func (c *crowd) activate() {
 			reports = append(reports, starling.MachineReport{Node: m, App: g.App, State: state, Running: g.Artifact})
 		}
 	}
-	c.say(c.term, reports...)
+	c.Say(c.term, reports...)
 }
 
 // A burst of 170 deployments within minutes, of 70 apps that all run on the same
@@ -153,15 +155,15 @@ func TestManyDeploymentsAtOnce(t *testing.T) {
 		a.Deploy.Strategy.Waves, a.Deploy.Strategy.Bake = []string{"10%", "100%"}, starling.Duration(20*time.Second)
 	}
 	for i := range apps {
-		c.app(fmt.Sprintf("app-%02d", i), waves)
+		c.App(fmt.Sprintf("app-%02d", i), waves)
 	}
-	c.app("crowded", waves)
-	c.app("hot", waves)
+	c.App("crowded", waves)
+	c.App("hot", waves)
 	for i := range crowded {
-		c.submit(fmt.Sprintf("crowded-%02d", i), "crowded", starling.Digest{})
+		c.Submit(fmt.Sprintf("crowded-%02d", i), "crowded", starling.Digest{})
 	}
 	for i := range burst {
-		c.submit(fmt.Sprintf("d%03d", i), fmt.Sprintf("app-%02d", i%apps), starling.Digest{})
+		c.Submit(fmt.Sprintf("d%03d", i), fmt.Sprintf("app-%02d", i%apps), starling.Digest{})
 		if i%10 == 9 {
 			c.step()
 		}
@@ -170,21 +172,21 @@ func TestManyDeploymentsAtOnce(t *testing.T) {
 		c.step()
 	}
 	queued := map[string]bool{}
-	for _, d := range c.fsm.View().Active() {
+	for _, d := range c.FSM.View().Active() {
 		if d.Phase == starling.PhaseQueued {
 			queued[d.ID] = true
 		}
 	}
-	c.must(raftfsm.TypeSubmit, raftfsm.Submit{ID: "hotfix", App: "hot", SHA: fmt.Sprintf("%040x", 1), Priority: starling.MaxPriority})
+	c.Must(raftfsm.TypeSubmit, raftfsm.Submit{ID: "hotfix", App: "hot", SHA: fmt.Sprintf("%040x", 1), Priority: starling.MaxPriority})
 	if len(queued) < 100 {
 		t.Fatalf("only %d are queued when the hotfix comes", len(queued))
 	}
-	for steps := 0; len(c.fsm.View().Active()) > 0; steps++ {
+	for steps := 0; len(c.FSM.View().Active()) > 0; steps++ {
 		c.step()
-		if h := c.deployment("hotfix"); !h.Phase.Terminal() {
+		if h := c.Deployment("hotfix"); !h.Phase.Terminal() {
 			sooner := 0
 			for id := range queued {
-				d := c.deployment(id)
+				d := c.Deployment(id)
 				if d.Phase.Terminal() {
 					sooner++
 				}
@@ -202,7 +204,7 @@ func TestManyDeploymentsAtOnce(t *testing.T) {
 	}
 	ends := map[starling.Phase]int{}
 	for i := range burst {
-		d := c.deployment(fmt.Sprintf("d%03d", i))
+		d := c.Deployment(fmt.Sprintf("d%03d", i))
 		if ends[d.Phase]++; d.Phase != starling.PhaseSucceeded {
 			t.Errorf("%s %s: %s", d.ID, d.Phase, d.Reason)
 		}
@@ -210,22 +212,22 @@ func TestManyDeploymentsAtOnce(t *testing.T) {
 	if c.busiest < 50 {
 		t.Errorf("%d were under way at once, want 50", c.busiest)
 	}
-	h := c.deployment("hotfix")
+	h := c.Deployment("hotfix")
 	t.Logf("%d under way at once; %v; the hotfix took %s; the crowded app's last: %s", c.busiest, ends,
-		h.EndedAt.Sub(h.CreatedAt), c.deployment(fmt.Sprintf("crowded-%02d", crowded-1)).Reason)
+		h.EndedAt.Sub(h.CreatedAt), c.Deployment(fmt.Sprintf("crowded-%02d", crowded-1)).Reason)
 	c.nothingIsLeft()
 }
 
 // nothingIsLeft holds that what the leader remembers is of what is under way alone.
 func (c *crowd) nothingIsLeft() {
-	c.t.Helper()
-	c.look(c.term)
+	c.T.Helper()
+	c.Look(c.term)
 	for what, n := range map[string]int{
-		"heartbeats": len(c.term.state.Builds.Heard), "drafts": len(c.term.state.Drafts.Builds), "reports": len(c.term.state.HomeReports.Reports),
-		"bakes": len(c.term.state.Decider.Baked), "checkpoints": len(c.term.state.Decider.Kept), "refusals": len(c.term.state.Refusals),
+		"heartbeats": len(c.term.State.Builds.Heard), "drafts": len(c.term.State.Drafts.Builds), "reports": len(c.term.State.HomeReports.Reports),
+		"bakes": len(c.term.State.Decider.Baked), "checkpoints": len(c.term.State.Decider.Kept), "refusals": len(c.term.State.Refusals),
 	} {
 		if n > 0 {
-			c.t.Errorf("%d %s are remembered of nothing", n, what)
+			c.T.Errorf("%d %s are remembered of nothing", n, what)
 		}
 	}
 }

@@ -1,28 +1,34 @@
-package server
+package replica
 
-import "cmp"
+import (
+	"cmp"
+
+	"github.com/starlingdeploy/starling/server/archive"
+)
 
 // SetRegions replaces Config.Regions, and keeps the map. A region that has been heard of stays known without it.
-func (s *Server) SetRegions(regions map[string][]string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.newRegions.Store(&regions)
-	if s.term != nil {
-		s.term.state.SetRegions(regions)
+func (r *Replica) SetRegions(regions map[string][]string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.newRegions.Store(&regions)
+	if r.term != nil {
+		r.term.State.SetRegions(regions)
 	}
 }
 
-func (s *Server) configuredRegions() map[string][]string {
-	return *cmp.Or(s.newRegions.Load(), &s.cfg.Regions)
+func (r *Replica) ConfiguredRegions() map[string][]string {
+	return *cmp.Or(r.newRegions.Load(), &r.Regions)
 }
 
 // SetHistory replaces Config.History.
-func (s *Server) SetHistory(h History) error {
-	if err := h.setDefaults(); err != nil {
+func (r *Replica) SetHistory(h archive.History) error {
+	if err := h.SetDefaults(); err != nil {
 		return err
 	}
-	s.newHistory.Store(&h)
+	r.newHistory.Store(&h)
 	return nil
 }
 
-func (s *Server) configuredHistory() *History { return cmp.Or(s.newHistory.Load(), &s.cfg.History) }
+func (r *Replica) configuredHistory() *archive.History {
+	return cmp.Or(r.newHistory.Load(), &r.History)
+}

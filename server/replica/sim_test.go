@@ -1,4 +1,4 @@
-package server
+package replica_test
 
 import (
 	"context"
@@ -14,16 +14,18 @@ import (
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
+	"github.com/starlingdeploy/starling/server/replica"
 )
 
 // sim is a home region and one other region whose workers, caches and machines do
 // as chance has it, on virtual time. The state machine, the decisions and the boards
 // are the real ones.
 type sim struct {
-	*bench
+	*servertest.Bench
 	rt       *rapid.T
 	rng      *rand.Rand
-	term     *term
+	term     *replica.Term
 	apps     []string
 	ids      []string
 	last     map[string]starling.Generation // by app
@@ -37,15 +39,15 @@ const simStep = time.Second
 
 func newSim(t *testing.T, rt *rapid.T) *sim {
 	n := rapid.IntRange(0, 6).Draw(rt, "machines")
-	nodes := machineNodes("us", n)
+	nodes := servertest.MachineNodes("us", n)
 	for _, c := range []string{"c1", "c2"} {
-		nodes = append(nodes, node("us", c, starling.RoleCache))
+		nodes = append(nodes, servertest.Node("us", c, starling.RoleCache))
 	}
 	for _, w := range []string{"w1", "w2"} {
-		nodes = append(nodes, node("us", w, starling.RoleWorker))
+		nodes = append(nodes, servertest.Node("us", w, starling.RoleWorker))
 	}
 	s := &sim{
-		bench: newBench(t, "us", nil, nodes...), rt: rt, rng: rand.New(rand.NewPCG(rapid.Uint64().Draw(rt, "seed"), 1)), machines: names(machineNodes("us", n)),
+		Bench: servertest.NewBench(t, "us", nil, nodes...), rt: rt, rng: rand.New(rand.NewPCG(rapid.Uint64().Draw(rt, "seed"), 1)), machines: servertest.Names(servertest.MachineNodes("us", n)),
 		last: map[string]starling.Generation{}, ended: map[string]starling.Phase{},
 		moods: map[string]int{}, jobs: map[string]*rpc.Job{},
 	}
@@ -53,7 +55,7 @@ func newSim(t *testing.T, rt *rapid.T) *sim {
 		s.moods[actor] = rapid.SampledFrom([]int{0, 50, 95, 95}).Draw(rt, actor)
 	}
 	s.moods["failure"] = rapid.SampledFrom([]int{0, 0, 1, 30}).Draw(rt, "failure")
-	s.term = s.elect()
+	s.term = s.Elect()
 	return s
 }
 
@@ -62,7 +64,7 @@ func (s *sim) chance(percent int) bool { return s.rng.IntN(100) < percent }
 func (s *sim) newApp(name string) {
 	s.apps = append(s.apps, name)
 	gates := []starling.Gate{starling.GateAllRegions, starling.GateQuorum, starling.GateEach}
-	s.app(name, func(a *starling.App) {
+	s.App(name, func(a *starling.App) {
 		st := &a.Deploy.Strategy
 		a.Deploy.Deadline = starling.Duration(time.Duration(rapid.IntRange(10, 120).Draw(s.rt, "deadline")) * time.Second)
 		st.Gate = rapid.SampledFrom(gates).Draw(s.rt, "gate")
@@ -81,9 +83,9 @@ func (s *sim) step() {
 	s.caches()
 	s.activate()
 	s.abroadStep()
-	s.look(s.term)
+	s.Look(s.term)
 	s.check()
-	s.clock.advance(simStep)
+	s.Clock.Advance(simStep)
 }
 
 func (s *sim) people() {
@@ -96,7 +98,7 @@ func (s *sim) people() {
 		case 0:
 			sub.SHA = fmt.Sprintf("%040x", len(s.ids)+1)
 		case 1:
-			sub.Artifact = s.artifact(sub.ID)
+			sub.Artifact = s.Artifact(sub.ID)
 		default:
 			sub.Rollback = true
 		}
@@ -116,17 +118,17 @@ func (s *sim) people() {
 		}
 	}
 	if s.chance(2) {
-		s.term = s.elect()
+		s.term = s.Elect()
 	}
 }
 
 // try proposes what may be refused.
 func (s *sim) try(t raftfsm.Type, payload any) bool {
-	cmd, err := raftfsm.NewCommand(t, s.clock.Now(), "chance", payload)
+	cmd, err := raftfsm.NewCommand(t, s.Clock.Now(), "chance", payload)
 	if err != nil {
 		s.rt.Fatal(err)
 	}
-	res, err := s.raft.Propose(context.Background(), cmd)
+	res, err := s.Raft.Propose(context.Background(), cmd)
 	if err != nil {
 		s.rt.Fatal(err)
 	}
@@ -138,7 +140,7 @@ func (s *sim) workers() {
 		if !s.chance(s.moods["worker"]) {
 			continue // silent for now
 		}
-		client := clientOf(s.server, node("us", name, starling.RoleWorker))
+		client := servertest.ClientOf(s.Server, servertest.Node("us", name, starling.RoleWorker))
 		job := s.jobs[name]
 		if job == nil {
 			var err error
@@ -150,7 +152,7 @@ func (s *sim) workers() {
 		}
 		switch s.rng.IntN(5) {
 		case 0:
-			art := starling.Artifact{Digest: s.blobs.built(job.SHA), Bytes: 10, Files: 1, Chunks: 1}
+			art := starling.Artifact{Digest: s.Blobs.Built(job.SHA), Bytes: 10, Files: 1, Chunks: 1}
 			_ = client.Complete(context.Background(), job.Deployment, rpc.CompleteRequest{Lease: job.Lease, Artifact: art})
 			s.jobs[name] = nil
 		case 1:
@@ -170,13 +172,13 @@ func (s *sim) caches() {
 			continue
 		}
 		var holds []rpc.CacheHold
-		for _, w := range s.term.awaitWants(context.Background(), 0, 0).Wants {
+		for _, w := range s.Server.Caches.AwaitWants(context.Background(), s.term, 0, 0).Wants {
 			done := s.rng.IntN(11)
 			holds = append(holds, rpc.CacheHold{
 				Artifact: w.Artifact, ChunksDone: done, ChunksTotal: 10, Complete: done > 3, Caches: []string{"c1", "c2"},
 			})
 		}
-		if err := s.term.state.Caches.Record(rpc.CacheReport{Name: name, Holds: holds}, s.term.now()); err != nil {
+		if err := s.term.State.Caches.Record(rpc.CacheReport{Name: name, Holds: holds}, s.term.Now()); err != nil {
 			s.rt.Fatal(err)
 		}
 	}
@@ -185,12 +187,12 @@ func (s *sim) caches() {
 func (s *sim) activate() {
 	for _, m := range s.machines {
 		if s.chance(3) {
-			s.members.alive(m, s.chance(50))
+			s.Members.Alive(m, s.chance(50))
 		}
 		if !s.chance(s.moods["machine"]) {
 			continue
 		}
-		for _, g := range s.fsm.View().Goals() {
+		for _, g := range s.FSM.View().Goals() {
 			r := starling.MachineReport{Node: m, App: g.App, Generation: g.Generation, State: starling.MachineFetching}
 			if g.Stage.AtLeast(starling.StageFetch) {
 				r.State = starling.MachineStaged
@@ -201,14 +203,14 @@ func (s *sim) activate() {
 			if g.Stage.AtLeast(starling.StageActivate) && g.Cutoff.Selects(m, g.Deployment) && r.State == starling.MachineStaged {
 				r.State = starling.MachineHealthy
 			}
-			s.say(s.term, r)
+			s.Say(s.term, r)
 		}
 	}
 }
 
 // abroadStep lets region eu report on some goals, sometimes on an old revision.
 func (s *sim) abroadStep() {
-	for _, g := range s.fsm.View().Goals() {
+	for _, g := range s.FSM.View().Goals() {
 		if !s.chance(s.moods["eu"]) {
 			continue
 		}
@@ -216,17 +218,17 @@ func (s *sim) abroadStep() {
 		if g.Stage == starling.StageActivate {
 			c.Due, c.Healthy = 2, 2
 		}
-		s.term.state.HomeReports.Record(starling.RegionReport{
+		s.term.State.HomeReports.Record(starling.RegionReport{
 			Region: "eu", App: g.App, Generation: g.Generation, Revision: g.Revision - uint64(s.rng.IntN(2)),
 			Placing: starling.Placing{Name: "eu", Placed: s.chance(50)}, Counts: c,
-		}, s.clock.Now())
+		}, s.Clock.Now())
 	}
 }
 
 // check holds what must be true at every moment.
 func (s *sim) check() {
-	now := s.clock.Now()
-	v := s.fsm.View()
+	now := s.Clock.Now()
+	v := s.FSM.View()
 	for _, g := range v.Goals() {
 		if g.Generation.Compare(s.last[g.App]) < 0 {
 			s.rt.Fatalf("the goal of %s went back from %s to %s", g.App, s.last[g.App], g.Generation)
@@ -276,14 +278,14 @@ func TestEveryDeploymentEndsOnce(t *testing.T) {
 		for actor := range s.moods {
 			s.moods[actor] = 0
 		}
-		for end := s.clock.Now().Add(130 * time.Second); s.clock.Now().Before(end) && len(s.ended) < len(s.ids); s.clock.advance(2 * simStep) {
-			s.look(s.term)
+		for end := s.Clock.Now().Add(130 * time.Second); s.Clock.Now().Before(end) && len(s.ended) < len(s.ids); s.Clock.Advance(2 * simStep) {
+			s.Look(s.term)
 			s.check()
 		}
 		for _, id := range s.ids {
 			ends[s.ended[id]]++
 			if !slices.Contains([]starling.Phase{starling.PhaseSucceeded, starling.PhaseFailed, starling.PhaseCancelled}, s.ended[id]) {
-				rt.Fatalf("%s never ended: %+v", id, s.deployment(id))
+				rt.Fatalf("%s never ended: %+v", id, s.Deployment(id))
 			}
 		}
 	})

@@ -1,4 +1,4 @@
-package server
+package route_test
 
 import (
 	"context"
@@ -12,6 +12,8 @@ import (
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 	"github.com/starlingdeploy/starling/server/raftnode"
 	"github.com/starlingdeploy/starling/server/route"
 )
@@ -37,28 +39,30 @@ func TestRequestsSurviveTheLeader(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			w := newWire()
+			w := servertest.NewWire()
 			began := make(chan struct{}, 8)
-			w.serve(t, "old:1", http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			w.Serve(t, "old:1", http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 				_, _ = io.Copy(io.Discard, r.Body)
 				began <- struct{}{}
 				<-r.Context().Done()
 			}))
-			w.serve(t, "new:1", echo)
+			w.Serve(t, "new:1", echo)
 			if tt.dead {
-				w.cut("old:1")
+				w.Cut("old:1")
 			}
-			self := node("us", "s2", starling.RoleServer)
-			b := newBench(t, "us", func(c *Config) { c.Name, c.Now, c.DialControl = self.Name, time.Now, w.dialer(identity(self)) }, self)
-			defer b.server.transport.CloseIdleConnections()
-			b.raft.name = self.Name
-			b.raft.follow(false, raftnode.Peer{Name: "old", Addr: "old:1"})
+			self := servertest.Node("us", "s2", starling.RoleServer)
+			b := servertest.NewBench(t, "us", func(c *server.Config) {
+				c.Name, c.Now, c.DialControl = self.Name, time.Now, w.Dialer(servertest.Identity(self))
+			}, self)
+			defer b.Server.Replica.Transport.CloseIdleConnections()
+			b.Raft.Name = self.Name
+			b.Raft.Follow(false, raftnode.Peer{Name: "old", Addr: "old:1"})
 			go func() {
 				if !tt.dead {
 					<-began
 				}
-				b.raft.follow(false, raftnode.Peer{})
-				b.raft.follow(false, raftnode.Peer{Name: "new", Addr: "new:1"})
+				b.Raft.Follow(false, raftnode.Peer{})
+				b.Raft.Follow(false, raftnode.Peer{Name: "new", Addr: "new:1"})
 			}()
 			req, err := http.NewRequestWithContext(t.Context(), tt.method, "http://x/v1/deployments", strings.NewReader("hello"))
 			if err != nil {
@@ -67,7 +71,7 @@ func TestRequestsSurviveTheLeader(t *testing.T) {
 			if tt.key != "" {
 				req.Header.Set("Idempotency-Key", tt.key)
 			}
-			res, err := b.server.Router.ToLeader("us").RoundTrip(req)
+			res, err := b.Server.Replica.Router.ToLeader("us").RoundTrip(req)
 			if !tt.arrives {
 				if !errors.Is(err, starling.ErrUnavailable) || !errors.Is(err, route.ErrLeaderChanged) {
 					t.Fatalf("error %v", err)
@@ -86,19 +90,19 @@ func TestRequestsSurviveTheLeader(t *testing.T) {
 }
 
 func TestRouteWithoutALeaderGivesUp(t *testing.T) {
-	b := newBench(t, "us", func(c *Config) { c.Regions = map[string][]string{"eu": {"eu1:7471"}} })
-	b.raft.lead(false)
+	b := servertest.NewBench(t, "us", func(c *server.Config) { c.Regions = map[string][]string{"eu": {"eu1:7471"}} })
+	b.Raft.Lead(false)
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if _, err := b.server.Router.Route(ctx, "", ""); !errors.Is(err, starling.ErrUnavailable) {
+	if _, err := b.Server.Replica.Router.Route(ctx, "", ""); !errors.Is(err, starling.ErrUnavailable) {
 		t.Errorf("this region: %v", err)
 	}
-	if _, err := b.server.Router.LeaderOf(ctx, "eu"); !errors.Is(err, starling.ErrUnavailable) {
+	if _, err := b.Server.Replica.Router.LeaderOf(ctx, "eu"); !errors.Is(err, starling.ErrUnavailable) {
 		t.Errorf("another region: %v", err)
 	}
-	b.raft.lead(true)
-	b.elect()
-	if rt, err := b.server.Router.Route(t.Context(), "", ""); rt != nil || err != nil {
+	b.Raft.Lead(true)
+	b.Elect()
+	if rt, err := b.Server.Replica.Router.Route(t.Context(), "", ""); rt != nil || err != nil {
 		t.Errorf("at the leader: %v, %v", rt, err)
 	}
 }
@@ -107,32 +111,32 @@ func TestRouteWithoutALeaderGivesUp(t *testing.T) {
 func TestTheLeaderLooksForUnknownNames(t *testing.T) {
 	for _, q := range [][2]string{{"web", ""}, {"", "d1"}} {
 		bubble.Test(t, func(t *testing.T) {
-			b := newBench(t, "us", func(c *Config) { c.Now = time.Now })
-			b.raft.follow(false, raftnode.Peer{Name: "s2", Addr: "s2:1"})
+			b := servertest.NewBench(t, "us", func(c *server.Config) { c.Now = time.Now })
+			b.Raft.Follow(false, raftnode.Peer{Name: "s2", Addr: "s2:1"})
 			began := time.Now()
-			rt, err := b.server.Router.Route(t.Context(), q[0], q[1])
-			if err != nil || rt != b.server.Router.ToLocalLeader("s2:1") || time.Since(began) != 0 {
+			rt, err := b.Server.Replica.Router.Route(t.Context(), q[0], q[1])
+			if err != nil || rt != b.Server.Replica.Router.ToLocalLeader("s2:1") || time.Since(began) != 0 {
 				t.Errorf("at a follower: %v, %v after %s", rt, err, time.Since(began))
 			}
 
 			// Without a leader it waits, and looks for itself once it leads.
-			b.raft.follow(false, raftnode.Peer{})
+			b.Raft.Follow(false, raftnode.Peer{})
 			time.AfterFunc(time.Second, func() {
-				b.raft.lead(true)
-				b.elect()
+				b.Raft.Lead(true)
+				b.Elect()
 			})
-			rt, err = b.server.Router.Route(t.Context(), q[0], q[1])
+			rt, err = b.Server.Replica.Router.Route(t.Context(), q[0], q[1])
 			if rt != nil || !errors.Is(err, starling.ErrNotFound) || time.Since(began) != time.Second+route.MirrorWait {
 				t.Errorf("at the leader: %v, %v after %s", rt, err, time.Since(began))
 			}
 
 			// It arrives while the leader waits.
 			time.AfterFunc(route.MirrorWait/2, func() {
-				b.app("web", nil)
-				b.submit("d1", "web", b.artifact("v1"))
+				b.App("web", nil)
+				b.Submit("d1", "web", b.Artifact("v1"))
 			})
 			began = time.Now()
-			if rt, err := b.server.Router.Route(t.Context(), q[0], q[1]); rt != nil || err != nil || time.Since(began) != route.MirrorWait/2 {
+			if rt, err := b.Server.Replica.Router.Route(t.Context(), q[0], q[1]); rt != nil || err != nil || time.Since(began) != route.MirrorWait/2 {
 				t.Errorf("arriving: %v, %v after %s", rt, err, time.Since(began))
 			}
 		})
@@ -140,27 +144,27 @@ func TestTheLeaderLooksForUnknownNames(t *testing.T) {
 }
 
 func TestLeaderOfAnotherRegion(t *testing.T) {
-	w := newWire()
-	eu := newBench(t, "eu", nil)
-	eu.elect()
-	w.serve(t, eu.raft.addr, eu.server.RPC())
-	us := newBench(t, "us", func(c *Config) {
-		c.Regions = map[string][]string{"eu": {"dead:1", eu.raft.addr}, "mars": {eu.raft.addr}}
-		c.DialControl = w.dialer(identity(usServer))
+	w := servertest.NewWire()
+	eu := servertest.NewBench(t, "eu", nil)
+	eu.Elect()
+	w.Serve(t, eu.Raft.Addr, eu.Server.RPC())
+	us := servertest.NewBench(t, "us", func(c *server.Config) {
+		c.Regions = map[string][]string{"eu": {"dead:1", eu.Raft.Addr}, "mars": {eu.Raft.Addr}}
+		c.DialControl = w.Dialer(servertest.Identity(servertest.USServer))
 	})
-	defer us.server.transport.CloseIdleConnections()
+	defer us.Server.Replica.Transport.CloseIdleConnections()
 	for range 2 { // asked, then remembered
-		if addr, err := us.server.Router.LeaderOf(t.Context(), "eu"); err != nil || addr != eu.raft.addr {
+		if addr, err := us.Server.Replica.Router.LeaderOf(t.Context(), "eu"); err != nil || addr != eu.Raft.Addr {
 			t.Fatal(addr, err)
 		}
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	if addr, err := us.server.Router.LeaderOf(ctx, "mars"); !errors.Is(err, starling.ErrUnavailable) {
+	if addr, err := us.Server.Replica.Router.LeaderOf(ctx, "mars"); !errors.Is(err, starling.ErrUnavailable) {
 		t.Errorf("a server of another region was believed: %s, %v", addr, err)
 	}
 	var st rpc.Status
-	st, err := (&rpc.Client{HTTP: &http.Client{Transport: us.server.Router.ToLeader("eu")}}).Status(t.Context())
+	st, err := (&rpc.Client{HTTP: &http.Client{Transport: us.Server.Replica.Router.ToLeader("eu")}}).Status(t.Context())
 	if err != nil || st.Region != "eu" || !st.IsLeader {
 		t.Errorf("status %+v, %v", st, err)
 	}

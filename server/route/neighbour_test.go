@@ -1,4 +1,4 @@
-package server
+package route_test
 
 import (
 	"context"
@@ -13,36 +13,39 @@ import (
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 	"github.com/starlingdeploy/starling/server/route"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
 // threeAbroad is a server of us that knows three servers of eu over a wire, each of which
 // says who it is. The first leads.
-func threeAbroad(t *testing.T, leader *atomic.Value, change func(addr string) http.Handler) (*bench, *wire) {
-	w := newWire()
+func threeAbroad(t *testing.T, leader *atomic.Value, change func(addr string) http.Handler) (*servertest.Bench, *servertest.Wire) {
+	w := servertest.NewWire()
 	addrs := []string{"eu1:1", "eu2:1", "eu3:1"}
 	leader.Store("eu1:1")
 	for _, addr := range addrs {
 		mux := http.NewServeMux()
 		mux.HandleFunc(rpc.RouteStatus.Pattern, func(rw http.ResponseWriter, _ *http.Request) {
 			at := leader.Load().(string)
-			_ = answer(rw, rpc.Status{Name: addr, Region: "eu", Leader: at, IsLeader: at == addr})
+			_ = rpcapi.Answer(rw, rpc.Status{Name: addr, Region: "eu", Leader: at, IsLeader: at == addr})
 		})
 		mux.Handle("/v1/", change(addr))
-		w.serve(t, addr, mux)
+		w.Serve(t, addr, mux)
 	}
-	b := newBench(t, "us", func(c *Config) {
-		c.Now, c.DialControl = time.Now, w.dialer(identity(usServer))
+	b := servertest.NewBench(t, "us", func(c *server.Config) {
+		c.Now, c.DialControl = time.Now, w.Dialer(servertest.Identity(servertest.USServer))
 		c.Regions = map[string][]string{"eu": addrs}
 	})
-	t.Cleanup(b.server.transport.CloseIdleConnections)
+	t.Cleanup(b.Server.Replica.Transport.CloseIdleConnections)
 	return b, w
 }
 
 // suspectsAbroad returns those of threeAbroad's servers that are suspected.
-func suspectsAbroad(b *bench) (addrs []string) {
-	for _, addr := range b.server.Router.ServersOf("eu", nil) {
-		if b.server.Router.Suspected(addr) {
+func suspectsAbroad(b *servertest.Bench) (addrs []string) {
+	for _, addr := range b.Server.Replica.Router.ServersOf("eu", nil) {
+		if b.Server.Replica.Router.Suspected(addr) {
 			addrs = append(addrs, addr)
 		}
 	}
@@ -61,7 +64,7 @@ func TestSilentServersOfARegionAreLeftAlone(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var leader atomic.Value
 		b, w := threeAbroad(t, &leader, echoName)
-		client := &rpc.Client{HTTP: &http.Client{Transport: b.server.Router.ToRegion("eu", nil)}}
+		client := &rpc.Client{HTTP: &http.Client{Transport: b.Server.Replica.Router.ToRegion("eu", nil)}}
 		ask := func(want string, within time.Duration) {
 			t.Helper()
 			began := time.Now()
@@ -71,15 +74,15 @@ func TestSilentServersOfARegionAreLeftAlone(t *testing.T) {
 			}
 		}
 		ask("eu1:1", 0)
-		w.hang("eu1:1")
+		w.Hang("eu1:1")
 		ask("eu2:1", route.SilentWithin)
 		ask("eu2:1", 0)
 		time.Sleep(route.SuspectFor + time.Second)
 		ask("eu2:1", 0) // nothing speaks for going back
-		w.hang("eu2:1")
+		w.Hang("eu2:1")
 		ask("eu3:1", route.SilentWithin)
 		ask("eu3:1", 0)
-		w.hang("eu3:1")
+		w.Hang("eu3:1")
 
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), route.RegionCallWithin)
@@ -109,7 +112,7 @@ func TestUnavailableIsNoSilence(t *testing.T) {
 				rpc.WriteProblem(w, starling.ErrUnavailable)
 			})
 		})
-		client := &http.Client{Transport: b.server.Router.ToRegion("eu", nil)}
+		client := &http.Client{Transport: b.Server.Replica.Router.ToRegion("eu", nil)}
 		for _, want := range []int{503, 503, 200, 200} {
 			res, err := client.Post("http://x/v1/", "text/plain", strings.NewReader(" got it"))
 			if err != nil {
@@ -146,7 +149,7 @@ func TestAnswersMustNotFallSilent(t *testing.T) {
 				}
 			})
 		})
-		client := &http.Client{Transport: b.server.Router.ToRegion("eu", nil)}
+		client := &http.Client{Transport: b.Server.Replica.Router.ToRegion("eu", nil)}
 		read := func() (string, error) {
 			res, err := client.Get("http://x/v1/")
 			if err != nil {
@@ -164,7 +167,7 @@ func TestAnswersMustNotFallSilent(t *testing.T) {
 		if got, err := read(); got != "x" || err == nil || time.Since(began) != route.SilentWithin {
 			t.Errorf("silent: %q, %v after %s", got, err, time.Since(began))
 		}
-		if !b.server.Router.Suspected("eu1:1") {
+		if !b.Server.Replica.Router.Suspected("eu1:1") {
 			t.Error("eu1 is not suspected")
 		}
 	})
@@ -186,10 +189,10 @@ func TestRequestsSurviveASilentLeaderAbroad(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				var leader atomic.Value
 				b, w := threeAbroad(t, &leader, echoName)
-				if _, err := b.server.Router.LeaderOf(t.Context(), "eu"); err != nil {
+				if _, err := b.Server.Replica.Router.LeaderOf(t.Context(), "eu"); err != nil {
 					t.Fatal(err)
 				}
-				w.hang("eu1:1")
+				w.Hang("eu1:1")
 				time.AfterFunc(4*time.Second, func() { leader.Store("eu2:1") }) // the others notice
 				send := func(ctx context.Context) (string, error) {
 					req, err := http.NewRequestWithContext(ctx, tt.method, "http://x/v1/", strings.NewReader(" hi"))
@@ -199,7 +202,7 @@ func TestRequestsSurviveASilentLeaderAbroad(t *testing.T) {
 					if tt.key != "" {
 						req.Header.Set("Idempotency-Key", tt.key)
 					}
-					res, err := b.server.Router.ToLeader("eu").RoundTrip(req)
+					res, err := b.Server.Replica.Router.ToLeader("eu").RoundTrip(req)
 					if err != nil {
 						return "", err
 					}
@@ -243,7 +246,7 @@ func TestSlowAnswersFromAbroadAreAwaited(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		res, err := b.server.Router.ToLeader("eu").RoundTrip(req)
+		res, err := b.Server.Replica.Router.ToLeader("eu").RoundTrip(req)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,4 +1,6 @@
-package server
+// Package rpcapi serves the routes that package rpc declares. It checks the caller, forwards to the leader where a route
+// requires it, and decodes the request for the feature's handler.
+package rpcapi
 
 import (
 	"cmp"
@@ -8,30 +10,31 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/replica"
 )
 
-// handler is a route with the function that serves it.
-type handler struct {
+// Handler is a route with the function that serves it.
+type Handler struct {
 	rpc.Endpoint
-	serve func(http.ResponseWriter, *http.Request, *caller) error
+	serve func(http.ResponseWriter, *http.Request, *Caller) error
 }
 
-// caller describes a request, apart from its body.
-type caller struct {
-	starling.Identity        // verified; empty on enrolment streams
-	term              *term  // nil on routes that any server answers
-	ID                string // the value of {id} in the path
+// Caller describes a request, apart from its body.
+type Caller struct {
+	starling.Identity               // verified; empty on enrolment streams
+	Term              *replica.Term // nil on routes that any server answers
+	ID                string        // the value of {id} in the path
 	Query             url.Values
 	RemoteAddr        string
 }
 
-// handle binds a route to the function that computes its response.
-func handle[Request, Response any](rt rpc.Route[Request, Response], serve func(context.Context, *caller, Request) (Response, error)) handler {
-	return handler{rpc.Endpoint(rt), func(w http.ResponseWriter, r *http.Request, c *caller) error {
+// Handle binds a route to the function that computes its response.
+func Handle[Request, Response any](rt rpc.Route[Request, Response], serve func(context.Context, *Caller, Request) (Response, error)) Handler {
+	return Handler{rpc.Endpoint(rt), func(w http.ResponseWriter, r *http.Request, c *Caller) error {
 		var req Request
 		if _, none := any(&req).(*rpc.None); !none {
 			r.Body = http.MaxBytesReader(w, r.Body, cmp.Or(rt.MaxBytes, rpc.MaxBodyBytes))
-			if err := decode(r, &req); err != nil {
+			if err := Decode(r, &req); err != nil {
 				return err
 			}
 		}
@@ -44,35 +47,35 @@ func handle[Request, Response any](rt rpc.Route[Request, Response], serve func(c
 			w.WriteHeader(http.StatusNoContent)
 			return nil
 		}
-		return answer(w, res)
+		return Answer(w, res)
 	}}
 }
 
-// handleNoContent binds a route whose response has no body.
-func handleNoContent[Request any](rt rpc.Route[Request, rpc.None], serve func(context.Context, *caller, Request) error) handler {
-	return handle(rt, func(ctx context.Context, c *caller, req Request) (rpc.None, error) {
+// HandleNoContent binds a route whose response has no body.
+func HandleNoContent[Request any](rt rpc.Route[Request, rpc.None], serve func(context.Context, *Caller, Request) error) Handler {
+	return Handle(rt, func(ctx context.Context, c *Caller, req Request) (rpc.None, error) {
 		return rpc.None{}, serve(ctx, c, req)
 	})
 }
 
 // Wrap returns a handler that passes each request through middleware before its body is read.
-func (h handler) Wrap(middleware func(ctx context.Context, serve func(context.Context) error) error) handler {
-	return handler{h.Endpoint, func(w http.ResponseWriter, r *http.Request, c *caller) error {
+func (h Handler) Wrap(middleware func(ctx context.Context, serve func(context.Context) error) error) Handler {
+	return Handler{h.Endpoint, func(w http.ResponseWriter, r *http.Request, c *Caller) error {
 		return middleware(r.Context(), func(ctx context.Context) error { return h.serve(w, r.WithContext(ctx), c) })
 	}}
 }
 
-// anonymous serves routes to callers without a certificate, one request for each stream.
-func (s *Server) anonymous(handlers ...handler) http.Handler {
+// Anonymous serves routes to callers without a certificate, one request for each stream.
+func Anonymous(rep *replica.Replica, handlers ...Handler) http.Handler {
 	mux := http.NewServeMux()
 	for _, h := range handlers {
 		mux.HandleFunc(h.Pattern, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Connection", "close")
-			if err := h.serve(w, r, &caller{}); err != nil {
+			if err := h.serve(w, r, &Caller{}); err != nil {
 				if rpc.ProblemOf(err).Status == http.StatusInternalServerError {
-					s.cfg.Logger.Error("enrolment failed", "err", err)
+					rep.Logger.Error("enrolment failed", "err", err)
 				}
-				s.Trail.NotePeer(r, err)
+				rep.Trail.NotePeer(r, err)
 				rpc.WriteProblem(w, err)
 			}
 		})

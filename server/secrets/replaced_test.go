@@ -1,4 +1,4 @@
-package server
+package secrets
 
 import (
 	"crypto/ed25519"

@@ -1,4 +1,4 @@
-package server
+package secrets
 
 import (
 	"context"
@@ -14,33 +14,33 @@ import (
 	"github.com/starlingdeploy/starling/server/trail"
 )
 
-// Reseal implements httpapi.Backend: whatever this region keeps sealed for its apps, webhooks and sinks is sealed with the first
+// Reseal implements httpapi.Secrets: whatever this region keeps sealed for its apps, webhooks and sinks is sealed with the first
 // key from then on. It may be asked for again at any time, and then does what is left.
-func (s *Server) Reseal(ctx context.Context, actor string) (*starling.Resealed, error) {
-	v, out := s.cfg.FSM.View(), &starling.Resealed{}
+func (s *Service) Reseal(ctx context.Context, actor string) (*starling.Resealed, error) {
+	v, out := s.replica.View(), &starling.Resealed{}
 	one := func(what, region, name string, sealed []byte, is raftfsm.Reseal) error {
 		var text json.RawMessage
-		newest, err := s.sealer.OpenOf(region, name, sealed, &text)
+		newest, err := s.replica.Sealer.OpenOf(region, name, sealed, &text)
 		switch {
 		case errors.Is(err, seal.ErrOtherKey):
 			out.Closed = append(out.Closed, what)
 			return nil
 		case err != nil:
 			return err
-		case newest && region == s.cfg.Region:
+		case newest && region == s.replica.Region:
 			return nil
 		}
 		is.Was = starling.DigestOf(sealed)
-		if is.Sealed, err = s.sealer.Seal(name, text); err != nil {
+		if is.Sealed, err = s.replica.Sealer.Seal(name, text); err != nil {
 			return err
 		}
-		if _, err := s.propose(ctx, actor, raftfsm.TypeReseal, is); err != nil {
+		if _, err := s.replica.Propose(ctx, actor, raftfsm.TypeReseal, is); err != nil {
 			return fmt.Errorf("after resealing %d secrets: %w", out.Resealed, err)
 		}
 		out.Resealed++
 		return nil
 	}
-	err := eachSealed(v, s.cfg.Region, one)
+	err := eachSealed(v, s.replica.Region, one)
 	if errors.Is(err, raftnode.ErrServerTooOld) {
 		err = fmt.Errorf("secrets can be resealed once every server is upgraded: %w", err)
 	}
@@ -50,8 +50,8 @@ func (s *Server) Reseal(ctx context.Context, actor string) (*starling.Resealed, 
 	return out, nil
 }
 
-// UnreadableSecrets lists what a region keeps sealed and the keys of a sealer cannot open.
-func UnreadableSecrets(v raftfsm.View, sealer *seal.Sealer) (out []starling.RestoreChange, _ error) {
+// Unreadable lists what a region keeps sealed and the keys of a sealer cannot open.
+func Unreadable(v raftfsm.View, sealer *seal.Sealer) (out []starling.RestoreChange, _ error) {
 	err := eachSealed(v, sealer.Region, func(what, region, name string, sealed []byte, is raftfsm.Reseal) error {
 		if superseded(v, is) {
 			return nil
@@ -84,7 +84,7 @@ func eachSealed(v raftfsm.View, home string, one func(what, region, name string,
 		}
 		is := raftfsm.Reseal{App: secret.App, Name: secret.Name, Version: secret.Version}
 		what := fmt.Sprintf("secret %s of app %s, version %d", secret.Name, secret.App, secret.Version)
-		if err := one(what, secret.Region, sealedSecret(secret.App, secret.Name), secret.Sealed, is); err != nil {
+		if err := one(what, secret.Region, Subject(secret.App, secret.Name), secret.Sealed, is); err != nil {
 			return err
 		}
 	}

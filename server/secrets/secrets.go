@@ -1,4 +1,4 @@
-package server
+package secrets
 
 import (
 	"bytes"
@@ -12,8 +12,8 @@ import (
 	"github.com/starlingdeploy/starling/server/raftnode"
 )
 
-func (s *Server) Secrets(app string) []starling.SecretStatus {
-	v := s.cfg.FSM.View()
+func (s *Service) Secrets(app string) []starling.SecretStatus {
+	v := s.replica.View()
 	var out []starling.SecretStatus
 	for _, secret := range v.Secrets(app) {
 		out = append(out, statusOfSecret(v, secret))
@@ -28,16 +28,16 @@ func statusOfSecret(v raftfsm.View, s *starling.Secret) starling.SecretStatus {
 	}
 }
 
-func (s *Server) SetSecret(ctx context.Context, actor, app, name string, value []byte) (*starling.SecretStatus, error) {
+func (s *Service) SetSecret(ctx context.Context, actor, app, name string, value []byte) (*starling.SecretStatus, error) {
 	return s.setSecret(ctx, actor, app, name, value, nil)
 }
 
 // SetSecretIf sets a secret only if it exists, or only if it does not.
-func (s *Server) SetSecretIf(ctx context.Context, actor, app, name string, value []byte, exists bool) (*starling.SecretStatus, error) {
+func (s *Service) SetSecretIf(ctx context.Context, actor, app, name string, value []byte, exists bool) (*starling.SecretStatus, error) {
 	return s.setSecret(ctx, actor, app, name, value, &exists)
 }
 
-func (s *Server) setSecret(ctx context.Context, actor, app, name string, value []byte, ifExists *bool) (*starling.SecretStatus, error) {
+func (s *Service) setSecret(ctx context.Context, actor, app, name string, value []byte, ifExists *bool) (*starling.SecretStatus, error) {
 	switch {
 	case len(value) == 0:
 		return nil, starling.WithHint("value", "to remove the secret, use starling secret delete", "is empty: the secret was not changed")
@@ -47,33 +47,33 @@ func (s *Server) setSecret(ctx context.Context, actor, app, name string, value [
 	if err := starling.CheckSecretName("name", name); err != nil {
 		return nil, err
 	}
-	if keys, err := s.sealer.KeysOf(s.cfg.Region); err != nil {
+	if keys, err := s.replica.Sealer.KeysOf(s.replica.Region); err != nil {
 		return nil, err
 	} else if len(keys) == 0 {
-		return nil, fmt.Errorf("%w: region %s has no key to seal secrets with: set seal_key_file on its servers", starling.ErrConflict, s.cfg.Region)
+		return nil, fmt.Errorf("%w: region %s has no key to seal secrets with: set seal_key_file on its servers", starling.ErrConflict, s.replica.Region)
 	}
-	if spec, ok := s.App(app); ok && slices.Contains(spec.Deploy.Secrets, name) && bytes.IndexByte(value, 0) >= 0 {
+	if spec, ok := s.replica.App(app); ok && slices.Contains(spec.Deploy.Secrets, name) && bytes.IndexByte(value, 0) >= 0 {
 		return nil, starling.Invalidf("value", "contains a zero byte, which is not valid in an environment variable: list %s in secret_files", name)
 	}
-	sealed, err := s.sealer.Seal(sealedSecret(app, name), value)
+	sealed, err := s.replica.Sealer.Seal(Subject(app, name), value)
 	if err != nil {
 		return nil, err
 	}
-	res, err := s.propose(ctx, actor, raftfsm.TypeSecretSet, raftfsm.SecretSet{App: app, Name: name, Sealed: sealed, IfExists: ifExists})
+	res, err := s.replica.Propose(ctx, actor, raftfsm.TypeSecretSet, raftfsm.SecretSet{App: app, Name: name, Sealed: sealed, IfExists: ifExists})
 	if errors.Is(err, raftnode.ErrServerTooOld) {
 		return nil, fmt.Errorf("secrets can be set once every server is upgraded: %w", err)
 	}
 	if err != nil {
 		return nil, err
 	}
-	status := statusOfSecret(s.cfg.FSM.View(), res.Secret)
+	status := statusOfSecret(s.replica.View(), res.Secret)
 	return &status, nil
 }
 
-func (s *Server) DeleteSecret(ctx context.Context, actor, app, name string) error {
-	_, err := s.propose(ctx, actor, raftfsm.TypeSecretDelete, raftfsm.SecretDelete{App: app, Name: name})
+func (s *Service) DeleteSecret(ctx context.Context, actor, app, name string) error {
+	_, err := s.replica.Propose(ctx, actor, raftfsm.TypeSecretDelete, raftfsm.SecretDelete{App: app, Name: name})
 	return err
 }
 
-// sealedSecret is what a secret's values are sealed as.
-func sealedSecret(app, name string) string { return "secret " + app + " " + name }
+// Subject is what a secret's values are sealed as.
+func Subject(app, name string) string { return "secret " + app + " " + name }

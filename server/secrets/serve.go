@@ -1,4 +1,4 @@
-package server
+package secrets
 
 import (
 	"bytes"
@@ -19,14 +19,15 @@ import (
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/route"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 	"github.com/starlingdeploy/starling/server/seal"
 )
 
-// maxBorrowedBytes bounds the values of apps that are homed elsewhere which a server keeps in memory.
-const maxBorrowedBytes = 32 << 20
+// maxRemoteCacheBytes bounds the values of apps that are homed elsewhere which a server keeps in memory.
+const maxRemoteCacheBytes = 32 << 20
 
-// Confidant speaks with machines about secrets, by this server's certificate; see cell.AskSecrets.
-type Confidant interface {
+// Codec speaks with machines about secrets, by this server's certificate; see cell.AskSecrets.
+type Codec interface {
 	// OpenAsk returns which machine asks for what. ErrForbidden: none of this region does.
 	OpenAsk(ask rpc.SignedText) (machine starling.Identity, want rpc.SecretsAsk, err error)
 	Tell(machine string, want *rpc.SecretsAsk, values rpc.SecretValues) (rpc.SignedText, error)
@@ -34,11 +35,11 @@ type Confidant interface {
 
 // serveSecrets tells a machine the secrets of a release that it is to run, or may go back to. Any server can: nothing
 // is proposed, and the values of an app that is homed elsewhere are asked for once.
-func (s *Server) serveSecrets(ctx context.Context, _ *caller, ask rpc.SignedText) (rpc.SignedText, error) {
-	if s.cfg.Confidant == nil {
-		return rpc.SignedText{}, fmt.Errorf("server %s cannot serve secrets: %w", s.cfg.Name, starling.ErrUnavailable)
+func (s *Service) serveSecrets(ctx context.Context, _ *rpcapi.Caller, ask rpc.SignedText) (rpc.SignedText, error) {
+	if s.cfg.Codec == nil {
+		return rpc.SignedText{}, fmt.Errorf("server %s cannot serve secrets: %w", s.replica.Name, starling.ErrUnavailable)
 	}
-	id, want, err := s.cfg.Confidant.OpenAsk(ask)
+	id, want, err := s.cfg.Codec.OpenAsk(ask)
 	if errors.Is(err, starling.ErrForbidden) { // this server's clock may be wrong, or the machine may renew its certificate
 		return rpc.SignedText{}, rpc.Unavailable(err)
 	}
@@ -48,22 +49,22 @@ func (s *Server) serveSecrets(ctx context.Context, _ *caller, ask rpc.SignedText
 	machine := id.Name
 	entitled := func(v raftfsm.View) bool {
 		m, ok := v.Machine(machine)
-		return ok && !v.Superseded(id) && !replaced(m, ask.Chain) && mayKnow(v, s.cfg.Region, machine, &want.SecretVersions)
+		return ok && !v.Superseded(id) && !replaced(m, ask.Chain) && mayRead(v, s.replica.Region, machine, &want.SecretVersions)
 	}
-	if v := s.cfg.FSM.View(); !entitled(v) && !s.waitView(ctx, route.MirrorWait, entitled) { // it may be ahead of this server
-		if _, known := s.cfg.FSM.View().Machine(machine); !known { // a removed machine registers again
+	if v := s.replica.View(); !entitled(v) && !s.replica.WaitView(ctx, route.MirrorWait, entitled) { // it may be ahead of this server
+		if _, known := s.replica.View().Machine(machine); !known { // a removed machine registers again
 			return rpc.SignedText{}, fmt.Errorf("machine %s is not registered: %w", machine, starling.ErrUnavailable)
 		}
-		if s.cfg.CaughtUp != nil && !s.cfg.CaughtUp() {
-			return rpc.SignedText{}, fmt.Errorf("server %s has not applied its log yet: %w", s.cfg.Name, starling.ErrUnavailable)
+		if s.replica.CaughtUp != nil && !s.replica.CaughtUp() {
+			return rpc.SignedText{}, fmt.Errorf("server %s has not applied its log yet: %w", s.replica.Name, starling.ErrUnavailable)
 		}
 		return rpc.SignedText{}, fmt.Errorf("machine %s runs no release of app %.80q with these secrets: %w", machine, want.App, starling.ErrForbidden)
 	}
-	values, err := s.secretValues(ctx, &want.SecretVersions)
+	values, err := s.Values(ctx, &want.SecretVersions)
 	if err != nil {
-		return rpc.SignedText{}, elsewherePerhaps(err)
+		return rpc.SignedText{}, retryableIfOtherKey(err)
 	}
-	return s.cfg.Confidant.Tell(machine, &want, values)
+	return s.cfg.Codec.Tell(machine, &want, values)
 }
 
 // replaced reports whether m has enrolled with another key since a verified certificate was issued for its name.
@@ -79,10 +80,10 @@ func replaced(m *starling.Machine, chain [][]byte) bool {
 	return pki.KeyDigest(key) != m.Key && leaf.NotBefore.Add(pki.ClockSlack).Before(m.EnrolledAt)
 }
 
-// mayKnow reports whether a machine is to run the app with all of these values: by the goal, by the release before it, which the
+// mayRead reports whether a machine is to run the app with all of these values: by the goal, by the release before it, which the
 // machine runs until its turn comes, or by an older one that it may have been left with. Who is no target any more is told
 // nothing of what it once ran.
-func mayKnow(v raftfsm.View, region, name string, want *rpc.SecretVersions) bool {
+func mayRead(v raftfsm.View, region, name string, want *rpc.SecretVersions) bool {
 	m, ok := v.Machine(name)
 	if !ok || m.Standing == starling.StandingRevoked {
 		return false
@@ -94,19 +95,19 @@ func mayKnow(v raftfsm.View, region, name string, want *rpc.SecretVersions) bool
 	}
 	g, ok := v.Goal(want.App)
 	now := ok && !g.Artifact.IsZero() && target(&g.Deploy)
-	if now && given(&g.Deploy, want) {
+	if now && usesVersions(&g.Deploy, want) {
 		return true
 	}
 	for i, rel := range v.Releases(want.App) {
-		if given(&rel.Deploy, want) && target(&rel.Deploy) && (now || i == 0) {
+		if usesVersions(&rel.Deploy, want) && target(&rel.Deploy) && (now || i == 0) {
 			return true
 		}
 	}
 	return false
 }
 
-// given reports whether a release runs with all of these values.
-func given(d *starling.DeploySpec, want *rpc.SecretVersions) bool {
+// usesVersions reports whether a release runs with all of these values.
+func usesVersions(d *starling.DeploySpec, want *rpc.SecretVersions) bool {
 	for name, version := range want.Versions {
 		if version == 0 || d.SecretVersions[name] != version {
 			return false
@@ -115,26 +116,26 @@ func given(d *starling.DeploySpec, want *rpc.SecretVersions) bool {
 	return true
 }
 
-// secretValues opens values that this region keeps, or asks the app's home.
-func (s *Server) secretValues(ctx context.Context, want *rpc.SecretVersions) (rpc.SecretValues, error) {
-	app, ok := s.cfg.FSM.View().App(want.App)
+// Values opens values that this region keeps, or asks the app's home.
+func (s *Service) Values(ctx context.Context, want *rpc.SecretVersions) (rpc.SecretValues, error) {
+	app, ok := s.replica.View().App(want.App)
 	switch {
 	case !ok:
 		return nil, fmt.Errorf("app %.80q: %w", want.App, starling.ErrNotFound)
-	case app.Home == s.cfg.Region:
-		return s.openSecrets(want)
+	case app.Home == s.replica.Region:
+		return s.Open(want)
 	}
-	if known := s.borrowed.get(want); known != nil {
+	if known := s.remote.get(want); known != nil {
 		return known, nil
 	}
-	if values, err := s.openSecrets(want); err == nil { // the regions share their seal key
+	if values, err := s.Open(want); err == nil { // the regions share their seal key
 		return values, nil
 	}
 	// One question for all machines that wait for the same, and for as long as any of them may.
-	got, err, _ := s.borrowed.asking.Do(fmt.Sprint(want.App, want.Versions), func() (any, error) {
-		values, err := route.Call(context.WithoutCancel(ctx), s.Router, app.Home, rpc.RouteSecretValues, *want)
+	got, err, _ := s.remote.asking.Do(fmt.Sprint(want.App, want.Versions), func() (any, error) {
+		values, err := route.Call(context.WithoutCancel(ctx), s.replica.Router, app.Home, rpc.RouteSecretValues, *want)
 		if err == nil {
-			s.borrowed.keep(want, values)
+			s.remote.keep(want, values)
 		}
 		return values, err
 	})
@@ -144,17 +145,17 @@ func (s *Server) secretValues(ctx context.Context, want *rpc.SecretVersions) (rp
 	return got.(rpc.SecretValues), nil
 }
 
-// elsewherePerhaps has who asks ask another server, which may have a key that this one lacks.
-func elsewherePerhaps(err error) error {
+// retryableIfOtherKey has who asks ask another server, which may have a key that this one lacks.
+func retryableIfOtherKey(err error) error {
 	if errors.Is(err, seal.ErrOtherKey) {
 		return fmt.Errorf("%w: %w", starling.ErrUnavailable, err)
 	}
 	return err
 }
 
-// openSecrets reads values that this region keeps. ErrConflict: one is gone. seal.ErrOtherKey: this server lacks the key of one.
-func (s *Server) openSecrets(want *rpc.SecretVersions) (rpc.SecretValues, error) {
-	v := s.cfg.FSM.View()
+// Open reads values that this region keeps. ErrConflict: one is gone. seal.ErrOtherKey: this server lacks the key of one.
+func (s *Service) Open(want *rpc.SecretVersions) (rpc.SecretValues, error) {
+	v := s.replica.View()
 	out := rpc.SecretValues{}
 	var sealed []string // with keys that are not here
 	from := ""
@@ -164,7 +165,7 @@ func (s *Server) openSecrets(want *rpc.SecretVersions) (rpc.SecretValues, error)
 			return nil, fmt.Errorf("%w: the value of secret %.80q of app %s that the release was deployed with no longer exists", starling.ErrConflict, name, want.App)
 		}
 		var value []byte
-		switch _, err := s.sealer.OpenOf(secret.Region, sealedSecret(want.App, name), secret.Sealed, &value); {
+		switch _, err := s.replica.Sealer.OpenOf(secret.Region, Subject(want.App, name), secret.Sealed, &value); {
 		case errors.Is(err, seal.ErrOtherKey):
 			sealed, from = append(sealed, name), secret.Region
 		case err != nil:
@@ -174,37 +175,37 @@ func (s *Server) openSecrets(want *rpc.SecretVersions) (rpc.SecretValues, error)
 	}
 	if len(sealed) > 0 {
 		return nil, fmt.Errorf("app %s has secrets that are %w: %s; set them again and deploy, or add the previous key of region %s to the seal_key_file of server %s",
-			want.App, seal.ErrOtherKey, strings.Join(sealed, ", "), from, s.cfg.Name)
+			want.App, seal.ErrOtherKey, strings.Join(sealed, ", "), from, s.replica.Name)
 	}
 	return out, nil
 }
 
-// newestSecrets returns what a worker is to have of an app that is homed here. The worker fails what lacks one, by name.
-func (s *Server) newestSecrets(app string, names []string) rpc.SecretValues {
+// Newest returns what a worker is to have of an app that is homed here. The worker fails what lacks one, by name.
+func (s *Service) Newest(app string, names []string) rpc.SecretValues {
 	out := rpc.SecretValues{}
 	for _, name := range names {
 		value, err := s.openNewest(app, []string{name})
 		if err != nil {
-			s.cfg.Logger.Error("cannot unseal a secret for a worker", "app", app, "secret", name, "err", err)
+			s.replica.Logger.Error("cannot unseal a secret for a worker", "app", app, "secret", name, "err", err)
 		}
 		maps.Copy(out, value)
 	}
 	return out
 }
 
-func (s *Server) openNewest(app string, names []string) (rpc.SecretValues, error) {
+func (s *Service) openNewest(app string, names []string) (rpc.SecretValues, error) {
 	want := rpc.SecretVersions{App: app, Versions: map[string]uint64{}}
-	for _, secret := range s.cfg.FSM.View().Secrets(app) {
+	for _, secret := range s.replica.View().Secrets(app) {
 		if slices.Contains(names, secret.Name) {
 			want.Versions[secret.Name] = secret.Version
 		}
 	}
-	return s.openSecrets(&want)
+	return s.Open(&want)
 }
 
-// checkSealed refuses to deploy an app whose secrets this server cannot open, or no program can have. Those that are missing are
+// CheckSealed refuses to deploy an app whose secrets this server cannot open, or no program can have. Those that are missing are
 // refused by the state.
-func (s *Server) checkSealed(v raftfsm.View, name string) error {
+func (s *Service) CheckSealed(v raftfsm.View, name string) error {
 	app, ok := v.App(name)
 	if !ok {
 		return nil
@@ -223,20 +224,20 @@ func (s *Server) checkSealed(v raftfsm.View, name string) error {
 }
 
 // serveSecretValues tells another region's server what machines there are to have.
-func (s *Server) serveSecretValues(_ context.Context, _ *caller, want rpc.SecretVersions) (rpc.SecretValues, error) {
+func (s *Service) serveSecretValues(_ context.Context, _ *rpcapi.Caller, want rpc.SecretVersions) (rpc.SecretValues, error) {
 	if len(want.Versions) > 2*starling.MaxSecretsPerApp {
 		return nil, starling.Invalidf("versions", "%d secrets exceed the limit for a release", len(want.Versions))
 	}
-	values, err := s.openSecrets(&want)
+	values, err := s.Open(&want)
 	if err != nil {
-		return nil, elsewherePerhaps(err)
+		return nil, retryableIfOtherKey(err)
 	}
 	return values, nil
 }
 
-// borrowed are values of apps that are homed in other regions, in this server's memory only: machines there get them
+// remoteCache are values of apps that are homed in other regions, in this server's memory only: machines there get them
 // while the home is away, too.
-type borrowed struct {
+type remoteCache struct {
 	asking singleflight.Group
 
 	mu    sync.Mutex
@@ -250,7 +251,7 @@ type secretID struct {
 }
 
 // get returns all of what is wanted, or nil.
-func (b *borrowed) get(want *rpc.SecretVersions) rpc.SecretValues {
+func (b *remoteCache) get(want *rpc.SecretVersions) rpc.SecretValues {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	out := rpc.SecretValues{}
@@ -264,10 +265,10 @@ func (b *borrowed) get(want *rpc.SecretVersions) rpc.SecretValues {
 	return out
 }
 
-func (b *borrowed) keep(want *rpc.SecretVersions, values rpc.SecretValues) {
+func (b *remoteCache) keep(want *rpc.SecretVersions, values rpc.SecretValues) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.known == nil || b.bytes > maxBorrowedBytes {
+	if b.known == nil || b.bytes > maxRemoteCacheBytes {
 		b.known, b.bytes = map[secretID][]byte{}, 0
 	}
 	for name, value := range values {

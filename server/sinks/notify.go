@@ -69,7 +69,7 @@ func (t *Term) Run(ctx context.Context) error {
 	defer cancel()
 	kept := t.now()
 	for {
-		v := t.s.cfg.FSM.View()
+		v := t.s.replica.View()
 		t.setTellers(ctx, v.Sinks(), &running)
 		if now := t.now(); now.Sub(kept) >= t.s.Pace.Keep {
 			kept = now
@@ -77,7 +77,7 @@ func (t *Term) Run(ctx context.Context) error {
 		}
 		if len(v.Sinks()) == 0 { // most regions: nothing to keep
 			select {
-			case <-t.s.cfg.FSM.Changed(v.Index()):
+			case <-t.s.replica.FSM.Changed(v.Index()):
 			case <-ctx.Done():
 				return ctx.Err()
 			}
@@ -103,7 +103,7 @@ func (t *Term) setTellers(ctx context.Context, sinks []*starling.Sink, running *
 			continue
 		}
 		tl := &teller{t: t, sink: k, at: k.Progress}
-		if err := t.s.cfg.Sealer.Open("sink "+k.Name, k.Sealed, new(notify.Target)); err != nil {
+		if err := t.s.replica.Sealer.Open("sink "+k.Name, k.Sealed, new(notify.Target)); err != nil {
 			continue // Sinks says so
 		}
 		tctx, stop := context.WithCancel(ctx)
@@ -134,10 +134,10 @@ func (t *Term) keepTold(ctx context.Context) {
 	}
 	c, err := raftfsm.NewCommand(raftfsm.TypeSinkProgress, t.now(), t.actor, cmd)
 	if err == nil {
-		_, err = t.s.cfg.Commit(ctx, c)
+		_, err = t.s.replica.Commit(ctx, c)
 	}
 	if err != nil && ctx.Err() == nil {
-		t.s.cfg.Logger.Debug("cannot save which events sinks were sent; retrying", "err", err)
+		t.s.replica.Logger.Debug("cannot save which events sinks were sent; retrying", "err", err)
 		for _, tl := range kept {
 			tl.mu.Lock()
 			tl.dirty = true
@@ -149,7 +149,7 @@ func (t *Term) keepTold(ctx context.Context) {
 // run tells the sink of one event after another, until ctx ends.
 func (tl *teller) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		v := tl.t.s.cfg.FSM.View()
+		v := tl.t.s.replica.View()
 		events, lost := v.EventsAfter(tl.at.Index, tl.at.N, tellBatch)
 		if lost {
 			tl.lost(events, v.Index())
@@ -165,7 +165,7 @@ func (tl *teller) run(ctx context.Context) {
 			continue
 		}
 		select {
-		case <-tl.t.s.cfg.FSM.Changed(v.Index()):
+		case <-tl.t.s.replica.FSM.Changed(v.Index()):
 		case <-ctx.Done():
 		}
 		_ = retry.Sleep(ctx, tl.t.s.Pace.Look) // an error is ctx's, at which the loop ends
@@ -230,7 +230,7 @@ func (tl *teller) done(m *notify.Message, err error, wait time.Duration) bool {
 		wrong := errors.As(err, &refusal) && refusal.Final() && tl.attempt >= FinalTries
 		if last = wrong || now.Add(wait).Sub(m.Timestamp) > tl.t.s.Pace.GiveUp; last {
 			tl.at.Dropped++
-			tl.t.s.cfg.Logger.Warn("gave up on a notification", "sink", tl.sink.Name, "event", m.ID, "tries", tl.attempt, "err", err)
+			tl.t.s.replica.Logger.Warn("gave up on a notification", "sink", tl.sink.Name, "event", m.ID, "tries", tl.attempt, "err", err)
 		}
 	}
 	tl.dirty = true
@@ -245,12 +245,12 @@ func (tl *teller) done(m *notify.Message, err error, wait time.Duration) bool {
 // post sends a message with the secret that the sink has now.
 func (tl *teller) post(ctx context.Context, m *notify.Message) error {
 	s, k := tl.t.s, tl.sink
-	if now, ok := s.cfg.FSM.View().Sink(k.Name); ok && now.Made == k.Made {
+	if now, ok := s.replica.View().Sink(k.Name); ok && now.Made == k.Made {
 		k = now
 	}
 	var target notify.Target
-	if err := s.cfg.Sealer.Open("sink "+k.Name, k.Sealed, &target); err != nil {
+	if err := s.replica.Sealer.Open("sink "+k.Name, k.Sealed, &target); err != nil {
 		return err
 	}
-	return s.cfg.Poster.Post(ctx, &target, m, tl.t.now())
+	return s.replica.Poster.Post(ctx, &target, m, tl.t.now())
 }

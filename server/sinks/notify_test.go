@@ -1,4 +1,4 @@
-package server
+package sinks_test
 
 import (
 	"encoding/json"
@@ -16,6 +16,8 @@ import (
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 	"github.com/starlingdeploy/starling/server/notify"
 	"github.com/starlingdeploy/starling/server/seal"
 	"github.com/starlingdeploy/starling/server/sinks"
@@ -74,49 +76,29 @@ func (r *receiver) taken() int {
 	return len(r.got)
 }
 
-// notifyBench is a bench whose terms tell sinks, in a hurry.
-func notifyBench(t *testing.T) *bench {
-	b := newBench(t, "us", func(c *Config) {
-		c.NotifyLocal, c.SealKeys = true, sealedWith("k")
-	})
-	b.server.Sinks.Pace = sinks.Pace{RetryMin: time.Millisecond, RetryMax: 5 * time.Millisecond, GiveUp: time.Hour, Keep: 0, Look: time.Millisecond}
-	t.Cleanup(b.server.poster.Close)
-	b.app("web", nil)
-	return b
-}
-
 // tell begins a term that tells sinks; what it returns ends it.
-func (b *bench) tell() (end func()) {
-	t := b.elect()
+func tell(b *servertest.Bench) (end func()) {
+	t := b.Elect()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_ = t.sinks.Run(t.ctx) // it ends with the term
+		_ = b.Server.Sinks.Lead(t.Ctx, t) // it ends with the term
 	}()
-	return func() { b.depose(); <-done }
-}
-
-func (b *bench) sink(n starling.NewSink) *starling.IssuedSink {
-	b.t.Helper()
-	k, err := b.server.Sinks.CreateSink(b.t.Context(), "ann", n)
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	return k
+	return func() { b.Depose(); <-done }
 }
 
 // episode is a deployment that is submitted and cancelled: two events of which sinks are told.
-func (b *bench) episode(id string) {
-	b.t.Helper()
-	b.submit(id, "web", starling.Digest{})
-	b.must(raftfsm.TypeFinish, raftfsm.Finish{ID: id, Phase: starling.PhaseCancelled, Reason: "enough"})
+func episode(b *servertest.Bench, id string) {
+	b.T.Helper()
+	b.Submit(id, "web", starling.Digest{})
+	b.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: id, Phase: starling.PhaseCancelled, Reason: "enough"})
 }
 
-func (b *bench) command(kind raftfsm.Type, payload any) raftfsm.Command {
-	b.t.Helper()
-	c, err := raftfsm.NewCommand(kind, b.clock.Now(), "ann", payload)
+func command(b *servertest.Bench, kind raftfsm.Type, payload any) raftfsm.Command {
+	b.T.Helper()
+	c, err := raftfsm.NewCommand(kind, b.Clock.Now(), "ann", payload)
 	if err != nil {
-		b.t.Fatal(err)
+		b.T.Fatal(err)
 	}
 	return c
 }
@@ -124,10 +106,10 @@ func (b *bench) command(kind raftfsm.Type, payload any) raftfsm.Command {
 // A receiver that fails, hangs up and is slow is told of every event at least once, in their
 // order, though the leader changes again and again.
 func TestSinksAreToldOfEverythingAcrossTerms(t *testing.T) {
-	b := notifyBench(t)
+	b := servertest.NotifyBench(t)
 	r := newReceiver(t)
-	end := b.tell()
-	r.secret = b.sink(starling.NewSink{Name: "ops", Kind: starling.SinkWebhook, URL: r.URL}).Secret
+	end := tell(b)
+	r.secret = b.Sink(starling.NewSink{Name: "ops", Kind: starling.SinkWebhook, URL: r.URL}).Secret
 	r.ill = func(call int, _ *notify.Message) int {
 		switch call % 7 {
 		case 1:
@@ -141,20 +123,20 @@ func TestSinksAreToldOfEverythingAcrossTerms(t *testing.T) {
 	}
 	const episodes = 30
 	for i := range episodes {
-		b.episode(fmt.Sprintf("d%d", i))
+		episode(b, fmt.Sprintf("d%d", i))
 		if i%6 == 5 {
 			at := r.taken()
-			testenv.Until(b.t, time.Minute, "the next message", func() bool { return r.taken() > at })
+			testenv.Until(b.T, time.Minute, "the next message", func() bool { return r.taken() > at })
 			end()
-			end = b.tell()
+			end = tell(b)
 		}
 	}
-	testenv.Until(b.t, time.Minute, "all messages", func() bool { return r.taken() == 2*episodes })
-	testenv.Until(b.t, time.Minute, "their count", func() bool {
-		st := b.server.Sinks.Sinks()[0]
+	testenv.Until(b.T, time.Minute, "all messages", func() bool { return r.taken() == 2*episodes })
+	testenv.Until(b.T, time.Minute, "their count", func() bool {
+		st := b.Server.Sinks.Sinks()[0]
 		return st.Pending == 0 && st.Progress.Delivered >= 2*episodes && st.Attempt == 0
 	})
-	testenv.Until(b.t, time.Minute, "its being kept", func() bool { k, _ := b.fsm.View().Sink("ops"); return k.Progress.Delivered >= 2*episodes })
+	testenv.Until(b.T, time.Minute, "its being kept", func() bool { k, _ := b.FSM.View().Sink("ops"); return k.Progress.Delivered >= 2*episodes })
 	end()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -166,7 +148,7 @@ func TestSinksAreToldOfEverythingAcrossTerms(t *testing.T) {
 			t.Errorf("message %d: %s, want %s", 2*i, got, want)
 		}
 	}
-	if k, _ := b.fsm.View().Sink("ops"); k.Progress.Dropped != 0 || k.Progress.LastError == "" {
+	if k, _ := b.FSM.View().Sink("ops"); k.Progress.Dropped != 0 || k.Progress.LastError == "" {
 		t.Errorf("kept: %+v", k.Progress)
 	}
 	again := 0
@@ -179,7 +161,7 @@ func TestSinksAreToldOfEverythingAcrossTerms(t *testing.T) {
 // A message that the receiver calls wrong is given up after a few tries and holds up nothing;
 // while it is tried, anybody can see so.
 func TestAWrongMessageIsGivenUp(t *testing.T) {
-	b := notifyBench(t)
+	b := servertest.NotifyBench(t)
 	r := newReceiver(t)
 	var release sync.Once
 	seen := make(chan struct{})
@@ -190,19 +172,19 @@ func TestAWrongMessageIsGivenUp(t *testing.T) {
 		}
 		return 200
 	}
-	b.server.Sinks.Pace.RetryMin, b.server.Sinks.Pace.RetryMax = 100*time.Millisecond, 100*time.Millisecond
-	defer b.tell()()
-	r.secret = b.sink(starling.NewSink{Name: "ops", Kind: starling.SinkWebhook, URL: r.URL, Notices: []string{"submitted"}}).Secret
-	b.submit("d1", "web", starling.Digest{})
-	b.submit("d2", "web", starling.Digest{})
+	b.Server.Sinks.Pace.RetryMin, b.Server.Sinks.Pace.RetryMax = 100*time.Millisecond, 100*time.Millisecond
+	defer tell(b)()
+	r.secret = b.Sink(starling.NewSink{Name: "ops", Kind: starling.SinkWebhook, URL: r.URL, Notices: []string{"submitted"}}).Secret
+	b.Submit("d1", "web", starling.Digest{})
+	b.Submit("d2", "web", starling.Digest{})
 	<-seen
-	testenv.Until(b.t, time.Minute, "the trouble shown", func() bool {
-		st := b.server.Sinks.Sinks()[0]
+	testenv.Until(b.T, time.Minute, "the trouble shown", func() bool {
+		st := b.Server.Sinks.Sinks()[0]
 		return st.Attempt > 0 && st.Pending == 2 && !st.NextTry.IsZero() && st.Waiting != "" && strings.Contains(st.Progress.LastError, "422")
 	})
-	testenv.Until(b.t, time.Minute, "the next one", func() bool { return r.taken() == 1 })
-	testenv.Until(b.t, time.Minute, "the count", func() bool {
-		st := b.server.Sinks.Sinks()[0]
+	testenv.Until(b.T, time.Minute, "the next one", func() bool { return r.taken() == 1 })
+	testenv.Until(b.T, time.Minute, "the count", func() bool {
+		st := b.Server.Sinks.Sinks()[0]
 		return st.Progress.Dropped == 1 && st.Progress.Delivered == 1 && st.Pending == 0 && st.Attempt == 0
 	})
 	if r.mu.Lock(); r.calls != sinks.FinalTries+1 {
@@ -213,70 +195,70 @@ func TestAWrongMessageIsGivenUp(t *testing.T) {
 
 // How far sinks were told costs few log entries, and none when nothing happens.
 func TestTellingWritesLittle(t *testing.T) {
-	b := notifyBench(t)
-	b.server.Sinks.Pace.Keep = time.Hour // by the bench's clock, which stands still
+	b := servertest.NotifyBench(t)
+	b.Server.Sinks.Pace.Keep = time.Hour // by the bench's clock, which stands still
 	r := newReceiver(t)
-	end := b.tell()
-	r.secret = b.sink(starling.NewSink{Name: "ops", Kind: starling.SinkWebhook, URL: r.URL}).Secret
+	end := tell(b)
+	r.secret = b.Sink(starling.NewSink{Name: "ops", Kind: starling.SinkWebhook, URL: r.URL}).Secret
 	for i := range 50 {
-		b.episode(fmt.Sprintf("d%d", i))
+		episode(b, fmt.Sprintf("d%d", i))
 	}
-	testenv.Until(b.t, time.Minute, "all messages", func() bool { return r.taken() == 100 })
-	testenv.Until(b.t, time.Minute, "their count", func() bool { return b.server.Sinks.Sinks()[0].Progress.Delivered == 100 })
-	b.clock.advance(2 * time.Hour)
-	testenv.Until(b.t, time.Minute, "its being kept", func() bool { k, _ := b.fsm.View().Sink("ops"); return k.Progress.Delivered == 100 })
-	b.clock.advance(2 * time.Hour)
-	b.must(raftfsm.TypeAppApply, raftfsm.AppApply{App: *b.app("other", nil)})
+	testenv.Until(b.T, time.Minute, "all messages", func() bool { return r.taken() == 100 })
+	testenv.Until(b.T, time.Minute, "their count", func() bool { return b.Server.Sinks.Sinks()[0].Progress.Delivered == 100 })
+	b.Clock.Advance(2 * time.Hour)
+	testenv.Until(b.T, time.Minute, "its being kept", func() bool { k, _ := b.FSM.View().Sink("ops"); return k.Progress.Delivered == 100 })
+	b.Clock.Advance(2 * time.Hour)
+	b.Must(raftfsm.TypeAppApply, raftfsm.AppApply{App: *b.App("other", nil)})
 	time.Sleep(20 * time.Millisecond) // a write too many would come by now, or pass unseen: never a false alarm
 	end()
-	b.raft.mu.Lock()
-	defer b.raft.mu.Unlock()
-	if n := b.raft.writes[raftfsm.TypeSinkProgress]; n != 1 {
+	b.Raft.Mu.Lock()
+	defer b.Raft.Mu.Unlock()
+	if n := b.Raft.Writes[raftfsm.TypeSinkProgress]; n != 1 {
 		t.Errorf("%d log entries for 100 messages", n)
 	}
 }
 
 // What left the ring of events before a sink was told of it is counted, and the rest told.
 func TestWhatWasMissedIsCounted(t *testing.T) {
-	b := notifyBench(t)
+	b := servertest.NotifyBench(t)
 	r := newReceiver(t)
-	end := b.tell()
-	r.secret = b.sink(starling.NewSink{Name: "ops", Kind: starling.SinkWebhook, URL: r.URL}).Secret
+	end := tell(b)
+	r.secret = b.Sink(starling.NewSink{Name: "ops", Kind: starling.SinkWebhook, URL: r.URL}).Secret
 	end()
 	var flood []raftfsm.Command
 	for range raftfsm.MaxEntryCommands / 2 {
 		flood = append(flood,
-			b.command(raftfsm.TypeWebhookCreate, raftfsm.WebhookCreate{Webhook: starling.Webhook{Name: "x", Kind: "github", Sealed: []byte("x")}}),
-			b.command(raftfsm.TypeWebhookDelete, raftfsm.WebhookDelete{Name: "x"}))
+			command(b, raftfsm.TypeWebhookCreate, raftfsm.WebhookCreate{Webhook: starling.Webhook{Name: "x", Kind: "github", Sealed: []byte("x")}}),
+			command(b, raftfsm.TypeWebhookDelete, raftfsm.WebhookDelete{Name: "x"}))
 	}
 	for range raftfsm.MaxEventsKept/len(flood) + 1 {
-		if _, err := b.raft.Propose(t.Context(), flood...); err != nil {
+		if _, err := b.Raft.Propose(t.Context(), flood...); err != nil {
 			t.Fatal(err)
 		}
 	}
-	b.submit("d1", "web", starling.Digest{})
-	defer b.tell()()
-	testenv.Until(b.t, time.Minute, "the rest", func() bool { return r.taken() == 1 })
-	testenv.Until(b.t, time.Minute, "the count", func() bool { return b.server.Sinks.Sinks()[0].Progress.Dropped == 1 })
-	if st := b.server.Sinks.Sinks()[0]; !strings.Contains(st.Progress.LastError, "dropped without notification") {
+	b.Submit("d1", "web", starling.Digest{})
+	defer tell(b)()
+	testenv.Until(b.T, time.Minute, "the rest", func() bool { return r.taken() == 1 })
+	testenv.Until(b.T, time.Minute, "the count", func() bool { return b.Server.Sinks.Sinks()[0].Progress.Dropped == 1 })
+	if st := b.Server.Sinks.Sinks()[0]; !strings.Contains(st.Progress.LastError, "dropped without notification") {
 		t.Errorf("%+v", st.Progress)
 	}
 }
 
 func TestSinksThatAreRefused(t *testing.T) {
-	b := newBench(t, "us", nil)
-	t.Cleanup(b.server.poster.Close)
-	b.elect()
+	b := servertest.NewBench(t, "us", nil)
+	t.Cleanup(b.Server.Replica.Poster.Close)
+	b.Elect()
 	for name, n := range map[string]starling.NewSink{
 		"url":      {Name: "x", Kind: starling.SinkWebhook, URL: "http://hooks.example/x"},
 		"template": {Name: "x", Kind: starling.SinkGitHub, Secret: "12345678", Template: `{"state": {state}}`},
 	} {
-		_, err := b.server.Sinks.CreateSink(t.Context(), "ann", n)
+		_, err := b.Server.Sinks.CreateSink(t.Context(), "ann", n)
 		if !starling.IsInvalid(err) || !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := b.server.Sinks.CreateSink(t.Context(), "ann", starling.NewSink{Name: "x", Kind: starling.SinkGitHub, URL: "https://x/{nonsense}", Secret: "12345678"}); !starling.IsInvalid(err) {
+	if _, err := b.Server.Sinks.CreateSink(t.Context(), "ann", starling.NewSink{Name: "x", Kind: starling.SinkGitHub, URL: "https://x/{nonsense}", Secret: "12345678"}); !starling.IsInvalid(err) {
 		t.Errorf("an unknown word: %v", err)
 	}
 }
@@ -285,9 +267,9 @@ func TestSinksThatAreRefused(t *testing.T) {
 func TestSinksOutliveTheLeader(t *testing.T) {
 	testenv.Integration(t)
 	t.Parallel()
-	w := newWorld(t, map[string]int{"us": 3})
-	us := w.regions["us"]
-	w.eventually("a leader", func() bool { return us.leader() != nil })
+	w := servertest.NewWorld(t, map[string]int{"us": 3})
+	us := w.Regions["us"]
+	w.Eventually("a leader", func() bool { return us.Leader() != nil })
 	r := newReceiver(t)
 	r.ill = func(call int, _ *notify.Message) int {
 		if call%5 == 2 {
@@ -297,9 +279,9 @@ func TestSinksOutliveTheLeader(t *testing.T) {
 	}
 	app := starling.App{Name: "web", Source: starling.SourceSpec{Git: "https://git.example/web"}, Build: &starling.BuildSpec{Command: []string{"make"}}}
 	app.SetDefaults()
-	w.home(func(s *Server) error { _, err := s.ApplyApp(w.ctx, "ann", app, nil); return err })
-	w.home(func(s *Server) error {
-		k, err := s.Sinks.CreateSink(w.ctx, "ann", starling.NewSink{Name: "ops", Kind: starling.SinkWebhook, URL: r.URL, Notices: []string{"submitted"}})
+	w.Home(func(s *server.Server) error { _, err := s.Deploy.ApplyApp(w.Ctx, "ann", app, nil); return err })
+	w.Home(func(s *server.Server) error {
+		k, err := s.Sinks.CreateSink(w.Ctx, "ann", starling.NewSink{Name: "ops", Kind: starling.SinkWebhook, URL: r.URL, Notices: []string{"submitted"}})
 		if err == nil {
 			r.secret = k.Secret
 		}
@@ -307,16 +289,16 @@ func TestSinksOutliveTheLeader(t *testing.T) {
 	})
 	var ids []string
 	for i := range 4 {
-		ids = append(ids, w.submit(starling.Submission{App: "web", SHA: strings.Repeat(strconv.Itoa(i), 40), IdempotencyKey: strconv.Itoa(i)}))
+		ids = append(ids, w.Submit(starling.Submission{App: "web", SHA: strings.Repeat(strconv.Itoa(i), 40), IdempotencyKey: strconv.Itoa(i)}))
 	}
-	w.eventually("the first message", func() bool { return r.taken() > 0 })
-	dead := w.led(us)
-	dead.stop()
-	us.members.alive(dead.node.Name, false)
+	w.Eventually("the first message", func() bool { return r.taken() > 0 })
+	dead := w.Led(us)
+	dead.Stop()
+	us.Members.Alive(dead.Node.Name, false)
 	for i := range 4 {
-		ids = append(ids, w.submit(starling.Submission{App: "web", SHA: strings.Repeat(strconv.Itoa(i), 40), IdempotencyKey: strconv.Itoa(4 + i)}))
+		ids = append(ids, w.Submit(starling.Submission{App: "web", SHA: strings.Repeat(strconv.Itoa(i), 40), IdempotencyKey: strconv.Itoa(4 + i)}))
 	}
-	w.eventually("all messages", func() bool { return r.taken() == len(ids) })
+	w.Eventually("all messages", func() bool { return r.taken() == len(ids) })
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, id := range ids {
@@ -331,61 +313,61 @@ func TestSinksOutliveTheLeader(t *testing.T) {
 
 // What is sealed opens under its own name and key only.
 func TestSealed(t *testing.T) {
-	key := func(c string) func(*Config) {
-		return func(conf *Config) { conf.SealKeys = sealedWith(c) }
+	key := func(c string) func(*server.Config) {
+		return func(conf *server.Config) { conf.SealKeys = servertest.SealedWith(c) }
 	}
-	one, other, none := newBench(t, "us", key("a")).server, newBench(t, "us", key("b")).server, newBench(t, "us", nil).server
-	abroad := newBench(t, "eu", key("a")).server
-	sealed, err := one.sealer.Seal("webhook x", seal.SharedSecret{Secret: "a secret"})
+	one, other, none := servertest.NewBench(t, "us", key("a")).Server, servertest.NewBench(t, "us", key("b")).Server, servertest.NewBench(t, "us", nil).Server
+	abroad := servertest.NewBench(t, "eu", key("a")).Server
+	sealed, err := one.Replica.Sealer.Seal("webhook x", seal.SharedSecret{Secret: "a secret"})
 	if err != nil || strings.Contains(string(sealed), "a secret") {
 		t.Fatalf("%q, %v", sealed, err)
 	}
 	var got seal.SharedSecret
-	if err := one.sealer.Open("webhook x", sealed, &got); err != nil || got.Secret != "a secret" {
+	if err := one.Replica.Sealer.Open("webhook x", sealed, &got); err != nil || got.Secret != "a secret" {
 		t.Errorf("%+v, %v", got, err)
 	}
 	for name, err := range map[string]error{
-		"another name":   one.sealer.Open("webhook y", sealed, &got),
-		"another key":    other.sealer.Open("webhook x", sealed, &got),
-		"no key":         none.sealer.Open("webhook x", sealed, &got),
-		"another region": abroad.sealer.Open("webhook x", sealed, &got),
-		"nothing":        one.sealer.Open("webhook x", nil, &got),
-		"a bit changed":  one.sealer.Open("webhook x", append(sealed[:len(sealed)-1:len(sealed)-1], sealed[len(sealed)-1]^1), &got),
-		"cut off":        one.sealer.Open("webhook x", sealed[:5], &got),
+		"another name":   one.Replica.Sealer.Open("webhook y", sealed, &got),
+		"another key":    other.Replica.Sealer.Open("webhook x", sealed, &got),
+		"no key":         none.Replica.Sealer.Open("webhook x", sealed, &got),
+		"another region": abroad.Replica.Sealer.Open("webhook x", sealed, &got),
+		"nothing":        one.Replica.Sealer.Open("webhook x", nil, &got),
+		"a bit changed":  one.Replica.Sealer.Open("webhook x", append(sealed[:len(sealed)-1:len(sealed)-1], sealed[len(sealed)-1]^1), &got),
+		"cut off":        one.Replica.Sealer.Open("webhook x", sealed[:5], &got),
 	} {
 		if err == nil {
 			t.Errorf("%s: it opened", name)
 		}
 	}
-	if _, err := none.sealer.Seal("webhook x", seal.SharedSecret{Secret: "a secret"}); err != nil {
+	if _, err := none.Replica.Sealer.Seal("webhook x", seal.SharedSecret{Secret: "a secret"}); err != nil {
 		t.Error(err)
 	}
 }
 
 // A sink is tried with what it would be told of, and what its receiver says comes back.
 func TestASinkIsTried(t *testing.T) {
-	b := notifyBench(t)
-	b.elect()
+	b := servertest.NotifyBench(t)
+	b.Elect()
 	r := newReceiver(t)
-	r.secret = b.sink(starling.NewSink{Name: "ops", Kind: starling.SinkWebhook, URL: r.URL}).Secret
-	b.sink(starling.NewSink{Name: "commits", Kind: starling.SinkGitHub, URL: r.URL + "/{sha}", Secret: "12345678"})
-	if got, err := b.server.Sinks.TrySink(t.Context(), "ops"); err != nil || got.Error != "" || !strings.Contains(got.Text, "region us") || r.taken() != 1 {
+	r.secret = b.Sink(starling.NewSink{Name: "ops", Kind: starling.SinkWebhook, URL: r.URL}).Secret
+	b.Sink(starling.NewSink{Name: "commits", Kind: starling.SinkGitHub, URL: r.URL + "/{sha}", Secret: "12345678"})
+	if got, err := b.Server.Sinks.TrySink(t.Context(), "ops"); err != nil || got.Error != "" || !strings.Contains(got.Text, "region us") || r.taken() != 1 {
 		t.Errorf("without a deployment: %+v, %v, %d taken", got, err, r.taken())
 	}
-	if _, err := b.server.Sinks.TrySink(t.Context(), "commits"); !errors.Is(err, starling.ErrConflict) {
+	if _, err := b.Server.Sinks.TrySink(t.Context(), "commits"); !errors.Is(err, starling.ErrConflict) {
 		t.Errorf("a status of no commit: %v", err)
 	}
-	b.submit("d1", "web", starling.Digest{})
+	b.Submit("d1", "web", starling.Digest{})
 	r.ill = func(int, *notify.Message) int { return 418 }
 	for _, name := range []string{"ops", "commits"} {
-		if got, err := b.server.Sinks.TrySink(t.Context(), name); err != nil || !strings.Contains(got.Error, "418") || !strings.Contains(got.Text, "was submitted") {
+		if got, err := b.Server.Sinks.TrySink(t.Context(), name); err != nil || !strings.Contains(got.Error, "418") || !strings.Contains(got.Text, "was submitted") {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
 	}
-	if _, err := b.server.Sinks.TrySink(t.Context(), "nobody"); !errors.Is(err, starling.ErrNotFound) {
+	if _, err := b.Server.Sinks.TrySink(t.Context(), "nobody"); !errors.Is(err, starling.ErrNotFound) {
 		t.Errorf("nobody: %v", err)
 	}
-	if st := b.server.Sinks.Sinks()[0]; st.Progress.Delivered != 0 || st.Pending != 1 {
+	if st := b.Server.Sinks.Sinks()[0]; st.Progress.Delivered != 0 || st.Pending != 1 {
 		t.Errorf("a trial counts as news: %+v", st)
 	}
 }

@@ -2,34 +2,10 @@ package sinks
 
 import (
 	"context"
-	"log/slog"
 	"time"
 
-	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/notify"
-	"github.com/starlingdeploy/starling/server/seal"
+	"github.com/starlingdeploy/starling/server/replica"
 )
-
-// Config is what a Service needs of its server. All fields are required.
-type Config struct {
-	Region string
-	FSM    *raftfsm.FSM
-	Sealer *seal.Sealer
-	Poster *notify.Poster
-
-	// Propose commits one command of a user at the leader.
-	Propose func(ctx context.Context, actor string, t raftfsm.Type, payload any) (raftfsm.Result, error)
-	// Commit appends commands that the leader itself has made to the log.
-	Commit func(ctx context.Context, cmds ...raftfsm.Command) ([]raftfsm.Result, error)
-	// Deployment finds a deployment in the state or its archive.
-	Deployment func(v raftfsm.View, id string) (*starling.Deployment, bool)
-	// Term returns the current term, or nil if this server does not lead.
-	Term func() *Term
-
-	Logger *slog.Logger
-	Now    func() time.Time
-}
 
 // Pace holds the intervals of delivery.
 type Pace struct {
@@ -41,13 +17,13 @@ type Pace struct {
 
 // Service manages a region's notification sinks. It implements httpapi.Sinks.
 type Service struct {
-	Pace Pace // must not change while a term runs
-	cfg  Config
+	Pace    Pace // must not change while a term runs
+	replica *replica.Replica
 }
 
 // New returns a service with the default pace.
-func New(cfg Config) *Service {
-	return &Service{cfg: cfg, Pace: Pace{RetryMin: time.Second, RetryMax: 5 * time.Minute, GiveUp: 24 * time.Hour, Keep: 5 * time.Second, Look: 250 * time.Millisecond}}
+func New(r *replica.Replica) *Service {
+	return &Service{replica: r, Pace: Pace{RetryMin: time.Second, RetryMax: 5 * time.Minute, GiveUp: 24 * time.Hour, Keep: 5 * time.Second, Look: 250 * time.Millisecond}}
 }
 
 // Term delivers notifications during one term of this server as leader.
@@ -58,7 +34,21 @@ type Term struct {
 	tellers tellers
 }
 
-// NewTerm returns a term that delivers nothing until Run. actor names the leader in the log, and now is its clock.
-func (s *Service) NewTerm(actor string, now func() time.Time) *Term {
-	return &Term{s: s, actor: actor, now: now, tellers: tellers{all: map[string]*teller{}}}
+// Lead delivers notifications.
+func (s *Service) Lead(ctx context.Context, t *replica.Term) error {
+	return s.termOf(t).Run(ctx)
+}
+
+func (s *Service) termOf(t *replica.Term) *Term {
+	return replica.Local(t, func() *Term {
+		return &Term{s: s, actor: t.Actor(), now: t.Now, tellers: tellers{all: map[string]*teller{}}}
+	})
+}
+
+// leaderTerm returns nil if this server does not lead.
+func (s *Service) leaderTerm() *Term {
+	if t := s.replica.LeaderTerm(); t != nil {
+		return s.termOf(t)
+	}
+	return nil
 }

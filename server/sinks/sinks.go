@@ -13,13 +13,13 @@ import (
 
 func (s *Service) CreateSink(ctx context.Context, actor string, n starling.NewSink) (*starling.IssuedSink, error) {
 	n.SetDefaults()
-	if err := errors.Join(n.Check(), s.cfg.Poster.CheckURL(n.URL)); err != nil {
+	if err := errors.Join(n.Check(), s.replica.Poster.CheckURL(n.URL)); err != nil {
 		return nil, err
 	}
 	made := ""
 	if n.Kind == starling.SinkWebhook && n.Secret == "" {
 		var err error
-		if made, err = s.cfg.Sealer.NewSigningSecret(); err != nil {
+		if made, err = s.replica.Sealer.NewSigningSecret(); err != nil {
 			return nil, err
 		}
 		n.Secret = made
@@ -28,7 +28,7 @@ func (s *Service) CreateSink(ctx context.Context, actor string, n starling.NewSi
 	if err := target.Check(); err != nil {
 		return nil, err
 	}
-	sealed, err := s.cfg.Sealer.Seal("sink "+n.Name, target)
+	sealed, err := s.replica.Sealer.Seal("sink "+n.Name, target)
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func (s *Service) CreateSink(ctx context.Context, actor string, n starling.NewSi
 	for _, name := range n.Notices {
 		k.Notices = append(k.Notices, starling.Notice(name))
 	}
-	res, err := s.cfg.Propose(ctx, actor, raftfsm.TypeSinkCreate, raftfsm.SinkCreate{Sink: k})
+	res, err := s.replica.Propose(ctx, actor, raftfsm.TypeSinkCreate, raftfsm.SinkCreate{Sink: k})
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +44,7 @@ func (s *Service) CreateSink(ctx context.Context, actor string, n starling.NewSi
 }
 
 func (s *Service) DeleteSink(ctx context.Context, actor, name string) error {
-	_, err := s.cfg.Propose(ctx, actor, raftfsm.TypeSinkDelete, raftfsm.SinkDelete{Name: name})
+	_, err := s.replica.Propose(ctx, actor, raftfsm.TypeSinkDelete, raftfsm.SinkDelete{Name: name})
 	return err
 }
 
@@ -53,22 +53,22 @@ const trialDeployments = 50
 
 // TrySink implements httpapi.Sinks: it posts one message, once, beside those that the sink is told in order.
 func (s *Service) TrySink(ctx context.Context, name string) (*starling.SinkTrial, error) {
-	v := s.cfg.FSM.View()
+	v := s.replica.View()
 	k, ok := v.Sink(name)
 	if !ok {
 		return nil, fmt.Errorf("sink %s: %w", name, starling.ErrNotFound)
 	}
 	var target notify.Target
-	if err := s.cfg.Sealer.Open("sink "+k.Name, k.Sealed, &target); err != nil {
+	if err := s.replica.Sealer.Open("sink "+k.Name, k.Sealed, &target); err != nil {
 		return nil, err
 	}
-	now := s.cfg.Now()
-	m, err := notify.Trial(k, s.cfg.Region, v.Deployments(starling.DeploymentFilter{Limit: trialDeployments}), now)
+	now := s.replica.Now()
+	m, err := notify.Trial(k, s.replica.Region, v.Deployments(starling.DeploymentFilter{Limit: trialDeployments}), now)
 	if err != nil {
 		return nil, err
 	}
 	out := &starling.SinkTrial{ID: m.ID, Text: m.Text}
-	if err := s.cfg.Poster.Post(ctx, &target, m, now); err != nil {
+	if err := s.replica.Poster.Post(ctx, &target, m, now); err != nil {
 		out.Error = starling.Clip(err.Error(), starling.MaxSinkErrorBytes)
 	}
 	return out, nil
@@ -76,8 +76,8 @@ func (s *Service) TrySink(ctx context.Context, name string) (*starling.SinkTrial
 
 // Sinks implements httpapi.Sinks. At the leader it shows how they stand at this moment.
 func (s *Service) Sinks() []starling.SinkStatus {
-	v := s.cfg.FSM.View()
-	t := s.cfg.Term()
+	v := s.replica.View()
+	t := s.leaderTerm()
 	out := []starling.SinkStatus{}
 	for _, k := range v.Sinks() {
 		st := starling.SinkStatus{Sink: *k}
@@ -85,7 +85,7 @@ func (s *Service) Sinks() []starling.SinkStatus {
 			t.tellers.show(&st)
 		}
 		var target notify.Target
-		if err := s.cfg.Sealer.Open("sink "+k.Name, k.Sealed, &target); err != nil {
+		if err := s.replica.Sealer.Open("sink "+k.Name, k.Sealed, &target); err != nil {
 			st.Unsealed = err.Error()
 		}
 		events, _ := v.EventsAfter(st.Progress.Index, st.Progress.N, raftfsm.MaxEventsKept)
@@ -102,10 +102,10 @@ func (s *Service) Sinks() []starling.SinkStatus {
 // message is what a sink is to be told of an event, nil if nothing. Events of other homes'
 // deployments are told there.
 func (s *Service) message(v raftfsm.View, k *starling.Sink, e *starling.Event) *notify.Message {
-	if e.Deployment == "" || e.Region != s.cfg.Region || notify.NoticeOf(e) == "" {
+	if e.Deployment == "" || e.Region != s.replica.Region || notify.NoticeOf(e) == "" {
 		return nil
 	}
-	d, ok := s.cfg.Deployment(v, e.Deployment)
+	d, ok := s.replica.FindDeployment(v, e.Deployment)
 	if !ok {
 		return nil
 	}
@@ -114,12 +114,12 @@ func (s *Service) message(v raftfsm.View, k *starling.Sink, e *starling.Event) *
 
 // RotateSink implements httpapi.Sinks.
 func (s *Service) RotateSink(ctx context.Context, actor, name string, r starling.SecretRotation) (*starling.RotatedSecret, error) {
-	k, ok := s.cfg.FSM.View().Sink(name)
+	k, ok := s.replica.View().Sink(name)
 	if !ok {
-		return nil, fmt.Errorf("sink %.80q: %w in region %s", name, starling.ErrNotFound, s.cfg.Region)
+		return nil, fmt.Errorf("sink %.80q: %w in region %s", name, starling.ErrNotFound, s.replica.Region)
 	}
 	var target notify.Target
-	if err := s.cfg.Sealer.Open("sink "+name, k.Sealed, &target); err != nil {
+	if err := s.replica.Sealer.Open("sink "+name, k.Sealed, &target); err != nil {
 		return nil, err
 	}
 	out, err := s.turnTarget(&target, r)
@@ -133,11 +133,11 @@ func (s *Service) RotateSink(ctx context.Context, actor, name string, r starling
 	if asNew.Shown() != k.To {
 		return nil, starling.WithHint("secret", "for another host, create another sink", "is not a URL on %s", k.To)
 	}
-	sealed, err := s.cfg.Sealer.Seal("sink "+name, target)
+	sealed, err := s.replica.Sealer.Seal("sink "+name, target)
 	if err != nil {
 		return nil, err
 	}
-	_, err = s.cfg.Propose(ctx, actor, raftfsm.TypeSinkRotate, raftfsm.SecretRotate{Name: name, Was: starling.DigestOf(k.Sealed), Sealed: sealed, OldUntil: out.OldUntil})
+	_, err = s.replica.Propose(ctx, actor, raftfsm.TypeSinkRotate, raftfsm.SecretRotate{Name: name, Was: starling.DigestOf(k.Sealed), Sealed: sealed, OldUntil: out.OldUntil})
 	return out, err
 }
 
@@ -146,7 +146,7 @@ func (s *Service) turnTarget(t *notify.Target, r starling.SecretRotation) (*star
 	switch {
 	case t.Kind == starling.SinkWebhook:
 		secrets := seal.SharedSecret{Secret: t.Secret, Old: t.Old}
-		out, err := secrets.Rotate(s.cfg.Now(), t.OldUntil, r, s.cfg.Sealer.NewSigningSecret)
+		out, err := secrets.Rotate(s.replica.Now(), t.OldUntil, r, s.replica.Sealer.NewSigningSecret)
 		if err == nil {
 			t.Secret, t.Old, t.OldUntil = secrets.Secret, secrets.Old, out.OldUntil
 		}

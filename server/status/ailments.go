@@ -1,4 +1,4 @@
-package server
+package status
 
 import (
 	"cmp"
@@ -11,12 +11,12 @@ import (
 	"github.com/starlingdeploy/starling/server/control"
 )
 
-func (s *Server) Ailments() []starling.Ailment {
-	t := s.leaderTerm()
+func (s *Service) Ailments() []starling.Ailment {
+	t := s.replica.LeaderTerm()
 	if t == nil {
 		return nil
 	}
-	return t.state.AllAilments(s.cfg.FSM.View(), t.now())
+	return t.State.AllAilments(s.replica.View(), t.Now())
 }
 
 // ailmentText says in one sentence how an app is not well.

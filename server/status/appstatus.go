@@ -1,4 +1,4 @@
-package server
+package status
 
 import (
 	"context"
@@ -11,14 +11,16 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
-	"github.com/starlingdeploy/starling/server/route"
+	"github.com/starlingdeploy/starling/server/deploy"
+	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
 // countsFor is how long the regions' counts serve all who ask this server.
 const countsFor = time.Second
 
-// appBoard is what a server remembers between questions about how apps stand.
-type appBoard struct {
+// statusCache is what a server remembers between questions about how apps stand.
+type statusCache struct {
 	mu       sync.Mutex // held while the regions are asked, for readinessWithin at most
 	at       time.Time
 	regions  []regionCounts
@@ -30,16 +32,16 @@ type regionCounts struct {
 	apps map[string]rpc.AppCount // nil: it did not answer
 }
 
-// AppStatuses implements httpapi.Backend. It asks each region once, however many apps there are.
-func (s *Server) AppStatuses(ctx context.Context, app string) (*starling.AppStatusList, error) {
-	b := &s.appBoard
+// AppStatuses implements httpapi.Status. It asks each region once, however many apps there are.
+func (s *Service) AppStatuses(ctx context.Context, app string) (*starling.AppStatusList, error) {
+	b := &s.cache
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if s.cfg.Now().Sub(b.at).Abs() >= countsFor {
+	if s.replica.Now().Sub(b.at).Abs() >= countsFor {
 		b.regions = s.countEverywhere(context.WithoutCancel(ctx)) // others wait for it too
-		b.at = s.cfg.Now()
+		b.at = s.replica.Now()
 	}
-	v := s.cfg.FSM.View()
+	v := s.replica.View()
 	apps := v.Apps()
 	b.archived = s.archivedReleases(v, apps, b.archived)
 	if app != "" {
@@ -65,7 +67,7 @@ func (s *Server) AppStatuses(ctx context.Context, app string) (*starling.AppStat
 }
 
 // status is all but an app's condition; active are its deployments that have not ended, newest first.
-func (b *appBoard) status(v raftfsm.View, a *starling.App, active []*starling.Deployment) starling.AppStatus {
+func (b *statusCache) status(v raftfsm.View, a *starling.App, active []*starling.Deployment) starling.AppStatus {
 	st := starling.AppStatus{Name: a.Name, Home: a.Home, Environment: a.Environment, Regions: []starling.AppRegion{}}
 	if rel, ok := v.Release(a.Name); ok {
 		st.Release = b.archived[rel.Deployment]
@@ -124,12 +126,12 @@ func activeByApp(v raftfsm.View, app string) map[string][]*starling.Deployment {
 func briefOf(v raftfsm.View, d *starling.Deployment) *starling.DeploymentBrief {
 	return &starling.DeploymentBrief{
 		ID: d.ID, Phase: d.Phase, PhaseAt: d.PhaseAt, Paused: d.Paused, Actor: d.Actor,
-		SHA: d.SHA, Ref: d.Ref, Image: recordedImage(v, d), Commit: recordedCommit(v, d), Artifact: d.Artifact, RollbackOf: d.RollbackOf, Order: d.Order,
+		SHA: d.SHA, Ref: d.Ref, Image: deploy.RecordedImage(v, d), Commit: deploy.RecordedCommit(v, d), Artifact: d.Artifact, RollbackOf: d.RollbackOf, Order: d.Order,
 	}
 }
 
 // archivedReleases describes those of the apps' newest releases whose deployments are no records any more.
-func (s *Server) archivedReleases(v raftfsm.View, apps []*starling.App, known map[string]*starling.DeploymentBrief) map[string]*starling.DeploymentBrief {
+func (s *Service) archivedReleases(v raftfsm.View, apps []*starling.App, known map[string]*starling.DeploymentBrief) map[string]*starling.DeploymentBrief {
 	out := map[string]*starling.DeploymentBrief{}
 	for _, a := range apps {
 		rel, ok := v.Release(a.Name)
@@ -143,7 +145,7 @@ func (s *Server) archivedReleases(v raftfsm.View, apps []*starling.App, known ma
 		if out[id] = known[id]; out[id] != nil {
 			continue
 		}
-		d, ok := s.deployment(v, id)
+		d, ok := s.replica.FindDeployment(v, id)
 		if !ok {
 			d = &starling.Deployment{ID: id, Phase: starling.PhaseSucceeded, PhaseAt: rel.At, SHA: rel.SHA, Artifact: rel.Artifact}
 		}
@@ -152,10 +154,10 @@ func (s *Server) archivedReleases(v raftfsm.View, apps []*starling.App, known ma
 	return out
 }
 
-func (s *Server) countEverywhere(ctx context.Context) []regionCounts {
-	ctx, cancel := context.WithTimeout(ctx, readinessWithin)
+func (s *Service) countEverywhere(ctx context.Context) []regionCounts {
+	ctx, cancel := context.WithTimeout(ctx, deploy.ReadinessWithin)
 	defer cancel()
-	names := append(s.otherRegions(s.cfg.FSM.View()), s.cfg.Region)
+	names := append(s.replica.OtherRegions(s.replica.View()), s.replica.Region)
 	slices.Sort(names)
 	out := make([]regionCounts, len(names))
 	var wg sync.WaitGroup
@@ -163,7 +165,7 @@ func (s *Server) countEverywhere(ctx context.Context) []regionCounts {
 		wg.Go(func() {
 			apps, err := s.countIn(ctx, name)
 			if err != nil {
-				s.cfg.Logger.Debug("cannot query how a region's apps do", "other", name, "err", err)
+				s.replica.Logger.Debug("cannot query how a region's apps do", "other", name, "err", err)
 				apps = nil
 			}
 			out[i] = regionCounts{name, apps}
@@ -173,25 +175,13 @@ func (s *Server) countEverywhere(ctx context.Context) []regionCounts {
 	return out
 }
 
-func (s *Server) countIn(ctx context.Context, region string) (map[string]rpc.AppCount, error) {
-	if t := s.leaderTerm(); t != nil && region == s.cfg.Region {
-		return t.state.AppCounts(s.cfg.FSM.View(), t.now())
+func (s *Service) countIn(ctx context.Context, region string) (map[string]rpc.AppCount, error) {
+	if t := s.replica.LeaderTerm(); t != nil && region == s.replica.Region {
+		return t.State.AppCounts(s.replica.View(), t.Now())
 	}
-	return callLeader(ctx, s, region, rpc.RouteAppCounts, rpc.None{})
+	return replica.CallLeader(ctx, s.replica, region, rpc.RouteAppCounts, rpc.None{})
 }
 
-// callLeader sends a request to the leader of any region, including this one.
-func callLeader[Request, Response any](ctx context.Context, s *Server, region string, rt rpc.Route[Request, Response], req Request) (out Response, err error) {
-	if region != s.cfg.Region {
-		return route.Call(ctx, s.Router, region, rt, req)
-	}
-	leader, ok := s.cfg.Raft.Leader()
-	if !ok {
-		return out, fmt.Errorf("region %s has no leader: %w", region, starling.ErrUnavailable)
-	}
-	return rt.Call(ctx, rpc.NewClient(s.Router.At(leader.Addr)), req)
-}
-
-func (s *Server) serveAppCounts(_ context.Context, c *caller, _ rpc.None) (map[string]rpc.AppCount, error) {
-	return c.term.state.AppCounts(s.cfg.FSM.View(), c.term.now())
+func (s *Service) serveAppCounts(_ context.Context, c *rpcapi.Caller, _ rpc.None) (map[string]rpc.AppCount, error) {
+	return c.Term.State.AppCounts(s.replica.View(), c.Term.Now())
 }

@@ -1,4 +1,4 @@
-package server
+package status_test
 
 import (
 	"encoding/json"
@@ -8,22 +8,22 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/bubble"
-	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
+	"github.com/starlingdeploy/starling/server/status"
 )
 
 func TestAnAppsStatusFollowsItsMachines(t *testing.T) {
-	b := oneRegion(t, 2)
-	b.app("web", func(a *starling.App) { a.Deploy.Strategy.AutoRevert = false })
-	term := b.elect()
+	b := servertest.OneRegion(t, 2)
+	b.App("web", func(a *starling.App) { a.Deploy.Strategy.AutoRevert = false })
+	term := b.Elect()
 	want := func(c starling.Condition, healthy int) starling.AppStatus {
 		t.Helper()
-		b.clock.advance(countsFor)
-		b.look(term)
-		all, err := b.server.AppStatuses(t.Context(), "web")
+		b.Clock.Advance(status.CountsFor)
+		b.Look(term)
+		all, err := b.Server.Status.AppStatuses(t.Context(), "web")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -34,41 +34,41 @@ func TestAnAppsStatusFollowsItsMachines(t *testing.T) {
 		return a
 	}
 	want(starling.ConditionUndeployed, 0)
-	d := b.submit("d1", "web", starling.Digest{})
-	b.built("d1", starling.DigestOf([]byte("v1")), &starling.CommitLog{Commits: []starling.Commit{{SHA: d.SHA, Subject: "one"}}})
+	d := b.Submit("d1", "web", starling.Digest{})
+	built(b, "d1", starling.DigestOf([]byte("v1")), &starling.CommitLog{Commits: []starling.Commit{{SHA: d.SHA, Subject: "one"}}})
 	want(starling.ConditionUndeployed, 0)
-	b.rollOut(term, "d1", "m0", "m1")
+	b.RollOut(term, "d1", "m0", "m1")
 	if a := want(starling.ConditionHealthy, 2); a.Release.Commit.Subject != "one" || a.Release.Actor != d.Actor || a.Next != nil {
 		t.Errorf("%+v", a.Release)
 	}
-	b.say(term, starling.MachineReport{Node: "m1", App: "web", State: starling.MachineActivating, Ailing: true, Reason: "crashed"})
+	b.Say(term, starling.MachineReport{Node: "m1", App: "web", State: starling.MachineActivating, Ailing: true, Reason: "crashed"})
 	if a := want(starling.ConditionAiling, 1); a.AilingSince.IsZero() {
 		t.Error("ailing since never")
 	}
 
-	v2 := b.artifact("v2")
-	b.submit("d2", "web", v2)
-	b.submit("d3", "web", starling.Digest{})
-	b.look(term)
-	b.report(term, "web", starling.MachineFetching, "m0", "m1")
+	v2 := b.Artifact("v2")
+	b.Submit("d2", "web", v2)
+	b.Submit("d3", "web", starling.Digest{})
+	b.Look(term)
+	b.Report(term, "web", starling.MachineFetching, "m0", "m1")
 	if a := want(starling.ConditionHealthy, 2); a.Release.ID != "d1" || a.Next.ID != "d2" || a.Behind != 1 {
 		t.Errorf("while the next is fetched: %+v", a)
 	}
-	b.place(term, v2)
-	b.report(term, "web", starling.MachineStaged, "m0", "m1")
-	b.run(term, 5*second, second, func() bool { return b.deployment("d2").Phase == starling.PhaseRollingOut })
-	b.report(term, "web", starling.MachineHealthy, "m0")
+	b.Place(term, v2)
+	b.Report(term, "web", starling.MachineStaged, "m0", "m1")
+	b.Run(term, 5*servertest.Second, servertest.Second, func() bool { return b.Deployment("d2").Phase == starling.PhaseRollingOut })
+	b.Report(term, "web", starling.MachineHealthy, "m0")
 	want(starling.ConditionUpdating, 1)
-	if _, err := b.server.Act(t.Context(), "ann", "d2", starling.ActionAbort, starling.ActionOptions{}); err != nil {
+	if _, err := b.Server.Deploy.Act(t.Context(), "ann", "d2", starling.ActionAbort, starling.ActionOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	want(starling.ConditionMixed, 1)
-	if _, err := b.server.AppStatuses(t.Context(), "wbe"); !errors.Is(err, starling.ErrNotFound) {
+	if _, err := b.Server.Status.AppStatuses(t.Context(), "wbe"); !errors.Is(err, starling.ErrNotFound) {
 		t.Errorf("an unknown app: %v", err)
 	}
-	b.server.setTerm(nil)
-	b.clock.advance(countsFor)
-	if all, err := b.server.AppStatuses(t.Context(), ""); err != nil || len(all.Unheard) != 1 || all.Apps[0].Condition != starling.ConditionUnknown || all.Apps[0].Release == nil {
+	b.Server.Replica.SetTerm(nil)
+	b.Clock.Advance(status.CountsFor)
+	if all, err := b.Server.Status.AppStatuses(t.Context(), ""); err != nil || len(all.Unheard) != 1 || all.Apps[0].Condition != starling.ConditionUnknown || all.Apps[0].Release == nil {
 		t.Errorf("without a leader: %+v, %v", all, err)
 	}
 }
@@ -76,15 +76,15 @@ func TestAnAppsStatusFollowsItsMachines(t *testing.T) {
 func TestTheStatusOfAThousandApps(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	b := oneRegion(t, 2)
-	b.elect()
+	b := servertest.OneRegion(t, 2)
+	b.Elect()
 	for i := range raftfsm.MaxListed + 1 {
 		name := fmt.Sprintf("app-%d", i)
-		b.app(name, nil)
-		b.submit("d-"+name, name, starling.Digest{})
+		b.App(name, nil)
+		b.Submit("d-"+name, name, starling.Digest{})
 	}
 	began := time.Now()
-	all, err := b.server.AppStatuses(t.Context(), "")
+	all, err := b.Server.Status.AppStatuses(t.Context(), "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,32 +92,4 @@ func TestTheStatusOfAThousandApps(t *testing.T) {
 	if t.Logf("%d bytes in %s", len(text), time.Since(began)); err != nil || strings.Count(string(text), `"next"`) != raftfsm.MaxListed+1 {
 		t.Errorf("not each has its deployment: %v", err)
 	}
-}
-
-func TestALookPassesOverASilentWorker(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		var board lookBoard
-		app := &starling.App{Home: "us", Deploy: starling.DeploySpec{Provenance: &starling.ProvenanceDemand{Signers: []string{"us/w*"}}}}
-		ask := func() (rpc.LookResult, error) {
-			return board.ask(t.Context(), &openLook{Look: rpc.Look{ID: "q"}, app: app, result: make(chan rpc.LookResult, 1)})
-		}
-		go func() {
-			time.Sleep(time.Second)
-			if board.take("other") != nil || board.take("w1") == nil || board.take("w2") != nil {
-				t.Error("it is not for one of the app's signers alone")
-			}
-			board.end("other", "q", rpc.LookResult{Problem: "unasked"})
-			time.Sleep(offerEvery)
-			if board.take("w1") != nil || board.take("w2") == nil {
-				t.Error("it is not offered to another")
-			}
-			board.end("w2", "q", rpc.LookResult{})
-		}()
-		if r, err := ask(); err != nil || r.Problem != "" {
-			t.Errorf("%+v, %v", r, err)
-		}
-		if _, err := ask(); !errors.Is(err, starling.ErrConflict) || len(board.open) != 0 {
-			t.Errorf("when nobody answers: %v", err)
-		}
-	})
 }

@@ -1,4 +1,4 @@
-package server
+package status
 
 import (
 	"slices"
@@ -6,33 +6,15 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-func (s *Server) Leader() starling.LeaderStatus {
-	st := starling.LeaderStatus{Region: s.cfg.Region, Index: s.cfg.FSM.View().Index()}
-	p, ok := s.cfg.Raft.Leader()
-	if !ok {
-		st.SilentMS = max(0, s.cfg.Raft.PeerStats().LastContact.Milliseconds())
-		return st
-	}
-	st.Name, st.Addr = p.Name, p.Addr
-	for _, n := range s.cfg.Members.Members() {
-		if n.Name == p.Name {
-			st.HTTP = n.HTTP
-		}
-	}
-	t, _ := s.leading()
-	st.Self = t != nil
-	return st
-}
-
-// RegionStatuses implements httpapi.Backend. What is behind the servers of other
+// RegionStatuses implements httpapi.Status. What is behind the servers of other
 // regions is known to the leader.
-func (s *Server) RegionStatuses() []starling.RegionStatus {
-	v := s.cfg.FSM.View()
-	own := starling.RegionStatus{Name: s.cfg.Region, Local: true, Servers: []string{}}
-	if p, ok := s.cfg.Raft.Leader(); ok {
+func (s *Service) RegionStatuses() []starling.RegionStatus {
+	v := s.replica.View()
+	own := starling.RegionStatus{Name: s.replica.Region, Local: true, Servers: []string{}}
+	if p, ok := s.replica.Raft.Leader(); ok {
 		own.Leader, own.Seen = p.Name, true
 	}
-	for _, n := range s.cfg.Members.Members() {
+	for _, n := range s.replica.Members.Members() {
 		if n.Has(starling.RoleServer) {
 			own.Servers = append(own.Servers, n.Addr)
 			if n.Alive {
@@ -52,33 +34,33 @@ func (s *Server) RegionStatuses() []starling.RegionStatus {
 			own.Machines++
 		}
 	}
-	for _, c := range s.Cells() {
+	for _, c := range s.cfg.Fleet.Cells() {
 		own.Machines += c.Alive
 	}
 	own.Lost = v.Lost(own.Name)
 	own.Takeover, _ = v.Takeover(own.Name)
-	t, _ := s.leading()
+	t := s.replica.LeaderTerm()
 	if t != nil {
-		own.Links = t.state.Caches.Links(own.Name, t.now())
+		own.Links = t.State.Caches.Links(own.Name, t.Now())
 	}
 	out := []starling.RegionStatus{own}
-	for _, name := range s.otherRegions(v) {
+	for _, name := range s.replica.OtherRegions(v) {
 		st := starling.RegionStatus{Name: name, Machines: -1}
 		if t != nil {
-			st, _ = t.state.Dirs.Status(name, t.now())
+			st, _ = t.State.Dirs.Status(name, t.Now())
 		}
 		st.Lost = v.Lost(name)
 		st.Takeover, _ = v.Takeover(name)
 		if len(st.Servers) == 0 {
-			st.Servers = append([]string{}, s.Router.ServersOf(name, nil)...)
+			st.Servers = append([]string{}, s.replica.Router.ServersOf(name, nil)...)
 		}
 		out = append(out, st)
 	}
 	return out
 }
 
-func (s *Server) Region(name string) (*starling.RegionDetail, bool) {
-	v := s.cfg.FSM.View()
+func (s *Service) Region(name string) (*starling.RegionDetail, bool) {
+	v := s.replica.View()
 	all := s.RegionStatuses()
 	i := slices.IndexFunc(all, func(r starling.RegionStatus) bool { return r.Name == name })
 	if i < 0 {

@@ -1,4 +1,4 @@
-package server
+package status
 
 import (
 	"context"
@@ -10,14 +10,16 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
-func (s *Server) DeploymentCurve(_ context.Context, id string) ([]starling.CurvePoint, error) {
-	if _, ok := s.Deployment(id); !ok {
+func (s *Service) DeploymentCurve(_ context.Context, id string) ([]starling.CurvePoint, error) {
+	if _, ok := s.replica.Deployment(id); !ok {
 		return nil, fmt.Errorf("deployment %.80q: %w", id, starling.ErrNotFound)
 	}
-	if t := s.leaderTerm(); t != nil {
-		return t.state.Curves.Of(id), nil
+	if t := s.replica.LeaderTerm(); t != nil {
+		return t.State.Curves.Of(id), nil
 	}
 	return nil, nil
 }
@@ -30,28 +32,28 @@ const (
 )
 
 // serveProgress answers another server as soon as there is news, or after a while without.
-func (s *Server) serveProgress(ctx context.Context, c *caller, _ rpc.None) (rpc.ProgressResponse, error) {
+func (s *Service) serveProgress(ctx context.Context, c *rpcapi.Caller, _ rpc.None) (rpc.ProgressResponse, error) {
 	version, wait, err := c.Blocking()
 	if err != nil {
 		return rpc.ProgressResponse{}, err
 	}
-	out := rpc.ProgressResponse{Term: c.term.state.Conf.Term, Deployments: []starling.DeploymentProgress{}}
+	out := rpc.ProgressResponse{Term: c.Term.State.Conf.Term, Deployments: []starling.DeploymentProgress{}}
 	if c.Query.Get("term") != out.Term {
 		version = 0
 	}
-	ctx, cancel := s.whileLeading(ctx, c.term)
+	ctx, cancel := c.Term.Within(ctx)
 	defer cancel()
 	ctx, stop := context.WithTimeout(ctx, min(wait, progressWait))
 	defer stop()
-	news, next := c.term.awaitProgress(ctx, version)
+	news, next := s.awaitProgress(ctx, c.Term, version)
 	out.Deployments, out.Version = append(out.Deployments, news...), next
 	return out, nil
 }
 
 // awaitProgress returns what is newer than a version, nothing once ctx ends.
-func (t *term) awaitProgress(ctx context.Context, version uint64) ([]starling.DeploymentProgress, uint64) {
+func (s *Service) awaitProgress(ctx context.Context, t *replica.Term, version uint64) ([]starling.DeploymentProgress, uint64) {
 	for {
-		news, next := t.state.ProgressSince(t.s.cfg.FSM.View(), version, t.now())
+		news, next := t.State.ProgressSince(s.replica.View(), version, t.Now())
 		if len(news) > 0 {
 			return news, next
 		}
@@ -61,10 +63,10 @@ func (t *term) awaitProgress(ctx context.Context, version uint64) ([]starling.De
 	}
 }
 
-// FollowProgress implements httpapi.Backend: it calls tell with how deployments stand, first
+// FollowProgress implements httpapi.Status: it calls tell with how deployments stand, first
 // all that are under way, then those that changed, until ctx ends. It asks the leader
 // of each region, once for all watchers of this server.
-func (s *Server) FollowProgress(ctx context.Context, tell func([]starling.DeploymentProgress)) {
+func (s *Service) FollowProgress(ctx context.Context, tell func([]starling.DeploymentProgress)) {
 	var one sync.Mutex
 	told := func(news []starling.DeploymentProgress) {
 		one.Lock()
@@ -75,7 +77,7 @@ func (s *Server) FollowProgress(ctx context.Context, tell func([]starling.Deploy
 	defer wg.Wait()
 	following := map[string]bool{}
 	for ctx.Err() == nil {
-		for _, region := range append(s.otherRegions(s.cfg.FSM.View()), s.cfg.Region) {
+		for _, region := range append(s.replica.OtherRegions(s.replica.View()), s.replica.Region) {
 			if !following[region] {
 				following[region] = true
 				wg.Go(func() { s.followProgressOf(ctx, region, told) })
@@ -88,17 +90,17 @@ func (s *Server) FollowProgress(ctx context.Context, tell func([]starling.Deploy
 }
 
 // followProgressOf follows the deployments homed in one region, over its changes of leader.
-func (s *Server) followProgressOf(ctx context.Context, region string, tell func([]starling.DeploymentProgress)) {
-	pause := retry.Backoff{Min: retryMin, Max: time.Second}
-	client := rpc.NewClient(s.Router.ToLeader(region))
+func (s *Service) followProgressOf(ctx context.Context, region string, tell func([]starling.DeploymentProgress)) {
+	pause := retry.Backoff{Min: replica.RetryMin, Max: time.Second}
+	client := rpc.NewClient(s.replica.Router.ToLeader(region))
 	var at rpc.ProgressResponse
 	for ctx.Err() == nil {
-		if t, _ := s.leading(); t != nil && region == s.cfg.Region {
-			during, cancel := s.whileLeading(ctx, t)
+		if t := s.replica.LeaderTerm(); t != nil && region == s.replica.Region {
+			during, cancel := t.Within(ctx)
 			var version uint64
 			for during.Err() == nil {
 				var news []starling.DeploymentProgress
-				if news, version = t.awaitProgress(during, version); len(news) > 0 {
+				if news, version = s.awaitProgress(during, t, version); len(news) > 0 {
 					tell(news)
 				}
 			}

@@ -1,4 +1,4 @@
-package server
+package status
 
 import (
 	"context"
@@ -8,20 +8,22 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/archive"
 	"github.com/starlingdeploy/starling/server/artifacts"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/deploy"
 )
 
 // maxDiffed bounds the deployments between the two that are compared.
 const maxDiffed = 500
 
-func (s *Server) History(f starling.DeploymentFilter) ([]starling.HistoryEntry, error) {
-	v := s.cfg.FSM.View()
+func (s *Service) History(f starling.DeploymentFilter) ([]starling.HistoryEntry, error) {
+	v := s.replica.View()
 	limit := f.Limit
 	f.Limit = min(limit+1, raftfsm.MaxListed) // one more, to compare the last with
-	ds, err := records(v.History(f))
+	ds, err := archive.Records(v.History(f))
 	if err != nil {
-		s.cfg.Logger.Error("some archived deployments cannot be read", "err", err)
+		s.replica.Logger.Error("some archived deployments cannot be read", "err", err)
 	}
 	if _, ok := v.App(f.App); !ok && len(ds) == 0 { // of a deleted app it stays
 		return nil, fmt.Errorf("app %.80q: %w", f.App, starling.ErrNotFound)
@@ -30,7 +32,7 @@ func (s *Server) History(f starling.DeploymentFilter) ([]starling.HistoryEntry, 
 	for i, d := range ds[:min(len(ds), limit)] {
 		e := starling.HistoryEntry{
 			ID: d.ID, Actor: d.Actor, From: d.From, CreatedAt: d.CreatedAt, EndedAt: d.EndedAt, Phase: d.Phase, Reason: d.Reason,
-			SHA: d.SHA, Ref: d.Ref, Image: recordedImage(v, d), Artifact: d.Artifact, Generation: d.Generation, Release: d.Generation.Number(), RollbackOf: d.RollbackOf, Order: d.Order, Revision: d.Spec.Revision,
+			SHA: d.SHA, Ref: d.Ref, Image: deploy.RecordedImage(v, d), Artifact: d.Artifact, Generation: d.Generation, Release: d.Generation.Number(), RollbackOf: d.RollbackOf, Order: d.Order, Revision: d.Spec.Revision,
 			Approval: d.Approval, ApprovedBy: d.ApprovedBy(), Commits: d.Commits, Promotion: d.Promotion, Changes: []starling.FieldChange{},
 		}
 		if i+1 < len(ds) {
@@ -41,8 +43,8 @@ func (s *Server) History(f starling.DeploymentFilter) ([]starling.HistoryEntry, 
 	return out, nil
 }
 
-func (s *Server) Diff(app, from, to string) (*starling.DeploymentDiff, error) {
-	v := s.cfg.FSM.View()
+func (s *Service) Diff(app, from, to string) (*starling.DeploymentDiff, error) {
+	v := s.replica.View()
 	a, err := s.deploymentOf(v, app, from)
 	if err != nil {
 		return nil, err
@@ -61,9 +63,9 @@ func (s *Server) Diff(app, from, to string) (*starling.DeploymentDiff, error) {
 	if b.CreatedAt.Before(a.CreatedAt) || from == to {
 		return out, nil
 	}
-	between, err := records(v.History(starling.DeploymentFilter{App: app, Before: to, Limit: maxDiffed}))
+	between, err := archive.Records(v.History(starling.DeploymentFilter{App: app, Before: to, Limit: maxDiffed}))
 	if err != nil {
-		s.cfg.Logger.Error("some archived deployments cannot be read", "err", err)
+		s.replica.Logger.Error("some archived deployments cannot be read", "err", err)
 	}
 	seen := map[string]bool{}
 	for _, d := range slices.Concat([]*starling.Deployment{b}, between) {
@@ -76,8 +78,8 @@ func (s *Server) Diff(app, from, to string) (*starling.DeploymentDiff, error) {
 	return out, nil
 }
 
-func (s *Server) deploymentOf(v raftfsm.View, app, id string) (*starling.Deployment, error) {
-	d, ok := s.deployment(v, id)
+func (s *Service) deploymentOf(v raftfsm.View, app, id string) (*starling.Deployment, error) {
+	d, ok := s.replica.FindDeployment(v, id)
 	if !ok || d.App != app {
 		return nil, fmt.Errorf("deployment %.80q of app %.80q: %w", id, app, starling.ErrNotFound)
 	}
@@ -105,9 +107,9 @@ func addCommits(out *starling.DeploymentDiff, d *starling.Deployment, seen map[s
 	}
 }
 
-func (s *Server) Provenance(ctx context.Context, id string) (*starling.Provenance, error) {
-	v := s.cfg.FSM.View()
-	d, ok := s.deployment(v, id)
+func (s *Service) Provenance(ctx context.Context, id string) (*starling.Provenance, error) {
+	v := s.replica.View()
+	d, ok := s.replica.FindDeployment(v, id)
 	if !ok {
 		return nil, fmt.Errorf("deployment %.80q: %w", id, starling.ErrNotFound)
 	}
@@ -125,11 +127,11 @@ func (s *Server) Provenance(ctx context.Context, id string) (*starling.Provenanc
 	}
 	ctx, cancel := context.WithTimeout(ctx, artifacts.ManifestWithin)
 	defer cancel()
-	envelope, err := s.Artifacts.ReadBlob(ctx, rpc.BlobRequest{Digest: d.Artifact, Manifest: true})
+	envelope, err := s.cfg.Artifacts.ReadBlob(ctx, rpc.BlobRequest{Digest: d.Artifact, Manifest: true})
 	if err == nil && s.cfg.SignedBy != nil {
 		p.Signature, err = s.cfg.SignedBy(envelope, d.Artifact)
 	}
-	attestation, unproven := s.Artifacts.AttestationOf(d, envelope)
+	attestation, unproven := s.cfg.Artifacts.AttestationOf(d, envelope)
 	if p.Attestation = attestation; err == nil {
 		err = unproven
 	}
@@ -142,8 +144,8 @@ func (s *Server) Provenance(ctx context.Context, id string) (*starling.Provenanc
 	return p, nil
 }
 
-func (s *Server) Readiness(ctx context.Context, app string) ([]starling.ReleaseStatus, error) {
-	v := s.cfg.FSM.View()
+func (s *Service) Readiness(ctx context.Context, app string) ([]starling.ReleaseStatus, error) {
+	v := s.replica.View()
 	a, ok := v.App(app)
 	if !ok {
 		return nil, fmt.Errorf("app %.80q: %w", app, starling.ErrNotFound)
@@ -159,8 +161,8 @@ func (s *Server) Readiness(ctx context.Context, app string) ([]starling.ReleaseS
 			q.Artifacts = append(q.Artifacts, r.Artifact)
 		}
 	}
-	names := s.runningRegions(v, app)
-	said := s.readinessOf(ctx, names, q)
+	names := s.cfg.Deploy.RunningRegions(v, app)
+	said := s.cfg.Deploy.ReadinessOf(ctx, names, q)
 	before := control.PastOf(v, app)
 	out := []starling.ReleaseStatus{}
 	current := false
@@ -179,8 +181,8 @@ func (s *Server) Readiness(ctx context.Context, app string) ([]starling.ReleaseS
 		one.RollbackMS, one.Basis = control.WithHealthWindow(one.RollbackMS, one.Basis, &r.Deploy)
 		status := starling.ReleaseStatus{Release: *r, Number: r.Generation.Number(), Readiness: one}
 		if r.Deploy.Container != nil {
-			if d, ok := s.deployment(v, r.Deployment); ok {
-				status.Image = recordedImage(v, d)
+			if d, ok := s.replica.FindDeployment(v, r.Deployment); ok {
+				status.Image = deploy.RecordedImage(v, d)
 			}
 		}
 		out = append(out, status)

@@ -1,34 +1,59 @@
-package server
+package status
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // warningSources lists all that warns. A source answers from memory, is called on followers too, and leaves the region out.
-func (s *Server) warningSources() []func() []starling.Warning {
-	return []func() []starling.Warning{s.reportedWarnings, s.memberWarnings, s.versionWarnings, s.expiryWarnings, s.Trail.Warnings}
+func (s *Service) warningSources() []func() []starling.Warning {
+	return []func() []starling.Warning{s.reportedWarnings, s.memberWarnings, s.cfg.Fleet.VersionWarnings, s.cfg.Fleet.ExpiryWarnings, s.replica.Trail.Warnings}
 }
 
-// Warnings implements httpapi.Backend: this region's, and at a leader then those of the others.
-func (s *Server) Warnings() []starling.Warning {
-	out := s.ownWarnings()
-	if t := s.leaderTerm(); t != nil {
-		out = append(out, t.state.Dirs.Warnings(t.now())...)
+// Warnings implements httpapi.Status: this region's, and at a leader then those of the others.
+func (s *Service) Warnings() []starling.Warning {
+	out := s.LocalWarnings()
+	if t := s.replica.LeaderTerm(); t != nil {
+		out = append(out, t.State.Dirs.Warnings(t.Now())...)
 	}
 	return out
 }
 
-func (s *Server) ownWarnings() []starling.Warning {
+func (s *Service) LocalWarnings() []starling.Warning {
 	var out []starling.Warning
 	for _, source := range s.warningSources() {
 		for _, w := range source() {
-			w.Region = s.cfg.Region
+			w.Region = s.replica.Region
 			out = append(out, w)
 		}
 	}
 	slices.SortStableFunc(out, func(a, b starling.Warning) int { return cmp.Compare(a.Kind, b.Kind) })
+	return out
+}
+
+// reportedWarnings are those that follow from what caches and cells report to a leader.
+func (s *Service) reportedWarnings() []starling.Warning {
+	t := s.replica.LeaderTerm()
+	if t == nil {
+		return nil
+	}
+	return slices.Concat(t.State.Caches.Warnings(), t.State.Cells.Warnings(t.Now()), t.State.Cells.UnreachableWarnings(t.Now()))
+}
+
+// memberWarnings names the servers, caches and workers that gossip has lost.
+func (s *Service) memberWarnings() []starling.Warning {
+	var out []starling.Warning
+	for _, n := range s.cfg.Fleet.MemberStatuses() {
+		if n.Alive || len(n.Roles) == 0 || s.cfg.Left != nil && s.cfg.Left(n.Name) {
+			continue
+		}
+		out = append(out, starling.Warning{
+			Kind: starling.WarningMemberAbsent, Subject: n.Name, Text: fmt.Sprintf("%s %s is absent", n.Roles[0], n.Name),
+			Hint: "start it; if it is permanently gone: `starling server force-leave " + n.Name + "`",
+		})
+	}
 	return out
 }

@@ -1,4 +1,4 @@
-package server
+package status
 
 import (
 	"context"
@@ -10,16 +10,18 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/fleet"
 	"github.com/starlingdeploy/starling/server/route"
+	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
-// Why implements httpapi.Backend. What a deployment under way waits for is known to
+// Why implements httpapi.Status. What a deployment under way waits for is known to
 // the leader of its home; others say how it last stood, and who leads there. machine, if not empty, is asked how the artifact came to
 // it; region says where it is, empty: to be found.
-func (s *Server) Why(ctx context.Context, id, machine, region string) (*starling.Why, error) {
-	d, ok := s.Deployment(id)
-	if _, led := s.cfg.Raft.Leader(); !ok && !led {
-		return nil, fmt.Errorf("deployment %.80q is unknown to this server, and region %s has no leader to query: %w", id, s.cfg.Region, starling.ErrUnavailable)
+func (s *Service) Why(ctx context.Context, id, machine, region string) (*starling.Why, error) {
+	d, ok := s.replica.Deployment(id)
+	if _, led := s.replica.Raft.Leader(); !ok && !led {
+		return nil, fmt.Errorf("deployment %.80q is unknown to this server, and region %s has no leader to query: %w", id, s.replica.Region, starling.ErrUnavailable)
 	}
 	if !ok {
 		return nil, fmt.Errorf("deployment %.80q: %w", id, starling.ErrNotFound)
@@ -29,19 +31,19 @@ func (s *Server) Why(ctx context.Context, id, machine, region string) (*starling
 		Timings: d.Took(), Bytes: d.Bytes, Machines: d.Machines, Fence: d.Fence, WaitsFor: []string{}, Regions: []starling.RegionWhy{},
 	}
 	if !d.Phase.Terminal() {
-		w.PhaseMS = max(0, s.stateTime().Sub(d.PhaseAt).Milliseconds())
+		w.PhaseMS = max(0, s.replica.StateTime().Sub(d.PhaseAt).Milliseconds())
 	}
 	for _, p := range d.Regions {
 		w.Regions = append(w.Regions, starling.RegionWhy{Placing: p})
 	}
-	t := s.leaderTerm()
+	t := s.replica.LeaderTerm()
 	if t != nil {
-		w.Links = t.state.LinksInto(d.Regions, t.now())
+		w.Links = t.State.LinksInto(d.Regions, t.Now())
 	}
 	switch {
 	case d.Phase.Terminal():
-	case t != nil && d.Home == s.cfg.Region:
-		t.state.Explain(s.cfg.FSM.View(), d, w, t.now())
+	case t != nil && d.Home == s.replica.Region:
+		t.State.Explain(s.replica.View(), d, w, t.Now())
 	default:
 		w.Answer = s.lastKnown(d)
 	}
@@ -59,17 +61,17 @@ func (s *Server) Why(ctx context.Context, id, machine, region string) (*starling
 }
 
 // explainAilments adds where the app is not well now.
-func (s *Server) explainAilments(w *starling.Why) {
+func (s *Service) explainAilments(w *starling.Why) {
 	for _, a := range s.Ailments() {
 		if a.App == w.App {
 			w.Ailments = append(w.Ailments, a)
-			w.Answer = append(w.Answer, ailmentText(&a, s.cfg.Now()))
+			w.Answer = append(w.Answer, ailmentText(&a, s.replica.Now()))
 		}
 	}
 }
 
 // explainProxyErrors adds the errors that the app's proxies have recently returned, whichever release ran.
-func (s *Server) explainProxyErrors(ctx context.Context, d *starling.Deployment, w *starling.Why) {
+func (s *Service) explainProxyErrors(ctx context.Context, d *starling.Deployment, w *starling.Why) {
 	if !slices.ContainsFunc(d.Spec.Deploy.Parts(), func(p starling.Part) bool { return p.Deploy.Switch == starling.SwitchProxy }) {
 		return
 	}
@@ -85,7 +87,7 @@ func (s *Server) explainProxyErrors(ctx context.Context, d *starling.Deployment,
 }
 
 // findAccount asks the regions that take part, or the given one, for a machine's account.
-func (s *Server) findAccount(ctx context.Context, d *starling.Deployment, machine, region string) (*starling.Account, error) {
+func (s *Service) findAccount(ctx context.Context, d *starling.Deployment, machine, region string) (*starling.Account, error) {
 	var regions []string
 	for _, p := range d.Regions {
 		if region == "" || region == p.Name {
@@ -129,33 +131,33 @@ func (s *Server) findAccount(ctx context.Context, d *starling.Deployment, machin
 }
 
 // accountIn asks a region for the account of one of its machines.
-func (s *Server) accountIn(ctx context.Context, region, machine string, artifact starling.Digest) (*starling.Account, error) {
-	if region == s.cfg.Region {
+func (s *Service) accountIn(ctx context.Context, region, machine string, artifact starling.Digest) (*starling.Account, error) {
+	if region == s.replica.Region {
 		return s.account(ctx, machine, artifact)
 	}
-	addr, err := s.Router.LeaderOf(ctx, region) // any server could; the leader is known to be alive
+	addr, err := s.replica.Router.LeaderOf(ctx, region) // any server could; the leader is known to be alive
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, accountWithin+route.StatusWithin)
+	ctx, cancel := context.WithTimeout(ctx, fleet.AccountWithin+route.StatusWithin)
 	defer cancel()
-	client := rpc.NewClient(s.Router.At(addr))
+	client := rpc.NewClient(s.replica.Router.At(addr))
 	return client.Account(ctx, machine, artifact)
 }
 
 // account asks a machine of this region.
-func (s *Server) account(ctx context.Context, machine string, artifact starling.Digest) (*starling.Account, error) {
+func (s *Service) account(ctx context.Context, machine string, artifact starling.Digest) (*starling.Account, error) {
 	if s.cfg.Account == nil {
-		return nil, fmt.Errorf("server %s cannot query machines: %w", s.cfg.Name, starling.ErrUnavailable)
+		return nil, fmt.Errorf("server %s cannot query machines: %w", s.replica.Name, starling.ErrUnavailable)
 	}
-	node, err := s.machineNode(ctx, machine)
+	node, err := s.cfg.Fleet.MachineNode(ctx, machine)
 	if err != nil {
 		return nil, err
 	}
 	if !node.Alive {
 		return nil, fmt.Errorf("machine %s is unreachable: %w", machine, starling.ErrUnavailable)
 	}
-	ctx, cancel := context.WithTimeout(ctx, accountWithin)
+	ctx, cancel := context.WithTimeout(ctx, fleet.AccountWithin)
 	defer cancel()
 	b, err := s.cfg.Account(ctx, node.Addr, artifact)
 	switch {
@@ -166,14 +168,14 @@ func (s *Server) account(ctx context.Context, machine string, artifact starling.
 	}
 	a, err := starling.DecodeAccount(b, machine, artifact)
 	if err != nil {
-		s.cfg.Logger.Warn("machine sent invalid download statistics", "machine", machine, "err", err)
+		s.replica.Logger.Warn("machine sent invalid download statistics", "machine", machine, "err", err)
 		return nil, fmt.Errorf("machine %s sent invalid download statistics: %w", machine, starling.ErrUnavailable)
 	}
-	a.Region = s.cfg.Region
+	a.Region = s.replica.Region
 	return a, nil
 }
 
-func (s *Server) serveAccount(ctx context.Context, c *caller, _ rpc.None) (*starling.Account, error) {
+func (s *Service) serveAccount(ctx context.Context, c *rpcapi.Caller, _ rpc.None) (*starling.Account, error) {
 	q := c.Query
 	machine := q.Get("machine")
 	if err := starling.CheckName("machine", machine); err != nil {

@@ -1,4 +1,4 @@
-package server
+package status_test
 
 import (
 	"bytes"
@@ -12,7 +12,9 @@ import (
 	"testing"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
 
 // tellingMachines answers for machines that know where an artifact came from.
@@ -32,22 +34,22 @@ func tellingMachines(region string) func(context.Context, string, starling.Diges
 }
 
 func TestWhyOfMachinesInTwoRegions(t *testing.T) {
-	w := newWire()
-	us := newBench(t, "us", func(c *Config) {
+	w := servertest.NewWire()
+	us := servertest.NewBench(t, "us", func(c *server.Config) {
 		c.Regions = map[string][]string{"eu": {"s1.eu:7471"}}
-		c.DialControl = w.dialer(identity(node("us", "s1", starling.RoleServer)))
+		c.DialControl = w.Dialer(servertest.Identity(servertest.Node("us", "s1", starling.RoleServer)))
 		c.Account = tellingMachines("us")
-	}, append(machineNodes("us", 6), node("us", "c1", starling.RoleCache))...)
-	t.Cleanup(us.server.transport.CloseIdleConnections)
-	euNodes := append(machineNodes("eu", 2), node("eu", "far", starling.RoleMachine))
-	eu := newBench(t, "eu", func(c *Config) { c.Account = tellingMachines("european") }, euNodes...)
-	eu.elect()
-	w.serve(t, "s1.eu:7471", eu.server.RPC())
+	}, append(servertest.MachineNodes("us", 6), servertest.Node("us", "c1", starling.RoleCache))...)
+	t.Cleanup(us.Server.Replica.Transport.CloseIdleConnections)
+	euNodes := append(servertest.MachineNodes("eu", 2), servertest.Node("eu", "far", starling.RoleMachine))
+	eu := servertest.NewBench(t, "eu", func(c *server.Config) { c.Account = tellingMachines("european") }, euNodes...)
+	eu.Elect()
+	w.Serve(t, "s1.eu:7471", eu.Server.RPC())
 
-	us.members.alive("m5", false)
-	us.app("web", nil)
-	us.submit("d1", "web", us.artifact("v1"), "eu", "us")
-	us.elect()
+	us.Members.Alive("m5", false)
+	us.App("web", nil)
+	us.Submit("d1", "web", us.Artifact("v1"), "eu", "us")
+	us.Elect()
 	for _, tt := range []struct {
 		machine, region string
 		from            string // region of the account; "": the error below
@@ -69,7 +71,7 @@ func TestWhyOfMachinesInTwoRegions(t *testing.T) {
 		{"c1", "us", "", starling.ErrNotFound, "no machine"},
 		{"s1", "eu", "", starling.ErrNotFound, "no machine"},
 	} {
-		y, err := us.server.Why(t.Context(), "d1", tt.machine, tt.region)
+		y, err := us.Server.Status.Why(t.Context(), "d1", tt.machine, tt.region)
 		switch {
 		case tt.from != "":
 			if err != nil || y.Account.Region != tt.from || y.Account.Node != tt.machine {
@@ -79,36 +81,36 @@ func TestWhyOfMachinesInTwoRegions(t *testing.T) {
 			t.Errorf("%s of %q: %v, want %v with %q", tt.machine, tt.region, err, tt.err, tt.says)
 		}
 	}
-	if _, err := us.server.Why(t.Context(), "d9", "", ""); !errors.Is(err, starling.ErrNotFound) {
+	if _, err := us.Server.Status.Why(t.Context(), "d9", "", ""); !errors.Is(err, starling.ErrNotFound) {
 		t.Errorf("why of what is not there: %v", err)
 	}
-	us.app("other", nil)
-	us.submit("d2", "other", starling.Digest{})
-	if _, err := us.server.Why(t.Context(), "d2", "m0", "us"); !errors.Is(err, starling.ErrConflict) {
+	us.App("other", nil)
+	us.Submit("d2", "other", starling.Digest{})
+	if _, err := us.Server.Status.Why(t.Context(), "d2", "m0", "us"); !errors.Is(err, starling.ErrConflict) {
 		t.Errorf("why of a machine before there is an artifact: %v", err)
 	}
-	if _, err := us.server.Router.LeaderOf(t.Context(), "eu"); err != nil { // it answered a moment ago
+	if _, err := us.Server.Replica.Router.LeaderOf(t.Context(), "eu"); err != nil { // it answered a moment ago
 		t.Fatal(err)
 	}
-	w.cut("s1.eu:7471")
-	if y, err := us.server.Why(t.Context(), "d1", "m0", ""); err != nil || y.Account.Region != "us" {
+	w.Cut("s1.eu:7471")
+	if y, err := us.Server.Status.Why(t.Context(), "d1", "m0", ""); err != nil || y.Account.Region != "us" {
 		t.Errorf("with eu away: %+v, %v", y, err)
 	}
 }
 
 func TestWhyOfADeploymentUnderWay(t *testing.T) {
-	b := oneRegion(t, 3)
-	term := toStaging(t, b, nil)
+	b := servertest.OneRegion(t, 3)
+	term := servertest.ToStaging(t, b, nil)
 	for _, r := range []starling.MachineReport{
 		{Node: "m0", State: starling.MachineStaged, FetchMS: 900, Bound: starling.BoundCache, Bytes: starling.Bytes{CacheOut: 600, Peer: 400, PeerRack: 400}},
 		{Node: "m1", State: starling.MachineFetching, FetchMS: 5000, Bound: starling.BoundPeerLink, Bytes: starling.Bytes{Peer: 300, PeerZone: 300}},
 		{Node: "m2", State: starling.MachineFetching, FetchMS: -5, Bound: "\x1b[2J", Bytes: starling.Bytes{Peer: 1 << 60}},
 	} {
 		r.App = "web"
-		b.say(term, r)
+		b.Say(term, r)
 	}
-	b.look(term)
-	y, err := b.server.Why(t.Context(), "d1", "", "")
+	b.Look(term)
+	y, err := b.Server.Status.Why(t.Context(), "d1", "", "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,9 +129,9 @@ func TestWhyOfADeploymentUnderWay(t *testing.T) {
 	if len(y.Regions) != 1 || !y.Regions[0].Heard || y.Regions[0].Staged != 1 || y.Regions[0].Target != 3 || y.Regions[0].Bytes.Peer != 700 {
 		t.Errorf("regions %+v", y.Regions)
 	}
-	b.depose()
-	b.server.setTerm(nil)
-	if y, err := b.server.Why(t.Context(), "d1", "", ""); err != nil || len(y.WaitsFor) != 0 || y.Regions[0].Heard {
+	b.Depose()
+	b.Server.Replica.SetTerm(nil)
+	if y, err := b.Server.Status.Why(t.Context(), "d1", "", ""); err != nil || len(y.WaitsFor) != 0 || y.Regions[0].Heard {
 		t.Errorf("a follower says %+v, %v", y, err)
 	}
 }
@@ -138,23 +140,23 @@ func TestWhyOfADeploymentUnderWay(t *testing.T) {
 // accusers have restarted.
 func TestLiarsAreNamed(t *testing.T) {
 	var log bytes.Buffer
-	b := newBench(t, "us", func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) },
-		append(machineNodes("us", 4), node("us", "c1", starling.RoleCache))...)
-	term := toStaging(t, b, nil)
+	b := servertest.NewBench(t, "us", func(c *server.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) },
+		append(servertest.MachineNodes("us", 4), servertest.Node("us", "c1", starling.RoleCache))...)
+	term := servertest.ToStaging(t, b, nil)
 	lies := starling.Distrust{Node: "m3", Reason: "sent a chunk whose bytes do not match its digest\x1b[2J"}
 	say := func(name string, state starling.MachineState, all ...starling.Distrust) {
 		t.Helper()
-		b.say(term, starling.MachineReport{Node: name, App: "web", State: state, Distrusted: all})
-		for _, r := range b.cellReports() {
-			if _, err := clientOf(b.server, r.Relay).ReportCell(t.Context(), r); err != nil {
+		b.Say(term, starling.MachineReport{Node: name, App: "web", State: state, Distrusted: all})
+		for _, r := range b.CellReports() {
+			if _, err := servertest.ClientOf(b.Server, r.Relay).ReportCell(t.Context(), r); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
 	say("m1", starling.MachineFetching, lies, lies, starling.Distrust{Node: "\x1b[2J"})
 	say("m0", starling.MachineFetching, lies, starling.Distrust{Node: "c1", Cache: true, Reason: "sent nonsense"})
-	b.look(term)
-	y, err := b.server.Why(t.Context(), "d1", "", "")
+	b.Look(term)
+	y, err := b.Server.Status.Why(t.Context(), "d1", "", "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,12 +171,12 @@ func TestLiarsAreNamed(t *testing.T) {
 		t.Errorf("m3 is named %d times: %s", n, log.String())
 	}
 	// The record keeps what a checkpoint has seen.
-	b.clock.advance(2 * control.CheckpointEvery)
-	b.look(term)
+	b.Clock.Advance(2 * control.CheckpointEvery)
+	b.Look(term)
 	say("m0", starling.MachineStaged)
 	say("m1", starling.MachineStaged)
-	b.look(term)
-	if d, _ := b.server.Deployment("d1"); !slices.Equal(d.Machines.Distrusted, want) {
+	b.Look(term)
+	if d, _ := b.Server.Replica.Deployment("d1"); !slices.Equal(d.Machines.Distrusted, want) {
 		t.Errorf("after the accusers' restart: %+v", d.Machines.Distrusted)
 	}
 }

@@ -1,4 +1,4 @@
-package server
+package servertest
 
 import (
 	"bytes"
@@ -23,35 +23,35 @@ import (
 // soloRaft applies proposals to a state machine at once, as a Raft of one server
 // without a disk would. Its lead can be given and taken.
 type soloRaft struct {
-	name, addr string
+	Name, Addr string
 	fsm        *raftfsm.FSM
 
-	mu      sync.Mutex
-	index   uint64
+	Mu      sync.Mutex
+	Index   uint64
 	leads   bool
 	term    uint64
 	leader  raftnode.Peer
 	changed chan struct{}
-	removed []string
-	others  []starling.RaftPeer // in the configuration, beside itself
-	left    bool                // it is not in the configuration itself
-	speaks  int                 // the level of the oldest of its servers; 0: the present one
-	refuse  error               // what the next proposals are refused with, before they are committed; nil: they are not
-	writes  map[raftfsm.Type]int
+	Removed []string
+	Others  []starling.RaftPeer // in the configuration, beside itself
+	Left    bool                // it is not in the configuration itself
+	Speaks  int                 // the level of the oldest of its servers; 0: the present one
+	Refuse  error               // what the next proposals are refused with, before they are committed; nil: they are not
+	Writes  map[raftfsm.Type]int
 }
 
 func newSoloRaft(name, addr string, fsm *raftfsm.FSM) *soloRaft {
-	r := &soloRaft{name: name, addr: addr, fsm: fsm, changed: make(chan struct{}), writes: map[raftfsm.Type]int{}}
-	r.lead(true)
+	r := &soloRaft{Name: name, Addr: addr, fsm: fsm, changed: make(chan struct{}), Writes: map[raftfsm.Type]int{}}
+	r.Lead(true)
 	return r
 }
 
-func (r *soloRaft) lead(leads bool) { r.follow(leads, raftnode.Peer{Name: r.name, Addr: r.addr}) }
+func (r *soloRaft) Lead(leads bool) { r.Follow(leads, raftnode.Peer{Name: r.Name, Addr: r.Addr}) }
 
-// follow makes this server the leader or the follower of leader.
-func (r *soloRaft) follow(leads bool, leader raftnode.Peer) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+// Follow makes this server the leader or the follower of leader.
+func (r *soloRaft) Follow(leads bool, leader raftnode.Peer) {
+	r.Mu.Lock()
+	defer r.Mu.Unlock()
 	r.leads, r.leader = leads, leader
 	r.term++
 	close(r.changed)
@@ -59,13 +59,13 @@ func (r *soloRaft) follow(leads bool, leader raftnode.Peer) {
 }
 
 func (r *soloRaft) Propose(_ context.Context, cmds ...raftfsm.Command) ([]raftfsm.Result, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	r.Mu.Lock()
+	defer r.Mu.Unlock()
 	if !r.leads {
 		return nil, starling.ErrNotLeader
 	}
-	if r.refuse != nil {
-		return slices.Repeat([]raftfsm.Result{{Err: r.refuse}}, len(cmds)), nil
+	if r.Refuse != nil {
+		return slices.Repeat([]raftfsm.Result{{Err: r.Refuse}}, len(cmds)), nil
 	}
 	if out, ok := r.tooNew(cmds); ok {
 		return out, nil
@@ -74,17 +74,17 @@ func (r *soloRaft) Propose(_ context.Context, cmds ...raftfsm.Command) ([]raftfs
 	if err != nil {
 		return nil, err
 	}
-	r.index++
+	r.Index++
 	for _, c := range cmds {
-		r.writes[c.Type]++
+		r.Writes[c.Type]++
 	}
-	return r.fsm.Apply(&raft.Log{Index: r.index, Data: b}).([]raftfsm.Result), nil
+	return r.fsm.Apply(&raft.Log{Index: r.Index, Data: b}).([]raftfsm.Result), nil
 }
 
 // tooNew refuses commands that one of the servers cannot follow, all of them if it does one.
 func (r *soloRaft) tooNew(cmds []raftfsm.Command) (out []raftfsm.Result, refused bool) {
 	for _, c := range cmds {
-		if r.speaks > 0 && c.Needs() > r.speaks {
+		if r.Speaks > 0 && c.Needs() > r.Speaks {
 			err := fmt.Errorf("%w: %w", starling.ErrConflict, raftnode.ErrServerTooOld)
 			return slices.Repeat([]raftfsm.Result{{Err: err}}, len(cmds)), true
 		}
@@ -93,28 +93,28 @@ func (r *soloRaft) tooNew(cmds []raftfsm.Command) (out []raftfsm.Result, refused
 }
 
 func (r *soloRaft) Term() uint64 {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	r.Mu.Lock()
+	defer r.Mu.Unlock()
 	return r.term
 }
 
 func (r *soloRaft) Barrier(context.Context) error { return nil }
 
 func (r *soloRaft) IsLeader() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	r.Mu.Lock()
+	defer r.Mu.Unlock()
 	return r.leads
 }
 
 func (r *soloRaft) Leader() (raftnode.Peer, bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.leader, r.leader.Name != "" && (r.leads || r.leader.Name != r.name)
+	r.Mu.Lock()
+	defer r.Mu.Unlock()
+	return r.leader, r.leader.Name != "" && (r.leads || r.leader.Name != r.Name)
 }
 
 func (r *soloRaft) Leadership() <-chan struct{} {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	r.Mu.Lock()
+	defer r.Mu.Unlock()
 	return r.changed
 }
 
@@ -122,11 +122,11 @@ func (r *soloRaft) Bootstrapped() bool { return true }
 
 func (r *soloRaft) Peers() ([]starling.RaftPeer, error) {
 	leads := r.IsLeader()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	out := slices.Clone(r.others)
-	if !r.left {
-		out = append(out, starling.RaftPeer{Name: r.name, Addr: r.addr, Voter: true, Leader: leads})
+	r.Mu.Lock()
+	defer r.Mu.Unlock()
+	out := slices.Clone(r.Others)
+	if !r.Left {
+		out = append(out, starling.RaftPeer{Name: r.Name, Addr: r.Addr, Voter: true, Leader: leads})
 	}
 	return out, nil
 }
@@ -147,16 +147,16 @@ func (r *soloRaft) Restore(_ context.Context, index uint64, write func(io.Writer
 	if err := write(&b); err != nil {
 		return err
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.index = index + 1
+	r.Mu.Lock()
+	defer r.Mu.Unlock()
+	r.Index = index + 1
 	return r.fsm.Restore(io.NopCloser(&b))
 }
 
 func (r *soloRaft) RemovePeer(_ context.Context, name string) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.removed = append(r.removed, name)
+	r.Mu.Lock()
+	defer r.Mu.Unlock()
+	r.Removed = append(r.Removed, name)
 	return nil
 }
 
@@ -164,114 +164,114 @@ func (r *soloRaft) StaleHealth(context.Context) (starling.RaftHealth, error) { r
 
 func (r *soloRaft) TransferLeadershipTo(context.Context, string) error { return starling.ErrNotFound }
 
-func (r *soloRaft) TransferLeadership(context.Context) error { r.lead(false); return nil }
+func (r *soloRaft) TransferLeadership(context.Context) error { r.Lead(false); return nil }
 
-func (r *soloRaft) written(t raftfsm.Type) int {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.writes[t]
+func (r *soloRaft) Written(t raftfsm.Type) int {
+	r.Mu.Lock()
+	defer r.Mu.Unlock()
+	return r.Writes[t]
 }
 
 // memberList is a membership that tests set.
 type memberList struct {
-	mu      sync.Mutex
+	Mu      sync.Mutex
 	nodes   []starling.Node
 	changed chan struct{}
 	joined  []string
-	left    []string
+	Left    []string
 }
 
 func newMemberList(nodes ...starling.Node) *memberList {
 	m := &memberList{changed: make(chan struct{})}
-	m.set(nodes...)
+	m.Set(nodes...)
 	return m
 }
 
-func (m *memberList) set(nodes ...starling.Node) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+func (m *memberList) Set(nodes ...starling.Node) {
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
 	m.nodes = slices.Clone(nodes)
 	slices.SortFunc(m.nodes, func(a, b starling.Node) int { return bytes.Compare([]byte(a.Name), []byte(b.Name)) })
 	close(m.changed)
 	m.changed = make(chan struct{})
 }
 
-func (m *memberList) alive(name string, alive bool) {
+func (m *memberList) Alive(name string, alive bool) {
 	nodes := m.Members()
 	for i := range nodes {
 		if nodes[i].Name == name {
 			nodes[i].Alive = alive
 		}
 	}
-	m.set(nodes...)
+	m.Set(nodes...)
 }
 
 func (m *memberList) Members() []starling.Node {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
 	return slices.Clone(m.nodes)
 }
 
 func (m *memberList) Changed() <-chan struct{} {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
 	return m.changed
 }
 
 func (m *memberList) Join(addrs []string) (int, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
 	m.joined = append(m.joined, addrs...)
 	return len(addrs), nil
 }
 
 func (m *memberList) ForceLeave(name string) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.left = append(m.left, name)
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
+	m.Left = append(m.Left, name)
 	return nil
 }
 
 func (m *memberList) Leave() error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.left = append(m.left, "self")
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
+	m.Left = append(m.Left, "self")
 	return nil
 }
 
-func node(region, name string, roles ...starling.Role) starling.Node {
+func Node(region, name string, roles ...starling.Role) starling.Node {
 	return starling.Node{
 		Name: name, Region: region, Roles: roles, Alive: true,
 		Addr: name + "." + region + ":7471", Tags: map[string]string{"role": "web"},
 	}
 }
 
-func machineNodes(region string, n int) []starling.Node {
+func MachineNodes(region string, n int) []starling.Node {
 	var out []starling.Node
 	for i := range n {
-		out = append(out, node(region, fmt.Sprintf("m%d", i), starling.RoleMachine))
+		out = append(out, Node(region, fmt.Sprintf("m%d", i), starling.RoleMachine))
 	}
 	return out
 }
 
 // memBlobs is a region's caches in a map.
 type memBlobs struct {
-	mu        sync.Mutex
-	chunks    map[starling.Digest][]byte
-	manifests map[starling.Digest][]byte
-	away      error // what Manifest answers, if not nil
+	Mu        sync.Mutex
+	Chunks    map[starling.Digest][]byte
+	Manifests map[starling.Digest][]byte
+	Away      error // what Manifest answers, if not nil
 }
 
 func newMemBlobs() *memBlobs {
-	return &memBlobs{chunks: map[starling.Digest][]byte{}, manifests: map[starling.Digest][]byte{}}
+	return &memBlobs{Chunks: map[starling.Digest][]byte{}, Manifests: map[starling.Digest][]byte{}}
 }
 
 func (b *memBlobs) Missing(_ context.Context, ds []starling.Digest) ([]starling.Digest, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	b.Mu.Lock()
+	defer b.Mu.Unlock()
 	var out []starling.Digest
 	for _, d := range ds {
-		if _, ok := b.chunks[d]; !ok {
+		if _, ok := b.Chunks[d]; !ok {
 			out = append(out, d)
 		}
 	}
@@ -283,35 +283,35 @@ func (b *memBlobs) Lacking(ctx context.Context, ds []starling.Digest) ([]starlin
 }
 
 func (b *memBlobs) Put(_ context.Context, d starling.Digest, data []byte) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.chunks[d] = bytes.Clone(data)
+	b.Mu.Lock()
+	defer b.Mu.Unlock()
+	b.Chunks[d] = bytes.Clone(data)
 	return nil
 }
 
 func (b *memBlobs) Get(_ context.Context, d starling.Digest) ([]byte, error) {
-	return lookUp(b, b.chunks, d)
+	return lookUp(b, b.Chunks, d)
 }
 
 func (b *memBlobs) PutManifest(_ context.Context, d starling.Digest, envelope []byte) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.manifests[d] = bytes.Clone(envelope)
+	b.Mu.Lock()
+	defer b.Mu.Unlock()
+	b.Manifests[d] = bytes.Clone(envelope)
 	return nil
 }
 
 func (b *memBlobs) Manifest(_ context.Context, d starling.Digest) ([]byte, error) {
-	b.mu.Lock()
-	away := b.away
-	b.mu.Unlock()
+	b.Mu.Lock()
+	away := b.Away
+	b.Mu.Unlock()
 	if away != nil {
 		return nil, away
 	}
-	return lookUp(b, b.manifests, d)
+	return lookUp(b, b.Manifests, d)
 }
 
-// built stores the manifest of an artifact as a worker does.
-func (b *memBlobs) built(payload string) starling.Digest {
+// Built stores the manifest of an artifact as a worker does.
+func (b *memBlobs) Built(payload string) starling.Digest {
 	env, err := envelope([]byte(payload))
 	if err != nil {
 		panic(err)
@@ -322,8 +322,8 @@ func (b *memBlobs) built(payload string) starling.Digest {
 }
 
 func lookUp(b *memBlobs, from map[starling.Digest][]byte, d starling.Digest) ([]byte, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	b.Mu.Lock()
+	defer b.Mu.Unlock()
 	data, ok := from[d]
 	if !ok {
 		return nil, fmt.Errorf("%s: %w", d, starling.ErrNotFound)
@@ -336,8 +336,8 @@ func envelope(payload []byte) ([]byte, error) {
 	return json.Marshal(map[string]any{"payload": payload, "payloadType": "test", "signatures": []string{}})
 }
 
-// wire is a network of control endpoints in memory. Who dials is what the server sees.
-type wire struct {
+// Wire is a network of control endpoints in memory. Who dials is what the server sees.
+type Wire struct {
 	mu        sync.Mutex
 	endpoints map[string]*endpoint
 }
@@ -366,7 +366,7 @@ func (c *identified) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-func newWire() *wire { return &wire{endpoints: map[string]*endpoint{}} }
+func NewWire() *Wire { return &Wire{endpoints: map[string]*endpoint{}} }
 
 func (e *endpoint) Accept() (net.Conn, error) {
 	select {
@@ -377,11 +377,12 @@ func (e *endpoint) Accept() (net.Conn, error) {
 	}
 }
 
-func (e *endpoint) Close() error   { e.once.Do(func() { close(e.stop) }); return nil }
+func (e *endpoint) Close() error { e.once.Do(func() { close(e.stop) }); return nil }
+
 func (e *endpoint) Addr() net.Addr { return &net.UnixAddr{Name: e.addr} }
 
-// serve answers at addr until the test ends.
-func (w *wire) serve(t testing.TB, addr string, h http.Handler) {
+// Serve answers at addr until the test ends.
+func (w *Wire) Serve(t testing.TB, addr string, h http.Handler) {
 	e := &endpoint{conns: make(chan net.Conn), stop: make(chan struct{}), addr: addr}
 	w.mu.Lock()
 	w.endpoints[addr] = e
@@ -398,8 +399,8 @@ func (w *wire) serve(t testing.TB, addr string, h http.Handler) {
 	})
 }
 
-// cut makes an endpoint unreachable for good, open connections included.
-func (w *wire) cut(addr string) {
+// Cut makes an endpoint unreachable for good, open connections included.
+func (w *Wire) Cut(addr string) {
 	w.mu.Lock()
 	e := w.endpoints[addr]
 	e.down = true
@@ -407,15 +408,15 @@ func (w *wire) cut(addr string) {
 	_ = e.srv.Close()
 }
 
-// hang makes an endpoint accept whatever comes and never answer.
-func (w *wire) hang(addr string) {
+// Hang makes an endpoint accept whatever comes and never answer.
+func (w *Wire) Hang(addr string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.endpoints[addr].mute.Store(true)
 }
 
-// dialer returns DialControl for a node.
-func (w *wire) dialer(id starling.Identity) func(context.Context, string) (net.Conn, error) {
+// Dialer returns DialControl for a node.
+func (w *Wire) Dialer(id starling.Identity) func(context.Context, string) (net.Conn, error) {
 	return func(ctx context.Context, addr string) (net.Conn, error) {
 		w.mu.Lock()
 		e := w.endpoints[addr]
@@ -435,6 +436,6 @@ func (w *wire) dialer(id starling.Identity) func(context.Context, string) (net.C
 	}
 }
 
-func identity(n starling.Node) starling.Identity {
+func Identity(n starling.Node) starling.Identity {
 	return starling.Identity{Cluster: "test", Region: n.Region, Name: n.Name, Roles: n.Roles}
 }

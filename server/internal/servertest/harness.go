@@ -1,4 +1,4 @@
-package server
+package servertest
 
 import (
 	"context"
@@ -16,7 +16,10 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/fleet"
+	"github.com/starlingdeploy/starling/server/replica"
 )
 
 // fakeClock is a wall clock that tests move by hand.
@@ -25,7 +28,7 @@ type fakeClock struct {
 	at time.Time
 }
 
-func newFakeClock() *fakeClock {
+func NewFakeClock() *fakeClock {
 	return &fakeClock{at: time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC)}
 }
 
@@ -35,259 +38,259 @@ func (c *fakeClock) Now() time.Time {
 	return c.at
 }
 
-func (c *fakeClock) advance(d time.Duration) {
+func (c *fakeClock) Advance(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.at = c.at.Add(d)
 }
 
-// direct calls a handler in the name of a node, without a network.
-type direct struct {
-	h  http.Handler
-	id starling.Identity
+// Direct calls a handler in the name of a node, without a network.
+type Direct struct {
+	Handler http.Handler
+	Caller  starling.Identity
 }
 
-func (d direct) RoundTrip(req *http.Request) (*http.Response, error) {
+func (d Direct) RoundTrip(req *http.Request) (*http.Response, error) {
 	rec := httptest.NewRecorder()
-	in := req.Clone(starling.WithIdentity(req.Context(), d.id))
+	in := req.Clone(starling.WithIdentity(req.Context(), d.Caller))
 	if in.Body == nil {
 		in.Body = http.NoBody
 	}
-	d.h.ServeHTTP(rec, in)
+	d.Handler.ServeHTTP(rec, in)
 	return rec.Result(), nil
 }
 
-func clientOf(s *Server, n starling.Node) *rpc.Client {
-	return &rpc.Client{HTTP: &http.Client{Transport: direct{s.RPC(), identity(n)}}}
+func ClientOf(s *server.Server, n starling.Node) *rpc.Client {
+	return &rpc.Client{HTTP: &http.Client{Transport: Direct{s.RPC(), Identity(n)}}}
 }
 
-// bench is a region of one server over soloRaft, not running: tests look and decide by hand.
-type bench struct {
-	t       testing.TB
-	clock   *fakeClock
-	fsm     *raftfsm.FSM
-	raft    *soloRaft
-	members *memberList
-	blobs   *memBlobs
-	server  *Server
-	depose  func()                 // ends the term
+// Bench is a region of one server over soloRaft, not running: tests look and decide by hand.
+type Bench struct {
+	T       testing.TB
+	Clock   *fakeClock
+	FSM     *raftfsm.FSM
+	Raft    *soloRaft
+	Members *memberList
+	Blobs   *memBlobs
+	Server  *server.Server
+	Config  server.Config          // that Server was created with
+	Depose  func()                 // ends the term
 	tallies map[string]*cell.Tally // what machines have told the speakers of their cells
 	seq     uint64                 // of speakers' reports
 }
 
-func newBench(t testing.TB, region string, change func(*Config), nodes ...starling.Node) *bench {
+func NewBench(t testing.TB, region string, change func(*server.Config), nodes ...starling.Node) *Bench {
 	t.Helper()
-	b := &bench{t: t, clock: newFakeClock(), fsm: raftfsm.New(region), blobs: newMemBlobs(), tallies: map[string]*cell.Tally{}}
-	self := node(region, "s1", starling.RoleServer)
-	b.raft = newSoloRaft(self.Name, self.Addr, b.fsm)
-	b.members = newMemberList(append(nodes, self)...)
-	cfg := Config{
-		Region: region, Name: self.Name, Raft: b.raft, FSM: b.fsm, Members: b.members, Blobs: b.blobs,
+	b := &Bench{T: t, Clock: NewFakeClock(), FSM: raftfsm.New(region), Blobs: newMemBlobs(), tallies: map[string]*cell.Tally{}}
+	self := Node(region, "s1", starling.RoleServer)
+	b.Raft = newSoloRaft(self.Name, self.Addr, b.FSM)
+	b.Members = newMemberList(append(nodes, self)...)
+	cfg := server.Config{
+		Region: region, Name: self.Name, Raft: b.Raft, FSM: b.FSM, Members: b.Members, Blobs: b.Blobs,
 		DialControl: func(context.Context, string) (net.Conn, error) { return nil, starling.ErrUnavailable },
-		Sign:        envelope, SignFeed: unsigned, Settle: -1, Now: b.clock.Now, Rand: rand.New(rand.NewSource(1)),
+		Sign:        envelope, SignFeed: unsigned, Settle: -1, Now: b.Clock.Now, Rand: rand.New(rand.NewSource(1)),
 	}
 	if change != nil {
 		change(&cfg)
 	}
-	s, err := New(cfg)
+	s, err := server.New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	began := b.clock.Now()
-	s.started.Store(&began)
-	b.server = s
+	s.Replica.MarkStarted()
+	b.Server, b.Config = s, cfg
 	return b
 }
 
-// elect begins a new term on the bench.
-func (b *bench) elect() *term {
+// Elect begins a new term on the bench.
+func (b *Bench) Elect() *replica.Term {
 	ctx, cancel := context.WithCancel(context.Background())
-	b.depose = cancel
-	t := newTerm(ctx, b.server)
+	b.Depose = cancel
+	t := replica.NewTerm(ctx, b.Server.Replica)
 	var granting sync.WaitGroup
-	granting.Go(func() { _ = t.grantLoop(ctx) }) // it ends with ctx
-	b.t.Cleanup(func() { cancel(); granting.Wait() })
-	b.server.setTerm(t)
+	granting.Go(func() { _ = b.Server.Jobs.GrantLoop(ctx, t) }) // it ends with ctx
+	b.T.Cleanup(func() { cancel(); granting.Wait() })
+	b.Server.Replica.SetTerm(t)
 	return t
 }
 
-// look is one round of the decide loop.
-func (b *bench) look(t *term) []control.Decision {
-	b.t.Helper()
-	t.setMembers()
-	b.speak(t)
-	ds := t.state.Decide(b.fsm.View(), t.now())
-	if err := t.proposeAll(context.Background(), ds); err != nil {
-		b.t.Fatal(err)
+// Look is one round of the decide loop.
+func (b *Bench) Look(t *replica.Term) []control.Decision {
+	b.T.Helper()
+	t.SetMembers()
+	b.Speak(t)
+	ds := t.State.Decide(b.FSM.View(), t.Now())
+	if err := t.ProposeAll(context.Background(), ds); err != nil {
+		b.T.Fatal(err)
 	}
 	return ds
 }
 
-// run advances the clock in steps and looks at each, until done or the time is over.
-func (b *bench) run(t *term, d, step time.Duration, done func() bool) bool {
-	b.t.Helper()
-	for end := b.clock.Now().Add(d); ; b.clock.advance(step) {
-		b.look(t)
+// Run advances the clock in steps and looks at each, until done or the time is over.
+func (b *Bench) Run(t *replica.Term, d, step time.Duration, done func() bool) bool {
+	b.T.Helper()
+	for end := b.Clock.Now().Add(d); ; b.Clock.Advance(step) {
+		b.Look(t)
 		if done() {
 			return true
 		}
-		if !b.clock.Now().Before(end) {
+		if !b.Clock.Now().Before(end) {
 			return false
 		}
 	}
 }
 
-// must commits a command at the bench's time.
-func (b *bench) must(t raftfsm.Type, payload any) raftfsm.Result {
-	b.t.Helper()
-	cmd, err := raftfsm.NewCommand(t, b.clock.Now(), "tester", payload)
+// Must commits a command at the bench's time.
+func (b *Bench) Must(t raftfsm.Type, payload any) raftfsm.Result {
+	b.T.Helper()
+	cmd, err := raftfsm.NewCommand(t, b.Clock.Now(), "tester", payload)
 	if err != nil {
-		b.t.Fatal(err)
+		b.T.Fatal(err)
 	}
-	res, err := b.raft.Propose(context.Background(), cmd)
+	res, err := b.Raft.Propose(context.Background(), cmd)
 	if err != nil {
-		b.t.Fatal(err)
+		b.T.Fatal(err)
 	}
 	if res[0].Err != nil {
-		b.t.Fatalf("%s: %v", t, res[0].Err)
+		b.T.Fatalf("%s: %v", t, res[0].Err)
 	}
 	return res[0]
 }
 
-// app applies an app after change and returns it.
-func (b *bench) app(name string, change func(*starling.App)) *starling.App {
-	b.t.Helper()
+// App applies an app after change and returns it.
+func (b *Bench) App(name string, change func(*starling.App)) *starling.App {
+	b.T.Helper()
 	a := starling.App{Name: name, Source: starling.SourceSpec{Git: "https://git.example/" + name}, Build: &starling.BuildSpec{Command: []string{"make"}}}
 	a.Deploy.Strategy.AutoRevert = true
 	if change != nil {
 		change(&a)
 	}
 	a.SetDefaults()
-	return b.must(raftfsm.TypeAppApply, raftfsm.AppApply{App: a}).App
+	return b.Must(raftfsm.TypeAppApply, raftfsm.AppApply{App: a}).App
 }
 
-// artifact registers an artifact and returns its digest.
-func (b *bench) artifact(name string) starling.Digest {
-	b.t.Helper()
+// Artifact registers an artifact and returns its digest.
+func (b *Bench) Artifact(name string) starling.Digest {
+	b.T.Helper()
 	d := starling.DigestOf([]byte(name))
-	b.must(raftfsm.TypeArtifactRegister, raftfsm.ArtifactRegister{Artifact: starling.Artifact{Digest: d, Bytes: 1000, Files: 1, Chunks: 10}})
+	b.Must(raftfsm.TypeArtifactRegister, raftfsm.ArtifactRegister{Artifact: starling.Artifact{Digest: d, Bytes: 1000, Files: 1, Chunks: 10}})
 	return d
 }
 
-func (b *bench) submit(id, app string, artifact starling.Digest, regions ...string) *starling.Deployment {
-	b.t.Helper()
+func (b *Bench) Submit(id, app string, artifact starling.Digest, regions ...string) *starling.Deployment {
+	b.T.Helper()
 	s := raftfsm.Submit{ID: id, App: app, Artifact: artifact, Regions: regions}
 	if artifact.IsZero() {
 		s.SHA = fmt.Sprintf("%x", starling.DigestOf([]byte(id)))[:40]
 	}
-	return b.must(raftfsm.TypeSubmit, s).Deployment
+	return b.Must(raftfsm.TypeSubmit, s).Deployment
 }
 
-func (b *bench) deployment(id string) *starling.Deployment {
-	b.t.Helper()
-	d, ok := b.fsm.View().Deployment(id)
+func (b *Bench) Deployment(id string) *starling.Deployment {
+	b.T.Helper()
+	d, ok := b.FSM.View().Deployment(id)
 	if !ok {
-		b.t.Fatalf("deployment %s is gone", id)
+		b.T.Fatalf("deployment %s is gone", id)
 	}
 	return d
 }
 
-// place lets every live cache report that it holds its share of an artifact.
-func (b *bench) place(t *term, artifact starling.Digest) {
-	b.t.Helper()
+// Place lets every live cache report that it holds its share of an artifact.
+func (b *Bench) Place(t *replica.Term, artifact starling.Digest) {
+	b.T.Helper()
 	var live []string
-	for _, n := range b.members.Members() {
+	for _, n := range b.Members.Members() {
 		if n.Alive && n.Has(starling.RoleCache) {
 			live = append(live, n.Name)
 		}
 	}
 	slices.Sort(live)
 	for _, name := range live {
-		err := t.state.Caches.Record(rpc.CacheReport{Name: name, Holds: []rpc.CacheHold{{
+		err := t.State.Caches.Record(rpc.CacheReport{Name: name, Holds: []rpc.CacheHold{{
 			Artifact: artifact, ChunksDone: 10, ChunksTotal: 10, Complete: true, Caches: live,
-		}}}, t.now())
+		}}}, t.Now())
 		if err != nil {
-			b.t.Fatal(err)
+			b.T.Fatal(err)
 		}
 	}
 }
 
-// report lets machines report a state on the goal of an app.
-func (b *bench) report(t *term, app string, state starling.MachineState, machines ...string) {
-	b.t.Helper()
-	g, ok := b.fsm.View().Goal(app)
+// Report lets machines report a state on the goal of an app.
+func (b *Bench) Report(t *replica.Term, app string, state starling.MachineState, machines ...string) {
+	b.T.Helper()
+	g, ok := b.FSM.View().Goal(app)
 	if !ok {
-		b.t.Fatalf("app %s has no goal", app)
+		b.T.Fatalf("app %s has no goal", app)
 	}
 	var reports []starling.MachineReport
 	for _, m := range machines {
 		reports = append(reports, starling.MachineReport{Node: m, App: app, State: state, Running: g.Artifact, Reason: "because of " + m, User: "root"})
 	}
-	b.say(t, reports...)
+	b.Say(t, reports...)
 }
 
-// say lets machines report on the goals in force, unless a report names another generation.
-func (b *bench) say(t *term, reports ...starling.MachineReport) {
-	b.t.Helper()
+// Say lets machines report on the goals in force, unless a report names another generation.
+func (b *Bench) Say(t *replica.Term, reports ...starling.MachineReport) {
+	b.T.Helper()
 	b.gather()
-	v := b.fsm.View()
+	v := b.FSM.View()
 	for _, r := range reports {
 		if g, ok := v.Goal(r.App); ok && r.Generation.IsZero() {
 			r.Generation = g.Generation
 		}
 		m, ok := v.Machine(r.Node)
 		if !ok {
-			b.t.Fatalf("there is no machine %s", r.Node)
+			b.T.Fatalf("there is no machine %s", r.Node)
 		}
-		if _, err := b.tally(m.Cell).Record(r, b.clock.Now()); err != nil {
-			b.t.Fatal(err)
+		if _, err := b.tally(m.Cell).Record(r, b.Clock.Now()); err != nil {
+			b.T.Fatal(err)
 		}
 	}
-	b.speak(t)
+	b.Speak(t)
 }
 
 // gather registers the machines among the members, and has the speakers know who is in their cells.
-func (b *bench) gather() {
-	b.t.Helper()
+func (b *Bench) gather() {
+	b.T.Helper()
 	inCells := map[string][]starling.Node{}
-	for _, n := range b.members.Members() {
+	for _, n := range b.Members.Members() {
 		if !n.Has(starling.RoleMachine) {
 			continue
 		}
-		m, ok := b.fsm.View().Machine(n.Name)
+		m, ok := b.FSM.View().Machine(n.Name)
 		if !ok {
 			facts := raftfsm.MachineFacts{Name: n.Name, Zone: n.Zone, Rack: n.Rack, Tags: n.Tags, Gossip: n.Addr}
-			m = b.must(raftfsm.TypeMachineRegister, raftfsm.MachineRegister{MachineFacts: facts, Max: starling.MaxCellMachines}).Machine
+			m = b.Must(raftfsm.TypeMachineRegister, raftfsm.MachineRegister{MachineFacts: facts, Max: starling.MaxCellMachines}).Machine
 		}
 		inCells[m.Cell] = append(inCells[m.Cell], n)
 	}
-	for _, c := range b.fsm.View().Cells() {
+	for _, c := range b.FSM.View().Cells() {
 		b.tally(c.Name).SetMembers(inCells[c.Name])
 	}
 }
 
-func (b *bench) tally(of string) *cell.Tally {
+func (b *Bench) tally(of string) *cell.Tally {
 	if b.tallies[of] == nil {
-		b.tallies[of] = cell.NewTally(b.fsm.View().Region())
+		b.tallies[of] = cell.NewTally(b.FSM.View().Region())
 	}
 	return b.tallies[of]
 }
 
-// speak tells the leader how the cells are.
-func (b *bench) speak(t *term) {
-	b.t.Helper()
-	for _, r := range b.cellReports() {
-		if _, _, err := t.state.CellReport(b.fsm.View(), r, t.now()); err != nil {
-			b.t.Fatal(err)
+// Speak tells the leader how the cells are.
+func (b *Bench) Speak(t *replica.Term) {
+	b.T.Helper()
+	for _, r := range b.CellReports() {
+		if _, _, err := t.State.CellReport(b.FSM.View(), r, t.Now()); err != nil {
+			b.T.Fatal(err)
 		}
 	}
 }
 
-// cellReports returns what the cells say of themselves, each by one of its machines that live.
-func (b *bench) cellReports() (out []rpc.CellReport) {
-	b.t.Helper()
+// CellReports returns what the cells say of themselves, each by one of its machines that live.
+func (b *Bench) CellReports() (out []rpc.CellReport) {
+	b.T.Helper()
 	b.gather()
-	v := b.fsm.View()
+	v := b.FSM.View()
 	for _, c := range v.Cells() {
 		b.seq++
 		r, tally := rpc.CellReport{Cell: c.Name, Version: c.Version, Seq: b.seq}, b.tally(c.Name)
@@ -304,9 +307,9 @@ func (b *bench) cellReports() (out []rpc.CellReport) {
 		if r.Relay.Name == "" {
 			continue // nobody is left to speak
 		}
-		tally.SetDraining(namesOf(v.MachinesIn(starling.StandingDraining)))
+		tally.SetDraining(fleet.NamesOf(v.MachinesIn(starling.StandingDraining)))
 		for _, g := range starling.GoalsIn(v.Goals(), v.Region()) {
-			app, _ := tally.Count(g, b.clock.Now())
+			app, _ := tally.Count(g, b.Clock.Now())
 			r.Apps = append(r.Apps, app)
 		}
 		out = append(out, r)

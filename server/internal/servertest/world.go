@@ -1,4 +1,4 @@
-package server
+package servertest
 
 import (
 	"context"
@@ -19,49 +19,50 @@ import (
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server"
 	"github.com/starlingdeploy/starling/server/internal/memnet"
 	"github.com/starlingdeploy/starling/server/raftnode"
 	"github.com/starlingdeploy/starling/server/route"
 )
 
-// world is some regions with real Raft in one process, and workers, caches and
+// World is some regions with real Raft in one process, and workers, caches and
 // machines that speak rpc to them.
-type world struct {
-	t       *testing.T
-	ctx     context.Context
-	wire    *wire
-	regions map[string]*worldRegion
+type World struct {
+	T       *testing.T
+	Ctx     context.Context
+	Wire    *Wire
+	Regions map[string]*worldRegion
 	actors  sync.WaitGroup
 
-	hold    atomic.Bool // machines do not get beyond fetching
-	failing atomic.Bool // machines fail to activate
+	Hold    atomic.Bool // machines do not get beyond fetching
+	Failing atomic.Bool // machines fail to activate
 }
 
 type worldRegion struct {
-	name    string
-	members *memberList
-	blobs   *memBlobs
-	servers []*worldServer
+	Name    string
+	Members *memberList
+	Blobs   *memBlobs
+	Servers []*WorldServer
 }
 
-type worldServer struct {
-	*Server
-	node starling.Node
+type WorldServer struct {
+	*server.Server
+	Node starling.Node
 	raft *raftnode.Node
-	stop func()
-	hang func() // stop, but go on accepting requests that nothing answers
+	Stop func()
+	Hang func() // stop, but go on accepting requests that nothing answers
 }
 
-// newWorld starts the regions with so many servers each.
-func newWorld(t *testing.T, servers map[string]int) *world {
+// NewWorld starts the regions with so many servers each.
+func NewWorld(t *testing.T, servers map[string]int) *World {
 	ctx, cancel := context.WithCancel(context.Background())
-	w := &world{t: t, ctx: ctx, wire: newWire(), regions: map[string]*worldRegion{}}
+	w := &World{T: t, Ctx: ctx, Wire: NewWire(), Regions: map[string]*worldRegion{}}
 	t.Cleanup(func() {
 		cancel()
 		w.actors.Wait()
-		for _, r := range w.regions {
-			for _, s := range r.servers {
-				s.stop()
+		for _, r := range w.Regions {
+			for _, s := range r.Servers {
+				s.Stop()
 			}
 		}
 	})
@@ -69,35 +70,35 @@ func newWorld(t *testing.T, servers map[string]int) *world {
 	layers := map[string][]*memnet.Layer{}
 	addrs := map[string][]string{}
 	for region, n := range servers {
-		r := &worldRegion{name: region, members: newMemberList(), blobs: newMemBlobs()}
-		w.regions[region] = r
+		r := &worldRegion{Name: region, Members: newMemberList(), Blobs: newMemBlobs()}
+		w.Regions[region] = r
 		var nodes []starling.Node
 		for i := range n {
 			l := network.Listen("")
 			layers[region] = append(layers[region], l)
 			addrs[region] = append(addrs[region], l.Addr().String())
-			s := node(region, fmt.Sprintf("s%d", i), starling.RoleServer)
+			s := Node(region, fmt.Sprintf("s%d", i), starling.RoleServer)
 			s.Addr = l.Addr().String()
 			nodes = append(nodes, s)
 		}
-		r.members.set(nodes...)
+		r.Members.Set(nodes...)
 	}
-	for region, r := range w.regions {
-		for i, n := range r.members.Members() {
+	for region, r := range w.Regions {
+		for i, n := range r.Members.Members() {
 			w.startServer(r, n, layers[region][i], addrs)
 		}
 	}
 	return w
 }
 
-func (w *world) startServer(r *worldRegion, n starling.Node, layer *memnet.Layer, addrs map[string][]string) {
-	w.t.Helper()
-	logger := slog.New(slog.NewTextHandler(testLog{w.t}, &slog.HandlerOptions{Level: slog.LevelInfo}))
-	fsm := raftfsm.New(r.name)
+func (w *World) startServer(r *worldRegion, n starling.Node, layer *memnet.Layer, addrs map[string][]string) {
+	w.T.Helper()
+	logger := slog.New(slog.NewTextHandler(testLog{w.T}, &slog.HandlerOptions{Level: slog.LevelInfo}))
+	fsm := raftfsm.New(r.Name)
 	rn, err := raftnode.Open(raftnode.Config{
-		Name: n.Name, Region: r.name, DataDir: w.t.TempDir(), Layer: layer, FSM: fsm,
-		Peers: r.raftPeers, Changed: r.members.Changed, SetTag: func(k, v string) error { return r.setTag(n.Name, k, v) },
-		BootstrapExpect: len(addrs[r.name]),
+		Name: n.Name, Region: r.Name, DataDir: w.T.TempDir(), Layer: layer, FSM: fsm,
+		Peers: r.raftPeers, Changed: r.Members.Changed, SetTag: func(k, v string) error { return r.setTag(n.Name, k, v) },
+		BootstrapExpect: len(addrs[r.Name]),
 		Timing: raftnode.Timing{
 			Heartbeat: 300 * time.Millisecond, Election: 300 * time.Millisecond, LeaderLease: 200 * time.Millisecond,
 			Commit: 10 * time.Millisecond, Reconcile: 100 * time.Millisecond,
@@ -105,39 +106,39 @@ func (w *world) startServer(r *worldRegion, n starling.Node, layer *memnet.Layer
 		Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
-		w.t.Fatal(err)
+		w.T.Fatal(err)
 	}
 	others := map[string][]string{}
 	for name, a := range addrs {
-		if name != r.name {
+		if name != r.Name {
 			others[name] = a
 		}
 	}
-	s, err := New(Config{
-		Region: r.name, Name: n.Name, Raft: rn, FSM: fsm, Members: r.members, Blobs: r.blobs, Regions: others,
-		DialControl: w.wire.dialer(identity(n)), DialCell: w.wire.dialer(identity(n)), Sign: envelope, SignFeed: unsigned, CellMax: 3, Settle: -1, NotifyLocal: true, Logger: logger.With("server", r.name+"/"+n.Name),
+	s, err := server.New(server.Config{
+		Region: r.Name, Name: n.Name, Raft: rn, FSM: fsm, Members: r.Members, Blobs: r.Blobs, Regions: others,
+		DialControl: w.Wire.Dialer(Identity(n)), DialCell: w.Wire.Dialer(Identity(n)), Sign: envelope, SignFeed: unsigned, CellMax: 3, Settle: -1, NotifyLocal: true, Logger: logger.With("server", r.Name+"/"+n.Name),
 	})
 	if err != nil {
-		w.t.Fatal(err)
+		w.T.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
-	w.wire.serve(w.t, n.Addr, s.RPC())
+	w.Wire.Serve(w.T, n.Addr, s.RPC())
 	var once sync.Once
 	end := func(quit func(addr string)) {
 		once.Do(func() {
 			quit(n.Addr)
 			cancel()
 			if err := <-done; err != nil {
-				w.t.Errorf("%s/%s: %v", r.name, n.Name, err)
+				w.T.Errorf("%s/%s: %v", r.Name, n.Name, err)
 			}
 			if err := rn.Close(); err != nil {
-				w.t.Errorf("close raft of %s/%s: %v", r.name, n.Name, err)
+				w.T.Errorf("close raft of %s/%s: %v", r.Name, n.Name, err)
 			}
 		})
 	}
-	r.servers = append(r.servers, &worldServer{s, n, rn, func() { end(w.wire.cut) }, func() { end(w.wire.hang) }})
+	r.Servers = append(r.Servers, &WorldServer{s, n, rn, func() { end(w.Wire.Cut) }, func() { end(w.Wire.Hang) }})
 }
 
 // testLog writes log lines to the test, as long as it runs.
@@ -151,7 +152,7 @@ func (l testLog) Write(b []byte) (int, error) {
 // raftPeers and setTag are gossip as raftnode sees it.
 func (r *worldRegion) raftPeers() []raftnode.Peer {
 	var out []raftnode.Peer
-	for _, n := range r.members.Members() {
+	for _, n := range r.Members.Members() {
 		if n.Has(starling.RoleServer) {
 			state := raftnode.PeerAlive
 			if !n.Alive {
@@ -170,9 +171,9 @@ func (r *worldRegion) raftPeers() []raftnode.Peer {
 }
 
 func (r *worldRegion) setTag(name, key, value string) error {
-	r.members.mu.Lock()
-	defer r.members.mu.Unlock()
-	for i, n := range r.members.nodes {
+	r.Members.Mu.Lock()
+	defer r.Members.Mu.Unlock()
+	for i, n := range r.Members.nodes {
 		if n.Name == name {
 			tags := map[string]string{"reserved." + key: value}
 			for k, v := range n.Tags {
@@ -180,58 +181,58 @@ func (r *worldRegion) setTag(name, key, value string) error {
 					tags[k] = v
 				}
 			}
-			r.members.nodes[i].Tags = tags
+			r.Members.nodes[i].Tags = tags
 		}
 	}
-	close(r.members.changed)
-	r.members.changed = make(chan struct{})
+	close(r.Members.changed)
+	r.Members.changed = make(chan struct{})
 	return nil
 }
 
-func (r *worldRegion) leader() *worldServer {
-	for _, s := range r.servers {
-		if t, _ := s.leading(); t != nil {
+func (r *worldRegion) Leader() *WorldServer {
+	for _, s := range r.Servers {
+		if t := s.Replica.LeaderTerm(); t != nil {
 			return s
 		}
 	}
 	return nil
 }
 
-// led returns a region's leader, once there is one.
-func (w *world) led(r *worldRegion) (l *worldServer) {
-	w.t.Helper()
-	w.eventually(r.name+" has a leader", func() bool {
-		l = r.leader()
+// Led returns a region's leader, once there is one.
+func (w *World) Led(r *worldRegion) (l *WorldServer) {
+	w.T.Helper()
+	w.Eventually(r.Name+" has a leader", func() bool {
+		l = r.Leader()
 		return l != nil
 	})
 	return l
 }
 
-// join adds a node and runs its part until the world ends.
-func (w *world) join(n starling.Node, act func(ctx context.Context, n starling.Node, c *rpc.Client) error) {
-	r := w.regions[n.Region]
-	r.members.set(append(r.members.Members(), n)...)
-	w.act(n, act)
+// Join adds a node and runs its part until the world ends.
+func (w *World) Join(n starling.Node, act func(ctx context.Context, n starling.Node, c *rpc.Client) error) {
+	r := w.Regions[n.Region]
+	r.Members.Set(append(r.Members.Members(), n)...)
+	w.Act(n, act)
 }
 
-// act runs a node's part until the world ends.
-func (w *world) act(n starling.Node, act func(ctx context.Context, n starling.Node, c *rpc.Client) error) {
-	client := w.clientOf(n)
+// Act runs a node's part until the world ends.
+func (w *World) Act(n starling.Node, act func(ctx context.Context, n starling.Node, c *rpc.Client) error) {
+	client := w.ClientOf(n)
 	w.actors.Go(func() {
 		defer client.HTTP.CloseIdleConnections()
-		for w.ctx.Err() == nil {
-			if err := act(w.ctx, n, client); err != nil && w.ctx.Err() == nil {
-				_ = retry.Sleep(w.ctx, 20*time.Millisecond) // a server or leader is gone: try again
+		for w.Ctx.Err() == nil {
+			if err := act(w.Ctx, n, client); err != nil && w.Ctx.Err() == nil {
+				_ = retry.Sleep(w.Ctx, 20*time.Millisecond) // a server or leader is gone: try again
 			}
 		}
 	})
 }
 
-// clientOf returns a client of a node's region in its name.
-func (w *world) clientOf(n starling.Node) *rpc.Client {
-	p := &picker{r: w.regions[n.Region], transport: &http.Transport{
+// ClientOf returns a client of a node's region in its name.
+func (w *World) ClientOf(n starling.Node) *rpc.Client {
+	p := &picker{r: w.Regions[n.Region], transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
-			return w.wire.dialer(identity(n))(ctx, addr)
+			return w.Wire.Dialer(Identity(n))(ctx, addr)
 		},
 	}}
 	return &rpc.Client{HTTP: &http.Client{Transport: p}}
@@ -245,7 +246,7 @@ type picker struct {
 }
 
 func (p *picker) RoundTrip(req *http.Request) (*http.Response, error) {
-	addr := p.r.servers[int(p.next.Load())%len(p.r.servers)].node.Addr
+	addr := p.r.Servers[int(p.next.Load())%len(p.r.Servers)].Node.Addr
 	res, err := route.To(p.transport, addr).RoundTrip(req)
 	if err != nil {
 		p.next.Add(1)
@@ -256,8 +257,8 @@ func (p *picker) RoundTrip(req *http.Request) (*http.Response, error) {
 // CloseIdleConnections is for http.Client's method of that name.
 func (p *picker) CloseIdleConnections() { p.transport.CloseIdleConnections() }
 
-// worker builds whatever it is asked to in no time.
-func (w *world) worker(ctx context.Context, n starling.Node, c *rpc.Client) error {
+// Worker builds whatever it is asked to in no time.
+func (w *World) Worker(ctx context.Context, n starling.Node, c *rpc.Client) error {
 	job, err := c.Lease(ctx, rpc.LeaseRequest{WaitMS: 5000})
 	if err != nil || job == nil {
 		return err
@@ -269,17 +270,17 @@ func (w *world) worker(ctx context.Context, n starling.Node, c *rpc.Client) erro
 	if err := c.Heartbeat(ctx, job.Deployment, rpc.HeartbeatRequest{Lease: job.Lease}); err != nil {
 		return err
 	}
-	if err := w.regions[n.Region].blobs.Put(ctx, starling.DigestOf(line), line); err != nil {
+	if err := w.Regions[n.Region].Blobs.Put(ctx, starling.DigestOf(line), line); err != nil {
 		return err
 	}
 	return c.Complete(ctx, job.Deployment, rpc.CompleteRequest{
 		Lease: job.Lease, NewBytes: 100, Log: starling.DigestOf(line),
-		Artifact: starling.Artifact{Digest: w.regions[n.Region].blobs.built(job.SHA), Bytes: 100, Files: 1, Chunks: 4},
+		Artifact: starling.Artifact{Digest: w.Regions[n.Region].Blobs.Built(job.SHA), Bytes: 100, Files: 1, Chunks: 4},
 	})
 }
 
-// cacheActor returns a cache that holds at once what it is asked to hold.
-func (w *world) cacheActor() func(context.Context, starling.Node, *rpc.Client) error {
+// CacheActor returns a cache that holds at once what it is asked to hold.
+func (w *World) CacheActor() func(context.Context, starling.Node, *rpc.Client) error {
 	var index uint64
 	return func(ctx context.Context, n starling.Node, c *rpc.Client) error {
 		wants, err := c.Wants(ctx, index, time.Second)
@@ -306,64 +307,64 @@ func (w *world) cacheActor() func(context.Context, starling.Node, *rpc.Client) e
 	}
 }
 
-// machineActor returns a machine that obeys its goals at once, and sees no other of its cell.
-func (w *world) machineActor() func(context.Context, starling.Node, *rpc.Client) error {
-	s := &speaker{w: w, alone: true}
-	s.stand = func(machine string, g *starling.Goal) starling.MachineReport {
+// MachineActor returns a machine that obeys its goals at once, and sees no other of its cell.
+func (w *World) MachineActor() func(context.Context, starling.Node, *rpc.Client) error {
+	s := &Speaker{W: w, alone: true}
+	s.Stand = func(machine string, g *starling.Goal) starling.MachineReport {
 		r := starling.MachineReport{State: starling.MachineFetching}
-		if g.Stage.AtLeast(starling.StageFetch) && !w.hold.Load() {
+		if g.Stage.AtLeast(starling.StageFetch) && !w.Hold.Load() {
 			r.State, r.Bytes = starling.MachineStaged, starling.Bytes{CacheOut: 10, Peer: 90}
 		}
-		if g.Stage.AtLeast(starling.StageActivate) && !g.Holds(s.node.Region) && g.Cutoff.Selects(machine, g.Deployment) && r.State == starling.MachineStaged {
+		if g.Stage.AtLeast(starling.StageActivate) && !g.Holds(s.Node.Region) && g.Cutoff.Selects(machine, g.Deployment) && r.State == starling.MachineStaged {
 			r.State, r.Running = starling.MachineHealthy, g.Artifact
-			if w.failing.Load() {
+			if w.Failing.Load() {
 				r.State, r.Running, r.Reason = starling.MachineFailed, g.Previous, "health check: connection refused"
 			}
 		}
 		return r
 	}
 	return func(ctx context.Context, n starling.Node, c *rpc.Client) error {
-		if s.node = n; s.have.Cell == "" {
+		if s.Node = n; s.Have.Cell == "" {
 			ticket, err := c.Register(ctx, rpc.RegisterRequest{Name: n.Name, Zone: "a", Tags: n.Tags, Gossip: n.Name + ":7473"})
 			if err != nil {
 				return err
 			}
-			s.have = rpc.FeedCursor{Cell: ticket.Cell}
+			s.Have = rpc.FeedCursor{Cell: ticket.Cell}
 		}
-		err := s.speak(ctx, n, c)
+		err := s.Speak(ctx, n, c)
 		if errors.Is(err, starling.ErrFenced) { // its cell was split or merged
-			s.have, s.base = rpc.FeedCursor{}, 0
+			s.Have, s.base = rpc.FeedCursor{}, 0
 		}
 		return err
 	}
 }
 
-func (w *world) eventually(what string, ok func() bool) {
-	w.t.Helper()
-	testenv.Until(w.t, 2*time.Minute, what, ok) // the machine may be busy with much else
+func (w *World) Eventually(what string, ok func() bool) {
+	w.T.Helper()
+	testenv.Until(w.T, 2*time.Minute, what, ok) // the machine may be busy with much else
 }
 
-// home calls f at the leader of us, again if the lead changes meanwhile.
-func (w *world) home(f func(s *Server) error) {
-	w.t.Helper()
+// Home calls f at the leader of us, again if the lead changes meanwhile.
+func (w *World) Home(f func(s *server.Server) error) {
+	w.T.Helper()
 	var last error
-	w.eventually("a call at the home's leader", func() bool {
-		l := w.regions["us"].leader()
+	w.Eventually("a call at the home's leader", func() bool {
+		l := w.Regions["us"].Leader()
 		if l == nil {
 			return false
 		}
 		last = f(l.Server)
 		if last != nil && !errors.Is(last, starling.ErrUnavailable) && !errors.Is(last, starling.ErrNotLeader) {
-			w.t.Fatal(last)
+			w.T.Fatal(last)
 		}
 		return last == nil
 	})
 }
 
-func (w *world) submit(sub starling.Submission) string {
+func (w *World) Submit(sub starling.Submission) string {
 	var id string
-	w.home(func(s *Server) error {
-		d, _, err := s.Submit(w.ctx, "ann", sub)
+	w.Home(func(s *server.Server) error {
+		d, _, err := s.Deploy.Submit(w.Ctx, "ann", sub)
 		if err == nil {
 			id = d.ID
 		}
@@ -372,19 +373,19 @@ func (w *world) submit(sub starling.Submission) string {
 	return id
 }
 
-// await waits until a deployment is in one of the phases and returns it as its home's leader has it.
-func (w *world) await(id string, phases ...starling.Phase) *starling.Deployment {
-	w.t.Helper()
+// Await waits until a deployment is in one of the phases and returns it as its home's leader has it.
+func (w *World) Await(id string, phases ...starling.Phase) *starling.Deployment {
+	w.T.Helper()
 	var d *starling.Deployment
 	var ok bool
-	w.eventually(fmt.Sprintf("%s in %v", id, phases), func() bool {
-		l := w.regions["us"].leader()
+	w.Eventually(fmt.Sprintf("%s in %v", id, phases), func() bool {
+		l := w.Regions["us"].Leader()
 		if l == nil {
 			return false
 		}
-		d, ok = l.Deployment(id)
+		d, ok = l.Replica.Deployment(id)
 		if ok && d.Phase.Terminal() && !slices.Contains(phases, d.Phase) {
-			w.t.Fatalf("%s is %s: %s", id, d.Phase, d.Reason)
+			w.T.Fatalf("%s is %s: %s", id, d.Phase, d.Reason)
 		}
 		return ok && slices.Contains(phases, d.Phase)
 	})

@@ -1,0 +1,29 @@
+package deploy
+
+import (
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// RecordedCommit returns a deployment's commit as its build, or that of its artifact, has recorded it; or nil.
+func RecordedCommit(v raftfsm.View, d *starling.Deployment) *starling.Commit {
+	if c := d.Commits.Find(d.SHA); c != nil {
+		return c
+	}
+	if a, ok := v.Artifact(d.Artifact); ok && a.Built != nil {
+		if built, ok := v.Deployment(a.Built.Deployment); ok {
+			return built.Commits.Find(d.SHA)
+		}
+	}
+	return nil
+}
+
+// RecordedImage returns the image that a deployment was submitted with, or that its artifact was imported from; or "".
+func RecordedImage(v raftfsm.View, d *starling.Deployment) string {
+	if a, ok := v.Artifact(d.Artifact); ok && a.Built != nil && d.Image == "" {
+		if imported, ok := v.Deployment(a.Built.Deployment); ok {
+			return imported.Image
+		}
+	}
+	return d.Image
+}

@@ -1,0 +1,62 @@
+// Package deploy accepts apps and deployments, and the actions that people take on them. Package control advances them.
+//
+//   - apps.go: applying and submitting. actions.go, rollback.go: later actions. reused.go: idempotency keys.
+//   - targets.go, portclash.go, scope.go, waves.go, rebuild.go: checks and choices at submission.
+//   - plan.go, planned.go, planlinks.go: plans and approvals. readiness.go: queries to regions.
+//   - environments.go, promotion.go: app families. quotas.go: retention.
+package deploy
+
+import (
+	"context"
+
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/artifacts"
+	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/rpcapi"
+)
+
+// Config is what a Service needs apart from the replica. Fields of the same name are documented in server.Config.
+type Config struct {
+	Canary            Canary
+	Secrets           Secrets
+	Artifacts         *artifacts.Store
+	VerifyAttestation func(attestation []byte, artifact starling.Digest) (*starling.Attestation, error)
+}
+
+// Canary is what this package uses of canary.Service.
+type Canary interface {
+	CheckMetrics(ctx context.Context, app starling.App) error
+	IgnoreMetrics(ctx context.Context, actor, id string, a starling.Action, reason string) error
+	PlanMetrics(ctx context.Context, v raftfsm.View, d *starling.Deployment, p *starling.Plan)
+}
+
+// Secrets is what this package uses of secrets.Service.
+type Secrets interface {
+	CheckSealed(v raftfsm.View, name string) error
+}
+
+// Service implements httpapi.Deploy, which documents those methods.
+type Service struct {
+	replica *replica.Replica
+	cfg     Config
+}
+
+// New returns a service.
+func New(r *replica.Replica, cfg Config) *Service {
+	return &Service{replica: r, cfg: cfg}
+}
+
+// Routes returns the handlers of its internal routes.
+func (s *Service) Routes() []rpcapi.Handler {
+	return []rpcapi.Handler{
+		rpcapi.Handle(rpc.RouteProof, s.serveProof),
+		rpcapi.Handle(rpc.RouteReadiness, s.serveReadiness),
+	}
+}
+
+// Lead enforces quotas.
+func (s *Service) Lead(ctx context.Context, t *replica.Term) error {
+	return t.RunAll(ctx, replica.Repeated("cannot delete data that exceeds a quota; retrying", s.enforceQuotas))
+}

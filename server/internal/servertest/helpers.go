@@ -1,0 +1,269 @@
+package servertest
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/cell"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server"
+	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/seal"
+	"github.com/starlingdeploy/starling/server/secrets"
+	"github.com/starlingdeploy/starling/server/sinks"
+)
+
+// Ailing lets a machine speak for its cell, of which some are not well.
+func (f *CellFleet) Ailing(relay int, machines []int, ill map[int]string) {
+	f.T.Helper()
+	g := f.Goal()
+	tally := cell.NewTally("us")
+	var nodes []starling.Node
+	for _, i := range machines {
+		nodes = append(nodes, Node("us", fmt.Sprintf("m%d", i), starling.RoleMachine))
+	}
+	tally.SetMembers(nodes)
+	for _, i := range machines {
+		r := starling.MachineReport{Node: fmt.Sprintf("m%d", i), App: "web", Generation: g.Generation, State: starling.MachineHealthy}
+		if why := ill[i]; why != "" {
+			r.State, r.Reason, r.Ailing = starling.MachineActivating, why, true
+		}
+		if _, err := tally.Record(r, f.Clock.Now()); err != nil {
+			f.T.Fatal(err)
+		}
+	}
+	app, _ := tally.Count(g, f.Clock.Now())
+	f.CellReport(f.Term, fmt.Sprintf("m%d", relay), f.Tickets[relay].Cell, f.SlotsOf(machines...), app)
+}
+
+const Second = time.Second
+
+// OneRegion is a bench with a cache, a worker and machines.
+func OneRegion(t testing.TB, machines int) *Bench {
+	nodes := append(MachineNodes("us", machines), Node("us", "c1", starling.RoleCache), Node("us", "w1", starling.RoleWorker))
+	return NewBench(t, "us", nil, nodes...)
+}
+
+func WantPhase(t testing.TB, d *starling.Deployment, p starling.Phase) {
+	t.Helper()
+	if d.Phase != p {
+		t.Fatalf("deployment %s is %s (%s), want %s", d.ID, d.Phase, d.Reason, p)
+	}
+}
+
+// ToStaging brings a fresh deployment of one artifact to staging.
+func ToStaging(t testing.TB, b *Bench, change func(*starling.App), regions ...string) *replica.Term {
+	t.Helper()
+	b.App("web", change)
+	art := b.Artifact("v1")
+	b.Submit("d1", "web", art, regions...)
+	term := b.Elect()
+	b.Look(term)
+	b.Place(term, art)
+	ok := b.Run(term, 5*Second, 100*time.Millisecond, func() bool { return b.Deployment("d1").Phase == starling.PhaseStaging })
+	if !ok && len(regions) == 0 {
+		t.Fatalf("not staging: %+v", b.Deployment("d1"))
+	}
+	return term
+}
+
+func Names(nodes []starling.Node) []string {
+	var out []string
+	for _, n := range nodes {
+		out = append(out, n.Name)
+	}
+	return out
+}
+
+// Past submits and cancels deployments of two apps in turn, with their IDs as idempotency
+// keys, and returns their records as JSON, newest first.
+func (b *Bench) Past(n int) (ids []string, records map[string]string) {
+	b.T.Helper()
+	one, two := b.Server.Replica.Region+"-one", b.Server.Replica.Region+"-two"
+	b.App(one, nil)
+	b.App(two, nil)
+	art := b.Artifact("x")
+	records = map[string]string{}
+	for i := range n {
+		b.Clock.Advance(time.Minute)
+		id := fmt.Sprintf("%s-%d", b.Server.Replica.Region, i)
+		b.Must(raftfsm.TypeSubmit, raftfsm.Submit{ID: id, App: []string{one, two, two}[i%3], Artifact: art, IdempotencyKey: id})
+		d := b.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: id, Phase: starling.PhaseCancelled, Reason: fmt.Sprint("enough of ", i)}).Deployment
+		ids = append([]string{d.ID}, ids...)
+		records[d.ID] = Text(b.T, d)
+	}
+	return ids, records
+}
+
+func Text(t testing.TB, v any) string {
+	t.Helper()
+	b, err := json.Marshal(v)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
+}
+
+// Tidy archives and drops until there is nothing to do, and returns how many steps it took.
+func (b *Bench) Tidy(t *replica.Term) int {
+	b.T.Helper()
+	for steps := 0; ; steps++ {
+		more, err := t.ArchiveNext(b.T.Context())
+		if err != nil {
+			b.T.Fatal(err)
+		}
+		if !more {
+			return steps
+		}
+	}
+}
+
+// NotifyBench is a bench whose terms tell sinks, in a hurry.
+func NotifyBench(t *testing.T) *Bench {
+	b := NewBench(t, "us", func(c *server.Config) {
+		c.NotifyLocal, c.SealKeys = true, SealedWith("k")
+	})
+	b.Server.Sinks.Pace = sinks.Pace{RetryMin: time.Millisecond, RetryMax: 5 * time.Millisecond, GiveUp: time.Hour, Keep: 0, Look: time.Millisecond}
+	t.Cleanup(b.Server.Replica.Poster.Close)
+	b.App("web", nil)
+	return b
+}
+
+func (b *Bench) Sink(n starling.NewSink) *starling.IssuedSink {
+	b.T.Helper()
+	k, err := b.Server.Sinks.CreateSink(b.T.Context(), "ann", n)
+	if err != nil {
+		b.T.Fatal(err)
+	}
+	return k
+}
+
+// AppWorld is a region whose machines all answer by one handler.
+func AppWorld(t *testing.T, machines int, answer http.HandlerFunc) *Bench {
+	t.Helper()
+	w := NewWire()
+	w.Serve(t, "machine:1", answer)
+	nodes := []starling.Node{Node("us", "c1", starling.RoleCache)}
+	for i := range machines {
+		nodes = append(nodes, Node("us", fmt.Sprintf("m%02d", i), starling.RoleMachine))
+	}
+	b := NewBench(t, "us", func(c *server.Config) {
+		c.DialApp = func(ctx context.Context, _ string) (net.Conn, error) {
+			return w.Dialer(Identity(USServer))(ctx, "machine:1")
+		}
+	}, nodes...)
+	term := ToStaging(t, b, nil)
+	b.Look(term)
+	return b
+}
+
+func (b *Bench) PlanOf(id string) *starling.Plan {
+	b.T.Helper()
+	p, err := b.Server.Deploy.DeploymentPlan(b.T.Context(), id)
+	if err != nil {
+		b.T.Fatal(err)
+	}
+	if p.ID != p.Hash() {
+		b.T.Fatalf("the hash in the plan is %s, of it %s", p.ID, p.Hash())
+	}
+	return p
+}
+
+// Reapply changes the app's spec, to the same if change is nil.
+func (b *Bench) Reapply(change func(*starling.App)) {
+	b.T.Helper()
+	app, _ := b.Server.Replica.App("web")
+	spec := *app
+	if change != nil {
+		change(&spec)
+	}
+	if _, err := b.Server.Deploy.ApplyApp(b.T.Context(), "bob", spec, nil); err != nil {
+		b.T.Fatal(err)
+	}
+}
+
+// RollOut lets all machines of the bench run an app's goal.
+func (b *Bench) RollOut(t *replica.Term, id string, machines ...string) {
+	b.T.Helper()
+	b.Look(t)
+	b.Place(t, b.Deployment(id).Artifact)
+	b.Run(t, 5*Second, Second, func() bool { return b.Deployment(id).Phase == starling.PhaseStaging })
+	b.Report(t, "web", starling.MachineStaged, machines...)
+	b.Look(t)
+	b.Clock.Advance(Second)
+	b.Report(t, "web", starling.MachineHealthy, machines...)
+	b.Run(t, 5*Second, Second, func() bool { return b.Deployment(id).Phase.Terminal() })
+	WantPhase(b.T, b.Deployment(id), starling.PhaseSucceeded)
+}
+
+// Abroad records what another region says of the present goal.
+func (b *Bench) Abroad(t *replica.Term, region string, placed bool, c starling.Counts, stale ...uint64) {
+	b.T.Helper()
+	g, ok := b.FSM.View().Goal("web")
+	if !ok {
+		b.T.Fatal("no goal")
+	}
+	revision := g.Revision
+	if len(stale) > 0 {
+		revision -= stale[0]
+	}
+	t.State.HomeReports.Record(starling.RegionReport{
+		Region: region, App: "web", Generation: g.Generation, Revision: revision,
+		Placing: starling.Placing{Name: region, Placed: placed, ChunksDone: 3, ChunksTotal: 10}, Counts: c,
+	}, t.Now())
+}
+
+// ReusedKeyOf reports whether err says that a deployment has the idempotency key.
+func ReusedKeyOf(err error, id string) bool {
+	var e *starling.ReusedKeyError
+	return errors.As(err, &e) && e.Deployment == id && strings.Contains(err.Error(), id) && starling.IsInvalid(err)
+}
+
+// WantScope compares a deployment's own, leaving and excluded regions.
+func WantScope(t *testing.T, d *starling.Deployment, want string) {
+	t.Helper()
+	var own []string
+	for _, p := range d.Regions {
+		own = append(own, p.Name)
+	}
+	if got := fmt.Sprint(own, d.LeavingRegions, d.ExcludedRegions); got != want {
+		t.Errorf("regions %s, want %s", got, want)
+	}
+}
+
+func (b *Bench) SetWebSecret(name, value string) {
+	b.T.Helper()
+	sealed, err := b.Server.Replica.Sealer.Seal(secrets.Subject("web", name), []byte(value))
+	if err != nil {
+		b.T.Fatal(err)
+	}
+	b.Clock.Advance(time.Millisecond)
+	b.Must(raftfsm.TypeSecretSet, raftfsm.SecretSet{App: "web", Name: name, Sealed: sealed})
+	b.Clock.Advance(time.Millisecond)
+}
+
+// SealedWith is for servers whose keys are made of these letters, whatever the region.
+func SealedWith(letters ...string) seal.Keys {
+	var keys [][]byte
+	for _, c := range letters {
+		keys = append(keys, []byte(strings.Repeat(c, seal.SecretBytes)))
+	}
+	return func(string) ([][]byte, error) { return keys, nil }
+}
+
+func Contains(t testing.TB, text string, parts ...string) {
+	t.Helper()
+	for _, p := range parts {
+		if !strings.Contains(text, p) {
+			t.Errorf("%q does not say %q", text, p)
+		}
+	}
+}

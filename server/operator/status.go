@@ -1,0 +1,29 @@
+package operator
+
+import (
+	"context"
+
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/server/rpcapi"
+)
+
+func (s *Service) serveStatus(_ context.Context, c *rpcapi.Caller, _ rpc.None) (rpc.Status, error) {
+	st := rpc.Status{
+		Name: s.replica.Name, Region: s.replica.Region, Bootstrapped: s.replica.Raft.Bootstrapped(),
+		Index: s.replica.View().Index(), Recoveries: s.replica.View().Recoveries(),
+	}
+	if p, ok := s.replica.Raft.Leader(); ok {
+		st.Leader = p.Addr
+	}
+	t := s.replica.LeaderTerm()
+	st.IsLeader = t != nil
+	if s.cfg.Removals != nil && c.Region == s.replica.Region {
+		st.Removed = s.cfg.Removals.Removed()
+	}
+	own := s.replica.Raft.PeerStats()
+	st.LastContactMS, st.LastTerm, st.LastIndex = own.LastContact.Milliseconds(), own.LastTerm, own.LastIndex
+	if own.LastContact < 0 {
+		st.LastContactMS = -1
+	}
+	return st, nil
+}

@@ -1,0 +1,13 @@
+package pushes
+
+import (
+	"context"
+
+	"github.com/starlingdeploy/starling/internal/rpc"
+)
+
+const MaxPushTries = maxPushTries
+
+func (s *Service) DeployPush(ctx context.Context, actor string, req rpc.PushRequest) (rpc.PushAnswer, error) {
+	return s.deployPush(ctx, actor, req)
+}

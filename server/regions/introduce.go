@@ -1,0 +1,63 @@
+package regions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/rpcapi"
+)
+
+const (
+	introduceTimeout      = 10 * time.Second
+	introduceInterval     = 3 * time.Second
+	introduceRefusedPause = 10 * time.Minute
+	maxIntroducedServers  = 16
+)
+
+// introduce tells another region where this one's servers are, again and again: it may be new, or all of them may have moved.
+func (s *Service) introduce(ctx context.Context, t *replica.Term, region string, client *rpc.Client) error {
+	for s.cfg.Introductions {
+		call, cancel := context.WithTimeout(ctx, introduceTimeout)
+		err := rpc.RouteIntroduce.Send(call, client, s.replica.OwnServers())
+		cancel()
+		pause := introduceInterval
+		if rpc.Refused(err) || errors.Is(err, starling.ErrNotFound) {
+			s.replica.Logger.Debug("region does not accept introductions", "other", region, "err", err)
+			pause = introduceRefusedPause
+		}
+		if err := retry.Sleep(ctx, pause); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Service) serveIntroduce(ctx context.Context, c *rpcapi.Caller, servers []string) error {
+	servers = slices.Sorted(slices.Values(servers[:min(len(servers), maxIntroducedServers)]))
+	known := s.replica.OtherRegions(s.replica.View())
+	isKnown := slices.Contains(known, c.Region)
+	addrs := s.replica.Router.ServersOf(c.Region, c.Term.State.Dirs)
+	moved := slices.ContainsFunc(servers, func(addr string) bool { return !slices.Contains(addrs, addr) })
+	switch status, _ := c.Term.State.Dirs.Status(c.Region, c.Term.Now()); {
+	case c.Region == s.replica.Region || isKnown && (status.Seen || !moved):
+		return nil
+	case !isKnown && (!s.cfg.Introductions || len(known) >= control.MaxRegions):
+		return fmt.Errorf("%w: add region %s to `regions` in the agent files of region %s", starling.ErrForbidden, c.Region, s.replica.Region)
+	}
+	c.Term.State.Dirs.Forget(c.Region)
+	upsert := raftfsm.RegionUpsert{Region: raftfsm.Region{Name: c.Region, Servers: servers}, Introduced: slices.Contains(s.replica.View().RemovedRegions(), c.Region)}
+	if _, err := s.replica.Propose(ctx, c.String(), raftfsm.TypeRegionUpsert, upsert); err != nil {
+		return err
+	}
+	s.replica.Logger.Info("a region has joined or moved", "other", c.Region, "servers", servers)
+	return nil
+}

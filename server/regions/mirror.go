@@ -1,0 +1,121 @@
+package regions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/raftnode"
+	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/rpcapi"
+)
+
+const draftNewsEvery = 250 * time.Millisecond // that grown drafts end another region's wait
+
+// serveMirror answers as soon as there is something new, and otherwise soon enough
+// for the directory and the placed list to be fresh.
+func (s *Service) serveMirror(ctx context.Context, c *rpcapi.Caller, _ rpc.None) (rpc.MirrorResponse, error) {
+	index, wait, err := c.Blocking()
+	if err != nil {
+		return rpc.MirrorResponse{}, err
+	}
+	echo, err := echoOf(c.Query)
+	if err != nil {
+		return rpc.MirrorResponse{}, err
+	}
+	c.Term.State.Election.Echoed(c.Region, echo, index)
+	ctx, cancel := c.Term.Within(ctx)
+	defer cancel()
+	var batch rpc.MirrorBatch
+	had := s.replica.View().PlacedAll()
+	_, grown := c.Term.State.Drafts.All()
+	over := time.After(min(wait, mirrorAnswerWithin))
+	for waiting := true; waiting; {
+		v := s.replica.View()
+		batch = c.Term.State.Batch(v, index)
+		if !control.EmptyMirror(&batch.Mirror) || !slices.Equal(batch.Placed, had) {
+			break
+		}
+		select {
+		case <-s.replica.FSM.Changed(v.Index()):
+			waiting = retry.Sleep(ctx, c.Term.State.Dirs.BatchDelay(c.Region)) == nil
+		case <-grown:
+			grown, over = nil, time.After(min(wait, draftNewsEvery)) // what else grows meanwhile comes along
+		case <-over:
+			waiting = false
+		case <-ctx.Done():
+			waiting = false
+		}
+	}
+	batch.Drafts, _ = c.Term.State.Drafts.All()
+	batch.Directory.Ailments = c.Term.State.ToldAilments(s.replica.View(), c.Term.Now())
+	batch.Directory.Warnings, batch.Directory.Removed = s.warningsForRegions(c.Term), s.replica.View().RemovedRegions()
+	batch.Directory.Links = c.Term.State.Caches.Links(s.replica.Region, c.Term.Now())
+	batch.Standing = c.Term.State.Election.Standing(s.replica.View(), c.Term.Now())
+	return c.Term.Lists.Mirror(c.Region, c.Query, batch), nil
+}
+
+func (s *Service) serveRegionReports(_ context.Context, c *rpcapi.Caller, reports []starling.RegionReport) error {
+	if len(reports) > rpc.MaxReports {
+		return starling.Invalidf("reports", "%d exceeds the limit of %d", len(reports), rpc.MaxReports)
+	}
+	for i := range reports {
+		if reports[i].Region != c.Region {
+			return fmt.Errorf("%s cannot report for region %.80q: %w", c, reports[i].Region, starling.ErrForbidden)
+		}
+	}
+	if err := c.Term.State.RegionReports(s.replica.View(), reports, c.Term.Now()); err != nil {
+		return err
+	}
+	c.Term.Poke()
+	return nil
+}
+
+// adoptRules takes the rules that another region offers, if they are later than this one's.
+func (s *Service) adoptRules(ctx context.Context, t *replica.Term, region string, client *rpc.Client, offer *starling.RulesOffer) error {
+	if offer == nil || !offer.After(s.replica.View().Rules().RulesStamp) {
+		return nil
+	}
+	if offer.Set == nil {
+		batch, err := client.Mirror(ctx, offer.Index-1, 0, t.State.Election.Echo(s.replica.View(), region))
+		if err != nil {
+			return fmt.Errorf("fetch the rules of %s: %w", region, err)
+		}
+		if offer = batch.Mirror.Rules; offer == nil || offer.Set == nil {
+			return nil // replaced meanwhile: the next batch offers those
+		}
+	}
+	_, err := s.replica.Propose(ctx, t.Actor(), raftfsm.TypeRulesAdopt, offer.Set)
+	if errors.Is(err, raftnode.ErrServerTooOld) {
+		return nil // they are offered until it is upgraded, and nobody has rights by rules here until then
+	}
+	return err
+}
+
+// warningCache is what other regions hear of this one's.
+type warningCache struct {
+	mu   sync.Mutex
+	at   time.Time
+	list []starling.Warning
+}
+
+func (s *Service) warningsForRegions(t *replica.Term) []starling.Warning {
+	w := replica.Local(t, func() *warningCache { return new(warningCache) })
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if now := t.Now(); now.Sub(w.at) >= warningsMaxAge {
+		w.at, w.list = now, control.BoundWarnings(s.cfg.Status.LocalWarnings(), s.replica.Region)
+	}
+	return w.list
+}
+
+// warningsMaxAge is how often warnings are made anew for other regions, which ask at every commit.
+const warningsMaxAge = time.Second

@@ -1,0 +1,5 @@
+package replica
+
+var Steady = steady
+
+const ClockGivesUp = clockGivesUp

@@ -1,0 +1,4 @@
+package secrets
+
+var MayRead = mayRead
+var RetryableIfOtherKey = retryableIfOtherKey

@@ -1,0 +1,3 @@
+package status
+
+const CountsFor = countsFor

@@ -1,0 +1,59 @@
+// Package status answers questions about apps, deployments and regions. It changes no state.
+package status
+
+import (
+	"context"
+
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/artifacts"
+	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/rpcapi"
+)
+
+// Config is what a Service needs apart from the replica. Fields of the same name are documented in server.Config.
+type Config struct {
+	Fleet     Fleet
+	Deploy    Deploy
+	Account   func(ctx context.Context, addr string, artifact starling.Digest) ([]byte, error)
+	Artifacts *artifacts.Store
+	Left      func(member string) bool
+	SignedBy  func(envelope []byte, artifact starling.Digest) (*starling.Signature, error)
+}
+
+// Fleet is what this package uses of fleet.Service.
+type Fleet interface {
+	Cells() []starling.CellStatus
+	ExpiryWarnings() []starling.Warning
+	MachineNode(ctx context.Context, name string) (starling.Node, error)
+	MemberStatuses() []starling.NodeStatus
+	VersionWarnings() []starling.Warning
+}
+
+// Deploy is what this package uses of deploy.Service.
+type Deploy interface {
+	ReadinessOf(ctx context.Context, regions []string, q *rpc.ReadinessRequest) map[string]rpc.Readiness
+	RunningRegions(v raftfsm.View, app string) []string
+}
+
+// Service implements httpapi.Status, which documents those methods.
+type Service struct {
+	replica *replica.Replica
+	cfg     Config
+	cache   statusCache
+}
+
+// New returns a service.
+func New(r *replica.Replica, cfg Config) *Service {
+	return &Service{replica: r, cfg: cfg}
+}
+
+// Routes returns the handlers of its internal routes.
+func (s *Service) Routes() []rpcapi.Handler {
+	return []rpcapi.Handler{
+		rpcapi.Handle(rpc.RouteAppCounts, s.serveAppCounts),
+		rpcapi.Handle(rpc.RouteProgress, s.serveProgress),
+		rpcapi.Handle(rpc.RouteAccount, s.serveAccount),
+	}
+}
