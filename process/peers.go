@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/starlingdeploy/starling/internal/broadcast"
 	"github.com/starlingdeploy/starling/internal/membership"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -23,29 +24,26 @@ type pool interface {
 // Safe for concurrent use.
 type peers struct {
 	mu      sync.Mutex
-	changed chan struct{}
+	changed broadcast.Signal
 	region  pool            // nil: this machine is not a member of it
 	cell    pool            // nil: none yet
 	before  []starling.Node // machines of the previous cell, until the new one has other members
 	told    []starling.Node // servers and caches, from the feed
 }
 
-func newPeers() *peers { return &peers{changed: make(chan struct{})} }
+func newPeers() *peers { return &peers{} }
 
 // edit changes s and wakes those that wait for a change.
 func (s *peers) edit(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f()
-	close(s.changed)
-	s.changed = make(chan struct{})
+	s.changed.Notify()
 }
 
 // Changed returns a channel that is closed at the next change. Take it before reading Members.
 func (s *peers) Changed() <-chan struct{} {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.changed
+	return s.changed.Next()
 }
 
 // follow passes on the changes of a pool until ctx ends.

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/broadcast"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -88,9 +89,9 @@ type Member struct {
 	entered *Placed // for Run to take up
 	feed    *rpc.Feed
 	signed  json.RawMessage
-	feedLog rpc.FeedLog   // of signed
-	changed chan struct{} // closed at the next feed
-	word    *Word         // to be said
+	feedLog rpc.FeedLog      // of signed
+	changed broadcast.Signal // at each new feed
+	word    *Word            // to be said
 	saying  bool
 
 	offering map[string]bool // members to which an offer is under way
@@ -102,7 +103,7 @@ func New(conf Config) *Member {
 	if conf.Logger == nil {
 		conf.Logger = slog.New(slog.DiscardHandler)
 	}
-	m := &Member{conf: conf, log: conf.Logger, wake: make(chan struct{}, 1), asking: make(chan struct{}, maxSecretAsks), changed: make(chan struct{})}
+	m := &Member{conf: conf, log: conf.Logger, wake: make(chan struct{}, 1), asking: make(chan struct{}, maxSecretAsks)}
 	m.offering = map[string]bool{}
 	if conf.Last != nil {
 		feed, err := conf.Verify(conf.Last)
@@ -281,8 +282,7 @@ func (m *Member) perform(e Effect) {
 	case Accepted:
 		m.feed, m.signed = e.Feed, e.Signed
 		m.feedLog = m.feedLog.Next(e.Feed.Index, e.Signed)
-		close(m.changed)
-		m.changed = make(chan struct{})
+		m.changed.Notify()
 	case Announce:
 		m.gossip.Announce(e.Index)
 	case Offer:
@@ -394,7 +394,7 @@ func (m *Member) latest() (*rpc.Feed, json.RawMessage) {
 func (m *Member) Feed() (*rpc.Feed, <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.feed, m.changed
+	return m.feed, m.changed.Next()
 }
 
 // goalsOf returns what a feed tells of goals.

@@ -21,7 +21,7 @@ func FuzzGossip(f *testing.F) {
 		if tags, err := encodeTags("prod", "", &n, nil); err == nil && !reflect.DeepEqual(n, decodeNode(&serf.Member{Name: m.Name, Tags: tags})) {
 			t.Errorf("%+v is announced as %v", n, tags)
 		}
-		p := &Pool{news: news{heard: 5, next: make(chan struct{})}}
+		p := &Pool{news: news{heard: 5}}
 		if p.hear(serf.UserEvent{Name: newsEvent, Payload: []byte(value)}); p.news.heard < 5 {
 			t.Errorf("the news went back to %d", p.news.heard)
 		}

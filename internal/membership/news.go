@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/serf/serf"
+
+	"github.com/starlingdeploy/starling/internal/broadcast"
 )
 
 // The user event that tells a cell how new its region's goals are.
@@ -18,9 +20,9 @@ const (
 // news is the highest index that was announced in the pool.
 type news struct {
 	heard uint64
-	want  uint64        // to be announced by this member
-	next  chan struct{} // closed when heard rises
-	nudge chan struct{} // room for one: want has risen
+	want  uint64           // to be announced by this member
+	rose  broadcast.Signal // when heard rises
+	nudge chan struct{}    // room for one: want has risen
 }
 
 // Announce tells the pool that goals of an index are to be had. It never waits: of
@@ -43,7 +45,7 @@ func (p *Pool) Announce(index uint64) {
 func (p *Pool) Heard() (index uint64, next <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.news.heard, p.news.next
+	return p.news.heard, p.news.rose.Next()
 }
 
 // hear takes in an announcement.
@@ -59,8 +61,7 @@ func (p *Pool) hear(e serf.UserEvent) {
 	defer p.mu.Unlock()
 	if index > p.news.heard {
 		p.news.heard = index
-		close(p.news.next)
-		p.news.next = make(chan struct{})
+		p.news.rose.Notify()
 	}
 }
 

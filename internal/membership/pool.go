@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/serf/serf"
 
+	"github.com/starlingdeploy/starling/internal/broadcast"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -39,7 +40,7 @@ type Pool struct {
 	reseeded chan struct{} // room for one: see SetJoin
 
 	mu      sync.Mutex
-	changed chan struct{}
+	changed broadcast.Signal
 	seeds   []string // to join when alone
 	news    news     // of cells; news.nudge is not guarded
 
@@ -69,11 +70,10 @@ func open(conf Config, sc *serf.Config) (*Pool, error) {
 		conf:      conf,
 		logger:    conf.Logger,
 		joined:    make(chan struct{}),
-		changed:   make(chan struct{}),
 		node:      conf.Node,
 		reserved:  make(map[string]string),
 		seeds:     conf.Join,
-		news:      news{next: make(chan struct{}), nudge: make(chan struct{}, 1)},
+		news:      news{nudge: make(chan struct{}, 1)},
 		reseeded:  make(chan struct{}, 1),
 		doubled:   make(chan struct{}, 1),
 		misplaced: make(chan struct{}, 1),
@@ -226,16 +226,13 @@ func (p *Pool) watch(events <-chan serf.Event, pace *pacer) {
 func (p *Pool) signal() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	close(p.changed)
-	p.changed = make(chan struct{})
+	p.changed.Notify()
 }
 
 // Changed returns a channel that is closed at the next change of a member, a few
 // milliseconds after it, or when the pool is closed. Take it before reading Members.
 func (p *Pool) Changed() <-chan struct{} {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.changed
+	return p.changed.Next()
 }
 
 // Members returns every member, sorted by name: this process, those alive, and those
