@@ -42,7 +42,7 @@ type app struct {
 	removing  map[starling.Digest]bool     // being removed from disk
 	bytes     starling.Bytes               // moved for the goal
 	stats     *downloadStats               // of the goal's download; nil: none yet
-	problem   string                       // with the record, for people
+	problem   error                        // of the last attempt to save the record
 	broken    *breakdown                   // nil: it works
 
 	trace goalTrace
@@ -344,12 +344,12 @@ func (e recordSaved) apply() {
 	p.saving = false
 	if e.err != nil {
 		p.log.Error("cannot save the app record; retrying", "error", e.err)
-		p.problem = e.err.Error()
+		p.problem = e.err
 		p.publish()
 		p.later()
 		return
 	}
-	p.problem = ""
+	p.problem = nil
 	p.saved = e.version
 	p.save()
 	p.reconcile()

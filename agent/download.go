@@ -44,7 +44,7 @@ type download struct {
 	older    *older     // one of olds; nil: none
 	bytes    starling.Bytes
 	stats    *downloadStats // where its bytes came from and what limited its pace
-	problem  string         // for people
+	problem  error          // of the last attempt
 	failures int            // in a row
 	unsynced bool           // something was written after the last sync began
 	syncedAt time.Time      // when the last sync began
@@ -225,11 +225,11 @@ func (e downloadPrepared) apply() {
 			level = slog.LevelInfo
 		}
 		d.log.Log(d.ctx, level, "cannot prepare the artifact; retrying", "error", e.err)
-		d.problem = e.err.Error()
+		d.problem = e.err
 		d.progress()
 		d.later(d.start)
 	default:
-		d.problem, d.failures = "", 0
+		d.problem, d.failures = nil, 0
 		d.progress()
 		d.join()
 	}
@@ -274,7 +274,7 @@ func (e downloadSealed) apply() {
 		d.end()
 	default:
 		d.log.Warn("cannot complete the artifact; retrying", "error", e.err)
-		d.problem = e.err.Error()
+		d.problem = e.err
 		d.progress()
 		if lost := missingChunks(d.rel); len(lost) > 0 {
 			d.stats.to(stageFetch)
@@ -321,7 +321,7 @@ func (e downloadSynced) apply() {
 	}
 	if e.err != nil {
 		d.log.Warn("cannot flush fetched chunks", "error", e.err)
-		d.problem = e.err.Error()
+		d.problem = e.err
 		d.unsynced = true
 	}
 }

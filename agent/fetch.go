@@ -210,14 +210,14 @@ func (e chunkFetched) tell(current bool) {
 	if e.err != nil {
 		f.log.Debug("a chunk was not fetched", "artifact", q.Artifact.Short(), "chunk", q.Chunk, "from", q.From, "error", e.err)
 		if !e.remote {
-			d.problem = e.err.Error()
+			d.problem = e.err
 		}
 		if current { // otherwise the brain has forgotten it, and may have asked anew
 			f.step(swarm.Failed{Request: q, Reason: reasonOf(e.err, e.remote), After: blobcache.AskAgainAfter(e.err)})
 		}
 		return
 	}
-	d.problem = ""
+	d.problem = nil
 	d.unsynced = true
 	f.step(swarm.Answered{Request: q, After: e.spent.wait()})
 	f.step(swarm.Got{Request: q, Took: e.spent.took()})

@@ -1,7 +1,7 @@
 package agent
 
 import (
-	"strings"
+	"errors"
 	"syscall"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -9,12 +9,12 @@ import (
 
 // flagFullDisk marks a report as ailing if the machine waits for disk space. Cells forward the reasons of ailing and
 // failed machines only. The machine has not failed: it retries, and continues once there is space.
-func flagFullDisk(m *starling.MachineReport) {
+func flagFullDisk(m *starling.MachineReport, cause error) {
 	if m.State == starling.MachineFailed || m.State == starling.MachineHealthy || m.Ailing {
 		return
 	}
 	for _, errno := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT} {
-		if strings.Contains(m.Reason, errno.Error()) {
+		if errors.Is(cause, errno) {
 			// Without the file name, which changes with each retry and would cause a new report each time.
 			m.Ailing, m.Reason = true, "the machine's disk is full: "+errno.Error()
 		}

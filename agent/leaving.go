@@ -16,7 +16,7 @@ func (p *app) noteLeaving(isNew, was bool) {
 // publishLeaving reports the progress of stopping the app.
 func (p *app) publishLeaving() {
 	g := p.rec.Goal
-	state, reason := starling.MachineStaged, p.problem
+	state, reason := starling.MachineStaged, errorText(p.problem)
 	switch {
 	case p.failed():
 		state, reason = starling.MachineFailed, p.rec.Failed.Reason
@@ -33,5 +33,6 @@ func (p *app) publishLeaving() {
 	if p.rec.Running != nil {
 		m.Running = p.rec.Running.Artifact
 	}
+	flagFullDisk(&m, p.retriedErrors())
 	p.a.reports.put(m)
 }

@@ -50,7 +50,6 @@ func newReporter(leader Leader, log *slog.Logger) *reporter {
 
 // put replaces the report of an app. It never waits.
 func (r *reporter) put(m starling.MachineReport) {
-	flagFullDisk(&m)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e := r.apps[m.App]

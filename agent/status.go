@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"errors"
+
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -51,6 +53,7 @@ func (p *app) publish() {
 		m.FetchMS, m.Bound = p.stats.summary()
 	}
 	p.trace.note(&m)
+	flagFullDisk(&m, p.retriedErrors())
 	p.a.reports.put(m)
 }
 
@@ -86,7 +89,7 @@ func (p *app) state() (state starling.MachineState, reason string, ok bool) {
 			return starling.MachineActivating, "cannot start the release; retrying: " + p.unresumed.Error(), true
 		}
 		if p.saved < p.version || !p.resumed {
-			return starling.MachineActivating, p.problem, true
+			return starling.MachineActivating, errorText(p.problem), true
 		}
 		if p.now.svc != nil {
 			switch now, why := p.now.conditions().Status(); now {
@@ -100,14 +103,29 @@ func (p *app) state() (state starling.MachineState, reason string, ok bool) {
 		}
 		return starling.MachineHealthy, "", true
 	case p.op != nil && p.op.goal != nil && p.op.goal.Generation == g.Generation:
-		return starling.MachineActivating, p.problem, true
+		return starling.MachineActivating, errorText(p.problem), true
 	case g.Artifact.IsZero(), p.rec.holds(g.Artifact):
-		return starling.MachineStaged, p.problem, true
+		return starling.MachineStaged, errorText(p.problem), true
 	case !g.Stage.AtLeast(starling.StageFetch):
 		return "", "", false
 	}
-	if d := p.download; d != nil && d.problem != "" {
-		return starling.MachineFetching, d.problem, true
+	if d := p.download; d != nil && d.problem != nil {
+		return starling.MachineFetching, errorText(d.problem), true
 	}
-	return starling.MachineFetching, p.problem, true
+	return starling.MachineFetching, errorText(p.problem), true
+}
+
+// retriedErrors returns the errors of the steps that are being retried, or nil.
+func (p *app) retriedErrors() error {
+	if d := p.download; d != nil && !d.ended {
+		return errors.Join(p.problem, d.problem)
+	}
+	return p.problem
+}
+
+func errorText(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
 }
