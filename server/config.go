@@ -153,7 +153,7 @@ type Blobs = artifacts.Blobs
 func (c *Config) setDefaults() error {
 	switch {
 	case c.Raft == nil, c.FSM == nil, c.Members == nil, c.Blobs == nil, c.DialControl == nil, c.Sign == nil, c.SignFeed == nil:
-		return errors.New("Raft, FSM, Members, Blobs, DialControl, Sign and SignFeed are required")
+		return errors.New("the fields Raft, FSM, Members, Blobs, DialControl, Sign and SignFeed are required")
 	}
 	if err := starling.CheckName("region", c.Region); err != nil {
 		return err
