@@ -20,7 +20,7 @@ const addressCheckEvery = 3 * time.Second
 // with a newly finished Config. Apps keep running.
 var ErrAddressChanged = errors.New("this host's address has changed")
 
-// missingInterface is a field error that may pass, because interfaces can appear late in a boot.
+// missingInterface is a field error that may be temporary, because interfaces can appear late during boot.
 type missingInterface struct{ error }
 
 func (e missingInterface) Unwrap() error { return e.error }

@@ -16,20 +16,20 @@ import (
 	"github.com/starlingdeploy/starling/pki"
 )
 
-// Certificates that a process has renewed, in data_dir: the operator's folder may be read-only. They are for the keys in the
-// operator's files, so another key there ends them.
+// Renewed certificates are stored in data_dir, because the operator's directory may be read-only. They belong to the
+// keys in the operator's files, and are ignored once those keys change.
 const (
 	renewedNodeFile = "renewed-node.pem"
 	renewedHTTPFile = "renewed-http.pem"
 )
 
-// certificates is all that a process holds at one time. It is replaced, never changed.
+// certificates is an immutable snapshot of all certificates of a process.
 type certificates struct {
 	identity
 	https
 }
 
-// identity is what must fit one ca.pem.
+// identity holds the certificates that must verify against the same ca.pem.
 type identity struct {
 	node     *pki.Credentials
 	nodeKey  []byte        // PEM
@@ -55,7 +55,7 @@ func readPair(prefix, certFile, keyFile string) (cert, key []byte, err error) {
 	return cert, key, nil
 }
 
-// readRenewed returns nothing where nothing was renewed.
+// readRenewed reads a renewed certificate from data_dir. It returns nil if there is none.
 func (s *settings) readRenewed(file string) ([]byte, error) {
 	b, err := pki.ReadFile(filepath.Join(s.dataDir, file))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -64,8 +64,8 @@ func (s *settings) readRenewed(file string) ([]byte, error) {
 	return b, nil
 }
 
-// loadCertificates reads all files, and refuses those that the process cannot start with. A server that renews can with a
-// certificate that is not valid now, and so can a machine that enrols.
+// loadCertificates reads all certificate files, and fails if the process cannot start with them. A server with a
+// renewal authority and a machine that enrols can start with a certificate that is not currently valid.
 func (s *settings) loadCertificates(now time.Time) (c certificates, err error) {
 	if c.identity, err = s.loadIdentity(); err != nil {
 		return c, err
@@ -127,7 +127,7 @@ func supersedes(renewed, given *x509.Certificate, now time.Time) bool {
 	return !renewed.NotBefore.Before(given.NotBefore)
 }
 
-// checkIdentity sees that a certificate is for this process.
+// checkIdentity checks that a certificate has this process's name, region and roles.
 func (s *settings) checkIdentity(id starling.Identity) error {
 	if id.Name != s.name || id.Region != s.region {
 		return starling.Invalidf("tls.cert", "is for %s in region %s, but this process is %s in %s", id.Name, id.Region, s.name, s.region)
@@ -159,7 +159,7 @@ func (s *settings) loadHTTPS() (h https, err error) {
 	return h, err
 }
 
-// authorities returns those that a server signs with, by kind.
+// authorities returns the certificates of a server's signing authorities, by kind.
 func (id *identity) authorities() map[starling.ExpiryKind]*x509.Certificate {
 	out := map[starling.ExpiryKind]*x509.Certificate{}
 	if id.enroller != nil {
@@ -171,7 +171,7 @@ func (id *identity) authorities() map[starling.ExpiryKind]*x509.Certificate {
 	return out
 }
 
-// holding says whom the process trusts and who vouches for it.
+// holding returns the IDs of the process's trust bundle, issuer, authorities and CA.
 func (c *certificates) holding() starling.Holding {
 	trust := c.node.Trust()
 	h := starling.Holding{Trust: trust.ID(), Issuer: pki.ID(c.node.Issuer())}
@@ -193,7 +193,8 @@ func (c *certificates) holding() starling.Holding {
 	return h
 }
 
-// expiries lists all that the process holds. What is renewed at two thirds of its life is not warned of before three quarters.
+// expiries lists when each certificate expires. Automatic renewal happens at two thirds of the lifetime, so warnings
+// for such certificates start no earlier than at three quarters.
 func (c *certificates) expiries(enrolled bool) []starling.Expiry {
 	var out []starling.Expiry
 	add := func(kind starling.ExpiryKind, name string, cert *x509.Certificate, renews bool) {

@@ -20,17 +20,17 @@ import (
 )
 
 const (
-	lookAtLifeEvery  = time.Second // no timer for months: clocks are set, and computers sleep
+	lookAtLifeEvery  = time.Second // polled, because a long timer would miss clock changes and suspends
 	renewWithin      = 20 * time.Second
 	renewPauseMax    = 10 * time.Minute
 	invalidPauseMax  = 5 * time.Second
-	maxHTTPAddresses = 16 // that a certificate keeps when the server gets another
+	maxHTTPAddresses = 16 // earlier addresses kept in a certificate when the server's address changes
 	minNodeTTL       = 10 * time.Second
 )
 
 var errNoRenewal = fmt.Errorf("%w: the server has no renewal authority: create one with `starling tls ca renewal`, and set it in tls { renew_cert, renew_key }", starling.ErrUnavailable)
 
-// readRenewal reads with what a server renews certificates.
+// readRenewal reads a server's settings for certificate renewal.
 func (c *Config) readRenewal(s *settings) (err error) {
 	t := c.TLS
 	switch {
@@ -60,8 +60,8 @@ func due(cert *x509.Certificate, now time.Time) bool {
 	return cert.NotAfter.Sub(now) <= pki.Life(cert)/3 || now.Before(cert.NotBefore)
 }
 
-// httpDue reports whether the server should renew its HTTPS certificate: it is the cluster's own, and old, or from an earlier
-// authority or CA.
+// httpDue reports whether the server should renew its HTTPS certificate: the cluster issued it, and it is either due
+// or from an earlier authority or CA.
 func (c *certificates) httpDue(now time.Time) bool {
 	if c.http == nil || c.renewer == nil {
 		return false
@@ -78,7 +78,7 @@ func (c *certificates) httpDue(now time.Time) bool {
 	return due(c.http.Leaf, now) || ofAuthority || ca != trust.SignerOf(own) && ca != trust.CAs()[0]
 }
 
-// renewCertificates keeps those of a server, cache or worker fresh.
+// renewCertificates renews the certificates of a server, cache or worker until ctx ends.
 func (p *Process) renewCertificates(ctx context.Context) error {
 	for failures, wait := 0, time.Duration(0); ; {
 		asked := false
@@ -112,7 +112,7 @@ func (p *Process) renewCertificates(ctx context.Context) error {
 	}
 }
 
-// renewNode gets the next certificate for the same key, keeps it and uses it.
+// renewNode obtains a new node certificate for the same key, saves it and starts using it.
 func (p *Process) renewNode(ctx context.Context) error {
 	chain, err := p.nextCertificate(ctx)
 	if err != nil {
@@ -134,7 +134,8 @@ func (p *Process) renewNode(ctx context.Context) error {
 	})
 }
 
-// nextCertificate asks a server. A server signs its own, so that it needs neither a leader nor another that still accepts it.
+// nextCertificate requests a new certificate from a server. A server signs its own, so that it needs neither a
+// leader nor another server that still accepts its old one.
 func (p *Process) nextCertificate(ctx context.Context) (chainPEM []byte, err error) {
 	c := p.wallet.held.Load()
 	if c.renewer != nil {
@@ -163,7 +164,7 @@ func (p *Process) renewHTTP(c *certificates) error {
 	like := *c.http.Leaf
 	if p.lacksAddress(c) {
 		like.IPAddresses = append(slices.Clone(like.IPAddresses[:min(len(like.IPAddresses), maxHTTPAddresses)]), net.ParseIP(p.cfg.advertise))
-	} else if !c.httpDue(time.Now()) { // the files have been read again meanwhile
+	} else if !c.httpDue(time.Now()) { // the files were reloaded in the meantime
 		return nil
 	}
 	chain, err := c.renewer.Extend(&like, p.cfg.server.nodeTTL, time.Now())

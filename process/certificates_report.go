@@ -17,13 +17,13 @@ import (
 
 const (
 	memberReportEvery       = 3 * time.Second
-	machineReportsPerSecond = 100 // of a whole region: each costs a server a handshake
+	machineReportsPerSecond = 100 // per region: each report costs a server a handshake
 	reportWithin            = 10 * time.Second
 	reportPauseMin          = 500 * time.Millisecond
 	reportPauseMax          = time.Minute
 )
 
-// keepCertificates starts the loops that read, renew and report them.
+// keepCertificates starts the loops that reload, renew and report certificates.
 func (p *Process) keepCertificates(ctx context.Context, g *errgroup.Group) error {
 	g.Go(func() error { return p.reportCertificates(ctx) })
 	if !p.cfg.enrols {
@@ -33,14 +33,15 @@ func (p *Process) keepCertificates(ctx context.Context, g *errgroup.Group) error
 		p.wallet.report.ring()
 		g.Go(func() error { return p.renewCertificates(ctx) })
 	}
-	if p.cfg.server != nil { // its gauge has more
+	if p.cfg.server != nil { // a server registers its own gauge, with more expiries
 		return nil
 	}
 	return p.metrics.Register(newExpiryGauge(p.expiries))
 }
 
-// reportCertificates tells the leader what this process holds. Members do so all the time. Machines are too many for that: they
-// do when their certificates, the servers' or the leader have changed, and when they meet with a refusal.
+// reportCertificates reports this process's certificates to the leader. Members report periodically. Machines are
+// too numerous for that: they report when their certificates, the servers' certificates or the leader change, and
+// when a request is refused.
 func (p *Process) reportCertificates(ctx context.Context) error {
 	var next <-chan time.Time
 	var spread time.Duration
@@ -74,7 +75,7 @@ func (p *Process) reportCertificates(ctx context.Context) error {
 	}
 }
 
-// reportOnce reports whether there is nothing more to tell.
+// reportOnce sends one certificate report, and returns false if it must be repeated.
 func (p *Process) reportOnce(ctx context.Context) (done bool) {
 	ctx, cancel := context.WithTimeout(ctx, reportWithin)
 	defer cancel()
@@ -92,15 +93,15 @@ func (p *Process) reportOnce(ctx context.Context) (done bool) {
 	return err == nil && !advice.Again || errors.Is(err, starling.ErrOldProgram) || errors.Is(err, starling.ErrNotFound)
 }
 
-// noteRefusal has a machine that may have missed a rotation find out whether it has.
+// noteRefusal triggers a certificate report if an enrolled machine gets ErrForbidden, since it may have missed a rotation.
 func (p *Process) noteRefusal(err error) {
 	if p.cfg.enrols && errors.Is(err, starling.ErrForbidden) {
 		p.wallet.report.ring()
 	}
 }
 
-// noteServers has a machine report if a feed names another leader or other certificates than the last one, and returns what to
-// compare the next with.
+// noteServers schedules a machine's certificate report if the leader or the servers' certificates have changed since
+// the previous feed. It returns the value to pass as last in the next call.
 func (p *Process) noteServers(feed *rpc.Feed, last string) string {
 	if feed.Reign == "" || !slices.ContainsFunc(feed.Servers, func(n starling.Node) bool { return n.Tags[rpc.TagCertificates] != "" }) {
 		return last
@@ -109,7 +110,7 @@ func (p *Process) noteServers(feed *rpc.Feed, last string) string {
 	if now != last {
 		select {
 		case p.wallet.reportIn <- time.Duration(max(0, feed.Machines)) * time.Second / machineReportsPerSecond:
-		default: // it is about to
+		default: // a report is already pending
 		}
 	}
 	return now

@@ -18,21 +18,21 @@ import (
 
 const (
 	lookAtFilesEvery = time.Second
-	warnAgainAfter   = 6 * time.Hour  // in the log, of the same expiry
-	endingBefore     = 24 * time.Hour // or a sixth of a shorter life: a leader hands over
+	warnAgainAfter   = 6 * time.Hour  // between log warnings about the same expiry
+	endingBefore     = 24 * time.Hour // a leader steps down this long before expiry, or a sixth of the lifetime if less
 )
 
-// wallet has the certificates of the moment, and joins the loops that keep them.
+// wallet holds the current certificates, and the channels between the loops that maintain them.
 type wallet struct {
-	mu   sync.Mutex // of whoever replaces them
+	mu   sync.Mutex // serializes replacements
 	held atomic.Pointer[certificates]
 
-	report   bell               // the leader should hear of them now
-	renew    bell               // before their time
-	reportIn chan time.Duration // all machines are to report, within that time
+	report   bell               // triggers an immediate report to the leader
+	renew    bell               // triggers an early renewal
+	reportIn chan time.Duration // schedules a machine's report at a random time within the duration
 }
 
-// bell wakes one goroutine; rings that it has not heard yet count as one.
+// bell wakes one goroutine. Pending signals are coalesced.
 type bell chan struct{}
 
 func (b bell) ring() {
@@ -42,10 +42,10 @@ func (b bell) ring() {
 	}
 }
 
-// Credentials returns those in force. Ask for each use: they are renewed, and read again.
+// Credentials returns the current credentials. Do not cache them: renewals and reloads replace them.
 func (p *Process) Credentials() *pki.Credentials { return p.wallet.held.Load().node }
 
-// openWallet reads the certificates at the start.
+// openWallet loads the certificates at startup.
 func (p *Process) openWallet() error {
 	p.wallet.report, p.wallet.renew, p.wallet.reportIn = make(bell, 1), make(bell, 1), make(chan time.Duration, 1)
 	c, err := p.cfg.loadCertificates(time.Now())
@@ -55,14 +55,14 @@ func (p *Process) openWallet() error {
 	c.node = c.node.WithRevocations(p.revoked)
 	p.wallet.held.Store(&c)
 	if expired := c.node.Valid(time.Now()); expired != nil && !p.cfg.enrols {
-		if err := p.renewNode(context.Background()); err != nil { // with its own authority: it asks nobody
+		if err := p.renewNode(context.Background()); err != nil { // signs with its own authority, without a network request
 			return errors.Join(expired, err)
 		}
 	}
 	return nil
 }
 
-// replaceCertificates puts into force what change makes of a copy, unless that fails.
+// replaceCertificates applies change to a copy of the certificates, and installs the copy if change succeeds.
 func (p *Process) replaceCertificates(change func(*certificates) error) error {
 	p.wallet.mu.Lock()
 	defer p.wallet.mu.Unlock()
@@ -85,8 +85,9 @@ func (p *Process) holdLocked(next certificates) {
 	}
 }
 
-// ReloadCertificates reads the files of the tls block again. The HTTPS certificate is taken or refused by itself, all others
-// together; in place of what is refused the process keeps what it has. A machine that enrolled has no such files.
+// ReloadCertificates reloads the files of the tls block. The HTTPS certificate is accepted or rejected on its own,
+// and all others as a group. After a rejection the current certificates stay in use. An enrolled machine has no such
+// files.
 func (p *Process) ReloadCertificates() error {
 	if p.cfg.enrols {
 		return nil
@@ -137,7 +138,8 @@ func (p *Process) httpCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error
 	return c.http, nil
 }
 
-// tlsFiles returns a digest of what the files hold. Their times say too little: links are swapped, and copies keep them.
+// tlsFiles returns a digest of the TLS files' contents. Modification times are unreliable: symlinks get swapped, and
+// copies can preserve them.
 func (s *settings) tlsFiles() starling.Digest {
 	files := []string{s.caFile, s.certFile, s.keyFile}
 	if v := s.server; v != nil {
@@ -153,8 +155,8 @@ func (s *settings) tlsFiles() starling.Digest {
 	return starling.DigestOf(all)
 }
 
-// watchCertificates takes files that have changed and then stayed the same for one look, and tells of what expires. Refused files
-// are tried again: a renewal, or the time, may make them fit.
+// watchCertificates reloads TLS files that have changed and then stayed the same for one poll, and warns of
+// expiries. Rejected files are retried, because they may become valid later or after a renewal.
 func (p *Process) watchCertificates(ctx context.Context) error {
 	var taken, refused starling.Digest
 	seen := p.cfg.tlsFiles()
@@ -183,7 +185,8 @@ func (p *Process) watchCertificates(ctx context.Context) error {
 	}
 }
 
-// tellExpiries warns in the log, and in gossip, which needs no certificate. warned holds until when each is not mentioned again.
+// tellExpiries warns of expiries in the log and through gossip, which needs no certificate. warned records until
+// when each log warning is suppressed.
 func (p *Process) tellExpiries(warned map[starling.Expiry]time.Time, now time.Time) {
 	for e, until := range warned {
 		if now.After(until) {
@@ -214,10 +217,11 @@ func (p *Process) tellExpiries(warned map[starling.Expiry]time.Time, now time.Ti
 	}
 }
 
-// expiries lists what this process holds.
+// expiries lists when this process's certificates expire.
 func (p *Process) expiries() []starling.Expiry { return p.wallet.held.Load().expiries(p.cfg.enrols) }
 
-// knownExpiries adds those that live members announce: one whose certificate has expired cannot report.
+// knownExpiries returns this process's expiries and those that live members announce through gossip. A member whose
+// certificate has expired cannot send a report.
 func (p *Process) knownExpiries() []starling.Expiry {
 	out, tags := p.expiries(), p.pool.Reserved()
 	for _, n := range p.pool.Members() {
@@ -229,11 +233,12 @@ func (p *Process) knownExpiries() []starling.Expiry {
 	return out
 }
 
-// readyWith is a server's readiness: without a valid certificate it reaches no cache and no other server.
+// readyWith adds a certificate check to a server's readiness check. Without a valid certificate, a server cannot
+// reach caches or other servers.
 func (p *Process) readyWith(others func() error) func() error {
 	return func() error {
 		if err := p.Credentials().Valid(time.Now()); err != nil {
-			return fmt.Errorf("%w: %s", starling.ErrUnavailable, err.Error()) // it is not the caller who is forbidden
+			return fmt.Errorf("%w: %s", starling.ErrUnavailable, err.Error()) // not wrapped: ErrForbidden would blame the caller
 		}
 		return others()
 	}

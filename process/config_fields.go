@@ -11,8 +11,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// fields holds what a Config says by the names of its fields, such as server.history.keep, in a form that is good for comparing
-// only. What is not set is not in it. Some values are secrets.
+// fields maps the names of a Config's fields, such as server.history.keep, to their values, in a form suitable only
+// for comparison. Unset fields are omitted. Some values are secrets.
 type fields map[string]string
 
 func (c *Config) fields() fields {
@@ -34,11 +34,11 @@ func (f fields) add(block string, v reflect.Value) {
 	}
 }
 
-// source is where the fields of a Config were written.
+// source records where the fields of a Config were defined.
 type source struct {
 	files string
 	lines map[string]string // file:line, by the name of a field or a block
-	said  fields            // before flags
+	said  fields            // the values before flags are applied
 
 	warnings []string
 }
@@ -54,7 +54,7 @@ func (s *source) note(block string, body *hclsyntax.Body) {
 	}
 }
 
-// located puts the file and the line before an error about a field, or those of its block if it is left out.
+// located prefixes a field error with the field's file and line, or with those of its block if the field is omitted.
 func (c *Config) located(err error) error {
 	bad, ok := errors.AsType[*starling.FieldError](err)
 	if !ok || c.source == nil {

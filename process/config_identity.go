@@ -19,14 +19,14 @@ const (
 	maxIdentityTokenBytes  = 32 << 10
 )
 
-// IdentityBlock says how a machine gets the identity token with which it enrols.
+// IdentityBlock configures how a machine gets the identity token with which it enrols.
 type IdentityBlock struct {
 	CA           string   `hcl:"ca"`
 	TokenFile    string   `hcl:"token_file,optional"`
 	TokenCommand []string `hcl:"token_command,optional"`
 }
 
-// MachineIssuerBlock says whose identity tokens a server accepts, and what they grant.
+// MachineIssuerBlock configures an issuer whose identity tokens a server accepts, and what they grant.
 type MachineIssuerBlock struct {
 	Name        string            `hcl:"name,label"`
 	Issuer      string            `hcl:"issuer"`
@@ -95,7 +95,7 @@ func checkIdentityToken(text string) (string, error) {
 	return text, nil
 }
 
-// cappedText fails a write once it holds more than a token can be.
+// cappedText is a buffer that rejects writes beyond maxIdentityTokenBytes.
 type cappedText []byte
 
 // Write implements io.Writer.

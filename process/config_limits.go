@@ -10,15 +10,15 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// LimitsBlock caps the chunks that a machine and a cache move, each role by itself, in
-// bits a second on the wire, and the processors that the process may use.
+// LimitsBlock limits the chunk transfer rates of the machine and cache roles, each separately, in bits per second on
+// the wire. It also limits the cores that the process may use.
 type LimitsBlock struct {
 	Upload   string `hcl:"upload,optional"` // e.g. 1Gbit
 	Download string `hcl:"download,optional"`
-	Cores    int    `hcl:"cores,optional"` // default: 1 for nothing but a machine, all for others
+	Cores    int    `hcl:"cores,optional"` // default: 1 if machine is the only role, otherwise all
 }
 
-// TuningBlock holds what only an unusual kernel or network needs.
+// TuningBlock holds transport settings that only unusual kernels or networks need.
 type TuningBlock struct {
 	TCP             bool   `hcl:"tcp,optional"` // chunks within the region over TLS and TCP
 	DisableGRO      bool   `hcl:"disable_gro,optional"`
@@ -27,7 +27,8 @@ type TuningBlock struct {
 }
 
 func (c *Config) readLimits(s *settings) (err error) {
-	// A machine is a guest on its host, and with one processor the same bytes cost less CPU: there is no second one to wake.
+	// A machine's agent shares its host with apps. On one core a transfer costs less CPU, because there are no
+	// cross-core wake-ups.
 	if s.onlyMachine && os.Getenv("GOMAXPROCS") == "" {
 		s.cores = 1
 	}
@@ -47,20 +48,19 @@ func (c *Config) readLimits(s *settings) (err error) {
 	return err
 }
 
-// bulkCoalesce is how long a process that moves bulk data, and no Raft, may let packets
-// gather: fewer wake-ups for the same bytes.
+// bulkCoalesce is how long a process that transfers bulk data and does not run Raft may delay reads to batch
+// packets, which reduces wake-ups.
 const bulkCoalesce = 2 * time.Millisecond
 
-// swarmWindowBytes is a machine's initial receive window for each source. It fetches from
-// several peers of its own region at once, whose queues should stay short: 32 MB/s from
-// each at a round trip of 4 ms. QUIC's megabytes would fill the links' queues and only delay
-// requests and news: at 200 Mbit/s a distribution took 4 % longer with them, and 1.06 copies
-// left the caches instead of 1.00.
+// swarmWindowBytes is a machine's initial receive window for each source. A machine fetches from several peers in
+// its region at once, and their queues should stay short. This window allows 32 MB/s from each at a round trip of 4
+// ms. QUIC's windows of megabytes would fill the links' queues and delay requests and announcements: at 200 Mbit/s a
+// distribution took 4 % longer with them, and the caches sent 1.06 copies instead of 1.00.
 const swarmWindowBytes = 128 << 10
 
-// swarmPace returns the stream window and the pause between reads of a machine that is given so many cores; 0: as
-// GOMAXPROCS says. A window for each pause bounds what a peer can send, so with those of one core more would idle.
-// Who gives more has fast links, whose queues a larger window does not fill.
+// swarmPace returns the stream window and the pause between reads for a machine with that many cores; 0 means
+// GOMAXPROCS. A peer can send at most one window per pause, so the single-core values would leave additional cores
+// idle. Hosts that are given more cores are assumed to have fast links, whose queues a larger window does not fill.
 func swarmPace(cores int) (windowBytes int, coalesce time.Duration) {
 	cores = cmp.Or(cores, runtime.GOMAXPROCS(0))
 	return swarmWindowBytes * min(cores*cores, 32), bulkCoalesce / time.Duration(cores)

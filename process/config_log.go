@@ -20,7 +20,7 @@ func (c *Config) readLog(s *settings) error {
 	return nil
 }
 
-// Logger returns a log in the form that c says, whose level follows reloads. Finish comes before it.
+// Logger returns a logger in the configured format, whose level follows reloads. Call Finish first.
 func (c *Config) Logger(w io.Writer) *slog.Logger {
 	var h slog.Handler = slog.NewTextHandler(w, &slog.HandlerOptions{Level: c.level})
 	if c.LogJSON {
@@ -30,22 +30,22 @@ func (c *Config) Logger(w io.Writer) *slog.Logger {
 	return slog.New(h).With("node", c.Name, "region", c.Region)
 }
 
-// asInText has values in JSON read as they do in text: 1.5s, not 1500000000.
+// asInText formats values in JSON logs as in text logs: 1.5s, not 1500000000.
 func asInText(_ []string, a slog.Attr) slog.Attr {
 	if s, ok := a.Value.Any().(fmt.Stringer); ok && a.Value.Kind() != slog.KindTime {
-		a.Value = slog.StringValue(fmt.Sprint(s)) // which a nil pointer does not upset
+		a.Value = slog.StringValue(fmt.Sprint(s)) // Sprint tolerates a nil pointer
 	}
 	return a
 }
 
-// uniqueKeys puts _ behind a key that a line has already, as when a server tells of another region. Readers of JSON would
-// refuse the line, or keep one of the two values.
+// uniqueKeys appends _ to a duplicate key in a log record, as when a server logs about another region. JSON parsers
+// would otherwise reject the line, or keep only one of the values.
 type uniqueKeys struct {
 	slog.Handler
 	taken []string
 }
 
-// add is for a copy of the handler.
+// add makes an attribute's key unique and records it. Call it only on a copy of the handler.
 func (h *uniqueKeys) add(a slog.Attr) slog.Attr {
 	for slices.Contains(h.taken, a.Key) {
 		a.Key += "_"

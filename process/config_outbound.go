@@ -36,7 +36,7 @@ func (c *Config) readOutbound(s *settings) error {
 	return nil
 }
 
-// transportTrusting returns the transport to a service whose CA is in the file of a field; empty: one of the system's.
+// transportTrusting returns a transport that trusts the CAs in caFile, or the system's if caFile is empty. Errors name field.
 func (s *settings) transportTrusting(field, caFile string) (*http.Transport, error) {
 	var roots *x509.CertPool
 	if caFile != "" {

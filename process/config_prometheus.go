@@ -10,7 +10,7 @@ import (
 
 const prometheusBlock = "server.prometheus"
 
-// PrometheusBlock is a source that apps' metrics may name.
+// PrometheusBlock configures a Prometheus source that apps' metrics can refer to.
 type PrometheusBlock struct {
 	Name      string            `hcl:"name,label"`
 	URL       string            `hcl:"url"`
@@ -47,7 +47,7 @@ func readPrometheus(blocks []PrometheusBlock) (out []prometheusSettings, _ error
 	return out, nil
 }
 
-// sources completes the settings by their files.
+// sources returns the Prometheus sources by name, after reading their token and CA files.
 func (s *settings) sources() (map[string]*promquery.Source, error) {
 	out := map[string]*promquery.Source{}
 	for _, p := range s.server.prometheus {
@@ -66,7 +66,7 @@ func (s *settings) sources() (map[string]*promquery.Source, error) {
 	return out, nil
 }
 
-// followPrometheus gives a server its sources, now and after reloads.
+// followPrometheus sets the canary service's Prometheus sources, now and after reloads.
 func (p *Process) followPrometheus(to *canary.Service) error {
 	take := func(s *settings) error {
 		sources, err := s.sources()

@@ -5,13 +5,13 @@ import (
 	"github.com/starlingdeploy/starling/server/httpapi"
 )
 
-// Bounds of a rate, in requests a second. The upper one is also that of a number of requests.
+// Bounds of a rate, in requests per second. The upper bound also applies to the burst.
 const (
 	minCallerRate = 0.001
 	maxCallerRate = 1_000_000
 )
 
-// RateLimitsBlock says what callers of the API may ask of this server: see httpapi.Rates. Nil fields have their defaults.
+// RateLimitsBlock configures this server's API rate limits: see httpapi.Rates. Nil fields have their defaults.
 type RateLimitsBlock struct {
 	Reads          *float64 `hcl:"reads,optional"`
 	Changes        *float64 `hcl:"changes,optional"`
@@ -21,13 +21,13 @@ type RateLimitsBlock struct {
 	Open           *int     `hcl:"open,optional"`
 }
 
-// rateFields are those of the block, all of which a reload takes.
+// rateFields lists the fields of the rate_limits block, all of which are reloadable.
 func rateFields() []string {
 	const in = "server.rate_limits."
 	return []string{in + "reads", in + "changes", in + "address_reads", in + "address_changes", in + "burst", in + "open"}
 }
 
-// read returns the rates. Without tokens, callers cannot be told apart, and there is no limit that the file does not name.
+// read returns the rates. Without ACL tokens callers cannot be distinguished, so only explicitly configured limits apply.
 func (b *RateLimitsBlock) read(withoutACL bool) (httpapi.Rates, error) {
 	r := httpapi.DefaultRates()
 	if withoutACL {

@@ -63,8 +63,7 @@ func (c *Config) readServer(s *settings) (err error) {
 	return err
 }
 
-// Bounds of takeover_after: half of it must be long beside the seconds that an election
-// within a region takes.
+// Bounds of takeover_after. Half of it must be well above the few seconds that an election within a region takes.
 const (
 	minTakeoverAfter = 10 * time.Second
 	maxTakeoverAfter = time.Hour

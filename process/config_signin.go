@@ -14,7 +14,7 @@ import (
 
 const signInBlock = "server.sign_in"
 
-// SignInBlock says whom a server gives sessions.
+// SignInBlock configures who can sign in to a server.
 type SignInBlock struct {
 	Issuer           string   `hcl:"issuer,optional"`
 	ClientID         string   `hcl:"client_id,optional"`
@@ -46,7 +46,7 @@ type CIBlock struct {
 	Branches     []string `hcl:"branches"`
 }
 
-// signInFields can all change while a server runs.
+// signInFields lists the fields of the sign_in block, all of which are reloadable.
 func signInFields() []string {
 	names := []string{"issuer", "client_id", "client_secret_file", "scopes", "name_claim", "groups_claim", "ca", "ttl", "max_age", "ci", "device_client_id", "device_client_secret_file", "prompt", "machine"}
 	for i := range names {
@@ -56,7 +56,7 @@ func signInFields() []string {
 }
 
 type signInSettings struct {
-	trust              signin.Trust // without what is in files
+	trust              signin.Trust // without the client secrets and CAs, which load reads from files
 	secretFile, caFile string
 	deviceSecretFile   string
 }
@@ -112,7 +112,7 @@ func sessionTime(field, text string, usual, least, most time.Duration) (time.Dur
 	return d, nil
 }
 
-// load completes the trust by its files.
+// load returns the trust settings, with the client secrets and CAs read from their files.
 func (s *signInSettings) load() (signin.Trust, error) {
 	t := s.trust
 	if t.Provider != nil {
@@ -156,7 +156,7 @@ func readClientSecret(field, file string) (string, error) {
 	return secret, nil
 }
 
-// sessions returns this server's, which follow its agent file.
+// sessions creates this server's session manager, whose settings follow reloads.
 func (p *Process) sessions(fsm *raftfsm.FSM) (*signin.Sessions, error) {
 	sessions := signin.New(signin.Config{
 		Credentials: p.Credentials, Now: time.Now, Logger: p.log.With("part", "sign-in"),

@@ -43,7 +43,7 @@ func (c *Config) readTraces(s *settings) error {
 	return nil
 }
 
-// collector returns where spans go, and the way there; nil: nowhere.
+// collector returns the trace collector with its transport, or nil if tracing is off.
 func (s *settings) collector() (*tracing.Collector, error) {
 	if s.traces == nil {
 		return nil, nil

@@ -18,8 +18,8 @@ import (
 	"github.com/starlingdeploy/starling/transport"
 )
 
-// Validate refuses, after Finish, what the parts of a process would refuse only as they start, or could make no use of. With
-// files it also reads the certificates and keys that c names. It opens no port and writes nothing.
+// Validate rejects settings that components would reject only at startup, or could not use. Call Finish first. If
+// files is set, it also reads the certificates and keys that c refers to. It opens no port and writes nothing.
 func (c *Config) Validate(files bool) error {
 	s := c.settings
 	checks := []func() error{c.checkPorts, s.checkPeers, s.checkRoles}
@@ -144,7 +144,7 @@ func (s *settings) checkCertificates() error {
 	return ofField("tls", err)
 }
 
-// ofField makes the failure to read a file an error of the field that names it.
+// ofField converts a failure to read a file into an error for the field that refers to the file.
 func ofField(field string, err error) error {
 	if err == nil || starling.IsInvalid(err) {
 		return err

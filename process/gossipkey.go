@@ -8,7 +8,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// keyringFile keeps the region's gossip keys. A machine has none: it only looks in, and would miss each rotation.
+// keyringFile returns the path of the region's saved gossip keys. A process that is only a machine has none: it
+// joins the region's pool only briefly, and would miss rotations.
 func (s *settings) keyringFile() string {
 	if s.onlyMachine {
 		return ""
@@ -32,7 +33,8 @@ func (p *Process) joinRegion() error {
 	return nil
 }
 
-// rereadGossipKey notes which key the agent file names now; its own file may have changed though the agent file has not.
+// rereadGossipKey reloads and announces the configured gossip key. The key file may have changed even if the agent
+// file has not.
 func (p *Process) rereadGossipKey(out *Reloaded) {
 	key, err := p.live.Load().gossip.readKey()
 	if err == nil {
@@ -46,8 +48,8 @@ func (p *Process) rereadGossipKey(out *Reloaded) {
 	}
 }
 
-// keyWarning says so if the agent file names another key than the one in use. A member cannot change its key by itself: the
-// others would no longer understand it.
+// keyWarning returns a warning if the configured gossip key is not the one in use. A member cannot switch keys on
+// its own, because the others could not decrypt its messages.
 func (p *Process) keyWarning() string {
 	configured, inUse := *p.configuredKey.Load(), p.pool.OwnKeys()[0]
 	if bytes.Equal(configured, inUse) {

@@ -43,7 +43,7 @@ func (p *Process) hostFiles(roles []starling.Role) (files rpc.HostFiles, err err
 	return files, err
 }
 
-// network tells `starling doctor` whom this process must reach, and how a server sees it.
+// network returns, for `starling doctor`, the peers that this process must reach and the result of a server's probe of it.
 func (p *Process) network(ctx context.Context) doctor.Network {
 	n := doctor.Network{Advertise: p.cfg.advertise, GossipBlocked: p.place != nil && p.place.unreachable.Load()}
 	servers := slices.DeleteFunc(p.ownServers(), func(addr string) bool { return addr == p.endpoint.Addr() })

@@ -19,10 +19,10 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// maxScrapes are served at one time on each port.
+// maxScrapes bounds the concurrent scrapes on each port.
 const maxScrapes = 8
 
-// MetricsBlock is a listener for Prometheus, which serves nothing else, by plain HTTP and without a token.
+// MetricsBlock configures a listener that serves only Prometheus metrics, over plain HTTP and without a token.
 type MetricsBlock struct {
 	Listen string `hcl:"listen,optional"` // IP address and port; empty: there is none
 }
@@ -38,7 +38,7 @@ func (c *Config) readMetrics(s *settings) error {
 	return nil
 }
 
-// runMetrics registers what every role has, and opens the port for metrics if there is to be one.
+// runMetrics registers the metrics common to all roles, and opens the metrics port if one is configured.
 func (p *Process) runMetrics(ctx context.Context, g *errgroup.Group) error {
 	err := errors.Join(
 		p.metrics.Register(collectors.NewGoCollector()),
@@ -59,7 +59,7 @@ func (p *Process) runMetrics(ctx context.Context, g *errgroup.Group) error {
 	return nil
 }
 
-// metricsHandler logs a metric that cannot be told, and serves the others.
+// metricsHandler serves the metrics. One that cannot be collected is logged and skipped.
 func (p *Process) metricsHandler() http.Handler {
 	return promhttp.HandlerFor(p.metrics, promhttp.HandlerOpts{
 		ErrorLog: slog.NewLogLogger(p.log.Handler(), slog.LevelError), ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: maxScrapes,
@@ -86,7 +86,7 @@ func (p *Process) readings(out metric.Out) {
 	}
 }
 
-// newExpiryGauge tells of a list of expiries. How early is too late differs from one to the next, so alerts are told that too.
+// newExpiryGauge exports a list of expiries. The warning time differs between them, so it is exported too, for alerts.
 func newExpiryGauge(list func() []starling.Expiry) metric.Readings {
 	return func(out metric.Out) {
 		for _, e := range list() {

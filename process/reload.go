@@ -14,22 +14,22 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Reloads says how a running process comes to other settings.
+// Reloads configures how a running process reloads its settings.
 type Reloads struct {
-	Read    func() (*Config, error) // the files and flags again, finished
-	Signals <-chan os.Signal        // each asks for a reload
+	Read    func() (*Config, error) // rereads the files and flags, and returns a finished Config
+	Signals <-chan os.Signal        // each signal triggers a reload
 }
 
-// ReloadBy lets the process that runs with c take other settings.
+// ReloadBy enables reloads for the process that runs with c.
 func (c *Config) ReloadBy(r Reloads) { c.reloads = &r }
 
-// Reloaded is what became of a reload. It names fields and no values, some of which are secrets.
+// Reloaded is the result of a reload. It has field names but no values, since some are secrets.
 type Reloaded struct {
-	Taken    []string `json:"taken"`             // changed, and in force now
-	Restart  []string `json:"restart"`           // other than at the start, and not in force before the next
-	Warnings []string `json:"warnings"`          // what somebody should see to
-	Failed   []string `json:"failed"`            // what could not be put in force, and why; the next reload tries again
-	Refused  string   `json:"refused,omitempty"` // what is wrong with the file: nothing has changed
+	Taken    []string `json:"taken"`             // changed and applied
+	Restart  []string `json:"restart"`           // changed since startup, and applied only by a restart
+	Warnings []string `json:"warnings"`          // problems that need an operator's attention
+	Failed   []string `json:"failed"`            // what could not be applied, and why; the next reload retries
+	Refused  string   `json:"refused,omitempty"` // why the file was rejected; nothing has changed
 }
 
 // isLive reports whether a field can change while the process runs.
@@ -43,18 +43,18 @@ func isLive(field string) bool {
 	return slices.Contains(rateFields(), field) || strings.HasPrefix(field, signInBlock+".")
 }
 
-// follower is a part of the process that is told when one of some fields changes.
+// follower is a callback that runs when a reload changes one of its fields.
 type follower struct {
 	fields []string
 	take   func(*settings) error
 }
 
-// onReload has take called when one of the fields changes. Roles call it as they start.
+// onReload registers take to be called when one of the fields changes. Roles call it as they start.
 func (p *Process) onReload(take func(*settings) error, fields ...string) {
 	p.followers = append(p.followers, follower{fields, take})
 }
 
-// reloader takes changed settings, one reload at a time.
+// reloader applies changed settings, one reload at a time.
 type reloader struct {
 	p    *Process
 	read func() (*Config, error)
@@ -63,7 +63,7 @@ type reloader struct {
 	inForce fields
 }
 
-// startReloads has the process reload at a signal, and when somebody asks at its socket. The roles have started.
+// startReloads handles reload signals, and requests on the agent's socket. Call it after the roles have started.
 func (p *Process) startReloads(ctx context.Context, g *errgroup.Group, conf *Config) {
 	p.onReload(func(s *settings) error { conf.level.Set(s.logLevel); return nil }, "log_level")
 	p.onReload(func(s *settings) error { p.download.Adjust(s.downloadBytesPerSecond); return nil }, "limits.download")
@@ -82,14 +82,14 @@ func (p *Process) startReloads(ctx context.Context, g *errgroup.Group, conf *Con
 		}
 	})
 	l, err := listenLocally(p.cfg.dataDir)
-	if err != nil { // as on a full disk, where a machine has all the more reason to run
+	if err != nil { // for example on a full disk, which must not keep a machine from running
 		p.log.Warn("starling agent reload cannot reach this process: send it SIGHUP instead", "error", err)
 		return
 	}
 	g.Go(func() error { return serveHTTP(ctx, l, r.handler(ctx), p.log) })
 }
 
-// reload reads the files again, takes what can be taken, and logs what became of it.
+// reload rereads the files, applies the reloadable settings, and logs the result.
 func (r *reloader) reload(ctx context.Context) *Reloaded {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -112,7 +112,7 @@ func (r *reloader) reload(ctx context.Context) *Reloaded {
 	return out
 }
 
-// take returns an error only before it has changed anything.
+// take reads and applies the configuration. If it returns an error, nothing has changed.
 func (r *reloader) take(ctx context.Context, out *Reloaded) error {
 	conf, err := r.read()
 	if err != nil {
@@ -125,7 +125,7 @@ func (r *reloader) take(ctx context.Context, out *Reloaded) error {
 	said := conf.fields()
 	live, restart := r.inForce.changes(said)
 	next := conf.settings.withRolesOf(r.p.live.Load())
-	if r.p.place != nil && slices.Contains(live, "machine.tags") { // first, for the servers may refuse them
+	if r.p.place != nil && slices.Contains(live, "machine.tags") { // first, because the servers may reject the tags
 		if err := r.p.place.offerTags(ctx, next.machine.Tags); starling.IsInvalid(err) {
 			return conf.located(err)
 		} else if err != nil {
@@ -159,8 +159,8 @@ func (r *reloader) take(ctx context.Context, out *Reloaded) error {
 	return nil
 }
 
-// changes names the fields in which next differs, sorted. The settings of a role that comes or goes wait for the restart
-// with it: a machine whose block is deleted keeps its tags, and so its apps.
+// changes returns the sorted names of the fields in which next differs. The settings of an added or removed role
+// need a restart, like the role itself: a machine whose block is deleted keeps its tags, and therefore its apps.
 func (f fields) changes(next fields) (live, restart []string) {
 	all := maps.Clone(f)
 	maps.Copy(all, next)
@@ -177,7 +177,7 @@ func (f fields) changes(next fields) (live, restart []string) {
 	return live, restart
 }
 
-// withRolesOf returns s with what it lacks for the roles that run.
+// withRolesOf returns a copy of s in which missing role and gossip settings are taken from running.
 func (s settings) withRolesOf(running *settings) *settings {
 	s.server, s.cache = cmp.Or(s.server, running.server), cmp.Or(s.cache, running.cache)
 	s.worker, s.machine = cmp.Or(s.worker, running.worker), cmp.Or(s.machine, running.machine)

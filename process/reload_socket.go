@@ -23,7 +23,8 @@ const (
 	maxReloadedBytes = 1 << 20
 )
 
-// socketIn names the socket by way of its open folder, whose own name may be longer than the 107 bytes of a socket's.
+// socketIn returns the socket's path through the directory's file descriptor, because the real path may exceed the
+// 107-byte limit for sockets.
 func socketIn(dir *os.File) string { return fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), socketFile) }
 
 // localListener keeps the folder open until the socket is removed from it.
@@ -41,7 +42,7 @@ func listenLocally(dataDir string) (net.Listener, error) {
 		return nil, err
 	}
 	name := socketIn(dir)
-	if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) { // of a process that was killed
+	if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) { // a stale socket of a killed process
 		return nil, errors.Join(err, dir.Close())
 	}
 	l, err := net.Listen("unix", name)
@@ -55,26 +56,27 @@ func listenLocally(dataDir string) (net.Listener, error) {
 	return local, nil
 }
 
-// handler reloads within ctx, the process's: a caller who goes away does not leave it half done.
+// handler serves the agent's socket. Reloads use ctx, the process's context, so that a client's disconnect cannot
+// interrupt one.
 func (r *reloader) handler(ctx context.Context) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /reload", func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode(r.reload(ctx)) // the caller is gone, and the log has it
+		_ = json.NewEncoder(w).Encode(r.reload(ctx)) // fails only if the client has disconnected; the result is logged
 	})
 	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, req *http.Request) {
 		ready := agent.Readiness{Waiting: []string{"this agent does not have the machine role"}}
 		if a := r.p.machine.Load(); a != nil {
 			ready = a.Readiness(req.Context())
 		}
-		_ = json.NewEncoder(w).Encode(ready) // the caller is gone
+		_ = json.NewEncoder(w).Encode(ready) // fails only if the client has disconnected
 	})
 	mux.HandleFunc("GET /network", func(w http.ResponseWriter, req *http.Request) {
-		_ = json.NewEncoder(w).Encode(r.p.network(req.Context())) // the caller is gone
+		_ = json.NewEncoder(w).Encode(r.p.network(req.Context())) // fails only if the client has disconnected
 	})
 	return mux
 }
 
-// Reload has the agent that runs in a data directory read its files again, and returns what became of that.
+// Reload requests a reload from the agent that runs in a data directory, and returns the result.
 func Reload(ctx context.Context, dataDir string) (*Reloaded, error) {
 	return askAgent[Reloaded](ctx, dataDir, http.MethodPost, "/reload")
 }

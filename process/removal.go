@@ -59,8 +59,9 @@ func (p *Process) statusAt(ctx context.Context, addr string) rpc.Status {
 	return status
 }
 
-// stayOutIfConfirmed keeps a server that was left behind from disturbing its region at each restart. It asks the witness itself,
-// because gossip may still have the tags of a server whose data was erased.
+// stayOutIfConfirmed marks this server as removed if it was left behind by a recovery, so that it does not disturb
+// its region at each restart. It queries the witness directly, because gossip may still have the tags of a server
+// whose data was erased.
 func (p *Process) stayOutIfConfirmed(ctx context.Context, left raftnode.LeftBehindError) error {
 	if p.statusAt(ctx, left.Witness).Recoveries <= left.Recoveries {
 		return nil

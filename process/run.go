@@ -15,16 +15,14 @@ import (
 	"github.com/starlingdeploy/starling/transport"
 )
 
-// stopWithin bounds an orderly stop; after it the process ends as it is, and recovers
-// at the next start as after a crash.
+// stopWithin bounds a graceful shutdown. After it the process exits anyway, and recovers at the next start as after a crash.
 const stopWithin = 20 * time.Second
 
-// Run is one process of Starling, from top to bottom; Config.Finish comes before it. It returns when ctx ends,
-// after an orderly stop, or when a part fails. ready, if not nil, is called once
-// everything listens.
+// Run runs one Starling process. Call Config.Finish first. It returns after a graceful shutdown when ctx ends, or
+// when a component fails. ready, if not nil, is called once all listeners are open.
 //
-// One errgroup owns all that runs for as long as the process: each role, each listener, and for a
-// machine its place in a cell and what it is told of others (runMachine).
+// One errgroup owns all goroutines that live as long as the process: each role, each listener, and a machine's cell
+// membership and updates about other nodes (runMachine).
 func Run(ctx context.Context, conf *Config, log *slog.Logger, ready func(*Process)) (err error) {
 	cfg := conf.settings
 	for _, warning := range conf.Warnings() {
@@ -38,7 +36,7 @@ func Run(ctx context.Context, conf *Config, log *slog.Logger, ready func(*Proces
 		return err
 	}
 	defer unlock()
-	enrolment, err := becomeMachine(ctx, cfg, log) // with a join token, or what it left on disk
+	enrolment, err := becomeMachine(ctx, cfg, log) // from a join token, or from an earlier enrolment on disk
 	if err != nil {
 		return err
 	}
@@ -128,10 +126,10 @@ func (p *Process) startRoles(ctx context.Context, g *errgroup.Group) error {
 	return nil
 }
 
-// lockWithin is how long another process may take to end, see fsutil.Lock.
+// lockWithin is how long to wait for an exiting process to release the lock; see fsutil.Lock.
 const lockWithin = 3 * time.Second
 
-// LockDataDir takes the data directory for this process alone.
+// LockDataDir takes an exclusive lock on the data directory.
 func LockDataDir(dir string) (unlock func(), err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("data_dir: %w", err)

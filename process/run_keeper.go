@@ -9,8 +9,8 @@ import (
 	"github.com/starlingdeploy/starling/world"
 )
 
-// KeeperCommand runs a release for an agent, which alone starts it. It is no command of the command line, whose making would
-// cost each keeper memory.
+// KeeperCommand is the internal subcommand that runs a release. Only agents start it. It is not in the CLI's command
+// tree, because building the tree would cost memory in each keeper.
 const KeeperCommand = "keeper"
 
 // keeperEnv lists the environment variables that a keeper inherits from this process.

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	upgradeHealthyFor   = 5 * time.Second // that a new binary must be healthy without a break
+	upgradeHealthyFor   = 5 * time.Second // how long a new binary must be continuously healthy
 	minUpgradeTimeout   = 2 * upgradeHealthyFor
 	upgradeIdlePoll     = 3 * time.Second
 	upgradePoll         = 500 * time.Millisecond
@@ -104,7 +104,7 @@ func (p *Process) confirmTrial(ctx context.Context) error {
 	return installer.Confirm()
 }
 
-// healthy needs no leader, except for a server: a busy region must not make its machines go back.
+// healthy checks a binary on trial. Only a server needs a leader to pass: a busy region must not make its machines revert.
 func (p *Process) healthy(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, upgradeCallTimeout)
 	defer cancel()
@@ -147,7 +147,7 @@ func (p *Process) stageUpgrade(ctx context.Context, attempt string, dir func() (
 	return rpc.UpgradeStaged, binary, nil
 }
 
-// restartWith returns when the process is stopping, or if the binary cannot be activated.
+// restartWith activates a binary and requests a restart. It returns when the process is stopping, or if activation fails.
 func (p *Process) restartWith(ctx context.Context, attempt string, binary starling.Digest) error {
 	if err := upgrade.In(p.cfg.dataDir).Activate(attempt, binary, p.cfg.upgradeTimeout); err != nil {
 		return err
@@ -166,7 +166,7 @@ func (p *Process) restartWith(ctx context.Context, attempt string, binary starli
 
 // upgradeMachine is agent.Config.Upgrade.
 func (p *Process) upgradeMachine(ctx context.Context, dir, attempt string) error {
-	if !p.cfg.onlyMachine { // its turn came before the waves, which must never restart a server
+	if !p.cfg.onlyMachine { // members upgrade before the waves, which must never restart a server
 		return nil
 	}
 	for {

@@ -13,7 +13,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// confidant is this process as a server that tells machines their secrets. It implements secrets.Codec.
+// confidant verifies machines' secrets requests and encrypts a server's responses. It implements secrets.Codec.
 type confidant struct{ p *Process }
 
 // OpenAsk implements secrets.Codec.
@@ -26,7 +26,7 @@ func (c confidant) Tell(machine string, want *rpc.SecretsAsk, values rpc.SecretV
 	return cell.TellSecrets(machine, want, values, c.p.endpoint.Credentials())
 }
 
-// secretsVia returns how this machine comes to the secrets of its apps: by way of its cell.
+// secretsVia returns a function that fetches an app's secrets through this machine's cell.
 func (p *Process) secretsVia(m *cell.Member) func(context.Context, string, map[string]uint64) (map[string][]byte, error) {
 	return func(ctx context.Context, app string, versions map[string]uint64) (map[string][]byte, error) {
 		ask, read, err := cell.AskSecrets(p.cfg.region, p.cfg.name, rpc.SecretVersions{App: app, Versions: versions}, p.endpoint.Credentials())
@@ -45,11 +45,12 @@ func (p *Process) secretsVia(m *cell.Member) func(context.Context, string, map[s
 	}
 }
 
-// maxSealKeys bounds the keys of a seal_key_file: each is tried on whatever another one has sealed.
+// maxSealKeys bounds the keys of a seal_key_file, because decryption tries each in turn.
 const maxSealKeys = 16
 
-// sealKeys returns what a region's secrets are sealed with, the newest first, and the gossip keys last, which may be all there
-// is: so nobody has to hand out another secret. The file is read each time: a new key needs no restart.
+// sealKeys returns the keys that encrypt a region's secrets, newest first. The gossip keys come last and may be the
+// only ones, so operators need not distribute another secret. The file is read on each call, so a new key needs no
+// restart.
 func (p *Process) sealKeys(region string) ([][]byte, error) {
 	keys, err := readSealKeys(p.live.Load().server.sealKeyFile)
 	if err != nil {
@@ -64,7 +65,7 @@ func (p *Process) sealKeys(region string) ([][]byte, error) {
 	return keys, nil
 }
 
-// readSealKeys returns the keys of a seal_key_file; none if there is no such file named.
+// readSealKeys returns the keys of a seal_key_file, or none if no file is configured.
 func readSealKeys(file string) ([][]byte, error) {
 	if file == "" {
 		return nil, nil

@@ -12,8 +12,9 @@ import (
 	"github.com/starlingdeploy/starling/server/raftnode"
 )
 
-// settings is what an agent file comes to: every text in it is read, and every default in its place. Config.Finish makes
-// it, and what runs reads nothing else. Names of files are absolute; a rate or a size of 0 is no limit.
+// settings is the resolved form of an agent file, with all values parsed and defaults applied. Config.Finish creates
+// it, and running components read no other configuration. File paths are absolute; a rate or size of 0 means no
+// limit.
 type settings struct {
 	name, region, zone, rack string
 	roles                    []starling.Role
@@ -26,28 +27,28 @@ type settings struct {
 	advertiseErr    error  // why advertiseFrom gave no address
 	advertisedQUIC  string // host:port that others reach this process at
 
-	// Where it listens, host:port.
+	// Listen addresses, as host:port.
 	httpAddr, quicAddr string
-	metricsAddr        string // empty: nowhere
+	metricsAddr        string // empty: no listener
 	gossipAddr         string // in the region's pool
 	cellPort           int    // of gossip in this machine's cell; 0: any
 
 	join       []string            // gossip addresses in this region
-	servers    []string            // QUIC addresses of this region's servers to begin with
+	servers    []string            // initial QUIC addresses of this region's servers
 	regions    map[string][]string // QUIC addresses of other regions' servers
 	plainHTTP  bool
 	withoutACL bool
 
 	caFile, certFile, keyFile string
-	enrols                    bool // and has those files from then on
+	enrols                    bool // the machine gets those files by enrolling
 	joinToken, joinTokenFile  string
 	identity                  *IdentityBlock // in place of a join token; may be nil
 	gossip                    *GossipBlock   // nil: a machine that is given its cell's key
-	seeksServers              bool           // in the region's gossip, where the servers' own ports may be other than the usual one
+	seeksServers              bool           // discovers servers through the region's gossip, as their ports may not be the default
 
 	uploadBytesPerSecond   int64
 	downloadBytesPerSecond int64
-	cores                  int // 0: as many as Go's runtime takes
+	cores                  int // 0: the Go runtime's default
 	replicas               int // caches that hold each chunk
 
 	disableGRO        bool
@@ -87,8 +88,8 @@ type serverSettings struct {
 	hostJoins        bool
 
 	httpCertFile, httpKeyFile   string
-	enrolCertFile, enrolKeyFile string        // empty: it lets no machines enrol
-	renewCertFile, renewKeyFile string        // empty: it renews no certificates but those of machines
+	enrolCertFile, enrolKeyFile string        // empty: enrolment is disabled
+	renewCertFile, renewKeyFile string        // empty: only machines' certificates are renewed
 	nodeTTL                     time.Duration // 0: the default
 	enrolPerSecond              int           // 0: transport's default
 	machineTTL                  time.Duration // 0: the default

@@ -7,13 +7,14 @@ import (
 	"path/filepath"
 )
 
-// timerSlackNS is by how much the kernel may put off the timers of a process that moves bulk data, and no Raft.
-// A thread of Go's runtime watches the others every 20 µs while they have work, and for a while after each time that they
-// had none: where packets come every few milliseconds, that took up to a tenth of a machine's CPU time. Apps keep the usual slack.
+// timerSlackNS is how long the kernel may delay the timers of a process that transfers bulk data and does not run
+// Raft. The Go runtime's monitor thread wakes every 20 µs while other threads are busy, and for a while after each
+// idle period. With packets every few milliseconds, that took up to a tenth of a machine's CPU time. Apps keep the
+// default slack.
 const timerSlackNS = "1000000"
 
-// LoosenTimers makes the process wake up less often, if it can do with later timers. Call it at the start: a new
-// thread takes over what the one has that begins it. It needs CAP_SYS_NICE.
+// LoosenTimers raises the timer slack to reduce wake-ups, except on servers. Call it at startup: a new thread
+// inherits the slack of the thread that creates it. It needs CAP_SYS_NICE.
 func (c *Config) LoosenTimers() error {
 	if c.settings.server != nil {
 		return nil
@@ -24,7 +25,7 @@ func (c *Config) LoosenTimers() error {
 	}
 	for _, t := range threads {
 		err := os.WriteFile(filepath.Join("/proc", t.Name(), "timerslack_ns"), []byte(timerSlackNS), 0)
-		if err != nil && !errors.Is(err, os.ErrNotExist) { // else it has ended
+		if err != nil && !errors.Is(err, os.ErrNotExist) { // ErrNotExist: the thread has exited
 			return fmt.Errorf("loosen timers: %w", err)
 		}
 	}

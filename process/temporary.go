@@ -12,7 +12,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Temporary reports whether an agent's error can pass without a change of its settings, whatever its exit code.
+// Temporary reports whether an agent's error may clear without a change to its settings, whatever its exit code.
 // dataDir may be empty.
 func Temporary(err error, dataDir string) bool {
 	_, lateInterface := errors.AsType[missingInterface](err)

@@ -51,7 +51,7 @@ type unreadableConfig struct{ error }
 
 func (e unreadableConfig) Unwrap() error { return e.error }
 
-// refreshUnits brings the fixes of this release to the host's units, if this agent may write them.
+// refreshUnits updates the host's systemd units to those of this release, if the agent runs as root.
 func refreshUnits(ctx context.Context, log *slog.Logger) {
 	if os.Geteuid() != 0 {
 		return

@@ -34,12 +34,12 @@ func agentCommand() *cobra.Command {
 			if slices.Contains(files, stdio) {
 				return &exitError{exitUsage, "--config cannot be standard input, because it is read again on each reload: specify a file"}
 			}
-			hangups := make(chan os.Signal, 1) // one that comes during the start waits here
+			hangups := make(chan os.Signal, 1) // buffers a SIGHUP that arrives during startup
 			signal.Notify(hangups, syscall.SIGHUP)
 			defer signal.Stop(hangups)
 			started, service := time.Now(), underSystemd(envOf(cmd.Context()))
 			dataDir := cmp.Or(*flags.text["data-dir"], process.DataDirOf(files))
-			early := func(err error) error { // before there is a configured log
+			early := func(err error) error { // for errors before the logger is configured
 				if !service {
 					return err
 				}
@@ -61,7 +61,7 @@ func agentCommand() *cobra.Command {
 			cfg.ReloadBy(process.Reloads{Read: read, Signals: hangups})
 			log := cfg.Logger(cmd.ErrOrStderr())
 			if cfg.LogJSON {
-				slog.SetDefault(log) // libraries that print by package log
+				slog.SetDefault(log) // for libraries that use package log
 			}
 			if service {
 				refreshUnits(cmd.Context(), log)
@@ -102,7 +102,7 @@ func agentCommand() *cobra.Command {
 	return c
 }
 
-// agentFlags are the flags that stand beside an agent file.
+// agentFlags are the flags that override or extend an agent file.
 type agentFlags struct {
 	server, cache, worker, machine bool
 	logJSON                        bool
@@ -111,7 +111,7 @@ type agentFlags struct {
 	text                           map[string]*string
 }
 
-// textFlags names the flags that set one text of the configuration.
+// textFlags lists the flags that each set one string field of the configuration.
 var textFlags = []struct {
 	name, usage string
 	field       func(*process.Config) *string
@@ -144,7 +144,7 @@ func (f *agentFlags) register(c *cobra.Command) {
 	}
 }
 
-// read returns what files and flags come to.
+// read loads the agent files, applies the flags, and returns the finished configuration.
 func (f *agentFlags) read(cmd *cobra.Command, files []string, dev bool) (*process.Config, error) {
 	names := make([]string, len(files))
 	for i, file := range files {
@@ -173,7 +173,7 @@ func (f *agentFlags) read(cmd *cobra.Command, files []string, dev bool) (*proces
 	return cfg, cfg.Finish()
 }
 
-// apply sets what was given on the command line over the files.
+// apply merges the command-line flags into c. They take precedence over the files.
 func (f *agentFlags) apply(cmd *cobra.Command, c *process.Config) error {
 	for _, t := range textFlags {
 		if cmd.Flags().Changed(t.name) {
@@ -225,7 +225,7 @@ func (f *agentFlags) apply(cmd *cobra.Command, c *process.Config) error {
 	return nil
 }
 
-// joins reports whether a join token alone says what this process is to be.
+// joins reports whether --join-token was given without any role, which implies the machine role.
 func (f *agentFlags) joins(cmd *cobra.Command, c *process.Config) bool {
 	return cmd.Flags().Changed("join-token") && len(c.Roles()) == 0
 }

@@ -23,7 +23,7 @@ func appListCommand() *cobra.Command {
 			return err
 		}
 		if out, ok := cmd.OutOrStdout().(*os.File); ok && !cmd.Flags().Changed("wide") {
-			wide = isTerminal(out) // scripts keep the columns that they know
+			wide = isTerminal(out) // the columns stay unchanged for scripts
 		}
 		if !wide || a.json {
 			return a.show(cmd, apps, "APP\tHOME\tREVISION\tTARGETS", func(row func(...any)) {
@@ -84,7 +84,7 @@ func describeVersion(d *starling.DeploymentBrief) string {
 	return "commit " + versionOf(d)
 }
 
-// showAppStatus prints how one app is doing. It returns notFound if there is no such app.
+// showAppStatus prints the status of one app. It returns notFound if there is no such app.
 func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string, notFound error) error {
 	if starling.CheckName("app", app) != nil {
 		return notFound

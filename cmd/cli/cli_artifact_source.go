@@ -41,7 +41,7 @@ func (s *pushSource) trees(cmd *cobra.Command, path string) (map[string]string, 
 		}
 		dirs[arch] = filepath.Join(path, arch)
 		if _, err := os.Stat(dirs[arch]); err != nil && s.image {
-			dirs[arch] = path // an index
+			dirs[arch] = path // a multi-architecture image index
 		}
 	}
 	if len(dirs) == 0 {

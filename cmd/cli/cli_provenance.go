@@ -50,7 +50,7 @@ func artifactProvenanceCommand() *cobra.Command {
 	return c
 }
 
-// fetchAttestations returns the statement of a deployment, or those of an artifact: one at least.
+// fetchAttestations returns the attestations of a deployment or an artifact. It fails if there are none.
 func fetchAttestations(ctx context.Context, c *client.Client, of string) ([]*starling.Attestation, error) {
 	if strings.HasPrefix(of, "d-") {
 		p, err := c.Provenance(ctx, of)

@@ -66,7 +66,7 @@ It exits 1 at the timeout.`,
 	return c
 }
 
-// readiness returns an error only where waiting cannot help.
+// readiness queries the local agent for the health of its apps. It returns an error only if a retry cannot help.
 func readiness(ctx context.Context, dataDir string, required []string) (healthy []string, waiting string, err error) {
 	r, err := process.Readiness(ctx, dataDir)
 	if errors.Is(err, fs.ErrPermission) {

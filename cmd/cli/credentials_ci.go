@@ -17,13 +17,13 @@ import (
 
 const (
 	envIDToken = "STARLING_ID_TOKEN"
-	// The job names the audience. If the server did, it could get itself a token for another service.
+	// The job sets the audience. If the server chose it, the server could obtain a token for another service.
 	envAudience = "STARLING_AUDIENCE"
 
 	maxIDTokenBytes = 64 << 10
 )
 
-// jobSession is the session of a job of CI. It is never on disk.
+// jobSession is a CI job's session. It is never written to disk.
 type jobSession struct {
 	api *client.Client
 	env Env

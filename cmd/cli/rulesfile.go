@@ -23,7 +23,7 @@ type ruleBlock struct {
 	Private     bool              `hcl:"private,optional"`
 }
 
-// parseRulesFile reads rules; name is for messages, which carry the line.
+// parseRulesFile parses access rules. Errors include name and the line number.
 func parseRulesFile(name string, src []byte) ([]starling.Rule, error) {
 	var file struct {
 		Rules []ruleBlock `hcl:"rule,block"`

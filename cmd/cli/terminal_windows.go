@@ -16,7 +16,7 @@ func hideTyping(tty *os.File) (show func() error, err error) {
 	return func() error { return windows.SetConsoleMode(console, was) }, windows.SetConsoleMode(console, was&^windows.ENABLE_ECHO_INPUT)
 }
 
-// enableEscapes asks a console to obey escape sequences, and reports whether it will.
+// enableEscapes enables escape sequences on a console, and reports whether that succeeded.
 func enableEscapes(f *os.File) bool {
 	console := windows.Handle(f.Fd())
 	var mode uint32

@@ -6,25 +6,25 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// leaverSilence is how long a machine that is to stop an app may say nothing of it. It speaks within
-// a second of hearing the goal; programs of level 2 fall silent instead, and are not awaited after this.
+// leaverSilence is how long to wait for a report from a machine that must stop an app. Agents report within a second
+// of receiving the goal. Agents of level 2 stop reporting instead, and are not awaited after this timeout.
 const leaverSilence = 20 * time.Second
 
-// aimAt notes that a machine is counted for the present goal.
+// aimAt records that a machine is counted for the current goal.
 func (a *appTally) aimAt(n *starling.Node, due bool) target {
 	e := a.entry(n.Name)
 	e.aimed = a.goal
 	return target{entry: e, due: due}
 }
 
-// saysLeaving reports whether a machine that the goal does not target says that it has the app.
+// saysLeaving reports whether a machine that the goal does not target has reported that it has the app.
 func (a *appTally) saysLeaving(node string) bool {
 	e := a.entries[node]
 	return e != nil && e.report.Leaving && e.report.Generation == a.goal.Generation
 }
 
-// countLeavers adds the machines from which the goal takes the app away. As with targets, those
-// that failed count as due, and those that have stopped it only once their turn has come.
+// countLeavers counts the machines from which the goal removes the app. As with targets, a failed machine always
+// counts as due, and one that has stopped the app counts as stopped only once its wave has started.
 func (a *appTally) countLeavers(region string, now time.Time) {
 	a.until = time.Time{}
 	c := &a.merged.Counts

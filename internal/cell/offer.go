@@ -9,11 +9,11 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Gossip waits for its beat, and a server that follows learns of a commit up to 100 ms after the leader. So the relay
-// that has news first offers them: to the other relays, and in a small cell to everybody. An offer is an ordinary
-// question for news, whose cursor shows that the caller is ahead. Whoever misses it hears the gossip.
+// Gossip is only sent at intervals, and a follower learns of a commit up to 100 ms after the leader. So the first
+// relay to receive a new feed offers it to the other relays, and in a small cell to all members. An offer is an
+// ordinary feed request whose cursor shows that the caller is ahead. A member that misses it is notified by gossip.
 
-// offer tells of the feed that a server has just given.
+// offer notifies other members of the feed that this relay has just received from a server.
 func (b *Brain) offer() {
 	if b.rank < 0 {
 		return
@@ -26,14 +26,15 @@ func (b *Brain) offer() {
 	}
 }
 
-// offered has a relay that is ahead asked at once. Its index is not remembered: a wrong one costs one question.
+// offered schedules an immediate feed request to a relay that is ahead. The offered index is discarded afterwards,
+// so a wrong one costs one request.
 func (b *Brain) offered(ev Offered) {
 	if ev.Index > b.index() && slices.Contains(b.view.relays, ev.By) {
 		b.hear.offer = ev
 	}
 }
 
-// takeOffer asks for what was offered, unless it has come meanwhile.
+// takeOffer requests the offered feed, unless it has arrived in the meantime.
 func (b *Brain) takeOffer() {
 	h := &b.hear
 	if h.asking || h.offer.Index <= b.index() {
@@ -46,13 +47,14 @@ func (b *Brain) takeOffer() {
 	h.offer = Offered{}
 }
 
-// bySize shortens a wait that spares relays and servers in a full cell, so that a smaller one loads them no more.
+// bySize scales a delay down by the cell's size. The full delay limits the load that a full cell puts on relays and
+// servers, and a smaller cell stays within that load.
 func (b *Brain) bySize(full time.Duration) time.Duration {
 	members := min(max(b.view.alive, fewMembers), manyMembers)
 	return full * time.Duration(members) / manyMembers
 }
 
-// offer makes an offer, unless one to that member is under way. The lock is held.
+// offer sends an offer, unless one to that member is in flight. The caller holds m.mu.
 func (m *Member) offer(to starling.Node, have rpc.FeedCursor) {
 	if m.offering[to.Name] || len(m.offering) >= maxOffers {
 		return
@@ -70,7 +72,7 @@ func (m *Member) offer(to starling.Node, have rpc.FeedCursor) {
 	})
 }
 
-// answer answers a question for news, which may be an offer.
+// answer handles a feed request, which may be an offer.
 func (m *Member) answer(caller string, have rpc.FeedCursor) rpc.CellFeedResponse {
 	m.mu.Lock()
 	r, ahead := m.brain.Answer(caller, have), have.Index > m.brain.index()

@@ -40,7 +40,7 @@ type ReportsPulled struct {
 func (PullReports) effect()  {}
 func (ReportsPulled) event() {}
 
-// await lists a machine for pulls unless it has done all that the goal asks of it so far.
+// await marks a machine's report as awaited, unless the machine has done all that the goal requires of it so far.
 func (a *appTally) await(m target) {
 	r := &m.entry.report
 	done := r.State == starling.MachineHealthy || r.State == starling.MachineFailed || r.State == starling.MachineStaged && !m.due
@@ -56,7 +56,7 @@ type overdueReport struct {
 	since time.Time
 }
 
-// overdue returns such reports, the oldest first, and whether any report is awaited at all.
+// overdue returns the overdue reports, oldest first, and whether any report is awaited at all.
 func (t *Tally) overdue(goals []*starling.Goal, now time.Time) (out []overdueReport, awaited bool) {
 	for _, g := range goals {
 		a := t.apps[g.App]
@@ -142,9 +142,9 @@ func (b *Brain) AnswerPull(now time.Time, caller string, apps []string) (rpc.Pul
 	return out, nil
 }
 
-// reportsPulled records an answer. After a failure the reports remain awaited, and are pulled again.
+// reportsPulled records the response to a pull. After a failure the reports remain awaited, and are pulled again.
 func (b *Brain) reportsPulled(ev ReportsPulled) {
 	if ev.Err == nil && len(ev.Response.Reports) <= len(ev.Sent.Apps) {
-		_, _ = b.Take(b.now, ev.Sent.From.Name, ev.Response.Seq, ev.Response.Reports) // a refusal is such a failure
+		_, _ = b.Take(b.now, ev.Sent.From.Name, ev.Response.Seq, ev.Response.Reports) // rejected reports are pulled again
 	}
 }

@@ -22,7 +22,7 @@ type Pushed struct {
 
 func (Pushed) event() {}
 
-// pushed takes the feed, announces it whether or not this member is a relay, and ends the pauses between calls to servers.
+// pushed accepts the feed, announces it whether or not this member is a relay, and ends the backoff for calls to servers.
 func (b *Brain) pushed(ev Pushed) {
 	if b.accept(ev.Feed, ev.Signed) && b.rank < 0 && b.place.Cell != "" {
 		b.do(Announce{ev.Feed.Index})
@@ -30,7 +30,7 @@ func (b *Brain) pushed(ev Pushed) {
 	b.up.at = time.Time{}
 }
 
-// servePush answers a request without a feed too, with which a server tests the connection.
+// servePush handles a feed pushed by a server. It also accepts an empty request, which servers use as a connection test.
 func (m *Member) servePush(r *http.Request, caller starling.Identity) (any, error) {
 	var res rpc.PushResponse
 	m.mu.Lock()

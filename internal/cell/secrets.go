@@ -15,21 +15,21 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// A machine that is to run a release asks for its secrets once, by way of a relay: a fleet costs its servers no
-// connections that they do not have, and no log entry. It signs the question, which holds a fresh public key, with its
-// certificate. A server sees by the state that the machine is a target, seals the values to that key (HPKE, RFC 9180:
-// X25519, HKDF-SHA256, AES-256-GCM) and signs what comes out. So relays carry what they can neither read nor forge, nobody gains
-// by keeping it, and the keys of certificates, which sign only, need not be fit for anything else.
+// A machine requests a release's secrets once, through a relay, so the servers need no additional connections and no
+// log entry. The request contains a fresh public key and is signed with the machine's certificate. A server checks
+// in its state that the machine is a target, encrypts the values to that key (HPKE, RFC 9180: X25519, HKDF-SHA256,
+// AES-256-GCM) and signs the ciphertext. Relays can therefore neither read nor forge the response, a recorded one is
+// useless, and certificate keys only need to support signing.
 const (
 	askContext     = "starling/1 secrets asked for"
 	answerContext  = "starling/1 secrets told"
 	secretsInfo    = "starling/1 secrets of %s for machine %s of %s"
-	secretsWithin  = 10 * time.Second // one way of several
-	maxSecretAsks  = 64               // that a relay passes on at a time
-	maxSecretTries = 3                // members that are asked before a server is
+	secretsWithin  = 10 * time.Second // timeout for each relay or server
+	maxSecretAsks  = 64               // requests that a relay forwards concurrently
+	maxSecretTries = 3                // relays to try before calling a server directly
 )
 
-// AskSecrets returns a machine's question for an app's secrets, and what reads the answer to it.
+// AskSecrets returns a machine's signed request for an app's secrets, and a function that verifies and decrypts the response.
 func AskSecrets(region, machine string, want rpc.SecretVersions, by Signer) (ask rpc.SignedText, read func(rpc.SignedText, Verifier, time.Time) (rpc.SecretValues, error), err error) {
 	key, err := hpke.DHKEM(ecdh.X25519()).GenerateKey()
 	if err != nil {
@@ -59,7 +59,7 @@ func AskSecrets(region, machine string, want rpc.SecretVersions, by Signer) (ask
 	}, nil
 }
 
-// OpenAsk returns who asks for which secrets, if a machine of that region has signed it.
+// OpenAsk verifies that a machine of the region signed a secrets request, and returns the machine and the request.
 func OpenAsk(ask rpc.SignedText, region string, by Verifier, at time.Time) (machine starling.Identity, want rpc.SecretsAsk, err error) {
 	id, err := by.VerifyText(askContext, ask.Payload, ask.Signature, ask.Chain, at)
 	if err != nil {
@@ -74,7 +74,7 @@ func OpenAsk(ask rpc.SignedText, region string, by Verifier, at time.Time) (mach
 	return id, want, nil
 }
 
-// TellSecrets seals values for the machine that has asked for them.
+// TellSecrets encrypts values for the requesting machine, and signs the result.
 func TellSecrets(machine string, want *rpc.SecretsAsk, values rpc.SecretValues, by Signer) (rpc.SignedText, error) {
 	to, err := hpke.DHKEM(ecdh.X25519()).NewPublicKey(want.Key)
 	if err != nil {
@@ -99,7 +99,7 @@ func signText(context string, payload []byte, by Signer) rpc.SignedText {
 	return rpc.SignedText{Payload: payload, Signature: by.SignText(context, payload), Chain: by.Chain()}
 }
 
-// Secrets has a server answer a question of AskSecrets: by way of a relay, or where none helps, directly.
+// Secrets sends a request from AskSecrets to a server: through a relay, or directly if no relay succeeds.
 func (m *Member) Secrets(ctx context.Context, ask rpc.SignedText) (rpc.SignedText, error) {
 	m.mu.Lock()
 	var relays []starling.Node
@@ -118,7 +118,7 @@ func (m *Member) Secrets(ctx context.Context, ask rpc.SignedText) (rpc.SignedTex
 		if err == nil || isVerdict(err) || ctx.Err() != nil {
 			return told, err
 		}
-		failed = errors.Join(failed, fmt.Errorf("relay %s: %w", to.Name, err)) // it may be of a program without secrets
+		failed = errors.Join(failed, fmt.Errorf("relay %s: %w", to.Name, err)) // its version may not support secrets
 	}
 	told, err := m.askServers(ctx, ask)
 	if err != nil && !isVerdict(err) {
@@ -127,7 +127,7 @@ func (m *Member) Secrets(ctx context.Context, ask rpc.SignedText) (rpc.SignedTex
 	return told, err
 }
 
-// askServers asks the servers that this member knows, one after the other.
+// askServers tries a secrets request on each known server in turn.
 func (m *Member) askServers(ctx context.Context, ask rpc.SignedText) (rpc.SignedText, error) {
 	m.mu.Lock()
 	var servers []string
@@ -155,12 +155,12 @@ func within(ctx context.Context, ask func(context.Context) (rpc.SignedText, erro
 	return ask(ctx)
 }
 
-// isVerdict reports whether a server has decided that there are no secrets for who asks.
+// isVerdict reports whether err is a server's final rejection of a secrets request.
 func isVerdict(err error) bool {
 	return rpc.Refused(err) || errors.Is(err, starling.ErrConflict) || starling.IsInvalid(err)
 }
 
-// serveSecrets passes a question on, and what a server answers.
+// serveSecrets forwards a secrets request to a server and returns the response.
 func (m *Member) serveSecrets(r *http.Request, _ starling.Identity) (any, error) {
 	select {
 	case m.asking <- struct{}{}:

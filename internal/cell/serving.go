@@ -9,8 +9,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Serving tells who serves an app, as far as members have reported. The leader asks when CellApp.Serving has changed.
-// ErrUnavailable: this member does not speak for the cell.
+// Serving lists the members that have reported serving an app. The leader requests it when CellApp.Serving has
+// changed. ErrUnavailable: this member is not the cell's speaker.
 func (b *Brain) Serving(app string) (rpc.CellServing, error) {
 	o := b.speaker
 	if o == nil || !o.speaking {

@@ -6,10 +6,10 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// ignoresRankLimits reports whether the machine's agent is known to go by the cutoff alone.
+// ignoresRankLimits reports whether the machine's agent is known to use only the cutoff, and not rank limits.
 func (e *entry) ignoresRankLimits() bool { return e.report.Node != "" && !e.report.RankLimits }
 
-// selects reports whether a machine's agent finds itself in the waves so far.
+// selects reports whether the waves so far include a machine, by the rule that its agent applies.
 func (a *appTally) selects(region string, n *starling.Node, leaving bool) bool {
 	if a.entry(n.Name).ignoresRankLimits() {
 		return a.goal.Cutoff.Selects(n.Name, a.goal.Deployment)
@@ -17,7 +17,8 @@ func (a *appTally) selects(region string, n *starling.Node, leaving bool) bool {
 	return a.goal.Selects(&starling.Node{Name: n.Name, Region: region, Zone: n.Zone}, leaving)
 }
 
-// noteWaveSupport tells the leader whether it may select the cell's machines by zone, while that matters.
+// noteWaveSupport records in the cell's report whether the leader may select its machines by zone. It does so only
+// during a rollout with several waves.
 func (a *appTally) noteWaveSupport(members []starling.Node) {
 	if len(a.goal.Deploy.Strategy.Waves) < 2 || a.goal.Cutoff == starling.CutoffAll {
 		return

@@ -19,9 +19,9 @@ const (
 	attemptTimeout = 15 * time.Second
 )
 
-// Start returns when the machine has a certificate with which it can run its apps. That of an enrolled machine need not
-// be valid now, because neither a wrong clock nor the absence of servers may keep apps down: AwaitValid must follow.
-// Errors are those of Credentials.
+// Start returns once the machine has a certificate with which it can run its apps. An enrolled machine's certificate
+// need not be valid now, because neither a wrong clock nor unreachable servers may keep apps down. The caller must
+// call AwaitValid next. Start returns the same errors as Credentials.
 func (c *Config) Start(ctx context.Context) error {
 	have := c.own()
 	if have == nil || have.Valid(c.now()) == nil {
@@ -42,8 +42,9 @@ func (c *Config) Start(ctx context.Context) error {
 	return nil
 }
 
-// AwaitValid returns valid credentials, for a machine that Start has let start. While its certificate is not valid it asks
-// for another, since the clock that was wrong may have been the issuer's. Only a refusal that no clock explains ends it.
+// AwaitValid waits for valid credentials after Start has succeeded. While the certificate is invalid it requests a
+// new one, since the issuer's clock may have been the wrong one. It retries failed requests, except for a refusal
+// that a wrong clock cannot explain.
 func (c *Config) AwaitValid(ctx context.Context) (*pki.Credentials, error) {
 	for logged := false; ; logged = true {
 		have := c.own()
@@ -73,7 +74,7 @@ func (c *Config) AwaitValid(ctx context.Context) (*pki.Credentials, error) {
 	}
 }
 
-// own returns the saved credentials if they are this machine's, or nil. Credentials reports what is wrong with others.
+// own returns the saved credentials if they are this machine's, or nil. In that case Credentials reports any error.
 func (c *Config) own() *pki.Credentials {
 	kept, err := Read(c.Dir)
 	if err != nil {

@@ -42,7 +42,7 @@ type pacer struct {
 	measuredAt time.Time
 }
 
-// pause waits as long as is due after sending packet, or until closed is.
+// pause sleeps for the pacing delay after packet was sent. It returns early on shutdown.
 func (p *pacer) pause(packet []byte, closed <-chan struct{}) {
 	if len(packet) < minPacedBytes || !p.isBroadcast(packet) {
 		return
@@ -55,7 +55,7 @@ func (p *pacer) pause(packet []byte, closed <-chan struct{}) {
 	}
 }
 
-// due is never zero, so that the delay is still measured on an idle host.
+// due returns the length of the next pause. It is never zero, so that lateness is still measured on an idle host.
 func (p *pacer) due() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -72,8 +72,8 @@ func (p *pacer) observe(lateness time.Duration) {
 	p.lateness += (min(lateness, maxPause/pauseGain+idleLateness) - p.lateness) / 4
 }
 
-// isBroadcast reports whether an outgoing packet holds nothing but gossip. Probes carry gossip too, behind their
-// own message, so the size does not tell. What it cannot read counts as a probe.
+// isBroadcast reports whether an outgoing packet contains only gossip. Gossip is also piggybacked on probes, so size
+// does not distinguish them. A packet that cannot be parsed counts as a probe.
 func (p *pacer) isBroadcast(packet []byte) bool {
 	const checksumBytes, compoundHeaderBytes, lengthBytes = 5, 2, 2
 	b := p.decrypt(packet)

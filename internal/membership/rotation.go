@@ -13,8 +13,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// tagConfigured is the reserved tag with the ID of the key in a member's agent file. Servers without it are of a version
-// that derives other keys from that one, whichever is in use.
+// tagConfigured is the reserved tag with the ID of the key in a member's agent file. Servers without the tag run an
+// older version, which derives other keys from the configured key, regardless of the key in use.
 const tagConfigured = "key"
 
 // OwnKeys returns this member's keys, the one in use first. It is a copy: the keyring shifts its own list when a key is removed.
@@ -25,12 +25,12 @@ func (p *Pool) OwnKeys() [][]byte {
 	return slices.Clone(p.ring.GetKeys())
 }
 
-// SetConfigured tells the others which key stands in the place of Config.Key now. The keyring stays as it is.
+// SetConfigured announces the ID of the key that has replaced Config.Key. It does not change the keyring.
 func (p *Pool) SetConfigured(key []byte) error {
 	return p.SetTag(tagConfigured, starling.GossipKeyID(key))
 }
 
-// Keyring asks all members for their keys. That some do not answer is a warning.
+// Keyring queries all members for their keys. If only some respond, the result includes a warning.
 func (p *Pool) Keyring() (*starling.Keyring, error) {
 	r, err := p.Keys()
 	if err != nil && r.Answered == 0 {
@@ -52,7 +52,7 @@ func (p *Pool) Keyring() (*starling.Keyring, error) {
 	var stale, away []string
 	for _, m := range p.serf.Members() {
 		switch n, id := decodeNode(&m), m.Tags[prefixOwned+tagConfigured]; {
-		case n.Has(starling.RoleMachine): // it has only looked for servers
+		case n.Has(starling.RoleMachine): // machines join only to discover servers
 		case !n.Alive:
 			away = append(away, m.Name)
 		case id != "":
@@ -80,7 +80,7 @@ func named(names []string) string {
 	return starling.Clip(strings.Join(names, ", "), starling.MaxReasonBytes)
 }
 
-// explain adds to the error of an operation what members have said.
+// explain adds the problems that members reported to an operation's error.
 func (r *KeyReport) explain(err error) error {
 	var said []string
 	for name, problem := range r.Problems {
@@ -89,8 +89,8 @@ func (r *KeyReport) explain(err error) error {
 	return fmt.Errorf("%w (%s)", err, cmp.Or(named(said), "the other members did not respond"))
 }
 
-// ChangeKeyring takes one step of a rotation at all members, and calls before just ahead of it. ErrConflict: the step would cut
-// somebody off, or not all have taken it.
+// ChangeKeyring performs one step of a key rotation on all members, and calls before immediately beforehand.
+// ErrConflict: the step would disconnect a member, or not all members completed it.
 func (p *Pool) ChangeKeyring(c starling.KeyringChange, before func() error) error {
 	step, ok := map[starling.KeyStep]func([]byte) (KeyReport, error){
 		starling.KeyInstall: p.InstallKey, starling.KeyUse: p.UseKey, starling.KeyRemove: p.RemoveKey,
@@ -118,7 +118,7 @@ func (p *Pool) ChangeKeyring(c starling.KeyringChange, before func() error) erro
 	return nil
 }
 
-// find returns the key that text is, or whose ID it is.
+// find resolves text, which is a base64 key or the ID of an installed key.
 func (r *KeyReport) find(text string) ([]byte, error) {
 	if key, err := base64.StdEncoding.DecodeString(text); err == nil && memberlist.ValidateKey(key) == nil {
 		return key, nil
@@ -132,7 +132,7 @@ func (r *KeyReport) find(text string) ([]byte, error) {
 		"is neither base64 of 16, 24 or 32 bytes nor the ID of an installed key")
 }
 
-// allows refuses a step out of its turn.
+// allows returns an error if a step is out of order or would exceed the limit on keys.
 func (r *KeyReport) allows(step starling.KeyStep, key []byte) error {
 	id, held, used := starling.GossipKeyID(key), r.Keys[encodeKey(key)], r.Primary[encodeKey(key)]
 	switch {
@@ -146,8 +146,8 @@ func (r *KeyReport) allows(step starling.KeyStep, key []byte) error {
 	return nil
 }
 
-// serversFollow refuses while there is a server that would go on with the old key, and so give machines other keys for their
-// cells than the rest.
+// serversFollow returns an error if a server would keep using the old key, and would therefore give machines
+// different cell keys than the other servers do.
 func (p *Pool) serversFollow() error {
 	for _, n := range p.Members() {
 		switch {

@@ -21,7 +21,7 @@ import (
 const (
 	maxDatagramBytes   = 64 << 10
 	socketBufferBytes  = 2 << 20
-	minDialTimeout     = time.Second // with a grace
+	minDialTimeout     = time.Second // applies only if grace is set
 	dialTick           = 100 * time.Millisecond
 	socketFailurePause = 100 * time.Millisecond // after a failed read or accept
 )

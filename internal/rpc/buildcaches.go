@@ -6,19 +6,19 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// MaxBuildCaches bounds those that a worker lists, the newest first.
+// MaxBuildCaches bounds the build caches that a worker lists, newest first.
 const MaxBuildCaches = 256
 
-// BuildCache is an app's folder /cache, as a successful build has left it.
+// BuildCache describes an app's /cache directory after a successful build.
 type BuildCache struct {
 	App        string          `json:"app"`
-	Deployment string          `json:"deployment"`     // whose build it was
+	Deployment string          `json:"deployment"`     // the deployment whose build produced it
 	Lease      uint64          `json:"lease"`          // of that build: a higher one is newer
 	Index      starling.Digest `json:"index,omitzero"` // of the copy that the region's caches have; zero: only the worker has it
 }
 
-// SavedCache tells the leader of a copy, also when the build's lease is over. ErrNotFound: the leader runs a program of
-// before, or has forgotten the deployment.
+// SavedCache reports a saved build cache to the leader, even after the build's lease has ended. ErrNotFound: the
+// leader runs an earlier release, or no longer has the deployment.
 func (c *Client) SavedCache(ctx context.Context, saved BuildCache) error {
 	return RouteBuildCache.WithID(saved.Deployment).Send(ctx, c, saved)
 }

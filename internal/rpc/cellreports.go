@@ -18,7 +18,7 @@ const (
 	SuspectGrace = 20 * time.Second
 )
 
-// PulledReports answers RouteCellPull.
+// PulledReports is the response of RouteCellPull.
 type PulledReports struct {
 	Seq     uint64                   `json:"seq"` // from the same sequence as the member's posts
 	Reports []starling.MachineReport `json:"reports,omitempty"`

@@ -4,8 +4,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// TagCertificates is the tag of a server in a Feed that changes with its certificates. So every change makes a new edition,
-// signed with certificates in force, and machines know when to report theirs.
+// TagCertificates is a server's tag in a Feed, and changes with the server's certificates. Every change therefore
+// produces a new feed, signed with current certificates, and prompts machines to report their own.
 const TagCertificates = "certificates"
 
 // Bounds of a CertificateReport.
@@ -14,14 +14,14 @@ const (
 	MaxCertificateReportBytes = 4 << 10
 )
 
-// CertificateReport tells the leader what the caller holds.
+// CertificateReport describes the caller's certificates to the leader.
 type CertificateReport struct {
 	starling.Holding
 	Expiries []starling.Expiry `json:"expiries,omitempty"`
 }
 
-// CertificateAdvice is its answer.
+// CertificateAdvice is the response to a CertificateReport.
 type CertificateAdvice struct {
-	Renew bool `json:"renew,omitempty"` // now: the servers have another authority, or another ca.pem
-	Again bool `json:"again,omitempty"` // report once more: the leader is new, and cannot tell yet
+	Renew bool `json:"renew,omitempty"` // renew now: the servers have a different authority or ca.pem
+	Again bool `json:"again,omitempty"` // report again: the leader is new and cannot decide yet
 }

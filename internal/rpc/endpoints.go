@@ -7,14 +7,14 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Endpoints is the answer.
+// Endpoints is the response of RouteEndpoints.
 type Endpoints struct {
-	Index uint64              `json:"index"` // another one once the list is another
+	Index uint64              `json:"index"` // changes whenever the list does
 	Same  bool                `json:"same,omitempty"`
-	List  []starling.Endpoint `json:"list,omitempty"` // by machine, starling.MaxEndpoints at most; none if the caller has the same
+	List  []starling.Endpoint `json:"list,omitempty"` // by machine, at most starling.MaxEndpoints; empty if the caller's list is current
 }
 
-// Endpoints returns who serves an app in the called region as soon as that is not what index stands for, or after wait.
+// Endpoints long-polls an app's endpoints in the called region. It returns once their index differs from index, or after wait.
 func (c *Client) Endpoints(ctx context.Context, app string, index uint64, wait time.Duration) (Endpoints, error) {
 	q := blocking(index, wait)
 	q.Set("app", app)

@@ -20,7 +20,7 @@ type FeedChanges struct {
 	Rest      json.RawMessage            `json:"rest"`            // the payload with an empty list of goals
 	Goals     map[string]json.RawMessage `json:"goals,omitempty"` // added or changed, by app
 	Removed   []string                   `json:"removed,omitempty"`
-	Digest    starling.Digest            `json:"digest"` // of the payload: tells a wrong base from a bad signature
+	Digest    starling.Digest            `json:"digest"` // of the payload: distinguishes a wrong base from a bad signature
 	Signature []byte                     `json:"signature"`
 	Chain     [][]byte                   `json:"chain"`
 }

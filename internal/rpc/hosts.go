@@ -17,7 +17,7 @@ type ProbeRequest struct {
 	Ports []portcheck.Port `json:"ports,omitempty"`
 }
 
-// ProbeResponse is how a server sees the caller.
+// ProbeResponse is the result of a server's probe of the caller.
 type ProbeResponse struct {
 	SeenAs string            `json:"seen_as"` // IP address
 	Closed []portcheck.Port  `json:"closed,omitempty"`
@@ -28,7 +28,7 @@ type ProbeResponse struct {
 	Tags   map[string]string `json:"tags,omitempty"`   // of the token
 }
 
-// JoinHostRequest asks for what a host needs to run the roles of its token.
+// JoinHostRequest requests the files and settings that a host needs for the roles of its token.
 type JoinHostRequest struct {
 	Token string `json:"token"`
 	Host  string `json:"host"`

@@ -17,8 +17,9 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Routes that a machine serves to the servers of its region, on streams of a kind of their own. A server passes on what comes
-// from servers of other regions below ViaServer. All take ?machine= and ?app=, and answer with lines of JSON.
+// Routes that a machine serves to the servers of its region, on a dedicated stream kind. A server forwards requests
+// from other regions' servers, which use the prefix ViaServer. All take ?machine= and ?app=, and respond with JSON
+// lines.
 const (
 	RouteMachineApp    = "GET /app/v1/state"  // one AppState
 	RouteMachineOutput = "GET /app/v1/output" // OutputParts; ?tail=, ?follow=, ?after=, ?process=
@@ -27,38 +28,38 @@ const (
 	ViaServer = "/machine"
 )
 
-// StreamAliveEvery is how often a stream says something, if only that it goes on.
+// StreamAliveEvery is the keep-alive interval of a stream.
 const StreamAliveEvery = 10 * time.Second
 
 const maxStreamLineBytes = 1 << 20
 
-// AppMachines is where an app runs in a region.
+// AppMachines lists the machines that run an app in a region.
 type AppMachines struct {
 	Total    int      `json:"total"`              // targets that are alive
 	Machines []string `json:"machines,omitempty"` // MaxAppMachines of them at most, by name
-	Dead     []string `json:"dead,omitempty"`     // of the one that was asked for: it is known, and not alive
+	Dead     []string `json:"dead,omitempty"`     // the requested machine, if it is known but not alive
 }
 
-// MaxAppMachines bounds the names in an answer.
+// MaxAppMachines bounds the machine names in a response.
 const MaxAppMachines = 256
 
-// AppState is how an app does on a machine.
+// AppState is an app's status on a machine.
 type AppState struct {
-	Deployment string `json:"deployment,omitempty"` // whose release runs; empty: none does
+	Deployment string `json:"deployment,omitempty"` // the deployment whose release is running; empty: none
 	Well       bool   `json:"well,omitempty"`
-	Reason     string `json:"reason,omitempty"` // why it is not
+	Reason     string `json:"reason,omitempty"` // why Well is false
 }
 
-// OutputPart is a piece of what an app has printed on a machine. One without text or note only says that the stream goes on.
+// OutputPart is a piece of an app's output on a machine. A part without text or note is a keep-alive.
 type OutputPart struct {
 	Text string `json:"text,omitempty"`
 	Note string `json:"note,omitempty"`
-	At   string `json:"at,omitempty"` // the place after it
+	At   string `json:"at,omitempty"` // the log position after this part
 	// Masked is set if the machine masked secrets in all of the app's log files when it wrote them.
 	Masked bool `json:"masked,omitempty"`
 }
 
-// AppMachines asks a region's leader which machines run an app, or for one machine if that is not empty.
+// AppMachines queries a region's leader for the machines that run an app, or only for machine if that is not empty.
 func (c *Client) AppMachines(ctx context.Context, app, machine string) (AppMachines, error) {
 	q := url.Values{"app": {app}}
 	if machine != "" {
@@ -67,14 +68,14 @@ func (c *Client) AppMachines(ctx context.Context, app, machine string) (AppMachi
 	return RouteAppMachines.WithQuery(q).Call(ctx, c, None{})
 }
 
-// Lines is a stream of lines of JSON. Whoever has one closes it.
+// Lines is a stream of JSON lines. The caller must close it.
 type Lines struct {
 	body io.Closer
 	scan *bufio.Scanner
 	end  context.CancelFunc
 }
 
-// Next reads the next line into v. io.EOF: that was all.
+// Next decodes the next line into v. It returns io.EOF at the end of the stream.
 func (l *Lines) Next(v any) error {
 	line, err := l.Raw()
 	if err != nil {
@@ -83,7 +84,7 @@ func (l *Lines) Next(v any) error {
 	return json.Unmarshal(line, v)
 }
 
-// Raw reads the next line as it is, without its end. It is good until the next call.
+// Raw returns the next line undecoded, without its line ending. The slice is valid until the next call.
 func (l *Lines) Raw() ([]byte, error) {
 	if l.scan.Scan() {
 		return l.scan.Bytes(), nil
@@ -94,18 +95,18 @@ func (l *Lines) Raw() ([]byte, error) {
 	return nil, io.EOF
 }
 
-// Close ends the stream, and what the other side does for it.
+// Close closes the stream and cancels the request.
 func (l *Lines) Close() error {
 	l.end()
 	return l.body.Close()
 }
 
-// MachineQuery names an app on a machine.
+// MachineQuery returns the query parameters that select an app on a machine.
 func MachineQuery(machine, app string) url.Values {
 	return url.Values{"machine": {machine}, "app": {app}}
 }
 
-// OutputQuery is MachineQuery for what the app prints after a place.
+// OutputQuery extends MachineQuery to select the app's output after a log position.
 func OutputQuery(machine string, ask *starling.OutputQuery, tail int, after string) url.Values {
 	q := MachineQuery(machine, ask.App)
 	q.Set("tail", strconv.Itoa(tail))
@@ -128,14 +129,14 @@ func OutputQuery(machine string, ask *starling.OutputQuery, tail int, after stri
 // StreamWithin is how long a stream may take to begin.
 const StreamWithin = 5 * time.Second
 
-// Stream asks one of a machine's routes; via is empty or ViaServer. The stream ends with ctx.
+// Stream calls one of a machine's routes; via is empty or ViaServer. The stream ends with ctx.
 func (c *Client) Stream(ctx context.Context, via, route string, q url.Values, body io.Reader) (*Lines, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	slow := fmt.Errorf("%w: no answer within %s", starling.ErrUnavailable, StreamWithin)
 	late := time.AfterFunc(StreamWithin, func() { cancel(slow) })
 	res, err := c.open(ctx, via, route, q, body)
 	if !late.Stop() || err != nil {
-		if err == nil { // it came at the very moment
+		if err == nil { // the response arrived just as the timer fired
 			_, err = res.Body.Close(), slow
 		}
 		if cause := context.Cause(ctx); cause != nil {
@@ -149,7 +150,7 @@ func (c *Client) Stream(ctx context.Context, via, route string, q url.Values, bo
 	return &Lines{res.Body, scan, func() { cancel(nil) }}, nil
 }
 
-// open returns an answer that is no problem, to be read and closed.
+// open sends a request and returns the response if it is successful. The caller must close its body.
 func (c *Client) open(ctx context.Context, via, route string, q url.Values, body io.Reader) (*http.Response, error) {
 	method, path, _ := strings.Cut(route, " ")
 	if len(q) > 0 {
@@ -174,13 +175,13 @@ func (c *Client) open(ctx context.Context, via, route string, q url.Values, body
 	return nil, decodeProblem(res.StatusCode, b)
 }
 
-// LineWriter answers with a stream of lines.
+// LineWriter writes a response as a stream of JSON lines.
 type LineWriter struct {
 	w  http.ResponseWriter
 	rc *http.ResponseController
 }
 
-// streamWithin is how long a reader may take for a line.
+// streamWithin is the write timeout for one line.
 const streamWithin = time.Minute
 
 // WriteLines begins a stream of lines.
@@ -210,7 +211,7 @@ func (l *LineWriter) Raw(line []byte) error {
 	return l.rc.Flush()
 }
 
-// End lifts the deadline, for the next request on the connection.
+// End clears the write deadline for the next request on the connection.
 func (l *LineWriter) End() {
-	_ = l.rc.SetWriteDeadline(time.Time{}) // a connection that is gone needs none
+	_ = l.rc.SetWriteDeadline(time.Time{}) // fails only if no deadline applies, as on a closed connection
 }

@@ -6,24 +6,24 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// MoveAsk is a question about an app that moves.
+// MoveAsk is a request about an app that is moving to another home region.
 type MoveAsk struct {
 	App     string          `json:"app"`
-	Before  string          `json:"before,omitempty"` // the deployment after which its history goes on
+	Before  string          `json:"before,omitempty"` // history cursor: the last deployment of the previous page
 	Log     starling.Digest `json:"log,omitzero"`
 	Secret  string          `json:"secret,omitempty"`
 	Version uint64          `json:"version,omitempty"` // of the secret
 }
 
-// Whereabouts is what a region knows of where an app is, and whether it could take part in a move.
+// Whereabouts is a region's record of an app's location, and whether the region can take part in a move.
 type Whereabouts struct {
 	Move   starling.Move `json:"move"`
-	Old    string        `json:"old,omitempty"`   // a server of it that knows no moves
-	Sealer bool          `json:"sealer"`          // it has a key for secrets
+	Old    string        `json:"old,omitempty"`   // a server of the region that does not support moves
+	Sealer bool          `json:"sealer"`          // the region has a key for secrets
 	Level  int           `json:"level,omitempty"` // the lowest of its servers; 0 from servers below level 5
 }
 
-// OpenWebhook is a webhook with what it keeps sealed.
+// OpenWebhook is a webhook with its secrets decrypted.
 type OpenWebhook struct {
 	Webhook starling.Webhook `json:"webhook"`
 	Secrets json.RawMessage  `json:"secrets"`

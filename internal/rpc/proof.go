@@ -4,14 +4,14 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// ProofRequest asks what may be promoted from an app.
+// ProofRequest requests the release that may be promoted from an app.
 type ProofRequest struct {
 	App    string `json:"app"`
-	Since  string `json:"since,omitempty"`  // the commit that it would replace
-	Attest bool   `json:"attest,omitempty"` // statements of provenance are wanted
+	Since  string `json:"since,omitempty"`  // the commit that the release would replace
+	Attest bool   `json:"attest,omitempty"` // include provenance attestations
 }
 
-// Proof is the answer: a release, or why there is none.
+// Proof is the response to a ProofRequest: a release, or the reason why there is none.
 type Proof struct {
 	Unproven     string                      `json:"unproven,omitempty"`
 	Release      starling.EnvironmentRelease `json:"release,omitzero"`
@@ -19,7 +19,7 @@ type Proof struct {
 	Attestations []string                    `json:"attestations,omitempty"` // envelopes
 }
 
-// GoalHealth is how a region's machines are with the goal that it has of an app.
+// GoalHealth counts a region's machines by health, for the region's current goal of an app.
 type GoalHealth struct {
 	Generation starling.Generation `json:"generation"`
 	Targets    int                 `json:"targets"`

@@ -7,8 +7,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Refused reports whether the other side has answered a call with ErrForbidden. A failed TLS handshake is ErrForbidden too,
-// but it can pass, as when a clock is corrected.
+// Refused reports whether the peer responded with ErrForbidden. It excludes a failed TLS handshake, which is also
+// ErrForbidden but may be temporary, as when a clock is wrong.
 func Refused(err error) bool {
 	return errors.Is(err, starling.ErrForbidden) && !errors.Is(err, starling.ErrUnavailable)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Look asks for some commits of a repository or, without SHAs, for its refs and the newest commits of one.
+// Look is a repository query: for specific commits or, without SHAs, for the refs and the newest commits of one ref.
 type Look struct {
 	ID   string   `json:"id"`
 	Git  string   `json:"git"`
@@ -15,7 +15,7 @@ type Look struct {
 	SHAs []string `json:"shas,omitempty"` // starling.MaxAskedCommits at most
 }
 
-// LookResult is what a worker has found.
+// LookResult is a worker's result for a repository query.
 type LookResult struct {
 	starling.Repository
 	Problem string `json:"problem,omitempty"`
@@ -27,12 +27,12 @@ type SubjectsRequest struct {
 	SHAs []string `json:"shas"` // starling.MaxAskedCommits at most
 }
 
-// LookLease waits for a look; the result is nil if there is none.
+// LookLease long-polls for a repository query. The result is nil if there is none.
 func (c *Client) LookLease(ctx context.Context, wait time.Duration) (*Look, error) {
 	return RouteLookLease.WithQuery(blocking(0, wait)).Call(ctx, c, struct{}{})
 }
 
-// LookEnd answers a look.
+// LookEnd reports the result of a repository query.
 func (c *Client) LookEnd(ctx context.Context, id string, r LookResult) error {
 	return RouteLookEnd.WithID(id).Send(ctx, c, r)
 }

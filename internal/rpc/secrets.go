@@ -6,21 +6,21 @@ import "context"
 // read nor forge the response.
 const RouteCellSecrets = "POST /cell/v1/secrets"
 
-// SignedText is signed with the certificate of who says it, for whoever passes it on.
+// SignedText is a payload signed with its author's certificate, so that others can forward it.
 type SignedText struct {
 	Payload   []byte   `json:"payload"`
 	Signature []byte   `json:"signature"`
 	Chain     [][]byte `json:"chain"` // certificates in DER, the signer's first
 }
 
-// SecretsAsk is what a machine asks for.
+// SecretsAsk is a machine's request for secrets.
 type SecretsAsk struct {
 	Region string `json:"region"`
 	SecretVersions
-	Key []byte `json:"key"` // public, for this question alone: the answer is sealed to it
+	Key []byte `json:"key"` // single-use public key to which the response is encrypted
 }
 
-// SecretVersions names values of an app's secrets.
+// SecretVersions identifies versions of an app's secrets.
 type SecretVersions struct {
 	App      string            `json:"app"`
 	Versions map[string]uint64 `json:"versions"` // by name
@@ -29,12 +29,12 @@ type SecretVersions struct {
 // SecretValues are secrets by name.
 type SecretValues map[string][]byte
 
-// Secrets asks a server for what the ask names. ErrForbidden: they are not for the machine that has signed it.
+// Secrets sends a signed SecretsAsk to a server. ErrForbidden: the machine that signed it may not read those secrets.
 func (c *Client) Secrets(ctx context.Context, ask SignedText) (out SignedText, err error) {
 	return RouteSecrets.Call(ctx, c, ask)
 }
 
-// CellSecrets has a member of the cell ask a server.
+// CellSecrets sends a signed SecretsAsk to a member of the cell, which forwards it to a server.
 func (c *Client) CellSecrets(ctx context.Context, ask SignedText) (out SignedText, err error) {
 	err = c.call(ctx, RouteCellSecrets, "", nil, ask, &out)
 	return out, err

@@ -4,7 +4,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// UpgradeState is how far a process is with an upgrade.
+// UpgradeState is a process's progress in an upgrade.
 type UpgradeState string
 
 // The states. Before the first one, the process downloads the binary.
@@ -29,5 +29,5 @@ type UpgradeOrder struct {
 	Restart  bool            `json:"restart,omitempty"` // it is this process's turn
 }
 
-// UpgradeAttempt names one try to run a goal's binary.
+// UpgradeAttempt returns the ID of one attempt to run a goal's binary.
 func UpgradeAttempt(g *starling.Goal) string { return g.App + "/" + g.Generation.String() }

@@ -7,7 +7,7 @@ import (
 	"net/http"
 )
 
-// Watched sends a request, and cancels it with the error that watch returns, if any, before the answer begins.
+// Watched sends a request and runs watch until the response begins. An error from watch cancels the request with that error.
 func Watched(req *http.Request, via http.RoundTripper, watch func(context.Context) error) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(req.Context())
 	during, stop := context.WithCancel(ctx)

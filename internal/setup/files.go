@@ -26,7 +26,7 @@ import (
 // Where a host's files are.
 const (
 	ConfigDir      = "/etc/starling"
-	OfflineDir     = ConfigDir + "/offline" // the keys that the operator takes away
+	OfflineDir     = ConfigDir + "/offline" // keys that the operator must move offline
 	CAKeyFile      = "ca-key.pem"
 	UpgradeKeyFile = "upgrade-key.pem"
 	UpgradeFile    = "upgrade.pem"
@@ -218,7 +218,7 @@ func (t *hclText) finish(p *plan) []byte {
 
 func (h *Host) memberConfig(p *plan) []byte {
 	advertise := h.Advertise
-	if advertise == hostaddr.Auto { // a member has no servers to route by, and must follow a change of its address
+	if advertise == hostaddr.Auto { // a member has no server list to derive a route from, and must follow address changes
 		advertise = hostaddr.InterfaceOf(p.Address)
 	}
 	t := h.commonConfig(p, starling.MemberName(h.Name, p.Roles), h.path(dataDir), advertise)

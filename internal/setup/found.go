@@ -17,7 +17,7 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// plan is everything that a host is given.
+// plan holds the files and settings to install on a host.
 type plan struct {
 	record
 	rpc.HostFiles
@@ -26,7 +26,7 @@ type plan struct {
 	joinToken                  string            // for its machine; empty: the host creates one
 	servers, join              []string
 	regions                    map[string][]string
-	state                      *raftfsm.View // with which its server starts; nil: none
+	state                      *raftfsm.View // the server's initial state; nil: none
 }
 
 func (h *Host) planCluster(ctx context.Context, cluster, region string, roles []starling.Role) (*plan, error) {

@@ -21,9 +21,9 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-const joinRounds = 3 // over all servers, as during an election
+const joinRounds = 3 // passes over all servers, to outlast an election
 
-// ask tries the token's servers until one gives an answer or a verdict.
+// ask tries a request on the token's servers until one succeeds or returns an error that is not retryable.
 func ask[T any](ctx context.Context, h *Host, t Token, request func(context.Context, *rpc.Client) (T, error)) (out T, err error) {
 	for round := range joinRounds {
 		if err := retry.Sleep(ctx, time.Duration(round)*time.Second); err != nil {
@@ -49,7 +49,7 @@ func (h *Host) planJoin(ctx context.Context, t Token) (*plan, error) {
 			return rpc.RouteCheckHost.Call(ctx, c, rpc.ProbeRequest{Token: t.join.Text(), Host: h.Name, Ports: p.portsToProbe(t)})
 		})
 	}
-	seen, err := check() // without roles it names no ports yet
+	seen, err := check() // probes no ports, because the roles are not known yet
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +102,7 @@ func (h *Host) checkAgainst(seen *rpc.ProbeResponse, address string) error {
 	return nil
 }
 
-// portsToProbe returns those that the token's servers must reach. Another region needs only a server's QUIC port.
+// portsToProbe returns the ports that the token's servers must reach. Another region needs only a server's QUIC port.
 func (p *plan) portsToProbe(t Token) []portcheck.Port {
 	if t.regionKey != nil && len(p.Roles) > 0 {
 		return []portcheck.Port{{UDP: true, Number: quicPort}}
@@ -110,12 +110,13 @@ func (p *plan) portsToProbe(t Token) []portcheck.Port {
 	return p.ports()
 }
 
-// answering leaves out servers that are down, which must not keep a host from joining.
+// answering returns the servers that respond. One that is down must not keep a host from joining.
 func answering(ctx context.Context, servers []string) []string {
 	return slices.DeleteFunc(slices.Clone(servers), func(addr string) bool { return portcheck.UDP(ctx, addr, portcheck.SmallPacket) != nil })
 }
 
-// requestFiles saves the host's key before the servers hear of it, so that a repetition uses nothing up.
+// requestFiles requests the host's files. It saves the host's key first, so that a retry does not consume another
+// use of the token.
 func (h *Host) requestFiles(ctx context.Context, t Token, p *plan) (res rpc.JoinHostResponse, err error) {
 	if p.nodeKey, err = os.ReadFile(h.etc(nodeKeyFile)); errors.Is(err, fs.ErrNotExist) {
 		if p.nodeKey, err = pki.NewKey(); err == nil && p.isMember() {

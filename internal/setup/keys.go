@@ -103,7 +103,8 @@ func (k RegionKeys) Save(dir string) error {
 	return writeFile(filepath.Join(filepath.Dir(k.AgentFile), savedKeysFile), lines(keyDigests(saved)), 0o600, -1)
 }
 
-// Check tells whether an offline folder has all that a restore needs. Without dir it goes by what was last saved on this host.
+// Check reports whether an offline folder has all that a restore needs. If dir is empty, it uses this host's record
+// of the last save.
 func (k RegionKeys) Check(dir string) doctor.Finding {
 	if err := k.checkAuthority(dir); err != nil {
 		return doctor.Finding{Check: "backup", Status: doctor.Warning, Detail: err.Error(), Fix: "find the offline folder that `starling cluster init` wrote"}

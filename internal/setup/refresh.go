@@ -46,7 +46,7 @@ func (h *Host) outdatedUnits() (map[string]string, error) {
 	return outdated, nil
 }
 
-// UnitsOutdated reports whether RefreshUnits has work on this host.
+// UnitsOutdated reports whether RefreshUnits would update a unit on this host.
 func UnitsOutdated() (bool, error) {
 	outdated, err := new(Host).outdatedUnits()
 	return len(outdated) > 0, err

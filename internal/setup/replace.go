@@ -15,7 +15,7 @@ import (
 
 const removeTimeout = 30 * time.Second
 
-// DeadHost is what a region knows of a host that no longer runs.
+// DeadHost is a region's record of a host that no longer runs.
 type DeadHost struct {
 	Roles      []starling.Role
 	Zone, Rack string
@@ -42,7 +42,7 @@ func FindDeadHost(ctx context.Context, api *client.Client, name string) (*DeadHo
 		n, err := api.Node(ctx, agent)
 		switch {
 		case errors.Is(err, starling.ErrNotFound):
-			if slices.ContainsFunc(peers, func(p starling.RaftPeer) bool { return p.Name == agent }) { // gossip has forgotten it
+			if slices.ContainsFunc(peers, func(p starling.RaftPeer) bool { return p.Name == agent }) { // still a Raft peer, but no longer in gossip
 				d.members, d.Roles = append(d.members, agent), append(d.Roles, starling.RoleServer)
 			}
 			continue
@@ -57,7 +57,7 @@ func FindDeadHost(ctx context.Context, api *client.Client, name string) (*DeadHo
 		if len(starling.MemberRoles(n.Roles)) > 0 {
 			d.members = append(d.members, agent)
 		}
-		if k := earlierReplacement(n.Machine, tokens); k != nil { // its members may be forgotten by now
+		if k := earlierReplacement(n.Machine, tokens); k != nil { // the host's members may have been removed already
 			d.Roles = append(d.Roles, k.Roles...)
 		}
 		if n.Machine != nil {
@@ -83,9 +83,9 @@ func earlierReplacement(m *starling.Machine, tokens []*starling.JoinToken) *star
 	return nil
 }
 
-// Remove takes the host's members out of the region, and revokes its machine until a successor enrols.
-// It retries, because the host may have been the
-// leader, and because a later lookup would miss the agents that are removed already.
+// Remove removes the host's members from the region, and revokes its machine until a replacement enrols. It retries,
+// because the host may have been the leader, and because a later lookup would miss the agents that are already
+// removed.
 func (d *DeadHost) Remove(ctx context.Context, api *client.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()

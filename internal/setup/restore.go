@@ -127,7 +127,7 @@ func (h *Host) planRestore(ctx context.Context, r Restore, roles []starling.Role
 			})
 		}
 	}
-	if err := errors.Join(r.Print(slices.Concat(changes, risks)), stillRunning); err != nil { // a rehearsal sees the list too
+	if err := errors.Join(r.Print(slices.Concat(changes, risks)), stillRunning); err != nil { // print the list even if the old servers still run, as in a rehearsal
 		return nil, err
 	}
 	if len(risks) > 0 && !r.Force {
@@ -137,7 +137,7 @@ func (h *Host) planRestore(ctx context.Context, r Restore, roles []starling.Role
 	return p, nil
 }
 
-// readKeys returns the region's files as far as the offline folder has them, the risk of lacking some, and all keys for secrets.
+// readKeys returns the region's files from the offline folder, the risks caused by missing keys, and all keys for secrets.
 func (r *Restore) readKeys(name string) (region newRegion, risks []starling.RestoreChange, keys []string, _ error) {
 	region, regionErr := authorities(r.CA, name)
 	gossip, gossipErr := readKeys(filepath.Join(r.Dir, gossipKeysFile(name)))
@@ -178,7 +178,8 @@ func hasKeyID(id string) func(string) bool {
 	}
 }
 
-// upgradePublicKey derives it from the private key. Without that, the host takes no part in self-upgrades.
+// upgradePublicKey derives the public upgrade key from the private key in dir. If that is missing it returns nil,
+// and the host takes no part in self-upgrades.
 func upgradePublicKey(dir string) ([]byte, error) {
 	text, err := os.ReadFile(filepath.Join(dir, UpgradeKeyFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -223,7 +224,7 @@ func (h *Host) findSurvivors(ctx context.Context, p *plan, state raftfsm.View) (
 	for m := range state.Machines("") {
 		host, _, _ := net.SplitHostPort(m.Gossip) // empty if it never registered
 		if beside, ok := hostOfServer[starling.MemberName(m.Name, []starling.Role{starling.RoleServer, starling.RoleMachine})]; ok {
-			host = beside // the roster follows a change of address later
+			host = beside // the roster may still have an earlier address
 		}
 		ownName := m.Name == h.Name && p.has(starling.RoleMachine)
 		switch {

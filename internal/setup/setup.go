@@ -32,7 +32,7 @@ const (
 	sharedMachineCell = 7473
 )
 
-// Host is how to set this host up.
+// Host holds the options for setting up this host.
 type Host struct {
 	Name, Zone, Rack string
 	Advertise, Bind  string
@@ -43,20 +43,20 @@ type Host struct {
 	Flags map[string]string
 	Given []string
 
-	Root    string // below which all files go
-	NoStart bool   // leave users and systemd alone
+	Root    string // all files are written below this directory
+	NoStart bool   // do not create users or use systemd
 	Dial    func(bind string) enrol.Dial
 	Out     io.Writer
 }
 
-// record says what was set up.
+// record describes a completed setup. It is stored in setup.json.
 type record struct {
 	Region  string          `json:"region"`
 	Roles   []starling.Role `json:"roles"`
 	Address string          `json:"address"`
 	Founder bool            `json:"founder,omitempty"` // the first host of its region
-	OwnsCA  bool            `json:"owns_ca,omitempty"` // and of its cluster
-	// Restored says that the region continues from an earlier state. LostMachines are still to be removed from that.
+	OwnsCA  bool            `json:"owns_ca,omitempty"` // the first host of its cluster
+	// Restored is set if the region continues from an earlier state. LostMachines must still be removed from that state.
 	Restored     bool              `json:"restored,omitempty"`
 	LostMachines []string          `json:"lost_machines,omitempty"`
 	Flags        map[string]string `json:"flags,omitempty"` // see Host
@@ -96,7 +96,7 @@ func checkFirstRoles(roles []starling.Role) error {
 	return nil
 }
 
-// Init founds a cluster.
+// Init creates a cluster.
 func (h *Host) Init(ctx context.Context, cluster, region string, roles []starling.Role) error {
 	if err := errors.Join(checkFirstRoles(roles), starling.CheckName("--cluster", cluster), starling.CheckName("--region", region)); err != nil {
 		return err
@@ -109,7 +109,7 @@ func (h *Host) Init(ctx context.Context, cluster, region string, roles []starlin
 	}, func() (*plan, error) { return h.planCluster(ctx, cluster, region, roles) })
 }
 
-// Join adds this host to a region, or founds the region that the token is for.
+// Join adds this host to a region, or creates the region that the token is for.
 func (h *Host) Join(ctx context.Context, t Token) error {
 	return h.run(ctx, func(r *record) error { return h.checkSameToken(ctx, r, t) }, func() (*plan, error) { return h.planJoin(ctx, t) })
 }

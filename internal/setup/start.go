@@ -26,7 +26,7 @@ import (
 const (
 	startTimeout = 90 * time.Second
 	startPoll    = 200 * time.Millisecond
-	furtherHosts = 2 // that make a region highly available
+	furtherHosts = 2 // additional hosts needed for high availability
 )
 
 // errNotStarted ends a run with NoStart until the operator has started an agent.
@@ -152,8 +152,9 @@ func (h *Host) finishFounding(ctx context.Context, r *record, anonymous *client.
 	return api, writeFile(h.etc(agentFile), bytes.Replace(config, []byte("\n\n  "+foundingLine), nil, 1), 0o644, -1)
 }
 
-// saveOperatorToken proves access to the server's disk if the bootstrap is used up: by a run that was interrupted,
-// or by the tokens that a new region has copied from the others.
+// saveOperatorToken obtains and saves the first operator token. It falls back to a reset, which proves access to the
+// server's disk, if bootstrapping is no longer possible: after an interrupted run, or once a new region has copied
+// other regions' tokens.
 func (h *Host) saveOperatorToken(ctx context.Context, r *record, anonymous *client.Client) ([]byte, error) {
 	token, err := anonymous.BootstrapToken(ctx)
 	if errors.Is(err, starling.ErrConflict) || errors.Is(err, starling.ErrForbidden) {
@@ -172,7 +173,8 @@ func (h *Host) saveOperatorToken(ctx context.Context, r *record, anonymous *clie
 	return env, writeFile(h.etc(operatorFile), env, 0o600, -1)
 }
 
-// startMachine deletes the join token once the machine has enrolled: it may be good for servers too.
+// startMachine starts the machine's agent. It deletes the join token after enrolment, because the token may be valid
+// for servers too.
 func (h *Host) startMachine(ctx context.Context, r *record, api *client.Client) error {
 	config, _ := h.machinePaths(r)
 	enrolled := func() error { return h.enrolled(r) }

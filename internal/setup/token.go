@@ -28,7 +28,7 @@ const regionKeyBytes = 32
 type Token struct {
 	join      starling.JoinTokenText
 	servers   []string // QUIC addresses
-	regionKey []byte   // opens starling.JoinToken.Sealed
+	regionKey []byte   // decrypts starling.JoinToken.Sealed
 }
 
 // Text returns the token, secret included.
@@ -61,7 +61,7 @@ func ParseToken(text string) (t Token, err error) {
 	return t, nil
 }
 
-// NewToken has a region issue a token for hosts.
+// NewToken requests a join token for hosts from a region.
 func NewToken(ctx context.Context, api *client.Client, n starling.NewJoinToken) (t Token, expires time.Time, err error) {
 	servers, err := api.FindNodes(ctx, starling.NodeFilter{Role: starling.RoleServer, State: starling.NodeAlive})
 	if err != nil {
@@ -94,7 +94,8 @@ func latestKnownTime() time.Time {
 	return time.Now()
 }
 
-// authorities are valid from the start of the CA, so that they stay valid if this host's clock is ahead and is then corrected.
+// authorities issues a region's enrolment and renewal authorities. They are valid from the start of the CA, so that
+// they stay valid if this host's clock is ahead and is then corrected.
 func authorities(ca *pki.CA, region string) (r newRegion, _ error) {
 	var enrolErr, renewErr error
 	from := time.Unix(0, 0).Add(pki.ClockSlack)

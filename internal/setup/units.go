@@ -49,7 +49,8 @@ func serviceGroup(ctx context.Context) (int, error) {
 	return strconv.Atoi(u.Gid)
 }
 
-// raiseBuffers never lowers a limit. Where it may not raise one, the check that follows warns.
+// raiseBuffers raises the kernel's socket buffer limits, and never lowers them. If it fails, the host check that
+// follows warns.
 func raiseBuffers() {
 	for _, name := range []string{"/proc/sys/net/core/rmem_max", "/proc/sys/net/core/wmem_max"} {
 		if text, err := os.ReadFile(name); err == nil {

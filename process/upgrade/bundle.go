@@ -89,7 +89,7 @@ func Bundle(dir, file string, key ed25519.PrivateKey) (platform string, err erro
 	return platform, os.WriteFile(filepath.Join(dir, platform, signatureName), ed25519.Sign(key, signedText(platform, digest)), 0o644)
 }
 
-// copyBinary returns the digest of what it wrote, durably.
+// copyBinary copies a file, syncs the copy, and returns its digest.
 func copyBinary(to, from string) (starling.Digest, error) {
 	out, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o755)
 	if err != nil {

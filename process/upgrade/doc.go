@@ -1,4 +1,4 @@
-// Package upgrade replaces an agent's own binary, and goes back if the new one does not become healthy.
+// Package upgrade replaces an agent's own binary, and reverts if the new one does not become healthy.
 //
 // The installed binary is never changed. New ones are kept in data_dir/upgrade, and the installed one launches them as
 // its child. So whatever a new binary does, a known one is there to stop it and start the previous one.

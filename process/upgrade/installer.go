@@ -29,10 +29,10 @@ const (
 
 // State is what the launcher and the agent share. They may be of different releases, so its fields never change.
 type State struct {
-	Installed starling.Digest `json:"installed,omitzero"` // the launcher; if another is installed, it runs itself
+	Installed starling.Digest `json:"installed,omitzero"` // the launcher; a newly installed binary runs in place of Current
 	Current   starling.Digest `json:"current,omitzero"`   // zero: the installed binary
 	Trial     *Trial          `json:"trial,omitempty"`
-	Failed    *Failure        `json:"failed,omitempty"` // the last attempt that did
+	Failed    *Failure        `json:"failed,omitempty"` // the last failed attempt
 }
 
 // Trial is a binary that has not confirmed its health yet.
@@ -40,7 +40,7 @@ type Trial struct {
 	Attempt string            `json:"attempt"`
 	Binary  starling.Digest   `json:"binary"`
 	Timeout starling.Duration `json:"timeout"`
-	Starts  int               `json:"starts"` // of which the launcher did not see the end
+	Starts  int               `json:"starts"` // starts for which the launcher saw no exit
 }
 
 // Failure is why an attempt was reverted.

@@ -17,7 +17,7 @@ const (
 	RestartCode = 75
 
 	launchedVariable = "STARLING_LAUNCHED"
-	maxTrialStarts   = 3 // a binary may be what brings the host down
+	maxTrialStarts   = 3 // the new binary may be crashing the host
 	trialStopTimeout = 30 * time.Second
 )
 
@@ -33,7 +33,7 @@ var Launched = sync.OnceValue(func() bool {
 type Launcher struct {
 	Installer
 	Args    []string         // of the agent, without the program
-	Hangups <-chan os.Signal // are passed on
+	Hangups <-chan os.Signal // forwarded to the agent
 	Log     *slog.Logger
 }
 
