@@ -93,7 +93,7 @@ func (s *settings) loadIdentity() (id identity, err error) {
 	id.nodeKey = key
 	id.node, err = pki.Load(ca, cert, key)
 	// The operator's certificate may be of a CA that was retired since.
-	if renewed, unfit := pki.Load(ca, kept, key); unfit == nil &&
+	if renewed, loadErr := pki.Load(ca, kept, key); loadErr == nil &&
 		(errors.Is(err, starling.ErrForbidden) || err == nil && supersedes(renewed.Leaf, id.node.Leaf, time.Now())) {
 		id.node, err = renewed, nil
 	}
@@ -153,7 +153,7 @@ func (s *settings) loadHTTPS() (h https, err error) {
 		return h, fmt.Errorf("tls.http_cert: %s, %s: %w", s.server.httpCertFile, s.server.httpKeyFile, err)
 	}
 	kept, err := s.readRenewed(renewedHTTPFile)
-	if renewed, top, unfit := pki.LoadHTTP(kept, key); unfit == nil && supersedes(renewed.Leaf, h.http.Leaf, time.Now()) {
+	if renewed, top, loadErr := pki.LoadHTTP(kept, key); loadErr == nil && supersedes(renewed.Leaf, h.http.Leaf, time.Now()) {
 		h.http, h.httpTop = renewed, top
 	}
 	return h, err

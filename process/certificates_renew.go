@@ -20,12 +20,12 @@ import (
 )
 
 const (
-	lookAtLifeEvery  = time.Second // polled, because a long timer would miss clock changes and suspends
-	renewWithin      = 20 * time.Second
-	renewPauseMax    = 10 * time.Minute
-	invalidPauseMax  = 5 * time.Second
-	maxHTTPAddresses = 16 // earlier addresses kept in a certificate when the server's address changes
-	minNodeTTL       = 10 * time.Second
+	renewalCheckEvery = time.Second // polled, because a long timer would miss clock changes and suspends
+	renewWithin       = 20 * time.Second
+	renewPauseMax     = 10 * time.Minute
+	invalidPauseMax   = 5 * time.Second
+	maxHTTPAddresses  = 16 // earlier addresses kept in a certificate when the server's address changes
+	minNodeTTL        = 10 * time.Second
 )
 
 var errNoRenewal = fmt.Errorf("%w: the server has no renewal authority: create one with `starling tls ca renewal`, and set it in tls { renew_cert, renew_key }", starling.ErrUnavailable)
@@ -97,7 +97,7 @@ func (p *Process) renewCertificates(ctx context.Context) error {
 		if c.httpDue(time.Now()) || p.lacksAddress(c) {
 			err = errors.Join(err, p.replaceCertificates(p.renewHTTP))
 		}
-		if wait = lookAtLifeEvery; err == nil || ctx.Err() != nil {
+		if wait = renewalCheckEvery; err == nil || ctx.Err() != nil {
 			failures = 0
 			continue
 		}
@@ -130,7 +130,7 @@ func (p *Process) renewNode(ctx context.Context) error {
 			return errors.New("the renewal authority expires no later than the certificate: give the servers a new one from `starling tls ca renewal`")
 		}
 		c.node = next
-		return p.keepRenewed(renewedNodeFile, chain, next.Leaf)
+		return p.saveRenewed(renewedNodeFile, chain, next.Leaf)
 	})
 }
 
@@ -174,10 +174,10 @@ func (p *Process) renewHTTP(c *certificates) error {
 	if err != nil {
 		return fmt.Errorf("for HTTPS: %w", err)
 	}
-	return p.keepRenewed(renewedHTTPFile, chain, c.http.Leaf)
+	return p.saveRenewed(renewedHTTPFile, chain, c.http.Leaf)
 }
 
-func (p *Process) keepRenewed(file string, chainPEM []byte, leaf *x509.Certificate) error {
+func (p *Process) saveRenewed(file string, chainPEM []byte, leaf *x509.Certificate) error {
 	file = filepath.Join(p.cfg.dataDir, file)
 	if err := renameio.WriteFile(file, chainPEM, 0o600); err != nil {
 		return fmt.Errorf("save the new certificate: %w", err)

@@ -23,14 +23,14 @@ const (
 	reportPauseMax          = time.Minute
 )
 
-// keepCertificates starts the loops that reload, renew and report certificates.
-func (p *Process) keepCertificates(ctx context.Context, g *errgroup.Group) error {
+// startCertificateLoops starts the loops that reload, renew and report certificates.
+func (p *Process) startCertificateLoops(ctx context.Context, g *errgroup.Group) error {
 	g.Go(func() error { return p.reportCertificates(ctx) })
 	if !p.cfg.enrols {
 		g.Go(func() error { return p.watchCertificates(ctx) })
 	}
 	if !p.cfg.onlyMachine {
-		p.wallet.report.ring()
+		p.wallet.report.notify()
 		g.Go(func() error { return p.renewCertificates(ctx) })
 	}
 	if p.cfg.server != nil { // a server registers its own gauge, with more expiries
@@ -83,7 +83,7 @@ func (p *Process) reportOnce(ctx context.Context) (done bool) {
 	advice, err := rpc.RouteCertificates.Call(ctx, p.Servers, rpc.CertificateReport{Holding: c.holding(), Expiries: c.expiries(p.cfg.enrols)})
 	if advice.Renew || p.cfg.enrols && errors.Is(err, starling.ErrForbidden) {
 		if c == p.wallet.held.Load() {
-			p.wallet.renew.ring()
+			p.wallet.renew.notify()
 		}
 		return false
 	}
@@ -96,7 +96,7 @@ func (p *Process) reportOnce(ctx context.Context) (done bool) {
 // noteRefusal triggers a certificate report if an enrolled machine gets ErrForbidden, since it may have missed a rotation.
 func (p *Process) noteRefusal(err error) {
 	if p.cfg.enrols && errors.Is(err, starling.ErrForbidden) {
-		p.wallet.report.ring()
+		p.wallet.report.notify()
 	}
 }
 

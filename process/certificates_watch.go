@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	lookAtFilesEvery = time.Second
-	warnAgainAfter   = 6 * time.Hour  // between log warnings about the same expiry
-	endingBefore     = 24 * time.Hour // a leader steps down this long before expiry, or a sixth of the lifetime if less
+	tlsFilesPollEvery = time.Second
+	warnAgainAfter    = 6 * time.Hour  // between log warnings about the same expiry
+	endingBefore      = 24 * time.Hour // a leader steps down this long before expiry, or a sixth of the lifetime if less
 )
 
 // wallet holds the current certificates, and the channels between the loops that maintain them.
@@ -27,15 +27,15 @@ type wallet struct {
 	mu   sync.Mutex // serializes replacements
 	held atomic.Pointer[certificates]
 
-	report   bell               // triggers an immediate report to the leader
-	renew    bell               // triggers an early renewal
+	report   wakeSignal         // triggers an immediate report to the leader
+	renew    wakeSignal         // triggers an early renewal
 	reportIn chan time.Duration // schedules a machine's report at a random time within the duration
 }
 
-// bell wakes one goroutine. Pending signals are coalesced.
-type bell chan struct{}
+// wakeSignal wakes one goroutine. Pending signals are coalesced.
+type wakeSignal chan struct{}
 
-func (b bell) ring() {
+func (b wakeSignal) notify() {
 	select {
 	case b <- struct{}{}:
 	default:
@@ -47,7 +47,7 @@ func (p *Process) Credentials() *pki.Credentials { return p.wallet.held.Load().n
 
 // openWallet loads the certificates at startup.
 func (p *Process) openWallet() error {
-	p.wallet.report, p.wallet.renew, p.wallet.reportIn = make(bell, 1), make(bell, 1), make(chan time.Duration, 1)
+	p.wallet.report, p.wallet.renew, p.wallet.reportIn = make(wakeSignal, 1), make(wakeSignal, 1), make(chan time.Duration, 1)
 	c, err := p.cfg.loadCertificates(time.Now())
 	if err != nil {
 		return err
@@ -81,7 +81,7 @@ func (p *Process) holdLocked(next certificates) {
 		p.endpoint.SetCredentials(next.node)
 	}
 	if !next.node.Leaf.Equal(old.node.Leaf) || next.holding() != old.holding() {
-		p.wallet.report.ring()
+		p.wallet.report.notify()
 	}
 }
 
@@ -138,9 +138,9 @@ func (p *Process) httpCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error
 	return c.http, nil
 }
 
-// tlsFiles returns a digest of the TLS files' contents. Modification times are unreliable: symlinks get swapped, and
+// tlsFilesDigest returns a digest of the TLS files' contents. Modification times are unreliable: symlinks get swapped, and
 // copies can preserve them.
-func (s *settings) tlsFiles() starling.Digest {
+func (s *settings) tlsFilesDigest() starling.Digest {
 	files := []string{s.caFile, s.certFile, s.keyFile}
 	if v := s.server; v != nil {
 		files = append(files, v.httpCertFile, v.httpKeyFile, v.enrolCertFile, v.enrolKeyFile, v.renewCertFile, v.renewKeyFile)
@@ -159,16 +159,16 @@ func (s *settings) tlsFiles() starling.Digest {
 // expiries. Rejected files are retried, because they may become valid later or after a renewal.
 func (p *Process) watchCertificates(ctx context.Context) error {
 	var taken, refused starling.Digest
-	seen := p.cfg.tlsFiles()
+	seen := p.cfg.tlsFilesDigest()
 	first := seen
 	warned := map[starling.Expiry]time.Time{}
 	for {
-		p.tellExpiries(warned, time.Now())
-		if err := retry.Sleep(ctx, lookAtFilesEvery); err != nil {
+		p.warnOfExpiries(warned, time.Now())
+		if err := retry.Sleep(ctx, tlsFilesPollEvery); err != nil {
 			return err
 		}
 		last := seen
-		if seen = p.cfg.tlsFiles(); seen != last || seen == taken {
+		if seen = p.cfg.tlsFilesDigest(); seen != last || seen == taken {
 			continue
 		}
 		if err := p.ReloadCertificates(); err != nil {
@@ -185,9 +185,9 @@ func (p *Process) watchCertificates(ctx context.Context) error {
 	}
 }
 
-// tellExpiries warns of expiries in the log and through gossip, which needs no certificate. warned records until
+// warnOfExpiries warns of expiries in the log and through gossip, which needs no certificate. warned records until
 // when each log warning is suppressed.
-func (p *Process) tellExpiries(warned map[starling.Expiry]time.Time, now time.Time) {
+func (p *Process) warnOfExpiries(warned map[starling.Expiry]time.Time, now time.Time) {
 	for e, until := range warned {
 		if now.After(until) {
 			delete(warned, e)

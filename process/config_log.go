@@ -24,14 +24,14 @@ func (c *Config) readLog(s *settings) error {
 func (c *Config) Logger(w io.Writer) *slog.Logger {
 	var h slog.Handler = slog.NewTextHandler(w, &slog.HandlerOptions{Level: c.level})
 	if c.LogJSON {
-		h = slog.NewJSONHandler(w, &slog.HandlerOptions{Level: c.level, ReplaceAttr: asInText})
+		h = slog.NewJSONHandler(w, &slog.HandlerOptions{Level: c.level, ReplaceAttr: stringifyAttr})
 		h = uniqueKeys{h, []string{slog.TimeKey, slog.LevelKey, slog.MessageKey}}
 	}
 	return slog.New(h).With("node", c.Name, "region", c.Region)
 }
 
-// asInText formats values in JSON logs as in text logs: 1.5s, not 1500000000.
-func asInText(_ []string, a slog.Attr) slog.Attr {
+// stringifyAttr formats values in JSON logs as in text logs: 1.5s, not 1500000000.
+func stringifyAttr(_ []string, a slog.Attr) slog.Attr {
 	if s, ok := a.Value.Any().(fmt.Stringer); ok && a.Value.Kind() != slog.KindTime {
 		a.Value = slog.StringValue(fmt.Sprint(s)) // Sprint tolerates a nil pointer
 	}

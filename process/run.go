@@ -109,7 +109,7 @@ func (p *Process) startRoles(ctx context.Context, g *errgroup.Group) error {
 		{p.cfg.machine != nil, p.runMachine},
 		{p.cfg.cache != nil, p.runCache},
 		{p.cfg.worker != nil, p.runWorker},
-		{true, p.keepCertificates},
+		{true, p.startCertificateLoops},
 		{true, p.runMetrics},
 		{true, p.runUpgrades},
 	} {

@@ -13,8 +13,8 @@ import (
 	"github.com/starlingdeploy/starling/process/upgrade"
 )
 
-// usualAgentFile is where packages put the agent file.
-const usualAgentFile = "/etc/starling/agent.hcl"
+// defaultAgentFile is where packages put the agent file.
+const defaultAgentFile = "/etc/starling/agent.hcl"
 
 func agentValidateCommand() *cobra.Command {
 	var flags agentFlags
@@ -26,7 +26,7 @@ func agentValidateCommand() *cobra.Command {
 opens no port and writes nothing, so the agent may be running. Exit 2: something is wrong.`,
 		RunE: func(cmd *cobra.Command, files []string) error {
 			if len(files) == 0 {
-				return &exitError{exitUsage, "specify the file: starling agent validate " + usualAgentFile}
+				return &exitError{exitUsage, "specify the file: starling agent validate " + defaultAgentFile}
 			}
 			cfg, err := flags.read(cmd, files, false)
 			if err != nil {
@@ -107,7 +107,7 @@ type localAgent struct {
 }
 
 func (l *localAgent) register(c *cobra.Command) {
-	c.Flags().StringArrayVar(&l.files, "config", []string{usualAgentFile}, "agent file whose data_dir identifies the agent; may be given several times")
+	c.Flags().StringArrayVar(&l.files, "config", []string{defaultAgentFile}, "agent file whose data_dir identifies the agent; may be given several times")
 	c.Flags().StringVar(&l.dir, "data-dir", "", "the agent's data directory, in place of --config")
 }
 

@@ -6,9 +6,9 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// leaverSilence is how long to wait for a report from a machine that must stop an app. Agents report within a second
+// leaverReportTimeout is how long to wait for a report from a machine that must stop an app. Agents report within a second
 // of receiving the goal. Agents of level 2 stop reporting instead, and are not awaited after this timeout.
-const leaverSilence = 20 * time.Second
+const leaverReportTimeout = 20 * time.Second
 
 // aimAt records that a machine is counted for the current goal.
 func (a *appTally) aimAt(n *starling.Node, due bool) target {
@@ -31,7 +31,7 @@ func (a *appTally) countLeavers(region string, now time.Time) {
 	for _, m := range a.leavers {
 		r := &m.entry.report
 		heard := r.Leaving && r.Generation == a.goal.Generation
-		if end := a.since.Add(leaverSilence); !heard && !now.Before(end) {
+		if end := a.since.Add(leaverReportTimeout); !heard && !now.Before(end) {
 			continue
 		} else if !heard {
 			a.until = end

@@ -45,6 +45,6 @@ func TestTallyOfMachinesThatLeave(t *testing.T) {
 	expect("one more says that it has the app", starling.Leaving{Target: 3, Due: 3, Stopped: 1}, false)
 	say(4, starling.MachineFailed)
 	expect("which cannot stop it", starling.Leaving{Target: 3, Due: 3, Stopped: 1, Failed: 1}, false)
-	at = at.Add(leaverSilence)
+	at = at.Add(leaverReportTimeout)
 	expect("the last one is of a version that says nothing", starling.Leaving{Target: 2, Due: 2, Stopped: 1, Failed: 1}, true)
 }

@@ -24,7 +24,7 @@ const (
 	askContext     = "starling/1 secrets asked for"
 	answerContext  = "starling/1 secrets told"
 	secretsInfo    = "starling/1 secrets of %s for machine %s of %s"
-	secretsWithin  = 10 * time.Second // timeout for each relay or server
+	secretsTimeout = 10 * time.Second // timeout for each relay or server
 	maxSecretAsks  = 64               // requests that a relay forwards concurrently
 	maxSecretTries = 3                // relays to try before calling a server directly
 )
@@ -47,7 +47,7 @@ func AskSecrets(region, machine string, want rpc.SecretVersions, by Signer) (ask
 		if err != nil {
 			return nil, fmt.Errorf("secrets of %s: %w", want.App, err)
 		}
-		text, err := hpke.Open(key, hpke.HKDFSHA256(), hpke.AES256GCM(), infoOf(want.App, machine, region), told.Payload)
+		text, err := hpke.Open(key, hpke.HKDFSHA256(), hpke.AES256GCM(), hpkeInfo(want.App, machine, region), told.Payload)
 		if err != nil {
 			return nil, fmt.Errorf("secrets of %s: encrypted for a different recipient: %w", want.App, starling.ErrForbidden)
 		}
@@ -84,14 +84,14 @@ func TellSecrets(machine string, want *rpc.SecretsAsk, values rpc.SecretValues, 
 	if err != nil {
 		return rpc.SignedText{}, fmt.Errorf("tell secrets: %w", err)
 	}
-	sealed, err := hpke.Seal(to, hpke.HKDFSHA256(), hpke.AES256GCM(), infoOf(want.App, machine, want.Region), text)
+	sealed, err := hpke.Seal(to, hpke.HKDFSHA256(), hpke.AES256GCM(), hpkeInfo(want.App, machine, want.Region), text)
 	if err != nil {
 		return rpc.SignedText{}, fmt.Errorf("tell secrets: %w", err)
 	}
 	return signText(answerContext, sealed, by), nil
 }
 
-func infoOf(app, machine, region string) []byte {
+func hpkeInfo(app, machine, region string) []byte {
 	return fmt.Appendf(nil, secretsInfo, app, machine, region)
 }
 
@@ -115,13 +115,13 @@ func (m *Member) Secrets(ctx context.Context, ask rpc.SignedText) (rpc.SignedTex
 	var failed error
 	for _, to := range relays[:min(len(relays), maxSecretTries)] {
 		told, err := within(ctx, func(ctx context.Context) (rpc.SignedText, error) { return m.conf.Peers.Secrets(ctx, to, ask) })
-		if err == nil || isVerdict(err) || ctx.Err() != nil {
+		if err == nil || isFinalRejection(err) || ctx.Err() != nil {
 			return told, err
 		}
 		failed = errors.Join(failed, fmt.Errorf("relay %s: %w", to.Name, err)) // its version may not support secrets
 	}
 	told, err := m.askServers(ctx, ask)
-	if err != nil && !isVerdict(err) {
+	if err != nil && !isFinalRejection(err) {
 		err = rpc.Unavailable(errors.Join(failed, err))
 	}
 	return told, err
@@ -138,7 +138,7 @@ func (m *Member) askServers(ctx context.Context, ask rpc.SignedText) (rpc.Signed
 	failed := fmt.Errorf("no known servers: %w", starling.ErrUnavailable)
 	for i, addr := range servers {
 		told, err := within(ctx, func(ctx context.Context) (rpc.SignedText, error) { return m.conf.Servers.Secrets(ctx, addr, ask) })
-		if err == nil || isVerdict(err) || ctx.Err() != nil {
+		if err == nil || isFinalRejection(err) || ctx.Err() != nil {
 			return told, err
 		}
 		if i == 0 {
@@ -150,13 +150,13 @@ func (m *Member) askServers(ctx context.Context, ask rpc.SignedText) (rpc.Signed
 }
 
 func within(ctx context.Context, ask func(context.Context) (rpc.SignedText, error)) (rpc.SignedText, error) {
-	ctx, cancel := context.WithTimeout(ctx, secretsWithin)
+	ctx, cancel := context.WithTimeout(ctx, secretsTimeout)
 	defer cancel()
 	return ask(ctx)
 }
 
-// isVerdict reports whether err is a server's final rejection of a secrets request.
-func isVerdict(err error) bool {
+// isFinalRejection reports whether err is a server's final rejection of a secrets request.
+func isFinalRejection(err error) bool {
 	return rpc.Refused(err) || errors.Is(err, starling.ErrConflict) || starling.IsInvalid(err)
 }
 

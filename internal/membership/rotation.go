@@ -106,7 +106,7 @@ func (p *Pool) ChangeKeyring(c starling.KeyringChange, before func() error) erro
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(r.allows(c.Step, key), p.serversFollow()); err != nil {
+	if err := cmp.Or(r.allows(c.Step, key), p.checkServersCanRotate()); err != nil {
 		return err
 	}
 	if err := before(); err != nil {
@@ -146,9 +146,9 @@ func (r *KeyReport) allows(step starling.KeyStep, key []byte) error {
 	return nil
 }
 
-// serversFollow returns an error if a server would keep using the old key, and would therefore give machines
+// checkServersCanRotate returns an error if a server would keep using the old key, and would therefore give machines
 // different cell keys than the other servers do.
-func (p *Pool) serversFollow() error {
+func (p *Pool) checkServersCanRotate() error {
 	for _, n := range p.Members() {
 		switch {
 		case !n.Has(starling.RoleServer):

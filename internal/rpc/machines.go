@@ -181,8 +181,8 @@ type LineWriter struct {
 	rc *http.ResponseController
 }
 
-// streamWithin is the write timeout for one line.
-const streamWithin = time.Minute
+// lineWriteTimeout is the write timeout for one line.
+const lineWriteTimeout = time.Minute
 
 // WriteLines begins a stream of lines.
 func WriteLines(w http.ResponseWriter) *LineWriter {
@@ -202,7 +202,7 @@ func (l *LineWriter) Write(v any) error {
 
 // Raw sends one line as it is.
 func (l *LineWriter) Raw(line []byte) error {
-	if err := l.rc.SetWriteDeadline(time.Now().Add(streamWithin)); err != nil && !errors.Is(err, http.ErrNotSupported) {
+	if err := l.rc.SetWriteDeadline(time.Now().Add(lineWriteTimeout)); err != nil && !errors.Is(err, http.ErrNotSupported) {
 		return err
 	}
 	if _, err := l.w.Write(append(bytes.Clone(line), '\n')); err != nil {

@@ -67,7 +67,7 @@ func (h *Host) planJoin(ctx context.Context, t Token) (*plan, error) {
 			return nil, err
 		}
 		n := doctor.Network{Advertise: address, Seen: &seen, ClockOffset: time.Since(seen.Now)}
-		n.QUIC = answering(ctx, t.servers) // waits for dead servers, so it must follow the clock reading
+		n.QUIC = reachableAddrs(ctx, t.servers) // waits for dead servers, so it must follow the clock reading
 		return n.Check(ctx), nil
 	}); err != nil {
 		return nil, err
@@ -110,8 +110,8 @@ func (p *plan) portsToProbe(t Token) []portcheck.Port {
 	return p.ports()
 }
 
-// answering returns the servers that respond. One that is down must not keep a host from joining.
-func answering(ctx context.Context, servers []string) []string {
+// reachableAddrs returns the servers that respond. One that is down must not keep a host from joining.
+func reachableAddrs(ctx context.Context, servers []string) []string {
 	return slices.DeleteFunc(slices.Clone(servers), func(addr string) bool { return portcheck.UDP(ctx, addr, portcheck.SmallPacket) != nil })
 }
 

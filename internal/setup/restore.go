@@ -120,7 +120,7 @@ func (h *Host) planRestore(ctx context.Context, r Restore, roles []starling.Role
 		changes = append(changes, starling.RestoreChange{Effect: starling.RestoreLost, Kind: "machine", Name: name, Detail: "its host does not answer; it is removed, so that a new host can take its name"})
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.regions)) {
-		if len(answering(ctx, p.regions[name])) == 0 {
+		if len(reachableAddrs(ctx, p.regions[name])) == 0 {
 			changes = append(changes, starling.RestoreChange{
 				Effect: starling.RestoreUnknown, Kind: "region", Name: name,
 				Detail: "it does not answer; if it gets new addresses too, put one into `regions` in " + h.etc(agentFile) + ", and restart this server",
@@ -229,7 +229,7 @@ func (h *Host) findSurvivors(ctx context.Context, p *plan, state raftfsm.View) (
 		ownName := m.Name == h.Name && p.has(starling.RoleMachine)
 		switch {
 		case !serverHosts[host] && !ownName || m.Standing == starling.StandingRevoked:
-		case host == p.Address || len(answering(ctx, []string{hostPort(host, sharedMachineQUIC), hostPort(host, quicPort)})) == 0:
+		case host == p.Address || len(reachableAddrs(ctx, []string{hostPort(host, sharedMachineQUIC), hostPort(host, quicPort)})) == 0:
 			p.LostMachines = append(p.LostMachines, m.Name)
 		case ownName:
 			return fmt.Errorf("%w: machine %s still runs at %s: choose another --name", starling.ErrConflict, m.Name, host)
