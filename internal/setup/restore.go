@@ -212,10 +212,10 @@ func (h *Host) findSurvivors(ctx context.Context, p *plan, state raftfsm.View) (
 				return err
 			}
 			hostOfServer[n.Name] = host
-			if serverHosts[host] = n.Has(starling.RoleServer); host == p.Address {
+			if serverHosts[host] = serverHosts[host] || n.Has(starling.RoleServer); host == p.Address {
 				continue
 			}
-			if serverHosts[host] && portcheck.UDP(ctx, n.Addr, portcheck.SmallPacket) == nil {
+			if n.Has(starling.RoleServer) && portcheck.UDP(ctx, n.Addr, portcheck.SmallPacket) == nil {
 				stillRunning = fmt.Errorf("%w: an agent answers at %s, the address of server %s: stop the region's earlier servers first", starling.ErrConflict, n.Addr, n.Name)
 			}
 			p.join = append(p.join, hostPort(host, gossipPort))

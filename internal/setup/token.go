@@ -117,6 +117,9 @@ func regionCipher(key []byte) (cipher.AEAD, error) {
 // NewRegionToken returns a token with which one host founds a region. The servers keep the region's authorities until
 // then, and cannot read them. A lost region of that name is removed, which is reported to notices.
 func NewRegionToken(ctx context.Context, api *client.Client, ca *pki.CA, region string, ttl time.Duration, notices io.Writer) (t Token, expires time.Time, err error) {
+	if ttl < 0 || ttl > starling.MaxHostTokenTTL { // before a lost region is removed
+		return t, expires, starling.Invalidf("ttl", "a token for servers, caches or workers can be valid for at most %s", starling.MaxHostTokenTTL)
+	}
 	r, err := authorities(ca, region)
 	if err != nil {
 		return t, expires, err
