@@ -39,7 +39,7 @@ test-hosts:
 	STARLING_DEBIAN_ROOT=$(abspath $(DEBIAN_ROOT)) go test ./packaging -v -count=1 -timeout 0 -run TestCampaign \
 		-campaign.seed $(SEED) -campaign.faults $(HOST_FAULTS) -campaign.only '$(ONLY)'
 test-hosts-short:
-	$(MAKE) test-hosts SEED=1 ONLY='crash|power-cut|late-network|wrong-clock|full-disk|replaced'
+	$(MAKE) test-hosts SEED=1 ONLY='crash|power-cut|late-network|link-down|wrong-clock|full-disk|replaced'
 
 # Images that buildah and Docker make of Debian's packages, deployed from docker-registry under load. It needs root.
 IMAGES ?= bin/_images

@@ -245,14 +245,16 @@ func (p *Pool) joinAbsent(ctx context.Context, targets []string) {
 
 // compare exchanges lists of members with one of those that are known, by chance. What the pool
 // has been told of late comes along.
-func (p *Pool) compare() {
+func (p *Pool) compare() (ok bool) {
 	peers, _ := p.choosePeers(nil)
 	if len(peers) == 0 {
-		return
+		return false
 	}
-	if _, err := p.serf.Memberlist().Join(peers[:1]); err != nil {
+	_, err := p.serf.Memberlist().Join(peers[:1])
+	if err != nil {
 		p.logger.Debug("a member does not compare lists", "peer", peers[0], "error", err)
 	}
+	return err == nil
 }
 
 func (p *Pool) markJoined() {

@@ -124,6 +124,7 @@ func open(conf Config, sc *serf.Config) (*Pool, error) {
 		p.owned.Go(func() { p.watchDouble(ctx) })
 	}
 	p.owned.Go(func() { p.keepAddress(ctx) })
+	p.owned.Go(func() { p.resyncAfterSilence(ctx) })
 	remembered := p.peers // keepPeers owns the field from here on
 	p.owned.Go(func() { p.keepJoined(ctx, remembered) })
 	if conf.PeersFile != "" {

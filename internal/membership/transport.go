@@ -30,17 +30,18 @@ const (
 // which allocates 64 KiB for every packet and keeps it until the packet has been handled. When many members
 // changed at once, that took a tenth of an agent's CPU time and up to 64 MiB.
 type socketTransport struct {
-	udp     *net.UDPConn
-	tcp     *net.TCPListener
-	ip      net.IP // as configured
-	log     *slog.Logger
-	grace   time.Duration // see graceConn; 0: none
-	pacer   pacer
-	packets chan *memberlist.Packet
-	streams chan net.Conn
-	closed  chan struct{}
-	once    sync.Once
-	readers sync.WaitGroup
+	udp      *net.UDPConn
+	tcp      *net.TCPListener
+	ip       net.IP // as configured
+	log      *slog.Logger
+	grace    time.Duration // see graceConn; 0: none
+	pacer    pacer
+	packets  chan *memberlist.Packet
+	streams  chan net.Conn
+	silences chan time.Duration // gaps of at least minSilence between two packets
+	closed   chan struct{}
+	once     sync.Once
+	readers  sync.WaitGroup
 
 	received atomic.Uint64                // packets
 	expired  atomic.Pointer[expiredGrace] // the latest
@@ -53,7 +54,7 @@ func listenSockets(ip net.IP, port int, log *slog.Logger) (*socketTransport, err
 		return nil, err
 	}
 	t := &socketTransport{
-		tcp: tcp, ip: ip, log: log,
+		tcp: tcp, ip: ip, log: log, silences: make(chan time.Duration, 1),
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), closed: make(chan struct{}),
 	}
 	if t.udp, err = net.ListenUDP("udp", &net.UDPAddr{IP: ip, Port: t.port()}); err != nil {
@@ -70,7 +71,7 @@ func listenSockets(ip net.IP, port int, log *slog.Logger) (*socketTransport, err
 func (t *socketTransport) port() int { return t.tcp.Addr().(*net.TCPAddr).Port }
 
 func (t *socketTransport) readPackets() {
-	buf := make([]byte, maxDatagramBytes)
+	buf, last := make([]byte, maxDatagramBytes), time.Now()
 	for {
 		n, from, err := t.udp.ReadFrom(buf)
 		if err != nil && !t.retryAfter(err) {
@@ -80,6 +81,10 @@ func (t *socketTransport) readPackets() {
 			continue
 		}
 		t.received.Add(1)
+		if silence := time.Since(last); silence >= minSilence && len(t.silences) == 0 { // this is the only sender
+			t.silences <- silence
+		}
+		last = time.Now()
 		select {
 		case t.packets <- &memberlist.Packet{Buf: bytes.Clone(buf[:n]), From: from, Timestamp: time.Now()}:
 			runtime.Gosched() // on one core, memberlist's handler would otherwise fall behind and drop messages
