@@ -37,7 +37,7 @@ func (t *tx) machinePrune(p *MachinePrune) (Result, error) {
 		}
 		t.dropMachine(old)
 		if names = append(names, m.Name); m.Remember {
-			remembered = append(remembered, removal{m.Name, t.now})
+			remembered = append(remembered, removal{Name: m.Name, At: t.now})
 		}
 	}
 	if len(remembered) > 0 {

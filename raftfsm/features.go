@@ -73,6 +73,8 @@ const (
 	LevelDefaults = 6
 	// LevelRegionRemoval covers removing a region.
 	LevelRegionRemoval = 6
+	// LevelReplacement covers MachineRemove.Replaced.
+	LevelReplacement = 6
 )
 
 // levelHookCause is the level from which causedByHook uses hook states and labels. No command raises the level for it.
@@ -169,6 +171,7 @@ var features = []feature{
 	{"self-upgrade", LevelUpgrade, inSpecs(func(s *starling.DeploySpec) bool { return s.Upgrade })},
 
 	{"level 6 settings", LevelDefaults, inSpecs((*starling.DeploySpec).UsesLevel6Settings)},
+	{"replaced machine", LevelReplacement, inPayload(func(p MachineRemove) bool { return p.Replaced })},
 }
 
 // requiredLevel returns the highest level among the features that a payload uses, or 0 if it uses none.

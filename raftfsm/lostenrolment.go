@@ -45,6 +45,16 @@ const maxRemovals = 1000
 type removal struct {
 	Name string    `json:"name"`
 	At   time.Time `json:"at"`
+	// ReplacedKey is set if another host has taken the name.
+	ReplacedKey starling.Digest `json:"replaced_key,omitzero"`
+}
+
+// Replaced reports whether a key is that of a replaced host, even if its successor has been removed since.
+func (v View) Replaced(name string, key starling.Digest) bool {
+	if m, ok := v.Machine(name); key.IsZero() || ok && m.Key == key { // it has enrolled again
+		return false
+	}
+	return slices.ContainsFunc(v.meta.Removed, func(r removal) bool { return r.Name == name && r.ReplacedKey == key })
 }
 
 // MustRememberRemoval reports whether a machine is revoked, or its receipt could undo its removal.
@@ -61,7 +71,7 @@ func (v View) removed(m *starling.Machine) bool {
 func (t *tx) rememberRemovals(more ...removal) {
 	all := slices.Clone(t.meta.Removed)
 	for _, r := range more {
-		all = append(slices.DeleteFunc(all, func(o removal) bool { return o.Name == r.Name && !o.At.After(r.At) }), r)
+		all = append(slices.DeleteFunc(all, func(o removal) bool { return o.Name == r.Name && o.ReplacedKey == r.ReplacedKey && !o.At.After(r.At) }), r)
 	}
 	t.meta.Removed = all[max(0, len(all)-maxRemovals):]
 }

@@ -326,8 +326,10 @@ func (t *tx) machineRemove(p *MachineRemove) (Result, error) {
 			starling.ErrConflict, p.Name, p.Name)
 	}
 	t.dropMachine(old)
-	if p.Remember {
-		t.rememberRemovals(removal{p.Name, t.now})
+	if p.Replaced {
+		t.rememberRemovals(removal{Name: p.Name, At: t.now, ReplacedKey: old.rec.Key})
+	} else if p.Remember {
+		t.rememberRemovals(removal{Name: p.Name, At: t.now})
 	}
 	t.emit(starling.Event{Type: starling.EventMachineRemoved, Detail: p.Name})
 	return Result{Machine: old.rec}, nil

@@ -83,6 +83,8 @@ type MachineRemove struct {
 	Force bool   `json:"force,omitempty"`
 	// Remember records the removal: see View.MustRememberRemoval.
 	Remember bool `json:"remember,omitempty"`
+	// Replaced also records the machine's key, which stays refused: see View.Replaced.
+	Replaced bool `json:"replaced,omitempty"`
 }
 
 // CellSplit moves about half of a cell's machines, in order of zone, rack and name, to a

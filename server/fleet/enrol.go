@@ -184,7 +184,7 @@ func (s *Service) Admit(ctx context.Context, t *replica.Term, a rpc.Admission) (
 		return rpc.Ticket{}, fmt.Errorf("%w: region %s has no machine %s with this key: it needs a join token", starling.ErrForbidden, s.replica.Region, a.Name)
 	}
 	if k, err := v.ProvenToken(a.Token, a.Hash, t.Now()); taken && err == nil && replaces(k, holder) { // MayEnrol reports a bad token
-		if err := s.RemoveMachine(ctx, "machine:"+a.Name, a.Name, true); err != nil {
+		if err := s.removeReplaced(ctx, a.Name); err != nil {
 			return rpc.Ticket{}, err
 		}
 		v, taken = s.replica.View(), false

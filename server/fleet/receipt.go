@@ -7,7 +7,6 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/raftfsm"
 )
 
 const receiptContext = "starling/1 enrolment receipt"
@@ -55,18 +54,4 @@ func (s *Service) lostEnrolment(name string, signed *rpc.SignedText) (*starling.
 		return nil, fmt.Errorf("its signer %s is not a server of this region: %w", by, starling.ErrForbidden)
 	}
 	return r.Machine, nil
-}
-
-// checkNotReplaced refuses a machine whose name a later enrolment has taken. It keeps a replaced host from returning by
-// accident. The receipt needs no verification here, because it can only exclude its sender.
-func checkNotReplaced(v raftfsm.View, req *rpc.RegisterRequest) error {
-	m, ok := v.Machine(req.Name)
-	if !ok || m.Key.IsZero() || m.Key == req.CertKey || req.Receipt == nil {
-		return nil
-	}
-	var r receipt // lostEnrolment reports an invalid one
-	if json.Unmarshal(req.Receipt.Payload, &r) == nil && r.Machine != nil && r.Machine.Key == req.CertKey && r.Machine.EnrolledAt.Before(m.EnrolledAt) {
-		return fmt.Errorf("%w: machine %s was replaced by another host: erase this one, or join it under another name", starling.ErrConflict, req.Name)
-	}
-	return nil
 }

@@ -2,3 +2,4 @@ package secrets
 
 var MayRead = mayRead
 var RetryableIfOtherKey = retryableIfOtherKey
+var Replaced = replaced

@@ -9,6 +9,7 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
+	"github.com/starlingdeploy/starling/raftfsm"
 )
 
 func TestOnlyACertificateFromBeforeAReplacementIsDeniedSecrets(t *testing.T) {
@@ -33,7 +34,7 @@ func TestOnlyACertificateFromBeforeAReplacementIsDeniedSecrets(t *testing.T) {
 		{"a restored record of its predecessor", starling.Machine{Key: other, EnrolledAt: issued.Add(-time.Minute)}, false},
 		{"issued by hand", starling.Machine{EnrolledAt: issued.Add(time.Minute)}, false},
 	} {
-		if got := replaced(&c.m, [][]byte{leaf}); got != c.want {
+		if got := replaced(raftfsm.New("us").View(), &c.m, [][]byte{leaf}); got != c.want {
 			t.Errorf("%s: %v", c.name, got)
 		}
 	}

@@ -49,7 +49,7 @@ func (s *Service) serveSecrets(ctx context.Context, _ *rpcapi.Caller, ask rpc.Si
 	machine := id.Name
 	entitled := func(v raftfsm.View) bool {
 		m, ok := v.Machine(machine)
-		return ok && !v.Superseded(id) && !replaced(m, ask.Chain) && mayRead(v, s.replica.Region, machine, &want.SecretVersions)
+		return ok && !v.Superseded(id) && !replaced(v, m, ask.Chain) && mayRead(v, s.replica.Region, machine, &want.SecretVersions)
 	}
 	if v := s.replica.View(); !entitled(v) && !s.replica.WaitView(ctx, route.MirrorWait, entitled) { // it may be ahead of this server
 		if _, known := s.replica.View().Machine(machine); !known { // a removed machine registers again
@@ -68,8 +68,8 @@ func (s *Service) serveSecrets(ctx context.Context, _ *rpcapi.Caller, ask rpc.Si
 }
 
 // replaced reports whether m has enrolled with another key since a verified certificate was issued for its name.
-func replaced(m *starling.Machine, chain [][]byte) bool {
-	if m.Key.IsZero() || len(chain) == 0 {
+func replaced(v raftfsm.View, m *starling.Machine, chain [][]byte) bool {
+	if len(chain) == 0 {
 		return false
 	}
 	leaf, err := x509.ParseCertificate(chain[0])
@@ -77,7 +77,8 @@ func replaced(m *starling.Machine, chain [][]byte) bool {
 		return true
 	}
 	key, _ := leaf.PublicKey.(ed25519.PublicKey)
-	return pki.KeyDigest(key) != m.Key && leaf.NotBefore.Add(pki.ClockSlack).Before(m.EnrolledAt)
+	digest := pki.KeyDigest(key)
+	return v.Replaced(m.Name, digest) || !m.Key.IsZero() && digest != m.Key && leaf.NotBefore.Add(pki.ClockSlack).Before(m.EnrolledAt)
 }
 
 // mayRead reports whether a machine is to run the app with all of these values: by the goal, by the release before it, which the
