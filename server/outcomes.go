@@ -7,7 +7,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// outcomes sums up what deployments took.
+// outcomes holds the duration and byte metrics of finished deployments.
 type outcomes struct {
 	took  *prometheus.HistogramVec
 	moved *prometheus.CounterVec
@@ -18,11 +18,11 @@ func newOutcomes() outcomes {
 		took:  metric.Durations("starling_deployment_stage_duration_seconds", "Time spent in each stage, and in total, by deployments that succeeded under this leader.", "stage"),
 		moved: metric.Counts("starling_deployment_bytes_total", "Bytes transferred for deployments that finished under this leader, by way: upload, wan, cache, peer, local.", "way"),
 	}
-	o.add(&starling.Deployment{}) // a rate needs the zeros
+	o.add(&starling.Deployment{}) // rate() needs series that start at zero
 	return o
 }
 
-// add takes a deployment that has ended. A stage that it did not need is left out.
+// add records a finished deployment. Skipped stages are omitted.
 func (o outcomes) add(d *starling.Deployment) {
 	t, b := &d.Timings, &d.Bytes
 	for stage, ms := range map[starling.Phase]int64{

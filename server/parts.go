@@ -64,7 +64,7 @@ func (s *Server) leaderLoops() []replica.Loop {
 	return []replica.Loop{s.Artifacts.Lead, s.Canary.Lead, s.Deploy.Lead, s.Fleet.Lead, s.Jobs.Lead, s.Regions.Lead, s.Sinks.Lead, s.trace}
 }
 
-// Services returns what the HTTP API is served from.
+// Services returns the services behind the HTTP API.
 func (s *Server) Services() httpapi.Services {
 	return httpapi.Services{
 		State: s.Replica, Router: s.Replica.Router, Auditor: s.Replica.Trail,

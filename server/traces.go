@@ -17,8 +17,8 @@ import (
 
 const traceEvery = time.Second
 
-// trace sends the spans of this region's deployments that end during a term. They are made from the record, so it does not
-// matter who led before.
+// trace exports the spans of this region's deployments that end during a term. They are built from the stored
+// deployment, so leader changes do not affect them.
 func (s *Server) trace(ctx context.Context, t *replica.Term) error {
 	for after := t.FirstIndex; ; {
 		ended := retry.Sleep(ctx, traceEvery)

@@ -12,10 +12,10 @@ import (
 	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
-// resetWithin is how long the proof of a reset is good.
+// resetWithin is how long a reset proof is valid.
 const resetWithin = 5 * time.Minute
 
-// ResetToken implements httpapi.Access. The file holds a digest only, so who can read it but not write it gains nothing.
+// ResetToken implements httpapi.Access. The reset file holds only the proof's digest, so read access to it is not enough.
 func (s *Service) ResetToken(ctx context.Context, proof string) (*starling.IssuedToken, error) {
 	if err := s.spendProof(proof); err != nil {
 		s.replica.Logger.Debug("refused a reset of tokens", "err", err)
@@ -30,7 +30,7 @@ func (s *Service) ResetToken(ctx context.Context, proof string) (*starling.Issue
 	return rpc.RouteReset.Call(ctx, leader, struct{}{})
 }
 
-// spendProof accepts a proof once: of several at a time, only one removes the file.
+// spendProof verifies and consumes a proof. Among concurrent calls, only the one that removes the file succeeds.
 func (s *Service) spendProof(proof string) error {
 	info, err := os.Stat(s.cfg.ResetFile)
 	if err != nil {

@@ -18,20 +18,20 @@ import (
 	"github.com/starlingdeploy/starling/server/route"
 )
 
-// spot is a machine of some region.
+// spot identifies a machine by region and name.
 type spot struct{ region, machine string }
 
 func (s spot) String() string { return s.region + "/" + s.machine }
 
 const (
-	spotsFor      = 2 * time.Second // that who asks where an app runs gets the same answer: a large fleet takes a while to look through
-	maxSpottedApp = 256             // whose answers are kept
+	spotsFor      = 2 * time.Second // lifetime of a cached machine list: scanning a large fleet is slow
+	maxSpottedApp = 256             // apps with a cached machine list
 )
 
-// AskWithin is how long a relay or a region may take to answer.
+// AskWithin is the timeout of a query to a relay or a region.
 const AskWithin = 2 * time.Second
 
-// spotBoard remembers for a moment where apps run. It lives in the leader's memory, for one term.
+// spotBoard briefly caches each app's machines, in the leader's memory, for one term.
 type spotBoard struct {
 	mu   sync.Mutex
 	apps map[string]spotted
@@ -43,7 +43,7 @@ type spotted struct {
 	at   time.Time
 }
 
-// of returns what was found for a goal, or finds it. Others who ask meanwhile wait for it.
+// of returns the cached machines of a goal, or calls find. Concurrent callers wait for its result.
 func (b *spotBoard) of(g *starling.Goal, now time.Time, find func() (rpc.AppMachines, error)) (rpc.AppMachines, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -61,7 +61,8 @@ func (b *spotBoard) of(g *starling.Goal, now time.Time, find func() (rpc.AppMach
 	return found, nil
 }
 
-// AppMachines tells where an app is to run in this region, or of one machine whether it is there.
+// AppMachines returns an app's target machines in this region. If machine is set, it reports only whether that
+// machine exists here and is alive.
 func (t *Term) AppMachines(v raftfsm.View, app, machine string) (rpc.AppMachines, error) {
 	if machine != "" {
 		m, known := v.Machine(machine)
@@ -86,15 +87,15 @@ func (t *Term) AppMachines(v raftfsm.View, app, machine string) (rpc.AppMachines
 			return rpc.AppMachines{}, fmt.Errorf("targets of app %s: %w: %w", app, starling.ErrConflict, err)
 		}
 		names := t.state.Cells.Chosen(sel)
-		if len(names) == 0 { // it was stopped, or moves: what it has printed is where it was
+		if len(names) == 0 { // the app is stopped or moving: its output is on its former targets
 			names = t.state.Cells.Chosen(g.FormerTargets())
 		}
 		return rpc.AppMachines{Total: len(names), Machines: names[:min(len(names), rpc.MaxAppMachines)]}, nil
 	})
 }
 
-// machinesOf asks regions where an app is to run, or where a machine is. An error says why there is nothing to go to, and what to
-// do about it.
+// machinesOf queries regions for an app's target machines, or for one named machine. If none is available, the error
+// gives the reason and a hint.
 func (s *Service) machinesOf(ctx context.Context, app, region, machine string) (found []spot, total int, silent []string, err error) {
 	v := s.replica.View()
 	if _, ok := v.App(app); !ok {
@@ -154,8 +155,8 @@ func (s *Service) appMachinesIn(ctx context.Context, region, app, machine string
 	return client.AppMachines(ctx, app, machine)
 }
 
-// askMachine puts a question about an app to a machine: directly in this region, else by way of a server of the machine's. Only
-// machines that are asked are connected to, and only for as long.
+// askMachine sends a request about an app to a machine: directly in this region, otherwise through a server of the
+// machine's region. It connects on demand, for the duration of the request.
 func (s *Service) askMachine(ctx context.Context, at spot, pattern string, q url.Values, body io.Reader) (*rpc.Lines, error) {
 	lines, err := s.askAt(ctx, at, pattern, q, body)
 	switch {
@@ -182,7 +183,7 @@ func (s *Service) appClient(addr string) *rpc.Client {
 	return &rpc.Client{HTTP: &http.Client{Transport: route.To(s.toApps, addr)}}
 }
 
-// askHere asks a machine of this region.
+// askHere sends a request to a machine of this region.
 func (s *Service) askHere(ctx context.Context, machine, pattern string, q url.Values, body io.Reader) (*rpc.Lines, error) {
 	if s.toApps == nil {
 		return nil, fmt.Errorf("server %s cannot query machines: %w", s.replica.Name, starling.ErrUnavailable)
@@ -197,8 +198,8 @@ func (s *Service) askHere(ctx context.Context, machine, pattern string, q url.Va
 	return s.appClient(node.Addr).Stream(ctx, "", pattern, q, body)
 }
 
-// Handler passes questions of other regions' servers on to this region's machines. The caller's identity must be in the
-// request's context.
+// Handler forwards requests from other regions' servers to this region's machines. The caller's identity must be in
+// the request's context.
 func (s *Service) Handler() http.Handler {
 	mux := http.NewServeMux()
 	for _, pattern := range []string{rpc.RouteMachineApp, rpc.RouteMachineOutput, rpc.RouteMachineRun} {
@@ -226,7 +227,7 @@ func (s *Service) passToMachine(w http.ResponseWriter, r *http.Request, pattern 
 		return fmt.Errorf("pass on: %w", err)
 	}
 	defer func() {
-		_ = rc.SetReadDeadline(time.Now()) // or the rest of the body would be waited for; a connection that is gone needs none
+		_ = rc.SetReadDeadline(time.Now()) // avoids waiting for the rest of the body; a closed connection needs no deadline
 	}()
 	lines, err := s.askHere(r.Context(), machine, pattern, r.URL.Query(), r.Body)
 	if err != nil {
@@ -239,7 +240,7 @@ func (s *Service) passToMachine(w http.ResponseWriter, r *http.Request, pattern 
 		line, err := lines.Raw()
 		if err != nil {
 			if !errors.Is(err, io.EOF) {
-				panic(http.ErrAbortHandler) // the reader is to see that it is not whole
+				panic(http.ErrAbortHandler) // so that the client detects the truncation
 			}
 			return nil
 		}

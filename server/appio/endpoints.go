@@ -16,16 +16,16 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Bounds of asking all regions who serves.
+// Limits on endpoint queries across regions.
 const (
-	endpointsPoll     = 5 * time.Second        // one question to a region whose list does not change
-	endpointsRetry    = 250 * time.Millisecond // after one that failed
-	maxToldEndpoints  = 1024                   // lists of a region and an app that a server keeps
-	endpointsTogether = 50 * time.Millisecond  // over which changes in several regions are one
+	endpointsPoll     = 5 * time.Second        // duration of a long poll while a region's list is unchanged
+	endpointsRetry    = 250 * time.Millisecond // delay after a failed query
+	maxToldEndpoints  = 1024                   // cached lists per server, one for each region and app
+	endpointsTogether = 50 * time.Millisecond  // window for coalescing changes in several regions
 )
 
-// toldEndpoints keeps what regions last said, which holds until they say something else: a region that falls silent
-// has not stopped serving.
+// toldEndpoints caches each region's last reported endpoints. Entries do not expire, because the apps of an
+// unreachable region may still be serving.
 type toldEndpoints struct {
 	mu  sync.Mutex
 	all map[toldKey]*toldList
@@ -85,7 +85,7 @@ func (s *Service) Endpoints(ctx context.Context, app, region string, index uint6
 	for i, name := range regions {
 		wg.Go(func() {
 			if s.awaitRegion(waiting, toldKey{name, app}, said[i].Index) {
-				_ = retry.Sleep(waiting, endpointsTogether) // cut short is no harm
+				_ = retry.Sleep(waiting, endpointsTogether) // cancellation is harmless
 				cancel()
 			}
 		})
@@ -98,16 +98,16 @@ func (s *Service) Endpoints(ctx context.Context, app, region string, index uint6
 	return out, err
 }
 
-// awaitRegion returns true once a region's list is not that of an index, and false when ctx ends.
+// awaitRegion returns true once the index of a region's list differs from index, and false when ctx ends.
 func (s *Service) awaitRegion(ctx context.Context, k toldKey, index uint64) bool {
 	for ctx.Err() == nil {
 		if now, ok := s.told.get(k, s.replica.Now()); ok && now.Index != index {
-			return true // somebody else has asked meanwhile
+			return true // another request has updated the cache
 		}
 		now, err := s.endpointsIn(ctx, k, endpointsPoll)
 		switch {
 		case err != nil:
-			_ = retry.Sleep(ctx, endpointsRetry) // the loop sees its end
+			_ = retry.Sleep(ctx, endpointsRetry) // the loop condition handles cancellation
 		case now.Index != index:
 			return true
 		}
@@ -115,7 +115,7 @@ func (s *Service) awaitRegion(ctx context.Context, k toldKey, index uint64) bool
 	return false
 }
 
-// endpointsOf puts together what regions say now. For one that does not answer, what it said last holds.
+// endpointsOf queries regions and merges their endpoints. It uses the cached list of a region that does not respond.
 func (s *Service) endpointsOf(ctx context.Context, app string, regions []string) (out starling.EndpointList, said []rpc.Endpoints, err error) {
 	ctx, cancel := context.WithTimeout(ctx, AskWithin)
 	defer cancel()
@@ -148,7 +148,7 @@ func (s *Service) endpointsOf(ctx context.Context, app string, regions []string)
 	return out, said, nil
 }
 
-// endpointsIn asks one region, which answers when its list is another than the one that is known here, or after wait.
+// endpointsIn long-polls one region, which responds when its list differs from the cached one, or after wait.
 func (s *Service) endpointsIn(ctx context.Context, k toldKey, wait time.Duration) (rpc.Endpoints, error) {
 	before, _ := s.told.get(k, s.replica.Now())
 	var out rpc.Endpoints

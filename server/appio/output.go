@@ -16,16 +16,15 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Of reading what apps print.
+// Intervals for reading app output.
 const (
-	outputLookEvery = 10 * time.Second // for machines that have come or gone
-	OutputSlowAfter = time.Second      // that a reader takes for a piece
+	outputLookEvery = 10 * time.Second // between checks for added or removed machines
+	OutputSlowAfter = time.Second      // a reader that blocks this long on one piece counts as slow
 	outputRetryMin  = 200 * time.Millisecond
 	outputRetryMax  = 10 * time.Second
 )
 
-// AppOutput implements httpapi.AppIO. The machines are asked before it returns, so that an error says it if there is nothing to
-// be had of any.
+// AppOutput implements httpapi.AppIO. It opens the machines' streams before it returns, and fails if none can be opened.
 func (s *Service) AppOutput(ctx context.Context, q starling.OutputQuery) (read func(tell func(starling.Output) error) error, err error) {
 	found, total, silent, err := s.machinesOf(ctx, q.App, q.Region, q.Machine)
 	if err != nil {
@@ -61,7 +60,7 @@ func (s *Service) AppOutput(ctx context.Context, q starling.OutputQuery) (read f
 	}, nil
 }
 
-// noOutput says why nothing is to be had of any machine.
+// noOutput returns the error for a query that failed on every machine.
 func noOutput(q *starling.OutputQuery, all []*outputSource) error {
 	for _, o := range all {
 		if !errors.Is(o.err, starling.ErrNotFound) {
@@ -74,25 +73,25 @@ func noOutput(q *starling.OutputQuery, all []*outputSource) error {
 	return starling.Advise(fmt.Errorf("app %s has not run on any machine yet: %w", q.App, starling.ErrConflict), "starling status shows the progress of its deployment")
 }
 
-// outputs are what the machines of an app print, for one reader.
+// outputs merges the output of an app's machines for one reader.
 type outputs struct {
 	s       *Service
 	q       starling.OutputQuery
 	maskErr error    // why this server cannot mask secrets; nil: it can
-	notes   []string // to be told first
+	notes   []string // sent before any output
 	pieces  chan starling.Output
 	sources map[spot]*outputSource // those being followed
 }
 
-// outputSource is one machine.
+// outputSource is the output stream of one machine.
 type outputSource struct {
 	at     spot
-	cursor string // how far it was read
+	cursor string // read position
 	lines  *rpc.Lines
 	err    error
 	end    context.CancelFunc
 
-	withheld bool // the reader was told that its text is left out
+	withheld bool // the reader was notified that this machine's text is withheld
 }
 
 func (f *outputs) note(format string, args ...any) {
@@ -103,8 +102,8 @@ func (f *outputs) open(ctx context.Context, o *outputSource, tail int) (*rpc.Lin
 	return f.s.askMachine(ctx, o.at, rpc.RouteMachineOutput, rpc.OutputQuery(o.at.machine, &f.q, tail, o.cursor), nil)
 }
 
-// piece puts a name to what a machine says.
-// Text that neither the machine nor this server could mask is replaced by a note.
+// piece labels output with its region and machine. Text that neither the machine nor this server could mask is
+// replaced by a note.
 func (f *outputs) piece(o *outputSource, p rpc.OutputPart) starling.Output {
 	if f.maskErr != nil && !p.Masked && p.Text != "" {
 		if p.Text = ""; !o.withheld {
@@ -117,7 +116,7 @@ func (f *outputs) piece(o *outputSource, p rpc.OutputPart) starling.Output {
 	return starling.Output{Region: o.at.region, Machine: o.at.machine, Text: p.Text, Note: p.Note, At: p.At}
 }
 
-// introduce tells how many machines are read, and which of those that were before are not.
+// introduce sends the number of machines, an end marker for each machine that a resumed stream no longer reads, and the notes.
 func (f *outputs) introduce(all []*outputSource, tell func(starling.Output) error) error {
 	if err := tell(starling.Output{Machines: len(all)}); err != nil {
 		return err
@@ -139,18 +138,18 @@ func (f *outputs) introduce(all []*outputSource, tell func(starling.Output) erro
 	return nil
 }
 
-// once tells what there is, one machine after the other.
+// once sends the existing output, one machine at a time.
 func (f *outputs) once(ctx context.Context, all []*outputSource, tell func(starling.Output) error) error {
 	defer func() {
 		for _, o := range all {
 			if o.lines != nil {
-				_ = o.lines.Close() // only read
+				_ = o.lines.Close() // read-only stream
 			}
 		}
 	}()
-	for _, o := range all[1:] { // one is read at a time, and what nobody reads would stand in the way of others on its connection
+	for _, o := range all[1:] { // streams are read in sequence, and an unread one would block others on its connection
 		if o.lines != nil {
-			_ = o.lines.Close() // only read
+			_ = o.lines.Close() // read-only stream
 			o.lines = nil
 		}
 	}
@@ -183,7 +182,7 @@ func (f *outputs) once(ctx context.Context, all []*outputSource, tell func(starl
 	return nil
 }
 
-// follow tells what machines print until the reader or ctx has had enough. Machines that come later are followed, too.
+// follow streams output until the callback fails or ctx ends. It also follows machines that are added later.
 func (f *outputs) follow(ctx context.Context, opened []*outputSource, tell func(starling.Output) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var following sync.WaitGroup
@@ -201,7 +200,7 @@ func (f *outputs) follow(ctx context.Context, opened []*outputSource, tell func(
 	if err := f.introduce(opened, tell); err != nil {
 		return err
 	}
-	cursors := map[spot]string{} // how far machines were read that may be away for a while
+	cursors := map[spot]string{} // read positions, kept while a machine is temporarily absent
 	looked := make(chan []spot)
 	following.Go(func() { f.lookAgain(ctx, looked) })
 	alive := time.NewTicker(rpc.StreamAliveEvery)
@@ -246,15 +245,15 @@ func (f *outputs) follow(ctx context.Context, opened []*outputSource, tell func(
 	}
 }
 
-// errNotAsked is of a machine that has just come.
+// errNotAsked is the initial state of a newly added machine.
 var errNotAsked = fmt.Errorf("it has not been queried yet: %w", starling.ErrNotFound)
 
-// lookAgain tells which machines the app is to run on, now and then.
+// lookAgain periodically sends the app's current target machines to the channel.
 func (f *outputs) lookAgain(ctx context.Context, looked chan<- []spot) {
 	for retry.Sleep(ctx, outputLookEvery) == nil {
 		found, _, silent, err := f.s.machinesOf(ctx, f.q.App, f.q.Region, f.q.Machine)
 		if err != nil || len(silent) > 0 {
-			continue // whoever is followed goes on
+			continue // keep following the current machines
 		}
 		select {
 		case looked <- found:
@@ -263,11 +262,10 @@ func (f *outputs) lookAgain(ctx context.Context, looked chan<- []spot) {
 	}
 }
 
-// followOne passes on what one machine prints until ctx ends. Where the way to it breaks, it goes on from the same line as soon as
-// there is one again.
+// followOne forwards one machine's output until ctx ends. If the connection breaks, it reconnects and resumes at the same line.
 func (f *outputs) followOne(ctx context.Context, o *outputSource) {
 	pause := retry.Backoff{Min: outputRetryMin, Max: outputRetryMax}
-	silent := false // its silence was told
+	silent := false // the outage was reported to the reader
 	for {
 		if o.err == nil {
 			pause.Reset()
@@ -292,8 +290,8 @@ func (f *outputs) followOne(ctx context.Context, o *outputSource) {
 	}
 }
 
-// pass passes on what a machine says, until that ends. slow: the reader does not keep up, and the machine was left for as long:
-// what it prints is still there later, and the connection is for others.
+// pass forwards a machine's output until the stream ends. If the reader falls behind, it closes the stream to free
+// the connection, waits for the reader, and returns slow. The remaining output stays on the machine.
 func (f *outputs) pass(ctx context.Context, o *outputSource) (slow bool, err error) {
 	defer o.lines.Close()
 	for {
@@ -315,7 +313,7 @@ func (f *outputs) pass(ctx context.Context, o *outputSource) (slow bool, err err
 			return false, ctx.Err()
 		case <-patience.C:
 		}
-		_ = o.lines.Close() // only read
+		_ = o.lines.Close() // read-only stream
 		f.send(ctx, piece)
 		return true, nil
 	}

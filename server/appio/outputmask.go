@@ -13,7 +13,7 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// outputMaskWait bounds the wait for secrets that only the app's home can open.
+// outputMaskWait bounds the wait for secrets that only the app's home region can decrypt.
 const outputMaskWait = 5 * time.Second
 
 // maxMaskedDeployments is how many of an app's recent deployments have their secrets masked.

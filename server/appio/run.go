@@ -15,9 +15,9 @@ import (
 	"github.com/starlingdeploy/starling/server/raftnode"
 )
 
-const maxRunTries = 5 // machines that are looked at for one where the app is well
+const maxRunTries = 5 // machines checked to find one where the app is healthy
 
-// RunBeside implements httpapi.AppIO. The home notes who runs what before anything runs.
+// RunBeside implements httpapi.AppIO. The home region records the actor and the program before the command starts.
 func (s *Service) RunBeside(ctx context.Context, actor, app string, ask starling.RunRequest, stdin io.Reader) (read func(tell func(starling.RunEvent) error) error, err error) {
 	if err := ask.Check(); err != nil {
 		return nil, err

@@ -13,7 +13,7 @@ import (
 	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
-// Config is what a Service needs of its server.
+// Config holds the dependencies of a Service.
 type Config struct {
 	// DialApp reaches machines, and servers of other regions that forward to theirs. Nil: they cannot be queried.
 	DialApp func(ctx context.Context, addr string) (net.Conn, error)

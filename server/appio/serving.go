@@ -20,46 +20,46 @@ import (
 	"github.com/starlingdeploy/starling/server/route"
 )
 
-// Bounds of what is known of who serves.
+// Limits on tracking this region's endpoints.
 const (
-	serveLookEvery = 200 * time.Millisecond // between two looks at an app that somebody asks about; four times what one costs, if that is more
+	serveLookEvery = 200 * time.Millisecond // minimum time between refreshes of a queried app, or four times a refresh's duration if that is longer
 	ServeLookMax   = 5 * time.Second
-	ServeSilentFor = time.Minute // that a machine which is not heard stays in the list
-	maxServedApps  = 512         // whose lists are kept; that which nobody has asked about for longest gives way
-	maxCellsAtOnce = 16          // that are asked at a time
+	ServeSilentFor = time.Minute // how long a machine stays listed without a report
+	maxServedApps  = 512         // cached lists; the least recently used is evicted
+	maxCellsAtOnce = 16          // concurrent cell queries
 )
 
-// servingBoard knows who serves the apps that somebody asks about. It lives in the leader's memory, for one term.
+// servingBoard caches the endpoints of queried apps, in the leader's memory, for one term.
 type servingBoard struct {
 	mu   sync.Mutex
 	apps map[string]*appServing
 }
 
-// appServing is who serves one app in this region.
+// appServing tracks the machines that serve one app in this region.
 type appServing struct {
 	usedAt time.Time // guarded by the board
 
-	mu       sync.Mutex        // held while cells are asked: others who ask share the answer
-	told     map[string]uint64 // by speaker: CellServing.Serving that was taken in
+	mu       sync.Mutex        // held while querying cells, so concurrent callers share the result
+	told     map[string]uint64 // last applied CellServing.Serving, by speaker
 	heard    map[string]bool   // cells that have answered
 	machines map[string]*servingMachine
 	sum      uint64
 	out      rpc.Endpoints
 	lookedAt time.Time
-	rest     time.Duration // until the next look
+	rest     time.Duration // delay until the next refresh
 	since    time.Time
 }
 
-// servingMachine is a machine that serves an app, as its cell last told.
+// servingMachine is a machine that serves an app, as last reported by its cell.
 type servingMachine struct {
 	rpc.CellServer
 	cell    string
-	unheard time.Time // since when its cell's speaker, a new one, has no word of it; zero: it has
-	unseen  time.Time // since when its cell does not see it; zero: it does, or there is nobody to say so
+	unheard time.Time // since when its cell's new speaker has had no report from it; zero if it has one
+	unseen  time.Time // since when its cell has not reported it alive; zero if it is alive or the cell has no speaker
 	silent  bool
 }
 
-// of returns what is known of an app.
+// of returns an app's cache entry, creating it if necessary.
 func (b *servingBoard) of(app string, now time.Time) *appServing {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -77,7 +77,8 @@ func (b *servingBoard) of(app string, now time.Time) *appServing {
 	return a
 }
 
-// endpoints returns who serves an app in this region. ErrUnavailable: a new leader has not heard of all machines yet.
+// endpoints returns an app's endpoints in this region. It returns ErrUnavailable until a new leader has reports on
+// all machines.
 func (t *Term) endpoints(ctx context.Context, app string) (rpc.Endpoints, error) {
 	a := t.serving.of(app, t.now())
 	a.mu.Lock()
@@ -110,7 +111,7 @@ func (t *Term) endpoints(ctx context.Context, app string) (rpc.Endpoints, error)
 	return a.out, nil
 }
 
-// askServing asks the cells of which it is not known who serves.
+// askServing queries the cells whose cached endpoints are missing or stale.
 func (t *Term) askServing(ctx context.Context, v raftfsm.View, app string, a *appServing, cells map[string]control.ServingCell) {
 	type question struct {
 		cell    string
@@ -141,7 +142,7 @@ func (t *Term) askServing(ctx context.Context, v raftfsm.View, app string, a *ap
 		g.Go(func() error {
 			client := rpc.Client{HTTP: &http.Client{Transport: route.To(t.s.replica.ToCells, q.speaker.Addr)}}
 			said, err := client.CellServing(ctx, app)
-			if err != nil { // the next look asks again
+			if err != nil { // the next refresh retries
 				t.s.replica.Logger.Debug("cannot ask a cell for an app's endpoints", "cell", q.cell, "speaker", q.speaker.Name, "app", app, "err", err)
 				return nil
 			}
@@ -152,10 +153,11 @@ func (t *Term) askServing(ctx context.Context, v raftfsm.View, app string, a *ap
 			return nil
 		})
 	}
-	_ = g.Wait() // what failed is told above
+	_ = g.Wait() // errors are logged above
 }
 
-// take takes in a speaker's word on its cell. What was known before of members that it has not heard stays for a while.
+// take applies a speaker's report on its cell. Members that have not reported to the speaker keep their previous
+// state for ServeSilentFor.
 func (a *appServing) take(v raftfsm.View, cell string, said *rpc.CellServing, now time.Time) {
 	serves := make(map[string]bool, len(said.Servers))
 	for _, s := range said.Servers[:min(len(said.Servers), starling.MaxCellMachines)] {
@@ -176,7 +178,7 @@ func (a *appServing) take(v raftfsm.View, cell string, said *rpc.CellServing, no
 	}
 }
 
-// tell makes the list anew. Its index changes with it.
+// tell rebuilds the endpoint list, and advances its index if it has changed.
 func (a *appServing) tell(v raftfsm.View, region string, cells map[string]control.ServingCell, now time.Time) {
 	list := []starling.Endpoint{}
 	var sum uint64
@@ -191,7 +193,7 @@ func (a *appServing) tell(v raftfsm.View, region string, cells map[string]contro
 			continue
 		}
 		if m.Standing != starling.StandingActive && !m.Cordoned || len(list) >= starling.MaxEndpoints {
-			continue // one that drains leaves the list before it stops anything
+			continue // a draining machine leaves the list before it stops any process
 		}
 		for _, e := range s.Endpoints() {
 			e.Machine, e.Address, e.Region, e.Zone = s.Name, s.Host, region, m.Zone
@@ -208,7 +210,7 @@ func (a *appServing) tell(v raftfsm.View, region string, cells map[string]contro
 	}
 }
 
-// see notes whether a machine's cell shows it alive. If nobody speaks for the cell, nobody says that it is gone.
+// see records whether a machine's cell reports it alive. A machine does not count as gone while its cell has no speaker.
 func (s *servingMachine) see(c control.ServingCell, slot int, now time.Time) {
 	s.silent = !c.Alive.Has(slot) || len(c.Speakers) == 0
 	switch {
@@ -221,7 +223,7 @@ func (s *servingMachine) see(c control.ServingCell, slot int, now time.Time) {
 
 func long(since, now time.Time) bool { return !since.IsZero() && now.Sub(since) > ServeSilentFor }
 
-// AwaitEndpoints returns who serves an app as soon as that is not what index stands for, or after wait.
+// AwaitEndpoints returns an app's endpoints as soon as their index differs from index, or sets Same after wait.
 func (t *Term) AwaitEndpoints(ctx context.Context, app string, index uint64, wait time.Duration) (rpc.Endpoints, error) {
 	over := time.After(wait)
 	for {

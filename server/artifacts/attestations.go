@@ -12,7 +12,8 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// Attestations returns the statements of the builds that gave an artifact, newest first, but for those that cannot be verified.
+// Attestations returns the attestations of the builds that produced an artifact, newest first. It omits those that
+// cannot be verified.
 func (s *Store) Attestations(ctx context.Context, d starling.Digest) ([]*starling.Attestation, error) {
 	ctx, cancel := context.WithTimeout(ctx, ManifestWithin)
 	defer cancel()
@@ -39,8 +40,9 @@ func (s *Store) attestationsIn(envelope []byte, d starling.Digest) (out []*starl
 	return out, nil
 }
 
-// AttestationOf returns the statement that a deployment's machines were shown or else, from its artifact's envelope, that of its
-// own build or the newest of its commit; nil: there is none.
+// AttestationOf returns the attestation that was sent to a deployment's machines. Otherwise it searches the
+// artifact's envelope for that of the deployment's own build, then for the newest of its commit. It returns nil if
+// there is none.
 func (s *Store) AttestationOf(d *starling.Deployment, envelope []byte) (*starling.Attestation, error) {
 	if shown := d.Spec.Deploy.Attestation; shown != "" {
 		return s.cfg.VerifyAttestation([]byte(shown), d.Artifact)
@@ -59,7 +61,7 @@ func (s *Store) AttestationOf(d *starling.Deployment, envelope []byte) (*starlin
 	return all[i], nil
 }
 
-// Meets says why a statement is not enough for a new release of an app that demands provenance.
+// Meets returns an error if an attestation does not satisfy an app's provenance policy for a new release.
 func Meets(app *starling.App, a *starling.Attestation) error {
 	if a.Past {
 		return fmt.Errorf("%s signed it under a retired CA or a revoked authority", a.Signer)
@@ -67,8 +69,8 @@ func Meets(app *starling.App, a *starling.Attestation) error {
 	return app.Deploy.Provenance.Check(app.Name, a)
 }
 
-// FindAttestation gives the submission of something that is built already the statement that its app demands. Without one a
-// commit is built again, and an artifact refused.
+// FindAttestation attaches the attestation that the app requires to a submission whose artifact already exists. If
+// there is none, a submitted commit is rebuilt and a submitted artifact is rejected.
 func (s *Store) FindAttestation(ctx context.Context, v raftfsm.View, sub *raftfsm.Submit) error {
 	app, ok := v.App(sub.App)
 	if !ok || app.Deploy.Provenance == nil || sub.Ref != "" || sub.Carried != nil {
@@ -99,7 +101,7 @@ func (s *Store) FindAttestation(ctx context.Context, v raftfsm.View, sub *raftfs
 		"deploy a commit, or change deploy.provenance in the app's file")
 }
 
-// TakeAttestation puts a worker's statement into the end of its build, if the app demands one and this one is enough.
+// TakeAttestation verifies a worker's attestation against the app's provenance policy, if it has one, and adds it to done.
 func (s *Store) TakeAttestation(done *raftfsm.JobComplete, attestation string) error {
 	d, ok := s.replica.View().Deployment(done.ID)
 	if !ok || d.Spec.Deploy.Provenance == nil {
@@ -116,7 +118,7 @@ func (s *Store) TakeAttestation(done *raftfsm.JobComplete, attestation string) e
 	return nil
 }
 
-// signPushed signs the manifest of a pushed artifact. If workers have built the same, their statements stay.
+// signPushed signs the manifest of a pushed artifact. It preserves the attestations of earlier builds of the same artifact.
 func (s *Store) signPushed(ctx context.Context, d starling.Digest, manifest []byte) ([]byte, error) {
 	envelope, err := s.cfg.Sign(manifest)
 	if _, known := s.Artifact(d); err != nil || !known {
@@ -125,7 +127,7 @@ func (s *Store) signPushed(ctx context.Context, d starling.Digest, manifest []by
 	ctx, cancel := context.WithTimeout(ctx, ManifestWithin)
 	defer cancel()
 	old, err := s.cfg.Blobs.Manifest(ctx, d)
-	if err != nil && !errors.Is(err, starling.ErrNotFound) { // a push is how a lost artifact comes back
+	if err != nil && !errors.Is(err, starling.ErrNotFound) { // not fatal: a push must be able to restore a lost artifact
 		s.replica.Logger.Warn("failed to look up the provenance of earlier builds", "artifact", d, "err", err)
 	}
 	return artifact.Inherit(envelope, old)

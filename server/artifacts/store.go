@@ -14,7 +14,7 @@ import (
 // ManifestWithin is how long the caches may take to return a manifest.
 const ManifestWithin = 5 * time.Second
 
-// Config is what a Store needs of its server. Sign, VerifyAttestation and Drop are described in server.Config.
+// Config holds the dependencies of a Store. Sign, VerifyAttestation and Drop are described in server.Config.
 type Config struct {
 	Blobs             Blobs
 	Sign              func(manifest []byte) (envelope []byte, err error)
@@ -22,7 +22,7 @@ type Config struct {
 	Drop              func(ctx context.Context, ds []starling.Digest, idle time.Duration) error
 }
 
-// Blobs is the region's caches as one; *blobcache.Region is one.
+// Blobs accesses the region's caches as a single store. *blobcache.Region implements it.
 type Blobs interface {
 	Chunks
 	Manifests
@@ -31,7 +31,8 @@ type Blobs interface {
 // Chunks stores and reads chunks.
 type Chunks interface {
 	Missing(ctx context.Context, ds []starling.Digest) ([]starling.Digest, error)
-	// Lacking is Missing for what is refused if it is missing: ErrUnavailable if that is not sure.
+	// Lacking is like Missing, for callers that reject a request over missing chunks. It returns ErrUnavailable if their
+	// absence is uncertain.
 	Lacking(ctx context.Context, ds []starling.Digest) ([]starling.Digest, error)
 	Put(ctx context.Context, d starling.Digest, data []byte) error
 	Get(ctx context.Context, d starling.Digest) ([]byte, error)

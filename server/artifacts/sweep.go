@@ -14,9 +14,9 @@ import (
 
 // Bounds of a sweep.
 const (
-	sweepFor       = 24 * time.Hour // after a deletion; what a cache has kept until then it evicts when it needs room
-	maxSweptChunks = 1 << 18        // at a time, rounded up to all of an artifact
-	sweepRest      = 10             // times as long as it took to read the manifests of what stays
+	sweepFor       = 24 * time.Hour // how long a deletion is retried; after that, caches evict the data when they need space
+	maxSweptChunks = 1 << 18        // per sweep, rounded up to a whole artifact
+	sweepRest      = 10             // pause after a sweep, as a multiple of the time spent reading retained manifests
 )
 
 func (s *Store) DeleteArtifact(ctx context.Context, actor string, d starling.Digest, force bool) error {
@@ -24,8 +24,8 @@ func (s *Store) DeleteArtifact(ctx context.Context, actor string, d starling.Dig
 	return err
 }
 
-// Sweep has the region's caches drop what was deleted, but for chunks that something else has too. A manifest goes after
-// its chunks, so that the next leader can go on.
+// Sweep removes deleted artifacts and logs from the region's caches, except for shared chunks. A manifest is removed
+// after its chunks, so that the next leader can resume.
 func (s *Store) Sweep(ctx context.Context, actor string, now func() time.Time) (failed error) {
 	v := s.replica.View()
 	var done, due []*starling.Discard
@@ -37,7 +37,7 @@ func (s *Store) Sweep(ctx context.Context, actor string, now func() time.Time) (
 		case s.cfg.Drop == nil || now().Sub(x.At) > sweepFor:
 			done = append(done, x)
 			continue
-		case v.InUse(x.Digest): // by a copy that lags
+		case v.InUse(x.Digest): // referenced by a lagging mirror
 			continue
 		case !x.Log:
 			var err error
@@ -77,7 +77,7 @@ func (s *Store) Sweep(ctx context.Context, actor string, now func() time.Time) (
 	return errors.Join(failed, retry.Sleep(ctx, sweepRest*cost))
 }
 
-// spareShared takes out of a set of chunks those of all artifacts and logs that stay.
+// spareShared removes the chunks of all retained artifacts and logs from set.
 func (s *Store) spareShared(ctx context.Context, v raftfsm.View, set map[starling.Digest]bool) error {
 	if len(set) == 0 {
 		return nil

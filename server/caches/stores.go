@@ -2,8 +2,7 @@ package caches
 
 import "github.com/starlingdeploy/starling/pkg/starling"
 
-// Caches implements httpapi.Caches: the caches of this region, by name. What they hold is
-// known to the leader.
+// Caches implements httpapi.Caches. It lists this region's caches by name. Only the leader reports their contents.
 func (s *Service) Caches() []starling.CacheStatus {
 	out := []starling.CacheStatus{}
 	t := s.replica.LeaderTerm()

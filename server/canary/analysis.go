@@ -17,7 +17,8 @@ import (
 	"github.com/starlingdeploy/starling/server/replica"
 )
 
-// maxQueriesPerSource bounds the looks under way at one Prometheus: one that hangs holds up no app that asks another.
+// maxQueriesPerSource bounds concurrent evaluations per Prometheus source, so a hung source does not delay apps that
+// use another.
 const maxQueriesPerSource = 16
 
 // SetPrometheus replaces the sources that metrics may name, and keeps the map.
@@ -34,7 +35,7 @@ func (s *Service) source(name string) (*promquery.Source, error) {
 	return all[name], nil
 }
 
-// Lead owns a goroutine for each look at a metric.
+// Lead runs one goroutine for each metric evaluation.
 func (s *Service) Lead(ctx context.Context, t *replica.Term) error {
 	type look struct{ deployment, metric, source string }
 	var wg sync.WaitGroup
@@ -68,11 +69,11 @@ func (s *Service) Lead(ctx context.Context, t *replica.Term) error {
 	}
 }
 
-// evaluate asks Prometheus and commits the verdict.
+// evaluate queries Prometheus and commits the verdict.
 func (s *Service) evaluate(ctx context.Context, t *replica.Term, q *control.Question) {
 	reading := s.readMetric(ctx, q)
 	if ctx.Err() != nil {
-		return // the end of a term is not Prometheus' silence
+		return // the end of a term must not count as a Prometheus timeout
 	}
 	_, err := s.replica.Propose(ctx, t.Actor(), raftfsm.TypeJudge, raftfsm.Judge{ID: q.Deployment, Verdict: q.Judge(reading, t.Now())})
 	if err == nil {
@@ -81,7 +82,7 @@ func (s *Service) evaluate(ctx context.Context, t *replica.Term, q *control.Ques
 	if !errors.Is(err, starling.ErrConflict) && ctx.Err() == nil { // a conflict: the deployment has moved on meanwhile
 		s.replica.Logger.Warn("cannot commit a verdict; retrying", "deployment", q.Deployment, "metric", q.Last.Metric, "err", err)
 	}
-	_ = retry.Sleep(ctx, control.RefusedRetryAfter) // cut short with the term
+	_ = retry.Sleep(ctx, control.RefusedRetryAfter) // cancelled when the term ends
 }
 
 func (s *Service) readMetric(ctx context.Context, q *control.Question) *control.Reading {

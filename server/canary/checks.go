@@ -19,7 +19,7 @@ import (
 // tryMetricsWithin is how long apply and plan wait for Prometheus.
 const tryMetricsWithin = 2 * time.Second
 
-// tryMetrics asks some metrics of an app about all its machines.
+// tryMetrics queries the named metrics over all of an app's machines.
 func (s *Service) tryMetrics(ctx context.Context, app *starling.App, names []string) []*control.Reading {
 	ctx, cancel := context.WithTimeout(ctx, tryMetricsWithin)
 	defer cancel()
@@ -35,7 +35,7 @@ func (s *Service) tryMetrics(ctx context.Context, app *starling.App, names []str
 	return out
 }
 
-// CheckMetrics refuses metrics that could not judge. A Prometheus that is away refuses nothing.
+// CheckMetrics rejects metrics with an invalid spec, source or query. An unreachable Prometheus is not an error.
 func (s *Service) CheckMetrics(ctx context.Context, app starling.App) error {
 	names := app.Deploy.Strategy.MetricNames()
 	if len(names) == 0 {
@@ -55,18 +55,18 @@ func (s *Service) CheckMetrics(ctx context.Context, app starling.App) error {
 		}
 	}
 	if old, ok := s.replica.App(app.Name); ok && len(old.Deploy.Strategy.Metrics) > 0 {
-		return nil // their copies keep the other regions from going back
+		return nil // the mirrored app already prevents other regions from downgrading
 	}
 	return s.replica.CheckBlockSupport(ctx, app.Name, "metric")
 }
 
-// PlanMetrics adds what will judge a deployment, and warns of what gives no answer now.
+// PlanMetrics adds a deployment's canary metrics to its plan, and warns about those that currently fail or have no data.
 func (s *Service) PlanMetrics(ctx context.Context, v raftfsm.View, d *starling.Deployment, p *starling.Plan) {
 	if d.Phase.Terminal() || d.IgnoreMetrics != nil {
 		return
 	}
 	app, known := v.App(d.App)
-	var applied []string // who may only plan has no query of their own asked
+	var applied []string // only applied queries run: permission to plan must not allow arbitrary ones
 	for _, name := range d.Spec.Deploy.Strategy.MetricNames() {
 		m := d.Spec.Deploy.Strategy.Metrics[name]
 		p.WaitsFor = append(p.WaitsFor, starling.PlanWait{
@@ -94,7 +94,7 @@ func (s *Service) IgnoreMetrics(ctx context.Context, actor, id string, a starlin
 	switch d, ok := s.replica.View().Deployment(id); {
 	case reason == "":
 		return nil
-	case a != starling.ActionResume: // others take a lesser right
+	case a != starling.ActionResume: // other actions require a weaker permission
 		return starling.Invalidf("ignore_metrics", "is only valid with resume")
 	case strings.TrimSpace(reason) == "" || len(reason) > starling.MaxReasonBytes:
 		return starling.Invalidf("ignore_metrics", "requires a reason of 1 to %d bytes", starling.MaxReasonBytes)

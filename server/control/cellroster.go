@@ -25,7 +25,7 @@ func (c *cellState) noteDepartures(previous []*starling.Machine) {
 	}
 }
 
-// excludeDeparted clears the slots that were vacated after a report was counted.
+// excludeDeparted clears the slots that were vacated after a report was computed.
 func (c *cellState) excludeDeparted(e *cellEntry) {
 	if e.Version >= c.cell.Version {
 		return
@@ -39,7 +39,7 @@ func (c *cellState) excludeDeparted(e *cellEntry) {
 	}
 }
 
-// sameMachine reports whether a slot still holds the machine that a report means by it.
+// sameMachine reports whether a slot holds the same machine as when the report was computed.
 func (c *cellState) sameMachine(e *cellEntry, slot int) bool {
 	return c.machineAt(slot) != nil && c.vacated[slot] <= e.Version
 }

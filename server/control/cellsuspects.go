@@ -11,7 +11,7 @@ import (
 // load, gossip declares live machines dead for a few seconds. Waiting for one must not use up a short deadline.
 func suspectGrace(g *starling.Goal) time.Duration {
 	grace := rpc.SuspectGrace
-	if g.Deploy.Upgrade { // an agent whose new binary hangs must hold up its wave until it has gone back
+	if g.Deploy.Upgrade { // an agent whose new binary hangs must block its wave until it has reverted
 		grace += starling.MaxUpgradeTimeout
 	}
 	for _, limit := range []starling.Duration{g.Deploy.Deadline, g.Deploy.Strategy.ProgressDeadline} {

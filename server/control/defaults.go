@@ -8,8 +8,8 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// inheritedDefaults returns the defaults of the release from which the region was upgraded, or 0 if that is df3a4fba or later.
-// own is the region's record, which keeps the answer from the first time on.
+// inheritedDefaults returns the defaults of the release from which the region was upgraded, or 0 if that is df3a4fba
+// or later. own is the region's record, which stores the first result permanently.
 func (r *LeaderState) inheritedDefaults(own raftfsm.Region) starling.Defaults {
 	switch {
 	case own.Defaults != 0 || !r.Conf.UpgradedFromLevel4:

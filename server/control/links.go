@@ -52,7 +52,7 @@ func cacheLinks(reported []rpc.CacheLink) []starling.RegionLink {
 	return boundLinks(out, "")
 }
 
-// Links returns what the live caches of region, the board's own, receive from other regions, sorted by source.
+// Links returns the inbound links of the live caches, sorted by source region. region is the local region.
 func (b *CacheBoard) Links(region string, now time.Time) []starling.RegionLink {
 	b.mu.Lock()
 	defer b.mu.Unlock()

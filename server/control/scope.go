@@ -26,8 +26,8 @@ func needsArtifact(d *starling.Deployment, region string) bool {
 	return region == d.Home || TakesPart(d, region) || spec.Targets != starling.StoppedTargets && !spec.ExcludesRegion(region)
 }
 
-// keepsReleases reports whether a region holds an app's goal and the releases kept for rollback,
-// which are given newest first. A stopped app's stay where it would start again.
+// keepsReleases reports whether a region holds an app's goal and the releases kept for rollback, which are given
+// newest first. A stopped app's releases stay in the regions where it would restart.
 func keepsReleases(g *starling.Goal, releases []*starling.Release, region string) bool {
 	spec := &g.Deploy
 	for _, r := range releases {
@@ -62,7 +62,7 @@ func (c *Deciding) answers(region string) bool {
 	if r, ok := c.report(region); ok {
 		return c.Obs.since(r.At) < RegionSeenWithin
 	}
-	if c.Obs.since(c.Obs.Since) < RegionSeenWithin { // a new leader has not heard from every region yet
+	if c.Obs.since(c.Obs.Since) < RegionSeenWithin { // a new leader does not have every region's report yet
 		return true
 	}
 	return c.expectsReport(region)

@@ -57,7 +57,7 @@ func (b *CellBoard) wavePools(v raftfsm.View, g *starling.Goal, counts *starling
 
 // followsRankLimits reports whether all speakers and machines would apply Goal.RankLimits as the leader does.
 func (b *CellBoard) followsRankLimits(g *starling.Goal) bool {
-	// A machine is not told the zone that its join token assigns.
+	// A machine does not receive the zone that its join token assigns.
 	assigned := func(m *starling.Machine) bool { return m != nil && slices.Contains(m.Granted, "zone") }
 	for _, c := range b.cells {
 		for _, e := range c.accepted {

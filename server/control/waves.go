@@ -15,7 +15,7 @@ type waveStatus struct {
 	outdated         bool      // a region has yet to report on the goal's revision
 	// addTargets and addLeavers are the machines that the wave lacks.
 	addTargets, addLeavers int
-	// unproven says that the step has targets, but none is known to be healthy on the release.
+	// unproven is true if the step has targets, but none is known to be healthy on the release.
 	unproven bool
 }
 
@@ -29,8 +29,8 @@ func (w *waveStatus) allFailed() bool {
 	return w.unproven && !w.outdated && w.counts.Target > 0 && w.counts.Failed >= w.counts.Target
 }
 
-// waveStatus judges the current step. The last one is always ready: it selects every machine,
-// and rollingOut decides whether they suffice.
+// waveStatus evaluates the current step. The last one is always ready: it selects every machine, and rollingOut
+// decides whether they suffice.
 func (c *Deciding) waveStatus() (w waveStatus) {
 	if c.Dep.Phase != starling.PhaseRollingOut || c.goal == nil || !c.goal.Stage.AtLeast(starling.StageActivate) || c.goal.Cutoff == starling.CutoffAll {
 		return w

@@ -13,7 +13,7 @@ import (
 	"github.com/starlingdeploy/starling/server/control"
 )
 
-// Environments implements httpapi.Deploy, from this region's copies: a promotion asks the homes.
+// Environments implements httpapi.Deploy. It reads this region's mirrored state, whereas a promotion queries the home regions.
 func (s *Service) Environments(ctx context.Context, name string) ([]starling.EnvironmentStatus, error) {
 	v := s.replica.View()
 	app, known := v.App(name)
@@ -41,7 +41,7 @@ func (s *Service) Environments(ctx context.Context, name string) ([]starling.Env
 			e.Pending, e.PendingPhase = d.ID, d.Phase
 		}
 		if i > 0 {
-			if from, err := family.In(cmp.Or(e.PromoteFrom, family[i-1].Environment.Name)); err == nil { // or it was deleted
+			if from, err := family.In(cmp.Or(e.PromoteFrom, family[i-1].Environment.Name)); err == nil { // fails if that environment was deleted
 				e.Follows = from.Environment.Name
 				e.Relation, e.Commits = ancestry.Relate(v, a.Name, from.Name)
 			}
@@ -56,7 +56,7 @@ func summarizeRelease(r *starling.Release) starling.EnvironmentRelease {
 	return starling.EnvironmentRelease{Number: r.Generation.Number(), Deployment: r.Deployment, SHA: r.SHA, Artifact: r.Artifact, At: r.At, Promotion: r.Promotion}
 }
 
-// healthOf asks the regions in which an app may run.
+// healthOf queries an app's health in the regions that it targets.
 func (s *Service) healthOf(ctx context.Context, v raftfsm.View, app string) map[string]rpc.Readiness {
 	g, ok := v.Goal(app)
 	if !ok {
@@ -66,13 +66,13 @@ func (s *Service) healthOf(ctx context.Context, v raftfsm.View, app string) map[
 	return s.ReadinessOf(ctx, regions, &rpc.ReadinessRequest{App: app, Targets: g.Deploy.Targets})
 }
 
-// checkFamily refuses one app in two families, two apps for one environment, and a family beyond its bound.
+// checkFamily rejects an app in two families, two apps for one environment, and a family with too many environments.
 func (s *Service) checkFamily(ctx context.Context, app *starling.App) error {
 	v, e := s.replica.View(), app.Environment
 	if e == nil {
 		return nil
 	}
-	if old, ok := v.App(app.Name); ok && old.Environment != nil && old.Environment.Family != e.Family { // a-b and c, or a and b-c
+	if old, ok := v.App(app.Name); ok && old.Environment != nil && old.Environment.Family != e.Family { // names can collide: a-b plus c, and a plus b-c
 		return fmt.Errorf("%w: app %s is environment %s of %s: choose another name", starling.ErrConflict, app.Name, old.Environment.Name, old.Environment.Family)
 	}
 	family := v.Family(e.Family)

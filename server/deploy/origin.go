@@ -5,7 +5,7 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// RecordedCommit returns a deployment's commit as its build, or that of its artifact, has recorded it; or nil.
+// RecordedCommit returns the commit recorded by a deployment's build or by its artifact's build, or nil.
 func RecordedCommit(v raftfsm.View, d *starling.Deployment) *starling.Commit {
 	if c := d.Commits.Find(d.SHA); c != nil {
 		return c

@@ -10,7 +10,7 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// clash says in words which port of an app another has; empty: regions know of none.
+// clash describes the first port conflict with another app that a region reported, or returns "".
 func clash(regions []string, said map[string]rpc.Readiness) string {
 	for _, name := range regions {
 		for _, p := range said[name].Taken {
@@ -22,7 +22,7 @@ func clash(regions []string, said map[string]rpc.Readiness) string {
 
 const clashHint = "give one of the two apps a different port, or omit the port to get one from the machine's range; or make sure their targets do not overlap"
 
-// refuseClash returns why an app cannot have its ports, nil if regions know of no reason.
+// refuseClash returns an error if a region reported a port conflict.
 func refuseClash(regions []string, said map[string]rpc.Readiness) error {
 	if text := clash(regions, said); text != "" {
 		return starling.WithHint("deploy.port", clashHint, "%s", text)
@@ -30,7 +30,7 @@ func refuseClash(regions []string, said map[string]rpc.Readiness) error {
 	return nil
 }
 
-// CheckPorts refuses an app whose ports others have. A region that does not answer has no say.
+// CheckPorts rejects an app whose ports other apps use. It ignores regions that do not respond.
 func (s *Service) CheckPorts(ctx context.Context, v raftfsm.View, name string) error {
 	app, ok := v.App(name)
 	if !ok || samePorts(v, app) {
@@ -40,7 +40,7 @@ func (s *Service) CheckPorts(ctx context.Context, v raftfsm.View, name string) e
 	return refuseClash(regions, s.ReadinessOf(ctx, regions, &rpc.ReadinessRequest{App: name, Targets: app.Deploy.Targets, Ports: app.Deploy.FixedPorts()}))
 }
 
-// samePorts reports whether an app asks for no port that its goal in force does not ask for on the same machines.
+// samePorts reports whether an app has no fixed ports, or the same ports and targets as its current goal.
 func samePorts(v raftfsm.View, app *starling.App) bool {
 	ports := app.Deploy.FixedPorts()
 	g, ok := v.Goal(app.Name)

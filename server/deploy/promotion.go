@@ -15,8 +15,8 @@ import (
 	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
-// carry turns a submission for an environment into one of a release that exists, where it is one: a promotion from another
-// environment, or what runs already, with the present spec. It refuses all else where only promotions are taken.
+// carry makes a submission for an environment reuse an existing release, if it is a promotion or redeploys the
+// running release with the current spec. In a promotion-only environment it rejects all other submissions.
 func (s *Service) carry(ctx context.Context, v raftfsm.View, app *starling.App, sub *raftfsm.Submit) error {
 	if sub.PromoteFrom != "" {
 		return s.promote(ctx, v, app, sub)
@@ -46,7 +46,7 @@ func promotionsOnly(e *starling.Environment) error {
 		"deploy to %s, then: starling promote %s %s %s", e.PromoteFrom, e.Family, e.PromoteFrom, e.Name)
 }
 
-// promote gives a submission the release that is proven in the environment which it names.
+// promote fills in a submission with the proven release of its source environment.
 func (s *Service) promote(ctx context.Context, v raftfsm.View, app *starling.App, sub *raftfsm.Submit) error {
 	from, err := s.sourceOf(ctx, app, sub.PromoteFrom)
 	if err != nil {
@@ -59,7 +59,7 @@ func (s *Service) promote(ctx context.Context, v raftfsm.View, app *starling.App
 	var proof rpc.Proof
 	if from.Home == s.replica.Region {
 		proof, err = s.proof(ctx, q)
-	} else { // the copy here may lack a rollback
+	} else { // the local mirror may not include a recent rollback
 		proof, err = route.Call(ctx, s.replica.Router, from.Home, rpc.RouteProof, q)
 	}
 	rel := proof.Release
@@ -111,7 +111,7 @@ func (s *Service) sourceOf(ctx context.Context, app *starling.App, environment s
 	return from, nil
 }
 
-// attestCarried gives a submission the statement of its own commit's build that meets the app's demand.
+// attestCarried attaches an attestation that matches the submission's commit and satisfies the app's provenance policy.
 func (s *Service) attestCarried(app *starling.App, sub *raftfsm.Submit, envelopes []string) error {
 	why := errors.New("no worker has attested to building it from this commit")
 	for _, envelope := range envelopes {
@@ -129,11 +129,11 @@ func (s *Service) attestCarried(app *starling.App, sub *raftfsm.Submit, envelope
 		"require the same provenance in the environment that builds, and deploy the commit there again")
 }
 
-// statementsOf returns the envelopes of provenance that this region has of a release, its own first.
+// statementsOf returns this region's attestation envelopes for a release, starting with the one stored in the release.
 func (s *Service) statementsOf(ctx context.Context, rel *starling.Release) (envelopes []string, err error) {
 	all, err := s.cfg.Artifacts.Attestations(ctx, rel.Artifact)
 	if own := rel.Deploy.Attestation; own != "" {
-		envelopes, err = []string{own}, nil // which needs no cache
+		envelopes, err = []string{own}, nil // usable even if the caches are unavailable
 	}
 	for _, a := range all {
 		envelopes = append(envelopes, a.Envelope)
@@ -141,7 +141,8 @@ func (s *Service) statementsOf(ctx context.Context, rel *starling.Release) (enve
 	return envelopes, err
 }
 
-// proof tells what may be promoted from an app that is homed here, after all that was acknowledged before.
+// proof returns the promotable release of an app whose home is this region. The result reflects all previously
+// acknowledged writes.
 func (s *Service) proof(ctx context.Context, q rpc.ProofRequest) (out rpc.Proof, err error) {
 	said := s.healthOf(ctx, s.replica.View(), q.App)
 	if err := s.replica.Confirm(ctx); err != nil {
@@ -183,7 +184,7 @@ func (s *Service) planCarried(ctx context.Context, v raftfsm.View, app *starling
 	return sub.Carried, err
 }
 
-// sourceRollbackWarnings warns whoever is to approve a promotion that its source has gone back meanwhile.
+// sourceRollbackWarnings warns approvers if a promotion's source environment has since been rolled back.
 func sourceRollbackWarnings(v raftfsm.View, d *starling.Deployment) []string {
 	p := d.Promotion
 	if p == nil || d.Phase.Terminal() {

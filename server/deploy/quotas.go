@@ -14,7 +14,7 @@ import (
 	"github.com/starlingdeploy/starling/server/replica"
 )
 
-const quotaRestFactor = 20 // so that looking at quotas takes a twentieth of a core
+const quotaRestFactor = 20 // limits quota checks to about a twentieth of a core
 
 func (s *Service) Retention(app string, q *starling.Quota) (*starling.Retention, error) {
 	v := s.replica.View()
@@ -31,7 +31,7 @@ func (s *Service) SetQuota(ctx context.Context, actor, app string, q starling.Qu
 	return err
 }
 
-// enforceQuotas takes each app of this region a step towards its quota.
+// enforceQuotas prunes one batch from each app of this region that exceeds its quota.
 func (s *Service) enforceQuotas(ctx context.Context, t *replica.Term) (failed error) {
 	v := s.replica.View()
 	var cost time.Duration

@@ -11,10 +11,10 @@ import (
 	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
-// ReadinessWithin is how long another region may take to say what its machines hold.
+// ReadinessWithin is the timeout of a readiness query to another region.
 const ReadinessWithin = 2 * time.Second
 
-// readinessIn asks one region.
+// readinessIn queries the readiness of one region.
 func (s *Service) readinessIn(ctx context.Context, region string, q *rpc.ReadinessRequest) (rpc.Readiness, error) {
 	if t := s.replica.LeaderTerm(); t != nil && region == s.replica.Region {
 		return t.State.Readiness(s.replica.View(), q, t.Now())
@@ -24,7 +24,7 @@ func (s *Service) readinessIn(ctx context.Context, region string, q *rpc.Readine
 	return route.Call(ctx, s.replica.Router, region, rpc.RouteReadiness, *q)
 }
 
-// ReadinessOf asks regions side by side. A region that does not answer in time is missing.
+// ReadinessOf queries regions concurrently. It omits those that do not respond in time.
 func (s *Service) ReadinessOf(ctx context.Context, regions []string, q *rpc.ReadinessRequest) map[string]rpc.Readiness {
 	answers := make([]rpc.Readiness, len(regions))
 	errs := make([]error, len(regions))

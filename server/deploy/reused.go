@@ -8,8 +8,8 @@ import (
 	"github.com/starlingdeploy/starling/server/archive"
 )
 
-// reusedElsewhere refuses an idempotency key that a deployment of another app has. What this
-// region does not know yet, made elsewhere a moment ago, it cannot hold against the key.
+// reusedElsewhere rejects an idempotency key that another app's deployment has used. It cannot detect a use in
+// another region that has not been mirrored yet.
 func (s *Service) reusedElsewhere(v raftfsm.View, sub *raftfsm.Submit) error {
 	if sub.IdempotencyKey == "" {
 		return nil
@@ -20,13 +20,13 @@ func (s *Service) reusedElsewhere(v raftfsm.View, sub *raftfsm.Submit) error {
 	}
 	ds, err := archive.Records([]raftfsm.Listed{l})
 	if err != nil || ds[0].IdempotencyKey != sub.IdempotencyKey {
-		return nil // its own app's retries hold it to the key; here it is a guess by a hash
+		return nil // only the hash is known to match; retries for the key's own app still enforce it
 	}
 	return &starling.ReusedKeyError{Deployment: ds[0].ID, Had: "app " + ds[0].App, Asked: "a deployment of app " + sub.App}
 }
 
-// reused refuses an idempotency key that comes with other content than that of d, which has
-// it. The priority does not count, nor who asks: what runs in the end is the same.
+// reused rejects a submission that has the idempotency key of d but different content. It ignores the priority and
+// the actor, which do not affect what is deployed.
 func (s *Service) reused(v raftfsm.View, d *starling.Deployment, sub *raftfsm.Submit) error {
 	e := &starling.ReusedKeyError{Deployment: d.ID}
 	switch {
@@ -60,7 +60,7 @@ func (s *Service) reused(v raftfsm.View, d *starling.Deployment, sub *raftfsm.Su
 	return e
 }
 
-// describeOrder names what a deployment does: what its order says or, without one, what it brings.
+// describeOrder describes a deployment by its order or, if it has none, by its source.
 func describeOrder(o starling.Order, brings string) string {
 	if o != "" {
 		return "a " + string(o)
@@ -68,7 +68,7 @@ func describeOrder(o starling.Order, brings string) string {
 	return brings
 }
 
-// DescribeSource names what a deployment brings.
+// DescribeSource describes a deployment's image, ref, commit or artifact.
 func DescribeSource(d *starling.Deployment) string {
 	switch {
 	case d.Image != "":

@@ -31,8 +31,8 @@ func (s *Service) setRegions(v raftfsm.View, d *starling.Deployment) {
 	}
 }
 
-// surveyedRegions lists the regions to ask what a deployment does to their machines. Targets that
-// exclude every region are probably misspelt: then all are asked, so that the warning can suggest one.
+// surveyedRegions lists the regions to query for a deployment's effect on their machines. Targets that exclude every
+// region are probably misspelt: then all are queried, so that the warning can suggest one.
 func (s *Service) surveyedRegions(v raftfsm.View, d *starling.Deployment) []string {
 	if len(s.targetedRegions(v, &d.Spec.Deploy)) == 0 {
 		return s.replica.LiveRegions(v)

@@ -10,17 +10,17 @@ import (
 	"github.com/starlingdeploy/starling/server/control"
 )
 
-// targetEffect is what the targets of a spec mean for the machines that there are now.
+// targetEffect is the effect of a spec's targets on the current machines.
 type targetEffect struct {
 	targets  string
-	machines int // alive and chosen
-	absent   int // chosen, but not seen
-	running  int // alive, and targets of the goal in force
-	leaving  int // those of running from which the app would be taken away
+	machines int // targeted and alive
+	absent   int // targeted but absent
+	running  int // alive and targeted by the current goal
+	leaving  int // running machines from which the app would be removed
 	misses   []string
 }
 
-// targetEffectOf adds up what regions say; false if one has not, or is of a version that does not tell.
+// targetEffectOf sums the regions' responses. It returns false if a region did not respond or is too old to report a census.
 func targetEffectOf(targets string, regions []string, said map[string]rpc.Readiness) (targetEffect, bool) {
 	r := targetEffect{targets: targets}
 	all := starling.Census{}
@@ -38,7 +38,7 @@ func targetEffectOf(targets string, regions []string, said map[string]rpc.Readin
 	return r, true
 }
 
-// warnings says what is probably not meant.
+// warnings describes effects that are probably unintended.
 func (r *targetEffect) warnings() []string {
 	out := r.misses
 	switch {
@@ -55,7 +55,7 @@ func (r *targetEffect) warnings() []string {
 	return out
 }
 
-// takesAll reports whether no machine that runs the app would go on with it.
+// takesAll reports whether the app would be removed from every machine that runs it.
 func (r *targetEffect) takesAll() bool { return r.running > 0 && r.leaving == r.running }
 
 func (r *targetEffect) takesAllText() string {
@@ -66,16 +66,16 @@ func (r *targetEffect) takesAllText() string {
 	return text
 }
 
-// checkTargets looks at what a submission with other targets or ports than those in force does. It refuses ports that
-// another app has, and to take the app away from all machines that run it unless the caller says so.
+// checkTargets validates a submission that changes the app's targets or ports. It rejects ports that another app uses
+// and, unless AllowEmpty is set, removal of the app from all machines that run it.
 func (s *Service) checkTargets(ctx context.Context, sub *starling.Submission) (warnings []string, err error) {
 	v := s.replica.View()
 	app, ok := v.App(sub.App)
 	if t := s.replica.LeaderTerm(); t == nil || !ok || app.Home != s.replica.Region {
-		return nil, nil // it is refused, or passed on
+		return nil, nil // the submission will be rejected or forwarded
 	}
 	if _, ok := v.Submitted(sub.App, sub.IdempotencyKey); ok && sub.IdempotencyKey != "" {
-		return nil, nil // asked again: it was looked at the first time
+		return nil, nil // a retry: the first attempt was checked
 	}
 	if g, ok := v.Goal(sub.App); ok && !g.Artifact.IsZero() && g.Deploy.Targets == app.Deploy.Targets {
 		return nil, s.CheckPorts(ctx, v, sub.App)

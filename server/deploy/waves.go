@@ -18,7 +18,8 @@ func wantsExactWaves(v raftfsm.View, sub *raftfsm.Submit) bool {
 	return v.Level() >= raftfsm.LevelExactWaves || ok && len(app.Deploy.Strategy.Waves) > 1
 }
 
-// checkWaveCounts refuses an app's first wave that is a count while a region could not run it after a takeover.
+// checkWaveCounts rejects an app's first use of machine counts as wave sizes while a region is too old to run them
+// after a takeover.
 func (s *Service) checkWaveCounts(ctx context.Context, app *starling.App) error {
 	v := s.replica.View()
 	if old, ok := v.App(app.Name); !app.Deploy.Strategy.HasCounts() || ok && old.Deploy.Strategy.HasCounts() {

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	maxExpiriesOfKind = 32             // the soonest
-	maxHolderNames    = 5              // of those who hold the same
-	expiredTokenFor   = 24 * time.Hour // that one is still listed
+	maxExpiriesOfKind = 32             // the earliest expiries are kept
+	maxHolderNames    = 5              // names listed per group of holders
+	expiredTokenFor   = 24 * time.Hour // how long an expired token stays listed
 )
 
 func (s *Service) serveCertificates(_ context.Context, c *rpcapi.Caller, report rpc.CertificateReport) (rpc.CertificateAdvice, error) {
@@ -25,7 +25,7 @@ func (s *Service) serveCertificates(_ context.Context, c *rpcapi.Caller, report 
 		return rpc.CertificateAdvice{}, starling.Invalidf("expiries", "%d exceeds the limit of %d", len(report.Expiries), rpc.MaxExpiries)
 	}
 	report.Expiries = slices.DeleteFunc(report.Expiries, func(e starling.Expiry) bool {
-		switch e.Kind { // what the caller can hold, and no more
+		switch e.Kind { // accept only certificates that the caller can hold
 		case starling.ExpiryNode, starling.ExpiryHTTP:
 			return e.Name != c.Name
 		case starling.ExpiryCA, starling.ExpiryEnrolment, starling.ExpiryRenewal:
@@ -37,8 +37,8 @@ func (s *Service) serveCertificates(_ context.Context, c *rpcapi.Caller, report 
 	return c.Term.State.CertificateReport(s.replica.View(), c.Identity, report, c.Term.Now()), nil
 }
 
-// serveRenewMember signs the next certificate of a cache or worker, with the name, region and roles of the one that it has shown.
-// It must be in the region's gossip: the files of a computer that was taken out of service do not last for ever.
+// serveRenewMember renews the certificate of a cache or worker, with the name, region and roles of the presented one.
+// The caller must be a live gossip member, so that a decommissioned host's credentials eventually expire.
 func (s *Service) serveRenewMember(_ context.Context, c *rpcapi.Caller, req rpc.RenewRequest) (rpc.RenewResponse, error) {
 	switch {
 	case s.cfg.Renew == nil:
@@ -66,7 +66,7 @@ func (s *Service) Certificates() (*starling.CertificateStatus, error) {
 	if t == nil {
 		return nil, fmt.Errorf("certificates: %w", starling.ErrNotLeader)
 	}
-	if now := t.Now(); now.Before(t.State.Conf.Settled) || !t.State.Cells.Known(now) { // or all would seem to be away
+	if now := t.Now(); now.Before(t.State.Conf.Settled) || !t.State.Cells.Known(now) { // otherwise all members would appear absent
 		return nil, fmt.Errorf("%w: the leader was just elected and does not know the live members yet", starling.ErrUnavailable)
 	}
 	type alike struct {
@@ -93,7 +93,8 @@ func (s *Service) Certificates() (*starling.CertificateStatus, error) {
 	return out, nil
 }
 
-// Expiries lists the soonest of each kind, each once, the soonest first: this server's, and at a leader the region's.
+// Expiries lists the earliest expiries of each kind in ascending order, without duplicates. It covers this server
+// and, on the leader, the whole region.
 func (s *Service) Expiries() []starling.Expiry {
 	var all []starling.Expiry
 	if s.cfg.Expiries != nil {
@@ -114,8 +115,8 @@ func (s *Service) Expiries() []starling.Expiry {
 	return out
 }
 
-// tokenExpiries lists this region's tokens that are of use. One that was made for less than the notice is meant to end: it is
-// warned of in its last quarter, and forgotten at once.
+// tokenExpiries lists the expiries of this region's usable tokens. A token whose lifetime is within the notice period
+// is meant to expire: its warning starts in its last quarter and ends when it expires.
 func (s *Service) tokenExpiries() []starling.Expiry {
 	var out []starling.Expiry
 	add := func(kind starling.ExpiryKind, id string, from, until time.Time) {

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	newTokenWait = time.Second // for a follower to learn of a token
+	newTokenWait = time.Second // how long to wait for a new token to replicate to a follower
 )
 
 // HostJoins lets hosts join with `starling cluster join`.

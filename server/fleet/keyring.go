@@ -7,10 +7,10 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Keys is the keyring of the region's gossip; *membership.Pool is one.
+// Keys is the region's gossip keyring. *membership.Pool implements it.
 type Keys interface {
 	Keyring() (*starling.Keyring, error)
-	// ChangeKeyring takes a step at all members, if that is safe. It calls before once it knows so.
+	// ChangeKeyring applies a rotation step on all members, if that is safe. It calls before after the safety check.
 	ChangeKeyring(c starling.KeyringChange, before func() error) error
 }
 
@@ -24,8 +24,8 @@ func (s *Service) Keyring() (*starling.Keyring, error) {
 	return s.cfg.Keys.Keyring()
 }
 
-// ChangeKeyring implements httpapi.Fleet. The cells' keys come from the key in use, and without a seal_key_file so does the seal
-// of secrets: both follow it. Each step may be repeated, and then does what is left.
+// ChangeKeyring implements httpapi.Fleet. Cell keys derive from the primary gossip key, as does the seal key without
+// a seal_key_file, so both rotate with it. Repeating a step completes any remaining work.
 func (s *Service) ChangeKeyring(ctx context.Context, actor string, c starling.KeyringChange) (*starling.Keyring, error) {
 	if s.cfg.Keys == nil {
 		return nil, errNoKeyring
@@ -34,12 +34,12 @@ func (s *Service) ChangeKeyring(ctx context.Context, actor string, c starling.Ke
 		return nil, fmt.Errorf("%w: another keyring change is in progress", starling.ErrConflict)
 	}
 	defer s.rekeying.Unlock()
-	ctx = context.WithoutCancel(ctx) // a caller who goes away leaves no step half done; each proposal has its bound
+	ctx = context.WithoutCancel(ctx) // a client disconnect must not interrupt a step; each proposal has its own timeout
 	err := s.cfg.Keys.ChangeKeyring(c, func() error {
 		if c.Step != starling.KeyRemove {
 			return nil
 		}
-		return s.applyGossipKey(ctx, actor) // the use before may have broken off
+		return s.applyGossipKey(ctx, actor) // the preceding "use" step may have been interrupted
 	})
 	if err != nil {
 		return nil, err
@@ -53,7 +53,7 @@ func (s *Service) ChangeKeyring(ctx context.Context, actor string, c starling.Ke
 	return s.cfg.Keys.Keyring()
 }
 
-// applyGossipKey makes anew what comes from the gossip key.
+// applyGossipKey rotates the cell keys and reseals secrets after a change of gossip key.
 func (s *Service) applyGossipKey(ctx context.Context, actor string) error {
 	if err := s.RotateCells(ctx, actor, "", true); err != nil {
 		return err

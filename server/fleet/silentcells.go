@@ -10,7 +10,7 @@ import (
 	"github.com/starlingdeploy/starling/server/replica"
 )
 
-// callSilentCells tells cells that do not report where the servers are.
+// callSilentCells sends the servers' addresses to cells that do not report.
 func (s *Service) callSilentCells(ctx context.Context, t *replica.Term) error {
 	for s.replica.ToCells != nil && retry.Sleep(ctx, reconnect.Interval) == nil {
 		var silent []string
@@ -25,7 +25,7 @@ func (s *Service) callSilentCells(ctx context.Context, t *replica.Term) error {
 		}
 		var beside sync.WaitGroup
 		for _, addr := range reconnect.Beside(s.replica.Members.Members()) {
-			beside.Go(func() { _, _ = reconnect.Push(ctx, s.replica.ToCells, addr, feed.Signed) }) // many hosts have none
+			beside.Go(func() { _, _ = reconnect.Push(ctx, s.replica.ToCells, addr, feed.Signed) }) // many server hosts run no machine agent
 		}
 		failed, _ := reconnect.Tell(ctx, s.replica.ToCells, s.replica.View(), silent, feed.Signed)
 		for cell, err := range failed {

@@ -10,7 +10,8 @@ import (
 	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
-// serveUpgrade gives a server, cache or worker its turn. A leader hands over first, and gets its turn from the next one.
+// serveUpgrade decides whether a server, cache or worker may upgrade now. A leader transfers leadership first, and
+// gets permission from its successor.
 func (s *Service) serveUpgrade(ctx context.Context, c *rpcapi.Caller, report rpc.UpgradeReport) (rpc.UpgradeOrder, error) {
 	if slices.Equal(c.Roles, []starling.Role{starling.RoleMachine}) {
 		return rpc.UpgradeOrder{}, fmt.Errorf("%s is a machine and is upgraded with its wave: %w", c, starling.ErrForbidden)

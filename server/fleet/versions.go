@@ -13,7 +13,7 @@ import (
 // unknownVersion stands for agents of releases that do not announce their version.
 const unknownVersion = "unknown"
 
-// AgentVersions counts the region's live agents by version. Only a leader can.
+// AgentVersions counts the region's live agents by version. It returns nil on a follower.
 func (s *Service) AgentVersions() map[string]int {
 	t := s.replica.LeaderTerm()
 	if t == nil || s.cfg.Versions == nil {

@@ -7,8 +7,7 @@ import (
 
 type urgentKey struct{}
 
-// WithUrgency marks a request that takes a release out of service. Its caller would rather learn
-// early that a region is unreachable than wait for it.
+// WithUrgency marks a request that takes a release out of service. Such a request fails fast if a region is unreachable.
 func WithUrgency(ctx context.Context) context.Context {
 	return context.WithValue(ctx, urgentKey{}, true)
 }

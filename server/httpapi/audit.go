@@ -13,7 +13,7 @@ import (
 
 // Auditor keeps the audit trail.
 type Auditor interface {
-	// NoteAudit records a request that no command has. It waits only for the outcome "begun", and not for long.
+	// NoteAudit records a request that no Raft command has recorded. It blocks only for the outcome "begun", with a short timeout.
 	NoteAudit(ctx context.Context, e starling.AuditEntry)
 	EnableAudit(ctx context.Context, actor string, r starling.AuditRetention) error
 	AuditStatus() starling.AuditStatus
@@ -103,7 +103,7 @@ func (a *api) exportAudit(ctx context.Context, in *auditExport) (*huma.StreamRes
 	return a.streamed("application/x-ndjson", func(s *stream) {
 		if err := write(s); err != nil {
 			a.Logger.Warn("audit trail export was interrupted", "error", err)
-			panic(http.ErrAbortHandler) // so that the caller sees it too
+			panic(http.ErrAbortHandler) // so that the client detects the truncation
 		}
 	})
 }

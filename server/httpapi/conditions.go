@@ -22,22 +22,23 @@ const (
 	headerIfNoneMatch = "If-None-Match"
 )
 
-// Conditional are the parameters of an operation whose handler evaluates preconditions (RFC 9110, section 13). It finds
-// them in its call, since a header may have several lines.
+// Conditional declares the parameters of an operation whose handler evaluates preconditions (RFC 9110, section 13).
+// The handler reads them from its call, because a header may have several lines.
 type Conditional struct {
 	IfMatch     string `header:"If-Match" doc:"Proceed only if the resource has one of these comma-separated, quoted entity tags; * requires that it exists"`
 	IfNoneMatch string `header:"If-None-Match" doc:"Proceed only if the resource has none of these entity tags; * requires that it does not exist"`
 }
 
-// version is a resource as preconditions see it.
+// version is the state of a resource against which preconditions are evaluated.
 type version struct {
 	what     string // for messages
 	exists   bool
 	revision uint64 // what the state machine compares; 0 if it does not exist
-	tag      string // without quotes; empty: such resources have none
+	tag      string // entity tag without quotes; empty if this kind of resource has none
 }
 
-// versionOf names a revision. A strong tag must change with every byte, so what can differ within a revision is part of it.
+// versionOf returns the version for a revision. A strong ETag must change with every byte, so it includes a hash of
+// within, the data that can vary within a revision.
 func versionOf(what string, revision uint64, within any) version {
 	v := version{what: what, exists: true, revision: revision, tag: strconv.FormatUint(revision, 10)}
 	if !reflect.ValueOf(within).IsZero() {
@@ -90,7 +91,8 @@ func parseTags(h http.Header, field string) (*tagList, error) {
 	return l, nil
 }
 
-// conditions are the preconditions of a request. Dates and ranges are ignored, as the RFC has it where there are none.
+// conditions are the preconditions of a request. Date and range conditions are ignored, as RFC 9110 specifies for
+// resources that support neither.
 type conditions struct{ match, noneMatch *tagList }
 
 func parseConditions(h http.Header) (c conditions, err error) {
@@ -156,7 +158,7 @@ func (c conditions) toRead(v version) (int, error) {
 	return http.StatusOK, nil
 }
 
-// toChange refuses a change of v that the caller does not want.
+// toChange returns an error if the preconditions forbid changing v.
 func (c conditions) toChange(v version) error {
 	if err := c.checkMatch(v); err != nil || !c.known(v) {
 		return err
@@ -164,14 +166,14 @@ func (c conditions) toChange(v version) error {
 	return unmet(headerIfNoneMatch, "omit the condition to change it anyway", "%s already exists", v.what)
 }
 
-// pin evaluates the conditions of a change, and returns the revision for which they hold; nil: there are none. The state
-// machine applies the change to that revision or not at all, so nothing comes between the two.
+// pin evaluates a write's preconditions and returns the revision for which they hold, or nil if there are none. The
+// state machine applies the write only to that revision, which makes the check and the write atomic.
 func (a *api) pin(ctx context.Context, c conditions, read func() version) (*uint64, error) {
 	if !c.given() {
 		return nil, nil
 	}
 	v := read()
-	if c.toChange(v) != nil { // a leader that is new, or deposed, may not have seen all
+	if c.toChange(v) != nil { // a new or deposed leader may have stale state
 		if err := a.State.Confirm(ctx); err != nil {
 			return nil, err
 		}
@@ -203,7 +205,7 @@ func conditioned[I, O any](a *api, r route, h func(context.Context, *I) (*O, err
 			return h(ctx, in)
 		}
 		status, failed := c.conditions.toRead(v)
-		if status == http.StatusOK || !streams { // a 404 goes first; but a stream that was opened must be sent
+		if status == http.StatusOK || !streams { // a 404 takes precedence, but an opened stream would have to be sent
 			if out, err = h(ctx, in); err != nil {
 				return nil, err
 			}

@@ -22,7 +22,7 @@ type endpointRead struct {
 	Format  string `query:"format" doc:"Set to http_sd for the service discovery format read by Prometheus and others. Defaults to a list of endpoints"`
 }
 
-// endpointAnswer is a list in one of two forms.
+// endpointAnswer is a response with either endpoints or Prometheus target groups.
 type endpointAnswer struct {
 	Index  uint64 `header:"X-Starling-Index"`
 	Silent string `header:"X-Starling-Silent" doc:"Regions that have never responded to this server; their machines are missing from the list"`
@@ -76,7 +76,7 @@ func (a *api) listEndpoints(ctx context.Context, in *endpointRead) (*endpointAns
 	return out, nil
 }
 
-// withPort returns endpoints with the port of a name in place of the usual one.
+// withPort returns the endpoints that have the named port, with it in place of the default port.
 func withPort(all []starling.Endpoint, name string) []starling.Endpoint {
 	if name == "" {
 		return list(all)

@@ -43,7 +43,8 @@ func (a *api) registerEnvironments() {
 	})
 }
 
-// environmentHome returns the home that an environment's app in a body names: one file may have several.
+// environmentHome returns the home region in a request body, if the app is an environment. Environments of one app
+// file may have different homes.
 func environmentHome(body []byte) string {
 	var app struct {
 		Home        string    `json:"home"`

@@ -21,26 +21,24 @@ import (
 	"github.com/starlingdeploy/starling/server/forward"
 )
 
-// attempt is what became of a request that this server began to serve.
+// attempt is the outcome of handling a request on this server.
 type attempt struct {
-	lost    error // the lead, before anything was answered; nil: it was answered
-	refused int   // status of the problem with which its handler refused it; 0: it did not
+	lost    error // set if leadership was lost before a response was sent
+	refused int   // HTTP status with which the handler rejected the request, or 0
 }
 
-// repeatable reports whether a change that failed with err may be tried again by the
-// server itself: nothing was done, or doing it twice does no harm.
+// repeatable reports whether the server may retry a write that failed with err: either it had no effect, or it is idempotent.
 func (r route) repeatable(err error) bool {
 	if r.method == http.MethodGet || r.stream {
-		return false // a consistent read was confirmed before; what was read of a stream is gone
+		return false // a consistent read was already confirmed; a streamed body cannot be replayed
 	}
 	return errors.Is(err, starling.ErrNotLeader) || r.keyed && errors.Is(err, starling.ErrOutcomeUnknown)
 }
 
-// serve has a request answered by this server or by the leader that it is for. An error
-// means that nothing was answered.
+// serve handles a request locally or forwards it to the responsible leader. An error means that no response was sent.
 func (a *api) serve(r route, hctx huma.Context, next func(huma.Context), c *call) error {
 	req, w := humago.Unwrap(hctx)
-	if left, ok := forward.Left(req); ok && c.stale && r.method == http.MethodGet { // some handlers ask leaders for a part
+	if left, ok := forward.Left(req); ok && c.stale && r.method == http.MethodGet { // some handlers query leaders for part of the response
 		ctx, cancel := context.WithTimeout(hctx.Context(), left)
 		defer cancel()
 		hctx = huma.WithContext(hctx, ctx)
@@ -73,9 +71,9 @@ func (a *api) serve(r route, hctx huma.Context, next func(huma.Context), c *call
 			return nil
 		},
 		There: func(via http.RoundTripper) error {
-			req.Body = io.NopCloser(bytes.NewReader(c.body)) // what its route does not read is not sent on
+			req.Body = io.NopCloser(bytes.NewReader(c.body)) // forward only the body that the route reads
 			if r.stream {
-				req.Body = io.NopCloser(c.stream) // admit's to close: a failed attempt that sent nothing leaves it whole
+				req.Body = io.NopCloser(c.stream) // admit closes it, so it is reusable after an attempt that sent nothing
 			} else {
 				req.ContentLength, req.TransferEncoding = int64(len(c.body)), nil
 			}
@@ -83,7 +81,7 @@ func (a *api) serve(r route, hctx huma.Context, next func(huma.Context), c *call
 		},
 	})
 	if r.anywhere && errors.Is(err, starling.ErrUnavailable) {
-		return handle() // as far as this server knows
+		return handle() // fall back to local state
 	}
 	return err
 }
@@ -117,7 +115,7 @@ func (a *api) leaderFor(ctx context.Context, r route, req *http.Request, body []
 	case atDeployment:
 		deployment = req.PathValue("id")
 	}
-	// What cannot be a name is nowhere: the handler says so, without a search.
+	// An invalid name exists in no region, so the local handler rejects it without a lookup.
 	if r.place != atLeader && !nameRE.MatchString(app+deployment) {
 		return nil, nil
 	}
@@ -130,7 +128,7 @@ func (a *api) leaderFor(ctx context.Context, r route, req *http.Request, body []
 
 var nameRE = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 
-// passOn proxies the request unchanged. It returns an error if nothing was answered yet.
+// passOn proxies the request unchanged. It returns an error only if no response was sent.
 func (a *api) passOn(w http.ResponseWriter, req *http.Request, via http.RoundTripper) (failed error) {
 	times, err := strconv.Atoi(req.Header.Get(HeaderForwarded))
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// whereListed says, for each kind of thing that may be missing, where to see those that there are.
+// whereListed maps each kind of resource to a hint on how to list it, for "not found" errors.
 var whereListed = map[string]string{
 	"app":        "starling app list (GET /v1/apps) shows the apps; starling app apply creates one",
 	"artifact":   "starling artifact list (GET /v1/artifacts) shows the artifacts",
@@ -36,9 +36,9 @@ var (
 	thingRE      = regexp.MustCompile(`\b(no )?(` + strings.Join(slices.Sorted(maps.Keys(whereListed)), "|") + `)\b`)
 )
 
-// hintOfMissing returns the hint for what an ErrNotFound is about: the thing of which its text says "no", or else the
-// first that it names. The route would not tell: one about a deployment may miss a machine. And of an error that comes
-// from another process only the text is left.
+// hintOfMissing returns the hint for an ErrNotFound message. It uses the resource kind that follows "no", or else the
+// first one mentioned. The route does not determine the kind: a deployment route may fail on a missing machine.
+// Errors from other processes retain only their text.
 func hintOfMissing(text string) string {
 	hint := ""
 	for _, m := range thingRE.FindAllStringSubmatch(quotedNameRE.ReplaceAllString(text, ""), -1) {

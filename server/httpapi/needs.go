@@ -16,8 +16,8 @@ import (
 type demand struct {
 	public bool           // no token is required
 	own    bool           // any valid token will do
-	acts   []starling.Act // without one of them, on anything, its body is not read
-	needs  needsOf        // nil: that is all
+	acts   []starling.Act // the body is read only if the caller has one of these on some object
+	needs  needsOf        // per-object permissions; nil if there are none
 }
 
 type needsOf func(*api, *call, starling.Act) ([]rights.Need, error)
@@ -77,7 +77,7 @@ func (a *api) decide(t *starling.Token, needs ...rights.Need) error {
 	}
 }
 
-// mayAsk refuses at the first server those who may not use a route for anything.
+// mayAsk rejects callers who may not use a route on any object. It runs on the first server, before forwarding.
 func (a *api) mayAsk(r route, t *starling.Token) (err error) {
 	if r.demand.own {
 		return nil
@@ -90,7 +90,7 @@ func (a *api) mayAsk(r route, t *starling.Token) (err error) {
 	return err
 }
 
-// mayDo judges a request at the server that serves it: the copy of an app elsewhere may be out of date.
+// mayDo authorizes a request on the server that handles it, because other servers' copies of the app may be stale.
 func (a *api) mayDo(r route, c *call) error {
 	d := r.demand
 	if c.token == nil || d.needs == nil {
@@ -103,12 +103,12 @@ func (a *api) mayDo(r route, c *call) error {
 	return a.decide(c.token, needs...)
 }
 
-// errOvertaken says that an app or the rules were changed between the judgement of a change and its commit.
+// errOvertaken means that an app or the rules changed between a write's authorization and its commit.
 var errOvertaken = &starling.BusyError{What: "too many concurrent changes"}
 
-const maxJudgements = 100 // of one request
+const maxJudgements = 100 // authorization attempts per request
 
-// judged has h called for those who may.
+// judged wraps h with authorization, and retries both after a concurrent change.
 func judged[I, O any](a *api, r route, h func(context.Context, *I) (*O, error)) func(context.Context, *I) (*O, error) {
 	return func(ctx context.Context, in *I) (*O, error) {
 		for range maxJudgements {
@@ -124,7 +124,7 @@ func judged[I, O any](a *api, r route, h func(context.Context, *I) (*O, error)) 
 	}
 }
 
-// applyJudged applies a spec in place of the very revision with which it was compared.
+// applyJudged applies a spec only to the revision against which it was authorized.
 func (a *api) applyJudged(ctx context.Context, app starling.App, want conditions) (*starling.App, error) {
 	c := callOf(ctx)
 	pinned, err := a.pin(ctx, want, func() version {
@@ -143,7 +143,7 @@ func (a *api) applyJudged(ctx context.Context, app starling.App, want conditions
 	return applied, overtaken(err)
 }
 
-// overtaken has a change judged again whose revision the state machine has refused.
+// overtaken converts a stale-revision error to errOvertaken, so that the write is authorized again.
 func overtaken(err error) error {
 	if _, stale := errors.AsType[*starling.StaleError](err); stale {
 		return errOvertaken
@@ -151,7 +151,7 @@ func overtaken(err error) error {
 	return err
 }
 
-// subject returns an app as rights see it. One that is unknown has no labels, may be anywhere, and is at revision 0.
+// subject returns an app for permission checks. An unknown app has no labels, unrestricted targets and revision 0.
 func (a *api) subject(name string) rights.App {
 	spec, ok := a.State.App(name)
 	if !ok {
@@ -159,7 +159,7 @@ func (a *api) subject(name string) rights.App {
 	}
 	app := rights.App{Spec: spec}
 	if spec.Deploy.Targets == "" {
-		return app // everywhere already
+		return app // it already targets every machine
 	}
 	if g, ok := a.State.Goal(name); ok && !g.Artifact.IsZero() {
 		app.Targets = append(app.Targets, g.Deploy.Targets)
@@ -184,13 +184,13 @@ func (a *api) onApp(c *call, act starling.Act) ([]rights.Need, error) {
 	return []rights.Need{a.subject(c.app).To(act)}, nil
 }
 
-// onAppInBody reads the name by the rules by which the handler will, whatever its case and however often it is there.
+// onAppInBody decodes the app's name exactly as the handler will, including case-insensitive and duplicate keys.
 func (a *api) onAppInBody(c *call, act starling.Act) ([]rights.Need, error) {
 	var body struct {
 		App string `json:"app"`
 	}
 	if json.Unmarshal(c.body, &body) != nil || body.App == "" {
-		return nil, nil // an artifact for any app, or what the handler refuses
+		return nil, nil // an artifact for any app, or a body that the handler rejects
 	}
 	return []rights.Need{a.subject(body.App).To(act)}, nil
 }
@@ -219,7 +219,7 @@ func (a *api) onRegion(_ *call, act starling.Act) ([]rights.Need, error) {
 	return []rights.Need{{Act: act, On: &rights.Object{Regions: []string{a.State.Leader().Region}}}}, nil
 }
 
-// toMove wants the right in the new home too, whose workers will run the app's builds and hooks.
+// toMove also requires the permission in the new home region, whose workers will run the app's builds and hooks.
 func (a *api) toMove(c *call, act starling.Act) ([]rights.Need, error) {
 	var body moveBody
 	err := decode(c.body, &body)

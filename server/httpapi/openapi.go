@@ -30,7 +30,7 @@ func ofBytes() *huma.MediaType {
 
 func ofText() *huma.MediaType { return &huma.MediaType{Schema: &huma.Schema{Type: huma.TypeString}} }
 
-// describe adds to an operation's description what huma cannot see in the types of its handler.
+// describe adds the parts of an operation's description that huma cannot infer from its handler's types.
 func (a *api) describe(r route) {
 	item := a.huma.OpenAPI().Paths[r.path]
 	op := map[string]*huma.Operation{http.MethodGet: item.Get, http.MethodPost: item.Post, http.MethodPut: item.Put, http.MethodDelete: item.Delete}[r.method]
@@ -40,7 +40,7 @@ func (a *api) describe(r route) {
 	if c := a.answerContent(r); c != nil {
 		ok.Content = c
 	}
-	delete(ok.Headers, "Content-Type") // the content says it
+	delete(ok.Headers, "Content-Type") // implied by the content's media type
 	for name, h := range ok.Headers {
 		h.Required = name == HeaderIndex || name == "ETag" || name == "Location"
 	}
@@ -56,7 +56,7 @@ func (a *api) describe(r route) {
 	}
 }
 
-// problemAnswer describes how every operation fails.
+// problemAnswer describes the error response of every operation.
 func (a *api) problemAnswer() *huma.Response {
 	return &huma.Response{
 		Description: "A problem",
@@ -68,7 +68,7 @@ func (a *api) problemAnswer() *huma.Response {
 	}
 }
 
-// requestBody is nil for a route that reads none. Handlers decode bodies themselves, so that mistakes are named precisely.
+// requestBody returns nil for a route without a body. Handlers decode bodies themselves, to report errors precisely.
 func (a *api) requestBody(r route) *huma.RequestBody {
 	switch {
 	case r.media != "":
@@ -80,7 +80,7 @@ func (a *api) requestBody(r route) *huma.RequestBody {
 	}
 	required := neededIn(r.body) != nil
 	switch r.body.(type) {
-	case starling.App, starling.SessionProof, starling.SessionChoice, rotateBody: // they need some field, but no certain one
+	case starling.App, starling.SessionProof, starling.SessionChoice, rotateBody: // at least one field is required, but no particular one
 		required = true
 	}
 	return &huma.RequestBody{Required: required, Content: content{mediaJSON: {Schema: a.schemas.ofRequest(r.body)}}}
@@ -114,7 +114,7 @@ type (
 	}
 )
 
-// answerContent is nil for a route that answers with its handler's type as JSON.
+// answerContent returns a route's response content, or nil if that is its handler's type as JSON.
 func (a *api) answerContent(r route) content {
 	switch r.id {
 	case "healthz", "readyz", "get-metrics":
@@ -142,8 +142,8 @@ func (a *api) answerContent(r route) content {
 	return nil
 }
 
-// ofEvents describes server-sent events, for which OpenAPI 3.1 has no words. The schema is that of one event's data, as
-// generators take it, and x-events has it for each name.
+// ofEvents describes server-sent events, which OpenAPI 3.1 does not support. The schema covers one event's data, as
+// generators expect, and x-events maps each event name to its schema.
 func (a *api) ofEvents(data map[string]any) *huma.MediaType {
 	one, named := &huma.Schema{Description: "The data of one event"}, map[string]*huma.Schema{}
 	for _, name := range slices.Sorted(maps.Keys(data)) {
@@ -155,7 +155,7 @@ func (a *api) ofEvents(data map[string]any) *huma.MediaType {
 	return &huma.MediaType{Schema: one, Extensions: map[string]any{"x-events": named}}
 }
 
-// emptyList is a huma.Transformer: an answer that is a list is never null.
+// emptyList is a huma.Transformer that encodes a nil list response as [] instead of null.
 func emptyList(_ huma.Context, _ string, v any) (any, error) {
 	if l := reflect.ValueOf(v); l.Kind() == reflect.Slice && l.IsNil() {
 		return []any{}, nil
@@ -180,7 +180,7 @@ func (a *api) serveOpenAPI() {
 				return
 			}
 			w.Header().Set("Content-Type", "application/openapi+json")
-			_, _ = w.Write(b) // the caller is gone: nobody is left to tell
+			_, _ = w.Write(b) // fails only if the client has disconnected
 		})
 	}
 }
@@ -198,10 +198,10 @@ func downgrade(doc *huma.OpenAPI) ([]byte, error) {
 	return json.Marshal(tree)
 }
 
-// simplify does what huma's downgrade leaves: in 3.0 nothing stands beside a reference and null is no type, and its
-// generators know neither events nor alternatives.
+// simplify completes huma's downgrade. OpenAPI 3.0 allows neither siblings of $ref nor a null type, and its
+// generators support neither event streams nor anyOf.
 func simplify(tree any) {
-	node, _ := tree.(map[string]any) // lists hold nothing of all that
+	node, _ := tree.(map[string]any) // arrays contain nothing to simplify
 	if events, ok := node[mediaEvents].(map[string]any); ok {
 		events["schema"] = map[string]any{"type": huma.TypeString}
 	}

@@ -97,7 +97,7 @@ func (a *api) readOutput(ctx context.Context, in *outputRead) (*huma.StreamRespo
 	return out, err
 }
 
-// writeOutput writes a piece as an event, or that there is none.
+// writeOutput writes output as a server-sent event, or a keep-alive if it is empty.
 func writeOutput(s *stream, o *starling.Output, at starling.OutputPlace) error {
 	kind, id := "text", ""
 	if len(at) > 0 {
@@ -108,7 +108,7 @@ func writeOutput(s *stream, o *starling.Output, at starling.OutputPlace) error {
 		kind = "machines"
 	case o.Note != "":
 		kind = "note"
-	case o.Text == "" && o.At != "": // only a place to go on from
+	case o.Text == "" && o.At != "": // only a resume position
 		return s.write([]byte(id + "\n"))
 	case o.Text == "":
 		return s.write([]byte(": still here\n\n"))
@@ -145,10 +145,10 @@ func (a *api) runBeside(ctx context.Context, in *runWrite) (*huma.StreamResponse
 	return out, err
 }
 
-// printed is a piece of what a command prints.
+// printed is a chunk of a command's output.
 type printed struct {
 	Text   string `json:"text,omitempty"`
-	Base64 []byte `json:"base64,omitempty"` // what is no text, or is cut within a character
+	Base64 []byte `json:"base64,omitempty"` // for binary data, or text split within a character
 }
 
 func writeRunEvent(s *stream, e *starling.RunEvent) error {

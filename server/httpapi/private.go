@@ -16,7 +16,7 @@ func (a *api) anyPrivate() bool {
 	return slices.ContainsFunc(a.Access.Rules().Rules, func(r starling.Rule) bool { return r.Private })
 }
 
-// hiddenFrom returns a test for the apps that the caller may not inspect. It caches its answers, so use it briefly.
+// hiddenFrom returns a predicate for the apps that the caller may not inspect. It caches its results, so use it briefly.
 func (a *api) hiddenFrom(ctx context.Context) func(app string) bool {
 	token := callOf(ctx).token
 	if token == nil || !a.anyPrivate() {
@@ -59,7 +59,7 @@ func (a *api) visibleDeployments(ctx context.Context, f starling.DeploymentFilte
 	return out
 }
 
-// hiddenSinceDeletion judges a deployment of a deleted app by the labels that it had.
+// hiddenSinceDeletion reports whether a deleted app's deployment is hidden from the caller, based on the labels in its spec.
 func (a *api) hiddenSinceDeletion(ctx context.Context, d *starling.Deployment) bool {
 	token := callOf(ctx).token
 	if _, exists := a.State.App(d.App); exists || token == nil {
@@ -77,7 +77,7 @@ func hideRunning(n *starling.NodeStatus, hidden func(string) bool) {
 	}
 }
 
-// onDeploymentsApp leaves an unknown deployment to the handler.
+// onDeploymentsApp requires act on a deployment's app. It leaves an unknown deployment to the handler.
 func (a *api) onDeploymentsApp(c *call, act starling.Act) ([]rights.Need, error) {
 	d, ok := a.State.Deployment(c.id)
 	if !ok {
@@ -97,7 +97,7 @@ func (a *api) onArtifact(c *call, _ starling.Act) ([]rights.Need, error) {
 	return a.toUse(digest), nil
 }
 
-// toUse returns what it takes to read or deploy an artifact.
+// toUse returns the permissions required to read or deploy an artifact.
 func (a *api) toUse(digest starling.Digest) []rights.Need {
 	art, ok := a.Artifacts.Artifact(digest)
 	if !ok || art.App == "" {

@@ -6,36 +6,37 @@ import (
 	"time"
 )
 
-// maxCallers is how many callers a server remembers. Beyond half of that it may forget those who have been silent longest.
+// maxCallers bounds the callers that a server tracks. Above half of it, the least recently active may be evicted.
 const maxCallers = 1 << 16
 
-// A burst is spread out: served as fast as it comes, it would hold others up for as long as it lasts.
+// Bursts are paced, because serving one at full speed would delay other callers until it ends.
 const (
 	unpacedRequests  = 100
-	minPacePerSecond = 100 // or twice the rate
+	minPacePerSecond = 100 // or twice the rate limit, if that is higher
 )
 
-// Rates are what one server takes. A rate is in requests a second; 0 is no limit.
+// Rates are the rate limits of one server, in requests per second. 0 means no limit.
 type Rates struct {
-	Reads, Changes               float64 // of one caller
-	AddressReads, AddressChanges float64 // of all callers at one address
-	Burst                        int     // requests beyond each rate, after a rest; 1 at least
-	Open                         int     // requests and streams of one caller that are under way; 0: no limit
+	Reads, Changes               float64 // per caller
+	AddressReads, AddressChanges float64 // per address, over all its callers
+	Burst                        int     // requests allowed above each rate after an idle period; at least 1
+	Open                         int     // concurrent requests and streams per caller; 0 means no limit
 }
 
-// DefaultRates are far above what a person, a page or a pipeline asks for. They leave addresses alone: one may be a company's.
+// DefaultRates returns limits far above the needs of a person, web page or pipeline. Addresses are not limited,
+// because a whole company may share one.
 func DefaultRates() Rates {
 	return Rates{Reads: 100, Changes: 10, Burst: 2000, Open: maxStreams * 3 / 4}
 }
 
-// Limiter counts what callers ask of one server. It is safe for concurrent use.
+// Limiter enforces the rate limits of one server. It is safe for concurrent use.
 type Limiter struct {
 	mu            sync.Mutex
 	rates         Rates
 	recent, older map[counted]*usage // when recent is full it takes the place of older
 }
 
-// counted is whose requests count together.
+// counted identifies the requests that share a rate limit.
 type counted struct{ kind, name string }
 
 type usage struct {
@@ -43,12 +44,12 @@ type usage struct {
 	open           int
 }
 
-// bucket is a leaky bucket. It holds no rate, so that a reload counts for all at once.
+// bucket is a leaky bucket. It does not store its rate, so that a reload applies to all buckets immediately.
 type bucket struct {
 	level      float64 // requests
 	at         time.Time
-	toldUntil  time.Time     // the caller was told to wait
-	pacedUntil time.Time     // when all that were let in would have begun, at the pace
+	toldUntil  time.Time     // end of the last Retry-After period
+	pacedUntil time.Time     // when all admitted requests would have started at the paced rate
 	turn       chan struct{} // held by the request of a burst that is being served
 }
 
@@ -62,7 +63,7 @@ func (b *bucket) wait(now time.Time, perSecond float64, burst int) time.Duration
 	return time.Duration(max(0, b.level+1-float64(burst)) / perSecond * float64(time.Second))
 }
 
-// pace returns how long a request that was let in waits for its turn.
+// pace returns how long to delay an admitted request.
 func (b *bucket) pace(now time.Time, perSecond float64) time.Duration {
 	if perSecond == 0 {
 		return 0
@@ -73,7 +74,8 @@ func (b *bucket) pace(now time.Time, perSecond float64) time.Duration {
 	return max(0, ahead-unpacedRequests*each)
 }
 
-// inTurn returns the turn of a caller that is far into its burst, else nil. A pace alone spares nobody where a server is slower.
+// inTurn returns the semaphore that serializes a caller's requests in a long burst, or nil. Pacing alone does not
+// protect other callers if the server is slower than the pace.
 func (b *bucket) inTurn() chan struct{} {
 	if b.level <= unpacedRequests {
 		return nil
@@ -84,25 +86,25 @@ func (b *bucket) inTurn() chan struct{} {
 	return b.turn
 }
 
-// pass lets a request begin after a delay. It calls leave at its end.
+// pass admits a request after a delay. The request must call leave when it ends.
 type pass struct {
 	delay time.Duration
 	leave func()
-	turn  chan struct{} // to be taken first; nil: none
+	turn  chan struct{} // semaphore to acquire first, or nil
 }
 
-// excess says why a request is one too many.
+// excess describes why a request exceeds a limit.
 type excess struct {
 	detail string
 	wait   time.Duration
-	again  bool // the caller has not waited as it was told
-	first  bool // since a minute
+	again  bool // the caller ignored Retry-After
+	first  bool // the first rejection in over a minute
 }
 
-// NewLimiter returns a limiter that has seen nobody.
+// NewLimiter returns a limiter with no recorded usage.
 func NewLimiter(r Rates) *Limiter { return &Limiter{rates: r, recent: map[counted]*usage{}} }
 
-// Set puts other rates in force.
+// Set replaces the rate limits.
 func (l *Limiter) Set(r Rates) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -124,8 +126,8 @@ func (l *Limiter) usageOf(who counted) *usage {
 	return u
 }
 
-// enter counts a request. One that is refused counts for nothing, so nobody uses up more of an
-// address than their own rate.
+// enter admits or rejects a request. Rejected requests are not counted, so a caller cannot consume more of its
+// address's limit than its own rate.
 func (l *Limiter) enter(who counted, addr string, change bool) (pass, *excess) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -159,7 +161,7 @@ func (l *Limiter) enter(who counted, addr string, change bool) (pass, *excess) {
 	return pass{}, e
 }
 
-// addressBurst is as many times a caller's burst as the rate is: else one caller could take all of it.
+// addressBurst scales a caller's burst by the ratio of the two rates, so that one caller cannot exhaust its address's burst.
 func addressBurst(burst int, ownRate, sharedRate float64) int {
 	if ownRate == 0 || sharedRate < ownRate {
 		return burst

@@ -24,7 +24,7 @@ type (
 	}
 )
 
-// registerRoom adds what makes room: in the caches, in the state, in a region.
+// registerRoom registers the routes that free capacity: artifact deletion, quotas and app moves.
 func (a *api) registerRoom() {
 	register(a, route{
 		method: http.MethodDelete, path: "/v1/artifacts/{digest}", id: "delete-artifact", summary: "Delete an artifact from all regions and their caches",
@@ -77,7 +77,8 @@ func (a *api) setQuota(ctx context.Context, in *quotaChange) (*answer[*starling.
 	return &answer[*starling.Retention]{a.State.Leader().Index, r}, err
 }
 
-// ownerOf returns the app of the artifact with a digest, whose home knows best whether it is needed; "": it has none.
+// ownerOf returns the app that owns an artifact, or "". That app's home region has the latest state on whether the
+// artifact is in use.
 func (a *api) ownerOf(digest string) string {
 	d, err := starling.ParseDigest(digest)
 	if art, ok := a.Artifacts.Artifact(d); err == nil && ok {

@@ -64,7 +64,7 @@ func (a *api) registerRights() {
 	}, a.emergency)
 }
 
-// rulesVersion takes the stamp in, since two regions may give out one revision.
+// rulesVersion includes the stamp in the version, because two regions may assign the same revision.
 func rulesVersion(set *starling.RuleSet) version {
 	return versionOf("the rule set", set.Revision, set.RulesStamp)
 }
@@ -142,7 +142,7 @@ func (a *api) checkRights(ctx context.Context, _ *none) (*answer[starling.Rights
 	return &answer[starling.RightsAnswer]{a.State.Leader().Index, starling.RightsAnswer{Verdict: v, Holders: rights.Holders(rules, tokens, needs...)}}, nil
 }
 
-// queried returns what a request would need that does what q asks about.
+// queried returns the permissions required for the action in q.
 func (a *api) queried(q *starling.RightsQuery) ([]rights.Need, error) {
 	if err := q.Act.Check("act"); err != nil {
 		return nil, err
@@ -183,7 +183,7 @@ func (a *api) listAllowed(ctx context.Context, in *allowedRead) (*answer[[]strin
 	}
 	names := []string{}
 	for _, r := range a.routes {
-		if r.id == "check-app" { // what it takes depends on the spec
+		if r.id == "check-app" { // its required permissions depend on the spec
 			continue
 		}
 		if strings.HasPrefix(r.path, under) && (c.token == nil || a.mayAsk(r, c.token) == nil && a.mayDo(r, &c) == nil) {

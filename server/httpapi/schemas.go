@@ -16,11 +16,11 @@ import (
 
 const schemaPrefix = "#/components/schemas/"
 
-// schemas describes types as encoding/json treats them, which differs by direction. An answer has every field that is
-// not omitempty, and may get more with the next version. A request needs few, and is refused for one that is unknown.
-// So a type that goes both ways has two schemas: App and AppInput.
+// schemas describes types as encoding/json treats them, which differs by direction. A response has every field that
+// is not omitempty, and later versions may add more. A request has few required fields, and unknown ones are
+// rejected. A type used in both therefore has two schemas, such as App and AppInput.
 type schemas struct {
-	huma.Registry // holds them
+	huma.Registry // stores the schemas
 	types         map[string]reflect.Type
 	input         bool
 }
@@ -51,23 +51,23 @@ func (r schemas) Schema(t reflect.Type, _ bool, hint string) *huma.Schema {
 	}
 	name := r.nameOf(t, hint)
 	for r.types[name] != nil && r.types[name] != t {
-		name += "_" // a test asks for a better one
+		name += "_" // name collision: a test fails until the type gets a distinct name
 	}
 	if r.types[name] == nil {
-		r.types[name], r.Map()[name] = t, &huma.Schema{} // for a type that holds itself
+		r.types[name], r.Map()[name] = t, &huma.Schema{} // placeholder for recursive types
 		r.Map()[name] = r.object(t, name)
 	}
 	return &huma.Schema{Ref: schemaPrefix + name}
 }
 
-// nameOf returns what generated clients call a type.
+// nameOf returns a type's name in generated clients.
 func (r schemas) nameOf(t reflect.Type, hint string) string {
 	name := huma.DefaultSchemaNamer(t, hint)
 	name = cmp.Or(map[string]string{
 		"SelfDoc": "Caller", "IssuedDoc": "IssuedToken", "IssuedJoinDoc": "IssuedJoinToken",
 		"MissingAnswer": "MissingChunks", "MissingBody": "MissingChunks", "JoinAnswer": "Joined",
 		"MoveBody": "MoveApp", "RegisterBody": "Artifact", "RotateBody": "CellRotation", "BrowserBody": "BrowserSignIn",
-		// Python or JavaScript has these names itself.
+		// These names are built into Python or JavaScript.
 		"Warning": "ClusterWarning", "Event": "ClusterEvent", "File": "ManifestFile", "Bytes": "ByteCounts",
 	}[name], name)
 	for _, suffix := range []string{"Doc", "Body", "Request"} {
@@ -79,10 +79,10 @@ func (r schemas) nameOf(t reflect.Type, hint string) string {
 	return name
 }
 
-// plain describes what is no object with fields.
+// plain returns the schema of a type that is not encoded as a struct.
 func (r schemas) plain(t reflect.Type) *huma.Schema {
 	s := huma.SchemaFromType(r, t)
-	s.Nullable = false // only a field can say
+	s.Nullable = false // nullability is set per field
 	switch {
 	case t == reflect.TypeFor[starling.Duration]():
 		s.Description = "A duration, as in 90s or 1h30m"
@@ -95,7 +95,7 @@ func (r schemas) plain(t reflect.Type) *huma.Schema {
 			string(starling.PhaseSucceeded), string(starling.PhaseFailed), string(starling.PhaseCancelled),
 		}
 	case t.Kind() == reflect.Uint32:
-		s.Format = "int64" // int32 has a sign
+		s.Format = "int64" // int32 is signed, so it is too small
 	case t.Kind() == reflect.Map && (t.Elem().Kind() == reflect.Slice || t.Elem().Kind() == reflect.Map):
 		s.AdditionalProperties = orNull(r.plain(t.Elem()))
 	}
@@ -177,7 +177,7 @@ func neededIn(v any) []string {
 	return nil
 }
 
-// explainApp gives the fields of an app in a request the defaults that servers fill in, and the hints of their refusals.
+// explainApp adds the server's defaults and validation hints to the request schema of an app.
 func (r schemas) explainApp() {
 	app := starling.App{Build: &starling.BuildSpec{}, Deploy: starling.DeploySpec{
 		Health:   &starling.Health{},
@@ -191,18 +191,18 @@ func (r schemas) explainApp() {
 func (r schemas) explain(ref *huma.Schema, defaults reflect.Value, path string) {
 	for key, f := range fieldsOf(defaults.Type()) {
 		s, field := r.SchemaFromRef(ref.Ref).Properties[key], under(path, key)
-		// A field without a hint has that of its block, and some hints speak the language of app files.
+		// Skip hints that are inherited from the enclosing block or use app file syntax.
 		if hint := starling.HintOf(field); hint != starling.HintOf(path) && !strings.Contains(hint, " = ") {
 			s.Description = hint
 		}
 		switch v := defaults.FieldByIndex(f.Index); {
 		case s.Ref != "" && reflect.Indirect(v).IsValid():
 			r.explain(s, reflect.Indirect(v), field)
-		case v.Kind() == reflect.Map: // of blocks by name
+		case v.Kind() == reflect.Map: // named blocks
 			for name, block := range v.Seq2() {
 				r.explain(r.ofRequest(block.Interface()), block, under(field, name.String()))
 			}
-		case !v.IsZero(), field == "deploy.strategy.auto_revert": // which app files turn on
+		case !v.IsZero(), field == "deploy.strategy.auto_revert": // app files default this to true
 			s.Default = v.Interface()
 		}
 	}

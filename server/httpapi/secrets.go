@@ -60,7 +60,7 @@ func (a *api) registerSecrets() {
 	})
 }
 
-// setSecret leaves it to the state machine whether the secret exists, which is all that conditions can ask of one.
+// setSecret sets a secret. Preconditions can only test its existence, which the state machine checks.
 func (a *api) setSecret(ctx context.Context, app, name string) (*starling.SecretStatus, error) {
 	c := callOf(ctx)
 	ifKnown, ifNew := c.conditions.toChange(version{what: "the secret", exists: true}), c.conditions.toChange(version{what: "the secret"})

@@ -97,7 +97,7 @@ func (a *api) openSession(ctx context.Context, _ *none) (*secret[*starling.Sessi
 	return unstored(s, err)
 }
 
-// signingIn decodes the body, if one is wanted, of a request that needs sessions.
+// signingIn decodes the request into body, unless that is nil, and fails if sessions are disabled.
 func (a *api) signingIn(ctx context.Context, body any) error {
 	if body != nil {
 		if err := decode(callOf(ctx).body, body); err != nil {

@@ -12,14 +12,14 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// A caller that does not wait as it was told waits for its next refusal: answered at once, a loop would cost a core.
+// Rejections are delayed for a caller that ignores Retry-After. Otherwise a tight retry loop would consume a core.
 const (
 	holdRefusal = time.Second
-	maxHeld     = 4096 // refusals; more are answered at once
+	maxHeld     = 4096 // concurrently delayed rejections; further ones are sent immediately
 )
 
-// unlimited reports whether a route is left out: probes must see the server as it is, an artifact is thousands of chunks, and
-// webhooks have a turnstile.
+// unlimited reports whether a route is exempt from rate limits. Health probes must get the server's real state, an
+// artifact has thousands of chunks, and webhooks have their own limiter.
 func (r route) unlimited() bool {
 	switch r.path {
 	case "/healthz", "/readyz", pathChunk, "/v1/hooks/{name}":
@@ -28,7 +28,8 @@ func (r route) unlimited() bool {
 	return false
 }
 
-// throttle counts a request at the server that was called, before anything else is done for it. Unless ok it has answered.
+// throttle applies rate limits on the server that the client called, before any other processing. If ok is false, it
+// has sent the response.
 func (a *api) throttle(r route, w http.ResponseWriter, req *http.Request) (leave func(), ok bool) {
 	if id, inner := starling.IdentityFrom(req.Context()); a.Limiter == nil || r.unlimited() || inner && id.Has(starling.RoleServer) {
 		return func() {}, true
@@ -48,7 +49,7 @@ func (a *api) throttle(r route, w http.ResponseWriter, req *http.Request) (leave
 	}
 	if e.again {
 		if a.held.Add(1) <= maxHeld {
-			_ = retry.Sleep(req.Context(), holdRefusal) // cut short where the caller or the server goes
+			_ = retry.Sleep(req.Context(), holdRefusal) // ends early on disconnect or shutdown
 		}
 		a.held.Add(-1)
 	}
@@ -60,7 +61,8 @@ func (a *api) throttle(r route, w http.ResponseWriter, req *http.Request) (leave
 	return nil, false
 }
 
-// awaitTurn has the requests of a burst served one at a time, but for those that stay open. None waits longer than for a leader.
+// awaitTurn serializes the requests of a burst, except long-lived ones. It waits at most Patience, the timeout for
+// finding a leader.
 func (a *api) awaitTurn(r route, req *http.Request, p pass) (leave func()) {
 	if p.turn == nil || r.stream || r.path == "/v1/events" || asked(req, "follow") || asked(req, "index") {
 		return p.leave
@@ -77,12 +79,12 @@ func (a *api) awaitTurn(r route, req *http.Request, p pass) (leave func()) {
 	return p.leave
 }
 
-// countedAs says whose request it is. Open routes count apart, so that a script whose token has expired keeps nobody at its
-// address from signing in.
+// countedAs returns a request's rate limit key. Public routes are counted separately, so that a script with an
+// expired token does not block sign-ins from its address.
 func (a *api) countedAs(r route, req *http.Request, addr string) counted {
 	if _, secret, sent := strings.Cut(req.Header.Get("Authorization"), " "); sent && a.ACLEnabled {
 		switch token, err := a.Access.Authenticate(strings.TrimSpace(secret)); {
-		case err != nil: // authorize tells it
+		case err != nil: // authorize reports the error
 		case token.Person != nil:
 			return counted{"person", token.Person.Name}
 		default:
@@ -95,7 +97,7 @@ func (a *api) countedAs(r route, req *http.Request, addr string) counted {
 	return counted{"callers without a token at", addr}
 }
 
-// networkOf returns an IPv4 address as it is, and of an IPv6 address the 64 bits that a host cannot choose.
+// networkOf returns an IPv4 address unchanged, and for IPv6 the /64 prefix, which a host cannot choose.
 func networkOf(addr string) string {
 	ip, err := netip.ParseAddr(addr)
 	if err != nil || ip.Unmap().Is4() {

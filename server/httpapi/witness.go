@@ -11,17 +11,17 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-const maxProblemBytes = 16 << 10 // that a witness reads of an answer
+const maxProblemBytes = 16 << 10 // bytes of an error response captured for the audit trail
 
-// witness sees a request through from outside all routes, and has it recorded unless a command or another server has.
+// witness wraps a request outside all routes, to record it in the audit trail unless a Raft command or another server does.
 type witness struct {
 	http.ResponseWriter
 	starling.AuditCall
-	route    route         // empty: it came to none
-	req      *http.Request // as its route got it
+	route    route         // zero if no route matched
+	req      *http.Request // as passed to the route
 	call     *call
 	passedOn bool
-	session  bool // it begins or ends one
+	session  bool // the request begins or ends a session
 	status   int
 	problem  []byte
 }
@@ -34,7 +34,7 @@ func (a *api) witnessed(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(rw http.ResponseWriter, req *http.Request) {
 		w := &witness{ResponseWriter: rw, req: req, call: &call{}, status: http.StatusOK}
 		ctx := starling.WithAuditCall(context.WithValue(req.Context(), witnessKey{}, w), &w.AuditCall)
-		defer func() { // also when the answer is cut off
+		defer func() { // also runs if the response is aborted
 			if outcome := w.outcome(); outcome != "" {
 				a.Auditor.NoteAudit(ctx, a.entryOf(w, outcome))
 			}
@@ -43,13 +43,14 @@ func (a *api) witnessed(next http.Handler) http.Handler {
 	})
 }
 
-// admitting tells a request's witness of its route, and where to find what becomes known of the caller.
+// admitting stores a request's route for auditing, along with the call that will identify the caller.
 func admitting(r route, req *http.Request, c *call) {
 	w := witnessOf(req)
 	w.route, w.req, w.call = r, req, c
 }
 
-// handling is called before a handler runs here. What operators do to Raft and gossip is no command, so it is recorded ahead.
+// handling is called before a handler runs locally. Operator actions on Raft and gossip are not Raft commands, so
+// they are audited in advance.
 func (a *api) handling(req *http.Request) {
 	w := witnessOf(req)
 	w.AuditCaller = callerOf(req, w.call.token)
@@ -65,13 +66,13 @@ func (a *api) noteCommand(ctx context.Context, command string) {
 	a.Auditor.NoteAudit(ctx, e)
 }
 
-// ofSession has a request recorded as one of the session that it begins or ends, which no header names.
+// ofSession attributes a request's audit entry to the session that it begins or ends, which no header identifies.
 func ofSession(ctx context.Context, t *starling.Token) {
 	w := ctx.Value(witnessKey{}).(*witness)
 	w.session, w.call, w.AuditCaller = true, &call{actor: t.Actor(), token: t}, callerOf(w.req, t)
 }
 
-// audited reports whether a route is recorded whatever becomes of it.
+// audited reports whether a route's requests are recorded regardless of their outcome.
 func (r route) audited() bool {
 	return r.id == "save-snapshot" || r.id != "" && r.method != http.MethodGet && !r.reads
 }
@@ -108,7 +109,7 @@ func callerOf(req *http.Request, token *starling.Token) starling.AuditCaller {
 
 func (a *api) entryOf(w *witness, outcome starling.AuditOutcome) starling.AuditEntry {
 	token, actor := w.call.token, w.call.actor
-	if _, secret, ok := strings.Cut(w.req.Header.Get("Authorization"), " "); ok && token == nil { // refused before anybody asked who it is
+	if _, secret, ok := strings.Cut(w.req.Header.Get("Authorization"), " "); ok && token == nil { // rejected before authentication
 		if known, err := a.Access.Authenticate(strings.TrimSpace(secret)); err == nil {
 			token, actor = known, known.Actor()
 		}

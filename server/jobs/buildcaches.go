@@ -8,7 +8,7 @@ import (
 	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
-// serveBuildCache hears that a worker has saved what a build left in its app's cache.
+// serveBuildCache records that a worker has saved an app's build cache.
 func (s *Service) serveBuildCache(_ context.Context, c *rpcapi.Caller, saved rpc.BuildCache) error {
 	if saved.Deployment != c.ID {
 		return starling.Invalidf("deployment", "does not match the deployment in the URL")
@@ -16,8 +16,8 @@ func (s *Service) serveBuildCache(_ context.Context, c *rpcapi.Caller, saved rpc
 	return c.Term.State.SavedCache(s.replica.View(), c.Name, saved)
 }
 
-// recordBuildCaches hears of all that a worker has saved. What the log does not bear out, or no longer, is left out: the next build is
-// colder for it.
+// recordBuildCaches records all build caches that a worker reports. It ignores those that the current replicated
+// state does not confirm, which only causes cache misses in the next build.
 func (s *Service) recordBuildCaches(c *rpcapi.Caller, caches []rpc.BuildCache) {
 	v := s.replica.View()
 	for _, saved := range caches {

@@ -16,14 +16,14 @@ import (
 )
 
 const (
-	maxCachedCommits = 20_000           // that a leader remembers
-	missingFor       = 15 * time.Second // that a commit is not looked for again
+	maxCachedCommits = 20_000           // per leader
+	missingFor       = 15 * time.Second // delay before a missing commit is queried again
 	subjectsWithin   = 8 * time.Second
-	subjectsAtOnce   = 4 // apps
+	subjectsAtOnce   = 4 // apps queried concurrently
 )
 
-// commitCache is what workers have told a leader of commits that no build has recorded: those of deployments that
-// wait, are being built, or whose build has failed. The zero value is ready for use.
+// commitCache is the leader's cache of worker-reported commits that no build has recorded: those of deployments that
+// are queued, building, or failed to build. The zero value is ready for use.
 type commitCache struct {
 	mu  sync.Mutex
 	all map[[2]string]cachedCommit // by repository and SHA
@@ -35,7 +35,7 @@ type cachedCommit struct {
 }
 
 func (b *commitCache) put(repo, sha string, s cachedCommit) {
-	if b.all == nil || len(b.all) >= maxCachedCommits { // workers can tell it again
+	if b.all == nil || len(b.all) >= maxCachedCommits { // workers can be queried again
 		b.all = map[[2]string]cachedCommit{}
 	}
 	b.all[[2]string{repo, sha}] = s
@@ -49,7 +49,7 @@ func (b *commitCache) keep(repo string, commits []starling.Commit) {
 	}
 }
 
-// find returns the commits that are known, and those for which the caller is to ask.
+// find returns the cached commits, and the SHAs that the caller must query.
 func (b *commitCache) find(repo string, shas []string, now time.Time) (known []starling.Commit, ask []string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	maxRepositoryQueries = 64              // at repositories, that wait for workers at a time
-	maxQueryOffers       = 4               // to so many workers at most, since one may be dead
-	offerEvery           = 5 * time.Second // and the last has as long
+	maxRepositoryQueries = 64              // queries waiting for workers at a time
+	maxQueryOffers       = 4               // workers that a query is offered to, since one may be dead
+	offerEvery           = 5 * time.Second // interval between offers, and timeout of the last one
 )
 
-// repositoryQueries passes questions about repositories to workers. The zero value is ready for use.
+// repositoryQueries dispatches repository queries to workers. The zero value is ready for use.
 type repositoryQueries struct {
 	mu      sync.Mutex
 	open    []*repositoryQuery
@@ -31,8 +31,8 @@ type repositoryQueries struct {
 type repositoryQuery struct {
 	rpc.Look
 	app    *starling.App
-	offers int      // workers that may have it by now
-	takers []string // those that have
+	offers int      // how many workers may lease the query so far
+	takers []string // workers that have leased it
 	result chan rpc.LookResult
 }
 
@@ -63,7 +63,7 @@ func (s *Service) builtApp(name string) (*starling.App, error) {
 	return app, nil
 }
 
-// queryRepository has a worker look at an app's repository.
+// queryRepository runs a query of an app's repository on a worker.
 func (s *Service) queryRepository(ctx context.Context, t *replica.Term, app *starling.App, q rpc.Look) (*starling.Repository, error) {
 	if t.State.LiveWorkers() == 0 {
 		return nil, starling.Advise(fmt.Errorf("%w: region %s has no live worker to read the repository", starling.ErrConflict, app.Home), "start an agent with the worker role")
@@ -101,7 +101,7 @@ func (b *repositoryQueries) ask(ctx context.Context, l *repositoryQuery) (rpc.Lo
 		"try again: the first fetch can take longer and continues in the background; workers on an older version never respond")
 }
 
-// offer lets one more worker take a look; false: there is no room for it.
+// offer lets one more worker lease a query. It returns false if the queue is full.
 func (b *repositoryQueries) offer(l *repositoryQuery) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -122,7 +122,8 @@ func (b *repositoryQueries) withdraw(l *repositoryQuery) {
 	b.open = slices.DeleteFunc(b.open, func(o *repositoryQuery) bool { return o == l })
 }
 
-// take returns a look for a worker, or nil. One that may not build an app has no say in which commit people choose.
+// take leases a query to a worker, or returns nil. A worker that may not build an app is excluded, so that it cannot
+// influence which commit users choose.
 func (b *repositoryQueries) take(worker string) *rpc.Look {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -135,7 +136,7 @@ func (b *repositoryQueries) take(worker string) *rpc.Look {
 	return nil
 }
 
-// end takes the first answer of a worker that was asked.
+// end accepts the first result from a worker that leased the query.
 func (b *repositoryQueries) end(worker, id string, r rpc.LookResult) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

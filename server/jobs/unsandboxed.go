@@ -8,14 +8,14 @@ import (
 	"github.com/starlingdeploy/starling/server/replica"
 )
 
-// unsandboxed is why workers build without a sandbox, by their names. They say so whenever
-// they ask for a job, so a new leader knows it within one long poll.
+// unsandboxed maps worker names to the reason why they build without a sandbox. Workers report it with every job
+// request, so a new leader has it within one long poll.
 type unsandboxed struct {
 	mu  sync.Mutex
 	why map[string]string
 }
 
-// record takes what a worker says; nothing: its builds have one, or it is of a version that does not tell.
+// record stores a worker's reason. An empty one means that the worker has a sandbox or is too old to report it.
 func (u *unsandboxed) record(worker, why string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -13,17 +13,17 @@ import (
 	"github.com/starlingdeploy/starling/server/deploy"
 )
 
-// Bounds of what is looked at for a push.
+// Limits on processing a push.
 const (
-	maxPushTries      = 9  // deployments of one push, each after the one before could not be built
-	maxEarlierCommits = 16 // commits of them that a worker holds against the branch
+	maxPushTries      = 9  // deployments per push; each retries a failed build
+	maxEarlierCommits = 16 // earlier commits that a worker compares with the branch
 )
 
-const pushActor = "webhook:" // begins the actor of what pushes deploy
+const pushActor = "webhook:" // actor prefix of deployments triggered by pushes
 
-// deployPush deploys a commit that was pushed. Told again, a push finds its deployment; one
-// that could not be built is tried again. Pushes may be told out of order: the worker that
-// has the repository finds out, see toldBefore; of what was built before nobody asks one.
+// deployPush deploys a pushed commit. A redelivered push returns its existing deployment, or retries it if the build
+// failed. Pushes may arrive out of order: the worker that builds the commit detects that (see EarlierCommits). No
+// worker checks a commit that is already built.
 func (s *Service) deployPush(ctx context.Context, actor string, req rpc.PushRequest) (rpc.PushAnswer, error) {
 	out := rpc.PushAnswer{PushDeployment: starling.PushDeployment{App: req.App}}
 	asked := starling.Submission{App: req.App, SHA: req.SHA, IdempotencyKey: req.IdempotencyKey}
@@ -58,7 +58,7 @@ func (s *Service) deployPush(ctx context.Context, actor string, req rpc.PushRequ
 	// One push has one key for all apps that it deploys.
 	sub := raftfsm.Submit{App: req.App, SHA: req.SHA, IdempotencyKey: key}
 	if app, ok := v.App(req.App); ok && app.Deploy.Strategy.Approvers != nil && app.Deploy.Strategy.Approvers.ExcludePusher {
-		sub.From = starling.Origin{Pusher: req.Pusher, PusherEmail: req.PusherEmail} // older servers would drop these of other apps
+		sub.From = starling.Origin{Pusher: req.Pusher, PusherEmail: req.PusherEmail} // set only where needed: older servers would drop these fields
 	}
 	d, isNew, err := s.cfg.Deploy.Enqueue(ctx, actor, sub)
 	if err != nil {
@@ -68,8 +68,8 @@ func (s *Service) deployPush(ctx context.Context, actor string, req rpc.PushRequ
 	return out, nil
 }
 
-// pushTry returns the idempotency key under which a push is to be deployed now, and its last
-// deployment so far: each that could not be built leaves the next key to another try.
+// pushTry returns the idempotency key for a push's next attempt, and its latest deployment. Each failed build
+// advances to a new key.
 func pushTry(v raftfsm.View, req *rpc.PushRequest) (key string, had *starling.Deployment, err error) {
 	for try := range maxPushTries {
 		key = req.IdempotencyKey
@@ -93,16 +93,15 @@ func pushTry(v raftfsm.View, req *rpc.PushRequest) (key string, had *starling.De
 	return key, had, nil
 }
 
-// unbuilt reports whether a deployment failed before there was anything to deploy, as when the
-// git host did not serve its commit. What a person has cancelled or aborted stays so.
+// unbuilt reports whether a deployment failed before it had an artifact, as when the git host did not serve its
+// commit. Cancelled and aborted deployments are excluded, so they are not retried.
 func unbuilt(d *starling.Deployment) bool {
 	return d.Phase == starling.PhaseFailed && d.Artifact.IsZero() && !strings.HasPrefix(d.Reason, deploy.EndText(starling.ActionAbort, ""))
 }
 
-// movedOn returns the newest deployment of an app if a push brings nothing after it: the same
-// commit, told by another webhook or under another ID, or one that was built before and came
-// earlier, since the branch's head until then is older than the newest. nil: it is to be
-// deployed; a worker looks at the branch if it has to build it.
+// movedOn returns an app's newest deployment if that makes a push redundant. Either the push has the same commit
+// (from another webhook or under another ID), or its commit is already built and its previous branch head belongs to
+// an older deployment. Nil means that the push must be deployed; if it needs a build, the worker checks the branch.
 func (s *Service) movedOn(v raftfsm.View, req *rpc.PushRequest) *starling.Deployment {
 	app, ok := v.App(req.App)
 	if !ok || req.Before == "" {
@@ -122,7 +121,7 @@ func (s *Service) movedOn(v raftfsm.View, req *rpc.PushRequest) *starling.Deploy
 	return nil
 }
 
-// effectiveDeployments returns those of ds that have brought a commit, or still may. It changes ds.
+// effectiveDeployments returns the deployments that have deployed a commit, or still may. It modifies ds.
 func effectiveDeployments(ds []*starling.Deployment) []*starling.Deployment {
 	return slices.DeleteFunc(ds, func(d *starling.Deployment) bool {
 		gone := d.Phase == starling.PhaseFailed || d.Phase == starling.PhaseCancelled && d.SupersededBy == ""
@@ -130,8 +129,8 @@ func effectiveDeployments(ds []*starling.Deployment) []*starling.Deployment {
 	})
 }
 
-// EarlierCommits lists commits that an app was given before a push: if the branch has one of them
-// after the push's, that was told late.
+// EarlierCommits lists the commits submitted for an app before a push. If one of them follows the pushed commit on
+// the branch, the push arrived out of order.
 func EarlierCommits(v raftfsm.View, d *starling.Deployment) []string {
 	if !strings.HasPrefix(d.Actor, pushActor) || d.Ref != "" {
 		return nil
@@ -151,7 +150,7 @@ func EarlierCommits(v raftfsm.View, d *starling.Deployment) []string {
 	return told
 }
 
-// CancelLate cancels the deployment of a push that was told after that of a newer commit.
+// CancelLate cancels the deployment of a push that arrived after the push of a newer commit.
 func (s *Service) CancelLate(ctx context.Context, d *starling.Deployment, newer string) error {
 	if err := starling.CheckSHA(newer); err != nil {
 		return err
@@ -165,11 +164,11 @@ func (s *Service) CancelLate(ctx context.Context, d *starling.Deployment, newer 
 	return err
 }
 
-// resubmit submits a commit again that late, told after it, has superseded in the queue.
+// resubmit submits a commit again if late, an out-of-order push, has superseded it in the queue.
 func (s *Service) resubmit(ctx context.Context, late *starling.Deployment, commit string) error {
 	v := s.replica.View()
 	if ds := v.Deployments(starling.DeploymentFilter{App: late.App, Limit: 1}); len(ds) == 0 || ds[0].ID != late.ID {
-		return nil // whatever came since decides
+		return nil // a later submission takes precedence
 	}
 	var from starling.Origin
 	for _, d := range effectiveDeployments(v.Deployments(starling.DeploymentFilter{App: late.App, Before: late.ID, Limit: deploy.MaxLookBack})) {

@@ -35,7 +35,7 @@ func (s *Service) RotateWebhook(ctx context.Context, actor, name string, r starl
 	return out, err
 }
 
-// verifyWithSecrets has verify try a webhook's secret and, during an overlap, the one before.
+// verifyWithSecrets calls verify with a webhook's secret and, during a rotation's overlap, with the previous one.
 func (s *Service) verifyWithSecrets(hook *starling.Webhook, verify func(secret string) error) error {
 	var secrets seal.SharedSecret
 	if err := s.replica.Sealer.Open("webhook "+hook.Name, hook.Sealed, &secrets); err != nil {

@@ -1,7 +1,7 @@
-// Package reconnect tells machines where their region's servers are after all servers have changed their address.
+// Package reconnect sends machines the addresses of their region's servers after all of those have changed.
 //
-// Machines normally call the servers. A cell that knows no current address cannot, so the leader sends its signed feed,
-// which lists the servers, to some members of each silent cell. They pass it on to the others.
+// Machines normally call the servers. A cell without a current address cannot, so the leader sends its signed feed,
+// which lists the servers, to some members of each silent cell. They forward it to the others.
 package reconnect
 
 import (
@@ -68,8 +68,8 @@ func Push(ctx context.Context, via *http.Transport, addr string, feed json.RawMe
 	return (&rpc.Client{HTTP: &http.Client{Transport: route.To(via, addr)}}).PushFeed(ctx, feed)
 }
 
-// Tell sends a signed feed to members of each cell. It returns the reason for each cell in which no member took it.
-// Without a feed it only tests whether they would. newest is the highest index that one of them had.
+// Tell sends a signed feed to members of each cell. It returns an error for each cell in which no member accepted it.
+// With a nil feed it only tests whether they would. newest is the highest feed index that a member reported.
 func Tell(ctx context.Context, via *http.Transport, v raftfsm.View, cells []string, feed json.RawMessage) (failed map[string]error, newest uint64) {
 	var mu sync.Mutex
 	results := map[string][]error{}

@@ -23,7 +23,8 @@ const (
 	maxIntroducedServers  = 16
 )
 
-// introduce tells another region where this one's servers are, again and again: it may be new, or all of them may have moved.
+// introduce periodically sends this region's server addresses to another region, because this region may be new or
+// all of its servers may have moved.
 func (s *Service) introduce(ctx context.Context, t *replica.Term, region string, client *rpc.Client) error {
 	for s.cfg.Introductions {
 		call, cancel := context.WithTimeout(ctx, introduceTimeout)

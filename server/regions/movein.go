@@ -15,13 +15,13 @@ import (
 	"github.com/starlingdeploy/starling/server/secrets"
 )
 
-// Bounds of an arrival.
+// Limits on importing a moved app.
 const (
-	maxMovedLogs     = 100 // deployments whose logs come along: nobody can deploy while they do
+	maxMovedLogs     = 100 // deployments whose logs are copied; the app cannot be deployed meanwhile
 	importRoomWithin = time.Minute
 )
 
-// acceptMovedApps takes the apps that are on their way to this region. Every step is harmless twice, so any leader may begin anew.
+// acceptMovedApps imports the apps that are moving to this region. Every step is idempotent, so a new leader can start over.
 func (s *Service) acceptMovedApps(ctx context.Context, t *replica.Term) (failed error) {
 	for _, a := range s.replica.Apps() {
 		if a.Upkeep.Move.To != s.replica.Region {
@@ -41,12 +41,12 @@ func (s *Service) acceptApp(ctx context.Context, t *replica.Term, a *starling.Ap
 		if err != nil {
 			return err
 		}
-		if w.Move != a.Upkeep.Move { // it could still take the app over with its old home
+		if w.Move != a.Upkeep.Move { // that region could still claim the app in a takeover of its old home
 			return fmt.Errorf("region %s is not aware of the move", region)
 		}
 	}
 	arrival := raftfsm.AppArrive{App: a.Name, Epoch: a.Upkeep.Move.Epoch}
-	if !v.Lost(a.Home) { // else the copies must do, as after a takeover
+	if !v.Lost(a.Home) { // otherwise use the mirrored state, as after a takeover
 		if arrival.Secrets, err = s.fetchSecrets(ctx, t, v, a); err != nil {
 			return err
 		}
@@ -83,7 +83,7 @@ func (s *Service) fetchSecrets(ctx context.Context, t *replica.Term, v raftfsm.V
 	return out, nil
 }
 
-// fetchWebhooks copies the webhooks that name an app, where the name is free. Those of the old home go on passing pushes on.
+// fetchWebhooks copies an app's webhooks, unless their names are taken. Those in the old home region keep forwarding pushes.
 func (s *Service) fetchWebhooks(ctx context.Context, t *replica.Term, a *starling.App) error {
 	hooks, err := route.Call(ctx, s.replica.Router, a.Home, rpc.RouteMovedHooks, rpc.MoveAsk{App: a.Name})
 	if err != nil {
@@ -103,7 +103,7 @@ func (s *Service) fetchWebhooks(ctx context.Context, t *replica.Term, a *starlin
 	return nil
 }
 
-// fetchHistory makes all ended deployments of an app this region's own, no faster than the archive takes them.
+// fetchHistory imports all finished deployments of an app, no faster than they can be archived.
 func (s *Service) fetchHistory(ctx context.Context, t *replica.Term, a *starling.App) error {
 	room := func(v raftfsm.View) bool { return v.HistoryOf(s.replica.Region).Ended < raftfsm.MaxEndedDeployments }
 	for q, logs := (rpc.MoveAsk{App: a.Name}), maxMovedLogs; ; {
@@ -117,7 +117,7 @@ func (s *Service) fetchHistory(ctx context.Context, t *replica.Term, a *starling
 		if _, err := s.replica.Propose(ctx, t.Actor(), raftfsm.TypeHistoryImport, raftfsm.HistoryImport{App: a.Name, Epoch: a.Upkeep.Move.Epoch, Deployments: page}); err != nil {
 			return err
 		}
-		if err := s.fetchLogs(ctx, t, a, page[:min(len(page), logs)]); err != nil { // caches may lose logs at any time: no app waits for them
+		if err := s.fetchLogs(ctx, t, a, page[:min(len(page), logs)]); err != nil { // caches may lose logs at any time, so this does not block the move
 			s.replica.Logger.Warn("failed to move build logs with their app", "app", a.Name, "err", err)
 		}
 		q.Before, logs = page[len(page)-1].ID, max(0, logs-len(page))

@@ -20,7 +20,8 @@ import (
 // maxMovedBytes bounds a page of history, rounded up to a whole deployment.
 const maxMovedBytes = 1 << 20
 
-// MoveApp implements httpapi.Regions. Giving an app up cannot be taken back, so all that could hold the move up is tried first.
+// MoveApp implements httpapi.Regions. Releasing an app is irreversible, so everything that could block the move is
+// checked first.
 func (s *Service) MoveApp(ctx context.Context, actor, name, to string) error {
 	v := s.replica.View()
 	a, ok := v.App(name)
@@ -112,7 +113,7 @@ func (s *Service) movedLog(ctx context.Context, q rpc.MoveAsk) ([]byte, error) {
 	return s.cfg.Blobs.Get(ctx, q.Log)
 }
 
-// movedSecret opens a value. ErrNotFound: it is of no use here either, since it is gone or its key is.
+// movedSecret decrypts a secret. ErrNotFound means that the value or its key is gone, so it is unusable in this region too.
 func (s *Service) movedSecret(_ context.Context, q rpc.MoveAsk) ([]byte, error) {
 	values, err := s.cfg.Secrets.Open(&rpc.SecretVersions{App: q.App, Versions: map[string]uint64{q.Secret: q.Version}})
 	if errors.Is(err, starling.ErrConflict) || errors.Is(err, seal.ErrOtherKey) {

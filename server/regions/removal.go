@@ -43,7 +43,7 @@ func (s *Service) removeRegion(ctx context.Context, t *replica.Term, actor, regi
 	return nil
 }
 
-// adoptRemovals repeats the removals that another region lists. What is refused now is tried again with its next batch.
+// adoptRemovals applies the region removals that another region lists. Rejected ones are retried with its next batch.
 func (s *Service) adoptRemovals(ctx context.Context, t *replica.Term, from string, removed []string) {
 	for _, region := range removed[:min(len(removed), control.MaxRegions)] {
 		if region == from || !slices.Contains(s.replica.OtherRegions(s.replica.View()), region) {

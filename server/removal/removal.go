@@ -60,7 +60,7 @@ func Open(dir string) (*List, error) {
 	return l, nil
 }
 
-// update saves a change, if it is one. It takes effect also if it cannot be saved.
+// update applies change, and saves the state if it differs. The change stays in memory even if saving fails.
 func (l *List) update(change func(*state)) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -78,7 +78,7 @@ func (l *List) update(change func(*state)) error {
 	return renameio.WriteFile(filepath.Join(l.dir, file), text, 0o600)
 }
 
-// ID returns this server's.
+// ID returns this server's ID.
 func (l *List) ID() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

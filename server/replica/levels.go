@@ -39,12 +39,13 @@ func (r *Replica) CheckTeams(ctx context.Context, before, payload any) error {
 	return nil
 }
 
-// CheckBlockSupport refuses while some region would keep its copy of an app without a kind of block, and go by that after a takeover.
+// CheckBlockSupport fails while some region would drop a kind of block from its copy of an app, and use that
+// incomplete copy after a takeover.
 func (r *Replica) CheckBlockSupport(ctx context.Context, app, block string) error {
 	v := r.View()
 	for _, region := range slices.DeleteFunc(r.OtherRegions(v), v.Lost) {
 		switch w, err := route.Call(ctx, r.Router, region, rpc.RouteWhereabouts, rpc.MoveAsk{App: app}); {
-		case errors.Is(err, starling.ErrNotFound): // the route
+		case errors.Is(err, starling.ErrNotFound): // the region is too old to have the route
 			return fmt.Errorf("%w: region %s does not support %ss: upgrade its servers first", starling.ErrConflict, region, block)
 		case err != nil:
 			return fmt.Errorf("%w: before an app gets its first %s, every region must confirm that it is upgraded: region %s: %v", starling.ErrConflict, block, region, err)

@@ -6,7 +6,7 @@ import (
 	"github.com/starlingdeploy/starling/server/archive"
 )
 
-// SetRegions replaces Config.Regions, and keeps the map. A region that has been heard of stays known without it.
+// SetRegions replaces Config.Regions, and retains the map. An already discovered region stays known even if the map omits it.
 func (r *Replica) SetRegions(regions map[string][]string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

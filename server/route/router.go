@@ -14,8 +14,8 @@ import (
 
 // Timeouts that callers share.
 const (
-	MirrorWait       = 2 * time.Second  // that a request waits for a name to be mirrored
-	StatusWithin     = 2 * time.Second  // one attempt to ask a server who leads
+	MirrorWait       = 2 * time.Second  // how long a request waits for a name to be mirrored
+	StatusWithin     = 2 * time.Second  // one attempt to query a server for its leader
 	RegionCallWithin = 10 * time.Second // a call of another region: all attempts, a mirror batch's transfer included
 )
 
@@ -25,13 +25,13 @@ const (
 	retryMax = 5 * time.Second
 )
 
-// Raft tells who leads this region.
+// Raft reports this region's leader.
 type Raft interface {
 	Leader() (raftnode.Peer, bool)
 	Leadership() <-chan struct{} // closed at the next change of leader
 }
 
-// Config is what a Router needs of its server. All fields but AwaitSilence are required.
+// Config holds the dependencies of a Router. All fields but AwaitSilence are required.
 type Config struct {
 	Region, Name string
 	Raft         Raft

@@ -14,8 +14,8 @@ import (
 	"github.com/starlingdeploy/starling/server/trail"
 )
 
-// Reseal implements httpapi.Secrets: whatever this region keeps sealed for its apps, webhooks and sinks is sealed with the first
-// key from then on. It may be asked for again at any time, and then does what is left.
+// Reseal implements httpapi.Secrets. It re-encrypts the secrets of this region's apps, audit streams, webhooks and
+// sinks with the first seal key. It can be repeated at any time, and then completes any remaining work.
 func (s *Service) Reseal(ctx context.Context, actor string) (*starling.Resealed, error) {
 	v, out := s.replica.View(), &starling.Resealed{}
 	one := func(what, region, name string, sealed []byte, is raftfsm.Reseal) error {
@@ -50,7 +50,7 @@ func (s *Service) Reseal(ctx context.Context, actor string) (*starling.Resealed,
 	return out, nil
 }
 
-// Unreadable lists what a region keeps sealed and the keys of a sealer cannot open.
+// Unreadable lists a region's sealed values that the sealer's keys cannot decrypt.
 func Unreadable(v raftfsm.View, sealer *seal.Sealer) (out []starling.RestoreChange, _ error) {
 	err := eachSealed(v, sealer.Region, func(what, region, name string, sealed []byte, is raftfsm.Reseal) error {
 		if superseded(v, is) {
@@ -76,7 +76,7 @@ func superseded(v raftfsm.View, is raftfsm.Reseal) bool {
 	return slices.ContainsFunc(v.Secrets(is.App), func(s *starling.Secret) bool { return s.Name == is.Name && s.Version != is.Version })
 }
 
-// eachSealed calls one for everything that a region keeps sealed.
+// eachSealed calls one for each sealed value that a region owns.
 func eachSealed(v raftfsm.View, home string, one func(what, region, name string, sealed []byte, is raftfsm.Reseal) error) error {
 	for _, secret := range v.AllSecrets() {
 		if app, ok := v.App(secret.App); !ok || app.Home != home || len(secret.Sealed) == 0 {

@@ -75,5 +75,5 @@ func (s *Service) DeleteSecret(ctx context.Context, actor, app, name string) err
 	return err
 }
 
-// Subject is what a secret's values are sealed as.
+// Subject returns the name under which a secret's values are sealed.
 func Subject(app, name string) string { return "secret " + app + " " + name }

@@ -23,18 +23,19 @@ import (
 	"github.com/starlingdeploy/starling/server/seal"
 )
 
-// maxRemoteCacheBytes bounds the values of apps that are homed elsewhere which a server keeps in memory.
+// maxRemoteCacheBytes bounds a server's in-memory cache of secrets from other regions.
 const maxRemoteCacheBytes = 32 << 20
 
-// Codec speaks with machines about secrets, by this server's certificate; see cell.AskSecrets.
+// Codec decodes machines' requests for secrets and encodes the responses, using this server's certificate; see cell.AskSecrets.
 type Codec interface {
-	// OpenAsk returns which machine asks for what. ErrForbidden: none of this region does.
+	// OpenAsk verifies a request and returns its sender and content. ErrForbidden means that the sender is not a machine
+	// of this region.
 	OpenAsk(ask rpc.SignedText) (machine starling.Identity, want rpc.SecretsAsk, err error)
 	Tell(machine string, want *rpc.SecretsAsk, values rpc.SecretValues) (rpc.SignedText, error)
 }
 
-// serveSecrets tells a machine the secrets of a release that it is to run, or may go back to. Any server can: nothing
-// is proposed, and the values of an app that is homed elsewhere are asked for once.
+// serveSecrets sends a machine the secrets of a release that it must run or may revert to. Any server can handle it:
+// nothing is proposed, and secrets from another home region are fetched once and cached.
 func (s *Service) serveSecrets(ctx context.Context, _ *rpcapi.Caller, ask rpc.SignedText) (rpc.SignedText, error) {
 	if s.cfg.Codec == nil {
 		return rpc.SignedText{}, fmt.Errorf("server %s cannot serve secrets: %w", s.replica.Name, starling.ErrUnavailable)
@@ -51,7 +52,7 @@ func (s *Service) serveSecrets(ctx context.Context, _ *rpcapi.Caller, ask rpc.Si
 		m, ok := v.Machine(machine)
 		return ok && !v.Superseded(id) && !replaced(v, m, ask.Chain) && mayRead(v, s.replica.Region, machine, &want.SecretVersions)
 	}
-	if v := s.replica.View(); !entitled(v) && !s.replica.WaitView(ctx, route.MirrorWait, entitled) { // it may be ahead of this server
+	if v := s.replica.View(); !entitled(v) && !s.replica.WaitView(ctx, route.MirrorWait, entitled) { // the machine may have newer state than this server
 		if _, known := s.replica.View().Machine(machine); !known { // a removed machine registers again
 			return rpc.SignedText{}, fmt.Errorf("machine %s is not registered: %w", machine, starling.ErrUnavailable)
 		}
@@ -81,9 +82,9 @@ func replaced(v raftfsm.View, m *starling.Machine, chain [][]byte) bool {
 	return v.Replaced(m.Name, digest) || !m.Key.IsZero() && digest != m.Key && leaf.NotBefore.Add(pki.ClockSlack).Before(m.EnrolledAt)
 }
 
-// mayRead reports whether a machine is to run the app with all of these values: by the goal, by the release before it, which the
-// machine runs until its turn comes, or by an older one that it may have been left with. Who is no target any more is told
-// nothing of what it once ran.
+// mayRead reports whether a machine is entitled to all requested secret versions. They must belong to the goal, to
+// the previous release, which the machine runs until its wave, or to an older release that it may still run. A
+// machine that is no longer a target cannot read the secrets of releases that it once ran.
 func mayRead(v raftfsm.View, region, name string, want *rpc.SecretVersions) bool {
 	m, ok := v.Machine(name)
 	if !ok || m.Standing == starling.StandingRevoked {
@@ -117,7 +118,7 @@ func usesVersions(d *starling.DeploySpec, want *rpc.SecretVersions) bool {
 	return true
 }
 
-// Values opens values that this region keeps, or asks the app's home.
+// Values decrypts secrets locally, or fetches them from the app's home region.
 func (s *Service) Values(ctx context.Context, want *rpc.SecretVersions) (rpc.SecretValues, error) {
 	app, ok := s.replica.View().App(want.App)
 	switch {
@@ -132,7 +133,7 @@ func (s *Service) Values(ctx context.Context, want *rpc.SecretVersions) (rpc.Sec
 	if values, err := s.Open(want); err == nil { // the regions share their seal key
 		return values, nil
 	}
-	// One question for all machines that wait for the same, and for as long as any of them may.
+	// Machines that need the same versions share one request, which outlives the cancellation of any of them.
 	got, err, _ := s.remote.asking.Do(fmt.Sprint(want.App, want.Versions), func() (any, error) {
 		values, err := route.Call(context.WithoutCancel(ctx), s.replica.Router, app.Home, rpc.RouteSecretValues, *want)
 		if err == nil {
@@ -146,7 +147,7 @@ func (s *Service) Values(ctx context.Context, want *rpc.SecretVersions) (rpc.Sec
 	return got.(rpc.SecretValues), nil
 }
 
-// retryableIfOtherKey has who asks ask another server, which may have a key that this one lacks.
+// retryableIfOtherKey makes the client retry on another server, which may have a key that this one lacks.
 func retryableIfOtherKey(err error) error {
 	if errors.Is(err, seal.ErrOtherKey) {
 		return fmt.Errorf("%w: %w", starling.ErrUnavailable, err)
@@ -154,11 +155,12 @@ func retryableIfOtherKey(err error) error {
 	return err
 }
 
-// Open reads values that this region keeps. ErrConflict: one is gone. seal.ErrOtherKey: this server lacks the key of one.
+// Open decrypts secrets stored in this region. It returns ErrConflict if a version no longer exists, and
+// seal.ErrOtherKey if this server lacks its key.
 func (s *Service) Open(want *rpc.SecretVersions) (rpc.SecretValues, error) {
 	v := s.replica.View()
 	out := rpc.SecretValues{}
-	var sealed []string // with keys that are not here
+	var sealed []string // secrets whose keys this server lacks
 	from := ""
 	for _, name := range slices.Sorted(maps.Keys(want.Versions)) {
 		secret, ok := v.Secret(want.App, name, want.Versions[name])
@@ -181,7 +183,8 @@ func (s *Service) Open(want *rpc.SecretVersions) (rpc.SecretValues, error) {
 	return out, nil
 }
 
-// Newest returns what a worker is to have of an app that is homed here. The worker fails what lacks one, by name.
+// Newest returns the latest values of the named secrets for a worker. The app's home must be this region. Unavailable
+// secrets are omitted; the worker then fails the job and names the secret.
 func (s *Service) Newest(app string, names []string) rpc.SecretValues {
 	out := rpc.SecretValues{}
 	for _, name := range names {
@@ -204,8 +207,8 @@ func (s *Service) openNewest(app string, names []string) (rpc.SecretValues, erro
 	return s.Open(&want)
 }
 
-// CheckSealed refuses to deploy an app whose secrets this server cannot open, or no program can have. Those that are missing are
-// refused by the state.
+// CheckSealed rejects an app whose secrets this server cannot decrypt, or that are invalid as environment variables.
+// The state machine rejects missing secrets.
 func (s *Service) CheckSealed(v raftfsm.View, name string) error {
 	app, ok := v.App(name)
 	if !ok {
@@ -224,7 +227,7 @@ func (s *Service) CheckSealed(v raftfsm.View, name string) error {
 	return nil
 }
 
-// serveSecretValues tells another region's server what machines there are to have.
+// serveSecretValues returns secrets to another region's server, for the machines in that region.
 func (s *Service) serveSecretValues(_ context.Context, _ *rpcapi.Caller, want rpc.SecretVersions) (rpc.SecretValues, error) {
 	if len(want.Versions) > 2*starling.MaxSecretsPerApp {
 		return nil, starling.Invalidf("versions", "%d secrets exceed the limit for a release", len(want.Versions))
@@ -236,8 +239,8 @@ func (s *Service) serveSecretValues(_ context.Context, _ *rpcapi.Caller, want rp
 	return values, nil
 }
 
-// remoteCache are values of apps that are homed in other regions, in this server's memory only: machines there get them
-// while the home is away, too.
+// remoteCache holds the secrets of apps with another home region, in memory only. Local machines can thus get them
+// while that region is unreachable.
 type remoteCache struct {
 	asking singleflight.Group
 
@@ -251,7 +254,7 @@ type secretID struct {
 	version   uint64
 }
 
-// get returns all of what is wanted, or nil.
+// get returns all requested values, or nil if any is missing.
 func (b *remoteCache) get(want *rpc.SecretVersions) rpc.SecretValues {
 	b.mu.Lock()
 	defer b.mu.Unlock()

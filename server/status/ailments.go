@@ -19,7 +19,7 @@ func (s *Service) Ailments() []starling.Ailment {
 	return t.State.AllAilments(s.replica.View(), t.Now())
 }
 
-// ailmentText says in one sentence how an app is not well.
+// ailmentText describes in one sentence why an app is unhealthy.
 func ailmentText(a *starling.Ailment, now time.Time) string {
 	var nodes, reasons []string // machines with the same reason are named together
 	for _, f := range a.Samples {

@@ -16,15 +16,15 @@ import (
 	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
-// countsFor is how long the regions' counts serve all who ask this server.
+// countsFor is how long this server caches the regions' counts.
 const countsFor = time.Second
 
-// statusCache is what a server remembers between questions about how apps stand.
+// statusCache holds data shared between app status requests.
 type statusCache struct {
-	mu       sync.Mutex // held while the regions are asked, for readinessWithin at most
+	mu       sync.Mutex // held while querying the regions, for deploy.ReadinessWithin at most
 	at       time.Time
 	regions  []regionCounts
-	archived map[string]*starling.DeploymentBrief // of the newest releases, by ID: unpacking takes long
+	archived map[string]*starling.DeploymentBrief // deployments of the newest releases, by ID: reading the archive is slow
 }
 
 type regionCounts struct {
@@ -32,13 +32,13 @@ type regionCounts struct {
 	apps map[string]rpc.AppCount // nil: it did not answer
 }
 
-// AppStatuses implements httpapi.Status. It asks each region once, however many apps there are.
+// AppStatuses implements httpapi.Status. It queries each region once, regardless of the number of apps.
 func (s *Service) AppStatuses(ctx context.Context, app string) (*starling.AppStatusList, error) {
 	b := &s.cache
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if s.replica.Now().Sub(b.at).Abs() >= countsFor {
-		b.regions = s.countEverywhere(context.WithoutCancel(ctx)) // others wait for it too
+		b.regions = s.countEverywhere(context.WithoutCancel(ctx)) // other requests share the result
 		b.at = s.replica.Now()
 	}
 	v := s.replica.View()
@@ -66,7 +66,7 @@ func (s *Service) AppStatuses(ctx context.Context, app string) (*starling.AppSta
 	return out, nil
 }
 
-// status is all but an app's condition; active are its deployments that have not ended, newest first.
+// status returns an app's status without its Condition. active lists its unfinished deployments, newest first.
 func (b *statusCache) status(v raftfsm.View, a *starling.App, active []*starling.Deployment) starling.AppStatus {
 	st := starling.AppStatus{Name: a.Name, Home: a.Home, Environment: a.Environment, Regions: []starling.AppRegion{}}
 	if rel, ok := v.Release(a.Name); ok {
@@ -96,7 +96,7 @@ func (b *statusCache) status(v raftfsm.View, a *starling.App, active []*starling
 	return st
 }
 
-// firstOf returns the deployment that is under way, or whose turn is next, of those of an app, newest first.
+// firstOf returns the deployment that is running or next in the queue. active lists one app's deployments, newest first.
 func firstOf(active []*starling.Deployment) *starling.Deployment {
 	first := active[0]
 	for _, d := range active {
@@ -130,7 +130,7 @@ func briefOf(v raftfsm.View, d *starling.Deployment) *starling.DeploymentBrief {
 	}
 }
 
-// archivedReleases describes those of the apps' newest releases whose deployments are no records any more.
+// archivedReleases summarizes the apps' newest releases whose deployments have been archived or pruned.
 func (s *Service) archivedReleases(v raftfsm.View, apps []*starling.App, known map[string]*starling.DeploymentBrief) map[string]*starling.DeploymentBrief {
 	out := map[string]*starling.DeploymentBrief{}
 	for _, a := range apps {

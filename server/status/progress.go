@@ -24,14 +24,14 @@ func (s *Service) DeploymentCurve(_ context.Context, id string) ([]starling.Curv
 	return nil, nil
 }
 
-// Rhythms and bounds of progress.
+// Intervals and timeouts of progress polling.
 const (
-	progressWithin   = 20 * time.Second // one question, its wait included
-	progressWait     = 10 * time.Second // that a leader waits for something new
-	regionsLookEvery = 10 * time.Second // that a follower of progress looks for new regions
+	progressWithin   = 20 * time.Second // timeout of one request, including its wait
+	progressWait     = 10 * time.Second // how long a leader waits for an update
+	regionsLookEvery = 10 * time.Second // between checks for new regions
 )
 
-// serveProgress answers another server as soon as there is news, or after a while without.
+// serveProgress handles another server's long poll. It responds on the first update, or when the wait expires.
 func (s *Service) serveProgress(ctx context.Context, c *rpcapi.Caller, _ rpc.None) (rpc.ProgressResponse, error) {
 	version, wait, err := c.Blocking()
 	if err != nil {
@@ -50,7 +50,7 @@ func (s *Service) serveProgress(ctx context.Context, c *rpcapi.Caller, _ rpc.Non
 	return out, nil
 }
 
-// awaitProgress returns what is newer than a version, nothing once ctx ends.
+// awaitProgress waits for updates newer than version. It returns none if ctx ends first.
 func (s *Service) awaitProgress(ctx context.Context, t *replica.Term, version uint64) ([]starling.DeploymentProgress, uint64) {
 	for {
 		news, next := t.State.ProgressSince(s.replica.View(), version, t.Now())
@@ -63,9 +63,8 @@ func (s *Service) awaitProgress(ctx context.Context, t *replica.Term, version ui
 	}
 }
 
-// FollowProgress implements httpapi.Status: it calls tell with how deployments stand, first
-// all that are under way, then those that changed, until ctx ends. It asks the leader
-// of each region, once for all watchers of this server.
+// FollowProgress implements httpapi.Status. It calls tell with the progress of all active deployments, then with each
+// change, until ctx ends. All watchers on this server share one poll of each region's leader.
 func (s *Service) FollowProgress(ctx context.Context, tell func([]starling.DeploymentProgress)) {
 	var one sync.Mutex
 	told := func(news []starling.DeploymentProgress) {
@@ -89,7 +88,7 @@ func (s *Service) FollowProgress(ctx context.Context, tell func([]starling.Deplo
 	}
 }
 
-// followProgressOf follows the deployments homed in one region, over its changes of leader.
+// followProgressOf follows the deployments of one home region, across leader changes.
 func (s *Service) followProgressOf(ctx context.Context, region string, tell func([]starling.DeploymentProgress)) {
 	pause := retry.Backoff{Min: replica.RetryMin, Max: time.Second}
 	client := rpc.NewClient(s.replica.Router.ToLeader(region))
@@ -110,7 +109,7 @@ func (s *Service) followProgressOf(ctx context.Context, region string, tell func
 		asked, cancel := context.WithTimeout(ctx, progressWithin)
 		got, err := client.Progress(asked, at.Term, at.Version, progressWait)
 		cancel()
-		if err != nil { // no leader, or one of the version before
+		if err != nil { // no leader, or one that runs the previous version
 			if pause.Wait(ctx) != nil {
 				return
 			}

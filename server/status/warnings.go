@@ -8,12 +8,13 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// warningSources lists all that warns. A source answers from memory, is called on followers too, and leaves the region out.
+// warningSources lists the functions that produce warnings. Each reads only memory, also runs on followers, and
+// leaves Region empty.
 func (s *Service) warningSources() []func() []starling.Warning {
 	return []func() []starling.Warning{s.reportedWarnings, s.memberWarnings, s.cfg.Fleet.VersionWarnings, s.cfg.Fleet.ExpiryWarnings, s.replica.Trail.Warnings}
 }
 
-// Warnings implements httpapi.Status: this region's, and at a leader then those of the others.
+// Warnings implements httpapi.Status. It returns this region's warnings, followed on the leader by those of other regions.
 func (s *Service) Warnings() []starling.Warning {
 	out := s.LocalWarnings()
 	if t := s.replica.LeaderTerm(); t != nil {
@@ -34,7 +35,7 @@ func (s *Service) LocalWarnings() []starling.Warning {
 	return out
 }
 
-// reportedWarnings are those that follow from what caches and cells report to a leader.
+// reportedWarnings returns the warnings derived from cache and cell reports to the leader.
 func (s *Service) reportedWarnings() []starling.Warning {
 	t := s.replica.LeaderTerm()
 	if t == nil {
@@ -43,7 +44,7 @@ func (s *Service) reportedWarnings() []starling.Warning {
 	return slices.Concat(t.State.Caches.Warnings(), t.State.Cells.Warnings(t.Now()), t.State.Cells.UnreachableWarnings(t.Now()))
 }
 
-// memberWarnings names the servers, caches and workers that gossip has lost.
+// memberWarnings warns about servers, caches and workers that gossip reports as failed.
 func (s *Service) memberWarnings() []starling.Warning {
 	var out []starling.Warning
 	for _, n := range s.cfg.Fleet.MemberStatuses() {

@@ -23,10 +23,10 @@ import (
 
 const (
 	auditEvery        = 500 * time.Millisecond
-	auditAheadWithin  = 2 * time.Second // then a request goes on without its entry: a region without a leader must be mended
+	auditAheadWithin  = 2 * time.Second // after this a request proceeds without its entry, so that a leaderless region can be repaired
 	auditRetryMax     = 10 * time.Second
 	flushWithin       = 10 * time.Second // all rounds of one flush
-	maxAuditRounds    = 128              // commits in one go
+	maxAuditRounds    = 128              // commits per flush or chaining pass
 	maxAuditCopyBytes = 256 << 10
 )
 
@@ -35,7 +35,7 @@ func (s *Trail) audits() bool {
 	return on
 }
 
-// Propose is Raft's Propose, with each command that leaves an entry saying who asked for it.
+// Propose wraps Raft's Propose, and attributes each audited command to its caller.
 func (s *Trail) Propose(ctx context.Context, cmds []raftfsm.Command) ([]raftfsm.Result, error) {
 	if !s.restoring.TryRLock() {
 		return nil, fmt.Errorf("a snapshot is being restored: %w", starling.ErrUnavailable)
@@ -60,8 +60,8 @@ func (s *Trail) Propose(ctx context.Context, cmds []raftfsm.Command) ([]raftfsm.
 	return results, err
 }
 
-// Restore puts a state in place of the region's, but for the audit trail, and returns what that makes of it.
-// The caller has paused commits.
+// Restore replaces the region's state with view, preserving the audit trail, and returns the resulting state. The
+// caller must have paused commits.
 func (s *Trail) Restore(ctx context.Context, actor string, view raftfsm.View) (raftfsm.View, error) {
 	call := starling.AuditCallFrom(ctx)
 	view, err := view.WithTrailOf(s.cfg.FSM.View(), starling.AuditEntry{At: s.cfg.Now(), Action: "region.restore", Actor: actor, AuditCaller: call.AuditCaller})
@@ -88,7 +88,7 @@ func (s *Trail) NoteAudit(ctx context.Context, e starling.AuditEntry) {
 	}
 }
 
-// NotePeer records that another process was refused for who it is.
+// NotePeer records that a peer's request was rejected as forbidden.
 func (s *Trail) NotePeer(r *http.Request, err error) {
 	status := rpc.ProblemOf(err).Status
 	if status != http.StatusForbidden {
@@ -105,12 +105,12 @@ func (s *Trail) NotePeer(r *http.Request, err error) {
 	s.NoteAudit(r.Context(), e)
 }
 
-// flushNotes brings what is queued into the log.
+// flushNotes commits the queued audit entries to the Raft log.
 func (s *Trail) flushNotes(ctx context.Context, all bool) error {
 	ctx, cancel := context.WithTimeout(ctx, flushWithin)
 	defer cancel()
 	for round := range maxAuditRounds {
-		notes := s.queue.Next(s.cfg.Now(), all && round < 2) // the first may be one that was under way
+		notes := s.queue.Next(s.cfg.Now(), all && round < 2) // the first round may return a batch that was already in flight
 		if notes == nil {
 			break
 		}
@@ -128,13 +128,13 @@ func (s *Trail) flushNotes(ctx context.Context, all bool) error {
 	return nil
 }
 
-// auditJob is something that is done again and again for the trail.
+// auditJob identifies a periodic background task of the audit trail.
 type auditJob struct {
 	subject string
-	made    uint64 // tells a stream from an earlier one of its name
+	made    uint64 // distinguishes a stream from an earlier one with the same name
 }
 
-// auditJobs lists what this server has to do now.
+// auditJobs lists the jobs that this server must currently run.
 func (s *Trail) auditJobs() map[auditJob]func(context.Context) error {
 	if !s.audits() {
 		return nil
@@ -218,7 +218,7 @@ func (s *Trail) Warnings() (out []starling.Warning) {
 	return out
 }
 
-// chainAudit appends the entries that wait to the chain.
+// chainAudit appends pending entries to the chain.
 func (s *Trail) chainAudit(ctx context.Context) error {
 	s.chaining.Lock()
 	defer s.chaining.Unlock()
@@ -241,8 +241,8 @@ func (s *Trail) pruneAudit(ctx context.Context) (err error) {
 	return err
 }
 
-// copyAudit fetches what is new in another region's trail, so that this outlives that region, and
-// what its copies have of the chains whose end this region lost in a restore.
+// copyAudit fetches new blocks of another region's trail, so that the trail survives the loss of that region. From
+// that region's copies it also recovers blocks that this region lost in a restore.
 func (s *Trail) copyAudit(ctx context.Context, region string) error {
 	state, v := s.cfg.Leader(), s.cfg.FSM.View()
 	trail, ok := v.AuditTrail()
@@ -308,7 +308,7 @@ func (s *Trail) EnableAudit(ctx context.Context, actor string, r starling.AuditR
 	return err
 }
 
-// auditView returns the state; at a leader with all in the chain that it has answered so far.
+// auditView returns the current state. A leader first appends the entries of all requests that it has handled to the chain.
 func (s *Trail) auditView(ctx context.Context) (_ raftfsm.View, err error) {
 	if !s.audits() {
 		err = starling.ErrNoAudit

@@ -44,7 +44,7 @@ func (s *Trail) CreateAuditStream(ctx context.Context, actor string, n starling.
 // DeleteAuditStream implements httpapi.Auditor.
 func (s *Trail) DeleteAuditStream(ctx context.Context, actor, name string) error {
 	if !s.audits() {
-		return starling.ErrNoAudit // a command that is refused would raise the level in use all the same
+		return starling.ErrNoAudit // even a rejected command would raise the level in use
 	}
 	_, err := s.cfg.Propose(ctx, actor, raftfsm.TypeAuditStreamDelete, raftfsm.AuditStream{Name: name})
 	return err
@@ -73,11 +73,11 @@ func (s *Trail) AuditStatus() starling.AuditStatus {
 	return out
 }
 
-// streamer returns what brings a stream up to date.
+// streamer returns a function that sends a stream's pending entries.
 func (s *Trail) streamer(of *raftfsm.AuditStream) func(context.Context) error {
 	files := &audit.Files{Dir: filepath.Join(s.cfg.Dir, of.Name)}
 	return func(ctx context.Context) error {
-		if err := starling.CheckName("name", of.Name); err != nil { // a snapshot may say anything
+		if err := starling.CheckName("name", of.Name); err != nil { // a name from a snapshot is untrusted
 			return err
 		}
 		v := s.cfg.FSM.View()
@@ -95,7 +95,7 @@ func (s *Trail) streamer(of *raftfsm.AuditStream) func(context.Context) error {
 	}
 }
 
-// streamChain sends what a stream lacks of a chain. A leader commits how far it got, and the next goes on from there.
+// streamChain sends a chain's unsent entries to a stream. The leader commits its position, so that the next leader can resume.
 func (s *Trail) streamChain(ctx context.Context, v raftfsm.View, k *raftfsm.AuditStream, chain string, files *audit.Files) (err error) {
 	seq := k.Sent[chain]
 	if k.Kind == audit.KindFile {

@@ -24,7 +24,7 @@ type Raft interface {
 	Restore(ctx context.Context, index uint64, write func(io.Writer) error) error
 }
 
-// Config is what a Trail needs of its server.
+// Config holds the dependencies of a Trail.
 type Config struct {
 	Region, Name string
 	Dir          string // where file streams are written
@@ -55,7 +55,7 @@ type Trail struct {
 	queue     audit.Queue
 	chaining  sync.Mutex   // held from making a block to its commit
 	restoring sync.RWMutex // shared by commits, so that a restore misses none
-	failures  sync.Map     // why something fails now, by its subject
+	failures  sync.Map     // current error of each failing job, by subject
 }
 
 // New returns a trail whose background jobs start with Run.

@@ -20,8 +20,8 @@ const (
 	farCommit    = 5 * time.Millisecond
 )
 
-// FarWorld runs the regions ap, eu and us, farRoundTrip apart, inside a synctest bubble. Each has
-// a server, a cache and a machine. us is the home and has the worker.
+// FarWorld runs the regions ap, eu and us, FarRoundTrip apart, inside a synctest bubble. Each has a server, a cache
+// and a machine. us is the home and has the worker.
 type FarWorld struct {
 	*World
 	Rafts    map[string]*soloRaft
