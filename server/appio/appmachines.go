@@ -18,46 +18,46 @@ import (
 	"github.com/starlingdeploy/starling/server/route"
 )
 
-// spot identifies a machine by region and name.
-type spot struct{ region, machine string }
+// machineRef identifies a machine by region and name.
+type machineRef struct{ region, machine string }
 
-func (s spot) String() string { return s.region + "/" + s.machine }
+func (s machineRef) String() string { return s.region + "/" + s.machine }
 
 const (
-	spotsFor      = 2 * time.Second // lifetime of a cached machine list: scanning a large fleet is slow
-	maxSpottedApp = 256             // apps with a cached machine list
+	machineCacheTTL = 2 * time.Second // lifetime of a cached machine list: scanning a large fleet is slow
+	maxCachedApps   = 256             // apps with a cached machine list
 )
 
 // AskWithin is the timeout of a query to a relay or a region.
 const AskWithin = 2 * time.Second
 
-// spotBoard briefly caches each app's machines, in the leader's memory, for one term.
-type spotBoard struct {
+// machineCache briefly caches each app's machines, in the leader's memory, for one term.
+type machineCache struct {
 	mu   sync.Mutex
-	apps map[string]spotted
+	apps map[string]cachedMachines
 }
 
-type spotted struct {
+type cachedMachines struct {
 	rpc.AppMachines
 	goal *starling.Goal
 	at   time.Time
 }
 
 // of returns the cached machines of a goal, or calls find. Concurrent callers wait for its result.
-func (b *spotBoard) of(g *starling.Goal, now time.Time, find func() (rpc.AppMachines, error)) (rpc.AppMachines, error) {
+func (b *machineCache) of(g *starling.Goal, now time.Time, find func() (rpc.AppMachines, error)) (rpc.AppMachines, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if was, ok := b.apps[g.App]; ok && was.goal == g && now.Sub(was.at) < spotsFor {
+	if was, ok := b.apps[g.App]; ok && was.goal == g && now.Sub(was.at) < machineCacheTTL {
 		return was.AppMachines, nil
 	}
 	found, err := find()
 	if err != nil {
 		return found, err
 	}
-	if b.apps == nil || len(b.apps) >= maxSpottedApp {
-		b.apps = map[string]spotted{}
+	if b.apps == nil || len(b.apps) >= maxCachedApps {
+		b.apps = map[string]cachedMachines{}
 	}
-	b.apps[g.App] = spotted{found, g, now}
+	b.apps[g.App] = cachedMachines{found, g, now}
 	return found, nil
 }
 
@@ -81,7 +81,7 @@ func (t *Term) AppMachines(v raftfsm.View, app, machine string) (rpc.AppMachines
 	if !t.state.Cells.Known(t.now()) {
 		return rpc.AppMachines{}, fmt.Errorf("the leader of region %s has not heard from all its machines yet: %w", t.state.Conf.Region, starling.ErrUnavailable)
 	}
-	return t.spots.of(g, t.now(), func() (rpc.AppMachines, error) {
+	return t.machineLists.of(g, t.now(), func() (rpc.AppMachines, error) {
 		sel, err := starling.StoredSelector(g.Deploy.Targets)
 		if err != nil {
 			return rpc.AppMachines{}, fmt.Errorf("targets of app %s: %w: %w", app, starling.ErrConflict, err)
@@ -96,7 +96,7 @@ func (t *Term) AppMachines(v raftfsm.View, app, machine string) (rpc.AppMachines
 
 // machinesOf queries regions for an app's target machines, or for one named machine. If none is available, the error
 // gives the reason and a hint.
-func (s *Service) machinesOf(ctx context.Context, app, region, machine string) (found []spot, total int, silent []string, err error) {
+func (s *Service) machinesOf(ctx context.Context, app, region, machine string) (found []machineRef, total int, silent []string, err error) {
 	v := s.replica.View()
 	if _, ok := v.App(app); !ok {
 		return nil, 0, nil, starling.Advise(fmt.Errorf("app %.80q: %w", app, starling.ErrNotFound), "starling app list shows the apps")
@@ -123,7 +123,7 @@ func (s *Service) machinesOf(ctx context.Context, app, region, machine string) (
 		}
 		total += said[i].Total
 		for _, m := range said[i].Machines {
-			found = append(found, spot{name, m})
+			found = append(found, machineRef{name, m})
 		}
 		for _, m := range said[i].Dead {
 			dead = append(dead, name+"/"+m)
@@ -157,7 +157,7 @@ func (s *Service) appMachinesIn(ctx context.Context, region, app, machine string
 
 // askMachine sends a request about an app to a machine: directly in this region, otherwise through a server of the
 // machine's region. It connects on demand, for the duration of the request.
-func (s *Service) askMachine(ctx context.Context, at spot, pattern string, q url.Values, body io.Reader) (*rpc.Lines, error) {
+func (s *Service) askMachine(ctx context.Context, at machineRef, pattern string, q url.Values, body io.Reader) (*rpc.Lines, error) {
 	lines, err := s.askAt(ctx, at, pattern, q, body)
 	switch {
 	case err == nil:
@@ -168,7 +168,7 @@ func (s *Service) askMachine(ctx context.Context, at spot, pattern string, q url
 	return nil, fmt.Errorf("machine %s: %w", at, err)
 }
 
-func (s *Service) askAt(ctx context.Context, at spot, pattern string, q url.Values, body io.Reader) (*rpc.Lines, error) {
+func (s *Service) askAt(ctx context.Context, at machineRef, pattern string, q url.Values, body io.Reader) (*rpc.Lines, error) {
 	if at.region == s.replica.Region {
 		return s.askHere(ctx, at.machine, pattern, q, body)
 	}
@@ -205,7 +205,7 @@ func (s *Service) Handler() http.Handler {
 	for _, pattern := range []string{rpc.RouteMachineApp, rpc.RouteMachineOutput, rpc.RouteMachineRun} {
 		method, path, _ := strings.Cut(pattern, " ")
 		mux.HandleFunc(method+" "+rpc.ViaServer+path, func(w http.ResponseWriter, r *http.Request) {
-			if err := s.passToMachine(w, r, pattern); err != nil {
+			if err := s.forwardToMachine(w, r, pattern); err != nil {
 				rpc.WriteProblem(w, err)
 			}
 		})
@@ -213,7 +213,7 @@ func (s *Service) Handler() http.Handler {
 	return mux
 }
 
-func (s *Service) passToMachine(w http.ResponseWriter, r *http.Request, pattern string) error {
+func (s *Service) forwardToMachine(w http.ResponseWriter, r *http.Request, pattern string) error {
 	id, ok := starling.IdentityFrom(r.Context())
 	if !ok || !id.Has(starling.RoleServer) {
 		return fmt.Errorf("%s is not a server: %w", id, starling.ErrForbidden)

@@ -18,27 +18,27 @@ import (
 
 // Limits on endpoint queries across regions.
 const (
-	endpointsPoll     = 5 * time.Second        // duration of a long poll while a region's list is unchanged
-	endpointsRetry    = 250 * time.Millisecond // delay after a failed query
-	maxToldEndpoints  = 1024                   // cached lists per server, one for each region and app
-	endpointsTogether = 50 * time.Millisecond  // window for coalescing changes in several regions
+	endpointsPoll          = 5 * time.Second        // duration of a long poll while a region's list is unchanged
+	endpointsRetry         = 250 * time.Millisecond // delay after a failed query
+	maxCachedEndpointLists = 1024                   // cached lists per server, one for each region and app
+	endpointsCoalesce      = 50 * time.Millisecond  // window for coalescing changes in several regions
 )
 
-// toldEndpoints caches each region's last reported endpoints. Entries do not expire, because the apps of an
+// endpointCache caches each region's last reported endpoints. Entries do not expire, because the apps of an
 // unreachable region may still be serving.
-type toldEndpoints struct {
+type endpointCache struct {
 	mu  sync.Mutex
-	all map[toldKey]*toldList
+	all map[endpointKey]*cachedEndpoints
 }
 
-type toldKey struct{ region, app string }
+type endpointKey struct{ region, app string }
 
-type toldList struct {
+type cachedEndpoints struct {
 	rpc.Endpoints
 	usedAt time.Time
 }
 
-func (t *toldEndpoints) get(k toldKey, now time.Time) (rpc.Endpoints, bool) {
+func (t *endpointCache) get(k endpointKey, now time.Time) (rpc.Endpoints, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	l := t.all[k]
@@ -49,18 +49,18 @@ func (t *toldEndpoints) get(k toldKey, now time.Time) (rpc.Endpoints, bool) {
 	return l.Endpoints, true
 }
 
-func (t *toldEndpoints) put(k toldKey, e rpc.Endpoints, now time.Time) {
+func (t *endpointCache) put(k endpointKey, e rpc.Endpoints, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.all == nil {
-		t.all = map[toldKey]*toldList{}
+		t.all = map[endpointKey]*cachedEndpoints{}
 	}
-	if t.all[k] == nil && len(t.all) >= maxToldEndpoints {
-		delete(t.all, slices.MinFunc(slices.Collect(maps.Keys(t.all)), func(a, b toldKey) int {
+	if t.all[k] == nil && len(t.all) >= maxCachedEndpointLists {
+		delete(t.all, slices.MinFunc(slices.Collect(maps.Keys(t.all)), func(a, b endpointKey) int {
 			return cmp.Or(t.all[a].usedAt.Compare(t.all[b].usedAt), cmp.Compare(a.region, b.region), cmp.Compare(a.app, b.app))
 		}))
 	}
-	t.all[k] = &toldList{e, now}
+	t.all[k] = &cachedEndpoints{e, now}
 }
 
 func (s *Service) Endpoints(ctx context.Context, app, region string, index uint64, wait time.Duration) (starling.EndpointList, error) {
@@ -84,8 +84,8 @@ func (s *Service) Endpoints(ctx context.Context, app, region string, index uint6
 	var wg sync.WaitGroup
 	for i, name := range regions {
 		wg.Go(func() {
-			if s.awaitRegion(waiting, toldKey{name, app}, said[i].Index) {
-				_ = retry.Sleep(waiting, endpointsTogether) // cancellation is harmless
+			if s.awaitRegion(waiting, endpointKey{name, app}, said[i].Index) {
+				_ = retry.Sleep(waiting, endpointsCoalesce) // cancellation is harmless
 				cancel()
 			}
 		})
@@ -99,7 +99,7 @@ func (s *Service) Endpoints(ctx context.Context, app, region string, index uint6
 }
 
 // awaitRegion returns true once the index of a region's list differs from index, and false when ctx ends.
-func (s *Service) awaitRegion(ctx context.Context, k toldKey, index uint64) bool {
+func (s *Service) awaitRegion(ctx context.Context, k endpointKey, index uint64) bool {
 	for ctx.Err() == nil {
 		if now, ok := s.told.get(k, s.replica.Now()); ok && now.Index != index {
 			return true // another request has updated the cache
@@ -124,7 +124,7 @@ func (s *Service) endpointsOf(ctx context.Context, app string, regions []string)
 	var wg sync.WaitGroup
 	for i, name := range regions {
 		wg.Go(func() {
-			k := toldKey{name, app}
+			k := endpointKey{name, app}
 			if said[i], errs[i] = s.endpointsIn(ctx, k, 0); errs[i] != nil {
 				if before, ok := s.told.get(k, s.replica.Now()); ok {
 					said[i], errs[i] = before, nil
@@ -149,7 +149,7 @@ func (s *Service) endpointsOf(ctx context.Context, app string, regions []string)
 }
 
 // endpointsIn long-polls one region, which responds when its list differs from the cached one, or after wait.
-func (s *Service) endpointsIn(ctx context.Context, k toldKey, wait time.Duration) (rpc.Endpoints, error) {
+func (s *Service) endpointsIn(ctx context.Context, k endpointKey, wait time.Duration) (rpc.Endpoints, error) {
 	before, _ := s.told.get(k, s.replica.Now())
 	var out rpc.Endpoints
 	var err error

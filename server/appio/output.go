@@ -18,10 +18,10 @@ import (
 
 // Intervals for reading app output.
 const (
-	outputLookEvery = 10 * time.Second // between checks for added or removed machines
-	OutputSlowAfter = time.Second      // a reader that blocks this long on one piece counts as slow
-	outputRetryMin  = 200 * time.Millisecond
-	outputRetryMax  = 10 * time.Second
+	machinePollInterval = 10 * time.Second // between checks for added or removed machines
+	OutputSlowAfter     = time.Second      // a reader that blocks this long on one piece counts as slow
+	outputRetryMin      = 200 * time.Millisecond
+	outputRetryMax      = 10 * time.Second
 )
 
 // AppOutput implements httpapi.AppIO. It opens the machines' streams before it returns, and fails if none can be opened.
@@ -31,7 +31,7 @@ func (s *Service) AppOutput(ctx context.Context, q starling.OutputQuery) (read f
 		return nil, err
 	}
 	mask, maskErr := s.outputMask(ctx, q.App)
-	f := &outputs{s: s, q: q, maskErr: maskErr, pieces: make(chan starling.Output), sources: map[spot]*outputSource{}}
+	f := &outputs{s: s, q: q, maskErr: maskErr, pieces: make(chan starling.Output), sources: map[machineRef]*outputSource{}}
 	opened := make([]*outputSource, min(len(found), starling.MaxMachinesFollowed))
 	var wg sync.WaitGroup
 	for i := range opened {
@@ -80,12 +80,12 @@ type outputs struct {
 	maskErr error    // why this server cannot mask secrets; nil: it can
 	notes   []string // sent before any output
 	pieces  chan starling.Output
-	sources map[spot]*outputSource // those being followed
+	sources map[machineRef]*outputSource // those being followed
 }
 
 // outputSource is the output stream of one machine.
 type outputSource struct {
-	at     spot
+	at     machineRef
 	cursor string // read position
 	lines  *rpc.Lines
 	err    error
@@ -200,9 +200,9 @@ func (f *outputs) follow(ctx context.Context, opened []*outputSource, tell func(
 	if err := f.introduce(opened, tell); err != nil {
 		return err
 	}
-	cursors := map[spot]string{} // read positions, kept while a machine is temporarily absent
-	looked := make(chan []spot)
-	following.Go(func() { f.lookAgain(ctx, looked) })
+	cursors := map[machineRef]string{} // read positions, kept while a machine is temporarily absent
+	looked := make(chan []machineRef)
+	following.Go(func() { f.pollMachines(ctx, looked) })
 	alive := time.NewTicker(rpc.StreamAliveEvery)
 	defer alive.Stop()
 	for {
@@ -211,7 +211,7 @@ func (f *outputs) follow(ctx context.Context, opened []*outputSource, tell func(
 			return ctx.Err()
 		case p := <-f.pieces:
 			if p.At != "" {
-				cursors[spot{p.Region, p.Machine}] = p.At
+				cursors[machineRef{p.Region, p.Machine}] = p.At
 			}
 			if err := tell(p); err != nil {
 				return err
@@ -248,9 +248,9 @@ func (f *outputs) follow(ctx context.Context, opened []*outputSource, tell func(
 // errNotAsked is the initial state of a newly added machine.
 var errNotAsked = fmt.Errorf("it has not been queried yet: %w", starling.ErrNotFound)
 
-// lookAgain periodically sends the app's current target machines to the channel.
-func (f *outputs) lookAgain(ctx context.Context, looked chan<- []spot) {
-	for retry.Sleep(ctx, outputLookEvery) == nil {
+// pollMachines periodically sends the app's current target machines to the channel.
+func (f *outputs) pollMachines(ctx context.Context, looked chan<- []machineRef) {
+	for retry.Sleep(ctx, machinePollInterval) == nil {
 		found, _, silent, err := f.s.machinesOf(ctx, f.q.App, f.q.Region, f.q.Machine)
 		if err != nil || len(silent) > 0 {
 			continue // keep following the current machines

@@ -67,7 +67,7 @@ func (s *Service) RunBeside(ctx context.Context, actor, app string, ask starling
 }
 
 // chooseMachine returns a machine on which the app is healthy, or the named one if the app runs there at all.
-func (s *Service) chooseMachine(ctx context.Context, app string, found []spot, named bool) (spot, error) {
+func (s *Service) chooseMachine(ctx context.Context, app string, found []machineRef, named bool) (machineRef, error) {
 	rand.Shuffle(len(found), func(i, j int) { found[i], found[j] = found[j], found[i] })
 	var failed error
 	for _, at := range found[:min(len(found), maxRunTries)] {
@@ -82,16 +82,16 @@ func (s *Service) chooseMachine(ctx context.Context, app string, found []spot, n
 			err = starling.Advise(fmt.Errorf("app %s is unhealthy on machine %s: %s: %w", app, at, state.Reason, starling.ErrConflict), "specify a machine to run it there anyway")
 		}
 		if ctx.Err() != nil {
-			return spot{}, ctx.Err()
+			return machineRef{}, ctx.Err()
 		}
 		if _, told := errors.AsType[*starling.Advised](err); failed == nil || told {
 			failed = err
 		}
 	}
-	return spot{}, failed
+	return machineRef{}, failed
 }
 
-func (s *Service) appState(ctx context.Context, app string, at spot) (rpc.AppState, error) {
+func (s *Service) appState(ctx context.Context, app string, at machineRef) (rpc.AppState, error) {
 	var state rpc.AppState
 	lines, err := s.askMachine(ctx, at, rpc.RouteMachineApp, rpc.MachineQuery(at.machine, app), nil)
 	if err != nil {

@@ -28,7 +28,7 @@ type Service struct {
 	replica *replica.Replica
 	cfg     Config
 	toApps  *http.Transport // nil without DialApp
-	told    toldEndpoints
+	told    endpointCache
 }
 
 // New returns a service.
@@ -64,16 +64,16 @@ func (s *Service) serveEndpoints(ctx context.Context, c *rpcapi.Caller, _ rpc.No
 
 // Term caches where apps run in this region, during one term of this server as leader.
 type Term struct {
-	s       *Service
-	state   *control.LeaderState
-	now     func() time.Time
-	serving servingBoard
-	spots   spotBoard
+	s            *Service
+	state        *control.LeaderState
+	now          func() time.Time
+	serving      servingCache
+	machineLists machineCache
 }
 
 func (s *Service) termOf(t *replica.Term) *Term {
 	return replica.Local(t, func() *Term {
-		return &Term{s: s, state: t.State, now: t.Now, serving: servingBoard{apps: map[string]*appServing{}}}
+		return &Term{s: s, state: t.State, now: t.Now, serving: servingCache{apps: map[string]*appServing{}}}
 	})
 }
 

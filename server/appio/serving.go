@@ -22,15 +22,15 @@ import (
 
 // Limits on tracking this region's endpoints.
 const (
-	serveLookEvery = 200 * time.Millisecond // minimum time between refreshes of a queried app, or four times a refresh's duration if that is longer
-	ServeLookMax   = 5 * time.Second
-	ServeSilentFor = time.Minute // how long a machine stays listed without a report
-	maxServedApps  = 512         // cached lists; the least recently used is evicted
-	maxCellsAtOnce = 16          // concurrent cell queries
+	minRefreshInterval = 200 * time.Millisecond // minimum time between refreshes of a queried app, or four times a refresh's duration if that is longer
+	ServeLookMax       = 5 * time.Second
+	ServeSilentFor     = time.Minute // how long a machine stays listed without a report
+	maxServedApps      = 512         // cached lists; the least recently used is evicted
+	maxCellsAtOnce     = 16          // concurrent cell queries
 )
 
-// servingBoard caches the endpoints of queried apps, in the leader's memory, for one term.
-type servingBoard struct {
+// servingCache caches the endpoints of queried apps, in the leader's memory, for one term.
+type servingCache struct {
 	mu   sync.Mutex
 	apps map[string]*appServing
 }
@@ -39,15 +39,15 @@ type servingBoard struct {
 type appServing struct {
 	usedAt time.Time // guarded by the board
 
-	mu       sync.Mutex        // held while querying cells, so concurrent callers share the result
-	told     map[string]uint64 // last applied CellServing.Serving, by speaker
-	heard    map[string]bool   // cells that have answered
-	machines map[string]*servingMachine
-	sum      uint64
-	out      rpc.Endpoints
-	lookedAt time.Time
-	rest     time.Duration // delay until the next refresh
-	since    time.Time
+	mu          sync.Mutex        // held while querying cells, so concurrent callers share the result
+	told        map[string]uint64 // last applied CellServing.Serving, by speaker
+	heard       map[string]bool   // cells that have answered
+	machines    map[string]*servingMachine
+	sum         uint64
+	out         rpc.Endpoints
+	refreshedAt time.Time
+	rest        time.Duration // delay until the next refresh
+	since       time.Time
 }
 
 // servingMachine is a machine that serves an app, as last reported by its cell.
@@ -60,7 +60,7 @@ type servingMachine struct {
 }
 
 // of returns an app's cache entry, creating it if necessary.
-func (b *servingBoard) of(app string, now time.Time) *appServing {
+func (b *servingCache) of(app string, now time.Time) *appServing {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	a := b.apps[app]
@@ -84,7 +84,7 @@ func (t *Term) endpoints(ctx context.Context, app string) (rpc.Endpoints, error)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	begun := t.now()
-	if !a.lookedAt.IsZero() && begun.Sub(a.lookedAt) < a.rest {
+	if !a.refreshedAt.IsZero() && begun.Sub(a.refreshedAt) < a.rest {
 		return a.out, nil
 	}
 	unheard := fmt.Errorf("the leader of region %s has not heard from all its machines yet: %w", t.state.Conf.Region, starling.ErrUnavailable)
@@ -94,7 +94,7 @@ func (t *Term) endpoints(ctx context.Context, app string) (rpc.Endpoints, error)
 	cells := t.state.Cells.Serving(app)
 	v := t.s.replica.View()
 	t.askServing(ctx, v, app, a, cells)
-	if a.lookedAt.IsZero() && begun.Sub(a.since) < rpc.CellSilentAfter {
+	if a.refreshedAt.IsZero() && begun.Sub(a.since) < rpc.CellSilentAfter {
 		for name, c := range cells {
 			if len(c.Speakers) > 0 && !a.heard[name] {
 				return rpc.Endpoints{}, unheard
@@ -107,7 +107,7 @@ func (t *Term) endpoints(ctx context.Context, app string) (rpc.Endpoints, error)
 		clear(a.told)
 	}
 	a.tell(v, t.state.Conf.Region, cells, now)
-	a.lookedAt, a.rest = now, min(max(4*now.Sub(begun), serveLookEvery), ServeLookMax)
+	a.refreshedAt, a.rest = now, min(max(4*now.Sub(begun), minRefreshInterval), ServeLookMax)
 	return a.out, nil
 }
 
@@ -239,7 +239,7 @@ func (t *Term) AwaitEndpoints(ctx context.Context, app string, index uint64, wai
 			return rpc.Endpoints{Index: index, Same: true}, nil
 		case <-ctx.Done():
 			return rpc.Endpoints{}, ctx.Err()
-		case <-time.After(serveLookEvery):
+		case <-time.After(minRefreshInterval):
 		}
 	}
 }

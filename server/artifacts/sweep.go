@@ -14,9 +14,9 @@ import (
 
 // Bounds of a sweep.
 const (
-	sweepFor       = 24 * time.Hour // how long a deletion is retried; after that, caches evict the data when they need space
-	maxSweptChunks = 1 << 18        // per sweep, rounded up to a whole artifact
-	sweepRest      = 10             // pause after a sweep, as a multiple of the time spent reading retained manifests
+	sweepFor         = 24 * time.Hour // how long a deletion is retried; after that, caches evict the data when they need space
+	maxSweptChunks   = 1 << 18        // per sweep, rounded up to a whole artifact
+	sweepPauseFactor = 10             // pause after a sweep, as a multiple of the time spent reading retained manifests
 )
 
 func (s *Store) DeleteArtifact(ctx context.Context, actor string, d starling.Digest, force bool) error {
@@ -51,7 +51,7 @@ func (s *Store) Sweep(ctx context.Context, actor string, now func() time.Time) (
 		}
 	}
 	begin := now()
-	if err := s.spareShared(ctx, v, unshared); err != nil {
+	if err := s.excludeShared(ctx, v, unshared); err != nil {
 		return err
 	}
 	cost := now().Sub(begin)
@@ -74,11 +74,11 @@ func (s *Store) Sweep(ctx context.Context, actor string, now func() time.Time) (
 			return err
 		}
 	}
-	return errors.Join(failed, retry.Sleep(ctx, sweepRest*cost))
+	return errors.Join(failed, retry.Sleep(ctx, sweepPauseFactor*cost))
 }
 
-// spareShared removes the chunks of all retained artifacts and logs from set.
-func (s *Store) spareShared(ctx context.Context, v raftfsm.View, set map[starling.Digest]bool) error {
+// excludeShared removes the chunks of all retained artifacts and logs from set.
+func (s *Store) excludeShared(ctx context.Context, v raftfsm.View, set map[starling.Digest]bool) error {
 	if len(set) == 0 {
 		return nil
 	}

@@ -22,8 +22,8 @@ func clash(regions []string, said map[string]rpc.Readiness) string {
 
 const clashHint = "give one of the two apps a different port, or omit the port to get one from the machine's range; or make sure their targets do not overlap"
 
-// refuseClash returns an error if a region reported a port conflict.
-func refuseClash(regions []string, said map[string]rpc.Readiness) error {
+// portConflictError returns an error if a region reported a port conflict.
+func portConflictError(regions []string, said map[string]rpc.Readiness) error {
 	if text := clash(regions, said); text != "" {
 		return starling.WithHint("deploy.port", clashHint, "%s", text)
 	}
@@ -37,7 +37,7 @@ func (s *Service) CheckPorts(ctx context.Context, v raftfsm.View, name string) e
 		return nil
 	}
 	regions := s.targetedRegions(v, &app.Deploy)
-	return refuseClash(regions, s.ReadinessOf(ctx, regions, &rpc.ReadinessRequest{App: name, Targets: app.Deploy.Targets, Ports: app.Deploy.FixedPorts()}))
+	return portConflictError(regions, s.ReadinessOf(ctx, regions, &rpc.ReadinessRequest{App: name, Targets: app.Deploy.Targets, Ports: app.Deploy.FixedPorts()}))
 }
 
 // samePorts reports whether an app has no fixed ports, or the same ports and targets as its current goal.

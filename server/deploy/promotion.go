@@ -30,7 +30,7 @@ func (s *Service) carry(ctx context.Context, v raftfsm.View, app *starling.App, 
 		if app.Deploy.Provenance == nil {
 			return nil
 		}
-		envelopes, err := s.statementsOf(ctx, rel)
+		envelopes, err := s.attestationsOf(ctx, rel)
 		if err != nil {
 			return err
 		}
@@ -129,8 +129,8 @@ func (s *Service) attestCarried(app *starling.App, sub *raftfsm.Submit, envelope
 		"require the same provenance in the environment that builds, and deploy the commit there again")
 }
 
-// statementsOf returns this region's attestation envelopes for a release, starting with the one stored in the release.
-func (s *Service) statementsOf(ctx context.Context, rel *starling.Release) (envelopes []string, err error) {
+// attestationsOf returns this region's attestation envelopes for a release, starting with the one stored in the release.
+func (s *Service) attestationsOf(ctx context.Context, rel *starling.Release) (envelopes []string, err error) {
 	all, err := s.cfg.Artifacts.Attestations(ctx, rel.Artifact)
 	if own := rel.Deploy.Attestation; own != "" {
 		envelopes, err = []string{own}, nil // usable even if the caches are unavailable
@@ -164,7 +164,7 @@ func (s *Service) proof(ctx context.Context, q rpc.ProofRequest) (out rpc.Proof,
 	}
 	out.Release, out.Commits = summarizeRelease(rel), control.AncestryOf(v, v.Family(app.Environment.Family)).Between(q.Since, rel.SHA)
 	if q.Attest {
-		out.Attestations, err = s.statementsOf(ctx, rel)
+		out.Attestations, err = s.attestationsOf(ctx, rel)
 	}
 	return out, err
 }

@@ -84,7 +84,7 @@ func (s *Service) checkTargets(ctx context.Context, sub *starling.Submission) (w
 	s.setRegions(v, planned)
 	regions := s.surveyedRegions(v, planned)
 	said := s.ReadinessOf(ctx, regions, &rpc.ReadinessRequest{App: sub.App, Targets: app.Deploy.Targets, Ports: app.Deploy.FixedPorts()})
-	if err := refuseClash(regions, said); err != nil {
+	if err := portConflictError(regions, said); err != nil {
 		return nil, err
 	}
 	r, known := targetEffectOf(app.Deploy.Targets, regions, said)

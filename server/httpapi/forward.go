@@ -77,7 +77,7 @@ func (a *api) serve(r route, hctx huma.Context, next func(huma.Context), c *call
 			} else {
 				req.ContentLength, req.TransferEncoding = int64(len(c.body)), nil
 			}
-			return a.passOn(w, req, via)
+			return a.proxyRequest(w, req, via)
 		},
 	})
 	if r.anywhere && errors.Is(err, starling.ErrUnavailable) {
@@ -128,8 +128,8 @@ func (a *api) leaderFor(ctx context.Context, r route, req *http.Request, body []
 
 var nameRE = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 
-// passOn proxies the request unchanged. It returns an error only if no response was sent.
-func (a *api) passOn(w http.ResponseWriter, req *http.Request, via http.RoundTripper) (failed error) {
+// proxyRequest proxies the request unchanged. It returns an error only if no response was sent.
+func (a *api) proxyRequest(w http.ResponseWriter, req *http.Request, via http.RoundTripper) (failed error) {
 	times, err := strconv.Atoi(req.Header.Get(HeaderForwarded))
 	if err != nil {
 		times = 0
@@ -152,7 +152,7 @@ func (a *api) passOn(w http.ResponseWriter, req *http.Request, via http.RoundTri
 		FlushInterval: -1, // logs are streams
 		ErrorLog:      slog.NewLogLogger(a.Logger.Handler(), slog.LevelDebug),
 		ModifyResponse: func(*http.Response) error {
-			witnessOf(req).passedOn = true
+			witnessOf(req).proxied = true
 			return nil
 		},
 		ErrorHandler: func(_ http.ResponseWriter, req *http.Request, err error) {

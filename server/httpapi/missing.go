@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// whereListed maps each kind of resource to a hint on how to list it, for "not found" errors.
-var whereListed = map[string]string{
+// notFoundHints maps each kind of resource to a hint on how to list it, for "not found" errors.
+var notFoundHints = map[string]string{
 	"app":        "starling app list (GET /v1/apps) shows the apps; starling app apply creates one",
 	"artifact":   "starling artifact list (GET /v1/artifacts) shows the artifacts",
 	"cell":       "starling cell list shows the cells of the queried region",
@@ -33,7 +33,7 @@ var whereListed = map[string]string{
 
 var (
 	quotedNameRE = regexp.MustCompile(`"(\\.|[^"\\])*"`)
-	thingRE      = regexp.MustCompile(`\b(no )?(` + strings.Join(slices.Sorted(maps.Keys(whereListed)), "|") + `)\b`)
+	thingRE      = regexp.MustCompile(`\b(no )?(` + strings.Join(slices.Sorted(maps.Keys(notFoundHints)), "|") + `)\b`)
 )
 
 // hintOfMissing returns the hint for an ErrNotFound message. It uses the resource kind that follows "no", or else the
@@ -43,7 +43,7 @@ func hintOfMissing(text string) string {
 	hint := ""
 	for _, m := range thingRE.FindAllStringSubmatch(quotedNameRE.ReplaceAllString(text, ""), -1) {
 		if hint == "" || m[1] != "" {
-			hint = whereListed[m[2]]
+			hint = notFoundHints[m[2]]
 		}
 	}
 	return hint

@@ -103,24 +103,24 @@ func (a *api) mayDo(r route, c *call) error {
 	return a.decide(c.token, needs...)
 }
 
-// errOvertaken means that an app or the rules changed between a write's authorization and its commit.
-var errOvertaken = &starling.BusyError{What: "too many concurrent changes"}
+// errConcurrentChange means that an app or the rules changed between a write's authorization and its commit.
+var errConcurrentChange = &starling.BusyError{What: "too many concurrent changes"}
 
-const maxJudgements = 100 // authorization attempts per request
+const maxAuthorizeAttempts = 100 // authorization attempts per request
 
 // judged wraps h with authorization, and retries both after a concurrent change.
 func judged[I, O any](a *api, r route, h func(context.Context, *I) (*O, error)) func(context.Context, *I) (*O, error) {
 	return func(ctx context.Context, in *I) (*O, error) {
-		for range maxJudgements {
+		for range maxAuthorizeAttempts {
 			c := callOf(ctx)
 			if err := a.mayDo(r, &c); err != nil {
 				return nil, err
 			}
-			if out, err := h(context.WithValue(ctx, callKey{}, c), in); !errors.Is(err, errOvertaken) {
+			if out, err := h(context.WithValue(ctx, callKey{}, c), in); !errors.Is(err, errConcurrentChange) {
 				return out, err
 			}
 		}
-		return nil, errOvertaken
+		return nil, errConcurrentChange
 	}
 }
 
@@ -137,16 +137,16 @@ func (a *api) applyJudged(ctx context.Context, app starling.App, want conditions
 	case err != nil:
 		return nil, err
 	case pinned != nil && c.judged != nil && *pinned != *c.judged:
-		return nil, errOvertaken
+		return nil, errConcurrentChange
 	}
 	applied, err := a.Deploy.ApplyApp(ctx, c.actor, app, cmp.Or(pinned, c.judged))
-	return applied, overtaken(err)
+	return applied, retryIfStale(err)
 }
 
-// overtaken converts a stale-revision error to errOvertaken, so that the write is authorized again.
-func overtaken(err error) error {
+// retryIfStale converts a stale-revision error to errConcurrentChange, so that the write is authorized again.
+func retryIfStale(err error) error {
 	if _, stale := errors.AsType[*starling.StaleError](err); stale {
-		return errOvertaken
+		return errConcurrentChange
 	}
 	return err
 }

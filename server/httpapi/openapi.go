@@ -60,7 +60,7 @@ func (a *api) describe(r route) {
 func (a *api) problemAnswer() *huma.Response {
 	return &huma.Response{
 		Description: "A problem",
-		Content:     content{"application/problem+json": {Schema: a.schemas.ofAnswer(Problem{})}},
+		Content:     content{"application/problem+json": {Schema: a.schemas.ofResponse(Problem{})}},
 		Headers: map[string]*huma.Header{
 			"Retry-After":      {Description: "With 429 and 503: seconds to wait", Schema: &huma.Schema{Type: huma.TypeInteger}},
 			"WWW-Authenticate": {Description: "With 401", Schema: &huma.Schema{Type: huma.TypeString}},
@@ -78,7 +78,7 @@ func (a *api) requestBody(r route) *huma.RequestBody {
 	case r.body == nil:
 		return nil
 	}
-	required := neededIn(r.body) != nil
+	required := requiredFields(r.body) != nil
 	switch r.body.(type) {
 	case starling.App, starling.SessionProof, starling.SessionChoice, rotateBody: // at least one field is required, but no particular one
 		required = true
@@ -124,10 +124,10 @@ func (a *api) answerContent(r route) content {
 	case "export-audit", "save-snapshot":
 		return content{mediaLines: ofBytes()}
 	case "get-manifest":
-		return content{mediaJSON: {Schema: a.schemas.ofAnswer(starling.Manifest{})}}
+		return content{mediaJSON: {Schema: a.schemas.ofResponse(starling.Manifest{})}}
 	case "list-endpoints":
 		return content{mediaJSON: {Schema: &huma.Schema{Type: huma.TypeArray, Items: &huma.Schema{
-			AnyOf: []*huma.Schema{a.schemas.ofAnswer(starling.Endpoint{}), a.schemas.ofAnswer(targetGroup{})},
+			AnyOf: []*huma.Schema{a.schemas.ofResponse(starling.Endpoint{}), a.schemas.ofResponse(targetGroup{})},
 		}}}}
 	case "watch-events":
 		return content{mediaEvents: a.ofEvents(map[string]any{"message": starling.Event{}, "progress": starling.DeploymentProgress{}, "leader": starling.LeaderStatus{}, "gap": noData{}})}
@@ -147,7 +147,7 @@ func (a *api) answerContent(r route) content {
 func (a *api) ofEvents(data map[string]any) *huma.MediaType {
 	one, named := &huma.Schema{Description: "The data of one event"}, map[string]*huma.Schema{}
 	for _, name := range slices.Sorted(maps.Keys(data)) {
-		s := a.schemas.ofAnswer(data[name])
+		s := a.schemas.ofResponse(data[name])
 		if named[name] = s; !slices.ContainsFunc(one.AnyOf, func(o *huma.Schema) bool { return o.Ref == s.Ref }) {
 			one.AnyOf = append(one.AnyOf, s)
 		}

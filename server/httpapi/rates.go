@@ -48,7 +48,7 @@ type usage struct {
 type bucket struct {
 	level      float64 // requests
 	at         time.Time
-	toldUntil  time.Time     // end of the last Retry-After period
+	retryAt    time.Time     // end of the last Retry-After period
 	pacedUntil time.Time     // when all admitted requests would have started at the paced rate
 	turn       chan struct{} // held by the request of a burst that is being served
 }
@@ -156,8 +156,8 @@ func (l *Limiter) enter(who counted, addr string, change bool) (pass, *excess) {
 			u.open--
 		}}, nil
 	}
-	e := &excess{detail: detail, wait: max(ownWait, sharedWait, time.Second), again: now.Before(own.toldUntil), first: now.Sub(own.toldUntil) > time.Minute}
-	own.toldUntil = now.Add(e.wait)
+	e := &excess{detail: detail, wait: max(ownWait, sharedWait, time.Second), again: now.Before(own.retryAt), first: now.Sub(own.retryAt) > time.Minute}
+	own.retryAt = now.Add(e.wait)
 	return pass{}, e
 }
 

@@ -96,7 +96,7 @@ func (a *api) applyRules(ctx context.Context, in *rulesWrite) (*tagged[starling.
 	}
 	revision, err := a.pin(ctx, conditions, func() version { return rulesVersion(a.Access.Rules()) })
 	if err == nil {
-		err = overtaken(a.Access.ApplyRules(ctx, c.actor, body.Rules, revision))
+		err = retryIfStale(a.Access.ApplyRules(ctx, c.actor, body.Rules, revision))
 	}
 	return a.taggedRules(), err
 }

@@ -29,8 +29,8 @@ func newSchemas() schemas {
 	return schemas{Registry: huma.NewMapRegistry(schemaPrefix, huma.DefaultSchemaNamer), types: map[string]reflect.Type{}}
 }
 
-// ofAnswer describes the type of v as servers write it.
-func (r schemas) ofAnswer(v any) *huma.Schema { return r.Schema(reflect.TypeOf(v), true, "") }
+// ofResponse describes the type of v as servers write it.
+func (r schemas) ofResponse(v any) *huma.Schema { return r.Schema(reflect.TypeOf(v), true, "") }
 
 // ofRequest describes the type of v as servers read it.
 func (r schemas) ofRequest(v any) *huma.Schema {
@@ -117,7 +117,7 @@ func (r schemas) object(t reflect.Type, name string) *huma.Schema {
 		}
 	}
 	if r.input {
-		s.Required, s.AdditionalProperties = neededIn(reflect.Zero(t).Interface()), false
+		s.Required, s.AdditionalProperties = requiredFields(reflect.Zero(t).Interface()), false
 	}
 	return s
 }
@@ -130,8 +130,8 @@ func orNull(s *huma.Schema) *huma.Schema {
 	return s
 }
 
-// neededIn names the fields without which a request is always refused.
-func neededIn(v any) []string {
+// requiredFields names the fields without which a request is always refused.
+func requiredFields(v any) []string {
 	switch v.(type) {
 	case starling.Submission:
 		return []string{"app"}

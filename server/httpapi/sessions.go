@@ -24,9 +24,9 @@ func (a *api) registerSessions() {
 		demand: public(),
 	}, func(context.Context, *none) (*secret[starling.SignInOffer], error) {
 		if a.Sessions == nil {
-			return unstored(starling.SignInOffer{}, nil)
+			return noStoreResponse(starling.SignInOffer{}, nil)
 		}
-		return unstored(a.Sessions.Offer(), nil)
+		return noStoreResponse(a.Sessions.Offer(), nil)
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/sign-in/browser", id: "sign-in-by-browser", summary: "Begin a sign-in with a browser",
@@ -34,19 +34,19 @@ func (a *api) registerSessions() {
 		demand: public(),
 	}, func(ctx context.Context, _ *none) (*secret[*starling.BrowserSignIn], error) {
 		var body browserBody
-		if err := a.signingIn(ctx, &body); err != nil {
+		if err := a.decodeSignIn(ctx, &body); err != nil {
 			return nil, err
 		}
-		return unstored(a.Sessions.Browser(ctx, body.RedirectURI))
+		return noStoreResponse(a.Sessions.Browser(ctx, body.RedirectURI))
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/sign-in/device", id: "sign-in-by-device", summary: "Begin a sign-in with a device code", reads: true,
 		demand: public(),
 	}, func(ctx context.Context, _ *none) (*secret[*starling.DeviceSignIn], error) {
-		if err := a.signingIn(ctx, nil); err != nil {
+		if err := a.decodeSignIn(ctx, nil); err != nil {
 			return nil, err
 		}
-		return unstored(a.Sessions.Device(ctx))
+		return noStoreResponse(a.Sessions.Device(ctx))
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/sessions", id: "open-session", summary: "Finish a sign-in, renew a session, or start one for a CI job",
@@ -59,11 +59,11 @@ func (a *api) registerSessions() {
 		demand: public(),
 	}, func(ctx context.Context, _ *none) (*none, error) {
 		var body signOutBody
-		if err := a.signingIn(ctx, &body); err != nil {
+		if err := a.decodeSignIn(ctx, &body); err != nil {
 			return nil, err
 		}
 		return nothing(a.Sessions.Close(ctx, body.Secret, func(t *starling.Token) error {
-			ofSession(ctx, t)
+			attributeToSession(ctx, t)
 			return a.Access.EndSessions(ctx, t.Actor(), starling.SessionChoice{ID: t.ID})
 		}))
 	})
@@ -86,19 +86,19 @@ func (a *api) registerSessions() {
 
 func (a *api) openSession(ctx context.Context, _ *none) (*secret[*starling.Session], error) {
 	var proof starling.SessionProof
-	if err := a.signingIn(ctx, &proof); err != nil {
+	if err := a.decodeSignIn(ctx, &proof); err != nil {
 		return nil, err
 	}
 	s, err := a.Sessions.Open(ctx, proof)
 	if err == nil && !s.Pending && proof.Renewal == "" {
-		ofSession(ctx, &starling.Token{ID: s.ID, Person: &s.Person})
+		attributeToSession(ctx, &starling.Token{ID: s.ID, Person: &s.Person})
 		a.Logger.Info("signed in", "person", s.Person.Name, "session", s.ID, "from", callOf(ctx).from.Addr)
 	}
-	return unstored(s, err)
+	return noStoreResponse(s, err)
 }
 
-// signingIn decodes the request into body, unless that is nil, and fails if sessions are disabled.
-func (a *api) signingIn(ctx context.Context, body any) error {
+// decodeSignIn decodes the request into body, unless that is nil, and fails if sessions are disabled.
+func (a *api) decodeSignIn(ctx context.Context, body any) error {
 	if body != nil {
 		if err := decode(callOf(ctx).body, body); err != nil {
 			return err
@@ -110,7 +110,7 @@ func (a *api) signingIn(ctx context.Context, body any) error {
 	return nil
 }
 
-func unstored[T any](body T, err error) (*secret[T], error) {
+func noStoreResponse[T any](body T, err error) (*secret[T], error) {
 	if err != nil {
 		return nil, err
 	}

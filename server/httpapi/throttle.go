@@ -35,7 +35,7 @@ func (a *api) throttle(r route, w http.ResponseWriter, req *http.Request) (leave
 		return func() {}, true
 	}
 	addr := networkOf(originOf(req).Addr)
-	p, e := a.Limiter.enter(a.countedAs(r, req, addr), addr, r.method != http.MethodGet && !r.reads)
+	p, e := a.Limiter.enter(a.rateLimitKey(r, req, addr), addr, r.method != http.MethodGet && !r.reads)
 	if e == nil {
 		if p.delay > 0 && retry.Sleep(req.Context(), p.delay) != nil {
 			p.leave()
@@ -79,9 +79,9 @@ func (a *api) awaitTurn(r route, req *http.Request, p pass) (leave func()) {
 	return p.leave
 }
 
-// countedAs returns a request's rate limit key. Public routes are counted separately, so that a script with an
+// rateLimitKey returns a request's rate limit key. Public routes are counted separately, so that a script with an
 // expired token does not block sign-ins from its address.
-func (a *api) countedAs(r route, req *http.Request, addr string) counted {
+func (a *api) rateLimitKey(r route, req *http.Request, addr string) counted {
 	if _, secret, sent := strings.Cut(req.Header.Get("Authorization"), " "); sent && a.ACLEnabled {
 		switch token, err := a.Access.Authenticate(strings.TrimSpace(secret)); {
 		case err != nil: // authorize reports the error

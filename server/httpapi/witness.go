@@ -17,13 +17,13 @@ const maxProblemBytes = 16 << 10 // bytes of an error response captured for the 
 type witness struct {
 	http.ResponseWriter
 	starling.AuditCall
-	route    route         // zero if no route matched
-	req      *http.Request // as passed to the route
-	call     *call
-	passedOn bool
-	session  bool // the request begins or ends a session
-	status   int
-	problem  []byte
+	route   route         // zero if no route matched
+	req     *http.Request // as passed to the route
+	call    *call
+	proxied bool
+	session bool // the request begins or ends a session
+	status  int
+	problem []byte
 }
 
 type witnessKey struct{}
@@ -66,8 +66,8 @@ func (a *api) noteCommand(ctx context.Context, command string) {
 	a.Auditor.NoteAudit(ctx, e)
 }
 
-// ofSession attributes a request's audit entry to the session that it begins or ends, which no header identifies.
-func ofSession(ctx context.Context, t *starling.Token) {
+// attributeToSession attributes a request's audit entry to the session that it begins or ends, which no header identifies.
+func attributeToSession(ctx context.Context, t *starling.Token) {
 	w := ctx.Value(witnessKey{}).(*witness)
 	w.session, w.call, w.AuditCaller = true, &call{actor: t.Actor(), token: t}, callerOf(w.req, t)
 }
@@ -80,7 +80,7 @@ func (r route) audited() bool {
 // outcome is empty if there is nothing to record.
 func (w *witness) outcome() starling.AuditOutcome {
 	switch {
-	case w.passedOn:
+	case w.proxied:
 		return ""
 	case w.status == http.StatusUnauthorized, w.status == http.StatusForbidden, w.status == http.StatusTooManyRequests:
 		return starling.AuditRefused

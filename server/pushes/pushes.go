@@ -35,7 +35,7 @@ func (s *Service) deployPush(ctx context.Context, actor string, req rpc.PushRequ
 		out.Ignored = fmt.Sprintf("app %s is an environment without a branch", req.App)
 		return out, nil
 	}
-	key, had, err := pushTry(v, &req)
+	key, had, err := nextPushAttempt(v, &req)
 	switch {
 	case err != nil:
 		return out, err
@@ -45,7 +45,7 @@ func (s *Service) deployPush(ctx context.Context, actor string, req rpc.PushRequ
 		out.ID = had.ID
 		return out, nil
 	}
-	if newest := s.movedOn(v, &req); newest != nil && newest.SHA == req.SHA {
+	if newest := s.supersedingDeployment(v, &req); newest != nil && newest.SHA == req.SHA {
 		out.ID = newest.ID
 		return out, nil
 	} else if newest != nil {
@@ -68,9 +68,9 @@ func (s *Service) deployPush(ctx context.Context, actor string, req rpc.PushRequ
 	return out, nil
 }
 
-// pushTry returns the idempotency key for a push's next attempt, and its latest deployment. Each failed build
+// nextPushAttempt returns the idempotency key for a push's next attempt, and its latest deployment. Each failed build
 // advances to a new key.
-func pushTry(v raftfsm.View, req *rpc.PushRequest) (key string, had *starling.Deployment, err error) {
+func nextPushAttempt(v raftfsm.View, req *rpc.PushRequest) (key string, had *starling.Deployment, err error) {
 	for try := range maxPushTries {
 		key = req.IdempotencyKey
 		if try > 0 {
@@ -99,10 +99,10 @@ func unbuilt(d *starling.Deployment) bool {
 	return d.Phase == starling.PhaseFailed && d.Artifact.IsZero() && !strings.HasPrefix(d.Reason, deploy.EndText(starling.ActionAbort, ""))
 }
 
-// movedOn returns an app's newest deployment if that makes a push redundant. Either the push has the same commit
+// supersedingDeployment returns an app's newest deployment if that makes a push redundant. Either the push has the same commit
 // (from another webhook or under another ID), or its commit is already built and its previous branch head belongs to
 // an older deployment. Nil means that the push must be deployed; if it needs a build, the worker checks the branch.
-func (s *Service) movedOn(v raftfsm.View, req *rpc.PushRequest) *starling.Deployment {
+func (s *Service) supersedingDeployment(v raftfsm.View, req *rpc.PushRequest) *starling.Deployment {
 	app, ok := v.App(req.App)
 	if !ok || req.Before == "" {
 		return nil

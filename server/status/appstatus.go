@@ -76,7 +76,7 @@ func (b *statusCache) status(v raftfsm.View, a *starling.App, active []*starling
 		}
 	}
 	if len(active) > 0 {
-		st.Next, st.Behind = briefOf(v, firstOf(active)), len(active)-1
+		st.Next, st.Behind = briefOf(v, currentOrNext(active)), len(active)-1
 	}
 	if last := v.Deployments(starling.DeploymentFilter{App: a.Name, Limit: 1}); len(last) == 1 && last[0].Phase == starling.PhaseFailed {
 		st.Failed = briefOf(v, last[0])
@@ -96,8 +96,8 @@ func (b *statusCache) status(v raftfsm.View, a *starling.App, active []*starling
 	return st
 }
 
-// firstOf returns the deployment that is running or next in the queue. active lists one app's deployments, newest first.
-func firstOf(active []*starling.Deployment) *starling.Deployment {
+// currentOrNext returns the deployment that is running or next in the queue. active lists one app's deployments, newest first.
+func currentOrNext(active []*starling.Deployment) *starling.Deployment {
 	first := active[0]
 	for _, d := range active {
 		switch {

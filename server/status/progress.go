@@ -26,9 +26,9 @@ func (s *Service) DeploymentCurve(_ context.Context, id string) ([]starling.Curv
 
 // Intervals and timeouts of progress polling.
 const (
-	progressWithin   = 20 * time.Second // timeout of one request, including its wait
-	progressWait     = 10 * time.Second // how long a leader waits for an update
-	regionsLookEvery = 10 * time.Second // between checks for new regions
+	progressWithin     = 20 * time.Second // timeout of one request, including its wait
+	progressWait       = 10 * time.Second // how long a leader waits for an update
+	regionPollInterval = 10 * time.Second // between checks for new regions
 )
 
 // serveProgress handles another server's long poll. It responds on the first update, or when the wait expires.
@@ -82,7 +82,7 @@ func (s *Service) FollowProgress(ctx context.Context, tell func([]starling.Deplo
 				wg.Go(func() { s.followProgressOf(ctx, region, told) })
 			}
 		}
-		if retry.Sleep(ctx, regionsLookEvery) != nil {
+		if retry.Sleep(ctx, regionPollInterval) != nil {
 			return
 		}
 	}
