@@ -47,7 +47,7 @@ func (s *Service) acceptApp(ctx context.Context, t *replica.Term, a *starling.Ap
 	}
 	arrival := raftfsm.AppArrive{App: a.Name, Epoch: a.Upkeep.Move.Epoch}
 	if !v.Lost(a.Home) { // otherwise use the mirrored state, as after a takeover
-		if arrival.Secrets, err = s.fetchSecrets(ctx, t, v, a); err != nil {
+		if arrival.Secrets, err = s.fetchSecrets(ctx, v, a); err != nil {
 			return err
 		}
 		if err := errors.Join(s.fetchWebhooks(ctx, t, a), s.fetchHistory(ctx, t, a)); err != nil {
@@ -62,7 +62,7 @@ func (s *Service) acceptApp(ctx context.Context, t *replica.Term, a *starling.Ap
 }
 
 // fetchSecrets seals every value of an app's secrets with this region's key, those of older releases too.
-func (s *Service) fetchSecrets(ctx context.Context, t *replica.Term, v raftfsm.View, a *starling.App) (out []raftfsm.Reseal, _ error) {
+func (s *Service) fetchSecrets(ctx context.Context, v raftfsm.View, a *starling.App) (out []raftfsm.Reseal, _ error) {
 	for _, secret := range v.AllSecrets() {
 		if secret.App != a.Name || len(secret.Sealed) == 0 {
 			continue
@@ -117,14 +117,14 @@ func (s *Service) fetchHistory(ctx context.Context, t *replica.Term, a *starling
 		if _, err := s.replica.Propose(ctx, t.Actor(), raftfsm.TypeHistoryImport, raftfsm.HistoryImport{App: a.Name, Epoch: a.Upkeep.Move.Epoch, Deployments: page}); err != nil {
 			return err
 		}
-		if err := s.fetchLogs(ctx, t, a, page[:min(len(page), logs)]); err != nil { // caches may lose logs at any time, so this does not block the move
+		if err := s.fetchLogs(ctx, a, page[:min(len(page), logs)]); err != nil { // caches may lose logs at any time, so this does not block the move
 			s.replica.Logger.Warn("failed to move build logs with their app", "app", a.Name, "err", err)
 		}
 		q.Before, logs = page[len(page)-1].ID, max(0, logs-len(page))
 	}
 }
 
-func (s *Service) fetchLogs(ctx context.Context, t *replica.Term, a *starling.App, ds []*starling.Deployment) error {
+func (s *Service) fetchLogs(ctx context.Context, a *starling.App, ds []*starling.Deployment) error {
 	for _, d := range ds {
 		for _, log := range d.StoredLogs() {
 			text, err := route.Call(ctx, s.replica.Router, a.Home, rpc.RouteMovedLog, rpc.MoveAsk{App: a.Name, Log: log})
