@@ -60,7 +60,7 @@ func (s *server) answer(life context.Context, c *net.UnixConn) {
 		s.stopListening() // before the answer, so that the port is free
 	case req.Finish:
 		s.finish()
-		for s.busy.Load() > 0 && retry.Sleep(ctx, exitPoll) == nil {
+		for (s.busy.Load() > 0 || s.delivering()) && retry.Sleep(ctx, exitPoll) == nil {
 		}
 	case req.Close:
 		s.finish()

@@ -50,6 +50,8 @@ func (c *client) serveHTTP2() {
 		return
 	}
 	c.readUntil(time.Time{})
+	c.server.busy.Add(1) // retire ends an idle session
+	defer c.server.busy.Add(-1)
 	s := &http2Session{client: c}
 	s.locked(func() {
 		s.front = s.newPeer(nil)
@@ -61,9 +63,17 @@ func (c *client) serveHTTP2() {
 	writing.Go(func() { s.front.writeTo(c.conn) })
 	err := s.front.readFrom(c.conn)
 	s.clientEnded(err)
-	c.writeUntil(time.Now().Add(lingerTimeout))
+	if _, broken := violation(err); broken {
+		c.writeUntil(time.Now().Add(lingerTimeout))
+		writing.Wait()
+		c.linger()
+		c.close()
+		return
+	}
+	c.writeUntil(time.Now().Add(deliveryTimeout))
 	writing.Wait()
-	c.linger()
+	c.awaitDelivery(lingerTimeout) // the client sends window updates for as long as it reads
+	c.close()
 }
 
 func (s *http2Session) locked(do func()) {
@@ -107,7 +117,6 @@ func (s *http2Session) open(f *http2.MetaHeadersFrame) {
 	}
 	st.client.attach(s.front, f.StreamID)
 	st.client.received = f.StreamEnded()
-	s.server.busy.Add(1)
 	if len(s.front.streams) == 1 {
 		s.idleTimer.Stop()
 	}
@@ -121,7 +130,6 @@ func (s *http2Session) open(f *http2.MetaHeadersFrame) {
 
 // streamEnded is called when a stream is closed towards the client.
 func (s *http2Session) streamEnded() {
-	s.server.busy.Add(-1)
 	if s.leaving {
 		s.leave()
 	} else if len(s.front.streams) == 0 {

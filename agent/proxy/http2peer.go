@@ -35,7 +35,6 @@ type peer struct {
 	wake        chan struct{}
 	encoder     *hpack.Encoder
 	encoded     bytes.Buffer
-	unsent      bool // out has frames for the client, and counts in server.busy
 	closed      bool
 	halfClosed  bool // nothing more is sent, but frames are still received
 	writeFailed bool
@@ -82,10 +81,6 @@ func (p *peer) wrote(err error) {
 		p.session.server.failures.add(errFlood)
 		p.session.conn.close()
 		p.close()
-	}
-	if !p.unsent && !p.closed && p.backend == nil {
-		p.unsent = true
-		p.session.server.busy.Add(1)
 	}
 	select {
 	case p.wake <- struct{}{}:
@@ -143,12 +138,12 @@ func (p *peer) takePending() []*stream {
 func (p *peer) writeTo(c *conn) {
 	s, borrowed := p.session, map[*peer]int64{}
 	var sending bytes.Buffer
-	for closed, halfClosed, counted := false, false, false; !closed; {
+	for closed, halfClosed := false, false; !closed; {
 		<-p.wake
 		open := !halfClosed
 		s.locked(func() {
 			sending, p.out, closed, halfClosed = p.out, sending, p.closed, p.halfClosed
-			borrowed, p.borrowed, counted, p.unsent = p.borrowed, borrowed, p.unsent, false
+			borrowed, p.borrowed = p.borrowed, borrowed
 		})
 		if open {
 			if _, err := c.Write(sending.Bytes()); err != nil {
@@ -157,9 +152,6 @@ func (p *peer) writeTo(c *conn) {
 			if halfClosed {
 				c.closeWrite()
 			}
-		}
-		if counted {
-			s.server.busy.Add(-1)
 		}
 		if sending.Reset(); sending.Cap() > maxSpareBytes {
 			sending = bytes.Buffer{}

@@ -50,7 +50,7 @@ type server struct {
 	unattended atomic.Bool // see Status
 	routing    sync.Mutex  // orders changes of the public routes
 
-	busy       atomic.Int64 // requests, streams and TCP connections
+	busy       atomic.Int64 // HTTP/1 requests, and HTTP/2 and TCP connections
 	spooled    atomic.Int64 // see spool
 	maxClients int
 	appIdle    time.Duration // see appIdleTimeout
@@ -143,7 +143,7 @@ func (s *server) awaitClients(closing context.Context) {
 		if closing.Err() == nil {
 			openAt, pause = time.Now(), min(2*pause, time.Second)
 		}
-		if s.busy.Load() == 0 && (closing.Err() != nil || time.Since(retiredAt) > retiredIdleTimeout) {
+		if s.busy.Load() == 0 && (closing.Err() != nil || time.Since(retiredAt) > retiredIdleTimeout) && !s.delivering() {
 			break
 		}
 	}
@@ -212,7 +212,9 @@ func (c *client) serve() {
 		c.readUntil(time.Time{})
 	}
 	if routes.Protocol == starling.ProxyHTTP {
-		c.serveHTTP()
+		if c.serveHTTP(); !c.resets.Load() && c.unsent() > 0 {
+			c.awaitDelivery(0)
+		}
 	} else {
 		c.forwardTCP(routes.ProxyProtocol)
 	}
