@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -47,4 +49,10 @@ func saveServers(cmd *cobra.Command, c *client.Client, file *operatorenv.File) {
 	if err := file.Save(urls[true], urls[false]); err != nil {
 		_, _ = fmt.Fprintf(cmd.ErrOrStderr(), "warning: cannot list the other servers in %s: %v\n", operatorenv.Name, err) // the command has succeeded
 	}
+}
+
+// addrForOthers returns one address of a failover list that other hosts can use too, without a trailing slash.
+func addrForOthers(list string) string {
+	first, _, _ := strings.Cut(strings.TrimPrefix(list, operatorenv.Local+","), ",")
+	return strings.TrimSuffix(cmp.Or(strings.TrimSpace(first), client.DefaultAddr), "/")
 }
