@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"time"
 
 	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/driver"
@@ -199,6 +200,9 @@ func (o *operator) restore(ctx context.Context, running *starling.Goal, since st
 	return outcome{now: standing{goal: running, svc: svc}, err: o.vault.MaskError(err)}
 }
 
+// restoreSecretsWait is short, because a restore is repeated, and blocks reports and newer goals while it lasts.
+const restoreSecretsWait = 10 * time.Second
+
 func (o *operator) adopt(ctx context.Context, running *starling.Goal, since starling.Generation) (driver.Instance, error) {
 	d := &running.Deploy
 	if err := o.prepareImage(ctx, running); err != nil && ctx.Err() != nil {
@@ -209,7 +213,7 @@ func (o *operator) adopt(ctx context.Context, running *starling.Goal, since star
 		}
 		o.log.Error("the release could not be restarted", "error", err)
 	}
-	secrets, secretsErr := o.vault.Fetch(ctx, running)
+	secrets, secretsErr := o.vault.FetchWithin(ctx, running, restoreSecretsWait)
 	start := o.driverOf(d).Adopt
 	if !d.Supervised() {
 		o.native.ClosePorts() // an interrupted activation may have started programs

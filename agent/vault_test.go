@@ -139,7 +139,7 @@ func TestReleasesHaveTheirSecrets(t *testing.T) {
 }
 
 func TestNewReleaseReplacesOneWhoseSecretsAreUnavailable(t *testing.T) {
-	testenv.Slow(t) // a fetch of secrets gives up after a minute
+	testenv.Slow(t) // it waits for restoreSecretsWait twice
 	t.Parallel()
 	r := newRegion(t)
 	r.startCache()
@@ -163,8 +163,12 @@ func TestNewReleaseReplacesOneWhoseSecretsAreUnavailable(t *testing.T) {
 	endApps() // as a reboot does
 	keyLost.Store(true)
 	m.start()
+	testenv.Until(t, 50*time.Second, "the cause is reported", func() bool {
+		report := r.leader.report("m1", "hello")
+		return report.Ailing && strings.Contains(report.Reason, "DB_PASSWORD")
+	})
 	r.leader.setGoal(goal(2, r.push(versionFiles("v2", "ok")), running(t), withSecrets(2)))
-	testenv.Until(t, 100*time.Second, "the new release answers", func() bool {
+	testenv.Until(t, 50*time.Second, "the new release answers", func() bool {
 		env, err := m.get("/env")
 		return err == nil && strings.Contains(env, "DB_PASSWORD-value-2")
 	})

@@ -87,6 +87,11 @@ func (v *Vault) folder(d *starling.DeploySpec) string {
 // Fetch stores the secrets of a goal's release and returns the environment variables that they add. If they are not
 // stored yet, it requests them from the servers, and retries temporary errors for up to a minute.
 func (v *Vault) Fetch(ctx context.Context, goal *starling.Goal) (map[string]string, error) {
+	return v.FetchWithin(ctx, goal, fetchTimeout)
+}
+
+// FetchWithin is Fetch, but starts no further request after retryFor.
+func (v *Vault) FetchWithin(ctx context.Context, goal *starling.Goal, retryFor time.Duration) (map[string]string, error) {
 	d := &goal.Deploy
 	if len(d.SecretNames()) == 0 {
 		return nil, nil
@@ -98,7 +103,7 @@ func (v *Vault) Fetch(ctx context.Context, goal *starling.Goal) (map[string]stri
 	if err == nil || !errors.Is(err, fs.ErrNotExist) {
 		return env, err
 	}
-	values, err := v.await(ctx, d)
+	values, err := v.await(ctx, d, retryFor)
 	if err != nil {
 		return nil, fmt.Errorf("secrets %s: %w", strings.Join(d.SecretNames(), ", "), err)
 	}
@@ -108,9 +113,11 @@ func (v *Vault) Fetch(ctx context.Context, goal *starling.Goal) (map[string]stri
 	return v.read(d)
 }
 
-func (v *Vault) await(ctx context.Context, d *starling.DeploySpec) (map[string][]byte, error) {
+func (v *Vault) await(ctx context.Context, d *starling.DeploySpec, retryFor time.Duration) (map[string][]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
+	retrying, stop := context.WithTimeout(ctx, retryFor)
+	defer stop()
 	pause := retry.Backoff{Min: fetchPauseMin, Max: fetchPauseMax}
 	for warned := false; ; warned = true {
 		values, err := v.conf.Request(ctx, v.conf.App, d.SecretVersions)
@@ -123,7 +130,7 @@ func (v *Vault) await(ctx context.Context, d *starling.DeploySpec) (map[string][
 		if !warned {
 			v.conf.Log.Warn("cannot fetch the release's secrets; retrying", "error", err)
 		}
-		if pause.Wait(ctx) != nil {
+		if pause.Wait(retrying) != nil {
 			return nil, err
 		}
 	}
