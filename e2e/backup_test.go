@@ -121,6 +121,10 @@ func TestRestoreOntoNewHosts(t *testing.T) {
 	s.setUp("h3", restore(complete)...)
 	api = s.operate("h3")
 	s.shows("h2 ", "node", "list", "--role=machine", "--state=alive")
+	newer := filepath.Join(t.TempDir(), "snapshot")
+	mustCLI(t, "operator", "snapshot", "save", newer)
+	refuses(t, "restored from another snapshot")(s.try("h3", append(restore(complete), "--snapshot", newer)...))
+	refuses(t, "already belongs")(s.try("h3", append(restore(complete), "--dry-run")...))
 	if _, err := os.Stat(s.roots["h3"] + "/var/lib/starling/raft/upgraded-from-level-4"); err == nil {
 		t.Error("the restored server is taken for one that was upgraded from 41ffba1")
 	}
@@ -159,6 +163,7 @@ func TestHostsAreReplacedAndRemoved(t *testing.T) {
 
 	forWeb := tokenIn(mustCLI(t, "cluster", "token", "--role=machine", "--tag=role=web"))
 	refuses(t, "the token is for role=web")(s.try("h5", "cluster", "join", forWeb, "--tag=role=db"))
+	refuses(t, "cannot reach 0.0.0.0")(s.try("h5", "cluster", "init", "--advertise=0.0.0.0"))
 	s.addresses = map[string]string{"h2-server": "5"}
 	refuses(t, "already has a member")(s.try("h2-server", "cluster", "join", forWeb))
 	s.wantNotSetUp("h5")

@@ -3,8 +3,10 @@
 package cli
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -49,9 +51,31 @@ func (r *clusterRestoreFlags) run(cmd *cobra.Command, h *setup.Host, roles []sta
 	if r.Backup, err = r.readBackup(); err != nil {
 		return err
 	}
+	if r.Source, err = r.digest(); err != nil {
+		return err
+	}
 	r.Risks = process.RestoreRisks
 	r.Print = func(changes []starling.RestoreChange) error { return printRestoreChanges(h.Out, changes) }
 	return h.Restore(cmd.Context(), r.Restore, roles)
+}
+
+// digest identifies the contents of the snapshot and the feed.
+func (r *clusterRestoreFlags) digest() (starling.Digest, error) {
+	sum := sha256.New()
+	for _, name := range []string{r.snapshot, r.feed} {
+		if name == "" {
+			continue
+		}
+		file, err := os.Open(name)
+		if err == nil {
+			_, err = io.Copy(sum, file)
+			err = errors.Join(err, file.Close())
+		}
+		if err != nil {
+			return starling.Digest{}, err
+		}
+	}
+	return starling.Digest(sum.Sum(nil)), nil
 }
 
 func (r *clusterRestoreFlags) readBackup() (b raftfsm.Backup, err error) {

@@ -30,6 +30,7 @@ type Restore struct {
 	Dir           string // the offline folder
 	CA            *pki.CA
 	Backup        raftfsm.Backup
+	Source        starling.Digest // of the files that Backup was read from
 	DryRun, Force bool
 	// Risks lists unreadable secrets and orphaned machines; see process.RestoreRisks.
 	Risks func(ctx context.Context, state raftfsm.View, as *pki.Credentials, bind, addr string, keys []string) ([]starling.RestoreChange, uint64, error)
@@ -48,11 +49,20 @@ func (h *Host) Restore(ctx context.Context, r Restore, roles []starling.Role) er
 			if !have.Restored {
 				return errOtherCluster(have)
 			}
+			if have.RestoredFrom != r.Source {
+				return starling.Advise(fmt.Errorf("%w: this host was restored from another snapshot or feed, and nothing was changed", starling.ErrConflict),
+					"run `starling operator snapshot restore FILE`; that removes the token in operator.env, so follow it with `starling acl reset`")
+			}
 			return h.checkSameKeys(r.Dir, have.Region)
 		}, makePlan)
 	}
 	if err := h.checkSettings(); err != nil {
 		return err
+	}
+	if have, err := h.readRecord(); err != nil {
+		return err
+	} else if have != nil && have.isMember() {
+		return starling.Advise(errOtherCluster(have), "rehearse the restore on a host that is not set up")
 	}
 	if _, err := makePlan(); err != nil {
 		return err
@@ -76,7 +86,7 @@ func (h *Host) planRestore(ctx context.Context, r Restore, roles []starling.Role
 	if err != nil {
 		return nil, err
 	}
-	p := &plan{record: record{Roles: roles, Address: address, OwnsCA: true, Restored: true}}
+	p := &plan{record: record{Roles: roles, Address: address, OwnsCA: true, Restored: true, RestoredFrom: r.Source}}
 	if err := h.preflight(ctx, &p.record, nil); err != nil {
 		return nil, err
 	}

@@ -58,6 +58,7 @@ type record struct {
 	OwnsCA  bool            `json:"owns_ca,omitempty"` // the first host of its cluster
 	// Restored is set if the region continues from an earlier state. LostMachines must still be removed from that state.
 	Restored     bool              `json:"restored,omitempty"`
+	RestoredFrom starling.Digest   `json:"restored_from,omitzero"` // see Restore.Source
 	LostMachines []string          `json:"lost_machines,omitempty"`
 	Flags        map[string]string `json:"flags,omitempty"` // see Host
 }
@@ -163,6 +164,9 @@ func (h *Host) checkSettings() error {
 	}
 	if net.ParseIP(h.Bind) == nil {
 		return starling.Invalidf("--bind", "%q is not an IP address", h.Bind)
+	}
+	if ip := net.ParseIP(h.Advertise); ip.IsUnspecified() || ip.IsMulticast() {
+		return starling.Invalidf("--advertise", "other hosts cannot reach %s: give an address of this host, a subnet, an interface, or auto", ip)
 	}
 	if h.Advertise == hostaddr.Auto && !net.ParseIP(h.Bind).IsUnspecified() {
 		h.Advertise = h.Bind

@@ -157,7 +157,7 @@ func removeLostRegion(ctx context.Context, api *client.Client, region string, no
 		return nil, nil
 	}
 	if err == nil && listed {
-		_, err = fmt.Fprintf(notices, "removed the lost region %s, and revoked the tokens that it created\n", region)
+		_, err = fmt.Fprintf(notices, "removed the lost region %s, and revoked its tokens in the remaining regions\n", region)
 	}
 	if err != nil {
 		return nil, err
