@@ -48,7 +48,7 @@ func (c *court) sit(d time.Duration, values ...float64) *starling.Deployment {
 	for _, v := range values {
 		r.New = append(r.New, starling.Sample{Value: v})
 	}
-	c.Run(c.term, d, 2*servertest.Second, func() bool {
+	c.Run(c.term, d, 2*time.Second, func() bool {
 		g, _ := c.FSM.View().Goal("web")
 		for _, region := range []string{"eu", "ap"} {
 			report := servertest.Foreign(g, region, 50_000)

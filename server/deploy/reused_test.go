@@ -3,6 +3,7 @@ package deploy_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
@@ -66,7 +67,7 @@ func TestAnIdempotencyKeyStandsForARollbacksTarget(t *testing.T) {
 		b.Submit(v, "web", art)
 		b.Look(term)
 		b.Place(term, art)
-		if !b.Run(term, 20*servertest.Second, servertest.Second, func() bool {
+		if !b.Run(term, 20*time.Second, time.Second, func() bool {
 			state := starling.MachineStaged
 			if b.Deployment(v).Phase == starling.PhaseRollingOut {
 				state = starling.MachineHealthy

@@ -17,9 +17,9 @@ import (
 func TestNoMachineIsNoSuccess(t *testing.T) {
 	b := servertest.OneRegion(t, 3)
 	term := servertest.ToStaging(t, b, func(a *starling.App) { a.Deploy.Targets = "role == wbe" })
-	b.Run(term, control.VacantWithin-2*servertest.Second, servertest.Second, func() bool { return b.Deployment("d1").Phase.Terminal() })
+	b.Run(term, control.VacantWithin-2*time.Second, time.Second, func() bool { return b.Deployment("d1").Phase.Terminal() })
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseStaging) // machines of a new region may be on their way
-	b.Run(term, 3*servertest.Second, servertest.Second, func() bool { return b.Deployment("d1").Phase.Terminal() })
+	b.Run(term, 3*time.Second, time.Second, func() bool { return b.Deployment("d1").Phase.Terminal() })
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseFailed)
 	servertest.Contains(t, b.Deployment("d1").Reason, "no machine in us matches the targets", "role == wbe", "starling plan web")
 }
@@ -28,7 +28,7 @@ func TestNoMachineIsNoSuccess(t *testing.T) {
 func TestNoMachineAtAll(t *testing.T) {
 	b := servertest.OneRegion(t, 0)
 	term := servertest.ToStaging(t, b, nil)
-	b.Run(term, control.VacantWithin+servertest.Second, servertest.Second, func() bool { return b.Deployment("d1").Phase.Terminal() })
+	b.Run(term, control.VacantWithin+time.Second, time.Second, func() bool { return b.Deployment("d1").Phase.Terminal() })
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseFailed)
 	servertest.Contains(t, b.Deployment("d1").Reason, "there is no machine in us that can be deployed to")
 }
@@ -44,7 +44,7 @@ func TestAbsentTargetsAreAwaited(t *testing.T) {
 	change := func(a *starling.App) { a.Deploy.Strategy.ProgressDeadline = starling.Duration(5 * time.Minute) }
 	term := servertest.ToStaging(t, b, change)
 	down(true)
-	b.Run(term, 4*time.Minute, 10*servertest.Second, func() bool { return b.Deployment("d1").Phase.Terminal() })
+	b.Run(term, 4*time.Minute, 10*time.Second, func() bool { return b.Deployment("d1").Phase.Terminal() })
 	d, _ := b.Server.Replica.Deployment("d1")
 	servertest.WantPhase(t, d, starling.PhaseStaging)
 	servertest.Contains(t, strings.Join(d.WaitsFor, "; "), "none of the 2 machines that it targets is alive: us/m0, us/m1")
@@ -55,9 +55,9 @@ func TestAbsentTargetsAreAwaited(t *testing.T) {
 	b.Look(term)
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseRollingOut)
 	down(true) // in the middle of the roll-out
-	b.Run(term, 4*time.Minute, 10*servertest.Second, func() bool { return b.Deployment("d1").Phase.Terminal() })
+	b.Run(term, 4*time.Minute, 10*time.Second, func() bool { return b.Deployment("d1").Phase.Terminal() })
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseRollingOut)
-	b.Run(term, 2*time.Minute, 10*servertest.Second, func() bool { return b.Deployment("d1").Phase.Terminal() })
+	b.Run(term, 2*time.Minute, 10*time.Second, func() bool { return b.Deployment("d1").Phase.Terminal() })
 	d = b.Deployment("d1")
 	servertest.WantPhase(t, d, starling.PhaseFailed)
 	servertest.Contains(t, d.Reason, "progress_deadline", "none of the 2 machines", "us/m0, us/m1")
@@ -106,7 +106,7 @@ func narrowed(t *testing.T, change func(*starling.App)) (*servertest.Bench, *rep
 	b.Look(term)
 	b.Report(term, "web", starling.MachineStaged, "m0")
 	leave(b, term, starling.MachineStaged, all[1:]...)
-	b.Run(term, 5*servertest.Second, servertest.Second, func() bool { return b.Deployment("d2").Phase == starling.PhaseRollingOut })
+	b.Run(term, 5*time.Second, time.Second, func() bool { return b.Deployment("d2").Phase == starling.PhaseRollingOut })
 	servertest.WantPhase(t, b.Deployment("d2"), starling.PhaseRollingOut)
 	return b, term, all
 }
@@ -172,9 +172,9 @@ func TestRemovalFromSilentMachines(t *testing.T) {
 	b.Look(term) // forgets what they have said
 	b.Members.Set(members...)
 	b.Report(term, "web", starling.MachineHealthy, "m0")
-	b.Run(term, 15*servertest.Second, servertest.Second, func() bool { return b.Deployment("d2").Phase.Terminal() })
+	b.Run(term, 15*time.Second, time.Second, func() bool { return b.Deployment("d2").Phase.Terminal() })
 	servertest.WantPhase(t, b.Deployment("d2"), starling.PhaseRollingOut)
-	b.Run(term, time.Minute, servertest.Second, func() bool { return b.Deployment("d2").Phase.Terminal() })
+	b.Run(term, time.Minute, time.Second, func() bool { return b.Deployment("d2").Phase.Terminal() })
 	servertest.WantPhase(t, b.Deployment("d2"), starling.PhaseSucceeded)
 }
 
@@ -221,7 +221,7 @@ func TestRemovalFromAllMachines(t *testing.T) {
 	}
 	b.Look(term)
 	leave(b, term, starling.MachineStaged, all...)
-	b.Run(term, 20*servertest.Second, servertest.Second, func() bool { return b.Deployment(d.ID).Phase.Terminal() })
+	b.Run(term, 20*time.Second, time.Second, func() bool { return b.Deployment(d.ID).Phase.Terminal() })
 	servertest.WantPhase(t, b.Deployment(d.ID), starling.PhaseRollingOut)
 	leave(b, term, starling.MachineHealthy, all...)
 	b.Look(term)

@@ -39,7 +39,7 @@ func newWaveFleet(t *testing.T, us, eu int, strategy starling.Strategy) *waveFle
 		f.regions = append(f.regions, b)
 	}
 	f.Bench = f.regions[0]
-	strategy.Bake = starling.Duration(15 * servertest.Second)
+	strategy.Bake = starling.Duration(15 * time.Second)
 	f.App("web", func(a *starling.App) { a.Deploy.Strategy = strategy })
 	f.Must(raftfsm.TypeSubmit, raftfsm.Submit{ID: "d1", App: "web", Artifact: f.Artifact("v1"), Regions: []string{"eu", "us"}, ExactWaves: true})
 	return f
@@ -66,7 +66,7 @@ func (f *waveFleet) pass(seconds int) {
 }
 
 func (f *waveFleet) step(b *servertest.Bench, oldAgents bool) {
-	b.Clock.Advance(servertest.Second)
+	b.Clock.Advance(time.Second)
 	term := b.Server.Replica.LeaderTerm()
 	for _, g := range starling.GoalsIn(b.FSM.View().Goals(), b.FSM.View().Region()) {
 		if b != f.unplaced {
@@ -155,7 +155,7 @@ func TestWaveReplacesADeadCanary(t *testing.T) {
 		f.pass(1)
 		f.Depose()
 		f.Elect()
-		for range 3 * int(rpc.SuspectGrace/servertest.Second) {
+		for range 3 * int(rpc.SuspectGrace/time.Second) {
 			if f.pass(1); len(f.switched) > 0 {
 				break
 			}
@@ -229,7 +229,7 @@ func TestWavesWithAServerOfThePreviousLevel(t *testing.T) {
 			r.Mu.Unlock()
 			w.Apply("", starling.Strategy{Waves: []string{"50%", "100%"}})
 			id := w.Deploy('1')
-			time.Sleep(20 * servertest.Second)
+			time.Sleep(20 * time.Second)
 			d, _ := w.Server("us").Replica.Deployment(id)
 			servertest.WantPhase(t, d, starling.PhaseSucceeded)
 			if d.ExactWaves != (old != "us") || w.Server(old).Replica.View().Level() >= raftfsm.LevelExactWaves {

@@ -124,9 +124,9 @@ func TestFailedMachinesAreAilmentsAfterTheEnd(t *testing.T) {
 	if all := b.Server.Status.Ailments(); len(all) != 0 {
 		t.Errorf("during the deployment: %+v", all)
 	}
-	b.Run(term, 5*servertest.Second, 100*time.Millisecond, func() bool { return b.Deployment("d1").Phase == starling.PhaseRollingOut })
+	b.Run(term, 5*time.Second, 100*time.Millisecond, func() bool { return b.Deployment("d1").Phase == starling.PhaseRollingOut })
 	b.Report(term, "web", starling.MachineHealthy, "m1", "m2")
-	b.Run(term, 5*servertest.Second, 100*time.Millisecond, func() bool { return b.Deployment("d1").Phase.Terminal() })
+	b.Run(term, 5*time.Second, 100*time.Millisecond, func() bool { return b.Deployment("d1").Phase.Terminal() })
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseSucceeded)
 	if all := b.Server.Status.Ailments(); len(all) != 1 || all[0].Machines != 1 || all[0].Targets != 3 || all[0].Samples[0].Reason != "because of m0" {
 		t.Errorf("afterwards: %+v", all)

@@ -2,6 +2,7 @@ package jobs_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -12,7 +13,7 @@ func TestPreHookWaitsForApproval(t *testing.T) {
 	b := servertest.OneRegion(t, 1)
 	term := servertest.ToStaging(t, b, func(a *starling.App) { servertest.WithHooks(a); a.Deploy.Strategy.Approval = true })
 	b.Report(term, "web", starling.MachineStaged, "m0")
-	b.Run(term, 10*servertest.Second, servertest.Second, func() bool { return false })
+	b.Run(term, 10*time.Second, time.Second, func() bool { return false })
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseAwaitingApproval)
 	if hooks := b.Deployment("d1").Hooks; len(hooks) > 0 {
 		t.Fatalf("hooks before the approval: %+v", hooks)

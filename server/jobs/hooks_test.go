@@ -92,7 +92,7 @@ func TestHookOfALostWorkerGoesToAnother(t *testing.T) {
 	if n, err := w.HookLog(t.Context(), "d1", rpc.HookLogRequest{HookCall: call, Data: []byte("half\n")}); err != nil || n != 5 {
 		t.Fatalf("%d, %v", n, err)
 	}
-	b.Run(term, rpc.HookTTL+2*servertest.Second, servertest.Second, func() bool { return b.Deployment("d1").Hooks[0].State == starling.HookWaiting })
+	b.Run(term, rpc.HookTTL+2*time.Second, time.Second, func() bool { return b.Deployment("d1").Hooks[0].State == starling.HookWaiting })
 	if err := w.HookHeartbeat(t.Context(), "d1", call); !errors.Is(err, starling.ErrFenced) {
 		t.Errorf("the lost worker's heartbeat: %v", err)
 	}
@@ -159,7 +159,7 @@ func TestHookOfALaterRegionWaitsForItsTurn(t *testing.T) {
 	}
 	b.Look(term)
 	b.Place(term, art)
-	b.Run(term, 5*servertest.Second, servertest.Second, func() bool {
+	b.Run(term, 5*time.Second, time.Second, func() bool {
 		say()
 		b.Report(term, "web", starling.MachineStaged, "m0", "m1")
 		return b.Deployment("d1").Phase == starling.PhaseRollingOut
@@ -168,7 +168,7 @@ func TestHookOfALaterRegionWaitsForItsTurn(t *testing.T) {
 		t.Fatalf("the hook of eu waits: %v, that of us: %v", waiting("eu"), waiting("us"))
 	}
 	warm("eu")
-	if !b.Run(term, 5*servertest.Second, servertest.Second, func() bool { say(); return goal().In("us").Cutoff > 0 }) {
+	if !b.Run(term, 5*time.Second, time.Second, func() bool { say(); return goal().In("us").Cutoff > 0 }) {
 		t.Fatalf("the hook of us held up the step of eu: %+v", b.Deployment("d1"))
 	}
 	if !waiting("us") || !goal().Holds("us") {
@@ -176,6 +176,6 @@ func TestHookOfALaterRegionWaitsForItsTurn(t *testing.T) {
 	}
 	warm("us")
 	b.Report(term, "web", starling.MachineHealthy, "m0", "m1")
-	b.Run(term, 5*servertest.Second, servertest.Second, func() bool { say(); return b.Deployment("d1").Phase.Terminal() })
+	b.Run(term, 5*time.Second, time.Second, func() bool { say(); return b.Deployment("d1").Phase.Terminal() })
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseSucceeded)
 }

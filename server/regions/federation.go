@@ -197,7 +197,7 @@ func (s *Service) measure(ctx context.Context, t *replica.Term, region string, c
 
 // report tells a home how this region stands with the goals homed there that are not
 // settled: soon after a change, and regularly for the case that it was lost. It follows the looks of the
-// decide loop, and rests the longer the more its own look has cost, decideEvery at most.
+// decide loop, and rests the longer the more its own look has cost, replica.DecideEvery at most.
 func (s *Service) report(ctx context.Context, t *replica.Term, home string, client *rpc.Client) error {
 	var (
 		looked = t.Looked.Next()

@@ -56,7 +56,7 @@ func TestWavesBakeAndRise(t *testing.T) {
 	b := servertest.OneRegion(t, 40)
 	term := servertest.ToStaging(t, b, func(a *starling.App) {
 		a.Deploy.Strategy.Waves = []string{"20%", "60%", "100%"}
-		a.Deploy.Strategy.Bake = starling.Duration(30 * servertest.Second)
+		a.Deploy.Strategy.Bake = starling.Duration(30 * time.Second)
 	})
 	all := servertest.Names(servertest.MachineNodes("us", 40))
 	b.Report(term, "web", starling.MachineStaged, all...)
@@ -77,7 +77,7 @@ func TestWavesBakeAndRise(t *testing.T) {
 		}
 		before = cutoff
 		b.Report(term, "web", starling.MachineHealthy, due[1:]...)
-		b.Run(term, 60*servertest.Second, servertest.Second, func() bool { return false })
+		b.Run(term, 60*time.Second, time.Second, func() bool { return false })
 		if d := b.Deployment("d1"); d.Wave != wave {
 			t.Fatalf("wave %d went on without %s", wave, due[0])
 		}
@@ -85,11 +85,11 @@ func TestWavesBakeAndRise(t *testing.T) {
 		if wave == 2 {
 			break
 		}
-		b.Run(term, 29*servertest.Second, servertest.Second, func() bool { return false })
+		b.Run(term, 29*time.Second, time.Second, func() bool { return false })
 		if d := b.Deployment("d1"); d.Wave != wave {
 			t.Fatalf("wave %d did not bake", wave)
 		}
-		if !b.Run(term, 2*servertest.Second, servertest.Second, func() bool { return b.Deployment("d1").Wave == wave+1 }) {
+		if !b.Run(term, 2*time.Second, time.Second, func() bool { return b.Deployment("d1").Wave == wave+1 }) {
 			t.Fatalf("wave %d did not end", wave)
 		}
 	}
@@ -112,7 +112,7 @@ func TestFailuresBeyondAllowanceFailAndRevert(t *testing.T) {
 	b.Submit("d2", "web", v2)
 	b.Look(term)
 	b.Place(term, v2)
-	b.Run(term, servertest.Second, 100*time.Millisecond, func() bool { return b.Deployment("d2").Phase == starling.PhaseStaging })
+	b.Run(term, time.Second, 100*time.Millisecond, func() bool { return b.Deployment("d2").Phase == starling.PhaseStaging })
 	b.Report(term, "web", starling.MachineStaged, all...)
 	b.Look(term)
 	b.Report(term, "web", starling.MachineFailed, "m2")
@@ -187,15 +187,15 @@ func TestDeadMachineDoesNotBlock(t *testing.T) {
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseStaging)
 	b.Members.Alive("m2", false)
 	never := func() bool { return false }
-	b.Run(term, rpc.SuspectGrace-servertest.Second, servertest.Second, never)
+	b.Run(term, rpc.SuspectGrace-time.Second, time.Second, never)
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseStaging)
-	b.Run(term, servertest.Second, servertest.Second, never)
+	b.Run(term, time.Second, time.Second, never)
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseRollingOut)
 	b.Members.Alive("m1", false)
 	b.Report(term, "web", starling.MachineHealthy, "m0")
-	b.Run(term, rpc.SuspectGrace-servertest.Second, servertest.Second, never)
+	b.Run(term, rpc.SuspectGrace-time.Second, time.Second, never)
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseRollingOut)
-	b.Run(term, servertest.Second, servertest.Second, never)
+	b.Run(term, time.Second, time.Second, never)
 	d := b.Deployment("d1")
 	servertest.WantPhase(t, d, starling.PhaseSucceeded)
 	if d.Machines.Absent != 2 || d.Machines.Target != 1 {
@@ -208,14 +208,14 @@ func TestPauseStopsPhasesButNotTheDeadline(t *testing.T) {
 	term := servertest.ToStaging(t, b, nil)
 	b.Must(raftfsm.TypePause, raftfsm.Pause{ID: "d1", Paused: true})
 	b.Report(term, "web", starling.MachineStaged, "m0")
-	b.Run(term, 10*servertest.Second, servertest.Second, func() bool { return false })
+	b.Run(term, 10*time.Second, time.Second, func() bool { return false })
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseStaging)
 	b.Must(raftfsm.TypePause, raftfsm.Pause{ID: "d1"})
 	b.Look(term)
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseRollingOut)
 	b.Must(raftfsm.TypePause, raftfsm.Pause{ID: "d1", Paused: true})
 	b.Report(term, "web", starling.MachineFailed, "m0")
-	b.Run(term, 10*servertest.Second, servertest.Second, func() bool { return false })
+	b.Run(term, 10*time.Second, time.Second, func() bool { return false })
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseRollingOut)
 	b.Clock.Advance(30 * time.Minute)
 	b.Look(term)
@@ -231,7 +231,7 @@ func TestApproval(t *testing.T) {
 	term := servertest.ToStaging(t, b, func(a *starling.App) { a.Deploy.Strategy.Approval = true })
 	b.Report(term, "web", starling.MachineStaged, "m0")
 	b.Look(term)
-	b.Run(term, 60*servertest.Second, servertest.Second, func() bool { return false })
+	b.Run(term, 60*time.Second, time.Second, func() bool { return false })
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseAwaitingApproval)
 	if _, err := b.Server.Deploy.Act(t.Context(), "ann", "d1", starling.ActionApprove, starling.ActionOptions{}); err != nil {
 		t.Fatal(err)

@@ -103,7 +103,7 @@ func (t *Term) watchMembers(ctx context.Context) error {
 
 func (t *Term) SetMembers() { t.State.SetMembers(t.r.Members.Members()) }
 
-// decideLoop looks at the state at every change and at least every decideEvery, and
+// decideLoop looks at the state at every change and at least every DecideEvery, and
 // proposes what is to be done. It rests after each look for four times as long as that
 // took, so that it uses a fifth of a core at most however fast the log grows.
 func (t *Term) decideLoop(ctx context.Context) error {

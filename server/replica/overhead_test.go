@@ -15,16 +15,16 @@ func TestOnlyWindowsThatMachinesSatThroughAreNoOverhead(t *testing.T) {
 		takes  time.Duration
 		wantMS int64
 	}{
-		"one wave":                {[]string{"100%"}, 4 * servertest.Second, 3000},
-		"two waves and a bake":    {[]string{"50%", "100%"}, 4 * servertest.Second, 8000},
-		"a wave without machines": {[]string{"0.01%", "100%"}, 4 * servertest.Second, 5000},
-		"healthy before its end":  {[]string{"100%"}, servertest.Second, 0},
+		"one wave":                {[]string{"100%"}, 4 * time.Second, 3000},
+		"two waves and a bake":    {[]string{"50%", "100%"}, 4 * time.Second, 8000},
+		"a wave without machines": {[]string{"0.01%", "100%"}, 4 * time.Second, 5000},
+		"healthy before its end":  {[]string{"100%"}, time.Second, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := servertest.OneRegion(t, 20)
 			term := servertest.ToStaging(t, b, func(a *starling.App) {
 				a.Deploy.Health = &starling.Health{TCP: "127.0.0.1:80"} // healthy after 3 s
-				a.Deploy.Strategy.Waves, a.Deploy.Strategy.Bake = c.waves, starling.Duration(2*servertest.Second)
+				a.Deploy.Strategy.Waves, a.Deploy.Strategy.Bake = c.waves, starling.Duration(2*time.Second)
 				a.SetDefaults()
 			})
 			all := servertest.Names(servertest.MachineNodes("us", 20))
@@ -33,13 +33,13 @@ func TestOnlyWindowsThatMachinesSatThroughAreNoOverhead(t *testing.T) {
 			for wave := range c.waves {
 				over := func() bool { d := b.Deployment("d1"); return d.Wave > wave || d.Phase.Terminal() }
 				g, _ := b.FSM.View().Goal("web")
-				b.Run(term, c.takes, servertest.Second, over)
+				b.Run(term, c.takes, time.Second, over)
 				for _, m := range all {
 					if g.Cutoff.Selects(m, "d1") {
 						b.Report(term, "web", starling.MachineHealthy, m)
 					}
 				}
-				b.Run(term, 5*servertest.Second, servertest.Second/10, over)
+				b.Run(term, 5*time.Second, time.Second/10, over)
 			}
 			d := b.Deployment("d1")
 			if o := d.Overhead(); o == nil || o.WindowsMS != c.wantMS || o.OverheadMS != d.Timings.TotalMS-c.wantMS {

@@ -97,7 +97,7 @@ func TestEachSucceedsWithoutAnUnreachableRegionOnly(t *testing.T) {
 	for range 20 { // eu answers and is still placing
 		b.Abroad(term, "eu", false, starling.Counts{Target: 1})
 		b.Look(term)
-		b.Clock.Advance(servertest.Second)
+		b.Clock.Advance(time.Second)
 	}
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseRollingOut)
 	b.Clock.Advance(control.RegionSeenWithin) // eu has fallen silent
@@ -237,7 +237,7 @@ func TestRaftWritesPerDeployment(t *testing.T) {
 	term := servertest.ToStaging(t, b, func(a *starling.App) { a.Deploy.Strategy.Waves = []string{"1%", "10%", "50%", "100%"} })
 	all := servertest.Names(servertest.MachineNodes("us", 400))
 	i := 0
-	b.Run(term, 15*time.Minute, 2*servertest.Second, func() bool {
+	b.Run(term, 15*time.Minute, 2*time.Second, func() bool {
 		if i < len(all) {
 			b.Report(term, "web", starling.MachineStaged, all[i])
 			i++
@@ -245,7 +245,7 @@ func TestRaftWritesPerDeployment(t *testing.T) {
 		return b.Deployment("d1").Phase == starling.PhaseRollingOut
 	})
 	i = 0
-	ended := b.Run(term, 14*time.Minute+50*servertest.Second, 2*servertest.Second, func() bool {
+	ended := b.Run(term, 14*time.Minute+50*time.Second, 2*time.Second, func() bool {
 		if i < len(all) {
 			b.Report(term, "web", starling.MachineHealthy, all[i])
 			i++

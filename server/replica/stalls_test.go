@@ -160,7 +160,7 @@ func TestAStallIsNoBake(t *testing.T) {
 	b := servertest.OneRegion(t, 40)
 	term := servertest.ToStaging(t, b, func(a *starling.App) {
 		a.Deploy.Strategy.Waves = []string{"20%", "100%"}
-		a.Deploy.Strategy.Bake = starling.Duration(30 * servertest.Second)
+		a.Deploy.Strategy.Bake = starling.Duration(30 * time.Second)
 	})
 	var all []string
 	for _, n := range servertest.MachineNodes("us", 40) {
@@ -179,7 +179,7 @@ func TestAStallIsNoBake(t *testing.T) {
 		t.Fatalf("%s, wave %d", d.Phase, d.Wave)
 	}
 	term.State.Stalls.Watch(time.Time{})
-	if !b.Run(term, 31*servertest.Second, servertest.Second, func() bool { return b.Deployment("d1").Wave == 1 }) {
+	if !b.Run(term, 31*time.Second, time.Second, func() bool { return b.Deployment("d1").Wave == 1 }) {
 		t.Error("it never went on")
 	}
 }

@@ -41,7 +41,7 @@ func TestRegionsRollOutInTheirOrder(t *testing.T) {
 	b := servertest.OneRegion(t, 2)
 	b.App("web", func(a *starling.App) {
 		s := &a.Deploy.Strategy
-		s.Regions, s.Bake = [][]string{{"eu"}, {"us"}}, starling.Duration(30*servertest.Second)
+		s.Regions, s.Bake = [][]string{{"eu"}, {"us"}}, starling.Duration(30*time.Second)
 	})
 	art := b.Artifact("v1")
 	b.Submit("d1", "web", art, "eu", "ap")
@@ -68,29 +68,29 @@ func TestRegionsRollOutInTheirOrder(t *testing.T) {
 	}
 	b.Look(term)
 	b.Place(term, art)
-	b.Run(term, 5*servertest.Second, servertest.Second, func() bool {
+	b.Run(term, 5*time.Second, time.Second, func() bool {
 		say("eu", false)
 		say("ap", false)
 		b.Report(term, "web", starling.MachineStaged, "m0", "m1")
 		return b.Deployment("d1").Phase == starling.PhaseRollingOut
 	})
 	want("at first", [3]bool{true, false, false})
-	b.Run(term, 60*servertest.Second, servertest.Second, func() bool { say("eu", false); return false })
+	b.Run(term, 60*time.Second, time.Second, func() bool { say("eu", false); return false })
 	want("while eu is not healthy", [3]bool{true, false, false})
-	b.Run(term, 29*servertest.Second, servertest.Second, func() bool { say("eu", true); return false })
+	b.Run(term, 29*time.Second, time.Second, func() bool { say("eu", true); return false })
 	want("while eu bakes", [3]bool{true, false, false})
-	b.Run(term, 3*servertest.Second, servertest.Second, func() bool { say("eu", true); return goal().In("us").Cutoff > 0 })
+	b.Run(term, 3*time.Second, time.Second, func() bool { say("eu", true); return goal().In("us").Cutoff > 0 })
 	want("after eu has baked", [3]bool{true, true, false})
 	if text := b.Deployment("d1").StepText(); text != "wave 1 of 1 in us" {
 		t.Errorf("the step: %q", text)
 	}
 	b.Report(term, "web", starling.MachineHealthy, "m0", "m1")
-	b.Run(term, 40*servertest.Second, servertest.Second, func() bool { say("eu", true); return goal().Cutoff > 0 })
+	b.Run(term, 40*time.Second, time.Second, func() bool { say("eu", true); return goal().Cutoff > 0 })
 	want("after us has baked", [3]bool{true, true, true})
 	if g := goal(); g.Cutoff != starling.CutoffAll || len(g.Ahead) != 0 {
 		t.Errorf("the last goal: %d %v", g.Cutoff, g.Ahead)
 	}
-	b.Run(term, 40*servertest.Second, servertest.Second, func() bool {
+	b.Run(term, 40*time.Second, time.Second, func() bool {
 		say("eu", true)
 		say("ap", true)
 		return b.Deployment("d1").Phase.Terminal()
@@ -106,13 +106,13 @@ func TestFreezeHoldsEveryStep(t *testing.T) {
 		s.Waves = []string{"50%", "100%"}
 		s.Freeze = []starling.Freeze{{Name: "release", From: from.Format(time.RFC3339), Until: from.Add(70 * time.Minute).Format(time.RFC3339)}}
 	})
-	b.Run(term, 5*time.Minute, 10*servertest.Second, func() bool { return false })
+	b.Run(term, 5*time.Minute, 10*time.Second, func() bool { return false })
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseStaging)
 	d, _ := b.Server.Replica.Deployment("d1")
 	if !slices.ContainsFunc(d.WaitsFor, func(s string) bool { return strings.HasPrefix(s, "frozen by release until ") }) {
 		t.Errorf("it waits for %q", d.WaitsFor)
 	}
-	b.Run(term, 6*time.Minute, 10*servertest.Second, func() bool { return b.Deployment("d1").Phase == starling.PhaseRollingOut })
+	b.Run(term, 6*time.Minute, 10*time.Second, func() bool { return b.Deployment("d1").Phase == starling.PhaseRollingOut })
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseRollingOut)
 }
 
@@ -143,7 +143,7 @@ func TestFreezeIsIgnoredByOrder(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.Report(term, "web", starling.MachineHealthy, machines(b)...)
-	b.Run(term, 10*servertest.Second, servertest.Second, func() bool { return b.Deployment("d1").Phase.Terminal() })
+	b.Run(term, 10*time.Second, time.Second, func() bool { return b.Deployment("d1").Phase.Terminal() })
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseSucceeded)
 }
 
@@ -154,19 +154,19 @@ func TestProgressDeadline(t *testing.T) {
 	term := rolling(t, b, func(s *starling.Strategy) { s.ProgressDeadline = starling.Duration(2 * time.Minute) })
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseRollingOut)
 	b.Report(term, "web", starling.MachineHealthy, "m0")
-	b.Run(term, 110*servertest.Second, 10*servertest.Second, func() bool { return false })
+	b.Run(term, 110*time.Second, 10*time.Second, func() bool { return false })
 	b.Report(term, "web", starling.MachineHealthy, "m1") // in time
 	b.Look(term)
 	began := b.Clock.Now()
 	flapping := false
-	b.Run(term, 10*time.Minute, 10*servertest.Second, func() bool {
+	b.Run(term, 10*time.Minute, 10*time.Second, func() bool {
 		flapping = !flapping
 		b.Members.Alive("m1", !flapping)
 		return b.Deployment("d1").Phase.Terminal()
 	})
 	d := b.Deployment("d1")
 	servertest.WantPhase(t, d, starling.PhaseFailed)
-	if took := b.Clock.Now().Sub(began); took < 2*time.Minute || took > 2*time.Minute+20*servertest.Second {
+	if took := b.Clock.Now().Sub(began); took < 2*time.Minute || took > 2*time.Minute+20*time.Second {
 		t.Errorf("it failed after %s", took)
 	}
 	if !strings.HasPrefix(d.Reason, "no machine made progress for 2m (progress_deadline) in phase rolling_out: ") || d.Fence == nil {
@@ -184,7 +184,7 @@ func TestProgressDeadlineStandsStillWhileHeld(t *testing.T) {
 		s.ProgressDeadline = starling.Duration(time.Minute)
 	})
 	b.Report(term, "web", starling.MachineHealthy, machines(b)...)
-	if b.Run(term, 9*time.Minute, 10*servertest.Second, func() bool { return b.Deployment("d1").Phase.Terminal() }) {
+	if b.Run(term, 9*time.Minute, 10*time.Second, func() bool { return b.Deployment("d1").Phase.Terminal() }) {
 		t.Fatalf("failed in its bake: %s", b.Deployment("d1").Reason)
 	}
 }
@@ -236,12 +236,12 @@ func TestPauseHoldsEverybody(t *testing.T) {
 	next := b.Elect()
 	b.Report(next, "web", starling.MachineHealthy, "m0", "m1", "m2", "m3")
 	servertest.Abroad(b, next, "eu", "ap")
-	b.Run(next, 30*servertest.Second, servertest.Second, func() bool { return false })
+	b.Run(next, 30*time.Second, time.Second, func() bool { return false })
 	still("all that the successor hears")
 	if d, err := b.Server.Deploy.Act(t.Context(), "ann", "d1", starling.ActionResume, starling.ActionOptions{}); err != nil || d.Hold != nil {
 		t.Fatalf("resumed: %+v, %v", d, err)
 	}
-	b.Run(next, 30*servertest.Second, servertest.Second, func() bool { g, _ := b.FSM.View().Goal("web"); return g != before })
+	b.Run(next, 30*time.Second, time.Second, func() bool { g, _ := b.FSM.View().Goal("web"); return g != before })
 	if now, _ := b.FSM.View().Goal("web"); now.Cutoff <= before.Cutoff {
 		t.Errorf("it does not go on: %+v", now)
 	}
@@ -297,7 +297,7 @@ func TestAbortFencesEverybody(t *testing.T) {
 			}
 			servertest.EveryCommand(t, b, 0)
 			b.Report(term, "web", starling.MachineHealthy, machines(b)...)
-			b.Run(term, 10*servertest.Second, servertest.Second, func() bool { return false })
+			b.Run(term, 10*time.Second, time.Second, func() bool { return false })
 			if now := goal(); now != before {
 				t.Errorf("after everything:\n%s\nbefore:\n%s", now, before)
 			}
@@ -344,7 +344,7 @@ func TestBrokenReleaseNeverBlocksTheFix(t *testing.T) {
 	for _, m := range machines(b) { // late words on the bad release
 		b.Say(term, starling.MachineReport{Node: m, App: "web", Generation: b.Deployment("d1").Generation, State: starling.MachineFailed, Reason: "crash loop"})
 	}
-	b.Run(term, 5*servertest.Second, servertest.Second, func() bool { return b.Deployment("d2").Phase == starling.PhaseStaging })
+	b.Run(term, 5*time.Second, time.Second, func() bool { return b.Deployment("d2").Phase == starling.PhaseStaging })
 	b.Report(term, "web", starling.MachineStaged, machines(b)...)
 	b.Look(term)
 	b.Report(term, "web", starling.MachineHealthy, machines(b)...)

@@ -56,7 +56,7 @@ func TestAnAppsStatusFollowsItsMachines(t *testing.T) {
 	}
 	b.Place(term, v2)
 	b.Report(term, "web", starling.MachineStaged, "m0", "m1")
-	b.Run(term, 5*servertest.Second, servertest.Second, func() bool { return b.Deployment("d2").Phase == starling.PhaseRollingOut })
+	b.Run(term, 5*time.Second, time.Second, func() bool { return b.Deployment("d2").Phase == starling.PhaseRollingOut })
 	b.Report(term, "web", starling.MachineHealthy, "m0")
 	want(starling.ConditionUpdating, 1)
 	if _, err := b.Server.Deploy.Act(t.Context(), "ann", "d2", starling.ActionAbort, starling.ActionOptions{}); err != nil {

@@ -180,3 +180,26 @@ func (b *Bench) CellReport(term *replica.Term, relay, cell string, alive []int, 
 	}
 	return res
 }
+
+// Ailing lets a machine speak for its cell, of which some are not well.
+func (f *CellFleet) Ailing(relay int, machines []int, ill map[int]string) {
+	f.T.Helper()
+	g := f.Goal()
+	tally := cell.NewTally("us")
+	var nodes []starling.Node
+	for _, i := range machines {
+		nodes = append(nodes, Node("us", fmt.Sprintf("m%d", i), starling.RoleMachine))
+	}
+	tally.SetMembers(nodes)
+	for _, i := range machines {
+		r := starling.MachineReport{Node: fmt.Sprintf("m%d", i), App: "web", Generation: g.Generation, State: starling.MachineHealthy}
+		if why := ill[i]; why != "" {
+			r.State, r.Reason, r.Ailing = starling.MachineActivating, why, true
+		}
+		if _, err := tally.Record(r, f.Clock.Now()); err != nil {
+			f.T.Fatal(err)
+		}
+	}
+	app, _ := tally.Count(g, f.Clock.Now())
+	f.CellReport(f.Term, fmt.Sprintf("m%d", relay), f.Tickets[relay].Cell, f.SlotsOf(machines...), app)
+}

@@ -11,3 +11,11 @@ var (
 	EUMachine = Node("eu", "m0", starling.RoleMachine)
 	EUWorker  = Node("eu", "w1", starling.RoleWorker)
 )
+
+func Names(nodes []starling.Node) []string {
+	var out []string
+	for _, n := range nodes {
+		out = append(out, n.Name)
+	}
+	return out
+}

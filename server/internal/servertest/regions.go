@@ -109,3 +109,20 @@ func EveryCommand(t *testing.T, b *Bench, lease uint64) {
 		t.Errorf("a cancelled deployment was leased: %+v", res.Deployment)
 	}
 }
+
+// Abroad records what another region says of the present goal.
+func (b *Bench) Abroad(t *replica.Term, region string, placed bool, c starling.Counts, stale ...uint64) {
+	b.T.Helper()
+	g, ok := b.FSM.View().Goal("web")
+	if !ok {
+		b.T.Fatal("no goal")
+	}
+	revision := g.Revision
+	if len(stale) > 0 {
+		revision -= stale[0]
+	}
+	t.State.HomeReports.Record(starling.RegionReport{
+		Region: region, App: "web", Generation: g.Generation, Revision: revision,
+		Placing: starling.Placing{Name: region, Placed: placed, ChunksDone: 3, ChunksTotal: 10}, Counts: c,
+	}, t.Now())
+}

@@ -2,8 +2,6 @@ package servertest
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -11,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server"
@@ -21,42 +18,10 @@ import (
 	"github.com/starlingdeploy/starling/server/sinks"
 )
 
-// Ailing lets a machine speak for its cell, of which some are not well.
-func (f *CellFleet) Ailing(relay int, machines []int, ill map[int]string) {
-	f.T.Helper()
-	g := f.Goal()
-	tally := cell.NewTally("us")
-	var nodes []starling.Node
-	for _, i := range machines {
-		nodes = append(nodes, Node("us", fmt.Sprintf("m%d", i), starling.RoleMachine))
-	}
-	tally.SetMembers(nodes)
-	for _, i := range machines {
-		r := starling.MachineReport{Node: fmt.Sprintf("m%d", i), App: "web", Generation: g.Generation, State: starling.MachineHealthy}
-		if why := ill[i]; why != "" {
-			r.State, r.Reason, r.Ailing = starling.MachineActivating, why, true
-		}
-		if _, err := tally.Record(r, f.Clock.Now()); err != nil {
-			f.T.Fatal(err)
-		}
-	}
-	app, _ := tally.Count(g, f.Clock.Now())
-	f.CellReport(f.Term, fmt.Sprintf("m%d", relay), f.Tickets[relay].Cell, f.SlotsOf(machines...), app)
-}
-
-const Second = time.Second
-
 // OneRegion is a bench with a cache, a worker and machines.
 func OneRegion(t testing.TB, machines int) *Bench {
 	nodes := append(MachineNodes("us", machines), Node("us", "c1", starling.RoleCache), Node("us", "w1", starling.RoleWorker))
 	return NewBench(t, "us", nil, nodes...)
-}
-
-func WantPhase(t testing.TB, d *starling.Deployment, p starling.Phase) {
-	t.Helper()
-	if d.Phase != p {
-		t.Fatalf("deployment %s is %s (%s), want %s", d.ID, d.Phase, d.Reason, p)
-	}
 }
 
 // ToStaging brings a fresh deployment of one artifact to staging.
@@ -68,19 +33,11 @@ func ToStaging(t testing.TB, b *Bench, change func(*starling.App), regions ...st
 	term := b.Elect()
 	b.Look(term)
 	b.Place(term, art)
-	ok := b.Run(term, 5*Second, 100*time.Millisecond, func() bool { return b.Deployment("d1").Phase == starling.PhaseStaging })
+	ok := b.Run(term, 5*time.Second, 100*time.Millisecond, func() bool { return b.Deployment("d1").Phase == starling.PhaseStaging })
 	if !ok && len(regions) == 0 {
 		t.Fatalf("not staging: %+v", b.Deployment("d1"))
 	}
 	return term
-}
-
-func Names(nodes []starling.Node) []string {
-	var out []string
-	for _, n := range nodes {
-		out = append(out, n.Name)
-	}
-	return out
 }
 
 // Past submits and cancels deployments of two apps in turn, with their IDs as idempotency
@@ -101,15 +58,6 @@ func (b *Bench) Past(n int) (ids []string, records map[string]string) {
 		records[d.ID] = Text(b.T, d)
 	}
 	return ids, records
-}
-
-func Text(t testing.TB, v any) string {
-	t.Helper()
-	b, err := json.Marshal(v)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(b)
 }
 
 // Tidy archives and drops until there is nothing to do, and returns how many steps it took.
@@ -195,48 +143,13 @@ func (b *Bench) RollOut(t *replica.Term, id string, machines ...string) {
 	b.T.Helper()
 	b.Look(t)
 	b.Place(t, b.Deployment(id).Artifact)
-	b.Run(t, 5*Second, Second, func() bool { return b.Deployment(id).Phase == starling.PhaseStaging })
+	b.Run(t, 5*time.Second, time.Second, func() bool { return b.Deployment(id).Phase == starling.PhaseStaging })
 	b.Report(t, "web", starling.MachineStaged, machines...)
 	b.Look(t)
-	b.Clock.Advance(Second)
+	b.Clock.Advance(time.Second)
 	b.Report(t, "web", starling.MachineHealthy, machines...)
-	b.Run(t, 5*Second, Second, func() bool { return b.Deployment(id).Phase.Terminal() })
+	b.Run(t, 5*time.Second, time.Second, func() bool { return b.Deployment(id).Phase.Terminal() })
 	WantPhase(b.T, b.Deployment(id), starling.PhaseSucceeded)
-}
-
-// Abroad records what another region says of the present goal.
-func (b *Bench) Abroad(t *replica.Term, region string, placed bool, c starling.Counts, stale ...uint64) {
-	b.T.Helper()
-	g, ok := b.FSM.View().Goal("web")
-	if !ok {
-		b.T.Fatal("no goal")
-	}
-	revision := g.Revision
-	if len(stale) > 0 {
-		revision -= stale[0]
-	}
-	t.State.HomeReports.Record(starling.RegionReport{
-		Region: region, App: "web", Generation: g.Generation, Revision: revision,
-		Placing: starling.Placing{Name: region, Placed: placed, ChunksDone: 3, ChunksTotal: 10}, Counts: c,
-	}, t.Now())
-}
-
-// ReusedKeyOf reports whether err says that a deployment has the idempotency key.
-func ReusedKeyOf(err error, id string) bool {
-	var e *starling.ReusedKeyError
-	return errors.As(err, &e) && e.Deployment == id && strings.Contains(err.Error(), id) && starling.IsInvalid(err)
-}
-
-// WantScope compares a deployment's own, leaving and excluded regions.
-func WantScope(t *testing.T, d *starling.Deployment, want string) {
-	t.Helper()
-	var own []string
-	for _, p := range d.Regions {
-		own = append(own, p.Name)
-	}
-	if got := fmt.Sprint(own, d.LeavingRegions, d.ExcludedRegions); got != want {
-		t.Errorf("regions %s, want %s", got, want)
-	}
 }
 
 func (b *Bench) SetWebSecret(name, value string) {
@@ -257,13 +170,4 @@ func SealedWith(letters ...string) seal.Keys {
 		keys = append(keys, []byte(strings.Repeat(c, seal.SecretBytes)))
 	}
 	return func(string) ([][]byte, error) { return keys, nil }
-}
-
-func Contains(t testing.TB, text string, parts ...string) {
-	t.Helper()
-	for _, p := range parts {
-		if !strings.Contains(text, p) {
-			t.Errorf("%q does not say %q", text, p)
-		}
-	}
 }
