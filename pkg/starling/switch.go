@@ -250,7 +250,11 @@ func (d *DeploySpec) validateSwitch() error {
 }
 
 func (d *DeploySpec) validateProxy() error {
-	if err := d.ProxyProtocolOf("").validate(); err != nil {
+	p := d.ProxyProtocolOf("")
+	if len(d.Processes) > 0 && d.Proxy != nil && d.Proxy.Protocol == "" && !p.ProxyProtocol {
+		p.Protocol = ProxyHTTP // each process's check decides, and each process is validated too
+	}
+	if err := p.validate(); err != nil {
 		return err
 	}
 	if h := d.Health; h != nil && len(h.Exec) == 0 && !d.ChecksOwnPort() {
