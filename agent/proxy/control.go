@@ -45,6 +45,8 @@ type Routes struct {
 	AcceptProxyProtocol bool `json:"accept_proxy_protocol,omitempty"`
 	// BufferBytes, if positive, is the largest HTTP/1 request body, and each is received before the app is involved.
 	BufferBytes int64 `json:"buffer_bytes,omitempty"`
+	// Normalize rewrites HTTP/1 headers as the proxy of release df3a4fba did, for apps that may rely on that.
+	Normalize bool `json:"normalize,omitempty"`
 }
 
 // request has at most one field set. An empty one only asks for the Status.

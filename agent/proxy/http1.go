@@ -109,6 +109,9 @@ func (x *exchange) prepare() error {
 	if x.request, f = parseRequest(head, x.forwarding(), bufferBytes > 0); f != nil {
 		return f
 	}
+	if x.pool.currentRoutes().Normalize {
+		x.request.head = normalizeRequest(x.request.head, x.request.method)
+	}
 	if bufferBytes > 0 && !x.request.body.done() {
 		x.spool = &spool{limit: bufferBytes, disk: &x.server.spooled}
 		if err := x.bufferBody(); err != nil {

@@ -223,6 +223,9 @@ func (x *exchange) finalHead(app *upstream) ([]byte, *upstream, error) {
 		}
 		if !response.interim {
 			x.response = response
+			if x.pool.currentRoutes().Normalize {
+				head = normalizeResponse(head, time.Now())
+			}
 			return head, app, nil
 		}
 		if _, err := x.Write(head); err != nil {

@@ -113,6 +113,7 @@ func routesOf(p *driver.Part, port string) proxy.Routes {
 	return proxy.Routes{
 		Protocol: how.Protocol, ProxyProtocol: how.ProxyProtocol,
 		Trusted: trusted, AcceptProxyProtocol: how.AcceptProxyProtocol, BufferBytes: how.BufferBytes(),
+		Normalize: p.Goal.Deploy.EffectiveDefaults() < starling.Defaults4,
 	}
 }
 
