@@ -258,6 +258,10 @@ func FuzzRequestFraming(f *testing.F) {
 		}
 		r, refused := parseRequest(head, forwarding{client: netip.IPv6Loopback()}, false)
 		parseResponse(head, r)
+		normalizeResponse(head, time.Time{})
+		if refused == nil && len(sent)%2 == 0 {
+			r.head = normalizeRequest(r.head, r.method)
+		}
 		var forwarded bytes.Buffer
 		if refused != nil || copyBody(&forwarded, client, r.head, &r.body) != nil {
 			return

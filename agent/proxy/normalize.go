@@ -3,9 +3,12 @@ package proxy
 import (
 	"net/http"
 	"net/textproto"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
+
+	"golang.org/x/net/http/httpguts"
 )
 
 // hopHeaders are removed from normalized messages. Connection and Upgrade stay, because the proxy passes their effect on.
@@ -13,12 +16,32 @@ var hopHeaders = []string{"keep-alive", "proxy-authenticate", "proxy-authorizati
 
 // normalizeRequest rewrites a valid head for Routes.Normalize.
 func normalizeRequest(head []byte, method string) []byte {
-	out, has := normalizeFields(head)
+	out, has := normalizeFields(normalizeTarget(head, method))
 	if !has["host"] {
 		out = append(out, "Host: backend\r\n"...)
 	}
 	if !has["content-length"] && !has["transfer-encoding"] && slices.Contains([]string{"POST", "PUT", "PATCH"}, method) {
 		out = append(out, "Content-Length: 0\r\n"...)
+	}
+	return append(out, "\r\n"...)
+}
+
+// normalizeTarget percent-encodes a request's path, and moves the host of an absolute target into the Host header.
+func normalizeTarget(head []byte, method string) []byte {
+	first, fields := splitHead(head)
+	end := strings.LastIndexByte(first, ' ')
+	u, err := url.ParseRequestURI(first[len(method)+1 : end])
+	if err != nil || method == "CONNECT" || u.Opaque != "" || !httpguts.ValidHostHeader(u.Host) {
+		return head
+	}
+	out := appendLines(nil, method+" "+u.RequestURI()+first[end:])
+	if u.Host != "" {
+		out = appendLines(out, "Host: "+u.Host)
+	}
+	for h := range fields {
+		if h.name != "host" || u.Host == "" {
+			out = append(out, h.raw...)
+		}
 	}
 	return append(out, "\r\n"...)
 }
@@ -36,14 +59,16 @@ func normalizeResponse(head []byte, now time.Time) []byte {
 func normalizeFields(head []byte) (out []byte, has map[string]bool) {
 	first, fields := splitHead(head)
 	var f framing
+	var noCache bool
 	for h := range fields {
 		f.add(h)
+		noCache = noCache || h.name == "pragma" && h.value == "no-cache"
 	}
 	out, has = appendLines(nil, first), map[string]bool{}
 	for h := range fields {
 		redundant := h.name == "content-length" && !f.conflicting && (has[h.name] || f.hasCoding && !strings.HasPrefix(first, "HTTP/1.0"))
 		name, _, isHeader := strings.Cut(h.raw, ":")
-		if redundant || !isHeader || slices.Contains(hopHeaders, h.name) {
+		if redundant || !isHeader || slices.Contains(hopHeaders, h.name) || h.name == "te" && !hasToken(h.value, "trailers") {
 			continue
 		}
 		has[h.name] = true
@@ -52,6 +77,9 @@ func normalizeFields(head []byte) (out []byte, has map[string]bool) {
 			out = append(append(out, ' '), textproto.TrimString(line)...)
 		}
 		out = append(out, "\r\n"...)
+	}
+	if noCache && !has["cache-control"] {
+		out = appendLines(out, "Cache-Control: no-cache")
 	}
 	return out, has
 }

@@ -19,7 +19,7 @@ import (
 // The proxy of release df3a4fba was an httputil.ReverseProxy, which is therefore the reference.
 func TestNormalizedHeadersAreThoseOfTheEarlierProxy(t *testing.T) {
 	headers := func(in *bufio.Reader) (lines []string) {
-		must(in.ReadString('\n'))
+		lines = strings.Fields(must(in.ReadString('\n')))[1:2] // the target or the status
 		for line := ""; line != "\r\n"; {
 			if line = must(in.ReadString('\n')); strings.HasPrefix(line, "Date: ") {
 				line = "Date"
@@ -37,6 +37,9 @@ func TestNormalizedHeadersAreThoseOfTheEarlierProxy(t *testing.T) {
 		"length and chunks":   {"GET / HTTP/1.1\r\nHost: a\r\n", "Content-Length: 2\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n0\r\n\r\n"},
 		"hop-by-hop":          {"GET / HTTP/1.1\r\nHost: a\r\nProxy-Authorization: x\r\n", "Keep-Alive: timeout=2\r\nContent-Length: 0\r\n\r\n"},
 		"line ends and folds": {"GET / HTTP/1.1\r\nHost: a\r\nX-A: b\r\n\tc\r\n", "X-A: b\n c\nContent-Length: 0\n\n"},
+		"raw path":            {"GET /a\"b/{é}//c?x=%7e HTTP/1.1\r\nHost: a\r\n", "Content-Length: 0\r\n\r\n"},
+		"absolute target":     {"GET http://b/a%2Fb HTTP/1.1\r\nHost: a\r\n", "Content-Length: 0\r\n\r\n"},
+		"pragma and TE":       {"GET / HTTP/1.1\r\nHost: a\r\nPragma: no-cache\r\nTE: gzip\r\n", "Pragma: no-cache\r\nContent-Length: 0\r\n\r\n"},
 		"no host":             {"GET / HTTP/1.0\r\n", "Content-Length: 0\r\n\r\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
