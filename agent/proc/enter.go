@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/agent/sockets"
+	"github.com/starlingdeploy/starling/internal/fsutil"
 )
 
 // During a switch, two releases of an app listen on one port. That requires SO_REUSEPORT, which few programs set. So the
@@ -245,7 +246,10 @@ func startEntered(cmd *exec.Cmd, by *Entrance, a enterOptions, hold func(pid int
 	rights := make([]byte, unix.CmsgSpace(4))
 	var n int
 	if err == nil {
-		_, n, _, _, err = unix.Recvmsg(pair[0], make([]byte, 1), rights, unix.MSG_CMSG_CLOEXEC)
+		err = fsutil.IgnoringEINTR(func() (err error) { // with a timeout, the kernel does not restart the call
+			_, n, _, _, err = unix.Recvmsg(pair[0], make([]byte, 1), rights, unix.MSG_CMSG_CLOEXEC)
+			return err
+		})
 	}
 	if err == nil {
 		if fd, ok := PassedFD(rights[:n]); ok {
@@ -255,7 +259,10 @@ func startEntered(cmd *exec.Cmd, by *Entrance, a enterOptions, hold func(pid int
 	}
 	failed := make([]byte, 4)
 	if err == nil {
-		n, err = unix.Read(pair[0], failed) // end of file after a successful exec
+		err = fsutil.IgnoringEINTR(func() (err error) {
+			n, err = unix.Read(pair[0], failed) // end of file after a successful exec
+			return err
+		})
 	}
 	if err == nil && n == 4 {
 		err = &fs.PathError{Op: "fork/exec", Path: file, Err: unix.Errno(binary.NativeEndian.Uint32(failed))}
