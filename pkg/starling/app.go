@@ -37,6 +37,8 @@ type App struct {
 	Epoch    uint64 `json:"epoch,omitempty"` // grows whenever the home moves; 0 reads as 1
 	Line     string `json:"line,omitempty"`  // region among whose apps it counts when regions vote; empty: Home
 	Revision uint64 `json:"revision"`        // Raft index of the last change, in the home
+	// ID is assigned by the server that creates the app, and is never used again. Apps of earlier releases have none.
+	ID string `json:"id,omitempty"`
 	// DeletedAt is when the app before it that had its name was deleted: what is older is not this one's. Deleted marks
 	// the record that servers keep of one that was, without its spec.
 	DeletedAt time.Time  `json:"deleted_at,omitzero"`
