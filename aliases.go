@@ -318,6 +318,12 @@ func CheckName(field, s string) error { return starling.CheckName(field, s) }
 // CheckSHA refuses anything that is not a full git object name.
 func CheckSHA(s string) error { return starling.CheckSHA(s) }
 
+// Lineage records which app a goal belongs to, and the last deletions of apps with that name. Its generations keep
+// their original values when a takeover or restore renumbers the goal.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Lineage] for its definition and methods.
+type Lineage = starling.Lineage
+
 // Event types for access rules and approvals.
 const (
 	EventRulesApplied         = starling.EventRulesApplied         // Detail: which rules were applied, by whom, and in which region
@@ -1420,6 +1426,8 @@ const (
 	OrderStop    Order = starling.OrderStop    // stop the app on all machines
 	OrderStart   Order = starling.OrderStart   // undo a stop
 	OrderDelete  Order = starling.OrderDelete  // stop the app on all machines, then delete it
+	// OrderCatchUp runs the region hooks that a region missed while it was away. Only servers submit it.
+	OrderCatchUp Order = starling.OrderCatchUp
 )
 
 // StoppedTargets is the selector of a stopped app. It matches no machine in any version of Starling, because no name

@@ -110,6 +110,7 @@ var floors = map[string]int{
 // agentFloors orders the agent's own packages, which share its floor.
 var agentFloors = map[string]int{
 	"agent/fault":            1,
+	"agent/catchup":          1,
 	"agent/applog":           1,
 	"agent/sockets":          1,
 	"agent/internal/testapp": 1,

@@ -293,6 +293,9 @@ func (a *Agent) steerSwarm() {
 	for _, name := range slices.Sorted(maps.Keys(a.apps)) {
 		p := a.apps[name]
 		g := p.rec.Goal
+		if p.broken == nil && p.lacksBaseline() {
+			wanted[p.baseline.want] = true
+		}
 		if p.broken != nil || g == nil || !g.Stage.AtLeast(starling.StageFetch) || p.wanted().IsZero() {
 			continue
 		}

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -37,6 +38,7 @@ type app struct {
 	pausing   bool  // later is under way
 	op        *operation
 	revert    *replacedRevert
+	baseline  baseline
 	download  *download
 	releases  map[starling.Digest]*release // complete ones
 	removing  map[starling.Digest]bool     // being removed from disk
@@ -64,7 +66,7 @@ func (p *app) accept(g *starling.Goal) {
 	if !g.Supersedes(old) {
 		return
 	}
-	if old != nil && g.Generation == old.Generation && g.Artifact != old.Artifact {
+	if old != nil && g.Generation == old.Generation && g.Artifact != old.Artifact && !g.Deleted {
 		p.log.Error("ignoring a goal whose artifact changed within a generation",
 			"generation", g.Generation.String(), "artifact", g.Artifact.Short(), "before", old.Artifact.Short())
 		return
@@ -169,6 +171,9 @@ func (p *app) reconcile() {
 func (p *app) steerDownload() {
 	g, want := p.rec.Goal, p.wanted()
 	need := !want.IsZero() && g.Stage.AtLeast(starling.StageFetch) && !p.failed() && !p.rec.holds(want)
+	if !need && p.lacksBaseline() { // after the goal's artifact, so that it never delays a deployment
+		g, want, need = p.baseline.goal, p.baseline.want, true
+	}
 	if d := p.download; d != nil {
 		if !need || d.artifact != want {
 			d.end() // comes back when it has ended
@@ -195,6 +200,9 @@ func (p *app) steerRun() {
 		p.startWithdrawal(g)
 	case p.supersedesUnstarted() && p.rec.holds(want):
 		p.startActivation(g)
+	case p.behind() && !p.lacksBaseline() && !p.revertPending() && !p.comesBack() && p.saved == p.version &&
+		(p.resumed || errors.Is(p.unresumed, driver.ErrNotRunning)):
+		p.switchToBaseline()
 	case !p.resumed:
 		if !p.pausing {
 			p.operate(nil, func(ctx context.Context, _ standing) outcome { return p.ops.restore(ctx, running, since) })
@@ -203,21 +211,26 @@ func (p *app) steerRun() {
 		p.rec.Running, p.rec.Stood, p.resumed = p.rec.Stood.Running, nil, false
 		p.changedRecord()
 		p.steerRun()
-	case p.revert != nil && p.revertApplies(p.revert.goal) && p.saved == p.version:
+	case p.revertPending() && p.saved == p.version:
 		p.applyReplacedRevert()
+		p.steerRun()
 	case !p.due() || p.saved < p.version: // no step before the goal that asks for it is on disk
 	case want.IsZero():
 		p.startWithdrawal(g)
 	case running != nil && running.Generation == g.Generation:
 	case p.rec.adoptable(g) && p.ails() == "":
 		p.log.Info("the goal's release is already running", "generation", g.Generation.String())
-		if p.now.goal, p.rec.Running = g, g; since.IsZero() {
-			p.rec.Since = running.Generation
-		}
-		p.changedRecord()
+		p.adopt(g)
 	case p.rec.holds(want):
 		p.startActivation(g)
 	}
+}
+
+// adopt records that the running release is that of g.
+func (p *app) adopt(g *starling.Goal) {
+	p.rec.Since = cmp.Or(p.rec.Since, p.rec.Running.Generation)
+	p.now.goal, p.rec.Running = g, g
+	p.changedRecord()
 }
 
 // supersedesUnstarted reports whether a newer goal is due while the recorded release could not be started. That goal

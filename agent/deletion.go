@@ -1,12 +1,69 @@
 package agent
 
 import (
+	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/agent/catchup"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
+
+// dataSinceName is the file that holds the generation of the deletion that left an app's data behind.
+const dataSinceName = "deleted.json"
+
+// deleteFirst starts the deletion that an offered goal is or follows, and reports whether there is one.
+func (a *Agent) deleteFirst(offered *starling.Goal) bool {
+	var last *starling.Goal
+	var since starling.Generation
+	if p := a.apps[offered.App]; p != nil {
+		last = p.rec.Goal
+	}
+	if last == nil && !offered.Lineage.Wiped.IsZero() {
+		var err error
+		if since, err = appDir(filepath.Join(a.conf.DataDir, appsDir, offered.App)).dataSince(); err != nil {
+			a.log.Warn("cannot tell the age of a deleted app's data; keeping it", "app", offered.App, "error", err)
+		}
+	}
+	g := catchup.Deletion(offered, last, since)
+	if g == nil {
+		return false
+	}
+	p := a.app(g.App)
+	if p.learn(g); p.rec.Goal != nil && p.failed() && !offered.Deleted {
+		p.reportFailed(offered, fmt.Errorf("cannot stop the deleted app of the same name: %s", p.rec.Failed.Reason))
+	}
+	return true
+}
+
+// dataSince returns the deletion that left data in the directory, or zero.
+func (d appDir) dataSince() (since starling.Generation, err error) {
+	b, err := os.ReadFile(d.join(dataSinceName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return since, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(b, &since)
+	}
+	return since, err
+}
+
+// markData records the deletion that leaves data in the directory, if there is any.
+func (d appDir) markData(deletion starling.Generation) error {
+	if left, err := os.ReadDir(d.data()); errors.Is(err, fs.ErrNotExist) || err == nil && len(left) == 0 {
+		return nil
+	}
+	b, err := json.Marshal(deletion)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(d.join(dataSinceName), b, 0o600)
+}
 
 // clearAway removes a deleted app's files, once it has stopped and its releases are gone. The data directory is removed
 // only if the goal sets Wipe.
@@ -16,13 +73,13 @@ func (p *app) clearAway() {
 		return
 	}
 	p.cleared = true
-	wipe := p.rec.Goal.Wipe
-	p.a.run.work(func() { p.a.run.post(appRemoved{p: p, err: errors.Join(p.ops.out.Close(), p.dir.clear(wipe))}) })
+	g := p.rec.Goal
+	p.a.run.work(func() { p.a.run.post(appRemoved{p: p, goal: g, err: errors.Join(p.ops.out.Close(), p.dir.clear(g))}) })
 }
 
-// clear removes an app's directory, but keeps its data unless wipe is set. The record is removed last, so that an
+// clear removes an app's directory, but keeps its data unless the goal sets Wipe. The record is removed last, so that an
 // interrupted removal is retried.
-func (d appDir) clear(wipe bool) error {
+func (d appDir) clear(g *starling.Goal) error {
 	all, err := os.ReadDir(string(d))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -31,14 +88,14 @@ func (d appDir) clear(wipe bool) error {
 		switch e.Name() {
 		case recordName:
 		case dataName:
-			if wipe {
+			if g.Wipe {
 				err = errors.Join(err, removeData(d.data()))
 			}
 		default:
 			err = errors.Join(err, removeTree(d.join(e.Name())))
 		}
 	}
-	if err != nil {
+	if err = errors.Join(err, d.markData(g.Generation)); err != nil {
 		return err
 	}
 	if err := os.Remove(d.join(recordName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -63,8 +120,9 @@ func removeData(dir string) error {
 // appRemoved carries the result of clearAway.
 type appRemoved struct {
 	light
-	p   *app
-	err error
+	p    *app
+	goal *starling.Goal
+	err  error
 }
 
 func (e appRemoved) owner() *app { return e.p }
@@ -76,12 +134,15 @@ func (e appRemoved) apply() {
 		p.log.Error("cannot clean up after the deleted app; retrying", "error", e.err)
 		p.cleared = false
 		p.later()
-	case p.rec.Goal.Deleted:
+	case p.rec.Goal == e.goal:
 		p.log.Info("the app was deleted", "with_its_data", p.rec.Goal.Wipe)
 		p.a.reports.drop(p.name)
 		p.a.drivers.Delete(p.name)
 		delete(p.a.apps, p.name) // p.cleared keeps p inactive
-	default: // a new app with this name was created meanwhile
+		if p.a.learned != nil {  // a new app may be waiting for the name
+			p.a.learned.apply()
+		}
+	default: // a newer goal has arrived meanwhile
 		p.cleared = false
 		p.changedRecord()
 		p.reconcile()

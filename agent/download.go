@@ -115,9 +115,7 @@ func (d *download) fail(err error) {
 		d.closed()
 		return
 	}
-	if d.app.wanted() == d.artifact {
-		d.app.fail(err) // first, or it would begin anew
-	}
+	d.app.failDownload(d.artifact, err) // first, or it would begin anew
 	d.end()
 }
 
@@ -336,7 +334,9 @@ func (a *Agent) startDownload(p *app, g *starling.Goal) *download {
 		unpack:   func(ctx context.Context) error { return p.ops.unpackImage(ctx, g) },
 		progress: p.publish, stats: a.ledger.open(&a.conf.Node, a.meter, g.Artifact),
 	}
-	p.stats = d.stats
+	if g == p.rec.Goal {
+		p.stats = d.stats
+	}
 	d.complete = func() {
 		d.log.Info("artifact complete", "cache_bytes", d.bytes.CacheOut, "peer_bytes", d.bytes.Peer, "local_bytes", d.bytes.Local)
 		if p.rec.release(d.artifact) == nil {

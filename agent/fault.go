@@ -72,7 +72,7 @@ func (p *app) learn(g *starling.Goal) {
 		}
 		p.broken = nil
 	}
-	if err := fault.Catch(func() { p.accept(g) }); err != nil {
+	if err := fault.Catch(func() { p.accept(g); p.noteBaseline(g) }); err != nil {
 		fault.Log(p.log, err)
 		p.breakDown(g, err)
 		return

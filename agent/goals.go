@@ -78,16 +78,20 @@ func (e goalsLearned) apply() {
 			e.a.log.Error("ignoring a goal with an invalid name")
 			continue
 		}
+		if e.a.deleteFirst(g) {
+			continue
+		}
 		p := e.a.apps[g.App]
 		if p == nil {
-			sel, err := starling.StoredSelector(g.Deploy.Targets)
-			if err != nil || e.drained || e.cordoned || !sel.Matches(e.a.node()) {
+			if e.drained || e.cordoned || !e.a.targeted(g) && !e.a.targeted(g.Baseline) {
 				continue // not for this machine, and never was
 			}
 			p = e.a.app(g.App)
 		}
 		if !e.cordons(p) || g.Artifact.IsZero() || g.Stopped() && g.Stage.AtLeast(starling.StageActivate) { // an app is stopped or deleted here too
 			p.learn(g)
+		} else {
+			p.baseline.goal = nil
 		}
 	}
 }

@@ -29,6 +29,8 @@ func (p *app) revertApplies(old *starling.Goal) bool {
 	return old.IsRevert() && old.Artifact == p.rec.Goal.Previous && !p.due() && !p.rec.Drained
 }
 
+func (p *app) revertPending() bool { return p.revert != nil && p.revertApplies(p.revert.goal) }
+
 // replacedRevert is a revert that a newer goal replaced, possibly before it was applied.
 type replacedRevert struct {
 	goal *starling.Goal

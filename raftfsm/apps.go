@@ -65,6 +65,9 @@ func (t *tx) appApply(p *AppApply) (Result, error) {
 	if old != nil {
 		a.Epoch, a.Line, a.DeletedAt, a.Upkeep = old.rec.Epoch, old.rec.Line, old.rec.DeletedAt, old.rec.Upkeep
 	}
+	if a.Displaced, a.Stub = "", false; !isNew {
+		a.ID = old.rec.ID
+	}
 	a.Revision = t.index
 	put(t, tableApps, old, &row[starling.App]{rec: &a, mod: t.index})
 	t.emit(starling.Event{Type: starling.EventAppApplied, App: a.Name})

@@ -135,6 +135,7 @@ type Submit struct {
 	RollbackTo     uint64          `json:"rollback_to,omitempty"` // generation sequence; 0: the previous release
 	Stepwise       bool            `json:"stepwise,omitempty"`    // a rollback by the rules of rollback.go
 	Preempt        bool            `json:"preempt,omitempty"`     // a rollback that starts at once; see preempt.go
+	StopNow        bool            `json:"stop_now,omitempty"`    // the same for a stop
 	Priority       int             `json:"priority,omitempty"`
 	IdempotencyKey string          `json:"idempotency_key,omitempty"`
 	Regions        []string        `json:"regions"`

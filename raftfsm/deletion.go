@@ -56,15 +56,17 @@ func (t *tx) deleteAtOnce(d *starling.Deployment) *starling.Deployment {
 func (t *tx) bury(d *starling.Deployment) {
 	old := get[starling.App](t.reader, tableApps, byID, strKey(d.App))
 	put(t, tableApps, old, &row[starling.App]{mod: t.index, rec: &starling.App{
-		Name: d.App, Home: t.region, Epoch: old.rec.Epoch, Line: old.rec.Line, Revision: t.index, DeletedAt: t.now, Deleted: true,
+		Name: d.App, ID: old.rec.ID, Home: t.region, Epoch: old.rec.Epoch, Line: old.rec.Line, Revision: t.index, DeletedAt: t.now, Deleted: true,
 		Upkeep: old.rec.Upkeep, // otherwise deleting and recreating an app would remove its quota
 	}})
 	if g := get[starling.Goal](t.reader, tableGoals, byID, strKey(d.App)); g != nil {
-		put(t, tableGoals, g, &row[starling.Goal]{mod: t.index, rec: &starling.Goal{
-			App: d.App, Home: t.region, Generation: g.rec.Generation.Next(), Revision: 1, Deployment: d.ID, Origin: t.region,
-			Deploy: starling.DeploySpec{Targets: starling.StoppedTargets}, Stage: starling.StageActivate, Cutoff: starling.CutoffAll,
-			Priority: starling.MaxPriority, Deleted: true, Wipe: d.Wipe,
-		}})
+		next := t.emptyGoal(d.App, g.rec.Generation.Next())
+		next.Deployment, next.Deleted, next.Wipe = d.ID, true, d.Wipe
+		next.Lineage = starling.Lineage{AppID: old.rec.ID, Deleted: next.Generation, Wiped: g.rec.Lineage.Wiped}
+		if d.Wipe {
+			next.Lineage.Wiped = next.Generation
+		}
+		put(t, tableGoals, g, &row[starling.Goal]{mod: t.index, rec: next})
 	}
 	t.forgetReleases(d.App)
 	t.forgetSecrets(d.App)
@@ -117,4 +119,12 @@ func (t *tx) deletedBy(p *Submit) *starling.Deployment {
 func (r reader) outlived(app string, at time.Time) bool {
 	a := get[starling.App](r, tableApps, byID, strKey(app))
 	return a != nil && at.Before(a.rec.DeletedAt)
+}
+
+// emptyGoal returns a goal by which no machine runs the app.
+func (r reader) emptyGoal(app string, generation starling.Generation) *starling.Goal {
+	return &starling.Goal{
+		App: app, Home: r.region, Generation: generation, Revision: 1, Origin: r.region, Priority: starling.MaxPriority,
+		Deploy: starling.DeploySpec{Targets: starling.StoppedTargets}, Stage: starling.StageActivate, Cutoff: starling.CutoffAll,
+	}
 }

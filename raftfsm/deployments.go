@@ -12,6 +12,7 @@ func (t *tx) submit(p *Submit) (Result, error) {
 	if err := p.check(); err != nil {
 		return Result{}, err
 	}
+	p.Preempt = p.Preempt || p.StopNow && p.Order == starling.OrderStop
 	app, err := t.app(p.App)
 	if err != nil {
 		if d := t.deletedBy(p); d != nil {
@@ -75,6 +76,7 @@ func (t *tx) submit(p *Submit) (Result, error) {
 		return Result{}, err
 	}
 	inheritDefaults(d, app)
+	t.skipLost(d, p.Regions)
 	if t.meta.Level >= LevelScope {
 		t.scope(d)
 	}

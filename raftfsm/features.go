@@ -71,6 +71,8 @@ const (
 	// DeploySpec.RecordedDefaults needs no level, so that recording it does not prevent a downgrade. No transition depends
 	// on it, and if an older server drops it, the next leader records it again.
 	LevelDefaults = 6
+	// LevelConvergence covers skipped regions, their missed hooks, repairs between regions, and stops that preempt.
+	LevelConvergence = 6
 	// LevelRegionRemoval covers removing a region.
 	LevelRegionRemoval = 6
 	// LevelReplacement covers MachineRemove.Replaced.
@@ -171,6 +173,11 @@ var features = []feature{
 	{"self-upgrade", LevelUpgrade, inSpecs(func(s *starling.DeploySpec) bool { return s.Upgrade })},
 
 	{"level 6 settings", LevelDefaults, inSpecs((*starling.DeploySpec).UsesLevel6Settings)},
+	{"preempting stop", LevelConvergence, inPayload(func(p Submit) bool { return p.StopNow })},
+	{"skipped regions", LevelConvergence, anyOf(
+		inDeployments(func(d *starling.Deployment) bool { return len(d.SkippedRegions) > 0 }),
+		inReleases(func(r *starling.Release) bool { return len(r.MissedHooks) > 0 }),
+	)},
 	{"replaced machine", LevelReplacement, inPayload(func(p MachineRemove) bool { return p.Replaced })},
 }
 

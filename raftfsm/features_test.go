@@ -82,6 +82,11 @@ var emptyPayloads = map[Type]any{
 	TypeHookBegin:         HookBegin{},
 	TypeHookLease:         HookLease{},
 	TypeHookRequeue:       HookRequeue{},
+	TypeRegionAbsent:      RegionAbsent{},
+	TypeRegionSkip:        RegionSkip{},
+	TypeCatchUpBegin:      CatchUpBegin{},
+	TypeCatchUpEnd:        CatchUpEnd{},
+	TypeRepair:            starling.Differences{},
 	TypeHookDrop:          HookDrop{},
 	TypeHookEnd:           HookEnd{},
 	TypeLogStored:         LogStored{},
@@ -135,7 +140,7 @@ func fieldEdits(typ reflect.Type, field string) (edits []fieldEdit) {
 		}
 	case kind == reflect.Struct:
 		for i := range typ.NumField() {
-			if f := typ.Field(i); f.IsExported() {
+			if f := typ.Field(i); f.IsExported() && f.Type != reflect.PointerTo(typ) {
 				descend("."+f.Name, fieldEdits(f.Type, f.Name), func(v reflect.Value) reflect.Value { return v.Field(i) })
 			}
 		}

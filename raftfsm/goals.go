@@ -28,7 +28,9 @@ func (t *tx) replicate(d *starling.Deployment) error {
 	if old != nil {
 		g.Generation = old.rec.Generation.Next()
 		g.Generation.Epoch = max(g.Generation.Epoch, d.CurrentEpoch())
+		g.Lineage, g.FollowsRelease = old.rec.Lineage, d.RollbackOf == "" && !stopsApp(d.Order) && t.settled(old.rec)
 	}
+	g.Lineage.AppID = d.Spec.ID
 	if rel := t.release(d.App); rel != nil {
 		g.Previous = rel.Artifact
 	}
@@ -88,13 +90,13 @@ func (t *tx) changeGoal(old *row[starling.Goal], f func(*starling.Goal)) {
 func (t *tx) revert(d *starling.Deployment, old *row[starling.Goal]) starling.Generation {
 	g := &starling.Goal{
 		App: d.App, Home: t.region, Generation: old.rec.Generation.Next(), Revision: 1,
-		Deployment: d.ID, Origin: t.region, Deploy: d.Spec.Deploy,
+		Deployment: d.ID, Origin: t.region, Deploy: d.Spec.Deploy, Lineage: old.rec.Lineage,
 		Stage: starling.StageActivate, Cutoff: starling.CutoffAll, Priority: starling.MaxPriority,
 	}
 	if rel := t.release(d.App); rel != nil {
 		g.Deployment, g.Artifact, g.Origin, g.Deploy = rel.Deployment, rel.Artifact, rel.Origin, rel.Deploy
 		g.Previous, g.SHA = rel.Artifact, t.commitForGoal(rel.SHA)
-		d.RevertedTo = rel.Artifact
+		d.RevertedTo, g.Held = rel.Artifact, heldRegions(rel.MissedHooks)
 		switch {
 		case t.meta.Level < LevelSkipHooks:
 		case d.RollbackOf == rel.Deployment:
@@ -119,12 +121,12 @@ func (r reader) release(app string) *starling.Release {
 // addRelease records that the goal of d is what all machines run. A restart makes none: it would push out one to
 // go back to.
 func (t *tx) addRelease(d *starling.Deployment, g *starling.Goal) {
-	if d.Order == starling.OrderRestart {
+	if d.Order == starling.OrderRestart || t.stopsUnreleased(d) {
 		return
 	}
 	rel := &starling.Release{
 		App: d.App, Home: t.region, Generation: d.Generation, Deployment: d.ID, SHA: d.SHA,
-		Artifact: d.Artifact, Origin: g.Origin, Deploy: d.Spec.Deploy, At: t.now, Promotion: d.Promotion,
+		Artifact: d.Artifact, Origin: g.Origin, Deploy: d.Spec.Deploy, At: t.now, Promotion: d.Promotion, MissedHooks: t.missedHooks(d),
 	}
 	if (d.RollbackOf != "" || d.Order != "") && t.meta.Level >= LevelStepwise {
 		rel.Restores = t.placeOf(d)

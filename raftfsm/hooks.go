@@ -122,7 +122,7 @@ func HooksToCome(d *starling.Deployment) bool {
 // letGo brings the goal in line with the hooks before the machines: nobody activates until
 // the deployment's has run, and no machine of a region until that region's has. Such hooks are
 // part of rolling out and no phase of their own, so that machines begin by the goal alone.
-func letGo(d *starling.Deployment, g *starling.Goal, all starling.Cutoff, ahead map[string]starling.Cutoff) {
+func (t *tx) letGo(d *starling.Deployment, g *starling.Goal, all starling.Cutoff, ahead map[string]starling.Cutoff) {
 	var held []string
 	for i := range d.Hooks {
 		h := &d.Hooks[i]
@@ -134,6 +134,9 @@ func letGo(d *starling.Deployment, g *starling.Goal, all starling.Cutoff, ahead 
 		default:
 			held = append(held, h.Region)
 		}
+	}
+	if t.meta.Level >= LevelConvergence && !stopsApp(d.Order) {
+		held = heldRegions(t.missedHooks(d))
 	}
 	g.Held = held
 	if !g.Stage.AtLeast(starling.StageActivate) {
@@ -172,6 +175,9 @@ func (t *tx) hookBegin(p *HookBegin) (Result, error) {
 		return Result{}, err
 	}
 	d := *r.rec
+	if d.Order == starling.OrderCatchUp {
+		return t.catchUpPost(r)
+	}
 	g, err := t.goalOf(&d)
 	switch {
 	case err != nil:
@@ -198,7 +204,7 @@ func (t *tx) hookLease(p *HookLease) (Result, error) {
 	switch {
 	case p.Worker == "" || p.Region != h.Region:
 		return Result{}, starling.Invalidf("worker", "%q in region %.80q: hook %s needs a worker in %s", p.Worker, p.Region, p.Hook, h.Region)
-	case !HookReady(d, h) && !hookLost(d, h, p.Worker) || t.leased[token]: // else its token would be the same again
+	case !HookReady(d, h) && !hookLost(d, h, p.Worker) || t.leased[token] || t.regionBusy(d, h): // else its token would be the same again
 		return Result{}, fmt.Errorf("%w: hook %s of deployment %s is %s and cannot begin now", starling.ErrConflict, p.Hook, d.ID, h.State)
 	}
 	if t.leased == nil {
@@ -256,7 +262,7 @@ func (t *tx) hookEnd(p *HookEnd) (Result, error) {
 	if p.Failed {
 		h.State = starling.HookFailed
 		err = t.end(d, starling.PhaseFailed, fmt.Sprintf("hook %s failed on worker %s: %s", p.Hook, h.Worker, p.Reason))
-	} else if !h.Post {
+	} else if t.settleMissedHook(d, h); !h.Post {
 		err = t.letMachinesGo(d)
 	}
 	if err != nil {
@@ -270,7 +276,7 @@ func (t *tx) hookEnd(p *HookEnd) (Result, error) {
 // letMachinesGo changes the goal where a hook was what held machines back; while d is
 // paused it changes nothing.
 func (t *tx) letMachinesGo(d *starling.Deployment) error {
-	if d.Paused || d.Phase != starling.PhaseRollingOut {
+	if d.Paused || d.Phase != starling.PhaseRollingOut || d.Order == starling.OrderCatchUp {
 		return nil
 	}
 	g, err := t.goalOf(d)
@@ -282,7 +288,7 @@ func (t *tx) letMachinesGo(d *starling.Deployment) error {
 		return err
 	}
 	next := *g.rec
-	letGo(d, &next, all, ahead)
+	t.letGo(d, &next, all, ahead)
 	if next.Stage != g.rec.Stage || !slices.Equal(next.Held, g.rec.Held) {
 		t.changeGoal(g, func(g *starling.Goal) {
 			g.Stage, g.Cutoff, g.Ahead, g.Held = next.Stage, next.Cutoff, next.Ahead, next.Held

@@ -164,7 +164,7 @@ func checkDeployment(d *starling.Deployment) error {
 	default:
 		return starling.Invalidf("deployment.phase", "%.40q is not known", d.Phase)
 	}
-	if len(d.Reason) > starling.MaxReasonBytes || max(len(d.Regions), len(d.LeavingRegions), len(d.ExcludedRegions)) > MaxRegions {
+	if len(d.Reason) > starling.MaxReasonBytes || max(len(d.Regions), len(d.LeavingRegions), len(d.ExcludedRegions), len(d.SkippedRegions)) > MaxRegions {
 		return starling.Invalidf("deployment", "is too large")
 	}
 	if err := checkTimes(d, d.Times); err != nil {
@@ -209,15 +209,15 @@ func (t *tx) mirrorRelease(from string, rel *starling.Release) {
 		return
 	}
 	old := get[starling.Release](t.reader, tableReleases, byID, releaseKey(rel.App, rel.Generation))
-	if old != nil {
-		return // a release never changes
+	if old != nil && len(old.rec.MissedHooks)+len(rel.MissedHooks) == 0 {
+		return // nothing else in a release changes
 	}
 	if t.meta.Level < LevelStepwise && !rel.Restores.IsZero() { // a server of the version before does not keep it
 		plain := *rel
 		plain.Restores = starling.Generation{}
 		rel = &plain
 	}
-	put(t, tableReleases, nil, &row[starling.Release]{rec: rel})
+	put(t, tableReleases, old, &row[starling.Release]{rec: rel})
 	t.pruneReleases(rel.App)
 }
 

@@ -23,6 +23,9 @@ func (t *tx) submitOrder(d *starling.Deployment, p *Submit) error {
 	}
 	switch d.Order {
 	case starling.OrderStop: // what waits in the queue would start the app again
+		if p.Preempt {
+			t.keepRollback(d.App)
+		}
 		if err := t.supersede(d); err != nil {
 			return err
 		}
@@ -97,4 +100,14 @@ func (t *tx) targetsBeforeStop(name string) string {
 		return a.rec.Deploy.Targets
 	}
 	return starling.StoppedTargets
+}
+
+// stopsUnreleased reports whether d is a stop that cancelled the app's first deployment. It makes no release, because
+// `app start` would then run an artifact without its approval and hooks.
+func (t *tx) stopsUnreleased(d *starling.Deployment) bool {
+	if t.meta.Level < LevelConvergence || d.Order != starling.OrderStop || t.release(d.App) != nil {
+		return false
+	}
+	first := t.deployment(d.Repeats)
+	return first == nil || first.rec.Phase == starling.PhaseCancelled
 }

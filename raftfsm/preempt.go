@@ -17,11 +17,14 @@ type HookDrop struct {
 	Hook string `json:"hook"`
 }
 
-// preempt cancels the app's unfinished deployments and starts the rollback d, which is stored as
-// queued. It skips the gate and staging: each machine switches as soon as it holds the release.
+// preempt cancels the app's unfinished deployments and starts the rollback or stop d, which is stored as queued.
+// A rollback skips the gate and staging: each machine switches as soon as it holds the release.
 func (t *tx) preempt(d *starling.Deployment) (*starling.Deployment, error) {
-	next, summary := *d, *d.Rollback
-	next.Rollback = &summary
+	next, reason := *d, "cancelled by stop "+d.ID
+	var summary starling.RollbackSummary
+	if d.Rollback != nil {
+		summary, next.Rollback, reason = *d.Rollback, &summary, CancelledByRollback(d.ID)
+	}
 	if a := get[starling.Artifact](t.reader, tableArtifacts, byID, digKey(d.Artifact)); a != nil {
 		next.Bytes.Artifact = a.rec.Bytes
 	}
@@ -33,7 +36,7 @@ func (t *tx) preempt(d *starling.Deployment) (*starling.Deployment, error) {
 			continue
 		}
 		old := *r.rec
-		if err := t.become(&old, starling.PhaseCancelled, CancelledByRollback(d.ID)); err != nil {
+		if err := t.become(&old, starling.PhaseCancelled, reason); err != nil {
 			return nil, err
 		}
 		if !old.Generation.IsZero() {
@@ -44,11 +47,25 @@ func (t *tx) preempt(d *starling.Deployment) (*starling.Deployment, error) {
 			summary.Cancelled = append(summary.Cancelled, old.ID)
 		}
 	}
-	if err := t.skipStaging(&next); err != nil {
-		return nil, err
+	if d.Rollback != nil {
+		if err := t.skipStaging(&next); err != nil {
+			return nil, err
+		}
 	}
 	t.putDeployment(t.deployment(d.ID), &next)
 	return &next, nil
+}
+
+// keepRollback records the release of a rollback that is switching machines, before a stop cancels it. Otherwise the
+// app would start again with the bad release.
+func (t *tx) keepRollback(app string) {
+	r := t.firstInLane(app, laneUnderWay)
+	if r == nil || r.rec.RollbackOf == "" || !activated(r.rec) {
+		return
+	}
+	if g, err := t.goalOf(r.rec); err == nil {
+		t.addRelease(r.rec, g.rec)
+	}
 }
 
 // skipStaging moves a replicating deployment to its approval or its first wave.

@@ -188,7 +188,7 @@ func (t *tx) failActive(taken time.Time) error {
 		t.step()
 		ended := *d.rec
 		end := t.end
-		if t.revertStops(d.rec) {
+		if t.revertStops(d.rec) || d.rec.Order == starling.OrderCatchUp { // the leader starts a catch-up again
 			end = t.become
 		}
 		if err := end(&ended, starling.PhaseFailed, reason); err != nil {

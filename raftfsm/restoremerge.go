@@ -127,9 +127,10 @@ func (t *tx) mustKeep(app string, now *starling.Goal) bool {
 }
 
 // keepApps copies apps from the live state, and returns their names: those that mustKeep or outranksFeed names, and
-// those whose home moved here since the backup.
+// those that succeed the backup's.
 func (t *tx) keepApps(live View) map[string]bool {
 	kept := map[string]bool{}
+	t.keepCopies(live)
 	for a := range scan[starling.App](live.reader, tableApps, byMod, nil) {
 		name := a.rec.Name
 		goal, _ := live.Goal(name)
@@ -139,22 +140,16 @@ func (t *tx) keepApps(live View) map[string]bool {
 			kept[name] = true
 			continue
 		}
-		keep := t.mustKeep(name, goal) || t.outranksFeed(goal) || then != nil && a.rec.CurrentEpoch() > then.rec.CurrentEpoch()
+		keep := t.mustKeep(name, goal) || t.outranksFeed(goal) || then != nil && succeeds(a.rec, then.rec)
 		if _, busy := live.UnderWay(name); busy && live.release(name) != nil { // some machines still run the last release
 			rel := live.release(name)
 			keep = keep || t.mustKeep(name, &starling.Goal{Artifact: rel.Artifact, Deploy: rel.Deploy})
 		}
-		if a.rec.Deleted || !keep {
+		if !keep {
 			continue
 		}
-		kept[name] = true
-		replaceRows[starling.App](t, live, tableApps, strKey(name))
-		replaceRows[starling.Goal](t, live, tableGoals, strKey(name))
-		replaceRows[starling.Release](t, live, tableReleases, strKey(name))
-		replaceRows[starling.Secret](t, live, tableSecrets, strKey(name))
-		for d := range scan[starling.Deployment](live.reader, tableDeployments, byApp, strKey(name)) {
-			t.step()
-			t.putDeployment(t.deployment(d.rec.ID), d.rec)
+		if t.copyApp(live, name); !a.rec.Deleted {
+			kept[name] = true
 		}
 	}
 	for a := range scan[starling.Artifact](live.reader, tableArtifacts, byID, nil) {
@@ -169,6 +164,45 @@ func (t *tx) keepApps(live View) map[string]bool {
 		put(t, tableTakeovers, nil, tk)
 	}
 	return kept
+}
+
+// succeeds reports whether an app has changed its home since a backup, or was created after the backup's was deleted.
+func succeeds(now, then *starling.App) bool {
+	recreated := now.DeletedAt.After(then.DeletedAt) && (!now.Deleted || now.ID != then.ID)
+	return recreated || now.CurrentEpoch() > then.CurrentEpoch()
+}
+
+// keepCopies keeps what the live state has since copied from other regions, which may be unreachable.
+func (t *tx) keepCopies(live View) {
+	newer := func(home string) bool { return home != t.region && live.mirrored(home) > t.mirrored(home) }
+	for a := range scan[starling.App](live.reader, tableApps, byID, nil) {
+		if newer(a.rec.Home) {
+			t.copyApp(live, a.rec.Name)
+		}
+	}
+	for tk := range scan[starling.Takeover](live.reader, tableTakeovers, byID, nil) {
+		if newer(tk.rec.To) {
+			put(t, tableTakeovers, nil, tk)
+		}
+	}
+}
+
+// copyApp replaces an app's records with those of another state.
+func (t *tx) copyApp(from View, name string) {
+	replaceRows[starling.App](t, from, tableApps, strKey(name))
+	replaceRows[starling.Goal](t, from, tableGoals, strKey(name))
+	replaceRows[starling.Release](t, from, tableReleases, strKey(name))
+	replaceRows[starling.Secret](t, from, tableSecrets, strKey(name))
+	for _, d := range collect(scan[starling.Deployment](t.reader, tableDeployments, byApp, strKey(name))) {
+		if !d.rec.Phase.Terminal() && from.deployment(d.rec.ID) == nil {
+			drop(t, tableDeployments, d)
+			t.countDeployment(d, -1)
+		}
+	}
+	for d := range scan[starling.Deployment](from.reader, tableDeployments, byApp, strKey(name)) {
+		t.step()
+		t.putDeployment(t.deployment(d.rec.ID), d.rec)
+	}
 }
 
 // replaceRows replaces the rows whose ID has a prefix by those of another state.

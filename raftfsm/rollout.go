@@ -65,11 +65,14 @@ func (t *tx) advance(p *Advance) (Result, error) {
 	case starling.PhaseRollingOut:
 		err = t.firstWave(&d, g)
 	case starling.PhaseSucceeded:
-		d.AppTime.Windows, d.UnreachableRegions = p.Windows, ownRegions(&d, p.Unreachable)
+		d.AppTime.Windows, d.UnreachableRegions = p.Windows, unreachableOf(&d, p.Unreachable)
 		if d.Order == starling.OrderDelete {
 			t.bury(&d)
 		} else {
 			t.addRelease(&d, g.rec)
+		}
+		if d.Order == "" {
+			err = t.endCatchUps(&d)
 		}
 	}
 	if err != nil {
@@ -231,7 +234,7 @@ func (t *tx) finish(p *Finish) (Result, error) {
 	if err := check(&d, p.Counts, p.Bytes, p.Times); err != nil {
 		return Result{}, err
 	}
-	d.UnreachableRegions = ownRegions(&d, p.Unreachable)
+	d.UnreachableRegions = unreachableOf(&d, p.Unreachable)
 	if err := t.end(&d, p.Phase, p.Reason); err != nil {
 		return Result{}, err
 	}
@@ -242,6 +245,9 @@ func (t *tx) finish(p *Finish) (Result, error) {
 // end makes d failed or cancelled and takes its goal back where that is due: in the same log
 // entry, so that no crash leaves a deployment ended and its release rolled out.
 func (t *tx) end(d *starling.Deployment, to starling.Phase, reason string) error {
+	if d.Order == starling.OrderCatchUp {
+		t.failMissedHooks(d)
+	}
 	var goal starling.Generation // that replaces d's
 	if g, err := t.goalOf(d); err == nil {
 		s := &d.Spec.Deploy.Strategy

@@ -217,7 +217,10 @@ func schema() map[string]*tableSchema {
 		})
 	table(s, tableReleases, func(r *row[starling.Release]) []byte { return releaseKey(r.rec.App, r.rec.Generation) },
 		map[string]index[starling.Release]{
-			byMod:      modKey[starling.Release],
+			byMod: modKey[starling.Release],
+			byHook: func(r *row[starling.Release]) []byte {
+				return optional(r.mod != 0 && len(r.rec.MissedHooks) > 0, strKey(r.rec.App))
+			},
 			byArtifact: func(r *row[starling.Release]) []byte { return digKey(r.rec.Artifact) },
 		})
 	table(s, tableArtifacts, func(r *row[starling.Artifact]) []byte { return digKey(r.rec.Digest) },
@@ -274,6 +277,7 @@ const (
 	laneUnderWay = 0
 	laneQueued   = 1
 	laneHeld     = 2 // queued and paused: neither goes nor stops others
+	laneCatchUp  = 3 // has no goal, and runs beside the others
 )
 
 func deploymentIndexes() map[string]index[starling.Deployment] {
@@ -319,6 +323,8 @@ func place(mod uint64) byte {
 
 func lanePart(d *starling.Deployment) byte {
 	switch {
+	case d.Order == starling.OrderCatchUp:
+		return laneCatchUp
 	case d.Phase != starling.PhaseQueued:
 		return laneUnderWay
 	case d.Paused:

@@ -226,6 +226,11 @@ func (t *tx) adoptApp(tk *starling.Takeover, old *row[starling.App], active []*r
 		put(t, tableGoals, g, &row[starling.Goal]{rec: &next, mod: t.index})
 		before, after = g.rec, &next
 		n++
+	} else if t.meta.Level >= LevelConvergence { // replaces any goal that only the old home knows
+		next := t.emptyGoal(a.Name, starling.Generation{Epoch: tk.Epoch, Sequence: max(t.meta.Floor, t.meta.Buried)})
+		next.Deleted, next.Lineage.AppID = a.Deleted, a.ID
+		put(t, tableGoals, nil, &row[starling.Goal]{rec: next, mod: t.index})
+		n++
 	}
 	for _, r := range collect(scan[starling.Release](t.reader, tableReleases, byID, strKey(a.Name))) {
 		rel := *r.rec
@@ -266,18 +271,20 @@ func (t *tx) endStray(tk *starling.Takeover, r *row[starling.Deployment], epoch 
 func (t *tx) adoptDeployment(tk *starling.Takeover, r *row[starling.Deployment], epoch uint64, before, after *starling.Goal) {
 	d := *r.rec
 	d.Home, d.Epoch = t.region, epoch
+	if d.Order == starling.OrderCatchUp && t.meta.Level >= LevelConvergence {
+		if err := t.become(&d, starling.PhaseCancelled, "the app's new home, "+t.region+", starts it again"); err != nil {
+			t.fault("adopt", tableDeployments, err)
+		}
+		t.putDeployment(r, &d)
+		return
+	}
 	if before != nil && d.Generation == before.Generation {
 		d.Generation = after.Generation
 	}
 	if tk.From != t.region {
-		d.Regions = slices.DeleteFunc(slices.Clone(d.Regions), func(p starling.Placing) bool { return p.Name == tk.From })
-		d.Times = slices.DeleteFunc(slices.Clone(d.Times), func(x starling.RegionTimes) bool { return x.Region == tk.From })
-		dropOmitted(&d, tk.From)
+		t.removeRegion(&d, tk.From)
 	}
-	if len(d.Regions) == 0 {
-		dropOmitted(&d, t.region)
-	}
-	if i, ok := slices.BinarySearchFunc(d.Regions, t.region, func(p starling.Placing, n string) int { return cmp.Compare(p.Name, n) }); !ok && !omits(&d, t.region) {
+	if i, ok := slices.BinarySearchFunc(d.Regions, t.region, func(p starling.Placing, n string) int { return cmp.Compare(p.Name, n) }); !ok && !omits(&d, t.region) && !slices.Contains(d.SkippedRegions, t.region) {
 		d.Regions = slices.Insert(slices.Clone(d.Regions), i, starling.Placing{Name: t.region})
 	}
 	t.adoptHooks(&d, tk.From)

@@ -138,6 +138,10 @@ var (
 	RouteAccount = Route[None, *starling.Account]{Pattern: "GET /rpc/v1/account", Role: starling.RoleServer, AnyRegion: true}
 	// RouteReadBlob reads a blob from the region's caches. The caller verifies it.
 	RouteReadBlob = Route[BlobRequest, []byte]{Pattern: "POST /rpc/v1/blobs/read", Role: starling.RoleServer, AnyRegion: true}
+	// RouteInventory compares the caller's records with those of the region.
+	RouteInventory = Route[starling.Inventory, starling.Differences]{Pattern: "POST /rpc/v1/mirror/inventory", Role: starling.RoleServer, AnyRegion: true, Leader: true}
+	// RouteAppHome returns the home of an app as the region knows it, once it has finished creating one of that name.
+	RouteAppHome = Route[None, string]{Pattern: "GET /rpc/v1/apps/{id}/home", Role: starling.RoleServer, AnyRegion: true, Leader: true}
 	// RouteWhereabouts returns the region's level, and what it knows of an app's move.
 	RouteWhereabouts = Route[MoveAsk, Whereabouts]{Pattern: "POST /rpc/v1/moves/whereabouts", Role: starling.RoleServer, AnyRegion: true, Leader: true}
 )

@@ -39,6 +39,10 @@ type App struct {
 	Revision uint64 `json:"revision"`        // Raft index of the last change, in the home
 	// ID is assigned by the server that creates the app, and is never used again. Apps of earlier releases have none.
 	ID string `json:"id,omitempty"`
+	// Displaced is a region whose app of the same name this one has replaced. Applying the app clears it.
+	Displaced string `json:"displaced,omitempty"`
+	// Stub says that a restore made the spec from a machine's goal, so it has no source or labels. Applying the app clears it.
+	Stub bool `json:"stub,omitempty"`
 	// DeletedAt is when the app before it that had its name was deleted: what is older is not this one's. Deleted marks
 	// the record that servers keep of one that was, without its spec.
 	DeletedAt time.Time  `json:"deleted_at,omitzero"`

@@ -15,3 +15,11 @@ func IdentityOf(a *App) AppIdentity { return AppIdentity{ID: a.ID, DeletedAt: a.
 func (i AppIdentity) Same(o AppIdentity) bool {
 	return i.DeletedAt.Equal(o.DeletedAt) && (i.ID == o.ID || i.ID == "" || o.ID == "")
 }
+
+// Lineage records which app a goal belongs to, and the last deletions of apps with that name. Its generations keep
+// their original values when a takeover or restore renumbers the goal.
+type Lineage struct {
+	AppID   string     `json:"app_id,omitempty"`
+	Deleted Generation `json:"deleted,omitzero"`
+	Wiped   Generation `json:"wiped,omitzero"` // the last deletion that included the data
+}

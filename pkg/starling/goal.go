@@ -22,6 +22,9 @@ func (g Generation) Compare(o Generation) int {
 // Next returns the generation after g in the same epoch.
 func (g Generation) Next() Generation { return Generation{g.Epoch, g.Sequence + 1} }
 
+// Prev returns the generation before g in the same epoch, or g if there is none.
+func (g Generation) Prev() Generation { return Generation{g.Epoch, max(g.Sequence, 1) - 1} }
+
 // IsZero reports whether g is before every goal.
 func (g Generation) IsZero() bool { return g == Generation{} }
 
@@ -90,6 +93,13 @@ type Goal struct {
 	// they choose and Deploy.Targets does not are to stop the app. Machines know that by themselves;
 	// this is for those who count them.
 	Former []string `json:"former,omitempty"`
+
+	// Lineage lets a machine detect that it has missed a deletion.
+	Lineage Lineage `json:"lineage,omitzero"`
+	// FollowsRelease says that machines run the app's newest release, if any, until this goal selects them.
+	FollowsRelease bool `json:"follows_release,omitempty"`
+	// Baseline is that release as a goal, for machines that have missed it. Servers add it to the feed, and never store it.
+	Baseline *Goal `json:"baseline,omitempty"`
 }
 
 // AnyOf chooses the machines that any of its selectors chooses.
@@ -180,6 +190,7 @@ const needsProvenance = "this machine's agent, or a server of its region, is too
 
 // Understood returns a machine's goal without what GoalsIn has added for programs that do not understand it.
 func (g Goal) Understood() Goal {
+	g.Baseline = nil
 	for _, argv := range []*[]string{&g.Deploy.Hooks.Pre, &g.Deploy.Run} {
 		if len(*argv) > 0 && (*argv)[0] == needsLevel6Settings && g.Deploy.UsesLevel6Settings() {
 			*argv = (*argv)[1:]

@@ -18,6 +18,9 @@ type Release struct {
 	Restores Generation `json:"restores,omitzero"`
 
 	Promotion *Promotion `json:"promotion,omitempty"` // where its artifact was proven
+
+	// MissedHooks are the region hooks that skipped regions have yet to run, each waiting or failed.
+	MissedHooks []HookRun `json:"missed_hooks,omitempty"`
 }
 
 // Mirror is a batch of records that another region keeps as read-only copies: all

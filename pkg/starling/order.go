@@ -10,6 +10,9 @@ const (
 	OrderStop    Order = "stop"    // stop the app on all machines
 	OrderStart   Order = "start"   // undo a stop
 	OrderDelete  Order = "delete"  // stop the app on all machines, then delete it
+
+	// OrderCatchUp runs the region hooks that a region missed while it was away. Only servers submit it.
+	OrderCatchUp Order = "catch_up"
 )
 
 // StoppedTargets is the selector of a stopped app. It matches no machine in any version of Starling, because no name

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
 )
 
 // maxNamedInAnswer bounds the deployments, workers or machines that one sentence names.
@@ -26,6 +27,10 @@ type AnswerInput struct {
 func (c *Deciding) answer(s *AnswerInput) []string {
 	var out []string
 	say := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
+	if c.Dep.Order == starling.OrderCatchUp {
+		say("Region %s runs the hooks that it missed while it was away: %s.", raftfsm.CatchUpRegion(c.Dep), strings.Join(c.waits(), "; "))
+		return out
+	}
 	if c.Dep.Paused {
 		who := ""
 		if h := c.Dep.Hold; h != nil {

@@ -72,12 +72,18 @@ func (d *Decider) Decide(v raftfsm.View, o Observations) []Decision {
 	d.forget(active)
 	d.noteRollouts(active, o.Now)
 	d.questions = nil
-	var out []Decision
+	out := absenceDecisions(v, &o)
 	for _, dep := range active {
 		c := &Deciding{decider: d, View: v, Obs: &o, Dep: dep, goal: goalOf(v, dep)}
-		if !o.Now.Before(dep.Deadline) {
+		switch {
+		case !o.Now.Before(dep.Deadline):
 			c.finish(c.deadlineReason())
-		} else if !c.yieldToStop() {
+		case c.displaced():
+			c.finish("region " + v.HomeOf(dep.App) + " is now the home of the app with this name, and does not know this deployment: apply the app file and deploy again")
+		case dep.Order == starling.OrderCatchUp:
+			c.catchUp()
+		case !c.yieldToStop():
+			c.skipAbsentRegions()
 			c.step()
 		}
 		out = append(out, c.out...)

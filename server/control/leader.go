@@ -177,10 +177,11 @@ func (r *LeaderState) Decide(v raftfsm.View, now time.Time) []Decision {
 func (r *LeaderState) observe(v raftfsm.View, now time.Time) Observations {
 	active := v.Active()
 	for _, d := range active {
-		if d.Generation.IsZero() { // no goal yet
+		catchUp := d.Order == starling.OrderCatchUp
+		if d.Generation.IsZero() && !catchUp { // no goal yet
 			continue
 		}
-		if report, ok := r.ReportOn(v, d.App, now); ok && report.Generation == d.Generation {
+		if report, ok := r.ReportOn(v, d.App, now); ok && (catchUp || report.Generation == d.Generation) {
 			report.Marks.Now = now
 			r.HomeReports.Record(report, now)
 		}
@@ -303,7 +304,8 @@ func (r *LeaderState) RegionReports(v raftfsm.View, reports []starling.RegionRep
 		if err := CheckReport(&report); err != nil {
 			return err
 		}
-		if d, ok := v.UnderWay(report.App); ok && (TakesPart(d, report.Region) || slices.Contains(d.LeavingRegions, report.Region)) {
+		_, catchingUp := v.MissedHook(report.App, report.Region)
+		if d, ok := v.UnderWay(report.App); catchingUp || ok && (TakesPart(d, report.Region) || slices.Contains(d.LeavingRegions, report.Region)) {
 			r.HomeReports.Record(report, now)
 		}
 	}
@@ -317,7 +319,7 @@ func (r *LeaderState) ReportsFor(v raftfsm.View, home string, now time.Time) []s
 		if g.Home != home || len(out) == rpc.MaxReports {
 			continue
 		}
-		if d, ok := v.Deployment(g.Deployment); ok && (d.Phase.Terminal() || slices.Contains(d.ExcludedRegions, r.Conf.Region)) {
+		if d, ok := v.Deployment(g.Deployment); ok && (d.Phase.Terminal() || slices.Contains(d.ExcludedRegions, r.Conf.Region)) && !awaitsPostHook(v, g) {
 			continue
 		}
 		if report, ok := r.ReportOn(v, g.App, now); ok {

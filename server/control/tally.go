@@ -37,7 +37,7 @@ func (c *Deciding) tally() tally {
 	t.counts = starling.Counts{}
 	t.bytes = starling.Bytes{Artifact: c.Dep.Bytes.Artifact, New: c.Dep.Bytes.New}
 	everyone, group := takesAll(c.Dep) || rollingBack(c.Dep), c.Dep.Step().Group
-	t.skipped = slices.ContainsFunc(c.Dep.Regions, c.skips)
+	t.skipped = slices.ContainsFunc(c.Dep.Regions, c.skips) || len(c.Dep.SkippedRegions) > 0 && (c.Dep.Order != "" || c.Dep.RollbackOf != "")
 	if t.skipped {
 		t.fleet = c.lastKnownFleet()
 	}
@@ -171,6 +171,9 @@ func (c *Deciding) deadlineReason() string {
 
 // missing lists what the present phase was waiting for.
 func (c *Deciding) missing() []string {
+	if c.Dep.Order == starling.OrderCatchUp {
+		return c.catchUpWaits()
+	}
 	switch c.Dep.Phase {
 	case starling.PhaseQueued:
 		if o, ok := c.View.UnderWay(c.Dep.App); ok {

@@ -32,11 +32,13 @@ func (c *Deciding) unreachable(region string) bool {
 	return !st.Seen
 }
 
-// unreachableRegions lists the unreachable regions that the deployment affects.
+// unreachableRegions lists the skipped and unreachable regions that the deployment affects.
 func (c *Deciding) unreachableRegions() []string {
-	var out []string
+	out := slices.Clone(c.Dep.SkippedRegions)
 	for _, p := range c.Dep.AffectedRegions() {
-		if c.unreachable(p.Name) {
+		_, reported := c.report(p.Name)
+		unconfirmed := !reported && !p.Placed && c.Dep.Phase == starling.PhaseRollingOut && c.Obs.dirs != nil && !present(c.View, c.Obs, p.Name)
+		if c.unreachable(p.Name) || unconfirmed { // a new leader may finish before it calls a region unreachable
 			out = append(out, p.Name)
 		}
 	}
@@ -48,8 +50,31 @@ func (c *Deciding) skips(p starling.Placing) bool {
 	return skipsUnreachable(c.Dep) && c.unreachable(p.Name)
 }
 
-// dropUnreachableHooks abandons the hooks that a rollback would run in unreachable regions.
+// skipAbsentRegions removes the regions that were taken over from any deployment. It removes unreachable ones from
+// a start or restart, and from a rollback that has a hook to run there.
+func (c *Deciding) skipAbsentRegions() {
+	resumes := c.Dep.Order == starling.OrderStart || c.Dep.Order == starling.OrderRestart
+	for _, p := range c.Dep.Regions {
+		hook := slices.ContainsFunc(c.Dep.Hooks, func(h starling.HookRun) bool { return h.Region == p.Name && raftfsm.HookDroppable(c.Dep, &h) })
+		skip := c.View.Lost(p.Name) || (resumes || hook) && c.unreachable(p.Name) || resumes && c.preHookFailed(p.Name)
+		if skip && p.Name != c.Dep.Home {
+			c.propose(raftfsm.TypeRegionSkip, raftfsm.RegionSkip{ID: c.Dep.ID, Region: p.Name})
+		}
+	}
+}
+
+// preHookFailed reports whether a region cannot switch to the app's newest release.
+func (c *Deciding) preHookFailed(region string) bool {
+	h, ok := c.View.MissedHook(c.Dep.App, region)
+	return ok && !h.Post && h.State == starling.HookFailed
+}
+
+// dropUnreachableHooks abandons the hooks that a rollback would run in unreachable regions. It takes effect only if a
+// server is too old for the preceding RegionSkip.
 func (c *Deciding) dropUnreachableHooks() {
+	if c.View.Level() >= raftfsm.LevelConvergence {
+		return
+	}
 	for i := range c.Dep.Hooks {
 		if h := &c.Dep.Hooks[i]; raftfsm.HookDroppable(c.Dep, h) && c.unreachable(h.Region) && c.View.Level() >= raftfsm.LevelPreempt {
 			c.propose(raftfsm.TypeHookDrop, raftfsm.HookDrop{ID: c.Dep.ID, Hook: h.Name()})

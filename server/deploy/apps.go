@@ -34,10 +34,19 @@ func (s *Service) ApplyApp(ctx context.Context, actor string, app starling.App, 
 		stored, app.Deploy.RecordedDefaults = &old.Deploy, old.Deploy.RecordedDefaults
 	}
 	app.Deploy.MarkDollarEscapes(stored)
-	res, err := s.replica.Propose(ctx, actor, raftfsm.TypeAppApply, raftfsm.AppApply{App: app, IfRevision: ifRevision})
-	if app.Deploy.DollarEscapes && errors.Is(err, raftnode.ErrServerTooOld) { // ArgumentWarnings explains the unmarked spec
-		app.Deploy.DollarEscapes = false
-		res, err = s.replica.Propose(ctx, actor, raftfsm.TypeAppApply, raftfsm.AppApply{App: app, IfRevision: ifRevision})
+	app.ID = ""
+	apply := raftfsm.AppApply{App: app, IfRevision: ifRevision}
+	if stored == nil {
+		return s.create(ctx, actor, apply)
+	}
+	return s.store(ctx, actor, apply)
+}
+
+func (s *Service) store(ctx context.Context, actor string, apply raftfsm.AppApply) (*starling.App, error) {
+	res, err := s.replica.Propose(ctx, actor, raftfsm.TypeAppApply, apply)
+	if apply.App.Deploy.DollarEscapes && errors.Is(err, raftnode.ErrServerTooOld) { // ArgumentWarnings explains the unmarked spec
+		apply.App.Deploy.DollarEscapes = false
+		res, err = s.replica.Propose(ctx, actor, raftfsm.TypeAppApply, apply)
 	}
 	if err != nil {
 		return nil, err
@@ -162,9 +171,13 @@ func (s *Service) Order(ctx context.Context, actor, app string, order starling.O
 	if err := starling.CheckName("app", app); err != nil {
 		return nil, false, err
 	}
-	d, created, err := s.ask(ctx, actor, raftfsm.Submit{
-		App: app, Order: order, AtOnce: o.AtOnce, Force: o.Force, Wipe: o.Data, IdempotencyKey: key, From: from,
-	})
+	sub := raftfsm.Submit{App: app, Order: order, AtOnce: o.AtOnce, Force: o.Force, Wipe: o.Data, IdempotencyKey: key, From: from}
+	sub.StopNow = order == starling.OrderStop && len(s.replica.View().ActiveOf(app)) > 0
+	d, created, err := s.ask(ctx, actor, sub)
+	if sub.StopNow && errors.Is(err, raftnode.ErrServerTooOld) {
+		sub.StopNow = false
+		d, created, err = s.ask(ctx, actor, sub)
+	}
 	if errors.Is(err, raftnode.ErrServerTooOld) {
 		err = fmt.Errorf("an app can be restarted, stopped, started and deleted once every server is upgraded: %w", err)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/raftnode"
@@ -13,6 +14,9 @@ import (
 
 // submitRollback submits a rollback in the best form that all of the region's servers can apply.
 func (s *Service) submitRollback(ctx context.Context, actor string, sub raftfsm.Submit) (*starling.Deployment, bool, error) {
+	if err := s.checkRollback(s.replica.View(), &sub); err != nil {
+		return nil, false, err
+	}
 	preempting := sub
 	preempting.Preempt = true
 	d, created, err := s.ask(ctx, actor, preempting)
@@ -25,6 +29,32 @@ func (s *Service) submitRollback(ctx context.Context, actor string, sub raftfsm.
 		}
 	}
 	return d, created, err
+}
+
+// checkRollback refuses a rollback that would run a pre hook on a worker although its secrets are unreadable. One without
+// such a hook is tried, because machines may still hold the secrets. The state machine reports all other errors.
+func (s *Service) checkRollback(v raftfsm.View, sub *raftfsm.Submit) error {
+	spec, ok := v.RollbackSpec(sub)
+	if _, retried := v.Submitted(sub.App, sub.IdempotencyKey); !ok || retried && sub.IdempotencyKey != "" {
+		return nil
+	}
+	hooks := []*starling.OnceHooks{spec.Hooks.Deployment, spec.Hooks.Region}
+	if !slices.ContainsFunc(hooks, func(h *starling.OnceHooks) bool { return h != nil && len(h.Pre) > 0 }) {
+		return nil
+	}
+	forHooks := map[string]uint64{}
+	for _, secret := range v.Secrets(sub.App) {
+		if slices.ContainsFunc(hooks, func(h *starling.OnceHooks) bool { return h != nil && slices.Contains(h.Secrets, secret.Name) }) {
+			forHooks[secret.Name] = secret.Version
+		}
+	}
+	for _, versions := range []map[string]uint64{spec.SecretVersions, forHooks} {
+		if _, err := s.cfg.Secrets.Open(&rpc.SecretVersions{App: sub.App, Versions: versions}); err != nil {
+			return starling.Advise(fmt.Errorf("%w: the rollback was not started, and no hook has run: %v", starling.ErrConflict, err),
+				"to run that release with the current secrets, deploy its artifact: `starling app releases %s` lists it", sub.App)
+		}
+	}
+	return nil
 }
 
 // queueRollback is the fallback for servers below raftfsm.LevelPreempt. It queues a rollback to the

@@ -1,6 +1,6 @@
 // Package deploy accepts apps and deployments, and the actions that people take on them. Package control advances them.
 //
-//   - apps.go: applying and submitting. actions.go, rollback.go: later actions. reused.go: idempotency keys.
+//   - apps.go: applying and submitting. creation.go: new apps. actions.go, rollback.go: later actions. reused.go: idempotency keys.
 //   - targets.go, portclash.go, scope.go, waves.go, rebuild.go: checks and choices at submission.
 //   - plan.go, planned.go, planlinks.go: plans and approvals. readiness.go: queries to regions.
 //   - environments.go, promotion.go: app families. quotas.go: retention.
@@ -8,6 +8,7 @@ package deploy
 
 import (
 	"context"
+	"sync"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -35,12 +36,14 @@ type Canary interface {
 // Secrets is what this package uses of secrets.Service.
 type Secrets interface {
 	CheckSealed(v raftfsm.View, name string) error
+	Open(want *rpc.SecretVersions) (rpc.SecretValues, error)
 }
 
 // Service implements httpapi.Deploy, which documents those methods.
 type Service struct {
-	replica *replica.Replica
-	cfg     Config
+	replica  *replica.Replica
+	cfg      Config
+	creating sync.RWMutex // read-locked from choosing an app's ID until it is committed
 }
 
 // New returns a service.
@@ -51,6 +54,7 @@ func New(r *replica.Replica, cfg Config) *Service {
 // Routes returns the handlers of its internal routes.
 func (s *Service) Routes() []rpcapi.Handler {
 	return []rpcapi.Handler{
+		rpcapi.Handle(rpc.RouteAppHome, s.serveAppHome),
 		rpcapi.Handle(rpc.RouteProof, s.serveProof),
 		rpcapi.Handle(rpc.RouteReadiness, s.serveReadiness),
 	}

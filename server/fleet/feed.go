@@ -56,7 +56,9 @@ func (f *machineFeed) newer(have rpc.FeedCursor) (rpc.FeedResponse, <-chan struc
 // feedContent is what of the state goes into the feed, and the cells whose relays get it. Records are never changed once
 // they are in the state, so equal pointers mean equal content.
 type feedContent struct {
+	view      raftfsm.View // from which the goals were read
 	goals     []*starling.Goal
+	baselines []*starling.Release
 	directory *raftfsm.Region
 	cells     []*starling.Cell
 	draining  []*starling.Machine
@@ -69,6 +71,7 @@ type feedContent struct {
 func readFeedContent(v raftfsm.View, last *feedContent, now time.Time) (t feedContent, late bool) {
 	t = *last
 	t.goals, t.directory, t.cells = v.Goals(), v.Directory(), v.Cells()
+	t.view, t.baselines = v, v.BaselineReleases(t.goals)
 	// A feed that is published anyway needs current lists: agents ignore a correction that has the same index.
 	if late = now.Sub(t.lookedAt) < standingsEvery && t.same(last); !late {
 		t.draining, t.revoked, t.lookedAt = v.MachinesIn(starling.StandingDraining), v.MachinesIn(starling.StandingRevoked), now
@@ -77,7 +80,7 @@ func readFeedContent(v raftfsm.View, last *feedContent, now time.Time) (t feedCo
 }
 
 func (t *feedContent) same(o *feedContent) bool {
-	return slices.Equal(t.goals, o.goals) && t.directory == o.directory &&
+	return slices.Equal(t.goals, o.goals) && slices.Equal(t.baselines, o.baselines) && t.directory == o.directory &&
 		slices.Equal(t.draining, o.draining) && slices.Equal(t.revoked, o.revoked)
 }
 
@@ -93,7 +96,7 @@ func NamesOf(all []*starling.Machine) []string {
 func (s *Service) signFeed(index uint64, leader string, t *feedContent) (rpc.Edition, json.RawMessage, error) {
 	feed := rpc.Feed{
 		Index: index, Region: s.replica.Region, Reign: leader, At: s.replica.Now().UTC(),
-		Goals:   slices.Concat([]*starling.Goal{}, starling.GoalsIn(s.replica.View().WithRecordedDefaults(t.goals), s.replica.Region)),
+		Goals:   slices.Concat([]*starling.Goal{}, t.view.FeedGoals()),
 		Servers: []starling.Node{}, Caches: []starling.Node{},
 		Revoked: NamesOf(t.revoked), Machines: s.replica.View().CountMachines(),
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
 )
 
 // hookSpec returns the spec that a worker gets for a hook, and the hook's secrets: those that it
@@ -45,4 +46,16 @@ func hookSpec(app starling.App, run *starling.HookRun) (starling.App, []string) 
 		d.Hooks.Region = &hook
 	}
 	return app, hook.Secrets
+}
+
+// rollbackOf returns a hook's STARLING_ROLLBACK_OF. A catch-up has that of the deployment whose hooks it runs.
+func (s *Service) rollbackOf(d *starling.Deployment) string {
+	for i := 0; d.Repeats != "" && i < raftfsm.MaxReleasesPerApp; i++ {
+		repeated, ok := s.replica.FindDeployment(s.replica.View(), d.Repeats)
+		if !ok {
+			break
+		}
+		d = repeated
+	}
+	return d.RollbackOf
 }

@@ -121,7 +121,7 @@ func (s *Service) grantHook(ctx context.Context, t *replica.Term, id, hook, regi
 	}
 	t.State.Hooks.Beat(control.HookKey(id, hook), h.Lease, t.Now())
 	spec, secrets := hookSpec(d.Spec, h)
-	job := &rpc.HookJob{Deployment: d.ID, App: spec, SHA: d.SHA, Artifact: d.Artifact, RollbackOf: d.RollbackOf, Run: *h, Deadline: d.Deadline}
+	job := &rpc.HookJob{Deployment: d.ID, App: spec, SHA: d.SHA, Artifact: d.Artifact, RollbackOf: s.rollbackOf(d), Run: *h, Deadline: d.Deadline}
 	job.Secrets = s.cfg.Secrets.Newest(d.App, secrets)
 	return job, nil
 }

@@ -77,15 +77,17 @@ func (s *Service) pull(ctx context.Context, t *replica.Term, region string, clie
 		pause  = retry.Backoff{Min: replica.RetryMin, Max: pullRetryMax}
 		cursor uint64 // what this term has seen; an empty batch is not worth a log entry
 		up     = true
+		check  comparison
 	)
 	for {
-		next, err := s.pullOnce(ctx, t, region, client, cursor)
+		next, err := s.pullOnce(ctx, t, region, client, cursor, &check)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		if (err == nil) != up {
 			up = err == nil
 			if up {
+				check.suspected = t.Now()
 				s.replica.Logger.Info("region is reachable again", "other", region)
 			} else {
 				s.replica.Logger.Warn("region is unreachable", "other", region, "err", err)
@@ -98,11 +100,12 @@ func (s *Service) pull(ctx context.Context, t *replica.Term, region string, clie
 			continue
 		}
 		cursor = next
+		s.compare(ctx, t, region, client, cursor, &check)
 		pause.Reset()
 	}
 }
 
-func (s *Service) pullOnce(ctx context.Context, t *replica.Term, region string, client *rpc.Client, cursor uint64) (uint64, error) {
+func (s *Service) pullOnce(ctx context.Context, t *replica.Term, region string, client *rpc.Client, cursor uint64, check *comparison) (uint64, error) {
 	cursor = max(cursor, s.replica.View().MirrorIndex(region))
 	call, cancel := context.WithTimeout(ctx, route.RegionCallWithin)
 	defer cancel()
@@ -126,9 +129,14 @@ func (s *Service) pullOnce(ctx context.Context, t *replica.Term, region string, 
 	if !worth {
 		return max(cursor, batch.Mirror.Index), nil
 	}
+	if s.replica.View().Diverges(&batch.Mirror) {
+		check.suspected = t.Now()
+	}
 	results, err := s.commitMirror(ctx, t, batch.Mirror)
-	if err == nil && errors.Is(results[0].Err, raftnode.ErrServerTooOld) && raftfsm.StripScopes(&batch.Mirror) {
-		results, err = s.commitMirror(ctx, t, batch.Mirror)
+	for _, strip := range []func(*starling.Mirror) bool{raftfsm.StripSkips, raftfsm.StripScopes} {
+		if err == nil && errors.Is(results[0].Err, raftnode.ErrServerTooOld) && strip(&batch.Mirror) {
+			results, err = s.commitMirror(ctx, t, batch.Mirror)
+		}
 	}
 	if err != nil {
 		return 0, err
@@ -160,7 +168,7 @@ func keepRevoked(v raftfsm.View, tokens []*starling.Token) []*starling.Token {
 }
 
 func (s *Service) commitMirror(ctx context.Context, t *replica.Term, m starling.Mirror) ([]raftfsm.Result, error) {
-	m.Tokens = keepRevoked(s.replica.View(), m.Tokens)
+	m.Tokens, m.Apps = keepRevoked(s.replica.View(), m.Tokens), s.replica.View().WithoutStubs(m.Apps)
 	cmd, err := raftfsm.NewCommand(raftfsm.TypeMirror, t.Now(), t.Actor(), raftfsm.Mirror{Batch: m})
 	if err != nil {
 		return nil, err

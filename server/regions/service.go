@@ -1,6 +1,6 @@
 // Package regions copies records between regions, and changes the home region of apps.
 //
-//   - federation.go: pulling from and reporting to other regions. mirror.go: answering them.
+//   - federation.go: pulling from and reporting to other regions. mirror.go: answering them. repair.go: comparing inventories.
 //   - introduce.go, removal.go: new, moved and removed regions.
 //   - takeover.go: the apps of a lost region. moveout.go, movein.go: a planned move of one app.
 package regions
@@ -51,6 +51,7 @@ func New(r *replica.Replica, cfg Config) *Service {
 func (s *Service) Routes() []rpcapi.Handler {
 	return []rpcapi.Handler{
 		rpcapi.Handle(rpc.RouteMirror, s.serveMirror),
+		rpcapi.Handle(rpc.RouteInventory, s.serveInventory),
 		rpcapi.HandleNoContent(rpc.RouteRegionReports, s.serveRegionReports),
 		rpcapi.HandleNoContent(rpc.RouteIntroduce, s.serveIntroduce),
 		rpcapi.HandleNoContent(rpc.RouteVote, s.serveVote),

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/raftnode"
 	"github.com/starlingdeploy/starling/server/replica"
 	"github.com/starlingdeploy/starling/server/rpcapi"
 )
@@ -160,6 +162,11 @@ func (s *Service) ask(ctx context.Context, t *replica.Term, vote raftfsm.Vote, d
 // takeOver begins a takeover and waits until all apps have moved; the decide loop of this
 // leader or the next carries it on.
 func (s *Service) takeOver(ctx context.Context, t *replica.Term, actor string, p raftfsm.Takeover) error {
+	if v := s.replica.View(); v.Level() < raftfsm.LevelConvergence && p.From != s.replica.Region && slices.Contains(v.KnownRegions(), p.From) {
+		if _, err := s.replica.Propose(ctx, actor, raftfsm.TypeRegionAbsent, raftfsm.RegionAbsent{}); err != nil && !errors.Is(err, raftnode.ErrServerTooOld) {
+			return err
+		}
+	}
 	cmd, err := raftfsm.NewCommand(raftfsm.TypeTakeover, t.Now(), actor, p)
 	if err != nil {
 		return err

@@ -1,0 +1,61 @@
+// Package catchup decides what a machine does about goals that it has missed. Servers send only an app's newest goal,
+// which describes the earlier ones that still matter. The package does no I/O.
+package catchup
+
+import (
+	"math"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// Deletion returns the deletion that a machine must complete before it accepts the offered goal, or nil. last is the
+// goal that it accepted last, or nil. dataSince is the deletion that left data behind, if there is no such goal.
+//
+// Data is removed only if it is older than the deletion that asked for that.
+func Deletion(offered, last *starling.Goal, dataSince starling.Generation) *starling.Goal {
+	lineage := offered.Lineage
+	wipes := func(since starling.Generation) bool { return !since.IsZero() && since.Compare(lineage.Wiped) < 0 }
+	switch {
+	case !offered.Supersedes(last), offered.Stopped() && !offered.Stage.AtLeast(starling.StageActivate): // a restore suspends stops
+		return nil
+	case last == nil && wipes(dataSince):
+		return deletion(offered, true)
+	case last == nil, offered.Deleted && lineage.Deleted.IsZero(): // an earlier release records no lineage
+		return nil
+	}
+	unfinished := last.Deleted && last.Stage.AtLeast(starling.StageActivate)
+	otherApp := last.Lineage.AppID != "" && lineage.AppID != "" && last.Lineage.AppID != lineage.AppID
+	if offered.Deleted || unfinished || otherApp || last.Generation.Compare(lineage.Deleted) < 0 {
+		return deletion(offered, last.Wipe || wipes(last.Generation))
+	}
+	return nil
+}
+
+func deletion(offered *starling.Goal, wipe bool) *starling.Goal {
+	if offered.Deleted {
+		g := *offered
+		g.Wipe = wipe
+		return &g
+	}
+	return &starling.Goal{
+		App: offered.App, Home: offered.Home, Generation: offered.Generation.Prev(), Revision: math.MaxUint32,
+		Deploy: starling.DeploySpec{Targets: starling.StoppedTargets}, Stage: starling.StageActivate, Cutoff: starling.CutoffAll,
+		Priority: starling.MaxPriority, Deleted: true, Wipe: wipe,
+	}
+}
+
+// Behind reports whether a machine that the goal has not selected must switch to its baseline. running may be nil.
+func Behind(goal, baseline, running *starling.Goal, node *starling.Node) bool {
+	if baseline == nil {
+		return false
+	}
+	sel, err := starling.StoredSelector(baseline.Deploy.Targets)
+	switch {
+	case err != nil:
+		return false
+	case running == nil:
+		return sel.Matches(node)
+	}
+	// A takeover renumbers the goal, so the generations alone do not tell.
+	return running.Generation.Compare(baseline.Generation) < 0 && running.Deployment != baseline.Deployment && running.Deployment != goal.Deployment
+}

@@ -1,0 +1,104 @@
+package plane_test
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+func (s *regionScenario) fault(kind, format string, args ...any) {
+	if !slices.Contains(s.faults, kind) {
+		s.faults = append(s.faults, kind)
+		s.logf("FAULT %s: %s", kind, fmt.Sprintf(format, args...))
+	}
+}
+
+// checkSwitch runs whenever a machine starts another release.
+func (s *regionScenario) checkSwitch(m *machine, name string, to modelRelease) {
+	s.logf("    %s runs %s %+v", m.Name, name, to)
+	a := s.apps[name]
+	if a.serial != to.app {
+		return // the region has not heard of the deletion yet
+	}
+	if a.hooks && !s.hooksRun[hookRun{m.Region, to.build, false}] {
+		s.fault("switch without the region's hook", "%s", m.Name)
+	}
+	if slices.ContainsFunc(s.installed[m][name].data, func(app int) bool { return app != to.app && s.wiped[app] }) {
+		s.fault("new app reads deleted data", "%s", m.Name)
+	}
+}
+
+// check runs at every quiet point.
+func (s *regionScenario) check() {
+	if s.active {
+		s.fault("never quiet", "the state still changes after %s", quietWithin)
+	}
+	if s.repairs > 0 && !s.disrupted {
+		s.fault("needless repair", "it raises the level in use")
+	}
+	if s.unfinished() {
+		s.fault("deployment is stuck", "away: %t, taken over: %t", s.away != nil, s.takenOver)
+		return
+	}
+	for id, home := range s.mustSucceed {
+		switch d, ok := home.fsm.View().Deployment(id); {
+		case !ok || d.Phase != starling.PhaseSucceeded:
+			s.fault("command failed", "%s", id)
+		case s.away != nil && !d.Artifact.IsZero() && !slices.Contains(d.UnreachableRegions, s.away.name):
+			s.fault("result omits an absent region", "%s", id)
+		}
+	}
+	for _, r := range s.regions {
+		if r.lost {
+			continue
+		}
+		for _, name := range slices.Sorted(maps.Keys(s.apps)) {
+			s.checkRecords(r, name, s.apps[name])
+			for _, m := range r.machines {
+				s.checkMachine(m, name, s.apps[name])
+			}
+		}
+	}
+}
+
+func (s *regionScenario) checkMachine(m *machine, name string, a modelApp) {
+	in := s.installed[m][name]
+	switch {
+	case !m.Alive:
+	case in.runs.app != 0 && (a.deleted || in.runs.app != a.serial):
+		s.fault("deleted app runs", "%s runs %+v", m.Name, in.runs)
+	case in.runs != a.wanted() && !m.record.Cordoned:
+		s.fault("wrong release at rest", "%s runs %+v, want %+v", m.Name, in.runs, a.wanted())
+	case slices.ContainsFunc(in.data, func(app int) bool { return s.wiped[app] }):
+		s.fault("deleted data remains", "%s has that of %v", m.Name, in.data)
+	}
+}
+
+// checkRecords compares a region's copy of an app with the model, because the region may become its home.
+func (s *regionScenario) checkRecords(r *region, name string, a modelApp) {
+	v := r.fsm.View()
+	stored, ok := v.App(name)
+	if ok != a.exists() || ok && stored.Home != a.home {
+		s.fault("regions disagree about the home", "%s says %q for %s, want %s", r.name, v.HomeOf(name), name, a.home)
+	}
+	if !ok || len(s.faults) > 0 {
+		return
+	}
+	releases := v.Releases(name)
+	for _, rel := range releases {
+		if s.builds[rel.Artifact].app != a.serial {
+			s.fault("release of a deleted app", "%s has %s", r.name, rel.Deployment)
+		}
+	}
+	if a.running() && (len(releases) == 0 || s.builds[releases[0].Artifact].build != a.wanted().build) {
+		s.fault("region names the wrong release", "%s, for %s", r.name, name)
+	}
+	if secrets := v.Secrets(name); len(secrets) != 1 || string(secrets[0].Sealed) != fmt.Sprint(a.secret) {
+		s.fault("region has the wrong secret", "%s, for %s", r.name, name)
+	}
+	if a.hooks && a.running() && a.open == nil && !s.restoredApps[a.serial] && !s.region(a.home).lost && !s.hooksRun[hookRun{r.name, a.wanted().build, true}] {
+		s.fault("post hook never ran", "%s, for %s", r.name, name)
+	}
+}

@@ -1,0 +1,202 @@
+package plane_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling"
+	"github.com/starlingdeploy/starling/agent/catchup"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// installed is one app on a simulated machine.
+type installed struct {
+	goal      *starling.Goal // the last one accepted
+	running   *starling.Goal
+	runs      modelRelease
+	dataSince starling.Generation // the deletion that left the data
+	data      []int               // serial numbers of the apps that have written to the data directory
+}
+
+// hookRun records that a region's worker has run a hook.
+type hookRun struct {
+	region string
+	build  int
+	post   bool
+}
+
+// federation is a cluster in which every region can be a home.
+type federation struct {
+	cluster
+	installed map[*machine]map[string]*installed
+	builds    map[starling.Digest]modelRelease // without the secret
+	hooksRun  map[hookRun]bool
+	compared  map[[2]*region][2]uint64 // the indexes at which two regions last compared their inventories
+	repairs   int
+	onSwitch  func(m *machine, name string, to modelRelease)
+}
+
+func (f *federation) region(name string) *region {
+	return f.regions[slices.IndexFunc(f.regions, func(r *region) bool { return r.name == name })]
+}
+
+func connected(a, b *region) bool { return a == b || !a.lost && !b.lost }
+
+// step delivers one message on each link, and reports whether anything changed.
+func (f *federation) step(elapsed time.Duration) bool {
+	f.now, f.active = f.now.Add(elapsed), false
+	for _, r := range f.regions {
+		for _, other := range f.regions {
+			if other != r && connected(r, other) {
+				f.pull(other, r)
+				f.must(r.leader.RegionReports(r.fsm.View(), other.leader.ReportsFor(other.fsm.View(), r.name, f.now), f.now))
+			}
+		}
+		f.decide(r)
+		f.fillCache(r)
+		f.runHooks(r)
+		f.runMachines(r)
+	}
+	return f.active
+}
+
+func (f *federation) pull(from, to *region) {
+	from.leader.Election.Echoed(to.name, nil, to.cursors[from.name])
+	f.mirror(from, to)
+	link, state := [2]*region{from, to}, [2]uint64{from.fsm.View().Index(), to.fsm.View().Index()}
+	if f.compared[link] == state {
+		return
+	}
+	f.compared[link] = state
+	all, err := from.fsm.View().Differences(to.name, new(to.fsm.View().Inventory(from.name, to.cursors[from.name])))
+	f.must(err)
+	if repairs, needed := to.fsm.View().Repairs(all); needed {
+		f.logf("    %s repairs %d apps by %s", to.name, len(repairs.Apps), from.name)
+		f.must(f.propose(to, raftfsm.TypeRepair, repairs).Err)
+		f.repairs++
+	}
+}
+
+// runHooks is the region's worker. A hook takes one step.
+func (f *federation) runHooks(r *region) {
+	const worker = "server/hook"
+	for _, w := range r.fsm.View().HooksWaiting(r.name, worker) {
+		d, h, home := w.Deployment, w.Run, f.region(w.Deployment.Home)
+		switch {
+		case !connected(r, home) || !r.fsm.View().Placed(d.Artifact):
+		case h.State == starling.HookWaiting:
+			f.try(home, raftfsm.TypeHookLease, raftfsm.HookLease{ID: d.ID, Hook: h.Name(), Region: r.name, Worker: worker})
+		case f.try(home, raftfsm.TypeHookEnd, raftfsm.HookEnd{ID: d.ID, Hook: h.Name(), Lease: h.Lease}):
+			f.logf("    hook %s of build %d", h.Name(), f.builds[d.Artifact].build)
+			f.hooksRun[hookRun{r.name, f.builds[d.Artifact].build, h.Post}] = true
+		}
+	}
+}
+
+// try proposes a command and reports whether it was applied.
+func (f *federation) try(r *region, t raftfsm.Type, payload any) bool {
+	err := f.propose(r, t, payload).Err
+	if err != nil {
+		f.logf("  %s: %s refused: %v", r.name, t, err)
+	}
+	return err == nil
+}
+
+func (f *federation) runMachines(r *region) {
+	v := r.fsm.View()
+	record, _ := v.Cell(r.machines[0].record.Cell)
+	report := rpc.CellReport{Cell: record.Name, Version: record.Version, Relay: r.machines[0].Node}
+	var members []starling.Node
+	for _, m := range r.machines {
+		if m.record, _ = v.Machine(m.Name); !m.record.Cordoned {
+			members = append(members, m.Node)
+		}
+		if m.Alive {
+			report.Alive.Set(m.record.Slot)
+		}
+	}
+	r.tally.SetMembers(members)
+	for _, g := range v.FeedGoals() {
+		for _, m := range r.machines {
+			if in := f.installed[m][g.App]; m.Alive && f.follow(m, in, g) && !m.record.Cordoned {
+				_, err := r.tally.Record(in.report(m), f.now)
+				f.must(err)
+			}
+		}
+		counts, _ := r.tally.Count(g, f.now)
+		report.Apps = append(report.Apps, counts)
+	}
+	_, _, err := r.leader.CellReport(v, report, f.now)
+	f.must(err)
+}
+
+// follow stands in for an agent. It reports whether the machine has a goal.
+func (f *federation) follow(m *machine, in *installed, offered *starling.Goal) bool {
+	if g := catchup.Deletion(offered, in.goal, in.dataSince); g != nil {
+		f.activate(m, in, g)
+		in.goal, in.dataSince, f.active = nil, g.Generation, true
+	}
+	if in.goal == nil && (offered.Stopped() || m.record.Cordoned) {
+		return false
+	}
+	stops := offered.Artifact.IsZero() || offered.Stopped() && offered.Stage.AtLeast(starling.StageActivate)
+	if offered.Supersedes(in.goal) && (stops || !m.record.Cordoned) {
+		in.goal, f.active = offered, true
+	}
+	g := in.goal
+	if g.Stage.AtLeast(starling.StageActivate) && !g.Holds(m.Region) && g.Selects(&m.Node, g.Stopped()) {
+		f.activate(m, in, g)
+	} else if !offered.Supersedes(g) && !g.Supersedes(offered) && !m.record.Cordoned && catchup.Behind(g, offered.Baseline, in.running, &m.Node) {
+		f.activate(m, in, offered.Baseline)
+	}
+	return true
+}
+
+func (f *federation) activate(m *machine, in *installed, g *starling.Goal) {
+	switch {
+	case g.Artifact.IsZero() || g.Stopped():
+		if in.running, in.runs = nil, (modelRelease{}); g.Wipe {
+			in.data = nil
+		}
+	case in.running == nil || in.running.Generation != g.Generation:
+		secret, ok := m.region.fsm.View().Secret(g.App, secretName, g.Deploy.SecretVersions[secretName])
+		if !ok {
+			return
+		}
+		next := f.builds[g.Artifact]
+		f.must(json.Unmarshal(secret.Sealed, &next.secret))
+		if next != in.runs {
+			f.onSwitch(m, g.App, next)
+		}
+		in.running, in.runs, in.data, f.active = g, next, append(in.data, next.app), true
+	}
+}
+
+func (in *installed) report(m *machine) starling.MachineReport {
+	g := in.goal
+	r := starling.MachineReport{Node: m.Name, App: g.App, Generation: g.Generation, State: starling.MachineStaged, Leaving: g.Stopped(), RankLimits: true}
+	if in.running != nil {
+		r.Running = in.running.Artifact
+	}
+	if in.running != nil && in.running.Generation == g.Generation || in.running == nil && (g.Stopped() || g.Artifact.IsZero()) {
+		r.State = starling.MachineHealthy
+	}
+	return r
+}
+
+// install replaces a region's state, as a restore does.
+func (f *federation) install(r *region, v raftfsm.View) {
+	f.must(r.fsm.Restore(io.NopCloser(bytes.NewReader(f.snapshot(v)))))
+	f.newLeader(r)
+}
+
+func (f *federation) newLeader(r *region) {
+	f.elect(r)
+	for name := range r.cursors {
+		r.cursors[name] = r.fsm.View().MirrorIndex(name)
+	}
+}

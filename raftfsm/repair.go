@@ -1,0 +1,158 @@
+package raftfsm
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// TypeRepair applies the starling.Differences that another region has reported.
+const TypeRepair Type = "region.repair"
+
+// Repairs returns the differences on which this region would act, and whether there are any.
+func (v View) Repairs(d starling.Differences) (starling.Differences, bool) {
+	d.Apps = slices.DeleteFunc(slices.Clone(d.Apps), func(a starling.AppRecords) bool { return v.repairFor(d.Region, &a) == nil })
+	d.Takeovers = slices.DeleteFunc(slices.Clone(d.Takeovers), func(tk *starling.Takeover) bool {
+		if tk == nil || tk.To != v.region || starling.CheckName("from", tk.From) != nil || !slices.Contains(takeoverStages(), tk.Stage) {
+			return true
+		}
+		known := v.takeoverOf(tk.From)
+		return known != nil && known.Epoch >= tk.Epoch
+	})
+	d.Tokens = slices.DeleteFunc(slices.Clone(d.Tokens), func(id string) bool {
+		k, ok := v.Token(id)
+		return !ok || k.Region != d.Region || k.Revoked || !k.ExpiresAt.IsZero() && k.ExpiresAt.Before(v.Clock())
+	})
+	return d, len(d.Apps)+len(d.Takeovers)+len(d.Tokens)+len(d.Deployments) > 0
+}
+
+// repairFor returns the transition that reconciles an app with another region's records, or nil.
+func (v View) repairFor(from string, theirs *starling.AppRecords) func(*tx, *starling.AppRecords) {
+	a := &theirs.App
+	ours := v.summary(a.Name)
+	switch {
+	case !wellFormed(theirs):
+	case a.Home == v.region && completes(ours, a):
+		return (*tx).completeStub
+	case v.keepsSpec(a):
+	case a.Home == v.region && !homeLacks(ours, theirs):
+	case a.Home == v.region && v.predatesRestore(theirs):
+		return (*tx).recoverApp
+	case a.Home == v.region && ours.Home == "" && !a.Deleted:
+		return (*tx).deleteAgain
+	case a.Home != from, ours.Epoch > a.CurrentEpoch():
+	case ours.Epoch < a.CurrentEpoch(), ours.Home == from && (theirs.Goal != nil || !ours.HasGoal): // otherwise the home recovers the goal
+		return (*tx).replaceCopy
+	case ours.Home == v.region && v.outranks(theirs):
+		return (*tx).claimName
+	}
+	return nil
+}
+
+func wellFormed(a *starling.AppRecords) bool {
+	name := a.App.Name
+	return starling.CheckName("app", name) == nil && (a.Goal == nil || a.Goal.App == name) &&
+		!slices.ContainsFunc(a.Releases, func(r *starling.Release) bool { return r == nil || r.App != name }) &&
+		!slices.ContainsFunc(a.Secrets, func(s *starling.Secret) bool { return s == nil || s.App != name })
+}
+
+// predatesRestore reports whether a copy of one of this region's apps is older than its last restore.
+func (v View) predatesRestore(c *starling.AppRecords) bool {
+	return c.App.Revision < v.meta.Floor && (c.Goal == nil || c.Goal.Generation.Sequence < v.meta.Floor || v.meta.Buried == 0)
+}
+
+// outranks reports whether this region's app keeps a name that another home uses too. One that exists outranks a deleted
+// one, then one with a release, then the older one.
+func (v View) outranks(theirs *starling.AppRecords) bool {
+	ours, _ := v.appRecords(get[starling.App](v.reader, tableApps, byID, strKey(theirs.App.Name)))
+	rank := func(a *starling.AppRecords) int {
+		if a.App.Deleted {
+			return 2
+		}
+		return 1 - min(1, len(a.Releases))
+	}
+	order := cmp.Or(cmp.Compare(rank(&ours), rank(theirs)), cmp.Compare(ours.App.ID, theirs.App.ID), cmp.Compare(ours.App.Home, theirs.App.Home))
+	return order < 0 && !ours.App.Moving() && !theirs.App.Moving()
+}
+
+func (t *tx) repair(p *starling.Differences) (Result, error) {
+	if p.Region == t.region || starling.CheckName("region", p.Region) != nil {
+		return Result{}, starling.Invalidf("region", "%.80q is not another region", p.Region)
+	}
+	v := View{reader: t.reader, meta: t.meta}
+	d, _ := v.Repairs(*p)
+	for i := range d.Apps {
+		if repair := v.repairFor(d.Region, &d.Apps[i]); repair != nil && t.checkApp(&d.Apps[i].App) == nil {
+			repair(t, &d.Apps[i])
+		}
+	}
+	for _, tk := range d.Takeovers {
+		t.putTakeover(tk, t.index)
+	}
+	for _, id := range d.Tokens {
+		old := get[starling.Token](t.reader, tableTokens, byID, strKey(id))
+		revoked := *old.rec
+		revoked.Revoked = true
+		t.putToken(old, &revoked)
+	}
+	for _, id := range d.Deployments {
+		if r := t.deployment(id); r != nil && r.rec.Home == d.Region && r.rec.Phase.Terminal() {
+			drop(t, tableDeployments, r)
+			t.countDeployment(r, -1)
+		}
+	}
+	return Result{}, nil
+}
+
+// replaceCopy makes the stored records of an app equal to the given ones.
+func (t *tx) replaceCopy(c *starling.AppRecords) {
+	home := c.App.Home
+	t.mirrorApp(home, &c.App)
+	t.forgetReleases(c.App.Name)
+	t.forgetSecrets(c.App.Name)
+	each([]*starling.Goal{c.Goal}, home, t.mirrorGoal)
+	each(c.Releases, home, t.mirrorRelease)
+	each(c.Secrets, home, t.mirrorSecret)
+	each(c.Artifacts, home, t.mirrorArtifact)
+}
+
+// recoverApp takes back from a copy an app that this region lost in a restore. A roll-out that was under way is reverted.
+func (t *tx) recoverApp(c *starling.AppRecords) {
+	name := strKey(c.App.Name)
+	t.replaceCopy(c)
+	t.adoptApp(&starling.Takeover{From: c.App.CurrentLine(), Epoch: c.App.CurrentEpoch()}, get[starling.App](t.reader, tableApps, byID, name), nil)
+	g := get[starling.Goal](t.reader, tableGoals, byID, name)
+	unfinished := &starling.Deployment{ID: g.rec.Deployment, App: c.App.Name, Generation: g.rec.Generation, Spec: c.App}
+	if !t.settled(g.rec) && !t.revertStops(unfinished) {
+		t.revert(unfinished, g)
+	}
+	if !c.App.Deleted {
+		t.emit(starling.Event{Type: starling.EventAppApplied, App: c.App.Name, Detail: "recovered from another region's copy"})
+	}
+}
+
+// deleteAgain repeats a deletion whose record was pruned before another region had copied it. The data stays.
+func (t *tx) deleteAgain(c *starling.AppRecords) {
+	t.replaceCopy(&starling.AppRecords{App: c.App, Goal: c.Goal})
+	t.bury(&starling.Deployment{App: c.App.Name, Home: t.region, Actor: t.actor})
+}
+
+// claimName raises the epoch of this region's app, so that every region replaces its rival as after a move.
+func (t *tx) claimName(rival *starling.AppRecords) {
+	name := rival.App.Name
+	old := get[starling.App](t.reader, tableApps, byID, strKey(name))
+	app := *old.rec
+	if !rival.App.Deleted {
+		app.Displaced = rival.App.Home
+	}
+	marked := &row[starling.App]{rec: &app, mod: t.index}
+	put(t, tableApps, old, marked)
+	tk := &starling.Takeover{From: t.region, To: t.region, Epoch: t.epochFrom(app.CurrentEpoch()+1, t.region)}
+	t.adoptApp(tk, marked, t.unfinished(name))
+	for _, r := range t.unfinished(name) {
+		if r.rec.Epoch != tk.Epoch {
+			t.adoptDeployment(tk, r, tk.Epoch, nil, nil)
+		}
+	}
+}

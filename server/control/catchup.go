@@ -1,0 +1,96 @@
+package control
+
+import (
+	"slices"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// absenceDecisions starts to track regions that were taken over, and starts catch-ups for those that have returned.
+func absenceDecisions(v raftfsm.View, o *Observations) (out []Decision) {
+	if v.Level() < raftfsm.LevelConvergence && slices.ContainsFunc(v.Takeovers(), func(tk *starling.Takeover) bool { return v.Lost(tk.From) }) {
+		out = append(out, Decision{raftfsm.TypeRegionAbsent, raftfsm.RegionAbsent{}})
+	}
+	for _, rel := range v.ReleasesWithMissedHooks() {
+		for i, h := range rel.MissedHooks {
+			first := i == 0 || rel.MissedHooks[i-1].Region != h.Region
+			if first && present(v, o, h.Region) && v.MayCatchUp(rel.App, h.Region) {
+				out = append(out, Decision{raftfsm.TypeCatchUpBegin, raftfsm.CatchUpBegin{App: rel.App, Region: h.Region}})
+			}
+		}
+	}
+	return out
+}
+
+// present reports whether a region has recently responded.
+func present(v raftfsm.View, o *Observations, region string) bool {
+	if region == v.Region() || o.dirs == nil {
+		return region == v.Region()
+	}
+	st, _ := o.dirs.Status(region, o.Now)
+	return st.Seen
+}
+
+// awaitsPostHook reports whether the home needs this region's report on a finished goal, to run a missed post hook.
+func awaitsPostHook(v raftfsm.View, g *starling.Goal) bool {
+	if g.Deploy.Hooks.Region == nil {
+		return false
+	}
+	h, ok := v.MissedHook(g.App, v.Region())
+	return ok && h.State == starling.HookWaiting
+}
+
+// catchUp advances a catch-up. It never interrupts a running hook.
+func (c *Deciding) catchUp() {
+	c.lostHooks()
+	region := raftfsm.CatchUpRegion(c.Dep)
+	end := func(reason string) {
+		c.propose(raftfsm.TypeCatchUpEnd, raftfsm.CatchUpEnd{ID: c.Dep.ID, Reason: reason})
+	}
+	_, more := c.View.MissedHook(c.Dep.App, region)
+	_, busy := c.View.UnderWay(c.Dep.App)
+	pending := raftfsm.HooksPending(c.Dep)
+	switch obstacle := c.View.CatchUpObstacle(c.Dep.App); {
+	case slices.ContainsFunc(c.Dep.Hooks, func(h starling.HookRun) bool { return h.State == starling.HookRunning }):
+	case len(c.Dep.Hooks) > 0 && !pending && (!more || busy):
+		end("")
+	case obstacle != "":
+		end(obstacle)
+	case c.unreachable(region):
+		end("region " + region + " is unreachable; the hooks run when it returns")
+	case !more || busy && !pending:
+		end("another deployment of the app has started")
+	case !pending && !c.Dep.Paused:
+		c.awaitMachines(region)
+	}
+}
+
+// awaitMachines starts the post hook of a catch-up once the region's machines have switched.
+func (c *Deciding) awaitMachines(region string) {
+	g, _ := c.View.Goal(c.Dep.App)
+	r := c.Obs.Reports[c.Dep.App][region]
+	t := tally{dep: c.Dep, counts: r.Counts, known: true, all: true}
+	switch {
+	case r.Generation != g.Generation || r.Revision != g.Revision:
+	case t.tooManyFailed():
+		c.finishCounts(t.failedReason(), t)
+	case r.Counts.Settled() && (r.Counts.Target > 0 || r.Counts.Absent == 0):
+		c.propose(raftfsm.TypeHookBegin, raftfsm.HookBegin{ID: c.Dep.ID})
+	}
+}
+
+func (c *Deciding) catchUpWaits() []string {
+	if raftfsm.HooksPending(c.Dep) {
+		return c.missingHooks()
+	}
+	return []string{"the post hook waits for the machines of region " + raftfsm.CatchUpRegion(c.Dep)}
+}
+
+// displaced reports whether the deployment's app has another home, which will not adopt the deployment.
+func (c *Deciding) displaced() bool {
+	if home := c.View.HomeOf(c.Dep.App); home == c.Dep.Home || home == "" {
+		return false
+	}
+	return !slices.ContainsFunc(c.View.Takeovers(), func(tk *starling.Takeover) bool { return tk.Stage == starling.TakeoverBegun })
+}
