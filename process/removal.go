@@ -11,6 +11,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/raftnode"
+	"github.com/starlingdeploy/starling/server/removal"
 )
 
 const (
@@ -45,6 +46,29 @@ func (p *Process) followRemovals(ctx context.Context) error {
 		if err := p.removals.Check(); err != nil && !p.leaving.Load() {
 			return err
 		}
+	}
+}
+
+// confirmMembership asks the other servers once, at startup, whether this one was removed. It uses the addresses in
+// the Raft configuration, because gossip may not have joined yet.
+func (p *Process) confirmMembership(ctx context.Context, raft *raftnode.Node) {
+	err := p.removals.Confirm(ctx, removal.Peers{
+		Addrs: func() (addrs []string, _ error) {
+			peers, err := raft.Peers()
+			for _, peer := range peers {
+				if peer.Name != p.cfg.name {
+					addrs = append(addrs, peer.Addr)
+				}
+			}
+			return addrs, err
+		},
+		Removed: func(ctx context.Context, addr string) ([]string, bool) {
+			status := p.statusAt(ctx, addr)
+			return status.Removed, status.Bootstrapped && status.Name != p.cfg.name
+		},
+	})
+	if err != nil && ctx.Err() == nil {
+		p.log.Warn("cannot record removed servers", "error", err)
 	}
 }
 

@@ -128,6 +128,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	p.apps.Handle(rpc.ViaServer+"/", server.AppIO.Handler())
 	g.Go(func() error { return serveHTTP(ctx, p.public, api, p.log) })
 	g.Go(func() error { return keepHeapRoomy(ctx) })
+	g.Go(func() error { p.confirmMembership(ctx, raft); return nil })
 	g.Go(func() error { return p.followRemovals(ctx) })
 	g.Go(func() error { // the process ends with the disk, and whoever restarts it has it look again
 		select {

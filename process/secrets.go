@@ -18,6 +18,9 @@ type confidant struct{ p *Process }
 
 // OpenAsk implements secrets.Codec.
 func (c confidant) OpenAsk(ask rpc.SignedText) (starling.Identity, rpc.SecretsAsk, error) {
+	if err := c.p.removals.CheckConfirmed(); err != nil { // a removed server's state does not show that its host was revoked
+		return starling.Identity{}, rpc.SecretsAsk{}, err
+	}
 	return cell.OpenAsk(ask, c.p.cfg.region, c.p.endpoint.Credentials(), time.Now())
 }
 

@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/google/renameio/v2"
 
@@ -39,6 +40,8 @@ type List struct {
 	dir   string
 	mu    sync.Mutex
 	state state
+
+	confirmed atomic.Bool // see Confirm
 }
 
 // Open reads the record in a Raft directory, or creates it.
@@ -100,7 +103,7 @@ func (l *List) Check() error {
 	if !l.Has(l.ID()) {
 		return nil
 	}
-	return starling.Invalidf("data_dir", "this server was removed from its region: uninstall it, or delete %s to join as a new server", l.dir)
+	return starling.Invalidf("data_dir", "this server was removed from its region, or with it: uninstall it, or delete %s to join as a new server", l.dir)
 }
 
 // Note remembers the ID of a live server.
