@@ -3,6 +3,7 @@ package raftfsm
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -36,8 +37,33 @@ func (t *tx) regionRemove(p *RegionRemove) (Result, error) {
 			t.putToken(k, &revoked)
 		}
 	}
+	t.count(p.Name, func(h *home) { h.Removal = RegionRemoval{Floor: h.Floor, At: t.now} })
 	put(t, tableRegions, old, &row[Region]{rec: &Region{Name: p.Name, Removed: true}})
 	return Result{}, nil
+}
+
+// RegionRemoval distinguishes a removed region from a later one of the same name, which starts at a higher floor.
+type RegionRemoval struct {
+	Floor uint64    `json:"floor,omitempty"` // see View.RestoredAt
+	At    time.Time `json:"at"`
+}
+
+// RegionRemoval returns the last removal of another region, if there was one.
+func (v View) RegionRemoval(name string) (RegionRemoval, bool) {
+	h, ok := find(get[home](v.reader, tableHomes, byID, strKey(name)))
+	if !ok {
+		return RegionRemoval{}, false
+	}
+	return h.Removal, !h.Removal.At.IsZero()
+}
+
+// RestoredAt returns the index at which this region was last restored or founded again, or 0.
+func (v View) RestoredAt() uint64 { return v.meta.Floor }
+
+// RemovedBy reports whether a removal that another region recorded applies to this state. It does not apply to
+// servers that started empty later, and have yet to receive or restore a snapshot.
+func (v View) RemovedBy(r RegionRemoval) bool {
+	return !r.At.IsZero() && v.meta.Floor <= r.Floor && !v.beganAfter(r.At)
 }
 
 // RemovedRegions lists the regions that were removed and have not returned.

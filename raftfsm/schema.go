@@ -116,6 +116,8 @@ type home struct {
 	Tokens    int    `json:"tokens"`
 	Unseen    int    `json:"unseen,omitempty"`   // records in that table; this region's only
 	Archived  int    `json:"archived,omitempty"` // deployments in the archive
+
+	Removal RegionRemoval `json:"removal,omitzero"` // the last one; it stays when the region is founded again
 }
 
 // build says which artifact a build key gave.
