@@ -75,6 +75,7 @@ func (s *Server) Run(ctx context.Context) error {
 	defer s.Replica.Close()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.Fleet.Run(ctx) })
+	g.Go(func() error { return s.Regions.WatchRemoval(ctx, s.cfg.Removals) })
 	g.Go(func() error { return s.Replica.Trail.Run(ctx) })
 	g.Go(func() error { return s.Replica.Run(ctx, s.leaderLoops()...) })
 	if err := g.Wait(); err != nil && !errors.Is(err, context.Canceled) {

@@ -43,6 +43,8 @@ type Status struct {
 	LastIndex     uint64 `json:"last_index,omitempty"`
 	// Recoveries is raftfsm.View.Recoveries of the server.
 	Recoveries int `json:"recoveries,omitempty"`
+	// RegionRemoval is the last removal of a region with the name of the caller's.
+	RegionRemoval RegionRemoval `json:"region_removal,omitzero"`
 	// Removed are the IDs of servers that an operator has removed; for the servers of the same region.
 	Removed []string `json:"removed,omitempty"`
 }
@@ -316,8 +318,8 @@ type Directory struct {
 	Ailments []starling.Ailment `json:"ailments,omitempty"`
 	// Warnings are its own; not all if there are many.
 	Warnings []starling.Warning `json:"warnings,omitempty"`
-	// Removed are the regions that it has removed.
-	Removed []string `json:"removed,omitempty"`
+	// Removed maps the regions that it has removed to their RegionRemoval.Floor.
+	Removed map[string]uint64 `json:"removed_floors,omitempty"`
 	// Links are what its caches receive from other regions.
 	Links []starling.RegionLink `json:"links,omitempty"`
 }

@@ -20,6 +20,9 @@ func (s *Service) serveStatus(_ context.Context, c *rpcapi.Caller, _ rpc.None) (
 	if s.cfg.Removals != nil && c.Region == s.replica.Region {
 		st.Removed = s.cfg.Removals.Removed()
 	}
+	if removal, ok := s.replica.View().RegionRemoval(c.Region); ok {
+		st.RegionRemoval = rpc.RegionRemoval(removal)
+	}
 	own := s.replica.Raft.PeerStats()
 	st.LastContactMS, st.LastTerm, st.LastIndex = own.LastContact.Milliseconds(), own.LastTerm, own.LastIndex
 	if own.LastContact < 0 {

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/retry"
@@ -28,7 +30,8 @@ const (
 func (s *Service) introduce(ctx context.Context, t *replica.Term, region string, client *rpc.Client) error {
 	for s.cfg.Introductions {
 		call, cancel := context.WithTimeout(ctx, introduceTimeout)
-		err := rpc.RouteIntroduce.Send(call, client, s.replica.OwnServers())
+		query := url.Values{rpc.QueryFloor: {strconv.FormatUint(s.replica.View().RestoredAt(), 10)}}
+		err := rpc.RouteIntroduce.WithQuery(query).Send(call, client, s.replica.OwnServers())
 		cancel()
 		pause := introduceInterval
 		if rpc.Refused(err) || errors.Is(err, starling.ErrNotFound) {
@@ -43,6 +46,11 @@ func (s *Service) introduce(ctx context.Context, t *replica.Term, region string,
 }
 
 func (s *Service) serveIntroduce(ctx context.Context, c *rpcapi.Caller, servers []string) error {
+	if removal, removed := s.replica.View().RegionRemoval(c.Region); removed {
+		if floor, err := strconv.ParseUint(c.Query.Get(rpc.QueryFloor), 10, 64); err != nil || floor <= removal.Floor {
+			return fmt.Errorf("region %s was removed: %w", c.Region, starling.ErrFenced)
+		}
+	}
 	servers = slices.Sorted(slices.Values(servers[:min(len(servers), maxIntroducedServers)]))
 	known := s.replica.OtherRegions(s.replica.View())
 	isKnown := slices.Contains(known, c.Region)

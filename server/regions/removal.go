@@ -43,10 +43,22 @@ func (s *Service) removeRegion(ctx context.Context, t *replica.Term, actor, regi
 	return nil
 }
 
+// removedFloors returns rpc.Directory.Removed.
+func removedFloors(v raftfsm.View) map[string]uint64 {
+	floors := map[string]uint64{}
+	for _, region := range v.RemovedRegions() {
+		removal, _ := v.RegionRemoval(region)
+		floors[region] = removal.Floor
+	}
+	return floors
+}
+
 // adoptRemovals applies the region removals that another region lists. Rejected ones are retried with its next batch.
-func (s *Service) adoptRemovals(ctx context.Context, t *replica.Term, from string, removed []string) {
-	for _, region := range removed[:min(len(removed), control.MaxRegions)] {
-		if region == from || !slices.Contains(s.replica.OtherRegions(s.replica.View()), region) {
+func (s *Service) adoptRemovals(ctx context.Context, t *replica.Term, from string, removed map[string]uint64) {
+	v := s.replica.View()
+	for _, region := range s.replica.OtherRegions(v) {
+		floor, listed := removed[region]
+		if foundedAgain := v.MirrorFloor(region) > floor; !listed || foundedAgain || region == from {
 			continue
 		}
 		if err := s.removeRegion(ctx, t, "region:"+from, region); err != nil {

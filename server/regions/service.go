@@ -1,7 +1,7 @@
 // Package regions copies records between regions, and changes the home region of apps.
 //
 //   - federation.go: pulling from and reporting to other regions. mirror.go: answering them.
-//   - introduce.go, removal.go: new, moved and removed regions.
+//   - introduce.go, removal.go: new, moved and removed regions. ownremoval.go: learning that this one was removed.
 //   - takeover.go: the apps of a lost region. moveout.go, movein.go: a planned move of one app.
 package regions
 
