@@ -60,7 +60,9 @@ func newBox(ctx context.Context, cfg *Config) (*box, error) {
 	if cfg.Sandbox == SandboxOff {
 		return b, nil
 	}
-	b.tryBwrap(ctx, cfg)
+	if err := b.tryBwrap(ctx, cfg); err != nil {
+		return nil, fmt.Errorf("build: testing the sandbox: %w", err)
+	}
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("build: testing the sandbox: %w", context.Cause(ctx))
 	}
@@ -73,29 +75,35 @@ func newBox(ctx context.Context, cfg *Config) (*box, error) {
 // tryBwrap turns the sandbox on if bubblewrap is installed and works, with those of the
 // extras that work as well. Trying tells more than the version does: distributions add
 // options to old ones, and a container may forbid what the program offers.
-func (b *box) tryBwrap(ctx context.Context, cfg *Config) {
+// It fails only on a full disk, which must not turn off or weaken the sandbox.
+func (b *box) tryBwrap(ctx context.Context, cfg *Config) error {
 	program, err := exec.LookPath("bwrap")
 	if err != nil {
 		b.why = notInstalled
-		return
+		return nil
 	}
 	trial := *b
 	trial.bwrap, trial.why, trial.path, trial.offers = program, sandboxedText, b.visiblePath(cfg.Path), map[string]bool{}
 	if b.rust.home != "" {
 		trial.path += ":" + inCargo
 	}
-	if err := trial.probe(ctx, cfg.DataDir); err != nil {
+	if err := trial.probe(ctx, cfg.DataDir); DiskFull(err) {
+		return err
+	} else if err != nil {
 		b.why = "bubblewrap does not work on this worker: " + err.Error() + remedy("/proc/sys", os.Geteuid() == 0)
-		return
+		return nil
 	}
 	for _, x := range extras {
 		trial.offers[x.option] = true
-		if err := trial.probe(ctx, cfg.DataDir); err != nil {
+		if err := trial.probe(ctx, cfg.DataDir); DiskFull(err) {
+			return err
+		} else if err != nil {
 			delete(trial.offers, x.option)
 			trial.lost = append(trial.lost, fmt.Sprintf("%s (%v)", x.loss, err))
 		}
 	}
 	*b = trial
+	return nil
 }
 
 // introduce begins the log of a build or hook with what keeps it in, where that is not all.
