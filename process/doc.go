@@ -4,7 +4,7 @@
 // The parts:
 //
 //   - run.go: Run, the startup and shutdown sequence. process.go: state shared by all roles.
-//   - run_server.go, run_cache.go, run_machine.go, run_roles.go: the wiring of each role's packages.
+//   - run_server.go, run_cache.go, run_machine.go, run_worker.go, run_roles.go: the wiring of each role's packages.
 //     run_keeper.go: the small process that supervises one running app.
 //   - config*.go: the agent file. settings.go: its resolved form, which the other files use.
 //   - reload.go: reloading settings at run time. reload_socket.go: the socket for `starling agent reload`.

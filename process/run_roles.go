@@ -5,17 +5,14 @@ import (
 	"net"
 	"path/filepath"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/build"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/transport"
 )
 
-// runWorker is the worker role: it leases builds and uploads what they yield.
-func (p *Process) runWorker(ctx context.Context, g *errgroup.Group) error {
-	worker, err := build.New(ctx, build.Config{
+func (p *Process) newWorker(ctx context.Context) (*build.Worker, error) {
+	return build.New(ctx, build.Config{
 		Name: p.cfg.name, Region: p.cfg.region,
 		DataDir: filepath.Join(p.cfg.dataDir, "build"),
 		Slots:   p.cfg.worker.Slots, ReadOnlyPaths: p.cfg.worker.ReadOnlyPaths,
@@ -30,12 +27,6 @@ func (p *Process) runWorker(ctx context.Context, g *errgroup.Group) error {
 		OpenCache: func(envelope []byte) ([]byte, error) { return artifact.OpenCache(envelope, p.Credentials()) },
 		Logger:    p.log.With("part", "build"),
 	})
-	if err != nil {
-		return err
-	}
-	p.onReload(func(s *settings) error { worker.SetSlots(s.worker.Slots); return nil }, "worker.slots")
-	g.Go(func() error { return worker.Run(ctx) })
-	return p.metrics.Register(worker.Metrics())
 }
 
 func (p *Process) verify(envelope []byte, want starling.Digest) (*starling.Manifest, []byte, error) {
