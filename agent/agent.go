@@ -104,7 +104,7 @@ func New(conf Config) (*Agent, error) {
 	if err := conf.check(); err != nil {
 		return nil, err
 	}
-	a := &Agent{conf: conf, log: conf.Logger, apps: map[string]*app{}, catalog: &catalog{}, ports: &portBook{},
+	a := &Agent{conf: conf, log: conf.Logger, apps: map[string]*app{}, catalog: &catalog{}, ports: &portBook{log: conf.Logger},
 		meter: newMeter(conf.DownloadBytesPerSecond), runsApps: proc.UserName(os.Geteuid())}
 	a.images = &container.Store{Dir: filepath.Join(conf.DataDir, containersDir), Runtime: conf.ContainerRuntime, Keeper: conf.Keeper}
 	a.reports = newReporter(conf.Leader, a.log)

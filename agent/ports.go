@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"io/fs"
+	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"os"
@@ -29,6 +30,7 @@ const portsName = "ports.json" // in the data directory
 // portBook records which ports are assigned to which app. An app keeps its ports across releases.
 type portBook struct {
 	path     string
+	log      *slog.Logger
 	from, to int
 	machine  int // PORT in the machine's env; 0: not set
 
@@ -78,7 +80,7 @@ func (b *portBook) open(dir, ports string, env map[string]string, running []stri
 	b.private = map[int]bool{}
 	b.uses, b.listened = map[string]portUse{}, map[string]bool{}
 	b.machine, _ = strconv.Atoi(env["PORT"]) // a PORT that is not a number is not assigned
-	text, err := os.ReadFile(b.path)
+	saved, err := readWithCopy[bookedPorts](b.path, b.log)
 	if errors.Is(err, fs.ErrNotExist) {
 		if b.machine == 0 {
 			return nil
@@ -88,12 +90,10 @@ func (b *portBook) open(dir, ports string, env map[string]string, running []stri
 		}
 		return b.save(b.apps)
 	}
-	if err == nil {
-		err = json.Unmarshal(text, &b.apps)
-	}
 	if err != nil {
 		return fmt.Errorf("read the apps' ports from %s: %w", b.path, err)
 	}
+	b.apps = saved
 	return nil
 }
 
@@ -252,7 +252,7 @@ func (b *portBook) save(all map[string]bookedPorts) error {
 	if err != nil {
 		return err
 	}
-	if err := writeDurably(b.path, text); err != nil {
+	if err := writeWithCopy(b.path, text); err != nil {
 		return fmt.Errorf("save the apps' ports: %w", err)
 	}
 	b.apps = all

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"fmt"
+	"log/slog"
 	"net"
 	"os"
 	"strconv"
@@ -22,7 +23,7 @@ func openBook(t *testing.T, dir string, machine int, running ...string) *portBoo
 // openBookAt opens a book with a range of three ports.
 func openBookAt(t *testing.T, dir string, from, machine int, running ...string) *portBook {
 	t.Helper()
-	b := &portBook{}
+	b := &portBook{log: slog.New(slog.DiscardHandler)}
 	if err := b.open(dir, fmt.Sprint(from, "-", from+2), map[string]string{"PORT": strconv.Itoa(machine)}, running); err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -34,16 +33,14 @@ type userBook struct {
 
 func (b *userBook) open(dir string) error {
 	b.path = filepath.Join(dir, usersName)
-	text, err := os.ReadFile(b.path)
+	saved, err := readWithCopy[int](b.path, b.log)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
-	}
-	if err == nil {
-		err = json.Unmarshal(text, &b.apps)
 	}
 	if err != nil {
 		return fmt.Errorf("read the apps' users from %s: %w", b.path, err)
 	}
+	b.apps = saved
 	return nil
 }
 
@@ -65,7 +62,7 @@ func (b *userBook) of(app string) int {
 	b.apps[app] = id
 	text, err := json.Marshal(b.apps)
 	if err == nil {
-		err = writeDurably(b.path, text)
+		err = writeWithCopy(b.path, text)
 	}
 	if err != nil {
 		b.log.Error("cannot save an app's user", "app", app, "user", id, "error", err)
