@@ -81,9 +81,9 @@ func (s *Router) PassOn(w http.ResponseWriter, r *http.Request, id starling.Iden
 	return changed
 }
 
-// Route implements httpapi.Router. A name that this server does not know is for the
+// routeOnce finds the leader of the present home. A name that this server does not know is for the
 // leader of the region to look for: followers learn what was committed only later.
-func (s *Router) Route(ctx context.Context, app, deployment string) (http.RoundTripper, error) {
+func (s *Router) routeOnce(ctx context.Context, app, deployment string) (http.RoundTripper, error) {
 	region := s.cfg.Region
 	if app != "" || deployment != "" {
 		region = HomeIn(s.cfg.FSM.View(), app, deployment)
