@@ -77,7 +77,8 @@ func (c *Client) requestOnce(ctx context.Context, method, path string, h http.He
 	small, replayable := body.(*bytes.Reader)
 	replayable = replayable || body == nil
 	harmless := method == http.MethodGet || h.Get("Idempotency-Key") != ""
-	for tried := 1; ; tried++ {
+	failed := starling.ErrUnavailable
+	for tried, separator := 1, ": "; ; tried, separator = tried+1, "; " {
 		if small != nil {
 			fresh := *small // an attempt that failed may still be reading its own
 			body = &fresh
@@ -95,11 +96,12 @@ func (c *Client) requestOnce(ctx context.Context, method, path string, h http.He
 			}
 			return nil, err
 		}
+		failed = fmt.Errorf("%w%s%w", failed, separator, err)
 		if ctx.Err() == nil {
 			c.servers.leave(at)
 		}
 		if ctx.Err() != nil || tried >= len(c.servers.urls) || !replayable || !harmless && !undelivered(err) {
-			return nil, fmt.Errorf("%s %s: %w", method, ref.Path, errors.Join(starling.ErrUnavailable, err))
+			return nil, fmt.Errorf("%s %s: %w", method, ref.Path, failed)
 		}
 	}
 }

@@ -60,3 +60,17 @@ func TestRequestsGoOnToTheNextServer(t *testing.T) {
 		t.Error("an empty address was taken")
 	}
 }
+
+func TestErrorNamesEveryServerTried(t *testing.T) {
+	first, second := fmt.Sprint("http://127.0.0.1:", testenv.FreePort(t)), fmt.Sprint("http://127.0.0.1:", testenv.FreePort(t))
+	c, err := New(Config{Addr: first + "," + second})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = c.Deployment(t.Context(), "d1")
+	for _, want := range []string{`unavailable: Get "` + first, `; Get "` + second} {
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%q is not in %q", want, err)
+		}
+	}
+}

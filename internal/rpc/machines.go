@@ -90,7 +90,7 @@ func (l *Lines) Raw() ([]byte, error) {
 		return l.scan.Bytes(), nil
 	}
 	if err := l.scan.Err(); err != nil {
-		return nil, errors.Join(starling.ErrUnavailable, err)
+		return nil, fmt.Errorf("%w: %w", starling.ErrUnavailable, err)
 	}
 	return nil, io.EOF
 }
@@ -162,7 +162,7 @@ func (c *Client) open(ctx context.Context, via, route string, q url.Values, body
 	}
 	res, err := c.HTTP.Do(req)
 	if err != nil {
-		return nil, errors.Join(starling.ErrUnavailable, err)
+		return nil, fmt.Errorf("%w: %w", starling.ErrUnavailable, err)
 	}
 	if res.StatusCode < 300 {
 		return res, nil
@@ -170,7 +170,7 @@ func (c *Client) open(ctx context.Context, via, route string, q url.Values, body
 	defer res.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(res.Body, maxStreamLineBytes))
 	if err != nil {
-		return nil, errors.Join(starling.ErrUnavailable, err)
+		return nil, fmt.Errorf("%w: %w", starling.ErrUnavailable, err)
 	}
 	return nil, decodeProblem(res.StatusCode, b)
 }
