@@ -89,8 +89,10 @@ func (d *restoreDiff) apps() {
 		}
 		from, _ := d.live.Goal(a.Name)
 		to, deployed := d.next.Goal(a.Name)
-		switch {
-		case from != nil && runs(to) && (!runs(from) || from.Deployment != to.Deployment):
+		switch fed := d.backup.meta.Feed.Running[a.Name]; {
+		case from == nil && fed != "":
+			d.add(starling.RestoreReverted, "release", a.Name, fmt.Sprintf("machines switch from %s to %s", fed, goalText(to)))
+		case switches(from, to):
 			d.add(starling.RestoreReverted, "release", a.Name, fmt.Sprintf("machines switch from %s to %s", goalText(from), goalText(to)))
 		case deployed && !runs(to) && !activatedStop(to):
 			d.add(starling.RestoreUnknown, "release", a.Name, "it was not running at the time of the snapshot; machines that run it now keep running it")
@@ -115,6 +117,11 @@ func (d *restoreDiff) apps() {
 	}
 }
 
+// switches reports whether machines start another release when one goal replaces another. Either may be nil.
+func switches(from, to *starling.Goal) bool {
+	return from != nil && runs(to) && (!runs(from) || from.Deployment != to.Deployment)
+}
+
 func goalText(g *starling.Goal) string {
 	if !runs(g) {
 		return "nothing"
@@ -129,7 +136,11 @@ func (d *restoreDiff) machines() {
 		switch {
 		case !known && d.inPlace:
 			d.add(starling.RestoreReverted, "machine", m.Name, "it was removed and is "+string(m.Standing)+" again")
-		case known && now.Standing != m.Standing, !known && m.Standing != starling.StandingActive:
+		case !known && m.Standing == starling.StandingRevoked:
+			d.add(starling.RestoreKept, "machine", m.Name, "it stays revoked")
+		case known && now.Standing != m.Standing:
+			d.add(starling.RestoreReverted, "machine", m.Name, fmt.Sprintf("from %s to %s", now.Standing, m.Standing))
+		case !known && m.Standing != starling.StandingActive:
 			d.add(starling.RestoreReverted, "machine", m.Name, string(m.Standing))
 		case !saved || then.Standing != m.Standing:
 			d.add(starling.RestoreKept, "machine", m.Name, string(m.Standing))

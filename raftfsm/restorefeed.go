@@ -13,6 +13,8 @@ type feedChanges struct {
 	Goals     []string `json:"goals,omitempty"`   // apps whose goal is the feed's
 	Stubs     []string `json:"stubs,omitempty"`   // those whose spec was made from that goal
 	Undrained []string `json:"undrained,omitempty"`
+	// Running describes, by app, what machines run instead of the backup's release.
+	Running map[string]string `json:"running,omitempty"`
 }
 
 // WithFeed returns a backup plus what a later feed of its region proves: which machines were revoked or undrained, and
@@ -26,11 +28,14 @@ func (b Backup) WithFeed(goals []*starling.Goal, revoked, draining []string) (Ba
 	if err := t.failActive(b.meta.Clock); err != nil {
 		return Backup{}, err
 	}
+	t.meta.Feed.Running = map[string]string{}
 	for _, g := range goals {
 		if runs(g) && g.Home == t.region && t.mustKeep(g.App, g) {
 			if err := t.adoptGoal(new(g.Understood())); err != nil {
 				return Backup{}, err
 			}
+		} else if to, _ := find(get[starling.Goal](t.reader, tableGoals, byID, strKey(g.App))); switches(g, to) {
+			t.meta.Feed.Running[g.App] = goalText(g)
 		}
 	}
 	var standings []MachineStanding

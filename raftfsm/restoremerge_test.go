@@ -72,7 +72,7 @@ func TestRestoreStopsNoApp(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				v := d.restoreListing(t, merged.Bytes(), New("east").View(), "unknown revocations ")
+				v := d.restoreListing(t, merged.Bytes(), New("east").View(), "unknown revocations ", "reverted release same", "kept machine stolen")
 				if len(v.MachinesIn(starling.StandingRevoked)) != 1 {
 					t.Error("the feed's revocation is lost")
 				}
