@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -65,6 +66,14 @@ func TestRestoreOntoNewHosts(t *testing.T) {
 	s.ok(err)
 	snapshot, apps := filepath.Join(t.TempDir(), "snapshot"), s.appProcesses()
 	mustCLI(t, "operator", "snapshot", "save", snapshot)
+
+	late, err := api.CreateToken(t.Context(), starling.NewToken{Name: "late", Role: starling.ACLOperator})
+	s.ok(err)
+	for want, env := range map[bool][]string{false: environ(t), true: append(environ(t), "STARLING_TOKEN="+late.Secret)} {
+		if out, errs, _ := cliWith(t, env, "operator", "snapshot", "restore", snapshot, "--dry-run"); strings.Contains(out, "the token that you are using") != want {
+			t.Errorf("the caller's token is lost: %t; the preview:\n%s%s", want, out, errs)
+		}
+	}
 
 	// An offline folder of an earlier release lacks two keys.
 	incomplete, complete := t.TempDir(), t.TempDir()
@@ -216,6 +225,9 @@ func TestLostRegionIsRemovedAndFoundedAgain(t *testing.T) {
 		s.shows("eu", "region", "list")
 	}
 	found("h2")
+	if out := mustCLI(t, "node", "token", "list"); !regexp.MustCompile(`region eu .* 1 of 1`).MatchString(out) {
+		t.Errorf("the region's join token is not used up:\n%s", out)
+	}
 	(&scalingGroup{company: s.company, api: s.operate("h2")}).deployVersion("v1")
 	ofLostRegion := append(environ(t), "STARLING_ADDR=https://"+s.subnet+"1:7470")
 	s.passes("web", func() (string, string, int) { return cliWith(t, ofLostRegion, "app", "list") })
@@ -237,6 +249,9 @@ func TestLostRegionIsRemovedAndFoundedAgain(t *testing.T) {
 	refuses(t, "token")(cliWith(t, asCI, "app", "list"))
 	s.shows("", "region", "takeover", "eu")
 	readManual(t, "Remove a region").run("starling region remove us-east", "us-east", "eu")
+	removals := s.roots["h2"] + "/var/lib/starling/raft/removed.json"
+	unaware := textOf(t, removals)
+	s.staysOut(s.etc("h2", "agent.hcl"))
 	if out := mustCLI(t, "region", "list"); strings.Contains(out, "eu") {
 		t.Errorf("after the removal:\n%s", out)
 	}
@@ -249,6 +264,9 @@ func TestLostRegionIsRemovedAndFoundedAgain(t *testing.T) {
 	api := s.operate("h3")
 	s.shows("web", "app", "list")
 	s.shows("web", "app", "list", "--addr", "https://"+s.subnet+"1:7470") // the home knows the new region's token
+
+	s.ok(os.WriteFile(removals, []byte(unaware), 0o600)) // as a server that returns only now
+	s.staysOut(s.etc("h2", "agent.hcl"))
 	(&scalingGroup{company: s.company, api: api}).deployVersion("v3")
 	for _, host := range []string{"h1", "h3"} {
 		if got := textOf(t, s.roots[host]+"/var/lib/starling-machine/machine/apps/web/current/version"); got != "v3\n" {

@@ -59,7 +59,8 @@ type issuedJoinDoc struct {
 }
 
 func documentJoinToken(k *starling.JoinToken) joinTokenDoc {
-	return joinTokenDoc{k.ID, k.Name, k.Zone, k.Tags, k.Uses, k.MaxUses, k.CreatedAt, k.ExpiresAt, k.Revoked, k.RemoveAfter, k.Roles}
+	uses := max(k.Uses, len(k.Hosts)) // k.Uses counts only the hosts that enrolled a machine here
+	return joinTokenDoc{k.ID, k.Name, k.Zone, k.Tags, uses, k.MaxUses, k.CreatedAt, k.ExpiresAt, k.Revoked, k.RemoveAfter, k.Roles}
 }
 
 func (a *api) registerNodes() {

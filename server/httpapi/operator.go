@@ -139,7 +139,7 @@ func (a *api) registerRepair() {
 		if err != nil {
 			return nil, err
 		}
-		return &answer[*starling.SnapshotInfo]{a.State.Leader().Index, info}, nil
+		return &answer[*starling.SnapshotInfo]{a.State.Leader().Index, markCallersToken(info, c.token)}, nil
 	})
 	// A route of its own: an older server would ignore a parameter, and restore.
 	register(a, route{
@@ -152,7 +152,7 @@ func (a *api) registerRepair() {
 		if err != nil {
 			return nil, err
 		}
-		return &answer[*starling.SnapshotInfo]{a.State.Leader().Index, info}, nil
+		return &answer[*starling.SnapshotInfo]{a.State.Leader().Index, markCallersToken(info, c.token)}, nil
 	})
 }
 
