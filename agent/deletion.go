@@ -14,8 +14,10 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// dataSinceName is the file that holds the generation of the deletion that left an app's data behind.
-const dataSinceName = "deleted.json"
+// dataSinceFile holds the generation of the deletion that left the app's data behind.
+func (d appDir) dataSinceFile() string {
+	return filepath.Join(string(d), "..", "..", "deleted", filepath.Base(string(d))+".json")
+}
 
 // deleteFirst starts the deletion that an offered goal is or follows, and reports whether there is one.
 func (a *Agent) deleteFirst(offered *starling.Goal) bool {
@@ -43,7 +45,7 @@ func (a *Agent) deleteFirst(offered *starling.Goal) bool {
 
 // dataSince returns the deletion that left data in the directory, or zero.
 func (d appDir) dataSince() (since starling.Generation, err error) {
-	b, err := os.ReadFile(d.join(dataSinceName))
+	b, err := os.ReadFile(d.dataSinceFile())
 	if errors.Is(err, fs.ErrNotExist) {
 		return since, nil
 	}
@@ -56,13 +58,16 @@ func (d appDir) dataSince() (since starling.Generation, err error) {
 // markData records the deletion that leaves data in the directory, if there is any.
 func (d appDir) markData(deletion starling.Generation) error {
 	if left, err := os.ReadDir(d.data()); errors.Is(err, fs.ErrNotExist) || err == nil && len(left) == 0 {
-		return nil
+		return os.RemoveAll(d.dataSinceFile())
 	}
 	b, err := json.Marshal(deletion)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(d.join(dataSinceName), b, 0o600)
+	if err := makeDirs(filepath.Dir(d.dataSinceFile())); err != nil {
+		return err
+	}
+	return writeDurably(d.dataSinceFile(), b)
 }
 
 // clearAway removes a deleted app's files, once it has stopped and its releases are gone. The data directory is removed

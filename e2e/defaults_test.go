@@ -60,7 +60,7 @@ func appsKeepTheirBehaviour(t *testing.T, from released.Release, defaults starli
 	}
 	// No machine has seen this one before the upgrade, so only the servers' record can decide.
 	late := &observedApp{name: "late", health: byTCP, stuck: true, machine: len(apps), out: t.TempDir()}
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: len(apps) + 1}, releasedBinary(t, from))
+	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: len(apps) + 1}, from.Binary(t))
 	api := c.client(c.w.WithRole(starling.RoleServer)[0])
 	c.apply(api, late.spec())
 	before := map[string]string{}

@@ -82,7 +82,7 @@ func TestUpgradeReplacesTheProxyUnderLoad(t *testing.T) {
 				if os.Geteuid() != 0 {
 					t.Skip("taking the socket of such a proxy may need root")
 				}
-				from = releasedBinary(t, released.All(t)[2])
+				from = released.All(t)[2].Binary(t)
 			}
 			c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, from)
 			api, machine := c.client(c.w.WithRole(starling.RoleServer)[0]), c.w.WithRole(starling.RoleMachine)[0]

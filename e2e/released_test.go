@@ -54,7 +54,7 @@ func TestUpgradeKeepsBehaviour(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	released.Each(t, func(t *testing.T, r released.Release) {
-		c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 2}, releasedBinary(t, r))
+		c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 2}, r.Binary(t))
 		api, machines, first := c.apis["r1"], c.w.WithRole(starling.RoleMachine), r == released.All(t)[0]
 		active, drained, addr := machines[0], machines[1], "--addr=http://"+c.w.WithRole(starling.RoleServer)[0].HTTP
 		file := testenv.WriteFile(t, "app.hcl", `app "kept" {

@@ -27,34 +27,10 @@ import (
 	"github.com/starlingdeploy/starling/world"
 )
 
-// previous is held while its program is built.
-var previous sync.Mutex
-
 // previousBinary returns the program of the first release, for tests of what that one lacks.
 func previousBinary(t *testing.T) string {
 	t.Helper()
-	return releasedBinary(t, released.All(t)[0])
-}
-
-// releasedBinary builds the program of a release once, and keeps it in bin/.
-func releasedBinary(t *testing.T, r released.Release) string {
-	t.Helper()
-	previous.Lock()
-	defer previous.Unlock()
-	bin := filepath.Join(testenv.Root(t), "bin", "previous", "starling-"+r.Commit)
-	if _, err := os.Stat(bin); err == nil {
-		return bin
-	}
-	dir := r.Source(t)
-	for _, words := range [][]string{
-		{"go", "build", "-ldflags=-X main.version=previous", "-o", "starling", "./cmd/starling"},
-		{"mkdir", "-p", filepath.Dir(bin)},
-		{"mv", "starling", bin + ".new"}, // perhaps from another file system
-		{"mv", bin + ".new", bin},
-	} {
-		released.Run(t, dir, words[0], words[1:]...)
-	}
-	return bin
+	return released.All(t)[0].Binary(t)
 }
 
 // traffic submits deployments at one server after the other for as long as a test lasts.
@@ -270,7 +246,7 @@ func TestRollingUpgradeAndBack(t *testing.T) {
 }
 
 func rollingUpgradeAndBack(t *testing.T, from released.Release) {
-	old, steady := releasedBinary(t, from), "steady-"+from.Commit
+	old, steady := from.Binary(t), "steady-"+from.Commit
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 3, Caches: 2, Workers: 1, Machines: 2}, old)
 	r := newRepo(t)
 	apps := []string{"a1", "a2", "a3"}
@@ -329,7 +305,7 @@ func TestOldAndNewShareASwarm(t *testing.T) {
 }
 
 func oldAndNewShareASwarm(t *testing.T, r released.Release) {
-	old := releasedBinary(t, r)
+	old := r.Binary(t)
 	c := asProcesses(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 3}, old)
 	api, caches, machines := c.apis["r1"], c.w.WithRole(starling.RoleCache), c.w.WithRole(starling.RoleMachine)
 	cache, farCache, young, elder := caches[0], caches[1], machines[0], machines[2] // the second machine is far, and old

@@ -129,6 +129,8 @@ func (v View) compareApp(a *row[starling.App], region string, inv *starling.Inve
 	switch {
 	case a.rec.Home == region:
 		return all, homeLacks(theirs, &all) || completes(theirs, a.rec)
+	case theirs.Home == region && (theirs.Epoch == a.rec.CurrentEpoch() || theirs.Epoch < a.rec.CurrentEpoch() && a.rec.Displaced != ""): // two homes
+		return all, true
 	case changed > inv.Index: // the next batch brings it
 		return all, false
 	case !known:

@@ -50,6 +50,21 @@ func (v View) repairFor(from string, theirs *starling.AppRecords) func(*tx, *sta
 	return nil
 }
 
+// Rival reports whether another region's app has the name and epoch of one that is homed here.
+func (v View) Rival(a starling.AppRecords) bool {
+	ours := v.summary(a.App.Name)
+	return ours.Home == v.region && a.App.Home != v.region && ours.Epoch == a.App.CurrentEpoch()
+}
+
+// Yield removes from repairs the claims to names for which a third region has a better one.
+func (v View) Yield(repairs *starling.Differences, third starling.Differences) {
+	for _, better := range third.Apps {
+		if better.App.Home == third.Region && wellFormed(&better) && (!v.Rival(better) || !v.outranks(&better)) {
+			repairs.Apps = slices.DeleteFunc(repairs.Apps, func(a starling.AppRecords) bool { return a.App.Name == better.App.Name && v.Rival(a) })
+		}
+	}
+}
+
 func wellFormed(a *starling.AppRecords) bool {
 	name := a.App.Name
 	return starling.CheckName("app", name) == nil && (a.Goal == nil || a.Goal.App == name) &&

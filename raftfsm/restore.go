@@ -92,6 +92,7 @@ func (v View) Restore(b Backup, at time.Time, actor string) (View, []starling.Re
 		if b.meta.Clock.Before(v.meta.Gap.To) { // v's drains may come from an earlier restore
 			t.repeatUndrains()
 		}
+		t.keepCopies(v, diff.inPlace)
 		diff.keptApps = t.keepApps(v)
 		t.meta.Feed = feedChanges{}
 	})

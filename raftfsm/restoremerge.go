@@ -130,7 +130,6 @@ func (t *tx) mustKeep(app string, now *starling.Goal) bool {
 // those that succeed the backup's.
 func (t *tx) keepApps(live View) map[string]bool {
 	kept := map[string]bool{}
-	t.keepCopies(live)
 	for a := range scan[starling.App](live.reader, tableApps, byMod, nil) {
 		name := a.rec.Name
 		goal, _ := live.Goal(name)
@@ -173,8 +172,8 @@ func succeeds(now, then *starling.App) bool {
 }
 
 // keepCopies keeps what the live state has since copied from other regions, which may be unreachable.
-func (t *tx) keepCopies(live View) {
-	newer := func(home string) bool { return home != t.region && live.mirrored(home) > t.mirrored(home) }
+func (t *tx) keepCopies(live View, inPlace bool) {
+	newer := func(home string) bool { return home != t.region && (inPlace || live.mirrored(home) > t.mirrored(home)) }
 	for a := range scan[starling.App](live.reader, tableApps, byID, nil) {
 		if newer(a.rec.Home) {
 			t.copyApp(live, a.rec.Name)

@@ -35,7 +35,8 @@ func TestRegions(t *testing.T) {
 	testenv.Integration(t)
 	failed, reached := map[string][]uint64{}, map[string]int{}
 	for i := range *regionSeeds {
-		s := runRegions(t, *regionFirst+i, reached)
+		s := newRegionScenario(t, *regionFirst+i)
+		s.run(regionActions, reached)
 		for _, kind := range s.faults {
 			failed[kind] = append(failed[kind], *regionFirst+i)
 		}
@@ -70,12 +71,14 @@ type regionScenario struct {
 	mustSucceed  map[string]*region // by deployment, until the next quiet point
 
 	disrupted  bool // batches alone may not have kept the regions equal
+	suspends   bool // a region that is away accepts no commands
 	away       *region
 	takenOver  bool
 	backup     raftfsm.View
 	backupApps map[string]modelApp
 
 	faults []string
+	replay *replay // repeats each action on real processes; nil: none
 }
 
 func newRegionScenario(t *testing.T, seed uint64) *regionScenario {
@@ -102,10 +105,10 @@ func newRegionScenario(t *testing.T, seed uint64) *regionScenario {
 	return s
 }
 
-func runRegions(t *testing.T, seed uint64, reached map[string]int) *regionScenario {
-	s := newRegionScenario(t, seed)
+// run takes random actions, counts them in reached, and then ends all outages.
+func (s *regionScenario) run(actions []regionAction, reached map[string]int) {
 	var weighted []regionAction
-	for _, a := range regionActions {
+	for _, a := range actions {
 		weighted = append(weighted, slices.Repeat([]regionAction{a}, a.weight)...)
 	}
 	for done := 0; done < regionActionsPerSeed && len(s.faults) == 0; {
@@ -127,7 +130,6 @@ func runRegions(t *testing.T, seed uint64, reached map[string]int) *regionScenar
 		}
 		s.settle()
 	}
-	return s
 }
 
 func (s *regionScenario) pass(d time.Duration) {
@@ -148,7 +150,9 @@ func (s *regionScenario) settle() {
 			idle = -1
 		}
 	}
-	s.check()
+	if s.check(); s.replay != nil {
+		s.replay.settle()
+	}
 	clear(s.mustSucceed)
 }
 

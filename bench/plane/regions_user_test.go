@@ -73,6 +73,9 @@ func (s *regionScenario) command(r *region, t raftfsm.Type, payload any) {
 	if !s.try(r, t, payload) {
 		s.fault("command refused", "%s", t)
 	}
+	if s.replay != nil {
+		s.replay.command(r.name, payload)
+	}
 }
 
 func (s *regionScenario) applyApp(r *region, name string, a *modelApp, approval bool) {
@@ -267,7 +270,7 @@ func (s *regionScenario) takeOver(name string) bool {
 	if !s.blocked() {
 		return false
 	}
-	if a := s.apps[name]; a.exists() && a.home == s.away.name && s.coin() {
+	if a := s.apps[name]; a.exists() && a.home == s.away.name && s.coin() && !s.suspends {
 		s.setSecret(s.away, name, &a)
 		s.deploy(s.away, name, &a)
 	}
@@ -295,7 +298,9 @@ func (s *regionScenario) comeBack(string) bool {
 
 func (s *regionScenario) takeBackup(string) bool {
 	s.backup, s.backupApps = s.reachable().fsm.View(), maps.Clone(s.apps)
-	s.logf("  of %s", s.backup.Region())
+	if s.logf("  of %s", s.backup.Region()); s.replay != nil {
+		s.replay.takeBackup()
+	}
 	return true
 }
 
@@ -306,7 +311,9 @@ func (s *regionScenario) restore(string) bool {
 	}
 	v, err := r.fsm.View().Restored(bytes.NewReader(s.snapshot(s.backup)), s.now, "user")
 	s.must(err)
-	s.restoreTo(r, v)
+	if s.restoreTo(r, v); s.replay != nil {
+		s.replay.restore()
+	}
 	return true
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
@@ -49,13 +50,16 @@ func (s *Service) compare(ctx context.Context, t *replica.Term, region string, c
 }
 
 func (s *Service) repair(ctx context.Context, t *replica.Term, region string, client *rpc.Client, cursor uint64) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, route.RegionCallWithin)
+	call, cancel := context.WithTimeout(ctx, route.RegionCallWithin)
 	defer cancel()
-	all, err := rpc.RouteInventory.Call(ctx, client, s.replica.View().Inventory(region, cursor))
+	all, err := rpc.RouteInventory.Call(call, client, s.replica.View().Inventory(region, cursor))
 	if err != nil {
 		return false, err
 	}
 	all.Region = region
+	if slices.ContainsFunc(all.Apps, s.replica.View().Rival) {
+		s.yieldToThirdRegions(ctx, t, &all)
+	}
 	repairs, needed := s.replica.View().Repairs(all)
 	if !needed {
 		return false, nil
@@ -67,6 +71,25 @@ func (s *Service) repair(ctx context.Context, t *replica.Term, region string, cl
 	s.replica.Logger.Info("repaired records that differed from another region's", "other", region,
 		"apps", len(repairs.Apps), "tokens", len(repairs.Tokens), "deployments", len(repairs.Deployments))
 	return !reflect.DeepEqual(before, s.replica.View().Inventory(region, cursor)), nil
+}
+
+// yieldToThirdRegions keeps this region from claiming a name if a third one has a better claim. Of two claims, the
+// higher epoch would win whatever their ranks.
+func (s *Service) yieldToThirdRegions(ctx context.Context, t *replica.Term, repairs *starling.Differences) {
+	ctx, cancel := context.WithTimeout(ctx, route.RegionCallWithin)
+	defer cancel()
+	v := s.replica.View()
+	for _, region := range s.replica.OtherRegions(v) {
+		if status, _ := t.State.Dirs.Status(region, t.Now()); !status.Seen || region == repairs.Region {
+			continue
+		}
+		third, err := route.Call(ctx, s.replica.Router, region, rpc.RouteInventory, v.Inventory(region, v.MirrorIndex(region)))
+		if err != nil {
+			s.replica.Logger.Debug("cannot compare records with a region", "other", region, "err", err)
+			continue
+		}
+		v.Yield(repairs, third)
+	}
 }
 
 func (s *Service) serveInventory(_ context.Context, c *rpcapi.Caller, inv starling.Inventory) (starling.Differences, error) {

@@ -1,0 +1,37 @@
+package catchup
+
+import (
+	"testing"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+func TestDeletionRemovesOnlyTheDataThatWasDeleted(t *testing.T) {
+	at := func(sequence uint64) starling.Generation { return starling.Generation{Epoch: 1, Sequence: sequence} }
+	goal := func(sequence uint64, lineage starling.Lineage) *starling.Goal {
+		return &starling.Goal{Generation: at(sequence), Stage: starling.StageActivate, Lineage: lineage}
+	}
+	none, twice := starling.Lineage{}, starling.Lineage{Wiped: at(3), Deleted: at(6)}
+	renumbered := goal(9, starling.Lineage{Wiped: at(3), Deleted: at(3)})
+	renumbered.Deleted, renumbered.Wipe = true, true
+	for name, c := range map[string]struct {
+		offered, last  *starling.Goal
+		dataSince      starling.Generation
+		deletes, wipes bool
+	}{
+		"missed both deletions":            {offered: goal(7, twice), last: goal(2, none), deletes: true, wipes: true},
+		"missed the one that keeps data":   {offered: goal(7, twice), last: goal(4, none), deletes: true},
+		"runs the new app":                 {offered: goal(8, twice), last: goal(7, none)},
+		"has lost its record":              {offered: goal(7, twice)},
+		"has data from before the wipe":    {offered: goal(7, twice), dataSince: at(2), deletes: true, wipes: true},
+		"has data from after the wipe":     {offered: goal(7, twice), dataSince: at(6)},
+		"a takeover missed the next app":   {offered: renumbered, last: goal(4, none), deletes: true},
+		"runs another region's app":        {offered: goal(7, starling.Lineage{AppID: "a"}), last: goal(2, starling.Lineage{AppID: "b"}), deletes: true},
+		"an older server dropped the ID":   {offered: goal(7, none), last: goal(2, starling.Lineage{AppID: "b"})},
+		"gets an outdated goal of the app": {offered: goal(2, starling.Lineage{AppID: "a"}), last: goal(7, starling.Lineage{AppID: "b"})},
+	} {
+		if g := Deletion(c.offered, c.last, c.dataSince); (g != nil) != c.deletes || g != nil && g.Wipe != c.wipes {
+			t.Errorf("%s: got %+v", name, g)
+		}
+	}
+}

@@ -1,0 +1,120 @@
+package deploy_test
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
+)
+
+func order(w *servertest.FarWorld, o starling.Order) string {
+	w.T.Helper()
+	d, _, err := w.Server("us").Deploy.Order(w.Ctx, "ann", "web", o, starling.OrderOptions{}, "", starling.Origin{})
+	if err != nil {
+		w.T.Fatal(err)
+	}
+	return d.ID
+}
+
+func inFarWorld(t *testing.T, test func(t *testing.T, w *servertest.FarWorld)) {
+	testenv.Integration(t)
+	bubble.Test(t, func(t *testing.T) { test(t, servertest.NewFarWorld(t)) })
+}
+
+func TestConcurrentCreationHasOneWinnerAndTellsTheOthers(t *testing.T) {
+	inFarWorld(t, func(t *testing.T, w *servertest.FarWorld) {
+		time.Sleep(5 * time.Second)
+		regions := []string{"us", "ap", "eu"}
+		for i := range 6 {
+			name, errs := fmt.Sprint("app", i), make([]error, len(regions))
+			var wg sync.WaitGroup
+			for n, region := range regions {
+				wg.Go(func() {
+					time.Sleep(time.Duration(n*i) * 3 * time.Millisecond)
+					_, errs[n] = w.Server(region).Deploy.ApplyApp(w.Ctx, "ann", starling.App{Name: name}, nil)
+				})
+			}
+			wg.Wait()
+			time.Sleep(5 * time.Second)
+			home := w.Server("us").Replica.View().HomeOf(name)
+			for n, region := range regions {
+				if got := w.Server(region).Replica.View().HomeOf(name); got != home || (errs[n] == nil) != (region == home) {
+					t.Errorf("%s in %s: home %s, want %s; its caller got %v", name, region, got, home, errs[n])
+				}
+			}
+		}
+	})
+}
+
+func TestAppWithAReleaseKeepsItsNameAfterAPartition(t *testing.T) {
+	inFarWorld(t, func(t *testing.T, w *servertest.FarWorld) {
+		w.Isolated.Store("ap")
+		time.Sleep(15 * time.Second)
+		if _, err := w.Server("ap").Deploy.ApplyApp(w.Ctx, "bob", starling.App{Name: "web"}, nil); err != nil {
+			t.Fatal(err)
+		}
+		w.Apply("", starling.Strategy{Gate: starling.GateQuorum})
+		d := w.Await(w.Deploy('1'), starling.PhaseSucceeded)
+		w.Isolated.Store("")
+		testenv.Until(t, 30*time.Second, "ap gives up its app", func() bool {
+			a, _ := w.Server("ap").Replica.App("web")
+			return a.Home == "us" && a.Displaced == "ap"
+		})
+		switchesWithin(w, time.Second, "ap", d.Artifact)
+	})
+}
+
+func TestStartAfterAStopRunsOnlyAReleasedArtifact(t *testing.T) {
+	t.Run("first deployment awaits approval", func(t *testing.T) {
+		inFarWorld(t, func(t *testing.T, w *servertest.FarWorld) {
+			w.Apply("", starling.Strategy{Approval: true})
+			first := w.Await(w.Deploy('1'), starling.PhaseAwaitingApproval)
+			w.Await(order(w, starling.OrderStop), starling.PhaseSucceeded)
+			w.Await(first.ID, starling.PhaseCancelled)
+			_, _, err := w.Server("us").Deploy.Order(w.Ctx, "ann", "web", starling.OrderStart, starling.OrderOptions{}, "", starling.Origin{})
+			testenv.WantError(t, err, starling.ErrConflict, "no release")
+		})
+	})
+	t.Run("rollback is under way", func(t *testing.T) {
+		inFarWorld(t, func(t *testing.T, w *servertest.FarWorld) {
+			w.Apply("", starling.Strategy{})
+			good := twoReleases(w)
+			rollback := rollBack(w)
+			w.Await(order(w, starling.OrderStop), starling.PhaseSucceeded)
+			w.Await(rollback.ID, starling.PhaseCancelled)
+			if d := w.Await(order(w, starling.OrderStart), starling.PhaseSucceeded); d.Artifact != good {
+				t.Error("the app has started with the bad release")
+			}
+		})
+	})
+}
+
+func TestFailedCatchUpHoldsItsRegionUntilTheNextDeployment(t *testing.T) {
+	inFarWorld(t, func(t *testing.T, w *servertest.FarWorld) {
+		w.Apply("", starling.Strategy{})
+		addRegionHooks(w)
+		twoReleases(w)
+		w.Isolated.Store("ap")
+		w.Await(rollBack(w).ID, starling.PhaseSucceeded)
+		w.Isolated.Store("")
+		home := w.Server("us")
+		if !home.Replica.WaitView(w.Ctx, time.Minute, func(v raftfsm.View) bool { return len(v.Active()) > 0 }) {
+			t.Fatal("no catch-up has started")
+		}
+		if _, err := home.Deploy.Act(w.Ctx, "ann", home.Replica.View().Active()[0].ID, starling.ActionAbort, starling.ActionOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		wantUnreachableAP(t, w.Await(order(w, starling.OrderRestart), starling.PhaseSucceeded))
+		time.Sleep(time.Minute)
+		if g, _ := w.Server("ap").Replica.Goal("web"); !g.Holds("ap") {
+			t.Error("ap may switch without its hook")
+		}
+		switchesWithin(w, time.Second, "ap", w.Await(w.Deploy('1'), starling.PhaseSucceeded).Artifact)
+	})
+}
