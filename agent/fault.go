@@ -95,14 +95,14 @@ func (p *app) reportFailed(g *starling.Goal, err error) {
 		chosen = err != nil || sel.Matches(p.a.node())
 	})
 	if !chosen {
-		p.a.reports.drop(p.name)
+		if p.rec.Running == nil { // otherwise the last report still says what runs
+			p.a.reports.drop(p.name)
+		}
 		return
 	}
 	m := starling.MachineReport{Node: p.a.conf.Node.Name, App: p.name, Generation: g.Generation, State: starling.MachineFailed,
 		Reason: starling.Clip(err.Error(), starling.MaxReasonBytes), Kept: p.rec.kept(), RankLimits: true}
-	if p.rec.Running != nil {
-		m.Running = p.rec.Running.Artifact
-	}
+	setRunning(&m, p.rec.Running)
 	p.a.reports.put(m)
 }
 

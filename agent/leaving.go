@@ -30,9 +30,7 @@ func (p *app) publishLeaving() {
 		Reason: starling.Clip(reason, starling.MaxReasonBytes), Kept: p.rec.kept(),
 		Serves: p.serving(), RankLimits: true,
 	}
-	if p.rec.Running != nil {
-		m.Running = p.rec.Running.Artifact
-	}
+	setRunning(&m, p.rec.Running)
 	flagFullDisk(&m, p.retriedErrors())
 	p.a.reports.put(m)
 }

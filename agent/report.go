@@ -42,6 +42,7 @@ type reported struct {
 	urgent bool      // in more than numbers
 	due    time.Time // if urgent
 	told   time.Time // when an outcome was last hurried
+	final  bool      // forget the app once this is delivered
 }
 
 func newReporter(leader Leader, log *slog.Logger) *reporter {
@@ -64,12 +65,27 @@ func (r *reporter) put(m starling.MachineReport) {
 		e.due, e.told = now.Add(reportOutcome), now
 	}
 	e.fresh = e.fresh || e.urgent || e.latest.ChunksDone != m.ChunksDone || e.latest.Bytes != m.Bytes
-	e.latest = m
+	e.latest, e.final = m, false
 	if e.fresh {
-		select {
-		case r.nudge <- struct{}{}:
-		default:
-		}
+		r.wake()
+	}
+}
+
+func (r *reporter) wake() {
+	select {
+	case r.nudge <- struct{}{}:
+	default:
+	}
+}
+
+// setRunning names the release that runs, if any, in a report.
+func setRunning(m *starling.MachineReport, g *starling.Goal) {
+	if g == nil || g.Artifact.IsZero() {
+		return
+	}
+	m.Running, m.RunningDeployment = g.Artifact, g.Deployment
+	if g.Anew != "" {
+		m.RunningRestart = g.Generation
 	}
 }
 
@@ -84,11 +100,28 @@ func (r *reporter) latest() []starling.MachineReport {
 	return out
 }
 
-// drop forgets an app.
+// drop forgets an app that no longer runs here. The speaker keeps a machine's last report, so that one must say so.
 func (r *reporter) drop(app string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.apps, app)
+	e := r.apps[app]
+	if e == nil || e.final {
+		return
+	}
+	if !e.fresh && e.latest.Running.IsZero() {
+		delete(r.apps, app)
+		return
+	}
+	e.latest = starling.MachineReport{Node: e.latest.Node, App: app, Generation: e.latest.Generation, State: starling.MachineHealthy, Leaving: true, RankLimits: true}
+	e.final, e.fresh, e.urgent, e.due = true, true, true, time.Now()
+	r.wake()
+}
+
+// forgetDelivered removes the dropped apps whose final report has been sent.
+func (r *reporter) forgetDelivered() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.apps, func(_ string, e *reported) bool { return e.final && !e.fresh })
 }
 
 // isOutcome reports whether a machine has come to a state that a deployment waits for.
@@ -98,7 +131,7 @@ func isOutcome(was, is *starling.MachineReport) bool {
 
 func sameState(a, b *starling.MachineReport) bool {
 	return a.Generation == b.Generation && a.State == b.State && a.Running == b.Running && a.Reason == b.Reason && a.Ailing == b.Ailing && a.ProxyErrorText == b.ProxyErrorText && a.Serves.Equal(b.Serves) &&
-		slices.Equal(a.Kept, b.Kept) && slices.Equal(a.Distrusted, b.Distrusted)
+		a.RunningDeployment == b.RunningDeployment && slices.Equal(a.Kept, b.Kept) && slices.Equal(a.Distrusted, b.Distrusted)
 }
 
 // take returns what is to be sent: everything if that is due, or what is fresh. It counts as sent.
@@ -174,6 +207,7 @@ func (r *reporter) run(ctx context.Context) {
 			if failures > 0 {
 				r.log.Info("sending reports has recovered")
 			}
+			r.forgetDelivered()
 			backoff, failures = 0, 0
 			continue
 		case ctx.Err() != nil:

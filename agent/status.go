@@ -39,9 +39,7 @@ func (p *app) publish() {
 		Ailing: ailing, Serves: p.serving(), User: p.a.runsApps, RankLimits: true,
 	}
 	m.ProxyErrors, m.ProxyErrorText = p.ops.native.ProxyErrors()
-	if p.rec.Running != nil {
-		m.Running = p.rec.Running.Artifact
-	}
+	setRunning(&m, p.rec.Running)
 	rel := p.releases[g.Artifact]
 	if d := p.download; d != nil && d.artifact == g.Artifact {
 		rel, m.Bytes = d.rel, d.bytes

@@ -114,6 +114,8 @@ type Config struct {
 	Credentials func() *pki.Credentials
 	// AuditDir is where streams of the audit trail write their files.
 	AuditDir string
+	// TotalsFile keeps the regions' last known machine totals across restarts. Empty: they are only kept in memory.
+	TotalsFile string
 
 	// CaughtUp reports whether this server has applied its log since it started. Nil: it has.
 	CaughtUp func() bool

@@ -35,11 +35,12 @@ type metrics struct {
 	absent, seen         *prometheus.Desc
 	outcomes             outcomes
 	links                linkMetrics
+	census               censusMetrics
 }
 
 func newMetrics(s *Server, registry prometheus.Registerer) *metrics {
 	m := &metrics{
-		s: s, registry: registry, outcomes: newOutcomes(), links: newLinkMetrics(),
+		s: s, registry: registry, outcomes: newOutcomes(), links: newLinkMetrics(), census: newCensusMetrics(),
 		absent: prometheus.NewDesc("starling_machines_absent",
 			"Missing machines, excluding those that are drained or still joining; from the leader only.", nil, nil),
 		seen: prometheus.NewDesc("starling_region_seen",
@@ -137,6 +138,7 @@ func (m *metrics) Describe(out chan<- *prometheus.Desc) {
 	out <- m.absent
 	out <- m.agents
 	out <- m.seen
+	m.census.describe(out)
 	m.links.describe(out)
 	m.outcomes.took.Describe(out)
 	m.outcomes.moved.Describe(out)
@@ -181,6 +183,7 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 		leads = 1
 		m.collectCells(out, t.State.Cells.Sums(now))
 		m.collectAbsent(out, t, v)
+		m.census.collect(out, m.s.Status.LastStatuses())
 		m.links.collect(out, t.State.Caches.Links(m.s.cfg.Region, now))
 		for _, a := range t.State.OwnAilments(v, now) {
 			out <- prometheus.MustNewConstMetric(m.ailing, prometheus.GaugeValue, float64(a.Machines), a.App)

@@ -74,6 +74,7 @@ func (s *Server) Run(ctx context.Context) error {
 	defer s.metrics.close()
 	defer s.Replica.Close()
 	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return s.Status.Run(ctx) })
 	g.Go(func() error { return s.Fleet.Run(ctx) })
 	g.Go(func() error { return s.Replica.Trail.Run(ctx) })
 	g.Go(func() error { return s.Replica.Run(ctx, s.leaderLoops()...) })

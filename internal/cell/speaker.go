@@ -186,7 +186,7 @@ func (b *Brain) countMembers() {
 			o.suspected[n.Name] = b.now
 		}
 	}
-	o.tally.slots = o.slots
+	o.tally.SetSlots(o.slots)
 	o.tally.SetMembers(nodes)
 }
 
@@ -253,7 +253,7 @@ func (b *Brain) addChanges(r *rpc.CellReport) (unheard int) {
 	o := b.speaker
 	o.telling = make(map[string]uint64, len(b.feed.Goals))
 	for _, g := range b.feed.Goals {
-		if g == nil || g.Deleted || len(o.telling) >= rpc.MaxCellApps {
+		if g == nil || g.Deleted && !o.tally.stillRuns(g.App) || len(o.telling) >= rpc.MaxCellApps {
 			continue
 		}
 		a, stamp := o.tally.Count(g, b.now)

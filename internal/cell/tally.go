@@ -35,6 +35,7 @@ type appTally struct {
 	since   time.Time // when this revision of the goal was first counted
 
 	newcomersFrom time.Time // see catchingUp
+	selectors     []uint8   // by member; see rpc.RunState
 
 	until   time.Time // when silent leavers are given up; zero: none is awaited
 	dead    []*entry  // of targets that gossip considers dead
@@ -163,6 +164,8 @@ func (t *Tally) record(r starling.MachineReport, seq uint64, at time.Time) (Chan
 	switch {
 	case old.State != r.State || old.Generation != r.Generation || old.Leaving != r.Leaving || old.Ailing != r.Ailing || !old.Serves.Equal(r.Serves) || !slices.Equal(old.Distrusted, r.Distrusted):
 		change = State
+	case old.Running != r.Running || old.RunningDeployment != r.RunningDeployment:
+		change = State
 	case !sameReport(old, &r):
 		change = Numbers
 	}
@@ -204,6 +207,7 @@ func clean(r *starling.MachineReport) {
 	r.FetchMS = max(0, r.FetchMS)
 	r.ProxyErrorText = starling.Clip(r.ProxyErrorText, starling.MaxReasonBytes)
 	r.Serves = r.Serves.Plain()
+	r.RunningDeployment = starling.Clip(r.RunningDeployment, maxDeploymentIDBytes)
 	r.User = starling.Clip(r.User, maxUserBytes)
 	if !r.Bound.Valid() {
 		r.Bound = ""
@@ -253,6 +257,7 @@ func (t *Tally) Count(goal *starling.Goal, now time.Time) (merged rpc.CellApp, s
 		a.countLeavers(t.region, now)
 		a.noteWaveSupport(t.nodes)
 		a.merged.LastKnown = a.lastKnown(t.slots)
+		a.merged.Inventory = t.inventory(a)
 		a.fresh, a.countedAt = true, now
 		if !reflect.DeepEqual(before, a.merged) {
 			t.stamp++
@@ -267,6 +272,7 @@ func (t *Tally) aim(a *appTally, goal *starling.Goal) {
 	a.goal, a.version, a.fresh, a.countedAt = goal, t.version, false, time.Time{}
 	a.targets, a.leavers, a.absent, a.missing = a.targets[:0], a.leavers[:0], 0, nil
 	a.joining, a.dead = 0, nil
+	a.matchSelectors(t.nodes)
 	sel, err := starling.StoredSelector(goal.Deploy.Targets)
 	if err != nil { // no program ever accepted it; machines leave what runs alone
 		return

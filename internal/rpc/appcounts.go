@@ -11,4 +11,25 @@ type AppCount struct {
 	starling.AppRegion
 	AilingSince time.Time `json:"ailing_since,omitzero"`
 	Frozen      string    `json:"frozen,omitempty"` // the freeze that blocks its deployment; reported by its home region
+	// Inventory is nil from regions of earlier releases.
+	Inventory *RegionInventory `json:"inventory,omitempty"`
+}
+
+// RegionInventory says what a region's machines run of one app.
+type RegionInventory struct {
+	Generation      starling.Generation `json:"generation"` // of the region's goal
+	Groups          []RunGroup          `json:"groups,omitempty"`
+	AbsentSince     time.Time           `json:"absent_since,omitzero"`     // of the machine that has been absent longest
+	UnreportedSince time.Time           `json:"unreported_since,omitzero"` // since when the release of some live machine is unknown
+}
+
+// Total counts the machines that should run the app, or may do so.
+func (c *AppCount) Total() (n int) {
+	if c.Inventory == nil {
+		return c.Machines + c.Absent
+	}
+	for i := range c.Inventory.Groups {
+		n += c.Inventory.Groups[i].Machines
+	}
+	return n
 }

@@ -231,6 +231,8 @@ type CellApp struct {
 	Zoneless   bool `json:"zoneless,omitempty"`
 	// LastKnown covers targets that gossip considers dead, which Counts leaves out.
 	LastKnown LastKnown `json:"last_known,omitzero"`
+	// Inventory is nil from speakers of earlier releases.
+	Inventory *Inventory `json:"inventory,omitempty"`
 }
 
 // CellReportResponse tells a cell's speaker what it cannot know.

@@ -20,7 +20,9 @@ const (
 // AppStatusList holds the status of several apps.
 type AppStatusList struct {
 	Apps    []AppStatus `json:"apps"`    // by name
-	Unheard []string    `json:"unheard"` // regions that did not answer: their machines are not counted
+	Unheard []string    `json:"unheard"` // regions that did not answer: only Census counts their machines
+	// Deleted are deleted apps that machines still run, or may, by name.
+	Deleted []AppStatus `json:"deleted,omitempty"`
 }
 
 // AppStatus summarizes an app's release, its health in each region, and its pending deployments.
@@ -31,6 +33,9 @@ type AppStatus struct {
 	Condition   Condition    `json:"condition"`
 	AilingSince time.Time    `json:"ailing_since,omitzero"`
 	Regions     []AppRegion  `json:"regions"` // regions in which it has machines, sorted by name
+
+	// Census says what the machines run. Servers of earlier releases omit it.
+	Census *AppCensus `json:"census,omitempty"`
 
 	Release *DeploymentBrief `json:"release,omitempty"` // the deployment of the newest release
 	Next    *DeploymentBrief `json:"next,omitempty"`    // under way, or first in the queue

@@ -46,6 +46,10 @@ type MachineReport struct {
 	// ProxyErrors counts the errors that the app's proxies have recently returned themselves. ProxyErrorText describes them.
 	ProxyErrors    int64  `json:"proxy_errors,omitempty"`
 	ProxyErrorText string `json:"proxy_error_text,omitempty"`
+	// RunningDeployment is the deployment of the current release. It is empty if nothing runs, and from agents of earlier releases.
+	RunningDeployment string `json:"running_deployment,omitempty"`
+	// RunningRestart is that deployment's generation if it was a restart.
+	RunningRestart Generation `json:"running_restart,omitzero"`
 }
 
 // Bounds of what a merged report names.

@@ -19,8 +19,13 @@ func (r *LeaderState) AppCounts(v raftfsm.View, now time.Time) (map[string]rpc.A
 		since[a.App] = a.Since
 	}
 	out := map[string]rpc.AppCount{}
+	inventories := r.Cells.inventories(v, now)
 	for _, g := range v.Goals() {
+		inv := inventories[g.App]
 		if g.Artifact.IsZero() {
+			if !g.Deleted || len(inv.Groups) > 0 {
+				out[g.App] = rpc.AppCount{AppRegion: starling.AppRegion{Name: r.Conf.Region}, Inventory: inv}
+			}
 			continue
 		}
 		fleet := r.Cells.Count(g.In(r.Conf.Region), now)
@@ -32,17 +37,27 @@ func (r *LeaderState) AppCounts(v raftfsm.View, now time.Time) (map[string]rpc.A
 		if d, ok := v.Deployment(g.Deployment); !ok || d.Phase.Terminal() {
 			n.Ailing += c.Failed
 		}
-		if !g.Previous.IsZero() { // machines of later waves run the previous release, unless they are new to the app
-			n.Healthy += max(0, c.Target-c.Due-c.Joining)
+		if !g.Previous.IsZero() { // machines of later waves are healthy if they report so, whichever release they run
+			n.Healthy += max(0, min(c.Target-c.Due-c.Joining, runningWell(inv)-c.Healthy))
 		}
 		n.Healthy = max(0, min(n.Healthy, n.Machines-n.Ailing))
-		count := rpc.AppCount{AppRegion: n, AilingSince: since[g.App]}
+		count := rpc.AppCount{AppRegion: n, AilingSince: since[g.App], Inventory: inv}
 		if d, ok := v.UnderWay(g.App); ok {
 			count.Frozen = r.Frozen(v, d, now)
 		}
 		out[g.App] = count
 	}
 	return out, nil
+}
+
+// runningWell counts the targets that run any release without problems. It includes those whose speaker is too old to say.
+func runningWell(inv *rpc.RegionInventory) (n int) {
+	for _, g := range inv.Groups {
+		if g.Reason == starling.CensusOldVersion || g.Selectors != 0 && !g.Artifact.IsZero() && !g.Ailing && g.Reason != starling.CensusCordoned {
+			n += g.Machines
+		}
+	}
+	return n
 }
 
 // ConditionOf derives an app's condition from its machine counts. allHeard says that every region has reported.
@@ -57,16 +72,17 @@ func ConditionOf(v raftfsm.View, a *starling.AppStatus, allHeard bool) starling.
 	}
 	rel, released := v.Release(a.Name)
 	switching := g.Stage.AtLeast(starling.StageActivate)
-	underWay := a.Next != nil && a.Next.ID == g.Deployment
 	d, recorded := v.Deployment(g.Deployment)
+	underWay := recorded && !d.Phase.Terminal()
+	stopped := g.Stopped() || !switching && released && rel.Deploy.Targets == starling.StoppedTargets
 	switch {
 	case ailing > 0:
 		return starling.ConditionAiling
 	case !switching && !released:
 		return starling.ConditionUndeployed
-	case g.Stopped() && underWay:
+	case g.Stopped() && underWay, stopped && mustSwitch(a.Census):
 		return starling.ConditionUpdating
-	case g.Stopped(), !switching && rel.Deploy.Targets == starling.StoppedTargets:
+	case stopped:
 		return starling.ConditionStopped
 	case machines == 0 && !allHeard:
 		return starling.ConditionUnknown
@@ -74,7 +90,7 @@ func ConditionOf(v raftfsm.View, a *starling.AppStatus, allHeard bool) starling.
 		return starling.ConditionDown
 	case switching && recorded && d.Phase == starling.PhaseFailed:
 		return starling.ConditionMixed
-	case switching && (underWay || healthy < machines):
+	case switching && (underWay || healthy < machines), mustSwitch(a.Census):
 		return starling.ConditionUpdating
 	}
 	return starling.ConditionHealthy

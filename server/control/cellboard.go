@@ -35,6 +35,7 @@ type CellBoard struct {
 	heard    int // reports taken in this term
 
 	unreachable map[string]time.Time // by machine: when it last said that its peers cannot reach it
+	unreported  map[string]time.Time // by app: see rpc.RegionInventory.UnreportedSince
 }
 
 // cellState is one cell as the leader sees it.
@@ -45,6 +46,7 @@ type cellState struct {
 	came     []time.Time         // when each was first seen there; zero: at the beginning of the term
 	vacated  map[int]uint64      // by slot: the version of the roster by which its last machine had left it
 	lostAt   map[int]time.Time   // by slot: since when reports no longer show a machine that did not announce its shutdown
+	unseenAt map[int]time.Time   // by slot: when reports last stopped showing its machine
 	absence  absence
 
 	reports  map[string]*cellEntry // by relay; maxReportsPerCell at most
@@ -169,7 +171,7 @@ func (b *CellBoard) refresh(v raftfsm.View, record *starling.Cell, now time.Time
 	c := b.cells[record.Name]
 	if c == nil {
 		c = &cellState{region: b.region, reports: map[string]*cellEntry{}, counts: map[countKey]*cellCount{}}
-		c.vacated, c.lostAt = map[int]uint64{}, map[int]time.Time{}
+		c.vacated, c.lostAt, c.unseenAt = map[int]uint64{}, map[int]time.Time{}, map[int]time.Time{}
 		b.cells[record.Name] = c
 	} else if c.cell == record && !stale || c.cell.Version > record.Version { // who asks may have looked at the state a while ago
 		return c
@@ -312,6 +314,7 @@ func (b *CellBoard) accept(c *cellState, now time.Time, news bool) {
 	}
 	if !slices.Equal(wasAlive, c.alive) {
 		b.liveness++
+		c.noteUnseen(wasAlive)
 	}
 	c.noteSuspects(wasAlive, now)
 	c.arrived()

@@ -4,7 +4,6 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/cell"
@@ -102,9 +101,8 @@ func (c *cellState) count(g *starling.Goal, sel starling.Selector, grace time.Du
 
 // on returns the report on a goal's generation, nil if there is none.
 func (e *cellEntry) on(g *starling.Goal) *rpc.CellApp {
-	i, ok := slices.BinarySearchFunc(e.Apps, g.App, func(a rpc.CellApp, app string) int { return strings.Compare(a.App, app) })
-	if ok && e.Apps[i].Generation == g.Generation {
-		return &e.Apps[i]
+	if a := e.app(g.App); a != nil && a.Generation == g.Generation {
+		return a
 	}
 	return nil
 }

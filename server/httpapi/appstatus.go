@@ -29,7 +29,8 @@ func (a *api) registerAppStatus() {
 	}, func(ctx context.Context, in *appStatusRead) (*answer[*starling.AppStatusList], error) {
 		all, err := a.Status.AppStatuses(ctx, in.App)
 		if err == nil {
-			all = &starling.AppStatusList{Apps: visible(ctx, a, all.Apps, func(s starling.AppStatus) string { return s.Name }), Unheard: all.Unheard}
+			name := func(s starling.AppStatus) string { return s.Name }
+			all = &starling.AppStatusList{Apps: visible(ctx, a, all.Apps, name), Deleted: visible(ctx, a, all.Deleted, name), Unheard: all.Unheard}
 		}
 		return &answer[*starling.AppStatusList]{a.State.Leader().Index, all}, err
 	})

@@ -3,7 +3,6 @@ package status
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -23,53 +22,37 @@ const countsFor = time.Second
 type statusCache struct {
 	mu       sync.Mutex // held while querying the regions, for deploy.ReadinessWithin at most
 	at       time.Time
-	regions  []regionCounts
+	index    uint64 // of the state when the regions were queried
+	regions  []control.RegionAnswer
 	archived map[string]*starling.DeploymentBrief // deployments of the newest releases, by ID: reading the archive is slow
-}
-
-type regionCounts struct {
-	name string
-	apps map[string]rpc.AppCount // nil: it did not answer
 }
 
 // AppStatuses implements httpapi.Status. It queries each region once, regardless of the number of apps.
 func (s *Service) AppStatuses(ctx context.Context, app string) (*starling.AppStatusList, error) {
-	b := &s.cache
+	b, index := &s.cache, s.replica.View().Index()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if s.replica.Now().Sub(b.at).Abs() >= countsFor {
-		b.regions = s.countEverywhere(context.WithoutCancel(ctx)) // other requests share the result
+	if s.replica.Now().Sub(b.at).Abs() >= countsFor || b.index < index { // earlier counts may predate the goal
+		b.index = s.replica.View().Index()
+		b.regions = s.queryRegions(context.WithoutCancel(ctx)) // other requests share the result
 		b.at = s.replica.Now()
 	}
 	v := s.replica.View()
-	apps := v.Apps()
-	b.archived = s.archivedReleases(v, apps, b.archived)
-	if app != "" {
-		a, ok := v.App(app)
-		if !ok {
-			return nil, fmt.Errorf("app %.80q: %w", app, starling.ErrNotFound)
-		}
-		apps = []*starling.App{a}
+	b.archived = s.archivedReleases(v, v.Apps(), b.archived)
+	if _, ok := v.App(app); app != "" && !ok {
+		return nil, fmt.Errorf("app %.80q: %w", app, starling.ErrNotFound)
 	}
-	out := &starling.AppStatusList{Apps: make([]starling.AppStatus, len(apps)), Unheard: []string{}}
-	for _, r := range b.regions {
-		if r.apps == nil {
-			out.Unheard = append(out.Unheard, r.name)
-		}
-	}
+	out := control.MergeStatus(v, app, b.regions, s.replica.Now())
 	active := activeByApp(v, app)
-	for i, a := range apps {
-		out.Apps[i] = b.status(v, a, active[a.Name])
-		allHeard := !slices.ContainsFunc(out.Unheard, func(region string) bool { return !v.Excludes(a.Name, region) })
-		out.Apps[i].Condition = control.ConditionOf(v, &out.Apps[i], allHeard)
+	for i := range out.Apps {
+		b.addDeployments(v, &out.Apps[i], active[out.Apps[i].Name])
 	}
 	return out, nil
 }
 
-// status returns an app's status without its Condition. active lists its unfinished deployments, newest first.
-func (b *statusCache) status(v raftfsm.View, a *starling.App, active []*starling.Deployment) starling.AppStatus {
-	st := starling.AppStatus{Name: a.Name, Home: a.Home, Environment: a.Environment, Regions: []starling.AppRegion{}}
-	if rel, ok := v.Release(a.Name); ok {
+// addDeployments adds the summaries of an app's deployments. active lists the unfinished ones, newest first.
+func (b *statusCache) addDeployments(v raftfsm.View, st *starling.AppStatus, active []*starling.Deployment) {
+	if rel, ok := v.Release(st.Name); ok {
 		st.Release = b.archived[rel.Deployment]
 		if d, ok := v.Deployment(rel.Deployment); ok {
 			st.Release = briefOf(v, d)
@@ -78,22 +61,14 @@ func (b *statusCache) status(v raftfsm.View, a *starling.App, active []*starling
 	if len(active) > 0 {
 		st.Next, st.Behind = briefOf(v, currentOrNext(active)), len(active)-1
 	}
-	if last := v.Deployments(starling.DeploymentFilter{App: a.Name, Limit: 1}); len(last) == 1 && last[0].Phase == starling.PhaseFailed {
+	if last := v.Deployments(starling.DeploymentFilter{App: st.Name, Limit: 1}); len(last) == 1 && last[0].Phase == starling.PhaseFailed {
 		st.Failed = briefOf(v, last[0])
 	}
 	for _, r := range b.regions {
-		n := r.apps[a.Name]
-		if n.Machines+n.Absent > 0 {
-			st.Regions = append(st.Regions, n.AppRegion)
-		}
-		if !n.AilingSince.IsZero() && (st.AilingSince.IsZero() || n.AilingSince.Before(st.AilingSince)) {
-			st.AilingSince = n.AilingSince
-		}
-		if st.Next != nil && r.name == a.Home {
-			st.Next.Frozen = n.Frozen
+		if st.Next != nil && r.Region == st.Home && !r.Silent {
+			st.Next.Frozen = r.Apps[st.Name].Frozen
 		}
 	}
-	return st
 }
 
 // currentOrNext returns the deployment that is running or next in the queue. active lists one app's deployments, newest first.
@@ -151,27 +126,6 @@ func (s *Service) archivedReleases(v raftfsm.View, apps []*starling.App, known m
 		}
 		out[id] = briefOf(v, d)
 	}
-	return out
-}
-
-func (s *Service) countEverywhere(ctx context.Context) []regionCounts {
-	ctx, cancel := context.WithTimeout(ctx, deploy.ReadinessWithin)
-	defer cancel()
-	names := append(s.replica.OtherRegions(s.replica.View()), s.replica.Region)
-	slices.Sort(names)
-	out := make([]regionCounts, len(names))
-	var wg sync.WaitGroup
-	for i, name := range names {
-		wg.Go(func() {
-			apps, err := s.countIn(ctx, name)
-			if err != nil {
-				s.replica.Logger.Debug("cannot query how a region's apps do", "other", name, "err", err)
-				apps = nil
-			}
-			out[i] = regionCounts{name, apps}
-		})
-	}
-	wg.Wait()
 	return out
 }
 

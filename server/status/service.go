@@ -1,4 +1,4 @@
-// Package status answers questions about apps, deployments and regions. It changes no state.
+// Package status answers questions about apps, deployments and regions. It changes no replicated state.
 package status
 
 import (
@@ -8,6 +8,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/artifacts"
+	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/replica"
 	"github.com/starlingdeploy/starling/server/rpcapi"
 )
@@ -20,6 +21,8 @@ type Config struct {
 	Artifacts *artifacts.Store
 	Left      func(member string) bool
 	SignedBy  func(envelope []byte, artifact starling.Digest) (*starling.Signature, error)
+
+	TotalsFile string
 }
 
 // Fleet is what this package uses of fleet.Service.
@@ -42,11 +45,16 @@ type Service struct {
 	replica *replica.Replica
 	cfg     Config
 	cache   statusCache
+	last    lastAnswers
 }
 
 // New returns a service.
 func New(r *replica.Replica, cfg Config) *Service {
-	return &Service{replica: r, cfg: cfg}
+	s := &Service{replica: r, cfg: cfg, last: lastAnswers{regions: map[string]control.RegionAnswer{}}}
+	if err := s.loadTotals(); err != nil {
+		r.Logger.Warn("cannot load the regions' last known machine totals", "file", cfg.TotalsFile, "err", err)
+	}
+	return s
 }
 
 // Routes returns the handlers of its internal routes.

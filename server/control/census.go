@@ -1,0 +1,182 @@
+package control
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// RegionAnswer is the last result of a region's AppCounts that a server has.
+type RegionAnswer struct {
+	Region string
+	Apps   map[string]rpc.AppCount
+	At     time.Time // when it arrived; zero: the region has never answered
+	Silent bool      // the latest query failed
+}
+
+// MergeStatus derives the status of one app, or of all if app is empty, from the answers of all regions, including
+// this one. It leaves out the summaries of deployments. The answers must be sorted by region.
+func MergeStatus(v raftfsm.View, app string, answers []RegionAnswer, now time.Time) *starling.AppStatusList {
+	out := &starling.AppStatusList{Apps: []starling.AppStatus{}, Unheard: []string{}}
+	for _, r := range answers {
+		if r.Silent {
+			out.Unheard = append(out.Unheard, r.Region)
+		}
+	}
+	for _, a := range v.Apps() {
+		if app == "" || a.Name == app {
+			out.Apps = append(out.Apps, mergeApp(v, a, answers, now))
+		}
+	}
+	for _, g := range v.Goals() {
+		if _, exists := v.App(g.App); exists || app != "" && g.App != app {
+			continue
+		}
+		if st := mergeApp(v, &starling.App{Name: g.App, Home: g.Home}, answers, now); st.Census.Total > 0 {
+			out.Deleted = append(out.Deleted, st)
+		}
+	}
+	return out
+}
+
+func mergeApp(v raftfsm.View, a *starling.App, answers []RegionAnswer, now time.Time) starling.AppStatus {
+	st := starling.AppStatus{Name: a.Name, Home: a.Home, Environment: a.Environment, Regions: []starling.AppRegion{}}
+	allHeard := true
+	for _, r := range answers {
+		if r.Silent {
+			allHeard = allHeard && v.Excludes(a.Name, r.Region)
+			continue
+		}
+		n := r.Apps[a.Name]
+		if n.Machines+n.Absent > 0 {
+			st.Regions = append(st.Regions, n.AppRegion)
+		}
+		if !n.AilingSince.IsZero() && (st.AilingSince.IsZero() || n.AilingSince.Before(st.AilingSince)) {
+			st.AilingSince = n.AilingSince
+		}
+	}
+	var lagging []string
+	st.Census, lagging = takeCensus(v, a.Name, answers)
+	st.Condition = ConditionOf(v, &st, allHeard)
+	st.Census.Problems = censusProblems(v, &st, lagging, now)
+	st.Census.Converged = len(st.Census.Problems) == 0
+	return st
+}
+
+// takeCensus judges every region's machines by this server's goal, because a region that missed a goal considers the
+// wrong release wanted. It also lists the regions that have another goal, and may therefore count the wrong targets.
+func takeCensus(v raftfsm.View, app string, answers []RegionAnswer) (c *starling.AppCensus, lagging []string) {
+	c = &starling.AppCensus{Regions: []starling.RegionCensus{}}
+	g, ok := v.Goal(app)
+	if !ok {
+		g = &starling.Goal{App: app}
+	}
+	w := wantedOf(v, g)
+	if w.release != nil {
+		c.Deployment = w.release.Deployment
+	}
+	for _, answer := range answers {
+		n, counted := answer.Apps[app]
+		r := w.regionCensus(v, &answer, &n)
+		targeted := w.release != nil && !w.release.Deploy.ExcludesRegion(r.Name)
+		sameGoal := counted && (n.Inventory == nil || n.Inventory.Generation == g.Generation)
+		if !r.Silent && targeted && !sameGoal && r.Total == 0 {
+			lagging = append(lagging, r.Name)
+		}
+		mayStillRun := !sameGoal && slices.ContainsFunc(g.Former, func(targets string) bool {
+			return !(&starling.DeploySpec{Targets: targets}).ExcludesRegion(r.Name)
+		})
+		if r.Total > 0 || r.Silent && (targeted || mayStillRun) {
+			c.Regions = append(c.Regions, r)
+			c.Total, c.Wanted, c.Other, c.Unknown = c.Total+r.Total, c.Wanted+r.Wanted, c.Other+r.Other, c.Unknown+r.Unknown
+		}
+	}
+	return c, lagging
+}
+
+func (w wantedRelease) regionCensus(v raftfsm.View, answer *RegionAnswer, n *rpc.AppCount) starling.RegionCensus {
+	r := starling.RegionCensus{Name: answer.Region, Silent: answer.Silent, ReportedAt: answer.At.UTC()}
+	r.Total = n.Total()
+	all := starling.MachineGroup{Machines: r.Total, Reason: starling.CensusRegionSilent, Since: r.ReportedAt}
+	switch {
+	case answer.Silent && v.Lost(r.Name):
+		all.Reason = starling.CensusTakenOver
+	case answer.Silent:
+	case n.Inventory == nil: // its count of healthy machines does not say which release they run
+		all.Reason, all.Since = starling.CensusOldVersion, time.Time{}
+	default:
+		for i := range n.Inventory.Groups {
+			w.classify(v, &r, n.Inventory, &n.Inventory.Groups[i])
+		}
+		return r
+	}
+	r.Unknown, r.Unknowns = r.Total, addGroup(nil, all)
+	return r
+}
+
+// classify adds a group to exactly one of a region's counts.
+func (w wantedRelease) classify(v raftfsm.View, r *starling.RegionCensus, inv *rpc.RegionInventory, g *rpc.RunGroup) {
+	out := starling.MachineGroup{Machines: g.Machines, Reason: g.Reason, Example: g.Example}
+	targeted := g.Selectors != 0 && w.release != nil
+	if targeted && g.Deployment == "" && g.Artifact == w.release.Artifact { // its settings may differ
+		out.Reason = starling.CensusOldVersion
+	}
+	switch {
+	case meansUnknown(out.Reason):
+		if out.Since = inv.UnreportedSince; out.Reason == starling.CensusAbsent {
+			out.Since = inv.AbsentSince
+		}
+		r.Unknown, r.Unknowns = r.Unknown+g.Machines, addGroup(r.Unknowns, out)
+	case targeted && !w.release.Deploy.ExcludesRegion(r.Name) && w.matches(v, &g.RunState):
+		if r.Wanted += g.Machines; g.Ailing {
+			r.Unhealthy += g.Machines
+		}
+	default:
+		out.Deployment, out.Artifact, out.Reason = g.Deployment, g.Artifact, w.whyOther(r.Name, inv.Generation, g)
+		r.Other, r.Others = r.Other+g.Machines, addGroup(r.Others, out)
+	}
+}
+
+func (w wantedRelease) whyOther(region string, counted starling.Generation, g *rpc.RunGroup) starling.CensusReason {
+	switch {
+	case counted != w.goal.Generation:
+		return starling.CensusGoalDiffers
+	case w.goal.Deleted:
+		return starling.CensusDeleted
+	case w.release == nil:
+		return starling.CensusStopped
+	case g.Reason == starling.CensusCordoned, g.Reason == starling.CensusFailed:
+		return g.Reason
+	case g.Selectors == 0:
+		return starling.CensusUntargeted
+	case w.goal.Holds(region):
+		return starling.CensusHeld
+	case !w.goal.Stage.AtLeast(starling.StageActivate): // its progress concerns the next release
+		return starling.CensusBehind
+	}
+	return cmp.Or(g.Reason, starling.CensusBehind)
+}
+
+func addGroup(all []starling.MachineGroup, g starling.MachineGroup) []starling.MachineGroup {
+	for i := range all {
+		if o := &all[i]; o.Reason == g.Reason && o.Deployment == g.Deployment && o.Artifact == g.Artifact {
+			o.Machines += g.Machines
+			return all
+		}
+	}
+	if g.Machines == 0 {
+		return all
+	}
+	return append(all, g)
+}
+
+// mustSwitch reports whether machines that are not cordoned have yet to reach the wanted release.
+func mustSwitch(c *starling.AppCensus) bool {
+	return c != nil && slices.ContainsFunc(c.Regions, func(r starling.RegionCensus) bool {
+		return slices.ContainsFunc(r.Others, func(g starling.MachineGroup) bool { return g.Reason != starling.CensusCordoned })
+	})
+}

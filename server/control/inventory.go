@@ -1,0 +1,210 @@
+package control
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// inventoryScope says which machines count for an app even if they are not known to run it.
+type inventoryScope struct {
+	goal    *starling.Goal
+	targets starling.AnyOf // of the wanted release
+	bit     uint8          // stands for them in cells' reports on the goal; 0: none does
+	former  starling.AnyOf // machines that may not have stopped the app yet
+}
+
+func inventoryScopeOf(w wantedRelease) *inventoryScope {
+	s := &inventoryScope{goal: w.goal, former: w.goal.FormerTargets()}
+	if w.release == nil {
+		return s
+	}
+	targets := w.release.Deploy.Targets
+	if sel, err := starling.StoredSelector(targets); err == nil { // validated at submission
+		s.targets = starling.AnyOf{sel}
+	}
+	if i := slices.Index(append([]string{w.goal.Deploy.Targets}, w.goal.Former...), targets); i >= 0 && i < rpc.MaxSelectors {
+		s.bit = 1 << i
+	}
+	return s
+}
+
+// inventories returns what the region's machines run, by app. Accepted reports cover disjoint sets of machines, and
+// the roster supplies the rest, so no machine counts twice.
+func (b *CellBoard) inventories(v raftfsm.View, now time.Time) map[string]*rpc.RegionInventory {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	names := SortedKeys(b.cells)
+	unseen := make([][]int, len(names))
+	for i, name := range names {
+		unseen[i] = b.cells[name].unseenSlots()
+	}
+	out, unreported := map[string]*rpc.RegionInventory{}, map[string]time.Time{}
+	for _, g := range v.Goals() {
+		s, inv := inventoryScopeOf(wantedOf(v, g)), &rpc.RegionInventory{Generation: g.Generation}
+		for i, name := range names {
+			c := b.cells[name]
+			for _, e := range c.accepted {
+				inv.Groups = append(inv.Groups, c.liveGroups(e, s)...)
+			}
+			c.addAbsent(inv, unseen[i], s, b.since)
+		}
+		inv.Groups = rpc.MergeRunGroups(inv.Groups)
+		if slices.ContainsFunc(inv.Groups, unidentified) {
+			unreported[g.App] = cmp.Or(b.unreported[g.App], now.UTC())
+		}
+		inv.UnreportedSince, out[g.App] = unreported[g.App], inv
+	}
+	b.unreported = unreported
+	return out
+}
+
+// unidentified reports whether it is not known which release some live machines run.
+func unidentified(g rpc.RunGroup) bool {
+	return g.Reason != starling.CensusAbsent && g.Deployment == "" && (meansUnknown(g.Reason) || !g.Artifact.IsZero())
+}
+
+func meansUnknown(r starling.CensusReason) bool {
+	return r == starling.CensusAbsent || r == starling.CensusUnreported || r == starling.CensusOldVersion || r == starling.CensusTruncated
+}
+
+// app returns the report on an app, whatever its generation, or nil.
+func (e *cellEntry) app(name string) *rpc.CellApp {
+	if i, ok := slices.BinarySearchFunc(e.Apps, name, func(a rpc.CellApp, app string) int { return strings.Compare(a.App, app) }); ok {
+		return &e.Apps[i]
+	}
+	return nil
+}
+
+// liveGroups returns what the machines of one report run. They are unknown if it does not fit the goal and the roster.
+func (c *cellState) liveGroups(e *cellEntry, s *inventoryScope) []rpc.RunGroup {
+	part := e.app(s.goal.App)
+	current := part != nil && part.Generation == s.goal.Generation
+	switch {
+	case part == nil || e.outdated:
+	case part.Inventory == nil && current:
+		return c.groupsFromCounts(e, &part.Counts, s)
+	case part.Inventory == nil:
+	case len(s.targets) == 0, current && s.bit != 0:
+		return selectGroups(part.Inventory.Groups, s.bit)
+	case len(s.former) == 0: // the cell has an earlier goal, probably with the same targets
+		groups, targeted := selectGroups(part.Inventory.Groups, 1), 0
+		for i := range groups {
+			g := &groups[i]
+			targeted += g.Machines * int(g.Selectors)
+			if !meansUnknown(g.Reason) && g.Reason != starling.CensusCordoned {
+				g.Reason = starling.CensusBehind
+			}
+		}
+		if targeted == c.countLive(e, s.targets) {
+			return groups
+		}
+	}
+	return []rpc.RunGroup{{RunState: rpc.RunState{Reason: starling.CensusUnreported}, Machines: c.countLive(e, slices.Concat(s.targets, s.former))}}
+}
+
+// selectGroups keeps the machines that the selector with the given bit matches, and all that run something.
+func selectGroups(groups []rpc.RunGroup, bit uint8) (out []rpc.RunGroup) {
+	for _, g := range groups {
+		g.Selectors = min(1, g.Selectors&bit)
+		if g.Selectors != 0 || !g.Artifact.IsZero() || g.Reason == starling.CensusTruncated {
+			out = append(out, g)
+		}
+	}
+	return out
+}
+
+// groupsFromCounts interprets the report of an earlier release's speaker, which only says how many machines have reached the goal.
+func (c *cellState) groupsFromCounts(e *cellEntry, n *starling.Counts, s *inventoryScope) []rpc.RunGroup {
+	targets := c.countLive(e, s.targets)
+	reached := min(targets, n.Healthy)
+	unknown := targets - reached
+	if s.goal.Stage.AtLeast(starling.StageActivate) {
+		unknown += max(0, n.Leaving.Target-n.Leaving.Stopped)
+	}
+	return []rpc.RunGroup{
+		{RunState: rpc.RunState{Deployment: s.goal.Deployment, Artifact: s.goal.Artifact, Selectors: 1}, Machines: reached},
+		{RunState: rpc.RunState{Reason: starling.CensusOldVersion}, Machines: unknown},
+	}
+}
+
+// countLive counts a report's machines that match, according to the roster.
+func (c *cellState) countLive(e *cellEntry, sel starling.AnyOf) (n int) {
+	if len(sel) == 0 {
+		return 0
+	}
+	for slot, m := range c.machines {
+		if m != nil && e.Alive.Has(slot) && c.mayRun(m, sel) {
+			n++
+		}
+	}
+	return n
+}
+
+// mayRun is like targets, but includes cordoned machines, which keep their apps.
+func (c *cellState) mayRun(m *starling.Machine, sel starling.AnyOf) bool {
+	return (m.Standing == starling.StandingActive || m.Cordoned) && sel.Matches(new(c.node(m)))
+}
+
+// unseenSlots lists the machines that no report covers, except ephemeral ones that have shut down.
+func (c *cellState) unseenSlots() (slots []int) {
+	for slot, m := range c.machines {
+		if m != nil && !c.alive.Has(slot) && (!m.Ephemeral() || !c.announcedLeave(slot)) {
+			slots = append(slots, slot)
+		}
+	}
+	return slots
+}
+
+// addAbsent adds the unseen machines that should run the app, or may still do so.
+func (c *cellState) addAbsent(inv *rpc.RegionInventory, unseen []int, s *inventoryScope, termStart time.Time) {
+	var running, idle starling.Slots
+	for _, e := range c.accepted {
+		if part := e.app(s.goal.App); part != nil && part.Inventory != nil {
+			running, idle = running.Union(part.Inventory.DeadRunning), idle.Union(part.Inventory.DeadIdle)
+		}
+	}
+	absent := rpc.RunGroup{RunState: rpc.RunState{Reason: starling.CensusAbsent}}
+	for _, slot := range unseen {
+		m := c.machines[slot]
+		if c.mayRun(m, s.targets) || running.Has(slot) || !idle.Has(slot) && c.mayRun(m, s.former) {
+			absent.Machines++
+			absent.Example = min(cmp.Or(absent.Example, m.Name), m.Name)
+			if since := cmp.Or(c.came[slot], c.unseenAt[slot], termStart); inv.AbsentSince.IsZero() || since.Before(inv.AbsentSince) {
+				inv.AbsentSince = since.UTC()
+			}
+		}
+	}
+	inv.Groups = append(inv.Groups, absent)
+}
+
+// noteUnseen records when machines disappeared from the cell's reports.
+func (c *cellState) noteUnseen(wasAlive starling.Slots) {
+	for slot := range c.machines {
+		if wasAlive.Has(slot) && !c.alive.Has(slot) {
+			c.unseenAt[slot] = c.heardAt
+		}
+	}
+}
+
+// boundInventory returns a copy of a cell's inventory within the limits.
+func boundInventory(in *rpc.Inventory) *rpc.Inventory {
+	if in == nil {
+		return nil
+	}
+	out := *in
+	boundSlots(&out.DeadRunning, &out.DeadIdle)
+	out.Groups = slices.Clone(in.Groups[:min(len(in.Groups), rpc.MaxRunGroups+1<<rpc.MaxSelectors)])
+	for i := range out.Groups {
+		g := &out.Groups[i]
+		g.Machines = max(0, min(g.Machines, starling.MaxCellMachines))
+		g.Deployment, g.Example = starling.Clip(g.Deployment, raftfsm.MaxIDBytes), starling.Clip(g.Example, 63)
+		g.Reason = starling.CensusReason(starling.Clip(string(g.Reason), 63))
+	}
+	return &out
+}
