@@ -58,6 +58,7 @@ func (s *Service) serveMirror(ctx context.Context, c *rpcapi.Caller, _ rpc.None)
 	batch.Drafts, _ = c.Term.State.Drafts.All()
 	batch.Directory.Ailments = c.Term.State.ToldAilments(s.replica.View(), c.Term.Now())
 	batch.Directory.Warnings, batch.Directory.Removed = s.warningsForRegions(c.Term), s.replica.View().RemovedRegions()
+	batch.Directory.Servers = slices.DeleteFunc(batch.Directory.Servers, s.replica.IsRemovedServer)
 	batch.Directory.Links = c.Term.State.Caches.Links(s.replica.Region, c.Term.Now())
 	batch.Standing = c.Term.State.Election.Standing(s.replica.View(), c.Term.Now())
 	return c.Term.Lists.Mirror(c.Region, c.Query, batch), nil
