@@ -81,7 +81,7 @@ export interface Deployment extends Brought {
   priority: number; actor: string; spec: AppSpec; generation: Generation
   verdicts?: MetricVerdict[]; ignore_metrics?: { by: string; reason: string }
   phase: Phase; reason: string; created_at: string; deadline: string; ended_at?: string; phase_at: string
-  attempt: number; worker?: string; cache_hit: boolean; sandboxed: boolean; reverted_to?: string
+  attempt: number; worker?: string; cache_hit: boolean; sandboxed: boolean; reverted_to?: string; unreachable_regions?: string[]
   fence?: { index: number; lease?: number; goal?: Generation }; hooks?: { state: string }[]
   wave: number; wave_at?: string; passed_waves?: { wave: number; healthy: number }[]; paused: boolean; superseded_by?: string
   hold?: { index: number; by?: string; at: string }; ignore_freeze?: { by: string; at: string }

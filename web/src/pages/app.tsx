@@ -8,6 +8,7 @@ import { Ailing } from '../parts/ailing'
 import { Life } from '../parts/life'
 import { Secrets } from '../parts/secrets'
 import { Serving } from '../parts/serving'
+import { censusText, Divergence } from '../parts/census'
 import { CommitOf, News } from '../parts/commit'
 import { Condition, machinesText, statusEveryMS, Unheard, type AppStatus, type AppStatusList } from '../parts/condition'
 import { Deploy } from '../parts/deploy'
@@ -122,9 +123,10 @@ function Running({ a }: { a: AppStatus }): VNode | null {
   return (
     <section class="panel padded" aria-label="Current release">
       <dl class="running">
-        <div><dt>{a.condition === 'stopped' ? 'Last release' : 'Running'}</dt><dd><CommitOf d={a.release} link stacked /></dd></div>
+        <div><dt>{a.condition === 'stopped' ? 'Last release' : a.census?.other ? 'Newest release' : 'Running'}</dt><dd><CommitOf d={a.release} link stacked /></dd></div>
         <div><dt>Since</dt><dd title={day(a.release.phase_at)}>{ago(a.release.phase_at, now.value)}{a.release.actor && <div class="sub">by {who(a.release.actor)}</div>}</dd></div>
         {a.regions.length > 0 && <div><dt>Machines</dt><dd><ul>{a.regions.map((r) => <li key={r.name} class={r.ailing ? 'bad' : ''}><b>{r.name}</b> <span class="num">{machinesText([r])}</span></li>)}</ul></dd></div>}
+        {a.census && a.census.wanted < a.census.total && <div><dt>Reported</dt><dd><ul>{a.census.regions.map((r) => <li key={r.name}><b>{r.name}</b> <span class="num">{censusText(r)}</span></li>)}</ul></dd></div>}
       </dl>
     </section>
   )
@@ -170,6 +172,7 @@ export function AppPage({ name }: { name: string }) {
         </div>
       </header>
       <Unheard regions={status?.unheard ?? []} />
+      {standing && <Divergence a={standing} />}
       {standing && <Running a={standing} />}
       <Ailing of={ailments.value.filter((a) => a.app === name)} />
       {app.value.environment && <Environments app={name} family={app.value.environment.family} changes={n} />}

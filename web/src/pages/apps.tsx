@@ -4,6 +4,7 @@ import { useEffect } from 'preact/hooks'
 import { textOf } from '../commits'
 import { age, ago, count, day, who } from '../format'
 import { narrow } from '../narrow'
+import { censusText, Divergence } from '../parts/census'
 import { CommitOf } from '../parts/commit'
 import { Condition, machinesText, statusEveryMS, Unheard, unwell, type AppStatus, type AppStatusList } from '../parts/condition'
 import { Empty } from '../parts/panel'
@@ -25,6 +26,14 @@ const filters: Record<string, (a: AppStatus) => boolean> = {
 const rank = (a: AppStatus): number => (unwell(a) ? 0 : held(a) ? 1 : a.next ? 2 : 3)
 
 function Where({ a }: { a: AppStatus }): VNode {
+  if (a.census && a.census.wanted < a.census.total && a.condition !== 'ailing') {
+    return (
+      <span role="gridcell" class="a-where" title={a.census.problems?.join('\n')}>
+        <span class="num">{censusText({ ...a.census, other: 0, unknown: 0 })}</span>
+        <span class="sub">{count(a.census.other)} other, {count(a.census.unknown)} unknown</span>
+      </span>
+    )
+  }
   const ill = a.regions.filter((r) => r.ailing || r.machines === 0).map((r) => r.name)
   const names = a.regions.length > maxRegions ? `${a.regions.length} regions` : a.regions.map((r) => r.name).join(', ')
   return (
@@ -85,6 +94,7 @@ export function AppsPage(): VNode {
         </div>
       </header>
       <Unheard regions={value?.unheard ?? []} />
+      {value?.deleted?.map((a) => <Divergence key={a.name} a={a} title={`Deleted app ${a.name}`} />)}
       {!value && problem ? <p class="problem" role="alert"><b>{problem.message}</b><span>{problem.hint}</span></p> : (
         <div class="panel">
           {items.length === 0 ? <Empty>{!value ? 'Loading…' : all.length === 0 ? <>There are no apps yet. Start with <code>starling app apply</code>.</> : 'No matching apps.'}</Empty> : <>

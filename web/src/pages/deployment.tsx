@@ -136,7 +136,7 @@ function Ending({ d }: { d: Deployment }): VNode {
     <div class="ending" role="status">
       <b>{reason || `Deployment ${d.phase}.`}</b>
       {output.length > 0 && <code>{output.join('\n')}</code>}
-      {d.reverted_to && d.timings.rollout_ms > 0 && <span class="went-back">{d.rollback_of ? 'Machines stay on or revert to' : 'Machines reverted to'} {back ? <CommitOf d={back} link /> : <code>{digest(d.reverted_to)}</code>}</span>}
+      {d.reverted_to && d.timings.rollout_ms > 0 && <span class="went-back">{d.rollback_of ? 'Machines stay on or revert to' : 'Machines were told to revert to'} {back ? <CommitOf d={back} link /> : <code>{digest(d.reverted_to)}</code>}</span>}
     </div>
   )
 }

@@ -12,18 +12,23 @@ const looks = {
 
 export interface Brief extends Brought { phase: Phase; phase_at: string; paused?: boolean; frozen?: string; actor?: string }
 export interface AppRegion { name: string; machines: number; healthy: number; ailing?: number; absent?: number }
+export interface CensusCounts { total: number; wanted: number; other: number; unknown: number }
+export interface Census extends CensusCounts { regions: (CensusCounts & { name: string; silent?: boolean })[]; converged: boolean; problems?: string[] }
 export interface AppStatus {
   name: string; environment?: { name: string }; condition: keyof typeof looks; ailing_since?: string; regions: AppRegion[]
-  release?: Brief; next?: Brief; behind?: number; failed?: Brief
+  release?: Brief; next?: Brief; behind?: number; failed?: Brief; census?: Census
 }
-export interface AppStatusList { apps: AppStatus[]; unheard: string[] }
+export interface AppStatusList { apps: AppStatus[]; unheard: string[]; deleted?: AppStatus[] }
 
 export const statusEveryMS = 3000
 
-export const unwell = (a: AppStatus): boolean => ['down', 'ailing', 'mixed'].includes(a.condition)
+/** The machines that answer are well, but some are unknown or run another release. */
+const diverged = (a: AppStatus): boolean => a.census?.converged === false && ['healthy', 'stopped', 'undeployed'].includes(a.condition)
+
+export const unwell = (a: AppStatus): boolean => ['down', 'ailing', 'mixed'].includes(a.condition) || diverged(a)
 
 export function Condition({ a, large = false }: { a: AppStatus; large?: boolean }): VNode {
-  const [like, word] = looks[a.condition] ?? looks.unknown
+  const [like, word]: [Phase, string] = diverged(a) ? ['awaiting_approval', 'not converged'] : looks[a.condition] ?? looks.unknown
   return (
     <span class={`phase phase-${like}${large ? ' phase-large' : ''}`} data-condition={a.condition}>
       <PhaseIcon phase={like} />{word}{a.ailing_since && ` for ${age(a.ailing_since, now.value)}`}
@@ -38,5 +43,5 @@ export function machinesText(regions: AppRegion[]): string {
 }
 
 export function Unheard({ regions }: { regions: string[] }): VNode | null {
-  return regions.length > 0 ? <p class="unheard" role="status"><b>Unreachable: {regions.join(', ')}.</b> Machines there are not counted, and may be unhealthy.</p> : null
+  return regions.length > 0 ? <p class="unheard" role="status"><b>Unreachable: {regions.join(', ')}.</b> Machines there count as unknown: they may be unhealthy, or run another release.</p> : null
 }

@@ -1,10 +1,11 @@
 import type { VNode } from 'preact'
-import { count } from '../format'
+import { age, count } from '../format'
 import { Link } from '../route'
+import { now } from '../store'
 import { useRead } from '../use'
 import { Panel } from './panel'
 
-interface Endpoint { machine: string; process?: string; address: string; port: number; region: string; zone?: string; health: 'healthy' | 'ailing' | 'silent'; release: string }
+interface Endpoint { machine: string; process?: string; address: string; port: number; region: string; zone?: string; health: 'healthy' | 'ailing' | 'silent'; release: string; stale_since?: string }
 
 const everyMS = 5000
 const maxShown = 50
@@ -27,7 +28,7 @@ export function Serving({ app }: { app: string }): VNode | null {
                 <td class="mono">{e.machine}{e.process && <span class="dim"> {e.process}</span>}</td>
                 <td class="mono num">{e.address.includes(':') ? `[${e.address}]` : e.address}:{e.port}</td>
                 <td class="dim">{e.zone || e.region}</td>
-                <td>{e.health === 'healthy' ? e.health : <span class="pill bad">{e.health === 'ailing' ? 'unhealthy' : 'unreachable'}</span>}</td>
+                <td>{e.health === 'healthy' ? e.health : <span class="pill bad">{e.health === 'ailing' ? 'unhealthy' : 'unreachable'}</span>}{e.stale_since && <div class="sub" title="No report since then">{age(e.stale_since, now.value)} ago</div>}</td>
                 {mixed && <td class="mono"><Link to={`/deployments/${e.release}`}>{e.release}</Link></td>}
               </tr>
             ))}

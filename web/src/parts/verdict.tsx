@@ -28,12 +28,13 @@ function judge(d: Deployment, why: Why | null, ailing: Ailment[]): [tone: string
   const failed = c.failed + (c.leaving?.failed ?? 0)
   if (d.phase === 'succeeded') {
     if (ill > 0) return ['bad', 'Unhealthy', `the deployment succeeded, but the app is now unhealthy on ${machines(ill)}`]
+    if (d.unreachable_regions?.length) return ['warn', `Not confirmed by ${d.unreachable_regions.join(', ')}`, `confirmed by ${machines(c.healthy + (c.leaving?.stopped ?? 0))}; unreachable regions follow when they return`]
     if (d.order === 'stop' || d.order === 'delete') return ['good', 'Succeeded', 'the app was stopped on its machines']
     return [failed ? 'warn' : 'good', failed ? `Succeeded except on ${machines(failed)}` : 'Succeeded', `${count(c.healthy)} of ${machines(c.target)} became healthy`]
   }
   if (terminal(d.phase)) {
     const during = parts(d, 0).find((p) => p.state === 'ended')!.phase
-    const left = during !== 'rolling_out' ? 'no machines were updated' : d.reverted_to ? 'machines were reverted to the previous release' : d.fence?.goal ? 'there is no previous release, so the app is stopped' : 'machines were not reverted'
+    const left = during !== 'rolling_out' ? 'no machines were updated' : d.reverted_to ? 'machines were told to revert to the previous release' : d.fence?.goal ? 'there is no previous release, so the app is stopped' : 'machines were not reverted'
     return [d.phase === 'failed' ? 'bad' : '', `${d.phase === 'failed' ? 'Failed' : 'Cancelled'} while ${words(during)}`, left]
   }
   const silent = (why?.regions ?? []).filter((r) => (r.heard ? r.silent_ms : d.generation.sequence ? why!.phase_ms : 0) > silentMS).map((r) => r.name)
