@@ -318,6 +318,57 @@ func CheckName(field, s string) error { return starling.CheckName(field, s) }
 // CheckSHA refuses anything that is not a full git object name.
 func CheckSHA(s string) error { return starling.CheckSHA(s) }
 
+// AppCensus compares what an app's machines report with what was asked for. It counts each machine once: every target,
+// and every other machine that still runs the app or may do so.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.AppCensus] for its definition and methods.
+type AppCensus = starling.AppCensus
+
+// CensusCounts divides machines by what they run. Total is the sum of the other fields.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.CensusCounts] for its definition and methods.
+type CensusCounts = starling.CensusCounts
+
+// RegionCensus is one region's part of an AppCensus.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RegionCensus] for its definition and methods.
+type RegionCensus = starling.RegionCensus
+
+// MachineGroup counts machines that, for the same reason, are not known to run the wanted release.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.MachineGroup] for its definition and methods.
+type MachineGroup = starling.MachineGroup
+
+// CensusReason says why machines are not known to run the wanted release. Later releases may add values.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.CensusReason] for its definition and methods.
+type CensusReason = starling.CensusReason
+
+// Reasons for running another release.
+const (
+	CensusBehind      CensusReason = starling.CensusBehind      // the machine has not taken up the current goal
+	CensusGoalDiffers CensusReason = starling.CensusGoalDiffers // its region and the answering server have different goals
+	CensusHeld        CensusReason = starling.CensusHeld        // its region waits for its region hook
+	CensusWaiting     CensusReason = starling.CensusWaiting     // its wave has not started
+	CensusFetching    CensusReason = starling.CensusFetching
+	CensusSwitching   CensusReason = starling.CensusSwitching
+	CensusFailed      CensusReason = starling.CensusFailed
+	CensusCordoned    CensusReason = starling.CensusCordoned // or being drained
+	CensusUntargeted  CensusReason = starling.CensusUntargeted
+	CensusStopped     CensusReason = starling.CensusStopped // the app should run nowhere
+	CensusDeleted     CensusReason = starling.CensusDeleted
+)
+
+// Reasons for being unknown.
+const (
+	CensusAbsent       CensusReason = starling.CensusAbsent
+	CensusUnreported   CensusReason = starling.CensusUnreported // the machine is alive, but its report has not arrived
+	CensusOldVersion   CensusReason = starling.CensusOldVersion // its agent, its cell's speaker or its region does not report releases
+	CensusTruncated    CensusReason = starling.CensusTruncated  // too many different releases run to list them all
+	CensusRegionSilent CensusReason = starling.CensusRegionSilent
+	CensusTakenOver    CensusReason = starling.CensusTakenOver
+)
+
 // Event types for access rules and approvals.
 const (
 	EventRulesApplied         = starling.EventRulesApplied         // Detail: which rules were applied, by whom, and in which region

@@ -139,3 +139,17 @@ func TestReportsAreRetriedWithTheNewest(t *testing.T) {
 		}
 	})
 }
+
+func TestDroppedAppIsReportedAsGoneOnce(t *testing.T) {
+	withReporter(t, func(r *reporter, s *scribe) {
+		m := report(starling.MachineHealthy, 1)
+		setRunning(&m, &starling.Goal{Deployment: "d1", Artifact: starling.DigestOf(nil)})
+		r.put(m)
+		time.Sleep(time.Second)
+		r.drop(m.App)
+		time.Sleep(3 * reportRefresh)
+		if posts, _, _ := s.take(); len(posts) != 2 || posts[0][0].RunningDeployment != "d1" || !posts[1][0].Running.IsZero() {
+			t.Errorf("%+v", posts)
+		}
+	})
+}

@@ -250,6 +250,8 @@ func TestLostRegionIsRemovedAndFoundedAgain(t *testing.T) {
 	s.shows("web", "app", "list")
 	s.shows("web", "app", "list", "--addr", "https://"+s.subnet+"1:7470") // the home knows the new region's token
 	(&scalingGroup{company: s.company, api: api}).deployVersion("v3")
+	s.shows("founded again", "region", "list")
+	s.shows("founded again", "region", "list", "--addr", "https://"+s.subnet+"1:7470")
 	for _, host := range []string{"h1", "h3"} {
 		if got := textOf(t, s.roots[host]+"/var/lib/starling-machine/machine/apps/web/current/version"); got != "v3\n" {
 			t.Errorf("%s has %q", host, got)

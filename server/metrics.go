@@ -183,7 +183,7 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 		leads = 1
 		m.collectCells(out, t.State.Cells.Sums(now))
 		m.collectAbsent(out, t, v)
-		m.census.collect(out, m.s.Status.LastStatuses())
+		m.census.collect(out, v, m.s.Status.LastStatuses())
 		m.links.collect(out, t.State.Caches.Links(m.s.cfg.Region, now))
 		for _, a := range t.State.OwnAilments(v, now) {
 			out <- prometheus.MustNewConstMetric(m.ailing, prometheus.GaugeValue, float64(a.Machines), a.App)

@@ -43,7 +43,7 @@ func appListCommand() *cobra.Command {
 		return printTable(cmd.OutOrStdout(), "APP\tHEALTH\tMACHINES\tCOMMIT\tHOME\tREVISION\tTARGETS", func(row func(...any)) {
 			for _, app := range apps {
 				s := statuses[app.Name]
-				row(app.Name, conditionText(s.Condition), healthyOf(s.Regions...), versionOf(s.Release), homeText(app), app.Revision, app.Deploy.Targets)
+				row(app.Name, conditionText(s.Condition), healthyOf(s.Regions...)+censusCaveat(s), versionOf(s.Release), homeText(app), app.Revision, app.Deploy.Targets)
 			}
 		})
 	})
@@ -100,10 +100,14 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 		return printJSON(cmd.OutOrStdout(), s)
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s: %s; %s machines are healthy\n", s.Name, conditionText(s.Condition), healthyOf(s.Regions...))
+	fmt.Fprintf(&b, "%s: %s; %s machines are healthy%s\n", s.Name, conditionText(s.Condition), healthyOf(s.Regions...), censusCaveat(s))
+	label := "running"
+	if s.Census != nil && s.Census.Other > 0 {
+		label = "newest release"
+	}
 	for i, d := range []*starling.DeploymentBrief{s.Release, s.Next, s.Failed} {
 		if d != nil {
-			fmt.Fprintf(&b, "  %s: %s, %s, %s since %s, by %s\n", []string{"running", "next", "last attempt"}[i],
+			fmt.Fprintf(&b, "  %s: %s, %s, %s since %s, by %s\n", []string{label, "next", "last attempt"}[i],
 				d.ID, describeVersion(d), d.Phase, d.PhaseAt.Local().Format(time.DateTime), orDash(oneLine(d.Actor)))
 		}
 	}
@@ -116,18 +120,22 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 	for _, region := range list.Unheard {
 		fmt.Fprintf(&b, "  region %s: unreachable\n", region)
 	}
+	b.WriteString(censusLines("machines", s.Census))
 	_, err = fmt.Fprint(cmd.OutOrStdout(), b.String())
 	return errors.Join(err, showAilments(cmd, c, func(x *starling.Ailment) bool { return x.App == app }))
 }
 
-// showProxyErrors lists the errors that proxies have recently returned, of one app or of all.
-func showProxyErrors(cmd *cobra.Command, c *client.Client, app string) error {
+// showAppProblems lists silent regions, machines that do not run the wanted release, and recent proxy errors, of one app or of all.
+func showAppProblems(cmd *cobra.Command, c *client.Client, app string) error {
 	list, err := c.AppStatuses(cmd.Context(), app)
 	if errors.Is(err, starling.ErrNotFound) { // no such app, or a server of an earlier release
 		return nil
 	} else if err != nil {
-		cmd.PrintErrln("cannot check for proxy errors:", err)
+		cmd.PrintErrln("cannot check what machines run:", err)
 		return nil
+	}
+	if _, err := fmt.Fprint(cmd.OutOrStdout(), divergenceText(list)); err != nil {
+		return err
 	}
 	var b strings.Builder
 	for _, s := range list.Apps {

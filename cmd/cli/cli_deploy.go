@@ -200,11 +200,14 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 		if err := printJSON(cmd.OutOrStdout(), end); err != nil {
 			return err
 		}
-	} else if err := printSummary(cmd.OutOrStdout(), end); err != nil {
+	} else if err := printResult(cmd, c, end); err != nil {
 		return err
 	}
 	switch end.Phase {
 	case starling.PhaseSucceeded:
+		if unconfirmed(end) {
+			return &exitError{exitFailed, "no machine confirmed " + end.ID + ", because these regions are unreachable: " + strings.Join(end.UnreachableRegions, ", ")}
+		}
 		return nil
 	case starling.PhaseCancelled:
 		return &exitError{exitCancelled, ""}
@@ -230,11 +233,6 @@ func printSummary(w io.Writer, d *starling.Deployment) error {
 	}
 	if err == nil && d.Fence != nil {
 		_, err = fmt.Fprintln(w, "  "+fenceText(d.Fence))
-	}
-	if err == nil && !d.RevertedTo.IsZero() && d.RollbackOf != "" {
-		_, err = fmt.Fprintln(w, "  machines keep or return to artifact "+d.RevertedTo.Short())
-	} else if err == nil && !d.RevertedTo.IsZero() {
-		_, err = fmt.Fprintln(w, "  reverted to the previous release: "+d.RevertedTo.Short())
 	}
 	return err
 }
@@ -264,9 +262,12 @@ func commitOf(d *starling.Deployment) string {
 
 func statusCommand() *cobra.Command {
 	var app string
-	var all, timeline bool
+	var all, timeline, check bool
 	c := apiCommand("status [APP|ID]", "Show an app, a deployment, or all active deployments and problems", atMostOneArg,
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
+			if check {
+				return checkStatus(cmd, c, a, cmp.Or(append(args, app)...))
+			}
 			if len(args) == 1 {
 				d, err := c.Deployment(cmd.Context(), args[0])
 				if errors.Is(err, starling.ErrUnavailable) {
@@ -286,7 +287,7 @@ func statusCommand() *cobra.Command {
 				if a.json {
 					return printJSON(cmd.OutOrStdout(), d)
 				}
-				if err := errors.Join(printSummary(cmd.OutOrStdout(), d), showAilments(cmd, c, func(x *starling.Ailment) bool { return x.Deployment == d.ID })); err != nil || !timeline {
+				if err := errors.Join(printResult(cmd, c, d), showAilments(cmd, c, func(x *starling.Ailment) bool { return x.Deployment == d.ID })); err != nil || !timeline {
 					return err
 				}
 				return printTimeline(cmd.OutOrStdout(), d, time.Now())
@@ -307,10 +308,11 @@ func statusCommand() *cobra.Command {
 			if err != nil || a.json {
 				return err
 			}
-			return errors.Join(showAilments(cmd, c, func(x *starling.Ailment) bool { return app == "" || x.App == app }), showProxyErrors(cmd, c, app), listWarnings(cmd, c))
+			return errors.Join(showAilments(cmd, c, func(x *starling.Ailment) bool { return app == "" || x.App == app }), showAppProblems(cmd, c, app), listWarnings(cmd, c))
 		})
 	c.Flags().StringVar(&app, "app", "", "only deployments of this app")
 	c.Flags().BoolVar(&all, "all", false, "include finished deployments")
+	c.Flags().BoolVar(&check, "check", false, "exit 1 unless all machines, or those of APP, are known to run what was asked for")
 	c.Flags().BoolVar(&timeline, "timeline", false, "draw a timeline of the deployment")
 	return c
 }

@@ -2,8 +2,10 @@ package cli
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -22,6 +24,7 @@ func appEndpointsCommand() *cobra.Command {
 			if len(all.Silent) > 0 {
 				fmt.Fprintf(cmd.ErrOrStderr(), "no response from %s: machines there are not listed\n", strings.Join(all.Silent, ", "))
 			}
+			cmd.PrintErr(staleEndpointsText(all.List, time.Now()))
 			header := "MACHINE\tREGION\tZONE\tADDRESS\tPORT\tHEALTH\tRELEASE"
 			several := slices.ContainsFunc(all.List, func(e starling.Endpoint) bool { return e.Process != "" })
 			if several {
@@ -39,4 +42,19 @@ func appEndpointsCommand() *cobra.Command {
 		})
 	cmd.Flags().StringVar(&region, "region", "", "machines of this region only")
 	return cmd
+}
+
+// staleEndpointsText says, for each region, how many entries are unconfirmed and how old the oldest is.
+func staleEndpointsText(list []starling.Endpoint, now time.Time) string {
+	ages := map[string][]time.Duration{}
+	for i := range list {
+		if e := &list[i]; !e.StaleSince.IsZero() {
+			ages[e.Region] = append(ages[e.Region], max(0, now.Sub(e.StaleSince)))
+		}
+	}
+	var b strings.Builder
+	for _, region := range slices.Sorted(maps.Keys(ages)) {
+		fmt.Fprintf(&b, "no report for %s on %d of the entries in %s: they may be out of date\n", slices.Max(ages[region]).Round(time.Second), len(ages[region]), region)
+	}
+	return b.String()
 }

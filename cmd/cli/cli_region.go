@@ -55,6 +55,8 @@ func takenText(r *starling.RegionStatus) string {
 		return fmt.Sprintf("%s (epoch %d, moving)", t.To, t.Epoch)
 	case r.Lost:
 		return fmt.Sprintf("%s (epoch %d, lost)", t.To, t.Epoch)
+	case r.Refounded:
+		return fmt.Sprintf("%s (epoch %d, founded again)", t.To, t.Epoch)
 	}
 	return fmt.Sprintf("%s (epoch %d, returned)", t.To, t.Epoch)
 }
@@ -74,7 +76,11 @@ func showRegion(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string
 		if len(t.Votes) > 0 {
 			how = "with the votes of " + strings.Join(t.Votes, ", ")
 		}
-		fmt.Fprintf(out, "taken over by %s at epoch %d, %s; %s on %s\n", t.To, t.Epoch, how, t.Stage, t.At.Format(time.RFC3339))
+		stage := string(t.Stage)
+		if r.Refounded && !r.Lost {
+			stage = "founded again"
+		}
+		fmt.Fprintf(out, "taken over by %s at epoch %d, %s; %s on %s\n", t.To, t.Epoch, how, stage, t.At.Format(time.RFC3339))
 	}
 	if len(r.Unseen) == 0 {
 		return nil

@@ -39,10 +39,3 @@ func releaseLabel(r starling.PlanRelease) string {
 	}
 	return fmt.Sprintf("release %d (artifact %s)", r.Generation.Number(), r.Artifact.Short())
 }
-
-func unreachableLine(d *starling.Deployment) string {
-	if len(d.UnreachableRegions) == 0 {
-		return ""
-	}
-	return "  unreachable regions, which roll back when they return: " + strings.Join(d.UnreachableRegions, ", ") + "\n"
-}

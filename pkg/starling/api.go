@@ -141,6 +141,8 @@ type RegionStatus struct {
 	// Lost: another region has taken over its apps, and it has not caught up yet.
 	Lost     bool      `json:"lost,omitempty"`
 	Takeover *Takeover `json:"takeover,omitempty"` // the newest of its apps
+	// Refounded says that new servers have founded the region again since that takeover.
+	Refounded bool `json:"refounded,omitempty"`
 	// Links are the links into this region, sorted by source. Only leaders know them, and only of regions that are Seen.
 	Links []RegionLink `json:"links,omitempty"`
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"time"
 )
 
 // MaxEndpoints bounds the endpoints that a region reports for one app. The first by name are kept.
@@ -186,4 +187,6 @@ type Endpoint struct {
 	Health  EndpointHealth `json:"health"`
 	Release string         `json:"release"`          // the deployment of the running release
 	Copies  []EndpointCopy `json:"copies,omitempty"` // that share the ports behind the proxy
+	// StaleSince is set while the machine or its region is silent. The entry has not been confirmed since then, or longer.
+	StaleSince time.Time `json:"stale_since,omitzero"`
 }

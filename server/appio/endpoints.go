@@ -35,7 +35,8 @@ type endpointKey struct{ region, app string }
 
 type cachedEndpoints struct {
 	rpc.Endpoints
-	usedAt time.Time
+	usedAt  time.Time
+	heardAt time.Time
 }
 
 func (t *endpointCache) get(k endpointKey, now time.Time) (rpc.Endpoints, bool) {
@@ -49,6 +50,31 @@ func (t *endpointCache) get(k endpointKey, now time.Time) (rpc.Endpoints, bool) 
 	return l.Endpoints, true
 }
 
+// stale returns the cached list of a silent region, with its age in every entry.
+func (t *endpointCache) stale(k endpointKey) (rpc.Endpoints, bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	l := t.all[k]
+	if l == nil {
+		return rpc.Endpoints{}, false
+	}
+	out := l.Endpoints
+	out.List = slices.Clone(out.List)
+	for i := range out.List {
+		out.List[i].StaleSince = cmp.Or(out.List[i].StaleSince, l.heardAt.UTC())
+	}
+	return out, true
+}
+
+// confirm records that a region still has the list with the given index.
+func (t *endpointCache) confirm(k endpointKey, index uint64, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if l := t.all[k]; l != nil && l.Index == index {
+		l.heardAt = now
+	}
+}
+
 func (t *endpointCache) put(k endpointKey, e rpc.Endpoints, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -60,7 +86,7 @@ func (t *endpointCache) put(k endpointKey, e rpc.Endpoints, now time.Time) {
 			return cmp.Or(t.all[a].usedAt.Compare(t.all[b].usedAt), cmp.Compare(a.region, b.region), cmp.Compare(a.app, b.app))
 		}))
 	}
-	t.all[k] = &cachedEndpoints{e, now}
+	t.all[k] = &cachedEndpoints{e, now, now}
 }
 
 func (s *Service) Endpoints(ctx context.Context, app, region string, index uint64, wait time.Duration) (starling.EndpointList, error) {
@@ -126,7 +152,7 @@ func (s *Service) endpointsOf(ctx context.Context, app string, regions []string)
 		wg.Go(func() {
 			k := endpointKey{name, app}
 			if said[i], errs[i] = s.endpointsIn(ctx, k, 0); errs[i] != nil {
-				if before, ok := s.told.get(k, s.replica.Now()); ok {
+				if before, ok := s.told.stale(k); ok {
 					said[i], errs[i] = before, nil
 				}
 			}
@@ -163,6 +189,7 @@ func (s *Service) endpointsIn(ctx context.Context, k endpointKey, wait time.Dura
 	case err != nil:
 		return out, err
 	case out.Same:
+		s.told.confirm(k, before.Index, s.replica.Now())
 		return before, nil
 	}
 	out.List = out.List[:min(len(out.List), starling.MaxEndpoints)]

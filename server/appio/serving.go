@@ -57,6 +57,7 @@ type servingMachine struct {
 	unheard time.Time // since when its cell's new speaker has had no report from it; zero if it has one
 	unseen  time.Time // since when its cell has not reported it alive; zero if it is alive or the cell has no speaker
 	silent  bool
+	stale   time.Time // since when it is silent
 }
 
 // of returns an app's cache entry, creating it if necessary.
@@ -163,7 +164,11 @@ func (a *appServing) take(v raftfsm.View, cell string, said *rpc.CellServing, no
 	for _, s := range said.Servers[:min(len(said.Servers), starling.MaxCellMachines)] {
 		if plain := s.Serving.Plain(); plain != nil {
 			serves[s.Name] = true
-			a.machines[s.Name] = &servingMachine{CellServer: rpc.CellServer{Name: s.Name, Host: s.Host, Serving: *plain}, cell: cell}
+			var stale time.Time // a speaker also lists dead members
+			if old := a.machines[s.Name]; old != nil {
+				stale = old.stale
+			}
+			a.machines[s.Name] = &servingMachine{CellServer: rpc.CellServer{Name: s.Name, Host: s.Host, Serving: *plain}, cell: cell, stale: stale}
 		}
 	}
 	for name, s := range a.machines {
@@ -197,6 +202,7 @@ func (a *appServing) tell(v raftfsm.View, region string, cells map[string]contro
 		}
 		for _, e := range s.Endpoints() {
 			e.Machine, e.Address, e.Region, e.Zone = s.Name, s.Host, region, m.Zone
+			e.StaleSince = s.stale
 			if s.silent {
 				e.Health = starling.EndpointSilent
 			}
@@ -213,6 +219,11 @@ func (a *appServing) tell(v raftfsm.View, region string, cells map[string]contro
 // see records whether a machine's cell reports it alive. A machine does not count as gone while its cell has no speaker.
 func (s *servingMachine) see(c control.ServingCell, slot int, now time.Time) {
 	s.silent = !c.Alive.Has(slot) || len(c.Speakers) == 0
+	if s.silent {
+		s.stale = cmp.Or(s.stale, now.UTC())
+	} else {
+		s.stale = time.Time{}
+	}
 	switch {
 	case !s.silent || len(c.Speakers) == 0:
 		s.unseen = time.Time{}

@@ -78,6 +78,9 @@ func TestEndpointsFollowTheirMachines(t *testing.T) {
 		out, err := b.Server.AppIO.Endpoints(t.Context(), "web", "", index, time.Second)
 		got := []string{}
 		for _, e := range out.List {
+			if e.StaleSince.IsZero() == (e.Health == starling.EndpointSilent) {
+				t.Errorf("%s: exactly the silent entries have an age: %+v", when, e)
+			}
 			got = append(got, e.Machine+" "+string(e.Health))
 		}
 		if err != nil || len(got) != len(want) {

@@ -50,7 +50,7 @@ func TestAnAppsStatusFollowsItsMachines(t *testing.T) {
 	b.Submit("d2", "web", v2)
 	b.Submit("d3", "web", starling.Digest{})
 	b.Look(term)
-	b.Report(term, "web", starling.MachineFetching, "m0", "m1")
+	b.Say(term, running(b, "m0", "d1", starling.MachineFetching), running(b, "m1", "d1", starling.MachineFetching))
 	if a := want(starling.ConditionHealthy, 2); a.Release.ID != "d1" || a.Next.ID != "d2" || a.Behind != 1 {
 		t.Errorf("while the next is fetched: %+v", a)
 	}

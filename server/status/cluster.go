@@ -15,7 +15,7 @@ func (s *Service) RegionStatuses() []starling.RegionStatus {
 		own.Leader, own.Seen = p.Name, true
 	}
 	for _, n := range s.replica.Members.Members() {
-		if n.Has(starling.RoleServer) {
+		if n.Has(starling.RoleServer) && !s.replica.IsRemovedServer(n) {
 			own.Servers = append(own.Servers, n.Addr)
 			if n.Alive {
 				own.ServersAlive++
@@ -37,7 +37,7 @@ func (s *Service) RegionStatuses() []starling.RegionStatus {
 	for _, c := range s.cfg.Fleet.Cells() {
 		own.Machines += c.Alive
 	}
-	own.Lost = v.Lost(own.Name)
+	own.Lost, own.Refounded = v.Lost(own.Name), v.Refounded(own.Name)
 	own.Takeover, _ = v.Takeover(own.Name)
 	t := s.replica.LeaderTerm()
 	if t != nil {
@@ -49,7 +49,7 @@ func (s *Service) RegionStatuses() []starling.RegionStatus {
 		if t != nil {
 			st, _ = t.State.Dirs.Status(name, t.Now())
 		}
-		st.Lost = v.Lost(name)
+		st.Lost, st.Refounded = v.Lost(name), v.Refounded(name)
 		st.Takeover, _ = v.Takeover(name)
 		if len(st.Servers) == 0 {
 			st.Servers = append([]string{}, s.replica.Router.ServersOf(name, nil)...)

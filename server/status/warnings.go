@@ -48,7 +48,7 @@ func (s *Service) reportedWarnings() []starling.Warning {
 func (s *Service) memberWarnings() []starling.Warning {
 	var out []starling.Warning
 	for _, n := range s.cfg.Fleet.MemberStatuses() {
-		if n.Alive || len(n.Roles) == 0 || s.cfg.Left != nil && s.cfg.Left(n.Name) {
+		if n.Alive || len(n.Roles) == 0 || s.cfg.Left != nil && s.cfg.Left(n.Name) || s.replica.IsRemovedServer(n.Node) {
 			continue
 		}
 		out = append(out, starling.Warning{

@@ -265,6 +265,11 @@ func (b *Bench) gather() {
 		inCells[m.Cell] = append(inCells[m.Cell], n)
 	}
 	for _, c := range b.FSM.View().Cells() {
+		slots := map[string]int{}
+		for m := range b.FSM.View().MachinesOf(c.Name) {
+			slots[m.Name] = m.Slot
+		}
+		b.tally(c.Name).SetSlots(slots)
 		b.tally(c.Name).SetMembers(inCells[c.Name])
 	}
 }
@@ -294,6 +299,7 @@ func (b *Bench) CellReports() (out []rpc.CellReport) {
 	for _, c := range v.Cells() {
 		b.seq++
 		r, tally := rpc.CellReport{Cell: c.Name, Version: c.Version, Seq: b.seq}, b.tally(c.Name)
+		tally.SetDraining(nil) // a speaker sees draining members too
 		tally.Each(func(n *starling.Node) {
 			if !n.Alive {
 				return

@@ -1,0 +1,88 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// printResult prints a deployment's summary, and how far its revert has come.
+func printResult(cmd *cobra.Command, c *client.Client, d *starling.Deployment) error {
+	if err := printSummary(cmd.OutOrStdout(), d); err != nil || d.RevertedTo.IsZero() {
+		return err
+	}
+	text := "the goal was set back to the previous release: " + d.RevertedTo.Short() + "; `starling status " + d.App + "` shows what machines run"
+	if d.RollbackOf != "" {
+		text = "machines keep or return to artifact " + d.RevertedTo.Short()
+	} else if revertConfirmed(cmd, c, d) {
+		text = "reverted to the previous release: " + d.RevertedTo.Short()
+	}
+	_, err := fmt.Fprintln(cmd.OutOrStdout(), "  "+text)
+	return err
+}
+
+// revertConfirmed reports whether all machines are known to run the release that d went back to. A failed query confirms nothing.
+func revertConfirmed(cmd *cobra.Command, c *client.Client, d *starling.Deployment) bool {
+	list, err := c.AppStatuses(cmd.Context(), d.App)
+	if err != nil || len(list.Apps) != 1 {
+		return false
+	}
+	s := &list.Apps[0]
+	return s.Census != nil && s.Census.Converged && s.Release != nil && s.Release.Artifact == d.RevertedTo
+}
+
+// unconfirmed reports whether a rollback, stop, start or restart succeeded without reaching any machine.
+func unconfirmed(d *starling.Deployment) bool {
+	urgent := d.RollbackOf != "" || d.Order == starling.OrderStop || d.Order == starling.OrderStart || d.Order == starling.OrderRestart
+	return urgent && d.Phase == starling.PhaseSucceeded && len(d.UnreachableRegions) > 0 && d.Machines.Healthy+d.Machines.Leaving.Stopped == 0
+}
+
+func unreachableLine(d *starling.Deployment) string {
+	if len(d.UnreachableRegions) == 0 {
+		return ""
+	}
+	var actions []string
+	regions := map[string][]string{}
+	for _, region := range d.UnreachableRegions {
+		action := actionOnReturn(d, region)
+		if regions[action] == nil {
+			actions = append(actions, action)
+		}
+		regions[action] = append(regions[action], region)
+	}
+	var b strings.Builder
+	for _, action := range actions {
+		fmt.Fprintf(&b, "  unreachable regions, which %s when they return: %s\n", action, strings.Join(regions[action], ", "))
+	}
+	if unconfirmed(d) {
+		b.WriteString("  no machine confirmed it, but its goal remains in force\n")
+	}
+	return b.String()
+}
+
+// actionOnReturn says what an unreachable region will do because of d.
+func actionOnReturn(d *starling.Deployment, region string) string {
+	switch {
+	case !d.RevertedTo.IsZero():
+		return "keep or go back to the previous release"
+	case d.Fence != nil && !d.Fence.Goal.IsZero(): // withdrawn, and there is no earlier release
+		return "stop the app"
+	case d.Phase != starling.PhaseSucceeded:
+		return "follow the app's current goal"
+	case d.Order == starling.OrderDelete:
+		return "delete the app"
+	case d.Order == starling.OrderStop, d.Spec.Deploy.Targets == starling.StoppedTargets, d.Spec.Deploy.ExcludesRegion(region):
+		return "stop the app"
+	case d.Order == starling.OrderStart:
+		return "start the app"
+	case d.Order == starling.OrderRestart:
+		return "restart the app"
+	case d.RollbackOf != "":
+		return "roll back"
+	}
+	return "switch to this release"
+}
