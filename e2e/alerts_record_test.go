@@ -46,7 +46,8 @@ func recordedFaults() []recordedFault {
 		{"cache-too-small", "CacheAlmostFull", fleet, faultSmallCache},
 		{"machine-killed", "MachinesAbsent", fleet, faultKill("r1-machine-1")},
 		{"cell-killed", "MachinesAbsent CellSilent", fleet, faultKill("r1-machine-1", "r1-machine-2")},
-		{"app-crashes", "AppAiling AppCrashLooping", fleet, func(c *monitored) func() { c.start(); c.runApp(); return c.crashApp }},
+		{"app-crashes", "AppAiling AppCrashLooping AppNotConverged", fleet, func(c *monitored) func() { c.start(); c.runApp(); return c.crashApp }},
+		{"app-machine-killed", "MachinesAbsent AppNotConverged", fleet, faultAppMachine},
 		{"builds-fail", "DeploymentsFail", fleet, faultBuildsFail},
 		{"certificate-ages", "ExpiresSoon", fleet, faultCertificate(starling.ExpiryNotice + time.Minute)},
 		{"certificate-ends", "ExpiresSoon ExpiresToday", fleet, faultCertificate(12 * time.Hour)},
@@ -58,6 +59,12 @@ func faultKill(names ...string) func(*monitored) func() {
 		c.start()
 		return func() { c.crash(names...) }
 	}
+}
+
+func faultAppMachine(c *monitored) func() {
+	c.start()
+	c.runApp()
+	return func() { c.crash("r1-machine-1") }
 }
 
 func faultFullDisk(name string) func(*monitored) func() {

@@ -111,6 +111,15 @@ groups:
           summary: '{{ $labels.app }} crashes or fails its check on {{ $value }} of the machines in {{ $labels.region }}.'
           description: 'Read the reason in `starling why {{ $labels.app }}`. There is no automatic rollback.'
 
+      - alert: StarlingAppNotConverged
+        expr: min by (app) (starling_app_converged unless starling_app_rolling_out) == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Some machines of {{ $labels.app }} run another release, are unhealthy, or do not report.'
+          description: '`starling status --check {{ $labels.app }}` says which, and why.'
+
       - alert: StarlingAppCrashLooping
         expr: count by (region, app) (increase(starling_app_crashes_total[10m]) > 3)
         for: 1m
