@@ -268,6 +268,8 @@ func TestLostRegionIsRemovedAndFoundedAgain(t *testing.T) {
 	s.ok(os.WriteFile(removals, []byte(unaware), 0o600)) // as a server that returns only now
 	s.staysOut(s.etc("h2", "agent.hcl"))
 	(&scalingGroup{company: s.company, api: api}).deployVersion("v3")
+	s.shows("founded again", "region", "list")
+	s.shows("founded again", "region", "list", "--addr", "https://"+s.subnet+"1:7470")
 	for _, host := range []string{"h1", "h3"} {
 		if got := textOf(t, s.roots[host]+"/var/lib/starling-machine/machine/apps/web/current/version"); got != "v3\n" {
 			t.Errorf("%s has %q", host, got)

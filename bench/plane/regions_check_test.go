@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/control"
 )
 
 func (s *regionScenario) fault(kind, format string, args ...any) {
@@ -50,12 +51,14 @@ func (s *regionScenario) check() {
 			s.fault("result omits an absent region", "%s", id)
 		}
 	}
+	answers := s.askRegions()
 	for _, r := range s.regions {
 		if r.lost {
 			continue
 		}
 		for _, name := range slices.Sorted(maps.Keys(s.apps)) {
 			s.checkRecords(r, name, s.apps[name])
+			s.checkStatus(r, name, s.apps[name], answers)
 			for _, m := range r.machines {
 				s.checkMachine(m, name, s.apps[name])
 			}
@@ -100,5 +103,58 @@ func (s *regionScenario) checkRecords(r *region, name string, a modelApp) {
 	}
 	if a.hooks && a.running() && a.open == nil && !s.restoredApps[a.serial] && !s.region(a.home).lost && !s.hooksRun[hookRun{r.name, a.wanted().build, true}] {
 		s.fault("post hook never ran", "%s, for %s", r.name, name)
+	}
+}
+
+// askRegions collects the regions' counts, as a server does for `starling status`.
+func (s *regionScenario) askRegions() (answers []control.RegionAnswer) {
+	for _, r := range s.regions {
+		if !r.lost {
+			apps, err := r.leader.AppCounts(r.fsm.View(), s.now)
+			s.must(err)
+			s.answers[r.name] = control.RegionAnswer{Apps: apps, At: s.now}
+		}
+		answer := s.answers[r.name]
+		answer.Region, answer.Silent = r.name, r.lost
+		answers = append(answers, answer)
+	}
+	return answers
+}
+
+// checkStatus compares what a region says about an app with what the machines run.
+func (s *regionScenario) checkStatus(r *region, name string, a modelApp, answers []control.RegionAnswer) {
+	list := control.MergeStatus(r.fsm.View(), "", answers, s.now)
+	got := &starling.AppCensus{Converged: true}
+	for _, st := range slices.Concat(list.Apps, list.Deleted) {
+		if st.Name == name {
+			got = st.Census
+		}
+	}
+	var wanted, other, dead, hidden int
+	for _, m := range s.machines {
+		switch runs := s.installed[m][name].runs; {
+		case !m.reachable():
+			if runs != a.wanted() {
+				hidden++
+			}
+			if !m.region.lost && a.running() {
+				dead++
+			}
+		case runs == modelRelease{} && (!a.running() || m.record.Cordoned):
+		case runs == a.wanted():
+			wanted++
+		default:
+			other++
+		}
+	}
+	allPresent := !slices.ContainsFunc(s.machines, func(m *machine) bool { return !m.reachable() })
+	passes := got.Converged && (a.exists() || len(list.Unheard) == 0)
+	switch {
+	case got.Wanted != wanted || got.Other != other || got.Unknown < dead || got.Total > len(s.machines) || got.Total != got.Wanted+got.Other+got.Unknown:
+		s.fault("status has wrong counts", "%s says %+v of %s; want %d wanted, %d other, at least %d unknown", r.name, *got, name, wanted, other, dead)
+	case passes && other+hidden > 0:
+		s.fault("check passes wrongly", "%s says %+v of %s", r.name, *got, name)
+	case !passes && other == 0 && allPresent:
+		s.fault("check fails wrongly", "%s says %+v of %s", r.name, *got, name)
 	}
 }

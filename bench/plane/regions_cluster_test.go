@@ -111,18 +111,23 @@ func (f *federation) runMachines(r *region) {
 	record, _ := v.Cell(r.machines[0].record.Cell)
 	report := rpc.CellReport{Cell: record.Name, Version: record.Version, Relay: r.machines[0].Node}
 	var members []starling.Node
+	var cordoned []string
+	slots := map[string]int{}
 	for _, m := range r.machines {
-		if m.record, _ = v.Machine(m.Name); !m.record.Cordoned {
-			members = append(members, m.Node)
+		m.record, _ = v.Machine(m.Name)
+		if members, slots[m.Name] = append(members, m.Node), m.record.Slot; m.record.Cordoned {
+			cordoned = append(cordoned, m.Name)
 		}
 		if m.Alive {
 			report.Alive.Set(m.record.Slot)
 		}
 	}
+	r.tally.SetSlots(slots)
+	r.tally.SetDraining(cordoned)
 	r.tally.SetMembers(members)
 	for _, g := range v.FeedGoals() {
 		for _, m := range r.machines {
-			if in := f.installed[m][g.App]; m.Alive && f.follow(m, in, g) && !m.record.Cordoned {
+			if in := f.installed[m][g.App]; m.Alive && f.follow(m, in, g) {
 				_, err := r.tally.Record(in.report(m), f.now)
 				f.must(err)
 			}
@@ -138,6 +143,9 @@ func (f *federation) runMachines(r *region) {
 func (f *federation) follow(m *machine, in *installed, offered *starling.Goal) bool {
 	if g := catchup.Deletion(offered, in.goal, in.dataSince); g != nil {
 		f.activate(m, in, g)
+		in.goal = g
+		_, err := m.region.tally.Record(in.report(m), f.now)
+		f.must(err)
 		in.goal, in.dataSince, f.active = nil, g.Generation, true
 	}
 	if in.goal == nil && (offered.Stopped() || m.record.Cordoned) {
@@ -180,7 +188,7 @@ func (in *installed) report(m *machine) starling.MachineReport {
 	g := in.goal
 	r := starling.MachineReport{Node: m.Name, App: g.App, Generation: g.Generation, State: starling.MachineStaged, Leaving: g.Stopped(), RankLimits: true}
 	if in.running != nil {
-		r.Running = in.running.Artifact
+		r.Running, r.RunningDeployment = in.running.Artifact, in.running.Deployment
 	}
 	if in.running != nil && in.running.Generation == g.Generation || in.running == nil && (g.Stopped() || g.Artifact.IsZero()) {
 		r.State = starling.MachineHealthy

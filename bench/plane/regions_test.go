@@ -12,6 +12,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control"
 )
 
 var (
@@ -77,14 +78,16 @@ type regionScenario struct {
 	backup     raftfsm.View
 	backupApps map[string]modelApp
 
-	faults []string
-	replay *replay // repeats each action on real processes; nil: none
+	answers map[string]control.RegionAnswer // the last of each region that the others have heard
+	faults  []string
+	replay  *replay // repeats each action on real processes; nil: none
 }
 
 func newRegionScenario(t *testing.T, seed uint64) *regionScenario {
 	s := &regionScenario{
 		rng: rand.New(rand.NewPCG(seed, 1)), apps: map[string]modelApp{}, named: map[string][]int{}, teamOf: map[int]string{},
-		wiped: map[int]bool{}, restoredApps: map[int]bool{}, submitted: map[string]int{}, mustSucceed: map[string]*region{},
+		answers: map[string]control.RegionAnswer{},
+		wiped:   map[int]bool{}, restoredApps: map[int]bool{}, submitted: map[string]int{}, mustSucceed: map[string]*region{},
 	}
 	s.federation = federation{
 		cluster:   cluster{t: t, now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), observe: func() {}},

@@ -11,6 +11,7 @@ const (
 	WarningMemberAbsent       WarningKind = "member_absent"       // an expected server, cache or worker does not respond
 	WarningMachineUnreachable WarningKind = "machine_unreachable" // machines reach the servers, but their peers cannot reach them
 	WarningVersions           WarningKind = "versions"            // agents of one region run different versions
+	WarningNameConflict       WarningKind = "name_conflict"       // an app has replaced one that another region created with its name
 	WarningAudit              WarningKind = "audit"               // a stream, a copy or the chain of the audit trail is held up
 )
 

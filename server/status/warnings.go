@@ -11,7 +11,7 @@ import (
 // warningSources lists the functions that produce warnings. Each reads only memory, also runs on followers, and
 // leaves Region empty.
 func (s *Service) warningSources() []func() []starling.Warning {
-	return []func() []starling.Warning{s.reportedWarnings, s.memberWarnings, s.cfg.Fleet.VersionWarnings, s.cfg.Fleet.ExpiryWarnings, s.replica.Trail.Warnings}
+	return []func() []starling.Warning{s.reportedWarnings, s.memberWarnings, s.conflictWarnings, s.cfg.Fleet.VersionWarnings, s.cfg.Fleet.ExpiryWarnings, s.replica.Trail.Warnings}
 }
 
 // Warnings implements httpapi.Status. It returns this region's warnings, followed on the leader by those of other regions.
@@ -48,13 +48,27 @@ func (s *Service) reportedWarnings() []starling.Warning {
 func (s *Service) memberWarnings() []starling.Warning {
 	var out []starling.Warning
 	for _, n := range s.cfg.Fleet.MemberStatuses() {
-		if n.Alive || len(n.Roles) == 0 || s.cfg.Left != nil && s.cfg.Left(n.Name) {
+		if n.Alive || len(n.Roles) == 0 || s.cfg.Left != nil && s.cfg.Left(n.Name) || s.replica.IsRemovedServer(n.Node) {
 			continue
 		}
 		out = append(out, starling.Warning{
 			Kind: starling.WarningMemberAbsent, Subject: n.Name, Text: fmt.Sprintf("%s %s is absent", n.Roles[0], n.Name),
 			Hint: "start it; if it is permanently gone: `starling server force-leave " + n.Name + "`",
 		})
+	}
+	return out
+}
+
+// conflictWarnings names the apps homed here that have replaced another region's.
+func (s *Service) conflictWarnings() (out []starling.Warning) {
+	for _, a := range s.replica.Apps() {
+		if a.Displaced != "" && a.Home == s.replica.Region {
+			out = append(out, starling.Warning{
+				Kind: starling.WarningNameConflict, Subject: a.Name,
+				Text: fmt.Sprintf("app %s has replaced one that region %s created with the same name", a.Name, a.Displaced),
+				Hint: "apply the app file that you want to keep, and check its secrets",
+			})
+		}
 	}
 	return out
 }

@@ -311,7 +311,7 @@ func (w *World) CacheActor() func(context.Context, starling.Node, *rpc.Client) e
 func (w *World) MachineActor() func(context.Context, starling.Node, *rpc.Client) error {
 	s := &Speaker{W: w, alone: true}
 	s.Stand = func(machine string, g *starling.Goal) starling.MachineReport {
-		r := starling.MachineReport{State: starling.MachineFetching}
+		r := starling.MachineReport{State: starling.MachineFetching, Leaving: g.Stopped()}
 		if g.Stage.AtLeast(starling.StageFetch) && !w.Hold.Load() {
 			r.State, r.Bytes = starling.MachineStaged, starling.Bytes{CacheOut: 10, Peer: 90}
 		}
@@ -319,6 +319,8 @@ func (w *World) MachineActor() func(context.Context, starling.Node, *rpc.Client)
 			r.State, r.Running = starling.MachineHealthy, g.Artifact
 			if w.Failing.Load() {
 				r.State, r.Running, r.Reason = starling.MachineFailed, g.Previous, "health check: connection refused"
+			} else if g.Stopped() {
+				r.Running = starling.Digest{}
 			}
 		}
 		return r
