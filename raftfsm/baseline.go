@@ -44,7 +44,7 @@ func (v View) baseline(g *starling.Goal) *starling.Goal {
 	b.Home, b.Lineage = g.Home, g.Lineage
 	switch rel := v.release(g.App); {
 	case rel == nil && g.Previous.IsZero():
-	case rel == nil, rel.Artifact != g.Previous, rel.Deployment == g.Deployment, slices.Contains(heldRegions(rel.MissedHooks), v.region):
+	case rel == nil, rel.Artifact != g.Previous, rel.Deployment == g.Deployment, slices.Contains(heldFor(rel), v.region):
 		return nil
 	default:
 		b.Deployment, b.SHA, b.Origin, b.Deploy = rel.Deployment, rel.SHA, rel.Origin, rel.Deploy.ForMachines()

@@ -96,7 +96,7 @@ func (t *tx) revert(d *starling.Deployment, old *row[starling.Goal]) starling.Ge
 	if rel := t.release(d.App); rel != nil {
 		g.Deployment, g.Artifact, g.Origin, g.Deploy = rel.Deployment, rel.Artifact, rel.Origin, rel.Deploy
 		g.Previous, g.SHA = rel.Artifact, t.commitForGoal(rel.SHA)
-		d.RevertedTo, g.Held = rel.Artifact, heldRegions(rel.MissedHooks)
+		d.RevertedTo, g.Held = rel.Artifact, heldFor(rel)
 		switch {
 		case t.meta.Level < LevelSkipHooks:
 		case d.RollbackOf == rel.Deployment:

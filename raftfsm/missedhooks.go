@@ -64,6 +64,14 @@ func heldRegions(missed []starling.HookRun) (regions []string) {
 	return regions
 }
 
+// heldFor lists the regions that may not switch to a release yet. A stop holds none.
+func heldFor(rel *starling.Release) []string {
+	if rel.Deploy.Targets == starling.StoppedTargets {
+		return nil
+	}
+	return heldRegions(rel.MissedHooks)
+}
+
 // setMissedHooks changes the newest release of an app homed here.
 func (t *tx) setMissedHooks(app string, missed []starling.HookRun) {
 	for old := range scanBack[starling.Release](t.reader, tableReleases, byID, strKey(app)) {

@@ -321,8 +321,8 @@ func (s *regionScenario) restore(string) bool {
 // limited to apps that the backup lacks, or has running.
 func (s *regionScenario) refound(string) bool {
 	r := s.region(s.backup.Region())
-	for name, a := range s.apps {
-		then := s.backupApps[name]
+	for _, name := range appNames {
+		a, then := s.apps[name], s.backupApps[name]
 		if s.away != nil || a.home == r.name && then.home == r.name && (then.serial != a.serial || !then.running()) {
 			return false
 		}
