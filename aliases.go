@@ -318,6 +318,11 @@ func CheckName(field, s string) error { return starling.CheckName(field, s) }
 // CheckSHA refuses anything that is not a full git object name.
 func CheckSHA(s string) error { return starling.CheckSHA(s) }
 
+// AppIdentity distinguishes the apps that have had the same name.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.AppIdentity] for its definition and methods.
+type AppIdentity = starling.AppIdentity
+
 // Event types for access rules and approvals.
 const (
 	EventRulesApplied         = starling.EventRulesApplied         // Detail: which rules were applied, by whom, and in which region
@@ -1481,6 +1486,21 @@ type Windows = starling.Windows
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.Overhead] for its definition and methods.
 type Overhead = starling.Overhead
+
+// Owner holds the properties of an app that permissions depend on. It is stored with records that may outlive the app.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Owner] for its definition and methods.
+type Owner = starling.Owner
+
+// Uploader is a caller who pushed an artifact without naming an app.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Uploader] for its definition and methods.
+type Uploader = starling.Uploader
+
+// Claims records who has an artifact's content. Servers store and exchange it; the HTTP API never shows it.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Claims] for its definition and methods.
+type Claims = starling.Claims
 
 // CacheStatus is a cache of a region and what it last said of itself.
 //

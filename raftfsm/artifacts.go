@@ -16,6 +16,7 @@ func (t *tx) artifactRegister(p *ArtifactRegister) (Result, error) {
 		return Result{}, fmt.Errorf("%w: %s", starling.ErrConflict, why)
 	}
 	known := get[starling.Artifact](t.reader, tableArtifacts, byID, digKey(a.Digest)) != nil
+	a.Claims = t.newClaims(a.App, claimsOf(&a).Uploaders)
 	kept, err := t.register(a)
 	if err != nil {
 		return Result{}, err
@@ -30,6 +31,7 @@ func (t *tx) register(a starling.Artifact) (*starling.Artifact, error) {
 		return nil, err
 	}
 	kept := get[starling.Artifact](t.reader, tableArtifacts, byID, digKey(a.Digest))
+	t.claim(a.Digest, claimsOf(&a), true)
 	if kept == nil {
 		a.Region, a.CreatedAt = t.region, t.now
 		kept = t.putArtifact(nil, &a)
@@ -42,7 +44,12 @@ func (t *tx) register(a starling.Artifact) (*starling.Artifact, error) {
 func (t *tx) putArtifact(old *row[starling.Artifact], a *starling.Artifact) *row[starling.Artifact] {
 	now := &row[starling.Artifact]{rec: a, mod: t.modOf(a.Region)}
 	if old != nil {
-		now.seq = old.seq
+		now.seq, now.mod = old.seq, max(now.mod, old.mod) // a copy may have claims that are still to be sent
+		if old.rec.Claims != nil {
+			merged, _ := mergeClaims(*old.rec.Claims, claimsOf(a))
+			now.rec = new(*a)
+			now.rec.Claims = &merged
+		}
 	} else {
 		t.undiscard(a.Digest)
 		now.seq = t.nextSeq()

@@ -95,6 +95,7 @@ func (t *tx) pruneHistory(a *starling.App) {
 			break
 		}
 		if r.rec.Phase.Terminal() && !slices.Contains(kept, r.rec.ID) {
+			t.claimFor(r.rec, false) // an earlier release may have stored it
 			drop(t, tableDeployments, r)
 			t.countDeployment(r, -1)
 		}

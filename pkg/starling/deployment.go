@@ -297,4 +297,6 @@ type Artifact struct {
 	CreatedAt time.Time `json:"created_at"`
 	Sandboxed bool      `json:"sandboxed"`
 	Built     *Built    `json:"built,omitempty"` // by the first build that gave it; nil: pushed
+
+	Claims *Claims `json:"claims,omitempty" hidden:"true"` // for servers only
 }

@@ -1,0 +1,43 @@
+package starling
+
+import (
+	"slices"
+	"time"
+)
+
+// Owner holds the properties of an app that permissions depend on. It is stored with records that may outlive the app.
+type Owner struct {
+	App      string            `json:"app,omitempty"`
+	Identity AppIdentity       `json:"identity,omitzero"`
+	Labels   map[string]string `json:"labels,omitempty"`
+	Targets  string            `json:"targets,omitempty"`
+	At       time.Time         `json:"at"` // when the app had these properties
+	// Unknown is true if only the name remains of a deleted app. It is never stored.
+	Unknown bool `json:"-"`
+}
+
+// OwnerOf returns the properties that an app has at the given time.
+func OwnerOf(a *App, at time.Time) Owner {
+	return Owner{App: a.Name, Identity: IdentityOf(a), Labels: a.Labels, Targets: a.Deploy.Targets, At: at}
+}
+
+// Same reports whether two owners are one app.
+func (o Owner) Same(p Owner) bool { return o.App == p.App && o.Identity.Same(p.Identity) }
+
+// Uploader is a caller who pushed an artifact without naming an app.
+type Uploader struct {
+	Caller string    `json:"caller"`
+	At     time.Time `json:"at"`
+}
+
+// Claims records who has an artifact's content. Servers store and exchange it; the HTTP API never shows it.
+type Claims struct {
+	Creator   *AppIdentity `json:"creator,omitempty"`   // of Artifact.App
+	Apps      []Owner      `json:"apps,omitempty"`      // for which it was pushed, built or deployed, newest first
+	Uploaders []Uploader   `json:"uploaders,omitempty"` // newest first
+}
+
+// BoundTo reports whether the webhook names this app, rather than a deleted app of the same name.
+func (w *Webhook) BoundTo(a *App) bool {
+	return slices.Contains(w.Apps, a.Name) && !w.CreatedAt.Before(a.DeletedAt)
+}

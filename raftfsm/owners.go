@@ -1,0 +1,140 @@
+package raftfsm
+
+import (
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// Indexes of deployments for finding owners.
+const (
+	byUse      = "use"      // by artifact, finished ones too
+	byDeletion = "deletion" // those that have deleted their app, by app
+)
+
+func useKey(r *row[starling.Deployment]) []byte {
+	if r.rec.Artifact.IsZero() {
+		return nil
+	}
+	return digKey(r.rec.Artifact)
+}
+
+func deletionKey(r *row[starling.Deployment]) []byte {
+	if deletedOwner(r.rec) == nil {
+		return nil
+	}
+	return strKey(r.rec.App)
+}
+
+// DeploymentOwner returns a deployment's app as it was at submission.
+func DeploymentOwner(d *starling.Deployment) starling.Owner {
+	o := starling.OwnerOf(&d.Spec, d.CreatedAt)
+	o.App = d.App
+	return o
+}
+
+// deletedOwner returns the app that d has deleted, or nil.
+func deletedOwner(d *starling.Deployment) *starling.Owner {
+	if d.Order != starling.OrderDelete || d.Phase != starling.PhaseSucceeded {
+		return nil
+	}
+	o := DeploymentOwner(d)
+	o.At = d.EndedAt
+	return &o
+}
+
+// FormerApps returns the deleted apps of a name that the history records, as they were when deleted, oldest first.
+func (v View) FormerApps(name string) (all []starling.Owner) {
+	for r := range scan[starling.Deployment](v.reader, tableDeployments, byDeletion, strKey(name)) {
+		all = append(all, *deletedOwner(r.rec))
+	}
+	for s := range scan[Segment](v.reader, tableHistory, byID, nil) {
+		for i := range s.rec.Heads {
+			if o := s.rec.Heads[i].Deleted; o != nil && o.App == name {
+				all = append(all, *o)
+			}
+		}
+	}
+	for i := range all { // a deletion targets no machine, but regional permissions depend on where the app ran
+		for r := range scanBack[starling.Deployment](v.reader, tableDeployments, byApp, strKey(name)) {
+			if o := DeploymentOwner(r.rec); o.Same(all[i]) && o.Targets != starling.StoppedTargets {
+				all[i].Targets = o.Targets
+				break
+			}
+		}
+	}
+	slices.SortStableFunc(all, func(a, b starling.Owner) int { return a.At.Compare(b.At) })
+	return all
+}
+
+// OwnerAt returns the app that had a name at the given time. It is for records that do not identify their app.
+func (v View) OwnerAt(name string, at time.Time) starling.Owner {
+	if a, ok := v.App(name); ok && at.After(a.DeletedAt) {
+		return starling.OwnerOf(a, at)
+	}
+	for _, o := range v.FormerApps(name) {
+		if at.After(o.Identity.DeletedAt) && !at.After(o.At) {
+			return o
+		}
+	}
+	return starling.Owner{App: name, Unknown: true}
+}
+
+// CreatorOf returns the app for which an artifact was first stored. a.App must not be empty.
+func (v View) CreatorOf(a *starling.Artifact) starling.Owner {
+	if c := claimsOf(a); c.Creator != nil {
+		if i := slices.IndexFunc(c.Apps, starling.Owner{App: a.App, Identity: *c.Creator}.Same); i >= 0 {
+			return c.Apps[i]
+		}
+	}
+	return v.OwnerAt(a.App, a.CreatedAt)
+}
+
+// OwnersOf returns the apps for which an artifact was pushed, built or deployed, including deleted ones.
+func (v View) OwnersOf(d starling.Digest) (all []starling.Owner) {
+	add := func(o starling.Owner) {
+		if !slices.ContainsFunc(all, o.Same) {
+			all = append(all, o)
+		}
+	}
+	a, recorded := v.Artifact(d)
+	if recorded {
+		all = slices.Clone(claimsOf(a).Apps)
+	}
+	for r := range scan[starling.Deployment](v.reader, tableDeployments, byUse, digKey(d)) {
+		add(DeploymentOwner(r.rec))
+	}
+	for r := range scan[starling.Release](v.reader, tableReleases, byArtifact, digKey(d)) {
+		if !slices.ContainsFunc(all, func(o starling.Owner) bool { return o.App == r.rec.App }) {
+			add(v.OwnerAt(r.rec.App, r.rec.At))
+		}
+	}
+	if recorded && a.App != "" {
+		add(v.CreatorOf(a))
+	}
+	return all
+}
+
+// Inherited reports whether an artifact that an app's build key leads to was built for an earlier app of that name.
+func (v View) Inherited(app *starling.App, d starling.Digest) bool {
+	inherited := !app.DeletedAt.IsZero()
+	for _, o := range v.OwnersOf(d) {
+		if o.App != app.Name {
+			continue
+		}
+		if !o.Unknown && o.Identity.Same(starling.IdentityOf(app)) {
+			return false
+		}
+		inherited = true
+	}
+	return inherited
+}
+
+// WithoutFormer removes the deployments of deleted apps from ds, in place.
+func (v View) WithoutFormer(ds []*starling.Deployment) []*starling.Deployment {
+	return slices.DeleteFunc(ds, func(d *starling.Deployment) bool {
+		a, ok := v.App(d.App)
+		return !ok || !starling.IdentityOf(a).Same(starling.IdentityOf(&d.Spec))
+	})
+}
