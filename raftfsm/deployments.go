@@ -341,6 +341,7 @@ func (t *tx) putDeployment(old *row[starling.Deployment], d *starling.Deployment
 func (t *tx) storeDeployment(old *row[starling.Deployment], d *starling.Deployment, seq uint64) {
 	now := &row[starling.Deployment]{rec: d, mod: t.modOf(d.Home), seq: seq}
 	put(t, tableDeployments, old, now)
+	t.updateClaims(old, d)
 	if old == nil || old.rec.Phase.Terminal() != d.Phase.Terminal() || old.rec.Home != d.Home {
 		t.countDeployment(old, -1)
 		t.countDeployment(now, 1)

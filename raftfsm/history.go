@@ -57,6 +57,8 @@ type Head struct {
 	// Key is keyHash of its idempotency key, Epoch its own.
 	Key   uint64 `json:"key,omitempty"`
 	Epoch uint64 `json:"epoch,omitempty"`
+	// Deleted is the app that the deployment has deleted. No transition reads it.
+	Deleted *starling.Owner `json:"deleted,omitempty"`
 }
 
 // Listed is a deployment of a list: the record itself, or where it is in the archive.
@@ -87,8 +89,9 @@ func (t *tx) historyArchive(p *HistoryArchive) (Result, error) {
 		}
 		s.Heads = append(s.Heads, Head{
 			ID: id, App: r.rec.App, At: r.rec.CreatedAt.UnixMicro(), Seq: r.seq, Line: i,
-			Key: keyHash(r.rec.App, r.rec.IdempotencyKey), Epoch: r.rec.Epoch,
+			Key: keyHash(r.rec.App, r.rec.IdempotencyKey), Epoch: r.rec.Epoch, Deleted: deletedOwner(r.rec),
 		})
+		t.claimFor(r.rec, false) // an earlier release may have stored it
 		drop(t, tableDeployments, r)
 	}
 	slices.SortFunc(s.Heads, func(a, b Head) int { return a.age().compare(b.age()) })

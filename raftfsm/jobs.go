@@ -144,6 +144,7 @@ func (t *tx) jobComplete(p *JobComplete) (Result, error) {
 		a.Actor = d.Worker
 	}
 	a.Built = &starling.Built{Deployment: d.ID, Worker: d.Worker, StartedAt: d.PhaseAt, EndedAt: t.now}
+	a.Claims = t.newClaims(d.App, nil)
 	kept, err := t.register(a)
 	if err != nil {
 		return Result{}, err

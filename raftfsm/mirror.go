@@ -36,6 +36,7 @@ func (t *tx) mirror(p *Mirror) (Result, error) {
 	each(b.Takeovers, b.Home, t.mirrorTakeover)
 	each(b.Apps, b.Home, t.mirrorApp)
 	each(b.Artifacts, b.Home, t.mirrorArtifact)
+	each(b.Artifacts, b.Home, t.mirrorClaims)
 	each(b.Deployments, b.Home, t.mirrorDeployment)
 	each(b.Goals, b.Home, t.mirrorGoal)
 	each(b.Releases, b.Home, t.mirrorRelease)

@@ -109,7 +109,7 @@ func (d *restoreDiff) apps() {
 		}
 	}
 	for r := range scan[starling.Artifact](d.live.reader, tableArtifacts, byMod, nil) {
-		if get[starling.Artifact](d.next.reader, tableArtifacts, byID, digKey(r.rec.Digest)) == nil {
+		if r.rec.Region == d.live.region && get[starling.Artifact](d.next.reader, tableArtifacts, byID, digKey(r.rec.Digest)) == nil {
 			d.add(starling.RestoreLost, "artifact", r.rec.Digest.Short(), r.rec.App)
 		}
 	}

@@ -297,6 +297,8 @@ func deploymentIndexes() map[string]index[starling.Deployment] {
 		byWorker: func(r *row[starling.Deployment]) []byte {
 			return optional(r.mod != 0 && r.rec.Phase == starling.PhaseBuilding, newKey().str(r.rec.Worker))
 		},
+		byUse:      useKey,
+		byDeletion: deletionKey,
 		byHook: func(r *row[starling.Deployment]) []byte {
 			return optional(HooksPending(r.rec), newKey().uint(r.seq))
 		},
