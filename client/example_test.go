@@ -297,3 +297,5 @@ func (b *stage) Deployment(id string) (*starling.Deployment, bool) {
 	}
 	return d, true
 }
+
+func (b *stage) View() raftfsm.View { return b.fsm.View() }

@@ -18,7 +18,7 @@ type Ancestry map[string][]*starling.CommitLog
 func AncestryOf(v raftfsm.View, f starling.Family) Ancestry {
 	a := Ancestry{}
 	for _, app := range f {
-		for _, d := range v.Deployments(starling.DeploymentFilter{App: app.Name, Limit: maxAncestry}) {
+		for _, d := range v.WithoutFormer(v.Deployments(starling.DeploymentFilter{App: app.Name, Limit: maxAncestry})) {
 			if l := d.Commits; l != nil && l.Removed == 0 && len(l.Commits) > 0 {
 				a[d.SHA] = append(a[d.SHA], l)
 			}

@@ -114,7 +114,7 @@ func (c *Deciding) question(m starling.Metric, last starling.MetricVerdict, bake
 	q.OldAt = append(q.OldAt, d.PhaseAt)
 	// The old release has one ID per restart, so the query selects it by excluding newer IDs.
 	not, undisturbed := d.ID, time.Time{}
-	for _, o := range c.View.Deployments(starling.DeploymentFilter{App: d.App, Limit: maxFailedPast}) {
+	for _, o := range c.View.WithoutFormer(c.View.Deployments(starling.DeploymentFilter{App: d.App, Limit: maxFailedPast})) {
 		if o.Fence != nil && o.Order == "" && o.Timings.RolloutMS > 0 && o.Generation.Compare(rel.Generation) > 0 {
 			not += "|" + o.ID
 			undisturbed = o.EndedAt.Add(-time.Duration(o.Timings.RolloutMS) * time.Millisecond)

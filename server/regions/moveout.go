@@ -129,7 +129,7 @@ func (s *Service) movedHooks(_ context.Context, q rpc.MoveAsk) ([]rpc.OpenWebhoo
 // openWebhooks returns the webhooks that name an app.
 func (s *Service) openWebhooks(app string) (out []rpc.OpenWebhook, _ error) {
 	for _, w := range s.replica.View().Webhooks() {
-		if !slices.Contains(w.Apps, app) {
+		if a, ok := s.replica.App(app); !ok || !w.BoundTo(a) {
 			continue
 		}
 		open := rpc.OpenWebhook{Webhook: *w}

@@ -78,7 +78,7 @@ func (b *statusCache) status(v raftfsm.View, a *starling.App, active []*starling
 	if len(active) > 0 {
 		st.Next, st.Behind = briefOf(v, currentOrNext(active)), len(active)-1
 	}
-	if last := v.Deployments(starling.DeploymentFilter{App: a.Name, Limit: 1}); len(last) == 1 && last[0].Phase == starling.PhaseFailed {
+	if last := v.WithoutFormer(v.Deployments(starling.DeploymentFilter{App: a.Name, Limit: 1})); len(last) == 1 && last[0].Phase == starling.PhaseFailed {
 		st.Failed = briefOf(v, last[0])
 	}
 	for _, r := range b.regions {

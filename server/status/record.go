@@ -35,7 +35,7 @@ func (s *Service) History(f starling.DeploymentFilter) ([]starling.HistoryEntry,
 			SHA: d.SHA, Ref: d.Ref, Image: deploy.RecordedImage(v, d), Artifact: d.Artifact, Generation: d.Generation, Release: d.Generation.Number(), RollbackOf: d.RollbackOf, Order: d.Order, Revision: d.Spec.Revision,
 			Approval: d.Approval, ApprovedBy: d.ApprovedBy(), Commits: d.Commits, Promotion: d.Promotion, Changes: []starling.FieldChange{},
 		}
-		if i+1 < len(ds) {
+		if i+1 < len(ds) && raftfsm.DeploymentOwner(d).Same(raftfsm.DeploymentOwner(ds[i+1])) {
 			e.Changes = starling.DiffSpecs(&ds[i+1].Spec, &d.Spec)
 		}
 		out = append(out, e)
@@ -72,7 +72,9 @@ func (s *Service) Diff(app, from, to string) (*starling.DeploymentDiff, error) {
 		if d.ID == from {
 			return out, nil
 		}
-		addCommits(out, d, seen)
+		if raftfsm.DeploymentOwner(d).Same(raftfsm.DeploymentOwner(b)) {
+			addCommits(out, d, seen)
+		}
 	}
 	out.Gaps = append(out.Gaps, from)
 	return out, nil
