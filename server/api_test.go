@@ -68,7 +68,7 @@ func TestArtifactPush(t *testing.T) {
 	if missing, err := b.Server.Artifacts.MissingChunks(ctx, []starling.Digest{chunk}); err != nil || len(missing) != 1 {
 		t.Fatal(missing, err)
 	}
-	if _, err := b.Server.Artifacts.RegisterArtifact(ctx, "ann", "web", manifest); !starling.IsInvalid(err) {
+	if _, err := b.Server.Artifacts.RegisterArtifact(ctx, "ann", "", "web", manifest); !starling.IsInvalid(err) {
 		t.Errorf("registered without its chunks: %v", err)
 	}
 	if err := b.Server.Artifacts.PutChunk(ctx, chunk, []byte("hellO")); !errors.Is(err, starling.ErrCorrupt) {
@@ -80,13 +80,13 @@ func TestArtifactPush(t *testing.T) {
 	if err := b.Server.Artifacts.PutChunk(ctx, chunk, data); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.Server.Artifacts.RegisterArtifact(ctx, "ann", "nope", manifest); !errors.Is(err, starling.ErrNotFound) {
+	if _, err := b.Server.Artifacts.RegisterArtifact(ctx, "ann", "", "nope", manifest); !errors.Is(err, starling.ErrNotFound) {
 		t.Errorf("for an unknown app: %v", err)
 	}
-	if _, err := b.Server.Artifacts.RegisterArtifact(ctx, "ann", "", manifest[:20]); !starling.IsInvalid(err) {
+	if _, err := b.Server.Artifacts.RegisterArtifact(ctx, "ann", "", "", manifest[:20]); !starling.IsInvalid(err) {
 		t.Errorf("truncated: %v", err)
 	}
-	a, err := b.Server.Artifacts.RegisterArtifact(ctx, "ann", "web", manifest)
+	a, err := b.Server.Artifacts.RegisterArtifact(ctx, "ann", "", "web", manifest)
 	if err != nil || a.Digest != starling.DigestOf(manifest) || a.Bytes != 10 || a.Files != 1 || a.Chunks != 2 || a.Actor != "ann" {
 		t.Fatalf("%+v, %v", a, err)
 	}

@@ -52,7 +52,7 @@ func (s *Store) PutChunk(ctx context.Context, d starling.Digest, data []byte) er
 	return nil
 }
 
-func (s *Store) RegisterArtifact(ctx context.Context, actor, app string, manifest []byte) (*starling.Artifact, error) {
+func (s *Store) RegisterArtifact(ctx context.Context, actor, uploader, app string, manifest []byte) (*starling.Artifact, error) {
 	if app != "" {
 		if err := starling.CheckName("app", app); err != nil {
 			return nil, err
@@ -87,9 +87,13 @@ func (s *Store) RegisterArtifact(ctx context.Context, actor, app string, manifes
 			files++
 		}
 	}
+	var claims *starling.Claims
+	if app == "" && uploader != "" {
+		claims = &starling.Claims{Uploaders: []starling.Uploader{{Caller: uploader}}}
+	}
 	res, err := s.replica.Propose(ctx, actor, raftfsm.TypeArtifactRegister, raftfsm.ArtifactRegister{Artifact: starling.Artifact{
 		Digest: digest, App: app, Bytes: m.Bytes(), Files: files, Chunks: len(m.Chunks),
-		Region: s.replica.Region, Actor: actor, CreatedAt: s.replica.Now(),
+		Region: s.replica.Region, Actor: actor, CreatedAt: s.replica.Now(), Claims: claims,
 	}})
 	if err != nil {
 		return nil, err

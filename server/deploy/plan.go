@@ -23,6 +23,7 @@ func (s *Service) Plan(ctx context.Context, req starling.PlanRequest) (*starling
 		}
 		if spec.Deploy.RecordedDefaults = starling.Defaults4; known {
 			spec.Revision, spec.Epoch, spec.Line, spec.Deploy.RecordedDefaults = app.Revision, app.Epoch, app.Line, app.Deploy.RecordedDefaults
+			spec.ID, spec.DeletedAt = app.ID, app.DeletedAt
 		}
 		app = &spec
 	case !known:
@@ -46,7 +47,7 @@ func (s *Service) Plan(ctx context.Context, req starling.PlanRequest) (*starling
 	}
 	switch rel, ok := v.Release(app.Name); {
 	case req.SHA != "":
-		if a, ok := v.ArtifactByBuildKey(app.BuildKey(req.SHA)); ok && !buildSecretChanged(v, app, req.SHA, a) {
+		if a, ok := v.ArtifactByBuildKey(app.BuildKey(req.SHA)); ok && known && !outdated(v, app, req.SHA, a) {
 			d.Artifact = a.Digest
 		}
 	case req.Ref != "": // which commit that is a worker finds out

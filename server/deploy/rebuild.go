@@ -22,10 +22,15 @@ func forceBuild(v raftfsm.View, app *starling.App, sub *raftfsm.Submit) error {
 	if sub.SHA == "" || sub.Ref != "" {
 		return nil
 	}
-	if a, ok := v.ArtifactByBuildKey(app.BuildKey(sub.SHA)); ok && (sub.Rebuild || buildSecretChanged(v, app, sub.SHA, a)) {
+	if a, ok := v.ArtifactByBuildKey(app.BuildKey(sub.SHA)); ok && (sub.Rebuild || outdated(v, app, sub.SHA, a)) {
 		sub.Ref = sub.SHA
 	}
 	return nil
+}
+
+// outdated reports whether an app must build sha again although its build key leads to a.
+func outdated(v raftfsm.View, app *starling.App, sha string, a *starling.Artifact) bool {
+	return v.Inherited(app, a.Digest) || buildSecretChanged(v, app, sha, a)
 }
 
 // buildSecretChanged reports whether a build secret was set since the last known build of sha that
@@ -64,7 +69,7 @@ func ReusableBuilds(v raftfsm.View, d *starling.Deployment) []rpc.EarlierBuild {
 		if e.SHA == "" || len(builds) == maxReusable || slices.ContainsFunc(builds, func(b rpc.EarlierBuild) bool { return b.SHA == e.SHA }) {
 			continue
 		}
-		if a, ok := v.ArtifactByBuildKey(d.Spec.BuildKey(e.SHA)); ok && !buildSecretChanged(v, &d.Spec, e.SHA, a) {
+		if a, ok := v.ArtifactByBuildKey(d.Spec.BuildKey(e.SHA)); ok && !outdated(v, &d.Spec, e.SHA, a) {
 			builds = append(builds, rpc.EarlierBuild{SHA: e.SHA, Artifact: a.Digest})
 		}
 	}

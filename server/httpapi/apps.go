@@ -156,6 +156,9 @@ func (a *api) order(ctx context.Context, in *appOrder, order starling.Order) (*c
 		return nil, err
 	}
 	d, isNew, err := a.Deploy.Order(ctx, c.actor, in.App, order, o, in.Key, c.from)
+	if err == nil && !isNew { // the key may be that of an earlier app's deletion
+		err = a.onDeployments(ctx, d.ID)
+	}
 	if err != nil {
 		return nil, err
 	}

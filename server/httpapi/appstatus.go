@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -60,13 +61,6 @@ func (a *api) commits(ctx context.Context, in *commitsRead) (*answer[[]starling.
 	if len(ids) > starling.MaxAskedCommits {
 		return nil, starling.Invalidf("deployments", "%d deployments exceed the limit of %d", len(ids), starling.MaxAskedCommits)
 	}
-	if a.anyPrivate() {
-		ids = visible(ctx, a, ids, func(id string) string {
-			if d, ok := a.State.Deployment(id); ok {
-				return d.App
-			}
-			return ""
-		})
-	}
+	ids = slices.DeleteFunc(ids, func(id string) bool { return a.onDeployments(ctx, id) != nil })
 	return &answer[[]starling.Commit]{a.State.Leader().Index, list(a.Jobs.Commits(ctx, ids))}, nil
 }

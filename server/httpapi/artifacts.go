@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/privacy"
 )
 
 type (
@@ -70,7 +72,7 @@ func (a *api) registerArtifacts() {
 		if err != nil {
 			return nil, err
 		}
-		all := visible(ctx, a, a.Artifacts.Artifacts(), func(art *starling.Artifact) string { return art.App })
+		all := a.reader(ctx).Artifacts(a.Artifacts.Artifacts())
 		return &answer[[]*starling.Artifact]{index, list(in.filter(all))}, nil
 	})
 	register(a, route{
@@ -82,13 +84,13 @@ func (a *api) registerArtifacts() {
 		method: http.MethodGet, path: "/v1/artifacts/{digest}", id: "get-artifact", summary: "Show an artifact",
 		role:   starling.ACLViewer,
 		demand: needsInspect((*api).onArtifact),
-	}, func(_ context.Context, in *artifactRead) (*answer[*starling.Artifact], error) {
+	}, func(ctx context.Context, in *artifactRead) (*answer[*starling.Artifact], error) {
 		index := a.State.Leader().Index
 		art, ok := a.Artifacts.Artifact(in.Digest)
 		if !ok {
 			return nil, fmt.Errorf("artifact %s: %w", in.Digest, starling.ErrNotFound)
 		}
-		return &answer[*starling.Artifact]{index, art}, nil
+		return &answer[*starling.Artifact]{index, a.reader(ctx).Shown(art)}, nil
 	})
 	register(a, route{
 		method: http.MethodGet, path: pathManifest, id: "get-manifest", summary: "Read an artifact's manifest",
@@ -107,6 +109,7 @@ func (a *api) registerArtifacts() {
 		if err != nil {
 			return nil, err
 		}
+		all = slices.DeleteFunc(all, hiddenAttestation(a.reader(ctx)))
 		return &answer[[]*starling.Attestation]{a.State.Leader().Index, list(all)}, nil
 	})
 	register(a, route{
@@ -143,11 +146,11 @@ func (a *api) registerArtifact(ctx context.Context, _ *none) (*answer[*starling.
 			return nil, err
 		}
 	}
-	art, err := a.Artifacts.RegisterArtifact(ctx, c.actor, body.App, body.Manifest)
+	art, err := a.Artifacts.RegisterArtifact(ctx, c.actor, privacy.Caller(c.token), body.App, body.Manifest)
 	if err != nil {
 		return nil, err
 	}
-	return &answer[*starling.Artifact]{a.State.Leader().Index, art}, nil
+	return &answer[*starling.Artifact]{a.State.Leader().Index, a.reader(ctx).Shown(art)}, nil
 }
 
 // putChunk needs no lock around its condition: whoever comes between stores the same bytes.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
 )
 
 // Services are the parts of a server that the handlers call. All are required. Every change runs at the leader of the
@@ -32,6 +33,7 @@ type Services struct {
 
 // State reads this server's copy of the region's state.
 type State interface {
+	View() raftfsm.View // for package privacy
 	App(name string) (*starling.App, bool)
 	Apps() []*starling.App
 	Goal(app string) (*starling.Goal, bool)  // in force
@@ -250,8 +252,8 @@ type Artifacts interface {
 	MissingChunks(ctx context.Context, ds []starling.Digest) ([]starling.Digest, error)
 	// PutChunk stores a chunk; ErrCorrupt if the data does not match.
 	PutChunk(ctx context.Context, d starling.Digest, data []byte) error
-	// RegisterArtifact checks that the caches hold every chunk, signs and records it.
-	RegisterArtifact(ctx context.Context, actor, app string, manifest []byte) (*starling.Artifact, error)
+	// RegisterArtifact checks that the caches hold every chunk, signs and records it. uploader is a privacy.Caller.
+	RegisterArtifact(ctx context.Context, actor, uploader, app string, manifest []byte) (*starling.Artifact, error)
 	Manifest(ctx context.Context, artifact starling.Digest) ([]byte, error) // the signed payload
 	Chunk(ctx context.Context, d starling.Digest) ([]byte, error)
 	// DeleteArtifact refuses what machines need, and without force what a rollback could return to.

@@ -316,7 +316,7 @@ func (b *backend) PutChunk(_ context.Context, d starling.Digest, data []byte) er
 	return nil
 }
 
-func (b *backend) RegisterArtifact(_ context.Context, actor, app string, manifest []byte) (*starling.Artifact, error) {
+func (b *backend) RegisterArtifact(_ context.Context, actor, _, app string, manifest []byte) (*starling.Artifact, error) {
 	m, err := starling.DecodeManifest(manifest)
 	if err != nil {
 		return nil, err

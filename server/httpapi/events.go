@@ -13,6 +13,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/privacy"
 )
 
 type eventsRead struct {
@@ -90,7 +91,7 @@ type watching struct {
 	buf bytes.Buffer
 	led *string // the leader that was told last; nil: nothing was
 
-	hidden func(app string) bool // renewed for each batch of events
+	may *privacy.Reader // renewed for each batch of events
 }
 
 func (w *watching) run(ctx context.Context) error {
@@ -132,7 +133,7 @@ func (w *watching) mark() { fmt.Fprintf(&w.buf, "id: %s\n\n", w.at) }
 // number of the newest frame that need not be read.
 func (w *watching) catchUp(ctx context.Context) (seen uint64, err error) {
 	seen, upTo, standing := w.fanout.join()
-	w.hidden = w.hiddenFrom(ctx)
+	w.may = w.reader(ctx)
 	for w.at.before(upTo) && ctx.Err() == nil {
 		fr, _ := readFrame(w.State, w.fanout.region, w.at, upTo.index, w.Logger)
 		if w.take(fr); fr.gap {
@@ -162,7 +163,7 @@ func (w *watching) follow(ctx context.Context, seen uint64) error {
 		if behind {
 			return nil
 		}
-		seen, w.hidden = newest, w.hiddenFrom(ctx)
+		seen, w.may = newest, w.reader(ctx)
 		for i := range frames {
 			w.take(frames[i])
 		}
@@ -228,7 +229,7 @@ func (w *watching) takeNote(n *note) {
 	switch {
 	case committed && !w.at.before(n.at), !committed && !w.in.Progress:
 		return
-	case w.in.App != "" && n.app != w.in.App, w.in.Deployment != "" && n.deployment != w.in.Deployment, w.hidden(n.app):
+	case w.in.App != "" && n.app != w.in.App, w.in.Deployment != "" && n.deployment != w.in.Deployment, !w.may.MayReadRecord(n.app, n.deployment, n.when):
 		return
 	case !committed && w.in.Deployment != "":
 		w.buf.Write(n.full)

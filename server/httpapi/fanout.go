@@ -28,6 +28,7 @@ type note struct {
 	at         position // of a committed event; zero: progress
 	app        string
 	deployment string
+	when       time.Time // of a committed event
 	data       []byte
 	full       []byte // progress, for those who watch this deployment alone
 }
@@ -134,7 +135,7 @@ func readFrame(b State, region string, at position, seen uint64, logger *slog.Lo
 			fr.gap = true
 			continue
 		}
-		fr.notes = append(fr.notes, note{at: fr.upTo, app: e.App, deployment: e.Deployment, data: fmt.Appendf(nil, eventMessage, fr.upTo, data)})
+		fr.notes = append(fr.notes, note{at: fr.upTo, app: e.App, deployment: e.Deployment, when: e.At, data: fmt.Appendf(nil, eventMessage, fr.upTo, data)})
 	}
 	if full = len(events) == maxEventsBatch; !full {
 		if all := (position{seen, math.MaxInt32, region}); fr.upTo.before(all) {

@@ -53,23 +53,27 @@ func (a *api) registerHistory() {
 	}, a.provenance)
 }
 
-func (a *api) history(_ context.Context, in *historyRead) (*answer[[]starling.HistoryEntry], error) {
+func (a *api) history(ctx context.Context, in *historyRead) (*answer[[]starling.HistoryEntry], error) {
 	limit, err := deploymentsLimit(in.Limit)
 	if err != nil {
 		return nil, err
 	}
-	all, err := a.Status.History(starling.DeploymentFilter{App: in.App, Before: in.Before, Limit: limit})
+	f := starling.DeploymentFilter{App: in.App, Before: in.Before, Limit: limit}
+	all, err := a.Status.History(f)
 	if err != nil {
 		return nil, err
 	}
-	return &answer[[]starling.HistoryEntry]{a.State.Leader().Index, list(all)}, nil
+	return &answer[[]starling.HistoryEntry]{a.State.Leader().Index, list(a.visibleHistory(ctx, f, all))}, nil
 }
 
-func (a *api) diff(_ context.Context, in *diffRead) (*answer[*starling.DeploymentDiff], error) {
+func (a *api) diff(ctx context.Context, in *diffRead) (*answer[*starling.DeploymentDiff], error) {
 	for field, id := range map[string]string{"from": in.From, "to": in.To} {
 		if id == "" {
 			return nil, starling.Invalidf(field, "is missing: specify a deployment from the app's history")
 		}
+	}
+	if err := a.onDeployments(ctx, in.From, in.To); err != nil {
+		return nil, err
 	}
 	d, err := a.Status.Diff(in.App, in.From, in.To)
 	if err != nil {
@@ -83,5 +87,5 @@ func (a *api) provenance(ctx context.Context, in *provenanceRead) (*answer[*star
 	if err != nil {
 		return nil, err
 	}
-	return &answer[*starling.Provenance]{a.State.Leader().Index, p}, nil
+	return &answer[*starling.Provenance]{a.State.Leader().Index, a.visibleProvenance(ctx, p)}, nil
 }

@@ -9,6 +9,7 @@ import (
 	"net/http"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/privacy"
 	"github.com/starlingdeploy/starling/server/rights"
 )
 
@@ -116,7 +117,11 @@ func judged[I, O any](a *api, r route, h func(context.Context, *I) (*O, error)) 
 			if err := a.mayDo(r, &c); err != nil {
 				return nil, err
 			}
-			if out, err := h(context.WithValue(ctx, callKey{}, c), in); !errors.Is(err, errConcurrentChange) {
+			out, err := h(context.WithValue(ctx, callKey{}, c), in)
+			if err == nil && r.method == http.MethodGet { // the name may have passed to another app while a blocking read waited
+				err = a.mayDo(r, &c)
+			}
+			if !errors.Is(err, errConcurrentChange) {
 				return out, err
 			}
 		}
@@ -151,30 +156,8 @@ func retryIfStale(err error) error {
 	return err
 }
 
-// subject returns an app for permission checks. An unknown app has no labels, unrestricted targets and revision 0.
-func (a *api) subject(name string) rights.App {
-	spec, ok := a.State.App(name)
-	if !ok {
-		return rights.App{Spec: &starling.App{Name: starling.Clip(name, 80)}}
-	}
-	app := rights.App{Spec: spec}
-	if spec.Deploy.Targets == "" {
-		return app // it already targets every machine
-	}
-	if g, ok := a.State.Goal(name); ok && !g.Artifact.IsZero() {
-		app.Targets = append(app.Targets, g.Deploy.Targets)
-	}
-	for _, r := range a.State.Releases(name) {
-		if r.Deploy.Targets != starling.StoppedTargets {
-			app.Targets = append(app.Targets, r.Deploy.Targets)
-			break
-		}
-	}
-	for _, d := range a.State.Deployments(starling.DeploymentFilter{App: name, Active: true, Limit: maxDeploymentsList}) {
-		app.Targets = append(app.Targets, d.Spec.Deploy.Targets)
-	}
-	return app
-}
+// subject returns an app for permission checks; see privacy.Reader.Named.
+func (a *api) subject(name string) rights.App { return privacy.For(a.State.View(), nil).Named(name) }
 
 func byApp(needs func(rights.App) []rights.Need) needsOf {
 	return func(a *api, c *call, _ starling.Act) ([]rights.Need, error) { return needs(a.subject(c.app)), nil }
@@ -208,7 +191,7 @@ func (a *api) toApprove(c *call, act starling.Act) ([]rights.Need, error) {
 	if !ok {
 		return nil, noDeployment(c.id)
 	}
-	app := a.subject(d.App)
+	app := privacy.For(a.State.View(), nil).AppOf(d)
 	app.Targets = append(app.Targets, d.Spec.Deploy.Targets)
 	n := app.To(act)
 	n.Approving = d

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/privacy"
 	"github.com/starlingdeploy/starling/server/rights"
 )
 
@@ -18,15 +19,11 @@ func (a *api) anyPrivate() bool {
 
 // hiddenFrom returns a predicate for the apps that the caller may not inspect. It caches its results, so use it briefly.
 func (a *api) hiddenFrom(ctx context.Context) func(app string) bool {
-	token := callOf(ctx).token
-	if token == nil || !a.anyPrivate() {
-		return func(string) bool { return false }
-	}
-	known := map[string]bool{"": false}
+	r, known := a.reader(ctx), map[string]bool{}
 	return func(app string) bool {
 		hidden, ok := known[app]
 		if !ok {
-			hidden = a.decide(token, a.subject(app).To(starling.ActInspect)) != nil
+			hidden = !r.MayReadApp(app)
 			known[app] = hidden
 		}
 		return hidden
@@ -42,12 +39,12 @@ func visible[T any](ctx context.Context, a *api, items []T, appOf func(T) string
 // visibleDeployments fills a page with deployments that the caller may inspect. It reads maxHiddenPages pages at most.
 func (a *api) visibleDeployments(ctx context.Context, f starling.DeploymentFilter) []*starling.Deployment {
 	const maxHiddenPages = 100
-	hidden, want := a.hiddenFrom(ctx), f.Limit
+	r, want := a.reader(ctx), f.Limit
 	var out []*starling.Deployment
 	for range maxHiddenPages {
 		page := a.State.Deployments(f)
 		for _, d := range page {
-			if len(out) < want && !hidden(d.App) && !a.hiddenSinceDeletion(ctx, d) {
+			if len(out) < want && r.MayReadDeployment(d) {
 				out = append(out, d)
 			}
 		}
@@ -57,15 +54,6 @@ func (a *api) visibleDeployments(ctx context.Context, f starling.DeploymentFilte
 		f.Before, f.Limit = page[len(page)-1].ID, maxDeploymentsList
 	}
 	return out
-}
-
-// hiddenSinceDeletion reports whether a deleted app's deployment is hidden from the caller, based on the labels in its spec.
-func (a *api) hiddenSinceDeletion(ctx context.Context, d *starling.Deployment) bool {
-	token := callOf(ctx).token
-	if _, exists := a.State.App(d.App); exists || token == nil {
-		return false
-	}
-	return a.decide(token, rights.App{Spec: &d.Spec}.To(starling.ActInspect)) != nil
 }
 
 // hideRunning removes hidden apps from what a machine is shown to run.
@@ -83,10 +71,7 @@ func (a *api) onDeploymentsApp(c *call, act starling.Act) ([]rights.Need, error)
 	if !ok {
 		return nil, nil
 	}
-	if _, exists := a.State.App(d.App); !exists {
-		return []rights.Need{rights.App{Spec: &d.Spec}.To(act)}, nil
-	}
-	return []rights.Need{a.subject(d.App).To(act)}, nil
+	return []rights.Need{privacy.For(a.State.View(), nil).AppOf(d).To(act)}, nil
 }
 
 func (a *api) onArtifact(c *call, _ starling.Act) ([]rights.Need, error) {
@@ -94,18 +79,7 @@ func (a *api) onArtifact(c *call, _ starling.Act) ([]rights.Need, error) {
 	if err != nil {
 		return nil, nil // the handler refuses it
 	}
-	return a.toUse(digest), nil
-}
-
-// toUse returns the permissions required to read or deploy an artifact.
-func (a *api) toUse(digest starling.Digest) []rights.Need {
-	art, ok := a.Artifacts.Artifact(digest)
-	if !ok || art.App == "" {
-		return nil
-	}
-	n := a.subject(art.App).To(starling.ActInspect)
-	n.For = "to use its artifact"
-	return []rights.Need{n}
+	return a.toUse(c, digest, 0)
 }
 
 // withSource adds to needs the right to read the artifact that a request deploys or plans: it may be another app's.
@@ -116,15 +90,22 @@ func withSource(needs needsOf) needsOf {
 			App         string          `json:"app"`
 			Artifact    starling.Digest `json:"artifact"`
 			PromoteFrom string          `json:"promote_from"`
+			Spec        *starling.App   `json:"spec"` // of a plan
 		}
 		if err != nil || !a.anyPrivate() || json.Unmarshal(c.body, &body) != nil {
 			return all, err
 		}
-		all = append(all, a.toUse(body.Artifact)...)
+		if !body.Artifact.IsZero() && body.PromoteFrom == "" { // a promotion only compares it with the source's
+			lacks, err := a.toUse(c, body.Artifact, a.sourceWait())
+			return append(all, lacks...), err
+		}
 		if c.app != "" {
 			body.App = c.app
 		}
 		to, ok := a.State.App(body.App)
+		if c.app != "" && body.Spec != nil {
+			to, ok = body.Spec, true
+		}
 		if !ok || to.Environment == nil || body.PromoteFrom == "" {
 			return all, nil
 		}

@@ -37,9 +37,9 @@ func (a *api) registerRoom() {
 		method: http.MethodGet, path: "/v1/apps/{app}/quota", id: "get-quota", summary: "Show an app's quota, what it uses, and what is about to be deleted",
 		role: starling.ACLViewer, place: atApp,
 		demand: needsInspect((*api).onApp),
-	}, func(_ context.Context, in *roomOf) (*answer[*starling.Retention], error) {
+	}, func(ctx context.Context, in *roomOf) (*answer[*starling.Retention], error) {
 		r, err := a.Deploy.Retention(in.App, nil)
-		return &answer[*starling.Retention]{a.State.Leader().Index, r}, err
+		return &answer[*starling.Retention]{a.State.Leader().Index, a.visibleRetention(ctx, r)}, err
 	})
 	register(a, route{
 		method: http.MethodPut, path: "/v1/apps/{app}/quota", id: "set-quota", summary: "Replace an app's quota, and list what that deletes",
@@ -74,7 +74,7 @@ func (a *api) setQuota(ctx context.Context, in *quotaChange) (*answer[*starling.
 	if err == nil && !in.DryRun {
 		err = a.Deploy.SetQuota(ctx, callOf(ctx).actor, in.App, q)
 	}
-	return &answer[*starling.Retention]{a.State.Leader().Index, r}, err
+	return &answer[*starling.Retention]{a.State.Leader().Index, a.visibleRetention(ctx, r)}, err
 }
 
 // ownerOf returns the app that owns an artifact, or "". That app's home region has the latest state on whether the

@@ -7,6 +7,8 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
+func (b *backend) View() raftfsm.View { return b.fsm.View() }
+
 func (b *backend) Rules() *starling.RuleSet { return b.fsm.View().Rules() }
 
 func (b *backend) ApplyRules(_ context.Context, actor string, rules []starling.Rule, ifRevision *uint64) error {

@@ -107,7 +107,7 @@ func (s *Service) supersedingDeployment(v raftfsm.View, req *rpc.PushRequest) *s
 	if !ok || req.Before == "" {
 		return nil
 	}
-	earlier := effectiveDeployments(s.replica.Deployments(starling.DeploymentFilter{App: req.App, Limit: deploy.MaxLookBack}))
+	earlier := effectiveDeployments(v.WithoutFormer(s.replica.Deployments(starling.DeploymentFilter{App: req.App, Limit: deploy.MaxLookBack})))
 	if len(earlier) == 0 {
 		return nil
 	}
@@ -141,7 +141,7 @@ func EarlierCommits(v raftfsm.View, d *starling.Deployment) []string {
 			told = append(told, sha)
 		}
 	}
-	for _, e := range effectiveDeployments(v.Deployments(starling.DeploymentFilter{App: d.App, Before: d.ID, Limit: deploy.MaxLookBack})) {
+	for _, e := range effectiveDeployments(v.WithoutFormer(v.Deployments(starling.DeploymentFilter{App: d.App, Before: d.ID, Limit: deploy.MaxLookBack}))) {
 		add(e.SHA)
 	}
 	for _, r := range v.Releases(d.App) { // whose deployments may be in the archive
@@ -167,11 +167,11 @@ func (s *Service) CancelLate(ctx context.Context, d *starling.Deployment, newer 
 // resubmit submits a commit again if late, an out-of-order push, has superseded it in the queue.
 func (s *Service) resubmit(ctx context.Context, late *starling.Deployment, commit string) error {
 	v := s.replica.View()
-	if ds := v.Deployments(starling.DeploymentFilter{App: late.App, Limit: 1}); len(ds) == 0 || ds[0].ID != late.ID {
+	if ds := v.WithoutFormer(v.Deployments(starling.DeploymentFilter{App: late.App, Limit: 1})); len(ds) == 0 || ds[0].ID != late.ID {
 		return nil // a later submission takes precedence
 	}
 	var from starling.Origin
-	for _, d := range effectiveDeployments(v.Deployments(starling.DeploymentFilter{App: late.App, Before: late.ID, Limit: deploy.MaxLookBack})) {
+	for _, d := range effectiveDeployments(v.WithoutFormer(v.Deployments(starling.DeploymentFilter{App: late.App, Before: late.ID, Limit: deploy.MaxLookBack}))) {
 		if d.SHA == commit && d.SupersededBy == "" {
 			return nil
 		}

@@ -146,6 +146,8 @@ func (s *Service) pushedTo(v raftfsm.View, hook *starling.Webhook, push *webhook
 		case !push.Concerns(app):
 		case len(hook.Apps) > 0 && !slices.Contains(hook.Apps, app.Name):
 			why = fmt.Sprintf("webhook %s may not deploy app %s", hook.Name, app.Name)
+		case len(hook.Apps) > 0 && !hook.BoundTo(app):
+			why = fmt.Sprintf("webhook %s was created for a deleted app named %s: delete the webhook and create it again", hook.Name, app.Name)
 		case app.Build == nil:
 			why = fmt.Sprintf("app %s has no build block: it only accepts prebuilt artifacts", app.Name)
 		case len(apps) < starling.MaxPushDeploymentsOf:

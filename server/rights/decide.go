@@ -164,7 +164,7 @@ func selects(g *starling.Grant, o *Object) bool {
 // Private reports whether a rule makes an object's app private.
 func Private(rules []starling.Rule, o *Object) bool {
 	for i := range rules {
-		if o != nil && rules[i].Private && selects(&rules[i].Grant, o) {
+		if o != nil && rules[i].Private && (selects(&rules[i].Grant, o) || o.LabelsUnknown && selects(&starling.Grant{Apps: rules[i].Apps}, o)) {
 			return true
 		}
 	}

@@ -19,6 +19,8 @@ type Object struct {
 	Regions []string // empty: all
 	Targets []string // selectors of the machines that the app uses or will use
 	Upgrade bool     // the app upgrades Starling itself
+
+	LabelsUnknown bool // see App
 }
 
 // requiresTags reports whether all targets require the tags.
@@ -54,11 +56,13 @@ type App struct {
 	Spec *starling.App
 	// Targets are selectors in addition to the spec's: where the app runs, ran before it was stopped, and is about to run.
 	Targets []string
+	// LabelsUnknown marks a deleted app whose labels are lost. It is private if any labels could make it so.
+	LabelsUnknown bool
 }
 
 // To returns the permission required to perform act on the app.
 func (a App) To(act starling.Act) Need {
-	n := Need{Act: act, On: &Object{App: a.Spec.Name, Labels: a.Spec.Labels, Upgrade: a.Spec.Deploy.Upgrade}}
+	n := Need{Act: act, On: &Object{App: a.Spec.Name, Labels: a.Spec.Labels, Upgrade: a.Spec.Deploy.Upgrade, LabelsUnknown: a.LabelsUnknown}}
 	n.On.Targets = slices.DeleteFunc(append([]string{a.Spec.Deploy.Targets}, a.Targets...), func(text string) bool { return text == starling.StoppedTargets })
 	var all []string
 	for _, text := range n.On.Targets {

@@ -1,0 +1,86 @@
+package privacy
+
+import (
+	"slices"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/rights"
+)
+
+// Named returns the app that has a name or, with revision 0 and no home, the deleted app that had it last.
+// An app that never existed has no labels and unrestricted targets.
+func (r *Reader) Named(name string) rights.App {
+	if spec, ok := r.view.App(name); ok {
+		return r.current(spec)
+	}
+	if former := r.formerApps(name); len(former) > 0 {
+		return recorded(former[len(former)-1])
+	}
+	return recorded(starling.Owner{App: starling.Clip(name, 80), Unknown: r.view.HomeOf(name) != ""})
+}
+
+// AppOf returns the app whose permissions apply to a deployment.
+func (r *Reader) AppOf(d *starling.Deployment) rights.App {
+	return r.resolve(raftfsm.DeploymentOwner(d))
+}
+
+// resolve returns the latest known state of an owner.
+func (r *Reader) resolve(o starling.Owner) rights.App {
+	if o.Unknown {
+		return recorded(o)
+	}
+	if spec, ok := r.view.App(o.App); ok && starling.IdentityOf(spec).Same(o.Identity) {
+		return r.current(spec)
+	}
+	former := r.formerApps(o.App)
+	if i := slices.IndexFunc(former, o.Same); i >= 0 {
+		o.Labels = former[i].Labels
+		if former[i].Targets != starling.StoppedTargets {
+			o.Targets = former[i].Targets
+		}
+	}
+	return recorded(o)
+}
+
+func recorded(o starling.Owner) rights.App {
+	return rights.App{Spec: &starling.App{Name: o.App, Labels: o.Labels, Deploy: starling.DeploySpec{Targets: o.Targets}}, LabelsUnknown: o.Unknown}
+}
+
+func (r *Reader) formerApps(name string) []starling.Owner {
+	all, ok := r.former[name]
+	if !ok {
+		all = r.view.FormerApps(name)
+		r.former[name] = all
+	}
+	return all
+}
+
+func (r *Reader) current(spec *starling.App) rights.App {
+	app, ok := r.live[spec.Name]
+	if !ok {
+		app = rights.App{Spec: spec, Targets: otherTargets(r.view, spec)}
+		r.live[spec.Name] = app
+	}
+	return app
+}
+
+// otherTargets returns where an app runs, ran before it was stopped, and is about to run.
+func otherTargets(v raftfsm.View, spec *starling.App) (all []string) {
+	if spec.Deploy.Targets == "" {
+		return nil // it already targets every machine
+	}
+	if g, ok := v.Goal(spec.Name); ok && !g.Artifact.IsZero() {
+		all = append(all, g.Deploy.Targets)
+	}
+	for _, r := range v.Releases(spec.Name) {
+		if r.Deploy.Targets != starling.StoppedTargets {
+			all = append(all, r.Deploy.Targets)
+			break
+		}
+	}
+	for _, d := range v.Deployments(starling.DeploymentFilter{App: spec.Name, Active: true}) {
+		all = append(all, d.Spec.Deploy.Targets)
+	}
+	return slices.Clip(all)
+}
