@@ -49,6 +49,8 @@ type gitCall struct {
 	env    []string  // beside what every git has
 	input  io.Reader // or nil
 	output io.Writer // nil: the last bytes are returned
+
+	settings []gitSetting
 }
 
 // run runs git in a repository and returns the last bytes of what it printed.
@@ -56,9 +58,9 @@ func (g *git) run(ctx context.Context, repo string, extraEnv []string, args ...s
 	return g.call(ctx, gitCall{repo: repo, env: extraEnv}, args...)
 }
 
-// call runs git. When ctx ends git is asked to stop, so that it removes its lock files, and
+// execute runs git. When ctx ends git is asked to stop, so that it removes its lock files, and
 // soon killed.
-func (g *git) call(ctx context.Context, c gitCall, args ...string) (string, error) {
+func (g *git) execute(ctx context.Context, c gitCall, args ...string) (string, error) {
 	if ctx.Err() != nil {
 		return "", context.Cause(ctx)
 	}
@@ -69,7 +71,7 @@ func (g *git) call(ctx context.Context, c gitCall, args ...string) (string, erro
 		all = append([]string{"--git-dir=" + c.repo}, args...)
 	}
 	cmd := exec.CommandContext(ctx, g.program, all...)
-	cmd.Env = append(g.environment(c.url != ""), c.env...)
+	cmd.Env = withSettings(append(g.environment(c.url != ""), c.env...), c.settings)
 	cmd.Dir = cmp.Or(c.dir, c.repo)
 	cmd.Stdin = c.input
 	var stdout, stderr lastBytes

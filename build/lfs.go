@@ -17,6 +17,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Git LFS commits a pointer in place of a large file; git-lfs fetches the file itself.
@@ -148,14 +150,14 @@ func (c *checkout) fetchLFS(ctx context.Context, t *worktree, p *part, missing [
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, removeTree(dir)) }()
-	if err := makeGitDir(dir, t.commit, filepath.Join(t.mirror, "objects"), t.repo, nil); err != nil {
+	if err := makeGitDir(dir, t.commit, filepath.Join(t.mirror, "objects"), publicURL(t.repo), nil); err != nil {
 		return nil, err
 	}
 	env := append(t.env(), "GIT_LFS_SKIP_SMUDGE=")
 	if _, err := c.git.call(ctx, gitCall{repo: dir, env: env}, "config", "lfs.storage", filepath.Join(t.mirror, lfsDir)); err != nil {
 		return nil, err
 	}
-	_, err = c.git.call(ctx, gitCall{repo: dir, dir: t.dir, url: t.repo, env: env}, "lfs", "fetch", "origin", t.commit)
+	_, err = c.git.call(ctx, gitCall{repo: dir, dir: t.dir, url: t.repo, env: env, settings: []gitSetting{lfsRemote(t.repo)}}, "lfs", "fetch", "origin", t.commit)
 	left = unfetched(t.mirror, missing)
 	switch {
 	case err != nil:
@@ -179,7 +181,7 @@ func (c *checkout) checkLFSConfig(ctx context.Context, t *worktree) (excludes bo
 		switch {
 		case strings.HasSuffix(key, "url"):
 			if err := checkRepoURL(value, c.git.fileRepos); err != nil {
-				refused = fmt.Errorf(".lfsconfig: %s: %w", key, err)
+				refused = fmt.Errorf(".lfsconfig: %s: %w", starling.MaskURLs(key), err)
 			}
 		case key == "lfs.fetchexclude", key == "lfs.fetchinclude":
 			excludes = true
