@@ -138,3 +138,19 @@ func (v View) WithoutFormer(ds []*starling.Deployment) []*starling.Deployment {
 		return !ok || !starling.IdentityOf(a).Same(starling.IdentityOf(&d.Spec))
 	})
 }
+
+// RelatedApps returns the apps through which d's code may have arrived: its own, the other environments of its
+// family, and the owners of its artifact.
+func (v View) RelatedApps(d *starling.Deployment) []string {
+	names := []string{d.App}
+	if e := d.Spec.Environment; e != nil {
+		for _, a := range v.Family(e.Family) {
+			names = append(names, a.Name)
+		}
+	}
+	for _, o := range v.OwnersOf(d.Artifact) {
+		names = append(names, o.App)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

@@ -17,6 +17,7 @@ type Proof struct {
 	Release      starling.EnvironmentRelease `json:"release,omitzero"`
 	Commits      *starling.CommitLog         `json:"commits,omitempty"`
 	Attestations []string                    `json:"attestations,omitempty"` // envelopes
+	PushedBy     starling.Origin             `json:"pushed_by,omitzero"`
 }
 
 // GoalHealth counts a region's machines by health, for the region's current goal of an app.

@@ -13,7 +13,7 @@ type Origin struct {
 	Agent string `json:"agent,omitempty"` // the caller's User-Agent: its own claim
 	Token string `json:"token,omitempty"` // ID of the token; its name is the actor's
 
-	// As the git host reported them. They are recorded only for apps with Approvers.ExcludePusher.
+	// As the git host reported them. A promotion inherits them from its source.
 	Pusher      string `json:"pusher,omitempty"` // account name
 	PusherEmail string `json:"pusher_email,omitempty"`
 }

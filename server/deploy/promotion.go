@@ -84,6 +84,7 @@ func (s *Service) promote(ctx context.Context, v raftfsm.View, app *starling.App
 		SHA: rel.SHA, Commits: proof.Commits,
 		Promotion: &starling.Promotion{Environment: sub.PromoteFrom, App: from.Name, Deployment: rel.Deployment, Release: rel.Number},
 	}
+	sub.From.Pusher, sub.From.PusherEmail = proof.PushedBy.Pusher, proof.PushedBy.PusherEmail
 	if !q.Attest {
 		return nil
 	}
@@ -163,6 +164,7 @@ func (s *Service) proof(ctx context.Context, q rpc.ProofRequest) (out rpc.Proof,
 		return out, nil
 	}
 	out.Release, out.Commits = summarizeRelease(rel), control.AncestryOf(v, v.Family(app.Environment.Family)).Between(q.Since, rel.SHA)
+	out.PushedBy = s.pusherOf(v, app, rel.SHA, rel.Artifact)
 	if q.Attest {
 		out.Attestations, err = s.attestationsOf(ctx, rel)
 	}

@@ -195,6 +195,9 @@ func (a *api) toApprove(c *call, act starling.Act) ([]rights.Need, error) {
 	app.Targets = append(app.Targets, d.Spec.Deploy.Targets)
 	n := app.To(act)
 	n.Approving = d
+	if rights.ExcludesPusher(&d.Spec) {
+		n.Pushers = rights.Pushers(d, a.State.View().RelatedApps(d), a.State.Deployments)
+	}
 	return []rights.Need{n}, nil
 }
 

@@ -57,9 +57,7 @@ func (s *Service) deployPush(ctx context.Context, actor string, req rpc.PushRequ
 	}
 	// One push has one key for all apps that it deploys.
 	sub := raftfsm.Submit{App: req.App, SHA: req.SHA, IdempotencyKey: key}
-	if app, ok := v.App(req.App); ok && app.Deploy.Strategy.Approvers != nil && app.Deploy.Strategy.Approvers.ExcludePusher {
-		sub.From = starling.Origin{Pusher: req.Pusher, PusherEmail: req.PusherEmail} // set only where needed: older servers would drop these fields
-	}
+	sub.From = starling.Origin{Pusher: req.Pusher, PusherEmail: req.PusherEmail} // a later environment may exclude the pusher
 	d, isNew, err := s.cfg.Deploy.Enqueue(ctx, actor, sub)
 	if err != nil {
 		return out, err

@@ -18,6 +18,7 @@ type Need struct {
 	Role      starling.ACLRole
 	For       string               // the purpose, for messages; empty if obvious
 	Approving *starling.Deployment // the caller must be one of its approvers, too
+	Pushers   []starling.Origin    // of its code, in addition to the one that it records
 }
 
 func (n Need) String() string {
@@ -111,7 +112,7 @@ func decide(rules []starling.Rule, grants []heldGrant, t *starling.Token, needs 
 				reasons = append(reasons, why)
 			}
 		}
-		if v.Why = approvalRefusal(t, n.Approving); v.Why != "" {
+		if v.Why = approvalRefusal(t, n.Approving, n.Pushers); v.Why != "" {
 			return v
 		}
 	}
@@ -189,7 +190,7 @@ func describeGrants(t *starling.Token, grants []heldGrant) string {
 }
 
 // approvalRefusal returns the reason why t may not approve d, or "" if it may or d is nil.
-func approvalRefusal(t *starling.Token, d *starling.Deployment) string {
+func approvalRefusal(t *starling.Token, d *starling.Deployment, pushers []starling.Origin) string {
 	if d == nil || !d.Spec.Deploy.Strategy.Approval {
 		return ""
 	}
@@ -197,7 +198,7 @@ func approvalRefusal(t *starling.Token, d *starling.Deployment) string {
 	switch {
 	case !a.Submitter && d.Actor == t.Actor():
 		return fmt.Sprintf("%s submitted deployment %s: someone else must approve it, unless the app sets deploy.strategy.approvers { submitter = true } before the submission", d.Actor, d.ID)
-	case a.ExcludePusher && d.From != nil && d.From.PushedBy(nameOf(t)):
+	case a.ExcludePusher && slices.ContainsFunc(withPusher(slices.Clip(pushers), d), func(o starling.Origin) bool { return o.PushedBy(nameOf(t)) }):
 		return fmt.Sprintf("%s pushed the commit of deployment %s: someone else must approve it", t.Actor(), d.ID)
 	case len(a.Groups) > 0 && firstGroupOf(t, a.Groups) == "":
 		return fmt.Sprintf("app %s must be approved by a member of group %s, and %s is not a member", d.App, strings.Join(a.Groups, " or "), t.Actor())
