@@ -61,7 +61,7 @@ func (s *Server) routeTable() []rpcapi.Handler {
 }
 
 func (s *Server) leaderLoops() []replica.Loop {
-	return []replica.Loop{s.Artifacts.Lead, s.Canary.Lead, s.Deploy.Lead, s.Fleet.Lead, s.Jobs.Lead, s.Regions.Lead, s.Sinks.Lead, s.trace}
+	return []replica.Loop{s.Artifacts.Lead, s.Canary.Lead, s.Deploy.Lead, s.Fleet.Lead, s.Jobs.Lead, s.Regions.Lead, s.Secrets.Lead, s.Sinks.Lead, s.trace}
 }
 
 // Services returns the services behind the HTTP API.

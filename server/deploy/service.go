@@ -35,6 +35,8 @@ type Canary interface {
 // Secrets is what this package uses of secrets.Service.
 type Secrets interface {
 	CheckSealed(v raftfsm.View, name string) error
+	SourceURL(app *starling.App) (string, error)
+	ApplySealed(ctx context.Context, actor string, app starling.App, apply func(starling.App) (*starling.App, error)) (*starling.App, error)
 }
 
 // Service implements httpapi.Deploy, which documents those methods.

@@ -239,6 +239,9 @@ func (a *api) unmask(app *starling.App) (err error) {
 		known = now.Source.Git
 	}
 	app.Source.Git, err = starling.UnmaskURL(app.Source.Git, known)
+	if app.Masked() != app { // unchanged credentials are no change of the spec
+		app.Source.Git = a.Secrets.StoredSource(app.Name, app.Source.Git)
+	}
 	return err
 }
 

@@ -77,6 +77,8 @@ type Secrets interface {
 	SetSecret(ctx context.Context, actor, app, name string, value []byte) (*starling.SecretStatus, error)
 	SetSecretIf(ctx context.Context, actor, app, name string, value []byte, exists bool) (*starling.SecretStatus, error)
 	DeleteSecret(ctx context.Context, actor, app, name string) error
+	// StoredSource returns an app's stored source.git if that stands for url, and otherwise url.
+	StoredSource(app, url string) string
 	// Reseal seals with the servers' newest key what is sealed with another one.
 	Reseal(ctx context.Context, actor string) (*starling.Resealed, error)
 }

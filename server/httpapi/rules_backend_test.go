@@ -20,3 +20,5 @@ func (b *backend) Emergency(_ context.Context, actor, id string, _ starling.Dige
 	r, err := b.propose(actor, raftfsm.TypeApprove, raftfsm.Approve{ID: id, Emergency: reason})
 	return r.Deployment, err
 }
+
+func (b *backend) StoredSource(_, url string) string { return url }

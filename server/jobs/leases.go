@@ -145,6 +145,9 @@ func (s *Service) serveLease(ctx context.Context, c *rpcapi.Caller, req rpc.Leas
 		res.Job = JobOf(v, d)
 		res.Job.Cache = c.Term.State.CacheFor(&d.Spec)
 		res.Job.Secrets = s.cfg.Secrets.Newest(d.App, d.Spec.JobSecretNames())
+		if res.Job.App.Source.Git, err = s.cfg.Secrets.SourceURL(&d.Spec); err != nil { // the build then fails at the git host
+			s.replica.Logger.Error("cannot unseal the source's credentials for a worker", "app", d.App, "err", err)
+		}
 	}
 	return res, nil
 }

@@ -70,7 +70,11 @@ func (s *Service) queryRepository(ctx context.Context, t *replica.Term, app *sta
 	}
 	ctx, cancel := t.Within(ctx)
 	defer cancel()
-	q.ID, q.Git = rand.Text(), app.Source.Git
+	url, err := s.cfg.Secrets.SourceURL(app)
+	if err != nil {
+		return nil, err
+	}
+	q.ID, q.Git = rand.Text(), url
 	r, err := stateOf(t).queries.ask(ctx, &repositoryQuery{Look: q, app: app, result: make(chan rpc.LookResult, 1)})
 	if err != nil {
 		return nil, err
@@ -79,7 +83,7 @@ func (s *Service) queryRepository(ctx context.Context, t *replica.Term, app *sta
 		return nil, starling.Advise(fmt.Errorf("%w: %s", starling.ErrConflict, starling.Clip(starling.MaskURLs(r.Problem), starling.MaxReasonBytes)), "check the name and the source of app %s", app.Name)
 	}
 	found := r.Plain()
-	stateOf(t).commits.keep(q.Git, found.Commits)
+	stateOf(t).commits.keep(app.Source.Git, found.Commits)
 	return &found, nil
 }
 

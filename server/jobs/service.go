@@ -24,6 +24,7 @@ type Config struct {
 // Secrets is what this package uses of secrets.Service.
 type Secrets interface {
 	Newest(app string, names []string) rpc.SecretValues
+	SourceURL(app *starling.App) (string, error)
 }
 
 // Pushes is what this package uses of pushes.Service.

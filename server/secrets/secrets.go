@@ -2,6 +2,7 @@ package secrets
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +17,9 @@ func (s *Service) Secrets(app string) []starling.SecretStatus {
 	v := s.replica.View()
 	var out []starling.SecretStatus
 	for _, secret := range v.Secrets(app) {
-		out = append(out, statusOfSecret(v, secret))
+		if !isSourceSecret(secret.Name) {
+			out = append(out, statusOfSecret(v, secret))
+		}
 	}
 	return out
 }
@@ -44,7 +47,7 @@ func (s *Service) setSecret(ctx context.Context, actor, app, name string, value 
 	case len(value) > starling.MaxSecretBytes:
 		return nil, starling.Invalidf("value", "%d bytes exceed the limit of %d", len(value), starling.MaxSecretBytes)
 	}
-	if err := starling.CheckSecretName("name", name); err != nil {
+	if err := cmp.Or(starling.CheckSecretName("name", name), checkNotSource("name", name)); err != nil {
 		return nil, err
 	}
 	if keys, err := s.replica.Sealer.KeysOf(s.replica.Region); err != nil {
@@ -71,6 +74,9 @@ func (s *Service) setSecret(ctx context.Context, actor, app, name string, value 
 }
 
 func (s *Service) DeleteSecret(ctx context.Context, actor, app, name string) error {
+	if err := checkNotSource("name", name); err != nil {
+		return err
+	}
 	_, err := s.replica.Propose(ctx, actor, raftfsm.TypeSecretDelete, raftfsm.SecretDelete{App: app, Name: name})
 	return err
 }

@@ -127,5 +127,5 @@ func checkURL(field, text string) error {
 		(u.Scheme == "https" || u.Scheme == "http" && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback())) {
 		return nil
 	}
-	return starling.WithHint(field, "use https://; plain HTTP is for loopback only", "%.200q is not a secure URL", text)
+	return starling.WithHint(field, "use https://; plain HTTP is for loopback only", "%.200q is not a secure URL", starling.MaskURLs(text))
 }
