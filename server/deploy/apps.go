@@ -19,6 +19,12 @@ const artifactWait = 5 * time.Second // that a submission waits for its artifact
 // ApplyApp implements httpapi.Deploy. An app without a home keeps the one it has, and a
 // new one gets this region.
 func (s *Service) ApplyApp(ctx context.Context, actor string, app starling.App, ifRevision *uint64) (*starling.App, error) {
+	return s.cfg.Secrets.ApplySealed(ctx, actor, app, func(app starling.App) (*starling.App, error) {
+		return s.applyApp(ctx, actor, app, ifRevision)
+	})
+}
+
+func (s *Service) applyApp(ctx context.Context, actor string, app starling.App, ifRevision *uint64) (*starling.App, error) {
 	if app.Home == "" {
 		app.Home = s.replica.Region
 		if old, ok := s.replica.App(app.Name); ok {
@@ -186,6 +192,10 @@ func (s *Service) Enqueue(ctx context.Context, actor string, sub raftfsm.Submit)
 	if sub.Order == "" && !sub.Rollback && !again {
 		if app, ok := v.App(sub.App); ok {
 			if err := s.carry(ctx, v, app, &sub); err != nil {
+				return nil, false, err
+			}
+			s.inheritPusher(v, app, &sub)
+			if _, err := s.cfg.Secrets.SourceURL(app); err != nil && sub.SHA+sub.Ref != "" {
 				return nil, false, err
 			}
 			if err := forceBuild(v, app, &sub); err != nil {
