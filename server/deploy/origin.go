@@ -3,6 +3,7 @@ package deploy
 import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/privacy"
 )
 
 // RecordedCommit returns the commit recorded by a deployment's build or by its artifact's build, or nil.
@@ -11,7 +12,7 @@ func RecordedCommit(v raftfsm.View, d *starling.Deployment) *starling.Commit {
 		return c
 	}
 	if a, ok := v.Artifact(d.Artifact); ok && a.Built != nil {
-		if built, ok := v.Deployment(a.Built.Deployment); ok {
+		if built, ok := v.Deployment(a.Built.Deployment); ok && privacy.MayDescribe(v, built, d) {
 			return built.Commits.Find(d.SHA)
 		}
 	}
@@ -21,7 +22,7 @@ func RecordedCommit(v raftfsm.View, d *starling.Deployment) *starling.Commit {
 // RecordedImage returns the image that a deployment was submitted with, or that its artifact was imported from; or "".
 func RecordedImage(v raftfsm.View, d *starling.Deployment) string {
 	if a, ok := v.Artifact(d.Artifact); ok && a.Built != nil && d.Image == "" {
-		if imported, ok := v.Deployment(a.Built.Deployment); ok {
+		if imported, ok := v.Deployment(a.Built.Deployment); ok && privacy.MayDescribe(v, imported, d) {
 			return imported.Image
 		}
 	}

@@ -84,3 +84,16 @@ func otherTargets(v raftfsm.View, spec *starling.App) (all []string) {
 	}
 	return slices.Clip(all)
 }
+
+// MayDescribe reports whether the commit message and image name of build may be shown with d, which has the same
+// artifact. A private app shares them only with its own environments.
+func MayDescribe(v raftfsm.View, build, d *starling.Deployment) bool {
+	if raftfsm.DeploymentOwner(build).Same(raftfsm.DeploymentOwner(d)) {
+		return true
+	}
+	if e := build.Spec.Environment; d.Promotion != nil && e != nil && d.Spec.Environment != nil && e.Family == d.Spec.Environment.Family {
+		return true
+	}
+	r := For(v, nil)
+	return !rights.Private(r.rules, r.AppOf(build).To(starling.ActInspect).On)
+}
