@@ -2,6 +2,7 @@ package raftfsm
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -77,6 +78,8 @@ const (
 	LevelRegionRemoval = 6
 	// LevelReplacement covers MachineRemove.Replaced.
 	LevelReplacement = 6
+	// LevelSealedSource covers a source.git with SealedSourcePrefix, which an older server could not build from.
+	LevelSealedSource = 6
 )
 
 // levelHookCause is the level from which causedByHook uses hook states and labels. No command raises the level for it.
@@ -178,6 +181,7 @@ var features = []feature{
 		inDeployments(func(d *starling.Deployment) bool { return len(d.SkippedRegions) > 0 }),
 		inReleases(func(r *starling.Release) bool { return len(r.MissedHooks) > 0 }),
 	)},
+	{"sealed source", LevelSealedSource, inPayload(func(p AppApply) bool { return strings.Contains(p.App.Source.Git, SealedSourcePrefix) })},
 	{"replaced machine", LevelReplacement, inPayload(func(p MachineRemove) bool { return p.Replaced })},
 }
 

@@ -12,6 +12,9 @@ import (
 // MaxSealedSecretBytes bounds a secret's stored value, which is JSON-encoded and then sealed.
 const MaxSealedSecretBytes = starling.MaxSecretBytes*4/3 + 1<<10
 
+// SealedSourcePrefix begins the reference to a secret that replaces the credentials in a stored source.git.
+const SealedSourcePrefix = "starling-sealed:"
+
 // SecretSet stores a new, already sealed version of a secret of an app homed here. Result: Secret.
 type SecretSet struct {
 	App    string `json:"app"`

@@ -1,12 +1,14 @@
 package plane_test
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/privacy"
 )
 
 func (s *regionScenario) fault(kind, format string, args ...any) {
@@ -56,6 +58,7 @@ func (s *regionScenario) check() {
 		if r.lost {
 			continue
 		}
+		s.checkPrivacy(r)
 		for _, name := range slices.Sorted(maps.Keys(s.apps)) {
 			s.checkRecords(r, name, s.apps[name])
 			s.checkStatus(r, name, s.apps[name], answers)
@@ -156,5 +159,41 @@ func (s *regionScenario) checkStatus(r *region, name string, a modelApp, answers
 		s.fault("check passes wrongly", "%s says %+v of %s", r.name, *got, name)
 	case !passes && other == 0 && allPresent:
 		s.fault("check fails wrongly", "%s says %+v of %s", r.name, *got, name)
+	}
+}
+
+// privateTeams makes each team's apps private.
+func privateTeams() (rules []starling.Rule) {
+	for _, team := range teams {
+		grant := starling.Grant{Role: starling.ACLDeployer, Labels: map[string]string{"team": team}}
+		rules = append(rules, starling.Rule{Name: team, Groups: []string{team}, Grant: grant, Private: true})
+	}
+	return rules
+}
+
+// checkPrivacy checks that each team reads its own records through a region, and no others. Half of the artifacts were
+// pushed without an app.
+func (s *regionScenario) checkPrivacy(r *region) {
+	v := r.fsm.View()
+	for _, rule := range privateTeams() {
+		may := privacy.For(v, &starling.Token{ID: rule.Name, Role: starling.ACLViewer, Grant: &rule.Grant})
+		check := func(what any, app int, readable bool) {
+			if own := s.teamOf[app] == rule.Name; readable && !own {
+				s.fault("team reads another's records", "%s reads %v of app %d in %s", rule.Name, what, app, r.name)
+			} else if !readable && own {
+				s.fault("team cannot read its records", "%s, %v of app %d in %s", rule.Name, what, app, r.name)
+			}
+		}
+		for _, a := range v.Artifacts() {
+			check(s.builds[a.Digest], s.builds[a.Digest].app, may.MayReadArtifact(a.Digest))
+		}
+		for _, d := range v.Deployments(starling.DeploymentFilter{}) {
+			check(d.ID, cmp.Or(s.submitted[d.ID], s.builds[d.Artifact].app), may.MayReadDeployment(d))
+		}
+		for name, a := range s.apps {
+			if readable := may.MayReadApp(name); readable || a.exists() { // a restore can lose a deleted app's labels
+				check(name, a.serial, readable)
+			}
+		}
 	}
 }

@@ -99,6 +99,7 @@ func newRegionScenario(t *testing.T, seed uint64) *regionScenario {
 	}
 	for _, r := range s.regions {
 		s.elect(r)
+		s.must(s.propose(r, raftfsm.TypeRulesApply, raftfsm.RulesApply{Rules: privateTeams()}).Err)
 	}
 	for _, m := range s.machines {
 		s.installed[m] = map[string]*installed{"web": {}, "api": {}}

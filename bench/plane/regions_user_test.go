@@ -149,7 +149,7 @@ func (s *regionScenario) deploy(home *region, name string, a *modelApp) bool {
 	digest := artifactOf(fmt.Sprint(r.release.build))
 	s.builds[digest] = r.release
 	s.applyApp(home, name, a, r.needsApproval)
-	s.command(home, raftfsm.TypeArtifactRegister, raftfsm.ArtifactRegister{Artifact: starling.Artifact{Digest: digest, App: name, Bytes: 1, Files: 1, Chunks: 1}})
+	s.command(home, raftfsm.TypeArtifactRegister, raftfsm.ArtifactRegister{Artifact: starling.Artifact{Digest: digest, App: []string{name, ""}[r.release.build%2], Bytes: 1, Files: 1, Chunks: 1}})
 	r.id = s.submit(home, name, a, raftfsm.Submit{Artifact: digest})
 	s.logf("  %+v", *r)
 	a.open = r

@@ -1,8 +1,6 @@
 package rpc
 
-import (
-	"github.com/starlingdeploy/starling/pkg/starling"
-)
+import "github.com/starlingdeploy/starling/pkg/starling"
 
 // ProofRequest requests the release that may be promoted from an app.
 type ProofRequest struct {
@@ -17,6 +15,7 @@ type Proof struct {
 	Release      starling.EnvironmentRelease `json:"release,omitzero"`
 	Commits      *starling.CommitLog         `json:"commits,omitempty"`
 	Attestations []string                    `json:"attestations,omitempty"` // envelopes
+	PushedBy     starling.Origin             `json:"pushed_by,omitzero"`
 }
 
 // GoalHealth counts a region's machines by health, for the region's current goal of an app.

@@ -108,6 +108,7 @@ func TestStopWaitsForADistantRegion(t *testing.T) {
 		w := servertest.NewFarWorld(t)
 		w.Apply("region == eu", starling.Strategy{})
 		w.Await(w.Deploy('1'), starling.PhaseSucceeded)
+		w.Hold.Store(true)
 		d, _, err := w.Server("us").Deploy.Order(w.Ctx, "ann", "web", starling.OrderStop, starling.OrderOptions{}, "", starling.Origin{})
 		if err != nil {
 			t.Fatal(err)

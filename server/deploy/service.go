@@ -37,6 +37,8 @@ type Canary interface {
 type Secrets interface {
 	CheckSealed(v raftfsm.View, name string) error
 	Open(want *rpc.SecretVersions) (rpc.SecretValues, error)
+	SourceURL(app *starling.App) (string, error)
+	ApplySealed(ctx context.Context, actor string, app starling.App, apply func(starling.App) (*starling.App, error)) (*starling.App, error)
 }
 
 // Service implements httpapi.Deploy, which documents those methods.

@@ -57,9 +57,7 @@ func (s *Service) deployPush(ctx context.Context, actor string, req rpc.PushRequ
 	}
 	// One push has one key for all apps that it deploys.
 	sub := raftfsm.Submit{App: req.App, SHA: req.SHA, IdempotencyKey: key}
-	if app, ok := v.App(req.App); ok && app.Deploy.Strategy.Approvers != nil && app.Deploy.Strategy.Approvers.ExcludePusher {
-		sub.From = starling.Origin{Pusher: req.Pusher, PusherEmail: req.PusherEmail} // set only where needed: older servers would drop these fields
-	}
+	sub.From = starling.Origin{Pusher: req.Pusher, PusherEmail: req.PusherEmail} // a later environment may exclude the pusher
 	d, isNew, err := s.cfg.Deploy.Enqueue(ctx, actor, sub)
 	if err != nil {
 		return out, err
@@ -107,7 +105,7 @@ func (s *Service) supersedingDeployment(v raftfsm.View, req *rpc.PushRequest) *s
 	if !ok || req.Before == "" {
 		return nil
 	}
-	earlier := effectiveDeployments(s.replica.Deployments(starling.DeploymentFilter{App: req.App, Limit: deploy.MaxLookBack}))
+	earlier := effectiveDeployments(v.WithoutFormer(s.replica.Deployments(starling.DeploymentFilter{App: req.App, Limit: deploy.MaxLookBack})))
 	if len(earlier) == 0 {
 		return nil
 	}
@@ -141,7 +139,7 @@ func EarlierCommits(v raftfsm.View, d *starling.Deployment) []string {
 			told = append(told, sha)
 		}
 	}
-	for _, e := range effectiveDeployments(v.Deployments(starling.DeploymentFilter{App: d.App, Before: d.ID, Limit: deploy.MaxLookBack})) {
+	for _, e := range effectiveDeployments(v.WithoutFormer(v.Deployments(starling.DeploymentFilter{App: d.App, Before: d.ID, Limit: deploy.MaxLookBack}))) {
 		add(e.SHA)
 	}
 	for _, r := range v.Releases(d.App) { // whose deployments may be in the archive
@@ -167,11 +165,11 @@ func (s *Service) CancelLate(ctx context.Context, d *starling.Deployment, newer 
 // resubmit submits a commit again if late, an out-of-order push, has superseded it in the queue.
 func (s *Service) resubmit(ctx context.Context, late *starling.Deployment, commit string) error {
 	v := s.replica.View()
-	if ds := v.Deployments(starling.DeploymentFilter{App: late.App, Limit: 1}); len(ds) == 0 || ds[0].ID != late.ID {
+	if ds := v.WithoutFormer(v.Deployments(starling.DeploymentFilter{App: late.App, Limit: 1})); len(ds) == 0 || ds[0].ID != late.ID {
 		return nil // a later submission takes precedence
 	}
 	var from starling.Origin
-	for _, d := range effectiveDeployments(v.Deployments(starling.DeploymentFilter{App: late.App, Before: late.ID, Limit: deploy.MaxLookBack})) {
+	for _, d := range effectiveDeployments(v.WithoutFormer(v.Deployments(starling.DeploymentFilter{App: late.App, Before: late.ID, Limit: deploy.MaxLookBack}))) {
 		if d.SHA == commit && d.SupersededBy == "" {
 			return nil
 		}

@@ -127,17 +127,18 @@ func (s *Service) Values(ctx context.Context, want *rpc.SecretVersions) (rpc.Sec
 	case app.Home == s.replica.Region:
 		return s.Open(want)
 	}
-	if known := s.remote.get(want); known != nil {
+	key := &rpc.SecretVersions{App: app.Name + "/" + app.ID, Versions: want.Versions} // another app of the name may have had these versions
+	if known := s.remote.get(key); known != nil {
 		return known, nil
 	}
 	if values, err := s.Open(want); err == nil { // the regions share their seal key
 		return values, nil
 	}
 	// Machines that need the same versions share one request, which outlives the cancellation of any of them.
-	got, err, _ := s.remote.asking.Do(fmt.Sprint(want.App, want.Versions), func() (any, error) {
+	got, err, _ := s.remote.asking.Do(fmt.Sprint(key.App, want.Versions), func() (any, error) {
 		values, err := route.Call(context.WithoutCancel(ctx), s.replica.Router, app.Home, rpc.RouteSecretValues, *want)
 		if err == nil {
-			s.remote.keep(want, values)
+			s.remote.keep(key, values)
 		}
 		return values, err
 	})
