@@ -25,6 +25,15 @@ var refusedRE = regexp.MustCompile(`Authentication failed|returned error: 40[134
 // passed in the environment instead.
 func (g *git) call(ctx context.Context, c gitCall, args ...string) (string, error) {
 	i := slices.Index(args, c.url)
+	if i >= 0 && c.url != "" && starling.MaskURLs(c.url) == c.url { // a rewrite in the worker's settings may add credentials
+		rewritten, err := g.execute(ctx, gitCall{repo: c.repo, dir: c.dir, url: c.url, env: c.env}, "ls-remote", "--get-url", "--", c.url)
+		if err != nil {
+			return "", err
+		}
+		if rewritten = strings.TrimSpace(rewritten); strings.HasPrefix(rewritten, "https://") && starling.MaskURLs(rewritten) != rewritten {
+			c.url = rewritten
+		}
+	}
 	u, err := url.Parse(c.url)
 	if i < 0 || err != nil || u.Host == "" || starling.MaskURLs(c.url) == c.url {
 		return g.execute(ctx, c, args...) // checkRepoURL has refused URLs that cannot be parsed

@@ -25,9 +25,11 @@ func TestCredentialsAreInNoArgumentOrFile(t *testing.T) {
 	}
 	host := strings.TrimPrefix(lfsServer(t, repo, "large").URL, "https://")
 	trace, store := filepath.Join(t.TempDir(), "trace"), filepath.Join(t.TempDir(), "store")
-	asUser(t, fmt.Sprintf("[trace2]\nnormalTarget = %s\n[credential]\nhelper = store --file %s\n", trace, store))
+	asUser(t, fmt.Sprintf("[trace2]\nnormalTarget = %s\n[credential]\nhelper = store --file %s\n", trace, store)+
+		fmt.Sprintf("[url \"https://deploy:hunter2@%s/\"]\ninsteadOf = https://%[1]s/alias/\n", host))
 
 	build(t, SandboxOff, jobFor("https://deploy:hunter2@"+host+"/repo", sha, "true")).mustComplete(t)
+	build(t, SandboxOff, jobFor("https://"+host+"/alias/repo", sha, "true")).mustComplete(t)
 	build(t, SandboxOff, jobFor("https://hunter2@"+host+"/repo", sha, "true")).mustFail(t, "refused")
 	text, err := os.ReadFile(trace)
 	if err != nil || !strings.Contains(string(text), "remote-https") {

@@ -69,7 +69,7 @@ func checkRepoURL(repo string, allowFile bool) error {
 	}
 	u, err := url.Parse(repo)
 	if err != nil {
-		return starling.Invalidf(field, "is not a valid URL")
+		return starling.Invalidf(field, "is not a valid URL: percent-encode special characters in its user name and password")
 	}
 	switch {
 	case u.Scheme != "https" && u.Scheme != "ssh" && u.Scheme != "git":

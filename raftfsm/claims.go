@@ -126,3 +126,12 @@ func (t *tx) mirrorClaims(_ string, a *starling.Artifact) {
 		t.claim(a.Digest, claimsOf(a), old.rec.Region == t.region)
 	}
 }
+
+// awaitedByAnother reports whether another app has claimed an artifact since its last release, and so may be about to deploy it.
+func (v View) awaitedByAnother(app string, a *starling.Artifact) bool {
+	return slices.ContainsFunc(claimsOf(a).Apps, func(o starling.Owner) bool {
+		other, exists := v.App(o.App)
+		rel := v.release(o.App)
+		return o.App != app && exists && starling.IdentityOf(other).Same(o.Identity) && (rel == nil || !o.At.Before(rel.At))
+	})
+}

@@ -66,6 +66,12 @@ func (v View) RemovedBy(r RegionRemoval) bool {
 	return !r.At.IsZero() && v.meta.Floor <= r.Floor && !v.beganAfter(r.At)
 }
 
+// RegionRemoved reports whether a region was removed and has not been founded again.
+func (v View) RegionRemoved(name string) bool {
+	r, ok := find(get[Region](v.reader, tableRegions, byID, strKey(name)))
+	return ok && r.Removed
+}
+
 // RemovedRegions lists the regions that were removed and have not returned.
 func (v View) RemovedRegions() (names []string) {
 	for _, r := range slices.DeleteFunc(v.Regions(), func(r Region) bool { return !r.Removed }) {

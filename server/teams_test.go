@@ -214,3 +214,40 @@ func TestPusherIsExcludedWhereverTheCodeGoes(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyItsTeamJoinsAPrivateFamily(t *testing.T) {
+	b := newTeams(t, "us")
+	put := func(team, environment string) int {
+		code, _ := b.ask(team, http.MethodPut, "/v1/apps/web-"+environment,
+			fmt.Sprintf(`{"labels":{"team":%q},"environment":{"family":"web","name":%q,"order":1}}`, team, environment))
+		return code
+	}
+	if first, other, own := put("pay", "live"), put("shop", "staging"), put("pay", "staging"); first >= 300 || other != http.StatusForbidden || own >= 300 {
+		t.Errorf("pay gets %d, shop %d, and then pay %d", first, other, own)
+	}
+}
+
+func TestNameOfADeletedPrivateAppIsFree(t *testing.T) {
+	b := newTeams(t, "us")
+	b.app("web", "pay")
+	b.Must(raftfsm.TypeSubmit, raftfsm.Submit{ID: "deletion", App: "web", Order: starling.OrderDelete})
+	for _, path := range []string{"/v1/apps/web", "/v1/apps/web/environments"} { // `app apply` reads both
+		if code, body := b.ask("shop", http.MethodGet, path, ""); code != http.StatusNotFound {
+			t.Errorf("%s: %d %s", path, code, body)
+		}
+	}
+}
+
+func TestQuotaKeepsWhatAnotherAppHasPushedToo(t *testing.T) {
+	b := newTeams(t, "us")
+	b.app("ledger", "pay")
+	b.app("cart", "shop")
+	for _, push := range [][2]string{{"ledger", "old"}, {"ledger", "shared"}, {"cart", "shared"}, {"ledger", "new"}} {
+		b.Must(raftfsm.TypeArtifactRegister, raftfsm.ArtifactRegister{Artifact: starling.Artifact{App: push[0], Digest: starling.DigestOf([]byte(push[1]))}})
+	}
+	r, err := b.Server.Deploy.Retention("ledger", &starling.Quota{Artifacts: 1})
+	b.check(err)
+	if len(r.Artifacts) != 1 || r.Artifacts[0].Digest != starling.DigestOf([]byte("old")) {
+		t.Errorf("the quota deletes %d artifacts", len(r.Artifacts))
+	}
+}

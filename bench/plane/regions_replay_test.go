@@ -63,6 +63,7 @@ type replay struct {
 	apis      map[string]*client.Client
 	artifacts map[starling.Digest]starling.Digest // real ones by simulated ones
 	ids       map[string]string                   // the same for deployments
+	oldR2     bool
 	saved     []byte
 	down      map[*world.Proc]bool
 	hookPort  int
@@ -73,7 +74,7 @@ func startReplay(s *regionScenario, oldR2 bool) *replay {
 	n := len(s.regions)
 	w, err := world.New(testenv.Starling(s.t), s.t.TempDir(), world.Size{Regions: n, Servers: 1, Caches: 1, Workers: 1, Machines: 2 * n, AppPorts: true})
 	s.must(err)
-	r := &replay{regionScenario: s, world: w, artifacts: map[starling.Digest]starling.Digest{}, ids: map[string]string{}, down: map[*world.Proc]bool{}}
+	r := &replay{regionScenario: s, world: w, oldR2: oldR2, artifacts: map[starling.Digest]starling.Digest{}, ids: map[string]string{}, down: map[*world.Proc]bool{}}
 	hooks := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, req *http.Request) { r.hooks.Store(req.URL.Path, true) }))
 	r.hookPort = hooks.Listener.Addr().(*net.TCPAddr).Port
 	keys := filepath.Join(w.Dir, "seal.keys")
@@ -242,6 +243,22 @@ func (r *replay) compareRegion(region *region, name string, a modelApp) error {
 	}
 	if slices.ContainsFunc(recent, func(d starling.Deployment) bool { return d.Order == starling.OrderCatchUp && !d.Phase.Terminal() }) {
 		return errors.New("a catch-up is unfinished")
+	}
+	return r.compareStatus(region, name, a)
+}
+
+// compareStatus checks that a running app counts as converged exactly if all machines are present.
+func (r *replay) compareStatus(region *region, name string, a modelApp) error {
+	if !a.running() || r.oldR2 || slices.ContainsFunc(r.machines, func(m *machine) bool { return m.record.Cordoned }) {
+		return nil
+	}
+	list, err := r.apis[region.name].AppStatuses(r.t.Context(), name)
+	if err != nil {
+		return err
+	}
+	present := len(slices.DeleteFunc(slices.Clone(r.machines), func(m *machine) bool { return !m.reachable() }))
+	if c := list.Apps[0].Census; c.Wanted != present || c.Converged != (present == len(r.machines)) {
+		return fmt.Errorf("%d machines run it, but status says %+v", present, *c)
 	}
 	return nil
 }

@@ -146,6 +146,9 @@ func (s *regionScenario) deploy(home *region, name string, a *modelApp) bool {
 		return false
 	}
 	r := &modelRequest{release: modelRelease{a.serial, s.next(), a.secret}, needsApproval: s.rng.IntN(3) == 0}
+	if a.running() && a.wanted().secret != a.secret { // only the secret changes
+		r.release.build = a.wanted().build
+	}
 	digest := artifactOf(fmt.Sprint(r.release.build))
 	s.builds[digest] = r.release
 	s.applyApp(home, name, a, r.needsApproval)

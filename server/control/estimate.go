@@ -34,7 +34,7 @@ func PastOf(v raftfsm.View, app string) Past {
 func succeeded(ds []*starling.Deployment, most int) []*starling.Deployment {
 	var out []*starling.Deployment
 	for _, d := range ds {
-		if d.Phase == starling.PhaseSucceeded && len(out) < most {
+		if d.Phase == starling.PhaseSucceeded && d.Order != starling.OrderCatchUp && len(out) < most {
 			out = append(out, d)
 		}
 	}

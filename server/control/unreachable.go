@@ -50,13 +50,13 @@ func (c *Deciding) skips(p starling.Placing) bool {
 	return skipsUnreachable(c.Dep) && c.unreachable(p.Name)
 }
 
-// skipAbsentRegions removes the regions that were taken over from any deployment. It removes unreachable ones from
+// skipAbsentRegions removes the regions that were taken over or removed from any deployment. It removes unreachable ones from
 // a start or restart, and from a rollback that has a hook to run there.
 func (c *Deciding) skipAbsentRegions() {
 	resumes := c.Dep.Order == starling.OrderStart || c.Dep.Order == starling.OrderRestart
 	for _, p := range c.Dep.Regions {
 		hook := slices.ContainsFunc(c.Dep.Hooks, func(h starling.HookRun) bool { return h.Region == p.Name && raftfsm.HookDroppable(c.Dep, &h) })
-		skip := c.View.Lost(p.Name) || (resumes || hook) && c.unreachable(p.Name) || resumes && c.preHookFailed(p.Name)
+		skip := c.View.Lost(p.Name) || c.View.RegionRemoved(p.Name) || (resumes || hook) && c.unreachable(p.Name) || resumes && c.preHookFailed(p.Name)
 		if skip && p.Name != c.Dep.Home {
 			c.propose(raftfsm.TypeRegionSkip, raftfsm.RegionSkip{ID: c.Dep.ID, Region: p.Name})
 		}

@@ -118,3 +118,46 @@ func TestFailedCatchUpHoldsItsRegionUntilTheNextDeployment(t *testing.T) {
 		switchesWithin(w, time.Second, "ap", w.Await(w.Deploy('1'), starling.PhaseSucceeded).Artifact)
 	})
 }
+
+func TestDeploymentContinuesWithoutARemovedRegion(t *testing.T) {
+	inFarWorld(t, func(t *testing.T, w *servertest.FarWorld) {
+		w.Apply("", starling.Strategy{})
+		w.Isolated.Store("ap")
+		id := w.Deploy('1')
+		time.Sleep(15 * time.Second)
+		if _, err := w.Server("us").Regions.RemoveRegion(w.Ctx, "ann", "ap"); err != nil {
+			t.Fatal(err)
+		}
+		w.Await(id, starling.PhaseSucceeded)
+	})
+}
+
+func TestRollbackWithUnreadableSecretsIsRefusedBeforeItsHooks(t *testing.T) {
+	inFarWorld(t, func(t *testing.T, w *servertest.FarWorld) {
+		w.Apply("", starling.Strategy{})
+		addRegionHooks(w)
+		home := w.Server("us")
+		must := func(_ any, err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		must(home.Secrets.SetSecret(w.Ctx, "ann", "web", "PASSWORD", []byte("open-sesame")))
+		stored, _ := home.Replica.App("web")
+		app := *stored
+		app.Deploy.Hooks.Region = &starling.OnceHooks{Pre: []string{"migrate"}}
+		app.Deploy.Secrets = []string{"PASSWORD"}
+		must(home.Deploy.ApplyApp(w.Ctx, "ann", app, nil))
+		twoReleases(w)
+		time.Sleep(time.Second)
+		w.Isolated.Store("us")
+		home = w.Server("eu")
+		must(home.Regions.TakeOver(w.Ctx, "ann", "us", true))
+		must(home.Secrets.SetSecret(w.Ctx, "ann", "web", "PASSWORD", []byte("open-sesame")))
+		_, _, err := home.Deploy.Rollback(w.Ctx, "ann", "web", starling.RollbackOptions{}, "", starling.Origin{})
+		testenv.WantError(t, err, starling.ErrConflict, "no hook has run")
+		_, _, err = home.Deploy.Rollback(w.Ctx, "ann", "web", starling.RollbackOptions{SkipHooks: true}, "", starling.Origin{})
+		must(nil, err)
+	})
+}

@@ -110,7 +110,7 @@ func (a *api) registerApps() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}", id: "get-app", summary: "Show an app",
 		role: starling.ACLViewer, place: atApp, consistent: true,
-		demand: needsInspect((*api).onApp),
+		demand: needsInspect((*api).onLiveApp),
 	}, a.getApp)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}/releases", id: "list-releases", summary: "List an app's releases, newest first",

@@ -50,8 +50,8 @@ func (a *api) sourceWait() time.Duration {
 	return 0
 }
 
-// onPlannedApp is onApp, except that the plan of a new app needs no permission on a deleted app of that name.
-func (a *api) onPlannedApp(c *call, act starling.Act) ([]rights.Need, error) {
+// onLiveApp is onApp, for routes that show nothing of a deleted app. They need no permission on it, so that its name can be used again.
+func (a *api) onLiveApp(c *call, act starling.Act) ([]rights.Need, error) {
 	app := a.subject(c.app)
 	if app.Spec.Home == "" {
 		app = rights.App{Spec: &starling.App{Name: app.Spec.Name}}
@@ -112,4 +112,22 @@ func (a *api) visibleRetention(ctx context.Context, r *starling.Retention) *star
 		r.Artifacts = a.reader(ctx).Artifacts(r.Artifacts)
 	}
 	return r
+}
+
+// toJoinFamily returns the permission that a caller lacks to add an environment to a family of which every app is hidden
+// from them. The family's promotions would trust that environment.
+func (a *api) toJoinFamily(c *call, app *starling.App) (lacks []rights.Need) {
+	if app.Environment == nil {
+		return nil
+	}
+	v := a.State.View()
+	r := privacy.For(v, c.token)
+	for _, member := range v.Family(app.Environment.Family) {
+		if member.Name == app.Name || r.MayReadApp(member.Name) {
+			return nil
+		}
+		lacks = []rights.Need{r.Named(member.Name).To(starling.ActInspect)}
+		lacks[0].For = "to add an environment beside it"
+	}
+	return lacks
 }

@@ -229,7 +229,7 @@ func (a *api) toApply(c *call, _ starling.Act) ([]rights.Need, error) {
 	next.SetDefaults()
 	next.Deploy.Targets = starling.CommonTargets(next.Deploy.Targets)
 	if c.judged = &old.Spec.Revision; old.Spec.Home == "" {
-		return rights.App{Spec: &next}.ToCreate(), nil
+		return append(rights.App{Spec: &next}.ToCreate(), a.toJoinFamily(c, &next)...), nil
 	}
-	return old.ToChange(&next), nil
+	return append(old.ToChange(&next), a.toJoinFamily(c, &next)...), nil
 }

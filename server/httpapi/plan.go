@@ -26,7 +26,7 @@ func (a *api) registerPlans() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/apps/{app}/plan", id: "plan-app", summary: "Show what a submission would do, without changing anything",
 		role: starling.ACLViewer, place: atApplied, body: starling.PlanRequest{}, reads: true,
-		demand: needsInspect(withSource((*api).onPlannedApp)),
+		demand: needsInspect(withSource((*api).onLiveApp)),
 	}, a.plan)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/deployments/{id}/plan", id: "get-plan", summary: "Show a deployment's plan, and the hash needed to approve it",

@@ -34,6 +34,8 @@ type Data struct {
 	RevertedTo starling.Digest `json:"reverted_to,omitzero"`
 	RollbackOf string          `json:"rollback_of,omitempty"`
 	Emergency  string          `json:"emergency,omitempty"` // who has let it roll out without approvals, and why
+	// UnreachableRegions have not confirmed the result.
+	UnreachableRegions []string `json:"unreachable_regions,omitempty"`
 }
 
 // NoticeOf returns what an event tells, empty if nothing that sinks could be told.
@@ -115,7 +117,7 @@ func (m *Message) about(d *starling.Deployment, p starling.Phase) {
 		m.Data.Emergency = a.By + ": " + a.Emergency
 	}
 	if p.Terminal() {
-		m.Data.Reason, m.Data.RevertedTo = d.Reason, d.RevertedTo
+		m.Data.Reason, m.Data.RevertedTo, m.Data.UnreachableRegions = d.Reason, d.RevertedTo, d.UnreachableRegions
 	}
 }
 
@@ -147,6 +149,9 @@ func (m *Message) sentence(notice starling.Notice) string {
 	text += " " + what
 	if !m.Data.RevertedTo.IsZero() {
 		text += " and was reverted"
+	}
+	if len(m.Data.UnreachableRegions) > 0 {
+		text += " (not confirmed by " + strings.Join(m.Data.UnreachableRegions, ", ") + ")"
 	}
 	if m.Data.Reason != "" {
 		text += ": " + starling.Clip(strings.TrimSpace(m.Data.Reason), maxReasonBytes)

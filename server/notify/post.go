@@ -163,12 +163,13 @@ type answer struct {
 	status int
 	header http.Header
 	body   []byte
+	to     *http.Request
 }
 
 func (a *answer) taken() bool { return a.status < 300 }
 
 func (a *answer) refusal(now time.Time) *Refusal {
-	return &Refusal{Status: a.status, Text: strconv.QuoteToASCII(starling.Clip(string(a.body), maxAnswerInErrors)), After: waitOf(a.header, now)}
+	return &Refusal{Status: a.status, Text: strconv.QuoteToASCII(starling.Clip(maskRequest(a.to, string(a.body)), maxAnswerInErrors)), After: waitOf(a.header, now)}
 }
 
 func (p *Poster) ask(ctx context.Context, method, to string, body []byte, h http.Header) (*answer, error) {
@@ -182,7 +183,7 @@ func (p *Poster) ask(ctx context.Context, method, to string, body []byte, h http
 		return nil, fmt.Errorf("post to %s: %w", req.URL.Host, withoutURL(err))
 	}
 	defer res.Body.Close()
-	a := &answer{status: res.StatusCode, header: res.Header}
+	a := &answer{status: res.StatusCode, header: res.Header, to: req}
 	if a.body, err = io.ReadAll(io.LimitReader(res.Body, maxAnswerBytes)); err != nil {
 		a.body = nil // the status has said whether it was taken
 	}

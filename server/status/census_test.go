@@ -215,11 +215,11 @@ func TestSilentRegionKeepsItsTotal(t *testing.T) {
 	})
 }
 
-func TestRemovedServerIsNeitherCountedNorMissed(t *testing.T) {
+func TestRemovedServerIsReportedButNotCounted(t *testing.T) {
 	b := servertest.NewBench(t, "us", nil, servertest.Node("us", "gone", starling.RoleServer))
 	before := len(b.Server.Status.RegionStatuses()[0].Servers)
 	b.Members.Alive("gone", false)
-	if servers, warnings := b.Server.Status.RegionStatuses()[0].Servers, b.Server.Status.Warnings(); len(servers) != before-1 || len(warnings) > 0 {
+	if servers, warnings := b.Server.Status.RegionStatuses()[0].Servers, b.Server.Status.Warnings(); len(servers) != before-1 || len(warnings) != 1 || !strings.Contains(warnings[0].Hint, "removed") {
 		t.Errorf("servers %v, warnings %v", servers, warnings)
 	}
 }

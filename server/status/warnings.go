@@ -48,12 +48,16 @@ func (s *Service) reportedWarnings() []starling.Warning {
 func (s *Service) memberWarnings() []starling.Warning {
 	var out []starling.Warning
 	for _, n := range s.cfg.Fleet.MemberStatuses() {
-		if n.Alive || len(n.Roles) == 0 || s.cfg.Left != nil && s.cfg.Left(n.Name) || s.replica.IsRemovedServer(n.Node) {
+		if n.Alive || len(n.Roles) == 0 || s.cfg.Left != nil && s.cfg.Left(n.Name) {
 			continue
+		}
+		remedy := "start it"
+		if s.replica.IsRemovedServer(n.Node) { // possibly by autopilot, without anyone noticing
+			remedy = "it was removed from Raft, so the region has one server fewer"
 		}
 		out = append(out, starling.Warning{
 			Kind: starling.WarningMemberAbsent, Subject: n.Name, Text: fmt.Sprintf("%s %s is absent", n.Roles[0], n.Name),
-			Hint: "start it; if it is permanently gone: `starling server force-leave " + n.Name + "`",
+			Hint: remedy + "; if it is permanently gone: `starling server force-leave " + n.Name + "`",
 		})
 	}
 	return out

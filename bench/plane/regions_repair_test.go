@@ -1,0 +1,96 @@
+package plane_test
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control"
+)
+
+// These tests use the model of TestRegions for schedules that its seeds do not reach.
+
+func (s *regionScenario) requireNoFault() {
+	s.t.Helper()
+	if s.settle(); len(s.faults) > 0 {
+		s.t.Fatal(strings.Join(s.trace, "\n"))
+	}
+}
+
+// withApp returns a scenario in which r1 is the home of a running app, web.
+func withApp(t *testing.T) (s *regionScenario, home, other *region) {
+	s = newRegionScenario(t, 1)
+	home, other = s.regions[0], s.regions[1]
+	a := s.newApp(home, "web")
+	a.hooks = true
+	s.apps["web"] = a
+	s.deployWeb()
+	return s, home, other
+}
+
+func (s *regionScenario) deployWeb() {
+	atHome((*regionScenario).deploy)(s, "web")
+	s.requireNoFault()
+	atHome((*regionScenario).approve)(s, "web")
+	s.requireNoFault()
+}
+
+func TestRegionLearnsOfADeletionWhoseRecordWasPruned(t *testing.T) {
+	s, home, other := withApp(t)
+	s.away, other.lost, s.disrupted = other, true, true
+	a := s.apps["web"]
+	s.incident(home, "web", &a, raftfsm.Submit{Order: starling.OrderDelete})
+	a.deleted = true
+	s.apps["web"] = a
+	s.requireNoFault()
+	for i := range raftfsm.MaxDeletedApps {
+		s.applyApp(home, fmt.Sprint("app", i), &a, false)
+		s.submit(home, fmt.Sprint("app", i), &a, raftfsm.Submit{Order: starling.OrderDelete})
+	}
+	if home.fsm.View().HomeOf("web") != "" {
+		t.Fatal("the deletion is still recorded")
+	}
+	s.comeBack("")
+	s.requireNoFault()
+}
+
+func TestTokenLostInARestoreIsRevokedElsewhere(t *testing.T) {
+	s, home, other := withApp(t)
+	s.backup, s.backupApps, s.disrupted = home.fsm.View(), maps.Clone(s.apps), true
+	token := starling.Token{ID: "t-1", Name: "ci", Role: starling.ACLViewer, Hash: starling.DigestOf([]byte("secret"))}
+	s.command(home, raftfsm.TypeTokenCreate, raftfsm.TokenCreate{Token: token})
+	for _, revoked := range []bool{false, true} {
+		s.requireNoFault()
+		if k, ok := other.fsm.View().Token(token.ID); !ok || k.Revoked != revoked {
+			t.Fatalf("the copy is %+v, want revoked: %t", k, revoked)
+		}
+		s.restore("")
+	}
+}
+
+func TestStatusExplainsARegionThatIsCatchingUp(t *testing.T) {
+	s, home, other := withApp(t)
+	s.away, other.lost, s.disrupted = other, true, true
+	s.takeOver("")
+	s.requireNoFault()
+	s.deployWeb()
+	var reasons []starling.CensusReason
+	for range 20 {
+		r := control.MergeStatus(home.fsm.View(), "web", s.askRegions(), s.now).Apps[0].Census.Regions[1]
+		if r.Total != len(other.machines) {
+			t.Fatalf("machines have dropped out of the total: %+v", r)
+		}
+		for _, g := range slices.Concat(r.Unknowns, r.Others) {
+			reasons = append(reasons, g.Reason)
+		}
+		s.comeBack("")
+		s.step(busyStep)
+	}
+	if got := slices.Compact(reasons); !slices.Equal(got, []starling.CensusReason{starling.CensusTakenOver, starling.CensusHeld, starling.CensusWaiting}) {
+		t.Errorf("reasons: %v", got)
+	}
+}
