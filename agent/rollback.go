@@ -13,7 +13,8 @@ const rollbackGrace = time.Second
 
 // interrupt ends the operation for an older goal, unless it is a revert that must finish.
 func (p *app) interrupt() {
-	if p.revertApplies(p.op.goal) {
+	// A baseline finishes too, or a failing goal would bring back the release that the baseline replaces.
+	if p.revertApplies(p.op.goal) || p.op.goal.Generation == p.baseline.tried && p.rec.Goal.Priority < starling.MaxPriority && !p.rec.Drained {
 		return
 	}
 	p.op.cancel(errSuperseded)

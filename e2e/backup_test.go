@@ -235,6 +235,14 @@ func TestLostRegionIsRemovedAndFoundedAgain(t *testing.T) {
 	s.ok(err)
 	asCI := append(slices.Clone(ofLostRegion), "STARLING_TOKEN="+ci.Secret)
 	s.passes("web", func() (string, string, int) { return cliWith(t, asCI, "app", "list") })
+	s.operate("h2")
+	snapshot := filepath.Join(t.TempDir(), "eu.snapshot")
+	s.eventually(time.Minute, func() error {
+		if mustCLI(t, "operator", "snapshot", "save", snapshot); !strings.Contains(textOf(t, snapshot), s.subnet+"1:7471") {
+			return errors.New("the snapshot lacks the other region")
+		}
+		return nil
+	})
 	s.operate("h1")
 	refuses(t, "responded within")(cli(t, "region", "remove", "eu"))
 	s.destroy("h2")
@@ -268,6 +276,7 @@ func TestLostRegionIsRemovedAndFoundedAgain(t *testing.T) {
 	s.ok(os.WriteFile(removals, []byte(unaware), 0o600)) // as a server that returns only now
 	s.staysOut(s.etc("h2", "agent.hcl"))
 	(&scalingGroup{company: s.company, api: api}).deployVersion("v3")
+	refuses(t, "still has server h3")(s.try("h4", "cluster", "init", "--restore", s.etc("h1", "offline"), "--snapshot", snapshot, "--force"))
 	s.shows("founded again", "region", "list")
 	s.shows("founded again", "region", "list", "--addr", "https://"+s.subnet+"1:7470")
 	for _, host := range []string{"h1", "h3"} {

@@ -85,7 +85,13 @@ func (r reader) summary(name string) starling.AppSummary {
 	if a == nil {
 		return starling.AppSummary{}
 	}
-	return starling.AppSummary{Home: a.rec.Home, Epoch: a.rec.CurrentEpoch(), Stub: a.rec.Stub, HasGoal: get[starling.Goal](r, tableGoals, byID, strKey(name)) != nil}
+	s := summaryOf(a.rec)
+	s.HasGoal = get[starling.Goal](r, tableGoals, byID, strKey(name)) != nil
+	return s
+}
+
+func summaryOf(a *starling.App) starling.AppSummary {
+	return starling.AppSummary{Home: a.Home, Epoch: a.CurrentEpoch(), Revision: a.Revision, Identity: starling.IdentityOf(a), Stub: a.Stub}
 }
 
 // Differences compares another region's inventory with this state. It returns about MaxMirrorBytes at most.
@@ -142,7 +148,8 @@ func (v View) compareApp(a *row[starling.App], region string, inv *starling.Inve
 // homeLacks reports whether a copy has something that its home, which has the given summary, has lost.
 func homeLacks(home starling.AppSummary, c *starling.AppRecords) bool {
 	epoch := c.App.CurrentEpoch()
-	return home.Epoch < epoch || home.Epoch == epoch && home.Home == c.App.Home && !home.HasGoal && c.Goal != nil && c.Goal.Home == home.Home
+	return home.Epoch < epoch || recreated(home, &c.App) ||
+		home.Epoch == epoch && home.Home == c.App.Home && !home.HasGoal && c.Goal != nil && c.Goal.Home == home.Home
 }
 
 func (v View) unknownDeployments(ids []string) []string {

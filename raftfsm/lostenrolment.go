@@ -75,3 +75,27 @@ func (t *tx) rememberRemovals(more ...removal) {
 	}
 	t.meta.Removed = all[max(0, len(all)-maxRemovals):]
 }
+
+// maxReplacedInFeed bounds LastReplaced.
+const maxReplacedInFeed = 32
+
+// LastReplaced lists the hosts that were replaced last, oldest first.
+func (v View) LastReplaced() (all []starling.ReplacedMachine) {
+	for _, r := range v.meta.Removed {
+		if v.Replaced(r.Name, r.ReplacedKey) {
+			all = append(all, starling.ReplacedMachine{Name: r.Name, Key: r.ReplacedKey, At: r.At})
+		}
+	}
+	return all[max(0, len(all)-maxReplacedInFeed):]
+}
+
+// repeatReplacements removes the hosts that were replaced since a snapshot. Their successors enrol again with their receipts.
+func (t *tx) repeatReplacements(all []starling.ReplacedMachine) {
+	for _, r := range all {
+		if old := t.machine(r.Name); old != nil && old.rec.Key == r.Key {
+			t.dropMachine(old)
+		}
+		t.rememberRemovals(removal{Name: r.Name, At: r.At, ReplacedKey: r.Key})
+		t.meta.Level = max(t.meta.Level, LevelReplacement)
+	}
+}

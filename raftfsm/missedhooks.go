@@ -109,3 +109,18 @@ func (t *tx) failMissedHooks(d *starling.Deployment) {
 	}
 	t.setMissedHooks(d.App, missed)
 }
+
+// retryMissedHooks lets failed catch-ups start again.
+func (t *tx) retryMissedHooks(app string) {
+	missed := slices.Clone(t.missedBy(app))
+	for i := range missed {
+		missed[i].State = starling.HookWaiting
+	}
+	t.setMissedHooks(app, missed)
+}
+
+// PreHookFailed reports whether a region cannot switch to an app's newest release.
+func (v View) PreHookFailed(app, region string) bool {
+	h, ok := v.MissedHook(app, region)
+	return ok && !h.Post && h.State == starling.HookFailed
+}

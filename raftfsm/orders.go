@@ -29,6 +29,8 @@ func (t *tx) submitOrder(d *starling.Deployment, p *Submit) error {
 		if err := t.supersede(d); err != nil {
 			return err
 		}
+	case starling.OrderStart, starling.OrderRestart:
+		t.retryMissedHooks(d.App)
 	case starling.OrderDelete:
 		if stops, err := t.submitDelete(d, p); err != nil || !stops {
 			return err

@@ -35,11 +35,11 @@ func (v View) repairFor(from string, theirs *starling.AppRecords) func(*tx, *sta
 	case !wellFormed(theirs):
 	case a.Home == v.region && completes(ours, a):
 		return (*tx).completeStub
-	case v.keepsSpec(a):
+	case v.keepsCopy(a):
 	case a.Home == v.region && !homeLacks(ours, theirs):
-	case a.Home == v.region && v.predatesRestore(theirs):
+	case a.Home == v.region && v.predatesRestore(theirs) && len(v.unfinished(a.Name)) == 0:
 		return (*tx).recoverApp
-	case a.Home == v.region && ours.Home == "" && !a.Deleted:
+	case a.Home == v.region && ours.Home == "" && !a.Deleted && v.mayHavePruned(theirs):
 		return (*tx).deleteAgain
 	case a.Home != from, ours.Epoch > a.CurrentEpoch():
 	case ours.Epoch < a.CurrentEpoch(), ours.Home == from && (theirs.Goal != nil || !ours.HasGoal): // otherwise the home recovers the goal
@@ -75,6 +75,12 @@ func wellFormed(a *starling.AppRecords) bool {
 // predatesRestore reports whether a copy of one of this region's apps is older than its last restore.
 func (v View) predatesRestore(c *starling.AppRecords) bool {
 	return c.App.Revision < v.meta.Floor && (c.Goal == nil || c.Goal.Generation.Sequence < v.meta.Floor || v.meta.Buried == 0)
+}
+
+// mayHavePruned reports whether this region has dropped the record of a deletion that could be this app's. Servers that
+// have started empty have not: they lack the app only until they are restored.
+func (v View) mayHavePruned(c *starling.AppRecords) bool {
+	return v.meta.Buried > 0 && c.App.Revision <= v.meta.Index && (c.Goal == nil || c.Goal.Generation.Sequence < v.meta.Buried)
 }
 
 // outranks reports whether this region's app keeps a name that another home uses too. One that exists outranks a deleted
@@ -135,6 +141,13 @@ func (t *tx) replaceCopy(c *starling.AppRecords) {
 // recoverApp takes back from a copy an app that this region lost in a restore. A roll-out that was under way is reverted.
 func (t *tx) recoverApp(c *starling.AppRecords) {
 	name := strKey(c.App.Name)
+	if old := get[starling.Goal](t.reader, tableGoals, byID, name); old != nil { // machines may have seen it
+		c.Goal = cmp.Or(c.Goal, t.emptyGoal(c.App.Name, old.rec.Generation))
+		if !c.Goal.Supersedes(old.rec) {
+			c.Goal.Generation.Epoch = old.rec.Generation.Epoch
+			c.Goal.Generation.Sequence = old.rec.Generation.Sequence + max(1, c.Goal.Generation.Number())
+		}
+	}
 	t.replaceCopy(c)
 	t.adoptApp(&starling.Takeover{From: c.App.CurrentLine(), Epoch: c.App.CurrentEpoch()}, get[starling.App](t.reader, tableApps, byID, name), nil)
 	g := get[starling.Goal](t.reader, tableGoals, byID, name)

@@ -17,10 +17,10 @@ type feedChanges struct {
 	Running map[string]string `json:"running,omitempty"`
 }
 
-// WithFeed returns a backup plus what a later feed of its region proves: which machines were revoked or undrained, and
+// WithFeed returns a backup plus what a later feed of its region proves: which machines were revoked, replaced or undrained, and
 // the goals of apps that the backup would hide or stop. A feed has no sources, build settings or secret values.
 // The caller has verified the feed, and must not use b again.
-func (b Backup) WithFeed(goals []*starling.Goal, revoked, draining []string) (Backup, error) {
+func (b Backup) WithFeed(goals []*starling.Goal, revoked, draining []string, replaced ...starling.ReplacedMachine) (Backup, error) {
 	t := begin(b.txn.db, b.region, defaultLimits(), b.meta.Index)
 	defer t.txn.abort()
 	t.at, t.now = t.meta.Clock, t.meta.Clock
@@ -30,7 +30,7 @@ func (b Backup) WithFeed(goals []*starling.Goal, revoked, draining []string) (Ba
 	}
 	t.meta.Feed.Running = map[string]string{}
 	for _, g := range goals {
-		if runs(g) && g.Home == t.region && t.mustKeep(g.App, g) {
+		if runs(g) && g.Home == t.region && (t.mustKeep(g.App, g) || t.ofLaterApp(g)) {
 			if err := t.adoptGoal(new(g.Understood())); err != nil {
 				return Backup{}, err
 			}
@@ -38,9 +38,10 @@ func (b Backup) WithFeed(goals []*starling.Goal, revoked, draining []string) (Ba
 			t.meta.Feed.Running[g.App] = goalText(g)
 		}
 	}
+	t.repeatReplacements(replaced)
 	var standings []MachineStanding
 	for _, m := range b.MachinesIn(starling.StandingDraining) {
-		if !slices.Contains(draining, m.Name) {
+		if !slices.Contains(draining, m.Name) && t.machine(m.Name) != nil {
 			t.meta.Feed.Undrained = append(t.meta.Feed.Undrained, m.Name)
 			standings = append(standings, MachineStanding{Name: m.Name, Standing: starling.StandingActive})
 		}
@@ -60,6 +61,12 @@ func (b Backup) WithFeed(goals []*starling.Goal, revoked, draining []string) (Ba
 	return Backup{View{reader: reader{txn: b.txn.db.read(), region: b.region}, meta: t.meta}}, nil
 }
 
+// ofLaterApp reports whether a feed's goal belongs to another app than the backup has under that name.
+func (t *tx) ofLaterApp(g *starling.Goal) bool {
+	a := get[starling.App](t.reader, tableApps, byID, strKey(g.App))
+	return a != nil && g.Lineage.AppID != "" && g.Lineage.AppID != a.rec.ID && !g.Lineage.Deleted.IsZero()
+}
+
 // adoptGoal stores a goal with the records needed to stop, start or restart it: an app, an artifact and a release.
 func (t *tx) adoptGoal(g *starling.Goal) error {
 	t.step()
@@ -71,7 +78,9 @@ func (t *tx) adoptGoal(g *starling.Goal) error {
 		return err
 	}
 	t.meta.Level = max(t.meta.Level, apply.Needs())
-	if old := get[starling.App](t.reader, tableApps, byID, strKey(g.App)); old == nil || old.rec.Deleted {
+	if old := get[starling.App](t.reader, tableApps, byID, strKey(g.App)); old == nil || old.rec.Deleted || t.ofLaterApp(g) {
+		t.forgetReleases(g.App)
+		t.forgetSecrets(g.App)
 		put(t, tableApps, old, &row[starling.App]{rec: app, mod: t.index})
 		t.meta.Feed.Stubs = append(t.meta.Feed.Stubs, g.App)
 	}

@@ -33,7 +33,9 @@ func (t *tx) regionSkip(p *RegionSkip) (Result, error) {
 	if p.Region == t.region || d.Order == starling.OrderCatchUp || len(ownRegions(&d, []string{p.Region})) == 0 {
 		return Result{}, fmt.Errorf("%w: deployment %s cannot skip region %.80q", starling.ErrConflict, d.ID, p.Region)
 	}
-	t.removeRegion(&d, p.Region)
+	if t.removeRegion(&d, p.Region); d.Order != "" && (View{reader: t.reader}).PreHookFailed(d.App, p.Region) && !stopsApp(d.Order) {
+		d.HeldRegions = append(slices.Clip(d.HeldRegions), p.Region)
+	}
 	d.Hooks = slices.Clone(d.Hooks)
 	for i := range d.Hooks {
 		if h := &d.Hooks[i]; h.Region == p.Region && !h.Ended() {
@@ -98,5 +100,6 @@ func StripSkips(m *starling.Mirror) (stripped bool) {
 
 // unreachableOf lists the regions that have not confirmed d: the skipped ones, and those of silent that it affects.
 func unreachableOf(d *starling.Deployment, silent []string) []string {
-	return slices.Sorted(slices.Values(append(ownRegions(d, silent), d.SkippedRegions...)))
+	all := slices.Sorted(slices.Values(append(ownRegions(d, silent), d.SkippedRegions...)))
+	return slices.DeleteFunc(all, func(region string) bool { return slices.Contains(d.HeldRegions, region) })
 }

@@ -140,7 +140,7 @@ func overWire[T any](c *cluster, in T) (out T) {
 func (c *cluster) mirror(from, to *region) {
 	b := from.leader.Batch(from.fsm.View(), to.cursors[from.name])
 	if _, changed := to.leader.Learn(b, to.cursors[from.name], c.now); changed {
-		b.Mirror.Apps = to.fsm.View().WithoutStubs(b.Mirror.Apps)
+		to.fsm.View().KeepNewerCopies(&b.Mirror)
 		c.must(c.propose(to, raftfsm.TypeMirror, raftfsm.Mirror{Batch: b.Mirror}).Err)
 	}
 	to.cursors[from.name] = b.Mirror.Index

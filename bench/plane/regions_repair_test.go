@@ -1,12 +1,14 @@
 package plane_test
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
@@ -93,4 +95,29 @@ func TestStatusExplainsARegionThatIsCatchingUp(t *testing.T) {
 	if got := slices.Compact(reasons); !slices.Equal(got, []starling.CensusReason{starling.CensusTakenOver, starling.CensusHeld, starling.CensusWaiting}) {
 		t.Errorf("reasons: %v", got)
 	}
+}
+
+func TestRestoreWithAFeedKeepsAReplacedHostOut(t *testing.T) {
+	s := newRegionScenario(t, 1)
+	r, key := s.regions[0], starling.DigestOf([]byte("old host"))
+	facts := raftfsm.MachineFacts{Name: "h2", Zone: "z0", Gossip: "h2:7471"}
+	s.must(s.propose(r, raftfsm.TypeMachineRegister, raftfsm.MachineRegister{MachineFacts: facts, Max: 10, Lost: &starling.Machine{Name: "h2", Key: key}}).Err)
+	backup, err := raftfsm.ReadBackup(bytes.NewReader(s.snapshot(r.fsm.View())), r.name)
+	s.must(err)
+	s.must(s.propose(r, raftfsm.TypeMachineRemove, raftfsm.MachineRemove{Name: "h2", Replaced: true}).Err)
+	backup, err = backup.WithFeed(nil, nil, nil, r.fsm.View().LastReplaced()...)
+	s.must(err)
+	restored, _, err := backup.Refound(s.now, "user", 0)
+	s.must(err)
+	if !restored.Replaced("h2", key) {
+		t.Error("the replaced host is accepted again")
+	}
+}
+
+func TestStatusCountsADeletedAppOnADeadSpeaker(t *testing.T) {
+	s, home, _ := withApp(t)
+	home.machines[1].Alive, home.tally = false, cell.NewTally(home.name) // the next speaker has no report from it
+	s.requireNoFault()
+	atHome((*regionScenario).delete)(s, "web")
+	s.requireNoFault()
 }

@@ -321,12 +321,12 @@ func (s *regionScenario) restore(string) bool {
 }
 
 // refound restores a region onto new servers, which know only the backup and the other regions' copies. It is
-// limited to apps that the backup lacks, or has running.
+// limited to apps that the backup lacks or has running. Half of the time, the servers first run empty.
 func (s *regionScenario) refound(string) bool {
 	r := s.region(s.backup.Region())
 	for _, name := range appNames {
 		a, then := s.apps[name], s.backupApps[name]
-		if s.away != nil || a.home == r.name && then.home == r.name && (then.serial != a.serial || !then.running()) {
+		if s.away != nil || a.home == r.name && then.home == r.name && (then.serial != a.serial && a.deleted || then.serial == a.serial && !then.running()) {
 			return false
 		}
 	}
@@ -337,10 +337,28 @@ func (s *regionScenario) refound(string) bool {
 		backup, err = backup.WithFeed(r.fsm.View().FeedGoals(), nil, nil)
 		s.must(err)
 	}
-	v, _, err := backup.Refound(s.now, "user", r.fsm.View().Index())
+	seen := r.fsm.View().Index()
+	if s.coin() {
+		s.runEmpty(r)
+	}
+	v, _, err := backup.Refound(s.now, "user", seen)
 	s.must(err)
 	s.restoreTo(r, v)
 	return true
+}
+
+// runEmpty lets servers without any state talk to the other regions. They must not act on what they lack.
+func (s *regionScenario) runEmpty(r *region) {
+	r.fsm = raftfsm.New(r.name)
+	s.newLeader(r)
+	for _, other := range s.regions {
+		if other != r {
+			s.pull(other, r)
+		}
+	}
+	if changes := r.fsm.View().ChangedSince(r.name, 0); len(changes.Apps)+len(changes.Goals) > 0 {
+		s.fault("empty servers change apps", "%+v", changes.Apps)
+	}
 }
 
 func (s *regionScenario) restoreTo(r *region, v raftfsm.View) {

@@ -40,7 +40,7 @@ func regionCommand() *cobra.Command {
 				if a.json {
 					return printJSON(cmd.OutOrStdout(), removed)
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "region %s is removed, and its tokens are revoked in the remaining regions\nerase its servers: if they start again, the region returns, and they still accept those tokens\n", removed.Name)
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "region %s is removed, and its tokens are revoked in the remaining regions\nerase its servers: if they start again, they accept those tokens until they reach another region\n", removed.Name)
 				return err
 			}))
 }

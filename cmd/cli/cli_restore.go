@@ -171,7 +171,7 @@ func (f *restoreFlags) addFeed(backup raftfsm.Backup) (*os.File, error) {
 		return nil, err
 	}
 	if feed.Index > info.Index { // an older one adds nothing
-		if backup, err = backup.WithFeed(feed.Goals, feed.Revoked, slices.Concat(feed.Draining, feed.Cordoned)); err != nil {
+		if backup, err = backup.WithFeed(feed.Goals, feed.Revoked, slices.Concat(feed.Draining, feed.Cordoned), feed.Replaced...); err != nil {
 			return nil, err
 		}
 	}

@@ -128,6 +128,8 @@ type Feed struct {
 	// Cordoned are machines that keep their apps and are no goal's target, sorted. They are not in Draining,
 	// because older agents would stop their apps.
 	Cordoned []string `json:"cordoned,omitempty"`
+	// Replaced are the last replaced hosts, for a restore from an older snapshot.
+	Replaced []starling.ReplacedMachine `json:"replaced,omitempty"`
 	// Machines is how many the region has: they spread what all of them must tell the servers.
 	Machines int `json:"machines,omitempty"`
 }

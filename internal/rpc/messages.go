@@ -43,6 +43,9 @@ type Status struct {
 	LastIndex     uint64 `json:"last_index,omitempty"`
 	// Recoveries is raftfsm.View.Recoveries of the server.
 	Recoveries int `json:"recoveries,omitempty"`
+	// CallerServers and CallerIndex are the addresses and the last log index that the server knows of the caller's region.
+	CallerServers []string `json:"caller_servers,omitempty"`
+	CallerIndex   uint64   `json:"caller_index,omitempty"`
 	// RegionRemoval is the last removal of a region with the name of the caller's.
 	RegionRemoval RegionRemoval `json:"region_removal,omitzero"`
 	// Removed are the IDs of servers that an operator has removed; for the servers of the same region.

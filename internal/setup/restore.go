@@ -120,6 +120,9 @@ func (h *Host) planRestore(ctx context.Context, r Restore, roles []starling.Role
 	if err != nil {
 		return nil, err
 	}
+	if i := slices.IndexFunc(more, func(c starling.RestoreChange) bool { return c.Kind == "server" }); i >= 0 && stillRunning == nil {
+		stillRunning = fmt.Errorf("%w: region %s still has server %s, and %s: stop the region's earlier servers first", starling.ErrConflict, p.Region, more[i].Name, more[i].Detail)
+	}
 	state, changes, err := r.Backup.Refound(time.Now(), "cluster init", newest)
 	if err != nil {
 		return nil, err
@@ -136,6 +139,12 @@ func (h *Host) planRestore(ctx context.Context, r Restore, roles []starling.Role
 				Detail: "it does not answer; if it gets new addresses too, put one into `regions` in " + h.etc(agentFile) + ", and restart this server",
 			})
 		}
+	}
+	for _, name := range state.RemovedRegions() {
+		changes = append(changes, starling.RestoreChange{
+			Effect: starling.RestoreUnknown, Kind: "region", Name: name,
+			Detail: "it was removed; if it has been founded again, put this server's address into `regions` on one of its servers",
+		})
 	}
 	if err := errors.Join(r.Print(slices.Concat(changes, risks)), stillRunning); err != nil { // print the list even if the old servers still run, as in a rehearsal
 		return nil, err

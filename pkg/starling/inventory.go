@@ -10,11 +10,13 @@ type Inventory struct {
 
 // AppSummary is an app's entry in an Inventory.
 type AppSummary struct {
-	Home    string `json:"home"`
-	Epoch   uint64 `json:"epoch"`
-	Stub    bool   `json:"stub,omitempty"`
-	HasGoal bool   `json:"has_goal,omitempty"`
-	Digest  Digest `json:"digest,omitzero"` // of its record versions; only if the other region is its home
+	Home     string      `json:"home"`
+	Epoch    uint64      `json:"epoch"`
+	Revision uint64      `json:"revision"`
+	Identity AppIdentity `json:"identity,omitzero"`
+	Stub     bool        `json:"stub,omitempty"`
+	HasGoal  bool        `json:"has_goal,omitempty"`
+	Digest   Digest      `json:"digest,omitzero"` // of its record versions; only if the other region is its home
 }
 
 // Differences is what a region must change to agree with Region.

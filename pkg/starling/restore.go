@@ -1,5 +1,7 @@
 package starling
 
+import "time"
+
 // MaxRestoreChanges bounds the changes of one kind and effect that a restore lists. One more entry counts the rest.
 const MaxRestoreChanges = 200
 
@@ -20,4 +22,11 @@ type RestoreChange struct {
 	Kind   string        `json:"kind"` // app, release, machine, token and so on
 	Name   string        `json:"name,omitempty"`
 	Detail string        `json:"detail,omitempty"`
+}
+
+// ReplacedMachine is a host whose name another has taken. Its key is refused.
+type ReplacedMachine struct {
+	Name string    `json:"name"`
+	Key  Digest    `json:"key"`
+	At   time.Time `json:"at"`
 }

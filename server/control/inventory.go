@@ -17,10 +17,16 @@ type inventoryScope struct {
 	targets starling.AnyOf // of the wanted release
 	bit     uint8          // stands for them in cells' reports on the goal; 0: none does
 	former  starling.AnyOf // machines that may not have stopped the app yet
+
+	deletedFrom starling.AnyOf // the targets of a deleted app
+	deletedAt   time.Time
 }
 
-func inventoryScopeOf(w wantedRelease) *inventoryScope {
+func inventoryScopeOf(v raftfsm.View, w wantedRelease) *inventoryScope {
 	s := &inventoryScope{goal: w.goal, former: w.goal.FormerTargets()}
+	if deletion, ok := v.Deployment(w.goal.Deployment); ok && w.goal.Deleted {
+		s.deletedFrom, s.deletedAt = lastTargets(v, deletion), deletion.EndedAt
+	}
 	if w.release == nil {
 		return s
 	}
@@ -32,6 +38,19 @@ func inventoryScopeOf(w wantedRelease) *inventoryScope {
 		s.bit = 1 << i
 	}
 	return s
+}
+
+// absenceNoticedWithin is how long a cell may take to notice that a machine is dead.
+const absenceNoticedWithin = 30 * time.Second
+
+// lastTargets returns the targets of the last deployment that ran an app before its deletion, if that is still recorded.
+func lastTargets(v raftfsm.View, deletion *starling.Deployment) starling.AnyOf {
+	for _, d := range v.Deployments(starling.DeploymentFilter{App: deletion.App, Before: deletion.ID, Limit: raftfsm.MaxReleasesPerApp}) {
+		if sel, err := starling.StoredSelector(d.Spec.Deploy.Targets); err == nil && !d.WaveAt.IsZero() && d.Spec.Deploy.Targets != starling.StoppedTargets {
+			return starling.AnyOf{sel}
+		}
+	}
+	return nil
 }
 
 // inventories returns what the region's machines run, by app. Accepted reports cover disjoint sets of machines, and
@@ -46,7 +65,7 @@ func (b *CellBoard) inventories(v raftfsm.View, now time.Time) map[string]*rpc.R
 	}
 	out, unreported := map[string]*rpc.RegionInventory{}, map[string]time.Time{}
 	for _, g := range v.Goals() {
-		s, inv := inventoryScopeOf(wantedOf(v, g)), &rpc.RegionInventory{Generation: g.Generation}
+		s, inv := inventoryScopeOf(v, wantedOf(v, g)), &rpc.RegionInventory{Generation: g.Generation}
 		for i, name := range names {
 			c := b.cells[name]
 			for _, e := range c.accepted {
@@ -172,10 +191,12 @@ func (c *cellState) addAbsent(inv *rpc.RegionInventory, unseen []int, s *invento
 	absent := rpc.RunGroup{RunState: rpc.RunState{Reason: starling.CensusAbsent}}
 	for _, slot := range unseen {
 		m := c.machines[slot]
-		if c.mayRun(m, s.targets) || running.Has(slot) || !idle.Has(slot) && c.mayRun(m, s.former) {
+		since := cmp.Or(c.came[slot], c.unseenAt[slot], termStart)
+		missedDeletion := since.Before(s.deletedAt.Add(absenceNoticedWithin)) && c.mayRun(m, s.deletedFrom)
+		if c.mayRun(m, s.targets) || running.Has(slot) || !idle.Has(slot) && (missedDeletion || c.mayRun(m, s.former)) {
 			absent.Machines++
 			absent.Example = min(cmp.Or(absent.Example, m.Name), m.Name)
-			if since := cmp.Or(c.came[slot], c.unseenAt[slot], termStart); inv.AbsentSince.IsZero() || since.Before(inv.AbsentSince) {
+			if inv.AbsentSince.IsZero() || since.Before(inv.AbsentSince) {
 				inv.AbsentSince = since.UTC()
 			}
 		}

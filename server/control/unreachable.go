@@ -56,17 +56,11 @@ func (c *Deciding) skipAbsentRegions() {
 	resumes := c.Dep.Order == starling.OrderStart || c.Dep.Order == starling.OrderRestart
 	for _, p := range c.Dep.Regions {
 		hook := slices.ContainsFunc(c.Dep.Hooks, func(h starling.HookRun) bool { return h.Region == p.Name && raftfsm.HookDroppable(c.Dep, &h) })
-		skip := c.View.Lost(p.Name) || c.View.RegionRemoved(p.Name) || (resumes || hook) && c.unreachable(p.Name) || resumes && c.preHookFailed(p.Name)
+		skip := c.View.Lost(p.Name) || c.View.RegionRemoved(p.Name) || (resumes || hook) && c.unreachable(p.Name) || resumes && c.View.PreHookFailed(c.Dep.App, p.Name)
 		if skip && p.Name != c.Dep.Home {
 			c.propose(raftfsm.TypeRegionSkip, raftfsm.RegionSkip{ID: c.Dep.ID, Region: p.Name})
 		}
 	}
-}
-
-// preHookFailed reports whether a region cannot switch to the app's newest release.
-func (c *Deciding) preHookFailed(region string) bool {
-	h, ok := c.View.MissedHook(c.Dep.App, region)
-	return ok && !h.Post && h.State == starling.HookFailed
 }
 
 // dropUnreachableHooks abandons the hooks that a rollback would run in unreachable regions. It takes effect only if a

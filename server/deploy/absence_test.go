@@ -2,6 +2,7 @@ package deploy_test
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -95,7 +96,7 @@ func TestStartAfterAStopRunsOnlyAReleasedArtifact(t *testing.T) {
 	})
 }
 
-func TestFailedCatchUpHoldsItsRegionUntilTheNextDeployment(t *testing.T) {
+func TestFailedCatchUpHoldsItsRegionAndIsRetriedByARestart(t *testing.T) {
 	inFarWorld(t, func(t *testing.T, w *servertest.FarWorld) {
 		w.Apply("", starling.Strategy{})
 		addRegionHooks(w)
@@ -104,18 +105,26 @@ func TestFailedCatchUpHoldsItsRegionUntilTheNextDeployment(t *testing.T) {
 		w.Await(rollBack(w).ID, starling.PhaseSucceeded)
 		w.Isolated.Store("")
 		home := w.Server("us")
-		if !home.Replica.WaitView(w.Ctx, time.Minute, func(v raftfsm.View) bool { return len(v.Active()) > 0 }) {
-			t.Fatal("no catch-up has started")
+		abortCatchUp := func() {
+			var id string
+			home.Replica.WaitView(w.Ctx, time.Minute, func(v raftfsm.View) bool {
+				return slices.ContainsFunc(v.Active(), func(d *starling.Deployment) bool { id = d.ID; return d.Order == starling.OrderCatchUp })
+			})
+			if _, err := home.Deploy.Act(w.Ctx, "ann", id, starling.ActionAbort, starling.ActionOptions{}); err != nil {
+				t.Fatal(err)
+			}
 		}
-		if _, err := home.Deploy.Act(w.Ctx, "ann", home.Replica.View().Active()[0].ID, starling.ActionAbort, starling.ActionOptions{}); err != nil {
-			t.Fatal(err)
+		abortCatchUp()
+		restart := order(w, starling.OrderRestart)
+		abortCatchUp()
+		if d := w.Await(restart, starling.PhaseSucceeded); !slices.Equal(d.HeldRegions, []string{"ap"}) || len(d.UnreachableRegions) > 0 {
+			t.Errorf("held %v, unreachable %v", d.HeldRegions, d.UnreachableRegions)
 		}
-		wantUnreachableAP(t, w.Await(order(w, starling.OrderRestart), starling.PhaseSucceeded))
 		time.Sleep(time.Minute)
 		if g, _ := w.Server("ap").Replica.Goal("web"); !g.Holds("ap") {
 			t.Error("ap may switch without its hook")
 		}
-		switchesWithin(w, time.Second, "ap", w.Await(w.Deploy('1'), starling.PhaseSucceeded).Artifact)
+		switchesWithin(w, time.Second, "ap", w.Await(order(w, starling.OrderRestart), starling.PhaseSucceeded).Artifact)
 	})
 }
 

@@ -98,7 +98,7 @@ func (s *Service) signFeed(index uint64, leader string, t *feedContent) (rpc.Edi
 		Index: index, Region: s.replica.Region, Reign: leader, At: s.replica.Now().UTC(),
 		Goals:   slices.Concat([]*starling.Goal{}, t.view.FeedGoals()),
 		Servers: []starling.Node{}, Caches: []starling.Node{},
-		Revoked: NamesOf(t.revoked), Machines: s.replica.View().CountMachines(),
+		Revoked: NamesOf(t.revoked), Replaced: t.view.LastReplaced(), Machines: s.replica.View().CountMachines(),
 	}
 	for _, m := range t.draining {
 		switch {

@@ -20,6 +20,9 @@ func (s *Service) serveStatus(_ context.Context, c *rpcapi.Caller, _ rpc.None) (
 	if s.cfg.Removals != nil && c.Region == s.replica.Region {
 		st.Removed = s.cfg.Removals.Removed()
 	}
+	if c.Region != s.replica.Region {
+		st.CallerServers, st.CallerIndex = s.replica.Router.ServersOf(c.Region, nil), s.replica.View().MirrorIndex(c.Region)
+	}
 	if removal, ok := s.replica.View().RegionRemoval(c.Region); ok {
 		st.RegionRemoval = rpc.RegionRemoval(removal)
 	}

@@ -168,7 +168,8 @@ func keepRevoked(v raftfsm.View, tokens []*starling.Token) []*starling.Token {
 }
 
 func (s *Service) commitMirror(ctx context.Context, t *replica.Term, m starling.Mirror) ([]raftfsm.Result, error) {
-	m.Tokens, m.Apps = keepRevoked(s.replica.View(), m.Tokens), s.replica.View().WithoutStubs(m.Apps)
+	m.Tokens = keepRevoked(s.replica.View(), m.Tokens)
+	s.replica.View().KeepNewerCopies(&m)
 	cmd, err := raftfsm.NewCommand(raftfsm.TypeMirror, t.Now(), t.Actor(), raftfsm.Mirror{Batch: m})
 	if err != nil {
 		return nil, err

@@ -5,7 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
+	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
@@ -63,4 +67,24 @@ func TestMirrorOfARestoredRegionReadmitsNoToken(t *testing.T) {
 			t.Errorf("token %s in the other region: %+v, want revoked %t", id, k, revoked)
 		}
 	}
+}
+
+func TestSecondSetOfServersForALiveRegionIsToldToStop(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := servertest.NewFarWorld(t)
+		time.Sleep(5 * time.Second)
+		introduce := func(region string) (err error) {
+			n := servertest.Node(region, "restored", starling.RoleServer)
+			for i := 0; i < 10 && err == nil; i++ {
+				err = rpc.RouteIntroduce.Send(w.Ctx, servertest.ClientOf(w.Server("us"), n), []string{n.Addr})
+				time.Sleep(3 * time.Second)
+			}
+			return err
+		}
+		testenv.WantError(t, introduce("eu"), starling.ErrConflict, "runs on other servers")
+		w.Isolated.Store("ap")
+		if err := introduce("ap"); err != nil {
+			t.Errorf("a region that has moved is refused: %v", err)
+		}
+	})
 }

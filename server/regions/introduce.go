@@ -33,6 +33,9 @@ func (s *Service) introduce(ctx context.Context, t *replica.Term, region string,
 		query := url.Values{rpc.QueryFloor: {strconv.FormatUint(s.replica.View().RestoredAt(), 10)}}
 		err := rpc.RouteIntroduce.WithQuery(query).Send(call, client, s.replica.OwnServers())
 		cancel()
+		if errors.Is(err, starling.ErrConflict) {
+			s.duplicate.Store(new(starling.Invalidf("region", "according to region %s, this server is a duplicate: uninstall it (%v)", region, err)))
+		}
 		pause := introduceInterval
 		if rpc.Refused(err) || errors.Is(err, starling.ErrNotFound) {
 			s.replica.Logger.Debug("region does not accept introductions", "other", region, "err", err)
@@ -57,14 +60,18 @@ func (s *Service) serveIntroduce(ctx context.Context, c *rpcapi.Caller, servers 
 	addrs := s.replica.Router.ServersOf(c.Region, c.Term.State.Dirs)
 	moved := slices.ContainsFunc(servers, func(addr string) bool { return !slices.Contains(addrs, addr) })
 	switch status, _ := c.Term.State.Dirs.Status(c.Region, c.Term.Now()); {
-	case c.Region == s.replica.Region || isKnown && (status.Seen || !moved):
+	case c.Region == s.replica.Region || isKnown && !moved:
 		return nil
+	case isKnown && status.Seen:
+		return checkDuplicate(c, servers, addrs)
 	case !isKnown && (!s.cfg.Introductions || len(known) >= control.MaxRegions):
 		return fmt.Errorf("%w: add region %s to `regions` in the agent files of region %s", starling.ErrForbidden, c.Region, s.replica.Region)
 	}
 	c.Term.State.Dirs.Forget(c.Region)
 	upsert := raftfsm.RegionUpsert{Region: raftfsm.Region{Name: c.Region, Servers: servers}, Introduced: slices.Contains(s.replica.View().RemovedRegions(), c.Region)}
-	if _, err := s.replica.Propose(ctx, c.String(), raftfsm.TypeRegionUpsert, upsert); err != nil {
+	if _, err := s.replica.Propose(ctx, c.String(), raftfsm.TypeRegionUpsert, upsert); errors.Is(err, starling.ErrConflict) { // which would stop the caller
+		return fmt.Errorf("%w: %v", starling.ErrUnavailable, err)
+	} else if err != nil {
 		return err
 	}
 	s.replica.Logger.Info("a region has joined or moved", "other", c.Region, "servers", servers)

@@ -17,13 +17,16 @@ import (
 
 const removalPoll = 5 * time.Second
 
-// WatchRemoval returns a field error once another region says that this one was removed, and records that in list,
+// WatchRemoval returns a field error once another region says that this one was removed or is a duplicate, and records that in list,
 // which may be nil. Every server asks for itself, because it accepts tokens even without a leader.
 func (s *Service) WatchRemoval(ctx context.Context, list *removal.List) error {
 	for {
 		g, asking := errgroup.WithContext(ctx)
 		for _, region := range s.replica.OtherRegions(s.replica.View()) {
 			g.Go(func() error { return s.checkRemovalAt(asking, region) })
+		}
+		if why := s.duplicate.Load(); why != nil {
+			g.Go(func() error { return *why })
 		}
 		if err := g.Wait(); err != nil {
 			if list != nil {

@@ -1,12 +1,13 @@
 // Package regions copies records between regions, and changes the home region of apps.
 //
 //   - federation.go: pulling from and reporting to other regions. mirror.go: answering them. repair.go: comparing inventories.
-//   - introduce.go, removal.go: new, moved and removed regions. ownremoval.go: learning that this one was removed.
+//   - introduce.go, duplicates.go, removal.go: new, moved, duplicated and removed regions. ownremoval.go: learning that this one was removed.
 //   - takeover.go: the apps of a lost region. moveout.go, movein.go: a planned move of one app.
 package regions
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -38,8 +39,9 @@ type Status interface {
 
 // Service implements httpapi.Regions, which documents those methods.
 type Service struct {
-	replica *replica.Replica
-	cfg     Config
+	replica   *replica.Replica
+	cfg       Config
+	duplicate atomic.Pointer[error] // why this server must stop; see duplicates
 }
 
 // New returns a service.

@@ -1,0 +1,72 @@
+package raftfsm
+
+import (
+	"slices"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// A home that was restored onto new servers may have only a stub of an app, made from a feed, or an earlier app of the
+// same name. Other regions keep their copies of such an app until the home has taken one back.
+
+// recreated reports whether a copy is of a later app than the one that its home has under that name.
+func recreated(home starling.AppSummary, c *starling.App) bool {
+	return home.Home == c.Home && home.Epoch == c.CurrentEpoch() && home.Revision < c.Revision && !home.Stub && !c.Deleted &&
+		!home.Identity.Same(starling.IdentityOf(c))
+}
+
+// completes reports whether a copy has the spec of an app whose home has only a stub.
+func completes(home starling.AppSummary, c *starling.App) bool {
+	return home.Stub && home.Home == c.Home && home.Epoch == c.CurrentEpoch() && !c.Stub && !c.Deleted
+}
+
+// keepsCopy reports whether this region's copy of an app is better than its home's record.
+func (v View) keepsCopy(a *starling.App) bool {
+	known, ok := v.App(a.Name)
+	return ok && (completes(summaryOf(a), known) || recreated(summaryOf(a), known))
+}
+
+// KeepNewerCopies removes from a batch the records that would replace such copies.
+func (v View) KeepNewerCopies(m *starling.Mirror) {
+	earlier := map[string]bool{}
+	m.Apps = slices.DeleteFunc(slices.Clone(m.Apps), func(a *starling.App) bool {
+		keep := a != nil && v.keepsCopy(a)
+		if keep && !a.Stub {
+			earlier[a.Name] = true
+		}
+		return keep
+	})
+	m.Goals = slices.DeleteFunc(slices.Clone(m.Goals), func(g *starling.Goal) bool { return g != nil && (earlier[g.App] || v.hasLaterLineage(g)) })
+	m.Secrets = slices.DeleteFunc(slices.Clone(m.Secrets), func(s *starling.Secret) bool { return s != nil && earlier[s.App] })
+}
+
+// hasLaterLineage recognizes the goal of an earlier app, which may arrive one batch before the app's record.
+func (v View) hasLaterLineage(g *starling.Goal) bool {
+	known, ok := v.Goal(g.App)
+	if !ok || known.Deleted || known.Generation.Epoch != g.Generation.Epoch || g.Lineage.AppID == "" || g.Lineage.AppID == known.Lineage.AppID {
+		return false
+	}
+	return !known.Lineage.Deleted.IsZero() && g.Lineage.Deleted.Compare(known.Lineage.Deleted) <= 0
+}
+
+// completeStub gives a stub the spec of a copy, and the releases and secrets that it lacks. Its goal stays.
+func (t *tx) completeStub(c *starling.AppRecords) {
+	old := get[starling.App](t.reader, tableApps, byID, strKey(c.App.Name))
+	app := c.App
+	app.Revision, app.Upkeep.Move = t.index, old.rec.Upkeep.Move
+	if old.rec.ID != "" && old.rec.ID != app.ID { // the copy is of an earlier app with the name
+		app, c = *old.rec, &starling.AppRecords{}
+		app.Stub = false
+	}
+	put(t, tableApps, old, &row[starling.App]{rec: &app, mod: t.index})
+	newest := t.release(app.Name)
+	for _, rel := range c.Releases {
+		if newest != nil && rel.Generation.Compare(newest.Generation) < 0 && t.releaseOf(app.Name, rel.Deployment) == nil {
+			put(t, tableReleases, nil, &row[starling.Release]{rec: rel, mod: t.index})
+		}
+	}
+	t.pruneReleases(app.Name)
+	each(c.Artifacts, t.region, t.mirrorArtifact)
+	each(c.Secrets, t.region, t.mirrorSecret)
+	t.adoptSecrets(app.Name)
+}
