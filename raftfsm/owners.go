@@ -68,6 +68,14 @@ func (v View) FormerApps(name string) (all []starling.Owner) {
 	return all
 }
 
+// DeletedAt returns when an app with the name was last deleted, or zero if that is not recorded.
+func (v View) DeletedAt(name string) (at time.Time) {
+	if a := get[starling.App](v.reader, tableApps, byID, strKey(name)); a != nil {
+		at = a.rec.DeletedAt
+	}
+	return at
+}
+
 // OwnerAt returns the app that had a name at the given time. It is for records that do not identify their app.
 func (v View) OwnerAt(name string, at time.Time) starling.Owner {
 	if a, ok := v.App(name); ok && at.After(a.DeletedAt) {

@@ -14,7 +14,7 @@ func (r *Reader) Named(name string) rights.App {
 	if spec, ok := r.view.App(name); ok {
 		return r.current(spec)
 	}
-	if former := r.formerApps(name); len(former) > 0 {
+	if former := r.formerApps(name); len(former) > 0 && !former[len(former)-1].At.Before(r.view.DeletedAt(name)) { // a restore may have lost the last one
 		return recorded(former[len(former)-1])
 	}
 	return recorded(starling.Owner{App: starling.Clip(name, 80), Unknown: r.view.HomeOf(name) != ""})
