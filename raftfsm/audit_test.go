@@ -31,7 +31,7 @@ func TestAuditNeedsNothingOfACommand(t *testing.T) {
 		if res := x.apply(&Command{Type: TypeAuditEnable, At: time.Unix(1, 0), Data: []byte("{}")}); res.Err != nil {
 			t.Fatal(res.Err)
 		}
-		x.undo = []change{{name, &row[novel]{rec: &before}, &row[novel]{rec: &after}}}
+		x.undo = []change{{table: name, before: &row[novel]{rec: &before}, now: &row[novel]{rec: &after}}}
 		x.audit(&Command{Type: "novel.set", By: &starling.AuditCaller{Person: "ann"}}, &Result{})
 		e := get[starling.AuditEntry](x.reader, tableAuditWaiting, byID, nil).rec
 		if got, err := json.Marshal(e.Changes); e.Changes == nil {

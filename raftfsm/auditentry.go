@@ -55,7 +55,7 @@ func (t *tx) audit(c *Command, res *Result) {
 	for _, u := range t.undo {
 		event, _ := u.now.(*row[starling.Event])
 		switch {
-		case !auditedTable(u.table), u.table == tableEvents && event == nil:
+		case !auditedTable(u.table), u.unaudited, u.table == tableEvents && event == nil:
 		case len(e.Changes)+len(e.Events) >= maxAuditChanges:
 			e.Omitted++
 		case event != nil:
@@ -190,6 +190,7 @@ func auditFields(v reflect.Value, out fields) fields {
 		case name == "evicted" || name == "dollar_escapes": // these can arrive without a level, and older servers must compute the same entry
 		case name == "unreachable_regions" || f.Type == reflect.TypeFor[*starling.RollbackSummary](): // likewise; the summary arrives in mirrors
 		case name == "passed_waves" || name == "skipped_hooks": // these arrive in mirrors at any level too
+		case f.Tag.Get("audit") == "-": // a field that needs no level
 		case f.Anonymous && name == "" && value.Kind() == reflect.Struct:
 			auditFields(value, out)
 		default:

@@ -63,7 +63,7 @@ func claimBytes(o starling.Owner) int {
 }
 
 // claim adds claims to an artifact, if this region has its record. With announce, a change is sent to other regions,
-// even if the record is a copy.
+// even if the record is a copy. That needs LevelConvergence.
 func (t *tx) claim(d starling.Digest, more starling.Claims, announce bool) {
 	old := get[starling.Artifact](t.reader, tableArtifacts, byID, digKey(d))
 	if old == nil {
@@ -75,10 +75,12 @@ func (t *tx) claim(d starling.Digest, more starling.Claims, announce bool) {
 	}
 	a, now := *old.rec, *old
 	a.Claims, now.rec = &merged, &a
-	if announce {
+	if announce && t.meta.Level >= LevelConvergence {
 		now.mod = t.index
 	}
-	put(t, tableArtifacts, old, &now)
+	if put(t, tableArtifacts, old, &now); t.err == nil {
+		t.undo[len(t.undo)-1].unaudited = true
+	}
 }
 
 // newClaims returns the claims that a push or a build makes: for its app or, without one, for the caller in by.
@@ -134,4 +136,20 @@ func (v View) awaitedByAnother(app string, a *starling.Artifact) bool {
 		rel := v.release(o.App)
 		return o.App != app && exists && starling.IdentityOf(other).Same(o.Identity) && (rel == nil || !o.At.Before(rel.At))
 	})
+}
+
+// ClaimMatters reports whether other regions must learn that an app, which may be "", pushes or deploys an artifact:
+// it would be a new owner, and a private app or a quota depends on that.
+func (v View) ClaimMatters(app string, d starling.Digest) bool {
+	private := slices.ContainsFunc(v.Rules().Rules, func(r starling.Rule) bool { return r.Private })
+	artifact, known := v.Artifact(d)
+	a, named := v.App(app)
+	switch {
+	case !known:
+		return private && !named
+	case named && slices.ContainsFunc(v.OwnersOf(d), starling.OwnerOf(a, v.Clock()).Same):
+		return false
+	}
+	first, ok := v.App(artifact.App)
+	return private || ok && first.Upkeep.Quota != starling.Quota{}
 }

@@ -34,6 +34,10 @@
 //   - mirror.go: copies of what is homed in other regions. takeover.go, fence.go, votes.go: how a
 //     home moves, for the new one, the others and those who vote; takeover_model_test.go tries
 //     all that can happen.
+//   - skip.go, missedhooks.go, catchup.go: going on without a region, and the hooks that it runs on return.
+//     baseline.go: the release for machines that have missed it.
+//   - inventory.go, repair.go, newercopies.go: finding and repairing differences between regions.
+//   - claims.go, owners.go: the apps that artifacts and other records belong to.
 //   - audit.go: the audit trail. auditentry.go: what a command leaves in it. auditblock.go: its chains, and their retention.
 //   - history.go, keys.go: the archive of ended deployments and their idempotency keys.
 //   - quotas.go, discards.go: what is kept of an app, and what was deleted. move.go: one app gets another home.

@@ -72,7 +72,7 @@ const (
 	// DeploySpec.RecordedDefaults needs no level, so that recording it does not prevent a downgrade. No transition depends
 	// on it, and if an older server drops it, the next leader records it again.
 	LevelDefaults = 6
-	// LevelConvergence covers skipped regions, their missed hooks, repairs between regions, and stops that preempt.
+	// LevelConvergence covers skipped regions, their missed hooks, repairs between regions, shared artifacts, and stops that preempt.
 	LevelConvergence = 6
 	// LevelRegionRemoval covers removing a region.
 	LevelRegionRemoval = 6

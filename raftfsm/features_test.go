@@ -82,7 +82,7 @@ var emptyPayloads = map[Type]any{
 	TypeHookBegin:         HookBegin{},
 	TypeHookLease:         HookLease{},
 	TypeHookRequeue:       HookRequeue{},
-	TypeRegionAbsent:      RegionAbsent{},
+	TypeConvergenceEnable: ConvergenceEnable{},
 	TypeRegionSkip:        RegionSkip{},
 	TypeCatchUpBegin:      CatchUpBegin{},
 	TypeCatchUpEnd:        CatchUpEnd{},

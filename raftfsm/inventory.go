@@ -36,7 +36,9 @@ func versionDigest(a *starling.AppRecords) starling.Digest {
 	b := newKey().uint(a.App.CurrentEpoch()).uint(a.App.Revision)
 	var specs []*starling.DeploySpec
 	if g := a.Goal; g != nil {
-		b, specs = b.uint(g.Generation.Epoch).uint(g.Generation.Sequence).uint(g.Revision), append(specs, &g.Deploy)
+		if b = b.uint(g.Generation.Epoch).uint(g.Generation.Sequence).uint(g.Revision); !g.Artifact.IsZero() {
+			specs = append(specs, &g.Deploy)
+		}
 	}
 	for _, rel := range a.Releases {
 		b, specs = b.str(rel.Deployment).uint(uint64(len(rel.MissedHooks))), append(specs, &rel.Deploy)

@@ -149,6 +149,7 @@ func (t *tx) recoverApp(c *starling.AppRecords) {
 		}
 	}
 	t.replaceCopy(c)
+	t.dropUnfinished(c.App.Name)
 	t.adoptApp(&starling.Takeover{From: c.App.CurrentLine(), Epoch: c.App.CurrentEpoch()}, get[starling.App](t.reader, tableApps, byID, name), nil)
 	g := get[starling.Goal](t.reader, tableGoals, byID, name)
 	unfinished := &starling.Deployment{ID: g.rec.Deployment, App: c.App.Name, Generation: g.rec.Generation, Spec: c.App}

@@ -192,16 +192,22 @@ func (t *tx) copyApp(from View, name string) {
 	replaceRows[starling.Goal](t, from, tableGoals, strKey(name))
 	replaceRows[starling.Release](t, from, tableReleases, strKey(name))
 	replaceRows[starling.Secret](t, from, tableSecrets, strKey(name))
-	for _, d := range collect(scan[starling.Deployment](t.reader, tableDeployments, byApp, strKey(name))) {
-		if !d.rec.Phase.Terminal() && from.deployment(d.rec.ID) == nil {
-			drop(t, tableDeployments, d)
-			t.countDeployment(d, -1)
-		}
-	}
+	t.dropUnfinished(name)
 	for d := range scan[starling.Deployment](from.reader, tableDeployments, byApp, strKey(name)) {
 		t.step()
 		t.putDeployment(t.deployment(d.rec.ID), d.rec)
 	}
+}
+
+// dropUnfinished drops an app's unfinished deployments, which are outdated copies from a backup.
+func (t *tx) dropUnfinished(app string) {
+	for _, d := range collect(scan[starling.Deployment](t.reader, tableDeployments, byApp, strKey(app))) {
+		if !d.rec.Phase.Terminal() {
+			drop(t, tableDeployments, d)
+			t.countDeployment(d, -1)
+		}
+	}
+	t.relane(app)
 }
 
 // replaceRows replaces the rows whose ID has a prefix by those of another state.

@@ -9,14 +9,15 @@ import (
 
 // The commands that let deployments continue without a region.
 const (
-	TypeRegionAbsent Type = "region.absent"
-	TypeRegionSkip   Type = "deployment.skip_region"
+	TypeConvergenceEnable Type = "convergence.enable"
+	TypeRegionSkip        Type = "deployment.skip_region"
 )
 
-// RegionAbsent only raises the level to LevelConvergence, from which deployments record the regions that were taken over.
-type RegionAbsent struct{}
+// ConvergenceEnable only raises the level to LevelConvergence, from which deployments record the regions that were
+// taken over, and changes of artifacts' claims are sent to other regions.
+type ConvergenceEnable struct{}
 
-func (*tx) regionAbsent(*RegionAbsent) (Result, error) { return Result{}, nil }
+func (*tx) convergenceEnable(*ConvergenceEnable) (Result, error) { return Result{}, nil }
 
 // RegionSkip stops a deployment from waiting for a region. Its machines stay held if a pre hook has not run there. Result: Deployment.
 type RegionSkip struct {

@@ -79,7 +79,8 @@ type tx struct {
 // change is what undoing one write takes.
 type change struct {
 	table       string
-	before, now any // nil: there was, is, none
+	before, now any  // nil: there was, is, none
+	unaudited   bool // older servers do not make this write, and must compute the same audit entry
 }
 
 func begin(db *database, region string, lim limits, index uint64) *tx {

@@ -13,9 +13,9 @@ import (
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
 
-	releases "github.com/starlingdeploy/starling/packaging/released"
-
 	"github.com/starlingdeploy/starling/internal/testenv"
+	releases "github.com/starlingdeploy/starling/packaging/released"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // previous is the state machine of the version before, as a process.
@@ -90,6 +90,25 @@ func spoken(t failer, log [][]byte, level int) [][]byte {
 	return log
 }
 
+// audited returns a log whose commands all enter the audit trail, which servers of both versions must compute alike.
+func audited(t failer, log [][]byte) (out [][]byte) {
+	for _, data := range log {
+		e, err := DecodeEntry(data)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if out == nil {
+			enable := Command{Type: TypeAuditEnable, At: e.Commands[0].At, Data: []byte(`{}`)}
+			e.Commands = slices.Insert(e.Commands, 0, enable.Stamped())
+		}
+		for i := range e.Commands {
+			e.Commands[i].By = &starling.AuditCaller{}
+		}
+		out = append(out, entryOf(t, e.Commands...))
+	}
+	return out
+}
+
 // compare plays a log here and there, and again with a snapshot of the other side half
 // way: what the version before reads in a snapshot of ours is what it has come to itself.
 func (p *previous) compare(t failer, region string, log [][]byte) {
@@ -144,6 +163,9 @@ func comesToTheSameState(t *testing.T, r releases.Release) {
 		s.play(string(b))
 		for region, log := range s.log {
 			p.compare(t, region, spoken(t, log, r.Level))
+			if r.Level >= LevelAccess {
+				p.compare(t, region, audited(t, spoken(t, log, r.Level)))
+			}
 		}
 	}
 	rapid.Check(t, func(rt *rapid.T) {

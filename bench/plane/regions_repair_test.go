@@ -121,3 +121,12 @@ func TestStatusCountsADeletedAppOnADeadSpeaker(t *testing.T) {
 	atHome((*regionScenario).delete)(s, "web")
 	s.requireNoFault()
 }
+
+// Each of these seeds has found a fault that the first thousand did not.
+func TestRareSchedulesOfRegions(t *testing.T) {
+	for _, seed := range []uint64{2077, 4261, 4829} {
+		s := newRegionScenario(t, seed)
+		s.run(regionActions, map[string]int{})
+		s.requireNoFault()
+	}
+}

@@ -279,7 +279,7 @@ func (s *regionScenario) takeOver(name string) bool {
 	}
 	to := s.reachable()
 	s.logf("  by %s", to.name)
-	s.command(to, raftfsm.TypeRegionAbsent, raftfsm.RegionAbsent{})
+	s.command(to, raftfsm.TypeConvergenceEnable, raftfsm.ConvergenceEnable{})
 	s.command(to, raftfsm.TypeTakeover, raftfsm.Takeover{From: s.away.name, Epoch: to.fsm.View().NextEpoch(s.away.name)})
 	for name, a := range s.apps {
 		if a.home == s.away.name {

@@ -38,11 +38,11 @@ type App struct {
 	Line     string `json:"line,omitempty"`  // region among whose apps it counts when regions vote; empty: Home
 	Revision uint64 `json:"revision"`        // Raft index of the last change, in the home
 	// ID is assigned by the server that creates the app, and is never used again. Apps of earlier releases have none.
-	ID string `json:"id,omitempty"`
+	ID string `json:"id,omitempty" audit:"-"`
 	// Displaced is a region whose app of the same name this one has replaced. Applying the app clears it.
-	Displaced string `json:"displaced,omitempty"`
+	Displaced string `json:"displaced,omitempty" audit:"-"`
 	// Stub says that a restore made the spec from a machine's goal, so it has no source or labels. Applying the app clears it.
-	Stub bool `json:"stub,omitempty"`
+	Stub bool `json:"stub,omitempty" audit:"-"`
 	// DeletedAt is when the app before it that had its name was deleted: what is older is not this one's. Deleted marks
 	// the record that servers keep of one that was, without its spec.
 	DeletedAt time.Time  `json:"deleted_at,omitzero"`

@@ -124,7 +124,7 @@ type Deployment struct {
 	// SkippedRegions are targeted but not awaited, because they were taken over or unreachable. They catch up when they return.
 	SkippedRegions []string `json:"skipped_regions,omitempty"`
 	// HeldRegions are the skipped regions that do not follow, because a pre hook that they had missed has failed.
-	HeldRegions []string `json:"held_regions,omitempty"`
+	HeldRegions []string `json:"held_regions,omitempty" audit:"-"`
 	// UnreachableRegions were not answering when it ended, or are not now. They get the app's goal when they return.
 	UnreachableRegions []string `json:"unreachable_regions,omitempty"`
 	// Hooks are those that workers run once, since they are due: before the machines from
@@ -302,5 +302,5 @@ type Artifact struct {
 	Sandboxed bool      `json:"sandboxed"`
 	Built     *Built    `json:"built,omitempty"` // by the first build that gave it; nil: pushed
 
-	Claims *Claims `json:"claims,omitempty" hidden:"true"` // for servers only
+	Claims *Claims `json:"claims,omitempty" audit:"-" hidden:"true"` // for servers only
 }

@@ -95,9 +95,9 @@ type Goal struct {
 	Former []string `json:"former,omitempty"`
 
 	// Lineage lets a machine detect that it has missed a deletion.
-	Lineage Lineage `json:"lineage,omitzero"`
+	Lineage Lineage `json:"lineage,omitzero" audit:"-"`
 	// FollowsRelease says that machines run the app's newest release, if any, until this goal selects them.
-	FollowsRelease bool `json:"follows_release,omitempty"`
+	FollowsRelease bool `json:"follows_release,omitempty" audit:"-"`
 	// Baseline is that release as a goal, for machines that have missed it. Servers add it to the feed, and never store it.
 	Baseline *Goal `json:"baseline,omitempty"`
 }

@@ -88,7 +88,7 @@ func ConditionOf(v raftfsm.View, a *starling.AppStatus, allHeard bool) starling.
 		return starling.ConditionUnknown
 	case machines == 0:
 		return starling.ConditionDown
-	case switching && recorded && d.Phase == starling.PhaseFailed:
+	case switching && recorded && d.Phase == starling.PhaseFailed && (!released || rel.Deployment != d.ID): // a restore may fail one that has succeeded
 		return starling.ConditionMixed
 	case switching && (underWay || healthy < machines), mustSwitch(a.Census):
 		return starling.ConditionUpdating

@@ -116,6 +116,9 @@ func (s *Service) Submit(ctx context.Context, actor string, sub starling.Submiss
 			_, ok := v.Artifact(sub.Artifact)
 			return ok
 		})
+		if err := s.replica.PrepareClaim(ctx, actor, sub.App, sub.Artifact); err != nil {
+			return nil, false, err
+		}
 	}
 	warnings, err := s.checkTargets(ctx, &sub)
 	if err != nil {

@@ -57,7 +57,9 @@ func (s *Service) deployPush(ctx context.Context, actor string, req rpc.PushRequ
 	}
 	// One push has one key for all apps that it deploys.
 	sub := raftfsm.Submit{App: req.App, SHA: req.SHA, IdempotencyKey: key}
-	sub.From = starling.Origin{Pusher: req.Pusher, PusherEmail: req.PusherEmail} // a later environment may exclude the pusher
+	if v.Level() >= raftfsm.LevelTeams { // which exclude_pusher in any environment has raised; older servers would drop these fields
+		sub.From = starling.Origin{Pusher: req.Pusher, PusherEmail: req.PusherEmail}
+	}
 	d, isNew, err := s.cfg.Deploy.Enqueue(ctx, actor, sub)
 	if err != nil {
 		return out, err

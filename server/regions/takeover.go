@@ -15,7 +15,6 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
-	"github.com/starlingdeploy/starling/server/raftnode"
 	"github.com/starlingdeploy/starling/server/replica"
 	"github.com/starlingdeploy/starling/server/rpcapi"
 )
@@ -162,8 +161,8 @@ func (s *Service) ask(ctx context.Context, t *replica.Term, vote raftfsm.Vote, d
 // takeOver begins a takeover and waits until all apps have moved; the decide loop of this
 // leader or the next carries it on.
 func (s *Service) takeOver(ctx context.Context, t *replica.Term, actor string, p raftfsm.Takeover) error {
-	if v := s.replica.View(); v.Level() < raftfsm.LevelConvergence && p.From != s.replica.Region && slices.Contains(v.KnownRegions(), p.From) {
-		if _, err := s.replica.Propose(ctx, actor, raftfsm.TypeRegionAbsent, raftfsm.RegionAbsent{}); err != nil && !errors.Is(err, raftnode.ErrServerTooOld) {
+	if p.From != s.replica.Region && slices.Contains(s.replica.View().KnownRegions(), p.From) {
+		if err := s.replica.EnableConvergence(ctx, actor); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/raftnode"
 	"github.com/starlingdeploy/starling/server/route"
 )
 
@@ -54,4 +55,23 @@ func (r *Replica) CheckBlockSupport(ctx context.Context, app, block string) erro
 		}
 	}
 	return nil
+}
+
+// EnableConvergence raises the level to raftfsm.LevelConvergence, if there are other regions and no server is too old.
+func (r *Replica) EnableConvergence(ctx context.Context, actor string) error {
+	if v := r.View(); v.Level() >= raftfsm.LevelConvergence || len(r.OtherRegions(v)) == 0 {
+		return nil
+	}
+	if _, err := r.Propose(ctx, actor, raftfsm.TypeConvergenceEnable, raftfsm.ConvergenceEnable{}); !errors.Is(err, raftnode.ErrServerTooOld) {
+		return err
+	}
+	return nil
+}
+
+// PrepareClaim lets other regions learn that an app is about to push or deploy an artifact, where that matters.
+func (r *Replica) PrepareClaim(ctx context.Context, actor, app string, artifact starling.Digest) error {
+	if !r.View().ClaimMatters(app, artifact) {
+		return nil
+	}
+	return r.EnableConvergence(ctx, actor)
 }

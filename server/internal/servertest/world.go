@@ -311,7 +311,7 @@ func (w *World) CacheActor() func(context.Context, starling.Node, *rpc.Client) e
 func (w *World) MachineActor() func(context.Context, starling.Node, *rpc.Client) error {
 	s := &Speaker{W: w, alone: true}
 	s.Stand = func(machine string, g *starling.Goal) starling.MachineReport {
-		r := starling.MachineReport{State: starling.MachineFetching, Leaving: g.Stopped()}
+		r := starling.MachineReport{State: starling.MachineFetching, Leaving: g.Stopped() && g.FormerTargets().Matches(&s.Node)}
 		if g.Stage.AtLeast(starling.StageFetch) && !w.Hold.Load() {
 			r.State, r.Bytes = starling.MachineStaged, starling.Bytes{CacheOut: 10, Peer: 90}
 		}
