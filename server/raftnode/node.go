@@ -150,7 +150,7 @@ func (n *Node) newRaft(log *hlog) (r *raft.Raft, err error) {
 	go func() {
 		defer close(done)
 		r, err = raft.NewRaft(n.raftConfig(log), n.fsm, n.stores.logs, n.stores.stable, n.stores.snaps,
-			timedTransport{&electoral{n.transport, n.mayLead}, n.took.heartbeat})
+			timedTransport{&electoral{verifiedTransport{n.transport}, n.mayLead}, n.took.heartbeat})
 	}()
 	<-done
 	if failure := n.stores.disk.failure(); r == nil && failure != nil {
