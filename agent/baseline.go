@@ -71,6 +71,15 @@ func (p *app) switchToBaseline() {
 	p.startActivation(b)
 }
 
+// baselineMustFinish reports whether the current operation applies the baseline and must not be interrupted. A goal that
+// is due waits only if its failure would bring back the release that the baseline replaces.
+func (p *app) baselineMustFinish() bool {
+	if p.op.goal.Generation != p.baseline.tried || p.rec.Goal.Priority == starling.MaxPriority || p.rec.Drained {
+		return false
+	}
+	return p.rec.Running != nil || !p.due()
+}
+
 // failDownload gives up the goal or the baseline whose artifact cannot be downloaded.
 func (p *app) failDownload(artifact starling.Digest, err error) {
 	if b := p.baseline.goal; b != nil && artifact == b.Artifact {

@@ -53,3 +53,15 @@ func TestFailingGoalFallsBackToTheBaseline(t *testing.T) {
 		t.Error("the machine has gone back to v1")
 	}
 }
+
+func TestDueGoalInterruptsTheBaselineOfAMachineThatRunsNothing(t *testing.T) {
+	r, m := sharing(t)
+	started := filepath.Join(t.TempDir(), "started")
+	g := waitingAfter(t, r.push(versionFiles("v2", "ok")), r.push(versionFiles("v3", "ok")))
+	g.Baseline.Deploy.Hooks.Pre = []string{"sh", "-c", "touch " + started + "; sleep 1000"}
+	r.leader.setGoal(g)
+	testenv.Eventually(t, time.Minute, func() error { _, err := os.Stat(started); return err })
+	g.Stage, g.Cutoff, g.Revision, g.Baseline = starling.StageActivate, starling.CutoffAll, 9, nil
+	r.leader.setGoal(g)
+	m.await(3, starling.MachineHealthy)
+}

@@ -11,10 +11,9 @@ import (
 // rollbackGrace is how long an operation may go on draining or waiting once a rollback or revert is due.
 const rollbackGrace = time.Second
 
-// interrupt ends the operation for an older goal, unless it is a revert that must finish.
+// interrupt ends the operation for an older goal, unless it is a revert or a baseline that must finish.
 func (p *app) interrupt() {
-	// A baseline finishes too, or a failing goal would bring back the release that the baseline replaces.
-	if p.revertApplies(p.op.goal) || p.op.goal.Generation == p.baseline.tried && p.rec.Goal.Priority < starling.MaxPriority && !p.rec.Drained {
+	if p.revertApplies(p.op.goal) || p.baselineMustFinish() {
 		return
 	}
 	p.op.cancel(errSuperseded)
