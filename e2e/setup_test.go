@@ -254,6 +254,10 @@ func TestManualSelfUpgrade(t *testing.T) {
 
 	// Paused, it restarts nobody. A host that is killed during its trial goes on afterwards.
 	id := strings.TrimSpace(m.run(command, with(good+" --detach")...))
+	testenv.Until(t, time.Minute, "the upgrade has left the queue", func() bool { // paused there, it would distribute nothing
+		d, err := api.Deployment(t.Context(), id)
+		return err == nil && d.Phase != starling.PhaseQueued
+	})
 	mustCLI(t, "pause", id)
 	s.passes("3/3", func() (string, string, int) { return cli(t, "why", id) }) // all machines have the binary
 	if n := s.upgraded(good); n != 0 {

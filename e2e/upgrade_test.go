@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/packaging/released"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -46,12 +47,25 @@ type traffic struct {
 // maxTraffic bounds the deployments of a test.
 const maxTraffic = 400
 
+// maxBacklog bounds the unfinished ones. A deadline includes the time in the queue, so submissions must not outpace rollouts.
+const maxBacklog = 9
+
 func (c *cluster) submitAll(apps []string, shas []string) *traffic {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	tr := &traffic{stop: cancel, acked: map[string]string{}}
 	servers := c.w.WithRole(starling.RoleServer)
+	var apis []*client.Client
+	for _, p := range servers {
+		apis = append(apis, c.client(p))
+	}
 	tr.done.Go(func() {
 		for i := 0; i < maxTraffic && ctx.Err() == nil; i++ {
+			tr.mu.Lock()
+			earlier := tr.acked[fmt.Sprintf("key-%03d", i-maxBacklog)]
+			tr.mu.Unlock()
+			if earlier != "" {
+				awaitEnd(ctx, apis, earlier)
+			}
 			sub := starling.Submission{App: apps[i%len(apps)], SHA: shas[i%len(shas)], IdempotencyKey: fmt.Sprintf("key-%03d", i)}
 			id, err := submitUntilAcked(ctx, servers[i%len(servers):], sub)
 			tr.mu.Lock()
@@ -61,13 +75,21 @@ func (c *cluster) submitAll(apps []string, shas []string) *traffic {
 				tr.err = err
 			}
 			tr.mu.Unlock()
-			select {
-			case <-time.After(max(150*time.Millisecond, time.Duration(i)*10*time.Millisecond)): // ever slower, so that it lasts on a busy computer
-			case <-ctx.Done():
-			}
 		}
 	})
 	return tr
+}
+
+// awaitEnd polls the servers in turn, since any may be restarting, until a deployment has ended or ctx has.
+func awaitEnd(ctx context.Context, apis []*client.Client, id string) {
+	for try := 0; retry.Sleep(ctx, 150*time.Millisecond) == nil; try++ {
+		one, cancel := context.WithTimeout(ctx, 5*time.Second)
+		d, err := apis[try%len(apis)].Deployment(one, id)
+		cancel()
+		if err == nil && d.Phase.Terminal() {
+			return
+		}
+	}
 }
 
 // submitUntilAcked tries again, as a user would, while servers are away.
