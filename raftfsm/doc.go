@@ -43,6 +43,7 @@
 //   - quotas.go, discards.go: what is kept of an app, and what was deleted. move.go: one app gets another home.
 //   - restore.go: the state with which a restored region goes on. restoremerge.go, restorefeed.go: what it keeps
 //     of the present. restorechanges.go: the list of its effects. lostenrolment.go: machines that it missed.
+//     undone.go: the settings of the deployments that it removed.
 //
 // What a command does to the state reads as a story in testdata/*.txt.
 package raftfsm

@@ -121,7 +121,7 @@ func (v View) Differences(region string, inv *starling.Inventory) (starling.Diff
 			break
 		}
 	}
-	out.Takeovers = slices.DeleteFunc(v.Takeovers(), func(tk *starling.Takeover) bool { return tk.To != region || !v.lost(tk.From) })
+	out.Takeovers = slices.DeleteFunc(v.Takeovers(), func(tk *starling.Takeover) bool { return tk.To != region })
 	out.Tokens = slices.DeleteFunc(slices.Clone(inv.Tokens), func(id string) bool { _, ok := v.Token(id); return ok })
 	out.Deployments = v.unknownDeployments(inv.Deployments)
 	return out, nil

@@ -119,6 +119,7 @@ func (t *tx) repair(p *starling.Differences) (Result, error) {
 	}
 	for _, id := range d.Deployments {
 		if r := t.deployment(id); r != nil && r.rec.Home == d.Region && r.rec.Phase.Terminal() {
+			t.rememberUndone(r.rec)
 			drop(t, tableDeployments, r)
 			t.countDeployment(r, -1)
 		}

@@ -94,6 +94,8 @@ func (v View) Restore(b Backup, at time.Time, actor string) (View, []starling.Re
 		}
 		t.keepCopies(v, diff.inPlace)
 		diff.keptApps = t.keepApps(v)
+		t.undoFirstGoals(v)
+		t.rememberUndoneOf(v)
 		t.meta.Feed = feedChanges{}
 	})
 	if err != nil {

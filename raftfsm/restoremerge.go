@@ -165,6 +165,20 @@ func (t *tx) keepApps(live View) map[string]bool {
 	return kept
 }
 
+// undoFirstGoals gives an empty goal to the apps that were first deployed after the backup, and are stopped now. Without
+// a goal they would count as lost, and another region's copy would replace the restored spec and secrets.
+func (t *tx) undoFirstGoals(live View) {
+	for _, a := range own[starling.App](t, tableApps) {
+		name := a.rec.Name
+		now, _ := live.Goal(name)
+		if activatedStop(now) && !now.Deleted && get[starling.Goal](t.reader, tableGoals, byID, strKey(name)) == nil {
+			g := t.emptyGoal(name, now.Generation.Next())
+			g.Lineage = now.Lineage
+			put(t, tableGoals, nil, &row[starling.Goal]{rec: g, mod: t.step()})
+		}
+	}
+}
+
 // succeeds reports whether an app has changed its home since a backup, or was created after the backup's was deleted.
 func succeeds(now, then *starling.App) bool {
 	recreated := now.DeletedAt.After(then.DeletedAt) && (!now.Deleted || now.ID != then.ID)

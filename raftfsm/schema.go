@@ -86,6 +86,8 @@ type meta struct {
 	Gap period `json:"gap,omitzero"`
 	// Removed lists machines that no receipt or restore may bring back, oldest first. It is replaced, never changed in place.
 	Removed []removal `json:"removed,omitempty"`
+	// Undone lists deployments that restores have removed, oldest first. It is replaced, never changed in place. Only status uses it.
+	Undone []undone `json:"undone,omitempty"`
 	// Feed is set only in a backup, between WithFeed and its restore.
 	Feed feedChanges `json:"feed,omitzero"`
 	// Buried is the highest sequence of deleted apps of which nothing is kept: machines may remember it. Their epochs are not kept: a

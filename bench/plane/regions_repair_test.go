@@ -124,7 +124,7 @@ func TestStatusCountsADeletedAppOnADeadSpeaker(t *testing.T) {
 
 // Each of these seeds has found a fault that the first thousand did not.
 func TestRareSchedulesOfRegions(t *testing.T) {
-	for _, seed := range []uint64{2077, 4261, 4829} {
+	for _, seed := range []uint64{2077, 4261, 4829, 12669, 13893, 18638, 19551} {
 		s := newRegionScenario(t, seed)
 		s.run(regionActions, map[string]int{})
 		s.requireNoFault()

@@ -21,6 +21,8 @@ type RegionInventory struct {
 	Groups          []RunGroup          `json:"groups,omitempty"`
 	AbsentSince     time.Time           `json:"absent_since,omitzero"`     // of the machine that has been absent longest
 	UnreportedSince time.Time           `json:"unreported_since,omitzero"` // since when the release of some live machine is unknown
+	// UndoneLike maps deployments of Groups that a restore has removed to the wanted one, if their settings are equal.
+	UndoneLike map[string]string `json:"undone_like,omitempty"`
 }
 
 // Total counts the machines that should run the app, or may do so.

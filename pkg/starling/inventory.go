@@ -23,7 +23,7 @@ type AppSummary struct {
 type Differences struct {
 	Region      string       `json:"region"`
 	Apps        []AppRecords `json:"apps,omitempty"`
-	Takeovers   []*Takeover  `json:"takeovers,omitempty"`   // by the asking region, of regions that have not returned
+	Takeovers   []*Takeover  `json:"takeovers,omitempty"`   // by the asking region, which must not use their epochs again
 	Tokens      []string     `json:"tokens,omitempty"`      // that Region does not have
 	Deployments []string     `json:"deployments,omitempty"` // that Region does not have
 }

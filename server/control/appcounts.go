@@ -28,6 +28,9 @@ func (r *LeaderState) AppCounts(v raftfsm.View, now time.Time) (map[string]rpc.A
 			}
 			continue
 		}
+		if err := wantedOf(v, g).matchUndone(v, inv); err != nil {
+			return nil, err
+		}
 		fleet := r.Cells.Count(g.In(r.Conf.Region), now)
 		c := &fleet.Counts
 		n := starling.AppRegion{Name: r.Conf.Region, Machines: c.Target, Healthy: c.Healthy, Absent: c.Absent, ProxyErrors: fleet.ProxyErrors}

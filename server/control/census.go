@@ -131,7 +131,7 @@ func (w wantedRelease) classify(v raftfsm.View, r *starling.RegionCensus, inv *r
 			out.Since = inv.AbsentSince
 		}
 		r.Unknown, r.Unknowns = r.Unknown+g.Machines, addGroup(r.Unknowns, out)
-	case targeted && !w.release.Deploy.ExcludesRegion(r.Name) && w.matches(v, &g.RunState):
+	case targeted && !w.release.Deploy.ExcludesRegion(r.Name) && w.matches(v, inv, &g.RunState):
 		if r.Wanted += g.Machines; g.Ailing {
 			r.Unhealthy += g.Machines
 		}

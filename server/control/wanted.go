@@ -27,7 +27,7 @@ func wantedOf(v raftfsm.View, g *starling.Goal) wantedRelease {
 }
 
 // matches reports whether machines run the wanted release: its deployment, or one with the same artifact, settings and secrets.
-func (w wantedRelease) matches(v raftfsm.View, s *rpc.RunState) bool {
+func (w wantedRelease) matches(v raftfsm.View, inv *rpc.RegionInventory, s *rpc.RunState) bool {
 	switch {
 	case w.release == nil || s.Artifact != w.release.Artifact:
 		return false
@@ -35,9 +35,11 @@ func (w wantedRelease) matches(v raftfsm.View, s *rpc.RunState) bool {
 		return true
 	case w.goal.Anew == w.release.Deployment: // it has yet to restart
 		return false
+	case inv.UndoneLike[s.Deployment] != "" && inv.UndoneLike[s.Deployment] == w.release.Deployment:
+		return true
 	}
 	if spec, ok := specOfDeployment(v, w.goal.App, s.Deployment); ok {
-		return reflect.DeepEqual(runSettings(spec), runSettings(w.release.Deploy))
+		return reflect.DeepEqual(raftfsm.RunSettings(spec), raftfsm.RunSettings(w.release.Deploy))
 	}
 	return s.Restart.Compare(w.release.Generation) > 0 // a restart repeats the newest release, and records none
 }
@@ -55,10 +57,28 @@ func specOfDeployment(v raftfsm.View, app, id string) (starling.DeploySpec, bool
 	return starling.DeploySpec{}, false
 }
 
-// runSettings clears the fields that only govern how a release is rolled out.
-func runSettings(d starling.DeploySpec) starling.DeploySpec {
-	var zero starling.DeploySpec
-	d.Targets, d.Deadline, d.Keep, d.Hooks, d.Strategy = "", 0, 0, zero.Hooks, zero.Strategy
-	d.Provenance, d.Attestation, d.RecordedDefaults = nil, "", zero.RecordedDefaults
-	return d
+// matchUndone sets inv.UndoneLike. The machines' own region does it, because another may never have seen those deployments.
+func (w wantedRelease) matchUndone(v raftfsm.View, inv *rpc.RegionInventory) error {
+	app, exists := v.App(w.goal.App)
+	if !exists || w.release == nil {
+		return nil
+	}
+	for _, g := range inv.Groups {
+		settings, undone := v.Undone(g.Deployment)
+		if !undone {
+			continue
+		}
+		wanted, err := raftfsm.RunDigest(app, w.release.Deploy)
+		if err != nil {
+			return err
+		}
+		if settings != wanted {
+			continue
+		}
+		if inv.UndoneLike == nil {
+			inv.UndoneLike = map[string]string{}
+		}
+		inv.UndoneLike[g.Deployment] = w.release.Deployment
+	}
+	return nil
 }
