@@ -137,7 +137,9 @@ func (v View) compareApp(a *row[starling.App], region string, inv *starling.Inve
 	switch {
 	case a.rec.Home == region:
 		return all, homeLacks(theirs, &all) || completes(theirs, a.rec)
-	case theirs.Home == region && (theirs.Epoch == a.rec.CurrentEpoch() || theirs.Epoch < a.rec.CurrentEpoch() && a.rec.Displaced != ""): // two homes
+	case theirs.Home == region && theirs.Epoch == a.rec.CurrentEpoch(): // two homes
+		return abridged(all), true
+	case theirs.Home == region && theirs.Epoch < a.rec.CurrentEpoch() && a.rec.Displaced != "":
 		return all, true
 	case changed > inv.Index: // the next batch brings it
 		return all, false

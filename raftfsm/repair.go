@@ -44,25 +44,10 @@ func (v View) repairFor(from string, theirs *starling.AppRecords) func(*tx, *sta
 	case a.Home != from, ours.Epoch > a.CurrentEpoch():
 	case ours.Epoch < a.CurrentEpoch(), ours.Home == from && (theirs.Goal != nil || !ours.HasGoal): // otherwise the home recovers the goal
 		return (*tx).replaceCopy
-	case ours.Home == v.region && v.outranks(theirs):
+	case ours.Home == v.region && v.displaces(theirs):
 		return (*tx).claimName
 	}
 	return nil
-}
-
-// Rival reports whether another region's app has the name and epoch of one that is homed here.
-func (v View) Rival(a starling.AppRecords) bool {
-	ours := v.summary(a.App.Name)
-	return ours.Home == v.region && a.App.Home != v.region && ours.Epoch == a.App.CurrentEpoch()
-}
-
-// Yield removes from repairs the claims to names for which a third region has a better one.
-func (v View) Yield(repairs *starling.Differences, third starling.Differences) {
-	for _, better := range third.Apps {
-		if better.App.Home == third.Region && wellFormed(&better) && (!v.Rival(better) || !v.outranks(&better)) {
-			repairs.Apps = slices.DeleteFunc(repairs.Apps, func(a starling.AppRecords) bool { return a.App.Name == better.App.Name && v.Rival(a) })
-		}
-	}
 }
 
 func wellFormed(a *starling.AppRecords) bool {
@@ -81,20 +66,6 @@ func (v View) predatesRestore(c *starling.AppRecords) bool {
 // have started empty have not: they lack the app only until they are restored.
 func (v View) mayHavePruned(c *starling.AppRecords) bool {
 	return v.meta.Buried > 0 && c.App.Revision <= v.meta.Index && (c.Goal == nil || c.Goal.Generation.Sequence < v.meta.Buried)
-}
-
-// outranks reports whether this region's app keeps a name that another home uses too. One that exists outranks a deleted
-// one, then one with a release, then the older one.
-func (v View) outranks(theirs *starling.AppRecords) bool {
-	ours, _ := v.appRecords(get[starling.App](v.reader, tableApps, byID, strKey(theirs.App.Name)))
-	rank := func(a *starling.AppRecords) int {
-		if a.App.Deleted {
-			return 2
-		}
-		return 1 - min(1, len(a.Releases))
-	}
-	order := cmp.Or(cmp.Compare(rank(&ours), rank(theirs)), cmp.Compare(ours.App.ID, theirs.App.ID), cmp.Compare(ours.App.Home, theirs.App.Home))
-	return order < 0 && !ours.App.Moving() && !theirs.App.Moving()
 }
 
 func (t *tx) repair(p *starling.Differences) (Result, error) {

@@ -36,8 +36,9 @@ type Observations struct {
 	Workers   int                                  // live workers of this region
 	Zone      func(string) (*time.Location, error) // finds a time zone
 
-	stalls []stall      // of this leader
-	dirs   *Directories // which regions are reachable; nil: none
+	stalls    []stall        // of this leader
+	dirs      *Directories   // which regions are reachable; nil: none
+	conflicts *ConflictBoard // nil: none
 }
 
 // Decider turns committed state and observations into decisions. It reads no clock

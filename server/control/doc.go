@@ -27,7 +27,7 @@
 //   - regional.go, homereports.go, directory.go: what regions tell each other.
 //   - links.go: round trip, loss and throughput between regions. replication.go: transfer times estimated from them.
 //   - scope.go: what a region that an app's targets exclude holds, and when it is awaited.
-//   - unreachable.go, catchup.go: regions that are away, and their return.
+//   - unreachable.go, catchup.go: regions that are away, and their return. conflicts.go: names with two homes.
 //   - inventory.go, wanted.go, census.go: what machines run, compared with what was asked for.
 //   - proof.go: whether a release may be promoted. ancestry.go: which environment is ahead of which.
 //   - ailments.go, warnings.go: apps, caches and machines that are not well.

@@ -69,6 +69,7 @@ type LeaderState struct {
 	Progress    *progressBoard
 	Curves      *CurveBoard
 	Dirs        *Directories
+	Conflicts   *ConflictBoard
 	WantList    *WantList
 	Decider     *Decider
 	zones       zones
@@ -121,6 +122,7 @@ func NewLeaderState(conf LeaderConfig, since time.Time) *LeaderState {
 		Progress:    newProgressBoard(),
 		Curves:      newCurveBoard(),
 		Dirs:        NewDirectories(),
+		Conflicts:   newConflictBoard(),
 		WantList:    newWantList(conf.Term, since),
 		Decider:     NewDecider(),
 		keeper:      cellKeeper{most: cmp.Or(conf.CellMax, starling.MaxCellMachines), quiet: cmp.Or(conf.CellQuiet, CellQuiet)},
@@ -199,6 +201,7 @@ func (r *LeaderState) observe(v raftfsm.View, now time.Time) Observations {
 		Workers:   r.LiveWorkers(),
 		Zone:      r.zones.find,
 		dirs:      r.Dirs,
+		conflicts: r.Conflicts,
 		stalls:    r.Stalls.all(),
 	}
 }

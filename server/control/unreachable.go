@@ -47,6 +47,9 @@ func (c *Deciding) unreachableRegions() []string {
 
 // skips reports whether the deployment goes on without a region.
 func (c *Deciding) skips(p starling.Placing) bool {
+	if c.Dep.Order == starling.OrderDelete && c.Obs.conflicts != nil && c.Obs.conflicts.followsRival(p.Name, c.Dep) {
+		return true
+	}
 	return skipsUnreachable(c.Dep) && c.unreachable(p.Name)
 }
 

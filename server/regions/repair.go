@@ -5,6 +5,7 @@ import (
 	"errors"
 	"reflect"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
@@ -57,9 +58,7 @@ func (s *Service) repair(ctx context.Context, t *replica.Term, region string, cl
 		return false, err
 	}
 	all.Region = region
-	if slices.ContainsFunc(all.Apps, s.replica.View().Rival) {
-		s.yieldToThirdRegions(ctx, t, &all)
-	}
+	s.reviewClaims(ctx, t, &all)
 	repairs, needed := s.replica.View().Repairs(all)
 	if !needed {
 		return false, nil
@@ -73,25 +72,55 @@ func (s *Service) repair(ctx context.Context, t *replica.Term, region string, cl
 	return !reflect.DeepEqual(before, s.replica.View().Inventory(region, cursor)), nil
 }
 
-// yieldToThirdRegions keeps this region from claiming a name if a third one has a better claim. Of two claims, the
-// higher epoch would win whatever their ranks.
-func (s *Service) yieldToThirdRegions(ctx context.Context, t *replica.Term, repairs *starling.Differences) {
-	ctx, cancel := context.WithTimeout(ctx, route.RegionCallWithin)
-	defer cancel()
+// reviewClaims records the conflicts that remain, and withdraws the claims that could wrongly displace a third region's
+// app: a claim raises the epoch, which replaces every other app of the name.
+func (s *Service) reviewClaims(ctx context.Context, t *replica.Term, repairs *starling.Differences) {
 	v := s.replica.View()
-	for _, region := range s.replica.OtherRegions(v) {
-		if status, _ := t.State.Dirs.Status(region, t.Now()); !status.Seen || region == repairs.Region {
-			continue
-		}
-		third, err := route.Call(ctx, s.replica.Router, region, rpc.RouteInventory, v.Inventory(region, v.MirrorIndex(region)))
-		if err != nil {
-			s.replica.Logger.Debug("cannot compare records with a region", "other", region, "err", err)
-			continue
-		}
+	var thirds []starling.Differences
+	var unheard []string
+	if slices.ContainsFunc(repairs.Apps, v.Rival) {
+		thirds, unheard = s.askThirdRegions(ctx, t, v, repairs.Region)
+	}
+	unheard = slices.DeleteFunc(unheard, v.Lost)
+	t.State.Conflicts.Compared(v, repairs, unheard)
+	for _, third := range thirds {
 		v.Yield(repairs, third)
+	}
+	if len(unheard) > 0 {
+		repairs.Apps = slices.DeleteFunc(repairs.Apps, v.LegacyRival)
 	}
 }
 
+// askThirdRegions compares records with all other regions but one. Those that run an earlier release count as unheard.
+func (s *Service) askThirdRegions(ctx context.Context, t *replica.Term, v raftfsm.View, except string) (answers []starling.Differences, unheard []string) {
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	ctx, cancel := context.WithTimeout(ctx, route.RegionCallWithin)
+	defer cancel()
+	regions := slices.DeleteFunc(s.replica.OtherRegions(v), func(region string) bool { return region == except })
+	for _, region := range regions {
+		if status, _ := t.State.Dirs.Status(region, t.Now()); !status.Seen {
+			continue
+		}
+		wg.Go(func() {
+			third, err := route.Call(ctx, s.replica.Router, region, rpc.RouteInventory, v.Inventory(region, v.MirrorIndex(region)))
+			if err != nil {
+				s.replica.Logger.Debug("cannot compare records with a region", "other", region, "err", err)
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			answers = append(answers, third)
+		})
+	}
+	wg.Wait()
+	return answers, slices.DeleteFunc(regions, func(region string) bool {
+		return slices.ContainsFunc(answers, func(d starling.Differences) bool { return d.Region == region })
+	})
+}
+
 func (s *Service) serveInventory(_ context.Context, c *rpcapi.Caller, inv starling.Inventory) (starling.Differences, error) {
-	return s.replica.View().Differences(c.Region, &inv)
+	v := s.replica.View()
+	c.Term.State.Conflicts.RecordInventory(v, c.Region, &inv)
+	return v.Differences(c.Region, &inv)
 }

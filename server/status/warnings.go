@@ -63,8 +63,11 @@ func (s *Service) memberWarnings() []starling.Warning {
 	return out
 }
 
-// conflictWarnings names the apps homed here that have replaced another region's.
+// conflictWarnings names the apps homed here that have replaced another region's, or still share their name with one.
 func (s *Service) conflictWarnings() (out []starling.Warning) {
+	if t := s.replica.LeaderTerm(); t != nil {
+		out = t.State.Conflicts.Warnings(s.replica.View(), s.replica.Leader().HTTP)
+	}
 	for _, a := range s.replica.Apps() {
 		if a.Displaced != "" && a.Home == s.replica.Region {
 			out = append(out, starling.Warning{
