@@ -37,12 +37,14 @@
 //   - skip.go, missedhooks.go, catchup.go: going on without a region, and the hooks that it runs on return.
 //     baseline.go: the release for machines that have missed it.
 //   - inventory.go, repair.go, newercopies.go: finding and repairing differences between regions.
+//     rivals.go: which app keeps a name that has two homes.
 //   - claims.go, owners.go: the apps that artifacts and other records belong to.
 //   - audit.go: the audit trail. auditentry.go: what a command leaves in it. auditblock.go: its chains, and their retention.
 //   - history.go, keys.go: the archive of ended deployments and their idempotency keys.
 //   - quotas.go, discards.go: what is kept of an app, and what was deleted. move.go: one app gets another home.
 //   - restore.go: the state with which a restored region goes on. restoremerge.go, restorefeed.go: what it keeps
 //     of the present. restorechanges.go: the list of its effects. lostenrolment.go: machines that it missed.
+//     undone.go: the settings of the deployments that it removed.
 //
 // What a command does to the state reads as a story in testdata/*.txt.
 package raftfsm

@@ -121,7 +121,7 @@ func (v View) Differences(region string, inv *starling.Inventory) (starling.Diff
 			break
 		}
 	}
-	out.Takeovers = slices.DeleteFunc(v.Takeovers(), func(tk *starling.Takeover) bool { return tk.To != region || !v.lost(tk.From) })
+	out.Takeovers = slices.DeleteFunc(v.Takeovers(), func(tk *starling.Takeover) bool { return tk.To != region })
 	out.Tokens = slices.DeleteFunc(slices.Clone(inv.Tokens), func(id string) bool { _, ok := v.Token(id); return ok })
 	out.Deployments = v.unknownDeployments(inv.Deployments)
 	return out, nil
@@ -137,7 +137,9 @@ func (v View) compareApp(a *row[starling.App], region string, inv *starling.Inve
 	switch {
 	case a.rec.Home == region:
 		return all, homeLacks(theirs, &all) || completes(theirs, a.rec)
-	case theirs.Home == region && (theirs.Epoch == a.rec.CurrentEpoch() || theirs.Epoch < a.rec.CurrentEpoch() && a.rec.Displaced != ""): // two homes
+	case theirs.Home == region && theirs.Epoch == a.rec.CurrentEpoch(): // two homes
+		return abridged(all), true
+	case theirs.Home == region && theirs.Epoch < a.rec.CurrentEpoch() && a.rec.Displaced != "":
 		return all, true
 	case changed > inv.Index: // the next batch brings it
 		return all, false
