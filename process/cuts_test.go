@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/starlingdeploy/starling/server/raftnode"
 )
 
 // cuts are the broken links between named servers, one direction each. What is sent over
@@ -140,14 +142,14 @@ func (c *cutConn) SetDeadline(t time.Time) error {
 
 // cutLayer is Raft's way to the other servers.
 type cutLayer struct {
-	raft.StreamLayer
+	raftnode.Layer
 	cuts *cuts
 	name string
 }
 
-// Dial implements raft.StreamLayer.
-func (l cutLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	return l.cuts.dial(l.name, string(addr), func() (net.Conn, error) { return l.StreamLayer.Dial(addr, timeout) })
+// DialServer implements raftnode.Layer.
+func (l cutLayer) DialServer(id raft.ServerID, addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	return l.cuts.dial(l.name, string(addr), func() (net.Conn, error) { return l.Layer.DialServer(id, addr, timeout) })
 }
 
 // wait pauses unless ctx ends, and reports whether it did not.

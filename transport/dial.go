@@ -68,14 +68,19 @@ type attempt struct {
 // The error wraps starling.ErrForbidden if the certificate of either side does not allow the
 // stream, ErrUnavailable if the far side cannot be reached or has no room.
 func (e *Endpoint) Dial(ctx context.Context, addr string, k Kind) (*Conn, error) {
-	c, err := e.dial(ctx, addr, k)
+	return e.dialChecked(ctx, addr, k, func(starling.Identity) error { return nil })
+}
+
+// dialChecked opens a stream only if check accepts the peer.
+func (e *Endpoint) dialChecked(ctx context.Context, addr string, k Kind, check func(starling.Identity) error) (*Conn, error) {
+	c, err := e.dial(ctx, addr, k, check)
 	if err != nil {
 		return nil, fmt.Errorf("dial %s for a %s stream: %w", addr, k, err)
 	}
 	return c, nil
 }
 
-func (e *Endpoint) dial(ctx context.Context, addr string, k Kind) (*Conn, error) {
+func (e *Endpoint) dial(ctx context.Context, addr string, k Kind, check func(starling.Identity) error) (*Conn, error) {
 	self := e.credentials.Load().Identity
 	if why := k.refuse(self, self); why == codeUnknownKind || why == codeCallerRole {
 		return nil, explain(why, k, self, self)
@@ -86,6 +91,11 @@ func (e *Endpoint) dial(ctx context.Context, addr string, k Kind) (*Conn, error)
 		l, err := e.connect(ctx, key, k)
 		if err != nil {
 			return nil, both(last, err)
+		}
+		if err := check(l.peer); err != nil {
+			e.resolveAgain(key, l)
+			l.leave()
+			return nil, err
 		}
 		if why := k.refuse(l.self, l.peer); why != codeNone {
 			l.leave()

@@ -19,7 +19,7 @@
 //
 // The parts: endpoint.go and config.go; dial.go, accept.go, link.go and conn.go for connections and their
 // streams; enrol.go for machines without a certificate; path.go for paths that lose large packets;
-// silence.go for noticing a dead server early;
+// peer.go for checking who answers at an address; silence.go for noticing a dead server early;
 // window.go for a machine's adaptive receive window;
 // striping.go for long paths, where streams use many connections (package stripe);
 // tcp.go and tcpstream.go for the optional TCP path of blob streams;

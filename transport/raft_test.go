@@ -83,7 +83,7 @@ func startRaft(t *testing.T, e *Endpoint, id raft.ServerID, fsm raft.FSM, bootst
 	t.Helper()
 	logger := hclog.NewNullLogger()
 	network := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: e.RaftLayer(), MaxPool: 3, Timeout: 5 * time.Second, Logger: logger,
+		Stream: anyName{e.RaftLayer()}, MaxPool: 3, Timeout: 5 * time.Second, Logger: logger,
 	})
 	if got := network.LocalAddr(); string(got) != e.Addr() {
 		t.Errorf("raft is at %s, not at %s", got, e.Addr())
@@ -127,7 +127,7 @@ func waitLeader(t *testing.T, rafts []*raft.Raft) (leader int) {
 func TestRaftLayerDial(t *testing.T) {
 	w := newWorld(t, "c")
 	a := w.listen(t, "r", "a", starling.RoleServer)
-	layer := a.RaftLayer()
+	layer := anyName{a.RaftLayer()}
 	start := time.Now()
 	if _, err := layer.Dial(raft.ServerAddress(blackHole(t)), 50*time.Millisecond); err == nil || time.Since(start) > 3*time.Second {
 		t.Errorf("after %s: %v", time.Since(start), err)

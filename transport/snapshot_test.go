@@ -33,7 +33,7 @@ func sendSnapshot(t *testing.T, size int64, rtt time.Duration, mbit, loss float6
 	var servers [2]*raft.NetworkTransport
 	for i, e := range nodesApart(t, &wire{pace: mbit * 1e6 / 8, loss: loss}, rtt, starling.RoleServer, Config{}) {
 		servers[i] = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-			Stream: e.RaftLayer(), Timeout: snapshotCallTimeout, Logger: hclog.NewNullLogger(),
+			Stream: anyName{e.RaftLayer()}, Timeout: snapshotCallTimeout, Logger: hclog.NewNullLogger(),
 		})
 		closeAtEnd(t, servers[i])
 	}

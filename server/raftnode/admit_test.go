@@ -130,7 +130,7 @@ func TestFreshServerTakesNoStreams(t *testing.T) {
 		g := newGossip()
 		conf := testConfig(t, g, "s9", t.TempDir(), 0)
 		s := open(t, conf)
-		conn, err := conf.Layer.Dial(raft.ServerAddress(conf.Layer.Addr().String()), time.Second)
+		conn, err := conf.Layer.DialServer(raft.ServerID(conf.Name), raft.ServerAddress(conf.Layer.Addr().String()), time.Second)
 		if err != nil {
 			t.Fatal(err)
 		}

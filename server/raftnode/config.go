@@ -103,7 +103,7 @@ type Config struct {
 	Name, Region string
 	DataDir      string // made if missing; one process at a time
 	// Layer carries Raft's streams. Its Addr is the address that other servers dial. Close closes it.
-	Layer raft.StreamLayer
+	Layer Layer
 	// FSM is the state machine. Apply must return []raftfsm.Result, one for each command.
 	FSM raft.FSM
 	// Level returns the level in use, see raftfsm.Level; servers that speak less are not

@@ -247,8 +247,7 @@ func (n *Node) reconcile(ctx context.Context, peers []Peer) error {
 	return errors.Join(errs...)
 }
 
-// add takes in a server without a vote, or changes its address. Whoever has the address
-// in the configuration under another name goes, unless a quorum would go with it.
+// add takes in a server without a vote, or changes its address. See vacate for an address that is in use.
 func (n *Node) add(ctx context.Context, id raft.ServerID, addr raft.ServerAddress, fresh string) error {
 	what := fmt.Sprintf("add server %s at %s", id, addr)
 	ctx, cancel := context.WithTimeout(ctx, maxChangeWait)
@@ -258,7 +257,7 @@ func (n *Node) add(ctx context.Context, id raft.ServerID, addr raft.ServerAddres
 			return fmt.Errorf("%s: %w", what, err)
 		}
 		// A server that cannot be reached would only make the leader's log noisy.
-		conn, err := n.conf.Layer.Dial(addr, maxDialWait)
+		conn, err := n.conf.Layer.DialServer(id, addr, maxDialWait)
 		if err != nil {
 			return fmt.Errorf("%s: %w", what, err)
 		}
@@ -270,6 +269,9 @@ func (n *Node) add(ctx context.Context, id raft.ServerID, addr raft.ServerAddres
 		if err := n.readmit(ctx, id, fresh); err != nil {
 			return fmt.Errorf("%s: %w", what, err)
 		}
+	}
+	if err := n.vacate(ctx, addr, id); err != nil {
+		return fmt.Errorf("%s: %w", what, err)
 	}
 	err := n.await(ctx, what, func() raft.Future {
 		return done{n.autopilot.AddServer(&autopilot.Server{ID: id, Address: addr})}

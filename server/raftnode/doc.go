@@ -23,6 +23,7 @@
 //
 //   - node.go: Open, and the end of it. propose.go: commands into log entries.
 //   - configuration.go, autopilot.go: who belongs to the cluster, and who votes.
+//   - addresses.go: calling servers by name, and addresses that pass from one server to another.
 //   - admit.go, lineage.go, level.go: which servers may take part: none that lost its data, was
 //     left behind by a recovery, or is too old for the log.
 //   - store.go, disk.go: the files, and the first failure, which ends the server. seal.go,

@@ -27,7 +27,7 @@ func (n *Node) leaveBeforeEnd(ctx context.Context) {
 // streams in Raft's pool, and spending a heartbeat on each would take most of the leader's lease.
 func (t *electoral) AppendEntries(id raft.ServerID, to raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) (err error) {
 	for range poolConnsPerPeer + 1 {
-		err = t.verifiedTransport.AppendEntries(id, to, q, a)
+		err = t.namedTransport.AppendEntries(id, to, q, a)
 		var closed *net.OpError
 		if !errors.As(err, &closed) || closed.Op != "write" || closed.Timeout() {
 			break

@@ -33,10 +33,7 @@ func (n *Node) handOver(ctx context.Context, why string) {
 	if !ok {
 		return
 	}
-	addr, err := n.directory.ServerAddr(to.ID)
-	if err == nil {
-		err = n.await(ctx, "transfer leadership", func() raft.Future { return n.raft.LeadershipTransferToServer(to.ID, addr) })
-	}
+	err := n.await(ctx, "transfer leadership", func() raft.Future { return n.raft.LeadershipTransferToServer(to.ID, to.Address) })
 	if err != nil {
 		n.logger.Warn("cannot transfer leadership yet, although "+why, "to", string(to.ID), "error", err)
 		election := n.conf.Timing.Election

@@ -4,15 +4,13 @@ import (
 	"errors"
 	"net"
 	"sync"
-
-	"github.com/hashicorp/raft"
 )
 
 // layer closes the streams that it has accepted when it is closed: Raft's transport
 // leaves them to the other side, which may be gone without a word. It takes none before
 // it is opened.
 type layer struct {
-	raft.StreamLayer
+	Layer
 
 	mu      sync.Mutex
 	streams map[*accepted]struct{}
@@ -25,8 +23,8 @@ type accepted struct {
 	of *layer
 }
 
-func newLayer(l raft.StreamLayer) *layer {
-	return &layer{StreamLayer: l, streams: make(map[*accepted]struct{})}
+func newLayer(l Layer) *layer {
+	return &layer{Layer: l, streams: make(map[*accepted]struct{})}
 }
 
 // open has streams accepted from now on, and tells whether they were not before.
@@ -41,7 +39,7 @@ func (l *layer) open() bool {
 // Accept implements net.Listener.
 func (l *layer) Accept() (net.Conn, error) {
 	for {
-		conn, err := l.StreamLayer.Accept()
+		conn, err := l.Layer.Accept()
 		if err != nil {
 			return nil, err
 		}
@@ -82,7 +80,7 @@ func (l *layer) Close() error {
 	open := l.streams
 	l.streams = make(map[*accepted]struct{})
 	l.mu.Unlock()
-	err := l.StreamLayer.Close()
+	err := l.Layer.Close()
 	for a := range open {
 		_ = a.Conn.Close() // the other side may have closed it
 	}

@@ -12,8 +12,7 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// level returns what a server speaks, as far as gossip tells: the first release's level at
-// least, which is also all that is known of a server that gossip has forgotten.
+// level returns what a server speaks, as far as gossip tells: the first release's level at least.
 func (p *Peer) level() int {
 	n, err := strconv.Atoi(p.Tags[tagLevel])
 	if err != nil {
@@ -22,15 +21,17 @@ func (p *Peer) level() int {
 	return max(raftfsm.FirstLevel, n)
 }
 
-// levelOf returns what a server of the configuration speaks.
+// levelOf returns what a server of the configuration speaks. One that gossip does not know supports at least the
+// level in use, because that rises only when all servers support it, and admit refuses older ones.
 func (n *Node) levelOf(id raft.ServerID) int {
 	if id == raft.ServerID(n.conf.Name) {
 		return raftfsm.Level
 	}
-	for _, p := range n.directory.peers() {
-		if raft.ServerID(p.Name) == id {
-			return p.level()
-		}
+	if p, ok := n.directory.peer(id); ok {
+		return p.level()
+	}
+	if n.conf.Level != nil {
+		return max(raftfsm.FirstLevel, n.conf.Level())
 	}
 	return raftfsm.FirstLevel
 }
@@ -66,8 +67,8 @@ func (n *Node) tooNew(cmds []raftfsm.Command) map[int]error {
 		if out == nil {
 			out = make(map[int]error)
 		}
-		out[i] = fmt.Errorf("%w: %w: %.80s needs level %d but server %s supports level %d: upgrade that server, or remove it if it is gone",
-			starling.ErrConflict, ErrServerTooOld, cmds[i].Type, needs, lowest, level)
+		out[i] = fmt.Errorf("%w: %w: %.80s needs level %d but %s, or remove it if it is gone",
+			starling.ErrConflict, ErrServerTooOld, cmds[i].Type, needs, n.explainLevel(lowest, level))
 	}
 	if out != nil {
 		complaint := fmt.Sprintf("%s %d", lowest, level)
@@ -76,6 +77,14 @@ func (n *Node) tooNew(cmds []raftfsm.Command) map[int]error {
 		}
 	}
 	return out
+}
+
+// explainLevel says why a server holds the cluster at a level, and what to do about it.
+func (n *Node) explainLevel(id raft.ServerID, level int) string {
+	if _, known := n.directory.peer(id); !known && id != n.directory.self {
+		return fmt.Sprintf("server %s is down and its level is unknown: start that server", id)
+	}
+	return fmt.Sprintf("server %s supports level %d: upgrade that server", id, level)
 }
 
 // proposeRest commits those commands that are not refused already.

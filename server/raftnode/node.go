@@ -108,7 +108,6 @@ func Open(conf Config) (*Node, error) {
 	}
 	n.directory.refresh(conf.Peers())
 	n.transport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		ServerAddressProvider:   n.directory,
 		Logger:                  log,
 		Stream:                  n.layer,
 		MaxPool:                 poolConnsPerPeer,
@@ -119,7 +118,6 @@ func Open(conf Config) (*Node, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("start raft on %s: %w", conf.DataDir, err), n.transport.Close(), n.fsm.close(), st.disk.Close())
 	}
-	n.directory.raft.Store(n.raft)
 	n.pilot, n.autopilot = newPilot(n, log)
 	if n.Bootstrapped() {
 		n.layer.open()
@@ -150,7 +148,7 @@ func (n *Node) newRaft(log *hlog) (r *raft.Raft, err error) {
 	go func() {
 		defer close(done)
 		r, err = raft.NewRaft(n.raftConfig(log), n.fsm, n.stores.logs, n.stores.stable, n.stores.snaps,
-			timedTransport{&electoral{verifiedTransport{n.transport}, n.mayLead}, n.took.heartbeat})
+			timedTransport{n.peerTransport(), n.took.heartbeat})
 	}()
 	<-done
 	if failure := n.stores.disk.failure(); r == nil && failure != nil {
@@ -180,7 +178,6 @@ type directory struct {
 	self raft.ServerID
 	addr raft.ServerAddress
 	seen atomic.Pointer[[]Peer] // in gossip; a copy, since Raft asks before each call
-	raft atomic.Pointer[raft.Raft]
 }
 
 func (d *directory) peers() []Peer { return *d.seen.Load() }
@@ -190,24 +187,22 @@ func (d *directory) refresh(peers []Peer) []Peer {
 	return peers
 }
 
-// ServerAddr implements raft.ServerAddressProvider.
-func (d *directory) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
-	if id == d.self {
-		return d.addr, nil
-	}
+// peer returns what gossip knows of a server.
+func (d *directory) peer(id raft.ServerID) (Peer, bool) {
 	for _, p := range d.peers() {
-		if raft.ServerID(p.Name) == id && p.State == PeerAlive && p.Addr != "" {
-			return raft.ServerAddress(p.Addr), nil
+		if raft.ServerID(p.Name) == id {
+			return p, true
 		}
 	}
-	if r := d.raft.Load(); r != nil {
-		for _, s := range r.GetConfiguration().Configuration().Servers {
-			if s.ID == id {
-				return s.Address, nil
-			}
-		}
+	return Peer{}, false
+}
+
+// locate returns the address at which gossip sees a server alive, or else the configured one.
+func (d *directory) locate(id raft.ServerID, configured raft.ServerAddress) raft.ServerAddress {
+	if p, ok := d.peer(id); ok && p.State == PeerAlive && p.Addr != "" {
+		return raft.ServerAddress(p.Addr)
 	}
-	return "", fmt.Errorf("server %q: %w", id, starling.ErrNotFound)
+	return configured
 }
 
 // watchLeadership drains Raft's notices and signals changes of leader.

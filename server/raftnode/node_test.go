@@ -154,7 +154,7 @@ func testConfig(t *testing.T, g *gossip, name, dir string, expect int) Config {
 
 func testConfigAt(t *testing.T, g *gossip, name, dir string, expect int, addr string) Config {
 	t.Helper()
-	ln := g.network.Listen(addr)
+	ln := g.network.Listen(name, addr)
 	g.edit(func(m map[string]Peer) {
 		m[name] = Peer{Name: name, Addr: ln.Addr().String(), State: PeerAlive, Tags: map[string]string{}}
 	})
@@ -410,7 +410,7 @@ func TestUnreachableServerGetsNoVote(t *testing.T) {
 		g := newGossip()
 		one := start(t, g, "s1", t.TempDir(), 1)
 		leader(t, one)
-		ln := g.network.Listen("")
+		ln := g.network.Listen("s2", "")
 		ln.Close()
 		g.edit(func(m map[string]Peer) {
 			m["s2"] = Peer{Name: "s2", Addr: ln.Addr().String(), State: PeerAlive}

@@ -15,7 +15,7 @@ const pipelineTimeout = 2 * rpcTimeout
 // pipeline's reader exits at the first entry that a follower rejects, without notifying the sender. A sender that is
 // waiting for room then blocks forever: the follower gets no more entries, and Shutdown does not return.
 func (t *electoral) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
-	p, err := t.NetworkTransport.AppendEntriesPipeline(id, target)
+	p, err := t.namedTransport.AppendEntriesPipeline(id, target)
 	if err != nil {
 		return nil, err
 	}

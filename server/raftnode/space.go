@@ -100,7 +100,7 @@ func (n *Node) mayLead() error {
 // electoral is the transport of a server that does not always stand for election, which
 // hashicorp/raft has no switch for: its questions for votes are not sent.
 type electoral struct {
-	verifiedTransport
+	namedTransport
 	mayLead func() error
 }
 
@@ -109,7 +109,7 @@ func (t *electoral) RequestVote(id raft.ServerID, to raft.ServerAddress, q *raft
 	if err := t.mayLead(); err != nil {
 		return err
 	}
-	return t.verifiedTransport.RequestVote(id, to, q, a)
+	return t.namedTransport.RequestVote(id, to, q, a)
 }
 
 // RequestPreVote implements raft.WithPreVote.
@@ -117,7 +117,7 @@ func (t *electoral) RequestPreVote(id raft.ServerID, to raft.ServerAddress, q *r
 	if err := t.mayLead(); err != nil {
 		return err
 	}
-	return t.verifiedTransport.RequestPreVote(id, to, q, a)
+	return t.namedTransport.RequestPreVote(id, to, q, a)
 }
 
 // watchDisk stops Raft at the first failure of the disk, so that the others elect.

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Network connects the layers that listen on it. The zero value is an empty network.
@@ -20,8 +22,8 @@ type Network struct {
 	layers map[string]*Layer
 }
 
-// Listen returns a layer at addr, in place of any earlier one. An empty addr picks an unused address.
-func (n *Network) Listen(addr string) *Layer {
+// Listen returns the layer of a server at addr, in place of any earlier one. An empty addr picks an unused address.
+func (n *Network) Listen(name, addr string) *Layer {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.layers == nil {
@@ -30,7 +32,7 @@ func (n *Network) Listen(addr string) *Layer {
 	if addr == "" {
 		addr = fmt.Sprintf("host%d.test:7471", len(n.layers)+1)
 	}
-	l := &Layer{network: n, addr: address(addr), incoming: make(chan net.Conn), closed: make(chan struct{})}
+	l := &Layer{network: n, id: raft.ServerID(name), addr: address(addr), incoming: make(chan net.Conn), closed: make(chan struct{})}
 	n.layers[addr] = l
 	return l
 }
@@ -40,9 +42,10 @@ type address string
 func (address) Network() string  { return "memory" }
 func (a address) String() string { return string(a) }
 
-// Layer is a raft.StreamLayer.
+// Layer is a raftnode.Layer.
 type Layer struct {
 	network  *Network
+	id       raft.ServerID
 	addr     address
 	incoming chan net.Conn
 	closed   chan struct{}
@@ -68,13 +71,16 @@ func (l *Layer) Close() error {
 	return nil
 }
 
-// Dial implements raft.StreamLayer.
-func (l *Layer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+// DialServer implements raftnode.Layer.
+func (l *Layer) DialServer(id raft.ServerID, addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	l.network.mu.Lock()
 	peer := l.network.layers[string(addr)]
 	l.network.mu.Unlock()
 	if peer == nil {
 		return nil, fmt.Errorf("dial %s: no such host", addr)
+	}
+	if peer.id != id {
+		return nil, fmt.Errorf("dial %s: %w: reached %s instead of %s", addr, starling.ErrUnavailable, peer.id, id)
 	}
 	near, far := net.Pipe()
 	select {

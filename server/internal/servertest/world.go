@@ -74,10 +74,10 @@ func NewWorld(t *testing.T, servers map[string]int) *World {
 		w.Regions[region] = r
 		var nodes []starling.Node
 		for i := range n {
-			l := network.Listen("")
+			s := Node(region, fmt.Sprintf("s%d", i), starling.RoleServer)
+			l := network.Listen(s.Name, "")
 			layers[region] = append(layers[region], l)
 			addrs[region] = append(addrs[region], l.Addr().String())
-			s := Node(region, fmt.Sprintf("s%d", i), starling.RoleServer)
 			s.Addr = l.Addr().String()
 			nodes = append(nodes, s)
 		}
