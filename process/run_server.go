@@ -86,7 +86,8 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 		Region: p.cfg.region, Name: p.cfg.name, UpgradedFromLevel4: upgraded,
 		Raft: raft, CaughtUp: raft.CaughtUp, FSM: fsm, Members: p.pool, Blobs: p.Caches, Session: sessions.Authenticate,
 		Left:    func(member string) bool { return p.pool.State(member) == membership.StateLeft },
-		Regions: p.cfg.regions, DialControl: p.dialControl, AwaitSilence: p.endpoint.AwaitSilence, Sign: p.sign, SignedBy: p.signedBy, Account: p.blobs.GetAccount, Stop: p.leaveRegion,
+		Regions: p.cfg.regions, DialControl: p.dialControl, DialRegion: p.dialRegion,
+		AwaitSilence: p.endpoint.AwaitSilence, Sign: p.sign, SignedBy: p.signedBy, Account: p.blobs.GetAccount, Stop: p.leaveRegion,
 		Removals: p.removals, Versions: p.memberVersions, GossipKeyID: p.gossipKeyID,
 		CA: func() starling.Digest { return pki.Fingerprint(p.Credentials().Root()) }, Renew: p.signMember, Expiries: p.knownExpiries,
 		History: cfg.history, Replicas: p.cfg.replicas, TakeoverAfter: cfg.takeoverAfter,
@@ -168,6 +169,9 @@ func internalHandler(rpc, api http.Handler) http.Handler {
 func (p *Process) peerStats(ctx context.Context, peer raftnode.Peer) (raftnode.PeerStats, error) {
 	c := rpc.Client{HTTP: &http.Client{Transport: oneServer{p.toServers, peer.Addr}}}
 	st, err := c.Status(ctx)
+	if err == nil && st.Name != peer.Name {
+		return raftnode.PeerStats{}, fmt.Errorf("%w: reached %.63s instead of %s at %s", starling.ErrUnavailable, st.Name, peer.Name, peer.Addr)
+	}
 	return raftnode.PeerStats{
 		LastContact: time.Duration(st.LastContactMS) * time.Millisecond,
 		LastTerm:    st.LastTerm, LastIndex: max(st.LastIndex, st.Index),

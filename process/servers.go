@@ -53,7 +53,7 @@ func (p *Process) newAnyServer() *anyServer {
 			DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 				ctx, cancel := context.WithTimeout(ctx, dialServerWithin)
 				defer cancel()
-				c, err := p.endpoint.Dial(ctx, addr, transport.KindControl)
+				c, err := p.dialRegion(ctx, p.cfg.region, addr)
 				if err != nil {
 					p.noteRefusal(err)
 					return nil, errors.Join(errUndelivered, err)
@@ -65,6 +65,11 @@ func (p *Process) newAnyServer() *anyServer {
 			DisableCompression:  true,
 		},
 	}
+}
+
+// dialRegion opens a control stream if the peer at addr is a server of the region.
+func (p *Process) dialRegion(ctx context.Context, region, addr string) (net.Conn, error) {
+	return p.endpoint.DialServer(ctx, addr, transport.KindControl, region, "")
 }
 
 // ownServers lists the live servers of this region. Each process begins at another one, so

@@ -54,6 +54,8 @@ type Config struct {
 	AwaitSilence func(ctx context.Context, addr string) bool
 	// DialControl opens a control stream to the server at a QUIC address.
 	DialControl func(ctx context.Context, addr string) (net.Conn, error)
+	// DialRegion is DialControl for other regions, and fails unless the peer is a server of the region. Nil: DialControl.
+	DialRegion func(ctx context.Context, region, addr string) (net.Conn, error)
 	// Sign wraps manifest bytes in a signed envelope.
 	Sign func(manifest []byte) (envelope []byte, err error)
 

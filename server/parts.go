@@ -28,7 +28,7 @@ func (s *Server) wireParts() {
 	cfg := &s.cfg
 	r := replica.New(replica.Config{
 		Region: cfg.Region, Name: cfg.Name, Raft: cfg.Raft, FSM: cfg.FSM, Members: cfg.Members, CaughtUp: cfg.CaughtUp,
-		Regions: cfg.Regions, DialControl: cfg.DialControl, DialCell: cfg.DialCell, AwaitSilence: cfg.AwaitSilence,
+		Regions: cfg.Regions, DialControl: cfg.DialControl, DialRegion: cfg.DialRegion, DialCell: cfg.DialCell, AwaitSilence: cfg.AwaitSilence,
 		Replicas: cfg.Replicas, CellMax: cfg.CellMax, CellQuiet: cfg.CellQuiet, Settle: cfg.Settle, TakeoverAfter: cfg.TakeoverAfter,
 		History: cfg.History, UpgradedFromLevel4: cfg.UpgradedFromLevel4, GossipKeyID: cfg.GossipKeyID,
 		Credentials: cfg.Credentials, SealKeys: cfg.SealKeys, AuditDir: cfg.AuditDir, Poster: notify.NewPoster(cfg.NotifyLocal, cfg.ClientCert.TLS(nil)),

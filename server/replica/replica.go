@@ -42,6 +42,7 @@ type Config struct {
 
 	Regions               map[string][]string
 	DialControl, DialCell func(ctx context.Context, addr string) (net.Conn, error)
+	DialRegion            func(ctx context.Context, region, addr string) (net.Conn, error)
 	AwaitSilence          func(ctx context.Context, addr string) bool
 
 	Replicas, CellMax                int
@@ -95,7 +96,7 @@ func New(cfg Config) *Replica {
 		r.ToCells = newTransport(cfg.DialCell, 1)
 	}
 	r.Router = route.New(route.Config{
-		Region: cfg.Region, Name: cfg.Name, Raft: cfg.Raft, FSM: cfg.FSM, Transport: r.Transport, AwaitSilence: cfg.AwaitSilence,
+		Region: cfg.Region, Name: cfg.Name, Raft: cfg.Raft, FSM: cfg.FSM, Transport: r.Transport, DialRegion: cfg.DialRegion, AwaitSilence: cfg.AwaitSilence,
 		Leading: r.leading, Regions: r.ConfiguredRegions, LiveRegions: r.LiveRegions, WaitView: r.WaitView,
 		Logger: cfg.Logger, Now: cfg.Now,
 	})
@@ -125,6 +126,7 @@ func (r *Replica) MarkStarted() { r.started.Store(new(r.Now())) }
 // Close closes idle connections.
 func (r *Replica) Close() {
 	r.Transport.CloseIdleConnections()
+	r.Router.CloseIdleConnections()
 	r.Poster.Close()
 	if r.ToCells != nil {
 		r.ToCells.CloseIdleConnections()

@@ -202,7 +202,7 @@ func (s *Router) LeaderOf(ctx context.Context, region string) (string, error) {
 			dirs = state.Dirs
 		}
 		for _, addr := range s.suspects.last(s.ServersOf(region, dirs), s.cfg.Now()) {
-			st, err := s.statusOf(ctx, addr)
+			st, err := s.statusOf(ctx, region, addr)
 			if err != nil {
 				s.suspectUnlessCancelled(ctx, addr)
 				last = err
@@ -231,10 +231,10 @@ func (s *Router) LeaderOf(ctx context.Context, region string) (string, error) {
 	}
 }
 
-func (s *Router) statusOf(ctx context.Context, addr string) (rpc.Status, error) {
+func (s *Router) statusOf(ctx context.Context, region, addr string) (rpc.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, StatusWithin)
 	defer cancel()
-	client := rpc.Client{HTTP: &http.Client{Transport: s.At(addr)}}
+	client := rpc.Client{HTTP: &http.Client{Transport: s.inRegion(region, addr)}}
 	return client.Status(ctx)
 }
 
@@ -247,7 +247,7 @@ func AskLeader[T any](ctx context.Context, s *Router, region string, f func(cont
 	}
 	ctx, cancel := context.WithTimeout(ctx, LeaderTimeout)
 	defer cancel()
-	out, err = f(ctx, &rpc.Client{HTTP: &http.Client{Transport: s.At(addr)}})
+	out, err = f(ctx, &rpc.Client{HTTP: &http.Client{Transport: s.inRegion(region, addr)}})
 	if errors.Is(err, starling.ErrUnavailable) || errors.Is(err, starling.ErrNotLeader) {
 		s.hints.put(region, "", time.Time{})
 	}

@@ -97,9 +97,9 @@ type toRemoteLeader struct {
 
 // RoundTrip implements http.RoundTripper.
 func (t toRemoteLeader) RoundTrip(req *http.Request) (*http.Response, error) {
-	res, err := rpc.Watched(req, t.s.At(t.addr), func(ctx context.Context) error {
+	res, err := rpc.Watched(req, t.s.inRegion(t.region, t.addr), func(ctx context.Context) error {
 		for forward.Harmless(req) && retry.Sleep(ctx, probeEvery) == nil {
-			if _, err := t.s.statusOf(ctx, t.addr); err != nil && ctx.Err() == nil {
+			if _, err := t.s.statusOf(ctx, t.region, t.addr); err != nil && ctx.Err() == nil {
 				return errSilent
 			}
 		}

@@ -101,7 +101,7 @@ func (r *regionTransport) try(req *http.Request, addr string, others bool) (*htt
 		r.s.Suspect(addr)
 		cancel(errSilent)
 	})
-	res, err := rpc.Watched(req.WithContext(ctx), r.s.At(addr), func(ctx context.Context) error {
+	res, err := rpc.Watched(req.WithContext(ctx), r.s.inRegion(r.region, addr), func(ctx context.Context) error {
 		if await := r.s.cfg.AwaitSilence; others && await != nil && await(ctx, addr) {
 			return errSilent
 		}

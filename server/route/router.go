@@ -3,6 +3,7 @@ package route
 import (
 	"context"
 	"log/slog"
+	"net"
 	"net/http"
 	"time"
 
@@ -31,13 +32,15 @@ type Raft interface {
 	Leadership() <-chan struct{} // closed at the next change of leader
 }
 
-// Config holds the dependencies of a Router. All fields but AwaitSilence are required.
+// Config holds the dependencies of a Router. All fields but DialRegion and AwaitSilence are required.
 type Config struct {
 	Region, Name string
 	Raft         Raft
 	FSM          *raftfsm.FSM
-	Transport    http.RoundTripper // to the control endpoints of other servers
+	Transport    *http.Transport // to the control endpoints of other servers
 
+	// DialRegion opens a control stream only if the peer is a server of the region. Nil: Transport is used.
+	DialRegion func(ctx context.Context, region, addr string) (net.Conn, error)
 	// AwaitSilence returns true when the server at addr ignores pings, and false when ctx ends.
 	AwaitSilence func(ctx context.Context, addr string) bool
 	// Leading returns the state of this server's term, nil if it does not lead, and a channel that is closed when that changes.
@@ -58,10 +61,13 @@ type Router struct {
 	cfg      Config
 	hints    leaderHints
 	suspects suspects
+	regions  regionPools
 }
 
 // New returns a router.
-func New(cfg Config) *Router { return &Router{cfg: cfg} }
+func New(cfg Config) *Router {
+	return &Router{cfg: cfg, regions: regionPools{pools: map[string]*http.Transport{}}}
+}
 
 // To returns a transport that sends every request to addr.
 func To(transport http.RoundTripper, addr string) http.RoundTripper { return toServer{transport, addr} }
