@@ -41,11 +41,7 @@ func RestoreRisks(ctx context.Context, state raftfsm.View, as *pki.Credentials, 
 	if err != nil {
 		return nil, 0, err
 	}
-	host, _, err := net.SplitHostPort(addr)
-	if err != nil {
-		return nil, 0, err
-	}
-	endpoint, err := transport.Listen(transport.Config{Bind: net.JoinHostPort(bind, "0"), Advertise: host, Credentials: as, Logger: slog.New(slog.DiscardHandler)})
+	endpoint, err := outgoingEndpoint(as, bind)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -56,6 +52,21 @@ func RestoreRisks(ctx context.Context, state raftfsm.View, as *pki.Credentials, 
 	orphans, newest := reconnect.Orphans(ctx, via, state, raftfsm.New(region).View(), []string{addr})
 	running, seen := askOtherRegions(ctx, endpoint, state, addr)
 	return slices.Concat(unreadable, orphans, running), max(newest, seen), nil
+}
+
+// Identify returns the verified identity of the agent at a QUIC address.
+func Identify(ctx context.Context, as *pki.Credentials, bind, addr string) (starling.Identity, error) {
+	endpoint, err := outgoingEndpoint(as, bind)
+	if err != nil {
+		return starling.Identity{}, err
+	}
+	id, err := endpoint.Identify(ctx, addr)
+	return id, errors.Join(err, endpoint.Close())
+}
+
+// outgoingEndpoint opens an endpoint that only dials, so its advertised address is unused.
+func outgoingEndpoint(as *pki.Credentials, bind string) (*transport.Endpoint, error) {
+	return transport.Listen(transport.Config{Bind: net.JoinHostPort(bind, "0"), Advertise: "127.0.0.1", Credentials: as, Logger: slog.New(slog.DiscardHandler)})
 }
 
 // askOtherRegions returns the running servers that other regions know for a snapshot's region, apart from own, and the

@@ -54,7 +54,7 @@ func (r *clusterRestoreFlags) run(cmd *cobra.Command, h *setup.Host, roles []sta
 	if r.Source, err = r.digest(); err != nil {
 		return err
 	}
-	r.Risks = process.RestoreRisks
+	r.Risks, r.Identify = process.RestoreRisks, process.Identify
 	r.Print = func(changes []starling.RestoreChange) error { return printRestoreChanges(h.Out, changes) }
 	return h.Restore(cmd.Context(), r.Restore, roles)
 }

@@ -5,6 +5,7 @@
 // setup.json is written last. Once that exists, both commands only start what is not running, so they can be repeated.
 //
 //   - setup.go: the two commands. found.go and join.go: where a host's files come from.
+//   - restore.go: a region from its backup. survivors.go: who answers at the backup's addresses.
 //   - token.go: the text that one command prints and the other takes.
 //   - files.go: agent files and keys. units.go: systemd. start.go: waiting for the agents, and a region's first tokens.
 package setup

@@ -8,14 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/portcheck"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/process/upgrade"
@@ -34,6 +31,8 @@ type Restore struct {
 	DryRun, Force bool
 	// Risks lists unreadable secrets and orphaned machines; see process.RestoreRisks.
 	Risks func(ctx context.Context, state raftfsm.View, as *pki.Credentials, bind, addr string, keys []string) ([]starling.RestoreChange, uint64, error)
+	// Identify returns the verified identity of the agent at a QUIC address.
+	Identify func(ctx context.Context, as *pki.Credentials, bind, addr string) (starling.Identity, error)
 	// Print shows the effects before anything is written.
 	Print func([]starling.RestoreChange) error
 }
@@ -108,14 +107,17 @@ func (h *Host) planRestore(ctx context.Context, r Restore, roles []starling.Role
 	if len(risks) > 0 { // some keys are new
 		p.offline = p.regionKeyFiles()
 	}
-	stillRunning := h.findSurvivors(ctx, p, r.Backup.View)
-	if stillRunning != nil && !errors.Is(stillRunning, starling.ErrConflict) {
-		return nil, stillRunning
-	}
 	as, err := pki.Load(p.CA, p.Cert, p.nodeKey)
 	if err != nil {
 		return nil, err
 	}
+	identify := r.newProbe(ctx, as, h.Bind)
+	nameTaken := h.findSurvivors(p, r.Backup.View, identify)
+	if nameTaken != nil && !errors.Is(nameTaken, starling.ErrConflict) {
+		return nil, nameTaken
+	}
+	unidentified, stillRunning := p.checkEarlierServers(r.Backup.View, identify)
+	risks = append(risks, unidentified...)
 	more, newest, err := r.Risks(ctx, r.Backup.View, as, h.Bind, hostPort(address, quicPort), keys)
 	if err != nil {
 		return nil, err
@@ -129,28 +131,12 @@ func (h *Host) planRestore(ctx context.Context, r Restore, roles []starling.Role
 	}
 	p.state = &state
 	risks = append(risks, slices.DeleteFunc(more, func(c starling.RestoreChange) bool { return c.Kind == "machines" && p.allLost(state, c.Name) })...)
-	for _, name := range p.LostMachines {
-		changes = append(changes, starling.RestoreChange{Effect: starling.RestoreLost, Kind: "machine", Name: name, Detail: "its host does not answer; it is removed, so that a new host can take its name"})
-	}
-	for _, name := range slices.Sorted(maps.Keys(p.regions)) {
-		if len(reachableAddrs(ctx, p.regions[name])) == 0 {
-			changes = append(changes, starling.RestoreChange{
-				Effect: starling.RestoreUnknown, Kind: "region", Name: name,
-				Detail: "it does not answer; if it gets new addresses too, put one into `regions` in " + h.etc(agentFile) + ", and restart this server",
-			})
-		}
-	}
-	for _, name := range state.RemovedRegions() {
-		changes = append(changes, starling.RestoreChange{
-			Effect: starling.RestoreUnknown, Kind: "region", Name: name,
-			Detail: "it was removed; if it has been founded again, put this server's address into `regions` on one of its servers",
-		})
-	}
-	if err := errors.Join(r.Print(slices.Concat(changes, risks)), stillRunning); err != nil { // print the list even if the old servers still run, as in a rehearsal
+	changes = append(changes, h.listAbsent(p, state, identify)...)
+	if err := errors.Join(r.Print(slices.Concat(changes, risks)), stillRunning, nameTaken); err != nil { // print the list even if the old servers still run, as in a rehearsal
 		return nil, err
 	}
 	if len(risks) > 0 && !r.Force {
-		return nil, starling.Advise(fmt.Errorf("%w: the restore would leave secrets unreadable or hosts orphaned, as listed; nothing was changed", starling.ErrConflict),
+		return nil, starling.Advise(fmt.Errorf("%w: the restore would leave secrets unreadable or hosts orphaned, or may duplicate a server, as listed; nothing was changed", starling.ErrConflict),
 			"complete %s and check the network, or accept this with --force", r.Dir)
 	}
 	return p, nil
@@ -213,56 +199,4 @@ func upgradePublicKey(dir string) ([]byte, error) {
 	}
 	der, err := x509.MarshalPKIXPublicKey(private.Public())
 	return pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}), err
-}
-
-// findSurvivors has the new server join the earlier members, and lists the machines that were lost with the servers' hosts.
-func (h *Host) findSurvivors(ctx context.Context, p *plan, state raftfsm.View) (stillRunning error) {
-	p.regions = map[string][]string{}
-	for _, r := range state.Regions() {
-		if r.Name != p.Region && len(r.Servers) > 0 {
-			p.regions[r.Name] = r.Servers
-		}
-	}
-	serverHosts, hostOfServer := map[string]bool{}, map[string]string{}
-	if d := state.Directory(); d != nil {
-		for _, n := range d.Nodes {
-			host, _, err := net.SplitHostPort(n.Addr)
-			if err != nil {
-				return err
-			}
-			hostOfServer[n.Name] = host
-			if serverHosts[host] = serverHosts[host] || n.Has(starling.RoleServer); host == p.Address {
-				continue
-			}
-			if n.Has(starling.RoleServer) && portcheck.UDP(ctx, n.Addr, portcheck.SmallPacket) == nil {
-				stillRunning = fmt.Errorf("%w: an agent answers at %s, the address of server %s: stop the region's earlier servers first", starling.ErrConflict, n.Addr, n.Name)
-			}
-			p.join = append(p.join, hostPort(host, gossipPort))
-		}
-	}
-	for m := range state.Machines("") {
-		host, _, _ := net.SplitHostPort(m.Gossip) // empty if it never registered
-		if beside, ok := hostOfServer[starling.MemberName(m.Name, []starling.Role{starling.RoleServer, starling.RoleMachine})]; ok {
-			host = beside // the roster may still have an earlier address
-		}
-		ownName := m.Name == h.Name && p.has(starling.RoleMachine)
-		switch {
-		case !serverHosts[host] && !ownName || m.Standing == starling.StandingRevoked:
-		case host == p.Address || len(reachableAddrs(ctx, []string{hostPort(host, sharedMachineQUIC), hostPort(host, quicPort)})) == 0:
-			p.LostMachines = append(p.LostMachines, m.Name)
-		case ownName:
-			return fmt.Errorf("%w: machine %s still runs at %s: choose another --name", starling.ErrConflict, m.Name, host)
-		}
-	}
-	return stillRunning
-}
-
-// allLost reports whether a cell has only machines that were lost with the servers.
-func (p *plan) allLost(state raftfsm.View, cell string) bool {
-	for m := range state.MachinesOf(cell) {
-		if !slices.Contains(p.LostMachines, m.Name) {
-			return false
-		}
-	}
-	return true
 }
