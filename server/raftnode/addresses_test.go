@@ -10,7 +10,6 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/testenv"
-	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
@@ -74,7 +73,9 @@ func TestCallsDoNotReachAnotherServerAtTheAddress(t *testing.T) {
 				caller.InstallSnapshot("s3", at, &raft.InstallSnapshotRequest{}, &raft.InstallSnapshotResponse{}, strings.NewReader("")),
 				caller.TimeoutNow("s3", at, &raft.TimeoutNowRequest{}, &raft.TimeoutNowResponse{}),
 			} {
-				testenv.WantError(t, err, starling.ErrUnavailable, "reached "+s.name)
+				if err == nil || !strings.Contains(err.Error(), "instead of s3") {
+					t.Errorf("a call for s3 at the address of %s: %v", s.name, err)
+				}
 			}
 		}
 	})

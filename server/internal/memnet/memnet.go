@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Network connects the layers that listen on it. The zero value is an empty network.
@@ -80,7 +78,7 @@ func (l *Layer) DialServer(id raft.ServerID, addr raft.ServerAddress, timeout ti
 		return nil, fmt.Errorf("dial %s: no such host", addr)
 	}
 	if peer.id != id {
-		return nil, fmt.Errorf("dial %s: %w: reached %s instead of %s", addr, starling.ErrUnavailable, peer.id, id)
+		return nil, fmt.Errorf("dial %s: reached %s instead of %s", addr, peer.id, id)
 	}
 	near, far := net.Pipe()
 	select {
