@@ -19,12 +19,16 @@ func (d appDir) dataSinceFile() string {
 	return filepath.Join(string(d), "..", "..", "deleted", filepath.Base(string(d))+".json")
 }
 
-// deleteFirst starts the deletion that an offered goal is or follows, and reports whether there is one.
+// deleteFirst starts the deletion that an offered goal is or follows, and reports whether there is one. It ignores
+// an obsolete deletion.
 func (a *Agent) deleteFirst(offered *starling.Goal) bool {
 	var last *starling.Goal
 	var since starling.Generation
 	if p := a.apps[offered.App]; p != nil {
 		last = p.rec.Goal
+	}
+	if catchup.Obsolete(offered, last) {
+		return true
 	}
 	if last == nil && !offered.Lineage.Wiped.IsZero() {
 		var err error

@@ -73,7 +73,7 @@ func (t *tx) ordered(d *starling.Deployment) (*starling.Release, error) {
 	case busy:
 	case d.Order == starling.OrderStart && !g.rec.Stopped():
 		return nil, fmt.Errorf("%w: app %s is not stopped", starling.ErrConflict, d.App)
-	case d.Order == starling.OrderStop && g.rec.Stopped():
+	case d.Order == starling.OrderStop && g.rec.Stopped() && (activatedStop(g.rec) || t.meta.Level < LevelConvergence):
 		return nil, fmt.Errorf("%w: app %s is stopped already", starling.ErrConflict, d.App)
 	case d.Order == starling.OrderRestart && g.rec.Stopped():
 		return nil, fmt.Errorf("%w: app %s is stopped: start it", starling.ErrConflict, d.App)

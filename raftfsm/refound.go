@@ -22,6 +22,18 @@ func lostState(region string, index uint64, recovered int, at time.Time) View {
 	return v
 }
 
+// StartedAfter reports whether v belongs to servers that started empty after a backup was taken.
+func (v View) StartedAfter(b Backup) bool { return v.beganAfter(b.meta.Clock) }
+
+// AboveEarlierServers prepares v for Restore. On new servers it raises the index above those that earlier servers may
+// have used, who may have restored the same backup. seen is the highest index that anyone reports.
+func (v View) AboveEarlierServers(b Backup, seen uint64, at time.Time) View {
+	if v.StartedAfter(b) {
+		v.meta.Index = max(v.meta.Index, lostState(v.region, seen, 0, at).Index())
+	}
+	return v
+}
+
 // Refound returns the state with which new servers continue from a backup after all earlier ones are lost.
 // seen is the highest index that a surviving machine has.
 func (b Backup) Refound(at time.Time, actor string, seen uint64) (View, []starling.RestoreChange, error) {

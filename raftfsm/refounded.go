@@ -6,7 +6,7 @@ import "time"
 const refoundSlack = 24 * time.Hour
 
 // Refounded reports whether new servers have founded a region again since it was taken over. Their log starts at an
-// index derived from the time, whereas a restore adds only one IndexStep.
+// index derived from the time, whereas a restore in a running region adds only one IndexStep.
 func (v View) Refounded(region string) bool {
 	tk, ok := v.Takeover(region)
 	if !ok {

@@ -76,7 +76,7 @@ func (v View) Restored(rd io.Reader, at time.Time, actor string) (View, error) {
 
 // Restore is Restored for a snapshot that has been read. It also lists what is lost, reverted and kept.
 func (v View) Restore(b Backup, at time.Time, actor string) (View, []starling.RestoreChange, error) {
-	diff := restoreDiff{live: v, backup: b.View, inPlace: !v.beganAfter(b.meta.Clock)}
+	diff := restoreDiff{live: v, backup: b.View, inPlace: !v.StartedAfter(b)}
 	next, err := v.goOn(b, at, actor, func(t *tx) {
 		t.meta.Level = max(t.meta.Level, v.meta.Level) // kept records may need it
 		if diff.inPlace {

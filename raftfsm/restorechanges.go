@@ -61,7 +61,7 @@ func (d *restoreDiff) newServerRisks() {
 	}
 	const noFeed = "without a newer --feed, "
 	d.add(starling.RestoreUnknown, "revocations", "", noFeed+"machines revoked "+since+" are valid again")
-	d.add(starling.RestoreUnknown, "apps", "", noFeed+"apps created "+since+" keep running but are not listed, unless another region has a copy")
+	d.add(starling.RestoreUnknown, "apps", "", noFeed+"apps created "+since+" keep running but are not listed, unless another region has a copy; one with the name of an app in the snapshot is stopped, and replaced by that")
 	for _, g := range d.next.Goals() {
 		if g.Home == d.next.region && runs(g) && g.Deploy.Targets != "" {
 			d.add(starling.RestoreUnknown, "targets", g.App, fmt.Sprintf("%sit stops on machines that do not match %q", noFeed, g.Deploy.Targets))
@@ -84,6 +84,8 @@ func (d *restoreDiff) apps() {
 			d.add(starling.RestoreKept, "app", a.Name, "it is missing from the snapshot, could be stopped by it, or has an earlier home in it")
 		case !exists && d.inPlace:
 			d.add(starling.RestoreReverted, "app", a.Name, "it was deleted and exists again")
+		case exists && !maps.Equal(now.Labels, a.Labels):
+			d.add(starling.RestoreReverted, "app", a.Name, "its spec was applied after the snapshot, with other labels: its permissions may change, and it may no longer be private")
 		case exists && now.Revision != a.Revision:
 			d.add(starling.RestoreReverted, "app", a.Name, "its spec was applied after the snapshot")
 		}

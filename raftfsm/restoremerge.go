@@ -242,6 +242,12 @@ func (t *tx) revertStops(d *starling.Deployment) bool {
 	return rel == nil || !covers(rel.Deploy.Targets, g.rec.Deploy.Targets)
 }
 
+// StopSuspended reports whether an app counts as stopped although machines are not told to stop it, as after a restore.
+func (v View) StopSuspended(app string) bool {
+	g, ok := v.Goal(app)
+	return ok && g.Stopped() && !activatedStop(g)
+}
+
 // suspendStops keeps machines from acting on goals that run nothing: the app may have been started since the snapshot.
 // A stop that the live state has activated too stays in force.
 func (t *tx) suspendStops(live View) {

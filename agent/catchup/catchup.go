@@ -31,6 +31,14 @@ func Deletion(offered, last *starling.Goal, dataSince starling.Generation) *star
 	return nil
 }
 
+// Obsolete reports whether a restore offers again a deletion that preceded the app which the machine has now.
+func Obsolete(offered, last *starling.Goal) bool {
+	if !offered.Deleted || offered.Stage.AtLeast(starling.StageActivate) || last == nil || last.Deleted {
+		return false
+	}
+	return !offered.Lineage.Deleted.IsZero() && offered.Lineage.Deleted.Compare(last.Lineage.Deleted) <= 0
+}
+
 func deletion(offered *starling.Goal, wipe bool) *starling.Goal {
 	if offered.Deleted {
 		g := *offered

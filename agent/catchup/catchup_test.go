@@ -35,3 +35,14 @@ func TestDeletionRemovesOnlyTheDataThatWasDeleted(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoredDeletionIsObsoleteOnlyForALaterApp(t *testing.T) {
+	deleted := starling.Generation{Epoch: 1, Sequence: 3}
+	restored := &starling.Goal{Deleted: true, Stage: starling.StageFetch, Lineage: starling.Lineage{AppID: "a", Deleted: deleted}}
+	if !Obsolete(restored, &starling.Goal{Lineage: starling.Lineage{AppID: "b", Deleted: deleted}}) {
+		t.Error("the later app would take the deleted one's identity, and restart when its own goal returns")
+	}
+	if Obsolete(restored, &starling.Goal{Lineage: starling.Lineage{AppID: "a"}}) || Obsolete(restored, nil) {
+		t.Error("a machine without a later app ignores the deletion")
+	}
+}

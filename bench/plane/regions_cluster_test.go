@@ -141,6 +141,9 @@ func (f *federation) runMachines(r *region) {
 
 // follow stands in for an agent. It reports whether the machine has a goal.
 func (f *federation) follow(m *machine, in *installed, offered *starling.Goal) bool {
+	if catchup.Obsolete(offered, in.goal) {
+		return true
+	}
 	if g := catchup.Deletion(offered, in.goal, in.dataSince); g != nil {
 		f.activate(m, in, g)
 		in.goal = g

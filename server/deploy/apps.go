@@ -181,7 +181,8 @@ func (s *Service) Order(ctx context.Context, actor, app string, order starling.O
 		return nil, false, err
 	}
 	sub := raftfsm.Submit{App: app, Order: order, AtOnce: o.AtOnce, Force: o.Force, Wipe: o.Data, IdempotencyKey: key, From: from}
-	sub.StopNow = order == starling.OrderStop && len(s.replica.View().ActiveOf(app)) > 0
+	v := s.replica.View()
+	sub.StopNow = order == starling.OrderStop && (len(v.ActiveOf(app)) > 0 || v.StopSuspended(app))
 	d, created, err := s.ask(ctx, actor, sub)
 	if sub.StopNow && errors.Is(err, raftnode.ErrServerTooOld) {
 		sub.StopNow = false

@@ -10,10 +10,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
-	"github.com/starlingdeploy/starling/server/reconnect"
-	"github.com/starlingdeploy/starling/server/secrets"
 )
 
 const (
@@ -164,65 +161,4 @@ func (s *Service) SaveSnapshot(ctx context.Context) (func(io.Writer) error, erro
 		return nil, fmt.Errorf("save a snapshot: %w", err)
 	}
 	return s.replica.View().WriteSnapshot, nil
-}
-
-// RestoreSnapshot implements httpapi.Operator. It reads the whole snapshot and checks it
-// before anything changes.
-func (s *Service) RestoreSnapshot(ctx context.Context, actor string, rd io.Reader) (*starling.SnapshotInfo, error) {
-	if !s.replica.Raft.IsLeader() {
-		return nil, fmt.Errorf("restore: %w", starling.ErrNotLeader)
-	}
-	backup, err := raftfsm.ReadBackup(rd, s.replica.Region)
-	if err != nil {
-		return nil, err
-	}
-	resume := s.replica.Trail.PauseCommits()
-	defer resume()
-	view, changes, err := s.planRestore(ctx, actor, backup)
-	if err != nil {
-		return nil, err
-	}
-	s.replica.Logger.Warn("replacing the region's state with a snapshot", "actor", actor, "index", view.Index())
-	if view, err = s.replica.Trail.Restore(ctx, actor, view); err != nil {
-		return nil, err
-	}
-	info, err := view.Summary()
-	info.Changes = changes
-	return &info, err
-}
-
-// PreviewRestore implements httpapi.Operator.
-func (s *Service) PreviewRestore(ctx context.Context, actor string, rd io.Reader) (*starling.SnapshotInfo, error) {
-	if !s.replica.Raft.IsLeader() {
-		return nil, fmt.Errorf("restore: %w", starling.ErrNotLeader)
-	}
-	backup, err := raftfsm.ReadBackup(rd, s.replica.Region)
-	if err != nil {
-		return nil, err
-	}
-	view, changes, err := s.planRestore(ctx, actor, backup)
-	if err != nil {
-		return nil, err
-	}
-	info, err := view.Summary()
-	info.Changes = changes
-	return &info, err
-}
-
-// planRestore merges a backup with everything committed so far.
-func (s *Service) planRestore(ctx context.Context, actor string, b raftfsm.Backup) (raftfsm.View, []starling.RestoreChange, error) {
-	if err := s.replica.Raft.Barrier(ctx); err != nil {
-		return raftfsm.View{}, nil, fmt.Errorf("restore: %w", err)
-	}
-	live := s.replica.View()
-	var orphans []starling.RestoreChange
-	if s.replica.ToCells != nil {
-		orphans, _ = reconnect.Orphans(ctx, s.replica.ToCells, b.View, live, s.replica.OwnServers())
-	}
-	next, changes, err := s.replica.View().Restore(b, s.replica.Now(), actor)
-	if err != nil {
-		return next, nil, err
-	}
-	unreadable, err := secrets.Unreadable(next, s.replica.Sealer)
-	return next, slices.Concat(changes, unreadable, orphans), err
 }

@@ -14,7 +14,7 @@ func (s *Service) CommitMirror(ctx context.Context, t *replica.Term, m starling.
 }
 
 func (s *Service) PullOnce(ctx context.Context, t *replica.Term, region string, client *rpc.Client, cursor uint64) (uint64, error) {
-	return s.pullOnce(ctx, t, region, client, cursor, new(comparison))
+	return s.pullOnce(ctx, t, region, client, pullCursor{index: cursor}, new(comparison))
 }
 
 func (s *Service) AcceptMovedApps(ctx context.Context, t *replica.Term) (failed error) {

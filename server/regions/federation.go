@@ -75,11 +75,14 @@ func (s *Service) federateWith(ctx context.Context, t *replica.Term, g *errgroup
 func (s *Service) pull(ctx context.Context, t *replica.Term, region string, client *rpc.Client) error {
 	var (
 		pause  = retry.Backoff{Min: replica.RetryMin, Max: pullRetryMax}
-		cursor uint64 // what this term has seen; an empty batch is not worth a log entry
+		cursor pullCursor
 		up     = true
 		check  comparison
 	)
 	for {
+		if at := s.replica.View().RestoredAt(); at != cursor.restoredAt {
+			cursor, check.suspected = pullCursor{restoredAt: at}, t.Now()
+		}
 		next, err := s.pullOnce(ctx, t, region, client, cursor, &check)
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -99,14 +102,18 @@ func (s *Service) pull(ctx context.Context, t *replica.Term, region string, clie
 			}
 			continue
 		}
-		cursor = next
-		s.compare(ctx, t, region, client, cursor, &check)
+		cursor.index = next
+		s.compare(ctx, t, region, client, next, &check)
 		pause.Reset()
 	}
 }
 
-func (s *Service) pullOnce(ctx context.Context, t *replica.Term, region string, client *rpc.Client, cursor uint64, check *comparison) (uint64, error) {
-	cursor = max(cursor, s.replica.View().MirrorIndex(region))
+// pullCursor is how far a term has read another region's records. It may be ahead of the state, because empty batches
+// are not committed. A restore of this region invalidates it.
+type pullCursor struct{ index, restoredAt uint64 }
+
+func (s *Service) pullOnce(ctx context.Context, t *replica.Term, region string, client *rpc.Client, from pullCursor, check *comparison) (uint64, error) {
+	cursor := max(from.index, s.replica.View().MirrorIndex(region))
 	call, cancel := context.WithTimeout(ctx, route.RegionCallWithin)
 	defer cancel()
 	batch, err := client.Mirror(call, cursor, mirrorAnswerWithin, t.State.Election.Echo(s.replica.View(), region))
@@ -126,6 +133,9 @@ func (s *Service) pullOnce(ctx context.Context, t *replica.Term, region string, 
 		return 0, err
 	}
 	batch.Mirror.Rules = nil
+	if v := s.replica.View(); v.RestoredAt() != from.restoredAt { // committing the batch would skip the records since the snapshot
+		return v.MirrorIndex(region), nil
+	}
 	if !worth {
 		return max(cursor, batch.Mirror.Index), nil
 	}

@@ -1,0 +1,118 @@
+package operator_test
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
+)
+
+// restoreWorld saves and restores the region us.
+type restoreWorld struct{ *servertest.FarWorld }
+
+func inRestoreWorld(t *testing.T, test func(*testing.T, restoreWorld)) {
+	testenv.Integration(t)
+	bubble.Test(t, func(t *testing.T) { test(t, restoreWorld{servertest.NewFarWorld(t)}) })
+}
+
+func (w restoreWorld) must(err error) {
+	w.T.Helper()
+	if err != nil {
+		w.T.Fatal(err)
+	}
+}
+
+func (w restoreWorld) save() []byte {
+	var b bytes.Buffer
+	w.must(w.Server("us").Replica.View().WriteSnapshot(&b))
+	return b.Bytes()
+}
+
+func (w restoreWorld) erase() {
+	w.must(w.Rafts["us"].Restore(w.Ctx, 0, raftfsm.New("us").View().WriteSnapshot))
+}
+
+func (w restoreWorld) restore(snapshot []byte) *starling.SnapshotInfo {
+	info, err := w.Server("us").Operator.RestoreSnapshot(w.Ctx, "ann", bytes.NewReader(snapshot))
+	w.must(err)
+	time.Sleep(5 * time.Second)
+	return info
+}
+
+func TestRestoredRegionCopiesNewerTokensOfOthersAgain(t *testing.T) {
+	inRestoreWorld(t, func(t *testing.T, w restoreWorld) {
+		snapshot := w.save()
+		token := starling.Token{ID: "late", Name: "late", Role: starling.ACLDeployer, Hash: starling.DigestOf([]byte("late"))}
+		_, err := w.Server("eu").Replica.Propose(w.Ctx, "ann", raftfsm.TypeTokenCreate, raftfsm.TokenCreate{Token: token})
+		w.must(err)
+		time.Sleep(5 * time.Second)
+		w.restore(snapshot)
+		if _, ok := w.Server("us").Replica.View().Token(token.ID); !ok {
+			t.Error("the token is missing")
+		}
+	})
+}
+
+func TestSecondRestoreOfASnapshotContinuesAboveTheFirst(t *testing.T) {
+	for name, isolated := range map[string]string{"other regions answer": "", "nobody answers": "us"} {
+		t.Run(name, func(t *testing.T) {
+			testenv.Integration(t)
+			bubble.Test(t, func(t *testing.T) {
+				if isolated != "" { // indexes grow with the time only from 2026
+					time.Sleep(time.Until(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)))
+				}
+				w := restoreWorld{servertest.NewFarWorld(t)}
+				w.Apply("", starling.Strategy{})
+				snapshot := w.save()
+				first := w.restore(snapshot)
+				w.Isolated.Store(isolated)
+				w.erase()
+				if second := w.restore(snapshot); second.Index < first.Index+raftfsm.IndexStep {
+					t.Errorf("index %d after %d", second.Index, first.Index)
+				}
+			})
+		})
+	}
+}
+
+func TestStopThatARestoreSuspendedCanBeRepeated(t *testing.T) {
+	inRestoreWorld(t, func(t *testing.T, w restoreWorld) {
+		stop := func() error {
+			d, _, err := w.Server("us").Deploy.Order(w.Ctx, "ann", "web", starling.OrderStop, starling.OrderOptions{}, "", starling.Origin{})
+			if err == nil {
+				w.Await(d.ID, starling.PhaseSucceeded)
+			}
+			return err
+		}
+		w.Apply("", starling.Strategy{})
+		w.Await(w.Deploy('1'), starling.PhaseSucceeded)
+		w.must(stop())
+		snapshot := w.save()
+		w.erase()
+		w.restore(snapshot)
+		w.must(stop())
+		testenv.WantError(t, stop(), starling.ErrConflict, "stopped already")
+	})
+}
+
+func TestRestoreListsLabelsThatItReverts(t *testing.T) {
+	inRestoreWorld(t, func(t *testing.T, w restoreWorld) {
+		w.Apply("", starling.Strategy{})
+		snapshot := w.save()
+		_, err := w.Server("us").Deploy.ApplyApp(w.Ctx, "ann", starling.App{Name: "web", Labels: map[string]string{"team": "pay"}}, nil)
+		w.must(err)
+		changes := w.restore(snapshot).Changes
+		if !slices.ContainsFunc(changes, func(c starling.RestoreChange) bool {
+			return c.Name == "web" && strings.Contains(c.Detail, "permissions")
+		}) {
+			t.Errorf("%+v", changes)
+		}
+	})
+}
