@@ -83,6 +83,9 @@ func (p *app) accept(g *starling.Goal) {
 		p.bytes, p.stats = starling.Bytes{}, nil
 		p.rememberRevert()
 	}
+	if old == nil {
+		p.rec.OutputMarks = []outputMark{{Generation: g.Generation}}
+	}
 	was := p.chosen
 	p.rec.Goal = withDefaults(g)
 	p.choose()
@@ -295,6 +298,8 @@ func (e operationDone) apply() {
 		} else if out.now.goal == nil && p.rec.Running != nil {
 			p.rec.Running = nil
 			p.changedRecord()
+		} else if p.markOutput() {
+			p.changedRecord()
 		}
 		p.reconcile()
 		return
@@ -322,6 +327,7 @@ func (e operationDone) apply() {
 
 // changedRecord has the record saved.
 func (p *app) changedRecord() {
+	p.markOutput()
 	p.version++
 	p.save()
 }

@@ -2,8 +2,10 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -71,12 +73,19 @@ func (d *appRoutes) admit(r *http.Request) (*appSnapshot, error) {
 	default:
 		return nil, fmt.Errorf("machine %s is still starting: %w", node.Name, starling.ErrUnavailable)
 	}
-	return d.look(r.Context(), q.Get("app"))
+	ref, err := rpc.ParseAppRef(q)
+	if err != nil {
+		return nil, err
+	}
+	return d.lookFor(r.Context(), q.Get("app"), ref)
 }
 
 // appSnapshot is the state of an app at one moment.
 type appSnapshot struct {
 	app     *app
+	asked   rpc.AppRef // the app that the request is for
+	marks   []outputMark
+	goal    *starling.Goal // nil: none
 	running *starling.Goal // nil: none
 	well    bool
 	reason  string // why the app is not healthy
@@ -100,7 +109,7 @@ func (e snapshotRequest) apply() {
 		e.reply <- nil
 		return
 	}
-	g := &appSnapshot{app: p, running: p.rec.Running, reason: p.ails(), changes: p.op != nil}
+	g := &appSnapshot{app: p, marks: slices.Clone(p.rec.OutputMarks), goal: p.rec.Goal, running: p.rec.Running, reason: p.ails(), changes: p.op != nil}
 	g.masked = p.rec.Inherited != nil && !p.rec.Inherited.UnmaskedLogs
 	if g.changes && g.reason == "" {
 		g.reason = "a change is in progress"
@@ -128,6 +137,7 @@ func (d *appRoutes) look(ctx context.Context, name string) (*appSnapshot, error)
 
 func (d *appRoutes) state(w http.ResponseWriter, _ *http.Request, g *appSnapshot) error {
 	s := rpc.AppState{Well: g.well, Reason: starling.Clip(g.app.ops.vault.Mask(g.reason), starling.MaxReasonBytes)}
+	s.SeparatesApps = !g.asked.Deleted.IsZero()
 	if g.running != nil {
 		s.Deployment = g.running.Deployment
 	}
@@ -163,6 +173,9 @@ func (d *appRoutes) output(w http.ResponseWriter, r *http.Request, g *appSnapsho
 	}
 	defer in.Close()
 	note := ""
+	if in.Floor = g.ownOutputSince(); in.Floor.After(in.Since) && q.Get("after") == "" {
+		note = "output from before " + in.Floor.UTC().Format(time.RFC3339) + " is omitted: it may belong to a deleted app of the same name"
+	}
 	if after := q.Get("after"); after != "" {
 		found, err := in.Resume(after)
 		if err != nil {
@@ -185,19 +198,21 @@ func (d *appRoutes) output(w http.ResponseWriter, r *http.Request, g *appSnapsho
 	defer context.AfterFunc(d.a.run.ctx, cancel)()
 	out := rpc.WriteLines(w)
 	defer out.End()
-	if err := d.copyOutput(ctx, out, in, g.app.ops.vault.Masker(), rpc.OutputPart{Note: note, Masked: g.masked}, q.Get("follow") == "true"); err != nil && ctx.Err() == nil {
+	err = d.copyOutput(ctx, out, in, g, rpc.OutputPart{Note: note, Masked: g.masked}, q.Get("follow") == "true")
+	if err != nil && ctx.Err() == nil && !errors.Is(err, starling.ErrNotFound) {
 		g.app.log.Warn("cannot continue reading output", "error", err)
 	}
 	return nil
 }
 
 // copyOutput sends the output from in's position to its end or, with follow, until ctx ends or the client disconnects.
-func (d *appRoutes) copyOutput(ctx context.Context, out *rpc.LineWriter, in *applog.Reader, masker *applog.Masker, first rpc.OutputPart, follow bool) error {
+// It returns ErrNotFound once the app is deleted.
+func (d *appRoutes) copyOutput(ctx context.Context, out *rpc.LineWriter, in *applog.Reader, g *appSnapshot, first rpc.OutputPart, follow bool) error {
 	first.At = in.Place()
 	if err := out.Write(first); err != nil { // shows the client that the stream has started
 		return err
 	}
-	said := time.Now()
+	said, masker := time.Now(), g.app.ops.vault.Masker()
 	for follow || in.Left > 0 {
 		text, lost, err := in.Next()
 		if err != nil {
@@ -223,6 +238,9 @@ func (d *appRoutes) copyOutput(ctx context.Context, out *rpc.LineWriter, in *app
 			part.At = in.Place()
 		}
 		if part.Text != "" || time.Since(said) >= rpc.StreamAliveEvery {
+			if err := d.checkSame(ctx, g); err != nil { // after the read: a later app logs to the same path
+				return err
+			}
 			if err := out.Write(part); err != nil {
 				return err
 			}

@@ -35,6 +35,8 @@ type record struct {
 	Stood *stood `json:"stood,omitempty"`
 	// Inherited is nil in a record that an earlier release wrote.
 	Inherited *inherited `json:"inherited,omitempty"`
+	// OutputMarks are in ascending order. Earlier releases drop them.
+	OutputMarks []outputMark `json:"output_marks,omitempty"`
 	// Releases are those on disk, the last used first.
 	Releases []releaseRecord `json:"releases"`
 }

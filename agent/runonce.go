@@ -49,6 +49,9 @@ func (d *appRoutes) run(w http.ResponseWriter, r *http.Request, g *appSnapshot) 
 	if err != nil {
 		return err
 	}
+	if err := d.checkSame(r.Context(), g); err != nil { // the request and the secrets may have been slow to arrive
+		return err
+	}
 	rc := http.NewResponseController(w)
 	if err := rc.EnableFullDuplex(); err != nil && !errors.Is(err, http.ErrNotSupported) {
 		return fmt.Errorf("communicate with the command: %w", err)

@@ -38,6 +38,7 @@ type Reader struct {
 	buf   []byte
 	Only  string    // limits Tail and Sift to the lines of this process; empty: all
 	Since time.Time // Sift drops earlier lines; zero: no limit
+	Floor time.Time // like Since, but also drops lines whose time is unknown
 	Stamp bool      // Sift puts the time before each line
 	Left  int64     // unread bytes of the output that existed at Tail or Resume
 	Half  int       // length of the incomplete line that Next last saw
@@ -217,9 +218,9 @@ func (r *Reader) wants(line []byte) bool {
 	return string(who) == r.Only || process == r.Only
 }
 
-// Sift applies Only, Since and Stamp to text, which must start at the reader's position.
+// Sift applies Only, Since, Floor and Stamp to text, which must start at the reader's position.
 func (r *Reader) Sift(text []byte) []byte {
-	timed := r.Stamp || !r.Since.IsZero()
+	timed := r.Stamp || !r.Since.IsZero() || !r.Floor.IsZero()
 	if r.Only == "" && !timed {
 		return text
 	}
@@ -233,7 +234,7 @@ func (r *Reader) Sift(text []byte) []byte {
 	for line := range bytes.Lines(text) {
 		if !r.midLine { // a continued line keeps the decision made at its start
 			at := times.timeOf(offset)
-			r.wanted = r.wants(line) && !cmp.Or(at, times.modified).Before(r.Since)
+			r.wanted = r.wants(line) && !cmp.Or(at, times.modified).Before(r.Since) && !at.Before(r.Floor)
 			switch {
 			case !r.wanted || !r.Stamp:
 			case at.IsZero():

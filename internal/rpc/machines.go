@@ -18,8 +18,8 @@ import (
 )
 
 // Routes that a machine serves to the servers of its region, on a dedicated stream kind. A server forwards requests
-// from other regions' servers, which use the prefix ViaServer. All take ?machine= and ?app=, and respond with JSON
-// lines.
+// from other regions' servers, which use the prefix ViaServer. All take ?machine=, ?app= and an AppRef, and respond
+// with JSON lines.
 const (
 	RouteMachineApp    = "GET /app/v1/state"  // one AppState
 	RouteMachineOutput = "GET /app/v1/output" // OutputParts; ?tail=, ?follow=, ?after=, ?process=
@@ -48,6 +48,8 @@ type AppState struct {
 	Deployment string `json:"deployment,omitempty"` // the deployment whose release is running; empty: none
 	Well       bool   `json:"well,omitempty"`
 	Reason     string `json:"reason,omitempty"` // why Well is false
+	// SeparatesApps is set if the machine omits output from before the request's AppRef.Deleted.
+	SeparatesApps bool `json:"separates_apps,omitempty"`
 }
 
 // OutputPart is a piece of an app's output on a machine. A part without text or note is a keep-alive.

@@ -23,7 +23,8 @@ type SecretsAsk struct {
 // SecretVersions identifies versions of an app's secrets.
 type SecretVersions struct {
 	App      string            `json:"app"`
-	Versions map[string]uint64 `json:"versions"` // by name
+	Versions map[string]uint64 `json:"versions"`         // by name
+	AppID    string            `json:"app_id,omitempty"` // set between regions; empty: any app of the name
 }
 
 // SecretValues are secrets by name.

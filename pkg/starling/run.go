@@ -27,6 +27,9 @@ type RunRequest struct {
 	Machine string   `json:"machine,omitempty"` // empty: any machine on which the app is healthy
 	Process string   `json:"process,omitempty"` // the process whose settings to use; empty: those of hooks
 	Timeout Duration `json:"timeout,omitempty"` // the command is terminated after this time; 0: MaxRunTimeout
+
+	// AuthorizedFor is set by the server that checked the permissions. Clients do not send it.
+	AuthorizedFor *AppIdentity `json:"-"`
 }
 
 // Check validates the request.

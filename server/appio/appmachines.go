@@ -99,7 +99,7 @@ func (t *Term) AppMachines(v raftfsm.View, app, machine string) (rpc.AppMachines
 func (s *Service) machinesOf(ctx context.Context, app, region, machine string) (found []machineRef, total int, silent []string, err error) {
 	v := s.replica.View()
 	if _, ok := v.App(app); !ok {
-		return nil, 0, nil, starling.Advise(fmt.Errorf("app %.80q: %w", app, starling.ErrNotFound), "starling app list shows the apps")
+		return nil, 0, nil, errNoApp(app)
 	}
 	regions := s.replica.LiveRegions(v)
 	if region != "" {
@@ -157,7 +157,11 @@ func (s *Service) appMachinesIn(ctx context.Context, region, app, machine string
 
 // askMachine sends a request about an app to a machine: directly in this region, otherwise through a server of the
 // machine's region. It connects on demand, for the duration of the request.
-func (s *Service) askMachine(ctx context.Context, at machineRef, pattern string, q url.Values, body io.Reader) (*rpc.Lines, error) {
+func (s *Service) askMachine(ctx context.Context, app *subject, at machineRef, pattern string, q url.Values, body io.Reader) (*rpc.Lines, error) {
+	if err := s.checkCurrent(app); err != nil {
+		return nil, err
+	}
+	app.ref.AddTo(q)
 	lines, err := s.askAt(ctx, at, pattern, q, body)
 	switch {
 	case err == nil:

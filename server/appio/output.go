@@ -26,12 +26,16 @@ const (
 
 // AppOutput implements httpapi.AppIO. It opens the machines' streams before it returns, and fails if none can be opened.
 func (s *Service) AppOutput(ctx context.Context, q starling.OutputQuery) (read func(tell func(starling.Output) error) error, err error) {
+	app, err := s.subjectOf(q.App)
+	if err != nil {
+		return nil, err
+	}
 	found, total, silent, err := s.machinesOf(ctx, q.App, q.Region, q.Machine)
 	if err != nil {
 		return nil, err
 	}
 	mask, maskErr := s.outputMask(ctx, q.App)
-	f := &outputs{s: s, q: q, maskErr: maskErr, pieces: make(chan starling.Output), sources: map[machineRef]*outputSource{}}
+	f := &outputs{s: s, app: app, q: q, maskErr: maskErr, pieces: make(chan starling.Output), sources: map[machineRef]*outputSource{}}
 	opened := make([]*outputSource, min(len(found), starling.MaxMachinesFollowed))
 	var wg sync.WaitGroup
 	for i := range opened {
@@ -54,6 +58,9 @@ func (s *Service) AppOutput(ctx context.Context, q starling.OutputQuery) (read f
 	}
 	return func(tell func(starling.Output) error) error {
 		return stream(ctx, opened, func(o starling.Output) error {
+			if err := s.checkCurrent(app); err != nil {
+				return err
+			}
 			o.Text = mask.Replace(o.Text)
 			return tell(o)
 		})
@@ -76,6 +83,7 @@ func noOutput(q *starling.OutputQuery, all []*outputSource) error {
 // outputs merges the output of an app's machines for one reader.
 type outputs struct {
 	s       *Service
+	app     *subject
 	q       starling.OutputQuery
 	maskErr error    // why this server cannot mask secrets; nil: it can
 	notes   []string // sent before any output
@@ -99,7 +107,13 @@ func (f *outputs) note(format string, args ...any) {
 }
 
 func (f *outputs) open(ctx context.Context, o *outputSource, tail int) (*rpc.Lines, error) {
-	return f.s.askMachine(ctx, o.at, rpc.RouteMachineOutput, rpc.OutputQuery(o.at.machine, &f.q, tail, o.cursor), nil)
+	since, err := f.s.outputSince(ctx, f.app, o.at, f.q.Since)
+	if err != nil {
+		return nil, err
+	}
+	q := f.q
+	q.Since = since
+	return f.s.askMachine(ctx, f.app, o.at, rpc.RouteMachineOutput, rpc.OutputQuery(o.at.machine, &q, tail, o.cursor), nil)
 }
 
 // piece labels output with its region and machine. Text that neither the machine nor this server could mask is

@@ -22,11 +22,18 @@ func (s *Service) RunBeside(ctx context.Context, actor, app string, ask starling
 	if err := ask.Check(); err != nil {
 		return nil, err
 	}
+	target, err := s.subjectOf(app)
+	if err != nil {
+		return nil, err
+	}
+	if ask.AuthorizedFor != nil && !ask.AuthorizedFor.Same(target.identity) {
+		return nil, errReplaced(app)
+	}
 	found, _, _, err := s.machinesOf(ctx, app, ask.Region, ask.Machine)
 	if err != nil {
 		return nil, err
 	}
-	at, err := s.chooseMachine(ctx, app, found, ask.Machine != "")
+	at, err := s.chooseMachine(ctx, target, found, ask.Machine != "")
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +52,7 @@ func (s *Service) RunBeside(ctx context.Context, actor, app string, ask starling
 	if stdin != nil {
 		body = io.MultiReader(body, stdin)
 	}
-	lines, err := s.askMachine(ctx, at, rpc.RouteMachineRun, rpc.MachineQuery(at.machine, app), body)
+	lines, err := s.askMachine(ctx, target, at, rpc.RouteMachineRun, rpc.MachineQuery(at.machine, app), body)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +74,7 @@ func (s *Service) RunBeside(ctx context.Context, actor, app string, ask starling
 }
 
 // chooseMachine returns a machine on which the app is healthy, or the named one if the app runs there at all.
-func (s *Service) chooseMachine(ctx context.Context, app string, found []machineRef, named bool) (machineRef, error) {
+func (s *Service) chooseMachine(ctx context.Context, app *subject, found []machineRef, named bool) (machineRef, error) {
 	rand.Shuffle(len(found), func(i, j int) { found[i], found[j] = found[j], found[i] })
 	var failed error
 	for _, at := range found[:min(len(found), maxRunTries)] {
@@ -77,9 +84,9 @@ func (s *Service) chooseMachine(ctx context.Context, app string, found []machine
 		case state.Deployment != "" && (state.Well || named):
 			return at, nil
 		case state.Deployment == "":
-			err = starling.Advise(fmt.Errorf("app %s is not running on machine %s: %w", app, at, starling.ErrConflict), "starling status shows what is running; starling app start %s starts a stopped app", app)
+			err = starling.Advise(fmt.Errorf("app %s is not running on machine %s: %w", app.name, at, starling.ErrConflict), "starling status shows what is running; starling app start %s starts a stopped app", app.name)
 		default:
-			err = starling.Advise(fmt.Errorf("app %s is unhealthy on machine %s: %s: %w", app, at, state.Reason, starling.ErrConflict), "specify a machine to run it there anyway")
+			err = starling.Advise(fmt.Errorf("app %s is unhealthy on machine %s: %s: %w", app.name, at, state.Reason, starling.ErrConflict), "specify a machine to run it there anyway")
 		}
 		if ctx.Err() != nil {
 			return machineRef{}, ctx.Err()
@@ -91,12 +98,15 @@ func (s *Service) chooseMachine(ctx context.Context, app string, found []machine
 	return machineRef{}, failed
 }
 
-func (s *Service) appState(ctx context.Context, app string, at machineRef) (rpc.AppState, error) {
+func (s *Service) appState(ctx context.Context, app *subject, at machineRef) (rpc.AppState, error) {
 	var state rpc.AppState
-	lines, err := s.askMachine(ctx, at, rpc.RouteMachineApp, rpc.MachineQuery(at.machine, app), nil)
+	lines, err := s.askMachine(ctx, app, at, rpc.RouteMachineApp, rpc.MachineQuery(at.machine, app.name), nil)
 	if err != nil {
 		return state, err
 	}
 	defer lines.Close()
-	return state, lines.Next(&state)
+	if err := lines.Next(&state); err != nil {
+		return state, err
+	}
+	return state, s.checkRunning(app, at, state)
 }

@@ -76,7 +76,7 @@ func (r *LeaderState) ToldAilments(v raftfsm.View, now time.Time) []starling.Ail
 
 // AllAilments lists the ailments of all regions, sorted by app and region.
 func (r *LeaderState) AllAilments(v raftfsm.View, now time.Time) []starling.Ailment {
-	out := append(r.OwnAilments(v, now), r.Dirs.ailments(now)...)
+	out := append(r.OwnAilments(v, now), ofCurrentApps(v, r.Dirs.ailments(now))...)
 	slices.SortFunc(out, func(a, b starling.Ailment) int {
 		return cmp.Or(cmp.Compare(a.App, b.App), cmp.Compare(a.Region, b.Region))
 	})
@@ -101,7 +101,7 @@ func (b *CellBoard) unhealthyApps() []string {
 }
 
 // Problems returns failure messages by machine name. Each cell reports only a few samples.
-func (b *CellBoard) Problems() map[string]string {
+func (b *CellBoard) Problems(v raftfsm.View) map[string]string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	out := map[string]string{}
@@ -112,6 +112,9 @@ func (b *CellBoard) Problems() map[string]string {
 				samples := a.Counts.Samples
 				if a.Ailing != nil {
 					samples = slices.Concat(samples, a.Ailing.Samples)
+				}
+				if len(samples) == 0 || AppRefOf(v, a.App).Follows(a.Generation) {
+					continue
 				}
 				for _, f := range samples {
 					if out[f.Node] == "" {

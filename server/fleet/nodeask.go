@@ -7,6 +7,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/appio"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/replica"
@@ -39,6 +40,7 @@ func (s *Service) fill(ctx context.Context, t *replica.Term, page []starling.Nod
 	wg.Wait()
 	for i := range page {
 		if m, ok := cells[page[i].Cell][page[i].Name]; ok {
+			hideFormerText(s.replica.View(), m.Reports)
 			tellOf(&page[i], &m)
 		}
 	}
@@ -47,7 +49,7 @@ func (s *Service) fill(ctx context.Context, t *replica.Term, page []starling.Nod
 // fillProblems adds what cells have named of their machines by themselves: a few of each cell that are
 // not well.
 func (s *Service) fillProblems(t *replica.Term, page []starling.NodeStatus) {
-	problems := t.State.Cells.Problems()
+	problems := t.State.Cells.Problems(s.replica.View())
 	for i := range page {
 		if page[i].Problem == "" {
 			page[i].Problem = problems[page[i].Name]
@@ -69,6 +71,16 @@ func (s *Service) askAll(ctx context.Context, t *replica.Term, cell string, memb
 			if have, ok := members[m.Node.Name]; !ok || have.SeenAt.Before(m.SeenAt) {
 				members[m.Node.Name] = m
 			}
+		}
+	}
+}
+
+// hideFormerText removes the text from reports about deleted apps whose names are in use again.
+func hideFormerText(v raftfsm.View, reports []starling.MachineReport) {
+	for i := range reports {
+		r := &reports[i]
+		if r.Reason+r.ProxyErrorText != "" && control.AppRefOf(v, r.App).Follows(r.Generation) {
+			r.Reason, r.ProxyErrorText = "the machine still has a deleted app of this name", ""
 		}
 	}
 }

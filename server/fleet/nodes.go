@@ -138,6 +138,7 @@ func (s *Service) Node(ctx context.Context, name string) (*starling.NodeDetail, 
 		d.Unasked = err.Error()
 		return d, nil
 	}
+	hideFormerText(v, told.Reports)
 	d.Reports = slices.DeleteFunc(told.Reports, func(r starling.MachineReport) bool {
 		g, ok := v.Goal(r.App)
 		return ok && g.Deleted && r.Running.IsZero()

@@ -126,6 +126,14 @@ func (a *api) runBeside(ctx context.Context, in *runWrite) (*huma.StreamResponse
 	if err != nil {
 		return nil, err
 	}
+	if app, ok := a.State.App(in.App); ok {
+		ask.AuthorizedFor = new(starling.IdentityOf(app))
+	}
+	if c.token != nil { // the name may have passed to another app while the body was read
+		if err := a.decide(c.token, a.subject(in.App).ToRun()...); err != nil {
+			return nil, err
+		}
+	}
 	a.noteCommand(ctx, a.AppIO.MaskedCommand(ctx, in.App, ask.Command))
 	ctx, cancel := context.WithCancel(ctx)
 	read, err := a.AppIO.RunBeside(ctx, c.actor, in.App, *ask, stdin)

@@ -127,6 +127,7 @@ func (s *Service) Values(ctx context.Context, want *rpc.SecretVersions) (rpc.Sec
 	case app.Home == s.replica.Region:
 		return s.Open(want)
 	}
+	want = &rpc.SecretVersions{App: want.App, AppID: app.ID, Versions: want.Versions}
 	key := &rpc.SecretVersions{App: app.Name + "/" + app.ID, Versions: want.Versions} // another app of the name may have had these versions
 	if known := s.remote.get(key); known != nil {
 		return known, nil
@@ -160,6 +161,9 @@ func retryableIfOtherKey(err error) error {
 // seal.ErrOtherKey if this server lacks its key.
 func (s *Service) Open(want *rpc.SecretVersions) (rpc.SecretValues, error) {
 	v := s.replica.View()
+	if app, ok := v.App(want.App); ok && want.AppID != "" && app.ID != "" && app.ID != want.AppID {
+		return nil, fmt.Errorf("%w: region %s has another app named %s", starling.ErrConflict, s.replica.Region, want.App)
+	}
 	out := rpc.SecretValues{}
 	var sealed []string // secrets whose keys this server lacks
 	from := ""

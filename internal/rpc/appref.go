@@ -1,0 +1,52 @@
+package rpc
+
+import (
+	"fmt"
+	"net/url"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// AppRef says which of the apps that have had one name is meant. Zero fields are unknown, and match any app.
+type AppRef struct {
+	ID         string
+	Generation starling.Generation // of one of its goals
+	Deleted    starling.Generation // older goals belong to earlier apps
+}
+
+// RefOf returns a reference to a goal's app.
+func RefOf(g *starling.Goal) AppRef {
+	return AppRef{ID: g.Lineage.AppID, Generation: g.Generation, Deleted: g.Lineage.Deleted}
+}
+
+// Follows reports whether a generation belongs to an earlier app.
+func (a AppRef) Follows(g starling.Generation) bool { return !g.IsZero() && g.Compare(a.Deleted) < 0 }
+
+// Differs reports whether two references are known to mean different apps.
+func (a AppRef) Differs(b AppRef) bool {
+	if a.ID != "" && b.ID != "" {
+		return a.ID != b.ID
+	}
+	return a.Follows(b.Generation) || b.Follows(a.Generation)
+}
+
+// AddTo adds the reference to a request for a machine. Servers of earlier releases forward it, and their agents ignore it.
+func (a AppRef) AddTo(q url.Values) {
+	q.Set("app_id", a.ID)
+	q.Set("app_generation", a.Generation.String())
+	q.Set("app_deleted", a.Deleted.String())
+}
+
+// ParseAppRef reads what AddTo has added, if anything.
+func ParseAppRef(q url.Values) (AppRef, error) {
+	a := AppRef{ID: q.Get("app_id")}
+	for name, g := range map[string]*starling.Generation{"app_generation": &a.Generation, "app_deleted": &a.Deleted} {
+		if !q.Has(name) {
+			continue
+		}
+		if _, err := fmt.Sscanf(q.Get(name), "%d.%d", &g.Epoch, &g.Sequence); err != nil {
+			return AppRef{}, starling.Invalidf(name, "%.40q is not a generation: %v", q.Get(name), err)
+		}
+	}
+	return a, nil
+}

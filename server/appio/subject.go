@@ -1,0 +1,67 @@
+package appio
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/control"
+)
+
+// subject is the app for which a request was authorized. Its name may mean another app elsewhere, or later.
+type subject struct {
+	name     string
+	identity starling.AppIdentity
+	ref      rpc.AppRef
+}
+
+func (s *Service) subjectOf(name string) (*subject, error) {
+	v := s.replica.View()
+	app, ok := v.App(name)
+	if !ok {
+		return nil, errNoApp(name)
+	}
+	return &subject{name: name, identity: starling.IdentityOf(app), ref: control.AppRefOf(v, name)}, nil
+}
+
+func errNoApp(name string) error {
+	return starling.Advise(fmt.Errorf("app %.80q: %w", name, starling.ErrNotFound), "starling app list shows the apps")
+}
+
+func errReplaced(name string) error {
+	return fmt.Errorf("another app has taken the name %s since the request began: %w", name, starling.ErrConflict)
+}
+
+// checkCurrent returns ErrConflict once another app has the name.
+func (s *Service) checkCurrent(app *subject) error {
+	if now, ok := s.replica.View().App(app.name); ok && !starling.IdentityOf(now).Same(app.identity) {
+		return errReplaced(app.name)
+	}
+	return nil
+}
+
+// checkRunning returns ErrNotFound if a machine runs a deleted app's deployment. Agents of earlier releases do not check that.
+func (s *Service) checkRunning(app *subject, at machineRef, state rpc.AppState) error {
+	if state.SeparatesApps || state.Deployment == "" || app.identity.DeletedAt.IsZero() {
+		return nil
+	}
+	if d, ok := s.replica.FindDeployment(s.replica.View(), state.Deployment); ok && d.CreatedAt.Before(app.identity.DeletedAt) {
+		return fmt.Errorf("machine %s has another app named %s: %w", at, app.name, starling.ErrNotFound)
+	}
+	return nil
+}
+
+// outputSince raises since to the previous app's deletion, unless the machine omits that app's output itself.
+func (s *Service) outputSince(ctx context.Context, app *subject, at machineRef, since time.Time) (time.Time, error) {
+	deleted := app.identity.DeletedAt
+	if deleted.IsZero() {
+		return since, nil
+	}
+	state, err := s.appState(ctx, app, at)
+	if err != nil || state.SeparatesApps || since.After(deleted) {
+		return since, err
+	}
+	return deleted, nil
+}
