@@ -23,3 +23,5 @@ func (s *Service) CellMember(ctx context.Context, name string) (rpc.CellMember, 
 }
 
 func (s *Service) SignReceipt(m *starling.Machine) (*rpc.SignedText, error) { return s.signReceipt(m) }
+
+var HideFormerText = hideFormerText
