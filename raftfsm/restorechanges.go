@@ -62,6 +62,7 @@ func (d *restoreDiff) newServerRisks() {
 	const noFeed = "without a newer --feed, "
 	d.add(starling.RestoreUnknown, "revocations", "", noFeed+"machines revoked "+since+" are valid again")
 	d.add(starling.RestoreUnknown, "apps", "", noFeed+"apps created "+since+" keep running but are not listed, unless another region has a copy; one with the name of an app in the snapshot is stopped, and replaced by that")
+	d.add(starling.RestoreUnknown, "releases", "", "apps deployed "+since+" return to the snapshot's release and secrets, in all regions; a newer --feed lists them")
 	for _, g := range d.next.Goals() {
 		if g.Home == d.next.region && runs(g) && g.Deploy.Targets != "" {
 			d.add(starling.RestoreUnknown, "targets", g.App, fmt.Sprintf("%sit stops on machines that do not match %q", noFeed, g.Deploy.Targets))

@@ -247,7 +247,7 @@ func TestRestoreOntoNewServersNamesItsRisks(t *testing.T) {
 	}{
 		{"in place", live, snapshot, nil},
 		{"with a feed", New("east").View(), withFeed(t, snapshot, live.Goals()), []string{"revocations "}},
-		{"without a feed", New("east").View(), snapshot, []string{"apps ", "drain drained", "revocations ", "revocations ", "targets narrow"}},
+		{"without a feed", New("east").View(), snapshot, []string{"apps ", "drain drained", "releases ", "revocations ", "revocations ", "targets narrow"}},
 	} {
 		_, changes, err := c.onto.Restore(readBackup(t, c.snapshot), d.clock, "op")
 		if err != nil {

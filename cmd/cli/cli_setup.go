@@ -155,7 +155,9 @@ func clusterTokenCommand() *cobra.Command {
 					return err
 				}
 				if !cmd.Flags().Changed("role") {
-					n.Roles = dead.Roles
+					if n.Roles = dead.Roles; dead.MayHaveMoreRoles {
+						return starling.Invalidf("--role", "is required, because the region no longer knows all roles of %s; it had at least %v", replace, dead.Roles)
+					}
 				}
 				if !cmd.Flags().Changed("tag") {
 					n.Tags = dead.Tags

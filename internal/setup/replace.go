@@ -20,8 +20,11 @@ type DeadHost struct {
 	Roles      []starling.Role
 	Zone, Rack string
 	Tags       map[string]string
-	members    []string // its servers, caches and workers
-	machine    string
+	// MayHaveMoreRoles is set if neither gossip nor a join token records all roles of the host.
+	MayHaveMoreRoles bool
+
+	members []string // its servers, caches and workers
+	machine string
 }
 
 // FindDeadHost looks a host's agents up. ErrConflict: one of them is alive. ErrNotFound: there is none.
@@ -38,6 +41,8 @@ func FindDeadHost(ctx context.Context, api *client.Client, name string) (*DeadHo
 	if err != nil {
 		return nil, err
 	}
+	var machine *starling.Machine
+	inGossip := false
 	for _, agent := range names {
 		n, err := api.Node(ctx, agent)
 		switch {
@@ -55,13 +60,10 @@ func FindDeadHost(ctx context.Context, api *client.Client, name string) (*DeadHo
 		}
 		d.Roles, d.Zone, d.Rack = append(d.Roles, n.Roles...), n.Zone, n.Rack
 		if len(starling.MemberRoles(n.Roles)) > 0 {
-			d.members = append(d.members, agent)
-		}
-		if k := earlierReplacement(n.Machine, tokens); k != nil { // the host's members may have been removed already
-			d.Roles = append(d.Roles, k.Roles...)
+			d.members, inGossip = append(d.members, agent), true
 		}
 		if n.Machine != nil {
-			d.machine, d.Tags = agent, n.Machine.Tags
+			machine, d.machine, d.Tags = n.Machine, agent, n.Machine.Tags
 			delete(d.Tags, starling.TagSelfUpgrade) // the agent sets these two
 			delete(d.Tags, starling.TagArch)
 		}
@@ -69,8 +71,30 @@ func FindDeadHost(ctx context.Context, api *client.Client, name string) (*DeadHo
 	if len(d.Roles) == 0 {
 		return nil, fmt.Errorf("host %.80q: %w in this region: create an ordinary token", name, starling.ErrNotFound)
 	}
+	if !inGossip { // gossip forgets dead members when servers restart, and after an hour
+		roles := rolesByToken(machine, tokens)
+		d.Roles, d.MayHaveMoreRoles = append(d.Roles, roles...), roles == nil
+	}
 	d.Roles = slices.DeleteFunc(slices.Clone(starling.Roles), func(r starling.Role) bool { return !slices.Contains(d.Roles, r) })
 	return d, nil
+}
+
+// rolesByToken returns the roles with which a machine's host was set up, or nil if no join token records them. m may be nil.
+func rolesByToken(m *starling.Machine, tokens []*starling.JoinToken) []starling.Role {
+	if k := earlierReplacement(m, tokens); k != nil {
+		return k.HostRoles()
+	}
+	i := slices.IndexFunc(tokens, func(k *starling.JoinToken) bool { return m != nil && k.ID == m.Token })
+	if i >= 0 && tokens[i].Name == m.Name && len(tokens[i].Roles) == 0 {
+		// A region's first host enrols with a token of its own name, and then creates one with its roles.
+		i = slices.IndexFunc(tokens, func(k *starling.JoinToken) bool {
+			return k.Name == initTokenName && k.CreatedAt.After(m.EnrolledAt) && k.CreatedAt.Sub(m.EnrolledAt) < time.Minute
+		})
+	}
+	if i < 0 {
+		return nil
+	}
+	return tokens[i].HostRoles()
 }
 
 // earlierReplacement returns the token of a replacement of a machine that was begun and not finished, or nil.

@@ -194,11 +194,14 @@ func (h *Host) startMachine(ctx context.Context, r *record, api *client.Client) 
 	return os.RemoveAll(h.etc(joinTokenFile))
 }
 
+// initTokenName names the token that a region's first host creates for further hosts with its roles.
+const initTokenName = "cluster init"
+
 func (h *Host) summarize(ctx context.Context, r *record, api *client.Client) error {
 	var text strings.Builder
 	fmt.Fprintf(&text, "This host (%s) runs in region %s as %s.\n", r.Address, r.Region, strings.Trim(fmt.Sprint(r.Roles), "[]"))
 	if api != nil {
-		token, expires, err := NewToken(ctx, api, starling.NewJoinToken{Name: "cluster init", Uses: furtherHosts, Roles: r.Roles, Tags: h.Tags})
+		token, expires, err := NewToken(ctx, api, starling.NewJoinToken{Name: initTokenName, Uses: furtherHosts, Roles: r.Roles, Tags: h.Tags})
 		if err != nil {
 			return err
 		}
