@@ -121,7 +121,8 @@ func (n *Node) admit(id raft.ServerID) error {
 	if n.conf.Level == nil {
 		return nil
 	}
-	if has, needs := n.levelOf(id), n.conf.Level(); has < needs {
+	peer, _ := n.directory.peer(id) // an unknown one has the first level
+	if has, needs := peer.level(), n.conf.Level(); has < needs && id != n.directory.self {
 		return fmt.Errorf("%w: it supports level %d, or has not announced a higher one yet, but level %d is in use here: upgrade it first",
 			starling.ErrConflict, has, needs)
 	}
