@@ -36,6 +36,7 @@ type app struct {
 	resumed   bool  // what ran before the start of the agent runs again
 	unresumed error // why not, after an attempt
 	pausing   bool  // later is under way
+	noSpace   error // why the last activation is to be repeated
 	op        *operation
 	revert    *replacedRevert
 	baseline  baseline
@@ -80,7 +81,7 @@ func (p *app) accept(g *starling.Goal) {
 		if !g.Artifact.IsZero() {
 			p.rec.use(g.Artifact, time.Now())
 		}
-		p.bytes, p.stats = starling.Bytes{}, nil
+		p.bytes, p.stats, p.noSpace = starling.Bytes{}, nil, nil
 		p.rememberRevert()
 	}
 	if old == nil {
@@ -199,6 +200,7 @@ func (p *app) steerRun() {
 		} else if p.op.goal != nil && p.rec.Drained {
 			p.op.cancel(errDrained)
 		}
+	case p.noSpace != nil && p.pausing:
 	case p.supersedesUnstarted() && want.IsZero():
 		p.startWithdrawal(g)
 	case p.supersedesUnstarted() && p.rec.holds(want):
@@ -283,7 +285,7 @@ func (e operationDone) discard() {
 
 func (e operationDone) apply() {
 	p, out := e.p, e.out
-	p.op, p.now = nil, out.now
+	p.op, p.now, p.noSpace = nil, out.now, nil
 	p.serving() // the next operation may start before this is reported, and reports what was served when it began
 	p.bytes = p.bytes.Add(out.moved)
 	if p.revert != nil && e.goal != nil && e.goal.Generation.Compare(p.revert.goal.Generation) >= 0 {
@@ -305,6 +307,10 @@ func (e operationDone) apply() {
 		return
 	case out.broken, errors.Is(out.err, errGone):
 		p.log.Info("activation interrupted", "generation", e.goal.Generation.String(), "error", out.err)
+	case isDiskFull(out.err) && out.now.goal == nil: // nothing runs, so another attempt disturbs nothing
+		p.log.Error("activation needs disk space; retrying", "generation", e.goal.Generation.String(), "error", out.err)
+		p.noSpace, p.baseline.tried = out.err, starling.Generation{}
+		p.later()
 	case out.err != nil:
 		p.log.Error("activation failed", "generation", e.goal.Generation.String(), "artifact", e.goal.Artifact.Short(), "error", out.err)
 		if !p.failed() || e.goal.Generation == p.rec.Goal.Generation { // keep the failure of a newer goal

@@ -20,3 +20,7 @@ func flagFullDisk(m *starling.MachineReport, cause error) {
 		}
 	}
 }
+
+func isDiskFull(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}

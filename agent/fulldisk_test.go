@@ -4,10 +4,13 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -23,15 +26,7 @@ func TestFullDiskIsReportedAsAiling(t *testing.T) {
 
 func TestRollbackStartsOnAFullDisk(t *testing.T) {
 	t.Parallel()
-	disk := t.TempDir()
-	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=16m"); err != nil {
-		t.Skip("cannot mount a small disk:", err)
-	}
-	t.Cleanup(func() {
-		if err := syscall.Unmount(disk, syscall.MNT_DETACH); err != nil {
-			t.Error(err)
-		}
-	})
+	disk := mountSmallDisk(t)
 	r := newRegion(t)
 	r.startCache()
 	m := r.machine("m1", func(c *Config) { c.DataDir = disk }, kept(t))
@@ -44,4 +39,45 @@ func TestRollbackStartsOnAFullDisk(t *testing.T) {
 	if m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy); m.version() != "v1" {
 		t.Errorf("%s answers", m.version())
 	}
+}
+
+func TestDrainAndUndrainOutlastAFullDisk(t *testing.T) {
+	t.Parallel()
+	r := newRegion(t)
+	r.startCache()
+	m := r.machine("m1")
+	r.leader.setGoal(goal(1, r.push(versionFiles("v1", "ok")), running(t)))
+	m.await(1, starling.MachineHealthy)
+
+	// Only the ports are on the full disk, as when another writer takes the reserve's space after the record was saved.
+	disk := mountSmallDisk(t)
+	filler := filepath.Join(disk, "filler")
+	if err := os.WriteFile(filler, make([]byte, 17<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
+		t.Fatalf("the disk is not full: %v", err)
+	}
+	m.agent.ports.mu.Lock()
+	m.agent.ports.path = filepath.Join(disk, portsName)
+	m.agent.ports.mu.Unlock()
+
+	r.leader.drain("m1")
+	testenv.Until(t, 30*time.Second, "the machine is empty", m.empty)
+	r.leader.drain()
+	testenv.Until(t, 30*time.Second, "it reports the disk", func() bool { return strings.Contains(m.report().Reason, "disk is full") })
+	if err := os.Remove(filler); err != nil {
+		t.Fatal(err)
+	}
+	testenv.Until(t, 30*time.Second, "the app is back", func() bool { return m.serves("v1") })
+}
+
+func mountSmallDisk(t *testing.T) string {
+	disk := t.TempDir()
+	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=16m"); err != nil {
+		t.Skip("cannot mount a small disk:", err)
+	}
+	t.Cleanup(func() {
+		if err := syscall.Unmount(disk, syscall.MNT_DETACH); err != nil {
+			t.Error(err)
+		}
+	})
+	return disk
 }

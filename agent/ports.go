@@ -244,7 +244,13 @@ func (b *portBook) release(app string) error {
 	}
 	all := maps.Clone(b.apps)
 	delete(all, app)
-	return b.save(all)
+	err := b.save(all)
+	if isDiskFull(err) { // the app must stay stopped
+		b.log.Warn("cannot save released ports; they are saved with the next change", "app", app, "error", err)
+		b.apps = all
+		return nil
+	}
+	return err
 }
 
 func (b *portBook) save(all map[string]bookedPorts) error {

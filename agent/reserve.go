@@ -31,7 +31,7 @@ func (a *Agent) fillReserve() {
 func (a *Agent) writeRecord(path string, b []byte) error {
 	reserve := filepath.Join(a.conf.DataDir, reserveName)
 	err := writeDurably(path, b)
-	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
+	if isDiskFull(err) {
 		if os.Truncate(reserve, 0) == nil {
 			return writeDurably(path, b)
 		}

@@ -118,7 +118,7 @@ func (p *app) retriedErrors() error {
 	if d := p.download; d != nil && !d.ended {
 		return errors.Join(p.problem, d.problem)
 	}
-	return p.problem
+	return errors.Join(p.problem, p.noSpace)
 }
 
 func errorText(err error) string {

@@ -353,9 +353,9 @@ func (pl *place) keep(t rpc.Ticket) error {
 	pl.ticket = t
 	pl.receipt.Store(t.Receipt)
 	pl.takeTags(t.Tags)
-	err := writeTicket(pl.p.cfg.dataDir, t)
+	err := pl.p.writes.write("ticket", func() error { return writeTicket(pl.p.cfg.dataDir, t) })
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) { // the agent must stay to report it
-		pl.log.Warn("cannot save the cell assignment", "error", err)
+		pl.log.Warn("cannot save the cell assignment; retrying", "error", err)
 		return nil
 	}
 	return err

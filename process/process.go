@@ -31,6 +31,8 @@ var Version = "dev"
 // Process holds what all roles of one process share: its identity, its QUIC endpoint,
 // its place in the gossip, and its ways to servers and caches.
 type Process struct {
+	writes pendingWrites // of the machine role
+
 	cfg       *settings
 	log       *slog.Logger
 	wallet    wallet

@@ -61,6 +61,7 @@ func (p *Process) runMachine(ctx context.Context, g *errgroup.Group) error {
 	p.apps.Handle("/", a.AppHandler())
 	g.Go(func() error { return place.member.Run(ctx) })
 	g.Go(func() error { return place.run(ctx) })
+	g.Go(func() error { p.writes.run(ctx); return nil })
 	g.Go(func() error { p.followFeed(ctx, place.member); return nil })
 	g.Go(func() error {
 		return serveHTTP(ctx, p.endpoint.Listener(transport.KindCell), place.member.Handler(), p.log)
@@ -101,8 +102,8 @@ func (p *Process) newMember(node starling.Node, moved func()) (*cell.Member, err
 		},
 		Last: last,
 		Keep: func(signed json.RawMessage) {
-			if err := renameio.WriteFile(name, signed, 0o600); err != nil {
-				log.Warn("cannot save goals; a restart without servers and peers will use older ones", "error", err)
+			if err := p.writes.write(feedFile, func() error { return renameio.WriteFile(name, signed, 0o600) }); err != nil {
+				log.Warn("cannot save goals; until a retry succeeds, a restart without servers and peers uses older ones", "error", err)
 			}
 		},
 		Moved: moved, Logger: log,

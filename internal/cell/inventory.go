@@ -55,6 +55,9 @@ func (t *Tally) inventory(a *appTally) *rpc.Inventory {
 		}
 		if barred {
 			s.Reason = starling.CensusCordoned
+			if e.report.Leaving { // a drained machine is no target, whichever release it still runs
+				s.Selectors = 0
+			}
 		}
 		at, ok := index[s]
 		if !ok {

@@ -223,3 +223,12 @@ func TestRemovedServerIsReportedButNotCounted(t *testing.T) {
 		t.Errorf("servers %v, warnings %v", servers, warnings)
 	}
 }
+
+func TestCensusOfADrainedMachineThatStillRunsTheApp(t *testing.T) {
+	b := newTwoReleases(t)
+	b.Must(raftfsm.TypeMachineStanding, raftfsm.MachineStanding{Name: "m1", Standing: starling.StandingDraining})
+	r := running(b.Bench, "m1", "d2", starling.MachineFailed)
+	r.Leaving = true
+	b.Say(b.term, r)
+	b.want("1/2, 1 cordoned on d2")
+}
