@@ -61,8 +61,9 @@ func (t *tx) appApply(p *AppApply) (Result, error) {
 			return Result{}, staleRevision(a.Name, have, *p.IfRevision)
 		}
 	}
-	a.Epoch, a.Line = 0, ""
+	a.Epoch, a.Line, a.FirstHome = 0, "", ""
 	if old != nil {
+		a.FirstHome = old.rec.FirstHome
 		a.Epoch, a.Line, a.DeletedAt, a.Upkeep = old.rec.Epoch, old.rec.Line, old.rec.DeletedAt, old.rec.Upkeep
 	}
 	if a.Displaced, a.Stub = "", false; !isNew {

@@ -57,12 +57,14 @@ func (t *tx) bury(d *starling.Deployment) {
 	old := get[starling.App](t.reader, tableApps, byID, strKey(d.App))
 	put(t, tableApps, old, &row[starling.App]{mod: t.index, rec: &starling.App{
 		Name: d.App, ID: old.rec.ID, Home: t.region, Epoch: old.rec.Epoch, Line: old.rec.Line, Revision: t.index, DeletedAt: t.now, Deleted: true,
-		Upkeep: old.rec.Upkeep, // otherwise deleting and recreating an app would remove its quota
+		FirstHome: old.rec.FirstHome,
+		Upkeep:    old.rec.Upkeep, // otherwise deleting and recreating an app would remove its quota
 	}})
 	if g := get[starling.Goal](t.reader, tableGoals, byID, strKey(d.App)); g != nil {
 		next := t.emptyGoal(d.App, g.rec.Generation.Next())
 		next.Deployment, next.Deleted, next.Wipe = d.ID, true, d.Wipe
-		next.Lineage = starling.Lineage{AppID: old.rec.ID, Deleted: next.Generation, Wiped: g.rec.Lineage.Wiped}
+		next.Lineage = g.rec.Lineage
+		next.Lineage.AppID, next.Lineage.Deleted = old.rec.ID, next.Generation
 		if d.Wipe {
 			next.Lineage.Wiped = next.Generation
 		}

@@ -1,6 +1,7 @@
 package raftfsm
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -77,12 +78,31 @@ func (v View) DeletedAt(name string) (at time.Time) {
 }
 
 // OwnerAt returns the app that had a name at the given time. It is for records that do not identify their app.
+// The owner is unknown if a rival with other labels, since deleted, may have had the name too.
 func (v View) OwnerAt(name string, at time.Time) starling.Owner {
+	o := v.holderAt(name, at)
+	if a, ok := v.App(name); ok && a.FirstHome == "" { // it has replaced no rival
+		return o
+	}
+	for _, rival := range v.FormerApps(name) {
+		if existedAt(rival, at) && !rival.Same(o) && !maps.Equal(rival.Labels, o.Labels) {
+			return starling.Owner{App: name, Unknown: true}
+		}
+	}
+	return o
+}
+
+func existedAt(former starling.Owner, at time.Time) bool {
+	return at.After(former.Identity.DeletedAt) && !at.After(former.At)
+}
+
+// holderAt is OwnerAt without regard to rivals.
+func (v View) holderAt(name string, at time.Time) starling.Owner {
 	if a, ok := v.App(name); ok && at.After(a.DeletedAt) {
 		return starling.OwnerOf(a, at)
 	}
 	for _, o := range v.FormerApps(name) {
-		if at.After(o.Identity.DeletedAt) && !at.After(o.At) {
+		if existedAt(o, at) {
 			return o
 		}
 	}
@@ -95,6 +115,15 @@ func (v View) CreatorOf(a *starling.Artifact) starling.Owner {
 		if i := slices.IndexFunc(c.Apps, starling.Owner{App: a.App, Identity: *c.Creator}.Same); i >= 0 {
 			return c.Apps[i]
 		}
+	}
+	var first *starling.Deployment // unlike the time, it distinguishes rivals
+	for r := range scan[starling.Deployment](v.reader, tableDeployments, byUse, digKey(a.Digest)) {
+		if d := r.rec; d.App == a.App && a.CreatedAt.After(d.Spec.DeletedAt) && (first == nil || d.CreatedAt.Before(first.CreatedAt)) {
+			first = d
+		}
+	}
+	if first != nil && !first.CreatedAt.Before(v.holderAt(a.App, a.CreatedAt).Identity.DeletedAt) {
+		return DeploymentOwner(first)
 	}
 	return v.OwnerAt(a.App, a.CreatedAt)
 }
@@ -115,7 +144,7 @@ func (v View) OwnersOf(d starling.Digest) (all []starling.Owner) {
 	}
 	for r := range scan[starling.Release](v.reader, tableReleases, byArtifact, digKey(d)) {
 		if !slices.ContainsFunc(all, func(o starling.Owner) bool { return o.App == r.rec.App }) {
-			add(v.OwnerAt(r.rec.App, r.rec.At))
+			add(v.holderAt(r.rec.App, r.rec.At))
 		}
 	}
 	if recorded && a.App != "" {

@@ -138,22 +138,3 @@ func (t *tx) deleteAgain(c *starling.AppRecords) {
 	t.replaceCopy(&starling.AppRecords{App: c.App, Goal: c.Goal})
 	t.bury(&starling.Deployment{App: c.App.Name, Home: t.region, Actor: t.actor})
 }
-
-// claimName raises the epoch of this region's app, so that every region replaces its rival as after a move.
-func (t *tx) claimName(rival *starling.AppRecords) {
-	name := rival.App.Name
-	old := get[starling.App](t.reader, tableApps, byID, strKey(name))
-	app := *old.rec
-	if !rival.App.Deleted {
-		app.Displaced = rival.App.Home
-	}
-	marked := &row[starling.App]{rec: &app, mod: t.index}
-	put(t, tableApps, old, marked)
-	tk := &starling.Takeover{From: t.region, To: t.region, Epoch: t.epochFrom(app.CurrentEpoch()+1, t.region)}
-	t.adoptApp(tk, marked, t.unfinished(name))
-	for _, r := range t.unfinished(name) {
-		if r.rec.Epoch != tk.Epoch {
-			t.adoptDeployment(tk, r, tk.Epoch, nil, nil)
-		}
-	}
-}

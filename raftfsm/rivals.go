@@ -94,3 +94,34 @@ func abridged(a starling.AppRecords) starling.AppRecords {
 	}
 	return a
 }
+
+// claimName raises the epoch of this region's app, so that every region replaces its rival as after a move.
+func (t *tx) claimName(rival *starling.AppRecords) {
+	name := rival.App.Name
+	old := get[starling.App](t.reader, tableApps, byID, strKey(name))
+	app := *old.rec
+	if !rival.App.Deleted {
+		app.Displaced = rival.App.Home
+	}
+	marked := &row[starling.App]{rec: &app, mod: t.index}
+	put(t, tableApps, old, marked)
+	tk := &starling.Takeover{From: t.region, To: t.region, Epoch: t.epochFrom(app.CurrentEpoch()+1, t.region)}
+	t.adoptApp(tk, marked, t.unfinished(name))
+	t.recordDropped(rival)
+	for _, r := range t.unfinished(name) {
+		if r.rec.Epoch != tk.Epoch {
+			t.adoptDeployment(tk, r, tk.Epoch, nil, nil)
+		}
+	}
+}
+
+// recordDropped adds a rival's deletion to the goal that replaces it, for machines that have missed the deletion.
+func (t *tx) recordDropped(rival *starling.AppRecords) {
+	old := get[starling.Goal](t.reader, tableGoals, byID, strKey(rival.App.Name))
+	if old == nil || !rival.App.Deleted || rival.Goal == nil {
+		return
+	}
+	g := *old.rec
+	g.Lineage.DroppedHome, g.Lineage.DroppedData = rival.Goal.FirstHome(), rival.Goal.Wipe
+	put(t, tableGoals, old, &row[starling.Goal]{rec: &g, mod: t.index})
+}

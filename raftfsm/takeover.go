@@ -210,6 +210,9 @@ func (t *tx) adoptApp(tk *starling.Takeover, old *row[starling.App], active []*r
 	a := *old.rec
 	a.Home, a.Line, a.Epoch, a.Revision = t.region, tk.From, tk.Epoch, t.index
 	a.Upkeep.Move = starling.Move{}
+	if t.meta.Level >= LevelConvergence && tk.Epoch > 1 {
+		a.FirstHome = starling.IdentityOf(old.rec).FirstHome
+	}
 	if a.Line == a.Home {
 		a.Line = ""
 	}
@@ -219,6 +222,7 @@ func (t *tx) adoptApp(tk *starling.Takeover, old *row[starling.App], active []*r
 	if g := get[starling.Goal](t.reader, tableGoals, byID, strKey(a.Name)); g != nil {
 		next := *g.rec
 		next.Home, next.Revision = t.region, 1
+		next.Lineage.FirstHome = cmp.Or(a.FirstHome, next.Lineage.FirstHome)
 		next.Generation = starling.Generation{Epoch: tk.Epoch, Sequence: max(g.rec.Generation.Sequence, t.meta.Floor) + 1}
 		if t.meta.Level >= LevelUpkeep && g.rec.Generation.Sequence < t.meta.Floor { // servers of before let its number begin anew
 			next.Generation.Sequence = roundAbove(t.meta.Floor-1) + g.rec.Generation.Number() + 1
@@ -228,7 +232,7 @@ func (t *tx) adoptApp(tk *starling.Takeover, old *row[starling.App], active []*r
 		n++
 	} else if t.meta.Level >= LevelConvergence { // replaces any goal that only the old home knows
 		next := t.emptyGoal(a.Name, starling.Generation{Epoch: tk.Epoch, Sequence: max(t.meta.Floor, t.meta.Buried)})
-		next.Deleted, next.Lineage.AppID = a.Deleted, a.ID
+		next.Deleted, next.Lineage.AppID, next.Lineage.FirstHome = a.Deleted, a.ID, a.FirstHome
 		put(t, tableGoals, nil, &row[starling.Goal]{rec: next, mod: t.index})
 		n++
 	}

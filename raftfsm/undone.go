@@ -27,7 +27,7 @@ func RunSettings(d starling.DeploySpec) starling.DeploySpec {
 
 // RunDigest identifies an app together with the RunSettings of one of its releases.
 func RunDigest(app *starling.App, d starling.DeploySpec) (starling.Digest, error) {
-	b, err := json.Marshal([]any{app.Name, starling.IdentityOf(app), RunSettings(d)})
+	b, err := json.Marshal([]any{app.Name, starling.AppIdentity{ID: app.ID, DeletedAt: app.DeletedAt}, RunSettings(d)})
 	if err != nil {
 		return starling.Digest{}, fmt.Errorf("encode the settings of app %s: %w", app.Name, err)
 	}

@@ -20,6 +20,8 @@ func Deletion(offered, last *starling.Goal, dataSince starling.Generation) *star
 		return nil
 	case last == nil && wipes(dataSince):
 		return deletion(offered, true)
+	case last != nil && dropped(last, lineage):
+		return deletion(offered, last.Wipe || lineage.DroppedData || offered.Wipe)
 	case last == nil, offered.Deleted && lineage.Deleted.IsZero(): // an earlier release records no lineage
 		return nil
 	}
@@ -29,6 +31,11 @@ func Deletion(offered, last *starling.Goal, dataSince starling.Generation) *star
 		return deletion(offered, last.Wipe || wipes(last.Generation))
 	}
 	return nil
+}
+
+// dropped reports whether a goal belongs to the app that was deleted in favor of the lineage's app.
+func dropped(g *starling.Goal, lineage starling.Lineage) bool {
+	return lineage.DroppedHome != "" && lineage.DroppedHome != lineage.FirstHome && g.Generation.Epoch == 1 && g.FirstHome() == lineage.DroppedHome
 }
 
 // Obsolete reports whether a restore offers again a deletion that preceded the app which the machine has now.

@@ -12,6 +12,7 @@ func TestDeletionRemovesOnlyTheDataThatWasDeleted(t *testing.T) {
 		return &starling.Goal{Generation: at(sequence), Stage: starling.StageActivate, Lineage: lineage}
 	}
 	none, twice := starling.Lineage{}, starling.Lineage{Wiped: at(3), Deleted: at(6)}
+	won := starling.Lineage{AppID: "a", FirstHome: "us", DroppedHome: "ap", DroppedData: true}
 	renumbered := goal(9, starling.Lineage{Wiped: at(3), Deleted: at(3)})
 	renumbered.Deleted, renumbered.Wipe = true, true
 	for name, c := range map[string]struct {
@@ -21,6 +22,9 @@ func TestDeletionRemovesOnlyTheDataThatWasDeleted(t *testing.T) {
 	}{
 		"missed both deletions":            {offered: goal(7, twice), last: goal(2, none), deletes: true, wipes: true},
 		"missed the one that keeps data":   {offered: goal(7, twice), last: goal(4, none), deletes: true},
+		"missed a rival's deletion":        {offered: goal(7, won), last: goal(2, starling.Lineage{AppID: "b", FirstHome: "ap"}), deletes: true, wipes: true},
+		"runs a third rival":               {offered: goal(7, won), last: goal(2, starling.Lineage{AppID: "c", FirstHome: "eu"}), deletes: true},
+		"runs the remaining app":           {offered: goal(7, won), last: goal(2, won)},
 		"runs the new app":                 {offered: goal(8, twice), last: goal(7, none)},
 		"has lost its record":              {offered: goal(7, twice)},
 		"has data from before the wipe":    {offered: goal(7, twice), dataSince: at(2), deletes: true, wipes: true},

@@ -10,13 +10,14 @@ import (
 // AppRef says which of the apps that have had one name is meant. Zero fields are unknown, and match any app.
 type AppRef struct {
 	ID         string
+	FirstHome  string              // decides if an ID is missing
 	Generation starling.Generation // of one of its goals
 	Deleted    starling.Generation // older goals belong to earlier apps
 }
 
 // RefOf returns a reference to a goal's app.
 func RefOf(g *starling.Goal) AppRef {
-	return AppRef{ID: g.Lineage.AppID, Generation: g.Generation, Deleted: g.Lineage.Deleted}
+	return AppRef{ID: g.Lineage.AppID, FirstHome: g.FirstHome(), Generation: g.Generation, Deleted: g.Lineage.Deleted}
 }
 
 // Follows reports whether a generation belongs to an earlier app.
@@ -27,19 +28,23 @@ func (a AppRef) Differs(b AppRef) bool {
 	if a.ID != "" && b.ID != "" {
 		return a.ID != b.ID
 	}
+	if a.FirstHome != "" && b.FirstHome != "" && a.FirstHome != b.FirstHome {
+		return true
+	}
 	return a.Follows(b.Generation) || b.Follows(a.Generation)
 }
 
 // AddTo adds the reference to a request for a machine. Servers of earlier releases forward it, and their agents ignore it.
 func (a AppRef) AddTo(q url.Values) {
 	q.Set("app_id", a.ID)
+	q.Set("app_first_home", a.FirstHome)
 	q.Set("app_generation", a.Generation.String())
 	q.Set("app_deleted", a.Deleted.String())
 }
 
 // ParseAppRef reads what AddTo has added, if anything.
 func ParseAppRef(q url.Values) (AppRef, error) {
-	a := AppRef{ID: q.Get("app_id")}
+	a := AppRef{ID: q.Get("app_id"), FirstHome: q.Get("app_first_home")}
 	for name, g := range map[string]*starling.Generation{"app_generation": &a.Generation, "app_deleted": &a.Deleted} {
 		if !q.Has(name) {
 			continue

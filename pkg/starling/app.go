@@ -39,6 +39,8 @@ type App struct {
 	Revision uint64 `json:"revision"`        // Raft index of the last change, in the home
 	// ID is assigned by the server that creates the app, and is never used again. Apps of earlier releases have none.
 	ID string `json:"id,omitempty" audit:"-"`
+	// FirstHome is the home in epoch 1, recorded when that epoch ends. It distinguishes apps of one name that have no ID.
+	FirstHome string `json:"first_home,omitempty" audit:"-"`
 	// Displaced is a region whose app of the same name this one has replaced. Applying the app clears it.
 	Displaced string `json:"displaced,omitempty" audit:"-"`
 	// Stub says that a restore made the spec from a machine's goal, so it has no source or labels. Applying the app clears it.

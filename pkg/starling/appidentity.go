@@ -4,16 +4,29 @@ import "time"
 
 // AppIdentity distinguishes the apps that have had the same name.
 type AppIdentity struct {
-	ID        string    `json:"id,omitempty"`        // empty if an earlier release created or copied the app
-	DeletedAt time.Time `json:"deleted_at,omitzero"` // of the previous app with this name
+	ID        string    `json:"id,omitempty"`         // empty if an earlier release created or copied the app
+	DeletedAt time.Time `json:"deleted_at,omitzero"`  // of the previous app with this name
+	FirstHome string    `json:"first_home,omitempty"` // see App.FirstHome; empty: unknown
 }
 
 // IdentityOf returns the identity of an app, or of the copy of it in a deployment.
-func IdentityOf(a *App) AppIdentity { return AppIdentity{ID: a.ID, DeletedAt: a.DeletedAt} }
+func IdentityOf(a *App) AppIdentity {
+	i := AppIdentity{ID: a.ID, DeletedAt: a.DeletedAt, FirstHome: a.FirstHome}
+	if a.CurrentEpoch() == 1 {
+		i.FirstHome = a.Home
+	}
+	return i
+}
 
 // Same reports whether two identities with the same name refer to one app.
 func (i AppIdentity) Same(o AppIdentity) bool {
-	return i.DeletedAt.Equal(o.DeletedAt) && (i.ID == o.ID || i.ID == "" || o.ID == "")
+	switch {
+	case !i.DeletedAt.Equal(o.DeletedAt):
+		return false
+	case i.ID != "" && o.ID != "":
+		return i.ID == o.ID
+	}
+	return i.FirstHome == o.FirstHome || i.FirstHome == "" || o.FirstHome == ""
 }
 
 // Lineage records which app a goal belongs to, and the last deletions of apps with that name. Its generations keep
@@ -22,4 +35,18 @@ type Lineage struct {
 	AppID   string     `json:"app_id,omitempty"`
 	Deleted Generation `json:"deleted,omitzero"`
 	Wiped   Generation `json:"wiped,omitzero"` // the last deletion that included the data
+
+	FirstHome string `json:"first_home,omitempty"` // see App.FirstHome
+	// DroppedHome is the first home of an app that was deleted in a conflict over the name. DroppedData is set if that
+	// deletion included the data.
+	DroppedHome string `json:"dropped_home,omitempty"`
+	DroppedData bool   `json:"dropped_data,omitempty"`
+}
+
+// FirstHome returns the home that the goal's app had in epoch 1, or "" if that is unknown.
+func (g *Goal) FirstHome() string {
+	if g.Lineage.FirstHome == "" && g.Generation.Epoch == 1 {
+		return g.Home
+	}
+	return g.Lineage.FirstHome
 }

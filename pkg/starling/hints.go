@@ -47,6 +47,7 @@ func hints() map[string]string {
 		"upkeep":        "leave it out: starling app quota and starling app move change it",
 		"deleted_at":    "leave it out: servers set it",
 		"id":            "leave it out: servers assign it",
+		"first_home":    "leave it out: servers set it",
 		"displaced":     "leave it out: servers set it",
 		"stub":          "leave it out: servers set it",
 		"revision":      "leave it out: send the revision you last read in If-Match",

@@ -12,12 +12,13 @@ func AppRefOf(v raftfsm.View, name string) rpc.AppRef {
 	if !ok {
 		return rpc.AppRef{}
 	}
+	firstHome := starling.IdentityOf(app).FirstHome
 	g, ok := v.Goal(name)
 	if !ok {
-		return rpc.AppRef{ID: app.ID}
+		return rpc.AppRef{ID: app.ID, FirstHome: firstHome}
 	}
 	ref := rpc.RefOf(g)
-	ref.ID = app.ID // the goal may still be the deleted app's
+	ref.ID, ref.FirstHome = app.ID, firstHome // the goal may still be the deleted app's
 	switch {
 	case !ref.Deleted.IsZero(), app.DeletedAt.IsZero():
 	case g.Deleted:

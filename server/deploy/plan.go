@@ -23,7 +23,7 @@ func (s *Service) Plan(ctx context.Context, req starling.PlanRequest) (*starling
 		}
 		if spec.Deploy.RecordedDefaults = starling.Defaults4; known {
 			spec.Revision, spec.Epoch, spec.Line, spec.Deploy.RecordedDefaults = app.Revision, app.Epoch, app.Line, app.Deploy.RecordedDefaults
-			spec.ID, spec.DeletedAt = app.ID, app.DeletedAt
+			spec.ID, spec.FirstHome, spec.DeletedAt = app.ID, app.FirstHome, app.DeletedAt
 		}
 		app = &spec
 	case !known:

@@ -2,15 +2,20 @@ package regions_test
 
 import (
 	"fmt"
+	"net/url"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/catchup"
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
+	"github.com/starlingdeploy/starling/server/privacy"
 )
 
 const twoComparisons = 70 * time.Second
@@ -19,6 +24,7 @@ const twoComparisons = 70 * time.Second
 type rival struct {
 	id, program               string
 	secret, released, stopped bool
+	labels                    map[string]string
 }
 
 type rivalWorld struct{ *servertest.FarWorld }
@@ -45,7 +51,7 @@ func (w rivalWorld) propose(region string, typ raftfsm.Type, payload any) {
 }
 
 func (w rivalWorld) create(region string, r rival) {
-	app := starling.App{Name: "web", ID: r.id, Deploy: starling.DeploySpec{Run: []string{"./app" + r.program}}}
+	app := starling.App{Name: "web", ID: r.id, Labels: r.labels, Deploy: starling.DeploySpec{Run: []string{"./app" + r.program}}}
 	w.propose(region, raftfsm.TypeAppApply, raftfsm.AppApply{App: app})
 	if r.secret {
 		w.propose(region, raftfsm.TypeSecretSet, raftfsm.SecretSet{App: "web", Name: "KEY", Sealed: []byte(region)})
@@ -93,7 +99,7 @@ func (w rivalWorld) content(region string) string {
 		all = append(all, a.SpecDigest())
 	}
 	if g, ok := v.Goal("web"); ok && !g.Artifact.IsZero() {
-		all = append(all, g.Deployment, g.Artifact, g.Deploy, g.Stage, g.Lineage, g.Deleted, g.Wipe)
+		all = append(all, g.Deployment, g.Artifact, g.Deploy, g.Stage, g.Lineage.AppID, g.Lineage.Deleted, g.Lineage.Wiped, g.Deleted, g.Wipe)
 	}
 	return servertest.Text(w.T, all)
 }
@@ -179,4 +185,81 @@ func TestClaimSparesALegacyAppOfAThirdRegion(t *testing.T) {
 		time.Sleep(twoComparisons)
 		w.wantContent(want, "ap", "eu", "us")
 	})
+}
+
+func (w rivalWorld) goal(region string) *starling.Goal {
+	g, _ := w.Server(region).Replica.View().Goal("web")
+	return g
+}
+
+// wantOnlyReadable checks in every region that a viewer can read the records of one home's app, and not the other's.
+func (w rivalWorld) wantOnlyReadable(public string) {
+	w.T.Helper()
+	for _, region := range []string{"ap", "eu", "us"} {
+		v := w.Server(region).Replica.View()
+		r := privacy.For(v, &starling.Token{Role: starling.ACLViewer})
+		for _, home := range []string{"ap", "us"} {
+			d, _ := v.Deployment("d-" + home)
+			a, _ := v.Artifact(d.Artifact)
+			legacy := *a
+			legacy.Claims = nil
+			got := []bool{r.MayReadDeployment(d), r.MayReadArtifact(d.Artifact), r.Shown(&legacy).App != ""}
+			if slices.Contains(got, home != public) {
+				w.T.Errorf("in %s, the deployment, artifact and creator of %s are readable: %v", region, home, got)
+			}
+		}
+	}
+}
+
+func TestLegacyRivalsKeepTheirOwnPermissions(t *testing.T) {
+	labels := map[string]string{"team": "pay"}
+	for _, drop := range []string{"ap", "us"} {
+		t.Run("delete in "+drop, func(t *testing.T) {
+			withRivals(t, rival{released: true, labels: labels}, rival{released: true}, func(t *testing.T, w rivalWorld) {
+				created := time.Now()
+				rule := starling.Rule{Name: "pay", Groups: []string{"pay"}, Private: true, Grant: starling.Grant{Role: starling.ACLDeployer, Labels: labels}}
+				w.propose("us", raftfsm.TypeRulesApply, raftfsm.RulesApply{Rules: []starling.Rule{rule}})
+				time.Sleep(twoComparisons)
+				w.wantOnlyReadable("us")
+				w.order(drop, starling.OrderDelete, starling.OrderOptions{Force: true})
+				time.Sleep(10 * time.Second)
+				app, _ := w.Server("eu").Replica.View().App("web")
+				w.create(app.Home, rival{labels: app.Labels, program: "2"})
+				time.Sleep(10 * time.Second)
+				w.wantOnlyReadable("us")
+				if privacy.For(w.Server("eu").Replica.View(), &starling.Token{Role: starling.ACLViewer}).MayReadRecord("web", "", created) {
+					t.Error("a record that may be the private app's is readable")
+				}
+			})
+		})
+	}
+}
+
+func TestMachinesTellRivalsApart(t *testing.T) {
+	for _, data := range []bool{false, true} {
+		t.Run(fmt.Sprint("data=", data), func(t *testing.T) {
+			withRivals(t, rival{released: true}, rival{released: true, secret: true}, func(t *testing.T, w rivalWorld) {
+				time.Sleep(twoComparisons)
+				dropped, kept := w.goal("ap"), w.goal("us")
+				checkRequests := func() {
+					q := url.Values{}
+					control.AppRefOf(w.Server("us").Replica.View(), "web").AddTo(q)
+					ref, err := rpc.ParseAppRef(q)
+					if err != nil || !ref.Differs(rpc.RefOf(dropped)) || ref.Differs(rpc.RefOf(kept)) || ref.Differs(rpc.RefOf(w.goal("us"))) {
+						t.Errorf("%+v does not select only the app of us: %v", ref, err)
+					}
+				}
+				checkRequests()
+				w.order("ap", starling.OrderDelete, starling.OrderOptions{Force: true, Data: data})
+				time.Sleep(10 * time.Second)
+				checkRequests()
+				if g := catchup.Deletion(w.goal("ap"), dropped, starling.Generation{}); g == nil || g.Wipe != data {
+					t.Errorf("a machine that missed the deletion gets %+v", g)
+				}
+				if g := catchup.Deletion(w.goal("us"), kept, starling.Generation{}); g != nil {
+					t.Errorf("a machine of the remaining app gets %+v", g)
+				}
+			})
+		})
+	}
 }
