@@ -31,9 +31,10 @@ func (a *appTally) countLeavers(region string, now time.Time) {
 	for _, m := range a.leavers {
 		r := &m.entry.report
 		heard := r.Leaving && r.Generation == a.goal.Generation
-		if end := a.since.Add(leaverReportTimeout); !heard && !now.Before(end) {
+		silent := !heard && r.Generation.Compare(a.goal.Generation) <= 0 // a machine with a newer goal ignores this one
+		if end := a.since.Add(leaverReportTimeout); silent && !now.Before(end) {
 			continue
-		} else if !heard {
+		} else if silent {
 			a.until = end
 		}
 		a.await(m)

@@ -47,4 +47,10 @@ func TestTallyOfMachinesThatLeave(t *testing.T) {
 	expect("which cannot stop it", starling.Leaving{Target: 3, Due: 3, Stopped: 1, Failed: 1}, false)
 	at = at.Add(leaverReportTimeout)
 	expect("the last one is of a version that says nothing", starling.Leaving{Target: 2, Due: 2, Stopped: 1, Failed: 1}, true)
+
+	ahead := starling.MachineReport{Node: "m0003", App: "web", Generation: starling.Generation{Epoch: 66}, State: starling.MachineHealthy}
+	if _, err := ta.Record(ahead, at); err != nil {
+		t.Fatal(err)
+	}
+	expect("it ignores the goal because it has a newer one", starling.Leaving{Target: 3, Due: 3, Stopped: 1, Failed: 1}, false)
 }
