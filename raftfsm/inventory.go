@@ -151,7 +151,7 @@ func (v View) compareApp(a *row[starling.App], region string, inv *starling.Inve
 
 // homeLacks reports whether a copy has something that its home, which has the given summary, has lost.
 func homeLacks(home starling.AppSummary, c *starling.AppRecords) bool {
-	epoch := c.App.CurrentEpoch()
+	epoch := epochOf(c)
 	return home.Epoch < epoch || recreated(home, &c.App) ||
 		home.Epoch == epoch && home.Home == c.App.Home && !home.HasGoal && c.Goal != nil && c.Goal.Home == home.Home
 }

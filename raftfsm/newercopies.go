@@ -6,8 +6,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// A home that was restored onto new servers may have only a stub of an app, made from a feed, or an earlier app of the
-// same name. Other regions keep their copies of such an app until the home has taken one back.
+// A home that was restored onto new servers may have only a stub of an app, made from a feed, an earlier app of the
+// same name, or an earlier epoch. Other regions keep their copies of such an app until the home has taken one back.
 
 // recreated reports whether a copy is of a later app than the one that its home has under that name.
 func recreated(home starling.AppSummary, c *starling.App) bool {
@@ -23,7 +23,17 @@ func completes(home starling.AppSummary, c *starling.App) bool {
 // keepsCopy reports whether this region's copy of an app is better than its home's record.
 func (v View) keepsCopy(a *starling.App) bool {
 	known, ok := v.App(a.Name)
-	return ok && (completes(summaryOf(a), known) || recreated(summaryOf(a), known))
+	return ok && (completes(summaryOf(a), known) || recreated(summaryOf(a), known) ||
+		known.Home == a.Home && known.CurrentEpoch() > a.CurrentEpoch())
+}
+
+// epochOf returns the highest epoch in which a copy's home has held the app. The goal's is the higher one if an earlier
+// release has copied the app's record from a restored home.
+func epochOf(c *starling.AppRecords) uint64 {
+	if c.Goal != nil && c.Goal.Home == c.App.Home {
+		return max(c.App.CurrentEpoch(), c.Goal.Generation.Epoch)
+	}
+	return c.App.CurrentEpoch()
 }
 
 // KeepNewerCopies removes from a batch the records that would replace such copies.

@@ -37,7 +37,7 @@ func (v View) repairFor(from string, theirs *starling.AppRecords) func(*tx, *sta
 		return (*tx).completeStub
 	case v.keepsCopy(a):
 	case a.Home == v.region && !homeLacks(ours, theirs):
-	case a.Home == v.region && v.predatesRestore(theirs) && len(v.unfinished(a.Name)) == 0:
+	case a.Home == v.region && v.mayRecover(ours, theirs):
 		return (*tx).recoverApp
 	case a.Home == v.region && ours.Home == "" && !a.Deleted && v.mayHavePruned(theirs):
 		return (*tx).deleteAgain
@@ -55,6 +55,14 @@ func wellFormed(a *starling.AppRecords) bool {
 	return starling.CheckName("app", name) == nil && (a.Goal == nil || a.Goal.App == name) &&
 		!slices.ContainsFunc(a.Releases, func(r *starling.Release) bool { return r == nil || r.App != name }) &&
 		!slices.ContainsFunc(a.Secrets, func(s *starling.Secret) bool { return s == nil || s.App != name })
+}
+
+// mayRecover reports whether this region takes back a copy now. It does not wait for deployments in an outdated epoch,
+// which machines ignore.
+func (v View) mayRecover(ours starling.AppSummary, c *starling.AppRecords) bool {
+	outdated := v.meta.Floor > 0 && ours.Home == v.region && ours.Epoch < epochOf(c)
+	reused := v.meta.Buried > 0 && !ours.Identity.Same(starling.IdentityOf(&c.App)) // a pruned name starts at epoch 1 again
+	return outdated && !reused || v.predatesRestore(c) && len(v.unfinished(c.App.Name)) == 0
 }
 
 // predatesRestore reports whether a copy of one of this region's apps is older than its last restore.
@@ -113,6 +121,7 @@ func (t *tx) replaceCopy(c *starling.AppRecords) {
 // recoverApp takes back from a copy an app that this region lost in a restore. A roll-out that was under way is reverted.
 func (t *tx) recoverApp(c *starling.AppRecords) {
 	name := strKey(c.App.Name)
+	t.failOutdated(c.App.Name)
 	if old := get[starling.Goal](t.reader, tableGoals, byID, name); old != nil { // machines may have seen it
 		c.Goal = cmp.Or(c.Goal, t.emptyGoal(c.App.Name, old.rec.Generation))
 		if !c.Goal.Supersedes(old.rec) {
@@ -122,7 +131,7 @@ func (t *tx) recoverApp(c *starling.AppRecords) {
 	}
 	t.replaceCopy(c)
 	t.dropUnfinished(c.App.Name)
-	t.adoptApp(&starling.Takeover{From: c.App.CurrentLine(), Epoch: c.App.CurrentEpoch()}, get[starling.App](t.reader, tableApps, byID, name), nil)
+	t.adoptApp(&starling.Takeover{From: c.App.CurrentLine(), Epoch: epochOf(c)}, get[starling.App](t.reader, tableApps, byID, name), nil)
 	g := get[starling.Goal](t.reader, tableGoals, byID, name)
 	unfinished := &starling.Deployment{ID: g.rec.Deployment, App: c.App.Name, Generation: g.rec.Generation, Spec: c.App}
 	if !t.settled(g.rec) && !t.revertStops(unfinished) {
@@ -130,6 +139,21 @@ func (t *tx) recoverApp(c *starling.AppRecords) {
 	}
 	if !c.App.Deleted {
 		t.emit(starling.Event{Type: starling.EventAppApplied, App: c.App.Name, Detail: "recovered from another region's copy"})
+	}
+}
+
+// failOutdated ends the deployments that this region began before it recovered their app.
+func (t *tx) failOutdated(app string) {
+	for _, r := range t.unfinished(app) {
+		if r.rec.Home != t.region {
+			continue
+		}
+		d := *r.rec
+		if err := t.become(&d, starling.PhaseFailed, "another region's newer copy has replaced the restored app: submit again what is still wanted"); err != nil {
+			t.fault("repair", tableDeployments, err)
+			return
+		}
+		t.putDeployment(t.deployment(d.ID), &d)
 	}
 }
 

@@ -30,7 +30,7 @@ func (b Backup) WithFeed(goals []*starling.Goal, revoked, draining []string, rep
 	}
 	t.meta.Feed.Running = map[string]string{}
 	for _, g := range goals {
-		if runs(g) && g.Home == t.region && (t.mustKeep(g.App, g) || t.ofLaterApp(g)) {
+		if runs(g) && g.Home == t.region && (t.mustKeep(g.App, g) || t.ofLaterApp(g) || t.ofLaterEpoch(g)) {
 			if err := t.adoptGoal(new(g.Understood())); err != nil {
 				return Backup{}, err
 			}
@@ -65,6 +65,13 @@ func (b Backup) WithFeed(goals []*starling.Goal, revoked, draining []string, rep
 func (t *tx) ofLaterApp(g *starling.Goal) bool {
 	a := get[starling.App](t.reader, tableApps, byID, strKey(g.App))
 	return a != nil && g.Lineage.AppID != "" && g.Lineage.AppID != a.rec.ID && !g.Lineage.Deleted.IsZero()
+}
+
+// ofLaterEpoch reports whether machines with a feed's goal would ignore the backup's. The app's record keeps its epoch,
+// so that another region's newer copy still replaces it.
+func (t *tx) ofLaterEpoch(g *starling.Goal) bool {
+	ours := t.summary(g.App)
+	return ours.Home == t.region && ours.Epoch < g.Generation.Epoch
 }
 
 // adoptGoal stores a goal with the records needed to stop, start or restart it: an app, an artifact and a release.

@@ -189,7 +189,7 @@ func succeeds(now, then *starling.App) bool {
 func (t *tx) keepCopies(live View, inPlace bool) {
 	newer := func(home string) bool { return home != t.region && (inPlace || live.mirrored(home) > t.mirrored(home)) }
 	for a := range scan[starling.App](live.reader, tableApps, byID, nil) {
-		if newer(a.rec.Home) {
+		if newer(a.rec.Home) && t.yieldsTo(a.rec, inPlace && live.meta.Buried > 0) {
 			t.copyApp(live, a.rec.Name)
 		}
 	}
@@ -198,6 +198,16 @@ func (t *tx) keepCopies(live View, inPlace bool) {
 			put(t, tableTakeovers, nil, tk)
 		}
 	}
+}
+
+// yieldsTo reports whether a copy from another region replaces what the backup has under its name. In the epoch of this
+// region's own app it is a rival, unless that app was deleted. pruned says that a deletion may have left no record.
+func (t *tx) yieldsTo(c *starling.App, pruned bool) bool {
+	then, ok := find(get[starling.App](t.reader, tableApps, byID, strKey(c.Name)))
+	if !ok || then.Home != t.region {
+		return true
+	}
+	return c.CurrentEpoch() > then.CurrentEpoch() || c.CurrentEpoch() == then.CurrentEpoch() && (then.Deleted || pruned)
 }
 
 // copyApp replaces an app's records with those of another state.
