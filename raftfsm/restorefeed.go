@@ -77,7 +77,7 @@ func (t *tx) ofLaterEpoch(g *starling.Goal) bool {
 // adoptGoal stores a goal with the records needed to stop, start or restart it: an app, an artifact and a release.
 func (t *tx) adoptGoal(g *starling.Goal) error {
 	t.step()
-	app := &starling.App{Name: g.App, ID: g.Lineage.AppID, Stub: true, Home: t.region, Epoch: g.Generation.Epoch, Revision: t.index, Deploy: g.Deploy}
+	app := &starling.App{Name: g.App, ID: g.Lineage.AppID, FirstHome: g.Lineage.FirstHome, Stub: true, Home: t.region, Epoch: g.Generation.Epoch, Revision: t.index, Deploy: g.Deploy}
 	app.Deploy.SecretVersions, app.Deploy.Attestation = nil, ""
 	app.SetDefaults()
 	apply, err := NewCommand(TypeAppApply, t.now, "", AppApply{App: *app})
