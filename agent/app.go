@@ -238,11 +238,11 @@ func (p *app) adopt(g *starling.Goal) {
 	p.changedRecord()
 }
 
-// supersedesUnstarted reports whether a newer goal is due while the recorded release could not be started. That goal
+// supersedesUnstarted reports whether a newer goal or a stop is due while the recorded release could not be started. It
 // must not wait for the release, whose secrets may never become available.
 func (p *app) supersedesUnstarted() bool {
 	return !p.resumed && errors.Is(p.unresumed, driver.ErrNotRunning) && p.now.goal != nil &&
-		p.now.goal.Generation != p.rec.Goal.Generation && p.due() && p.saved == p.version
+		(p.now.goal.Generation != p.rec.Goal.Generation || !p.chosen) && p.due() && p.saved == p.version
 }
 
 func (p *app) startWithdrawal(g *starling.Goal) {

@@ -192,13 +192,18 @@ func (o *operator) restore(ctx context.Context, running *starling.Goal, since st
 	}
 	svc, err := o.adopt(ctx, running, since)
 	o.vault.ScrubOutput()
-	if errors.Is(err, vault.ErrRefused) && errors.Is(err, driver.ErrNotRunning) { // retrying cannot help, and the goal may have changed
+	if errors.Is(err, errUnusableImage) { // retrying cannot help, and the goal may have changed
 		o.log.Error("not restarting the last running release", "error", err)
 		o.native.ClosePorts()
 		return outcome{}
 	}
+	if errors.Is(err, vault.ErrRefused) && errors.Is(err, driver.ErrNotRunning) { // retried, because the server may be outdated
+		o.native.ClosePorts()
+	}
 	return outcome{now: standing{goal: running, svc: svc}, err: o.vault.MaskError(err)}
 }
+
+var errUnusableImage = errors.New("the image cannot be used")
 
 // restoreSecretsWait is short, because a restore is repeated, and blocks reports and newer goals while it lasts.
 const restoreSecretsWait = 10 * time.Second
@@ -209,7 +214,7 @@ func (o *operator) adopt(ctx context.Context, running *starling.Goal, since star
 		return nil, ctx.Err()
 	} else if err != nil {
 		if _, unusable := o.openImage(running); unusable != nil { // the goal is activated anew, which reports the reason
-			return nil, errors.Join(err, vault.ErrRefused, driver.ErrNotRunning, o.native.Cleanup(d))
+			return nil, errors.Join(err, errUnusableImage, o.native.Cleanup(d))
 		}
 		o.log.Error("the release could not be restarted", "error", err)
 	}

@@ -176,3 +176,40 @@ func TestNewReleaseReplacesOneWhoseSecretsAreUnavailable(t *testing.T) {
 	m.stop()
 	endApps()
 }
+
+func TestReleaseStartsAfterABootOnceItsSecretsAreNoLongerRefused(t *testing.T) {
+	t.Parallel()
+	r := newRegion(t)
+	r.startCache()
+	var outdatedServer atomic.Bool
+	m := r.machine("m1", func(c *Config) {
+		c.Secrets = func(ctx context.Context, app string, versions map[string]uint64) (map[string][]byte, error) {
+			if outdatedServer.Load() {
+				return nil, starling.ErrForbidden
+			}
+			return secretsTold(ctx, app, versions)
+		}
+	})
+	forgetSecrets := func() {
+		if err := vault.RemoveAll(m.dir); err != nil {
+			t.Error(err)
+		}
+	}
+	t.Cleanup(forgetSecrets)
+	bootAndBeRefused := func() {
+		m.await(1, starling.MachineHealthy)
+		m.stop()
+		forgetSecrets()
+		outdatedServer.Store(true)
+		m.start()
+		testenv.Until(t, 30*time.Second, "it reports the refusal", func() bool { return strings.Contains(m.report().Reason, "denies") })
+	}
+	r.leader.setGoal(goal(1, r.push(versionFiles("v1", "ok")), running(t), withSecrets(1)))
+	bootAndBeRefused()
+	outdatedServer.Store(false)
+	testenv.Until(t, 30*time.Second, "the app is back", func() bool { return m.serves("v1") })
+
+	bootAndBeRefused()
+	r.leader.drain("m1")
+	testenv.Until(t, 30*time.Second, "the drain ends the retries", m.empty)
+}

@@ -32,7 +32,7 @@ const (
 	searchOnlyMode = 0o711 // for directories that apps' users can traverse but not list
 )
 
-// ErrRefused means that this machine cannot get the secrets, and that retrying will not help.
+// ErrRefused means that this machine cannot get the secrets, and that an immediate retry will not help.
 var ErrRefused = errors.New("the region denies this machine access to them")
 
 // Config describes one app on one machine.
