@@ -27,6 +27,19 @@ func (v View) keepsCopy(a *starling.App) bool {
 		known.Home == a.Home && known.CurrentEpoch() > a.CurrentEpoch())
 }
 
+// reapplied reports whether a home has created its app after a restore, without knowing the copy's app of that name.
+func reapplied(home starling.AppSummary, c *starling.App) bool {
+	return home.Home == c.Home && home.Epoch == c.CurrentEpoch() && home.Identity.ID != "" && home.Identity.ID != c.ID && !c.Deleted &&
+		c.Revision/IndexStep < home.Revision/IndexStep && !home.Identity.DeletedAt.After(c.DeletedAt)
+}
+
+// keepsLostApp reports whether this region has a released app that its home has lost and reapplied. The home takes the
+// copy back, unless the new app has a goal by then.
+func (v View) keepsLostApp(a *starling.App) bool {
+	known, ok := v.App(a.Name)
+	return ok && a.Home != v.region && reapplied(summaryOf(a), known) && v.release(a.Name) != nil
+}
+
 // epochOf returns the highest epoch in which a copy's home has held the app. The goal's is the higher one if an earlier
 // release has copied the app's record from a restored home.
 func epochOf(c *starling.AppRecords) uint64 {
@@ -40,7 +53,7 @@ func epochOf(c *starling.AppRecords) uint64 {
 func (v View) KeepNewerCopies(m *starling.Mirror) {
 	earlier := map[string]bool{}
 	m.Apps = slices.DeleteFunc(slices.Clone(m.Apps), func(a *starling.App) bool {
-		keep := a != nil && v.keepsCopy(a)
+		keep := a != nil && (v.keepsCopy(a) || v.keepsLostApp(a))
 		if keep && !a.Stub {
 			earlier[a.Name] = true
 		}

@@ -35,7 +35,9 @@ func (v View) repairFor(from string, theirs *starling.AppRecords) func(*tx, *sta
 	case !wellFormed(theirs):
 	case a.Home == v.region && completes(ours, a):
 		return (*tx).completeStub
-	case v.keepsCopy(a):
+	case a.Home == v.region && len(theirs.Releases) > 0 && reapplied(ours, a) && homeLacks(ours, theirs) && v.mayRecover(ours, theirs):
+		return (*tx).recoverApp
+	case v.keepsCopy(a), theirs.Goal == nil && v.keepsLostApp(a):
 	case a.Home == v.region && !homeLacks(ours, theirs):
 	case a.Home == v.region && v.mayRecover(ours, theirs):
 		return (*tx).recoverApp
@@ -122,6 +124,9 @@ func (t *tx) replaceCopy(c *starling.AppRecords) {
 func (t *tx) recoverApp(c *starling.AppRecords) {
 	name := strKey(c.App.Name)
 	t.failOutdated(c.App.Name)
+	if reapplied(t.summary(c.App.Name), &c.App) {
+		c.App.Displaced = t.region // status warns that the app which was applied since the restore is gone
+	}
 	if old := get[starling.Goal](t.reader, tableGoals, byID, name); old != nil { // machines may have seen it
 		c.Goal = cmp.Or(c.Goal, t.emptyGoal(c.App.Name, old.rec.Generation))
 		if !c.Goal.Supersedes(old.rec) {

@@ -116,3 +116,53 @@ func TestRestoreListsLabelsThatItReverts(t *testing.T) {
 		}
 	})
 }
+
+func (w restoreWorld) createWithID() {
+	_, err := w.Server("us").Deploy.ApplyApp(w.Ctx, "ann", starling.App{Name: "web"}, nil)
+	w.must(err)
+	w.Apply("", starling.Strategy{})
+}
+
+func TestAppAppliedAfterARestoreDoesNotEraseTheLostOne(t *testing.T) {
+	inRestoreWorld(t, func(t *testing.T, w restoreWorld) {
+		snapshot := w.save()
+		w.createWithID()
+		_, err := w.Server("us").Replica.Propose(w.Ctx, "ann", raftfsm.TypeSecretSet, raftfsm.SecretSet{App: "web", Name: "KEY", Sealed: []byte("x")})
+		w.must(err)
+		d := w.Await(w.Deploy('1'), starling.PhaseSucceeded)
+		time.Sleep(5 * time.Second)
+		w.restoreIsolated(snapshot)
+		time.Sleep(15 * time.Second)
+		w.createWithID()
+		w.Isolated.Store("")
+		time.Sleep(70 * time.Second)
+		for _, region := range []string{"us", "eu", "ap"} {
+			v := w.Server(region).Replica.View()
+			app, _ := v.App("web")
+			g, ok := v.Goal("web")
+			if !ok || g.Artifact != d.Artifact || app.ID != d.Spec.ID || app.Displaced != "us" || len(v.Secrets("web")) != 1 || len(v.Releases("web")) != 1 {
+				t.Errorf("%s has %d secrets and %d releases of %+v", region, len(v.Secrets("web")), len(v.Releases("web")), app)
+			}
+		}
+	})
+}
+
+func TestAppDeployedAfterARestoreReplacesTheLostOne(t *testing.T) {
+	inRestoreWorld(t, func(t *testing.T, w restoreWorld) {
+		snapshot := w.save()
+		w.createWithID()
+		w.Await(w.Deploy('1'), starling.PhaseSucceeded)
+		time.Sleep(5 * time.Second)
+		w.restoreIsolated(snapshot)
+		time.Sleep(15 * time.Second)
+		w.createWithID()
+		id := w.Deploy('2')
+		time.Sleep(15 * time.Second)
+		w.Isolated.Store("")
+		time.Sleep(70 * time.Second)
+		d := w.Await(id, starling.PhaseSucceeded)
+		if app, _ := w.Server("eu").Replica.App("web"); app.ID != d.Spec.ID {
+			t.Errorf("eu still has app %s", app.ID)
+		}
+	})
+}
