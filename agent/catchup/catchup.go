@@ -28,7 +28,9 @@ func Deletion(offered, last *starling.Goal, dataSince starling.Generation) *star
 	unfinished := last.Deleted && last.Stage.AtLeast(starling.StageActivate)
 	otherApp := last.Lineage.AppID != "" && lineage.AppID != "" && last.Lineage.AppID != lineage.AppID
 	if offered.Deleted || unfinished || otherApp || last.Generation.Compare(lineage.Deleted) < 0 {
-		return deletion(offered, last.Wipe || wipes(last.Generation))
+		// IDs sort by creation. A home that took over during a partition may delete an app without knowing its successor.
+		successor := offered.Deleted && otherApp && last.Lineage.AppID > lineage.AppID
+		return deletion(offered, last.Wipe || wipes(last.Generation) && !successor)
 	}
 	return nil
 }

@@ -50,3 +50,16 @@ func TestRestoredDeletionIsObsoleteOnlyForALaterApp(t *testing.T) {
 		t.Error("a machine without a later app ignores the deletion")
 	}
 }
+
+func TestDeletionAfterATakeoverKeepsTheDataOfALaterApp(t *testing.T) {
+	at := starling.Generation{Epoch: 65, Sequence: 4}
+	offered := &starling.Goal{
+		Generation: at, Deleted: true, Wipe: true, Stage: starling.StageActivate, Lineage: starling.Lineage{AppID: "a-2", Deleted: at, Wiped: at},
+	}
+	for id, wipes := range map[string]bool{"a-1": true, "a-2": true, "a-3": false} {
+		last := &starling.Goal{Generation: starling.Generation{Epoch: 1, Sequence: 9}, Lineage: starling.Lineage{AppID: id}}
+		if g := Deletion(offered, last, starling.Generation{}); g == nil || g.Wipe != wipes {
+			t.Errorf("%s: got %+v", id, g)
+		}
+	}
+}
