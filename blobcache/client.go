@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"syscall"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -155,15 +156,19 @@ func (c *Client) exchange(ctx context.Context, addr string, q request, body []by
 			return err
 		}
 	}
-	conn, err := c.streams.dial(ctx, addr)
-	if err != nil {
-		if ctx.Err() != nil {
-			return ctx.Err()
+	for retried := false; ; retried = true {
+		conn, err := c.streams.dial(ctx, addr)
+		if err != nil {
+			if ctx.Err() != nil {
+				return ctx.Err()
+			}
+			return unavailable(err)
 		}
-		return unavailable(err)
+		// A new stream may use a pooled connection that the peer has dropped, as after this process was paused.
+		if answered, err := c.exchangeOn(ctx, conn, addr, q, body, receive); answered || retried || !errors.Is(err, syscall.ECONNRESET) {
+			return err
+		}
 	}
-	_, err = c.exchangeOn(ctx, conn, addr, q, body, receive)
-	return err
 }
 
 // exchangeOn uses conn up: it keeps it for later after a full exchange and closes it

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"syscall"
 
 	"github.com/quic-go/quic-go"
 
@@ -113,7 +114,7 @@ func connError(err error) error {
 	case errors.As(err, &idle):
 		return fmt.Errorf("%w: the peer stopped responding: %w", starling.ErrUnavailable, err)
 	case errors.As(err, &reset):
-		return fmt.Errorf("%w: the peer has restarted: %w", starling.ErrUnavailable, err)
+		return fmt.Errorf("%w: the peer has restarted: %w (%w)", starling.ErrUnavailable, err, syscall.ECONNRESET)
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return err
 	}

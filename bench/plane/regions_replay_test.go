@@ -150,6 +150,9 @@ func (r *replay) push(region string, a starling.Artifact) {
 	}
 	addr := "http://" + r.world.Named(region+"-server-1").HTTP
 	out, err := exec.Command(testenv.Starling(r.t), "artifact", "push", dir, "--app", a.App, "--quiet", "--addr", addr).Output()
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		r.t.Fatalf("artifact push: %v: %s", err, exit.Stderr)
+	}
 	r.must(err)
 	r.artifacts[a.Digest], err = starling.ParseDigest(strings.TrimSpace(string(out)))
 	r.must(err)
