@@ -34,7 +34,7 @@ test-package:
 HOST_FAULTS ?= 0
 .PHONY: test-hosts test-hosts-short
 test-hosts:
-	@packaging/need.sh debootstrap systemd-nspawn:systemd-container ip:iproute2
+	@packaging/need.sh debootstrap systemd-nspawn:systemd-container ip:iproute2 dnsmasq:dnsmasq-base
 	packaging/debian-root.sh $(DEBIAN_ROOT)
 	STARLING_DEBIAN_ROOT=$(abspath $(DEBIAN_ROOT)) go test ./packaging -v -count=1 -timeout 0 -run TestCampaign \
 		-campaign.seed $(SEED) -campaign.faults $(HOST_FAULTS) -campaign.only '$(ONLY)'

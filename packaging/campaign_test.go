@@ -36,6 +36,8 @@ type campaign struct {
 	hosts        []*host
 	lastAddr     int
 	page, secret string
+
+	stopNameServer func() // nil until one has been started
 }
 
 const campaignApps = `
@@ -115,16 +117,15 @@ func (c *campaign) setUp() {
 	if regexp.MustCompile(*campaignOnly).MatchString("init-with-wrong-clock") {
 		correct = first.stepClock(48 * time.Hour)
 	}
-	first.run("systemd-run --quiet --wait --pipe $PWD/starling cluster init")
+	first.run("systemd-run --quiet --wait --pipe " + first.inUnusualShell() + "$PWD/starling cluster init")
 	correct()
 	first.run("mv /etc/starling/offline .")
 	c.useCredentialsOf(first)
 	c.await("cluster init", func() error { _, err := c.own.try("starling node list"); return err })
 	join := joinCommand.FindString(c.own.run("starling cluster token --role server,cache,worker,machine --uses 2"))
-	for _, h := range c.hosts[1:3] {
-		h.run("./" + join)
-	}
-	c.hosts[3].run("./" + joinCommand.FindString(c.own.run("starling cluster token --role machine")))
+	c.hosts[1].run("./" + join)
+	c.hosts[2].run(c.hosts[2].inUnusualShell() + "./" + join)
+	c.hosts[3].run(c.hosts[3].inUnusualShell() + "./" + joinCommand.FindString(c.own.run("starling cluster token --role machine")))
 	c.own.await("starling operator autopilot health", healthy)
 	c.own.write("apps.hcl", campaignApps)
 	c.secret = rand.Text()

@@ -48,6 +48,7 @@ var faultKinds = []faultKind{
 		return c.last()
 	}},
 	{"late-disk", aServer, true, (*campaign).lateDisk},
+	{"late-name-server", allHosts, true, (*campaign).lateNameServer},
 	{"link-down", aHost, true, func(c *campaign, hosts []*host) string {
 		hosts[0].run("ip link set eth0 down")
 		defer hosts[0].run("ip link set eth0 up")
